@@ -28,7 +28,12 @@ func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 	if kv.ReadOnly(op) {
 		_, short := op.(kv.Access)
 		_, barrier := op.(kv.Barrier)
-		return c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short || barrier})
+		result, err := c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short || barrier})
+		if read, ok := op.(kv.Range); ok && mustCount(read, err) {
+			read.NoCount = false
+			return c.send(ctx, read)
+		}
+		return result, err
 	}
 	if isKeepAlive(op) {
 		part := c.part

@@ -15,6 +15,8 @@ import (
 // yield with each part and the store's revision. The counts of all parts make the whole.
 // One that is in another order than that of its keys, and longer than an answer, is
 // gathered and sorted here. ctx is for the whole: no part takes longer than the client's time-out.
+//
+// With op.NoCount, it ends at the limit, and reads descending keys page by page too.
 func (c *Client) Pages(ctx context.Context, op kv.Range, yield func(page kv.RangeReply, revision int64) error) error {
 	var now kv.Result
 	if op.Revision > 0 && len(op.End) > 0 && len(op.Key) > 0 {
@@ -82,7 +84,8 @@ func (p *pager) call(ctx context.Context, c *Client, k *conn.Call) (kv.Result, e
 
 // pages is Pages given the store's revision; if that is 0, the first part reports it.
 func (c *Client) pages(ctx context.Context, op kv.Range, at int64, yield func(kv.RangeReply, int64) error) error {
-	return pageReader((&pager{c: c}).readRange).pages(ctx, op, at, yield)
+	read := pageReader((&pager{c: c}).readRange)
+	return orCounting(op, yield, func(op kv.Range, yield pageSink) error { return read.pagesOr(ctx, op, at, yield, read.lastOrSorted) })
 }
 
 // pageReader reads one part of a range. With exact, it also returns the store's revision.
@@ -101,7 +104,13 @@ func (p *pager) readRange(ctx context.Context, op kv.Range, exact, long bool) (k
 	}))
 }
 
-func (read pageReader) pages(ctx context.Context, op kv.Range, at int64, yield func(kv.RangeReply, int64) error) (err error) {
+// pages makes the reads that a receipt records, so they must stay the same for a range with a count.
+func (read pageReader) pages(ctx context.Context, op kv.Range, at int64, yield pageSink) error {
+	return read.pagesOr(ctx, op, at, yield, read.sorted)
+}
+
+// pagesOr leaves it to gather to read a long range that the replicas cannot stream.
+func (read pageReader) pagesOr(ctx context.Context, op kv.Range, at int64, yield pageSink, gather func(context.Context, kv.Range, int64, pageSink) error) (err error) {
 	op.Part = true
 	for more, counting, later := false, false, false; ; later = true {
 		var reply kv.RangeReply
@@ -117,8 +126,8 @@ func (read pageReader) pages(ctx context.Context, op kv.Range, at int64, yield f
 			op.Revision = at
 		}
 		cut := isCut(op, reply)
-		if (op.SortBy != kv.TargetKey || op.Descending) && (len(reply.Rest) > 0 || cut) {
-			return read.sorted(ctx, op, at, yield)
+		if !streams(op) && (len(reply.Rest) > 0 || cut) {
+			return gather(ctx, op, at, yield)
 		}
 		if counting { // all that the limit allows were there before
 			more, reply.KVs = more || len(reply.KVs) > 0, nil
@@ -129,7 +138,7 @@ func (read pageReader) pages(ctx context.Context, op kv.Range, at int64, yield f
 		if err := yield(reply, at); err != nil || len(reply.Rest) == 0 {
 			return err
 		}
-		op.Key = bytes.Clone(reply.Rest) // or the page would stay in memory
+		op.Interval = keyOrder(op.Descending).from(op.Interval, reply.Rest)
 		if op.Limit > 0 && !counting {
 			if op.Limit -= int64(len(reply.KVs)); op.Limit == 0 {
 				counting, op.Limit, op.KeysOnly = true, 1, true
@@ -143,15 +152,41 @@ func isCut(op kv.Range, reply kv.RangeReply) bool {
 	return reply.More && (op.Limit <= 0 || int64(len(reply.KVs)) < op.Limit)
 }
 
+// lastOrSorted reads the last keys of a long range from its end, and then only counts the others.
+func (read pageReader) lastOrSorted(ctx context.Context, op kv.Range, revision int64, yield pageSink) error {
+	if !wantsLastKeys(op) {
+		return read.sorted(ctx, op, revision, yield)
+	}
+	last := op
+	last.NoCount, last.Limit = true, op.Limit+1
+	count := kv.Range{Interval: op.Interval, Revision: op.Revision, CountOnly: true}
+	whole, err := read.arranged(ctx, op, revision, last, count)
+	if mustCount(last, err) {
+		return read.sorted(ctx, op, revision, yield)
+	} else if err != nil {
+		return err
+	}
+	return yield(whole, revision)
+}
+
 // sorted reads a long range in the order of its keys, and sorts it here.
 func (read pageReader) sorted(ctx context.Context, op kv.Range, revision int64, yield func(kv.RangeReply, int64) error) error {
 	all := op
 	all.SortBy, all.Descending, all.Limit, all.KeysOnly = kv.TargetKey, false, 0, op.KeysOnly && op.SortBy != kv.TargetValue
+	whole, err := read.arranged(ctx, op, revision, all)
+	if err != nil {
+		return err
+	}
+	return yield(whole, revision)
+}
+
+// arranged answers op with the pairs and counts of other ranges.
+func (read pageReader) arranged(ctx context.Context, op kv.Range, revision int64, sources ...kv.Range) (kv.RangeReply, error) {
 	var pairs []kv.KV
 	var count int64 // of keys, also of those that filters leave out
 	held := memory.NewHold(ctx)
-	defer held.Release()
-	err := read.pages(ctx, all, revision, func(page kv.RangeReply, _ int64) error {
+	defer held.Release() // the caller counts what it keeps
+	add := func(page kv.RangeReply, _ int64) error {
 		count += page.Count
 		gathered := len(pairs) + len(page.KVs)
 		pairs = best(op, append(pairs, page.KVs...))
@@ -159,14 +194,15 @@ func (read pageReader) sorted(ctx context.Context, op kv.Range, revision int64, 
 			return held.Set(pairsSize(pairs))
 		}
 		return held.Add(pairsSize(page.KVs))
-	})
-	if err != nil {
-		return err
+	}
+	for _, source := range sources {
+		if err := read.pages(ctx, source, revision, add); err != nil {
+			return kv.RangeReply{}, err
+		}
 	}
 	whole := op.Arrange(pairs)
 	whole.Count = count
-	held.Release() // the caller counts what it keeps
-	return yield(whole, revision)
+	return whole, nil
 }
 
 // best leaves out pairs that an answer with a limit will not have, once there are twice as

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -22,14 +21,16 @@ const (
 type shardScan struct {
 	pager    pager
 	revision int64
-	rest     []byte        // the first key that is not in pairs or merged; nil: there is none
+	rest     *kv.Interval  // the keys that are not in pairs or merged; nil: there are none
 	pairs    []kv.KV       // received and not yet merged
-	next     chan scanPage // the page that begins at rest
+	more     bool          // rest is known to have a key
+	next     chan scanPage // the first page of rest
 }
 
 type scanPage struct {
 	pairs []kv.KV
-	rest  []byte
+	rest  *kv.Interval
+	more  bool // rest is known to have a key
 	err   error
 }
 
@@ -46,20 +47,25 @@ type tableMerge struct {
 	turns     chan struct{}
 }
 
-// merge yields pages in key order. The last has no pairs, and carries Count and More.
-// If at is nil, it reads at the present revisions.
-func (t *Table) merge(ctx context.Context, op kv.Range, at shardRevisions, yield func(kv.RangeReply) error) (err error) {
-	if len(op.Key) == 0 { // it would count as the end of each shard's scan
-		return refusedBy(kv.CodeEmptyKey)
+// scanRevisions returns the revisions at which to read across routes: a cursor's, or if that is nil, the present ones.
+func (t *Table) scanRevisions(ctx context.Context, op kv.Range, given tableCursor) (shardRevisions, error) {
+	if err := t.checkScan(op); err != nil {
+		return nil, err
 	}
-	if at == nil {
-		if at, err = t.revisions(func(c *Client) (int64, error) { return c.settledRevision(ctx, op.Interval) }); err != nil {
-			return err
+	return t.revisions(func(c *Client) (int64, error) {
+		if given != nil {
+			return given.revisionOf(ctx, c)
 		}
-	}
+		return c.settledRevision(ctx, op.Interval)
+	})
+}
+
+// merge yields pages in key order, which may descend from protocol version 4 on. The last has no
+// pairs, and carries Count and More.
+func (t *Table) merge(ctx context.Context, op kv.Range, at shardRevisions, yield func(kv.RangeReply) error) error {
 	var scans []*shardScan
 	for n, revision := range at {
-		scans = append(scans, &shardScan{pager: pager{c: t.home.shardClient(t, n, withHeader)}, revision: revision, rest: op.Key})
+		scans = append(scans, &shardScan{pager: pager{c: t.home.shardClient(t, n, withHeader)}, revision: revision, rest: &op.Interval})
 	}
 	return t.mergeScans(ctx, op, scans, yield)
 }
@@ -85,6 +91,13 @@ func (t *Table) mergeScans(ctx context.Context, op kv.Range, scans []*shardScan,
 		if sent, err = m.yieldPairs(reading, yield); err != nil {
 			return cmp.Or(ctx.Err(), err)
 		}
+	}
+	if omitsCount(op) {
+		more, err := m.hasMore(reading)
+		if err != nil {
+			return cmp.Or(ctx.Err(), err)
+		}
+		return yield(kv.RangeReply{More: more})
 	}
 	stop()
 	unread, err := m.countRest(ctx)
@@ -125,10 +138,21 @@ func (m *tableMerge) yieldPairs(ctx context.Context, yield func(kv.RangeReply) e
 	}
 }
 
+// hasMore reports whether a key follows those that were yielded.
+func (m *tableMerge) hasMore(ctx context.Context) (bool, error) {
+	if slices.ContainsFunc(m.scans, func(s *shardScan) bool { return len(s.pairs) > 0 || s.more }) {
+		return true, nil
+	}
+	empty := m.scans // their rest may have only deleted keys
+	m.scans = nil
+	err := m.refill(ctx, empty)
+	return len(m.scans) > 0, err
+}
+
 // moveBack puts the first scan where it belongs among the others.
 func (m *tableMerge) moveBack() {
-	s := m.scans[0]
-	i, _ := slices.BinarySearchFunc(m.scans[1:], s, func(a, b *shardScan) int { return byKey(a.pairs[0], b.pairs[0]) })
+	s, order := m.scans[0], keyOrder(m.op.Descending)
+	i, _ := slices.BinarySearchFunc(m.scans[1:], s, func(a, b *shardScan) int { return order.compare(a.pairs[0].Key, b.pairs[0].Key) })
 	copy(m.scans, m.scans[1:i+1])
 	m.scans[i] = s
 }
@@ -150,8 +174,8 @@ func (m *tableMerge) refill(ctx context.Context, empty []*shardScan) error {
 		case page.err != nil:
 			return page.err
 		default:
-			s.pairs, s.rest, m.received = page.pairs, page.rest, m.received+int64(len(page.pairs))
-			if m.op.Limit <= 0 || int64(len(s.pairs)) < m.op.Limit { // otherwise these pairs suffice
+			s.pairs, s.rest, s.more, m.received = page.pairs, page.rest, page.more, m.received+int64(len(page.pairs))
+			if m.op.Limit <= 0 || int64(len(s.pairs)) < m.op.Limit || !s.more { // otherwise these pairs suffice
 				m.request(ctx, s)
 			}
 			if len(s.pairs) == 0 {
@@ -170,7 +194,8 @@ func (m *tableMerge) request(ctx context.Context, s *shardScan) {
 	if s.rest == nil {
 		return
 	}
-	op := kv.Range{Interval: kv.Interval{Key: s.rest, End: m.op.End}, Revision: s.revision, Limit: m.op.Limit, KeysOnly: m.op.KeysOnly, Part: true}
+	op := kv.Range{Interval: *s.rest, Revision: s.revision, Limit: m.op.Limit, KeysOnly: m.op.KeysOnly, Part: true,
+		Descending: m.op.Descending, NoCount: m.op.NoCount || m.op.Descending}
 	later, next := s.next != nil, make(chan scanPage, 1)
 	s.next = next
 	go func() {
@@ -191,11 +216,14 @@ func (m *tableMerge) read(ctx context.Context, p *pager, op kv.Range, later bool
 		op.Limit = fit
 	}
 	reply, _, err := p.readRange(ctx, op, false, later && !small)
-	page := scanPage{reply.KVs, reply.Rest, err}
+	from := func(key []byte) *kv.Interval { return new(keyOrder(op.Descending).from(op.Interval, key)) }
+	page := scanPage{pairs: reply.KVs, more: reply.More, err: err}
 	if reply.More {
-		page.rest = reply.Next
+		page.rest = from(reply.Next)
+	} else if len(reply.Rest) > 0 {
+		page.rest = from(reply.Rest)
 	}
-	if page.rest = bytes.Clone(page.rest); !small || len(page.pairs) == 0 {
+	if !small || len(page.pairs) == 0 {
 		return page
 	}
 	size, kept := 0, 0
@@ -203,7 +231,7 @@ func (m *tableMerge) read(ctx context.Context, p *pager, op kv.Range, later bool
 		size += pairSize(&page.pairs[kept])
 	}
 	if m.pairBytes.Store(int64(size / kept)); kept < len(page.pairs) {
-		page.pairs, page.rest = detach(page.pairs[:kept]), bytes.Clone(page.pairs[kept].Key)
+		page.pairs, page.rest, page.more = detach(page.pairs[:kept]), from(page.pairs[kept].Key), true
 	}
 	return page
 }
@@ -218,7 +246,7 @@ func (m *tableMerge) countRest(ctx context.Context) (int64, error) {
 		if s.rest == nil {
 			continue
 		}
-		op := kv.Range{Interval: kv.Interval{Key: s.rest, End: m.op.End}, Revision: s.revision, CountOnly: true}
+		op := kv.Range{Interval: *s.rest, Revision: s.revision, CountOnly: true}
 		w := shardWalk{table: m.table, leaf: func(c *Client) error {
 			var keys int64 // count only if the shard does not split before the end
 			err := c.pages(ctx, op, op.Revision, func(page kv.RangeReply, _ int64) error {

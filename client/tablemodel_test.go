@@ -29,6 +29,7 @@ type model struct {
 	mu        sync.Mutex
 	calls     int                   // with an operation
 	arrive    func(keyspace string) // if not nil, precedes each such call, with mu held
+	answered  func(bytes int)       // if not nil, follows each read, with mu held
 	watches   map[string][]*conn.Call
 	keyspaces map[string]*modelRows
 	elapsed   int64 // milliseconds of agreed time
@@ -101,6 +102,9 @@ func (m *model) execute(key auth.PublicKey, keyspace []byte, k *conn.Call) conn.
 	call := machine.Call{Keyspace: keyspace, Principal: key, Protocol: m.protocol, Op: k.Op, Time: 1 + m.elapsed}
 	if k.Read {
 		result, version, _ := store.Read(rows, call)
+		if m.answered != nil {
+			m.answered(len(result))
+		}
 		return conn.Outcome{Result: result, Version: version, Read: true}
 	}
 	switch full := m.capacity > 0 && m.bytes("") >= m.capacity; {

@@ -15,7 +15,7 @@ import (
 // or 1 for the whole history.
 type TableWatchOptions struct {
 	WatchOptions
-	Cursor string // resume after the TableRevision that had it; overrides From
+	Cursor string // resume after the TableRevision, read or Snapshot that gave it; overrides From
 	// Progress also yields items without events: one at the start, and whenever changes
 	// to other keys advance the cursor, which keeps it ahead of compaction.
 	Progress bool
@@ -30,6 +30,7 @@ type TableRevision struct {
 
 // Watch is [Client.Watch] for a table. It reports each change once, and those of one
 // route in order, however often shards split. There is no order between shards.
+// After a compaction or a restore, it may end with [ErrStaleCursor].
 func (t *Table) Watch(ctx context.Context, keys kv.Interval, o TableWatchOptions) iter.Seq2[TableRevision, error] {
 	start, shards, startErr := t.watchStart(ctx, keys, o)
 	return func(yield func(TableRevision, error) bool) {
@@ -44,7 +45,7 @@ func (t *Table) Watch(ctx context.Context, keys kv.Interval, o TableWatchOptions
 			go w.follow(following, n, start.next(n.Place))
 		}
 		for r, cursor := (TableRevision{}), slices.Clone(start); ; {
-			if len(r.Events) > 0 || o.Progress {
+			if len(r.Events) > 0 || o.Progress || o.WatchOptions.Progress {
 				if r.Cursor = cursor.encode(t.layout.ID); !yield(r, nil) {
 					return
 				}
@@ -53,7 +54,7 @@ func (t *Table) Watch(ctx context.Context, keys kv.Interval, o TableWatchOptions
 			case change := <-w.changes:
 				r, cursor = TableRevision{Revision: change.Revision, Shard: change.node.number}, cursor.with(change.node.Place, change.Number+1)
 			case <-following.Done():
-				yield(TableRevision{}, cmp.Or(ctx.Err(), t.explain(ctx, context.Cause(following))))
+				yield(TableRevision{}, cmp.Or(ctx.Err(), t.explainPosition(ctx, context.Cause(following), true)))
 				return
 			}
 		}
@@ -84,10 +85,7 @@ func (w *tableWatch) follow(ctx context.Context, n *shardNode, from int64) {
 	selection.Received = held.Add
 	err := w.table.home.shardClient(w.table, n, withHeader).followInTurns(ctx, from, selection, w.turns, func(list []Revision, upTo int64) error {
 		defer held.Release()
-		if len(list) == 0 || list[len(list)-1].Number < upTo {
-			list = append(list, Revision{Number: upTo})
-		}
-		for _, r := range list {
+		for _, r := range withProgress(list, upTo) {
 			select {
 			case w.changes <- shardRevision{r, n}:
 			case <-ctx.Done():
@@ -111,7 +109,7 @@ func (w *tableWatch) follow(ctx context.Context, n *shardNode, from int64) {
 
 // watchStart returns the shards that hold the keys, and their first revisions to report.
 func (t *Table) watchStart(ctx context.Context, keys kv.Interval, o TableWatchOptions) (start tableCursor, shards []*shardNode, _ error) {
-	invalid := tableError(ErrTableArgument, "read the keys again and start a new watch", "the cursor is not from a watch of these keys in table %q", t.name)
+	invalid := t.foreignCursor()
 	given, single := newCursor(t.layout.Shards, o.From), t.layout.inOneRoute(keys)
 	switch {
 	case len(keys.Key) == 0 && len(keys.End) == 0:
@@ -131,7 +129,7 @@ func (t *Table) watchStart(ctx context.Context, keys kv.Interval, o TableWatchOp
 		switch {
 		case err != nil:
 			return now, err
-		case from <= 0 && o.Cursor != "":
+		case o.Cursor != "" && (from <= 0 || from > now.Revision+1): // it would skip the changes up to there
 			return now, invalid
 		case from <= 0:
 			from = now.Revision + 1

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -107,6 +108,9 @@ func (c *Client) followInTurns(ctx context.Context, from int64, s Selection, tur
 type WatchOptions struct {
 	From   int64 // first revision to report; 0 means the first after the call of Watch
 	PrevKV bool  // include each key's previous value in its events
+	// Progress also yields revisions without events: one at the start, and whenever other keys
+	// have changed. A watch that resumes after the newest stays ahead of compaction.
+	Progress bool
 }
 
 var errStopped = errors.New("the caller stopped the watch")
@@ -129,8 +133,14 @@ func (c *Client) Watch(ctx context.Context, keys kv.Interval, o WatchOptions) it
 	}
 	return func(yield func(Revision, error) bool) {
 		err := startErr
+		if err == nil && o.Progress && !yield(Revision{Number: o.From - 1}, nil) {
+			return
+		}
 		if err == nil {
-			err = c.FollowOf(ctx, o.From, Selection{Keys: keys, PrevKV: o.PrevKV}, func(list []Revision, _ int64) error {
+			err = c.FollowOf(ctx, o.From, Selection{Keys: keys, PrevKV: o.PrevKV}, func(list []Revision, upTo int64) error {
+				if o.Progress {
+					list = withProgress(list, upTo)
+				}
 				for _, r := range list {
 					if ctx.Err() != nil {
 						return ctx.Err()
@@ -142,10 +152,22 @@ func (c *Client) Watch(ctx context.Context, keys kv.Interval, o WatchOptions) it
 				return nil
 			})
 		}
+		if errors.Is(err, kv.CodeCompacted) {
+			cause, _ := advice.Split(err)
+			err = advice.Wrap(kv.CodeCompacted, "discard the keys, read them again, and watch from the revision after that of the answer", "%s", cause)
+		}
 		if err != errStopped {
 			yield(Revision{}, cmp.Or(ctx.Err(), err))
 		}
 	}
+}
+
+// withProgress makes a list end with the revision up to which it is complete.
+func withProgress(list []Revision, upTo int64) []Revision {
+	if len(list) == 0 || list[len(list)-1].Number < upTo {
+		return append(list, Revision{Number: upTo})
+	}
+	return list
 }
 
 // Follower calls yield with what happens from a revision on, in order, as it comes.

@@ -117,6 +117,9 @@ var txnStatuses = []struct {
 
 // status is the HTTP status of an error that is not a refusal of the gateway's own.
 func (x *v1) status(err error) int {
+	if errors.Is(err, client.ErrStaleCursor) && !errors.Is(err, client.ErrTableArgument) {
+		return http.StatusGone
+	}
 	for _, s := range txnStatuses {
 		if errors.Is(err, s.err) {
 			return s.status
@@ -131,6 +134,17 @@ var nextOver = map[kv.Code]string{
 	kv.CodeNoUser:      "send Authorization: TOKEN, as POST /v3/auth/authenticate gives it",
 	kv.CodeNotLoggedIn: "get another token from POST /v3/auth/authenticate",
 	kv.CodeCompacted:   "read the keys, and watch from the revision after that of the answer",
+}
+
+// relistAdvice is the next step if a read or a watch has lost its position, and otherwise empty.
+func relistAdvice(err error) string {
+	switch {
+	case errors.Is(err, client.ErrStaleCursor):
+		return "discard the keys, read them again with GET /v1/range, and start a new watch with that answer's cursor"
+	case errors.Is(err, kv.CodeCompacted), errors.Is(err, client.ErrRolledBack):
+		return nextOver[kv.CodeCompacted]
+	}
+	return ""
 }
 
 // fail tells an error: what happened, whether anything was done, and what to do next.
@@ -163,5 +177,5 @@ func (x *v1) fail(err error) {
 	if errors.As(err, new(otherLoginError)) && nextOver[refused] != "" {
 		next = "get a token from POST /v3/auth/authenticate at that keyspace's address, and send it in tokens"
 	}
-	tell(x.w, x.status(err), map[string]string{"error": text, "outcome": outcome, "next": next})
+	tell(x.w, x.status(err), map[string]string{"error": text, "outcome": outcome, "next": cmp.Or(relistAdvice(err), next)})
 }

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
@@ -39,10 +40,10 @@ func (g *Gateway) newV1() http.Handler {
 		"GET /v1/keys/{key...}":    {(*v1).get, "rev table"},
 		"PUT /v1/keys/{key...}":    {(*v1).put, "table"},
 		"DELETE /v1/keys/{key...}": {(*v1).del, "table"},
-		"GET /v1/range":            {(*v1).list, "prefix from to values rev limit table"},
+		"GET /v1/range":            {(*v1).list, "prefix from to values rev limit table count order cursor"},
 		"DELETE /v1/range":         {(*v1).delRange, "prefix from to table"},
 		"POST /v1/txn":             {(*v1).txn, "table"},
-		"GET /v1/watch":            {(*v1).watch, "prefix from to rev table"},
+		"GET /v1/watch":            {(*v1).watch, "prefix from to rev table cursor"},
 		"GET /v1/evidence":         {(*v1).evidence, ""},
 		"/v1/":                     {(*v1).none, ""},
 	} {
@@ -260,42 +261,6 @@ func (x *v1) deleted(reply kv.Reply, revision int64, err error) error {
 	return err
 }
 
-// list answers with at most one answer's pairs, and says where to go on.
-func (x *v1) list() error {
-	keys, err := x.keys()
-	if err != nil {
-		return err
-	}
-	op := kv.Range{Interval: keys, KeysOnly: x.r.URL.Query().Get("values") == "no"}
-	if op.Revision, err = x.number("rev"); err != nil {
-		return err
-	}
-	if op.Limit, err = x.number("limit"); err != nil {
-		return err
-	}
-	var reply kv.RangeReply
-	var revision int64
-	merged := 0 // replies that are held while others are awaited
-	if _, ok := x.store.(*client.Table); ok {
-		merged = 2
-	}
-	err = x.g.process.reads.run(x.r.Context(), merged, func() (err error) {
-		reply, revision, err = x.store.Range(x.r.Context(), op)
-		return err
-	})
-	if err == nil {
-		err = reserve(x.r.Context(), max(merged, 1)*pairsBytes(reply.KVs, decodedPairBytes))
-	}
-	if err != nil {
-		return err
-	}
-	x.w.Header().Set("Content-Type", "application/json")
-	out := v1Writer{to: x.w}
-	out.page(reply, revision, op.KeysOnly)
-	_ = out.flush() // fails only if the caller has gone
-	return nil
-}
-
 // watch sends what happens as server-sent events, whose identity is the revision: a
 // browser that was cut off goes on where it was.
 func (x *v1) watch() error {
@@ -307,8 +272,12 @@ func (x *v1) watch() error {
 	if err != nil {
 		return err
 	}
+	cursor, err := x.cursor()
+	if err != nil {
+		return err
+	}
 	if t, ok := x.store.(*client.Table); ok {
-		return x.watchTable(t, keys, next)
+		return x.watchTable(t, keys, next, cursor)
 	}
 	if id := x.r.Header.Get("Last-Event-ID"); id != "" {
 		last, err := strconv.ParseInt(id, 10, 64)
@@ -356,7 +325,12 @@ func (x *v1) endStream(err error) error {
 		return err
 	}
 	if err != nil && x.r.Context().Err() == nil {
-		reason, _ := json.Marshal(map[string]string{"error": status.Convert(err).Message()})
+		fields := map[string]string{"error": status.Convert(err).Message()}
+		if next := relistAdvice(err); next != "" {
+			cause, _ := advice.Split(err)
+			fields["error"], fields["next"] = advice.Join(cause, next), next
+		}
+		reason, _ := json.Marshal(fields)
 		fmt.Fprintf(x.w, "event: error\ndata: %s\n\n", reason)
 	}
 	return nil

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -57,12 +58,13 @@ func (x *v1) stillVouched(ctx context.Context) error {
 }
 
 // watchTable is watch with the table's cursor as the ID of events.
-func (x *v1) watchTable(t *client.Table, keys kv.Interval, from int64) error {
+func (x *v1) watchTable(t *client.Table, keys kv.Interval, from int64, cursor string) error {
 	defer x.g.tableWatches.Add(-1)
 	if x.g.tableWatches.Add(1) > maxTableWatches {
 		return &refusal{http.StatusTooManyRequests, fmt.Sprintf("a gateway serves at most %d watches of tables", maxTableWatches)}
 	}
-	o := client.TableWatchOptions{WatchOptions: client.WatchOptions{From: from}, Cursor: x.r.Header.Get("Last-Event-ID"), Progress: true}
+	cursor = cmp.Or(x.r.Header.Get("Last-Event-ID"), cursor) // a browser reconnects to the same URL
+	o := client.TableWatchOptions{WatchOptions: client.WatchOptions{From: from}, Cursor: cursor, Progress: true}
 	return x.endStream(x.g.untilShutdown(x.r.Context(), func(ctx context.Context) error {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)

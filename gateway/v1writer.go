@@ -7,6 +7,7 @@ import (
 	"io"
 	"unicode/utf8"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -83,17 +84,24 @@ func (w *v1Writer) pair(p *kv.KV, keysOnly bool) {
 	w.printf(`,"version":%d}`, p.Version)
 }
 
-func (w *v1Writer) page(reply kv.RangeReply, revision int64, keysOnly bool) {
-	w.printf(`{"count":%d`, reply.Count)
-	if reply.More {
-		w.text("next", reply.Next)
+func (w *v1Writer) page(page client.TablePage, op kv.Range) {
+	if op.NoCount {
+		w.printf(`{"count":null`)
+	} else {
+		w.printf(`{"count":%d`, page.Count)
+	}
+	if page.More {
+		w.text("next", page.Next)
+	}
+	if page.Cursor != "" {
+		w.text("cursor", []byte(page.Cursor))
 	}
 	w.printf(`,"pairs":[`)
-	for i := range reply.KVs {
+	for i := range page.KVs {
 		w.separate(i)
-		w.pair(&reply.KVs[i], keysOnly)
+		w.pair(&page.KVs[i], op.KeysOnly)
 	}
-	w.printf(`],"revision":%d}`+"\n", revision)
+	w.printf(`],"revision":%d}`+"\n", page.Revision)
 }
 
 func (w *v1Writer) event(e *kv.Event) {

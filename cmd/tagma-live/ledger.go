@@ -84,7 +84,7 @@ func (l *ledger) read(ctx context.Context, from []int) (b balance, err error) {
 		row := from[writer]
 		end := ledgerKey(writer, row+len(told))
 		for next := ledgerKey(writer, row); len(told) > 0; {
-			reply, _, err := l.c.Range(ctx, kv.Range{Interval: kv.Interval{Key: next, End: end}, Limit: 2000})
+			reply, _, err := l.c.Range(ctx, kv.Range{Interval: kv.Interval{Key: next, End: end}, Limit: 2000, NoCount: true})
 			if err != nil && sleep(ctx, time.Second) {
 				continue
 			} else if err != nil {

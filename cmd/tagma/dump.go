@@ -18,7 +18,7 @@ import (
 func (a *app) dumpCmd() *cobra.Command {
 	var prefix string
 	var revision int64
-	var consistent bool
+	var consistent, printCursor bool
 	cmd := &cobra.Command{
 		Use:   "dump",
 		Short: "Export all key-value pairs as JSON lines",
@@ -48,9 +48,12 @@ copied, so the cluster setting table-history must be longer than that takes.`,
 			if revision < 0 {
 				return usage("give 0 or a positive number", "--rev must not be negative")
 			}
+			if printCursor && (a.table == "" || revision != 0) {
+				return usage("see `tagma dump --help`", "--print-cursor needs --table, and excludes --rev")
+			}
 			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
-				if t, ok := s.(*client.Table); ok && consistent && revision == 0 {
-					return a.dumpTable(cmd.Context(), c, t, i)
+				if t, ok := s.(*client.Table); ok && revision == 0 {
+					return a.dumpTable(cmd.Context(), c, t, i, consistent, printCursor)
 				}
 				return a.dump(cmd.Context(), c, s, kv.Range{Interval: i, Revision: revision})
 			})
@@ -60,6 +63,7 @@ copied, so the cluster setting table-history must be longer than that takes.`,
 	cmd.Flags().StringVar(&prefix, "prefix", "", "only keys with this `prefix`")
 	cmd.Flags().Int64Var(&revision, "rev", 0, "read at this `revision` (0: latest)")
 	cmd.Flags().BoolVar(&consistent, "consistent", false, "with --table, read all shards as of one moment")
+	cmd.Flags().BoolVar(&printCursor, "print-cursor", false, "with --table, print a cursor for tagma watch to standard error")
 	return cmd
 }
 

@@ -21,18 +21,28 @@ const minSnapshotTimeout = 15 * time.Second
 // pagesFunc is Snapshot.Pages.
 type pagesFunc func(ctx context.Context, op kv.Range, yield func(kv.RangeReply, int64) error) error
 
-// dumpTable writes some keys of a table as of one moment.
-func (a *app) dumpTable(ctx context.Context, c *client.Client, t *client.Table, keys kv.Interval) error {
-	if _, across := t.Route(keys); across == nil { // one shard has them, so nothing needs to pause
+// dumpTable writes some keys of a table, as of one moment if consistent is set.
+func (a *app) dumpTable(ctx context.Context, c *client.Client, t *client.Table, keys kv.Interval, consistent, printCursor bool) error {
+	var cursor string
+	pages := func(ctx context.Context, op kv.Range, yield func(kv.RangeReply, int64) error) (err error) {
+		cursor, err = t.List(ctx, op, "", yield)
+		return err
+	}
+	if _, across := t.Route(keys); consistent && across != nil { // within a route, nothing needs to pause
+		finding, stop := context.WithTimeout(ctx, max(a.timeout, minSnapshotTimeout))
+		defer stop()
+		snapshot, err := t.Snapshot(finding)
+		if err != nil {
+			return cmp.Or(admin.Interrupted(ctx), err)
+		}
+		pages, cursor = snapshot.Pages, snapshot.Cursor()
+	} else if !printCursor {
 		return a.dump(ctx, c, t, kv.Range{Interval: keys})
 	}
-	finding, stop := context.WithTimeout(ctx, max(a.timeout, minSnapshotTimeout))
-	defer stop()
-	snapshot, err := t.Snapshot(finding)
-	if err != nil {
-		return cmp.Or(admin.Interrupted(ctx), err)
+	if err := a.dumpSnapshot(ctx, pages, keys); err != nil || !printCursor {
+		return err
 	}
-	return a.dumpSnapshot(ctx, snapshot.Pages, keys)
+	return printLine(a.err, "cursor: %s", cursor)
 }
 
 // dumpSnapshot reads the snapshot as fast as it can, because the replicas keep no revision for a reader.
@@ -46,7 +56,7 @@ func (a *app) dumpSnapshot(ctx context.Context, pages pagesFunc, keys kv.Interva
 		out, bar, count := bufio.NewWriterSize(w, 1<<16), newProgress(progressOut, "key", 0), 0
 		defer bar.end()
 		write := pageWriter(out)
-		err := pages(ctx, kv.Range{Interval: keys}, func(page kv.RangeReply, revision int64) error {
+		err := pages(ctx, kv.Range{Interval: keys, NoCount: true}, func(page kv.RangeReply, revision int64) error {
 			count += len(page.KVs)
 			bar.add(int64(count), 0)
 			return write(page, revision)

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
@@ -10,13 +12,15 @@ import (
 func (a *app) getCmd() *cobra.Command {
 	var flags getFlags
 	var proofs verifiedFlags
-	var hex bool
+	var hex, noCount bool
+	var cursor string
 	cmd := &cobra.Command{
 		Use:   "get KEY [END]",
 		Short: "Read a key or a range of keys",
 		Long: `Get reads a key, the range [KEY, END) or all keys with a prefix. It prints each key
 and value on separate lines, and nothing for a missing key. Results larger than
-2 MiB are paginated automatically, at one revision.
+2 MiB are paginated automatically, at one revision. For a table, -w json also
+prints a cursor, from which tagma watch --cursor goes on without a gap.
 
 With --verified, one replica answers from its last stable checkpoint and proves the
 result. That works without a quorum, but may miss the last few seconds of writes,
@@ -39,21 +43,21 @@ also reveals neighbouring keys and the hashes of their values.`,
 			if err := proofs.check(cmd.Flags()); err != nil {
 				return err
 			}
+			if noCount && (a.format != "json" || op.CountOnly || proofs.verified) {
+				return usage("see `tagma get --help`", "--no-count needs -w json, and excludes --count-only and --verified")
+			}
+			if cursor != "" && (a.table == "" || op.Revision != 0 || proofs.verified) {
+				return usage("see `tagma get --help`", "--cursor needs --table, and excludes --rev and --verified")
+			}
 			return a.with(func(c *client.Client) error {
 				p := a.printer(c.Config().Cluster)
 				p.valueOnly, p.countOnly, p.hex = flags.valueOnly, flags.countOnly, hex
 				if proofs.verified {
 					return blameInterruption(cmd.Context(), a.getVerified(cmd.Context(), c, op, proofs, p))
 				}
-				s, err := a.openStore(cmd.Context(), c)
-				if err != nil {
-					return err
-				}
-				var whole wholeRange
-				if err := s.Pages(cmd.Context(), op, whole.add); err != nil {
-					return err
-				}
-				return p.answer(whole.reply, whole.revision)
+				unprinted := a.format == "simple" && len(op.End) > 0
+				op.NoCount = !op.CountOnly && (noCount || unprinted)
+				return a.getPages(cmd.Context(), c, op, cursor, p)
 			})
 		},
 	}
@@ -61,7 +65,40 @@ also reveals neighbouring keys and the hashes of their values.`,
 	flags.bind(cmd.Flags())
 	proofs.bind(cmd.Flags())
 	cmd.Flags().BoolVar(&hex, "hex", false, "print keys and values as hexadecimal escapes (with -w simple)")
+	cmd.Flags().BoolVar(&noCount, "no-count", false, "with -w json, leave out the count, for which all keys beyond --limit are scanned")
+	cmd.Flags().StringVar(&cursor, "cursor", "", "with --table, read the keys as they were at this `cursor`")
 	return cmd
+}
+
+// jsonTableRange is the answer of a table.
+type jsonTableRange struct {
+	jsonRange
+	Cursor string `json:"cursor"`
+}
+
+// getPages reads a range from a quorum, and prints it.
+func (a *app) getPages(ctx context.Context, c *client.Client, op kv.Range, cursor string, p *printer) error {
+	s, err := a.openStore(ctx, c)
+	if err != nil {
+		return err
+	}
+	var whole wholeRange
+	if t, ok := s.(*client.Table); ok {
+		cursor, err = t.List(ctx, op, cursor, whole.add)
+	} else {
+		err = s.Pages(ctx, op, whole.add)
+	}
+	if err != nil {
+		return explainCursor(err)
+	}
+	r := whole.reply
+	if op.NoCount {
+		r.Count = 0 // an older cluster has counted anyway
+	}
+	if cursor == "" || p.format != "json" {
+		return p.answer(r, whole.revision)
+	}
+	return writeJSON(p.out, jsonTableRange{jsonRange{&jsonHeader{p.cluster, whole.revision}, jsonPairs(r.KVs), r.More, r.Count}, cursor})
 }
 
 // wholeRange joins the pages of a range.

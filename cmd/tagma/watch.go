@@ -2,9 +2,11 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/spf13/cobra"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -15,7 +17,7 @@ import (
 )
 
 func (a *app) watchCmd() *cobra.Command {
-	var prefix, fromKey, prev bool
+	var prefix, fromKey, prev, progress bool
 	var from int64
 	var cursor string
 	var run []string // for each change
@@ -25,7 +27,11 @@ func (a *app) watchCmd() *cobra.Command {
 		Long: `Watch prints each event exactly once, starting now or at --rev: PUT or DELETE, the
 key and the value, on separate lines. If a command is given, it runs for each event
 with the environment variables ETCD_WATCH_REVISION, ETCD_WATCH_EVENT_TYPE,
-ETCD_WATCH_KEY and ETCD_WATCH_VALUE. The last three are quoted.`,
+ETCD_WATCH_KEY and ETCD_WATCH_VALUE. The last three are quoted.
+
+With --progress-notify it also prints its position at the start, and every second
+in which that has advanced: a revision, or for a table a cursor. Resume from the
+newest, because the position of a quiet key's last event may have been compacted.`,
 		Example: `  tagma watch greeting
   tagma watch --prefix users/ --rev 42 --prev-kv
   tagma watch --prefix '' -w json
@@ -47,15 +53,13 @@ ETCD_WATCH_KEY and ETCD_WATCH_VALUE. The last three are quoted.`,
 			}
 			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
 				ctx := cmd.Context()
-				for r, err := range watchStore(ctx, c, s, keys, client.TableWatchOptions{WatchOptions: client.WatchOptions{From: from, PrevKV: prev}, Cursor: cursor}) {
+				o := client.TableWatchOptions{WatchOptions: client.WatchOptions{From: from, PrevKV: prev, Progress: progress}, Cursor: cursor}
+				for r, err := range watchPaced(ctx, c, s, keys, o) {
 					if err == nil {
 						err = a.events(ctx, c, r, run)
 					}
-					if errors.Is(err, kv.CodeCompacted) {
-						return advice.Wrap(err, "read the keys, and watch from that answer's revision on", "the next revision to watch has been compacted")
-					}
 					if err != nil && ctx.Err() == nil {
-						return err
+						return explainWatchEnd(err)
 					}
 				}
 				return nil // Ctrl-C is how it ends
@@ -68,8 +72,33 @@ ETCD_WATCH_KEY and ETCD_WATCH_VALUE. The last three are quoted.`,
 	f.BoolVar(&fromKey, "from-key", false, "all keys greater than or equal to KEY")
 	f.BoolVar(&prev, "prev-kv", false, "also print the previous key-value pair")
 	f.Int64Var(&from, "rev", 0, "start at this `revision` (0: the next one)")
-	f.StringVar(&cursor, "cursor", "", "with --table, resume after the event whose -w json output had this `cursor`")
+	f.StringVar(&cursor, "cursor", "", "with --table, resume after the event or get whose -w json output had this `cursor`")
+	f.BoolVar(&progress, "progress-notify", false, "also print the position from which to resume")
 	return cmd
+}
+
+func watchPaced(ctx context.Context, c *client.Client, s store, keys kv.Interval, o client.TableWatchOptions) watchItems {
+	watch := func(ctx context.Context) watchItems { return watchStore(ctx, c, s, keys, o) }
+	if o.WatchOptions.Progress {
+		return paceProgress(ctx, watch)
+	}
+	return watch(ctx)
+}
+
+func explainWatchEnd(err error) error {
+	if errors.Is(err, kv.CodeCompacted) && !errors.Is(err, client.ErrStaleCursor) {
+		return advice.Wrap(err, "read the keys again with get -w json, and add 1 to its revision for --rev", "the next revision to watch has been compacted")
+	}
+	return explainCursor(err)
+}
+
+// explainCursor words the advice for a stale cursor for the command line.
+func explainCursor(err error) error {
+	if !errors.Is(err, client.ErrStaleCursor) {
+		return err
+	}
+	cause, _ := advice.Split(err)
+	return advice.Wrap(err, "discard the keys, read them again with get -w json, and pass its new cursor to --cursor", "%s", cause)
 }
 
 type jsonEvent struct {
@@ -90,10 +119,14 @@ type jsonTableEvents struct {
 }
 
 // events prints the events of a revision, and runs a command for each, if there is one.
+// Without events it prints the watch's position.
 func (a *app) events(ctx context.Context, c *client.Client, r client.TableRevision, run []string) error {
-	var list []jsonEvent
+	list := []jsonEvent{}
 	var text bytes.Buffer
 	p := printer{out: &text, terminal: isTerminal(a.out)}
+	if len(r.Events) == 0 {
+		fmt.Fprintln(&text, "progress notify:", cmp.Or(r.Cursor, strconv.FormatInt(r.Number, 10)))
+	}
 	for _, e := range r.Events {
 		one := jsonEvent{KV: jsonPair(&e.KV)}
 		if e.Deleted {
@@ -111,7 +144,7 @@ func (a *app) events(ctx context.Context, c *client.Client, r client.TableRevisi
 	var err error
 	if out := (jsonEvents{a.header(c, r.Number), list}); r.Cursor != "" && a.format == "json" {
 		err = writeJSON(a.out, jsonTableEvents{out, r.Shard, r.Cursor})
-	} else if a.format == "simple" {
+	} else if a.format == "simple" || len(list) == 0 && a.format != "json" {
 		_, err = text.WriteTo(a.out)
 	} else {
 		err = a.tell(&out, "")

@@ -107,7 +107,7 @@ func (c *connection) keys(r *http.Request) (keyPage, error) {
 	if err != nil {
 		return keyPage{}, err
 	}
-	op := kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, Limit: keysPerPage, KeysOnly: true, Part: true}
+	op := kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, Limit: keysPerPage, KeysOnly: true, Part: true, NoCount: true}
 	if prefix := r.FormValue("prefix"); prefix != "" {
 		op.Interval = kv.Prefix([]byte(prefix))
 	}

@@ -1,0 +1,184 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+)
+
+// list joins the pages of Table.List.
+func (m *model) list(table *Table, op kv.Range, cursor string) (whole TablePage, err error) {
+	whole.Cursor, err = table.List(m.t.Context(), op, cursor, func(page kv.RangeReply, _ int64) error {
+		whole.KVs, whole.Count, whole.More = append(whole.KVs, page.KVs...), whole.Count+page.Count, page.More
+		return nil
+	})
+	return whole, err
+}
+
+// cursorReads return keys and their cursor. They call meanwhile once, after the cursor is fixed.
+var cursorReads = map[string]func(m *model, op kv.Range, meanwhile func()) (TablePage, error){
+	"list": func(m *model, op kv.Range, meanwhile func()) (TablePage, error) {
+		defer meanwhile()
+		return m.list(m.reopen(), op, "")
+	},
+	"snapshot": func(m *model, op kv.Range, meanwhile func()) (TablePage, error) {
+		s, err := m.reopen().Snapshot(m.t.Context())
+		m.must(err)
+		meanwhile()
+		return m.list(m.reopen(), op, s.Cursor())
+	},
+	"pages": func(m *model, op kv.Range, meanwhile func()) (TablePage, error) {
+		op.Limit = 5
+		page, err := m.reopen().Page(m.t.Context(), op, "")
+		for meanwhile(); err == nil && page.More; {
+			earlier := page.KVs
+			op.Interval = keyOrder(op.Descending).from(op.Interval, page.Next)
+			page, err = m.reopen().Page(m.t.Context(), op, page.Cursor)
+			page.KVs = append(earlier, page.KVs...)
+		}
+		return page, err
+	},
+}
+
+func TestWatchGoesOnFromARead(t *testing.T) {
+	for name, read := range cursorReads {
+		for variant := range 16 {
+			synctest.Test(t, func(t *testing.T) {
+				m := newModel(t, []int{protocol.Newest, protocol.V3}[variant/8])
+				table := m.create(byFirstPart)
+				keys, op := m.fill(table, 12, 1), kv.Range{Interval: allKeys, Descending: variant&1 != 0, NoCount: variant&2 != 0}
+				if variant&4 != 0 {
+					keys, op.Interval = keys[11:], kv.Prefix([]byte("0011/"))
+				} else if op.Descending {
+					slices.Reverse(keys)
+				}
+				m.splitAll(1)
+				page, err := read(m, op, func() {
+					m.fill(table, 12, 1)
+					m.splitAll(1)
+				})
+				if err != nil || !slices.Equal(keysOf(page.KVs), keys) || slices.ContainsFunc(page.KVs, func(p kv.KV) bool { return p.Version != 1 }) {
+					t.Fatalf("%s %d finds %+v, %v", name, variant, page, err)
+				}
+				want := map[string][]int{}
+				for _, key := range keys {
+					want[key] = []int{2}
+				}
+				if got := changesIn(m.watched(m.reopen(), op.Interval, TableWatchOptions{Cursor: page.Cursor}, func() {})); got != fmt.Sprint(want) {
+					t.Errorf("%s %d: the watch from %s sees %s", name, variant, page.Cursor, got)
+				}
+			})
+		}
+	}
+}
+
+func TestLostPositionsAreStaleCursors(t *testing.T) {
+	for name, lose := range map[string]func(m *model, table *Table, backups []map[string]*modelRows){
+		"compaction":     func(m *model, table *Table, _ []map[string]*modelRows) { m.must(table.Compact(m.t.Context(), 0)) },
+		"undone split":   func(m *model, _ *Table, backups []map[string]*modelRows) { m.keyspaces = backups[0] },
+		"undone changes": func(m *model, _ *Table, backups []map[string]*modelRows) { m.keyspaces = backups[1] },
+	} {
+		for _, keys := range []kv.Interval{allKeys, kv.Prefix([]byte("0000/"))} {
+			synctest.Test(t, func(t *testing.T) {
+				m, op := newModel(t, protocol.Newest), kv.Range{Interval: keys}
+				table := m.create(byFirstPart)
+				backups := []map[string]*modelRows{m.backup()}
+				m.splitAll(1)
+				backups = append(backups, m.backup())
+				m.fill(table, 4, 1)
+				before, err := m.list(table, op, "")
+				m.must(err)
+				m.fill(table, 4, 1)
+				m.fill(table, 4, 1)
+				lose(m, table, backups)
+				var errs [3]error
+				_, errs[0] = m.list(table, op, before.Cursor)
+				_, errs[1] = table.Page(t.Context(), op, before.Cursor)
+				for _, err := range table.Watch(t.Context(), keys, TableWatchOptions{Cursor: before.Cursor}) {
+					errs[2] = err
+				}
+				for call, err := range errs {
+					if !errors.Is(err, ErrStaleCursor) || errors.Is(err, kv.CodeCompacted) != (name == "compaction") {
+						t.Errorf("%s: call %d for %q ends with %v", name, call, keys, err)
+					}
+				}
+				_, err = m.list(table, op, "")
+				m.must(err)
+			})
+		}
+	}
+}
+
+// countedRows counts the rows that scans pass.
+type countedRows struct {
+	machine.Rows
+	passed *int
+}
+
+func (r countedRows) Scan(lo, hi []byte, yield func(key, value []byte) bool) {
+	r.Rows.Scan(lo, hi, func(key, value []byte) bool { *r.passed++; return yield(key, value) })
+}
+
+func (r countedRows) ScanBack(lo, hi []byte, yield func(key, value []byte) bool) {
+	r.Rows.ScanBack(lo, hi, func(key, value []byte) bool { *r.passed++; return yield(key, value) })
+}
+
+// longTable has keys so long that a few hundred take several parts. Those in the middle are deleted.
+func (m *model) longTable(layout TableLayout) (table *Table, keys []string) {
+	table = m.create(TableOptions{TableLayout: layout})
+	for i := range 700 {
+		keys = append(keys, fmt.Sprintf("q/%04d%8000s", i, ""))
+		_, _, err := table.Put(m.t.Context(), kv.Put{Key: []byte(keys[i])})
+		m.must(err)
+	}
+	_, _, err := table.Delete(m.t.Context(), kv.DeleteRange{Interval: kv.Interval{Key: []byte(keys[150]), End: []byte(keys[550])}})
+	m.must(err)
+	return table, slices.Delete(keys, 150, 550)
+}
+
+func TestLimitedReadsInBothDirections(t *testing.T) {
+	for _, layout := range []TableLayout{{Shards: 1, RouteSeparator: "/"}, {Shards: 1}, {Shards: 2}} {
+		m, passed := newModel(t, protocol.V3), 0
+		table, keys := m.longTable(layout)
+		for _, rows := range m.keyspaces {
+			rows.Rows = countedRows{rows.Rows, &passed}
+		}
+		for variant := range 8 {
+			m.protocol = []int{protocol.V3, protocol.Newest}[variant/4]
+			for _, limit := range []int{3, 150, 300} {
+				op := kv.Range{Interval: kv.Prefix([]byte("q/")), Limit: int64(limit), Descending: variant&1 != 0, NoCount: variant&2 != 0}
+				passed = 0
+				got, err := m.list(table, op, "")
+				if err != nil || !slices.Equal(keysOf(got.KVs), keys[:limit]) || got.More != (limit < 300) || !op.NoCount && got.Count != 300 {
+					t.Fatalf("%+v, version %d, %+v: %d of %d keys, more: %t, %v", layout, m.protocol, op, len(got.KVs), got.Count, got.More, err)
+				}
+				if limit > 3 {
+					continue
+				}
+				page, _, err := table.Range(t.Context(), op)
+				if err != nil || !slices.Equal(keysOf(page.KVs), keys[:3]) || string(page.Next) != keys[3] || variant >= 6 && passed > 12*layout.Shards {
+					t.Errorf("%+v, version %d, %+v: a page of %d keys after %d rows, %v", layout, m.protocol, op, len(page.KVs), passed, err)
+				}
+			}
+			slices.Reverse(keys)
+		}
+	}
+}
+
+func TestCountedLastKeysLeaveOtherValuesUnread(t *testing.T) {
+	received, source := 0, newModel(t, protocol.Newest)
+	table, keys := source.longTable(TableLayout{Shards: 1, RouteSeparator: "/"})
+	source.answered = func(bytes int) { received += bytes }
+	for _, interval := range []kv.Interval{kv.Prefix([]byte("q/")), allKeys} {
+		source.expectScan(table, kv.Range{Interval: interval, Descending: true, Limit: 1}, keys[299:], 300, func() {})
+	}
+	if received > 50*len(keys[0]) {
+		t.Errorf("two reads of the last key have received %d bytes", received)
+	}
+}
