@@ -29,16 +29,17 @@ func (c *Client) readLightly(ctx context.Context, op kv.Op, k *conn.Call) (resul
 
 // scanShard is Execute for a kv.Range or kv.Barrier that goes to every shard of a table. See kv.Scan.
 func (c *Client) scanShard(ctx context.Context, op kv.Op) (kv.Result, error) {
-	_, short := op.(kv.Barrier)
-	scan := func(ticket int64) (kv.Result, error) {
-		return c.readLightly(ctx, kv.Scan{Op: op, Ticket: ticket}, &conn.Call{Read: true, Exact: true, Short: short})
-	}
-	result, err := scan(0)
+	result, err := c.scanOnce(ctx, kv.Scan{Op: op})
 	if locked, ok := result.Reply.(kv.ScanReply); ok {
-		result, err = scan(locked.Ticket)
+		result, err = c.scanOnce(ctx, kv.Scan{Op: op, Ticket: locked.Ticket})
 	}
 	if errors.Is(err, kv.CodeMalformed) {
 		return c.Execute(ctx, op)
 	}
 	return result, err
+}
+
+func (c *Client) scanOnce(ctx context.Context, op kv.Scan) (kv.Result, error) {
+	_, short := op.Op.(kv.Barrier)
+	return c.readLightly(ctx, op, &conn.Call{Read: true, Exact: true, Short: short})
 }

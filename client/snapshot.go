@@ -52,7 +52,10 @@ func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
 	var denied error
 	for retry := newBackoff(ctx, t.home); ; {
 		var rest time.Duration
-		revisions, err := t.idleRevisions(ctx)
+		revisions, err := t.unlockedRevisions(ctx)
+		if errors.Is(err, kv.CodeMalformed) || revisions == nil && err == nil && denied != nil {
+			revisions, err = t.idleRevisions(ctx)
+		}
 		if revisions == nil && err == nil && denied == nil {
 			if revisions, rest, err = t.pausedRevisions(ctx); errors.Is(err, ErrDenied) {
 				denied, err = err, nil
@@ -81,6 +84,24 @@ func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
 // then, so the second round has waited for it [I21].
 func (t *Table) stableRevisions(ctx context.Context) (shardRevisions, error) {
 	return t.readTwice(func(c *Client) (int64, error) { return c.barrier(ctx, allKeys) })
+}
+
+var errLocked = errors.New("the shard has a write lock")
+
+// unlockedRevisions is stableRevisions, but returns nil where that would wait, and so spends none of
+// the time for which readers may stop writers. Before protocol version 4 it fails with kv.CodeMalformed.
+func (t *Table) unlockedRevisions(ctx context.Context) (shardRevisions, error) {
+	revisions, err := t.readTwice(func(c *Client) (int64, error) {
+		result, err := c.scanOnce(ctx, kv.Scan{Op: kv.Barrier{Keys: allKeys}})
+		if _, locked := result.Reply.(kv.ScanReply); locked {
+			return 0, errLocked
+		}
+		return result.Revision, err
+	})
+	if errors.Is(err, errLocked) {
+		return nil, nil
+	}
+	return revisions, err
 }
 
 // idleRevisions is stableRevisions, but does not wait for the locks of a table that is changing anyway.

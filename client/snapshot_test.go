@@ -164,3 +164,48 @@ func TestSnapshotDoesNotTrustItsPause(t *testing.T) {
 		}
 	})
 }
+
+// lockedTable has two shards that never change, and always have a write lock that is newer than the
+// ticket 1. It counts the reads that would reserve a range outside a drain.
+func (s *script) lockedTable() (_ *Table, reservations *int) {
+	reservations, draining := new(int), false
+	s.answer = func(_ string, op kv.Op) (kv.Reply, error) {
+		draining = !op.(kv.Pause).Resume
+		return kv.PauseReply{Paused: draining, Millis: 2000}, nil
+	}
+	c := standIn(s.t, firstKey, func(keyspace []byte, k *conn.Call) conn.Outcome {
+		op, _ := kv.DecodeOp(k.Op)
+		in, _ := op.(kv.InShard)
+		switch op := in.Op.(type) {
+		case kv.Scan:
+			if op.Ticket != 1 {
+				return conn.Outcome{Result: kv.Result{Revision: 1, Reply: kv.ScanReply{Ticket: 1}}.Encode()}
+			}
+		case kv.Barrier, kv.Range:
+			if read, _ := op.(kv.Range); read.Revision == 0 && !draining {
+				*reservations++
+			}
+		}
+		return s.call(keyspace, k)
+	})
+	table, err := c.CreateTable(s.t.Context(), "t", TableOptions{TableLayout: TableLayout{Shards: 2}})
+	s.must(err)
+	return table, reservations
+}
+
+func TestScansAndSnapshotsReserveNothing(t *testing.T) {
+	scripted(t, func(s *script) {
+		table, reservations := s.lockedTable()
+		for _, op := range []kv.Range{{Interval: allKeys}, {Interval: allKeys, Descending: true, Limit: 1}} {
+			_, _, err := table.Range(s.t.Context(), op)
+			s.must(err)
+			s.must(table.Pages(s.t.Context(), op, func(kv.RangeReply, int64) error { return nil }))
+		}
+		if _, err := table.Snapshot(s.t.Context()); err != nil || len(s.sent) == 0 {
+			t.Errorf("I21: beside locks, a snapshot ends with %v after %q", err, s.sent)
+		}
+		if *reservations > 0 {
+			t.Errorf("%d reads would have stopped writers", *reservations)
+		}
+	})
+}
