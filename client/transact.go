@@ -139,9 +139,11 @@ func (x transaction) repeat(ctx context.Context, retry *backoff) ([]kv.TxnReply,
 			return nil, err
 		}
 		if waits && !x.unlocked && len(p.shares) > 1 {
-			x.turns.awaitCallers(ctx, p.shares)
+			if x.turns.awaitCallers(ctx, p.shares) {
+				x.turns.expectLocks()
+			}
 			if !x.turns.awaitKeyspaces(ctx, p.shares) {
-				return nil, gaveUp(refusedBy(kv.CodeConflict), max(retry.attempts, 1))
+				return nil, x.turns.explain(noTurn())
 			}
 		}
 		replies, err := p.try(ctx, retry.end)
@@ -226,6 +228,7 @@ type txnState struct {
 	skewMillis atomic.Int64              // by which the cluster's clock is ahead of this one
 	slow       sync.Map                  // has the names of the keyspaces whose last part came late or got no answer
 	callers    callerQueue
+	hot        hotKeys
 }
 
 // doubts reports whether a share's part will probably be refused, come late or get no answer.

@@ -82,7 +82,9 @@ func newAttempt(ctx context.Context, x *plan) (*attempt, error) {
 // chooseCoordinator picks a part that will be able to take a Cancel. It prefers a contended one,
 // because the coordinator unlocks first, and otherwise spreads the load.
 func (a *attempt) chooseCoordinator(t *turns) int {
-	if at := slices.IndexFunc(a.parts, func(p attemptPart) bool { return !p.doubtful && t.contended[p.keyspace()] }); at >= 0 {
+	if at := slices.IndexFunc(a.parts, func(p attemptPart) bool {
+		return !p.doubtful && (t.contended[p.keyspace()] || t.met[p.keyspace()] != noRivals)
+	}); at >= 0 {
 		return at
 	}
 	start := rand.IntN(len(a.parts))

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -21,7 +20,7 @@ const (
 	// callerStall is how long a call waits for one other call of its connection, which may be stuck.
 	callerStall = 2 * time.Second
 	// renewPeriod is the longest pause between two requests for a place.
-	renewPeriod = twophase.PlaceTime * time.Millisecond / 5
+	renewPeriod = twophase.PlaceTime * time.Millisecond / 3
 	// promptAttempts is how many failures a call that queues takes without a back-off, and an
 	// update within one keyspace without queueing.
 	promptAttempts = 3
@@ -34,10 +33,12 @@ type turns struct {
 	state *txnState
 	retry *backoff
 
-	number    uint64  // the ticket; 0 once a group has refused tickets
-	caller    *caller // nil until awaitCallers
-	contended map[string]bool
-	places    map[string]queuePlace // by keyspace, like contended
+	number    uint64                // the ticket; 0 once a group has refused tickets
+	caller    *caller               // nil unless it is in the callerQueue
+	joined    bool                  // awaitCallers has been called
+	contended map[string]bool       // the keyspaces in which it queues
+	met       map[string]rivals     // by keyspace
+	places    map[string]queuePlace // likewise
 	silence   error                 // why a part of the last attempt failed, if with errUnanswered
 }
 
@@ -48,7 +49,8 @@ type queuePlace struct {
 }
 
 func newTurns(c *Client, retry *backoff) *turns {
-	return &turns{state: c.txns, retry: retry, number: rand.Uint64() | 1, contended: map[string]bool{}, places: map[string]queuePlace{}}
+	return &turns{state: c.txns, retry: retry, number: rand.Uint64() | 1,
+		met: map[string]rivals{}, contended: map[string]bool{}, places: map[string]queuePlace{}}
 }
 
 // ticket returns kv.Prepare.Ticket.
@@ -67,16 +69,16 @@ func (t *turns) replaceBackoff() bool {
 // awaitCallers waits, once for each call, for the connection's earlier calls that conflict with
 // it, and reports whether there were any. A call that will probably hang keeps nobody waiting.
 func (t *turns) awaitCallers(ctx context.Context, shares []*share) (waited bool) {
-	if t.caller != nil || len(shares) > 1 && slices.ContainsFunc(shares, t.state.doubts) {
+	if len(shares) > 1 && slices.ContainsFunc(shares, t.state.doubts) {
+		t.leaveCallers()
+		return false
+	} else if t.joined {
 		return false
 	}
 	caller, ahead, keyspaces := t.state.callers.join(shares)
-	t.caller = caller
+	t.caller, t.joined = caller, true
 	if len(ahead) == 0 {
 		return false
-	}
-	if len(shares) > 1 { // their locks outlast their calls
-		maps.Copy(t.contended, keyspaces)
 	}
 	defer func() { t.retry.began = time.Now() }()
 	waiting, stop := context.WithDeadline(ctx, t.lastStart())
@@ -90,7 +92,50 @@ func (t *turns) awaitCallers(ctx context.Context, shares []*share) (waited bool)
 			return true
 		}
 	}
+	for keyspace := range keyspaces {
+		t.met[keyspace] = max(t.met[keyspace], localRivals)
+	}
 	return true
+}
+
+// expectLocks has a call queue where it has waited for other callers, whose locks outlast them.
+// An update need not, because its reads wait for those.
+func (t *turns) expectLocks() {
+	for keyspace := range t.met {
+		t.contended[keyspace] = true
+	}
+}
+
+// isHot reports whether an update should take its turn before it reads a key.
+func (t *turns) isHot(in *Part, key string) bool {
+	return !t.joined && t.state.hot.rivalsOf(callerKey{string(in.holder([]byte(key)).conn.Name), key}) != noRivals
+}
+
+// awaitHot takes the turns for such keys, which the update will probably write. It reports false
+// if the time runs out.
+func (t *turns) awaitHot(ctx context.Context, in Part, keys []string) bool {
+	for _, key := range keys {
+		in.op.Then = append(in.op.Then, kv.Put{Key: []byte(key)})
+	}
+	shares := sharesOf(in)
+	t.awaitCallers(ctx, shares)
+	for _, s := range shares {
+		for key := range s.keys() {
+			if t.state.hot.rivalsOf(callerKey{s.keyspace(), key}) == remoteRivals {
+				t.contended[s.keyspace()] = true
+			}
+		}
+	}
+	return t.awaitKeyspaces(ctx, shares)
+}
+
+// noteHot follows an update that has written.
+func (t *turns) noteHot(shares []*share) {
+	for _, s := range shares {
+		if met := t.met[s.keyspace()]; met != noRivals {
+			t.state.hot.note(s, met)
+		}
+	}
 }
 
 // lastStart returns when a wait that begins now must end, to leave time for an attempt.
@@ -119,16 +164,16 @@ func (t *turns) awaitKeyspaces(ctx context.Context, shares []*share) bool {
 
 // awaitTurn waits in one keyspace, and keeps the turns that the call has in others.
 func (t *turns) awaitTurn(ctx context.Context, s *share, held []*share) bool {
-	var pause time.Duration
+	pause, took := time.Duration(0), renewPeriod // the shortest round trip
 	for began, refused := time.Now(), false; ; refused = true {
 		asked := time.Now()
 		reply, err := t.ask(ctx, s)
 		if err != nil { // the attempt meets the cause too, and explains it
 			return !refused || !timedOut(ctx) && ctx.Err() == nil
 		}
-		took := time.Since(asked)
+		took = min(took, time.Since(asked))
 		for _, h := range held {
-			if time.Since(t.places[h.keyspace()].asked) > 2*renewPeriod && time.Since(began) < twophase.TurnTime*time.Millisecond {
+			if time.Since(t.places[h.keyspace()].asked) > renewPeriod && time.Since(began) < twophase.TurnTime*time.Millisecond {
 				_, _ = t.ask(ctx, h) // a lost turn only costs an attempt
 			}
 		}
@@ -137,9 +182,10 @@ func (t *turns) awaitTurn(ctx context.Context, s *share, held []*share) bool {
 		}
 		t.leaveAfter(ctx, s.keyspace())
 		delay := pause
-		pause = flow.Backoff(pause, minBackoff, renewPeriod/2)
+		pause = flow.Backoff(pause, minBackoff, renewPeriod/8)
 		if reply.Ahead > 0 { // each of them takes several such round trips
-			delay, pause = max(time.Duration(reply.Ahead)*took, time.Since(began)/32, minBackoff), 0
+			t.met[s.keyspace()] = remoteRivals
+			delay, pause = max(time.Duration(2*reply.Ahead-1)*took, time.Since(began)/32, minBackoff), 0
 		}
 		if !t.retry.router.Pause(ctx, min(delay, renewPeriod)) || ctx.Err() != nil {
 			return false
@@ -186,7 +232,7 @@ func (t *turns) contend(ctx context.Context, s *share) {
 	if len(t.contended) == 0 && !t.state.hasQueues() {
 		_, _ = t.state.readLimits(ctx, s.c) // the cluster may have been upgraded; if not, the call backs off
 	}
-	t.contended[s.keyspace()] = true
+	t.contended[s.keyspace()], t.met[s.keyspace()] = true, remoteRivals
 }
 
 // learn follows an attempt.
@@ -207,19 +253,29 @@ func (t *turns) learn(ctx context.Context, a *attempt) {
 	}
 }
 
-// explain adds to the error of an update which keyspace does not answer, if one was named.
+func noTurn() error {
+	return tableError(ErrConflict, "try again, with a longer timeout or fewer callers on the same keys; `tagma doctor` reports locks that are stuck",
+		"the transaction did nothing, because its time ran out while it waited behind others")
+}
+
+// explain adds to a conflict which keyspace does not answer, if one was named.
 func (t *turns) explain(err error) error {
 	if t.silence == nil {
 		return err
 	}
 	cause, next := advice.Split(t.silence)
-	return advice.Wrap(err, next, "the update did nothing, because %s", cause)
+	return advice.Wrap(err, next, "the transaction did nothing, because %s", cause)
 }
 
 // end lets the next calls go.
 func (t *turns) end(ctx context.Context) {
 	t.leaveAfter(ctx, "")
+	t.leaveCallers()
+}
+
+func (t *turns) leaveCallers() {
 	if t.caller != nil {
 		t.state.callers.leave(t.caller)
+		t.caller = nil
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/state/twophase"
@@ -123,6 +124,32 @@ func TestRefusalNamesTheKeyspaceThatDoesNotAnswer(t *testing.T) {
 			if !errors.Is(err, ErrConflict) || Unknown(err) || !strings.Contains(err.Error(), `"lost", which does not answer`) {
 				t.Error(err)
 			}
+		}
+	})
+}
+
+func TestTurnsPrecedeTheReadOfAKeyThatWasJustContended(t *testing.T) {
+	scripted(t, func(s *script) {
+		s.queues = true
+		s.answer = func(string, kv.Op) (kv.Reply, error) { return kv.QueueReply{Turn: true}, nil }
+		queuedBeforeLastRead := func(disturbances int) (queued bool) {
+			synctest.Wait()
+			s.sent = nil
+			s.must(s.c.Update(s.t.Context(), func(tx *Tx) error {
+				_, _, err := tx.Get([]byte("k"))
+				queued = s.count("kv.Queue") > 0
+				if disturbances--; disturbances >= 0 {
+					s.write(putsOf("k"))
+				}
+				tx.Put([]byte("k"), nil)
+				return err
+			}))
+			return queued
+		}
+		got := []bool{queuedBeforeLastRead(promptAttempts), queuedBeforeLastRead(promptAttempts + 1), queuedBeforeLastRead(0)}
+		<-time.After(hotFor)
+		if got = append(got, queuedBeforeLastRead(0)); !slices.Equal(got, []bool{false, true, true, false}) {
+			t.Errorf("the updates have queued: %v", got)
 		}
 	})
 }

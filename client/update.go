@@ -70,7 +70,7 @@ func update(ctx context.Context, c *Client, store txStore, do func(tx *Tx) error
 	var shares []*share // of the last call of do, if that wrote
 	for refused := 0; ; {
 		if !turns.awaitKeyspaces(ctx, shares) {
-			return turns.explain(updateGaveUp(retry.attempts+1, refused+1))
+			return turns.explain(noTurn())
 		}
 		tx := &Tx{ctx: ctx, store: store, turns: turns, reads: map[string]kv.KV{}, writes: map[string]kv.KV{}}
 		verdict := do(tx)
@@ -89,6 +89,7 @@ func update(ctx context.Context, c *Client, store txStore, do func(tx *Tx) error
 		if held, err := finish(); err != nil {
 			return err
 		} else if held {
+			turns.noteHot(shares)
 			return verdict
 		}
 		if tx.refused {
@@ -150,20 +151,44 @@ func (tx *Tx) GetAll(keys ...[]byte) ([]kv.KV, error) {
 		}
 	}
 	slices.Sort(unread)
-	unread = slices.Compact(unread)
-	found, err := tx.fetch(unread)
-	if err != nil {
+	if err := tx.readInTurn(slices.Compact(unread)); err != nil {
 		tx.err = cmp.Or(tx.err, err)
 		return nil, err
-	}
-	for i, key := range unread {
-		tx.reads[key] = found[i]
 	}
 	pairs := make([]kv.KV, len(keys))
 	for i, key := range keys {
 		pairs[i], _ = tx.known(key)
 	}
 	return detach(pairs), nil
+}
+
+// readInTurn takes the turns for hot keys before it reads. It tries the other keys first, so that
+// nobody waits behind it for a lost group.
+func (tx *Tx) readInTurn(keys []string) error {
+	var cold, hot []string
+	in := tx.store.Part(kv.Txn{})
+	for _, key := range keys {
+		if tx.turns.isHot(&in, key) {
+			hot = append(hot, key)
+		} else {
+			cold = append(cold, key)
+		}
+	}
+	if err := tx.read(cold); err != nil || len(hot) == 0 {
+		return err
+	}
+	if !tx.turns.awaitHot(tx.ctx, in, hot) {
+		return noTurn()
+	}
+	return tx.read(keys)
+}
+
+func (tx *Tx) read(keys []string) error {
+	found, err := tx.fetch(keys)
+	for i, pair := range found {
+		tx.reads[keys[i]] = pair
+	}
+	return err
 }
 
 // Put sets a key when tx commits. It copies its arguments.

@@ -13,7 +13,7 @@ const (
 
 // Queue takes or renews a place in the keyspace's queue for some keys, and needs the permission to
 // read and write them. Parts that come later and conflict with it are refused. The place ends when a
-// Prepare with its Ticket is accepted, with a Queue without keys, or 1 s after the last Queue.
+// Prepare with its Ticket is accepted, with a Queue without keys, or 2 s after the last Queue.
 type Queue struct {
 	Ticket        uint64 // not 0
 	Reads, Writes [][]byte

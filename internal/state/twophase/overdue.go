@@ -38,9 +38,9 @@ func shortHash(b []byte) uint64 {
 // the bounds of transactions that do not need it. It precedes the judgement of a part.
 func (l *Ledger) review() {
 	if l.prepared == 0 {
-		l.outage = outage{}
+		l.silent = nil
 	}
-	if !l.urges() || !l.elapsed(l.reviewed, reviewPeriod) {
+	if !l.Fair || !l.elapsed(l.reviewed, reviewPeriod) {
 		return
 	}
 	l.reviewed, l.silent = l.Present, nil
@@ -66,6 +66,9 @@ func (l *Ledger) review() {
 
 // lockedFor returns the records that have held locks for at least so many milliseconds.
 func (l *Ledger) lockedFor(millis int64) (old []*record) {
+	if !l.Locked() {
+		return nil
+	}
 	l.Rows.Scan([]byte{rowRecord}, []byte{rowRecord + 1}, func(key, value []byte) bool {
 		if stage(value[0]) == announcing {
 			return true

@@ -9,7 +9,7 @@ import (
 // Times are milliseconds.
 const (
 	// PlaceTime is how long a place in the queue lasts after its last request.
-	PlaceTime = 1000
+	PlaceTime = 2000
 	// TurnTime is how long a place may be the first for its keys.
 	TurnTime = 3000
 
@@ -141,6 +141,9 @@ func (l *Ledger) ahead(p *place) (list []place) {
 // Queue takes or renews a place. It reports whether the keys are free and kept for the caller's
 // next part, and otherwise how many places are ahead.
 func (l *Ledger) Queue(c Caller, keys []Key) (turn bool, ahead int) {
+	if !l.Locked() && !l.hasQueue() && l.elapsed(l.reviewed, TurnTime) {
+		return !l.conflicts(keys), 0 // no parts come, and a place would not hold ordinary writes off
+	}
 	p, at := l.placeOf(c, keys)
 	q := l.openQueue()
 	q.want(c.Owner, p.keys, l.Present)

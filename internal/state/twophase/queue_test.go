@@ -49,6 +49,7 @@ func TestQueueServesInOrder(t *testing.T) {
 
 func TestQueueCannotBeHeldOrFilled(t *testing.T) {
 	k := newNetwork(t, "a")["a"]
+	k.prepare(Accepted, manifest(1, "a", "b"), true)
 	for age := int64(0); age <= foreignWait; age += PlaceTime / 2 {
 		k.at(start + age)
 		for ticket := range uint64(2 * maxPlaces) {
@@ -61,6 +62,7 @@ func TestQueueCannotBeHeldOrFilled(t *testing.T) {
 	k.requirePlace(Caller{2, 1}, true, 0, writes("k"))
 
 	k = newNetwork(t, "a")["a"]
+	k.prepare(Accepted, manifest(1, "a", "b"), true)
 	for age := int64(0); age <= TurnTime; age += PlaceTime / 2 {
 		k.at(start + age)
 		k.Queue(Caller{1, 1}, []Key{writes("k")})
@@ -99,4 +101,10 @@ func TestQueuePutsAnAbandonerLastWhileOthersWantItsKeys(t *testing.T) {
 			k.Leave(abandoner)
 		}
 	}
+}
+
+func TestQueueGivesNoPlacesWhereNoPartsCome(t *testing.T) {
+	k := newNetwork(t, "a")["a"]
+	k.requirePlace(Caller{1, 1}, true, 0, writes("k"))
+	k.requirePlace(Caller{1, 2}, true, 0, writes("k"))
 }

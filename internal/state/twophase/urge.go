@@ -1,7 +1,6 @@
 package twophase
 
 import (
-	"bytes"
 	"encoding/binary"
 	"slices"
 
@@ -123,26 +122,20 @@ func (l *Ledger) UrgeHolders(claims []Claim) {
 			l.urgeOld(l.blockers(Key{c.Lo, c.Write}))
 			continue
 		}
-		inRanges = l.appendHolders(inRanges, rowWriteLock, c)
+		inRanges = l.appendHolders(inRanges, true, c)
 		if c.Write {
-			inRanges = l.appendHolders(inRanges, rowReadLock, c)
+			inRanges = l.appendHolders(inRanges, false, c)
 		}
 	}
 	l.urgeOld(inRanges)
 }
 
-func (l *Ledger) appendHolders(list holders, row byte, c Claim) holders {
-	lo, hi := lockKey(row, c.Lo), []byte{row + 1}
-	if c.Hi != nil {
-		hi = lockKey(row, c.Hi)
-	}
-	if len(list) < urgeStep && bytes.Compare(lo, hi) < 0 {
-		l.Rows.Scan(lo, hi, func(_, value []byte) bool {
-			var k lock
-			codec.MustDecode(value, &k)
-			list = append(list, k.parts...)
-			return len(list) < urgeStep
-		})
+func (l *Ledger) appendHolders(list holders, write bool, c Claim) holders {
+	for k := range l.locksIn(write, c) {
+		if len(list) >= urgeStep {
+			break
+		}
+		list = append(list, k.parts...)
 	}
 	return list
 }
