@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -31,6 +32,16 @@ func TestScanWaitsOnlyForEarlierLocksAndReservesNothing(t *testing.T) {
 	if found := x.expect(kv.CodeOK, left, scan).Reply.(kv.RangeReply); found.Count != 2 {
 		t.Errorf("the scan finds %+v", found)
 	}
+}
+
+func TestScanEndsAnAbandonedLock(t *testing.T) {
+	x, scan := newTable(t, 0, 0), kv.Scan{Op: kv.Barrier{Keys: kv.Prefix([]byte("k"))}}
+	x.expect(kv.CodeOK, right, puts("other", ""))
+	x.lock(left, puts("k", ""))
+	scan.Ticket = x.expect(kv.CodeOK, left, scan).Reply.(kv.ScanReply).Ticket
+	x.wall += twophase.Patience
+	x.try(left, scan)
+	x.expect(kv.CodeOK, left, scan)
 }
 
 func TestReadPartWaitsForWritersAndLocksNothing(t *testing.T) {
