@@ -36,6 +36,7 @@ type bank struct {
 	memos    []account // one likewise; they hold no money, and are written without being read
 	journal  *keyspace // it may be deleted, so the history ignores its keys
 	table    *table    // may be nil
+	nowhere  *keyspace // rogues name it, but send it nothing; may be nil
 	tellers  []*teller
 
 	notices  []delivery // a sample of those that were sent; at most maxOverheard
@@ -93,6 +94,11 @@ func (b *bank) spaces() (all []*keyspace) {
 		}
 	}
 	return all
+}
+
+// apartFrom returns the accounts outside the keyspace of one.
+func (b *bank) apartFrom(a account) []account {
+	return slices.DeleteFunc(slices.Clone(b.accounts), func(x account) bool { return b.locate(x) == b.locate(a) })
 }
 
 func (b *bank) idle() bool {
@@ -161,8 +167,13 @@ func (b *bank) randomTransfer() *transaction {
 	} else if w.oneIn(2) {
 		b.log(tx)
 	}
-	w.random.Shuffle(len(tx.parts), func(i, j int) { tx.parts[i], tx.parts[j] = tx.parts[j], tx.parts[i] })
+	b.shuffle(tx)
 	return tx
+}
+
+// shuffle gives a draft a random coordinator.
+func (b *bank) shuffle(tx *transaction) {
+	b.w.random.Shuffle(len(tx.parts), func(i, j int) { tx.parts[i], tx.parts[j] = tx.parts[j], tx.parts[i] })
 }
 
 // disturbed reports whether a group may lack a quorum or timely links.
@@ -271,6 +282,7 @@ func (b *bank) audit() {
 		keys = append(keys, string(a.key))
 	}
 	b.history.checkSerializable(keys)
+	b.history.checkScans()
 	for _, t := range b.tellers {
 		for _, c := range t.sessions {
 			c.close()

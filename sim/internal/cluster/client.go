@@ -234,7 +234,7 @@ func (c *client) complete(done pbft.Completion) {
 	case done.Outcome != pbft.OutcomeDone:
 		w.fail("I3: a request to %q that may still execute ended with status %v", k.name, done.Status)
 	case done.Read:
-		w.require(slices.Contains(o.possible, string(done.Result)), "I8: a read of %s is not linearizable", k.name)
+		w.require(slices.Contains(o.possible, string(done.Result)) || isScanTicket(done.Result), "I8: a read of %s is not linearizable", k.name)
 	case w.truth.ledger(c.core.Config().Group).acceptEarly(c, o, done.Seq):
 	case c != w.admin && !w.truth.commits.answered(c, o):
 		w.require(o.executed != nil && bytes.Equal(o.executed, done.Result), "I8: a client of %s accepted a false result", k.name)

@@ -30,7 +30,7 @@ var campaigns = map[string]struct{ steps, others []string }{
 	"balance":      {balanceSteps, []string{"keyspaces moved", "false *control.Report"}},
 	"splits":       {splitSteps, []string{"shards split", "pointers followed", "changes watched", "forged headers", "slow links", "keyspaces moved", "partitions", "full disks", "false *control.Report"}},
 	"transactions": {transactionSteps, transactionCoverage()},
-	"restores":     {restoreSteps, []string{"restore cancelled", "restores with locks", "keyspaces moved", "snapshots", "partitions", "full disks"}},
+	"restores":     {restoreSteps, []string{"restore cancelled", "restores with locks", "restores with fences", "parts that met their fence", "lock-free reads of missing keys", "keyspaces moved", "snapshots", "partitions", "full disks"}},
 	"churn":        {nil, []string{"keys rotated", "keyspaces moved", "step dropped", "group created", "full disks"}},
 	"only-lies": {nil, []string{"unscripted consensus messages", "unscripted *control.Witness", "unscripted *control.Notify", "unscripted *control.Notices",
 		"unscripted *control.Progress", "unscripted *control.DirectoryPage", "timely votes beside an unscripted liar"}},
@@ -44,6 +44,9 @@ func transactionCoverage() []string {
 		"commits within a group", "commits across groups", "commits in a new shard", "read locks", "conflicts", "parts after their deadline", "repeated parts", "foreign parts",
 		"outcomes from a cancellation", "ordinary operations", "snapshots", "paused snapshots", "locks that outlast their deadline without faults",
 		"moves with locks", "splits with locks", "epochs with locks", "deletions with locks", "successive liars", "long outages",
+		"moves with fences", "splits with fences", "epochs with fences", "parts that met their fence", "parts that met a moved fence", "parts that overtook their fence",
+		"stale parts", "commits after a turn", "commits of released clients", "upgrades with locks", "scans that met a lock",
+		"lock-free reads of present keys", "lock-free reads of missing keys", "lock-free reads that found a change",
 		"notices lost", "notices delayed", "notices replayed", "false *control.Notices", "false *control.Notify",
 		"slow links", "skewed clocks", "partitions", "full disks", "silent endings"}
 	for _, x := range tricks {

@@ -22,6 +22,7 @@ const (
 	rowOutcome   = 0xe3
 	rowWriteLock = 0xe4
 	rowReadLock  = 0xe5
+	rowFence     = 0xe9
 )
 
 // outcomes is a set of the ways in which a transaction can end.
@@ -48,6 +49,8 @@ type transaction struct {
 	client   auth.PublicKey
 	manifest []byte
 	id       twophase.ID
+	ticket   uint64 // see kv.Prepare
+	mustHold bool
 
 	possible  outcomes // that agree with all of the evidence
 	evidence  []string
@@ -56,16 +59,34 @@ type transaction struct {
 
 // part is a transaction's share in one keyspace.
 type part struct {
-	tx *transaction
-	k  *keyspace
-	op kv.Txn
+	tx    *transaction
+	k     *keyspace
+	op    kv.Txn
+	delay millis // after which a correct client sends it
 
 	accepted, holds bool
 	reads           []kv.KV
 	locked, applied bool
-	voided          bool   // its keyspace was deleted while it was locked
-	record          string // its row; empty once that has gone
-	kept            bool   // its outcome has a row
+	voided          bool    // its keyspace was deleted while it was locked
+	record          string  // its row; empty once that has gone
+	kept            bool    // its outcome has a row
+	barred          bool    // its fence has a row
+	fencedIn        *ledger // the group that stored that row for a waiter, or nil
+}
+
+func (p *part) request() kv.Prepare {
+	return kv.Prepare{Manifest: p.tx.manifest, Part: p.op, Ticket: p.tx.ticket, MustHold: p.tx.mustHold}
+}
+
+func (p *part) comparesHold() bool {
+	return p.k.read(kv.Txn{Compares: p.op.Compares}).(kv.TxnReply).Succeeded
+}
+
+func (p *part) role() string {
+	if p.coordinates() {
+		return "coordinator"
+	}
+	return "participant"
 }
 
 func (p *part) coordinates() bool { return p == p.tx.parts[0] }
@@ -81,9 +102,12 @@ func (p *part) writes(then bool) bool {
 	return !kv.ReadOnly(kv.Txn{Then: p.ops(then)})
 }
 
+func (p *part) rowKey(tag byte) []byte {
+	return append(binary.BigEndian.AppendUint64([]byte{tag}, uint64(p.tx.id.Deadline)), p.tx.id.Hash[:]...)
+}
+
 func (p *part) row(l *ledger, tag byte) (value string, ok bool) {
-	key := binary.BigEndian.AppendUint64(append(p.k.hash[:], 0, tag), uint64(p.tx.id.Deadline))
-	value, ok = l.rows[p.k][string(append(key, p.tx.id.Hash[:]...))]
+	value, ok = l.rows[p.k][string(slices.Concat(p.k.hash[:], []byte{0}, p.rowKey(tag)))]
 	return value, ok
 }
 
@@ -147,7 +171,14 @@ func (c *commits) repeat(k *keyspace, x execution) bool {
 		if reply, _ := r.Reply.(kv.PauseReply); reply.Paused {
 			k.pausedUntil, c.steps = x.Time+reply.Millis+c.w.skew, append(c.steps, "keyspace paused")
 		}
+	case kv.Queue:
+		if reply, ok := r.Reply.(kv.QueueReply); ok && !reply.Turn {
+			c.steps = append(c.steps, "caller queued")
+		}
 	default:
+		if isScanTicket(x.result) {
+			break
+		}
 		if r.Code == kv.CodeConflict { // the replica discards this result
 			c.steps = append(c.steps, "operation waited")
 		}
@@ -162,28 +193,32 @@ var refusalNames = map[kv.Code]string{kv.CodeConflict: "conflicts", kv.CodeDeadl
 
 func (c *commits) prepare(k *keyspace, by auth.PublicKey, op kv.Prepare, r kv.Result) {
 	w := c.w
-	if r.Code != kv.CodeOK {
+	tx := c.all[slices.IndexFunc(c.all, func(tx *transaction) bool { return bytes.Equal(tx.manifest, op.Manifest) })]
+	p := tx.in(k)
+	reply, accepted := r.Reply.(kv.PrepareReply)
+	if !accepted {
 		w.Coverage[refusalNames[r.Code]]++
+		if p != nil {
+			c.checkRefusal(p, op, r)
+		}
 		return
 	}
-	tx := c.all[slices.IndexFunc(c.all, func(tx *transaction) bool { return bytes.Equal(tx.manifest, op.Manifest) })]
-	p, reply := tx.in(k), r.Reply.(kv.PrepareReply)
 	w.require(p != nil && by == tx.client && bytes.Equal(p.op.Encode(), op.Part.Encode()), "I20: %s has accepted a part that %v does not have", k.name, tx)
 	w.require(!p.accepted, "I20: %s has accepted its part of %v twice", k.name, tx)
 	p.accepted, p.locked, p.reads = true, true, pairsOf(reply.Else)
-	p.holds, c.parts = k.read(kv.Txn{Compares: p.op.Compares}).(kv.TxnReply).Succeeded, append(c.parts, p)
+	p.holds, c.parts = p.comparesHold(), append(c.parts, p)
 	w.require(reply.Holds == p.holds, "I20: %s has given %v a false vote", k.name, tx)
+	w.require(p.holds || !op.MustHold, "I22: %s has locked keys for %v, which cannot succeed", k.name, tx)
 	w.logf("%v: %s has prepared", tx, k.name)
 	if !p.holds {
 		c.narrow(tx, ^committedThen, "a compare has failed in %s", k.name)
 	} else if !slices.ContainsFunc(tx.parts, func(p *part) bool { return !p.holds }) {
 		c.narrow(tx, ^committedElse, "all compares hold")
 	}
-	if p.coordinates() {
-		c.steps = append(c.steps, "coordinator prepared")
-	} else {
-		c.steps = append(c.steps, "participant prepared")
+	if slices.ContainsFunc(tx.parts, (*part).urged) {
+		w.Coverage["parts that overtook their fence"]++
 	}
+	c.steps = append(c.steps, p.role()+" prepared")
 }
 
 func (tx *transaction) in(k *keyspace) *part {
@@ -240,6 +275,7 @@ func (c *commits) check(n *node, l *ledger, touched []*keyspace) {
 			c.follow(l, p)
 		}
 	}
+	c.followFences(l, touched)
 	if k := c.doomed; k != nil && k.owner == l && len(k.machineRowsIn(l)) == 1 {
 		k.restartFrom(l)
 		c.doomed, c.steps = nil, append(c.steps, "keyspace deleted")
@@ -252,27 +288,27 @@ func (c *commits) check(n *node, l *ledger, touched []*keyspace) {
 		c.w.reach(step, n, l.id)
 	}
 	c.steps = nil
-	if len(c.lockedIn(nil)) > 0 {
-		c.noteChanges(l)
+	for _, p := range c.lockedIn(nil) {
+		if p.k.owner == l {
+			c.noteChanges(l, p, "locks")
+		}
 	}
 }
 
-// noteChanges counts the changes of a group that meet its locks.
-func (c *commits) noteChanges(l *ledger) {
-	w, s := c.w, l.state()
-	for _, p := range c.lockedIn(nil) {
-		if p.k.owner != l {
-			continue
-		}
-		if _, served := s.Serves(p.k.name); !served {
-			w.Coverage["moves with locks"]++
-		}
-		if s.Status.Epoch != l.states[len(l.states)-2].Status.Epoch {
-			w.Coverage["epochs with locks"]++
-		}
-		if x := w.truth.shards; x != nil && len(x.copies) > 0 && p.k == x.root() {
-			w.Coverage["splits with locks"]++
-		}
+// noteChanges counts the changes of a group that meet what a part has there: its locks or fences.
+func (c *commits) noteChanges(l *ledger, p *part, what string) {
+	w, s, before := c.w, l.state(), l.states[len(l.states)-2]
+	if _, served := s.Serves(p.k.name); !served {
+		w.Coverage["moves with "+what]++
+	}
+	if s.Status.Epoch != before.Status.Epoch {
+		w.Coverage["epochs with "+what]++
+	}
+	if s.Policy.Protocol != before.Policy.Protocol {
+		w.Coverage["upgrades with "+what]++
+	}
+	if x := w.truth.shards; x != nil && len(x.copies) > 0 && p.k == x.root() {
+		w.Coverage["splits with "+what]++
 	}
 }
 
@@ -343,14 +379,11 @@ func (c *commits) release(p *part) {
 			c.narrow(p.tx, ^outcome, "%s has unlocked without applying %s", p.k.name, name)
 		}
 	}
-	role, did := "participant", " committed"
-	if p.coordinates() {
-		role = "coordinator"
-	}
+	did := " committed"
 	if p.tx.possible == aborted {
 		did = " aborted"
 	}
-	c.steps = append(c.steps, role+did)
+	c.steps = append(c.steps, p.role()+did)
 }
 
 // open reports whether any keyspace has a record of a transaction.
@@ -373,10 +406,12 @@ func (c *commits) conclude() {
 		_, name := branch(tx.possible == committedThen)
 		c.w.Coverage["commits of "+name]++
 		c.w.Coverage[fmt.Sprint("commits of ", len(tx.parts), " parts")]++
+		var reads []kv.KV
 		for _, p := range tx.parts {
-			tx.reads = append(tx.reads, p.reads...)
+			reads = append(reads, p.reads...)
 			c.countPart(p)
 		}
+		c.noteReads(tx.event, reads)
 	}
 }
 

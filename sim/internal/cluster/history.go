@@ -23,6 +23,7 @@ type event struct {
 	kind         string
 	began, ended int // by history.clock; ended is 0 unless its client knows that it has happened
 	reads        []kv.KV
+	scanned      []kv.KV // what a scan has read, which need not fit a serial order
 }
 
 func (e *event) String() string { return fmt.Sprint(e.kind, " ", e.number) }
@@ -134,5 +135,18 @@ func (h *history) checkSerializable(keys []string) {
 	}
 	for at := range h.events {
 		visit(at)
+	}
+}
+
+// checkScans requires that each scan has seen the writes that were acknowledged before it began.
+func (h *history) checkScans() {
+	for _, e := range h.events {
+		for _, pair := range e.scanned {
+			values := h.values[string(pair.Key)]
+			for _, value := range values[slices.Index(values, string(pair.Value))+1:] {
+				writer := h.events[h.decode([]byte(value)).writer]
+				h.w.require(writer.ended == 0 || writer.ended > e.began, "I8: %v has missed the write of %v to %s", e, writer, pair.Key)
+			}
+		}
 	}
 }

@@ -150,10 +150,11 @@ func (a *liar) state(r *replica, x control.Op) {
 
 // falseKind is what all who lie say on a link, to the coordinator or from it.
 func falseKind(l twophase.Link, toCoordinator bool) twophase.Kind {
+	kinds := []twophase.Kind{twophase.CommitThen, twophase.CommitElse, twophase.Abort, twophase.Fence, twophase.Stalled}
 	if toCoordinator {
-		return twophase.VoteThen + twophase.Kind(l.Hash[0]%3)
+		kinds = []twophase.Kind{twophase.VoteThen, twophase.VoteElse, twophase.Finished, twophase.UrgeThen, twophase.UrgeElse, twophase.Fenced}
 	}
-	return twophase.CommitThen + twophase.Kind(l.Hash[0]%3)
+	return kinds[int(l.Hash[0])%len(kinds)]
 }
 
 // forge sends a notice as a member of its sender's group, and states it as one of its recipient's.

@@ -211,4 +211,7 @@ func (r *restoration) checkSwitch(l *ledger, k *keyspace) {
 	restored := slices.DeleteFunc(k.pairs(accountKeys), func(pair kv.KV) bool { return r.history.decode(pair.Value).writer != r.event.number })
 	r.w.require(len(restored) == 3 || k == r.surplus, "restore: %s has %d of its 3 saved keys", k.name, len(restored))
 	r.noteVersions(k)
+	if r.hasFence(k) {
+		r.w.Coverage["restores with fences"]++
+	}
 }

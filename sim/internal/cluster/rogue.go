@@ -13,6 +13,13 @@ import (
 // rogue is a teller that breaks the protocol. Its transactions keep the total if they are atomic.
 type rogue struct{ *teller }
 
+// newRogue returns one that can play every trick. No move may be under way.
+func (b *bank) newRogue() rogue {
+	t, name := &b.w.truth, fmt.Append(nil, "nowhere", b.w.seed)
+	b.nowhere = t.addNamed(name, t.ledger(t.dir.Owner(name).ID))
+	return rogue{b.newTeller()}
+}
+
 // trick is what a rogue does with a new transaction of its own.
 type trick struct {
 	name string
@@ -22,6 +29,8 @@ type trick struct {
 var tricks = []trick{
 	{"stops", func(r rogue, tx *transaction) { r.offer(tx.parts...) }},
 	{"sends some parts", func(r rogue, tx *transaction) { r.offer(r.allButOne(tx)...) }},
+	{"abandons wanted locks", rogue.desert},
+	{"abandons its turn", rogue.squat},
 	{"sends false parts", rogue.falsify},
 	{"sends rival parts", rogue.rival},
 	{"replays its parts", rogue.repeatOwn},
@@ -120,15 +129,35 @@ func (r rogue) straddle(tx *transaction) {
 // invent names a keyspace that nobody has used, as the coordinator or as a participant.
 func (r rogue) invent(*transaction) {
 	tx := r.randomTransfer()
-	nowhere := &part{tx: tx, k: &keyspace{name: fmt.Append(nil, "nowhere", tx.number)}}
+	nowhere := &part{tx: tx, k: r.nowhere}
 	tx.parts = slices.Insert(tx.parts, r.w.random.IntN(2), nowhere)
-	r.offer(r.sendable(r.sign(tx, second/2))...)
+	r.offer(r.sendable(r.sign(tx, pick(r.w, second/2, 2*second)))...)
+	r.waitFor(tx)
+}
+
+// desert leaves out a part of a transaction with a late deadline, and has reads wait for the others.
+func (r rogue) desert(*transaction) {
+	tx := r.attempt(5 * second)
+	r.offer(r.allButOne(tx)...)
+	r.waitFor(tx)
+}
+
+// waitFor reads the accounts in a transaction's keyspaces, once its parts have had time to arrive.
+func (r rogue) waitFor(tx *transaction) {
+	for _, p := range r.sendable(tx) {
+		r.later(r.w.between(100, second), func() { r.read(p.k, accountKeys, nil) })
+	}
+}
+
+// squat takes a place in a queue, and never uses it.
+func (r rogue) squat(*transaction) {
+	a := pick(r.w, r.accounts...)
+	r.send(r.locate(a), kv.Queue{Ticket: uint64(r.unique()), Writes: [][]byte{a.key}}, nil)
 }
 
 // lock has a transaction that lacks its other part lock an account until its deadline.
 func (r rogue) lock(a account, lifetime millis) {
-	other := r.accounts[slices.IndexFunc(r.accounts, func(x account) bool { return r.locate(x) != r.locate(a) })]
-	tx := r.transfer(a, other)
+	tx := r.transfer(a, r.apartFrom(a)[0])
 	if r.w.oneIn(2) {
 		slices.Reverse(tx.parts)
 	}

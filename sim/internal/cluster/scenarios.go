@@ -50,6 +50,15 @@ var scenarios = map[string]func(*world){
 	"abandoned-split":    abandonedSplit,
 	"deleted-part":       deletedPart,
 
+	"abandoned-locks": abandonedLocks,
+	"overtaken-fence": overtakenFence,
+	"moved-fence":     movedFence,
+	"hot-account":     hotAccount,
+	"silent-group":    silentGroup,
+	"vanished-key":    vanishedKey,
+	"light-reads":     lightReads,
+	"mixed-versions":  mixedVersions,
+
 	"restores":         withHostileClient(restores),
 	"abandoned-upload": abandonedUpload,
 	"stuck-restore":    stuckRestore,

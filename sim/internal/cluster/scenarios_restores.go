@@ -30,7 +30,11 @@ func restores(w *world) {
 		w.move(k, (k.owner.id+1)%3)
 		w.sleep(pick[millis](w, 0, 100, second))
 	}
+	if w.oneIn(2) {
+		r.newTeller().provokeFence(pick(w, r.accounts...))
+	}
 	for _, t := range []*teller{r.newTeller(), r.newTeller()} {
+		t.released = w.oneIn(3)
 		t.run(8, pick[millis](w, 10, 100), t.step)
 	}
 	if w.oneIn(2) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -15,7 +16,8 @@ import (
 // transactionSteps are the steps at which the transactions campaign crashes nodes.
 var transactionSteps = []string{"coordinator prepared", "participant prepared", "notice stated", "coordinator committed", "participant committed",
 	"commit finished", "cancellation executed", "coordinator aborted", "participant aborted", "outcome expired", "operation waited", "keyspace paused",
-	"source sealed", "target open", "shard switched", "epoch closed", "keyspace deleted"}
+	"coordinator fenced", "participant fenced", "fence expired", "caller queued",
+	"source sealed", "target open", "shard switched", "epoch closed", "keyspace deleted", "version applied", "silent keyspace named"}
 
 // never is a client's patience that no scenario exhausts.
 const never = 3600 * second
@@ -24,9 +26,9 @@ const never = 3600 * second
 // The faults then end, and the rogue goes on.
 func transactions(w *world) {
 	change := w.aimOf(transactionSteps)
-	if slices.Index(transactionSteps, change) < slices.Index(transactionSteps, "source sealed") {
+	if slices.Index(transactionSteps, change) < slices.Index(transactionSteps, "coordinator fenced") {
 		if change = ""; w.oneIn(4) {
-			change = pick(w, "source sealed", "shard switched", "epoch closed", "keyspace deleted", "outage")
+			change = pick(w, "source sealed", "shard switched", "epoch closed", "keyspace deleted", "version applied", "outage")
 		}
 	}
 	s := overlapping("table-history", "2s", "move-page-bytes", "8KiB")
@@ -38,6 +40,9 @@ func transactions(w *world) {
 		w.limit(pick(w, 2, 10), pick[millis](w, 0, 300))
 		w.Coverage["slow links"]++
 	}
+	if change == "version applied" {
+		s.version = protocol.V3
+	}
 	w.hostile.left = hostileSteps / 4
 	w.found(s)
 	if w.unscripted || w.oneIn(2) {
@@ -48,13 +53,18 @@ func transactions(w *world) {
 		t = w.newTable(w.random.Uint64N(3), 1, nil)
 	}
 	b := w.newBank(t)
-	r := rogue{b.newTeller()}
+	r := b.newRogue()
 	w.startFaults(transactionSteps)
 	w.net.drop = b.meddle(pick(w, 5, 20, 100))
-	for _, x := range []*teller{b.tellers[0], b.newTeller()} {
+	other := b.newTeller()
+	other.released = w.oneIn(2)
+	for _, x := range []*teller{b.tellers[0], other} {
 		x.run(4, pick[millis](w, 10, 100), x.step)
 	}
 	r.run(1, 100, r.step)
+	if change == "" {
+		other.later(w.between(0, second), other.raceFence)
+	}
 	b.forgeOften(4)
 	w.sleep(w.between(0, 100))
 	r.change(change)
@@ -65,20 +75,36 @@ func transactions(w *world) {
 	b.audit()
 }
 
-// change makes one that meets the rogue's locks. It is named after one of its steps.
+// change makes one that meets the rogue's locks and fences. It is named after one of its steps.
 func (r rogue) change(step string) {
 	w, a := r.w, pick(r.w, r.accounts...)
+	fence := func(a account) {
+		if !w.oneIn(3) {
+			r.provokeFence(a)
+		}
+	}
 	switch step {
+	case "coordinator fenced", "participant fenced", "fence expired":
+		r.provokeFence(a)
+		r.raceFence()
+		r.provokeFence(pick(w, r.accounts...))
+		r.later(3*second, nil) // the faults last until a fence expires
+	case "caller queued":
+		r.lock(a, second)
+		r.tellers[0].run(2, 100, r.tellers[0].contend)
 	case "source sealed", "target open":
+		fence(a)
 		r.lock(a, w.between(second/4, second))
 		w.move(a.home, (a.home.owner.id+1+w.random.Uint64N(2))%3)
 	case "shard switched":
+		fence(r.accounts[len(r.accounts)-1])
 		r.lock(r.accounts[len(r.accounts)-1], w.between(second/4, second))
 		r.table.order(r.table.root(), pick[uint8](w, 1, 2))
 		w.settle()
 		t := r.tellers[0] // its first transfer finds the pointer
 		t.run(3, 50, func(then func()) { t.transact(t.between(pick(w, 8, 9, 10, 11), w.random.IntN(8), second), never, then) })
 	case "epoch closed":
+		fence(a)
 		r.lock(a, w.between(second/2, 2*second))
 		r.replaceMember(w.truth.dir.Owner(a.home.name))
 	case "keyspace deleted":
@@ -90,6 +116,15 @@ func (r rogue) change(step string) {
 		r.later(w.between(1, second/2), func() { r.offer(tx.in(r.accounts[0].home)) })
 		r.doomed = r.journal
 		w.command(r.journal.deletion())
+	case "version applied":
+		r.lock(a, w.between(second, 3*second))
+		w.startUpgrade()
+		r.raceFence()
+		r.tellers[0].run(4, 300, r.tellers[0].step)
+		w.awaitUpgrade()
+		r.raceFence()
+	case "silent keyspace named":
+		r.silence()
 	case "outage":
 		w.await("the bank's clients", r.idle)
 		r.offer(r.attempt(second).parts...)
@@ -169,7 +204,7 @@ func busyBank(w *world) {
 // everyTrick: a rogue does all that it can, beside a correct client and without faults.
 func everyTrick(w *world) {
 	b, t := w.openBank(false)
-	r := rogue{b.newTeller()}
+	r := b.newRogue()
 	for _, x := range tricks {
 		t.pay(nil)
 		r.play(x)
@@ -239,7 +274,7 @@ func foreignCancel(w *world) {
 	b.audit()
 }
 
-// falseNotices: with a liar in each group, the vote of a missing part and an abort are forged.
+// falseNotices: with a liar in each group, the vote of a missing part, an abort and the wish for a fence are forged.
 func falseNotices(w *world) {
 	b, t := w.openBank(false)
 	for _, id := range []int{3, 7, 11} {
@@ -251,10 +286,12 @@ func falseNotices(w *world) {
 	for range 3 {
 		b.forge(twophase.Notice{Link: half.parts[0].link(half.parts[1]), Kind: twophase.VoteThen})
 		b.forge(twophase.Notice{Link: whole.parts[1].link(whole.parts[0]), Kind: twophase.Abort})
+		b.forge(twophase.Notice{Link: whole.parts[0].link(whole.parts[1]), Kind: twophase.UrgeThen})
 		w.sleep(second / 5)
 	}
 	t.offer(whole.parts[0])
 	b.audit()
+	w.require(w.Coverage["coordinator fenced"] == 0, "I13: liars have had a part fenced")
 }
 
 // liarsInTurn: the statements of liars in different seats add up neither across a move nor across epochs.

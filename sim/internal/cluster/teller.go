@@ -22,6 +22,7 @@ type teller struct {
 	*bank
 	signer   auth.Signer
 	offset   millis // of its clock
+	released bool   // it sends only the operations of protocol 3
 	sessions []*client
 	open     int            // operations, and steps that are scheduled
 	signed   []*transaction // oldest first
@@ -72,8 +73,8 @@ func (t *teller) later(delay millis, do func()) {
 
 // send runs an operation, and learns from a pointer. then may be nil.
 func (t *teller) send(k *keyspace, op kv.Op, then func(kv.Result)) {
-	o := &operation{}
-	if _, o.exact = op.(kv.Barrier); !kv.ReadOnly(op) {
+	o := &operation{exact: needsRevision(op)}
+	if !kv.ReadOnly(op) {
 		o.needs = directory.Write
 	}
 	if t.table != nil && slices.Contains(t.table.all, k) {
@@ -95,6 +96,17 @@ func (t *teller) send(k *keyspace, op kv.Op, then func(kv.Result)) {
 		}
 	}
 	t.session(k).start(o)
+}
+
+// needsRevision reports whether the replicas must agree on the revision of a read.
+func needsRevision(op kv.Op) bool {
+	switch op := op.(type) {
+	case kv.Barrier, kv.Scan:
+		return true
+	case kv.ReadPart:
+		return op.Since == 0
+	}
+	return false
 }
 
 // unique returns a large number that no earlier operation has.
@@ -143,7 +155,7 @@ func (t *teller) sign(tx *transaction, lifetime millis) *transaction {
 // offer sends parts, and ignores the answers.
 func (t *teller) offer(parts ...*part) {
 	for _, p := range parts {
-		t.send(p.k, kv.Prepare{Manifest: p.tx.manifest, Part: p.op}, nil)
+		t.send(p.k, p.request(), nil)
 	}
 }
 
@@ -156,7 +168,7 @@ func (t *teller) replay() {
 
 // sendable returns the parts whose keyspaces exist.
 func (b *bank) sendable(tx *transaction) []*part {
-	return slices.DeleteFunc(slices.Clone(tx.parts), func(p *part) bool { return !slices.Contains(b.w.truth.spaces, p.k) })
+	return slices.DeleteFunc(slices.Clone(tx.parts), func(p *part) bool { return p.k == b.nowhere })
 }
 
 // transact is what a correct client does with a signed transaction. It cancels after a refusal,
@@ -170,18 +182,24 @@ func (t *teller) transact(tx *transaction, patience millis, then func()) {
 		}
 	}
 	for _, p := range tx.parts {
-		t.send(p.k, kv.Prepare{Manifest: tx.manifest, Part: p.op}, func(r kv.Result) {
-			if r.Code != kv.CodeOK {
+		answered := func(r kv.Result) {
+			reply, accepted := r.Reply.(kv.PrepareReply)
+			if !accepted {
 				t.narrow(tx, aborted, "its client has seen %s refuse", p.k.name)
 				giveUp()
 				return
 			}
-			if missing, holds = missing-1, holds && r.Reply.(kv.PrepareReply).Holds; missing == 0 && !tx.cancelled {
+			if missing, holds = missing-1, holds && reply.Holds; missing == 0 && !tx.cancelled {
 				over = true
 				t.learnCommit(tx, holds)
 				t.later(0, then)
 			}
-		})
+		}
+		if p.delay == 0 {
+			t.send(p.k, p.request(), answered)
+		} else {
+			t.later(p.delay, func() { t.send(p.k, p.request(), answered) })
+		}
 	}
 	t.w.after(patience, giveUp)
 }
@@ -190,6 +208,9 @@ func (t *teller) learnCommit(tx *transaction, then bool) {
 	outcome, name := branch(then)
 	t.narrow(tx, outcome, "its client was told of %s", name)
 	t.history.end(tx.event)
+	if t.released {
+		t.w.Coverage["commits of released clients"]++
+	}
 }
 
 // cancel believes the coordinator's answer. then may be nil.
@@ -300,7 +321,7 @@ func (b *bank) checkTotal(e *event, pages []kv.Result, paused bool) {
 // step does one random thing that a correct client does.
 func (t *teller) step(then func()) {
 	w, a := t.w, pick(t.w, t.accounts...)
-	switch w.random.IntN(12) {
+	switch w.random.IntN(16) {
 	case 0, 1:
 		t.read(t.locate(a), kv.Key(a.key), then)
 	case 2:
@@ -311,6 +332,12 @@ func (t *teller) step(then func()) {
 		t.touch(a, then)
 	case 5:
 		t.snapshot(w.oneIn(2), then)
+	case 6, 7:
+		t.query(then)
+	case 8:
+		t.contend(then)
+	case 9:
+		t.report(t.locate(a), then)
 	default:
 		t.pay(then)
 	}
@@ -321,6 +348,8 @@ func (t *teller) pay(then func()) {
 	if w, tx := t.w, t.randomTransfer(); len(tx.parts) == 1 {
 		t.ordinary(tx.event, tx.parts[0].k, tx.parts[0].op, then)
 	} else {
+		tx.ticket = t.ticket()
+		tx.mustHold = tx.ticket != 0 && w.oneIn(3)
 		t.transact(t.sign(tx, w.between(second/2, 2*second)), pick(w, w.between(1, 60), second, second, 5*second), then)
 	}
 }
