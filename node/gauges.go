@@ -144,7 +144,7 @@ func (r replicaSnapshot) collect(s series) {
 	s.emit("tagma_split_bytes_total", "Bytes that this replica has copied for splits.", prometheus.CounterValue, float64(r.splitBytes))
 	s.emit("tagma_transaction_commits_total", "Transactions across keyspaces that the group has committed as their coordinator.", prometheus.CounterValue, float64(r.transactions.Commits))
 	s.emit("tagma_transaction_aborts_total", "Transactions across keyspaces that the group has aborted as their coordinator.", prometheus.CounterValue, float64(r.transactions.Aborts))
-	s.emit("tagma_transaction_conflicts_total", "Parts of transactions that the group has refused for a lock, a waiting operation, a snapshot, a split or a backup.", prometheus.CounterValue, float64(r.transactions.Conflicts))
+	s.emit("tagma_transaction_conflicts_total", "Parts of transactions that the group has refused for a lock, a lost group, a waiting operation, a snapshot, a split or a backup.", prometheus.CounterValue, float64(r.transactions.Conflicts))
 	s.emit("tagma_lock_waits_total", "Times that an ordered operation had to wait for a lock or a snapshot.", prometheus.CounterValue, float64(r.transactions.Waits))
 	s.gauge("tagma_oldest_lock_seconds", "Age of the oldest lock of a transaction; 0 if there is none.", float64(r.oldestLockMillis)/1000)
 	s.emit("tagma_state_transfer_bytes_total", "Bytes of state fetched from peers.", prometheus.CounterValue, float64(r.fetched))

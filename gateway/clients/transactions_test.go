@@ -88,8 +88,9 @@ func (p participant) acknowledged(t *testing.T) {
 	}
 }
 
-// lock prepares a part in the gateway's keyspace. The returned function commits or aborts it.
-func (p participant) lock(t *testing.T, part kv.Txn) (end func(commit bool)) {
+// lock prepares a part in the gateway's keyspace. The returned function commits or aborts it,
+// and reports whether a waiter has had it fenced before.
+func (p participant) lock(t *testing.T, part kv.Txn) (end func(commit bool) (fenced bool)) {
 	first := putAll("", "k")
 	m := twophase.Manifest{Client: p.key, Nonce: [2]uint64{rand.Uint64()}, Deadline: time.Now().UnixMilli() + twophase.Window - 500, Parts: []twophase.Member{
 		{Keyspace: p.other, Digest: sha256.Sum256(first.Encode())}, {Keyspace: client.DefaultKeyspace, Digest: sha256.Sum256(part.Encode())}}}
@@ -97,13 +98,17 @@ func (p participant) lock(t *testing.T, part kv.Txn) (end func(commit bool)) {
 	check(t, err)
 	_, err = p.here.Execute(p.ctx, kv.Prepare{Manifest: m.Encode(), Part: part})
 	check(t, err)
-	return func(commit bool) {
-		var op kv.Op = kv.Cancel{Manifest: m.Encode()}
-		if commit {
-			op = kv.Prepare{Manifest: m.Encode(), Part: first}
+	return func(commit bool) bool {
+		if !commit {
+			_, err := p.there.Execute(p.ctx, kv.Cancel{Manifest: m.Encode()})
+			check(t, err)
 		}
-		_, err := p.there.Execute(p.ctx, op)
-		check(t, err)
+		r, err := p.there.Execute(p.ctx, kv.Prepare{Manifest: m.Encode(), Part: first, Ticket: 1})
+		if commit || !errors.Is(err, kv.CodeRepeatedPart) {
+			check(t, err)
+		}
+		refusal, _ := r.Reply.(kv.RefusalReply)
+		return refusal.Late
 	}
 }
 
@@ -145,21 +150,35 @@ func (p participant) heldLock(t *testing.T, prefix string, commit bool) {
 	check(t, err)
 	lease, err := p.etcd.Grant(p.ctx, 600)
 	check(t, err)
-	want, end := map[bool]string{false: "old", true: "new"}[commit], p.lock(t, putAll("new", keys...))
-	var ending atomic.Bool
+	end := p.lock(t, putAll("new", keys...))
+	events := p.besideLock(t, prefix, before)
+	var ending, early atomic.Bool
+	var found sync.Map
 	var waiting sync.WaitGroup
 	defer waiting.Wait()
 	for name, op := range waitingCalls(prefix, lease.ID) {
 		waiting.Go(func() {
-			if r, err := p.etcd.Do(p.ctx, op); err != nil || valueFound(r) != want || !ending.Load() {
-				t.Errorf("a %s has found %q and not %q, or has not waited: %v", name, valueFound(r), want, err)
+			r, err := p.etcd.Do(p.ctx, op)
+			if err != nil {
+				t.Errorf("a %s: %v", name, err)
 			}
+			early.CompareAndSwap(false, !ending.Load())
+			found.Store(name, valueFound(r))
 		})
 	}
-	events := p.besideLock(t, prefix, before)
+	gaveUp := p.readGivesUp(t, keys[0])
 	ending.Store(true)
-	end(commit)
+	fenced := end(commit) // on a slow machine the lock is old enough for that
 	waiting.Wait()
+	if !fenced && (early.Load() || !gaveUp) {
+		t.Error("a call has not waited for the lock")
+	}
+	commit = commit && !fenced
+	for name, value := range found.Range {
+		if want := map[bool]string{false: "old", true: "new"}[commit]; value != want {
+			t.Errorf("a %s has found %q and not %q", name, value, want)
+		}
+	}
 
 	// There are a put and a revocation beside the lock, the part if it commits, and three writes that waited.
 	sizes := []int{1, 1, 1, 1, 1}
@@ -184,7 +203,7 @@ func (p participant) heldLock(t *testing.T, prefix string, commit bool) {
 	}
 }
 
-// besideLock makes the calls that need not wait for the lock, and one that gives up. It returns a watch of the locked keys.
+// besideLock makes the calls that need not wait for the lock. It returns a watch of the locked keys.
 func (p participant) besideLock(t *testing.T, prefix string, revision int64) clientv3.WatchChan {
 	events := p.etcd.Watch(p.ctx, prefix, clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 	if created := <-events; !created.Created || created.Header.Revision != revision {
@@ -201,13 +220,18 @@ func (p participant) besideLock(t *testing.T, prefix string, revision int64) cli
 	if r, err := p.etcd.Get(p.ctx, prefix+"a", clientv3.WithRev(revision)); err != nil || string(r.Kvs[0].Value) != "old" {
 		t.Fatalf("a read at a revision: %v, %v", r, err)
 	}
+	return events
+}
+
+// readGivesUp reports whether a read with a short timeout fails.
+func (p participant) readGivesUp(t *testing.T, key string) bool {
 	soon, cancel := context.WithTimeout(p.ctx, 100*time.Millisecond)
 	defer cancel()
-	_, err = p.etcd.Get(soon, prefix+"a")
-	if known, _ := errors.AsType[rpctypes.EtcdError](err); !errors.Is(err, context.DeadlineExceeded) && grpcstatus.Code(err) != codes.DeadlineExceeded && known.Code() != codes.DeadlineExceeded {
+	_, err := p.etcd.Get(soon, key)
+	if known, _ := errors.AsType[rpctypes.EtcdError](err); err != nil && !errors.Is(err, context.DeadlineExceeded) && grpcstatus.Code(err) != codes.DeadlineExceeded && known.Code() != codes.DeadlineExceeded {
 		t.Errorf("a read that cannot wait for the lock ends with %v", err)
 	}
-	return events
+	return err != nil
 }
 
 // contended has etcd's STM and transactions across keyspaces increment one counter.

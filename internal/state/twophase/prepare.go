@@ -41,6 +41,7 @@ func (l *Ledger) Refuses(m *Manifest, signer [32]byte, part wire.Digest, keys []
 	case l.record(id) != nil || l.outcome(id) != Unknown:
 		return Repeated
 	case l.SilentIn(m) != "":
+		l.Counts.Conflicts++
 		return Unanswered
 	case l.prepared-l.overdue >= MaxPrepared || l.preparedBy(signer) >= MaxClientPrepared:
 		return TooMany
