@@ -71,3 +71,29 @@ func TestDelayedBatchesDeposeNoPrimary(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatLeavesABatchDelayed(t *testing.T) {
+	for name, event := range map[string]func(*congested){
+		"an old overdue request": func(*congested) {},
+		"an announcement":        func(c *congested) { c.r.onHave(1, &message.Have{}) },
+		"a request that lacks holders": func(c *congested) {
+			c.give(FromClient, c.request(5, fullBatchBytes).Frame())
+		},
+	} {
+		c := newCongested(t)
+		c.r = c.replica(0, nil)
+		c.r.EnableAnnouncements()
+		c.r.SetBusy(true)
+		c.wait(1)
+		c.r.onHave(1, &message.Have{Overdue: true})
+		c.wait(promptTimeouts * c.r.p.ViewTimeout)
+		for number := range uint64(4) {
+			c.give(FromClient, c.request(number+1, 1).Frame())
+		}
+		event(c)
+		c.wait(1)
+		if slots := c.r.log.next - 1; slots != 2 {
+			t.Errorf("after %s, a busy primary has proposed %d slots, want 2", name, slots)
+		}
+	}
+}

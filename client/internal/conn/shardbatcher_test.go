@@ -51,3 +51,12 @@ func TestShardsLingerLongerOnlyIfAllAreOverloaded(t *testing.T) {
 		}
 	}
 }
+
+func TestWritesDoNotLingerLongForCallersThatHaveLeft(t *testing.T) {
+	now, load := time.Unix(1, 0), shardLoad{shards: 2, usual: time.Second}
+	var b shardBatcher
+	b.linger(now, 100, 1000, load)
+	if got := b.linger(now, 100, 100, load); got != maxShardLinger {
+		t.Errorf("with nothing in flight, writes linger for %v", got)
+	}
+}

@@ -478,6 +478,7 @@ func (c *Client) Follow(next *message.Config) {
 	n := len(next.Members)
 	c.suspect, c.heard, c.tardy = make([]bool, n), make([]uint64, n), make([]message.Ticks, n)
 	c.senders, c.timing = make([]sender, n), newTiming(next)
+	c.least = 0 // the new members may be further away
 	c.downloads.dropStray(func(strayAnswer) bool { return true })
 	for id := range c.heard {
 		c.heard[id] = c.asked

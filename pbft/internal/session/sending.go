@@ -154,9 +154,9 @@ func (c *Client) noteLatency(f *flight) {
 	}
 }
 
-// Latency returns how long requests have lately taken, and the least that any has, rounded up.
+// Latency returns how long requests have lately taken, and the least that any has with these members, rounded up.
 // Both are 0 before the first answer.
-func (c *Client) Latency() (usual, least message.Ticks) { return c.usual, c.least }
+func (c *Client) Latency() (usual, least message.Ticks) { return c.usual, cmp.Or(c.least, c.usual) }
 
 // QueueFull reports whether the queued writes would gain nothing by waiting for more.
 func (c *Client) QueueFull() bool { return len(c.queue) >= spreadOver || c.queueHolds(flow.MinWindow) }
