@@ -3,12 +3,10 @@ package client
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -51,12 +49,12 @@ type TableOptions struct {
 // users with that keyspace. If the name is taken, the error wraps [ErrTableExists].
 //
 // Unless the layout gives a number, a table that grows starts with one shard for each group,
-// at most [DefaultShards], and a fixed table has DefaultShards.
+// at most [DefaultShards], or with fewer if they load the nodes as evenly. A fixed table has DefaultShards.
 //
 // If it is interrupted, repeat it with the same password, or roll it back with
 // [Client.DeleteTable]. Any key that may create the table can do either.
 func (c *Client) CreateTable(ctx context.Context, name string, o TableOptions) (*Table, error) {
-	d := descriptor{fixedFormat, strings.ToLower(rand.Text()[:12]), o.TableLayout}
+	d := descriptor{fixedFormat, newTableID(), o.TableLayout}
 	if d.Shards = cmp.Or(d.Shards, DefaultShards); d.RouteSeparator != "" {
 		d.RouteDepth = cmp.Or(d.RouteDepth, 1)
 	}
@@ -115,8 +113,14 @@ func (d *descriptor) growIfPossible(ctx context.Context, home *Client, shards in
 	if !ok {
 		return err
 	}
-	if d.Format = growingFormat; shards == 0 {
-		d.Shards = home.conn.Router.CountGroups(ctx, string(home.conn.Name), DefaultShards)
+	d.Format = growingFormat
+	if shards != 0 {
+		return nil
+	}
+	groups, all := home.conn.Router.Owners(ctx, string(home.conn.Name), DefaultShards)
+	d.Shards = min(max(len(groups), 1), DefaultShards)
+	if all {
+		d.useFewerShards(string(home.conn.Name), groups)
 	}
 	return nil
 }

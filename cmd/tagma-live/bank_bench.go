@@ -166,7 +166,7 @@ func (x *bankBench) transfers(ctx context.Context, c *cluster) error {
 	if err := c.up(ctx); err != nil {
 		return err
 	}
-	b, err := createBank(ctx, c.dir, client.TableLayout{RouteSeparator: "/"})
+	b, err := createBank(ctx, c.dir, client.TableLayout{Shards: min(x.nodes, client.DefaultShards), RouteSeparator: "/"})
 	if err != nil {
 		return err
 	}

@@ -91,7 +91,7 @@ A key's route selects its shard, and a transaction is cheapest within one route.
 default each key is its own route. With --route-separator /, the keys ann/cart and
 ann/total share the route ann/. Routes cannot be changed later.`
 	f := cmd.Flags()
-	f.IntVar(&o.Shards, "shards", 0, fmt.Sprintf("`number` of shards at the start, at most %d (default: one for each group, up to %d; with --fixed, %[2]d)", client.MaxShards, client.DefaultShards))
+	f.IntVar(&o.Shards, "shards", 0, fmt.Sprintf("`number` of shards at the start, at most %d (default: enough for balance, up to %d; with --fixed, %[2]d)", client.MaxShards, client.DefaultShards))
 	f.BoolVar(&o.Fixed, "fixed", false, "never split the shards, so that programs built with an earlier release can open the table")
 	f.StringVar(&o.RouteSeparator, "route-separator", "", "`text` that ends a key's route")
 	f.IntVar(&o.RouteDepth, "route-depth", 0, "`number` of separators in a route (default 1)")

@@ -25,8 +25,8 @@ type Group struct {
 // Seat returns the seat of a key, or -1.
 func (g *Group) Seat(key auth.PublicKey) int { return slices.Index(g.Config.Members, key) }
 
-// Owns reports whether the group's known ranges have a position of the hash space.
-func (g *Group) Owns(p uint64) bool { return g.row.Ranges.Has(p) }
+// Ranges returns a copy of the group's known ranges of the hash space.
+func (g *Group) Ranges() directory.Ranges { return slices.Clone(g.row.Ranges) }
 
 // RolledBack reports whether the group has replaced another with a possible loss of writes.
 func (g *Group) RolledBack(other uint64) bool { return other != 0 && g.row.LostFrom == other }

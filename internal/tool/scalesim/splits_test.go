@@ -141,3 +141,36 @@ func TestSplitNeedsRoomAndGivesItsReason(t *testing.T) {
 		t.Fatalf("with full disks, the group is %q", got)
 	}
 }
+
+// A new table may have shards in only as many groups as reach every node once.
+func TestTableInFewGroupsStaysBalanced(t *testing.T) {
+	const nodes, bytes = 16, 2 << 30
+	for _, parts := range []int64{nodes / 4, nodes} {
+		founded, err := New(Options{Nodes: nodes, GroupSize: 4}, nil)
+		must(t, err)
+		var shards []Shard
+		for _, g := range founded.Groups[:parts] {
+			usage := directory.Usage{Bytes: bytes / parts, Load: 20_000 * directory.OpsPerSecond / parts}
+			shards = append(shards, Shard{Keyspace: Keyspace{positionIn(g.Ranges, 0, 0), usage}, Parts: parts})
+		}
+		founded.StoreShards(shards...)
+		settle(t, founded)
+		if copied := founded.CopiedBytes + founded.SplitBytes; copied != 0 {
+			t.Errorf("%d shards: a balanced cluster has copied %d bytes", parts, copied)
+		}
+		for name, change := range map[string]func(*Cluster) error{
+			"a join":     func(c *Cluster) error { return c.Add(1) },
+			"four joins": func(c *Cluster) error { return c.Add(4) },
+			"a drain":    func(c *Cluster) error { return c.Drain(5) },
+		} {
+			c := founded.Clone()
+			must(t, change(c))
+			settle(t, c)
+			fullest, busiest := c.Fullest()
+			t.Logf("%d shards, %s: %d MiB copied, %d MiB split, %d plans, then %d shards", parts, name, c.CopiedBytes>>20, c.SplitBytes>>20, c.Head.Plans-founded.Head.Plans, c.Shards())
+			if fullest > 1.15 || busiest > 1.2 {
+				t.Errorf("%d shards, %s: a node has %.3f of the mean bytes, and one %.3f of the load", parts, name, fullest, busiest)
+			}
+		}
+	}
+}
