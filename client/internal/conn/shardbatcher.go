@@ -28,6 +28,7 @@ type shardBatcher struct {
 	callers int       // the most writes that were pending at once since the last send
 	active  time.Time // when one was last pending
 	since   time.Time // when the oldest write was queued; zero: none is
+	awaited time.Time // when writes were last queued while others were in flight
 	turn    uint64    // counts the calls of sendShards
 }
 
@@ -46,17 +47,29 @@ func (b *shardBatcher) linger(now time.Time, queued, pending int, load shardLoad
 	} else if b.since.IsZero() {
 		b.since = now
 	}
-	var limit time.Duration
-	if slack := 2 * load.queueing(); slack > maxShardLinger && pending > queued {
-		limit = min(time.Duration(b.callers)*overloadLingerPerCall, slack, maxOverloadLinger)
-	} else if queued < fullShardBatch {
-		limit = min(time.Duration(b.callers)*lingerPerCall, maxShardLinger)
+	if pending > queued {
+		b.awaited = now
 	}
-	if left := limit - now.Sub(b.since); queued < b.callers*7/8 && left > 0 {
+	if left := b.limit(queued, pending, load) - now.Sub(b.since); queued < b.callers*7/8 && left > 0 {
 		return left
 	}
 	b.callers, b.since = pending, time.Time{}
 	return 0
+}
+
+// limit returns how long the oldest queued write may wait in all.
+func (b *shardBatcher) limit(queued, pending int, load shardLoad) (limit time.Duration) {
+	returning := min(time.Duration(b.callers)*lingerPerCall, maxShardLinger)
+	if slack := 2 * load.queueing(); slack > maxShardLinger {
+		limit = min(time.Duration(b.callers)*overloadLingerPerCall, slack, maxOverloadLinger)
+		if pending == queued { // only the callers of the last answer can still come
+			limit = min(limit, max(b.awaited.Sub(b.since)+returning, 0))
+		}
+	}
+	if queued < fullShardBatch {
+		limit = max(limit, returning)
+	}
+	return limit
 }
 
 // shardLoad sums up the shards that have pending writes.

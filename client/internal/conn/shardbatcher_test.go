@@ -60,3 +60,18 @@ func TestWritesDoNotLingerLongForCallersThatHaveLeft(t *testing.T) {
 		t.Errorf("with nothing in flight, writes linger for %v", got)
 	}
 }
+
+func TestWritesLingerForTheCallersOfTheLastAnswer(t *testing.T) {
+	now, load := time.Unix(1, 0), shardLoad{shards: 4, usual: time.Second}
+	var b shardBatcher
+	for range 10 {
+		now = now.Add(Tick)
+		b.linger(now, 750, 1000, load)
+	}
+	if got := b.linger(now.Add(Tick), 750, 750, load); got != maxShardLinger-Tick {
+		t.Errorf("after the last answer, writes linger for %v", got)
+	}
+	if got := b.linger(now.Add(maxShardLinger), 750, 750, load); got != 0 {
+		t.Errorf("its callers have not returned, and writes linger for another %v", got)
+	}
+}
