@@ -26,7 +26,7 @@ func TestWorkloads(t *testing.T) {
 	if err := run(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
-	o.workloads, o.only = []string{"sustained", "scale", "restart"}, regexp.MustCompile("^(mixed|scale|restart)/")
+	o.workloads, o.only = []string{"sustained", "scale", "restart", "smallbank"}, regexp.MustCompile("^(mixed|scale|restart|skewed-report)/")
 	o.sustain, o.compact, o.nodes, o.profile = 200*time.Millisecond, 100*time.Millisecond, []int{4}, true
 	if err := run(t.Context(), o); err != nil {
 		t.Fatal(err)
@@ -38,6 +38,7 @@ func TestWorkloads(t *testing.T) {
 		"overwrite.svg":         "Tagma disk",
 		"sustained.md":          "| mixed | 256 | Tagma via gateway |",
 		"scale.md":              "| 4 | 256 | Tagma |",
+		"smallbank.md":          "| skewed-report | Tagma, 8 nodes |",
 		"restart.md":            "| Tagma | 4 |",
 		"scale-4-Tagma-3.pprof": "\x1f\x8b", // gzip
 	} {

@@ -8,6 +8,7 @@
 //	go run -C bench . -workloads growth -max-keys 10000000
 //	go run -C bench . -workloads hot -baseline /usr/local/bin/tagma
 //	go run -C bench . -workloads sustained,scale,restart -turns 1
+//	go run -C bench . -workloads smallbank -turns 2
 //
 // The links workload needs root. It gives each server and client a host of its own,
 // with a limited link:

@@ -78,7 +78,7 @@ func (l *lab) connectEtcd(s *system, endpoint string) (err error) {
 			return err
 		}
 	}
-	s.store, s.bulk, s.history = e, e, e
+	s.store, s.bulk, s.history, s.accounts = e, e, e, e
 	return nil
 }
 

@@ -147,15 +147,20 @@ func (m mix) compare(ctx context.Context, o options, systems []*system, r *repor
 }
 
 func (m mix) turn(ctx context.Context, s *system, duration time.Duration, into *sample) error {
-	before, err := s.processUsage()
+	return into.measure(s, m.callers, duration, func(caller int) error { return m.operation(ctx, s.store, caller) })
+}
+
+// measure adds a turn in which callers repeat an operation.
+func (s *sample) measure(on *system, callers int, duration time.Duration, operation func(caller int) error) error {
+	before, err := on.processUsage()
 	if err != nil {
 		return err
 	}
-	latencies, start := make([][]time.Duration, m.callers), time.Now()
-	if err := parallel(m.callers, func(caller int) error {
+	latencies, start := make([][]time.Duration, callers), time.Now()
+	if err := parallel(callers, func(caller int) error {
 		for {
 			began := time.Now()
-			err := m.operation(ctx, s.store, caller)
+			err := operation(caller)
 			latencies[caller] = append(latencies[caller], time.Since(began))
 			if err != nil || time.Since(start) >= duration {
 				return err
@@ -164,11 +169,11 @@ func (m mix) turn(ctx context.Context, s *system, duration time.Duration, into *
 	}); err != nil {
 		return err
 	}
-	into.seconds += time.Since(start).Seconds()
-	after, err := s.processUsage()
-	into.latencies = append(into.latencies, slices.Concat(latencies...)...)
-	into.cpuSeconds += after.cpuSeconds - before.cpuSeconds
-	into.noteMemory(after)
+	s.seconds += time.Since(start).Seconds()
+	after, err := on.processUsage()
+	s.latencies = append(s.latencies, slices.Concat(latencies...)...)
+	s.cpuSeconds += after.cpuSeconds - before.cpuSeconds
+	s.noteMemory(after)
 	return err
 }
 

@@ -27,7 +27,7 @@ type options struct {
 	rounds    int     // of the overwrite workload
 	mbit      int     // of each link in the links workload
 	value     int     // bytes, likewise
-	callers   int     // on all client hosts together, likewise
+	callers   int     // on all client hosts together, likewise; also of smallbank
 	cpus      float64 // of each server host, likewise; 0: no limit
 	tagma     string
 	baselines []string
@@ -39,9 +39,9 @@ func (o options) binaries() []string { return append([]string{o.tagma}, o.baseli
 
 func parseOptions(args []string) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ExitOnError)
-	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads; there are also sustained, scale, restart, and links, which needs root")
-	only := f.String("only", "", "run only the rows that match this `pattern`, such as put/256/Tagma, scale/16/Tagma, restart/Tagma, or links/4/ for four client hosts")
-	f.DurationVar(&o.turn, "turn", minTurn, "hot, links: duration of one turn")
+	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads; there are also sustained, scale, restart, smallbank, and links, which needs root")
+	only := f.String("only", "", "run only the rows that match this `pattern`, such as put/256/Tagma, scale/16/Tagma, restart/Tagma, skewed-report/etcd, or links/4/ for four client hosts")
+	f.DurationVar(&o.turn, "turn", minTurn, "hot, smallbank, links: duration of one turn")
 	f.IntVar(&o.turns, "turns", 3, "turns per row, except in growth and overwrite")
 	f.DurationVar(&o.sustain, "sustain", time.Minute, "sustained, scale, restart: duration of one turn")
 	f.DurationVar(&o.compact, "compact", 10*time.Second, "sustained, scale, restart: interval between compactions, and duration of the warm-up")
@@ -53,7 +53,7 @@ func parseOptions(args []string) (o options, err error) {
 	f.IntVar(&o.rounds, "rounds", 15, "overwrite: number of compactions")
 	f.IntVar(&o.mbit, "mbit", 100, "links: rate of each host's link in Mbit/s")
 	f.IntVar(&o.value, "value", 64<<10, "links: value size in bytes")
-	f.IntVar(&o.callers, "callers", 64, "links: callers on all client hosts together")
+	f.IntVar(&o.callers, "callers", 64, "smallbank, links: callers, on all client hosts together")
 	f.Float64Var(&o.cpus, "cpus", 0, "links: CPUs of each server host, such as 0.5; needs cgroups (0: no limit)")
 	f.StringVar(&o.tagma, "tagma", "", "tagma `binary` to measure (default: build this checkout as make does)")
 	f.Func("baseline", "another tagma `binary` to measure in the same run; may be repeated", func(path string) error {
@@ -67,7 +67,7 @@ func parseOptions(args []string) (o options, err error) {
 	o.workloads = strings.Split(*names, ",")
 	for _, name := range o.workloads {
 		if workloads[name] == nil {
-			return o, fmt.Errorf("unknown workload %q; choose hot, growth, overwrite, sustained, scale, restart or links", name)
+			return o, fmt.Errorf("unknown workload %q; choose hot, growth, overwrite, sustained, scale, restart, smallbank or links", name)
 		}
 	}
 	for size := range strings.SplitSeq(*sizes, ",") {

@@ -45,8 +45,8 @@ func scale(ctx context.Context, o options, l *lab) (*report, error) {
 	return r, nil
 }
 
-// startTable runs a cluster of the i-th binary, with a table that has the default layout.
-func (l *lab) startTable(ctx context.Context, i int, binary string, nodes int) (*system, error) {
+// startTable runs a cluster of the i-th binary, with a table. Flags are those of tagma table create.
+func (l *lab) startTable(ctx context.Context, i int, binary string, nodes int, flags ...string) (*system, error) {
 	s := l.newTagma(i, binary)
 	if err := l.launchTagma(ctx, s, binary, nodes, "--group-size", fmt.Sprint(groupSize)); err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func (l *lab) startTable(ctx context.Context, i int, binary string, nodes int) (
 			return nil, err
 		}
 	}
-	if err := launch.Run(ctx, binary, "table", "create", tableName, "--dir", s.dir, "--timeout", patience.String()); err != nil {
+	if err := launch.Run(ctx, binary, append([]string{"table", "create", tableName, "--dir", s.dir, "--timeout", patience.String()}, flags...)...); err != nil {
 		return nil, err
 	}
 	c, err := l.dialTagma(s.dir)
@@ -67,7 +67,7 @@ func (l *lab) startTable(ctx context.Context, i int, binary string, nodes int) (
 	if err != nil {
 		return nil, err
 	}
-	s.store, s.history = tagmaKeys{table}, tableHistory{table}
+	s.store, s.history, s.accounts = tagmaKeys{table}, tableHistory{table}, tableBank{table}
 	return s, requireSpread(ctx, binary, s)
 }
 

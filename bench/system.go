@@ -40,6 +40,7 @@ type system struct {
 	store    store
 	bulk     bulkStore // nil for hashicorp/raft and for a table
 	history  history   // nil for hashicorp/raft
+	accounts bankStore // nil for hashicorp/raft and for a keyspace
 	monitors []monitor // of Tagma's nodes on loopback, by node
 }
 
