@@ -2,6 +2,7 @@ package compat
 
 import (
 	"bytes"
+	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,6 +30,18 @@ func (r Release) Binary(t testing.TB) string {
 	binary := filepath.Join(source, "bin", "tagma")
 	cached(t, binary, func(path string) { check(t, testenv.Build(source, path, "./cmd/tagma")) })
 	return binary
+}
+
+// Program builds the main.go in a directory of the working tree with the release's packages, and returns its path.
+func (r Release) Program(t testing.TB, dir string) string {
+	t.Helper()
+	source, out, name := r.Source(t), t.TempDir(), filepath.Base(dir)
+	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {
+		filepath.Join(source, "cmd", name, "main.go"): filepath.Join(testcluster.Source(t), dir, "main.go")}})
+	check(t, err)
+	check(t, os.WriteFile(filepath.Join(out, "overlay.json"), overlay, 0o600))
+	testcluster.NewCLI(t, "go").In(source).Output("build", "-overlay", filepath.Join(out, "overlay.json"), "-o", out, "./cmd/"+name)
+	return filepath.Join(out, name)
 }
 
 // Source returns a directory with the release's source, which must not be modified. Its

@@ -3,7 +3,6 @@
 package compat
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,21 +15,10 @@ import (
 
 const tableProgram = "internal/test/compat/testdata/tableprogram"
 
-// releasedProgram builds tableProgram with the packages of Release2.
-func releasedProgram(t *testing.T) string {
-	source, dir := Release2.Source(t), t.TempDir()
-	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {
-		filepath.Join(source, "cmd", "tableprogram", "main.go"): filepath.Join(testcluster.Source(t), tableProgram, "main.go")}})
-	check(t, err)
-	check(t, os.WriteFile(filepath.Join(dir, "overlay.json"), overlay, 0o600))
-	output(t, source, "go", "build", "-overlay", filepath.Join(dir, "overlay.json"), "-o", dir, "./cmd/tableprogram")
-	return filepath.Join(dir, "tableprogram")
-}
-
 // checkTableUpgrade checks the fixture's table, cursor and receipt, and a program for its release:
 // before `table upgrade`, after it, and after the shards have split.
 func checkTableUpgrade(t *testing.T, c *operated) {
-	released, rebuilt := releasedProgram(t), testcluster.Program(t, tableProgram)
+	released, rebuilt := Release2.Program(t, tableProgram), testcluster.Program(t, tableProgram)
 	cursor, err := os.ReadFile(filepath.Join(c.Dir, "cursor"))
 	check(t, err)
 	args := []string{c.Dir, strings.TrimSpace(string(cursor))}
