@@ -32,9 +32,10 @@ type entry struct {
 	name string
 	list list
 
-	caller  func(*run) step // of an application
-	callers int
-	period  time.Duration // mean pause of each caller
+	caller   func(*run) step // of an application
+	callers  int
+	period   time.Duration // mean pause of each caller
+	competes bool          // with others for the bank's keys
 
 	do     func(*turn, context.Context) error // of an action or a fault
 	most   int                                // turns in one run, and one more as a companion; 0 means no limit
@@ -47,6 +48,7 @@ type entry struct {
 const (
 	entryEtcd      = "etcd"
 	entryReader    = "reader"
+	entryAbandon   = "abandon"
 	entryUsers     = "users"
 	entryRecover   = "recover"
 	entryUpgrade   = "upgrade"
@@ -60,17 +62,20 @@ const (
 
 var entries = []entry{
 	{name: "puts", caller: (*run).puts, callers: 2, period: time.Second},
-	{name: "bank", caller: (*run).transfers, callers: 4, period: time.Second},
-	{name: "update", caller: (*run).updates, callers: 2, period: 2 * time.Second},
+	{name: "bank", caller: (*run).transfers, callers: 4, period: time.Second, competes: true},
+	{name: "hot-key", caller: (*run).hotKey, callers: 1, period: 2 * time.Second, competes: true},
+	{name: "read-only", caller: (*run).readOnlyTxns, callers: 1, period: 2 * time.Second, competes: true},
+	{name: entryAbandon, caller: (*run).abandon, callers: 1, period: 3 * time.Second, competes: true},
+	{name: "update", caller: (*run).updates, callers: 2, period: 2 * time.Second, competes: true},
 	{name: "histories", caller: (*run).histories, callers: 1, period: 4 * time.Second},
-	{name: "snapshots", caller: (*run).snapshots, callers: 1, period: 3 * time.Second},
+	{name: "snapshots", caller: (*run).snapshots, callers: 1, period: 3 * time.Second, competes: true},
 	{name: "leases", caller: (*run).leases, callers: 1, period: time.Second},
 	{name: "locks", caller: (*run).locks, callers: 2, period: 2 * time.Second},
 	{name: "watches", caller: (*run).watches, callers: 1, period: time.Second},
 	{name: "cache", caller: (*run).caches, callers: 1, period: 2 * time.Second},
 	{name: "verified", caller: (*run).verifiedReads, callers: 1, period: time.Second},
 	{name: entryEtcd, caller: (*run).etcdCalls, callers: 1, period: time.Second},
-	{name: entryReader, caller: (*run).scans, callers: 1, period: 3 * time.Second},
+	{name: entryReader, caller: (*run).scans, callers: 1, period: 3 * time.Second, competes: true},
 
 	{name: "split", list: action, do: (*turn).split, most: 3},
 	{name: "move", list: action, do: (*turn).move},

@@ -39,6 +39,7 @@ func (t *turn) finish(ctx context.Context, apps *applications) error {
 		checks.Go(func() { t.note(name, require(model.Bystanders, "the application "+name, next)) })
 	}
 	checks.Wait()
+	t.note("compete", require(model.Bystanders, "running the bank's applications together", apps.compete))
 	for _, audit := range []step{t.auditClients, t.auditUsers, t.auditNodes} {
 		t.note("audit", require(model.WayBack, "listing rights", audit))
 	}

@@ -111,7 +111,8 @@ func TestViolationsNameTheirRule(t *testing.T) {
 		"a watch ends without advice":   {CheckWatchEnd(&client.Error{Cause: "gone"}), Watches},
 		"a watch says how to go on":     {CheckWatchEnd(client.Refuse("read again", "gone")), 0},
 		"a valid call counts as wrong":  {CheckRefusal("bank", &client.Error{Err: kv.CodeForeignKey}), Bystanders},
-		"a call meets another":          {CheckRefusal("bank", &client.Error{Err: kv.CodeConflict}), 0},
+		"a call meets another":          {CheckRefusal("bank", &client.Error{Err: client.ErrConflict}), 0},
+		"others have used up the locks": {CheckRefusal("bank", &client.Error{Err: kv.CodeTooManyLocks}), Bystanders},
 		"a call times out during fault": {CheckRefusal("bank", context.DeadlineExceeded), 0},
 	} {
 		if ruleOf(x.err) != x.want {

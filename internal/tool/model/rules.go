@@ -45,8 +45,8 @@ func (r Rule) Violated(format string, args ...any) error {
 	return &Violation{r, format, fmt.Sprintf(format, args...)}
 }
 
-// transient are the refusals that contention or a correct operator can cause at any time.
-var transient = []kv.Code{kv.CodeConflict, kv.CodeDeadline, kv.CodeCompacted, kv.CodeLeaseNotFound, kv.CodeTooManyLocks}
+// transient are the refusals that a delay or a correct operator can cause at any time. The client itself retries those for contention.
+var transient = []kv.Code{kv.CodeDeadline, kv.CodeCompacted, kv.CodeLeaseNotFound}
 
 // CheckRefusal judges the error of a valid call on data that no restore has touched meanwhile.
 // A fault may make such a call time out, but gives the store no reason to call it invalid.
