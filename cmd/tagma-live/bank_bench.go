@@ -37,6 +37,7 @@ var (
 type bankBench struct {
 	*bank
 	nodes, rounds    int
+	shards           int
 	callers          []int
 	time, lifetime   time.Duration
 	phases           []string
@@ -71,6 +72,7 @@ throughput ends when the last lock has. Each phase alternates the two things tha
 	}
 	f := cmd.Flags()
 	f.IntVar(&x.nodes, "nodes", 8, "`number` of nodes")
+	f.IntVar(&x.shards, "shards", 0, "`number` of shards of the table (0: one for each group, up to the default of fixed tables)")
 	f.IntVar(&x.rounds, "rounds", 2, "`number` of times that each side of a comparison is measured")
 	f.DurationVar(&x.time, "time", 2*time.Second, "`duration` of one measurement")
 	f.IntSliceVar(&x.callers, "callers", []int{64, 256}, "`numbers` of callers in the phase throughput")
@@ -166,7 +168,7 @@ func (x *bankBench) transfers(ctx context.Context, c *cluster) error {
 	if err := c.up(ctx); err != nil {
 		return err
 	}
-	b, err := createBank(ctx, c.dir, client.TableLayout{Shards: min(x.nodes, client.DefaultShards), RouteSeparator: "/"})
+	b, err := createBank(ctx, c.dir, client.TableLayout{Shards: cmp.Or(x.shards, min(x.nodes, client.DefaultShards)), RouteSeparator: "/"})
 	if err != nil {
 		return err
 	}

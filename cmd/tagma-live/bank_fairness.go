@@ -18,7 +18,7 @@ import (
 // fairnessCase is one workload, on a cluster of its own.
 type fairnessCase struct {
 	name   string
-	shards int // of the table; 0: the default
+	shards int // of the table
 	run    func(*fairnessTrial, context.Context) error
 }
 
@@ -28,7 +28,7 @@ var fairnessStages = [][]fairnessCase{
 	{{"scans", 2, (*fairnessTrial).scans}},
 	{{"snapshots", 2, (*fairnessTrial).snapshots}},
 	{{"hot-key", 2, (*fairnessTrial).hotKey}},
-	{{"uncontended", 0, (*fairnessTrial).uncontended}},
+	{{"uncontended", 8, (*fairnessTrial).uncontended}},
 	{{"abandoned", 2, (*fairnessTrial).abandoned}, {"slots", 2, (*fairnessTrial).slots}},
 	{{"killed", 8, groupLoss{}.run}, {"killed-via", 8, groupLoss{via: []int{0, 1}}.run},
 		{"frozen", 8, groupLoss{frozen: true}.run}, {"frozen-via", 8, groupLoss{frozen: true, via: []int{0, 1}}.run}},
