@@ -132,6 +132,10 @@ func (ex *noticeExchange) onNotices(from auth.PublicKey, m *control.Notices) {
 	}
 	var answers []twophase.Notice
 	for _, notice := range m.List {
+		e := in.find(notice.Link)
+		if e != nil && e.queued && e.kind == notice.Kind && !m.Repeat && !notice.Kind.Urgent() {
+			continue // f+1 others have said so already
+		}
 		l := ledgers.of(notice.To)
 		if l == nil || !slices.Contains(ex.servers(notice.From), g.ID) {
 			continue
@@ -145,7 +149,6 @@ func (ex *noticeExchange) onNotices(from auth.PublicKey, m *control.Notices) {
 		if notice.Kind == twophase.Ask {
 			continue
 		}
-		e := in.find(notice.Link)
 		if e == nil && in.admits(from, l.Standing(notice, seat), ex.clock.now) {
 			e = &evidence{}
 			in.young[notice.Link] = e
