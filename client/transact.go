@@ -229,6 +229,7 @@ type txnState struct {
 	slow       sync.Map                  // has the names of the keyspaces whose last part came late or got no answer
 	callers    callerQueue
 	hot        hotKeys
+	window     attemptWindow
 }
 
 // doubts reports whether a share's part will probably be refused, come late or get no answer.

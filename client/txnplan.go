@@ -116,6 +116,7 @@ func (p *plan) try(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
 	if p.unlocked {
 		return p.tryUnlocked(ctx, end)
 	}
+	defer p.enterWindow(ctx)()
 	a, err := newAttempt(ctx, p)
 	if err != nil {
 		return nil, err

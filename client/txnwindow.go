@@ -1,0 +1,110 @@
+package client
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/state/twophase"
+)
+
+const (
+	// keyspaceWindow is how many attempts in flight fill a keyspace. Their locks outlast their
+	// answers by about three more rounds of consensus, and count against the key's limit until then.
+	keyspaceWindow = twophase.MaxClientPrepared / 4
+	// laneWindow is how many attempts a lane may always have in flight, so that those which
+	// wait for a lost group do not stop the others.
+	laneWindow = keyspaceWindow / 4
+)
+
+// attemptWindow is the flow control of a connection's attempts. Beyond twophase.MaxClientPrepared,
+// keyspaces would each refuse different transactions, which then abort after most of their work.
+type attemptWindow struct {
+	mu       sync.Mutex
+	inFlight map[string]int   // by keyspace; no entry is 0
+	lanes    map[string]*lane // that have attempts in flight, by their keyspaces
+}
+
+// lane is the attempts that have the same keyspaces.
+type lane struct {
+	keyspaces []string // ascending
+	inFlight  int
+	waiting   []chan struct{} // in order of arrival; each is closed when its attempt may start
+}
+
+// enter waits until an attempt fits the window, but at most until a time. The attempt ends with leave.
+func (w *attemptWindow) enter(ctx context.Context, until time.Time, keyspaces []string) (leave func()) {
+	slices.Sort(keyspaces)
+	name, admitted := strings.Join(keyspaces, "\x00"), make(chan struct{})
+	w.mu.Lock()
+	if w.lanes == nil {
+		w.inFlight, w.lanes = map[string]int{}, map[string]*lane{}
+	}
+	l := w.lanes[name]
+	if l == nil {
+		l = &lane{keyspaces: keyspaces}
+		w.lanes[name] = l
+	}
+	l.waiting = append(l.waiting, admitted)
+	w.admit(l)
+	w.mu.Unlock()
+	select {
+	case <-admitted:
+	case <-ctx.Done():
+		w.exceed(l, admitted)
+	case <-time.After(time.Until(until)):
+		w.exceed(l, admitted)
+	}
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.count(l, -1)
+		w.admit(l)
+		if l.inFlight == 0 {
+			delete(w.lanes, name)
+		}
+	}
+}
+
+// exceed starts an attempt that cannot wait any longer.
+func (w *attemptWindow) exceed(l *lane, admitted chan struct{}) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if i := slices.Index(l.waiting, admitted); i >= 0 {
+		l.waiting = slices.Delete(l.waiting, i, i+1)
+		w.count(l, 1)
+	}
+}
+
+// admit starts a lane's attempts that fit. The caller holds the lock, as for count.
+func (w *attemptWindow) admit(l *lane) {
+	full := func(keyspace string) bool { return w.inFlight[keyspace] >= keyspaceWindow }
+	for ; len(l.waiting) > 0 && (l.inFlight < laneWindow || !slices.ContainsFunc(l.keyspaces, full)); l.waiting = l.waiting[1:] {
+		w.count(l, 1)
+		close(l.waiting[0])
+	}
+}
+
+func (w *attemptWindow) count(l *lane, change int) {
+	l.inFlight += change
+	for _, keyspace := range l.keyspaces {
+		w.inFlight[keyspace] += change
+		if w.inFlight[keyspace] == 0 {
+			delete(w.inFlight, keyspace)
+		}
+	}
+}
+
+// enterWindow is attemptWindow.enter for the plan's next attempt.
+func (p *plan) enterWindow(ctx context.Context) (leave func()) {
+	keyspaces, until := make([]string, len(p.shares)), p.turns.lastStart()
+	for i, s := range p.shares {
+		keyspaces[i] = s.keyspace()
+	}
+	if len(p.turns.places) > 0 { // others wait for its turn to end
+		until = time.Now()
+	}
+	return p.turns.state.window.enter(ctx, until, keyspaces)
+}
