@@ -196,3 +196,16 @@ func TestOverduePartsAreBounded(t *testing.T) {
 		k.prepare(want, m, true)
 	}
 }
+
+func TestPartThatMeetsAHoldEndsAbandonedLocks(t *testing.T) {
+	all := newNetwork(t, "a", "b")
+	k := all["a"]
+	k.prepare(Accepted, manifest(1, "a", "b"), true, writes("abandoned"))
+	all.at(start + crowdedAfter)
+	k.Held = true
+	k.prepare(Conflict, manifest(2, "a", "b"), true, writes("other"))
+	all.at(start + crowdedAfter)
+	if k.Locked() {
+		t.Error("a split or a backup refuses all parts until the deadline of an abandoned one")
+	}
+}

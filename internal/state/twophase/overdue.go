@@ -11,7 +11,7 @@ import (
 // Times are milliseconds.
 const (
 	reviewPeriod = 250
-	crowdedAfter = 1000 // the age from which parts are urged because they use up a bound
+	crowdedAfter = 1000 // the age from which parts are urged because they use up a bound, or prolong a hold
 	overdueAfter = 2000 // without the answer that a keyspace with a quorum would have given
 
 	maxSilent = 256
@@ -46,7 +46,7 @@ func (l *Ledger) review() {
 	l.reviewed, l.silent = l.Present, nil
 	for _, r := range l.lockedFor(crowdedAfter) {
 		if !l.unanswered(r) {
-			if l.prepared-l.overdue >= MaxPrepared/2 || l.preparedBy(r.client) >= MaxClientPrepared/2 {
+			if l.Held || l.prepared-l.overdue >= MaxPrepared/2 || l.preparedBy(r.client) >= MaxClientPrepared/2 {
 				l.urge(r)
 			}
 			continue
