@@ -18,9 +18,11 @@ func lostTwo() *directory.Recover {
 		Concessions: directory.Concessions{Destroyed: []int{3, 4}}}
 }
 
-func newestFixture(t *testing.T) *fixture {
+func newestFixture(t *testing.T) *fixture { return fixtureOfProtocol(t, protocol.Newest) }
+
+func fixtureOfProtocol(t *testing.T, version int) *fixture {
 	f := newFixture(t)
-	f.founding.Policy = directory.FirstPolicy(protocol.Newest)
+	f.founding.Policy = directory.FirstPolicy(version)
 	f.store = directory.Memory{}
 	f.Directory, f.source = directory.Edit(f.store, now), f.newCopy()
 	f.Found(f.founding, f.founding.FirstEpoch(), nil)
@@ -111,6 +113,14 @@ func TestSuccessorNeedsEqualAttestationsOfItsMembers(t *testing.T) {
 	if s := f.source.Snapshot; s.Group(1) != nil || len(s.Recoveries) > 0 || s.Group(2).Origin.Base != a.Base || !slices.Equal(s.Group(2).Seats.Nodes, x.Groups[0].Members) {
 		t.Errorf("after two equal attestations, the groups are %v and the recoveries %v", s.Groups, s.Recoveries)
 	}
+}
+
+// Protocol 3 does not retire the key of a destroyed node.
+func TestDestroyedMemberCannotAttestInProtocol3(t *testing.T) {
+	f, x := fixtureOfProtocol(t, protocol.V3), lostTwo()
+	x.Groups[0].Members = []int{1, 2, 0, 4}
+	f.must(f.Run(x))
+	f.refuses("does not rebuild", f.attest(4, f.attestation()))
 }
 
 func TestSuccessorNeedsEqualVotesOfTheLastBasisOnly(t *testing.T) {
