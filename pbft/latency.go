@@ -37,6 +37,7 @@ const (
 // allows for the round trip. If that period is slow too, the primary is suspected.
 type period struct {
 	samples  Ticks
+	lastAt   Ticks // of the last sample
 	outliers Ticks // samples with an outlier; at the primary, those in which its disk held the group up
 	bytes    int   // of the pending requests, summed over the samples
 	copying  bool  // in some sample the group was copying data in bulk
@@ -140,6 +141,10 @@ func (m *primaryMonitor) sampleDisk() { m.period.outliers++ }
 // doubled for each step of back-off, and ends as soon as it is slow.
 func (m *primaryMonitor) checkLatency(now Ticks, primary bool) action {
 	p, least := &m.period, m.p.ViewTimeout<<m.backoff
+	if p.samples > 0 && now-p.lastAt > m.p.ViewMax {
+		*p = period{} // the group has been idle for so long that the samples say nothing about the present
+	}
+	p.lastAt = now
 	if p.samples++; p.samples < least && p.outliers <= least {
 		return 0
 	}

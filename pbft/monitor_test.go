@@ -124,6 +124,22 @@ func TestMonitorLatency(t *testing.T) {
 	}
 }
 
+// A delay counts against the primary after a pause, unless the group was idle for long.
+func TestMonitorForgetsOldSamples(t *testing.T) {
+	longest := testMonitor().p.ViewMax
+	for idle, want := range map[Ticks]action{longest - 1: actSuspect, longest: 0} {
+		m := testMonitor()
+		m.period = period{probation: true, all: tally{waits: 1000}}
+		got := m.checkLatency(longest, false)
+		for now := range 2 * m.p.ViewTimeout {
+			got |= m.checkLatency(longest+idle+1+now, false)
+		}
+		if got != want {
+			t.Errorf("after %d idle ticks: actions %04b, want %04b", idle, got, want)
+		}
+	}
+}
+
 // A primary abdicates for its disk, and again only if slots were quick in between.
 func TestMonitorDisk(t *testing.T) {
 	for slotTicks, again := range map[Ticks]action{24: actAbdicate, 25: 0} {
