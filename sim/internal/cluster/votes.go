@@ -50,11 +50,9 @@ func (v votes) check(n *node, f *wire.Frame) {
 	if cfg == nil || cfg.Epoch != f.Epoch || cfg.Members[f.Author] != n.key {
 		return // it passes on the vote of another
 	}
-	if old, voted := v.cast[b]; voted {
-		n.w.require(old == digest, "I16: node %d sent two different %s messages for view %d and slot %d of group %d", n.id, b.kind, b.view, b.seq, f.Group)
+	if !v.record(n, b, digest) {
 		return
 	}
-	v.cast[b] = digest
 	switch at := (position{f.Group, f.Epoch, b.seq}); b.kind {
 	case pbft.KindCheckpoint:
 		other, known := v.checkpoints[at]
@@ -63,8 +61,34 @@ func (v votes) check(n *node, f *wire.Frame) {
 	case pbft.KindViewChange:
 		n.w.Coverage["view-change votes"]++
 		v.views[b.term] = max(v.views[b.term], b.view)
+	case pbft.KindNewView:
+		if b.view >= v.views[b.term] {
+			v.checkProposals(n, f)
+		}
 	case pbft.KindPrePrepare, pbft.KindPrepare:
 		n.w.require(b.view >= v.views[b.term], "I16: node %d voted in view %d of group %d, which it has left", n.id, b.view, f.Group)
 		n.w.tenures.voted(n.w, cfg, f)
 	}
+}
+
+// checkProposals takes the pre-prepares in a new-view. They count as sent
+// now, although their author may show one by itself as evidence after it has left the view.
+func (v votes) checkProposals(n *node, newView *wire.Frame) {
+	r := wire.NewReader(newView.Body[8:])
+	r.Raw(int(r.U16()) * (2 + sha256.Size))
+	for range r.U16() {
+		f, err := wire.Decode(r.Bytes(wire.MaxFrame))
+		n.w.check(err)
+		vote := wire.NewReader(f.Body)
+		b := ballot{term{seat{n, f.Group}, f.Epoch}, pbft.KindPrePrepare, vote.U64(), vote.U64()}
+		v.record(n, b, vote.Digest())
+	}
+}
+
+// record requires that a message equals any earlier one of its ballot, and reports whether it is the first.
+func (v votes) record(n *node, b ballot, digest wire.Digest) (first bool) {
+	old, voted := v.cast[b]
+	n.w.require(!voted || old == digest, "I16: node %d sent two different %s messages for view %d and slot %d of group %d", n.id, b.kind, b.view, b.seq, b.group)
+	v.cast[b] = digest
+	return !voted
 }
