@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"strings"
 	"sync"
 	"time"
 
@@ -13,7 +14,8 @@ const (
 	mergeCheckInterval = 100 * time.Millisecond
 	mergeRestFactor    = 50 // the rest after a merge, relative to its duration
 	maxMergeRest       = 30 * time.Second
-	ampleDiskBytes     = 4 << 30 // with less free space, no merge waits
+	ampleDiskBytes     = 4 << 30       // with less free space, no merge waits
+	ampleShare         = fullShare / 2 // nor with less than one part of so many, well before a Room is full
 )
 
 // mergePacer is a pebble.CompactionScheduler that runs one merge at a time, and spaces out the optional
@@ -59,7 +61,7 @@ func (p *mergePacer) grantAll() {
 	defer p.granting.Unlock()
 	for p.db != nil && p.awaitMerge() {
 		began, done := time.Now(), make(mergeGrant)
-		if !p.db.Schedule(done) {
+		if !p.start(done) {
 			return
 		}
 		select {
@@ -69,6 +71,23 @@ func (p *mergePacer) grantAll() {
 		}
 		p.restedAt = time.Now().Add(min(mergeRestFactor*time.Since(began), maxMergeRest))
 	}
+}
+
+// start starts the waiting merge, and reports whether there was one.
+//
+// Pebble 2.1 keeps a manual merge as the waiting one even after its caller has cancelled it, and panics when
+// that is granted. No scheduler can exclude this race. By then Pebble has only dropped the merge, so
+// the grant can go to the next.
+func (p *mergePacer) start(grant mergeGrant) (started bool) {
+	defer func() {
+		cause := recover()
+		if err, ok := cause.(error); ok && strings.HasPrefix(err.Error(), "did not find manual compaction") {
+			started = p.start(grant)
+		} else if cause != nil {
+			panic(cause)
+		}
+	}()
+	return p.db.Schedule(grant)
 }
 
 // awaitMerge returns true once a merge may start, and false if there is none.
@@ -98,5 +117,5 @@ func (g mergeGrant) Done()                                           { close(g) 
 // merges would queue behind an optional one.
 func (r *PebbleRows) needsSpace() bool {
 	disk, err := r.fsys.GetDiskUsage(r.dir)
-	return err != nil || disk.AvailBytes < ampleDiskBytes || r.guard.defragmenting()
+	return err != nil || disk.AvailBytes < max(ampleDiskBytes, disk.TotalBytes/ampleShare) || r.guard.defragmenting()
 }

@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 )
 
 // mergeQueue is a pebble.DBForCompaction whose merges all take the same time.
@@ -66,5 +69,58 @@ func TestOptionalMergesArePaced(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// roomyDisk has so much free space that optional merges wait.
+func roomyDisk() *tightDisk {
+	disk := &tightDisk{FS: Disk()}
+	disk.free.Store(1 << 40)
+	return disk
+}
+
+// Close and a lack of space both cancel a defragmentation, whose merge may be waiting for its grant.
+func TestCancelledDefragmentationLeavesMergesRunning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, err := OpenPebble(roomyDisk(), t.TempDir(), PebbleOptions{})
+		must(t, err)
+		for range 5 {
+			addFlushes(r, 2)
+			r.Backend(r, 1).(backend).Compact(rowstore.Span{Prefix: []byte("row")})
+			r.compaction.stop()
+			synctest.Wait()
+		}
+		addFlushes(r, 20)
+		if left := r.db.Metrics().Levels[0].Sublevels; left >= 16 {
+			t.Errorf("%d flushes stay unmerged", left)
+		}
+		must(t, r.Close())
+	})
+}
+
+// largeDisk is a tightDisk of 1 TiB.
+type largeDisk struct{ *tightDisk }
+
+func (d largeDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: d.free.Load()}, nil
+}
+
+func TestNoMergeWaitsWhileSpaceIsNeeded(t *testing.T) {
+	disk := roomyDisk()
+	for _, c := range []struct {
+		fsys    FS
+		freeGiB uint64
+		abandon func() // of a defragmentation
+		want    bool
+	}{
+		{disk, 5, nil, false}, {disk, 3, nil, true}, {disk, 5, func() {}, true},
+		{largeDisk{disk}, 200, nil, false}, {largeDisk{disk}, 64, nil, true}, // once full, it rejects writes up to here
+	} {
+		r := &PebbleRows{fsys: c.fsys, guard: newCompactionGuard()}
+		r.guard.setDefragmentation(compactionMargin, c.abandon)
+		disk.free.Store(c.freeGiB << 30)
+		if r.needsSpace() != c.want {
+			t.Errorf("%T with %d GiB free, defragmenting %t: merges are urgent: %t", c.fsys, c.freeGiB, c.abandon != nil, !c.want)
+		}
 	}
 }
