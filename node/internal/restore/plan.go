@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/merkle"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
@@ -25,6 +26,7 @@ type restorePlan struct {
 	keyspaces []*plannedKeyspace // a table's home is the first
 	spool     *os.File           // has the pages
 	bytes     int64              // of all pages
+	kind      machineid.Kind     // of the machine that gets the rows
 
 	// access returns what a keyspace gets in place of its saved rows. With nil it gets those.
 	access func(name string, saved machine.Rows) rowSource
@@ -95,7 +97,7 @@ func (p *restorePlan) add(ctx context.Context, name string, rows machine.Rows, e
 		source = p.access(name, rows)
 	}
 	marker, hasVacancies := rows.Get(vacancyMarker)
-	hasVacancies = hasVacancies && len(marker) == 0
+	hasVacancies = hasVacancies && len(marker) == 0 && p.kind != machineid.Custom
 	source(func(key, value []byte) bool {
 		if hasVacancies && bytes.HasPrefix(key, vacancyMarker[:1]) {
 			return true

@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
@@ -135,5 +136,15 @@ func TestRestoreIntoProtocol3HidesNoLaterKey(t *testing.T) {
 	do("target", protocol.V3, kv.Put{Key: []byte("k30")})
 	if r, err := kv.DecodeResult(do("target", protocol.Newest, kv.Range{Interval: all})); err != nil || r.Reply.(kv.RangeReply).Count != 1 {
 		t.Errorf("after an upgrade, a range finds %+v, %v", r.Reply, err)
+	}
+}
+
+func TestCustomMachineKeepsRowsThatLookLikeVacancies(t *testing.T) {
+	rows, p := storage.NewMemRows(), newPlan(t)
+	rows.Set([]byte("=\x00"), nil)
+	rows.Set([]byte("=total"), []byte("7"))
+	p.kind = machineid.Custom
+	if err := p.add(t.Context(), "target", rows, nil); err != nil || len(loaded(t, p)["target"]) != 2 {
+		t.Errorf("the restore has the rows %q, %v", loaded(t, p)["target"], err)
 	}
 }

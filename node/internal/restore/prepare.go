@@ -65,7 +65,7 @@ func (x *keyspaceRestore) prepare(ctx context.Context, u *upload, work string) (
 
 // makePlan replaces the plan, and asks for the states of its keyspaces.
 func (p *preparation) makePlan(ctx context.Context, access func(string, machine.Rows) rowSource) error {
-	p.plan = restorePlan{spool: p.plan.spool, access: access}
+	p.plan = restorePlan{spool: p.plan.spool, kind: p.kind, access: access}
 	add, c := p.plan.addKeyspace, p.command
 	if c.Table {
 		add = p.plan.addTable
