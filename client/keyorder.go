@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"slices"
 
@@ -54,6 +55,19 @@ func orCounting(op kv.Range, yield pageSink, read func(kv.Range, pageSink) error
 	}
 	op.NoCount = false
 	return read(op, yield)
+}
+
+// sendCounted answers a range with NoCount from a cluster that cannot omit the count. A Part would
+// begin at the lowest key there, so a descending one looks at all keys.
+func (c *Client) sendCounted(ctx context.Context, op kv.Range) (kv.Result, error) {
+	backwardPart := op.Part && op.Descending && streams(op)
+	op.NoCount, op.Part = false, op.Part && !backwardPart
+	result, err := c.send(ctx, op)
+	if reply, ok := result.Reply.(kv.RangeReply); ok && backwardPart && isCut(op, reply) {
+		reply.Rest = reply.Next
+		result.Reply = reply
+	}
+	return result, err
 }
 
 // mustCount reports whether a range was refused because NoCount needs protocol version 4.

@@ -30,8 +30,7 @@ func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 		_, barrier := op.(kv.Barrier)
 		result, err := c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short || barrier})
 		if read, ok := op.(kv.Range); ok && mustCount(read, err) {
-			read.NoCount = false
-			return c.send(ctx, read)
+			return c.sendCounted(ctx, read)
 		}
 		return result, err
 	}

@@ -182,3 +182,68 @@ func TestCountedLastKeysLeaveOtherValuesUnread(t *testing.T) {
 		t.Errorf("two reads of the last key have received %d bytes", received)
 	}
 }
+
+func TestDescendingPartsMeanTheSameInEveryVersion(t *testing.T) {
+	m := newModel(t, protocol.V3)
+	table, keys := m.longTable(TableLayout{Shards: 1, RouteSeparator: "/"})
+	slices.Reverse(keys)
+	for _, m.protocol = range []int{protocol.V3, protocol.Newest} {
+		var got []string
+		op := kv.Range{Interval: kv.Prefix([]byte("q/")), Descending: true, NoCount: true, Part: true}
+		for more := true; more && len(got) <= len(keys); {
+			page, _, err := table.Range(t.Context(), op)
+			m.must(err)
+			got, more = append(got, keysOf(page.KVs)...), len(page.Rest) > 0
+			op.Interval = keyOrder(true).from(op.Interval, page.Rest)
+		}
+		if !slices.Equal(got, keys) {
+			t.Errorf("version %d gives %d keys from %.6s on, want %d from %.6s on", m.protocol, len(got), got[0], len(keys), keys[0])
+		}
+	}
+}
+
+func TestCursorOfAReadAtAPastRevision(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, op := newModel(t, protocol.Newest), kv.Range{Interval: kv.Prefix([]byte("0000/"))}
+		table := m.create(byFirstPart)
+		m.fill(table, 1, 1)
+		then, err := table.Page(t.Context(), op, "")
+		m.must(err)
+		m.fill(table, 1, 1)
+		op.Revision = then.Revision
+		if again, err := m.list(table, op, ""); err != nil || again.Cursor != then.Cursor {
+			t.Errorf("the cursor is %s, want %s: %v", again.Cursor, then.Cursor, err)
+		}
+	})
+}
+
+// After a recovery, new writes pass the revision of a cursor that has seen lost ones.
+func TestCursorsAcrossARecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, op := newModel(t, protocol.Newest), kv.Range{Interval: allKeys}
+		table := m.create(byFirstPart)
+		key := m.fill(table, 1, 1)[0]
+		kept, errKept := m.list(table, op, "")
+		survivors := m.backup()
+		m.fill(table, 1, 1)
+		lost, errLost := m.list(table, op, "")
+		m.must(errors.Join(errKept, errLost))
+		m.keyspaces = survivors
+		for name := range survivors {
+			kv.Machine{}.Bump(m.rows(name), machine.Bump{By: 1000})
+		}
+		m.fill(table, 1, 1)
+		m.splitAll(1)
+		if got := changesIn(m.watched(table, allKeys, TableWatchOptions{Cursor: kept.Cursor}, func() {})); got != fmt.Sprint(map[string][]int{key: {2}}) {
+			t.Errorf("a watch from before the loss sees %s", got)
+		}
+		if _, err := m.list(table, op, lost.Cursor); !errors.Is(err, ErrStaleCursor) {
+			t.Errorf("a read at a lost position ends with %v", err)
+		}
+		for r, err := range table.Watch(t.Context(), allKeys, TableWatchOptions{Cursor: lost.Cursor}) {
+			if !errors.Is(err, ErrStaleCursor) {
+				t.Fatalf("a watch from a lost position gives %+v, %v", r, err)
+			}
+		}
+	})
+}
