@@ -13,7 +13,6 @@ func (a *app) getCmd() *cobra.Command {
 	var flags getFlags
 	var proofs verifiedFlags
 	var hex, noCount bool
-	var cursor string
 	cmd := &cobra.Command{
 		Use:   "get KEY [END]",
 		Short: "Read a key or a range of keys",
@@ -46,9 +45,6 @@ also reveals neighbouring keys and the hashes of their values.`,
 			if noCount && (a.format != "json" || op.CountOnly || proofs.verified) {
 				return usage("see `tagma get --help`", "--no-count needs -w json, and excludes --count-only and --verified")
 			}
-			if cursor != "" && (a.table == "" || op.Revision != 0 || proofs.verified) {
-				return usage("see `tagma get --help`", "--cursor needs --table, and excludes --rev and --verified")
-			}
 			return a.with(func(c *client.Client) error {
 				p := a.printer(c.Config().Cluster)
 				p.valueOnly, p.countOnly, p.hex = flags.valueOnly, flags.countOnly, hex
@@ -57,7 +53,7 @@ also reveals neighbouring keys and the hashes of their values.`,
 				}
 				unprinted := a.format == "simple" && len(op.End) > 0
 				op.NoCount = !op.CountOnly && (noCount || unprinted)
-				return a.getPages(cmd.Context(), c, op, cursor, p)
+				return a.getPages(cmd.Context(), c, op, p)
 			})
 		},
 	}
@@ -66,7 +62,6 @@ also reveals neighbouring keys and the hashes of their values.`,
 	proofs.bind(cmd.Flags())
 	cmd.Flags().BoolVar(&hex, "hex", false, "print keys and values as hexadecimal escapes (with -w simple)")
 	cmd.Flags().BoolVar(&noCount, "no-count", false, "with -w json, leave out the count, for which all keys beyond --limit are scanned")
-	cmd.Flags().StringVar(&cursor, "cursor", "", "with --table, read the keys as they were at this `cursor`")
 	return cmd
 }
 
@@ -77,19 +72,20 @@ type jsonTableRange struct {
 }
 
 // getPages reads a range from a quorum, and prints it.
-func (a *app) getPages(ctx context.Context, c *client.Client, op kv.Range, cursor string, p *printer) error {
+func (a *app) getPages(ctx context.Context, c *client.Client, op kv.Range, p *printer) error {
 	s, err := a.openStore(ctx, c)
 	if err != nil {
 		return err
 	}
 	var whole wholeRange
+	var cursor string
 	if t, ok := s.(*client.Table); ok {
-		cursor, err = t.List(ctx, op, cursor, whole.add)
+		cursor, err = t.List(ctx, op, "", whole.add)
 	} else {
 		err = s.Pages(ctx, op, whole.add)
 	}
 	if err != nil {
-		return explainCursor(err)
+		return explainCursor(err, "run get again; if it takes longer than the setting table-history, raise that")
 	}
 	r := whole.reply
 	if op.NoCount {

@@ -198,7 +198,10 @@ func TestCursorsInCommandsAndOverHTTP(t *testing.T) {
 		}
 	}
 	run("put k3 between --table t")
-	c.expect("", "get k --prefix --table t --limit 1 --order DESCEND --cursor "+cursor, exitDone, "k3 c")
+	inherited := append([]string{"TAGMA_CURSOR=" + cursor}, longTimeout...) // as by the command that a watch runs
+	if a := c.runWith(inherited, "", strings.Fields("get k --prefix --table t --limit 1 --order DESCEND")...); a.out != "k3\nbetween\n" {
+		t.Errorf("beside a watch's cursor, get gives %+v", a)
+	}
 	c.expectHTTP("GET /v1/range?table=t&from=k3&cursor="+cursor, "", nil, 200, `"value":"c"`)
 	c.expectHTTP("GET /v1/range?cursor="+cursor, "", nil, 400, "needs table")
 	c.expectHTTP("GET /v1/range?order=down", "", nil, 400, "ascend or descend")

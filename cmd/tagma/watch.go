@@ -89,16 +89,16 @@ func explainWatchEnd(err error) error {
 	if errors.Is(err, kv.CodeCompacted) && !errors.Is(err, client.ErrStaleCursor) {
 		return advice.Wrap(err, "read the keys again with get -w json, and add 1 to its revision for --rev", "the next revision to watch has been compacted")
 	}
-	return explainCursor(err)
+	return explainCursor(err, "discard the keys, read them again with get -w json, and pass its new cursor to --cursor")
 }
 
 // explainCursor words the advice for a stale cursor for the command line.
-func explainCursor(err error) error {
+func explainCursor(err error, next string) error {
 	if !errors.Is(err, client.ErrStaleCursor) {
 		return err
 	}
 	cause, _ := advice.Split(err)
-	return advice.Wrap(err, "discard the keys, read them again with get -w json, and pass its new cursor to --cursor", "%s", cause)
+	return advice.Wrap(err, next, "%s", cause)
 }
 
 type jsonEvent struct {
