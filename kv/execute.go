@@ -336,10 +336,11 @@ func (s *store) tryRanges(ops []Op) {
 	room := s.room
 	for _, op := range ops {
 		if op, reads := op.(Range); reads && !op.single() {
+			s.ignoresVacancies = op.Revision > 0 // a delete before it may make them too new
 			s.rangeKeys(op)
 		}
 	}
-	s.room = room
+	s.room, s.ignoresVacancies = room, false
 }
 
 // check finds whatever could make one of the operations fail, before the first

@@ -49,6 +49,8 @@ type store struct {
 	mayDefer    bool   // the operation's range deletes may become pending
 	deleted     uint32 // weight of the keys that they deleted directly
 
+	ignoresVacancies bool // scans pass every deleted key; see tryRanges
+
 	keyspace []byte
 	client   auth.PublicKey // who asks
 	userName string         // for whom, while the rules are in force

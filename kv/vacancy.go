@@ -218,7 +218,7 @@ func (n *streak) vacancyAt(s *store, r *row, revision int64) (vacancy, bool) {
 		return vacancy{}, false
 	}
 	*n++
-	if *n < deadStreak || *n&(*n-1) != 0 {
+	if *n < deadStreak || *n&(*n-1) != 0 || s.ignoresVacancies {
 		return vacancy{}, false
 	}
 	v, ok := s.vacancies().covering(r.stem)

@@ -1,6 +1,7 @@
 package kv_test
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
@@ -136,5 +137,39 @@ func TestProofsUseNoVacancies(t *testing.T) {
 	raw, _, _ := kv.Machine{}.Read(rows, machine.Call{Protocol: protocol.Newest, Op: kv.Range{Interval: everything}.Encode()})
 	if r, err := kv.DecodeResult(raw); err != nil || r.Reply.(kv.RangeReply).Count != 1 || v.vacancyRows() == 0 {
 		t.Errorf("beside %d rows of vacancies, the read gives %+v, %v", v.vacancyRows(), r, err)
+	}
+}
+
+// A delete can make a vacancy too new for the ranges that follow it, when they can no longer be refused.
+func TestVacanciesDoNotLiftTheRowLimitOfATransaction(t *testing.T) {
+	v, padding := &versioned{protocol: protocol.Newest}, bytes.Repeat([]byte("."), 1000)
+	for i := range 1100 {
+		v.do(t, kv.Put{Key: append(jobKey(2*i), padding...)})
+	}
+	revision := v.do(t, kv.DeleteRange{Interval: jobs(0, 2100)}).Revision
+	for v.step() {
+	}
+	reads := slices.Repeat([]kv.Op{kv.Range{Interval: everything, Revision: revision, CountOnly: true}}, 100)
+	if code := v.do(t, kv.Txn{Then: reads}).Code; code != kv.CodeOK {
+		t.Errorf("the ranges alone give %v", code)
+	}
+	if code := v.do(t, kv.Txn{Then: append([]kv.Op{kv.DeleteRange{Interval: everything}}, reads...)}).Code; code != kv.CodeTooManyRows {
+		t.Errorf("after a delete, the ranges give %v", code)
+	}
+}
+
+// The tombstones of a pending delete have its revision, but keys between them may have existed since.
+func TestVacancyOfAPendingDeleteSparesLaterHistory(t *testing.T) {
+	v := &versioned{protocol: protocol.Newest}
+	for i := 0; i < 2500; i += 100 {
+		v.do(t, putJobs(i, i+100))
+	}
+	v.do(t, kv.DeleteRange{Interval: everything})
+	existed := v.do(t, putJobs(2200, 2201)).Revision
+	v.do(t, kv.DeleteRange{Interval: jobs(2200, 2201)})
+	for v.step() {
+	}
+	if reply := v.do(t, kv.Range{Interval: everything, Revision: existed}).Reply.(kv.RangeReply); reply.Count != 1 {
+		t.Errorf("at the revision of a put, a range finds %+v", reply)
 	}
 }
