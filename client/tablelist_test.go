@@ -103,6 +103,7 @@ func TestLostPositionsAreStaleCursors(t *testing.T) {
 				for _, err := range table.Watch(t.Context(), keys, TableWatchOptions{Cursor: before.Cursor}) {
 					errs[2] = err
 				}
+				synctest.Wait() // the watch's other shards need their answers before the model stops
 				for call, err := range errs {
 					if !errors.Is(err, ErrStaleCursor) || errors.Is(err, kv.CodeCompacted) != (name == "compaction") {
 						t.Errorf("%s: call %d for %q ends with %v", name, call, keys, err)
@@ -245,5 +246,6 @@ func TestCursorsAcrossARecovery(t *testing.T) {
 				t.Fatalf("a watch from a lost position gives %+v, %v", r, err)
 			}
 		}
+		synctest.Wait() // the watch's other shards need their answers before the model stops
 	})
 }
