@@ -48,9 +48,10 @@ type attemptPart struct {
 	doubtful bool // see txnState.doubts
 	ticket   uint64
 
-	sent  bool
-	reply kv.PrepareReply
-	err   error // of a part that was sent; nil: it was accepted
+	sent     bool
+	heldBack bool // it was sent only after another had been accepted
+	reply    kv.PrepareReply
+	err      error // of a part that was sent; nil: it was accepted
 }
 
 // mayHoldLocks reports whether the keyspace has accepted the part, or still could.
@@ -136,9 +137,10 @@ func (a *attempt) prepare(ctx context.Context, chosen func(*attemptPart) bool) (
 		err   error
 	}
 	answers, pending := make(chan answer, len(a.parts)), 0
+	heldBack := slices.ContainsFunc(a.parts, func(p attemptPart) bool { return p.sent })
 	for i := range a.parts {
 		if p := &a.parts[i]; !p.sent && chosen(p) {
-			p.sent, p.err = true, errNoAnswer
+			p.sent, p.heldBack, p.err = true, heldBack, errNoAnswer
 			pending++
 			go func() {
 				reply, err := p.send(ctx)
@@ -171,7 +173,11 @@ func (p *attemptPart) send(ctx context.Context) (kv.PrepareReply, error) {
 	case refusal.Stale:
 		err = tableError(errStale, "try again", "a key has changed since it was read")
 	case refused:
-		slow.Store(p.keyspace(), true)
+		if p.heldBack { // if it went first next time, the other part would be late
+			slow.Delete(p.keyspace())
+		} else {
+			slow.Store(p.keyspace(), true)
+		}
 		err = tableError(kv.CodeConflict, "try again", "it arrived late, while others waited for the transaction's locks")
 	case err == nil || isSplit(err):
 		slow.Delete(p.keyspace())

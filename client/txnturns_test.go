@@ -153,3 +153,22 @@ func TestTurnsPrecedeTheReadOfAKeyThatWasJustContended(t *testing.T) {
 		}
 	})
 }
+
+// On a slow link, a part that waits for the answer to another comes too late whenever somebody waits.
+func TestFenceOnASlowLinkDoesNotRepeat(t *testing.T) {
+	scripted(t, func(s *script) {
+		inStages := map[string]bool{} // by manifest
+		s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
+			if p, ok := op.(kv.Prepare); ok && inStages[string(p.Manifest)] {
+				return kv.RefusalReply{Late: true}, nil
+			} else if ok {
+				_, inStages[string(p.Manifest)] = s.c.txns.slow.Load(keyspace)
+			}
+			return accept(keyspace, op)
+		}
+		s.c.txns.slow.Store("b", true)
+		if _, err := s.transact(s.t.Context(), putsOf("k")); err != nil || len(inStages) != 2 {
+			t.Errorf("%v after %d attempts", err, len(inStages))
+		}
+	})
+}
