@@ -31,6 +31,9 @@ func (s *store) prepare(op Prepare) (Reply, Code) {
 	switch refusal := ledger.Refuses(m, s.client, sha256.Sum256(op.Part.Encode()), part.Keys); {
 	case op.Ticket != 0 && (refusal == twophase.Late || refusal == twophase.Unanswered):
 		return RefusalReply{Late: refusal == twophase.Late, Silent: ledger.SilentIn(m)}, CodeOK
+	case op.Ticket == 0 && refusal == twophase.Conflict:
+		ledger.ExpectRetry(part.Keys)
+		return nil, CodeConflict
 	case refusal != twophase.Accepted:
 		return nil, refusalCodes[refusal]
 	case ledger.OutOfTurn(part.Caller, part.Keys):

@@ -32,6 +32,9 @@ func TestScanWaitsOnlyForEarlierLocksAndReservesNothing(t *testing.T) {
 	if found := x.expect(kv.CodeOK, left, scan).Reply.(kv.RangeReply); found.Count != 2 {
 		t.Errorf("the scan finds %+v", found)
 	}
+	if counts := x.Transactions(); counts.Waits != 2 || counts.ScanWaits != 2 {
+		t.Errorf("the ledger has counted %+v", counts)
+	}
 }
 
 func TestScanEndsAnAbandonedLock(t *testing.T) {

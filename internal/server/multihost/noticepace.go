@@ -59,14 +59,15 @@ func (b *batchRate) spend(now, interval pbft.Ticks) {
 	b.next = full - min(full, (noticeBurst-1)*interval)
 }
 
-// contention says whether somebody waits for a transaction of a replica's keyspaces.
+// contention says whether somebody waits for a transaction of a replica's keyspaces. A scan does not
+// count: it always meets a lock in a busy table, so one report job would end all batching.
 type contention struct {
 	met          uint64     // conflicts and waits so far
 	here, anyway pbft.Ticks // until then the replica's own clients do, and until then anybody does
 }
 
 func (c *contention) observe(counts twophase.Counts, now pbft.Ticks) {
-	if met := counts.Conflicts + counts.Waits; met != c.met {
+	if met := counts.Conflicts + counts.Waits - counts.ScanWaits; met != c.met {
 		c.met, c.here, c.anyway = met, now+hurryFor, now+hurryFor
 	}
 }

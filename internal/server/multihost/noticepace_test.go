@@ -42,7 +42,7 @@ func TestBatchesArePacedUnlessThereIsContention(t *testing.T) {
 	if got := batchTicks(140, 140+hurryFor); len(got) != int(hurryFor) {
 		t.Errorf("under contention, batches go at %v", got)
 	}
-	c.observe(twophase.Counts{Waits: 1}, 140+hurryFor)
+	c.observe(twophase.Counts{Waits: 2, ScanWaits: 1}, 140+hurryFor)
 	if got := batchTicks(140+hurryFor, 170+hurryFor); !slices.Equal(got, []pbft.Ticks{9, 19, 29}) {
 		t.Errorf("after contention, batches go at %v", got)
 	}

@@ -68,6 +68,7 @@ type Counts struct {
 	Commits, Aborts uint64 // that its keyspaces have decided as coordinators
 	Conflicts       uint64 // parts that met a lock, a waiting operation, a pause or a hold
 	Waits           uint64 // times that an ordered operation had to wait
+	ScanWaits       uint64 // of those, by scans across shards
 }
 
 // Env is what a Ledger sees of its replica.
@@ -110,6 +111,7 @@ type head struct {
 
 	// From protocol 4 on.
 	readers readers
+	writers writers
 	outage
 	fences            int64 // their rows
 	queued, penalized bool  // the queue has a row, and penalties in it
@@ -122,8 +124,9 @@ func (h *head) Code(c *codec.Coder) {
 	h.pause.Code(c)
 	h.drain.Code(c)
 	h.spare.Code(c)
-	if c.Optional(h.reviewed != 0 || h.fences > 0 || h.queued || h.readers.used()) {
+	if c.Optional(h.reviewed != 0 || h.fences > 0 || h.queued || h.readers.used() || h.writers.used()) {
 		h.readers.Code(c)
+		h.writers.Code(c)
 		h.outage.Code(c)
 		codec.Numbers(c, &h.fences)
 		c.Bools(&h.queued, &h.penalized)

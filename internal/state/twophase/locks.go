@@ -73,7 +73,8 @@ func (l *Ledger) unlock(keys []Key, id ID) {
 // conflicts reports whether a part cannot have its locks. It never waits for them, so there is no deadlock.
 func (l *Ledger) conflicts(keys []Key) bool {
 	return slices.ContainsFunc(keys, func(k Key) bool {
-		return l.readLock(true, k.Name).holders > 0 || k.Write && l.readLock(false, k.Name).holders > 0 || l.isReserved(k.Name)
+		return l.readLock(true, k.Name).holders > 0 || k.Write && l.readLock(false, k.Name).holders > 0 || l.isReserved(k.Name) ||
+			!k.Write && l.writers.refused.covers(k.Name, l.Present)
 	})
 }
 
@@ -142,7 +143,7 @@ func (l *Ledger) Admit(claims []Claim) bool {
 
 // Idle reports whether Admit would let everything pass, and change nothing.
 func (l *Ledger) Idle() bool {
-	return l.prepared == 0 && len(l.waiting)+len(l.readers.waiting) == 0 && !l.Paused()
+	return l.prepared == 0 && len(l.waiting)+len(l.readers.waiting)+len(l.writers.waiting) == 0 && !l.Paused()
 }
 
 // Waited reports whether Admit has held an operation back since the last call. Its result must

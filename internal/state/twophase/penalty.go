@@ -30,7 +30,7 @@ func (q *queue) penalize(o Owner, keys footprint, now int64) {
 	if len(q.penalties) == maxPenalties {
 		q.penalties = q.penalties[1:]
 	}
-	q.penalties = append(q.penalties, penalty{owner: o, keys: keys, began: now, wanted: now})
+	q.penalties = append(q.penalties, penalty{owner: o, keys: keys.stored(), began: now, wanted: now})
 }
 
 // contest notes that an owner uses keys, in the penalties of the others.

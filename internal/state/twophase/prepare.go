@@ -63,6 +63,7 @@ func (l *Ledger) Prepare(m *Manifest, p Part, holds bool) {
 	if l.Fair {
 		r.client, r.owner = m.Client, p.Caller.Owner
 		l.Leave(p.Caller)
+		l.writers.accept(p.Keys, l.Present)
 	}
 	raw := codec.Encode(&storedPart{Part: p, client: m.Client, generation: l.generation})
 	l.storePart(r.id, raw)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/machine"
 )
 
 // Times are milliseconds.
@@ -13,7 +14,8 @@ const (
 	// TurnTime is how long a place may be the first for its keys.
 	TurnTime = 3000
 
-	foreignWait = 2000 // after which a place passes those of other owners, whatever they do
+	foreignWait = 2000 // after which a writer passes the places of other owners, whatever they do
+	readerWait  = 750  // for which readers of other owners may keep the next writer waiting
 	passTime    = 250  // for which the first place lets writers pass that cannot queue
 
 	maxPlaces, maxOwnerPlaces = 256, 128
@@ -38,7 +40,11 @@ type place struct {
 	Caller
 	keys                 footprint
 	joined, asked, first int64 // the clocks at its first and last request, and since when nobody is ahead, or 0
+	next                 int64 // since when it waits only for readers of other owners, or 0
 }
+
+// onlyReads reports whether a place belongs to another owner than w, and writes none of its keys.
+func (p *place) onlyReads(w *place) bool { return p.Owner != w.Owner && !p.keys.writesTo(w.keys) }
 
 // queue decides who gets contended keys next. It is a row of its own, which reads do not load.
 type queue struct {
@@ -50,7 +56,7 @@ func (q *queue) Code(c *codec.Coder) {
 	codec.List(c, &q.places, maxPlaces, func(p *place, c *codec.Coder) {
 		codec.Numbers(c, &p.Owner)
 		codec.Numbers(c, &p.Ticket)
-		codec.Numbers(c, &p.joined, &p.asked, &p.first)
+		codec.Numbers(c, &p.joined, &p.asked, &p.first, &p.next)
 		p.keys.Code(c)
 	})
 	codec.List(c, &q.penalties, maxPenalties, (*penalty).Code)
@@ -126,16 +132,33 @@ func (l *Ledger) placeOf(c Caller, keys []Key) (p place, at int) {
 
 // ahead returns the places that must be served before one.
 func (l *Ledger) ahead(p *place) (list []place) {
+	earlier := true
 	for _, other := range l.openQueue().places {
+		machine.Pay(l.Rows, len(other.keys))
 		if other.Caller == p.Caller {
-			break
-		}
-		passes := other.Owner != p.Owner && l.elapsed(p.joined, foreignWait)
-		if !passes && other.keys.excludes(p.keys) && !l.yields(&other, true) {
+			earlier = false
+		} else if other.keys.excludes(p.keys) && (earlier && !l.passes(p, &other) || l.displaces(&other, p)) && !l.yields(&other, true) {
 			list = append(list, other)
 		}
 	}
 	return list
+}
+
+// passes reports whether a place has waited long enough for an earlier one.
+func (l *Ledger) passes(p, earlier *place) bool {
+	return l.displaces(p, earlier) || p.Owner != earlier.Owner && l.elapsed(p.joined, foreignWait) && p.keys.writesTo(earlier.keys)
+}
+
+// displaces reports whether a writer comes before a reader, wherever their places are. With a stock of
+// older places, a user who may only read could otherwise keep a key locked.
+func (l *Ledger) displaces(writer, reader *place) bool {
+	return writer.next != 0 && l.elapsed(writer.next, readerWait) && reader.onlyReads(writer)
+}
+
+// awaitsWriter reports whether a place waits for anything but read locks and the readers of other owners.
+func (l *Ledger) awaitsWriter(p *place, ahead []place, keys []Key) bool {
+	return slices.ContainsFunc(ahead, func(other place) bool { return !other.onlyReads(p) }) ||
+		slices.ContainsFunc(keys, func(k Key) bool { return l.readLock(true, k.Name).holders > 0 })
 }
 
 // Queue takes or renews a place. It reports whether the keys are free and kept for the caller's
@@ -148,11 +171,18 @@ func (l *Ledger) Queue(c Caller, keys []Key) (turn bool, ahead int) {
 	q := l.openQueue()
 	q.want(c.Owner, p.keys, l.Present)
 	l.urgeBlockers(keys)
-	ahead = len(l.ahead(&p))
+	before := l.ahead(&p)
+	if l.awaitsWriter(&p, before, keys) {
+		p.next = 0
+	} else if p.next == 0 {
+		p.next = l.Present
+	}
+	ahead = len(before)
 	first := ahead == 0 && !l.yields(&p, true)
 	if first && p.first == 0 {
 		p.first = l.Present
 	}
+	p.keys = p.keys.stored()
 	switch {
 	case !q.fits(&p) || l.stuck(keys):
 		l.Leave(c)
@@ -194,7 +224,9 @@ func (l *Ledger) OutOfTurn(c Caller, keys []Key) bool {
 	l.openQueue().contest(c.Owner, p.keys, l.Present)
 	ahead := l.ahead(&p)
 	if c.Ticket == 0 && slices.ContainsFunc(keys, func(k Key) bool { return k.Write }) { // a busy queue would starve it
-		ahead = slices.DeleteFunc(ahead, func(other place) bool { return other.first == 0 || !l.elapsed(other.first, passTime) })
+		ahead = slices.DeleteFunc(ahead, func(other place) bool {
+			return other.first == 0 || !l.elapsed(other.first, passTime) || other.onlyReads(&p)
+		})
 	}
 	refused := len(ahead) > 0 || l.yields(&p, at >= 0)
 	if refused {

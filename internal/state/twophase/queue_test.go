@@ -53,7 +53,7 @@ func TestQueueCannotBeHeldOrFilled(t *testing.T) {
 	for age := int64(0); age <= foreignWait; age += PlaceTime / 2 {
 		k.at(start + age)
 		for ticket := range uint64(2 * maxPlaces) {
-			k.Queue(Caller{1, 1 + ticket}, []Key{reads("k")})
+			k.Queue(Caller{1, 1 + ticket}, []Key{writes("k")})
 		}
 		if age < foreignWait {
 			k.requirePlace(Caller{2, 1}, false, maxOwnerPlaces, writes("k"))

@@ -109,6 +109,8 @@ func (r *readers) hold(now int64) {
 // attempt, and every update begins with one. That ends for a while once such a read was abandoned.
 func (l *Ledger) reserve(met Claim, all []Claim) {
 	switch now := l.Present; {
+	case l.Fair && met.Write:
+		l.writers.waiting.add(met, now)
 	case !l.LightReads || slices.ContainsFunc(all, func(c Claim) bool { return c.Write }):
 		l.waiting.add(met, now)
 	case l.drain.left(now) > 0 || l.Paused(): // no part is accepted anyway, at a snapshot's expense
@@ -130,10 +132,13 @@ func (l *Ledger) unreserve(c Claim) {
 	if !l.LightReads || c.Write || !l.waiting.abandoned(c, l.Present) {
 		l.waiting.remove(c, l.Present)
 	}
+	if c.Write {
+		l.writers.waiting.remove(c, l.Present)
+	}
 	l.readers.remove(c, l.Present)
 }
 
 // isReserved reports whether an ordinary operation keeps new parts away from a key.
 func (l *Ledger) isReserved(key []byte) bool {
-	return l.waiting.covers(key, l.Present) || l.readers.covers(key, l.Present)
+	return l.waiting.covers(key, l.Present) || l.writers.waiting.covers(key, l.Present) || l.readers.covers(key, l.Present)
 }

@@ -24,6 +24,9 @@ func (l *Ledger) AdmitScan(c Claim, newest int64) (admitted bool, rows int) {
 		rows++
 		if k.taken() <= newest {
 			l.waited = true
+			if l.Counts != nil {
+				l.Counts.ScanWaits++
+			}
 			return false, rows
 		}
 	}
