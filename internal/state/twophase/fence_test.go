@@ -209,3 +209,21 @@ func TestPartThatMeetsAHoldEndsAbandonedLocks(t *testing.T) {
 		t.Error("a split or a backup refuses all parts until the deadline of an abandoned one")
 	}
 }
+
+func TestFenceIsAnsweredOnlyOnceItIsStored(t *testing.T) {
+	k := newNetwork(t, "b")["b"]
+	fence := notice(manifest(1, "a", "b"), "a", "b", Fence)
+	k.requireAnswer(fence, Fenced, false)
+	k.Deliver(fence)
+	k.requireAnswer(fence, Fenced, true)
+}
+
+func TestUrgeCountsAsItsVote(t *testing.T) {
+	for kind, want := range map[Kind]string{UrgeThen: "then", UrgeElse: "else"} {
+		k, m := newNetwork(t, "a")["a"], manifest(1, "a", "b")
+		k.prepare(Accepted, m, true)
+		if k.Deliver(notice(m, "b", "a", kind)); !slices.Equal(k.applied, []string{want}) {
+			t.Errorf("I20: the coordinator has applied %v; want %s", k.applied, want)
+		}
+	}
+}

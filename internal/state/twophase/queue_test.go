@@ -108,3 +108,18 @@ func TestQueueGivesNoPlacesWhereNoPartsCome(t *testing.T) {
 	k.requirePlace(Caller{1, 1}, true, 0, writes("k"))
 	k.requirePlace(Caller{1, 2}, true, 0, writes("k"))
 }
+
+func TestQueueOfManyOwnersIsBounded(t *testing.T) {
+	k := newNetwork(t, "a")["a"]
+	k.prepare(Accepted, manifest(1, "a", "b"), true)
+	for owner := range Owner(maxPlaces + 1) {
+		k.Queue(Caller{owner, 1}, []Key{reads("k")})
+	}
+	if places := len(k.openQueue().places); places != maxPlaces {
+		t.Fatalf("I10: the queue has %d places", places)
+	}
+	k.at(start + PlaceTime)
+	if penalties := len(k.openQueue().penalties); penalties != maxPenalties {
+		t.Errorf("I10: the abandoned turns leave %d penalties", penalties)
+	}
+}
