@@ -56,6 +56,7 @@ func checkTransactions(t *testing.T, dir string, etcd *clientv3.Client) {
 	t.Run("a read sees an acknowledged transaction", p.acknowledged)
 	t.Run("a lock that commits", func(t *testing.T) { p.heldLock(t, "commits/", true) })
 	t.Run("a lock that aborts", func(t *testing.T) { p.heldLock(t, "aborts/", false) })
+	t.Run("each call waits until it has ended an abandoned lock", p.abandonedLocks)
 	t.Run("both kinds of clients count", p.contended)
 }
 
@@ -200,6 +201,26 @@ func (p participant) heldLock(t *testing.T, prefix string, commit bool) {
 	}
 	if !slices.Equal(got, sizes) {
 		t.Errorf("the revisions have %v events, not %v", got, sizes)
+	}
+}
+
+// abandonedLocks gives each call a lock of its own. Only that call's wait can have it fenced, so
+// the fence proves the wait at any speed of the machine.
+func (p participant) abandonedLocks(t *testing.T) {
+	lease, err := p.etcd.Grant(p.ctx, 600)
+	check(t, err)
+	for name, op := range waitingCalls("abandoned/", lease.ID) {
+		key := string(op.KeyBytes())
+		if op.IsTxn() {
+			key = "abandoned/f"
+		}
+		_, err := p.etcd.Put(p.ctx, key, "old")
+		check(t, err)
+		end := p.lock(t, putAll("new", key))
+		r, err := p.etcd.Do(p.ctx, op)
+		if fenced := end(true); err != nil || !fenced || valueFound(r) != "old" {
+			t.Errorf("a %s has found %q, and has waited: %t: %v", name, valueFound(r), fenced, err)
+		}
 	}
 }
 
