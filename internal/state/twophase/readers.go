@@ -10,6 +10,7 @@ import (
 // Times of a waiting read, in milliseconds.
 const (
 	readReservedFor             = 300 // after its last attempt, at least; clients try again within 250 ms
+	promptRetry                 = 100 // for which a get may leave its key reserved free of charge
 	shortReadTurn, longReadTurn = 2000, 4000
 )
 
@@ -106,7 +107,7 @@ func (r *readers) hold(now int64) {
 // reserve keeps new parts away from a claim that has met a lock, among all claims of its operation.
 //
 // The read of a single key needs no turn, because it delays only that key's next writer, by one
-// attempt, and every update begins with one. That ends for a while once such a read was abandoned.
+// attempt, and every update begins with one. That ends for a while once such a read was late or abandoned.
 func (l *Ledger) reserve(met Claim, all []Claim) {
 	switch now := l.Present; {
 	case l.Fair && met.Write:
@@ -129,6 +130,9 @@ func (l *Ledger) reserve(met Claim, all []Claim) {
 
 // unreserve follows the admission of a claim.
 func (l *Ledger) unreserve(c Claim) {
+	if l.LightReads && !c.Write && c.single() {
+		l.waiting.endLate(c, l.Present)
+	}
 	if !l.LightReads || c.Write || !l.waiting.abandoned(c, l.Present) {
 		l.waiting.remove(c, l.Present)
 	}

@@ -168,3 +168,29 @@ func TestSnapshotsShareTurnsOfBoundedLength(t *testing.T) {
 	expect(1, drain, 5, MaxDrain, true)
 	expect(-10*MaxDrain, drain, 6, shortDrain, true) // the clocks were set back
 }
+
+// Each get meets a lock, and returns only just before its reservation would count as abandoned.
+func TestTimedGetsLeaveWritersHalfTheTime(t *testing.T) {
+	const length = 20_000
+	for _, delay := range []int64{2 * promptRetry, reservedFor / 2, reservedFor - lockMillis} {
+		k, commits, due := newKeyspace(t, "a"), 0, int64(0)
+		for now := int64(0); now < length; now += lockMillis {
+			if k.at(start + now); now == due {
+				k.Admit(reading("k"))
+			}
+			if k.isReserved([]byte("k")) {
+				continue
+			}
+			m := manifest(commits, "b", "a")
+			m.Deadline = k.Time + Window
+			if k.prepare(Accepted, m, true, writes("k")); now >= due && !k.Admit(reading("k")) {
+				due = now + delay
+			}
+			k.Deliver(notice(m, "b", "a", CommitThen))
+			commits++
+		}
+		if commits < length/lockMillis/2 {
+			t.Errorf("beside gets that return after %d ms, %d of %d transactions commit", delay, commits, length/lockMillis)
+		}
+	}
+}

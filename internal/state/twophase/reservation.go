@@ -67,8 +67,17 @@ func (list reservations) covers(key []byte, now int64) bool {
 // abandoned reports whether a claim's reservation has run out, and writers have not had their share of the time since.
 func (list reservations) abandoned(c Claim, now int64) bool {
 	return slices.ContainsFunc(list, func(r reservation) bool {
-		return !r.lasts(now) && remaining(now, r.tried, r.tried+readerShare*reservedFor) > 0 && r.isOf(c)
+		return !r.lasts(now) && remaining(now, r.tried, r.tried+readerShare*min(r.until-r.tried, reservedFor)) > 0 && r.isOf(c)
 	})
+}
+
+// endLate lets a claim's reservation run out now if its operation was slow to return, so that it counts as abandoned.
+func (list reservations) endLate(c Claim, now int64) {
+	for i := range list {
+		if r := &list[i]; now-r.tried > promptRetry && r.isOf(c) {
+			r.until = min(r.until, now)
+		}
+	}
 }
 
 // bounds returns short ones that include a claim.
