@@ -55,6 +55,7 @@ var scenarios = map[string]func(*world){
 	"moved-fence":     movedFence,
 	"hot-account":     hotAccount,
 	"silent-group":    silentGroup,
+	"distant-groups":  distantGroups,
 	"vanished-key":    vanishedKey,
 	"light-reads":     lightReads,
 	"mixed-versions":  mixedVersions,

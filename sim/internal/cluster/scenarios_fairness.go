@@ -231,3 +231,34 @@ func mixedVersions(w *world) {
 	w.require(!upgraded(2), "setup: group 2 has been upgraded")
 	b.audit()
 }
+
+// distantGroups: with 150 ms between all nodes, ending an abandoned transaction takes seconds. No
+// keyspace may take another for lost meanwhile.
+func distantGroups(w *world) {
+	b, t := w.openBank(false)
+	w.configure("view-timeout", "2s")
+	w.sleep(second)
+	w.net.delay = 150
+	for _, c := range []struct {
+		missing, wanted int
+		unnoticed       millis
+	}{{1, 0, 0}, {0, 2, 0}, {2, 2, 0}, {1, 0, 9 * second}, {0, 2, 9 * second}, {2, 2, 9 * second}} {
+		tx := b.transfer(b.accounts[0], b.accounts[2])
+		b.guard(tx, b.accounts[4])
+		b.newTeller().abandon(tx, c.missing)
+		w.sleep(c.unnoticed)
+		t.touch(b.accounts[c.wanted], nil)
+		for range 24 {
+			probe := b.transfer(b.accounts[c.wanted], b.accounts[2-c.wanted])
+			probe.ticket = t.ticket()
+			p := t.sign(probe, 2*second).parts[0]
+			t.send(p.k, p.request(), func(r kv.Result) {
+				refusal, _ := r.Reply.(kv.RefusalReply)
+				w.require(refusal.Silent == "", "I9: %+v: the healthy keyspace %s counts as lost", c, refusal.Silent)
+			})
+			w.sleep(second / 4)
+		}
+		w.await("the transactions to end", func() bool { return b.idle() && !b.open() })
+	}
+	b.audit()
+}
