@@ -41,6 +41,17 @@ func (b *backoff) wait(ctx context.Context, atLeast time.Duration) bool {
 	return b.retryAfter(ctx, max(atLeast, b.limit/4+rand.N(b.limit*3/4)))
 }
 
+// waitAging is wait for a race that somebody always wins. It fits a number of attempts into the time
+// that is left, because a call that has lost often would otherwise get the fewest chances.
+func (b *backoff) waitAging(ctx context.Context, atLeast time.Duration) bool {
+	const chances = 56
+	if b.limit < maxBackoff || b.attempts >= chances {
+		return b.wait(ctx, atLeast)
+	}
+	mean := min(max(time.Until(b.end)/time.Duration(chances-b.attempts)-time.Since(b.began), minBackoff), maxBackoff/2)
+	return b.retryAfter(ctx, max(atLeast, mean/2+rand.N(mean)))
+}
+
 // retryAfter is wait with a given delay, which does not lengthen the later ones.
 func (b *backoff) retryAfter(ctx context.Context, delay time.Duration) bool {
 	b.attempts++

@@ -32,6 +32,9 @@ const (
 type turns struct {
 	state *txnState
 	retry *backoff
+	began time.Time
+	ended chan struct{}
+	bars  []callerKey // the keyspace and request of each keepBar
 
 	number    uint64                // the ticket; 0 once a group has refused tickets
 	caller    *caller               // nil unless it is in the callerQueue
@@ -49,7 +52,7 @@ type queuePlace struct {
 }
 
 func newTurns(c *Client, retry *backoff) *turns {
-	return &turns{state: c.txns, retry: retry, number: rand.Uint64() | 1,
+	return &turns{state: c.txns, retry: retry, began: time.Now(), ended: make(chan struct{}), number: rand.Uint64() | 1,
 		met: map[string]rivals{}, contended: map[string]bool{}, places: map[string]queuePlace{}}
 }
 
@@ -80,6 +83,7 @@ func (t *turns) awaitCallers(ctx context.Context, shares []*share) (waited bool)
 	if len(ahead) == 0 {
 		return false
 	}
+	t.barReaders(ctx, shares)
 	defer func() { t.retry.began = time.Now() }()
 	waiting, stop := context.WithDeadline(ctx, t.lastStart())
 	defer stop()
@@ -114,10 +118,7 @@ func (t *turns) isHot(in *Part, key string) bool {
 // awaitHot takes the turns for such keys, which the update will probably write. It reports false
 // if the time runs out.
 func (t *turns) awaitHot(ctx context.Context, in Part, keys []string) bool {
-	for _, key := range keys {
-		in.op.Then = append(in.op.Then, kv.Put{Key: []byte(key)})
-	}
-	shares := sharesOf(in)
+	shares := sharesOfPuts(in, keys)
 	t.awaitCallers(ctx, shares)
 	for _, s := range shares {
 		for key := range s.keys() {
@@ -127,6 +128,14 @@ func (t *turns) awaitHot(ctx context.Context, in Part, keys []string) bool {
 		}
 	}
 	return t.awaitKeyspaces(ctx, shares)
+}
+
+// sharesOfPuts returns those of an empty part with a put for each key.
+func sharesOfPuts(in Part, keys []string) []*share {
+	for _, key := range keys {
+		in.op.Then = append(in.op.Then, kv.Put{Key: []byte(key)})
+	}
+	return sharesOf(in)
 }
 
 // noteHot follows an update that has written.
@@ -149,6 +158,7 @@ func (t *turns) awaitKeyspaces(ctx context.Context, shares []*share) bool {
 	if len(t.contended) == 0 || t.ticket() == 0 {
 		return true
 	}
+	t.barReaders(ctx, shares)
 	shares = slices.DeleteFunc(slices.Clone(shares), func(s *share) bool { return !t.contended[s.keyspace()] })
 	slices.SortFunc(shares, func(a, b *share) int { return cmp.Compare(a.keyspace(), b.keyspace()) })
 	waiting, stop := context.WithDeadline(ctx, t.lastStart())
@@ -193,7 +203,7 @@ func (t *turns) awaitTurn(ctx context.Context, s *share, held []*share) bool {
 	}
 }
 
-func (t *turns) ask(ctx context.Context, s *share) (kv.QueueReply, error) {
+func (t *turns) request(s *share) kv.Queue {
 	op := kv.Queue{Ticket: t.number}
 	for key, writes := range s.keys() {
 		if writes {
@@ -202,8 +212,12 @@ func (t *turns) ask(ctx context.Context, s *share) (kv.QueueReply, error) {
 			op.Reads = append(op.Reads, []byte(key))
 		}
 	}
+	return op
+}
+
+func (t *turns) ask(ctx context.Context, s *share) (kv.QueueReply, error) {
 	t.places[s.keyspace()] = queuePlace{s.c, time.Now()}
-	return s.c.queue(ctx, op)
+	return s.c.queue(ctx, t.request(s))
 }
 
 func (c *Client) queue(ctx context.Context, op kv.Queue) (kv.QueueReply, error) {
@@ -269,6 +283,7 @@ func (t *turns) explain(err error) error {
 
 // end lets the next calls go.
 func (t *turns) end(ctx context.Context) {
+	close(t.ended)
 	t.leaveAfter(ctx, "")
 	t.leaveCallers()
 }

@@ -172,3 +172,19 @@ func TestFenceOnASlowLinkDoesNotRepeat(t *testing.T) {
 		}
 	})
 }
+
+// Among 16 equal rivals, one call in 22 loses so many races.
+func TestUpdateThatKeepsLosingGetsMoreChances(t *testing.T) {
+	scripted(t, func(s *script) {
+		defer synctest.Wait()
+		losses := 48
+		s.must(s.c.Update(s.t.Context(), func(tx *Tx) error {
+			_, _, err := tx.Get([]byte("k"))
+			if losses--; losses >= 0 {
+				s.write(putsOf("k"))
+			}
+			tx.Put([]byte("k"), nil)
+			return err
+		}))
+	})
+}

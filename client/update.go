@@ -101,6 +101,8 @@ func update(ctx context.Context, c *Client, store txStore, do func(tx *Tx) error
 		wait := retry.wait
 		if shares != nil && turns.replaceBackoff() {
 			wait = retry.retryAfter
+		} else if len(shares) == 1 && !tx.refused {
+			wait = retry.waitAging
 		}
 		if !wait(ctx, 0) {
 			return turns.explain(updateGaveUp(retry.attempts, refused))
@@ -176,6 +178,9 @@ func (tx *Tx) readInTurn(keys []string) error {
 	}
 	if err := tx.read(cold); err != nil || len(hot) == 0 {
 		return err
+	}
+	if len(cold) > 0 { // it will probably write those too
+		tx.turns.barReaders(tx.ctx, sharesOfPuts(in, cold))
 	}
 	if !tx.turns.awaitHot(tx.ctx, in, hot) {
 		return noTurn()

@@ -139,7 +139,7 @@ func (d *decoder) partOp(code uint8) Op {
 	case opTicketedPrepare:
 		op.Ticket, op.MustHold = d.ticket(), d.Bool()
 	case opQueue:
-		return Queue{Ticket: d.ticket(), Reads: d.queuedKeys(), Writes: d.queuedKeys()}
+		return Queue{Ticket: d.ticket(), Reads: d.queuedKeys(), Writes: d.queuedKeys(), Bar: d.Bool()}
 	case opCancel:
 		return Cancel{Manifest: d.Bytes(twophase.MaxManifest)}
 	case opBarrier:

@@ -27,7 +27,7 @@ func (s *store) prepare(op Prepare) (Reply, Code) {
 	if !ok || ledger == nil {
 		return nil, CodeMalformed
 	}
-	part := twophase.Part{Keys: lockedKeys(op.Part), Else: encodeWrites(op.Part.Else), Caller: twophase.Caller{Owner: s.owner(), Ticket: op.Ticket}}
+	part := twophase.Part{Keys: s.wantedKeys(op.Part), Else: encodeWrites(op.Part.Else), Caller: twophase.Caller{Owner: s.owner(), Ticket: op.Ticket}}
 	switch refusal := ledger.Refuses(m, s.client, sha256.Sum256(op.Part.Encode()), part.Keys); {
 	case op.Ticket != 0 && (refusal == twophase.Late || refusal == twophase.Unanswered):
 		return RefusalReply{Late: refusal == twophase.Late, Silent: ledger.SilentIn(m)}, CodeOK

@@ -17,6 +17,8 @@ const (
 type Queue struct {
 	Ticket        uint64 // not 0
 	Reads, Writes [][]byte
+	// Bar takes no place. It keeps users who may not write Writes from locking them, for up to 2 s.
+	Bar bool
 }
 
 // QueueReply answers Queue.
@@ -44,6 +46,7 @@ func (op Queue) encode(w *wire.Writer) {
 			w.Bytes(key)
 		}
 	}
+	w.Bool(op.Bar)
 }
 
 func (r QueueReply) encode(w *wire.Writer) {
@@ -88,12 +91,23 @@ func (op Queue) asTxn() (txn Txn) {
 
 func (s *store) owner() twophase.Owner { return twophase.OwnerOf(s.client, s.userName) }
 
+// wantedKeys is lockedKeys with the user's permissions.
+func (s *store) wantedKeys(op Txn) []twophase.Key {
+	keys := lockedKeys(op)
+	for i, k := range keys {
+		keys[i].ReadOnly = !k.Write && s.rights != nil && !s.rights.write.cover(Key(k.Name))
+	}
+	return keys
+}
+
 func (s *store) queue(op Queue) (Reply, Code) {
 	var reply QueueReply
-	caller, keys := twophase.Caller{Owner: s.owner(), Ticket: op.Ticket}, lockedKeys(op.asTxn())
+	caller, keys := twophase.Caller{Owner: s.owner(), Ticket: op.Ticket}, s.wantedKeys(op.asTxn())
 	switch ledger := twophase.Of(s.rows, true); {
 	case ledger == nil:
 		return nil, CodeMalformed
+	case op.Bar:
+		ledger.Bar(keys)
 	case len(keys) == 0:
 		ledger.Leave(caller)
 	default:

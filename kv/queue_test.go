@@ -8,6 +8,7 @@ import (
 
 func queueOps() []kv.Op {
 	return []kv.Op{kv.Queue{Ticket: 1, Reads: [][]byte{[]byte("d")}}, kv.Queue{Ticket: 1, Writes: [][]byte{[]byte("a")}},
+		kv.Queue{Ticket: 1, Writes: [][]byte{[]byte("a")}, Bar: true},
 		kv.Prepare{Ticket: 1, MustHold: true, Part: kv.Txn{Then: []kv.Op{kv.Put{Key: []byte("a")}}}}}
 }
 

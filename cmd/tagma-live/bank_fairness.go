@@ -28,6 +28,7 @@ var fairnessStages = [][]fairnessCase{
 	{{"scans", 2, (*fairnessTrial).scans}},
 	{{"snapshots", 2, (*fairnessTrial).snapshots}},
 	{{"hot-key", 2, (*fairnessTrial).hotKey}},
+	{{"wide", 2, (*fairnessTrial).wide}},
 	{{"uncontended", 8, (*fairnessTrial).uncontended}},
 	{{"abandoned", 2, (*fairnessTrial).abandoned}, {"slots", 2, (*fairnessTrial).slots}},
 	{{"killed", 8, groupLoss{}.run}, {"killed-via", 8, groupLoss{via: []int{0, 1}}.run},
@@ -51,6 +52,7 @@ of an honest client fails, or if one of its callers finishes none. Rates are onl
   hot-key      16 callers of Update on one key, across routes and within a route
   uncontended  256 callers that share no keys, likewise
   abandoned    puts to a key that a read-only user keeps locking with half a transaction
+  wide         three writers over six keyspaces, in each of which such a user also queues
   slots        the slots for each transaction over two groups, at one transaction a second
   killed       transactions on healthy groups, after 128 callers have tried a killed group
   frozen       the same with nodes that hang; killed-via and frozen-via use coordinator nodes`,

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
@@ -103,19 +101,11 @@ func (t *fairnessTrial) snapshots(ctx context.Context) error {
 
 // abandoned has a user who may only read a key lock it, again and again. The writer shares the user's client key.
 func (t *fairnessTrial) abandoned(ctx context.Context) error {
-	const password = "secret"
-	for _, line := range []string{"user add root", "user grant-role root root", "user add viewer", "role add view",
-		"role grant-permission view read price", "user grant-role viewer view", "auth enable"} {
-		if _, err := t.cluster.tagma(ctx, strings.NewReader(password+"\n"), strings.Fields(line+" --timeout 1m")...); err != nil {
-			return err
-		}
-	}
-	rootLogin, noRoot := t.Login(ctx, "root", password)
-	viewerLogin, noViewer := t.Login(ctx, "viewer", password)
-	if err := cmp.Or(noRoot, noViewer); err != nil {
+	root, viewer, err := t.guard(ctx, "default")
+	if err != nil {
 		return err
 	}
-	root, viewer, put := t.AsLogin("root", rootLogin), t.AsLogin("viewer", viewerLogin), kv.Put{Key: []byte("price"), Value: []byte("1")}
+	put := kv.Put{Key: []byte("price"), Value: []byte("1")}
 	writer := workload{callers: 1, timeout: honestTimeout, call: func(ctx context.Context, _, _ int) error { return writePair(ctx, root, put) }}
 	control := writer.run(ctx, controlTime)
 	beside, parts := writer.runBeside(ctx, 20*time.Second, workload{callers: 1, timeout: patience, pause: 100 * time.Millisecond, call: func(ctx context.Context, _, _ int) error {

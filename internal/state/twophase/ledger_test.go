@@ -47,8 +47,8 @@ func manifest(nonce int, keyspaces ...string) *Manifest {
 	return m
 }
 
-func writes(key string) Key { return Key{[]byte(key), true} }
-func reads(key string) Key  { return Key{[]byte(key), false} }
+func writes(key string) Key { return Key{Name: []byte(key), Write: true} }
+func reads(key string) Key  { return Key{Name: []byte(key)} }
 
 func (k *keyspace) prepare(want Refusal, m *Manifest, holds bool, keys ...Key) {
 	k.t.Helper()

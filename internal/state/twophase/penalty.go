@@ -53,10 +53,10 @@ func (q *queue) want(o Owner, keys footprint, now int64) {
 	}
 }
 
-// yields reports whether a penalty keeps a caller from its keys. One that has queued yields only
+// yields reports whether the bar or a penalty keeps a caller from its keys. One that has queued yields only
 // to other owners.
 func (l *Ledger) yields(to *place, queued bool) bool {
-	return slices.ContainsFunc(l.openQueue().penalties, func(p penalty) bool {
+	return l.barred(to) || slices.ContainsFunc(l.openQueue().penalties, func(p penalty) bool {
 		last := p.wanted
 		if queued {
 			last = p.contested
@@ -73,7 +73,7 @@ func (l *Ledger) Want(o Owner, claims []Claim) {
 	var keys []Key
 	for _, c := range claims {
 		if c.single() {
-			keys = append(keys, Key{c.Lo, c.Write})
+			keys = append(keys, Key{Name: c.Lo, Write: c.Write})
 		}
 	}
 	l.openQueue().want(o, footprintOf(keys), l.Present)

@@ -38,7 +38,7 @@ type Caller struct {
 // refuse other parts. No outcome therefore depends on it.
 type place struct {
 	Caller
-	keys                 footprint
+	keys, readOnly       footprint
 	joined, asked, first int64 // the clocks at its first and last request, and since when nobody is ahead, or 0
 	next                 int64 // since when it waits only for readers of other owners, or 0
 }
@@ -50,6 +50,7 @@ func (p *place) onlyReads(w *place) bool { return p.Owner != w.Owner && !p.keys.
 type queue struct {
 	places    []place   // oldest first; at most maxPlaces
 	penalties []penalty // oldest first; at most maxPenalties
+	bar       bar
 }
 
 func (q *queue) Code(c *codec.Coder) {
@@ -58,8 +59,10 @@ func (q *queue) Code(c *codec.Coder) {
 		codec.Numbers(c, &p.Ticket)
 		codec.Numbers(c, &p.joined, &p.asked, &p.first, &p.next)
 		p.keys.Code(c)
+		p.readOnly.Code(c)
 	})
 	codec.List(c, &q.penalties, maxPenalties, (*penalty).Code)
+	q.bar.Code(c)
 }
 
 func (q *queue) index(c Caller) int {
@@ -81,7 +84,7 @@ func (q *queue) fits(p *place) bool {
 	return places <= maxPlaces && own <= maxOwnerPlaces && keys <= maxQueuedKeys && ownKeys <= maxQueuedKeys/2
 }
 
-// hasQueue reports whether there may be places or penalties.
+// hasQueue reports whether there may be places, penalties or a bar.
 func (l *Ledger) hasQueue() bool { return l.queued || l.queue != nil }
 
 // openQueue returns the queue without what has expired.
@@ -93,6 +96,9 @@ func (l *Ledger) openQueue() *queue {
 	l.queue = q
 	if raw, ok := l.Rows.Get([]byte{rowQueue}); ok {
 		codec.MustDecode(raw, q)
+	}
+	if cycle := l.Present / barCycle; q.bar.cycle != cycle {
+		q.bar = bar{cycle: cycle}
 	}
 	q.penalties = slices.DeleteFunc(q.penalties, func(p penalty) bool { return l.elapsed(p.began, penaltyTime) })
 	q.places = slices.DeleteFunc(q.places, func(p place) bool {
@@ -110,7 +116,7 @@ func (l *Ledger) saveQueue() {
 	if q == nil {
 		return
 	}
-	l.queued, l.penalized = len(q.places)+len(q.penalties) > 0, len(q.penalties) > 0
+	l.queued, l.penalized = len(q.places)+len(q.penalties)+len(q.bar.keys) > 0, len(q.penalties) > 0
 	if !l.queued {
 		l.Rows.Delete([]byte{rowQueue})
 		return
@@ -126,7 +132,7 @@ func (l *Ledger) placeOf(c Caller, keys []Key) (p place, at int) {
 	if at >= 0 {
 		p = q.places[at]
 	}
-	p.keys, p.asked = footprintOf(keys), l.Present
+	p.keys, p.readOnly, p.asked = footprintOf(keys), readOnlyOf(keys), l.Present
 	return p, at
 }
 
@@ -169,7 +175,11 @@ func (l *Ledger) Queue(c Caller, keys []Key) (turn bool, ahead int) {
 	}
 	p, at := l.placeOf(c, keys)
 	q := l.openQueue()
-	q.want(c.Owner, p.keys, l.Present)
+	if l.barred(&p) {
+		p.first = 0 // it has not abandoned its turn
+	} else {
+		q.want(c.Owner, p.keys, l.Present)
+	}
 	l.urgeBlockers(keys)
 	before := l.ahead(&p)
 	if l.awaitsWriter(&p, before, keys) {
@@ -182,7 +192,7 @@ func (l *Ledger) Queue(c Caller, keys []Key) (turn bool, ahead int) {
 	if first && p.first == 0 {
 		p.first = l.Present
 	}
-	p.keys = p.keys.stored()
+	p.keys, p.readOnly = p.keys.stored(), p.readOnly.stored()
 	switch {
 	case !q.fits(&p) || l.stuck(keys):
 		l.Leave(c)
@@ -221,7 +231,9 @@ func (l *Ledger) OutOfTurn(c Caller, keys []Key) bool {
 		return false
 	}
 	p, at := l.placeOf(c, keys)
-	l.openQueue().contest(c.Owner, p.keys, l.Present)
+	if !l.barred(&p) {
+		l.openQueue().contest(c.Owner, p.keys, l.Present)
+	}
 	ahead := l.ahead(&p)
 	if c.Ticket == 0 && slices.ContainsFunc(keys, func(k Key) bool { return k.Write }) { // a busy queue would starve it
 		ahead = slices.DeleteFunc(ahead, func(other place) bool {

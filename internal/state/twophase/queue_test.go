@@ -1,6 +1,9 @@
 package twophase
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 func (k *keyspace) requirePlace(c Caller, wantTurn bool, wantAhead int, keys ...Key) {
 	k.t.Helper()
@@ -122,4 +125,21 @@ func TestQueueOfManyOwnersIsBounded(t *testing.T) {
 	if penalties := len(k.openQueue().penalties); penalties != maxPenalties {
 		t.Errorf("I10: the abandoned turns leave %d penalties", penalties)
 	}
+}
+
+func TestQueueBarsOnlyThoseWhoMayNotWriteAndPauses(t *testing.T) {
+	const cycle = (start/barCycle + 1) * barCycle
+	all, viewed := newNetwork(t, "a"), Key{Name: []byte("k"), ReadOnly: true}
+	k := all["a"]
+	k.at(cycle)
+	k.Bar([]Key{writes("k"), reads("free")})
+	for _, age := range []int64{0, barPause, barCycle + barPause} {
+		k.at(cycle + age)
+		k.requirePasses(Caller{1, 1}, age != barPause, viewed)
+		k.requirePasses(Caller{1, 1}, true, reads("k"), Key{Name: []byte("free"), ReadOnly: true})
+	}
+	for i := range maxQueuedKeys + 1 {
+		k.Bar([]Key{writes(fmt.Sprint(i))})
+	}
+	all.requireNoRowsInTheEnd()
 }

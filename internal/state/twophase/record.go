@@ -146,6 +146,8 @@ func (r *record) hear(peer int) (all bool) {
 type Key struct {
 	Name  []byte
 	Write bool // else other parts may lock it for reading too
+
+	ReadOnly bool // its user may not write it; only the queue looks at this
 }
 
 // Part is what a keyspace has checked of a transaction.

@@ -119,7 +119,7 @@ func (l *Ledger) UrgeHolders(claims []Claim) {
 	var inRanges holders
 	for _, c := range claims {
 		if c.single() {
-			l.urgeOld(l.blockers(Key{c.Lo, c.Write}))
+			l.urgeOld(l.blockers(Key{Name: c.Lo, Write: c.Write}))
 			continue
 		}
 		inRanges = l.appendHolders(inRanges, true, c)

@@ -84,7 +84,7 @@ func TestQueueSeesEveryKeyOfALargePart(t *testing.T) {
 		keys = append(keys, reads(fmt.Sprint(i)))
 	}
 	for _, key := range keys {
-		k.requirePlace(Caller{1, 1}, true, 0, Key{key.Name, true})
+		k.requirePlace(Caller{1, 1}, true, 0, writes(string(key.Name)))
 		k.requirePasses(Caller{2, 1}, false, keys...)
 	}
 	k.requirePlace(Caller{2, 1}, false, 1, keys...)
