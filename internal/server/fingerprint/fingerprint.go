@@ -1,6 +1,7 @@
 package fingerprint
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"sync"
 
@@ -79,7 +80,7 @@ func start(version int) *replica {
 		Signer: r, Verifier: r, Log: r, Outbox: r, Allowed: func(auth.PublicKey) bool { return true },
 		Event: func(e pbft.Event) {
 			if e.Kind == pbft.EventStable {
-				r.stable, r.root = e.Seq, e.Digest
+				r.noteStable(e, version)
 			}
 		},
 	}
@@ -96,6 +97,15 @@ func start(version int) *replica {
 	r.host.Begin(r.now, r.wall)
 	r.endRound()
 	return r
+}
+
+// noteStable chains the roots of all checkpoints if boundaries are lazy. The last root alone
+// would show where they fell only by chance.
+func (r *replica) noteStable(e pbft.Event, version int) {
+	if protocol.Has(version, protocol.LazyBoundaries) {
+		e.Digest = sha256.Sum256(append(r.root[:], e.Digest[:]...))
+	}
+	r.stable, r.root = e.Seq, e.Digest
 }
 
 func (r *replica) endRound() {
