@@ -73,7 +73,8 @@ func (w *world) newBank(t *table) *bank {
 	for _, p := range tx.parts {
 		founder.send(p.k, p.op, nil)
 	}
-	w.await("the opening balances", b.idle)
+	unopened := func(a account) bool { return len(b.history.values[string(a.key)]) == 0 } // tentative replies precede execution
+	w.await("the opening balances", func() bool { return b.idle() && !slices.ContainsFunc(b.accounts, unopened) })
 	b.watchLocks()
 	return b
 }

@@ -103,6 +103,10 @@ func (t *teller) dawdle(late account, delay millis) *part {
 	return p
 }
 
+func (tx *transaction) hasDelayedPart() bool {
+	return slices.ContainsFunc(tx.parts, func(p *part) bool { return p.delay != 0 })
+}
+
 // raceFence has a late part arrive about when its fence does.
 func (t *teller) raceFence() {
 	t.dawdle(pick(t.w, t.accounts...), twophase.Patience+t.w.between(0, second/2))

@@ -93,7 +93,8 @@ func (r rogue) rival(tx *transaction) {
 func (r rogue) repeatOwn(tx *transaction) {
 	r.offer(tx.parts...)
 	r.later(r.w.between(1, second/2), func() { r.offer(tx.parts...) })
-	r.offer(r.sendable(pick(r.w, r.signed...))...)
+	// A delayed part stands for a correct client, which trusts a refusal because it sends each part once.
+	r.offer(slices.DeleteFunc(r.sendable(pick(r.w, r.signed...)), func(p *part) bool { return p.tx.hasDelayedPart() })...)
 }
 
 // overheard returns one of the last transactions of other clients, or else its argument.
