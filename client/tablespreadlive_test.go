@@ -14,6 +14,7 @@ func TestDefaultTableHasOneShardOnEachNode(t *testing.T) {
 	t.Parallel()
 	const part = directory.Space / 4
 	genesis := testcluster.Genesis(2)
+	genesis.Settings = map[string]string{"rebalance": "off"} // the planner would add groups
 	for id := range uint64(4) {
 		genesis.Groups = append(genesis.Groups, files.GenesisGroup{ID: id, Nodes: []int{int(id % 2)}, Ranges: directory.Ranges{{Lo: id * part, Hi: (id + 1) * part}}})
 	}
