@@ -395,7 +395,7 @@ func (c *Client) complete(f *flight, p *message.Reply, result []byte, out *Clien
 			outcome = OutcomeUnknown
 		}
 		c.ended = c.ended || p.Status == message.Expired
-		for _, o := range f.ops {
+		for _, o := range c.repeatEvictedReads(f.ops, p.Status) {
 			if o.token != 0 {
 				out.Done = append(out.Done, Completion{Token: o.token, Outcome: outcome, Status: p.Status})
 			}

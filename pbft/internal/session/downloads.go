@@ -166,3 +166,22 @@ func (c *Client) reclaimReads(leftOut []operation) []operation {
 	c.unread = append(reads, c.unread...)
 	return leftOut
 }
+
+// maxEvictions is how often a read is ordered again because its result was no longer cached.
+const maxEvictions = 2
+
+// repeatEvictedReads has the reads of a request whose result is no longer cached wait for the
+// window again, which is safe because they change nothing. It returns the operations that have failed.
+func (c *Client) repeatEvictedReads(ops []operation, status message.ReplyStatus) (failed []operation) {
+	var again []operation
+	for _, o := range ops {
+		if status == message.TooOld && o.token != 0 && o.read != nil && o.read.evicted < maxEvictions {
+			o.read.evicted++
+			again = append(again, o)
+		} else {
+			failed = append(failed, o)
+		}
+	}
+	c.reclaimReads(again)
+	return failed
+}

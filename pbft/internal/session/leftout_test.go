@@ -109,3 +109,23 @@ func TestBlockedOperationInFlightHasAnUnknownOutcome(t *testing.T) {
 		t.Errorf("its last request gets no reply, and it ends with %+v", done)
 	}
 }
+
+func TestReadWhoseResultWasEvictedIsOrderedAgain(t *testing.T) {
+	for evictions, want := range map[int]Outcome{maxEvictions: OutcomeDone, maxEvictions + 1: OutcomeUnknown} {
+		c := newDriven()
+		c.Read(1, []byte("read"), false, 1000)
+		c.unread[0].ordered = true
+		for range evictions {
+			if c.wait(0); len(c.flight) != 1 {
+				t.Fatalf("%d requests are in flight, want 1", len(c.flight))
+			}
+			reply := &message.Reply{Session: c.session, Number: c.flight[0].request.Number, Status: message.TooOld}
+			c.Receive(0, reply, &c.out)
+			c.Receive(1, reply, &c.out)
+		}
+		c.execute(1)
+		if done := c.out.Done; len(done) != 1 || done[0].Outcome != want {
+			t.Errorf("after %d evictions, the read ends with %+v", evictions, done)
+		}
+	}
+}

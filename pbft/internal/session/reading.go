@@ -34,6 +34,7 @@ type reading struct {
 	patient bool // a long result is expected for this question, which therefore gets more time
 	waits   bool // the window has held it back
 	ordered bool // it goes into a request as soon as the window has room
+	evicted int  // how often its ordered result has left the replicas' caches before it arrived
 
 	agreed  wire.Digest // on which q answers to some question agreed; zero: none
 	version uint64      // that these answers give
