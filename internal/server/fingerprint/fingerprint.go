@@ -68,7 +68,7 @@ type replica struct {
 	wall    int64
 	request pbft.Request // the last
 	stable  pbft.Seq
-	root    wire.Digest // at stable
+	root    wire.Digest // at stable, or the chain that noteStable makes
 }
 
 func start(version int) *replica {
