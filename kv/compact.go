@@ -91,8 +91,12 @@ func (s *store) unswept(n int) (changes []retired, all bool) {
 	lo, hi := changeKey(s.swept.revision, s.swept.sub), changeKey(s.compacted, s.sweepEnd().sub)
 	passed := 0
 	all = true
-	var keys []byte // holds those of all changes
+	changes = make([]retired, 0, min(int64(n), s.compacted-s.swept.revision+1))
+	var keys []byte // holds those of many changes
 	keep := func(key []byte, end suffix) []byte {
+		if size := stemRoom(key); cap(keys)-len(keys) < size {
+			keys = make([]byte, 0, max(size, min(2*cap(keys), 16<<10))) // growing would copy the earlier ones
+		}
 		start := len(keys)
 		keys = append(appendStem(keys, key), end[:]...)
 		return keys[start:]

@@ -37,43 +37,6 @@ var (
 // Fail implements rowstore.Backend.
 func (b backend) Fail(err error) { b.fail(err) }
 
-// NewReader implements rowstore.Backend.
-func (b backend) NewReader() rowstore.Reader {
-	it, err := b.db.NewIter(nil)
-	b.check(err)
-	return &seeker{r: b.PebbleRows, it: it}
-}
-
-// seeker reads rows that are known to exist. Seeking each one, which Pebble makes cheap
-// for ascending keys, never steps over a run of tombstones.
-type seeker struct {
-	r   *PebbleRows
-	it  *pebble.Iterator
-	key []byte
-}
-
-// Get implements rowstore.Reader.
-func (s *seeker) Get(key []byte) ([]byte, bool) {
-	if s.r.Err() != nil {
-		return nil, false
-	}
-	s.key = append(append(s.key[:0], rowPrefix), key...)
-	if !s.it.SeekGE(s.key) || !bytes.Equal(s.it.Key(), s.key) {
-		s.r.check(s.it.Error())
-		return nil, false
-	}
-	value, err := s.it.ValueAndErr()
-	s.r.check(err)
-	return value, err == nil
-}
-
-// Close implements rowstore.Reader.
-func (s *seeker) Close() {
-	if s.it != nil {
-		s.r.check(s.it.Close())
-	}
-}
-
 // sink takes the keys of one atomic change. It is a *pebble.Batch or an *ingestion.
 type sink interface {
 	Set(key, value []byte, _ *pebble.WriteOptions) error

@@ -26,8 +26,11 @@ type buffer struct {
 
 	// Many kinds of rows are written in key order, or again and again, and kinds differ in the
 	// length of their keys. Only upsert uses the hints, because jobs share a frozen buffer.
-	hints [64]int32 // by key length: the page of the last write
+	hints [64]hint // by key length
 }
+
+// hint is the place of an earlier write. Later ones may have moved the cell.
+type hint struct{ page, at int32 }
 
 const (
 	pageCells = 64
@@ -46,6 +49,9 @@ type page struct {
 }
 
 func (p *page) head(key []byte) uint32 {
+	if len(key) >= p.shared+4 {
+		return binary.BigEndian.Uint32(key[p.shared:])
+	}
 	var next [4]byte
 	copy(next[:], key[p.shared:])
 	return binary.BigEndian.Uint32(next[:])
@@ -97,13 +103,23 @@ func (b *buffer) pageOf(key []byte) int {
 	return sort.Search(len(b.bounds), func(i int) bool { return bytes.Compare(b.bounds[i], key) > 0 })
 }
 
-// hintedPageOf is pageOf that first tries the page of the last key of this length.
-func (b *buffer) hintedPageOf(key []byte) int {
-	hint := &b.hints[len(key)%len(b.hints)]
-	if n := int(*hint); n > 0 && bytes.Compare(key, b.bounds[n-1]) < 0 || n < len(b.bounds) && bytes.Compare(key, b.bounds[n]) >= 0 {
-		*hint = int32(b.pageOf(key))
+// searchNear is search that first tries the hinted cell, the place after it, and the rest of its page.
+func (b *buffer) searchNear(h hint, key []byte) (n, at int, found bool) {
+	n, at = int(h.page), int(h.at)
+	if n > 0 && bytes.Compare(key, b.bounds[n-1]) < 0 || n < len(b.bounds) && bytes.Compare(key, b.bounds[n]) >= 0 {
+		return b.search(key)
 	}
-	return int(*hint)
+	p := b.pages[n]
+	if at < p.count {
+		switch order := bytes.Compare(key, b.bytes(p.cells[at].key)); {
+		case order == 0:
+			return n, at, true
+		case order > 0 && (at+1 == p.count || bytes.Compare(key, b.bytes(p.cells[at+1].key)) < 0):
+			return n, at + 1, false
+		}
+	}
+	at, found = b.searchPage(p, key)
+	return n, at, found
 }
 
 func (b *buffer) searchPage(p *page, key []byte) (at int, found bool) {
@@ -121,9 +137,10 @@ func (b *buffer) upsert(key []byte) (c *cell, existed bool) {
 	if len(b.pages) == 0 {
 		b.pages = append(b.pages, &page{})
 	}
-	n := b.hintedPageOf(key)
+	h := &b.hints[len(key)%len(b.hints)]
+	n, at, existed := b.searchNear(*h, key)
+	*h = hint{int32(n), int32(at)}
 	p := b.pages[n]
-	at, existed := b.searchPage(p, key)
 	if existed {
 		return &p.cells[at], true
 	}

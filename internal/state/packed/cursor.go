@@ -46,18 +46,39 @@ func (c *Cursor) enter(r Ref) *frame {
 
 // Seek moves to the first row at or after key, or with back to the last row before it.
 func (c *Cursor) Seek(r Ref, key []byte, back bool) {
+	if c.searchLeaf(r, key) || c.descend(r, key) {
+		if !back {
+			c.path[0].at--
+		}
+		c.Step(back)
+	}
+}
+
+// searchLeaf is descend for a key between two rows of the current leaf, and fails for any other.
+func (c *Cursor) searchLeaf(r Ref, key []byte) bool {
+	if !c.valid || c.path[c.top].ref != r {
+		return false
+	}
+	f := &c.path[0]
+	if rest, ok := bytes.CutPrefix(key, f.prefix); ok && f.at+1 < f.count && bytes.Equal(f.suffix(f.at+1), rest) {
+		f.at++
+		return true
+	}
+	f.at = f.search(key)
+	return f.at > 0 && f.at < f.count
+}
+
+// descend sets the path to the place of key, which may be the end of a leaf.
+func (c *Cursor) descend(r Ref, key []byte) bool {
 	if c.start(r); r.Rows == 0 {
-		return
+		return false
 	}
 	for f := c.enter(r); f != nil; f = c.enter(f.child(f.at)) {
 		if f.at = f.search(key); f.ref.Level == 0 {
-			if !back {
-				f.at--
-			}
-			c.Step(back)
-			return
+			return true
 		}
 	}
+	return false
 }
 
 // Step moves from the current row to the next one, or with back to the previous one.
