@@ -83,7 +83,7 @@ func (n *Node) run() {
 // waits for it then.
 func (n *Node) act(do func() error, ended *bool) error {
 	n.turn.Lock()
-	defer n.turn.Unlock()
+	defer n.unlockAndSend()
 	if ended != nil {
 		*ended = false
 	}
@@ -100,9 +100,18 @@ func (n *Node) arrived() {
 			return // whoever has the turn looks again afterwards
 		}
 		n.take(func() error { return n.round(nil) })
-		n.turn.Unlock()
+		n.unlockAndSend()
 	}
 	n.wake()
+}
+
+// unlockAndSend follows take. It releases the loop lock, and then writes the queued frames.
+func (n *Node) unlockAndSend() {
+	if n.over { // a clean stop uses the batch without the lock
+		n.turn.Unlock()
+		return
+	}
+	n.peers.sends.FlushAfter(n.turn.Unlock)
 }
 
 // take does one thing with host, log and rows; the caller has the turn.
@@ -112,8 +121,8 @@ func (n *Node) take(do func() error) {
 	}
 	began := time.Now()
 	n.broken = n.disk.guard(do)
-	n.peers.sends.Flush()
 	if n.broken != nil {
+		n.peers.sends.Flush()
 		n.over = true
 		n.wake()
 		return

@@ -116,13 +116,21 @@ func (b *Batch) add(l *Link) {
 }
 
 // Flush lets leave what has been sent. It never blocks.
-func (b *Batch) Flush() {
-	for _, l := range b.links {
+func (b *Batch) Flush() { b.FlushAfter(func() {}) }
+
+// FlushAfter is Flush for a Batch that a lock guards. It empties the batch, calls unlock, and
+// only then encrypts and writes, so that the lock's next holder need not wait for that.
+func (b *Batch) FlushAfter(unlock func()) {
+	links := append(make([]*Link, 0, 32), b.links...) // usually on the stack
+	for _, l := range links {
 		l.batched = false
-		l.flush()
 	}
 	clear(b.links)
 	b.links = b.links[:0]
+	unlock()
+	for _, l := range links {
+		l.flush()
+	}
 }
 
 // Close ends the link for ever; frames not yet written are lost. It may be
