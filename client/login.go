@@ -37,7 +37,9 @@ func (c *Client) AsLogin(user string, salt [16]byte) *Client {
 }
 
 // Login lets this client act for a user: its key, in this keyspace, until Logout or until
-// the user gets another password. The password does not leave this process: replicas are
+// the user gets another password or the cluster's login-ttl has passed. Calls then fail with
+// kv.CodeNotLoggedIn and have no effect; another Login renews it, also beforehand.
+// The password does not leave this process: replicas are
 // shown a signature by a key that is made of it.
 //
 // The salt that it returns tells this password from the user's earlier and later ones:

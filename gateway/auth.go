@@ -40,11 +40,15 @@ func (s *authServer) Authenticate(ctx context.Context, r *pb.AuthenticateRequest
 	}
 	defer leave()
 	ctx = plumbing.Soon(ctx, s.g.o.Client)
+	term, _, err := s.g.users.newTerm(ctx)
+	if err != nil {
+		return nil, asStatus(ctx, err)
+	}
 	salt, err := s.g.o.Client.Login(ctx, r.Name, r.Password)
 	if err != nil {
 		return nil, asStatus(ctx, err)
 	}
-	token, err := s.g.users.issue(ctx, login{r.Name, salt})
+	token, err := s.g.users.issue(ctx, login{r.Name, salt}, term)
 	return answer(&pb.AuthenticateResponse{Header: s.g.at(0), Token: token}, err)
 }
 

@@ -124,7 +124,8 @@ func (p *process) newGateway(o Options, keyspace string) (*Gateway, error) {
 	}
 	o.Client = o.Client.As("") // who calls says for whom
 	cfg := o.Client.Config()
-	g := &Gateway{o: o, members: members(o), users: newUsers(o), quorum: newQuorumMonitor(),
+	quorum := newQuorumMonitor()
+	g := &Gateway{o: o, members: members(o), users: newUsers(o, &quorum.terms), quorum: quorum,
 		process: p, admission: p.admission, logins: p.logins, keyspace: keyspace}
 	g.header.ClusterId = binary.BigEndian.Uint64(cfg.Cluster[:])
 	g.header.MemberId = memberID(o.Advertise)

@@ -38,14 +38,42 @@ func (u *users) local(ctx context.Context) (login, error) {
 		}
 		return login{}, nil
 	}
-	who, ok := u.known(token)
+	s, err := u.sessionOf(token)
+	return s.login, err
+}
+
+func (u *users) sessionOf(token string) (session, error) {
+	s, ok := u.known(token)
 	if !ok {
-		if who, ok = u.open(token); !ok {
-			return login{}, rpctypes.ErrGRPCInvalidAuthToken
+		if s, ok = u.open(token); ok {
+			u.remember(token, s)
 		}
-		u.remember(token, who)
 	}
-	return who, nil
+	if !ok || u.terms.over(s.term) {
+		return session{}, rpctypes.ErrGRPCInvalidAuthToken
+	}
+	return s, nil
+}
+
+// whileValid runs a stream of an identified caller until the term of its token is over.
+func (u *users) whileValid(ctx context.Context, who login, call func(context.Context) error) error {
+	token, ok := tokenOf(ctx)
+	if !ok || who.user == "" {
+		return call(ctx)
+	}
+	s, ok := u.known(token)
+	if !ok { // the cache is full
+		_, s.term = splitToken(token)
+	}
+	return u.terms.during(ctx, s.term, call)
+}
+
+// newTerm asks the cluster for the term of a login that follows, and whether it needs logins.
+func (u *users) newTerm(ctx context.Context) (t tokenTerm, authEnabled bool, _ error) {
+	floor, _ := u.terms.current()
+	result, err := u.client.Execute(plumbing.Soon(ctx, u.client), kv.Access{Do: kv.AccessStatus})
+	rules, _ := result.Reply.(kv.AccessReply)
+	return u.terms.begin(rules.LoginPolicy(), floor), rules.Enabled, err
 }
 
 // of is local, but also accepts a token that a gateway with another key issued.
@@ -58,9 +86,13 @@ func (u *users) of(ctx context.Context) (login, error) {
 	if len(token) < minToken || len(token) > maxToken || !u.failures.allow(hostOf(ctx)) {
 		return login{}, invalid
 	}
+	_, stated := splitToken(token) // gateways of earlier releases state none
+	if stated != (tokenTerm{}) && u.terms.over(stated) {
+		return login{}, invalid
+	}
 	// Clients keep sending a token after authentication is disabled; a read is cheaper than a login.
-	result, err := u.client.Execute(plumbing.Soon(ctx, u.client), kv.Access{Do: kv.AccessStatus})
-	if rules, _ := result.Reply.(kv.AccessReply); !rules.Enabled {
+	term, enabled, err := u.newTerm(ctx)
+	if !enabled {
 		return login{}, cmp.Or(asStatus(ctx, err), invalid)
 	}
 	user, salt, err := u.client.LoginWithToken(plumbing.Soon(ctx, u.client), token)
@@ -72,14 +104,15 @@ func (u *users) of(ctx context.Context) (login, error) {
 		return login{}, asStatus(ctx, err)
 	}
 	who = login{user, salt}
-	u.remember(token, who)
+	term.end = min(cmp.Or(term.end, stated.end), cmp.Or(stated.end, term.end))
+	u.remember(token, session{login: who, term: term})
 	return who, nil
 }
 
 // issue returns a token for a login. Under protocol 1 or with full disks it cannot
 // be shared, and is valid only at gateways with this client key.
-func (u *users) issue(ctx context.Context, who login) (string, error) {
-	token := u.token(who)
+func (u *users) issue(ctx context.Context, who login, term tokenTerm) (string, error) {
+	token := u.token(who, term)
 	err := who.as(u.client).ShareLogin(ctx, token)
 	var refused kv.Code
 	if err == nil || errors.As(err, &refused) || errors.Is(err, client.ErrNoSpace) {

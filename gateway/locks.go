@@ -168,7 +168,7 @@ func (s *electionServer) Observe(r *election.LeaderRequest, stream grpc.ServerSt
 	who, told := s.g.identify(stream.Context())
 	keys := kv.Prefix([]byte(string(r.Name) + "/"))
 	return told(s.g.whileReadable(stream.Context(), who.as(s.g.o.Client), keys, func(ctx context.Context) error {
-		return s.observe(ctx, who, string(r.Name), stream)
+		return s.g.users.whileValid(ctx, who, func(ctx context.Context) error { return s.observe(ctx, who, string(r.Name), stream) })
 	}))
 }
 

@@ -24,6 +24,7 @@ const (
 // means to etcd's clients. Only agreed answers count, so one replica cannot sway it.
 type quorumMonitor struct {
 	rules rulesMonitor // fed by the same reads
+	terms tokenTerms   // likewise
 
 	mu          sync.Mutex
 	period      context.Context // cancelled when the quorum is lost, replaced when it returns
@@ -59,6 +60,7 @@ func (m *quorumMonitor) poll(ctx context.Context, c *client.Client) {
 		result, err := c.Execute(ctx, kv.Access{Do: kv.AccessStatus})
 		if m.rules.observe(result, err); err == nil {
 			rules, _ := result.Reply.(kv.AccessReply)
+			m.terms.observe(rules.LoginPolicy())
 			m.sawAuth(rules.Enabled)
 			m.answered(result.Revision)
 		}

@@ -32,6 +32,7 @@ type users struct {
 	certAuth bool         // Options.ClientCertAuth
 	failures hostFailures // of logins with tokens of other gateways
 
+	terms  *tokenTerms
 	sealed cipher.AEAD
 	mu     sync.Mutex
 	tokens map[string]*session // maxTokens
@@ -51,33 +52,35 @@ func (l login) as(c *client.Client) *client.Client { return c.AsLogin(l.user, l.
 // session is what a token stands for.
 type session struct {
 	login
+	term tokenTerm
 	used time.Time
 }
 
 // remember caches a valid token, if there is space.
-func (u *users) remember(token string, who login) {
+func (u *users) remember(token string, s session) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if len(u.tokens) == maxTokens {
 		maps.DeleteFunc(u.tokens, func(_ string, s *session) bool { return time.Since(s.used) > tokenIdle })
 	}
 	if len(u.tokens) < maxTokens {
-		u.tokens[token] = &session{who, time.Now()}
+		s.used = time.Now()
+		u.tokens[token] = &s
 	}
 }
 
-func (u *users) known(token string) (login, bool) {
+func (u *users) known(token string) (session, bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	s := u.tokens[token]
 	if s == nil || time.Since(s.used) > tokenIdle {
-		return login{}, false
+		return session{}, false
 	}
 	s.used = time.Now()
-	return s.login, true
+	return *s, true
 }
 
-func newUsers(o Options) users {
+func newUsers(o Options, terms *tokenTerms) users {
 	secret := o.Client.Secret("tokens")
 	block, err := aes.NewCipher(secret[:])
 	if err != nil {
@@ -87,15 +90,15 @@ func newUsers(o Options) users {
 	if err != nil {
 		panic(err)
 	}
-	return users{client: o.Client, certAuth: o.ClientCertAuth, sealed: sealed, tokens: map[string]*session{}, feeds: map[login]*feed{}}
+	return users{client: o.Client, certAuth: o.ClientCertAuth, terms: terms, sealed: sealed, tokens: map[string]*session{}, feeds: map[login]*feed{}}
 }
 
 // token makes one for who has logged in. Those of the user's other passwords make room, and
 // if there is none, it is good for a while without being known.
-func (u *users) token(who login) string {
+func (u *users) token(who login, term tokenTerm) string {
 	now := time.Now()
 	text := append(binary.BigEndian.AppendUint64(nil, uint64(now.Unix())), who.salt[:]...)
-	made := tokenText.EncodeToString(u.sealed.Seal(nil, nil, append(text, who.user...), nil))
+	made := tokenText.EncodeToString(u.sealed.Seal(nil, nil, append(text, who.user...), []byte(term.suffix()))) + term.suffix()
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	own, idle, oldest := 0, now, ""
@@ -113,21 +116,22 @@ func (u *users) token(who login) string {
 		delete(u.tokens, oldest)
 	}
 	if len(u.tokens) < maxTokens {
-		u.tokens[made] = &session{who, now}
+		u.tokens[made] = &session{who, term, now}
 	}
 	return made
 }
 
 // open is for whom a token was made, here or at another gateway, that is young enough.
-func (u *users) open(token string) (who login, ok bool) {
+func (u *users) open(token string) (who session, ok bool) {
 	if len(token) > maxToken {
 		return who, false
 	}
+	token, who.term = splitToken(token)
 	raw, err := tokenText.DecodeString(token)
 	if err != nil {
 		return who, false
 	}
-	text, err := u.sealed.Open(nil, nil, raw, nil)
+	text, err := u.sealed.Open(nil, nil, raw, []byte(who.term.suffix()))
 	if err != nil || len(text) < 8+len(who.salt) {
 		return who, false
 	}

@@ -57,6 +57,11 @@ func (x *v1) stillVouched(ctx context.Context) error {
 	return err
 }
 
+// whileServed runs a watch until the gateway shuts down or the caller's token expires.
+func (x *v1) whileServed(ctx context.Context, call func(context.Context) error) error {
+	return x.g.untilShutdown(ctx, func(ctx context.Context) error { return x.g.users.whileValid(ctx, x.who, call) })
+}
+
 // watchTable is watch with the table's cursor as the ID of events.
 func (x *v1) watchTable(t *client.Table, keys kv.Interval, from int64, cursor string) error {
 	defer x.g.tableWatches.Add(-1)
@@ -65,7 +70,7 @@ func (x *v1) watchTable(t *client.Table, keys kv.Interval, from int64, cursor st
 	}
 	cursor = cmp.Or(x.r.Header.Get("Last-Event-ID"), cursor) // a browser reconnects to the same URL
 	o := client.TableWatchOptions{WatchOptions: client.WatchOptions{From: from}, Cursor: cursor, Progress: true}
-	return x.endStream(x.g.untilShutdown(x.r.Context(), func(ctx context.Context) error {
+	return x.endStream(x.whileServed(x.r.Context(), func(ctx context.Context) error {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		changes, batches := make(chan client.TableRevision), make(chan []client.TableRevision)

@@ -70,7 +70,7 @@ func (s *watchServer) Watch(stream grpc.BidiStreamingServer[pb.WatchRequest, pb.
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
 	requests, done := receive(ctx, cancel, stream.Recv)
-	return w.resumable(w.run(ctx, requests, done))
+	return w.resumable(s.g.users.whileValid(ctx, who, func(ctx context.Context) error { return w.run(ctx, requests, done) }))
 }
 
 func (w *watches) run(ctx context.Context, requests <-chan *pb.WatchRequest, done func()) error {
@@ -143,7 +143,7 @@ func (w *watches) create(ctx context.Context, r *pb.WatchCreateRequest) error {
 	keys := interval(r.Key, r.RangeEnd)
 	who, told := w.g.identify(ctx)
 	header, err := w.authorize(ctx, who, told, keys)
-	if err != nil && status.Code(err) != codes.Unavailable {
+	if err != nil && status.Code(err) != codes.Unavailable && !w.expired(ctx, err) {
 		return w.refuse(header, err.Error()) // the stream's other watchers go on
 	} else if err != nil {
 		return err

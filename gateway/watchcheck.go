@@ -119,3 +119,10 @@ func (w *watches) resumable(err error) error {
 	}
 	return err
 }
+
+// expired reports whether login-ttl may have caused the failure of a check. The whole stream must
+// then end, because etcd's clients get a new token only for a new stream.
+func (w *watches) expired(ctx context.Context, err error) bool {
+	generation, _ := w.g.quorum.terms.current()
+	return generation != 0 && len(w.all) > 0 && (ctx.Err() != nil || errors.Is(err, rpctypes.ErrGRPCInvalidAuthToken))
+}

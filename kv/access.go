@@ -80,7 +80,7 @@ type AccessReply struct {
 	Rules       int64        // likewise: grows with each change of the rules
 	Names       []string     // of UserGet, UserList and RoleList, ascending
 	Permissions []Permission // of RoleGet, in ascending order of their intervals
-	Salt        [16]byte     // of LoginSalt
+	Salt        [16]byte     // of LoginSalt; see also LoginPolicy
 }
 
 // Root is the role that may do everything, and the user that must have it.

@@ -16,7 +16,7 @@ var _ machine.Machine = Machine{}
 
 func newStore(rows machine.Rows, h head, call machine.Call) store {
 	return store{rows: rows, head: h, now: call.Time - call.LeaseLag, keyspace: call.Keyspace, client: call.Principal, room: MaxPayload, left: boundless,
-		protocol: call.Protocol, floor: int64(call.Floor), limits: call.Limits, delegate: call.Delegate}
+		protocol: call.Protocol, floor: int64(call.Floor), limits: call.Limits, delegate: call.Delegate, loginPolicy: call.Logins}
 }
 
 // Execute runs the operation that call.Op encodes and returns an encoded

@@ -298,15 +298,16 @@ func (Machine) UsesLeaseClock() {}
 // Due implements machine.Timed: it is the end of the lease that ends next, of those
 // that have keys. From protocol 2 all leases count, and so do checks for outages.
 func (Machine) Due(rows machine.Rows) (time int64) {
-	shard := shardStateOf(rows)
-	if shard == splitShard {
-		return purgeDue(rows)
+	h := timedHead(rows)
+	if h.shard == splitShard {
+		return orLoginDue(rows, h, purgeDue(rows))
 	}
 	if hasPendingDeletes(rows, machine.ProtocolOf(rows)) {
 		return 1 // at once
 	}
 	time = orSweepDue(rows, readLeaseChecks(rows, machine.ProtocolOf(rows)).due(rows))
-	if shard == servingShard {
+	time = orLoginDue(rows, h, time)
+	if h.shard == servingShard {
 		return orCompactionDue(rows, time)
 	}
 	return time
@@ -315,7 +316,9 @@ func (Machine) Due(rows machine.Rows) (time int64) {
 // Expire implements machine.Timed: it ends leases whose time has come, each in a
 // revision of its own.
 func (Machine) Expire(rows machine.Rows, time int64) {
-	switch shardStateOf(rows) {
+	h := timedHead(rows)
+	expireLogins(rows, h, time)
+	switch h.shard {
 	case splitShard:
 		continuePurge(rows)
 		return

@@ -33,7 +33,8 @@ func (Machine) EndLogins(rows machine.Rows) {
 	rows.Scan(tokenKey(nil), []byte{tagLogin + 1}, func(row, value []byte) bool {
 		switch name := len(row) - 2 - keyBytes; {
 		case name < 0:
-		case row[0] == tagLogin && name == int(row[1]) && len(value) == 0,
+		case row[0] == tagLogin && name == int(row[1]) && (len(value) == 0 || len(value) == loginTermBytes),
+			row[0] == tagRules && row[1] == rulesLoginExpiry && name == 8,
 			row[0] == tagRules && (row[1] == rulesToken && name == 0 || row[1] == rulesTokenExpiry && name == 8):
 			ended = append(ended, bytes.Clone(row))
 		}

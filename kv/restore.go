@@ -93,11 +93,16 @@ func (Machine) HashAccess(rows machine.Rows, from []byte, sum wire.Digest) (next
 	if from[0] == tagRules { // tokens follow the roles, and no restore keeps them
 		end, next = []byte{tagRules, rulesRole + 1}, []byte{tagLogin}
 	}
+	expires := false
 	rows.Scan(from, end, func(key, value []byte) bool {
+		expires = key[0] == tagLogin && decodeLoginTerm(value).end != 0
 		w.Bytes(key)
 		w.Bytes(value)
 		next = append(append([]byte(nil), key...), 0)
 		return false
 	})
+	if expires { // no restore keeps such a login, so its renewal cancels none
+		return next, sum
+	}
 	return next, sha256.Sum256(w.B)
 }

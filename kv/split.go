@@ -128,13 +128,17 @@ func (x splittable) Switch(tree []machine.Rows, names [][]byte) {
 	tree[0].Set(purgeKey, []byte{tagVersion})
 }
 
-// shardStateOf is for methods that get only rows. It reads none before protocol version 3.
-func shardStateOf(rows machine.Rows) shardState {
+// timedHead is the head for Due and Expire, which read none before protocol version 3.
+func timedHead(rows machine.Rows) head {
 	if !protocol.Has(machine.ProtocolOf(rows), protocol.Splits) {
-		return notAShard
+		return head{}
 	}
-	return readHead(rows).shard
+	return readHead(rows)
 }
+
+// Purging reports whether a shard that has split still has data to delete. Due does not tell,
+// because its logins go on expiring.
+func (Machine) Purging(rows machine.Rows) bool { return purgeDue(rows) != 0 }
 
 // purgeDue is Due of a pointer.
 func purgeDue(rows machine.Rows) int64 {

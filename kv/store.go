@@ -56,6 +56,8 @@ type store struct {
 	userName string         // for whom, while the rules are in force
 	rights   *rights        // of the user for whom it asks; nil: all
 
+	loginPolicy machine.LoginPolicy
+
 	protocol int
 	floor    int64 // see belowFloor
 	limits   machine.Limits

@@ -29,7 +29,7 @@ func DelegatedSalt() [16]byte { return [16]byte([]byte("tagma delegation")) }
 
 // Rows of shared logins:
 //
-//	token   8 3 key 32       → end 8, the user's secret 48, name
+//	token   8 3 key 32       → end 8, the user's secret 48, name, the term of the login
 //	expiry  8 4 end 8 key 32 → nothing
 const (
 	rulesToken       = 3
@@ -82,6 +82,7 @@ func (s *store) shareLogin(as As, key auth.PublicKey) (Reply, Code) {
 	w.I64(s.now + tokenMillis)
 	u.encode(&w)
 	w.Bytes([]byte(u.name))
+	w.Raw(s.logins().sharedTerm(u.name, s.client).encode())
 	s.rows.Set(tokenKey(key[:]), w.B)
 	s.rows.Set(tokenExpiryKey(s.now+tokenMillis, key[:]), nil)
 	return AccessReply{}, CodeOK
@@ -107,6 +108,7 @@ func (s *store) tokenLogin(op TokenLogin) (Reply, Code) {
 	}
 	d := decoder{Reader: wire.NewReader(value)}
 	end, secret, name := d.I64(), d.secret(), d.name()
+	term := decodeLoginTerm(d.Raw(d.Left()))
 	if d.Done() != nil {
 		panic("kv: a token's row is corrupt")
 	}
@@ -115,7 +117,10 @@ func (s *store) tokenLogin(op TokenLogin) (Reply, Code) {
 	if !ok || end <= s.now || u.Secret != secret || !(auth.Ed25519{}).Verify(op.Key, LoginStatement(s.keyspace, s.client, ""), op.Signature[:]) {
 		return nil, CodeLoginFailed
 	}
-	s.rows.Set(loginKey(name, s.client[:]), nil)
+	if !s.logins().valid(term) {
+		return nil, CodeLoginFailed
+	}
+	s.logins().add(loginKey(name, s.client[:]), term)
 	return AccessReply{Names: []string{name}, Salt: u.Salt}, CodeOK
 }
 

@@ -31,7 +31,7 @@ func (s *store) ruleLimits() (roles, bytes int) {
 //
 //	user   8 1 name        → key 32, salt 16, count 2, roles
 //	role   8 2 name        → count 2, permissions
-//	login  9 name client 32 → nothing: the client may act for the user
+//	login  9 name client 32 → its term (loginexpiry.go): the client may act for the user
 //
 // Whether they are in force stands in the head.
 const (
@@ -107,7 +107,7 @@ func (s *store) speaksFor(u user, salt [16]byte) bool {
 	if salt != u.Salt && salt != [16]byte{} {
 		return false
 	}
-	_, ok := s.rows.Get(loginKey(u.name, s.client[:]))
+	_, ok := s.logins().find(loginKey(u.name, s.client[:]))
 	return ok || s.client == u.Key
 }
 
@@ -120,7 +120,7 @@ func (s *store) logoutAll(user string) {
 		return true
 	})
 	for _, row := range logins {
-		s.rows.Delete(row)
+		s.logins().remove(row)
 	}
 }
 
@@ -142,7 +142,7 @@ func (s *store) exists(kind byte, name string) bool {
 func (s *store) access(op Access) (Reply, Code) {
 	switch op.Do {
 	case AccessStatus, AccessCheck:
-		return AccessReply{Enabled: s.enabled, Rules: s.rules + 1}, CodeOK
+		return AccessReply{Enabled: s.enabled, Rules: s.rules + 1}.withLoginPolicy(s.loginPolicy), CodeOK
 	case AccessEnable, AccessDisable:
 		return AccessReply{}, s.enable(op.Do == AccessEnable)
 	case UserList:
@@ -213,10 +213,10 @@ func (s *store) user(op Access) (Reply, Code) {
 		if !s.signedLogin(u, op) {
 			return nil, CodeLoginFailed
 		}
-		s.rows.Set(loginKey(u.name, s.client[:]), nil)
+		s.logins().add(loginKey(u.name, s.client[:]), s.logins().newTerm())
 		return AccessReply{}, CodeOK
 	case Logout:
-		s.rows.Delete(loginKey(u.name, s.client[:]))
+		s.logins().remove(loginKey(u.name, s.client[:]))
 		return AccessReply{}, CodeOK
 	case UserGet:
 		return AccessReply{Names: u.roles}, CodeOK

@@ -23,6 +23,9 @@ type Call struct {
 	// Floor is not 0 after a recovery that may have lost whole keyspaces; see Bumper. A
 	// keyspace that was never written must continue above it. Verified reads see 0.
 	Floor uint64
+	// Logins says how long the logins of an Authenticator last. Read and MayProve may depend
+	// on it too, but a verified read itself sees the zero value.
+	Logins LoginPolicy
 }
 
 // Machine is a deterministic replicated service.

@@ -49,3 +49,10 @@ type Authenticator interface {
 	// IsLogin reports whether an operation changes nothing but who is logged in.
 	IsLogin(op []byte) bool
 }
+
+// LoginPolicy follows from `tagma config set login-ttl`. It is zero before protocol version 4.
+type LoginPolicy struct {
+	TTLMillis int64 // of a new login; 0 if it does not expire
+	// Generation rises when the TTL is turned on or shortened, which ends all earlier logins.
+	Generation int64
+}

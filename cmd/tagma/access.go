@@ -85,7 +85,7 @@ func (a *app) userCmd() *cobra.Command {
 		if err := a.login(cmd.Context(), c, args[0], password); err != nil {
 			return err
 		}
-		return a.tell(&jsonDone{a.header(c, 0)}, "Logged in; use --user %s", args[0])
+		return a.tell(&jsonDone{a.header(c, 0)}, "Logged in%s; use --user %s", loginLifetime(cmd.Context(), c), args[0])
 	})
 	for _, cmd := range []*cobra.Command{add, passwd, login} {
 		cmd.PreRunE = func(cmd *cobra.Command, args []string) error {

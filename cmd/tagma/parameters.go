@@ -16,7 +16,7 @@ import (
 
 func (a *app) configSetCmd() *cobra.Command {
 	help, defaults := "Set changes one parameter on all nodes, without a restart. The parameters are:\n", directory.FirstPolicy(protocol.Newest)
-	for _, s := range defaults.List() {
+	for _, s := range append(defaults.List(), defaults.LoginTTL()) {
 		help += fmt.Sprintf("\n  %-18s %s (default %s)", s.Name, s.Help, cmp.Or(s.Value, "none"))
 	}
 	help += `
@@ -30,13 +30,18 @@ Patterns are those of client add --keyspaces. A table's is KEYSPACE/tables/NAME/
 			if _, ok, err := directory.ParseQuota(given[0], given[1]); ok {
 				return err
 			}
+			if given[0] == directory.LoginTTLName {
+				_, err := directory.ParseLoginTTL(given[1])
+				return err
+			}
 			return defaults.Set(given[0], given[1])
 		}),
 	}, func(c *governance.Change, given []string) (directory.Command, error) {
 		if directory.LaterSetting(given[0]) && !protocol.Has(c.Before.Protocol(), protocol.Balancing) {
 			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 3, which the cluster does not run yet", given[0])
 		}
-		if strings.HasPrefix(given[0], directory.QuotaSetting) && !protocol.Has(c.Before.Protocol(), protocol.SharedQuotas) {
+		if strings.HasPrefix(given[0], directory.QuotaSetting) && !protocol.Has(c.Before.Protocol(), protocol.SharedQuotas) ||
+			given[0] == directory.LoginTTLName && !protocol.Has(c.Before.Protocol(), protocol.LoginExpiry) {
 			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 4, which the cluster does not run yet", given[0])
 		}
 		return &directory.Configure{Name: given[0], Value: given[1]}, nil
@@ -50,6 +55,9 @@ func (a *app) configLsCmd() *cobra.Command {
 			text.line("NAME\tVALUE\tMEANING")
 			values := map[string]string{}
 			settings := v.Policy.List()
+			if protocol.Has(v.Policy.Protocol, protocol.LoginExpiry) {
+				settings = append(settings, v.Policy.LoginTTL())
+			}
 			for _, q := range v.Policy.Quotas {
 				settings = append(settings, q.Setting())
 			}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -105,4 +106,15 @@ func watchStore(ctx context.Context, c *client.Client, s store, keys kv.Interval
 			}
 		}
 	}
+}
+
+// loginLifetime returns a phrase such as " for 8h", or nothing unless logins are known to expire.
+func loginLifetime(ctx context.Context, c *client.Client) string {
+	result, _ := c.As("").Execute(ctx, kv.Access{Do: kv.AccessStatus}) // the login has succeeded either way
+	status, _ := result.Reply.(kv.AccessReply)
+	policy := directory.PolicyExtension{Logins: status.LoginPolicy()}
+	if policy.Logins.TTLMillis == 0 {
+		return ""
+	}
+	return " for " + policy.LoginTTL().Value
 }

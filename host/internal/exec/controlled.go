@@ -76,6 +76,7 @@ func (c *controlled) newCall(keyspace []byte, client auth.PublicKey, version int
 	if s := c.state; protocol.Has(version, protocol.Directory) { // else this slot has upgraded the group
 		call.Limits, call.Delegate = s.Policy.Settings.Limits(), s.Policy.Client(client).Has(directory.Delegate)
 		call.Floor = s.Floor()
+		call.Logins = s.Policy.Logins
 	}
 	return call
 }

@@ -128,7 +128,11 @@ func (x *Executor) GuardProof(q *control.Query) (refusal *control.Proof, cost in
 	}
 	rows, left := &readOnly{scoped: x.track().scope(q.Keyspace, partMachine)}, MaxReadCost
 	rows.budget = &left
-	switch body, ok := guard.MayProve(rows, q.Call(x.Protocol())); {
+	call := q.Call(x.Protocol())
+	if s := x.Control(); s != nil {
+		call.Logins = s.Policy.Logins
+	}
+	switch body, ok := guard.MayProve(rows, call); {
 	case left < 0:
 		refusal = &control.Proof{Status: control.ProofTooLarge}
 	case !ok:

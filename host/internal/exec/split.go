@@ -343,7 +343,15 @@ func (s *splitStep) cleaned() bool {
 		return false
 	}
 	shard := s.t.metered(s.names[0])
-	return shard.usage.deleting || len(s.machine.Children(shard)) == 0 || s.machine.Due(shard) == 0
+	return shard.usage.deleting || len(s.machine.Children(shard)) == 0 || !s.t.stillPurges(s.machine, shard)
+}
+
+// stillPurges reports whether a shard that has split has data left to delete.
+func (t *tracked) stillPurges(m machine.Splitter, rows machine.Rows) bool {
+	if p, ok := m.(interface{ Purging(machine.Rows) bool }); ok && t.has(protocol.LoginExpiry) {
+		return p.Purging(rows)
+	}
+	return m.Due(rows) != 0
 }
 
 // hold keeps a shard that its split has hardly made smaller from splitting for its size again until
@@ -412,5 +420,5 @@ func (z sizer) indivisible(shard machine.Shard, u *usage) bool {
 func (z sizer) Identify(hash wire.Digest) (name []byte, redundant bool) {
 	u, rows := z.readUsage(hash), z.scopeOf(hash, partMachine)
 	m, splits := z.x.Machine.(machine.Splitter)
-	return u.name, u.unborn || splits && !u.deleting && len(m.Children(rows)) > 0 && m.Due(rows) != 0
+	return u.name, u.unborn || splits && !u.deleting && len(m.Children(rows)) > 0 && z.stillPurges(m, rows)
 }

@@ -121,7 +121,7 @@ func (x *ChangeOperators) run(d *Directory) error {
 	})
 }
 
-// Configure changes one of the Settings, or a Quota.
+// Configure changes one of the Settings, or the PolicyExtension.
 type Configure struct{ Name, Value string }
 
 func (*Configure) Tag() uint8            { return 10 }
@@ -135,6 +135,9 @@ func (x *Configure) run(d *Directory) error {
 				err = p.Quotas.set(q)
 			}
 			return err
+		}
+		if x.Name == LoginTTLName && protocol.Has(p.Protocol, protocol.LoginExpiry) {
+			return p.setLoginTTL(x.Value, d.now)
 		}
 		before := p.slowdown()
 		err := p.Set(x.Name, x.Value)

@@ -35,8 +35,15 @@ func (p *Policy) Set(name, value string) error {
 	case HistoryName:
 		return p.setHistory(value)
 	}
+	later := []string{BalanceFloorName, ShardBytesName, HistoryName, CopyRateName}
+	if protocol.Has(p.Protocol, protocol.LoginExpiry) {
+		if name == LoginTTLName { // Configure handles it
+			return fmt.Errorf("%s cannot be part of a genesis; run `tagma config set` once the cluster runs", name)
+		}
+		later = append([]string{LoginTTLName}, later...)
+	}
 	if name != CopyRateName {
-		return p.Settings.set(name, value, BalanceFloorName, ShardBytesName, HistoryName, CopyRateName)
+		return p.Settings.set(name, value, later...)
 	}
 	unlimited := p.copyRate()
 	if unlimited.min, unlimited.max = 0, 0; unlimited.set(value) == nil {

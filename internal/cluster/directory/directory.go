@@ -145,13 +145,13 @@ func (d *Directory) Head() *Head { return decodeRow[Head](d.get(HeadRow)) }
 
 // Policy returns the policy.
 func (d *Directory) Policy() *Policy {
-	return decodeRow[Policy](slices.Concat(d.get(PolicyRow), d.peek(policyTailRow), d.peek(quotasRow)))
+	return decodeRow[Policy](slices.Concat(d.get(PolicyRow), d.peek(policyTailRow), d.peek(extensionRow)))
 }
 
 // ChangedPolicy returns the encoding of the whole policy if committed rows have changed it.
 func (d *Directory) ChangedPolicy(rows []Row) []byte {
 	if at := slices.IndexFunc(rows, func(r Row) bool { return r.Key == PolicyRow }); at >= 0 {
-		return slices.Concat(rows[at].Value, d.peek(policyTailRow), d.peek(quotasRow))
+		return slices.Concat(rows[at].Value, d.peek(policyTailRow), d.peek(extensionRow))
 	}
 	return nil
 }
@@ -161,10 +161,10 @@ func (d *Directory) putPolicy(p *Policy) {
 	if p.Protocol != 0 {
 		d.put(policyTailRow, &p.policyTail)
 	}
-	if len(p.Quotas) > 0 {
-		d.put(quotasRow, &p.Quotas)
-	} else if d.peek(quotasRow) != nil {
-		d.changed[quotasRow] = nil
+	if p.Extended() {
+		d.put(extensionRow, &p.PolicyExtension)
+	} else if d.peek(extensionRow) != nil {
+		d.changed[extensionRow] = nil
 	}
 }
 

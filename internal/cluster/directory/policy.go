@@ -108,7 +108,7 @@ type Policy struct {
 	Threshold int // repeats Head.Threshold
 
 	policyTail
-	Quotas Quotas // from protocol 4 on; like the tail, they have a row of their own
+	PolicyExtension // like the tail, it has a row of its own
 }
 
 // policyTail is the part of a Policy that clients of protocol 2 must not meet. The
@@ -161,8 +161,8 @@ func (p *Policy) Code(c *codec.Coder) {
 	if c.Optional(p.Protocol != 0) {
 		p.policyTail.Code(c)
 	}
-	if protocol.Has(p.Protocol, protocol.SharedQuotas) && c.Optional(len(p.Quotas) > 0) {
-		p.Quotas.Code(c)
+	if protocol.Has(p.Protocol, protocol.SharedQuotas) && c.Optional(p.Extended()) {
+		p.PolicyExtension.Code(c)
 	}
 }
 

@@ -7,13 +7,9 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 const (
-	// quotasRow holds Policy.Quotas, from protocol 4 on. Older clients verify it, but do not decode it.
-	quotasRow = "Q"
-
 	// QuotaSetting, followed by a pattern, names the setting of a Quota.
 	QuotaSetting = "quota:"
 	// MaxQuotas bounds Policy.Quotas.
@@ -68,12 +64,6 @@ func (q *Quota) Covers(keyspace []byte) bool { return matches(q.Pattern, keyspac
 // Quotas are ascending by pattern, and at most MaxQuotas.
 type Quotas []Quota
 
-// Code implements codec.Value. An empty list has no encoding.
-func (x *Quotas) Code(c *codec.Coder) {
-	codec.List(c, x, MaxQuotas, (*Quota).Code)
-	c.Require(len(*x) > 0)
-}
-
 // Blocking returns a quota that covers a keyspace and is reached, or nil.
 func (x Quotas) Blocking(keyspace []byte) *Quota {
 	for i := range x {
@@ -123,20 +113,4 @@ func (d *Directory) SetVerdict(number uint64, verdict []byte) {
 	}
 	p.Number = number
 	d.putPolicy(p)
-}
-
-func decodeQuotas(raw []byte) Quotas { return *cmp.Or(decodeRow[Quotas](raw), new(Quotas)) }
-
-// Quotas returns those of the policy, without decoding the rest.
-func (d *Directory) Quotas() Quotas { return decodeQuotas(d.peek(quotasRow)) }
-
-// InheritQuotas gives the first directory of a recovered cluster the quotas of the old one.
-// The genesis cannot name them, because clients of earlier releases must be able to read it.
-func (d *Directory) InheritQuotas(old Quotas) {
-	if len(old) > 0 && protocol.Has(d.Protocol(), protocol.SharedQuotas) {
-		p := d.Policy()
-		p.Number, p.Quotas = p.Number+1, old
-		p.Confirm = p.Number
-		d.putPolicy(p)
-	}
 }

@@ -44,7 +44,7 @@ func TestQuotaSettings(t *testing.T) {
 	for i := range directory.MaxQuotas {
 		all = append(all, directory.Quota{Pattern: fmt.Sprintf("%04d", i), Bytes: 1})
 	}
-	f.InheritQuotas(all)
+	f.InheritExtension(directory.PolicyExtension{Quotas: all})
 	expect(all...)
 	f.refuses("at most 1024", func() error { return set("more", "1") })
 	f.must(set("0007", "2"))

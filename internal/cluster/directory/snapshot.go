@@ -48,9 +48,9 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 	}
 	s.retries = retries
 	var tail policyTail
-	var quotas Quotas
+	var extension PolicyExtension
 	if s.Policy != nil {
-		tail, quotas = s.Policy.policyTail, s.Policy.Quotas
+		tail, extension = s.Policy.policyTail, s.Policy.PolicyExtension
 	}
 	for _, r := range rows {
 		switch r.Key[0] {
@@ -64,8 +64,8 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			s.Groups = setByID(s.Groups, r.Key, decodeRow[Group](r.Value))
 		case policyTailRow[0]:
 			tail = *decodeRow[policyTail](r.Value)
-		case quotasRow[0]:
-			quotas = decodeQuotas(r.Value)
+		case extensionRow[0]:
+			extension = decodeExtension(r.Value)
 		case upgradeRow[0]:
 			s.Upgrade = decodeRow[Upgrade](r.Value)
 		case tasksRow[0]:
@@ -88,9 +88,9 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			s.support = setByID(s.support, r.Key, decodeRow[Support](r.Value))
 		}
 	}
-	if s.Policy != nil && (s.Policy.policyTail != tail || touched[quotasRow[0]]) {
+	if s.Policy != nil && (s.Policy.policyTail != tail || touched[extensionRow[0]]) {
 		s.Policy = s.Policy.withTail(tail)
-		s.Policy.Quotas = quotas
+		s.Policy.PolicyExtension = extension
 	}
 	return &s
 }

@@ -88,6 +88,7 @@ func (f *fixture) sampleValues() []codec.Value {
 		{ID: 2, Time: 3, Kind: directory.EventMove, Text: "a", Command: name, Refusal: "b", Signed: 3, Signers: f.founding.Operators}}})
 	limited, report := directory.FirstPolicy(protocol.V4), &directory.LoadReport{}
 	limited.Quotas = directory.Quotas{{Pattern: "*", Bytes: 9}, {Pattern: "a", Bytes: 1, Reached: true}}
+	limited.Logins.TTLMillis, limited.Logins.Generation = 1000, 7
 	report.Quotas.Add(limited.Quotas, name, 5)
 	values = append(values, &limited, report)
 	return append(values, &directory.Manifest{{Ranges: directory.Everything(), Certificate: f.source.Certificate}})

@@ -145,7 +145,7 @@ func read(e *Env, row byte, v codec.Value) bool {
 func (s *State) found(e *Env) {
 	var stale [][]byte
 	retired, upgrade, copyRate := directory.RetiredKeys(e.Control), s.edit(e).Upgrade(), s.edit(e).CopyRate()
-	restore, quotas := s.edit(e).Restore(), s.edit(e).Quotas()
+	restore, extension := s.edit(e).Restore(), s.edit(e).Extension()
 	e.Control.Scan([]byte{rowRetired}, nil, func(key, _ []byte) bool {
 		if s.Group == 0 && directory.InHistory(key) { // it outlives a restore
 			return true
@@ -167,9 +167,9 @@ func (s *State) found(e *Env) {
 		d.Found(s.founding, &e.Epoch, retired)
 		d.InheritUpgrade(upgrade, e.Protocol, copyRate)
 		d.InheritRestore(restore)
-		d.InheritQuotas(quotas)
+		d.InheritExtension(extension)
 		s.Summary.Directory, _ = d.Commit()
-		if upgrade != nil || quotas != nil {
+		if upgrade != nil || extension.Extended() {
 			s.setPolicy(e, codec.Encode(d.Policy()))
 		}
 		if restore != nil {

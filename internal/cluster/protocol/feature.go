@@ -65,6 +65,7 @@ const (
 	LazyBoundaries                                     // a busy group defers checkpoints unless a member asks for them
 	FairLocks                                          // waiters queue for locks and end abandoned ones, and an outage stops only those who need the lost group
 	TentativeReplies                                   // replicas answer ordinary operations before they commit
+	LoginExpiry                                        // operators limit how long a login lasts
 )
 
 // Since returns the first version that has the feature.

@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
@@ -45,6 +46,9 @@ func (r *replica) govern() {
 	command(&directory.RevokeClient{Key: auth.PublicKey{5}})
 	command(&directory.ChangeOperators{Add: []directory.Operator{{Key: auth.PublicKey{6}}}, Threshold: 1})
 	command(&directory.Configure{Name: "keyspace-quota", Value: "1GiB"})
+	if protocol.Has(r.host.Plane().State().Policy.Protocol, protocol.LoginExpiry) {
+		command(&directory.Configure{Name: directory.LoginTTLName, Value: "1h"})
+	}
 	command(&directory.RunTask{Kind: directory.ResetAccess, Keyspace: keyspace})
 	state(control.TopicHealth, 2, 1, []byte{byte(directory.Down)})
 	plans := directory.Edit(r.host.Plane().Env().Control, r.wall).Head().Plans

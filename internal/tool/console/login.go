@@ -166,9 +166,19 @@ func (g *gate) confirm(s *session) error {
 		ctx, cancel := context.WithTimeout(c.ctx, g.timeout)
 		defer cancel()
 		result, err := c.client.AsLogin(s.user, s.salt).Execute(ctx, kv.Access{Do: kv.AccessCheck, Role: clusterRole})
-		switch rules, _ := result.Reply.(kv.AccessReply); {
-		case err == nil && rules.Enabled, errors.Is(err, kv.CodeDenied):
-			s.seesCluster, s.confirmed = err == nil, g.now()
+		hasRole := err == nil
+		if errors.Is(err, kv.CodeDenied) { // a refusal has no login policy
+			result, err = c.client.AsLogin(s.user, s.salt).Execute(ctx, kv.Access{Do: kv.AccessCheck})
+		}
+		rules, _ := result.Reply.(kv.AccessReply)
+		if s.asked.IsZero() {
+			s.logins = rules.LoginPolicy()
+		}
+		switch {
+		case s.outlived(rules.LoginPolicy(), g.now()):
+			return errNoSession
+		case err == nil && rules.Enabled:
+			s.seesCluster, s.confirmed = hasRole, g.now()
 			return nil
 		case err == nil, errors.As(err, new(kv.Code)), errors.Is(err, client.ErrDenied):
 			return errNoSession

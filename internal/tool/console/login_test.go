@@ -275,3 +275,13 @@ func TestOriginsWithTLS(t *testing.T) {
 		t.Errorf("a console on all interfaces is called %q", got)
 	}
 }
+
+func TestLoginTTLEndsASession(t *testing.T) {
+	s := &session{began: time.Unix(100, 0)}
+	s.logins.TTLMillis, s.logins.Generation = 5000, 1
+	off, shortened := s.logins, s.logins
+	off.TTLMillis, shortened.Generation = 0, 2
+	if s.outlived(off, time.Unix(104, 0)) || !s.outlived(off, time.Unix(105, 0)) || !s.outlived(shortened, s.began) {
+		t.Error("a session must last for the TTL with which it began, unless that is shortened")
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"sync"
 	"time"
+
+	"github.com/tagma-db/tagma/machine"
 )
 
 const (
@@ -21,7 +23,8 @@ type session struct {
 	began time.Time
 	used  time.Time // guarded by sessions.mu
 
-	mu          sync.Mutex // held while the replicas are asked
+	mu          sync.Mutex          // held while the replicas are asked
+	logins      machine.LoginPolicy // as of the first confirmation
 	seesCluster bool
 	confirmed   time.Time // when the replicas last confirmed the login
 	asked       time.Time // when they last answered or timed out
@@ -35,6 +38,12 @@ type sessions struct {
 
 func (s *session) expired(now time.Time) bool {
 	return now.Sub(s.used) > sessionIdleTime || now.Sub(s.began) > sessionLifetime
+}
+
+// outlived reports whether login-ttl has ended the session. The replicas cannot tell, because they
+// know one login for all of a user's sessions. The caller holds s.mu.
+func (s *session) outlived(present machine.LoginPolicy, now time.Time) bool {
+	return present.Generation > s.logins.Generation || s.logins.TTLMillis != 0 && now.Sub(s.began).Milliseconds() >= s.logins.TTLMillis
 }
 
 // add returns the token of a new session. At a limit, it ends the least recently used

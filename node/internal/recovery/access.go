@@ -11,10 +11,16 @@ import (
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 )
 
-// endLogins ends all logins, unless the state is known to have every write.
+// keepsLogins reports whether the state has every write, and login-ttl has never been set. The new
+// groups start with the policy of their genesis, under which logins that it has ended would be valid.
+func (s firstState) keepsLogins() bool {
+	return s.Complete && s.Directory.Policy.Logins.Generation == 0
+}
+
+// endLogins ends all logins, unless the state keeps them.
 func (s firstState) endLogins() error {
 	m, hasLogins := s.machine().(salvage.LoginEnder)
-	if s.Complete || !hasLogins {
+	if s.keepsLogins() || !hasLogins {
 		return nil
 	}
 	return s.edit(func(p host.Plane) error { return p.EditKeyspaces(m.EndLogins) })
@@ -23,6 +29,8 @@ func (s firstState) endLogins() error {
 // userNotes warns of the rights within keyspaces, of which nothing outside the lost cluster has a record.
 func (s firstState) userNotes() []string {
 	switch _, hasLogins := s.machine().(salvage.LoginEnder); {
+	case s.Complete && hasLogins && !s.keepsLogins():
+		return []string{"all logins end, because the cluster has used login-ttl"}
 	case s.Complete:
 		return nil
 	case hasLogins:

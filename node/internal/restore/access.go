@@ -2,6 +2,8 @@ package restore
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -13,7 +15,7 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// The rows of the key-value machine that decide who has access (kv/rows.go, users.go and token.go).
+// The rows of the key-value machine that decide who has access (kv/rows.go, users.go, token.go and loginexpiry.go).
 // Their layout is frozen, because released clients repeat verified reads on them.
 const (
 	tagHead  = 1
@@ -23,11 +25,13 @@ const (
 	rulesUser        = 1
 	rulesToken       = 3
 	rulesTokenExpiry = 4
+	rulesLoginExpiry = 5
 
 	headRevisions = 3*8 + 4 // bytes, which the count of rule changes and the switch for authentication follow
 	maxHead       = headRevisions + 8 + 1
 	keyBytes      = len(auth.PublicKey{})
 	secretBytes   = keyBytes + 16
+	termBytes     = 8 + 8 // of a login: its generation, and its end or 0
 )
 
 var headKey = []byte{tagHead}
@@ -38,13 +42,20 @@ func isToken(key []byte) bool {
 }
 
 func isLogin(key, value []byte) bool {
-	return len(key) > 2 && key[0] == tagLogin && len(key) == 2+int(key[1])+keyBytes && len(value) == 0
+	return len(key) > 2 && key[0] == tagLogin && len(key) == 2+int(key[1])+keyBytes && (len(value) == 0 || len(value) == termBytes)
+}
+
+// expires reports whether a row belongs to a token, or to a login with an end. No restore keeps
+// these: their times are of another lease clock, on which they may not have expired yet.
+func expires(key, value []byte) bool {
+	return isToken(key) || len(key) == 2+8+sha256.Size && key[0] == tagRules && key[1] == rulesLoginExpiry ||
+		isLogin(key, value) && len(value) == termBytes && binary.BigEndian.Uint64(value[8:]) != 0
 }
 
 // withoutLogins is the usual restorePlan.access.
 func withoutLogins(_ string, saved machine.Rows) rowSource {
 	return func(yield func(key, value []byte) bool) {
-		saved.Scan(nil, nil, func(key, value []byte) bool { return isToken(key) || isLogin(key, value) || yield(key, value) })
+		saved.Scan(nil, nil, func(key, value []byte) bool { return expires(key, value) || isLogin(key, value) || yield(key, value) })
 	}
 }
 
@@ -59,7 +70,7 @@ func readAccess(keyspace string, rows machine.Rows) accessRows {
 	head, _ := rows.Get(headKey)
 	a := accessRows{keyspace: keyspace, head: bytes.Clone(head)}
 	rows.Scan([]byte{tagRules}, []byte{tagLogin + 1}, func(key, value []byte) bool {
-		if !isToken(key) {
+		if !expires(key, value) {
 			a.rows = append(a.rows, control.RestoreRow{Key: bytes.Clone(key), Value: bytes.Clone(value)})
 		}
 		return true
