@@ -9,11 +9,16 @@ import (
 
 // BenchmarkLogSync is one record and its sync on the real disk. A record of
 // 4 KiB and its header take two blocks.
-func BenchmarkLogSync(b *testing.B) {
-	for _, size := range []int{256, 3 << 10, 4 << 10} {
+func BenchmarkLogSync(b *testing.B) { benchmarkLogSync(b, true) }
+
+// BenchmarkLogSyncWithoutParity shows what LogOptions.Repairable costs.
+func BenchmarkLogSyncWithoutParity(b *testing.B) { benchmarkLogSync(b, false) }
+
+func benchmarkLogSync(b *testing.B, repairable bool) {
+	for _, size := range []int{256, 3 << 10, 4 << 10, 32 << 10} {
 		for _, recycled := range []bool{false, true} {
 			b.Run(fmt.Sprintf("bytes=%d/recycled=%v", size, recycled), func(b *testing.B) {
-				l, _ := mustOpen(b, LogOptions{Dir: b.TempDir() + "/log", SegmentBytes: 32 << 20}, true)
+				l, _ := mustOpen(b, LogOptions{Dir: b.TempDir() + "/log", SegmentBytes: 32 << 20, Repairable: repairable}, true)
 				record := make([]byte, size)
 				if recycled {
 					for range 8 {

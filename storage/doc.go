@@ -19,9 +19,12 @@
 //	L2  What is replayed is a prefix of what was appended since the last Cut,
 //	    behind the records that Cut carried.
 //	L3  A bad record at or below a position that a header, or the manifest,
-//	    names durable is ErrCorrupt; any other ends the log there.
+//	    names durable is ErrCorrupt, unless L6 repairs it; any other ends the log there.
 //	L4  What OpenLog replayed is durable when it returns.
-//	L5  A block that was synced is not written again while the log needs it.
+//	L5  A block that was synced is not written again while the log needs it,
+//	    unless it is damaged.
+//	L6  A repairable log loses nothing if at most one block of each sync, and one
+//	    copy of the manifest, are damaged. See parity.go.
 //
 // A folder holds numbered segments and a manifest, which alone says which of
 // them are the log. Every change of shape (start, roll, Cut) writes a new

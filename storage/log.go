@@ -49,6 +49,10 @@ type LogOptions struct {
 	FS           FS     // nil: Disk()
 	Dir          string // a folder for the log alone; made if it is created
 	SegmentBytes int64  // of a segment, unless one sync needs more; 0: DefaultSegmentBytes
+
+	// Repairable adds parity to each sync and keeps a copy of the manifest, so that OpenLog can
+	// repair damage (L6). Each sync then uses two positions itself. It may differ between starts.
+	Repairable bool
 }
 
 // Log is the node log: records in one order, durable as a prefix. See the
@@ -61,16 +65,21 @@ type Log struct {
 	salt uint64
 	boot uint64
 
+	code    *parityCode // disk guards its scratch
+	repairs []Repair    // by OpenLog, in the order of the log
+
 	closed  bool // the last record before this start
 	durable atomic.Uint64
 	size    atomic.Int64
 	shrink  atomic.Bool // see Shrink
 
-	mu      sync.Mutex // guards the four below; never held during disk work
+	mu      sync.Mutex // guards the five below; never held during disk work
 	pending []byte     // framed records not yet written; bounded by the caller's syncs
 	next    uint64
 	err     error  // sticky
 	idle    []byte // the buffer that pending and Sync swap; empty
+
+	unconfirmed bool // a record was appended since the last Confirm
 
 	disk     sync.Mutex // guards what follows; taken before mu
 	file     vfs.File   // of the last segment
@@ -97,7 +106,7 @@ func (l *Log) Append(record []byte) (position uint64) {
 		l.next++
 		return l.next - 1
 	}
-	position = l.next
+	position, l.unconfirmed = l.next, true
 	l.pending = l.frame(l.pending, kindRecord, record)
 	return position
 }
@@ -118,12 +127,17 @@ func (l *Log) frame(buf []byte, k kind, body []byte) []byte {
 func (l *Log) Sync() (durable uint64, err error) {
 	l.disk.Lock()
 	defer l.disk.Unlock()
-	return l.sync()
+	return l.sync(kindBoot)
 }
 
-func (l *Log) sync() (uint64, error) {
+// sync writes what is pending, with a seal of kind k.
+func (l *Log) sync(k kind) (uint64, error) {
 	l.mu.Lock()
-	buf, last, err := l.pending, l.next-1, l.err
+	if l.unconfirmed { // an Append has overtaken the closed record, and voids it
+		k = kindBoot
+	}
+	buf, s := l.seal(l.pending, l.Durable()+1, k)
+	last, err := l.next-1, l.err
 	if err == nil && len(buf) > 0 {
 		l.pending, l.idle = l.idle, nil
 	}
@@ -131,12 +145,25 @@ func (l *Log) sync() (uint64, error) {
 	if err != nil || len(buf) == 0 {
 		return l.Durable(), err
 	}
-	buf = pad(buf)
+	buf = l.blocks(buf, s)
 	if err := l.write(buf, last); err != nil {
 		return l.Durable(), l.fail(err)
 	}
 	l.release(buf)
 	return last, nil
+}
+
+// syncThenMark syncs the log, and then an empty record of kind k, which names that sync as durable.
+func (l *Log) syncThenMark(k kind) error {
+	if _, err := l.sync(kindBoot); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	l.unconfirmed = len(l.pending) > 0
+	l.pending = l.frame(l.pending, k, nil)
+	l.mu.Unlock()
+	_, err := l.sync(k)
+	return err
 }
 
 // ahead is how many zeros to write behind blocks that end at end, if a fresh file has no
@@ -228,11 +255,12 @@ func (l *Log) Cut(carry [][]byte) error {
 	for _, record := range carry {
 		body = l.frame(body, kindRecord, record)
 	}
+	body, s := l.seal(body, first, kindBoot)
 	last := l.next - 1
 	l.pending, l.idle = l.idle, nil
 	l.mu.Unlock()
 
-	body = pad(body)
+	body = l.blocks(body, s)
 	if err := l.begin(first, last, body, nil); err != nil {
 		return l.fail(err)
 	}
@@ -248,12 +276,7 @@ func (l *Log) Close(clean bool) error {
 	defer l.disk.Unlock()
 	var err error
 	if clean {
-		if _, err = l.sync(); err == nil {
-			l.mu.Lock()
-			l.pending = l.frame(l.pending, kindClosed, nil)
-			l.mu.Unlock()
-			_, err = l.sync()
-		}
+		err = l.syncThenMark(kindClosed)
 	}
 	if errors.Is(err, ErrLogClosed) {
 		return err
@@ -268,8 +291,8 @@ func (l *Log) Close(clean bool) error {
 // Durable returns the position up to which everything is durable.
 func (l *Log) Durable() uint64 { return l.durable.Load() }
 
-// Next returns the position that the next Append gets, if no Cut or
-// Close comes between.
+// Next returns the position that the next Append gets, if no Cut, Confirm or
+// Close comes between, nor a Sync of a repairable log.
 func (l *Log) Next() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -28,6 +28,8 @@ type history struct {
 	boot    uint64
 	serial  int
 	starts  int
+
+	options func(FS) LogOptions // of each start
 }
 
 func (h *history) record() []byte {
@@ -101,7 +103,7 @@ func (h *history) restart() {
 		if h.random.IntN(6) == 0 {
 			h.fs.FailSync(1 + h.random.IntN(5))
 		}
-		l, got, err := openLog(options(h.fs), false)
+		l, got, err := openLog(h.options(h.fs), false)
 		if errors.Is(err, ErrPowerCut) || errors.Is(err, ErrSyncFault) {
 			h.log = nil
 			if h.random.IntN(2) == 0 {
@@ -113,6 +115,9 @@ func (h *history) restart() {
 			h.t.Fatal(err)
 		}
 		h.judge(got)
+		if r := l.Repairs(); len(r) > 0 {
+			h.t.Fatal("a healthy disk is reported as corrupt:", r)
+		}
 		if l.Boot() <= h.boot {
 			h.t.Fatal("boot", l.Boot(), "after", h.boot)
 		}
@@ -138,11 +143,13 @@ func (h *history) judge(got []kept) {
 }
 
 // TestLogHistories traces L1, L2 and L4.
-func TestLogHistories(t *testing.T) {
+func TestLogHistories(t *testing.T) { testLogHistories(t, options) }
+
+func testLogHistories(t *testing.T, options func(FS) LogOptions) {
 	starts := 0
 	for seed := range testenv.Runs(3000) {
 		random := rand.New(rand.NewPCG(seed, 1))
-		h := &history{t: t, random: random, fs: NewCrashFS(random.IntN)}
+		h := &history{t: t, random: random, fs: NewCrashFS(random.IntN), options: options}
 		h.log, _ = mustOpen(t, options(h.fs), true)
 		for range 60 {
 			if !h.step() || random.IntN(30) == 0 {

@@ -21,7 +21,8 @@ type folder struct {
 // OpenLog opens the log in o.Dir, or with create makes a new one there. The
 // errors are ErrNoLog if there is none to open, ErrLogExists if there is one
 // where it was to be created, ErrCorrupt if a record is missing or bad that
-// is known to have been durable, and those of the disk and of replay.
+// is known to have been durable and cannot be repaired, and those of the disk
+// and of replay.
 //
 // It calls replay once for each record of the caller's, in order; record is
 // valid during the call only. The log ends at its first bad record: what
@@ -51,6 +52,7 @@ func OpenLog(o LogOptions, create bool, replay func(position uint64, record []by
 		var salt [8]byte
 		rand.Read(salt[:])
 		l.salt = binary.BigEndian.Uint64(salt[:])
+		l.code = newParityCode(l.salt)
 	case !in.manifest && len(in.segments) == 0:
 		return nil, fmt.Errorf("%w: %s", ErrNoLog, o.Dir)
 	default:
@@ -78,6 +80,7 @@ func (l *Log) look() (in folder, err error) {
 		switch {
 		case name == manifestName:
 			in.manifest = true
+		case name == manifestCopy && l.o.Repairable: // the start replaces it
 		case name == manifestTemp, strings.HasSuffix(name, ".spare"):
 			in.rest = append(in.rest, name)
 		case scan(name, segmentName, &number):
@@ -104,11 +107,12 @@ type tailCopy struct {
 
 // load replays the log and finds what a start must copy.
 func (l *Log) load(in folder, replay func(position uint64, record []byte) error) (last tailCopy, err error) {
-	m, err := l.readManifest()
+	m, err := l.loadManifest()
 	if err != nil {
 		return last, err
 	}
-	l.salt, l.boot = m.salt, m.boot
+	l.salt, l.boot, l.code = m.salt, m.boot, newParityCode(m.salt)
+	var patches []patch
 	named := m.durable
 	for i := range m.segments {
 		s := &m.segments[i]
@@ -120,6 +124,7 @@ func (l *Log) load(in folder, replay func(position uint64, record []byte) error)
 		if err != nil {
 			return last, err
 		}
+		patches = append(patches, l.mend(buf, *s, limit)...)
 		next, end, err := walk(buf, l.salt, *s, limit, func(h header, body []byte) error {
 			named = max(named, h.durable)
 			l.closed = h.kind == kindClosed
@@ -146,7 +151,7 @@ func (l *Log) load(in folder, replay func(position uint64, record []byte) error)
 	if last.s.used <= l.o.SegmentBytes/4 || last.first < last.s.first {
 		last.first = last.s.first
 	}
-	return last, nil
+	return last, l.applyPatches(patches, named)
 }
 
 // checkStrays looks into segments that the manifest does not name: leavings
@@ -172,8 +177,8 @@ func (l *Log) checkStrays(in folder, m manifest) error {
 	return nil
 }
 
-func (l *Log) readManifest() (manifest, error) {
-	name := l.o.FS.PathJoin(l.o.Dir, manifestName)
+func (l *Log) readManifest(name string) (manifest, error) {
+	name = l.o.FS.PathJoin(l.o.Dir, name)
 	buf, err := readAll(l.o.FS, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return manifest{}, &CorruptError{File: name, Reason: "the manifest is missing but segments exist"}
@@ -238,6 +243,9 @@ func (l *Log) start(last tailCopy, in folder) error {
 	if last.s.number > 0 {
 		l.segments = last.keep
 		_, _, err := walk(last.buf, l.salt, last.s, math.MaxUint64, func(h header, record []byte) error {
+			if h.kind != kindRecord {
+				record = nil // a seal or parity record keeps only its position
+			}
 			if h.position >= last.first {
 				body = l.frame(body, h.kind, record)
 			}
@@ -247,13 +255,13 @@ func (l *Log) start(last tailCopy, in folder) error {
 			return err
 		}
 	}
-	body = l.frame(body, kindBoot, nil)
+	body, s := l.seal(l.frame(body, kindBoot, nil), last.first, kindBoot)
 	for _, name := range in.rest {
 		if err := l.o.FS.Remove(l.o.FS.PathJoin(l.o.Dir, name)); err != nil {
 			return fmt.Errorf("storage: WAL: %w", err)
 		}
 	}
-	if err := l.begin(last.first, l.next-1, pad(body), last.keep); err != nil {
+	if err := l.begin(last.first, l.next-1, l.blocks(body, s), last.keep); err != nil {
 		return err
 	}
 	return l.sweep(in)

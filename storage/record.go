@@ -20,8 +20,8 @@ type kind uint8
 
 const (
 	kindRecord kind = iota + 1 // the caller's
-	kindBoot                   // empty: a start; voids a closed record before it
-	kindClosed                 // empty: a clean stop, everything before it is synced
+	kindBoot                   // a start, a Confirm, a seal or parity; voids a closed record before it
+	kindClosed                 // a clean stop, or its seal or parity: everything before it is synced
 )
 
 // header is the fixed part of a record, followed by its body. Big-endian:

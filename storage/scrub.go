@@ -178,11 +178,15 @@ func (l *Log) Scrub() error {
 			return err
 		}
 	}
-	if err := readBackFile(l.o.FS, l.o.FS.PathJoin(l.o.Dir, manifestName)); err != nil {
-		return err
+	for _, name := range l.manifests() {
+		if err := readBackFile(l.o.FS, l.o.FS.PathJoin(l.o.Dir, name)); err != nil {
+			return err
+		}
+		if _, err := l.readManifest(name); err != nil {
+			return err
+		}
 	}
-	_, err := l.readManifest()
-	return err
+	return nil
 }
 
 // needs reports whether a segment is still one of the log's.
@@ -196,15 +200,15 @@ func (l *Log) scrubSegment(s segment, limit uint64) error {
 	if err := readBackFile(l.o.FS, l.path(segmentName, s.number)); err != nil {
 		return err
 	}
-	return l.readSegment(s, limit, func(header, []byte) error { return nil })
-}
-
-// readSegment visits a segment's records below a position, all of which must be there.
-func (l *Log) readSegment(s segment, limit uint64, visit func(header, []byte) error) error {
 	buf, err := l.readFile(s)
 	if err != nil {
 		return err
 	}
+	return l.walkAll(buf, s, limit, func(header, []byte) error { return nil })
+}
+
+// walkAll visits a segment's records below a position, all of which must be there.
+func (l *Log) walkAll(buf []byte, s segment, limit uint64, visit func(header, []byte) error) error {
 	next, end, err := walk(buf, l.salt, s, limit, visit)
 	if err == nil && next < limit {
 		err = &CorruptError{next, l.path(segmentName, s.number), int64(end), "a synced record is corrupt or missing"}

@@ -39,6 +39,11 @@ const (
 	segmentName  = "%016x.segment"
 	spareName    = "%016x.spare"
 
+	// An outdated copy of the manifest would describe a shorter log. Releases that do not update
+	// the copy delete every *.spare before they change the log, so these names must keep that suffix.
+	manifestCopy     = "manifest.spare"
+	manifestCopyTemp = "manifest.new.spare"
+
 	maxSegments = 1<<16 - 1
 	entrySize   = 3 * 8
 
@@ -170,7 +175,18 @@ func (l *Log) newFile(number uint64, size int64) (vfs.File, error) {
 }
 
 func (l *Log) writeManifest(m manifest) error {
-	temp, name := l.o.FS.PathJoin(l.o.Dir, manifestTemp), l.o.FS.PathJoin(l.o.Dir, manifestName)
+	err := l.replaceManifest(manifestTemp, manifestName, m)
+	if err == nil && l.o.Repairable {
+		err = l.replaceManifest(manifestCopyTemp, manifestCopy, m)
+	}
+	if err != nil {
+		return err
+	}
+	return SyncDir(l.o.FS, l.o.Dir)
+}
+
+func (l *Log) replaceManifest(temp, name string, m manifest) error {
+	temp, name = l.o.FS.PathJoin(l.o.Dir, temp), l.o.FS.PathJoin(l.o.Dir, name)
 	f, err := l.o.FS.Create(temp, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
@@ -182,10 +198,7 @@ func (l *Log) writeManifest(m manifest) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	if err := l.o.FS.Rename(temp, name); err != nil {
-		return err
-	}
-	return SyncDir(l.o.FS, l.o.Dir)
+	return l.o.FS.Rename(temp, name)
 }
 
 // recycle keeps a few files of segments that left the log as spares, and
