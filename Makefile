@@ -73,7 +73,7 @@ check-console: ## the web console of a demo, in a headless browser (needs chromi
 
 ##@ Campaigns
 
-LONG := test-full fuzz mutants upgrade campaign-sim crashes crashpoints divisions \
+LONG := test-full fuzz mutants upgrade campaign-sim crashes crashpoints corruption divisions \
 	cluster-sim cluster-interruptions cluster-large scale clients heavy-etcd smoke \
 	live mix bank bank-restore bank-fairness scale-out scale-grow scale-nodes recovery-matrix table-splits table-lifecycle backup-transactions \
 	load-formats show-records show-faults show-steady show-table show-sync show-full \

@@ -21,6 +21,9 @@ crashes: ## 500 simulated runs of power losses on the crashable file system
 crashpoints: ## power loss at POINTS points of simulated runs, from round SEED on
 	SIM_ROUND=$(SEED) SIM_POINTS=$(or $(POINTS),10000) $(GO) test -count=1 -timeout 5h -run 'Outages$$' -v ./sim
 
+corruption: ## 2,000 simulated runs with a liar and a corrupt WAL at every replica
+	SIM_RUNS=2000 SIM_SEED=$(SEED) $(GO) test -count=1 -timeout 1h -run 'CorruptLogs$$' -v ./sim
+
 divisions: ## every run of a small group that is divided three times
 	SIM_PERIODS=3 $(GO) test -count=1 -timeout 2h -run 'Divisions$$' -v ./sim
 

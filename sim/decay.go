@@ -96,6 +96,9 @@ func (w *World) decay(c *Chooser, span micros) {
 		if err := damage(c, n.fs, now.fs, kind); err != nil {
 			panic("sim: disk: " + err.Error())
 		}
+		if w.plan.repairable && c.Chance(3, 4) {
+			ruin(c, n.fs)
+		}
 		w.mark("disk damaged")
 	}
 	n.old = now

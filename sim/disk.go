@@ -62,7 +62,8 @@ func (d *disk) write(n int) (position uint64, err error) {
 		d.log.Append(record)
 	}
 	d.buffer = append(d.buffer[:0:0], d.buffer[n:]...)
-	return d.log.Sync()
+	_, err = d.log.Sync()
+	return d.next - 1 - uint64(len(d.buffer)), err // positions here leave out the log's own records
 }
 
 // durable notes that all records up to position are.

@@ -70,6 +70,8 @@ func (w *World) befall(c *Chooser, n *node, kind int, span micros) {
 		n.fs.FailSync(1 + c.Choose(4))
 	case faultDecay:
 		w.decay(c, span)
+	case faultCorrupt:
+		w.corruptAll(c, c.Chance(3, 4))
 	case faultRenew:
 		w.renew(c, n)
 	case faultReplay:

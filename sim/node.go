@@ -39,6 +39,7 @@ type node struct {
 	rounds  int              // ever
 	old     picture          // what its disk held at its last damage
 
+	corruption corruption  // since its last start
 	improviser *improviser // nil unless it is an unscripted liar
 	suspect    int         // bytes from faulty replicas since its memory was last walked
 	excessAt   pbft.Ticks  // when that walk found too much; 0: it did not
@@ -98,12 +99,7 @@ const epochMillis = 1_700_000_000_000
 func (n *node) start(create bool) {
 	w := n.w
 	n.watch(!create) // a log is made before its replica lives
-	var records [][]byte
-	log, err := storage.OpenLog(storage.LogOptions{FS: n.fs, Dir: "log", SegmentBytes: w.plan.segment}, create,
-		func(_ uint64, record []byte) error {
-			records = append(records, append([]byte(nil), record...))
-			return nil
-		})
+	log, records, err := w.openLog(n.fs, create, ^uint64(0))
 	if errors.Is(err, storage.ErrSyncFault) {
 		n.broke(err)
 		return
@@ -111,6 +107,7 @@ func (n *node) start(create bool) {
 		n.refused("log", err)
 		return
 	}
+	n.checkRepairs(log, records)
 	n.seen.young = n.seen.young[:0]
 	for _, record := range records {
 		if s, ok := read(record); ok {

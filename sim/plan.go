@@ -51,6 +51,8 @@ type plan struct {
 	journal  int // bytes of write buffers above which values spill; it also sizes tree segments
 	archive  pbft.Seq
 
+	repairable bool // the log has parity; runs of released versions have none by default, so that their traces stay
+
 	clients int
 	keys    int
 	think   int // µs between an answer and the next operation
@@ -98,7 +100,8 @@ const (
 	faultRenew
 	faultAmbush
 	faultKinds
-	faultDecay // where a disk decays
+	faultDecay   // where a disk decays
+	faultCorrupt // only on request
 )
 
 var faultNames = [faultKinds]string{"kill", "power loss", "clean stop", "all crash", "one isolated", "two halves", "one way only",
@@ -119,6 +122,10 @@ func draw(s *source, o Options) plan {
 		p.real, p.pebble = o.Tier == "codec", o.Tier != "model"
 	}
 	p.segment = int64(16<<10) << c.Choose(4)
+	p.repairable = p.protocol == protocol.Newest || slices.Contains(o.Faults, corruptLogs)
+	if p.repairable {
+		p.segment *= 2 // for as many syncs
+	}
 	p.room = 1 << s.of("room").Between(15, 21)
 	p.archive = pbft.Seq(c.Scale(1, int(16*p.params.Log)))
 	p.journal, p.lag = c.Scale(200, 100_000), c.Scale(10, 300_000)
@@ -210,7 +217,11 @@ func (p *plan) drawFaults(c *Chooser, o Options) {
 	if len(o.Faults) > 0 {
 		p.kinds, p.pace = nil, 100_000
 		for _, name := range o.Faults {
-			p.kinds = append(p.kinds, slices.Index(faultNames[:], name))
+			kind := slices.Index(faultNames[:], name)
+			if name == corruptLogs {
+				kind = faultCorrupt
+			}
+			p.kinds = append(p.kinds, kind)
 		}
 	}
 	if o.Calm {
