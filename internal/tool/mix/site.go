@@ -29,7 +29,7 @@ type site struct {
 	run     *run
 	dir     string // relative to the run's directory
 	network *network
-	suspect *node // the only node that lies, or whose disk is damaged
+	suspect *node // the only node that lies, or whose disk is damaged beyond repair
 	giveUp  context.CancelCauseFunc
 
 	facts      model.Ledger // settings, tables and the like
