@@ -61,6 +61,7 @@ type disk struct {
 	truncateAt        int64 // bytes of WAL
 
 	walCorrupt atomic.Bool // set by the scrubber; the next truncation rewrites the WAL
+	walRepairs int         // at the start, and by such truncations
 	scrubbing  sync.WaitGroup
 }
 
@@ -110,6 +111,8 @@ func (d *disk) open(f *folder) (records datadir.Records, err error) {
 	if d.wal, records, err = f.OpenWAL(d.fsys); err != nil {
 		return nil, d.openFailed(err)
 	}
+	logRepairs(d.log, d.wal)
+	d.walRepairs = len(d.wal.Repairs())
 	d.cache = storage.NewCache(d.memory.BlockCache(), d.memory.NodeCache())
 	return records, nil
 }
@@ -211,7 +214,9 @@ func (d *disk) truncate(retained [][]byte) error {
 	if err := d.wal.Cut(retained); err != nil {
 		return d.failed(err)
 	}
-	d.walCorrupt.Store(false)
+	if d.walCorrupt.Swap(false) {
+		d.walRepairs++
+	}
 	d.truncateAt = max(jitter(truncateSize), 2*d.wal.Size())
 	d.log.Info("WAL truncated", "bytes_before", before, "bytes_after", d.wal.Size())
 	return nil

@@ -37,6 +37,7 @@ func TestFolderRefusals(t *testing.T) {
 		}
 	}
 	os.Remove(filepath.Join(c.dirs[0], dirLog, "manifest"))
+	os.Remove(filepath.Join(c.dirs[0], dirLog, "manifest.spare"))
 	if err := os.WriteFile(filepath.Join(c.dirs[0], files.FormatFile), []byte(format), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -16,12 +16,13 @@ import (
 
 // nodeSnapshot is what one scrape copies from the loop.
 type nodeSnapshot struct {
-	walBytes  int64
-	diskFull  bool
-	connected map[int]bool // by ID of the other nodes
-	replicas  []replicaSnapshot
-	directory *directory.Snapshot
-	links     *control.Links
+	walBytes   int64
+	walRepairs int
+	diskFull   bool
+	connected  map[int]bool // by ID of the other nodes
+	replicas   []replicaSnapshot
+	directory  *directory.Snapshot
+	links      *control.Links
 }
 
 // replicaSnapshot is the state of this node's replica in one group.
@@ -45,7 +46,7 @@ type replicaSnapshot struct {
 
 // snapshot needs the loop lock.
 func (n *Node) snapshot() nodeSnapshot {
-	s := nodeSnapshot{walBytes: n.disk.wal.Size(), diskFull: n.disk.full, connected: map[int]bool{}, directory: n.folder.Directory.Snapshot}
+	s := nodeSnapshot{walBytes: n.disk.wal.Size(), walRepairs: n.disk.walRepairs, diskFull: n.disk.full, connected: map[int]bool{}, directory: n.folder.Directory.Snapshot}
 	for r := range n.core.Replicas {
 		s.replicas = append(s.replicas, n.replica(r.Group).snapshot())
 	}
@@ -104,6 +105,7 @@ func (g gauges) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	all.gauge("tagma_wal_bytes", "Size of the write-ahead log.", float64(s.walBytes))
+	all.emit("tagma_wal_repairs_total", "Repairs of corruption in the write-ahead log.", prometheus.CounterValue, float64(s.walRepairs))
 	all.gauge("tagma_directory_version", "Version of this node's copy of the cluster directory.", float64(s.directory.Version))
 	if s.directory.RecordsBackups() {
 		all.gauge("tagma_last_backup_timestamp_seconds", "Time of the state in the last recorded backup; 0 if there is none.", float64(s.directory.LastBackupTime())/1000)

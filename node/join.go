@@ -61,6 +61,7 @@ func Join(ctx context.Context, o Options) error {
 			return err
 		}
 		if err == nil {
+			logRepairs(o.Log, log)
 			err = log.Close(datadir.Clean(log, records)) // nothing is signed here
 		}
 		if err != nil && !errors.Is(err, ErrAmnesia) { // of that the start tells

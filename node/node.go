@@ -246,8 +246,10 @@ func (n *Node) open() (err error) {
 		return err
 	}
 	n.timer, n.alarm, n.over = time.NewTimer(tick), time.Now().Add(tick), false
+	wal := n.disk.wal
 	n.idle = time.AfterFunc(idleTime, func() {
 		n.disk.cache.DropNodes()
+		n.confirmWAL(wal)
 		n.o.Idle()
 	})
 	return nil

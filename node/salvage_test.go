@@ -138,13 +138,15 @@ func TestSalvageOfADamagedLog(t *testing.T) {
 	at, _ := c.standing(2)
 	c.stop(0, 1, 2, 3) // cleanly: all rows are flushed
 	segments := c.files(2, dirLog+"/*.segment")
-	damage(t, segments[len(segments)-1], 4096+10)
-	s, err := Salvage(t.TempDir(), []string{c.dirs[2]})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if s.State.Seq < at.Executed || !s.Survivors[0].Damaged {
-		t.Errorf("slot %d of %d; its log is damaged: %v", s.State.Seq, at.Executed, s.Survivors[0].Damaged)
+	for i, beyondRepair := range []bool{false, true} { // a record, and then its parity too
+		damage(t, segments[len(segments)-1], (2+i)*4096+10)
+		s, err := Salvage(t.TempDir(), []string{c.dirs[2]})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s.State.Seq < at.Executed || s.Survivors[0].Damaged != beyondRepair {
+			t.Errorf("slot %d of %d; its log is damaged: %v", s.State.Seq, at.Executed, s.Survivors[0].Damaged)
+		}
 	}
 }
 

@@ -14,9 +14,9 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
-// flipWALBit corrupts the first record of a stopped node's WAL and returns the file's
+// ruinWAL zeroes the first sync of a stopped node's WAL with its parity, and returns the file's
 // path within the node's directory.
-func flipWALBit(t *testing.T, dir string) string {
+func ruinWAL(t *testing.T, dir string) string {
 	t.Helper()
 	segments, err := filepath.Glob(filepath.Join(dir, "log", "*.segment"))
 	if err != nil || len(segments) == 0 {
@@ -26,7 +26,7 @@ func flipWALBit(t *testing.T, dir string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	content[100] ^= 1
+	clear(content[:8192])
 	if err := os.WriteFile(segments[0], content, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestTwoCorruptWALs(t *testing.T) {
 	for id := range nodes {
 		dir := filepath.Join(c.dir, nodeFolder(id))
 		if id >= 2 {
-			files[id] = flipWALBit(t, dir)
+			files[id] = ruinWAL(t, dir)
 		}
 		nodes[id], recovery = c.background(dir), append(recovery, "--from", dir)
 	}

@@ -47,7 +47,7 @@ func TestStartRefuses(t *testing.T) {
 		{"an edited genesis", "copy genesis.json again", in("genesis.json"), []byte(strings.Replace(string(read(in("genesis.json"))), `"demo": true,`, "", 1)), 0o644},
 		{"another node's key", "not the key that the genesis names", in("key.pem"), read(filepath.Join(c.dir, nodeFolder(1), "key.pem")), 0o600},
 		{"a key that others can read", "chmod 600", in("key.pem"), read(in("key.pem")), 0o644},
-		{"no log", "lost its voting history", in("log/manifest"), nil, 0},
+		{"no log", "lost its voting history", segment, nil, 0},
 		{"another cluster's log", "lost its voting history", segment, read(filepath.Join(other, nodeFolder(0), "log/0000000000000001.segment")), 0o644},
 		{"a truncated log", "lost its voting history", segment, read(segment)[:4096], 0o644},
 	} {

@@ -72,6 +72,12 @@ groups:
         annotations:
           summary: Node {{ $labels.instance }} has less than 15% of its disk free.
           runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmadisklow
+      - alert: TagmaWALRepaired
+        expr: tagma_wal_repairs_total > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of node {{ $labels.instance }} has corrupted its WAL.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmawalrepaired
       - alert: TagmaSlowDisk
         expr: histogram_quantile(0.99, rate(tagma_log_sync_seconds_bucket[5m])) > 0.25
         for: 10m

@@ -70,6 +70,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="TagmaDiskFull",instance="a"}', value: 1}
           - {labels: '{alertname="TagmaDiskLow",instance="a"}', value: 1}
+  - name: a repaired WAL
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tagma",instance="a"}', values: '1+0x30'}
+      - {series: 'tagma_wal_repairs_total{job="tagma",instance="a"}', values: '0+0x4 1+0x25'}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 4m, exp_samples: []}
+      - expr: sum by (alertname, instance, group, peer) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="TagmaWALRepaired",instance="a"}', value: 1}
   - name: a slow node
     interval: 1m
     input_series:

@@ -87,9 +87,13 @@ func Create(dir string, g *client.Genesis, id int, key ed25519.PrivateKey) error
 	return errors.Join(storage.SyncDir(storage.Disk(), dir), storage.SyncDir(storage.Disk(), filepath.Dir(filepath.Clean(dir))))
 }
 
+func walOptions(fsys storage.FS, dir string) storage.LogOptions {
+	return storage.LogOptions{FS: fsys, Dir: filepath.Join(dir, WALDir), SegmentBytes: files.WALSegmentBytes, Repairable: true}
+}
+
 // CreateWAL creates the empty WAL of a key that has never voted. cluster is zero if it is not known yet.
 func CreateWAL(dir string, cluster wire.Digest, key ed25519.PrivateKey) error {
-	log, err := storage.OpenLog(storage.LogOptions{Dir: filepath.Join(dir, WALDir), SegmentBytes: files.WALSegmentBytes}, true, nil)
+	log, err := storage.OpenLog(walOptions(storage.Disk(), dir), true, nil)
 	if err != nil {
 		return err
 	}
@@ -232,12 +236,12 @@ func (r Records) Replay(yield func([]byte) error) (err error) {
 	return err
 }
 
-// OpenWAL opens the log and reads its records. If it is corrupt, the error comes with
+// OpenWAL opens the log and reads its records. If it is beyond repair, the error comes with
 // the records before the damage.
 func (f *Dir) OpenWAL(fsys storage.FS) (log *storage.Log, records Records, err error) {
 	begun, genesis, unbound := false, f.GenesisRecord(), genesisRecord(wire.Digest{}, f.Key) // Generate does not know the cluster
 	rotating := false
-	log, err = storage.OpenLog(storage.LogOptions{FS: fsys, Dir: filepath.Join(f.Path, WALDir), SegmentBytes: files.WALSegmentBytes}, false, func(_ uint64, record []byte) error {
+	log, err = storage.OpenLog(walOptions(fsys, f.Path), false, func(_ uint64, record []byte) error {
 		switch {
 		case rotating: // the next key may have voted, and finishing the rotation would delete its log
 			return fmt.Errorf("%s: %w", f.Path, ErrForeignWAL)
