@@ -37,7 +37,7 @@ const (
 // allows for the round trip. If that period is slow too, the primary is suspected.
 type period struct {
 	samples  Ticks
-	lastAt   Ticks // of the last sample
+	lastAt   Ticks // of the last sample, which may have ended the period before
 	outliers Ticks // samples with an outlier; at the primary, those in which its disk held the group up
 	bytes    int   // of the pending requests, summed over the samples
 	copying  bool  // in some sample the group was copying data in bulk
@@ -141,7 +141,7 @@ func (m *primaryMonitor) sampleDisk() { m.period.outliers++ }
 // doubled for each step of back-off, and ends as soon as it is slow.
 func (m *primaryMonitor) checkLatency(now Ticks, primary bool) action {
 	p, least := &m.period, m.p.ViewTimeout<<m.backoff
-	if p.samples > 0 && now-p.lastAt > m.p.ViewMax {
+	if (p.samples > 0 || p.probation) && now > p.lastAt+m.p.ViewMax {
 		*p = period{} // the group has been idle for so long that the samples say nothing about the present
 	}
 	p.lastAt = now
@@ -159,7 +159,7 @@ func (m *primaryMonitor) checkLatency(now Ticks, primary bool) action {
 	if slow = slow && known; !slow && p.samples < 2*least {
 		return 0
 	}
-	*p = period{probation: slow, probedAt: now, baseline: 100 * p.all.open / max(p.all.done, 1)}
+	*p = period{lastAt: now, probation: slow, probedAt: now, baseline: 100 * p.all.open / max(p.all.done, 1)}
 	switch {
 	case !slow:
 		m.backoff = max(m.backoff-1, 0)

@@ -140,6 +140,21 @@ func TestMonitorForgetsOldSamples(t *testing.T) {
 	}
 }
 
+// The last sample before an idle time may have begun a probation.
+func TestMonitorForgetsAProbationWithoutSamples(t *testing.T) {
+	longest := testMonitor().p.ViewMax
+	for idle, want := range map[Ticks]bool{longest: true, longest + 1: false} {
+		m := testMonitor()
+		m.period = period{samples: m.p.ViewTimeout, lastAt: longest, all: tally{waits: 1000}}
+		if got := m.checkLatency(longest, false); got != actProbe {
+			t.Fatalf("a slow period ends with actions %04b", got)
+		}
+		if m.checkLatency(longest+idle, false); m.period.probation != want {
+			t.Errorf("%d ticks later, the probation goes on: %t", idle, !want)
+		}
+	}
+}
+
 // A primary abdicates for its disk, and again only if slots were quick in between.
 func TestMonitorDisk(t *testing.T) {
 	for slotTicks, again := range map[Ticks]action{24: actAbdicate, 25: 0} {
