@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
@@ -226,7 +225,7 @@ func crossesRoutes(spans, reason error, cause, next string) error {
 type txnState struct {
 	limits     atomic.Pointer[kv.Limits] // nil until protocol version 3 has been seen
 	skewMillis atomic.Int64              // by which the cluster's clock is ahead of this one
-	slow       sync.Map                  // has the names of the keyspaces whose last part came late or got no answer
+	slow       slowKeyspaces
 	callers    callerQueue
 	hot        hotKeys
 	window     attemptWindow
@@ -234,8 +233,7 @@ type txnState struct {
 
 // doubts reports whether a share's part will probably be refused, come late or get no answer.
 func (s *txnState) doubts(part *share) bool {
-	_, slow := s.slow.Load(part.keyspace())
-	return slow || part.c.conn.MayRefuseWrites()
+	return s.slow.has(part.keyspace()) || part.c.conn.MayRefuseWrites()
 }
 
 // hasQueues reports whether the cluster is known to take tickets.

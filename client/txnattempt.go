@@ -168,21 +168,21 @@ func (p *attemptPart) send(ctx context.Context) (kv.PrepareReply, error) {
 	result, err := p.c.result(ctx, &conn.Call{Op: p.raw})
 	switch refusal, refused := result.Reply.(kv.RefusalReply); {
 	case refusal.Silent != "":
-		slow.Store(refusal.Silent, true)
+		slow.add(refusal.Silent)
 		err = tableError(errUnanswered, "see `tagma status`", "earlier transactions still wait for keyspace %q, which does not answer", refusal.Silent)
 	case refusal.Stale:
 		err = tableError(errStale, "try again", "a key has changed since it was read")
 	case refused:
 		if p.heldBack { // if it went first next time, the other part would be late
-			slow.Delete(p.keyspace())
+			slow.remove(p.keyspace())
 		} else {
-			slow.Store(p.keyspace(), true)
+			slow.add(p.keyspace())
 		}
 		err = tableError(kv.CodeConflict, "try again", "it arrived late, while others waited for the transaction's locks")
 	case err == nil || isSplit(err):
-		slow.Delete(p.keyspace())
+		slow.remove(p.keyspace())
 	case Unknown(err) && timedOut(ctx):
-		slow.Store(p.keyspace(), true)
+		slow.add(p.keyspace())
 	}
 	reply, _, err := replyOf[kv.PrepareReply](result, err)
 	return reply, err

@@ -162,11 +162,11 @@ func TestFenceOnASlowLinkDoesNotRepeat(t *testing.T) {
 			if p, ok := op.(kv.Prepare); ok && inStages[string(p.Manifest)] {
 				return kv.RefusalReply{Late: true}, nil
 			} else if ok {
-				_, inStages[string(p.Manifest)] = s.c.txns.slow.Load(keyspace)
+				inStages[string(p.Manifest)] = s.c.txns.slow.has(keyspace)
 			}
 			return accept(keyspace, op)
 		}
-		s.c.txns.slow.Store("b", true)
+		s.c.txns.slow.add("b")
 		if _, err := s.transact(s.t.Context(), putsOf("k")); err != nil || len(inStages) != 2 {
 			t.Errorf("%v after %d attempts", err, len(inStages))
 		}
