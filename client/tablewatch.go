@@ -45,7 +45,7 @@ func (t *Table) Watch(ctx context.Context, keys kv.Interval, o TableWatchOptions
 			go w.follow(following, n, start.next(n.Place))
 		}
 		for r, cursor := (TableRevision{}), slices.Clone(start); ; {
-			if len(r.Events) > 0 || o.Progress || o.WatchOptions.Progress {
+			if len(r.Events) > 0 || o.Progress {
 				if r.Cursor = cursor.encode(t.layout.ID); !yield(r, nil) {
 					return
 				}

@@ -108,9 +108,6 @@ func (c *Client) followInTurns(ctx context.Context, from int64, s Selection, tur
 type WatchOptions struct {
 	From   int64 // first revision to report; 0 means the first after the call of Watch
 	PrevKV bool  // include each key's previous value in its events
-	// Progress also yields revisions without events: one at the start, and whenever other keys
-	// have changed. A watch that resumes after the newest stays ahead of compaction.
-	Progress bool
 }
 
 var errStopped = errors.New("the caller stopped the watch")
@@ -123,6 +120,16 @@ var errStopped = errors.New("the caller stopped the watch")
 // ctx ends, or an [Error], which wraps kv.CodeCompacted if the next revision has
 // been compacted, or [ErrRolledBack].
 func (c *Client) Watch(ctx context.Context, keys kv.Interval, o WatchOptions) iter.Seq2[Revision, error] {
+	return c.watch(ctx, keys, o, false)
+}
+
+// WatchWithProgress is [Client.Watch], but also yields revisions without events: one at the start, and
+// whenever other keys have changed. A watch that resumes after the newest stays ahead of compaction.
+func (c *Client) WatchWithProgress(ctx context.Context, keys kv.Interval, o WatchOptions) iter.Seq2[Revision, error] {
+	return c.watch(ctx, keys, o, true)
+}
+
+func (c *Client) watch(ctx context.Context, keys kv.Interval, o WatchOptions, progress bool) iter.Seq2[Revision, error] {
 	var startErr error
 	if len(keys.Key) == 0 && len(keys.End) == 0 {
 		startErr = refusedBy(kv.CodeEmptyKey)
@@ -133,12 +140,12 @@ func (c *Client) Watch(ctx context.Context, keys kv.Interval, o WatchOptions) it
 	}
 	return func(yield func(Revision, error) bool) {
 		err := startErr
-		if err == nil && o.Progress && !yield(Revision{Number: o.From - 1}, nil) {
+		if err == nil && progress && !yield(Revision{Number: o.From - 1}, nil) {
 			return
 		}
 		if err == nil {
 			err = c.FollowOf(ctx, o.From, Selection{Keys: keys, PrevKV: o.PrevKV}, func(list []Revision, upTo int64) error {
-				if o.Progress {
+				if progress {
 					list = withProgress(list, upTo)
 				}
 				for _, r := range list {

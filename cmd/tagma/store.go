@@ -99,8 +99,12 @@ func watchStore(ctx context.Context, c *client.Client, s store, keys kv.Interval
 	if t, ok := s.(*client.Table); ok {
 		return t.Watch(ctx, keys, o)
 	}
+	watch := c.Watch
+	if o.Progress {
+		watch = c.WatchWithProgress
+	}
 	return func(yield func(client.TableRevision, error) bool) {
-		for r, err := range c.Watch(ctx, keys, o.WatchOptions) {
+		for r, err := range watch(ctx, keys, o.WatchOptions) {
 			if !yield(client.TableRevision{Revision: r}, err) {
 				return
 			}

@@ -53,7 +53,7 @@ newest, because the position of a quiet key's last event may have been compacted
 			}
 			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
 				ctx := cmd.Context()
-				o := client.TableWatchOptions{WatchOptions: client.WatchOptions{From: from, PrevKV: prev, Progress: progress}, Cursor: cursor}
+				o := client.TableWatchOptions{WatchOptions: client.WatchOptions{From: from, PrevKV: prev}, Cursor: cursor, Progress: progress}
 				for r, err := range watchPaced(ctx, c, s, keys, o) {
 					if err == nil {
 						err = a.events(ctx, c, r, run)
@@ -79,7 +79,7 @@ newest, because the position of a quiet key's last event may have been compacted
 
 func watchPaced(ctx context.Context, c *client.Client, s store, keys kv.Interval, o client.TableWatchOptions) watchItems {
 	watch := func(ctx context.Context) watchItems { return watchStore(ctx, c, s, keys, o) }
-	if o.WatchOptions.Progress {
+	if o.Progress {
 		return paceProgress(ctx, watch)
 	}
 	return watch(ctx)
