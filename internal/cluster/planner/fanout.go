@@ -38,14 +38,18 @@ func (x gauge) of(u directory.Usage, positions int64) int64 {
 func (x gauge) group(g *group) int64 { return x.of(g.usage, max(g.weight, 0)) }
 
 func (x gauge) complaint(g *group, s *scale) complaint {
-	return judge(g.members, true, s.tolerance, figures{x.figure == 0, x.figure == 1})
+	worst := judge(g.members, true, s.tolerance, figures{x.figure == 0, x.figure == 1})
+	if x.spreads(g, s) {
+		worst = worst.worse(complaint{excess: 1})
+	}
+	return worst
 }
 
 // heavy reports whether a group overloads its nodes with enough for several groups, and that
-// consists of shards or of unused hash space.
+// consists of shards or of unused hash space. A bulky group with shards is heavy too.
 func (x gauge) heavy(g *group, s *scale) bool {
 	amount := x.group(g)
-	return amount >= 2*x.mean && g.available && g.counted && (g.hasShards() || figure(g.usage, x.figure) < amount/2) && x.complaint(g, s).excess > 0
+	return (amount >= 2*x.mean || x.spreads(g, s)) && g.available && g.counted && (g.hasShards() || figure(g.usage, x.figure) < amount/2) && x.complaint(g, s).excess > 0
 }
 
 // fanOut lets each heavy group give up to half to an almost empty one, which passes that on in turn.
@@ -104,7 +108,7 @@ func (x gauge) relayed(source *group) int64 {
 }
 
 // fillShare gives a transfer the highest positions of its source, with about what it should hand over
-// and a matching part of its hash space. It reports whether that lowers the score.
+// and a matching part of its hash space. It reports whether that lowers the score or relieves a bulky group.
 func (c *cluster) fillShare(t *transfer, s *scale, x gauge) bool {
 	t.relays = true
 	want := x.relayed(t.source)
@@ -125,7 +129,7 @@ func (c *cluster) fillShare(t *transfer, s *scale, x gauge) bool {
 		}
 	}
 	t.ranges, t.moved, t.bytes = best.ranges, best.amounts, best.usage.Bytes
-	return amount(best) > want/2 && t.benefit(&best, s) > 0
+	return amount(best) > want/2 && (t.benefit(&best, s) > 0 || x.spreads(t.source, s))
 }
 
 // runAhead makes the moves and splits that need not wait for a quiet cluster, and reports whether more will follow.

@@ -117,7 +117,7 @@ func (c *cluster) allows(t *transfer, p *piece, s *scale) bool {
 	if size := int64(p.ranges.Size()); size > 2 && t.source.weight-size < keeps || !t.target.hasRoom(p.usage.Bytes) {
 		return false
 	}
-	if touchesPlaced(p.ranges, t.target.row.Ranges) {
+	if touchesPlaced(p.ranges, t.target.row.Ranges) || t.gathers(s, p.usage.Bytes) {
 		return false
 	}
 	count := len(t.ranges.Union(p.ranges))

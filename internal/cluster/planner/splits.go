@@ -47,9 +47,9 @@ func (g *group) hasShards() bool {
 	return g.report != nil && len(g.report.Shards) > 0 && g.row != nil && len(g.row.Ranges) > 0
 }
 
-// overloaded returns the figures, among those that count, in which a member is above the tolerance.
+// overloaded returns the figures, among those that count, in which a member is above the tolerance or the group is bulky.
 func (g *group) overloaded(s *scale, counted figures) figures {
-	return figures{judge(g.members, true, s.tolerance, figures{counted[0], false}).excess > 0, judge(g.members, true, s.tolerance, figures{false, counted[1]}).excess > 0}
+	return figures{g.bulky(s, 0) || judge(g.members, true, s.tolerance, figures{counted[0], false}).excess > 0, judge(g.members, true, s.tolerance, figures{false, counted[1]}).excess > 0}
 }
 
 // halvings returns how often an amount must be halved to be at most a target, within one split.

@@ -146,15 +146,7 @@ func TestSplitNeedsRoomAndGivesItsReason(t *testing.T) {
 func TestTableInFewGroupsStaysBalanced(t *testing.T) {
 	const nodes, bytes = 16, 2 << 30
 	for _, parts := range []int64{nodes / 4, nodes} {
-		founded, err := New(Options{Nodes: nodes, GroupSize: 4}, nil)
-		must(t, err)
-		var shards []Shard
-		for _, g := range founded.Groups[:parts] {
-			usage := directory.Usage{Bytes: bytes / parts, Load: 20_000 * directory.OpsPerSecond / parts}
-			shards = append(shards, Shard{Keyspace: Keyspace{positionIn(g.Ranges, 0, 0), usage}, Parts: parts})
-		}
-		founded.StoreShards(shards...)
-		settle(t, founded)
+		founded := tableInGroups(t, nodes, parts, directory.Usage{Bytes: bytes, Load: 20_000 * directory.OpsPerSecond})
 		if copied := founded.CopiedBytes + founded.SplitBytes; copied != 0 {
 			t.Errorf("%d shards: a balanced cluster has copied %d bytes", parts, copied)
 		}
