@@ -118,10 +118,7 @@ func (d *descriptor) growIfPossible(ctx context.Context, home *Client, shards in
 		return nil
 	}
 	groups, all := home.conn.Router.Owners(ctx, string(home.conn.Name), DefaultShards)
-	d.Shards = min(max(len(groups), 1), DefaultShards)
-	if all {
-		d.useFewerShards(string(home.conn.Name), groups)
-	}
+	d.chooseShards(string(home.conn.Name), groups, all)
 	return nil
 }
 

@@ -16,6 +16,14 @@ const spreadAttempts = 4096
 
 func newTableID() string { return strings.ToLower(rand.Text()[:shard.IDLength]) }
 
+// chooseShards sets the default number of shards. Only a list of all groups shows how they load the nodes.
+func (d *descriptor) chooseShards(home string, groups []conn.Owner, all bool) {
+	d.Shards = min(max(len(groups), 1), DefaultShards)
+	if all {
+		d.useFewerShards(home, groups)
+	}
+}
+
 // useFewerShards looks for the fewest shards that give each node the same part of the table as one
 // shard in every group would. A node is in several groups, and each one that is busy costs it slots
 // and checkpoints. The ID decides which groups own the shards. If none fits, d stays as it is.

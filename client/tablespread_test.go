@@ -47,3 +47,12 @@ func TestOverlappingGroupsKeepAShardEach(t *testing.T) {
 		t.Errorf("the table has %d shards", d.Shards)
 	}
 }
+
+func TestPartialListOfGroupsGetsAShardEach(t *testing.T) {
+	for listed, want := range map[int]int{0: 1, 8: 8, 32: DefaultShards} {
+		var d descriptor
+		if d.chooseShards(homeOfT, foundedOwners(listed, 4), false); d.Shards != want {
+			t.Errorf("with %d groups listed, the table has %d shards, want %d", listed, d.Shards, want)
+		}
+	}
+}

@@ -24,6 +24,10 @@ type Owner struct {
 // enough, unless as many again would probably complete the list. Clients get no list of the groups,
 // so it looks up the route of a name that begins with prefix, and then of one that no group found so far owns.
 func (r *Router) Owners(ctx context.Context, prefix string, enough int) (found []Owner, all bool) {
+	return findOwners(ctx, prefix, enough, func(keyspace string) Owner { return r.lookUpOwner(ctx, keyspace) })
+}
+
+func findOwners(ctx context.Context, prefix string, enough int, lookUp func(keyspace string) Owner) (found []Owner, all bool) {
 	for i, lookups := 0, 0; i < ownerSamples; i++ {
 		name := prefix + strconv.Itoa(i)
 		if OwnerOf(found, name) != nil {
@@ -32,7 +36,7 @@ func (r *Router) Owners(ctx context.Context, prefix string, enough int) (found [
 		if lookups == 2*enough || ctx.Err() != nil || len(found) >= enough && 2*ownedSpace(found) < directory.Space {
 			return found, false
 		}
-		owner := r.lookUpOwner(ctx, name)
+		owner := lookUp(name)
 		found = append(slices.DeleteFunc(found, func(o Owner) bool { return o.Group == owner.Group }), owner)
 		lookups++
 	}

@@ -75,3 +75,16 @@ func TestWritesLingerForTheCallersOfTheLastAnswer(t *testing.T) {
 		t.Errorf("its callers have not returned, and writes linger for another %v", got)
 	}
 }
+
+func TestOverloadLingerKeepsItsBounds(t *testing.T) {
+	start, load := time.Unix(1, 0), shardLoad{shards: 4, usual: time.Second}
+	var b shardBatcher
+	for waited := time.Duration(0); waited < maxOverloadLinger; waited += Tick {
+		if got := b.linger(start.Add(waited), 100, 1000, load); got != maxOverloadLinger-waited {
+			t.Fatalf("after %v, a small batch lingers for another %v", waited, got)
+		}
+	}
+	if got := b.linger(start.Add(maxOverloadLinger), 100, 100, load); got != 0 {
+		t.Errorf("a late last answer extends the limit by %v", got)
+	}
+}
