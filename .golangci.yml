@@ -41,6 +41,7 @@ linters:
             - ${config-path}/internal/state/proof/**
             - ${config-path}/internal/state/split/**
             - ${config-path}/internal/state/readtxn/**
+            - ${config-path}/internal/state/trail/**
             - ${config-path}/internal/state/twophase/**
             - ${config-path}/internal/state/rowstore/**
             - ${config-path}/internal/state/shape/**

@@ -43,6 +43,7 @@ nfpms:
       - {src: deploy/systemd/sysusers.conf, dst: /usr/lib/sysusers.d/tagma.conf}
       - {src: deploy/systemd/*.yaml, dst: /etc/tagma/, type: config}
       - {src: deploy/debian/needrestart.conf, dst: /etc/needrestart/conf.d/tagma.conf, type: config}
+      - {src: deploy/debian/logrotate.conf, dst: /etc/logrotate.d/tagma, type: config}
       - {src: deploy/nginx/tagma.conf, dst: /usr/share/tagma/nginx.conf}
       - {src: deploy/prometheus/alerts.yml, dst: /usr/share/tagma/alerts.yml}
       - {src: deploy/grafana/dashboard.json, dst: /usr/share/tagma/dashboard.json}

@@ -65,9 +65,9 @@ func (l *lab) startRemotes(ctx context.Context, o options) ([]*remote, error) {
 		etcd.access[i].Members = members
 	}
 	systems := []*remote{etcd}
-	for i, binary := range o.binaries() {
-		direct := &remote{system: l.newTagma(i, binary), copies: serverHosts}
-		if err := l.launchTagma(ctx, direct.system, binary, serverHosts, "--clients", fmt.Sprint(clientHosts)); err != nil {
+	for i, v := range o.variants() {
+		direct := &remote{system: l.newTagma(v), copies: serverHosts}
+		if err := l.launchTagma(ctx, direct.system, v, serverHosts, "--clients", fmt.Sprint(clientHosts)); err != nil {
 			return nil, err
 		}
 		via := &remote{system: &system{name: direct.name + " via gateway", servers: slices.Clone(direct.servers)}, copies: serverHosts}
@@ -79,7 +79,7 @@ func (l *lab) startRemotes(ctx context.Context, o options) ([]*remote, error) {
 				dir += fmt.Sprint("-", host)
 			}
 			direct.access[host].ClientDir, via.access[host].Gateway = dir, gateway
-			if err := l.start(via.system, binary, "gateway", "--dir", dir, "--listen", gateway); err != nil {
+			if err := l.start(via.system, v.binary, "gateway", "--dir", dir, "--listen", gateway); err != nil {
 				return nil, err
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -31,11 +32,21 @@ type options struct {
 	cpus      float64 // of each server host, likewise; 0: no limit
 	tagma     string
 	baselines []string
+	audit     bool
 	out       string
 }
 
-// binaries returns the measured binary, and then the baselines.
-func (o options) binaries() []string { return append([]string{o.tagma}, o.baselines...) }
+// variants begin with the measured binary.
+func (o options) variants() []variant {
+	all := []variant{{name: "Tagma", binary: o.tagma}}
+	if o.audit {
+		all = append(all, variant{name: "Tagma audited", binary: o.tagma, audited: true})
+	}
+	for _, binary := range o.baselines {
+		all = append(all, variant{name: "Tagma " + filepath.Base(binary), binary: binary})
+	}
+	return all
+}
 
 func parseOptions(args []string) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ExitOnError)
@@ -60,6 +71,7 @@ func parseOptions(args []string) (o options, err error) {
 		o.baselines = append(o.baselines, path)
 		return nil
 	})
+	f.BoolVar(&o.audit, "audit", false, "also measure the binary with an audit log on every node, as \"Tagma audited\"")
 	f.StringVar(&o.out, "out", "../bin/bench", "`directory` for tables and plots")
 	if err := f.Parse(args); err != nil {
 		return o, err

@@ -16,9 +16,9 @@ import (
 // The latencies of its trials are those of the restarts.
 func restart(ctx context.Context, o options, l *lab) (*report, error) {
 	var trials []*trial
-	for i, binary := range o.binaries() {
-		trials = append(trials, &trial{load: mix{"put", 100, maxCallers}, row: "restart", system: tagmaName(i, binary),
-			start: func() (*system, error) { return l.startTagma(ctx, i, binary, groupSize) }})
+	for _, v := range o.variants() {
+		trials = append(trials, &trial{load: mix{"put", 100, maxCallers}, row: "restart", system: v.name,
+			start: func() (*system, error) { return l.startTagma(ctx, v, groupSize) }})
 	}
 	measured, err := l.runTrials(ctx, o, trials, l.killEach)
 	if err != nil {

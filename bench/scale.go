@@ -21,9 +21,9 @@ const (
 func scale(ctx context.Context, o options, l *lab) (*report, error) {
 	var trials []*trial
 	for _, nodes := range o.nodes {
-		for i, binary := range o.binaries() {
-			trials = append(trials, &trial{load: mix{"put", 100, callersPerNode * nodes}, row: fmt.Sprint("scale/", nodes), system: tagmaName(i, binary),
-				start: func() (*system, error) { return l.startTable(ctx, i, binary, nodes) }})
+		for _, v := range o.variants() {
+			trials = append(trials, &trial{load: mix{"put", 100, callersPerNode * nodes}, row: fmt.Sprint("scale/", nodes), system: v.name,
+				start: func() (*system, error) { return l.startTable(ctx, v, nodes) }})
 		}
 	}
 	measured, err := l.runTrials(ctx, o, trials, measureLoad)
@@ -45,10 +45,10 @@ func scale(ctx context.Context, o options, l *lab) (*report, error) {
 	return r, nil
 }
 
-// startTable runs a cluster of the i-th binary, with a table. Flags are those of tagma table create.
-func (l *lab) startTable(ctx context.Context, i int, binary string, nodes int, flags ...string) (*system, error) {
-	s := l.newTagma(i, binary)
-	if err := l.launchTagma(ctx, s, binary, nodes, "--group-size", fmt.Sprint(groupSize)); err != nil {
+// startTable runs a cluster with a table. Flags are those of tagma table create.
+func (l *lab) startTable(ctx context.Context, v variant, nodes int, flags ...string) (*system, error) {
+	s := l.newTagma(v)
+	if err := l.launchTagma(ctx, s, v, nodes, "--group-size", fmt.Sprint(groupSize)); err != nil {
 		return nil, err
 	}
 	for _, m := range s.monitors {
@@ -56,7 +56,7 @@ func (l *lab) startTable(ctx context.Context, i int, binary string, nodes int, f
 			return nil, err
 		}
 	}
-	if err := launch.Run(ctx, binary, append([]string{"table", "create", tableName, "--dir", s.dir, "--timeout", patience.String()}, flags...)...); err != nil {
+	if err := launch.Run(ctx, v.binary, append([]string{"table", "create", tableName, "--dir", s.dir, "--timeout", patience.String()}, flags...)...); err != nil {
 		return nil, err
 	}
 	c, err := l.dialTagma(s.dir)
@@ -68,7 +68,7 @@ func (l *lab) startTable(ctx context.Context, i int, binary string, nodes int, f
 		return nil, err
 	}
 	s.store, s.history, s.accounts = tagmaKeys{table}, tableHistory{table}, tableBank{table}
-	return s, requireSpread(ctx, binary, s)
+	return s, requireSpread(ctx, v.binary, s)
 }
 
 // requireSpread fails unless every node holds a part of the table: idle nodes would make a large cluster look cheap.

@@ -49,8 +49,8 @@ func (l *lab) startBanks(ctx context.Context, o options) ([]*bank, error) {
 	}
 	banks := []*bank{{system: etcd}}
 	for _, nodes := range []int{groupSize, 2 * groupSize} {
-		for i, binary := range o.binaries() {
-			s, err := l.startTable(ctx, i, binary, nodes, "--route-separator", "/")
+		for _, v := range o.variants() {
+			s, err := l.startTable(ctx, v, nodes, "--route-separator", "/")
 			if err != nil {
 				return nil, err
 			}

@@ -31,10 +31,10 @@ func sustained(ctx context.Context, o options, l *lab) (*report, error) {
 			trials = append(trials, &trial{load: m, row: fmt.Sprintf("%s/%d", m.name, m.callers), system: name, start: start})
 		}
 		add("etcd", func() (*system, error) { return l.startEtcd(ctx, 3) })
-		for i, binary := range o.binaries() {
-			add(tagmaName(i, binary), func() (*system, error) { return l.startTagma(ctx, i, binary, groupSize) })
-			add(tagmaName(i, binary)+viaGateway, func() (*system, error) {
-				s, err := l.startTagma(ctx, i, binary, groupSize)
+		for _, v := range o.variants() {
+			add(v.name, func() (*system, error) { return l.startTagma(ctx, v, groupSize) })
+			add(v.name+viaGateway, func() (*system, error) {
+				s, err := l.startTagma(ctx, v, groupSize)
 				if err != nil {
 					return nil, err
 				}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"path/filepath"
 	"slices"
 
 	"github.com/tagma-db/tagma/client"
@@ -15,10 +14,10 @@ const (
 	viaGateway = " via gateway"
 )
 
-// startTagmas runs a cluster of the measured binary, and one of each baseline.
+// startTagmas runs a cluster of each variant.
 func (l *lab) startTagmas(ctx context.Context, o options, nodes int) (systems []*system, err error) {
-	for i, binary := range o.binaries() {
-		s, err := l.startTagma(ctx, i, binary, nodes)
+	for _, v := range o.variants() {
+		s, err := l.startTagma(ctx, v, nodes)
 		if err != nil {
 			return nil, err
 		}
@@ -27,37 +26,38 @@ func (l *lab) startTagmas(ctx context.Context, o options, nodes int) (systems []
 	return systems, nil
 }
 
-// tagmaName names the i-th binary's system; all but the first are baselines.
-func tagmaName(i int, binary string) string {
-	if i == 0 {
-		return "Tagma"
-	}
-	return "Tagma " + filepath.Base(binary)
+// variant is one way to run Tagma.
+type variant struct {
+	name, binary string
+	audited      bool
 }
 
-func (l *lab) newTagma(i int, binary string) *system {
-	return &system{name: tagmaName(i, binary), dir: l.newDir()}
+func (l *lab) newTagma(v variant) *system {
+	return &system{name: v.name, dir: l.newDir()}
 }
 
-func (l *lab) startTagma(ctx context.Context, i int, binary string, nodes int) (*system, error) {
-	s := l.newTagma(i, binary)
-	if err := l.launchTagma(ctx, s, binary, nodes); err != nil {
+func (l *lab) startTagma(ctx context.Context, v variant, nodes int) (*system, error) {
+	s := l.newTagma(v)
+	if err := l.launchTagma(ctx, s, v, nodes); err != nil {
 		return nil, err
 	}
 	return s, l.connectTagma(ctx, s, s.dir)
 }
 
 // launchTagma starts the nodes. Flags are more of tagma init.
-func (l *lab) launchTagma(ctx context.Context, s *system, binary string, nodes int, flags ...string) error {
+func (l *lab) launchTagma(ctx context.Context, s *system, v variant, nodes int, flags ...string) error {
 	addresses, err := l.addresses(nodes)
 	if err != nil {
 		return err
 	}
-	if err := launch.Init(ctx, binary, s.dir, addresses, flags...); err != nil {
+	if err := launch.Init(ctx, v.binary, s.dir, addresses, flags...); err != nil {
 		return err
 	}
 	for id := range nodes {
-		args := []string{binary, "start", launch.NodeDir(s.dir, id)}
+		args := []string{v.binary, "start", launch.NodeDir(s.dir, id)}
+		if v.audited {
+			args = append(args, "--audit-log", launch.NodeDir(s.dir, id)+"-audit.log")
+		}
 		if l.network == nil {
 			address, err := l.addresses(1)
 			if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -92,6 +93,8 @@ type Options struct {
 	// Tentative lets the replica answer before a batch commits. Machine must then keep the
 	// promise of machine.Stateless. The replicas of a group may differ in this.
 	Tentative bool
+	// Audit is told what the replica executes, reads and refuses. Package node sets it; it may be nil.
+	Audit trail.Sink
 }
 
 // Host is one replica of one group. It is not safe for concurrent use.

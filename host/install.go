@@ -119,6 +119,9 @@ func (h *Host) installed(position uint64) {
 	}
 	h.stateSync.end()
 	h.stateSync.fetched.Installed++
+	if h.o.Audit != nil {
+		h.o.Audit.Transferred(h.cfg.Group, h.state.Seq)
+	}
 	h.step(pbft.Installed{Seq: pbft.Seq(h.state.Seq), Time: h.state.Time, History: h.state.History, Over: h.exec.Over()})
 	h.closed(h.epochs.closing)
 	h.watchers.review()

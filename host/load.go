@@ -58,6 +58,6 @@ func load(o Options, rec Recovery, restore func(*pbft.Restore, []byte) error) (*
 // executor returns the Executor of the state, in the first epoch.
 func (d *onDisk) executor(o *Options) *exec.Executor {
 	options := exec.Options{Machine: o.Machine, Verifier: o.Verifier, Sessions: exec.SessionLimits(o.Sessions),
-		Founded: o.Protocol, Founding: o.Founding, Allowed: o.Allowed, Membership: o.Rules}
+		Founded: o.Protocol, Founding: o.Founding, Allowed: o.Allowed, Membership: o.Rules, Audit: o.Audit}
 	return exec.New(options, &d.state.State, d.epochs.known[0].forExecution())
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/state/proof"
+	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -98,17 +99,33 @@ func (p *prover) ask(client auth.PublicKey, nonce uint64, q *control.Query, know
 		status = control.ProofBusy
 	}
 	if status != control.Proven {
-		p.send(client, nonce, &control.Proof{Status: status})
+		p.send(client, proofRequest{q, nonce}, &control.Proof{Status: status})
 	} else {
 		p.deferral.readUntil = p.at.now + readerTicks
 	}
 	p.serve()
 }
 
-func (p *prover) send(client auth.PublicKey, nonce uint64, answer *control.Proof) {
+func (p *prover) send(client auth.PublicKey, r proofRequest, answer *control.Proof) {
 	if p.state.Rows.Err() == nil {
-		p.at.outbox.ToClient(client, control.Packet{Group: p.at.cfg.Group, Nonce: nonce, Body: answer}.Frame(p.at.cfg.Cluster))
+		p.audit(client, r.Query, answer)
+		p.at.outbox.ToClient(client, control.Packet{Group: p.at.cfg.Group, Nonce: r.nonce, Body: answer}.Frame(p.at.cfg.Cluster))
 	}
+}
+
+// audit notes an answer that shows data or denies access.
+func (p *prover) audit(client auth.PublicKey, q *control.Query, answer *control.Proof) {
+	e := trail.Event{Kind: trail.VerifiedRead, Client: client, Keyspace: q.Keyspace, Op: q.Op}
+	switch answer.Status {
+	case control.Proven:
+	case control.ProofRefused:
+		e.Refusal, e.Result = trail.Denied, answer.Body
+	case control.ProofDenied:
+		e.Refusal = trail.Denied
+	default:
+		return
+	}
+	p.exec.Observe(e)
 }
 
 // serve starts the next verified read. Only a machine.ProofGuard may be called from
@@ -127,7 +144,7 @@ func (p *prover) serve() {
 			return
 		}
 		if refusal := p.refusal(r.Query); refusal != nil {
-			p.send(r.Principal, r.nonce, refusal)
+			p.send(r.Principal, r, refusal)
 		} else {
 			p.start(r, concurrent)
 		}
@@ -183,7 +200,7 @@ func (p *prover) start(r proofRequest, concurrent bool) {
 	}, func() {
 		p.queue.running, p.queue.debt = false, p.queue.debt+read.Cost()
 		p.exec.Charge(r.Principal, read.Cost()/64)
-		p.send(r.Principal, r.nonce, answer)
+		p.send(r.Principal, r, answer)
 		p.serve()
 	})
 }

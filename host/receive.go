@@ -5,6 +5,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -102,6 +103,7 @@ func (h *Host) fromClient(from Source, m *pbft.Message) (worth bool) {
 		return true
 	}
 	if f, ok := m.StateFetch(); ok && h.exec.Control() != nil {
+		h.auditGuest(from.Client, f)
 		return h.serving.queueGuest(h.exec.Control(), from.Client, f)
 	}
 	if q, ok := m.Watch(); ok {
@@ -124,6 +126,19 @@ func (h *Host) fromClient(from Source, m *pbft.Message) (worth bool) {
 		return h.stepReceived(pbft.FromClient, v)
 	}
 	return false
+}
+
+// auditGuest notes a fetch of the state by a key that is not joining the group.
+func (h *Host) auditGuest(key auth.PublicKey, f *pbft.StateFetch) {
+	rights := h.exec.Control()
+	if h.o.Audit == nil || rights.Learner(key) {
+		return
+	}
+	e := trail.Event{Kind: trail.StateRead, Client: key, Number: uint64(f.Seq)}
+	if !rights.Policy.MayBackUp(key) {
+		e.Refusal = trail.Denied
+	}
+	h.exec.Observe(e)
 }
 
 // stepReceived steps an admitted message and reports whether the core accepted it too.

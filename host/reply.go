@@ -69,6 +69,7 @@ func (h *Host) execute(o *pbft.Ordered) {
 // reply answers the client of q outside a slot.
 func (h *Host) reply(q *pbft.Request, p pbft.Reply) {
 	if r := (exec.Reply{Request: q, Reply: p}); h.exec.Address(&r) {
+		h.exec.ObserveRefusal(&r)
 		h.send(&r)
 	}
 }

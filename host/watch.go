@@ -6,6 +6,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host/internal/exec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -79,7 +81,11 @@ func (ws *watchers) tell(keyspace []byte) {
 
 // refuse tells a watcher why it may not watch, and reports whether that is so.
 func (ws *watchers) refuse(w watcher) bool {
-	return ws.at.refuse(w.client, w.Nonce, w.Keyspace, ws.exec.FenceRead(w.client, w.Keyspace))
+	reason := ws.exec.FenceRead(w.client, w.Keyspace)
+	if reason == control.Denied {
+		ws.exec.Observe(trail.Event{Kind: trail.Watch, Refusal: trail.Denied, Client: w.client, Keyspace: w.Keyspace})
+	}
+	return ws.at.refuse(w.client, w.Nonce, w.Keyspace, reason)
 }
 
 // dropRefused ends the watches that placement or policy has ruled out.

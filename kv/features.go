@@ -43,6 +43,13 @@ func (Machine) FirstProtocol(op []byte) int {
 	return d.feature.Since()
 }
 
+// Inspect decodes an operation for the audit log. It accepts whatever some cluster may, and takes
+// linear time. The operation's byte slices alias b.
+func (Machine) Inspect(b []byte) (Op, error) {
+	d := lenientDecoder()
+	return d.decode(b)
+}
+
 // lenientDecoder reads whatever some cluster may accept.
 func lenientDecoder() decoder {
 	return decoder{limits: Limits{protocol.Newest, TxnOpsCeiling, OpCeiling}, ignoreClashes: true}

@@ -175,7 +175,7 @@ func (s *store) grant(op Grant) (Reply, Code) {
 	s.checkLeases()
 	s.endDue(false, leaseSweep)
 	if l, ok := readLease(s.rows, op.ID); ok { // ended and still there
-		s.end(l)
+		s.expire(l)
 	}
 	ttl := max(op.TTL, MinTTL)
 	l := lease{id: op.ID, ttl: ttl, end: s.now + 1000*ttl}
@@ -274,6 +274,14 @@ func (s *store) end(l lease) {
 	s.reaches().remove(l.id)
 }
 
+// expire is end for a lease whose time has passed. No operation shows that, so it tells the audit log.
+func (s *store) expire(l lease) {
+	s.end(l)
+	if rows, ok := s.rows.(interface{ LeaseExpired(id int64) }); ok {
+		rows.LeaseExpired(l.id)
+	}
+}
+
 // endDue ends at most n leases that have come to their end, the longest ended
 // first, either those with keys or those without.
 func (s *store) endDue(held bool, n int) (ended int) {
@@ -284,7 +292,7 @@ func (s *store) endDue(held bool, n int) (ended int) {
 	})
 	for _, id := range due {
 		if l, ok := readLease(s.rows, id); ok && !s.extend(l) && !s.postponeExpiry(l) {
-			s.end(l)
+			s.expire(l)
 		}
 	}
 	return len(due)

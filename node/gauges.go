@@ -96,6 +96,7 @@ func (g gauges) Collect(out chan<- prometheus.Metric) {
 		all.gauge("tagma_disk_available_bytes", "Free space on the file system of the data directory.", float64(usage.AvailBytes))
 		all.gauge("tagma_disk_capacity_bytes", "Size of the file system of the data directory.", float64(usage.TotalBytes))
 	}
+	collectAudit(all, n.audit)
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
 	var s nodeSnapshot

@@ -84,6 +84,9 @@ func (g *machineGuard) admit(o host.Options, rec host.Recovery) error {
 		// that is still built on the previous release.
 		o.Store, o.Migrate = storage.NewMemRows(), nil
 	}
+	if c.Recorded != c.Own {
+		o.Audit = nil // the results may be those of the wrong machine
+	}
 	err := c.Replay(func() (int, error) { return host.Replay(o, rec) })
 	g.undecided = !c.Override && g.peers.Kind == "" && o.Store.Applied() == 0
 	return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"runtime"
 	"sync"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/server/auditlog"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -72,6 +74,13 @@ type Options struct {
 	Metrics string
 	// MetricsTLS, if set, makes the listener at Metrics use TLS. It may require client certificates.
 	MetricsTLS *tls.Config
+	// AuditLog is a file that gets one JSON line for each ordered operation and each refusal;
+	// empty for none. See docs/operating/audit.md.
+	AuditLog string
+	// AuditReads adds the unordered reads to AuditLog.
+	AuditReads bool
+	// AuditReopen makes the node reopen AuditLog for each signal; see signal.Notify. It must not be closed.
+	AuditReopen <-chan os.Signal
 }
 
 // Node is a running node. Start returns one; Run manages one.
@@ -88,6 +97,7 @@ type Node struct {
 	versions  *versions
 	monitor   *monitor
 	vitals    vitals
+	audit     *auditlog.Log // nil without Options.AuditLog
 
 	machine *machineGuard
 	saved   directoryFile
@@ -138,6 +148,9 @@ func Start(o Options) (*Node, error) {
 	}
 	if o.Idle == nil {
 		o.Idle = func() {}
+	}
+	if o.AuditReads && o.AuditLog == "" {
+		return nil, advice.Refuse("name its file with --audit-log", "reads cannot be recorded without an audit log")
 	}
 	if err := checkSystem(runtime.GOOS, o.Log); err != nil {
 		return nil, err
@@ -231,6 +244,9 @@ func (n *Node) open() (err error) {
 	if n.machine, err = preflight(n.o, n.folder, n.peers.identity); err != nil {
 		return err
 	}
+	if err := n.openAudit(); err != nil {
+		return err
+	}
 	n.turn.Lock()
 	defer n.turn.Unlock()
 	if err := n.peers.serve(n.o, n.folder); err != nil { // first, so that a port in use leaves the WAL as it was
@@ -268,7 +284,7 @@ func (n *Node) recover() error {
 	}
 	o := multihost.Options{Driver: driver{n}, Log: d.wal, Signer: auth.NewSigner(f.Key), Verifier: n.verifier, Protocol: f.Genesis.Protocol,
 		Founding: f.Founding, Directory: f.Directory, Plan: plan, Room: n.disk.reserve.Left, Vitals: n.reportVitals, Latency: n.reportLatency, Links: n.reportLinks, Background: n.background, Fenced: n.exportFenced}
-	o.Forwarded = n.forwarded
+	o.Forwarded, o.Audit = n.forwarded, n.reportAudit
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: records.Replay, Clean: datadir.Clean(d.wal, records), Boot: d.wal.Boot(), Next: d.wal.Next()}}
 	rec.Epochs, rec.Member = f.chain(len(records) == 0), f.inFirstGroup()
 	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.Rules.Operators, log: n.o.Log, required: f.Requires}
@@ -326,6 +342,9 @@ func (n *Node) close() error {
 	err := n.peers.close()
 	if n.core != nil {
 		n.core.Close()
+	}
+	if n.audit != nil {
+		n.audit.Close()
 	}
 	n.saved.close(&n.o, n.folder.Directory)
 	return errors.Join(err, n.disk.close())

@@ -42,6 +42,8 @@ type peers struct {
 	monitor   *monitor
 	wake      func() // called when a peer has reconnected
 
+	refused func(transport.Event) // told of each key that may not connect; may be nil
+
 	traffic trafficMeter
 	members atomic.Pointer[map[transport.Key]*peer] // the nodes that share a group with this one; replaced as a whole
 
@@ -367,6 +369,9 @@ func (p *peers) event(e transport.Event) {
 // serverEvent also warns, once a minute, that the node turns connections away.
 func (p *peers) serverEvent(e transport.Event) {
 	p.event(e)
+	if e.Kind == transport.RefusedKey && p.refused != nil {
+		p.refused(e)
+	}
 	if e.Kind != transport.AtCapacity {
 		return
 	}

@@ -74,6 +74,7 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 	} else {
 		o.Record = r.filer.record
 	}
+	r.beginAudit(&o)
 	if n.core == nil {
 		r.host, err = n.machine.openHost(n.disk, o, rec)
 	} else {

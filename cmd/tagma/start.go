@@ -66,6 +66,8 @@ machine: start that one with its own program.`,
 	cmd.Flags().StringVar(&s.options.Dir, "data-dir", "", "the node's `directory`, if NODE-DIR is omitted")
 	cmd.Flags().StringVar(&s.options.Metrics, "metrics", "", "`HOST:PORT` for metrics and health checks only; may be remote")
 	s.metricsTLS.bind(cmd.Flags(), "metrics-", "--metrics")
+	cmd.Flags().StringVar(&s.options.AuditLog, "audit-log", "", "append a JSON line for each write, login and refusal to this `file`; SIGHUP reopens it")
+	cmd.Flags().BoolVar(&s.options.AuditReads, "audit-reads", false, "also record reads and watches in the audit log")
 	cmd.Flags().StringVar(&s.byzantine, "byzantine", "", "misbehave: "+behaviourList())
 	cmd.Flags().StringArrayVar(&s.addresses, "address", nil, "override a node's registered address with `ID=HOST:PORT`; for this node, listen there; may be repeated")
 	cmd.Flags().StringVar(&s.options.Listen, "listen", "", "`HOST:PORT` to bind, such as :7400 for all interfaces (default: the node's address)")
@@ -85,6 +87,11 @@ func (a *app) startNode(ctx context.Context, s startFlags) error {
 	defer flush()
 	o := s.options
 	o.Dir, o.Log, o.Idle = filepath.Clean(o.Dir), log, debug.FreeOSMemory
+	hangups := make(chan os.Signal, 1)
+	if o.AuditLog != "" {
+		o.AuditReopen = hangups
+		signal.Notify(hangups, syscall.SIGHUP)
+	}
 	if o.Addresses, err = parseAddresses(s.addresses); err != nil {
 		return err
 	}
@@ -108,6 +115,10 @@ func (a *app) startNode(ctx context.Context, s startFlags) error {
 	}
 	program := installedPath()
 	o.Renewed = func() {
+		if o.AuditLog != "" { // a rotation of the log must not kill the new process before it listens
+			signal.Ignore(syscall.SIGHUP)
+			defer signal.Notify(hangups, syscall.SIGHUP)
+		}
 		flush()
 		err := syscall.Exec(program, os.Args, os.Environ())
 		log.Error("cannot run the installed binary; continuing with the running one", "path", program, "error", err)

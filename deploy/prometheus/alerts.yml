@@ -116,3 +116,10 @@ groups:
         annotations:
           summary: A transaction keeps keys of group {{ $labels.group }} locked.
           runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmalockold
+      - alert: TagmaAuditLogLosing
+        expr: tagma_audit_blocked == 1 or increase(tagma_audit_dropped_total[15m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} cannot write its audit log, or has dropped lines.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmaauditloglosing

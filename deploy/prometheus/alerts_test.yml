@@ -162,3 +162,16 @@ tests:
         eval_time: 4m
         exp_samples:
           - {labels: '{alertname="TagmaLockOld",group="0"}', value: 1}
+  - name: one audit log is blocked, and another has overflowed
+    interval: 1m
+    input_series:
+      - {series: 'tagma_audit_blocked{job="tagma",instance="a"}', values: '0+0x4 1+0x5'}
+      - {series: 'tagma_audit_dropped_total{job="tagma",instance="b"}', values: '0+0x4 9+0x5'}
+      - {series: 'tagma_audit_dropped_total{job="tagma",instance="c"}', values: '9+0x10'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="TagmaAuditLogLosing"}', eval_time: 4m, exp_samples: []}
+      - expr: sum by (instance) (ALERTS{alertname="TagmaAuditLogLosing",alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{instance="a"}', value: 1}
+          - {labels: '{instance="b"}', value: 1}

@@ -4,3 +4,4 @@ data-dir: /var/lib/tagma/node
 metrics: 127.0.0.1:7401
 log-format: json
 memory: 1GiB
+# audit-log: /var/log/tagma/audit.log

@@ -23,6 +23,7 @@ ports:
 config:
   log-format: json
   memory: 1GiB
+  # audit-log: /dev/stdout
 
 storage:
   size: 20Gi

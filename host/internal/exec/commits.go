@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -54,6 +55,11 @@ func (s *commits) ledger(u *usage, create bool) *twophase.Ledger {
 	e.Held, e.Counts = s.held(u), &s.c.x.transactions
 	e.Send = func(n twophase.Notice) { s.sent = append(s.sent, n) }
 	e.Apply = func(writes []byte) { s.apply(u, writes) }
+	if s.t.trail != nil {
+		e.Released = func(id twophase.ID, client [32]byte, o twophase.Outcome) {
+			s.t.trail.Add(trail.Event{Kind: trail.Decision, Client: client, Keyspace: u.name, Op: id.Hash[:], Number: uint64(o)})
+		}
+	}
 	l := twophase.Open(e)
 	u.ledger = &ledger{Ledger: l, indexed: l.Agenda()}
 	return l

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -154,11 +155,16 @@ func (c *controlled) runTask(t *tracked) (changed [][]byte) {
 	}
 	if m, ok := c.x.Machine.(machine.AccessResetter); ok && task.Kind == directory.ResetAccess {
 		m.ResetAccess(t.metered(task.Keyspace))
+		t.trail.Add(trail.Event{Kind: trail.AccessReset, Keyspace: task.Keyspace})
 	}
 	if task.Kind == directory.DeleteKeyspace {
 		t.cancelRestore(sha256.Sum256(task.Keyspace))
 	}
-	c.state.Worked(task.Kind != directory.DeleteKeyspace || t.deleteKeyspace(c.x.Machine, sha256.Sum256(task.Keyspace)))
+	done := task.Kind != directory.DeleteKeyspace || t.deleteKeyspace(c.x.Machine, sha256.Sum256(task.Keyspace))
+	if done && task.Kind == directory.DeleteKeyspace {
+		t.trail.Add(trail.Event{Kind: trail.KeyspaceDeleted, Keyspace: task.Keyspace})
+	}
+	c.state.Worked(done)
 	return [][]byte{task.Keyspace}
 }
 

@@ -92,6 +92,7 @@ func (x *Executor) expire(t *tracked, next int64) (due [][]byte) {
 	}
 	for _, keyspace := range due {
 		if !t.spent() && !t.hidden(keyspace, t.control) && !(t.yields && t.purges(keyspace)) && !t.commits.paused(keyspace) {
+			t.running = keyspace
 			m.Expire(t.metered(keyspace), x.authority().deadlineTime(keyspace))
 		}
 	}

@@ -39,6 +39,7 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 	if out.Boundary {
 		g.bytes, g.boundary, g.since = 0, g.Seq, g.Time
 	}
+	x.endTrail(t.trail)
 	return out
 }
 
@@ -50,7 +51,7 @@ func (x *Executor) executeRequests(o *pbft.Ordered) (t *tracked, changed [][]byt
 	g.Time, g.Next = max(g.Time, o.Time), wire.Digest{}
 	g.protocol = x.Protocol()
 	t = x.track()
-	t.present, t.history = o.Time, o.History
+	t.present, t.history, t.trail = o.Time, o.History, x.beginTrail(o)
 	t.yields = len(o.Requests) > 0 && g.Time/splitInterval == previous/splitInterval
 	x.authority().beginSlot(t)
 	t.commits.expire()
@@ -59,6 +60,7 @@ func (x *Executor) executeRequests(o *pbft.Ordered) (t *tracked, changed [][]byt
 	t.cost, t.replaced = 0, 0 // what falls due takes the room of no request
 	for _, q := range o.Requests {
 		g.bytes += uint64(len(q.Frame().Raw()))
+		t.running = q.Keyspace
 		x.authority().executeRequest(t, q)
 		if !slices.ContainsFunc(changed, func(keyspace []byte) bool { return bytes.Equal(keyspace, q.Keyspace) }) {
 			changed = append(changed, q.Keyspace)
@@ -90,12 +92,14 @@ func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 	case verdictDone: // executed before, this number or this very request: skipped
 		return
 	case verdictLater:
+		x.auditDenial(t, q)
 		x.reply(q, pbft.Reply{Status: pbft.Refused})
 		return
 	default:
 		if s.fresh && s.status == pbft.Expired {
 			x.shut(space, q) // a later batch may have an earlier time
 		}
+		x.auditDenial(t, q)
 		x.reply(q, pbft.Reply{Status: s.status, Seq: pbft.Seq(x.state.Seq)})
 		return
 	}
@@ -120,6 +124,7 @@ func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 			result = x.authority().executeCluster(t, q.Client, op)
 		} else if result, status = executeLimited(x.Machine, rows, call); status != pbft.Done {
 			pbft.EncodeRejected(&w, status)
+			t.auditOp(q, op, nil, status)
 			return
 		} else if rows.waited() {
 			pbft.EncodeLeftOut(&w)
@@ -132,6 +137,7 @@ func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 		}
 		left -= len(result)
 		pbft.EncodeResults(&w, result)
+		t.auditOp(q, op, w.B[len(w.B)-len(result):], pbft.Done) // the machine may reuse its buffer
 	})
 	if x.orderedOps > ops {
 		x.traffic.count(rows, x.orderedOps-ops, t.cost-cost)

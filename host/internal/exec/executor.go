@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -26,6 +27,8 @@ type Options struct {
 	Founding   *directory.Founding       // nil: the group never has a control state
 	Allowed    func(auth.PublicKey) bool // the clients of a group without a control state
 	Membership placement.Rules           // for changes of members in such a group
+
+	Audit trail.Sink // may be nil; it decides nothing, so replicas may differ in it
 }
 
 // State is a group's replicated state at one replica. Whoever owns the Executor opens,

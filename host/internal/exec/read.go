@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -28,6 +29,11 @@ func (x *Executor) Read(d *pbft.DueRead, self int) (pbft.ReadAnswer, control.Rea
 	}
 	a.Seq, a.Items = pbft.Seq(x.state.Seq), make([]pbft.ReadItem, len(d.Read.Ops))
 	reason := x.FenceRead(d.Client, d.Read.Keyspace)
+	if reason == control.Denied {
+		for _, op := range d.Read.Ops {
+			x.Observe(trail.Event{Kind: trail.Read, Refusal: trail.Denied, Client: d.Client, Keyspace: d.Read.Keyspace, Op: op})
+		}
+	}
 	switch {
 	case reason != control.Allowed:
 		markAll(a.Items, pbft.ReadRetry)
@@ -79,6 +85,9 @@ func (x *Executor) readAll(d *pbft.DueRead, items []pbft.ReadItem, self int) {
 			continue
 		}
 		x.readOps++
+		if x.Audit != nil {
+			x.Observe(trail.Event{Kind: trail.Read, Client: d.Client, Keyspace: d.Read.Keyspace, Op: op, Result: result, Number: item.Version})
+		}
 		hashed += len(result)
 		item.Digest = pbft.ResultDigest(result)
 		if item.Full = len(result) <= min(longest, room); item.Full {

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/merkle"
 	"github.com/tagma-db/tagma/pbft"
@@ -213,6 +214,7 @@ func (r restoreStep) finish(m machine.Restorer, s control.RestoreState) error {
 func (t *tracked) finishRestore(m machine.Restorer, call machine.Call, s control.RestoreState) {
 	rows := t.metered(call.Keyspace)
 	m.FinishRestore(rows, call)
+	t.trail.Add(trail.Event{Kind: trail.KeyspaceRestored, Keyspace: call.Keyspace})
 	rows.usage.deleting, s.Stage = false, control.Restored
 	t.setRestoreState(rows.usage.hash, s)
 }

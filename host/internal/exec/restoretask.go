@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -237,6 +238,7 @@ func (r *restoreTask) conclude() (done bool) {
 	case s.surplus:
 		t.cancelRestore(s.hash)
 		t.deleteKeyspace(r.c.x.Machine, s.hash)
+		t.trail.Add(trail.Event{Kind: trail.KeyspaceDeleted, Keyspace: keyspace})
 		s.release()
 	default:
 		t.setRestoreState(s.hash, control.RestoreState{ID: s.ID, Plan: s.Plan, Stage: control.Clearing})

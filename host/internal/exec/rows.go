@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -56,6 +57,8 @@ type tracked struct {
 	values   int         // bytes first written to those rows
 
 	tentative *tentativeRun // nil unless store is an overlay
+	trail     *trail.Slot   // nil unless an audit log wants the events
+	running   []byte        // the keyspace of the present request or expiry
 
 	alsoChanged [][]byte // keyspaces in which a restore has taken a step, or a transaction has committed
 	restaged    bool     // the index of staged restores has changed

@@ -60,6 +60,7 @@ const (
 	ShortRequests                                      // a request ends after a long scan, and its other operations are left out
 	LightReads                                         // scans and reading transactions hold no writer up, and other readers take turns
 	CheapPages                                         // a range may leave out its count, and scans skip long stretches of deleted keys
+	AuditReports                                       // nodes say whether they keep an audit log
 	UsefulSplits                                       // a shard whose bytes lie in one route does not split for its size
 	FreshVotes                                         // votes for plans, disks and activations expire, and a command voids those for a plan
 	LazyBoundaries                                     // a busy group defers checkpoints unless a member asks for them

@@ -188,6 +188,10 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 		if n.o.Latency != nil {
 			return n.o.Latency()
 		}
+	case *control.GetAudit:
+		if n.o.Audit != nil {
+			return n.o.Audit()
+		}
 	case *control.GetSizes:
 		return n.sizes()
 	case *control.GetRebuild:

@@ -56,6 +56,8 @@ type Options struct {
 	Room func() (bytes int64, known bool)
 	// Vitals answers control.GetVitals. It may be nil.
 	Vitals func() *control.Vitals
+	// Audit answers control.GetAudit. It may be nil.
+	Audit func() *control.Audit
 	// Latency answers control.GetLatency. It may be nil.
 	Latency func() *control.Latency
 	// Links answers control.GetLinks. It may be nil.

@@ -111,6 +111,9 @@ func (l *Ledger) release(r *record, o Outcome) {
 	if o != Aborted && len(writes) > 0 && p.generation == l.generation {
 		l.Apply(writes)
 	}
+	if l.Released != nil {
+		l.Released(r.id, p.client, o)
+	}
 	l.unlock(p.Keys, r.id)
 	if r.overdue {
 		l.countOverdue(r, -1)

@@ -86,6 +86,8 @@ type Env struct {
 	Counts *Counts
 	Send   func(Notice)        // gets each notice as it becomes true
 	Apply  func(writes []byte) // calls Machine.CommitPart
+
+	Released func(id ID, client [32]byte, o Outcome) // told how each prepared part ends; may be nil
 }
 
 // Ledger is the transactions of one keyspace during one slot, or during one look at the state.

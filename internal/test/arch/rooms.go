@@ -11,7 +11,7 @@ import (
 // layers are the rows of ARCHITECTURE.md's package map, the lowest first. An
 // import must point to a strictly lower row; rooms of one row are strangers.
 var layers = [][]string{
-	{"wire", "internal/base/failpoint", "internal/base/flow", "internal/base/input", "quorum", "internal/base/fdlimit", "internal/base/spool", "internal/tool/netns", "internal/tool/launch"},
+	{"wire", "internal/state/trail", "internal/base/failpoint", "internal/base/flow", "internal/base/input", "quorum", "internal/base/fdlimit", "internal/base/spool", "internal/tool/netns", "internal/tool/launch"},
 	{"machine", "internal/tool/proxy", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/base/memory", "internal/base/monitorhttp"},
 	{"internal/tool/inject", "auth", "merkle", "internal/state/split", "internal/state/twophase", "internal/state/keyscan", "internal/state/rowstore"},
 	{"internal/cluster/protocol"},
@@ -20,7 +20,7 @@ var layers = [][]string{
 	{"internal/base/outcome", "internal/base/txnparts", "internal/cluster/files", "internal/cluster/control", "internal/cluster/planner"},
 	{"internal/cluster/group", "internal/tool/scalesim", "internal/cluster/route", "internal/state/proof"},
 	{"host", "client", "internal/tool/records", "internal/tool/txntext"},
-	{"internal/server/plumbing", "internal/tool/model", "internal/tool/tablecache"},
+	{"internal/server/plumbing", "internal/server/auditlog", "internal/tool/model", "internal/tool/tablecache"},
 	{"internal/server/multihost", "internal/tool/admin", "internal/server/fingerprint", "internal/server/machineid", "internal/tool/etcdmigrate"},
 	{"node", "gateway", "sim", "internal/tool/health"},
 	{"internal/tool/console", "internal/tool/doctor", "internal/tool/load", "internal/server/frontend", "internal/tool/founding"},

@@ -83,7 +83,7 @@ func TestReleasePackages(t *testing.T) {
 	dpkg := []string{"--root", system, "--log", system + "/dpkg.log", "--force-not-root,script-chrootless,bad-path"}
 	run(t, "dpkg", append(dpkg, "--install", "dist/"+name+".deb")...)
 	t.Chdir(system)
-	for _, file := range []string{"etc/passwd", "etc/tagma/node.yaml", "etc/tagma/gateway.yaml", "etc/needrestart/conf.d/tagma.conf", "usr/share/bash-completion/completions/tagma",
+	for _, file := range []string{"etc/passwd", "etc/tagma/node.yaml", "etc/tagma/gateway.yaml", "etc/needrestart/conf.d/tagma.conf", "etc/logrotate.d/tagma", "usr/share/bash-completion/completions/tagma",
 		"usr/share/zsh/vendor-completions/_tagma", "usr/share/fish/vendor_completions.d/tagma.fish"} {
 		if !strings.Contains(read(t, file), "tagma") {
 			t.Errorf("%s does not mention tagma", file)

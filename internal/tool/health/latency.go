@@ -7,7 +7,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -16,25 +15,10 @@ type Latencies map[int]control.Latency
 
 // AskLatencies queries the nodes that have just reported their vitals.
 func AskLatencies(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, running VitalsByNode, timeout time.Duration) Latencies {
-	all := Latencies{}
 	if !protocol.Has(s.Protocol(), protocol.Diagnostics) {
-		return all
+		return Latencies{}
 	}
-	for id, m := range Each(s.Nodes, func(n *directory.Node) *control.Latency {
-		if running[n.ID] == nil {
-			return nil
-		}
-		asking, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		answer, _ := conn.Ask(asking, route.Node{ID: n.ID, Node: n.Node}, 0, &control.GetLatency{})
-		m, _ := answer.(*control.Latency)
-		return m
-	}) {
-		if m != nil {
-			all[id] = *m
-		}
-	}
-	return all
+	return askRunning[control.Latency](ctx, conn, s, running, timeout, &control.GetLatency{})
 }
 
 // Of takes each percentile as the (f+1)-th highest among a group's members, so that faulty

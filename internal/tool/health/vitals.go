@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
@@ -24,6 +25,38 @@ type VitalsByNode map[int]*Vitals
 // AskVitals queries every node. Builds that support only protocol 1 do not answer.
 func AskVitals(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, timeout time.Duration) VitalsByNode {
 	return askVitals(ctx, conn, s.Nodes, timeout)
+}
+
+// AskAudits asks the nodes that have just reported their vitals about their audit logs. It has an
+// entry for the ID of each that answered.
+func AskAudits(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, running VitalsByNode, timeout time.Duration) map[int]control.Audit {
+	if !protocol.Has(s.Protocol(), protocol.AuditReports) {
+		return nil
+	}
+	return askRunning[control.Audit](ctx, conn, s, running, timeout, &control.GetAudit{})
+}
+
+// askRunning returns the answers of type A, by node ID.
+func askRunning[A any, P interface {
+	*A
+	control.Message
+}](ctx context.Context, conn *admin.Conn, s *directory.Snapshot, running VitalsByNode, timeout time.Duration, question control.Message) map[int]A {
+	all := map[int]A{}
+	for id, m := range Each(s.Nodes, func(n *directory.Node) P {
+		if running[n.ID] == nil {
+			return nil
+		}
+		asking, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		answer, _ := conn.Ask(asking, route.Node{ID: n.ID, Node: n.Node}, 0, question)
+		m, _ := answer.(P)
+		return m
+	}) {
+		if m != nil {
+			all[id] = *m
+		}
+	}
+	return all
 }
 
 func askVitals(ctx context.Context, conn *admin.Conn, nodes []*directory.Node, timeout time.Duration) VitalsByNode {

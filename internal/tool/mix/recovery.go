@@ -35,6 +35,7 @@ func (t *turn) rebuildWith(build func(context.Context) (string, error)) error {
 func (b *rebuild) carryOut(ctx context.Context) (*site, error) {
 	defer b.begin(b.name)()
 	b.site.close()
+	b.note("audit", b.site.compareAuditLogs())
 	dir, err := b.build(ctx)
 	if err = cmp.Or(ctx.Err(), err, removeReserves(b.path(b.site.dir))); err != nil {
 		return nil, err

@@ -54,6 +54,7 @@ type run struct {
 
 	outdated atomic.Bool // the cluster may still run the previous protocol version
 	newest   int         // protocol version of the binary
+	audited  bool        // it can write an audit log
 }
 
 // turn is one execution of an action or a fault, on one cluster.
@@ -131,7 +132,9 @@ func (r *run) execute(ctx context.Context) error {
 		}
 		s = next
 	}
-	return r.turn(s, "end", 0).finish(ctx, apps)
+	err = r.turn(s, "end", 0).finish(ctx, apps)
+	r.note("audit", s.compareAuditLogs())
+	return err
 }
 
 // disturb deals actions and faults for some time, or until an operator gives the cluster up.

@@ -51,6 +51,9 @@ func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
 	if r.newest, err = newestProtocol(ctx, r.Binary); err != nil {
 		return nil, err
 	}
+	if r.audited, err = hasAuditLog(ctx, r.Binary); err != nil {
+		return nil, err
+	}
 	if err := os.Mkdir(r.path(clustersDir), 0o700); err != nil {
 		return nil, err
 	}

@@ -158,7 +158,7 @@ func (n *node) restart(meanwhile func() error, flags ...string) (err error) {
 	}
 	r := n.site.run
 	r.log.Printf("node %v starts %s", n, strings.Join(flags, " "))
-	cmd := r.program(slices.Concat([]string{"start", n.dir()}, n.site.network.flags(n.id), flags)...)
+	cmd := r.program(slices.Concat([]string{"start", n.dir()}, n.site.network.flags(n.id), n.auditFlags(), flags)...)
 	process, failed := launch.Start(cmd, r.path(fmt.Sprintf("%s-node-%v.log", filepath.Base(n.site.dir), n)), (*exec.Cmd).Start)
 	n.process = process
 	n.upSince.Store(int64(model.Now()))

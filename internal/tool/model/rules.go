@@ -24,10 +24,12 @@ const (
 	Bystanders
 	WayBack
 	Leaks
+	AuditLogs
 )
 
 var ruleNames = [...]string{Outcomes: "outcomes are true", Durability: "acknowledged writes stay", Atomicity: "transactions are whole",
-	Revocation: "rights do not return", Watches: "watchers miss nothing", Bystanders: "bystanders work", WayBack: "there is a way back", Leaks: "nothing leaks"}
+	Revocation: "rights do not return", Watches: "watchers miss nothing", Bystanders: "bystanders work", WayBack: "there is a way back", Leaks: "nothing leaks",
+	AuditLogs: "audit logs agree"}
 
 func (r Rule) String() string { return fmt.Sprintf("rule %d (%s)", int(r), ruleNames[r]) }
 

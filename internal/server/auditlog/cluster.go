@@ -1,0 +1,100 @@
+package auditlog
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/state/trail"
+	"github.com/tagma-db/tagma/placement"
+)
+
+// maxSentence bounds the bytes of a command's text and of a refusal's.
+const maxSentence = 8 << 10
+
+// clusterOperation describes an operation of the cluster keyspace. It leaves out the members' own
+// statements, which carry the pages of moves and are no client's doing.
+func (f *formatter) clusterOperation(e *trail.Event) {
+	_, tag := control.PeekOp(e.Op)
+	if tag == control.TagWitness || tag == control.TagNotify {
+		return
+	}
+	op, _ := control.DecodeOp(f.group, e.Op) // nil if it is malformed, or has the form of protocol 1
+	if _, nudge := op.(*control.Version); nudge && e.Refusal == trail.None {
+		return // commands send it only to make a group execute a slot, and expect most groups to refuse it
+	}
+	f.begin(e)
+	f.kind(clusterOpName(op))
+	var proposal directory.Proposal
+	switch op := op.(type) {
+	case *control.Submit:
+		proposal = op.Proposal
+	case *control.Enable:
+		proposal = op.Proposal
+	case *control.Restore:
+		f.restore(op)
+	case *control.Stage:
+		f.restore(&op.Restore)
+	case *control.SteerRestore:
+		f.word("step", restoreActionNames[op.Action])
+	case *control.RestoreEnded:
+		f.flag("cancelled", op.Cancelled)
+	case *control.Renew:
+		f.hex("old_key", op.Old.Key[:])
+		f.hex("new_key", op.New.Key[:])
+	}
+	if proposal.Command != nil {
+		f.sentence("command", proposal.Command.String())
+	}
+	if refusal := clusterRefusal(tag, e.Result); refusal != "" && e.Refusal == trail.None {
+		f.word("outcome", "refused")
+		f.sentence("reason", refusal)
+	} else {
+		f.word("outcome", cmp.Or(refusalNames[e.Refusal], "ok"))
+	}
+	for _, s := range proposal.Signatures {
+		if f.item() {
+			f.kind("signature")
+			f.hex("operator", s.Key[:])
+		}
+	}
+	f.end()
+}
+
+func (f *formatter) restore(op *control.Restore) {
+	f.escaped("keyspace", op.Keyspace)
+	f.word("step", restoreStepNames[op.Step])
+}
+
+func (f *formatter) sentence(name, s string) {
+	if len(s) > maxSentence {
+		s = strings.ToValidUTF8(s[:maxSentence], "") + "..."
+	}
+	f.escaped(name, []byte(s))
+}
+
+// clusterRefusal returns the replicated text of a refusal, or "" for any other result.
+func clusterRefusal(tag uint8, result []byte) string {
+	var plain control.Result
+	var restore control.RestoreResult
+	var held control.Held
+	switch {
+	case (tag == control.TagRestore || tag == control.TagStage) && codec.Decode(result, &restore) == nil:
+		if !restore.Served {
+			return cmp.Or(restore.Refusal, "the group does not serve the keyspace")
+		}
+		return restore.Refusal
+	case tag == control.TagHoldParts && codec.Decode(result, &held) == nil:
+		return held.Refusal
+	case tag != 0 && codec.Decode(result, &plain) == nil:
+		return plain.Refusal
+	case tag == control.TagListKeyspaces || tag == control.TagListEvents:
+		return ""
+	}
+	if err := placement.ParseResult(result); err != nil {
+		return err.Error()
+	}
+	return ""
+}

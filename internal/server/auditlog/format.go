@@ -1,0 +1,138 @@
+package auditlog
+
+import (
+	"bytes"
+	"cmp"
+
+	"github.com/tagma-db/tagma/internal/state/trail"
+	"github.com/tagma-db/tagma/internal/state/twophase"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+const (
+	splitBytes = 16 << 10  // of a line, beyond which its list goes on in the next
+	maxLine    = 128 << 10 // that, and two keys of 8 KiB with six characters for each byte
+)
+
+// formatter turns events into lines.
+type formatter struct {
+	text
+	keyValue bool
+
+	prefix  text // of all lines of the slot
+	group   uint64
+	ordered bool
+	brief   bool   // an event gets only one line
+	n       uint64 // lines of the slot so far
+	known   uint64 // so many of them were written before a restart
+
+	current   *trail.Event
+	lineAt    int  // in text
+	listing   bool // the line's list is open
+	truncated bool
+}
+
+func (f *formatter) beginSlot(s *trail.Slot, known uint64) {
+	f.beginLocal(s, false)
+	f.prefix.unsigned("slot", s.Seq)
+	f.ordered, f.known = true, known
+}
+
+func (f *formatter) beginLocal(s *trail.Slot, brief bool) {
+	f.prefix, f.group, f.ordered, f.brief, f.n, f.known = f.prefix[:0], s.Group, false, brief, 0, 0
+	f.prefix.start(s.Time)
+	if len(s.Events) == 0 || s.Events[0].Kind != trail.Connection {
+		f.prefix.unsigned("group", s.Group)
+	}
+}
+
+func (f *formatter) begin(e *trail.Event) {
+	f.current, f.lineAt, f.listing, f.truncated = e, len(f.text), false, false
+	if f.text = append(f.text, f.prefix...); f.ordered {
+		f.unsigned("n", f.n)
+	}
+	f.client(&e.Client)
+	if !bytes.Equal(e.Keyspace, pbft.ClusterKeyspace) {
+		f.escaped("keyspace", e.Keyspace)
+	}
+	f.flag("verified", e.Kind == trail.VerifiedRead)
+}
+
+func (f *formatter) end() {
+	if f.listing {
+		f.raw("}]")
+	}
+	f.flag("truncated", f.truncated)
+	f.raw("}\n")
+	if f.n++; f.n <= f.known {
+		f.text = f.text[:f.lineAt]
+	}
+}
+
+func (f *formatter) kind(name string) { f.word("kind", name) }
+
+func (f *formatter) finish(kind, outcome string) {
+	f.kind(kind)
+	f.word("outcome", outcome)
+	f.end()
+}
+
+// item opens the next object in the list that ends a line, and reports whether there is room for it.
+func (f *formatter) item() bool {
+	if len(f.text)-f.lineAt > splitBytes {
+		if f.truncated = f.brief; f.truncated {
+			return false
+		}
+		f.end()
+		f.begin(f.current)
+		f.kind("continued")
+	}
+	if f.listing {
+		f.raw("},{")
+	} else {
+		f.raw(`,"items":[{`)
+	}
+	f.listing = true
+	return true
+}
+
+// event adds the lines of one event.
+func (f *formatter) event(e *trail.Event) {
+	switch {
+	case e.Kind != trail.Operation && e.Kind != trail.Read && e.Kind != trail.VerifiedRead:
+		f.other(e)
+	case bytes.Equal(e.Keyspace, pbft.ClusterKeyspace):
+		f.clusterOperation(e)
+	case f.keyValue:
+		f.storeOperation(e)
+	default: // any of its bytes, and their hash, may give a secret away
+		f.begin(e)
+		f.finish("custom", cmp.Or(refusalNames[e.Refusal], "executed"))
+	}
+}
+
+// other describes an event without an encoded operation.
+func (f *formatter) other(e *trail.Event) {
+	f.begin(e)
+	f.kind(eventNames[e.Kind])
+	outcome := cmp.Or(refusalNames[e.Refusal], "ok")
+	switch e.Kind {
+	case trail.LeaseExpiry:
+		f.lease(int64(e.Number))
+	case trail.Decision:
+		f.hex("txn", e.Op)
+		outcome = "aborted"
+		if o := twophase.Outcome(e.Number); o != twophase.Aborted {
+			outcome = "committed"
+			f.word("branch", branchName(o == twophase.CommittedThen))
+		}
+	case trail.EpochEnd:
+		f.unsigned("epoch", e.Number)
+	case trail.StateRead:
+		f.unsigned("checkpoint", e.Number)
+	case trail.Connection:
+		f.escaped("address", e.Op)
+	}
+	f.word("outcome", outcome)
+	f.end()
+}

@@ -1,0 +1,2 @@
+// Package live tests the audit log with real nodes.
+package live
