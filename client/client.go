@@ -89,16 +89,17 @@ func newClient(keyspace *conn.Keyspace) *Client {
 func (o Options) load() (settings conn.Options, err error) {
 	var dir string
 	var known *directory.Copy
+	key := files.PrivateKey(o.Key)
 	if o.Genesis != nil && o.Key != nil {
 		known, err = files.FirstDirectory(o.Genesis, o.Epochs)
-	} else if dir, o.Genesis, o.Key, err = files.ReadClient(o.Dir); err == nil {
+	} else if dir, o.Genesis, key, err = files.ReadClient(o.Dir); err == nil {
 		known, err = files.ReadDirectory(dir, o.Genesis)
 		if err == nil && o.Keyspace != string(pbft.ClusterKeyspace) {
-			err = checkClientKey(dir, known, auth.NewSigner(o.Key).Public())
+			err = checkClientKey(dir, known, key.Public())
 		}
 	}
 	return conn.Options{
-		Dir: dir, Genesis: o.Genesis, Key: o.Key, Known: known,
+		Dir: dir, Genesis: o.Genesis, Key: key, Known: known,
 		Addresses: o.Addresses, Coordinators: o.Coordinators, TrustAge: o.TrustAge, Event: o.Event,
 		Keyspace: cmp.Or(o.Keyspace, DefaultKeyspace), Timeout: cmp.Or(max(o.Timeout, 0), DefaultTimeout),
 	}, err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/scratch"
 )
@@ -56,7 +57,7 @@ func CreateCluster(dir string, g *client.Genesis) (err error) {
 		for i, name := range names {
 			path := filepath.Join(work, name)
 			if i >= len(g.Nodes) {
-				err = datadir.WriteIdentity(path, g, keys[i])
+				err = datadir.WriteIdentity(path, g, files.PrivateKey(keys[i]))
 			} else {
 				err = Create(path, g, i, keys[i])
 			}

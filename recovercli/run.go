@@ -19,6 +19,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -63,7 +64,11 @@ func (p *program) run(ctx context.Context, m machine.Machine, args []string) int
 	root.AddCommand(recovery)
 	root.SetArgs(append([]string{"recover"}, args...))
 	root.SetOut(p.out)
-	cmd, err := root.ExecuteContextC(outcome.With(ctx, record))
+	var cmd *cobra.Command
+	err := sshagent.Guard(outcome.With(ctx, record), func(ctx context.Context) (err error) {
+		cmd, err = root.ExecuteContextC(ctx)
+		return err
+	})
 	if err != nil && !understood && !errors.As(err, new(*advice.UsageError)) {
 		err = advice.Usage(fmt.Sprintf("see `%s --help`", cmd.CommandPath()), "%v", err)
 	}

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"crypto"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
@@ -43,12 +44,29 @@ func NewIdentity(key ed25519.PrivateKey) (*Identity, error) {
 	if len(key) != ed25519.PrivateKeySize {
 		return nil, fmt.Errorf("transport: a private key has %d bytes, not %d", ed25519.PrivateKeySize, len(key))
 	}
+	return newIdentity(key, key)
+}
+
+// NewSignerIdentity is NewIdentity for an Ed25519 key that is kept elsewhere, such as in an SSH agent.
+// The key signs once in each handshake. A throwaway key signs the certificate, which nobody verifies.
+func NewSignerIdentity(key crypto.Signer) (*Identity, error) {
+	if public, ok := key.Public().(ed25519.PublicKey); !ok || len(public) != ed25519.PublicKeySize {
+		return nil, fmt.Errorf("transport: %w", errKeyType)
+	}
+	_, issuer, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		return nil, err
+	}
+	return newIdentity(key, issuer)
+}
+
+func newIdentity(key, issuer crypto.Signer) (*Identity, error) {
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1),
 		NotBefore:    time.Unix(0, 0),
 		NotAfter:     time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), // RFC 5280: no expiration
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), issuer)
 	if err != nil {
 		return nil, fmt.Errorf("transport: making a certificate: %w", err)
 	}

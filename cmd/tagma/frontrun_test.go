@@ -52,7 +52,10 @@ func TestProposalThatAnotherPartySubmitsFirst(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			p := operator.Approve(s, x.command, auth.NewSigner(c.Key("operator")))
+			p, err := operator.Approve(s, x.command, operator.Key())
+			if err != nil {
+				t.Fatal(err)
+			}
 			if x.copied {
 				if err := other.Submit(ctx, p); (err != nil) != (x.code == exitFailed) {
 					t.Fatalf("the copy of %s: %v", x.command, err)

@@ -35,6 +35,7 @@ func reportIdentity(dir string, p *files.Part) identityReport {
 
 func (a *app) keygenRoleCmd(role directory.Role, example string) *cobra.Command {
 	name, part := files.RoleNames[role], files.Part{Role: role}
+	var sshKey string
 	cmd := &cobra.Command{
 		Use:   name + " DIR",
 		Short: "Create the key and the public part of a new " + name,
@@ -48,6 +49,9 @@ Then install the cluster's genesis with tagma adopt.`,
 				return usage("give the HOST:PORT at which others reach the node", "--address is missing")
 			}
 			outcome.Watch(cmd.Context(), given[0])
+			if sshKey != "" || cmd.Flags().Changed("ssh-key") {
+				return a.keygenWithAgent(given[0], &part, sshKey)
+			}
 			if err := founding.NewIdentity(given[0], &part); err != nil {
 				return err
 			}
@@ -60,7 +64,29 @@ Then install the cluster's genesis with tagma adopt.`,
 	} else {
 		cmd.Flags().StringVar(&part.Name, "name", "", "`name` under which the cluster lists the "+name)
 	}
+	if role == directory.OperatorKey {
+		cmd.Long += `
+
+With --ssh-key, DIR gets no private key, and the SSH agent at SSH_AUTH_SOCK makes every
+signature. Use an Ed25519 key that logs in nowhere, and never forward that agent.`
+		cmd.Flags().StringVar(&sshKey, "ssh-key", "", "OpenSSH public key `file` of a key in the SSH agent")
+	}
 	return cmd
+}
+
+func (a *app) keygenWithAgent(dir string, part *files.Part, path string) error {
+	if path == "" {
+		return usage("name a .pub file, or leave the flag out for a key on disk", "--ssh-key is empty")
+	}
+	key, err := files.ReadAgentKey(path)
+	if err == nil {
+		err = founding.NewIdentityWith(dir, part, key)
+	}
+	if err != nil {
+		return err
+	}
+	r := reportIdentity(dir, part)
+	return a.tell(r, "operator key %s stays in the SSH agent; do not log in with it, or forward that agent\nhand over %s", r.Key, r.Part)
 }
 
 func identityFlags(cmd *cobra.Command, n *directory.Identity, note string) {

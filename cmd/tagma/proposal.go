@@ -115,7 +115,10 @@ func (a *app) proposalSignCmd() *cobra.Command {
 		Long: `Sign adds the signature to FILE, and prints what was signed and what it does to fault
 tolerance. Read that first with tagma proposal show. Sign refuses a proposal that it
 knows to be outdated, or to restore a revoked client key.
-It also works if the cluster does not answer.`,
+It also works if the cluster does not answer.
+
+With a key in an SSH agent, it first prints the proposal, and then asks the agent once.
+It asks the cluster only if --dir is a client's directory, beside --operator.`,
 		Example: "  tagma proposal sign add-billing.txt --dir acme/operator",
 		Args:    args(1, 1, "a proposal file"),
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -123,7 +126,12 @@ It also works if the cluster does not answer.`,
 			if err != nil {
 				return err
 			}
-			r, err := a.reviewer(cmd).Sign(cmd.Context(), p, a.keys(operator))
+			reviewer, dir := a.reviewer(cmd), a.keys(operator).OperatorDir()
+			reviewer.Show = func(r governance.Review) error {
+				defer a.notice("\nasking the SSH agent to sign this proposal")
+				return (&app{out: a.err, format: a.format}).printProposal(p, r, dir)
+			}
+			r, err := reviewer.Sign(cmd.Context(), p, a.keys(operator))
 			if err == nil {
 				outcome.Watch(cmd.Context(), names[0])
 				err = files.ReplaceFile(names[0], admin.ProposalText(p), 0o644)
@@ -131,7 +139,10 @@ It also works if the cluster does not answer.`,
 			if err != nil {
 				return err
 			}
-			return a.printProposal(p, r, a.keys(operator).OperatorDir())
+			if files.UsesAgent(dir) && a.format != "json" { // it was shown already
+				return printLine(a.out, "added the signature to %s", names[0])
+			}
+			return a.printProposal(p, r, dir)
 		},
 	}
 	a.reviewFlags(cmd)

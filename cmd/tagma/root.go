@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/pbft"
@@ -89,7 +90,11 @@ func (a *app) run(ctx context.Context, args []string) int {
 	root.SetOut(a.out)
 	root.SetErr(a.err)
 	unknownIsUsage(root)
-	cmd, err := root.ExecuteContextC(outcome.With(ctx, &a.record))
+	var cmd *cobra.Command
+	err := sshagent.Guard(outcome.With(ctx, &a.record), func(ctx context.Context) (err error) {
+		cmd, err = root.ExecuteContextC(ctx)
+		return err
+	})
 	if err != nil && !a.running {
 		a.format = asked(args)
 		if !errors.As(err, new(*advice.UsageError)) {

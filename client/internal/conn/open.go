@@ -1,7 +1,6 @@
 package conn
 
 import (
-	"crypto/ed25519"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -20,7 +19,7 @@ type Options struct {
 	Dir     string // where epochs, routes and confirmations are kept; empty: nowhere
 	Genesis *files.Genesis
 	Known   *directory.Copy // what is already verified of the directory
-	Key     ed25519.PrivateKey
+	Key     files.Key
 
 	// The others are described at client.Options.
 	Addresses    map[int]string
@@ -53,12 +52,12 @@ func newRouter(o Options) (*Router, error) {
 	if err := checkKeyspace([]byte(o.Keyspace)); err != nil {
 		return nil, err
 	}
-	identity, err := transport.NewIdentity(o.Key)
+	identity, err := o.Key.Identity()
 	if err != nil {
 		return nil, err
 	}
 	r := &Router{
-		options: o, Signer: auth.NewSigner(o.Key), Timeout: o.Timeout, coordinators: slices.Clone(o.Coordinators),
+		options: o, Signer: o.Key, Timeout: o.Timeout, coordinators: slices.Clone(o.Coordinators),
 		began: time.Now(), inbox: transport.NewInbox(0), table: route.NewTable(o.Known, auth.Ed25519{}),
 		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
 		groups: map[uint64]*Members{}, suspects: map[auth.PublicKey]bool{}, keyspaces: map[Binding]*Keyspace{},

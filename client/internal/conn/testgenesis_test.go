@@ -35,5 +35,5 @@ func testOptions(t *testing.T, g *files.Genesis) Options {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Options{Genesis: g, Known: known, Key: testKey(100), Keyspace: "k", Timeout: 5 * time.Second}
+	return Options{Genesis: g, Known: known, Key: files.PrivateKey(testKey(100)), Keyspace: "k", Timeout: 5 * time.Second}
 }

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
@@ -61,9 +60,9 @@ func (a *Adoption) checkDir() error {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err // a node that has adopted this genesis may have rotated its key since
 	}
-	key, err := ReadKey(filepath.Join(a.dir, KeyFile))
-	if err == nil && auth.NewSigner(key).Public() != a.Part.Key {
-		return advice.Refuse("restore the directory's own files", "%s: %s is not the public part of %s", a.dir, PartFile, KeyFile)
+	key, err := OpenKey(a.dir)
+	if err == nil && key.Public() != a.Part.Key {
+		return advice.Refuse("restore the directory's own files", "%s: %s is not the public part of %s", a.dir, PartFile, keyFileOf(a.dir))
 	}
 	return err
 }

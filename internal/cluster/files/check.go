@@ -63,12 +63,12 @@ func checkIdentity(dir string) (f Finding, raw []byte) {
 		return f, nil
 	}
 	raw = g.Encode()
-	key, err := ReadKey(filepath.Join(dir, KeyFile))
+	key, err := OpenKey(dir)
 	if err != nil {
 		f.Problem = err.Error()
 		return f, raw
 	}
-	self := auth.NewSigner(key).Public()
+	self := key.Public()
 	f.What = role(g, self.String())
 	if f.What == "" {
 		f.What = laterRole(dir, g, self)
@@ -78,7 +78,7 @@ func checkIdentity(dir string) (f Finding, raw []byte) {
 	case f.What == "" && err == nil && format.Cluster == g.ID(): // its key came later than the genesis
 		f.What = "a node, new or replaced: start it, or see `tagma node ls`"
 	case f.What == "":
-		f.Problem = "the genesis does not know the key in " + KeyFile + ": the two files are of different clusters or owners"
+		f.Problem = "the genesis does not know the key in " + keyFileOf(dir) + ": the two files are of different clusters or owners"
 	case errors.Is(err, fs.ErrNotExist) && strings.HasPrefix(f.What, "node"):
 		f.Problem = "the file FORMAT is missing: restore it, or replace this node"
 	case errors.Is(err, fs.ErrNotExist):

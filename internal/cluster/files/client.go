@@ -1,7 +1,6 @@
 package files
 
 import (
-	"crypto/ed25519"
 	"errors"
 	"io/fs"
 	"os"
@@ -29,14 +28,14 @@ func FindClient(dir string) (string, error) {
 }
 
 // ReadClient finds a client directory and reads its genesis and key.
-func ReadClient(dir string) (directory string, g *Genesis, key ed25519.PrivateKey, err error) {
+func ReadClient(dir string) (directory string, g *Genesis, key Key, err error) {
 	if directory, err = FindClient(dir); err != nil {
 		return "", nil, nil, err
 	}
 	if g, err = ReadGenesis(filepath.Join(directory, GenesisFile)); err != nil {
 		return "", nil, nil, err
 	}
-	if key, err = ReadKey(filepath.Join(directory, KeyFile)); err != nil {
+	if key, err = OpenKey(directory); err != nil {
 		return "", nil, nil, err
 	}
 	return directory, g, key, nil

@@ -3,7 +3,6 @@ package files
 import (
 	"path/filepath"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
@@ -38,8 +37,8 @@ func PreferOperator(operator, client string) bool {
 			return false
 		}
 	}
-	key, err := ReadKey(filepath.Join(operator, KeyFile))
-	return err == nil && (protocol.Has(g.Protocol, protocol.Directory) || own.Version > 0) && own.Head.IsOperator(auth.NewSigner(key).Public())
+	key, err := OpenKey(operator)
+	return err == nil && (protocol.Has(g.Protocol, protocol.Directory) || own.Version > 0) && own.Head.IsOperator(key.Public())
 }
 
 // followSibling moves an operator's directory to the successor that the client's directory beside it

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -57,5 +57,7 @@ func (c *Cluster) Submit(conn *admin.Conn, command directory.Command) {
 	c.t.Helper()
 	s, err := conn.Directory(context.Background())
 	check(c.t, err)
-	check(c.t, conn.Submit(context.Background(), conn.Approve(s, command, auth.NewSigner(c.Key("operator")))))
+	p, err := conn.Approve(s, command, files.PrivateKey(c.Key("operator")))
+	check(c.t, err)
+	check(c.t, conn.Submit(context.Background(), p))
 }

@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"crypto/ed25519"
 	"errors"
 	"sync"
 	"time"
@@ -37,7 +36,7 @@ type Conn struct {
 	relayed bool // all operations go through coordinators
 
 	// ProbeThrough makes links of its own with these.
-	key       ed25519.PrivateKey
+	key       files.Key
 	addresses map[int]string
 
 	mu       sync.Mutex
@@ -58,7 +57,7 @@ func Open(o client.Options) (*Conn, error) {
 	} else {
 		c.copy, err = files.FirstDirectory(root.Genesis(), o.Epochs)
 	}
-	c.key, c.addresses, c.relayed = o.Key, o.Addresses, len(o.Coordinators) > 0
+	c.key, c.addresses, c.relayed = files.PrivateKey(o.Key), o.Addresses, len(o.Coordinators) > 0
 	if err == nil && (o.Genesis == nil || o.Key == nil) {
 		_, _, c.key, err = files.ReadClient(o.Dir)
 	}
@@ -76,6 +75,9 @@ func (c *Conn) Close() { c.root.Close() }
 // Group returns a client of one group's cluster keyspace. The group must be in the genesis
 // or in a directory that this Conn has returned. The client needs no closing.
 func (c *Conn) Group(id uint64) *client.Client { return c.plane.Group(id) }
+
+// Key returns the key with which it has connected.
+func (c *Conn) Key() files.Key { return c.key }
 
 // Genesis returns the cluster's genesis.
 func (c *Conn) Genesis() *client.Genesis { return c.root.Genesis() }

@@ -21,7 +21,7 @@ type Keys struct {
 
 // OperatorDir returns where the operator's key should be.
 func (k Keys) OperatorDir() string {
-	if nested := filepath.Join(k.Dir, "operator"); k.Operator != "" || files.Exists(nested, client.KeyFile) || !files.Exists(k.Dir, client.KeyFile) {
+	if nested := filepath.Join(k.Dir, "operator"); k.Operator != "" || files.HasKey(nested) || !files.HasKey(k.Dir) {
 		return cmp.Or(k.Operator, nested)
 	}
 	return k.Dir
@@ -32,24 +32,37 @@ func (k Keys) OperatorDir() string {
 func (k Keys) ConnectionDir() string {
 	operator := k.OperatorDir()
 	dir, err := client.FindFolder(k.Dir)
-	if err != nil || dir != operator && files.PreferOperator(operator, dir) {
+	if err != nil || dir != operator && files.PreferOperator(operator, dir) && !k.sparesAgent(dir) {
 		return operator
 	}
 	return dir
 }
 
+// sparesAgent reports whether a client's directory connects in place of an operator's whose key is in
+// an SSH agent, which would have to sign each handshake and request. It does if both were named,
+// or if the agent does not offer the key.
+func (k Keys) sparesAgent(clientDir string) bool {
+	key, err := files.OpenKey(k.OperatorDir())
+	if err != nil || !key.InAgent() || !files.HasKey(clientDir) || k.LacksClient() {
+		return false
+	} else if k.Operator != "" {
+		return true
+	}
+	_, err = key.Identity()
+	return err != nil
+}
+
 // OperatorSigner reads the operator's key. With a head, it must be one that the head lists.
-func (k Keys) OperatorSigner(head *directory.Head) (auth.Signer, error) {
+func (k Keys) OperatorSigner(head *directory.Head) (files.Key, error) {
 	const next = "name the operator directory with --operator"
 	dir := k.OperatorDir()
-	key, err := client.ReadKey(filepath.Join(dir, client.KeyFile))
+	signer, err := files.OpenKey(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, advice.Refuse(next, "there is no operator key in %s", dir)
 	}
 	if err != nil {
 		return nil, err
 	}
-	signer := auth.NewSigner(key)
 	if head != nil && !head.IsOperator(signer.Public()) {
 		return nil, advice.Refuse(next, "the key in %s is not an operator key of this cluster", dir)
 	}
@@ -63,12 +76,12 @@ func (k Keys) LacksClient() bool {
 	if err != nil {
 		return true
 	}
-	key, errKey := client.ReadKey(filepath.Join(dir, client.KeyFile))
+	key, errKey := files.OpenKey(dir)
 	_, known, err := files.ReadKnown(dir)
 	if errKey != nil || err != nil {
 		return false // opening the client explains it
 	}
-	role := KeyUse(dir, known, auth.NewSigner(key).Public()).Role
+	role := KeyUse(dir, known, key.Public()).Role
 	return role == directory.OperatorKey || role == directory.NodeKey
 }
 
@@ -111,6 +124,9 @@ func (k Keys) Connect(o client.Options, use func(*Conn) error) error {
 		conn.Remember(other)
 	}
 	conn.Remember(o.Dir)
+	if operator := k.OperatorDir(); operator != o.Dir && files.UsesAgent(operator) { // a recovery needs its record of revocations
+		conn.Remember(operator)
+	}
 	return err
 }
 

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -19,11 +18,11 @@ const locateTimeout = 2 * time.Second
 // hints, because every link checks the node's key. An unreadable dir gives none.
 func Locate(ctx context.Context, dir string, moved []directory.NodeAddress) (found []directory.NodeAddress) {
 	_, known, errKnown := files.ReadKnown(dir)
-	key, errKey := files.ReadKey(filepath.Join(dir, files.KeyFile))
+	key, errKey := files.OpenKey(dir)
 	if errKnown != nil || errKey != nil {
 		return nil
 	}
-	identity, err := transport.NewIdentity(key)
+	identity, err := key.Identity()
 	if err != nil {
 		return nil
 	}

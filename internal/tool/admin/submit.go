@@ -27,10 +27,10 @@ func (c *Conn) Propose(s *directory.Snapshot, command directory.Command, lifetim
 }
 
 // Approve is Propose for a command that one operator signs and submits at once.
-func (c *Conn) Approve(s *directory.Snapshot, command directory.Command, operator auth.Signer) *directory.Proposal {
+func (c *Conn) Approve(s *directory.Snapshot, command directory.Command, operator files.Key) (*directory.Proposal, error) {
 	p := c.Propose(s, command, directory.DirectLifetimeMillis*time.Millisecond)
 	p.Sign(operator)
-	return p
+	return p, operator.Err()
 }
 
 // Check says why directory s would not accept a proposal now.

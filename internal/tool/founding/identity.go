@@ -24,10 +24,7 @@ func CheckUnused(dir string) error {
 // NewIdentity creates dir with a new key, which signs part. The part is written
 // last, so that an incomplete directory cannot be registered.
 func NewIdentity(dir string, part *files.Part) error {
-	if err := part.Check(); err != nil {
-		return advice.Usage("correct the flag", "%v", err)
-	}
-	if err := CheckUnused(dir); err != nil {
+	if err := checkNewIdentity(dir, part); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -41,10 +38,39 @@ func NewIdentity(dir string, part *files.Part) error {
 	if err != nil {
 		return err
 	}
+	return writePart(dir, part.Sign(signer))
+}
+
+// NewIdentityWith is NewIdentity for an existing key. It creates nothing unless that key signs.
+func NewIdentityWith(dir string, part *files.Part, key files.Key) error {
+	if err := checkNewIdentity(dir, part); err != nil {
+		return err
+	}
+	text := part.Sign(key)
+	if err := key.Err(); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if err := key.Write(dir); err != nil {
+		return err
+	}
+	return writePart(dir, text)
+}
+
+func checkNewIdentity(dir string, part *files.Part) error {
+	if err := part.Check(); err != nil {
+		return advice.Usage("correct the flag", "%v", err)
+	}
+	return CheckUnused(dir)
+}
+
+func writePart(dir string, text []byte) error {
 	if err := storage.SyncDir(storage.Disk(), filepath.Dir(filepath.Clean(dir))); err != nil {
 		return err
 	}
-	return files.WriteFile(filepath.Join(dir, files.PartFile), part.Sign(signer), 0o644)
+	return files.WriteFile(filepath.Join(dir, files.PartFile), text, 0o644)
 }
 
 func generateKey(dir string) (auth.Signer, error) {

@@ -2,17 +2,14 @@ package governance
 
 import (
 	"context"
-	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
@@ -51,8 +48,8 @@ type Change struct {
 
 	options Options
 	conn    *admin.Conn
-	key     ed25519.PrivateKey // of Keys.ConnectionDir
-	legacy  error              // says that the cluster has no directory yet; Before then follows from the genesis
+	key     files.Key // of Keys.ConnectionDir
+	legacy  error     // says that the cluster has no directory yet; Before then follows from the genesis
 	// create makes local directories for new keys, once the command has passed its checks.
 	create []func(context.Context) error
 }
@@ -83,7 +80,7 @@ type Report struct {
 // Begin reads the current directory.
 func Begin(ctx context.Context, conn *admin.Conn, o Options) (_ *Change, err error) {
 	c := &Change{Report: Report{Format: 1}, options: o, conn: conn}
-	if c.key, err = client.ReadKey(filepath.Join(o.Keys.ConnectionDir(), client.KeyFile)); err != nil {
+	if c.key, err = files.OpenKey(o.Keys.ConnectionDir()); err != nil {
 		return nil, err
 	}
 	if c.Before, err = conn.Directory(ctx); errors.Is(err, admin.ErrNoDirectory) {
@@ -137,11 +134,15 @@ func (c *Change) execute(ctx context.Context, command directory.Command) error {
 	if err != nil {
 		return err
 	}
-	return c.submit(ctx, c.conn.Approve(c.Before, command, signer))
+	p, err := c.conn.Approve(c.Before, command, signer)
+	if err != nil {
+		return err
+	}
+	return c.submit(ctx, p)
 }
 
 // soleOperator returns the operator's key if its signature alone is enough.
-func (c *Change) soleOperator(head *directory.Head) (auth.Signer, error) {
+func (c *Change) soleOperator(head *directory.Head) (files.Key, error) {
 	if head.Threshold > 1 {
 		return nil, advice.Refuse("run the command with --propose FILE, then `tagma proposal sign` and `tagma proposal submit`",
 			"this cluster needs the signatures of %d operators", head.Threshold)

@@ -60,7 +60,7 @@ func (c *Change) PutClient(part *files.Part, name string, x directory.Client) di
 // RevokeClient returns the command that revokes the client with a name or key. A restore
 // gives one name to several keys, so it first revokes all but the last of those.
 func (c *Change) RevokeClient(ctx context.Context, text string) (directory.Command, error) {
-	own := auth.NewSigner(c.key).Public()
+	own := c.key.Public()
 	for c.legacy == nil && c.conn.Genesis().Recovered != nil && !c.Proposes() {
 		named := slices.DeleteFunc(slices.Clone(c.Before.Policy.Clients), func(x directory.Client) bool { return x.Name != text })
 		if len(named) < 2 || text == "" {

@@ -21,7 +21,6 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
 )
 
 // NewNode gives n a new key, and arranges for its directory to be created. With the
@@ -52,7 +51,7 @@ func (c *Change) NewNode(dir string, id int, n directory.Identity) (directory.Id
 // clusterMachine asks the nodes which state machine they run. It returns the zero
 // ID if they do not say.
 func (c *Change) clusterMachine(ctx context.Context) (machineid.ID, error) {
-	identity, err := transport.NewIdentity(c.key)
+	identity, err := c.key.Identity()
 	if err != nil {
 		return machineid.ID{}, err
 	}

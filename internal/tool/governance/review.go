@@ -1,6 +1,7 @@
 package governance
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -32,8 +33,10 @@ type Review struct {
 
 // Reviewer says how a proposal is compared with its cluster.
 type Reviewer struct {
-	Client  client.Options // without its Dir; it needs a Timeout
+	Client  client.Options // it needs a Timeout; without a Dir, the reviewed directory connects
 	Offline bool           // do not ask the cluster
+	// Show, unless it is nil, gets the review before Sign asks an SSH agent.
+	Show func(Review) error
 }
 
 // Review compares a proposal with the cluster of the identity in dir: with its
@@ -92,7 +95,7 @@ func foundingOperators(p *directory.Proposal) []directory.Operator {
 // newestDirectory returns the best directory that it can get within the timeout, and
 // whether a quorum has confirmed that it is the current one.
 func (v Reviewer) newestDirectory(ctx context.Context, dir string, recorded *directory.Snapshot) (_ *directory.Snapshot, current bool) {
-	v.Client.Dir = dir
+	v.Client.Dir = cmp.Or(v.Client.Dir, dir)
 	conn, err := admin.Open(v.Client)
 	if err != nil {
 		return recorded, false
@@ -142,6 +145,10 @@ func (v Reviewer) Sign(ctx context.Context, p *directory.Proposal, keys admin.Ke
 	case time.Now().UnixMilli() > p.Expires:
 		return Review{}, advice.Refuse("propose it again", "the proposal has expired")
 	}
+	if signer.InAgent() { // which is asked for nothing but the signature
+		v.Client.Dir = clientOf(keys, g.ID())
+		v.Offline = v.Offline || v.Client.Dir == ""
+	}
 	r, err := v.Review(ctx, p, dir)
 	switch {
 	case err != nil:
@@ -154,8 +161,21 @@ func (v Reviewer) Sign(ctx context.Context, p *directory.Proposal, keys admin.Ke
 	if err := refuseRevoked(p, dir); err != nil {
 		return Review{}, err
 	}
+	if signer.InAgent() && v.Show != nil {
+		if err := v.Show(r); err != nil {
+			return Review{}, err
+		}
+	}
 	p.Sign(signer)
-	return r, nil
+	return r, signer.Err()
+}
+
+// clientOf returns the client directory among keys if it belongs to a cluster, and otherwise "".
+func clientOf(keys admin.Keys, cluster wire.Digest) string {
+	if dir, g, _, err := files.ReadClient(keys.Dir); err == nil && g.ID() == cluster && !keys.LacksClient() {
+		return dir
+	}
+	return ""
 }
 
 // reinstates reports whether p founds a cluster with a removed operator's key. refuseRevoked allows

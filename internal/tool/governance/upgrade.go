@@ -143,7 +143,10 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 	}
 	command := &directory.Upgrade{Upgrade: order}
 	if protocol.Has(report.Protocol, protocol.Directory) {
-		err = u.conn.Submit(ctx, u.conn.Approve(u.Before, command, signer))
+		var p *directory.Proposal
+		if p, err = u.conn.Approve(u.Before, command, signer); err == nil {
+			err = u.conn.Submit(ctx, p)
+		}
 	} else {
 		err = plane.StartUpgrade(ctx, target, signer)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/governance"
@@ -194,7 +195,8 @@ func (r *NewCluster) Target(ctx context.Context) (to node.NewCluster, err error)
 // watchIdentities watches the directories with keys, in which a signed proposal is installed.
 func watchIdentities(ctx context.Context, parent string) {
 	keys, _ := fs.Glob(os.DirFS(parent), "*/"+client.KeyFile) // the pattern is valid
-	for _, key := range append(keys, client.KeyFile) {
+	inAgents, _ := fs.Glob(os.DirFS(parent), "*/"+files.AgentKeyFile)
+	for _, key := range slices.Concat(keys, inAgents, []string{client.KeyFile}) {
 		dir := filepath.Join(parent, filepath.Dir(key))
 		outcome.Watch(ctx, dir, filepath.Join(dir, "seeds"), filepath.Join(dir, "groups"))
 	}

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -22,7 +21,7 @@ import (
 // rootLost says what a new cluster would lose, and names the command that builds it.
 func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, a health.Attendance) error {
 	root, home := s.Group(0), filepath.Clean(r.options.Keys.Dir)
-	if files.Exists(home, client.KeyFile) { // that of one identity
+	if files.HasKey(home) { // that of one identity
 		home = filepath.Dir(home)
 	}
 	var left []int

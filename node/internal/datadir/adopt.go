@@ -58,12 +58,12 @@ func Adopt(dir string, g *client.Genesis) error {
 }
 
 // WriteIdentity creates the directory of a client or an operator.
-func WriteIdentity(dir string, g *client.Genesis, key ed25519.PrivateKey) error {
+func WriteIdentity(dir string, g *client.Genesis, key files.Key) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
 	return errors.Join(files.WriteFile(filepath.Join(dir, files.GenesisFile), g.Encode(), 0o644),
-		files.WriteKey(filepath.Join(dir, files.KeyFile), key), storage.SyncDir(storage.Disk(), dir))
+		key.Write(dir), storage.SyncDir(storage.Disk(), dir))
 }
 
 // ErrInvalidGenesis is wrapped by the errors of InvalidGenesis.

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -56,15 +55,15 @@ func (w *clusterWriter) install(parent string, g *client.Genesis) error {
 
 // complete reports whether a directory is one of the new cluster's.
 func (x *installation) complete(dir string) (bool, error) {
-	if _, err := os.Stat(filepath.Join(dir, files.KeyFile)); err != nil {
+	if !files.HasKey(dir) {
 		return false, nil
 	}
-	key, err := files.ReadKey(filepath.Join(dir, files.KeyFile))
+	key, err := files.OpenKey(dir)
 	if err != nil {
 		return false, err
 	}
 	_, unused := os.Stat(filepath.Join(dir, files.GenesisFile))
-	switch part, id := files.Listed(x.genesis, auth.NewSigner(key).Public().String()); {
+	switch part, id := files.Listed(x.genesis, key.Public().String()); {
 	case id >= 0:
 		return true, x.completeNode(dir, id)
 	case part.Role != directory.Unknown && unused != nil:

@@ -152,13 +152,13 @@ func (w *clusterWriter) create() (err error) {
 func (w *clusterWriter) createAlone() error {
 	s, to := w.state, w.to
 	const next = "name the old cluster's operator directory (--operator)"
-	key, err := files.ReadKey(filepath.Join(to.Operator, files.KeyFile))
+	signer, err := files.OpenKey(to.Operator)
 	if errors.Is(err, fs.ErrNotExist) {
 		return advice.Refuse(next, "there is no operator key in %s", to.Operator)
 	} else if err != nil {
 		return err
 	}
-	signer, all := auth.NewSigner(key), s.Directory.Head.Operators
+	all := s.Directory.Head.Operators
 	at := slices.IndexFunc(all, func(o directory.Operator) bool { return o.Key == signer.Public() })
 	if at < 0 {
 		return advice.Refuse(next, "the key in %s is not an operator key of this cluster", to.Operator)
@@ -178,11 +178,14 @@ func (w *clusterWriter) createAlone() error {
 			return err
 		}
 		g.Sign(signer)
+		if err := signer.Err(); err != nil {
+			return err
+		}
 		if _, err := g.Config(); err != nil {
 			return datadir.InvalidGenesis(err)
 		}
 		operator := filepath.Join(work, "operator")
-		return cmp.Or(w.install(work, g), datadir.WriteIdentity(operator, g, key), files.WritePredecessors(operator, w.lineage(g)), s.records.Write(operator))
+		return cmp.Or(w.install(work, g), datadir.WriteIdentity(operator, g, signer), files.WritePredecessors(operator, w.lineage(g)), s.records.Write(operator))
 	})
 }
 

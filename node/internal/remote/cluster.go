@@ -3,13 +3,11 @@ package remote
 import (
 	"cmp"
 	"context"
-	"crypto/ed25519"
 	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/placement"
@@ -19,7 +17,6 @@ import (
 // Cluster is a connection to a running cluster, with the key that it uses.
 type Cluster struct {
 	Conn      *admin.Conn
-	Key       ed25519.PrivateKey
 	Identity  *transport.Identity
 	Timeout   time.Duration // of each step
 	addresses map[int]string
@@ -32,14 +29,7 @@ func Dial(o client.Options) (c *Cluster, err error) {
 	if c.Conn, err = admin.Open(o); err != nil {
 		return nil, err
 	}
-	if o.Key == nil {
-		_, _, o.Key, err = files.ReadClient(o.Dir)
-	}
-	if err == nil {
-		c.Key = o.Key
-		c.Identity, err = transport.NewIdentity(o.Key)
-	}
-	if err != nil {
+	if c.Identity, err = c.Conn.Key().Identity(); err != nil {
 		c.Conn.Close()
 		return nil, err
 	}

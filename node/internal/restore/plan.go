@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/merkle"
@@ -27,6 +28,7 @@ type restorePlan struct {
 	spool     *os.File           // has the pages
 	bytes     int64              // of all pages
 	kind      machineid.Kind     // of the machine that gets the rows
+	forAgent  bool               // an SSH agent signs the requests, whose size it limits
 
 	// access returns what a keyspace gets in place of its saved rows. With nil it gets those.
 	access func(name string, saved machine.Rows) rowSource
@@ -52,6 +54,15 @@ func (k *plannedKeyspace) link(page uint64) wire.Digest {
 		return wire.Digest{}
 	}
 	return k.pages[page].link
+}
+
+// pageBytes returns the size after which a page ends. Its last row can add as much again, and a key.
+func (p *restorePlan) pageBytes() int {
+	const requestBytes = 8 << 10 // besides the page
+	if p.forAgent {
+		return (sshagent.MaxMessageBytes - control.MaxRestoreKey - requestBytes) / 2
+	}
+	return control.RestorePageBytes
 }
 
 // list returns what the operators approve the root of.
@@ -129,11 +140,11 @@ type pageWriter struct {
 func (w *pageWriter) add(key, value []byte) {
 	const rowBytes = 16 // besides its key and value
 	for more := true; more; {
-		part := value[:min(len(value), control.RestorePageBytes)]
+		part := value[:min(len(value), w.plan.pageBytes())]
 		value = value[len(part):]
 		more = len(value) > 0
 		w.page = append(w.page, control.RestoreRow{Key: slices.Clone(key), Value: slices.Clone(part), Continued: more})
-		if w.size += rowBytes + len(key) + len(part); w.size >= control.RestorePageBytes {
+		if w.size += rowBytes + len(key) + len(part); w.size >= w.plan.pageBytes() {
 			w.endPage()
 		}
 	}

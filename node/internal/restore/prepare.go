@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -65,7 +64,7 @@ func (x *keyspaceRestore) prepare(ctx context.Context, u *upload, work string) (
 
 // makePlan replaces the plan, and asks for the states of its keyspaces.
 func (p *preparation) makePlan(ctx context.Context, access func(string, machine.Rows) rowSource) error {
-	p.plan = restorePlan{spool: p.plan.spool, kind: p.kind, access: access}
+	p.plan = restorePlan{spool: p.plan.spool, kind: p.kind, access: access, forAgent: p.cluster.Conn.Key().InAgent()}
 	add, c := p.plan.addKeyspace, p.command
 	if c.Table {
 		add = p.plan.addTable
@@ -191,7 +190,7 @@ func (p *preparation) dialReader(s *directory.Snapshot) (*remote.Cluster, error)
 	}
 	if p.Reader != "" {
 		_, g, key, err := files.ReadClient(p.Reader)
-		if err == nil && g.ID() == p.cluster.Conn.Genesis().ID() && s.Policy.MayBackUp(auth.NewSigner(key).Public()) {
+		if err == nil && g.ID() == p.cluster.Conn.Genesis().ID() && s.Policy.MayBackUp(key.Public()) {
 			o := p.options
 			o.Dir, o.Genesis, o.Key = p.Reader, nil, nil
 			return remote.Dial(o)

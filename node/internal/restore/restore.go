@@ -13,7 +13,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/catalog"
@@ -276,7 +275,7 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot, ha
 			return id, err
 		}
 		if !x.isProposed(p.Command) {
-			return id, advice.Refuse("give the same backup and names as with --propose; in a series, name the backup itself; with --keep-access, propose again if users or logins have changed", "%s was written for another restore", x.Proposals[0])
+			return id, advice.Refuse("give the same backup and names as with --propose; in a series, name the backup itself; with --keep-access, propose again if users or logins have changed; use a key in an SSH agent for both commands or for neither", "%s was written for another restore", x.Proposals[0])
 		}
 	case s.Head.Threshold > 1:
 		return id, advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE", "a restore needs the signatures of %d operators", s.Head.Threshold)
@@ -288,7 +287,9 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot, ha
 		return id, advice.Usage("add --yes, which also replaces anything written meanwhile, and repeat the later changes of users afterwards",
 			"%q is empty, and backup %s of %s brings back %s, even if revoked since", x.command.Target, x.result.Backup, x.command.Taken, x.result.Rights)
 	default:
-		p = conn.Approve(s, x.proposed(), auth.NewSigner(x.cluster.Key))
+		if p, err = conn.Approve(s, x.proposed(), conn.Key()); err != nil {
+			return id, err
+		}
 	}
 	if err := conn.Check(s, p); err != nil {
 		return id, err

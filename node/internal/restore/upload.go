@@ -84,7 +84,11 @@ func (u *upload) step(ctx context.Context, k *plannedKeyspace, op control.Restor
 }
 
 func (u *upload) each(ctx context.Context, list []*plannedKeyspace, do func(context.Context, *plannedKeyspace) error) error {
-	return remote.InParallel(ctx, len(list), func(ctx context.Context, i int) error { return do(ctx, list[i]) })
+	one := func(ctx context.Context, i int) error { return do(ctx, list[i]) }
+	if u.plan.forAgent { // concurrent pages would share a request
+		return remote.Limited(ctx, 1, len(list), one)
+	}
+	return remote.InParallel(ctx, len(list), one)
 }
 
 // query reads the state of every keyspace.

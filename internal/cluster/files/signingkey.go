@@ -1,0 +1,113 @@
+package files
+
+import (
+	"crypto"
+	"crypto/ed25519"
+	"path/filepath"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
+	"github.com/tagma-db/tagma/transport"
+)
+
+// AgentKeyFile takes the place of KeyFile for an operator whose private key is in an SSH agent.
+const AgentKeyFile = "ssh-key.pub"
+
+// Key is the key of a directory, in a file or in an SSH agent.
+type Key interface {
+	// Signer returns invalid signatures once the agent has failed. Check Err before you keep one.
+	auth.Signer
+	Err() error
+	// InAgent reports whether each signature may need a touch or a PIN.
+	InAgent() bool
+	// Identity returns the key for links, or why the agent does not offer it.
+	Identity() (*transport.Identity, error)
+	// Write stores the key, or the reference to it, in a directory that has none.
+	Write(dir string) error
+}
+
+// HasKey reports whether a directory has a key of either kind.
+func HasKey(dir string) bool { return Exists(dir, KeyFile) || Exists(dir, AgentKeyFile) }
+
+// UsesAgent reports whether the key of a directory is in an SSH agent.
+func UsesAgent(dir string) bool { return Exists(dir, AgentKeyFile) && !Exists(dir, KeyFile) }
+
+func keyFileOf(dir string) string {
+	if UsesAgent(dir) {
+		return AgentKeyFile
+	}
+	return KeyFile
+}
+
+// OpenKey reads the key of a directory. It does not contact the agent.
+func OpenKey(dir string) (Key, error) {
+	if UsesAgent(dir) {
+		return ReadAgentKey(filepath.Join(dir, AgentKeyFile))
+	}
+	private, err := ReadKey(filepath.Join(dir, KeyFile))
+	if err != nil {
+		return nil, err
+	}
+	return PrivateKey(private), nil
+}
+
+// PrivateKey returns the Key for one in memory.
+func PrivateKey(private ed25519.PrivateKey) Key { return privateKey{auth.NewSigner(private), private} }
+
+type privateKey struct {
+	auth.Signer
+	private ed25519.PrivateKey
+}
+
+func (privateKey) Err() error    { return nil }
+func (privateKey) InAgent() bool { return false }
+
+func (k privateKey) Identity() (*transport.Identity, error) { return transport.NewIdentity(k.private) }
+
+func (k privateKey) Write(dir string) error { return WriteKey(filepath.Join(dir, KeyFile), k.private) }
+
+// ReadAgentKey reads an OpenSSH public key, whose private key is in the agent.
+func ReadAgentKey(path string) (Key, error) {
+	text, err := ReadBounded(path, sshagent.MaxPublicKeyBytes)
+	if err != nil {
+		return nil, err
+	}
+	if text, err = input.DecodeText(text); err != nil {
+		return nil, advice.Refuse("name an OpenSSH public key", "%s: %w", path, err)
+	}
+	public, err := sshagent.ParsePublicKey(path, text)
+	if err != nil {
+		return nil, err
+	}
+	return agentKey{public, sshagent.NewKey(public)}, nil
+}
+
+type agentKey struct {
+	public auth.PublicKey
+	agent  *sshagent.Key
+}
+
+func (k agentKey) Public() auth.PublicKey { return k.public }
+func (k agentKey) Err() error             { return k.agent.Err() }
+func (agentKey) InAgent() bool            { return true }
+
+func (k agentKey) Sign(statement []byte) []byte {
+	signature, err := k.agent.Sign(nil, statement, crypto.Hash(0))
+	if err != nil {
+		return make([]byte, auth.SignatureSize)
+	}
+	return signature
+}
+
+func (k agentKey) Identity() (*transport.Identity, error) {
+	if err := k.agent.Check(); err != nil {
+		return nil, err
+	}
+	return transport.NewSignerIdentity(k.agent)
+}
+
+func (k agentKey) Write(dir string) error {
+	return WriteFile(filepath.Join(dir, AgentKeyFile), sshagent.EncodePublicKey(k.public), 0o644)
+}
