@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -20,6 +21,7 @@ time, links, CPU, versions, key age, backup age, restores, shared quotas, uncomp
 placement and transaction locks. It prints a command for each finding, and changes nothing. It works
 without a quorum. With an operator's key, which cannot read data, it skips the history check.
 
+Its security notes follow the production checklist in docs/operating/deploy.md.
 Exit code 4 means that it found a problem. Notes do not affect the exit code.`,
 		Example: `  tagma doctor
   tagma doctor --max-key-age 720h --max-sync-time 10ms
@@ -57,6 +59,9 @@ Exit code 4 means that it found a problem. Notes do not affect the exit code.`,
 
 func (a *app) collectFacts(ctx context.Context, v clusterView) (_ doctor.Facts, err error) {
 	src := doctor.Source{Conn: v.conn, Directory: v.Snapshot, User: a.user, Keyspace: a.keyspace, Timeout: a.timeout}
+	if key, err := a.keys("").OperatorSigner(v.Head); err == nil && !key.InAgent() {
+		src.OperatorKeyFile = filepath.Join(a.keys("").OperatorDir(), client.KeyFile)
+	}
 	if a.keys("").LacksClient() {
 		a.reportDataFlags()
 	} else {

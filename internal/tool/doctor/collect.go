@@ -38,6 +38,8 @@ type Facts struct {
 
 	Quotas []Quota `json:"quotas,omitempty"`
 
+	Security Security `json:"security"`
+
 	Locks []GroupLocks `json:"locks"` // nil before protocol 3
 
 	Traffic map[int]health.Traffic `json:"traffic"` // by the node that reports it
@@ -63,6 +65,8 @@ type Source struct {
 	User      string
 	Keyspace  string        // checked besides the largest, which protocol 1 cannot list
 	Timeout   time.Duration // of each query
+
+	OperatorKeyFile string // the private key of an operator, if the examined directory has one
 }
 
 // Collect queries the cluster. It works without a quorum, and leaves out what it cannot get.
@@ -85,6 +89,7 @@ func Collect(ctx context.Context, src Source) Facts {
 	f.AgreedTimes, f.NoClientKey = health.AgreedTimes(ctx, src.Conn, s, f.Vitals, min(src.Timeout, client.DefaultTimeout)), src.Client == nil
 	f.TimesRead = time.Now()
 	f.Locks = askLocks(ctx, src, f.Vitals, min(src.Timeout, client.DefaultTimeout))
+	f.Security = securityOf(src, health.AskAudits(ctx, src.Conn, s, f.Vitals, min(src.Timeout, client.DefaultTimeout)))
 	f.Traffic = health.MeasureLinks(ctx, src.Conn, countingNodes(s, f), min(src.Timeout, client.DefaultTimeout))
 	f.Status.Restores, f.AllRestores = health.UnfinishedRestores(ctx, src.Conn, s, f.Status.Groups, src.Timeout)
 	listing.Wait()

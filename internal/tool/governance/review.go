@@ -139,7 +139,7 @@ func (v Reviewer) Sign(ctx context.Context, p *directory.Proposal, keys admin.Ke
 	founds := entryOf(p.Command).founds // its backup may be older than the last restore
 	switch use := admin.KeyUse(dir, known, signer.Public()); {
 	case g.ID() != p.Cluster && (!founds || !slices.Contains(files.ReadLineage(g, dir).Clusters(), p.Cluster)):
-		return Review{}, advice.Refuse("sign with an operator of that cluster", "the proposal is for cluster %s, and %s belongs to cluster %s", p.Cluster, dir, g.ID())
+		return Review{}, advice.Refuse("sign with an operator of that cluster; after a recovery, first run `tagma status` with this directory", "the proposal is for cluster %s, and %s belongs to cluster %s", p.Cluster, dir, g.ID())
 	case use.Role != directory.OperatorKey || use.Retired && !reinstates(p, signer.Public()):
 		return Review{}, advice.Refuse("name the operator directory with --operator", "the key in %s is not an operator key of this cluster", dir)
 	case time.Now().UnixMilli() > p.Expires:

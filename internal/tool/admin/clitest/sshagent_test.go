@@ -143,8 +143,8 @@ func TestAgentOperatorsFoundGrowUpgradeAndRecover(t *testing.T) {
 	ash.asks(0, 0, "", recovery+"--proposal rebuild")
 	c.startSuccessor("d", 4)
 	birch.eventually(0, "protocol version 4 is in force", "upgrade")
-	birch.eventually(0, `"login-ttl":"8h"`, "config ls -w json")
-	birch.expect(0, "complete", approved(birch, cedar, "client revoke app"))
+	cedar.eventually(0, `"login-ttl":"8h"`, "config ls -w json") // which also leads its directory to the new cluster
+	birch.expect(0, "complete", approved(birch, cedar, "operator remove ash"))
 	for _, name := range []string{"ash", "birch", "cedar", "d/operator"} {
 		if c.read(name+"/key.pem") != "" {
 			t.Errorf("%s has a private key", name)
@@ -196,7 +196,7 @@ func TestAgentOperatorActsAlone(t *testing.T) {
 		c.cli.Stdin(large).Output("put", fmt.Sprint("k", i), "--table", "big", "--dir", "app")
 	}
 	for _, line := range []string{"config set view-timeout 2s", "status", "events", "keyspace ls", "evidence ls", "receipt anchor anchor", "debug zip debug.zip",
-		"doctor --max-sync-time=1m --max-link-wait=1m --min-free-percent=0", "recover", "backup saved", "restore saved --table big --as copy"} {
+		"recover", "backup saved", "restore saved --table big --as copy"} {
 		before := len(c.read("prompts"))
 		o.expect(0, "", line)
 		t.Logf("%s asks for %d signatures", line, len(c.read("prompts"))-before)
@@ -205,6 +205,8 @@ func TestAgentOperatorActsAlone(t *testing.T) {
 		t.Error("the restored table lacks a value")
 	}
 	o.asks(1, 0, "complete", "client revoke gone --dir app --operator ash")
+
+	o.expect(4, "logins never expire", "doctor") // one node tolerates no fault
 
 	c.Stop(0)
 	c.expect(1, "SSH_AUTH_SOCK is not set", "restore saved --dir d --operator ash")

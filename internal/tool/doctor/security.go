@@ -1,0 +1,77 @@
+package doctor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+)
+
+// Security is what can be seen of the checklist in docs/operating/deploy.md.
+type Security struct {
+	Operators       int      `json:"operators"`
+	Threshold       int      `json:"threshold"`
+	OperatorKeyFile string   `json:"operator_key_file,omitempty"` // on this host
+	Unconfined      []string `json:"unconfined,omitempty"`        // clients that may write to every keyspace
+	EndlessLogins   bool     `json:"endless_logins"`              // although the protocol has login-ttl
+
+	Audits map[int]control.Audit `json:"audits,omitempty"` // by the nodes that have answered
+}
+
+func securityOf(src Source, audits map[int]control.Audit) Security {
+	s := src.Directory
+	x := Security{Operators: len(s.Head.Operators), Threshold: s.Head.Threshold, OperatorKeyFile: src.OperatorKeyFile, Audits: audits,
+		EndlessLogins: protocol.Has(s.Protocol(), protocol.LoginExpiry) && s.Policy.Logins.TTLMillis == 0}
+	for _, c := range s.Policy.Clients {
+		if len(c.Keyspaces) == 0 && c.Has(directory.Write) {
+			x.Unconfined = append(x.Unconfined, c.Name)
+		}
+	}
+	return x
+}
+
+// security has only notes, because each item may be a choice.
+func (e *examination) security() string {
+	x := e.Security
+	if e.Demo {
+		return "the production checklist does not apply to a demo cluster"
+	}
+	if x.Threshold == 1 && x.Operators > 0 {
+		e.found(Note, e.command("operator add PART --threshold K"), "a single operator key can change everything")
+	}
+	if x.Threshold == x.Operators && x.Operators > 0 {
+		e.found(Note, e.command("operator add PART"), "if one operator key is lost, the cluster can never be changed or recovered")
+	}
+	if x.OperatorKeyFile != "" {
+		e.found(Note, "tagma keygen operator DIR --ssh-key FILE.pub  # then add that operator, and remove this one", "the operator key %q is an unencrypted file", x.OperatorKeyFile)
+	}
+	if len(x.Unconfined) > 0 {
+		e.found(Note, e.command("client add --out DIR --keyspaces PATTERNS"), "%d of the client keys may write to every keyspace, such as %q", len(x.Unconfined), x.Unconfined[0])
+	}
+	if x.EndlessLogins {
+		e.found(Note, e.command("config set login-ttl DURATION")+"  # ends the present logins", "users' logins never expire")
+	}
+	e.auditLogs()
+	return fmt.Sprintf("open items of the production checklist: %d; encryption of disks and backups is not checked", len(e.findings))
+}
+
+func (e *examination) auditLogs() {
+	var without []int
+	for _, id := range slices.Sorted(maps.Keys(e.Security.Audits)) {
+		const fix = "df -h AUDIT_LOG  # on that host; the node's log names the error"
+		switch a := e.Security.Audits[id]; {
+		case !a.Enabled:
+			without = append(without, id)
+		case a.Blocked:
+			e.found(Note, fix, "node %d cannot write its audit log", id)
+		case a.Dropped > 0:
+			e.found(Note, fix, "node %d has dropped %d lines of its audit log since it started", id, a.Dropped)
+		}
+	}
+	if len(without) > 0 {
+		e.found(Note, "tagma start NODE_DIR --audit-log FILE  # restart one node at a time", "%d of the nodes keep no audit log, such as node %d", len(without), without[0])
+	}
+}

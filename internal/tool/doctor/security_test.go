@@ -1,0 +1,28 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/control"
+)
+
+func TestChecklistGivesOnlyNotes(t *testing.T) {
+	for want, neglect := range map[string]func(*Security){
+		"a single operator key": func(x *Security) { x.Threshold = 1 },
+		"key is lost":           func(x *Security) { x.Threshold = 3 },
+		"unencrypted file":      func(x *Security) { x.OperatorKeyFile = "key.pem" },
+		"every keyspace":        func(x *Security) { x.Unconfined = []string{"app"} },
+		"never expire":          func(x *Security) { x.EndlessLogins = true },
+		"no audit log":          func(x *Security) { x.Audits[1] = control.Audit{} },
+		"cannot write":          func(x *Security) { x.Audits[1] = control.Audit{Enabled: true, Blocked: true} },
+		"dropped 7 lines":       func(x *Security) { x.Audits[1] = control.Audit{Enabled: true, Dropped: 7} },
+	} {
+		f := healthyFacts()
+		f.Demo, f.Security = false, Security{Operators: 3, Threshold: 2, Audits: map[int]control.Audit{0: {Enabled: true}}}
+		neglect(&f.Security)
+		if c := result(f, "security"); c.Result != Note || len(c.Findings) != 1 || !strings.Contains(c.Findings[0].Text, want) {
+			t.Errorf("want one note with %q: %+v", want, c)
+		}
+	}
+}
