@@ -75,7 +75,7 @@ check-console: ## the web console of a demo, in a headless browser (needs chromi
 
 LONG := test-full fuzz mutants upgrade campaign-sim crashes crashpoints corruption divisions \
 	cluster-sim cluster-interruptions cluster-large scale clients heavy-etcd smoke \
-	live mix bank bank-restore bank-fairness scale-out scale-grow scale-nodes recovery-matrix table-splits table-lifecycle backup-transactions \
+	live mix bank bank-restore bank-fairness scale-out scale-grow scale-nodes recovery-matrix table-splits table-lifecycle backup-transactions backup-offsite \
 	load-formats show-records show-faults show-steady show-table show-sync show-full \
 	check-hosts hosts-overload hosts-copies hosts-soak
 long: ## the long tier: .ci/run, every seed, mutants and campaigns (hours; needs root and strace; LONG: only those targets)

@@ -13,7 +13,18 @@ import (
 //
 //	AllowPartialTransactions bool                  // hold no transaction back; the backup may have half of one
 //	Progress                 func(BackupProgress)  // may be nil
+//	EncryptTo                []string              // age's public keys; with none, the backup is not encrypted
+//	CacheDir                 string                // for a series that is encrypted or in a bucket; empty: tagma in os.UserCacheDir
 type BackupOptions = backups.Options
+
+// ErrBackupInaccessible is within an error that says nothing about a backup's integrity: its
+// bucket cannot be used, or it is encrypted and no identity matches.
+var ErrBackupInaccessible = stored.ErrInaccessible
+
+// IsBackupURL reports whether a backup's location is a URL. Except for [Backup], whatever takes the
+// directory of a backup or a series also takes s3://BUCKET/PREFIX, if the program imports package node/s3.
+// The working copies of such a backup, and of an encrypted one, are kept in [os.TempDir].
+func IsBackupURL(location string) bool { return stored.IsURL(location) }
 
 // Increment is the result of [BackupIncremental]. The fields are:
 //
@@ -21,6 +32,9 @@ type BackupOptions = backups.Options
 //	Name    string   // of the backup's directory in the series
 //	Written int64    // bytes of new files, without the index
 //	Damage  []error  // in the previous backup, whose affected groups were copied in full
+//
+//	Path     string // of the backup, as Restore takes it
+//	Uncached error  // why the cache has made this backup a full copy, or may make the next one
 type Increment = backups.Increment
 
 // BackupIncremental is [BackupCluster] for a series of backups that share unchanged data, as
@@ -46,6 +60,7 @@ func IsBackupSeries(dir string) bool { return backups.IsSeries(dir) }
 //
 //	PartialTransactions bool // it was taken with AllowPartialTransactions
 //	UnfinishedRestore   bool // it lacks a keyspace or table that was being restored
+//	Encrypted           bool
 type ListedBackup = backups.Listed
 
 // ListBackups describes the backups of a series, oldest first. It looks at the size of every

@@ -23,6 +23,7 @@ import (
 //	Nodes     []client.GenesisNode  // address and zone of each new node; nil keeps the old ones
 //	Revisions Revisions             // how far they jump; the same with Propose and with Proposals
 //	Anchor    *client.TrustAnchor   // unless nil, Restore refuses a backup that was not taken after it
+//	Identities []string             // files with the age keys for an encrypted backup
 //	AcceptEmpty bool                // let Recover give up the keyspaces of which no survivor has a copy
 //	AcceptOperators bool            // without a proposal, let a removed operator or a lower threshold return
 //	Faulty    []int                 // old nodes that may still run during Recover, at most f of any group
@@ -45,6 +46,7 @@ type NewCluster = recovery.NewCluster
 //	Destroyed   []int      // nodes whose keys in the group are gone for good
 //	Backup      string     // optional backup that supplies what the survivors lack
 //	Anchor      *client.TrustAnchor // unless nil, the backup must have been taken after it
+//	Identities  []string   // files with the age keys for an encrypted backup
 //	Nodes       []int      // the new members; nil chooses the survivors, and spreads the others over organisations and zones
 //	Seeds       []string   // directories that get the state, besides those of survivors that are new members
 //	AcceptLoss  bool       // allow a state that may lack acknowledged writes
@@ -86,6 +88,7 @@ type Revisions = recovery.Revisions
 //	AccessNotes []string // sentences about the keys that a new cluster leaves out, and those that may return
 //
 //	Unrecorded error // why the cluster has no record of an online backup, which is complete all the same
+//	Encrypted  bool  // the backup is
 //
 //	PartialTransactions bool // an online backup or a lossy recovery may hold a transaction in only some of its keyspaces
 //
@@ -148,7 +151,14 @@ func BackupCluster(ctx context.Context, o client.Options, to string, progress fu
 // without a name if there is nothing to replay, or if signed state roots confirm
 // every replayed slot.
 func WriteBackup(m machine.Machine, dir, to string) (*Salvaged, error) {
-	return backups.Write(recovery.StoppedNode(m, dir), to)
+	s, _, err := backups.Write(context.Background(), recovery.StoppedNode(m, dir), to, nil)
+	return s, err
+}
+
+// WriteBackupWith is [WriteBackup] with options, of which only EncryptTo applies.
+func WriteBackupWith(ctx context.Context, m machine.Machine, dir, to string, b BackupOptions) (*Salvaged, error) {
+	s, _, err := backups.Write(ctx, recovery.StoppedNode(m, dir), to, b.EncryptTo)
+	return s, err
 }
 
 // Restore verifies every row of a backup and builds a new cluster from it, as
@@ -156,7 +166,7 @@ func WriteBackup(m machine.Machine, dir, to string) (*Salvaged, error) {
 // m. Restoring executes nothing, so a nil m accepts a backup of any machine; the
 // new nodes still refuse to start with the wrong one.
 func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
-	return recovery.WriteCluster(backups.OpenAfter(to.Anchor, m, backup), backup, to)
+	return recovery.WriteCluster(backups.OpenAfter(to.Anchor, m, backup, to.Identities...), backups.WorkNear(backup), to)
 }
 
 // Recover builds a new cluster from the directories of the surviving nodes after

@@ -9,11 +9,12 @@ import (
 
 // KeyspaceRestore describes what [RestoreKeyspace] takes from a backup. The fields are:
 //
-//	Backup    string                   // its directory
+//	Backup    string                   // its directory or URL
 //	Keyspace  string
 //	Table     string                   // if not empty, this table of Keyspace is restored instead
 //	As        string                   // the new name of the keyspace or the table; empty keeps it
 //	Anchor    *client.TrustAnchor      // unless nil, the backup must have been taken after it
+//	Identities []string                // files with the age keys for an encrypted backup
 //	Reader    string                   // a client's directory; with the backup right, it reads the target for an operator that may not
 //	Replace   bool                     // allow a target that has data, or a backup of another cluster
 //	KeepAccess bool                    // keep the target's present users, roles and logins

@@ -101,6 +101,13 @@ table-splits: ## a shard splits twice on four nodes in one process, under writer
 backup-transactions: ## full and incremental backups of five groups under transfers, and the restore of one that has a lock
 	$(GO) test -count=1 -v -tags scaleout -run TestBackupsHoldWholeTransactions ./node/internal/restore
 
+SEAWEEDFS_TEST = weed=$$(scripts/seaweedfs.sh) && $(GO) test -count=1 -v -timeout 1h -tags seaweedfs ./cmd/tagma/recoverytest -weed "$$weed"
+backup-offsite: bin/fields.jsonl ## encrypted backups of 200,000 real records in SeaweedFS, with kills, failing requests and damage (needs micromamba or weed)
+	$(SEAWEEDFS_TEST) -run TestRealRecordsThroughSeaweedFS -records $(abspath bin/fields.jsonl)
+
+bench-backup: ## time and memory of encrypted backups to SeaweedFS and plain local ones (needs the same, and 20 GB of disk; ARGS: -megabytes 2000 -rounds 1)
+	$(SEAWEEDFS_TEST) -run TestOffsiteCosts $(ARGS)
+
 show-table: ## a million records through a table on eight nodes, with moves and a liar (TABLE_RECORDS)
 	TABLE_RECORDS=$(or $(TABLE_RECORDS),1000000) $(GO) test -count=1 -v -run TestTableSurvives ./cmd/tagma
 

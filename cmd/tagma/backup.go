@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -22,6 +23,7 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/recovercmd"
 	"github.com/tagma-db/tagma/node"
+	_ "github.com/tagma-db/tagma/node/s3" // backups in object storage
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -39,46 +41,63 @@ That needs a key with the backup right, or an operator's while the threshold is 
 The backup has every write that was acknowledged before it began. It has each transaction
 across keyspaces in full or not at all, so new ones wait until every group has a checkpoint.
 
-With --incremental, BACKUP-DIR holds a series of backups that share unchanged data. Its
-files never change, so any tool can copy them to object storage. Commands that take a
-backup take BACKUP-DIR for the newest, or BACKUP-DIR/NAME.
+With --incremental, BACKUP-DIR holds a series of backups that share unchanged data.
+Commands that take a backup take BACKUP-DIR for the newest, or BACKUP-DIR/NAME.
+
+In every command, BACKUP-DIR may be s3://BUCKET/PREFIX. The endpoint, region and credentials
+come from AWS's variables and files. Such a backup, or an encrypted one, needs space in TMPDIR.
 
 With two arguments it copies the newest stable checkpoint of a stopped node, in a cluster
 of one group. For a custom state machine, call node.WriteBackup from its program.`,
 		Example: `  tagma backup backup-monday --dir shop
   tagma backup backups --incremental --dir shop
+  tagma backup s3://backups/shop --incremental --encrypt-to age1... --dir shop
   tagma backup shop/node-2 backup-tuesday
   tagma verify backup-monday
   tagma restore backup-monday --dir shop2 --operator shop/operator   # a new cluster with that state`,
 		Args: args(1, 2, "a directory to create, optionally after that of a stopped node"),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			to := filepath.Clean(args[len(args)-1])
+		RunE: func(cmd *cobra.Command, args []string) error {
+			to := args[len(args)-1]
+			if !node.IsBackupURL(to) {
+				to = filepath.Clean(to)
+			}
 			if incremental {
 				return a.backupIncremental(cmd.Context(), options, to)
-			} else if node.IsBackupSeries(to) {
-				return usage("add --incremental, or name a new directory", "%s holds a series of backups", to)
-			} else if _, err := os.Lstat(to); err == nil && !files.IsEmptyVolume(to) {
-				return usage("name a new one", "%s exists", to)
 			}
-			outcome.Watch(cmd.Context(), to)
-			var s *node.Salvaged
-			if len(args) == 2 {
-				s, err = node.WriteBackup(nil, args[0], to)
-			} else {
-				s, err = a.backupCluster(cmd.Context(), options, to)
-			}
-			if err != nil {
-				return err
-			}
-			a.noteUnrecorded(s)
-			return a.tellBackup(to, s)
+			return a.backupOnce(cmd.Context(), options, args[:len(args)-1], to)
 		},
 	}
 	a.adminFlags(cmd, operatorTimeout)
 	cmd.Flags().BoolVar(&incremental, "incremental", false, "add the backup to the series in BACKUP-DIR, and write only what has changed")
 	cmd.Flags().BoolVar(&options.AllowPartialTransactions, "allow-partial-transactions", false, "hold no transaction across keyspaces back, although the backup may then have half of one")
+	cmd.Flags().StringArrayVar(&options.EncryptTo, "encrypt-to", nil, "encrypt the backup to this age public key, the `recipient`; may be repeated")
+	cmd.Flags().StringVar(&options.CacheDir, "cache-dir", "", "`directory` that remembers the last backup of an encrypted or S3 series (default: ~/.cache/tagma)")
 	cmd.AddCommand(a.backupListCmd(), a.backupPruneCmd())
 	return cmd
+}
+
+// backupOnce takes a backup that is not incremental, of a stopped node if one is named.
+func (a *app) backupOnce(ctx context.Context, b node.BackupOptions, stopped []string, to string) (err error) {
+	switch _, missing := os.Lstat(to); {
+	case node.IsBackupURL(to), len(b.EncryptTo) > 0: // an interrupted attempt may be there, which only the backup itself can tell
+	case node.IsBackupSeries(to):
+		return usage("add --incremental, or name a new directory", "%s holds a series of backups", to)
+	case missing == nil && !files.IsEmptyVolume(to):
+		return usage("name a new one", "%s exists", to)
+	}
+	outcome.Watch(ctx, to)
+	var s *node.Salvaged
+	if len(stopped) > 0 {
+		s, err = node.WriteBackupWith(ctx, nil, stopped[0], to, b)
+	} else {
+		s, err = a.backupCluster(ctx, b, to)
+	}
+	if err != nil {
+		return err
+	}
+	outcome.Changed(ctx, to)
+	a.noteUnrecorded(s)
+	return a.tellBackup(to, s)
 }
 
 func (a *app) backupCluster(ctx context.Context, b node.BackupOptions, to string) (_ *node.Salvaged, err error) {
@@ -143,12 +162,12 @@ type savedGroup struct {
 }
 
 // restoreBackup makes a new cluster that goes on from a backup.
-func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster, anchor *client.TrustAnchor) error {
+func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster, anchor *client.TrustAnchor, identities []string) error {
 	to, err := r.Target(ctx)
 	if err != nil {
 		return err
 	}
-	to.Anchor = anchor
+	to.Anchor, to.Identities = anchor, identities
 	s, err := node.Restore(nil, r.From[0], to)
 	if err != nil {
 		return founding.AsUsage(err)
@@ -166,7 +185,12 @@ func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster, ancho
 
 const backupAnchorUsage = "accept only a backup taken after this `file` from tagma receipt anchor"
 
+func backupIdentityFlag(cmd *cobra.Command, into *[]string) {
+	cmd.Flags().StringArrayVar(into, "identity", nil, "`file` with the age secret key of an encrypted backup; may be repeated")
+}
+
 func (a *app) verifyCmd() *cobra.Command {
+	var identities []string
 	cmd := &cobra.Command{
 		Use:   "verify BACKUP-DIR",
 		Short: "Verify a backup against its quorum certificate",
@@ -176,35 +200,64 @@ With --anchor, node keys that were retired before the anchor cannot forge it eit
 
 Given a series of incremental backups, it checks the files of all of them, names those that
 are missing or damaged, and verifies the newest. Name BACKUP-DIR/NAME to verify another.`,
-		Example: "  tagma verify backup-monday\n  tagma verify backups",
+		Example: "  tagma verify backup-monday\n  tagma verify s3://backups/shop --identity backup.key",
 		Args:    args(1, 1, "a backup directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			anchor, err := givenAnchor(cmd)
 			if err != nil {
 				return err
 			}
-			return a.verifyBackup(args[0], anchor)
+			return a.verifyBackup(args[0], node.NewCluster{DryRun: true, Anchor: anchor, Identities: identities})
 		},
 	}
 	cmd.Flags().String("anchor", "", backupAnchorUsage)
+	backupIdentityFlag(cmd, &identities)
 	return cmd
 }
 
-func (a *app) verifyBackup(dir string, anchor *client.TrustAnchor) (err error) {
-	if _, err := os.Stat(dir); err != nil {
+// proveDir verifies a backup, or a series and its newest backup, whose path it returns.
+func (a *app) proveDir(dir string, dry node.NewCluster) (_ string, s *node.Salvaged, err error) {
+	if node.IsBackupSeries(dir) {
+		newest, err := checkSeries(dir)
+		if err != nil {
+			return "", nil, err
+		} else if newest != "" {
+			a.notice("every file of the series matches its checksum; verifying the newest backup")
+		}
+		dir = filepath.Join(dir, newest)
+	}
+	s, err = node.Restore(nil, dir, dry)
+	return dir, s, err
+}
+
+// proveURL is proveDir in the opposite order, so that a wrong identity costs no download.
+func proveURL(url string, dry node.NewCluster) (string, *node.Salvaged, error) {
+	s, err := node.Restore(nil, url, dry)
+	if err != nil && !errors.Is(err, node.ErrBackupInaccessible) && node.IsBackupSeries(url) {
+		_, damage := checkSeries(url) // it names all the backups that are affected
+		err = cmp.Or(damage, err)
+	}
+	if err != nil {
+		return "", nil, err
+	}
+	if path.Base(url) != path.Base(s.Newest.Dir) {
+		_, err = checkSeries(url)
+	}
+	return s.Newest.Dir, s, err
+}
+
+func (a *app) verifyBackup(dir string, dry node.NewCluster) error {
+	prove := a.proveDir
+	if node.IsBackupURL(dir) {
+		prove = proveURL
+	} else if _, err := os.Stat(dir); err != nil {
 		return err
 	}
-	if node.IsBackupSeries(dir) {
-		dir, err = a.checkSeries(dir)
-	}
-	var s *node.Salvaged
-	if err == nil {
-		s, err = node.Restore(nil, dir, node.NewCluster{DryRun: true, Anchor: anchor})
-	}
-	if errors.Is(err, storage.ErrFull) {
+	dir, s, err := prove(dir, dry)
+	if errors.Is(err, storage.ErrFull) || errors.Is(err, node.ErrBackupInaccessible) {
 		return err
 	} else if errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) {
-		return advice.Wrap(err, "verify reads it and writes a copy next to it; check the permissions, or copy it to a writable disk", "cannot verify the backup: %v", err)
+		return advice.Wrap(err, "verify reads it and writes a copy next to it, or in TMPDIR if it is encrypted or in S3; check the permissions, or copy it to a writable disk", "cannot verify the backup: %v", err)
 	} else if err != nil {
 		if a.format == "json" {
 			err = writeJSON(a.out, map[string]any{"format": 1, "proven": false, "why": err.Error()})
@@ -212,6 +265,9 @@ func (a *app) verifyBackup(dir string, anchor *client.TrustAnchor) (err error) {
 			err = printLine(a.out, "NOT PROVEN: %v", err)
 		}
 		return cmp.Or(err, errBad)
+	}
+	if len(dry.Identities) > 0 && !s.Encrypted {
+		a.notice("warning: the backup is not encrypted, so --identity was not used")
 	}
 	return a.tellBackup(dir, s)
 }
@@ -230,11 +286,12 @@ type backupReport struct {
 	Partial bool         `json:"partial_transactions,omitempty"`
 
 	Restoring []string `json:"unfinished_restores,omitempty"`
+	Encrypted bool     `json:"encrypted,omitempty"`
 }
 
 func newBackupReport(s *node.Salvaged) *backupReport {
 	id := s.Genesis.ID()
-	r := &backupReport{Format: 1, Proven: true, Cluster: hex.EncodeToString(id[:]), Slot: uint64(s.State.Seq), Root: hex.EncodeToString(s.State.Root[:]), Time: s.State.Time, Partial: s.PartialTransactions, Restoring: s.Restoring}
+	r := &backupReport{Format: 1, Proven: true, Cluster: hex.EncodeToString(id[:]), Slot: uint64(s.State.Seq), Root: hex.EncodeToString(s.State.Root[:]), Time: s.State.Time, Partial: s.PartialTransactions, Restoring: s.Restoring, Encrypted: s.Encrypted}
 	for _, g := range s.Groups {
 		r.Groups = append(r.Groups, savedGroup{g.Group, files.NewGenesisBase(g.State)})
 	}

@@ -26,19 +26,22 @@ func (a *app) backupIncremental(ctx context.Context, b node.BackupOptions, dir s
 	if err != nil {
 		return err
 	}
+	outcome.Changed(ctx, dir)
+	if x.Uncached != nil {
+		a.notice("warning: %s", oneLine(x.Uncached.Error()))
+	}
 	for _, damage := range x.Damage {
 		a.notice("warning: an earlier backup is damaged, and the new one does not depend on it: %s", oneLine(damage.Error()))
 	}
 	a.noteUnrecorded(x.Salvaged)
 	a.notices(backupGaps(x.Salvaged))
-	path := filepath.Join(dir, x.Name)
 	report := newBackupReport(x.Salvaged)
-	report.Backup, report.Written = path, x.Written
-	return a.tell(report, "%s\nwrote %s", describeBackup(path, x.Salvaged), health.Bytes(x.Written))
+	report.Backup, report.Written = x.Path, x.Written
+	return a.tell(report, "%s\nwrote %s", describeBackup(x.Path, x.Salvaged), health.Bytes(x.Written))
 }
 
 func watchSeries(ctx context.Context, dir string) {
-	outcome.Watch(ctx, dir, filepath.Join(dir, "parts"))
+	outcome.Watch(ctx, dir, filepath.Join(dir, "parts"), filepath.Join(dir, "parts.age"))
 }
 
 // listedBackup is a backup in `backup ls -w json`.
@@ -53,6 +56,7 @@ type listedBackup struct {
 	Partial bool   `json:"partial_transactions,omitempty"`
 
 	UnfinishedRestore bool `json:"unfinished_restore,omitempty"`
+	Encrypted         bool `json:"encrypted,omitempty"`
 }
 
 func (a *app) backupListCmd() *cobra.Command {
@@ -81,10 +85,13 @@ func (a *app) listBackups(dir string) error {
 	text.line("NAME\tTIME\tGROUPS\tSIZE\tADDED\tFILES")
 	intact := true
 	for _, b := range backups {
-		x := listedBackup{b.Name, hex.EncodeToString(b.Cluster[:]), b.Time, b.Groups, b.Bytes, b.Written, "", b.PartialTransactions, b.UnfinishedRestore}
+		x := listedBackup{b.Name, hex.EncodeToString(b.Cluster[:]), b.Time, b.Groups, b.Bytes, b.Written, "", b.PartialTransactions, b.UnfinishedRestore, b.Encrypted}
 		when, state := "-", "present"
 		if b.Time != 0 {
 			when = time.UnixMilli(b.Time).UTC().Format(time.RFC3339)
+		}
+		if b.Encrypted {
+			state += ", encrypted"
 		}
 		if x.Partial {
 			state += ", but may have half transactions"
@@ -125,7 +132,7 @@ remains lacks a file, or if a file of the newest that remains is corrupt.`,
 				r.Delete = append(r.Delete, filepath.Base(name))
 			}
 			watchSeries(cmd.Context(), args[0])
-			return a.pruneBackups(args[0], r, dryRun)
+			return a.pruneBackups(cmd.Context(), args[0], r, dryRun)
 		},
 	}
 	f := cmd.Flags()
@@ -135,7 +142,7 @@ remains lacks a file, or if a file of the newest that remains is corrupt.`,
 	return cmd
 }
 
-func (a *app) pruneBackups(dir string, r node.Retention, dryRun bool) error {
+func (a *app) pruneBackups(ctx context.Context, dir string, r node.Retention, dryRun bool) error {
 	p, err := node.PruneBackups(dir, r, dryRun)
 	if err != nil {
 		return err
@@ -146,6 +153,8 @@ func (a *app) pruneBackups(dir string, r node.Retention, dryRun bool) error {
 	deleted, freed := "deleted", "freed"
 	if dryRun {
 		deleted, freed = "would delete", "would free"
+	} else if len(p.Deleted) > 0 || p.Freed > 0 {
+		outcome.Changed(ctx, dir)
 	}
 	var text strings.Builder
 	for _, name := range p.Deleted {
@@ -164,12 +173,12 @@ func (a *app) pruneBackups(dir string, r node.Retention, dryRun bool) error {
 	}{1, append([]string{}, p.Deleted...), p.Kept, p.Freed, dryRun, p.Spared}, "%s%s %s; backups left: %d", text.String(), freed, health.Bytes(p.Freed), p.Kept)
 }
 
-// checkSeries reads every file of a series. It returns the path of the newest backup, or an
+// checkSeries reads every file of a series. It returns the name of the newest backup, or an
 // error that names each damaged file once.
-func (a *app) checkSeries(dir string) (newest string, err error) {
+func checkSeries(dir string) (newest string, err error) {
 	backups, err := node.ListBackups(dir, true)
 	if err != nil || len(backups) == 0 {
-		return dir, err
+		return "", err
 	}
 	var names, causes []string
 	seen := map[string]bool{}
@@ -194,6 +203,5 @@ func (a *app) checkSeries(dir string) (newest string, err error) {
 		return "", fmt.Errorf("%s; this affects %d of %d backups: %s; copy the files back, or delete those backups with `tagma backup prune`",
 			strings.Join(causes, ", "), len(names), len(backups), strings.Join(names, " "))
 	}
-	a.notice("every file of the series matches its checksum; verifying the newest backup")
-	return filepath.Join(dir, backups[len(backups)-1].Name), nil
+	return backups[len(backups)-1].Name, nil
 }

@@ -5,6 +5,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/tagma-db/tagma/node"
 )
 
 // mistakenForList reports whether a flag must not be repeated with different values: the user
@@ -35,16 +37,17 @@ var flagRules = []flagRule{
 	{commands: "restore", flags: "via trust-age timeout", when: restoresCluster, reason: "on a backup that is restored offline, into a new cluster"},
 	{commands: "restore", flags: "as yes cancel keep-access", when: restoresCluster, reason: "on a backup that is restored whole, into a new cluster", instead: "add --keyspace or --table, or leave it out"},
 	{commands: "restore", flags: "node rehearsal accept-operators part bump-revision bump-to mark-compacted", when: restoresKeyspace, reason: "with --keyspace or --table, which restore into the running cluster", instead: "leave it out"},
-	{commands: "restore", flags: "table as yes cancel keep-access anchor", when: namesFile, reason: "on a snapshot file, which is restored into an empty keyspace", instead: "leave it out, or name a directory that `tagma backup` wrote"},
+	{commands: "restore", flags: "table as yes cancel keep-access anchor identity", when: namesFile, reason: "on a snapshot file, which is restored into an empty keyspace", instead: "leave it out, or name a directory that `tagma backup` wrote"},
 	{commands: "restore", flags: "node rehearsal accept-operators propose part proposal", when: namesFile, reason: "on a snapshot file, which is restored into the running cluster at once",
 		instead: "leave it out, or name a directory that `tagma backup` wrote"},
 	{commands: "restore", flags: "operator", when: namesFile, reason: "on a snapshot file, which is restored with the client key"},
 	{commands: "restore, recover quorum", flags: "dir", when: withFlag("part"), reason: "with --part, which creates no directory"},
 	{commands: "restore, recover quorum", flags: "operator", when: installsProposal, reason: "with --proposal, which has the signatures"},
 	{commands: "backup", flags: "incremental allow-partial-transactions", when: withArgs(2), reason: "on the backup of a stopped node", instead: "leave it out, or back up the running cluster"},
+	{commands: "backup", flags: "cache-dir", when: needsNoCache, reason: "unless an incremental backup is encrypted or goes to S3"},
 	{commands: "backup", flags: "dir timeout via trust-age", when: withArgs(2), reason: "on the backup of a stopped node"},
 	{commands: "recover quorum", flags: "dir node operator rehearsal accept-operators bump-revision bump-to mark-compacted", when: withoutFlag("yes", "propose", "part", "proposal"), reason: "in a dry run"},
-	{commands: "recover group", flags: "anchor", when: withoutFlag("backup"), reason: "without --backup"},
+	{commands: "recover group", flags: "anchor identity", when: withoutFlag("backup"), reason: "without --backup"},
 	{commands: "import etcd", flags: "etcd-user cacert cert cert-key", when: withFlag("snapshot"), reason: "with --snapshot"},
 	{commands: "import etcd", flags: "cert-key", when: withoutFlag("cert", "snapshot"), reason: "without --cert"},
 
@@ -93,7 +96,11 @@ func inTransaction(in invocation) bool { return !in.cmd.HasParent() }
 
 func namesDirectory(in invocation) bool {
 	info, err := os.Stat(in.args[0])
-	return err == nil && info.IsDir()
+	return err == nil && info.IsDir() || node.IsBackupURL(in.args[0])
+}
+
+func needsNoCache(in invocation) bool {
+	return !in.has("incremental") || !in.has("encrypt-to") && !node.IsBackupURL(in.args[0])
 }
 
 func namesFile(in invocation) bool {

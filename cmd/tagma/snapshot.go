@@ -52,7 +52,7 @@ empty keyspace. The file comes from tagma snapshot save or etcdctl snapshot save
 member/snap/db of a stopped etcd. It is checked before anything is written. If the
 restore is interrupted, run it again: it continues where it stopped.
 
-Given a directory written by tagma backup, create a new cluster in --dir from that state.
+Given the directory or s3:// URL of a backup, create a new cluster in --dir from that state.
 The new cluster has new node keys and refuses the old one's nodes. This needs the
 old cluster's operator directory.
 
@@ -77,9 +77,9 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 				part.Backup, part.Propose, part.Proposals = args[0], r.Propose, r.Proposals
 				return a.restoreKeyspace(cmd.Context(), in, part)
 			}
-			if info, err := os.Stat(args[0]); err == nil && info.IsDir() {
+			if info, err := os.Stat(args[0]); node.IsBackupURL(args[0]) || err == nil && info.IsDir() {
 				r.From, r.Dir = args, a.dir
-				return a.restoreBackup(cmd.Context(), &r, part.Anchor)
+				return a.restoreBackup(cmd.Context(), &r, part.Anchor, part.Identities)
 			} else if errors.Is(err, fs.ErrNotExist) {
 				return advice.Wrap(err, "name a snapshot file or the directory of a backup", "%s does not exist", args[0])
 			}
@@ -98,6 +98,7 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 	cmd.Flags().StringVar(&r.Operator, "operator", "operator", "`directory` with the operator's key, for a backup")
 	cmd.Flags().StringArrayVar(&r.Members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node, for a backup; repeat for each (default: the old addresses)")
 	cmd.Flags().String("anchor", "", backupAnchorUsage)
+	backupIdentityFlag(cmd, &part.Identities)
 	keyspaceRestoreFlags(cmd, &part)
 	r.ApprovalFlags(cmd)
 	return cmd

@@ -26,9 +26,19 @@ func Watch(ctx context.Context, paths ...string) {
 	}
 }
 
+// Changed records a change in a place that Watch cannot see, such as a bucket.
+func Changed(ctx context.Context, place string) {
+	if r := recordOf(ctx); r != nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.targets = append(r.targets, target{path: place, told: true})
+	}
+}
+
 // target is the state of a path.
 type target struct {
 	path    string
+	told    bool             // by Changed
 	file    fs.FileInfo      // nil unless it is a regular file
 	entries map[string]int64 // of a directory: the sizes by name, with 0 for a subdirectory
 }
@@ -71,7 +81,7 @@ func (r *Record) changes() (names []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, t := range r.targets {
-		if !slices.Contains(names, t.path) && t.changed() {
+		if !slices.Contains(names, t.path) && (t.told || t.changed()) {
 			names = append(names, t.path)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // layers are the rows of ARCHITECTURE.md's package map, the lowest first. An
 // import must point to a strictly lower row; rooms of one row are strangers.
 var layers = [][]string{
-	{"wire", "internal/state/trail", "internal/base/failpoint", "internal/base/flow", "internal/base/input", "quorum", "internal/base/fdlimit", "internal/base/spool", "internal/tool/netns", "internal/tool/launch"},
+	{"wire", "internal/state/trail", "internal/base/failpoint", "internal/base/flow", "internal/base/input", "quorum", "internal/base/fdlimit", "internal/base/spool", "internal/tool/netns", "internal/tool/launch", "internal/tool/locals3"},
 	{"machine", "internal/tool/proxy", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/base/memory", "internal/base/monitorhttp"},
 	{"internal/tool/inject", "auth", "merkle", "internal/state/split", "internal/state/twophase", "internal/state/keyscan", "internal/state/rowstore"},
 	{"internal/cluster/protocol"},

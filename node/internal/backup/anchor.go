@@ -14,9 +14,9 @@ import (
 // OpenAfter is Open for a backup that must have been taken after a trust anchor, unless that is nil.
 // Keys that were retired before the anchor cannot forge such a backup: group 0's signers descend
 // from the anchor's members, and its directory names the members of the other groups.
-func OpenAfter(anchor *client.TrustAnchor, m machine.Machine, dir string) workcopy.Source {
+func OpenAfter(anchor *client.TrustAnchor, m machine.Machine, dir string, identities ...string) workcopy.Source {
 	return func(work string) (*workcopy.State, error) {
-		s, err := Open(m, dir)(work)
+		s, err := Open(m, dir, identities...)(work)
 		if err != nil || anchor == nil {
 			return s, err
 		}

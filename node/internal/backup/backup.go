@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 
@@ -11,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/node/internal/series"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/storage"
 )
 
 // A backup is a folder with the state after a stable checkpoint, and what proves it to who
@@ -30,45 +30,76 @@ func readProof(dir string, g *client.Genesis) (proof, error) {
 }
 
 // Open yields the state in a backup, or in the newest of a series. It executes nothing, so a
-// nil m accepts any machine's.
-func Open(m machine.Machine, dir string) workcopy.Source {
+// nil m accepts any machine's. An encrypted backup needs the file of an identity.
+func Open(m machine.Machine, location string, identities ...string) workcopy.Source {
 	return func(work string) (*workcopy.State, error) {
-		if s, name, ok := series.Locate(storage.Disk(), dir); ok && !files.Exists(dir, files.GenesisFile) {
-			return loadSeries(m, s, name, work)
+		within, name := series.Split(location)
+		if within == "" || files.Exists(location, files.GenesisFile) {
+			return loadDir(m, location, work)
 		}
-		g, err := files.ReadGenesis(filepath.Join(dir, files.GenesisFile))
-		if err != nil {
-			return nil, err
-		}
-		p, err := readProof(dir, g)
-		if err != nil {
-			return nil, err
-		}
-		check, err := datadir.NewMachineCheck(dir, m)
-		if err != nil {
-			return nil, err
-		}
-		s, err := p.load(g, check, dir, work)
+		s, err := series.Open(context.Background(), within)
 		if err == nil {
-			err = checkFiles(dir)
+			s, err = s.WithIdentities(identities)
 		}
-		if err == nil && m != nil {
-			err = check.Refusal()
+		if err != nil {
+			return nil, err
 		}
-		return s, err
+		return loadSeries(m, s, name, work)
 	}
 }
 
-// Write creates the directory to, atomically, with a backup of a certified state.
-func Write(from workcopy.Source, to string) (result *workcopy.Salvaged, err error) {
+// WorkNear returns the path next to which the working copies of a backup may be kept.
+func WorkNear(location string) string {
+	if series.IsURL(location) {
+		return temporary()
+	}
+	within, _ := series.Split(location)
+	if s, err := series.Open(context.Background(), within); within != "" && err == nil && s.Offsite() {
+		return temporary()
+	}
+	return location
+}
+
+// temporary returns a path for scratch.With in the system's temporary directory.
+func temporary() string { return filepath.Join(os.TempDir(), "tagma-backup") }
+
+func loadDir(m machine.Machine, dir, work string) (*workcopy.State, error) {
+	g, err := files.ReadGenesis(filepath.Join(dir, files.GenesisFile))
+	if err != nil {
+		return nil, err
+	}
+	p, err := readProof(dir, g)
+	if err != nil {
+		return nil, err
+	}
+	check, err := datadir.NewMachineCheck(dir, m)
+	if err != nil {
+		return nil, err
+	}
+	s, err := p.load(g, check, dir, work)
+	if err == nil {
+		err = checkFiles(dir)
+	}
+	if err == nil && m != nil {
+		err = check.Refusal()
+	}
+	return s, err
+}
+
+// Write creates a backup of a certified state, atomically, in a new directory or at a URL.
+// It also returns the backup's size in bytes.
+func Write(ctx context.Context, from workcopy.Source, to string, encryptTo []string) (result *workcopy.Salvaged, size int64, err error) {
+	if len(encryptTo) > 0 || series.IsURL(to) {
+		return writeArchive(ctx, from, to, encryptTo)
+	}
 	err = scratch.CreateDir(to, func(work string) (err error) {
 		result, err = Fill(from, work)
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	return result, nil
+	return result, bytesIn(to), nil
 }
 
 // Fill writes a backup into an empty directory; the working copies become its stores.

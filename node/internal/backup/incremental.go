@@ -28,26 +28,36 @@ type Increment struct {
 	Name    string  // of the backup's directory in the series
 	Written int64   // bytes of new files, without the index
 	Damage  []error // in the previous backup, whose affected groups were copied in full
+
+	Path     string // of the backup, as commands take it
+	Uncached error  // why the cache has made this backup a full copy, or may make the next one
 }
 
-// Incremental adds a backup of a running cluster to the series in dir.
+// Incremental adds a backup of a running cluster to the series in a directory or at a URL.
 func (b Options) Incremental(ctx context.Context, o client.Options, dir string) (_ *Increment, err error) {
 	c, err := connect(ctx, o, b)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Conn.Close()
-	w, err := series.InDir(storage.Disk(), filepath.Clean(dir)).Create()
+	w, err := createSeries(ctx, dir, b.EncryptTo)
 	if err != nil {
-		return nil, scratch.ExplainFull(err, dir)
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
 	x := &increment{cluster: c, series: w}
 	if err := x.readPrevious(); err != nil {
 		return nil, err
 	}
+	near := filepath.Join(dir, "copy")
+	if w.Offsite() {
+		near = temporary()
+		if x.recall(b.CacheDir); x.cache != nil {
+			defer func() { _ = x.cache.Close() }() // the next backup checks it
+		}
+	}
 	err = c.attempt(ctx, func() error {
-		return scratch.With(filepath.Join(dir, "copy"), func(work string) error { return x.run(ctx, work) })
+		return scratch.With(near, func(work string) error { return x.run(ctx, work) })
 	})
 	if err != nil {
 		return nil, err
@@ -60,6 +70,7 @@ func (b Options) Incremental(ctx context.Context, o client.Options, dir string) 
 type increment struct {
 	cluster  *runningCluster
 	series   *series.Writer
+	cache    *series.Cache  // nil unless the series is offsite
 	previous []series.Chain // of the newest backup, without the damaged ones
 	saved    *workcopy.State
 	result   Increment
@@ -69,7 +80,9 @@ func (x *increment) readPrevious() error {
 	names, err := x.series.Names()
 	for _, name := range slices.Backward(names) {
 		index, err := x.series.Index(name)
-		if err != nil {
+		if errors.Is(err, series.ErrInaccessible) {
+			return err
+		} else if err != nil {
 			x.result.Damage = append(x.result.Damage, err)
 			continue
 		}
@@ -82,6 +95,27 @@ func (x *increment) readPrevious() error {
 	return err
 }
 
+// recall replaces the previous backup with the one that the cache remembers. Whatever is wrong
+// with the cache only makes the backup a full copy.
+func (x *increment) recall(dir string) {
+	var err error
+	first := x.previous == nil
+	x.previous = nil
+	if dir == "" {
+		dir, err = os.UserCacheDir()
+		dir = filepath.Join(dir, "tagma")
+	}
+	if err == nil {
+		x.cache, err = x.series.OpenCache(dir)
+	}
+	if err != nil {
+		cause, _ := advice.Split(err)
+		x.result.Uncached = advice.Wrap(err, "name a writable directory with --cache-dir", "this backup is a full copy, because there is no cache: %s", cause)
+	} else if x.previous, err = x.cache.Recall(); err != nil && !first {
+		x.result.Uncached = fmt.Errorf("this backup is a full copy, because %w", err)
+	}
+}
+
 func (x *increment) run(ctx context.Context, work string) error {
 	if err := x.seed(ctx, work); err != nil {
 		return err
@@ -91,9 +125,9 @@ func (x *increment) run(ctx context.Context, work string) error {
 		return err
 	}
 	m := s.Proof.(*manifest)
-	index := &series.Index{Cluster: s.Genesis.ID(), Time: s.Oldest(), Machine: s.MachineCheck().Recorded.String(),
-		Manifest: codec.Encode(&m.groups), Partial: m.partial, Chains: make([]series.Chain, len(s.Parts))}
-	index.SetLacking(s.Restoring)
+	index := newIndex(s)
+	index.Machine, index.Manifest = s.MachineCheck().Recorded.String(), codec.Encode(&m.groups)
+	index.Partial, index.Chains = m.partial, make([]series.Chain, len(s.Parts))
 	if index.Genesis, err = x.series.Put(s.Genesis.Encode()); err != nil {
 		return err
 	}
@@ -106,19 +140,28 @@ func (x *increment) run(ctx context.Context, work string) error {
 	if err != nil {
 		return err
 	}
-	x.result.Name, err = x.series.Commit(index)
-	x.saved, x.result.Salvaged, x.result.Written = s, s.Result(), index.Written
-	return err
+	if x.result.Name, err = x.series.Commit(index); err != nil {
+		return err
+	}
+	s.Encrypted = x.series.Encrypted()
+	x.saved, x.result.Salvaged, x.result.Written, x.result.Path = s, s.Result(), index.Written, x.series.Path(x.result.Name)
+	if x.cache != nil {
+		if err := x.cache.Save(x.result.Name, index); err != nil {
+			x.result.Uncached = fmt.Errorf("the next backup may be a full copy, because the cache was not updated: %w", err)
+		}
+	}
+	return nil
 }
 
 // seed unpacks the previous backup, so that the members send only what has changed. It also
-// proves that the new backup can build on those files.
+// proves that the new backup can build on those files. Those of an offsite series are only
+// compared with their checksums.
 func (x *increment) seed(ctx context.Context, work string) error {
 	damage, entries := make([]error, len(x.previous)), make([]int, len(x.previous))
 	err := remote.InParallel(ctx, len(x.previous), func(ctx context.Context, i int) (err error) {
 		c := &x.previous[i]
 		dir := datadir.GroupDir(work, c.Group)
-		if err = checkParts(x.series.Series, c.Parts()); err == nil {
+		if err = checkParts(x.series.Series, c.Parts()); err == nil && !x.series.Offsite() {
 			entries[i], err = unpack(ctx, x.series.Series, c, dir)
 		}
 		if _, unreadable := errors.AsType[*series.FileError](err); !unreadable && !errors.Is(err, errLayers) {
@@ -146,10 +189,15 @@ func (x *increment) extend(ctx context.Context, p workcopy.Part) (layers []serie
 		layers = x.previous[at].Layers
 	}
 	err = withEngine(p.Store.Dir, p.Group, func(e *engine.Engine) (err error) {
-		layers, err = x.series.Extend(layers, func(yield func(engine.Entry) bool) error {
+		state := func(yield func(engine.Entry) bool) error {
 			e.Export(func(x engine.Entry) bool { return ctx.Err() == nil && yield(x) })
 			return cmp.Or(ctx.Err(), e.Err())
-		})
+		}
+		if x.cache != nil {
+			layers, err = x.cache.Extend(p.Group, layers, state)
+		} else {
+			layers, err = x.series.Extend(layers, state)
+		}
 		return err
 	})
 	return layers, err

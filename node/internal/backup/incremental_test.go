@@ -20,7 +20,7 @@ import (
 // emptyBackup writes a series with one backup of empty groups, and returns its chains.
 func emptyBackup(t *testing.T, groups uint64) (*series.Writer, []series.Chain) {
 	t.Helper()
-	w, err := series.InDir(storage.Disk(), t.TempDir()).Create()
+	w, err := series.InDir(storage.Disk(), t.TempDir()).Create(series.Recipients{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -40,9 +40,12 @@ type Progress struct {
 type Options struct {
 	AllowPartialTransactions bool           // hold no transaction back
 	Progress                 func(Progress) // may be nil
+
+	EncryptTo []string // age's public keys
+	CacheDir  string   // for an incremental backup that is encrypted or in a bucket; empty: tagma in os.UserCacheDir
 }
 
-// Full creates the directory to with a backup of a running cluster.
+// Full creates a backup of a running cluster in a new directory or at a URL.
 func (b Options) Full(ctx context.Context, o client.Options, to string) (s *workcopy.Salvaged, err error) {
 	c, err := connect(ctx, o, b)
 	if err != nil {
@@ -50,17 +53,18 @@ func (b Options) Full(ctx context.Context, o client.Options, to string) (s *work
 	}
 	defer c.Conn.Close()
 	var saved *workcopy.State
+	var size int64
 	err = c.attempt(ctx, func() (err error) {
-		s, err = Write(func(work string) (_ *workcopy.State, err error) {
+		s, size, err = Write(ctx, func(work string) (_ *workcopy.State, err error) {
 			saved, err = c.state(ctx, work)
 			return saved, err
-		}, to)
+		}, to, b.EncryptTo)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.Unrecorded = c.record(ctx, saved, directory.BackupRecord{Bytes: bytesIn(to)})
+	s.Unrecorded = c.record(ctx, saved, directory.BackupRecord{Bytes: size})
 	return s, nil
 }
 
@@ -112,7 +116,7 @@ func (c *runningCluster) attempt(ctx context.Context, backUp func() error) (err 
 			break
 		}
 	}
-	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
+	if err != nil && !advice.Unknown(err) && errors.Is(ctx.Err(), context.Canceled) {
 		err = advice.Refuse("", "interrupted; no backup was written (%w)", ctx.Err())
 	}
 	return err

@@ -1,9 +1,11 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -17,7 +19,6 @@ import (
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/node/internal/series"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
-	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -32,6 +33,8 @@ func loadSeries(m machine.Machine, s series.Series, name, work string) (*workcop
 		names, err := s.Names()
 		if err != nil {
 			return nil, err
+		} else if len(names) == 0 && !s.Exists() {
+			return nil, advice.Wrap(series.ErrInaccessible, "check the prefix", "there is no backup at %s", s)
 		} else if len(names) == 0 {
 			return nil, advice.Refuse(workcopy.TakeAnotherBackup, "%s has no complete backup", s)
 		}
@@ -39,12 +42,40 @@ func loadSeries(m machine.Machine, s series.Series, name, work string) (*workcop
 	}
 	path := s.Path(name)
 	index, err := s.Index(name)
-	if err == nil {
-		err = checkParts(s, index.Parts())
-	}
 	if err != nil {
-		return nil, advice.Refuse(repairSeries, "backup %s is damaged: %w", path, err)
+		return nil, damaged(path, err)
 	}
+	var state *workcopy.State
+	switch err = eachPart(index.Parts(), s.Present); {
+	case err != nil:
+	case index.Archive.Groups > 0:
+		state, err = loadArchive(m, s, index, work)
+	default:
+		state, err = loadChains(m, s, index, path, work)
+	}
+	if err != nil { // a damaged part can cause any error before its end shows the damage
+		return nil, cmp.Or(damaged(path, checkParts(s, index.Parts())), err)
+	}
+	if index.Cluster != state.Genesis.ID() || index.Time != state.Oldest() || index.Groups() != len(state.Parts) {
+		return nil, advice.Refuse(workcopy.TakeAnotherBackup, "backup %s is invalid: its index describes another state than the certified one", path)
+	}
+	for _, x := range state.Survivors {
+		x.Dir = path
+	}
+	state.Encrypted = s.Encrypted()
+	return state, nil
+}
+
+// damaged explains an error in reading a backup's files, which may be nil.
+func damaged(path string, err error) error {
+	if err == nil || errors.Is(err, series.ErrInaccessible) {
+		return err
+	}
+	return advice.Refuse(repairSeries, "backup %s is damaged: %w", path, err)
+}
+
+// loadChains yields the state of an incremental backup.
+func loadChains(m machine.Machine, s series.Series, index *series.Index, path, work string) (*workcopy.State, error) {
 	proof := &manifest{partial: index.Partial}
 	if err := codec.Decode(index.Manifest, &proof.groups); err != nil {
 		return nil, invalidManifest(path, err)
@@ -62,19 +93,45 @@ func loadSeries(m machine.Machine, s series.Series, name, work string) (*workcop
 	}
 	check.Dir = path
 	state, err := proof.load(g, check, work, work)
-	if err == nil && (index.Cluster != g.ID() || index.Time != state.Oldest() || len(index.Chains) != len(state.Parts)) {
-		err = errors.New("its index describes another state than the certified one")
-	}
 	if err != nil {
 		return nil, advice.Wrap(err, workcopy.TakeAnotherBackup, "backup %s is invalid: %v", path, err)
-	}
-	for _, x := range state.Survivors {
-		x.Dir = path
 	}
 	if m != nil {
 		err = check.Refusal()
 	}
 	return state, err
+}
+
+// createSeries locks the series at a location, which it creates if necessary.
+func createSeries(ctx context.Context, location string, encryptTo []string) (*series.Writer, error) {
+	recipients, err := series.ParseRecipients(encryptTo)
+	if err != nil {
+		return nil, err
+	}
+	if _, name := series.Split(location); name != "" && series.IsURL(location) {
+		return nil, advice.Usage("end the URL with another name", "%s has the form of a backup's name within a series", name)
+	}
+	s, err := series.Open(ctx, location)
+	if err != nil {
+		return nil, err
+	}
+	w, err := s.Create(recipients)
+	return w, explainFull(err, location)
+}
+
+// explainFull is scratch.ExplainFull for a write to a series. What goes to a bucket is staged locally.
+func explainFull(err error, location string) error {
+	if series.IsURL(location) {
+		location = os.TempDir()
+	}
+	return scratch.ExplainFull(err, location)
+}
+
+// newIndex begins the index of a state.
+func newIndex(s *workcopy.State) *series.Index {
+	index := &series.Index{Cluster: s.Genesis.ID(), Time: s.Oldest()}
+	index.SetLacking(s.Restoring)
+	return index
 }
 
 // unpackAll writes the genesis, the machine's name and the stores of a backup.
@@ -101,7 +158,9 @@ func checkParts(s series.Series, parts []series.Part) error {
 func eachPart(parts []series.Part, check func(series.Part) error) error {
 	var errs []any
 	for _, p := range parts {
-		if err := check(p); err != nil {
+		if err := check(p); errors.Is(err, series.ErrInaccessible) {
+			return err
+		} else if err != nil {
 			errs = append(errs, err)
 		}
 	}
@@ -123,13 +182,20 @@ type Listed struct {
 
 	PartialTransactions bool // it was taken with AllowPartialTransactions
 	UnfinishedRestore   bool // it lacks a keyspace or table that was being restored
+	Encrypted           bool
 }
 
 // IsSeries reports whether dir holds a series of incremental backups.
-func IsSeries(dir string) bool { return series.InDir(storage.Disk(), dir).Exists() }
+func IsSeries(dir string) bool {
+	s, err := series.Open(context.Background(), dir)
+	return err == nil && s.Exists()
+}
 
 func existingSeries(dir string) (series.Series, error) {
-	s := series.InDir(storage.Disk(), filepath.Clean(dir))
+	s, err := series.Open(context.Background(), dir)
+	if err != nil {
+		return s, err
+	}
 	if _, err := s.Names(); err != nil {
 		return s, advice.Wrap(err, "name a directory that `tagma backup --incremental` has written", "cannot read the series: %v", err)
 	} else if !s.Exists() {
@@ -153,10 +219,10 @@ func List(dir string, checksums bool) (list []Listed, err error) {
 	for _, name := range names {
 		index, err := s.Index(name)
 		if err != nil {
-			list = append(list, Listed{Name: name, Damage: err})
+			list = append(list, Listed{Name: name, Damage: err, Encrypted: s.Encrypted()})
 			continue
 		}
-		b := Listed{Name: name, Cluster: index.Cluster, Time: index.Time, Groups: len(index.Chains), Written: index.Written, PartialTransactions: index.Partial, UnfinishedRestore: index.Incomplete()}
+		b := Listed{Name: name, Cluster: index.Cluster, Time: index.Time, Groups: index.Groups(), Written: index.Written, PartialTransactions: index.Partial, UnfinishedRestore: index.Incomplete(), Encrypted: s.Encrypted()}
 		b.Damage = eachPart(index.Parts(), func(p series.Part) error {
 			if _, ok := checked[p]; !ok {
 				checked[p] = check(p)
@@ -165,6 +231,11 @@ func List(dir string, checksums bool) (list []Listed, err error) {
 			return checked[p]
 		})
 		list = append(list, b)
+	}
+	for _, b := range list {
+		if errors.Is(b.Damage, series.ErrInaccessible) {
+			return nil, b.Damage
+		}
 	}
 	return list, err
 }
@@ -182,7 +253,9 @@ func Prune(dir string, r series.Retention, dryRun bool) (p series.Pruned, err er
 	if err != nil {
 		return p, err
 	}
-	scratch.RemoveAbandoned(dir)
+	if !s.Offsite() {
+		scratch.RemoveAbandoned(dir)
+	}
 	p, err = w.Prune(r)
 	return p, errors.Join(err, w.Close())
 }

@@ -43,6 +43,8 @@ type NewCluster struct {
 
 	// Anchor, unless it is nil, makes Restore refuse a backup that was not taken after it.
 	Anchor *client.TrustAnchor
+	// Identities are the files with the age keys for an encrypted backup.
+	Identities []string
 
 	// AcceptEmpty lets Recover give up the keyspaces of which no survivor has a copy.
 	AcceptEmpty bool

@@ -37,6 +37,8 @@ type GroupRecovery struct {
 	Backup string
 	// Anchor, unless it is nil, refuses a Backup that was not taken after it.
 	Anchor *client.TrustAnchor
+	// Identities are the files with the age keys for an encrypted backup.
+	Identities []string
 	// Nodes are the new members. Nil chooses the survivors, and spreads the others over organisations and zones.
 	Nodes []int
 	// Seeds are directories that get the recovered state in their subdirectory seeds. So does
@@ -183,7 +185,7 @@ func (r *refounding) collect(work string) error {
 	}
 	saved := &workcopy.State{}
 	if r.Backup != "" {
-		if saved, err = backup.OpenAfter(r.Anchor, r.machine, r.Backup)(work); err != nil {
+		if saved, err = backup.OpenAfter(r.Anchor, r.machine, r.Backup, r.Identities...)(work); err != nil {
 			return err
 		} else if saved.Genesis.ID() != r.genesis.ID() || !protocol.Has(saved.Protocol, protocol.Directory) {
 			return advice.Refuse("name a later backup of this cluster", "%s is of another cluster, or from before its upgrade", r.Backup)

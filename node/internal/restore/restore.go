@@ -21,6 +21,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/pbft"
@@ -29,12 +30,15 @@ import (
 
 // KeyspaceRestore describes what Run takes from a backup.
 type KeyspaceRestore struct {
-	Backup   string // its directory
+	Backup   string // its directory or URL
 	Keyspace string
 	Table    string // if not empty, this table of Keyspace is restored instead
 	As       string // the new name of the keyspace or the table; empty keeps it
 
 	Anchor *client.TrustAnchor // unless nil, the backup must have been taken after it
+
+	// Identities are the files with the age keys for an encrypted backup.
+	Identities []string
 
 	// Reader is a client's directory. If its key has the backup right, it reads the target for an operator that may not.
 	Reader string
@@ -119,7 +123,7 @@ func Run(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKey
 	}
 	started := false
 	run := func(work string) error { started = true; return x.run(ctx, work) }
-	if err = scratch.With(r.Backup, run); !started && (errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)) {
+	if err = scratch.With(backup.WorkNear(r.Backup), run); !started && (errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)) {
 		err = scratch.With(filepath.Join(os.TempDir(), "restore"), run)
 	}
 	if err != nil {

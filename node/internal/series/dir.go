@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,20 +25,7 @@ type dir struct {
 }
 
 // InDir returns the series in a directory, which need not exist.
-func InDir(fsys storage.FS, path string) Series { return Series{dir{fsys, path}} }
-
-// Locate interprets a path as a series, for which name is empty, or as one of its backups.
-func Locate(fsys storage.FS, path string) (s Series, name string, ok bool) {
-	if s = InDir(fsys, path); s.Exists() {
-		return s, "", true
-	}
-	if resolved, err := filepath.EvalSymlinks(path); err == nil {
-		path = resolved
-	}
-	absolute, err := filepath.Abs(path)
-	name = filepath.Base(absolute)
-	return InDir(fsys, filepath.Join(path, "..")), name, err == nil && backupName.MatchString(name)
-}
+func InDir(fsys storage.FS, path string) Series { return Series{store: dir{fsys, path}} }
 
 func (d dir) Path(name string) string { return d.fs.PathJoin(d.path, name) }
 
@@ -58,7 +44,13 @@ func (d dir) Size(name string) (int64, error) {
 	return info.Size(), nil
 }
 
-func (d dir) Open(name string) (io.ReadCloser, error) { return d.fs.Open(d.Path(name)) }
+func (d dir) Open(name string, size int64) (io.ReadCloser, error) {
+	f, err := d.fs.Open(d.Path(name))
+	if err != nil {
+		return nil, err
+	}
+	return filtered{io.LimitReader(f, size), f}, nil
+}
 
 func (d dir) Lock(prefixes ...string) (Locked, error) {
 	for _, prefix := range prefixes {
@@ -140,6 +132,9 @@ func (d *lockedDir) Delete(names ...string) error {
 	if err := storage.SyncDir(d.fs, d.path); err != nil { // an interrupted call may have renamed a prefix
 		return err
 	}
+	if err := d.fs.RemoveAll(d.staging("")); err != nil {
+		return err
+	}
 	for _, name := range names {
 		remove := d.removePrefix
 		if strings.Contains(name, "/") {
@@ -162,5 +157,7 @@ func (d *lockedDir) removePrefix(path string) error {
 	}
 	return d.fs.RemoveAll(d.staging(""))
 }
+
+func (*lockedDir) Confirm() error { return nil }
 
 func (d *lockedDir) Close() error { return errors.Join(d.fs.RemoveAll(d.staging("")), d.lock.Close()) }

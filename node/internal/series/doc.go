@@ -11,4 +11,14 @@
 // An index is written after its parts are durable, and deleted before them. A [Writer] holds
 // the store's lock, so a prune never sees the parts of an unfinished backup. Checksums
 // here only name damaged files; package backup proves a state with its certificates.
+//
+// In an encrypted series every prefix ends in ".age", and every part is an age file that is named
+// after its ciphertext. An index has an outline in the clear, which is enough to list and prune, and
+// the rest inside an age file. Anyone can encrypt to a recipient, so encryption proves nothing.
+// A backup that is not incremental is a series of one [Archive] if it is encrypted or in a bucket.
+//
+// The lock of a bucket can be lost at any moment. A prune confirms it between planning and deleting,
+// and a backup after it has written its index. So a prune either knows that index, or had made its
+// plan before the backup began. Such a plan has no part of the backup, which uses only new names
+// and the parts of an index that is still listed.
 package series

@@ -26,13 +26,19 @@ type Export func(yield func(engine.Entry) bool) error
 // The layer repeats at least as much as has changed, so that the outdated entries of a chain
 // stay in proportion to the state.
 func (w *Writer) Extend(layers []Layer, state Export) ([]Layer, error) {
+	return w.extend(layers, baseline{Series: w.Series, layers: layers}, state)
+}
+
+func (w *Writer) extend(layers []Layer, base baseline, state Export) ([]Layer, error) {
 	var total, changed int64
 	if len(layers) > 0 {
-		err := w.compare(layers, state, func(x *engine.Entry, d difference) bool {
+		err := base.compare(state, func(x *engine.Entry, d difference) bool {
 			if d != removed {
 				total += size(x)
 			}
-			if d != unchanged {
+			if d == removed && base.prints != nil {
+				changed += sizeBehind(x)
+			} else if d != unchanged {
 				changed += size(x)
 			}
 			return true
@@ -43,13 +49,13 @@ func (w *Writer) Extend(layers []Layer, state Export) ([]Layer, error) {
 	}
 	l, budget := Layer{}, max(total/rewriteShare, changed, 1)
 	if len(layers) >= maxLayers || 2*changed >= total {
-		layers, budget = nil, 1<<62
+		layers, base.layers, budget = nil, nil, 1<<62
 	} else {
 		l.From = layers[len(layers)-1].To
 	}
 	var err error
-	l.Part, err = w.stage(func(to io.Writer) (err error) {
-		l.To, err = w.writeLayer(to, layers, state, l.From, budget)
+	l.Part, err = w.stageUnique(func(to io.Writer) (err error) {
+		l.To, err = writeLayer(to, base, state, l.From, budget)
 		return err
 	})
 	return needed(append(slices.Clip(layers), l)), err
@@ -57,12 +63,12 @@ func (w *Writer) Extend(layers []Layer, state Export) ([]Layer, error) {
 
 // writeLayer writes the changes, and about budget bytes of the state from a key on. It returns
 // the key at which those end, or nil at the end of the state.
-func (w *Writer) writeLayer(to io.Writer, layers []Layer, state Export, from []byte, budget int64) (end []byte, err error) {
+func writeLayer(to io.Writer, base baseline, state Export, from []byte, budget int64) (end []byte, err error) {
 	out, err := newLayerWriter(to)
 	if err != nil {
 		return nil, err
 	}
-	err = w.compare(layers, state, func(x *engine.Entry, d difference) bool {
+	err = base.compare(state, func(x *engine.Entry, d difference) bool {
 		if budget <= 0 && end == nil && !bytes.Equal(x.Key, out.last) {
 			end = bytes.Clone(x.Key)
 		}
@@ -94,17 +100,27 @@ const (
 	removed
 )
 
+// baseline is the earlier state with which a new one is compared.
+type baseline struct {
+	Series
+	layers []Layer
+	prints *fingerprints // nil if the layers have the values themselves
+}
+
 // compare visits the entries of a state and those that only the layers have, until visit returns false.
-func (s Series) compare(layers []Layer, state Export, visit func(*engine.Entry, difference) bool) error {
-	m := s.merge(layers)
+func (b baseline) compare(state Export, visit func(*engine.Entry, difference) bool) error {
+	m := b.merge(b.layers)
 	old, more := m.next(), true
 	err := state(func(x engine.Entry) bool {
 		for ; more && old != nil && old.Compare(&x) < 0; old = m.next() {
 			more = visit(old, removed)
 		}
-		d := written
+		d, value := written, x.Value
+		if b.prints != nil {
+			value = b.prints.of(&x)
+		}
 		if old != nil && old.Compare(&x) == 0 {
-			if bytes.Equal(old.Value, x.Value) {
+			if bytes.Equal(old.Value, value) {
 				d = unchanged
 			}
 			old = m.next()
@@ -114,6 +130,9 @@ func (s Series) compare(layers []Layer, state Export, visit func(*engine.Entry, 
 	})
 	for ; err == nil && more && old != nil; old = m.next() {
 		more = visit(old, removed)
+	}
+	if b.prints != nil {
+		b.prints.out = nil
 	}
 	return cmp.Or(m.close(), err)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"errors"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -13,6 +14,7 @@ import (
 
 const (
 	indexMagic    = "tagma backup index 1\n"
+	extendedMagic = "tagma backup index 2\n" // of an index that has an archive or is encrypted
 	maxIndexBytes = 2 * directory.MaxBytes
 	maxRecord     = 1 << 10 // bytes
 )
@@ -28,9 +30,32 @@ type Index struct {
 	Chains   []Chain     // ascending by group
 	Partial  bool        // it may hold a transaction in only some of its keyspaces
 	lacking  codec.Spare // see SetLacking; release ac287e0 leaves it empty, and ignores it
+
+	Archive Archive // replaces Machine, Genesis, Manifest and Chains
+	sealed  []byte  // in an outline: the whole index as an age file
 }
 
-// Part is a file, which is named after its digest.
+// Groups returns the number of groups in the backup.
+func (x *Index) Groups() int { return len(x.Chains) + x.Archive.Groups }
+
+// stamp returns the time as the backup's name has it.
+func (x *Index) stamp() string { return time.UnixMilli(x.Time).UTC().Format("20060102T150405Z") }
+
+// extended is an index in the second format.
+type extended struct{ *Index }
+
+func (x *Index) isExtended() bool { return x.Archive.Groups > 0 || len(x.sealed) > 0 }
+
+// Code implements codec.Value.
+func (x extended) Code(c *codec.Coder) {
+	x.Archive.code(c)
+	codec.Numbers(c, &x.Archive.Groups)
+	c.Bytes(&x.sealed, maxIndexBytes)
+	x.Index.Code(c)
+	c.Require(x.isExtended() && (x.Archive == Archive{} || x.Archive.Groups > 0 && len(x.Chains) == 0))
+}
+
+// Part is a file, which is named after the digest of its stored bytes.
 type Part struct {
 	Digest wire.Digest
 	Size   int64
@@ -89,6 +114,9 @@ func (x *Chain) code(c *codec.Coder) {
 
 // Parts returns the files that the backup needs besides its index.
 func (x *Index) Parts() []Part {
+	if x.Archive.Groups > 0 {
+		return []Part{x.Archive.Part}
+	}
 	parts := []Part{x.Genesis}
 	for i := range x.Chains {
 		parts = append(parts, x.Chains[i].Parts()...)
@@ -104,8 +132,16 @@ func (x *Chain) Parts() (parts []Part) {
 	return parts
 }
 
+func (x *Index) format(isExtended bool) (magic string, body codec.Value) {
+	if isExtended {
+		return extendedMagic, extended{x}
+	}
+	return indexMagic, x
+}
+
 func (x *Index) encode() []byte {
-	raw := codec.Append([]byte(indexMagic), x)
+	magic, body := x.format(x.isExtended())
+	raw := codec.Append([]byte(magic), body)
 	sum := sha256.Sum256(raw)
 	return append(raw, sum[:]...)
 }
@@ -121,7 +157,8 @@ func decodeIndex(raw []byte) (*Index, error) {
 		return nil, errChecksum
 	}
 	x := &Index{}
-	if body, ok := bytes.CutPrefix(raw[:end], []byte(indexMagic)); !ok || codec.Decode(body, x) != nil {
+	magic, into := x.format(bytes.HasPrefix(raw, []byte(extendedMagic)))
+	if body, ok := bytes.CutPrefix(raw[:end], []byte(magic)); !ok || codec.Decode(body, into) != nil {
 		return nil, errFormat
 	}
 	return x, nil

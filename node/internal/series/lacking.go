@@ -12,6 +12,9 @@ import (
 const (
 	markBytes = 16
 	maxMarks  = 256 // they fill a codec.Spare
+
+	// hiddenMarks replaces the marks in the outline of an encrypted index.
+	hiddenMarks = "?"
 )
 
 // SetLacking records the keyspaces and tables whose restore was unfinished.
@@ -28,6 +31,9 @@ func (x *Index) Incomplete() bool { return x.lacking != "" }
 
 // marks returns those of the index. The empty one stands for all that did not fit.
 func (x *Index) marks() (marks []string) {
+	if x.lacking == hiddenMarks {
+		return []string{""}
+	}
 	for mark := range slices.Chunk([]byte(x.lacking), markBytes) {
 		marks = append(marks, string(mark))
 	}
@@ -52,6 +58,8 @@ func (s Series) lastCopies(names []string) (needed []string) {
 		case err != nil: // it restores nothing, and stops the prune if it is to remain
 		case i == len(names)-1:
 			missing = x.marks()
+		case x.lacking == hiddenMarks: // it may have any of them
+			needed = append(needed, name)
 		case slices.ContainsFunc(missing, x.has) && !slices.ContainsFunc(x.Parts(), func(p Part) bool { return s.Check(p) != nil }):
 			needed, missing = append(needed, name), slices.DeleteFunc(missing, x.has)
 		}

@@ -10,6 +10,7 @@ import (
 
 // merger reads the layers of a chain as one sequence of entries.
 type merger struct {
+	series  Series
 	layers  layerHeap
 	files   []io.Closer
 	current engine.Entry // its value belongs to the layer on top of the heap
@@ -18,8 +19,9 @@ type merger struct {
 
 type openLayer struct {
 	*layerReader
-	age  int // 0 is the newest
-	path string
+	age    int // 0 is the newest
+	object string
+	file   io.Reader
 }
 
 // layerHeap has the layers that are not exhausted, with the lowest and then newest change on top.
@@ -39,21 +41,21 @@ func (h *layerHeap) Pop() any {
 
 // merge opens layers, which ascend in time. The caller closes the result.
 func (s Series) merge(layers []Layer) *merger {
-	m := &merger{}
+	m := &merger{series: s}
 	for i, l := range layers {
-		path := s.store.Path(l.object())
-		f, err := s.store.Open(l.object())
+		object := s.object(l.Part)
+		f, err := s.openPart(l.Part)
 		if err != nil {
-			m.err = &FileError{path, err}
+			m.err = s.fileError(object, err)
 			break
 		}
 		m.files = append(m.files, f)
 		r, err := newLayerReader(f)
 		if err != nil {
-			m.err = &FileError{path, err}
+			m.err = s.fileError(object, cmp.Or(drain(f), err))
 			break
 		}
-		heap.Push(&m.layers, &openLayer{r, len(layers) - 1 - i, path}) // its zero entry equals m.current
+		heap.Push(&m.layers, &openLayer{r, len(layers) - 1 - i, object, f}) // its zero entry equals m.current
 	}
 	return m
 }
@@ -68,11 +70,10 @@ func (m *merger) next() *engine.Entry {
 				return &m.current
 			}
 		}
-		if more, err := top.next(); err != nil {
-			m.err = &FileError{top.path, err}
-		} else if more {
+		if more, err := top.next(); more {
 			heap.Fix(&m.layers, 0)
 		} else {
+			m.err = m.series.fileError(top.object, cmp.Or(drain(top.file), err))
 			heap.Pop(&m.layers)
 		}
 	}
@@ -87,7 +88,8 @@ func (m *merger) close() error {
 	return m.err
 }
 
-// Read yields the entries of a chain in ascending order. Each is valid until the next.
+// Read yields the entries of a chain in ascending order. Each is valid until the next. The layers
+// are compared with their digests as they end.
 func (s Series) Read(c *Chain, yield func(engine.Entry) bool) error {
 	m := s.merge(c.Layers)
 	for x := m.next(); x != nil && yield(*x); {

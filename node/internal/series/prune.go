@@ -1,7 +1,7 @@
 package series
 
 import (
-	"crypto/sha256"
+	"errors"
 	"slices"
 	"strings"
 
@@ -109,15 +109,17 @@ func (s Series) unusedParts(kept []string) (objects []string, err error) {
 				}
 			}
 		}
-		if err != nil {
+		if errors.Is(err, ErrInaccessible) {
+			return nil, err
+		} else if err != nil {
 			return nil, advice.Refuse("copy the file back, or name the backups that `tagma verify` reports as damaged, to delete them", "nothing was deleted, because backup %s is damaged: %w", name, err)
 		}
 		check = s.Present
 	}
-	all, err := s.store.List(partsDir)
+	all, err := s.store.List(s.parts())
 	for _, name := range all {
-		if len(name) == 2*sha256.Size && partName.MatchString(name) && !used[name] {
-			objects = append(objects, partsDir+"/"+name)
+		if object := s.parts() + "/" + name; IsPart(object) && !used[name] {
+			objects = append(objects, object)
 		}
 	}
 	return objects, err

@@ -1,32 +1,69 @@
 package series
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"filippo.io/age"
 )
 
 const (
 	partsDir  = "parts"
 	indexFile = "index"
+
+	// encryptedSuffix ends every prefix of an encrypted series. Releases that know no encryption
+	// therefore do not take it for a series, and neither add plain backups to it nor prune it.
+	encryptedSuffix = ".age"
 )
 
 var (
-	backupName = regexp.MustCompile(`^[0-9]+-[0-9]{8}T[0-9]{6}Z$`)
+	backupName = regexp.MustCompile(`^[0-9]+-[0-9]{8}T[0-9]{6}Z(\.age)?$`)
 	partName   = regexp.MustCompile(`^[0-9a-f]+$`)
 )
 
 // Series is the backups in a Store. Reading it takes no lock and writes nothing.
-type Series struct{ store Store }
+type Series struct {
+	store      Store
+	endpoint   string // of a bucket; empty for a directory
+	encrypted  bool
+	identities []age.Identity // nil unless it is encrypted
+}
+
+// Encrypted reports whether the backups are.
+func (s Series) Encrypted() bool { return s.encrypted }
+
+// Offsite reports whether the series is in a bucket or encrypted. Working copies must then be kept
+// elsewhere, and an incremental backup needs a [Cache].
+func (s Series) Offsite() bool { return s.encrypted || s.endpoint != "" }
+
+func (s Series) suffix() string {
+	if s.encrypted {
+		return encryptedSuffix
+	}
+	return ""
+}
+
+func (s Series) parts() string { return partsDir + s.suffix() }
+
+// ofSeries reports whether a prefix is one that a series has.
+func ofSeries(name string) bool {
+	return strings.TrimSuffix(name, encryptedSuffix) == partsDir || backupName.MatchString(name)
+}
+
+func ofEncrypted(name string) bool { return strings.HasSuffix(name, encryptedSuffix) && ofSeries(name) }
+
+// IsPart reports whether an object's name is that of a part.
+func IsPart(object string) bool {
+	prefix, name, _ := strings.Cut(object, "/")
+	return strings.TrimSuffix(prefix, encryptedSuffix) == partsDir && len(name) == 2*sha256.Size && partName.MatchString(name)
+}
 
 // String returns where the series is.
 func (s Series) String() string { return s.store.Path("") }
@@ -37,13 +74,13 @@ func (s Series) Path(name string) string { return s.store.Path(name) }
 // Exists reports whether the store has a part of a series.
 func (s Series) Exists() bool {
 	names, _ := s.store.List("")
-	return slices.Contains(names, partsDir) || slices.ContainsFunc(names, backupName.MatchString)
+	return slices.ContainsFunc(names, ofSeries)
 }
 
 // Names lists the backups, oldest first.
 func (s Series) Names() ([]string, error) {
 	names, err := s.store.List("")
-	names = slices.DeleteFunc(names, func(name string) bool { return !backupName.MatchString(name) })
+	names = slices.DeleteFunc(names, func(name string) bool { return !backupName.MatchString(name) || ofEncrypted(name) != s.encrypted })
 	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(numberOf(a), numberOf(b)), cmp.Compare(a, b)) })
 	return names, err
 }
@@ -61,7 +98,13 @@ type FileError struct {
 	Err  error
 }
 
-func (s Series) fileError(name string, err error) error { return &FileError{s.store.Path(name), err} }
+// fileError blames an object for err, unless that is nil or no fault of the object.
+func (s Series) fileError(name string, err error) error {
+	if err == nil || errors.Is(err, ErrInaccessible) {
+		return err
+	}
+	return &FileError{s.store.Path(name), err}
+}
 
 func (e *FileError) Error() string {
 	if errors.Is(e.Err, fs.ErrNotExist) {
@@ -74,73 +117,17 @@ func (e *FileError) Error() string {
 
 func (e *FileError) Unwrap() error { return e.Err }
 
-// Index reads the index of a backup.
-func (s Series) Index(name string) (*Index, error) {
+// Index reads the index of a backup. Without identities, that of an encrypted one is only an outline.
+func (s Series) Index(name string) (x *Index, _ error) {
 	path := name + "/" + indexFile
-	var raw bytes.Buffer
-	if err := s.copyFile(&raw, path, maxIndexBytes); err != nil {
-		return nil, err
+	raw, err := readAll(s.openBounded(path, maxIndexBytes))
+	if err == nil {
+		x, err = decodeIndex(raw)
 	}
-	x, err := decodeIndex(raw.Bytes())
-	if err != nil {
-		return nil, s.fileError(path, err)
+	if err == nil {
+		x, err = s.unseal(name, x)
 	}
-	return x, nil
+	return x, s.fileError(path, err)
 }
 
 var errSize = errors.New("has the wrong size")
-
-func (s Series) copyFile(to io.Writer, path string, limit int64) error {
-	if size, err := s.store.Size(path); err != nil {
-		return s.fileError(path, err)
-	} else if size > limit {
-		return s.fileError(path, errSize)
-	}
-	f, err := s.store.Open(path)
-	if err != nil {
-		return s.fileError(path, err)
-	}
-	_, err = io.Copy(to, io.LimitReader(f, limit))
-	if err = cmp.Or(err, f.Close()); err != nil {
-		return s.fileError(path, err)
-	}
-	return nil
-}
-
-func (p Part) name() string { return hex.EncodeToString(p.Digest[:]) }
-
-func (p Part) object() string { return partsDir + "/" + p.name() }
-
-// Present returns a FileError unless a part exists and has its size.
-func (s Series) Present(p Part) error {
-	if size, err := s.store.Size(p.object()); err != nil {
-		return s.fileError(p.object(), err)
-	} else if size != p.Size {
-		return s.fileError(p.object(), errSize)
-	}
-	return nil
-}
-
-// Check returns a FileError unless a part has its digest.
-func (s Series) Check(p Part) error { return s.copyPart(io.Discard, p) }
-
-// Content returns a part of at most limit bytes.
-func (s Series) Content(p Part, limit int64) ([]byte, error) {
-	if p.Size > limit {
-		return nil, s.fileError(p.object(), errSize)
-	}
-	var raw bytes.Buffer
-	err := s.copyPart(&raw, p)
-	return raw.Bytes(), err
-}
-
-func (s Series) copyPart(to io.Writer, p Part) error {
-	sum := sha256.New()
-	if err := s.copyFile(io.MultiWriter(to, sum), p.object(), p.Size); err != nil {
-		return err
-	}
-	if !bytes.Equal(sum.Sum(nil), p.Digest[:]) {
-		return s.fileError(p.object(), errChecksum)
-	}
-	return nil
-}

@@ -85,7 +85,7 @@ func (f *fixture) put(i int) {
 }
 
 func (f *fixture) backUp(s Series) (x *Index, err error) {
-	w, err := s.Create()
+	w, err := s.Create(Recipients{})
 	if err != nil {
 		return nil, err
 	}
@@ -260,7 +260,7 @@ func TestDamageIsNamedAndStopsAPrune(t *testing.T) {
 	f := newFixture(t, 100)
 	must(f.backUp(f.Series))
 	layer := must(f.backUp(f.Series)).Chains[0].Layers[1].Part
-	names, path := must(f.Names()), f.Path(layer.object())
+	names, path := must(f.Names()), f.Path(f.object(layer))
 	overwrite := func(path string, size int64) {
 		file := must(f.FS.Create(path, "test"))
 		must(file.Write(make([]byte, size)))
@@ -300,7 +300,7 @@ func TestPruneNeedsTheFilesOfEveryBackupThatRemains(t *testing.T) {
 		}
 		layers = append(layers, must(f.backUp(f.Series)).Chains[0].Layers[0].Part)
 	}
-	must(0, f.FS.Remove(f.Path(layers[1].object())))
+	must(0, f.FS.Remove(f.Path(f.object(layers[1]))))
 	if _, err := prune(f.Series, Retention{Keep: 2}); err == nil || len(must(f.Names())) != 3 {
 		t.Errorf("%v remain: %v", must(f.Names()), err)
 	}
@@ -323,6 +323,8 @@ func TestRetention(t *testing.T) {
 
 func FuzzIndex(f *testing.F) {
 	raw := (&Index{Machine: "key-value", Manifest: []byte("m"), Chains: []Chain{{Layers: []Layer{{To: []byte("k")}}}}}).encode()
+	f.Add(raw[:len(raw)-sha256.Size])
+	raw = (&Index{Archive: Archive{Groups: 1}, sealed: []byte("sealed")}).encode()
 	f.Add(raw[:len(raw)-sha256.Size])
 	f.Fuzz(func(t *testing.T, body []byte) {
 		allocs.Decoder(t, allocs.Default, body, func(b []byte) {
@@ -410,7 +412,7 @@ func TestPruneSparesAnIntactCopy(t *testing.T) {
 	f.lacking = []string{"a"}
 	f.put(0)
 	must(f.backUp(f.Series))
-	if err := f.FS.Remove(f.Path(layers[len(layers)-1].object())); err != nil {
+	if err := f.FS.Remove(f.Path(f.object(layers[len(layers)-1].Part))); err != nil {
 		t.Fatal(err)
 	}
 	names := must(f.Names())

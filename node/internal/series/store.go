@@ -1,7 +1,16 @@
 package series
 
 import (
+	"errors"
 	"io"
+)
+
+var (
+	// ErrInaccessible is within an error that says nothing about a backup's integrity: its store cannot
+	// be reached, or a credential or identity is wrong. A Store that has returned it goes on doing so.
+	ErrInaccessible = errors.New("the backup is inaccessible")
+	// ErrLockLost is within the error of a Locked whose lock has expired or been removed.
+	ErrLockLost = errors.New("the lock was lost")
 )
 
 // Store holds the objects of one series. Their names have the form PREFIX/NAME, and an object
@@ -13,13 +22,14 @@ type Store interface {
 	List(prefix string) ([]string, error)
 	// Size returns that of an object in bytes.
 	Size(name string) (int64, error)
-	Open(name string) (io.ReadCloser, error)
+	// Open reads an object up to the size that Size has returned.
+	Open(name string, size int64) (io.ReadCloser, error)
 	// Lock keeps other writers out, and discards what an interrupted one has staged. It first
 	// creates the store and the given prefixes, where those need creating.
 	Lock(prefixes ...string) (Locked, error)
 }
 
-// Locked changes a Store.
+// Locked changes a Store. Publish and Delete begin only while Confirm would succeed.
 type Locked interface {
 	// Stage writes an object that has no name yet. It is safe for concurrent use.
 	Stage(fill func(io.Writer) error) (Staged, error)
@@ -28,8 +38,10 @@ type Locked interface {
 	Publish(prefix string, objects map[string]Staged) error
 	// Delete removes objects and whole prefixes in order, each atomically, and needs no free space.
 	// It removes nothing while a crash could bring back a prefix that was removed earlier.
-	// It must not follow Stage.
+	// It discards what is staged.
 	Delete(names ...string) error
+	// Confirm fails unless no other writer has had the lock since it was taken.
+	Confirm() error
 	// Close discards what was not published, and releases the lock.
 	Close() error
 }

@@ -3,37 +3,61 @@ package series
 import (
 	"bufio"
 	"cmp"
+	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"sync"
-	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
 // Writer changes a series, and keeps other writers out until it is closed.
 type Writer struct {
 	Series
-	locked Locked
+	locked     Locked
+	recipients Recipients
 
 	mu     sync.Mutex
 	staged map[Part]Staged
 }
 
-// Create locks a series, which it creates if the store is new or empty.
-func (s Series) Create() (*Writer, error) {
-	names, err := s.store.List("")
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+// Create locks a series, which it creates if the store is new or empty. A series is encrypted
+// from its first backup on or never, and its recipients never come from the store.
+func (s Series) Create(to Recipients) (*Writer, error) {
+	s.encrypted = to.keys != nil
+	if err := s.checkKind(); err != nil {
 		return nil, err
 	}
-	if len(names) > 0 && !s.Exists() {
-		return nil, advice.Refuse("name a new or empty directory", "%s is not a series of incremental backups", s)
+	w, err := s.lock(s.parts())
+	if err != nil {
+		return nil, err
 	}
-	return s.lock(partsDir)
+	if err := s.checkKind(); err != nil { // another command may have created it meanwhile
+		return nil, errors.Join(err, w.Close())
+	}
+	w.recipients = to
+	return w, nil
+}
+
+// checkKind fails unless the store is empty or has a series that is encrypted exactly if s is.
+func (s Series) checkKind() error {
+	switch names, err := s.store.List(""); {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return err
+	case len(names) > 0 && !slices.ContainsFunc(names, ofSeries):
+		return advice.Refuse("name a new or empty directory", "%s is not a series of incremental backups", s)
+	case !s.encrypted && slices.ContainsFunc(names, ofEncrypted):
+		return advice.Refuse("add --encrypt-to", "%s is encrypted, and this backup would not be", s)
+	case s.encrypted && len(names) > 0 && !slices.ContainsFunc(names, ofEncrypted):
+		return advice.Refuse("name a new place for the encrypted series, and delete this one later", "%s is not encrypted, so its files would stay readable", s)
+	}
+	return nil
 }
 
 // Lock locks a series that exists.
@@ -52,7 +76,7 @@ func (w *Writer) Close() error { return w.locked.Close() }
 
 // Put stages a small part, unless the series has it.
 func (w *Writer) Put(content []byte) (Part, error) {
-	if p := (Part{sha256.Sum256(content), int64(len(content))}); w.Check(p) == nil {
+	if p := (Part{sha256.Sum256(content), int64(len(content))}); !w.encrypted && w.Check(p) == nil {
 		return p, nil
 	}
 	return w.stage(writeAll(content))
@@ -62,11 +86,23 @@ func writeAll(content []byte) func(io.Writer) error {
 	return func(to io.Writer) error { _, err := to.Write(content); return err }
 }
 
+// stageUnique stages content that marks its own end. In a bucket, random bytes follow it: a prune
+// that has lost its lock may still delete an unused part, whose name must never be used again.
+func (w *Writer) stageUnique(fill func(io.Writer) error) (Part, error) {
+	return w.stage(func(to io.Writer) error {
+		if err := fill(to); err != nil || w.endpoint == "" {
+			return err
+		}
+		_, err := io.WriteString(to, rand.Text())
+		return err
+	})
+}
+
 func (w *Writer) stage(fill func(io.Writer) error) (Part, error) {
 	sum, size := sha256.New(), byteCount(0)
 	staged, err := w.locked.Stage(func(to io.Writer) error {
 		out := bufio.NewWriterSize(io.MultiWriter(sum, &size, to), bufferBytes)
-		return cmp.Or(fill(out), out.Flush())
+		return cmp.Or(w.recipients.encrypt(fill)(out), out.Flush())
 	})
 	if err != nil {
 		return Part{}, err
@@ -95,23 +131,59 @@ func (w *Writer) Commit(x *Index) (name string, err error) {
 	if len(names) > 0 {
 		number += numberOf(names[len(names)-1])
 	}
-	name = fmt.Sprintf("%06d-%s", number, time.UnixMilli(x.Time).UTC().Format("20060102T150405Z"))
+	name = fmt.Sprintf("%06d-%s%s", number, x.stamp(), w.suffix())
 	parts := map[string]Staged{}
 	for p, staged := range w.staged {
 		parts[p.name()] = staged
 		x.Written += p.Size
 	}
-	raw := x.encode()
-	if _, err := decodeIndex(raw); err != nil || len(raw) > maxIndexBytes || !backupName.MatchString(name) {
+	stored, err := w.recipients.seal(x)
+	if err != nil {
+		return "", err
+	}
+	raw := stored.encode()
+	if _, err := decodeIndex(x.encode()); err != nil || len(raw) > maxIndexBytes || !backupName.MatchString(name) {
 		return "", advice.Refuse("take a backup without --incremental", "the index of backup %s exceeds what a restore reads", name)
 	}
 	index, err := w.locked.Stage(writeAll(raw))
 	if err != nil {
 		return "", err
 	}
-	if err := w.locked.Publish(partsDir, parts); err != nil {
+	if err := w.locked.Publish(w.parts(), parts); err != nil {
 		return "", err
 	}
 	clear(w.staged)
-	return name, w.locked.Publish(name, map[string]Staged{indexFile: index})
+	if err := w.locked.Publish(name, map[string]Staged{indexFile: index}); err != nil {
+		return name, err
+	}
+	if lost := w.locked.Confirm(); lost != nil {
+		return name, w.settle(name, x, lost)
+	}
+	return name, nil
+}
+
+// settle decides on a backup whose index may have arrived after a prune had taken the lock and
+// listed the backups. Under a new lock, the backup stays if it has all its parts.
+func (w *Writer) settle(name string, x *Index, lost error) error {
+	unknown := func(err error) error {
+		cause, _ := advice.Split(err)
+		return &advice.Error{Outcome: pbft.OutcomeUnknown, Err: err, Next: "take another backup, and see `tagma backup ls`",
+			Cause: fmt.Sprintf("%s was written, but could not be confirmed as complete: %s", w.Path(name), cause)}
+	}
+	locked, err := w.store.Lock()
+	if err != nil {
+		return unknown(err)
+	}
+	defer func() { _ = locked.Close() }() // such a lock expires
+	present, err := w.store.List(w.parts())
+	if err != nil {
+		return unknown(err)
+	}
+	if !slices.ContainsFunc(x.Parts(), func(p Part) bool { return !slices.Contains(present, p.name()) }) {
+		return nil
+	}
+	if err := locked.Delete(name); err != nil {
+		return unknown(err)
+	}
+	return lost
 }

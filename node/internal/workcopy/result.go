@@ -35,6 +35,7 @@ type Salvaged struct {
 	AccessNotes []string
 
 	Unrecorded error // why the cluster has no record of this online backup, which is complete all the same
+	Encrypted  bool  // the backup is
 
 	// PartialTransactions says that an online backup or a lossy recovery may hold a transaction in only some of its keyspaces.
 	PartialTransactions bool
@@ -84,7 +85,7 @@ func Inspect(from Source, work string) (*Salvaged, error) {
 func (s *State) Result() *Salvaged {
 	r := &Salvaged{Genesis: s.Genesis, Members: s.Members, Survivors: s.Survivors, Newest: s.Newest, State: cmp.Or(s.Merged, s.Parts[0].State),
 		Over: s.Over, PartialTransactions: s.Partial, Restoring: s.Restoring, Lossy: s.Lossy, Unproven: s.Unproven, Threshold: s.Directory.Head.Threshold, protocol: s.Protocol, state: s}
-	r.AtRisk, r.InDoubt = s.AtRisk, s.InDoubt
+	r.AtRisk, r.InDoubt, r.Encrypted = s.AtRisk, s.InDoubt, s.Encrypted
 	for _, p := range s.Parts {
 		r.Groups = append(r.Groups, p.GroupState)
 	}

@@ -43,6 +43,8 @@ type State struct {
 	Unproven  []uint64
 	Empty     []uint64        // the groups in which ranges start without their data
 	Merged    pbft.Checkpoint // of group 0 before its part was rebuilt; zero if it was not
+
+	Encrypted bool // its backup is
 }
 
 // Proof shows to whoever knows the genesis that quorums have certified a State.

@@ -1,0 +1,78 @@
+//go:build unix
+
+package recoverytest
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/locals3"
+)
+
+func TestEncryptedSeriesInABucket(t *testing.T) {
+	o := newCluster(t, 6, twoGroups).withBucket(locals3.Memory())
+	x, values := o.client("old"), map[int][]byte{}
+	o.write(x, "default")
+	o.putRandom(x.Keyspace(inSecond), rand.Perm(300), values)
+	o.tagma("user add margarethe --no-password --keyspace accounting")
+	o.killAt("PUT part", o.addBackup())
+	o.tagma(o.addBackup())
+	o.putRandom(x.Keyspace(inSecond), []int{7}, values)
+	o.server.Intercept(locals3.Flaky(20))
+	if text := o.exits(0, seriesURL+"/000002", o.addBackup()); strings.Contains(text, "warning") {
+		t.Error("the second backup does not build on the first")
+	}
+	o.exits(0, "present, encrypted", "backup ls "+seriesURL)
+	o.killAt("DELETE index", "backup prune "+seriesURL+" --keep 1")
+	o.exits(0, "backups left: 1", "backup prune "+seriesURL+" --keep 1")
+	o.requireHidden("margarethe", "accounting", "key/000007", string(values[7]))
+	o.requireRefusals()
+	for key := range o.objects() { // a copy of the bucket is a series too
+		o.check(os.MkdirAll(filepath.Dir(o.path(key)), 0o700))
+		o.check(os.WriteFile(o.path(key), o.get(key), 0o600))
+	}
+	o.exits(0, "every keyspace", "verify shop"+identity)
+
+	_, part := o.anIndexAndPart()
+	o.put(part, make([]byte, len(o.get(part))))
+	o.exits(0, "the new one does not depend on it", o.addBackup())
+	o.tagma("restore " + seriesURL + " --keyspace " + inSecond + " --as copy" + identity)
+	o.requireValues(x.Keyspace("copy"), values)
+	o.exits(0, "the recipients have changed", o.addBackup()+" --encrypt-to "+o.newIdentity("second.key"))
+	o.stop("old/node-*")
+	o.tagma("restore " + seriesURL + " --dir new --operator old/operator --identity second.key")
+	o.start("new/node-*")
+	o.requireValues(o.client("new").Keyspace(inSecond), values)
+}
+
+func TestEveryKindOfBackupInEveryPlace(t *testing.T) {
+	o := newCluster(t, 1, func(*client.Genesis) {}).withBucket(locals3.Memory())
+	x := o.client("old")
+	places := []struct{ prefix, encrypt, identity string }{{bucketURL + "plain-", "", ""}, {bucketURL + "encrypted-", o.encrypt, identity}, {"encrypted-", o.encrypt, identity}}
+	written := int64(0)
+	for _, p := range places {
+		for _, flag := range []string{"", " --incremental", " --incremental"} {
+			o.write(x, "default")
+			written++
+			o.tagma("backup " + p.prefix + "online" + p.encrypt + flag)
+			o.tagma(fmt.Sprint("restore ", p.prefix, "online --keyspace default --as copy", written, p.identity))
+			o.exits(0, fmt.Sprintf(`"version":%d`, written), fmt.Sprint("get counter -w json --keyspace copy", written))
+		}
+		o.exits(0, "deleted 000001", "backup prune --keep 2 "+p.prefix+"online")
+		o.exits(0, "000003", "verify "+p.prefix+"online"+p.identity)
+	}
+	o.exits(0, "not encrypted", "verify "+places[0].prefix+"online"+identity)
+	o.exits(0, "--cache-dir", "backup encrypted-online --incremental --cache-dir backup.key"+o.encrypt)
+	o.stop("old/node-*")
+	for i, p := range places {
+		o.tagma("backup old/node-0 " + p.prefix + "stopped" + p.encrypt)
+		o.tagma(fmt.Sprint("restore ", p.prefix, "stopped --operator old/operator --dir new", i, p.identity))
+	}
+	o.start("new1/node-*")
+	o.requireCounter(o.client("new1"), "default", written, written)
+}

@@ -1,0 +1,231 @@
+//go:build linux && seaweedfs
+
+package recoverytest
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/internal/tool/locals3"
+	"github.com/tagma-db/tagma/kv"
+)
+
+var (
+	weed        = flag.String("weed", "weed", "SeaweedFS's binary")
+	recordsFile = flag.String("records", "", "JSON Lines in key order, from scripts/records.sh")
+	megabytes   = flag.Int("megabytes", 2000, "of values in the larger state of TestOffsiteCosts; the smaller has a tenth")
+	rounds      = flag.Int("rounds", 1, "of TestOffsiteCosts on the larger state; the smaller gets two more")
+)
+
+// withSeaweedFS also returns the server's own address.
+func (c *cluster) withSeaweedFS() (_ *offsite, endpoint *url.URL) {
+	dir := c.TempDir()
+	c.check(os.WriteFile(dir+"/s3.json", fmt.Appendf(nil, `{"identities": [{"name": "test", "credentials": [{"accessKey": %q, "secretKey": %q}],
+		"actions": ["Admin", "Read", "Write", "List"]}]}`, locals3.AccessKey, locals3.SecretKey), 0o600))
+	args := strings.Fields("server -dir=. -master.telemetry=false -master.peers=none -master.volumeSizeLimitMB=1024 -volume.max=100 -volume.preStopSeconds=0 " +
+		"-s3 -s3.config=s3.json -s3.port.iceberg=0 -s3.localSocket=s3.sock -filer.localSocket=filer.sock")
+	var host, port string
+	for _, name := range strings.Fields("master.port master.port.grpc volume.port volume.port.grpc filer.port filer.port.grpc s3.port.grpc s3.port") {
+		host, port, _ = net.SplitHostPort(testport.Address(c)) // it is a valid one on loopback
+		args = append(args, "-"+name+"="+port)
+	}
+	endpoint = &url.URL{Scheme: "http", Host: net.JoinHostPort(host, port)}
+	testcluster.NewCLI(c, *weed, locals3.Environment(endpoint.String(), dir)...).Env("TMPDIR="+dir, "AWS_ACCESS_KEY_ID=", "AWS_SECRET_ACCESS_KEY=").In(dir).Start(append(args, "-ip="+host, "-ip.bind="+host)...)
+	proxy := httputil.NewSingleHostReverseProxy(endpoint)
+	proxy.ErrorLog = log.New(io.Discard, "", 0)
+	o := c.withBucket(proxy)
+	testcluster.Await(c, func() error { return o.direct.MakeBucket(c.Context(), locals3.Bucket, minio.MakeBucketOptions{}) })
+	o.put("ready", make([]byte, 1<<20))
+	return o, endpoint
+}
+
+// putNoise writes incompressible values of 4,000 bytes to every step-th key of a range, of which 250 make a megabyte.
+func (c *cluster) putNoise(x *client.Client, from, to, step int) {
+	var txn kv.Txn
+	for i := from; i < to; i += step {
+		value := make([]byte, 4000)
+		_, _ = rand.Read(value) // it never fails
+		if txn.Then = append(txn.Then, kv.Put{Key: fmt.Appendf(nil, "%09d", i), Value: value}); len(txn.Then) == 125 || i+step >= to {
+			_, _, err := x.Keyspace("noise").Txn(c.Context(), txn)
+			c.check(err)
+			txn = kv.Txn{}
+		}
+	}
+}
+
+func TestRealRecordsThroughSeaweedFS(t *testing.T) {
+	const records, verify, prune = 200_000, "verify " + seriesURL + identity, "backup prune " + seriesURL + " --keep 1"
+	o, _ := newCluster(t, 4, func(*client.Genesis) {}).withSeaweedFS()
+	text, err := os.ReadFile(*recordsFile)
+	o.check(err)
+	lines := slices.Collect(strings.Lines(string(text)))[:records]
+	left := lines
+	load := func(n int) {
+		o.check(os.WriteFile(o.path("batch.jsonl"), []byte(strings.Join(left[:n], "")), 0o600))
+		o.tagma("load batch.jsonl --keyspace packages")
+		left = left[n:]
+	}
+	load(records - 4000)
+	o.write(o.client("old"), "default")
+	o.putNoise(o.client("old"), 0, 2000, 1) // so that the upload has several chunks
+	o.tagma("user add margarethe --no-password --keyspace accounting")
+
+	for _, step := range []string{"PUT LOCK", "POST uploads", "PUT chunks", "POST chunks"} {
+		o.killAt(step, o.addBackup())
+		o.requireListed(0)
+	}
+	o.server.Intercept(locals3.Flaky(20))
+	o.tagma(o.addBackup())
+	for i, step := range []string{"GET part", "PUT part", "PUT index", "DELETE LOCK"} {
+		load(500)
+		o.killAt(step, o.addBackup())
+		o.requireListed(max(1, i))
+	}
+	for _, step := range []string{"PUT LOCK", "GET part", "DELETE index", "DELETE part", "DELETE LOCK"} {
+		o.killAt(step, prune)
+		o.tagma("backup ls " + seriesURL)
+	}
+	o.killAt("GET part", verify)
+	o.tagma(verify)
+	o.requireRefusals()
+	o.refuses(1, "rejects the credentials", o.addBackup(), "AWS_SECRET_ACCESS_KEY=wrong")
+
+	o.inflate()
+	o.server.Intercept(locals3.Flaky(20))
+	load(len(left))
+	if strings.Contains(o.exits(0, "/000400-", o.addBackup()), "warning") {
+		t.Error("the backup is not incremental")
+	}
+	o.requireListed(302)
+	o.tagma(verify)
+	o.exits(0, "backups left: 1", prune)
+	o.requireNoLeftovers()
+	o.requireHidden(append(o.textsOf(lines), "margarethe", "accounting", "packages")...)
+
+	o.stop("old/node-*")
+	restore := "restore " + seriesURL + " --dir new --operator old/operator" + identity
+	o.killAt("GET part", restore)
+	o.server.Intercept(locals3.Flaky(3)) // it makes few requests
+	o.tagma(restore)
+	o.start("new/node-*")
+	if o.cli.Output("dump", "--keyspace", "packages", "--dir", "new") != strings.Join(lines, "") {
+		t.Error("the dump differs from the records")
+	}
+}
+
+func (o *offsite) textsOf(records []string) (texts []string) {
+	for _, line := range records {
+		var r struct{ Key, Value string }
+		o.check(json.Unmarshal([]byte(line), &r))
+		texts = append(texts, r.Key, r.Value)
+	}
+	return texts
+}
+
+func (o *offsite) requireListed(backups int) {
+	o.Helper()
+	r := o.cli.Run("backup", "ls", seriesURL)
+	if strings.Count(r.Stdout, "present, encrypted") != backups || r.Code != 0 && r.Check(1, "is not a series") != nil {
+		o.Fatalf("want %d backups: %.2000v", backups, r)
+	}
+}
+
+// inflate adds 300 copies of the newest backup, and 800 unused parts that push its own to the second page of a listing.
+func (o *offsite) inflate() {
+	index, _ := o.anIndexAndPart()
+	content := o.get(index)
+	_, rest, _ := strings.Cut(index, "-")
+	for i := range 300 {
+		o.put(fmt.Sprintf("shop/%06d-%s", 100+i, rest), content)
+	}
+	for i := range 800 {
+		o.put(fmt.Sprintf("shop/parts.age/%064x", i), []byte("unused"))
+	}
+	o.Logf("the series has %d objects", len(o.objects()))
+}
+
+func (o *offsite) requireNoLeftovers() {
+	for u := range o.direct.ListIncompleteUploads(o.Context(), locals3.Bucket, "shop/", true) {
+		o.Errorf("the upload of %s is left: %v", u.Key, u.Err)
+	}
+	if left := o.objects(); len(left) != 5 { // an index, a genesis and three layers
+		o.Errorf("the prune has left %.1000v", fmt.Sprint(left))
+	}
+}
+
+// costs are those of the runs of one command.
+type costs struct{ seconds, mebibytes []float64 }
+
+func median(x []float64) float64 { return slices.Sorted(slices.Values(x))[len(x)/2] }
+
+// measure polls for the peak of resident memory, because the figure from wait4 includes the parent's.
+func (c *cluster) measure(line string, into *costs) {
+	var output strings.Builder
+	cmd, ended, began := c.cli.Command(strings.Fields(line)...), make(chan error), time.Now()
+	cmd.Stderr = &output
+	c.check(cmd.Start())
+	go func() { ended <- cmd.Wait() }()
+	for kib, tick := 0.0, time.Tick(20*time.Millisecond); ; {
+		select {
+		case <-tick:
+			status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", cmd.Process.Pid)) // it may have ended
+			_, peak, _ := strings.Cut(string(status), "VmHWM:")
+			_, _ = fmt.Sscan(peak, &kib)
+		case err := <-ended:
+			if err != nil || strings.Contains(output.String(), "warning") {
+				c.Fatalf("%s: %v\n%s", line, err, &output)
+			}
+			into.seconds, into.mebibytes = append(into.seconds, time.Since(began).Seconds()), append(into.mebibytes, kib/1024)
+			c.Logf("%.45s: %.2f s, and %.2f s of CPU", line, time.Since(began).Seconds(), (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds())
+			return
+		}
+	}
+}
+
+// TestOffsiteCosts prints the time and memory of encrypted backups to S3 beside those of plain local ones.
+func TestOffsiteCosts(t *testing.T) {
+	o, endpoint := newCluster(t, 1, func(*client.Genesis) {}).withSeaweedFS()
+	o.cli = o.cli.Env(locals3.Environment(endpoint.String(), o.path("home"))...)
+	x, keys := o.client("old"), 0
+	kinds := []struct{ name, args string }{{"single backup", "single"}, {"first of a series", "series --incremental"}, {"after 1% of changes", "series --incremental"}}
+	var local, remote [2][3]costs
+	sizes := []int{*megabytes / 10, *megabytes}
+	for i, size := range sizes {
+		o.putNoise(x, keys, 250*size, 1)
+		keys = 250 * size
+		for round := range *rounds + 2*(1-i) {
+			for k, kind := range kinds {
+				if k == 2 {
+					o.putNoise(x, 0, keys, 100)
+				}
+				o.measure("backup local/"+kind.args, &local[i][k])
+				o.measure(fmt.Sprint("backup ", bucketURL, size, "-", round, "/", kind.args, o.encrypt), &remote[i][k])
+				o.check(os.RemoveAll(o.path("local/single")))
+			}
+			o.check(os.RemoveAll(o.path("local")))
+		}
+		for k, kind := range kinds {
+			l, r := local[i][k], remote[i][k]
+			t.Logf("%d MB, %s: plain local %.2f s, %.0f MiB; encrypted S3 %.2f s, %.0f MiB; time %.2f× (target 1.5×); memory %.2f× that at %d MB (target 1.5×)",
+				size, kind.name, median(l.seconds), median(l.mebibytes), median(r.seconds), median(r.mebibytes),
+				median(r.seconds)/median(l.seconds), median(r.mebibytes)/median(remote[0][k].mebibytes), sizes[0])
+		}
+	}
+}

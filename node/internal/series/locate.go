@@ -1,0 +1,61 @@
+package series
+
+import (
+	"context"
+	"errors"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// OpenBucket returns the store at a URL, which works until ctx ends, and the address of its server.
+// Package s3 sets it, so that other programs need not link an S3 client.
+var OpenBucket = func(context.Context, string) (_ Store, endpoint string, _ error) {
+	return nil, "", advice.Wrap(ErrInaccessible, `add import _ "github.com/tagma-db/tagma/node/s3" to it`, "this program cannot use object storage")
+}
+
+var urlScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9]+://`)
+
+// IsURL reports whether a location names object storage instead of a directory.
+func IsURL(location string) bool { return urlScheme.MatchString(location) }
+
+// Open returns the series in a directory or at a URL. It need not exist.
+func Open(ctx context.Context, location string) (s Series, err error) {
+	if !IsURL(location) {
+		s = InDir(storage.Disk(), filepath.Clean(location))
+	} else if s.store, s.endpoint, err = OpenBucket(ctx, location); err != nil {
+		return s, err
+	}
+	names, err := s.store.List("")
+	if errors.Is(err, ErrInaccessible) {
+		return s, err
+	}
+	s.encrypted = slices.ContainsFunc(names, ofEncrypted)
+	return s, nil
+}
+
+// Split interprets a location as a series, for which name is empty, or as one of its backups.
+// It returns an empty series for any other directory, and sends no request.
+func Split(location string) (series, name string) {
+	if IsURL(location) {
+		if parent, last := path.Split(strings.TrimRight(location, "/")); backupName.MatchString(last) {
+			return parent, last
+		}
+		return location, ""
+	}
+	if InDir(storage.Disk(), location).Exists() {
+		return location, ""
+	}
+	if resolved, err := filepath.EvalSymlinks(location); err == nil {
+		location = resolved
+	}
+	if absolute, err := filepath.Abs(location); err == nil && backupName.MatchString(filepath.Base(absolute)) {
+		return filepath.Join(location, ".."), filepath.Base(absolute)
+	}
+	return "", ""
+}

@@ -1,0 +1,184 @@
+package s3
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/node/internal/remote"
+	"github.com/tagma-db/tagma/node/internal/series"
+)
+
+const (
+	lockObject   = "LOCK"
+	maxLockBytes = 4 << 10
+)
+
+// holder is the content of the lock.
+type holder struct {
+	Token     string `json:"token"`
+	Renewals  int    `json:"renewals"` // gives each version another ETag
+	Host      string `json:"host"`
+	Namespace string `json:"namespace"` // of the PID, on Linux
+	PID       int    `json:"pid"`
+}
+
+func newHolder() holder {
+	h := holder{Token: rand.Text(), PID: os.Getpid()}
+	h.Host, _ = os.Hostname() // without these, a lock only expires
+	h.Namespace, _ = os.Readlink("/proc/self/ns/pid")
+	return h
+}
+
+// outlives reports whether other was a process of this host that has ended.
+func (h holder) outlives(other holder) bool {
+	if h.Host == "" || other.Host != h.Host || other.Namespace != h.Namespace || other.PID <= 0 {
+		return false
+	}
+	p, err := os.FindProcess(other.PID)
+	return err == nil && errors.Is(cmp.Or(p.Signal(syscall.Signal(0)), p.Release()), os.ErrProcessDone)
+}
+
+// lockState is one version of the lock. The zero value is that of a missing lock.
+type lockState struct {
+	holder
+	etag string
+	age  time.Duration // by the store's clock
+}
+
+// lock is an object that is only ever replaced on the condition that it is unchanged. So if it has
+// a holder's token, nobody else has held it since. Its expiry matters only for progress.
+type lock struct {
+	*bucket
+	self    holder
+	stop    context.CancelFunc
+	renewer sync.WaitGroup
+}
+
+func (b *bucket) acquire() (*lock, error) {
+	l := &lock{bucket: b, self: newHolder()}
+	if err := l.take(); err != nil {
+		return nil, err
+	}
+	ctx, stop := context.WithCancel(b.ctx)
+	l.stop = stop
+	l.renewer.Go(func() { l.renew(ctx) })
+	return l, nil
+}
+
+// take watches another holder's lock until it is renewed, released or expired.
+func (l *lock) take() error {
+	var seen lockState
+	for began, puts := time.Now(), 0; puts < attempts; {
+		now, err := l.current()
+		switch {
+		case err != nil || now.Token == l.self.Token: // the reply to a put may be lost, so only reading tells
+			return err
+		case now.etag != "" && seen.etag != "" && now.etag != seen.etag:
+			return advice.Refuse("repeat the command when it has ended", "cannot lock %s: another backup or prune is running there, as process %d on %.64q", l.Path(""), now.PID, now.Host)
+		case now.etag == "" || max(now.age, time.Since(began)) > l.lease || l.self.outlives(now.holder):
+			puts++
+			err = l.do("write", lockObject, func() error { return l.replace(l.ctx, now, l.self) })
+			if err != nil && !errors.Is(err, errConflict) {
+				return err
+			}
+		default:
+			_ = remote.Pause(l.ctx, l.lease/40) // the next request reports an interruption
+		}
+		seen = now
+	}
+	return l.fail(inaccessible("use a store that supports conditional puts", "%s does not keep what is written to it", l.Path(lockObject)))
+}
+
+func (l *lock) current() (s lockState, err error) {
+	err = l.do("read", lockObject, func() (err error) {
+		s, err = l.read(l.ctx)
+		return err
+	})
+	return s, err
+}
+
+func (l *lock) read(ctx context.Context) (s lockState, _ error) {
+	body, info, header, err := l.client.GetObject(ctx, l.name, l.prefix+lockObject, minio.GetObjectOptions{})
+	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+		return s, nil
+	} else if err != nil {
+		return s, err
+	}
+	raw, err := io.ReadAll(io.LimitReader(body, maxLockBytes))
+	_ = json.Unmarshal(raw, &s.holder) // any other content expires too
+	if now, err := http.ParseTime(header.Get("Date")); err == nil {
+		s.age = now.Sub(info.LastModified) - time.Second // both are rounded
+	}
+	s.etag = info.ETag
+	return s, cmp.Or(err, body.Close())
+}
+
+func (l *lock) replace(ctx context.Context, old lockState, h holder) error {
+	var o minio.PutObjectOptions
+	if old.etag == "" {
+		o.SetMatchETagExcept("*")
+	} else {
+		o.SetMatchETag(old.etag)
+	}
+	raw, _ := json.Marshal(h) // it has only strings and numbers
+	err := l.put(ctx, lockObject, io.NewSectionReader(bytes.NewReader(raw), 0, int64(len(raw))), o)
+	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+		return errConflict
+	}
+	return err
+}
+
+func (l *lock) renew(ctx context.Context) {
+	for h, held := l.self, true; held && remote.Pause(ctx, l.lease/5) == nil; {
+		h.Renewals++
+		turn, cancel := context.WithTimeout(ctx, l.lease/2)
+		_ = l.retry(turn, func() error { // Confirm finds out if failures have cost the lock
+			now, err := l.read(turn)
+			if held = err != nil || now.Token == h.Token; err != nil || !held {
+				return err
+			}
+			return l.replace(turn, now, h)
+		})
+		cancel()
+	}
+}
+
+func (l *lock) Confirm() error {
+	now, err := l.current()
+	if err == nil && now.Token != l.self.Token {
+		return advice.Wrap(series.ErrLockLost, "repeat the command", "the lock of %s has expired or was removed, so another backup or prune may have run", l.Path(""))
+	}
+	return err
+}
+
+// release also works after an interruption. If it fails, the lock expires.
+func (l *lock) release() {
+	l.stop()
+	l.renewer.Wait()
+	ctx, cancel := l.cleanup()
+	defer cancel()
+	_ = l.retry(ctx, func() error {
+		if now, err := l.read(ctx); err != nil || now.Token != l.self.Token {
+			return err
+		}
+		return l.remove(ctx, lockObject)
+	})
+}
+
+// cleanup returns the context for requests that are worth a short try in any case.
+func (b *bucket) cleanup() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(b.ctx), b.stall/4)
+}

@@ -1,0 +1,131 @@
+package s3
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/node/internal/remote"
+	"github.com/tagma-db/tagma/node/internal/series"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// timing has a bucket's waits.
+type timing struct {
+	pause time.Duration // before the first retry
+	stall time.Duration // without progress, after which a request is given up
+	lease time.Duration // without a renewal, after which a lock expires
+}
+
+var defaultTiming = timing{pause: 50 * time.Millisecond, stall: 20 * time.Second, lease: 20 * time.Second}
+
+const (
+	attempts  = 10 // of a request, with 13 s of pauses in all
+	stallCost = 4  // attempts that a stalled one counts for
+)
+
+// errConflict answers a conditional put whose condition does not hold.
+var errConflict = errors.New("the object has changed")
+
+func inaccessible(next, cause string, args ...any) error {
+	return advice.Wrap(series.ErrInaccessible, next, cause, args...)
+}
+
+// unknown returns err as the error of a change that may have taken effect.
+func unknown(err error, what string) error {
+	cause, next := advice.Split(err)
+	return &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: what + ": " + cause, Next: next, Err: err}
+}
+
+// do makes a request, which an error describes as verb and the path of name. Any error but
+// fs.ErrNotExist and errConflict ends the use of the bucket, so that nothing is decided
+// on the assumption that an unreadable object is damaged.
+func (b *bucket) do(verb, name string, request func() error) error {
+	err := b.retry(b.ctx, request)
+	if err == nil || errors.Is(err, errConflict) {
+		return err
+	} else if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+		return fs.ErrNotExist
+	}
+	return b.fail(b.explain(verb+" "+b.Path(name), err))
+}
+
+// fail ends the use of the bucket, and returns the first reason for that.
+func (b *bucket) fail(err error) error {
+	b.cancel(err)
+	if err = context.Cause(b.ctx); !errors.Is(err, series.ErrInaccessible) {
+		return advice.Wrap(errors.Join(series.ErrInaccessible, b.ctx.Err()), "repeat the command", "interrupted while using %s", b.Path(""))
+	}
+	return err
+}
+
+// retry replaces the library's retries, which do not cover a response that is cut short.
+func (b *bucket) retry(ctx context.Context, request func() error) error {
+	for left, pause := attempts, time.Duration(0); ; {
+		if err := remote.Pause(ctx, pause); err != nil {
+			return err
+		}
+		err, cost := request(), 1
+		if errors.Is(err, errStalled) {
+			cost = stallCost
+		}
+		if left -= cost; err == nil || left <= 0 || !transient(err) {
+			return err
+		}
+		pause = flow.Backoff(pause, b.pause, 64*b.pause)
+	}
+}
+
+func transient(err error) bool {
+	switch r := minio.ToErrorResponse(err); r.Code {
+	case "":
+		return !errors.Is(err, series.ErrInaccessible) && !errors.Is(err, errConflict) && !errors.Is(err, errTooLarge) && !untrusted(err)
+	case "RequestTimeout", "SlowDown", "InternalError", "BadDigest", "IncompleteBody", "OperationAborted", "ConditionalRequestConflict":
+		return true
+	default:
+		return r.StatusCode >= 500 && r.StatusCode != http.StatusNotImplemented || r.StatusCode == http.StatusOK ||
+			r.StatusCode == http.StatusTooManyRequests || r.StatusCode == http.StatusRequestTimeout
+	}
+}
+
+func untrusted(err error) bool {
+	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.Is(err, http.ErrSchemeMismatch)
+}
+
+// explain gives the code of a server's error without its message, which may repeat the request's headers.
+func (b *bucket) explain(action string, err error) error {
+	server := b.client.EndpointURL().Host
+	switch r := minio.ToErrorResponse(err); r.Code {
+	case "":
+	case minio.NoSuchBucket:
+		return inaccessible("create it, or check its name and AWS_ENDPOINT_URL", "bucket %q does not exist at %s", b.name, server)
+	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken":
+		return inaccessible("check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, or the profile", "%s rejects the credentials (%s)", server, r.Code)
+	case minio.AccessDenied:
+		return inaccessible("check them and the bucket's policy", "%s does not allow these credentials to %s (%s)", server, action, r.Code)
+	case "AuthorizationHeaderMalformed", "PermanentRedirect", "InvalidRegion":
+		return inaccessible("set AWS_REGION to that of the bucket", "%s rejects the region (%s)", server, r.Code)
+	case "RequestTimeTooSkewed":
+		return inaccessible("correct this host's clock", "%s rejects the time (%s)", server, r.Code)
+	default:
+		return inaccessible("check the store, and repeat the command", "cannot %s: %s answers %.60q (HTTP %d)", action, server, r.Code, r.StatusCode)
+	}
+	if errors.Is(err, series.ErrInaccessible) {
+		return err
+	} else if request, ok := errors.AsType[*url.Error](err); ok {
+		err = request.Err
+	}
+	next := "check AWS_ENDPOINT_URL and the network, and repeat the command"
+	if untrusted(err) {
+		next = "check AWS_ENDPOINT_URL, or name the server's CA with AWS_CA_BUNDLE"
+	}
+	return inaccessible(next, "cannot %s at %s: %.300v", action, server, err)
+}

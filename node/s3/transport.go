@@ -1,0 +1,115 @@
+package s3
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/tagma-db/tagma/internal/base/input"
+)
+
+const (
+	maxResponse   = 16 << 20 // bytes, besides those of an object
+	leastProgress = 16 << 10 // bytes that must arrive within the stall limit
+)
+
+var (
+	errStalled  = errors.New("the connection has stalled")
+	errTooLarge = errors.New("the response is too large")
+)
+
+// objectBytes is the key of a context's value with the size of the object that a request downloads.
+type objectBytes struct{}
+
+// guard bounds the size of each response, and ends a request that makes no progress.
+type guard struct {
+	next  http.RoundTripper
+	ctx   context.Context // for the calls of the library that take none
+	stall time.Duration
+}
+
+func newTransport(c config) (*http.Transport, error) {
+	t, err := minio.DefaultTransport(true)
+	if err != nil || c.caBundle == "" {
+		return t, err
+	}
+	t.TLSClientConfig.RootCAs = x509.NewCertPool()
+	if text, err := input.ReadText(c.caBundle, maxConfigFile); err != nil || !t.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
+		return nil, inaccessible("correct AWS_CA_BUNDLE, or the profile's ca_bundle", "%s is not a readable file with PEM certificates", c.caBundle)
+	}
+	return t, nil
+}
+
+func (g guard) RoundTrip(r *http.Request) (*http.Response, error) {
+	ctx := r.Context()
+	if ctx.Done() == nil {
+		ctx = g.ctx
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	stalled := func() { cancel(errStalled) }
+	timer := time.AfterFunc(g.stall, stalled)
+	defer timer.Stop()
+	if r = r.WithContext(ctx); r.Body != nil && r.Body != http.NoBody {
+		r.Body = sending{r.Body, timer, g.stall}
+	}
+	response, err := g.next.RoundTrip(r)
+	if err != nil {
+		cancel(nil)
+		return nil, err
+	}
+	size, _ := ctx.Value(objectBytes{}).(int64)
+	body := &receiving{body: response.Body, cancel: cancel, timer: time.AfterFunc(g.stall, stalled), stall: g.stall, left: max(size, maxResponse)}
+	if r.Method == http.MethodPost { // S3 sends spaces for up to minutes while it joins the parts of an upload
+		body.stall *= 30
+	}
+	response.Body = body
+	return response, nil
+}
+
+// sending postpones a timer whenever the connection takes more of a request.
+type sending struct {
+	io.ReadCloser
+	timer *time.Timer
+	stall time.Duration
+}
+
+func (s sending) Read(b []byte) (int, error) {
+	s.timer.Reset(s.stall)
+	return s.ReadCloser.Read(b)
+}
+
+// receiving counts only the time within Read, because a merge leaves many downloads waiting.
+type receiving struct {
+	body          io.ReadCloser
+	cancel        context.CancelCauseFunc
+	timer         *time.Timer
+	stall, waited time.Duration
+	arrived       int   // bytes while it has waited
+	left          int64 // bytes
+}
+
+func (r *receiving) Read(b []byte) (int, error) {
+	began := time.Now()
+	r.timer.Reset(r.stall - r.waited)
+	n, err := r.body.Read(b)
+	r.timer.Stop()
+	r.waited += time.Since(began)
+	if r.arrived += n; r.arrived >= leastProgress {
+		r.arrived, r.waited = 0, 0
+	}
+	if r.left -= int64(n); r.left < 0 {
+		return 0, errTooLarge
+	}
+	return n, err
+}
+
+func (r *receiving) Close() error {
+	defer r.cancel(nil)
+	r.timer.Stop()
+	return r.body.Close()
+}

@@ -1,0 +1,128 @@
+package s3
+
+import (
+	"cmp"
+	"context"
+	"crypto/md5"
+	"encoding/base64"
+	"errors"
+	"io"
+	"io/fs"
+	"net/http"
+	"strings"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/node/internal/remote"
+	"github.com/tagma-db/tagma/node/internal/series"
+)
+
+// A larger object than one chunk is a multipart upload. S3 takes up to 10,000 chunks of 5 MiB to 5 GiB.
+// They are read from a file, so their size costs no memory.
+const (
+	chunkBytes = 8 << 20
+	maxChunks  = 10_000
+)
+
+// contentMD5 returns the header with which the store checks an upload.
+func contentMD5(content io.Reader) (string, error) {
+	sum := md5.New()
+	_, err := io.Copy(sum, content)
+	return base64.StdEncoding.EncodeToString(sum.Sum(nil)), err
+}
+
+func rewound(content *io.SectionReader) io.Reader { return io.NewSectionReader(content.Outer()) }
+
+// put makes one attempt to write an object with one request.
+func (b *bucket) put(ctx context.Context, name string, content *io.SectionReader, o minio.PutObjectOptions) error {
+	sum, err := contentMD5(rewound(content))
+	if err != nil {
+		return err
+	}
+	o.DisableContentSha256 = true // the signature covers the MD5
+	_, err = b.client.PutObject(ctx, b.name, b.prefix+name, rewound(content), content.Size(), sum, "", o)
+	if minio.ToErrorResponse(err).StatusCode == http.StatusPreconditionFailed {
+		return errConflict
+	}
+	return err
+}
+
+// compare fails unless an object has the content that this command has tried to give it.
+func (b *bucket) compare(name string, content *io.SectionReader) error {
+	stored := &download{bucket: b, object: name, size: content.Size()}
+	have, errStored := contentMD5(stored)
+	want, errLocal := contentMD5(rewound(content))
+	if err := cmp.Or(errStored, errLocal, stored.Close()); err != nil || have == want {
+		return err
+	}
+	return advice.Wrap(series.ErrLockLost, "repeat the command", "another backup has taken the lock and written %s", b.Path(name))
+}
+
+// upload writes a part of any size.
+func (b *bucket) upload(name string, content *io.SectionReader) error {
+	if content.Size() <= chunkBytes {
+		return b.do("write", name, func() error { return b.put(b.ctx, name, content, minio.PutObjectOptions{}) })
+	}
+	var id string
+	begun := 0
+	err := b.do("write", name, func() (err error) {
+		begun++
+		id, err = b.client.NewMultipartUpload(b.ctx, b.name, b.prefix+name, minio.PutObjectOptions{})
+		return err
+	})
+	if err == nil {
+		err = b.uploadChunks(name, id, content)
+	}
+	if err != nil || begun > 1 { // an attempt whose reply was lost has begun an upload too
+		b.abortUploads(name)
+	}
+	return err
+}
+
+func (b *bucket) uploadChunks(name, id string, content *io.SectionReader) error {
+	key, step := b.prefix+name, max(chunkBytes, content.Size()/maxChunks+1)
+	chunks := make([]minio.CompletePart, (content.Size()+step-1)/step)
+	err := remote.Limited(context.WithoutCancel(b.ctx), parallelRequests, len(chunks), func(_ context.Context, i int) error {
+		chunk := io.NewSectionReader(content, int64(i)*step, min(step, content.Size()-int64(i)*step))
+		sum, err := contentMD5(rewound(chunk))
+		if err != nil {
+			return err
+		}
+		return b.do("write", name, func() error {
+			stored, err := b.client.PutObjectPart(b.ctx, b.name, key, id, i+1, rewound(chunk), chunk.Size(), minio.PutObjectPartOptions{Md5Base64: sum, DisableContentSha256: true})
+			chunks[i] = minio.CompletePart{PartNumber: i + 1, ETag: stored.ETag}
+			return err
+		})
+	})
+	if err != nil {
+		return err
+	}
+	err = b.do("write", name, func() error {
+		_, err := b.client.CompleteMultipartUpload(b.ctx, b.name, key, id, chunks, minio.PutObjectOptions{})
+		if minio.ToErrorResponse(err).Code == minio.NoSuchUpload { // an attempt whose reply was lost may have completed it
+			_, err = b.client.StatObject(b.ctx, b.name, key, minio.StatObjectOptions{})
+		}
+		return err
+	})
+	if errors.Is(err, fs.ErrNotExist) {
+		return advice.Wrap(series.ErrLockLost, "repeat the command", "the upload of %s was aborted, perhaps by a command that has taken the lock", b.Path(name))
+	}
+	return err
+}
+
+// abortUploads frees the chunks of unfinished parts whose names start with a prefix. A store keeps
+// those for ever, and no listing of objects shows them. What fails here is left to the next writer.
+func (b *bucket) abortUploads(prefix string) {
+	ctx, cancel := b.cleanup()
+	defer cancel()
+	_ = b.retry(ctx, func() error {
+		page, err := b.client.ListMultipartUploads(ctx, b.name, b.prefix+prefix, "", "", "", pageObjects)
+		for _, u := range page.Uploads {
+			if name, ok := strings.CutPrefix(u.Key, b.prefix); ok && strings.HasPrefix(name, prefix) && series.IsPart(name) {
+				err = cmp.Or(err, b.client.AbortMultipartUpload(ctx, b.name, u.Key, u.UploadID))
+			}
+		}
+		return err
+	})
+}
