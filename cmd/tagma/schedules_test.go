@@ -18,8 +18,10 @@ func TestScheduledBackupsHaveValidCommandLines(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		series := string(regexp.MustCompile(`(?:Environment=SERIES=|\$series := .* default ")([^"\n]*)`).FindSubmatch(text)[1])
+		expanded := strings.NewReplacer("${SERIES}", series, "{{ quote $series }}", series).Replace(string(text))
 		var got []string
-		for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(string(text), -1) {
+		for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(expanded, -1) {
 			line := strings.Fields(strings.ReplaceAll(value.ReplaceAllString(match[1], "1"), ",", " "))
 			if stderr, err := checkLine(t, line...); stderr != "" || err != nil {
 				t.Errorf("%s: %q: %q, %v", file, line, stderr, err)

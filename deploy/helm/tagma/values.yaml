@@ -46,6 +46,14 @@ backup:
   schedule: "17 * * * *"
   # Holds the files of a client directory with the backup right. The default is RELEASE-backup.
   secretName: ""
+  # s3://BUCKET/PREFIX. The volume then holds only a cache and working copies.
+  url: ""
+  # Holds AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_ENDPOINT_URL and the like.
+  s3SecretName: ""
+  # For a web identity in place of those keys.
+  serviceAccountName: ""
+  # age's public keys.
+  encryptTo: []
   keep: 24
   keepDaily: 14
   storage:

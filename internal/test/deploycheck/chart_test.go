@@ -35,6 +35,15 @@ func TestChartLint(t *testing.T) {
 	}
 }
 
+func TestChartSendsEncryptedBackupsToS3(t *testing.T) {
+	out := run(t, "helm", "template", "shop", chart, "--set", "backup.enabled=true,backup.url=s3://b/p,backup.s3SecretName=aws,backup.encryptTo={age1a,age1b}")
+	for _, want := range []string{`[backup, "s3://b/p",`, `prune, "s3://b/p",`, `secretRef: {name: "aws"}`, `TAGMA_ENCRYPT_TO, value: "age1a,age1b"`} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the chart lacks %s", want)
+		}
+	}
+}
+
 func TestChartSchedulesBackups(t *testing.T) {
 	run(t, "helm", "lint", "--strict", chart, "--set", "backup.enabled=true")
 	if strings.Contains(run(t, "helm", "template", chart), "CronJob") {

@@ -2,7 +2,8 @@
 //
 //   - [Options.Full] downloads a certified checkpoint of every group of a running cluster, and
 //     [Options.Incremental] adds the same to a series, whose files package series keeps.
-//   - [Write] stores any certified state, such as that of a stopped node from [OfNode].
+//   - [Write] stores any certified state, such as that of a stopped node from [OfNode]. If it is
+//     encrypted or goes to a bucket, its directory becomes the one archive of a series.
 //   - [Open] verifies a backup of any format, and yields its state.
 //   - [Present] and [BetweenTransactions] lend a backup's download and its holds to a restore.
 //

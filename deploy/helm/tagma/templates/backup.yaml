@@ -2,6 +2,16 @@
 image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 resources: {{ toJson .Values.backup.resources }}
+env:
+  - {name: TMPDIR, value: /var/lib/tagma-backup}
+  - {name: XDG_CACHE_HOME, value: /var/lib/tagma-backup/cache}
+  {{- with .Values.backup.encryptTo }}
+  - {name: TAGMA_ENCRYPT_TO, value: {{ join "," . | quote }}}
+  {{- end }}
+{{- with .Values.backup.s3SecretName }}
+envFrom:
+  - secretRef: {name: {{ quote . }}}
+{{- end }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -10,6 +20,7 @@ securityContext:
 
 {{- if .Values.backup.enabled }}
 {{- $name := printf "%s-backup" .Release.Name }}
+{{- $series := .Values.backup.url | default "/var/lib/tagma-backup/series" }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -46,6 +57,9 @@ spec:
             app.kubernetes.io/instance: {{ .Release.Name | quote }}
         spec:
           restartPolicy: Never
+          {{- with .Values.backup.serviceAccountName }}
+          serviceAccountName: {{ quote . }}
+          {{- end }}
           automountServiceAccountToken: false
           enableServiceLinks: false
           imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
@@ -61,14 +75,14 @@ spec:
           # The prune runs only after a backup that has succeeded.
           initContainers:
             - name: backup
-              args: [backup, /var/lib/tagma-backup/series, --incremental, --dir=/etc/tagma/client]
+              args: [backup, {{ quote $series }}, --incremental, --dir=/etc/tagma/client]
               {{- include "tagma.backupContainer" . | nindent 14 }}
               volumeMounts:
                 - {name: backups, mountPath: /var/lib/tagma-backup}
                 - {name: client, mountPath: /etc/tagma/client, readOnly: true}
           containers:
             - name: prune
-              args: [backup, prune, /var/lib/tagma-backup/series, --keep={{ int .Values.backup.keep }}, --keep-daily={{ int .Values.backup.keepDaily }}]
+              args: [backup, prune, {{ quote $series }}, --keep={{ int .Values.backup.keep }}, --keep-daily={{ int .Values.backup.keepDaily }}]
               {{- include "tagma.backupContainer" . | nindent 14 }}
               volumeMounts:
                 - {name: backups, mountPath: /var/lib/tagma-backup}
