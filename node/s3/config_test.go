@@ -12,6 +12,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/tool/locals3"
 )
 
@@ -85,6 +86,7 @@ func FuzzURL(f *testing.F) {
 	f.Add("S3://backups/a b/ü%20/")
 	f.Add("s3://backups")
 	f.Fuzz(func(t *testing.T, url string) {
+		allocs.Check(t, len(url), allocs.Limit{PerByte: 8, Fixed: 128 << 10}, func() { _, _, _ = parseURL(url) })
 		if name, prefix, err := parseURL(url); err == nil {
 			printed := (&bucket{name: name, prefix: prefix}).Path("")
 			if n, p, err := parseURL(printed); err != nil || n != name || p != prefix {

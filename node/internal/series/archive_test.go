@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 func archiveOf(h tar.Header) []byte {
@@ -36,7 +38,9 @@ func FuzzArchive(f *testing.F) {
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		root, left := t.TempDir(), int64(100)
 		dir := filepath.Join(root, "in")
-		_ = unpackFiles(bytes.NewReader(raw), left, dir) // only what it writes counts
+		allocs.Check(t, len(raw), allocs.Limit{PerByte: 128, Fixed: 4 * bufferBytes}, func() {
+			_ = unpackFiles(bytes.NewReader(raw), left, dir) // only what it writes counts
+		})
 		must(0, filepath.Walk(root, func(path string, info fs.FileInfo, err error) error {
 			if err == nil && !info.IsDir() {
 				if left -= info.Size(); left < 0 || info.Mode() != 0o600 || !strings.HasPrefix(path, dir) {
