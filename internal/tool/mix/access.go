@@ -45,7 +45,7 @@ func (t *turn) createAccess(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if t.has(entryUsers) || t.has(entryEtcd) {
+	if t.has(entryUsers) || t.has(entryEtcd) || t.has(entryLoginTTL) {
 		return t.createVault(ctx)
 	}
 	return nil
@@ -128,10 +128,14 @@ func (t *turn) auditClients(ctx context.Context) error {
 // addUser adds a user, and logs in as that user.
 func (t *turn) addUser(ctx context.Context) error {
 	t.access.user = t.unique("user")
+	return t.logInNewUser(ctx, t.access.user)
+}
+
+func (t *turn) logInNewUser(ctx context.Context, user string) error {
 	return t.vault.withKeyspace(ctx, func(c *client.Client) error {
-		_, err := c.Execute(ctx, kv.Access{Do: kv.UserAdd, User: t.access.user, Secret: t.access.secret})
+		_, err := c.Execute(ctx, kv.Access{Do: kv.UserAdd, User: user, Secret: t.access.secret})
 		if err == nil {
-			_, err = t.vault.keyspace().Login(ctx, t.access.user, password)
+			_, err = t.vault.keyspace().Login(ctx, user, password)
 		}
 		return err
 	})

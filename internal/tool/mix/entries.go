@@ -50,6 +50,8 @@ const (
 	entryReader    = "reader"
 	entryAbandon   = "abandon"
 	entryUsers     = "users"
+	entryLoginTTL  = "login-ttl"
+	entryAgent     = "ssh-agent"
 	entryRecover   = "recover"
 	entryUpgrade   = "upgrade"
 	entryCut       = "cut"
@@ -87,6 +89,8 @@ var entries = []entry{
 	{name: "resize", list: action, do: (*turn).resize, most: 1},
 	{name: "clients", list: action, do: (*turn).changeClients},
 	{name: entryUsers, list: action, do: (*turn).changeUsers},
+	{name: entryLoginTTL, list: action, do: (*turn).expireLogin},
+	{name: entryAgent, list: action, do: (*turn).signWithAgent},
 	{name: "compact", list: action, do: (*turn).compact},
 	{name: "defrag", list: action, do: (*turn).defrag},
 	{name: "quota", list: action, do: (*turn).quota},

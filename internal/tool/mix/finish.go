@@ -110,7 +110,7 @@ func (t *turn) applyFix(ctx context.Context, f doctor.Finding) error {
 // resume lifts the limits that an operator has walked away from, and writes to all data.
 func (t *turn) resume(ctx context.Context) error {
 	c, err := query[struct{ Settings map[string]string }](ctx, t, "config", "ls")
-	for name, value := range map[string]string{"keyspace-quota": "0", bankQuota: "0", shopQuota: "0", "shard-bytes": noShardLimit} {
+	for name, value := range map[string]string{"keyspace-quota": "0", bankQuota: "0", shopQuota: "0", "shard-bytes": noShardLimit, "login-ttl": "0"} {
 		if err == nil && cmp.Or(c.Settings[name], "0") != value {
 			err = t.set(ctx, name, value)
 		}

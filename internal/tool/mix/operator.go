@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/internal/tool/model"
@@ -98,6 +99,7 @@ func (t *turn) within(ctx context.Context, limit time.Duration, args ...string) 
 	cmd := t.program(args...)
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	cmd.Env = append(cmd.Env, "TAGMA_DIR="+t.site.dir, "TAGMA_WRITE_OUT=json", "TAGMA_TIMEOUT="+callTimeout.String())
+	cmd.Env = append(cmd.Env, sshagent.SocketVariable+"="+agentSocket)
 	t.log.Printf("%s: $ tagma %s", t.name, strings.Join(args, " "))
 	began := time.Now()
 	if err := cmd.Start(); err != nil {

@@ -113,6 +113,13 @@ func (r *run) execute(ctx context.Context) error {
 	}
 	defer func() { s.close() }()
 	defer r.closeClients()
+	if r.has(entryAgent) {
+		serving, stop := context.WithCancel(ctx)
+		defer stop()
+		if err := r.moveKeyToAgent(serving, s); err != nil {
+			return err
+		}
+	}
 	if err := r.turn(s, "setup", 0).populate(ctx); err != nil {
 		return err
 	}

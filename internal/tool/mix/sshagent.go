@@ -1,0 +1,61 @@
+package mix
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/crypto/ssh/agent"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
+)
+
+// agentSocket is in the run's directory, which is the working directory of its commands.
+const agentSocket = "agent"
+
+// moveKeyToAgent serves an SSH agent until ctx ends, and leaves it the only copy of the operator's
+// key. All commands of the run then depend on it. A binary without that feature keeps the file.
+func (r *run) moveKeyToAgent(ctx context.Context, s *site) error {
+	help, err := r.program("keygen", "operator", "--help").Output()
+	if err != nil || !bytes.Contains(help, []byte("--ssh-key")) {
+		return err
+	}
+	dir, keys := r.path(s.operator()), agent.NewKeyring()
+	private, err := files.ReadKey(filepath.Join(dir, files.KeyFile))
+	if err != nil {
+		return err
+	}
+	listener, err := net.Listen("unix", r.path(agentSocket))
+	if err != nil {
+		return errors.Join(err, errors.New("the path of a socket must be short; choose another --dir"))
+	}
+	context.AfterFunc(ctx, func() { _ = listener.Close() }) // it fails only the second time
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			go func() { _, _ = agent.ServeAgent(keys, conn), conn.Close() }() // the command reports a failure
+		}
+	}()
+	public := sshagent.EncodePublicKey(auth.NewSigner(private).Public())
+	return errors.Join(keys.Add(agent.AddedKey{PrivateKey: private}), os.WriteFile(filepath.Join(dir, files.AgentKeyFile), public, 0o644),
+		os.Remove(filepath.Join(dir, files.KeyFile)))
+}
+
+// signWithAgent changes a harmless setting with a proposal, for which the client's key connects.
+func (t *turn) signWithAgent(ctx context.Context) error {
+	file := t.unique("proposal")
+	for _, step := range [][]string{
+		{"config", "set", "balance-tolerance", pick(t.random, "10", "11"), "--propose", file},
+		{"proposal", "sign", file},
+		{"proposal", "submit", file},
+	} {
+		if err := t.operate(ctx, append(step, "--operator", t.site.operator())...).err(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
