@@ -204,9 +204,8 @@ func TestAgentOperatorActsAlone(t *testing.T) {
 	if !strings.Contains(c.cli.Output("get", "k5", "--table", "copy", "--dir", "app"), large) {
 		t.Error("the restored table lacks a value")
 	}
-	o.asks(1, 0, "complete", "client revoke gone --dir app --operator ash")
-
 	o.expect(4, "logins never expire", "doctor") // one node tolerates no fault
+	o.asks(1, 0, "complete", "client revoke gone --dir app --operator ash")
 
 	c.Stop(0)
 	c.expect(1, "SSH_AUTH_SOCK is not set", "restore saved --dir d --operator ash")
