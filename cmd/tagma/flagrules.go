@@ -54,7 +54,6 @@ var flagRules = []flagRule{
 	{commands: "init", flags: "base-port", when: nodeWithoutPort, reason: "with --node", instead: "write --node HOST:PORT"},
 	{commands: "init", flags: "base-port", when: withFlag("node"), reason: "with --node"},
 	{commands: "start", flags: "data-dir", when: withArgs(1), reason: "when NODE-DIR is given"},
-	{commands: "start", flags: "audit-reads", when: withoutFlag("audit-log"), reason: "without --audit-log"},
 	{commands: "start, gateway", flags: "metrics-cert metrics-cert-key metrics-cacert", when: withoutFlag("metrics"), reason: "without --metrics"},
 	{commands: "gateway", flags: "auto-compaction-mode", when: withoutFlag("auto-compaction-retention"), reason: "without --auto-compaction-retention; all history is kept"},
 

@@ -22,8 +22,8 @@ func (f *formatter) clusterOperation(e *trail.Event) {
 		return
 	}
 	op, _ := control.DecodeOp(f.group, e.Op) // nil if it is malformed, or has the form of protocol 1
-	if _, nudge := op.(*control.Version); nudge && e.Refusal == trail.None {
-		return // commands send it only to make a group execute a slot, and expect most groups to refuse it
+	if _, probe := op.(*control.Version); probe && e.Refusal == trail.None {
+		return // commands send it only to see whether a group executes, and all but group 0 refuse it
 	}
 	f.begin(e)
 	f.kind(clusterOpName(op))

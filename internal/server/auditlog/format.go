@@ -18,6 +18,7 @@ const (
 type formatter struct {
 	text
 	keyValue bool
+	origin   origin
 
 	prefix  text // of all lines of the slot
 	group   uint64
@@ -30,6 +31,26 @@ type formatter struct {
 	lineAt    int  // in text
 	listing   bool // the line's list is open
 	truncated bool
+}
+
+// origin caches the fields that all operations of a request share.
+type origin struct {
+	client   [32]byte
+	keyspace string
+	fields   []byte
+}
+
+func (o *origin) add(t *text, e *trail.Event) {
+	if e.Client == o.client && string(e.Keyspace) == o.keyspace {
+		*t = append(*t, o.fields...)
+		return
+	}
+	from := len(*t)
+	t.client(&e.Client)
+	if !bytes.Equal(e.Keyspace, pbft.ClusterKeyspace) {
+		t.escaped("keyspace", e.Keyspace)
+	}
+	o.client, o.keyspace, o.fields = e.Client, string(e.Keyspace), append(o.fields[:0], (*t)[from:]...)
 }
 
 func (f *formatter) beginSlot(s *trail.Slot, known uint64) {
@@ -51,10 +72,7 @@ func (f *formatter) begin(e *trail.Event) {
 	if f.text = append(f.text, f.prefix...); f.ordered {
 		f.unsigned("n", f.n)
 	}
-	f.client(&e.Client)
-	if !bytes.Equal(e.Keyspace, pbft.ClusterKeyspace) {
-		f.escaped("keyspace", e.Keyspace)
-	}
+	f.origin.add(&f.text, e)
 	f.flag("verified", e.Kind == trail.VerifiedRead)
 }
 

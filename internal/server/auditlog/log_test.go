@@ -151,6 +151,11 @@ var restarts = map[string]struct {
 		raw[len(raw)-42]++ // in the slot
 		r.write(path, raw)
 	}, threeSlots, ""},
+	"without its first line": {func(r *rig) {
+		_, rest, _ := bytes.Cut(r.read(r.o.Path), []byte("\n"))
+		r.write(r.o.Path, rest)
+		r.o.Dir = r.t.TempDir()
+	}, "0/1.0 0/1.1 0/2.0 0/2.1 " + threeSlots, `"may_repeat":true`},
 	"a hole from a power loss": {func(r *rig) {
 		text := r.read(r.o.Path)
 		clear(text[bytes.Index(text, []byte(`"slot":2`)):][:20])

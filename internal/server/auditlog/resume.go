@@ -119,10 +119,12 @@ func withRegular(path string, do func(f *os.File, size int64)) {
 // scan advances the cursors over the lines of this cluster. ours says whether the first ones are.
 func (r *resumption) scan(from io.Reader, ours bool) {
 	var intact cursors // before the first damaged line
+	identified := ours
 	err := readLines(from, func(_ []byte, x *record) {
+		r.mayRepeat = r.mayRepeat || x == nil || !identified && x.Slot > 0
 		switch {
 		case x != nil && x.Kind == "open":
-			ours = x.Cluster == hex.EncodeToString(r.cluster[:])
+			identified, ours = true, x.Cluster == hex.EncodeToString(r.cluster[:])
 		case !ours || len(r.written) >= maxGroups/2:
 		case x == nil:
 			if intact == nil {

@@ -70,6 +70,8 @@ func (t *text) lease(id int64) {
 	}
 }
 
+func isPlain(r rune) bool { return r >= ' ' && r <= '~' && r != '"' && r != '\\' }
+
 // escaped adds a user's bytes: as a string if they are UTF-8, and otherwise in the field NAME_hex.
 func (t *text) escaped(name string, value []byte) {
 	if len(value) == 0 {
@@ -79,12 +81,16 @@ func (t *text) escaped(name string, value []byte) {
 		t.hex(name+"_hex", value)
 		return
 	}
-	b := append(t.field(name), '"')
-	for _, r := range string(value) {
+	plain := 0
+	for plain < len(value) && isPlain(rune(value[plain])) {
+		plain++
+	}
+	b := append(append(t.field(name), '"'), value[:plain]...)
+	for _, r := range string(value[plain:]) {
 		switch {
 		case r == '"' || r == '\\':
 			b = append(b, '\\', byte(r))
-		case r >= ' ' && r <= '~':
+		case isPlain(r):
 			b = append(b, byte(r))
 		case r == '\n':
 			b = append(b, `\n`...)
