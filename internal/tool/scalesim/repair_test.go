@@ -2,6 +2,7 @@ package scalesim
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -68,4 +69,24 @@ func replaceFailed(t *testing.T, c *Cluster, id int) (peak float64) {
 		peak = max(peak, fullest)
 	}
 	return peak
+}
+
+// Nodes that take shards cannot always pass on their own large keyspaces. Balance alone would
+// then move the shards back, and the planner would never settle.
+func TestSpreadTableDoesNotGatherAgain(t *testing.T) {
+	for seed := range uint64(40) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		nodes := 5 + random.IntN(12)
+		c := tableInGroups(t, nodes, 2+random.Int64N(4), directory.Usage{})
+		for i := range c.keyspaces {
+			c.keyspaces[i].Bytes = (4 + random.Int64N(16)) << 30
+			if i > 0 && random.IntN(3) > 0 {
+				delete(c.shards, c.keyspaces[i].Position)
+			}
+		}
+		c.Store(c.keyspaces)
+		if _, err := c.Settle(t.Context()); err != nil || c.Head.Moves > 4*uint64(nodes) {
+			t.Fatalf("seed %d: %d nodes have made %d moves: %v", seed, nodes, c.Head.Moves, err)
+		}
+	}
 }
