@@ -23,6 +23,7 @@ record() {
   mkdir -p "$work"
   git archive "$release" | tar -x -C "$work" --exclude=internal/test/compat
   tar -c internal/test/{compat,testcluster,testenv,testport} cmd/*/released_test.go | tar -x -C "$work"
+  rm "$work"/internal/test/compat/governed/v4*.go
   if ((protocol < 3)); then
     rm "$work"/internal/test/testcluster/{inprocess,connect}.go # they need more than the releases export
     rm -f "$work"/internal/test/compat/governed/v3*.go

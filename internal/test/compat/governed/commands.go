@@ -141,7 +141,9 @@ func recovery(t *w.Transcript) {
 }
 
 // unknown sends what later versions may give a meaning: every tag, with bodies of zeros.
-func unknown(t *w.Transcript) {
+func unknown(t *w.Transcript) { unknownTags(t, 0) }
+
+func unknownTags(t *w.Transcript, first byte) {
 	c := start(t, 1, 1)
 	submit := control.EncodeOp(0, &control.Submit{Proposal: c.propose(&directory.Condemn{})})
 	command := bytes.LastIndexByte(submit, new(directory.Condemn).Tag())
@@ -149,7 +151,7 @@ func unknown(t *w.Transcript) {
 	version, statement := control.EncodeOp(0, &control.Version{}), control.EncodeOp(0, &control.Witness{Statements: make([]control.Statement, 1)})
 	topic := len(statement) - len(codec.Encode(&control.Statement{}))
 	var ops, commands, enums, machineOps [][]byte
-	for tag := range byte(64) {
+	for tag := first; tag < first+64; tag++ {
 		for size := range 96 {
 			body := append([]byte{tag}, make([]byte, size)...)
 			ops, commands = append(ops, slices.Concat(version[:len(version)-1], body)), append(commands, slices.Concat(submit[:command], body))

@@ -41,10 +41,15 @@ var notRepeatedIn3 = []string{"Enable", "LeaseReads"}
 func Version3() (w.Version, []w.Workload) {
 	_, earlier := Version2()
 	earlier = slices.DeleteFunc(earlier, func(x w.Workload) bool { return slices.Contains(notRepeatedIn3, x.Name) })
-	return w.Version{Number: protocol.V3, Configure: func(o *host.Options) {
-		foundAt(protocol.V3)(o)
-		o.Founding.Policy.Protocol = protocol.V3
-	}}, append(earlier, addedIn3...)
+	return withPolicy(protocol.V3), append(earlier, addedIn3...)
+}
+
+// withPolicy returns a version that the first policy names.
+func withPolicy(version int) w.Version {
+	return w.Version{Number: version, Configure: func(o *host.Options) {
+		foundAt(version)(o)
+		o.Founding.Policy.Protocol = version
+	}}
 }
 
 // in records operations in a new session of a keyspace. Each line shows its result.

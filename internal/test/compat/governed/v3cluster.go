@@ -12,12 +12,17 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// upgrade takes two groups from version 2 to version 3.
 func upgrade(t *w.Transcript) {
-	c := startAt(t, foundAt(protocol.V2), 1, 1, 2)
+	from, _ := Version2()
+	upgradeFrom(t, from)
+}
+
+// upgradeFrom takes two groups from an earlier version to that of the transcript.
+func upgradeFrom(t *w.Transcript, from w.Version) {
+	c, to := startAt(t, from.Configure, 1, 1, 2), t.Version().Number
 	probe := func(name string) { c.in("default", name, w.Put("a", "1"), kv.Barrier{Keys: w.Everything}) }
-	probe("under version 2")
-	u := protocol.Upgrade{Version: protocol.V3, Fingerprint: wire.Digest{3}}
+	probe(fmt.Sprint("under version ", from.Number))
+	u := protocol.Upgrade{Version: to, Fingerprint: wire.Digest{byte(to)}}
 	enable := &control.Enable{Proposal: c.propose(&directory.Upgrade{Upgrade: u})}
 	enable.Proposal.Sign(w.Operator)
 	c.control("without consent", w.Caller, enable)
@@ -25,12 +30,12 @@ func upgrade(t *w.Transcript) {
 	c.control("enable", w.Caller, enable)
 	for node := range 2 {
 		key := w.Node(node).Key
-		c.witness("support", control.TopicSupport, uint64(node), protocol.V3, key[:])
+		c.witness("support", control.TopicSupport, uint64(node), uint64(to), key[:])
 	}
 	probe("before the activation")
-	c.witness("activate", control.TopicActivate, 0, protocol.V3, nil)
+	c.witness("activate", control.TopicActivate, 0, uint64(to), nil)
 	c.relay()
-	probe("under version 3")
+	probe(fmt.Sprint("under version ", to))
 	c.startMove(1)
 	c.finishMove(c.groups[0], c.groups[1])
 	c.groups[1].in("default", "in the other group", all, kv.Barrier{Keys: w.Everything})

@@ -137,10 +137,10 @@ func skip(t *w.Transcript) {
 	c.in("default", "compact", kv.Compact{Revision: 50}, kv.Compact{Revision: 300}, kv.Skip{Revision: 1000})
 }
 
-// restoreStep records the result of a control.Restore.
-func (c *cluster) restoreStep(name string, by auth.Signer, op control.Restore) {
+// restoreStep records the result of one step of a restore.
+func (c *cluster) restoreStep(name string, by auth.Signer, op control.Op) {
 	c.as(by, func() {
-		c.Post(control.EncodeOp(0, &op))
+		c.Post(control.EncodeOp(0, op))
 		p := c.Reply()
 		var result control.RestoreResult
 		if list, err := pbft.DecodeResults(p.Result, 1); err != nil || codec.Decode(list[0], &result) != nil {
@@ -150,9 +150,20 @@ func (c *cluster) restoreStep(name string, by auth.Signer, op control.Restore) {
 	})
 }
 
-// restore replaces a keyspace by the rows of another. One of them spans both pages.
-func restore(t *w.Transcript) {
-	c, target := start(t, 1, 1), []byte("default")
+// savedKeyspace is the rows that are to replace a target. One of them spans both pages.
+type savedKeyspace struct {
+	target, first, last []byte
+	link                wire.Digest // of the last page
+	plan                merkle.List
+}
+
+func (s savedKeyspace) command() *directory.RestoreKeyspaces {
+	return &directory.RestoreKeyspaces{Target: s.target, Plan: s.plan.Root(), Source: []byte("source"), Taken: "2027-01-15T08:00:00Z"}
+}
+
+// saveSource fills the keyspaces "source" and "default", and saves the first in place of the second.
+func (c *cluster) saveSource() savedKeyspace {
+	target := []byte("default")
 	c.in("source", "saved", w.Put("a", "saved"), kv.Grant{ID: 1, TTL: 5}, leased("held", 1), w.Put("b", strings.Repeat("v", 100)))
 	c.in("default", "replaced", w.Put("a", "replaced"), w.Put("c", "replaced"))
 	var rows control.RestorePage
@@ -166,19 +177,25 @@ func restore(t *w.Transcript) {
 	last := codec.Encode(&rows)
 	link := control.PageLink(sha256.Sum256(last), wire.Digest{})
 	plan := merkle.List{{Name: target, Digest: control.PageLink(sha256.Sum256(first), link)}}
+	return savedKeyspace{target, first, last, link, plan}
+}
 
+func restore(t *w.Transcript) {
+	c := start(t, 1, 1)
+	saved := c.saveSource()
+	target, first, last, link, plan := saved.target, saved.first, saved.last, saved.link, saved.plan
 	for _, end := range []control.RestoreStep{control.RestoreCancel, control.RestoreFinish} {
-		c.run("approve", &directory.RestoreKeyspaces{Target: target, Plan: plan.Root(), Source: []byte("source"), Taken: "2027-01-15T08:00:00Z"})
+		c.run("approve", saved.command())
 		id := c.directory().Head.LastCommand
-		begin := control.Restore{Keyspace: target, Step: control.RestoreBegin, ID: id, Link: plan[0].Digest, Proof: plan.Prove(0)}
+		begin := &control.Restore{Keyspace: target, Step: control.RestoreBegin, ID: id, Link: plan[0].Digest, Proof: plan.Prove(0)}
 		c.restoreStep("by a client", w.Caller, begin)
-		c.restoreStep("not approved", w.Operator, control.Restore{Keyspace: target, Step: control.RestoreBegin, ID: id, Link: link, Proof: begin.Proof})
+		c.restoreStep("not approved", w.Operator, &control.Restore{Keyspace: target, Step: control.RestoreBegin, ID: id, Link: link, Proof: begin.Proof})
 		c.restoreStep("begin", w.Operator, begin)
-		c.restoreStep("out of order", w.Operator, control.Restore{Keyspace: target, Step: control.RestoreLoad, ID: id, Page: last})
-		c.restoreStep("first page", w.Operator, control.Restore{Keyspace: target, Step: control.RestoreLoad, ID: id, Link: link, Page: first})
-		c.restoreStep("too early", w.Operator, control.Restore{Keyspace: target, Step: control.RestoreFinish, ID: id})
-		c.restoreStep("last page", w.Operator, control.Restore{Keyspace: target, Step: control.RestoreLoad, ID: id, Page: last})
-		c.restoreStep("end", w.Operator, control.Restore{Keyspace: target, Step: end, ID: id})
+		c.restoreStep("out of order", w.Operator, &control.Restore{Keyspace: target, Step: control.RestoreLoad, ID: id, Page: last})
+		c.restoreStep("first page", w.Operator, &control.Restore{Keyspace: target, Step: control.RestoreLoad, ID: id, Link: link, Page: first})
+		c.restoreStep("too early", w.Operator, &control.Restore{Keyspace: target, Step: control.RestoreFinish, ID: id})
+		c.restoreStep("last page", w.Operator, &control.Restore{Keyspace: target, Step: control.RestoreLoad, ID: id, Page: last})
+		c.restoreStep("end", w.Operator, &control.Restore{Keyspace: target, Step: end, ID: id})
 		c.control("report the end", w.Operator, &control.RestoreEnded{ID: id, Cancelled: end == control.RestoreCancel})
 		c.in("default", "afterwards", all, kv.TimeToLive{ID: 1}, w.Put("d", "new"))
 	}

@@ -204,6 +204,9 @@ func (g *Group) NewSession(skew int64) {
 	g.number = 0
 }
 
+// SkipNumbers leaves out so many request numbers of the session.
+func (g *Group) SkipNumbers(count uint64) { g.number += count }
+
 // Use opens a session of a key in a keyspace.
 func (g *Group) Use(key auth.Signer, keyspace string) {
 	g.Client = Client{Signer: key, Keyspace: keyspace}
