@@ -58,11 +58,11 @@ vet: ## go vet
 lint: ## golangci-lint on every module, and a test of its configuration (DIRS: only there)
 	scripts/lint.sh $(DIRS)
 
-compat: ## check data, protocols 1 to 3, Go API, commands, routes and JSON against the releases
+compat: ## check data, protocols 1 to 4, Go API, commands, routes and JSON against the releases
 	$(GO) test ./internal/test/compat/...
 	$(GO) test -run '^TestReleased' ./cmd/...
 
-upgrade: ## twelve nodes of each of the last two releases move to this build and its protocol, under load (UPGRADE_NODES, SKIP)
+upgrade: ## clusters of all three releases move to this build and its protocol, under load (UPGRADE_NODES, SKIP)
 	UPGRADE_NODES=$(or $(UPGRADE_NODES),12) $(GO) test -count=1 -timeout 30m -v -tags scaleout -parallel 1 -run 'Upgrade' -skip '^($(SKIP))$$' ./internal/test/compat
 
 model: ## check the models of ordering and of the commit protocol, and their planted bugs (needs spin and a C compiler; ONLY: pattern)

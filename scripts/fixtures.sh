@@ -3,10 +3,11 @@
 #
 #   scripts/fixtures.sh RELEASED-BINARY internal/test/compat/testdata [BASE-PORT]
 #
-# The binaries of 64d84da, 357cff8 and ac287e0 write one set each. The second needs jq and zstd, and
-# the third also curl, Go and the git history. Never replace them with a later build's: they stand
-# for data that users already have. The keys in them are test keys. contents_test.go, groups_test.go
-# and unfinished_test.go in internal/test/compat state what they contain.
+# The binaries of 64d84da, 357cff8 and ac287e0 write one set each, and `make freeze` a fourth. All but the
+# first need jq and zstd, and the last two also curl, Go and the git history.
+# Never replace them with a later build's: they stand
+# for data that users already have. The keys in them are test keys. contents_test.go, groups_test.go,
+# frozen_test.go and unfinished_test.go in internal/test/compat state what they contain.
 set -euo pipefail
 
 tagma=$(realpath "$1") out=$(realpath "$2") base=${3:-}
@@ -214,6 +215,7 @@ write_series() {
   for i in 1 2 3; do
     printf '\ndel only/%d\nput only/%d here\nput backups %d --keyspace audit\n\n' $((i - 1)) $i $i | t txn
     t backup "$TAGMA_DIR/series" --incremental
+    [[ $TAGMA_DIR != protocol4-clean ]] || t backup "$TAGMA_DIR/encrypted" --incremental --encrypt-to $recipient --cache-dir cache
   done
 }
 
@@ -225,6 +227,7 @@ open_transactions() {
   start 0 node-0 --address "1=127.0.0.1:$port" --monitor "127.0.0.1:$((port + 2))"
   start 1 node-1 --address "0=127.0.0.1:$((port + 1))"
   printf '\nput transfer 30 --keyspace audit\nput account100 70\nput account399 130\n\n' | t txn --table bank
+  ((protocol < 4)) || return 0 # the second would queue, and lock nothing
   if printf '\nput transfer refunded --keyspace audit\nput refund 30 --keyspace refunds\n\n' | t txn --timeout 10s; then
     echo "fixtures: a transaction has passed a lock" >&2 && exit 1
   fi
@@ -241,6 +244,20 @@ rebalance() {
 
 copying() { curl -fsS --noproxy '*' "http://127.0.0.1:$((port + 2))/metrics" | grep '^tagma_split_bytes_total.* [1-9]'; }
 
+# write_protocol4 stores rows that version 4 adds: settings, a stretch of deleted keys and a login that expires.
+write_protocol4() {
+  t config set quota:queue 1GiB
+  t config set login-ttl 1h
+  for i in $(seq 100 201); do echo "{\"key\":\"job$i\",\"value\":\"waiting\"}"; done | t load --keyspace queue -
+  t del job1 --prefix --keyspace queue
+  local -x TAGMA_KEYSPACE=vault
+  t put pin 1234
+  echo root-password | t user add root
+  t user grant-role root root
+  t auth enable
+  echo root-password | t user login root
+}
+
 # unfinished NAME SIGNAL
 unfinished() {
   export TAGMA_DIR=$1
@@ -250,7 +267,14 @@ unfinished() {
   place "$("$tagma" table describe bank -w json | jq -r '.placement[0].name')" 0
   place refunds 0
   place audit 1
+  ((protocol < 4)) || write_protocol4
   write_series
+  if [[ $1 == protocol4-clean ]]; then
+    t backup "$1/backup"
+    t backup "$1/encrypted-backup" --encrypt-to $recipient
+    (umask 077 && echo $identity >"$1/identity")
+    t get job --prefix --keyspace queue --verified --max-age 1s --receipt "$1/receipt.json"
+  fi
   ./halfrestore "$1/operator" "$1"/series/000002-*
   t config set move-page-bytes 256 # the split copies about one row in each slot
   open_transactions
@@ -264,7 +288,7 @@ unfinished() {
 }
 
 third_release() {
-  nodes=2 compress='zstd -19 --long=24' suffix=zst port=${base:-21530}
+  nodes=2 compress='zstd -19 --long=24' suffix=zst port=${base:-21530} protocol=3
   mkdir source
   git -C "$root" archive ac287e0 | tar -x -C source
   cp -r "$root/internal/test/compat/testdata/halfrestore" source/cmd
@@ -273,7 +297,17 @@ third_release() {
   unfinished unfinished-killed KILL
 }
 
+fourth_release() {
+  nodes=2 compress='zstd -19 --long=24' suffix=zst port=${base:-21550} protocol=4
+  identity=AGE-SECRET-KEY-1WYGDG3LMXYGVES2U86UGY6YUF9ML24P5EKFHU6LT65NLZA4TYPXQTPF85H # a test key
+  recipient=age1f6m8l4c05c4ep24ep8ry60ewxgtj7w60uapcenaq0emqke6uc5msh9mqnq
+  go build -C "$root" -o "$work" ./internal/test/compat/testdata/halfrestore
+  unfinished protocol4-clean TERM
+  unfinished protocol4-killed KILL
+}
+
 case $("$tagma" version -w json) in
+*'"protocol":4'*) fourth_release ;;
 *'"protocol":3'*) third_release ;;
 *'"protocol":2'*) second_release ;;
 *) first_release ;;

@@ -48,7 +48,7 @@ const (
 	Transactions                                       // transactions and snapshots span keyspaces
 )
 
-// The features of version 4, which is not frozen yet.
+// The features of version 4.
 const (
 	StagedRestores   Feature = V4<<versionShift + iota // a restore keeps the old data until the new is complete
 	SplitLeases                                        // a lease keeps its keys through splits, and parts may name leased keys

@@ -46,6 +46,13 @@ const (
 	UnfinishedKilled Fixture = "unfinished-killed" // stopped with kill -9
 )
 
+// Fixtures of protocol version 4. They are like those of Release3, but their restore is staged and no failed
+// transaction holds a lock. They add the keyspaces "queue" and "vault", a shared quota and a login TTL.
+const (
+	Protocol4Clean  Fixture = "protocol4-clean"  // stopped with SIGTERM; it also holds other backups and receipt.json
+	Protocol4Killed Fixture = "protocol4-killed" // stopped with kill -9
+)
+
 // OpenTransaction is a cluster of protocol version 3 from shortly before Release3. It has two nodes
 // with groups of one, and its table "bank" has split. Both nodes have accepted their parts of a
 // transfer, and no vote has arrived. It also holds the file receipt.json.

@@ -27,7 +27,7 @@ func TestUnfinishedFixtures(t *testing.T) {
 		t.Run(string(f), func(t *testing.T) {
 			t.Run("state", func(t *testing.T) { checkUnfinished(t, f) })
 			t.Run("finishes", func(t *testing.T) { checkFinishes(t, startUnfinished(t, f)) })
-			t.Run("series", func(t *testing.T) { checkSeries(t, f) })
+			t.Run("series", func(t *testing.T) { checkSeries(t, f, "series") })
 		})
 	}
 }
@@ -38,9 +38,8 @@ func startUnfinished(t *testing.T, f Fixture) *operated {
 	return operate(t, c)
 }
 
-// checkUnfinished requires that the fixture has the state for which it was written. Each node
-// dials itself in place of the other, so the transactions stay open and hold back the split.
-func checkUnfinished(t *testing.T, f Fixture) {
+// startApart has each node dial itself in place of the other, so the transactions stay open and hold back the split.
+func startApart(t *testing.T, f Fixture, version int) (*operated, *directory.Snapshot) {
 	nodes, saved := attachAtOwnPorts(t, f)
 	for id := range 2 {
 		nodes.Start(id, testcluster.Tagma(t), "--address", fmt.Sprintf("%d=%s", 1-id, saved.Nodes[id].Address))
@@ -50,9 +49,15 @@ func checkUnfinished(t *testing.T, f Fixture) {
 		_, splitting := s.Groups[0].Splitting()
 		return splitting
 	})
-	if s.Protocol() != 3 || s.Policy.Settings.Rebalance != 0 { // or a new split could stand in for a lost one
+	if s.Protocol() != version || s.Policy.Settings.Rebalance != 0 { // or a new split could stand in for a lost one
 		t.Errorf("the fixture has protocol %d and the settings %+v", s.Protocol(), s.Policy.Settings)
 	}
+	return c, s
+}
+
+// checkUnfinished requires that the fixture has the state for which it was written.
+func checkUnfinished(t *testing.T, f Fixture) {
+	c, s := startApart(t, f, 3)
 	root := openBank(t, c.Dir).Keyspaces()[0]
 	c.awaitLocks("audit waits for "+root, root+" waits for audit", "refunds waits for audit")
 
@@ -90,9 +95,16 @@ func (c *operated) awaitLocks(want ...string) {
 	})
 }
 
-// checkFinishes requires that the transactions and the split end by themselves, and that the
-// operator can finish the restore and continue the series.
+// checkFinishes is finishWork for a restore that is not staged, and so does not expire.
 func checkFinishes(t *testing.T, c *operated) {
+	if resumed := finishWork(t, c); !resumed {
+		t.Error("the restore has started again")
+	}
+}
+
+// finishWork requires that the transactions and the split end by themselves, and that the
+// operator can finish the restore and continue the series.
+func finishWork(t *testing.T, c *operated) (resumed bool) {
 	c.awaitLocks()
 	c.await("the end of the split", noneBusy)
 	bank := openBank(t, c.Dir)
@@ -109,27 +121,23 @@ func checkFinishes(t *testing.T, c *operated) {
 	checkBank(t, bank, 40)
 
 	restored, err := node.RestoreKeyspace(t.Context(), client.Options{Dir: filepath.Join(c.Dir, "operator"), Timeout: time.Minute},
-		node.KeyspaceRestore{Backup: listSeries(t, c.Dir, 3)[1], Keyspace: "archive", As: "copy"})
-	if check(t, err); !restored.Resumed {
-		t.Errorf("the restore has started again: %+v", restored)
-	}
+		node.KeyspaceRestore{Backup: listSeries(t, c.Dir, "series", 3)[1], Keyspace: "archive", As: "copy"})
+	check(t, err)
 	checkBlobs(t, c.Dir, "archive")
 	checkBlobs(t, c.Dir, "copy")
 
 	c.run("backup", filepath.Join(c.Dir, "series"), "--incremental")
-	output(t, "", c.tagma, "verify", listSeries(t, c.Dir, 4)[3])
+	output(t, "", c.tagma, "verify", listSeries(t, c.Dir, "series", 4)[3])
 	c.requireNoEvidence()
 	c.Stop(0, 1)
+	return restored.Resumed
 }
 
 // checkSeries verifies each backup, and restores it as a new cluster.
-func checkSeries(t *testing.T, f Fixture) {
-	tagma, dir := testcluster.Tagma(t), Unpack(t, f)
-	for i, backup := range listSeries(t, dir, 3) {
-		output(t, dir, tagma, "verify", backup)
-		c := testcluster.Attach(t, filepath.Join(t.TempDir(), "restored"))
-		output(t, dir, tagma, append([]string{"restore", backup, "--rehearsal", "--dir", c.Dir}, testcluster.AddressFlags(t, "--node", 1)...)...)
-		c.StartAll(tagma)
+func checkSeries(t *testing.T, f Fixture, series string, flags ...string) {
+	dir := Unpack(t, f)
+	for i, backup := range listSeries(t, dir, series, 3) {
+		c := restoreOnOneNode(t, dir, backup, flags...)
 		equal(t, allPairs(t, c.Dir, "default"), fmt.Sprintf("only/%d=here", i+1))
 		equal(t, allPairs(t, c.Dir, "audit"), fmt.Sprint("backups=", i+1))
 		checkBank(t, openBank(t, c.Dir), 0)
@@ -138,10 +146,19 @@ func checkSeries(t *testing.T, f Fixture) {
 	}
 }
 
+// restoreOnOneNode verifies a backup, and starts a new cluster from it. Both commands run in dir, with the flags.
+func restoreOnOneNode(t *testing.T, dir, backup string, flags ...string) *testcluster.Processes {
+	tagma, c := testcluster.Tagma(t), testcluster.Attach(t, filepath.Join(t.TempDir(), "restored"))
+	output(t, dir, tagma, append([]string{"verify", backup}, flags...)...)
+	output(t, dir, tagma, slices.Concat([]string{"restore", backup, "--rehearsal", "--dir", c.Dir}, flags, testcluster.AddressFlags(t, "--node", 1))...)
+	c.StartAll(tagma)
+	return c
+}
+
 // listSeries returns the paths of the backups. All but the first must need files of earlier ones.
-func listSeries(t *testing.T, dir string, want int) (paths []string) {
+func listSeries(t *testing.T, dir, series string, want int) (paths []string) {
 	t.Helper()
-	backups, err := node.ListBackups(filepath.Join(dir, "series"), true)
+	backups, err := node.ListBackups(filepath.Join(dir, series), true)
 	if check(t, err); len(backups) != want {
 		t.Fatalf("want %d backups, got %+v", want, backups)
 	}
@@ -149,7 +166,7 @@ func listSeries(t *testing.T, dir string, want int) (paths []string) {
 		if b.Damage != nil || i > 0 && b.Written >= b.Bytes {
 			t.Errorf("a backup is damaged or not incremental: %+v", b)
 		}
-		paths = append(paths, filepath.Join(dir, "series", b.Name))
+		paths = append(paths, filepath.Join(dir, series, b.Name))
 	}
 	return paths
 }

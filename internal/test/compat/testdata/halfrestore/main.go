@@ -1,5 +1,5 @@
 // Halfrestore begins to restore the keyspace "archive" of a backup as "copy", and gives up after
-// the first page. scripts/fixtures.sh builds it with the packages of release ac287e0, because a
+// the first page. scripts/fixtures.sh builds it with the packages of the release, because a
 // signal cannot stop that release's command at a known page.
 //
 //	halfrestore OPERATOR-DIR BACKUP
