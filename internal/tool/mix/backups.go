@@ -88,14 +88,23 @@ func (t *turn) incrementalBackup(ctx context.Context) error {
 	return t.backUp(ctx, t.series(), "--incremental")
 }
 
-func (t *turn) backUp(ctx context.Context, dir string, flags ...string) error {
+func (t *turn) takeBackup(ctx context.Context, dir string, flags ...string) (backup, error) {
 	b, called := backup{transfers: t.transferred.Load(), outdated: t.outdated.Load()}, model.Now()
 	r := t.operate(ctx, append([]string{"backup", dir}, flags...)...)
 	var printed struct{ Backup string }
 	if err := cmp.Or(r.err(), json.Unmarshal([]byte(r.stdout), &printed)); err != nil {
-		return err
+		return b, err
 	}
 	b.path, b.taken, b.output = cmp.Or(printed.Backup, dir), model.Since(called), r.text()
+	return b, nil
+}
+
+// backUp puts a new backup on the shelf.
+func (t *turn) backUp(ctx context.Context, dir string, flags ...string) error {
+	b, err := t.takeBackup(ctx, dir, flags...)
+	if err != nil {
+		return err
+	}
 	t.backups.add(b)
 	if t.random.IntN(4) == 0 {
 		return t.verify(ctx, b)
@@ -213,10 +222,10 @@ func (t *turn) restore(ctx context.Context, d *dataset, b backup, flags ...strin
 }
 
 // restoreCopy restores a dataset under another name, checks the copy and deletes it.
-func (t *turn) restoreCopy(ctx context.Context, d *dataset, b backup) error {
+func (t *turn) restoreCopy(ctx context.Context, d *dataset, b backup, flags ...string) error {
 	c := &dataset{client: t.client, name: t.unique("copy"), isTable: d.isTable, user: d.user}
 	began := model.Now()
-	args := []string{"restore", b.path, "--" + d.kind(), d.name, "--as", c.name}
+	args := slices.Clip(append([]string{"restore", b.path, "--" + d.kind(), d.name, "--as", c.name}, flags...))
 	r := t.operate(ctx, append(args, "--yes")...)
 	t.backups.noteRestore(begunRestore{args, c, b.taken}, r.outcome)
 	if r.code != 0 {

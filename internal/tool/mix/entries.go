@@ -99,6 +99,7 @@ var entries = []entry{
 	{name: "backup", list: action, do: (*turn).fullBackup},
 	{name: "incremental", list: action, do: (*turn).incrementalBackup},
 	{name: "prune", list: action, do: (*turn).prune},
+	{name: "offsite", list: action, do: (*turn).offsiteBackup},
 	{name: "restore-keyspace", list: action, do: (*turn).restoreKeyspace},
 	{name: "restore-table", list: action, do: (*turn).restoreTable},
 	{name: "restore-cluster", list: action, do: (*turn).restoreCluster, most: 2, late: true},

@@ -18,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/internal/tool/launch"
+	"github.com/tagma-db/tagma/internal/tool/locals3"
 	"github.com/tagma-db/tagma/internal/tool/model"
 )
 
@@ -100,6 +101,7 @@ func (t *turn) within(ctx context.Context, limit time.Duration, args ...string) 
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	cmd.Env = append(cmd.Env, "TAGMA_DIR="+t.site.dir, "TAGMA_WRITE_OUT=json", "TAGMA_TIMEOUT="+callTimeout.String())
 	cmd.Env = append(cmd.Env, sshagent.SocketVariable+"="+agentSocket)
+	cmd.Env = append(cmd.Env, locals3.Environment(t.bucket.URL, t.path("home"))...)
 	t.log.Printf("%s: $ tagma %s", t.name, strings.Join(args, " "))
 	began := time.Now()
 	if err := cmd.Start(); err != nil {

@@ -48,6 +48,7 @@ type run struct {
 	shop, bank, vault *dataset // the vault has users, and is nil if no entry needs it
 	transferred       atomic.Int64
 	backups           shelf
+	bucket            bucket
 	access            access
 	moves             model.Ledger // commands, by their text in the cluster's history
 	durations         durations
@@ -107,6 +108,10 @@ func Run(ctx context.Context, o Options) (Report, error) {
 }
 
 func (r *run) execute(ctx context.Context) error {
+	if err := r.openBucket(); err != nil {
+		return err
+	}
+	defer r.bucket.Close()
 	s, err := r.firstSite(ctx)
 	if err != nil {
 		return err
