@@ -129,7 +129,7 @@ func (x *increment) run(ctx context.Context, work string) error {
 	index.Machine, index.Manifest = s.MachineCheck().Recorded.String(), codec.Encode(&m.groups)
 	index.Partial, index.Chains = m.partial, make([]series.Chain, len(s.Parts))
 	if index.Genesis, err = x.series.Put(s.Genesis.Encode()); err != nil {
-		return err
+		return explainFull(err, x.series.String())
 	}
 	err = remote.InParallel(ctx, len(s.Parts), func(ctx context.Context, i int) (err error) {
 		p := s.Parts[i]
@@ -141,7 +141,7 @@ func (x *increment) run(ctx context.Context, work string) error {
 		return err
 	}
 	if x.result.Name, err = x.series.Commit(index); err != nil {
-		return err
+		return explainFull(err, x.series.String())
 	}
 	s.Encrypted = x.series.Encrypted()
 	x.saved, x.result.Salvaged, x.result.Written, x.result.Path = s, s.Result(), index.Written, x.series.Path(x.result.Name)
@@ -198,7 +198,7 @@ func (x *increment) extend(ctx context.Context, p workcopy.Part) (layers []serie
 		} else {
 			layers, err = x.series.Extend(layers, state)
 		}
-		return err
+		return explainFull(err, x.series.String())
 	})
 	return layers, err
 }

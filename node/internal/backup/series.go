@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"io/fs"
 	"path/filepath"
 	"strings"
 
@@ -116,13 +116,14 @@ func createSeries(ctx context.Context, location string, encryptTo []string) (*se
 		return nil, err
 	}
 	w, err := s.Create(recipients)
-	return w, explainFull(err, location)
+	return w, scratch.ExplainFull(err, location)
 }
 
-// explainFull is scratch.ExplainFull for a write to a series. What goes to a bucket is staged locally.
+// explainFull is scratch.ExplainFull for a write to a series. The file that has failed may also be
+// in the cache, or a temporary one for a bucket.
 func explainFull(err error, location string) error {
-	if series.IsURL(location) {
-		location = os.TempDir()
+	if file, ok := errors.AsType[*fs.PathError](err); ok && !strings.HasPrefix(file.Path, filepath.Clean(location)) {
+		location = filepath.Dir(file.Path)
 	}
 	return scratch.ExplainFull(err, location)
 }
