@@ -40,9 +40,8 @@ func TestBackupBesideAPruneThatHasLostItsLock(t *testing.T) {
 	f := newFixture(t)
 	for n := int64(1); ; n++ {
 		value := random(10)
-		must(f.backUp(random(10)))
-		must(0, f.prune(1))
 		must(f.backUp(value))
+		must(0, f.prune(1))
 		must(f.backUp(random(10)))
 		reached := f.at("", n, func(w http.ResponseWriter, r *http.Request, store http.Handler) {
 			f.removeLock()
