@@ -91,10 +91,12 @@ func (d *dealer) deal(l list) (hand []*card) {
 		c.running, c.turns, hand = true, c.turns+1, append(hand, c)
 	}
 	take(ready[max(0, slices.IndexFunc(ready, func(c *card) bool { return len(d.partners(c)) > 0 }))])
-	for _, c := range d.partners(hand[0]) {
-		if len(hand) <= maxCompanions && d.fits(c, operators+maxCompanions) {
-			d.tried[pair(hand[0].name, c.name)]++
-			take(c)
+	for i := 0; i < len(hand); i++ { // a companion may not get a turn of its own, so it brings its partners too
+		for _, c := range d.partners(hand[i]) {
+			if len(hand) <= maxCompanions && d.fits(c, operators+maxCompanions) {
+				d.tried[pair(hand[i].name, c.name)]++
+				take(c)
+			}
 		}
 	}
 	return hand
