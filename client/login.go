@@ -52,7 +52,11 @@ func (c *Client) Login(ctx context.Context, user, password string) (salt [16]byt
 type keyDerivation func(ctx context.Context, user, password string, salt [16]byte) (ed25519.PrivateKey, error)
 
 func (c *Client) login(ctx context.Context, user, password string, derive keyDerivation) (salt [16]byte, err error) {
-	reply, _, err := execute[kv.AccessReply](ctx, c, kv.Access{Do: kv.LoginSalt, User: user})
+	ask := kv.Access{Do: kv.LoginSalt, User: user}
+	if password == "" {
+		ask.Signature[0] = 1 // replicas refuse it, so that their audit logs show the attempt
+	}
+	reply, _, err := execute[kv.AccessReply](ctx, c, ask)
 	if err != nil {
 		return salt, err
 	}
@@ -63,7 +67,7 @@ func (c *Client) login(ctx context.Context, user, password string, derive keyDer
 }
 
 // provePassword sends the replicas a login signed with the key derived from a password. A read
-// tries the signature first, so that a wrong password is neither ordered nor logged.
+// tries the signature first, so that a wrong password is neither ordered nor written to the WAL.
 func (c *Client) provePassword(ctx context.Context, user, password string, salt [16]byte, derive keyDerivation) error {
 	key, err := derive(ctx, user, password, salt)
 	if err != nil {

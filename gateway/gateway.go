@@ -73,7 +73,8 @@ type Options struct {
 	// address, such as a reverse proxy's name for the gateway. Case and ports are ignored.
 	// "*" admits all, and so gives up the protection against DNS rebinding.
 	HostWhitelist []string
-	// Log receives failed TLS handshakes, at most ten per minute. It may be nil.
+	// Log receives failed TLS handshakes, at most ten per minute, and the calls without a login
+	// that the gateway refuses by itself, about one per second. It may be nil.
 	Log *slog.Logger
 }
 

@@ -39,6 +39,7 @@ func (g *Gateway) askOrLastKnown(ctx context.Context, ask func(context.Context) 
 	if who, err := g.users.local(ctx); authEnabled && err != nil {
 		return nil, rpctypes.ErrGRPCNoLeader // only the cluster knows the tokens of other gateways
 	} else if authEnabled && who.user == "" {
+		g.process.refusals.add(ctx)
 		return nil, rpctypes.ErrGRPCUserEmpty
 	}
 	return g.at(revision), nil

@@ -21,6 +21,7 @@ type process struct {
 	scrapes    scrapeLimit // of the clients' listeners
 	logins     *fairQueue
 	handshakes *monitorhttp.HandshakeLog
+	refusals   *refusalLog
 
 	mu      sync.Mutex
 	serving int           // gateways
@@ -35,9 +36,10 @@ func newProcess(o Options) (*process, error) {
 	if o.Log != nil && fdlimit.Process.Unreserved() < table.limit {
 		o.Log.Warn("the limit on open files allows fewer connections than configured", "limit", fdlimit.Process.Limit(), "max_connections", table.limit, "next", fdlimit.Advice)
 	}
+	log := cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return &process{client: o.Client, table: table, admission: newAdmission(table), logins: newFairQueue(loginsAtOnce, maxWaitingLogins),
 		reads: newReadQuota(table.budget), scrapes: make(scrapeLimit, scrapesAtOnce),
-		handshakes: &monitorhttp.HandshakeLog{Log: cmp.Or(o.Log, slog.New(slog.DiscardHandler))}}, nil
+		handshakes: &monitorhttp.HandshakeLog{Log: log}, refusals: newRefusalLog(log)}, nil
 }
 
 // enforce keeps the limits until every caller has called stop. One loop does so for

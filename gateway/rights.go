@@ -108,6 +108,7 @@ func (g *Gateway) requireUser(ctx context.Context, who login) error {
 	}
 	now, _ := g.vitals.access.get(ctx, 0) // without an answer, the replicas decide
 	if rules, _ := now.Reply.(kv.AccessReply); rules.Enabled {
+		g.process.refusals.add(ctx)
 		return kv.CodeNoUser
 	}
 	return nil
