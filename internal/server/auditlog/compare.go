@@ -33,7 +33,7 @@ func ReadCopy(name string, from io.Reader) (*Copy, error) {
 			if at := c.reached[r.Group]; r.Slot <= at.slot || r.Slot == at.slot+1 && r.N < at.lines {
 				wrong = fmt.Errorf("%s has a line twice or out of order: %.400q", name, text)
 			}
-			c.lines[place{r.Group, r.Slot, r.N}], c.reached[r.Group] = string(text), cursor{r.Slot - 1, r.N + 1}
+			c.lines[place{r.Group, r.Slot, r.N}], c.reached[r.Group] = string(text), r.cursor()
 		}
 	})
 	if err != nil {

@@ -18,6 +18,7 @@ const (
 type formatter struct {
 	text
 	keyValue bool
+	extended bool // the machine may have operations of its own
 	origin   origin
 
 	prefix  text // of all lines of the slot
@@ -123,10 +124,15 @@ func (f *formatter) event(e *trail.Event) {
 		f.clusterOperation(e)
 	case f.keyValue:
 		f.storeOperation(e)
-	default: // any of its bytes, and their hash, may give a secret away
-		f.begin(e)
-		f.finish("custom", cmp.Or(refusalNames[e.Refusal], "executed"))
+	default:
+		f.custom(e)
 	}
+}
+
+// custom describes an operation of a user's machine. Any byte of it or its result may give a secret away.
+func (f *formatter) custom(e *trail.Event) {
+	f.begin(e)
+	f.finish("custom", cmp.Or(refusalNames[e.Refusal], "executed"))
 }
 
 // other describes an event without an encoded operation.

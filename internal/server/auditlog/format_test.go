@@ -64,6 +64,7 @@ var (
 		{operation(kv.Access{Do: kv.UserKey, User: "bob", Secret: kv.Secret{Key: [32]byte{1}, Salt: [16]byte{2}}}, kv.AccessReply{}), `"kind":"user-passwd","target":"bob","outcome":"ok"`},
 		{operation(kv.Access{Do: kv.Login, User: "bob", Signature: [64]byte{1}}, kv.AccessReply{}), `"user":"bob","kind":"login","outcome":"ok"`},
 		{operation(kv.TokenLogin{Key: [32]byte{1}, Signature: [64]byte{2}}, kv.AccessReply{Names: []string{"bob"}, Salt: [16]byte{3}}), `"user":"bob","kind":"login-token","outcome":"ok"`},
+		{operation(kv.As{User: "bob", Op: kv.GetShard{}}, kv.ShardReply{}), `"claimed_user":"bob","kind":"shard-get","outcome":"ok"`},
 		{operation(kv.TableLease{Op: kv.Revoke{ID: 1}}, nil), `"kind":"lease-revoke","lease":"0000000000000001","outcome":"denied"`},
 		{operation(kv.Replay{Revision: 2, Events: []kv.Event{{KV: kv.KV{Key: []byte("a"), Value: secret, Create: 2, Mod: 2, Version: 1}}}}, kv.CompactReply{}), `"kind":"import","outcome":"ok","items":[{"kind":"put","key":"a"}]`},
 		{operation(kv.Range{Interval: kv.Interval{Key: []byte("\n\x1b\u009b\u202e𝄞"), End: []byte{0xff}}}, nil), `"kind":"get","key":"\n\u001b\u009b\u202e\ud834\udd1e","range_end_hex":"ff","outcome":"denied"`},

@@ -190,6 +190,25 @@ func TestGapsAreMarkedOnce(t *testing.T) {
 	})
 }
 
+// All nodes of a group return to a snapshot of their data, and keep their audit logs.
+func TestReusedSlotNumbersAreRecorded(t *testing.T) {
+	for _, keepsPosition := range []bool{false, true} {
+		withRig(t, func(r *rig) {
+			for _, times := range [][]int64{{10, 20, 30, 30}, {10, 20, 30, 30}, {10, 40}, {10, 40, 40}} {
+				if !keepsPosition {
+					r.o.Dir = r.t.TempDir()
+				}
+				r.open()
+				for i, agreed := range times {
+					r.Executed(&trail.Slot{Seq: uint64(i + 1), Time: agreed, Events: []trail.Event{operation(putA, kv.PutReply{})}})
+				}
+				r.Close()
+			}
+			r.require("0/1.0 0/2.0 0/3.0 0/4.0 0/2.0 0/3.0", `"kind":"rewind","first":2}`)
+		})
+	}
+}
+
 func TestRotation(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.open()
@@ -267,6 +286,16 @@ func TestCustomOperationsStayOpaque(t *testing.T) {
 	})
 }
 
+func TestResultsOfAnExtendedStoreStayOpaque(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.o.Machine = struct{ kv.Machine }{}
+		r.open()
+		r.Executed(&trail.Slot{Seq: 1, Events: []trail.Event{{Op: secret, Result: []byte("\x0212345678")}, operation(putA, kv.PutReply{})}})
+		r.Close()
+		r.require("0/1.0 0/1.1", `"n":0,"kind":"custom","outcome":"executed"}`, `"n":1,"kind":"put"`)
+	})
+}
+
 func TestCompare(t *testing.T) {
 	const a, b, c = `{"slot":1,"kind":"a"}` + "\n", `{"slot":2,"kind":"b"}` + "\n", `{"slot":3,"kind":"c"}` + "\n"
 	whole, err := ReadCopy("whole", strings.NewReader(a+b+c))
@@ -286,7 +315,7 @@ func TestCompare(t *testing.T) {
 }
 
 func FuzzReadBack(f *testing.F) {
-	p := position{header: []byte("h"), opened: cursors{1: {2, 3}}, written: cursors{0: {4, 0}}}
+	p := position{header: []byte("h"), opened: cursors{1: {2, 3, 5}}, written: cursors{0: {slot: 4}}}
 	f.Add(codec.Encode(&p))
 	f.Add(slices.Concat(formatted(examples[1].event), []byte("\x00\n"+`{"kind":"gap","group":1,"last":3}`+"\n")))
 	f.Fuzz(func(t *testing.T, text []byte) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -21,7 +22,19 @@ const (
 )
 
 // cursor is how far the log has come in one group: all of a slot, and some lines of the next.
-type cursor struct{ slot, lines uint64 }
+type cursor struct {
+	slot, lines uint64
+	time        int64 // agreed time of the last of those slots; 0 after a gap
+}
+
+// last returns the newest slot of which the log has anything.
+func (c cursor) last() uint64 { return c.slot + min(c.lines, 1) }
+
+// contradicts reports whether a slot has the number of an earlier one, but is not that one. Agreed
+// time never decreases, so the whole group must have gone back, as to a snapshot of its disks.
+func (c cursor) contradicts(s *trail.Slot) bool {
+	return c.time != 0 && s.Seq <= c.last() && s.Time > c.time
+}
 
 // cursors has an entry for each group that the node has hosted.
 type cursors map[uint64]cursor
@@ -44,7 +57,7 @@ func (all cursors) advance(group uint64, to cursor) {
 func (all cursors) since(earlier cursors) (gaps []gap) {
 	for _, group := range slices.Sorted(maps.Keys(all)) {
 		if at := all[group]; at != earlier[group] {
-			gaps = append(gaps, gap{group, earlier[group].slot + 1, at.slot + min(at.lines, 1), damaged})
+			gaps = append(gaps, gap{group, min(earlier[group].slot+1, at.last()), at.last(), damaged})
 		}
 	}
 	return gaps
@@ -54,7 +67,9 @@ func (all cursors) Code(c *codec.Coder) {
 	groups := slices.Sorted(maps.Keys(all))
 	codec.List(c, &groups, maxGroups, func(group *uint64, c *codec.Coder) {
 		at := all[*group]
-		codec.Numbers(c, group, &at.slot, &at.lines)
+		codec.Numbers(c, group)
+		codec.Numbers(c, &at.time)
+		codec.Numbers(c, &at.slot, &at.lines)
 		all[*group] = at
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 )
 
 // maxSearch is how much of its end is read of a file that the position does not describe.
@@ -18,9 +19,18 @@ const maxSearch = 64 << 20
 
 // record has the fields of a line that say where it belongs.
 type record struct {
-	Kind, Cluster               string
+	Time, Kind, Cluster         string
 	Reason                      Reason
 	Group, Slot, N, First, Last uint64
+}
+
+// cursor returns the place after an ordered line.
+func (r *record) cursor() cursor {
+	c := cursor{slot: r.Slot - 1, lines: r.N + 1}
+	if t, err := time.Parse(time.RFC3339, r.Time); err == nil {
+		c.time = t.UnixMilli()
+	}
+	return c
 }
 
 // readLines calls yield for each line that is not blank, with a nil record if it is damaged. It
@@ -132,8 +142,10 @@ func (r *resumption) scan(from io.Reader, ours bool) {
 			}
 		case x.Kind == "gap" && x.Reason != damaged:
 			r.written.advance(x.Group, cursor{slot: x.Last})
+		case x.Kind == "rewind" && x.First > 0:
+			r.written[x.Group] = cursor{slot: x.First - 1}
 		case x.Slot > 0:
-			r.written.advance(x.Group, cursor{x.Slot - 1, x.N + 1})
+			r.written.advance(x.Group, x.cursor())
 		}
 	})
 	r.mayRepeat = r.mayRepeat || err != nil

@@ -11,6 +11,10 @@ import (
 // storeOperation describes an operation of the key-value machine.
 func (f *formatter) storeOperation(e *trail.Event) {
 	decoded, _ := kv.Machine{}.Inspect(e.Op) // nil if it is malformed, or one of a machine that embeds this one
+	if decoded == nil && f.extended {
+		f.custom(e)
+		return
+	}
 	op, user := unwrap(decoded)
 	result, outcome := f.resultOf(e)
 	switch op := op.(type) {
@@ -24,12 +28,27 @@ func (f *formatter) storeOperation(e *trail.Event) {
 		}
 	}
 	f.begin(e)
-	f.escaped("user", []byte(user))
+	if outcome == "ok" && !provesUser(op) {
+		f.escaped("claimed_user", []byte(user))
+	} else {
+		f.escaped("user", []byte(user))
+	}
 	f.describe(op, result.Reply)
 	f.word("outcome", outcome)
 	f.nonzero("revision", result.Revision)
 	f.list(op, result.Reply)
 	f.end()
+}
+
+// provesUser reports false for the operations that can succeed in any name, despite authentication.
+func provesUser(op kv.Op) bool {
+	switch op := op.(type) {
+	case kv.Cancel, kv.GetLimits, kv.GetShard:
+		return false
+	case kv.Access:
+		return op.Do != kv.AccessStatus && op.Do != kv.LoginSalt && op.Do != kv.Logout
+	}
+	return true
 }
 
 // unwrap removes what only routes an operation or names its user.

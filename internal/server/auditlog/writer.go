@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/state/trail"
+	"github.com/tagma-db/tagma/kv"
 )
 
 const (
@@ -34,7 +35,13 @@ type writer struct {
 }
 
 func newWriter(o *Options, q *queue, keyValue bool) *writer {
-	return &writer{o: o, queue: q, output: output{o: o}, lines: formatter{keyValue: keyValue}, stop: make(chan struct{}), done: make(chan bool, 1)}
+	lines := formatter{keyValue: keyValue}
+	switch o.Machine.(type) {
+	case kv.Machine, *kv.Machine:
+	default:
+		lines.extended = true
+	}
+	return &writer{o: o, queue: q, output: output{o: o}, lines: lines, stop: make(chan struct{}), done: make(chan bool, 1)}
 }
 
 func (w *writer) run() {
@@ -99,6 +106,9 @@ func (w *writer) drain() bool {
 }
 
 func (w *writer) writeSlot(s *trail.Slot) bool {
+	if w.ahead[s.Group].contradicts(s) {
+		w.rewind(s)
+	}
 	if s.Seq <= w.ahead[s.Group].slot {
 		return true
 	}
@@ -107,14 +117,26 @@ func (w *writer) writeSlot(s *trail.Slot) bool {
 	for i := range s.Events {
 		w.format(&s.Events[i])
 		if len(w.lines.text) >= flushBytes {
-			w.ahead.advance(s.Group, cursor{s.Seq - 1, w.lines.n})
+			w.ahead.advance(s.Group, cursor{s.Seq - 1, w.lines.n, s.Time})
 			if !w.flush() {
 				return false
 			}
 		}
 	}
-	w.ahead[s.Group] = cursor{slot: s.Seq}
+	w.ahead[s.Group] = cursor{slot: s.Seq, time: s.Time}
 	return true
+}
+
+// rewind makes the log go on with a slot whose number it has passed.
+func (w *writer) rewind(s *trail.Slot) {
+	w.o.Log.Warn("the group has returned to an earlier state; the audit log repeats slot numbers", "group", s.Group, "first", s.Seq)
+	t := &w.lines.text
+	t.start(time.Now().UnixMilli())
+	t.unsigned("group", s.Group)
+	t.word("kind", "rewind")
+	t.unsigned("first", s.Seq)
+	t.raw("}\n")
+	w.ahead[s.Group] = cursor{slot: s.Seq - 1}
 }
 
 // format survives a bug in describing an operation, which would otherwise stop all replicas in the

@@ -97,6 +97,8 @@ var expected = []string{
 	`"kind":"user-grant","target":"root","role":"root"`,
 	`"user":"root","kind":"login","outcome":"ok"`,
 	`"user":"root","kind":"login-check","outcome":"login-failed"`,
+	`"user":"victim","kind":"login-check","outcome":"login-failed"`,
+	`"claimed_user":"victim","kind":"logout","outcome":"ok"`,
 	`"kind":"put","key":"anonymous","outcome":"no-user"`,
 	`"kind":"get","key":"anonymous","outcome":"no-user"`,
 	`"verified":true,"kind":"get","key":"anonymous","outcome":"no-user"`,
@@ -114,6 +116,7 @@ func TestOperationsOfEveryKind(t *testing.T) {
 	c, admin := testcluster.Connect(t, cluster.Options), testcluster.Admin(t, cluster.Options)
 	useData(t, c)
 	useAccessRules(t, c)
+	impersonate(t, c)
 	cluster.Submit(admin, &directory.RunTask{Kind: directory.DeleteKeyspace, Keyspace: []byte("other")})
 	stranger, err := transport.NewIdentity(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)))
 	check(t, err)
@@ -128,6 +131,24 @@ func TestOperationsOfEveryKind(t *testing.T) {
 	}
 	cluster.StopAll()
 	l.compare()
+	if line := regexp.MustCompile(`"user":"victim".*"outcome":"ok"`).FindString(l.text(0, 1, 2, 3)); line != "" {
+		t.Errorf("a user who has never logged in has the line %s", line)
+	}
+}
+
+// impersonate does what succeeds in the name of a user without the password, and tries the empty one.
+func impersonate(t *testing.T, c *client.Client) {
+	const victim = "victim"
+	ctx := t.Context()
+	_, err := c.As(kv.Root).Execute(ctx, kv.Access{Do: kv.UserAdd, User: victim, Secret: kv.Secret{Key: c.Config().Members[0]}})
+	check(t, err)
+	for _, op := range []kv.Op{kv.Access{Do: kv.LoginSalt, User: victim}, kv.Access{Do: kv.Logout, User: victim}, kv.Access{Do: kv.AccessStatus}, kv.GetLimits{}, kv.GetShard{}} {
+		_, err := c.AsLogin(victim, kv.DelegatedSalt()).Execute(ctx, op)
+		check(t, err)
+	}
+	if _, err := c.Login(ctx, victim, ""); !errors.Is(err, kv.CodeLoginFailed) {
+		t.Fatal("the empty password:", err)
+	}
 }
 
 func put(key string) kv.Put { return kv.Put{Key: []byte(key), Value: []byte(secret)} }
