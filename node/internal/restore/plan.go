@@ -22,13 +22,16 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
+// signablePageBytes leaves room for the rest of a request that an SSH agent signs.
+const signablePageBytes = sshagent.MaxMessageBytes - 8<<10
+
 // restorePlan is the pages that some keyspaces of a verified backup become.
 type restorePlan struct {
 	keyspaces []*plannedKeyspace // a table's home is the first
 	spool     *os.File           // has the pages
 	bytes     int64              // of all pages
 	kind      machineid.Kind     // of the machine that gets the rows
-	forAgent  bool               // an SSH agent signs the requests, whose size it limits
+	signable  bool               // no page exceeds signablePageBytes; else they are cut as release ac287e0 does
 
 	// access returns what a keyspace gets in place of its saved rows. With nil it gets those.
 	access func(name string, saved machine.Rows) rowSource
@@ -54,15 +57,6 @@ func (k *plannedKeyspace) link(page uint64) wire.Digest {
 		return wire.Digest{}
 	}
 	return k.pages[page].link
-}
-
-// pageBytes returns the size after which a page ends. Its last row can add as much again, and a key.
-func (p *restorePlan) pageBytes() int {
-	const requestBytes = 8 << 10 // besides the page
-	if p.forAgent {
-		return (sshagent.MaxMessageBytes - control.MaxRestoreKey - requestBytes) / 2
-	}
-	return control.RestorePageBytes
 }
 
 // list returns what the operators approve the root of.
@@ -139,12 +133,19 @@ type pageWriter struct {
 
 func (w *pageWriter) add(key, value []byte) {
 	const rowBytes = 16 // besides its key and value
+	partBytes := control.RestorePageBytes
+	if w.plan.signable {
+		partBytes = signablePageBytes - rowBytes - min(len(key), control.MaxRestoreKey)
+		if w.size+len(value) > partBytes {
+			w.endPage()
+		}
+	}
 	for more := true; more; {
-		part := value[:min(len(value), w.plan.pageBytes())]
+		part := value[:min(len(value), partBytes)]
 		value = value[len(part):]
 		more = len(value) > 0
 		w.page = append(w.page, control.RestoreRow{Key: slices.Clone(key), Value: slices.Clone(part), Continued: more})
-		if w.size += rowBytes + len(key) + len(part); w.size >= w.plan.pageBytes() {
+		if w.size += rowBytes + len(key) + len(part); more || w.size >= control.RestorePageBytes {
 			w.endPage()
 		}
 	}

@@ -65,9 +65,15 @@ func loaded(t *testing.T, p *restorePlan) map[string]map[string][]byte {
 }
 
 func TestRowsOfAnySizeFitInPages(t *testing.T) {
+	t.Run("released", func(t *testing.T) { rowsOfAnySize(t, false) })
+	t.Run("signable", func(t *testing.T) { rowsOfAnySize(t, true) })
+}
+
+func rowsOfAnySize(t *testing.T, signable bool) {
 	b, p, want := memoryBackup{}, newPlan(t), map[string][]byte{}
-	for i, size := range []int{0, 1, control.RestorePageBytes - 100, control.RestorePageBytes, control.RestorePageBytes + 1, 3 << 19, 7} {
-		key := fmt.Sprint("row", i)
+	p.signable = signable
+	for i, size := range []int{0, 1, control.RestorePageBytes - 100, control.RestorePageBytes, control.RestorePageBytes + 1, 3 << 19, 7, 100 << 10, 100 << 10} {
+		key := fmt.Sprint("row", i) + string(make([]byte, i%2*(control.MaxRestoreKey-4)))
 		want[key] = bytes.Repeat([]byte{byte(i)}, size)
 		b.keyspace("shop").Set([]byte(key), want[key])
 	}
@@ -77,8 +83,11 @@ func TestRowsOfAnySizeFitInPages(t *testing.T) {
 	got := loaded(t, p)["copy"]
 	for key, value := range want {
 		if have, ok := got[key]; !ok || !bytes.Equal(have, value) {
-			t.Errorf("%s has %d bytes, want %d", key, len(have), len(value))
+			t.Errorf("%.4s has %d bytes, want %d", key, len(have), len(value))
 		}
+	}
+	if signable && slices.ContainsFunc(p.keyspaces[0].pages, func(page plannedPage) bool { return page.size > signablePageBytes }) {
+		t.Error("a page is too large for an SSH agent")
 	}
 }
 

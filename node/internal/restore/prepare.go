@@ -64,7 +64,7 @@ func (x *keyspaceRestore) prepare(ctx context.Context, u *upload, work string) (
 
 // makePlan replaces the plan, and asks for the states of its keyspaces.
 func (p *preparation) makePlan(ctx context.Context, access func(string, machine.Rows) rowSource) error {
-	p.plan = restorePlan{spool: p.plan.spool, kind: p.kind, access: access, forAgent: p.cluster.Conn.Key().InAgent()}
+	p.plan = restorePlan{spool: p.plan.spool, kind: p.kind, access: access, signable: p.plan.signable}
 	add, c := p.plan.addKeyspace, p.command
 	if c.Table {
 		add = p.plan.addTable
@@ -77,12 +77,24 @@ func (p *preparation) makePlan(ctx context.Context, access func(string, machine.
 	return p.upload.query(ctx)
 }
 
+// makeFirstPlan returns to the pages of protocol 3 for a restore that began before the upgrade.
+func (p *preparation) makeFirstPlan(ctx context.Context, access func(string, machine.Rows) rowSource) error {
+	if err := p.makePlan(ctx, access); err != nil || !p.plan.signable || p.cluster.Conn.Key().InAgent() {
+		return err
+	}
+	if begun := p.plan.keyspaces[0].state; !begun.Unfinished() || begun.Plan == p.command.Plan {
+		return nil
+	}
+	p.plan.signable = false
+	return p.makePlan(ctx, access)
+}
+
 // choosePlan leaves the logins out, unless an unfinished restore has begun otherwise.
 func (p *preparation) choosePlan(ctx context.Context) (err error) {
 	if p.kind == machineid.Custom {
-		return p.makePlan(ctx, nil)
+		return p.makeFirstPlan(ctx, nil)
 	}
-	if err := p.makePlan(ctx, withoutLogins); err != nil {
+	if err := p.makeFirstPlan(ctx, withoutLogins); err != nil {
 		return err
 	}
 	begun := p.plan.keyspaces[0].state

@@ -7,17 +7,24 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/restore"
 )
 
 func TestRestoreThatBeganWithLoginsCanBeFinished(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
+	t.Run("in protocol 3", func(t *testing.T) { finishWithLogins(t, false) })
+	t.Run("after an upgrade", func(t *testing.T) { finishWithLogins(t, true) })
+}
+
+func finishWithLogins(t *testing.T, upgrade bool) {
 	must := func(err error) {
 		if t.Helper(); err != nil {
 			t.Fatal(err)
@@ -29,7 +36,7 @@ func TestRestoreThatBeganWithLoginsCanBeFinished(t *testing.T) {
 	ctx, x := t.Context(), testcluster.Connect(t, c.Options).Keyspace("shop")
 	password, err := client.NewSecret(ctx, "secret")
 	must(err)
-	for _, op := range []kv.Op{kv.Put{Key: []byte("k")}, kv.Access{Do: kv.UserAdd, User: kv.Root, Secret: password},
+	for _, op := range []kv.Op{kv.Put{Key: []byte("k"), Value: make([]byte, 300<<10)}, kv.Access{Do: kv.UserAdd, User: kv.Root, Secret: password},
 		kv.Access{Do: kv.UserGrant, User: kv.Root, Role: kv.Root}, kv.Access{Do: kv.AccessEnable}} {
 		_, err = x.Execute(ctx, op)
 		must(err)
@@ -40,6 +47,14 @@ func TestRestoreThatBeganWithLoginsCanBeFinished(t *testing.T) {
 	_, err = node.BackupCluster(ctx, operator, saved, nil)
 	must(err)
 	must(restore.BeginWithLogins(ctx, operator, saved, t.TempDir(), "shop"))
+	if upgrade {
+		conn := testcluster.Admin(t, operator)
+		c.Submit(conn, &directory.Upgrade{Upgrade: datadir.ThisBuild(protocol.Newest)})
+		testcluster.Until(t, "the upgrade", func() bool {
+			s, err := conn.Directory(ctx)
+			return err == nil && s.Protocol() == protocol.Newest
+		})
+	}
 
 	r, err := restore.Run(ctx, operator, restore.KeyspaceRestore{Backup: saved, Keyspace: "shop"})
 	if must(err); !r.Resumed || !strings.Contains(r.Rights, "the backup's logins") {

@@ -160,6 +160,9 @@ func (x *keyspaceRestore) checkCluster(ctx context.Context) error {
 		return advice.Refuse("name the operator directory with --operator", "a restore needs an operator's key")
 	}
 	x.earlier = s.Restore
+	// Operators approve the pages, so these must not depend on who runs the command. Before protocol 4,
+	// that may also be an earlier release.
+	x.plan.signable = protocol.Has(s.Protocol(), protocol.StagedRestores) || x.cluster.Conn.Key().InAgent()
 	return nil
 }
 
@@ -279,7 +282,7 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot, ha
 			return id, err
 		}
 		if !x.isProposed(p.Command) {
-			return id, advice.Refuse("give the same backup and names as with --propose; in a series, name the backup itself; with --keep-access, propose again if users or logins have changed; use a key in an SSH agent for both commands or for neither", "%s was written for another restore", x.Proposals[0])
+			return id, advice.Refuse("give the same backup and names as with --propose; in a series, name the backup itself; with --keep-access, propose again if users or logins have changed; before protocol 4, use a key in an SSH agent for both commands or for neither", "%s was written for another restore", x.Proposals[0])
 		}
 	case s.Head.Threshold > 1:
 		return id, advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE", "a restore needs the signatures of %d operators", s.Head.Threshold)

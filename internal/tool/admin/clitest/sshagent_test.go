@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
@@ -138,7 +140,7 @@ func TestAgentOperatorsFoundGrowUpgradeAndRecover(t *testing.T) {
 	c.check(os.RemoveAll(c.NodeDir(2)))
 	c.check(os.RemoveAll(c.NodeDir(3)))
 	const recovery = "recover quorum --from c/node-0 --from c/node-1 --dir d --operator ash --yes "
-	ash.asks(0, 0, "", recovery+"--propose rebuild")
+	ash.asks(0, 0, "the cluster has used login-ttl", recovery+"--propose rebuild")
 	sign("rebuild", ash, cedar)
 	ash.asks(0, 0, "", recovery+"--proposal rebuild")
 	c.startSuccessor("d", 4)
@@ -212,4 +214,33 @@ func TestAgentOperatorActsAlone(t *testing.T) {
 	o.asks(1, 0, "revoked later", "restore saved --dir d --operator ash")
 	c.startSuccessor("d", 1)
 	o.expect(0, "complete", "config set view-timeout 3s --dir d")
+}
+
+func TestAgentAndFileOperatorsRestoreAndRecoverAGroup(t *testing.T) {
+	c := withoutAgent(t)
+	ash, birch := c.newAgentOperator("ash"), c.newAgentOperator("birch")
+	c.expect(0, "", "keygen operator oak --name oak")
+	c.foundWith(6, "--threshold 2 --group-size 4 --set rebalance=off", "ash", "birch", "oak")
+	ash.expect(0, "complete", approved(ash, birch, "client add --out archiver --rights backup"))
+	large := strings.Repeat("x", 1_000_000)
+	c.cli.Stdin(large).Output("put", "large", "--dir", "app")
+	c.expect(0, "", "backup saved --dir archiver")
+	for proposer, runner := range map[string]string{"ash": "oak", "oak": "ash"} {
+		restore, file := "restore saved --keyspace default --as "+proposer, proposer+".restore"
+		ash.expect(0, "", restore+" --propose "+file+" --dir "+proposer)
+		birch.expect(0, "", "proposal sign "+file)
+		c.expect(0, "", "proposal sign "+file+" --dir oak")
+		ash.expect(0, "", restore+" --proposal "+file+" --dir "+runner)
+	}
+
+	root := decode[files.Genesis](c, c.read("public/genesis.json")).Groups[0].Nodes
+	lost := slices.DeleteFunc([]int{0, 1, 2, 3, 4, 5}, func(id int) bool { return slices.Contains(root, id) })
+	c.Stop(lost...)
+	ash.expect(0, "complete", approved(ash, birch, fmt.Sprintf("recover --destroyed %d,%d", lost[0], lost[1]))+" --wait")
+	birch.eventually(0, "every group has its quorum", "recover")
+	for _, keyspace := range []string{"default", "ash", "oak"} {
+		if !strings.Contains(c.cli.Output("get", "large", "--keyspace", keyspace, "--dir", "app"), large) {
+			t.Errorf("keyspace %s lacks its value", keyspace)
+		}
+	}
 }
