@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os/signal"
 	"syscall"
@@ -12,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
 	"github.com/tagma-db/tagma/internal/server/frontend"
+	"github.com/tagma-db/tagma/kv"
 )
 
 func (a *app) gatewayCmd() *cobra.Command {
@@ -106,6 +108,9 @@ func (a *app) serveGateway(ctx context.Context, o frontend.Options, compaction a
 				_, _ = fmt.Fprintf(a.err, "serving etcd's API for keyspace %q at %s; Ctrl-C stops\n", keyspace, addresses)
 			}
 			go compaction.run(ctx, c.Keyspace(keyspace).As(a.user), func(err error) {
+				if errors.Is(err, kv.CodeNotLoggedIn) {
+					err = fmt.Errorf("%w; if logins expire, use a client key with the delegate right, which needs none", err)
+				}
 				log.Error("auto-compaction failed: "+err.Error(), "keyspace", keyspace)
 			})
 		}

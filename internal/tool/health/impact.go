@@ -49,7 +49,7 @@ func (i *Impact) CompareSettings(ctx context.Context, before, after *directory.S
 	} else if is.EvictAfter != was.EvictAfter {
 		i.effect("A node that is down counts as a fault of its groups for %v before its replicas are rebuilt (now %v).", millis(is.EvictAfter), millis(was.EvictAfter))
 	} else if before.Policy.ShortensLogins(after.Policy.Logins.TTLMillis) {
-		i.effect("All logins end now. Go programs and users of the command line must log in again.")
+		i.effect("All logins end now. Go programs and users of the command line must log in again. A gateway that compacts with --user needs a key with the delegate right.")
 	}
 }
 
