@@ -26,7 +26,7 @@ func securityOf(src Source, audits map[int]control.Audit) Security {
 	x := Security{Operators: len(s.Head.Operators), Threshold: s.Head.Threshold, OperatorKeyFile: src.OperatorKeyFile, Audits: audits,
 		EndlessLogins: protocol.Has(s.Protocol(), protocol.LoginExpiry) && s.Policy.Logins.TTLMillis == 0}
 	for _, c := range s.Policy.Clients {
-		if len(c.Keyspaces) == 0 && c.Has(directory.Write) {
+		if (len(c.Keyspaces) == 0 || slices.Contains(c.Keyspaces, "*")) && c.Has(directory.Write) {
 			x.Unconfined = append(x.Unconfined, c.Name)
 		}
 	}

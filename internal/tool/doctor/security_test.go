@@ -1,10 +1,12 @@
 package doctor
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
 func TestChecklistGivesOnlyNotes(t *testing.T) {
@@ -24,5 +26,18 @@ func TestChecklistGivesOnlyNotes(t *testing.T) {
 		if c := result(f, "security"); c.Result != Note || len(c.Findings) != 1 || !strings.Contains(c.Findings[0].Text, want) {
 			t.Errorf("want one note with %q: %+v", want, c)
 		}
+	}
+}
+
+func TestChecklistNamesOnlyUnconfinedWriters(t *testing.T) {
+	policy := &directory.Policy{Clients: []directory.Client{
+		{Name: "reader"},
+		{Name: "confined", Rights: directory.Write, Keyspaces: []string{"shop*"}},
+		{Name: "plain", Rights: directory.Write},
+		{Name: "wildcard", Rights: directory.Write, Keyspaces: []string{"*", "shop"}},
+	}}
+	got := securityOf(Source{Directory: &directory.Snapshot{Head: &directory.Head{}, Policy: policy}}, nil).Unconfined
+	if !slices.Equal(got, []string{"plain", "wildcard"}) {
+		t.Errorf("the unconfined clients are %q", got)
 	}
 }
