@@ -45,6 +45,7 @@ func (n *Node) rediscover(ctx context.Context) {
 
 // isolated reports whether at least half of the links are down, one of them over keys.
 func (n *Node) isolated() bool {
+	defer n.wake() // a frame that arrives meanwhile is left to the holder of the loop lock
 	n.turn.Lock()
 	defer n.turn.Unlock()
 	if n.over || !n.folder.HasDirectory() {
