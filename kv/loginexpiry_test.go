@@ -116,3 +116,19 @@ func TestLoginRenewalCancelsNoRestore(t *testing.T) {
 		t.Error("an expiring login is part of the hash")
 	}
 }
+
+func TestLoginIsDueBeforeALongerLease(t *testing.T) {
+	g := newExpiring(t)
+	g.renew("root")
+	g.now = 10_999
+	g.must("root", kv.Grant{ID: 9, TTL: 3600})
+	g.wantDue(11_000)
+}
+
+func TestLoginOutlivesTheEndOfOneThatItReplaced(t *testing.T) {
+	g := newExpiring(t)
+	g.logins, g.now = machine.LoginPolicy{TTLMillis: 5000, Generation: 2}, 9000
+	g.renew("reader")
+	g.now = 11_000
+	g.readAfterExpire(kv.CodeOK)
+}

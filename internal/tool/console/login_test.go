@@ -130,8 +130,11 @@ func TestLogin(t *testing.T) {
 	c.gets(app, http.StatusOK, "session keys?prefix=public/")
 	c.gets(app, http.StatusForbidden, clusterRoutes+" keys history?key=YQ")
 
+	brief := c.logIn("app")
+	c.gate.sessions.use(brief.Value, c.gate.now()).logins.TTLMillis = 1 // as if login-ttl had been turned off since
 	c.change(kv.Access{Do: kv.UserRevoke, User: "watcher", Role: clusterRole})
 	c.ahead += confirmInterval
+	c.gets(brief, http.StatusUnauthorized, "session")
 	c.gets(watcher, http.StatusForbidden, "activity")
 	c.send(watcher, "POST", "logout", "")
 	c.gets(watcher, http.StatusUnauthorized, "session")

@@ -111,3 +111,11 @@ func TestSocketOfAnotherProgram(t *testing.T) {
 		wantError(t, sign(k), "does not list its keys")
 	}
 }
+
+func TestFailureThatTheCommandIgnoresIsReported(t *testing.T) {
+	t.Setenv(SocketVariable, "")
+	wantError(t, Guard(t.Context(), func(context.Context) error {
+		_ = sign(NewKey(public)) // as auth.Signer must
+		return nil
+	}), "is not set")
+}
