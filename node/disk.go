@@ -211,6 +211,9 @@ func (d *disk) truncate(retained [][]byte) error {
 			d.wal.Shrink()
 		}
 	}
+	if d.walCorrupt.Load() {
+		d.wal.Shrink() // a file with a bad sector must not be recycled
+	}
 	if err := d.wal.Cut(retained); err != nil {
 		return d.failed(err)
 	}

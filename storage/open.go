@@ -120,11 +120,11 @@ func (l *Log) load(in folder, replay func(position uint64, record []byte) error)
 		if i+1 < len(m.segments) {
 			limit = m.segments[i+1].first
 		}
-		buf, err := l.readFile(*s)
+		buf, mended, err := l.readMended(*s, limit)
 		if err != nil {
 			return last, err
 		}
-		patches = append(patches, l.mend(buf, *s, limit)...)
+		patches = append(patches, mended...)
 		next, end, err := walk(buf, l.salt, *s, limit, func(h header, body []byte) error {
 			named = max(named, h.durable)
 			l.closed = h.kind == kindClosed

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"math"
 	"slices"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -24,7 +25,7 @@ const (
 	partManifest = "manifest"
 )
 
-// Repairs returns what OpenLog has repaired. It leaves out repairs of a sync that nothing names
+// Repairs returns what OpenLog has repaired. It leaves out readable blocks of a sync that nothing names
 // as durable, because a power loss may have torn that one on a healthy disk.
 func (l *Log) Repairs() []Repair { return slices.Clone(l.repairs) }
 
@@ -46,14 +47,15 @@ func (l *Log) Confirm() error {
 // patch holds the correct contents of damaged blocks.
 type patch struct {
 	Repair
-	first  uint64 // position with which their stripe begins
+	first  uint64 // position with which their stripe begins; 0 if they were unreadable
 	blocks []byte
 }
 
 // mend repairs the stripes below position limit in buf, which holds segment s (L6). It stops at
 // the first that is beyond repair or has no seal, and leaves it to walk to judge the result.
-func (l *Log) mend(buf []byte, s segment, limit uint64) (patches []patch) {
-	for start := 0; s.first < limit; { // s.first follows the stripes
+// It also returns the position and the offset at which it stopped.
+func (l *Log) mend(buf []byte, s segment, limit uint64) (patches []patch, next uint64, start int) {
+	for s.first < limit { // s.first follows the stripes
 		rest := buf[start:]
 		note := func(part string, at, size int) {
 			patches = append(patches, patch{Repair{l.path(segmentName, s.number), int64(start + at), part}, s.first, slices.Clone(rest[at : at+size])})
@@ -76,7 +78,7 @@ func (l *Log) mend(buf []byte, s segment, limit uint64) (patches []patch) {
 		}
 		start, s.first = start+at+size, seal.position+2
 	}
-	return patches
+	return patches, s.first, start
 }
 
 // findSeal returns the seal of the stripe with which buf begins, and the bytes of its data.
@@ -134,7 +136,7 @@ func (l *Log) manifests() []string {
 	return []string{manifestName}
 }
 
-// loadManifest reads the manifest, or its copy if it is corrupt. The start then replaces both.
+// loadManifest reads the manifest, or its copy if it is corrupt or unreadable. The start then replaces both.
 // They differ only after a crash within begin, and then each describes a complete log.
 func (l *Log) loadManifest() (manifest, error) {
 	m, err := l.readManifest(manifestName)
@@ -144,7 +146,7 @@ func (l *Log) loadManifest() (manifest, error) {
 	second, secondErr := l.readManifest(manifestCopy)
 	damaged := manifestCopy
 	switch {
-	case errors.Is(err, ErrCorrupt) && secondErr == nil:
+	case errors.Is(err, ErrCorrupt) && secondErr == nil, errors.Is(err, syscall.EIO) && secondErr == nil:
 		m, damaged = second, manifestName
 	case errors.Is(err, ErrCorrupt) && !errors.Is(secondErr, ErrCorrupt):
 		return m, secondErr // the copy may be readable at the next attempt

@@ -243,7 +243,7 @@ func TestRepairIgnoresStripesThatAnEarlierReleaseCopied(t *testing.T) {
 		})
 		must(t, err)
 		copied = pad(l.frame(copied, kindRecord, []byte(noise(9000))))
-		if patches := l.mend(copied, segment{first: 1, boot: 2}, math.MaxUint64); len(patches) > 0 {
+		if patches, _, _ := l.mend(copied, segment{first: 1, boot: 2}, math.MaxUint64); len(patches) > 0 {
 			t.Errorf("an intact segment is changed: %v", patches[0].Repair)
 		}
 	}

@@ -12,10 +12,9 @@ func (l *Log) Replay(yield func(record []byte) error) error {
 			limit = min(limit, l.segments[i+1].first)
 		}
 		var buf []byte
-		if buf, err = l.readFile(l.segments[i]); err != nil {
+		if buf, _, err = l.readMended(l.segments[i], limit); err != nil {
 			break
 		}
-		l.mend(buf, l.segments[i], limit)
 		err = l.walkAll(buf, l.segments[i], limit, func(h header, body []byte) error {
 			if h.kind != kindRecord {
 				return nil

@@ -1,0 +1,72 @@
+package storage
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"syscall"
+)
+
+// maxUnreadable bounds the failed reads of one segment, each of which may take a disk many seconds.
+const maxUnreadable = 16
+
+// readMended reads a segment and repairs it in memory below position limit. An unreadable block
+// counts as damaged. Unless it is restored or lies beyond limit, the I/O error is returned:
+// the block might hold the last sync, and a later attempt might read it.
+func (l *Log) readMended(s segment, limit uint64) ([]byte, []patch, error) {
+	buf, readErr := l.readFile(s)
+	var unreadable []int
+	if errors.Is(readErr, syscall.EIO) {
+		buf, unreadable = l.readBlocks(s)
+	}
+	if readErr != nil && buf == nil {
+		return nil, nil, readErr
+	}
+	patches, next, end := l.mend(buf, s, limit)
+	for _, at := range unreadable {
+		if at < end {
+			patches = rewrite(patches, Repair{l.path(segmentName, s.number), int64(at), partRecords}, buf[at:at+BlockSize])
+		} else if next < limit {
+			return nil, nil, readErr
+		}
+	}
+	return buf, patches, nil
+}
+
+// rewrite ensures that a block is written back, which makes a disk replace its sector.
+// It has no patch yet if it held only zeros.
+func rewrite(patches []patch, r Repair, block []byte) []patch {
+	for i, p := range patches {
+		if p.Offset <= r.Offset && r.Offset < p.Offset+int64(len(p.blocks)) {
+			patches[i].first = 0
+			return patches
+		}
+	}
+	return append(patches, patch{r, 0, slices.Clone(block)})
+}
+
+// readBlocks is like readFile, but reads block by block. It returns zeros for the unreadable
+// ones, and their offsets. After too many of those, or any other error, it returns nil.
+func (l *Log) readBlocks(s segment) (buf []byte, unreadable []int) {
+	f, err := l.o.FS.Open(l.path(segmentName, s.number))
+	if err != nil {
+		return nil, nil
+	}
+	defer func() { _ = f.Close() }() // nothing was written
+	info, err := f.Stat()
+	if err != nil {
+		return nil, nil
+	}
+	buf = make([]byte, min(info.Size(), cmp.Or(s.used, info.Size())))
+	for at := 0; at < len(buf); at += BlockSize {
+		block := buf[at:min(at+BlockSize, len(buf))]
+		if _, err := f.ReadAt(block, int64(at)); err == nil {
+			continue
+		} else if !errors.Is(err, syscall.EIO) || len(unreadable) == maxUnreadable {
+			return nil, nil
+		}
+		clear(block)
+		unreadable = append(unreadable, at)
+	}
+	return buf, unreadable
+}
