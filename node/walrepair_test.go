@@ -2,6 +2,8 @@ package node
 
 import (
 	"errors"
+	"log/slog"
+	"path/filepath"
 	"syscall"
 	"testing"
 
@@ -26,5 +28,23 @@ func TestIdleNodeConfirmsItsWAL(t *testing.T) {
 	n.Stop()
 	if err := n.Wait(); !errors.Is(err, syscall.EIO) || n.broken == nil {
 		t.Errorf("the idle node found %v, and ended with %v", n.broken, err)
+	}
+}
+
+// A bad sector in the unused part of a recycled segment would stop the next start.
+func TestRewriteOfACorruptWALRecyclesNoFile(t *testing.T) {
+	t.Parallel()
+	for _, corrupt := range []bool{false, true} {
+		dir := t.TempDir()
+		wal, err := storage.OpenLog(storage.LogOptions{Dir: dir, SegmentBytes: 4 * storage.BlockSize, Repairable: true}, true, nil)
+		noError(t, err)
+		d := &disk{wal: wal, log: slog.New(slog.DiscardHandler)}
+		d.walCorrupt.Store(corrupt)
+		noError(t, errors.Join(d.truncate(nil), wal.Close(false)))
+		spares, err := filepath.Glob(filepath.Join(dir, "0*.spare"))
+		noError(t, err)
+		if (len(spares) == 0) != corrupt || (d.walRepairs == 1) != corrupt {
+			t.Errorf("corrupt: %v; %d repairs, and the spare files %v", corrupt, d.walRepairs, spares)
+		}
 	}
 }
