@@ -13,9 +13,7 @@ func TestCorruptLogs(t *testing.T) {
 	first, each := env("SIM_SEED", 1), (env("SIM_RUNS", 10)+len(liars)-1)/len(liars)
 	reached := map[string]int{}
 	for i, liar := range liars {
-		o := Options{N: 4, Tier: "model", Byzantine: liar, Messages: 4000,
-			Faults: []string{corruptLogs, corruptLogs, "log cut", "broken link", "broken link", "old messages again", "client restarts", "failing sync", "ambush"}}
-		s := campaign(uint64(first+i*each), each, env("SIM_WORKERS", min(2, runtime.NumCPU())), o)
+		s := campaign(uint64(first+i*each), each, env("SIM_WORKERS", min(2, runtime.NumCPU())), corruptLogsBeside(liar))
 		for _, r := range s.first {
 			t.Errorf("seed %d with %s at protocol %d: %s", r.Seed, liar, r.Protocol, r.Violation)
 		}
@@ -36,5 +34,19 @@ func TestCorruptLogs(t *testing.T) {
 		if reached[mark] == 0 {
 			t.Errorf("no run shows %q", mark)
 		}
+	}
+}
+
+func corruptLogsBeside(liar string) Options {
+	return Options{N: 4, Tier: "model", Byzantine: liar, Messages: 4000,
+		Faults: []string{corruptLogs, corruptLogs, "log cut", "broken link", "broken link", "old messages again", "client restarts", "failing sync", "ambush"}}
+}
+
+// In this run, the liar signs a request for an altered copy of its key, which is no client's.
+func TestAlteredKeyOfALiarIsNotAllowed(t *testing.T) {
+	o := corruptLogsBeside(kindUnscripted)
+	o.Protocol = 1
+	for _, r := range campaign(70152, 1, 1, o).first {
+		t.Error(r.Violation)
 	}
 }

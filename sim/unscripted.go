@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/sim/internal/idealsig"
 	"github.com/tagma-db/tagma/sim/internal/unscripted"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -151,7 +152,7 @@ func (w *World) overhear(f *wire.Frame) {
 	}
 }
 
-// improvises reports whether a key is that of an unscripted liar.
+// improvises reports whether an unscripted liar can sign for a key.
 func (w *World) improvises(key auth.PublicKey) bool {
-	return slices.ContainsFunc(w.improvisers, func(a *improviser) bool { return a.n.key() == key })
+	return slices.ContainsFunc(w.improvisers, func(a *improviser) bool { return idealsig.SignsFor(a.n.key(), key) })
 }

@@ -36,6 +36,10 @@ func (Verifier) Verify(key auth.PublicKey, statement, signature []byte) bool {
 	return true
 }
 
+// SignsFor reports whether the signatures of one key are valid for another. Only a key's
+// first eight bytes count, so a liar that alters the rest of its own can sign for the result.
+func SignsFor(own, other auth.PublicKey) bool { return keyed(own, nil) == keyed(other, nil) }
+
 func keyed(key auth.PublicKey, statement []byte) uint64 {
 	const odd = 0x9e3779b97f4a7c15
 	h := binary.BigEndian.Uint64(key[:]) ^ uint64(len(statement))*odd
