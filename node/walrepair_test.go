@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/storage"
 )
@@ -21,6 +22,15 @@ func TestIdleNodeConfirmsItsWAL(t *testing.T) {
 	defer n.Stop()
 	wal := n.disk.wal
 	<-idle
+	n.turn.Lock()
+	n.disk.checkedAt = time.Time{}
+	n.turn.Unlock()
+	n.confirmWAL(wal)
+	n.turn.Lock()
+	if n.disk.checkedAt.IsZero() {
+		t.Error("the node synced without checking whether it needs its disk reserve")
+	}
+	n.turn.Unlock()
 	d.dead.Store(true)
 	wal.Append([]byte("a record that asks for no sync"))
 	n.idle.Reset(0)
