@@ -19,6 +19,7 @@ import (
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/node/internal/remote"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // preparation is the part of a restore that changes nothing, during which the backup is open.
@@ -77,52 +78,73 @@ func (p *preparation) makePlan(ctx context.Context, access func(string, machine.
 	return p.upload.query(ctx)
 }
 
-// makeFirstPlan returns to the pages of protocol 3 for a restore that began before the upgrade.
-func (p *preparation) makeFirstPlan(ctx context.Context, access func(string, machine.Rows) rowSource) error {
-	if err := p.makePlan(ctx, access); err != nil || !p.plan.signable || p.cluster.Conn.Key().InAgent() {
-		return err
+// findPlan makes the plan that has a root, if one way to cut the pages gives it. Before protocol 4, that
+// way depended on the release and on the kind of key. If it finds none, the caller must make another plan.
+func (p *preparation) findPlan(ctx context.Context, access func(string, machine.Rows) rowSource, root wire.Digest) (found bool, _ error) {
+	usual := p.plan.signable
+	for _, signable := range []bool{usual, !usual} {
+		if !signable && p.cluster.Conn.Key().InAgent() && !p.Cancel { // a cancellation sends no page
+			continue
+		}
+		p.plan.signable = signable
+		if err := p.makePlan(ctx, access); err != nil || p.command.Plan == root {
+			return err == nil, err
+		}
 	}
-	if begun := p.plan.keyspaces[0].state; !begun.Unfinished() || begun.Plan == p.command.Plan {
-		return nil
-	}
-	p.plan.signable = false
-	return p.makePlan(ctx, access)
+	p.plan.signable = usual
+	return false, nil
 }
 
 // choosePlan leaves the logins out, unless an unfinished restore has begun otherwise.
 func (p *preparation) choosePlan(ctx context.Context) (err error) {
+	access := withoutLogins
 	if p.kind == machineid.Custom {
-		return p.makeFirstPlan(ctx, nil)
+		access = nil
 	}
-	if err := p.makeFirstPlan(ctx, withoutLogins); err != nil {
+	if err := p.makePlan(ctx, access); err != nil {
 		return err
 	}
 	begun := p.plan.keyspaces[0].state
-	if !begun.Unfinished() {
+	if begun.Unfinished() && access != nil {
+		switch p.kept, err = readKept(p.operator, begun.Plan); {
+		case err != nil:
+			return err
+		case p.kept != nil:
+			return p.resumeKept(ctx, begun)
+		case p.KeepAccess && !p.Cancel:
+			return advice.Refuse("use the operator directory with which it began, or leave out --keep-access", "an unfinished restore has deleted the users of %q, and %s has no copy of them", p.command.Target, p.operator)
+		}
+	}
+	root, ok := p.awaitedPlan(begun)
+	if !ok || root == p.command.Plan {
 		return nil
 	}
-	switch p.kept, err = readKept(p.operator, begun.Plan); {
-	case err != nil:
+	if found, err := p.findPlan(ctx, access, root); err != nil || found {
 		return err
-	case p.kept != nil:
-		return p.resumeKept(ctx, begun)
-	case p.KeepAccess && !p.Cancel:
-		return advice.Refuse("use the operator directory with which it began, or leave out --keep-access", "an unfinished restore has deleted the users of %q, and %s has no copy of them", p.command.Target, p.operator)
-	case begun.Plan == p.command.Plan:
-		return nil
 	}
-	if err := p.makePlan(ctx, nil); err != nil { // as release ac287e0 does
-		return err
-	} else if begun.Plan != p.command.Plan {
-		return p.makePlan(ctx, withoutLogins)
+	if begun.Unfinished() && access != nil {
+		if found, err := p.findPlan(ctx, nil, root); err != nil || found { // as release ac287e0 does
+			p.result.Rights = "the backup's logins, because an earlier release began this restore"
+			return err
+		}
 	}
-	p.result.Rights = "the backup's logins, because an earlier release began this restore"
-	return nil
+	return p.makePlan(ctx, access)
+}
+
+// awaitedPlan returns the root of the target's unfinished restore, or else that of an unused
+// approval, unless this run is to have an approval of its own.
+func (p *preparation) awaitedPlan(begun control.RestoreState) (root wire.Digest, ok bool) {
+	if begun.Unfinished() {
+		return begun.Plan, true
+	}
+	grant := p.upload.directory.Policy.Restore
+	unused := grant.ID != begun.ID && grant.Covers(p.command.Target, time.Now().UnixMilli())
+	return grant.Plan, unused && p.Propose == "" && len(p.Proposals) == 0 && !p.KeepAccess
 }
 
 // resumeKept accepts only the same plan, because the kept access may not fit another backup's shards.
 func (p *preparation) resumeKept(ctx context.Context, begun control.RestoreState) error {
-	if err := p.makePlan(ctx, p.kept.rows); err != nil || begun.Plan == p.command.Plan {
+	if found, err := p.findPlan(ctx, p.kept.rows, begun.Plan); err != nil || found {
 		return err
 	}
 	return advice.Refuse("name that backup, or give up the kept users by deleting "+keptPath(p.operator, begun.Plan),

@@ -281,6 +281,9 @@ func (x *keyspaceRestore) approve(ctx context.Context, s *directory.Snapshot, ha
 		if p, err = admin.ReadProposal(x.Proposals...); err != nil {
 			return id, err
 		}
+		if _, deletesFirst := p.Command.(*directory.RestoreKeyspaces); deletesFirst && x.result.Staged {
+			return id, advice.Refuse("write a new one with this binary and --propose, and have it signed", "%s was written before the upgrade to protocol 4, or by an earlier release", x.Proposals[0])
+		}
 		if !x.isProposed(p.Command) {
 			return id, advice.Refuse("give the same backup and names as with --propose; in a series, name the backup itself; with --keep-access, propose again if users or logins have changed; before protocol 4, use a key in an SSH agent for both commands or for neither", "%s was written for another restore", x.Proposals[0])
 		}

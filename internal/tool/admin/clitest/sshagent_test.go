@@ -3,17 +3,21 @@
 package clitest
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/node"
 )
 
 // askpass stands for the person whom OpenSSH asks before each signature, or for a password.
@@ -242,5 +246,37 @@ func TestAgentAndFileOperatorsRestoreAndRecoverAGroup(t *testing.T) {
 		if !strings.Contains(c.cli.Output("get", "large", "--keyspace", keyspace, "--dir", "app"), large) {
 			t.Errorf("keyspace %s lacks its value", keyspace)
 		}
+	}
+}
+
+func TestRestoresWithLargerPagesOutlastAnUpgrade(t *testing.T) {
+	c := withoutAgent(t)
+	ash := c.newAgentOperator("ash")
+	c.expect(0, "", "keygen operator oak --name oak")
+	c.foundWith(1, "--threshold 1 --protocol 3", "ash", "oak")
+	large := strings.Repeat("x", 600<<10)
+	c.cli.Stdin(large).Output("put", "large", "--dir", "app")
+	c.expect(0, "", "backup saved --dir oak")
+
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	begun := node.KeyspaceRestore{Backup: c.path("saved"), Keyspace: "default", As: "begun", Progress: func(_, _ int64) { interrupt() }}
+	if _, err := node.RestoreKeyspace(ctx, client.Options{Dir: c.path("oak"), Timeout: time.Minute}, begun); !client.Unknown(err) {
+		t.Fatalf("the restore was not interrupted: %v", err)
+	}
+	const restore = "restore saved --keyspace default --as "
+	for _, name := range []string{"proposed", "approved"} {
+		c.expect(0, "", restore+name+" --dir oak --propose "+name)
+		ash.expect(0, "", "proposal sign "+name)
+	}
+	ash.expect(0, "", "proposal submit approved")
+	ash.expect(0, "upgraded", "upgrade --yes")
+	ash.expect(0, "complete", "operator threshold 2") // so that no run can approve itself
+
+	ash.expect(0, "", restore+"begun --cancel")
+	c.expect(1, "write a new one", restore+"proposed --dir oak --proposal proposed")
+	c.expect(0, "restored", restore+"approved --dir oak")
+	if !strings.Contains(c.cli.Output("get", "large", "--keyspace", "approved", "--dir", "app"), large) {
+		t.Error("the approved restore lacks its value")
 	}
 }
