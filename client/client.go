@@ -108,6 +108,9 @@ func (o Options) load() (settings conn.Options, err error) {
 // checkClientKey refuses the key of a node or an operator, which can never become a client's.
 func checkClientKey(dir string, known *directory.Copy, key auth.PublicKey) error {
 	if role := known.Key(key).Role; role == directory.NodeKey || role == directory.OperatorKey {
+		if files.UsesAgent(dir) {
+			return Refuse("use a directory from `tagma client add`", "%s has an operator's key, which cannot access data", dir)
+		}
 		return Refuse("restore both files from the client directory that `tagma init` made, or use one from `tagma client add`: keys of operators and nodes cannot access data", "%s: the key in %s is not a client key of this cluster", dir, KeyFile)
 	}
 	return nil

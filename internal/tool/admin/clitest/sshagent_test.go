@@ -210,6 +210,7 @@ func TestAgentOperatorActsAlone(t *testing.T) {
 	if !strings.Contains(c.cli.Output("get", "k5", "--table", "copy", "--dir", "app"), large) {
 		t.Error("the restored table lacks a value")
 	}
+	o.asks(0, 1, "ash has an operator's key", "get key")
 	o.expect(4, "logins never expire", "doctor") // one node tolerates no fault
 	o.asks(1, 0, "complete", "client revoke gone --dir app --operator ash")
 
