@@ -110,7 +110,7 @@ SEAWEEDFS_TEST = weed=$$(scripts/seaweedfs.sh) && $(GO) test -count=1 -v -timeou
 backup-offsite: bin/fields.jsonl ## encrypted backups of 200,000 real records in SeaweedFS, with kills, failing requests and damage (needs micromamba or weed)
 	$(SEAWEEDFS_TEST) -run TestRealRecordsThroughSeaweedFS -records $(abspath bin/fields.jsonl)
 
-bench-backup: ## time and memory of encrypted backups to SeaweedFS and plain local ones (needs the same, and 20 GB of disk; ARGS: -megabytes 2000 -rounds 1)
+bench-backup: ## time and memory of encrypted backups to SeaweedFS and plain local ones (needs the same, and 12 GB of disk; ARGS: -small 200 -large 2000 -rounds 3)
 	$(SEAWEEDFS_TEST) -run TestOffsiteCosts $(ARGS)
 
 show-table: ## a million records through a table on eight nodes, with moves and a liar (TABLE_RECORDS)

@@ -15,6 +15,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -30,8 +31,9 @@ import (
 var (
 	weed        = flag.String("weed", "weed", "SeaweedFS's binary")
 	recordsFile = flag.String("records", "", "JSON Lines in key order, from scripts/records.sh")
-	megabytes   = flag.Int("megabytes", 2000, "of values in the larger state of TestOffsiteCosts; the smaller has a tenth")
-	rounds      = flag.Int("rounds", 1, "of TestOffsiteCosts on the larger state; the smaller gets two more")
+	small       = flag.Int("small", 200, "megabytes of values with which TestOffsiteCosts measures time and memory")
+	large       = flag.Int("large", 2000, "megabytes with which it measures memory again; 0 leaves that out")
+	rounds      = flag.Int("rounds", 3, "of TestOffsiteCosts on the small state")
 )
 
 // withSeaweedFS also returns the server's own address.
@@ -47,13 +49,30 @@ func (c *cluster) withSeaweedFS() (_ *offsite, endpoint *url.URL) {
 		args = append(args, "-"+name+"="+port)
 	}
 	endpoint = &url.URL{Scheme: "http", Host: net.JoinHostPort(host, port)}
-	testcluster.NewCLI(c, *weed, locals3.Environment(endpoint.String(), dir)...).Env("TMPDIR="+dir, "AWS_ACCESS_KEY_ID=", "AWS_SECRET_ACCESS_KEY=").In(dir).Start(append(args, "-ip="+host, "-ip.bind="+host)...)
+	server := testcluster.NewCLI(c, *weed, locals3.Environment(endpoint.String(), dir)...).Env("TMPDIR="+dir, "AWS_ACCESS_KEY_ID=", "AWS_SECRET_ACCESS_KEY=").In(dir).Command(append(args, "-ip="+host, "-ip.bind="+host)...)
+	server.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // a test that is killed runs no cleanup
+	c.Cleanup(testcluster.Background(c, server).Kill)
 	proxy := httputil.NewSingleHostReverseProxy(endpoint)
 	proxy.ErrorLog = log.New(io.Discard, "", 0)
 	o := c.withBucket(proxy)
-	testcluster.Await(c, func() error { return o.direct.MakeBucket(c.Context(), locals3.Bucket, minio.MakeBucketOptions{}) })
-	o.put("ready", make([]byte, 1<<20))
+	o.createBucket()
 	return o, endpoint
+}
+
+func (o *offsite) createBucket() {
+	testcluster.Await(o, func() error { return o.direct.MakeBucket(o.Context(), locals3.Bucket, minio.MakeBucketOptions{}) })
+	o.put("ready", make([]byte, 1<<20))
+}
+
+// discardBackups replaces the bucket, because SeaweedFS frees the space of deleted objects only much later.
+func (o *offsite) discardBackups() {
+	o.check(os.RemoveAll(o.path("local")))
+	for x := range o.direct.ListObjectsIter(o.Context(), locals3.Bucket, minio.ListObjectsOptions{Recursive: true}) {
+		o.check(x.Err)
+		o.check(o.direct.RemoveObject(o.Context(), locals3.Bucket, x.Key, minio.RemoveObjectOptions{}))
+	}
+	o.check(o.direct.RemoveBucket(o.Context(), locals3.Bucket))
+	o.createBucket()
 }
 
 // putNoise writes incompressible values of 4,000 bytes to every step-th key of a range, of which 250 make a megabyte.
@@ -193,7 +212,7 @@ func (c *cluster) measure(line string, into *costs) {
 				c.Fatalf("%s: %v\n%s", line, err, &output)
 			}
 			into.seconds, into.mebibytes = append(into.seconds, time.Since(began).Seconds()), append(into.mebibytes, kib/1024)
-			c.Logf("%.45s: %.2f s, and %.2f s of CPU", line, time.Since(began).Seconds(), (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds())
+			c.Logf("%.45s: %.2f s, %.0f MiB, and %.2f s of CPU", line, time.Since(began).Seconds(), kib/1024, (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds())
 			return
 		}
 	}
@@ -203,29 +222,37 @@ func (c *cluster) measure(line string, into *costs) {
 func TestOffsiteCosts(t *testing.T) {
 	o, endpoint := newCluster(t, 1, func(*client.Genesis) {}).withSeaweedFS()
 	o.cli = o.cli.Env(locals3.Environment(endpoint.String(), o.path("home"))...)
-	x, keys := o.client("old"), 0
+	x := o.client("old")
 	kinds := []struct{ name, args string }{{"single backup", "single"}, {"first of a series", "series --incremental"}, {"after 1% of changes", "series --incremental"}}
-	var local, remote [2][3]costs
-	sizes := []int{*megabytes / 10, *megabytes}
-	for i, size := range sizes {
-		o.putNoise(x, keys, 250*size, 1)
-		keys = 250 * size
-		for round := range *rounds + 2*(1-i) {
-			for k, kind := range kinds {
-				if k == 2 {
-					o.putNoise(x, 0, keys, 100)
-				}
-				o.measure("backup local/"+kind.args, &local[i][k])
-				o.measure(fmt.Sprint("backup ", bucketURL, size, "-", round, "/", kind.args, o.encrypt), &remote[i][k])
-				o.check(os.RemoveAll(o.path("local/single")))
-			}
-			o.check(os.RemoveAll(o.path("local")))
-		}
+	var local, remote, grown [3]costs
+	round := func(name string, megabytes int, plain, encrypted *[3]costs) {
 		for k, kind := range kinds {
-			l, r := local[i][k], remote[i][k]
-			t.Logf("%d MB, %s: plain local %.2f s, %.0f MiB; encrypted S3 %.2f s, %.0f MiB; time %.2f× (target 1.5×); memory %.2f× that at %d MB (target 1.5×)",
-				size, kind.name, median(l.seconds), median(l.mebibytes), median(r.seconds), median(r.mebibytes),
-				median(r.seconds)/median(l.seconds), median(r.mebibytes)/median(remote[0][k].mebibytes), sizes[0])
+			if k == 2 {
+				o.putNoise(x, 0, 250*megabytes, 100)
+			} else {
+				o.discardBackups()
+			}
+			if plain != nil {
+				o.measure("backup local/"+kind.args, &plain[k])
+			}
+			o.measure("backup "+bucketURL+name+"/"+kind.args+o.encrypt, &encrypted[k])
 		}
+	}
+	o.putNoise(x, 0, *small*250, 1)
+	for i := range *rounds {
+		round(fmt.Sprint("small", i), *small, &local, &remote)
+	}
+	for k, kind := range kinds {
+		l, r := median(local[k].seconds), median(remote[k].seconds)
+		t.Logf("%d MB, %s: plain local %.2f s, encrypted S3 %.2f s: %.2f× (target 1.5×)", *small, kind.name, l, r, r/l)
+	}
+	if *large == 0 {
+		return
+	}
+	o.putNoise(x, *small*250, *large*250, 1)
+	round("large", *large, nil, &grown)
+	for k, kind := range kinds {
+		before, after := median(remote[k].mebibytes), median(grown[k].mebibytes)
+		t.Logf("encrypted S3, %s: %.0f MiB at %d MB, %.0f MiB at %d MB: %.2f× (target 1.5×)", kind.name, before, *small, after, *large, after/before)
 	}
 }
