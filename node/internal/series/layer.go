@@ -75,7 +75,8 @@ var errLayer = errors.New("is not a valid layer")
 
 // layerReader decodes a layer that need not be trusted.
 type layerReader struct {
-	change        // the current one
+	change        // the current one, without its value
+	unread int    // bytes of that value
 	spare  []byte // memory for the next key
 	in     *bufio.Reader
 }
@@ -88,8 +89,11 @@ func newLayerReader(from io.Reader) (*layerReader, error) {
 	return &layerReader{in: bufio.NewReader(flate.NewReader(buffered))}, nil
 }
 
-// next reads a change, and reports whether there was one.
+// next reads a change up to its value, and reports whether there was one.
 func (r *layerReader) next() (bool, error) {
+	if _, err := r.in.Discard(r.unread); err != nil {
+		return false, errLayer
+	}
 	kind, err := r.in.ReadByte()
 	if errors.Is(err, io.EOF) {
 		return false, nil
@@ -97,12 +101,15 @@ func (r *layerReader) next() (bool, error) {
 	x := change{engine.Entry{Kind: engine.EntryKind(kind &^ removedBit)}, kind&removedBit != 0}
 	shared, ok := r.number(len(r.Key))
 	if ok = ok && err == nil && x.Kind < engine.EntryKinds; ok {
-		x.Key, ok = r.appendBytes(append(r.spare[:0], r.Key[:shared]...), engine.MaxEntryKey-shared)
+		r.unread, ok = r.number(engine.MaxEntryKey - shared)
 	}
 	if ok {
-		x.Value, ok = r.appendBytes(r.Value[:0], maxValue)
+		x.Key, ok = r.appendUnread(append(r.spare[:0], r.Key[:shared]...))
 	}
-	if !ok || len(x.Key) == 0 || x.Compare(&r.Entry) <= 0 || x.removed && len(x.Value) > 0 {
+	if ok {
+		r.unread, ok = r.number(maxValue)
+	}
+	if !ok || len(x.Key) == 0 || x.Compare(&r.Entry) <= 0 || x.removed && r.unread > 0 {
 		return false, errLayer
 	}
 	r.spare, r.change = r.Key, x
@@ -114,14 +121,13 @@ func (r *layerReader) number(limit int) (int, bool) {
 	return int(min(n, uint64(limit))), err == nil && n <= uint64(limit)
 }
 
-// appendBytes reads a length and so many bytes. Memory grows with the bytes read, not with the length.
-func (r *layerReader) appendBytes(to []byte, limit int) ([]byte, bool) {
-	left, ok := r.number(limit)
-	for ok && left > 0 {
-		step := min(left, bufferBytes)
+// appendUnread reads the bytes that a length has announced. Memory grows with the bytes read, not with the length.
+func (r *layerReader) appendUnread(to []byte) (_ []byte, ok bool) {
+	for ok = true; ok && r.unread > 0; {
+		step := min(r.unread, bufferBytes)
 		to = slices.Grow(to, step)[:len(to)+step]
 		_, err := io.ReadFull(r.in, to[len(to)-step:])
-		ok, left = err == nil, left-step
+		ok, r.unread = err == nil, r.unread-step
 	}
 	return to, ok
 }

@@ -13,7 +13,7 @@ type merger struct {
 	series  Series
 	layers  layerHeap
 	files   []io.Closer
-	current engine.Entry // its value belongs to the layer on top of the heap
+	current engine.Entry // the only value in memory, because a small layer can expand to a huge one
 	err     error        // the first; nothing follows it
 }
 
@@ -65,7 +65,12 @@ func (m *merger) next() *engine.Entry {
 	for m.err == nil && len(m.layers) > 0 {
 		top := m.layers[0]
 		if top.Compare(&m.current) > 0 {
-			m.current = engine.Entry{Key: append(m.current.Key[:0], top.Key...), Kind: top.Kind, Value: top.Value}
+			value, ok := top.appendUnread(m.current.Value[:0])
+			if !ok {
+				m.err = m.series.fileError(top.object, cmp.Or(drain(top.file), errLayer))
+				break
+			}
+			m.current = engine.Entry{Key: append(m.current.Key[:0], top.Key...), Kind: top.Kind, Value: value}
 			if !top.removed {
 				return &m.current
 			}

@@ -343,7 +343,11 @@ func readLayer(raw []byte) (changes []change, err error) {
 	r, err := newLayerReader(bytes.NewReader(raw))
 	for more := err == nil; more; {
 		if more, err = r.next(); more {
-			changes = append(changes, change{engine.Entry{Key: bytes.Clone(r.Key), Kind: r.Kind, Value: bytes.Clone(r.Value)}, r.removed})
+			value, ok := r.appendUnread(nil)
+			if !ok {
+				return changes, errLayer
+			}
+			changes = append(changes, change{engine.Entry{Key: bytes.Clone(r.Key), Kind: r.Kind, Value: value}, r.removed})
 		}
 	}
 	return changes, err
@@ -362,7 +366,9 @@ func FuzzLayer(f *testing.F) {
 		allocs.Check(t, len(plain), allocs.Limit{PerByte: 8, Fixed: 4 * bufferBytes}, func() {
 			r := must(newLayerReader(bytes.NewReader(file.Bytes())))
 			for more := true; more; {
-				more, _ = r.next()
+				if more, _ = r.next(); more {
+					_, more = r.appendUnread(nil)
+				}
 			}
 		})
 		changes, _ := readLayer(file.Bytes())
