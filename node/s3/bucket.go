@@ -59,7 +59,7 @@ func open(ctx context.Context, url string, t timing) (_ *bucket, err error) {
 	}
 	b.sizes.Store(&map[string]int64{})
 	b.ctx, b.cancel = context.WithCancelCause(ctx)
-	b.client, err = minio.NewCore(c.endpoint.Host, &minio.Options{Creds: credentials.New(&chain{sources: sources()}),
+	b.client, err = minio.NewCore(c.endpoint.Host, &minio.Options{Creds: credentials.New(&chain{sources: c.sources()}),
 		Secure: c.endpoint.Scheme == "https", Region: c.region, Transport: guard{transport, b.ctx, t.stall}, MaxRetries: 1})
 	if err != nil {
 		return nil, b.fail(inaccessible("correct AWS_ENDPOINT_URL", "the S3 endpoint is invalid: %v", err))

@@ -37,7 +37,7 @@ func TestEveryRequestMayFailInEveryWay(t *testing.T) {
 			more = reached()
 		}
 	}
-	if left := must(f.bucket().listAll()); len(left) != 3 {
+	if left := must(f.bucket().listAll()); len(left) != 4 { // an index, its marker, a genesis and a layer
 		t.Errorf("%v are left", left)
 	}
 }
@@ -70,6 +70,34 @@ func TestListingHasEveryPage(t *testing.T) {
 	if names := must(b.List("parts")); len(names) != pageObjects+1 {
 		t.Errorf("%d parts are listed", len(names))
 	}
+}
+
+func TestIgnoredRangeIsNotTakenForDamage(t *testing.T) {
+	f := newFixture(t)
+	must(f.backUp(random(100)))
+	f.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if locals3.Step(r) == "GET part" && r.Header.Get("Range") == "" {
+			locals3.Faults[3](w, r, store)
+		}
+		r.Header.Del("Range")
+		store.ServeHTTP(w, r)
+	})
+	_, err := f.newest()
+	requireError(t, err, "ignores the requested range")
+}
+
+func TestLostIndexIsDamage(t *testing.T) {
+	f, older := newFixture(t), random(10)
+	must(f.backUp(older))
+	name := must(f.backUp(random(10)))
+	must(0, f.bucket().remove(t.Context(), name+"/index"))
+	_, err := f.newest()
+	requireError(t, err, name+"/index is missing")
+	requireError(t, f.prune(1), "nothing was deleted")
+	w := must(f.series().Lock())
+	must(w.Prune(series.Retention{Delete: []string{name}}))
+	must(0, w.Close())
+	f.requireNewest(older)
 }
 
 func TestHostileListingsEnd(t *testing.T) {

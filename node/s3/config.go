@@ -40,7 +40,8 @@ func parseURL(text string) (name, prefix string, _ error) {
 // config is what AWS's variables and configuration file say about the server.
 type config struct {
 	endpoint *url.URL
-	region   string // empty: ask AWS for the bucket's
+	region   string
+	sts      string // exchanges a web identity for credentials; empty: AWS
 	caBundle string
 }
 
@@ -54,6 +55,8 @@ func readConfig() (c config, _ error) {
 	endpoint := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), profile["endpoint_url"])
 	switch {
 	case endpoint != "":
+	case c.region == "": // a forgotten variable or a misspelt profile must not select AWS
+		return c, inaccessible("set AWS_ENDPOINT_URL, or AWS_REGION for AWS itself, or check AWS_PROFILE", "neither an S3 endpoint nor a region is configured")
 	case strings.HasPrefix(c.region, "cn-"):
 		endpoint = "https://s3." + c.region + ".amazonaws.com.cn"
 	default:
@@ -63,6 +66,7 @@ func readConfig() (c config, _ error) {
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || u.Path+u.RawQuery != "" {
 		return c, inaccessible("correct AWS_ENDPOINT_URL, or the profile's endpoint_url", "the S3 endpoint does not have the form https://HOST[:PORT] or http://HOST[:PORT]")
 	}
+	c.sts = cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), os.Getenv("AWS_ENDPOINT_URL"))
 	if c.endpoint = u; !s3utils.IsAmazonEndpoint(*u) {
 		c.region = cmp.Or(c.region, "us-east-1")
 	}
@@ -104,14 +108,17 @@ type source struct {
 
 // sources returns the places to try, in order. The library's IAM provider asks the instance
 // metadata service unless a variable names another, so it is there only on request.
-func sources() []source {
+func (c config) sources() []source {
 	env := source{&credentials.EnvAWS{}, "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"}
 	list := []source{env, {&credentials.FileAWSCredentials{}, "the profile in AWS's credentials and config files"}}
 	switch {
 	case os.Getenv("AWS_ACCESS_KEY_ID")+os.Getenv("AWS_SECRET_ACCESS_KEY") != "": // half a key must not select another account
 		return []source{env}
 	case os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "":
-		return append(list, source{&credentials.IAM{Endpoint: cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), os.Getenv("AWS_ENDPOINT_URL"))}, "the web identity"})
+		if c.sts == "" && !s3utils.IsAmazonEndpoint(*c.endpoint) { // the library would send the token to AWS
+			return append(list, source{&credentials.Static{}, "the web identity, which needs AWS_ENDPOINT_URL_STS for this store"})
+		}
+		return append(list, source{&credentials.IAM{Endpoint: c.sts}, "the web identity"})
 	case !strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "false"):
 		return list
 	}

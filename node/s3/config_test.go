@@ -41,6 +41,28 @@ func TestProfileNamesTheServer(t *testing.T) {
 	requireError(t, err, "has a line that is neither")
 }
 
+func asksAService() bool {
+	return slices.ContainsFunc(must(readConfig()).sources(), func(s source) bool { _, ok := s.Provider.(*credentials.IAM); return ok })
+}
+
+// It only reads the configuration, and creates no client.
+func TestAWSIsNoFallback(t *testing.T) {
+	f := newFixture(t)
+	for _, name := range []string{"AWS_ENDPOINT_URL", "AWS_REGION", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"} {
+		t.Setenv(name, "")
+	}
+	t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", "token")
+	for _, sts := range []string{"", f.URL} {
+		if t.Setenv("AWS_ENDPOINT_URL_STS", sts); asksAService() != (sts != "") {
+			t.Errorf("AWS_ENDPOINT_URL_STS=%s gives the sources %v", sts, must(readConfig()).sources())
+		}
+	}
+	t.Setenv("AWS_ENDPOINT_URL_S3", "")
+	t.Setenv("AWS_PROFILE", "misspelt")
+	_, err := readConfig()
+	requireError(t, err, "neither an S3 endpoint nor a region")
+}
+
 func TestCredentialsFromAFile(t *testing.T) {
 	f := newFixture(t)
 	writeFile("AWS_SHARED_CREDENTIALS_FILE", "[default]\naws_access_key_id = "+locals3.AccessKey+"\naws_secret_access_key = "+locals3.SecretKey+"\n")
@@ -51,8 +73,8 @@ func TestCredentialsFromAFile(t *testing.T) {
 	// No request follows unless this holds.
 	for _, value := range []string{"false", "", "true"} {
 		t.Setenv("AWS_EC2_METADATA_DISABLED", value)
-		if slices.ContainsFunc(sources(), func(s source) bool { _, ok := s.Provider.(*credentials.IAM); return ok }) != (value == "false") {
-			t.Fatalf("AWS_EC2_METADATA_DISABLED=%s gives the sources %v", value, sources())
+		if asksAService() != (value == "false") {
+			t.Fatalf("AWS_EC2_METADATA_DISABLED=%s gives the sources %v", value, must(readConfig()).sources())
 		}
 	}
 	must(f.bucket().List(""))

@@ -4,9 +4,12 @@ import (
 	"errors"
 	"net/http"
 	"os/exec"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/tool/locals3"
 	"github.com/tagma-db/tagma/node/internal/series"
 )
 
@@ -22,7 +25,7 @@ func TestPruneBesideABackupThatHasLostItsLock(t *testing.T) {
 			store.ServeHTTP(w, r)
 		})
 		value := random(10)
-		if _, err := f.backUp(value); err == nil {
+		if _, err := f.backUp(value); err == nil || advice.Unknown(err) {
 			want = value
 		} else if lost++; !errors.Is(err, series.ErrLockLost) {
 			t.Fatal(err)
@@ -59,6 +62,32 @@ func TestBackupBesideAPruneThatHasLostItsLock(t *testing.T) {
 	}
 }
 
+// A prune takes the lock before a backup's index arrives, and its deletion arrives after that backup has ended.
+func TestBackupAndPruneBothLoseTheLock(t *testing.T) {
+	f, stalled, ended := newFixture(t), make(chan struct{}), make(chan struct{})
+	must(f.backUp(random(10)))
+	var prune sync.WaitGroup
+	f.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		switch locals3.Step(r) {
+		case "PUT index":
+			f.removeLock()
+			prune.Go(func() { must(0, f.prune(1)) })
+			<-stalled
+			f.removeLock()
+		case "DELETE part":
+			close(stalled)
+			<-ended
+		}
+		store.ServeHTTP(w, r)
+	})
+	_, err := f.backUp(random(10))
+	close(ended)
+	prune.Wait()
+	requireError(t, err, "could not be confirmed as complete")
+	_, err = f.newest()
+	requireError(t, err, "is missing")
+}
+
 func TestLateIndexDoesNotReplaceAnother(t *testing.T) {
 	f, want := newFixture(t), random(10)
 	f.at("PUT index", 1, func(w http.ResponseWriter, r *http.Request, store http.Handler) {
@@ -92,6 +121,10 @@ func TestLockOfAnEndedCommandIsTakenOver(t *testing.T) {
 	here.PID, elsewhere.PID, elsewhere.Host = ended.Process.Pid, ended.Process.Pid, "elsewhere"
 	if self := newHolder(); !self.outlives(here) || self.outlives(elsewhere) || self.outlives(self) {
 		t.Fatal("only a process of this host can be known to have ended")
+	}
+	contained := here
+	if contained.Namespace = "another"; newHolder().outlives(contained) {
+		t.Error("a process of another PID namespace counts as ended")
 	}
 	for h, lease := range map[holder]time.Duration{here: time.Hour, elsewhere: 50 * time.Millisecond} {
 		f := newFixture(t)

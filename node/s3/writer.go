@@ -22,6 +22,10 @@ import (
 const (
 	parallelRequests = 4
 	deleteBatch      = 64 // parts that are deleted after one confirmation of the lock
+
+	// markerObject is written after an index beside it, and deleted before it. Like a directory, it keeps
+	// a backup listed whose index is lost, so that no command silently takes an older one for the newest.
+	markerObject = "complete"
 )
 
 // writer is the series.Locked of a bucket. An object's name follows from its content, and S3
@@ -70,8 +74,27 @@ func (w *writer) Publish(prefix string, objects map[string]series.Staged) error 
 		if series.IsPart(object) {
 			return w.upload(object, content)
 		}
-		return w.create(object, content)
+		if err := w.create(object, content); err != nil {
+			return err
+		}
+		return w.mark(prefix)
 	})
+}
+
+func (w *writer) mark(backup string) error {
+	if err := w.upload(backup+"/"+markerObject, io.NewSectionReader(strings.NewReader("\n"), 0, 1)); err != nil {
+		return unknown(err, w.Path(backup)+" was written, but could not be confirmed as complete")
+	}
+	return nil
+}
+
+// unmark deletes a backup's marker if it was listed, which changes nothing for readers of its index.
+func (w *writer) unmark(backup string) error {
+	marker := backup + "/" + markerObject
+	if _, listed := (*w.sizes.Load())[marker]; !listed {
+		return nil
+	}
+	return w.do("delete", marker, func() error { return w.remove(w.ctx, marker) })
 }
 
 // create writes an index. A writer that has lost the lock must not replace its successor's.
@@ -103,6 +126,9 @@ func (w *writer) Delete(names ...string) (err error) {
 			n++
 		}
 		if err = w.Confirm(); err == nil {
+			err = w.unmark(names[0])
+		}
+		if err == nil {
 			err = w.each(w.objectsOf(names[:n]), func(name string) error {
 				return w.do("delete", name, func() error { return w.noteEffect(w.remove(w.ctx, name)) })
 			})
@@ -115,13 +141,13 @@ func (w *writer) Delete(names ...string) (err error) {
 	return err
 }
 
-// objectsOf returns a batch of objects as it is, and for one prefix its objects as last listed.
+// objectsOf returns a batch of objects as it is, and for one prefix its objects as last listed, without the marker.
 func (w *writer) objectsOf(batch []string) (objects []string) {
 	if strings.Contains(batch[0], "/") {
 		return batch
 	}
 	for name := range *w.sizes.Load() {
-		if strings.HasPrefix(name, batch[0]+"/") {
+		if rest, ok := strings.CutPrefix(name, batch[0]+"/"); ok && rest != markerObject {
 			objects = append(objects, name)
 		}
 	}

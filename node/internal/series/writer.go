@@ -163,7 +163,8 @@ func (w *Writer) Commit(x *Index) (name string, err error) {
 }
 
 // settle decides on a backup whose index may have arrived after a prune had taken the lock and
-// listed the backups. Under a new lock, the backup stays if it has all its parts.
+// listed the backups. Under a new lock, the backup stays if it has all its parts, since a prune may
+// have kept no other. That is no success: the deletions of a stalled prune may still arrive.
 func (w *Writer) settle(name string, x *Index, lost error) error {
 	unknown := func(err error) error {
 		cause, _ := advice.Split(err)
@@ -180,7 +181,7 @@ func (w *Writer) settle(name string, x *Index, lost error) error {
 		return unknown(err)
 	}
 	if !slices.ContainsFunc(x.Parts(), func(p Part) bool { return !slices.Contains(present, p.name()) }) {
-		return nil
+		return unknown(lost)
 	}
 	if err := locked.Delete(name); err != nil {
 		return unknown(err)
