@@ -4,6 +4,7 @@ package recoverytest
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -123,7 +124,8 @@ func (o *offsite) requireHidden(texts ...string) {
 	}
 	for key := range o.objects() {
 		content := o.get(key)
-		if !strings.HasSuffix(key, "/index") && !bytes.HasPrefix(content, []byte("age-encryption.org/v1\n")) {
+		isMarker := strings.HasSuffix(key, "/complete") && len(content) == 1
+		if !isMarker && !strings.HasSuffix(key, "/index") && !bytes.HasPrefix(content, []byte("age-encryption.org/v1\n")) {
 			o.Errorf("%s is not an age file", key)
 		}
 		for _, fixed := range []string{"age-encryption.org/v1\n", "tagma backup index 2\n"} {
@@ -188,9 +190,7 @@ func (o *offsite) requireRefusals() {
 		o.refuses(4, key+" does not match its checksum", readingCommands[0]+identity)
 		o.check(o.direct.RemoveObject(o.Context(), locals3.Bucket, key, minio.RemoveObjectOptions{}))
 		o.refuses(4, key+" is missing", "verify "+bucketURL+strings.TrimSuffix(index, "index")+identity)
-		if key == part {
-			damaged(key + " is missing")
-		}
+		damaged(key + " is missing")
 		o.put(key, intact)
 	}
 }
@@ -206,4 +206,41 @@ func (o *offsite) anIndexAndPart() (index, part string) {
 		}
 	}
 	return index, part
+}
+
+func (o *offsite) requireListed(backups int) {
+	o.Helper()
+	r := o.cli.Run("backup", "ls", seriesURL)
+	if strings.Count(r.Stdout, "present, encrypted") != backups || r.Code != 0 && r.Check(1, "is not a series") != nil {
+		o.Fatalf("want %d backups: %.2000v", backups, r)
+	}
+}
+
+// inflate fills the first page of a listing with 501 copies of a series' only backup, and adds 100 unused parts.
+func (o *offsite) inflate() {
+	index, _ := o.anIndexAndPart()
+	content := o.get(index)
+	_, stamp, _ := strings.Cut(strings.TrimSuffix(index, "/index"), "-")
+	for number := 99; number < 600; number++ {
+		o.put(fmt.Sprintf("shop/%06d-%s/index", number, stamp), content)
+		o.put(fmt.Sprintf("shop/%06d-%s/complete", number, stamp), []byte("\n"))
+	}
+	for i := range 100 {
+		o.put(fmt.Sprintf("shop/parts.age/%064x", i), []byte("unused"))
+	}
+	o.Logf("the series has %d objects", len(o.objects()))
+}
+
+// requireLaterPages adds a backup to an inflated series, whose counter is 1. Each command must find it on the second page.
+func (o *offsite) requireLaterPages() {
+	o.write(o.client("old"), "default")
+	if strings.Contains(o.exits(0, "/000600-", o.addBackup()), "warning") {
+		o.Error("the backup is not incremental")
+	}
+	o.requireListed(503)
+	o.exits(0, "/000600-", "verify "+seriesURL+identity)
+	o.tagma("restore " + seriesURL + " --keyspace default --as newest" + identity)
+	o.exits(0, `"version":2`, "get counter -w json --keyspace newest")
+	o.exits(0, "deleted 000599-", "backup prune "+seriesURL+" --keep 1")
+	o.requireListed(1)
 }

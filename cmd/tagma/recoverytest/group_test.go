@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/tool/locals3"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -26,6 +27,9 @@ func TestRecoverGroup(t *testing.T) {
 	c.logIn(x)
 	c.tagma("receipt anchor sunday.json")
 	c.tagma("backup monday")
+	o := c.withBucket(locals3.Memory())
+	c.tagma("backup archive" + o.encrypt)
+	c.tagma(o.addBackup())
 	c.check(c.increment(x, inSecond))
 	c.exits(1, "group 0 keeps the directory", "recover condemn 0")
 	c.exits(1, "recover condemn 1", "recover group 1 --from old/node-2")
@@ -111,6 +115,11 @@ func (c *cluster) recoverFromBackup() {
 	testcluster.Until(c, "the fences", func() bool { return len(c.glob("old/node-*/groups/2/fence")) == 4 })
 	again := "recover group 2 --members 0,1,2,3 --accept-loss" + c.bareFences("old/node-*/groups/2/fence") + " --seed "
 	c.exits(1, "--accept-empty", again+"old/node-1")
+	for name, location := range map[string]string{"series": seriesURL, "single": "archive"} {
+		line := again + name + " --propose " + name + ".txt --backup " + location
+		c.exits(1, "is encrypted", line)
+		c.exits(0, "LOST", line+identity)
+	}
 	again += "late --backup monday --bump-to 5000000"
 	c.tagma("receipt anchor tuesday.json")
 	c.exits(1, "before the trust anchor", again+" --anchor tuesday.json")

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/locals3"
 )
 
@@ -21,6 +22,10 @@ func TestEncryptedSeriesInABucket(t *testing.T) {
 	o.putRandom(x.Keyspace(inSecond), rand.Perm(300), values)
 	o.tagma("user add margarethe --no-password --keyspace accounting")
 	o.killAt("PUT part", o.addBackup())
+	o.requireListed(0)
+	if left := o.glob("tmp/*"); left != nil {
+		t.Errorf("%v outlive the next command", left)
+	}
 	o.tagma(o.addBackup())
 	o.putRandom(x.Keyspace(inSecond), []int{7}, values)
 	o.server.Intercept(locals3.Flaky(20))
@@ -41,6 +46,7 @@ func TestEncryptedSeriesInABucket(t *testing.T) {
 	_, part := o.anIndexAndPart()
 	o.put(part, make([]byte, len(o.get(part))))
 	o.exits(0, "the new one does not depend on it", o.addBackup())
+	o.exits(4, "affects 1 of 2 backups", "verify "+seriesURL+identity)
 	o.tagma("restore " + seriesURL + " --keyspace " + inSecond + " --as copy" + identity)
 	o.requireValues(x.Keyspace("copy"), values)
 	o.exits(0, "the recipients have changed", o.addBackup()+" --encrypt-to "+o.newIdentity("second.key"))
@@ -48,6 +54,15 @@ func TestEncryptedSeriesInABucket(t *testing.T) {
 	o.tagma("restore " + seriesURL + " --dir new --operator old/operator --identity second.key")
 	o.start("new/node-*")
 	o.requireValues(o.client("new").Keyspace(inSecond), values)
+}
+
+func TestNewestBackupOnTheSecondPage(t *testing.T) {
+	testenv.FullTier(t)
+	o := newCluster(t, 1, func(*client.Genesis) {}).withBucket(locals3.Memory())
+	o.write(o.client("old"), "default")
+	o.tagma(o.addBackup())
+	o.inflate()
+	o.requireLaterPages()
 }
 
 func TestEveryKindOfBackupInEveryPlace(t *testing.T) {
@@ -68,6 +83,11 @@ func TestEveryKindOfBackupInEveryPlace(t *testing.T) {
 	}
 	o.exits(0, "not encrypted", "verify "+places[0].prefix+"online"+identity)
 	o.exits(0, "--cache-dir", "backup encrypted-online --incremental --cache-dir backup.key"+o.encrypt)
+	for _, line := range []string{"backup encrypted-new" + o.encrypt, "backup encrypted-online --incremental" + o.encrypt, "verify encrypted-online" + identity} {
+		if r := o.cli.Env("TMPDIR=backup.key").Run(strings.Fields(line)...); r.Code == 0 {
+			t.Errorf("%s keeps its unencrypted copy outside TMPDIR", line)
+		}
+	}
 	o.stop("old/node-*")
 	for i, p := range places {
 		o.tagma("backup old/node-0 " + p.prefix + "stopped" + p.encrypt)

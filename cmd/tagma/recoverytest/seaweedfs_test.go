@@ -117,7 +117,7 @@ func TestRealRecordsThroughSeaweedFS(t *testing.T) {
 		o.killAt(step, o.addBackup())
 		o.requireListed(max(1, i))
 	}
-	for _, step := range []string{"PUT LOCK", "GET part", "DELETE index", "DELETE part", "DELETE LOCK"} {
+	for _, step := range []string{"PUT LOCK", "GET part", "DELETE complete", "DELETE index", "DELETE part", "DELETE LOCK"} {
 		o.killAt(step, prune)
 		o.tagma("backup ls " + seriesURL)
 	}
@@ -129,12 +129,7 @@ func TestRealRecordsThroughSeaweedFS(t *testing.T) {
 	o.inflate()
 	o.server.Intercept(locals3.Flaky(20))
 	load(len(left))
-	if strings.Contains(o.exits(0, "/000400-", o.addBackup()), "warning") {
-		t.Error("the backup is not incremental")
-	}
-	o.requireListed(302)
-	o.tagma(verify)
-	o.exits(0, "backups left: 1", prune)
+	o.requireLaterPages()
 	o.requireNoLeftovers()
 	o.requireHidden(append(o.textsOf(lines), "margarethe", "accounting", "packages")...)
 
@@ -158,33 +153,11 @@ func (o *offsite) textsOf(records []string) (texts []string) {
 	return texts
 }
 
-func (o *offsite) requireListed(backups int) {
-	o.Helper()
-	r := o.cli.Run("backup", "ls", seriesURL)
-	if strings.Count(r.Stdout, "present, encrypted") != backups || r.Code != 0 && r.Check(1, "is not a series") != nil {
-		o.Fatalf("want %d backups: %.2000v", backups, r)
-	}
-}
-
-// inflate adds 300 copies of the newest backup, and 800 unused parts that push its own to the second page of a listing.
-func (o *offsite) inflate() {
-	index, _ := o.anIndexAndPart()
-	content := o.get(index)
-	_, rest, _ := strings.Cut(index, "-")
-	for i := range 300 {
-		o.put(fmt.Sprintf("shop/%06d-%s", 100+i, rest), content)
-	}
-	for i := range 800 {
-		o.put(fmt.Sprintf("shop/parts.age/%064x", i), []byte("unused"))
-	}
-	o.Logf("the series has %d objects", len(o.objects()))
-}
-
 func (o *offsite) requireNoLeftovers() {
 	for u := range o.direct.ListIncompleteUploads(o.Context(), locals3.Bucket, "shop/", true) {
 		o.Errorf("the upload of %s is left: %v", u.Key, u.Err)
 	}
-	if left := o.objects(); len(left) != 5 { // an index, a genesis and three layers
+	if left := o.objects(); len(left) != 6 { // an index, its marker, a genesis and three layers
 		o.Errorf("the prune has left %.1000v", fmt.Sprint(left))
 	}
 }

@@ -26,16 +26,12 @@ func writeArchive(ctx context.Context, from workcopy.Source, to string, encryptT
 		return nil, 0, advice.Usage("add --incremental, or name a new place", "%s already holds a backup", w)
 	}
 	var index *series.Index
-	err = scratch.With(temporary(), func(work string) (err error) {
-		var s *workcopy.State
-		result, err = Fill(func(work string) (_ *workcopy.State, err error) {
-			s, err = from(work)
-			return s, err
-		}, work)
+	err = scratch.With(temporary(), func(work string) error {
+		s, err := fillProven(from, work) // the archive's digest covers every byte
 		if err != nil {
 			return err
 		}
-		index = newIndex(s)
+		result, index = s.Result(), newIndex(s)
 		index.Partial, index.Archive.Groups = s.Partial, len(s.Parts)
 		index.Archive.Part, err = w.Pack(work)
 		return explainFull(err, to)

@@ -37,7 +37,7 @@ func Open(m machine.Machine, location string, identities ...string) workcopy.Sou
 		if within == "" || files.Exists(location, files.GenesisFile) {
 			return loadDir(m, location, work)
 		}
-		s, err := series.Open(context.Background(), within)
+		s, err := openSeries(within)
 		if err == nil {
 			s, err = s.WithIdentities(identities)
 		}
@@ -46,6 +46,15 @@ func Open(m machine.Machine, location string, identities ...string) workcopy.Sou
 		}
 		return loadSeries(m, s, name, work)
 	}
+}
+
+// openSeries also removes the unencrypted copies that killed commands have left of an offsite series.
+func openSeries(location string) (series.Series, error) {
+	s, err := series.Open(context.Background(), location)
+	if s.Offsite() {
+		scratch.RemoveAbandoned(os.TempDir())
+	}
+	return s, err
 }
 
 // WorkNear returns the path next to which the working copies of a backup may be kept.
@@ -105,6 +114,18 @@ func Write(ctx context.Context, from workcopy.Source, to string, encryptTo []str
 // Fill writes a backup into an empty directory; the working copies become its stores.
 // The source must be one that yields a proof, which Survivors is not.
 func Fill(from workcopy.Source, dir string) (*workcopy.Salvaged, error) {
+	s, err := fillProven(from, dir)
+	if err == nil {
+		err = writeChecksums(dir)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.Result(), nil
+}
+
+// fillProven is Fill without the checksums of the files.
+func fillProven(from workcopy.Source, dir string) (*workcopy.State, error) {
 	s, err := from(dir)
 	if err != nil {
 		return nil, err
@@ -118,8 +139,5 @@ func Fill(from workcopy.Source, dir string) (*workcopy.Salvaged, error) {
 	if _, err := readProof(dir, s.Genesis); err != nil { // it may exceed what a restore reads
 		return nil, err
 	}
-	if err := writeChecksums(dir); err != nil {
-		return nil, err
-	}
-	return s.Result(), nil
+	return s, nil
 }

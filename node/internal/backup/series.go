@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -141,7 +142,7 @@ func unpackAll(s series.Series, index *series.Index, to string) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(files.WriteFile(filepath.Join(to, files.GenesisFile), genesis, 0o644), machineid.Parse(index.Machine).Write(to)); err != nil {
+	if err := cmp.Or(os.MkdirAll(to, 0o700), files.WriteFile(filepath.Join(to, files.GenesisFile), genesis, 0o644), machineid.Parse(index.Machine).Write(to)); err != nil {
 		return err
 	}
 	return remote.InParallel(context.Background(), len(index.Chains), func(ctx context.Context, i int) error {
@@ -193,7 +194,7 @@ func IsSeries(dir string) bool {
 }
 
 func existingSeries(dir string) (series.Series, error) {
-	s, err := series.Open(context.Background(), dir)
+	s, err := openSeries(dir)
 	if err != nil {
 		return s, err
 	}

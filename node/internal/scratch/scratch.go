@@ -85,6 +85,7 @@ func RemoveAbandoned(parent string) {
 			continue
 		}
 		if lock, err := storage.Disk().Lock(filepath.Join(scratch, scratchLock)); err == nil {
+			_ = os.RemoveAll(filepath.Join(scratch, scratchWork)) // first, because nobody removes it once the lock is gone
 			_ = lock.Close()
 			_ = os.RemoveAll(scratch)
 		}

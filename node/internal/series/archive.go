@@ -20,7 +20,8 @@ type Archive struct {
 	Groups int // 0 if the backup has chains instead
 }
 
-// Pack stages the files of a directory, without their owners and times.
+// Pack stages the files of a directory, without their owners and times. It deletes each as it
+// goes, so that the disk and the page cache hold one copy.
 func (w *Writer) Pack(dir string) (Part, error) {
 	return w.stageUnique(func(to io.Writer) error {
 		out := tar.NewWriter(to)
@@ -46,7 +47,7 @@ func packFile(out *tar.Writer, dir, name string) error {
 	if err == nil {
 		_, err = io.Copy(out, f)
 	}
-	return cmp.Or(err, f.Close())
+	return cmp.Or(err, f.Close(), os.Remove(f.Name()))
 }
 
 // Unpack creates a directory with the files of an archive, which need not be trusted.

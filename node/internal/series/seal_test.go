@@ -71,6 +71,15 @@ func TestEncryptedSeriesIsIncrementalWithoutAnIdentity(t *testing.T) {
 	}
 }
 
+func TestCacheNoticesAChangeOfTheLastByte(t *testing.T) {
+	f := newEncrypted(t, 1000)
+	for _, last := range []string{"a", "b"} {
+		f.state["last"] = strings.Repeat("v", 5000) + last
+		f.add()
+	}
+	f.requireRestorable(f.reader())
+}
+
 func TestUnusableCacheCostsOneFullBackup(t *testing.T) {
 	for want, spoil := range map[string]func(f *encryptedFixture, last string){
 		"does not know":           func(f *encryptedFixture, _ string) { must(0, os.RemoveAll(f.cache)) },
