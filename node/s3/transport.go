@@ -16,6 +16,11 @@ import (
 const (
 	maxResponse   = 16 << 20 // bytes, besides those of an object
 	leastProgress = 16 << 10 // bytes that must arrive within the stall limit
+
+	// Buffers of the kernel or a tunnel take much of a request at once, and hide its progress on a slow
+	// link. So each leastDrained bytes that may wait in them extend the stall limit by its length.
+	maxBuffered  = 4 << 20
+	leastDrained = 256 << 10
 )
 
 var (
@@ -35,8 +40,12 @@ type guard struct {
 
 func newTransport(c config) (*http.Transport, error) {
 	t, err := minio.DefaultTransport(true)
-	if err != nil || c.caBundle == "" {
-		return t, err
+	if err != nil {
+		return nil, err
+	}
+	t.ResponseHeaderTimeout = 0 // it would run while a request is still in the buffers; guard has the limit
+	if c.caBundle == "" {
+		return t, nil
 	}
 	t.TLSClientConfig.RootCAs = x509.NewCertPool()
 	if text, err := input.ReadText(c.caBundle, maxConfigFile); err != nil || !t.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
@@ -55,7 +64,7 @@ func (g guard) RoundTrip(r *http.Request) (*http.Response, error) {
 	timer := time.AfterFunc(g.stall, stalled)
 	defer timer.Stop()
 	if r = r.WithContext(ctx); r.Body != nil && r.Body != http.NoBody {
-		r.Body = sending{r.Body, timer, g.stall}
+		r.Body = &sending{ReadCloser: r.Body, timer: timer, stall: g.stall}
 	}
 	response, err := g.next.RoundTrip(r)
 	if err != nil {
@@ -74,13 +83,16 @@ func (g guard) RoundTrip(r *http.Request) (*http.Response, error) {
 // sending postpones a timer whenever the connection takes more of a request.
 type sending struct {
 	io.ReadCloser
-	timer *time.Timer
-	stall time.Duration
+	timer    *time.Timer
+	stall    time.Duration
+	buffered int // bytes, at most
 }
 
-func (s sending) Read(b []byte) (int, error) {
-	s.timer.Reset(s.stall)
-	return s.ReadCloser.Read(b)
+func (s *sending) Read(b []byte) (int, error) {
+	n, err := s.ReadCloser.Read(b)
+	s.buffered = min(s.buffered+n, maxBuffered)
+	s.timer.Reset(s.stall * time.Duration(1+s.buffered/leastDrained))
+	return n, err
 }
 
 // receiving counts only the time within Read, because a merge leaves many downloads waiting.
