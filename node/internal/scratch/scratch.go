@@ -18,6 +18,9 @@ const (
 	scratchWork = "work"
 )
 
+// mkdirTemp is replaced in tests.
+var mkdirTemp = os.MkdirTemp
+
 // With calls use with a temporary directory near path, on its file system. It first
 // removes what killed processes have left there, which may hold keys and much data.
 func With(path string, use func(work string) error) error {
@@ -25,6 +28,10 @@ func With(path string, use func(work string) error) error {
 	if files.IsEmptyVolume(path) {
 		parent = path
 	}
+	return ExplainFull(within(parent, use), parent) // a full disk may not even take a directory
+}
+
+func within(parent string, use func(work string) error) error {
 	if err := os.MkdirAll(parent, 0o755); err != nil {
 		return err
 	}
@@ -33,7 +40,7 @@ func With(path string, use func(work string) error) error {
 		return err
 	}
 	RemoveAbandoned(parent)
-	scratch, err := os.MkdirTemp(parent, files.ScratchPrefix)
+	scratch, err := mkdirTemp(parent, files.ScratchPrefix)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,21 @@
+package scratch
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/tagma-db/tagma/storage"
+)
+
+func TestNoRoomForTheDirectoryIsAFullDisk(t *testing.T) {
+	mkdirTemp = func(dir, _ string) (string, error) {
+		return "", &os.PathError{Op: "mkdir", Path: dir, Err: syscall.ENOSPC}
+	}
+	defer func() { mkdirTemp = os.MkdirTemp }()
+	if err := With(filepath.Join(t.TempDir(), "backup"), nil); !errors.Is(err, storage.ErrFull) {
+		t.Errorf("got %v", err)
+	}
+}
