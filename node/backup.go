@@ -18,7 +18,7 @@ import (
 type BackupOptions = backups.Options
 
 // ErrBackupInaccessible is within an error that says nothing about a backup's integrity: its
-// bucket cannot be used, or it is encrypted and no identity matches.
+// bucket cannot be used, it is encrypted and no identity matches, or the context has ended.
 var ErrBackupInaccessible = stored.ErrInaccessible
 
 // IsBackupURL reports whether a backup's location is a URL. Except for [Backup], whatever takes the
@@ -66,7 +66,12 @@ type ListedBackup = backups.Listed
 // ListBackups describes the backups of a series, oldest first. It looks at the size of every
 // file, and with checksums also reads it. It verifies no certificate; [Restore] does.
 func ListBackups(dir string, checksums bool) ([]ListedBackup, error) {
-	return backups.List(dir, checksums)
+	return ListBackupsContext(context.Background(), dir, checksums)
+}
+
+// ListBackupsContext is [ListBackups], but stops when ctx ends.
+func ListBackupsContext(ctx context.Context, dir string, checksums bool) ([]ListedBackup, error) {
+	return backups.List(ctx, dir, checksums)
 }
 
 // Retention selects the backups that [PruneBackups] deletes. The zero value selects none.
@@ -89,5 +94,10 @@ type Pruned = stored.Pruned
 // deletes nothing while a backup is being added, if none would remain, if one that remains
 // lacks a file, or if a file of the newest that remains is corrupt.
 func PruneBackups(dir string, r Retention, dryRun bool) (Pruned, error) {
-	return backups.Prune(dir, r, dryRun)
+	return PruneBackupsContext(context.Background(), dir, r, dryRun)
+}
+
+// PruneBackupsContext is [PruneBackups], but stops when ctx ends. The next prune deletes what is left.
+func PruneBackupsContext(ctx context.Context, dir string, r Retention, dryRun bool) (Pruned, error) {
+	return backups.Prune(ctx, dir, r, dryRun)
 }

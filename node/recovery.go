@@ -166,7 +166,12 @@ func WriteBackupWith(ctx context.Context, m machine.Machine, dir, to string, b B
 // m. Restoring executes nothing, so a nil m accepts a backup of any machine; the
 // new nodes still refuse to start with the wrong one.
 func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
-	return recovery.WriteCluster(backups.OpenAfter(to.Anchor, m, backup, to.Identities...), backups.WorkNear(backup), to)
+	return RestoreContext(context.Background(), m, backup, to)
+}
+
+// RestoreContext is [Restore], but creates nothing if ctx ends before the backup is verified.
+func RestoreContext(ctx context.Context, m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
+	return recovery.WriteCluster(backups.OpenAfter(ctx, to.Anchor, m, backup, to.Identities...), backups.WorkNear(backup), to)
 }
 
 // Recover builds a new cluster from the directories of the surviving nodes after
@@ -198,7 +203,7 @@ func Backup(dir, to string) (*Salvaged, error) {
 // OpenBackup verifies a backup, all of it, and changes nothing there: it works on a copy in
 // the folder work, which must outlive the result.
 func OpenBackup(dir, work string) (*Salvaged, error) {
-	return workcopy.Inspect(backups.Open(nil, dir), work)
+	return workcopy.Inspect(backups.Open(context.Background(), nil, dir), work)
 }
 
 // Salvage reads the folders of nodes that do not run, and changes nothing in

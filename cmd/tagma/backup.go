@@ -168,7 +168,7 @@ func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster, ancho
 		return err
 	}
 	to.Anchor, to.Identities = anchor, identities
-	s, err := node.Restore(nil, r.From[0], to)
+	s, err := node.RestoreContext(ctx, nil, r.From[0], to)
 	if err != nil {
 		return founding.AsUsage(err)
 	}
@@ -207,7 +207,7 @@ are missing or damaged, and verifies the newest. Name BACKUP-DIR/NAME to verify 
 			if err != nil {
 				return err
 			}
-			return a.verifyBackup(args[0], node.NewCluster{DryRun: true, Anchor: anchor, Identities: identities})
+			return a.verifyBackup(cmd.Context(), args[0], node.NewCluster{DryRun: true, Anchor: anchor, Identities: identities})
 		},
 	}
 	cmd.Flags().String("anchor", "", backupAnchorUsage)
@@ -216,9 +216,9 @@ are missing or damaged, and verifies the newest. Name BACKUP-DIR/NAME to verify 
 }
 
 // proveDir verifies a backup, or a series and its newest backup, whose path it returns.
-func (a *app) proveDir(dir string, dry node.NewCluster) (_ string, s *node.Salvaged, err error) {
+func (a *app) proveDir(ctx context.Context, dir string, dry node.NewCluster) (_ string, s *node.Salvaged, err error) {
 	if node.IsBackupSeries(dir) {
-		newest, err := checkSeries(dir)
+		newest, err := checkSeries(ctx, dir)
 		if err != nil {
 			return "", nil, err
 		} else if newest != "" {
@@ -226,34 +226,34 @@ func (a *app) proveDir(dir string, dry node.NewCluster) (_ string, s *node.Salva
 		}
 		dir = filepath.Join(dir, newest)
 	}
-	s, err = node.Restore(nil, dir, dry)
+	s, err = node.RestoreContext(ctx, nil, dir, dry)
 	return dir, s, err
 }
 
 // proveURL is proveDir in the opposite order, so that a wrong identity costs no download.
-func proveURL(url string, dry node.NewCluster) (string, *node.Salvaged, error) {
-	s, err := node.Restore(nil, url, dry)
+func proveURL(ctx context.Context, url string, dry node.NewCluster) (string, *node.Salvaged, error) {
+	s, err := node.RestoreContext(ctx, nil, url, dry)
 	if err != nil && !errors.Is(err, node.ErrBackupInaccessible) && node.IsBackupSeries(url) {
-		_, damage := checkSeries(url) // it names all the backups that are affected
+		_, damage := checkSeries(ctx, url) // it names all the backups that are affected
 		err = cmp.Or(damage, err)
 	}
 	if err != nil {
 		return "", nil, err
 	}
 	if path.Base(url) != path.Base(s.Newest.Dir) {
-		_, err = checkSeries(url)
+		_, err = checkSeries(ctx, url)
 	}
 	return s.Newest.Dir, s, err
 }
 
-func (a *app) verifyBackup(dir string, dry node.NewCluster) error {
+func (a *app) verifyBackup(ctx context.Context, dir string, dry node.NewCluster) error {
 	prove := a.proveDir
 	if node.IsBackupURL(dir) {
 		prove = proveURL
 	} else if _, err := os.Stat(dir); err != nil {
 		return err
 	}
-	dir, s, err := prove(dir, dry)
+	dir, s, err := prove(ctx, dir, dry)
 	if errors.Is(err, storage.ErrFull) || errors.Is(err, node.ErrBackupInaccessible) {
 		return err
 	} else if errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) {

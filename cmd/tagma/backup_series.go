@@ -68,12 +68,12 @@ SIZE counts all files that a backup needs, and ADDED those that it has written.
 Exit code 4 means that a file is missing or has the wrong size. tagma verify also reads them.`,
 		Example: "  tagma backup ls backups",
 		Args:    args(1, 1, "the directory of a series"),
-		RunE:    func(_ *cobra.Command, args []string) error { return a.listBackups(args[0]) },
+		RunE:    func(cmd *cobra.Command, args []string) error { return a.listBackups(cmd.Context(), args[0]) },
 	}
 }
 
-func (a *app) listBackups(dir string) error {
-	backups, err := node.ListBackups(dir, false)
+func (a *app) listBackups(ctx context.Context, dir string) error {
+	backups, err := node.ListBackupsContext(ctx, dir, false)
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ remains lacks a file, or if a file of the newest that remains is corrupt.`,
 }
 
 func (a *app) pruneBackups(ctx context.Context, dir string, r node.Retention, dryRun bool) error {
-	p, err := node.PruneBackups(dir, r, dryRun)
+	p, err := node.PruneBackupsContext(ctx, dir, r, dryRun)
 	if err != nil {
 		return err
 	}
@@ -175,8 +175,8 @@ func (a *app) pruneBackups(ctx context.Context, dir string, r node.Retention, dr
 
 // checkSeries reads every file of a series. It returns the name of the newest backup, or an
 // error that names each damaged file once.
-func checkSeries(dir string) (newest string, err error) {
-	backups, err := node.ListBackups(dir, true)
+func checkSeries(ctx context.Context, dir string) (newest string, err error) {
+	backups, err := node.ListBackupsContext(ctx, dir, true)
 	if err != nil || len(backups) == 0 {
 		return "", err
 	}

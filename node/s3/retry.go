@@ -62,7 +62,7 @@ func (b *bucket) do(verb, name string, request func() error) error {
 func (b *bucket) fail(err error) error {
 	b.cancel(err)
 	if err = context.Cause(b.ctx); !errors.Is(err, series.ErrInaccessible) {
-		return advice.Wrap(errors.Join(series.ErrInaccessible, b.ctx.Err()), "repeat the command", "interrupted while using %s", b.Path(""))
+		return series.Interrupted(b.ctx, b.Path(""))
 	}
 	return err
 }

@@ -113,6 +113,33 @@ func (o *offsite) killAt(step, line string) {
 	o.Logf("killed %.40s at %s", line, step)
 }
 
+// interruptAt sends one SIGINT to a command while the store stalls a step. The command must fail, and leave nothing behind.
+func (o *offsite) interruptAt(step, line string) {
+	o.Helper()
+	var output bytes.Buffer
+	cmd, started, before := o.cli.Command(strings.Fields(line)...), make(chan struct{}), o.objects()
+	cmd.Stderr = &output
+	interrupt := sync.OnceFunc(func() { _ = cmd.Process.Signal(os.Interrupt) }) // the output shows whether it arrived
+	o.server.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if locals3.Step(r) != step {
+			store.ServeHTTP(w, r)
+			return
+		}
+		<-started
+		interrupt()
+		<-r.Context().Done()
+	})
+	defer o.server.Intercept(nil)
+	o.check(cmd.Start())
+	close(started)
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 1 || !strings.Contains(output.String(), "interrupted") {
+		o.Errorf("%s: %v\n%s", line, err, &output)
+	}
+	if left := append(o.glob("refused"), o.glob("tmp/*")...); !maps.Equal(before, o.objects()) || left != nil {
+		o.Errorf("%s has changed the bucket, or left %v", line, left)
+	}
+}
+
 // requireHidden searches all objects for the first 8 bytes of each text
 // that has so many. Shorter ones occur in any ciphertext by chance.
 func (o *offsite) requireHidden(texts ...string) {

@@ -3,6 +3,8 @@
 package recoverytest
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -13,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/locals3"
+	"github.com/tagma-db/tagma/node"
 )
 
 func TestEncryptedSeriesInABucket(t *testing.T) {
@@ -56,6 +59,19 @@ func TestEncryptedSeriesInABucket(t *testing.T) {
 	o.requireValues(o.client("new").Keyspace(inSecond), values)
 }
 
+func TestFirstInterruptEndsAReadOfABucket(t *testing.T) {
+	o := newCluster(t, 1, func(*client.Genesis) {}).withBucket(locals3.Memory())
+	o.write(o.client("old"), "default")
+	o.tagma(o.addBackup())
+	o.tagma(o.addBackup())
+	for _, line := range readingCommands {
+		o.interruptAt("GET part", line+identity)
+	}
+	o.interruptAt("GET index", "backup ls "+seriesURL)
+	o.interruptAt("GET part", "backup prune "+seriesURL+" --keep 1")
+	o.interruptAt("GET part", o.addBackup())
+}
+
 func TestNewestBackupOnTheSecondPage(t *testing.T) {
 	testenv.FullTier(t)
 	o := newCluster(t, 1, func(*client.Genesis) {}).withBucket(locals3.Memory())
@@ -95,4 +111,27 @@ func TestEveryKindOfBackupInEveryPlace(t *testing.T) {
 	}
 	o.start("new1/node-*")
 	o.requireCounter(o.client("new1"), "default", written, written)
+}
+
+func TestEndedContextStopsAReadOfADirectory(t *testing.T) {
+	c := newCluster(t, 1, func(*client.Genesis) {})
+	c.write(c.client("old"), "default")
+	c.tagma("backup single")
+	c.tagma("backup series --incremental")
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	interrupted := func(err error) {
+		t.Helper()
+		if !errors.Is(err, context.Canceled) || !errors.Is(err, node.ErrBackupInaccessible) {
+			t.Errorf("want an interruption, got %v", err)
+		}
+	}
+	for _, name := range []string{"single", "series"} {
+		_, err := node.RestoreContext(ctx, nil, c.path(name), node.NewCluster{DryRun: true})
+		interrupted(err)
+	}
+	_, err := node.ListBackupsContext(ctx, c.path("series"), true)
+	interrupted(err)
+	_, err = node.PruneBackupsContext(ctx, c.path("series"), node.Retention{Keep: 1}, false)
+	interrupted(err)
 }

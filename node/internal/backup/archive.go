@@ -47,12 +47,12 @@ func writeArchive(ctx context.Context, from workcopy.Source, to string, encryptT
 }
 
 // loadArchive yields the state of a backup from writeArchive.
-func loadArchive(m machine.Machine, s series.Series, index *series.Index, work string) (*workcopy.State, error) {
+func loadArchive(ctx context.Context, m machine.Machine, s series.Series, index *series.Index, work string) (*workcopy.State, error) {
 	dir := filepath.Join(work, "archive")
 	if err := s.Unpack(index.Archive, dir); err != nil {
 		return nil, err
 	}
-	state, err := loadDir(m, dir, work)
+	state, err := loadDir(ctx, m, dir, work)
 	if err != nil {
 		return nil, err
 	}

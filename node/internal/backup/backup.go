@@ -18,7 +18,7 @@ import (
 // knows the cluster's identity: its genesis, and a proof in one of two formats.
 type proof interface {
 	// load copies the stores of the backup in dir to work, and compares every row with the proof.
-	load(g *client.Genesis, check *datadir.MachineCheck, dir, work string) (*workcopy.State, error)
+	load(ctx context.Context, g *client.Genesis, check *datadir.MachineCheck, dir, work string) (*workcopy.State, error)
 	workcopy.Proof
 }
 
@@ -31,26 +31,26 @@ func readProof(dir string, g *client.Genesis) (proof, error) {
 
 // Open yields the state in a backup, or in the newest of a series. It executes nothing, so a
 // nil m accepts any machine's. An encrypted backup needs the file of an identity.
-func Open(m machine.Machine, location string, identities ...string) workcopy.Source {
+func Open(ctx context.Context, m machine.Machine, location string, identities ...string) workcopy.Source {
 	return func(work string) (*workcopy.State, error) {
 		within, name := series.Split(location)
 		if within == "" || files.Exists(location, files.GenesisFile) {
-			return loadDir(m, location, work)
+			return loadDir(ctx, m, location, work)
 		}
-		s, err := openSeries(within)
+		s, err := openSeries(ctx, within)
 		if err == nil {
 			s, err = s.WithIdentities(identities)
 		}
 		if err != nil {
 			return nil, err
 		}
-		return loadSeries(m, s, name, work)
+		return loadSeries(ctx, m, s, name, work)
 	}
 }
 
 // openSeries also removes the unencrypted copies that killed commands have left of an offsite series.
-func openSeries(location string) (series.Series, error) {
-	s, err := series.Open(context.Background(), location)
+func openSeries(ctx context.Context, location string) (series.Series, error) {
+	s, err := series.Open(ctx, location)
 	if s.Offsite() {
 		scratch.RemoveAbandoned(os.TempDir())
 	}
@@ -72,7 +72,7 @@ func WorkNear(location string) string {
 // temporary returns a path for scratch.With in the system's temporary directory.
 func temporary() string { return filepath.Join(os.TempDir(), "tagma-backup") }
 
-func loadDir(m machine.Machine, dir, work string) (*workcopy.State, error) {
+func loadDir(ctx context.Context, m machine.Machine, dir, work string) (*workcopy.State, error) {
 	g, err := files.ReadGenesis(filepath.Join(dir, files.GenesisFile))
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func loadDir(m machine.Machine, dir, work string) (*workcopy.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := p.load(g, check, dir, work)
+	s, err := p.load(ctx, g, check, dir, work)
 	if err == nil {
 		err = checkFiles(dir)
 	}

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"context"
 	"os"
 	"path/filepath"
 
@@ -76,7 +77,7 @@ func (c *certificate) stateOf(x *workcopy.Store, from *workcopy.Survivor, ifDama
 	return s, s.TakeWhole(ifPartial)
 }
 
-func (c *certificate) load(g *client.Genesis, check *datadir.MachineCheck, dir, work string) (*workcopy.State, error) {
+func (c *certificate) load(_ context.Context, g *client.Genesis, check *datadir.MachineCheck, dir, work string) (*workcopy.State, error) {
 	x := &workcopy.Store{Origin: dir, Dir: work, Genesis: g, Check: check}
 	defer x.Release()
 	if err := x.CopyRows(); err != nil {

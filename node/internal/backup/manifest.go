@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"path/filepath"
 
@@ -45,7 +46,7 @@ func invalidManifest(dir string, err error) error {
 	return advice.Refuse(workcopy.TakeAnotherBackup, "the manifest of %s is invalid: %w", dir, err)
 }
 
-func (m *manifest) load(g *client.Genesis, check *datadir.MachineCheck, dir, work string) (*workcopy.State, error) {
+func (m *manifest) load(ctx context.Context, g *client.Genesis, check *datadir.MachineCheck, dir, work string) (*workcopy.State, error) {
 	if err := m.groups.Check(); err != nil {
 		return nil, invalidManifest(dir, err)
 	}
@@ -55,6 +56,9 @@ func (m *manifest) load(g *client.Genesis, check *datadir.MachineCheck, dir, wor
 	}
 	s := &workcopy.State{Genesis: g, Members: first.Epoch.Members, Signers: first.Epoch, Directory: first.Snapshot, Proof: m, Partial: m.partial}
 	for _, saved := range m.groups { // group 0 comes first, and its directory vouches for the others
+		if ctx.Err() != nil {
+			return nil, advice.Wrap(ctx.Err(), "repeat the command", "interrupted while verifying the backup")
+		}
 		x := &workcopy.Store{Origin: datadir.GroupDir(dir, saved.Group), Dir: datadir.GroupDir(work, saved.Group), Genesis: g, Group: s.Directory.Group(saved.Group), Check: check}
 		var stable *pbft.Stable
 		if err = directory.ErrUnproven; x.Group != nil && endsAtSigners(saved) {

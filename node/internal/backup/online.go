@@ -202,7 +202,7 @@ func (c *runningCluster) state(ctx context.Context, work string) (*workcopy.Stat
 	}
 	check.Recorded = c.Machine(ctx)
 	check.Owner = check.Recorded
-	return m.load(c.Conn.Genesis(), check, work, work)
+	return m.load(ctx, c.Conn.Genesis(), check, work, work)
 }
 
 // copyAll stores every group in dir, while it keeps moves from starting.

@@ -29,7 +29,7 @@ const (
 )
 
 // loadSeries yields the state of one backup of a series, or of the newest if name is empty.
-func loadSeries(m machine.Machine, s series.Series, name, work string) (*workcopy.State, error) {
+func loadSeries(ctx context.Context, m machine.Machine, s series.Series, name, work string) (*workcopy.State, error) {
 	if name == "" {
 		names, err := s.Names()
 		if err != nil {
@@ -50,9 +50,9 @@ func loadSeries(m machine.Machine, s series.Series, name, work string) (*workcop
 	switch err = eachPart(index.Parts(), s.Present); {
 	case err != nil:
 	case index.Archive.Groups > 0:
-		state, err = loadArchive(m, s, index, work)
+		state, err = loadArchive(ctx, m, s, index, work)
 	default:
-		state, err = loadChains(m, s, index, path, work)
+		state, err = loadChains(ctx, m, s, index, path, work)
 	}
 	if err != nil { // a damaged part can cause any error before its end shows the damage
 		return nil, cmp.Or(damaged(path, checkParts(s, index.Parts())), err)
@@ -76,12 +76,12 @@ func damaged(path string, err error) error {
 }
 
 // loadChains yields the state of an incremental backup.
-func loadChains(m machine.Machine, s series.Series, index *series.Index, path, work string) (*workcopy.State, error) {
+func loadChains(ctx context.Context, m machine.Machine, s series.Series, index *series.Index, path, work string) (*workcopy.State, error) {
 	proof := &manifest{partial: index.Partial}
 	if err := codec.Decode(index.Manifest, &proof.groups); err != nil {
 		return nil, invalidManifest(path, err)
 	}
-	if err := unpackAll(s, index, work); err != nil {
+	if err := unpackAll(ctx, s, index, work); err != nil {
 		return nil, err
 	}
 	g, err := files.ReadGenesis(filepath.Join(work, files.GenesisFile))
@@ -93,7 +93,7 @@ func loadChains(m machine.Machine, s series.Series, index *series.Index, path, w
 		return nil, err
 	}
 	check.Dir = path
-	state, err := proof.load(g, check, work, work)
+	state, err := proof.load(ctx, g, check, work, work)
 	if err != nil {
 		return nil, advice.Wrap(err, workcopy.TakeAnotherBackup, "backup %s is invalid: %v", path, err)
 	}
@@ -137,7 +137,7 @@ func newIndex(s *workcopy.State) *series.Index {
 }
 
 // unpackAll writes the genesis, the machine's name and the stores of a backup.
-func unpackAll(s series.Series, index *series.Index, to string) error {
+func unpackAll(ctx context.Context, s series.Series, index *series.Index, to string) error {
 	genesis, err := s.Content(index.Genesis, maxGenesisBytes)
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func unpackAll(s series.Series, index *series.Index, to string) error {
 	if err := cmp.Or(os.MkdirAll(to, 0o700), files.WriteFile(filepath.Join(to, files.GenesisFile), genesis, 0o644), machineid.Parse(index.Machine).Write(to)); err != nil {
 		return err
 	}
-	return remote.InParallel(context.Background(), len(index.Chains), func(ctx context.Context, i int) error {
+	return remote.InParallel(ctx, len(index.Chains), func(ctx context.Context, i int) error {
 		_, err := unpack(ctx, s, &index.Chains[i], datadir.GroupDir(to, index.Chains[i].Group))
 		return err
 	})
@@ -193,8 +193,8 @@ func IsSeries(dir string) bool {
 	return err == nil && s.Exists()
 }
 
-func existingSeries(dir string) (series.Series, error) {
-	s, err := openSeries(dir)
+func existingSeries(ctx context.Context, dir string) (series.Series, error) {
+	s, err := openSeries(ctx, dir)
 	if err != nil {
 		return s, err
 	}
@@ -208,8 +208,8 @@ func existingSeries(dir string) (series.Series, error) {
 
 // List describes the backups of a series, oldest first. It looks at the size of every
 // file, and with checksums also reads it.
-func List(dir string, checksums bool) (list []Listed, err error) {
-	s, err := existingSeries(dir)
+func List(ctx context.Context, dir string, checksums bool) (list []Listed, err error) {
+	s, err := existingSeries(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -243,8 +243,8 @@ func List(dir string, checksums bool) (list []Listed, err error) {
 }
 
 // Prune deletes backups of a series, and the files that only they need.
-func Prune(dir string, r series.Retention, dryRun bool) (p series.Pruned, err error) {
-	s, err := existingSeries(dir)
+func Prune(ctx context.Context, dir string, r series.Retention, dryRun bool) (p series.Pruned, err error) {
+	s, err := existingSeries(ctx, dir)
 	if err != nil {
 		return p, err
 	}

@@ -79,7 +79,7 @@ func RecoverGroup(ctx context.Context, m machine.Machine, o client.Options, r Gr
 	}
 	x := &refounding{GroupRecovery: r, genesis: conn.Genesis(), machine: m, directory: s, group: g,
 		command: &directory.Refound{Group: g.ID, Successor: g.Successor, Destroyed: r.Destroyed, Lossy: true}}
-	if err := scratch.With(filepath.Join(places[0], datadir.SeedsDir), x.run); err != nil {
+	if err := scratch.With(filepath.Join(places[0], datadir.SeedsDir), func(work string) error { return x.run(ctx, work) }); err != nil {
 		return nil, err
 	}
 	return admin.ProposalText(conn.Propose(s, x.command, admin.ProposalLifetime)), nil
@@ -101,7 +101,7 @@ type refounding struct {
 // sources returns the open stores that the new one is filled from.
 func (r *refounding) sources() []*workcopy.Store { return append(r.survivors.stores(), r.saved...) }
 
-func (r *refounding) run(work string) error {
+func (r *refounding) run(ctx context.Context, work string) error {
 	r.survivors = &fenced{genesis: r.genesis, group: r.group, machine: r.machine, homes: map[int]string{}}
 	defer func() {
 		for _, x := range r.sources() {
@@ -124,7 +124,7 @@ func (r *refounding) run(work string) error {
 	} else if len(seeds) == 0 {
 		return advice.Refuse("name a new member's directory, or one from which you will copy it there, with --seed", "none of the new members %v would get the recovered state", x.Nodes)
 	}
-	if err := r.collect(filepath.Join(work, "backup")); err != nil {
+	if err := r.collect(ctx, filepath.Join(work, "backup")); err != nil {
 		return err
 	}
 	accepted := directory.Concessions{AcceptLoss: r.AcceptLoss, AcceptEmpty: r.AcceptEmpty}
@@ -177,7 +177,7 @@ func (r *refounding) chooseMembers() (seeds []string, err error) {
 }
 
 // collect decides where each of the group's ranges comes from.
-func (r *refounding) collect(work string) error {
+func (r *refounding) collect(ctx context.Context, work string) error {
 	g, x := r.group, r.command
 	own, err := r.survivors.state()
 	if err != nil {
@@ -185,7 +185,7 @@ func (r *refounding) collect(work string) error {
 	}
 	saved := &workcopy.State{}
 	if r.Backup != "" {
-		if saved, err = backup.OpenAfter(r.Anchor, r.machine, r.Backup, r.Identities...)(work); err != nil {
+		if saved, err = backup.OpenAfter(ctx, r.Anchor, r.machine, r.Backup, r.Identities...)(work); err != nil {
 			return err
 		} else if saved.Genesis.ID() != r.genesis.ID() || !protocol.Has(saved.Protocol, protocol.Directory) {
 			return advice.Refuse("name a later backup of this cluster", "%s is of another cluster, or from before its upgrade", r.Backup)

@@ -15,7 +15,7 @@ import (
 
 // CountSaved returns the number of keys in keyspaces of a backup, as a restore of them reads them.
 func CountSaved(dir, work string, names ...string) (counts []int64, err error) {
-	s, err := backup.Open(nil, dir)(work)
+	s, err := backup.Open(context.Background(), nil, dir)(work)
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func CountSaved(dir, work string, names ...string) (counts []int64, err error) {
 
 // BeginWithLogins leaves the restore of a keyspace unfinished, with the plan of release ac287e0: all saved rows.
 func BeginWithLogins(ctx context.Context, o client.Options, dir, work, name string) (err error) {
-	s, err := backup.Open(nil, dir)(work)
+	s, err := backup.Open(ctx, nil, dir)(work)
 	if err != nil {
 		return err
 	}

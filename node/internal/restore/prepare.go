@@ -36,7 +36,7 @@ func (x *keyspaceRestore) prepare(ctx context.Context, u *upload, work string) (
 	if err := cmp.Or(os.MkdirAll(copied, 0o700), os.Mkdir(downloaded, 0o700)); err != nil {
 		return err
 	}
-	s, err := backup.OpenAfter(x.Anchor, nil, x.Backup, x.Identities...)(copied)
+	s, err := backup.OpenAfter(ctx, x.Anchor, nil, x.Backup, x.Identities...)(copied)
 	if err != nil {
 		return err
 	}

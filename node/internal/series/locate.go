@@ -24,10 +24,11 @@ var urlScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9]+://`)
 // IsURL reports whether a location names object storage instead of a directory.
 func IsURL(location string) bool { return urlScheme.MatchString(location) }
 
-// Open returns the series in a directory or at a URL. It need not exist.
+// Open returns the series in a directory or at a URL. It need not exist, and can be read until ctx ends.
 func Open(ctx context.Context, location string) (s Series, err error) {
 	if !IsURL(location) {
 		s = InDir(storage.Disk(), filepath.Clean(location))
+		s.store = interruptible{s.store, ctx}
 	} else if s.store, s.endpoint, err = OpenBucket(ctx, location); err != nil {
 		return s, err
 	}
