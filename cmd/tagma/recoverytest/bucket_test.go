@@ -47,7 +47,7 @@ func (c *cluster) withBucket(store http.Handler) *offsite {
 }
 
 func (c *cluster) newIdentity(file string) (recipient string) {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	c.check(err)
 	c.check(os.WriteFile(c.path(file), []byte(key.String()+"\n"), 0o600))
 	return key.Recipient().String()

@@ -26,10 +26,7 @@ func TestRecoverGroup(t *testing.T) {
 	c.check(errors.Join(c.increment(x, inFirst), c.increment(x, inSecond), c.increment(x, alsoInSecond)))
 	c.logIn(x)
 	c.tagma("receipt anchor sunday.json")
-	c.tagma("backup monday")
-	o := c.withBucket(locals3.Memory())
-	c.tagma("backup archive" + o.encrypt)
-	c.tagma(o.addBackup())
+	c.takeEachKindOfBackup()
 	c.check(c.increment(x, inSecond))
 	c.exits(1, "group 0 keeps the directory", "recover condemn 0")
 	c.exits(1, "recover condemn 1", "recover group 1 --from old/node-2")
@@ -89,6 +86,13 @@ func TestRecoverGroup(t *testing.T) {
 	testcluster.Until(c, "the new group to report", func() bool { return !current().Owner([]byte(unsaved)).Busy() })
 	c.tagma("keyspace move " + unsaved + " 0 --wait") // to a group that has lost nothing
 	c.requireGap(fresh, unsaved, 2)
+}
+
+func (c *cluster) takeEachKindOfBackup() {
+	c.tagma("backup monday")
+	o := c.withBucket(locals3.Memory())
+	c.tagma("backup archive" + o.encrypt)
+	c.tagma(o.addBackup())
 }
 
 // requireFences checks that both survivors of group 1 write a fence, and again if it gets lost.

@@ -21,7 +21,7 @@ type bucket struct {
 }
 
 func (r *run) openBucket() error {
-	identity, err := age.GenerateX25519Identity()
+	identity, err := age.GenerateHybridIdentity()
 	if err != nil {
 		return err
 	}

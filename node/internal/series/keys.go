@@ -33,7 +33,7 @@ func ParseRecipients(texts []string) (r Recipients, _ error) {
 		words = append(words, more...)
 	}
 	for i, word := range words {
-		keys, err := age.ParseRecipients(strings.NewReader(word))
+		keys, err := age.ParseRecipients(strings.NewReader(word)) //nolint:staticcheck // SA1019: older versions of age make only X25519 keys.
 		if strings.HasPrefix(strings.ToUpper(word), "AGE-SECRET-KEY-") {
 			return r, advice.Usage(next, "recipient %d of --encrypt-to is a secret key, which does not belong on this host", i+1)
 		} else if err != nil {

@@ -25,7 +25,7 @@ type encryptedFixture struct {
 }
 
 func newEncrypted(t *testing.T, keys int) *encryptedFixture {
-	f := &encryptedFixture{newFixture(t, keys), must(age.GenerateX25519Identity()), t.TempDir()}
+	f := &encryptedFixture{newFixture(t, keys), classicIdentity(), t.TempDir()}
 	f.encrypted = true
 	return f
 }
@@ -75,7 +75,7 @@ func TestCacheNoticesAChangeOfTheLastByte(t *testing.T) {
 	f := newEncrypted(t, 1000)
 	for _, last := range []string{"a", "b"} {
 		f.state["last"] = strings.Repeat("v", 5000) + last
-		f.add()
+		_, _, _ = f.add()
 	}
 	f.requireRestorable(f.reader())
 }
@@ -83,7 +83,7 @@ func TestCacheNoticesAChangeOfTheLastByte(t *testing.T) {
 func TestUnusableCacheCostsOneFullBackup(t *testing.T) {
 	for want, spoil := range map[string]func(f *encryptedFixture, last string){
 		"does not know":           func(f *encryptedFixture, _ string) { must(0, os.RemoveAll(f.cache)) },
-		"recipients have changed": func(f *encryptedFixture, _ string) { f.identity = must(age.GenerateX25519Identity()) },
+		"recipients have changed": func(f *encryptedFixture, _ string) { f.identity = classicIdentity() },
 		"is gone":                 func(f *encryptedFixture, last string) { must(0, f.FS.RemoveAll(f.Path(last))) },
 		"checksum": func(f *encryptedFixture, _ string) {
 			for _, path := range must(filepath.Glob(f.cache + "/*/parts/*")) {
@@ -109,7 +109,7 @@ func TestUnusableCacheCostsOneFullBackup(t *testing.T) {
 
 func TestOutlineHasNoDataAndNoHashOfIt(t *testing.T) {
 	f := newEncrypted(t, 100)
-	f.add()
+	_, _, _ = f.add()
 	f.lacking = []string{"billing"}
 	name, x, _ := f.add()
 	stored := must(readAll(f.openBounded(name+"/"+indexFile, maxIndexBytes)))
@@ -120,7 +120,7 @@ func TestOutlineHasNoDataAndNoHashOfIt(t *testing.T) {
 		}
 	}
 	f.lacking = []string{"billing", "created since the first backup"}
-	f.add()
+	_, _, _ = f.add()
 	if p := must(prune(f.Series, Retention{Keep: 1})); len(p.Spared) != 2 {
 		t.Errorf("a prune that cannot tell what the backups lack gives %+v", p)
 	}
@@ -149,7 +149,7 @@ func TestForgedIndexIsRefused(t *testing.T) {
 
 func TestSeriesKeepsItsKind(t *testing.T) {
 	encrypted, plain := newEncrypted(t, 1), newFixture(t, 1)
-	encrypted.add()
+	_, _, _ = encrypted.add()
 	must(plain.backUp(plain.Series))
 	_, errPlain := encrypted.Create(Recipients{})
 	_, errEncrypted := plain.Create(encrypted.recipients())
@@ -162,9 +162,14 @@ func TestSeriesKeepsItsKind(t *testing.T) {
 	}
 }
 
+// classicIdentity returns the kind of key that older versions of age make. The tests of the commands use post-quantum keys.
+func classicIdentity() *age.X25519Identity {
+	return must(age.GenerateX25519Identity()) //nolint:staticcheck // SA1019: such keys must keep working.
+}
+
 func TestKeysAreCheckedAndNeverPrinted(t *testing.T) {
 	f, path := newEncrypted(t, 0), filepath.Join(t.TempDir(), "key")
-	secret, public, other := f.identity.String(), f.identity.Recipient().String(), must(age.GenerateX25519Identity()).Recipient().String()
+	secret, public, other := f.identity.String(), f.identity.Recipient().String(), classicIdentity().Recipient().String()
 	refused := func(err error) {
 		t.Helper()
 		if err == nil || strings.Contains(err.Error(), secret[20:40]) {

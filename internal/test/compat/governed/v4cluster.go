@@ -32,7 +32,7 @@ func sharedQuotas(t *w.Transcript) {
 	}
 	c.survey()
 	for _, verdict := range [][]byte{{1}, {0, 1}, {0, 0}, {0, 1}} {
-		c.witness(fmt.Sprint("verdict ", verdict), control.TopicQuotas, 0, c.directory().Policy.Number+1, verdict)
+		c.witness(fmt.Sprintf("verdict %d", verdict), control.TopicQuotas, 0, c.directory().Policy.Number+1, verdict)
 		c.in("team/a", "covered", w.Put("b", ""), kv.DeleteRange{Interval: kv.Key([]byte("b"))})
 		c.in("other", "not covered", w.Put("b", ""))
 	}
