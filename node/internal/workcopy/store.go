@@ -19,8 +19,9 @@ import (
 	"github.com/tagma-db/tagma/storage"
 )
 
-// RowsMemory bounds the memory of a store that is opened for a backup or a recovery.
-var RowsMemory = storage.PebbleOptions{MemTableBytes: 32 << 20, CacheBytes: 128 << 20}
+// RowsMemory bounds the memory of a store that is opened for a backup or a recovery. Those pass
+// over the rows in key order, which needs no large cache.
+var RowsMemory = storage.PebbleOptions{MemTableBytes: 16 << 20, CacheBytes: 64 << 20}
 
 // TakeAnotherBackup is the next step after an error in a backup.
 const TakeAnotherBackup = "take another backup"
