@@ -41,7 +41,7 @@ func TestIdleNodeConfirmsItsWAL(t *testing.T) {
 	}
 }
 
-// A bad sector in the unused part of a recycled segment would stop the next start.
+// A bad sector in the unused part of a recycled segment could stop the next start.
 func TestRewriteOfACorruptWALRecyclesNoFile(t *testing.T) {
 	t.Parallel()
 	for _, corrupt := range []bool{false, true} {

@@ -16,12 +16,13 @@ import (
 type Repair struct {
 	File   string
 	Offset int64  // bytes into File
-	Part   string // "records", "parity" or "manifest"
+	Part   string // "records", "parity", "unused" or "manifest"
 }
 
 const (
 	partRecords  = "records"
 	partParity   = "parity"
+	partUnused   = "unused"
 	partManifest = "manifest"
 )
 

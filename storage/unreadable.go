@@ -3,6 +3,7 @@ package storage
 import (
 	"cmp"
 	"errors"
+	"math"
 	"slices"
 	"syscall"
 )
@@ -10,8 +11,12 @@ import (
 // maxUnreadable bounds the failed reads of one segment, each of which may take a disk many seconds.
 const maxUnreadable = 16
 
+// tailGuardBytes must be readable after the last sync. A further one would have its parity
+// record there, or else its first header, its seal and that record in three different blocks.
+const tailGuardBytes = 3 * BlockSize
+
 // readMended reads a segment and repairs it in memory below position limit. An unreadable block
-// counts as damaged. Unless it is restored or lies beyond limit, the I/O error is returned:
+// counts as damaged. Unless it is restored, unused or beyond limit, the I/O error is returned:
 // the block might hold the last sync, and a later attempt might read it.
 func (l *Log) readMended(s segment, limit uint64) ([]byte, []patch, error) {
 	buf, readErr := l.readFile(s)
@@ -23,14 +28,29 @@ func (l *Log) readMended(s segment, limit uint64) ([]byte, []patch, error) {
 		return nil, nil, readErr
 	}
 	patches, next, end := l.mend(buf, s, limit)
+	// Only the last segment has no limit, and the manifest says that it has a first sync.
+	unusedTail := len(unreadable) > 0 && limit == math.MaxUint64 && end > 0 && !l.hasHeaderFrom(buf[end:], next)
 	for _, at := range unreadable {
+		file, block := l.path(segmentName, s.number), buf[at:min(at+BlockSize, len(buf))]
 		if at < end {
-			patches = rewrite(patches, Repair{l.path(segmentName, s.number), int64(at), partRecords}, buf[at:at+BlockSize])
+			patches = rewrite(patches, Repair{file, int64(at), partRecords}, block)
+		} else if unusedTail && at >= end+tailGuardBytes {
+			patches = rewrite(patches, Repair{file, int64(at), partUnused}, block)
 		} else if next < limit {
 			return nil, nil, readErr
 		}
 	}
 	return buf, patches, nil
+}
+
+// hasHeaderFrom reports whether buf has, at any offset, the header of a position or a later one.
+func (l *Log) hasHeaderFrom(buf []byte, position uint64) bool {
+	for at := range buf {
+		if h, ok := readHeader(buf[at:], l.salt); ok && h.position >= position {
+			return true
+		}
+	}
+	return false
 }
 
 // rewrite ensures that a block is written back, which makes a disk replace its sector.

@@ -89,6 +89,48 @@ func TestRepairOfUnreadableBlocks(t *testing.T) {
 	}
 }
 
+// logWithTail returns a log whose last sync has one record and begins at an offset. The file goes
+// on with eight blocks of older syncs, as a recycled one does.
+func logWithTail(t *testing.T, record string) (fsys *CrashFS, name string, start, end int64, want []kept) {
+	fsys = NewCrashFS(seeded(1))
+	o := repairable(fsys)
+	o.SegmentBytes = 32 * BlockSize
+	l, _ := mustOpen(t, o, true)
+	name, start, want = l.path(segmentName, l.number), l.Size(), appendTo(l, record)
+	mustSync(t, l)
+	file := fsys.file(t, name)
+	file.set(slices.Concat(file.disk[:l.Size()], slices.Repeat(file.disk[:2*BlockSize], 4)))
+	return fsys, name, start, l.Size(), want
+}
+
+func TestRepairOfAnUnreadableTail(t *testing.T) {
+	fsys, name, _, end, want := logWithTail(t, "the last vote")
+	for at := end + tailGuardBytes; at < end+7*BlockSize; at += BlockSize {
+		disk := withBadSectors(t, fsys.Crash(), name, at, at+BlockSize)
+		l, got := mustOpen(t, repairable(disk), false)
+		same(t, got, want)
+		if len(disk.offsets) > 0 || !slices.Equal(l.Repairs(), []Repair{{name, at, partUnused}, {name, at + BlockSize, partUnused}}) {
+			t.Errorf("blocks %v are still unreadable after the repairs %v", disk.offsets, l.Repairs())
+		}
+	}
+}
+
+// The sync's first block reads as zeros, and a later one not at all. Its seal may span two blocks.
+func TestRepairTakesNoSyncForAnUnusedTail(t *testing.T) {
+	for blocks := range 5 {
+		for _, size := range []int{10, fullBlock + 1, fullBlock + headerSize} {
+			fsys, name, start, end, _ := logWithTail(t, strings.Repeat("\x00", blocks*BlockSize+size))
+			fsys.damage(t, name, func(b []byte) { clear(b[start:][:BlockSize]) })
+			for at := start + BlockSize; at < end; at += BlockSize {
+				_, got, err := openLog(repairable(withBadSectors(t, fsys.Crash(), name, at)), false)
+				if !errors.Is(err, syscall.EIO) && (err != nil || len(got) != 1) {
+					t.Errorf("%d blocks and %d bytes, unreadable at %d: %d records, %v", blocks, size, at, len(got), err)
+				}
+			}
+		}
+	}
+}
+
 func TestRepairOfAnUnreadableBlockNeedsParity(t *testing.T) {
 	fsys := NewCrashFS(seeded(1))
 	l, _ := mustOpen(t, options(fsys), true)
