@@ -21,10 +21,8 @@ const (
 	probeTimeout = 1500 * time.Millisecond
 )
 
-// askOrLastKnown runs ask, which reads from the cluster. If there is no quorum, it
-// returns a header with the last known revision instead, and the caller answers
-// from the gateway's own knowledge.
-func (g *Gateway) askOrLastKnown(ctx context.Context, ask func(context.Context) error) (*pb.ResponseHeader, error) {
+// askIfReachable runs ask, and cancels it with etcd's "no leader" if a probe finds no quorum.
+func (g *Gateway) askIfReachable(ctx context.Context, ask func(context.Context) error) error {
 	asking, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer time.AfterFunc(probeDelay, func() {
@@ -32,7 +30,14 @@ func (g *Gateway) askOrLastKnown(ctx context.Context, ask func(context.Context) 
 			cancel(rpctypes.ErrGRPCNoLeader)
 		}
 	}).Stop()
-	if err := g.quorum.require(asking, ask); status.Code(err) != codes.Unavailable {
+	return g.quorum.require(asking, ask)
+}
+
+// askOrLastKnown runs ask, which reads from the cluster. If there is no quorum, it
+// returns a header with the last known revision instead, and the caller answers
+// from the gateway's own knowledge.
+func (g *Gateway) askOrLastKnown(ctx context.Context, ask func(context.Context) error) (*pb.ResponseHeader, error) {
+	if err := g.askIfReachable(ctx, ask); status.Code(err) != codes.Unavailable {
 		return nil, err
 	}
 	revision, authEnabled := g.quorum.lastKnown()
@@ -103,8 +108,8 @@ func (g *Gateway) health(ctx context.Context, serializable, withAlarms bool) err
 		}
 		return err
 	}
-	_, err := g.askOrLastKnown(ctx, func(ctx context.Context) error { return asStatus(ctx, check(ctx)) })
-	if errors.Is(err, rpctypes.ErrGRPCUserEmpty) { // health checks need no user
+	err := g.askIfReachable(ctx, func(ctx context.Context) error { return asStatus(ctx, check(ctx)) })
+	if status.Code(err) == codes.Unavailable || errors.Is(err, rpctypes.ErrGRPCUserEmpty) { // health checks need no user
 		return nil
 	}
 	return err

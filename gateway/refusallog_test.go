@@ -25,3 +25,18 @@ func TestRefusalLogIsLimitedAndHidesTokens(t *testing.T) {
 		}
 	})
 }
+
+func TestRefusalLogOfAnOutageHasNoHealthChecks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		g := &Gateway{running: t.Context(), quorum: newQuorumMonitor(), process: &process{refusals: newRefusalLog(slog.New(slog.NewTextHandler(&out, nil)))}}
+		g.quorum.authEnabled = true
+		g.quorum.endPeriod()
+		if err := g.health(t.Context(), true, false); err != nil || out.Len() > 0 {
+			t.Errorf("a health check gets %v, and logs %q", err, &out)
+		}
+		if _, err := (&clusterServer{g: g}).MemberList(t.Context(), nil); err == nil || strings.Count(out.String(), "\n") != 1 {
+			t.Errorf("a call without a login gets %v, and logs %q", err, &out)
+		}
+	})
+}
