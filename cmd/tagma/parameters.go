@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -32,9 +33,9 @@ Patterns are those of client add --keyspaces. A table's is KEYSPACE/tables/NAME/
 			}
 			if given[0] == directory.LoginTTLName {
 				_, err := directory.ParseLoginTTL(given[1])
-				return err
+				return withTimeUnits(err)
 			}
-			return defaults.Set(given[0], given[1])
+			return withTimeUnits(defaults.Set(given[0], given[1]))
 		}),
 	}, func(c *governance.Change, given []string) (directory.Command, error) {
 		if directory.LaterSetting(given[0]) && !protocol.Has(c.Before.Protocol(), protocol.Balancing) {
@@ -46,6 +47,14 @@ Patterns are those of client add --keyspaces. A table's is KEYSPACE/tables/NAME/
 		}
 		return &directory.Configure{Name: given[0], Value: given[1]}, nil
 	})
+}
+
+// withTimeUnits adds the units to the refusal of a duration.
+func withTimeUnits(err error) error {
+	if errors.As(err, new(directory.DurationError)) {
+		return fmt.Errorf("%w; use one unit of ms, s, m or h (7 days are 168h)", err)
+	}
+	return err
 }
 
 func (a *app) configLsCmd() *cobra.Command {

@@ -110,8 +110,16 @@ func (p numericSetting) set(text string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s must be a whole number from %s to %s, not %q", p.name, p.format(p.min), p.format(p.max), text)
+	err := fmt.Errorf("%s must be a whole number from %s to %s, not %q", p.name, p.format(p.min), p.format(p.max), text)
+	if slices.Equal(p.units, timeUnits) {
+		return DurationError{err}
+	}
+	return err
 }
+
+// DurationError refuses the value of a setting that takes a duration. Its text is a replicated
+// result, so it is up to the caller to name the units.
+type DurationError struct{ error }
 
 const (
 	maxTxnOps       = "max-txn-ops"

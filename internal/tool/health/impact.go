@@ -18,7 +18,7 @@ const forecastTime = 10 * time.Second
 // empty for a command that cannot change it.
 type Impact struct {
 	Effects  []string `json:"effects"`
-	Warnings []string `json:"warnings"` // ways in which the cluster gets weaker
+	Warnings []string `json:"warnings"` // ways in which the cluster gets weaker, or its users are interrupted
 }
 
 func (i *Impact) effect(format string, args ...any) {
@@ -40,7 +40,7 @@ func (i *Impact) HandOver(p Preview, from, to uint64) {
 	i.compareGroups(membersOf(p.Before, p.Before.Group(from)), membersOf(p.After, p.After.Group(to)))
 }
 
-// CompareSettings describes a change of the settings that bear on placement.
+// CompareSettings describes a change of the settings that bear on placement or end logins.
 func (i *Impact) CompareSettings(ctx context.Context, before, after *directory.Snapshot) {
 	if was, is := before.Policy.Settings, after.Policy.Settings; is.Rebalance > was.Rebalance || is.Tolerance != was.Tolerance {
 		i.Forecast(ctx, before, after)
@@ -49,7 +49,7 @@ func (i *Impact) CompareSettings(ctx context.Context, before, after *directory.S
 	} else if is.EvictAfter != was.EvictAfter {
 		i.effect("A node that is down counts as a fault of its groups for %v before its replicas are rebuilt (now %v).", millis(is.EvictAfter), millis(was.EvictAfter))
 	} else if before.Policy.ShortensLogins(after.Policy.Logins.TTLMillis) {
-		i.effect("All logins end now. Go programs and users of the command line must log in again. A gateway that compacts with --user needs a key with the delegate right.")
+		i.warn("All logins end now. Go programs and users of the command line must log in again. A gateway that compacts with --user needs a key with the delegate right.")
 	}
 }
 
