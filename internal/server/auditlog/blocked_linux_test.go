@@ -1,6 +1,8 @@
 package auditlog
 
 import (
+	"bufio"
+	"bytes"
 	"io"
 	"os"
 	"strings"
@@ -52,9 +54,15 @@ func TestStalledPipe(t *testing.T) {
 		return nil
 	}))
 	r.execute(0, 2, 3)
-	go r.Close()
-	text, err := io.ReadAll(reader)
-	if got := summary(t, text); err != nil || got != threeSlots {
+	// Close gives up on a blocked file, so it must wait until the lines have arrived.
+	var text bytes.Buffer
+	for lines := bufio.NewReader(io.TeeReader(reader, &text)); !strings.Contains(text.String(), `"slot":3,"n":1`); {
+		_, err := lines.ReadBytes('\n')
+		check(t, err)
+	}
+	r.Close()
+	_, err = io.Copy(&text, reader)
+	if got := summary(t, text.Bytes()); err != nil || got != threeSlots {
 		t.Errorf("got %s, %v", got, err)
 	}
 }

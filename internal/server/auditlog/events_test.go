@@ -55,3 +55,32 @@ func TestEventsNeverOvertakeAnOverflow(t *testing.T) {
 		t.Errorf("slot %d comes before the gap", first.Seq)
 	}
 }
+
+func TestEventsWithinAGapAreNoRewind(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.open()
+		r.Transferred(0, 4)
+		r.Close()
+		r.open() // the fetched state was not saved
+		r.Executed(&trail.Slot{Seq: 2, Time: 10, Events: []trail.Event{operation(putA, kv.PutReply{})}})
+		r.Close()
+		r.require("0/1-4:state-transfer")
+	})
+}
+
+func TestEventsThatReplaceOnlyTheLastSlotAreARewind(t *testing.T) {
+	withRig(t, func(r *rig) {
+		for _, agreed := range []int64{10, 20} {
+			r.open()
+			r.Executed(&trail.Slot{Seq: 1, Time: agreed, Events: []trail.Event{operation(putA, kv.PutReply{})}})
+			r.Close()
+		}
+		r.require("0/1.0 0/1.0", `"kind":"rewind","first":1}`)
+	})
+}
+
+func TestEventsOfACancelProveNoUser(t *testing.T) {
+	if provesUser(kv.Cancel{}) {
+		t.Error("a cancel needs no login, so its user is only claimed")
+	}
+}
