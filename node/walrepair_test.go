@@ -33,8 +33,14 @@ func TestIdleNodeConfirmsItsWAL(t *testing.T) {
 	n.turn.Unlock()
 	d.dead.Store(true)
 	wal.Append([]byte("a record that asks for no sync"))
+	for len(idle) > 0 { // it may have gone idle again
+		<-idle
+	}
 	n.idle.Reset(0)
-	<-idle
+	select {
+	case <-idle:
+	case <-n.done: // which stops the timer
+	}
 	n.Stop()
 	if err := n.Wait(); !errors.Is(err, syscall.EIO) || n.broken == nil {
 		t.Errorf("the idle node found %v, and ended with %v", n.broken, err)
