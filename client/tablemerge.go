@@ -45,6 +45,7 @@ type tableMerge struct {
 	pageBytes int          // of one shard
 	pairBytes atomic.Int64 // the mean in a recent page
 	turns     chan struct{}
+	reads     sync.WaitGroup // they use the caller's keys, so they must end before the call does
 }
 
 // scanRevisions returns the revisions at which to read across routes: a cursor's, or if that is nil, the present ones.
@@ -81,10 +82,11 @@ func (c *Client) settledRevision(ctx context.Context, keys kv.Interval) (int64, 
 }
 
 func (t *Table) mergeScans(ctx context.Context, op kv.Range, scans []*shardScan, yield func(kv.RangeReply) error) error {
-	reading, stop := context.WithCancel(ctx)
-	defer stop()
 	m := tableMerge{table: t, op: op, scans: scans, pageBytes: min(max(scanBytes/len(scans), 1), kv.MaxPayload)}
 	m.turns = make(chan struct{}, min(shardReads*kv.MaxPayload/m.pageBytes, shardsAtOnce))
+	defer m.reads.Wait()
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
 	var sent int64
 	if !op.CountOnly {
 		var err error
@@ -198,7 +200,7 @@ func (m *tableMerge) request(ctx context.Context, s *shardScan) {
 		Descending: m.op.Descending, NoCount: m.op.NoCount || m.op.Descending}
 	later, next := s.next != nil, make(chan scanPage, 1)
 	s.next = next
-	go func() {
+	m.reads.Go(func() {
 		select {
 		case m.turns <- struct{}{}:
 			defer func() { <-m.turns }()
@@ -206,7 +208,7 @@ func (m *tableMerge) request(ctx context.Context, s *shardScan) {
 		case <-ctx.Done():
 			next <- scanPage{err: errReadsPending}
 		}
-	}()
+	})
 }
 
 // read returns a page of at most pageBytes, or of one pair.

@@ -39,10 +39,12 @@ func (t *Table) Watch(ctx context.Context, keys kv.Interval, o TableWatchOptions
 			return
 		}
 		following, cancel := context.WithCancelCause(ctx)
+		w := tableWatch{table: t, selection: Selection{Keys: keys, PrevKV: o.PrevKV},
+			changes: make(chan shardRevision), turns: make(chan struct{}, watchPages), fail: cancel}
+		defer w.followers.Wait()
 		defer cancel(nil)
-		w := tableWatch{t, Selection{Keys: keys, PrevKV: o.PrevKV}, make(chan shardRevision), make(chan struct{}, watchPages), cancel}
 		for _, n := range shards {
-			go w.follow(following, n, start.next(n.Place))
+			w.followers.Go(func() { w.follow(following, n, start.next(n.Place)) })
 		}
 		for r, cursor := (TableRevision{}), slices.Clone(start); ; {
 			if len(r.Events) > 0 || o.Progress {
@@ -71,6 +73,7 @@ type tableWatch struct {
 	changes   chan shardRevision
 	turns     chan struct{} // see watchPages
 	fail      context.CancelCauseFunc
+	followers sync.WaitGroup // they use the caller's keys, so they must end before the watch does
 }
 
 type shardRevision struct {
@@ -102,7 +105,7 @@ func (w *tableWatch) follow(ctx context.Context, n *shardNode, from int64) {
 	table, keys := &n.tree.table, w.selection.Keys
 	for _, child := range n.children.Load() {
 		if !table.InOneRoute(keys.Key, keys.End) || child.Covers(table.Locate(keys.Key)) {
-			go w.follow(ctx, child, from)
+			w.followers.Go(func() { w.follow(ctx, child, from) })
 		}
 	}
 }
