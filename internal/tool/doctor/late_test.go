@@ -109,3 +109,17 @@ func surveyBehindASlowLink(t *testing.T, version int, reason string) {
 		t.Errorf("node 0 is %s before the first attempt to connect has ended", r.Verdict)
 	}
 }
+
+func TestEvidenceIsGatheredBehindASlowLink(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	g := testcluster.Genesis(1)
+	c := testcluster.Create(t, g)
+	c.Start(0, node.Options{})
+	s, err := testcluster.Admin(t, c.Options).Directory(t.Context())
+	check(t, err)
+	c.Options.Addresses = map[int]string{0: delayingProxy(t, g.Nodes[0].Address, 0, 1100*time.Millisecond)}
+	if e := health.GatherEvidence(t.Context(), testcluster.Admin(t, c.Options), s, time.Minute); e.Answered != 1 {
+		t.Errorf("%d of %d replicas answer", e.Answered, e.Asked)
+	}
+}

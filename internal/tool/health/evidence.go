@@ -31,7 +31,7 @@ func GatherEvidence(ctx context.Context, conn *admin.Conn, s *directory.Snapshot
 }
 
 func groupEvidence(ctx context.Context, conn *admin.Conn, g *directory.Group, timeout time.Duration) (e Evidence) {
-	probing, cancel := context.WithTimeout(ctx, min(timeout, time.Second))
+	probing, cancel := context.WithTimeout(ctx, awaitLinks(ctx, conn.Group(g.ID), timeout))
 	defer cancel()
 	probes := conn.Group(g.ID).Probe(probing)
 	for _, p := range probes {
