@@ -30,6 +30,7 @@ type Cache struct {
 
 	mu     sync.Mutex
 	prints map[uint64][]Layer // by group
+	failed error              // why some of those were not written
 }
 
 type cacheNote struct {
@@ -101,30 +102,35 @@ func (c *Cache) Recall() ([]Chain, error) {
 }
 
 // Extend is Writer.Extend for a group's layers from Recall, or none. It is called once for each group.
-func (c *Cache) Extend(group uint64, layers []Layer, state Export) (extended []Layer, _ error) {
+// A failure to write the cache is left for Save to report.
+func (c *Cache) Extend(group uint64, layers []Layer, state Export) ([]Layer, error) {
 	base := baseline{Series: c.local.Series, prints: &fingerprints{mac: hmac.New(sha256.New, c.note.key[:])}}
 	if len(layers) > 0 {
 		c.mu.Lock()
 		base.layers = c.prints[group]
 		c.mu.Unlock()
 	}
+	extend := sync.OnceValues(func() ([]Layer, error) { return c.series.extend(layers, base, state) })
 	part, err := c.local.stage(func(to io.Writer) error {
 		out, err := newLayerWriter(to)
 		if err != nil {
 			return err
 		}
 		base.prints.out = out
-		extended, err = c.series.extend(layers, base, state)
+		_, err = extend()
 		return cmp.Or(err, out.close())
 	})
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.prints[group] = []Layer{{Part: part}}
-	return extended, err
+	c.prints[group], c.failed = []Layer{{Part: part}}, cmp.Or(c.failed, err)
+	c.mu.Unlock()
+	return extend() // it has not run yet if the cache's file could not be created
 }
 
 // Save replaces what the cache remembers with a backup that has been committed.
 func (c *Cache) Save(name string, x *Index) (err error) {
+	if c.failed != nil {
+		return c.failed
+	}
 	c.note.name, c.note.index = name, *x
 	prints := &Index{Time: x.Time}
 	for _, chain := range x.Chains {
