@@ -69,9 +69,10 @@ func ListBackups(dir string, checksums bool) ([]ListedBackup, error) {
 	return ListBackupsContext(context.Background(), dir, checksums)
 }
 
-// ListBackupsContext is [ListBackups], but stops when ctx ends.
-func ListBackupsContext(ctx context.Context, dir string, checksums bool) ([]ListedBackup, error) {
-	return backups.List(ctx, dir, checksums)
+// ListBackupsContext is [ListBackups], but stops when ctx ends. It does not read the data of
+// the backups named in verified, for which the caller has just run [Restore].
+func ListBackupsContext(ctx context.Context, dir string, checksums bool, verified ...string) ([]ListedBackup, error) {
+	return backups.List(ctx, dir, checksums, verified...)
 }
 
 // Retention selects the backups that [PruneBackups] deletes. The zero value selects none.

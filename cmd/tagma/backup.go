@@ -240,8 +240,8 @@ func proveURL(ctx context.Context, url string, dry node.NewCluster) (string, *no
 	if err != nil {
 		return "", nil, err
 	}
-	if path.Base(url) != path.Base(s.Newest.Dir) {
-		_, err = checkSeries(ctx, url)
+	if name := path.Base(s.Newest.Dir); path.Base(url) != name {
+		_, err = checkSeries(ctx, url, name)
 	}
 	return s.Newest.Dir, s, err
 }

@@ -173,10 +173,10 @@ func (a *app) pruneBackups(ctx context.Context, dir string, r node.Retention, dr
 	}{1, append([]string{}, p.Deleted...), p.Kept, p.Freed, dryRun, p.Spared}, "%s%s %s; backups left: %d", text.String(), freed, health.Bytes(p.Freed), p.Kept)
 }
 
-// checkSeries reads every file of a series. It returns the name of the newest backup, or an
-// error that names each damaged file once.
-func checkSeries(ctx context.Context, dir string) (newest string, err error) {
-	backups, err := node.ListBackupsContext(ctx, dir, true)
+// checkSeries reads every file of a series, except those of verified backups. It returns the name
+// of the newest backup, or an error that names each damaged file once.
+func checkSeries(ctx context.Context, dir string, verified ...string) (newest string, err error) {
+	backups, err := node.ListBackupsContext(ctx, dir, true, verified...)
 	if err != nil || len(backups) == 0 {
 		return "", err
 	}

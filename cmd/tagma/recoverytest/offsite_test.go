@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
@@ -134,4 +136,22 @@ func TestEndedContextStopsAReadOfADirectory(t *testing.T) {
 	interrupted(err)
 	_, err = node.PruneBackupsContext(ctx, c.path("series"), node.Retention{Keep: 1}, false)
 	interrupted(err)
+}
+
+func TestVerifyDownloadsEachPartOnce(t *testing.T) {
+	o := newCluster(t, 1, func(*client.Genesis) {}).withBucket(locals3.Memory())
+	o.tagma(o.addBackup())
+	o.tagma(o.addBackup())
+	var downloads atomic.Int64
+	o.server.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if locals3.Step(r) == "GET part" && r.Header.Get("Range") == "" {
+			downloads.Add(1)
+		}
+		store.ServeHTTP(w, r)
+	})
+	o.tagma("verify " + seriesURL + identity)
+	const indexesAndMarkers = 4
+	if parts := len(o.objects()) - indexesAndMarkers; downloads.Load() != int64(parts) {
+		t.Errorf("%d downloads of %d parts", downloads.Load(), parts)
+	}
 }

@@ -207,8 +207,8 @@ func existingSeries(ctx context.Context, dir string) (series.Series, error) {
 }
 
 // List describes the backups of a series, oldest first. It looks at the size of every
-// file, and with checksums also reads it.
-func List(ctx context.Context, dir string, checksums bool) (list []Listed, err error) {
+// file, and with checksums also reads those that no verified backup needs.
+func List(ctx context.Context, dir string, checksums bool, verified ...string) (list []Listed, err error) {
 	s, err := existingSeries(ctx, dir)
 	if err != nil {
 		return nil, err
@@ -216,6 +216,13 @@ func List(ctx context.Context, dir string, checksums bool) (list []Listed, err e
 	check, checked := s.Present, map[series.Part]error{}
 	if checksums {
 		check = s.Check
+	}
+	for _, name := range verified {
+		if index, err := s.Index(name); err == nil { // the list reports an error
+			for _, p := range index.Parts() {
+				checked[p] = s.Present(p)
+			}
+		}
 	}
 	names, err := s.Names()
 	for _, name := range names {
