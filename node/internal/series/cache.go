@@ -1,6 +1,7 @@
 package series
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/hmac"
 	"crypto/rand"
@@ -152,7 +153,28 @@ const macBytes = 12
 type fingerprints struct {
 	mac hash.Hash
 	buf []byte
-	out *layerWriter // gets them during the first pass over a state, and is nil afterwards
+	out *layerWriter // gets them; may be nil
+
+	// The first pass over a state hashes its values, and the second repeats the results.
+	matched []byte // a bit for each entry, in their order
+	entries int    // so far in this pass
+	rewound bool
+}
+
+func (f *fingerprints) rewind() { f.entries, f.rewound = 0, true }
+
+// same is baseline.same for a baseline of fingerprints.
+func (f *fingerprints) same(before, x *engine.Entry) bool {
+	at, bit := f.entries/8, byte(1)<<(f.entries%8)
+	if f.entries++; at == len(f.matched) {
+		f.matched = append(f.matched, 0)
+	}
+	if !f.rewound {
+		if now := f.of(x); before != nil && bytes.Equal(before.Value, now) {
+			f.matched[at] |= bit
+		}
+	}
+	return before != nil && f.matched[at]&bit != 0
 }
 
 // of returns a fingerprint that is valid until the next call.

@@ -107,6 +107,14 @@ type baseline struct {
 	prints *fingerprints // nil if the layers have the values themselves
 }
 
+// same reports whether the next entry of a state has the value that it had before, which is nil for a new one.
+func (b baseline) same(before, x *engine.Entry) bool {
+	if b.prints != nil {
+		return b.prints.same(before, x)
+	}
+	return before != nil && bytes.Equal(before.Value, x.Value)
+}
+
 // compare visits the entries of a state and those that only the layers have, until visit returns false.
 func (b baseline) compare(state Export, visit func(*engine.Entry, difference) bool) error {
 	m := b.merge(b.layers)
@@ -115,14 +123,14 @@ func (b baseline) compare(state Export, visit func(*engine.Entry, difference) bo
 		for ; more && old != nil && old.Compare(&x) < 0; old = m.next() {
 			more = visit(old, removed)
 		}
-		d, value := written, x.Value
-		if b.prints != nil {
-			value = b.prints.of(&x)
+		d, before := written, old
+		if old != nil && old.Compare(&x) != 0 {
+			before = nil
 		}
-		if old != nil && old.Compare(&x) == 0 {
-			if bytes.Equal(old.Value, value) {
-				d = unchanged
-			}
+		if b.same(before, &x) {
+			d = unchanged
+		}
+		if before != nil {
 			old = m.next()
 		}
 		more = more && visit(&x, d)
@@ -132,7 +140,7 @@ func (b baseline) compare(state Export, visit func(*engine.Entry, difference) bo
 		more = visit(old, removed)
 	}
 	if b.prints != nil {
-		b.prints.out = nil
+		b.prints.rewind()
 	}
 	return cmp.Or(m.close(), err)
 }
