@@ -147,3 +147,18 @@ func TestFailuresSayWhetherSomethingMayHaveChanged(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusedMarkerFailsTheCommandAndDamagesNothing(t *testing.T) {
+	refuse := func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+		locals3.Refuse(w, http.StatusForbidden, "AccessDenied")
+	}
+	f, value := newFixture(t), random(10)
+	must(f.backUp(random(10)))
+	f.at("PUT complete", 1, refuse)
+	if _, err := f.backUp(value); !advice.Unknown(err) {
+		t.Errorf("a backup without its marker gives %v", err)
+	}
+	f.at("DELETE complete", 1, refuse)
+	requireError(t, f.prune(1), "AccessDenied")
+	f.requireNewest(value)
+}

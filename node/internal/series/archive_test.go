@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -28,6 +29,16 @@ func TestHostileArchiveIsRefused(t *testing.T) {
 		if err := unpackFiles(bytes.NewReader(archiveOf(h)), 100, filepath.Join(t.TempDir(), "in")); !errors.Is(err, errArchive) {
 			t.Errorf("%s: %v", h.Name, err)
 		}
+	}
+}
+
+func TestPackLeavesNoSecondCopy(t *testing.T) {
+	w, dir := must(newFixture(t, 0).Create(Recipients{})), t.TempDir()
+	must(0, os.WriteFile(filepath.Join(dir, "rows"), []byte("value"), 0o600))
+	must(w.Pack(dir))
+	must(0, w.Close())
+	if left := must(os.ReadDir(dir)); len(left) > 0 {
+		t.Errorf("%v is left", left)
 	}
 }
 

@@ -1,6 +1,8 @@
 package series
 
 import (
+	"bytes"
+	"errors"
 	"slices"
 	"testing"
 
@@ -25,4 +27,19 @@ func TestMergeHoldsOneValueAtATime(t *testing.T) {
 			t.Errorf("read %d bytes: %v", read, err)
 		}
 	})
+}
+
+func TestValueThatEndsEarlyIsDamage(t *testing.T) {
+	var raw bytes.Buffer
+	out := must(newLayerWriter(&raw))
+	must(out.out.Write([]byte{byte(engine.EntryRow), 0, 1, 'k', 2, 'v'}))
+	must(0, out.close())
+	f := newFixture(t, 0)
+	w := must(f.Create(Recipients{}))
+	c := Chain{Layers: []Layer{{Part: must(w.Put(raw.Bytes()))}}}
+	must(w.Commit(&Index{Chains: []Chain{c}}))
+	must(0, w.Close())
+	if err := f.Read(&c, func(x engine.Entry) bool { t.Errorf("read %q", x.Value); return true }); !errors.Is(err, errLayer) {
+		t.Errorf("got %v", err)
+	}
 }
