@@ -131,6 +131,31 @@ func TestRepairTakesNoSyncForAnUnusedTail(t *testing.T) {
 	}
 }
 
+// Where the manifest promises a sync, a read error must not turn into corruption, which means amnesia.
+func TestRepairTakesNoPromisedSyncForAnUnusedTail(t *testing.T) {
+	for _, last := range []bool{false, true} {
+		fsys := NewCrashFS(seeded(1))
+		o := repairable(fsys)
+		o.SegmentBytes = 32 * BlockSize
+		l, _ := mustOpen(t, o, true)
+		first, lostFrom := l.number, l.Size()
+		appendTo(l, noise(4*BlockSize))
+		if mustSync(t, l); last {
+			lostFrom = 0
+		}
+		for !last && l.number == first {
+			appendTo(l, noise(4*BlockSize))
+			mustSync(t, l)
+		}
+		name := l.path(segmentName, first)
+		fsys.damage(t, name, func(b []byte) { clear(b[lostFrom:]) })
+		_, _, err := openLog(repairable(withBadSectors(t, fsys.Crash(), name, lostFrom+tailGuardBytes)), false)
+		if !errors.Is(err, syscall.EIO) {
+			t.Errorf("last segment %t: got %v", last, err)
+		}
+	}
+}
+
 func TestRepairOfAnUnreadableBlockNeedsParity(t *testing.T) {
 	fsys := NewCrashFS(seeded(1))
 	l, _ := mustOpen(t, options(fsys), true)
