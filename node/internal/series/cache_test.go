@@ -35,6 +35,7 @@ func TestFullCacheDiskFailsNoBackup(t *testing.T) {
 		cache.local.locked = fullDisk{disk, creates}
 		layers := must(cache.Extend(0, must(cache.Recall())[0].Layers, f.state.export()))
 		cache.local.locked = disk
+		must(cache.Extend(1, nil, state{"key": "a"}.export())) // a later group must not hide the failure
 		x := &Index{Genesis: must(w.Put([]byte("the genesis"))), Chains: []Chain{{Layers: layers}}}
 		name := must(w.Commit(x))
 		f.want[name] = must(digestOf(f.state.export()))
