@@ -34,7 +34,8 @@ const (
 //
 // One slow period proves nothing: a client may have withheld its requests from the
 // primary. It starts a probation period, in which the backup forwards what waits and
-// allows for the round trip. If that period is slow too, the primary is suspected.
+// allows for the round trip. If that period is slow too, the primary is suspected, but
+// only while requests are still late: in an idle group, a period can outlast the fault.
 type period struct {
 	samples  Ticks
 	lastAt   Ticks // of the last sample, which may have ended the period before
@@ -46,6 +47,7 @@ type period struct {
 
 	probation bool
 	probedAt  Ticks
+	lateAt    Ticks // of the last sample with an outlier, or a forwarded request older than the round trip
 	// baseline is tally.open per 100 requests of the period before. Once one backup has left
 	// the view the others need the primary's votes, and it could inflate a new baseline.
 	baseline int
@@ -101,7 +103,7 @@ func (m *primaryMonitor) sample(now Ticks, pending []*entry, busy map[auth.Publi
 	p := &m.period
 	p.copying = p.copying || m.copying
 	limit := outlierTicks + outlierFactor*Ticks((p.all.waits+p.all.open)/max(p.all.done, 1)) + Ticks(p.queueing())
-	outlier, seenBusy := false, false
+	outlier, seenBusy, longest := false, false, Ticks(0)
 	for _, e := range pending {
 		if !e.gone {
 			p.bytes += len(e.request.Frame().Raw())
@@ -125,11 +127,17 @@ func (m *primaryMonitor) sample(now Ticks, pending []*entry, busy map[auth.Publi
 		default:
 			p.all.waits++
 			p.of(client).waits++
+			longest = max(longest, m.since(now, e.forwarded))
 			outlier = outlier || m.since(now, max(e.arrived, e.forwarded, e.turn)) > limit
 		}
 	}
 	if outlier {
 		p.outliers++
+	}
+	if p.probation {
+		if roundTrip, _ := m.roundTrip(); outlier || longest > Ticks(roundTrip) {
+			p.lateAt = now
+		}
 	}
 	return forward
 }
@@ -148,15 +156,16 @@ func (m *primaryMonitor) checkLatency(now Ticks, primary bool) action {
 	if p.samples++; p.samples < least && p.outliers <= least {
 		return 0
 	}
-	roundTrip, known, probation := 0, true, p.probation
+	roundTrip, known, recent, probation := 0, true, true, p.probation
 	if probation && !primary {
 		roundTrip, known = m.roundTrip()
+		recent = now < p.lateAt+least
 	}
 	slow := p.outliers > least || p.slow(&p.all, roundTrip)
 	for _, t := range p.each { //order-free: whether there is one
 		slow = slow || p.slow(t, roundTrip)
 	}
-	if slow = slow && known; !slow && p.samples < 2*least {
+	if slow = slow && known && recent; !slow && p.samples < 2*least {
 		return 0
 	}
 	*p = period{lastAt: now, probation: slow, probedAt: now, baseline: 100 * p.all.open / max(p.all.done, 1)}

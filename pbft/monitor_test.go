@@ -132,10 +132,35 @@ func TestMonitorForgetsOldSamples(t *testing.T) {
 		m.period = period{probation: true, all: tally{waits: 1000}}
 		got := m.checkLatency(longest, false)
 		for now := range 2 * m.p.ViewTimeout {
+			m.period.lateAt = longest + idle + 1 + now
 			got |= m.checkLatency(longest+idle+1+now, false)
 		}
 		if got != want {
 			t.Errorf("after %d idle ticks: actions %04b, want %04b", idle, got, want)
+		}
+	}
+}
+
+// A fault has ended in the middle of a probation, and a few requests complete it much later.
+func TestMonitorSuspectsOnlyWhileRequestsAreLate(t *testing.T) {
+	const roundTrip = 3
+	w := newUnverifiedWorld(4)
+	q := NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{0}})
+	for wait, want := range map[Ticks]action{roundTrip: 0, roundTrip + 1: actSuspect} {
+		m := testMonitor()
+		base := m.p.ViewTimeout
+		m.period = period{probation: true, probedAt: 1, samples: base - 1, lastAt: base, lateAt: base, all: tally{waits: 1000}}
+		for id := range 3 {
+			m.statusAnswered(1+roundTrip, id)
+		}
+		var got action
+		for now := 2 * base; m.period.probation; now += base {
+			m.sample(now, []*entry{{request: q, arrived: now - wait, forwarded: now - wait}}, nil, 1)
+			m.requestExecuted(q.Client)
+			got |= m.checkLatency(now, false)
+		}
+		if got != want {
+			t.Errorf("requests wait for %d ticks: actions %04b, want %04b", wait, got, want)
 		}
 	}
 }

@@ -149,6 +149,12 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
+// A liar's requests complete a probation that began under load, seconds after the last delay [I9].
+func TestOldDelaysCostNoView(t *testing.T) {
+	testenv.FullTier(t)
+	must(t, Run(700_096, Options{Protocol: 4, Byzantine: kindUnscripted}))
+}
+
 // A member that was replaced starts again, and its log repeats all of its epoch: it
 // holds more checkpoints than a member may [I7].
 func TestReplacedMemberStartsAgain(t *testing.T) {
