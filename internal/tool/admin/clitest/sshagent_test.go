@@ -216,7 +216,7 @@ func TestAgentOperatorActsAlone(t *testing.T) {
 
 	c.Stop(0)
 	c.expect(1, "SSH_AUTH_SOCK is not set", "restore saved --dir d --operator ash")
-	o.asks(1, 0, "revoked later", "restore saved --dir d --operator ash")
+	o.asks(1, 0, `client "gone", whose access was revoked later`, "restore saved --dir d --operator ash")
 	c.startSuccessor("d", 1)
 	o.expect(0, "complete", "config set view-timeout 3s --dir d")
 }
