@@ -1,6 +1,10 @@
 package pbft
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+)
 
 // testMonitor watches the primary of four replicas, with a timeout of 50 ticks.
 func testMonitor() *primaryMonitor {
@@ -161,6 +165,57 @@ func TestMonitorSuspectsOnlyWhileRequestsAreLate(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("requests wait for %d ticks: actions %04b, want %04b", wait, got, want)
+		}
+	}
+}
+
+// slowProbation returns a monitor whose probation is slow on average and lacks only the sample at now.
+func slowProbation(now, roundTrip Ticks, backoff int) *primaryMonitor {
+	m := testMonitor()
+	m.backoff = backoff
+	m.period = period{probation: true, probedAt: 1, samples: m.p.ViewTimeout<<backoff - 1, lastAt: now - 1, all: tally{waits: 1000, done: 100}}
+	for id := range 3 {
+		m.statusAnswered(1+roundTrip, id)
+	}
+	return m
+}
+
+func TestWhichRequestsCountAsLate(t *testing.T) {
+	const now, roundTrip = 1000, 3
+	w := newUnverifiedWorld(4)
+	q := NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{0}})
+	waiting := func(sinceArrived, sinceForwarded Ticks) *entry {
+		return &entry{request: q, arrived: now - sinceArrived, forwarded: now - sinceForwarded}
+	}
+	for _, c := range []struct {
+		name    string
+		pending []*entry
+		busy    bool
+		want    action
+	}{
+		{"an outlier of a busy client", []*entry{waiting(100, 100)}, true, actSuspect},
+		{"a shorter wait of a busy client", []*entry{waiting(10, 10)}, true, 0},
+		{"a late request before a timely one", []*entry{waiting(10, 10), waiting(1, 1)}, false, actSuspect},
+		{"an old request that was just forwarded", []*entry{waiting(10, 1)}, false, 0},
+	} {
+		m := slowProbation(now, roundTrip, 0)
+		m.sample(now, c.pending, map[auth.PublicKey]bool{q.Client: c.busy}, 1)
+		if got := m.checkLatency(now, false); got != c.want {
+			t.Errorf("%s: actions %04b, want %04b", c.name, got, c.want)
+		}
+	}
+}
+
+// A late request is recent for one base timeout, doubled for each step of back-off.
+func TestHowLongALateRequestCounts(t *testing.T) {
+	const now, roundTrip = 1000, 3
+	for backoff, window := range []Ticks{50, 100, 200, 400} {
+		for age, want := range map[Ticks]action{window - 1: actSuspect, window: 0} {
+			m := slowProbation(now, roundTrip, backoff)
+			m.period.lateAt = now - age
+			if got := m.checkLatency(now, false); got != want {
+				t.Errorf("back-off %d, late %d ticks ago: actions %04b, want %04b", backoff, age, got, want)
+			}
 		}
 	}
 }
