@@ -41,6 +41,9 @@ func (p ControlPlane) AwaitLinks(ctx context.Context) (slowest time.Duration) {
 	return p.Client.conn.AwaitLinks(ctx)
 }
 
+// Timeout returns how long an operation may take if its context has no deadline.
+func (p ControlPlane) Timeout() time.Duration { return p.Client.conn.Router.Timeout }
+
 // Adopt adds a verified directory and epoch of group 0 to the routes.
 func (p ControlPlane) Adopt(s *directory.Snapshot, root *directory.Epoch) {
 	p.Client.conn.Router.Adopt(s, root)

@@ -49,7 +49,7 @@ func serveStuck(t *testing.T, o Options, outcomes chan<- error) (*splitter, stri
 	}
 	go func() { _ = server.Serve(s.grpc) }()
 	go func() { _ = s.serve(t.Context(), l) }()
-	go s.enforce(t.Context().Done())
+	go s.enforce(t.Context().Done(), Timeout)
 	t.Cleanup(server.Stop)
 	return s, l.Addr().String()
 }

@@ -16,8 +16,8 @@ const (
 	reservedConnections   = 8        // always have a file descriptor
 
 	connectionTick = 250 * time.Millisecond
-	overloadTicks  = 40 // longer than Timeout, so calls that were sent have ended
-	idleTicks      = 60 // longer than the keepalive interval of etcd's clients
+	overloadMargin = 3 * time.Second // for calls that time out to be answered
+	idleTicks      = 60              // longer than the keepalive interval of etcd's clients
 )
 
 // connectionTable enforces the connection limits and the budget by refusing and
@@ -155,14 +155,16 @@ func (t *connectionTable) shed(target int64) {
 	}
 }
 
-// enforce keeps the connections within the budget until done is closed.
-func (t *connectionTable) enforce(done <-chan struct{}) {
+// enforce keeps the connections within the budget until done is closed. An overload may
+// outlast the timeout of calls, because closing a connection leaves their outcomes unknown.
+func (t *connectionTable) enforce(done <-chan struct{}, timeout time.Duration) {
+	overloadTicks := int64(max(timeout, Timeout)/connectionTick + overloadMargin/connectionTick)
 	defer fdlimit.Process.Hold(cap(t.refusing))()
 	t.descriptors.Reserve(reservedConnections)
 	defer t.descriptors.Reserve(0)
 	ticker := time.NewTicker(connectionTick)
 	defer ticker.Stop()
-	overloaded, lastCycle := 0, uint64(0)
+	overloaded, lastCycle := int64(0), uint64(0)
 	for {
 		select {
 		case <-done:

@@ -5,8 +5,12 @@ import (
 	"net"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/test/allocs"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/kv"
 )
 
 func enterPipe(table *connectionTable, host string) *connection {
@@ -24,6 +28,28 @@ func TestShedClosesTheLargestFirst(t *testing.T) {
 		if got, used := table.connections(), table.budget.used.Load(); got != left || used > target {
 			t.Errorf("target %d: %d connections hold %d bytes, want %d connections", target, got, used, left)
 		}
+	}
+}
+
+func TestOverloadClosesConnectionsOnlyAfterTheTimeoutOfCalls(t *testing.T) {
+	cluster := testcluster.New(kv.Machine{})
+	t.Cleanup(cluster.Close)
+	for timeout, grace := range map[time.Duration]time.Duration{time.Second: 10 * time.Second, Timeout: 10 * time.Second, time.Minute: 63 * time.Second} {
+		o := cluster.Options
+		o.Timeout = timeout
+		c := testcluster.Connect(t, o)
+		synctest.Test(t, func(t *testing.T) {
+			p, err := newProcess(Options{Client: c, MaxMemory: 32 << 20})
+			must(t, err)
+			defer p.enforce()()
+			near, far := net.Pipe()
+			p.table.enter(near, "a").memory.add(20 << 20)
+			began := time.Now()
+			must(t, far.SetReadDeadline(began.Add(2*grace)))
+			if _, err := far.Read(make([]byte, 1)); time.Since(began) != grace+connectionTick {
+				t.Errorf("with a timeout of %v: %v after %v, want a close just after %v", timeout, err, time.Since(began), grace)
+			}
+		})
 	}
 }
 

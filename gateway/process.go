@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/base/monitorhttp"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 )
 
 // process is what the gateways of a Set share: the limits on their clients, and the links
@@ -49,7 +50,7 @@ func (p *process) enforce() (stop func()) {
 	defer p.mu.Unlock()
 	if p.serving++; p.serving == 1 {
 		p.idle = make(chan struct{})
-		go p.table.enforce(p.idle)
+		go p.table.enforce(p.idle, plumbing.ControlPlane{Client: p.client}.Timeout())
 	}
 	return func() {
 		p.mu.Lock()
