@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -109,8 +110,33 @@ func TestGroupsShareMemoryAndARemovedNodeStops(t *testing.T) {
 	c.command(&directory.SetNodeState{Nodes: []int{4}, State: directory.Leaving})
 	wantShares(c.nodes[0], 2)
 	wantEnd(t, c.nodes[4], ErrReplaced)
-	if _, err := Start(Options{Dir: c.dirs[4]}); !errors.Is(err, ErrReplaced) {
+	if _, err := Start(Options{Dir: c.dirs[4]}); !errors.Is(err, ErrReplaced) || strings.Contains(err.Error(), "node replace") {
 		t.Errorf("the removed node starts with %v", err)
+	}
+}
+
+func TestNodeRolledBackToAnOldKeyAsksForReplacement(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	for _, id := range []int{2, 4} { // in group 0, and outside it
+		c := newTwoGroups(t)
+		for id := range 5 {
+			c.run(id, Options{})
+		}
+		before := c.command(&directory.MoveKeyspace{Keyspace: []byte("moves"), Target: 1})
+		c.halt[id]()
+		stale := filepath.Join(t.TempDir(), "stale")
+		noError(t, os.CopyFS(stale, os.DirFS(c.dirs[id])))
+		noError(t, os.Chmod(filepath.Join(stale, client.KeyFile), 0o600))
+		noError(t, os.RemoveAll(filepath.Join(c.dirs[id], dirLog)))
+		c.run(id, Options{})
+		c.await("a new key", func(s *directory.Snapshot) bool { return s.Nodes[id].Key != before.Nodes[id].Key && planner.Settled(s) })
+		c.halt[id]()
+		for range 2 { // it learns from its peers, and then knows at the start
+			if err := Run(c.ctx, Options{Dir: stale}); !errors.Is(err, ErrReplaced) || !strings.Contains(err.Error(), fmt.Sprintf("`tagma node replace %d`", id)) {
+				t.Errorf("node %d: %v", id, err)
+			}
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -244,7 +245,7 @@ func TestReplacedBeforeItRan(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := Join(ctx, Options{Dir: dir}); !errors.Is(err, ErrReplaced) {
+	if err := Join(ctx, Options{Dir: dir}); !errors.Is(err, ErrReplaced) || !strings.Contains(err.Error(), "`tagma node replace 1`") {
 		t.Fatal(err)
 	}
 }

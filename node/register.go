@@ -158,12 +158,17 @@ func (f *folder) retired(ctx context.Context, next auth.PublicKey, o Options) bo
 	return f.Directory.Key(identity.Key()).Retired && f.Directory.NodeOf(next) == nil
 }
 
-// whyRetired returns ErrReplaced, with another next step if no other key has taken this one's place.
+// whyRetired returns ErrReplaced, with another next step if the node is still registered. Nobody may
+// have its present key: a directory that is rolled back to before a key rotation has lost it.
 func (f *folder) whyRetired() error {
-	n := f.Directory.NodeOf(auth.NewSigner(f.Key).Public())
-	if !n.Destroyed() || n.State == directory.Removed {
+	n := cmp.Or(f.Directory.NodeOf(auth.NewSigner(f.Key).Public()), f.Directory.Node(f.ID)) // protocol 1 lists only the founders' keys
+	switch {
+	case n == nil || n.State == directory.Removed:
 		return ErrReplaced
+	case n.Destroyed():
+		return advice.Wrap(ErrReplaced, fmt.Sprintf("unless that is done, give it a new key with `tagma node replace %d`", n.ID),
+			"this node is no longer a member, because a recovery has declared its key destroyed")
 	}
-	return advice.Wrap(ErrReplaced, fmt.Sprintf("unless that is done, give it a new key with `tagma node replace %d`", n.ID),
-		"this node is no longer a member, because a recovery has declared its key destroyed")
+	return advice.Wrap(ErrReplaced, fmt.Sprintf("use the directory that has the new key, or run `tagma node replace %d` if that is lost; "+
+		"keep this directory until `tagma status` shows all nodes as ok", n.ID), "this node is no longer a member, because node %d has a newer key", n.ID)
 }
