@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 )
@@ -112,5 +113,38 @@ func TestDamagedKey(t *testing.T) {
 	}
 	if err := Join(t.Context(), Options{Dir: c.dirs[0]}); !errors.Is(err, datadir.ErrForeignWAL) || !strings.HasSuffix(err.Error(), "own key.pem and log") {
 		t.Fatal(err)
+	}
+}
+
+func TestAdviceForARetiredKey(t *testing.T) {
+	t.Parallel()
+	const newer = "node 1 has a newer key; use the directory that has the new key, or run `tagma node replace 1`"
+	c := newCluster(t, 4)
+	for name, x := range map[string]struct {
+		state               directory.NodeState
+		destroyed, unlisted bool
+		want                string
+	}{
+		"active":    {state: directory.Active, want: newer},
+		"leaving":   {state: directory.Leaving, want: newer}, // its groups may need it until they have moved
+		"evicted":   {state: directory.Evicted, want: newer},
+		"destroyed": {state: directory.Evicted, destroyed: true, want: "declared its key destroyed"},
+		"removed":   {state: directory.Removed, destroyed: true, want: ErrReplaced.Error()},
+		"unlisted":  {unlisted: true, want: ErrReplaced.Error()},
+	} {
+		f, err := openFolder(c.dirs[1])
+		noError(t, err)
+		f.ID = -1 // as in a directory from `tagma keygen node`
+		n := f.Directory.Node(1)
+		if n.State = x.state; x.destroyed {
+			n.Former = append(n.Former, n.Key)
+		}
+		if x.unlisted {
+			f.Key, err = f.nextKey()
+			noError(t, err)
+		}
+		if err := f.whyRetired(); !errors.Is(err, ErrReplaced) || !strings.Contains(err.Error(), x.want) {
+			t.Errorf("%s: %v, want %q", name, err, x.want)
+		}
 	}
 }
