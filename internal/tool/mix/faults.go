@@ -277,7 +277,10 @@ func (t *turn) revertDisk(ctx context.Context) error {
 		return err
 	}
 	launch.Sleep(ctx, 3*time.Second)
-	return t.damage(ctx, func(dir string) error { return cmp.Or(os.RemoveAll(dir), os.Rename(stale, dir)) })
+	return t.damage(ctx, func(dir string) error {
+		n.reverted.Store(true)
+		return cmp.Or(os.RemoveAll(dir), os.Rename(stale, dir))
+	})
 }
 
 // loseQuorum takes the suspect and one or two other nodes away until the operator has recovered their

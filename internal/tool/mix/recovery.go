@@ -160,10 +160,11 @@ func (t *turn) followPlan(ctx context.Context, byHand bool) error {
 	return t.repair(ctx, step, plan.Groups, began)
 }
 
-// gone reports whether a node is lost, or its last words ask for its replacement.
+// gone reports whether a node is lost, or its last words ask for its replacement. Only a stale
+// disk may lose a rotated key.
 func (n *node) gone() bool {
 	line, _ := n.exited()
-	return n.lost.Load() || strings.Contains(line, "replace")
+	return n.lost.Load() || strings.Contains(line, "replace") && (n.reverted.Load() || !strings.Contains(line, "has a newer key"))
 }
 
 // replaceGone provides the running nodes that a recovery has asked for.

@@ -53,9 +53,10 @@ type node struct {
 	id      int
 	address string // as registered
 
-	lost    atomic.Bool  // it cannot start until it is replaced
-	revived atomic.Bool  // it was lost, and runs with a new key
-	upSince atomic.Int64 // the model.Moment since which it runs undisturbed; 0 if it does not
+	lost     atomic.Bool  // it cannot start until it is replaced
+	revived  atomic.Bool  // it was lost, and runs with a new key
+	reverted atomic.Bool  // its directory has been rolled back to a copy
+	upSince  atomic.Int64 // the model.Moment since which it runs undisturbed; 0 if it does not
 
 	mu      sync.Mutex // held for as long as somebody keeps the node stopped
 	process *launch.Process
@@ -125,6 +126,7 @@ func (s *site) install(registered health.Node) error {
 	s.spares = slices.Delete(s.spares, i, i+1)
 	s.mu.Unlock()
 	return n.restart(func() error {
+		n.reverted.Store(false)
 		if n.lost.Swap(false) {
 			n.revived.Store(true)
 		}
