@@ -223,7 +223,7 @@ func crossesRoutes(spans, reason error, cause, next string) error {
 
 // txnState is what the transactions of one connection have learned about the cluster.
 type txnState struct {
-	limits     atomic.Pointer[kv.Limits] // nil until protocol version 3 has been seen
+	limits     atomic.Pointer[kv.Limits] // nil while protocol version 3 is not known to be active
 	skewMillis atomic.Int64              // by which the cluster's clock is ahead of this one
 	slow       slowKeyspaces
 	callers    callerQueue

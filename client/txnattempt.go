@@ -24,7 +24,7 @@ const (
 	releaseTime = time.Second
 )
 
-// errAborted is within the Error of an attempt that was cancelled because a part had no answer in time.
+// errAborted is within the Error of an attempt that may be repeated: a part had no answer in time, or its ticket was refused.
 var errAborted = errors.New("the transaction was aborted")
 
 // errStale is within the Error of a part that was refused because its compares failed.
@@ -222,7 +222,7 @@ func (p *attemptPart) refusal(ctx context.Context, late bool) error {
 	cause, next := advice.Split(err)
 	switch {
 	case errors.Is(err, kv.CodeMalformed) && p.ticket != 0: // the next attempt has none
-		err = errors.Join(errAborted, err)
+		err, cause, next = errAborted, "its group runs an older protocol version than the client expected", "try again"
 	case errors.Is(err, kv.CodeMalformed): // its group has yet to activate the version
 		return needsUpgrade(nil)
 	case Unknown(err):

@@ -260,9 +260,10 @@ func (t *turns) learn(ctx context.Context, a *attempt) {
 			t.silence = p.err
 		case errors.Is(p.err, kv.CodeConflict):
 			t.contend(ctx, p.share)
-		case errors.Is(p.err, kv.CodeMalformed): // its group has yet to enable protocol 4
+		case errors.Is(p.err, kv.CodeMalformed): // its group has yet to enable protocol 4, or a restore has undone that
 			t.leaveAfter(ctx, "")
 			t.number = 0
+			t.state.limits.Store(nil)
 		}
 	}
 }

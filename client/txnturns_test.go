@@ -50,6 +50,31 @@ func TestTurnsAreLeftOutForAGroupBeforeProtocol4(t *testing.T) {
 	})
 }
 
+func TestTurnsEndWithARestoreToProtocol3(t *testing.T) {
+	scripted(t, func(s *script) {
+		s.answer = accept
+		_, err := s.transact(s.t.Context(), putsOf("k"))
+		s.must(err)
+		s.model = newModel(s.t, 3)
+		tickets := 0
+		s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
+			if p, _ := op.(kv.Prepare); p.Ticket != 0 {
+				tickets++
+				return nil, kv.CodeMalformed
+			}
+			return accept(keyspace, op)
+		}
+		once, cancel := context.WithTimeout(s.t.Context(), tick) // too short for a second attempt
+		defer cancel()
+		if _, err := s.transact(once, putsOf("k")); !errors.Is(err, errAborted) || errors.Is(err, kv.CodeMalformed) || Unknown(err) {
+			t.Errorf("the first call after the restore: %v", err)
+		}
+		if _, err := s.transact(s.t.Context(), putsOf("k")); err != nil || tickets != 2 {
+			t.Errorf("%v after %d parts with tickets, want only the two of the first call", err, tickets)
+		}
+	})
+}
+
 func TestTurnsOfOneConnectionNeedNoThirdAttempt(t *testing.T) {
 	scripted(t, func(s *script) {
 		const callers = 16
