@@ -75,6 +75,41 @@ func TestTurnsEndWithARestoreToProtocol3(t *testing.T) {
 	})
 }
 
+func TestTurnsRefusedByAGroupAreExplained(t *testing.T) {
+	scripted(t, func(s *script) {
+		s.answer = func(string, kv.Op) (kv.Reply, error) { return nil, kv.CodeMalformed }
+		once, cancel := context.WithTimeout(s.t.Context(), tick) // too short for a second attempt
+		defer cancel()
+		_, err := s.transact(once, putsOf("k"))
+		if text := fmt.Sprint(err); !strings.Contains(text, "older protocol version") || !strings.Contains(text, "try again") {
+			t.Errorf("the error lacks the cause or the next step: %v", err)
+		}
+	})
+}
+
+func TestTurnsResumeOnlyWithTheCallAfterARefusal(t *testing.T) {
+	for _, refusals := range [][]error{{kv.CodeMalformed}, {kv.CodeMalformed, kv.CodeConflict}} {
+		scripted(t, func(s *script) {
+			var tickets []bool
+			s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
+				if p, ok := op.(kv.Prepare); ok && keyspace == "b" {
+					if tickets = append(tickets, p.Ticket != 0); len(tickets) <= len(refusals) {
+						return nil, refusals[len(tickets)-1]
+					}
+				}
+				return accept(keyspace, op)
+			}
+			for range 2 {
+				_, err := s.transact(s.t.Context(), putsOf("k"))
+				s.must(err)
+			}
+			if want := slices.Concat([]bool{true}, make([]bool, len(refusals)), []bool{true}); !slices.Equal(tickets, want) {
+				t.Errorf("after %v the attempts had tickets %v, want %v", refusals, tickets, want)
+			}
+		})
+	}
+}
+
 func TestTurnsOfOneConnectionNeedNoThirdAttempt(t *testing.T) {
 	scripted(t, func(s *script) {
 		const callers = 16
