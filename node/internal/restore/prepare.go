@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -245,16 +244,13 @@ func (x *keyspaceRestore) inspectTarget(ctx context.Context, s *directory.Snapsh
 		if err != nil {
 			return false, err
 		}
-		for _, k := range list {
-			if !strings.HasPrefix(k.Name, string(target)) {
-				continue
-			}
-			hasData = true
-			_, isShard := shard.HomeOf(k.Name)
-			if isShard && !x.result.Staged && !k.Deleting && !slices.ContainsFunc(x.plan.keyspaces, func(p *plannedKeyspace) bool { return p.name == k.Name }) {
-				return false, advice.Refuse("run `tagma upgrade`, delete it first with `tagma table delete`, or choose another name with --as",
-					"the table in %q was created again or has split since the backup, which lacks its shard %q", target, k.Name)
-			}
+		hasData = hasData || slices.ContainsFunc(list, func(k control.KeyspaceUsage) bool { return strings.HasPrefix(k.Name, string(target)) })
+		if x.result.Staged {
+			continue
+		}
+		if orphans := x.plan.orphans(list); len(orphans) > 0 {
+			return false, advice.Refuse("run `tagma upgrade`, delete it first with `tagma table delete`, or choose another name with --as",
+				"the table in %q was created again or has split since the backup, which lacks its shard %q", target, orphans[0])
 		}
 	}
 	return hasData, nil

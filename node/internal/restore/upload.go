@@ -152,15 +152,21 @@ func (u *upload) phases(ctx context.Context, do func(context.Context, *plannedKe
 func (u *upload) hide(ctx context.Context) (showAt time.Time, err error) {
 	all, groups := u.plan.keyspaces, u.plan.groups(u.directory)
 	begin := func() error { return u.phases(ctx, u.beginner(), all[:1], all[1:]) }
-	if u.wasEmpty || len(all) <= 2 { // at most a home and one shard
-		return showAt, begin()
+	proven := u.wasEmpty || len(all) <= 2 // at most a home and one shard
+	if proven {
+		err = begin()
+	} else {
+		proven, err = backup.BetweenTransactions(ctx, u.cluster, u.directory, groups, begin)
+		proven = proven && slices.EqualFunc(groups, u.plan.groups(u.directory), func(a, b *directory.Group) bool { return a.ID == b.ID })
 	}
-	proven, err := backup.BetweenTransactions(ctx, u.cluster, u.directory, groups, begin)
-	if proven && slices.EqualFunc(groups, u.plan.groups(u.directory), func(a, b *directory.Group) bool { return a.ID == b.ID }) {
-		return showAt, nil
+	if err != nil {
+		return showAt, err
+	}
+	if split, err := u.deleteOrphans(ctx); err != nil || proven && !split {
+		return showAt, err
 	}
 	skew := 2 * time.Duration(u.cluster.Conn.Group(0).Config().Params.TimeBound) // between the agreed times of two groups
-	return time.Now().Add((twophase.Window + skew) * time.Millisecond), err
+	return time.Now().Add((twophase.Window + skew) * time.Millisecond), nil
 }
 
 // beginner returns the first step, which hides and deletes a keyspace unless it is staged.
@@ -227,7 +233,7 @@ func (u *upload) cancel(ctx context.Context, plan wire.Digest) error {
 	if home.Plan != plan {
 		return advice.Refuse("give the backup and the names of the interrupted command; `tagma keyspace delete` cancels any restore of a keyspace", "%q has no unfinished restore of this backup", all[0].name)
 	}
-	if slices.ContainsFunc(all, func(k *plannedKeyspace) bool { return k.state.ID == home.ID && k.state.Stage == control.Restored }) {
+	if u.serving() {
 		return advice.Refuse("repeat the command without --cancel", "all rows have arrived, and some shards already serve them")
 	}
 	grant, begin := u.directory.Policy.Restore, u.beginner()
@@ -244,5 +250,13 @@ func (u *upload) cancel(ctx context.Context, plan wire.Digest) error {
 	if err := u.each(ctx, all[1:], cancel); err != nil {
 		return err
 	}
+	if _, err := u.deleteOrphans(ctx); err != nil {
+		return err
+	}
 	return cancel(ctx, all[0])
+}
+
+// serving reports whether a keyspace was last seen with the restored rows.
+func (u *upload) serving() bool {
+	return slices.ContainsFunc(u.plan.keyspaces, func(k *plannedKeyspace) bool { return k.state.ID == u.id && k.state.Stage == control.Restored })
 }
