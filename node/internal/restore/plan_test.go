@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
@@ -155,5 +156,18 @@ func TestCustomMachineKeepsRowsThatLookLikeVacancies(t *testing.T) {
 	p.kind = machineid.Custom
 	if err := p.add(t.Context(), "target", rows, nil); err != nil || len(loaded(t, p)["target"]) != 2 {
 		t.Errorf("the restore has the rows %q, %v", loaded(t, p)["target"], err)
+	}
+}
+
+func TestOrphansAreOnlyUnplannedShardsOfTheTarget(t *testing.T) {
+	const home = "a/tables/t/"
+	id := strings.Repeat("a", shard.IDLength)
+	p := restorePlan{keyspaces: []*plannedKeyspace{{name: home}, {name: home + id + "-0"}}}
+	present := []control.KeyspaceUsage{{Name: home + id + "-0"}, {Name: home + id + ".2", Deleting: true}, {Name: home + "notes"}}
+	for _, table := range []string{home, "a/tables/t2/", "b/tables/t/", home + "notes/tables/t/"} {
+		present = append(present, control.KeyspaceUsage{Name: table}, control.KeyspaceUsage{Name: table + id + ".1"})
+	}
+	if got, want := p.orphans(present), []string{home + id + ".1"}; !slices.Equal(got, want) {
+		t.Errorf("the orphans are %q, want %q", got, want)
 	}
 }

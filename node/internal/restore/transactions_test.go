@@ -160,10 +160,3 @@ func TestBackupsHoldWholeTransactions(t *testing.T) {
 	check(t, err)
 	b.StopAll()
 }
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
