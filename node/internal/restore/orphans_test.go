@@ -190,9 +190,7 @@ func TestAllKeyspacesOmitsNoneThatMoves(t *testing.T) {
 	g.Protocol, g.Settings = protocol.V3, map[string]string{"rebalance": "off"}
 	g.Groups = []files.GenesisGroup{{Nodes: []int{0}, Ranges: directory.Ranges{{Hi: directory.Space - 1}}},
 		{ID: 1, Nodes: []int{0}, Ranges: directory.Ranges{{Lo: directory.Space - 1, Hi: directory.Space}}}}
-	c := testcluster.Start(t, g, node.Options{})
-	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience())
-	defer cancel()
+	c, ctx := testcluster.Start(t, g, node.Options{}), t.Context()
 	_, _, err := testcluster.Connect(t, c.Options).Keyspace("moves").Put(ctx, kv.Put{Key: []byte("k")})
 	check(t, err)
 	conn := testcluster.Admin(t, client.Options{Dir: filepath.Join(c.Dir, "operator"), Timeout: testenv.Patience()})
@@ -206,11 +204,9 @@ func TestAllKeyspacesOmitsNoneThatMoves(t *testing.T) {
 		return unlisted == nil && planner.Settled(s)
 	}
 	testcluster.Until(t, "the groups' first reports", settled)
-	for _, target := range []uint64{1, 0, 1, 0} {
+	for _, target := range slices.Repeat([]uint64{1, 0}, 20) { // few lists overlap a switch
 		c.Submit(conn, &directory.MoveKeyspace{Keyspace: []byte("moves"), Target: target})
-		for done := false; !done; { // with pauses, it would miss the switch
-			done = settled()
-		}
+		testcluster.Until(t, "the end of the move", settled)
 	}
 }
 
