@@ -16,7 +16,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
-	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -39,9 +38,7 @@ func TestAbsentNodeFindsPeersWithNewKeys(t *testing.T) {
 	c.halt[4]()
 	for id := range 4 {
 		c.halt[id]()
-		noError(t, os.RemoveAll(filepath.Join(c.dirs[id], dirLog)))
-		c.run(id, Options{})
-		c.await("a new key", func(s *directory.Snapshot) bool { return s.Nodes[id].Key != before.Nodes[id].Key && planner.Settled(s) })
+		c.rejoin(id, before)
 	}
 	c.start(4)
 	c.command(&directory.SetNodeState{Nodes: []int{4}, State: directory.Active})
@@ -128,9 +125,7 @@ func TestNodeRolledBackToAnOldKeyAsksForReplacement(t *testing.T) {
 		stale := filepath.Join(t.TempDir(), "stale")
 		noError(t, os.CopyFS(stale, os.DirFS(c.dirs[id])))
 		noError(t, os.Chmod(filepath.Join(stale, client.KeyFile), 0o600))
-		noError(t, os.RemoveAll(filepath.Join(c.dirs[id], dirLog)))
-		c.run(id, Options{})
-		c.await("a new key", func(s *directory.Snapshot) bool { return s.Nodes[id].Key != before.Nodes[id].Key && planner.Settled(s) })
+		c.rejoin(id, before)
 		c.halt[id]()
 		for range 2 { // it learns from its peers, and then knows at the start
 			if err := Run(c.ctx, Options{Dir: stale}); !errors.Is(err, ErrReplaced) || !strings.Contains(err.Error(), fmt.Sprintf("`tagma node replace %d`", id)) {

@@ -65,6 +65,19 @@ func (c *twoGroups) run(id int, o Options) <-chan struct{} {
 	return ctx.Done()
 }
 
+// rejoin runs a halted node without its WAL, and waits until it has joined with a new key. The
+// directory lists that key before the node knows it, and until then Run fails if it is halted.
+func (c *twoGroups) rejoin(id int, before *directory.Snapshot) {
+	c.t.Helper()
+	noError(c.t, os.RemoveAll(filepath.Join(c.dirs[id], dirLog)))
+	c.run(id, Options{})
+	pollUntil(c.t, "the node runs", func() bool {
+		_, err := os.Stat(filepath.Join(c.dirs[id], datadir.PIDFile))
+		return err == nil
+	})
+	c.await("a new key", func(s *directory.Snapshot) bool { return s.Nodes[id].Key != before.Nodes[id].Key && planner.Settled(s) })
+}
+
 func (c *twoGroups) await(what string, holds func(*directory.Snapshot) bool) (s *directory.Snapshot) {
 	c.t.Helper()
 	pollUntil(c.t, what, func() bool {
@@ -110,16 +123,12 @@ func TestNodeInTwoGroupsIsWipedRotatedAndDrained(t *testing.T) {
 	if owner := before.Owner([]byte("moves")).ID; owner != 1 {
 		t.Fatalf("the keyspace is in group %d", owner)
 	}
-	rekeyed := func(id int) func(*directory.Snapshot) bool {
-		return func(s *directory.Snapshot) bool { return s.Nodes[id].Key != before.Nodes[id].Key && planner.Settled(s) }
-	}
 
 	c.halt[2]()
-	for _, name := range []string{dirLog, dirRows, datadir.GroupsDir, files.DirectoryFile} {
+	for _, name := range []string{dirRows, datadir.GroupsDir, files.DirectoryFile} {
 		noError(t, os.RemoveAll(filepath.Join(c.dirs[2], name)))
 	}
-	c.run(2, Options{})
-	c.await("node 2 has a new key", rekeyed(2))
+	c.rejoin(2, before)
 	c.halt[3]() // so both groups need node 2
 	c.count(app, 2)
 
@@ -130,7 +139,7 @@ func TestNodeInTwoGroupsIsWipedRotatedAndDrained(t *testing.T) {
 	}
 	c.halt[3]()
 	c.run(3, Options{})
-	c.await("node 3 has a new key", rekeyed(3))
+	c.await("node 3 has a new key", func(s *directory.Snapshot) bool { return s.Nodes[3].Key != before.Nodes[3].Key && planner.Settled(s) })
 
 	c.command(&directory.SetNodeState{Nodes: []int{1}, State: directory.Draining})
 	pollUntil(t, "node 1 has deleted its replicas", func() bool {
