@@ -120,6 +120,12 @@ func (c *Client) explainRefusal(ctx context.Context, reply kv.Reply, err error) 
 	case p.mode != withHeader:
 	case errors.Is(err, kv.CodeNoShard):
 		return p.table.missingShard(ctx, p.node, err)
+	case errors.Is(err, kv.CodeMalformed) && p.wraps(): // a restore may have undone protocol version 3
+		if canGrow, unread := c.Keyspace(p.node.keyspace).shardsCanGrow(ctx); unread != nil {
+			return unexplained(err, unread)
+		} else if !canGrow {
+			return p.table.missingShard(ctx, p.node, err)
+		}
 	case needsUser(err):
 		if state, _ := deletionOf(c.Keyspace(p.node.keyspace)).state(ctx); state >= shardLocked {
 			return p.table.lockedShard(ctx, p.node)

@@ -64,3 +64,22 @@ func TestFirstCallAfterARestoreCoversTheTableOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestTableForgetsItsUpgradeAfterARestoreToProtocol2(t *testing.T) {
+	for splits := range 2 {
+		m := newModel(t, protocol.V3-1)
+		m.create(byFirstPart)
+		key, backup := []byte(m.fill(m.reopen(), 1, 1)[0]), m.backup()
+		m.protocol = protocol.V3
+		table, err := m.client(firstKey, unlimited).UpgradeTable(t.Context(), "t")
+		m.must(err)
+		m.splitAll(splits)
+		m.fill(table, 1, 1)
+		m.keyspaces, m.protocol = backup, protocol.V3-1
+		_, _, err = table.Put(t.Context(), kv.Put{Key: key})
+		m.must(err)
+		if pair, _, err := table.Get(t.Context(), key); pair.Version != 2 {
+			t.Errorf("after %d splits, the key is %+v, want one put on top of the backup: %v", splits, pair, err)
+		}
+	}
+}
