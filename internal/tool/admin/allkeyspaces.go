@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -47,7 +46,7 @@ func (c *Conn) servingGroups(ctx context.Context) ([]*directory.Group, error) {
 		if len(moving) == 0 || !g.Ranges.Has(moving[0].Lo) {
 			continue
 		}
-		probe := control.ListKeyspaces{From: sha256.Sum256(nil), Only: true} // any hash at that position that is not reserved
+		probe := control.ListKeyspaces{Only: true} // any hash at that position that is not reserved
 		binary.BigEndian.PutUint32(probe.From[:], uint32(moving[0].Lo))
 		if page, err := c.listPage(ctx, g.ID, &probe); err != nil {
 			return nil, err
