@@ -14,17 +14,38 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/node"
 )
 
 // One shard has prepared its part when the restore begins, and the other gets its own afterwards.
 func TestRestoreOfATableLeavesNoHalfTransaction(t *testing.T) {
 	testenv.FullTier(t) // it waits for the transaction's deadline
-	underBothRestores(t, restoreBetweenTwoParts)
+	const restore = "restore monday --table bank --yes"
+	underBothRestores(t, func(t *testing.T, c *cluster) {
+		restoreBetweenTwoParts(t, c, "secret", func() { c.tagma(restore + " --keep-access") })
+	})
+	for name, commands := range map[string][]string{
+		"resumed":   {restore},
+		"cancelled": {restore + " --cancel", restore},
+	} {
+		t.Run("protocol 3, "+name, func(t *testing.T) {
+			c := newCluster(t, 1, protocol3)
+			restoreBetweenTwoParts(t, c, "", func() {
+				r := node.KeyspaceRestore{Backup: "monday", Keyspace: client.DefaultKeyspace, Table: "bank"}
+				if err := c.restoreWith(r, func(sent, total int64) bool { return sent == total }, func(interrupt func()) { interrupt() }); !client.Unknown(err) {
+					t.Fatalf("the interrupted restore gives %v", err)
+				}
+				for _, command := range commands {
+					c.tagma(command)
+				}
+			})
+		})
+	}
 }
 
-func restoreBetweenTwoParts(t *testing.T, c *cluster) {
+func restoreBetweenTwoParts(t *testing.T, c *cluster, password string, restore func()) {
 	x := c.client("old")
-	table, err := x.CreateTable(t.Context(), "bank", client.TableOptions{TableLayout: client.TableLayout{Shards: 2}, RootPassword: "secret"})
+	table, err := x.CreateTable(t.Context(), "bank", client.TableOptions{TableLayout: client.TableLayout{Shards: 2}, RootPassword: password})
 	c.check(err)
 	c.tagma("backup monday")
 	var keys [2][]byte
@@ -47,7 +68,7 @@ func restoreBetweenTwoParts(t *testing.T, c *cluster) {
 		return !errors.Is(err, kv.CodeDeadline)
 	})
 	c.check(err)
-	c.tagma("restore monday --table bank --yes --keep-access")
+	restore()
 	if err := prepare(1); !errors.Is(err, kv.CodeDeadline) {
 		t.Errorf("I20: after the restore, the second part gives %v", err)
 	}

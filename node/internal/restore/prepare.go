@@ -156,7 +156,7 @@ func (p *preparation) checkTarget(ctx context.Context, s *directory.Snapshot, wo
 	if err == nil && p.Propose == "" && !p.continues(s.Restore, directory.RestoreUploading) { // whose pages already take space
 		err = p.plan.checkSpace(ctx, p.cluster, s)
 	}
-	p.upload.wasEmpty = !hasData
+	p.wasEmpty = !hasData
 	if !hasData && !p.Replace && p.Propose == "" && len(p.Proposals) == 0 { // nobody has agreed to a deletion
 		p.premise = directory.EmptyTarget
 	}

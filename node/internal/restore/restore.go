@@ -143,6 +143,7 @@ type keyspaceRestore struct {
 
 	operator string                   // the directory with the key
 	earlier  *directory.StagedRestore // that was running when this run began, or nil
+	wasEmpty bool                     // the target had no data
 	compared comparison
 	premise  directory.RestorePremise // of a new approval
 	kept     keptAccess               // that the plan has; nil if it has the backup's
@@ -199,7 +200,7 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 		x.result.Resumed = true
 		x.noteSwitch(x.earlier)
 		return nil
-	case x.result.Staged && x.continues(s.Restore, directory.RestoreUploading) && x.accepts(s.Restore.Premise, u.wasEmpty):
+	case x.result.Staged && x.continues(s.Restore, directory.RestoreUploading) && x.accepts(s.Restore.Premise, x.wasEmpty):
 		u.id, x.result.Resumed = s.Restore.ID, true
 	case x.result.Resumed && x.Propose == "":
 		err = x.saveAccess()
@@ -210,7 +211,7 @@ func (x *keyspaceRestore) run(ctx context.Context, work string) (err error) {
 		}
 		fallthrough
 	default:
-		u.id, err = x.approve(ctx, s, !u.wasEmpty)
+		u.id, err = x.approve(ctx, s, !x.wasEmpty)
 	}
 	if err != nil || x.Propose != "" {
 		return err

@@ -28,7 +28,6 @@ type upload struct {
 	plan     *restorePlan
 	id       wire.Digest            // of the approval
 	staged   bool                   // its steps are those of a control.Stage
-	wasEmpty bool                   // the target had no data, and so no transactions
 	access   map[string]wire.Digest // by keyspace, for directory.SameAccess
 	progress func(sent, total int64)
 
@@ -148,16 +147,17 @@ func (u *upload) phases(ctx context.Context, do func(context.Context, *plannedKe
 //
 // A shard drops its prepared parts when it is hidden, so no other shard may accept the rest of
 // such a transaction afterwards [I20]. Either there was no prepared part, or the shards stay
-// hidden until the latest possible deadline has passed.
+// hidden until the latest possible deadline has passed. A dropped part keeps its lock, so this
+// also covers the shards that were deleted earlier, which may be in any group.
 func (u *upload) hide(ctx context.Context) (showAt time.Time, err error) {
-	all, groups := u.plan.keyspaces, u.plan.groups(u.directory)
+	all, groups := u.plan.keyspaces, u.directory.LiveGroups()
 	begin := func() error { return u.phases(ctx, u.beginner(), all[:1], all[1:]) }
-	proven := u.wasEmpty || len(all) <= 2 // at most a home and one shard
+	proven := len(all) <= 2 // at most a home and one shard
 	if proven {
 		err = begin()
 	} else {
 		proven, err = backup.BetweenTransactions(ctx, u.cluster, u.directory, groups, begin)
-		proven = proven && slices.EqualFunc(groups, u.plan.groups(u.directory), func(a, b *directory.Group) bool { return a.ID == b.ID })
+		proven = proven && slices.EqualFunc(groups, u.directory.LiveGroups(), func(a, b *directory.Group) bool { return a.ID == b.ID })
 	}
 	if err != nil {
 		return showAt, err
