@@ -1,8 +1,12 @@
 package client
 
 import (
+	"bytes"
+	"errors"
 	"testing"
 
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
@@ -80,6 +84,96 @@ func TestTableForgetsItsUpgradeAfterARestoreToProtocol2(t *testing.T) {
 		m.must(err)
 		if pair, _, err := table.Get(t.Context(), key); pair.Version != 2 {
 			t.Errorf("after %d splits, the key is %+v, want one put on top of the backup: %v", splits, pair, err)
+		}
+	}
+}
+
+// undoneUpgrade returns a table whose client has seen an upgrade and splits that a restore has
+// undone, and a cursor from before the restore.
+func undoneUpgrade(t *testing.T, splits int) (table *Table, keys []string, cursor string) {
+	m, o := newModel(t, protocol.V3-1), byFirstPart
+	o.RootPassword = "secret"
+	table = m.create(o)
+	keys, backup := m.fill(table, 8, 1), m.backup()
+	m.protocol = protocol.V3
+	table, err := m.client(firstKey, unlimited).As(kv.Root).UpgradeTable(t.Context(), "t")
+	m.must(err)
+	m.splitAll(splits)
+	m.fill(table, len(keys), 1)
+	cursor, err = table.List(t.Context(), kv.Range{Interval: allKeys}, "", func(kv.RangeReply, int64) error { return nil })
+	m.must(err)
+	m.keyspaces, m.protocol = backup, protocol.V3-1
+	return table, keys, cursor
+}
+
+func TestFirstCallAfterARestoreToProtocol2(t *testing.T) {
+	ctx, put := t.Context(), kv.Put{Key: []byte("new/k")}
+	for name, call := range map[string]func(*Table) error{
+		"bulk put": func(x *Table) error { return x.PutAll(ctx, []kv.Put{put})[0] },
+		"transaction": func(x *Table) error {
+			_, _, err := x.Txn(ctx, kv.Txn{Then: []kv.Op{put}})
+			return err
+		},
+		"update": func(x *Table) error {
+			return x.Update(ctx, func(tx *Tx) error {
+				tx.Put(put.Key, nil)
+				return nil
+			})
+		},
+	} {
+		for splits := range 2 {
+			table, _, _ := undoneUpgrade(t, splits)
+			err := call(table)
+			if pair, _, unread := table.Get(ctx, put.Key); err != nil || pair.Version != 1 {
+				t.Errorf("%s after %d splits gives %v, and leaves %+v: %v", name, splits, err, pair, unread)
+			}
+		}
+	}
+	for splits := range 2 {
+		table, keys, _ := undoneUpgrade(t, splits)
+		if page, _, err := table.Range(ctx, kv.Range{Interval: allKeys}); len(page.KVs) != len(keys) {
+			t.Errorf("after %d splits, a range has %d of %d keys: %v", splits, len(page.KVs), len(keys), err)
+		}
+		table, _, cursor := undoneUpgrade(t, splits)
+		for _, err := range table.Watch(ctx, allKeys, TableWatchOptions{Cursor: cursor}) {
+			if !errors.Is(err, ErrStaleCursor) {
+				t.Errorf("after %d splits, a watch gives %v", splits, err)
+			}
+			break
+		}
+	}
+}
+
+func TestMalformedOperationIsNotTakenForARestore(t *testing.T) {
+	lost := unknown("cut off")
+	for name, c := range map[string]struct {
+		protocol int
+		lookup   error // of the protocol version
+		want     error
+	}{
+		"no header":      {protocol.V3 - 1, nil, kv.CodeMalformed},
+		"protocol 3":     {protocol.V3, nil, kv.CodeMalformed},
+		"newest":         {protocol.Newest, nil, kv.CodeMalformed},
+		"refused lookup": {protocol.V3, refusedBy(kv.CodeDenied), kv.CodeMalformed},
+		"lost lookup":    {protocol.V3, lost, lost},
+	} {
+		m, public := newModel(t, c.protocol), auth.NewSigner(testKey(firstKey)).Public()
+		m.create(byFirstPart)
+		table, err := standIn(t, firstKey, func(keyspace []byte, k *conn.Call) conn.Outcome {
+			if !k.Read {
+				return m.execute(public, keyspace, &conn.Call{Op: []byte{0xff}})
+			} else if c.lookup != nil && bytes.Equal(k.Op, kv.GetLimits{}.Encode()) {
+				return conn.Outcome{Err: c.lookup}
+			}
+			return m.execute(public, keyspace, k)
+		}).Table(t.Context(), "t")
+		m.must(err)
+		known := table.tree.Load()
+		if _, _, err := table.Put(t.Context(), kv.Put{Key: []byte("k")}); !errors.Is(err, c.want) || Unknown(err) {
+			t.Errorf("%s: got %v, want the definite failure %v", name, err, c.want)
+		}
+		if table.tree.Load() != known {
+			t.Errorf("%s: the client has forgotten the shards", name)
 		}
 	}
 }
