@@ -3,6 +3,7 @@
 package recoverytest
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -22,7 +25,7 @@ func TestRestoreOfATableLeavesNoHalfTransaction(t *testing.T) {
 	testenv.FullTier(t) // it waits for the transaction's deadline
 	const restore = "restore monday --table bank --yes"
 	underBothRestores(t, func(t *testing.T, c *cluster) {
-		restoreBetweenTwoParts(t, c, "secret", func() { c.tagma(restore + " --keep-access") })
+		restoreBetweenTwoParts(t, c, "secret", "", func() { c.tagma(restore + " --keep-access") })
 	})
 	for name, commands := range map[string][]string{
 		"resumed":   {restore},
@@ -30,7 +33,7 @@ func TestRestoreOfATableLeavesNoHalfTransaction(t *testing.T) {
 	} {
 		t.Run("protocol 3, "+name, func(t *testing.T) {
 			c := newCluster(t, 1, protocol3)
-			restoreBetweenTwoParts(t, c, "", func() {
+			restoreBetweenTwoParts(t, c, "", "", func() {
 				r := node.KeyspaceRestore{Backup: "monday", Keyspace: client.DefaultKeyspace, Table: "bank"}
 				if err := c.restoreWith(r, func(sent, total int64) bool { return sent == total }, func(interrupt func()) { interrupt() }); !client.Unknown(err) {
 					t.Fatalf("the interrupted restore gives %v", err)
@@ -43,7 +46,26 @@ func TestRestoreOfATableLeavesNoHalfTransaction(t *testing.T) {
 	}
 }
 
-func restoreBetweenTwoParts(t *testing.T, c *cluster, password string, restore func()) {
+// The keyspace stands for the child of a split, in a group that has none of the backup's shards.
+func TestRestoreOfATableWaitsForAPartDroppedInAnotherGroup(t *testing.T) {
+	testenv.FullTier(t)
+	c := newCluster(t, 1, func(g *client.Genesis) {
+		protocol3(g)
+		at := directory.Position([]byte("child"))
+		g.Settings = map[string]string{"rebalance": "off"}
+		g.Groups = []files.GenesisGroup{{Nodes: []int{0}, Ranges: directory.Ranges{{Hi: at}, {Lo: at + 1, Hi: directory.Space}}},
+			{ID: 1, Nodes: []int{0}, Ranges: directory.Ranges{{Lo: at, Hi: at + 1}}}}
+	})
+	c.tagma("put k v --keyspace child")
+	restoreBetweenTwoParts(t, c, "", "child", func() {
+		c.tagma("keyspace delete child --yes")
+		c.tagma("put since monday --table bank") // or nothing is restored
+		c.tagma("restore monday --table bank --yes")
+	})
+}
+
+// restoreBetweenTwoParts sends the first part to the keyspace first or, if that is "", to the first shard.
+func restoreBetweenTwoParts(t *testing.T, c *cluster, password, first string, restore func()) {
 	x := c.client("old")
 	table, err := x.CreateTable(t.Context(), "bank", client.TableOptions{TableLayout: client.TableLayout{Shards: 2}, RootPassword: password})
 	c.check(err)
@@ -58,6 +80,7 @@ func restoreBetweenTwoParts(t *testing.T, c *cluster, password string, restore f
 	for shard, name := range table.Keyspaces() {
 		m.Parts = append(m.Parts, twophase.Member{Keyspace: name, Digest: sha256.Sum256(part(shard).Encode())})
 	}
+	m.Parts[0].Keyspace = cmp.Or(first, m.Parts[0].Keyspace)
 	prepare := func(shard int) error {
 		_, err := x.Keyspace(m.Parts[shard].Keyspace).As(kv.Root).Execute(t.Context(), kv.Prepare{Manifest: m.Encode(), Part: part(shard)})
 		return err
