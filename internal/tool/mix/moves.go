@@ -110,7 +110,7 @@ func (t *turn) cancelMove(ctx context.Context) error {
 	r := t.operate(ctx, "move", "cancel", id)
 	end(r.outcome)
 	events, err := t.moveEvents(ctx)
-	switch {
+	switch events = sinceMoveStarted(events, id); {
 	case err != nil:
 		return err
 	case r.code == 0 && strings.Contains(events, "Move "+id+" finished"):
@@ -119,6 +119,12 @@ func (t *turn) cancelMove(ctx context.Context) error {
 		err = t.checkRecorded(command, events)
 	}
 	return cmp.Or(err, r.err())
+}
+
+// sinceMoveStarted leaves out the events of earlier moves with the same ID. A restored or recovered
+// cluster keeps the history, but numbers its moves from 1.
+func sinceMoveStarted(events, id string) string {
+	return events[max(0, strings.LastIndex(events, "Move "+id+" started")):]
 }
 
 // checkRecorded fails if the history has a command of which every call was reported as not done.
