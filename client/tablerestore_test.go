@@ -71,17 +71,11 @@ func TestFirstCallAfterARestoreCoversTheTableOnce(t *testing.T) {
 
 func TestTableForgetsItsUpgradeAfterARestoreToProtocol2(t *testing.T) {
 	for splits := range 2 {
-		m := newModel(t, protocol.V3-1)
-		m.create(byFirstPart)
-		key, backup := []byte(m.fill(m.reopen(), 1, 1)[0]), m.backup()
-		m.protocol = protocol.V3
-		table, err := m.client(firstKey, unlimited).UpgradeTable(t.Context(), "t")
-		m.must(err)
-		m.splitAll(splits)
-		m.fill(table, 1, 1)
-		m.keyspaces, m.protocol = backup, protocol.V3-1
-		_, _, err = table.Put(t.Context(), kv.Put{Key: key})
-		m.must(err)
+		table, keys, _ := undoneUpgrade(t, splits, "")
+		key := []byte(keys[0])
+		if _, _, err := table.Put(t.Context(), kv.Put{Key: key}); err != nil {
+			t.Fatal(err)
+		}
 		if pair, _, err := table.Get(t.Context(), key); pair.Version != 2 {
 			t.Errorf("after %d splits, the key is %+v, want one put on top of the backup: %v", splits, pair, err)
 		}
@@ -90,9 +84,9 @@ func TestTableForgetsItsUpgradeAfterARestoreToProtocol2(t *testing.T) {
 
 // undoneUpgrade returns a table whose client has seen an upgrade and splits that a restore has
 // undone, and a cursor from before the restore.
-func undoneUpgrade(t *testing.T, splits int) (table *Table, keys []string, cursor string) {
+func undoneUpgrade(t *testing.T, splits int, password string) (table *Table, keys []string, cursor string) {
 	m, o := newModel(t, protocol.V3-1), byFirstPart
-	o.RootPassword = "secret"
+	o.RootPassword = password
 	table = m.create(o)
 	keys, backup := m.fill(table, 8, 1), m.backup()
 	m.protocol = protocol.V3
@@ -122,7 +116,7 @@ func TestFirstCallAfterARestoreToProtocol2(t *testing.T) {
 		},
 	} {
 		for splits := range 2 {
-			table, _, _ := undoneUpgrade(t, splits)
+			table, _, _ := undoneUpgrade(t, splits, "secret")
 			err := call(table)
 			if pair, _, unread := table.Get(ctx, put.Key); err != nil || pair.Version != 1 {
 				t.Errorf("%s after %d splits gives %v, and leaves %+v: %v", name, splits, err, pair, unread)
@@ -130,11 +124,11 @@ func TestFirstCallAfterARestoreToProtocol2(t *testing.T) {
 		}
 	}
 	for splits := range 2 {
-		table, keys, _ := undoneUpgrade(t, splits)
+		table, keys, _ := undoneUpgrade(t, splits, "secret")
 		if page, _, err := table.Range(ctx, kv.Range{Interval: allKeys}); len(page.KVs) != len(keys) {
 			t.Errorf("after %d splits, a range has %d of %d keys: %v", splits, len(page.KVs), len(keys), err)
 		}
-		table, _, cursor := undoneUpgrade(t, splits)
+		table, _, cursor := undoneUpgrade(t, splits, "secret")
 		for _, err := range table.Watch(ctx, allKeys, TableWatchOptions{Cursor: cursor}) {
 			if !errors.Is(err, ErrStaleCursor) {
 				t.Errorf("after %d splits, a watch gives %v", splits, err)

@@ -34,6 +34,7 @@ func TestRestoreOfATableLeavesNoHalfTransaction(t *testing.T) {
 		t.Run("protocol 3, "+name, func(t *testing.T) {
 			c := newCluster(t, 1, protocol3)
 			restoreBetweenTwoParts(t, c, "", "", func() {
+				c.tagma("put since monday --table bank") // or nothing is restored once the lock has expired
 				r := node.KeyspaceRestore{Backup: "monday", Keyspace: client.DefaultKeyspace, Table: "bank"}
 				if err := c.restoreWith(r, func(sent, total int64) bool { return sent == total }, func(interrupt func()) { interrupt() }); !client.Unknown(err) {
 					t.Fatalf("the interrupted restore gives %v", err)
