@@ -93,7 +93,7 @@ linters:
       - {linters: [depguard], path: ^internal/state/rowstore/, text: "import '(hash/crc32|sync)'"}
 
       - {linters: [forbidigo], path-except: _test\.go$, text: tests do not sleep}
-      # testenv.FullTier leaves a test to CI.
+      # testenv.FullTier and testenv.LongTier leave a test to a slower tier.
       - {linters: [forbidigo], path: ^internal/test/testenv/tier\.go$, text: tests do not skip}
 
       # An issue's number excuses a promise. godox shortens its text, and points at the first line of a block comment.

@@ -14,7 +14,7 @@ type Tier int
 const (
 	Quick Tier = iota // the default, which needs only Go
 	Full              // what CI runs; it also needs the git history and the nested modules
-	Long              // every seed of the seeded tests
+	Long              // what `make long` runs: the slowest tests, and every seed of the seeded ones
 )
 
 // A misspelt tier must fail even if the selected tests never ask for it.
@@ -44,11 +44,19 @@ func parseTier(name string) (Tier, error) {
 	return 0, fmt.Errorf("TIER=%q is not a tier of tests; set it to quick, full or long", name)
 }
 
-// FullTier leaves a test out of the quick tier. It is the only way in which a test may skip.
+// FullTier leaves a test out of the quick tier. Only FullTier and LongTier may skip a test.
 func FullTier(t testing.TB) {
 	t.Helper()
 	if CurrentTier() < Full {
 		t.Skip("this test runs with TIER=full")
+	}
+}
+
+// LongTier leaves a test out of CI, to `make long`.
+func LongTier(t testing.TB) {
+	t.Helper()
+	if CurrentTier() < Long {
+		t.Skip("this test runs with TIER=long")
 	}
 }
 

@@ -33,6 +33,17 @@ func TestTierSelectsTestsAndSeeds(t *testing.T) {
 	}
 }
 
+func TestLongTierSkipsInTheOtherTiers(t *testing.T) {
+	for name, want := range map[string]bool{"": true, "quick": true, "full": true, "long": false} {
+		t.Setenv("TIER", name)
+		r := &skipRecorder{TB: t}
+		LongTier(r)
+		if r.skipped != want {
+			t.Errorf("TIER=%s: skipped is %v, want %v", name, r.skipped, want)
+		}
+	}
+}
+
 func TestUnknownTierFails(t *testing.T) {
 	t.Setenv("TIER", "ful")
 	out, err := exec.Command(os.Args[0], "-test.run=^$").CombinedOutput()
