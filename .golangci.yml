@@ -117,7 +117,7 @@ linters:
           client/(client|client_test|doc|error|evidence|evidence_test|key_test|kv|kv_test|lock|login|pages|pages_test|survey|survey_test|watch|watch_test)|\
           client/internal/conn/(loop|loop_test|members|members_test|questions_test)|\
           cmd/tagma/(access|access_linux_test|backup|backup_test|bench|bench_test|byzantine|check|cluster_test|commands_test|compaction|config|del|demo|dump|evidence|evidence_test|flags|formats_test|gateway|get|group|import|import_test|init|lease|load|load_test|lock|main|node|node_test|print|print_test|progress|put|recover|recover_test|refuse_test|root|root_test|sim|snapshot|start|status|txn|txn_test|version|watch)|\
-          cmd/tagma-live/(attackers|attacks|cluster|flips|history|kills|ledger|live_test|load|main|plot|proc_linux|proc_other|process|profiles|soak)|\
+          cmd/tagma-live/(main)|\
           examples/(examples_test)|\
           examples/counter/(main|main_test)|\
           examples/ledger/(main)|\
@@ -130,6 +130,8 @@ linters:
           internal/base/edverify/(verify|verify_test)|\
           internal/base/spool/(spool|spool_test)|\
           internal/cluster/files/(genesis|genesis_test|key|recovered|recovered_test)|\
+          internal/lab/live/(attackers|attacks|cluster|flips|history|kills|ledger|live_test|load|plot|proc_linux|proc_other|process|profiles|soak)|\
+          internal/lab/proxy/(proxy)|\
           internal/test/arch/(arch_test|attacks|doc|docs|hygiene|maps|pure|rooms|rules_test|texts_test|tree)|\
           internal/test/modules/(doc|modules_test)|\
           internal/test/mutation/(doc|mutation)|\
@@ -137,7 +139,6 @@ linters:
           internal/tool/etcdmigrate/(snapshot_test)|\
           internal/tool/health/(explain|verdict|verdict_test)|\
           internal/tool/load/(bench|cpu)|\
-          internal/tool/proxy/(proxy)|\
           internal/tool/records/(job_test|jsonl_test)|\
           internal/tool/recovercmd/(quorum)|\
           internal/tool/txntext/(parse)|\

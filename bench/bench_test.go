@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/tool/launch"
+	"github.com/tagma-db/tagma/internal/lab/launch"
 )
 
 // TestWorkloads runs every workload against the real servers, at a tiny size.

@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/tool/launch"
-	"github.com/tagma-db/tagma/internal/tool/netns"
+	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/lab/netns"
 )
 
 // lab owns the directories, ports, servers and clients of one workload.

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/tool/netns"
+	"github.com/tagma-db/tagma/internal/lab/netns"
 )
 
 // linkClientCommand is the argument with which this program runs itself on a client host.

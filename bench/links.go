@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/tool/netns"
+	"github.com/tagma-db/tagma/internal/lab/netns"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tagma-db/tagma/internal/tool/launch"
+	"github.com/tagma-db/tagma/internal/lab/launch"
 )
 
 // restart kills each node of a busy cluster once, and measures how long it takes to come back.

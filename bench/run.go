@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/tool/launch"
-	"github.com/tagma-db/tagma/internal/tool/netns"
+	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/lab/netns"
 )
 
 var workloads = map[string]func(context.Context, options, *lab) (*report, error){

@@ -8,7 +8,7 @@ import (
 	"os/exec"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/tool/launch"
+	"github.com/tagma-db/tagma/internal/lab/launch"
 )
 
 const (

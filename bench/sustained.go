@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/tool/launch"
+	"github.com/tagma-db/tagma/internal/lab/launch"
 )
 
 // trial is one row of a sustained workload. Each of its turns has a new cluster that runs alone,

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/tool/launch"
+	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/kv"
 )
 

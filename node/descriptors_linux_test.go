@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
-	"github.com/tagma-db/tagma/internal/tool/inject"
+	"github.com/tagma-db/tagma/internal/lab/inject"
 )
 
 // The test runs in a process of its own, because it lowers the limit.

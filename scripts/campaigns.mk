@@ -152,7 +152,7 @@ host-tools: ## install iproute2 and nftables
 	scripts/install-host-tools.sh
 
 check-hosts: host-tools ## the rate limits, loss, cuts and CPU limits of those hosts work on this machine
-	$(GO) test -tags hosts -count=1 -v ./internal/tool/netns
+	$(GO) test -tags hosts -count=1 -v ./internal/lab/netns
 
 hosts-overload: build host-tools ## link rates, value sizes and up to ten times the load that fits (ARGS)
 	$(LIVE) hosts overload $(ARGS)

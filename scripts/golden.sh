@@ -28,9 +28,11 @@ record() {
     rm "$work"/internal/test/testcluster/{inprocess,connect}.go # they need more than the releases export
     rm -f "$work"/internal/test/compat/governed/v3*.go
     # These releases keep their internal packages side by side, without groups.
-    cp -R internal/tool/launch "$work/internal"
+    cp -R internal/lab/launch "$work/internal"
     find "$work/internal/test" -name '*.go' -exec sed -i.bak -E \
-      's#"(.*/internal)/cluster/files"#files "\1/clusterdir"#; s#/internal/(base|cluster|server|state|tool)/#/internal/#' {} +
+      's#"(.*/internal)/cluster/files"#files "\1/clusterdir"#; s#/internal/(base|cluster|lab|server|state|tool)/#/internal/#' {} +
+  elif [[ ! -d $work/internal/lab ]]; then
+    find "$work/internal/test" -name '*.go' -exec sed -i.bak 's#/internal/lab/#/internal/tool/#' {} +
   fi
   ((protocol < 2)) || cp cmd/tagma-live/released2_test.go "$work/cmd/tagma-live"
   ((protocol < 3)) || cp cmd/tagma-live/released3_test.go "$work/cmd/tagma-live"

@@ -22,20 +22,17 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/spf13/cobra"
+	"github.com/tagma-db/tagma/internal/lab/live"
 )
 
 func main() {
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, cancel)
-	root := &cobra.Command{Use: "tagma-live", Short: "Test real clusters under faults and attacks",
-		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
-	root.AddCommand(killsCmd(), attacksCmd(), flipsCmd(), soakCmd(), showCmd(), hostsCmd(), scaleCmd(), bankCmd(), mixCmd(), attackerCmd(), workerCmd())
-	err := root.ExecuteContext(ctx)
+	err := live.Command().ExecuteContext(ctx)
 	if err == nil {
 		return
 	}
-	_, bad := errors.AsType[*violation](err)
+	bad := live.IsViolation(err)
 	if ctx.Err() != nil && !bad { // whatever failed then is only a consequence
 		err = errors.New("interrupted")
 	}

@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
-	"github.com/tagma-db/tagma/internal/tool/inject"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/transport"
 )

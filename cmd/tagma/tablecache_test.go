@@ -16,14 +16,14 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/tablecache"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/internal/tool/tablecache"
 	"github.com/tagma-db/tagma/kv"
 )
 
 func TestGuideQuotesTheCache(t *testing.T) {
-	const path = "internal/tool/tablecache/cache.go"
+	const path = "internal/lab/tablecache/cache.go"
 	guide, errGuide := os.ReadFile("../../docs/guides/tables.md")
 	code, errCode := os.ReadFile("../../" + path)
 	_, block, _ := strings.Cut(string(guide), "```go from="+path+"\n")

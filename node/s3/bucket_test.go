@@ -14,7 +14,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/tool/locals3"
+	"github.com/tagma-db/tagma/internal/lab/locals3"
 	"github.com/tagma-db/tagma/node/internal/series"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/tagma-db/tagma/internal/lab/locals3"
 	"github.com/tagma-db/tagma/internal/test/allocs"
-	"github.com/tagma-db/tagma/internal/tool/locals3"
 )
 
 func writeFile(variable, text string) {

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/lab/locals3"
 	"github.com/tagma-db/tagma/internal/state/engine"
-	"github.com/tagma-db/tagma/internal/tool/locals3"
 	"github.com/tagma-db/tagma/node/internal/series"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/tool/locals3"
+	"github.com/tagma-db/tagma/internal/lab/locals3"
 	"github.com/tagma-db/tagma/node/internal/series"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/tagma-db/tagma/internal/tool/locals3"
+	"github.com/tagma-db/tagma/internal/lab/locals3"
 )
 
 const (

@@ -11,10 +11,10 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/lab/locals3"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/internal/tool/locals3"
 	"github.com/tagma-db/tagma/kv"
 )
 

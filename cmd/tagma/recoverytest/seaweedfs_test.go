@@ -22,9 +22,9 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/locals3"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
-	"github.com/tagma-db/tagma/internal/tool/locals3"
 	"github.com/tagma-db/tagma/kv"
 )
 

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/state/trail"
-	"github.com/tagma-db/tagma/internal/tool/launch"
 )
 
 func TestFullDisk(t *testing.T) {

@@ -11,21 +11,21 @@ import (
 // layers are the rows of ARCHITECTURE.md's package map, the lowest first. An
 // import must point to a strictly lower row; rooms of one row are strangers.
 var layers = [][]string{
-	{"wire", "internal/state/trail", "internal/base/failpoint", "internal/base/flow", "internal/base/input", "quorum", "internal/base/fdlimit", "internal/base/spool", "internal/tool/netns", "internal/tool/launch", "internal/tool/locals3"},
-	{"machine", "internal/tool/proxy", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/base/memory", "internal/base/monitorhttp"},
-	{"internal/tool/inject", "auth", "merkle", "internal/state/split", "internal/state/twophase", "internal/state/keyscan", "internal/state/rowstore"},
+	{"wire", "internal/state/trail", "internal/base/failpoint", "internal/base/flow", "internal/base/input", "quorum", "internal/base/fdlimit", "internal/base/spool", "internal/lab/netns", "internal/lab/launch", "internal/lab/locals3"},
+	{"machine", "internal/lab/proxy", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/base/memory", "internal/base/monitorhttp"},
+	{"internal/lab/inject", "auth", "merkle", "internal/state/split", "internal/state/twophase", "internal/state/keyscan", "internal/state/rowstore"},
 	{"internal/cluster/protocol"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/base/edverify", "internal/state/packed"},
 	{"internal/base/advice", "internal/base/catalog", "internal/cluster/directory", "internal/state/engine", "internal/state/readtxn"},
 	{"internal/base/outcome", "internal/base/txnparts", "internal/cluster/files", "internal/cluster/control", "internal/cluster/planner"},
 	{"internal/cluster/group", "internal/tool/scalesim", "internal/cluster/route", "internal/state/proof"},
 	{"host", "client", "internal/tool/records", "internal/tool/txntext"},
-	{"internal/server/plumbing", "internal/server/auditlog", "internal/tool/model", "internal/tool/tablecache"},
+	{"internal/server/plumbing", "internal/server/auditlog", "internal/lab/model", "internal/lab/tablecache"},
 	{"internal/server/multihost", "internal/tool/admin", "internal/server/fingerprint", "internal/server/machineid", "internal/tool/etcdmigrate"},
 	{"node", "gateway", "sim", "internal/tool/health"},
 	{"internal/tool/console", "internal/tool/doctor", "internal/tool/load", "internal/server/frontend", "internal/tool/founding"},
-	{"internal/tool/demo", "internal/tool/governance", "internal/tool/campaign", "internal/tool/mix"},
-	{"internal/tool/recovercmd"},
+	{"internal/tool/demo", "internal/tool/governance", "internal/tool/campaign", "internal/lab/mix"},
+	{"internal/tool/recovercmd", "internal/lab/live"},
 	{"recovercli"},
 	{"cmd", "examples"},
 }

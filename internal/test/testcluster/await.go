@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/internal/tool/launch"
 )
 
 // T is the part of testing.TB that an Example function can provide too.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tagma-db/tagma/internal/tool/launch"
+	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/storage"
 )
 

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/test/testport"
-	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"

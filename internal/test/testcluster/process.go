@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/test/testport"
-	"github.com/tagma-db/tagma/internal/tool/launch"
 )
 
 // Process is a child process of a test.

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/test/compat"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
-	"github.com/tagma-db/tagma/internal/tool/launch"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 )

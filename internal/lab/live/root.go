@@ -1,0 +1,21 @@
+package live
+
+import (
+	"errors"
+
+	"github.com/spf13/cobra"
+)
+
+// Command returns the root command of tagma-live.
+func Command() *cobra.Command {
+	root := &cobra.Command{Use: "tagma-live", Short: "Test real clusters under faults and attacks",
+		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
+	root.AddCommand(killsCmd(), attacksCmd(), flipsCmd(), soakCmd(), showCmd(), hostsCmd(), scaleCmd(), bankCmd(), mixCmd(), attackerCmd(), workerCmd())
+	return root
+}
+
+// IsViolation reports whether a command failed because the cluster broke a guarantee.
+func IsViolation(err error) bool {
+	_, violated := errors.AsType[*violation](err)
+	return violated
+}

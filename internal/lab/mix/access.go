@@ -1,0 +1,193 @@
+package mix
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const (
+	password = "mix" // of every user
+	clerk    = "clerk"
+)
+
+// access tracks client keys and users. Each turn of their entries ends the last one and adds the next.
+type access struct {
+	client, user           string
+	secret                 kv.Secret
+	clients, users, logins model.Rights
+}
+
+func (t *turn) createAccess(ctx context.Context) (err error) {
+	add := func(prefix string, flags ...string) (name string, _ error) {
+		err := t.Patience.Require(ctx, model.Bystanders, "adding a client", func() error {
+			name = t.unique(prefix)
+			return t.tagma(ctx, append([]string{"client", "add", "--out", name}, flags...)...).err()
+		})
+		return name, err
+	}
+	if t.access.client, err = add("key"); err != nil {
+		return err
+	}
+	if t.has(entryReader) {
+		dir, err := add("reader", "--read-only")
+		if err != nil {
+			return err
+		}
+		if t.reader, err = t.open(dir); err != nil {
+			return err
+		}
+	}
+	if t.has(entryUsers) || t.has(entryEtcd) || t.has(entryLoginTTL) {
+		return t.createVault(ctx)
+	}
+	return nil
+}
+
+func (t *turn) createVault(ctx context.Context) (err error) {
+	t.vault = &dataset{client: t.client, name: "vault", user: kv.Root}
+	if t.access.secret, err = client.NewSecret(ctx, password); err != nil {
+		return err
+	}
+	for _, op := range []kv.Access{
+		{Do: kv.UserAdd, User: kv.Root, Secret: t.access.secret},
+		{Do: kv.UserGrant, User: kv.Root, Role: kv.Root},
+		{Do: kv.RoleAdd, Role: clerk},
+		{Do: kv.RoleGrant, Role: clerk, Permission: kv.Permission{Interval: kv.Prefix([]byte(ledgerPrefix)), Read: true, Write: true}},
+		{Do: kv.UserAdd, User: clerk, Secret: t.access.secret},
+		{Do: kv.UserGrant, User: clerk, Role: clerk},
+		{Do: kv.AccessEnable},
+	} {
+		if _, err := t.vault.keyspace().Execute(ctx, op); err != nil {
+			return err
+		}
+	}
+	return t.addUser(ctx)
+}
+
+func (t *turn) listClients(ctx context.Context) (names []string, _ error) {
+	l, err := query[struct{ Clients []struct{ Name string } }](ctx, t, "client", "ls")
+	for _, c := range l.Clients {
+		names = append(names, c.Name)
+	}
+	return names, err
+}
+
+func (t *turn) changeClients(ctx context.Context) error {
+	listed := func() (string, error) {
+		names, err := t.listClients(ctx)
+		return presence(slices.Contains(names, t.access.client)), err
+	}
+	err := t.change(ctx, t.access.client, "", listed, "client", "revoke", t.access.client)
+	if err == nil {
+		t.access.clients.Revoke(t.access.client)
+		err = t.tryKey(ctx, t.access.client)
+	}
+	t.access.client = t.unique("key")
+	t.site.facts.Write(t.access.client, "")(model.Done)
+	return errors.Join(err, t.change(ctx, t.access.client, present, listed, "client", "add", "--out", t.access.client))
+}
+
+// tryKey tries to write with a revoked key, which is given the genesis of the present cluster.
+func (t *turn) tryKey(ctx context.Context, name string) error {
+	key, noKey := client.ReadKey(t.path(name, client.KeyFile))
+	genesis, err := client.ReadGenesis(t.path(t.site.dir, "client", client.GenesisFile))
+	if err = cmp.Or(noKey, err); err != nil {
+		return err
+	}
+	c, err := client.Open(client.Options{Genesis: genesis, Key: key, Keyspace: t.bystander(), Timeout: 2 * time.Second})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	called := model.Now()
+	if _, _, err := c.Put(ctx, kv.Put{Key: []byte("forbidden")}); err != nil {
+		return nil
+	}
+	return t.access.clients.CheckUse(name, called, "a revoked key writes")
+}
+
+func (t *turn) auditClients(ctx context.Context) error {
+	called := model.Now()
+	names, err := t.listClients(ctx)
+	for _, name := range names {
+		if listed := t.access.clients.CheckUse(name, called, "a revoked client is registered"); listed != nil {
+			return errors.Join(t.tryKey(ctx, name), listed)
+		}
+	}
+	return err
+}
+
+// addUser adds a user, and logs in as that user.
+func (t *turn) addUser(ctx context.Context) error {
+	t.access.user = t.unique("user")
+	return t.logInNewUser(ctx, t.access.user)
+}
+
+func (t *turn) logInNewUser(ctx context.Context, user string) error {
+	return t.vault.withKeyspace(ctx, func(c *client.Client) error {
+		_, err := c.Execute(ctx, kv.Access{Do: kv.UserAdd, User: user, Secret: t.access.secret})
+		if err == nil {
+			_, err = t.vault.keyspace().Login(ctx, user, password)
+		}
+		return err
+	})
+}
+
+func (t *turn) listUsers(ctx context.Context) (names []string, _ error) {
+	err := t.vault.withKeyspace(ctx, func(c *client.Client) error {
+		result, err := c.Execute(ctx, kv.Access{Do: kv.UserList})
+		reply, _ := result.Reply.(kv.AccessReply)
+		names = reply.Names
+		return err
+	})
+	return names, err
+}
+
+func (t *turn) changeUsers(ctx context.Context) error {
+	name, began := t.access.user, model.Now()
+	err := t.change(ctx, name, "", func() (string, error) {
+		names, err := t.listUsers(ctx)
+		if t.vault.ledger.RolledBack(began) {
+			err = errors.New("a restore has listed its changes of users already")
+		}
+		return presence(slices.Contains(names, name)), err
+	}, "user", "delete", name, "--keyspace", t.vault.name, "--user", kv.Root, "--dir", appDir)
+	if err == nil {
+		t.access.users.Revoke(name)
+		t.access.logins.Revoke(name)
+	}
+	return errors.Join(err, t.addUser(ctx))
+}
+
+func (t *turn) auditUsers(ctx context.Context) error {
+	if t.vault == nil {
+		return nil
+	}
+	called := model.Now()
+	names, err := t.listUsers(ctx)
+	for _, name := range names {
+		err = errors.Join(err, t.access.users.CheckUse(name, called, "a deleted user is back, and the operator was not told"))
+		if _, refused := t.vault.keyspace().As(name).Execute(ctx, kv.Access{Do: kv.UserGet, User: name}); refused == nil {
+			err = errors.Join(err, t.access.logins.CheckUse(name, called, "an ended login works"))
+		}
+	}
+	return err
+}
+
+// agreeToOldUsers accepts the warning of a lossy recovery or a cluster's restore: users return, but no login does.
+func (a *access) agreeToOldUsers() {
+	a.users.Agree(a.users.Revoked()...)
+}
+
+// agreeIfNamed accepts the return of the rights that a warning names.
+func agreeIfNamed(rights *model.Rights, warning string) {
+	rights.Agree(slices.DeleteFunc(rights.Revoked(), func(name string) bool { return !strings.Contains(warning, name) })...)
+}

@@ -1,0 +1,319 @@
+package mix
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/inject"
+	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/internal/lab/proxy"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/transport"
+)
+
+// taint returns the suspect, which counts as faulty from now on.
+func (t *turn) taint() *node {
+	t.site.tainted.Store(true)
+	return t.site.suspect
+}
+
+// bystander returns a keyspace that no action touches.
+func (t *turn) bystander() string { return fmt.Sprint("bystander", t.random.IntN(8)) }
+
+// victim is the node that the present faults share, so that together they stay within f.
+type victim struct {
+	mu     sync.Mutex
+	node   *node
+	faults int
+}
+
+// claim returns the present victim, or else the first of some nodes. It returns nil if the victim is none of them.
+func (v *victim) claim(nodes []*node) *node {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.faults == 0 {
+		v.node = nodes[0]
+	} else if !slices.Contains(nodes, v.node) {
+		return nil
+	}
+	v.faults++
+	return v.node
+}
+
+func (v *victim) release() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.faults--
+}
+
+// strike applies a fault to one of some nodes, once no other node has one.
+func (t *turn) strike(ctx context.Context, nodes []*node, apply func(*node) error) error {
+	t.random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	t.meet() // first, because a companion may need another victim
+	n := t.site.victim.claim(nodes)
+	for ; n == nil; n = t.site.victim.claim(nodes) {
+		if !launch.Sleep(ctx, 200*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
+	defer t.site.victim.release()
+	defer t.start()()
+	return apply(n)
+}
+
+// hold keeps up a fault of some nodes for a few seconds, and until healthy groups have served a put and a transaction.
+func (t *turn) hold(ctx context.Context, affected ...*node) error {
+	t.log.Printf("%s: nodes %v", t.name, affected)
+	t.linger(ctx)
+	keyspaces := slices.Compact([]string{t.bystander(), t.bystander()})
+	return t.Patience.Require(ctx, model.Bystanders, "writing to healthy groups", func() (err error) {
+		var parts []client.Part
+		put := kv.Put{Key: []byte(t.unique("probe"))} // which no earlier transaction has locked
+		for _, name := range keyspaces {
+			if t.site.full.Load() || !t.mustServe(ctx, name, affected) {
+				continue
+			}
+			c := t.client.Keyspace(name)
+			if _, _, err := c.Put(ctx, put); err != nil {
+				return fmt.Errorf("a put to %s: %w", name, err)
+			}
+			parts = append(parts, c.Part(kv.Txn{Then: []kv.Op{put}}))
+		}
+		if len(parts) > 1 {
+			_, err = t.client.Transact(ctx, parts...)
+		}
+		return err
+	})
+}
+
+// mustServe reports whether the faults leave a keyspace's group its quorum.
+func (t *turn) mustServe(ctx context.Context, keyspace string, affected []*node) bool {
+	bad := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !n.faulty() && !n.lost.Load() && !slices.Contains(affected, n) })
+	if recovered := t.site.recovered.Load(); recovered || len(bad) <= 1 {
+		return !recovered
+	}
+	home, err := query[home](ctx, t, "keyspace", "describe", keyspace, "--timeout", "2s")
+	return err == nil && home.Move == nil && len(slices.DeleteFunc(bad, func(n *node) bool { return !slices.Contains(home.Nodes, n.id) })) <= 1
+}
+
+func (t *turn) kill(ctx context.Context) error {
+	return t.strike(ctx, t.site.all(), func(n *node) error {
+		return n.restart(func() error { return t.hold(ctx, n) })
+	})
+}
+
+func (t *turn) pause(ctx context.Context) error {
+	return t.strike(ctx, t.site.all(), func(n *node) error {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if n.process == nil {
+			return os.ErrProcessDone
+		}
+		defer n.disturb()()
+		return inject.WhilePaused(n.process, func() error { return t.hold(ctx, n) })
+	})
+}
+
+// hoard lowers a node's limit on open files, and opens more connections than that: some with the
+// application's key, and the others without a handshake. The node must keep running.
+func (t *turn) hoard(ctx context.Context) error {
+	key, err := client.ReadKey(t.path(appDir, client.KeyFile))
+	if err != nil {
+		return err
+	}
+	return t.strike(ctx, t.site.all(), func(n *node) error {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if n.process == nil || n.process.Exited() {
+			return os.ErrProcessDone
+		}
+		defer n.disturb()()
+		const limit = 256
+		return inject.WithFileLimit(n.process.Pid(), limit, func() error {
+			release, err := hoardLinks(n.address, key)
+			if err != nil {
+				return err
+			}
+			defer release()
+			defer inject.Occupy(n.address, limit, "")()
+			return t.hold(ctx, n)
+		})
+	})
+}
+
+// hoardLinks keeps nearly as many connections to a node as one key may have.
+func hoardLinks(address string, key ed25519.PrivateKey) (release func(), _ error) {
+	identity, err := transport.NewIdentity(key)
+	if err != nil {
+		return nil, err
+	}
+	links, inbox := make([]*transport.Link, 56), transport.NewInbox(0)
+	for i := range links {
+		links[i] = transport.Dial(transport.DialOptions{Address: address, AnyKey: true, Identity: identity, Inbox: inbox})
+	}
+	return func() {
+		for _, l := range links {
+			l.Close()
+		}
+	}, nil
+}
+
+// disturb records that a running node is out of service until its result is called.
+func (n *node) disturb() (end func()) {
+	n.upSince.Store(0)
+	return func() { n.upSince.Store(int64(model.Now())) }
+}
+
+// cut keeps some nodes from hearing one, which still hears them.
+func (t *turn) cut(ctx context.Context) error {
+	linked := len(t.site.network.listen)
+	return t.strike(ctx, t.site.all()[:linked], func(n *node) error {
+		for _, deaf := range t.random.Perm(linked)[:2+t.random.IntN(linked-1)] { // it has no link to itself
+			defer inject.Hinder(t.site.network.links.Ways(n.id, deaf), proxy.Fault{Hole: true})()
+		}
+		defer n.disturb()()
+		return t.hold(ctx, n)
+	})
+}
+
+// firewall hides some nodes from clients and operators, but not from the other nodes.
+func (t *turn) firewall(ctx context.Context) error {
+	defer t.start()()
+	var hidden []*node
+	for _, id := range t.random.Perm(len(t.site.network.fronts))[:2+t.random.IntN(2)] {
+		t.site.network.fronts[id].There.Set(proxy.Fault{Cut: true})
+		defer t.site.network.fronts[id].There.Set(proxy.Fault{})
+		hidden = append(hidden, t.site.all()[id])
+	}
+	t.linger(ctx)
+	err := t.hold(ctx, hidden...)
+	t.site.recovering.Lock() // a firewall stays while an operator looks into the outage
+	defer t.site.recovering.Unlock()
+	return err
+}
+
+func (t *turn) lie(ctx context.Context) error {
+	return t.strike(ctx, []*node{t.taint()}, func(n *node) error {
+		if err := n.restart(nil, "--byzantine", pick(t.random, "lie", "lie", "equivocate", "corrupt", "mute")); err != nil {
+			return err
+		}
+		return errors.Join(t.hold(ctx, n), n.restart(nil))
+	})
+}
+
+// fillDisk leaves all nodes too little space for writes. Reads must go on, except of data whose
+// restore had begun before.
+func (t *turn) fillDisk(ctx context.Context) error {
+	defer t.start()()
+	t.site.filled.Store(true)
+	t.site.full.Store(true)
+	defer t.site.full.Store(false)
+	if err := t.disk.Fill(inject.FullBytes); err != nil {
+		return err
+	}
+	t.log.Printf("%s: begins", t.name)
+	err := t.await(ctx, "a refusal", func() bool {
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		return errors.Is(t.shop.write(ctx, t.shop.randomKey(), t.unique("v")), client.ErrNoSpace)
+	})
+	readable := slices.DeleteFunc(t.datasets(), func(d *dataset) bool { return err != nil || d.ledger.RolledBack(model.Now()) })
+	t.linger(ctx)
+	for _, d := range readable {
+		err = errors.Join(err, t.Patience.Require(ctx, model.Bystanders, "reading from full disks", func() error {
+			if t.site.recovered.Load() || len(t.site.stopped()) > 0 {
+				return nil
+			}
+			return d.scan(ctx, d)
+		}))
+	}
+	err = errors.Join(err, t.disk.Enlarge())
+	for _, n := range t.site.stopped() {
+		err = errors.Join(err, n.restart(nil))
+	}
+	return err
+}
+
+func (s *site) stopped() []*node {
+	return slices.DeleteFunc(s.all(), func(n *node) bool {
+		_, exited := n.exited()
+		return !exited
+	})
+}
+
+// damage changes the suspect's directory while it is stopped.
+func (t *turn) damage(ctx context.Context, change func(dir string) error) error {
+	return t.strike(ctx, []*node{t.taint()}, func(n *node) error {
+		if err := n.restart(func() error { return change(n.dir()) }); err != nil {
+			return err
+		}
+		return t.hold(ctx, n)
+	})
+}
+
+func (t *turn) wipe(ctx context.Context) error { return t.damage(ctx, eraseData) }
+
+func (t *turn) flipBit(ctx context.Context) error {
+	return t.damage(ctx, func(dir string) error {
+		where, err := flipBitIn(dir, t.random)
+		t.log.Printf("%s: %s", t.name, where)
+		return err
+	})
+}
+
+// revertDisk starts the suspect from a copy of its directory that is a few seconds old.
+func (t *turn) revertDisk(ctx context.Context) error {
+	n, stale := t.taint(), t.path(clustersDir, t.unique("stale"))
+	if err := n.restart(func() error { return copyDir(stale, n.dir()) }); err != nil {
+		return err
+	}
+	launch.Sleep(ctx, 3*time.Second)
+	return t.damage(ctx, func(dir string) error {
+		n.reverted.Store(true)
+		return cmp.Or(os.RemoveAll(dir), os.Rename(stale, dir))
+	})
+}
+
+// loseQuorum takes the suspect and one or two other nodes away until the operator has recovered their
+// groups. Either their hosts lose the data, or they vanish and return afterwards.
+func (t *turn) loseQuorum(ctx context.Context) error {
+	defer t.start()()
+	lost := append(t.site.others(t.random)[:pick(t.random, 1, 1, 1, 2)], t.site.suspect)
+	erased := t.random.IntN(3) == 0
+	for _, n := range lost {
+		if err := n.restart(func() error {
+			n.lost.Store(true)
+			if erased {
+				return eraseData(n.dir())
+			}
+			return os.Rename(n.dir(), n.awayDir())
+		}); err != nil {
+			return err
+		}
+	}
+	t.note("audit", t.hold(ctx, lost...))
+	err := t.Patience.Require(ctx, model.WayBack, "the recovery of lost groups", func() error { return t.as(entryRecover).recoverGroups(ctx) })
+	if erased || ctx.Err() != nil {
+		return err
+	}
+	for _, n := range lost {
+		err = errors.Join(err, n.restart(func() error {
+			n.lost.Store(false)
+			return os.Rename(n.awayDir(), n.dir()) // it fails if the node has been replaced
+		}))
+	}
+	launch.Sleep(ctx, 4*time.Second) // for the nodes to be noticed; the end of the run has another audit
+	return errors.Join(err, t.auditNodes(ctx))
+}
+
+// awayDir holds the node's directory while its host is out of the operator's reach.
+func (n *node) awayDir() string { return n.site.run.path(n.site.dir + "-away-" + n.String()) }

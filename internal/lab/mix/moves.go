@@ -1,0 +1,136 @@
+package mix
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/internal/tool/health"
+)
+
+// home is the output of `tagma keyspace describe`.
+type home struct {
+	Group uint64
+	Nodes []int
+	Move  *health.Move
+}
+
+// destination returns the group that has the keyspace or is about to get it.
+func (h home) destination() uint64 {
+	if h.Move != nil {
+		return h.Move.Target
+	}
+	return h.Group
+}
+
+// moveEvents returns a line for each step of a move, and for each command that has taken effect.
+func (t *turn) moveEvents(ctx context.Context) (lines string, _ error) {
+	history, err := query[health.History](ctx, t, "events", "--grep", "move ", "--limit", "0")
+	for _, e := range history.Events {
+		if e.Refusal == "" {
+			lines += e.Text + "\n"
+		}
+	}
+	return lines, err
+}
+
+// startMove asks for a part of some dataset to move to some group.
+func (t *turn) startMove(ctx context.Context) (name string, target uint64, _ result, _ error) {
+	names, err := pick(t.random, t.datasets()...).shards(ctx)
+	if err != nil {
+		return "", 0, result{}, err
+	}
+	l, err := query[layout](ctx, t, "group", "ls")
+	if err != nil {
+		return "", 0, result{}, err
+	}
+	name, target = pick(t.random, names...), pick(t.random, l.Groups...).Group
+	end := t.moves.Write(moveCommand(name, target), present)
+	r := t.operate(ctx, "keyspace", "move", name, fmt.Sprint(target))
+	end(r.outcome)
+	return name, target, r, nil
+}
+
+func moveCommand(name string, target uint64) string {
+	return fmt.Sprintf("Move keyspace %q to group %d.", name, target)
+}
+
+// move also asks the cluster's history, because the planner moves keyspaces and cancels moves too.
+func (t *turn) move(ctx context.Context) error {
+	name, target, r, err := t.startMove(ctx)
+	if err != nil {
+		return err
+	}
+	if r.code == 0 {
+		defer t.start()()
+	}
+	now, err := query[home](ctx, t, "keyspace", "describe", name)
+	if err != nil {
+		return err
+	}
+	events, err := t.moveEvents(ctx)
+	if err != nil || t.site.recovered.Load() {
+		return err
+	}
+	command := moveCommand(name, target)
+	if err := cmp.Or(t.checkRecorded(command, events), r.err()); err != nil {
+		return err
+	}
+	ended := regexp.MustCompile(fmt.Sprintf(`(?s)%s.*(was cancelled:[^\n]* to|started:[^\n]* from) group %d\b`, regexp.QuoteMeta(command), target))
+	if now.destination() != target && !ended.MatchString(events) {
+		return model.Outcomes.Violated("%s stays in group %d after the command %v has succeeded", name, now.Group, r.args)
+	}
+	return t.awaitSettled(ctx)
+}
+
+var startedMove = regexp.MustCompile(`(?s).*Move (\d+) started`)
+
+// cancelMove starts a move and cancels the newest, which may have ended by then.
+func (t *turn) cancelMove(ctx context.Context) error {
+	_, _, moved, err := t.as("move").startMove(ctx)
+	for try := 1; try < 3 && err == nil && moved.outcome == model.NotDone && launch.Sleep(ctx, time.Duration(try)*time.Second); try++ {
+		_, _, moved, err = t.as("move").startMove(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	before, err := t.moveEvents(ctx)
+	newest := startedMove.FindStringSubmatch(before)
+	if newest == nil {
+		return cmp.Or(err, moved.err())
+	}
+	id := newest[1]
+	command := "Cancel move " + id + ","
+	end := t.moves.Write(command, present)
+	r := t.operate(ctx, "move", "cancel", id)
+	end(r.outcome)
+	events, err := t.moveEvents(ctx)
+	switch events = sinceMoveStarted(events, id); {
+	case err != nil:
+		return err
+	case r.code == 0 && strings.Contains(events, "Move "+id+" finished"):
+		return model.Outcomes.Violated("move %s has finished, although its cancellation has succeeded", id)
+	case strings.Contains(events, "Move "+id+" was cancelled"):
+		err = t.checkRecorded(command, events)
+	}
+	return cmp.Or(err, r.err())
+}
+
+// sinceMoveStarted leaves out the events of earlier moves with the same ID. A restored or recovered
+// cluster keeps the history, but numbers its moves from 1.
+func sinceMoveStarted(events, id string) string {
+	return events[max(0, strings.LastIndex(events, "Move "+id+" started")):]
+}
+
+// checkRecorded fails if the history has a command of which every call was reported as not done.
+func (t *turn) checkRecorded(command, events string) error {
+	if !strings.Contains(events, command) {
+		return nil
+	}
+	return t.moves.Check(command, present, model.Since(0))
+}

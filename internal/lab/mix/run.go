@@ -1,0 +1,189 @@
+package mix
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/inject"
+	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/lab/model"
+)
+
+const callTimeout = 10 * time.Second // of one operation of a client or a command
+
+// Options describe one run.
+type Options struct {
+	Binary   string // absolute path of tagma
+	Dir      string // absolute path of an empty directory for the clusters, the logs and operations.log
+	Seed     uint64
+	Entries  []string
+	Time     time.Duration // in which actions and faults begin; it is extended until each has had a turn
+	Patience model.Patience
+	Reached  Matrix // by earlier runs; this one prefers the other pairs
+}
+
+// run is what lasts through all clusters of a run.
+type run struct {
+	Options
+	*journal
+
+	host    string       // a loopback address of its own, so that nobody takes the port of a stopped node
+	disk    *inject.Disk // nil without FullDisk
+	numbers atomic.Int64
+
+	client, reader    *client.Client
+	gateway           *gateway
+	shop, bank, vault *dataset // the vault has users, and is nil if no entry needs it
+	transferred       atomic.Int64
+	backups           shelf
+	bucket            bucket
+	access            access
+	moves             model.Ledger // commands, by their text in the cluster's history
+	durations         durations
+
+	outdated atomic.Bool // the cluster may still run the previous protocol version
+	newest   int         // protocol version of the binary
+	audited  bool        // it can write an audit log
+}
+
+// turn is one execution of an action or a fault, on one cluster.
+type turn struct {
+	*run
+	site          *site
+	name          string
+	random        *rand.Rand
+	interruptible bool
+	meet          func() // waits for its companions; may be nil
+}
+
+func (r *run) turn(s *site, name string, number int) *turn {
+	return &turn{run: r, site: s, name: name, random: source(r.Seed, name, strconv.Itoa(number))}
+}
+
+// as returns the turn under the name of another entry, whose work it needs.
+func (t *turn) as(name string) *turn {
+	other := *t
+	other.name, other.meet = name, nil
+	return &other
+}
+
+func (r *run) has(entry string) bool { return slices.Contains(r.Entries, entry) }
+
+// unique returns a name that no other call returns, and that contains no other such name.
+func (r *run) unique(prefix string) string { return fmt.Sprintf("%s%06d", prefix, r.numbers.Add(1)) }
+
+func (r *run) path(relative ...string) string {
+	return filepath.Join(r.Dir, filepath.Join(relative...))
+}
+
+// Run makes one run. An error means that it could not be completed, for another reason than a violation.
+func Run(ctx context.Context, o Options) (Report, error) {
+	file, err := os.Create(filepath.Join(o.Dir, "operations.log"))
+	if err != nil {
+		return Report{}, err
+	}
+	r := &run{Options: o, journal: newJournal(file, o.Reached), host: fmt.Sprintf("127.%d.%d.1", 1+rand.IntN(254), rand.IntN(256))}
+	r.log.Printf("seed %d, entries %s", o.Seed, strings.Join(o.Entries, ","))
+	err = r.execute(ctx)
+	if _, violated := errors.AsType[*model.Violation](err); violated {
+		r.note("end", err)
+		err = nil
+	}
+	if r.disk != nil {
+		err = errors.Join(err, removeReserves(r.Dir), r.disk.Unmount(true))
+	}
+	return r.report, errors.Join(cmp.Or(ctx.Err(), err), file.Close(), removeReserves(r.Dir))
+}
+
+func (r *run) execute(ctx context.Context) error {
+	if err := r.openBucket(); err != nil {
+		return err
+	}
+	defer r.bucket.Close()
+	s, err := r.firstSite(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { s.close() }()
+	defer r.closeClients()
+	if r.has(entryAgent) {
+		serving, stop := context.WithCancel(ctx)
+		defer stop()
+		if err := r.moveKeyToAgent(serving, s); err != nil {
+			return err
+		}
+	}
+	if err := r.turn(s, "setup", 0).populate(ctx); err != nil {
+		return err
+	}
+	apps := r.startApplications(ctx)
+	defer apps.stop()
+	cards := newDealer(r.Seed, r.Entries, r.missing)
+	for left := r.Time; ; {
+		began := time.Now()
+		rebuild := r.disturb(ctx, s, left, cards)
+		if rebuild == nil {
+			break
+		}
+		left = max(left-time.Since(began), r.Time/4) // the new cluster is disturbed too
+		next, err := rebuild.carryOut(ctx)
+		if err != nil {
+			return err
+		}
+		s = next
+	}
+	err = r.turn(s, "end", 0).finish(ctx, apps)
+	r.note("audit", s.compareAuditLogs())
+	return err
+}
+
+// disturb deals actions and faults for some time, or until an operator gives the cluster up.
+func (r *run) disturb(ctx context.Context, s *site, d time.Duration, from *dealer) *rebuild {
+	ctx, s.giveUp = context.WithCancelCause(ctx)
+	defer s.giveUp(nil)
+	var turns sync.WaitGroup
+	for end := time.Now().Add(d); launch.Sleep(ctx, rand.N(time.Second/2)) && (time.Now().Before(end) || !from.dealt()); {
+		hand := from.deal([]list{action, fault}[rand.IntN(2)])
+		together := newBarrier(len(hand))
+		for _, c := range hand {
+			t := r.turn(s, c.name, c.turns)
+			t.interruptible, t.meet = r.has(entryInterrupt), sync.OnceFunc(func() { together.arrive(ctx) })
+			turns.Go(func() {
+				began := time.Now()
+				r.note(c.name, c.do(t, ctx))
+				from.putBack(c, time.Since(began))
+				t.meet() // in case it has failed before its start
+			})
+		}
+	}
+	turns.Wait()
+	next, _ := errors.AsType[*rebuild](context.Cause(ctx))
+	return next
+}
+
+// start waits for the turn's companions, and marks its entry as under way until the result is called.
+func (t *turn) start() (end func()) {
+	if t.meet != nil {
+		t.meet()
+	}
+	defer t.wakeApplications(t.name)
+	return t.begin(t.name)
+}
+
+// linger lets a state last for a few seconds, during which the turn's entry counts as under way.
+func (t *turn) linger(ctx context.Context) {
+	defer t.start()()
+	launch.Sleep(ctx, time.Duration(1000+t.random.IntN(3000))*time.Millisecond)
+}

@@ -1,0 +1,134 @@
+package mix
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/lab/inject"
+	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const (
+	founders  = 6 // nodes: the fewest with which one group can lose its quorum while another has all its members
+	groupSize = 4
+	accounts  = 200
+
+	// Directories of a run.
+	clustersDir  = "clusters"
+	firstCluster = clustersDir + "/first"
+	appDir       = "app"
+)
+
+// newestProtocol returns the version that a binary gives a new cluster.
+func newestProtocol(ctx context.Context, binary string) (int, error) {
+	var version struct{ Protocol int }
+	out, err := exec.CommandContext(ctx, binary, "version", "-w", "json").Output()
+	if err = cmp.Or(err, json.Unmarshal(out, &version)); err != nil {
+		return 0, fmt.Errorf("%s version: %w; build it with `make build`, or name it with --binary", binary, err)
+	}
+	return version.Protocol, nil
+}
+
+// inForce reports whether the cluster is certain to have a feature.
+func (r *run) inForce(f protocol.Feature) bool {
+	if r.outdated.Load() {
+		return protocol.Has(r.newest-1, f)
+	}
+	return protocol.Has(r.newest, f)
+}
+
+func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
+	if r.newest, err = newestProtocol(ctx, r.Binary); err != nil {
+		return nil, err
+	}
+	if r.audited, err = hasAuditLog(ctx, r.Binary); err != nil {
+		return nil, err
+	}
+	if err := os.Mkdir(r.path(clustersDir), 0o700); err != nil {
+		return nil, err
+	}
+	if r.has(FullDisk) {
+		if r.disk, err = inject.Mount(r.path(clustersDir), inject.RoomyBytes); err != nil {
+			return nil, fmt.Errorf("%w; add --without %s", err, FullDisk)
+		}
+	}
+	flags := []string{"--demo", "--group-size", strconv.Itoa(groupSize), "--set", "view-timeout=2s", "--set", "probe-interval=2s",
+		"--set", fmt.Sprint("table-history=", tableHistory.Seconds(), "s"), "--set", "move-page-bytes=16KiB"}
+	if r.has(entryUpgrade) {
+		flags = append(flags, "--protocol", strconv.Itoa(r.newest-1))
+		r.outdated.Store(true)
+	}
+	var addresses []string
+	for id := range founders {
+		addresses = append(addresses, r.address(id))
+	}
+	if err := launch.Init(ctx, r.Binary, r.path(firstCluster), addresses, flags...); err != nil {
+		return nil, err
+	}
+	if err := copyDir(r.path(appDir), r.path(firstCluster, "client")); err != nil {
+		return nil, err
+	}
+	return r.openSite(firstCluster)
+}
+
+func (r *run) address(n int) string { return fmt.Sprintf("%s:%d", r.host, 7400+n) }
+
+func (r *run) open(dir string) (*client.Client, error) {
+	return client.Open(client.Options{Dir: r.path(dir), Timeout: callTimeout})
+}
+
+// populate creates the data, the keys and the first backup. Its calls wait instead of being repeated,
+// so that none has an unknown outcome.
+func (t *turn) populate(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Duration(t.Patience))
+	defer cancel()
+	if t.client, err = t.open(appDir); err != nil {
+		return err
+	}
+	t.shop, t.bank = &dataset{client: t.client, name: "shop"}, &dataset{client: t.client, name: "bank", isTable: true}
+	if _, _, err := t.shop.keyspace().Put(ctx, kv.Put{Key: []byte("ballast"), Value: make([]byte, quotaKiB<<10)}); err != nil {
+		return err
+	}
+	table, err := t.client.CreateTable(ctx, t.bank.name, client.TableOptions{TableLayout: client.TableLayout{Shards: 2}})
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(model.OpenAccounts(ctx, table, accounts), t.createAccess(ctx)); err != nil {
+		return err
+	}
+	if t.has(entryEtcd) {
+		if t.gateway, err = t.startGateway(); err != nil {
+			return err
+		}
+	}
+	for range 4 {
+		if err := t.writeAll(ctx); err != nil {
+			return err
+		}
+	}
+	if err := t.Patience.Require(ctx, model.WayBack, "the first backup", func() error { return t.fullBackup(ctx) }); err != nil {
+		return err
+	}
+	return t.writeAll(ctx) // a restore that would change nothing does nothing
+}
+
+func (r *run) closeClients() {
+	for _, c := range []*client.Client{r.client, r.reader} {
+		if c != nil {
+			c.Close()
+		}
+	}
+	if r.gateway != nil {
+		r.gateway.close()
+	}
+}

@@ -1,0 +1,213 @@
+package mix
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/internal/tool/health"
+)
+
+// site is one cluster. Restoring the cluster, or recovering its group 0, replaces it by another.
+type site struct {
+	run     *run
+	dir     string // relative to the run's directory
+	network *network
+	suspect *node // the only node that lies, or whose disk is damaged beyond repair
+	giveUp  context.CancelCauseFunc
+
+	facts      model.Ledger // settings, tables and the like
+	destroyed  model.Rights // keys of nodes
+	recovering sync.Mutex   // held by the operator who runs `tagma recover`
+	replacing  sync.Mutex   // likewise for `tagma node replace`
+	recovered  atomic.Bool  // a recovery may have condemned groups
+	tainted    atomic.Bool  // the suspect may be faulty
+	full       atomic.Bool  // the disk is full now
+	victim     victim
+	filled     atomic.Bool // the disk has been full, at which a node may stop
+
+	mu     sync.Mutex
+	nodes  []*node  // by ID
+	spares []string // directories of new nodes, which the cluster may or may not have registered
+}
+
+// node is one node ID through all its processes and keys.
+type node struct {
+	site    *site
+	id      int
+	address string // as registered
+
+	lost     atomic.Bool  // it cannot start until it is replaced
+	revived  atomic.Bool  // it was lost, and runs with a new key
+	reverted atomic.Bool  // its directory has been rolled back to a copy
+	upSince  atomic.Int64 // the model.Moment since which it runs undisturbed; 0 if it does not
+
+	mu      sync.Mutex // held for as long as somebody keeps the node stopped
+	process *launch.Process
+}
+
+// openSite starts the nodes of a new cluster.
+func (r *run) openSite(dir string) (*site, error) {
+	genesis, err := client.ReadGenesis(r.path(launch.NodeDir(dir, 0), client.GenesisFile))
+	if err != nil {
+		return nil, err
+	}
+	s := &site{run: r, dir: dir}
+	for id, n := range genesis.Nodes {
+		s.nodes = append(s.nodes, &node{site: s, id: id, address: n.Address})
+	}
+	s.suspect = pick(source(r.Seed, "suspect"), s.nodes...)
+	if s.network, err = newNetwork(s.nodes, r.has(entryCut), r.has(entryFirewall)); err != nil {
+		return nil, err
+	}
+	for _, n := range s.nodes {
+		if err := n.restart(nil); err != nil {
+			s.close()
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+func (s *site) all() []*node {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.nodes)
+}
+
+// others returns the nodes except the suspect, in a random order.
+func (s *site) others(random *rand.Rand) []*node {
+	nodes := slices.DeleteFunc(s.all(), func(n *node) bool { return n == s.suspect })
+	random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	return nodes
+}
+
+func (s *site) close() {
+	for _, n := range s.all() {
+		n.lose()
+	}
+	s.network.close()
+}
+
+func (s *site) addSpare(dir string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.spares = append(s.spares, dir)
+}
+
+// install starts the spare that has a registered node's key, if there is one, in that node's place.
+func (s *site) install(registered health.Node) error {
+	s.mu.Lock()
+	i := slices.IndexFunc(s.spares, func(dir string) bool { return keyIn(s.run.path(dir)) == registered.Key })
+	if i < 0 || registered.ID > len(s.nodes) {
+		s.mu.Unlock()
+		return nil
+	}
+	if registered.ID == len(s.nodes) {
+		s.nodes = append(s.nodes, &node{site: s, id: registered.ID, address: registered.Address})
+	}
+	n, spare := s.nodes[registered.ID], s.spares[i]
+	s.spares = slices.Delete(s.spares, i, i+1)
+	s.mu.Unlock()
+	return n.restart(func() error {
+		n.reverted.Store(false)
+		if n.lost.Swap(false) {
+			n.revived.Store(true)
+		}
+		return cmp.Or(os.RemoveAll(n.dir()), os.Rename(s.run.path(spare), n.dir()))
+	})
+}
+
+// keyIn returns the public key of a directory, or "" if it has none.
+func keyIn(dir string) string {
+	key, err := client.ReadKey(filepath.Join(dir, client.KeyFile))
+	if err != nil {
+		return ""
+	}
+	return hex.EncodeToString(key.Public().(ed25519.PublicKey))
+}
+
+func (n *node) String() string { return strconv.Itoa(n.id) }
+
+func (n *node) dir() string { return n.site.run.path(launch.NodeDir(n.site.dir, n.id)) }
+
+// restart kills the node, calls meanwhile unless it is nil, and starts the node unless it is lost.
+func (n *node) restart(meanwhile func() error, flags ...string) (err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.stop()
+	if meanwhile != nil {
+		err = meanwhile()
+	}
+	if n.lost.Load() {
+		return err
+	}
+	r := n.site.run
+	r.log.Printf("node %v starts %s", n, strings.Join(flags, " "))
+	cmd := r.program(slices.Concat([]string{"start", n.dir()}, n.site.network.flags(n.id), n.auditFlags(), flags)...)
+	process, failed := launch.Start(cmd, r.path(fmt.Sprintf("%s-node-%v.log", filepath.Base(n.site.dir), n)), (*exec.Cmd).Start)
+	n.process = process
+	n.upSince.Store(int64(model.Now()))
+	return errors.Join(err, failed)
+}
+
+func (n *node) lose() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.lost.Store(true)
+	n.stop()
+}
+
+// stop kills the process, and judges it if it has ended by itself. The caller holds the lock.
+func (n *node) stop() {
+	n.upSince.Store(0)
+	if n.process == nil {
+		return
+	}
+	if s := n.site; n.process.Exited() {
+		text := n.process.Log()
+		if crash := crashLine.FindString(text); crash != "" {
+			s.run.note("node", model.Bystanders.Violated("node %v has crashed: %s", n, crash))
+		} else if !n.faulty() && !s.filled.Load() && !s.recovered.Load() {
+			s.run.note("node", model.Bystanders.Violated("node %v has stopped by itself: %s", n, lastLine(text)))
+		}
+	}
+	n.site.run.log.Printf("node %v is killed", n)
+	n.process.Kill()
+	n.process = nil
+}
+
+func (n *node) faulty() bool { return n == n.site.suspect && n.site.tainted.Load() }
+
+// exited returns the last line of a node that does not run.
+func (n *node) exited() (line string, ok bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.process == nil || !n.process.Exited() {
+		return "", n.process == nil
+	}
+	return lastLine(n.process.Log()), true
+}
+
+var crashLine = regexp.MustCompile(`(?m)^(panic|fatal error): .*`)
+
+func lastLine(text string) string {
+	text = strings.TrimSpace(text)
+	return text[strings.LastIndexByte(text, '\n')+1:]
+}

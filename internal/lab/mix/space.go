@@ -1,0 +1,75 @@
+package mix
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const (
+	tableHistory = time.Minute
+	garbageBytes = quotaKiB << 10 / 2
+)
+
+// compact overwrites a key, and checks whether its first revision can be read afterwards.
+func (t *turn) compact(ctx context.Context) error {
+	d, key := pick(t.random, t.shop, t.bank), []byte("compacted")
+	began, written := model.Now(), time.Now()
+	var revisions [3]int64
+	for i := range revisions {
+		if err := d.with(ctx, func(s store) (err error) {
+			_, revisions[i], err = s.Put(ctx, kv.Put{Key: key})
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	args := []string{"compaction", fmt.Sprint(revisions[2]), "--keyspace", d.name}
+	if d.isTable {
+		args = []string{"table", "compact", d.name, "--keep", "1"}
+	}
+	return t.change(ctx, t.unique("compaction"), present, func() (string, error) {
+		err := d.with(ctx, func(s store) error {
+			return s.Pages(ctx, kv.Range{Interval: kv.Key(key), Revision: revisions[0]}, collect(new([]kv.KV)))
+		})
+		switch {
+		case d.ledger.RolledBack(began) || d.isTable && time.Since(written) > tableHistory/2:
+			return "", errors.New("a restore or the table itself may have compacted too")
+		case errors.Is(err, kv.CodeCompacted):
+			return present, nil
+		}
+		return "", err
+	}, args...)
+}
+
+// defrag must keep the data of a keyspace that is in use, and free the space of one whose size is known.
+func (t *turn) defrag(ctx context.Context) error {
+	if t.random.IntN(2) == 0 {
+		return errors.Join(t.operate(ctx, "defrag", "--keyspace", t.shop.name).err(), t.audit(ctx, t.shop))
+	}
+	keyspace := t.unique("scrap")
+	c, began, garbage := t.client.Keyspace(keyspace), model.Now(), make([]byte, garbageBytes)
+	_, _ = rand.Read(garbage) // it never fails
+	if _, _, err := c.Put(ctx, kv.Put{Key: []byte("garbage"), Value: garbage}); err != nil {
+		return err
+	}
+	_, revision, err := c.Delete(ctx, kv.DeleteRange{Interval: allKeys})
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(c.Compact(ctx, revision), t.operate(ctx, "defrag", "--keyspace", keyspace).err()); err != nil {
+		return err
+	}
+	return t.Patience.Require(ctx, model.Outcomes, "freeing the space after a defrag", func() error {
+		if u, err := c.Usage(ctx); err == nil && max(u.Bytes, u.DiskBytes) >= garbageBytes && !t.site.facts.RolledBack(began) {
+			return fmt.Errorf("the keyspace uses %+v", u)
+		}
+		return nil
+	})
+}
