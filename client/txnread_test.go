@@ -3,8 +3,10 @@ package client
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/readtxn"
@@ -78,6 +80,43 @@ func TestReadingTransactionFollowsASplitInEitherRound(t *testing.T) {
 		}
 		if reply.Succeeded || fmt.Sprint(found) != fmt.Sprint(keys) || len(table.Keyspaces()) != len(shards)+1 {
 			t.Errorf("with a split in round %d, it finds %q in %d shards", round, found, len(table.Keyspaces()))
+		}
+	}
+}
+
+// Unless a read is exact, its rows may be older than the revision that it reports. The second round
+// looks only for later changes, so it would miss a write between the two [I21].
+func TestReadingTransactionNeedsTheRevisionOfItsRows(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	set := func(keyspace, value string) {
+		kv.Machine{}.Execute(m.rows(keyspace), machine.Call{Protocol: m.protocol, Op: kv.Put{Key: []byte("k"), Value: []byte(value)}.Encode()})
+	}
+	set("a", "old")
+	set("b", "old")
+	// One transaction changes both keyspaces just after the first read of either.
+	var serial sync.Mutex
+	written := false
+	c := standIn(t, firstKey, func(keyspace []byte, k *conn.Call) conn.Outcome {
+		serial.Lock()
+		defer serial.Unlock()
+		out := m.execute(auth.PublicKey{}, keyspace, k)
+		op, _ := kv.LimitsAt(m.protocol, machine.Limits{}).DecodeOp(k.Op)
+		if _, isPart := op.(kv.ReadPart); isPart && !written {
+			written = true
+			set("a", "new")
+			set("b", "new")
+			if !k.Exact {
+				out.Version = kv.Machine{}.Version(m.rows(string(keyspace)))
+			}
+		}
+		return out
+	})
+	read := kv.Txn{Then: []kv.Op{kv.Range{Interval: kv.Key([]byte("k"))}}}
+	replies, err := c.Transact(t.Context(), c.Keyspace("a").Part(read), c.Keyspace("b").Part(read))
+	m.must(err)
+	for i, reply := range replies {
+		if got := reply.Replies[0].(kv.RangeReply).KVs[0].Value; string(got) != "new" {
+			t.Errorf("I21: part %d has read %q, from before a transaction that the other part has seen", i, got)
 		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -110,4 +112,34 @@ func TestBoundariesOfTheControlStateAreNeverDeferred(t *testing.T) {
 	}
 	require("a backup", func() { x.batch(x.next(pbft.ClusterKeyspace, 3, control.EncodeOp(1, &control.Backup{}))) })
 	require("new orders", func() { x.order(directory.SplitShard{}) })
+}
+
+// Replicas save their checkpoints at different times, so their write buffers differ. All of them must
+// still choose the same boundaries [I4].
+func TestBoundariesFollowNoLocalBuffer(t *testing.T) {
+	const intervalBytes = 256 << 10
+	boundaries := func(unsaved int) (slots []uint64, deferrals int) {
+		l := newSolo(t, kv.Machine{})
+		l.epoch.Config.Params.IntervalSize = intervalBytes
+		l.batch()
+		l.state.Rows.Write(engine.Set, append(make([]byte, 33), "ballast"...), make([]byte, unsaved))
+		for number := range uint64(24) {
+			l.wall += 500
+			l.ask(l.sign(pbft.Request{Session: sessionAt(l.wall, 1), Number: 1}, string(kv.Put{Key: []byte{byte(number)}, Value: make([]byte, 512)}.Encode())))
+			if l.out.Boundary {
+				slots = append(slots, l.state.Seq)
+			}
+			if l.out.Deferred {
+				deferrals++
+			}
+		}
+		return slots, deferrals
+	}
+	want, deferrals := boundaries(0)
+	if deferrals == 0 {
+		t.Fatal("the workload defers no boundary")
+	}
+	if got, _ := boundaries(intervalBytes); !slices.Equal(got, want) {
+		t.Errorf("I4: the boundaries are %v with a full write buffer, and %v with an empty one", got, want)
+	}
 }
