@@ -120,6 +120,11 @@ func TestTentativeWriteIsVisible(t *testing.T) {
 			u, err := other.Usage(ctx)
 			return uint64(u.Executed) >= gate.slot.Load(), err
 		},
+		"a lock-free transaction": func(key []byte, _ int64) (bool, error) {
+			isAbsent := kv.Txn{Compares: []kv.Compare{kv.Absent(key)}}
+			replies, err := other.Transact(ctx, other.Part(isAbsent), other.Keyspace("empty").Part(isAbsent))
+			return err == nil && !replies[0].Succeeded, err
+		},
 		"a backup": func([]byte, int64) (bool, error) {
 			s, err := node.BackupCluster(ctx, operator, filepath.Join(t.TempDir(), "backup"), nil)
 			return err == nil && uint64(s.State.Seq) >= gate.slot.Load(), err
