@@ -144,6 +144,7 @@ const (
 	MaxKeyspace      = message.MaxKeyspace      // bytes of a keyspace's name, at least 1
 	MaxOperation     = message.MaxOperation     // 1.5 MiB, one operation
 	MaxRequest       = message.MaxRequest       // a request's operations in all
+	RequestCeiling   = message.RequestCeiling   // replaces MaxOperation and MaxRequest from protocol version 2 on
 	MaxOperations    = message.MaxOperations    // operations of a request
 	MaxBatch         = message.MaxBatch         // digests that a batch can name, whatever Params.BatchCount says
 	MaxClaims        = message.MaxClaims        // batch digests in a Status

@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/campaign"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/internal/tool/txntext"
@@ -42,7 +43,7 @@ If there is no cluster in --dir, it prints the defaults.`,
 		Example: "  tagma config explain --dir shop",
 		Args:    args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			params, source := client.NewGenesisParams(pbft.Defaults()), "a new cluster"
+			params, founded, source := client.NewGenesisParams(pbft.Defaults()), protocol.Newest, "a new cluster"
 			folder, err := client.FindFolder(a.dir)
 			switch {
 			case err == nil:
@@ -50,11 +51,11 @@ If there is no cluster in --dir, it prints the defaults.`,
 				if err != nil {
 					return err
 				}
-				params, source = g.Params, folder
+				params, founded, source = g.Params, g.Protocol, folder
 			case !errors.Is(err, fs.ErrNotExist) || cmd.Flags().Changed("dir"):
 				return err
 			}
-			return a.printSettings(settings(params), source)
+			return a.printSettings(settings(params, founded), source)
 		},
 	}
 	cmd.Flags().StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`")
@@ -82,8 +83,27 @@ func (a *app) printSettings(all []setting, source string) error {
 	return a.printListing(&text, map[string]any{"format": 1, "source": source, "settings": all})
 }
 
-// settings is the table of docs/reference/configuration-and-limits.md.
-func settings(p client.GenesisParams) []setting {
+// requestBytes is the size limit of a request under a protocol version.
+func requestBytes(version int) int {
+	if protocol.Has(version, protocol.LargeOperations) {
+		return pbft.RequestCeiling
+	}
+	return pbft.MaxRequest
+}
+
+// requestSetting gives the limit of the newest protocol version. A genesis does not say whether its
+// cluster has been upgraded, so the limit of the founding version is named too if it differs.
+func requestSetting(founded int) setting {
+	limit, meaning := requestBytes(protocol.Newest), "maximum bytes and operations per signed request"
+	if first := requestBytes(founded); first != limit {
+		meaning += fmt.Sprintf("; %s while the cluster runs protocol %d", input.Size(first), founded)
+	}
+	return setting{"request", fmt.Sprintf("%s, %d", input.Size(limit), pbft.MaxOperations), false, meaning}
+}
+
+// settings is the table of docs/reference/configuration-and-limits.md, for a cluster that was founded
+// with the given protocol version.
+func settings(p client.GenesisParams, founded int) []setting {
 	number := func(n int) string { return strconv.Itoa(n) }
 	ticks := func(n int) string {
 		return fmt.Sprintf("%d (%v)", n, time.Duration(n)*time.Duration(p.TickMillis)*time.Millisecond)
@@ -113,7 +133,7 @@ func settings(p client.GenesisParams) []setting {
 		{"operation", input.Size(pbft.MaxOperation), false, "largest operation, value included"},
 		{"transaction", number(kv.MaxTxnOps), false, "operations in a branch of a transaction"},
 		{"answer", input.Size(kv.MaxPayload), false, "maximum key-value data per response; larger ranges are paginated"},
-		{"request", fmt.Sprintf("%s, %d", input.Size(pbft.MaxRequest), pbft.MaxOperations), false, "maximum bytes and operations per signed request"},
+		requestSetting(founded),
 		{"frame", input.Size(transport.MaxFrame), false, "largest message"},
 		{"session_expiry", millis(s.Expiry), false, "idle time before a session expires"},
 		{"session_window", number(int(s.Window)), false, "maximum unacknowledged requests per session"},
