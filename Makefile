@@ -62,7 +62,7 @@ compat: ## check data, protocols 1 to 4, Go API, commands, routes and JSON again
 	$(GO) test ./internal/test/compat/...
 	$(GO) test -run '^TestReleased' ./cmd/...
 
-upgrade: ## clusters of all three releases move to this build and its protocol, under load (UPGRADE_NODES, SKIP)
+upgrade: ## a cluster of the newest release moves to this build, under load (TIER=long: of every release; UPGRADE_NODES, SKIP)
 	UPGRADE_NODES=$(or $(UPGRADE_NODES),12) $(GO) test -count=1 -timeout 30m -v -tags scaleout -parallel 1 -run 'Upgrade' -skip '^($(SKIP))$$' ./internal/test/compat
 
 model: ## check the models of ordering and of the commit protocol, and their planted bugs (needs spin and a C compiler; ONLY: pattern)

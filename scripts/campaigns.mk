@@ -13,11 +13,6 @@ campaign-fuzz: ## like fuzz, after MUTATED mutations of each target's seed corpu
 golden: ## record the golden files of those checks from the source of the releases
 	scripts/golden.sh
 
-freeze: ## record the golden files and fixtures of protocol 4 from this tree; never after its release (needs jq, zstd and curl)
-	RECORD_RELEASE=frozen $(GO) test -count=1 ./internal/test/compat/protocol4
-	$(GO) build -o bin/tagma ./cmd/tagma
-	scripts/fixtures.sh bin/tagma internal/test/compat/testdata
-
 ##@ Simulation of one group
 
 crashes: ## 500 simulated runs of power losses on the crashable file system

@@ -5,25 +5,31 @@
 #   scripts/golden.sh [RELEASE [PACKAGE...]]
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+export GOFLAGS="${GOFLAGS:-} -trimpath" # unchanged packages then share the build cache with this tree
 
 # record RELEASE [PACKAGE...]
 record() {
   local release=$1 protocol skip=
   shift
   case $release in
-  64d84da) protocol=1 skip='/(groups|operations)' ;;
-  357cff8) protocol=2 skip=/operations ;;
-  ac287e0) protocol=3 ;;
-  *) echo "golden: $release is not a release; name 64d84da, 357cff8 or ac287e0" >&2 && exit 2 ;;
+  64d84da) protocol=1 skip='/(groups|operations|protocol4)' ;;
+  357cff8) protocol=2 skip='/(operations|protocol4)' ;;
+  ac287e0) protocol=3 skip=/protocol4 ;;
+  e8da1be) protocol=4 ;;
+  *) echo "golden: $release is not a release; name 64d84da, 357cff8, ac287e0 or e8da1be" >&2 && exit 2 ;;
   esac
-  (($#)) || set -- ./internal/test/compat/protocol$protocol ./internal/test/compat/surface ./cmd/tagma ./cmd/tagma-live
+  if (($# == 0)); then
+    # This test reads the release's packages, and so need not be compiled with them.
+    TIER=long RECORD_RELEASE=$release go test -count=1 -run "^TestRecordedAPI$/$release" ./internal/test/compat/api
+    set -- ./internal/test/compat/protocol$protocol ./internal/test/compat/surface ./cmd/tagma ./cmd/tagma-live
+  fi
 
-  local work=${XDG_CACHE_HOME:-$HOME/.cache}/tagma-compat/golden-$release # a stable path, for the build cache
+  local work=${XDG_CACHE_HOME:-$HOME/.cache}/tagma-compat/golden-$release
   rm -rf "$work"
   mkdir -p "$work"
   git archive "$release" | tar -x -C "$work" --exclude=internal/test/compat
   tar -c internal/test/{compat,testcluster,testenv,testport} cmd/*/released_test.go | tar -x -C "$work"
-  rm "$work"/internal/test/compat/governed/v4*.go
+  ((protocol >= 4)) || rm "$work"/internal/test/compat/governed/v4*.go
   if ((protocol < 3)); then
     rm "$work"/internal/test/testcluster/{inprocess,connect}.go # they need more than the releases export
     rm -f "$work"/internal/test/compat/governed/v3*.go
@@ -36,6 +42,7 @@ record() {
   fi
   ((protocol < 2)) || cp cmd/tagma-live/released2_test.go "$work/cmd/tagma-live"
   ((protocol < 3)) || cp cmd/tagma-live/released3_test.go "$work/cmd/tagma-live"
+  ((protocol < 4)) || cp cmd/tagma-live/released4_test.go "$work/cmd/tagma-live"
   touch "$work/started"
   TIER=full RECORD_RELEASE=$release go test -C "$work" -count=1 -vet=off -run '^Test(Golden|Released)' -skip "$skip" "$@"
   (cd "$work" && find internal/test/compat -name '*.txt' -newer started | tar -c -T -) | tar -x
@@ -47,4 +54,5 @@ else
   record 64d84da
   record 357cff8
   record ac287e0
+  record e8da1be
 fi

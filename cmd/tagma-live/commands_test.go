@@ -11,6 +11,7 @@ import (
 var (
 	killsCmd, attacksCmd, flipsCmd, soakCmd = command("kills"), command("attacks"), command("flips"), command("soak")
 	showCmd, hostsCmd, scaleCmd, bankCmd    = command("show"), command("hosts"), command("scale"), command("bank")
+	mixCmd                                  = command("mix")
 )
 
 func command(name string) func() *cobra.Command {

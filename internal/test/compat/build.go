@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,14 +22,27 @@ const (
 	Release1 Release = "64d84da4b9dea6f1f2c13c9d49506c7ff758c46c"
 	Release2 Release = "357cff8aab7db381a4b86d19bec1f273fc66a7a6"
 	Release3 Release = "ac287e0f09f561062d55352d3d9e85a5e70a428f"
+	Release4 Release = "e8da1be878414f75eaa68063bb7493180825d194"
+
+	// NewestRelease is the only one that the full tier compiles.
+	NewestRelease = Release4
 )
+
+// Releases returns all releases, oldest first.
+func Releases() []Release { return []Release{Release1, Release2, Release3, Release4} }
+
+// String returns the abbreviated commit, which names the release in subtests and recorded files.
+func (r Release) String() string { return string(r[:7]) }
+
+// Protocol returns the newest protocol version that the release knows.
+func (r Release) Protocol() int { return slices.Index(Releases(), r) + 1 }
 
 // Binary returns the path of the release's tagma, built from its Source.
 func (r Release) Binary(t testing.TB) string {
 	t.Helper()
 	source := r.Source(t)
 	binary := filepath.Join(source, "bin", "tagma")
-	cached(t, binary, func(path string) { check(t, testenv.Build(source, path, "./cmd/tagma")) })
+	cached(t, binary, func(path string) { build(t, source, "-o", path, "./cmd/tagma") })
 	return binary
 }
 
@@ -40,20 +54,31 @@ func (r Release) Program(t testing.TB, dir string) string {
 		filepath.Join(source, "cmd", name, "main.go"): filepath.Join(testcluster.Source(t), dir, "main.go")}})
 	check(t, err)
 	check(t, os.WriteFile(filepath.Join(out, "overlay.json"), overlay, 0o600))
-	testcluster.NewCLI(t, "go").In(source).Output("build", "-overlay", filepath.Join(out, "overlay.json"), "-o", out, "./cmd/"+name)
+	build(t, source, "-overlay", filepath.Join(out, "overlay.json"), "-o", out, "./cmd/"+name)
 	return filepath.Join(out, name)
 }
 
-// Source returns a directory with the release's source, which must not be modified. Its
-// path is stable, so that Go's build cache applies to it.
+// build runs `go build` in a release's source. With -trimpath, a package that has not changed
+// since the release shares its entry in the build cache with the working tree.
+func build(t testing.TB, source string, args ...string) {
+	t.Helper()
+	testcluster.NewCLI(t, "go").In(source).Output(append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-w"}, args...)...)
+}
+
+// Source returns a directory with the release's source, which must not be modified.
 //
-// It needs the git history, and so puts the test into the full tier.
+// It needs the git history, and so puts the test into the full tier. Compiling an older release
+// than the newest takes a minute, so those put it into the long tier. Call it, like Binary and
+// Program, at the start of a test or subtest, because it leaves out the rest.
 func (r Release) Source(t testing.TB) string {
 	t.Helper()
 	testenv.FullTier(t)
+	if r != NewestRelease {
+		testenv.LongTier(t)
+	}
 	root := testcluster.Source(t)
 	if out, err := exec.Command("git", "-C", root, "cat-file", "-e", string(r)+"^{commit}").CombinedOutput(); err != nil {
-		t.Fatalf("this test needs release %.7s from the git history; use a full clone, or run `git fetch --unshallow` (%v: %s)", r, err, bytes.TrimSpace(out))
+		t.Fatalf("this test needs release %s from the git history; use a full clone, or run `git fetch --unshallow` (%v: %s)", r, err, bytes.TrimSpace(out))
 	}
 	cache, err := os.UserCacheDir()
 	check(t, err)

@@ -46,17 +46,34 @@ const (
 	UnfinishedKilled Fixture = "unfinished-killed" // stopped with kill -9
 )
 
-// Fixtures of protocol version 4. They are like those of Release3, but their restore is staged and no failed
-// transaction holds a lock. They add the keyspaces "queue" and "vault", a shared quota and a login TTL.
+// Fixtures of protocol version 4 from shortly before Release4. They are like those of Release3, but their restore is
+// staged and no failed transaction holds a lock. They add the keyspaces "queue" and "vault", a shared quota and a login TTL.
 const (
 	Protocol4Clean  Fixture = "protocol4-clean"  // stopped with SIGTERM; it also holds other backups and receipt.json
 	Protocol4Killed Fixture = "protocol4-killed" // stopped with kill -9
+)
+
+// Fixtures of Release4.
+const (
+	// Interrupted holds copies of one cluster of two nodes with groups of one, each as kill -9 would have left it.
+	// Seven are named after a phase of the restore of the table "bank" from the directory backup.
+	// In the copy "fences", two transactions are fenced and one of them still holds a lock.
+	Interrupted Fixture = "interrupted"
+	// SingleNode is a cluster of one node that was stopped with kill -9. Its WAL has parity. It also holds
+	// audit.log, the directory encrypted with a series of three backups, and their key in the file identity.
+	SingleNode Fixture = "single-node"
 )
 
 // OpenTransaction is a cluster of protocol version 3 from shortly before Release3. It has two nodes
 // with groups of one, and its table "bank" has split. Both nodes have accepted their parts of a
 // transfer, and no vote has arrived. It also holds the file receipt.json.
 const OpenTransaction Fixture = "open-transaction"
+
+// The age key pair with which the fixtures' backups are encrypted. It is a test key.
+const (
+	BackupIdentity  = "AGE-SECRET-KEY-1WYGDG3LMXYGVES2U86UGY6YUF9ML24P5EKFHU6LT65NLZA4TYPXQTPF85H"
+	BackupRecipient = "age1f6m8l4c05c4ep24ep8ry60ewxgtj7w60uapcenaq0emqke6uc5msh9mqnq"
+)
 
 //go:embed testdata/*.tar.gz testdata/*.tar.zst
 var fixtures embed.FS

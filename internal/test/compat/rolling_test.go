@@ -23,10 +23,11 @@ import (
 
 // TestRollingUpgradeOfGroups follows docs/operating/upgrade.md on a cluster of each release
 // with two operators, while that release's clients keep writing, reading and watching.
-// `make upgrade` runs it.
+// `make upgrade` runs it, below the long tier only from the newest release.
 func TestRollingUpgradeOfGroups(t *testing.T) {
-	t.Run("357cff8", func(t *testing.T) { rollFrom(t, Release2.Binary(t), 2) })
-	t.Run("ac287e0", func(t *testing.T) { rollFrom(t, Release3.Binary(t), 3) })
+	for _, release := range Releases()[1:] {
+		t.Run(release.String(), func(t *testing.T) { rollFrom(t, release.Binary(t), release.Protocol()) })
+	}
 }
 
 // rollFrom upgrades a cluster of a released binary, whose newest protocol is version. If this build
@@ -122,7 +123,7 @@ func TestUpgradeOfAFixture(t *testing.T) {
 	c.awaitHealth(2)
 	c.upgrade()
 	checkFixture(t, c, move, client.NewestProtocol())
-	checkTableUpgrade(t, c)
+	t.Run("table", func(t *testing.T) { checkTableUpgrade(t, operate(t, c.Processes)) })
 }
 
 // TestUpgradeOfUnfinishedWork enables the newest protocol before the fixture's restore and series go on.
@@ -140,10 +141,12 @@ func TestUpgradeOfUnfinishedWork(t *testing.T) {
 	c.run("upgrade", "--yes")
 	awaitVersion(client.NewestProtocol())
 	// The release's scheduled backup panics, and leaves the series so that this build can continue it.
-	old := testcluster.NewCLI(t, Release3.Binary(t)).Run("backup", filepath.Join(c.Dir, "series"), "--incremental", "--dir", c.Dir, "--timeout", "1m")
-	if old.Code == 0 || !strings.Contains(old.Text(), "does not decode") {
-		t.Errorf("the release's backup does not fail as the manual says: %s", old)
-	}
+	t.Run("released backup", func(t *testing.T) {
+		old := testcluster.NewCLI(t, Release3.Binary(t)).Run("backup", filepath.Join(c.Dir, "series"), "--incremental", "--dir", c.Dir, "--timeout", "1m")
+		if old.Code == 0 || !strings.Contains(old.Text(), "does not decode") {
+			t.Errorf("the release's backup does not fail as the manual says: %s", old)
+		}
+	})
 	checkFinishes(t, c)
 }
 

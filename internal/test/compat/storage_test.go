@@ -37,6 +37,7 @@ func must[T any](value T, err error) T {
 // A new member can only get its state by transfer. Here it does so once from three
 // released nodes, and once as a released node from three current ones.
 func TestStateTransferBetweenReleases(t *testing.T) {
+	testenv.LongTier(t)
 	t.Parallel()
 	released, current := Release1.Binary(t), testcluster.Tagma(t)
 	c := StartFixture(t, Clean, released)

@@ -20,6 +20,7 @@ const allOK = "[{ok} {ok} {ok} {ok}]"
 // TestRollingUpgrade follows docs/operating/upgrade.md on a cluster that the first
 // release wrote, while the released client keeps writing and reading.
 func TestRollingUpgrade(t *testing.T) {
+	testenv.LongTier(t)
 	t.Parallel()
 	released, current := Release1.Binary(t), testcluster.Tagma(t)
 	c := StartFixture(t, Clean, released)
@@ -97,7 +98,7 @@ func TestBuildWithOtherRootsIsRefused(t *testing.T) {
 	patched, overlay, other := filepath.Join(work, "patched.go"), filepath.Join(work, "overlay.json"), filepath.Join(work, "tagma")
 	check(t, os.WriteFile(patched, []byte(strings.Replace(string(text), "intervalTime = 2000", "intervalTime = 1 << 60", 1)), 0o644))
 	check(t, os.WriteFile(overlay, fmt.Appendf(nil, `{"Replace": {%q: %q}}`, original, patched), 0o644))
-	output(t, source, "go", "build", "-buildvcs=false", "-ldflags=-w", "-overlay", overlay, "-o", other, "./cmd/tagma")
+	output(t, source, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-overlay", overlay, "-o", other, "./cmd/tagma")
 
 	const want = "another version of Tagma: this build computes different state roots for protocol version "
 	refusedUntouched(t, want+"1", other, filepath.Join(Unpack(t, Clean), "node-0"))

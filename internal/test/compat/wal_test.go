@@ -13,29 +13,33 @@ import (
 // A release and this build take turns on one directory. The node has no peer that could hide a shortened WAL.
 func TestReleasesReadTheRepairableWAL(t *testing.T) {
 	t.Parallel()
-	for _, release := range []Release{Release2, Release3} {
-		old, current := release.Binary(t), testcluster.Tagma(t)
-		cli, want := testcluster.NewCLI(t, old), ""
-		c := cli.Init(filepath.Join(t.TempDir(), "c"), 1)
-		for i, binary := range []string{old, current, old, current, old, current} {
-			c.Start(0, binary)
-			key, value := fmt.Sprint("k", i), strings.Repeat("v", 1+2000*i)
-			cli.Output("put", key, value, "--dir", c.Dir, "--timeout", "1m")
-			want += key + "\n" + value + "\n"
-			if got := cli.Output("get", "k", "--prefix", "--dir", c.Dir, "--timeout", "1m"); got != want {
-				t.Fatalf("release %.7s, start %d: read %d bytes, want %d", release, i, len(got), len(want))
-			}
-			if _, err := os.Stat(filepath.Join(c.NodeDir(0), "log", "manifest.spare")); (err == nil) != (binary == current) {
-				t.Errorf("release %.7s, start %d: only a build that updates the second manifest may keep it: %v", release, i, err)
-			}
-			if log := c.Node(0).Log(); strings.Contains(log, "corrupt") {
-				t.Errorf("release %.7s, start %d: %s", release, i, log)
-			}
-			if i < 3 {
-				c.Kill(0)
-			} else {
-				c.Stop(0)
-			}
+	for _, release := range Releases()[1:] {
+		t.Run(release.String(), func(t *testing.T) { alternateWith(t, release) })
+	}
+}
+
+func alternateWith(t *testing.T, release Release) {
+	old, current := release.Binary(t), testcluster.Tagma(t)
+	cli, want := testcluster.NewCLI(t, old), ""
+	c := cli.Init(filepath.Join(t.TempDir(), "c"), 1)
+	for i, binary := range []string{old, current, old, current, old, current} {
+		c.Start(0, binary)
+		key, value := fmt.Sprint("k", i), strings.Repeat("v", 1+2000*i)
+		cli.Output("put", key, value, "--dir", c.Dir, "--timeout", "1m")
+		want += key + "\n" + value + "\n"
+		if got := cli.Output("get", "k", "--prefix", "--dir", c.Dir, "--timeout", "1m"); got != want {
+			t.Fatalf("start %d: read %d bytes, want %d", i, len(got), len(want))
+		}
+		if _, err := os.Stat(filepath.Join(c.NodeDir(0), "log", "manifest.spare")); (err == nil) != (binary == current || release.Protocol() >= 4) {
+			t.Errorf("start %d: only a build that updates the second manifest may keep it: %v", i, err)
+		}
+		if log := c.Node(0).Log(); strings.Contains(log, "corrupt") {
+			t.Errorf("start %d: %s", i, log)
+		}
+		if i < 3 {
+			c.Kill(0)
+		} else {
+			c.Stop(0)
 		}
 	}
 }

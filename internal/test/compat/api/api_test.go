@@ -22,21 +22,19 @@ const module = "github.com/tagma-db/tagma"
 
 func public(path string) bool { return !strings.Contains(path+"/", "/internal/") }
 
+// TestReleasedAPI compares the working tree with the recorded API of each release.
 func TestReleasedAPI(t *testing.T) {
-	for _, release := range []compat.Release{compat.Release1, compat.Release2, compat.Release3} {
-		t.Run(string(release[:7]), func(t *testing.T) { compare(t, release.Source(t)) })
-	}
-}
-
-func compare(t *testing.T, released string) {
-	var paths []string
-	for _, path := range list(t, released, "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./...") {
-		if public(path) {
-			paths = append(paths, path)
-		}
-	}
-	for _, change := range incompatible(load(t, released, paths), load(t, testcluster.Source(t), paths)) {
-		t.Errorf("incompatible with the release: %s", change)
+	for _, release := range compat.Releases() {
+		t.Run(release.String(), func(t *testing.T) {
+			released := readRecorded(t, release)
+			var paths []string
+			for _, p := range released {
+				paths = append(paths, p.Path())
+			}
+			for _, change := range incompatible(released, load(t, testcluster.Source(t), paths)) {
+				t.Errorf("incompatible with the release: %s", change)
+			}
+		})
 	}
 }
 
@@ -50,7 +48,7 @@ func incompatible(old, current []*types.Package) (changes []string) {
 }
 
 func list(t *testing.T, dir string, args ...string) []string {
-	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list", "-buildvcs=false"}, args...)...)
+	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list", "-trimpath", "-buildvcs=false"}, args...)...)
 	cmd.Dir, cmd.Stderr = dir, t.Output()
 	out, err := cmd.Output()
 	if err != nil {

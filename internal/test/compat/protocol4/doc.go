@@ -1,6 +1,7 @@
 // Package protocol4 pins protocol version 4: the replies and state roots of fixed workloads, and
-// the fingerprint, must equal those that `make freeze` has recorded. It contains only tests.
+// the fingerprint, must equal those of commit e8da1be. It contains only tests.
 //
-// A difference means that this build would diverge from other nodes in a mixed group: gate the
-// change on a later protocol version instead of recording the golden files again.
+// The golden files are written by running the tests against that commit's source (make golden).
+// A difference means that this build would diverge from released nodes in a mixed group: gate the
+// change on a later protocol version instead of editing the golden files.
 package protocol4

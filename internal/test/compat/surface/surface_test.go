@@ -33,6 +33,7 @@ func TestReleasedSurface(t *testing.T) {
 	t.Run("protocol1", func(t *testing.T) { observeFixture(t, tagma) })
 	t.Run("groups", func(t *testing.T) { observeGroups(t, tagma) })
 	t.Run("operations", func(t *testing.T) { observeOperations(t, tagma) })
+	t.Run("protocol4", func(t *testing.T) { observeProtocol4(t, tagma) })
 }
 
 // observeFixture covers what all releases have, on a cluster of the first.
@@ -89,7 +90,9 @@ func (o *observer) walk(path string, value any) {
 	switch value := value.(type) {
 	case map[string]any:
 		for name, field := range value {
-			o.walk(path+"."+name, field)
+			if name != "unavailable_ms" { // it is left out if a restore takes no measurable time; TestReleasedJSONTags has it
+				o.walk(path+"."+name, field)
+			}
 		}
 	case []any:
 		o.add("%s array", path)
