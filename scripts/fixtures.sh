@@ -3,11 +3,10 @@
 #
 #   scripts/fixtures.sh RELEASED-BINARY internal/test/compat/testdata [BASE-PORT]
 #
-# The binaries of 64d84da, 357cff8 and ac287e0 write one set each, and `make freeze` a fourth. All but the
-# first need jq and zstd, and the last two also curl, Go and the git history.
-# Never replace them with a later build's: they stand
-# for data that users already have. The keys in them are test keys. contents_test.go, groups_test.go,
-# frozen_test.go and unfinished_test.go in internal/test/compat state what they contain.
+# The binaries of 64d84da, 357cff8, ac287e0 and e8da1be write one set each. All but the first need jq and
+# zstd, and the last two also curl, Go and the git history. Never replace the fixtures with a later build's:
+# they stand for data that users already have. The keys in them are test keys.
+# internal/test/compat/fixture.go lists the fixtures, and the tests beside it state what they contain.
 set -euo pipefail
 
 tagma=$(realpath "$1") out=$(realpath "$2") base=${3:-}
@@ -287,12 +286,66 @@ unfinished() {
   port=$((port + 10))
 }
 
+# build_with RELEASE PROGRAM... builds programs of the tests' data with the packages of a release.
+build_with() {
+  mkdir source
+  git -C "$root" archive "$1" | tar -x -C source
+  for program in "${@:2}"; do
+    cp -r "$root/internal/test/compat/testdata/$program" source/cmd
+    go build -C source -trimpath -ldflags=-w -o "$work" "./cmd/$program"
+  done
+}
+
+# load_accounts FIRST LAST VALUE
+load_accounts() {
+  for i in $(seq "$1" "$2"); do echo "{\"key\":\"account$i\",\"value\":\"$3\"}"; done | t load --table bank -
+}
+
+# interrupted changes, deletes and adds keys of a table after its backup. The program interrupt then restores it.
+interrupted() {
+  export TAGMA_DIR=running
+  mkdir interrupted
+  t init --nodes $nodes --group-size 1 --base-port "$port" --set rebalance=off
+  start_all
+  t table create bank --shards 2
+  for i in 0 1; do place "$("$tagma" table describe bank -w json | jq -r ".placement[$i].name")" $i; done
+  place left 0
+  place right 1
+  load_accounts 10 39 saved
+  t backup interrupted/backup
+  load_accounts 20 49 changed
+  t del account1 --prefix --table bank
+  ./interrupt running interrupted/backup interrupted
+  stop TERM
+  pack interrupted
+  port=$((port + 10))
+}
+
+# single_node is killed when its last writes are only in the WAL.
+single_node() {
+  export TAGMA_DIR=single-node
+  t init --nodes 1 --base-port "$port"
+  (umask 077 && echo $identity >single-node/identity)
+  start 0 node-0 --audit-log single-node/audit.log
+  for i in $(seq 100 399); do echo "{\"key\":\"orders/$i\",\"value\":\"order $i\"}"; done | t load --keyspace shop -
+  for i in 1 2 3; do
+    printf '\ndel only/%d\nput only/%d here\n\n' $((i - 1)) $i | t txn
+    t backup single-node/encrypted --incremental --encrypt-to $recipient --cache-dir single-node/cache
+  done
+  local lease
+  lease=$("$tagma" lease grant 9000000000 --keyspace recent | cut -d' ' -f2)
+  t put leased kept --lease "$lease" --keyspace recent
+  t del missing --prefix --keyspace recent
+  t put parity 'only the WAL has this value' --keyspace recent
+  t put last acknowledged --keyspace recent
+  await grep -q '"key":"last"' single-node/audit.log
+  stop KILL
+  pack single-node
+}
+
 third_release() {
   nodes=2 compress='zstd -19 --long=24' suffix=zst port=${base:-21530} protocol=3
-  mkdir source
-  git -C "$root" archive ac287e0 | tar -x -C source
-  cp -r "$root/internal/test/compat/testdata/halfrestore" source/cmd
-  go build -C source -trimpath -ldflags=-w -o "$work" ./cmd/halfrestore
+  build_with ac287e0 halfrestore
   unfinished unfinished-clean TERM
   unfinished unfinished-killed KILL
 }
@@ -301,9 +354,11 @@ fourth_release() {
   nodes=2 compress='zstd -19 --long=24' suffix=zst port=${base:-21550} protocol=4
   identity=AGE-SECRET-KEY-1WYGDG3LMXYGVES2U86UGY6YUF9ML24P5EKFHU6LT65NLZA4TYPXQTPF85H # a test key
   recipient=age1f6m8l4c05c4ep24ep8ry60ewxgtj7w60uapcenaq0emqke6uc5msh9mqnq
-  go build -C "$root" -o "$work" ./internal/test/compat/testdata/halfrestore
+  build_with e8da1be halfrestore interrupt
   unfinished protocol4-clean TERM
   unfinished protocol4-killed KILL
+  interrupted
+  single_node
 }
 
 case $("$tagma" version -w json) in

@@ -55,7 +55,12 @@ func TestGroupFixtures(t *testing.T) {
 // So the nodes keep their ports, which lie outside testport's range and the ephemeral one,
 // and concurrent runs of one fixture take turns by binding the first port for UDP.
 func attachAtOwnPorts(t *testing.T, f Fixture) (*testcluster.Processes, *directory.Copy) {
-	c := testcluster.Attach(t, Unpack(t, f))
+	return attachDirAtOwnPorts(t, Unpack(t, f))
+}
+
+// attachDirAtOwnPorts is attachAtOwnPorts for a cluster that is already unpacked.
+func attachDirAtOwnPorts(t *testing.T, dir string) (*testcluster.Processes, *directory.Copy) {
+	c := testcluster.Attach(t, dir)
 	_, saved, err := files.ReadKnown(filepath.Join(c.Dir, "client"))
 	check(t, err)
 	testcluster.Await(t, func() error {

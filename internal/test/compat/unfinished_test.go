@@ -73,11 +73,19 @@ func (c *operated) awaitLocks(want ...string) {
 	c.t.Helper()
 	s, err := c.conn.Directory(c.t.Context())
 	check(c.t, err)
+	c.awaitLocksIn(s.LiveGroups(), want...)
+}
+
+// awaitLocksIn is awaitLocks for some groups.
+func (c *operated) awaitLocksIn(groups []*directory.Group, want ...string) {
+	c.t.Helper()
+	s, err := c.conn.Directory(c.t.Context())
+	check(c.t, err)
 	testcluster.Await(c.t, func() error {
 		ctx, cancel := context.WithTimeout(c.t.Context(), 10*time.Second)
 		defer cancel()
 		var got []string
-		for _, g := range s.LiveGroups() {
+		for _, g := range groups {
 			id := g.Seats.Nodes[0]
 			answer, err := c.conn.Ask(ctx, route.Node{ID: id, Node: s.Node(id).Node}, g.ID, &control.GetLocks{})
 			locks, ok := answer.(*control.Locks)
