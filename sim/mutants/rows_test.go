@@ -41,7 +41,8 @@ type catcher struct {
 	pkg, tests string
 	env        string // assignments, separated by spaces
 
-	seedVariable string // takes the values from 1 to seeds; empty: the tests run once
+	seedVariable string // takes each seed in turn; empty: the tests run once
+	skippedSeeds int    // the first seed is the one after these
 	seeds        int
 	persistent   bool // a seed that fails with another message does not end the search
 
@@ -109,8 +110,10 @@ func (r row) pattern() *regexp.Regexp {
 func parseCatcher(verb, rest string) catcher {
 	rest, want, _ := strings.Cut(rest, " => ")
 	if verb == "scenario" {
-		return catcher{pkg: "./sim/internal/cluster", tests: "TestCampaign$", env: "GOMAXPROCS=1 CLUSTER_RUNS=1 CLUSTER_SCENARIO=" + rest,
-			seedVariable: "CLUSTER_SEED", seeds: 40, finding: clusterFinding, want: want}
+		name, from, _ := strings.Cut(rest, " from ")
+		first, _ := strconv.Atoi(from)
+		return catcher{pkg: "./sim/internal/cluster", tests: "TestCampaign$", env: "GOMAXPROCS=1 CLUSTER_RUNS=1 CLUSTER_SCENARIO=" + name,
+			seedVariable: "CLUSTER_SEED", skippedSeeds: max(first-1, 0), seeds: 40, finding: clusterFinding, want: want}
 	}
 	if verb == "seeds" {
 		runs, _ := strconv.Atoi(rest)

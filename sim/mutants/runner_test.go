@@ -48,7 +48,7 @@ func (r *runner) trials(m mutant) (guesses, all []trial) {
 	hint, _ := os.ReadFile(r.hintFile(m)) // there is none at first
 	for seed := range c.seeds {
 		t := whole
-		t.seed = fmt.Sprint(c.seedVariable, "=", seed+1)
+		t.seed = fmt.Sprint(c.seedVariable, "=", c.skippedSeeds+seed+1)
 		all = append(all, t)
 		if t.seed == string(hint) {
 			guesses = append(guesses, t)

@@ -146,7 +146,7 @@ func TestCampaign(t *testing.T) {
 	}
 	required := append([]string{"slots", "operations"}, campaigns[name].others...)
 	if _, random := campaigns[name]; random {
-		required = append(required, "hostile requests executed", "tentative results accepted")
+		required = append(required, "hostile requests executed", "tentative results accepted", "tentative executions compared", "times chosen by a primary")
 		if name != "only-lies" {
 			required = append(required, "view-change votes")
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -162,7 +163,7 @@ func (c *commits) repeat(k *keyspace, x execution) bool {
 	}
 	switch op := op.(type) {
 	case kv.Prepare:
-		c.prepare(k, x.Principal, op, r)
+		c.prepare(k, x.Call, op, r)
 	case kv.Cancel:
 		if r.Code == kv.CodeOK {
 			c.steps = append(c.steps, "cancellation executed")
@@ -191,8 +192,8 @@ func (c *commits) repeat(k *keyspace, x execution) bool {
 var refusalNames = map[kv.Code]string{kv.CodeConflict: "conflicts", kv.CodeDeadline: "parts after their deadline",
 	kv.CodeRepeatedPart: "repeated parts", kv.CodeNotInManifest: "foreign parts"}
 
-func (c *commits) prepare(k *keyspace, by auth.PublicKey, op kv.Prepare, r kv.Result) {
-	w := c.w
+func (c *commits) prepare(k *keyspace, call machine.Call, op kv.Prepare, r kv.Result) {
+	w, by := c.w, call.Principal
 	tx := c.all[slices.IndexFunc(c.all, func(tx *transaction) bool { return bytes.Equal(tx.manifest, op.Manifest) })]
 	p := tx.in(k)
 	reply, accepted := r.Reply.(kv.PrepareReply)
@@ -205,6 +206,7 @@ func (c *commits) prepare(k *keyspace, by auth.PublicKey, op kv.Prepare, r kv.Re
 	}
 	w.require(p != nil && by == tx.client && bytes.Equal(p.op.Encode(), op.Part.Encode()), "I20: %s has accepted a part that %v does not have", k.name, tx)
 	w.require(!p.accepted, "I20: %s has accepted its part of %v twice", k.name, tx)
+	w.require(call.Time <= tx.id.Deadline, "I20: %s has accepted its part of %v after the deadline", k.name, tx)
 	p.accepted, p.locked, p.reads = true, true, pairsOf(reply.Else)
 	p.holds, c.parts = p.comparesHold(), append(c.parts, p)
 	w.require(reply.Holds == p.holds, "I20: %s has given %v a false vote", k.name, tx)

@@ -4,6 +4,7 @@
 // Nodes run the real multihost.Node, planner and key-value machine, and clients run the
 // real session and routing code. The network, clocks, logs, stores and signatures are
 // models. A scenario is a sequential script that advances virtual time as it waits.
+// Random scenarios also vary each replica's local options, and the times that primaries propose.
 //
 // The checks do not ask the nodes. A ledger per group rebuilds the rows from the first
 // execution of each slot, and a reference copy of each keyspace, which never moves,

@@ -74,6 +74,7 @@ func (w *world) found(s setup) {
 	params := pbft.Defaults()
 	params.Window, params.Interval = 8, cmp.Or(s.interval, 16)
 	params.Log = 2 * params.Interval
+	w.variation.varyParams(&params)
 	w.founding = f
 	w.first = directory.Origin{Members: f.FirstEpoch().Members}.Epoch(&pbft.Config{Cluster: wire.Digest(w.newKey().Key), Params: params}, 0)
 	w.truth = newTruth(w)

@@ -214,6 +214,7 @@ func (n *node) schedule(delay millis) {
 func (n *node) begin() {
 	n.core.Begin(pbft.Ticks((n.w.now-n.started)/tick+1), n.wall(), n.full)
 	n.core.SetBusy(n.w.seed >= scriptedSeeds && (n.w.seed+uint64(n.id))%2 == 0)
+	n.w.variation.chooseTimes(n)
 }
 
 func (n *node) round() {
@@ -328,6 +329,9 @@ func (n *node) Reply(to auth.PublicKey, f *wire.Frame) {
 		n.w.truth.votes.check(n, f)
 		n.w.truth.checkKind(n, f)
 		n.w.truth.noteTraffic(f)
+		if r := n.replica(f.Group); r != nil && pbft.IsTentative(f) {
+			n.w.check(r.rehearsal.answered(r.cfg, f))
+		}
 	}
 	if f != nil {
 		n.w.net.send(n.key, to, f)
@@ -345,7 +349,7 @@ func (n *node) Open(first *pbft.Config) (multihost.Resources, error) {
 		delete(n.built, first.Base.Root)
 		delete(n.seeds, id)
 	}
-	n.open = append(n.open, &replica{MemRows: n.stores[id], n: n, id: id})
+	n.open = append(n.open, &replica{MemRows: n.stores[id], n: n, id: id, lag: n.w.variation.backgroundLag()})
 	return n.replica(id), nil
 }
 

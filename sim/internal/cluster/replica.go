@@ -25,7 +25,10 @@ type replica struct {
 	closed  bool
 	stalled bool // flushes do not finish
 	jobs    []func()
+	lag     millis // that is added to each job
 	slot    slot
+
+	rehearsal rehearsal
 }
 
 // slot is what one execution of a slot did.
@@ -50,9 +53,11 @@ func (r *replica) Options() host.Options {
 	founder := func(key auth.PublicKey) bool {
 		return w.founding.Policy.Client(key) != nil || key == w.founding.Operators[0].Key
 	}
-	return host.Options{Store: r, Machine: recorder{slot: &r.slot, by: r}, Tentative: true, Sessions: w.sessions, Journal: 256 << 10, Archive: 32,
+	o := host.Options{Store: r, Machine: recorder{slot: &r.slot, by: r}, Tentative: true, Sessions: w.sessions, Journal: 256 << 10, Archive: 32,
 		Rules:   placement.Rules{Operators: []auth.PublicKey{w.founding.Operators[0].Key}, Renewal: true},
 		Allowed: founder, Beside: r.background, Event: r.event, Record: r.accused}
+	w.variation.varyOptions(&o)
+	return o
 }
 
 // Start implements multihost.Resources.
@@ -101,7 +106,7 @@ func (r *replica) later(delay millis, do func()) {
 
 func (r *replica) background(job func()) {
 	r.jobs = append(r.jobs, job)
-	r.later(r.n.w.between(1, 3), func() {
+	r.later(r.n.w.between(1, 3)+r.lag, func() {
 		r.jobs[0]()
 		r.jobs = r.jobs[1:]
 		r.n.core.Ran(r.id)
@@ -127,6 +132,10 @@ func (r *replica) event(e pbft.Event) {
 	}
 	r.n.w.memory.hosts.Event(e)
 	r.n.w.tenures.event(r, e)
+	if compared, agree := r.rehearsal.event(e); compared {
+		r.n.w.Coverage["tentative executions compared"]++
+		r.n.w.require(agree, "I5: node %d executed slot %d of group %d differently before and after its commit", r.n.id, e.Seq, r.id)
+	}
 }
 
 func (r *replica) accused(e *pbft.Evidence, _ []wire.Digest) {
@@ -161,6 +170,7 @@ func (r *replica) Reached(seq uint64, record []byte, how engine.Transition) {
 	default:
 		w.reach("learner copying", r.n, r.id)
 	}
+	r.rehearsal.endSlot(pbft.Seq(seq))
 	r.slot.writes.B, r.slot.calls = r.slot.writes.B[:0], r.slot.calls[:0]
 }
 
@@ -174,6 +184,7 @@ type recorder struct {
 // Execute implements machine.Machine.
 func (m recorder) Execute(rows machine.Rows, call machine.Call) []byte {
 	result := m.Machine.Execute(rows, call)
+	m.by.rehearsal.called(execution{Call: call, result: result}, isScratch(rows))
 	if isScratch(rows) {
 		m.by.n.w.truth.ledger(m.by.id).computeTentatively(execution{Call: call, result: result})
 		return result
@@ -185,6 +196,7 @@ func (m recorder) Execute(rows machine.Rows, call machine.Call) []byte {
 // CommitPart implements twophase.Machine.
 func (m recorder) CommitPart(rows machine.Rows, call machine.Call) {
 	m.Machine.CommitPart(rows, call)
+	m.by.rehearsal.called(execution{Call: call}, isScratch(rows))
 	if isScratch(rows) {
 		return
 	}
@@ -194,6 +206,7 @@ func (m recorder) CommitPart(rows machine.Rows, call machine.Call) {
 
 // Expire implements machine.Timed. Only its writes tell which keyspace it ran on.
 func (m recorder) Expire(rows machine.Rows, time int64) {
+	m.by.rehearsal.called(execution{Call: machine.Call{Time: time}}, isScratch(rows))
 	before := len(m.slot.writes.B)
 	if m.Machine.Expire(rows, time); len(m.slot.writes.B) > before {
 		m.slot.calls = append(m.slot.calls, execution{Call: machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)}, space: m.slot.last, history: machine.HistoryOf(rows)})

@@ -13,26 +13,26 @@ import (
 // scenarios are the random campaigns, and directed schedules for what those reach
 // rarely or cannot judge, such as the absence of view changes.
 var scenarios = map[string]func(*world){
-	"governance": withHostileClient(governance),
-	"moves":      withHostileClient(moves),
-	"churn":      withHostileClient(churn),
-	"recovery":   withHostileClient(withCrashesAfterRecovery(lostGroup)),
-	"upgrades":   withHostileClient(upgrades),
+	"governance": withVariation(withHostileClient(governance)),
+	"moves":      withVariation(withHostileClient(moves)),
+	"churn":      withVariation(withHostileClient(churn)),
+	"recovery":   withVariation(withHostileClient(withCrashesAfterRecovery(lostGroup))),
+	"upgrades":   withVariation(withHostileClient(upgrades)),
 
-	"balance": withHostileClient(unevenBytes),
+	"balance": withVariation(withHostileClient(unevenBytes)),
 
-	"lone-certificates": withHostileClient(loneCertificates),
+	"lone-certificates": withVariation(withHostileClient(loneCertificates)),
 
-	"only-lies": withHostileClient(onlyLies),
+	"only-lies": withVariation(withHostileClient(onlyLies)),
 
-	"splits":        withHostileClient(splits),
+	"splits":        withVariation(withHostileClient(splits)),
 	"busy-split":    busySplit,
 	"lost-split":    lostSplit,
 	"rebuilt-split": rebuiltSplit,
 	"growing-table": growingTable,
 	"hot-key":       hotKey,
 
-	"transactions":       withHostileClient(transactions),
+	"transactions":       withVariation(withHostileClient(transactions)),
 	"bank":               busyBank,
 	"hostile-teller":     withHostileClient(everyTrick),
 	"idle-groups":        idleGroups,
@@ -60,7 +60,7 @@ var scenarios = map[string]func(*world){
 	"light-reads":     lightReads,
 	"mixed-versions":  mixedVersions,
 
-	"restores":         withHostileClient(restores),
+	"restores":         withVariation(withHostileClient(restores)),
 	"abandoned-upload": abandonedUpload,
 	"stuck-restore":    stuckRestore,
 

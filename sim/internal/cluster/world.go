@@ -56,6 +56,8 @@ type world struct {
 	tenures  tenures
 	memory   *memoryAudit
 
+	variation *variation // nil: all replicas are alike
+
 	unscripted  bool // the liars that a random scenario draws are improvisers
 	improvisers []*improviser
 
