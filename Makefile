@@ -101,9 +101,10 @@ cluster-sim: ## simulated clusters: 1,000 seeds each of governance and restores,
 	$(MAKE) cluster-campaign SCENARIO=restores RUNS=1000
 	$(MAKE) cluster-campaign SCENARIO=transactions RUNS=2000
 
-clients: ## etcd's clients at length: random requests, events, leases, histories, a liar, kills
+clients: ## etcd's clients at length: random requests, events, leases, histories, its robustness suite, a liar, kills
 	for seed in 1 2 3 4; do SEED=$$seed OPS=50000 $(ETCD) 'Differences|Rules' || exit 1; done
 	EVENTS=10000000 LEASES=1000 HISTORIES=100 $(ETCD) 'Events$$|Leases$$|Histories'
+	ROBUSTNESS=10 $(ETCD) Robustness
 	TROUBLE=liar $(ETCD) .
 	TROUBLE=kills $(ETCD) .
 
