@@ -31,6 +31,11 @@ func TestWorkloads(t *testing.T) {
 	if err := run(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
+	o.workloads, o.only = []string{"control-plane"}, regexp.MustCompile("^plane/(etcd|Tagma with)|^quiet/(subscribers|users)/2/")
+	o.compact, o.plane = 10*time.Second, planeOptions{phase: 200 * time.Millisecond, turns: 1, objects: 600, gateways: 1, subscribers: 2, users: 2}
+	if err := run(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
 	for file, want := range map[string]string{
 		"hot.md":                "| mixed | 256 | Tagma via gateway |",
 		"hot.svg":               "hashicorp/raft",
@@ -39,6 +44,8 @@ func TestWorkloads(t *testing.T) {
 		"sustained.md":          "| mixed | 256 | Tagma via gateway |",
 		"scale.md":              "| 4 | 256 | Tagma |",
 		"smallbank.md":          "| skewed-report | Tagma, 8 nodes |",
+		"control-plane.md":      "| 2 users | Tagma |",
+		"control-plane.svg":     "Tagma with 1 more gateways",
 		"restart.md":            "| Tagma | 4 |",
 		"scale-4-Tagma-3.pprof": "\x1f\x8b", // gzip
 	} {

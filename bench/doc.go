@@ -9,6 +9,7 @@
 //	go run -C bench . -workloads hot -baseline /usr/local/bin/tagma
 //	go run -C bench . -workloads sustained,scale,restart -turns 1
 //	go run -C bench . -workloads smallbank -turns 2
+//	go run -C bench . -workloads control-plane
 //
 // The links workload needs root. It gives each server and client a host of its own,
 // with a limited link:

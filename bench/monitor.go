@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
+	"time"
 )
 
 // monitor is the address of a Tagma node's --monitor.
@@ -52,16 +54,15 @@ func (m monitor) awaitSlot(ctx context.Context, slot uint64) (uint64, error) {
 	return state.Executed, err
 }
 
-// profile saves each Tagma node's CPU profile of one sustained turn, if -profile asks for that.
-func (s *system) profile(ctx context.Context, o options, name string) error {
-	if !o.profile {
-		return nil
-	}
-	return parallel(len(s.monitors), func(id int) error {
-		profile, err := s.monitors[id].get(ctx, fmt.Sprintf("/debug/pprof/profile?seconds=%.0f", max(o.sustain.Seconds(), 1)))
-		if err != nil {
+// profile returns each Tagma node's CPU profile of the coming duration. If -profile asks for that,
+// it also saves them under the name of a row.
+func (s *system) profile(ctx context.Context, o options, duration time.Duration, row string) ([][]byte, error) {
+	profiles, name := make([][]byte, len(s.monitors)), strings.NewReplacer("/", "-", " ", "-").Replace(row)
+	return profiles, parallel(len(s.monitors), func(id int) (err error) {
+		profiles[id], err = s.monitors[id].get(ctx, fmt.Sprintf("/debug/pprof/profile?seconds=%.0f", max(duration.Seconds(), 1)))
+		if err != nil || !o.profile {
 			return err
 		}
-		return os.WriteFile(filepath.Join(o.out, fmt.Sprintf("%s-%d.pprof", name, id)), profile, 0o644)
+		return os.WriteFile(filepath.Join(o.out, fmt.Sprintf("%s-%d.pprof", name, id)), profiles[id], 0o644)
 	})
 }

@@ -10,7 +10,8 @@ func TestOptions(t *testing.T) {
 	if err != nil || o.mbit != 10 || o.value != 1_000_000 || o.callers != 16 {
 		t.Errorf("%+v, %v", o, err)
 	}
-	for _, args := range []string{"-mbit 0", "-value 0", "-value 2000000", "-cpus -1", "-callers 0", "-callers 6", "-nodes 3", "-nodes 4,x", "-compact 0s", "-sustain 1s"} {
+	for _, args := range []string{"-mbit 0", "-value 0", "-value 2000000", "-cpus -1", "-callers 0", "-callers 6", "-nodes 3", "-nodes 4,x", "-compact 0s", "-sustain 1s",
+		"-phase 0s", "-objects 63", "-gateways 0", "-subscribers 0", "-users 0"} {
 		flag, _, _ := strings.Cut(args, " ")
 		if _, err := parseOptions(strings.Fields(args)); err == nil || !strings.Contains(err.Error(), flag) {
 			t.Errorf("%s: %v", args, err)

@@ -16,6 +16,7 @@ import (
 var workloads = map[string]func(context.Context, options, *lab) (*report, error){
 	"hot": hot, "growth": growth, "overwrite": overwrite, "links": links,
 	"sustained": sustained, "scale": scale, "restart": restart, "smallbank": smallBank,
+	"control-plane": controlPlane,
 }
 
 // run builds the servers and runs each workload on fresh data directories.

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"log"
-	"strings"
+	"regexp"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tagma-db/tagma/internal/lab/launch"
 )
@@ -60,16 +62,21 @@ func sustained(ctx context.Context, o options, l *lab) (*report, error) {
 type measurement func(context.Context, options, *trial, *system) error
 
 // runTrials lets the trials that -only selects take turns, and returns them.
-func (l *lab) runTrials(ctx context.Context, o options, trials []*trial, measure measurement) (selected []*trial, err error) {
+func (l *lab) runTrials(ctx context.Context, o options, trials []*trial, measure measurement) ([]*trial, error) {
+	return takeTurns(l, o.only, o.turns, trials, func(t *trial) error { return t.run(ctx, o, measure) })
+}
+
+// takeTurns runs the trials whose names match, one after the other and each in a cleared lab, and returns them.
+func takeTurns[T interface{ name() string }](l *lab, only *regexp.Regexp, turns int, trials []T, run func(T) error) (selected []T, err error) {
 	for _, t := range trials {
-		if o.only.MatchString(t.name()) {
+		if only.MatchString(t.name()) {
 			selected = append(selected, t)
 		}
 	}
-	for turn := range o.turns {
+	for turn := range turns {
 		for _, t := range selected {
-			log.Printf("%s: turn %d of %d", t.name(), turn+1, o.turns)
-			if err := t.run(ctx, o, measure); err != nil {
+			log.Printf("%s: turn %d of %d", t.name(), turn+1, turns)
+			if err := run(t); err != nil {
 				return nil, fmt.Errorf("%s: %w", t.name(), err)
 			}
 			if err := l.clear(); err != nil {
@@ -105,18 +112,31 @@ func (t *trial) run(ctx context.Context, o options, measure measurement) error {
 
 const memoryInterval = 250 * time.Millisecond
 
-func measureLoad(ctx context.Context, o options, t *trial, s *system) error {
-	var peak usage
-	stop := repeat(ctx, memoryInterval, func() error {
-		u, err := s.processUsage()
-		peak.residentMiB, peak.serverMiB = max(peak.residentMiB, u.residentMiB), max(peak.serverMiB, u.serverMiB)
+// trackMemory samples the servers' memory until stop is called, which notes the peak.
+func (s *sample) trackMemory(ctx context.Context, of *system) (stop func() error) {
+	var peak sample
+	stopSampling := repeat(ctx, memoryInterval, func() error {
+		u, err := of.processUsage()
+		peak.noteMemory(u)
 		return err
 	})
-	profiled := make(chan error, 1)
-	go func() { profiled <- s.profile(ctx, o, strings.NewReplacer("/", "-", " ", "-").Replace(t.name())) }()
-	err := errors.Join(t.load.turn(ctx, s, o.sustain, &t.sample), stop(), <-profiled)
-	t.noteMemory(peak)
-	return err
+	return func() error {
+		err := stopSampling()
+		s.noteMemory(usage{residentMiB: peak.residentMiB, serverMiB: peak.serverMiB})
+		return err
+	}
+}
+
+func measureLoad(ctx context.Context, o options, t *trial, s *system) error {
+	stop := t.trackMemory(ctx, s)
+	var profiling errgroup.Group
+	if o.profile {
+		profiling.Go(func() error {
+			_, err := s.profile(ctx, o, o.sustain, t.name())
+			return err
+		})
+	}
+	return errors.Join(t.load.turn(ctx, s, o.sustain, &t.sample), stop(), profiling.Wait())
 }
 
 // repeat calls do at once and then at every interval, until it fails or stop is called.

@@ -44,6 +44,19 @@ type system struct {
 	monitors []monitor // of Tagma's nodes on loopback, by node
 }
 
+// nodesOnly returns the nodes of a Tagma cluster on loopback without its gateways, to measure their usage.
+func (s *system) nodesOnly() *system { return &system{servers: s.servers[:len(s.monitors)]} }
+
+// meterCPU returns a function that adds the CPU time that the servers have used since this call to a sum.
+func (s *system) meterCPU() (addTo func(seconds *float64) error) {
+	before, failure := s.processUsage()
+	return func(seconds *float64) error {
+		after, err := s.processUsage()
+		*seconds += after.cpuSeconds - before.cpuSeconds
+		return errors.Join(failure, err)
+	}
+}
+
 // usage is the sum over a system's servers. serverMiB is the resident memory of the median one.
 type usage struct{ cpuSeconds, residentMiB, serverMiB, diskMiB float64 }
 

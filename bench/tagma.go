@@ -2,11 +2,14 @@ package main
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/node"
 )
 
 const (
@@ -30,6 +33,7 @@ func (l *lab) startTagmas(ctx context.Context, o options, nodes int) (systems []
 type variant struct {
 	name, binary string
 	audited      bool
+	moreClients  int // client keys besides the first, in the directories client-1 and up
 }
 
 func (l *lab) newTagma(v variant) *system {
@@ -53,6 +57,11 @@ func (l *lab) launchTagma(ctx context.Context, s *system, v variant, nodes int, 
 	if err := launch.Init(ctx, v.binary, s.dir, addresses, flags...); err != nil {
 		return err
 	}
+	if v.moreClients > 0 {
+		if err := recreateWithClients(s.dir, 1+v.moreClients); err != nil {
+			return err
+		}
+	}
 	for id := range nodes {
 		args := []string{v.binary, "start", launch.NodeDir(s.dir, id)}
 		if v.audited {
@@ -70,6 +79,20 @@ func (l *lab) launchTagma(ctx context.Context, s *system, v variant, nodes int, 
 		}
 	}
 	return nil
+}
+
+// recreateWithClients replaces a new cluster with one that has the same settings and more clients
+// than `tagma init` creates.
+func recreateWithClients(dir string, clients int) error {
+	g, err := client.ReadGenesis(filepath.Join(dir, "client", client.GenesisFile))
+	if err != nil {
+		return err
+	}
+	if err := os.RemoveAll(dir); err != nil {
+		return err
+	}
+	g.Clients = make([]string, clients)
+	return node.CreateCluster(dir, g)
 }
 
 func (l *lab) dialTagma(clientDir string) (*client.Client, error) {
@@ -93,14 +116,20 @@ func (l *lab) connectTagma(ctx context.Context, s *system, clientDir string) err
 // startGateway puts a gateway in front of a running Tagma cluster.
 func (l *lab) startGateway(cluster *system) (*system, error) {
 	s := &system{name: cluster.name + viaGateway, dir: cluster.dir, servers: slices.Clone(cluster.servers), monitors: cluster.monitors}
-	address, err := l.addresses(1)
+	address, err := l.launchGateway(s)
 	if err != nil {
 		return nil, err
 	}
-	if err := l.start(s, cluster.servers[0].Cmd.Path, "gateway", "--dir", s.dir, "--listen", address[0]); err != nil {
-		return nil, err
+	return s, l.connectEtcd(s, address)
+}
+
+// launchGateway adds a gateway to the servers of a running Tagma cluster, and returns its address.
+func (l *lab) launchGateway(s *system) (string, error) {
+	address, err := l.addresses(1)
+	if err != nil {
+		return "", err
 	}
-	return s, l.connectEtcd(s, address[0])
+	return address[0], l.start(s, s.servers[0].Cmd.Path, "gateway", "--dir", s.dir, "--listen", address[0])
 }
 
 // keyspaceOrTable is a *client.Client or a *client.Table.
