@@ -3,6 +3,7 @@ package compat
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"strings"
 	"testing"
 
@@ -111,7 +112,8 @@ func describeEvent(e kv.Event) string {
 		if p == nil {
 			return "none"
 		}
-		return fmt.Sprintf("%s=%q (create %d, mod %d, version %d)", p.Key, p.Value, p.Create, p.Mod, p.Version)
+		return fmt.Sprintf("%s=%.24q (%d bytes, CRC %08x, create %d, mod %d, version %d)",
+			p.Key, p.Value, len(p.Value), crc32.ChecksumIEEE(p.Value), p.Create, p.Mod, p.Version)
 	}
 	return fmt.Sprintf("%s, deleted: %t, previous: %s", describe(&e.KV), e.Deleted, describe(e.Prev))
 }
