@@ -23,6 +23,7 @@ import (
 	"syscall"
 
 	"github.com/tagma-db/tagma/internal/lab/live"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 func main() {
@@ -32,7 +33,7 @@ func main() {
 	if err == nil {
 		return
 	}
-	bad := live.IsViolation(err)
+	bad := testbed.IsViolation(err)
 	if ctx.Err() != nil && !bad { // whatever failed then is only a consequence
 		err = errors.New("interrupted")
 	}

@@ -1,3 +1,3 @@
-// Package inject puts faults into real processes, links, disks and files. All campaigns of
-// tagma-live use it, and decide only which fault comes when. It needs Linux.
+// Package inject puts faults into real processes, links, disks and files. Package testbed
+// applies them to a cluster. It needs Linux.
 package inject

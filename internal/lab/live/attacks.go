@@ -19,6 +19,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/proxy"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -34,7 +35,7 @@ type attack struct {
 }
 
 // begin starts something that lasts until end.
-type begin func(ctx context.Context, c *cluster) (end func(), err error)
+type begin func(ctx context.Context, c *testbed.Cluster) (end func(), err error)
 
 const (
 	settle      = time.Second
@@ -42,13 +43,13 @@ const (
 )
 
 var attacks = []attack{
-	{name: "crashed-backup", gate: 0.95, begin: func(ctx context.Context, c *cluster) (func(), error) {
-		id := c.backup(ctx)
-		c.kill(id)
-		return func() { c.start([]int{id}) }, nil
+	{name: "crashed-backup", gate: 0.95, begin: func(ctx context.Context, c *testbed.Cluster) (func(), error) {
+		id := someBackup(ctx, c)
+		c.Kill(id)
+		return func() { c.Start([]int{id}) }, nil
 	}},
-	{name: "stopped-backup", gate: 0.95, begin: func(ctx context.Context, c *cluster) (func(), error) {
-		p := c.nodes[c.backup(ctx)].run
+	{name: "stopped-backup", gate: 0.95, begin: func(ctx context.Context, c *testbed.Cluster) (func(), error) {
+		p := c.Nodes[someBackup(ctx, c)].Run
 		return func() { inject.Resume(p) }, inject.Pause(p)
 	}},
 	{name: "invalid-signatures", gate: 0.80},
@@ -56,15 +57,15 @@ var attacks = []attack{
 	{name: "junk", gate: 0.70},
 	{name: "fetches", gate: 0.80},
 	{name: "view-changes", gate: 0.95},
-	{name: "slow-primary", gate: 0.50, proxies: true, settle: 10 * viewTimeout, begin: func(ctx context.Context, c *cluster) (func(), error) {
-		return inject.Hinder(c.from(max(0, c.primary(ctx))), proxy.Fault{Delay: viewTimeout * 4 / 5}), nil
+	{name: "slow-primary", gate: 0.50, proxies: true, settle: 10 * viewTimeout, begin: func(ctx context.Context, c *testbed.Cluster) (func(), error) {
+		return inject.Hinder(waysFrom(c, max(0, c.Primary(ctx))), proxy.Fault{Delay: viewTimeout * 4 / 5}), nil
 	}},
 	{name: "slow-sync-primary", gate: 0.90, settle: 3 * viewTimeout, tool: slowSyncs(0), begin: slowSyncs(200 * time.Millisecond)},
-	{name: "slow-link", gate: 0.90, proxies: true, begin: func(ctx context.Context, c *cluster) (func(), error) {
-		id := c.backup(ctx)
+	{name: "slow-link", gate: 0.90, proxies: true, begin: func(ctx context.Context, c *testbed.Cluster) (func(), error) {
+		id := someBackup(ctx, c)
 		var ways []*proxy.Way
-		for from := range c.links {
-			ways = append(ways, c.ways(from, id)...)
+		for from := range c.Links {
+			ways = append(ways, waysBetween(c, from, id)...)
 		}
 		return inject.Hinder(ways, proxy.Fault{Rate: 64 << 10}), nil
 	}},
@@ -76,28 +77,28 @@ var attacks = []attack{
 	{name: "handshakes", gate: 0.80, settle: 3 * time.Second},
 }
 
-// backup is a replica that is not primary.
-func (c *cluster) backup(ctx context.Context) int {
-	return (max(0, c.primary(ctx)) + 2) % len(c.nodes)
+// someBackup is a replica that is not primary.
+func someBackup(ctx context.Context, c *testbed.Cluster) int {
+	return (max(0, c.Primary(ctx)) + 2) % len(c.Nodes)
 }
 
-// ways is how one node reaches another: on a connection that it made, or that the other
+// waysBetween is how one node reaches another: on a connection that it made, or that the other
 // did if that has the lower number.
-func (c *cluster) ways(from, to int) (ways []*proxy.Way) {
-	if p := c.links[from][to]; p != nil {
+func waysBetween(c *testbed.Cluster, from, to int) (ways []*proxy.Way) {
+	if p := c.Links[from][to]; p != nil {
 		ways = append(ways, &p.There)
 	}
-	if p := c.links[to][from]; p != nil && to < from {
+	if p := c.Links[to][from]; p != nil && to < from {
 		ways = append(ways, &p.Back)
 	}
 	return ways
 }
 
-// from is how a node reaches the others. A cut there also ends what those with a lower
+// waysFrom is how a node reaches the others. A cut there also ends what those with a lower
 // number say to it, on the same connections.
-func (c *cluster) from(id int) (ways []*proxy.Way) {
-	for to := range c.links {
-		ways = append(ways, c.ways(id, to)...)
+func waysFrom(c *testbed.Cluster, id int) (ways []*proxy.Way) {
+	for to := range c.Links {
+		ways = append(ways, waysBetween(c, id, to)...)
 	}
 	return ways
 }
@@ -105,15 +106,15 @@ func (c *cluster) from(id int) (ways []*proxy.Way) {
 // slowSyncs delays every data sync of the primary, with strace: that alone costs a
 // third of the throughput, since it stops the process at each of its system calls.
 func slowSyncs(by time.Duration) begin {
-	return func(ctx context.Context, c *cluster) (func(), error) {
-		return c.nodes[max(0, c.primary(ctx))].delaySyncs(by)
+	return func(ctx context.Context, c *testbed.Cluster) (func(), error) {
+		return delaySyncs(c.Nodes[max(0, c.Primary(ctx))], by)
 	}
 }
 
 // delaySyncs delays every data sync of a node until end is called.
-func (p *process) delaySyncs(by time.Duration) (end func(), err error) {
+func delaySyncs(p *testbed.Node, by time.Duration) (end func(), err error) {
 	cmd := exec.Command("strace", "-f", "-q", "-o", "/dev/null", "-e", "trace=fdatasync",
-		"-e", fmt.Sprintf("inject=fdatasync:delay_exit=%d", by.Microseconds()), "-p", strconv.Itoa(p.pid()))
+		"-e", fmt.Sprintf("inject=fdatasync:delay_exit=%d", by.Microseconds()), "-p", strconv.Itoa(p.Pid()))
 	inject.Own(cmd)
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("%w; install strace", err)
@@ -135,7 +136,7 @@ type trial struct {
 	out     io.Writer
 
 	cpus  *cpuSplit
-	c     *cluster
+	c     *testbed.Cluster
 	done  atomic.Int64 // operations of the honest client
 	rival putCounter   // those of an attacker that writes
 }
@@ -204,7 +205,7 @@ func (t *trial) run(ctx context.Context) error {
 
 // measure makes a row of the table, with a cluster of its own.
 func (t *trial) measure(ctx context.Context, a *attack) error {
-	return setup{binary: t.binary, nodes: 4, proxies: a.proxies}.run(ctx, func(c *cluster) error {
+	return setup{binary: t.binary, nodes: 4, proxies: a.proxies}.run(ctx, func(c *testbed.Cluster) error {
 		t.c = c
 		return t.compare(ctx, a)
 	})
@@ -212,10 +213,10 @@ func (t *trial) measure(ctx context.Context, a *attack) error {
 
 // compare alternates the load with and without the attack.
 func (t *trial) compare(ctx context.Context, a *attack) error {
-	if err := t.c.start(t.c.all()); err != nil {
+	if err := t.c.Start(t.c.All()); err != nil {
 		return err
 	}
-	stop, err := t.load(ctx, t.c.dir)
+	stop, err := t.load(ctx, t.c.Dir)
 	if err != nil {
 		return err
 	}
@@ -223,7 +224,7 @@ func (t *trial) compare(ctx context.Context, a *attack) error {
 	var plain, first, under speed
 	var cpu float64
 	for range t.pairs {
-		if err := t.c.votes(ctx, t.c.all()); err != nil {
+		if err := t.c.Votes(ctx, t.c.All()); err != nil {
 			return err
 		}
 		end := func() {}
@@ -245,7 +246,7 @@ func (t *trial) compare(ctx context.Context, a *attack) error {
 		first.add(t.rate(ctx, calm))
 		under.add(t.rate(ctx, t.during))
 		cpu += (cpuSeconds(pid) - before) / (t.during + calm).Seconds()
-		if err := errors.Join(<-profiled, endAttack(), t.c.running()); err != nil {
+		if err := errors.Join(<-profiled, endAttack(), t.c.Running()); err != nil {
 			return err
 		}
 	}
@@ -267,7 +268,7 @@ func (t *trial) profile(ctx context.Context, name string, after time.Duration) <
 	}
 	go func() {
 		sleep(ctx, after)
-		done <- t.c.profiles(ctx, t.folder, name, t.during)
+		done <- saveProfiles(ctx, t.c, t.folder, name, t.during)
 	}()
 	return done
 }
@@ -278,7 +279,7 @@ func (t *trial) begin(ctx context.Context, a *attack) (end func() error, pid int
 		undo, err := a.begin(ctx, t.c)
 		return func() error { undo(); return nil }, 0, err
 	}
-	p, err := newHostile(a.name, t.c.dir)
+	p, err := newHostile(a.name, t.c.Dir)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -330,9 +331,9 @@ func (t *trial) rate(ctx context.Context, during time.Duration) speed {
 // sum is what was done until now by the nodes that run, and this process.
 func (t *trial) sum() speed {
 	s := speed{puts: float64(t.done.Load()), rival: float64(t.rival.Load()), cpu: cpuSeconds(os.Getpid())}
-	for _, p := range t.c.nodes {
-		if !p.ended() {
-			s.cpu += cpuSeconds(p.pid())
+	for _, p := range t.c.Nodes {
+		if !p.Ended() {
+			s.cpu += cpuSeconds(p.Pid())
 		}
 	}
 	return s

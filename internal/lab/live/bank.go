@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -46,13 +47,13 @@ A figure that misses its target does not affect the exit code.`,
 }
 
 // on runs a test on a new cluster in groups of four, whose nodes have not started.
-func (b *bank) on(ctx context.Context, s setup, test func(*cluster) error) error {
+func (b *bank) on(ctx context.Context, s setup, test func(*testbed.Cluster) error) error {
 	s.binary, s.keep, s.flags = cmp.Or(s.binary, b.binary), b.keep, append(s.flags, "--group-size", fmt.Sprint(replicas))
-	return s.run(ctx, func(c *cluster) error {
+	return s.run(ctx, func(c *testbed.Cluster) error {
 		if b.keep {
-			b.logf("the cluster is in %s", c.dir)
+			b.logf("the cluster is in %s", c.Dir)
 		}
-		return c.blame(ctx, test(c))
+		return c.Blame(ctx, test(c))
 	})
 }
 
@@ -87,7 +88,7 @@ func createBank(ctx context.Context, dir string, layout client.TableLayout) (ban
 }
 
 // hostileDir is that of the second client key.
-func hostileDir(c *cluster) string { return filepath.Join(c.dir, "client-1") }
+func hostileDir(c *testbed.Cluster) string { return filepath.Join(c.Dir, "client-1") }
 
 // keyspaceOf returns the shard of a key, as far as the client knows.
 func (c bankClient) keyspaceOf(key []byte) string {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -101,13 +102,13 @@ func (x *bankBench) check() error {
 
 func (x *bankBench) run(ctx context.Context) (err error) {
 	if slices.ContainsFunc(x.phases, func(p string) bool { return p != "puts" }) {
-		err = x.on(ctx, setup{nodes: x.nodes}, func(c *cluster) error { return x.transfers(ctx, c) })
+		err = x.on(ctx, setup{nodes: x.nodes}, func(c *testbed.Cluster) error { return x.transfers(ctx, c) })
 	}
 	if err != nil || !slices.Contains(x.phases, "puts") {
 		return err
 	}
-	return x.on(ctx, setup{nodes: replicas}, func(this *cluster) error {
-		return x.on(ctx, setup{binary: x.before, nodes: replicas}, func(before *cluster) error { return x.puts(ctx, this, before) })
+	return x.on(ctx, setup{nodes: replicas}, func(this *testbed.Cluster) error {
+		return x.on(ctx, setup{binary: x.before, nodes: replicas}, func(before *testbed.Cluster) error { return x.puts(ctx, this, before) })
 	})
 }
 
@@ -116,7 +117,7 @@ type measurement func(time.Duration) (float64, error)
 
 // compare returns the means of two measurements. Each goes first in half of the rounds, because
 // the stores grow meanwhile. It profiles the first.
-func (x *bankBench) compare(ctx context.Context, c *cluster, name string, sides ...measurement) (means [2]float64, _ error) {
+func (x *bankBench) compare(ctx context.Context, c *testbed.Cluster, name string, sides ...measurement) (means [2]float64, _ error) {
 	var all [2][]float64
 	for round := range x.rounds {
 		for _, i := range []int{round % 2, 1 - round%2} {
@@ -132,19 +133,19 @@ func (x *bankBench) compare(ctx context.Context, c *cluster, name string, sides 
 		return means, nil
 	}
 	sleep(ctx, benchRest)
-	return means, c.profileDuring(ctx, x.profiles, name, func(d time.Duration) error {
+	return means, profileDuring(ctx, c, x.profiles, name, func(d time.Duration) error {
 		_, err := sides[0](d)
 		return err
 	})
 }
 
-func (x *bankBench) puts(ctx context.Context, this, before *cluster) error {
+func (x *bankBench) puts(ctx context.Context, this, before *testbed.Cluster) error {
 	var rates []measurement
-	for _, c := range []*cluster{this, before} {
-		if err := c.up(ctx); err != nil {
+	for _, c := range []*testbed.Cluster{this, before} {
+		if err := c.Up(ctx); err != nil {
 			return err
 		}
-		conn, err := client.Open(client.Options{Dir: c.dir, Timeout: patience})
+		conn, err := client.Open(client.Options{Dir: c.Dir, Timeout: patience})
 		if err != nil {
 			return err
 		}
@@ -164,11 +165,11 @@ func (x *bankBench) puts(ctx context.Context, this, before *cluster) error {
 	return x.printf("puts callers=%d this_per_s=%.0f before_per_s=%.0f ratio=%.2f target_min=0.97", putCallers, m[0], m[1], m[0]/m[1])
 }
 
-func (x *bankBench) transfers(ctx context.Context, c *cluster) error {
-	if err := c.up(ctx); err != nil {
+func (x *bankBench) transfers(ctx context.Context, c *testbed.Cluster) error {
+	if err := c.Up(ctx); err != nil {
 		return err
 	}
-	b, err := createBank(ctx, c.dir, client.TableLayout{Shards: cmp.Or(x.shards, min(x.nodes, client.DefaultShards)), RouteSeparator: "/"})
+	b, err := createBank(ctx, c.Dir, client.TableLayout{Shards: cmp.Or(x.shards, min(x.nodes, client.DefaultShards)), RouteSeparator: "/"})
 	if err != nil {
 		return err
 	}
@@ -204,7 +205,7 @@ func (x *bankBench) transfers(ctx context.Context, c *cluster) error {
 	return nil
 }
 
-func (x *bankBench) throughput(ctx context.Context, c *cluster, across, within accountPairs, callers int) error {
+func (x *bankBench) throughput(ctx context.Context, c *testbed.Cluster, across, within accountPairs, callers int) error {
 	m, err := x.compare(ctx, c, fmt.Sprint("throughput-", callers), across.rate(ctx, callers), within.rate(ctx, callers))
 	if err != nil {
 		return err
@@ -212,7 +213,7 @@ func (x *bankBench) throughput(ctx context.Context, c *cluster, across, within a
 	return x.printf("throughput callers=%d two_groups_per_s=%.0f one_route_per_s=%.0f ratio=%.2f target_min=0.3", callers, m[0], m[1], m[0]/m[1])
 }
 
-func (x *bankBench) hostile(ctx context.Context, c *cluster, honest measurement) error {
+func (x *bankBench) hostile(ctx context.Context, c *testbed.Cluster, honest measurement) error {
 	f, err := openForger(ctx, c)
 	if err != nil {
 		return err

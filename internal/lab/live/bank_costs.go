@@ -44,10 +44,10 @@ func (t *fairnessTrial) slots(ctx context.Context) error {
 			sleep(ctx, time.Second)
 		}
 		var err error
-		if slots[i], err = t.cluster.metric(ctx, executed); err != nil {
+		if slots[i], err = t.cluster.Metric(ctx, executed); err != nil {
 			return err
 		}
-		if frames[i], err = t.cluster.metric(ctx, framesSent); err != nil {
+		if frames[i], err = t.cluster.Metric(ctx, framesSent); err != nil {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -77,7 +78,7 @@ func (b *bank) fairness(ctx context.Context, chosen []string) (all error) {
 		for i, x := range stage {
 			if slices.Contains(chosen, x.name) {
 				running.Go(func() {
-					if err := b.on(ctx, setup{nodes: 2 * replicas}, func(c *cluster) error { return x.try(ctx, b, c) }); err != nil {
+					if err := b.on(ctx, setup{nodes: 2 * replicas}, func(c *testbed.Cluster) error { return x.try(ctx, b, c) }); err != nil {
 						errs[i] = fmt.Errorf("%s: %w", x.name, err)
 					}
 				})
@@ -86,24 +87,24 @@ func (b *bank) fairness(ctx context.Context, chosen []string) (all error) {
 		running.Wait()
 		err := errors.Join(errs...)
 		all = errors.Join(all, err)
-		if err != nil && !isViolation(err) {
+		if err != nil && !testbed.IsViolation(err) {
 			break
 		}
 	}
 	return all
 }
 
-func (x fairnessCase) try(ctx context.Context, b *bank, c *cluster) (err error) {
+func (x fairnessCase) try(ctx context.Context, b *bank, c *testbed.Cluster) (err error) {
 	b.logf("%s begins", x.name)
-	if err := c.up(ctx); err != nil {
+	if err := c.Up(ctx); err != nil {
 		return err
 	}
 	t := &fairnessTrial{bank: b, cluster: c, name: x.name}
-	if t.bankClient, err = createBank(ctx, c.dir, client.TableLayout{Shards: x.shards, RouteSeparator: "/"}); err != nil {
+	if t.bankClient, err = createBank(ctx, c.Dir, client.TableLayout{Shards: x.shards, RouteSeparator: "/"}); err != nil {
 		return err
 	}
 	defer t.Close()
-	table, err := query[struct{ Placement []placement }](ctx, c, "table", "describe", bankTable, "--timeout", "1m")
+	table, err := testbed.Query[struct{ Placement []testbed.Placement }](ctx, c, "table", "describe", bankTable, "--timeout", "1m")
 	if err != nil {
 		return err
 	}
@@ -118,9 +119,9 @@ func (x fairnessCase) try(ctx context.Context, b *bank, c *cluster) (err error) 
 type fairnessTrial struct {
 	*bank
 	bankClient
-	cluster    *cluster
+	cluster    *testbed.Cluster
 	name       string
-	shards     []placement
+	shards     []testbed.Placement
 	home, away string // routes of the first two shards
 	keys       atomic.Int64
 }

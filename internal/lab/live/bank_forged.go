@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -19,7 +20,7 @@ type forger struct {
 	key auth.PublicKey
 }
 
-func openForger(ctx context.Context, c *cluster) (*forger, error) {
+func openForger(ctx context.Context, c *testbed.Cluster) (*forger, error) {
 	key, err := client.ReadKey(filepath.Join(hostileDir(c), client.KeyFile))
 	if err != nil {
 		return nil, err

@@ -30,7 +30,7 @@ func (l groupLoss) run(t *fairnessTrial, ctx context.Context) error {
 	if len(up) < 2 || len(down) == 0 {
 		return fmt.Errorf("the case needs two shards on the first four nodes and one on the others, but they are at %v", t.shards)
 	}
-	c, err := openBank(ctx, client.Options{Dir: t.cluster.dir, Timeout: 30 * time.Second, Coordinators: l.via})
+	c, err := openBank(ctx, client.Options{Dir: t.cluster.Dir, Timeout: 30 * time.Second, Coordinators: l.via})
 	if err != nil {
 		return err
 	}
@@ -43,10 +43,10 @@ func (l groupLoss) run(t *fairnessTrial, ctx context.Context) error {
 	}
 	healthy := writing(4, 3*time.Second, up[1])
 	before := healthy.run(ctx, 3*time.Second)
-	for _, p := range t.cluster.nodes[replicas:] {
+	for _, p := range t.cluster.Nodes[replicas:] {
 		if !l.frozen {
-			t.cluster.kill(p.id)
-		} else if err := inject.Pause(p.run); err != nil {
+			t.cluster.Kill(p.ID)
+		} else if err := inject.Pause(p.Run); err != nil {
 			return err
 		}
 	}
@@ -58,6 +58,6 @@ func (l groupLoss) run(t *fairnessTrial, ctx context.Context) error {
 		return ctx.Err()
 	}
 	err = errors.Join(before.check("the writers before the outage"), after.check("the writers on healthy groups"))
-	return errors.Join(t.cluster.require(err == nil, "%v", err),
+	return errors.Join(t.cluster.Require(err == nil, "%v", err),
 		t.printf("%s after_per_s=%.1f before_per_s=%.1f failed=%d longest_s=%.2f calls_to_lost_group=%d", t.name, after.rate(), before.rate(), after.failed, after.longest.Seconds(), doomed.failed))
 }

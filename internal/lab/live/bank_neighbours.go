@@ -27,7 +27,7 @@ func (t *fairnessTrial) judgeWriters(name string, control, beside, neighbours ca
 
 // readers compares a writer beside transactions that read its keys, and beside those that read others.
 func (t *fairnessTrial) readers(ctx context.Context) error {
-	reader, err := openBank(ctx, client.Options{Dir: t.cluster.dir, Timeout: patience})
+	reader, err := openBank(ctx, client.Options{Dir: t.cluster.Dir, Timeout: patience})
 	if err != nil {
 		return err
 	}
@@ -50,8 +50,8 @@ func (t *fairnessTrial) readers(ctx context.Context) error {
 
 // scans compares writers beside a read-only key that counts their table's keys, and beside one that counts another's.
 func (t *fairnessTrial) scans(ctx context.Context) error {
-	dir := filepath.Join(t.cluster.dir, "reports")
-	if _, err := t.cluster.tagma(ctx, nil, "client", "add", "--out", dir, "--read-only", "--wait"); err != nil {
+	dir := filepath.Join(t.cluster.Dir, "reports")
+	if _, err := t.cluster.Tagma(ctx, nil, "client", "add", "--out", dir, "--read-only", "--wait"); err != nil {
 		return err
 	}
 	if _, err := t.CreateTable(ctx, "other", client.TableOptions{TableLayout: client.TableLayout{Shards: 2, RouteSeparator: "/"}}); err != nil {
@@ -83,7 +83,7 @@ func (t *fairnessTrial) scans(ctx context.Context) error {
 }
 
 func (t *fairnessTrial) snapshots(ctx context.Context) error {
-	reader, err := openBank(ctx, client.Options{Dir: t.cluster.dir, Timeout: patience})
+	reader, err := openBank(ctx, client.Options{Dir: t.cluster.Dir, Timeout: patience})
 	if err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func (t *fairnessTrial) abandoned(ctx context.Context) error {
 	writer := workload{callers: 1, timeout: honestTimeout, call: func(ctx context.Context, _, _ int) error { return writePair(ctx, root, put) }}
 	control := writer.run(ctx, controlTime)
 	beside, parts := writer.runBeside(ctx, 20*time.Second, workload{callers: 1, timeout: patience, pause: 100 * time.Millisecond, call: func(ctx context.Context, _, _ int) error {
-		return model.Abandon(ctx, viewer, filepath.Join(t.cluster.dir, "client"), kv.Txn{Then: []kv.Op{kv.Range{Interval: kv.Key(put.Key)}}}, "default", "elsewhere")
+		return model.Abandon(ctx, viewer, filepath.Join(t.cluster.Dir, "client"), kv.Txn{Then: []kv.Op{kv.Range{Interval: kv.Key(put.Key)}}}, "default", "elsewhere")
 	}})
 	if parts.succeeded == 0 {
 		return fmt.Errorf("no part was accepted, so no lock was abandoned: %w", parts.lastError)

@@ -18,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
 
@@ -83,8 +84,8 @@ in all. After each case, the whole table must match the outcome that the cluster
 				return err
 			}
 			s := setup{nodes: restoreNodes, diskBytes: inject.RoomyBytes, flags: []string{"--renewal=false", "--set", "view-timeout=2s"}}
-			return errors.Join(b.on(ctx, s, func(c *cluster) error {
-				t := &restoreTrial{reporter: b.reporter, restorer: restorer{cluster: c, backup: filepath.Join(work, "backup")}}
+			return errors.Join(b.on(ctx, s, func(c *testbed.Cluster) error {
+				t := &restoreTrial{reporter: b.reporter, restorer: restorer{Cluster: c, backup: filepath.Join(work, "backup")}}
 				return t.run(ctx, records, restoreCases[skip:])
 			}), os.RemoveAll(work))
 		},
@@ -103,15 +104,15 @@ type restoreTrial struct {
 }
 
 func (t *restoreTrial) run(ctx context.Context, records []byte, cases []restoreCase) (err error) {
-	t.makeLiar(bankLiar)
-	if err := t.up(ctx); err != nil {
+	t.Nodes[bankLiar].Misbehave("lie")
+	if err := t.Up(ctx); err != nil {
 		return err
 	}
-	if t.books.bankClient, err = createBank(ctx, t.dir, client.TableLayout{Shards: restoreShards}); err != nil {
+	if t.books.bankClient, err = createBank(ctx, t.Dir, client.TableLayout{Shards: restoreShards}); err != nil {
 		return err
 	}
 	defer t.books.Close()
-	if t.conn, err = admin.Open(client.Options{Dir: filepath.Join(t.dir, "operator"), Timeout: patience}); err != nil {
+	if t.conn, err = admin.Open(client.Options{Dir: filepath.Join(t.Dir, "operator"), Timeout: patience}); err != nil {
 		return err
 	}
 	defer t.conn.Close()
@@ -129,17 +130,17 @@ func (t *restoreTrial) run(ctx context.Context, records []byte, cases []restoreC
 		}
 	}
 	suspects := t.books.Suspects()
-	return errors.Join(t.awaitHealth(ctx, bankLiar), t.require(slices.Equal(suspects, []int{bankLiar}), "the client suspects the nodes %v, and not just the liar", suspects))
+	return errors.Join(t.AwaitHealth(ctx, bankLiar), t.Require(slices.Equal(suspects, []int{bankLiar}), "the client suspects the nodes %v, and not just the liar", suspects))
 }
 
 func (t *restoreTrial) backUp(ctx context.Context, records []byte) error {
-	if _, err := t.tagma(ctx, bytes.NewReader(records), "load", "-", "--table", bankTable, "--timeout", patience.String()); err != nil {
+	if _, err := t.Tagma(ctx, bytes.NewReader(records), "load", "-", "--table", bankTable, "--timeout", patience.String()); err != nil {
 		return err
 	}
 	if err := t.books.open(ctx, records); err != nil {
 		return err
 	}
-	if _, err := t.tagma(ctx, nil, "backup", t.backup, "--timeout", patience.String()); err != nil {
+	if _, err := t.Tagma(ctx, nil, "backup", t.backup, "--timeout", patience.String()); err != nil {
 		return err
 	}
 	t.logf("the table is loaded and backed up")
@@ -157,13 +158,13 @@ func (t *restoreTrial) try(parent context.Context, x restoreCase) (hit bool, err
 		end, err = t.disturb(ctx, x)
 	}
 	if err == nil && x.fill {
-		err = cmp.Or(t.books.compare(ctx, end.finished), t.disk.Enlarge())
+		err = cmp.Or(t.books.compare(ctx, end.finished), t.Disk.Enlarge())
 	}
 	if err == nil {
 		err = t.books.awaitProgress(ctx)
 	}
 	counts := stop()
-	if err = cmp.Or(context.Cause(ctx), err, t.running()); err == nil {
+	if err = cmp.Or(context.Cause(ctx), err, t.Running()); err == nil {
 		err = t.books.compare(ctx, end.finished)
 	}
 	if err == nil && end.finished {
@@ -197,20 +198,20 @@ func (t *restoreTrial) disturb(ctx context.Context, x restoreCase) (end restoreE
 		return end, err
 	}
 	end.reached = reached
-	said := lastLine(t.command.Log())
+	said := testbed.LastLine(t.command.Log())
 	switch refuses := x.fill && reached < stepUploaded; {
 	case end.uploading && x.kill && reached < stepChecking && reached != x.at: // the next attempt must not resume it
-		_, err = t.tagma(ctx, nil, t.arguments("--cancel")...)
+		_, err = t.Tagma(ctx, nil, t.arguments("--cancel")...)
 	case x.kill && reached < stepChecking:
-		err = t.require(!end.finished, "the restore has finished without its command")
+		err = t.Require(!end.finished, "the restore has finished without its command")
 	case refuses:
 		want := 1
 		if reached >= stepApproved { // the approval has changed the cluster
 			want = 3
 		}
-		err = t.require(end.exit == want && strings.Contains(said, "space") && !end.finished && !end.uploading, "on full disks the command exits with %d: %s", end.exit, said)
+		err = t.Require(end.exit == want && strings.Contains(said, "space") && !end.finished && !end.uploading, "on full disks the command exits with %d: %s", end.exit, said)
 	default:
-		err = t.require(end.finished && (x.kill || end.exit == 0), "the restore has not succeeded (%s), and the command exits with %d: %s", end.reason, end.exit, said)
+		err = t.Require(end.finished && (x.kill || end.exit == 0), "the restore has not succeeded (%s), and the command exits with %d: %s", end.reason, end.exit, said)
 	}
 	return end, err
 }
@@ -218,11 +219,11 @@ func (t *restoreTrial) disturb(ctx context.Context, x restoreCase) (end restoreE
 // fillDisks returns once every correct node has noticed.
 func (t *restoreTrial) fillDisks(ctx context.Context) error {
 	return launch.Await(ctx, func() error {
-		if err := t.disk.Fill(inject.FullBytes); err != nil { // again, because compactions free space
+		if err := t.Disk.Fill(inject.FullBytes); err != nil { // again, because compactions free space
 			return err
 		}
 		s, err := t.conn.Directory(ctx)
-		for id := 0; err == nil && id < len(t.nodes); id++ {
+		for id := 0; err == nil && id < len(t.Nodes); id++ {
 			var answer control.Message
 			answer, err = t.conn.Ask(ctx, route.Node{ID: id, Node: s.Node(id).Node}, 0, &control.GetVitals{})
 			if v, ok := answer.(*control.Vitals); ok && !v.DiskFull && id != bankLiar {

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -45,7 +46,7 @@ var stepOfPhase = map[directory.RestorePhase]restoreStep{
 
 // restorer runs `tagma restore` of the bank's table, and stops it at a step.
 type restorer struct {
-	*cluster
+	*testbed.Cluster
 	backup string
 	shards []string    // that it has
 	conn   *admin.Conn // with the operator's key
@@ -77,10 +78,10 @@ func (r *restorer) begin(ctx context.Context) error {
 	if s.Restore != nil && !s.Restore.Running() {
 		r.earlier = s.Restore.ID
 	}
-	cmd := exec.CommandContext(ctx, r.binary, r.arguments("--yes", "--dir", r.dir)...)
+	cmd := exec.CommandContext(ctx, r.Binary, r.arguments("--yes", "--dir", r.Dir)...)
 	inject.Own(cmd)
 	r.uploaded = 0
-	r.command, err = launch.Start(cmd, filepath.Join(r.dir, "restore.log"), (*exec.Cmd).Start)
+	r.command, err = launch.Start(cmd, filepath.Join(r.Dir, "restore.log"), (*exec.Cmd).Start)
 	return err
 }
 
@@ -172,7 +173,7 @@ func (r *restorer) finish(ctx context.Context) (end restoreEnd, err error) {
 	end.exit = r.command.Cmd.ProcessState.ExitCode()
 	for ; ; sleep(ctx, 100*time.Millisecond) {
 		step, s, err := r.phase(ctx)
-		if err = cmp.Or(r.running(), err); err != nil || step <= stepApproved {
+		if err = cmp.Or(r.Running(), err); err != nil || step <= stepApproved {
 			end.uploading = step == stepApproved
 			return end, err
 		}

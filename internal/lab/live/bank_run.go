@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 const (
@@ -59,7 +60,7 @@ kind of fault and check has occurred during the transfers.`,
 			}
 			// The nodes share this machine's CPUs.
 			flags := []string{"--renewal=false", "--set", "view-timeout=2s"}
-			return x.on(cmd.Context(), setup{nodes: x.nodes, flags: flags, proxies: true}, func(c *cluster) error { return x.run(cmd.Context(), c) })
+			return x.on(cmd.Context(), setup{nodes: x.nodes, flags: flags, proxies: true}, func(c *testbed.Cluster) error { return x.run(cmd.Context(), c) })
 		},
 	}
 	f := cmd.Flags()
@@ -86,7 +87,7 @@ func (x *bankRun) check() error {
 // bankTrial is one run. Each field that changes is atomic, or belongs to one task, until all have ended.
 type bankTrial struct {
 	*bankRun
-	faults   *bankFaults
+	faults   *bankSchedule
 	client   bankClient
 	forger   *forger
 	branches branches
@@ -98,18 +99,19 @@ type bankTrial struct {
 	shards                     int
 }
 
-func (x *bankRun) run(ctx context.Context, c *cluster) error {
-	t := &bankTrial{bankRun: x, faults: &bankFaults{cluster: c, logf: x.logf}, attempts: make([][]attempt, len(frauds))}
-	addresses, err := t.faults.slowLinks()
+func (x *bankRun) run(ctx context.Context, c *testbed.Cluster) error {
+	t := &bankTrial{bankRun: x, faults: &bankSchedule{Cluster: c, logf: x.logf}, attempts: make([][]attempt, len(frauds))}
+	addresses, err := c.AddClientProxies()
 	if err != nil {
 		return err
 	}
-	t.branches.job = tellers{c.dir, addresses, x.callers / tellerProcesses, x.accounts, x.period}
-	c.makeLiar(bankLiar)
-	if err := cmp.Or(c.up(ctx), x.openAccounts(ctx, c)); err != nil {
+	c.SlowLinks(minLatency, maxLatency)
+	t.branches.job = tellers{c.Dir, addresses, x.callers / tellerProcesses, x.accounts, x.period}
+	c.Nodes[bankLiar].Misbehave("lie")
+	if err := cmp.Or(c.Up(ctx), x.openAccounts(ctx, c)); err != nil {
 		return err
 	}
-	if t.client, err = openBank(ctx, client.Options{Dir: c.dir, Addresses: addresses, Timeout: opTime}); err != nil {
+	if t.client, err = openBank(ctx, client.Options{Dir: c.Dir, Addresses: addresses, Timeout: opTime}); err != nil {
 		return err
 	}
 	defer t.client.Close()
@@ -121,7 +123,7 @@ func (x *bankRun) run(ctx context.Context, c *cluster) error {
 		return err
 	}
 	x.logf("the transfers have ended; their last failure was: %s", cmp.Or(t.branches.sum.Failure, "none"))
-	unhealthy := c.awaitHealth(ctx, bankLiar)
+	unhealthy := c.AwaitHealth(ctx, bankLiar)
 	if err := x.audit(ctx, c, "the last snapshot", t.branches.sum.Committed); err != nil {
 		return err
 	}
@@ -137,8 +139,8 @@ func (x *bankRun) run(ctx context.Context, c *cluster) error {
 	return cmp.Or(ctx.Err(), violated.of(c, "bank"))
 }
 
-func (x *bankRun) openAccounts(ctx context.Context, c *cluster) error {
-	b, err := createBank(ctx, c.dir, client.TableLayout{Shards: bankRoots})
+func (x *bankRun) openAccounts(ctx context.Context, c *testbed.Cluster) error {
+	b, err := createBank(ctx, c.Dir, client.TableLayout{Shards: bankRoots})
 	if err != nil {
 		return err
 	}
@@ -188,7 +190,7 @@ func (t *bankTrial) transfer(parent context.Context) error {
 // split has the shards split while they are in use, and again as their history grows.
 func (t *bankTrial) split(ctx, during context.Context) error {
 	sleep(during, t.time/20)
-	if _, err := t.faults.tagma(ctx, nil, "config", "set", "shard-bytes", fmt.Sprint(t.accounts*accountBytes/bankRoots), "--timeout", patience.String()); err != nil {
+	if _, err := t.faults.Tagma(ctx, nil, "config", "set", "shard-bytes", fmt.Sprint(t.accounts*accountBytes/bankRoots), "--timeout", patience.String()); err != nil {
 		return err
 	}
 	<-during.Done()
@@ -220,7 +222,7 @@ func (t *bankTrial) takeSnapshots(ctx, during context.Context) error {
 func (t *bankTrial) checkHistories(ctx, during context.Context) error {
 	for during.Err() == nil {
 		h, across := recordTxns(ctx, during, t.client, int(t.histories.Add(1)))
-		if err := h.checkAgainst(model.Serial, t.faults.dir); err != nil {
+		if err := h.checkAgainst(model.Serial, t.faults.Dir); err != nil {
 			return err
 		}
 		t.steps.Add(int64(len(h.ops)))
@@ -229,20 +231,20 @@ func (t *bankTrial) checkHistories(ctx, during context.Context) error {
 	return nil
 }
 
-func backupDir(c *cluster) string { return filepath.Join(c.dir, "backup") }
+func backupDir(c *testbed.Cluster) string { return filepath.Join(c.Dir, "backup") }
 
 func (t *bankTrial) backUp(ctx, during context.Context) error {
 	sleep(during, t.time/2)
 	t.backedUp = int(t.branches.acknowledged.Load())
 	t.logf("the backup begins")
-	_, err := t.faults.tagma(ctx, nil, "backup", backupDir(t.faults.cluster), "--timeout", patience.String())
+	_, err := t.faults.Tagma(ctx, nil, "backup", backupDir(t.faults.Cluster), "--timeout", patience.String())
 	t.logf("the backup has ended")
 	return err
 }
 
 // audit checks a snapshot of a cluster that has no faults and no callers.
-func (x *bankRun) audit(ctx context.Context, c *cluster, what string, acknowledged int) error {
-	conn, err := openBank(ctx, client.Options{Dir: c.dir, Timeout: patience})
+func (x *bankRun) audit(ctx context.Context, c *testbed.Cluster, what string, acknowledged int) error {
+	conn, err := openBank(ctx, client.Options{Dir: c.Dir, Timeout: patience})
 	if err != nil {
 		return err
 	}
@@ -259,17 +261,18 @@ func (x *bankRun) audit(ctx context.Context, c *cluster, what string, acknowledg
 }
 
 // restore replaces the cluster by one from its backup, at the same addresses.
-func (t *bankTrial) restore(ctx context.Context, old *cluster) error {
-	old.close()
-	c := &cluster{binary: old.binary, dir: filepath.Join(old.dir, "restored")}
-	if _, err := c.tagma(ctx, nil, "restore", backupDir(old), "--operator", filepath.Join(old.dir, "operator")); err != nil {
+func (t *bankTrial) restore(ctx context.Context, old *testbed.Cluster) error {
+	old.Close()
+	dir := filepath.Join(old.Dir, "restored")
+	if err := launch.Run(ctx, old.Binary, "restore", backupDir(old), "--operator", filepath.Join(old.Dir, "operator"), "--dir", dir); err != nil {
 		return err
 	}
-	for id := range t.nodes {
-		c.nodes = append(c.nodes, &process{id: id, folder: launch.NodeDir(c.dir, id)})
+	c, err := testbed.Open(old.Binary, dir)
+	if err != nil {
+		return err
 	}
-	defer c.close()
-	if err := c.up(ctx); err != nil {
+	defer c.Close()
+	if err := c.Up(ctx); err != nil {
 		return err
 	}
 	if err := t.audit(ctx, c, "the restored backup", t.backedUp); err != nil {

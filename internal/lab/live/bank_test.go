@@ -58,7 +58,7 @@ func TestOnlyLocksWithoutAnOutageAreBounded(t *testing.T) {
 	lock := func(deadline, unlocked int64) attempt {
 		return attempt{fraudResult{locked: true}, &forgery{Manifest: twophase.Manifest{Deadline: deadline * 1000}}, time.Unix(unlocked, 0), false}
 	}
-	trial := bankTrial{faults: &bankFaults{outages: []outage{{time.Unix(20, 0), time.Unix(25, 0)}}}}
+	trial := bankTrial{faults: &bankSchedule{outages: []outage{{time.Unix(20, 0), time.Unix(25, 0)}}}}
 	measured, longest, longestOfAll := trial.locks([]attempt{lock(10, 11), lock(19, 30), lock(26, 29)})
 	if measured != 2 || longest != 3*time.Second || longestOfAll != 11*time.Second {
 		t.Errorf("%d locks were measured, the longest is %v, and the longest of all %v", measured, longest, longestOfAll)

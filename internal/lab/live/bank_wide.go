@@ -20,7 +20,7 @@ func (t *fairnessTrial) guard(ctx context.Context, keyspace string) (root, viewe
 	const password = "secret"
 	for _, line := range []string{"user add root", "user grant-role root root", "user add viewer", "role add view",
 		"role grant-permission view read price", "user grant-role viewer view", "auth enable"} {
-		if _, err := t.cluster.tagma(ctx, strings.NewReader(password+"\n"), strings.Fields(line+" --timeout 1m --keyspace "+keyspace)...); err != nil {
+		if _, err := t.cluster.Tagma(ctx, strings.NewReader(password+"\n"), strings.Fields(line+" --timeout 1m --keyspace "+keyspace)...); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -49,7 +49,7 @@ func (t *fairnessTrial) wide(ctx context.Context) error {
 	control := writers.run(ctx, controlTime)
 	beside, hostile := writers.runBeside(ctx, 12*time.Second, workload{callers: len(viewers), timeout: patience, pause: 200 * time.Millisecond, call: func(ctx context.Context, i, _ int) error {
 		_, err := viewers[i].Execute(ctx, kv.Queue{Ticket: rand.Uint64() | 1, Reads: [][]byte{key}})
-		return errors.Join(err, model.Abandon(ctx, viewers[i], filepath.Join(t.cluster.dir, "client"), kv.Txn{Then: []kv.Op{kv.Range{Interval: kv.Key(key)}}}, keyspaces[i], "elsewhere"))
+		return errors.Join(err, model.Abandon(ctx, viewers[i], filepath.Join(t.cluster.Dir, "client"), kv.Txn{Then: []kv.Op{kv.Range{Interval: kv.Key(key)}}}, keyspaces[i], "elsewhere"))
 	}})
 	if hostile.succeeded == 0 {
 		return fmt.Errorf("no part was accepted, so no lock was abandoned: %w", hostile.lastError)

@@ -11,12 +11,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/inject"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -26,7 +28,7 @@ type flips struct {
 	count  int
 	out    io.Writer
 
-	c *cluster
+	c *testbed.Cluster
 	l *load
 
 	damaged int // the replica: each in turn, for none may come back as a newcomer too often
@@ -44,7 +46,7 @@ refuses to start, the bit is restored and the replica must rejoin consensus.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			f.out = cmd.OutOrStdout()
-			return setup{binary: f.binary, nodes: 4}.run(cmd.Context(), func(c *cluster) error {
+			return setup{binary: f.binary, nodes: 4}.run(cmd.Context(), func(c *testbed.Cluster) error {
 				return f.run(cmd.Context(), c)
 			})
 		},
@@ -54,16 +56,16 @@ refuses to start, the bit is restored and the replica must rejoin consensus.`,
 	return cmd
 }
 
-func (f *flips) run(ctx context.Context, c *cluster) (err error) {
+func (f *flips) run(ctx context.Context, c *testbed.Cluster) (err error) {
 	f.c = c
-	if err := f.c.start(f.c.all()); err != nil {
+	if err := f.c.Start(f.c.All()); err != nil {
 		return err
 	}
-	if f.l, err = startLoad(ctx, c.dir, "", 0, 5*time.Millisecond); err != nil {
+	if f.l, err = startLoad(ctx, c.Dir, "", 0, 5*time.Millisecond); err != nil {
 		return err
 	}
 	defer f.l.close()
-	if err := f.c.votes(ctx, f.c.all()); err != nil {
+	if err := f.c.Votes(ctx, f.c.All()); err != nil {
 		return err
 	}
 	// Enough for rows on the disk, and for a cut of the log.
@@ -96,50 +98,50 @@ func (f *flips) one(ctx context.Context, n int) (string, error) {
 	if err := f.heal(ctx); err != nil {
 		return "", err
 	}
-	f.damaged = n % len(f.c.nodes)
-	p := f.c.nodes[f.damaged]
+	f.damaged = n % len(f.c.Nodes)
+	p := f.c.Nodes[f.damaged]
 	if n%2 == 0 {
-		p.strike()
+		p.Strike()
 	} else {
-		stop(p.pid())
+		p.Signal(syscall.SIGTERM)
 	}
-	<-p.gone
-	bit, err := place(p.folder, n)
+	<-p.Gone
+	bit, err := place(p.Dir, n)
 	if err != nil {
 		return "", err
 	}
 	if err := bit.Flip(); err != nil {
 		return "", err
 	}
-	if err := f.c.start([]int{f.damaged}); err != nil {
+	if err := f.c.Start([]int{f.damaged}); err != nil {
 		return "", err
 	}
 	end := harmless
-	err = f.c.votes(ctx, []int{f.damaged})
+	err = f.c.Votes(ctx, []int{f.damaged})
 	if err == nil {
 		err = f.compare(ctx)
 	}
-	told := p.log()
+	told := p.Log()
 	if strings.Contains(told, "comes back under a new key") {
 		end = renewed
 	}
-	var bad *violation
-	if errors.As(err, &bad) && p.ended() {
+	var bad *testbed.Violation
+	if errors.As(err, &bad) && p.Ended() {
 		end = refused
 		if err = bit.Flip(); errors.Is(err, fs.ErrNotExist) {
 			err = nil // a file of rows that a start had no need of
 		}
 		if err == nil {
-			err = f.c.start([]int{f.damaged})
+			err = f.c.Start([]int{f.damaged})
 		}
 		if err == nil {
-			err = f.c.votes(ctx, []int{f.damaged})
+			err = f.c.Votes(ctx, []int{f.damaged})
 		}
 	}
-	name, _ := filepath.Rel(p.folder, bit.Path)
+	name, _ := filepath.Rel(p.Dir, bit.Path)
 	fmt.Fprintf(f.out, "%s, byte %d: %s", name, bit.Offset, end)
 	if end == refused {
-		fmt.Fprintf(f.out, ": %.240s", lastLine(told))
+		fmt.Fprintf(f.out, ": %.240s", testbed.LastLine(told))
 	}
 	fmt.Fprintln(f.out)
 	return end, err
@@ -147,14 +149,14 @@ func (f *flips) one(ctx context.Context, n int) (string, error) {
 
 // heal waits until all vote: what was damaged before may have come to light only now.
 func (f *flips) heal(ctx context.Context) error {
-	for id, p := range f.c.nodes {
-		if p.ended() {
-			if err := f.c.start([]int{id}); err != nil {
+	for id, p := range f.c.Nodes {
+		if p.Ended() {
+			if err := f.c.Start([]int{id}); err != nil {
 				return err
 			}
 		}
 	}
-	return f.c.votes(ctx, f.c.all())
+	return f.c.Votes(ctx, f.c.All())
 }
 
 // place is a random byte that is not zero, in a file of the log, of the rows, or in
@@ -179,7 +181,7 @@ func place(folder string, n int) (inject.Bit, error) {
 // compare has every replica read all rows, and is a violation if the damaged one
 // contradicts the others.
 func (f *flips) compare(ctx context.Context) error {
-	c, err := client.Open(client.Options{Dir: f.c.dir, Keyspace: "ledger"})
+	c, err := client.Open(client.Options{Dir: f.c.Dir, Keyspace: "ledger"})
 	if err != nil {
 		return err
 	}
@@ -198,14 +200,14 @@ func (f *flips) compare(ctx context.Context) error {
 	for i, answers := range c.Survey(ctx, reads...) {
 		agreed, liars := client.Agreed(answers, c.Config().Size().Weak())
 		if len(liars) > 0 {
-			return &violation{fmt.Sprintf("replicas %v contradict the others in read %d", liars, i), f.c.dir}
+			return &testbed.Violation{What: fmt.Sprintf("replicas %v contradict the others in read %d", liars, i), Dir: f.c.Dir}
 		}
 		if agreed == nil {
 			return fmt.Errorf("no f+1 replicas answered read %d of %d alike within %s", i, len(reads), patience)
 		}
 	}
-	if f.c.nodes[f.damaged].ended() {
-		return &violation{"it stopped while it was asked", f.c.dir}
+	if f.c.Nodes[f.damaged].Ended() {
+		return &testbed.Violation{What: "it stopped while it was asked", Dir: f.c.Dir}
 	}
 	return nil
 }

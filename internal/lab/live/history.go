@@ -15,6 +15,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -195,5 +196,5 @@ func (h *history) checkAgainst(model porcupine.Model, dir string) error {
 	if err == nil {
 		err = porcupine.VisualizePath(model, info, name+".html")
 	}
-	return errors.Join(&violation{fmt.Sprintf("history %d is not linearizable: see %s.html", h.number, name), dir}, err)
+	return errors.Join(&testbed.Violation{What: fmt.Sprintf("history %d is not linearizable: see %s.html", h.number, name), Dir: dir}, err)
 }

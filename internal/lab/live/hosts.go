@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/internal/lab/netns"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 // hosts holds the settings that all commands on separate hosts share.
@@ -68,7 +69,7 @@ func (h *hosts) check() error {
 
 // site is a running cluster whose nodes and clients each have a host.
 type site struct {
-	*cluster
+	*testbed.Cluster
 	net     *netns.Network
 	clients []*netns.Host
 }
@@ -87,27 +88,27 @@ func (h *hosts) on(ctx context.Context, nodes, clients int, flags []string, test
 	}
 	// One key more than hosts: see smallPuts.
 	flags = append([]string{"--clients", fmt.Sprint(clients + 1)}, flags...)
-	return setup{binary: h.binary, addresses: addresses, flags: flags}.run(ctx, func(c *cluster) error {
+	return setup{binary: h.binary, addresses: addresses, flags: flags}.run(ctx, func(c *testbed.Cluster) error {
 		s := &site{c, network, network.Hosts[nodes:]}
 		if err := h.place(s); err != nil {
 			return err
 		}
-		if err := c.up(ctx); err != nil {
+		if err := c.Up(ctx); err != nil {
 			return err
 		}
 		err := test(s)
-		return cmp.Or(ctx.Err(), c.blame(ctx, err))
+		return cmp.Or(ctx.Err(), c.Blame(ctx, err))
 	})
 }
 
 // place gives the nodes their hosts, CPU limits and delays. Commands run on the last client host.
 func (h *hosts) place(s *site) error {
-	s.admin = s.clients[len(s.clients)-1]
-	for id, p := range s.nodes {
-		p.host = s.net.Hosts[id]
-		p.web = &http.Client{Transport: &http.Transport{DialContext: p.host.Dial}}
+	s.Admin = s.clients[len(s.clients)-1]
+	for id, p := range s.Nodes {
+		p.Host = s.net.Hosts[id]
+		p.Web = &http.Client{Transport: &http.Transport{DialContext: p.Host.Dial}}
 		if h.cpus > 0 {
-			if err := p.host.LimitCPU(h.cpus); err != nil {
+			if err := p.Host.LimitCPU(h.cpus); err != nil {
 				return err
 			}
 		}
@@ -115,10 +116,10 @@ func (h *hosts) place(s *site) error {
 	if h.delay == 0 {
 		return nil
 	}
-	if err := s.addProxies(); err != nil {
+	if err := s.AddProxies(); err != nil {
 		return err
 	}
-	for link := range s.links.All {
+	for link := range s.Links.All {
 		link.Latency.Store(int64(h.delay))
 	}
 	return nil
@@ -126,7 +127,7 @@ func (h *hosts) place(s *site) error {
 
 // setRate limits a host's link, and lets its proxies delay as much as that link carries meanwhile.
 func (s *site) setRate(host, mbit int) error {
-	for _, link := range s.links[host] {
+	for _, link := range s.Links[host] {
 		link.Window.Store(int64(bytesPerSecond(mbit) * time.Duration(link.Latency.Load()).Seconds()))
 	}
 	return s.net.Hosts[host].SetRate(mbit)
@@ -140,15 +141,6 @@ func (s *site) setRates(mbit int) (err error) {
 }
 
 func bytesPerSecond(mbit int) float64 { return float64(mbit) * 1e6 / 8 }
-
-// query runs a command of tagma and decodes its JSON output.
-func query[T any](ctx context.Context, c *cluster, args ...string) (answer T, err error) {
-	out, exit := c.tagma(ctx, nil, append(args, "-w", "json")...) // status prints a report and fails
-	if err := json.Unmarshal(out, &answer); err != nil {
-		return answer, errors.Join(exit, err)
-	}
-	return answer, nil
-}
 
 // printRow prints a flat struct as a line of JSON, or of its JSON names and values.
 func printRow[T any](h *hosts, row T) error {
@@ -212,6 +204,6 @@ func (f *findings) unless(holds bool, format string, args ...any) {
 }
 
 // of returns the findings about a subject as a violation, or nil if there are none.
-func (f findings) of(c *cluster, subject string) error {
-	return c.require(len(f) == 0, "%s: %s", subject, strings.Join(f, ", "))
+func (f findings) of(c *testbed.Cluster, subject string) error {
+	return c.Require(len(f) == 0, "%s: %s", subject, strings.Join(f, ", "))
 }

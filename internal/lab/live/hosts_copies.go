@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 const (
@@ -130,7 +131,7 @@ func (c *copies) run(ctx context.Context) (violations error) {
 		err := c.on(ctx, copyNodes, 2, []string{"--group-size", fmt.Sprint(replicas), "--set", "rebalance=off"}, func(s *site) error {
 			return (&copying{site: s, condition: x, bytes: x.scale * c.mib << 20}).all(ctx, c)
 		})
-		if _, bad := errors.AsType[*violation](err); err != nil && !bad {
+		if _, bad := errors.AsType[*testbed.Violation](err); err != nil && !bad {
 			return errors.Join(violations, err)
 		}
 		violations = errors.Join(violations, err)
@@ -196,7 +197,7 @@ func (c *copying) all(ctx context.Context, settings *copies) (violations error) 
 		if err != nil {
 			return errors.Join(violations, fmt.Errorf("%s: %w", subject, err))
 		}
-		violations = errors.Join(violations, row.Violated.of(c.cluster, subject))
+		violations = errors.Join(violations, row.Violated.of(c.Cluster, subject))
 		if err := printRow(settings.hosts, row); err != nil || !row.Finished {
 			return errors.Join(violations, err)
 		}
@@ -206,7 +207,7 @@ func (c *copying) all(ctx context.Context, settings *copies) (violations error) 
 
 // fill writes, or overwrites, all keys of the keyspace.
 func (c *copying) fill(ctx context.Context) error {
-	w, err := startWorker(ctx, c.clients[0], job{Puts: &puts{Dir: c.dir, Keyspaces: []string{copied}, Prefix: "k/", Value: copyValue,
+	w, err := startWorker(ctx, c.clients[0], job{Puts: &puts{Dir: c.Dir, Keyspaces: []string{copied}, Prefix: "k/", Value: copyValue,
 		Timeout: patience, Callers: 24, Count: c.bytes / copyValue}})
 	if err != nil {
 		return err
@@ -223,22 +224,14 @@ func (c *copying) fill(ctx context.Context) error {
 }
 
 func (c *copying) dump(ctx context.Context) ([sha256.Size]byte, error) {
-	out, err := c.tagma(ctx, nil, "dump", "--keyspace", copied, "--timeout", "1m")
+	out, err := c.Tagma(ctx, nil, "dump", "--keyspace", copied, "--timeout", "1m")
 	return sha256.Sum256(out), err
 }
-
-// placement is a group as tagma keyspace describe and tagma group ls print it.
-type placement struct {
-	Group int
-	Nodes []int
-}
-
-type layout struct{ Groups []placement }
 
 // keyspacePerGroup creates many keyspaces, and returns one of each group that got any.
 func (s *site) keyspacePerGroup(ctx context.Context) (names []string, err error) {
 	var candidates []string
-	for i := range 8 * len(s.nodes) {
+	for i := range 8 * len(s.Nodes) {
 		candidates = append(candidates, fmt.Sprint("served-", i))
 	}
 	w, err := s.smallPuts(ctx, 1, patience, candidates...) // it writes to each before its first step
@@ -250,7 +243,7 @@ func (s *site) keyspacePerGroup(ctx context.Context) (names []string, err error)
 		Name  string
 		Group int
 	}
-	list, err := query[struct{ Keyspaces []entry }](ctx, s.cluster, "keyspace", "ls")
+	list, err := testbed.Query[struct{ Keyspaces []entry }](ctx, s.Cluster, "keyspace", "ls")
 	found := map[int]bool{}
 	for _, k := range list.Keyspaces {
 		if slices.Contains(candidates, k.Name) && !found[k.Group] {
@@ -278,7 +271,7 @@ func (c *copying) measure(ctx context.Context, kind copyKind, limit time.Duratio
 		defer small.close()
 		beside = append(beside, small)
 	}
-	timeouts := c.viewTimeouts(ctx)
+	timeouts := countViewTimeouts(ctx, c.Cluster)
 	relieve, err := c.impose()
 	defer func() { err = errors.Join(err, relieve()) }()
 	if err != nil {
@@ -290,32 +283,32 @@ func (c *copying) measure(ctx context.Context, kind copyKind, limit time.Duratio
 	}
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	began, cpu := time.Now(), c.nodeCPUSeconds()
+	began, cpu := time.Now(), nodeCPUSeconds(c.Cluster)
 	r.Began = logTime(began)
 	unfinished := copyIt(limited)
 	r.Seconds, r.LoadAverage = figure(time.Since(began).Seconds()), loadAverage()
-	r.NodeCPUs = figure(c.nodeCPUSeconds()-cpu) / r.Seconds
+	r.NodeCPUs = figure(nodeCPUSeconds(c.Cluster)-cpu) / r.Seconds
 	sent, noSent := c.net.Sent()
 	t, err := stepAll[tally](beside)
 	r.SentMiB, r.LinkShare = figure(sent-before)/(1<<20), figure(c.bytes)/r.Seconds/figure(bytesPerSecond(c.mbit))
-	r.ViewTimeouts = max(0, c.viewTimeouts(ctx)-timeouts)
+	r.ViewTimeouts = max(0, countViewTimeouts(ctx, c.Cluster)-timeouts)
 	r.judge(c.condition, unfinished, t)
 	return r, errors.Join(noBefore, noSent, err)
 }
 
 // nodeCPUSeconds sums over the nodes that are running.
-func (c *cluster) nodeCPUSeconds() (sum float64) {
-	for _, p := range c.nodes {
-		if !p.ended() {
-			sum += cpuSeconds(p.pid())
+func nodeCPUSeconds(c *testbed.Cluster) (sum float64) {
+	for _, p := range c.Nodes {
+		if !p.Ended() {
+			sum += cpuSeconds(p.Pid())
 		}
 	}
 	return sum
 }
 
-// viewTimeouts sums over the nodes that answer.
-func (c *cluster) viewTimeouts(ctx context.Context) int {
-	sum, _ := c.metric(ctx, viewTimeouts)
+// countViewTimeouts sums over the nodes that answer.
+func countViewTimeouts(ctx context.Context, c *testbed.Cluster) int {
+	sum, _ := c.Metric(ctx, viewTimeouts)
 	return int(sum)
 }
 
@@ -324,7 +317,7 @@ func (c *copying) impose() (relieve func() error, err error) {
 	var burners []*hostile
 	for c.busy && len(burners) < 2 && err == nil {
 		var b *hostile
-		if b, err = attackerProcess("burn", c.dir, "--share", "1"); err == nil {
+		if b, err = attackerProcess("burn", c.Dir, "--share", "1"); err == nil {
 			burners = append(burners, b)
 		}
 	}
@@ -336,13 +329,13 @@ func (c *copying) impose() (relieve func() error, err error) {
 	}, errors.Join(err, c.setRates(c.mbit))
 }
 
-func (c *copying) home(ctx context.Context) (placement, error) {
-	return query[placement](ctx, c.cluster, "keyspace", "describe", copied)
+func (c *copying) home(ctx context.Context) (testbed.Placement, error) {
+	return testbed.Query[testbed.Placement](ctx, c.Cluster, "keyspace", "describe", copied)
 }
 
 func (c *copying) command(args ...string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		_, err := c.tagma(ctx, nil, args...)
+		_, err := c.Tagma(ctx, nil, args...)
 		return err
 	}
 }
@@ -350,25 +343,25 @@ func (c *copying) command(args ...string) func(context.Context) error {
 // move chooses the group that shares the fewest nodes with the keyspace's own.
 func (c *copying) move(ctx context.Context) (func(context.Context) error, error) {
 	home, noHome := c.home(ctx)
-	l, err := query[layout](ctx, c.cluster, "group", "ls")
+	l, err := testbed.Query[testbed.Layout](ctx, c.Cluster, "group", "ls")
 	if err := errors.Join(noHome, err); err != nil {
 		return nil, err
 	}
-	shared := func(g placement) int {
+	shared := func(g testbed.Placement) int {
 		return len(slices.DeleteFunc(slices.Clone(g.Nodes), func(id int) bool { return !slices.Contains(home.Nodes, id) }))
 	}
-	far := slices.MinFunc(l.Groups, func(a, b placement) int { return shared(a) - shared(b) })
+	far := slices.MinFunc(l.Groups, func(a, b testbed.Placement) int { return shared(a) - shared(b) })
 	return c.command("keyspace", "move", copied, fmt.Sprint(far.Group), "--wait"), nil
 }
 
 func (c *copying) backup(context.Context) (func(context.Context) error, error) {
-	to := filepath.Join(c.dir, "backup")
+	to := filepath.Join(c.Dir, "backup")
 	return func(ctx context.Context) error {
 		if err := c.command("backup", to)(ctx); err != nil {
 			return err
 		}
-		if out, err := exec.CommandContext(ctx, c.binary, "verify", to).CombinedOutput(); err != nil {
-			return fmt.Errorf("%s: %w", lastLine(string(out)), err)
+		if out, err := exec.CommandContext(ctx, c.Binary, "verify", to).CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w", testbed.LastLine(string(out)), err)
 		}
 		return nil
 	}, nil
@@ -381,8 +374,8 @@ func (c *copying) transfer(ctx context.Context) (func(context.Context) error, er
 	if err != nil {
 		return nil, err
 	}
-	p := c.nodes[home.Nodes[len(home.Nodes)-1]]
-	c.kill(p.id)
+	p := c.Nodes[home.Nodes[len(home.Nodes)-1]]
+	c.Kill(p.ID)
 	c.bytes = max(c.bytes, minTransfer)
 	if err := c.fill(ctx); err != nil {
 		return nil, err
@@ -391,39 +384,39 @@ func (c *copying) transfer(ctx context.Context) (func(context.Context) error, er
 		return regexp.MustCompile(fmt.Sprintf(`^tagma_%s\{group="%d"\}`, name, home.Group))
 	}
 	// Once the writes are below a stable checkpoint, there is a state to fetch.
-	other := c.nodes[home.Nodes[0]]
-	written, err := other.metric(ctx, ofGroup("executed_slot"))
+	other := c.Nodes[home.Nodes[0]]
+	written, err := other.Metric(ctx, ofGroup("executed_slot"))
 	if err == nil {
 		settling, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
-		err = other.reach(settling, ofGroup("stable_slot"), written)
+		err = awaitMetric(settling, other, ofGroup("stable_slot"), written)
 	}
 	return func(ctx context.Context) error {
-		if err := c.start([]int{p.id}); err != nil {
+		if err := c.Start([]int{p.ID}); err != nil {
 			return err
 		}
-		if err := p.reach(ctx, ofGroup("executed_slot"), written); err != nil {
+		if err := awaitMetric(ctx, p, ofGroup("executed_slot"), written); err != nil {
 			return err
 		}
-		fetched, err := p.metric(ctx, ofGroup("state_transfer_bytes_total"))
+		fetched, err := p.Metric(ctx, ofGroup("state_transfer_bytes_total"))
 		if err == nil && fetched < float64(c.bytes) {
-			err = fmt.Errorf("node %d caught up with a state transfer of only %.0f bytes", p.id, fetched)
+			err = fmt.Errorf("node %d caught up with a state transfer of only %.0f bytes", p.ID, fetched)
 		}
 		return err
 	}, err
 }
 
-// reach waits until a metric has at least a value.
-func (p *process) reach(ctx context.Context, series *regexp.Regexp, want float64) error {
+// awaitMetric waits until a metric has at least a value.
+func awaitMetric(ctx context.Context, p *testbed.Node, series *regexp.Regexp, want float64) error {
 	var last float64
-	for sleep(ctx, 250*time.Millisecond) && !p.ended() {
-		if got, err := p.metric(ctx, series); err == nil {
+	for sleep(ctx, 250*time.Millisecond) && !p.Ended() {
+		if got, err := p.Metric(ctx, series); err == nil {
 			if last = got; got >= want {
 				return nil
 			}
 		}
 	}
-	return fmt.Errorf("%s of node %d is %.0f, not %.0f", series, p.id, last, want)
+	return fmt.Errorf("%s of node %d is %.0f, not %.0f", series, p.ID, last, want)
 }
 
 func (c *copying) drain(ctx context.Context) (func(context.Context) error, error) {

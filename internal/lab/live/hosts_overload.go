@@ -13,6 +13,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 const (
@@ -86,7 +87,7 @@ func (o *overload) run(ctx context.Context) (violations error) {
 	for _, mbit := range o.rates {
 		for _, value := range o.values {
 			err := o.on(ctx, replicas, o.clients, nil, func(s *site) error { return o.series(ctx, s, mbit, value) })
-			if _, bad := errors.AsType[*violation](err); err != nil && !bad {
+			if _, bad := errors.AsType[*testbed.Violation](err); err != nil && !bad {
 				return errors.Join(violations, err)
 			}
 			violations = errors.Join(violations, err)
@@ -162,7 +163,7 @@ func (o *overload) series(ctx context.Context, s *site, mbit, value int) (violat
 		peak = max(peak, c.Rate) // a low first measurement must not flatter the later ones
 		c.OfPeak = c.Rate / peak
 		c.judge()
-		violations = errors.Join(violations, c.Violated.of(s.cluster, c.String()))
+		violations = errors.Join(violations, c.Violated.of(s.Cluster, c.String()))
 		if err := printRow(o.hosts, c); err != nil || peak == 0 {
 			return errors.Join(violations, err)
 		}
@@ -184,7 +185,7 @@ func (c *cell) measure(ctx context.Context, s *site, p puts) error {
 	defer small.close()
 	var workers []*worker
 	for i, host := range s.clients {
-		p.Dir, p.Prefix = s.clientDir(i), fmt.Sprintf("%02d/", i)
+		p.Dir, p.Prefix = clientDir(s.Cluster, i), fmt.Sprintf("%02d/", i)
 		w, err := startWorker(ctx, host, job{Puts: &p})
 		if err != nil {
 			return err
@@ -192,7 +193,7 @@ func (c *cell) measure(ctx context.Context, s *site, p puts) error {
 		defer w.close()
 		workers = append(workers, w)
 	}
-	viewsBefore, noViews := s.views(ctx)
+	viewsBefore, noViews := nodeViews(ctx, s.Cluster)
 	sentBefore, err := s.net.Sent()
 	if err := errors.Join(noViews, err); err != nil {
 		return err
@@ -207,8 +208,8 @@ func (c *cell) measure(ctx context.Context, s *site, p puts) error {
 	beside, noTally := stepAll[tally]([]*worker{small})
 	c.LoadAverage = loadAverage()
 	found, noAudit := stepAll[audit](workers)
-	views, noViews := s.views(ctx)
-	c.MemoryMiB, err = s.peakMemoryMiB()
+	views, noViews := nodeViews(ctx, s.Cluster)
+	c.MemoryMiB, err = peakMemoryMiB(s.Cluster)
 
 	calls, stored := bulk.Done+bulk.failed(), bulk.Done+bulk.Unknown-found.UnknownAbsent
 	c.Offered = c.Load * figure(calls) / figure(calls+bulk.Skipped)
@@ -237,10 +238,10 @@ func stepAll[T any, P interface {
 	return sum, nil
 }
 
-// views returns how often each node has left a view.
-func (c *cluster) views(ctx context.Context) (byNode []int, err error) {
-	for _, p := range c.nodes {
-		left, failed := p.metric(ctx, viewsLeft)
+// nodeViews returns how often each node has left a view.
+func nodeViews(ctx context.Context, c *testbed.Cluster) (byNode []int, err error) {
+	for _, p := range c.Nodes {
+		left, failed := p.Metric(ctx, viewsLeft)
 		byNode, err = append(byNode, int(left)), errors.Join(err, failed)
 	}
 	return byNode, err
@@ -255,11 +256,11 @@ func viewChanges(before, after []int) (most int) {
 }
 
 // peakMemoryMiB returns the largest resident size that any running node has had.
-func (c *cluster) peakMemoryMiB() (most int, err error) {
-	for _, p := range c.nodes {
-		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.pid()))
+func peakMemoryMiB(c *testbed.Cluster) (most int, err error) {
+	for _, p := range c.Nodes {
+		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Pid()))
 		if err != nil {
-			return 0, fmt.Errorf("node %d has ended: %s", p.id, lastLine(p.log()))
+			return 0, fmt.Errorf("node %d has ended: %s", p.ID, testbed.LastLine(p.Log()))
 		}
 		var kib int
 		_, rest, _ := strings.Cut(string(text), "VmHWM:")

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/internal/lab/netns"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 const (
@@ -97,7 +98,7 @@ func (r *soakRow) judge(found checkedReport, unhealthy error) {
 	r.Acknowledged, r.Unknown, r.Histories, r.Revisions = found.Acknowledged, found.Unknown, found.Histories, found.Revisions
 	r.Violated.unless(found.Violation == "", "%s", found.Violation)
 	r.Violated.unless(found.Undecided == 0, "%d histories were not decided in time", found.Undecided)
-	r.Violated.unless(unhealthy == nil, "not healthy within %v of the last fault: %v", recoveryTime, unhealthy)
+	r.Violated.unless(unhealthy == nil, "not healthy within %v of the last fault: %v", testbed.RecoveryTime, unhealthy)
 	r.Violated.unless(r.Acknowledged > 0, "no write was acknowledged")
 	r.Violated.unless(r.Histories > 0, "no history was checked")
 	r.Violated.unless(r.Moves > 0, "no move finished")
@@ -108,7 +109,7 @@ func (n *networkSoak) run(ctx context.Context, f *faults) error {
 	if err := f.startLiar(ctx); err != nil {
 		return err
 	}
-	load, err := startWorker(ctx, f.clients[0], job{Checked: &checked{Dir: f.dir, Period: n.period}})
+	load, err := startWorker(ctx, f.clients[0], job{Checked: &checked{Dir: f.Dir, Period: n.period}})
 	if err != nil {
 		return err
 	}
@@ -126,7 +127,7 @@ func (n *networkSoak) run(ctx context.Context, f *faults) error {
 		return err
 	}
 	healed := time.Now()
-	unhealthy := f.awaitHealth(ctx, f.liar)
+	unhealthy := f.AwaitHealth(ctx, f.liar)
 	r.Recovery = figure(time.Since(healed).Seconds())
 	load.next()
 	found, err := report[checkedReport](load)
@@ -134,8 +135,8 @@ func (n *networkSoak) run(ctx context.Context, f *faults) error {
 		return err
 	}
 	r.judge(found, unhealthy)
-	r.MemoryMiB, err = f.peakMemoryMiB()
-	return errors.Join(r.Violated.of(f.cluster, fmt.Sprint("seed ", n.seed)), err, printRow(n.hosts, r))
+	r.MemoryMiB, err = peakMemoryMiB(f.Cluster)
+	return errors.Join(r.Violated.of(f.Cluster, fmt.Sprint("seed ", n.seed)), err, printRow(n.hosts, r))
 }
 
 // faults does to a site what the soak describes.
@@ -150,18 +151,18 @@ type faults struct {
 func (f *faults) startLiar(ctx context.Context) error {
 	keyspace := checkedKeyspaces[1]
 	for _, args := range [][]string{{"put", "k", "v"}, {"del", "k"}} { // so that it exists, and is empty
-		if _, err := f.tagma(ctx, nil, append(args, "--keyspace", keyspace, "--timeout", "1m")...); err != nil {
+		if _, err := f.Tagma(ctx, nil, append(args, "--keyspace", keyspace, "--timeout", "1m")...); err != nil {
 			return err
 		}
 	}
-	home, err := query[placement](ctx, f.cluster, "keyspace", "describe", keyspace)
+	home, err := testbed.Query[testbed.Placement](ctx, f.Cluster, "keyspace", "describe", keyspace)
 	if err != nil {
 		return err
 	}
 	f.liar = home.Nodes[f.random.IntN(len(home.Nodes))]
-	f.makeLiar(f.liar)
+	f.Nodes[f.liar].Misbehave("lie")
 	f.logf("node %d lies", f.liar)
-	return f.restart(ctx, f.liar, 0)
+	return f.Restart(ctx, f.liar, 0)
 }
 
 // inflict alternates kills and cuts, and then leaves the network sound.
@@ -175,12 +176,12 @@ func (f *faults) inflict(ctx context.Context, d time.Duration) (kills, cuts int,
 		}
 		f.logf("rates in Mbit/s: %v", rates)
 		sleep(ctx, soakPause)
-		if err = errors.Join(err, ctx.Err(), f.running()); err != nil {
+		if err = errors.Join(err, ctx.Err(), f.Running()); err != nil {
 			break
 		}
-		if id := f.random.IntN(len(f.nodes)); kills == cuts {
+		if id := f.random.IntN(len(f.Nodes)); kills == cuts {
 			f.logf("node %d is killed", id)
-			kills, err = kills+1, f.restart(ctx, id, faultTime)
+			kills, err = kills+1, f.Restart(ctx, id, faultTime)
 		} else {
 			cuts, err = cuts+1, f.cut(ctx, id)
 		}
@@ -195,7 +196,7 @@ func (f *faults) cut(ctx context.Context, id int) (err error) {
 	deaf = deaf[:1+f.random.IntN(len(deaf))]
 	f.logf("hosts %v do not hear node %d", deaf, id)
 	for _, host := range deaf {
-		err = errors.Join(err, f.net.Hosts[host].CutFrom(f.nodes[id].host))
+		err = errors.Join(err, f.net.Hosts[host].CutFrom(f.Nodes[id].Host))
 	}
 	sleep(ctx, faultTime)
 	for _, host := range deaf {
@@ -208,7 +209,7 @@ func (f *faults) cut(ctx context.Context, id int) (err error) {
 func (f *faults) keepMoving(ctx context.Context) (moves int) {
 	for i := 0; sleep(ctx, soakPause); i++ {
 		keyspace := checkedKeyspaces[i%len(checkedKeyspaces)]
-		if err := f.move(ctx, keyspace, f.logf, func(placement) bool { return true }); err == nil {
+		if err := f.Move(ctx, keyspace, f.logf, func(testbed.Placement) bool { return true }); err == nil {
 			moves++
 		} else if ctx.Err() == nil { // a fault may be in the way
 			f.logf("moving %s failed: %v", keyspace, err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -102,7 +103,7 @@ func TestSoakIsJudged(t *testing.T) {
 		for id, verdict := range verdicts {
 			g.Replicas = append(g.Replicas, health.Replica{ID: id, Verdict: verdict})
 		}
-		return unhealthy([]health.Group{g}, 0)
+		return testbed.Unhealthy([]health.Group{g}, 0)
 	}
 	for name, x := range map[string]struct {
 		found  checkedReport

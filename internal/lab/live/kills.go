@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 // Moments at which a replica is killed.
@@ -62,7 +64,7 @@ and checks every client history.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			k.progress = cmd.ErrOrStderr()
 			err := k.run(cmd.Context())
-			var bad *violation
+			var bad *testbed.Violation
 			if err != nil && !errors.As(err, &bad) {
 				return err
 			}
@@ -92,7 +94,7 @@ type kills struct {
 	period, limit      time.Duration
 	progress           io.Writer
 
-	c *cluster
+	c *testbed.Cluster
 	l *load
 	killsReport
 }
@@ -109,20 +111,20 @@ func (r *killsReport) String() string {
 func (k *kills) run(ctx context.Context) error {
 	// A crash loses no log: who says so ends, and may not come back as a newcomer.
 	s := setup{binary: k.binary, dir: k.dir, nodes: k.nodes, proxies: true, flags: []string{"--renewal=false"}}
-	return s.run(ctx, func(c *cluster) error { return k.runOn(ctx, c) })
+	return s.run(ctx, func(c *testbed.Cluster) error { return k.runOn(ctx, c) })
 }
 
-func (k *kills) runOn(ctx context.Context, c *cluster) (err error) {
+func (k *kills) runOn(ctx context.Context, c *testbed.Cluster) (err error) {
 	began := time.Now()
 	k.c = c
-	if err := k.c.start(k.c.all()); err != nil {
+	if err := k.c.Start(k.c.All()); err != nil {
 		return err
 	}
-	if k.l, err = startLoad(ctx, c.dir, "", 0, k.period); err != nil {
+	if k.l, err = startLoad(ctx, c.Dir, "", 0, k.period); err != nil {
 		return err
 	}
 	defer k.l.close()
-	if err = k.c.votes(ctx, k.c.all()); err == nil {
+	if err = k.c.Votes(ctx, k.c.All()); err == nil {
 		err = k.cycles(ctx)
 	}
 	if err == nil {
@@ -163,8 +165,8 @@ func (k *kills) cycles(ctx context.Context) error {
 // killAll ends all replicas at once, at any moment.
 func (k *kills) killAll(ctx context.Context) error {
 	sleep(ctx, time.Duration(rand.IntN(1000))*time.Millisecond)
-	k.kill(k.c.all()...)
-	return k.back(ctx, k.c.all())
+	k.kill(k.c.All()...)
+	return k.back(ctx, k.c.All())
 }
 
 // killOne ends one replica at the given moment, and another if that takes it.
@@ -176,23 +178,23 @@ func (k *kills) killOne(ctx context.Context, moment string) error {
 	case anyMoment:
 		sleep(ctx, time.Duration(rand.IntN(1000))*time.Millisecond)
 	case inViewChange:
-		primary := max(0, k.c.primary(ctx))
+		primary := max(0, k.c.Primary(ctx))
 		victim = (primary + 1 + rand.IntN(k.nodes-1)) % k.nodes
 		dead = []int{primary, victim}
 		k.kill(primary)
-		k.when(ctx, victim, func(in phases) bool { return in.ViewChange })
+		k.when(ctx, victim, func(in testbed.Phases) bool { return in.ViewChange })
 	case inTransfer:
 		k.kill(victim)
 		if err = k.l.bulk(ctx, func(written int) bool { return written >= transferBytes }); err == nil {
-			err = k.c.start(dead)
+			err = k.c.Start(dead)
 		}
-		k.when(ctx, victim, func(in phases) bool { return in.Transfer })
+		k.when(ctx, victim, func(in testbed.Phases) bool { return in.Transfer })
 		sleep(ctx, time.Duration(rand.IntN(200))*time.Millisecond)
 	case inFlush:
 		watch, done := context.WithCancel(ctx)
 		go func() {
 			defer done()
-			k.when(watch, victim, func(in phases) bool { return in.Flush })
+			k.when(watch, victim, func(in testbed.Phases) bool { return in.Flush })
 			k.kill(victim)
 		}()
 		err = k.l.bulk(ctx, func(int) bool { return watch.Err() != nil })
@@ -215,35 +217,35 @@ func (k *kills) killOne(ctx context.Context, moment string) error {
 // must end, since what it then says may not be on the disk.
 func (k *kills) failSync(ctx context.Context, id int) error {
 	calls := "fdatasync,fsync"
-	if err := k.c.start([]int{id}, "strace", "-f", "-q", "-o", "/dev/null", "-e", "trace="+calls,
+	if err := k.c.Start([]int{id}, "strace", "-f", "-q", "-o", "/dev/null", "-e", "trace="+calls,
 		"-e", fmt.Sprintf("inject=%s:error=EIO:when=%d+", calls, 2+rand.IntN(100))); err != nil {
 		return fmt.Errorf("%w; install strace", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	select {
-	case <-k.c.nodes[id].gone:
+	case <-k.c.Nodes[id].Gone:
 		k.BadSyncs++
 		return nil
 	case <-ctx.Done():
-		return &violation{fmt.Sprintf("node %d goes on after a failed sync: %s", id, lastLine(k.c.nodes[id].log())), k.c.dir}
+		return &testbed.Violation{What: fmt.Sprintf("node %d goes on after a failed sync: %s", id, testbed.LastLine(k.c.Nodes[id].Log())), Dir: k.c.Dir}
 	}
 }
 
 // when waits until a replica is in the middle of something, for half a minute at
 // most: the kill then falls where it falls, and is counted as what it was.
-func (k *kills) when(ctx context.Context, id int, in func(phases) bool) {
+func (k *kills) when(ctx context.Context, id int, in func(testbed.Phases) bool) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	for !in(k.c.nodes[id].within()) && !k.c.nodes[id].ended() && sleep(ctx, time.Millisecond) {
+	for !in(k.c.Nodes[id].Within()) && !k.c.Nodes[id].Ended() && sleep(ctx, time.Millisecond) {
 	}
 }
 
 // kill ends replicas that run, at once, and counts what each was in the middle of.
 func (k *kills) kill(ids ...int) {
-	for _, p := range k.c.kill(ids...) {
+	for _, p := range k.c.Kill(ids...) {
 		k.Kills++
-		in := p.within()
+		in := p.Within()
 		if in.ViewChange {
 			k.InViewChange++
 		}
@@ -260,10 +262,10 @@ func (k *kills) kill(ids ...int) {
 func (k *kills) back(ctx context.Context, dead []int) error {
 	sleep(ctx, time.Duration(rand.IntN(300))*time.Millisecond)
 	began := time.Now()
-	if err := k.c.start(dead); err != nil {
+	if err := k.c.Start(dead); err != nil {
 		return err
 	}
-	if err := k.c.votes(ctx, dead); err != nil {
+	if err := k.c.Votes(ctx, dead); err != nil {
 		return err
 	}
 	k.last = time.Since(began)
@@ -281,5 +283,5 @@ func (k *kills) reckon(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return k.c.accused(ctx)
+	return k.c.Accused(ctx)
 }

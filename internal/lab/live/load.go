@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -112,7 +113,7 @@ func (l *load) failed() error {
 func (l *load) check(ctx context.Context, from []int) (balance, error) {
 	b, err := l.ledger.read(ctx, from)
 	if err == nil && b.First != "" {
-		err = &violation{fmt.Sprintf("%d acknowledged writes lost, %d done twice, %d wrong; first %s", b.Lost, b.Duplicates, b.Wrong, b.First), l.dir}
+		err = &testbed.Violation{What: fmt.Sprintf("%d acknowledged writes lost, %d done twice, %d wrong; first %s", b.Lost, b.Duplicates, b.Wrong, b.First), Dir: l.dir}
 	}
 	return b, errors.Join(err, l.failed())
 }

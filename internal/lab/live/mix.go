@@ -16,6 +16,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/mix"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 // isolatedVariable is set for the copy of this program that runs in its own mount namespace.
@@ -53,7 +54,7 @@ func mixCmd() *cobra.Command {
 			c.Out = cmd.OutOrStdout()
 			failed, err := c.Run(cmd.Context())
 			if len(failed) > 0 {
-				return errors.Join(&violation{fmt.Sprintf("the seeds %v violate the model", failed), c.Dir}, err)
+				return errors.Join(&testbed.Violation{What: fmt.Sprintf("the seeds %v violate the model", failed), Dir: c.Dir}, err)
 			}
 			return err
 		},

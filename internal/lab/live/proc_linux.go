@@ -5,10 +5,6 @@ import (
 	"time"
 )
 
-// Signals to a process: the end, and a request to end.
-func kill(pid int) error { return syscall.Kill(pid, syscall.SIGKILL) }
-func stop(pid int) error { return syscall.Kill(pid, syscall.SIGTERM) }
-
 // threadTime is the CPU time of the calling thread so far.
 func threadTime() time.Duration {
 	var use syscall.Rusage

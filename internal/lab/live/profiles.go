@@ -9,23 +9,25 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
-// profiles writes a CPU profile of every node that answers into a folder, and what its
+// saveProfiles writes a CPU profile of every node that answers into a folder, and what its
 // metrics are at the end: where an attack takes the time.
-func (c *cluster) profiles(ctx context.Context, folder, name string, during time.Duration) error {
+func saveProfiles(ctx context.Context, c *testbed.Cluster, folder, name string, during time.Duration) error {
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return err
 	}
-	errs := make([]error, len(c.nodes))
+	errs := make([]error, len(c.Nodes))
 	var group sync.WaitGroup
-	for id, p := range c.nodes {
-		if _, err := p.state(ctx); err != nil {
+	for id, p := range c.Nodes {
+		if _, err := p.State(ctx); err != nil {
 			continue // it is the one that is down
 		}
 		group.Go(func() {
 			save := func(page, ending string) error {
-				return p.read(ctx, page, func(r io.Reader) error {
+				return p.Read(ctx, page, func(r io.Reader) error {
 					body, err := io.ReadAll(r)
 					return errors.Join(err, os.WriteFile(filepath.Join(folder, fmt.Sprintf("%s-%d.%s", name, id, ending)), body, 0o644))
 				})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -226,15 +227,15 @@ func (w *putter) audit(ctx context.Context) (a audit, err error) {
 }
 
 // clientDir is the directory of the nth client key.
-func (c *cluster) clientDir(n int) string {
+func clientDir(c *testbed.Cluster, n int) string {
 	if n == 0 {
-		return filepath.Join(c.dir, "client")
+		return filepath.Join(c.Dir, "client")
 	}
-	return filepath.Join(c.dir, fmt.Sprint("client-", n))
+	return filepath.Join(c.Dir, fmt.Sprint("client-", n))
 }
 
 // smallPuts starts a client with a key of its own on the first client host. From its
 // next step to the one after, it puts values of 128 bytes at a rate per second.
 func (s *site) smallPuts(ctx context.Context, rate float64, timeout time.Duration, keyspaces ...string) (*worker, error) {
-	return startWorker(ctx, s.clients[0], job{Puts: &puts{Dir: s.clientDir(len(s.clients)), Keyspaces: keyspaces, Prefix: "small/", Value: 128, Timeout: timeout, Rate: rate}})
+	return startWorker(ctx, s.clients[0], job{Puts: &puts{Dir: clientDir(s.Cluster, len(s.clients)), Keyspaces: keyspaces, Prefix: "small/", Value: 128, Timeout: timeout, Rate: rate}})
 }

@@ -1,8 +1,6 @@
 package live
 
 import (
-	"errors"
-
 	"github.com/spf13/cobra"
 )
 
@@ -12,10 +10,4 @@ func Command() *cobra.Command {
 		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
 	root.AddCommand(killsCmd(), attacksCmd(), flipsCmd(), soakCmd(), showCmd(), hostsCmd(), scaleCmd(), bankCmd(), mixCmd(), attackerCmd(), workerCmd())
 	return root
-}
-
-// IsViolation reports whether a command failed because the cluster broke a guarantee.
-func IsViolation(err error) bool {
-	_, violated := errors.AsType[*violation](err)
-	return violated
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -70,7 +70,7 @@ func checkNodes(nodes int) error {
 
 // elastic is a cluster that grows, with one table.
 type elastic struct {
-	*cluster
+	*testbed.Cluster
 	reporter
 	options *scale
 	client  *client.Client
@@ -85,51 +85,50 @@ func (s *scale) on(ctx context.Context, liar int, settings []string, test func(*
 	for _, setting := range slices.Concat(settings, s.settings) {
 		flags = append(flags, "--set", setting)
 	}
-	return setup{binary: s.binary, keep: s.keep, nodes: s.founders, flags: flags}.run(ctx, func(c *cluster) error {
+	return setup{binary: s.binary, keep: s.keep, nodes: s.founders, flags: flags}.run(ctx, func(c *testbed.Cluster) error {
 		if liar >= 0 {
-			c.makeLiar(liar)
+			c.Nodes[liar].Misbehave("lie")
 		}
-		return (&elastic{cluster: c, reporter: s.reporter, options: s}).run(ctx, test)
+		return (&elastic{Cluster: c, reporter: s.reporter, options: s}).run(ctx, test)
 	})
 }
 
 // run starts the nodes and creates the table for a test.
 func (e *elastic) run(ctx context.Context, test func(*elastic) error) (err error) {
 	e.began = time.Now()
-	if err := e.up(ctx); err != nil {
+	if err := e.Up(ctx); err != nil {
 		return err
 	}
-	e.logf("the cluster is in %s", e.dir)
-	if _, err := e.tagma(ctx, nil, "table", "create", scaleTable, "--timeout", "1m"); err != nil {
+	e.logf("the cluster is in %s", e.Dir)
+	if _, err := e.Tagma(ctx, nil, "table", "create", scaleTable, "--timeout", "1m"); err != nil {
 		return err
 	}
-	if e.client, err = client.Open(client.Options{Dir: e.dir, Timeout: patience}); err != nil {
+	if e.client, err = client.Open(client.Options{Dir: e.Dir, Timeout: patience}); err != nil {
 		return err
 	}
 	defer e.client.Close()
 	if e.table, err = e.client.Table(ctx, scaleTable); err != nil {
 		return err
 	}
-	return e.blame(ctx, test(e))
+	return e.Blame(ctx, test(e))
 }
 
 // growTo adds and starts nodes with one command.
 func (e *elastic) growTo(ctx context.Context, count int) error {
-	host, _, err := net.SplitHostPort(e.genesis.Nodes[0].Address)
+	host, _, err := net.SplitHostPort(e.Genesis.Nodes[0].Address)
 	if err != nil {
 		return err
 	}
 	// A node that was just killed would otherwise make the command refuse.
-	args, first := []string{"node", "add", "--force", "--timeout", patience.String()}, len(e.nodes)
+	args, first := []string{"node", "add", "--force", "--timeout", patience.String()}, len(e.Nodes)
 	for id := first; id < count; id++ {
-		args = append(args, "--address", fmt.Sprintf("%s:%d", host, 7400+id))
-		e.nodes = append(e.nodes, &process{id: id, folder: launch.NodeDir(e.dir, id)})
+		args = append(args, "--address", e.Add(fmt.Sprintf("%s:%d", host, 7400+id)).Address)
 	}
-	if _, err := e.tagma(ctx, nil, args...); err != nil {
+	if _, err := e.Tagma(ctx, nil, args...); err != nil {
 		return err
 	}
 	e.logf("growing to %d nodes", count)
-	return e.start(e.all()[first:])
+	return e.Start(e.All()[first:])
 }
 
 // spread is what tagma group ls says.
@@ -174,8 +173,8 @@ func maxOverMean(values []float64) float64 {
 
 // observe asks for the groups, and logs them now and then.
 func (e *elastic) observe(ctx context.Context) (s spread, err error) {
-	if s, err = query[spread](ctx, e.cluster, "group", "ls", "--timeout", "1m"); err != nil || time.Since(e.logged) < logInterval {
-		return s, errors.Join(err, e.running())
+	if s, err = testbed.Query[spread](ctx, e.Cluster, "group", "ls", "--timeout", "1m"); err != nil || time.Since(e.logged) < logInterval {
+		return s, errors.Join(err, e.Running())
 	}
 	e.logged = time.Now()
 	changing, filled := 0, 0
@@ -187,21 +186,21 @@ func (e *elastic) observe(ctx context.Context) (s spread, err error) {
 	}
 	shards, err := e.table.Shards(ctx)
 	e.logf("%d groups, %d with data, %d changing; %d shards; max/mean %.2f of bytes, %.2f of load; %.0f s of CPU; %s", len(s.Groups), filled, changing, len(shards),
-		maxOverMean(s.byNode(len(e.nodes), groupBytes)), maxOverMean(s.byNode(len(e.nodes), groupLoad)), sum(e.cpu()), s.Planner)
-	return s, errors.Join(err, e.running())
+		maxOverMean(s.byNode(len(e.Nodes), groupBytes)), maxOverMean(s.byNode(len(e.Nodes), groupLoad)), sum(cpuByNode(e.Cluster)), s.Planner)
+	return s, errors.Join(err, e.Running())
 }
 
-// cpu returns the CPU seconds of each node's present process.
-func (c *cluster) cpu() (seconds []float64) {
-	for _, p := range c.nodes {
-		seconds = append(seconds, cpuSeconds(p.run.Pid()))
+// cpuByNode returns the CPU seconds of each node's present process.
+func cpuByNode(c *testbed.Cluster) (seconds []float64) {
+	for _, p := range c.Nodes {
+		seconds = append(seconds, cpuSeconds(p.Run.Pid()))
 	}
 	return seconds
 }
 
-// cpuSince returns what each node has used since a call of cpu.
+// cpuSince returns what each node has used since a call of cpuByNode.
 func (e *elastic) cpuSince(before []float64) []float64 {
-	now := e.cpu()
+	now := cpuByNode(e.Cluster)
 	for id := range now {
 		now[id] -= before[id]
 	}
@@ -216,13 +215,13 @@ func (e *elastic) rest(ctx context.Context, quiet time.Duration) (spread, time.D
 		switch {
 		case err != nil:
 			return s, 0, err
-		case !s.Settled || slices.Contains(s.byNode(len(e.nodes), func(health.Placement) float64 { return 1 }), 0):
+		case !s.Settled || slices.Contains(s.byNode(len(e.Nodes), func(health.Placement) float64 { return 1 }), 0):
 			busy = time.Now()
 		case time.Since(busy) >= quiet && s.measured():
 			return s, busy.Sub(began), nil
 		}
 		if busy.Sub(began) > e.options.settle || time.Since(busy) > quiet+patience {
-			return s, 0, e.require(false, "the cluster has not come to rest in %v: %s", e.options.settle, s.Planner)
+			return s, 0, e.Require(false, "the cluster has not come to rest in %v: %s", e.options.settle, s.Planner)
 		}
 		if !sleep(ctx, e.pollInterval()) {
 			return s, 0, ctx.Err()
@@ -232,7 +231,7 @@ func (e *elastic) rest(ctx context.Context, quiet time.Duration) (spread, time.D
 
 // pollInterval grows with the cluster, because each poll connects to every node.
 func (e *elastic) pollInterval() time.Duration {
-	return time.Second + time.Duration(len(e.nodes))*50*time.Millisecond
+	return time.Second + time.Duration(len(e.Nodes))*50*time.Millisecond
 }
 
 // profile saves the nodes' profiles while work runs, if that was asked for.
@@ -240,13 +239,13 @@ func (e *elastic) profile(ctx context.Context, name string, work func(time.Durat
 	if e.options.profiles == "" {
 		return nil
 	}
-	return e.profileDuring(ctx, e.options.profiles, name, work)
+	return profileDuring(ctx, e.Cluster, e.options.profiles, name, work)
 }
 
 // profileDuring saves the nodes' profiles while work runs for the time that it is given.
-func (c *cluster) profileDuring(ctx context.Context, dir, name string, work func(time.Duration) error) error {
+func profileDuring(ctx context.Context, c *testbed.Cluster, dir, name string, work func(time.Duration) error) error {
 	const during = 8 * time.Second
 	worked := make(chan error, 1)
 	go func() { worked <- work(during) }()
-	return errors.Join(c.profiles(ctx, dir, name, during), <-worked)
+	return errors.Join(saveProfiles(ctx, c, dir, name, during), <-worked)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -88,7 +89,7 @@ func (x *evenness) run(ctx context.Context, e *elastic) error {
 
 func (x *evenness) measureBytes(ctx context.Context, e *elastic, nodes int) error {
 	quiet := 5 * time.Second
-	if nodes > len(e.nodes) {
+	if nodes > len(e.Nodes) {
 		if err := e.growTo(ctx, nodes); err != nil {
 			return err
 		}
@@ -113,7 +114,7 @@ func (x *evenness) measureCPU(ctx context.Context, e *elastic, callers int) erro
 	if _, err := write(x.time / 5); err != nil { // opens the links and the sessions
 		return err
 	}
-	before := e.cpu()
+	before := cpuByNode(e.Cluster)
 	writes, err := write(x.time)
 	if err != nil {
 		return err
@@ -201,7 +202,7 @@ func (x *evenness) requestsByNode(ctx context.Context, e *elastic, z zipf) ([]fl
 		Name  string
 		Nodes []int
 	}
-	table, err := query[struct{ Placement []shard }](ctx, e.cluster, "table", "describe", scaleTable, "--timeout", "1m")
+	table, err := testbed.Query[struct{ Placement []shard }](ctx, e.Cluster, "table", "describe", scaleTable, "--timeout", "1m")
 	if err != nil {
 		return nil, err
 	}
@@ -213,5 +214,5 @@ func (x *evenness) requestsByNode(ctx context.Context, e *elastic, z zipf) ([]fl
 	if len(shares) > 0 { // a shard has split in between
 		return x.requestsByNode(ctx, e, z)
 	}
-	return s.byNode(len(e.nodes), func(g health.Placement) float64 { return g.Share }), nil
+	return s.byNode(len(e.Nodes), func(g health.Placement) float64 { return g.Share }), nil
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 const (
@@ -105,7 +107,7 @@ func (x *growth) run(ctx context.Context, e *elastic, records []byte) error {
 		return err
 	}
 	began = time.Now()
-	dump, err := e.tagma(ctx, nil, "dump", "--table", scaleTable, "--timeout", patience.String())
+	dump, err := e.Tagma(ctx, nil, "dump", "--table", scaleTable, "--timeout", patience.String())
 	if err != nil {
 		return err
 	}
@@ -115,7 +117,7 @@ func (x *growth) run(ctx context.Context, e *elastic, records []byte) error {
 		return err
 	}
 	watched := w.finish(ctx, records, increments+counterKeys)
-	wrong := e.awaitHealth(ctx, growLiar)
+	wrong := e.AwaitHealth(ctx, growLiar)
 	stored := s.byNode(x.nodes, groupBytes)
 	var violated findings
 	violated.unless(bytes.Equal(dump, records), "the dump differs from the input")
@@ -125,7 +127,7 @@ func (x *growth) run(ctx context.Context, e *elastic, records []byte) error {
 	violated.unless(slices.Min(stored) >= sum(stored)/float64(2*x.nodes), "a node stores less than half of the mean")
 	violated.unless(wrong == nil, "not healthy: %v", wrong)
 	violated.unless(slices.Equal(e.client.Suspects(), []int{growLiar}), "the client suspects nodes %v, not only the liar", e.client.Suspects())
-	return errors.Join(violated.of(e.cluster, "grow"), e.printf(
+	return errors.Join(violated.of(e.Cluster, "grow"), e.printf(
 		"grow records=%d nodes=%d kills=%d load_s=%.0f settled_s=%.0f dump_s=%.0f shards=%d->%d identical=%t increments=%d unknown=%d events=%d suspects=%v bytes_max_over_mean=%.2f",
 		x.records, x.nodes, x.kills, loaded.Seconds(), settled.Seconds(), dumped.Seconds(), roots, len(shards), bytes.Equal(dump, records),
 		increments, unknown, w.events.Load(), e.client.Suspects(), maxOverMean(stored)))
@@ -159,13 +161,13 @@ func (x *growth) load(ctx context.Context, e *elastic, records []byte) error {
 		defer time.AfterFunc(x.slow/3*time.Duration(size)/time.Duration(x.nodes), func() { grow <- size }).Stop()
 	}
 	go func() {
-		_, err := e.tagma(ctx, x.input(ctx, records), "load", "-", "--table", scaleTable, "--timeout", patience.String())
+		_, err := e.Tagma(ctx, x.input(ctx, records), "load", "-", "--table", scaleTable, "--timeout", patience.String())
 		ended <- err
 	}()
 	for kill := time.After(killInterval / 3); ; {
 		select {
 		case err := <-ended:
-			return cmp.Or(err, e.require(len(e.nodes) == x.nodes, "the load has ended before the cluster has grown; raise --slow"))
+			return cmp.Or(err, e.Require(len(e.Nodes) == x.nodes, "the load has ended before the cluster has grown; raise --slow"))
 		case size := <-grow:
 			if err := e.growTo(ctx, size); err != nil {
 				return err
@@ -174,7 +176,7 @@ func (x *growth) load(ctx context.Context, e *elastic, records []byte) error {
 			if err := x.kill(ctx, e); err != nil {
 				return err
 			}
-			kill = time.After(killInterval - downTime)
+			kill = time.After(killInterval - testbed.DownTime)
 		}
 	}
 }
@@ -184,13 +186,13 @@ func (x *growth) kill(ctx context.Context, e *elastic) error {
 	if err != nil {
 		return err
 	}
-	id, during := rand.IntN(len(e.nodes)), []string(nil)
+	id, during := rand.IntN(len(e.Nodes)), []string(nil)
 	for _, i := range rand.Perm(len(s.Groups)) {
 		if g := s.Groups[i]; len(g.Changes) > 0 {
 			id, during = g.Nodes[rand.IntN(len(g.Nodes))], g.Changes
 		}
 	}
-	e.logf("%.0f MiB are stored; node %d is killed %q", sum(s.byNode(len(e.nodes), groupBytes))/replicas/(1<<20), id, during)
+	e.logf("%.0f MiB are stored; node %d is killed %q", sum(s.byNode(len(e.Nodes), groupBytes))/replicas/(1<<20), id, during)
 	x.kills++
-	return e.restart(ctx, id, downTime)
+	return e.Restart(ctx, id, testbed.DownTime)
 }

@@ -103,8 +103,8 @@ func (x *manyNodes) run(ctx context.Context, e *elastic) error {
 
 // readAsNewClient returns how long all groups took to confirm the client.
 func (x *manyNodes) readAsNewClient(ctx context.Context, e *elastic) (time.Duration, error) {
-	dir, began := filepath.Join(e.dir, "added"), time.Now()
-	if _, err := e.tagma(ctx, nil, "client", "add", "--out", dir, "--wait", "--timeout", patience.String()); err != nil {
+	dir, began := filepath.Join(e.Dir, "added"), time.Now()
+	if _, err := e.Tagma(ctx, nil, "client", "add", "--out", dir, "--wait", "--timeout", patience.String()); err != nil {
 		return 0, err
 	}
 	took := time.Since(began)
@@ -119,12 +119,12 @@ func (x *manyNodes) readAsNewClient(ctx context.Context, e *elastic) (time.Durat
 func (x *manyNodes) measureIdle(ctx context.Context, e *elastic) error {
 	e.client.Close()
 	sleep(ctx, 15*time.Second) // for the last checkpoints and background writes
-	before := e.cpu()
+	before := cpuByNode(e.Cluster)
 	sleep(ctx, x.time)
 	percent := e.cpuSince(before)
 	var resident, own []float64
-	for id, p := range e.nodes {
-		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.pid()))
+	for id, p := range e.Nodes {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Pid()))
 		if err != nil {
 			return err
 		}
@@ -135,7 +135,7 @@ func (x *manyNodes) measureIdle(ctx context.Context, e *elastic) error {
 		slices.Sort(values)
 		return fmt.Sprintf("%[1]s_median=%.2[2]f %[1]s_max=%.2[3]f", name, values[len(values)/2], slices.Max(values))
 	}
-	return errors.Join(ctx.Err(), e.running(),
+	return errors.Join(ctx.Err(), e.Running(),
 		e.printf("idle nodes=%d %s %s %s", x.nodes, summary("cpu_percent", percent), summary("rss_mib", resident), summary("private_mib", own)),
 		e.profile(ctx, "idle", func(time.Duration) error { return nil }))
 }

@@ -69,14 +69,14 @@ func (x *splitPause) run(ctx context.Context, e *elastic) error {
 // split lowers shard-bytes to just below the shard's size, and waits for the effect.
 func (x *splitPause) split(ctx context.Context, e *elastic) (shards int, took time.Duration, err error) {
 	began := time.Now()
-	if _, err := e.tagma(ctx, nil, "config", "set", "shard-bytes", fmt.Sprint(x.mebibytes, "MiB"), "--timeout", "1m"); err != nil {
+	if _, err := e.Tagma(ctx, nil, "config", "set", "shard-bytes", fmt.Sprint(x.mebibytes, "MiB"), "--timeout", "1m"); err != nil {
 		return 0, 0, err
 	}
 	for shards < 2 {
 		if !sleep(ctx, time.Second) {
 			return 0, 0, ctx.Err()
 		} else if time.Since(began) > e.options.settle {
-			return 0, 0, e.require(false, "the shard has not split in %v", e.options.settle)
+			return 0, 0, e.Require(false, "the shard has not split in %v", e.options.settle)
 		}
 		all, err := e.table.Shards(ctx)
 		if err != nil {

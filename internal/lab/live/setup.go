@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/tagma-db/tagma/internal/lab/inject"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 // setup describes the cluster of a campaign.
@@ -24,7 +25,7 @@ type setup struct {
 }
 
 // run calls test with a new cluster whose nodes have not started, and ends them afterwards.
-func (s setup) run(ctx context.Context, test func(*cluster) error) (err error) {
+func (s setup) run(ctx context.Context, test func(*testbed.Cluster) error) (err error) {
 	if s.dir != "" {
 		return s.runIn(ctx, s.dir, test)
 	}
@@ -44,43 +45,30 @@ func (s setup) run(ctx context.Context, test func(*cluster) error) (err error) {
 	if err != nil {
 		return fmt.Errorf("%w; run this as root", err)
 	}
-	err = s.runIn(ctx, filepath.Join(parent, "cluster"), func(c *cluster) error {
-		c.disk = disk
+	err = s.runIn(ctx, filepath.Join(parent, "cluster"), func(c *testbed.Cluster) error {
+		c.Disk = disk
 		return test(c)
 	})
 	return errors.Join(err, disk.Unmount(s.keeps(err)))
 }
 
-func (s setup) keeps(err error) bool { return s.keep || isViolation(err) }
+func (s setup) keeps(err error) bool { return s.keep || testbed.IsViolation(err) }
 
-func isViolation(err error) bool {
-	_, is := errors.AsType[*violation](err)
-	return is
-}
-
-func (s setup) runIn(ctx context.Context, dir string, test func(*cluster) error) error {
+func (s setup) runIn(ctx context.Context, dir string, test func(*testbed.Cluster) error) error {
 	// With a loopback address of its own, no other process takes the port of a killed node.
 	host := fmt.Sprintf("127.%d.%d.1", 1+rand.IntN(254), rand.IntN(256))
 	for id := range s.nodes {
 		s.addresses = append(s.addresses, fmt.Sprintf("%s:%d", host, 7400+id))
 	}
-	c, err := initCluster(ctx, s.binary, dir, s.addresses, append([]string{"--clients", "2"}, s.flags...))
+	c, err := testbed.Init(ctx, s.binary, dir, s.addresses, append([]string{"--clients", "2"}, s.flags...))
 	if err != nil {
 		return err
 	}
-	defer c.close()
+	defer c.Close()
 	if s.proxies {
-		if err := c.addProxies(); err != nil {
+		if err := c.AddProxies(); err != nil {
 			return err
 		}
 	}
 	return test(c)
-}
-
-// blame turns the error of a test in which no call should fail into a violation.
-func (c *cluster) blame(ctx context.Context, err error) error {
-	if err == nil || isViolation(err) || ctx.Err() != nil {
-		return err
-	}
-	return c.require(false, "%v", errors.Join(err, c.running()))
 }

@@ -1,20 +1,18 @@
 package live
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"os/exec"
-	"regexp"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 // show holds the settings of the short demonstrations, each of one property.
@@ -31,7 +29,7 @@ type show struct {
 }
 
 // scenario runs on a new cluster and returns its figures, also with a violation.
-type scenario func(context.Context, *cluster) (string, error)
+type scenario func(context.Context, *testbed.Cluster) (string, error)
 
 func showCmd() *cobra.Command {
 	s := &show{}
@@ -87,7 +85,7 @@ func (s *show) on(run scenario) func(context.Context) (string, error) {
 // onDisk is on with a tmpfs of a size, unless that is 0.
 func (s *show) onDisk(bytes int64, run scenario) func(context.Context) (string, error) {
 	return func(ctx context.Context) (figures string, err error) {
-		err = setup{binary: s.binary, nodes: s.nodes, diskBytes: bytes, flags: []string{"--renewal=false"}}.run(ctx, func(c *cluster) (err error) {
+		err = setup{binary: s.binary, nodes: s.nodes, diskBytes: bytes, flags: []string{"--renewal=false"}}.run(ctx, func(c *testbed.Cluster) (err error) {
 			figures, err = s.in(ctx, c, run)
 			return err
 		})
@@ -95,70 +93,26 @@ func (s *show) onDisk(bytes int64, run scenario) func(context.Context) (string, 
 	}
 }
 
-func (s *show) in(ctx context.Context, c *cluster, run scenario) (string, error) {
+func (s *show) in(ctx context.Context, c *testbed.Cluster, run scenario) (string, error) {
 	for name, behaviour := range s.byzantine {
 		id, err := strconv.Atoi(name)
 		if err != nil || id < 0 || id >= s.nodes {
 			return "", fmt.Errorf("--byzantine: %q is not a node id from 0 to %d", name, s.nodes-1)
 		}
-		c.nodes[id].flags = []string{"--byzantine", behaviour}
+		c.Nodes[id].Misbehave(behaviour)
 	}
-	if err := c.up(ctx); err != nil {
+	if err := c.Up(ctx); err != nil {
 		return "", err
 	}
 	return run(ctx, c)
 }
 
-// up starts all nodes and waits until the correct ones are ready and a write commits.
-func (c *cluster) up(ctx context.Context) error {
-	if err := c.start(c.all()); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	for _, p := range c.nodes {
-		for s, err := p.state(ctx); err != nil || s.State != "" && p.flags == nil; s, err = p.state(ctx) {
-			if ended := slices.IndexFunc(c.nodes, (*process).ended); ended >= 0 { // p may be waiting for it
-				return fmt.Errorf("node %d did not start: %s", ended, lastLine(c.nodes[ended].log()))
-			}
-			if !sleep(ctx, 10*time.Millisecond) {
-				return fmt.Errorf("node %d did not become ready: %s", p.id, lastLine(p.log()))
-			}
-		}
-	}
-	_, err := c.tagma(ctx, nil, "put", "ready", "yes", "--keyspace", "ready", "--timeout", "1m")
-	return err
-}
-
-// tagma runs a client command against the cluster and returns its standard output.
-func (c *cluster) tagma(ctx context.Context, stdin io.Reader, args ...string) ([]byte, error) {
-	var stdout, stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, c.binary, append(args, "--dir", c.dir)...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, &stdout, &stderr
-	err := c.admin.Start(cmd)
-	if err == nil {
-		err = cmd.Wait()
-	}
-	if err != nil {
-		err = fmt.Errorf("%s: %w", lastLine(stderr.String()), err)
-	}
-	return stdout.Bytes(), err
-}
-
-// require returns a violation unless a property holds.
-func (c *cluster) require(holds bool, format string, args ...any) error {
-	if holds {
-		return nil
-	}
-	return &violation{fmt.Sprintf(format, args...), c.dir}
-}
-
-// verdicts returns what tagma status says of each replica.
-func (c *cluster) verdicts(ctx context.Context) (verdicts []string, err error) {
+// statusVerdicts returns what tagma status says of each replica.
+func statusVerdicts(ctx context.Context, c *testbed.Cluster) (verdicts []string, err error) {
 	var status struct {
 		Groups [1]struct{ Replicas []struct{ Verdict string } }
 	}
-	out, exit := c.tagma(ctx, nil, "status", "-w", "json") // it fails if any replica is faulty
+	out, exit := c.Tagma(ctx, nil, "status", "-w", "json") // it fails if any replica is faulty
 	if err := json.Unmarshal(out, &status); err != nil {
 		return nil, errors.Join(exit, err)
 	}
@@ -166,15 +120,6 @@ func (c *cluster) verdicts(ctx context.Context) (verdicts []string, err error) {
 		verdicts = append(verdicts, r.Verdict)
 	}
 	return verdicts, nil
-}
-
-// metric sums the matching series over all nodes.
-func (c *cluster) metric(ctx context.Context, series *regexp.Regexp) (sum float64, err error) {
-	for _, p := range c.nodes {
-		value, failed := p.metric(ctx, series)
-		sum, err = sum+value, errors.Join(err, failed)
-	}
-	return sum, err
 }
 
 // benchmark is part of the report of tagma bench.
@@ -186,9 +131,9 @@ type benchmark struct {
 	Max  float64 `json:"max_ms"`
 }
 
-func (c *cluster) bench(ctx context.Context, callers int, d time.Duration, flags ...string) (b benchmark, err error) {
+func runBench(ctx context.Context, c *testbed.Cluster, callers int, d time.Duration, flags ...string) (b benchmark, err error) {
 	// With slow disks the first put waits until view changes have raised the view timeout.
-	out, err := c.tagma(ctx, nil, append([]string{"bench", "--timeout", "1m", "--callers", fmt.Sprint(callers), "--seconds", fmt.Sprint(int(d.Seconds())), "-w", "json"}, flags...)...)
+	out, err := c.Tagma(ctx, nil, append([]string{"bench", "--timeout", "1m", "--callers", fmt.Sprint(callers), "--seconds", fmt.Sprint(int(d.Seconds())), "-w", "json"}, flags...)...)
 	if err == nil {
 		err = json.Unmarshal(out, &b)
 	}

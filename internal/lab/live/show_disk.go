@@ -11,21 +11,23 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 // showSync delays the syncs of no node (twice, to warm up), of one backup, and of all.
-func showSync(ctx context.Context, c *cluster) (string, error) {
+func showSync(ctx context.Context, c *testbed.Cluster) (string, error) {
 	var runs []benchmark
 	for _, ids := range [][]int{nil, nil, {2}, {0, 1, 3}, nil} { // the last run starts after the view changes
 		for _, id := range ids {
-			end, err := c.nodes[id].delaySyncs(500 * time.Millisecond)
+			end, err := delaySyncs(c.Nodes[id], 500*time.Millisecond)
 			if err != nil {
 				return "", err
 			}
 			defer end()
 		}
 		sleep(ctx, time.Second) // strace attaches
-		b, err := c.bench(ctx, 1, 5*time.Second)
+		b, err := runBench(ctx, c, 1, 5*time.Second)
 		if err != nil {
 			return "", err
 		}
@@ -33,40 +35,40 @@ func showSync(ctx context.Context, c *cluster) (string, error) {
 	}
 	plain, one, all := runs[1].P50, runs[2].P50, min(runs[3].Min, runs[4].Min)
 	return fmt.Sprintf("sync plain_p50_ms=%.2f one_delayed_p50_ms=%.2f all_delayed_min_ms=%.0f\n", plain, one, all), cmp.Or(
-		c.require(all >= 500, "a write was acknowledged before its sync"),
-		c.require(one <= 1.5*plain, "one slow disk raised the median latency by more than half"))
+		c.Require(all >= 500, "a write was acknowledged before its sync"),
+		c.Require(one <= 1.5*plain, "one slow disk raised the median latency by more than half"))
 }
 
-func fillDisk(ctx context.Context, c *cluster) (string, error) {
+func fillDisk(ctx context.Context, c *testbed.Cluster) (string, error) {
 	puts := 0
-	if err := c.disk.Fill(200 << 20); err != nil {
+	if err := c.Disk.Fill(200 << 20); err != nil {
 		return "", err
 	}
 	for err := error(nil); !noSpace(err); puts++ { // on a busy machine a put may also end as unknown
-		if err := cmp.Or(ctx.Err(), c.require(puts < 200, "240 MB were put into less space")); err != nil {
+		if err := cmp.Or(ctx.Err(), c.Require(puts < 200, "240 MB were put into less space")); err != nil {
 			return "", err
 		}
-		_, err = c.tagma(ctx, io.LimitReader(rand.Reader, 1_200_000), "put", fmt.Sprint("big", puts), "--timeout", "30s")
+		_, err = c.Tagma(ctx, io.LimitReader(rand.Reader, 1_200_000), "put", fmt.Sprint("big", puts), "--timeout", "30s")
 	}
-	if err := c.disk.Fill(90 << 20); err != nil { // compactions may have freed some
+	if err := c.Disk.Fill(90 << 20); err != nil { // compactions may have freed some
 		return "", err
 	}
 	sleep(ctx, time.Second) // nodes check the free space periodically
-	_, put := c.tagma(ctx, nil, "put", "small", "v")
-	kept, get := c.tagma(ctx, nil, "get", "ready", "--keyspace", "ready")
-	_, del := c.tagma(ctx, nil, "del", "big0")
-	verdicts, err := c.verdicts(ctx)
+	_, put := c.Tagma(ctx, nil, "put", "small", "v")
+	kept, get := c.Tagma(ctx, nil, "get", "ready", "--keyspace", "ready")
+	_, del := c.Tagma(ctx, nil, "del", "big0")
+	verdicts, err := statusVerdicts(ctx, c)
 	failed := slices.ContainsFunc(verdicts, func(v string) bool { return v == "down" || v == "silent" || v == "lying" })
-	if err := cmp.Or(err, c.require(noSpace(put) && string(kept) == "ready\nyes\n" && del == nil && !failed,
-		"on a full disk: put: %v; get: %q, %v; del: %v; status: %v", put, kept, get, del, verdicts), c.disk.Enlarge()); err != nil {
+	if err := cmp.Or(err, c.Require(noSpace(put) && string(kept) == "ready\nyes\n" && del == nil && !failed,
+		"on a full disk: put: %v; get: %q, %v; del: %v; status: %v", put, kept, get, del, verdicts), c.Disk.Enlarge()); err != nil {
 		return "", err
 	}
 	for tries := 0; put != nil && tries < 20 && sleep(ctx, 100*time.Millisecond); tries++ {
-		_, put = c.tagma(ctx, nil, "put", "small", "v")
+		_, put = c.Tagma(ctx, nil, "put", "small", "v")
 	}
-	small, err := c.tagma(ctx, nil, "get", "small")
+	small, err := c.Tagma(ctx, nil, "get", "small")
 	return fmt.Sprintf("full refused_after_puts=%d\n", puts), cmp.Or(err,
-		c.require(put == nil && string(small) == "small\nv\n", "with free space again: put: %v; get: %q", put, small))
+		c.Require(put == nil && string(small) == "small\nv\n", "with free space again: put: %v; get: %q", put, small))
 }
 
 // noSpace reports whether a command was definitely refused for lack of disk space.

@@ -11,6 +11,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 // records passes a file through the faulty cluster, and then through a healthy one.
@@ -31,55 +33,55 @@ func (f trigger) Read([]byte) (int, error) {
 	return 0, io.EOF
 }
 
-func (s *show) roundTrip(ctx context.Context, c *cluster) (string, error) {
+func (s *show) roundTrip(ctx context.Context, c *testbed.Cluster) (string, error) {
 	records, err := os.ReadFile(s.file)
 	if err != nil {
 		return "", err
 	}
 	var want []string
-	for id := range c.nodes {
+	for id := range c.Nodes {
 		want = append(want, cmp.Or(map[string]string{"": "ok", "mute": "silent", "delay": "slow"}[s.byzantine[fmt.Sprint(id)]], "lying"))
 	}
 	halfway, half := func() {}, len(records)/2
 	if s.kill {
-		halfway, want[0] = c.nodes[0].strike, "down"
+		halfway, want[0] = c.Nodes[0].Strike, "down"
 	}
 	began := time.Now()
-	if _, err := c.tagma(ctx, io.MultiReader(bytes.NewReader(records[:half]), trigger(halfway), bytes.NewReader(records[half:])), "load", "-"); err != nil {
+	if _, err := c.Tagma(ctx, io.MultiReader(bytes.NewReader(records[:half]), trigger(halfway), bytes.NewReader(records[half:])), "load", "-"); err != nil {
 		return "", err
 	}
 	loaded := time.Now()
-	dump, err := c.tagma(ctx, nil, "dump")
+	dump, err := c.Tagma(ctx, nil, "dump")
 	if err != nil {
 		return "", err
 	}
 	dumped, identical := time.Now(), bytes.Equal(dump, records)
-	got, err := c.verdicts(ctx)
+	got, err := statusVerdicts(ctx, c)
 	figures := fmt.Sprintf("records lines=%d load_s=%.1f dump_s=%.1f status=%v identical=%t\n",
 		bytes.Count(records, []byte("\n")), loaded.Sub(began).Seconds(), dumped.Sub(loaded).Seconds(), got, identical)
-	return figures, cmp.Or(err, c.require(identical, "the dump differs from the input"), c.require(slices.Equal(got, want), "status should say %v", want))
+	return figures, cmp.Or(err, c.Require(identical, "the dump differs from the input"), c.Require(slices.Equal(got, want), "status should say %v", want))
 }
 
-func (s *show) crash(ctx context.Context, c *cluster) (string, error) {
+func (s *show) crash(ctx context.Context, c *testbed.Cluster) (string, error) {
 	var loads []*load
 	var slowest time.Duration
 	var timeouts float64
 	for round := range s.rounds {
-		l, err := startLoad(ctx, c.dir, fmt.Sprint(round), 64, 0)
+		l, err := startLoad(ctx, c.Dir, fmt.Sprint(round), 64, 0)
 		if err != nil {
 			return "", err
 		}
 		defer l.close()
 		loads = append(loads, l)
 		sleep(ctx, 300*time.Millisecond+rand.N(1500*time.Millisecond))
-		c.kill(c.all()...)
+		c.Kill(c.All()...)
 		l.end()
 		began := time.Now()
-		if err := c.up(ctx); err != nil {
+		if err := c.Up(ctx); err != nil {
 			return "", err
 		}
 		slowest = max(slowest, time.Since(began))
-		count, err := c.metric(ctx, viewTimeouts)
+		count, err := c.Metric(ctx, viewTimeouts)
 		if err != nil {
 			return "", err
 		}
@@ -95,15 +97,15 @@ func (s *show) crash(ctx context.Context, c *cluster) (string, error) {
 	}
 	figures := fmt.Sprintf("crash rounds=%d acknowledged=%d lost=0 view_timeouts_after_restart=%.0f slowest_start_ms=%d\n",
 		s.rounds, acknowledged, timeouts, slowest.Milliseconds())
-	return figures, errors.Join(c.require(acknowledged > 0, "no write was acknowledged"), c.require(timeouts == 0, "a view timed out after a restart"))
+	return figures, errors.Join(c.Require(acknowledged > 0, "no write was acknowledged"), c.Require(timeouts == 0, "a view timed out after a restart"))
 }
 
 // primary has one caller write without pause: its slowest write spans the outage.
 func (s *show) primary(ctx context.Context) (string, error) {
 	var outages []float64
-	round := s.on(func(ctx context.Context, c *cluster) (string, error) {
-		defer time.AfterFunc(2*time.Second, c.nodes[max(0, c.primary(ctx))].strike).Stop()
-		b, err := c.bench(ctx, 1, 4*time.Second)
+	round := s.on(func(ctx context.Context, c *testbed.Cluster) (string, error) {
+		defer time.AfterFunc(2*time.Second, c.Nodes[max(0, c.Primary(ctx))].Strike).Stop()
+		b, err := runBench(ctx, c, 1, 4*time.Second)
 		outages = append(outages, b.Max)
 		return "", err
 	})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -41,8 +42,8 @@ func (p scanPath) scan(n int) kv.Op {
 }
 
 // scans measures one client key's latency while another key scans on each path in turn.
-func (s *show) scans(ctx context.Context, c *cluster) (figures string, _ error) {
-	light, err := client.Open(client.Options{Dir: c.dir, Timeout: patience})
+func (s *show) scans(ctx context.Context, c *testbed.Cluster) (figures string, _ error) {
+	light, err := client.Open(client.Options{Dir: c.Dir, Timeout: patience})
 	if err != nil {
 		return "", err
 	}
@@ -70,13 +71,13 @@ func (s *show) scans(ctx context.Context, c *cluster) (figures string, _ error) 
 	return figures, nil
 }
 
-func (s *show) besideScans(ctx context.Context, c *cluster, light *client.Client, path scanPath) (string, error) {
-	heavy, err := client.Open(client.Options{Dir: filepath.Join(c.dir, "client-1"), Keyspace: "scanned", Coordinators: path.coordinators, Timeout: patience})
+func (s *show) besideScans(ctx context.Context, c *testbed.Cluster, light *client.Client, path scanPath) (string, error) {
+	heavy, err := client.Open(client.Options{Dir: filepath.Join(c.Dir, "client-1"), Keyspace: "scanned", Coordinators: path.coordinators, Timeout: patience})
 	if err != nil {
 		return "", err
 	}
 	defer heavy.Close()
-	viewsBefore, err := c.metric(ctx, viewsLeft)
+	viewsBefore, err := c.Metric(ctx, viewsLeft)
 	if err != nil {
 		return "", err
 	}
@@ -94,11 +95,11 @@ func (s *show) besideScans(ctx context.Context, c *cluster, light *client.Client
 		})
 	})
 	if s.profiles != "" {
-		running.Go(func() { unprofiled = c.profiles(ctx, s.profiles, path.name, s.time) })
+		running.Go(func() { unprofiled = saveProfiles(ctx, c, s.profiles, path.name, s.time) })
 	}
 	onset, took, err := lightCalls(ctx, light, s.time)
 	running.Wait()
-	views, noMetric := c.metric(ctx, viewsLeft)
+	views, noMetric := c.Metric(ctx, viewsLeft)
 	if err := errors.Join(err, failed, unprofiled, noMetric); err != nil {
 		return "", err
 	}

@@ -4,13 +4,15 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 // table alternates between a keyspace and a table, so that both see the same disturbances. Each
 // goes first in half of the rounds, because the store grows meanwhile.
-func (s *show) table(ctx context.Context, c *cluster) (figures string, _ error) {
+func (s *show) table(ctx context.Context, c *testbed.Cluster) (figures string, _ error) {
 	const rounds, callers = 6, 256
-	if _, err := c.tagma(ctx, nil, "table", "create", "bench"); err != nil {
+	if _, err := c.Tagma(ctx, nil, "table", "create", "bench"); err != nil {
 		return "", err
 	}
 	var rates [2]float64
@@ -18,7 +20,7 @@ func (s *show) table(ctx context.Context, c *cluster) (figures string, _ error) 
 	for round := range rounds {
 		for _, i := range []int{round % 2, 1 - round%2} {
 			target := targets[i]
-			b, err := c.bench(ctx, callers, max(s.time/(2*rounds), time.Second), "--"+target, "bench")
+			b, err := runBench(ctx, c, callers, max(s.time/(2*rounds), time.Second), "--"+target, "bench")
 			if err != nil {
 				return figures, err
 			}
@@ -30,8 +32,8 @@ func (s *show) table(ctx context.Context, c *cluster) (figures string, _ error) 
 	if s.profiles == "" {
 		return figures, nil
 	}
-	return figures, c.profileDuring(ctx, s.profiles, "table", func(d time.Duration) error {
-		_, err := c.bench(ctx, callers, d, "--table", "bench")
+	return figures, profileDuring(ctx, c, s.profiles, "table", func(d time.Duration) error {
+		_, err := runBench(ctx, c, callers, d, "--table", "bench")
 		return err
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -38,7 +39,7 @@ func (s *show) zones(ctx context.Context) (string, error) {
 	var running sync.WaitGroup
 	for i, t := range topologies {
 		running.Go(func() {
-			errs[i] = setup{binary: s.binary, nodes: len(t.millis), proxies: true, flags: []string{"--zones", "a,b,c,d"}}.run(ctx, func(c *cluster) (err error) {
+			errs[i] = setup{binary: s.binary, nodes: len(t.millis), proxies: true, flags: []string{"--zones", "a,b,c,d"}}.run(ctx, func(c *testbed.Cluster) (err error) {
 				figures[i], err = s.inZones(ctx, c, t)
 				return err
 			})
@@ -48,17 +49,17 @@ func (s *show) zones(ctx context.Context) (string, error) {
 	return strings.Join(figures, ""), errors.Join(errs...)
 }
 
-func (s *show) inZones(ctx context.Context, c *cluster, t topology) (figures string, _ error) {
-	for from, row := range c.links {
+func (s *show) inZones(ctx context.Context, c *testbed.Cluster, t topology) (figures string, _ error) {
+	for from, row := range c.Links {
 		for to, link := range row {
 			link.Latency.Store(int64(t.delay(from, to)))
 		}
 	}
-	if err := c.up(ctx); err != nil {
+	if err := c.Up(ctx); err != nil {
 		return "", err
 	}
 	// Wait for the first checkpoint, before which there are no proofs.
-	if _, err := c.tagma(ctx, nil, "get", "key", "--verified", "--receipt", filepath.Join(c.dir, "receipt"), "--timeout", "1m"); err != nil {
+	if _, err := c.Tagma(ctx, nil, "get", "key", "--verified", "--receipt", filepath.Join(c.Dir, "receipt"), "--timeout", "1m"); err != nil {
 		return "", err
 	}
 	for zone := range t.millis {
@@ -67,14 +68,14 @@ func (s *show) inZones(ctx context.Context, c *cluster, t topology) (figures str
 			return figures, err
 		}
 	}
-	changes, err := c.metric(ctx, viewsLeft)
+	changes, err := c.Metric(ctx, viewsLeft)
 	figures += fmt.Sprintf("zones one_way_ms=%s time=%s view_changes=%.0f\n", t.name, s.time, changes)
-	return figures, cmp.Or(err, c.require(changes == 0, "delays of %s ms changed the view", t.name))
+	return figures, cmp.Or(err, c.Require(changes == 0, "delays of %s ms changed the view", t.name))
 }
 
 // measure runs one caller in a zone, and reports its median latencies.
-func (t topology) measure(ctx context.Context, c *cluster, zone int, d time.Duration) (string, error) {
-	o := client.Options{Dir: c.dir, Timeout: time.Minute, Addresses: c.links.Addresses(zone)}
+func (t topology) measure(ctx context.Context, c *testbed.Cluster, zone int, d time.Duration) (string, error) {
+	o := client.Options{Dir: c.Dir, Timeout: time.Minute, Addresses: c.Links.Addresses(zone)}
 	writer, err := client.Open(o)
 	if err != nil {
 		return "", err

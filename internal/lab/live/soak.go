@@ -16,6 +16,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/proxy"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 const (
@@ -32,7 +33,7 @@ type soak struct {
 	minutes, warmup float64
 	out             io.Writer
 
-	c       *cluster
+	c       *testbed.Cluster
 	l       *load
 	began   time.Time
 	samples [][]sample // by node
@@ -59,7 +60,7 @@ Responses are checked as in kills.`,
 				return err
 			}
 			s.out = cmd.OutOrStdout()
-			return setup{binary: s.binary, nodes: 4, proxies: true, flags: []string{"--renewal=false"}}.run(cmd.Context(), func(c *cluster) error {
+			return setup{binary: s.binary, nodes: 4, proxies: true, flags: []string{"--renewal=false"}}.run(cmd.Context(), func(c *testbed.Cluster) error {
 				return s.run(cmd.Context(), c)
 			})
 		},
@@ -72,22 +73,22 @@ Responses are checked as in kills.`,
 	return cmd
 }
 
-func (s *soak) run(ctx context.Context, c *cluster) (err error) {
+func (s *soak) run(ctx context.Context, c *testbed.Cluster) (err error) {
 	s.c = c
-	if err := s.c.start(s.c.all()); err != nil {
+	if err := s.c.Start(s.c.All()); err != nil {
 		return err
 	}
-	period, err := s.seventyPercent(ctx, c.dir)
+	period, err := s.seventyPercent(ctx, c.Dir)
 	if err != nil {
 		return err
 	}
-	if s.l, err = startLoad(ctx, c.dir, "", busyCallers, period); err != nil {
+	if s.l, err = startLoad(ctx, c.Dir, "", busyCallers, period); err != nil {
 		return err
 	}
 	defer s.l.close()
-	s.samples, s.began = make([][]sample, len(s.c.nodes)), time.Now()
+	s.samples, s.began = make([][]sample, len(s.c.Nodes)), time.Now()
 	for n := 0; time.Since(s.began).Minutes() < s.minutes; n++ {
-		if err := s.c.votes(ctx, s.c.all()); err != nil {
+		if err := s.c.Votes(ctx, s.c.All()); err != nil {
 			return err
 		}
 		if err := s.fault(ctx, n); err != nil {
@@ -107,7 +108,7 @@ func (s *soak) run(ctx context.Context, c *cluster) (err error) {
 	if err != nil {
 		return err
 	}
-	return errors.Join(s.c.accused(ctx), s.report(b, live))
+	return errors.Join(s.c.Accused(ctx), s.report(b, live))
 }
 
 // seventyPercent finds the period at which callers ask for 70 % of what the cluster does.
@@ -118,7 +119,7 @@ func (s *soak) seventyPercent(ctx context.Context, dir string) (time.Duration, e
 		return 0, err
 	}
 	defer l.close()
-	if err := s.c.votes(ctx, s.c.all()); err != nil {
+	if err := s.c.Votes(ctx, s.c.All()); err != nil {
 		return 0, err
 	}
 	count := func() int {
@@ -139,20 +140,20 @@ func (s *soak) fault(ctx context.Context, n int) error {
 	id := rand.IntN(restless)
 	switch n % 4 {
 	case 0:
-		s.c.kill(restless)
+		s.c.Kill(restless)
 		s.watch(ctx, faultTime)
-		return s.c.start([]int{restless})
+		return s.c.Start([]int{restless})
 	case 1:
-		return inject.WhilePaused(s.c.nodes[id].run, func() error {
+		return s.c.Nodes[id].WhilePaused(func() error {
 			sleep(ctx, faultTime) // its monitor would not answer
 			return nil
 		})
 	case 2:
-		end := inject.Hinder(s.c.from(id), proxy.Fault{Cut: true})
+		end := inject.Hinder(waysFrom(s.c, id), proxy.Fault{Cut: true})
 		s.watch(ctx, faultTime)
 		end()
 	case 3:
-		end := inject.Hinder(s.c.from(id), proxy.Fault{Delay: 20 * time.Millisecond, Flip: 0.001})
+		end := inject.Hinder(waysFrom(s.c, id), proxy.Fault{Delay: 20 * time.Millisecond, Flip: 0.001})
 		s.watch(ctx, faultTime)
 		end()
 	}
@@ -162,9 +163,9 @@ func (s *soak) fault(ctx context.Context, n int) error {
 // watch takes samples for a while.
 func (s *soak) watch(ctx context.Context, d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); {
-		for id, p := range s.c.nodes {
-			if !p.ended() {
-				if x, err := p.sample(ctx); err == nil {
+		for id, p := range s.c.Nodes {
+			if !p.Ended() {
+				if x, err := sampleOf(ctx, p); err == nil {
 					x.minutes = time.Since(s.began).Minutes()
 					s.samples[id] = append(s.samples[id], x)
 				}
@@ -176,9 +177,9 @@ func (s *soak) watch(ctx context.Context, d time.Duration) {
 	}
 }
 
-// sample is what the node uses now.
-func (p *process) sample(ctx context.Context) (x sample, err error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.pid()))
+// sampleOf is what the node uses now.
+func sampleOf(ctx context.Context, p *testbed.Node) (x sample, err error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Pid()))
 	if err != nil {
 		return x, err
 	}
@@ -187,17 +188,17 @@ func (p *process) sample(ctx context.Context) (x sample, err error) {
 		return x, err
 	}
 	x.memory /= 1024
-	files, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.pid()))
+	files, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.Pid()))
 	if err != nil {
 		return x, err
 	}
 	for _, f := range files { // tables of the rows grow with the data, and count as disk
-		if at, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", p.pid(), f.Name())); err == nil && !strings.HasSuffix(at, ".sst") && !strings.HasSuffix(at, ".tree") {
+		if at, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", p.Pid(), f.Name())); err == nil && !strings.HasSuffix(at, ".sst") && !strings.HasSuffix(at, ".tree") {
 			x.files++
 		}
 	}
-	x.rows, x.log = folderSize(filepath.Join(p.folder, "rows")), folderSize(filepath.Join(p.folder, "log"))
-	return x, p.ask(ctx, "/debug/pprof/goroutine?debug=1", func(r io.Reader) error {
+	x.rows, x.log = folderSize(filepath.Join(p.Dir, "rows")), folderSize(filepath.Join(p.Dir, "log"))
+	return x, p.Ask(ctx, "/debug/pprof/goroutine?debug=1", func(r io.Reader) error {
 		_, err := fmt.Fscanf(r, "goroutine profile: total %f", &x.goroutines)
 		return err
 	})

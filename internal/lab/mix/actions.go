@@ -175,7 +175,7 @@ func (t *turn) drain(ctx context.Context) error {
 		if t.site.recovered.Load() {
 			err = errors.New("a recovery changes the state of nodes too")
 		}
-		return presence(slices.ContainsFunc(nodes, func(x health.Node) bool { return x.ID == n.id && x.State == "draining" })), err
+		return presence(slices.ContainsFunc(nodes, func(x health.Node) bool { return x.ID == n.ID && x.State == "draining" })), err
 	}
 	fact := "the drain of node " + n.String()
 	err := t.change(ctx, fact, present, draining, "node", "drain", n.String())
@@ -190,7 +190,7 @@ func (t *turn) drain(ctx context.Context) error {
 // rotate uses the suspect, because a node counts as faulty until its groups have its new key.
 func (t *turn) rotate(ctx context.Context) error {
 	n := t.taint()
-	old := keyIn(n.dir())
+	old := keyIn(n.Dir)
 	defer t.start()()
 	if err := n.restart(nil, "--renew", "10s"); err != nil {
 		return err
@@ -200,7 +200,7 @@ func (t *turn) rotate(ctx context.Context) error {
 		t.overlapped(entryInterrupt, t.name)
 		return n.restart(nil)
 	}
-	return errors.Join(t.await(ctx, "a new key", func() bool { return keyIn(n.dir()) != old }), n.restart(nil))
+	return errors.Join(t.await(ctx, "a new key", func() bool { return keyIn(n.Dir) != old }), n.restart(nil))
 }
 
 func (t *turn) setGroupSize(ctx context.Context, size int) error {

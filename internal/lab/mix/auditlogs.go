@@ -30,7 +30,7 @@ func (n *node) auditFlags() []string {
 	if !n.site.run.audited {
 		return nil
 	}
-	return []string{"--audit-log", n.auditLog(), fmt.Sprint("--audit-reads=", n.id%2 == 1)}
+	return []string{"--audit-log", n.auditLog(), fmt.Sprint("--audit-reads=", n.ID%2 == 1)}
 }
 
 // compareAuditLogs judges the logs of the correct nodes.

@@ -3,7 +3,6 @@ package mix
 import (
 	"cmp"
 	"context"
-	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"os"
@@ -15,9 +14,8 @@ import (
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
-	"github.com/tagma-db/tagma/internal/lab/proxy"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
-	"github.com/tagma-db/tagma/transport"
 )
 
 // taint returns the suspect, which counts as faulty from now on.
@@ -102,7 +100,7 @@ func (t *turn) mustServe(ctx context.Context, keyspace string, affected []*node)
 		return !recovered
 	}
 	home, err := query[home](ctx, t, "keyspace", "describe", keyspace, "--timeout", "2s")
-	return err == nil && home.Move == nil && len(slices.DeleteFunc(bad, func(n *node) bool { return !slices.Contains(home.Nodes, n.id) })) <= 1
+	return err == nil && home.Move == nil && len(slices.DeleteFunc(bad, func(n *node) bool { return !slices.Contains(home.Nodes, n.ID) })) <= 1
 }
 
 func (t *turn) kill(ctx context.Context) error {
@@ -113,58 +111,30 @@ func (t *turn) kill(ctx context.Context) error {
 
 func (t *turn) pause(ctx context.Context) error {
 	return t.strike(ctx, t.site.all(), func(n *node) error {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		if n.process == nil {
-			return os.ErrProcessDone
-		}
-		defer n.disturb()()
-		return inject.WhilePaused(n.process, func() error { return t.hold(ctx, n) })
+		return n.whileUp(func() error { return n.WhilePaused(func() error { return t.hold(ctx, n) }) })
 	})
 }
 
-// hoard lowers a node's limit on open files, and opens more connections than that: some with the
-// application's key, and the others without a handshake. The node must keep running.
+// hoard exhausts a node's file descriptors. The node must keep running.
 func (t *turn) hoard(ctx context.Context) error {
 	key, err := client.ReadKey(t.path(appDir, client.KeyFile))
 	if err != nil {
 		return err
 	}
 	return t.strike(ctx, t.site.all(), func(n *node) error {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		if n.process == nil || n.process.Exited() {
-			return os.ErrProcessDone
-		}
-		defer n.disturb()()
-		const limit = 256
-		return inject.WithFileLimit(n.process.Pid(), limit, func() error {
-			release, err := hoardLinks(n.address, key)
-			if err != nil {
-				return err
-			}
-			defer release()
-			defer inject.Occupy(n.address, limit, "")()
-			return t.hold(ctx, n)
-		})
+		return n.whileUp(func() error { return n.WhileHoarded(key, func() error { return t.hold(ctx, n) }) })
 	})
 }
 
-// hoardLinks keeps nearly as many connections to a node as one key may have.
-func hoardLinks(address string, key ed25519.PrivateKey) (release func(), _ error) {
-	identity, err := transport.NewIdentity(key)
-	if err != nil {
-		return nil, err
+// whileUp applies a fault to the node's process, which nobody may stop meanwhile.
+func (n *node) whileUp(fault func() error) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.Up() {
+		return os.ErrProcessDone
 	}
-	links, inbox := make([]*transport.Link, 56), transport.NewInbox(0)
-	for i := range links {
-		links[i] = transport.Dial(transport.DialOptions{Address: address, AnyKey: true, Identity: identity, Inbox: inbox})
-	}
-	return func() {
-		for _, l := range links {
-			l.Close()
-		}
-	}, nil
+	defer n.disturb()()
+	return fault()
 }
 
 // disturb records that a running node is out of service until its result is called.
@@ -175,11 +145,9 @@ func (n *node) disturb() (end func()) {
 
 // cut keeps some nodes from hearing one, which still hears them.
 func (t *turn) cut(ctx context.Context) error {
-	linked := len(t.site.network.listen)
+	linked := t.site.founders()
 	return t.strike(ctx, t.site.all()[:linked], func(n *node) error {
-		for _, deaf := range t.random.Perm(linked)[:2+t.random.IntN(linked-1)] { // it has no link to itself
-			defer inject.Hinder(t.site.network.links.Ways(n.id, deaf), proxy.Fault{Hole: true})()
-		}
+		defer t.site.cluster.Silence(n.ID, t.random.Perm(linked)[:2+t.random.IntN(linked-1)])() // it has no link to itself
 		defer n.disturb()()
 		return t.hold(ctx, n)
 	})
@@ -189,9 +157,9 @@ func (t *turn) cut(ctx context.Context) error {
 func (t *turn) firewall(ctx context.Context) error {
 	defer t.start()()
 	var hidden []*node
-	for _, id := range t.random.Perm(len(t.site.network.fronts))[:2+t.random.IntN(2)] {
-		t.site.network.fronts[id].There.Set(proxy.Fault{Cut: true})
-		defer t.site.network.fronts[id].There.Set(proxy.Fault{})
+	ids := t.random.Perm(t.site.founders())[:2+t.random.IntN(2)]
+	defer t.site.cluster.Hide(ids)()
+	for _, id := range ids {
 		hidden = append(hidden, t.site.all()[id])
 	}
 	t.linger(ctx)
@@ -253,18 +221,18 @@ func (s *site) stopped() []*node {
 // damage changes the suspect's directory while it is stopped.
 func (t *turn) damage(ctx context.Context, change func(dir string) error) error {
 	return t.strike(ctx, []*node{t.taint()}, func(n *node) error {
-		if err := n.restart(func() error { return change(n.dir()) }); err != nil {
+		if err := n.restart(func() error { return change(n.Dir) }); err != nil {
 			return err
 		}
 		return t.hold(ctx, n)
 	})
 }
 
-func (t *turn) wipe(ctx context.Context) error { return t.damage(ctx, eraseData) }
+func (t *turn) wipe(ctx context.Context) error { return t.damage(ctx, testbed.EraseData) }
 
 func (t *turn) flipBit(ctx context.Context) error {
 	return t.damage(ctx, func(dir string) error {
-		where, err := flipBitIn(dir, t.random)
+		where, err := testbed.FlipBitIn(dir, t.random)
 		t.log.Printf("%s: %s", t.name, where)
 		return err
 	})
@@ -273,7 +241,7 @@ func (t *turn) flipBit(ctx context.Context) error {
 // revertDisk starts the suspect from a copy of its directory that is a few seconds old.
 func (t *turn) revertDisk(ctx context.Context) error {
 	n, stale := t.taint(), t.path(clustersDir, t.unique("stale"))
-	if err := n.restart(func() error { return copyDir(stale, n.dir()) }); err != nil {
+	if err := n.restart(func() error { return copyDir(stale, n.Dir) }); err != nil {
 		return err
 	}
 	launch.Sleep(ctx, 3*time.Second)
@@ -293,9 +261,9 @@ func (t *turn) loseQuorum(ctx context.Context) error {
 		if err := n.restart(func() error {
 			n.lost.Store(true)
 			if erased {
-				return eraseData(n.dir())
+				return testbed.EraseData(n.Dir)
 			}
-			return os.Rename(n.dir(), n.awayDir())
+			return os.Rename(n.Dir, n.awayDir())
 		}); err != nil {
 			return err
 		}
@@ -308,7 +276,7 @@ func (t *turn) loseQuorum(ctx context.Context) error {
 	for _, n := range lost {
 		err = errors.Join(err, n.restart(func() error {
 			n.lost.Store(false)
-			return os.Rename(n.awayDir(), n.dir()) // it fails if the node has been replaced
+			return os.Rename(n.awayDir(), n.Dir) // it fails if the node has been replaced
 		}))
 	}
 	launch.Sleep(ctx, 4*time.Second) // for the nodes to be noticed; the end of the run has another audit

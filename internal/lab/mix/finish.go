@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/internal/tool/doctor"
 )
 
@@ -159,20 +160,20 @@ func (n *node) usage() (u model.Usage, _ error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var stored, mapped, resident int64
-	for _, size := range filesIn(n.dir()) {
+	for _, size := range testbed.FilesIn(n.Dir) {
 		stored += size
 	}
 	u.DiskMiB = stored >> 20
-	if n.process == nil || n.process.Exited() {
+	if !n.Up() {
 		return u, nil
 	}
-	files, noFiles := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.process.Pid()))
+	files, noFiles := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.Run.Pid()))
 	for _, f := range files {
-		if target, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", n.process.Pid(), f.Name())); strings.HasPrefix(target, "socket:") { // or it has been closed
+		if target, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", n.Run.Pid(), f.Name())); strings.HasPrefix(target, "socket:") { // or it has been closed
 			u.Sockets++
 		}
 	}
-	pages, noPages := os.ReadFile(fmt.Sprintf("/proc/%d/statm", n.process.Pid()))
+	pages, noPages := os.ReadFile(fmt.Sprintf("/proc/%d/statm", n.Run.Pid()))
 	_, err := fmt.Sscan(string(pages), &mapped, &resident)
 	u.OpenFiles, u.MemoryMiB = int64(len(files)), resident*int64(os.Getpagesize())>>20
 	return u, cmp.Or(noFiles, noPages, err)

@@ -20,6 +20,7 @@ import (
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/locals3"
 	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 const (
@@ -42,13 +43,13 @@ func (r result) err() error {
 	if r.code == 0 {
 		return nil
 	}
-	return fmt.Errorf("`tagma %s` exits with %d: %s", strings.Join(r.args, " "), r.code, lastLine(r.text()))
+	return fmt.Errorf("`tagma %s` exits with %d: %s", strings.Join(r.args, " "), r.code, testbed.LastLine(r.text()))
 }
 
 // next returns the next step that a failed command has printed.
 func (r result) next() string {
 	var failure struct{ Next string }
-	_ = json.Unmarshal([]byte(lastLine(r.stderr)), &failure) // a killed command prints none
+	_ = json.Unmarshal([]byte(testbed.LastLine(r.stderr)), &failure) // a killed command prints none
 	return failure.Next
 }
 
@@ -88,8 +89,12 @@ func (r *run) program(args ...string) *exec.Cmd {
 	cmd := exec.Command(r.Binary, args...)
 	cmd.Dir = r.Dir
 	inject.Own(cmd)
-	cmd.Env = []string{"GOMAXPROCS=1", "TMPDIR=" + r.Dir, "GOTRACEBACK=crash"} // the last keeps /proc/PID/fd readable
+	cmd.Env = r.environment()
 	return cmd
+}
+
+func (r *run) environment() []string {
+	return []string{"GOMAXPROCS=1", "TMPDIR=" + r.Dir, "GOTRACEBACK=crash"} // the last keeps /proc/PID/fd readable
 }
 
 // within runs a command once, and kills it after a time.

@@ -110,7 +110,7 @@ type brokenGroup struct {
 
 // keepsAll reports whether a group's recovery must keep every write. A faulty survivor can withhold some.
 func (t *turn) keepsAll(g brokenGroup) bool {
-	return g.Loss == "none" && (!t.site.suspect.faulty() || !slices.Contains(g.Survivors, t.site.suspect.id))
+	return g.Loss == "none" && (!t.site.suspect.faulty() || !slices.Contains(g.Survivors, t.site.suspect.ID))
 }
 
 func (d *dataset) mayBeIn(g brokenGroup) bool {
@@ -148,7 +148,7 @@ func (t *turn) followPlan(ctx context.Context, byHand bool) error {
 	case step == nil && plan.State != "root_lost" || len(plan.Groups) == 0:
 		return nil
 	case plan.State == "root_lost":
-		if lost := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !n.gone() || !slices.Contains(plan.Groups[0].Missing, n.id) }); step == nil || len(lost) <= 1 {
+		if lost := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !n.gone() || !slices.Contains(plan.Groups[0].Missing, n.ID) }); step == nil || len(lost) <= 1 {
 			return errors.New("the first printed step is to wait for the missing nodes, which will return")
 		}
 		return t.rebuildWith(func(ctx context.Context) (string, error) { return t.recoverQuorum(ctx, step) })
@@ -183,9 +183,9 @@ func (t *turn) replaceGroup(ctx context.Context, g brokenGroup) error {
 	args := []string{"recover", "group", fmt.Sprint(g.Group)}
 	for _, n := range t.site.all() {
 		switch {
-		case slices.Contains(g.Survivors, n.id):
-			args = append(args, "--from", launch.NodeDir(t.site.dir, n.id))
-		case !slices.Contains(g.Missing, n.id):
+		case slices.Contains(g.Survivors, n.ID):
+			args = append(args, "--from", launch.NodeDir(t.site.dir, n.ID))
+		case !slices.Contains(g.Missing, n.ID):
 		case n.lost.Load():
 			args = append(args, "--destroyed", n.String())
 		default:
@@ -207,7 +207,7 @@ func (t *turn) repair(ctx context.Context, step []string, groups []brokenGroup, 
 	var keys []string
 	for _, n := range destroyed {
 		if !n.faulty() && !t.outdated.Load() { // the suspect's key may be changing, and protocol 3 only evicts
-			keys = append(keys, cmp.Or(keyIn(n.dir()), keyIn(n.awayDir())))
+			keys = append(keys, cmp.Or(keyIn(n.Dir), keyIn(n.awayDir())))
 		}
 	}
 	end := func(model.Outcome) {}
@@ -247,7 +247,7 @@ func (t *turn) recoverQuorum(ctx context.Context, step []string) (dir string, _ 
 	}
 	dryRun := t.tagma(ctx, slices.DeleteFunc(slices.Clone(step), func(word string) bool { return word == "--yes" })...)
 	err := json.Unmarshal([]byte(dryRun.stdout), &report)
-	withheld := t.site.suspect.faulty() && slices.Contains(step, launch.NodeDir(t.site.dir, t.site.suspect.id))
+	withheld := t.site.suspect.faulty() && slices.Contains(step, launch.NodeDir(t.site.dir, t.site.suspect.ID))
 	if !report.Complete || withheld {
 		all := withheld || len(report.AtRisk) == 0 || slices.Contains(step, "--accept-empty")
 		t.announceLoss(func(d *dataset) bool { return all || d.namedIn(report.AtRisk) })(model.Done)

@@ -6,10 +6,8 @@ import (
 	"crypto/ed25519"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -19,16 +17,17 @@ import (
 	"sync/atomic"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
-// site is one cluster. Restoring the cluster, or recovering its group 0, replaces it by another.
+// site is what a run knows about one cluster: which faults and commands it has suffered, and so what
+// the model may expect of it. Restoring the cluster, or recovering its group 0, replaces the site.
 type site struct {
 	run     *run
 	dir     string // relative to the run's directory
-	network *network
+	cluster *testbed.Cluster
 	suspect *node // the only node that lies, or whose disk is damaged beyond repair
 	giveUp  context.CancelCauseFunc
 
@@ -47,33 +46,39 @@ type site struct {
 	spares []string // directories of new nodes, which the cluster may or may not have registered
 }
 
-// node is one node ID through all its processes and keys.
+// node is what a run knows about one node ID, through all its processes and keys.
 type node struct {
-	site    *site
-	id      int
-	address string // as registered
+	*testbed.Node
+	site *site
 
 	lost     atomic.Bool  // it cannot start until it is replaced
 	revived  atomic.Bool  // it was lost, and runs with a new key
 	reverted atomic.Bool  // its directory has been rolled back to a copy
 	upSince  atomic.Int64 // the model.Moment since which it runs undisturbed; 0 if it does not
 
-	mu      sync.Mutex // held for as long as somebody keeps the node stopped
-	process *launch.Process
+	mu sync.Mutex // held for as long as somebody keeps the node stopped
 }
 
 // openSite starts the nodes of a new cluster.
 func (r *run) openSite(dir string) (*site, error) {
-	genesis, err := client.ReadGenesis(r.path(launch.NodeDir(dir, 0), client.GenesisFile))
+	c, err := testbed.Open(r.Binary, r.path(dir))
 	if err != nil {
 		return nil, err
 	}
-	s := &site{run: r, dir: dir}
-	for id, n := range genesis.Nodes {
-		s.nodes = append(s.nodes, &node{site: s, id: id, address: n.Address})
+	c.WorkDir, c.Env, c.Flags = r.Dir, r.environment(), nil
+	s := &site{run: r, dir: dir, cluster: c}
+	for _, n := range c.Nodes {
+		s.nodes = append(s.nodes, &node{site: s, Node: n})
 	}
 	s.suspect = pick(source(r.Seed, "suspect"), s.nodes...)
-	if s.network, err = newNetwork(s.nodes, r.has(entryCut), r.has(entryFirewall)); err != nil {
+	if r.has(entryFirewall) {
+		err = c.AddFirewalls()
+	}
+	if err == nil && r.has(entryCut) {
+		err = c.AddProxies()
+	}
+	if err != nil {
+		c.Close()
 		return nil, err
 	}
 	for _, n := range s.nodes {
@@ -91,6 +96,9 @@ func (s *site) all() []*node {
 	return slices.Clone(s.nodes)
 }
 
+// founders is the number of nodes with which the cluster started. Only they have proxies.
+func (s *site) founders() int { return len(s.cluster.Genesis.Nodes) }
+
 // others returns the nodes except the suspect, in a random order.
 func (s *site) others(random *rand.Rand) []*node {
 	nodes := slices.DeleteFunc(s.all(), func(n *node) bool { return n == s.suspect })
@@ -102,7 +110,7 @@ func (s *site) close() {
 	for _, n := range s.all() {
 		n.lose()
 	}
-	s.network.close()
+	s.cluster.Close()
 }
 
 func (s *site) addSpare(dir string) {
@@ -120,7 +128,7 @@ func (s *site) install(registered health.Node) error {
 		return nil
 	}
 	if registered.ID == len(s.nodes) {
-		s.nodes = append(s.nodes, &node{site: s, id: registered.ID, address: registered.Address})
+		s.nodes = append(s.nodes, &node{site: s, Node: s.cluster.Add(registered.Address)})
 	}
 	n, spare := s.nodes[registered.ID], s.spares[i]
 	s.spares = slices.Delete(s.spares, i, i+1)
@@ -130,7 +138,7 @@ func (s *site) install(registered health.Node) error {
 		if n.lost.Swap(false) {
 			n.revived.Store(true)
 		}
-		return cmp.Or(os.RemoveAll(n.dir()), os.Rename(s.run.path(spare), n.dir()))
+		return cmp.Or(os.RemoveAll(n.Dir), os.Rename(s.run.path(spare), n.Dir))
 	})
 }
 
@@ -143,9 +151,7 @@ func keyIn(dir string) string {
 	return hex.EncodeToString(key.Public().(ed25519.PublicKey))
 }
 
-func (n *node) String() string { return strconv.Itoa(n.id) }
-
-func (n *node) dir() string { return n.site.run.path(launch.NodeDir(n.site.dir, n.id)) }
+func (n *node) String() string { return strconv.Itoa(n.ID) }
 
 // restart kills the node, calls meanwhile unless it is nil, and starts the node unless it is lost.
 func (n *node) restart(meanwhile func() error, flags ...string) (err error) {
@@ -160,9 +166,8 @@ func (n *node) restart(meanwhile func() error, flags ...string) (err error) {
 	}
 	r := n.site.run
 	r.log.Printf("node %v starts %s", n, strings.Join(flags, " "))
-	cmd := r.program(slices.Concat([]string{"start", n.dir()}, n.site.network.flags(n.id), n.auditFlags(), flags)...)
-	process, failed := launch.Start(cmd, r.path(fmt.Sprintf("%s-node-%v.log", filepath.Base(n.site.dir), n)), (*exec.Cmd).Start)
-	n.process = process
+	n.Flags = slices.Concat(n.auditFlags(), flags)
+	failed := n.Start()
 	n.upSince.Store(int64(model.Now()))
 	return errors.Join(err, failed)
 }
@@ -177,20 +182,19 @@ func (n *node) lose() {
 // stop kills the process, and judges it if it has ended by itself. The caller holds the lock.
 func (n *node) stop() {
 	n.upSince.Store(0)
-	if n.process == nil {
+	if n.Run == nil {
 		return
 	}
-	if s := n.site; n.process.Exited() {
-		text := n.process.Log()
+	if s := n.site; n.Run.Exited() {
+		text := n.Run.Log()
 		if crash := crashLine.FindString(text); crash != "" {
 			s.run.note("node", model.Bystanders.Violated("node %v has crashed: %s", n, crash))
 		} else if !n.faulty() && !s.filled.Load() && !s.recovered.Load() {
-			s.run.note("node", model.Bystanders.Violated("node %v has stopped by itself: %s", n, lastLine(text)))
+			s.run.note("node", model.Bystanders.Violated("node %v has stopped by itself: %s", n, testbed.LastLine(text)))
 		}
 	}
 	n.site.run.log.Printf("node %v is killed", n)
-	n.process.Kill()
-	n.process = nil
+	n.Stop()
 }
 
 func (n *node) faulty() bool { return n == n.site.suspect && n.site.tainted.Load() }
@@ -199,15 +203,10 @@ func (n *node) faulty() bool { return n == n.site.suspect && n.site.tainted.Load
 func (n *node) exited() (line string, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.process == nil || !n.process.Exited() {
-		return "", n.process == nil
+	if n.Run == nil || !n.Run.Exited() {
+		return "", n.Run == nil
 	}
-	return lastLine(n.process.Log()), true
+	return testbed.LastLine(n.Run.Log()), true
 }
 
 var crashLine = regexp.MustCompile(`(?m)^(panic|fatal error): .*`)
-
-func lastLine(text string) string {
-	text = strings.TrimSpace(text)
-	return text[strings.LastIndexByte(text, '\n')+1:]
-}

@@ -11,11 +11,12 @@ import (
 
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
 // walBit chooses a bit in the files of a stopped node's WAL that match a pattern.
 func (t *turn) walBit(dir, pattern string) (inject.Bit, error) {
-	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(filesIn(filepath.Join(dir, "log")))), func(path string) bool {
+	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(testbed.FilesIn(filepath.Join(dir, "log")))), func(path string) bool {
 		matches, _ := filepath.Match(pattern, filepath.Base(path)) // the pattern is valid
 		return !matches
 	})
@@ -30,10 +31,10 @@ func (t *turn) walBit(dir, pattern string) (inject.Bit, error) {
 func (t *turn) zeroSector(ctx context.Context) error {
 	return t.strike(ctx, t.site.others(t.random), func(n *node) error {
 		err := n.restart(func() error {
-			if !exists(filepath.Join(n.dir(), "log", "manifest.spare")) {
+			if !exists(filepath.Join(n.Dir, "log", "manifest.spare")) {
 				return errors.New("the node has no WAL, or one of a release without parity")
 			}
-			bit, err := t.walBit(n.dir(), pick(t.random, "*.segment", "*.segment", "*.segment", "manifest"))
+			bit, err := t.walBit(n.Dir, pick(t.random, "*.segment", "*.segment", "*.segment", "manifest"))
 			if err != nil {
 				return err
 			}
@@ -50,7 +51,7 @@ func (t *turn) zeroSector(ctx context.Context) error {
 func (n *node) checkWAL() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.process != nil && strings.Contains(n.process.Log(), "WAL is corrupt") {
+	if n.Run != nil && strings.Contains(n.Run.Log(), "WAL is corrupt") {
 		return model.Bystanders.Violated("node %v has not repaired one bad sector of its WAL", n)
 	}
 	return nil

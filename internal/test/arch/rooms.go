@@ -23,7 +23,7 @@ var layers = [][]string{
 	{"internal/server/plumbing", "internal/server/auditlog", "internal/lab/model", "internal/lab/tablecache"},
 	{"internal/server/multihost", "internal/tool/admin", "internal/server/fingerprint", "internal/server/machineid", "internal/tool/etcdmigrate"},
 	{"node", "gateway", "sim", "internal/tool/health"},
-	{"internal/tool/console", "internal/tool/doctor", "internal/tool/load", "internal/server/frontend", "internal/tool/founding"},
+	{"internal/tool/console", "internal/tool/doctor", "internal/tool/load", "internal/server/frontend", "internal/tool/founding", "internal/lab/testbed"},
 	{"internal/tool/demo", "internal/tool/governance", "internal/tool/campaign", "internal/lab/mix"},
 	{"internal/tool/recovercmd", "internal/lab/live"},
 	{"recovercli"},

@@ -1,4 +1,4 @@
-package live
+package testbed
 
 import (
 	"os"
@@ -18,7 +18,7 @@ func script(t *testing.T, text string) string {
 
 func TestOnlyAMissingBinaryMustBeBuilt(t *testing.T) {
 	for binary, want := range map[string]string{script(t, "echo the disk is full; exit 1"): "the disk is full: exit status 1", "bin/none": "name it with --tagma"} {
-		_, err := initCluster(t.Context(), binary, filepath.Join(t.TempDir(), "cluster"), nil, nil)
+		_, err := Init(t.Context(), binary, filepath.Join(t.TempDir(), "cluster"), nil, nil)
 		if err == nil || !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
@@ -27,10 +27,11 @@ func TestOnlyAMissingBinaryMustBeBuilt(t *testing.T) {
 
 // Node 0 is never ready without node 1.
 func TestStartNamesTheNodeThatEnded(t *testing.T) {
-	c := &cluster{binary: script(t, `case "$*" in *fail) echo the disk is full >&2;; *) exec sleep 600;; esac`),
-		nodes: []*process{{id: 0, folder: t.TempDir()}, {id: 1, folder: t.TempDir(), flags: []string{"fail"}}}}
-	defer c.close()
-	if err := c.up(t.Context()); err == nil || err.Error() != "node 1 did not start: the disk is full" {
+	c := &Cluster{Binary: script(t, `case "$*" in *fail) echo the disk is full >&2;; *) exec sleep 600;; esac`), WorkDir: t.TempDir()}
+	c.Add("")
+	c.Add("").Flags = []string{"fail"}
+	defer c.Close()
+	if err := c.Up(t.Context()); err == nil || err.Error() != "node 1 did not start: the disk is full" {
 		t.Error(err)
 	}
 }
