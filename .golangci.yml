@@ -70,6 +70,8 @@ linters:
       lines: 68 # 70 with the function's first and last line
       statements: -1
       ignore-comments: false
+    govet:
+      disable: [inline] # the others are exactly the analysers of `go vet`
     godox:
       keywords: [TODO, FIXME, XXX]
     revive:
@@ -110,7 +112,8 @@ linters:
       - {linters: [funlen], path: ^kv/access_test\.go$, text: 'TestAuthority. is too long \(86 '}
 
       # The standard linters leave out the files of the first release, wherever they have moved.
-      - linters: [errcheck, govet, ineffassign, staticcheck, unused]
+      # govet leaves out only those of nested modules, because it stands in for `go vet ./...` in CI.
+      - linters: [errcheck, ineffassign, staticcheck, unused]
         # scripts/released-files.sh writes the rest of this file.
         path: "^(\
           auth/(auth|auth_test|doc)|\
@@ -160,3 +163,8 @@ linters:
           storage/(bench_test|crashfile|crashfs|direct|direct_linux|direct_other|doc|files|files_test|flip_test|fs|gate|log|log_test|logcrash_test|memrows|open|pebblerows|readback|readback_linux|readback_other|record|room|room_test|rows|rows_test|scrub|segment)|\
           transport/(bench_test|conn|dial|direct|direct_test|doc|event|fifo|frame|frame_test|gate|gate_test|identity|inbox|inbox_test|link|link_test|queue|refuse_test|server|socket|socket_linux|socket_other|time_test|world_test)|\
           wire/(codec|doc|frame|wire_test))\\.go$"
+      - linters: [govet]
+        path: "^(\
+          gateway/clients/(authority_test|cluster_test|differences_test|doc|elsewhere_test|etcdctl_test|events_test|forget_test|full_test|generate_test|guides_test|histories_test|http_test|import_test|leases_test|locks_test|members_test|neighbours_test|pages_test|passwords_test|ranges_test|recipes_test|restarts_test|room_test|rules_test|speed_test|streams_test|watches_test)|\
+          gateway/clients/smoke/coredns/(main)|\
+          gateway/clients/smoke/testserver/(test_server))\\.go$"

@@ -17,6 +17,9 @@ SECONDS     ?= 10
 # A target that names a test must run it, even if the quick tier leaves it out.
 export TIER := $(if $(filter-out quick,$(TIER)),$(TIER),full)
 
+# All targets share one build cache with .ci/run and with other clones.
+export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
+
 include scripts/campaigns.mk
 
 .DEFAULT_GOAL := help
@@ -46,11 +49,14 @@ clean: ## remove bin (a demo cluster's folder is data and stays)
 test: ## the quick tier of tests; .ci/run has the full tier
 	TIER=quick $(GO) test ./...
 
-test-full: ## all of go test, with every seed of the seeded tests
-	TIER=long $(GO) test -count=1 -timeout 30m ./...
+# The overload tests must finish their bursts in time, so nothing runs beside them.
+test-full: ## all of go test, with the long tier's tests and every seed of the seeded tests
+	TIER=long $(GO) test -count=1 -timeout 1h -skip '^TestOverload$$' ./...
+	TIER=long $(GO) test -count=1 -timeout 1h -run '^TestOverload$$' ./internal/test/modules
+	TIER=long $(GO) test -C bench -count=1 -timeout 1h ./...
 
-race: ## all tests under the race detector (slow; needs a C compiler)
-	CGO_ENABLED=1 GORACE=history_size=7 $(GO) test -race -short ./...
+race: ## the full tier of the concurrent packages under the race detector (slow; needs a C compiler)
+	TIER=full scripts/race.sh
 
 vet: ## go vet
 	$(GO) vet ./...
@@ -73,12 +79,14 @@ check-console: ## the web console of a demo, in a headless browser (needs chromi
 
 ##@ Campaigns
 
-LONG := test-full fuzz mutants upgrade campaign-sim crashes crashpoints corruption divisions \
+# A test fails if these targets leave out a test of any module; see internal/test/arch/tiers.go.
+LONG := test-full race lint fuzz mutants upgrade campaign-sim crashes crashpoints corruption divisions \
 	cluster-sim cluster-interruptions cluster-large scale clients heavy-etcd smoke \
-	live mix bank bank-restore bank-fairness scale-out scale-grow scale-nodes recovery-matrix table-splits table-lifecycle backup-transactions backup-offsite \
+	live-short live mix bank bank-restore bank-fairness scale-out scale-grow scale-nodes recovery-matrix table-splits table-lifecycle backup-transactions backup-offsite bench-backup \
 	load-formats show-records show-faults show-steady show-table show-sync show-full \
-	check-hosts hosts-overload hosts-copies hosts-soak
-long: ## the long tier: .ci/run, every seed, mutants and campaigns (hours; needs root and strace; LONG: only those targets)
+	check-hosts hosts-overload hosts-copies hosts-soak \
+	check-console console-screenshots check-monitoring check-chart check-release
+long: ## the long tier: .ci/run, every seed, mutants and campaigns (hours; needs root, strace and the deployment tools; LONG: only those targets)
 	.ci/run
 	$(MAKE) --keep-going --jobs=1 TIER=long $(LONG)
 
@@ -105,6 +113,7 @@ clients: ## etcd's clients at length: random requests, events, leases, histories
 	for seed in 1 2 3 4; do SEED=$$seed OPS=50000 $(ETCD) 'Differences|Rules' || exit 1; done
 	EVENTS=10000000 LEASES=1000 HISTORIES=100 $(ETCD) 'Events$$|Leases$$|Histories'
 	ROBUSTNESS=10 $(ETCD) Robustness
+	AWAIT_ETCD_COMPACTOR=1 $(ETCD) CompactionByRevision
 	TROUBLE=liar $(ETCD) .
 	TROUBLE=kills $(ETCD) .
 

@@ -56,6 +56,9 @@ smoke: ## programs that use etcd against a demo cluster (installs them): CLIENTS
 
 ##@ Real processes
 
+live-short: host-tools ## one short run of each command of tagma-live (needs root and strace; ONLY: pattern, such as bank-run)
+	$(GO) test -count=1 -timeout 2h -v -tags hosts -run 'ShortRuns/$(ONLY)' ./cmd/tagma-live
+
 scale-out: ## real processes grow to 12 nodes, drain and evict under load; moves under etcd's clients
 	$(GO) test -count=1 -timeout 30m -v -tags scaleout -run 'ScaleOut$(ONLY)' ./internal/test/compat
 	CALL_SECONDS=5 ROUND_TRIPS=10 $(ETCD) MoveUnderEtcdClients

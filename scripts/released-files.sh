@@ -22,14 +22,20 @@ files=$({
   $1 ~ /^[ADR]/        { old[$2] = 0 }
   END { for (file in old) if (old[file]) print file }')
 
-# The pattern has one line per directory.
-config=$(
-  sed '/released-files.sh writes/q' .golangci.yml
-  sed -E 's,(.*)/(.*)\.go$,\1 \2,' <<<"$files" | LC_ALL=C sort | awk '
+# pattern turns a list of files into the path of an exclusion, with one line per directory.
+pattern() {
+  sed -E 's,(.*)/(.*)\.go$,\1 \2,' | LC_ALL=C sort | awk '
     BEGIN     { printf "        path: \"^(\\\n" }
     $1 == dir { printf "|%s", $2; next }
               { printf "%s          %s/(%s", (dir ? ")|\\\n" : ""), $1, $2; dir = $1 }
     END       { print "))\\\\.go$\"" }'
+}
+
+config=$(
+  sed '/released-files.sh writes/q' .golangci.yml
+  pattern <<<"$files"
+  echo '      - linters: [govet]'
+  grep ^gateway/clients/ <<<"$files" | pattern
 )
 if [[ $config != "$(<.golangci.yml)" ]]; then
   echo "$config" >.golangci.yml

@@ -18,35 +18,47 @@ const clients = "../../../gateway/clients"
 var (
 	// longTests mostly wait for timers. They start first, so that none is left to run alone.
 	longTests = []string{"TestManual", "TestLeases", "TestBehindNginx", "TestRecipesThroughRestarts", "TestProgressIsTold", "TestConnections", "TestCrowdOfHalfRequests", "TestKeepAliveOnce"}
-	// overloadTests saturate the CPU or take gigabytes of memory, so they run one at a time.
-	overloadTests = []string{"TestResidentMemory", "TestGuesses", "TestNeighbours", "TestLongRanges", "TestUnreadAnswers", "TestHalfRequests", "TestHalfRequestsInJSON", "TestLongLists"}
+	// overloadTests saturate the CPU or take gigabytes of memory, so they belong to the long tier.
+	// TestUnreadAnswers is one of their kind, and stays in CI.
+	overloadTests = []string{"TestResidentMemory", "TestGuesses", "TestNeighbours", "TestLongRanges", "TestHalfRequests", "TestHalfRequestsInJSON", "TestLongLists"}
 )
 
-// TestClients has etcd's clients use a gateway, and compares it with an etcd server. Each
-// test runs in its own process; -v shows its CPU time.
+// TestClients has etcd's clients use a gateway, and compares it with an etcd server. It runs
+// every test of gateway/clients that TestOverload does not.
 func TestClients(t *testing.T) {
 	testenv.FullTier(t)
-	root := testcluster.Source(t)
-	bin := t.TempDir()
-	binary := filepath.Join(bin, "clients.test")
-	run := func(t *testing.T, program string, args ...string) string {
-		cmd := exec.CommandContext(t.Context(), program, args...)
-		cmd.Dir, cmd.Env = clients, append(os.Environ(), "TEST_BINARIES="+bin)
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
-		t.Logf("%.1f s of CPU", (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds())
-		return string(out)
+	suite := buildClients(t)
+	forEach(slices.Concat(longTests, suite.others(t)), 4, func(name string) { suite.test(t, name) })
+}
+
+// TestOverload runs the overload tests, one at a time.
+func TestOverload(t *testing.T) {
+	testenv.LongTier(t)
+	suite := buildClients(t)
+	for _, name := range overloadTests {
+		suite.test(t, name)
 	}
-	run(t, "go", "test", "-c", "-ldflags=-w", "-o", binary, ".")
-	if err := testenv.Build(root, bin, "./cmd/tagma"); err != nil {
+}
+
+// clientSuite is the compiled tests of gateway/clients, and the programs that they start.
+type clientSuite struct{ dir, binary string }
+
+func buildClients(t *testing.T) clientSuite {
+	root, dir := testcluster.Source(t), t.TempDir()
+	s := clientSuite{dir, filepath.Join(dir, "clients.test")}
+	s.run(t, "go", "test", "-c", "-ldflags=-w", "-o", s.binary, ".")
+	if err := testenv.Build(root, dir, "./cmd/tagma"); err != nil {
 		t.Fatal(err)
 	}
-	if err := testenv.Build(clients, bin, "go.etcd.io/etcd/etcdctl/v3", "go.etcd.io/etcd/etcdutl/v3"); err != nil {
+	if err := testenv.Build(clients, dir, "go.etcd.io/etcd/etcdctl/v3", "go.etcd.io/etcd/etcdutl/v3"); err != nil {
 		t.Fatal(err)
 	}
-	others := strings.Fields(run(t, binary, "-test.list", "^(Test|Fuzz|Example)"))
+	return s
+}
+
+// others returns the tests that are in neither list.
+func (s clientSuite) others(t *testing.T) []string {
+	others := strings.Fields(s.run(t, s.binary, "-test.list", "^(Test|Fuzz|Example)"))
 	for _, name := range slices.Concat(longTests, overloadTests) {
 		i := slices.Index(others, name)
 		if i < 0 {
@@ -54,13 +66,23 @@ func TestClients(t *testing.T) {
 		}
 		others = slices.Delete(others, i, i+1)
 	}
-	test := func(name string) {
-		t.Run(name, func(t *testing.T) { run(t, binary, "-test.timeout=15m", "-test.run=^"+name+"$") })
+	return others
+}
+
+// test runs one test as a subtest, in its own process; -v shows its CPU time.
+func (s clientSuite) test(t *testing.T, name string) {
+	t.Run(name, func(t *testing.T) { s.run(t, s.binary, "-test.timeout=15m", "-test.run=^"+name+"$") })
+}
+
+func (s clientSuite) run(t *testing.T, program string, args ...string) string {
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Dir, cmd.Env = clients, append(os.Environ(), "TEST_BINARIES="+s.dir)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
 	}
-	var running sync.WaitGroup
-	running.Go(func() { forEach(overloadTests, 1, test) })
-	forEach(slices.Concat(longTests, others), 4, test)
-	running.Wait()
+	t.Logf("%.1f s of CPU", (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds())
+	return string(out)
 }
 
 // forEach starts do for each name in order, at most limit at a time, and waits for all.

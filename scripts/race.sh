@@ -1,0 +1,57 @@
+#!/usr/bin/env bash
+# Runs the tests of the concurrent packages under the race detector, in the tier that TIER names.
+# CI races the quick tier, and `make race` the full one. It needs a C compiler.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+# Some tests build tagma. In the quick tier they reuse the build without cgo, which CI already has.
+runner=()
+if [[ ${TIER:-quick} == quick ]]; then runner=(-exec 'env CGO_ENABLED=0'); fi
+
+# race FLAGS_AND_PACKAGES…: the detector drops a race whose earlier access has left its history.
+# With the default size, a race between accesses that are seconds apart is reported only by chance.
+race() {
+  local began=$SECONDS
+  CGO_ENABLED=1 GORACE=history_size=7 go test -race -short -vet=off -timeout 20m "${runner[@]}" "$@"
+  printf '%5d s  race up to %s\n' $((SECONDS - began)) "${*: -1}"
+}
+
+# named WORD…: a pattern for exactly the tests TestWORD.
+named() {
+  local IFS='|'
+  echo "^Test($*)\$"
+}
+
+# Every package is raced unless it matches one of these patterns. The pure packages are those of the
+# linter's list, and have no goroutines (internal/test/arch checks that).
+# shellcheck disable=SC2016 # the linter expands config-path
+pure=$(sed -n 's,^ *- ${config-path}/\(.*\)/\*\*$,\1,p' .golangci.yml | paste -sd '|')
+if [[ -z $pure ]]; then
+  echo "race: .golangci.yml lists no pure packages in the form that this script reads" >&2
+  exit 1
+fi
+sequential='internal/base/edverify|internal/tool/scalesim'
+# Drivers only read source or run other programs.
+drivers='examples|internal/tool/admin/clitest|internal/test/(arch|compat|modules)'
+separate='client|cmd/tagma|cmd/tagma/recoverytest|node'
+packages=$(go list ./... | grep -Evx "$(go list -m)/(($pure|$sequential|$drivers)(/.*)?|$separate)")
+
+# The skipped tests of storage damage a log or manifest thousands of times, in one goroutine.
+# rowstore is pure apart from one lock. TestMix runs the tagma binary, which is built without the detector.
+# shellcheck disable=SC2086 # one argument per package
+race -skip "$(named LogBitFlips LogCutCrash LogHistories LogTornTail ManifestBitFlips Mix RepairableLogHistories \
+  RepairNeverShortensTheLog RepairOfEveryBlock RepairSurvivesAPowerLossAtEveryStep RowsBitFlips)" $packages ./internal/state/rowstore
+
+# The skipped tests only run that binary, apart from the last, whose faults TestExitCode1MeansNoChange races.
+race -skip "$(named Backup Commands Demo DemoNamesTheLiar EvidenceOutlivesARestart Formats FourCorruptWALsAreRepaired ImportFollows KillAll \
+  LiarsAreNamed LoadFormatsWithALiar NodeRenewsItself NodesComeBack ReceiptCommands RecoverQuorum \
+  RenewRunsTheInstalledBinary ReplaceKeepsTheQuorum RestartedDemoFollowsMembership StartRefuses \
+  Tables TableSurvivesMovesAndALiar TwoCorruptWALs Waiting ExitCode1MeansNoChangeInOtherCommands)" ./cmd/tagma
+
+# These run whole clusters in the test's process, so one package at a time uses up two cores.
+# That is also why the tests of route and proof are raced, although those packages are pure.
+# The first skipped test runs no cluster, and the others repeat moves, joins, backups and restores that are raced beside them.
+race -p 1 -skip "$(named LargestClusterCanBeRestored ReturnAmongStrangers SleepersFindTheirDataWithoutGroupZero \
+  RestoreOfAKeyspaceWithUsers RestoreOfATableLeavesNoHalfTransaction StagedRestoreOfATableBesideTransfers \
+  VerifyAndRestoreOnOtherNodes)" ./cmd/tagma/recoverytest ./internal/state/proof/live ./internal/cluster/route ./node
+race ./client
