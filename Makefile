@@ -97,10 +97,11 @@ mutants: ## every planted bug must fail a test (MUTANTS=pattern: only those)
 	MUTANTS="$${MUTANTS:-all}" $(GO) test -count=1 -timeout 0 -v -run TestMutants ./sim/mutants
 
 # The protocol versions from the newest, which the binary prints, down to 1.
-PROTOCOLS = $(shell $(GO) run ./cmd/tagma version | sed -n 's/.*protocol \([0-9]*\).*/\1 -1 1/p' | xargs seq)
+# The shell evaluates this, so that `make -n` builds nothing.
+PROTOCOLS = $$(bin/tagma version | sed -n 's/.*protocol \([0-9]*\).*/\1 -1 1/p' | xargs seq)
 
 campaign-sim: build ## RUNS simulated runs of at least MESSAGES messages at each protocol version, from SEED on
-	for version in $(or $(PROTOCOLS),$(error tagma version printed no protocol version)); do bin/tagma sim --protocol $$version --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES) || exit; done
+	versions=$(PROTOCOLS); for version in $${versions:?tagma version printed no protocol version}; do bin/tagma sim --protocol $$version --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES) || exit; done
 
 cluster-sim: ## simulated clusters: 1,000 seeds each of governance and restores, and 2,000 each of moves, splits and transactions, from SEED on
 	$(MAKE) cluster-campaign SCENARIO=governance RUNS=1000

@@ -29,7 +29,7 @@ var shortRuns = map[string]string{
 	"scale grow":     "--nodes 8 --records 4000 --slow 30s --balance-floor 16KiB",
 	"scale nodes":    "--nodes 8 --time 1s",
 	"scale split":    "--mib 16 --rate 20",
-	"show crash":     "--rounds 1",
+	"show crash":     "--rounds 3",
 	"show full":      "",
 	"show idle":      "--time 1s",
 	"show primary":   "--rounds 1",
