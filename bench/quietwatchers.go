@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync/atomic"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
@@ -23,6 +25,8 @@ const (
 )
 
 func quietKey(watcher int) string { return fmt.Sprintf("%s%04d", quietPrefix, watcher) }
+
+func userName(watcher int) string { return fmt.Sprint("user-", watcher) }
 
 // quietWatchers each watch a key that the measured load never writes. They last until the lab is cleared.
 type quietWatchers struct {
@@ -99,20 +103,42 @@ func (q *quietWatchers) addGateways(count int) error {
 	return nil
 }
 
+// setUp prepares count watchers on all cores, because opening a client of a large genesis and hashing
+// a password each take tens of milliseconds.
+func setUp(count int, prepare func(watcher int) error) error {
+	var group errgroup.Group
+	group.SetLimit(min(runtime.GOMAXPROCS(0), 4)) // more would meet the limits on handshakes and logins
+	for watcher := range count {
+		group.Go(func() error { return prepare(watcher) })
+	}
+	return group.Wait()
+}
+
 // addSubscribers opens Go clients that each have a client key and one watch.
 func (q *quietWatchers) addSubscribers(count int) error {
-	for i := range count {
-		c, err := q.lab.dialTagma(filepath.Join(q.cluster.dir, fmt.Sprint("client-", i+1)))
+	genesis, err := client.ReadGenesis(filepath.Join(q.cluster.dir, "client", client.GenesisFile))
+	if err != nil {
+		return err
+	}
+	clients := make([]*client.Client, count)
+	if err := setUp(count, func(i int) error {
+		key, err := client.ReadKey(filepath.Join(q.cluster.dir, fmt.Sprint("client-", i+1), client.KeyFile))
 		if err != nil {
 			return err
 		}
-		key := []byte(q.nextKey())
-		// Connecting one client after the other stays within a node's limit on unfinished handshakes.
-		if _, _, err := c.Get(q.ctx, key); err != nil {
+		if clients[i], err = client.Open(client.Options{Genesis: genesis, Key: key, Timeout: patience}); err != nil {
 			return err
 		}
+		context.AfterFunc(q.ctx, clients[i].Close)
+		_, _, err = clients[i].Get(q.ctx, []byte(quietPrefix)) // waits for its connections
+		return err
+	}); err != nil {
+		return err
+	}
+	for _, c := range clients {
+		key := q.nextKey()
 		go func() {
-			for revision, err := range c.Watch(q.ctx, kv.Key(key), client.WatchOptions{From: firstWrite}) {
+			for revision, err := range c.Watch(q.ctx, kv.Key([]byte(key)), client.WatchOptions{From: firstWrite}) {
 				if err != nil {
 					q.fail(fmt.Errorf("the watch of %s has ended: %w", key, err))
 				}
@@ -134,19 +160,20 @@ func (q *quietWatchers) addUsers(count int) error {
 	if err != nil {
 		return err
 	}
-	users := make([]string, count)
-	for i := range users {
-		users[i] = fmt.Sprint("user-", i)
-	}
-	if err := enableAuth(q.ctx, admin, users); err != nil {
+	if err := enableAuth(q.ctx, admin, count); err != nil {
 		return err
 	}
-	for _, user := range users {
-		c, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, Username: user, Password: benchPassword, Context: q.ctx, Logger: zap.NewNop()})
-		if err != nil {
-			return err
+	clients := make([]*clientv3.Client, count)
+	if err := setUp(count, func(i int) (err error) {
+		clients[i], err = clientv3.New(clientv3.Config{Endpoints: []string{address}, Username: userName(i), Password: benchPassword, Context: q.ctx, Logger: zap.NewNop()})
+		if err == nil {
+			context.AfterFunc(q.ctx, func() { _ = clients[i].Close() })
 		}
-		q.lab.clients = append(q.lab.clients, func() { _ = c.Close() })
+		return err
+	}); err != nil {
+		return err
+	}
+	for _, c := range clients {
 		q.watchAtGateway(c)
 	}
 	c, err := q.lab.dialTagma(q.cluster.dir)
@@ -160,7 +187,7 @@ func (q *quietWatchers) addUsers(count int) error {
 }
 
 // enableAuth adds root, and users who may read the quiet keys.
-func enableAuth(ctx context.Context, c *clientv3.Client, users []string) error {
+func enableAuth(ctx context.Context, c *clientv3.Client, users int) error {
 	const readers = "readers"
 	addUser := func(name, role string) error {
 		_, err := c.UserAdd(ctx, name, benchPassword)
@@ -175,10 +202,8 @@ func enableAuth(ctx context.Context, c *clientv3.Client, users []string) error {
 	if _, err := c.RoleGrantPermission(ctx, readers, quietPrefix, clientv3.GetPrefixRangeEnd(quietPrefix), clientv3.PermissionType(clientv3.PermRead)); err != nil {
 		return err
 	}
-	for _, user := range users {
-		if err := addUser(user, readers); err != nil {
-			return err
-		}
+	if err := setUp(users, func(i int) error { return addUser(userName(i), readers) }); err != nil {
+		return err
 	}
 	if err := addUser(kv.Root, kv.Root); err != nil {
 		return err
