@@ -47,8 +47,9 @@ func incompatible(old, current []*types.Package) (changes []string) {
 	return changes
 }
 
+// list adds no build flag, so that it finds the packages that `go test` has compiled.
 func list(t *testing.T, dir string, args ...string) []string {
-	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list", "-trimpath", "-buildvcs=false"}, args...)...)
+	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list", "-buildvcs=false"}, args...)...)
 	cmd.Dir, cmd.Stderr = dir, t.Output()
 	out, err := cmd.Output()
 	if err != nil {
