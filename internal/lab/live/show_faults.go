@@ -12,6 +12,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
@@ -73,6 +75,9 @@ func (s *show) crash(ctx context.Context, c *testbed.Cluster) (string, error) {
 		}
 		defer l.close()
 		loads = append(loads, l)
+		if err := awaitAcknowledgement(ctx, c, l.ledger); err != nil {
+			return "", err
+		}
 		sleep(ctx, 300*time.Millisecond+rand.N(1500*time.Millisecond))
 		c.Kill(c.All()...)
 		l.end()
@@ -98,6 +103,23 @@ func (s *show) crash(ctx context.Context, c *testbed.Cluster) (string, error) {
 	figures := fmt.Sprintf("crash rounds=%d acknowledged=%d lost=0 view_timeouts_after_restart=%.0f slowest_start_ms=%d\n",
 		s.rounds, acknowledged, timeouts, slowest.Milliseconds())
 	return figures, errors.Join(c.Require(acknowledged > 0, "no write was acknowledged"), c.Require(timeouts == 0, "a view timed out after a restart"))
+}
+
+// awaitAcknowledgement waits for the first acknowledged write of a ledger. A crash before it could lose nothing.
+func awaitAcknowledgement(ctx context.Context, c *testbed.Cluster, l *ledger) error {
+	waiting, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	return c.Blame(ctx, launch.Await(waiting, func() error {
+		for _, p := range l.pages {
+			p.mu.Lock()
+			acknowledged := slices.Contains(p.rows, model.Done)
+			p.mu.Unlock()
+			if acknowledged {
+				return nil
+			}
+		}
+		return fmt.Errorf("no write was acknowledged within %v", patience)
+	}))
 }
 
 // primary has one caller write without pause: its slowest write spans the outage.
