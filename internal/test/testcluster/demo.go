@@ -49,7 +49,7 @@ func (d *Demo) Restart(id int) error {
 	if err := KillNode(dir); err != nil {
 		return err
 	}
-	p, err := launch.Start(exec.Command(d.cli.binary, "start", dir), filepath.Join(dir, "log.txt"), (*exec.Cmd).Start)
+	p, err := launch.Start(exec.Command(d.cli.binary, "start", dir), filepath.Join(dir, "log.txt"), startChild)
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ func Background(t testing.TB, cmd *exec.Cmd) *Process {
 	check(t, err)
 	cmd.Stdout = stdout
 	stderr := filepath.Join(dir, "stderr")
-	child, err := launch.Start(cmd, stderr, (*exec.Cmd).Start)
+	child, err := launch.Start(cmd, stderr, startChild)
 	check(t, errors.Join(err, stdout.Close()))
 	p := &Process{child, &Stream{t: t, writer: child, path: stdout.Name()}, &Stream{t: t, writer: child, path: stderr}}
 	t.Cleanup(func() { shutDown(t, child, p.Stdout.String) })
