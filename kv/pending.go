@@ -120,6 +120,9 @@ func (s *store) addPending(keys Interval, lease int64, count uint32) {
 	p.lo, p.hi = keys.bounds()
 	p.write(s.rows)
 	s.deletes, s.changes = append(s.deletes, p), s.changes+count
+	if count > 0 {
+		s.observeDeferredDelete(p)
+	}
 }
 
 // defers reports whether the rest of a delete is to become pending.

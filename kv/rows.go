@@ -197,8 +197,9 @@ type position struct {
 
 var headKey = []byte{tagHead}
 
-func readHead(rows machine.Rows) head {
-	value, ok := rows.Get(headKey)
+func readHead(rows machine.Rows) head { return decodeHead(rows.Get(headKey)) }
+
+func decodeHead(value []byte, ok bool) head {
 	if !ok {
 		return head{revision: 1, compacted: -1}
 	}

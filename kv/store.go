@@ -57,6 +57,7 @@ type store struct {
 	rights   *rights        // of the user for whom it asks; nil: all
 
 	loginPolicy machine.LoginPolicy
+	loggedIn    bool // the login was checked when a subscription opened, and may have expired since
 
 	protocol int
 	floor    int64 // see belowFloor
@@ -259,6 +260,7 @@ func (s *store) before(key []byte) (b before) {
 
 // change writes the two rows of one change. Of a tombstone, only the key counts.
 func (s *store) change(kv *KV, kind byte, replaced suffix) {
+	s.observeChange(kv, kind == kindTombstone)
 	s.writeChange(position{s.revision + 1, s.changes}, kv, kind, replaced)
 	s.changes++
 }

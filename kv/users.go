@@ -108,11 +108,12 @@ func (s *store) speaksFor(u user, salt [16]byte) bool {
 		return false
 	}
 	_, ok := s.logins().find(loginKey(u.name, s.client[:]))
-	return ok || s.client == u.Key
+	return ok || s.client == u.Key || s.loggedIn
 }
 
 // logoutAll ends all logins of a user: one a client at most.
 func (s *store) logoutAll(user string) {
+	s.observeLogout(user, nil)
 	var logins [][]byte
 	lo := loginKey(user, nil)
 	s.rows.Scan(lo, Prefix(lo).End, func(row, _ []byte) bool {
@@ -216,6 +217,7 @@ func (s *store) user(op Access) (Reply, Code) {
 		s.logins().add(loginKey(u.name, s.client[:]), s.logins().newTerm())
 		return AccessReply{}, CodeOK
 	case Logout:
+		s.observeLogout(u.name, s.client[:])
 		s.logins().remove(loginKey(u.name, s.client[:]))
 		return AccessReply{}, CodeOK
 	case UserGet:

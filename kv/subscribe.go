@@ -1,0 +1,168 @@
+package kv
+
+import (
+	"bytes"
+
+	"github.com/tagma-db/tagma/internal/state/changes"
+	"github.com/tagma-db/tagma/machine"
+)
+
+// A subscription that starts further back than this must read first, as any slow watcher does.
+const (
+	historyRevisions = 1 << 13
+	historyBytes     = 8 << 20
+)
+
+// ChangeSource gives Tagma's replicas what they need to serve subscriptions. It is not meant for applications.
+func (Machine) ChangeSource() changes.Source { return changeSource{} }
+
+type changeSource struct{}
+
+func (changeSource) HeadKey() []byte { return headKey }
+
+func (changeSource) DecodeHead(value []byte) changes.Head {
+	h := decodeHead(value, value != nil)
+	number, enabled := h.storedRules() // these also change when a shard splits
+	return changes.Head{Revision: h.revision, Compacted: h.compacted, Rules: changes.Rules{Number: number, Enabled: enabled}}
+}
+
+func (changeSource) Authorize(rows machine.Rows, call machine.Call, ranges []changes.Span, loggedIn bool) (changes.Grant, []byte, bool) {
+	s := newStore(rows, readHead(rows), call)
+	s.loggedIn = loggedIn
+	op, code := s.judgeSubscription(call)
+	if code != CodeOK {
+		return changes.Grant{}, Result{Code: code}.Encode(), false
+	}
+	g := changes.Grant{Previous: op.PrevKV, From: op.From.Revision}
+	g.Spans = changes.Intersect(ranges, changes.Merge([]changes.Span{changes.SpanOf(op.Keys.Key, op.Keys.End)}))
+	if s.rights != nil {
+		readable := make([]changes.Span, len(s.rights.read))
+		for i, r := range s.rights.read {
+			readable[i] = changes.Span{Lo: r.lo, Hi: r.hi}
+		}
+		g.Spans = changes.Intersect(g.Spans, readable)
+	}
+	if s.enabled {
+		g.Terms = changes.Terms{User: s.userName, Delegate: s.delegate, Generation: s.loginPolicy.Generation}
+	}
+	return g, Result{Reply: ChangesReply{Next: op.From}}.Encode(), true
+}
+
+// judgeSubscription applies the checks of run to a read of changes, and returns that read.
+func (s *store) judgeSubscription(call machine.Call) (KeyChanges, Code) {
+	op, err := decodeCall(s.rows, call)
+	if err != nil {
+		return KeyChanges{}, err.(Code)
+	}
+	var read KeyChanges
+	switch op := bare(op).(type) {
+	case Changes:
+		read = KeyChanges{Changes: op, Keys: Interval{End: []byte{0}}}
+	case KeyChanges:
+		read = op
+	default:
+		return read, CodeMalformed
+	}
+	op, code := s.enterShard(op)
+	if code == CodeOK {
+		_, code = s.judge(op)
+	}
+	return read, code
+}
+
+func (changeSource) History(rows machine.Rows, call machine.Call, from int64, previous bool, o changes.Observer) bool {
+	s := newStore(rows, readHead(rows), call)
+	// The replicas that executed the compacted revision with a subscriber have its previous values. This one has not.
+	lacksPrevious := previous && from == s.compacted
+	if from < s.compacted || lacksPrevious || s.resumesInGap(from) || s.revision-from >= historyRevisions {
+		return false
+	}
+	for _, p := range s.pending() {
+		if p.next.revision >= from && p.next.revision <= s.revision {
+			o.DeleteDeferred(p.next.revision, p.span())
+		}
+	}
+	if from > s.revision {
+		return true
+	}
+	room := historyBytes
+	rows.Scan(changeKey(max(from, 0), 0), changeKey(s.revision+1, 0), func(row, value []byte) bool {
+		var at Position
+		at.Revision, at.Sub = splitChangeKey(row)
+		_, _, key, _ := splitChange(value)
+		room -= 64 + len(value)
+		if selected, wantsPrevious := o.Selects(at.Revision, key); selected {
+			e := s.event(at, value, wantsPrevious)
+			room -= e.size()
+			o.Changed(changes.Event{Deleted: e.Deleted, Pair: changes.Pair(e.KV), Previous: (*changes.Pair)(e.Prev)})
+		}
+		return room >= 0
+	})
+	return room >= 0
+}
+
+func (p *pendingDelete) span() changes.Span { return changes.SpanOf(p.keys.Key, p.keys.End) }
+
+// observeChange tells the keyspace's subscribers of the change that is about to be written. It
+// reads no row unless one of them wants the previous value.
+func (s *store) observeChange(pair *KV, deleted bool) {
+	o := changes.ObserverOf(s.rows)
+	if o == nil {
+		return
+	}
+	revision := s.revision + 1
+	selected, previous := o.Selects(revision, pair.Key)
+	if !selected {
+		return
+	}
+	e := changes.Event{Deleted: deleted, Pair: changes.Pair{Key: pair.Key}}
+	if !deleted {
+		e.Pair = changes.Pair(*pair)
+	}
+	e.Pair.Mod = revision
+	if previous && (deleted || pair.Version > 1) {
+		e.Previous = pairBefore(s.rows.(changes.ObservedRows).Unmetered(), pair.Key, revision)
+	}
+	o.Changed(e)
+}
+
+// pairBefore returns what pairAt will return for the revision before the one that is being written.
+// It need not consider pending deletes, because a write to a key stores its pending tombstone first.
+func pairBefore(rows machine.Rows, key []byte, revision int64) *changes.Pair {
+	name, stored, found := rows.First(stem(key), suffixSize)
+	if !found {
+		return nil
+	}
+	_, mod, sub, kind := splitVersion(name)
+	if mod >= revision { // this revision has changed the key before
+		found = false
+		rows.Scan(at(stem(key), revision-1), past(stem(key)), func(name, value []byte) bool {
+			_, mod, sub, kind = splitVersion(name)
+			stored, found = bytes.Clone(value), true
+			return false
+		})
+	}
+	if !found || kind == kindTombstone {
+		return nil
+	}
+	pair := &changes.Pair{Key: key, Mod: mod}
+	pair.Create, pair.Version, pair.Lease, pair.Value = meta(kind, stored)
+	if isFar(kind) {
+		pair.Value = farValue((&store{rows: rows}).borrow(changeKey(mod, sub)))
+	}
+	return pair
+}
+
+// observeDeferredDelete tells the keyspace's subscribers of a delete whose events come later.
+func (s *store) observeDeferredDelete(p *pendingDelete) {
+	if o := changes.ObserverOf(s.rows); o != nil {
+		o.DeleteDeferred(p.next.revision, p.span())
+	}
+}
+
+// observeLogout ends the subscriptions of a user at a client key, or at all keys if client is nil.
+func (s *store) observeLogout(user string, client []byte) {
+	if o := changes.ObserverOf(s.rows); o != nil {
+		o.LoggedOut(user, client)
+	}
+}
