@@ -35,12 +35,14 @@ linters:
             - ${config-path}/internal/cluster/protocol/**
             - ${config-path}/internal/cluster/route/**
             - ${config-path}/internal/server/multihost/**
+            - ${config-path}/internal/state/changes/**
             - ${config-path}/internal/state/engine/**
             - ${config-path}/internal/state/keyscan/**
             - ${config-path}/internal/state/packed/**
             - ${config-path}/internal/state/proof/**
             - ${config-path}/internal/state/split/**
             - ${config-path}/internal/state/readtxn/**
+            - ${config-path}/internal/state/subscription/**
             - ${config-path}/internal/state/trail/**
             - ${config-path}/internal/state/twophase/**
             - ${config-path}/internal/state/rowstore/**

@@ -1,0 +1,125 @@
+package subscription
+
+import (
+	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+const (
+	renewTicks     = 500 // between renewals, each of which also brings progress
+	firstOpenRetry = 50
+	openTicks      = 500 // after which an opening has failed
+	rejoinTicks    = 100 // for which an open subscription waits for a quorum
+	firstAskTicks  = 15  // without progress, after which a subscriber asks for marks that may have been lost
+
+	// A subscriber acknowledges smallAckCost within ackTicks, and less than that at the next renewal.
+	smallAckCost = 16 << 10
+	ackTicks     = 50
+)
+
+// timers decides when a subscriber sends requests of its own accord. A time of 0 is not set.
+type timers struct {
+	beganAt   pbft.Ticks
+	roundTrip pbft.Ticks // that the opening took, up to a second
+	renewAt   pbft.Ticks
+	openGap   pbft.Ticks // between attempts to open
+	giveUpAt  pbft.Ticks // unless q members serve by then
+	rejoined  quorum.Set // members that were sent an opening since the last renewal, because they had forgotten it
+
+	asking     bool       // the next step asks for marks
+	stuckSince pbft.Ticks // since then something has been waiting to be verified
+	askAt      pbft.Ticks
+	askGap     pbft.Ticks
+	ackAt      pbft.Ticks
+}
+
+func newTimers(now pbft.Ticks) timers {
+	return timers{beganAt: now, renewAt: now + firstOpenRetry, openGap: firstOpenRetry, giveUpAt: now + openTicks}
+}
+
+func (t *timers) opened(now pbft.Ticks) {
+	t.roundTrip, t.renewAt, t.giveUpAt = min(now-t.beganAt, 100), now+renewTicks, 0
+}
+
+func (t *timers) openingFailed(now pbft.Ticks) bool { return now >= t.giveUpAt }
+
+// lacksQuorum is told whether fewer than q members serve, and reports whether that has lasted too long.
+func (t *timers) lacksQuorum(lacks bool, now pbft.Ticks) bool {
+	if !lacks {
+		t.giveUpAt = 0
+	} else if t.giveUpAt == 0 {
+		t.giveUpAt = now + rejoinTicks
+	}
+	return lacks && now >= t.giveUpAt
+}
+
+// renewalDue reports whether it is time to renew the subscription, or to repeat its opening.
+func (t *timers) renewalDue(now pbft.Ticks, state State) bool {
+	if now < t.renewAt {
+		return false
+	}
+	t.renewAt, t.rejoined = now+renewTicks, 0
+	if state == Connecting {
+		t.openGap *= 2
+		t.renewAt = now + t.openGap
+	}
+	return true
+}
+
+// rejoin returns the state of a member that has forgotten the subscription. It is asked again at
+// once, but only once between two renewals.
+func (t *timers) rejoin(seat int) seatState {
+	if t.rejoined.Has(seat) {
+		return ended
+	}
+	t.rejoined.Add(seat)
+	return unasked
+}
+
+func (t *timers) askNow() { t.asking = true }
+
+func (t *timers) progressed() { t.stuckSince, t.askAt, t.askGap = 0, 0, 0 }
+
+func (t *timers) waitedFor(ticks, now pbft.Ticks) bool {
+	return t.stuckSince != 0 && now >= t.stuckSince+ticks
+}
+
+// askDue reports whether to ask all members for marks. While the subscriber is stuck, it asks with back-off.
+func (t *timers) askDue(stuck bool, now pbft.Ticks) bool {
+	due := t.asking || (stuck && t.askAt != 0 && now >= t.askAt)
+	t.asking = false
+	if !stuck {
+		t.progressed()
+	} else if due || t.askAt == 0 {
+		t.askGap = flow.Backoff(t.askGap, firstAskTicks+t.roundTrip, renewTicks)
+		t.askAt = now + t.askGap
+	}
+	if stuck && t.stuckSince == 0 {
+		t.stuckSince = max(now, 1)
+	}
+	return due
+}
+
+// ackDue reports whether to acknowledge events of some cost.
+func (t *timers) ackDue(cost, window int, now pbft.Ticks) bool {
+	if cost >= window/ackShare || (t.ackAt != 0 && now >= t.ackAt) {
+		t.ackAt = 0
+		return cost > 0
+	}
+	if cost >= smallAckCost && t.ackAt == 0 {
+		t.ackAt = now + ackTicks
+	}
+	return false
+}
+
+// next returns the earliest time that is set.
+func (t *timers) next() pbft.Ticks {
+	next := t.renewAt
+	for _, at := range [...]pbft.Ticks{t.giveUpAt, t.askAt, t.ackAt} {
+		if at != 0 {
+			next = min(next, at)
+		}
+	}
+	return next
+}
