@@ -19,6 +19,7 @@ func (h *Host) Held(tell func(what string, have, most int)) {
 	// L slots above the last root; after a start all that the log repeated.
 	tell("checkpoints", len(h.state.checkpoints.points), int(h.cfg.Params.Log)+len(h.cfg.Members)+guests+2+h.state.checkpoints.repeated)
 	tell("watchers", len(h.watchers.list), pbft.MaxWatches)
+	h.subscriptions.hub.Held(tell)
 	tell("questions for a state", len(h.serving.queue), servePerPeer*(len(h.cfg.Members)+guests))
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -95,6 +96,8 @@ type Options struct {
 	Tentative bool
 	// Audit is told what the replica executes, reads and refuses. Package node sets it; it may be nil.
 	Audit trail.Sink
+	// Changes lets clients subscribe to the changes of kv.Machine. Package node sets it; it may be nil.
+	Changes changes.Source
 }
 
 // Host is one replica of one group. It is not safe for concurrent use.
@@ -131,6 +134,8 @@ type Host struct {
 	defrag    defragmenter
 	deferral  deferral
 	fast      fastPath
+
+	subscriptions *subscriptions
 
 	shown   map[auth.PublicKey]int // bytes of reports since shownAt, by client
 	shownAt pbft.Ticks
@@ -218,6 +223,7 @@ func newHost(o Options, rec Recovery, disk *onDisk) *Host {
 	h.serving = serving{at: &h.endpoint, state: h.state, sync: &h.stateSync, copies: new(flow.Copies)}
 	h.prover = prover{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec, deferral: &h.deferral}
 	h.watchers = watchers{at: &h.endpoint, state: h.state, exec: h.exec}
+	h.subscriptions = newSubscriptions(&h.endpoint, h.state, h.exec, o.Changes)
 	return h
 }
 
@@ -225,6 +231,7 @@ func newHost(o Options, rec Recovery, disk *onDisk) *Host {
 func (h *Host) Begin(now pbft.Ticks, wall int64) {
 	h.now, h.wall = now, wall
 	h.exec.BeginRound()
+	h.subscriptions.beginRound(h.stateSync.wanted != nil)
 	if s := h.exec.Control(); s != nil && h.replica != nil {
 		h.replica.SetViewTimeout(max(pbft.Ticks(s.Policy.Settings.ViewTimeout/10), h.minViewTimeout))
 		h.replica.SetCopying(s.Status.Phase.Copies())
@@ -267,7 +274,7 @@ func (h *Host) BeginDue() pbft.Ticks {
 }
 
 func (h *Host) needsTicks() bool {
-	return h.retired || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.prover.queue.waiting > 0 || h.defrag.busy()
+	return h.retired || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.prover.queue.waiting > 0 || h.defrag.busy() || h.subscriptions.hub.Wakes()
 }
 
 // LinkUp says that a link to another replica was made or has drained.
@@ -375,6 +382,7 @@ func (h *Host) apply() {
 	for i := range e.Reads {
 		h.answerRead(&e.Reads[i])
 	}
+	h.subscriptions.hub.Flush()
 	for _, x := range e.Accused {
 		h.accuse(x)
 	}

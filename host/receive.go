@@ -97,10 +97,7 @@ func (h *Host) fromClient(from Source, m *pbft.Message) (worth bool) {
 		return h.onProbe(from.Client, p)
 	}
 	if q, ok := m.Read(); ok {
-		if h.awaitsCommit() && isUsageQuery(q) || !h.answerQuery(from.Client, q) {
-			h.step(pbft.Reading{Client: from.Client, Read: q})
-		}
-		return true
+		return h.onRead(from.Client, q)
 	}
 	if f, ok := m.StateFetch(); ok && h.exec.Control() != nil {
 		h.auditGuest(from.Client, f)
@@ -126,6 +123,19 @@ func (h *Host) fromClient(from Source, m *pbft.Message) (worth bool) {
 		return h.stepReceived(pbft.FromClient, v)
 	}
 	return false
+}
+
+// onRead answers a read that needs no read barrier, and has any other wait there.
+func (h *Host) onRead(client auth.PublicKey, q *pbft.Read) (worth bool) {
+	if h.subscriptions.carries(q) {
+		if opening, valid := h.subscriptions.receive(client, q); !opening {
+			return valid
+		}
+	}
+	if (h.awaitsCommit() && isUsageQuery(q)) || !h.answerQuery(client, q) {
+		h.step(pbft.Reading{Client: client, Read: q})
+	}
+	return true
 }
 
 // auditGuest notes a fetch of the state by a key that is not joining the group.

@@ -52,6 +52,7 @@ func (h *Host) execute(o *pbft.Ordered) {
 		h.watchers.dropRefused()
 	}
 	h.exec.EndSlot()
+	h.subscriptions.executed(out)
 	for _, keyspace := range out.Changed {
 		h.watchers.tell(keyspace)
 	}
@@ -94,6 +95,10 @@ func (h *Host) answered(q *pbft.Request) bool {
 
 // answerRead answers a read that has passed the read barrier.
 func (h *Host) answerRead(d *pbft.DueRead) {
+	if h.subscriptions.carries(d.Read) {
+		h.subscriptions.open(d)
+		return
+	}
 	if isUsageQuery(d.Read) && h.answerQuery(d.Client, d.Read) {
 		return
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/transport"
@@ -54,8 +55,11 @@ type peers struct {
 	warnings flow.Bucket                         // about the limit on open files
 
 	// The loop lock guards these.
-	sends     transport.Batch
-	askers    askers
+	sends  transport.Batch
+	askers askers
+
+	subscribers subscriberLinks
+
 	nodes     map[transport.Key]*peer // the members, and nodes that were sent something recently
 	transient bool                    // there may be some of the latter
 	sweptAt   time.Time
@@ -277,6 +281,12 @@ func (p *peers) linkUp(x *peer) {
 // all of the client's connections, whose sessions pick out their own replies.
 func (p *peers) toClient(key transport.Key, f *wire.Frame) {
 	who := asker{key, pbft.ThreadOf(f)}
+	if f.Kind == subscription.Kind {
+		if l := p.subscribers.find(who, p.askers.find(who), subscription.IsLast(f), time.Now()); l != nil {
+			p.sends.Offer(l, f.Raw())
+		}
+		return
+	}
 	unasked := f.Kind == control.Kind && who.thread == pbft.Thread{} && p.nodes[key] == nil
 	if l := p.askers.find(who); l != nil && !unasked {
 		p.sends.Offer(l, f.Raw())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
@@ -43,8 +44,8 @@ func (r *replica) Options() host.Options {
 	founder := func(key auth.PublicKey) bool { return n.folder.Founding.Policy.Client(key) != nil }
 	return host.Options{Rules: n.folder.Rules, Allowed: founder, Machine: n.o.Machine, Sessions: host.DefaultSessions(), Query: r.query,
 		Store: r.store.rows, Journal: n.disk.memory.WriteBuffers(r.shares), Migrate: n.o.migrate, Event: r.event, Beside: r.worker.do,
-		Tentative: isStateless(n.o.Machine),
-		InTurn:    func(work func()) func() { return r.worker.inTurn(work, max(r.seat, 0), cmp.Or(r.cfg, r.first).Size()) }}
+		Tentative: isStateless(n.o.Machine), Changes: changeSource(n.o.Machine),
+		InTurn: func(work func()) func() { return r.worker.inTurn(work, max(r.seat, 0), cmp.Or(r.cfg, r.first).Size()) }}
 }
 
 // isStateless reports whether a machine may execute tentatively. kv.Machine has no marker method,
@@ -55,6 +56,16 @@ func isStateless(m machine.Machine) bool {
 		return true
 	}
 	return false
+}
+
+// changeSource returns nil unless a machine is the key-value store itself. One that embeds it may
+// have access rules of its own in Read, which a subscription would bypass. Its watchers poll instead.
+func changeSource(m machine.Machine) changes.Source {
+	switch m.(type) {
+	case kv.Machine, *kv.Machine:
+		return kv.Machine{}.ChangeSource()
+	}
+	return nil
 }
 
 // Start recovers the host from the WAL's records and the store.

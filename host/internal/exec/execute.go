@@ -51,6 +51,7 @@ func (x *Executor) executeRequests(o *pbft.Ordered) (t *tracked, changed [][]byt
 	g.Time, g.Next = max(g.Time, o.Time), wire.Digest{}
 	g.protocol = x.Protocol()
 	t = x.track()
+	t.subscribers = x.subscribers
 	t.present, t.history, t.trail = o.Time, o.History, x.beginTrail(o)
 	t.yields = len(o.Requests) > 0 && g.Time/splitInterval == previous/splitInterval
 	x.authority().beginSlot(t)

@@ -77,6 +77,8 @@ type Executor struct {
 
 	tentative *tentativeRun // nil unless the state is a scratch copy
 
+	subscribers Subscribers // see Feed; may be nil
+
 	onWork    func(auth.PublicKey, int) // see OnWork; may be nil
 	contended func(auth.PublicKey) bool // see SetContention; may be nil
 	reserved  map[auth.PublicKey]bool   // the listed clients that have had their readReserve in this round

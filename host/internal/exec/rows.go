@@ -60,6 +60,8 @@ type tracked struct {
 	trail     *trail.Slot   // nil unless an audit log wants the events
 	running   []byte        // the keyspace of the present request or expiry
 
+	subscribers Subscribers // nil outside a committed slot
+
 	alsoChanged [][]byte // keyspaces in which a restore has taken a step, or a transaction has committed
 	restaged    bool     // the index of staged restores has changed
 
@@ -149,6 +151,7 @@ func (t *tracked) write(op engine.Op, key, value []byte) int {
 	if t.control != nil {
 		t.control.Wrote(key[1:], value)
 	}
+	t.tellSubscribers(key, value)
 	first, old := t.store.Write(op, key, value)
 	if first {
 		t.replaced += uint64(max(old, 0))
