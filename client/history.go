@@ -1,10 +1,14 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
+	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -15,6 +19,78 @@ type Selection struct {
 	// Received, if not nil, is told the size of each page of events, and ends the call by
 	// returning an error. A revision is returned whole, however many pages it has.
 	Received func(bytes int) error
+
+	// Ranges, unless it is empty, takes the place of Keys. They may overlap, and each event comes
+	// once. Within a revision, only the events of one range are sure to keep their order.
+	Ranges []kv.Interval
+	// Progress, if not nil, lets the caller of FollowOf ask for the revision of a quiet watch.
+	Progress *Progress
+
+	merged []changes.Span // caches spans
+}
+
+// spans returns the selected keys as a merged list.
+func (s *Selection) spans() []changes.Span {
+	if s.merged != nil {
+		return s.merged
+	}
+	spans := []changes.Span{{}}
+	if len(s.Ranges) > 0 {
+		spans = make([]changes.Span, len(s.Ranges))
+		for i, r := range s.Ranges {
+			spans[i] = changes.SpanOf(r.Key, r.End)
+		}
+	} else if len(s.Keys.Key)+len(s.Keys.End) > 0 {
+		spans[0] = changes.SpanOf(s.Keys.Key, s.Keys.End)
+	}
+	s.merged = append([]changes.Span{}, changes.Merge(spans)...)
+	return s.merged
+}
+
+// cover returns at most count intervals that have all selected keys.
+func (s *Selection) cover(count int) []kv.Interval {
+	if len(s.Ranges) == 0 {
+		return []kv.Interval{s.Keys}
+	}
+	var intervals []kv.Interval
+	for _, span := range changes.Widen(s.spans(), count, kv.MaxKey) {
+		key, end := span.Interval()
+		intervals = append(intervals, kv.Interval{Key: key, End: end})
+	}
+	if len(intervals) == 0 {
+		return s.Ranges[:1] // all are empty
+	}
+	return intervals
+}
+
+// hull returns one interval that has all selected keys.
+func (s *Selection) hull() kv.Interval { return s.cover(1)[0] }
+
+// revisionList collects the selected events by revision.
+type revisionList struct {
+	list []Revision
+	size int // of the events since the last report
+}
+
+func (l *revisionList) add(s *Selection, e kv.Event) {
+	if !changes.Contain(s.spans(), e.KV.Key) {
+		return
+	}
+	if n := len(l.list); n == 0 || l.list[n-1].Number != e.KV.Mod {
+		l.list = append(l.list, Revision{Number: e.KV.Mod})
+	}
+	last := &l.list[len(l.list)-1]
+	last.Events = append(last.Events, e)
+	l.size += pairSize(&e.KV) + pairSize(e.Prev)
+}
+
+// report tells Selection.Received of the events since the last call.
+func (l *revisionList) report(s *Selection) error {
+	size := l.size
+	if l.size = 0; s.Received == nil {
+		return nil
+	}
+	return s.Received(size)
 }
 
 // upgradePoll is how long a client takes a cluster of protocol version 1 to stay so.
@@ -24,19 +100,71 @@ const upgradePoll = 10 * time.Second
 // select the keys, so the changes of other keys cost little or nothing.
 func (c *Client) RevisionsOf(ctx context.Context, from, to int64, s Selection) (list []Revision, next int64, err error) {
 	list, err = follow(c, func(c *Client) (list []Revision, err error) { // a revision comes whole from one shard
-		list, next, err = c.revisionsOf(ctx, from, to, s)
+		list, next, err = c.revisionsOfRanges(ctx, from, to, &s)
 		return list, err
 	})
 	return list, next, err
 }
 
-func (c *Client) revisionsOf(ctx context.Context, from, to int64, s Selection) (list []Revision, next int64, err error) {
+// Reading one range costs a search of its keys. So the changes of a few revisions are read at once
+// for all ranges, and a longer history is read for at most maxReadRanges, which are widened to fit.
+const (
+	fewRevisions  = 256
+	maxReadRanges = 8
+)
+
+func (c *Client) revisionsOfRanges(ctx context.Context, from, to int64, s *Selection) ([]Revision, int64, error) {
+	intervals := s.cover(maxReadRanges)
+	if len(intervals) == 1 || to-from < fewRevisions || !c.selectsKeys() {
+		return c.revisionsOf(ctx, from, to, s.hull(), s)
+	}
+	lists, nexts, errs := make([][]Revision, len(intervals)), make([]int64, len(intervals)), make([]error, len(intervals))
+	var reading sync.WaitGroup
+	var reporting sync.Mutex
+	for i, keys := range intervals {
+		part := *s
+		part.merged = append([]changes.Span{}, changes.Intersect(s.spans(), []changes.Span{changes.SpanOf(keys.Key, keys.End)})...)
+		if s.Received != nil {
+			part.Received = func(bytes int) error {
+				reporting.Lock()
+				defer reporting.Unlock()
+				return s.Received(bytes)
+			}
+		}
+		reading.Go(func() { lists[i], nexts[i], errs[i] = c.revisionsOf(ctx, from, to, keys, &part) })
+	}
+	reading.Wait()
+	if err := cmp.Or(errs...); err != nil {
+		return nil, from, err
+	}
+	next := slices.Min(nexts)
+	return mergeRevisions(slices.Concat(lists...), next), next, nil
+}
+
+// mergeRevisions sorts the revisions below next, and joins those with the same number.
+func mergeRevisions(all []Revision, next int64) (list []Revision) {
+	slices.SortStableFunc(all, func(a, b Revision) int { return cmp.Compare(a.Number, b.Number) })
+	for _, r := range all {
+		switch last := len(list) - 1; {
+		case r.Number >= next:
+		case last >= 0 && list[last].Number == r.Number:
+			list[last].Events = append(list[last].Events, r.Events...)
+		default:
+			list = append(list, r)
+		}
+	}
+	return list
+}
+
+// revisionsOf reads the changes of an interval, and returns those that are selected.
+func (c *Client) revisionsOf(ctx context.Context, from, to int64, keys kv.Interval, s *Selection) (_ []Revision, next int64, _ error) {
 	var pages pager
+	var found revisionList
 	for op := (kv.Changes{From: kv.Position{Revision: from}, To: to, PrevKV: s.PrevKV}); ; {
 		if op.From.Sub == 0 { // only the rest of a revision is fixed
 			pages = pager{c: c}
 		}
-		reply, err := pages.changes(ctx, op, s.Keys)
+		reply, err := pages.changes(ctx, op, keys)
 		if err != nil {
 			return nil, from, err
 		}
@@ -46,40 +174,36 @@ func (c *Client) revisionsOf(ctx context.Context, from, to int64, s Selection) (
 			}
 			continue
 		}
-		size := 0
 		for _, e := range reply.Events {
-			if len(s.Keys.Key)+len(s.Keys.End) > 0 && !s.Keys.Contains(e.KV.Key) {
-				continue
-			}
-			if n := len(list); n == 0 || list[n-1].Number != e.KV.Mod {
-				list = append(list, Revision{Number: e.KV.Mod})
-			}
-			last := &list[len(list)-1]
-			last.Events = append(last.Events, e)
-			size += pairSize(&e.KV) + pairSize(e.Prev)
+			found.add(s, e)
 		}
-		if s.Received != nil {
-			if err := s.Received(size); err != nil {
-				return nil, from, err
-			}
+		if err := found.report(s); err != nil {
+			return nil, from, err
 		}
 		if reply.Next.Sub == 0 {
-			return list, reply.Next.Revision, nil
+			return found.list, reply.Next.Revision, nil
 		}
 		op.From, op.To = reply.Next, reply.Next.Revision // the rest of it, and no other
 	}
 }
 
+// selectsKeys reports whether the cluster is taken to know kv.KeyChanges.
+func (c *Client) selectsKeys() bool { return c.conn.Router.After(0) >= c.conn.Version1Until.Load() }
+
+// changesOp returns the operation that reads the changes of some keys, or of all if the replicas cannot select those.
+func (c *Client) changesOp(op kv.Changes, keys kv.Interval) kv.Op {
+	if len(keys.Key) > 0 && max(len(keys.Key), len(keys.End)) <= kv.MaxKey && c.selectsKeys() {
+		return kv.KeyChanges{Changes: op, Keys: keys}
+	}
+	return op
+}
+
 // changes reads one page, which may include the events of other keys.
 func (p *pager) changes(ctx context.Context, op kv.Changes, keys kv.Interval) (kv.ChangesReply, error) {
 	c := p.c
-	var ask kv.Op = op
-	selective := len(keys.Key) > 0 && max(len(keys.Key), len(keys.End)) <= kv.MaxKey && c.conn.Router.After(0) >= c.conn.Version1Until.Load()
-	if selective {
-		ask = kv.KeyChanges{Changes: op, Keys: keys}
-	}
+	ask := c.changesOp(op, keys)
 	reply, _, err := replyOf[kv.ChangesReply](p.read(ctx, ask, op.From.Sub > 0))
-	if selective && errors.Is(err, kv.CodeMalformed) {
+	if _, selective := ask.(kv.KeyChanges); selective && errors.Is(err, kv.CodeMalformed) {
 		c.conn.Version1Until.Store(c.conn.Router.After(upgradePoll))
 		return p.changes(ctx, op, kv.Interval{})
 	}

@@ -53,12 +53,12 @@ type Held struct {
 // etcd's clients work alike: they exclude these and one another. It is told of events by
 // follow; nil: it asks by itself.
 func (c *Client) Lock(ctx context.Context, name string, lease int64, value []byte, follow Follower) (held Held, err error) {
+	all := kv.Prefix([]byte(name + "/"))
 	if follow == nil {
 		follow = func(ctx context.Context, from int64, yield func([]Revision) error) error {
-			return c.Follow(ctx, from, false, func(list []Revision, _ int64) error { return yield(list) })
+			return c.FollowOf(ctx, from, Selection{Keys: all}, func(list []Revision, _ int64) error { return yield(list) })
 		}
 	}
-	all := kv.Prefix([]byte(name + "/"))
 	if err := c.part.staysWhole(all); err != nil {
 		return Held{}, err
 	}

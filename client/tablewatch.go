@@ -39,7 +39,7 @@ func (t *Table) Watch(ctx context.Context, keys kv.Interval, o TableWatchOptions
 			return
 		}
 		following, cancel := context.WithCancelCause(ctx)
-		w := tableWatch{table: t, selection: Selection{Keys: keys, PrevKV: o.PrevKV},
+		w := tableWatch{table: t, selection: Selection{Keys: keys, PrevKV: o.PrevKV}, progress: o.Progress,
 			changes: make(chan shardRevision), turns: make(chan struct{}, watchPages), fail: cancel}
 		defer w.followers.Wait()
 		defer cancel(nil)
@@ -66,10 +66,15 @@ func (t *Table) Watch(ctx context.Context, keys kv.Interval, o TableWatchOptions
 // watchPages bounds the shards whose changes a watch is reading or holding at once.
 const watchPages = 32
 
+// shardWindow bounds the events that each shard's subscription may push ahead of the caller. A larger
+// revision is read, within watchPages.
+const shardWindow = 256 << 10
+
 // tableWatch collects the changes of a table's shards.
 type tableWatch struct {
 	table     *Table
 	selection Selection
+	progress  bool
 	changes   chan shardRevision
 	turns     chan struct{} // see watchPages
 	fail      context.CancelCauseFunc
@@ -86,7 +91,8 @@ func (w *tableWatch) follow(ctx context.Context, n *shardNode, from int64) {
 	held, selection := memory.NewHold(ctx), w.selection
 	defer held.Release()
 	selection.Received = held.Add
-	err := w.table.home.shardClient(w.table, n, withHeader).followInTurns(ctx, from, selection, w.turns, func(list []Revision, upTo int64) error {
+	f := follower{c: w.table.home.shardClient(w.table, n, withHeader), selection: selection, from: from, window: shardWindow, turns: w.turns, everyRise: w.progress}
+	f.yield = func(list []Revision, upTo int64) error {
 		defer held.Release()
 		for _, r := range withProgress(list, upTo) {
 			select {
@@ -95,17 +101,16 @@ func (w *tableWatch) follow(ctx context.Context, n *shardNode, from int64) {
 				return ctx.Err()
 			}
 		}
-		from = upTo + 1
 		return nil
-	})
-	if !isSplit(err) {
+	}
+	if err := f.run(ctx); !isSplit(err) {
 		w.fail(err)
 		return
 	}
 	table, keys := &n.tree.table, w.selection.Keys
 	for _, child := range n.children.Load() {
 		if !table.InOneRoute(keys.Key, keys.End) || child.Covers(table.Locate(keys.Key)) {
-			w.followers.Go(func() { w.follow(ctx, child, from) })
+			w.followers.Go(func() { w.follow(ctx, child, f.from) })
 		}
 	}
 }

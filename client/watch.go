@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -50,57 +51,20 @@ func (c *Client) Follow(ctx context.Context, from int64, prev bool, yield func(l
 	return c.FollowOf(ctx, from, Selection{PrevKV: prev}, yield)
 }
 
-// FollowOf is [Client.Follow] for a selection.
+// FollowOf is [Client.Follow] for a selection. The changes of other keys cost it nothing, so it
+// learns of their revisions only every five seconds, or when asked through [Selection].Progress.
 func (c *Client) FollowOf(ctx context.Context, from int64, s Selection, yield func(list []Revision, upTo int64) error) error {
-	// Unlike follow, it does not start again above a missing shard, whose revisions no ancestor has.
-	for {
-		err := c.current().followInTurns(ctx, from, s, make(chan struct{}, 1), func(list []Revision, upTo int64) error {
-			from = upTo + 1
-			return yield(list, upTo)
-		})
-		if !c.part.isRoute() || !isSplit(err) {
-			return err
-		}
-	}
+	return c.followOf(ctx, from, s, false, yield)
 }
 
-// followInTurns is FollowOf in the client's own keyspace. It holds one of the turns from the
-// start of each read until yield returns.
-func (c *Client) followInTurns(ctx context.Context, from int64, s Selection, turns chan struct{}, yield func(list []Revision, upTo int64) error) error {
-	defer c.conn.Subscribe()()
-	reached, rollbacks := from-1, c.conn.Rollbacks()
-	step := func() (retry bool, _ error) {
-		select {
-		case turns <- struct{}{}:
-			defer func() { <-turns }()
-		case <-ctx.Done():
-			return false, ctx.Err()
-		}
-		list, after, err := c.RevisionsOf(ctx, from, reached, s)
-		if err = cmp.Or(c.conn.RolledBack(rollbacks), err); err != nil {
-			e, ok := err.(*Error)
-			return ok && e.Err == nil, err // no answer in time
-		}
-		if from > reached {
-			return false, nil
-		}
-		from = after
-		return false, yield(list, after-1)
-	}
-	if c.part.node != nil {
-		// A shard that has split never reaches its children's revisions, so it is asked after every rise.
-		reached = min(reached, 0)
-	}
+func (c *Client) followOf(ctx context.Context, from int64, s Selection, everyRise bool, yield func(list []Revision, upTo int64) error) error {
+	// Unlike follow, it does not start again above a missing shard, whose revisions no ancestor has.
 	for {
-		var err error
-		if reached, err = c.conn.Beyond(ctx, reached, rollbacks); err != nil {
+		f := follower{c: c.current(), selection: s, from: from, window: subscription.MaxWindow, turns: make(chan struct{}, 1), yield: yield, everyRise: everyRise}
+		if err := f.run(ctx); !c.part.isRoute() || !isSplit(err) {
 			return err
 		}
-		for retry := true; retry || from <= reached; {
-			if retry, err = step(); err != nil && (!retry || ctx.Err() != nil || !c.conn.Router.Rest(ctx)) {
-				return err
-			}
-		}
+		from = f.from
 	}
 }
 
@@ -124,7 +88,7 @@ func (c *Client) Watch(ctx context.Context, keys kv.Interval, o WatchOptions) it
 }
 
 // WatchWithProgress is [Client.Watch], but also yields revisions without events: one at the start, and
-// whenever other keys have changed. A watch that resumes after the newest stays ahead of compaction.
+// up to ten a second while other keys change. A watch that resumes after the newest stays ahead of compaction.
 func (c *Client) WatchWithProgress(ctx context.Context, keys kv.Interval, o WatchOptions) iter.Seq2[Revision, error] {
 	return c.watch(ctx, keys, o, true)
 }
@@ -144,7 +108,7 @@ func (c *Client) watch(ctx context.Context, keys kv.Interval, o WatchOptions, pr
 			return
 		}
 		if err == nil {
-			err = c.FollowOf(ctx, o.From, Selection{Keys: keys, PrevKV: o.PrevKV}, func(list []Revision, upTo int64) error {
+			err = c.followOf(ctx, o.From, Selection{Keys: keys, PrevKV: o.PrevKV}, progress, func(list []Revision, upTo int64) error {
 				if progress {
 					list = withProgress(list, upTo)
 				}

@@ -53,6 +53,10 @@ func (r *Router) receive(link *transport.Link, from auth.PublicKey, f *wire.Fram
 		return
 	}
 	r.heard = true
+	if x := r.subscriptions.of(f); x != nil {
+		x.receive(from, f)
+		return
+	}
 	if f.Kind == control.Kind {
 		if p, err := control.Decode(f.Cluster, f); err == nil {
 			r.receiveControl(link, from, p)

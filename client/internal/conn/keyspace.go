@@ -70,6 +70,7 @@ type Call struct {
 	request   outcome.Request
 
 	locate   bool // only wait until the route is checked
+	reach    bool // only wait until the members could be sent a read directly
 	leave    bool // only end the call that waits
 	again    bool // sent anew after its session had expired
 	left     bool // cancelled: nobody waits for it

@@ -194,6 +194,10 @@ func (l *loop) admit(k *Call, now pbft.Ticks, ready bool) bool {
 		}
 	case denial != nil && l.confirmed(now):
 		err = denial
+	case denial == nil && ready && k.reach:
+		if l.via != nil {
+			err = l.notSent()
+		}
 	case denial == nil && ready:
 		l.start(k)
 		return true

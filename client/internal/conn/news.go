@@ -24,7 +24,7 @@ type news struct {
 // Beyond waits until f+1 replicas say that the revision is above after, and returns it. It
 // fails if the keyspace has been rolled back since Rollbacks returned rollbacks.
 func (s *Keyspace) Beyond(ctx context.Context, after int64, rollbacks uint64) (revision int64, err error) {
-	defer s.Subscribe()()
+	defer s.Listen()()
 	for {
 		s.news.mu.Lock()
 		revision, rose := s.news.revision, s.news.rose
@@ -51,8 +51,8 @@ func (s *Keyspace) Beyond(ctx context.Context, after int64, rollbacks uint64) (r
 	}
 }
 
-// Subscribe has the client listen until release.
-func (s *Keyspace) Subscribe() (release func()) {
+// Listen has the client listen until release.
+func (s *Keyspace) Listen() (release func()) {
 	n := &s.news
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -46,6 +46,9 @@ type Router struct {
 	questions  questions
 	floors     floors
 
+	subscriptions subscriptions
+	Watches       WatchCounts
+
 	wake chan struct{} // capacity 1
 	stop chan struct{}
 	done chan struct{} // closed when run has returned
@@ -246,6 +249,7 @@ func (r *Router) publish() {
 // notify wakes the router, and the questions that wait for links or members.
 func (r *Router) notify() {
 	r.questions.notify()
+	r.subscriptions.each((*Subscription).recheck)
 	tell(r.wake)
 }
 
@@ -268,6 +272,7 @@ func (r *Router) fail() {
 	for _, l := range r.loops {
 		l.fail()
 	}
+	r.subscriptions.each((*Subscription).end)
 }
 
 // tell wakes whoever waits for news.

@@ -1,0 +1,226 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/state/changes"
+	"github.com/tagma-db/tagma/internal/state/subscription"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const (
+	// openPatience is how long a follower waits for a subscription to open before it also reads.
+	openPatience = 300 * time.Millisecond
+	// A follower reads for this long before it subscribes again, if its subscriptions keep ending
+	// within stableSubscription.
+	leastPolling       = 50 * time.Millisecond
+	mostPolling        = 10 * time.Second
+	stableSubscription = 2 * time.Second
+)
+
+// follower delivers the changes of one keyspace, once and in order. It alternates between two ways to learn of them:
+//
+//   - A subscription, in which the replicas push the selected changes (package subscription).
+//   - Polling, in which the replicas say when the revision has risen, and the follower reads the changes.
+//
+// Polling costs a round of reads for every write to the keyspace, but always works: it catches up from
+// any revision, passes coordinators and earlier releases, and finds out why a watch cannot go on. So
+// whenever a subscription ends, for whatever reason, the follower polls until it has caught up, and
+// then subscribes again. For example, a delete of 10,000 watched keys ends the subscription before its
+// revision. The follower reads that revision in pages, and subscribes from the next one.
+type follower struct {
+	c         *Client
+	selection Selection
+	window    int           // of its subscriptions
+	turns     chan struct{} // it holds one from the start of each read until yield returns
+	yield     func(list []Revision, upTo int64) error
+	everyRise bool // yield is also to learn soon of revisions that change only other keys
+
+	from      int64  // the next revision to deliver
+	reached   int64  // by the keyspace, as far as is known
+	rollbacks uint64 // see ErrRolledBack
+
+	pause time.Duration // for which it polls after the next subscription, once it has caught up
+}
+
+// run returns the error that ends the watch.
+func (f *follower) run(ctx context.Context) error {
+	f.rollbacks = f.c.conn.Rollbacks()
+	if f.everyRise {
+		requesting, cancel := context.WithCancel(ctx)
+		defer cancel()
+		f.selection.Progress = new(Progress)
+		go f.selection.Progress.requestOnRise(requesting, f.c.conn)
+	}
+	for {
+		if err := f.subscribe(ctx); err != nil {
+			return err
+		}
+		f.c.conn.Router.Watches.Fallbacks.Add(1)
+		until, cancel := context.WithTimeout(ctx, f.pause)
+		err := f.poll(ctx, until)
+		if cancel(); err != nil {
+			return err
+		}
+		f.pause = flow.Backoff(f.pause, leastPolling, mostPolling)
+	}
+}
+
+// subscribe delivers the changes of one subscription, and returns nil when that is over.
+func (f *follower) subscribe(ctx context.Context) error {
+	if f.from < 1 { // only a read knows whether the history is still whole, and every keyspace has revision 1
+		f.reached = conn.EmptyRevision
+		return nil
+	}
+	ranges := changes.Widen(f.selection.spans(), subscription.MaxRanges, subscription.MaxBoundBytes)
+	op := f.c.changesOp(kv.Changes{From: kv.Position{Revision: f.from}, To: f.from - 1, PrevKV: f.selection.PrevKV}, f.selection.hull())
+	sub := f.c.conn.Subscribe(ctx, subscription.Options{Op: f.c.envelope(op).Encode(), Ranges: ranges, Window: f.window, From: f.from})
+	if sub == nil {
+		return ctx.Err()
+	}
+	defer sub.Close()
+	if err := f.c.conn.RolledBack(f.rollbacks); err != nil {
+		return err
+	}
+	select {
+	case <-sub.Settled.Done():
+	case <-ctx.Done():
+	case <-time.After(openPatience):
+		if err := f.poll(ctx, sub.Settled); err != nil {
+			return err
+		}
+	}
+	return f.receive(ctx, sub)
+}
+
+func (f *follower) receive(ctx context.Context, sub *conn.Subscription) error {
+	defer f.selection.Progress.attach(sub)()
+	for began := time.Now(); ctx.Err() == nil; {
+		revisions, upTo, ok, over := sub.Take()
+		switch {
+		case over:
+			f.reached = max(f.reached, upTo)
+			if time.Since(began) >= stableSubscription {
+				f.pause = 0
+			}
+			return nil
+		case ok:
+			if err := f.deliver(revisions, upTo); err != nil {
+				return err
+			}
+			continue
+		}
+		select {
+		case <-sub.News():
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}
+
+// deliver yields what a subscription has verified, apart from what polling has delivered meanwhile.
+func (f *follower) deliver(revisions []subscription.Revision, upTo int64) error {
+	if upTo < f.from {
+		return nil
+	}
+	var page revisionList
+	for _, r := range revisions {
+		for _, encoded := range r.Events {
+			e, err := encoded.Decode()
+			if err != nil {
+				return Refuse("use a client of the cluster's release", "the replicas agree on an event that this client cannot decode")
+			} else if r.Number >= f.from {
+				page.add(&f.selection, kv.Event{Deleted: e.Deleted, KV: kv.KV(e.Pair), Prev: (*kv.KV)(e.Previous)})
+			}
+		}
+	}
+	if err := page.report(&f.selection); err != nil {
+		return err
+	}
+	fresh := &f.c.conn.Fresh
+	fresh.Agreed(fresh.Mark(), uint64(upTo), false)
+	f.from, f.reached = upTo+1, max(f.reached, upTo)
+	return f.yield(page.list, upTo)
+}
+
+// poll reads the changes up to f.reached, and goes on with later ones until another context ends.
+func (f *follower) poll(ctx, until context.Context) error {
+	defer f.c.conn.Listen()()
+	polling := &f.c.conn.Router.Watches.Polling
+	polling.Add(1)
+	defer polling.Add(-1)
+	waiting, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(until, cancel)()
+	for {
+		if f.reached > 0 {
+			if err := f.catchUp(ctx); err != nil {
+				return err
+			}
+		}
+		after := max(f.reached, f.from-1)
+		if f.c.part.node != nil {
+			after = f.reached // a shard that has split never reaches its children's revisions, so it is asked after every rise
+		}
+		if until.Err() != nil {
+			return ctx.Err()
+		}
+		reached, err := f.c.conn.Beyond(waiting, after, f.rollbacks)
+		if errors.Is(err, context.Canceled) && waiting.Err() != nil {
+			return ctx.Err()
+		} else if err != nil {
+			return err
+		}
+		f.reached = reached
+	}
+}
+
+// catchUp reads the changes up to f.reached. It reads even if there are none, because a refusal then
+// tells why a subscription has ended.
+func (f *follower) catchUp(ctx context.Context) error {
+	for retry := true; retry || f.from <= f.reached; {
+		var err error
+		if retry, err = f.read(ctx); err != nil && (!retry || ctx.Err() != nil || !f.c.conn.Router.Rest(ctx)) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *follower) read(ctx context.Context) (retry bool, _ error) {
+	select {
+	case f.turns <- struct{}{}:
+		defer func() { <-f.turns }()
+	case <-ctx.Done():
+		return false, ctx.Err()
+	}
+	list, next, err := f.c.RevisionsOf(ctx, f.from, f.reached, f.selection)
+	if err = cmp.Or(f.c.conn.RolledBack(f.rollbacks), err); err != nil {
+		e, ok := err.(*Error)
+		return ok && e.Err == nil, err // no answer in time
+	}
+	if f.from > f.reached {
+		return false, nil
+	}
+	f.from = next
+	return false, f.yield(list, next-1)
+}
+
+// WatchStats say how the watches of a client, in all its keyspaces, get their changes.
+type WatchStats struct {
+	Subscriptions int64  // watches to which the replicas push changes now, or are about to
+	Polling       int64  // watches that read after every write to their keyspace now, which costs the replicas far more
+	Fallbacks     uint64 // times that a subscription ended or did not open, so that its watch polled
+	SenderChanges uint64 // times that a subscription got its events from another replica, because the sender was late, lied or left
+}
+
+// WatchStats returns the present figures.
+func (c *Client) WatchStats() WatchStats {
+	counts := &c.conn.Router.Watches
+	return WatchStats{counts.Subscriptions.Load(), counts.Polling.Load(), counts.Fallbacks.Load(), counts.SenderChanges.Load()}
+}
