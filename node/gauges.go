@@ -23,6 +23,8 @@ type nodeSnapshot struct {
 	replicas   []replicaSnapshot
 	directory  *directory.Snapshot
 	links      *control.Links
+
+	subscriptions subscriptionTotals
 }
 
 // replicaSnapshot is the state of this node's replica in one group.
@@ -49,6 +51,7 @@ func (n *Node) snapshot() nodeSnapshot {
 	s := nodeSnapshot{walBytes: n.disk.wal.Size(), walRepairs: n.disk.walRepairs, diskFull: n.disk.full, connected: map[int]bool{}, directory: n.folder.Directory.Snapshot}
 	for r := range n.core.Replicas {
 		s.replicas = append(s.replicas, n.replica(r.Group).snapshot())
+		s.subscriptions.add(n.replica(r.Group).host.Plane().Subscriptions())
 	}
 	s.links = n.reportLinks()
 	for _, x := range n.peers.current() {
@@ -120,6 +123,7 @@ func (g gauges) Collect(out chan<- prometheus.Metric) {
 	for _, t := range s.links.Peers {
 		collectTraffic(all, t)
 	}
+	s.subscriptions.collect(all)
 	for _, r := range s.replicas {
 		r.collect(all.with("group", strconv.FormatUint(r.group, 10)))
 	}
