@@ -6,7 +6,9 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/sim/internal/unscripted"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -21,7 +23,8 @@ func Behaviours() []string {
 //
 //	mute        sends nothing
 //	lie         false results in replies and answers to reads, false roots in checkpoints,
-//	            false content and false states in answers to fetches; votes otherwise
+//	            false content and false states in answers to fetches, false events and
+//	            marks in subscriptions; votes otherwise
 //	equivocate  as primary two batches a slot to two halves, as backup
 //	            different prepares to different replicas, all validly signed
 //	corrupt     one frame in four is damaged, as by bad memory
@@ -94,7 +97,8 @@ func (mute) ToClient(auth.PublicKey, *wire.Frame) {}
 
 type liar struct {
 	adversary
-	leads bool // the last vote was a pre-prepare: batches are its own proposals
+	leads  bool // the last vote was a pre-prepare: batches are its own proposals
+	forger unscripted.Forger
 }
 
 // ToReplica implements host.Outbox.
@@ -116,7 +120,9 @@ func (a *liar) ToReplica(id int, f *wire.Frame) {
 
 // ToClient implements host.Outbox.
 func (a *liar) ToClient(key auth.PublicKey, f *wire.Frame) {
-	if m, err := pbft.Decode(a.cfg, f); err == nil {
+	if f.Kind == subscription.Kind {
+		f = a.falseUpdate(f)
+	} else if m, err := pbft.Decode(a.cfg, f); err == nil {
 		if p, ok := m.Reply(); ok && (p.Status == pbft.Done || p.Status == pbft.Tentative) {
 			lie := *p
 			lie.Digest[0] ^= 0x5a
@@ -133,6 +139,25 @@ func (a *liar) ToClient(key auth.PublicKey, f *wire.Frame) {
 		}
 	}
 	a.next.ToClient(key, f)
+}
+
+// falseUpdate gives a sender's events false values and a chain that fits them, and a witness's new link a false chain.
+func (a *liar) falseUpdate(f *wire.Frame) *wire.Frame {
+	u, err := subscription.DecodeUpdate(f)
+	if err != nil {
+		return f
+	}
+	witnessed := len(u.Revisions) == 0 && u.Mark.Link.Revision != u.After
+	a.forger.Rewrite(u, func(revisions []subscription.Revision) []subscription.Revision {
+		for _, r := range revisions {
+			r.Events[0] = unscripted.Falsify(r.Events[0])
+		}
+		return revisions
+	})
+	if witnessed {
+		u.Mark.Link.Chain[0] ^= 0x5a
+	}
+	return u.Frame(f.Header)
 }
 
 // lieOf puts a false result in the place of what was read.
