@@ -12,6 +12,8 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/changes"
+	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -59,6 +61,8 @@ type lone struct {
 	version  int // of the protocol
 	founding *directory.Founding
 	refusals []control.Reason
+	changes  changes.Source
+	updates  []*subscription.Update
 }
 
 func newLone(t testing.TB) *lone { return newLoneAt(t, protocol.Newest) }
@@ -90,6 +94,10 @@ func soleGroup(cfg *pbft.Config, version int, client auth.PublicKey) *directory.
 func (l *lone) ToReplica(int, *wire.Frame) {}
 
 func (l *lone) ToClient(_ auth.PublicKey, f *wire.Frame) {
+	if u, err := subscription.DecodeUpdate(f); err == nil {
+		l.updates = append(l.updates, u)
+		return
+	}
 	if p, err := control.Decode(l.cfg.Cluster, f); err == nil {
 		l.refusals = append(l.refusals, p.Body.(*control.Refusal).Reason)
 		return
@@ -116,7 +124,7 @@ func (l *lone) open(clean bool) {
 		store = l.rows
 	}
 	h, err := Open(Options{Config: l.cfg, Signer: l.replica, Verifier: auth.Ed25519{}, Machine: l.machine, Protocol: l.version, Founding: l.founding,
-		Store: store, Log: &l.log, Outbox: l, Sessions: l.limits, Journal: l.journal, Beside: l.beside,
+		Store: store, Log: &l.log, Outbox: l, Sessions: l.limits, Journal: l.journal, Beside: l.beside, Changes: l.changes,
 		Allowed: func(k auth.PublicKey) bool { return k == l.client.Public() },
 	}, Recovery{Clean: clean, Boot: l.boot, Next: uint64(len(records) + 1), Records: func(yield func([]byte) error) error {
 		for _, r := range records {

@@ -23,8 +23,9 @@ type ledger struct {
 
 	verified int64     // all revisions up to this one
 	base     Link      // the last link among them
+	origin   int       // the seat that sent held and early
 	held     []pending // unverified, ascending
-	early    []*Update // from the sender, that came before their predecessor
+	early    []*Update // that came before their predecessor
 	ready    []Revision
 	cost     int      // of held, early and ready; at most the window
 	marks    [][]Mark // by seat, each at most maxMarks; none is behind verified
@@ -50,7 +51,12 @@ func costOf(revisions []Revision) (cost int) {
 }
 
 // addEvents takes the revisions of an update from the sender. It drops what exceeds the window, as if it were lost.
-func (l *ledger) addEvents(u *Update) {
+// What an earlier sender has left stays until now, because the marks for its last events may still come.
+func (l *ledger) addEvents(sender int, u *Update) {
+	if sender != l.origin {
+		l.dropUnverified()
+		l.origin = sender
+	}
 	if u.After > l.tip().Revision {
 		if cost := costOf(u.Revisions); l.cost+cost <= l.window {
 			at, _ := slices.BinarySearchFunc(l.early, u.After, func(x *Update, after int64) int { return cmp.Compare(x.After, after) })
@@ -79,7 +85,7 @@ func (l *ledger) hold(revisions []Revision) {
 	}
 }
 
-// dropUnverified forgets what the sender has sent, because another will send it.
+// dropUnverified forgets the events that f+1 replicas have not vouched for.
 func (l *ledger) dropUnverified() { l.held, l.early, l.cost = nil, nil, costOf(l.ready) }
 
 // addMark takes a replica's mark. If its list is full, the oldest marks stay, because the sender's
@@ -175,13 +181,13 @@ func (l *ledger) waits() bool {
 	return len(l.held)+len(l.early) > 0
 }
 
-// refutes reports whether f+1 witnesses contradict the sender, and whether f+1 do so with the same link.
-func (l *ledger) refutes(sender int) (refuted, alike bool) {
+// refutes reports whether f+1 witnesses contradict the held events, and whether f+1 do so with the same link.
+func (l *ledger) refutes() (refuted, alike bool) {
 	var witnesses quorum.Set
 	var byChain map[wire.Digest]quorum.Set
 	for seat, marks := range l.marks {
 		for _, m := range marks {
-			if _, contradicts := l.judge(m); !contradicts || seat == sender {
+			if _, contradicts := l.judge(m); !contradicts || seat == l.origin {
 				continue
 			}
 			if byChain == nil {

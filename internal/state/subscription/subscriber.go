@@ -158,7 +158,7 @@ func (s *Subscriber) receiveUpdate(from int, u *Update) {
 	}
 	if from == s.roles.sender() && len(u.Revisions) > 0 {
 		s.roles.activeAt = s.now
-		s.ledger.addEvents(u)
+		s.ledger.addEvents(from, u)
 	}
 	s.ledger.addMark(from, u.Mark)
 	s.replaceLateWitness(from)
@@ -172,7 +172,7 @@ func (s *Subscriber) receiveUpdate(from int, u *Update) {
 // forgetSaid drops all that a member has said, because it selected other keys than those that count.
 func (s *Subscriber) forgetSaid(seat int) {
 	s.ledger.marks[seat] = nil
-	if seat == s.roles.sender() {
+	if seat == s.ledger.origin {
 		s.ledger.dropUnverified()
 	}
 }
@@ -243,6 +243,7 @@ func (s *Subscriber) Close() {
 // Step draws the conclusions from what has come, and fills the Effects.
 func (s *Subscriber) Step(now pbft.Ticks) {
 	s.now = now
+	turn := s.roles.turn
 	if s.state == Connecting {
 		s.agree()
 	}
@@ -260,7 +261,9 @@ func (s *Subscriber) Step(now pbft.Ticks) {
 		s.Close()
 		return
 	}
-	s.chooseRoles()
+	if s.chooseRoles(); s.roles.turn != turn {
+		s.SenderChanges++
+	}
 	s.request(renewing)
 }
 
@@ -335,18 +338,14 @@ func (s *Subscriber) verify() {
 	if l.verify(); l.base != base { // mere progress does not end the back-off, or a liar's mark could keep it short
 		s.timers.progressed()
 	}
-	if refuted, alike := l.refutes(s.roles.sender()); refuted {
-		if alike {
-			s.Accused = append(s.Accused, s.roles.sender())
-		}
-		s.roles.demote(s.roles.sender())
-		s.senderChanged()
+	refuted, alike := l.refutes()
+	if !refuted {
+		return
 	}
-}
-
-func (s *Subscriber) senderChanged() {
-	s.ledger.dropUnverified()
-	s.SenderChanges++
+	if l.dropUnverified(); alike {
+		s.Accused = append(s.Accused, l.origin)
+	}
+	s.roles.demote(l.origin)
 }
 
 // markSilent precedes a renewal. Every member that has the subscription answered the one before.
@@ -361,14 +360,11 @@ func (s *Subscriber) markSilent() {
 }
 
 func (s *Subscriber) chooseRoles() {
-	turn, usable := s.roles.turn, seat.mayAnswer
+	usable := seat.mayAnswer
 	if s.state == Open && s.roles.replaceLate(s.now) {
 		usable = seat.answers
 	}
 	s.roles.fill(s.seatsWhere(usable))
-	if s.roles.turn != turn {
-		s.senderChanged()
-	}
 	if s.state == Open {
 		sender := s.roles.sender()
 		announced := reachedByWeakQuorum(s.size, func(seat int) int64 {
