@@ -22,7 +22,9 @@ func StandIn(o Options, answer func(keyspace []byte, k *Call) Outcome) (*Keyspac
 			r.mu.Lock()
 			for _, s := range r.ready {
 				for _, k := range s.queue {
-					if out := answer(s.Name, k); !k.Watches() || out.Version > 0 || out.Err != nil {
+					if k.reach { // so watches poll
+						k.done <- Outcome{Err: notDone("", "a stand-in has no members")}
+					} else if out := answer(s.Name, k); !k.Watches() || out.Version > 0 || out.Err != nil {
 						k.done <- out
 					}
 				}
