@@ -21,6 +21,7 @@ type watcher struct {
 	prefix string
 	mirror model.Mirror // nil before it has a position
 	from   client.TableWatchOptions
+	last   kv.Put
 }
 
 func (r *run) watches() step {
@@ -34,15 +35,60 @@ func (w *watcher) step(ctx context.Context) error {
 			return err
 		}
 	}
-	var last kv.Put
 	for range 2 {
-		last = kv.Put{Key: fmt.Appendf(nil, "%s/%d", w.prefix, rand.IntN(4)), Value: []byte(w.unique("v"))}
-		if err := w.data.with(ctx, func(s store) error { _, _, err := s.Put(ctx, last); return err }); err != nil {
+		if err := w.write(ctx); err != nil {
 			return err
 		}
 	}
-	want := model.StateOf(kv.KV{Value: last.Value}).Checksum
-	return w.follow(ctx, func() bool { return w.mirror[string(last.Key)].Checksum == want })
+	return w.follow(ctx, w.sawLastWrite)
+}
+
+func (w *watcher) write(ctx context.Context) error {
+	w.last = kv.Put{Key: fmt.Appendf(nil, "%s/%d", w.prefix, rand.IntN(4)), Value: []byte(w.unique("v"))}
+	return w.data.with(ctx, func(s store) error { _, _, err := s.Put(ctx, w.last); return err })
+}
+
+func (w *watcher) sawLastWrite() bool {
+	return w.mirror[string(w.last.Key)].Checksum == model.StateOf(kv.KV{Value: w.last.Value}).Checksum
+}
+
+// A subscribed watcher writes for this long in each step, with pauses of up to writePause.
+const (
+	subscribedTime = 2 * time.Second
+	writePause     = 300 * time.Millisecond
+)
+
+// subscriptions keeps its watches open while it writes, so that the replicas push the events, and
+// faults and commands meet open subscriptions. The entry "watches" mostly resumes in the past.
+func (r *run) subscriptions() step {
+	keyspace, table := &watcher{run: r, data: r.shop}, &watcher{run: r, data: r.bank}
+	return func(ctx context.Context) error {
+		return errors.Join(keyspace.stepSubscribed(ctx), table.stepSubscribed(ctx))
+	}
+}
+
+func (w *watcher) stepSubscribed(ctx context.Context) error {
+	if err := w.step(ctx); err != nil {
+		return err
+	}
+	failed, end := w.write(ctx), time.Now().Add(subscribedTime)
+	if failed != nil {
+		return failed
+	}
+	err := w.follow(ctx, func() bool {
+		if !w.sawLastWrite() {
+			return false
+		} else if time.Now().After(end) {
+			return true
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(rand.N(writePause)):
+		}
+		failed = w.write(ctx)
+		return failed != nil
+	})
+	return cmp.Or(err, failed)
 }
 
 func (w *watcher) start(ctx context.Context) (err error) {
