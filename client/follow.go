@@ -62,6 +62,9 @@ func (f *follower) run(ctx context.Context) error {
 			return err
 		}
 		f.c.conn.Router.Watches.Fallbacks.Add(1)
+		if f.pause > 0 { // the attempt before has failed too
+			f.selection.opened()
+		}
 		until, cancel := context.WithTimeout(ctx, f.pause)
 		err := f.poll(ctx, until)
 		if cancel(); err != nil {
@@ -94,6 +97,9 @@ func (f *follower) subscribe(ctx context.Context) error {
 		if err := f.poll(ctx, sub.Settled); err != nil {
 			return err
 		}
+	}
+	if sub.IsOpen() {
+		f.selection.opened()
 	}
 	return f.receive(ctx, sub)
 }

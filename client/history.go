@@ -25,8 +25,18 @@ type Selection struct {
 	Ranges []kv.Interval
 	// Progress, if not nil, lets the caller of FollowOf ask for the revision of a quiet watch.
 	Progress *Progress
+	// Opened, if not nil, is called by FollowOf whenever the replicas have begun to push the changes.
+	// From then on a compaction cannot end a watch that keeps up. If they do not begin to, for example
+	// because they run an earlier release, it is called once the watch has settled for reading.
+	Opened func()
 
 	merged []changes.Span // caches spans
+}
+
+func (s *Selection) opened() {
+	if s.Opened != nil {
+		s.Opened()
+	}
 }
 
 // spans returns the selected keys as a merged list.

@@ -113,6 +113,13 @@ func (x *Subscription) Take() (revisions []subscription.Revision, upTo int64, ok
 	return revisions, upTo, ok, false
 }
 
+// IsOpen reports whether a quorum has opened the subscription, and it is not over.
+func (x *Subscription) IsOpen() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.core.State() == subscription.Open
+}
+
 // Reach is subscription.Subscriber.Reach.
 func (x *Subscription) Reach(revision int64) {
 	x.mu.Lock()
