@@ -11,7 +11,10 @@ import (
 	"github.com/tagma-db/tagma/internal/base/memory"
 )
 
-const defaultMaxMemory = 4 << 30
+const (
+	defaultMaxMemory = 4 << 30
+	minMaxMemory     = 16 << 20 // that the gateway chooses by itself
+)
 
 // budget counts the bytes that the gateway holds for its clients. Refusals
 // begin above half the limit, which leaves the rest for calls in progress.
@@ -24,11 +27,17 @@ type budget struct {
 
 func newBudget(limit int64) *budget {
 	if limit == 0 {
-		if limit = heapLimit(); limit == math.MaxInt64 {
-			limit = defaultMaxMemory
-		}
+		limit = defaultBudget(heapLimit(), memory.Limit())
 	}
 	return &budget{limit: limit, exceeded: make(chan struct{}, 1)}
+}
+
+// defaultBudget takes at most half of the cgroup's limit. The rest is for the runtime and for garbage.
+func defaultBudget(heapLimit, cgroupLimit int64) int64 {
+	if heapLimit == math.MaxInt64 {
+		heapLimit = defaultMaxMemory
+	}
+	return min(heapLimit, max(cgroupLimit/2, minMaxMemory))
 }
 
 // heapLimit is 8 times the Go memory limit, or math.MaxInt64 without one.

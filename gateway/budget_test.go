@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"errors"
+	"math"
 	"net"
 	"runtime"
 	"testing"
@@ -88,4 +89,16 @@ func TestEmbeddedBudget(t *testing.T) {
 	await(connectionBytes+streamBytes+80_000, connectionBytes+streamBytes+90_000)
 	must(conn.Close())
 	await(0, 0)
+}
+
+func TestDefaultBudgetFitsTheCgroup(t *testing.T) {
+	const none = math.MaxInt64
+	for _, c := range []struct{ heap, cgroup, want int64 }{
+		{none, none, 4 << 30}, {8 << 30, none, 8 << 30}, {none, 1 << 30, 512 << 20}, {768 << 20, 128 << 20, 64 << 20},
+		{256 << 20, 1 << 30, 256 << 20}, {none, 20 << 20, 16 << 20},
+	} {
+		if got := defaultBudget(c.heap, c.cgroup); got != c.want {
+			t.Errorf("with the limits %d and %d, the budget is %d, want %d", c.heap, c.cgroup, got, c.want)
+		}
+	}
 }

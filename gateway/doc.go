@@ -8,8 +8,8 @@
 // anybody but its own applications: it stands on their computer. `tagma gateway` runs it.
 //
 // The one rule: no answer passes that replicas have not vouched for. Writes are
-// believed by f+1 equal replies, reads and events by q (package client). A serializable
-// read may instead rest on one replica's proof.
+// believed by f+1 equal replies, reads by q, and events by f+1 equal hash chains (package client).
+// A serializable read may instead rest on one replica's proof.
 //
 // What always holds:
 //
@@ -17,8 +17,12 @@
 //     error is the one on which etcd's clients do not repeat a write;
 //   - a watcher gets every event once and in order, all of a revision together, and no
 //     progress notification before the events that it speaks of;
-//   - slow watchers read history instead of filling queues;
-//   - a stream ends when its caller's right does, and carries nothing that was written later.
+//   - a watcher that is up to date does not depend on history, and slow ones read it instead of filling queues;
+//   - a stream ends when its caller's right does, and carries nothing that was written later. As in
+//     etcd, a watch of etcd's API outlives the mere expiry of its token.
+//
+// The watchers, waiting locks and observers of one login share one subscription to the ranges that they
+// watch, so writes to other keys cost the gateway nothing. watchfeed.go explains how it follows them.
 //
 // Each connection reserves its requests, watchers and unread responses from a byte budget,
 // Options.MaxMemory. Above half of it the gateway refuses the calls of the connections that hold

@@ -55,7 +55,8 @@ type Options struct {
 	// even while there is a quorum. Client's key needs the right to proofs.
 	VerifiedReads bool
 	// MaxMemory limits the bytes held for clients. Above half of it, new calls of the
-	// connections that hold the most are refused. The default is 8 times the Go memory limit, or 4 GiB without one.
+	// connections that hold the most are refused. The default is 8 times the Go memory limit, or 4 GiB without one,
+	// but at most half of the memory limit of the process's cgroup.
 	MaxMemory int64
 	// MaxConnections limits the open connections, to 4,096 by default. At the limit,
 	// IP addresses with few connections displace those with many.
@@ -198,6 +199,7 @@ func receive[T any](ctx context.Context, cancel context.CancelCauseFunc, recv fu
 
 // at is the header of an answer.
 func (g *Gateway) at(revision int64) *pb.ResponseHeader {
+	g.quorum.shown.raise(revision)
 	return &pb.ResponseHeader{ClusterId: g.header.ClusterId, MemberId: g.header.MemberId, RaftTerm: g.header.RaftTerm, Revision: revision}
 }
 

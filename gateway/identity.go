@@ -57,15 +57,34 @@ func (u *users) sessionOf(token string) (session, error) {
 
 // whileValid runs a stream of an identified caller until the term of its token is over.
 func (u *users) whileValid(ctx context.Context, who login, call func(context.Context) error) error {
+	term, ok := u.termOf(ctx, who)
+	if !ok {
+		return call(ctx)
+	}
+	return u.terms.during(ctx, term, call)
+}
+
+// untilLoginsEnd is whileValid for the streams of etcd's API, which outlive the expiry of their token
+// as they do in etcd. They still end when a change of login-ttl ends all logins.
+func (u *users) untilLoginsEnd(ctx context.Context, who login, call func(context.Context) error) error {
+	term, ok := u.termOf(ctx, who)
+	if !ok {
+		return call(ctx)
+	}
+	return u.terms.during(ctx, tokenTerm{generation: term.generation}, call)
+}
+
+// termOf returns the term of an identified caller's token, if it has one.
+func (u *users) termOf(ctx context.Context, who login) (tokenTerm, bool) {
 	token, ok := tokenOf(ctx)
 	if !ok || who.user == "" {
-		return call(ctx)
+		return tokenTerm{}, false
 	}
 	s, ok := u.known(token)
 	if !ok { // the cache is full
 		_, s.term = splitToken(token)
 	}
-	return u.terms.during(ctx, s.term, call)
+	return s.term, true
 }
 
 // newTerm asks the cluster for the term of a login that follows, and whether it needs logins.

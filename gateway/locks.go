@@ -73,7 +73,8 @@ func (g *Gateway) lock(ctx context.Context, who login, name string, lease int64,
 	held, err := c.Lock(locking, name, lease, value, func(ctx context.Context, from int64, yield func([]client.Revision) error) error {
 		defer context.AfterFunc(g.running, func() { cancel(rpctypes.ErrGRPCStopped) })()
 		// After a refusal, Lock reads the queue again and fails there.
-		return g.whileReadable(ctx, c, kv.Prefix([]byte(name+"/")), func(ctx context.Context) error { return feed.follow(ctx, from, yield) })
+		keys := kv.Prefix([]byte(name + "/"))
+		return g.whileReadable(ctx, c, keys, func(ctx context.Context) error { return feed.follower(keys)(ctx, from, yield) })
 	})
 	if err != nil && errors.Is(context.Cause(locking), rpctypes.ErrGRPCStopped) {
 		err = rpctypes.ErrGRPCStopped
@@ -168,7 +169,7 @@ func (s *electionServer) Observe(r *election.LeaderRequest, stream grpc.ServerSt
 	who, told := s.g.identify(stream.Context())
 	keys := kv.Prefix([]byte(string(r.Name) + "/"))
 	return told(s.g.whileReadable(stream.Context(), who.as(s.g.o.Client), keys, func(ctx context.Context) error {
-		return s.g.users.whileValid(ctx, who, func(ctx context.Context) error { return s.observe(ctx, who, string(r.Name), stream) })
+		return s.g.users.untilLoginsEnd(ctx, who, func(ctx context.Context) error { return s.observe(ctx, who, string(r.Name), stream) })
 	}))
 }
 
@@ -189,7 +190,7 @@ func (s *electionServer) observe(ctx context.Context, who login, name string, st
 		}
 		key := bytes.Clone(leader.Key) // the pair would keep its value in memory
 		var failed error
-		err = client.Follower(feed.follow).Until(ctx, now+1, func(e *kv.Event) bool { // it is over with who leads
+		err = feed.follower(keys).Until(ctx, now+1, func(e *kv.Event) bool { // it is over with who leads
 			if !ok && !e.Deleted && keys.Contains(e.KV.Key) {
 				key, ok = bytes.Clone(e.KV.Key), true
 			}

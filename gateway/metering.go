@@ -17,7 +17,7 @@ import (
 const (
 	smallAnswer   = memory.Allowance // bytes of a response that streamBytes covers
 	messagePrefix = 5                // bytes before each gRPC message
-	watcherBytes  = 256              // of a watcher, beside its keys
+	watcherBytes  = 416              // of a watcher, beside its keys
 	queuedBytes   = 256              // of gRPC's record of a message that waits to be sent
 
 	// What a key-value pair takes beside its key and value.
@@ -34,7 +34,9 @@ func pairsBytes(pairs []kv.KV, overhead int) (bytes int) {
 }
 
 // size is the bytes reserved for a watcher.
-func (one *watcher) size() int { return watcherBytes + len(one.interval.Key) + len(one.interval.End) }
+func (one *watcher) size() int {
+	return watcherBytes + len(one.interval.Key) + len(one.interval.End) + len(one.interest.keys.Hi)
+}
 
 // contextStream is a stream with a derived context.
 type contextStream struct {

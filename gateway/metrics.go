@@ -20,6 +20,7 @@ func (g *Gateway) newSeries() prometheus.Collector {
 	r.MustRegister(clusterMetrics{g.vitals},
 		reads("agreed", func() uint64 { agreed, _ := g.o.Client.Reads(); return agreed }),
 		reads("ordered", func() uint64 { _, ordered := g.o.Client.Reads(); return ordered }))
+	r.MustRegister(g.users.feedMetrics()...)
 	g.rpcs.register(r, g.grpc)
 	if g.keyspace == "" {
 		return r
@@ -41,6 +42,7 @@ func (p *process) metrics(keyspaces ...prometheus.Collector) http.Handler {
 			Help: "Calls and connections that were refused, by the limit that they met.", ConstLabels: prometheus.Labels{"limit": limitNames[l].label},
 		}, func() float64 { return float64(p.table.refused[l].Load()) }))
 	}
+	r.MustRegister(subscriptionMetrics(p.client)...)
 	r.MustRegister(keyspaces...)
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -25,6 +26,7 @@ const (
 type quorumMonitor struct {
 	rules rulesMonitor // fed by the same reads
 	terms tokenTerms   // likewise
+	shown shownRevision
 
 	mu          sync.Mutex
 	period      context.Context // cancelled when the quorum is lost, replaced when it returns
@@ -32,6 +34,15 @@ type quorumMonitor struct {
 	lastAnswer  time.Time
 	revision    int64 // the highest seen
 	authEnabled bool  // as last seen
+}
+
+// shownRevision is the highest revision that a response has had in its header, or that a poll has found.
+type shownRevision struct{ atomic.Int64 }
+
+func (s *shownRevision) raise(revision int64) {
+	for old := s.Load(); revision > old && !s.CompareAndSwap(old, revision); {
+		old = s.Load()
+	}
 }
 
 func newQuorumMonitor() *quorumMonitor {
@@ -57,12 +68,14 @@ func (m *quorumMonitor) poll(ctx context.Context, c *client.Client) {
 	ticker := time.NewTicker(quorumInterval)
 	defer ticker.Stop()
 	for {
+		shown := m.shown.Load()
 		result, err := c.Execute(ctx, kv.Access{Do: kv.AccessStatus})
 		if m.rules.observe(result, err); err == nil {
 			rules, _ := result.Reply.(kv.AccessReply)
 			m.terms.observe(rules.LoginPolicy())
 			m.sawAuth(rules.Enabled)
 			m.answered(result.Revision)
+			m.shown.CompareAndSwap(shown, result.Revision) // it is lower if the keyspace was deleted
 		}
 		select {
 		case <-ctx.Done():

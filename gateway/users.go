@@ -157,7 +157,7 @@ func (u *users) feed(ctx context.Context, who login) (f *feed, release func()) {
 		u.mu.Lock()
 		defer u.mu.Unlock()
 		if f.streams--; f.streams == 0 {
-			f.stop()
+			f.end(context.Canceled)
 			if u.feeds[who] == f {
 				delete(u.feeds, who)
 			}
@@ -165,13 +165,21 @@ func (u *users) feed(ctx context.Context, who login) (f *feed, release func()) {
 	}
 }
 
-// know waits until all feeds know a revision, but not for long.
+func (u *users) allFeeds() []*feed {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return slices.Collect(maps.Values(u.feeds))
+}
+
+// know waits until all feeds know a revision, but not for long. That keeps a compaction from
+// overtaking a feed that has to poll, as it does behind a coordinator.
 func (u *users) know(ctx context.Context, revision int64) {
 	ctx, cancel := context.WithTimeout(ctx, feedPatience)
 	defer cancel()
-	u.mu.Lock()
-	feeds := slices.Collect(maps.Values(u.feeds))
-	u.mu.Unlock()
+	feeds := u.allFeeds()
+	for _, f := range feeds {
+		f.reach(revision)
+	}
 	for _, f := range feeds {
 		f.until(ctx, revision)
 	}

@@ -303,13 +303,17 @@ func (x *v1) watchFeed(ctx context.Context, feed *feed, keys kv.Interval, next i
 	if err != nil {
 		return err
 	}
-	feed.renew(now.Reply.(kv.AccessReply).Rules, now.Revision)
-	if next == 0 {
-		next = now.Revision + 1
-	} else if next <= now.Revision && feed.compacted(ctx, next) > 0 {
+	feed.sawRules(now.Reply.(kv.AccessReply).Rules, now.Revision)
+	if next != 0 && next <= now.Revision && feed.compacted(ctx, next) > 0 {
 		return kv.CodeCompacted
 	}
-	return x.follow(ctx, feed, keys, next, now.Revision)
+	r, err := feed.newReader(ctx, keys, next, now.Revision)
+	if err != nil {
+		return err
+	}
+	defer r.close()
+	feed.reach(now.Revision)
+	return x.follow(ctx, r, now.Revision)
 }
 
 func (x *v1) beginStream() {
@@ -339,10 +343,11 @@ func (x *v1) endStream(err error) error {
 // heartbeatEvery is how often a /v1 watch repeats its position.
 const heartbeatEvery = 5 * time.Second
 
-// follow sends what the feed knows of some keys, from a revision on. An id without data, at
+// follow sends what a reader gets. An id without data, at
 // the start and as a heartbeat, gives the client a position to resume from even if none of
 // its keys change, and keeps that position ahead of compaction.
-func (x *v1) follow(ctx context.Context, f *feed, keys kv.Interval, next, now int64) error {
+func (x *v1) follow(ctx context.Context, from *reader, now int64) error {
+	keys, next := from.keys, from.cursor.next.Load()
 	x.beginStream()
 	flush := http.NewResponseController(x.w).Flush
 	fmt.Fprintf(x.w, ": revision %d\nid: %d\n\n", now, next-1)
@@ -357,7 +362,7 @@ func (x *v1) follow(ctx context.Context, f *feed, keys kv.Interval, next, now in
 		}
 		return flush()
 	}
-	return f.followWithHeartbeat(ctx, next, keys, ticker.C, heartbeat, func(list []client.Revision) error {
+	return from.follow(ctx, ticker.C, heartbeat, func(list []client.Revision) error {
 		if !slices.ContainsFunc(list, func(r client.Revision) bool { return concerns(r, keys) }) {
 			return nil
 		}

@@ -15,16 +15,17 @@ import (
 // TestWatchHeartbeat checks that a watch whose keys never change still learns where to resume.
 func TestWatchHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := emptyFeed(newBudget(1 << 30))
-		f.add(7, nil, false, true)
+		f := feedFrom(8)
 		time.AfterFunc(heartbeatEvery*3/2, func() {
-			f.add(8, []client.Revision{{Number: 8, Events: []kv.Event{{KV: kv.KV{Key: []byte("other"), Mod: 8}}}}}, false, false)
+			f.received(f.current, []client.Revision{{Number: 8, Events: []kv.Event{{KV: kv.KV{Key: []byte("other"), Mod: 8}}}}}, 8)
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), heartbeatEvery*5/2)
 		defer cancel()
 		w := httptest.NewRecorder()
 		x := &v1{w: w, r: httptest.NewRequestWithContext(ctx, http.MethodGet, "/v1/watch", nil)}
-		if err := x.endStream(x.follow(ctx, f, kv.Prefix([]byte("watched")), 8, 7)); err != nil {
+		r, err := f.newReader(ctx, kv.Prefix([]byte("watched")), 8, 7)
+		must(t, err)
+		if err := x.endStream(x.follow(ctx, r, 7)); err != nil {
 			t.Error(err)
 		}
 		if got, want := w.Body.String(), ": revision 7\nid: 7\n\nid: 7\n\nid: 8\n\n"; got != want {

@@ -16,7 +16,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -38,7 +37,9 @@ type watchServer struct {
 type watcher struct {
 	id       int64
 	interval kv.Interval
+	interest *interest
 	next     int64 // revision of the next event to look at
+	created  int64 // revision in the response to its creation
 	bare     int64 // revision whose previous pairs were forgotten before it began; 0: none
 	told     time.Time
 	*pb.WatchCreateRequest
@@ -57,7 +58,12 @@ type watches struct {
 	behind []*watcher // may include cancelled ones
 	shared sharedCheck
 	nextID int64
-	asked  bool // for progress, by the client
+	cursor cursor
+
+	// A progress request is answered with at least the revision that the gateway had shown by then.
+	// These are those of the oldest and the newest request that wait, or 0.
+	asked, askedLast int64
+	notifyAt         int64 // likewise for the periodic notifications
 
 	recheck <-chan time.Time // set while reauthorize is unfinished
 }
@@ -67,10 +73,15 @@ func (s *watchServer) Watch(stream grpc.BidiStreamingServer[pb.WatchRequest, pb.
 	feed, release := s.g.users.feed(stream.Context(), who)
 	defer release()
 	w := &watches{g: s.g, who: who, told: told, feed: feed, stream: stream, all: map[int64]*watcher{}}
+	defer func() {
+		for _, one := range w.all {
+			feed.forget(one.interest)
+		}
+	}()
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
 	requests, done := receive(ctx, cancel, stream.Recv)
-	return w.resumable(s.g.users.whileValid(ctx, who, func(ctx context.Context) error { return w.run(ctx, requests, done) }))
+	return w.resumable(s.g.users.untilLoginsEnd(ctx, who, func(ctx context.Context) error { return w.run(ctx, requests, done) }))
 }
 
 func (w *watches) run(ctx context.Context, requests <-chan *pb.WatchRequest, done func()) error {
@@ -82,6 +93,7 @@ func (w *watches) run(ctx context.Context, requests <-chan *pb.WatchRequest, don
 		if err != nil {
 			return err
 		}
+		w.cursor.next.Store(behind + 1)
 		news := w.feed.wait(behind)
 		select {
 		case <-news:
@@ -92,7 +104,7 @@ func (w *watches) run(ctx context.Context, requests <-chan *pb.WatchRequest, don
 		case <-w.recheck:
 			err = w.reauthorize(ctx)
 		case <-ticker.C:
-			err = w.progress()
+			err = w.tick()
 		case r, ok := <-requests:
 			if !ok {
 				requests = nil // the client listens on
@@ -114,27 +126,37 @@ func (w *watches) handle(ctx context.Context, r *pb.WatchRequest) error {
 	case r.GetCreateRequest() != nil:
 		return w.create(ctx, r.GetCreateRequest())
 	case r.GetCancelRequest() != nil:
-		id := r.GetCancelRequest().WatchId
-		if w.all[id] == nil {
+		one := w.all[r.GetCancelRequest().WatchId]
+		if one == nil {
 			return nil
 		}
-		holds(ctx, -w.all[id].size())
-		delete(w.all, id)
-		return w.send(&pb.WatchResponse{WatchId: id, Canceled: true})
-	case r.GetProgressRequest() != nil:
-		w.asked = len(w.all) > 0
+		header := w.g.at(min(one.next-1, max(w.feed.known(), one.created)))
+		w.remove(ctx, one)
+		return w.send(&pb.WatchResponse{Header: header, WatchId: one.id, Canceled: true})
+	case r.GetProgressRequest() != nil && len(w.all) > 0:
+		w.askedLast = w.requestProgress()
+		w.asked = cmp.Or(w.asked, w.askedLast)
 	}
 	return nil
 }
 
-// send fills in a header with what the feed knows: all events up to it are with the
-// client already, or of watchers that this response does not speak of.
-func (w *watches) send(r *pb.WatchResponse) error {
-	if r.Header == nil {
-		r.Header = w.g.at(w.feed.known())
-	}
-	return w.stream.Send(r)
+// requestProgress has the feed advance to the revision that the gateway has shown, and returns that.
+func (w *watches) requestProgress() int64 {
+	shown := w.g.quorum.shown.Load()
+	w.feed.reach(shown)
+	return shown
 }
+
+func (w *watches) remove(ctx context.Context, one *watcher) {
+	holds(ctx, -one.size())
+	delete(w.all, one.id)
+	w.feed.forget(one.interest)
+	if len(w.all) == 0 {
+		w.asked, w.notifyAt = 0, 0
+	}
+}
+
+func (w *watches) send(r *pb.WatchResponse) error { return w.stream.Send(r) }
 
 func (w *watches) create(ctx context.Context, r *pb.WatchCreateRequest) error {
 	if len(r.Key) == 0 {
@@ -149,9 +171,6 @@ func (w *watches) create(ctx context.Context, r *pb.WatchCreateRequest) error {
 		return err
 	}
 	one := &watcher{id: r.WatchId, interval: keys, next: r.StartRevision, told: time.Now(), WatchCreateRequest: wishes(r)}
-	if one.next <= 0 {
-		one.next = header.Revision + 1
-	}
 	refused := ""
 	switch {
 	case r.StartRevision < 0:
@@ -171,20 +190,57 @@ func (w *watches) create(ctx context.Context, r *pb.WatchCreateRequest) error {
 		one.id = w.nextID
 		w.nextID++
 	}
-	if one.PrevKv {
-		w.feed.remember()
+	return w.start(ctx, one, header.Revision)
+}
+
+// start adds a watcher that was authorized at a revision. It confirms the creation only once the feed
+// covers the watcher, so that no compaction which follows the confirmation can cancel one that is up to date.
+func (w *watches) start(ctx context.Context, one *watcher, now int64) error {
+	if len(w.all) == 0 {
+		w.cursor.next.Store(now + 1)
 	}
-	err = w.send(&pb.WatchResponse{Header: header, WatchId: one.id, Created: true})
-	if err == nil && one.next <= header.Revision { // what others read lately may be forgotten already
+	one.interest = w.feed.want(one.interval, one.PrevKv, now, &w.cursor)
+	if err := w.awaitCoverage(ctx, one.interest); err != nil {
+		w.feed.forget(one.interest)
+		return err
+	}
+	if one.next == 0 {
+		now = max(now, one.interest.since-1)
+		one.next = now + 1
+	}
+	if len(w.all) == 0 {
+		w.seen = 0 // an idle feed starts anew
+	}
+	holds(ctx, one.size())
+	one.created, w.all[one.id], w.behind = now, one, append(w.behind, one)
+	err := w.send(&pb.WatchResponse{Header: w.g.at(now), WatchId: one.id, Created: true})
+	if err == nil && one.next <= now { // what others read lately may be forgotten already
+		w.feed.reach(now)
 		if compacted := w.feed.compacted(ctx, max(one.next-1, 1)); compacted > one.next {
+			w.remove(ctx, one)
 			return w.forgotten(one.id, compacted)
 		} else if compacted > 0 {
 			one.bare = one.next
 		}
 	}
-	holds(ctx, one.size())
-	w.all[one.id], w.behind = one, append(w.behind, one)
 	return err
+}
+
+// awaitCoverage serves the stream's other watchers until the feed has settled an interest.
+func (w *watches) awaitCoverage(ctx context.Context, in *interest) error {
+	for done := w.seen; ; {
+		select {
+		case <-in.settled:
+			return w.told(in.err)
+		case <-ctx.Done():
+			return asStatus(ctx, context.Cause(ctx))
+		case <-w.feed.wait(done):
+		}
+		var err error
+		if done, err = w.deliver(ctx); err != nil {
+			return err
+		}
+	}
 }
 
 // wishes is what a watcher keeps of the request that made it. That may have a million filters,
@@ -228,8 +284,16 @@ func (w *watches) deliver(ctx context.Context) (done int64, err error) {
 		}
 	}
 	w.behind = slices.DeleteFunc(w.behind, served)
-	if w.asked && done == known && known > 0 && !w.ahead(known) { // clients go on from there, also if they know more
-		w.asked = false
+	if w.notifyAt != 0 && known >= w.notifyAt {
+		if err := w.progress(); err != nil {
+			return 0, err
+		}
+	}
+	if w.asked != 0 && done == known && known >= w.asked && !w.ahead(known) { // clients go on from there, also if they know more
+		w.asked = 0
+		if w.askedLast > known {
+			w.asked = w.askedLast
+		}
 		return done, w.send(&pb.WatchResponse{Header: w.g.at(known), WatchId: noWatcher})
 	}
 	return done, nil
@@ -261,7 +325,7 @@ func (w *watches) advance(known int64) {
 	w.behind = nil
 	for _, one := range w.all {
 		at, _ := slices.BinarySearchFunc(changed, one.interval.Key, bytes.Compare)
-		if indexed && one.next > w.seen && (at == len(changed) || !one.interval.Contains(changed[at])) {
+		if indexed && one.next > max(w.seen, one.interest.since-1) && (at == len(changed) || !one.interval.Contains(changed[at])) {
 			one.next = max(one.next, known+1)
 		} else {
 			w.behind = append(w.behind, one)
@@ -274,15 +338,14 @@ func (w *watches) advance(known int64) {
 // events sends what comes next for one watcher, at most up to a revision, or cancels it if
 // that is forgotten.
 func (w *watches) events(ctx context.Context, one *watcher, to int64) error {
-	list, upTo, err := w.feed.read(ctx, one.next, to, client.Selection{Keys: one.interval, PrevKV: one.PrevKv})
+	list, upTo, err := w.feed.read(ctx, one.interest, one.interval, one.next, to)
 	var code kv.Code
 	if errors.As(err, &code) && code == kv.CodeCompacted {
 		compacted := w.feed.compacted(ctx, one.next)
 		if compacted == 0 {
 			return status.Error(codes.Unavailable, "tagma: request timed out") // the client asks again
 		}
-		holds(ctx, -one.size())
-		delete(w.all, one.id)
+		w.remove(ctx, one)
 		return w.forgotten(one.id, compacted)
 	} else if err != nil {
 		return asStatus(ctx, err)
@@ -360,10 +423,28 @@ func (w *watches) sendEvents(one *watcher, events []*mvccpb.Event) error {
 	return w.send(&pb.WatchResponse{Header: header, WatchId: one.id, Events: events})
 }
 
+// tick has the feed advance for the periodic notifications, which deliver sends once it has. If it has
+// not since the last tick, they repeat the revision that it knows.
+func (w *watches) tick() error {
+	if w.notifyAt != 0 {
+		if err := w.progress(); err != nil {
+			return err
+		}
+	}
+	for _, one := range w.all {
+		if one.ProgressNotify {
+			w.notifyAt = w.requestProgress()
+			break
+		}
+	}
+	return nil
+}
+
 // progress tells those who want it and have heard nothing up to where they know all. What
 // came since deliver is not theirs yet: on a busy stream there is always something.
 func (w *watches) progress() error {
 	known := w.feed.known()
+	w.notifyAt = 0
 	for _, id := range slices.Sorted(maps.Keys(w.all)) {
 		one := w.all[id]
 		if one.ProgressNotify && one.next <= known+1 && time.Since(one.told) >= w.g.o.ProgressInterval {

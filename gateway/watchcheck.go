@@ -29,7 +29,7 @@ func (w *watches) authorize(ctx context.Context, who login, told func(error) err
 		var rules kv.AccessReply
 		rules, header, err = executeAs[kv.AccessReply](ctx, w.g, who, told, kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: true}})
 		if err == nil {
-			w.feed.renew(rules.Rules, header.Revision)
+			w.feed.sawRules(rules.Rules, header.Revision)
 			w.shared.rewound = header.Revision < answered
 		}
 		return err
@@ -55,8 +55,7 @@ func (w *watches) reauthorize(ctx context.Context) error {
 			w.recheck = time.After(quorumInterval)
 			return nil
 		case codes.PermissionDenied:
-			holds(ctx, -w.all[id].size())
-			delete(w.all, id)
+			w.remove(ctx, w.all[id])
 			if err := w.send(&pb.WatchResponse{Header: header, WatchId: id, Canceled: true, CancelReason: err.Error()}); err != nil {
 				return err
 			}

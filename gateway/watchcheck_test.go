@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -47,11 +48,15 @@ func TestWatchersShareChecks(t *testing.T) {
 
 func TestWatchCachesStayWithinTheBudget(t *testing.T) {
 	b := newBudget(8 << 20)
-	feeds := []*feed{emptyFeed(b), emptyFeed(b), emptyFeed(b)}
+	feeds := []*feed{newFeed(nil, b), newFeed(nil, b), newFeed(nil, b)}
+	for _, f := range feeds {
+		f.log.open()
+		f.log.hold(new(cursor)) // a reader that never reads
+	}
 	for i, size := range []int{100 << 10, 200 << 10, 200 << 10, 1 << 20, 100} {
 		revision := int64(i + 2)
 		for _, f := range feeds {
-			f.add(revision, []client.Revision{{Number: revision, Events: []kv.Event{{KV: kv.KV{Value: make([]byte, size)}}}}}, false, false)
+			f.log.add([]client.Revision{{Number: revision, Events: []kv.Event{{KV: kv.KV{Value: make([]byte, size)}}}}}, revision)
 		}
 		list, first := feeds[0].cached(revision, revision)
 		fits, used := size < 1<<20, b.used.Load()
@@ -60,7 +65,7 @@ func TestWatchCachesStayWithinTheBudget(t *testing.T) {
 		}
 	}
 	for _, f := range feeds {
-		f.end(nil)
+		f.end(context.Canceled)
 	}
 	if b.used.Load() != 0 || b.feeds.Load() != 0 {
 		t.Errorf("%d bytes of %d feeds remain", b.used.Load(), b.feeds.Load())

@@ -75,6 +75,9 @@ func Parse(text string) (int64, error) {
 	return 0, fmt.Errorf("%q is not a size; write a number and a unit, such as 512MiB or 2GiB", text)
 }
 
+// Limit returns the memory limit of the process's cgroup in bytes, or about math.MaxInt64 without one.
+func Limit() int64 { return int64(cgroupLimit(os.DirFS("/"))) }
+
 // cgroupLimit returns the lowest memory limit of the process's cgroup and its ancestors,
 // under cgroup v1 or v2.
 func cgroupLimit(root fs.FS) Budget {

@@ -1,0 +1,78 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// maxSharedBytes bounds what a feed receives at once. Of a larger revision, each watcher reads its own keys.
+const maxSharedBytes = 64 << 20
+
+var errNotShared = errors.New("the revision is too large for the feed")
+
+// source is one call of client.FollowOf, which brings a feed the events of fixed ranges.
+type source struct {
+	coverage
+	stop     context.CancelFunc
+	progress client.Progress
+	fetched  reservation
+
+	// The feed's lock guards the rest.
+	from      int64             // its first revision; 0 until that is known
+	opened    bool              // see client.Selection.Opened
+	reached   int64             // it has brought all events up to this revision
+	requested int64             // see reach
+	early     []client.Revision // what it has brought as a successor; ascending, and counted in fetched
+}
+
+// startSource starts a source after a pause, at a revision or else after the present one.
+func startSource(f *feed, c coverage, from int64, pause time.Duration) *source {
+	ctx, cancel := context.WithCancel(context.Background())
+	s := &source{coverage: c, stop: cancel, fetched: reservation{parent: &f.fetched}}
+	time.AfterFunc(pause, func() { f.failed(s, s.run(ctx, f, from)) })
+	return s
+}
+
+func (s *source) run(ctx context.Context, f *feed, from int64) error {
+	if from == 0 {
+		now, err := f.c.Execute(ctx, kv.Access{Do: kv.AccessStatus})
+		if err != nil {
+			return err
+		}
+		from = now.Revision + 1
+	}
+	f.began(s, from)
+	selection := client.Selection{Ranges: s.intervals(), PrevKV: s.prev, Progress: &s.progress, Opened: func() { f.opened(s) }}
+	selection.Received = func(bytes int) error {
+		if bytes > 0 && int(f.fetched.size())+bytes > min(maxSharedBytes, f.budget.feedShare()) {
+			return errNotShared
+		}
+		s.fetched.add(int64(bytes))
+		return nil
+	}
+	return f.c.FollowOf(ctx, from, selection, func(list []client.Revision, upTo int64) error {
+		f.received(s, list, upTo)
+		return nil
+	})
+}
+
+// reach asks the replicas for progress up to a revision. Only one request is outstanding at a time, so
+// any number of clients that ask cost the replicas no more than one. The feed calls it again after each answer.
+func (s *source) reach(revision int64) {
+	if revision > s.reached && s.requested <= s.reached {
+		s.requested = revision
+		s.progress.Request(revision)
+	}
+}
+
+// close ends the source, which may be nil.
+func (s *source) close() {
+	if s != nil {
+		s.stop()
+		s.fetched.release()
+	}
+}
