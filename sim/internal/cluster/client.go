@@ -45,6 +45,7 @@ const (
 // operation is one call of a client.
 type operation struct {
 	bytes    []byte
+	by       auth.PublicKey
 	needs    directory.Rights
 	exact    bool     // an unordered read must report the revision that it has read
 	version  uint64   // that it has reported
@@ -102,6 +103,7 @@ func (c *client) submit(raw []byte, needs directory.Rights) *operation {
 
 func (c *client) start(o *operation) *operation {
 	c.tokens++
+	o.by = c.key
 	c.open[c.tokens], c.w.truth.ops[string(o.bytes)] = o, o
 	if c.core.Clock(c.ticks(), &c.effects); o.needs == 0 {
 		c.space.reads = append(c.space.reads, o)

@@ -20,6 +20,7 @@ type setup struct {
 	large     bool    // it has the planner's groups, and only the nodes of group 0 start before release
 	keyspaces int
 	clients   int      // keys; 0: founderClients
+	delegates int      // further keys, which may act for any user
 	settings  []string // names and values, alternating
 	legacy    bool     // founded with protocol 1
 	version   int      // of the protocol, unless legacy; 0: the newest
@@ -37,6 +38,7 @@ type genesis struct {
 	skew      millis
 	operators []auth.Signer // the founder, then those that may be added
 	users     []auth.Signer // that no client has taken yet
+	delegates []auth.Signer // likewise
 }
 
 const founderClients = 12
@@ -58,6 +60,10 @@ func (w *world) found(s setup) {
 	for i := range cmp.Or(s.clients, founderClients) {
 		w.users = append(w.users, w.newKey())
 		f.Policy.Put(directory.Client{Key: w.users[i].Public(), Rights: directory.Write})
+	}
+	for i := range s.delegates {
+		w.delegates = append(w.delegates, w.newKey())
+		f.Policy.Put(directory.Client{Key: w.delegates[i].Public(), Rights: directory.Write | directory.Delegate})
 	}
 	w.hostile.enrol(&f.Policy)
 	for id := range s.nodes {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim/internal/fields"
 	"github.com/tagma-db/tagma/sim/internal/unscripted"
@@ -47,6 +48,7 @@ type improviser struct {
 	seats   map[uint64]*improvisedSeat // by group
 	mutator fields.Mutator             // of control messages and their operations
 	heard   [][]overheard              // control messages, by type; each list oldest first
+	updater unscripted.Updater
 }
 
 // improvisedSeat makes the consensus messages of one group.
@@ -84,6 +86,12 @@ func (a *improviser) enter(cfg *pbft.Config, seat int) {
 
 // overhear is told of each frame that a correct node or a client sends.
 func (a *improviser) overhear(to auth.PublicKey, f *wire.Frame) {
+	if f.Kind == subscription.Kind {
+		if lie := a.updater.Overhear(a.dice, f); lie != nil {
+			a.send(to, lie)
+		}
+		return
+	}
 	if f.Kind != control.Kind {
 		for _, r := range a.n.open { // requests and batches name no group
 			if s := a.seats[r.id]; s != nil && (f.Group == r.id || f.Author == wire.NoAuthor) {
@@ -126,6 +134,19 @@ func (a *improviser) distort(f *wire.Frame) *wire.Frame {
 		return s.Alter(a.dice, f)
 	}
 	return f
+}
+
+// sendUpdate sends lies in place of an update. The other liars of the group confirm some of them.
+func (a *improviser) sendUpdate(to auth.PublicKey, f *wire.Frame) {
+	lies, tactic := a.updater.Alter(a.dice, f)
+	a.note(string(tactic), "to a subscriber")
+	a.send(to, lies...)
+	for _, other := range a.n.w.improvisers {
+		if s := other.seats[f.Group]; other != a && s != nil && len(lies) > 0 && a.dice.oneIn(2) {
+			other.note("marks of another liar", "to a subscriber")
+			other.send(to, unscripted.Second(lies[0], subscription.Header(s.cfg, slices.Index(s.cfg.Members, other.n.key))))
+		}
+	}
 }
 
 // invent sends a message that the node did not, also to groups that it has left.

@@ -103,6 +103,7 @@ func (k *keyspace) repeat(l *ledger, before *group.State, x execution) {
 		k.observe(o)
 	}
 	w.truth.commits.noteVersions(k)
+	w.truth.watching.executed(k, x)
 }
 
 // observe notes the result that an unordered read may return as of now.
@@ -110,7 +111,7 @@ func (k *keyspace) observe(o *operation) {
 	if o.early {
 		return
 	}
-	result, _, _ := kv.Machine{}.Read(k.rows, machine.Call{Keyspace: k.name, Op: o.bytes, Protocol: k.rows.version})
+	result, _, _ := kv.Machine{}.Read(k.rows, machine.Call{Keyspace: k.name, Principal: o.by, Op: o.bytes, Protocol: k.rows.version})
 	o.possible = append(o.possible, string(result))
 }
 

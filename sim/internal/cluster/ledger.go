@@ -75,6 +75,7 @@ func (l *ledger) executed(n *node, seq uint64, record []byte, s *slot) {
 	w.truth.commits.check(n, l, touched)
 	w.truth.restore.check(n, l, touched, s.calls)
 	w.truth.shards.check(n, l, before, touched, s.calls)
+	w.truth.watching.endSlot(n, l)
 	for _, k := range w.truth.spaces {
 		if slices.Contains(touched, k) {
 			l.checkWrite(k, before)

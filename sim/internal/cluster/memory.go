@@ -84,6 +84,7 @@ func (m *memoryAudit) check(n *node) {
 	if n.liar != nil {
 		return
 	}
+	n.w.truth.watching.walkHubs(n)
 	m.n, m.frames, n.fromLiars = n, 0, 0
 	w, peers, seats := n.w, 0, 0
 	for r := range n.core.Replicas {

@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/multihost"
+	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
@@ -233,6 +234,7 @@ func (n *node) round() {
 		return
 	}
 	n.w.memory.afterRound(n)
+	n.w.truth.watching.checkLimits(n)
 	n.w.scarcity.preempt(n)
 	n.persist()
 	if ticks, needed := n.core.Wake(); needed {
@@ -319,6 +321,9 @@ func (n *node) Send(to placement.Node, f *wire.Frame) {
 func (n *node) Reply(to auth.PublicKey, f *wire.Frame) {
 	switch {
 	case n.dying:
+		return
+	case n.improviser != nil && f.Kind == subscription.Kind:
+		n.improviser.sendUpdate(to, f)
 		return
 	case n.improviser != nil:
 		f = n.improviser.distort(f)

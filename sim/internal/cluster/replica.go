@@ -55,7 +55,7 @@ func (r *replica) Options() host.Options {
 	}
 	o := host.Options{Store: r, Machine: recorder{slot: &r.slot, by: r}, Tentative: true, Sessions: w.sessions, Journal: 256 << 10, Archive: 32,
 		Rules:   placement.Rules{Operators: []auth.PublicKey{w.founding.Operators[0].Key}, Renewal: true},
-		Allowed: founder, Beside: r.background, Event: r.event, Record: r.accused}
+		Allowed: founder, Beside: r.background, Event: r.event, Record: r.accused, Changes: kv.Machine{}.ChangeSource()}
 	w.variation.varyOptions(&o)
 	return o
 }

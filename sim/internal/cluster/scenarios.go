@@ -64,6 +64,9 @@ var scenarios = map[string]func(*world){
 	"abandoned-upload": abandonedUpload,
 	"stuck-restore":    stuckRestore,
 
+	"watches":        withHostileClient(watches),
+	"hoarded-events": hoardedEvents,
+
 	"shared-quota":   sharedQuota,
 	"table-quota":    tableQuota,
 	"swept-sessions": sweptSessions,

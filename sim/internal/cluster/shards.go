@@ -69,6 +69,7 @@ func (k *keyspace) restartFrom(l *ledger) {
 	for _, o := range k.reads {
 		k.observe(o)
 	}
+	k.w.truth.watching.restarted(k)
 }
 
 func (k *keyspace) hiddenIn(l *ledger) bool {

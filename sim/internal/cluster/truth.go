@@ -20,6 +20,8 @@ type truth struct {
 	restore *restoration          // nil unless it restores that bank
 	ops     map[string]*operation // by their bytes, which are unique
 
+	watching *watching // nil unless the scenario has watchers that subscribe
+
 	dir      *directory.Snapshot // the newest that group 0 has executed
 	settled  bool                // nothing in it is unfinished
 	versions map[uint64]*directory.Snapshot

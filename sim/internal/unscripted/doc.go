@@ -3,6 +3,9 @@
 // result with its own key. A digest becomes that of a frame of any kind, whether overheard
 // or forged for the purpose, and the liar supplies that frame to whoever fetches it.
 //
+// An [Updater] lies to subscribers. It forges, omits, reorders and withholds events and marks, and a
+// [Forger] recomputes the hash chain that covers them, as the liar signs its other lies again.
+//
 // The package knows the layout of messages, but nothing of how a replica treats them. Keep it
 // so: a rule aimed at a known fault belongs in a directed test.
 package unscripted

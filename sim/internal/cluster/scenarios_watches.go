@@ -1,0 +1,320 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/state/changes"
+	"github.com/tagma-db/tagma/internal/state/subscription"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// watchSteps are the steps at which the watches campaign crashes nodes. The step also selects what
+// happens to the watched keyspace.
+var watchSteps = []string{"keys changed", "rights changed", "history compacted", "lease expired", "delete deferred", "keyspace deleted",
+	"source sealed", "target open", "epoch closed", "shard switched", "participant committed", "keyspace replaced"}
+
+// watches runs watchers that subscribe, under random faults and beside liars. Once the faults have
+// healed, they must catch up, and then get each event from a subscription within a second.
+func watches(w *world) {
+	s := overlapping("move-page-bytes", "8KiB")
+	s.nodes, s.keyspaces, s.clients, s.delegates, s.skew = 5, 1, 8, 3+hoarderKeys, pick[millis](w, 0, 50, 400)
+	w.hostile.left = hostileSteps / 8
+	switch aim := w.aimOf(watchSteps); aim {
+	case "shard switched":
+		w.watchSplit(s)
+	case "participant committed", "keyspace replaced":
+		w.watchBank(s, aim == "keyspace replaced")
+	default:
+		w.watchKeyspace(s, aim)
+	}
+	w.truth.watching.audit()
+}
+
+// corruptSenders makes liars of so many members of group 1, in most runs.
+func (w *world) corruptSenders(count int) {
+	for _, seat := range w.random.Perm(3*count + 1)[:count] {
+		switch n := w.nodes[w.founding.Groups[len(w.founding.Groups)-1].Nodes[seat]]; w.random.IntN(8) {
+		case 0:
+		case 1:
+			n.liar = &liar{n, "mute"}
+		case 2:
+			n.liar = &liar{n, "lie"}
+		default:
+			w.improvise(n)
+			n.improviser.left /= 8
+		}
+	}
+}
+
+// watchKeyspace has scribes write a keyspace, which may have access rules, while it moves, changes its members or is deleted.
+func (w *world) watchKeyspace(s setup, aim string) {
+	liars := 1
+	switch {
+	case aim == "epoch closed":
+		s.nodes = 6
+	case aim == "source sealed" || aim == "target open":
+	case aim != "delete deferred" && w.oneIn(6):
+		s.nodes, s.groups, liars = 7, [][]int{{0, 1, 2, 3, 4, 5, 6}}, 2
+		w.Coverage["groups of seven"]++
+	default:
+		s.nodes, s.groups = 4, s.groups[:1]
+	}
+	w.found(s)
+	w.corruptSenders(liars)
+	k := w.truth.spaces[0]
+	x, scribes := w.startWatching(k), []*scribe{w.newScribe(k), w.newScribe(k)}
+	if aim == "rights changed" || (aim != "keyspace deleted" && w.oneIn(2)) {
+		x.newGuard(k)
+	}
+	var deleteBulk func(int64) kv.Op
+	if aim == "delete deferred" {
+		deleteBulk = scribes[0].fillBulk()
+		x.addWatcher(k, pick(w, kv.Prefix(bulkPrefix), kv.Interval{Key: bulkKey(0), End: bulkKey(4)}))
+		x.addWatcher(k, kv.Interval{Key: bulkKey(bulkKeys - 4), End: bulkKey(bulkKeys)})
+	}
+	for len(x.watchers) < 3 {
+		x.addWatcher(k, w.randomRanges(watchedKeys)...)
+	}
+	x.startFaults()
+	scribes[0].run(scribes[0].next, 16, pick[millis](w, 5, 100))
+	scribes[1].run(scribes[1].next, 10, 200)
+	if w.oneIn(4) {
+		w.hoard(k)
+	}
+	if x.guard != nil {
+		x.changeRights(3)
+	}
+	w.sleep(w.between(100, 600))
+	x.change(scribes[0], aim, deleteBulk)
+	if w.oneIn(6) {
+		x.revokeKey(pick(w, x.watchers...))
+	}
+	w.sleep(second)
+}
+
+func (w *world) hoard(k *keyspace) {
+	if h := w.newHoarder(k); w.oneIn(2) {
+		h.run(30, 50, manyRanges())
+	} else {
+		h.run(10, 200, []changes.Span{{}})
+	}
+}
+
+// change does what a step needs to happen.
+func (s *watching) change(by *scribe, aim string, deleteBulk func(int64) kv.Op) {
+	switch w, k := s.w, by.space; aim {
+	case "history compacted":
+		by.store(func(unique int64) kv.Op { return by.put(by.key(), unique) })
+		by.begin(func(_ *client, unique int64) kv.Op { return by.compaction(unique) })
+	case "lease expired":
+		by.leaseOneKey()
+		w.sleep(kv.MinTTL * second)
+	case "delete deferred":
+		by.store(deleteBulk)
+	case "keyspace deleted":
+		by.store(func(unique int64) kv.Op { return by.put(by.key(), unique) })
+		s.doomed = k
+		w.command(k.deletion())
+		w.await("the deletion", func() bool { return s.doomed == nil })
+	case "source sealed", "target open":
+		w.move(k, 0)
+		w.settle()
+	case "epoch closed":
+		nodes := slices.Clone(w.truth.dir.Groups[1].Seats.Nodes)
+		nodes[w.random.IntN(len(nodes))] = 5
+		w.act(&directory.SetMembers{Group: 1, Nodes: nodes})
+		w.settle()
+	}
+}
+
+// watchSplit has watchers follow a shard into its children.
+func (w *world) watchSplit(s setup) {
+	s = withTable(s, "move-page-bytes", "4KiB")
+	s.clients = 24
+	w.found(s)
+	w.corruptSenders(1)
+	t := w.newTable(1, 1, nil)
+	x := w.startWatching(t.root())
+	x.table = t
+	for range 2 {
+		x.addWatcher(t.root(), w.randomRanges([]string{"key0", "key3", "key6", "ney0", "ney3", "ney6", "row"})...)
+	}
+	x.startFaults()
+	t.fill(4, 600)
+	t.run(16, 100, t.step)
+	t.order(t.root(), pick[uint8](w, 1, 1, 2))
+	w.await("the end of the split", func() bool { return w.Coverage["split recorded"] > 0 })
+	w.sleep(second / 2)
+	t.audit()
+}
+
+// watchBank has watchers follow transactions across keyspaces, and perhaps a restore of those.
+func (w *world) watchBank(s setup, restore bool) {
+	s.groups, s.keyspaces, s.clients = [][]int{firstFour, w.random.Perm(5)[:4], {1, 2, 3, 4}}, bankKeyspaces, founderClients
+	var r *restoration
+	var b *bank
+	if restore {
+		r = w.newRestoration(s)
+		b = r.bank
+	} else {
+		w.found(s)
+		b = w.newBank(nil)
+	}
+	w.corruptSenders(1)
+	for _, n := range w.nodes {
+		if n.lies() { // it takes its seats again, as a liar
+			n.stop()
+			n.start()
+		}
+	}
+	spaces := []*keyspace{b.accounts[0].home, b.accounts[2].home}
+	x := w.startWatching(spaces...)
+	for _, k := range spaces {
+		x.addWatcher(k, pick(w, accountKeys, kv.Prefix([]byte("account"))))
+	}
+	x.startFaults()
+	t := b.tellers[0]
+	t.run(4, 100, func(then func()) { t.transact(t.between(w.random.IntN(2), 2+w.random.IntN(2), 2*second), never, then) })
+	if restore {
+		w.command(&r.command)
+		r.uploadAll(r.planned...)
+		r.steer(directory.CompleteRestore)
+		r.awaitEnd()
+		t.run(1, 100, t.pay)
+	}
+	w.await("the bank's clients", b.idle)
+	b.audit()
+}
+
+// randomRanges returns a few single keys, prefixes and ranges, which may overlap.
+func (w *world) randomRanges(keys []string) (ranges []kv.Interval) {
+	for range w.between(1, 3) {
+		a, b := pick(w, keys...), pick(w, keys...)
+		between := kv.Interval{Key: []byte(min(a, b)), End: []byte(max(a, b) + "0")}
+		ranges = append(ranges, pick(w, kv.Key([]byte(a)), kv.Prefix([]byte(a[:1])), between, between))
+	}
+	return ranges
+}
+
+// addWatcher starts one with random options.
+func (s *watching) addWatcher(k *keyspace, ranges ...kv.Interval) {
+	w := s.w
+	sel := selection{ranges: append(ranges, kv.Prefix(probePrefix)), previous: w.oneIn(2),
+		window: pick(w, subscription.MinWindow, 2*subscription.MinWindow, 64<<10, subscription.MaxWindow)}
+	if s.guard != nil {
+		sel.user = pick(w, limitedUser, limitedUser, limitedUser, kv.Root)
+	}
+	x := s.newWatcher(k, w.takeKey(&w.users), sel, s.randomStart(k))
+	x.sloth = pick[millis](w, 0, 0, 0, 30, second)
+}
+
+// randomStart returns the next revision, an earlier one, or one that does not exist yet.
+func (s *watching) randomStart(k *keyspace) int64 {
+	c := s.chronicles[k]
+	from := max(c.last+pick[int64](s.w, 1, 1, 0, -1, -3, -10, 3), 1)
+	if c.breaksIn(0, c.last) {
+		return max(from, c.last+1)
+	}
+	return from
+}
+
+// startFaults adds losses of updates and lagging replicas to the usual faults, and has the watchers'
+// callers ask for progress and start again.
+func (s *watching) startFaults() {
+	w := s.w
+	w.startFaults(watchSteps)
+	s.lossRate = pick(w, 0, 15, 60)
+	for range w.random.IntN(3) {
+		w.after(w.between(0, 2*second), func() { s.lag(pick(w, w.nodes...)) })
+	}
+	for range 6 {
+		w.after(w.between(0, 2*second), func() {
+			if x := pick(w, s.watchers...); w.faults.active && w.oneIn(3) && s.table == nil {
+				x.restart(s.randomStart(x.c.space))
+			} else {
+				x.requestProgress(pick(w, 0, x.chronicle().last))
+			}
+		})
+	}
+}
+
+// lag keeps a node from hearing of the others for a moment. If it is nil, all nodes get their
+// commits late, so that clients accept results that no replica has executed.
+func (s *watching) lag(laggard *node) {
+	w := s.w
+	if !w.faults.active {
+		return
+	}
+	until := w.now + w.between(100, 400)
+	w.Coverage["lagging replicas"]++
+	w.net.drop = func(from, to *node, f *wire.Frame) bool {
+		late := to == laggard || (laggard == nil && pbft.Kind(f.Kind) == pbft.KindCommit)
+		if w.now >= until || from == nil || to == nil || !late {
+			return false
+		}
+		to.miss(from)
+		w.after(until-w.now, delivery{from, to, f}.repeat)
+		return true
+	}
+}
+
+// changeRights makes so many changes in turn. Some watchers start again as soon as one is acknowledged.
+func (s *watching) changeRights(count int) {
+	w := s.w
+	w.after(w.between(50, 500), func() {
+		if count == 0 || !w.faults.active {
+			return
+		}
+		if w.oneIn(2) {
+			s.lag(pick(w, nil, nil, pick(w, w.nodes...)))
+		}
+		s.guard.change(func(r *ruleChange) {
+			for _, x := range s.watchers {
+				if r.concerns(x) && w.faults.active && w.oneIn(3) {
+					x.restart(s.randomStart(x.c.space))
+				}
+			}
+			s.changeRights(count - 1)
+		})
+	})
+}
+
+// revokeKey takes a watcher's client key from the cluster. The watcher goes on trying for a while.
+func (s *watching) revokeKey(x *watcher) {
+	w := s.w
+	w.command(&directory.RevokeClient{Key: x.c.key})
+	w.await("the revocation", func() bool { return w.truth.settled && !x.presentRights().admitted })
+	w.sleep(second / 2)
+	x.stop()
+	w.Coverage["keys of watchers revoked"]++
+}
+
+// hoardedEvents: a client that takes none of 12 MB of events, and one that fills the hubs with
+// subscriptions, lose those. A watcher beside them keeps its own, and a new one can subscribe.
+func hoardedEvents(w *world) {
+	w.found(setup{nodes: 4, groups: [][]int{firstFour}, keyspaces: 1, delegates: 1 + hoarderKeys})
+	k := w.truth.spaces[0]
+	s, writer, h := w.startWatching(k), w.newScribe(k), w.newHoarder(k)
+	sel := selection{ranges: []kv.Interval{kv.Prefix(probePrefix)}, window: subscription.MaxWindow}
+	first := s.newWatcher(k, w.takeKey(&w.users), sel, 2)
+	w.within(second, "a subscription", first.subscribed)
+	for range hoarderKeys {
+		h.open([]changes.Span{{}}, subscription.MaxWindow)
+	}
+	for range 60 {
+		writer.store(func(unique int64) kv.Op {
+			return kv.Put{Key: probePrefix, Value: fmt.Append(make([]byte, 100<<10), unique)}
+		})
+	}
+	s.walkAll()
+	w.require(w.Coverage["subscriptions ended: overloaded"] > 0, "usage: the events have not filled a hub")
+	h.run(100, 10, manyRanges())
+	w.sleep(second)
+	w.within(second, "a subscription at full hubs", s.newWatcher(k, w.takeKey(&w.users), sel, int64(k.revision())+1).subscribed)
+	w.require(w.Coverage["fallbacks"] == 0, "I7: a hostile client has ended the subscription of another")
+	s.audit()
+}

@@ -1,0 +1,146 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/state/subscription"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// subscriber drives the real subscription.Subscriber of a watcher.
+type subscriber struct {
+	*subscription.Subscriber
+	x       *watcher
+	cfg     *pbft.Config
+	nonce   uint64
+	beganAt millis
+	alarm   millis   // of the next step; 0: none is scheduled
+	boots   []uint64 // by seat: the process to which it has a link, or 0
+
+	taken int64   // the revision up to which it has delivered
+	areas []areas // the rights that explain all its deliveries; nil before the first
+}
+
+func (x *watcher) subscribe() *subscriber {
+	w, cfg := x.w, x.c.core.Config()
+	s := &subscriber{x: x, cfg: cfg, nonce: w.random.Uint64(), beganAt: w.now, taken: x.from - 1}
+	order := w.random.Perm(len(cfg.Members))
+	if !w.oneIn(3) { // liars are the first senders and prompt witnesses
+		correct := func(seat int) bool { return !s.member(seat).lies() }
+		order = slices.Concat(slices.DeleteFunc(slices.Clone(order), correct), slices.DeleteFunc(order, func(seat int) bool { return !correct(seat) }))
+	}
+	for seat := range cfg.Members {
+		s.boots = append(s.boots, s.member(seat).boots)
+	}
+	op := x.changesOp(kv.Position{Revision: x.from}, x.from-1, 0)
+	s.Subscriber = subscription.NewSubscriber(subscription.Options{Config: cfg, Nonce: s.nonce, Keyspace: x.c.space.name, Op: op.Encode(),
+		Ranges: x.spans(), Window: x.window, From: x.from, Order: order}, x.c.ticks())
+	w.logf("%v subscribes from revision %d in epoch %d of group %d, in the order %v", x, x.from, cfg.Epoch, cfg.Group, order)
+	s.step()
+	return s
+}
+
+func (s *subscriber) member(seat int) *node { return s.x.w.net.node(s.cfg.Members[seat]) }
+
+// owns reports whether a frame answers a request of the subscription.
+func (s *subscriber) owns(f *wire.Frame) bool {
+	body := wire.NewReader(f.Body)
+	return (f.Kind == subscription.Kind || f.Kind == control.Kind || pbft.Kind(f.Kind) == pbft.KindReadAnswer) && body.U64() == s.nonce
+}
+
+func (s *subscriber) receive(from auth.PublicKey, f *wire.Frame) {
+	seat := slices.Index(s.cfg.Members, from)
+	switch {
+	case seat < 0:
+		return
+	case f.Kind == control.Kind:
+		s.Refused(seat)
+	default:
+		s.logUpdate(seat, f)
+		s.Receive(seat, f, s.x.c.ticks())
+	}
+	s.step()
+}
+
+func (s *subscriber) logUpdate(seat int, f *wire.Frame) {
+	if w := s.x.w; w.log != nil {
+		if u, err := subscription.DecodeUpdate(f); err == nil {
+			w.logf("%v: seat %d has status %d at revision %d, link %d %x through %d, and %d revisions after %d",
+				s.x, seat, u.Status, u.Present, u.Mark.Link.Revision, u.Mark.Link.Chain[:2], u.Mark.Through, len(u.Revisions), u.After)
+		}
+	}
+}
+
+// step runs the subscriber and carries out its effects.
+func (s *subscriber) step() {
+	x, w := s.x, s.x.w
+	if s.checkLinks(); x.c.core.Config() != s.cfg {
+		s.Close()
+	}
+	s.Step(x.c.ticks())
+	for _, send := range s.Sends {
+		x.carry(func() { w.net.send(x.c.key, s.cfg.Members[send.To], send.Frame) })
+	}
+	for _, seat := range s.Accused {
+		w.require(s.member(seat).lies(), "I6: %v accuses correct node %d of false events", x, s.member(seat).id)
+		w.Coverage["senders accused"]++
+	}
+	w.Coverage["changes of the sender"] += s.SenderChanges
+	s.Effects = subscription.Effects{}
+	if s.Ready() || s.State() == subscription.Over {
+		x.wake(0)
+	}
+	if due := s.Due(); due != 0 {
+		s.setAlarm(millis(due-1) * tick)
+	}
+}
+
+func (s *subscriber) setAlarm(at millis) {
+	w := s.x.w
+	if w.faults.active { // so that it notices links that go down or come back
+		at = min(at, w.now+second/4)
+	}
+	if s.alarm == 0 || at < s.alarm {
+		s.alarm = at
+		w.after(at-w.now, func() {
+			if s.alarm == at {
+				s.alarm = 0
+				s.step()
+			}
+		})
+	}
+}
+
+// checkLinks tells the subscriber of the members that have crashed or started again.
+func (s *subscriber) checkLinks() {
+	for seat, boot := range s.boots {
+		if n := s.member(seat); n.core == nil {
+			s.Disconnected(seat)
+		} else if n.boots != boot {
+			s.boots[seat] = n.boots
+			s.Reconnected(seat)
+		}
+	}
+}
+
+// take returns what has been verified since the last call, or nil.
+func (s *subscriber) take() *handover {
+	revisions, upTo, ok := s.Take()
+	if s.step(); !ok {
+		return nil
+	}
+	h := &handover{after: s.taken, upTo: upTo, askedAt: s.beganAt, by: s}
+	for _, r := range revisions {
+		for _, encoded := range r.Events {
+			e, err := encoded.Decode()
+			s.x.w.require(err == nil && e.Pair.Mod == r.Number, "watch: %v gets a malformed event in revision %d", s.x, r.Number)
+			h.events = append(h.events, kv.Event{Deleted: e.Deleted, KV: kv.KV(e.Pair), Prev: (*kv.KV)(e.Previous)})
+		}
+	}
+	s.taken = upTo
+	return h
+}
