@@ -25,6 +25,7 @@ type subscriptions struct {
 	exec    *exec.Executor
 	hub     *subscription.Hub
 	enabled bool
+	policy  uint64 // the number of the group's policy after the last slot
 }
 
 func newSubscriptions(at *endpoint, state *localState, x *exec.Executor, source changes.Source) *subscriptions {
@@ -87,7 +88,11 @@ func (s *subscriptions) open(d *pbft.DueRead) {
 
 // executed follows a slot. After the last of an epoch, other members may execute what follows.
 func (s *subscriptions) executed(out *exec.Outcome) {
-	s.hub.EndSlot(out.Published)
+	before := s.policy
+	if state := s.exec.Control(); state != nil {
+		s.policy = state.Policy.Number
+	}
+	s.hub.EndSlot(out.Published || s.policy != before) // a group does not publish every change of the client keys
 	if s.exec.Over() {
 		s.hub.EndAll()
 	}

@@ -64,8 +64,9 @@ var scenarios = map[string]func(*world){
 	"abandoned-upload": abandonedUpload,
 	"stuck-restore":    stuckRestore,
 
-	"watches":        withHostileClient(watches),
-	"hoarded-events": hoardedEvents,
+	"watches":         withHostileClient(watches),
+	"hoarded-events":  hoardedEvents,
+	"revoked-watcher": revokedWatcher,
 
 	"shared-quota":   sharedQuota,
 	"table-quota":    tableQuota,

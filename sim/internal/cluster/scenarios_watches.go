@@ -91,7 +91,7 @@ func (w *world) watchKeyspace(s setup, aim string) {
 	w.sleep(w.between(100, 600))
 	x.change(scribes[0], aim, deleteBulk)
 	if w.oneIn(6) {
-		x.revokeKey(pick(w, x.watchers...))
+		x.revokeKey(pick(w, x.watchers...), scribes[0])
 	}
 	w.sleep(second)
 }
@@ -283,14 +283,29 @@ func (s *watching) changeRights(count int) {
 	})
 }
 
-// revokeKey takes a watcher's client key from the cluster. The watcher goes on trying for a while.
-func (s *watching) revokeKey(x *watcher) {
+// revokeKey takes a watcher's client key from the cluster, and then writes a key that it selects.
+func (s *watching) revokeKey(x *watcher, by *scribe) {
 	w := s.w
 	w.command(&directory.RevokeClient{Key: x.c.key})
 	w.await("the revocation", func() bool { return w.truth.settled && !x.presentRights().admitted })
+	by.store(func(unique int64) kv.Op { return kv.Put{Key: probePrefix, Value: fmt.Append(nil, unique)} })
 	w.sleep(second / 2)
 	x.stop()
 	w.Coverage["keys of watchers revoked"]++
+}
+
+// revokedWatcher: a subscription ends in the slot that revokes its client key, although its group
+// applies that policy without reporting to the directory.
+func revokedWatcher(w *world) {
+	s := overlapping()
+	s.delegates, w.oldTools = 1, false
+	w.found(s)
+	k := w.truth.spaces[0]
+	all, writer := w.startWatching(k), w.newScribe(k)
+	writer.store(func(unique int64) kv.Op { return writer.put(writer.key(), unique) })
+	x := all.newWatcher(k, w.takeKey(&w.users), selection{ranges: []kv.Interval{kv.Prefix(probePrefix)}, window: subscription.MinWindow}, 2)
+	w.within(second, "a subscription", x.subscribed)
+	all.revokeKey(x, writer)
 }
 
 // hoardedEvents: a client that takes none of 12 MB of events, and one that fills the hubs with
