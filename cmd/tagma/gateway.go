@@ -81,7 +81,7 @@ needs --user with a user who has the root role.`,
 	f.StringSliceVar(&o.Gateway.HostWhitelist, "host-whitelist", nil, "host `names` besides loopback that HTTP requests without TLS may address, as through a proxy; * admits all")
 	f.BoolVar(&o.Gateway.ClientCertAuth, "client-cert-auth", false, "take a client certificate's common name as the user; needs --cacert and a key with the delegate right")
 	f.BoolVar(&o.Gateway.VerifiedReads, "verified-reads", false, "answer serializable reads from the nearest replica, with a proof, even while there is a quorum")
-	f.StringVar(&o.MaxMemory, "max-memory", "", "`size` of the memory held for clients, e.g. 1GiB (default 4GiB, or 8 times GOMEMLIMIT)")
+	f.StringVar(&o.MaxMemory, "max-memory", "", "`size` of the memory held for clients, e.g. 1GiB (default 4GiB, or 8 times GOMEMLIMIT; at most half of a cgroup's limit)")
 	f.IntVar(&o.Gateway.MaxConnections, "max-connections", 4096, "`number` of open connections")
 	f.IntVar(&o.Gateway.MaxClientConnections, "max-client-connections", 0, "`number` of connections from one IP address (default: a fair share of --max-connections)")
 	return cmd

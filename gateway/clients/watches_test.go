@@ -159,3 +159,28 @@ func TestWatchersWhoDoNotRead(t *testing.T) {
 		t.Errorf("the gateway takes %d MiB", size)
 	}
 }
+
+// TestMemoryOfAQuietGateway has one watcher, of a tenth of the 50 MB that another gateway writes.
+func TestMemoryOfAQuietGateway(t *testing.T) {
+	t.Setenv("GOGC", "")
+	t.Setenv("GOMEMLIMIT", "")
+	dir := filepath.Join(t.TempDir(), "demo")
+	writer := open(t, startTagmaIn(t, dir))
+	address, pid := startGateway(t, dir)
+	answers := open(t, address).Watch(t.Context(), "watched", clientv3.WithCreatedNotify())
+	<-answers
+	value, most := strings.Repeat("v", 50_000), 0
+	for range 100 {
+		for _, key := range append(slices.Repeat([]string{"other"}, 9), "watched") {
+			_, err := writer.Put(t.Context(), key, value)
+			check(t, err)
+		}
+		if r := <-answers; len(r.Events) != 1 {
+			t.Fatalf("the watcher gets %d events, %v", len(r.Events), r.Err())
+		}
+		most = max(most, status(t, pid, "RssAnon:"))
+	}
+	if t.Logf("anonymous memory: %d MiB", most); most >= 40 {
+		t.Error("the gateway has reached 40 MiB")
+	}
+}
