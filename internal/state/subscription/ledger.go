@@ -73,15 +73,26 @@ func (l *ledger) addEvents(sender int, u *Update) {
 	}
 }
 
+// hold takes those revisions of one update that are new and fit into the window. Events alias their
+// frame, so it copies them unless it takes all. Otherwise a sender could pad each small event with
+// megabytes of others, which would stay in memory without counting towards the window.
 func (l *ledger) hold(revisions []Revision) {
+	before := len(l.held)
 	for _, r := range revisions {
 		if r.Number <= max(l.tip().Revision, l.verified) {
 			continue
 		}
 		if l.cost+r.cost() > l.window {
-			return
+			break
 		}
 		l.held, l.cost = append(l.held, pending{r, l.tip().Extend(r)}), l.cost+r.cost()
+	}
+	if taken := l.held[before:]; len(taken) < len(revisions) {
+		for _, p := range taken {
+			for i, e := range p.Events {
+				p.Events[i] = Event{Change: slices.Clone(e.Change), Previous: slices.Clone(e.Previous)}
+			}
+		}
 	}
 }
 

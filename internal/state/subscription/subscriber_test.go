@@ -2,6 +2,7 @@ package subscription
 
 import (
 	"fmt"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -300,4 +301,28 @@ func TestASenderCannotExceedTheWindow(t *testing.T) {
 	g.slot(put("k", 1))
 	w.ticksUntil(2)
 	w.check(2)
+}
+
+func TestASenderCannotPinMemoryWithPadding(t *testing.T) {
+	g := newGroup(t, 4)
+	w := g.watch("k", withWindow(64<<10))
+	liveHeap := func() int {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int(stats.HeapAlloc)
+	}
+	const updates, paddingBytes = 40, 1 << 20
+	before, padding := liveHeap(), []Event{{Change: make([]byte, paddingBytes)}}
+	for i := range int64(updates) { // no witness contradicts a revision of the far future
+		revisions := []Revision{{1, padding}, forged(1000 + i)} // the padding is too old
+		if i%2 == 1 {
+			revisions = []Revision{forged(1000 + i), {2000, padding}} // or too large
+		}
+		g.replicas[0].Send(alice, &Update{Nonce: 1, Serial: w.serial, Grant: w.grant, Revisions: revisions})
+		g.exchange()
+	}
+	if grown := liveHeap() - before; len(w.ledger.held) != updates || grown > 4*paddingBytes {
+		t.Errorf("%d revisions that cost %d bytes keep %d bytes in memory", len(w.ledger.held), w.ledger.cost, grown)
+	}
 }
