@@ -22,6 +22,8 @@ const (
 	frameWork          = 100
 	hashedBytesPerWork = 128
 	sentBytesPerWork   = 256
+	// A check of rights decodes the operation, and intersects and hashes the ranges, besides the rows that it reads.
+	checkedBytesPerWork = 32
 
 	keyWorkPerTick = 1 << 14
 	allWorkPerTick = 1 << 15

@@ -203,6 +203,7 @@ func (h *Hub) stillGranted(s *stream) bool {
 	}
 	g, _, work, ok := h.replica.Authorize(s.id.client, s.topic.keyspace, s.op, s.ranges, true)
 	h.chargeRead(s.account, work)
+	h.accounts.charge(s.account, s.weight/checkedBytesPerWork)
 	return ok && g.Terms == s.grant.Terms && digestOf(g) == s.digest
 }
 

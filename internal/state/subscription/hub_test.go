@@ -308,3 +308,22 @@ func TestOneKeyGetsItsShareOfWork(t *testing.T) {
 		t.Error("no subscription has ended")
 	}
 }
+
+// Whoever may write to a keyspace without authentication may also change its roles in every slot.
+func TestChangesOfTheRulesCostTheSubscribersKey(t *testing.T) {
+	g := newGroup(t, 1)
+	r := g.replicas[0]
+	honest := g.watch("k")
+	const hostile = 700
+	r.flood(bob, hostile, "k")
+	for range 50 {
+		g.slot(kv.Access{Do: kv.RoleAdd, Role: "r"})
+		g.slot(kv.Access{Do: kv.RoleDelete, Role: "r"})
+		g.wait(1)
+	}
+	if left := len(r.hub.accounts.of(bob).streams); left > hostile/2 {
+		t.Errorf("the replica still checks %d of %d subscriptions of one key twice in every tick", left, hostile)
+	}
+	g.slot(put("k", 1))
+	honest.check(g.revision())
+}
