@@ -102,7 +102,7 @@ func (s *watching) newGuard(k *keyspace) *guard {
 	s.guard, s.chronicles[k].guarded = g, true
 	if w.oneIn(4) {
 		w.configure(directory.LoginTTLName, "2s")
-		w.settle()
+		w.await("the policy", func() bool { return k.owner.state().Policy.Logins.TTLMillis != 0 })
 		w.Coverage["logins that expire"]++
 	}
 	steps := []kv.Access{{Do: kv.UserAdd, User: kv.Root}, {Do: kv.UserGrant, User: kv.Root, Role: kv.Root},

@@ -17,13 +17,20 @@ import (
 var watchSteps = []string{"keys changed", "rights changed", "history compacted", "lease expired", "delete deferred", "keyspace deleted",
 	"source sealed", "target open", "epoch closed", "shard switched", "participant committed", "keyspace replaced"}
 
+// costlyWatchSteps take several times as long as the others, so only every second of their seeds has them.
+var costlyWatchSteps = []string{"delete deferred", "source sealed", "target open", "keyspace replaced"}
+
 // watches runs watchers that subscribe, under random faults and beside liars. Once the faults have
 // healed, they must catch up, and then get each event from a subscription within a second.
 func watches(w *world) {
 	s := overlapping("move-page-bytes", "8KiB")
 	s.nodes, s.keyspaces, s.clients, s.delegates, s.skew = 5, 1, 8, 3+hoarderKeys, pick[millis](w, 0, 50, 400)
 	w.hostile.left = hostileSteps / 8
-	switch aim := w.aimOf(watchSteps); aim {
+	aim := w.aimOf(watchSteps)
+	if slices.Contains(costlyWatchSteps, aim) && w.seed/uint64(len(watchSteps))%2 == 1 {
+		aim = watchSteps[0]
+	}
+	switch aim {
 	case "shard switched":
 		w.watchSplit(s)
 	case "participant committed", "keyspace replaced":
@@ -34,7 +41,7 @@ func watches(w *world) {
 	w.truth.watching.audit()
 }
 
-// corruptSenders makes liars of so many members of group 1, in most runs.
+// corruptSenders makes liars of so many members of the last group, in most runs.
 func (w *world) corruptSenders(count int) {
 	for _, seat := range w.random.Perm(3*count + 1)[:count] {
 		switch n := w.nodes[w.founding.Groups[len(w.founding.Groups)-1].Nodes[seat]]; w.random.IntN(8) {
@@ -74,7 +81,9 @@ func (w *world) watchKeyspace(s setup, aim string) {
 	if aim == "delete deferred" {
 		deleteBulk = scribes[0].fillBulk()
 		x.addWatcher(k, pick(w, kv.Prefix(bulkPrefix), kv.Interval{Key: bulkKey(0), End: bulkKey(4)}))
-		x.addWatcher(k, kv.Interval{Key: bulkKey(bulkKeys - 4), End: bulkKey(bulkKeys)})
+		for range 2 { // these keys are not among those that a range delete removes directly
+			x.addWatcher(k, kv.Interval{Key: bulkKey(bulkKeys - 4), End: bulkKey(bulkKeys)})
+		}
 	}
 	for len(x.watchers) < 3 {
 		x.addWatcher(k, w.randomRanges(watchedKeys)...)
@@ -114,7 +123,7 @@ func (s *watching) change(by *scribe, aim string, deleteBulk func(int64) kv.Op) 
 		by.leaseOneKey()
 		w.sleep(kv.MinTTL * second)
 	case "delete deferred":
-		by.store(deleteBulk)
+		s.deleteUnderWatchers(by, deleteBulk)
 	case "keyspace deleted":
 		by.store(func(unique int64) kv.Op { return by.put(by.key(), unique) })
 		s.doomed = k
@@ -128,6 +137,20 @@ func (s *watching) change(by *scribe, aim string, deleteBulk func(int64) kv.Op) 
 		nodes[w.random.IntN(len(nodes))] = 5
 		w.act(&directory.SetMembers{Group: 1, Nodes: nodes})
 		w.settle()
+	}
+}
+
+// deleteUnderWatchers runs a large delete. One watcher subscribes while it is unfinished, the others
+// have done so before, and all ask for progress.
+func (s *watching) deleteUnderWatchers(by *scribe, op func(int64) kv.Op) {
+	w, late := s.w, s.watchers[len(s.watchers)-1]
+	w.await("the watchers to subscribe", func() bool { return s.all((*watcher).subscribed) })
+	o := by.begin(func(_ *client, unique int64) kv.Op { return asRoot(op(unique)) })
+	w.await("a large delete", func() bool { return o.executed != nil || o.refused })
+	late.restart(late.chronicle().last)
+	w.sleep(tick)
+	for _, x := range s.watchers {
+		x.requestProgress(x.chronicle().last)
 	}
 }
 
@@ -269,12 +292,13 @@ func (s *watching) changeRights(count int) {
 		if count == 0 || !w.faults.active {
 			return
 		}
-		if w.oneIn(2) {
+		lagging := w.oneIn(2)
+		if lagging {
 			s.lag(pick(w, nil, nil, pick(w, w.nodes...)))
 		}
 		s.guard.change(func(r *ruleChange) {
 			for _, x := range s.watchers {
-				if r.concerns(x) && w.faults.active && w.oneIn(3) {
+				if r.concerns(x) && w.faults.active && (lagging || w.oneIn(4)) {
 					x.restart(s.randomStart(x.c.space))
 				}
 			}
