@@ -126,7 +126,7 @@ linters:
           examples/(examples_test)|\
           examples/counter/(main|main_test)|\
           examples/ledger/(main)|\
-          gateway/(auth|cluster|convert|counts|doc|errors|feed|forget|gateway|http|kv|lease|locks|maintenance|metrics|snapshot|splitter|users|v1|v1txn|watch|watch_test)|\
+          gateway/(auth|cluster|convert|counts|doc|errors|forget|gateway|http|kv|lease|locks|maintenance|metrics|snapshot|splitter|users|v1|v1txn|watch|watch_test)|\
           gateway/clients/(authority_test|cluster_test|differences_test|doc|elsewhere_test|etcdctl_test|events_test|forget_test|full_test|generate_test|guides_test|histories_test|http_test|import_test|leases_test|locks_test|members_test|neighbours_test|pages_test|passwords_test|ranges_test|recipes_test|restarts_test|room_test|rules_test|speed_test|streams_test|watches_test)|\
           gateway/clients/smoke/coredns/(main)|\
           gateway/clients/smoke/testserver/(test_server)|\
