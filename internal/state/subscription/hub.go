@@ -146,7 +146,7 @@ func (h *Hub) Wrote(keyspace wire.Digest, key byte, value []byte) {
 
 func (h *Hub) captureOf(t *topic) *capture {
 	if t.slot == nil {
-		t.slot = &capture{hub: h, streams: t.streams, index: &t.index, head: t.head, revision: t.head.Revision}
+		t.slot = &capture{hub: h, index: &t.index, head: t.head, revision: t.head.Revision}
 		h.written = append(h.written, t)
 	}
 	return t.slot
@@ -174,14 +174,15 @@ func (h *Hub) EndSlot(policyChanged bool) {
 func (h *Hub) endSlotIn(t *topic, policyChanged bool) {
 	c, first := t.slot, t.head.Revision+1
 	t.slot = nil
+	recheck := policyChanged || c.head.Rules != t.head.Rules
 	switch {
 	case !c.complete():
 		for _, s := range t.streams {
 			c.stop(s, first, HistoryChanged)
 		}
-	case policyChanged || c.head.Rules != t.head.Rules:
+	case recheck || len(c.logouts) > 0:
 		for _, s := range t.streams {
-			if !h.stillGranted(s) {
+			if c.endsLogin(s) || (recheck && !h.stillGranted(s)) {
 				c.stop(s, first, RightsChanged)
 			}
 		}

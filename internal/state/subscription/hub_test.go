@@ -327,3 +327,17 @@ func TestChangesOfTheRulesCostTheSubscribersKey(t *testing.T) {
 	g.slot(put("k", 1))
 	honest.check(g.revision())
 }
+
+func TestALogoutEndsOnlyTheSubscriptionsOfItsUserAndKey(t *testing.T) {
+	g := secured(t)
+	loggedOut, otherKey, otherUser := g.watch("k", asUser("ann")), g.watch("k", asUser("ann"), withKey(bob)), g.watch("k", asUser(kv.Root))
+	for _, r := range g.replicas {
+		r.Observer().LoggedOut("ann", alice[:])
+	}
+	g.slot(asRoot(put("k/a", 1)))
+	if loggedOut.State() != Over || len(loggedOut.events) > 0 {
+		t.Errorf("after its logout, a subscription is in state %d with %s", loggedOut.State(), describe(loggedOut.events))
+	}
+	otherKey.check(2)
+	otherUser.check(2)
+}

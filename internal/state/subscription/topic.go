@@ -1,7 +1,6 @@
 package subscription
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/state/changes"
@@ -34,7 +33,6 @@ const maxCaptured = 16 << 20
 // restore, a deletion of the keyspace, a split or a gap, and every subscription then ends.
 type capture struct {
 	hub      *Hub
-	streams  []*stream // that a logout may concern
 	index    **index
 	head     changes.Head // as last written
 	revision int64        // of the last change
@@ -44,7 +42,11 @@ type capture struct {
 	events  []captured
 	bytes   int
 	stopped []*stream
+	logouts map[logout]bool // at most one for each operation of the slot
 }
+
+// logout names a login that has ended. Without a client, it names all logins of the user.
+type logout struct{ user, client string }
 
 type captured struct {
 	revision int64
@@ -119,13 +121,19 @@ func (c *capture) DeleteDeferred(revision int64, keys changes.Span) {
 	}
 }
 
-// LoggedOut implements changes.Observer.
+// LoggedOut implements changes.Observer. A slot may have thousands of logouts, so the streams are
+// compared with them only once, at its end.
 func (c *capture) LoggedOut(user string, client []byte) {
-	for _, s := range c.streams {
-		if s.grant.Terms.User == user && (client == nil || bytes.Equal(client, s.id.client[:])) {
-			c.stop(s, s.topic.head.Revision+1, RightsChanged)
-		}
+	if c.logouts == nil {
+		c.logouts = map[logout]bool{}
 	}
+	c.logouts[logout{user, string(client)}] = true
+}
+
+// endsLogin reports whether the slot has ended the login with which a stream was opened.
+func (c *capture) endsLogin(s *stream) bool {
+	user := s.grant.Terms.User
+	return c.logouts[logout{user: user}] || c.logouts[logout{user, string(s.id.client[:])}]
 }
 
 // link appends the captured events to their streams, and calls grown for each new link.
