@@ -134,6 +134,7 @@ func (w *watches) handle(ctx context.Context, r *pb.WatchRequest) error {
 		w.remove(ctx, one)
 		return w.send(&pb.WatchResponse{Header: header, WatchId: one.id, Canceled: true})
 	case r.GetProgressRequest() != nil && len(w.all) > 0:
+		w.feed.refresh()
 		w.askedLast = w.requestProgress()
 		w.asked = cmp.Or(w.asked, w.askedLast)
 	}

@@ -368,6 +368,14 @@ func (f *feed) reach(revision int64) {
 	}
 }
 
+// refresh has the log advance to the present, which writes through other gateways may have moved. Without
+// it, a client that repeats a progress request until it sees such a write would wait for the next poll.
+func (f *feed) refresh() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.current.refresh()
+}
+
 // sawRules takes the version of the access rules at a revision. If that is new, the user may have
 // gained rights, so later watchers do not rely on what was logged before.
 func (f *feed) sawRules(rules, revision int64) {

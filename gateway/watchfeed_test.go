@@ -5,6 +5,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/state/subscription"
@@ -99,4 +103,23 @@ func TestLogKeepsWhatReadersNeed(t *testing.T) {
 	if add(10, true); l.size > 2*spareLogBytes || l.budget.used.Load() != int64(l.size) {
 		t.Errorf("after the reader has caught up, the log keeps %d bytes and reserves %d", l.size, l.budget.used.Load())
 	}
+}
+
+// Kubernetes reads a revision through any gateway, and then requests progress until its watch has reached that.
+func TestProgressRequestsAskTheReplicasAtALimitedRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := feedFrom(11)
+		defer f.end(context.Canceled)
+		w := &watches{g: &Gateway{quorum: newQuorumMonitor()}, feed: f, all: map[int64]*watcher{0: {}}}
+		refreshes, ticker := map[time.Time]bool{}, time.NewTicker(refreshPause/10)
+		defer ticker.Stop()
+		for range 30 {
+			must(t, w.handle(t.Context(), &pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}))
+			refreshes[f.current.refreshed] = true
+			<-ticker.C
+		}
+		if len(refreshes) != 3 {
+			t.Errorf("30 requests within three pauses have asked the replicas %d times", len(refreshes))
+		}
+	})
 }

@@ -12,6 +12,9 @@ import (
 // maxSharedBytes bounds what a feed receives at once. Of a larger revision, each watcher reads its own keys.
 const maxSharedBytes = 64 << 20
 
+// refreshPause is the shortest time between two refreshes of a source.
+const refreshPause = 50 * time.Millisecond
+
 var errNotShared = errors.New("the revision is too large for the feed")
 
 // source is one call of client.FollowOf, which brings a feed the events of fixed ranges.
@@ -26,6 +29,7 @@ type source struct {
 	opened    bool              // see client.Selection.Opened
 	reached   int64             // it has brought all events up to this revision
 	requested int64             // see reach
+	refreshed time.Time         // see refresh
 	early     []client.Revision // what it has brought as a successor; ascending, and counted in fetched
 }
 
@@ -66,6 +70,14 @@ func (s *source) reach(revision int64) {
 	if revision > s.reached && s.requested <= s.reached {
 		s.requested = revision
 		s.progress.Request(revision)
+	}
+}
+
+// refresh asks the replicas for their present revision, unless it has just done so. The source may be nil.
+func (s *source) refresh() {
+	if s != nil && time.Since(s.refreshed) >= refreshPause {
+		s.refreshed = time.Now()
+		s.progress.Request(0)
 	}
 }
 
