@@ -80,6 +80,7 @@ func FuzzEvent(f *testing.F) {
 	e := Encode(changes.Event{Pair: changes.Pair{Key: []byte("k"), Value: []byte("v"), Mod: 3}, Previous: &changes.Pair{Mod: 2}})
 	f.Add(e.Change, e.Previous)
 	f.Fuzz(func(t *testing.T, change, previous []byte) {
+		allocs.Check(t, len(change)+len(previous), allocs.Default, func() { _, _ = Event{change, previous}.Decode() })
 		decoded, err := Event{change, previous}.Decode()
 		if again := Encode(decoded); err == nil && (!bytes.Equal(again.Change, change) || !bytes.Equal(again.Previous, previous)) {
 			t.Fatalf("%x %x is a second encoding of %+v", change, previous, decoded)
