@@ -1,0 +1,38 @@
+package client
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/state/changes"
+	"github.com/tagma-db/tagma/internal/state/subscription"
+)
+
+// A follower polls while its subscription is slow to open, so the subscription may repeat revisions.
+func TestASubscriptionRepeatsNothingThatPollingHasDelivered(t *testing.T) {
+	var got []string
+	f := follower{c: standIn(t, 100, func([]byte, *conn.Call) conn.Outcome { return conn.Outcome{} }), from: 8}
+	f.yield = func(list []Revision, upTo int64) error {
+		for _, r := range list {
+			got = append(got, fmt.Sprint("event ", r.Number))
+		}
+		got = append(got, fmt.Sprint("up to ", upTo))
+		return nil
+	}
+	deliver := func(upTo int64, numbers ...int64) {
+		var revisions []subscription.Revision
+		for _, number := range numbers {
+			event := subscription.Encode(changes.Event{Pair: changes.Pair{Key: []byte("k"), Mod: number}})
+			revisions = append(revisions, subscription.Revision{Number: number, Events: []subscription.Event{event}})
+		}
+		if err := f.deliver(revisions, upTo); err != nil {
+			t.Fatal(err)
+		}
+	}
+	deliver(6, 5)
+	deliver(9, 7, 8)
+	if want := "[event 8 up to 9]"; fmt.Sprint(got) != want || f.from != 10 {
+		t.Errorf("the follower yields %v and goes on from %d, want %s and 10", got, f.from, want)
+	}
+}
