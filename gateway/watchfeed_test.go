@@ -123,3 +123,29 @@ func TestProgressRequestsAskTheReplicasAtALimitedRate(t *testing.T) {
 		}
 	})
 }
+
+func TestAWatcherWaitsIfTheSuccessorDropsItsKeys(t *testing.T) {
+	a, b := kv.Key([]byte("/a")), kv.Key([]byte("/b"))
+	f := feedFrom(11)
+	defer f.end(context.Canceled)
+	f.successor = &source{coverage: coverage{}.with([]*interest{{keys: spanOf(a)}}), stop: func() {}, fetched: reservation{parent: &f.fetched}}
+	if kept, dropped := f.want(a, false, 10, new(cursor)), f.want(b, false, 10, new(cursor)); !f.interests[kept] || !f.waiting[dropped] {
+		t.Errorf("while the feed narrows to /a, a watcher of /a is admitted: %v, and one of /b waits: %v", f.interests[kept], f.waiting[dropped])
+	}
+}
+
+// The log has only what the user was allowed to read at the time.
+func TestAWatcherDoesNotRelyOnWhatWasLoggedUnderOtherRules(t *testing.T) {
+	keys := kv.Key([]byte("k"))
+	f := feedFrom(11)
+	defer f.end(context.Canceled)
+	f.sawRules(1, 10)
+	f.log.open()
+	f.received(f.current, nil, 20)
+	f.sawRules(1, 20)
+	before := f.want(keys, false, 20, new(cursor))
+	f.sawRules(2, 20)
+	if after := f.want(keys, false, 20, new(cursor)); before.since != 11 || after.since != 21 {
+		t.Errorf("watchers rely on the log from revision %d before the rules change, and from %d after, want 11 and 21", before.since, after.since)
+	}
+}
