@@ -64,7 +64,7 @@ var scenarios = map[string]func(*world){
 	"abandoned-upload": abandonedUpload,
 	"stuck-restore":    stuckRestore,
 
-	"watches":         withHostileClient(watches),
+	"watches":         withVariation(withHostileClient(watches)),
 	"hoarded-events":  hoardedEvents,
 	"revoked-watcher": revokedWatcher,
 

@@ -91,7 +91,7 @@ func (w *world) watchKeyspace(s setup, aim string) {
 	x.startFaults()
 	scribes[0].run(scribes[0].next, 16, pick[millis](w, 5, 100))
 	scribes[1].run(scribes[1].next, 10, 200)
-	if w.oneIn(4) {
+	if x.hoarded = w.oneIn(4); x.hoarded {
 		w.hoard(k)
 	}
 	if x.guard != nil {
@@ -107,7 +107,7 @@ func (w *world) watchKeyspace(s setup, aim string) {
 
 func (w *world) hoard(k *keyspace) {
 	if h := w.newHoarder(k); w.oneIn(2) {
-		h.run(30, 50, manyRanges())
+		h.run(36, 20, manyRanges())
 	} else {
 		h.run(10, 200, []changes.Span{{}})
 	}
@@ -145,6 +145,10 @@ func (s *watching) change(by *scribe, aim string, deleteBulk func(int64) kv.Op) 
 func (s *watching) deleteUnderWatchers(by *scribe, op func(int64) kv.Op) {
 	w, late := s.w, s.watchers[len(s.watchers)-1]
 	w.await("the watchers to subscribe", func() bool { return s.all((*watcher).subscribed) })
+	if w.seed/uint64(2*len(watchSteps))%2 == 1 { // a crash would end the subscriptions before they can pass the delete
+		w.faults.active = false
+		defer func() { w.faults.active = true }()
+	}
 	o := by.begin(func(_ *client, unique int64) kv.Op { return asRoot(op(unique)) })
 	w.await("a large delete", func() bool { return o.executed != nil || o.refused })
 	late.restart(late.chronicle().last)
@@ -152,6 +156,7 @@ func (s *watching) deleteUnderWatchers(by *scribe, op func(int64) kv.Op) {
 	for _, x := range s.watchers {
 		x.requestProgress(x.chronicle().last)
 	}
+	w.sleep(second / 4)
 }
 
 // watchSplit has watchers follow a shard into its children.

@@ -10,6 +10,9 @@ import (
 // senderBound is how long a silent or lying sender may delay an event that the correct members have executed.
 const senderBound = second
 
+// expiryBound is how long a replica may keep a subscription that is not renewed.
+const expiryBound = 17 * second
+
 // prober writes to a watched keyspace once the faults have healed.
 type prober struct {
 	*client
@@ -51,6 +54,23 @@ func (s *watching) audit() {
 	for _, x := range s.watchers {
 		x.stop()
 	}
+	if s.hoarded {
+		s.requireExpiry(probers[0])
+	}
+}
+
+// requireExpiry requires that the replicas of a keyspace forget the subscriptions that nobody renews.
+func (s *watching) requireExpiry(p prober) {
+	w, id := s.w, p.space.owner.id
+	w.sleep(expiryBound)
+	p.put(probePrefix) // an idle replica has no rounds
+	for _, n := range w.running() {
+		if r := n.core.Replica(id); r != nil && !n.lies() {
+			count := s.hubs.of(r.Host).Stats().Subscriptions
+			w.require(count == 0, "I7: node %d keeps %d subscriptions that nobody renews", n.id, count)
+		}
+	}
+	s.walkAll()
 }
 
 func (s *watching) walkAll() {

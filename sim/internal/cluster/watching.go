@@ -15,6 +15,7 @@ type watching struct {
 	table      *table     // nil unless they watch one
 	guard      *guard     // nil unless their keyspace has access rules
 	doomed     *keyspace  // it is about to be deleted; may be nil
+	hoarded    bool       // a hoarder has subscribed
 	hubs       hubAudit
 
 	lossRate int      // of the frames of subscriptions, besides the network's, while faults are active; 0: none
