@@ -43,7 +43,7 @@ func (x *watcher) presentRights() rights {
 			r.areas |= areaOf(letter)
 		}
 	}
-	if x.user == limitedUser {
+	if x.limited() {
 		r.areas &= x.guard.readable
 	}
 	return r
@@ -66,6 +66,8 @@ func (x *watcher) noteRights() {
 }
 
 const limitedUser = "reader"
+
+func (x *watcher) limited() bool { return x.user == limitedUser }
 
 // limitedAreas are those for which the limited user gets and loses permissions. It keeps all later ones.
 var limitedAreas = []byte("pqr")
@@ -151,7 +153,7 @@ func (g *guard) login(x *watcher) *operation {
 
 // change makes a random one, and calls then once it is acknowledged or refused.
 func (g *guard) change(then func(*ruleChange)) {
-	w, limited := g.w, func(x *watcher) bool { return x.user == limitedUser }
+	w, limited := g.w, (*watcher).limited
 	var r *ruleChange
 	switch x, letter := pick(w, g.watchers...), pick(w, limitedAreas...); {
 	case w.oneIn(5):

@@ -64,9 +64,11 @@ var scenarios = map[string]func(*world){
 	"abandoned-upload": abandonedUpload,
 	"stuck-restore":    stuckRestore,
 
-	"watches":         withVariation(withHostileClient(watches)),
-	"hoarded-events":  hoardedEvents,
-	"revoked-watcher": revokedWatcher,
+	"watches":           withVariation(withHostileClient(watches)),
+	"hoarded-events":    hoardedEvents,
+	"revoked-watcher":   revokedWatcher,
+	"stale-rights":      staleRights,
+	"unfinished-delete": unfinishedDelete,
 
 	"shared-quota":   sharedQuota,
 	"table-quota":    tableQuota,

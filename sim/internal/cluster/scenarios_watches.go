@@ -277,11 +277,18 @@ func (s *watching) lag(laggard *node) {
 	if !w.faults.active {
 		return
 	}
-	until := w.now + w.between(100, 400)
 	w.Coverage["lagging replicas"]++
+	s.delayFrames(w.between(100, 400), func(to *node, f *wire.Frame) bool {
+		return to == laggard || (laggard == nil && pbft.Kind(f.Kind) == pbft.KindCommit)
+	})
+}
+
+// delayFrames holds some frames between nodes back until a time has passed.
+func (s *watching) delayFrames(length millis, late func(to *node, f *wire.Frame) bool) {
+	w := s.w
+	until := w.now + length
 	w.net.drop = func(from, to *node, f *wire.Frame) bool {
-		late := to == laggard || (laggard == nil && pbft.Kind(f.Kind) == pbft.KindCommit)
-		if w.now >= until || from == nil || to == nil || !late {
+		if w.now >= until || from == nil || to == nil || !late(to, f) {
 			return false
 		}
 		to.miss(from)
@@ -321,44 +328,4 @@ func (s *watching) revokeKey(x *watcher, by *scribe) {
 	w.sleep(second / 2)
 	x.stop()
 	w.Coverage["keys of watchers revoked"]++
-}
-
-// revokedWatcher: a subscription ends in the slot that revokes its client key, although its group
-// applies that policy without reporting to the directory.
-func revokedWatcher(w *world) {
-	s := overlapping()
-	s.delegates, w.oldTools = 1, false
-	w.found(s)
-	k := w.truth.spaces[0]
-	all, writer := w.startWatching(k), w.newScribe(k)
-	writer.store(func(unique int64) kv.Op { return writer.put(writer.key(), unique) })
-	x := all.newWatcher(k, w.takeKey(&w.users), selection{ranges: []kv.Interval{kv.Prefix(probePrefix)}, window: subscription.MinWindow}, 2)
-	w.within(second, "a subscription", x.subscribed)
-	all.revokeKey(x, writer)
-}
-
-// hoardedEvents: a client that takes none of 12 MB of events, and one that fills the hubs with
-// subscriptions, lose those. A watcher beside them keeps its own, and a new one can subscribe.
-func hoardedEvents(w *world) {
-	w.found(setup{nodes: 4, groups: [][]int{firstFour}, keyspaces: 1, delegates: 1 + hoarderKeys})
-	k := w.truth.spaces[0]
-	s, writer, h := w.startWatching(k), w.newScribe(k), w.newHoarder(k)
-	sel := selection{ranges: []kv.Interval{kv.Prefix(probePrefix)}, window: subscription.MaxWindow}
-	first := s.newWatcher(k, w.takeKey(&w.users), sel, 2)
-	w.within(second, "a subscription", first.subscribed)
-	for range hoarderKeys {
-		h.open([]changes.Span{{}}, subscription.MaxWindow)
-	}
-	for range 60 {
-		writer.store(func(unique int64) kv.Op {
-			return kv.Put{Key: probePrefix, Value: fmt.Append(make([]byte, 100<<10), unique)}
-		})
-	}
-	s.walkAll()
-	w.require(w.Coverage["subscriptions ended: overloaded"] > 0, "usage: the events have not filled a hub")
-	h.run(100, 10, manyRanges())
-	w.sleep(second)
-	w.within(second, "a subscription at full hubs", s.newWatcher(k, w.takeKey(&w.users), sel, int64(k.revision())+1).subscribed)
-	w.require(w.Coverage["fallbacks"] == 0, "I7: a hostile client has ended the subscription of another")
-	s.audit()
 }
