@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/state/changes"
@@ -88,7 +90,7 @@ func (h *hoarder) receive(from auth.PublicKey, f *wire.Frame) bool {
 		h.w.Coverage["events hoarded"] += len(r.Events)
 	}
 	total := 0
-	for _, size := range h.sent[id] { //order-free: a sum
+	for _, size := range slices.Sorted(maps.Values(h.sent[id])) {
 		total += size
 	}
 	h.w.require(total <= h.windows[u.Nonce], "I7: node %d has sent %d bytes into a window of %d", n.id, total, h.windows[u.Nonce])
