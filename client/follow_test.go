@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 	"testing"
@@ -215,5 +216,27 @@ func TestManyRangesAreWidenedAndReadAlike(t *testing.T) {
 	slices.Sort(pushed)
 	if slices.Sort(read); len(pushed) != 600+1200 || !slices.Equal(read, pushed) {
 		t.Errorf("%d events were pushed and %d read, want the same 1800", len(pushed), len(read))
+	}
+}
+
+// A program of an earlier release may wait for upTo to pass its own write of another key.
+func TestFollowOfAsksForTheRevisionsOfOtherKeys(t *testing.T) {
+	t.Parallel()
+	c := open(t, startNodes(t, 1, nil), time.Minute)
+	const rounds = 24 // the renewals alone would take two minutes
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	written, seen := mustPut(t, c, "other", ""), 0
+	err := c.FollowOf(ctx, written, client.Selection{Keys: kv.Key([]byte("quiet"))}, func(_ []client.Revision, upTo int64) error {
+		if upTo < written {
+			return nil
+		} else if seen++; seen == rounds {
+			return io.EOF
+		}
+		written = mustPut(t, c, "other", "")
+		return nil
+	})
+	if err != io.EOF {
+		t.Errorf("after %d of %d revisions: %v", seen, rounds, err)
 	}
 }

@@ -56,7 +56,7 @@ func (c *Client) Lock(ctx context.Context, name string, lease int64, value []byt
 	all := kv.Prefix([]byte(name + "/"))
 	if follow == nil {
 		follow = func(ctx context.Context, from int64, yield func([]Revision) error) error {
-			return c.FollowOf(ctx, from, Selection{Keys: all}, func(list []Revision, _ int64) error { return yield(list) })
+			return c.followOf(ctx, from, Selection{Keys: all}, false, func(list []Revision, _ int64) error { return yield(list) })
 		}
 	}
 	if err := c.part.staysWhole(all); err != nil {

@@ -51,10 +51,11 @@ func (c *Client) Follow(ctx context.Context, from int64, prev bool, yield func(l
 	return c.FollowOf(ctx, from, Selection{PrevKV: prev}, yield)
 }
 
-// FollowOf is [Client.Follow] for a selection. The changes of other keys cost it nothing, so it
-// learns of their revisions only every five seconds, or when asked through [Selection].Progress.
+// FollowOf is [Client.Follow] for a selection. It reports revisions that change only other keys up
+// to ten times a second. With a [Selection].Progress it reports them only when asked and every five
+// seconds, and such changes then cost nothing.
 func (c *Client) FollowOf(ctx context.Context, from int64, s Selection, yield func(list []Revision, upTo int64) error) error {
-	return c.followOf(ctx, from, s, false, yield)
+	return c.followOf(ctx, from, s, s.Progress == nil, yield)
 }
 
 func (c *Client) followOf(ctx context.Context, from int64, s Selection, everyRise bool, yield func(list []Revision, upTo int64) error) error {
