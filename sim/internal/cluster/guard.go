@@ -131,7 +131,7 @@ func permissionOf(verb kv.Verb, letter byte) kv.Access {
 // submit makes an operation unique with a salt, which no verb here depends on.
 func (g *guard) submit(c *client, op kv.Access) *operation {
 	return c.begin(func(_ *client, unique int64) kv.Op {
-		op.Secret.Key = auth.PublicKey(g.password.Public().(ed25519.PublicKey))
+		op.Secret = kv.Secret{Key: auth.PublicKey(g.password.Public().(ed25519.PublicKey))}
 		if binary.BigEndian.PutUint64(op.Salt[:], uint64(unique)); c != g.steward {
 			return op
 		}
