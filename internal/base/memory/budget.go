@@ -14,7 +14,7 @@ import (
 )
 
 // Budget is the memory that a node aims to stay within, in bytes. Caches and buffers get
-// less than half. The rest is for messages in flight and for the garbage collector.
+// about half. The rest is for messages in flight and for the garbage collector.
 type Budget int64
 
 // The default and the smallest budget.

@@ -60,4 +60,5 @@ func (h *Hub) Stats() Stats {
 func (h *Hub) Held(tell func(what string, have, most int)) {
 	tell("bytes of subscriptions", h.weight, h.limits.Subscriptions)
 	tell("bytes of unacknowledged events", h.tail.bytes, h.limits.Tail)
+	tell("bytes of recent pairs", h.recent.youngBytes+h.recent.oldBytes, h.limits.Tail)
 }

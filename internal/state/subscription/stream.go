@@ -80,7 +80,7 @@ func (s *stream) view(e *sharedEvent) (Event, digests) {
 	if s.grant.Previous {
 		return e.Event, e.digests
 	}
-	return Event{Change: e.Change}, digests{change: e.digests.change}
+	return Event{Change: e.Change}, digests{head: e.digests.head, pair: e.digests.pair}
 }
 
 // linkBefore returns the link before a position in the backlog.
