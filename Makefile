@@ -96,12 +96,11 @@ fuzz: ## every fuzz target for FUZZTIME (FUZZ=pattern: only those)
 mutants: ## every planted bug must fail a test (MUTANTS=pattern: only those)
 	MUTANTS="$${MUTANTS:-all}" $(GO) test -count=1 -timeout 0 -v -run TestMutants ./sim/mutants
 
-# The protocol versions from the newest, which the binary prints, down to 1.
-# The shell evaluates this, so that `make -n` builds nothing.
-PROTOCOLS = $$(bin/tagma version | sed -n 's/.*protocol \([0-9]*\).*/\1 -1 1/p' | xargs seq)
+# The protocol versions from the newest down to 1. They come from the source, so that `make -n` builds nothing.
+PROTOCOLS = $(shell sed -n 's/^[[:space:]]*Newest = V\([0-9]*\)$$/\1 -1 1/p' internal/cluster/protocol/upgrade.go | xargs seq)
 
 campaign-sim: build ## RUNS simulated runs of at least MESSAGES messages at each protocol version, from SEED on
-	versions=$(PROTOCOLS); for version in $${versions:?tagma version printed no protocol version}; do bin/tagma sim --protocol $$version --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES) || exit; done
+	for version in $(PROTOCOLS); do bin/tagma sim --protocol $$version --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES) || exit; done
 
 cluster-sim: ## simulated clusters: 1,000 seeds each of governance and restores, and 2,000 each of moves, splits, transactions and watches, from SEED on
 	$(MAKE) cluster-campaign SCENARIO=governance RUNS=1000

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -41,15 +40,9 @@ func TestExplainGivesTheRequestLimitOfTheManual(t *testing.T) {
 	}
 }
 
-// The Makefile takes the versions from `tagma version`. A script with that output stands in for go.
 func TestCampaignSimCoversEveryProtocol(t *testing.T) {
 	testenv.FullTier(t) // it needs make
-	_, printed, _ := tagma(t, "", "version")
-	script := filepath.Join(t.TempDir(), "go.sh")
-	if err := os.WriteFile(script, []byte("cat <<'END'\n"+printed+"END\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	recipe, err := exec.CommandContext(t.Context(), "make", "-n", "-C", "../..", "campaign-sim", "GO=sh "+script).CombinedOutput()
+	recipe, err := exec.CommandContext(t.Context(), "make", "-n", "-C", "../..", "campaign-sim").CombinedOutput()
 	want := "for version in"
 	for version := protocol.Newest; version >= protocol.Oldest; version-- {
 		want += fmt.Sprint(" ", version)
