@@ -94,6 +94,9 @@ func (h *Hub) Advance(now pbft.Ticks, limits Limits) {
 	for h.weight > limits.Subscriptions {
 		h.evictSubscription(h.heaviest())
 	}
+	if h.recent.bytes() > limits.Tail { // the node has joined another group
+		h.recent = recentPairs{}
+	}
 	h.trimTail()
 }
 
@@ -147,7 +150,7 @@ func (h *Hub) Wrote(keyspace wire.Digest, key byte, value []byte) {
 
 func (h *Hub) captureOf(t *topic) *capture {
 	if t.slot == nil {
-		t.slot = &capture{hub: h, topic: t, index: &t.index, head: t.head, revision: t.head.Revision}
+		t.slot = &capture{hub: h, topic: t.number, index: &t.index, head: t.head, revision: t.head.Revision}
 		h.written = append(h.written, t)
 	}
 	return t.slot

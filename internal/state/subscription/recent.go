@@ -2,8 +2,11 @@ package subscription
 
 import "github.com/tagma-db/tagma/wire"
 
-// minRecentBytes is the size of a pair below which reading and hashing it again costs less than remembering it.
-const minRecentBytes = 512
+const (
+	// minRecentBytes is the size of a pair below which reading and hashing it again costs less than remembering it.
+	minRecentBytes   = 512
+	recentEntryBytes = 256 // of the map, for each pair
+)
 
 // recentPairs remembers the pairs that the newest events have put, for subscribers that want previous
 // values. The next event of such a key has that pair as its previous one, so the replica need neither
@@ -15,9 +18,9 @@ type recentPairs struct {
 	youngBytes, oldBytes int
 }
 
-// recentKey names the topic by its address, so nothing outlives a restore or a state transfer, which end all subscriptions.
+// recentKey has the topic's number, so nothing outlives a restore or a state transfer, which end all subscriptions.
 type recentKey struct {
-	topic *topic
+	topic uint64
 	key   string
 }
 
@@ -27,7 +30,10 @@ type recentPair struct {
 	digest   wire.Digest
 }
 
-func (k recentKey) cost(p recentPair) int { return 2*eventCost + 2*len(k.key) + len(p.encoded) }
+// cost counts the key twice, because the pair shares its memory with the key of its event.
+func (k recentKey) cost(p recentPair) int { return recentEntryBytes + 2*len(k.key) + len(p.encoded) }
+
+func (r *recentPairs) bytes() int { return r.youngBytes + r.oldBytes }
 
 // find returns the pair that a revision has put, if it is remembered.
 func (r *recentPairs) find(k recentKey, revision int64) (recentPair, bool) {

@@ -10,6 +10,7 @@ import (
 
 // topic is the subscriptions of one keyspace.
 type topic struct {
+	number   uint64 // above 0, and never used again
 	keyspace []byte
 	hash     wire.Digest
 	head     changes.Head // after the last slot that has ended
@@ -38,7 +39,7 @@ type capture struct {
 	revision int64        // of the last change
 	skipped  bool         // a revision was left out
 
-	topic    *topic     // nil for a history
+	topic    uint64     // its number; 0 for a history
 	recalled recentPair // the previous pair of the last Selects, if Recalls has found it
 
 	matches []*stream // of the last Selects
