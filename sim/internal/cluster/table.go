@@ -219,6 +219,9 @@ func (t *table) forgeHeaders(count int) {
 func (t *table) audit() {
 	t.stopped = true
 	t.w.await("the table's operations", t.idle)
+	t.w.await("the reference to repeat the tentative results that clients have accepted", func() bool {
+		return !slices.ContainsFunc(t.all, func(k *keyspace) bool { return k.behind })
+	})
 	versions := map[string]int64{}
 	for _, k := range t.leaves() {
 		for _, pair := range k.pairs(kv.Prefix([]byte("n"))) {

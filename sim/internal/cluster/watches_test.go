@@ -30,3 +30,13 @@ func TestWatches(t *testing.T) {
 		}
 	}
 }
+
+// TestWatchesInRareSchedules covers correct runs that the checks must accept.
+func TestWatchesInRareSchedules(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"a read is ordered again after a deletion purges its result": 461,
+		"a table's workload ends with a tentative result":            1221,
+	} {
+		t.Run(name, func(t *testing.T) { run(t, "watches", seed, nil) })
+	}
+}
