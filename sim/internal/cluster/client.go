@@ -52,6 +52,7 @@ type operation struct {
 	executed []byte   // its result on the reference
 	possible []string // results of an unordered read
 	early    bool     // it began after a write was accepted that the reference still lacks
+	purged   bool     // it is a read that may execute once more, because a deletion may have dropped its result
 	done     bool
 	refused  bool
 	result   []byte

@@ -92,7 +92,8 @@ func (k *keyspace) repeat(l *ledger, before *group.State, x execution) {
 		kv.Machine{}.Expire(pinnedRows{k.rows, w.truth.commits.pinsIn(k)}, x.Time)
 	} else if !w.truth.commits.repeat(k, x) {
 		o := w.truth.ops[string(x.Op)]
-		w.require(o != nil && o.executed == nil && !o.refused, "I3: an operation on %s executed twice, or after it was refused", k.name)
+		w.require(o != nil && (o.executed == nil || o.purged) && !o.refused, "I3: an operation on %s executed twice, or after it was refused", k.name)
+		o.purged = false
 		may := func(s *group.State) bool { return s.Policy.Client(x.Principal).May(k.name, o.needs) }
 		w.require(may(before) || may(l.state()), "policy: group %d executed an operation that it must deny", l.id)
 		k.advance(counters{x.Time, x.Time - x.LeaseLag, x.Seq, before.Policy.Number})

@@ -35,6 +35,7 @@ func TestWatches(t *testing.T) {
 func TestWatchesInRareSchedules(t *testing.T) {
 	for name, seed := range map[string]uint64{
 		"a read is ordered again after a deletion purges its result": 461,
+		"a short result of a read stays cached after a deletion":     737,
 		"a table's workload ends with a tentative result":            1221,
 	} {
 		t.Run(name, func(t *testing.T) { run(t, "watches", seed, nil) })

@@ -77,8 +77,8 @@ func (s *watching) endSlot(n *node, l *ledger) {
 	}
 	if k := s.doomed; k != nil && k.owner == l && len(k.machineRowsIn(l)) == 1 {
 		k.restartFrom(l)
-		for _, o := range k.reads { // the deletion has purged cached results, so a client may order an open read again
-			o.executed = nil
+		for _, o := range k.reads { // the deletion has purged long cached results, so a client may order an open read again
+			o.purged = o.executed != nil
 		}
 		s.doomed, s.steps = nil, append(s.steps, "keyspace deleted")
 	}
