@@ -206,4 +206,15 @@ func (t *tail) release(events []*sharedEvent) {
 	}
 }
 
-func (e *sharedEvent) memory() int { return eventCost + e.cost() }
+// sharedEventBytes covers a sharedEvent without the bytes that it refers to.
+const sharedEventBytes = 160
+
+// memory counts the key twice if there is a previous pair, because that may share its memory with the key of an earlier event.
+func (e *sharedEvent) memory() int {
+	bytes := sharedEventBytes + len(e.Change) + len(e.Previous)
+	if len(e.Previous) > 0 {
+		head, _ := e.split()
+		bytes += len(head)
+	}
+	return bytes
+}

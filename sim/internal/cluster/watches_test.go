@@ -37,6 +37,7 @@ func TestWatchesInRareSchedules(t *testing.T) {
 		"a read is ordered again after a deletion purges its result": 461,
 		"a short result of a read stays cached after a deletion":     737,
 		"a table's workload ends with a tentative result":            1221,
+		"the tail holds the many small events of a delete":           580,
 	} {
 		t.Run(name, func(t *testing.T) { run(t, "watches", seed, nil) })
 	}
