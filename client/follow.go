@@ -61,7 +61,6 @@ func (f *follower) run(ctx context.Context) error {
 		if err := f.subscribe(ctx); err != nil {
 			return err
 		}
-		f.c.conn.Router.Watches.Fallbacks.Add(1)
 		if f.pause > 0 { // the attempt before has failed too
 			f.selection.opened()
 		}
@@ -98,6 +97,9 @@ func (f *follower) subscribe(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := f.selection.confirm(ctx); err != nil {
+		return err
+	}
 	if sub.IsOpen() {
 		f.selection.opened()
 	}
@@ -110,6 +112,7 @@ func (f *follower) receive(ctx context.Context, sub *conn.Subscription) error {
 		revisions, upTo, ok, over := sub.Take()
 		switch {
 		case over:
+			f.c.conn.Router.Watches.Fallbacks.Add(1)
 			f.reached = max(f.reached, upTo)
 			if time.Since(began) >= stableSubscription {
 				f.pause = 0
@@ -213,6 +216,9 @@ func (f *follower) read(ctx context.Context) (retry bool, _ error) {
 	if f.from > f.reached {
 		return false, nil
 	}
+	if err := f.selection.confirm(ctx); err != nil {
+		return false, err
+	}
 	f.from = next
 	return false, f.yield(list, next-1)
 }
@@ -221,7 +227,7 @@ func (f *follower) read(ctx context.Context) (retry bool, _ error) {
 type WatchStats struct {
 	Subscriptions int64  // watches to which the replicas push changes now, or are about to
 	Polling       int64  // watches that read after every write to their keyspace now, which costs the replicas far more
-	Fallbacks     uint64 // times that a subscription ended or did not open, so that its watch polled
+	Fallbacks     uint64 // times that the replicas ended a subscription or did not open it, so that its watch polled
 	SenderChanges uint64 // times that a subscription got its events from another replica, because the sender was late, lied or left
 }
 

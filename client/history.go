@@ -29,6 +29,11 @@ type Selection struct {
 	// From then on a compaction cannot end a watch that keeps up. If they do not begin to, for example
 	// because they run an earlier release, it is called once the watch has settled for reading.
 	Opened func()
+	// Confirm, if not nil, is called by FollowOf each time the replicas have applied the user's permissions
+	// anew, which leaves out the keys that the user may not read at that moment. The call precedes the
+	// yield of those changes, so a caller that must not miss any can check that the access rules are the
+	// same as before. An error ends FollowOf.
+	Confirm func(context.Context) error
 
 	merged []changes.Span // caches spans
 }
@@ -37,6 +42,13 @@ func (s *Selection) opened() {
 	if s.Opened != nil {
 		s.Opened()
 	}
+}
+
+func (s *Selection) confirm(ctx context.Context) error {
+	if s.Confirm == nil {
+		return nil
+	}
+	return s.Confirm(ctx)
 }
 
 // spans returns the selected keys as a merged list.

@@ -9,6 +9,10 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
+// maxBoundBytes limits either end of a subscribed range. All users of a gateway share the memory that a
+// replica allows its client key, and with this limit one user's subscriptions cannot take half of it.
+const maxBoundBytes = 128
+
 // coverage is what a subscription brings. It is never modified.
 type coverage struct {
 	spans []changes.Span // merged; at most subscription.MaxRanges
@@ -21,7 +25,7 @@ func spanOf(keys kv.Interval) changes.Span {
 	if span.Empty() { // its watcher still needs progress
 		span = changes.SpanOf(keys.Key, nil)
 	}
-	return changes.Widen([]changes.Span{span}, 1, subscription.MaxBoundBytes)[0]
+	return changes.Widen([]changes.Span{span}, 1, maxBoundBytes)[0]
 }
 
 func (c coverage) covers(in *interest) bool {
@@ -37,7 +41,7 @@ func (c coverage) with(interests []*interest) coverage {
 		}
 		c.prev = c.prev || in.prev
 	}
-	c.spans = changes.Widen(changes.Merge(spans), subscription.MaxRanges, subscription.MaxBoundBytes)
+	c.spans = changes.Widen(changes.Merge(spans), subscription.MaxRanges, maxBoundBytes)
 	for i, span := range c.spans { // they may be the beginnings of long keys, and outlive their watchers
 		c.spans[i] = changes.Span{Lo: bytes.Clone(span.Lo), Hi: bytes.Clone(span.Hi)}
 	}

@@ -149,7 +149,7 @@ func (u *users) feed(ctx context.Context, who login) (f *feed, release func()) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if f = u.feeds[who]; f == nil || f.ended() != nil { // who was logged out may be back
-		f = newFeed(who.as(u.client), connectionOf(ctx).table.budget)
+		f = newFeed(who.as(u.client), who, connectionOf(ctx).table.budget)
 		u.feeds[who] = f
 	}
 	f.streams++

@@ -299,21 +299,20 @@ func (x *v1) watch() error {
 }
 
 func (x *v1) watchFeed(ctx context.Context, feed *feed, keys kv.Interval, next int64) error {
-	now, err := x.c.Execute(ctx, kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: true}})
+	now, err := feed.check(ctx, keys)
 	if err != nil {
 		return err
 	}
-	feed.sawRules(now.Reply.(kv.AccessReply).Rules, now.Revision)
-	if next != 0 && next <= now.Revision && feed.compacted(ctx, next) > 0 {
+	if next != 0 && next <= now.revision && feed.compacted(ctx, next) > 0 {
 		return kv.CodeCompacted
 	}
-	r, err := feed.newReader(ctx, keys, next, now.Revision)
+	r, err := feed.newReader(ctx, keys, next, now)
 	if err != nil {
 		return err
 	}
 	defer r.close()
-	feed.reach(now.Revision)
-	return x.follow(ctx, r, now.Revision)
+	feed.reach(now.revision)
+	return x.follow(ctx, r, now.revision)
 }
 
 func (x *v1) beginStream() {
@@ -347,7 +346,7 @@ const heartbeatEvery = 5 * time.Second
 // the start and as a heartbeat, gives the client a position to resume from even if none of
 // its keys change, and keeps that position ahead of compaction.
 func (x *v1) follow(ctx context.Context, from *reader, now int64) error {
-	keys, next := from.keys, from.cursor.next.Load()
+	keys, next := from.interest.interval, from.cursor.next.Load()
 	x.beginStream()
 	flush := http.NewResponseController(x.w).Flush
 	fmt.Fprintf(x.w, ": revision %d\nid: %d\n\n", now, next-1)

@@ -23,7 +23,7 @@ func TestWatchHeartbeat(t *testing.T) {
 		defer cancel()
 		w := httptest.NewRecorder()
 		x := &v1{w: w, r: httptest.NewRequestWithContext(ctx, http.MethodGet, "/v1/watch", nil)}
-		r, err := f.newReader(ctx, kv.Prefix([]byte("watched")), 8, 7)
+		r, err := f.newReader(ctx, kv.Prefix([]byte("watched")), 8, permit{revision: 7})
 		must(t, err)
 		if err := x.endStream(x.follow(ctx, r, 7)); err != nil {
 			t.Error(err)

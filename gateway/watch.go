@@ -57,6 +57,7 @@ type watches struct {
 	seen   int64      // all watchers have their events up to this revision, except those behind
 	behind []*watcher // may include cancelled ones
 	shared sharedCheck
+	rules  int64 // the version of the access rules at the last check
 	nextID int64
 	cursor cursor
 
@@ -200,7 +201,7 @@ func (w *watches) start(ctx context.Context, one *watcher, now int64) error {
 	if len(w.all) == 0 {
 		w.cursor.next.Store(now + 1)
 	}
-	one.interest = w.feed.want(one.interval, one.PrevKv, now, &w.cursor)
+	one.interest = w.feed.want(one.interval, one.PrevKv, permit{now, w.rules}, &w.cursor)
 	if err := w.awaitCoverage(ctx, one.interest); err != nil {
 		w.feed.forget(one.interest)
 		return err
@@ -326,7 +327,8 @@ func (w *watches) advance(known int64) {
 	w.behind = nil
 	for _, one := range w.all {
 		at, _ := slices.BinarySearchFunc(changed, one.interval.Key, bytes.Compare)
-		if indexed && one.next > max(w.seen, one.interest.since-1) && (at == len(changed) || !one.interval.Contains(changed[at])) {
+		logged := one.next > max(w.seen, one.interest.since-1) && !one.interest.denied.Load()
+		if indexed && logged && (at == len(changed) || !one.interval.Contains(changed[at])) {
 			one.next = max(one.next, known+1)
 		} else {
 			w.behind = append(w.behind, one)
@@ -339,7 +341,7 @@ func (w *watches) advance(known int64) {
 // events sends what comes next for one watcher, at most up to a revision, or cancels it if
 // that is forgotten.
 func (w *watches) events(ctx context.Context, one *watcher, to int64) error {
-	list, upTo, err := w.feed.read(ctx, one.interest, one.interval, one.next, to)
+	list, upTo, err := w.feed.read(ctx, one.interest, one.next, to)
 	var code kv.Code
 	if errors.As(err, &code) && code == kv.CodeCompacted {
 		compacted := w.feed.compacted(ctx, one.next)
@@ -348,6 +350,8 @@ func (w *watches) events(ctx context.Context, one *watcher, to int64) error {
 		}
 		w.remove(ctx, one)
 		return w.forgotten(one.id, compacted)
+	} else if code == kv.CodeDenied {
+		return w.deny(ctx, one, w.g.at(one.next-1), asStatus(ctx, err))
 	} else if err != nil {
 		return asStatus(ctx, err)
 	}

@@ -27,7 +27,7 @@ func fed() *feed {
 
 // feedFrom is a feed without a cluster, whose source covers all keys from a revision on.
 func feedFrom(revision int64) *feed {
-	f := newFeed(nil, newBudget(0))
+	f := newFeed(nil, login{}, newBudget(0))
 	f.current = &source{coverage: coverage{spans: []changes.Span{{}}}, from: revision, stop: func() {}, fetched: reservation{parent: &f.fetched}}
 	f.log.replace(revision, nil, revision-1)
 	return f
@@ -38,7 +38,7 @@ func feedFrom(revision int64) *feed {
 func TestPagesShareAFeed(t *testing.T) {
 	f, w := fed(), httptest.NewRecorder()
 	x := &v1{g: &Gateway{}, w: w, r: httptest.NewRequest(http.MethodGet, "/v1/watch", nil)}
-	r, err := f.newReader(t.Context(), kv.Interval{Key: []byte("k")}, 3, 4)
+	r, err := f.newReader(t.Context(), kv.Interval{Key: []byte("k")}, 3, permit{revision: 4})
 	must(t, err)
 	f.end(errors.New("the end"))
 	if err := x.endStream(x.follow(t.Context(), r, 4)); err != nil {

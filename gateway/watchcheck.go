@@ -27,10 +27,10 @@ func (w *watches) authorize(ctx context.Context, who login, told func(error) err
 	answered, _ := w.g.quorum.lastKnown()
 	ask := func(keys kv.Interval) (err error) {
 		var rules kv.AccessReply
-		rules, header, err = executeAs[kv.AccessReply](ctx, w.g, who, told, kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: true}})
+		rules, header, err = executeAs[kv.AccessReply](ctx, w.g, who, told, readCheck(keys))
 		if err == nil {
 			w.feed.sawRules(rules.Rules, header.Revision)
-			w.shared.rewound = header.Revision < answered
+			w.rules, w.shared.rewound = rules.Rules, header.Revision < answered
 		}
 		return err
 	}
@@ -55,8 +55,7 @@ func (w *watches) reauthorize(ctx context.Context) error {
 			w.recheck = time.After(quorumInterval)
 			return nil
 		case codes.PermissionDenied:
-			w.remove(ctx, w.all[id])
-			if err := w.send(&pb.WatchResponse{Header: header, WatchId: id, Canceled: true, CancelReason: err.Error()}); err != nil {
+			if err := w.deny(ctx, w.all[id], header, err); err != nil {
 				return err
 			}
 		default:
@@ -64,6 +63,12 @@ func (w *watches) reauthorize(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// deny cancels a watcher whose keys the user may not read.
+func (w *watches) deny(ctx context.Context, one *watcher, header *pb.ResponseHeader, why error) error {
+	w.remove(ctx, one)
+	return w.send(&pb.WatchResponse{Header: header, WatchId: one.id, Canceled: true, CancelReason: why.Error()})
 }
 
 // sharedCheck lets one quorum read admit many watchers, by checking their common prefix.

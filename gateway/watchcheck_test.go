@@ -48,7 +48,7 @@ func TestWatchersShareChecks(t *testing.T) {
 
 func TestWatchCachesStayWithinTheBudget(t *testing.T) {
 	b := newBudget(8 << 20)
-	feeds := []*feed{newFeed(nil, b), newFeed(nil, b), newFeed(nil, b)}
+	feeds := []*feed{newFeed(nil, login{}, b), newFeed(nil, login{}, b), newFeed(nil, login{}, b)}
 	for _, f := range feeds {
 		f.log.open()
 		f.log.hold(new(cursor)) // a reader that never reads

@@ -51,7 +51,8 @@ const (
 // logged a put of /a at 16, and stops. The successor brings a put of /b at 15 and that of /a at 16, and
 // takes over. The log is now complete for /a as before, and for /b from revision 15 on.
 type feed struct {
-	c       *client.Client
+	c       *client.Client // acts for the login
+	who     login
 	budget  *budget
 	fetched reservation // what the sources have received, and not yet logged
 
@@ -78,10 +79,14 @@ type feed struct {
 
 // interest is what one watcher needs from a feed.
 type interest struct {
-	keys   changes.Span
-	prev   bool
-	cursor *cursor
-	now    int64 // a revision that the keyspace had reached shortly before
+	interval kv.Interval
+	keys     changes.Span // spanOf(interval)
+	prev     bool
+	cursor   *cursor
+	now      int64 // a revision that the keyspace had reached shortly before
+
+	rules  atomic.Int64 // a version of the access rules that let the user read the interval
+	denied atomic.Bool  // a later version did not, so the log may lack its events
 
 	settled <-chan struct{} // closed once since or err is set
 	settle  chan struct{}   // the same, if the interest had to wait
@@ -91,21 +96,22 @@ type interest struct {
 
 var closedChannel = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
 
-func newFeed(c *client.Client, b *budget) *feed {
-	return &feed{c: c, budget: b, fetched: reservation{parent: b}, log: newEventLog(b),
+func newFeed(c *client.Client, who login, b *budget) *feed {
+	return &feed{c: c, who: who, budget: b, fetched: reservation{parent: b}, log: newEventLog(b),
 		interests: map[*interest]bool{}, waiting: map[*interest]bool{}, news: make(chan struct{})}
 }
 
 // want states a watcher's interest. The caller waits until it is settled, and calls forget in any case.
-func (f *feed) want(keys kv.Interval, prev bool, now int64, at *cursor) *interest {
-	in := &interest{keys: spanOf(keys), prev: prev, cursor: at, now: now, settled: closedChannel}
+func (f *feed) want(keys kv.Interval, prev bool, now permit, at *cursor) *interest {
+	in := &interest{interval: keys, keys: spanOf(keys), prev: prev, cursor: at, now: now.revision, settled: closedChannel}
+	in.rules.Store(now.rules)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if in.err = f.over; in.err != nil {
 		return in
 	}
 	f.log.hold(at)
-	if f.current != nil && f.current.covers(in) && (f.successor == nil || f.successor.covers(in)) {
+	if f.current != nil && f.current.serves(in) && (f.successor == nil || f.successor.serves(in)) {
 		f.admit(in)
 		return in
 	}
@@ -291,7 +297,7 @@ func (f *feed) handOver(s *source) {
 	f.log.replace(s.from, s.early, s.reached)
 	f.current, f.successor, f.pause, s.early = s, nil, 0, nil
 	for in := range f.waiting {
-		if s.covers(in) {
+		if s.serves(in) {
 			f.admit(in)
 		}
 	}
@@ -374,17 +380,6 @@ func (f *feed) refresh() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.current.refresh()
-}
-
-// sawRules takes the version of the access rules at a revision. If that is new, the user may have
-// gained rights, so later watchers do not rely on what was logged before.
-func (f *feed) sawRules(rules, revision int64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.rules != rules && f.log.sharing {
-		f.rulesSince = max(f.rulesSince, revision+1)
-	}
-	f.rules = rules
 }
 
 // until waits until the log has reached a revision, unless nobody watches.

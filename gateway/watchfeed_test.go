@@ -52,10 +52,10 @@ func TestHandover(t *testing.T) {
 	defer f.end(context.Canceled)
 	old := f.current
 	old.coverage = coverage{}.with([]*interest{{keys: spanOf(a)}})
-	first := f.want(a, false, 10, new(cursor))
+	first := f.want(a, false, permit{revision: 10}, new(cursor))
 	wider := &source{coverage: old.with([]*interest{{keys: spanOf(b)}}), stop: func() {}, fetched: reservation{parent: &f.fetched}}
 	f.successor = wider
-	second := f.want(b, false, 14, new(cursor))
+	second := f.want(b, false, permit{revision: 14}, new(cursor))
 	f.began(wider, 15)
 	f.opened(wider)
 	if f.current != old || old.requested != 14 {
@@ -69,7 +69,7 @@ func TestHandover(t *testing.T) {
 	}
 	f.received(wider, []client.Revision{put(16, "/a"), put(17, "/a")}, 18)
 	<-second.settled
-	list, upTo, err := f.read(t.Context(), first, a, 11, f.known())
+	list, upTo, err := f.read(t.Context(), first, 11, f.known())
 	var numbers []int64
 	for _, r := range list {
 		numbers = append(numbers, r.Number)
@@ -129,7 +129,7 @@ func TestAWatcherWaitsIfTheSuccessorDropsItsKeys(t *testing.T) {
 	f := feedFrom(11)
 	defer f.end(context.Canceled)
 	f.successor = &source{coverage: coverage{}.with([]*interest{{keys: spanOf(a)}}), stop: func() {}, fetched: reservation{parent: &f.fetched}}
-	if kept, dropped := f.want(a, false, 10, new(cursor)), f.want(b, false, 10, new(cursor)); !f.interests[kept] || !f.waiting[dropped] {
+	if kept, dropped := f.want(a, false, permit{revision: 10}, new(cursor)), f.want(b, false, permit{revision: 10}, new(cursor)); !f.interests[kept] || !f.waiting[dropped] {
 		t.Errorf("while the feed narrows to /a, a watcher of /a is admitted: %v, and one of /b waits: %v", f.interests[kept], f.waiting[dropped])
 	}
 }
@@ -143,9 +143,9 @@ func TestAWatcherDoesNotRelyOnWhatWasLoggedUnderOtherRules(t *testing.T) {
 	f.log.open()
 	f.received(f.current, nil, 20)
 	f.sawRules(1, 20)
-	before := f.want(keys, false, 20, new(cursor))
+	before := f.want(keys, false, permit{revision: 20}, new(cursor))
 	f.sawRules(2, 20)
-	if after := f.want(keys, false, 20, new(cursor)); before.since != 11 || after.since != 21 {
+	if after := f.want(keys, false, permit{revision: 20}, new(cursor)); before.since != 11 || after.since != 21 {
 		t.Errorf("watchers rely on the log from revision %d before the rules change, and from %d after, want 11 and 21", before.since, after.since)
 	}
 }

@@ -13,16 +13,15 @@ import (
 // reader reads the events of one interval from a feed: for a lock, an observer or a watch of the HTTP API.
 type reader struct {
 	feed     *feed
-	keys     kv.Interval
 	interest *interest
 	cursor   cursor
 }
 
 // newReader waits until the feed covers some keys. The reader starts at the revision next, or if
-// that is 0, at the present. now is a revision that the keyspace had reached shortly before.
-func (f *feed) newReader(ctx context.Context, keys kv.Interval, next, now int64) (*reader, error) {
-	r := &reader{feed: f, keys: keys}
-	r.cursor.next.Store(now + 1)
+// that is 0, at the present. now is from a read shortly before.
+func (f *feed) newReader(ctx context.Context, keys kv.Interval, next int64, now permit) (*reader, error) {
+	r := &reader{feed: f}
+	r.cursor.next.Store(now.revision + 1)
 	r.interest = f.want(keys, false, now, &r.cursor)
 	select {
 	case <-r.interest.settled:
@@ -31,7 +30,7 @@ func (f *feed) newReader(ctx context.Context, keys kv.Interval, next, now int64)
 		return nil, ctx.Err()
 	}
 	if next == 0 {
-		next = max(now+1, r.interest.since)
+		next = max(now.revision+1, r.interest.since)
 	}
 	r.cursor.next.Store(next)
 	return r, r.interest.err
@@ -42,7 +41,7 @@ func (r *reader) close() { r.feed.forget(r.interest) }
 // follower returns a client.Follower for some keys. It must be called with the revision after that of a recent read.
 func (f *feed) follower(keys kv.Interval) client.Follower {
 	return func(ctx context.Context, from int64, yield func([]client.Revision) error) error {
-		r, err := f.newReader(ctx, keys, from, from-1)
+		r, err := f.newReader(ctx, keys, from, permit{from - 1, f.lastRules()})
 		if err != nil {
 			return err
 		}
@@ -57,7 +56,7 @@ func (r *reader) follow(ctx context.Context, ticks <-chan time.Time, heartbeat f
 	f, next := r.feed, r.cursor.next.Load()
 	for {
 		for known := f.known(); next <= known; {
-			list, upTo, err := f.read(ctx, r.interest, r.keys, next, known)
+			list, upTo, err := f.read(ctx, r.interest, next, known)
 			if err == nil {
 				list, upTo = firstBatch(list, upTo)
 				err = yield(list)
@@ -113,14 +112,17 @@ func (f *feed) wait(revision int64) <-chan struct{} {
 
 // read returns revisions of an admitted interest from one on, at most up to a known one, and the
 // revision up to which they are complete. What the log does not have, it reads from the cluster.
-func (f *feed) read(ctx context.Context, in *interest, keys kv.Interval, from, to int64) (list []client.Revision, upTo int64, err error) {
+func (f *feed) read(ctx context.Context, in *interest, from, to int64) (list []client.Revision, upTo int64, err error) {
 	list, first := f.cached(from, to)
+	if in.denied.Load() {
+		return nil, from - 1, kv.CodeDenied
+	}
 	if first = max(first, in.since); from >= first {
 		return list, to, nil
 	}
 	held := memory.NewHold(ctx)
 	defer held.Release()
-	list, next, err := f.c.RevisionsOf(ctx, from, min(to, first-1), client.Selection{Keys: keys, PrevKV: in.prev, Received: held.Add})
+	list, next, err := f.history(ctx, in, from, min(to, first-1), held.Add)
 	return list, next - 1, err
 }
 

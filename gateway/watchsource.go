@@ -1,12 +1,13 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
 // maxSharedBytes bounds what a feed receives at once. Of a larger revision, each watcher reads its own keys.
@@ -17,7 +18,7 @@ const refreshPause = 50 * time.Millisecond
 
 var errNotShared = errors.New("the revision is too large for the feed")
 
-// source is one call of client.FollowOf, which brings a feed the events of fixed ranges.
+// source brings a feed the events of fixed ranges, through client.FollowOf.
 type source struct {
 	coverage
 	stop     context.CancelFunc
@@ -26,6 +27,7 @@ type source struct {
 
 	// The feed's lock guards the rest.
 	from      int64             // its first revision; 0 until that is known
+	rules     int64             // the version of the access rules under which it has checked the interests
 	opened    bool              // see client.Selection.Opened
 	reached   int64             // it has brought all events up to this revision
 	requested int64             // see reach
@@ -42,13 +44,14 @@ func startSource(f *feed, c coverage, from int64, pause time.Duration) *source {
 }
 
 func (s *source) run(ctx context.Context, f *feed, from int64) error {
-	if from == 0 {
-		now, err := f.c.Execute(ctx, kv.Access{Do: kv.AccessStatus})
-		if err != nil {
+	var now permit
+	var err error
+	if from == 0 || f.who.user != "" {
+		if now, err = f.status(ctx); err != nil {
 			return err
 		}
-		from = now.Revision + 1
 	}
+	from = cmp.Or(from, now.revision+1)
 	f.began(s, from)
 	selection := client.Selection{Ranges: s.intervals(), PrevKV: s.prev, Progress: &s.progress, Opened: func() { f.opened(s) }}
 	selection.Received = func(bytes int) error {
@@ -58,10 +61,39 @@ func (s *source) run(ctx context.Context, f *feed, from int64) error {
 		s.fetched.add(int64(bytes))
 		return nil
 	}
-	return f.c.FollowOf(ctx, from, selection, func(list []client.Revision, upTo int64) error {
+	yield := func(list []client.Revision, upTo int64) error {
 		f.received(s, list, upTo)
+		from = upTo + 1
 		return nil
-	})
+	}
+	if f.who.user == "" { // the replicas send it everything or nothing
+		return f.c.FollowOf(ctx, from, selection, yield)
+	}
+	selection.Confirm = func(ctx context.Context) (err error) {
+		checked := now.rules
+		if now, err = f.status(ctx); err == nil && now.rules != checked {
+			return errRulesChanged
+		}
+		return err
+	}
+	for pause := time.Duration(0); ; pause = flow.Backoff(pause, leastFeedPause, mostFeedPause) {
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if err := f.checkInterests(ctx, s, now.rules); err != nil {
+			return err
+		}
+		if err := f.c.FollowOf(ctx, from, selection, yield); !errors.Is(err, errRulesChanged) {
+			return err
+		}
+	}
+}
+
+// serves reports whether the source brings all events of an interest.
+func (s *source) serves(in *interest) bool {
+	return s.covers(in) && (in.rules.Load() >= s.rules || in.denied.Load())
 }
 
 // reach asks the replicas for progress up to a revision. Only one request is outstanding at a time, so
