@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/prometheus/procfs"
+	"golang.org/x/sync/errgroup"
 )
 
 // quietTrial measures the nodes' CPU time for a put beside watchers that see nothing.
@@ -101,7 +102,14 @@ func (t *quietTrial) run(ctx context.Context, o options, l *lab) error {
 	if err := new(sample).measure(s, planeCallers, o.plane.phase/10, put); err != nil {
 		return err
 	}
-	if err := t.measure(s.nodesOnly(), planeCallers, o.plane.phase/2, put); err != nil {
+	var profiling errgroup.Group
+	if o.profile {
+		profiling.Go(func() error {
+			_, err := s.profile(ctx, o, o.plane.phase/2, t.name())
+			return err
+		})
+	}
+	if err := errors.Join(t.measure(s.nodesOnly(), planeCallers, o.plane.phase/2, put), profiling.Wait()); err != nil {
 		return err
 	}
 	err = q.verify()
