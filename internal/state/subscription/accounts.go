@@ -1,6 +1,7 @@
 package subscription
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
@@ -80,18 +81,21 @@ func (as *accounts) charge(a *account, work int) {
 	a.debt, a.unreported = a.debt+work, a.unreported+work
 }
 
-// earn divides the work of the ticks that have passed equally among the debtors.
+// earn divides the work of the ticks that have passed equally among the debtors. What one of them does
+// not need goes to those with more debt.
 func (as *accounts) earn(now pbft.Ticks) {
 	ticks := int(min(now-as.paidAt, 1<<16))
 	as.paidAt = now
-	if ticks == 0 || len(as.debtors) == 0 {
+	if ticks == 0 {
 		return
 	}
-	each := ticks * max(min(keyWorkPerTick, allWorkPerTick/len(as.debtors)), 1)
-	as.debtors = slices.DeleteFunc(as.debtors, func(a *account) bool {
-		a.debt = max(a.debt-each, 0)
-		return a.debt == 0
-	})
+	slices.SortStableFunc(as.debtors, func(a, b *account) int { return cmp.Compare(a.debt, b.debt) })
+	left := ticks * allWorkPerTick
+	for i, a := range as.debtors {
+		paid := min(a.debt, ticks*keyWorkPerTick, max(left/(len(as.debtors)-i), 1))
+		a.debt, left = a.debt-paid, left-paid
+	}
+	as.debtors = slices.DeleteFunc(as.debtors, func(a *account) bool { return a.debt == 0 })
 }
 
 // dropIdle forgets the accounts that have neither subscriptions nor debt.
