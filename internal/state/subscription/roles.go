@@ -13,28 +13,35 @@ const (
 	maxPatience    = 3000
 	// witnessPatience is how long events may wait for a mark before a lazy witness that gives one takes a prompt one's place.
 	witnessPatience = 5
-	// calmTicks without a change of sender make a subscriber forget the earlier ones.
+	// calmTicks without a change of sender make a subscriber forget that its link was slow.
 	calmTicks = 6000
 )
 
 // roles decides which replica sends the events, and which witnesses are prompt.
 //
-// A sender that is silent looks the same as one behind a slow link, but the remedies are opposite:
-// the first must be replaced at once, while replacing the second only sends the events twice. So the
-// first f late senders are always replaced. If the next is late too, one of them was correct, and the
-// subscriber's own link is to blame. That sender then stays while its bytes arrive, and the patience
-// doubles with every f+1 further changes.
+// A sender that withholds events looks the same as one behind a slow link, but the remedies are opposite:
+// the first must be replaced at once, while replacing the second only sends the events twice. A liar can
+// also keep bytes arriving, so only other members can show that the link is to blame. They do, because
+// on a slow link a replaced sender's events are still on their way:
+//
+//   - A late sender is replaced, unless its bytes are arriving and it is within the link's allowance.
+//   - The allowance grows while bytes arrive from f+1 members at once. One of them is correct.
+//   - If one wait outlasts f+1 senders anyway, the patience doubles until that wait is over.
+//
+// For example, an event takes 4 s on the link. Its sender is replaced after 250 ms, and both copies then
+// share the link for 7.5 s. That earns an allowance of 15 s, within which the second copy and later events arrive.
 type roles struct {
 	size  quorum.Size
 	order []int  // all seats: the sender, f prompt witnesses, and the lazy ones
 	turn  uint64 // see Request.Turn
 
-	awaited  int64      // a revision that f+1 witnesses have announced; 0 if none is unverified
-	deadline pbft.Ticks // for that
-	activeAt pbft.Ticks // when bytes of the sender's events last arrived; 0: never
+	awaited  int64        // a revision that f+1 witnesses have announced; 0 if none is unverified
+	since    pbft.Ticks   // when the sender could begin to send that
+	deadline pbft.Ticks   // when to judge the sender next
+	activeAt []pbft.Ticks // by seat: when bytes of its events last arrived; 0: never
 
-	changes   int        // of the sender for lateness, since it was last calm
-	slow      quorum.Set // senders that were replaced although their bytes were arriving
+	allowance pbft.Ticks // by which the link has been shown to delay events
+	changes   int        // of the sender for lateness, since a wait last succeeded
 	changedAt pbft.Ticks
 }
 
@@ -57,7 +64,7 @@ func (r *roles) patience() pbft.Ticks {
 // demote makes a seat the last choice for any role. The seats behind it move up.
 func (r *roles) demote(seat int) {
 	if seat == r.sender() {
-		r.turn, r.awaited, r.activeAt = r.turn+1, 0, 0
+		r.turn, r.awaited = r.turn+1, 0
 	}
 	at := slices.Index(r.order, seat)
 	r.order = append(slices.Delete(r.order, at, at+1), seat)
@@ -88,29 +95,40 @@ func (r *roles) expect(announced, verified int64, now, grace pbft.Ticks) {
 	if r.awaited > verified {
 		return
 	}
-	r.awaited = 0
-	if announced > verified {
-		r.awaited, r.deadline = announced, max(now, r.changedAt+grace)+r.patience()
+	if r.awaited != 0 {
+		r.awaited, r.changes = 0, 0
 	}
+	if now > r.changedAt+calmTicks {
+		r.allowance = 0
+	}
+	if announced > verified {
+		r.awaited, r.since = announced, max(now, r.changedAt+grace)
+		r.deadline = r.since + r.patience()
+	}
+}
+
+// active returns the seats whose bytes are arriving.
+func (r *roles) active(now pbft.Ticks) (seats quorum.Set) {
+	for seat, at := range r.activeAt {
+		if at != 0 && now <= at+senderPatience/2 {
+			seats.Add(seat)
+		}
+	}
+	return seats
 }
 
 // replaceLate replaces the sender if it is late, and reports whether it did.
 func (r *roles) replaceLate(now pbft.Ticks) bool {
-	if now > r.changedAt+calmTicks {
-		r.changes, r.slow = 0, 0
-	}
 	if r.awaited == 0 || now < r.deadline {
 		return false
 	}
-	others := r.slow
-	others.Remove(r.sender())
-	active := r.activeAt != 0 && now <= r.activeAt+r.patience()
-	if active && others.Len() >= r.size.F() {
-		r.deadline = now + r.patience()
-		return false
+	active := r.active(now)
+	if active.Len() >= r.size.Weak() {
+		r.allowance += 2 * senderPatience
 	}
-	if active {
-		r.slow.Add(r.sender())
+	if active.Has(r.sender()) && now < r.since+r.patience()+r.allowance {
+		r.deadline = now + senderPatience
+		return false
 	}
 	r.changes, r.changedAt = r.changes+1, now
 	r.demote(r.sender())

@@ -89,7 +89,7 @@ func NewSubscriber(o Options, now pbft.Ticks) *Subscriber {
 	size := o.Config.Size()
 	return &Subscriber{o: o, size: size, now: now, seats: make([]seat, size), taken: o.From - 1, acked: o.From - 1, timers: newTimers(now),
 		ledger: ledger{size: size, window: o.Window, verified: o.From - 1, marks: make([][]Mark, size)},
-		roles:  roles{size: size, order: slices.Clone(o.Order)}}
+		roles:  roles{size: size, order: slices.Clone(o.Order), activeAt: make([]pbft.Ticks, size)}}
 }
 
 // State returns the subscriber's state as of the last Step.
@@ -156,9 +156,11 @@ func (s *Subscriber) receiveUpdate(from int, u *Update) {
 		s.lose(from, ended)
 		return
 	}
-	if from == s.roles.sender() && len(u.Revisions) > 0 {
-		s.roles.activeAt = s.now
-		s.ledger.addEvents(from, u)
+	if len(u.Revisions) > 0 {
+		s.Arriving(from, s.now)
+		if from == s.roles.sender() {
+			s.ledger.addEvents(from, u)
+		}
 	}
 	s.ledger.addMark(from, u.Mark)
 	s.replaceLateWitness(from)
@@ -197,11 +199,9 @@ func (s *Subscriber) Refused(seat int) {
 	}
 }
 
-// Arriving says that the bytes of a long frame are arriving from a member.
+// Arriving says that the bytes of a long frame are arriving from a member. Its answer to a renewal may be behind them.
 func (s *Subscriber) Arriving(seat int, now pbft.Ticks) {
-	if seat == s.roles.sender() {
-		s.roles.activeAt = now
-	}
+	s.roles.activeAt[seat], s.seats[seat].heard = now, true
 }
 
 // Disconnected says that a member's link is down.

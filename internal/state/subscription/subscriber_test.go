@@ -262,32 +262,6 @@ func TestOnlyTheQuorumsRightsCount(t *testing.T) {
 	w.check(2)
 }
 
-// On a slow link every sender is late. Each change would send the events once more.
-func TestASlowLinkChangesTheSenderOnlyFTimes(t *testing.T) {
-	g := newGroup(t, 4)
-	w := g.watch("k")
-	var inTransit []letter
-	for _, r := range g.replicas {
-		r.tamper = func(u *Update) []*Update {
-			if len(u.Revisions) == 0 {
-				return []*Update{u}
-			}
-			inTransit = append(inTransit, letter{r.seat, u.Frame(Header(g.cfg, r.seat)), u.Nonce})
-			return nil
-		}
-	}
-	g.slot(put("k", 1<<20))
-	for range 8 * second {
-		w.Arriving(w.roles.sender(), g.now)
-		g.wait(1)
-	}
-	g.toClient = inTransit
-	g.exchange()
-	if w.check(2); len(inTransit) != 2 {
-		t.Errorf("the event was sent %d times", len(inTransit))
-	}
-}
-
 func TestASenderCannotExceedTheWindow(t *testing.T) {
 	g := newGroup(t, 4)
 	w := g.watch("k", withWindow(MinWindow))
