@@ -121,14 +121,14 @@ func (s *store) observeChange(pair *KV, deleted bool) {
 	}
 	e.Pair.Mod = revision
 	if previous && (deleted || pair.Version > 1) {
-		e.Previous = pairBefore(s.rows.(changes.ObservedRows).Unmetered(), pair.Key, revision, o)
+		e.Previous = pairBefore(s.rows.(changes.ObservedRows).Unmetered(), pair.Key, revision)
 	}
 	o.Changed(e)
 }
 
-// pairBefore returns what pairAt will return for the revision before the one that is being written, or nil
-// if the observer recalls that pair. It need not consider pending deletes, because a write to a key stores its pending tombstone first.
-func pairBefore(rows machine.Rows, key []byte, revision int64, o changes.Observer) *changes.Pair {
+// pairBefore returns what pairAt will return for the revision before the one that is being written.
+// It need not consider pending deletes, because a write to a key stores its pending tombstone first.
+func pairBefore(rows machine.Rows, key []byte, revision int64) *changes.Pair {
 	name, stored, found := rows.First(stem(key), suffixSize)
 	if !found {
 		return nil
@@ -142,7 +142,7 @@ func pairBefore(rows machine.Rows, key []byte, revision int64, o changes.Observe
 			return false
 		})
 	}
-	if !found || kind == kindTombstone || (isFar(kind) && o.Recalls(key, mod)) {
+	if !found || kind == kindTombstone {
 		return nil
 	}
 	pair := &changes.Pair{Key: key, Mod: mod}

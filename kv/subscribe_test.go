@@ -23,7 +23,6 @@ type observedRows struct {
 func (r *observedRows) Observer() changes.Observer         { return r }
 func (r *observedRows) Unmetered() machine.Rows            { return r.memRows }
 func (r *observedRows) Selects(int64, []byte) (bool, bool) { return true, true }
-func (r *observedRows) Recalls([]byte, int64) bool         { return false }
 func (r *observedRows) DeleteDeferred(int64, changes.Span) {}
 func (r *observedRows) LoggedOut(user string, client []byte) {
 	r.logouts = append(r.logouts, user+"/"+string(client[:min(len(client), 1)]))

@@ -13,7 +13,6 @@ func (t *subscriptionTotals) add(s subscription.Stats) {
 	t.Subscriptions += s.Subscriptions
 	t.SubscriptionBytes += s.SubscriptionBytes
 	t.TailBytes += s.TailBytes
-	t.RecentBytes += s.RecentBytes
 	t.Lag = max(t.Lag, s.Lag)
 	t.Opened += s.Opened
 	t.Refused += s.Refused
@@ -35,7 +34,6 @@ func (t *subscriptionTotals) collect(s series) {
 	s.gauge("tagma_subscriptions", "Open subscriptions of watchers.", float64(t.Subscriptions))
 	s.gauge("tagma_subscription_bytes", "Memory for their ranges and state.", float64(t.SubscriptionBytes))
 	s.gauge("tagma_subscription_tail_bytes", "Memory for events that subscribers have not acknowledged.", float64(t.TailBytes))
-	s.gauge("tagma_subscription_recent_bytes", "Memory for recent values, which are kept as the next previous values.", float64(t.RecentBytes))
 	s.gauge("tagma_subscription_lag_revisions", "Most revisions that are held back from one subscriber, because it is slow or has used up its share.", float64(t.Lag))
 	counter(s, "tagma_subscriptions_opened_total", "Subscriptions opened.", t.Opened)
 	counter(s, "tagma_subscriptions_refused_total", "Subscriptions refused.", t.Refused)

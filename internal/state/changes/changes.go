@@ -19,9 +19,6 @@ type Event struct {
 type Observer interface {
 	// Selects precedes every change. It reports whether anybody wants the event, and its previous value.
 	Selects(revision int64, key []byte) (selected, previous bool)
-	// Recalls may follow a Selects that wants the previous value. It reports whether the observer still
-	// has the pair that a revision has put. Changed then needs no Event.Previous.
-	Recalls(key []byte, revision int64) bool
 	// Changed follows a Selects that returned true. The event's bytes are valid only during the call.
 	Changed(Event)
 	// DeleteDeferred says that a revision deletes keys of a span, and that later slots will write those events.

@@ -9,6 +9,7 @@ import (
 	"sort"
 
 	"github.com/tagma-db/tagma/internal/state/packed"
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/internal/state/shape"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -209,14 +210,15 @@ func (b *buffer) value(c *cell, stored func(key []byte) ([]byte, bool)) ([]byte,
 	return stored(key) // saving the buffer has moved it
 }
 
-// changes hashes the values and returns the rows in ascending order.
-func (b *buffer) changes() []packed.Row {
+// changes hashes the values, adds them to a cache, and returns the rows in ascending order.
+func (b *buffer) changes(cache *rowstore.Values) []packed.Row {
 	rows := make([]packed.Row, 0, b.rows)
 	for key, c := range b.cells {
 		row := packed.Row{Key: key, Length: b.length(c)}
 		switch c.kind {
 		case inline:
 			row.Value = sha256.Sum256(b.bytes(c.value))
+			cache.AddWritten(row.Value, b.bytes(c.value))
 		case spilled:
 			row.Value = wire.Digest(b.bytes(c.value))
 		}

@@ -13,6 +13,9 @@ import (
 // DefaultBufferBytes is the default of Options.BufferBytes.
 const DefaultBufferBytes = 128 << 20
 
+// valuesShare is the part of Options.BufferBytes that the cache of large values gets in addition.
+const valuesShare = 2
+
 // ErrMismatch reports rows that contradict their trees.
 var ErrMismatch = fmt.Errorf("%w: the stored rows do not match the state root", rowstore.ErrCorrupt)
 
@@ -72,6 +75,7 @@ type Engine struct {
 	iterators []*iterator // one for each depth of nested scans
 	scans     int         // in progress
 	caches    []*rowCache // at most maxCaches
+	values    *rowstore.Values
 	gaps      gaps
 
 	saveUpTo uint64
@@ -82,7 +86,7 @@ type Engine struct {
 // Open opens the state in a store, and migrates it if it has the first layout.
 func Open(o Options) (*Engine, error) {
 	o.BufferBytes = cmp.Or(o.BufferBytes, DefaultBufferBytes)
-	e := &Engine{o: o, native: true, partial: o.Partial, suspect: o.Partial}
+	e := &Engine{o: o, native: true, partial: o.Partial, suspect: o.Partial, values: rowstore.NewValues(o.BufferBytes / valuesShare)}
 	if e.observer, _ = o.Store.(Observer); e.observer != nil && o.Partial {
 		e.observer.Reached(o.Store.Applied(), nil, Invalidated)
 	}
@@ -160,6 +164,7 @@ func (e *Engine) commit(batch rowstore.SortedBatch, v *Version, drop []uint32) {
 // reset makes the builder's trees the saved ones. Nothing may be buffered.
 func (e *Engine) reset(seq uint64, record []byte, how Transition) {
 	e.saved, e.partial, e.caches, e.gaps.list = e.builder.trees, how == Invalidated, nil, nil
+	e.values = rowstore.NewValues(e.o.BufferBytes / valuesShare) // it may have read values that the transfer finds to be corrupt
 	e.commit(e.backend.NewBatch(0), &Version{seq: seq, record: record, own: &buffer{}, trees: e.saved}, nil)
 	if e.startBuffer(seq); e.observer != nil {
 		e.observer.Reached(seq, record, how)

@@ -14,6 +14,7 @@ func (e *Engine) Overlay() *Engine {
 	return &Engine{
 		o:       Options{BufferBytes: int(^uint(0) >> 1)}, // it never spills
 		backend: e.backend,
+		values:  e.values,
 		base:    e,
 		active:  &buffer{},
 		unsaved: append(slices.Clip(e.unsaved), &Version{own: e.active}),

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // Op is a kind of write.
@@ -40,6 +41,9 @@ func (e *Engine) Write(op Op, key, value []byte) (first bool, replaced int) {
 	case !existed:
 		if it := e.iterator(); it.find(key, 1) {
 			replaced = int(it.length())
+			if digest, large := it.largeDigest(); large {
+				e.values.Remove(digest)
+			}
 		}
 	case c.kind != deleted:
 		replaced = int(b.length(c))
@@ -91,6 +95,7 @@ func (e *Engine) EndSlot(seq uint64, record []byte) {
 type iterator struct {
 	merger
 	backend rowstore.Backend
+	values  *rowstore.Values
 	reader  rowstore.Reader // opened by the first scan that needs a saved value
 	scanned func() []byte   // returns the current value during a scan
 	end     []byte
@@ -106,7 +111,7 @@ func (e *Engine) iterator() *iterator {
 		if !e.partial {
 			tiers = append(tiers, e.saved.cursors(e.backend)...)
 		}
-		it := &iterator{merger: newMerger(tiers), backend: e.backend}
+		it := &iterator{merger: newMerger(tiers), backend: e.backend, values: e.values}
 		it.scanned = func() []byte { return it.value(it.read) }
 		e.iterators = append(e.iterators, it)
 	}
@@ -125,6 +130,8 @@ func (it *iterator) value(saved func(key []byte) ([]byte, bool)) (value []byte) 
 	var ok bool
 	if c, buffered := it.tiers[it.top].(*bufferCursor); buffered {
 		value, ok = c.buffer.value(c.cell(), it.backend.Peek)
+	} else if value = it.cached(); value != nil {
+		ok = true
 	} else {
 		value, ok = saved(it.key)
 	}
@@ -133,6 +140,22 @@ func (it *iterator) value(saved func(key []byte) ([]byte, bool)) (value []byte) 
 		return nil
 	}
 	return value
+}
+
+// largeDigest returns the digest of the current row, if that is saved and large enough to be cached.
+func (it *iterator) largeDigest() (digest wire.Digest, large bool) {
+	if trees, saved := it.tiers[it.top].(*forestCursor); saved && trees.Length() >= rowstore.MinCachedValue {
+		return trees.Digest(), true
+	}
+	return digest, false
+}
+
+// cached returns the current row's value from the cache, or nil.
+func (it *iterator) cached() []byte {
+	if digest, large := it.largeDigest(); large {
+		return slices.Clip(it.values.Get(digest))
+	}
+	return nil
 }
 
 // EndReads closes the readers that scans keep open, which pin the backend's memory and files.
@@ -165,14 +188,20 @@ func (e *Engine) Get(key []byte) (value []byte, ok bool) {
 	return value, ok
 }
 
-// Borrow is Get that neither copies nor caches the value, which is valid until the next call
-// of the Engine. It is fastest for keys that ascend.
+// Borrow is Get that does not copy the value, which is valid until the next call of the Engine, and
+// displaces nothing from the caches. It is fastest for keys that ascend.
 func (e *Engine) Borrow(key []byte) (value []byte, ok bool) {
 	it := e.iterator()
 	if !it.find(key, 0) {
 		return nil, false
 	}
+	if value = it.cached(); value != nil {
+		return value, true
+	}
 	value = it.scanned()
+	if digest, large := it.largeDigest(); large {
+		e.values.AddRead(digest, value)
+	}
 	return value, e.Err() == nil
 }
 
@@ -222,6 +251,7 @@ func (e *Engine) first(it *iterator, prefix []byte, rest int) bool {
 // SetBufferBytes changes Options.BufferBytes. What is held already drains as usual.
 func (e *Engine) SetBufferBytes(size int) {
 	e.o.BufferBytes = size
+	e.values.SetLimit(size / valuesShare)
 	for _, c := range e.caches {
 		c.limit = size / 16
 	}

@@ -27,13 +27,13 @@ func (e *Engine) Freeze(seq uint64, record []byte) *Version {
 //
 // The same job cleans the segments, so that v needs none of those that it empties.
 func (e *Engine) Hash(v *Version, boundary bool, stagger func(func()) func(), done func(root wire.Digest)) {
-	b := &e.builder
+	b, values := &e.builder, e.values
 	v.boundary = boundary
 	var root wire.Digest
 	var lastSegment uint32
 	var unused []uint32
 	work := func() {
-		b.apply(v.own.changes(), boundary)
+		b.apply(v.own.changes(values), boundary)
 		unused = b.clean()
 		check(e.backend, b.editor.Err)
 		v.trees, v.replaced = b.trees, b.editor.Finish()

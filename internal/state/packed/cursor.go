@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // Cursor walks the rows of a tree in either direction. It keeps the nodes on its path,
@@ -117,9 +118,12 @@ func (c *Cursor) Key() []byte {
 // Length returns the length of the current row's value.
 func (c *Cursor) Length() uint64 { return c.path[0].number(c.path[0].at) }
 
+// Digest returns the SHA-256 of the current row's value.
+func (c *Cursor) Digest() wire.Digest { return c.path[0].digest(c.path[0].at) }
+
 // Row returns a copy of the current row.
 func (c *Cursor) Row() Row {
-	return Row{bytes.Clone(c.key), c.path[0].digest(c.path[0].at), c.Length()}
+	return Row{bytes.Clone(c.key), c.Digest(), c.Length()}
 }
 
 // Differ yields the changes that turn one tree into another, in key order. It skips the

@@ -40,13 +40,12 @@ type Stats struct {
 	Subscriptions     int
 	SubscriptionBytes int
 	TailBytes         int
-	RecentBytes       int   // of pairs that are kept as previous values
 	Lag               int64 // the most revisions that a subscriber's full window, or its key's debt, keeps unsent
 }
 
 // Stats takes time in proportion to the number of subscriptions.
 func (h *Hub) Stats() Stats {
-	stats := Stats{Counts: h.counts, Subscriptions: len(h.streams), SubscriptionBytes: h.weight, TailBytes: h.tail.bytes, RecentBytes: h.recent.bytes()}
+	stats := Stats{Counts: h.counts, Subscriptions: len(h.streams), SubscriptionBytes: h.weight, TailBytes: h.tail.bytes}
 	for _, a := range h.accounts.all {
 		for _, s := range a.streams {
 			if a.paused() || !s.sendable() {
@@ -61,5 +60,4 @@ func (h *Hub) Stats() Stats {
 func (h *Hub) Held(tell func(what string, have, most int)) {
 	tell("bytes of subscriptions", h.weight, h.limits.Subscriptions)
 	tell("bytes of unacknowledged events", h.tail.bytes, h.limits.Tail)
-	tell("bytes of recent pairs", h.recent.bytes(), h.limits.Tail)
 }

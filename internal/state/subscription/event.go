@@ -7,8 +7,8 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// Event is an encoded changes.Event. Its key, its pair and its previous pair are hashed separately. So subscribers
-// with and without previous values share the work, and a pair is hashed once although two events have it.
+// Event is an encoded changes.Event. Its two parts are hashed separately, so that subscribers
+// with and without previous values share the first.
 type Event struct {
 	Change   []byte // whether it is a deletion, and the pair
 	Previous []byte // the previous pair without its key; empty if there is none
@@ -16,33 +16,24 @@ type Event struct {
 
 const (
 	pairBytes      = 4*8 + 4 // besides the key and the value's bytes
-	keyOffset      = 1 + 4   // in a change
-	minChangeBytes = keyOffset + pairBytes
+	minChangeBytes = 1 + 4 + pairBytes
 )
 
 // Encode encodes an event. The result does not alias it.
 func Encode(e changes.Event) Event {
-	change := wire.Writer{B: make([]byte, 0, minChangeBytes+len(e.Pair.Key)+len(e.Pair.Value))}
-	change.Bool(e.Deleted)
-	change.Bytes(e.Pair.Key)
-	encodePair(&change, &e.Pair)
-	var previous wire.Writer
+	size := minChangeBytes + len(e.Pair.Key) + len(e.Pair.Value)
 	if e.Previous != nil {
-		previous.B = make([]byte, 0, pairBytes+len(e.Previous.Value))
-		encodePair(&previous, e.Previous)
+		size += pairBytes + len(e.Previous.Value)
 	}
-	return Event{Change: change.B, Previous: previous.B}
-}
-
-// split returns the start of a change up to its key, and its pair, which is encoded like a previous one.
-func (x Event) split() (head, pair []byte) {
-	r := wire.NewReader(x.Change)
-	r.U8()
-	if r.Bytes(wire.MaxFrame); r.Err() != nil {
-		return x.Change, nil
+	w := wire.Writer{B: make([]byte, 0, size)}
+	w.Bool(e.Deleted)
+	w.Bytes(e.Pair.Key)
+	encodePair(&w, &e.Pair)
+	end := len(w.B)
+	if e.Previous != nil {
+		encodePair(&w, e.Previous)
 	}
-	at := len(x.Change) - r.Left()
-	return x.Change[:at], x.Change[at:]
+	return Event{Change: w.B[:end:end], Previous: w.B[end:]}
 }
 
 func encodePair(w *wire.Writer, p *changes.Pair) {
@@ -76,11 +67,10 @@ func decodePair(r *wire.Reader, key []byte) changes.Pair {
 }
 
 // digests are those of an event's parts. That of an absent previous pair is zero.
-type digests struct{ head, pair, previous wire.Digest }
+type digests struct{ change, previous wire.Digest }
 
 func (x Event) digests() digests {
-	head, pair := x.split()
-	d := digests{head: sha256.Sum256(head), pair: sha256.Sum256(pair)}
+	d := digests{change: sha256.Sum256(x.Change)}
 	if len(x.Previous) > 0 {
 		d.previous = sha256.Sum256(x.Previous)
 	}
@@ -132,13 +122,12 @@ func decodeLink(r *wire.Reader) Link { return Link{r.I64(), r.Digest()} }
 // extend returns the link that follows for a revision with count events. It hashes only their
 // digests, so it costs the same for any size of value.
 func (l Link) extend(revision int64, count int, digestsOf func(event int) digests) Link {
-	var small [32 + 8 + 2*3*32]byte
+	var small [32 + 8 + 2*64]byte
 	w := wire.Writer{B: append(small[:0], l.Chain[:]...)}
 	w.I64(revision)
 	for i := range count {
 		d := digestsOf(i)
-		w.Raw(d.head[:])
-		w.Raw(d.pair[:])
+		w.Raw(d.change[:])
 		w.Raw(d.previous[:])
 	}
 	return Link{revision, sha256.Sum256(w.B)}

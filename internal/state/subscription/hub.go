@@ -21,7 +21,7 @@ const (
 // Limits bound the memory of a hub, in bytes.
 type Limits struct {
 	Subscriptions int // for their ranges and state; one client key gets at most half
-	Tail          int // for the events that their subscribers have not acknowledged, and as much again for recent pairs
+	Tail          int // for the events that their subscribers have not acknowledged
 }
 
 // Replica is what a hub needs of its host.
@@ -56,7 +56,6 @@ type Hub struct {
 	accounts accounts
 	weight   int // of all streams
 	tail     tail
-	recent   recentPairs
 
 	written   []*topic     // by the running slot
 	compacted []*topic     // whose marks are still to be sent
@@ -93,9 +92,6 @@ func (h *Hub) Advance(now pbft.Ticks, limits Limits) {
 	}
 	for h.weight > limits.Subscriptions {
 		h.evictSubscription(h.heaviest())
-	}
-	if h.recent.bytes() > limits.Tail { // the node has joined another group
-		h.recent = recentPairs{}
 	}
 	h.trimTail()
 }
@@ -150,7 +146,7 @@ func (h *Hub) Wrote(keyspace wire.Digest, key byte, value []byte) {
 
 func (h *Hub) captureOf(t *topic) *capture {
 	if t.slot == nil {
-		t.slot = &capture{hub: h, topic: t.number, index: &t.index, head: t.head, revision: t.head.Revision}
+		t.slot = &capture{hub: h, index: &t.index, head: t.head, revision: t.head.Revision}
 		h.written = append(h.written, t)
 	}
 	return t.slot
@@ -192,7 +188,6 @@ func (h *Hub) endSlotIn(t *topic, policyChanged bool) {
 		}
 	}
 	c.link(h.grown)
-	c.remember()
 	if c.head.Compacted != t.head.Compacted && !t.compacted {
 		t.compacted, h.compacted = true, append(h.compacted, t)
 	}
@@ -310,9 +305,6 @@ func (h *Hub) forget(s *stream, cause Cause) {
 	delete(h.streams, s.id)
 	if t.streams = without(t.streams, s); len(t.streams) == 0 {
 		delete(h.topics, t.hash)
-	}
-	if len(h.topics) == 0 {
-		h.recent = recentPairs{}
 	}
 	a.streams, a.weight, h.weight = without(a.streams, s), a.weight-s.weight, h.weight-s.weight
 	h.counts.Ended[cause]++

@@ -1,9 +1,7 @@
 package subscription
 
 import (
-	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
@@ -37,8 +35,8 @@ func TestAValueIsBuiltOnceAndSentOnceToEach(t *testing.T) {
 	for _, w := range watchers {
 		w.check(g.revision())
 	}
-	if stats := g.replicas[1].hub.Stats(); stats.EventsBuilt != puts || stats.PreviousValuesRead != 1 {
-		t.Errorf("a replica built %d events and read %d previous values, want %d and 1", stats.EventsBuilt, stats.PreviousValuesRead, puts)
+	if stats := g.replicas[1].hub.Stats(); stats.EventsBuilt != puts || stats.PreviousValuesRead != puts {
+		t.Errorf("a replica built %d events and read %d previous values, want %d each", stats.EventsBuilt, stats.PreviousValuesRead, puts)
 	}
 	events, bytes := g.sum(func(s Stats) uint64 { return s.EventsSent }), g.sum(func(s Stats) uint64 { return s.EventBytesSent })
 	if events != 3*puts || bytes/3000/puts != 5 {
@@ -342,38 +340,4 @@ func TestALogoutEndsOnlyTheSubscriptionsOfItsUserAndKey(t *testing.T) {
 	}
 	otherKey.check(2)
 	otherUser.check(2)
-}
-
-// Replicas remember different pairs, and must still agree with each other and with a read.
-func TestRecalledPreviousValuesAreTheRightOnes(t *testing.T) {
-	g := newGroup(t, 4)
-	g.limits.Tail = 64 << 10
-	g.wait(1)
-	g.watch("k1", withPrevious) // the other keys change unseen at first
-	random, value := rand.New(rand.NewPCG(5, 6)), byte(0)
-	change := func() kv.Op {
-		key := fmt.Append(nil, "k", random.IntN(40))
-		if value++; value%7 == 0 {
-			return kv.DeleteRange{Interval: kv.Key(key)}
-		}
-		return kv.Put{Key: key, Value: bytes.Repeat([]byte{value}, 400+random.IntN(1000))}
-	}
-	for range 3 {
-		w := g.watch("k", withPrevious, withWindow(16<<10))
-		for i := range 200 {
-			g.slot(change(), change())
-			if i%50 == 0 {
-				g.replicas[i/50].hub.recent = recentPairs{}
-			}
-			g.wait(1)
-		}
-		w.check(g.revision())
-		w.Close()
-		for range 20 {
-			g.slot(change())
-		}
-	}
-	if stats := g.replicas[0].hub.Stats(); stats.PreviousValuesRead > stats.EventsBuilt*2/3 {
-		t.Errorf("%d of %d events have read their previous value", stats.PreviousValuesRead, stats.EventsBuilt)
-	}
 }

@@ -126,7 +126,7 @@ func (h *Hub) add(s *stream, keyspace []byte, head changes.Head) {
 	hash := sha256.Sum256(keyspace)
 	t := h.topics[hash]
 	if t == nil {
-		t = &topic{number: h.counts.Opened + 1, keyspace: bytes.Clone(keyspace), hash: hash, head: head}
+		t = &topic{keyspace: bytes.Clone(keyspace), hash: hash, head: head}
 		h.topics[hash] = t
 	}
 	for _, span := range s.grant.Spans {

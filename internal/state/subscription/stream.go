@@ -80,7 +80,7 @@ func (s *stream) view(e *sharedEvent) (Event, digests) {
 	if s.grant.Previous {
 		return e.Event, e.digests
 	}
-	return Event{Change: e.Change}, digests{head: e.digests.head, pair: e.digests.pair}
+	return Event{Change: e.Change}, digests{change: e.digests.change}
 }
 
 // linkBefore returns the link before a position in the backlog.
@@ -209,12 +209,4 @@ func (t *tail) release(events []*sharedEvent) {
 // sharedEventBytes covers a sharedEvent without the bytes that it refers to.
 const sharedEventBytes = 160
 
-// memory counts the key twice if there is a previous pair, because that may share its memory with the key of an earlier event.
-func (e *sharedEvent) memory() int {
-	bytes := sharedEventBytes + len(e.Change) + len(e.Previous)
-	if len(e.Previous) > 0 {
-		head, _ := e.split()
-		bytes += len(head)
-	}
-	return bytes
-}
+func (e *sharedEvent) memory() int { return sharedEventBytes + len(e.Change) + len(e.Previous) }

@@ -10,7 +10,6 @@ import (
 
 // topic is the subscriptions of one keyspace.
 type topic struct {
-	number   uint64 // above 0, and never used again
 	keyspace []byte
 	hash     wire.Digest
 	head     changes.Head // after the last slot that has ended
@@ -38,9 +37,6 @@ type capture struct {
 	head     changes.Head // as last written
 	revision int64        // of the last change
 	skipped  bool         // a revision was left out
-
-	topic    uint64     // its number; 0 for a history
-	recalled recentPair // the previous pair of the last Selects, if Recalls has found it
 
 	matches []*stream // of the last Selects
 	events  []captured
@@ -83,7 +79,7 @@ func (c *capture) stop(s *stream, revision int64, cause Cause) {
 func (c *capture) Selects(revision int64, key []byte) (selected, previous bool) {
 	c.advance(revision)
 	found := (*c.index).containing(key, c.matches[:0])
-	c.matches, c.recalled = found[:0], recentPair{}
+	c.matches = found[:0]
 	for _, s := range found {
 		c.hub.accounts.charge(s.account, matchWork)
 		switch {
@@ -99,36 +95,10 @@ func (c *capture) Selects(revision int64, key []byte) (selected, previous bool) 
 	return len(c.matches) > 0, previous
 }
 
-// Recalls implements changes.Observer.
-func (c *capture) Recalls(key []byte, revision int64) bool {
-	pair, ok := c.hub.recent.find(recentKey{c.topic, string(key)}, revision)
-	if ok {
-		c.recalled = pair
-	}
-	return ok
-}
-
-// remember keeps the pairs of the captured events for the next events of their keys. After a stream
-// has stopped, a later change of a key in the same revision may be missing, so it keeps none.
-func (c *capture) remember() {
-	if len(c.stopped) > 0 {
-		return
-	}
-	for _, x := range c.events {
-		if slices.ContainsFunc(x.streams, func(s *stream) bool { return s.grant.Previous }) {
-			head, pair := x.event.split()
-			c.hub.recent.replace(recentKey{c.topic, string(head[keyOffset:])}, recentPair{x.revision, pair, x.event.digests.pair}, c.hub.limits.Tail)
-		}
-	}
-}
-
 // Changed implements changes.Observer.
 func (c *capture) Changed(e changes.Event) {
 	shared := &sharedEvent{Event: Encode(e)}
 	shared.digests = shared.Event.digests()
-	if c.recalled.encoded != nil {
-		shared.Previous, shared.digests.previous = c.recalled.encoded, c.recalled.digest
-	}
 	c.events = append(c.events, captured{e.Pair.Mod, shared, slices.Clone(c.matches)})
 	c.bytes += shared.memory()
 	for _, s := range c.matches {

@@ -58,7 +58,7 @@ func (s *watching) walkHubs(n *node) {
 	for r := range n.core.Replicas {
 		hub := s.hubs.of(r.Host)
 		stats, size := hub.Stats(), s.hubs.sizer.Size(hub)
-		counted := stats.SubscriptionBytes + stats.TailBytes + stats.RecentBytes
+		counted := stats.SubscriptionBytes + stats.TailBytes
 		s.w.require(size <= counted+hubBytes, "I7: the subscriptions of node %d in group %d hold %d bytes, but count %d", n.id, r.Group, size, counted)
 		for cause, count := range stats.Ended {
 			name := "subscriptions ended: " + subscription.Cause(cause).String()
