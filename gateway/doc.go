@@ -19,7 +19,7 @@
 //     progress notification before the events that it speaks of;
 //   - a watcher that is up to date does not depend on history, and slow ones read it instead of filling queues;
 //   - a stream ends when its caller's right does, and carries nothing that was written later. As in
-//     etcd, a watch of etcd's API outlives the mere expiry of its token.
+//     etcd, a watch of a keyspace outlives the mere expiry of its token.
 //
 // The watchers, waiting locks and observers of one login share one subscription to the ranges that they
 // watch, so writes to other keys cost the gateway nothing. watchfeed.go explains how it follows them.

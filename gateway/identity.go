@@ -64,7 +64,7 @@ func (u *users) whileValid(ctx context.Context, who login, call func(context.Con
 	return u.terms.during(ctx, term, call)
 }
 
-// untilLoginsEnd is whileValid for the streams of etcd's API, which outlive the expiry of their token
+// untilLoginsEnd is whileValid for the watches of a keyspace, which outlive the expiry of their token
 // as they do in etcd. They still end when a change of login-ttl ends all logins.
 func (u *users) untilLoginsEnd(ctx context.Context, who login, call func(context.Context) error) error {
 	term, ok := u.termOf(ctx, who)

@@ -293,8 +293,10 @@ func (x *v1) watch() error {
 	if feed.pages.Add(1) > maxWatchers {
 		return &refusal{http.StatusTooManyRequests, "more than 10,000 watchers for one user"}
 	}
-	return x.endStream(x.whileServed(ctx, func(ctx context.Context) error {
-		return x.g.whileReadable(ctx, x.c, keys, func(ctx context.Context) error { return x.watchFeed(ctx, feed, keys, next) })
+	return x.endStream(x.g.untilShutdown(ctx, func(ctx context.Context) error {
+		return x.g.users.untilLoginsEnd(ctx, x.who, func(ctx context.Context) error {
+			return x.g.whileReadable(ctx, x.c, keys, func(ctx context.Context) error { return x.watchFeed(ctx, feed, keys, next) })
+		})
 	}))
 }
 

@@ -57,7 +57,8 @@ func (x *v1) stillVouched(ctx context.Context) error {
 	return err
 }
 
-// whileServed runs a watch until the gateway shuts down or the caller's token expires.
+// whileServed runs a table's watch until the gateway shuts down or the caller's token expires. It cannot outlive
+// its login, because the shards know nothing of that, and so would not end its subscriptions at a logout.
 func (x *v1) whileServed(ctx context.Context, call func(context.Context) error) error {
 	return x.g.untilShutdown(ctx, func(ctx context.Context) error { return x.g.users.whileValid(ctx, x.who, call) })
 }

@@ -1,9 +1,12 @@
 package gateway
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -29,8 +32,9 @@ func (w *watched) as(user string, do func(ctx context.Context, token string) err
 	})
 }
 
-// watchUntilExpired returns a stream with watchers 0 and 1 of the keys a and b, whose login has expired at the replicas.
-func (w *watched) watchUntilExpired(user string) (s watchStream) {
+// watchUntilExpired returns a stream with watchers 0 and 1 of the keys a and b, and the lines of a /v1/watch
+// of a. Their login has expired at the replicas.
+func (w *watched) watchUntilExpired(user string) (s watchStream, lines *bufio.Scanner) {
 	var who session
 	w.as(user, func(ctx context.Context, token string) (err error) {
 		if who, _ = w.g.users.open(token); who.term.end == 0 {
@@ -45,13 +49,32 @@ func (w *watched) watchUntilExpired(user string) (s watchStream) {
 				return fmt.Errorf("the creation of a watcher gets %v, %w", r, err)
 			}
 		}
+		request, err := http.NewRequestWithContext(w.ctx, http.MethodGet, "http://"+w.address+"/v1/watch?from=a&to=a%00", nil)
+		must(w, err)
+		request.Header.Set("Authorization", token)
+		response, err := http.DefaultClient.Do(request)
+		must(w, err)
+		w.Cleanup(func() { must(w, response.Body.Close()) })
+		if lines = bufio.NewScanner(response.Body); response.StatusCode != http.StatusOK {
+			return errors.New(response.Status)
+		}
 		return nil
 	})
 	testcluster.Until(w, "the login to expire", func() bool {
 		_, err := who.as(w.direct).Execute(w.ctx, kv.Access{Do: kv.AccessCheck})
 		return errors.Is(err, kv.CodeNotLoggedIn) && w.g.users.terms.over(who.term)
 	})
-	return s
+	return s, lines
+}
+
+// nextData returns the data of the next server-sent event, or "" at the end of the stream.
+func nextData(lines *bufio.Scanner) string {
+	for lines.Scan() {
+		if data, ok := strings.CutPrefix(lines.Text(), "data: "); ok {
+			return data
+		}
+	}
+	return ""
 }
 
 func TestWatchOutlivesItsToken(t *testing.T) {
@@ -66,7 +89,7 @@ func TestWatchOutlivesItsToken(t *testing.T) {
 	_, err := auth.AuthEnable(w.ctx, &pb.AuthEnableRequest{})
 	must(t, err)
 	w.cluster.Submit(testcluster.Admin(t, w.cluster.Options), &directory.Configure{Name: directory.LoginTTLName, Value: "2s"})
-	s := w.watchUntilExpired("watcher")
+	s, lines := w.watchUntilExpired("watcher")
 	expectEvent := func() {
 		t.Helper()
 		w.as("root", func(ctx context.Context, _ string) error {
@@ -76,6 +99,9 @@ func TestWatchOutlivesItsToken(t *testing.T) {
 			}
 			return err
 		})
+		if data := nextData(lines); !strings.Contains(data, `"key":"a"`) {
+			t.Fatalf("/v1/watch gets %q for a put", data)
+		}
 	}
 	expectEvent()
 
@@ -94,5 +120,8 @@ func TestWatchOutlivesItsToken(t *testing.T) {
 	})
 	if r, err := s.Recv(); status.Code(err) != codes.Unavailable {
 		t.Errorf("after a new password, the stream gets %v, %v", r, err)
+	}
+	if data := nextData(lines); !strings.Contains(data, `"error"`) {
+		t.Errorf("after a new password, /v1/watch gets %q", data)
 	}
 }

@@ -48,8 +48,12 @@ func TestLoginsExpire(t *testing.T) {
 		})
 		tagma.Output("config", "set", "login-ttl", ttl)
 		rootToken(ctx, t, first)
-		if text, err := io.ReadAll(stream.Body); !strings.Contains(string(text), "event: error") {
-			t.Fatalf("the watch of an expired token ends with %q, %v", text, err)
+		if ttl == "0" { // the watch outlives a mere expiry
+			testcluster.Until(t, "the token to expire", func() bool {
+				return getWithToken(ctx, t, first, "/v1/keys/k", token).StatusCode == http.StatusUnauthorized
+			})
+		} else if text, err := io.ReadAll(stream.Body); !strings.Contains(string(text), "event: error") {
+			t.Fatalf("the watch of an ended login ends with %q, %v", text, err)
 		}
 		for _, address := range []string{first, second} {
 			rootToken(ctx, t, address)
