@@ -15,7 +15,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
@@ -322,4 +324,28 @@ func TestProgressOfQuietWatchers(t *testing.T) {
 	notified.create(&pb.WatchCreateRequest{Key: []byte("quiet"), ProgressNotify: true})
 	for revision := w.put("other", ""); notified.next().Header.Revision < revision; {
 	}
+}
+
+// The test moves the log ahead of the keyspace, as a rollback does that falls between two sources.
+func TestARollbackThatNoSourceSawEndsTheStreams(t *testing.T) {
+	w := startWatched(t, Options{})
+	old, waiting := w.stream(w.ctx), w.stream(w.ctx)
+	old.create(prefixWatch("a/"))
+	f := w.g.users.allFeeds()[0]
+	if f.checkRollback(f.known()); f.ended() != nil {
+		t.Fatalf("without a rollback, the feed ends with %v", f.ended())
+	}
+	f.mu.Lock()
+	f.current.close()
+	f.current, f.log.revision = nil, 1000
+	f.mu.Unlock()
+	must(t, waiting.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: prefixWatch("b/")}}))
+	for _, s := range []watchStream{old, waiting} {
+		if r, err := s.Recv(); status.Code(err) != codes.DataLoss {
+			t.Fatalf("a stream gets %v, %v", r, err)
+		}
+	}
+	s := w.stream(w.ctx)
+	s.create(prefixWatch("b/"))
+	s.events(w.put("b/k", ""))
 }

@@ -221,16 +221,28 @@ func (f *feed) awaitHandover(s *source) {
 	time.AfterFunc(handoverPatience, func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		switch {
-		case s != f.successor:
-		case len(f.waiting) == 0 || s.from == 0:
-			f.awaitHandover(s)
-		default:
+		if s == f.successor && len(f.waiting) > 0 && s.from != 0 {
 			f.current.close()
 			f.current, s.opened = nil, true
 			f.step()
 		}
+		if s != f.successor {
+			return
+		}
+		if f.awaitHandover(s); f.current == nil && s.from != 0 {
+			go f.checkRollback(f.log.revision)
+		}
 	})
+}
+
+// checkRollback ends the feed if the keyspace no longer has a revision that the log has reached. A source
+// reports only a rollback that happens while it runs. One that starts later would never catch up with the log.
+func (f *feed) checkRollback(logged int64) {
+	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
+	defer cancel()
+	if _, err := f.c.Execute(ctx, kv.Changes{From: kv.Position{Revision: logged + 1}, To: logged}); errors.Is(err, kv.CodeFutureRevision) {
+		f.end(client.Refuse("read the keys again, and start a new watch", "%w", client.ErrRolledBack))
+	}
 }
 
 // began tells the feed the first revision of a source.
