@@ -6,8 +6,10 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -74,6 +76,38 @@ func (f *feed) lastRules() int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.rules
+}
+
+// underSameRules calls follow with a version of the access rules, and again whenever its confirm has found
+// another. It reads the version after each pause. One from before would never be confirmed once the
+// pause exceeds the time between two changes.
+func underSameRules(ctx context.Context, rules int64, status func(context.Context) (permit, error),
+	follow func(rules int64, confirm func(context.Context) error) error) error {
+	var pause time.Duration
+	confirm := func(ctx context.Context) error {
+		now, err := status(ctx)
+		if err == nil && now.rules != rules {
+			return errRulesChanged
+		}
+		pause = 0
+		return err
+	}
+	for {
+		if err := follow(rules, confirm); !errors.Is(err, errRulesChanged) {
+			return err
+		}
+		pause = flow.Backoff(pause, leastFeedPause, mostFeedPause)
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		now, err := status(ctx)
+		if err != nil {
+			return err
+		}
+		rules = now.rules
+	}
 }
 
 // checkInterests is step 1. An interest that comes later with an older version waits for the next source.

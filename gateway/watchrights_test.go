@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -77,6 +79,31 @@ func TestABriefLossOfThePermissionDropsNoEvent(t *testing.T) {
 	if events := other.events(w.put("b", "")); len(events) != 1 {
 		t.Errorf("the watcher whose permission has stayed gets %v", events)
 	}
+}
+
+// An operator adds five users a second, while a source polls and so confirms the rules after each read.
+func TestSteadyChangesOfTheRulesDoNotStallASource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const changeEvery, roundTrip = 200 * time.Millisecond, 3 * time.Millisecond
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		began, confirmed, longest := time.Now(), time.Now(), time.Duration(0)
+		status := func(ctx context.Context) (permit, error) {
+			<-time.After(roundTrip)
+			longest = max(longest, time.Since(confirmed))
+			return permit{rules: int64(time.Since(began) / changeEvery)}, ctx.Err()
+		}
+		err := underSameRules(ctx, 0, status, func(_ int64, confirm func(context.Context) error) error {
+			for ; ; confirmed = time.Now() {
+				if err := confirm(ctx); err != nil {
+					return err
+				}
+			}
+		})
+		if !errors.Is(err, context.DeadlineExceeded) || longest > leastFeedPause+3*roundTrip {
+			t.Errorf("the source has stalled for %v, and ends with %v", longest, err)
+		}
+	})
 }
 
 func TestHistoryIsReadUnderRulesThatAllowIt(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
 // maxSharedBytes bounds what a feed receives at once. Of a larger revision, each watcher reads its own keys.
@@ -69,26 +68,13 @@ func (s *source) run(ctx context.Context, f *feed, from int64) error {
 	if f.who.user == "" { // the replicas send it everything or nothing
 		return f.c.FollowOf(ctx, from, selection, yield)
 	}
-	selection.Confirm = func(ctx context.Context) (err error) {
-		checked := now.rules
-		if now, err = f.status(ctx); err == nil && now.rules != checked {
-			return errRulesChanged
-		}
-		return err
-	}
-	for pause := time.Duration(0); ; pause = flow.Backoff(pause, leastFeedPause, mostFeedPause) {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if err := f.checkInterests(ctx, s, now.rules); err != nil {
+	return underSameRules(ctx, now.rules, f.status, func(rules int64, confirm func(context.Context) error) error {
+		if err := f.checkInterests(ctx, s, rules); err != nil {
 			return err
 		}
-		if err := f.c.FollowOf(ctx, from, selection, yield); !errors.Is(err, errRulesChanged) {
-			return err
-		}
-	}
+		selection.Confirm = confirm
+		return f.c.FollowOf(ctx, from, selection, yield)
+	})
 }
 
 // serves reports whether the source brings all events of an interest.
