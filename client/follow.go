@@ -80,8 +80,9 @@ func (f *follower) subscribe(ctx context.Context) error {
 		return nil
 	}
 	ranges := changes.Widen(f.selection.spans(), subscription.MaxRanges, subscription.MaxBoundBytes)
-	op := f.c.changesOp(kv.Changes{From: kv.Position{Revision: f.from}, To: f.from - 1, PrevKV: f.selection.PrevKV}, f.selection.hull())
-	sub := f.c.conn.Subscribe(ctx, subscription.Options{Op: f.c.envelope(op).Encode(), Ranges: ranges, Window: f.window, From: f.from})
+	from := min(f.from, subscription.MaxFrom) // the replicas would take a later one for junk, and slow down the connection
+	op := f.c.changesOp(kv.Changes{From: kv.Position{Revision: from}, To: from - 1, PrevKV: f.selection.PrevKV}, f.selection.hull())
+	sub := f.c.conn.Subscribe(ctx, subscription.Options{Op: f.c.envelope(op).Encode(), Ranges: ranges, Window: f.window, From: from})
 	if sub == nil {
 		return ctx.Err()
 	}

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"math"
 	"net"
 	"net/http"
 	"strconv"
@@ -348,4 +349,17 @@ func TestARollbackThatNoSourceSawEndsTheStreams(t *testing.T) {
 	s := w.stream(w.ctx)
 	s.create(prefixWatch("b/"))
 	s.events(w.put("b/k", ""))
+}
+
+// Any caller of /v1/watch can choose the first revision of a table's watch.
+func TestAWatchOfTheLastRevisionSendsNoJunk(t *testing.T) {
+	w := startWatched(t, Options{})
+	ctx, cancel := context.WithCancel(w.ctx)
+	var following sync.WaitGroup
+	defer following.Wait()
+	defer cancel()
+	following.Go(func() {
+		_ = w.direct.Follow(ctx, math.MaxInt64, false, func([]client.Revision, int64) error { return nil }) // it ends with ctx
+	})
+	w.awaitMetric("tagma_subscriptions", 4, w.nodes...)
 }

@@ -17,6 +17,9 @@ const (
 	MinWindow = 4 << 10
 	MaxWindow = 4 << 20
 
+	// MaxFrom bounds the first revision. No keyspace reaches it.
+	MaxFrom = maxRevision
+
 	maxOpBytes = 32 << 10
 )
 

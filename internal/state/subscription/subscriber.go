@@ -17,7 +17,7 @@ type Options struct {
 	Op       []byte         // see Opening
 	Ranges   []changes.Span // likewise
 	Window   int            // from MinWindow to MaxWindow
-	From     int64          // the first revision to deliver, at least 1
+	From     int64          // the first revision to deliver, from 1 to MaxFrom
 	Order    []int          // all seats, best sender first
 }
 
