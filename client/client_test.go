@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
@@ -146,6 +147,7 @@ func TestLimitsAreCheckedBeforeSending(t *testing.T) {
 
 // TestUnknownWhenLost: an operation that was sent and not answered is unknown.
 func TestUnknownWhenLost(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := open(t, startNodes(t, 4, map[int]string{0: "mute", 1: "mute", 2: "mute", 3: "mute"}), 500*time.Millisecond)
 	testcluster.AwaitLinks(t, c, 4) // nothing is sent until the handshakes are over

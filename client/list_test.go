@@ -168,6 +168,7 @@ func TestLiarCannotChangeAList(t *testing.T) {
 }
 
 func TestListEndsAtACompactionOrRevocation(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	l, c := newForgedList(t)
 	own := kv.Secret{Key: auth.NewSigner(l.cluster.Options.Key).Public()}
@@ -218,6 +219,7 @@ func (o *skipCounter) ToClient(key auth.PublicKey, f *wire.Frame) {
 }
 
 func TestLaterPagesSpareReplicas(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	g := testcluster.Genesis(4)
 	g.Demo = true

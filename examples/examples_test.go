@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) { testcluster.Main(m) }
@@ -85,6 +86,7 @@ func sum(t *testing.T, answer []byte) (all, customers int) {
 // TestLedger: customers pay each other while the primary is killed and comes
 // back. The sum stays what it was, and in the end all four replicas agree.
 func TestLedger(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	const customers, payments, money = 4, 25, 100
 	c := newCluster(t, "ledger")

@@ -142,6 +142,7 @@ func TestOldCertificatesAreRated(t *testing.T) {
 // its author is to be accused. Replica 3 sends as many as its link takes, and a short status after
 // each, so that the link is not taken for a wasteful one. Few of them are looked at [I9].
 func TestLongJunkIsRated(t *testing.T) {
+	testenv.FullTier(t)
 	h := newHoarder(t)
 	junk := h.change(3, 5000, h.sets[0][:len(h.sets[0])-1]).Raw()
 	var w wire.Writer

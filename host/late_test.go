@@ -307,6 +307,7 @@ func (l *loaded) silent(x letter) bool {
 // TestTransferEnds: a large state is fetched under load, though a liar answers nothing, and
 // asks for each newer state, so that the others might let go of the one that is fetched.
 func TestTransferEnds(t *testing.T) {
+	testenv.FullTier(t)
 	l := &loaded{every: 16, heavy: true}
 	var last pbft.Seq
 	l.turn = func() {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/merkle"
 	"github.com/tagma-db/tagma/pbft"
@@ -55,6 +56,7 @@ func TestRowKeysFit(t *testing.T) {
 // which has to be saved in time [I7]. All bounds are a sixteenth
 // of the real ones.
 func TestLongKeysSaveTheTrees(t *testing.T) {
+	testenv.FullTier(t)
 	l := newLone(t)
 	l.machine, l.journal = kv.Machine{}, engine.DefaultBufferBytes/16
 	l.cfg.Params.IntervalSize /= 16

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -75,6 +76,7 @@ func unmade(m *member, far bool) (changes [][]byte) {
 // certificates each, of which the last signature is false, or of far views. Its author sends
 // them again and again. They do not stay wanted: little of a second may go there [I9].
 func TestWantedChangesAreRated(t *testing.T) {
+	testenv.FullTier(t)
 	for _, far := range []bool{false, true} {
 		t.Run(fmt.Sprint("of a far view: ", far), func(t *testing.T) {
 			v := &lenient{}

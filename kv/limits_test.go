@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
@@ -166,6 +167,7 @@ func TestDeleteMany(t *testing.T) {
 // TestDeleteTooMany: what one operation deletes is held in memory, so it has a
 // bound, over all deletes of a branch; nothing of it is done.
 func TestDeleteTooMany(t *testing.T) {
+	testenv.FullTier(t)
 	const most = 1 << 16
 	store, err := storage.OpenPebble(storage.Disk(), t.TempDir(), storage.PebbleOptions{})
 	if err != nil {

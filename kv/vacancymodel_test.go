@@ -215,6 +215,7 @@ func (c *vacancyTrial) restore() {
 }
 
 func TestVacanciesHideNoKey(t *testing.T) {
+	testenv.FullTier(t)
 	const tagPending = 12
 	steps, vacant, pending := 0, 0, 0
 	for seed := range testenv.Runs(64) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -174,6 +175,7 @@ func toggles(r *rand.Rand, step int) []Change {
 // replica keeps and when, through crashes with any part written, after transfers
 // from any state to any, and at those who never wrote anything.
 func TestSameRoot(t *testing.T) {
+	testenv.FullTier(t)
 	type history func(yield func(changes []Change))
 	histories := map[string]history{"toggles": func(yield func([]Change)) {
 		r := newRand(11)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/shape"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -104,6 +105,7 @@ func TestEveryRow(t *testing.T) {
 // TestProofBytes: every other byte string is refused, and so is every other
 // root.
 func TestProofBytes(t *testing.T) {
+	testenv.FullTier(t)
 	tree := mustApply(t, New(), numbered(1, 2000, 1))
 	m := model(nil).apply(numbered(1, 2000, 1))
 	other := mustApply(t, tree, numbered(1280, 1281, 2))
@@ -220,6 +222,7 @@ func partsOf(t *testing.T, proof []byte) [][]byte {
 // TestOtherProofs: a proof of one interval is one of another only if it says the
 // truth about that one, and is the only one to say it.
 func TestOtherProofs(t *testing.T) {
+	testenv.FullTier(t)
 	var changes []Change
 	for i := range 90 {
 		changes = append(changes, Change{Row: Row{Key: []byte{byte(2 * i)}, Length: uint64(i)}})
@@ -268,6 +271,7 @@ func TestOtherProofs(t *testing.T) {
 // TestCutProofs reads a whole tree by proofs of bounded size, each from where
 // the one before is cut.
 func TestCutProofs(t *testing.T) {
+	testenv.FullTier(t)
 	for _, f := range families {
 		r := newRand(9)
 		var m model

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -168,6 +169,7 @@ func TestShed(t *testing.T) {
 // TestShedOfLongKeys: what two long keys have in common stands in a separator, which does not
 // stay in memory [I7].
 func TestShedOfLongKeys(t *testing.T) {
+	testenv.FullTier(t)
 	var changes []Change
 	for i := range uint32(2000) {
 		key := binary.BigEndian.AppendUint32(bytes.Repeat([]byte{0, 255}, 8<<10-4), i)
@@ -246,6 +248,7 @@ func TestConcurrentReads(t *testing.T) {
 // TestLost: without a node, or with a changed one, every call tells the truth or
 // fails.
 func TestLost(t *testing.T) {
+	testenv.FullTier(t)
 	tree := mustApply(t, New(), numbered(0, 2000, 1))
 	all := nodesOf(t, tree)
 	for digest, raw := range all {
@@ -300,6 +303,7 @@ func checkLostRows(t *testing.T, opened *Tree, digest wire.Digest) {
 // TestLostNeighbours deletes stretches, so that nodes are joined and roots taken
 // off, while one node is lost: the tree is right, or there is none.
 func TestLostNeighbours(t *testing.T) {
+	testenv.FullTier(t)
 	tree := mustApply(t, New(), numbered(0, 2000, 1))
 	all := nodesOf(t, tree)
 	stretches := [][2]int{{0, 1990}, {10, 2000}, {40, 1960}, {0, 1000}, {20, 995}, {1000, 1020}, {980, 1030}}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
@@ -47,6 +48,7 @@ func (f onLogLine) Write(line []byte) (int, error) {
 
 // No node is at its registered address, as behind port forwarding.
 func TestRunRotatesItsKeyOnlyWhileAllAnswer(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel() // it mostly waits for timeouts
 	c := newCluster(t, 4, func(g *client.Genesis) {
 		g.Renewal, g.Created = true, time.Now().Add(-3*time.Hour).Format(time.RFC3339)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -45,6 +46,7 @@ func rot(t *testing.T, pattern string) {
 // TestDamageIsMended: a log that rots is written anew by whoever still knows what
 // it held, and rows that rot are fetched from the others.
 func TestDamageIsMended(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -262,6 +263,7 @@ func (j *upTo) Judge(q *Request, _ int64) Admission {
 
 // Bodies of requests that leave the pending ones without executing go too.
 func TestBodiesLeaveWithTheirRequests(t *testing.T) {
+	testenv.FullTier(t)
 	w := newWorld(4)
 	var over upTo
 	r := newReplica(Options{Config: w.cfg, Self: 2, Signer: w.signers[2], Judge: &over, Counter: 1})

@@ -170,6 +170,7 @@ var sieges = map[string]func(g *besieged){
 
 // No replica leaves a correct primary, whatever a client sends to whom [I9].
 func TestClientDeposesNoPrimary(t *testing.T) {
+	testenv.FullTier(t)
 	for name, attack := range sieges {
 		t.Run(name, func(t *testing.T) {
 			g := newBesieged(t)

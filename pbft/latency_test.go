@@ -122,6 +122,7 @@ func TestPaceDeposesNobody(t *testing.T) {
 
 // A primary whose disk is much slower than those of the others hands over [I9].
 func TestSlowDiskHandsOver(t *testing.T) {
+	testenv.FullTier(t)
 	for _, ms := range []int{100, 200, 300} {
 		g := newTimed(t)
 		g.disk = func(id int) int {
@@ -138,6 +139,7 @@ func TestSlowDiskHandsOver(t *testing.T) {
 
 // A primary that is quick but keeps every tenth request waiting is left too [I9].
 func TestUnfairPrimaryIsLeft(t *testing.T) {
+	testenv.FullTier(t)
 	g := newTimed(t)
 	g.asks = func(to int, number uint64) int {
 		if to == 0 && number%10 == 0 {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -113,6 +114,7 @@ func drawAccess(c *Chooser) []byte {
 // TestAccessRules: users change the rules and the keys at once, while replicas crash and
 // lie; replicas agree on what each may do, and nobody but root gets at the vault.
 func TestAccessRules(t *testing.T) {
+	testenv.FullTier(t)
 	denied, broken := 0, ""
 	Check(t, func() machine.Machine { return guarded{&denied, &broken} }, drawAccess)
 	if denied == 0 || broken != "" {

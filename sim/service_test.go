@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -41,6 +42,7 @@ func (f *failures) Errorf(format string, args ...any) { *f = append(*f, fmt.Spri
 
 // Check passes a service that is right, and says what a wrong one breaks.
 func TestCheck(t *testing.T) {
+	testenv.FullTier(t)
 	letter := func(c *Chooser) []byte { return []byte{byte('a' + c.Choose(3))} }
 	for wrong, want := range map[string]string{"": "", "memory in the result": "has two results", "memory in the rows": "I4"} {
 		var f failures

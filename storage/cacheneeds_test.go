@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // nodeCache returns the default cache of a node with so many CPUs.
@@ -64,6 +65,7 @@ func checkReadsAreCached(t *testing.T, b backend) {
 // Every read of a table needs its filter and the top of its index. If the cache has no space
 // for those, each read of a short row loads up to several megabytes.
 func TestLargeIndexesAreCached(t *testing.T) {
+	testenv.FullTier(t)
 	flush := func(t *testing.T, b backend) {
 		_, err := b.Flush()
 		must(t, err)

@@ -24,6 +24,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 const secretKey, secretValue = "confidential-key", "confidential-value"
@@ -36,6 +37,7 @@ func (c *cluster) must(err error) {
 }
 
 func TestDiagnosis(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := startDemo(t, "--console=127.0.0.1:0", "--set", "copy-rate=8MiB")
 	if got := c.runWith(longTimeout, "", "config", "ls", "-w", "json"); !strings.Contains(got.out, `"copy-rate":"8MiB"`) {

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/transport"
@@ -44,6 +45,7 @@ func hoardConnections(t *testing.T, dir, address string, count int) {
 }
 
 func TestNodeAtItsFileLimit(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	dir, address, metrics, monitor := filepath.Join(t.TempDir(), "c"), testport.Address(t), testport.Address(t), testport.Address(t)
 	cli, shell, c := testcluster.NewCLI(t, testcluster.Tagma(t)), testcluster.NewCLI(t, "sh"), testcluster.Attach(t, dir)
@@ -85,6 +87,7 @@ func TestNodeAtItsFileLimit(t *testing.T) {
 
 // Their links to the node need new descriptors after its restart.
 func TestGatewayAndConsoleAtTheirFileLimit(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	const limit = 64
 	shell := testcluster.NewCLI(t, "sh")

@@ -6,11 +6,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // TestFormats pins what etcdctl prints for the same, but for member_id, raft_term and a
 // few fields that are always empty.
 func TestFormats(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := startDemo(t)
 	ids := regexp.MustCompile(`\b[0-9a-f]{15,16}\b|\b\d{16,20}\b`)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
 )
@@ -49,6 +50,7 @@ func statusBeforeStart(c *cluster, address string) <-chan answer {
 }
 
 func TestStatusDoesNotCallACustomMachine(t *testing.T) {
+	testenv.FullTier(t)
 	nodes := testcluster.Create(t, testcluster.Genesis(1))
 	c := &cluster{t: t, dir: nodes.Dir}
 	early := statusBeforeStart(c, nodes.Genesis.Nodes[0].Address)

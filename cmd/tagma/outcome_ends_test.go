@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // withoutOutput runs a command whose standard output is a full disk.
@@ -22,6 +24,7 @@ func preparedTrial(t *testing.T, s faultSuite, c faultCase) *faultTrial {
 
 // Several of these commands send ordered requests, which count as changes unless they are marked.
 func TestQueriesThatFailReportNoChange(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	x := preparedTrial(t, faultSuite{start: oneNode}, faultCase{setup: "lease grant 3600 $K;" + withKey + withUser + withTable + "put a 0 --table t $K", id: hexID})
 	before := x.state()

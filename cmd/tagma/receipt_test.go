@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 func TestReceiptCommands(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c, path := startDemo(t), filepath.Join(t.TempDir(), "receipt.json")
 	expect := func(code int, want string, args ...string) {

@@ -182,6 +182,7 @@ func (c tableCluster) firstData(request string) string {
 }
 
 func TestCursorsInCommandsAndOverHTTP(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	c := startTableCluster(t, "--nodes", "1")
 	run := func(command string) string { return c.ok("", strings.Fields(command)...) }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
@@ -32,6 +33,7 @@ func findInWAL(dir, text string) (path string, content []byte, at int) {
 // All four nodes are killed, and each finds an acknowledged write and its manifest damaged.
 // They serve again without a command, in a cluster that allows no new keys.
 func TestFourCorruptWALsAreRepaired(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	check := func(err error) {
 		t.Helper()

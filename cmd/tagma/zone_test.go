@@ -10,10 +10,12 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // The long view timeout keeps a busy machine from changing the view by itself.
 func TestPrimaryMovesToThePreferredZone(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	demo := startDemo(t, "--zones", "a,b,c,d", "--set", "view-timeout=30s")
 	demo.ok("", "config", "set", "preferred-zone", "c")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/lab/locals3"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/node/internal/series"
 )
 
@@ -24,6 +25,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestEveryRequestMayFailInEveryWay(t *testing.T) {
+	testenv.FullTier(t)
 	f := newFixture(t)
 	must(f.backUp(random(10)))
 	for kind, fault := range locals3.Faults {
@@ -101,6 +103,7 @@ func TestLostIndexIsDamage(t *testing.T) {
 }
 
 func TestHostileListingsEnd(t *testing.T) {
+	testenv.FullTier(t)
 	for want, reply := range map[string]func(io.Writer, *http.Request){
 		"is not a listing": func(w io.Writer, _ *http.Request) { must(io.WriteString(w, "<html></html>")) },
 		"does not end": func(w io.Writer, _ *http.Request) {

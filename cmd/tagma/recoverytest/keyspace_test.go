@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 )
@@ -33,6 +34,7 @@ func (c *cluster) interruptRestoreAt(bytes int64, r node.KeyspaceRestore) {
 
 // It is about protocol 3, whose restore deletes its target first.
 func TestRestoreOfKeyspacesAndTables(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 6, func(g *client.Genesis) { twoGroups(g); protocol3(g); g.Operators = make([]string, 2) })
 	x, values := c.client("old"), map[int][]byte{}
 	shop := x.Keyspace(inSecond)

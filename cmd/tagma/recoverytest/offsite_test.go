@@ -21,6 +21,7 @@ import (
 )
 
 func TestEncryptedSeriesInABucket(t *testing.T) {
+	testenv.FullTier(t)
 	o := newCluster(t, 6, twoGroups).withBucket(locals3.Memory())
 	x, values := o.client("old"), map[int][]byte{}
 	o.write(x, "default")
@@ -62,6 +63,7 @@ func TestEncryptedSeriesInABucket(t *testing.T) {
 }
 
 func TestFirstInterruptEndsAReadOfABucket(t *testing.T) {
+	testenv.FullTier(t)
 	o := newCluster(t, 1, func(*client.Genesis) {}).withBucket(locals3.Memory())
 	o.write(o.client("old"), "default")
 	o.tagma(o.addBackup())
@@ -84,6 +86,7 @@ func TestNewestBackupOnTheSecondPage(t *testing.T) {
 }
 
 func TestEveryKindOfBackupInEveryPlace(t *testing.T) {
+	testenv.FullTier(t)
 	o := newCluster(t, 1, func(*client.Genesis) {}).withBucket(locals3.Memory())
 	x := o.client("old")
 	places := []struct{ prefix, encrypt, identity string }{{bucketURL + "plain-", "", ""}, {bucketURL + "encrypted-", o.encrypt, identity}, {"encrypted-", o.encrypt, identity}}

@@ -38,6 +38,7 @@ func (c *cluster) hide(ids ...int) (addresses map[int]string) {
 }
 
 func TestRecoverAsksTheClusterWhoIsUp(t *testing.T) {
+	testenv.FullTier(t)
 	c := newCluster(t, 8, func(g *client.Genesis) {
 		twoGroups(g)
 		g.Groups[1].Nodes = []int{4, 5, 6, 7}

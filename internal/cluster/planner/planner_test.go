@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
 )
 
@@ -335,6 +336,7 @@ func (c cluster) disturb(random *rand.Rand) {
 }
 
 func TestConvergesAfterRandomChanges(t *testing.T) {
+	testenv.FullTier(t)
 	seeds, err := strconv.Atoi(cmp.Or(os.Getenv("PLANNER_SEEDS"), "40"))
 	if err != nil {
 		t.Fatal(err)

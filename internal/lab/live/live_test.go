@@ -23,6 +23,7 @@ import (
 // TestKills is a small slice of a campaign: real processes, one of them killed,
 // then all.
 func TestKills(t *testing.T) {
+	testenv.FullTier(t)
 	binary := filepath.Join(t.TempDir(), "tagma")
 	if err := testenv.Build(".", binary, "../../../cmd/tagma"); err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
@@ -66,6 +67,7 @@ func awaitMetrics(t *testing.T, address string, patterns ...string) {
 }
 
 func TestALockThatWaitsForAGroupWithoutAQuorum(t *testing.T) {
+	testenv.FullTier(t)
 	t.Parallel()
 	const locked, awaited = "b", "a" // in groups 0 and 1
 	g, metrics := testcluster.Genesis(5), testport.Address(t)

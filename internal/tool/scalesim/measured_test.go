@@ -110,6 +110,7 @@ func TestJoinsCopyLittle(t *testing.T) {
 }
 
 func TestMeasuredClusterGrowsAndShrinks(t *testing.T) {
+	testenv.FullTier(t)
 	c := filled(t, 4, keyspaces(1, 3000, equal))
 	for _, change := range []func() error{func() error { return c.Add(4) }, func() error { return c.Add(62) }, func() error { return c.Drain(1, 5, 9, 30, 31, 32, 33, 34) }} {
 		copied := c.CopiedBytes

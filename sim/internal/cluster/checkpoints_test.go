@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/proof"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
 	"github.com/tagma-db/tagma/wire"
@@ -102,6 +103,7 @@ func TestDeferralBeginsWithTheUpgrade(t *testing.T) {
 }
 
 func TestDeferralKeepsVerifiedReadsFresh(t *testing.T) {
+	testenv.FullTier(t)
 	const roundTrip = 30
 	runBusy(t, protocol.Newest, func(b *busyGroup) {
 		b.sleep(5 * second)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -36,6 +37,7 @@ func (w *world) watchCopies(sent func(from *node, bytes int)) {
 // At the lowest rate, each kind of copy finishes at its first attempt, and no node exceeds
 // the rate, however many of its groups are copying.
 func TestCopyRateLimitsEachNode(t *testing.T) {
+	testenv.FullTier(t)
 	const rate = 256 << 10
 	for name, c := range map[string]struct {
 		stored []int

@@ -1,6 +1,10 @@
 package cluster
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testenv"
+)
 
 func TestUnscriptedLiarReachesEveryLayer(t *testing.T) {
 	missing := map[string]bool{}
@@ -18,6 +22,7 @@ func TestUnscriptedLiarReachesEveryLayer(t *testing.T) {
 }
 
 func TestUnscriptedLiesFollowFromTheSeed(t *testing.T) {
+	testenv.FullTier(t)
 	if first, again := run(t, "only-lies", 1, nil), run(t, "only-lies", 1, nil); first.Trace != again.Trace {
 		t.Error("two runs of one seed differ")
 	}

@@ -63,6 +63,7 @@ func (w *world) flood(k *keyspace, key int, op func(unique int64) kv.Op, needs d
 func orderedRead(unique int64) kv.Op { return readAll(nil, unique) }
 
 func TestReadOnlyKeyDelaysNeitherWritersNorTheMove(t *testing.T) {
+	testenv.FullTier(t)
 	runScript(t, func(w *world) {
 		victim, own := w.neighbours()
 		outside, inside := w.user(victim), w.user(own)
@@ -98,6 +99,7 @@ func TestCompactionDuringAMoveDelaysNoWriter(t *testing.T) {
 }
 
 func TestHeavyWriterWaitsAloneAndOwesABoundedDebt(t *testing.T) {
+	testenv.FullTier(t)
 	runScript(t, func(w *world) {
 		a, b := w.neighbours()
 		light, heavy := w.user(a), w.user(b)

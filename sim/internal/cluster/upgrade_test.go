@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -120,6 +121,7 @@ func TestUpgradeWaitsForAChangeOfGroup0(t *testing.T) {
 }
 
 func TestOutdatedNodesDelayTheUpgradeAndGetNoSeats(t *testing.T) {
+	testenv.FullTier(t)
 	runScript(t, func(w *world) {
 		w.atProtocol2()
 		member, spare := w.nodes[7], w.nodes[8]

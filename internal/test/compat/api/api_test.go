@@ -16,6 +16,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/test/compat"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 const module = "github.com/tagma-db/tagma"
@@ -24,6 +25,7 @@ func public(path string) bool { return !strings.Contains(path+"/", "/internal/")
 
 // TestReleasedAPI compares the working tree with the recorded API of each release.
 func TestReleasedAPI(t *testing.T) {
+	testenv.FullTier(t)
 	for _, release := range compat.Releases() {
 		t.Run(release.String(), func(t *testing.T) {
 			released := readRecorded(t, release)
