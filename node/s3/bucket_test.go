@@ -21,6 +21,7 @@ import (
 
 func TestMain(m *testing.M) {
 	minio.DefaultRetryUnit = time.Microsecond // the library pauses even after its only attempt
+	testenv.ReduceGC()
 	os.Exit(m.Run())
 }
 

@@ -1,0 +1,12 @@
+package engine
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.ReduceGC()
+	m.Run()
+}
