@@ -4,15 +4,23 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+# GOGC is raised for the compiler and the linker, and the tests run without it.
 # Some tests build tagma. In the quick tier they reuse the build without cgo, which CI already has.
-runner=()
-if [[ ${TIER:-quick} == quick ]]; then runner=(-exec 'env CGO_ENABLED=0'); fi
+runner=(-exec 'env -u GOGC')
+if [[ ${TIER:-quick} == quick ]]; then runner=(-exec 'env -u GOGC CGO_ENABLED=0'); fi
+
+# The detector makes the arithmetic of signatures, handshakes and password hashes many times slower,
+# so those packages are compiled without it. No package needs debug information: reports do not use it.
+compiler=(-gcflags=all=-dwarf=false)
+for arithmetic in crypto/internal/fips140/{edwards25519/...,mlkem} filippo.io/edwards25519/field golang.org/x/crypto/argon2; do
+  compiler+=("-gcflags=$arithmetic=-dwarf=false -race=false")
+done
 
 # race FLAGS_AND_PACKAGES…: the detector drops a race whose earlier access has left its history.
 # With the default size, a race between accesses that are seconds apart is reported only by chance.
 race() {
   local began=$SECONDS
-  CGO_ENABLED=1 GORACE=history_size=7 go test -race -short -vet=off -timeout 20m "${runner[@]}" "$@"
+  CGO_ENABLED=1 GOGC=400 GORACE=history_size=7 go test -race -short -vet=off -timeout 20m "${compiler[@]}" "${runner[@]}" "$@"
   printf '%5d s  race up to %s\n' $((SECONDS - began)) "${*: -1}"
 }
 
@@ -47,6 +55,9 @@ race -skip "$(named Backup Commands Demo DemoNamesTheLiar EvidenceOutlivesAResta
   LiarsAreNamed LoadFormatsWithALiar NodeRenewsItself NodesComeBack ReceiptCommands RecoverQuorum \
   RenewRunsTheInstalledBinary ReplaceKeepsTheQuorum RestartedDemoFollowsMembership StartRefuses \
   Tables TableSurvivesMovesAndALiar TwoCorruptWALs Waiting ExitCode1MeansNoChangeInOtherCommands)" ./cmd/tagma
+
+# The remaining packages have no seeded loops, so `make race` can afford their long tier.
+if [[ ${TIER:-quick} == full ]]; then export TIER=long; fi
 
 # These run whole clusters in the test's process, so one package at a time uses up two cores.
 # That is also why the tests of route and proof are raced, although those packages are pure.
