@@ -8,14 +8,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // TestWorkloads runs every workload against the real servers, at a tiny size.
 func TestWorkloads(t *testing.T) {
 	dir := t.TempDir()
 	tagma := filepath.Join(dir, "tagma")
-	if err := launch.Run(t.Context(), "go", "build", "-C", "..", "-o", tagma, "./cmd/tagma"); err != nil {
+	if err := testenv.Build("..", tagma, "./cmd/tagma"); err != nil {
 		t.Fatal(err)
 	}
 	o, err := parseOptions(append(strings.Fields("-turns 1 -step 1000 -keys 2000 -max-keys 3000 -rounds 2"), "-tagma", tagma, "-out", dir))
@@ -23,33 +23,44 @@ func TestWorkloads(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.turn = 10 * time.Millisecond
-	if err := run(t.Context(), o); err != nil {
-		t.Fatal(err)
-	}
+	t.Run("default", func(t *testing.T) {
+		testenv.LongTier(t)
+		checkReports(t, o, map[string]string{
+			"hot.md":        "| mixed | 256 | Tagma via gateway |",
+			"hot.svg":       "hashicorp/raft",
+			"growth.md":     "read and check all 3000 keys",
+			"overwrite.svg": "Tagma disk",
+		})
+	})
 	o.workloads, o.only = []string{"sustained", "scale", "restart", "smallbank"}, regexp.MustCompile("^(mixed|scale|restart|skewed-report)/")
 	o.sustain, o.compact, o.nodes, o.profile = 200*time.Millisecond, 100*time.Millisecond, []int{4}, true
-	if err := run(t.Context(), o); err != nil {
-		t.Fatal(err)
-	}
+	t.Run("optional", func(t *testing.T) {
+		testenv.LongTier(t)
+		checkReports(t, o, map[string]string{
+			"sustained.md":          "| mixed | 256 | Tagma via gateway |",
+			"scale.md":              "| 4 | 256 | Tagma |",
+			"smallbank.md":          "| skewed-report | Tagma, 8 nodes |",
+			"restart.md":            "| Tagma | 4 |",
+			"scale-4-Tagma-3.pprof": "\x1f\x8b", // gzip
+		})
+	})
 	o.workloads, o.only = []string{"control-plane"}, regexp.MustCompile("^plane/(etcd|Tagma with)|^quiet/(subscribers|users)/2/")
 	o.compact, o.plane = 10*time.Second, planeOptions{phase: 200 * time.Millisecond, turns: 1, objects: 600, gateways: 1, subscribers: 2, users: 2}
+	t.Run("control-plane", func(t *testing.T) {
+		checkReports(t, o, map[string]string{
+			"control-plane.md":  "| 2 users | Tagma |",
+			"control-plane.svg": "Tagma with 1 more gateways",
+		})
+	})
+}
+
+// checkReports runs the workloads of o, and requires a text in each of the named files.
+func checkReports(t *testing.T, o options, texts map[string]string) {
 	if err := run(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
-	for file, want := range map[string]string{
-		"hot.md":                "| mixed | 256 | Tagma via gateway |",
-		"hot.svg":               "hashicorp/raft",
-		"growth.md":             "read and check all 3000 keys",
-		"overwrite.svg":         "Tagma disk",
-		"sustained.md":          "| mixed | 256 | Tagma via gateway |",
-		"scale.md":              "| 4 | 256 | Tagma |",
-		"smallbank.md":          "| skewed-report | Tagma, 8 nodes |",
-		"control-plane.md":      "| 2 users | Tagma |",
-		"control-plane.svg":     "Tagma with 1 more gateways",
-		"restart.md":            "| Tagma | 4 |",
-		"scale-4-Tagma-3.pprof": "\x1f\x8b", // gzip
-	} {
-		if text, err := os.ReadFile(filepath.Join(dir, file)); err != nil || !strings.Contains(string(text), want) {
+	for file, want := range texts {
+		if text, err := os.ReadFile(filepath.Join(o.out, file)); err != nil || !strings.Contains(string(text), want) {
 			t.Errorf("%s lacks %q (%v)", file, want, err)
 		}
 	}

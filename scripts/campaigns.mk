@@ -25,7 +25,7 @@ corruption: ## 2,000 simulated runs with a liar and a corrupt WAL at every repli
 	SIM_RUNS=2000 SIM_SEED=$(SEED) $(GO) test -count=1 -timeout 1h -run 'CorruptLogs$$' -v ./sim
 
 divisions: ## every run of a small group that is divided three times
-	SIM_PERIODS=3 $(GO) test -count=1 -timeout 2h -run 'Divisions$$' -v ./sim
+	TIER=long SIM_PERIODS=3 $(GO) test -count=1 -timeout 2h -run 'Divisions$$' -v ./sim
 
 ##@ Simulation of a cluster
 
@@ -72,7 +72,7 @@ bin/records.jsonl:
 
 load-formats: $(RECORDS) ## 50,000 real records in four formats into a demo with a liar; prints the client's memory (Linux)
 	mkdir -p bin && head -n 50000 $(RECORDS) >bin/50000.jsonl && test $$(wc -l <bin/50000.jsonl) -eq 50000
-	LOAD_RECORDS=$(abspath bin/50000.jsonl) $(GO) test -count=1 -v -run TestLoadFormatsWithALiar ./cmd/tagma
+	TIER=long LOAD_RECORDS=$(abspath bin/50000.jsonl) $(GO) test -count=1 -v -run TestLoadFormatsWithALiar ./cmd/tagma
 
 table-lifecycle: build $(RECORDS) ## 50,000 real records through a table with a liar, a backup, a restore and a deletion; prints disk use
 	head -n 50000 $(RECORDS) >bin/50000.jsonl && test $$(wc -l <bin/50000.jsonl) -eq 50000

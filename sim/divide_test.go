@@ -13,7 +13,7 @@ import (
 // in which the group stands divided in two ways, one after the other, or in
 // SIM_PERIODS ways [I1 to I10].
 func TestDivisions(t *testing.T) {
-	testenv.FullTier(t)
+	testenv.LongTier(t)
 	const ways = 16 // to put four nodes on the side of the fifth, or not
 	periods, runs := env("SIM_PERIODS", 2), 1
 	for range periods {

@@ -60,7 +60,7 @@ func inEveryFormat(t *testing.T, lines []byte) map[string][]byte {
 // that LOAD_RECORDS names (make load-formats). The generated loads are too short
 // to sample their memory; TestLoadStreams covers that size.
 func TestLoadFormatsWithALiar(t *testing.T) {
-	testenv.FullTier(t)
+	testenv.LongTier(t)
 	t.Parallel()
 	lines := generatedRecords(300)
 	path, fullSize := os.LookupEnv("LOAD_RECORDS")

@@ -93,7 +93,7 @@ func TestNodesComeBack(t *testing.T) {
 // TestNodeRenewsItself: a node puts a new key in the place of its own, goes on as
 // a new process, and can do so again.
 func TestNodeRenewsItself(t *testing.T) {
-	testenv.FullTier(t)
+	testenv.LongTier(t)
 	t.Parallel()
 	c := startDemo(t)
 	c.ok(lines(100), "load", "-")

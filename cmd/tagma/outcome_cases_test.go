@@ -116,11 +116,11 @@ var faultSuites = []faultSuite{
 		{line: "keyspace move default 1 $D"},
 		{line: "move cancel 1 $D", setup: "keyspace move default 1 $D"},
 	}},
-	{name: "repair", start: lostGroup, fresh: true, cases: []faultCase{
+	{name: "repair", long: true, start: lostGroup, fresh: true, cases: []faultCase{
 		{line: "recover condemn 1 $D"},
 		{line: "recover --yes" + giveUp},
 	}},
-	{name: "refounding", start: lostGroup, fresh: true, cases: []faultCase{
+	{name: "refounding", long: true, start: lostGroup, fresh: true, cases: []faultCase{
 		{line: "recover group 1 --seed $T --members 0" + giveUp, setup: "recover condemn 1 $D"},
 	}},
 	{name: "exports", start: oneNode, setup: "put a 1 $D", cases: []faultCase{
@@ -150,7 +150,7 @@ var faultSuites = []faultSuite{
 	{name: "survivor", start: twoNodes, offline: true, setup: "put a 1 $D", cases: []faultCase{
 		{line: "recover quorum --from $C/node-0 --dir $T/new --yes"},
 	}},
-	{name: "successors", start: oneNode, offline: true, setup: withBackups, cases: []faultCase{
+	{name: "successors", long: true, start: oneNode, offline: true, setup: withBackups, cases: []faultCase{
 		{line: restoreAll + "--operator $C/operator"},
 		{line: restoreAll + "--propose $T/p"},
 		{line: restoreAll + "--proposal $T/p", setup: restoreAll + "--propose $T/p; proposal sign $T/p --offline --dir $C"},

@@ -71,6 +71,7 @@ func runFaultSuites(t *testing.T, quick bool) {
 type faultSuite struct {
 	name    string
 	quick   bool
+	long    bool // only the long tier runs it
 	start   func(*testing.T) *testcluster.Cluster
 	fresh   bool // the changes cannot be repeated, so each needs a new cluster
 	offline bool // the cluster stops after the setup
@@ -95,6 +96,9 @@ type faultCase struct {
 }
 
 func (s faultSuite) run(t *testing.T) {
+	if s.long {
+		testenv.LongTier(t)
+	}
 	var shared *faultCluster
 	if !s.fresh {
 		shared = s.open(t)

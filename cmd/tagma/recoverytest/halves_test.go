@@ -49,7 +49,7 @@ func TestRestoreOfATableLeavesNoHalfTransaction(t *testing.T) {
 
 // The keyspace stands for the child of a split, in a group that has none of the backup's shards.
 func TestRestoreOfATableWaitsForAPartDroppedInAnotherGroup(t *testing.T) {
-	testenv.FullTier(t)
+	testenv.LongTier(t)
 	c := newCluster(t, 1, func(g *client.Genesis) {
 		protocol3(g)
 		at := directory.Position([]byte("child"))

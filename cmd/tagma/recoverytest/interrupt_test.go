@@ -79,7 +79,7 @@ func (c *cluster) finish(dir, line string) {
 // TestBackupAndRestoreUnderAdversity has a group that owns nothing lose its quorum in a move.
 // The only keyspace with data is at its quota, and the disks are full.
 func TestBackupAndRestoreUnderAdversity(t *testing.T) {
-	testenv.FullTier(t)
+	testenv.LongTier(t)
 	c := newCluster(t, 6, func(g *client.Genesis) {
 		twoGroups(g)
 		g.Groups[0].Ranges, g.Groups[1].Ranges, g.Settings["keyspace-quota"] = directory.Everything(), nil, "64KiB"

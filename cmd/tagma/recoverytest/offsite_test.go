@@ -77,7 +77,7 @@ func TestFirstInterruptEndsAReadOfABucket(t *testing.T) {
 }
 
 func TestNewestBackupOnTheSecondPage(t *testing.T) {
-	testenv.FullTier(t)
+	testenv.LongTier(t)
 	o := newCluster(t, 1, func(*client.Genesis) {}).withBucket(locals3.Memory())
 	o.write(o.client("old"), "default")
 	o.tagma(o.addBackup())

@@ -215,7 +215,7 @@ func TestRecoverWarnsThatVersion3ReadmitsDestroyedKeys(t *testing.T) {
 
 // The replacement answers for node 4, but cannot promise that the lost key has stopped.
 func TestRecoverAfterALostMemberWasReplaced(t *testing.T) {
-	testenv.FullTier(t)
+	testenv.LongTier(t)
 	c := newCluster(t, 6, func(g *client.Genesis) { twoGroups(g); g.Settings["probe-interval"] = "1h" })
 	current := c.follow("old")
 	c.check(c.increment(c.client("old"), inSecond))

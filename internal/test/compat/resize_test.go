@@ -97,7 +97,7 @@ func TestResizeWithALiar(t *testing.T) {
 }
 
 func TestResizeWithKills(t *testing.T) {
-	testenv.FullTier(t)
+	testenv.LongTier(t)
 	t.Parallel()
 	c := upgraded(t, Killed)
 	load := startCounters(t, c.Dir, 2, 3)

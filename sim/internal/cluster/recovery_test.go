@@ -8,7 +8,7 @@ import (
 )
 
 func TestLostGroupAtEveryStep(t *testing.T) {
-	testenv.FullTier(t)
+	testenv.LongTier(t)
 	for seed := range 3 * len(lossSteps) {
 		run(t, "recovery", uint64(seed), nil)
 	}
