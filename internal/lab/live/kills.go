@@ -221,13 +221,13 @@ func (k *kills) failSync(ctx context.Context, id int) error {
 		"-e", fmt.Sprintf("inject=%s:error=EIO:when=%d+", calls, 2+rand.IntN(100))); err != nil {
 		return fmt.Errorf("%w; install strace", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
 	select {
 	case <-k.c.Nodes[id].Gone:
 		k.BadSyncs++
 		return nil
 	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(patience):
 		return &testbed.Violation{What: fmt.Sprintf("node %d goes on after a failed sync: %s", id, testbed.LastLine(k.c.Nodes[id].Log())), Dir: k.c.Dir}
 	}
 }

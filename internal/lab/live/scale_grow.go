@@ -118,6 +118,9 @@ func (x *growth) run(ctx context.Context, e *elastic, records []byte) error {
 	}
 	watched := w.finish(ctx, records, increments+counterKeys)
 	wrong := e.AwaitHealth(ctx, growLiar)
+	if ctx.Err() != nil { // the last two checks were cut short
+		return ctx.Err()
+	}
 	stored := s.byNode(x.nodes, groupBytes)
 	var violated findings
 	violated.unless(bytes.Equal(dump, records), "the dump differs from the input")

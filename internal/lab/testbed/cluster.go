@@ -168,13 +168,13 @@ func (c *Cluster) Primary(ctx context.Context) int {
 
 // Accused is a violation if a node accuses another: all are correct.
 func (c *Cluster) Accused(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, Patience)
+	waiting, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
 	for _, p := range c.Nodes {
-		s, err := p.State(ctx)
-		for ; err != nil; s, err = p.State(ctx) {
-			if !launch.Sleep(ctx, 50*time.Millisecond) {
-				return &Violation{fmt.Sprintf("node %d does not answer: %v", p.ID, err), c.Dir}
+		s, err := p.State(waiting)
+		for ; err != nil; s, err = p.State(waiting) {
+			if !launch.Sleep(waiting, 50*time.Millisecond) {
+				return c.Blame(ctx, fmt.Errorf("node %d does not answer: %w", p.ID, err))
 			}
 		}
 		if len(s.Accused) > 0 {

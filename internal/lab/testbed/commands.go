@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
@@ -22,6 +23,7 @@ func (c *Cluster) Tagma(ctx context.Context, stdin io.Reader, args ...string) ([
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, c.Binary, append(args, "--dir", c.Dir)...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, &stdout, &stderr
+	inject.Own(cmd)
 	err := c.Admin.Start(cmd)
 	if err == nil {
 		err = cmd.Wait()

@@ -1,6 +1,7 @@
 package testbed
 
 import (
+	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -140,6 +142,42 @@ func TestFaultsOfAProcess(t *testing.T) {
 		return nil
 	}))
 	testcluster.Until(t, "a resumed process", func() bool { return !paused() })
+}
+
+// A node under strace is often stopped. A kill that hit strace instead would leave the node running.
+func TestPidFindsAStoppedNodeUnderAnotherCommand(t *testing.T) {
+	c := &Cluster{Binary: script(t, `echo $$ >"$2/pid"; kill -STOP $$`)}
+	defer c.Close()
+	node := c.Add("")
+	node.Dir = t.TempDir()
+	check(t, node.Start("sh", "-c", `"$@"; exit`, "wrapper"))
+	var pid string
+	testcluster.Until(t, "a stopped node", func() bool {
+		text, unwritten := os.ReadFile(filepath.Join(node.Dir, "pid"))
+		pid = strings.TrimSpace(string(text))
+		stat, err := os.ReadFile("/proc/" + pid + "/stat")
+		return unwritten == nil && err == nil && strings.Contains(string(stat), ") T ")
+	})
+	if got := fmt.Sprint(node.Pid()); got != pid {
+		t.Errorf("got process %s, want %s", got, pid)
+	}
+}
+
+func TestHoardingLowersTheFileLimit(t *testing.T) {
+	c := &Cluster{Binary: script(t, "echo started >&2; exec sleep 600"), WorkDir: t.TempDir()}
+	defer c.Close()
+	node := c.Add(listen(t, "127.0.0.1:0"))
+	check(t, node.Start())
+	testcluster.Until(t, "the start", func() bool { return node.Log() != "" })
+	requireLowered := func(want bool) error {
+		limits, err := os.ReadFile(fmt.Sprintf("/proc/%d/limits", node.Pid()))
+		if err == nil && regexp.MustCompile(`Max open files +256 `).Match(limits) != want {
+			return fmt.Errorf("want a lowered limit: %t, got\n%s", want, limits)
+		}
+		return err
+	}
+	check(t, node.WhileHoarded(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), func() error { return requireLowered(true) }))
+	check(t, requireLowered(false))
 }
 
 func TestDamageChangesOnlyData(t *testing.T) {

@@ -63,7 +63,7 @@ func (p *Node) Up() bool { return p.Run != nil && !p.Run.Exited() }
 func (p *Node) Pid() int {
 	text, err := os.ReadFile(filepath.Join(p.Dir, "pid"))
 	if pid, bad := strconv.Atoi(strings.TrimSpace(string(text))); err == nil && bad == nil && pid != p.Run.Pid() {
-		if parent, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)); err == nil && strings.Contains(string(parent), fmt.Sprintf(") S %d ", p.Run.Pid())) {
+		if status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)); err == nil && strings.Contains(string(status), fmt.Sprintf("\nPPid:\t%d\n", p.Run.Pid())) {
 			return pid
 		}
 	}
