@@ -5,7 +5,7 @@
 #
 # The binaries of 64d84da, 357cff8, ac287e0 and e8da1be write one set each. All but the first need jq and
 # zstd, and the last two also curl, Go and the git history. Never replace the fixtures with a later build's:
-# they stand for data that users already have. The keys in them are test keys.
+# they stand for data that users already have, so the script keeps those that exist. The keys in them are test keys.
 # internal/test/compat/fixture.go lists the fixtures, and the tests beside it state what they contain.
 set -euo pipefail
 
@@ -75,7 +75,13 @@ finish() {
 
 # pack NAME leaves out only the disk reserve, 64 MiB of nothing that a node creates again.
 pack() {
-  tar -C "$1" --sort=name --owner=0 --group=0 --numeric-owner --exclude=reserve -c . | $compress >"$out/$1.tar.$suffix"
+  local archive=$1.tar.$suffix
+  if [[ -e $out/$archive ]]; then
+    echo "fixtures: keeping $out/$archive; remove it to write it again" >&2
+    return
+  fi
+  tar -C "$1" --sort=name --owner=0 --group=0 --numeric-owner --exclude=reserve -c . | $compress >"$archive"
+  mv "$archive" "$out"
 }
 
 first_release() {

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -34,8 +33,10 @@ func Releases() []Release { return []Release{Release1, Release2, Release3, Relea
 // String returns the abbreviated commit, which names the release in subtests and recorded files.
 func (r Release) String() string { return string(r[:7]) }
 
-// Protocol returns the newest protocol version that the release knows.
-func (r Release) Protocol() int { return slices.Index(Releases(), r) + 1 }
+// Protocol returns the newest protocol version that the release knows. Releases may share a version.
+func (r Release) Protocol() int {
+	return map[Release]int{Release1: 1, Release2: 2, Release3: 3, Release4: 4}[r]
+}
 
 // Binary returns the path of the release's tagma, built from its Source.
 func (r Release) Binary(t testing.TB) string {
