@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -37,6 +38,17 @@ func TestExplainGivesTheRequestLimitOfTheManual(t *testing.T) {
 		if !strings.HasPrefix(s.Value, want) || namesOldLimit != (founded == protocol.Oldest) {
 			t.Errorf("a cluster that was founded with protocol %d gets %+v", founded, s)
 		}
+	}
+}
+
+func TestExplainReadsTheFoundingProtocol(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "cluster")
+	if code, _, stderr := tagma(t, "", "init", "--dir", dir, "--nodes", "1", "--protocol", "1"); code != exitDone {
+		t.Fatal(stderr)
+	}
+	const want = "2 MiB while the cluster runs protocol 1"
+	if _, stdout, stderr := tagma(t, "", "config", "explain", "--dir", dir); !strings.Contains(stdout, want) {
+		t.Errorf("want %q, got\n%s%s", want, stdout, stderr)
 	}
 }
 
