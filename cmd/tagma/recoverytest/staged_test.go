@@ -145,7 +145,7 @@ func (b *bank) beside(want byte, work func()) {
 }
 
 func TestStagedRestoreOfATableBesideTransfers(t *testing.T) {
-	testenv.LongTier(t)
+	testenv.FullTier(t)
 	c := newCluster(t, 6, twoGroups)
 	table, err := c.client("old").CreateTable(t.Context(), "bank", client.TableOptions{TableLayout: client.TableLayout{Shards: 4}})
 	c.check(err)

@@ -17,11 +17,11 @@ const clients = "../../../gateway/clients"
 
 var (
 	// longTests mostly wait for timers. They start first, so that none is left to run alone.
-	longTests = []string{"TestManual", "TestLeases", "TestBehindNginx", "TestProgressIsTold", "TestConnections", "TestKeepAliveOnce"}
+	longTests = []string{"TestManual", "TestLeases", "TestBehindNginx", "TestProgressIsTold", "TestConnections", "TestCrowdOfHalfRequests", "TestKeepAliveOnce"}
 	// overloadTests saturate the CPU or take gigabytes of memory, so they belong to the long tier.
 	// TestUnreadAnswers is one of their kind, and stays in CI.
 	overloadTests = []string{"TestResidentMemory", "TestGuesses", "TestNeighbours", "TestLongRanges", "TestHalfRequests", "TestHalfRequestsInJSON", "TestLongLists",
-		"TestCrowdOfHalfRequests", "TestRecipesThroughRestarts"}
+		"TestRecipesThroughRestarts"}
 )
 
 // TestClients has etcd's clients use a gateway, and compares it with an etcd server. It runs

@@ -8,9 +8,9 @@ import (
 )
 
 func TestLostGroupAtEveryStep(t *testing.T) {
-	testenv.LongTier(t)
-	for seed := range 3 * len(lossSteps) {
-		run(t, "recovery", uint64(seed), nil)
+	testenv.FullTier(t)
+	for seed := range testenv.Runs(uint64(3 * len(lossSteps))) {
+		run(t, "recovery", seed, nil)
 	}
 }
 
