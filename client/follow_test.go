@@ -240,3 +240,18 @@ func TestFollowOfAsksForTheRevisionsOfOtherKeys(t *testing.T) {
 		t.Errorf("after %d of %d revisions: %v", seen, rounds, err)
 	}
 }
+
+// A watch from revision 0 begins with a read, and any other with a subscription.
+func TestConfirmPrecedesTheChanges(t *testing.T) {
+	t.Parallel()
+	c := open(t, startNodes(t, 1, nil), time.Minute)
+	for _, from := range []int64{0, mustPut(t, c, "k", "")} {
+		selection := client.Selection{Confirm: func(context.Context) error { return io.EOF }}
+		err := c.FollowOf(t.Context(), from, selection, func(_ []client.Revision, upTo int64) error {
+			return fmt.Errorf("revision %d comes unconfirmed", upTo)
+		})
+		if err != io.EOF {
+			t.Errorf("from revision %d: %v", from, err)
+		}
+	}
+}

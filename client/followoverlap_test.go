@@ -36,3 +36,11 @@ func TestASubscriptionRepeatsNothingThatPollingHasDelivered(t *testing.T) {
 		t.Errorf("the follower yields %v and goes on from %d, want %s and 10", got, f.from, want)
 	}
 }
+
+// A stand-in has no members to ask, like a client behind a coordinator.
+func TestAWatchThatCannotSubscribeCountsNoFallback(t *testing.T) {
+	f := follower{c: standIn(t, 100, func([]byte, *conn.Call) conn.Outcome { return conn.Outcome{} }), from: 8}
+	if err := f.subscribe(t.Context()); err != nil || f.c.WatchStats() != (WatchStats{}) {
+		t.Errorf("got %v and %+v", err, f.c.WatchStats())
+	}
+}

@@ -178,3 +178,16 @@ func TestOneUserLeavesHalfOfTheSubscriptionMemory(t *testing.T) {
 	cancel()
 	<-ended
 }
+
+// A stream with many watchers moves the quiet ones on without a read. A denied one only seems quiet.
+func TestADeniedWatcherAmongManyDoesNotMoveOn(t *testing.T) {
+	w := &watches{feed: fed(), all: map[int64]*watcher{}, seen: 1}
+	for id := range int64(100) {
+		w.all[id] = &watcher{id: id, next: 2, interest: &interest{}, interval: kv.Key([]byte("quiet"))}
+	}
+	denied := w.all[7]
+	denied.interest.denied.Store(true)
+	if w.advance(4); len(w.behind) != 1 || denied.next != 2 {
+		t.Errorf("%d watchers are behind, and the denied one goes on from revision %d", len(w.behind), denied.next)
+	}
+}
