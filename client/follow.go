@@ -39,11 +39,13 @@ type follower struct {
 	window    int           // of its subscriptions
 	turns     chan struct{} // it holds one from the start of each read until yield returns
 	yield     func(list []Revision, upTo int64) error
+	table     bool // it follows one shard for a table watch
 	everyRise bool // yield is also to learn soon of revisions that change only other keys
 
 	from      int64  // the next revision to deliver
 	reached   int64  // by the keyspace, as far as is known
 	rollbacks uint64 // see ErrRolledBack
+	mustRead  bool   // even if no change is missing, because a refusal tells why a subscription has ended
 
 	pause time.Duration // for which it polls after the next subscription, once it has caught up
 }
@@ -79,10 +81,10 @@ func (f *follower) subscribe(ctx context.Context) error {
 		f.reached = conn.EmptyRevision
 		return nil
 	}
-	ranges := changes.Widen(f.selection.spans(), subscription.MaxRanges, subscription.MaxBoundBytes)
+	ranges, hull := f.subscribedKeys()
 	from := min(f.from, subscription.MaxFrom) // the replicas would take a later one for junk, and slow down the connection
-	op := f.c.changesOp(kv.Changes{From: kv.Position{Revision: from}, To: from - 1, PrevKV: f.selection.PrevKV}, f.selection.hull())
-	sub := f.c.conn.Subscribe(ctx, subscription.Options{Op: f.c.envelope(op).Encode(), Ranges: ranges, Window: f.window, From: from})
+	op := f.c.changesOp(kv.Changes{From: kv.Position{Revision: from}, To: from - 1, PrevKV: f.selection.PrevKV}, hull)
+	sub := f.c.conn.Subscribe(ctx, subscription.Options{Op: f.c.envelope(op).Encode(), Ranges: ranges, Window: f.window, From: from}, f.table)
 	if sub == nil {
 		return ctx.Err()
 	}
@@ -107,6 +109,24 @@ func (f *follower) subscribe(ctx context.Context) error {
 	return f.receive(ctx, sub)
 }
 
+// subscribedKeys returns the ranges of a subscription, and one interval that has them all. Their bounds
+// are short, because every replica keeps them.
+func (f *follower) subscribedKeys() (ranges []changes.Span, hull kv.Interval) {
+	boundBytes := subscription.MaxBoundBytes
+	if f.table {
+		boundBytes = shardBoundBytes
+	}
+	ranges, hull = changes.Widen(f.selection.spans(), subscription.MaxRanges, boundBytes), f.selection.hull()
+	if max(len(hull.Key), len(hull.End)) <= boundBytes {
+		return ranges, hull
+	}
+	if len(ranges) == 0 {
+		return nil, kv.Interval{}
+	}
+	hull.Key, hull.End = changes.Widen(ranges, 1, boundBytes)[0].Interval()
+	return ranges, hull
+}
+
 func (f *follower) receive(ctx context.Context, sub *conn.Subscription) error {
 	defer f.selection.Progress.attach(sub)()
 	for began := time.Now(); ctx.Err() == nil; {
@@ -114,7 +134,7 @@ func (f *follower) receive(ctx context.Context, sub *conn.Subscription) error {
 		switch {
 		case over:
 			f.c.conn.Router.Watches.Fallbacks.Add(1)
-			f.reached = max(f.reached, upTo)
+			f.reached, f.mustRead = max(f.reached, upTo), true
 			if time.Since(began) >= stableSubscription {
 				f.pause = 0
 			}
@@ -168,7 +188,8 @@ func (f *follower) poll(ctx, until context.Context) error {
 	defer cancel()
 	defer context.AfterFunc(until, cancel)()
 	for {
-		if f.reached > 0 {
+		if f.reached > 0 && (f.mustRead || f.from <= f.reached) {
+			f.mustRead = false
 			if err := f.catchUp(ctx); err != nil {
 				return err
 			}
@@ -186,12 +207,11 @@ func (f *follower) poll(ctx, until context.Context) error {
 		} else if err != nil {
 			return err
 		}
-		f.reached = reached
+		f.reached, f.mustRead = reached, true
 	}
 }
 
-// catchUp reads the changes up to f.reached. It reads even if there are none, because a refusal then
-// tells why a subscription has ended.
+// catchUp reads the changes up to f.reached. It reads once even if there are none.
 func (f *follower) catchUp(ctx context.Context) error {
 	for retry := true; retry || f.from <= f.reached; {
 		var err error

@@ -70,6 +70,9 @@ const watchPages = 32
 // revision is read, within watchPages.
 const shardWindow = 256 << 10
 
+// shardBoundBytes limits either end of the range of a shard's subscription, which then takes about 2 KiB of a replica's memory.
+const shardBoundBytes = 128
+
 // tableWatch collects the changes of a table's shards.
 type tableWatch struct {
 	table     *Table
@@ -91,7 +94,7 @@ func (w *tableWatch) follow(ctx context.Context, n *shardNode, from int64) {
 	held, selection := memory.NewHold(ctx), w.selection
 	defer held.Release()
 	selection.Received = held.Add
-	f := follower{c: w.table.home.shardClient(w.table, n, withHeader), selection: selection, from: from, window: shardWindow, turns: w.turns, everyRise: w.progress}
+	f := follower{c: w.table.home.shardClient(w.table, n, withHeader), selection: selection, from: from, window: shardWindow, turns: w.turns, table: true, everyRise: w.progress}
 	f.yield = func(list []Revision, upTo int64) error {
 		defer held.Release()
 		for _, r := range withProgress(list, upTo) {

@@ -23,6 +23,7 @@ type Subscription struct {
 	s     *Keyspace
 	m     *Members
 	nonce uint64
+	table bool          // it counts towards MaxTableSubscriptions
 	news  chan struct{} // capacity 1; see News
 
 	// Settled ends once the subscription is open or over.
@@ -45,9 +46,13 @@ type WatchCounts struct {
 	SenderChanges atomic.Uint64
 }
 
+// MaxTableSubscriptions bounds the subscriptions of a client's table watches in one group. Each watch has one for
+// every shard, so one caller of a gateway could otherwise take all that the replicas allow the gateway's key.
+const MaxTableSubscriptions = 256
+
 // Subscribe starts a subscription; it fills in the Config, Nonce, Keyspace and Order of o. It returns
-// nil if the members cannot be asked directly within a moment.
-func (s *Keyspace) Subscribe(ctx context.Context, o subscription.Options) *Subscription {
+// nil if the members cannot be asked directly within a moment, or if it is for a table watch and those have too many.
+func (s *Keyspace) Subscribe(ctx context.Context, o subscription.Options, table bool) *Subscription {
 	r := s.Router
 	if len(r.coordinators) > 0 { // one could replay the opening to see later values
 		return nil
@@ -66,7 +71,10 @@ func (s *Keyspace) Subscribe(ctx context.Context, o subscription.Options) *Subsc
 	}
 	r.routing.Lock()
 	defer r.routing.Unlock()
-	x := &Subscription{s: s, m: s.resolve(), nonce: rand.Uint64(), news: make(chan struct{}, 1)}
+	x := &Subscription{s: s, m: s.resolve(), nonce: rand.Uint64(), table: table, news: make(chan struct{}, 1)}
+	if table && r.subscriptions.ofTables(x.m.Config.Group) >= MaxTableSubscriptions {
+		return nil
+	}
 	o.Config, o.Nonce, o.Keyspace, o.Order = x.m.Config, x.nonce, s.Name, r.senders(x.m)
 	x.Settled, x.settle = context.WithCancel(context.Background())
 	x.core = subscription.NewSubscriber(o, r.now())
@@ -227,21 +235,32 @@ func (x *Subscription) step() {
 type subscriptions struct {
 	mu      sync.Mutex
 	byNonce map[uint64]*Subscription // one for each running watch
+	tables  map[uint64]int           // by group: how many of those are for table watches
+}
+
+func (ss *subscriptions) ofTables(group uint64) int {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	return ss.tables[group]
 }
 
 func (ss *subscriptions) add(x *Subscription) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	if ss.byNonce == nil {
-		ss.byNonce = map[uint64]*Subscription{}
+		ss.byNonce, ss.tables = map[uint64]*Subscription{}, map[uint64]int{}
 	}
-	ss.byNonce[x.nonce] = x
+	if ss.byNonce[x.nonce] = x; x.table {
+		ss.tables[x.m.Config.Group]++
+	}
 }
 
 func (ss *subscriptions) remove(x *Subscription) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	delete(ss.byNonce, x.nonce)
+	if delete(ss.byNonce, x.nonce); x.table {
+		ss.tables[x.m.Config.Group]--
+	}
 }
 
 // of returns the subscription whose nonce a frame has, or nil.
