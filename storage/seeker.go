@@ -26,12 +26,26 @@ type seeker struct {
 }
 
 // NewReader implements rowstore.Backend.
-func (b backend) NewReader() rowstore.Reader {
+func (b backend) NewReader() rowstore.Reader { return b.FixRows() }
+
+// FixRows implements rowstore.Backend. An iterator of Pebble sees no later commit.
+func (b backend) FixRows() rowstore.FixedRows {
 	s := &seeker{r: b.PebbleRows, seeks: seeksUntilTry}
 	var err error
 	s.it, err = b.db.NewIter(&pebble.IterOptions{SkipPoint: s.countStep})
 	b.check(err)
 	return s
+}
+
+// NewReader implements rowstore.FixedRows.
+func (s *seeker) NewReader() rowstore.Reader {
+	clone := &seeker{r: s.r, seeks: seeksUntilTry}
+	if s.it != nil {
+		var err error
+		clone.it, err = s.it.Clone(pebble.CloneOptions{IterOptions: &pebble.IterOptions{SkipPoint: clone.countStep}})
+		s.r.check(err)
+	}
+	return clone
 }
 
 // countStep skips nothing. It is Pebble's only call for each tombstone passed, and Pebble limits a

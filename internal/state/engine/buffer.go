@@ -25,6 +25,8 @@ type buffer struct {
 	size   int    // bytes of chunks and cells
 	spill  []byte // key prefix of the rows that hold spilled values
 
+	generation uint64 // counts the Views that were taken; they may share pages of earlier generations
+
 	// Many kinds of rows are written in key order, or again and again, and kinds differ in the
 	// length of their keys. Only upsert uses the hints, because jobs share a frozen buffer.
 	hints [64]hint // by key length
@@ -47,6 +49,8 @@ type page struct {
 	shared int               // length of the prefix common to all keys between the page's bounds
 	heads  [pageCells]uint32 // the next bytes of each key
 	cells  [pageCells]cell
+
+	generation uint64
 }
 
 func (p *page) head(key []byte) uint32 {
@@ -141,7 +145,7 @@ func (b *buffer) upsert(key []byte) (c *cell, existed bool) {
 	h := &b.hints[len(key)%len(b.hints)]
 	n, at, existed := b.searchNear(*h, key)
 	*h = hint{int32(n), int32(at)}
-	p := b.pages[n]
+	p := b.ownPage(n)
 	if existed {
 		return &p.cells[at], true
 	}
@@ -160,7 +164,7 @@ func (b *buffer) upsert(key []byte) (c *cell, existed bool) {
 func (b *buffer) split(n int) {
 	const half = pageCells / 2
 	left := b.pages[n]
-	right := &page{count: half, shared: left.shared}
+	right := &page{count: half, shared: left.shared, generation: b.generation}
 	left.count = half
 	copy(right.heads[:], left.heads[half:])
 	copy(right.cells[:], left.cells[half:])

@@ -13,5 +13,5 @@
 // replays the rest (D4).
 //
 // An Engine belongs to the consensus loop. Jobs read only immutable data and the
-// builder, which the loop touches only while no job runs.
+// builder, which the loop touches only while no job runs. A long read takes a View.
 package engine

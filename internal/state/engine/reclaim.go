@@ -7,6 +7,7 @@ import "slices"
 type reclaimer struct {
 	newest, saved uint64          // version numbers
 	pinned        []pin           // ascending by version
+	viewed        []uint64        // for each open View, the version that was saved then; ascending
 	unused        []unusedSegment // ascending by after
 }
 
@@ -48,15 +49,22 @@ func (r *reclaimer) unusedAfter(version uint64, segments []uint32) {
 
 // oldest returns the number of the oldest version in use.
 func (r *reclaimer) oldest() uint64 {
-	if len(r.pinned) > 0 {
-		return min(r.saved, r.pinned[0].version)
+	oldest := r.saved
+	if len(r.viewed) > 0 {
+		oldest = r.viewed[0]
 	}
-	return r.saved
+	if len(r.pinned) > 0 {
+		return min(oldest, r.pinned[0].version)
+	}
+	return oldest
 }
 
 // collect returns the segments that may be dropped once a version is saved, and forgets them.
 // queued says that they are dropped only after all jobs queued so far.
 func (r *reclaimer) collect(saved uint64, queued bool) (drop []uint32) {
+	if len(r.viewed) > 0 {
+		saved = min(saved, r.viewed[0])
+	}
 	r.unused = slices.DeleteFunc(r.unused, func(s unusedSegment) bool {
 		needs := func(p pin) bool { return p.version <= s.after && s.number <= p.lastSegment && (!queued || !p.retired) }
 		if s.after >= saved || slices.ContainsFunc(r.pinned, needs) {

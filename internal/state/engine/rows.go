@@ -60,7 +60,7 @@ func (e *Engine) Write(op Op, key, value []byte) (first bool, replaced int) {
 	if kind == spilled || c.kind == spilled {
 		value = e.spill(key, value, kind)
 	}
-	if kind == spilled && c.kind == spilled {
+	if kind == spilled && c.kind == spilled && !first { // a View may share what an earlier slot wrote
 		copy(b.bytes(c.value), value)
 	} else {
 		c.value = b.keep(value)

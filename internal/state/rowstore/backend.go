@@ -77,6 +77,15 @@ type Backend interface {
 	// NewSortedBatch is NewBatch for a caller that calls SetApplied first, writes strictly
 	// ascending keys, and can wait for the disk. A large one then needs no memory.
 	NewSortedBatch(size int) SortedBatch
+	// FixRows returns exactly the rows committed so far.
+	FixRows() FixedRows
+}
+
+// FixedRows is a Reader that sees no later commit. It and its readers may be used by one goroutine at a time.
+type FixedRows interface {
+	Reader
+	// NewReader returns another reader of the same rows, which must be closed first.
+	NewReader() Reader
 }
 
 // Bounded is a Backend on a disk that can fill.

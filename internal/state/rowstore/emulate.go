@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+
+	"github.com/tagma-db/tagma/machine"
 )
 
 // emulated is a Backend on a plain Store. Only the goroutine that owns a Store may write
@@ -95,15 +97,33 @@ func (e *emulated) Err() error {
 }
 
 // NewReader implements Backend.
-func (e *emulated) NewReader() Reader { return peeker{e.Store} }
+func (e *emulated) NewReader() Reader { return peeker(e.Peek) }
 
-type peeker struct{ store Store }
+type peeker func(key []byte) ([]byte, bool)
 
 // Get implements Reader.
-func (p peeker) Get(key []byte) ([]byte, bool) { return p.store.Peek(key) }
+func (p peeker) Get(key []byte) ([]byte, bool) { return p(key) }
 
 // Close implements Reader.
 func (peeker) Close() {}
+
+// FixRows implements Backend.
+func (e *emulated) FixRows() FixedRows { return snapshotRows{e.Snapshot(), e} }
+
+type snapshotRows struct {
+	machine.Snapshot
+	backend Backend
+}
+
+// NewReader implements FixedRows.
+func (s snapshotRows) NewReader() Reader { return peeker(s.Get) }
+
+// Close implements FixedRows.
+func (s snapshotRows) Close() {
+	if err := s.Snapshot.Close(); err != nil {
+		s.backend.Fail(err)
+	}
+}
 
 // NewBatch implements Backend.
 func (e *emulated) NewBatch(int) Batch { return &emulatedBatch{e, e.Applied()} }
