@@ -45,6 +45,7 @@ linters:
             - ${config-path}/internal/state/subscription/**
             - ${config-path}/internal/state/trail/**
             - ${config-path}/internal/state/twophase/**
+            - ${config-path}/internal/state/readindex/**
             - ${config-path}/internal/state/rowstore/**
             - ${config-path}/internal/state/shape/**
             - ${config-path}/kv/**

@@ -162,7 +162,7 @@ func (x *completion) gather(ctx context.Context, op kv.Range) (whole kv.RangeRep
 	if part := x.c.part; part.node != nil { // what a delete across routes has removed from one shard
 		err = part.table.mergeScans(ctx, op, []*shardScan{{pager: pager{c: x.c}, revision: op.Revision, rest: &op.Interval}}, add)
 	} else {
-		err = x.c.pages(ctx, op, x.before, func(page kv.RangeReply, _ int64) error { return add(page) })
+		err = (&pager{c: x.c}).pages(ctx, op, x.before, func(page kv.RangeReply, _ int64) error { return add(page) })
 	}
 	return whole, err
 }

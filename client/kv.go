@@ -28,7 +28,7 @@ func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 	if kv.ReadOnly(op) {
 		_, short := op.(kv.Access)
 		_, barrier := op.(kv.Barrier)
-		result, err := c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short || barrier})
+		result, err := c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short || barrier, Indexed: isIndexable(op)})
 		if read, ok := op.(kv.Range); ok && mustCount(read, err) {
 			return c.sendCounted(ctx, read)
 		}
@@ -40,6 +40,17 @@ func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 		c.part = part
 	}
 	return c.result(ctx, &conn.Call{Op: raw, Transient: leavesNothing(op), Effect: effectOfAnswer})
+}
+
+// isIndexable reports whether replicas can answer a read-only operation as they would have after an earlier slot.
+func isIndexable(op kv.Op) bool {
+	switch op := op.(type) {
+	case kv.Range, kv.Txn, kv.Barrier:
+		return true
+	case kv.Access:
+		return op.Do == kv.AccessStatus
+	}
+	return false
 }
 
 // encode checks the limits of an operation, and says for whom it is.

@@ -18,16 +18,16 @@ import (
 //
 // With op.NoCount, it ends at the limit, and reads descending keys page by page too.
 func (c *Client) Pages(ctx context.Context, op kv.Range, yield func(page kv.RangeReply, revision int64) error) error {
-	var now kv.Result
+	p, now := &pager{c: c}, int64(0)
 	if op.Revision > 0 && len(op.End) > 0 && len(op.Key) > 0 {
-		// Beside writes, a read that reports the store's revision is often ordered: keep it short.
-		var err error
-		if now, err = c.Execute(c.Soon(ctx), kv.Range{Interval: kv.Interval{Key: op.Key}, CountOnly: true}); err != nil {
+		// A short read finds the store's revision and the horizon, so that only f+1 replicas read the values.
+		_, revision, err := p.readRange(ctx, kv.Range{Interval: kv.Interval{Key: op.Key}, CountOnly: true}, true, false)
+		if err != nil {
 			return err
 		}
-		now.Revision = max(now.Revision, op.Revision) // if that can be read, the store has reached it
+		now = max(revision, op.Revision) // if that can be read, the store has reached it
 	}
-	return c.pages(ctx, op, now.Revision, yield)
+	return p.pages(ctx, op, now, yield)
 }
 
 // pagesInFlight bounds the long pages that a client asks for at once. Its writes wait behind
@@ -71,7 +71,7 @@ func (p *pager) readFrom(ctx context.Context, c *Client, op kv.Op, long bool) (k
 			return kv.Result{}, errReadsPending
 		}
 	}
-	return p.call(ctx, c, &conn.Call{Op: raw, Read: true, Page: true, Horizon: p.horizon})
+	return p.call(ctx, c, &conn.Call{Op: raw, Read: true, Page: true, Horizon: p.horizon, Indexed: isIndexable(op)})
 }
 
 func (p *pager) call(ctx context.Context, c *Client, k *conn.Call) (kv.Result, error) {
@@ -83,8 +83,8 @@ func (p *pager) call(ctx context.Context, c *Client, k *conn.Call) (kv.Result, e
 }
 
 // pages is Pages given the store's revision; if that is 0, the first part reports it.
-func (c *Client) pages(ctx context.Context, op kv.Range, at int64, yield func(kv.RangeReply, int64) error) error {
-	read := pageReader((&pager{c: c}).readRange)
+func (p *pager) pages(ctx context.Context, op kv.Range, at int64, yield func(kv.RangeReply, int64) error) error {
+	read := pageReader(p.readRange)
 	return orCounting(op, yield, func(op kv.Range, yield pageSink) error { return read.pagesOr(ctx, op, at, yield, read.lastOrSorted) })
 }
 
@@ -100,7 +100,7 @@ func (p *pager) readRange(ctx context.Context, op kv.Range, exact, long bool) (k
 		if err != nil {
 			return kv.Result{}, err
 		}
-		return p.call(ctx, c, &conn.Call{Op: raw, Read: true, Exact: true})
+		return p.call(ctx, c, &conn.Call{Op: raw, Read: true, Exact: true, Indexed: true})
 	}))
 }
 

@@ -194,7 +194,7 @@ func (s *Snapshot) Pages(ctx context.Context, op kv.Range, yield func(page kv.Ra
 	}
 	c := s.table.route(op.Key)
 	op.Revision = s.revisionAt(c.part.point)
-	return s.explain(ctx, c.pages(ctx, op, op.Revision, yield))
+	return s.explain(ctx, (&pager{c: c}).pages(ctx, op, op.Revision, yield))
 }
 
 // revisionAt returns the revision of the shard that held a point. Its descendants have that revision too [I19].

@@ -251,7 +251,7 @@ func (m *tableMerge) countRest(ctx context.Context) (int64, error) {
 		op := kv.Range{Interval: *s.rest, Revision: s.revision, CountOnly: true}
 		w := shardWalk{table: m.table, leaf: func(c *Client) error {
 			var keys int64 // count only if the shard does not split before the end
-			err := c.pages(ctx, op, op.Revision, func(page kv.RangeReply, _ int64) error {
+			err := (&pager{c: c}).pages(ctx, op, op.Revision, func(page kv.RangeReply, _ int64) error {
 				keys += page.Count
 				return nil
 			})

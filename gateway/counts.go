@@ -49,6 +49,7 @@ type page struct {
 	revision    int64 // that it is read at
 	pairs, keys int64 // so far
 	last        []byte
+	known       int64 // the keys of the whole range, if read has left out their count
 }
 
 // errCounted ends the reading of a range whose other keys were counted before.
@@ -58,6 +59,15 @@ var errCounted = errors.New("the rest is known")
 func (p *page) follows() bool {
 	op := p.op
 	return op.Limit > 0 && op.SortBy == kv.TargetKey && !op.Descending && op.MinMod|op.MaxMod|op.MinCreate|op.MaxCreate == 0
+}
+
+// read returns the range to ask the cluster for. That need not count keys whose number is known.
+func (p *page) read() kv.Range {
+	op := p.op
+	if p.follows() && op.Revision > 0 && !op.CountOnly && !op.NoCount {
+		p.known, op.NoCount = p.counts.find(string(op.Key), string(op.End), op.Revision)
+	}
+	return op
 }
 
 // part passes on a part, the last one as soon as all pairs are there and the keys are known.
@@ -76,6 +86,9 @@ func (p *page) part(part kv.RangeReply, revision int64) error {
 			}
 			return errCounted
 		}
+	}
+	if p.known > 0 && len(part.Rest) == 0 {
+		part.Count = p.known - p.keys
 	}
 	p.keys += part.Count
 	return p.yield(part, revision)

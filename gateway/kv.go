@@ -92,7 +92,7 @@ func (s *kvServer) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingSe
 func (g *Gateway) pages(ctx context.Context, op kv.Range, yield func(*pb.ResponseHeader, kv.RangeReply) error) error {
 	c, told := g.caller(ctx)
 	p := page{counts: &g.counts, op: op, yield: func(part kv.RangeReply, revision int64) error { return yield(g.at(revision), part) }}
-	return told(p.done(c.Pages(ctx, op, p.part)))
+	return told(p.done(c.Pages(ctx, p.read(), p.part)))
 }
 
 func (s *kvServer) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, error) {

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -20,6 +21,9 @@ func (h *Host) Held(tell func(what string, have, most int)) {
 	tell("checkpoints", len(h.state.checkpoints.points), int(h.cfg.Params.Log)+len(h.cfg.Members)+guests+2+h.state.checkpoints.repeated)
 	tell("watchers", len(h.watchers.list), pbft.MaxWatches)
 	h.subscriptions.hub.Held(tell)
+	tell("bytes of waiting indexed reads", h.reads.queue.bytes, readQueueBytes)
+	tell("views of long reads", len(h.reads.running), h.reads.workers)
+	tell("bytes of the read index", h.exec.IndexBytes(), readindex.MaxBytes)
 	tell("questions for a state", len(h.serving.queue), servePerPeer*(len(h.cfg.Members)+guests))
 }
 

@@ -96,7 +96,7 @@ type Options struct {
 	Tentative bool
 	// Audit is told what the replica executes, reads and refuses. Package node sets it; it may be nil.
 	Audit trail.Sink
-	// Changes lets clients subscribe to the changes of kv.Machine. Package node sets it; it may be nil.
+	// Changes lets clients subscribe to the changes of kv.Machine, and make indexed reads of it. Package node sets it; it may be nil.
 	Changes changes.Source
 }
 
@@ -136,6 +136,7 @@ type Host struct {
 	fast      fastPath
 
 	subscriptions *subscriptions
+	reads         indexedReads
 
 	shown   map[auth.PublicKey]int // bytes of reports since shownAt, by client
 	shownAt pbft.Ticks
@@ -224,6 +225,8 @@ func newHost(o Options, rec Recovery, disk *onDisk) *Host {
 	h.prover = prover{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec, deferral: &h.deferral}
 	h.watchers = watchers{at: &h.endpoint, state: h.state, exec: h.exec}
 	h.subscriptions = newSubscriptions(&h.endpoint, h.state, h.exec, o.Changes)
+	h.reads = indexedReads{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec, workers: 1}
+	h.exec.IndexReads(o.Changes)
 	return h
 }
 
@@ -257,6 +260,7 @@ func (h *Host) Begin(now pbft.Ticks, wall int64) {
 func (h *Host) End() {
 	h.step(pbft.Flush{})
 	h.replyTentatively()
+	h.reads.serve()
 	h.state.Rows.EndReads()
 }
 
@@ -274,7 +278,7 @@ func (h *Host) BeginDue() pbft.Ticks {
 }
 
 func (h *Host) needsTicks() bool {
-	return h.retired || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.prover.queue.waiting > 0 || h.defrag.busy() || h.subscriptions.hub.Wakes()
+	return h.retired || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.prover.queue.waiting > 0 || h.defrag.busy() || h.subscriptions.hub.Wakes() || !h.reads.queue.empty()
 }
 
 // LinkUp says that a link to another replica was made or has drained.
@@ -335,6 +339,7 @@ func (h *Host) Err() error { return h.state.Err() }
 
 // Close lets go of the store. Nothing runs beside any more.
 func (h *Host) Close() {
+	h.reads.close()
 	h.stateSync.close()
 	h.state.close()
 }
@@ -381,6 +386,9 @@ func (h *Host) apply() {
 	}
 	for i := range e.Reads {
 		h.answerRead(&e.Reads[i])
+	}
+	if len(e.Execute) > 0 {
+		h.reads.serve()
 	}
 	h.subscriptions.hub.Flush()
 	for _, x := range e.Accused {

@@ -102,6 +102,13 @@ func (h *Host) answerRead(d *pbft.DueRead) {
 	if isUsageQuery(d.Read) && h.answerQuery(d.Client, d.Read) {
 		return
 	}
+	if read, point, ok := d.Read.CutPoint(); ok {
+		d = &pbft.DueRead{Reading: pbft.Reading{Client: d.Client, Read: read}, Late: d.Late}
+		if h.o.Changes != nil && !d.Late { // another machine answers it as a plain read
+			h.reads.add(d.Reading, point)
+			return
+		}
+	}
 	a, reason := h.exec.Read(d, h.self)
 	h.refuse(d.Client, d.Read.Nonce, d.Read.Keyspace, reason)
 	if h.state.Rows.Err() != nil {

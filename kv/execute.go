@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -57,6 +58,9 @@ func (Machine) Read(rows machine.Rows, call machine.Call) (result []byte, versio
 	s.enabled = s.enabled && !forReceipt(rows)
 	if err != nil {
 		return Result{Code: err.(Code)}.Encode(), uint64(s.revision), true
+	}
+	if scope := readindex.ScopeOf(rows); scope != nil && !s.enterScope(scope, op) {
+		return nil, 0, false
 	}
 	reply, code := s.run(op)
 	r := Result{Code: code, Reply: reply}

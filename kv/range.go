@@ -19,6 +19,9 @@ const firstPartBytes = 256 << 10
 
 // answerRange answers a Range whose revision has been checked.
 func (s *store) answerRange(op Range) Reply {
+	if s.scope != nil && op.countsSeparately() {
+		return s.rangeThenCount(op)
+	}
 	if s.whole && protocol.Has(s.protocol, protocol.PagedReads) && op.inScanOrder() {
 		return s.readPage(op)
 	}
@@ -61,7 +64,9 @@ func (s *store) visitRange(op Range, yield func(row) bool) {
 		revision = s.present()
 	}
 	over := 0 // rows that only later parts may pass
-	if op.Part {
+	if op.Part && s.scope != nil {
+		yield = s.endingPart(yield)
+	} else if op.Part {
 		over = max(s.left-s.limitPart(), 0)
 	}
 	s.left, s.rest = s.left-over, nil

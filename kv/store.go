@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -48,6 +49,9 @@ type store struct {
 	deletesRead bool
 	mayDefer    bool   // the operation's range deletes may become pending
 	deleted     uint32 // weight of the keys that they deleted directly
+
+	scope *readindex.Scope // nil unless it is an indexed read
+	past  bool             // the head has an earlier revision than the rows
 
 	ignoresVacancies bool // scans pass every deleted key; see tryRanges
 
@@ -166,7 +170,7 @@ func (s *store) pair(r row, keyOnly bool) KV {
 // order, until yield returns false or the operation may pass no more rows.
 // Nothing may be written meanwhile.
 func (s *store) visit(i Interval, revision int64, yield func(row) bool) {
-	if i.single() && revision == s.present() {
+	if i.single() && revision == s.present() && !s.past {
 		if r, ok := s.newest(i.Key); ok {
 			yield(r)
 		}

@@ -35,6 +35,8 @@ const dirDamaged = "rows-damaged"
 // nothing of replicas: the loop receives from synced and flushed and tells them.
 // The loop lock guards it, except for what the background goroutines share.
 type disk struct {
+	readSlots chan struct{} // see readWorkers
+
 	fsys storage.FS
 	dir  string
 	log  *slog.Logger
@@ -113,6 +115,7 @@ func (d *disk) open(f *folder) (records datadir.Records, err error) {
 	}
 	logRepairs(d.log, d.wal)
 	d.walRepairs = len(d.wal.Repairs())
+	d.readSlots = make(chan struct{}, d.memory.ReadWorkers())
 	d.cache = storage.NewCache(d.memory.BlockCache(), d.memory.NodeCache())
 	return records, nil
 }

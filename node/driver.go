@@ -46,6 +46,7 @@ func (n driver) Open(first *pbft.Config) (multihost.Resources, error) {
 	if r.store, err = n.disk.openStore(first.Group, r.shares, size > 1); err != nil {
 		return nil, err
 	}
+	r.reads = newReadWorkers(n.disk, n.wake)
 	r.worker, n.replicas = newWorker(n.wake), append(n.replicas, r)
 	return r, nil
 }

@@ -216,6 +216,7 @@ func (n *Node) poll() {
 		for ; r.worker.ran.Load() > 0; r.worker.ran.Add(-1) {
 			n.core.Ran(r.first.Group)
 		}
+		r.reads.finish(n.scheduler)
 	}
 	for ; len(n.queued) > 0; n.queued = n.queued[1:] {
 		n.queued[0]()

@@ -26,6 +26,7 @@ type replica struct {
 	store  *store
 	shares int // into which the memory budget was divided when the store opened
 	worker *worker
+	reads  *readWorkers
 	log    *slog.Logger
 
 	// A learner has none of these.
@@ -100,6 +101,7 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 	default:
 		r.host.Plane().OnWork(n.scheduler.charge)
 		r.host.Plane().SetContention(n.scheduler.contended)
+		r.host.Plane().SetReadWorkers(cap(r.reads.slots), r.reads.start)
 	}
 	return r.host, r.failure
 }
@@ -167,6 +169,7 @@ func (r *replica) event(e pbft.Event) {
 func (r *replica) Close(release func()) {
 	n := r.node
 	r.worker.close()
+	r.reads.close()
 	if r.host != nil {
 		r.failure = cmp.Or(r.failure, r.host.Err())
 	}

@@ -190,6 +190,13 @@ func (s *scheduler) charge(client auth.PublicKey, units int) {
 	s.chargedAt = now
 }
 
+// chargeFor calls report, whose first charge is for work that took some time outside the loop.
+func (s *scheduler) chargeFor(took time.Duration, report func()) {
+	s.chargedAt = time.Now().Add(-took)
+	report()
+	s.chargedAt = time.Now()
+}
+
 // release delivers the parked requests that replicas have come to miss since they heard
 // from their peers, and for one time slice those that are admitted now.
 func (s *scheduler) release(to receiver, heard bool) (count int) {

@@ -34,6 +34,7 @@ type (
 	Read        = message.Read        // read-only operations, answered without being ordered
 	ReadAnswer  = message.ReadAnswer  // one replica's answer to a Read; q must match
 	ReadItem    = message.ReadItem    // the answer to one operation of a Read
+	ReadPoint   = message.ReadPoint   // which state an indexed Read is to see
 	ReadKind    = message.ReadKind    // whether a ReadItem has a result
 	Watch       = message.Watch       // asks for one notification when a keyspace passes a version
 	News        = message.News        // that notification

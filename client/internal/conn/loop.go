@@ -222,12 +222,21 @@ func (l *loop) start(k *Call) {
 		l.watch(k)
 	case l.via != nil && k.Short: // its result needs no window
 		l.core.Submit(l.token, k.Op, k.deadline)
-	case k.Page:
-		l.core.ReadLaterPage(l.token, k.Op, k.Horizon, k.deadline)
 	case k.Read:
-		l.core.Read(l.token, k.Op, k.Exact, k.deadline)
+		l.read(k)
 	default:
 		l.core.Submit(l.token, k.Op, k.deadline)
+	}
+}
+
+func (l *loop) read(k *Call) {
+	if k.Page {
+		l.core.ReadLaterPage(k.token, k.Op, k.Horizon, k.deadline)
+	} else {
+		l.core.Read(k.token, k.Op, k.Exact, k.deadline)
+	}
+	if k.Indexed {
+		l.core.IndexLastRead()
 	}
 }
 

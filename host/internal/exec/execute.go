@@ -52,6 +52,9 @@ func (x *Executor) executeRequests(o *pbft.Ordered) (t *tracked, changed [][]byt
 	g.protocol = x.Protocol()
 	t = x.track()
 	t.subscribers = x.subscribers
+	if x.tentative == nil {
+		t.index = &x.state.derived.index
+	}
 	t.present, t.history, t.trail = o.Time, o.History, x.beginTrail(o)
 	t.yields = len(o.Requests) > 0 && g.Time/splitInterval == previous/splitInterval
 	x.authority().beginSlot(t)
@@ -78,6 +81,7 @@ func (x *Executor) EndSlot() {
 	clear(out.Postponed)
 	out.Replies, out.Postponed = out.Replies[:0], out.Postponed[:0]
 	x.state.Rows.EndSlot(x.state.Seq, x.state.Encode())
+	x.state.derived.index.EndSlot(x.state.Seq, x.inspect)
 }
 
 // executeRequest runs one request at most once and answers its client.

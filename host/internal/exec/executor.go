@@ -8,7 +8,9 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
@@ -49,8 +51,9 @@ type derived struct {
 	dueAfter uint64
 	// ledgersDue is likewise the agreed time at which a ledger's outcomes expire next.
 	ledgersDue int64
-	uploads    bool     // likewise, see hasUploads
-	sweep      *sweep   // see storedSweep
+	uploads    bool   // likewise, see hasUploads
+	sweep      *sweep // see storedSweep
+	index      readindex.Index
 	looked     struct { // by look
 		request *pbft.Request
 		seq     uint64
@@ -77,7 +80,8 @@ type Executor struct {
 
 	tentative *tentativeRun // nil unless the state is a scratch copy
 
-	subscribers Subscribers // see Feed; may be nil
+	subscribers Subscribers    // see Feed; may be nil
+	source      changes.Source // see IndexReads
 
 	onWork    func(auth.PublicKey, int) // see OnWork; may be nil
 	contended func(auth.PublicKey) bool // see SetContention; may be nil

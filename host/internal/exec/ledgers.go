@@ -16,13 +16,16 @@ func (c *controlled) ledgerEnv(t *tracked, keyspace []byte) twophase.Env {
 
 // Ledger returns the executed ledger of a keyspace, which must only be read. It is nil unless the
 // group serves the keyspace: during a move, a missing record may only be a row that has not arrived [I20].
-func (x *Executor) Ledger(keyspace []byte) *twophase.Ledger {
+func (x *Executor) Ledger(keyspace []byte) *twophase.Ledger { return x.ledgerIn(x.track(), keyspace) }
+
+// ledgerIn is Ledger on the executed state or a view of it.
+func (x *Executor) ledgerIn(t *tracked, keyspace []byte) *twophase.Ledger {
 	if s := x.Control(); s == nil || !x.Has(protocol.Transactions) {
 		return nil
 	} else if _, served := s.Serves(keyspace); !served {
 		return nil
 	}
-	return twophase.Open(x.state.derived.control.ledgerEnv(x.track(), keyspace))
+	return twophase.Open(x.state.derived.control.ledgerEnv(t, keyspace))
 }
 
 // NextOpenLedger returns the ledger of the first served keyspace after a name that has open

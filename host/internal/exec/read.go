@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
@@ -23,12 +24,26 @@ func (x *Executor) BeginRound() { x.readsLeft, x.reserved = MaxReadCost, nil }
 // self is the replica's seat, which decides which results it sends. Unless the reason is
 // Allowed, placement or policy keeps the read out.
 func (x *Executor) Read(d *pbft.DueRead, self int) (pbft.ReadAnswer, control.Reason) {
-	a := pbft.ReadAnswer{Nonce: d.Read.Nonce}
 	if d.Late {
-		return a, control.Allowed
+		return pbft.ReadAnswer{Nonce: d.Read.Nonce}, control.Allowed
 	}
-	a.Seq, a.Items = pbft.Seq(x.state.Seq), make([]pbft.ReadItem, len(d.Read.Ops))
-	reason := x.FenceRead(d.Client, d.Read.Keyspace)
+	a, reason, run := x.beginRead(d.Reading, x.track(), self)
+	if run != nil {
+		if x.contended != nil && x.contended(d.Client) {
+			run.rows.maxSteps = maxContendedScan
+		}
+		x.reserveReads(d.Client)
+		run.run()
+		x.endRead(run)
+	}
+	return a, reason
+}
+
+// beginRead returns the run that completes the answer, or nil if the machine is not to be asked.
+// rows is the executed state, or a view of it.
+func (x *Executor) beginRead(d pbft.Reading, rows *tracked, self int) (a pbft.ReadAnswer, reason control.Reason, run *readRun) {
+	a = pbft.ReadAnswer{Nonce: d.Read.Nonce, Seq: pbft.Seq(x.state.Seq), Items: make([]pbft.ReadItem, len(d.Read.Ops), len(d.Read.Ops)+1)}
+	reason = x.FenceRead(d.Client, d.Read.Keyspace)
 	if reason == control.Denied {
 		for _, op := range d.Read.Ops {
 			x.Observe(trail.Event{Kind: trail.Read, Refusal: trail.Denied, Client: d.Client, Keyspace: d.Read.Keyspace, Op: op})
@@ -38,11 +53,11 @@ func (x *Executor) Read(d *pbft.DueRead, self int) (pbft.ReadAnswer, control.Rea
 	case reason != control.Allowed:
 		markAll(a.Items, pbft.ReadRetry)
 	case bytes.Equal(d.Read.Keyspace, pbft.ClusterKeyspace):
-		x.authority().readCluster(d, a.Items)
+		x.authority().readCluster(&pbft.DueRead{Reading: d}, a.Items)
 	default:
-		x.readAll(d, a.Items, self)
+		run = x.newReadRun(d, rows, a.Items, self)
 	}
-	return a, reason
+	return a, reason, run
 }
 
 func markAll(items []pbft.ReadItem, kind pbft.ReadKind) {
@@ -51,75 +66,37 @@ func markAll(items []pbft.ReadItem, kind pbft.ReadKind) {
 	}
 }
 
-// readAll runs the operations and fills in what they saw. A result that finds
-// no room beside others is told by its digest.
-func (x *Executor) readAll(d *pbft.DueRead, items []pbft.ReadItem, self int) {
-	t := x.track()
+// newReadRun returns nil, and fills in the items, if the keyspace cannot be read now.
+func (x *Executor) newReadRun(d pbft.Reading, t *tracked, items []pbft.ReadItem, self int) *readRun {
 	reader, ok := x.Machine.(machine.Reader)
-	u := t.storedUsage(d.Read.Keyspace)
+	u := x.track().storedUsage(d.Read.Keyspace)
 	if u.closed(x.Control()) {
 		markAll(items, pbft.ReadRetry)
-		return
+		return nil
 	}
 	if !ok || !x.Listed(d.Client) || u.deleting { // the order says why
 		markAll(items, pbft.ReadRefused)
-		return
+		return nil
 	}
 	rows := &readOnly{scoped: t.scope(d.Read.Keyspace, partMachine)}
 	rows.budget = &x.readsLeft
 	if u.transacts {
-		rows.ledger = x.Ledger(d.Read.Keyspace)
+		rows.ledger = x.ledgerIn(&tracked{store: t.store, version: t.version}, d.Read.Keyspace)
 	}
-	call := x.authority().newCall(d.Read.Keyspace, d.Client, t.version)
-	longest, room, ops := d.Read.Longest(self), pbft.MaxResult, x.readOps
-	if x.contended != nil && x.contended(d.Client) {
-		rows.maxSteps = maxContendedScan
-	}
-	x.reserveReads(d.Client)
-	budget, hashed := x.readsLeft, 0
-	for i, op := range d.Read.Ops {
-		item := &items[i]
-		call.Op = op
-		var result []byte
-		if result, item.Version, item.Kind = x.readOne(reader, rows, call); item.Kind != pbft.ReadRows {
-			continue
-		}
-		x.readOps++
-		if x.Audit != nil {
-			x.Observe(trail.Event{Kind: trail.Read, Client: d.Client, Keyspace: d.Read.Keyspace, Op: op, Result: result, Number: item.Version})
-		}
-		hashed += len(result)
-		item.Digest = pbft.ResultDigest(result)
-		if item.Full = len(result) <= min(longest, room); item.Full {
-			item.Result = result
-			room -= len(result)
-		}
-	}
-	if x.readOps > ops {
-		x.traffic.count(rows.scoped, x.readOps-ops, t.cost)
-	}
-	x.Charge(d.Client, extraWork(max(budget-x.readsLeft, hashed/64), len(items), 0))
+	return &readRun{reader: reader, rows: rows, call: x.authority().newCall(d.Read.Keyspace, d.Client, t.version),
+		ops: d.Read.Ops, items: items, longest: d.Read.Longest(self), whole: MaxReadCost, observe: x.Observe}
 }
 
-func (x *Executor) readOne(reader machine.Reader, rows *readOnly, call machine.Call) ([]byte, uint64, pbft.ReadKind) {
-	if rows.tooLong() { // the operations after a long scan are often alike
-		return nil, 0, pbft.ReadRefused
+// endRead accounts for a run.
+func (x *Executor) endRead(r *readRun) {
+	if r.answered > 0 {
+		x.readOps += r.answered
+		x.traffic.count(r.rows.scoped, r.answered, r.rows.t.cost)
 	}
-	if x.readsLeft < 0 {
-		return nil, 0, pbft.ReadRetry
+	if r.history != nil && len(r.learned) > 0 {
+		x.state.derived.index.Learn(r.history, r.learned)
 	}
-	rows.steps = 0
-	alone := x.readsLeft == MaxReadCost
-	result, version, ok := reader.Read(rows, call)
-	switch {
-	case rows.ledger.Waited():
-		return nil, 0, pbft.ReadRetry
-	case !ok, rows.wrote, rows.tooLong(), len(result) > pbft.MaxResult-4, x.readsLeft < 0 && alone:
-		return nil, 0, pbft.ReadRefused
-	case x.readsLeft < 0:
-		return nil, 0, pbft.ReadRetry
-	}
-	return result, version, pbft.ReadRows
+	x.Charge(r.call.Principal, extraWork(r.work, len(r.ops), 0))
 }
 
 // Version returns the version of a keyspace that is not Deleting. The machine must be a
@@ -156,6 +133,7 @@ func (x *Executor) GuardProof(q *control.Query) (refusal *control.Proof, cost in
 type readOnly struct {
 	*scoped
 	wrote  bool
+	scope  *readindex.Scope // nil unless the read is an indexed one
 	ledger *twophase.Ledger // nil if it is empty, or is to be ignored
 }
 

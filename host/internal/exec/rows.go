@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -60,7 +61,8 @@ type tracked struct {
 	trail     *trail.Slot   // nil unless an audit log wants the events
 	running   []byte        // the keyspace of the present request or expiry
 
-	subscribers Subscribers // nil outside a committed slot
+	subscribers Subscribers      // nil outside a committed slot
+	index       *readindex.Index // likewise
 
 	alsoChanged [][]byte // keyspaces in which a restore has taken a step, or a transaction has committed
 	restaged    bool     // the index of staged restores has changed
@@ -104,7 +106,9 @@ type scoped struct {
 	buffer []byte
 	budget *int // if not nil, scans also draw on it and end when it is used up
 
-	steps, maxSteps int // with a budget, scans also end beyond maxSteps rows, unless that is 0
+	steps, maxSteps int  // with a budget, scans also end beyond maxSteps rows, unless that is 0
+	floor           int  // and when less than this is left of it
+	cut             bool // a scan has ended for that reason
 
 	usage *usage // if not nil, it accounts for the writes
 }
@@ -152,6 +156,9 @@ func (t *tracked) write(op engine.Op, key, value []byte) int {
 		t.control.Wrote(key[1:], value)
 	}
 	t.tellSubscribers(key, value)
+	if t.index != nil {
+		t.index.Wrote(wire.Digest(key[1:]))
+	}
 	first, old := t.store.Write(op, key, value)
 	if first {
 		t.replaced += uint64(max(old, 0))
@@ -258,7 +265,8 @@ func (s *scoped) charge(cost int) bool {
 	}
 	*s.budget -= cost
 	s.steps++
-	return *s.budget >= 0 && !s.tooLong()
+	s.cut = s.cut || *s.budget < s.floor
+	return *s.budget >= s.floor && !s.tooLong()
 }
 
 func (s *scoped) tooLong() bool { return s.maxSteps > 0 && s.steps > s.maxSteps }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"path"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -46,6 +47,10 @@ func (b Budget) MemTable(groups int) int64 { return min(int64(b)/32/int64(groups
 
 // WriteBuffers is the size of the write buffers of each of a number of groups.
 func (b Budget) WriteBuffers(groups int) int { return int(min(int64(b)/8/int64(groups), 1<<30)) }
+
+// ReadWorkers is how many long reads may run at once. Each holds an answer of up to 4 MiB twice.
+// One core is left for the consensus loop.
+func (b Budget) ReadWorkers() int { return max(min(runtime.GOMAXPROCS(0)-1, int(b/(64<<20))), 2) }
 
 // Heap is the limit for the Go runtime. With cgo, Pebble allocates its cache outside it.
 func (b Budget) Heap() int64 {

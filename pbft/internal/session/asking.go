@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tagma-db/tagma/pbft/internal/message"
@@ -21,7 +22,7 @@ func (c *Client) startReads(out *ClientEffects) {
 	var full, brief []*reading
 	room, closed := maxUnderWay-len(c.reads), false
 	c.unread = slices.DeleteFunc(c.unread, func(d *reading) bool {
-		wasteful := d.exact && d.agreed == wire.Digest{} && c.downloads.contended && (d.long || c.downloads.long())
+		wasteful := !d.indexing.on && d.exact && d.agreed == wire.Digest{} && c.downloads.contended && (d.long || c.downloads.long())
 		ordered := d.ordered || c.relayed || wasteful && d.long
 		if room <= 0 && !ordered || d.waits && !c.downloads.inTime(d, c.now) {
 			return false
@@ -44,12 +45,8 @@ func (c *Client) startReads(out *ClientEffects) {
 		room--
 		return true
 	})
-	for len(full) > 0 {
-		full = full[c.ask(full, false, out):]
-	}
-	for len(brief) > 0 {
-		brief = brief[c.ask(brief, true, out):]
-	}
+	c.askByKind(full, false, out)
+	c.askByKind(brief, true, out)
 }
 
 // ask sends one question with as many of the reads as the limits allow, and returns their
@@ -59,11 +56,15 @@ func (c *Client) ask(reads []*reading, brief bool, out *ClientEffects) int {
 	c.timeQuestion()
 	q := message.Read{Nonce: c.nonces() + c.asked, Keyspace: c.keyspace}
 	size, results, again, short := 0, 0, false, !brief
+	kind, maxOps, maxSize := reads[0].questionKind(), message.MaxReads, message.MaxRequest
+	if kind.indexed {
+		maxOps, maxSize = maxOps-1, message.MaxIndexedBytes
+	}
 	for _, d := range reads {
 		if size += len(d.op); !brief {
 			results += c.downloads.cost(d)
 		}
-		if len(q.Ops) == message.MaxReads || len(q.Ops) > 0 && (d.page || reads[0].page || size > message.MaxRequest || results > message.MaxResult) {
+		if len(q.Ops) == maxOps || len(q.Ops) > 0 && (d.page || reads[0].page || size > maxSize || results > message.MaxResult) {
 			break
 		}
 		again, short = again || d.again, short && !d.unsure && results == 0
@@ -77,8 +78,13 @@ func (c *Client) ask(reads []*reading, brief bool, out *ClientEffects) int {
 		teller %= len(c.cfg.Members)
 		q.Full = message.BriefFrom + teller
 	}
+	reads = reads[:len(q.Ops)]
+	if kind.indexed {
+		q.Ops = append(q.Ops, kind.point.Encode())
+	}
 	frame := q.Frame(c.cfg)
-	for i, d := range reads[:len(q.Ops)] {
+	for i, d := range reads {
+		d.indexing.since = cmp.Or(d.indexing.since, c.asked)
 		d.question, d.teller, d.nonce, d.index = frame, teller, q.Nonce, i
 		d.answers, d.urged, d.waits = make([]*readVote, len(c.cfg.Members)), false, false
 		wait := c.p.Retry
@@ -97,7 +103,7 @@ func (c *Client) ask(reads []*reading, brief bool, out *ClientEffects) int {
 	} else {
 		out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: frame})
 	}
-	return len(q.Ops)
+	return len(reads)
 }
 
 // teller is the replica that is to send long results next: each in turn, but for those that

@@ -490,7 +490,7 @@ func (c *Client) Follow(next *message.Config) {
 	}
 	for _, d := range c.reads {
 		d.answers, d.retryAt, d.question, d.teller = make([]*readVote, n), c.now, nil, message.FullFromAll
-		d.first = firstRound{}
+		d.first, d.indexing.doubtful = firstRound{}, false
 	}
 	c.watch.said, c.watch.askAt = make([]uint64, n), c.now
 }

@@ -10,6 +10,8 @@ import (
 type Horizon struct {
 	members *message.Config // slots of other groups and epochs say nothing about it
 	seq     message.Seq
+
+	tooCostly bool // see reading
 }
 
 // firstRound is the f+1 replicas that a later page is asked of first.
@@ -31,6 +33,7 @@ func (c *Client) ReadLaterPage(token uint64, op []byte, after Horizon, deadline 
 	c.ReadPage(token, op, deadline)
 	d := c.unread[len(c.unread)-1]
 	d.after, d.long = after, after.members == c.cfg // a brief question would only add work
+	d.continues, d.tooCostly = after.members == c.cfg, after.tooCostly
 }
 
 // horizon returns the highest slot among the answers that agree with a. One of a quorum's
@@ -40,7 +43,7 @@ func (c *Client) horizon(d *reading, a *readVote) Horizon {
 	h := Horizon{members: c.cfg}
 	for _, b := range d.answers {
 		if b != nil && b.Kind == message.ReadRows && b.Digest == a.Digest {
-			h.seq = max(h.seq, b.seq)
+			h.seq = max(h.seq, b.slotRead)
 		}
 	}
 	return h
@@ -50,7 +53,7 @@ func (c *Client) horizon(d *reading, a *readVote) Horizon {
 // for all replicas.
 func (c *Client) chooseFirst(d *reading) (first firstRound) {
 	n, weak := len(c.cfg.Members), c.cfg.Size().Weak()
-	if d.after.members != c.cfg || d.again || d.teller == message.FullFromAll || weak == n {
+	if !d.page || d.after.members != c.cfg || d.again || d.teller == message.FullFromAll || weak == n {
 		return first
 	}
 	first.replicas.Add(d.teller)
@@ -125,7 +128,7 @@ func (c *Client) decideLater(d *reading, out *ClientEffects) bool {
 // access rules.
 func (d *reading) vouching(a *readVote) (same quorum.Set) {
 	for id, b := range d.answers {
-		if b != nil && b.Kind == message.ReadRows && b.Digest == a.Digest && b.seq >= d.after.seq {
+		if b != nil && b.Kind == message.ReadRows && b.Digest == a.Digest && (!d.exact || b.Version == a.Version) && b.slotRead >= d.after.seq {
 			same.Add(id)
 		}
 	}
@@ -135,6 +138,9 @@ func (d *reading) vouching(a *readVote) (same quorum.Set) {
 // acceptLater ends a later page once the result that f+1 replicas vouch for has arrived.
 func (c *Client) acceptLater(d *reading, a *readVote, same quorum.Set, out *ClientEffects) {
 	d.agreed, d.version, d.horizon, d.first.until = a.Digest, c.reached(d, a), d.after, 0
+	if !d.continues { // the pages that follow must not come from before this one
+		d.horizon = c.horizon(d, a)
+	}
 	for id := range c.cfg.Members {
 		arriving := id == d.teller && d.answers[id] == nil // requeue judges that
 		if s := &c.senders[id]; d.first.replicas.Has(id) && !same.Has(id) && !arriving {

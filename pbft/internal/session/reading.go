@@ -40,8 +40,12 @@ type reading struct {
 	version uint64      // that these answers give
 	horizon Horizon     // likewise
 
-	after Horizon // see ReadLaterPage
-	first firstRound
+	after     Horizon // see ReadLaterPage
+	first     firstRound
+	continues bool // after began as the horizon of the page before
+
+	indexing  indexing
+	tooCostly bool // for an indexed read; so are probably the pages that follow
 
 	question      *wire.Frame // nil if it was for other members
 	retransmitted bool
@@ -52,8 +56,10 @@ type reading struct {
 // readVote is one replica's answer to one read.
 type readVote struct {
 	message.ReadItem
-	seq     message.Seq // up to which that replica had executed
-	crowded bool        // the reads before it have used up the replica's round
+	seq      message.Seq // up to which that replica had executed
+	slotRead message.Seq // after which it has read; see message.ReadAnswer.SlotRead
+	indexed  bool        // likewise
+	crowded  bool        // the reads before it have used up the replica's round
 }
 
 // Read queues an operation that writes nothing; Flush sends it. It is asked of
@@ -92,6 +98,10 @@ func (c *Client) isQuiet(id int) bool { return c.asked > c.heard[id]+quiet }
 
 // askAgain asks once more, and after that has the read ordered.
 func (c *Client) askAgain(d *reading) {
+	if d.indexing.on {
+		c.nextRound(d)
+		return
+	}
 	if d.again {
 		c.orderRead(d)
 		return
@@ -203,21 +213,30 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 	if n := a.Nonce - c.nonces(); n-1 < c.asked {
 		c.heard[from] = max(c.heard[from], n)
 		c.timeAnswer(from, n, a)
+		c.noteClaim(from, n, a)
 	}
 	size := 0
+	slotRead, indexed := a.SlotRead()
 	for i := range a.Items {
-		size += len(a.Items[i].Result)
+		x := &a.Items[i]
+		size += len(x.Result)
+		if indexed && x.Full && c.Owns(a.Nonce) { // the replica has left that to the client
+			x.Digest = message.ResultDigest(x.Result)
+		}
 	}
 	for _, d := range append([]*reading(nil), c.reads...) {
 		if d.nonce != a.Nonce || d.answers[from] != nil {
+			if d.indexing.doubtful {
+				c.reviewHorizon(d)
+			}
 			continue
 		}
 		x := &readVote{ReadItem: message.ReadItem{Kind: message.ReadRetry}}
 		if d.index < len(a.Items) {
-			x.ReadItem, x.seq = a.Items[d.index], a.Seq
+			x.ReadItem, x.seq, x.slotRead, x.indexed = a.Items[d.index], a.Seq, slotRead, indexed
 			x.crowded = x.Kind == message.ReadRetry && a.Items[0].Kind == message.ReadRows
 		}
-		if x.Full && message.ResultDigest(x.Result) != x.Digest {
+		if !indexed && x.Full && message.ResultDigest(x.Result) != x.Digest {
 			c.accuse(from, out)
 			break
 		}
@@ -268,6 +287,7 @@ func (c *Client) shareResult(x *message.ReadItem, out *ClientEffects) {
 }
 
 func (d *reading) done(result []byte) Completion {
+	d.horizon.tooCostly = d.tooCostly
 	return Completion{Token: d.token, Outcome: OutcomeDone, Status: message.Done, Result: result, Read: true, Version: d.version, Horizon: d.horizon}
 }
 
@@ -275,6 +295,9 @@ func (d *reading) done(result []byte) Completion {
 // could all be of replicas that a write, answered by f+1 others, has not
 // reached. Once q cannot agree any more there is nothing to wait for.
 func (c *Client) decideRead(d *reading, out *ClientEffects) {
+	if d.indexing.on {
+		c.lowerHorizon(d)
+	}
 	if c.decideLater(d, out) {
 		return
 	}
@@ -304,6 +327,9 @@ func (c *Client) decideRead(d *reading, out *ClientEffects) {
 			return
 		}
 		most, alike = max(most, votes), max(alike, rows)
+	}
+	if d.indexing.on && c.continueIndexed(d) {
+		return
 	}
 	switch {
 	case refused >= c.cfg.Size().Weak(): // a correct one among them: no other will answer
@@ -405,7 +431,7 @@ func (c *Client) judgeRead(d *reading, accepted wire.Digest, out *ClientEffects)
 		against := 0
 		var version uint64
 		for _, o := range d.answers {
-			if o != nil && o.Kind == message.ReadRows && o.Digest == accepted && o.seq == b.seq {
+			if o != nil && o.Kind == message.ReadRows && o.Digest == accepted && o.seq == b.seq && o.slotRead == b.slotRead && o.indexed == b.indexed {
 				if against == 0 || o.Version == version {
 					against, version = against+1, o.Version
 				}

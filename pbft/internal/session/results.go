@@ -7,6 +7,7 @@ import (
 
 // sender is what a client knows of one replica as the source of long results.
 type sender struct {
+	claim  claim
 	inflow flow.Inflow
 	avoid  message.Ticks // until then others are asked for the results of reads
 	silent bool          // it owed a result, and has not replied since

@@ -1,0 +1,110 @@
+package exec
+
+import (
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/state/changes"
+	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/readindex"
+	"github.com/tagma-db/tagma/internal/state/trail"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+const (
+	// shortReadCost is what an operation of an indexed read may cost in the consensus loop: 2,048 keys or 128 KiB.
+	shortReadCost = 1 << 11
+	// longReadCost is what a read may cost in a worker. It bounds how long a view lasts.
+	longReadCost = 1 << 20
+)
+
+// IndexReads enables indexed reads, for a machine that is the key-value store.
+func (x *Executor) IndexReads(source changes.Source) { x.source = source }
+
+// IndexedRead is a read with a pbft.ReadPoint. Its owner calls Run and then Finish, or only Abandon.
+type IndexedRead struct {
+	Answer pbft.ReadAnswer // complete after Run
+	Reason control.Reason  // see Executor.Read
+
+	x    *Executor
+	run  *readRun      // nil if the answer is complete without one
+	view *engine.View  // nil unless the read is long
+	read []trail.Event // for the audit log, which only the loop may use; a long read has one operation
+}
+
+// BeginIndexed prepares a read of a keyspace of the machine. If the point is Long, Run may use another goroutine
+// and any time may pass until Finish. Otherwise both must follow at once.
+func (x *Executor) BeginIndexed(d pbft.Reading, point pbft.ReadPoint, self int) *IndexedRead {
+	r := &IndexedRead{x: x}
+	t := x.track()
+	if point.Long {
+		r.view = t.store.View()
+		t.store = r.view.Rows
+	}
+	r.Answer, r.Reason, r.run = x.beginRead(d, t, self)
+	if r.run == nil {
+		return r
+	}
+	run, slot := r.run, r.Answer.Seq
+	run.rows.scope = &readindex.Scope{}
+	run.history = x.state.derived.index.Use(d.Read.Keyspace, wire.Digest(run.rows.prefix[1:]), x.state.Seq, x.inspect)
+	if run.history != nil {
+		run.rows.scope.Known = run.history.Counts()
+		if revision, ok := run.history.RevisionAfter(uint64(point.Slot)); ok && point.Slot != 0 && point.Slot < slot {
+			slot, run.rows.scope.Revision, run.rows.ledger = point.Slot, revision, nil
+		}
+	}
+	if point.Long {
+		run.whole, run.rows.budget = longReadCost, new(longReadCost)
+		run.observe = func(e trail.Event) { r.read = append(r.read, e) }
+	} else {
+		x.reserveReads(d.Client)
+		run.opCost = shortReadCost
+	}
+	r.Answer.AnswerPoint(slot)
+	run.items = r.Answer.Items
+	return r
+}
+
+// Run reads the rows.
+func (r *IndexedRead) Run() {
+	if r.run != nil {
+		r.run.run()
+	}
+}
+
+// Finish accounts for the read.
+func (r *IndexedRead) Finish() {
+	r.Abandon()
+	for _, e := range r.read {
+		r.x.Observe(e)
+	}
+	if r.run != nil {
+		r.x.endRead(r.run)
+	}
+}
+
+// Abandon releases what the read holds. Run must not be running.
+func (r *IndexedRead) Abandon() {
+	if r.view != nil {
+		r.view.Close()
+	}
+}
+
+// inspect implements readindex.Inspect.
+func (x *Executor) inspect(keyspace []byte) (s readindex.State, ok bool) {
+	t := x.track()
+	u := t.storedUsage(keyspace)
+	if !x.Serves(keyspace) || u.deleting || u.enlisted {
+		return s, false
+	}
+	head, _ := t.scope(keyspace, partMachine).Get(x.source.HeadKey())
+	s.Head = x.source.DecodeHead(head)
+	s.Locked = u.transacts && x.Ledger(keyspace).Locked()
+	return s, true
+}
+
+// IndexBytes returns the memory that indexed reads keep between them.
+func (x *Executor) IndexBytes() int { return x.state.derived.index.Bytes() }
+
+// ReadScope serves readindex.ScopeOf.
+func (r *readOnly) ReadScope() *readindex.Scope { return r.scope }

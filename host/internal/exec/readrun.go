@@ -1,0 +1,90 @@
+package exec
+
+import (
+	"github.com/tagma-db/tagma/internal/state/readindex"
+	"github.com/tagma-db/tagma/internal/state/trail"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// readRun is the operations of one unordered read. The Executor prepares it and accounts for it
+// afterwards. In between, run touches nothing of the Executor, so on a view it may use another goroutine.
+type readRun struct {
+	reader  machine.Reader
+	rows    *readOnly
+	call    machine.Call
+	ops     [][]byte
+	items   []pbft.ReadItem // one for each of ops
+	longest int             // see pbft.Read.Longest
+	whole   int             // the budget of an operation that has it to itself
+
+	// Only an indexed read has these.
+	history *readindex.History // may be nil
+	opCost  int                // if not 0, an operation is refused when it scans beyond this cost
+
+	observe  func(trail.Event) // is told of each answered operation
+	learned  []readindex.Count // bounded by readindex.WithCounts
+	answered uint64
+	work     int // in cost units
+}
+
+// run fills in what the operations see. A result that finds no room beside others is told by its digest.
+func (r *readRun) run() {
+	budget, room, hashed := *r.rows.budget, pbft.MaxResult, 0
+	for i, op := range r.ops {
+		item := &r.items[i]
+		r.call.Op = op
+		var result []byte
+		result, item.Version, item.Kind = r.readOne()
+		if item.Kind != pbft.ReadRows {
+			continue
+		}
+		r.answered++
+		r.observe(trail.Event{Kind: trail.Read, Client: r.call.Principal, Keyspace: r.call.Keyspace, Op: op, Result: result, Number: item.Version})
+		hashed += len(result)
+		item.Full = len(result) <= min(r.longest, room)
+		if item.Full {
+			item.Result = result
+			room -= len(result)
+		}
+		// The client of an indexed read hashes the results that it gets, and needs no digest beside them.
+		if !item.Full || r.rows.scope == nil {
+			item.Digest = pbft.ResultDigest(result)
+		}
+	}
+	r.work = max(budget-*r.rows.budget, hashed/64)
+}
+
+func (r *readRun) readOne() ([]byte, uint64, pbft.ReadKind) {
+	rows, left := r.rows, r.rows.budget
+	if rows.tooLong() { // the operations after a long scan are often alike
+		return nil, 0, pbft.ReadRefused
+	}
+	if *left < 0 {
+		return nil, 0, pbft.ReadRetry
+	}
+	rows.steps, rows.cut = 0, false
+	if r.opCost > 0 {
+		rows.floor = max(*left-r.opCost, 0)
+	}
+	if rows.scope != nil {
+		rows.scope.Learned = nil
+	}
+	alone := *left == r.whole
+	result, version, ok := r.reader.Read(rows, r.call)
+	switch {
+	case rows.ledger.Waited():
+		return nil, 0, pbft.ReadRetry
+	case !ok, rows.wrote, rows.tooLong(), len(result) > pbft.MaxResult-4, *left < 0 && alone:
+		return nil, 0, pbft.ReadRefused
+	case *left < 0:
+		return nil, 0, pbft.ReadRetry
+	case rows.cut:
+		return nil, 0, pbft.ReadRefused
+	}
+	if s := rows.scope; s != nil {
+		s.Known = readindex.WithCounts(s.Known, s.Learned)
+		r.learned = readindex.WithCounts(r.learned, s.Learned)
+	}
+	return result, version, pbft.ReadRows
+}

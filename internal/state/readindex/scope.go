@@ -1,0 +1,35 @@
+package readindex
+
+import "github.com/tagma-db/tagma/machine"
+
+// Scope is what a replica tells the store about one indexed read. The answer of such a read depends only
+// on the keys and values of its revision, and not on how much history a replica has kept around them.
+type Scope struct {
+	Revision int64   // that counts as the present one; 0: the store's own
+	Known    []Count // read-only, at most maxCounts
+	Learned  []Count // by the read, at most one for each of its ranges; void unless the read succeeds
+}
+
+// Count is the number of keys that a range had at a revision.
+type Count struct {
+	Key, End       string
+	Revision, Keys int64
+}
+
+// ScopeOf returns the scope of the read that was given some rows, or nil if it is not an indexed read.
+func ScopeOf(rows machine.Rows) *Scope {
+	if r, ok := rows.(interface{ ReadScope() *Scope }); ok {
+		return r.ReadScope()
+	}
+	return nil
+}
+
+// Recall returns the known count of a range, which may be of any revision.
+func (s *Scope) Recall(key, end []byte) (Count, bool) {
+	for _, c := range s.Known {
+		if c.Key == string(key) && c.End == string(end) {
+			return c, true
+		}
+	}
+	return Count{}, false
+}
