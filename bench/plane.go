@@ -26,7 +26,7 @@ type planeOptions struct {
 
 func (p *planeOptions) register(f *flag.FlagSet) {
 	p.turns = 1
-	f.DurationVar(&p.phase, "phase", 10*time.Second, "control-plane: duration of the paced writes; the highest rate takes twice as long, and a quiet row half")
+	f.DurationVar(&p.phase, "phase", 10*time.Second, "control-plane: duration of the paced writes; the highest rate takes twice as long, each kind of list 0.3 times as long, and a quiet row half")
 	f.IntVar(&p.objects, "objects", 10_000, "control-plane: number of objects")
 	f.IntVar(&p.gateways, "gateways", 20, "control-plane: gateways with a quiet watcher")
 	f.IntVar(&p.subscribers, "subscribers", 1000, "control-plane: Go clients with their own client key and a quiet watch")
@@ -50,7 +50,7 @@ type planeTrial struct {
 	system      string
 	start       func() (*planeSystem, error)
 	paced, peak planePhase
-	lists       [2]sample // whole, and in pages
+	lists       [2]planeLists // whole, and in pages
 }
 
 func (t *planeTrial) name() string { return "plane/" + t.system }
@@ -151,13 +151,7 @@ func (t *planeTrial) run(ctx context.Context, o options) (err error) {
 		return err
 	}
 	for i, limit := range []int64{0, listPage} {
-		stop := t.lists[i].trackMemory(ctx, s.system)
-		for _, c := range s.connections {
-			if err == nil {
-				err = t.lists[i].measure(s.system, 1, 0, func(int) error { return listObjects(ctx, c, limit, o.plane.objects) })
-			}
-		}
-		if err := errors.Join(err, stop()); err != nil {
+		if err := t.lists[i].measure(ctx, o, s, limit, t.name()+[]string{"/list-whole", "/list-pages"}[i]); err != nil {
 			return err
 		}
 	}
@@ -211,8 +205,28 @@ func (p *planePhase) figures() []float64 {
 		p.writes.cpuMicros(), nodeMicros, nodeMicros * p.loop.share(), p.writes.residentMiB}
 }
 
-func listFigures(s *sample) []float64 {
-	return []float64{s.percentileMillis(50), s.cpuMicros() / 1000, s.residentMiB}
+// planeLists accumulates the turns of one kind of list.
+type planeLists struct {
+	lists sample
+	loop  loopLockShare
+}
+
+// measure adds a turn. The connections, one after the other, repeat the list so that the profiles have enough samples.
+func (p *planeLists) measure(ctx context.Context, o options, s *planeSystem, limit int64, name string) (err error) {
+	each := o.plane.phase / 10
+	stop := p.lists.trackMemory(ctx, s.system)
+	profiled := make(chan error, 1)
+	go func() { profiled <- p.loop.measure(ctx, o, s.system, planeConnections*each, name) }()
+	for _, c := range s.connections {
+		if err == nil {
+			err = p.lists.measure(s.system, 1, each, func(int) error { return listObjects(ctx, c, limit, o.plane.objects) })
+		}
+	}
+	return errors.Join(err, stop(), <-profiled)
+}
+
+func (p *planeLists) figures() []float64 {
+	return []float64{p.lists.percentileMillis(50), p.lists.cpuMicros() / 1000, 100 * p.loop.share(), p.lists.residentMiB}
 }
 
 func reportPlane(r *report, etcd *planeTrial, measured []*planeTrial) {
@@ -235,9 +249,9 @@ func reportPlane(r *report, etcd *planeTrial, measured []*planeTrial) {
 		"Server CPU µs/write", "Of that in nodes", "Of that under the loop lock", "Peak MiB")
 	rows("100 a second", func(t *planeTrial) []float64 { return t.paced.figures() })
 	rows("highest rate", func(t *planeTrial) []float64 { return t.peak.figures() })
-	r.table("List", "System", "Median ms", "Server CPU ms/list", "Peak MiB")
-	rows("whole", func(t *planeTrial) []float64 { return listFigures(&t.lists[0]) })
-	rows("pages of 500", func(t *planeTrial) []float64 { return listFigures(&t.lists[1]) })
+	r.table("List", "System", "Median ms", "Server CPU ms/list", "% of node CPU under the loop lock", "Peak MiB")
+	rows("whole", func(t *planeTrial) []float64 { return t.lists[0].figures() })
+	rows("pages of 500", func(t *planeTrial) []float64 { return t.lists[1].figures() })
 	for _, t := range measured {
 		for percentile := 1.0; percentile < 100; percentile++ {
 			r.point(t.system, percentile, t.paced.events.percentileMillis(percentile))
