@@ -50,6 +50,16 @@ func TestWorkloads(t *testing.T) {
 		checkReports(t, o, map[string]string{
 			"control-plane.md":  "| 2 users | Tagma |",
 			"control-plane.svg": "Tagma with 1 more gateways",
+			"plane-Tagma-with-1-more-gateways-list-pages-3.pprof": "\x1f\x8b",
+		})
+	})
+	o.workloads, o.only, o.tool.size = []string{"etcd-benchmark"}, regexp.MustCompile("/Tagma$|^watch-latency/"), 0.01
+	t.Run("etcd-benchmark", func(t *testing.T) {
+		testenv.LongTier(t)
+		checkReports(t, o, map[string]string{
+			"etcd-benchmark.md":       "| txn-mixed | writes | Tagma |",
+			"etcd-benchmark.svg":      "etcd",
+			"txn-mixed-Tagma-3.pprof": "\x1f\x8b",
 		})
 	})
 }

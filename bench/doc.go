@@ -10,6 +10,7 @@
 //	go run -C bench . -workloads sustained,scale,restart -turns 1
 //	go run -C bench . -workloads smallbank -turns 2
 //	go run -C bench . -workloads control-plane
+//	go run -C bench . -workloads etcd-benchmark -size 0.5
 //
 // The links workload needs root. It gives each server and client a host of its own,
 // with a limited link:

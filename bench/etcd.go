@@ -79,6 +79,7 @@ func (l *lab) connectEtcd(s *system, endpoint string) (err error) {
 		}
 	}
 	s.store, s.bulk, s.history, s.accounts = e, e, e, e
+	s.endpoint = endpoint
 	return nil
 }
 

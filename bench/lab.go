@@ -19,6 +19,7 @@ import (
 type lab struct {
 	dir                    string
 	etcdBinary, raftBinary string
+	toolBinary             string            // etcd's benchmark tool
 	dirs, ports            int               // handed out so far
 	servers                []*launch.Process // in the order of their start
 	clients                []func()          // closes one

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/google/pprof/profile"
 )
 
 // monitor is the address of a Tagma node's --monitor.
@@ -57,12 +60,53 @@ func (m monitor) awaitSlot(ctx context.Context, slot uint64) (uint64, error) {
 // profile returns each Tagma node's CPU profile of the coming duration. If -profile asks for that,
 // it also saves them under the name of a row.
 func (s *system) profile(ctx context.Context, o options, duration time.Duration, row string) ([][]byte, error) {
-	profiles, name := make([][]byte, len(s.monitors)), strings.NewReplacer("/", "-", " ", "-").Replace(row)
+	profiles := make([][]byte, len(s.monitors))
 	return profiles, parallel(len(s.monitors), func(id int) (err error) {
 		profiles[id], err = s.monitors[id].get(ctx, fmt.Sprintf("/debug/pprof/profile?seconds=%.0f", max(duration.Seconds(), 1)))
 		if err != nil || !o.profile {
 			return err
 		}
-		return os.WriteFile(filepath.Join(o.out, fmt.Sprintf("%s-%d.pprof", name, id)), profiles[id], 0o644)
+		return saveProfile(o, row, id, profiles[id])
 	})
+}
+
+func saveProfile(o options, row string, id int, data []byte) error {
+	name := strings.NewReplacer("/", "-", " ", "-").Replace(row)
+	return os.WriteFile(filepath.Join(o.out, fmt.Sprintf("%s-%d.pprof", name, id)), data, 0o644)
+}
+
+// startProfile profiles each Tagma node until stop is called, if -profile asks for that. A node
+// needs the duration in advance, so stop merges and saves profiles of 2 s each, with short gaps between them.
+func (s *system) startProfile(ctx context.Context, o options, row string) (stop func() error) {
+	if !o.profile || len(s.monitors) == 0 {
+		return func() error { return nil }
+	}
+	pieces := make([][]*profile.Profile, len(s.monitors))
+	stopSampling := repeat(ctx, 0, func() error {
+		return parallel(len(s.monitors), func(id int) error {
+			data, err := s.monitors[id].get(ctx, "/debug/pprof/profile?seconds=2")
+			if err != nil {
+				return err
+			}
+			piece, err := profile.ParseData(data)
+			pieces[id] = append(pieces[id], piece)
+			return err
+		})
+	})
+	return func() error {
+		if err := stopSampling(); err != nil {
+			return err
+		}
+		return parallel(len(pieces), func(id int) error {
+			merged, err := profile.Merge(pieces[id])
+			if err != nil {
+				return err
+			}
+			var data bytes.Buffer
+			if err := merged.Write(&data); err != nil {
+				return err
+			}
+			return saveProfile(o, row, id, data.Bytes())
+		})
+	}
 }

@@ -16,7 +16,7 @@ import (
 var workloads = map[string]func(context.Context, options, *lab) (*report, error){
 	"hot": hot, "growth": growth, "overwrite": overwrite, "links": links,
 	"sustained": sustained, "scale": scale, "restart": restart, "smallbank": smallBank,
-	"control-plane": controlPlane,
+	"control-plane": controlPlane, "etcd-benchmark": etcdBenchmark,
 }
 
 // run builds the servers and runs each workload on fresh data directories.
@@ -32,13 +32,16 @@ func run(ctx context.Context, o options) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	log.Print("building the servers")
-	etcd, raft := filepath.Join(dir, "etcd"), filepath.Join(dir, "raftkv")
+	etcd, raft, tool := filepath.Join(dir, "etcd"), filepath.Join(dir, "raftkv"), filepath.Join(dir, "benchmark")
 	err = os.MkdirAll(o.out, 0o755)
 	if err == nil && slices.ContainsFunc(o.workloads, func(name string) bool { return name != "scale" && name != "restart" }) {
 		err = launch.Run(ctx, "go", "build", "-o", etcd, "go.etcd.io/etcd/server/v3")
 	}
 	if err == nil && slices.Contains(o.workloads, "hot") {
 		err = launch.Run(ctx, "go", "build", "-o", raft, "./raftkv")
+	}
+	if err == nil && slices.Contains(o.workloads, "etcd-benchmark") {
+		err = launch.Run(ctx, "go", "build", "-o", tool, etcdToolPackage)
 	}
 	if err == nil && o.tagma == "" {
 		o.tagma = "../bin/tagma"
@@ -48,7 +51,7 @@ func run(ctx context.Context, o options) (err error) {
 		return err
 	}
 	for _, name := range o.workloads {
-		l := &lab{dir: filepath.Join(dir, name), etcdBinary: etcd, raftBinary: raft}
+		l := &lab{dir: filepath.Join(dir, name), etcdBinary: etcd, raftBinary: raft, toolBinary: tool}
 		r, err := workloads[name](ctx, o, l)
 		if err != nil {
 			l.printLogs()

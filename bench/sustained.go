@@ -35,13 +35,7 @@ func sustained(ctx context.Context, o options, l *lab) (*report, error) {
 		add("etcd", func() (*system, error) { return l.startEtcd(ctx, 3) })
 		for _, v := range o.variants() {
 			add(v.name, func() (*system, error) { return l.startTagma(ctx, v, groupSize) })
-			add(v.name+viaGateway, func() (*system, error) {
-				s, err := l.startTagma(ctx, v, groupSize)
-				if err != nil {
-					return nil, err
-				}
-				return l.startGateway(s)
-			})
+			add(v.name+viaGateway, func() (*system, error) { return l.startBehindGateway(ctx, v) })
 		}
 		measured, err := l.runTrials(ctx, o, trials, measureLoad)
 		if err != nil {

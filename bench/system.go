@@ -37,6 +37,7 @@ type system struct {
 	name     string
 	dir      string
 	servers  []*launch.Process
+	endpoint string // of the etcd API, if store uses it
 	store    store
 	bulk     bulkStore // nil for hashicorp/raft and for a table
 	history  history   // nil for hashicorp/raft

@@ -113,6 +113,15 @@ func (l *lab) connectTagma(ctx context.Context, s *system, clientDir string) err
 	return err
 }
 
+// startBehindGateway runs one group of nodes and a gateway.
+func (l *lab) startBehindGateway(ctx context.Context, v variant) (*system, error) {
+	s, err := l.startTagma(ctx, v, groupSize)
+	if err != nil {
+		return nil, err
+	}
+	return l.startGateway(s)
+}
+
 // startGateway puts a gateway in front of a running Tagma cluster.
 func (l *lab) startGateway(cluster *system) (*system, error) {
 	s := &system{name: cluster.name + viaGateway, dir: cluster.dir, servers: slices.Clone(cluster.servers), monitors: cluster.monitors}
