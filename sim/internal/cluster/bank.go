@@ -284,6 +284,11 @@ func (b *bank) audit() {
 	}
 	b.history.checkSerializable(keys)
 	b.history.checkScans()
+	b.close()
+}
+
+// close disconnects the tellers.
+func (b *bank) close() {
 	for _, t := range b.tellers {
 		for _, c := range t.sessions {
 			c.close()

@@ -57,6 +57,8 @@ type operation struct {
 	refused  bool
 	result   []byte
 	then     func()
+
+	indexed *indexedRead // nil unless it is one
 }
 
 func (w *world) newClient(k *keyspace, s auth.Signer) *client {
@@ -102,11 +104,16 @@ func (c *client) submit(raw []byte, needs directory.Rights) *operation {
 	return c.start(&operation{bytes: raw, needs: needs})
 }
 
-func (c *client) start(o *operation) *operation {
+// register gives an operation the next token.
+func (c *client) register(o *operation) {
 	c.tokens++
 	o.by = c.key
 	c.open[c.tokens], c.w.truth.ops[string(o.bytes)] = o, o
-	if c.core.Clock(c.ticks(), &c.effects); o.needs == 0 {
+	c.core.Clock(c.ticks(), &c.effects)
+}
+
+func (c *client) start(o *operation) *operation {
+	if c.register(o); o.needs == 0 {
 		c.space.reads = append(c.space.reads, o)
 		o.early = c.space.behind
 		c.space.observe(o)
@@ -158,6 +165,7 @@ func (c *client) step() {
 	c.core.Flush(&c.effects)
 	for _, s := range c.effects.Sends {
 		w.hostile.overhear(c, s.Frame)
+		w.truth.ranges.asked(c, s.Frame)
 		for seat, member := range c.core.Config().Members {
 			if s.To == pbft.ToAll || s.To == seat {
 				w.net.send(c.key, member, s.Frame)
@@ -236,6 +244,8 @@ func (c *client) complete(done pbft.Completion) {
 		w.require(o.executed == nil, "I3: an operation on %s was refused after it executed", k.name)
 	case done.Outcome != pbft.OutcomeDone:
 		w.fail("I3: a request to %q that may still execute ended with status %v", k.name, done.Status)
+	case done.Read && o.indexed != nil:
+		o.indexed.check(done)
 	case done.Read:
 		w.require(slices.Contains(o.possible, string(done.Result)) || isScanTicket(done.Result), "I8: a read of %s is not linearizable", k.name)
 	case w.truth.ledger(c.core.Config().Group).acceptEarly(c, o, done.Seq):

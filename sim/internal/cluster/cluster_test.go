@@ -32,6 +32,7 @@ var campaigns = map[string]struct{ steps, others []string }{
 	"transactions": {transactionSteps, transactionCoverage()},
 	"restores":     {restoreSteps, []string{"restore cancelled", "restores with locks", "restores with fences", "parts that met their fence", "lock-free reads of missing keys", "keyspaces moved", "snapshots", "partitions", "full disks"}},
 	"watches":      {watchSteps, watchCoverage()},
+	"ranges":       {rangeSteps, rangeCoverage()},
 	"churn":        {nil, []string{"keys rotated", "keyspaces moved", "step dropped", "group created", "full disks"}},
 	"only-lies": {nil, []string{"unscripted consensus messages", "unscripted *control.Witness", "unscripted *control.Notify", "unscripted *control.Notices",
 		"unscripted *control.Progress", "unscripted *control.DirectoryPage", "timely votes beside an unscripted liar"}},

@@ -82,6 +82,7 @@ func (l *ledger) executed(n *node, seq uint64, record []byte, s *slot) {
 		}
 		k.checkOwner(l, before)
 	}
+	w.truth.ranges.endSlot(n, l, s.calls)
 }
 
 // apply returns the keyspaces that the writes have touched.

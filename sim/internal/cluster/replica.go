@@ -65,7 +65,23 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 	if r.n.core != nil && len(rec.Epochs) > 0 {
 		r.n.w.reach("seat taken", r.n, r.id)
 	}
-	return host.Open(o, rec)
+	h, err := host.Open(o, rec)
+	if err == nil {
+		h.Plane().SetReadWorkers(1+r.n.id%2, r.startRead)
+	}
+	return h, err
+}
+
+// startRead runs a long read between two later rounds, and reports its end in a round after that.
+func (r *replica) startRead(work, done func()) {
+	w := r.n.w
+	w.reach("view taken", r.n, r.id)
+	w.after(w.between(1, pick[millis](w, 3, 30, 30, 200)), func() {
+		if !r.closed {
+			work()
+			r.later(w.between(1, 10), done)
+		}
+	})
 }
 
 // Enter implements multihost.Resources.
@@ -164,6 +180,8 @@ func (r *replica) Reached(seq uint64, record []byte, how engine.Transition) {
 	switch w := r.n.w; {
 	case how == engine.Executed:
 		w.truth.ledger(r.id).executed(r.n, seq, record, &r.slot)
+	case how == engine.Installed && r.cfg != nil && w.truth.ranges != nil: // a step may crash nodes, which would change the seeds of other scenarios
+		w.reach("state installed", r.n, r.id)
 	case r.cfg != nil || r.n.core == nil:
 	case how == engine.Installed:
 		w.reach("learner ready", r.n, r.id)

@@ -150,6 +150,18 @@ func (r *restoration) steer(action directory.RestoreAction) {
 	r.w.order(control.EncodeOp(0, &control.SteerRestore{ID: r.w.truth.dir.Restore.ID, Action: action}))
 }
 
+// stage begins the restore and uploads all its pages.
+func (r *restoration) stage() {
+	r.w.command(&r.command)
+	r.uploadAll(r.planned...)
+}
+
+// complete takes a staged restore to its end.
+func (r *restoration) complete() {
+	r.steer(directory.CompleteRestore)
+	r.awaitEnd()
+}
+
 // awaitEnd waits until the restore has ended and left no rows behind.
 func (r *restoration) awaitEnd() {
 	w := r.w

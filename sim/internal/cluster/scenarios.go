@@ -70,6 +70,11 @@ var scenarios = map[string]func(*world){
 	"stale-rights":      staleRights,
 	"unfinished-delete": unfinishedDelete,
 
+	"ranges":             withVariation(withHostileClient(ranges)),
+	"far-claims":         farClaims,
+	"restored-counts":    restoredCounts,
+	"transferred-ranges": transferredRanges,
+
 	"shared-quota":   sharedQuota,
 	"table-quota":    tableQuota,
 	"swept-sessions": sweptSessions,

@@ -29,7 +29,7 @@ func staleRights(w *world) {
 	writer.store(func(unique int64) kv.Op { return kv.Put{Key: []byte{letter}, Value: fmt.Append(nil, unique)} })
 	x := s.newWatcher(k, w.takeKey(&w.users), selection{ranges: []kv.Interval{kv.Prefix([]byte{letter})}, window: subscription.MinWindow, user: limitedUser}, 2)
 	w.within(second, "the first event", func() bool { return x.subscribed() && x.from > 2 })
-	s.delayFrames(300, func(_ *node, f *wire.Frame) bool { return pbft.Kind(f.Kind) == pbft.KindCommit })
+	w.delayFrames(300, func(_ *node, f *wire.Frame) bool { return pbft.Kind(f.Kind) == pbft.KindCommit })
 	r := g.begin(g.steward, permissionOf(kv.RoleRevoke, letter), (*watcher).limited, func() { g.readable &^= areaOf(letter) })
 	w.within(100, "tentative replies", func() bool { return r.done })
 	w.require(r.executed == nil, "usage: the change has committed")
@@ -51,7 +51,7 @@ func unfinishedDelete(w *world) {
 	early := s.newWatcher(k, w.takeKey(&w.users), sel, revision)
 	w.within(second, "a subscription", early.subscribed)
 	o := writer.begin(func(_ *client, unique int64) kv.Op { return asRoot(deleteBulk(unique)) })
-	s.delayFrames(300, func(_ *node, f *wire.Frame) bool {
+	w.delayFrames(300, func(_ *node, f *wire.Frame) bool {
 		return o.executed != nil && pbft.Kind(f.Kind) == pbft.KindPrePrepare
 	})
 	w.within(100, "the delete", func() bool { return o.done })

@@ -208,10 +208,8 @@ func (w *world) watchBank(s setup, restore bool) {
 	t := b.tellers[0]
 	t.run(4, 100, func(then func()) { t.transact(t.between(w.random.IntN(2), 2+w.random.IntN(2), 2*second), never, then) })
 	if restore {
-		w.command(&r.command)
-		r.uploadAll(r.planned...)
-		r.steer(directory.CompleteRestore)
-		r.awaitEnd()
+		r.stage()
+		r.complete()
 		t.run(1, 100, t.pay)
 	}
 	w.await("the bank's clients", b.idle)
@@ -278,14 +276,13 @@ func (s *watching) lag(laggard *node) {
 		return
 	}
 	w.Coverage["lagging replicas"]++
-	s.delayFrames(w.between(100, 400), func(to *node, f *wire.Frame) bool {
+	w.delayFrames(w.between(100, 400), func(to *node, f *wire.Frame) bool {
 		return to == laggard || (laggard == nil && pbft.Kind(f.Kind) == pbft.KindCommit)
 	})
 }
 
 // delayFrames holds some frames between nodes back until a time has passed.
-func (s *watching) delayFrames(length millis, late func(to *node, f *wire.Frame) bool) {
-	w := s.w
+func (w *world) delayFrames(length millis, late func(to *node, f *wire.Frame) bool) {
 	until := w.now + length
 	w.net.drop = func(from, to *node, f *wire.Frame) bool {
 		if w.now >= until || from == nil || to == nil || !late(to, f) {

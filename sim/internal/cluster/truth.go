@@ -20,7 +20,8 @@ type truth struct {
 	restore *restoration          // nil unless it restores that bank
 	ops     map[string]*operation // by their bytes, which are unique
 
-	watching *watching // nil unless the scenario has watchers that subscribe
+	watching *watching   // nil unless the scenario has watchers that subscribe
+	ranges   *rangeAudit // nil unless it has indexed reads
 
 	dir      *directory.Snapshot // the newest that group 0 has executed
 	settled  bool                // nothing in it is unfinished

@@ -1,0 +1,82 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// timeline is a keyspace's reference copy after each slot. It is read with plain reads, so it uses
+// no view, no read index and no remembered count.
+type timeline struct {
+	k      *keyspace
+	states []pastState // oldest first; bounded by the run
+}
+
+// pastState is a reference copy after one slot.
+type pastState struct {
+	in      *ledger
+	slot    pbft.Seq
+	rows    referenceRows
+	missing missingWrites // when the slot was executed
+}
+
+// missingWrites have taken effect for clients, although a keyspace has not applied them yet.
+type missingWrites struct {
+	keys    [][]byte // of transactions that were acknowledged, or applied in another keyspace
+	restore bool     // group 0 has decided to replace the keyspace
+}
+
+func (m missingWrites) affect(keys kv.Interval) bool {
+	return m.restore || slices.ContainsFunc(m.keys, keys.Contains)
+}
+
+// record adds the state after a group's newest slot.
+func (t *timeline) record(l *ledger) {
+	rows := t.k.rows
+	rows.Commit(0)
+	rows.MemRows = rows.Crash(func(n int) int { return n - 1 }) // a copy of that commit
+	t.states = append(t.states, pastState{l, pbft.Seq(len(l.slots)), rows, t.missing()})
+}
+
+func (t *timeline) last() int { return len(t.states) - 1 }
+
+// missing returns what the reference lacks now.
+func (t *timeline) missing() (m missingWrites) {
+	truth := &t.k.w.truth
+	if truth.commits == nil {
+		return m
+	}
+	m.restore = truth.restore != nil && slices.Contains(truth.restore.old, t.k)
+	for _, p := range truth.commits.lockedIn(t.k) {
+		if p.tx.ended == 0 && !slices.ContainsFunc(p.tx.parts, func(other *part) bool { return other.applied }) {
+			continue
+		}
+		for _, op := range p.ops(p.tx.possible == committedThen) {
+			if put, ok := op.(kv.Put); ok {
+				m.keys = append(m.keys, put.Key)
+			}
+		}
+	}
+	return m
+}
+
+// find returns the index of the state after a slot, or -1 if the timeline has none.
+func (t *timeline) find(group uint64, slot pbft.Seq) int {
+	for i, s := range slices.Backward(t.states) {
+		if s.in.id == group && s.slot == slot {
+			return i
+		}
+	}
+	return -1
+}
+
+func (t *timeline) revision(state int) uint64 { return kv.Machine{}.Version(t.states[state].rows) }
+
+func (t *timeline) read(state int, o *operation) []byte {
+	rows := t.states[state].rows
+	result, _, _ := kv.Machine{}.Read(rows, machine.Call{Keyspace: t.k.name, Principal: o.by, Op: o.bytes, Protocol: rows.version})
+	return result
+}
