@@ -26,6 +26,7 @@ type replica struct {
 	stalled bool // flushes do not finish
 	jobs    []func()
 	lag     millis // that is added to each job
+	views   int    // of long reads that have not reported their end
 	slot    slot
 
 	rehearsal rehearsal
@@ -67,19 +68,26 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 	}
 	h, err := host.Open(o, rec)
 	if err == nil {
-		h.Plane().SetReadWorkers(1+r.n.id%2, r.startRead)
+		h.Plane().SetReadWorkers(r.readWorkers(), r.startRead)
 	}
 	return h, err
 }
 
+func (r *replica) readWorkers() int { return 1 + r.n.id%2 }
+
 // startRead runs a long read between two later rounds, and reports its end in a round after that.
 func (r *replica) startRead(work, done func()) {
 	w := r.n.w
+	r.views++
+	w.require(r.views <= r.readWorkers(), "I7: node %d holds %d views in group %d", r.n.id, r.views, r.id)
 	w.reach("view taken", r.n, r.id)
 	w.after(w.between(1, pick[millis](w, 3, 30, 30, 200)), func() {
 		if !r.closed {
 			work()
-			r.later(w.between(1, 10), done)
+			r.later(w.between(1, 10), func() {
+				r.views--
+				done()
+			})
 		}
 	})
 }

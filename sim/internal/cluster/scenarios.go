@@ -71,6 +71,7 @@ var scenarios = map[string]func(*world){
 	"unfinished-delete": unfinishedDelete,
 
 	"ranges":             withVariation(withHostileClient(ranges)),
+	"counted-delete":     countedDelete,
 	"far-claims":         farClaims,
 	"restored-counts":    restoredCounts,
 	"transferred-ranges": transferredRanges,

@@ -141,7 +141,7 @@ func (w *world) rangeKeyspace(s setup, aim string) {
 	w.found(s)
 	x, intervals := w.newRangeRun(w.truth.spaces[0]), []kv.Interval{listed}
 	if aim == "delete deferred" {
-		x.deleteBulk()
+		x.readBulk()
 		return
 	}
 	if plain && w.oneIn(4) {
@@ -168,8 +168,7 @@ func (w *world) rangeKeyspace(s setup, aim string) {
 	x.load(5, 10, nil)
 }
 
-// deleteBulk reads keys while a delete removes them over several slots.
-func (x rangeRun) deleteBulk() {
+func (x rangeRun) fillBulk() {
 	for first := 0; first < bulkKeys; first += bulkTxn {
 		x.writer.begin(func(*client, int64) kv.Op {
 			var txn kv.Txn
@@ -180,15 +179,38 @@ func (x rangeRun) deleteBulk() {
 		})
 	}
 	x.writer.do()
+}
+
+func bulkDeletion(_ *client, unique int64) kv.Op {
+	return kv.DeleteRange{Interval: kv.Interval{Key: bulkPrefix, End: fmt.Append(bulkKey(bulkKeys), unique)}}
+}
+
+// readBulk reads keys while a delete removes them over several slots.
+func (x rangeRun) readBulk() {
+	x.fillBulk()
 	last := kv.Interval{Key: bulkKey(bulkKeys - listedKeys), End: bulkKey(bulkKeys)} // a later slot removes these
 	x.start(last, last, last, kv.Interval{Key: listed.Key, End: last.End})
 	x.newReader(last).repeat(countedRange, 1)
 	x.load(5, 5, func() {
 		x.w.sleep(x.w.between(0, 30))
-		x.writer.begin(func(_ *client, unique int64) kv.Op {
-			return kv.DeleteRange{Interval: kv.Interval{Key: bulkPrefix, End: fmt.Append(bulkKey(bulkKeys), unique)}}
-		})
+		x.writer.begin(bulkDeletion)
 	})
+}
+
+// countedDelete: the primary's proposals are late while a large delete is unfinished. Its keys no longer
+// count, although their changes are not written yet.
+func countedDelete(w *world) {
+	x := w.foundForRanges()
+	x.fillBulk()
+	reader := x.newReader(kv.Prefix(bulkPrefix)) // fewer keys would be cheaper to count again
+	reader.repeat(countedRange, 4)
+	o := x.writer.begin(bulkDeletion)
+	w.delayFrames(300, func(_ *node, f *wire.Frame) bool {
+		return o.executed != nil && pbft.Kind(f.Kind) == pbft.KindPrePrepare
+	})
+	x.writer.do()
+	reader.repeat(countedRange, 4)
+	reader.repeat(anyRead, 4)
 }
 
 // rangeBank reads a participant of transactions, which keeps its locks for a while after they are acknowledged.
