@@ -1,0 +1,70 @@
+package clients
+
+import (
+	"crypto/rand"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// TestListsOfALargeStore lists a store of ten times a node's memory budget, beside writes and a reader that stalls.
+func TestListsOfALargeStore(t *testing.T) {
+	const budgetMiB, valueBytes, perTxn = 128, 16 << 10, 64
+	const keys = 10 * budgetMiB << 20 / valueBytes
+	t.Setenv("GOGC", "")
+	t.Setenv("GOMEMLIMIT", "")
+	dir := filepath.Join(t.TempDir(), "cluster")
+	testcluster.NewCLI(t, binary).Init(dir, 1).StartAll(binary, "--memory", fmt.Sprint(budgetMiB, "MiB"))
+	connect := func() *client.Client {
+		return testcluster.Connect(t, client.Options{Dir: dir, Timeout: 5 * time.Minute})
+	}
+	writer := connect()
+	write := func(count int) {
+		for first := 0; first < count; first += perTxn {
+			var txn kv.Txn
+			for i := range perTxn {
+				value := make([]byte, valueBytes)
+				_, _ = rand.Read(value) // it never fails
+				txn.Then = append(txn.Then, kv.Put{Key: fmt.Appendf(nil, "k%06d", first+i), Value: value})
+			}
+			_, _, err := writer.Txn(t.Context(), txn)
+			check(t, err)
+		}
+	}
+	write(keys)
+	pid := nodePID(t, dir, 0)
+	loaded := peak(t, pid)
+
+	var readers sync.WaitGroup
+	written := make(chan struct{})
+	for _, stalls := range []bool{false, true} {
+		reader, listed := connect(), 0
+		readers.Go(func() {
+			err := reader.Pages(t.Context(), kv.Range{Interval: kv.Prefix([]byte("k"))}, func(page kv.RangeReply, _ int64) error {
+				listed += len(page.KVs)
+				if stalls {
+					<-written
+				}
+				return nil
+			})
+			if err != nil || listed != keys {
+				t.Errorf("listed %d of %d keys: %v", listed, keys, err)
+			}
+		})
+	}
+	write(keys / 10)
+	close(written)
+	readers.Wait()
+	code := status(t, pid, "RssFile:") // the program's own pages, which the kernel can drop
+	used := peak(t, pid) - code
+	t.Logf("peak memory besides %d MiB of code: %d MiB after loading, %d MiB after listing", code, loaded-code, used)
+	if used > budgetMiB {
+		t.Errorf("the node has used %d MiB of a budget of %d MiB", used, budgetMiB)
+	}
+}

@@ -1,0 +1,111 @@
+package session
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/tagma-db/tagma/pbft/internal/message"
+)
+
+// answerer is how a replica answers an indexed question; nil is silent.
+type answerer func(nonce uint64, point message.ReadPoint) *message.ReadAnswer
+
+// stateAfter is the answer of a replica whose result and revision differ after every slot.
+func stateAfter(nonce uint64, executed, read message.Seq) *message.ReadAnswer {
+	a := rows(nonce, executed, uint64(read), fmt.Sprint("after ", uint64(read)))
+	a.AnswerPoint(read)
+	return a
+}
+
+// busyAt executes ten more slots between any two questions.
+func busyAt(executed message.Seq) answerer {
+	return func(nonce uint64, point message.ReadPoint) *message.ReadAnswer {
+		defer func() { executed += 10 }()
+		if point.Slot != 0 {
+			return stateAfter(nonce, executed, min(point.Slot, executed))
+		}
+		return stateAfter(nonce, executed, executed)
+	}
+}
+
+func stuckAt(slot message.Seq) answerer {
+	return func(nonce uint64, _ message.ReadPoint) *message.ReadAnswer { return stateAfter(nonce, slot, slot) }
+}
+
+func releasedAt(slot message.Seq) answerer {
+	return func(nonce uint64, _ message.ReadPoint) *message.ReadAnswer {
+		return rows(nonce, slot, uint64(slot), fmt.Sprint("after ", uint64(slot)))
+	}
+}
+
+// onlyInWorker refuses the read in its loop.
+func onlyInWorker(next answerer) answerer {
+	return func(nonce uint64, point message.ReadPoint) *message.ReadAnswer {
+		a := next(nonce, point)
+		if !point.Long {
+			a.Items[0] = message.ReadItem{Kind: message.ReadRefused}
+		}
+		return a
+	}
+}
+
+// readIndexed returns the result, or "ordered", and how many frames the replicas got.
+func readIndexed(t *testing.T, replicas []answerer) (result string, frames int) {
+	w := newWorld(len(replicas))
+	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
+	c.Read(1, []byte("op"), true, 10_000)
+	c.IndexLastRead()
+	var out ClientEffects
+	for len(out.Done) == 0 {
+		c.Clock(c.now+1, &out)
+		c.Flush(&out)
+		if c.InFlight() > 0 {
+			return "ordered", frames
+		}
+		sends := out.Sends
+		out.Sends = nil
+		for _, s := range sends {
+			m, err := message.Decode(c.cfg, s.Frame)
+			if err != nil {
+				t.Fatal(err)
+			}
+			q, _ := m.Read()
+			_, point, _ := q.CutPoint()
+			for id, answer := range replicas {
+				if answer != nil && (s.To == id || s.To == message.ToAll) {
+					frames++
+					c.ReceiveRead(id, answer(q.Nonce, point), &out)
+				}
+			}
+		}
+	}
+	if len(out.Accused) > 0 {
+		t.Errorf("%+v, although no answer contradicts another", out.Accused)
+	}
+	return string(out.Done[0].Result), frames
+}
+
+func TestIndexedReadsEndAtTheHorizon(t *testing.T) {
+	long := func(executed message.Seq) answerer { return onlyInWorker(busyAt(executed)) }
+	for name, c := range map[string]struct {
+		replicas []answerer
+		want     string
+		frames   int
+	}{
+		"all agree":                    {[]answerer{busyAt(40), busyAt(40), busyAt(40), busyAt(40)}, "after 40", 4},
+		"two agree at the horizon":     {[]answerer{busyAt(40), busyAt(43), busyAt(43), nil}, "after 43", 3},
+		"all differ":                   {[]answerer{busyAt(40), busyAt(41), busyAt(43), busyAt(44)}, "after 43", 8},
+		"one is down":                  {[]answerer{busyAt(40), nil, busyAt(41), busyAt(43)}, "after 43", 6},
+		"a liar claims a far slot":     {[]answerer{stuckAt(9000), busyAt(40), busyAt(41), busyAt(43)}, "after 43", 8},
+		"a liar echoes a laggard":      {[]answerer{stuckAt(30), stuckAt(30), busyAt(41), busyAt(43)}, "after 41", 8},
+		"two liars of seven echo one":  {[]answerer{stuckAt(30), stuckAt(30), stuckAt(30), stuckAt(30), busyAt(41), busyAt(42), busyAt(43)}, "after 41", 14},
+		"a long read goes to two":      {[]answerer{long(40), long(41), long(43), long(44)}, "after 43", 6},
+		"one of an earlier release":    {[]answerer{releasedAt(40), busyAt(41), busyAt(43), busyAt(44)}, "after 43", 8},
+		"all of an earlier release":    {[]answerer{releasedAt(40), releasedAt(41), releasedAt(43), releasedAt(44)}, "ordered", 8},
+		"a far liar while one is down": {[]answerer{stuckAt(9000), nil, busyAt(41), busyAt(43)}, "ordered", 3 * maxRounds},
+	} {
+		if got, frames := readIndexed(t, c.replicas); got != c.want || frames != c.frames {
+			t.Errorf("%s: %q with %d frames, want %q with %d", name, got, frames, c.want, c.frames)
+		}
+	}
+}
