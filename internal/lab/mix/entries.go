@@ -75,6 +75,7 @@ var entries = []entry{
 	{name: "locks", caller: (*run).locks, callers: 2, period: 2 * time.Second},
 	{name: "watches", caller: (*run).watches, callers: 1, period: time.Second},
 	{name: "subscriptions", caller: (*run).subscriptions, callers: 1, period: time.Second},
+	{name: "lists", caller: (*run).lists, callers: 2, period: 2 * time.Second},
 	{name: "cache", caller: (*run).caches, callers: 1, period: 2 * time.Second},
 	{name: "verified", caller: (*run).verifiedReads, callers: 1, period: time.Second},
 	{name: entryEtcd, caller: (*run).etcdCalls, callers: 1, period: time.Second},
