@@ -15,7 +15,7 @@ const (
 	// loopLockHolder is the function within which a node works under its loop lock.
 	loopLockHolder = "/node.(*Node).take"
 	// telltaleSamples are so many that a busy node must have some of them under the lock.
-	telltaleSamples = 200
+	telltaleSamples = 1000
 )
 
 // loopLockShare counts the samples of the nodes' CPU profiles.
