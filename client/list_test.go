@@ -43,7 +43,7 @@ type pageForger struct {
 
 func (o pageForger) ToClient(key auth.PublicKey, f *wire.Frame) {
 	if m, err := pbft.Decode(o.cfg, f); err == nil {
-		if a, ok := m.ReadAnswer(); ok && len(a.Items) == 1 && o.forge.Load() != nil {
+		if a, ok := m.ReadAnswer(); ok && len(a.Items) > 0 && o.forge.Load() != nil {
 			o.change(&a.Items[0], *o.forge.Load())
 			f = a.Frame(o.cfg, o.self)
 		}
@@ -208,7 +208,7 @@ type skipCounter struct {
 
 func (o *skipCounter) ToClient(key auth.PublicKey, f *wire.Frame) {
 	if m, err := pbft.Decode(o.cfg, f); err == nil {
-		if a, ok := m.ReadAnswer(); ok && len(a.Items) == 1 && a.Items[0].Kind == pbft.ReadRows {
+		if a, ok := m.ReadAnswer(); ok && len(a.Items) > 0 && a.Items[0].Kind == pbft.ReadRows {
 			if a.Nonce == o.last+2 || a.Nonce == o.last+3 {
 				o.skipped.Add(1)
 			}
