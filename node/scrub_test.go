@@ -89,8 +89,7 @@ func TestDamageIsMended(t *testing.T) {
 		t.Fatalf("damaged rows: %v", err)
 	}
 	c.start(3)
-	// From the others, or from the log if it still goes back to the beginning.
-	c.settled(3, 0, 1, 2)
+	c.settled(3, 0, 1, 2) // from the others, or from the log if it still goes back to the beginning
 	c.stop(3)
 	rot(t, filepath.Join(c.dirs[3], dirRows, "*.sst"))
 	if damaged, err = Start(Options{Dir: c.dirs[3]}); err == nil {
