@@ -23,9 +23,17 @@ type tail struct {
 	keys     int64
 }
 
+// keep replaces an earlier count of the same tail, because a keyspace that was deleted or rolled back
+// uses its revisions again.
 func (c *counts) keep(t tail) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	for i, old := range c.list {
+		if old.key == t.key && old.end == t.end && old.revision == t.revision {
+			c.list[i] = t
+			return
+		}
+	}
 	c.list[c.next] = t
 	c.next = (c.next + 1) % len(c.list)
 }
