@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -19,6 +20,10 @@ import (
 // would that has no business here.
 func TestJSON(t *testing.T) {
 	base := "http://" + startTagma(t)
+	evidence := `{"evidence":[]}`
+	if os.Getenv("TROUBLE") == "liar" { // from the first checkpoint on, there is evidence against it
+		evidence = `{"evidence":[`
+	}
 	for _, c := range []struct {
 		method, path, body, host, origin string
 		header                           string // set to "x"
@@ -58,7 +63,7 @@ func TestJSON(t *testing.T) {
 		{method: "PATCH", path: "/v1/keys/a", status: 404, want: `"error":"there is no PATCH /v1/keys/a`},
 		{method: "DELETE", path: "/v1/keys/a/c", status: 200, want: `"deleted":1`},
 		{method: "GET", path: "/metrics", status: 200, want: `tagma_gateway_reads_total{how="agreed"}`},
-		{method: "GET", path: "/v1/evidence", status: 200, want: `{"evidence":[]}`},
+		{method: "GET", path: "/v1/evidence", status: 200, want: evidence},
 		{method: "GET", path: "/v1/openapi.json", status: 200, want: `"openapi":"3.1.0"`},
 		{path: "/v3/kv/put", body: `{"key":"Zm9v"}`, host: "evil.example", status: 403, want: "only loopback"},
 		{path: "/v3/kv/put", body: `{"key":"Zm9v"}`, origin: "http://evil.example", status: 403},
