@@ -70,6 +70,9 @@ func (s *authServer) AuthEnable(ctx context.Context, _ *pb.AuthEnableRequest) (*
 
 func (s *authServer) AuthDisable(ctx context.Context, _ *pb.AuthDisableRequest) (*pb.AuthDisableResponse, error) {
 	_, header, err := s.do(ctx, kv.Access{Do: kv.AccessDisable})
+	if err == nil {
+		s.g.users.endTokens()
+	}
 	return answer(&pb.AuthDisableResponse{Header: header}, err)
 }
 

@@ -49,7 +49,7 @@ func (u *users) sessionOf(token string) (session, error) {
 			u.remember(token, s)
 		}
 	}
-	if !ok || u.terms.over(s.term) {
+	if !ok || s.ended || u.terms.over(s.term) {
 		return session{}, rpctypes.ErrGRPCInvalidAuthToken
 	}
 	return s, nil
@@ -102,6 +102,9 @@ func (u *users) of(ctx context.Context) (login, error) {
 		return who, nil
 	}
 	token, _ := tokenOf(ctx)
+	if s, _ := u.known(token); s.ended {
+		return login{}, invalid
+	}
 	if len(token) < minToken || len(token) > maxToken || !u.failures.allow(hostOf(ctx)) {
 		return login{}, invalid
 	}

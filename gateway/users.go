@@ -52,8 +52,9 @@ func (l login) as(c *client.Client) *client.Client { return c.AsLogin(l.user, l.
 // session is what a token stands for.
 type session struct {
 	login
-	term tokenTerm
-	used time.Time
+	term  tokenTerm
+	used  time.Time
+	ended bool // see endTokens
 }
 
 // remember caches a valid token, if there is space.
@@ -78,6 +79,16 @@ func (u *users) known(token string) (session, bool) {
 	}
 	s.used = time.Now()
 	return *s, true
+}
+
+// endTokens makes the known tokens invalid, as disabling authentication does in etcd. They stay
+// known, because an unknown token that is young enough would be accepted again.
+func (u *users) endTokens() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, s := range u.tokens {
+		s.ended = true
+	}
 }
 
 func newUsers(o Options, terms *tokenTerms) users {
@@ -116,7 +127,7 @@ func (u *users) token(who login, term tokenTerm) string {
 		delete(u.tokens, oldest)
 	}
 	if len(u.tokens) < maxTokens {
-		u.tokens[made] = &session{who, term, now}
+		u.tokens[made] = &session{login: who, term: term, used: now}
 	}
 	return made
 }

@@ -144,3 +144,24 @@ func TestTokensOfTwoGateways(t *testing.T) {
 		}
 	}
 }
+
+// Enabling authentication again does not revive a token.
+func TestDisablingEndsTokens(t *testing.T) {
+	conn := dial(t, startTagma(t))
+	tokens, rules := prepare(t, conn), pb.NewAuthClient(conn)
+	put := func(token string) error {
+		_, err := pb.NewKVClient(conn).Put(metadata.AppendToOutgoingContext(t.Context(), "token", token), &pb.PutRequest{Key: k2})
+		return err
+	}
+	_, err := rules.AuthDisable(metadata.AppendToOutgoingContext(t.Context(), "token", tokens["root"]), &pb.AuthDisableRequest{})
+	check(t, err)
+	check(t, put(tokens["writer"]))
+	_, err = rules.AuthEnable(t.Context(), &pb.AuthEnableRequest{})
+	check(t, err)
+	login, err := rules.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "writer", Password: "writer"})
+	check(t, err)
+	check(t, put(login.Token))
+	if err := put(tokens["writer"]); !strings.Contains(message(err), "invalid auth token") {
+		t.Errorf("the token from before: %v", err)
+	}
+}
