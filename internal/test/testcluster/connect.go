@@ -55,6 +55,8 @@ func AwaitLinks(t T, c *client.Client, want int) {
 // until the groups have carried it out.
 func (c *Cluster) Submit(conn *admin.Conn, command directory.Command) {
 	c.t.Helper()
+	c.submitting.Lock()
+	defer c.submitting.Unlock()
 	s, err := conn.Directory(context.Background())
 	check(c.t, err)
 	p, err := conn.Approve(s, command, files.PrivateKey(c.Key("operator")))

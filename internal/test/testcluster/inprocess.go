@@ -39,6 +39,8 @@ type Cluster struct {
 
 	t       T
 	running map[string]func() error // by data directory: stops the node and waits for it
+
+	submitting sync.Mutex // a proposal names the command before it, so parallel subtests must take turns
 }
 
 // Create gives g new keys and reserved addresses, and creates its directories. No node runs yet.
