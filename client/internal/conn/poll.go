@@ -31,7 +31,8 @@ type poll struct {
 }
 
 // askAll returns the members' answers by seat, once all that are connected have answered, the
-// grace is over, ctx ends or the router closes. It starts again if the members change.
+// grace is over, ctx ends or the router closes. A question that is repeated also waits for links
+// that are still on their first attempt. It starts again if the members change.
 func (s *Keyspace) askAll(ctx context.Context, p poll) []Answer {
 	m, qs := s.Members(), &s.Router.questions
 	id, frame := p.question(m.Config)
@@ -52,7 +53,8 @@ func (s *Keyspace) askAll(ctx context.Context, p poll) []Answer {
 				}
 			}
 			a.Sent, a.Failure = sent[seat], failures[seat]
-			waiting = waiting || !a.arrived() && peer.Connected() && (a.Sent || p.pause > 0)
+			mayAnswer := a.Sent && peer.Connected() || p.pause > 0 && (peer.onFirstAttempt() || peer.Connected())
+			waiting = waiting || !a.arrived() && mayAnswer
 		}
 		if !over && s.Members() != m {
 			return s.askAll(ctx, p)

@@ -23,13 +23,20 @@ type silentGroup struct {
 }
 
 func newSilentGroup(t *testing.T) *silentGroup {
+	g := dialSilentGroup(t, func(int) {})
+	g.AwaitLinks(g.ctx)
+	return g
+}
+
+// dialSilentGroup does not wait for the links. A member greets the client once greet has returned.
+func dialSilentGroup(t *testing.T, greet func(seat int)) *silentGroup {
 	genesis, inbox := testGenesis(4), transport.NewInbox(0)
 	for id := range genesis.Nodes {
 		identity, err := transport.NewIdentity(testKey(id))
 		if err != nil {
 			t.Fatal(err)
 		}
-		server, err := transport.Serve(transport.ServerOptions{Listen: "127.0.0.1:0", Identity: identity, Inbox: inbox, Allow: func(transport.Key) bool { return true }})
+		server, err := transport.Serve(transport.ServerOptions{Listen: "127.0.0.1:0", Identity: identity, Inbox: inbox, Allow: func(transport.Key) bool { greet(id); return true }})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -45,7 +52,6 @@ func newSilentGroup(t *testing.T) *silentGroup {
 	t.Cleanup(s.Router.Close)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
-	s.AwaitLinks(ctx)
 	return &silentGroup{s, t, ctx, inbox}
 }
 
@@ -155,6 +161,26 @@ func TestQueryGivesTheLastMemberOnlyTheGrace(t *testing.T) {
 	wait()
 	for seat, a := range got {
 		if a.arrived() != (seat < 3) {
+			t.Errorf("seat %d: %+v", seat, a)
+		}
+	}
+}
+
+func TestQueryWaitsForASlowHandshake(t *testing.T) {
+	slow, finish := context.WithCancel(t.Context())
+	defer finish()
+	g := dialSilentGroup(t, func(int) { <-slow.Done() })
+	var got []Answer
+	wait := g.start(func() { got = g.Query(g.ctx, []byte("op"), time.Hour) })
+	g.Settle(g.ctx) // which gives up on the handshakes
+	finish()
+	id := g.asked()
+	for seat := range 4 {
+		g.answer(seat, (&pbft.ReadAnswer{Nonce: id.nonce}).Frame(id.members, seat))
+	}
+	wait()
+	for seat, a := range got {
+		if !a.arrived() {
 			t.Errorf("seat %d: %+v", seat, a)
 		}
 	}
