@@ -214,7 +214,7 @@ func (r *Replica) Unanimous() bool {
 // timeout shrinks and clients' penalties end as if that checkpoint had become stable.
 func (r *Replica) SkipCheckpoint() {
 	if r.viewHasLasted() {
-		r.monitor.checkpointStable()
+		r.monitor.shrink(r.now)
 	}
 	clear(r.pool.late)
 	clear(r.pool.busy)
@@ -231,7 +231,7 @@ func (r *Replica) adopt(s *Stable) {
 	r.eff.Stable = s
 	r.event(Event{Kind: EventStable, Peer: -1, Seq: s.Seq, Digest: s.Root})
 	if r.viewHasLasted() {
-		r.monitor.checkpointStable()
+		r.monitor.shrink(r.now)
 	}
 	r.catchUp.resetBackoff()
 	r.sweep()

@@ -127,6 +127,9 @@ func (r *Replica) deliver(seq Seq, d wire.Digest, b *content.Batch) {
 	r.pool.executed(seq, b.Bodies, r.judgeNow, r.monitor.requestExecuted)
 	s := r.log.peek(seq)
 	r.monitor.slotExecuted(r.now, s)
+	if r.pacer.enabled && r.viewHasLasted() && r.monitor.shrinkDue(r.now) {
+		r.monitor.shrink(r.now)
+	}
 	if s == nil || seq > r.log.fixed { // else the NewView chose it, not the primary
 		r.monitor.overtaken(s, r.openSlot(), r.pool.oldest())
 	}

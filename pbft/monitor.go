@@ -43,12 +43,14 @@ type primaryMonitor struct {
 	p    *Params
 	weak int // f+1
 
-	timeout Ticks // T, between Params.ViewTimeout and ViewMax
-	start   Ticks // waiting counts from here: the start of the view, or the end of a catch-up
-	overdue Ticks // since when the primary owes a batch that advances agreed time; 0: it does not
-	skipped int   // slots that were proposed when an open one above them was T old
-	slowest Ticks // slowest slot since the last stable checkpoint
-	stalled bool  // this replica abdicated for its disk, and slots have not been quick since
+	timeout   Ticks // T, between Params.ViewTimeout and ViewMax
+	start     Ticks // waiting counts from here: the start of the view, or the end of a catch-up
+	overdue   Ticks // since when the primary owes a batch that advances agreed time; 0: it does not
+	skipped   int   // slots that were proposed when an open one above them was T old
+	slowest   Ticks // slowest slot since shrunk
+	shrunk    Ticks // when the timeout could last be halved
+	stalled   bool  // this replica abdicated for its disk, and slots have not been quick since
+	wokeUntil Ticks // before this time, the replica has only just resumed after a pause longer than T
 
 	graceFrom Ticks // since when this replica is behind and has executed nothing; 0: it is not
 	graceUsed Ticks // times graceRefill
@@ -126,6 +128,9 @@ func (m *primaryMonitor) accountGrace(elapsed Ticks, spent bool) {
 // discount takes time that is not the primary's fault off the backlog, which had the
 // given age before the elapsed ticks.
 func (m *primaryMonitor) discount(now, elapsed, age Ticks, inGrace bool) {
+	if elapsed > m.timeout {
+		m.wokeUntil = now + m.timeout/4
+	}
 	switch old := age + m.timeout/4; {
 	case inGrace:
 		// The age stands still. If it were reset, a primary that lets one replica
@@ -198,9 +203,10 @@ func (m *primaryMonitor) diskStalled() action {
 // restart makes all waiting count from now.
 func (m *primaryMonitor) restart(now Ticks) { m.start = now }
 
-// viewLeft doubles the timeout if it may have been too short [PBFT99 §4.5.2].
-func (m *primaryMonitor) viewLeft(why Reason) {
-	if why == ReasonTimeout || why == ReasonNewView || why == ReasonJoin {
+// viewLeft doubles the timeout if it may have been too short [PBFT99 §4.5.2]. A replica that was
+// paused and finds that the others have left has seen no sign of that.
+func (m *primaryMonitor) viewLeft(now Ticks, why Reason) {
+	if why == ReasonTimeout || why == ReasonNewView || why == ReasonJoin && now >= m.wokeUntil {
 		m.timeout = min(2*m.timeout, m.p.ViewMax)
 	}
 	m.skipped = 0
@@ -208,10 +214,16 @@ func (m *primaryMonitor) viewLeft(why Reason) {
 
 func (m *primaryMonitor) viewEntered(now Ticks) { m.start, m.period = now, period{} }
 
-// checkpointStable halves the timeout. Slow slots delay that but never raise the
+// shrinkDue reports whether a raised timeout should shrink without waiting for a checkpoint, which
+// can take seconds under a light load.
+func (m *primaryMonitor) shrinkDue(now Ticks) bool {
+	return m.timeout > m.p.ViewTimeout && now >= m.shrunk+2*m.timeout
+}
+
+// shrink halves the timeout. Slow slots delay that but never raise the
 // timeout, or a primary could buy itself more and more time.
-func (m *primaryMonitor) checkpointStable() {
+func (m *primaryMonitor) shrink(now Ticks) {
 	m.timeout = max(m.timeout/2, m.p.ViewTimeout, min(timeoutMargin*m.slowest, m.timeout))
 	m.stalled = m.stalled && m.slowest >= m.p.ViewTimeout/2
-	m.slowest = 0
+	m.slowest, m.shrunk = 0, now
 }

@@ -248,7 +248,7 @@ func TestMonitorDisk(t *testing.T) {
 		}
 		first := stall()
 		m.slotExecuted(slotTicks, &slot{proposal: &Message{}})
-		m.checkpointStable()
+		m.shrink(slotTicks)
 		if second := stall(); first != actAbdicate || second != again {
 			t.Errorf("slots of %d ticks: actions %04b and %04b, want %04b and %04b", slotTicks, first, second, actAbdicate, again)
 		}

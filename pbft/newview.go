@@ -90,7 +90,7 @@ func (r *Replica) tryAccept() {
 		r.view, r.views.own = v.View, nil
 		r.wal.logView(r.eff, v.View, nil)
 		r.log.forgetView()
-		r.monitor.viewLeft(ReasonNone)
+		r.monitor.viewLeft(r.now, ReasonNone)
 	}
 	r.enter(m, v, used, stable)
 }

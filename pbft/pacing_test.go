@@ -3,6 +3,7 @@ package pbft
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/pbft/internal/content"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -153,6 +154,19 @@ func TestTimeoutShrinksOnlyInAViewThatHasLasted(t *testing.T) {
 	expect("just after it", 2, doubled)
 	c.wait(2 * doubled)
 	expect("two timeouts later", 3, doubled/2)
+}
+
+func TestTimeoutShrinksWithoutACheckpoint(t *testing.T) {
+	c := newCongested(t)
+	base := c.cfg.Params.ViewTimeout
+	c.r.monitor.timeout = 4 * base
+	for i, step := range []struct{ wait, want Ticks }{{8 * base, 2 * base}, {base, 2 * base}, {3 * base, base}} {
+		c.wait(step.wait)
+		c.r.eff = &Effects{}
+		if c.r.deliver(Seq(i+1), wire.Digest{}, &content.Batch{}); c.r.monitor.timeout != step.want {
+			t.Errorf("after slot %d the timeout is %d, want %d", i+1, c.r.monitor.timeout, step.want)
+		}
+	}
 }
 
 func TestBatchThatWasOnlyLateGetsAVote(t *testing.T) {

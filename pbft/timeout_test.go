@@ -16,7 +16,22 @@ func TestNewBaseTimeoutKeepsTheBackOff(t *testing.T) {
 	}
 	set(100, 100)
 	set(60, 60)
-	r.monitor.viewLeft(ReasonTimeout)
+	r.monitor.viewLeft(r.now, ReasonTimeout)
 	set(50, 120)
 	set(200, 200)
+}
+
+func TestAPausedReplicaJoinsAViewChangeWithItsTimeout(t *testing.T) {
+	const base, resumed = 50, 1000
+	for _, c := range []struct{ pause, joined, want Ticks }{
+		{4 * base, resumed + 1, base},
+		{4 * base, resumed + base/2, 2 * base}, // as an idle replica does after a relay
+		{1, resumed + 1, 2 * base},
+	} {
+		m := newPrimaryMonitor(&Params{ViewTimeout: base, ViewMax: 100 * base}, 4)
+		m.discount(resumed, c.pause, 0, false)
+		if m.viewLeft(c.joined, ReasonJoin); m.timeout != c.want {
+			t.Errorf("%+v: the timeout is %d", c, m.timeout)
+		}
+	}
 }

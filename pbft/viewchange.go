@@ -18,7 +18,7 @@ func (r *Replica) leave(to View, why Reason) {
 	if to <= r.view || r.stopped || r.catchUp.joining {
 		return
 	}
-	r.monitor.viewLeft(why)
+	r.monitor.viewLeft(r.now, why)
 	r.event(Event{Kind: EventLeft, Reason: why, Peer: -1, View: to})
 	r.view, r.active = to, false
 	c := &ViewChange{View: to, Stable: r.checkpoints.stable}

@@ -14,6 +14,8 @@ const (
 	waitsPerTimeout = 50
 	maxWaitTimeout  = 8 * second
 	waitSamples     = 16 // over which waits for the CPU are averaged
+
+	minPause = second // a wait this long means that the process was stopped
 )
 
 // load is a lower bound on view timeouts that follows from the node's own slowness. The
@@ -23,20 +25,30 @@ type load struct {
 	steps, waits peak
 	waitSum      pbft.Ticks // a moving average, times waitSamples
 	waitedAt     pbft.Ticks // of its last sample
+	resumedAt    pbft.Ticks // when the process last ran again after a pause
 }
 
 // observe reports whether a step of this length has raised the bound.
 func (l *load) observe(now, took pbft.Ticks) (raised bool) {
+	if l.resumedAt != 0 && took >= minPause && now < l.resumedAt+took {
+		return false // it took so long because of the pause
+	}
 	return l.steps.raise(now, min(stepsPerTimeout*took, maxLoadTimeout))
 }
 
-// waited reports whether a wait for the CPU has raised the bound. One pause counts for at most a second.
+// waited reports whether a wait for the CPU has raised the bound.
+//
+// A single pause, as of a virtual machine that migrates, says nothing about the time after it. So
+// the first long wait asks for no more than the default timeout, and each further one can double that.
 func (l *load) waited(now, wait pbft.Ticks) (raised bool) {
 	if now > l.waitedAt+loadMemory { // an idle node takes no samples
 		l.waitSum = 0
 	}
 	l.waitedAt = now
-	l.waitSum += min(wait, second) - (l.waitSum+waitSamples-1)/waitSamples
+	if wait >= minPause {
+		l.steps, l.resumedAt = peak{}, now
+	}
+	l.waitSum += min(wait, waitSamples+l.waitSum, second) - (l.waitSum+waitSamples-1)/waitSamples
 	return l.waits.raise(now, min(waitsPerTimeout*l.waitSum/waitSamples, maxWaitTimeout))
 }
 

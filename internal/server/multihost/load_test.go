@@ -43,7 +43,7 @@ func TestViewTimeoutFollowsWaitsForTheCPU(t *testing.T) {
 	}
 
 	l = &load{}
-	if l.waited(0, 3600*second); l.bound(&clock{}) > 4*second {
+	if l.waited(0, 3600*second); l.bound(&clock{}) > second/2 {
 		t.Errorf("one pause gives a bound of %d", l.bound(&clock{}))
 	}
 	for now := range 2 * loadMemory {
@@ -51,6 +51,20 @@ func TestViewTimeoutFollowsWaitsForTheCPU(t *testing.T) {
 	}
 	if got := l.bound(&clock{now: 2 * loadMemory}); got != 0 {
 		t.Errorf("long after the pause the bound is %d", got)
+	}
+}
+
+func TestAPauseIsNoLongStep(t *testing.T) {
+	const now, pause = 5 * second, 2 * second
+	var l load
+	l.observe(now-pause, pause) // the round that it interrupted
+	l.waited(now, pause)
+	l.observe(now+1, pause) // and the sync
+	if got := l.bound(&clock{now: now + 1}); got > second/2 {
+		t.Errorf("a pause gives a bound of %d", got)
+	}
+	if l.observe(now+pause, pause); l.bound(&clock{now: now + pause}) != maxLoadTimeout {
+		t.Error("a long step after the pause does not count")
 	}
 }
 
