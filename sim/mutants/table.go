@@ -206,7 +206,7 @@ var Mutants = []Mutant{
 		Old: "if same.Len() >= c.cfg.Size().Weak() {", New: "if same.Len() >= 1 {",
 		Invariants: []string{"I8"}, Directed: "./pbft/internal/session TestLiarCannotForgeALaterPage"},
 	{Name: "a later page may be older than the first", File: "pbft/internal/session/later.go",
-		Old: " && b.slotRead >= d.after.seq {", New: " {",
+		Old: " && b.slotRead >= after.seq {", New: " {",
 		Invariants: []string{"I8"}, Directed: "./pbft/internal/session TestLiarCannotForgeALaterPage"},
 	{Name: "an exact read does not match versions", File: "pbft/internal/session/reading.go",
 		Old: "if !d.exact || b.Version == a.Version {", New: "if true {",

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/tagma-db/tagma/pbft/internal/message"
@@ -170,6 +171,23 @@ func (c *Client) nextRound(d *reading) {
 		d.again = x.point.Long || x.rounds > 1
 	}
 	c.requeue(d)
+}
+
+// endEqualReads gives the short result of a long read, such as a count, to the equal reads that wait for their
+// turn at the workers. Step 3 holds for each whose horizon the answers have reached, whoever asked for them.
+func (c *Client) endEqualReads(d *reading, a *readVote, out *ClientEffects) {
+	if !d.indexing.point.Long || len(a.Result) > message.BriefResult {
+		return
+	}
+	c.unread = slices.DeleteFunc(c.unread, func(other *reading) bool {
+		equal := other.indexing.on && other.exact && d.exact && bytes.Equal(other.op, d.op)
+		if !equal || other.after.members != c.cfg || d.vouching(a, other.after).Len() < c.cfg.Size().Weak() {
+			return false
+		}
+		other.version, other.horizon = a.Version, c.horizon(d, a)
+		out.Done = append(out.Done, other.done(slices.Clone(a.Result)))
+		return true
+	})
 }
 
 // questionKind is equal for reads that may share a question.

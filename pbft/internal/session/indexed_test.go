@@ -2,6 +2,7 @@ package session
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/pbft/internal/message"
@@ -107,5 +108,44 @@ func TestIndexedReadsEndAtTheHorizon(t *testing.T) {
 		if got, frames := readIndexed(t, c.replicas); got != c.want || frames != c.frames {
 			t.Errorf("%s: %q with %d frames, want %q with %d", name, got, frames, c.want, c.frames)
 		}
+	}
+}
+
+func TestEqualLongReadsShareAResultThatIsRecentEnough(t *testing.T) {
+	w := newWorld(4)
+	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
+	var out ClientEffects
+	var token uint64
+	// refuse begins some reads, which all replicas refuse in their loop after a slot.
+	refuse := func(slot message.Seq, ops ...string) {
+		c.Clock(c.now+2, &out)
+		for _, op := range ops {
+			token++
+			c.Read(token, []byte(op), true, 10_000)
+			c.IndexLastRead()
+		}
+		c.Flush(&out)
+		q, _ := next(t, w, &out).Read()
+		for id := range 4 {
+			a := &message.ReadAnswer{Nonce: q.Nonce, Seq: slot, Items: slices.Repeat([]message.ReadItem{{Kind: message.ReadRefused}}, len(ops))}
+			a.AnswerPoint(slot)
+			c.ReceiveRead(id, a, &out)
+		}
+		c.Flush(&out)
+	}
+	refuse(40, "count", "other", "other", "count") // the window admits the first two
+	first := c.reads[0].nonce
+	refuse(41, "count")
+	c.Read(token+1, []byte("count"), true, 10_000) // which has no horizon yet
+	c.IndexLastRead()
+	for id := range 4 {
+		c.ReceiveRead(id, stateAfter(first, 41, 40), &out)
+	}
+	var ended []string
+	for _, d := range out.Done {
+		ended = append(ended, fmt.Sprintf("%d: %s at %d", d.Token, d.Result, d.Version))
+	}
+	if want := []string{"1: after 40 at 40", "4: after 40 at 40"}; !slices.Equal(ended, want) {
+		t.Errorf("I8: the reads that end are %q, want %q", ended, want)
 	}
 }

@@ -105,7 +105,7 @@ func (c *Client) decideLater(d *reading, out *ClientEffects) bool {
 		if d.first.replicas.Has(id) {
 			answered++
 		}
-		same := d.vouching(a)
+		same := d.vouching(a, d.after)
 		if same.Len() >= c.cfg.Size().Weak() {
 			c.acceptLater(d, a, same, out)
 			return true
@@ -123,12 +123,12 @@ func (c *Client) decideLater(d *reading, out *ClientEffects) bool {
 	return true
 }
 
-// vouching returns the replicas that have given a's result from the horizon or later. An
+// vouching returns the replicas that have given a's result from a horizon or later. An
 // older state may be one of a keyspace that was since deleted and made anew, or have other
 // access rules.
-func (d *reading) vouching(a *readVote) (same quorum.Set) {
+func (d *reading) vouching(a *readVote, after Horizon) (same quorum.Set) {
 	for id, b := range d.answers {
-		if b != nil && b.Kind == message.ReadRows && b.Digest == a.Digest && (!d.exact || b.Version == a.Version) && b.slotRead >= d.after.seq {
+		if b != nil && b.Kind == message.ReadRows && b.Digest == a.Digest && (!d.exact || b.Version == a.Version) && b.slotRead >= after.seq {
 			same.Add(id)
 		}
 	}

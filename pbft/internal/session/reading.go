@@ -379,6 +379,7 @@ func (c *Client) acceptRead(d *reading, out *ClientEffects) {
 			c.endRead(d)
 			c.judgeRead(d, d.agreed, out)
 			out.Done = append(out.Done, d.done(b.Result))
+			c.endEqualReads(d, b, out)
 			return
 		}
 	}
