@@ -129,6 +129,27 @@ func TestARangeIsCountedOnce(t *testing.T) {
 	}
 }
 
+func TestManyLargeValuesAreReadOnlyInAWorker(t *testing.T) {
+	r := newIndexedReader(t)
+	var gets kv.Txn
+	for i := range 8 {
+		r.run(kv.Put{Key: numberedKey(i), Value: make([]byte, 200<<10)})
+		gets.Then = append(gets.Then, kv.Range{Interval: kv.Key(numberedKey(i))})
+	}
+	for _, op := range []kv.Op{kv.Range{Interval: numberedKeys, Limit: 20}, kv.Range{Interval: numberedKeys, SortBy: kv.TargetMod}, gets} {
+		r.work = 0
+		if kind := r.send(op, &pbft.ReadPoint{}).Items[0].Kind; kind != pbft.ReadRefused || r.work > 4000 {
+			t.Errorf("%+v: the loop answers with kind %d, for %d units of work", op, kind, r.work)
+		}
+		if long := r.send(op, &pbft.ReadPoint{Long: true}).Items[0]; !bytes.Equal(long.Result, r.send(op, nil).Items[0].Result) {
+			t.Errorf("%+v: a worker answers with kind %d and %d bytes", op, long.Kind, len(long.Result))
+		}
+	}
+	if kind := r.send(kv.Txn{Then: gets.Then[:1]}, &pbft.ReadPoint{}).Items[0].Kind; kind != pbft.ReadRows {
+		t.Errorf("the loop answers a read of one value with kind %d", kind)
+	}
+}
+
 // Replicas that have executed more writes must end a page at the same key.
 func TestLaterWritesDoNotMoveTheEndOfAPage(t *testing.T) {
 	r := newIndexedReader(t)

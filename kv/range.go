@@ -148,6 +148,9 @@ func (p *picker) fetch() {
 	for i := range p.kept {
 		one := &p.kept[i]
 		if one.far != nil {
+			if scope := p.store.scope; scope != nil && scope.Spent() {
+				return
+			}
 			one.Value = bytes.Clone(p.store.far(one.far))
 		}
 		if p.exceeds(p.size+one.size(), i+1) {

@@ -45,7 +45,7 @@ func (x *Executor) BeginIndexed(d pbft.Reading, point pbft.ReadPoint, self int) 
 		return r
 	}
 	run, slot := r.run, r.Answer.Seq
-	run.rows.scope = &readindex.Scope{}
+	run.rows.scope = &readindex.Scope{Spent: func() bool { return !run.rows.charge(0) }}
 	run.history = x.state.derived.index.Use(d.Read.Keyspace, wire.Digest(run.rows.prefix[1:]), x.state.Seq, x.inspect)
 	if run.history != nil {
 		run.rows.scope.Known = run.history.Counts()

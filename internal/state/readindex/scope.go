@@ -8,6 +8,10 @@ type Scope struct {
 	Revision int64   // that counts as the present one; 0: the store's own
 	Known    []Count // read-only, at most maxCounts
 	Learned  []Count // by the read, at most one for each of its ranges; void unless the read succeeds
+
+	// Spent reports whether the read has cost too much. The replica then discards its answer.
+	// Scans end by themselves, so only a series of lookups needs to ask.
+	Spent func() bool
 }
 
 // Count is the number of keys that a range had at a revision.
