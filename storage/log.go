@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -251,7 +252,7 @@ func (l *Log) Cut(carry [][]byte) error {
 		defer l.mu.Unlock()
 		return l.err
 	}
-	body, first := l.pending[:0], l.next
+	body, first := slices.Grow(l.pending[:0], writtenBytes(carry)), l.next
 	for _, record := range carry {
 		body = l.frame(body, kindRecord, record)
 	}
@@ -266,6 +267,17 @@ func (l *Log) Cut(carry [][]byte) error {
 	}
 	l.release(body)
 	return nil
+}
+
+// writtenBytes is at least what one sync of some records writes. They may have tens of megabytes,
+// and a buffer that grew to that size would leave several times as much garbage.
+func writtenBytes(records [][]byte) int {
+	size := BlockSize // for the seal
+	for _, record := range records {
+		size += headerSize + len(record)
+	}
+	sums, columns := paritySizes(size)
+	return align(size) + align(headerSize+parityHeadBytes+sums+columns)
 }
 
 // Close ends the use of the log. A clean close syncs everything, then writes
