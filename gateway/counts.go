@@ -23,8 +23,8 @@ type tail struct {
 	keys     int64
 }
 
-// keep replaces an earlier count of the same tail, because a keyspace that was deleted or rolled back
-// uses its revisions again.
+// keep replaces an earlier count of the same tail, because a cluster that was rolled back may use its
+// revisions again. The deletion of a keyspace needs no such care: it compacts, and the revision goes on rising.
 func (c *counts) keep(t tail) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// The keyspace is deleted between the two lists, and reaches the same revision with other keys.
+// The cluster is rolled back between the two lists, and reaches the same revision with other keys.
 func TestALaterPageTakesTheCountOfTheNewestList(t *testing.T) {
 	var known counts
 	countOf := func(from string, revision int64, reply kv.RangeReply) (count int64) {
