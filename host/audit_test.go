@@ -16,6 +16,7 @@ import (
 type auditTrail struct {
 	ordered []string
 	denied  []trail.Kind
+	reads   int
 }
 
 func (a *auditTrail) Transferred(_, _ uint64) {}
@@ -29,6 +30,8 @@ func (a *auditTrail) Executed(s *trail.Slot) {
 func (a *auditTrail) Observed(_ uint64, e trail.Event) {
 	if e.Refusal == trail.Denied {
 		a.denied = append(a.denied, e.Kind)
+	} else if e.Kind == trail.Read {
+		a.reads++
 	}
 }
 

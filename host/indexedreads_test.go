@@ -252,3 +252,39 @@ func TestACustomMachineAnswersAnIndexedReadInTheLoop(t *testing.T) {
 		t.Errorf("the answer is %+v", l.reads[0])
 	}
 }
+
+func TestTheLoopAuditsWhatAWorkerHasRead(t *testing.T) {
+	r, audit := newIndexedReader(t), &auditTrail{}
+	var work, done func()
+	r.host.Plane().SetReadWorkers(1, func(w, d func()) { work, done = w, d })
+	r.fill(100)
+	r.host.exec.Audit = audit
+	r.send(kv.Range{Interval: numberedKeys}, &pbft.ReadPoint{Long: true})
+	work()
+	byWorker := audit.reads
+	done()
+	if byWorker != 0 || audit.reads != 1 {
+		t.Errorf("the audit log has %d reads, %d of them from the worker's goroutine", audit.reads, byWorker)
+	}
+}
+
+// The rows may be half of one state and half of another.
+func TestAWaitingReadGetsNoViewDuringAStateTransfer(t *testing.T) {
+	for name, begin := range map[string]func(*Host){
+		"wanted":  func(h *Host) { h.stateSync.wanted = &pbft.Stable{} },
+		"partial": func(h *Host) { h.state.Partial = true },
+	} {
+		r := newIndexedReader(t)
+		var jobs []func()
+		r.host.Plane().SetReadWorkers(1, func(work, done func()) { jobs = append(jobs, func() { work(); done() }) })
+		r.fill(100)
+		for range 2 {
+			r.send(kv.Range{Interval: numberedKeys}, &pbft.ReadPoint{Long: true})
+		}
+		begin(r.host)
+		jobs[0]()
+		if len(jobs) != 1 || !r.host.reads.queue.empty() {
+			t.Errorf("%s: %d reads have started, and %d bytes wait", name, len(jobs), r.host.reads.queue.bytes)
+		}
+	}
+}

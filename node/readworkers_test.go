@@ -7,12 +7,15 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/transport"
 )
 
 const listedKeys = 100
@@ -94,5 +97,18 @@ func TestWorkersReadBesideCheckpointsDefragmentationAndTransfer(t *testing.T) {
 	require(checkList(ctx, user))
 	if agreed, _ := user.Reads(); agreed == 0 {
 		t.Error("every list was ordered")
+	}
+}
+
+func TestAClientPaysForItsWorkersTime(t *testing.T) {
+	const took = maxDebt / 2
+	s, w := newScheduler(nil), &readWorkers{finished: make(chan finishedRead, 1)}
+	reader := s.shares.visit(transport.Key{1})
+	s.beginRound()
+	w.finished <- finishedRead{func() { s.charge(auth.PublicKey{1}, int(took/maxUnitTime)) }, took}
+	before := time.Now()
+	w.finish(s)
+	if debt := reader.paidAt.Sub(before); debt < took {
+		t.Errorf("a read of %v leaves a debt of %v", took, debt)
 	}
 }

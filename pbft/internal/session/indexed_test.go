@@ -149,3 +149,47 @@ func TestEqualLongReadsShareAResultThatIsRecentEnough(t *testing.T) {
 		t.Errorf("I8: the reads that end are %q, want %q", ended, want)
 	}
 }
+
+// answerNext sends a client's next question, and has the first replicas answer it.
+func answerNext(c *Client, out *ClientEffects, replicas ...answerer) {
+	c.Flush(out)
+	nonce, point := c.reads[0].nonce, c.reads[0].indexing.point
+	for id, answer := range replicas {
+		c.ReceiveRead(id, answer(nonce, point), out)
+	}
+}
+
+// A replica that has only reached the claimed horizon may not have the first page's revision yet.
+func TestLaterPagesAreNoOlderThanTheFirst(t *testing.T) {
+	w, out := newWorld(4), &ClientEffects{}
+	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
+	c.Read(1, []byte("op"), true, 10_000)
+	c.IndexLastRead()
+	answerNext(c, out, stuckAt(40), stuckAt(41), stuckAt(43), stuckAt(44))
+	answerNext(c, out, stuckAt(50), stuckAt(50))
+	if len(out.Done) != 1 || out.Done[0].Horizon.seq != 50 {
+		t.Errorf("a page that was read after slot 50 ends as %+v", out.Done)
+	}
+}
+
+// Otherwise each page would use up a worker's budget in vain.
+func TestAListStaysPlainOnceAWorkerHasRefusedIt(t *testing.T) {
+	w, out := newWorld(4), &ClientEffects{}
+	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
+	refuse := func(nonce uint64, _ message.ReadPoint) *message.ReadAnswer {
+		return onlyInWorker(stuckAt(40))(nonce, message.ReadPoint{})
+	}
+	c.Read(1, []byte("first"), true, 10_000)
+	c.IndexLastRead()
+	for _, answer := range []answerer{refuse, refuse, releasedAt(40)} {
+		answerNext(c, out, answer, answer, answer, answer)
+	}
+	if len(out.Done) != 1 {
+		t.Fatalf("%d reads are done", len(out.Done))
+	}
+	c.ReadLaterPage(2, []byte("second"), out.Done[0].Horizon, 10_000)
+	c.IndexLastRead()
+	if c.unread[0].indexing.on {
+		t.Error("the second page is an indexed read")
+	}
+}
