@@ -26,6 +26,8 @@ import (
 const (
 	maxRounds = 6 // questions after which an indexed read is ordered
 	maxMisses = 2 // or of which f+1 replicas could not read the state that was asked for
+
+	workerRetries = 5 * pageRetries // see awaitWorkers; longer than a replica lets a read wait for a worker
 )
 
 // claim is the last slot that a replica had executed when it answered a question.
@@ -171,6 +173,17 @@ func (c *Client) nextRound(d *reading) {
 		d.again = x.point.Long || x.rounds > 1
 	}
 	c.requeue(d)
+}
+
+// awaitWorkers gives an overdue long read the time of a second question, but keeps its nonce. The replicas are
+// probably still queuing or running it, and then drop the repetition. A new question would waste that work.
+func (c *Client) awaitWorkers(d *reading, out *ClientEffects) {
+	for id, a := range d.answers {
+		if a == nil {
+			out.Sends = append(out.Sends, message.Send{To: id, Frame: d.question})
+		}
+	}
+	d.again, d.asked, d.retryAt = true, c.now, c.now+workerRetries*c.p.Retry
 }
 
 // endEqualReads gives the short result of a long read, such as a count, to the equal reads that wait for their

@@ -193,3 +193,23 @@ func TestAListStaysPlainOnceAWorkerHasRefusedIt(t *testing.T) {
 		t.Error("the second page is an indexed read")
 	}
 }
+
+func TestTheAnswersOfSlowWorkersCount(t *testing.T) {
+	w, out := newWorld(4), &ClientEffects{}
+	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
+	c.Read(1, []byte("op"), true, 10_000)
+	c.IndexLastRead()
+	answerNext(c, out, slices.Repeat([]answerer{onlyInWorker(stuckAt(40))}, 4)...)
+	out.Sends = nil
+	c.Flush(out)
+	nonce := c.reads[0].nonce
+	c.ReceiveRead(0, stateAfter(nonce, 40, 40), out)
+	for range 300 {
+		c.Clock(c.now+1, out)
+		c.Flush(out)
+	}
+	c.ReceiveRead(1, stateAfter(nonce, 40, 40), out)
+	if len(out.Done) != 1 || len(out.Sends) != 4+3 { // the others may have lost the question
+		t.Errorf("%d reads are done after %d frames", len(out.Done), len(out.Sends))
+	}
+}

@@ -44,6 +44,8 @@ func (c *Client) retryRead(d *reading, k readClock, out *ClientEffects) {
 	case d.question == nil: // a change of members is no reason to order it
 		d.again = true
 		c.requeue(d)
+	case d.indexing.point.Long && !d.again && !d.urged && d.answerCount() < c.cfg.Size().Weak():
+		c.awaitWorkers(d, out)
 	case answered, d.urged, d.patient && !d.again:
 		c.askAgain(d)
 	default:
