@@ -1,3 +1,5 @@
+//go:build largestore
+
 package clients
 
 import (
@@ -9,14 +11,17 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 )
 
 // TestListsOfALargeStore lists a store of ten times a node's memory budget, beside writes and a reader that stalls.
+// BUDGET is in MiB. With the default budget, the test needs 15 GB of disk.
 func TestListsOfALargeStore(t *testing.T) {
-	const budgetMiB, valueBytes, perTxn = 128, 16 << 10, 64
-	const keys = 10 * budgetMiB << 20 / valueBytes
+	const valueBytes, perTxn = 16 << 10, 64
+	budgetMiB := amount("BUDGET", int(memory.Default>>20))
+	keys := 10 * budgetMiB << 20 / valueBytes
 	t.Setenv("GOGC", "")
 	t.Setenv("GOMEMLIMIT", "")
 	dir := filepath.Join(t.TempDir(), "cluster")

@@ -20,7 +20,7 @@ var (
 	longTests = []string{"TestManual", "TestLeases", "TestBehindNginx", "TestProgressIsTold", "TestConnections", "TestCrowdOfHalfRequests", "TestKeepAliveOnce"}
 	// overloadTests saturate the CPU or take gigabytes of memory, so they belong to the long tier.
 	// TestUnreadAnswers is one of their kind, and stays in CI.
-	overloadTests = []string{"TestResidentMemory", "TestGuesses", "TestNeighbours", "TestLongRanges", "TestHalfRequests", "TestHalfRequestsInJSON", "TestLongLists", "TestListsOfALargeStore",
+	overloadTests = []string{"TestResidentMemory", "TestGuesses", "TestNeighbours", "TestLongRanges", "TestHalfRequests", "TestHalfRequestsInJSON", "TestLongLists",
 		"TestRecipesThroughRestarts"}
 )
 
