@@ -16,13 +16,25 @@ import (
 
 // ForgeNewerState takes the store of a stopped node's group 0 to a slot that no group has
 // ordered. Its rows match its trees, so only a certificate can expose it.
-func ForgeNewerState(dir string, g *client.Genesis) (err error) {
+func ForgeNewerState(dir string, g *client.Genesis) error {
+	return editStore(dir, g, func(x *workcopy.Store) error {
+		return x.Remains.Plane().Bump(kv.Machine{}, machine.Bump{By: 1000}, g.Protocol)
+	})
+}
+
+// SaveParkedSlots saves what a stopped node's group 0 has executed. A node saves a stable checkpoint
+// in the background, and may have stopped before that.
+func SaveParkedSlots(dir string, g *client.Genesis) error {
+	return editStore(dir, g, func(*workcopy.Store) error { return nil })
+}
+
+func editStore(dir string, g *client.Genesis, edit func(*workcopy.Store) error) (err error) {
 	x := &workcopy.Store{Origin: dir, Dir: dir, Genesis: g, Check: &datadir.MachineCheck{Machine: kv.Machine{}}}
 	defer func() { err = errors.Join(err, x.Close()) }()
 	if err := x.Open(); err != nil {
 		return err
 	}
-	err = x.Remains.Plane().Bump(kv.Machine{}, machine.Bump{By: 1000}, g.Protocol)
+	err = edit(x)
 	_, errSeal := x.Seal()
 	return cmp.Or(err, errSeal)
 }

@@ -67,6 +67,7 @@ func TestLiarIsNeverPreferredToACertificate(t *testing.T) {
 	want, err := node.Salvage(t.TempDir(), []string{honest})
 	check(t, err)
 	check(t, recovery.ForgeNewerState(c.NodeDir(1), c.Genesis))
+	check(t, recovery.SaveParkedSlots(c.NodeDir(2), c.Genesis))
 	forgeRows(t, c.NodeDir(2))
 	check(t, recovery.ForgeNewerState(c.NodeDir(3), c.Genesis))
 	check(t, recovery.ForgeLoneEpoch(c.NodeDir(3), want.State))
