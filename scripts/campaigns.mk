@@ -51,8 +51,8 @@ scale: ## the planner, directory and dissemination with modelled groups (SCALE: 
 heavy-etcd: ## large workloads against etcd, Tagma, and Tagma with a liar, timed (HEAVY: size in percent; ONLY: name after TestHeavy)
 	HEAVY=$(or $(HEAVY),100) $(ETCD) '^TestHeavy$(ONLY)'
 
-large-store: ## one node loads and lists ten times its memory budget (BUDGET in MiB; the default needs 15 GB of disk)
-	$(GO) test -C gateway/clients -tags largestore -count=1 -timeout 2h -v -run '^TestListsOfALargeStore$$'
+large-store: ## one node loads and lists ten times its memory budget (BUDGET in MiB; without it, the default and the smallest budget, with 15 GB of disk)
+	for budget in $(or $(BUDGET),1024 128); do BUDGET=$$budget $(GO) test -C gateway/clients -tags largestore -count=1 -timeout 2h -v -run '^TestListsOfALargeStore$$' || exit 1; done
 
 smoke: ## programs that use etcd against a demo cluster (installs them): CLIENTS
 	gateway/clients/smoke/run.sh $(CLIENTS)
