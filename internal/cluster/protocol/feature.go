@@ -69,6 +69,14 @@ const (
 	LoginExpiry                                        // operators limit how long a login lasts
 )
 
+// The features of version 5.
+const (
+	ChargedWork     Feature = V5<<versionShift + iota // the work that a request causes later is bounded and charged to its client key
+	DistantGroups                                     // a group that answers over a slow link does not count as unreachable
+	SingleUseLogins                                   // a signed login works once, in one cluster
+	ShortOutages                                      // a lease survives an outage of any length
+)
+
 // Since returns the first version that has the feature.
 func (f Feature) Since() int { return max(Oldest, int(f>>versionShift)) }
 

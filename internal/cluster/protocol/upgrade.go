@@ -15,7 +15,8 @@ const (
 	V2     = 2
 	V3     = 3
 	V4     = 4
-	Newest = V4
+	V5     = 5
+	Newest = V5
 )
 
 // Fingerprint1 is the fingerprint of version 1 in hexadecimal, as commit 64d84da
