@@ -51,7 +51,7 @@ type plan struct {
 	journal  int // bytes of write buffers above which values spill; it also sizes tree segments
 	archive  pbft.Seq
 
-	repairable bool // the log has parity; runs of released versions have none by default, so that their traces stay
+	repairable bool // the log has parity; runs of versions that were released without it have none by default, so that their traces stay
 
 	clients int
 	keys    int
@@ -122,7 +122,7 @@ func draw(s *source, o Options) plan {
 		p.real, p.pebble = o.Tier == "codec", o.Tier != "model"
 	}
 	p.segment = int64(16<<10) << c.Choose(4)
-	p.repairable = p.protocol == protocol.Newest || slices.Contains(o.Faults, corruptLogs)
+	p.repairable = protocol.Has(p.protocol, protocol.TentativeReplies) || slices.Contains(o.Faults, corruptLogs)
 	if p.repairable {
 		p.segment *= 2 // for as many syncs
 	}

@@ -32,7 +32,7 @@ func TestProtocol1RunsAreThoseOfTheRelease(t *testing.T) {
 }
 
 func TestSavedRunsKeepTheirProtocol(t *testing.T) {
-	for asked, want := range map[int]int{0: protocol.Newest, 1: 1, 2: 2, 3: 3} {
+	for asked, want := range map[int]int{0: protocol.Newest, 1: 1, 2: 2, 3: 3, 4: 4} {
 		o := Options{Protocol: asked, N: 4, Tier: "model", Messages: 500, Record: true}
 		first := Run(1, o)
 		o.Choices = first.Choices

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 // else a long campaign must cover.
 var campaigns = map[string]struct{ steps, others []string }{
 	"governance":   {governanceSteps, []string{"upgrades", "keys rotated", "nodes wiped", "resizes 4-7-4", "partitions", "silent endings"}},
-	"upgrades":     {upgradeSteps, []string{"upgrades from 2", "upgrades from 3", "second upgrades", "operators removed", "keyspaces moved", "group created", "full disks"}},
+	"upgrades":     {upgradeSteps, []string{"upgrades from 2", "upgrades from 3", "upgrades from 4", "second upgrades", "operators removed", "keyspaces moved", "group created", "full disks"}},
 	"recovery":     {nil, []string{"crashes after a recovery", "older directories", "silent endings"}},
 	"balance":      {balanceSteps, []string{"keyspaces moved", "false *control.Report"}},
 	"splits":       {splitSteps, []string{"shards split", "pointers followed", "changes watched", "forged headers", "slow links", "keyspaces moved", "partitions", "full disks", "false *control.Report"}},

@@ -40,10 +40,10 @@ func (n *node) require(u protocol.Upgrade) bool {
 	return true
 }
 
-// upgrades takes several groups from protocol 2 or 3 to the newest while keyspaces move, nodes
+// upgrades takes several groups from protocol 2, 3 or 4 to the newest while keyspaces move, nodes
 // join and some nodes get the new release late. Some clusters have been upgraded before.
 func upgrades(w *world) {
-	s := setup{nodes: 6 + w.random.IntN(3), groups: [][]int{firstFour}, keyspaces: 2, version: pick(w, protocol.V2, protocol.V2, protocol.V3), skew: pick[millis](w, 0, 50, 400)}
+	s := setup{nodes: 6 + w.random.IntN(3), groups: [][]int{firstFour}, keyspaces: 2, version: pick(w, protocol.V2, protocol.V2, protocol.V3, protocol.V4), skew: pick[millis](w, 0, 50, 400)}
 	for range 1 + w.random.IntN(2) {
 		s.groups = append(s.groups, w.random.Perm(s.nodes)[:4])
 	}

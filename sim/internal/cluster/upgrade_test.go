@@ -83,14 +83,14 @@ func TestOperationsOfProtocol3AreMalformedBeforeTheUpgrade(t *testing.T) {
 	})
 }
 
-// The cluster has reached protocol 3 by its genesis or by an upgrade. A build of that version calls
+// The cluster has reached protocol 3 or 4 by its genesis or by an upgrade. A build of that version calls
 // an Enable of the next malformed, and what it has declared before does not cover the next.
-func TestUpgradeFromProtocol3WaitsForItsBuilds(t *testing.T) {
-	for _, founded := range []int{protocol.V2, protocol.V3} {
+func TestUpgradeWaitsForTheBuildsOfTheVersionInForce(t *testing.T) {
+	for _, c := range []struct{ founded, reached int }{{protocol.V2, protocol.V3}, {protocol.V3, protocol.V3}, {protocol.V3, protocol.V4}, {protocol.V4, protocol.V4}} {
 		runScript(t, func(w *world) {
-			if w.atProtocol(founded); founded == protocol.V2 {
-				w.startUpgradeTo(protocol.V3)
-				w.awaitVersion(protocol.V3)
+			if w.atProtocol(c.founded); c.founded < c.reached {
+				w.startUpgradeTo(c.reached)
+				w.awaitVersion(c.reached)
 			}
 			partial := w.consented(w.upgradeProposal())
 			partial.Consents[3] = partial.Consents[2]
@@ -99,7 +99,7 @@ func TestUpgradeFromProtocol3WaitsForItsBuilds(t *testing.T) {
 			w.startUpgrade()
 			w.sleep(10 * second)
 			dir := w.truth.dir
-			w.require(dir.Protocol() == protocol.V3 && slices.Equal(dir.UpgradeBlockers(), []int{7}), "the upgrade waits for nodes %v", dir.UpgradeBlockers())
+			w.require(dir.Protocol() == c.reached && slices.Equal(dir.UpgradeBlockers(), []int{7}), "the upgrade waits for nodes %v", dir.UpgradeBlockers())
 			w.nodes[7].outdated = false
 			w.awaitUpgrade()
 		})

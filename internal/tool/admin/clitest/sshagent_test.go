@@ -148,7 +148,7 @@ func TestAgentOperatorsFoundGrowUpgradeAndRecover(t *testing.T) {
 	sign("rebuild", ash, cedar)
 	ash.asks(0, 0, "", recovery+"--proposal rebuild")
 	c.startSuccessor("d", 4)
-	birch.eventually(0, "protocol version 4 is in force", "upgrade")
+	birch.eventually(0, fmt.Sprintf("protocol version %d is in force", client.NewestProtocol()), "upgrade")
 	cedar.eventually(0, `"login-ttl":"8h"`, "config ls -w json") // which also leads its directory to the new cluster
 	birch.expect(0, "complete", approved(birch, cedar, "operator remove ash"))
 	for _, name := range []string{"ash", "birch", "cedar", "d/operator"} {
