@@ -28,15 +28,8 @@ func flushMark(record []byte) (uint64, bool) {
 // again, later. The driver hands the records to the log as they are and calls
 // Carried with the position of the last.
 func (h *Host) Carry(flushed uint64) [][]byte {
-	if h.state.Seq <= uint64(h.state.checkpoints.settled) {
-		h.state.saveExecuted() // a replica that is behind may not reach another checkpoint for long
-	}
-	if h.epochs.enterAt != 0 || h.replica == nil {
-		return nil
-	}
 	var e pbft.Effects
-	if !h.replica.Carry(pbft.Seq(flushed), &e) {
-		h.flushFrom = h.state.store.Applied() + 1 // a flush right after a save has the most time
+	if !h.PrepareCarry(flushed) || !h.replica.Carry(pbft.Seq(flushed), &e) {
 		return nil
 	}
 	h.barrier.carried = len(e.Records)
@@ -47,4 +40,27 @@ func (h *Host) Carry(flushed uint64) [][]byte {
 func (h *Host) Carried(position uint64) {
 	h.barrier.truncated(position)
 	h.Synced(position)
+}
+
+// PrepareCarry reports whether Carry would return records now. Unlike Carry, it does not oblige
+// the driver to truncate the log. If it reports false, the host works towards a later success.
+func (h *Host) PrepareCarry(flushed uint64) bool {
+	if h.state.Seq <= uint64(h.state.checkpoints.settled) {
+		h.state.saveExecuted() // a replica that is behind may not reach another checkpoint for long
+	}
+	if h.epochs.enterAt != 0 || h.replica == nil {
+		return false
+	}
+	if !h.replica.PrepareCarry(pbft.Seq(flushed)) {
+		h.flushFrom = h.state.store.Applied() + 1 // a flush right after a save has the most time
+		return false
+	}
+	return true
+}
+
+// limitArchive gives executed requests as much memory as the write buffers have.
+func (h *Host) limitArchive() {
+	if h.state.journal != 0 {
+		h.replica.LimitArchive(h.state.journal)
+	}
 }

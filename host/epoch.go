@@ -251,6 +251,7 @@ func (h *Host) begins(restore *pbft.Restore, clean bool) bool {
 	applied := pbft.Applied{Seq: pbft.Seq(g.Seq), Time: g.Time, History: g.History, Partial: g.Partial, Over: h.exec.Over()}
 	core := pbft.Options{Config: h.cfg, Self: h.self, Signer: h.o.Signer, Judge: h, Counter: h.boot, Archive: h.o.Archive, VoteHistory: h.o.Founding != nil}
 	h.replica = restore.Replica(core, applied, clean, &h.eff)
+	h.limitArchive()
 	h.apply()
 	h.state.checkpoints.repeated = len(h.state.checkpoints.points)
 	h.drain()

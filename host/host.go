@@ -71,7 +71,8 @@ type Options struct {
 	// Nil: they do.
 	InTurn func(run func()) func()
 	// Journal is how many bytes of changes wait in memory for a stable checkpoint; further
-	// values wait in the Store. The row caches take up to 7/8 as much again. 0: 128 MiB.
+	// values wait in the Store. The row caches take up to 7/8 as much again, and executed
+	// requests as much again; see pbft.Replica.LimitArchive. 0: 128 MiB.
 	Journal int
 	// Migrate is called before a Store gets the current layout, which the previous release
 	// cannot read, with the bytes of disk space that converting it needs: 0 if it is empty. An

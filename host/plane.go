@@ -104,6 +104,9 @@ func (p Plane) Retired() bool { return p.h == nil || p.h.replica == nil }
 func (p Plane) SetJournal(size int) (previous int) {
 	previous, p.state.journal = p.state.journal, size
 	p.state.Rows.SetBufferBytes(size)
+	if !p.Retired() {
+		p.h.limitArchive()
+	}
 	return previous
 }
 

@@ -233,7 +233,9 @@ func (n *Node) startFlush() {
 		if n.core.NeedsFlush(r.first.Group) {
 			stores = append(stores, r.store)
 		}
-		shrinks = shrinks || r.host != nil && r.host.Stable() != r.truncated && !n.disk.awaitsSave(r.store, uint64(r.host.Stable()))
+		if r.host != nil && !n.disk.awaitsSave(&r.save, r.store.rows.Applied(), uint64(r.host.Stable())) {
+			shrinks = shrinks || r.host.Stable() != r.truncated
+		}
 	}
 	if n.disk.flushDue(shrinks) || stores != nil && n.disk.truncateDue(true) {
 		n.disk.startFlush(n.disk.stores())
@@ -358,7 +360,8 @@ func (n *Node) flushed(result flushResult) error {
 	}
 	n.core.Carried(d.wal.Durable())
 	for r := range n.core.Replicas {
-		n.replica(r.Group).truncated = r.Host.Stable()
+		own := n.replica(r.Group)
+		own.truncated, own.save.walSize = r.Host.Stable(), 0
 	}
 	return nil
 }

@@ -38,6 +38,7 @@ type replica struct {
 	members   []*peer                  // by seat
 	filer     *filer                   // nil: evidence is kept in memory only
 	truncated pbft.Seq                 // the stable checkpoint when the WAL was last truncated
+	save      lastSave
 }
 
 func (r *replica) Options() host.Options {

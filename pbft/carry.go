@@ -1,19 +1,43 @@
 package pbft
 
 import (
+	"github.com/tagma-db/tagma/pbft/internal/content"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/wire"
 )
 
+// maxCarryFailures bounds how often the archive's limit doubles.
+const maxCarryFailures = 4
+
+// defaultArchiveLimit applies until LimitArchive is called.
+const defaultArchiveLimit = 128 << 20
+
+// LimitArchive sets how many bytes of executed requests the replica keeps in memory; the least
+// is 16 MiB. Requests above the stable checkpoint count, but they stay even beyond the limit.
+func (r *Replica) LimitArchive(bytes int) { r.archiveLimit = max(bytes, content.ArchiveSize) }
+
 // trimArchive keeps executed slots below the stable checkpoint only while a peer lags,
 // or while Carry needs them. A peer that lies about its progress can at worst make
 // the archive grow to its bounds.
+//
+// If a flush takes longer than the archive lasts, the log could never be truncated.
+// So the limit doubles with each Carry that fails, until one succeeds.
 func (r *Replica) trimArchive() {
 	var needless Seq
-	if r.offers.enabled && !r.wal.carryFailed { // the frozen versions, which lack offers, keep all
+	if r.offers.enabled && r.wal.carryFailures == 0 { // the frozen versions, which lack offers, keep all
 		needless = r.catchUp.slowest(r.log.low)
 	}
-	r.store.Trim(r.log.low, needless)
+	r.store.Trim(r.log.low, needless, int64(r.archiveLimit)<<r.wal.carryFailures)
+}
+
+// PrepareCarry reports whether Carry would succeed now. If not, the replica keeps more
+// executed slots from here on, so that a later attempt does.
+func (r *Replica) PrepareCarry(flushed Seq) bool {
+	if r.exec.ordered > flushed && r.store.Executed(flushed+1) == nil || r.exec.ordered > r.log.low && r.store.Executed(r.log.low+1) == nil {
+		r.wal.carryFailures = min(r.wal.carryFailures+1, maxCarryFailures)
+		return false
+	}
+	return true
 }
 
 // Carry appends to out the records that must stand in a log from which all
@@ -24,11 +48,10 @@ func (r *Replica) trimArchive() {
 // dropped, if such a slot's bodies stand nowhere but in the log.
 func (r *Replica) Carry(flushed Seq, out *Effects) bool {
 	from := min(r.checkpoints.stableSeq(), flushed, r.log.low) + 1
-	if r.exec.ordered > flushed && r.store.Executed(flushed+1) == nil || r.exec.ordered > r.log.low && r.store.Executed(r.log.low+1) == nil {
-		r.wal.carryFailed = true
+	if !r.PrepareCarry(flushed) {
 		return false
 	}
-	r.wal.carryFailed = false
+	r.wal.carryFailures = 0
 	r.wal.carryMark(out)
 	if r.view > 0 {
 		var f *wire.Frame

@@ -20,7 +20,7 @@ type durability struct {
 	abstainIn View // in this view,
 	abstain   Seq  // up to this slot, only votes found in the log may be sent
 
-	carryFailed bool // the last Carry lacked executed slots that the rows did not have yet
+	carryFailures int // how often in a row Carry lacked executed slots that the rows did not have yet
 }
 
 // await is what becomes true once a record is durable.

@@ -33,6 +33,8 @@ type Replica struct {
 	halted  bool
 	recheck bool // something that slots or a view change wait for may have arrived
 
+	archiveLimit int // see LimitArchive
+
 	admission   admission
 	pool        requestPool
 	offers      offers
@@ -73,6 +75,7 @@ func newReplica(o Options) *Replica {
 	r.pool = newRequestPool(&r.p, r.n)
 	r.offers = newOffers(r.n)
 	r.store = content.NewStore(&r.p, cmp.Or(o.Archive, 16*r.p.Log))
+	r.LimitArchive(defaultArchiveLimit)
 	if r.log = newSlotLog(r.cfg); o.VoteHistory {
 		r.history = newVoteHistory(r.cfg)
 	}

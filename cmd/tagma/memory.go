@@ -9,7 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/memory"
 )
 
-// limitMemory parses --memory and makes the budget the Go runtime's soft limit, unless
+// limitMemory parses --memory and derives the Go runtime's soft limit from the budget, unless
 // GOMEMLIMIT sets one. It returns the requested size, or 0 for the default.
 func limitMemory(flag string) (requested int64, err error) {
 	if flag != "" {

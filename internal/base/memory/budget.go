@@ -52,12 +52,14 @@ func (b Budget) WriteBuffers(groups int) int { return int(min(int64(b)/8/int64(g
 // One core is left for the consensus loop.
 func (b Budget) ReadWorkers() int { return max(min(runtime.GOMAXPROCS(0)-1, int(b/(64<<20))), 2) }
 
-// Heap is the limit for the Go runtime. With cgo, Pebble allocates its cache outside it.
+// Heap is the limit for the Go runtime. That limit is soft, so it leaves an eighth of the budget
+// for what is allocated during a collection. With cgo, Pebble allocates its cache outside it.
 func (b Budget) Heap() int64 {
+	heap := int64(b) / 8 * 7
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) {
-		return int64(b) - b.BlockCache()
+		return heap - b.BlockCache()
 	}
-	return int64(b)
+	return heap
 }
 
 func (b Budget) String() string {

@@ -7,7 +7,7 @@ import (
 
 // archive keeps what was executed last, so that a replica that lags or comes
 // back catches up slot by slot: contiguous, and below the low watermark at
-// most Options.Archive slots and, but for the last 2 W, archiveSize bytes of bodies.
+// most Options.Archive slots and, but for the last 2 W, ArchiveSize bytes of bodies.
 type archive struct {
 	slots    []Slot // ascending
 	size     int
@@ -16,7 +16,8 @@ type archive struct {
 	last     map[wire.Digest]message.Seq // of a batch or request: the last slot that holds it
 }
 
-const archiveSize = 16 << 20
+// ArchiveSize is the size in bytes above which the archive keeps only the most recent slots.
+const ArchiveSize = 16 << 20
 
 // Slot is an executed slot.
 type Slot struct {
@@ -45,12 +46,17 @@ func (t *Store) Archive(seq message.Seq, digest wire.Digest, b *Batch) {
 	}
 }
 
-// Trim drops the oldest slots beyond the bounds, but none above low, whose
-// bodies the log must carry, and not the 2 W below it, for who is a little late.
-// It drops those up to needless even within the bounds.
-func (t *Store) Trim(low, needless message.Seq) {
+// Trim drops the oldest slots beyond the bounds, but none above low, whose bodies the log
+// must carry. It drops those up to needless even within the bounds. The 2 W slots below low
+// stay for a peer that is a little late, unless the archive then exceeds limit bytes.
+func (t *Store) Trim(low, needless message.Seq, limit int64) {
 	a := &t.archive
-	for len(a.slots) > 0 && a.slots[0].seq+2*t.p.Window <= low && (a.slots[0].seq <= needless || message.Seq(len(a.slots)) > t.kept || a.size > archiveSize) {
+	for len(a.slots) > 0 && a.slots[0].seq <= low {
+		oldest := a.slots[0].seq
+		surplus := oldest <= needless || message.Seq(len(a.slots)) > t.kept || a.size > ArchiveSize
+		if int64(a.size) <= limit && (oldest+2*t.p.Window > low || !surplus) {
+			return
+		}
 		a.drop()
 	}
 }
