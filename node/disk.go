@@ -25,6 +25,7 @@ const (
 	truncateSize = 64 << 20               // bytes of WAL after which it is truncated, less jitter
 	flushEvery   = time.Second            // least time between two flushes for truncation
 	spaceEvery   = 250 * time.Millisecond // least time between two checks of free space
+	rereadAfter  = 30 * time.Second       // pause after a failure to read the WAL back
 )
 
 // dirDamaged is where a corrupt store is kept for inspection.
@@ -62,9 +63,10 @@ type disk struct {
 	flushedAt         time.Time
 	truncateAt        int64 // bytes of WAL
 
-	walCorrupt atomic.Bool // set by the scrubber; the next truncation rewrites the WAL
-	walRepairs int         // at the start, and by such truncations
-	scrubbing  sync.WaitGroup
+	walCorrupt   atomic.Bool // set by the scrubber or by replay; the next truncation rewrites the WAL
+	unreadableAt time.Time   // when replay last failed on the present WAL
+	walRepairs   int         // at the start, and by such truncations
+	scrubbing    sync.WaitGroup
 }
 
 type syncResult struct {
@@ -205,14 +207,31 @@ func (d *disk) startFlush(stores []*store) {
 	go func() { d.flushed <- flushStores(stores) }()
 }
 
-// replay yields the records of the WAL after its genesis record.
+// errWALUnreadable means that the WAL can be written, but that its older records cannot be read.
+var errWALUnreadable = errors.New("cannot read the WAL back")
+
+// replay yields the records of the WAL after its genesis record. If it cannot read them, it
+// schedules a rewrite from memory, and for a while fails without reading again.
 func (d *disk) replay(yield func(record []byte) error) error {
-	return d.wal.Replay(func(record []byte) error {
+	if _, err := d.wal.Sync(); err != nil {
+		return err
+	}
+	if time.Since(d.unreadableAt) < rereadAfter {
+		return errWALUnreadable
+	}
+	err := d.wal.Replay(func(record []byte) error {
 		if record[0] == datadir.RecordGenesis {
 			return nil
 		}
 		return yield(record)
 	})
+	if err == nil {
+		return nil
+	}
+	d.log.Warn("the WAL is corrupt; rewriting it from memory once every store is flushed", "error", err)
+	d.walCorrupt.Store(true)
+	d.unreadableAt = time.Now()
+	return fmt.Errorf("%w: %w", errWALUnreadable, err)
 }
 
 // truncate replaces the WAL by the retained records.
@@ -232,6 +251,7 @@ func (d *disk) truncate(retained [][]byte) error {
 	}
 	if d.walCorrupt.Swap(false) {
 		d.walRepairs++
+		d.unreadableAt = time.Time{}
 	}
 	d.truncateAt = max(jitter(truncateSize), 2*d.wal.Size())
 	d.log.Info("WAL truncated", "bytes_before", before, "bytes_after", d.wal.Size())

@@ -12,12 +12,12 @@ import (
 // exportFenced writes that file. A failure leaves the node's other groups running.
 func (n *Node) exportFenced(group uint64, fence directory.Signature) error {
 	dir := datadir.GroupDir(n.o.Dir, group)
-	log, err := multihost.ReadLog(n.disk.replay)
+	records, err := n.core.FencedRecords(group, n.disk.replay)
 	if err == nil {
 		err = cmp.Or(os.MkdirAll(dir, 0o700), n.machine.check.Own.Write(dir))
 	}
 	if err == nil {
-		err = datadir.WriteFence(dir, &multihost.Export{Fence: fence, Records: log[group].Records})
+		err = datadir.WriteFence(dir, &multihost.Export{Fence: fence, Records: records})
 	}
 	if err != nil {
 		n.o.Log.Error("cannot export a condemned group; retrying", "group", group, "error", err)

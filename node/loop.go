@@ -350,7 +350,7 @@ func (n *Node) flushed(result flushResult) error {
 		return nil // the flush was for a state transfer
 	}
 	retained, err := n.core.Carry(d.replay)
-	if err != nil {
+	if err != nil && !errors.Is(err, errWALUnreadable) {
 		return d.failed(err)
 	} else if retained == nil {
 		return nil // too much was executed meanwhile; a later round flushes again

@@ -63,6 +63,7 @@ func (n *Node) fence(g *directory.Group) {
 	}
 	if r.Host != nil {
 		r.resources.Close(r.Host.Close)
+		r.onlyInLog = true
 	}
 	if !r.fenced() {
 		r.Host, r.joined.Successor = nil, g.Successor

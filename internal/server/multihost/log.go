@@ -1,6 +1,7 @@
 package multihost
 
 import (
+	"bytes"
 	"encoding/binary"
 	"maps"
 	"slices"
@@ -30,6 +31,14 @@ func wrap(group uint64, record []byte) []byte {
 		return newRecord(recordWrapped, group, record)
 	}
 	return record
+}
+
+// groupOf returns the group of a record that has at least recordHead bytes.
+func groupOf(record []byte) uint64 {
+	if record[0] == recordFlushed {
+		return 0
+	}
+	return binary.BigEndian.Uint64(record[1:])
 }
 
 // groupLog is the shared log as one host sees it.
@@ -85,10 +94,7 @@ func ReadLog(records func(yield func(record []byte) error) error) (map[uint64]Hi
 		if len(record) < recordHead {
 			return wire.ErrMalformed
 		}
-		group, body := binary.BigEndian.Uint64(record[1:]), record[recordHead:]
-		if record[0] == recordFlushed {
-			group = 0
-		}
+		group, body := groupOf(record), record[recordHead:]
 		h := all[group]
 		switch record[0] {
 		case recordLeft:
@@ -108,28 +114,61 @@ func ReadLog(records func(yield func(record []byte) error) error) (map[uint64]Hi
 	})
 }
 
+// Reader replays the log, including what is not synced yet.
+type Reader func(yield func(record []byte) error) error
+
+// readBack reads the records of some replicas, and retains no others. Those of a replica
+// that has stopped cannot change any more, so they stay in memory from then on.
+func readBack(current Reader, replicas []*Replica) (map[uint64]History, error) {
+	log, err := ReadLog(func(yield func(record []byte) error) error {
+		return current(func(record []byte) error {
+			if len(record) >= recordHead && !slices.ContainsFunc(replicas, func(r *Replica) bool { return r.Group == groupOf(record) }) {
+				return nil
+			}
+			return yield(bytes.Clone(record))
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range replicas {
+		if r.onlyInLog {
+			r.history, r.onlyInLog = log[r.Group], false
+		}
+	}
+	return log, nil
+}
+
+// FencedRecords returns the records of a group that Options.Fenced has been told of.
+func (n *Node) FencedRecords(group uint64, current Reader) (records [][]byte, err error) {
+	r := n.replicas[slices.IndexFunc(n.replicas, func(r *Replica) bool { return r.Group == group })]
+	if r.onlyInLog {
+		_, err = readBack(current, []*Replica{r})
+	}
+	return r.history.Records, err
+}
+
 // Carry returns the records that replace the whole log, or nil if no host can drop any.
 // Once a host has carried its records it counts them as written, so the driver must
 // write the result at once and call Carried.
 //
-// A host that cannot carry does not hold up the others: its records are copied from
-// current, which replays the log including what is not synced yet.
-func (n *Node) Carry(current func(yield func(record []byte) error) error) (records [][]byte, err error) {
-	carried, stalled := map[uint64][][]byte{}, 0
+// A host that cannot carry does not hold up the others: its records are copied from current.
+// If that fails, no host has carried anything and the node can go on. A later Carry needs no
+// log once that host has caught up.
+func (n *Node) Carry(current Reader) (records [][]byte, err error) {
+	var stalled []*Replica
 	for _, r := range n.replicas {
-		if r.Host != nil {
-			carried[r.Group] = r.Host.Carry(r.flushed)
-		}
-		if r.carried = carried[r.Group] != nil; !r.carried {
-			stalled++
+		r.carried = r.Host != nil && r.Host.PrepareCarry(r.flushed)
+		if r.onlyInLog || r.Host != nil && !r.carried {
+			stalled = append(stalled, r)
 		}
 	}
 	var old map[uint64]History
-	if stalled > 0 {
-		if stalled == len(n.replicas) {
+	if len(stalled) > 0 {
+		if len(stalled) == len(n.replicas) {
 			return nil, nil
 		}
-		if old, err = ReadLog(current); err != nil {
+		if old, err = readBack(current, stalled); err != nil {
 			return nil, err
 		}
 	}
@@ -138,8 +177,10 @@ func (n *Node) Carry(current func(yield func(record []byte) error) error) (recor
 		records = append(records, leftRecord(group, n.floors[group]))
 	}
 	for _, r := range n.replicas {
-		own := carried[r.Group]
-		if !r.carried {
+		own := r.history.Records
+		if r.carried {
+			own = r.Host.Carry(r.flushed)
+		} else if r.Host != nil {
 			own = old[r.Group].Records
 		}
 		records = append(records, r.joined.record(r.Group))

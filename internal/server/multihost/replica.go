@@ -28,7 +28,8 @@ type Replica struct {
 	front     struct{ host.Outbox } // what the host sends to
 	joined    *Joined
 	joinedAt  uint64  // log position that must be durable before the host starts
-	history   History // until it has
+	history   History // while there is no host
+	onlyInLog bool    // the host has stopped, and history is yet to be read back
 	flushed   uint64  // slot up to which the store is durable
 	carried   bool    // by the last Carry
 	exported  bool    // its fence and records, since the node started

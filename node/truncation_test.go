@@ -1,0 +1,92 @@
+package node
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/storage"
+)
+
+func TestTruncationStartsRightAfterASave(t *testing.T) {
+	t.Parallel()
+	wal, err := storage.OpenLog(storage.LogOptions{Dir: t.TempDir(), SegmentBytes: 1 << 20}, true, nil)
+	noError(t, err)
+	defer func() { noError(t, wal.Close(false)) }()
+	d, last := &disk{wal: wal, truncateAt: 256 << 10}, &lastSave{}
+	expect := func(saved, stable uint64, want bool, when string) {
+		t.Helper()
+		if got := d.awaitsSave(last, saved, stable); got != want {
+			t.Errorf("%s, the truncation waits: %t", when, got)
+		}
+	}
+	expect(10, 10, true, "with a short WAL")
+	wal.Append(make([]byte, d.truncateAt))
+	_, err = wal.Sync()
+	noError(t, err)
+	expect(10, 10, true, "in the middle of a checkpoint interval")
+	expect(10, 20, true, "before the stable slot is saved")
+	expect(20, 20, false, "after the save")
+	d.truncateAt = wal.Size() - truncateSize
+	expect(20, 30, false, "with a replica that lags and a WAL at its bound")
+}
+
+// One group's rows lag, so the truncation needs that group's records from a WAL that has lost them.
+func TestUnreadableWALIsRewrittenFromMemory(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	c := newTwoGroups(t)
+	c.start(0, 1, 2, 3, 4)
+	c.command(&directory.MoveKeyspace{Keyspace: []byte("moves"), Target: 1})
+	n, app, written := c.nodes[1], c.app("moves"), 0
+	for stalled := false; !stalled; written++ {
+		c.write(app, fmt.Sprint(written), "value")
+		n.turn.Lock()
+		if stalled = !n.disk.flushing && !n.replica(1).host.PrepareCarry(0); stalled {
+			n.take(func() error { return truncateOverwrittenWAL(n) })
+			if n.disk.unreadableAt.IsZero() || !n.disk.walCorrupt.Load() {
+				t.Error("the truncation has not met the damage")
+			}
+		}
+		broken := n.broken
+		n.unlockAndSend()
+		noError(t, broken)
+	}
+	pollUntil(t, "the WAL is rewritten", func() bool { n.wake(); return !n.disk.walCorrupt.Load() })
+	noError(t, n.disk.wal.Scrub())
+
+	n.turn.Lock()
+	n.take(func() error { return errors.New("crash") })
+	n.turn.Unlock()
+	_ = n.Wait() // that error
+	c.start(1)
+	c.stop(2) // so that the group needs node 1
+	c.write(app, "last", "value")
+	if got := c.read(app, fmt.Sprint(written-1)); got != "value" {
+		t.Errorf("the last write before the damage reads %q", got)
+	}
+}
+
+// truncateOverwrittenWAL damages the WAL beyond repair, and ends a flush that has covered only group 0.
+func truncateOverwrittenWAL(n *Node) error {
+	segments, err := filepath.Glob(filepath.Join(n.o.Dir, dirLog, "*.segment"))
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(segments[len(segments)-1], os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(bytes.Repeat([]byte{0xa5}, 128<<10), 64<<10)
+	if err = errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	n.disk.truncateAt = 0
+	n.core.Flushed(1, 0)
+	return n.flushed(flushStores([]*store{n.replica(0).store}))
+}
