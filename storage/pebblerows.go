@@ -133,7 +133,7 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 	}
 	r := &PebbleRows{fsys: fsys, dir: dir, failed: make(chan struct{}), cache: o.Cache.blocks, guard: newCompactionGuard()}
 	r.needs.stale = make(chan struct{}, 1)
-	r.backpressure.step = 2 * int64(o.MemTableBytes)
+	r.backpressure.step = int64(o.MemTableBytes) / 4 * 7 // with their overhead, two full memtables would begin a third
 	r.trees = treeFiles{fsys: gate{fsys, r}, dir: dir, cache: o.Cache, pool: &filePool{limit: fdlimit.Process.Tables}}
 	r.descriptors = fdlimit.Process.Account(nil)
 	if o.ShareDescriptors {
