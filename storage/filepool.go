@@ -164,7 +164,11 @@ func (f *pooledFile) Read(p []byte) (int, error) {
 
 // ReadAt implements vfs.File.
 func (f *pooledFile) ReadAt(p []byte, offset int64) (int, error) {
-	return withDescriptor(f, func(file vfs.File) (int, error) { return file.ReadAt(p, offset) })
+	n, err := withDescriptor(f, func(file vfs.File) (int, error) { return file.ReadAt(p, offset) })
+	if badSector(err) {
+		err = unreadable(err)
+	}
+	return n, err
 }
 
 // Write implements vfs.File.

@@ -24,7 +24,7 @@ const (
 )
 
 // ErrDamaged says that the disk changed rows that it held. Their log is not
-// touched by that: without the rows, the state can be fetched from others.
+// touched by that: Salvage keeps what is readable, and the rest can be fetched from others.
 var ErrDamaged = errors.New("storage: the store is corrupt")
 
 // damaged makes an error of Pebble that means corruption an ErrDamaged.
@@ -52,6 +52,8 @@ const (
 	rowsFormat = pebble.FormatTableFormatV6
 	layout     = 4
 	treeLayout = 5 // layout 4 with tree files
+
+	salvagedLayout = 0x80 | treeLayout // a store from Salvage, whose rows an older release would trust
 )
 
 // indexBlockBytes is the size of the lower blocks of a table's index. The top block has a key for
@@ -183,11 +185,14 @@ func (r *PebbleRows) create(fsys FS, dir string, o PebbleOptions) error {
 // refused, they are corrupt. Pebble's own errors say so for only some files.
 func unreadable(err error) error {
 	var errno syscall.Errno
-	if errors.As(err, &errno) && errno != syscall.ENOENT {
+	if errors.As(err, &errno) && errno != syscall.ENOENT && !badSector(err) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", ErrDamaged, err)
 }
+
+// badSector reports whether a read has failed because the disk or the file system has lost the data.
+func badSector(err error) bool { return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG) }
 
 func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 	options := &pebble.Options{
@@ -230,7 +235,7 @@ func (r *PebbleRows) checkFormat() error {
 		r.check(r.db.Set(layoutKey, []byte{layout}, pebble.NoSync))
 		return r.Err()
 	}
-	if ok && (len(mark) != 1 || mark[0] != layout && mark[0] != treeLayout) {
+	if ok && (len(mark) != 1 || mark[0] != layout && mark[0] != treeLayout && mark[0] != salvagedLayout) {
 		return fmt.Errorf("%w: %s has layout %x, and this build uses %d", ErrFormat, r.dir, mark, treeLayout)
 	}
 	if at, ok := r.get(r.db, appliedKey, &r.values); ok && len(at) == 8 {

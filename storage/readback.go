@@ -1,8 +1,11 @@
 package storage
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"strings"
 
@@ -90,6 +93,9 @@ func dropNeedless(fsys FS, dir string) error {
 // the newest sequence number in them. Both are on the disk before the manifest counts. Were
 // the second damaged, Pebble would take it for the end, hide all newer rows, and show them
 // again when it next compacts.
+//
+// A later record that is invalid may be a torn write, unless another follows it. Pebble would
+// take that damage for the end too, and delete the newer tables.
 func checkManifest(fsys FS, dir string) error {
 	have, err := pebble.Peek(dir, fsys)
 	if err != nil || !have.Exists {
@@ -103,20 +109,39 @@ func checkManifest(fsys FS, dir string) error {
 	if fd := file.Fd(); fd != vfs.InvalidFd {
 		_ = dropCache(fd) // at worst the cached copy is checked
 	}
-	records := record.NewReader(file, 0)
-	for range 2 {
+	content, err := io.ReadAll(file)
+	if err != nil {
+		return fmt.Errorf("storage: store: %w", unreadable(err))
+	}
+	records := record.NewReader(bytes.NewReader(content), 0)
+	for n, intact := 0, int64(0); ; n++ {
 		one, err := records.Next()
 		if err == nil {
 			_, err = io.Copy(io.Discard, one)
 		}
 		switch {
-		case err == io.EOF: // a store that was made just now
+		case err == nil:
+			intact = records.Offset()
+		case err == io.EOF, n >= 2 && !hasRecord(content[intact:]):
 			return nil
 		case record.IsInvalidRecord(err):
 			return fmt.Errorf("storage: store: %w: %s: %w", ErrDamaged, have.ManifestFilename, err)
-		case err != nil:
+		default:
 			return fmt.Errorf("storage: store: %w", err)
 		}
 	}
-	return nil
+}
+
+// hasRecord reports whether part of a manifest has, at any offset, an intact record of one chunk:
+//
+//	checksum of type and payload 4 | length of payload 2 | type 1 | payload
+func hasRecord(b []byte) bool {
+	const typeAt, wholeRecord = 6, 1
+	for ; len(b) > typeAt; b = b[1:] {
+		end := typeAt + 1 + int(binary.LittleEndian.Uint16(b[4:]))
+		if b[typeAt] == wholeRecord && end <= len(b) && pebbleChecksum(crc32.Checksum(b[typeAt:end], castagnoli)) == binary.LittleEndian.Uint32(b) {
+			return true
+		}
+	}
+	return false
 }

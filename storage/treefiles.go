@@ -341,6 +341,8 @@ func (t *treeFiles) verify(fsys FS, listed *treeFile) error {
 	sum := crc32.New(castagnoli)
 	if _, err = io.CopyN(sum, file, int64(listed.size)); errors.Is(err, io.EOF) || err == nil && sum.Sum32() != listed.crc {
 		err = fmt.Errorf("%w: %s fails its checksum", ErrDamaged, path)
+	} else if badSector(err) {
+		err = unreadable(err)
 	}
 	return errors.Join(err, file.Close())
 }
