@@ -48,7 +48,7 @@ func (h *Host) PrepareCarry(flushed uint64) bool {
 	if h.state.Seq <= uint64(h.state.checkpoints.settled) {
 		h.state.saveExecuted() // a replica that is behind may not reach another checkpoint for long
 	}
-	if h.epochs.enterAt != 0 || h.replica == nil {
+	if h.epochs.enterAt != 0 || h.replica == nil || h.stateSync.repair != nil {
 		return false
 	}
 	if !h.replica.PrepareCarry(pbft.Seq(flushed)) {

@@ -68,6 +68,9 @@ func (h *Host) onProbe(key auth.PublicKey, p *pbft.Probe) bool {
 	}
 	r := h.report(p)
 	r.Shown = visibleEvidence(h.exec, key, r.Shown)
+	if h.state.damaged && h.replica != nil && h.seesLosses != nil && h.seesLosses(key) {
+		r.State = h.describeDamage(true)
+	}
 	if h.full && r.State == "" {
 		r.State = control.DiskFull
 	}
@@ -93,6 +96,9 @@ func (h *Host) report(p *pbft.Probe) *pbft.Report {
 		return &pbft.Report{Nonce: p.Nonce, Executed: pbft.Seq(h.state.Seq), Stable: h.state.checkpoints.stable, State: "replaced: another node has its place"}
 	}
 	r := h.replica.Report(p.Nonce)
+	if h.state.damaged {
+		r.State = h.describeDamage(false)
+	}
 	h.book.Answer(p, r)
 	return r
 }

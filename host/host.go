@@ -142,6 +142,8 @@ type Host struct {
 	shown   map[auth.PublicKey]int // bytes of reports since shownAt, by client
 	shownAt pbft.Ticks
 
+	seesLosses func(auth.PublicKey) bool // see Plane.NameLossesTo; may be nil
+
 	minViewTimeout pbft.Ticks
 }
 
@@ -175,18 +177,13 @@ var ErrRowsLost = errors.New("the store is older than the WAL requires, and ther
 // send; the first sync that the driver makes covers it.
 func Open(o Options, rec Recovery) (*Host, error) {
 	disk, err := load(o, rec, (*pbft.Restore).Record)
-	if errors.Is(err, ErrRowsLost) && len(disk.epochs.present().cfg.Members) > 1 {
-		disk.state.lost()
-	} else if err != nil {
+	lost := errors.Is(err, ErrRowsLost) && len(disk.epochs.present().cfg.Members) > 1
+	if err != nil && !lost {
 		return nil, err
 	}
 	h, logs := newHost(o, rec, disk), disk.logs
-	if len(rec.Epochs) > 0 && !disk.compared && o.Store.Applied() > 0 { // its rows are compared with what the others certify
-		h.state.Record = exec.Record{}
-		h.state.lost()
-	}
 	h.state.checkpoints.stable, h.state.checkpoints.signed = logs[len(logs)-1].Kept()
-	if err := h.state.open(&o, h.state.checkpoints.stable); err != nil {
+	if err := h.openState(rec, disk, lost); err != nil {
 		return nil, err
 	}
 	defer h.state.Rows.EndReads()
@@ -213,6 +210,22 @@ func Open(o Options, rec Recovery) (*Host, error) {
 	h.state.checkpoints.signed = nil
 	h.state.Rows.DropParked()
 	return h, h.Err()
+}
+
+// openState opens the rows. lost says that the log does not continue from them.
+func (h *Host) openState(rec Recovery, disk *onDisk, lost bool) error {
+	o := &h.o
+	if h.state.damaged {
+		return h.openDamaged(rec, disk.flushed)
+	}
+	if lost {
+		disk.state.lost()
+	}
+	if len(rec.Epochs) > 0 && !disk.compared && o.Store.Applied() > 0 { // its rows are compared with what the others certify
+		h.state.Record = exec.Record{}
+		h.state.lost()
+	}
+	return h.state.open(o, h.state.checkpoints.stable)
 }
 
 // newHost joins the parts of a Host.
@@ -251,6 +264,7 @@ func (h *Host) Begin(now pbft.Ticks, wall int64) {
 	h.serving.serve()
 	h.prover.serve()
 	h.stateSync.advance()
+	h.advanceRepair()
 	if h.stateSync.wanted == nil {
 		h.defrag.advance(now, h.state, h.exec)
 	}
@@ -279,11 +293,14 @@ func (h *Host) BeginDue() pbft.Ticks {
 }
 
 func (h *Host) needsTicks() bool {
-	return h.retired || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.prover.queue.waiting > 0 || h.defrag.busy() || h.subscriptions.hub.Wakes() || !h.reads.queue.empty()
+	return h.retired || h.stateSync.repair != nil || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.prover.queue.waiting > 0 || h.defrag.busy() || h.subscriptions.hub.Wakes() || !h.reads.queue.empty()
 }
 
 // LinkUp says that a link to another replica was made or has drained.
-func (h *Host) LinkUp(peer int) { h.step(pbft.LinkUp{Peer: peer}) }
+func (h *Host) LinkUp(peer int) {
+	h.stateSync.repair.linkUp(peer)
+	h.step(pbft.LinkUp{Peer: peer})
+}
 
 // DiskStall says that a sync takes too long.
 func (h *Host) DiskStall() { h.step(pbft.DiskStall{}) }

@@ -119,6 +119,7 @@ func (h *Host) installed(position uint64) {
 	}
 	h.stateSync.end()
 	h.stateSync.fetched.Installed++
+	h.state.damaged = false
 	h.subscriptions.hub.EndAll()
 	if h.o.Audit != nil {
 		h.o.Audit.Transferred(h.cfg.Group, h.state.Seq)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/tagma-db/tagma/host/internal/exec"
+	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
@@ -14,6 +15,7 @@ type onDisk struct {
 	epochs   epochChain
 	logs     []*pbft.Restore // what the core recorded in each of the epochs
 	compared bool            // the log names a state of this key's own that was durable
+	flushed  uint64          // the slot of that state
 }
 
 // load reads the log and the group's record. It hands the core's records to their epoch
@@ -45,10 +47,15 @@ func load(o Options, rec Recovery, restore func(*pbft.Restore, []byte) error) (*
 	if err != nil {
 		return nil, err
 	}
+	d.state.damaged = engine.Damaged(o.Store)
 	if err := d.state.loadRecord(); err != nil {
 		return nil, err
 	}
 	d.compared = flushed > 0
+	d.flushed = flushed
+	if d.state.damaged {
+		return d, fmt.Errorf("%w (it is damaged, and its repair is unfinished)", ErrRowsLost)
+	}
 	if o.Store.Applied() < flushed {
 		return d, fmt.Errorf("%w (rows at slot %d, log says %d)", ErrRowsLost, o.Store.Applied(), flushed)
 	}

@@ -97,6 +97,7 @@ func (h *Host) fromClient(from Source, m *pbft.Message) (worth bool) {
 		return h.onProbe(from.Client, p)
 	}
 	if q, ok := m.Read(); ok {
+		h.refuseDamaged(from.Client, q.Keyspace)
 		return h.onRead(from.Client, q)
 	}
 	if f, ok := m.StateFetch(); ok && h.exec.Control() != nil {
@@ -111,6 +112,7 @@ func (h *Host) fromClient(from Source, m *pbft.Message) (worth bool) {
 		h.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonRelayed, Peer: pbft.FromClient, Of: m.Kind()})
 		return false
 	}
+	h.refuseDamaged(from.Client, q.Keyspace)
 	switch v, verdict := h.replica.AdmitMessage(pbft.FromClient, m, h.opener, h.answered); {
 	case verdict == pbft.VerdictDuplicate:
 	case verdict == pbft.VerdictThrottled:

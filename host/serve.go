@@ -52,6 +52,9 @@ type fetch struct {
 	guest *auth.PublicKey // of a Learner; nil for a member
 }
 
+// forRepair reports whether a member asks for items of no particular checkpoint.
+func (f fetch) forRepair() bool { return f.Seq == anySlot && f.guest == nil }
+
 // Those who fetch without being members are queued and rate-limited as these replicas.
 const (
 	learnerSeat = quorum.MaxN - 1
@@ -149,7 +152,12 @@ func (s *serving) serve() {
 	if s.busy || s.tokens <= 0 || len(s.queue) == 0 {
 		return
 	}
-	at := s.next(func(q fetch) bool { return s.exempt >= serveBytes || s.copies.Wait(s.copyTo(q.from), 0) == 0 })
+	at := s.next(func(q fetch) bool {
+		if q.forRepair() && s.sync.awaitsJobs() { // else a peer could keep the worker busy for ever
+			return false
+		}
+		return s.exempt >= serveBytes || s.copies.Wait(s.copyTo(q.from), 0) == 0
+	})
 	if at < 0 {
 		return
 	}
@@ -178,8 +186,18 @@ func (s *serving) serve() {
 		s.busy = false
 		s.serve()
 	}
-	c := s.pin(q)
 	s.busy = true
+	if q.forRepair() {
+		store := s.state.Rows.Stored()
+		blob.Held = true
+		s.state.jobs.run(func() { blob.Items, skipped = storedItems(store, q.StateFetch) }, func() {
+			if s.state.Err() == nil { // a failed store finds nothing, but has most of it again after its salvage
+				send()
+			}
+		})
+		return
+	}
+	c := s.pin(q)
 	if c == nil {
 		send()
 		return

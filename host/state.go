@@ -18,6 +18,8 @@ type localState struct {
 	journal     int // see Options.Journal
 	jobs        background
 	checkpoints checkpointer
+	damaged     bool // the store was salvaged, and has no complete state yet
+	repairing   bool // see engine.Options.Repairing
 
 	stagger func(run func()) func() // see Options.InTurn
 	hashed  func(*checkpoint)       // told when a checkpoint has its root; may be nil
@@ -33,7 +35,7 @@ func newLocalState(o *Options) *localState {
 func (s *localState) loadRecord() (err error) {
 	value, ok := s.store.Get(engine.RecordKey(s.group))
 	if !ok {
-		if s.store.Applied() != 0 {
+		if s.store.Applied() != 0 && !s.damaged {
 			return errors.New("the store has data but no record of this group: it belongs to another group")
 		}
 		return nil
@@ -55,7 +57,7 @@ func (s *localState) lost() {
 // runBeside is called.
 func (s *localState) open(o *Options, stable pbft.Seq) error {
 	rows, err := engine.Open(engine.Options{Store: s.store, Group: s.group, BufferBytes: s.journal, Run: s.jobs.run,
-		Partial: s.Partial, Stable: uint64(stable), Migrate: o.Migrate})
+		Partial: s.Partial, Repairing: s.repairing, Stable: uint64(stable), Migrate: o.Migrate})
 	if err != nil {
 		return err
 	}

@@ -41,6 +41,8 @@ type stateSync struct {
 
 	wanted      *pbft.Stable // newest; nil: none
 	transfer    *transfer
+	repair      *repair       // nil: none is under way
+	repaired    TransferStats // by a repair
 	fetched     TransferStats // by transfers that are over
 	needFlush   bool
 	installedAt uint64 // log position that makes an installed state durable, 0: none
@@ -50,6 +52,14 @@ type stateSync struct {
 func (s *stateSync) busy() bool {
 	return s.transfer != nil && (s.transfer.done || s.transfer.searching)
 }
+
+// due reports whether a transfer begins as soon as no job is running.
+func (s *stateSync) due() bool {
+	return s.wanted != nil && s.transfer == nil && (s.repair == nil || s.repair.stalled)
+}
+
+// awaitsJobs reports whether the next step waits until no job is running.
+func (s *stateSync) awaitsJobs() bool { return s.due() || s.repair != nil && s.repair.complete() }
 
 // stop abandons the transfer, if there is one, and keeps what it has written.
 func (s *stateSync) stop() {
@@ -68,6 +78,9 @@ func (s *stateSync) end() {
 func (s *stateSync) close() {
 	if t := s.transfer; t != nil && t.into != nil {
 		t.into.Close()
+	}
+	if s.repair != nil {
+		s.repair.into.Close()
 	}
 }
 
@@ -162,7 +175,7 @@ func (a *ask) long() bool { return a.size > flow.MinWindow }
 
 // advance takes the transfer as far as it goes without an answer.
 func (s *stateSync) advance() {
-	if s.wanted != nil && s.transfer == nil && s.state.quiesce() {
+	if s.due() && s.state.quiesce() {
 		s.begin()
 	}
 	t := s.transfer
@@ -183,7 +196,8 @@ func (s *stateSync) advance() {
 	if !t.basic {
 		t.keepAlive()
 	}
-	if t.into != nil && !t.hasTrees && t.fetchTrees() {
+	if t.into != nil && !t.hasTrees && t.fetchTrees() && s.repair.yields() {
+		s.repair = nil
 		t.hasTrees, s.state.Partial = true, true
 		t.into.BeginRows(s.state.Seq, s.state.Encode())
 	}
@@ -310,7 +324,7 @@ func (t *transfer) askNodes(tree uint16, wanted []packed.Want, except []*ask) {
 // receive takes an answer, and passes on the evidence if it is false.
 func (s *stateSync) receive(from int, f *wire.Frame, b *pbft.StateBlob, accuse func(*pbft.Evidence)) {
 	t := s.transfer
-	if t == nil || t.done {
+	if s.repair.receive(from, f, b) || t == nil || t.done {
 		return
 	}
 	a := t.answered(from, b)
@@ -389,8 +403,11 @@ func (t *transfer) takeNodes(a *ask, items [][]byte) bool {
 func (h *Host) Transfers() TransferStats { return h.stateSync.stats() }
 
 func (s *stateSync) stats() TransferStats {
+	sum := s.fetched
 	if s.transfer != nil {
-		return s.transfer.stats
+		sum = s.transfer.stats
 	}
-	return s.fetched
+	sum.Nodes, sum.Looked = sum.Nodes+s.repaired.Nodes, sum.Looked+s.repaired.Looked
+	sum.Rows, sum.Bytes = sum.Rows+s.repaired.Rows, sum.Bytes+s.repaired.Bytes
+	return sum
 }

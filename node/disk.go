@@ -28,9 +28,6 @@ const (
 	rereadAfter  = 30 * time.Second       // pause after a failure to read the WAL back
 )
 
-// dirDamaged is where a corrupt store is kept for inspection.
-const dirDamaged = "rows-damaged"
-
 // disk is the durable storage of the process: the locked data directory with its WAL,
 // stores and disk reserve. It syncs, flushes and scrubs in the background, and knows
 // nothing of replicas: the loop receives from synced and flushed and tells them.
@@ -326,7 +323,7 @@ func (d *disk) failed(err error) error {
 	case errors.Is(err, storage.ErrFormat):
 		cause, next = "cannot read this data directory", "use the release that wrote it"
 	case errors.Is(err, storage.ErrDamaged):
-		cause, next = "data corruption detected", "restart the node to resync from its peers, or restore a backup if it has none"
+		cause, next = "data corruption detected", "restart the node to repair it from its peers, or restore a backup if it has none"
 	case errors.Is(err, syscall.EROFS):
 		cause, next = "the file system is read-only", "mount it read-write, and check the kernel log for disk errors"
 	case errors.Is(err, fs.ErrPermission):

@@ -217,6 +217,7 @@ func (n *Node) poll() {
 			n.core.Ran(r.first.Group)
 		}
 		r.reads.finish(n.scheduler)
+		r.logRepair()
 	}
 	for ; len(n.queued) > 0; n.queued = n.queued[1:] {
 		n.queued[0]()

@@ -244,6 +244,9 @@ func (n *Node) open() (err error) {
 	if n.machine, err = preflight(n.o, n.folder, n.peers.identity); err != nil {
 		return err
 	}
+	if err := n.salvageStores(); err != nil {
+		return err
+	}
 	if err := n.openAudit(); err != nil {
 		return err
 	}

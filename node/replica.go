@@ -38,6 +38,7 @@ type replica struct {
 	members   []*peer                  // by seat
 	filer     *filer                   // nil: evidence is kept in memory only
 	truncated pbft.Seq                 // the stable checkpoint when the WAL was last truncated
+	damage    string                   // as it was logged last
 	save      lastSave
 }
 

@@ -10,21 +10,26 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/storage"
 )
 
-// repairInterval is the least time between two automatic repairs. A disk that
-// fails more often needs an operator.
+// repairInterval is the least time between two automatic repairs of a WAL. A disk that
+// forgets more often needs an operator.
 const repairInterval = time.Hour
+
+// A node restarts for every damaged store, because its peers may need the intact part. The
+// pause before that doubles between these bounds, until the node has run for repairInterval.
+const minSalvagePause, maxSalvagePause = 100 * time.Millisecond, time.Minute
 
 // Run runs a node until ctx ends, then stops it cleanly and returns nil. It is
 // what `tagma start` runs. In addition to Start, it
 //
 //   - joins the group from a directory made by `tagma node replace`;
 //   - rejoins under a new key if the log is lost, where the genesis allows that;
-//   - fetches the state again if the rows are corrupt;
+//   - restarts the node to repair damaged rows from its peers;
 //   - asks the other nodes for its new address if it cannot listen at the old one;
 //   - restarts the node after each key rotation (see Options.Renew);
 //   - keeps the process ID in the file "pid" of the directory.
@@ -36,7 +41,9 @@ func Run(ctx context.Context, o Options) error {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	var repaired time.Time
+	var pause time.Duration
 	for ctx.Err() == nil {
+		began := time.Now()
 		n, err := startOrJoin(ctx, o)
 		if err == nil {
 			err = runUntil(ctx, n, o)
@@ -50,6 +57,16 @@ func Run(ctx context.Context, o Options) error {
 			o.Log.Info("key rotated")
 			if o.Renewed != nil && ctx.Err() == nil {
 				o.Renewed()
+			}
+		case errors.Is(err, storage.ErrDamaged) && len(damagedGroups(o)) > 0:
+			if time.Since(began) > repairInterval {
+				pause = 0
+			}
+			pause = flow.Backoff(pause, minSalvagePause, maxSalvagePause)
+			o.Log.Warn("restarting to repair the node", "error", err, "after", pause)
+			select {
+			case <-time.After(pause):
+			case <-ctx.Done():
 			}
 		case repairable && time.Since(repaired) > repairInterval:
 			repaired = time.Now()

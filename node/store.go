@@ -24,7 +24,7 @@ type store struct {
 	upkeep rowstore.Upkeep // of rows
 
 	// The loop lock guards these.
-	replicated    bool   // other nodes have the state, so a corrupt store can be discarded
+	replicated    bool   // other nodes have the state, so a corrupt store can be repaired
 	defragmented  uint64 // rows.Defragmentations at the last truncation of the WAL
 	defragFlushed uint64 // and at the last flush
 	skippedMerges uint64 // upkeep.SkippedMerges at the last warning
@@ -59,9 +59,10 @@ func (d *disk) openStore(group uint64, shares int, replicated bool) (_ *store, e
 		}
 	}
 	dir, o := filepath.Join(parent, dirRows), storage.PebbleOptions{Cache: d.cache, ShareDescriptors: true, MemTableBytes: uint64(d.memTable(shares))}
-	if s.rows, err = storage.OpenPebble(d.fsys, dir, o); d.discardStore(s, err) {
-		d.log.Warn("the store is corrupt; resyncing from peers", "group", group, "error", err)
-		s.rows, err = storage.OpenPebble(d.fsys, dir, o)
+	if s.rows, err = storage.OpenPebble(d.fsys, dir, o); d.markDamaged(s, err) {
+		if err = d.salvage(group); err == nil {
+			s.rows, err = storage.OpenPebble(d.fsys, dir, o)
+		}
 	}
 	if err != nil {
 		return nil, d.failed(err)
@@ -71,20 +72,14 @@ func (d *disk) openStore(group uint64, shares int, replicated bool) (_ *store, e
 	return s, nil
 }
 
-// closeStore closes a store, and sets it aside if it or cause says that it is corrupt.
+// closeStore closes a store, and marks it for a salvage if it or cause says that it is corrupt.
 func (d *disk) closeStore(s *store, cause error) {
 	d.opened.Store(new(slices.DeleteFunc(slices.Clone(d.stores()), func(x *store) bool { return x == s })))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	cause, s.closed = errors.Join(cause, s.rows.Err()), true
 	d.closeErr = cmp.Or(d.closeErr, s.rows.Close())
-	d.discardStore(s, cause)
-}
-
-// discardStore sets a closed store aside if err says that it is corrupt and peers can
-// replace it. The WAL stays, so the key may go on voting.
-func (d *disk) discardStore(s *store, err error) (done bool) {
-	return errors.Is(err, storage.ErrDamaged) && s.replicated && d.setAside(datadir.GroupDir(d.dir, s.group), dirRows, dirDamaged)
+	d.markDamaged(s, cause)
 }
 
 // removeStore deletes a closed store. It is renamed first, so that a crash leaves all of it or nothing.
@@ -110,7 +105,12 @@ func (d *disk) removeStore(group uint64) error {
 
 // storedGroups returns the groups that may have a store, and finishes an interrupted removal.
 func (d *disk) storedGroups() ([]uint64, error) {
-	names, err := d.fsys.List(filepath.Join(d.dir, datadir.GroupsDir))
+	groups, err := listGroups(d.fsys, d.dir)
+	return groups, cmp.Or(err, d.fsys.RemoveAll(filepath.Join(d.dir, dirRemoved)))
+}
+
+func listGroups(fsys storage.FS, dir string) ([]uint64, error) {
+	names, err := fsys.List(filepath.Join(dir, datadir.GroupsDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (d *disk) storedGroups() ([]uint64, error) {
 			groups = append(groups, id)
 		}
 	}
-	return groups, d.fsys.RemoveAll(filepath.Join(d.dir, dirRemoved))
+	return groups, nil
 }
 
 // warnOfSkippedMerges logs the stores that have lacked the space for a merge since the last call.

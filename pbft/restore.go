@@ -231,9 +231,7 @@ func (s *Restore) Replica(o Options, applied Applied, clean bool, out *Effects) 
 	if s.change != nil {
 		r.views.latest[r.self] = s.change
 	}
-	for _, b := range s.batches { //order-free: fills a map
-		r.store.Restore(b)
-	}
+	s.restoreBatches(r)
 	for _, m := range s.votes {
 		r.checkpoints.add(r.self, m)
 		r.checkpoints.requestRoot(message.CheckpointOf(m).Seq)
@@ -261,6 +259,12 @@ func (s *Restore) Replica(o Options, applied Applied, clean bool, out *Effects) 
 	out.Wake = r.armed()
 	r.eff = nil
 	return r
+}
+
+func (s *Restore) restoreBatches(r *Replica) {
+	for _, b := range s.batches { //order-free: fills a map
+		r.store.Restore(b)
+	}
 }
 
 // slots puts certificates and own votes of the present view back.

@@ -103,7 +103,11 @@ func (l *loop) receiveSigned(a *control.SignedAnswer) {
 	if l.dirty = true; f.Kind == control.Kind {
 		p, err := control.Decode(l.m.Config.Cluster, f)
 		if refusal, ok := p.Body.(*control.Refusal); ok && err == nil {
-			l.s.path.Refused(a.Member, p.Group, refusal)
+			if refusal.Reason == control.Damaged {
+				l.noteDamage(a.Member, p.Group)
+			} else {
+				l.s.path.Refused(a.Member, p.Group, refusal)
+			}
 		}
 		return
 	}

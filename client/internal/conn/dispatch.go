@@ -139,7 +139,9 @@ func (r *Router) receiveControl(link *transport.Link, from auth.PublicKey, p con
 		r.noteVersion(link, m.Version)
 	case *control.Refusal:
 		for _, l := range r.loops {
-			if len(m.Keyspace) == 0 || slices.Equal(m.Keyspace, l.s.Name) {
+			if m.Reason == control.Damaged {
+				l.noteDamage(from, p.Group)
+			} else if len(m.Keyspace) == 0 || slices.Equal(m.Keyspace, l.s.Name) {
 				if l.s.path.Refused(from, p.Group, m); slices.Contains(l.m.Config.Members, from) {
 					l.obstacles.reasons[from] = m.Reason
 				}

@@ -2,6 +2,7 @@ package conn
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
@@ -29,6 +30,13 @@ func newObstacles() obstacles {
 func (o *obstacles) clear() {
 	clear(o.replies)
 	clear(o.reasons)
+}
+
+// noteDamage takes a control.Damaged. Unlike the other refusals, it says nothing about the route.
+func (l *loop) noteDamage(from auth.PublicKey, group uint64) {
+	if group == l.m.Config.Group && slices.Contains(l.m.Config.Members, from) {
+		l.obstacles.reasons[from] = control.Damaged
+	}
 }
 
 func countOf[K, V comparable](m map[K]V, value V) (count int) {
@@ -61,9 +69,11 @@ func (o *obstacles) explain(e *Error, size quorum.Size, direct bool) {
 	}
 }
 
-// explainPlacement adds a cause that lies in the directory, and reports whether there is one.
+// explainPlacement adds a cause that lies in the directory or in the stores, and reports whether there is one.
 func (o *obstacles) explainPlacement(e *Error, size quorum.Size) bool {
 	switch weak := size.Weak(); {
+	case countOf(o.reasons, control.Damaged) >= weak:
+		e.Cause += fmt.Sprintf("; the stores of %d replicas are damaged, and they execute nothing until they are repaired", countOf(o.reasons, control.Damaged))
 	case countOf(o.reasons, control.NotServed)+countOf(o.reasons, control.Throttled) >= weak:
 		e.Cause += "; the keyspace is moving to another group, or its group is changing members"
 	case countOf(o.reasons, control.Denied) >= weak:

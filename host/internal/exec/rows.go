@@ -18,7 +18,7 @@ import (
 //	0 | group 8                              the group's own record
 //	1 | SHA-256(keyspace) 32 | 0 | …         sessions and results (session.go)
 //	1 | SHA-256(keyspace) 32 | 1 | …         the machine's rows
-//	2 to 10                                  not under the root (package engine)
+//	2 to 11                                  not under the root (package engine)
 const (
 	spacePartition = engine.SpaceRows
 	partSessions   = 0

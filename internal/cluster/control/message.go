@@ -120,6 +120,7 @@ const (
 	NotServed        // the group does not serve the keyspace, or the node does not host the group
 	Denied           // by the group's copy of the policy
 	Throttled        // so that a move can finish
+	Damaged          // the replica is repairing its store; older releases drop this refusal
 	reasonEnd
 )
 

@@ -95,7 +95,14 @@ func (n *Node) start(r *Replica, clean bool) (err error) {
 	}
 	r.Host, r.history = h, History{}
 	h.Plane().ShareCopies(&n.copies)
+	h.Plane().NameLossesTo(n.unconfined)
 	return nil
+}
+
+// unconfined reports whether a key is an operator's, or that of a client of all keyspaces.
+func (n *Node) unconfined(key auth.PublicKey) bool {
+	client := n.dir.Policy.Client(key)
+	return client != nil && len(client.Keyspaces) == 0 || slices.Contains(n.dir.Policy.Operators, key)
 }
 
 // Protocol returns the version with which a group starts in a cluster founded with another.

@@ -87,3 +87,9 @@ type Source interface {
 	// compacted or too many, or if previous values are wanted and may be compacted.
 	History(rows machine.Rows, call machine.Call, from int64, previous bool, o Observer) bool
 }
+
+// RowNamer is a Source that can tell an operator what a lost row held.
+type RowNamer interface {
+	// NameRow describes a row of the machine by its key, which may be cut short. It reveals no secret.
+	NameRow(row []byte) string
+}

@@ -30,6 +30,8 @@ type Options struct {
 	Run func(work, done func())
 	// Partial says that the stored rows are not the state of any slot.
 	Partial bool
+	// Repairing says that the store is Damaged, but that its readable tree nodes can be trusted.
+	Repairing bool
 	// Stable is the slot to which rows in the first layout are rolled back.
 	Stable uint64
 	// Migrate is host.Options.Migrate.
@@ -71,6 +73,7 @@ type Engine struct {
 	saved      trees      // of the newest version whose save has begun
 	partial    bool       // rows and trees may disagree, and reads find nothing
 	suspect    bool       // the trees were not verified by this process, and are partial
+	damaged    bool       // see Damaged
 
 	iterators []*iterator // one for each depth of nested scans
 	scans     int         // in progress
@@ -91,6 +94,7 @@ func Open(o Options) (*Engine, error) {
 		e.observer.Reached(o.Store.Applied(), nil, Invalidated)
 	}
 	o.Store.Commit(o.Store.Applied()) // the driver's own writes
+	e.damaged = Damaged(o.Store)
 	old := hasFirstLayout(o.Store, o.Group)
 	raw, exists := o.Store.Get(groupKey(spaceTrees, o.Group))
 	var progress func(done, total uint64)
@@ -165,7 +169,12 @@ func (e *Engine) commit(batch rowstore.SortedBatch, v *Version, drop []uint32) {
 func (e *Engine) reset(seq uint64, record []byte, how Transition) {
 	e.saved, e.partial, e.caches, e.gaps.list = e.builder.trees, how == Invalidated, nil, nil
 	e.values = rowstore.NewValues(e.o.BufferBytes / valuesShare) // it may have read values that the transfer finds to be corrupt
-	e.commit(e.backend.NewBatch(0), &Version{seq: seq, record: record, own: &buffer{}, trees: e.saved}, nil)
+	batch := e.backend.NewBatch(0)
+	if e.damaged {
+		e.damaged = false
+		batch.Delete([]byte(rowstore.DamageKey))
+	}
+	e.commit(batch, &Version{seq: seq, record: record, own: &buffer{}, trees: e.saved}, nil)
 	if e.startBuffer(seq); e.observer != nil {
 		e.observer.Reached(seq, record, how)
 	}

@@ -23,6 +23,7 @@ type Import struct {
 	target  trees
 	pending []*packed.Ref // the roots of target that have only a digest yet
 	fetch   *packed.Fetch // of the first of them
+	budget  int           // what is left of that of Wanted
 	search  *search
 	rows    machine.Snapshot // of the running search step
 }
@@ -40,16 +41,17 @@ func (e *Engine) Import(h *Head) *Import {
 // Wanted returns the nodes to request next and their tree, or that the trees are complete.
 // It considers at most budget nodes, and returns none if that was not enough.
 func (im *Import) Wanted(budget int) (tree uint16, nodes []packed.Want, complete bool) {
+	im.budget = budget
 	for ; len(im.pending) > 0; im.pending, im.fetch = im.pending[1:], nil {
 		tree = ChangesTree
 		if i := len(im.target.partitions) - len(im.pending); i >= 0 {
 			tree = im.target.partitions[i].number
 		}
 		if im.fetch == nil {
-			im.fetch = im.e.newFetch(tree)
+			im.fetch = im.newFetch(tree)
 			im.fetch.Start(im.pending[0].Digest)
 		}
-		filled := im.fetch.Fill(&budget)
+		filled := im.fetch.Fill(&im.budget)
 		check(im.e.backend, im.fetch.Editor.Err)
 		if im.e.releaseNodes(); !filled || im.e.Err() != nil {
 			return tree, nil, false
@@ -71,11 +73,18 @@ func (e *Engine) releaseNodes() {
 
 // newFetch reuses the local tree. A suspect one, such as a recovering node inherits from
 // its previous key, is verified and copied node by node as if it came from a peer.
-func (e *Engine) newFetch(tree uint16) *packed.Fetch {
+func (im *Import) newFetch(tree uint16) *packed.Fetch {
+	e := im.e
 	f, local := &packed.Fetch{Editor: &e.builder.editor, Window: nodeWindow, Stored: e.fetched}, e.builder.tree(tree)
 	if !e.suspect {
 		f.Local = local
 		return f
+	}
+	if e.o.Repairing {
+		f.Damaged = local
+	}
+	if e.damaged {
+		f.Rebuild = func(w packed.Want) []byte { return im.rebuildLeaf(tree, w) }
 	}
 	f.Source = func(w packed.Want) []byte {
 		raw, _ := packed.Encode(e.backend, local, w.Level, w.Lo) // what is unreadable is requested

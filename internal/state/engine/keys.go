@@ -14,6 +14,7 @@ const (
 	spaceSpill  = 8  // group 8 | first slot of a buffer 8 | key: a value that did not fit in it
 	spaceNodes  = 9  // group 8 | ...: tree nodes, if the store has no segment files
 	spaceParked = 10 // group 8 | slot 8 | key: unsaved writes at a clean stop
+	// 11 is rowstore.DamageKey.
 
 	// Spaces of the first layout, which migration empties.
 	spaceOldNodes   = 2 // group 8 | digest 32

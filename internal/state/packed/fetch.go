@@ -35,10 +35,14 @@ func Encode(nodes rowstore.Nodes, root Ref, level uint8, key []byte) ([]byte, er
 	if err := u.read(nodes, r, nil); err != nil {
 		return nil, err
 	}
-	w := wire.Writer{B: shape.NodeHeader(make([]byte, 0, len(u.raw)), r.Level, u.count)}
+	return encode(r.Level, u.entries, len(u.raw)), nil
+}
+
+func encode(level uint8, entries []entry, sizeHint int) []byte {
+	w := wire.Writer{B: shape.NodeHeader(make([]byte, 0, sizeHint), level, len(entries))}
 	var last []byte
-	for i, e := range u.entries {
-		if r.Level == 0 {
+	for i, e := range entries {
+		if level == 0 {
 			shared := shape.Shared(last, e.key)
 			w.U16(uint16(shared))
 			w.Bytes(e.key[shared:])
@@ -49,7 +53,7 @@ func Encode(nodes rowstore.Nodes, root Ref, level uint8, key []byte) ([]byte, er
 		w.U64(e.Rows)
 		last = e.key
 	}
-	return w.B, nil
+	return w.B
 }
 
 // decode parses a wire encoding. It returns no entries unless raw is the one canonical
@@ -115,10 +119,14 @@ type Fetch struct {
 	Window int // nodes requested at a time
 	// Local is a trusted tree whose subtrees are reused where they match.
 	Local Ref
+	// Damaged is like Local, but some of its nodes may be unreadable.
+	Damaged Ref
 	// Stored remembers completed subtrees for a later Fetch of a newer root. It may be nil.
 	Stored map[wire.Digest]Ref
 	// Source is tried for a node's encoding before the node is requested. It may be nil.
 	Source func(Want) []byte
+	// Rebuild is tried after Source. It may be nil.
+	Rebuild func(Want) []byte
 
 	// Wanted are the nodes to request, oldest first. When none is left after Fill has
 	// finished, Tree is the result.
@@ -158,7 +166,8 @@ func (f *Fetch) Fill(budget *int) bool {
 		last := len(f.queued[level]) - 1
 		w := f.queued[level][last]
 		f.queued[level] = f.queued[level][:last]
-		if f.Source == nil || !f.accept(w, f.Source(w)) {
+		supplies := func(source func(Want) []byte) bool { return source != nil && f.accept(w, source(w)) }
+		if !f.reuseIntact(w, budget) && !supplies(f.Source) && !supplies(f.Rebuild) {
 			f.Wanted = append(f.Wanted, w)
 		}
 	}

@@ -1,0 +1,34 @@
+package exec
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Unknown returns the record of rows that are of no slot, under g's protocol version.
+func (g *Record) Unknown() Record {
+	return Record{Partial: true, protocol: g.protocol, preparing: g.preparing}
+}
+
+// LocateRow returns the quoted name of a row's keyspace, or its hash if the name is lost too, and
+// the key under which the machine knows the row. That is nil for the rows of sessions.
+func LocateRow(store engine.Stored, key []byte) (keyspace string, row []byte, ok bool) {
+	const partAt = 1 + sha256.Size
+	if len(key) <= partAt {
+		return "", nil, false
+	}
+	keyspace = fmt.Sprintf("with hash %.8x", key[1:])
+	r := wire.NewReader(store.Row(slices.Concat(key[:partAt], []byte{partSessions}, usageKey)))
+	if name := r.Bytes(pbft.MaxKeyspace); len(name) > 0 {
+		keyspace = fmt.Sprintf("%.48q", name)
+	}
+	if key[partAt] == partMachine {
+		row = key[partAt+1:]
+	}
+	return keyspace, row, true
+}
