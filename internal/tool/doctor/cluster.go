@@ -83,6 +83,7 @@ func (e *examination) replicas() string {
 			degraded = append(degraded, g)
 		}
 	}
+	e.damage()
 	if len(degraded) > 0 { // a note, because the other findings count the causes
 		weakest := slices.MinFunc(degraded, func(a, b health.Group) int { return a.CanLose - b.CanLose })
 		e.found(Note, e.command("status"), "%d of %d groups serve with replicas that are not ok; group %d can lose %d more", len(degraded), len(e.Status.Groups), weakest.Group, weakest.CanLose)
@@ -90,7 +91,9 @@ func (e *examination) replicas() string {
 	for _, r := range e.nodesWhere(func(r health.Replica) bool { return r.Verdict == health.Lying }) {
 		e.found(Problem, e.command("node replace %d", r.ID)+"  # first save what tagma evidence ls lists", "node %d is lying: %s", r.ID, r.Reason)
 	}
-	for _, r := range e.nodesWhere(func(r health.Replica) bool { return r.Verdict == health.Slow || r.Verdict == health.Repairing }) {
+	for _, r := range e.nodesWhere(func(r health.Replica) bool {
+		return r.Verdict == health.Slow || r.Verdict == health.Repairing && !r.Damaged()
+	}) {
 		e.found(Note, e.command("status")+"  # to see whether it recovers", "node %d is %s: %s", r.ID, r.Verdict, r.Reason)
 	}
 	return fmt.Sprintf("%d of %d groups are healthy", healthy, len(e.Status.Groups))

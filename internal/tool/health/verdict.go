@@ -338,6 +338,8 @@ func advise(g Group, s surroundings) string {
 		return fmt.Sprintf("the key of node %d was declared destroyed; give it a new one with `tagma node replace %[1]d`", s.destroyed[0])
 	case lost+lying > g.F:
 		return fmt.Sprintf("more than f = %d replicas are unavailable or lying, and %d correct ones are needed; first start any node that is down", g.F, g.Quorum)
+	case adviseOnDamage(g) != "" && (lost+lying == 0 || !g.Serving()):
+		return adviseOnDamage(g)
 	case lying > 0:
 		return "results are still correct; stop the lying node and investigate it; it counts as one of the f tolerated faults"
 	case lost > 0:

@@ -1,0 +1,51 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/cluster/control"
+)
+
+// Damaged reports whether the replica says that its store is damaged.
+func (r Replica) Damaged() bool {
+	return r.Verdict == Repairing && strings.HasPrefix(r.Reason, control.StoreDamaged)
+}
+
+// Loss describes the items that are damaged at every replica, or returns "". A replica also lacks an
+// item that its peers have only overwritten, so its word counts only if the group has stopped and
+// a quorum says the same. The description is the most common one.
+func (g Group) Loss() (loss string) {
+	reports, total := map[string]int{}, 0
+	for _, r := range g.Replicas {
+		if items, lost := strings.CutPrefix(r.Reason, control.ItemsLost); lost && r.Damaged() {
+			total++
+			reports[items]++
+			if reports[items] > reports[loss] {
+				loss = items
+			}
+		}
+	}
+	if g.Serving() || total < g.Quorum {
+		return ""
+	}
+	return loss
+}
+
+// adviseOnDamage returns the next step for a group with damaged stores, or "".
+func adviseOnDamage(g Group) string {
+	if loss := g.Loss(); loss != "" {
+		return fmt.Sprintf("the group has lost %s: they are damaged at every replica, and it executes nothing without them; "+
+			"keep the nodes' directories, and restore a backup into a new cluster with `tagma restore`", loss)
+	}
+	var nodes []int
+	for _, r := range g.Replicas {
+		if r.Damaged() {
+			nodes = append(nodes, r.ID)
+		}
+	}
+	if nodes == nil {
+		return ""
+	}
+	return fmt.Sprintf("the stores of nodes %v are damaged, and are being repaired from their peers; keep all nodes running, delete nothing, and check those disks", nodes)
+}

@@ -1,0 +1,30 @@
+package health
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/control"
+)
+
+func TestOnlyAQuorumOfAStoppedGroupReportsALoss(t *testing.T) {
+	const busy, lost, lie = control.StoreDamaged, control.ItemsLost + "3 of its rows", control.ItemsLost + "everything"
+	for _, c := range []struct {
+		state   string
+		reasons []string
+		advice  string
+	}{
+		{GroupStalled, []string{busy, busy, busy, busy}, "nodes [0 1 2 3] are damaged"},
+		{GroupStalled, []string{lie, lost, busy, busy}, "nodes [0 1 2 3] are damaged"},
+		{GroupDegraded, []string{lost, lost, lost, "joining"}, "nodes [0 1 2] are damaged"},
+		{GroupStalled, []string{lie, lost, lost, busy}, "has lost 3 of its rows"},
+	} {
+		g := Group{N: 4, F: 1, Quorum: 3, State: c.state}
+		for id, reason := range c.reasons {
+			g.Replicas = append(g.Replicas, Replica{ID: id, Verdict: Repairing, Reason: reason})
+		}
+		if got := advise(g, surroundings{}); !strings.Contains(got, c.advice) {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
