@@ -80,7 +80,7 @@ check-console: ## the web console of a demo, in a headless browser (needs chromi
 ##@ Campaigns
 
 # A test fails if these targets leave out a test of any module; see internal/test/arch/tiers.go.
-LONG := test-full race lint fuzz mutants upgrade campaign-sim crashes crashpoints corruption divisions \
+LONG := test-full race lint fuzz mutants upgrade campaign-sim crashes crashpoints corruption store-repair divisions \
 	cluster-sim cluster-interruptions cluster-large scale clients heavy-etcd large-store smoke \
 	live-short live mix bank bank-restore bank-fairness scale-out scale-grow scale-nodes recovery-matrix table-splits table-lifecycle backup-transactions backup-offsite bench-backup \
 	load-formats show-records show-faults show-steady show-table show-sync show-full \

@@ -21,8 +21,11 @@ crashes: ## 500 simulated runs of power losses on the crashable file system
 crashpoints: ## power loss at POINTS points of simulated runs, from round SEED on
 	SIM_ROUND=$(SEED) SIM_POINTS=$(or $(POINTS),10000) $(GO) test -count=1 -timeout 5h -run 'Outages$$' -v ./sim
 
-corruption: ## 2,000 simulated runs with a liar and a corrupt WAL at every replica
-	SIM_RUNS=2000 SIM_SEED=$(SEED) $(GO) test -count=1 -timeout 1h -run 'CorruptLogs$$' -v ./sim
+corruption: ## 2,000 simulated runs with a liar and a corrupt WAL at every replica, and as many with damaged stores
+	SIM_RUNS=2000 SIM_SEED=$(SEED) $(GO) test -count=1 -timeout 1h -run 'CorruptLogs$$|DamagedStores$$' -v ./sim
+
+store-repair: ## 200,000 real records with damage on every replica, and one bad block in a store of 1 GB (needs apt-cache and 12 GB of disk)
+	TIER=long $(GO) test -count=1 -timeout 1h -v ./cmd/tagma/repairtest
 
 divisions: ## every run of a small group that is divided three times
 	TIER=long SIM_PERIODS=3 $(GO) test -count=1 -timeout 2h -run 'Divisions$$' -v ./sim

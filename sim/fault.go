@@ -72,6 +72,8 @@ func (w *World) befall(c *Chooser, n *node, kind int, span micros) {
 		w.decay(c, span)
 	case faultCorrupt:
 		w.corruptAll(c, c.Chance(3, 4))
+	case faultDamage:
+		w.damageAll(c)
 	case faultRenew:
 		w.renew(c, n)
 	case faultReplay:

@@ -224,6 +224,7 @@ func (n *node) after() {
 		n.die()
 		return
 	}
+	n.extendDamage()
 	n.w.oversight.afterRound(n)
 	if n.rounds++; n.rounds%32 == 0 && n.correct() && n.host != nil {
 		n.host.Held(n.bounded)

@@ -102,6 +102,7 @@ const (
 	faultKinds
 	faultDecay   // where a disk decays
 	faultCorrupt // only on request
+	faultDamage  // on request, and as the last fault of some runs
 )
 
 var faultNames = [faultKinds]string{"kill", "power loss", "clean stop", "all crash", "one isolated", "two halves", "one way only",
@@ -220,6 +221,9 @@ func (p *plan) drawFaults(c *Chooser, o Options) {
 			kind := slices.Index(faultNames[:], name)
 			if name == corruptLogs {
 				kind = faultCorrupt
+			}
+			if name == damagedStores {
+				kind = faultDamage
 			}
 			p.kinds = append(p.kinds, kind)
 		}

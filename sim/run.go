@@ -139,6 +139,7 @@ func (w *World) heal() {
 			w.restart(n)
 		}
 	}
+	w.damageLast()
 	w.corruptLast()
 	w.join()
 	for _, c := range w.clients {

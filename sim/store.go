@@ -47,6 +47,7 @@ func (s store) Reached(seq uint64, record []byte, how engine.Transition) {
 	if n.partial = how == engine.Invalidated; n.correct() && !n.partial {
 		n.w.check.step(n, seq, record, n.digest.Sum(n.sum[:0]), how == engine.Installed)
 	}
+	n.markRepair(how)
 	if how == engine.Installed {
 		n.installed = pbft.Seq(seq)
 	}

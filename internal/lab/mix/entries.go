@@ -119,6 +119,7 @@ var entries = []entry{
 	{name: "stale-disk", list: fault, layers: processes, do: (*turn).revertDisk, most: 2},
 	{name: "flip", list: fault, layers: processes, do: (*turn).flipBit, most: 2},
 	{name: "bad-sector", list: fault, layers: processes, do: (*turn).zeroSector},
+	{name: "damaged-stores", list: fault, layers: processes | links | diskSpace, do: (*turn).damageStores, most: 2},
 	{name: "ruined-wal", list: fault, layers: processes, do: (*turn).ruinWAL, most: 2},
 	{name: "quorum-loss", list: fault, layers: processes | links | diskSpace, do: (*turn).loseQuorum, most: 1, once: true},
 	{name: entryInterrupt, list: fault}, // it acts within the operator's commands
