@@ -2,6 +2,7 @@ package outcome
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"maps"
 	"os"
@@ -33,6 +34,27 @@ func Changed(ctx context.Context, place string) {
 		defer r.mu.Unlock()
 		r.targets = append(r.targets, target{path: place, told: true})
 	}
+}
+
+// Taken marks the error of a command that has left a path alone, because another process has created
+// or locked it first. What Watch finds changed at or below that path is then the other's doing.
+func Taken(path string, err error) error { return takenError{err, path} }
+
+type takenError struct {
+	error
+	path string
+}
+
+func (e takenError) Unwrap() error { return e.error }
+
+// taken reports whether an error from Taken, or from creating a file that exists, covers the target.
+func (t target) taken(err error) bool {
+	if e, ok := errors.AsType[takenError](err); ok {
+		below, err := filepath.Rel(e.path, t.path)
+		return err == nil && filepath.IsLocal(below)
+	}
+	e, ok := errors.AsType[*fs.PathError](err)
+	return ok && e.Op == "create" && e.Path == t.path && errors.Is(e, fs.ErrExist)
 }
 
 // target is the state of a path.
@@ -73,15 +95,15 @@ func (t target) changed() bool {
 	return !os.SameFile(t.file, now.file) || t.file.Size() != now.file.Size() || !t.file.ModTime().Equal(now.file.ModTime())
 }
 
-// changes names what the command has certainly changed.
-func (r *Record) changes() (names []string) {
+// changes names what a command that has failed with err has certainly changed.
+func (r *Record) changes(err error) (names []string) {
 	if r.made.Load() {
 		names = append(names, "the cluster")
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, t := range r.targets {
-		if !slices.Contains(names, t.path) && (t.told || t.changed()) {
+		if !slices.Contains(names, t.path) && (t.told || t.changed() && !t.taken(err)) {
 			names = append(names, t.path)
 		}
 	}

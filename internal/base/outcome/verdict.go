@@ -49,7 +49,7 @@ func (r *Record) Judge(err error) Verdict {
 	}
 	v := Verdict{Code: ExitUnknown, Outcome: "unknown", open: r.open.Load() > 0}
 	v.Cause, v.Next = explain(err)
-	switch changes := r.changes(); {
+	switch changes := r.changes(err); {
 	case advice.Unknown(err):
 		v.open = !errors.Is(err, ErrIncomplete)
 	case changes != nil && r.IsLostOutput(err) && !errors.As(err, new(*advice.Error)):

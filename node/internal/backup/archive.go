@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/node/internal/series"
@@ -23,7 +24,7 @@ func writeArchive(ctx context.Context, from workcopy.Source, to string, encryptT
 	if names, err := w.Names(); err != nil {
 		return nil, 0, err
 	} else if len(names) > 0 {
-		return nil, 0, advice.Usage("add --incremental, or name a new place", "%s already holds a backup", w)
+		return nil, 0, outcome.Taken(to, advice.Usage("add --incremental, or name a new place", "%s already holds a backup", w))
 	}
 	var index *series.Index
 	err = scratch.With(temporary(), func(work string) error {

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -22,7 +23,7 @@ func CreateDir(dir string, fill func(work string) error) error {
 	case err != nil:
 		return err
 	case len(entries) > 0:
-		return advice.Refuse("name another directory, or delete this one if nothing in it is needed", "%s exists and is not empty", dir)
+		return outcome.Taken(dir, advice.Refuse("name another directory, or delete this one if nothing in it is needed", "%s exists and is not empty", dir))
 	case isWorkingDir(dir):
 		return advice.Refuse("name a new one, such as "+filepath.Join(dir, "shop"), "a new directory is needed, and you are in this one")
 	}
@@ -36,14 +37,22 @@ func CreateDir(dir string, fill func(work string) error) error {
 		if volume {
 			return moveIntoVolume(work, dir)
 		}
-		if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(dir); errors.Is(err, fs.ErrExist) {
+			return lostRace(dir)
+		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return advice.Refuse("name a directory that does not exist yet", "the empty directory %s cannot be replaced: %w", dir, err)
 		}
-		if err := os.Rename(work, dir); err != nil {
+		if err := os.Rename(work, dir); errors.Is(err, fs.ErrExist) {
+			return lostRace(dir)
+		} else if err != nil {
 			return err
 		}
 		return storage.SyncDir(storage.Disk(), filepath.Dir(filepath.Clean(dir)))
 	})
+}
+
+func lostRace(dir string) error {
+	return outcome.Taken(dir, advice.Refuse("name another directory", "something else has written to %s meanwhile, such as another run of this command", dir))
 }
 
 func isWorkingDir(dir string) bool {
@@ -57,7 +66,7 @@ func isWorkingDir(dir string) bool {
 // get no more permissions than work had, because the volume's root may be public.
 func moveIntoVolume(work, volume string) error {
 	if !files.IsEmptyVolume(volume) {
-		return advice.Refuse("name another directory", "something else has written to %s meanwhile", volume)
+		return lostRace(volume)
 	}
 	entries, errList := os.ReadDir(work)
 	parent, err := os.Stat(work)

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -60,7 +61,7 @@ func (d dir) Lock(prefixes ...string) (Locked, error) {
 	}
 	lock, err := storage.LockDir(d.fs, d.path)
 	if err != nil {
-		return nil, advice.Refuse("if another backup or prune is running there, repeat the command when it has ended", "cannot lock %s: %w", d.path, err)
+		return nil, outcome.Taken(d.path, advice.Refuse("if another backup or prune is running there, repeat the command when it has ended", "cannot lock %s: %w", d.path, err))
 	}
 	if err := d.fs.RemoveAll(d.Path(stagingDir)); err != nil {
 		return nil, errors.Join(err, lock.Close())
