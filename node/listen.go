@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -36,7 +35,7 @@ func listen(o Options, f *folder, server transport.ServerOptions) (*transport.Se
 	server.Listen = cmp.Or(o.Listen, o.Addresses[f.ID], f.Address)
 	s, err := transport.Serve(server)
 	if err != nil {
-		return nil, fmt.Errorf("cannot listen for node %d: %w; free the address, or choose another with --listen", f.ID, err)
+		return nil, advice.Refuse(advice.ForListen(err, "--listen"), "cannot listen for node %d: %w", f.ID, err)
 	}
 	remote := func(member placement.Node) bool { return !isLoopback(member.Address) }
 	intended := isLoopback(cmp.Or(o.Listen, o.Addresses[f.ID]))

@@ -76,7 +76,7 @@ func (n *Node) followAddress(ctx context.Context) {
 // relocated reports whether a node has failed to listen because its address was changed while
 // it was down. It asks the other nodes, and saves the directory with the new address.
 func relocated(ctx context.Context, o Options, failure error) bool {
-	if !errors.Is(failure, syscall.EADDRNOTAVAIL) && !errors.Is(failure, syscall.EADDRINUSE) {
+	if !errors.Is(failure, syscall.EADDRNOTAVAIL) && !errors.Is(failure, syscall.EADDRINUSE) && !errors.As(failure, new(*net.DNSError)) {
 		return false
 	}
 	lock, err := storage.LockDir(storage.Disk(), o.Dir)

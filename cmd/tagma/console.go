@@ -114,5 +114,5 @@ func listenConsole(cmd *cobra.Command, name string, o console.Options) (net.List
 	case errors.Is(err, console.ErrAddress):
 		return nil, usage("use an address such as "+defaultConsole+", or `tagma console --login --cert FILE --cert-key FILE` for other hosts", "--%s %s: %v", name, flag.Value, err)
 	}
-	return nil, advice.Refuse("choose another port with --"+name, "%v", err)
+	return nil, advice.Refuse(advice.ForListen(err, "--"+name), "%v", err)
 }

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"unicode"
 	"unicode/utf8"
@@ -219,10 +218,6 @@ func TestNextStepIsApart(t *testing.T) {
 		if code != exitFailed || !strings.HasPrefix(cause, "while starting: cause") || strings.Contains(cause, "next") || next != "next" {
 			t.Errorf("%v: exit %d, cause %q, next %q", err, code, cause, next)
 		}
-	}
-	away := fmt.Errorf("cannot listen: %w; stop whoever uses it", syscall.EADDRNOTAVAIL)
-	if _, _, cause, next := explain(withNext(away)); !strings.Contains(next, "its own host") || strings.Contains(cause, "stop") {
-		t.Errorf("cause %q, next %q", cause, next)
 	}
 	if _, _, cause, next := explain(withNext(errors.New("cause"))); cause != "cause" || next == "" {
 		t.Errorf("cause %q, next %q", cause, next)

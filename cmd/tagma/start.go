@@ -193,10 +193,6 @@ func withNext(err error) error {
 		return err
 	}
 	text := err.Error()
-	if errors.Is(err, syscall.EADDRNOTAVAIL) {
-		text, _, _ = strings.Cut(text, "; ")
-		return advice.Wrap(err, "this computer does not have that address: start each node on its own host", "%s", text)
-	}
 	if at := strings.LastIndex(text, "; "); at >= 0 {
 		return advice.Wrap(err, text[at+2:], "%s", text[:at])
 	}

@@ -106,7 +106,7 @@ func listenAll(flag string, all []endpoint, haveCertificate bool) (open listener
 			if errors.Is(err, syscall.EADDRINUSE) {
 				return nil, advice.Wrap(err, "name another address with "+flag, "%s is in use, perhaps by an etcd or another gateway", e.address)
 			}
-			return nil, advice.Wrap(err, "name another address with "+flag, "cannot listen: %v", err)
+			return nil, advice.Wrap(err, advice.ForListen(err, flag), "cannot listen: %v", err)
 		}
 		open = append(open, gateway.Listener{Listener: l, Plaintext: !e.secure(haveCertificate)})
 	}
