@@ -49,6 +49,7 @@ func (w *World) begin() {
 	}
 	w.strike()
 	w.divide()
+	w.cutLinks()
 	for _, n := range w.nodes {
 		w.connect(n)
 	}

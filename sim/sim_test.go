@@ -142,7 +142,7 @@ func TestSeeds(t *testing.T) {
 	if testing.Short() {
 		return
 	}
-	for _, mark := range []string{"cut", "fault: all crash", "replayed", "twins", "mutate", "left: request timed out", "left: primary restarted", "outcome: unknown", "unordered read", "tentative result accepted"} {
+	for _, mark := range []string{"cut", "fault: all crash", "fault: one link cut", "replayed", "twins", "mutate", "left: request timed out", "left: primary restarted", "outcome: unknown", "unordered read", "tentative result accepted"} {
 		if s.marks[mark] == 0 {
 			t.Errorf("nothing was ever marked %q", mark)
 		}

@@ -22,7 +22,7 @@ const (
 // drawUnscripted gives one in six unrestricted runs unscripted liars, and half of those timely
 // links. It leaves protocol 1 alone, whose seeds still make the runs of its release.
 func (p *plan) drawUnscripted(c *Chooser, o Options) Options {
-	restricted := o.Byzantine != "" || o.Calm || o.Crash || len(o.Faults) > 0 || len(o.Periods) > 0 || o.Outage != nil || o.load != nil
+	restricted := o.Byzantine != "" || o.restrictsFaults()
 	if !restricted && p.hasDirectory() && p.n >= 4 && c.Chance(1, 6) {
 		o.Byzantine, o.Calm = kindUnscripted, c.Chance(1, 2)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/state/twophase"
@@ -33,6 +34,7 @@ func sampleMessages() []Message {
 		&Links{UptimeMillis: 1, CPUDelayMillis: 2, Peers: []PeerTraffic{{Peer: Clients, Out: Flow{1, 2, 3}, In: Flow{4, 5, 6}, RetransmittedBytes: 7, DroppedFrames: 8, QueuedBytes: 9}}},
 		&Report{directory.LoadReport{Number: 1, Total: directory.Usage{Bytes: 2, Load: 3}, Pieces: []directory.Piece{{Range: directory.Range{Hi: 2}, Keyspaces: 1}}}},
 		&Latency{P50Micros: 1, P90Micros: 2, P99Micros: 3},
+		&GetUnreached{WithinMillis: 1}, &Unreached{Members: []auth.PublicKey{{1}, {2}}},
 		&Recorded{Number: 1},
 		&Disk{Disk: directory.Disk{Level: directory.Full, Bytes: 2}},
 		&Sizes{Groups: []GroupSize{{1, directory.Usage{Bytes: 2, Load: 3}}}},

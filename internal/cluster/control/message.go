@@ -18,7 +18,7 @@ func messages() []Message {
 		&GetVitals{}, &Vitals{}, &GetLinks{}, &Links{}, &GetLatency{}, &Latency{}, &GetAudit{}, &Audit{},
 		&GetExport{}, &Export{}, &GetState{}, &State{}, &GetRebuild{}, &Rebuild{}, &GetKeyspaces{}, &Keyspaces{},
 		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}, &GetProof{}, &Proof{}, &Support{},
-		&GetLineage{}, &Lineage{},
+		&GetLineage{}, &Lineage{}, &GetUnreached{}, &Unreached{},
 		&Report{}, &Recorded{}, &Disk{}, &GetSizes{}, &Sizes{}, &Notices{}, &GetLocks{}, &Locks{},
 		&GetUnfinished{}, &Unfinished{}}
 }

@@ -73,6 +73,7 @@ const (
 const (
 	ChargedWork     Feature = V5<<versionShift + iota // the work that a request causes later is bounded and charged to its client key
 	DistantGroups                                     // a group that answers over a slow link does not count as unreachable
+	LinkReports                                       // nodes say which members of their groups they cannot reach
 	SingleUseLogins                                   // a signed login works once, in one cluster
 	ShortOutages                                      // a lease survives an outage of any length
 )

@@ -103,6 +103,7 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 			n.clock.soon()
 		}
 		n.prober.onHello(from)
+		n.onLinkAnswer(from, p.Nonce, m)
 		n.follower.onHello(from, p.Nonce, m)
 	case *control.DirectoryPage:
 		return n.follower.onDirectoryPage(from, p.Nonce, &m.Update)
@@ -130,6 +131,8 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		}
 	case *control.GetExport, *control.Export, *control.GetState, *control.State:
 		return n.onRecoveryPacket(from, p)
+	case *control.Unreached:
+		n.onUnreached(from, r, m)
 	case *control.Support:
 		n.upgrader.onSupport(from, m, n.Replica(0) != nil)
 	case *control.Report:
@@ -203,6 +206,8 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 			return &control.Refusal{Reason: control.NotServed}
 		}
 		return r.Host.Plane().ListLocks(from, func(keyspace []byte) uint64 { return n.dir.Owner(keyspace).ID })
+	case *control.GetUnreached:
+		return n.reportUnreached(r, m)
 	case *control.GetUnfinished:
 		return listUnfinished(r, from, m.Ranges)
 	case *control.GetLinks:

@@ -33,6 +33,7 @@ type Node struct {
 	upgrader  upgrader
 	disks     disks
 	forwarder forwarder
+	linkWait  linkWait
 
 	// Only a member of group 0 uses these.
 	founder   founder
@@ -191,6 +192,7 @@ func (n *Node) runControl() {
 		r.demands = r.Host.Plane().WantsCheckpoints()
 	}
 	if n.Err() != nil || !n.hasDirectory() {
+		n.linkWait.active = false // or an upgrade would make all nodes unready at once
 		return
 	}
 	if r := n.Replica(0); r != nil {
@@ -201,6 +203,7 @@ func (n *Node) runControl() {
 	n.fenceCondemned()
 	n.rebuilder.rebuildGroups()
 	n.placeReplicas()
+	n.pollLinks()
 	for r := range n.Replicas {
 		if s := r.Host.Plane().State(); s != nil && !r.Host.Plane().Retired() {
 			n.fitViewTimeout(r)

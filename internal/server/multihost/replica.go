@@ -49,6 +49,8 @@ type Replica struct {
 	courier  courier
 	handover handover
 	notices  noticeExchange
+
+	probes linkProbes // see links
 }
 
 // outbox sends for one epoch of a group.

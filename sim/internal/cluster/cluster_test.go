@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 // campaigns are the random scenarios, with the steps that they must crash at and what
 // else a long campaign must cover.
 var campaigns = map[string]struct{ steps, others []string }{
-	"governance":   {governanceSteps, []string{"upgrades", "keys rotated", "nodes wiped", "resizes 4-7-4", "partitions", "silent endings"}},
+	"governance":   {governanceSteps, []string{"upgrades", "keys rotated", "nodes wiped", "resizes 4-7-4", "cut links", "partitions", "silent endings"}},
 	"upgrades":     {upgradeSteps, []string{"upgrades from 2", "upgrades from 3", "upgrades from 4", "second upgrades", "operators removed", "keyspaces moved", "group created", "full disks"}},
 	"recovery":     {nil, []string{"crashes after a recovery", "older directories", "silent endings"}},
 	"balance":      {balanceSteps, []string{"keyspaces moved", "false *control.Report"}},

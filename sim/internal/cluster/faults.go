@@ -12,6 +12,7 @@ type faults struct {
 	aim      string // the step at which this run is sure to crash
 	crashes  int    // that are left for other steps
 	isolated []*node
+	cut      cutLink
 
 	afterRecovery bool // nodes crash once a lost group has been replaced
 }
@@ -19,6 +20,7 @@ type faults struct {
 // startFaults aims at one of the steps, chosen by the seed.
 func (w *world) startFaults(steps []string) {
 	w.faults = faults{active: true, aim: w.aimOf(steps), crashes: w.random.IntN(3)}
+	w.cutLinks()
 	w.net.lossRate = pick(w, 0, 1000, 100)
 	for range w.random.IntN(3) {
 		w.after(w.between(0, 3*second), w.randomFault)
@@ -28,7 +30,7 @@ func (w *world) startFaults(steps []string) {
 func (w *world) aimOf(steps []string) string { return steps[w.seed%uint64(len(steps))] }
 
 func (f *faults) separated(a, b *node) bool {
-	return a != nil && b != nil && slices.Contains(f.isolated, a) != slices.Contains(f.isolated, b)
+	return f.cut.drops(a, b) || a != nil && b != nil && slices.Contains(f.isolated, a) != slices.Contains(f.isolated, b)
 }
 
 func (n *node) diskDelay() millis {

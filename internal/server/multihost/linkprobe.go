@@ -1,0 +1,81 @@
+package multihost
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+const (
+	// linkProbeNonce marks the nonce of a link probe. The bits below it are the time of sending.
+	linkProbeNonce = 1 << 62
+	// linkProbePause is the least time between a replica's probes, however many clients ask for them.
+	linkProbePause = second / 20
+)
+
+// linkProbes tests the links from one replica to the other members of its group. An open connection
+// proves nothing, because a firewall may drop its packets, so a link counts only once a probe has
+// come back. The probe is a Hello, which released nodes answer too. It is sent only on demand [I10].
+type linkProbes struct {
+	epoch    uint64
+	nextAt   pbft.Ticks   // before which no further probes are sent
+	answered []pbft.Ticks // by seat: one more than the time of the newest probe that came back; 0: none has
+	absences []absence    // for linkWait; at most one for each pair of members, by arrival
+}
+
+// links returns the probes of the replica's present epoch.
+func (r *Replica) links() *linkProbes {
+	if r.probes.answered == nil || r.probes.epoch != r.Config.Epoch {
+		r.probes = linkProbes{epoch: r.Config.Epoch, answered: make([]pbft.Ticks, len(r.Config.Members))}
+	}
+	return &r.probes
+}
+
+// probeLinks sends a probe to each other member, unless it has just done so.
+func (e *env) probeLinks(r *Replica) {
+	links := r.links()
+	if e.clock.now < links.nextAt {
+		return
+	}
+	links.nextAt = e.clock.now + linkProbePause
+	for _, member := range r.Members.Nodes {
+		if member.Key != e.key {
+			e.out.send(member, control.Packet{Nonce: linkProbeNonce | uint64(e.clock.now), Body: &control.Hello{Version: e.dir.Version, Probe: true}})
+		}
+	}
+}
+
+// unreached returns the other members that have answered no probe that was sent since some time.
+func (e *env) unreached(r *Replica, since pbft.Ticks) (members []auth.PublicKey) {
+	for seat, key := range r.Config.Members {
+		if key != e.key && r.links().answered[seat] <= since {
+			members = append(members, key)
+		}
+	}
+	return members
+}
+
+// onLinkAnswer takes a Hello that may answer a probe. All groups share the link.
+func (n *Node) onLinkAnswer(from auth.PublicKey, nonce uint64, m *control.Hello) {
+	sent := pbft.Ticks(nonce ^ linkProbeNonce)
+	if m.Probe || sent > n.clock.now {
+		return
+	}
+	for r := range n.Replicas {
+		if seat := slices.Index(r.Config.Members, from); seat >= 0 {
+			links := r.links()
+			links.answered[seat] = max(links.answered[seat], sent+1)
+		}
+	}
+}
+
+// reportUnreached answers for a replica, which may be nil.
+func (n *Node) reportUnreached(r *Replica, m *control.GetUnreached) control.Message {
+	if r == nil || r.Host.Plane().Retired() || !n.hasDirectory() {
+		return &control.Refusal{Reason: control.NotServed}
+	}
+	n.probeLinks(r)
+	return &control.Unreached{Members: n.unreached(r, n.clock.now-min(n.clock.now, pbft.Ticks(m.WithinMillis/tickMillis)))}
+}
