@@ -60,7 +60,9 @@ func (n *Node) salvageStores() error {
 	if len(groups) == 0 {
 		return nil
 	}
-	stop, err := serveState(n.o, n.folder, control.StoreDamaged+", or another one on its node; the node is copying the readable part")
+	stop, err := serveState(n.o, n.folder, func() string {
+		return control.StoreDamaged + ", or another one on its node; the node is copying the readable part"
+	})
 	if err != nil {
 		return err
 	}

@@ -35,7 +35,10 @@ import (
 //     a fresh log: it comes back as a newcomer (docs/internals/protocol/membership.md#recovery).
 //
 // Join may be interrupted at any point and called again. Run calls it as needed.
-func Join(ctx context.Context, o Options) error {
+func Join(ctx context.Context, o Options) error { return join(ctx, o, func(*keyRefusal) {}) }
+
+// join is Join. After each failed request for a new key it calls failed, with nil unless that was refused.
+func join(ctx context.Context, o Options, failed func(*keyRefusal)) error {
 	lock, err := storage.LockDir(storage.Disk(), o.Dir)
 	if err != nil {
 		return err
@@ -88,7 +91,7 @@ func Join(ctx context.Context, o Options) error {
 		cancel()
 	}
 	if begun != nil || err != nil {
-		err = f.renew(ctx, next, o)
+		err = f.renew(ctx, next, o, failed)
 	}
 	if err != nil {
 		return err
@@ -167,7 +170,7 @@ func (f *folder) clientOptions(key ed25519.PrivateKey, o Options) client.Options
 }
 
 // renew has the group put the key next in the place of this node's.
-func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options) error {
+func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options, failed func(*keyRefusal)) error {
 	c, err := f.open(f.Key, o)
 	if err != nil {
 		return err
@@ -186,6 +189,8 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options) 
 		case errors.Is(err, ErrReplaced) || f.retired(ctx, wanted.Public(), o):
 			return fmt.Errorf("%s: %w", f.Path, f.whyRetired())
 		}
+		refusal, _ := errors.AsType[*keyRefusal](err)
+		failed(refusal)
 		if text := err.Error(); text != told {
 			told = text
 			o.Log.Warn("the group has not accepted the new key yet; retrying", "error", err)

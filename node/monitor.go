@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/monitorhttp"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/pbft"
@@ -134,6 +135,19 @@ type state struct {
 	LogBytes int64  `json:"log_bytes"`
 	Waiting  int    `json:"waiting_for_sync"`
 	Fetched  uint64 `json:"fetched_bytes"` // of states, since the start
+
+	AwaitedLinks []int `json:"awaited_links,omitempty"` // nodes that it must still reach to be ready, ascending
+}
+
+// whyUnready returns "" if the node is ready.
+func (s state) whyUnready() string {
+	switch {
+	case !s.Active || s.State != "":
+		return fmt.Sprintf("view %d, active %v, %s", s.View, s.Active, s.State)
+	case len(s.AwaitedLinks) > 0:
+		return fmt.Sprintf("it has had no link to nodes %v since it started; see `tagma doctor`", s.AwaitedLinks)
+	}
+	return ""
 }
 
 // state asks the loop; false if the node has stopped or does not answer.
@@ -154,6 +168,12 @@ func (n *Node) state(ctx context.Context) (state, bool) {
 			s.Accused = append(s.Accused, ref.Culprit)
 		}
 		s.Accused = slices.Compact(s.Accused) // they come by accused
+		for _, key := range n.core.AwaitedLinks() {
+			if x := n.peers.nodes[key]; x != nil {
+				s.AwaitedLinks = append(s.AwaitedLinks, x.id)
+			}
+		}
+		slices.Sort(s.AwaitedLinks)
 	}
 	if !n.inLoop(ctx, call) {
 		return state{}, false
@@ -195,7 +215,7 @@ func (m *monitor) listen(o Options) error {
 	if o.Metrics != "" {
 		listener, err := net.Listen("tcp", o.Metrics)
 		if err != nil {
-			return fmt.Errorf("cannot listen for metrics: %w; choose another HOST:PORT with --metrics", err)
+			return advice.Refuse(advice.ForListen(err, "--metrics"), "cannot listen for metrics: %w", err)
 		}
 		m.stops = append(m.stops, monitorhttp.ServeTLS(listener, o.MetricsTLS, m.publicRoutes(), o.Log))
 	}
@@ -209,10 +229,8 @@ func (m *monitor) listen(o Options) error {
 func (m *monitor) publicRoutes() *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 8}))
-	mux.HandleFunc("/livez", func(w http.ResponseWriter, r *http.Request) { m.health(w, r, func(state) bool { return true }) })
-	mux.HandleFunc("/readyz", func(w http.ResponseWriter, r *http.Request) {
-		m.health(w, r, func(s state) bool { return s.Active && s.State == "" })
-	})
+	mux.HandleFunc("/livez", func(w http.ResponseWriter, r *http.Request) { m.health(w, r, func(state) string { return "" }) })
+	mux.HandleFunc("/readyz", func(w http.ResponseWriter, r *http.Request) { m.health(w, r, state.whyUnready) })
 	return mux
 }
 
@@ -220,7 +238,7 @@ func (m *monitor) publicRoutes() *http.ServeMux {
 func (m *monitor) serve(address string, log *slog.Logger) error {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
-		return fmt.Errorf("cannot listen for monitoring: %w", err)
+		return advice.Refuse(advice.ForListen(err, "--monitor"), "cannot listen for monitoring: %w", err)
 	}
 	if tcp, ok := listener.Addr().(*net.TCPAddr); !ok || !tcp.IP.IsLoopback() {
 		return errors.Join(fmt.Errorf("monitoring listens on loopback only, not on %s: it has no authentication; use --metrics for remote scraping", address), listener.Close())
@@ -243,15 +261,15 @@ func (m *monitor) serve(address string, log *slog.Logger) error {
 	return nil
 }
 
-func (m *monitor) health(w http.ResponseWriter, r *http.Request, good func(state) bool) {
+func (m *monitor) health(w http.ResponseWriter, r *http.Request, problem func(state) string) {
 	ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 	defer cancel()
 	s, ok := m.state(ctx)
 	switch {
 	case !ok:
 		http.Error(w, "the node is not responding", http.StatusServiceUnavailable)
-	case !good(s):
-		http.Error(w, fmt.Sprintf("not ready: view %d, active %v, %s", s.View, s.Active, s.State), http.StatusServiceUnavailable)
+	case problem(s) != "":
+		http.Error(w, "not ready: "+problem(s), http.StatusServiceUnavailable)
 	default:
 		fmt.Fprintln(w, "ok")
 	}

@@ -258,6 +258,9 @@ func (n *Node) open() (err error) {
 	if err := n.recover(); err != nil {
 		return err
 	}
+	if n.o.Monitor != "" || n.o.Metrics != "" { // otherwise nobody can ask whether it is ready
+		n.core.AwaitLinks()
+	}
 	if err := n.monitor.listen(n.o); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
@@ -13,11 +14,21 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
+// maxReportState bounds pbft.Report.State, in bytes.
+const maxReportState = 255
+
+// keyRefusal is the reason for which group 0 has refused a node's new key.
+type keyRefusal struct{ reason string }
+
+func (r *keyRefusal) Error() string { return r.reason }
+
 // reportLostWAL tells the operator that a node cannot start because its WAL is lost or
 // corrupt; cause is the error of Start. The node needs a quorum of the others to rejoin,
 // which may never come. So until stop is called it answers the probes of `tagma status`
 // with the cause. It signs nothing and accepts no other replica.
-func reportLostWAL(o Options, cause error) (stop func()) {
+//
+// It reports a refusal of its new key, once there is one, in place of the need for a quorum.
+func reportLostWAL(o Options, cause error, refusal *atomic.Pointer[keyRefusal]) (stop func()) {
 	f, err := openFolder(o.Dir)
 	if err != nil || !errors.Is(cause, ErrAmnesia) || !f.Genesis.Renewal {
 		return func() {} // Join does not wait, or not for this reason
@@ -29,7 +40,15 @@ func reportLostWAL(o Options, cause error) (stop func()) {
 	}
 	const next = "rejoining needs a quorum of other nodes; without one, run `tagma recover quorum`"
 	o.Log.Error("the WAL is "+problem+"; "+next, "file", filepath.Join(o.Dir, path))
-	if stop, err = serveState(o, f, fmt.Sprintf("down: its WAL is %s (%s); %s", problem, path, next)); err != nil {
+	state := func() string {
+		obstacle := next
+		if why := refusal.Load(); why != nil {
+			obstacle = "it cannot rejoin: " + why.Error()
+		}
+		text := fmt.Sprintf("down: its WAL is %s (%s); %s", problem, path, obstacle)
+		return text[:min(len(text), maxReportState)]
+	}
+	if stop, err = serveState(o, f, state); err != nil {
 		o.Log.Warn("cannot answer status probes while rejoining", "error", err)
 		return func() {}
 	}
@@ -37,7 +56,7 @@ func reportLostWAL(o Options, cause error) (stop func()) {
 }
 
 // serveState answers every probe of a client with state, until stop is called.
-func serveState(o Options, f *folder, state string) (stop func(), err error) {
+func serveState(o Options, f *folder, state func() string) (stop func(), err error) {
 	cfg, cfgErr := f.Genesis.Config()
 	p, err := newPeers(o, f, newMonitor(nil), func() {})
 	if err := errors.Join(cfgErr, err); err != nil {
@@ -53,7 +72,7 @@ func serveState(o Options, f *folder, state string) (stop func(), err error) {
 			select {
 			case <-p.inbox.Ready():
 				for _, r := range p.inbox.Drain(nil, 16) {
-					answerProbe(r, *cfg, f, state)
+					answerProbe(r, *cfg, f, state())
 				}
 			case <-stopped:
 				return

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/ed25519"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -141,7 +140,7 @@ func (f *folder) rotate(ctx context.Context, c *client.Client, next auth.Signer)
 		err = codec.Decode(raw, &result)
 	}
 	if err == nil && result.Refusal != "" {
-		err = errors.New(result.Refusal)
+		err = &keyRefusal{result.Refusal}
 	}
 	return err
 }

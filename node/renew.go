@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
@@ -18,6 +19,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -97,17 +99,17 @@ func othersReady(ctx context.Context, o Options) error {
 		return err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	asking, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	dir := f.Directory.Snapshot
 	if f.HasDirectory() {
-		if dir, err = c.Latest(ctx); err != nil {
+		if dir, err = c.Latest(asking); err != nil {
 			return err
 		}
 	}
 	for _, group := range cmp.Or(dir.Node(f.ID), &directory.Node{}).Groups {
 		g := dir.Groups[group]
-		probes := c.Group(group).Probe(ctx)
+		probes := c.Group(group).Probe(asking)
 		if g.Resizing() || len(probes) != len(g.Seats.Nodes) {
 			return fmt.Errorf("group %d is changing its members", group)
 		}
@@ -121,7 +123,29 @@ func othersReady(ctx context.Context, o Options) error {
 			}
 		}
 	}
-	return nil
+	if !f.HasDirectory() {
+		return nil
+	}
+	return othersLinked(ctx, c, dir, f.ID)
+}
+
+// othersLinked requires that the other members of a node's groups reach each other, as they must to go on without it.
+func othersLinked(ctx context.Context, c *admin.Conn, dir *directory.Snapshot, self int) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var asking sync.WaitGroup
+	for _, group := range cmp.Or(dir.Node(self), &directory.Node{}).Groups {
+		others := slices.DeleteFunc(admin.Voters(dir.Groups[group]), func(n route.Node) bool { return n.ID == self })
+		for _, from := range others {
+			asking.Go(func() {
+				if missed := c.Unreached(ctx, from, group, others, probeTimeout/2); len(missed) > 0 {
+					fail(fmt.Errorf("node %d has no link to node %d", from.ID, missed[0].ID))
+				}
+			})
+		}
+	}
+	asking.Wait()
+	return context.Cause(ctx)
 }
 
 // renew orders the change of this node's key, unless another node is missing: two

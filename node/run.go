@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/flow"
@@ -106,8 +107,9 @@ func joinAfter(ctx context.Context, o Options, failure error) error {
 	if err := check.Refusal(); err != nil {
 		return err
 	}
-	defer reportLostWAL(o, failure)()
-	return Join(ctx, o)
+	var refusal atomic.Pointer[keyRefusal]
+	defer reportLostWAL(o, failure, &refusal)()
+	return join(ctx, o, refusal.Store)
 }
 
 // runUntil waits until a node has stopped, and stops it when ctx ends.

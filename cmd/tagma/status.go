@@ -31,7 +31,8 @@ func (a *app) statusCmd() *cobra.Command {
 		Short: "Show the health of each replica",
 		Long: `Status asks every replica to execute two operations and to report what it sees,
 compares all answers, and checks the evidence in the reports against the
-members' keys. Exit code 4 means that a replica is not ok.
+members' keys. It also has the members of each group probe each other. Exit
+code 4 means that a replica is not ok, or that a link between two is missing.
 
 Verdicts: ok; slow; silent (connected, not responding); down (no connection, or
 its WAL is corrupt); lying (with evidence); repairing (fetching the state from
@@ -143,6 +144,7 @@ func describeGroup(text *listing, g health.Group) {
 	for _, r := range g.Replicas {
 		text.line("%d\t%s\t%s\t%s\t%d\t%.10s\t%s\t%s", r.ID, r.Address, r.Role, r.Verdict, r.Lag, r.KeySince, versionText(r.Supported), r.Reason)
 	}
+	describeLinks(text, g.MissingLinks)
 	if len(g.Changes) > 0 {
 		text.line("under way: %s", changesText(g.Changes, g.Reason))
 	}
@@ -151,10 +153,18 @@ func describeGroup(text *listing, g health.Group) {
 	}
 }
 
+func describeLinks(text *listing, missing []health.Link) {
+	var lines []string
+	for _, l := range missing {
+		lines = append(lines, fmt.Sprintf("%v is missing", l))
+	}
+	text.abridged(lines, "links; see `tagma doctor`")
+}
+
 // summarizeGroups prints a line for each group, and one for each node with a problem.
 func summarizeGroups(text *listing, s statusReport) {
 	groups := slices.SortedStableFunc(slices.Values(s.Groups), func(a, b health.Group) int {
-		return cmp.Or(urgency(b)-urgency(a), len(b.Faulty())-len(a.Faulty()), len(b.Changes)-len(a.Changes))
+		return cmp.Or(urgency(b)-urgency(a), len(b.Faulty())-len(a.Faulty()), len(b.MissingLinks)-len(a.MissingLinks), len(b.Changes)-len(a.Changes))
 	})
 	var rows, nodes []string
 	healthy, stopped, problems := 0, 0, map[int][]health.Replica{}
@@ -186,6 +196,7 @@ func summarizeGroups(text *listing, s statusReport) {
 	text.line("GROUP\tSTATE\tNODES\tPRIMARY\tCAN LOSE\tSHARE\tCHANGE")
 	text.abridged(rows, "groups; use --all or --group ID")
 	text.abridged(nodes, "nodes; use --all")
+	describeLinks(text, s.MissingLinks())
 	if worst := groups[0]; worst.Advice != "" {
 		text.line("next, for group %d: %s", worst.Group, worst.Advice)
 	}

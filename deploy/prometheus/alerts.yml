@@ -27,6 +27,13 @@ groups:
         annotations:
           summary: No scraped node can reach node {{ $labels.peer }}.
           runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmapeerunreachable
+      - alert: TagmaLinkMissing
+        expr: tagma_peer_connected == 0 and on (job, peer) max by (job, peer) (tagma_peer_connected) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} cannot connect to node {{ $labels.peer }}, which other nodes reach.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmalinkmissing
       - alert: TagmaQuorumLost
         expr: max by (job, group) (tagma_group_reachable_replicas - tagma_group_quorum) < 0
         for: 1m

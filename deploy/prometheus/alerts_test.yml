@@ -30,6 +30,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="TagmaNodeDown",instance="b"}', value: 1}
           - {labels: '{alertname="TagmaPeerUnreachable",peer="1"}', value: 1}
+  - name: one link is cut
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tagma",instance="a"}', values: '1+0x30'}
+      - {series: 'tagma_peer_connected{job="tagma",instance="a",peer="2"}', values: '1+0x30'}
+      - {series: 'tagma_peer_connected{job="tagma",instance="b",peer="2"}', values: '1+0x4 0+0x25'}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 4m, exp_samples: []}
+      - expr: sum by (alertname, instance, group, peer) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="TagmaLinkMissing",instance="b",peer="2"}', value: 1}
   - name: a lost quorum in one of two groups
     interval: 1m
     input_series:

@@ -28,14 +28,18 @@ func (e *examination) nodesWhere(match func(health.Replica) bool) []health.Repli
 
 func (e *examination) reachability() string {
 	const start = "tagma start NODE-DIR"
-	destroyed := map[int]bool{}
+	explained := map[int]bool{}
 	for _, n := range e.Status.Nodes {
 		if n.Destroyed {
-			destroyed[n.ID] = true
+			explained[n.ID] = true
 			e.found(Problem, e.command("node replace %d", n.ID)+"  # or remove it", "node %d at %s cannot start, because its key was declared destroyed", n.ID, n.Address)
 		}
 	}
-	for _, r := range e.nodesWhere(func(r health.Replica) bool { return r.Unavailable() && !destroyed[r.ID] }) {
+	for _, r := range e.nodesWhere(func(r health.Replica) bool { return r.LostWAL() && !explained[r.ID] }) {
+		explained[r.ID] = true
+		e.found(Problem, e.rejoin(r.ID), "node %d at %s runs without its replicas: %s%s", r.ID, r.Address, r.Reason, e.eviction(r.ID))
+	}
+	for _, r := range e.nodesWhere(func(r health.Replica) bool { return r.Unavailable() && !explained[r.ID] }) {
 		if r.Verdict == health.Lying {
 			e.found(Problem, e.command("node replace %d", r.ID), "node %d at %s, which has lied, does not answer", r.ID, r.Address)
 			continue
@@ -51,7 +55,22 @@ func (e *examination) reachability() string {
 			e.found(Problem, onHost(n.ID, start)+"; or: "+e.command("node remove %d", n.ID), "node %d at %s, which holds no replica, does not answer", n.ID, n.Address)
 		}
 	}
-	return fmt.Sprintf("%d of %d nodes answer", len(e.Status.Nodes)-len(e.findings), len(e.Status.Nodes))
+	answering := len(e.Status.Nodes) - len(e.findings)
+	for _, l := range e.Status.MissingLinks() {
+		e.found(Problem, fmt.Sprintf("journalctl -u tagma-node -g peer  # on the hosts of nodes %d and %d; check the firewall and DNS between them", l[0], l[1]),
+			"%v is missing, although both run; it counts as a fault of the groups that they share", l)
+	}
+	return fmt.Sprintf("%d of %d nodes answer", answering, len(e.Status.Nodes))
+}
+
+// rejoin returns the fix for a running node that has lost its WAL. A new key needs group 0 and the node's own groups.
+func (e *examination) rejoin(id int) string {
+	for _, g := range e.Status.Groups {
+		if !g.Serving() && (g.Group == 0 || slices.ContainsFunc(g.Replicas, func(r health.Replica) bool { return r.ID == id })) {
+			return e.command("recover") + fmt.Sprintf("  # unless other nodes can return and give group %d its quorum", g.Group)
+		}
+	}
+	return e.command("node replace %d", id) + "  # unless it rejoins by itself within a minute"
 }
 
 // eviction returns a clause to append to a finding on a node, or "".
@@ -86,7 +105,7 @@ func (e *examination) replicas() string {
 	e.damage()
 	if len(degraded) > 0 { // a note, because the other findings count the causes
 		weakest := slices.MinFunc(degraded, func(a, b health.Group) int { return a.CanLose - b.CanLose })
-		e.found(Note, e.command("status"), "%d of %d groups serve with replicas that are not ok; group %d can lose %d more", len(degraded), len(e.Status.Groups), weakest.Group, weakest.CanLose)
+		e.found(Note, e.command("status"), "%d of %d groups serve with replicas or links that are not ok; group %d can lose %d more", len(degraded), len(e.Status.Groups), weakest.Group, weakest.CanLose)
 	}
 	for _, r := range e.nodesWhere(func(r health.Replica) bool { return r.Verdict == health.Lying }) {
 		e.found(Problem, e.command("node replace %d", r.ID)+"  # first save what tagma evidence ls lists", "node %d is lying: %s", r.ID, r.Reason)

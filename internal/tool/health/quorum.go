@@ -84,15 +84,14 @@ func (r Replica) counts(maxLag uint64) bool {
 
 // checkQuorumWithout requires a healthy quorum that does not include a node, which may be -1.
 func (g Group) checkQuorumWithout(id int, maxLag uint64) error {
-	healthy, details := 0, ""
+	healthy, details := g.connected(func(r Replica) bool { return r.ID != id && r.counts(maxLag) }), ""
 	for _, r := range g.Replicas {
-		switch {
-		case r.ID == id:
-		case r.counts(maxLag):
-			healthy++
-		default:
+		if r.ID != id && !r.counts(maxLag) {
 			details += fmt.Sprintf(", node %d is %s", r.ID, r.Verdict)
 		}
+	}
+	for _, l := range g.MissingLinks {
+		details += fmt.Sprintf(", %v is missing", l)
 	}
 	switch {
 	case healthy >= g.Quorum:

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
@@ -75,6 +76,12 @@ func surveyGroup(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, r
 			r.Supported, r.Build = versions[seat].Supported, versions[seat].Build
 		}
 		r.Address, r.KeySince = now.Members.Nodes[seat].Address, keySince(conn, s.Node(r.ID)).UTC().Format(time.RFC3339)
+	}
+	if s.Version > 0 || protocol.Has(g.Protocol, protocol.Directory) {
+		g.MissingLinks = findMissingLinks(ctx, conn, g, now, min(timeout, 2*brief))
+		g.discount(func(r Replica) bool {
+			return s.Version > 0 && s.Node(r.ID) != nil && s.Node(r.ID).Key != now.Config.Members[r.Seat]
+		})
 	}
 	if slices.ContainsFunc(g.Replicas, Replica.blamesClock) {
 		members := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *directory.Node) bool {

@@ -28,7 +28,7 @@ const (
 // States of a group.
 const (
 	GroupHealthy  = "healthy"
-	GroupDegraded = "degraded"      // it serves, and some replica is not ok
+	GroupDegraded = "degraded"      // it serves, and some replica is not ok or some link is missing
 	GroupStalled  = "not answering" // a quorum is reachable, and executes nothing
 	GroupNoQuorum = "no quorum"
 )
@@ -66,7 +66,7 @@ type Group struct {
 	Stable   uint64    `json:"stable"`
 	Executed uint64    `json:"executed"`
 	Healthy  bool      `json:"healthy"`
-	CanLose  int       `json:"can_lose"` // further replicas, beside those that are not ok
+	CanLose  int       `json:"can_lose"` // further replicas, beside those that are not ok and the missing links
 	Replicas []Replica `json:"replicas"` // by seat
 	Quorum   int       `json:"quorum"`   // replicas needed to make progress
 	Advice   string    `json:"advice"`   // the next step; empty if the group is healthy
@@ -79,6 +79,8 @@ type Group struct {
 	State   string   `json:"state"`
 
 	Condemned bool `json:"condemned,omitempty"` // it never serves again
+
+	MissingLinks []Link `json:"missing_links,omitempty"` // between members that run; ascending
 }
 
 // Serving reports whether the group executes operations.
@@ -112,6 +114,11 @@ type Replica struct {
 
 // Unavailable reports whether a replica cannot help to form a quorum, honestly or not.
 func (r Replica) Unavailable() bool { return r.Absent || r.Verdict == Down || r.Verdict == Silent }
+
+// LostWAL reports whether the node runs, and says that it needs a new key because its WAL is lost.
+func (r Replica) LostWAL() bool {
+	return r.Verdict == Down && !r.Absent && strings.HasPrefix(r.Reason, "its WAL is ")
+}
 
 // judge makes verdicts from what was asked of all replicas: two operations
 // that each had to answer, a report, and the evidence that they hold. Nothing
@@ -326,6 +333,7 @@ func advise(g Group, s surroundings) string {
 	}
 	available := g.Available()
 	lost, lying := count[Down]+count[Silent], count[Lying]
+	rejoining := slices.IndexFunc(g.Replicas, Replica.LostWAL)
 	switch {
 	case g.Condemned:
 		return "the group is condemned and never serves again; `tagma recover` replaces it, or shows how far that is"
@@ -340,8 +348,12 @@ func advise(g Group, s surroundings) string {
 		return fmt.Sprintf("more than f = %d replicas are unavailable or lying, and %d correct ones are needed; first start any node that is down", g.F, g.Quorum)
 	case adviseOnDamage(g) != "" && (lost+lying == 0 || !g.Serving()):
 		return adviseOnDamage(g)
+	case len(g.MissingLinks) > 0:
+		return fmt.Sprintf("start any node that is down, and stop no other until %v works; check the firewall, DNS and logs on both hosts", g.MissingLinks[0])
 	case lying > 0:
 		return "results are still correct; stop the lying node and investigate it; it counts as one of the f tolerated faults"
+	case rejoining >= 0 && !s.rootLost:
+		return fmt.Sprintf("results are still correct; unless node %d rejoins by itself within a minute, give it a new key with `tagma node replace %[1]d`", g.Replicas[rejoining].ID)
 	case lost > 0:
 		return "results are still correct; start the unavailable node, or read its log (standard error, or log.txt in a demo node's directory)"
 	}

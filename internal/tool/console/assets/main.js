@@ -25,7 +25,9 @@ function summary() {
   if (state.failure) return ["bad", "Not connected", state.failure];
   if (!state.health) return ["plain", "Checking the replicas…", "Each replica runs the same operations, and the console compares their answers."];
   const { groups, nodes, healthy, settled } = state.health;
-  const faults = sentence(["lying", "down", "silent", "repairing", "slow"].flatMap(describeNodes).join(", "));
+  const links = [...new Set(groups.flatMap((g) => g.missing_links ?? []).map((ends) => ends.join(" and ")))];
+  const cuts = links.length > 1 ? [`${links.length} links between nodes are missing`] : links.map((ends) => `the link between nodes ${ends} is missing`);
+  const faults = sentence(["lying", "down", "silent", "repairing", "slow"].flatMap(describeNodes).concat(cuts).join(", "));
   const lost = groups.filter(unavailable);
   if (lost.length) {
     const title = groups.length > 1 ? `No quorum in ${lost.length} of ${groups.length} groups` : "No quorum";

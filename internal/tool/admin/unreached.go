@@ -1,0 +1,60 @@
+package admin
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/route"
+)
+
+// Unreached has a member of a group probe its links, and returns those of some other members that
+// have not answered it within wait. That is the member's own claim. If it makes none, the result is empty.
+func (c *Conn) Unreached(ctx context.Context, from route.Node, group uint64, others []route.Node, wait time.Duration) (unreached []route.Node) {
+	ctx, cancel := context.WithTimeout(ctx, 2*wait)
+	defer cancel()
+	others = slices.Clone(others)
+	var probing time.Time // since when the member is known to probe
+	for began, pause := time.Now(), time.Duration(0); ; {
+		last := !probing.IsZero() && time.Since(probing) >= wait
+		answer, _ := c.Ask(ctx, from, group, &control.GetUnreached{WithinMillis: uint64(time.Since(began).Milliseconds())}) // a failure is a missing answer
+		m, ok := answer.(*control.Unreached)
+		if !ok {
+			return unreached
+		}
+		others = slices.DeleteFunc(others, func(n route.Node) bool { return !slices.Contains(m.Members, n.Key) })
+		switch {
+		case last || len(others) == 0:
+			return others
+		case probing.IsZero():
+			probing = time.Now()
+		case time.Since(probing) >= wait/2: // in case the last answer comes too late
+			unreached = slices.Clone(others)
+		}
+		pause = flow.Backoff(pause, 10*time.Millisecond, 200*time.Millisecond)
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return unreached
+		}
+	}
+}
+
+// UnreachedThrough is Unreached for a member whose build lacks protocol.LinkReports. It uses that
+// member as a coordinator, which costs a connection and signatures, and does not work with a node's key.
+func (c *Conn) UnreachedThrough(ctx context.Context, from route.Node, group uint64, others []route.Node, wait time.Duration) []route.Node {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	wanted := map[auth.PublicKey]bool{from.Key: true}
+	for _, n := range others {
+		wanted[n.Key] = true
+	}
+	alive, err := c.ProbeThrough(ctx, []Relay{{Node: from, Groups: []uint64{group}}}, wanted)
+	if err != nil || !alive[from.Key] {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(others), func(n route.Node) bool { return alive[n.Key] })
+}

@@ -1,0 +1,45 @@
+package node
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testport"
+)
+
+func TestMissingLinkHoldsUpReadinessAndRotation(t *testing.T) {
+	t.Parallel()
+	c, closed := newCluster(t, 4), testport.Address(t)
+	metrics := make([]string, len(c.nodes))
+	for id, addresses := range []map[int]string{nil, {2: closed}, {1: closed}, nil} {
+		metrics[id] = testport.Address(t)
+		n, err := Start(Options{Dir: c.dirs[id], Metrics: metrics[id], Addresses: addresses})
+		c.check(err)
+		c.nodes[id] = n
+		t.Cleanup(func() { c.stop(id) })
+	}
+	await := func(id int, want string) {
+		t.Helper()
+		pollUntil(t, "/readyz says "+want, func() bool {
+			_, body := httpGet(t, "http://"+metrics[id]+"/readyz")
+			return strings.HasPrefix(body, want)
+		})
+	}
+	pollUntil(t, "the link postpones the key rotation of a third node", func() bool {
+		err := othersReady(t.Context(), Options{Dir: c.dirs[3]})
+		return err != nil && strings.Contains(err.Error(), "has no link to node")
+	})
+	await(0, "ok")
+	await(2, "not ready: it has had no link to nodes [1]")
+	c.stop(1)
+	c.start(1)
+	await(2, "ok")
+}
+
+func TestUnresolvedNameIsNotCalledInUse(t *testing.T) {
+	t.Parallel()
+	_, err := Start(Options{Dir: newCluster(t, 1).dirs[0], Listen: "no..name:7400"}) // malformed, so no resolver is asked
+	if err == nil || !strings.Contains(err.Error(), "does not resolve") || strings.Contains(err.Error(), "free the address") {
+		t.Error(err)
+	}
+}
