@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -75,7 +76,8 @@ type Options struct {
 	// "*" admits all, and so gives up the protection against DNS rebinding.
 	HostWhitelist []string
 	// Log receives failed TLS handshakes, at most ten per minute, and the calls without a login
-	// that the gateway refuses by itself, about one per second. It may be nil.
+	// that the gateway refuses by itself, about one per second. It also gets the start and the end
+	// of each outage and of each lack of space. It may be nil.
 	Log *slog.Logger
 }
 
@@ -93,6 +95,8 @@ type Gateway struct {
 	quorum  *quorumMonitor
 	leader  *leaderMonitor
 	vitals  *vitals
+	writes  writeMonitor
+	noSpace spaceLog
 
 	process   *process
 	admission *admission // the process's
@@ -104,6 +108,8 @@ type Gateway struct {
 
 	running context.Context // ends at Shutdown or Close
 	stop    context.CancelFunc
+
+	watching sync.Once // starts watchOutages
 
 	tableWatches atomic.Int64
 }
@@ -133,6 +139,7 @@ func (p *process) newGateway(o Options, keyspace string) (*Gateway, error) {
 	g.header.MemberId = memberID(o.Advertise)
 	g.header.RaftTerm = 1
 	g.ports, g.vitals, g.leader = newSplitter(p.table, p.handshakes), newVitals(o.Client), newLeaderMonitor(g.members, g.header.MemberId, o.TLS)
+	g.writes.wanted, g.noSpace = make(chan struct{}, 1), make(spaceLog, 1)
 	g.running, g.stop = context.WithCancel(context.Background())
 	g.grpc = grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxRequest), grpc.MaxSendMsgSize(1<<31-1), grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeader),
@@ -214,6 +221,7 @@ func (g *Gateway) caller(ctx context.Context) (c *client.Client, told func(error
 func (g *Gateway) identify(ctx context.Context) (who login, told func(error) error) {
 	who, lost := g.users.of(ctx)
 	return who, func(err error) error {
+		g.noteFailure(err)
 		if lost != nil && errors.Is(err, kv.CodeNoUser) {
 			return lost // there is a token, and it is none any more
 		}
@@ -249,5 +257,8 @@ func executeAs[R kv.Reply](ctx context.Context, g *Gateway, who login, told func
 		return reply, g.at(result.Revision), told(err)
 	}
 	g.quorum.answered(result.Revision)
+	if !kv.ReadOnly(op) {
+		g.writes.record(nil)
+	}
 	return result.Reply.(R), g.at(result.Revision), nil
 }

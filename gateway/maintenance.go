@@ -60,6 +60,7 @@ func (g *Gateway) alarms(ctx context.Context) ([]*pb.AlarmMember, error) {
 	if full, err := g.vitals.outOfSpace(ctx); err != nil || !full {
 		return nil, err
 	}
+	g.noSpace.note(errSpaceAlarm)
 	return []*pb.AlarmMember{{MemberID: g.header.MemberId, Alarm: pb.AlarmType_NOSPACE}}, nil
 }
 

@@ -89,7 +89,8 @@ func (s *statusCache) Status(ctx context.Context, r *pb.StatusRequest) (*pb.Stat
 }
 
 // health implements /health. A serializable check passes without a quorum, so that
-// a supervisor does not restart gateways during an outage.
+// a supervisor does not restart gateways during an outage. Any other check also needs
+// writes to work, as a linearizable read in etcd needs a leader that reaches a quorum.
 func (g *Gateway) health(ctx context.Context, serializable, withAlarms bool) error {
 	if g.running.Err() != nil {
 		return rpctypes.ErrStopped
@@ -98,6 +99,10 @@ func (g *Gateway) health(ctx context.Context, serializable, withAlarms bool) err
 		_, err := g.vitals.access.get(ctx, sharedInterval)
 		if err == nil && withAlarms {
 			err = g.alarmed(ctx)
+		}
+		if err == nil && !serializable {
+			g.watching.Do(g.watchOutages) // Monitor may be served before the gateway is
+			err = g.untilShutdown(ctx, g.writes.check)
 		}
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 // to the cluster. A gateway from New has its own.
 type process struct {
 	client     *client.Client
+	log        *slog.Logger
 	table      *connectionTable
 	admission  *admission
 	reads      *readQuota
@@ -38,7 +39,7 @@ func newProcess(o Options) (*process, error) {
 		o.Log.Warn("the limit on open files allows fewer connections than configured", "limit", fdlimit.Process.Limit(), "max_connections", table.limit, "next", fdlimit.Advice)
 	}
 	log := cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	return &process{client: o.Client, table: table, admission: newAdmission(table), logins: newFairQueue(loginsAtOnce, maxWaitingLogins),
+	return &process{client: o.Client, log: log, table: table, admission: newAdmission(table), logins: newFairQueue(loginsAtOnce, maxWaitingLogins),
 		reads: newReadQuota(table.budget), scrapes: make(scrapeLimit, scrapesAtOnce),
 		handshakes: &monitorhttp.HandshakeLog{Log: log}, refusals: newRefusalLog(log)}, nil
 }

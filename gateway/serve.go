@@ -29,6 +29,7 @@ func (g *Gateway) ServeAll(listeners ...Listener) error {
 	defer cancel()
 	go g.quorum.run(ctx, g.o.Client)
 	go g.leader.run(ctx)
+	g.watching.Do(g.watchOutages)
 	defer g.process.enforce()()
 	defer fdlimit.Process.Hold(len(listeners))()
 	ended := make(chan error, 2+len(listeners))
