@@ -192,6 +192,8 @@ func (t *turn) rotate(ctx context.Context) error {
 	n := t.taint()
 	old := keyIn(n.Dir)
 	defer t.start()()
+	t.site.rotating.Lock()
+	defer t.site.rotating.Unlock()
 	if err := n.restart(nil, "--renew", "10s"); err != nil {
 		return err
 	}

@@ -55,6 +55,8 @@ const (
 	entryRecover   = "recover"
 	entryUpgrade   = "upgrade"
 	entryCut       = "cut"
+	entryCutLink   = "cut-link"
+	entryStopAny   = "stop-any"
 	entryFirewall  = "firewall"
 	entryInterrupt = "interrupt"
 
@@ -111,6 +113,8 @@ var entries = []entry{
 	{name: "kill", list: fault, layers: processes, do: (*turn).kill},
 	{name: "pause", list: fault, layers: processes, do: (*turn).pause},
 	{name: entryCut, list: fault, layers: links, do: (*turn).cut},
+	{name: entryCutLink, list: fault, layers: links, do: (*turn).cutOneLink},
+	{name: entryStopAny, list: fault, layers: ^layers(0), do: (*turn).stopAny},
 	{name: entryFirewall, list: fault, layers: processes | links, do: (*turn).firewall},
 	{name: "liar", list: fault, layers: processes, do: (*turn).lie},
 	{name: FullDisk, list: fault, layers: diskSpace, do: (*turn).fillDisk},

@@ -25,7 +25,11 @@ func (t *turn) taint() *node {
 }
 
 // bystander returns a keyspace that no action touches.
-func (t *turn) bystander() string { return fmt.Sprint("bystander", t.random.IntN(8)) }
+func (t *turn) bystander() string { return bystanderName(t.random.IntN(bystanders)) }
+
+const bystanders = 8
+
+func bystanderName(n int) string { return fmt.Sprint("bystander", n) }
 
 // victim is the node that the present faults share, so that together they stay within f.
 type victim struct {

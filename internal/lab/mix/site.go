@@ -35,6 +35,7 @@ type site struct {
 	destroyed  model.Rights // keys of nodes
 	recovering sync.Mutex   // held by the operator who runs `tagma recover`
 	replacing  sync.Mutex   // likewise for `tagma node replace`
+	rotating   sync.Mutex   // likewise for a key rotation
 	recovered  atomic.Bool  // a recovery may have condemned groups
 	tainted    atomic.Bool  // the suspect may be faulty
 	full       atomic.Bool  // the disk is full now
@@ -74,7 +75,7 @@ func (r *run) openSite(dir string) (*site, error) {
 	if r.has(entryFirewall) {
 		err = c.AddFirewalls()
 	}
-	if err == nil && r.has(entryCut) {
+	if err == nil && (r.has(entryCut) || r.has(entryCutLink) || r.has(entryStopAny)) {
 		err = c.AddProxies()
 	}
 	if err != nil {

@@ -25,11 +25,12 @@ const (
 	WayBack
 	Leaks
 	AuditLogs
+	Margin
 )
 
 var ruleNames = [...]string{Outcomes: "outcomes are true", Durability: "acknowledged writes stay", Atomicity: "transactions are whole",
 	Revocation: "rights do not return", Watches: "watchers miss nothing", Bystanders: "bystanders work", WayBack: "there is a way back", Leaks: "nothing leaks",
-	AuditLogs: "audit logs agree"}
+	AuditLogs: "audit logs agree", Margin: "status is true"}
 
 func (r Rule) String() string { return fmt.Sprintf("rule %d (%s)", int(r), ruleNames[r]) }
 

@@ -133,6 +133,12 @@ func (c *Cluster) Silence(id int, deaf []int) (end func()) {
 	return inject.Hinder(ways, proxy.Fault{Hole: true})
 }
 
+// Disconnect breaks and refuses the connections between two nodes, until end is called.
+// It needs [Cluster.AddProxies].
+func (c *Cluster) Disconnect(a, b int) (end func()) {
+	return inject.Hinder(c.Links.Ways(a, b), proxy.Fault{Cut: true})
+}
+
 // Hide cuts clients and operators off from some nodes, which the other nodes still reach, until end
 // is called. It needs [Cluster.AddFirewalls].
 func (c *Cluster) Hide(ids []int) (end func()) {
