@@ -211,7 +211,8 @@ func (s *store) timeToLive(op TimeToLive) (Reply, Code) {
 	if !ok {
 		return nil, CodeLeaseNotFound
 	}
-	l.end = max(s.leaseChecks().deadline(l), s.now)
+	checks := s.leaseChecks()
+	l.end = max(checks.grace.expiry(checks.deadline(l)), s.now)
 	reply := l.reply(s.now)
 	if op.Keys && !protocol.Has(s.protocol, protocol.PagedReads) {
 		reply.Keys = s.held(l.id)
@@ -286,7 +287,7 @@ func (s *store) expire(l lease) {
 // first, either those with keys or those without.
 func (s *store) endDue(held bool, n int) (ended int) {
 	var due []int64
-	s.rows.Scan(dueKey(held, 0, 0), dueKey(held, s.now+1, 0), func(row, _ []byte) bool {
+	s.rows.Scan(dueKey(held, 0, 0), dueKey(held, s.expiryHorizon()+1, 0), func(row, _ []byte) bool {
 		due = append(due, int64(binary.BigEndian.Uint64(row[10:])))
 		return len(due) < n
 	})

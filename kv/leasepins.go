@@ -35,7 +35,7 @@ func (s *store) leasesToPin(ledger *twophase.Ledger, keys []twophase.Key) (ids [
 func (s *store) isDue(id int64) bool {
 	l, ok := readLease(s.rows, id)
 	checks := s.leaseChecks()
-	return ok && checks.deadline(l) <= max(s.now, checks.last)
+	return ok && checks.deadline(l) <= checks.grace.horizon(max(s.now, checks.last))
 }
 
 // claimedLease returns the lease whose keys an operation deletes or lists, or 0.
@@ -80,6 +80,6 @@ func (s *store) resumeExpiry(id int64) {
 		return // the keyspace was deleted or restored meanwhile
 	}
 	s.checkLeases()
-	l.end = s.now
+	l.end = s.expiryHorizon()
 	l.write(s.rows, nil)
 }

@@ -15,7 +15,7 @@ import (
 //
 // Times are milliseconds of the lease clock.
 const (
-	outageDelay = 4000 // lateness that counts as an outage; a view change takes less
+	outageDelay = 4000 // lateness that counts as an outage; grace.go covers shorter ones
 	outageGrace = 2000 // added to the TTL, for holders to reconnect
 
 	// Expire is also due every checkInterval during the last checkWindow of a
@@ -31,13 +31,19 @@ const (
 // the next outage begins. From protocol 3, the earlier outage then moves to a row of its
 // own, under the start of the next, until no lease ends by that time.
 //
-//	checks   7              → last 8, outage start 8, outage end 8
+//	checks   7              → last 8, outage start 8, outage end 8, from protocol 5 also grace start 8, grace end 8
 //	earlier  7 next start 8 → outage start 8, outage end 8
 type leaseChecks struct {
-	last    int64 // leases that end after this time are alive
+	last    int64 // when the last check ran
 	latest  outage
 	earlier machine.Rows // nil before protocol 3
+
+	grace    grace
+	hasGrace bool // the row was written under protocol 5 or later
 }
+
+// horizon returns the time after which the living leases end, as of the last check.
+func (c leaseChecks) horizon() int64 { return c.grace.horizon(c.last) }
 
 // outage is a time in which the group executed no check. The zero value extends no lease.
 type outage struct{ start, end int64 }
@@ -58,6 +64,9 @@ func readLeaseChecks(rows machine.Rows, version int) leaseChecks {
 	}
 	r := wire.NewReader(value)
 	c := leaseChecks{last: r.I64(), latest: outage{r.I64(), r.I64()}}
+	if r.Left() > 0 {
+		c.grace, c.hasGrace = grace{r.I64(), r.I64()}, true
+	}
 	if r.Done() != nil {
 		panic("kv: the row of lease checks is corrupt")
 	}
@@ -92,7 +101,11 @@ func (c leaseChecks) due(rows machine.Rows) int64 {
 	}
 	end := earliestEnd(rows)
 	// Rounding lets the keyspaces of a group share slots.
-	return min(end, (max(c.last, end-checkWindow)/checkInterval+1)*checkInterval)
+	next := min(end, (max(c.last, end-checkWindow)/checkInterval+1)*checkInterval)
+	if c.hasGrace {
+		next = min(next, (max(c.last, end-checkInterval)/finalCheckInterval+1)*finalCheckInterval)
+	}
+	return max(next, min(c.grace.end, c.grace.expiry(end))) // a grace period needs no checks
 }
 
 // outageBefore returns the last outage that began before a lease's end, if it is known.
@@ -127,7 +140,7 @@ func (c leaseChecks) alive(l lease, now int64) bool {
 	if c.last == 0 {
 		return l.end > now
 	}
-	return c.deadline(l) > c.last
+	return c.deadline(l) > c.horizon()
 }
 
 func (s *store) leaseChecks() leaseChecks { return readLeaseChecks(s.rows, s.protocol) }
@@ -140,28 +153,50 @@ func (s *store) checkLeases() {
 		return
 	}
 	s.dropEarlierOutage()
-	if c.last != 0 && s.now-c.last > outageDelay {
-		if due := c.due(s.rows); due != 0 && s.now-due > outageDelay {
-			c.keepLatest()
-			c.latest = outage{c.last, s.now}
-		}
+	graceful := protocol.Has(s.protocol, protocol.ShortOutages)
+	if c.late(s.rows, s.now, outageDelay, outageDelay) {
+		c.keepLatest()
+		c.latest = outage{c.horizon(), s.now}
+	} else if graceful && c.late(s.rows, s.now, 2*finalCheckInterval, finalCheckInterval) {
+		c.grace = c.grace.afterOutage(c.last, s.now)
 	}
 	var w wire.Writer
 	w.I64(s.now)
 	w.I64(c.latest.start)
 	w.I64(c.latest.end)
+	if graceful {
+		w.I64(c.grace.start)
+		w.I64(c.grace.end)
+	}
 	s.rows.Set(leaseChecksKey, w.B)
+}
+
+// late reports whether the last check was more than gap ago, and the next is overdue by more than delay.
+func (c leaseChecks) late(rows machine.Rows, now, gap, delay int64) bool {
+	if c.last == 0 || now-c.last <= gap {
+		return false
+	}
+	due := c.due(rows)
+	return due != 0 && now-due > delay
+}
+
+// expiryHorizon returns the latest end of a lease that is due. It follows checkLeases.
+func (s *store) expiryHorizon() int64 {
+	if !protocol.Has(s.protocol, protocol.ShortOutages) {
+		return s.now // without a read, which would change what an operation costs
+	}
+	return s.leaseChecks().grace.horizon(s.now)
 }
 
 // keepLatest saves the latest outage before the next one replaces it, if an overdue lease needs it.
 func (c leaseChecks) keepLatest() {
-	if c.earlier == nil || c.latest.end == 0 || earliestEnd(c.earlier) > c.last {
+	if c.earlier == nil || c.latest.end == 0 || earliestEnd(c.earlier) > c.horizon() {
 		return
 	}
 	var w wire.Writer
 	w.I64(c.latest.start)
 	w.I64(c.latest.end)
-	c.earlier.Set(earlierKey(c.last), w.B)
+	c.earlier.Set(earlierKey(c.horizon()), w.B)
 }
 
 // dropEarlierOutage deletes the oldest of the earlier outages once no lease needs it.
@@ -185,7 +220,7 @@ func (s *store) dropEarlierOutage() {
 // extend gives a due lease the extension that it is owed, if any.
 func (s *store) extend(l lease) bool {
 	old := l
-	if l.end = s.leaseChecks().deadline(l); l.end <= s.now {
+	if l.end = s.leaseChecks().deadline(l); l.end <= s.expiryHorizon() {
 		return false
 	}
 	l.extended = true
