@@ -23,7 +23,8 @@ func onHost(id int, command string) string {
 	return fmt.Sprintf("%s  # on the host of node %d", command, id)
 }
 
-// medianOffset needs the vitals of at least one node.
+// medianOffset needs the vitals of at least one node. Of two middle clocks it takes the one nearer to
+// this host's, so that two wrong clocks among four do not put the blame on the others.
 func (e *examination) medianOffset() health.Offset {
 	var least, most []time.Duration
 	for _, v := range e.Vitals {
@@ -32,7 +33,12 @@ func (e *examination) medianOffset() health.Offset {
 	}
 	slices.Sort(least)
 	slices.Sort(most)
-	return health.Offset{Least: least[len(least)/2], Most: most[len(most)/2]}
+	at := func(i int) health.Offset { return health.Offset{Least: least[i], Most: most[i]} }
+	lower, upper := at((len(least)-1)/2), at(len(least)/2)
+	if lower.Skew(health.Offset{}).Abs() < upper.Skew(health.Offset{}).Abs() {
+		return lower
+	}
+	return upper
 }
 
 // maxTimeLead is how far beyond the acceptable skew a group's agreed time may be ahead.
