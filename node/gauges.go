@@ -44,13 +44,15 @@ type replicaSnapshot struct {
 
 	transactions     twophase.Counts
 	oldestLockMillis int64
+	correctionMillis int64
 }
 
 // snapshot needs the loop lock.
 func (n *Node) snapshot() nodeSnapshot {
 	s := nodeSnapshot{walBytes: n.disk.wal.Size(), walRepairs: n.disk.walRepairs, diskFull: n.disk.full, connected: map[int]bool{}, directory: n.folder.Directory.Snapshot}
+	_, wall := n.readClocks()
 	for r := range n.core.Replicas {
-		s.replicas = append(s.replicas, n.replica(r.Group).snapshot())
+		s.replicas = append(s.replicas, n.replica(r.Group).snapshot(wall, r.Correction()))
 		s.subscriptions.add(n.replica(r.Group).host.Plane().Subscriptions())
 	}
 	s.links = n.reportLinks()
@@ -62,7 +64,7 @@ func (n *Node) snapshot() nodeSnapshot {
 	return s
 }
 
-func (r *replica) snapshot() replicaSnapshot {
+func (r *replica) snapshot(wallMillis, correctionMillis int64) replicaSnapshot {
 	h := r.host
 	s := replicaSnapshot{group: uint64(r.cfg.Group), report: h.Report(), epoch: r.cfg.Epoch, lag: uint64(h.Lag()), rows: h.EstimateRows(),
 		fetched: h.Transfers().Bytes, protocol: h.Protocol(), size: len(r.cfg.Members), quorum: r.cfg.Size().Quorum(), accused: map[int]bool{}}
@@ -72,7 +74,8 @@ func (r *replica) snapshot() replicaSnapshot {
 	}
 	s.splits, s.abandonedSplits, s.splitBytes = h.Splits()
 	s.tentativeReplies = h.Plane().TentativeReplies()
-	s.transactions, s.oldestLockMillis = h.Plane().Transactions(), h.Plane().OldestLock(time.Now().UnixMilli())
+	s.transactions, s.oldestLockMillis = h.Plane().Transactions(), h.Plane().OldestLock(wallMillis+correctionMillis)
+	s.correctionMillis = correctionMillis
 	for seat, x := range r.members {
 		s.accused[x.id] = slices.ContainsFunc(s.report.Held, func(e pbft.EvidenceRef) bool { return e.Culprit == seat })
 		if !x.down() {
@@ -154,6 +157,7 @@ func (r replicaSnapshot) collect(s series) {
 	s.emit("tagma_transaction_conflicts_total", "Parts of transactions that the group has refused for a lock, a lost group, a waiting operation, a snapshot, a split or a backup.", prometheus.CounterValue, float64(r.transactions.Conflicts))
 	s.emit("tagma_lock_waits_total", "Times that an ordered operation had to wait for a lock or a snapshot.", prometheus.CounterValue, float64(r.transactions.Waits))
 	s.gauge("tagma_oldest_lock_seconds", "Age of the oldest lock of a transaction; 0 if there is none.", float64(r.oldestLockMillis)/1000)
+	s.gauge("tagma_clock_correction_seconds", "What this replica adds to its host's clock to get the group's time.", float64(r.correctionMillis)/1000)
 	s.emit("tagma_state_transfer_bytes_total", "Bytes of state fetched from peers.", prometheus.CounterValue, float64(r.fetched))
 	for id, accused := range r.accused {
 		s.with("peer", strconv.Itoa(id)).flag("tagma_peer_accused", "Whether this replica holds evidence against a member.", accused)

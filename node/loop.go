@@ -171,7 +171,8 @@ func (n *Node) round(ended *syncResult) error {
 		return d.failed(err)
 	}
 	n.scheduler.beginRound()
-	n.core.Begin(n.now(), time.Now().UnixMilli(), d.full)
+	now, wall := n.readClocks()
+	n.core.Begin(now, wall, d.full)
 	if late, ok := n.cpu.result(); ok {
 		n.core.Waited(pbft.Ticks(late / tick))
 		n.load.waited(late)
@@ -182,7 +183,7 @@ func (n *Node) round(ended *syncResult) error {
 	}
 	n.poll()
 	handled := n.scheduler.serve(n)
-	n.core.AdvanceWall(time.Now().UnixMilli())
+	n.core.AdvanceWall(n.readClocks())
 	n.core.End()
 	if err := n.startSync(handled); err != nil {
 		return err
@@ -244,8 +245,6 @@ func (n *Node) startFlush() {
 		n.disk.startFlush(stores)
 	}
 }
-
-func (n *Node) now() pbft.Ticks { return pbft.Ticks(time.Since(n.began) / tick) }
 
 // deliver hands one frame to the replica, and reports whether it was worth its cost.
 func (n *Node) deliver(r transport.Received, f *wire.Frame) bool {
@@ -385,7 +384,8 @@ func (n *Node) fail(err error) {
 // closes the log so that the next start has nothing to abstain from.
 func (n *Node) cleanStop() error {
 	d, h := n.disk, n.core
-	h.Begin(n.now(), time.Now().UnixMilli(), d.full)
+	now, wall := n.readClocks()
+	h.Begin(now, wall, d.full)
 	h.Stop()
 	h.End()
 	close(n.closing)

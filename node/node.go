@@ -49,6 +49,9 @@ type Options struct {
 	// correct. It is refused outside a demo cluster. after calls a function so
 	// many ticks later, in the node's turn.
 	Behave func(cfg *pbft.Config, self int, signer auth.Signer, next host.Outbox, after func(pbft.Ticks, func())) (host.Outbox, error)
+	// ClockError, if set, returns a duration that the node adds to the host's clock, to test a wrong one.
+	// It is refused outside a demo cluster. Calls are frequent, and never concurrent.
+	ClockError func() time.Duration
 	// Log receives the node's log; nil discards it.
 	Log *slog.Logger
 	// Renew is the interval of key rotation, which needs at least four nodes;
@@ -103,6 +106,8 @@ type Node struct {
 	saved   directoryFile
 	agent   *recovery.Agent // nil until the WAL is open
 	tasks   sync.WaitGroup  // see spawn
+
+	corrections correctionsFile
 
 	releaseFiles func() // ends the reservation of ownFiles
 
@@ -165,7 +170,7 @@ func Start(o Options) (*Node, error) {
 	if f.Address == "" {
 		return nil, fmt.Errorf("%s: %w", o.Dir, f.replaced(nil))
 	}
-	if o.Behave != nil && !f.Genesis.Demo {
+	if (o.Behave != nil || o.ClockError != nil) && !f.Genesis.Demo {
 		return nil, errors.New("only the replicas of a demo cluster can be told to misbehave")
 	}
 	if o.Renew > 0 && (!f.Genesis.Renewal || f.Directory.Head.GroupSize < 4) {
@@ -290,6 +295,7 @@ func (n *Node) recover() error {
 	}
 	o := multihost.Options{Driver: driver{n}, Log: d.wal, Signer: auth.NewSigner(f.Key), Verifier: n.verifier, Protocol: f.Genesis.Protocol,
 		Founding: f.Founding, Directory: f.Directory, Plan: plan, Room: n.disk.reserve.Left, Vitals: n.reportVitals, Latency: n.reportLatency, Links: n.reportLinks, Background: n.background, Fenced: n.exportFenced}
+	o.Corrections, o.SaveCorrections = n.corrections.open(n.o.Dir, n.o.Log), n.corrections.save
 	o.Forwarded, o.Audit = n.forwarded, n.reportAudit
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: records.Replay, Clean: datadir.Clean(d.wal, records), Boot: d.wal.Boot(), Next: d.wal.Next()}}
 	rec.Epochs, rec.Member = f.chain(len(records) == 0), f.inFirstGroup()
@@ -352,6 +358,7 @@ func (n *Node) close() error {
 	if n.audit != nil {
 		n.audit.Close()
 	}
+	n.corrections.writing.Wait()
 	n.saved.close(&n.o, n.folder.Directory)
 	return errors.Join(err, n.disk.close())
 }

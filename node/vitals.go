@@ -47,7 +47,8 @@ func (n *Node) reportVitals() *control.Vitals {
 	r, build := v.report, buildName()
 	_, keyValue := n.o.Machine.(kv.Machine)
 	r.Build, r.CustomMachine = build[:min(len(build), control.MaxBuildName)], !keyValue
-	r.ClockMillis, r.UptimeMillis = now.UnixMilli(), now.Sub(n.began).Milliseconds()
+	_, r.ClockMillis = n.readClocks()
+	r.UptimeMillis = now.Sub(n.began).Milliseconds()
 	r.DiskFull, r.WALBytes, r.SyncMicros = n.disk.full, n.disk.wal.Size(), v.medianSync().Microseconds()
 	for x := range n.core.Replicas {
 		if len(r.Groups) < directory.MaxSeats {

@@ -74,6 +74,8 @@ func (w *World) befall(c *Chooser, n *node, kind int, span micros) {
 		w.corruptAll(c, c.Chance(3, 4))
 	case faultDamage:
 		w.damageAll(c)
+	case faultClocks:
+		w.disturbClocks(c, span)
 	case faultRenew:
 		w.renew(c, n)
 	case faultReplay:

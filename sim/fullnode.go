@@ -38,7 +38,8 @@ func openFullNode(n *node, rec host.Recovery) (p process, own [][]byte, err erro
 	}
 	core, err := multihost.Open(
 		multihost.Options{Driver: driver{n}, Log: n.disk, Signer: signer, Verifier: w.verifier, Protocol: w.plan.protocol,
-			Founding: w.governance.founding, Directory: dir, Plan: w.governance.plan},
+			Founding: w.governance.founding, Directory: dir, Plan: w.governance.plan,
+			Corrections: n.corrections, SaveCorrections: n.correctionSaver()},
 		multihost.Recovery{Recovery: rec, Member: slices.Contains(w.cfg.Members, signer.Public()), Stored: []uint64{0}})
 	if err != nil {
 		return nil, nil, err
@@ -92,11 +93,17 @@ func (m *fullNode) schedule() {
 		m.n.wake()
 	case after == 1:
 		m.n.tickSoon()
-	case m.n.awaitsLateSweep(m.n.wall() + int64(after)*int64(tick/millisecond)):
+	case m.sleepsUntilLateSweep(after):
 	default:
 		m.alarm = m.n.ticks() + after
 		m.awaitAlarm()
 	}
+}
+
+// sleepsUntilLateSweep is awaitsLateSweep by the group's time, which may gain 1% while the node sleeps.
+func (m *fullNode) sleepsUntilLateSweep(after pbft.Ticks) bool {
+	r, sleep := m.Replica(0), int64(after)*int64(tick/millisecond)
+	return r != nil && m.n.awaitsLateSweep(r.Now()+sleep+sleep/99)
 }
 
 // alarmCheck is the longest time for which an alarm is queued. Events cannot be cancelled,

@@ -44,6 +44,8 @@ type node struct {
 	suspect    int         // bytes from faulty replicas since its memory was last walked
 	excessAt   pbft.Ticks  // when that walk found too much; 0: it did not
 
+	corrections multihost.Corrections // of its clock, as saved
+
 	epoch    uint64
 	front    host.Outbox     // where it sends, if it is Byzantine
 	chain    []*pbft.Closing // of a newcomer: what led to its first epoch

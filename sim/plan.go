@@ -103,6 +103,7 @@ const (
 	faultDecay   // where a disk decays
 	faultCorrupt // only on request
 	faultDamage  // on request, and as the last fault of some runs
+	faultClocks  // see drawClocks
 )
 
 var faultNames = [faultKinds]string{"kill", "power loss", "clean stop", "all crash", "one isolated", "two halves", "one way only",
@@ -136,6 +137,7 @@ func draw(s *source, o Options) plan {
 	o = p.drawUnscripted(s.of("unscripted"), o)
 	p.calm = o.Calm && len(o.Periods) == 0 && o.Outage == nil
 	p.drawFaults(s.of("faults"), o)
+	p.drawClocks(s.of("clocks"), o)
 	p.drawByzantine(s.of("byzantine"), o)
 	if o.load != nil {
 		o.load.shape(&p)
@@ -224,6 +226,9 @@ func (p *plan) drawFaults(c *Chooser, o Options) {
 			}
 			if name == damagedStores {
 				kind = faultDamage
+			}
+			if name == wrongClocks {
+				kind = faultClocks
 			}
 			p.kinds = append(p.kinds, kind)
 		}

@@ -44,6 +44,7 @@ func Crash(seed uint64) Result { return Run(seed, Options{Crash: true}) }
 
 // begin starts everything.
 func (w *World) begin() {
+	w.startClocks()
 	for _, n := range w.nodes {
 		n.start(true)
 	}

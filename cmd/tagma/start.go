@@ -26,6 +26,7 @@ import (
 type startFlags struct {
 	options           node.Options
 	byzantine, budget string
+	clockErrorFile    string
 	addresses         []string
 	logs              logFlags
 	identity          mountedIdentity
@@ -69,6 +70,7 @@ machine: start that one with its own program.`,
 	cmd.Flags().StringVar(&s.options.AuditLog, "audit-log", "", "append a JSON line for each write, login and refusal to this `file`; SIGHUP reopens it")
 	cmd.Flags().BoolVar(&s.options.AuditReads, "audit-reads", false, "also record reads and watches in the audit log")
 	cmd.Flags().StringVar(&s.byzantine, "byzantine", "", "misbehave: "+behaviourList())
+	cmd.Flags().StringVar(&s.clockErrorFile, "clock-error-file", "", "add the duration in this `file` to the clock; demo clusters only")
 	cmd.Flags().StringArrayVar(&s.addresses, "address", nil, "override a node's registered address with `ID=HOST:PORT`; for this node, listen there; may be repeated")
 	cmd.Flags().StringVar(&s.options.Listen, "listen", "", "`HOST:PORT` to bind, such as :7400 for all interfaces (default: the node's address)")
 	cmd.Flags().StringVar(&s.budget, "memory", "", "memory budget, a `size` such as 512MiB or 4GiB; at most 3/4 of a cgroup limit is used (default 1GiB)")
@@ -109,6 +111,9 @@ func (a *app) startNode(ctx context.Context, s startFlags) error {
 			return err
 		}
 		o.Behave = behave(s.byzantine)
+	}
+	if s.clockErrorFile != "" {
+		o.ClockError = clockErrorFrom(s.clockErrorFile)
 	}
 	if o.Memory, err = limitMemory(s.budget); err != nil {
 		return err

@@ -46,6 +46,7 @@ func sampleMessages() []Message {
 		&GetKeyspaces{From: wire.Digest{1}},
 		&Keyspaces{Page: text},
 		&Locks{List: []Lock{{"a", "b", 1, 2}}},
+		&Clock{Host: 1, Earliest: 2, Latest: 3},
 		&GetUnfinished{Ranges: directory.Everything()}, &Unfinished{List: []OpenTransaction{{"01", 2, "a", "b", true}}, More: true},
 		&Relay{Request: text},
 		&Lineage{Files: [][]byte{text, text}},

@@ -18,7 +18,7 @@ func messages() []Message {
 		&GetVitals{}, &Vitals{}, &GetLinks{}, &Links{}, &GetLatency{}, &Latency{}, &GetAudit{}, &Audit{},
 		&GetExport{}, &Export{}, &GetState{}, &State{}, &GetRebuild{}, &Rebuild{}, &GetKeyspaces{}, &Keyspaces{},
 		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}, &GetProof{}, &Proof{}, &Support{},
-		&GetLineage{}, &Lineage{}, &GetUnreached{}, &Unreached{},
+		&GetLineage{}, &Lineage{}, &GetUnreached{}, &Unreached{}, &Clock{},
 		&Report{}, &Recorded{}, &Disk{}, &GetSizes{}, &Sizes{}, &Notices{}, &GetLocks{}, &Locks{},
 		&GetUnfinished{}, &Unfinished{}}
 }

@@ -14,7 +14,7 @@ const (
 // clock is the time of the current round, and when the control plane must run next.
 type clock struct {
 	now   pbft.Ticks
-	wall  int64
+	wall  int64 // see Node.setControlTime
 	alarm pbft.Ticks
 }
 

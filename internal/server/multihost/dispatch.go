@@ -91,6 +91,9 @@ func (n *Node) onRequest(from auth.PublicKey, f *wire.Frame) (worth bool) {
 
 // onPacket handles a control message.
 func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
+	if n.timekeeper.onPacket(n.Replica(p.Group), from, p) {
+		return true
+	}
 	if answer := n.answer(from, &p); answer != nil {
 		p.Body = answer
 		n.out.reply(from, p)

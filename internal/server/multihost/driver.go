@@ -54,6 +54,11 @@ type Options struct {
 	// Room returns how many more bytes the disk takes before the node rejects writes, if that
 	// is known. It may be nil.
 	Room func() (bytes int64, known bool)
+	// Corrections are those that were last saved. The Node takes them over.
+	Corrections Corrections
+	// SaveCorrections keeps them for the next start, at which each replica checks them with its peers.
+	// It must not block. If it is nil, replicas poll their peers only once a clock seems wrong.
+	SaveCorrections func(Corrections)
 	// Vitals answers control.GetVitals. It may be nil.
 	Vitals func() *control.Vitals
 	// Audit answers control.GetAudit. It may be nil.

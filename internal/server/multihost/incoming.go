@@ -169,7 +169,7 @@ func (ex *noticeExchange) answerNotice(l *twophase.Ledger, notice twophase.Notic
 	if answer, ok := l.Answer(notice); ok {
 		return append(answers, answer)
 	}
-	if l.Time <= notice.Deadline && notice.Deadline < ex.clock.wall {
+	if l.Time <= notice.Deadline && notice.Deadline < ex.Now() {
 		ex.stating.nudge.by(max(ex.clock.now, ex.stating.submitted+nudgePause))
 	}
 	return answers

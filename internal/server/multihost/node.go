@@ -35,6 +35,8 @@ type Node struct {
 	forwarder forwarder
 	linkWait  linkWait
 
+	timekeeper timekeeper
+
 	// Only a member of group 0 uses these.
 	founder   founder
 	prober    prober
@@ -57,6 +59,7 @@ func newNode(o Options, rec Recovery) *Node {
 	n.follower = follower{env: &n.env}
 	n.rebuilder = rebuilder{env: &n.env}
 	n.upgrader = upgrader{env: &n.env}
+	n.timekeeper = timekeeper{env: &n.env, saved: o.Corrections}
 	n.disks = disks{env: &n.env}
 	n.prober = prober{env: &n.env}
 	n.registrar = registrar{env: &n.env}
@@ -130,33 +133,35 @@ func (n *Node) Replica(group uint64) *Replica {
 	return nil
 }
 
-// Begin opens a round; full says that the disk is.
+// Begin opens a round. wall is the host's clock at the tick now, and full says that the disk is.
 func (n *Node) Begin(now pbft.Ticks, wall int64, full bool) {
-	if full != n.full || wall < n.clock.wall { // see group.State.ClockStatement
+	if full != n.full {
 		n.clock.soon()
 	}
-	n.clock.now, n.clock.wall, n.full = now, wall, full
+	n.clock.now, n.full = now, full
+	n.readClocks(now, wall)
 	n.copies.Advance(uint64(now), n.dir.Policy.CopyRate)
 	for r := range n.Replicas {
-		r.Host.Begin(now, wall)
+		r.Host.Begin(now, r.Now())
 		r.Host.DiskFull(full)
 	}
 }
 
 // AdvanceWall gives the time after a round's last frame, which the batches of End then carry. The time of
 // Begin could date a request before it was sent, and its lease would expire early.
-func (n *Node) AdvanceWall(wall int64) {
-	if wall <= n.clock.wall { // the next Begin handles a clock that was set back
+func (n *Node) AdvanceWall(now pbft.Ticks, wall int64) {
+	if wall == n.timekeeper.host {
 		return
 	}
-	n.clock.wall = wall
+	n.readClocks(now, wall)
 	for r := range n.Replicas {
-		r.Host.Plane().SetWall(wall)
+		r.Host.Plane().SetWall(r.Now())
 	}
 }
 
 // End closes a round.
 func (n *Node) End() {
+	n.keepTime()
 	if n.controlDue() {
 		n.runControl()
 	}
@@ -256,13 +261,16 @@ func (n *Node) Wake() (after pbft.Ticks, needed bool) {
 		if at := r.notices.due(); at != never {
 			after = min(after, at-min(at, n.clock.now))
 		}
+		if at, ok := r.time.Due(); ok && n.pollsClocks(r) {
+			after = min(after, pbft.Ticks(max(1, at/tickMillis-int64(n.clock.now))))
+		}
 		if r.Host.Wakes() {
 			if after = min(after, r.Host.BeginDue()); after <= 1 {
 				return 1, true
 			}
 		}
 		if due := r.Host.Due(); due != 0 {
-			after = min(after, pbft.Ticks(max(0, due-n.clock.wall)/tickMillis+1))
+			after = min(after, pbft.Ticks(r.time.Until(due)/tickMillis+1))
 		}
 	}
 	return after, after != never

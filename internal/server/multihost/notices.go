@@ -142,7 +142,7 @@ func (ex *noticeExchange) sendNotices() {
 		o.finished, o.finishBy = nil, timer{}
 	}
 	if o.repeater.next.at() <= now {
-		o.repeater.step(ex.Host.Plane(), &ex.clock, *ex.pace, func(notice twophase.Notice) {
+		o.repeater.step(ex.Host.Plane(), &ex.clock, ex.Now(), *ex.pace, func(notice twophase.Notice) {
 			if !ex.hasFinished(notice) {
 				ex.address(&overdue, notice)
 			}

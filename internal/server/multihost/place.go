@@ -15,7 +15,8 @@ func (n *Node) placeReplicas() {
 	for _, r := range n.replicas {
 		if r.Host == nil && !r.fenced() && n.synced >= r.joinedAt && n.err == nil {
 			if n.err = n.start(r, true); n.err == nil {
-				r.Host.Begin(n.clock.now, n.clock.wall)
+				n.readClocks(n.timekeeper.readAt, n.timekeeper.host)
+				r.Host.Begin(n.clock.now, r.Now())
 			}
 		}
 	}

@@ -34,9 +34,9 @@ func (x *repeater) wake(now pbft.Ticks) {
 }
 
 // step goes on with a pass, or begins one.
-func (x *repeater) step(p host.Plane, c *clock, pace noticePace, repeat func(twophase.Notice)) {
+func (x *repeater) step(p host.Plane, c *clock, wall int64, pace noticePace, repeat func(twophase.Notice)) {
 	if x.cursor == "" {
-		x.found, x.earlier, x.began = false, x.began, c.wall
+		x.found, x.earlier, x.began = false, x.began, wall
 	}
 	x.next = timer{}
 	first := min(int64(firstRepeat*pace.interval())*tickMillis, longestRepeat)

@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/server/multihost/groupclock"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"
@@ -18,6 +19,7 @@ type groupSeat struct {
 	Host    *host.Host
 	Config  *pbft.Config // of the host's epoch
 	Members *placement.Configuration
+	time    *groupclock.Clock // nil until the host starts
 }
 
 // Replica is a node's seat in one group.
@@ -81,8 +83,11 @@ func (n *Node) start(r *Replica, clean bool) (err error) {
 	o := r.resources.Options()
 	o.Config, o.First, o.Founding, o.Protocol = first.Config, first.Members, n.o.Founding, Protocol(n.o.Protocol, r.Group)
 	o.Signer, o.Verifier, o.Log, o.Outbox = n.o.Signer, n.o.Verifier, groupLog{n.o.Log, r.Group}, &r.front
+	r.time = n.timekeeper.newClock(r.Group)
+	o.Event = suspectClocks(r.time, o.Event)
 	o.Epoch = func(cfg *pbft.Config, members *placement.Configuration) {
 		r.Config, r.Members, r.speaker, r.notices.stating.speaker = cfg, members, speaker{}, speaker{}
+		r.time.Enter(groupclock.Group{Size: cfg.Size(), Self: slices.Index(cfg.Members, n.key), TimeBound: cfg.Params.TimeBound})
 		r.front.Outbox = r.resources.Enter(cfg, members, outbox{n.o.Driver, members.Nodes})
 	}
 	host.KeepClosings(first.Config, o.Store, chain)

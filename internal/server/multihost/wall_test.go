@@ -1,12 +1,16 @@
 package multihost
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/control"
+)
 
 func TestAdvanceWallReachesEveryGroup(t *testing.T) {
 	r := runningRig(t, 0, 0)
 	r.round(func() {
 		want := r.clock.wall + 5
-		r.AdvanceWall(want)
+		r.AdvanceWall(r.now, want)
 		r.expect(r.clock.wall == want, "the control plane's time is %d, want %d", r.clock.wall, want)
 		for group := range uint64(2) {
 			got := r.Replica(group).Host.Plane().Env().Present
@@ -15,14 +19,44 @@ func TestAdvanceWallReachesEveryGroup(t *testing.T) {
 	})
 }
 
-func TestClockSetBackDuringARoundWakesTheControlPlane(t *testing.T) {
-	r := runningRig(t, 4, 4)
-	earlier := r.clock.wall - 60_000
-	r.round(func() { r.AdvanceWall(earlier) })
-	r.clock.alarm = never
-	r.expect(!r.controlDue(), "the control plane is due for another reason")
+func TestJumpDuringARoundReachesNoBatch(t *testing.T) {
+	r := runningRig(t, 4)
+	r.round(func() {
+		want := r.clock.wall
+		r.AdvanceWall(r.now, want+60_000)
+		got := r.Replica(1).Host.Plane().Env().Present
+		r.expect(got == want, "the group's time has moved by %d ms", got-want)
+	})
+}
 
-	r.Begin(r.now+1, earlier+tickMillis, false)
-	r.expect(r.controlDue(), "the next round does not notice that the clock was set back")
-	r.End()
+// answerPolls has some keys answer the polls of node 4 as an earlier release does, with clocks that are 5 s behind.
+func (r *rig) answerPolls(from ...int) {
+	r.sent = nil
+	r.Replica(1).time.Suspect()
+	for range 3 * second {
+		sent := r.sent
+		r.sent = nil
+		r.round(func() {
+			for _, x := range sent {
+				p, _ := control.Decode(rigCluster, x.Frame)
+				_, unknown := p.Body.(*control.Clock)
+				r.expect(!unknown, "an earlier release is sent a message that it does not know")
+				if _, asks := p.Body.(*control.GetVitals); asks {
+					p.Body = &control.Vitals{ClockMillis: r.timekeeper.host - 5000}
+					for _, id := range from {
+						r.Receive(keyOf(id), p.Frame(rigCluster))
+					}
+				}
+			}
+		})
+	}
+}
+
+func TestClockFollowsMembersOfAnEarlierRelease(t *testing.T) {
+	r := runningRig(t, 4)
+	r.answerPolls(5, 8, 9, clientID, strangerID)
+	r.expect(r.Replica(1).Correction() == 0, "one member and some strangers have moved the clock")
+	r.answerPolls(5, 6, 7)
+	got := r.Replica(1).Correction()
+	r.expect(got >= -5000 && got < -4900, "the correction is %d ms, want -5 s", got)
 }

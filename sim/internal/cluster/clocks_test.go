@@ -16,6 +16,7 @@ func (w *world) whileAhead(nodes []*node, do func()) {
 
 func (w *world) whileAheadBy(lead millis, nodes []*node, do func()) {
 	shiftClocks(nodes, lead)
+	w.sleep(followJump)
 	do()
 	shiftClocks(nodes, -lead)
 	w.sleep(second)

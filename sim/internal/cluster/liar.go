@@ -27,6 +27,14 @@ const neverReady = "never ready"
 // alwaysFull is the behaviour of a node that tells group 0 that its disk is full.
 const alwaysFull = "always full"
 
+// ownClock is the behaviour of a node that reports, proposes and votes by its host's clock, whatever the others say.
+const ownClock = "own clock"
+
+// ignores reports whether a node drops a frame. a is nil if the node is correct.
+func (a *liar) ignores(f *wire.Frame) bool {
+	return a != nil && a.behaviour == ownClock && carries(f, &control.Clock{})
+}
+
 // liarSteps show that a liar sat in a move's source, its target and group 0.
 var liarSteps = []string{"source sealed", "target open", "directory moved"}
 

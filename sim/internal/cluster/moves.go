@@ -63,10 +63,14 @@ func moves(w *world) {
 // jump is how far clocks run ahead. Sessions and proposals last longer.
 const jump = 1800 * second
 
+// followJump is long enough for the members of a group to find that all their clocks have jumped.
+const followJump = second / 10
+
 func shiftClocks(nodes []*node, by millis) {
 	for _, n := range nodes {
 		n.offset += by
 		n.trouble()
+		n.post(func() {})
 	}
 }
 
@@ -130,6 +134,7 @@ func (w *world) clockJump(id uint64, steps []string) {
 	w.found(s)
 	c, k := w.user(w.truth.spaces[id-1]), w.truth.spaces[0]
 	shiftClocks(w.nodes[4*id:4*id+4], jump)
+	w.sleep(followJump)
 	c.do(increment)
 	shiftClocks(w.nodes[4*id:4*id+4], -jump)
 	w.startFaults(steps)

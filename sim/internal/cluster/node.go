@@ -42,6 +42,8 @@ type node struct {
 	boots   uint64
 	nextKey auth.Signer // to which it is rotating
 
+	corrections multihost.Corrections // of its clock, as saved
+
 	held        bool // a scenario keeps it down
 	gone        bool // for good
 	truncations int
@@ -120,7 +122,8 @@ func (n *node) start() {
 	n.process = process{started: w.now - w.now%tick, dialled: map[auth.PublicKey]bool{}, fences: map[uint64]directory.Signature{}}
 	core, err := multihost.Open(
 		multihost.Options{Driver: n, Log: &n.log, Signer: n.signer(), Verifier: idealsig.Verifier{}, Protocol: w.version, Founding: w.founding, Directory: dir, Plan: w.plan,
-			Require: n.require, Room: n.room, Fenced: n.export, Recoverer: n.newRecoverer()},
+			Require: n.require, Room: n.room, Fenced: n.export, Recoverer: n.newRecoverer(),
+			Corrections: n.corrections, SaveCorrections: n.correctionSaver()},
 		multihost.Recovery{Member: slices.Contains(known.Config.Members, n.key), Stored: slices.Sorted(maps.Keys(n.stores)),
 			Recovery: host.Recovery{Records: n.log.replay, Clean: n.log.clean, Boot: n.boots, Next: n.log.end() + 1, Epochs: known.Chain}})
 	w.check(err)
@@ -169,7 +172,7 @@ func (n *node) receive(from auth.PublicKey, f *wire.Frame) bool {
 	if !n.admits(from) {
 		return false
 	}
-	if n.improviser.intercept(from, f) {
+	if n.improviser.intercept(from, f) || n.liar.ignores(f) {
 		return true
 	}
 	if n.w.net.node(from).lies() {
@@ -233,6 +236,7 @@ func (n *node) round() {
 		n.halt(why)
 		return
 	}
+	n.noteClockSteps()
 	n.w.memory.afterRound(n)
 	n.w.truth.watching.checkLimits(n)
 	n.w.scarcity.preempt(n)

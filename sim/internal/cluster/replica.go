@@ -27,6 +27,7 @@ type replica struct {
 	jobs    []func()
 	lag     millis // that is added to each job
 	views   int    // of long reads that have not reported their end
+	lead    millis // of its time after the last round
 	slot    slot
 
 	rehearsal rehearsal
@@ -104,7 +105,7 @@ func (r *replica) Enter(cfg *pbft.Config, members *placement.Configuration, out 
 	}
 	n.w.truth.enter(n, r.id, members)
 	n.improviser.enter(cfg, seat)
-	if n.liar == nil || n.liar.behaviour == "" || n.liar.behaviour == alwaysFull {
+	if n.liar == nil || n.liar.behaviour == "" || n.liar.behaviour == alwaysFull || n.liar.behaviour == ownClock {
 		return out
 	}
 	out, err := sim.Behaviour(n.liar.behaviour, cfg, seat, n.signer(), out, nil)

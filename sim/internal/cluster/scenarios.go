@@ -76,6 +76,10 @@ var scenarios = map[string]func(*world){
 	"restored-counts":    restoredCounts,
 	"transferred-ranges": transferredRanges,
 
+	"wrong-clocks": wrongClocks,
+	"clock-liar":   clockLiar,
+	"jumping-bank": jumpingBank,
+
 	"shared-quota":   sharedQuota,
 	"table-quota":    tableQuota,
 	"swept-sessions": sweptSessions,

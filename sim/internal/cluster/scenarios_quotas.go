@@ -164,15 +164,14 @@ func sweptSessions(w *world) {
 	w.sleep(3 * s.expiry)
 	w.require(w.Coverage["slots"] == slots, "I10: groups without sessions still order slots")
 
-	shiftClocks(w.nodes, -w.now) // the first request is recent again
+	w.restartWithClocks(func(*node) millis { return -w.now }) // the first request is recent again
 	cfg := w.truth.dir.Groups[2].Config(w.first.Config)
 	replay := pbft.NewRequest(cfg, signer, pbft.Request{Keyspace: k.name, Session: idle.session, Number: 1}, [][]byte{first.bytes})
 	for _, member := range cfg.Members {
 		w.net.send(idle.key, member, replay.Frame())
 	}
-	behind := w.now
 	w.sleep(2 * second)
 	w.require(!k.hasSessions(), "I3: a deleted session was opened again")
-	shiftClocks(w.nodes, behind)
+	w.restartWithClocks(func(*node) millis { return 0 })
 	w.newClient(k, signer).do(increment)
 }

@@ -82,7 +82,7 @@ func (v *variation) chooseTimes(n *node) {
 		}
 		if earliest, latest := n.w.acceptedTimes(r.Config); earliest <= latest {
 			between := earliest + v.dice.Int64N(latest-earliest+1)
-			r.Host.Plane().SetWall(fields.Pick(v.dice, []int64{earliest, latest, between, n.wall()}))
+			r.Host.Plane().SetWall(fields.Pick(v.dice, []int64{earliest, latest, between, r.Now()}))
 			n.w.Coverage["times chosen by a primary"]++
 		}
 	}
@@ -95,6 +95,9 @@ func (w *world) acceptedTimes(cfg *pbft.Config) (earliest, latest int64) {
 	for _, key := range cfg.Members {
 		if n := w.net.node(key); n != nil {
 			clocks = append(clocks, n.wall())
+			if r := n.replica(cfg.Group); r != nil && n.core != nil && n.core.Replica(cfg.Group) != nil {
+				clocks = append(clocks, startWall+w.now+r.lead)
+			}
 		}
 	}
 	return slices.Max(clocks) - cfg.Params.TimeBound + transitMargin, slices.Min(clocks) + cfg.Params.TimeBound

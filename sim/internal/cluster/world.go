@@ -64,6 +64,8 @@ type world struct {
 	// shared, if not nil, is the directory file of every node. They then share its rows, and save no others.
 	shared *directory.Copy
 
+	wrongClocks bool // nodes save their clock corrections, and check them at each start
+
 	oldTools bool // the operators wait for the directory to show that groups have a policy
 
 	// intent, if it returns a plan, takes the place of the planner.

@@ -1,0 +1,195 @@
+package groupclock
+
+import (
+	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+const (
+	// MaxSpread is how far the clocks of correct hosts may be apart: a minute, and a margin.
+	MaxSpread = 64_000
+	// Resolution is the largest difference between clocks that counts as an error of measurement.
+	Resolution = 100
+
+	slewDivisor = 100 // a gradual correction gains or loses 1 ms in so many
+
+	pollTimeout = 1000 // also the longest pause between the starts of two polls
+	firstPause  = 50
+	calmAfter   = 10_000 // without a poll, after which the pauses start again from the shortest
+)
+
+// Group describes the membership in which a Clock polls.
+type Group struct {
+	Size      quorum.Size
+	Self      int   // this member's seat
+	TimeBound int64 // pbft.Params.TimeBound
+}
+
+// tolerance is the difference between members that needs no correction.
+func (g Group) tolerance() int64 { return g.TimeBound / 5 }
+
+// Reading is a member's answer to a poll, in Unix time.
+type Reading struct {
+	Host             int64 // its host's clock
+	Earliest, Latest int64 // its time now and after the step that it intends, in ascending order
+}
+
+// Question is a poll for the caller to send to all other members.
+type Question struct {
+	Serial uint16
+	Alert  bool // they should poll too
+}
+
+// Clock is one member's time in one group. In each round, call Advance, pass on what has arrived,
+// call Advance again, and then Step and Reading. That order keeps a stalled round from falsifying a reading.
+type Clock struct {
+	group Group
+
+	started         bool
+	monotonic, host int64 // as of the last Advance
+	correction      int64
+	slew, slewedAt  int64 // what the correction has yet to gain gradually, and when it last did
+	intent          int64 // the step that the poll under way must confirm
+	leaders         leaders
+
+	poll          *poll // nil: none is under way
+	serial        uint16
+	wanted, alert bool // another poll, and whether it asks the others to poll
+	nextAt, pause int64
+}
+
+// New returns a Clock that starts with a correction.
+func New(correction int64) *Clock { return &Clock{correction: correction} }
+
+// Enter sets the membership. Seats may have changed, so a poll that is under way starts again.
+func (c *Clock) Enter(g Group) {
+	c.group = g
+	if c.poll != nil {
+		c.Suspect()
+	}
+	c.dropPoll()
+}
+
+func (c *Clock) dropPoll() { c.poll, c.intent, c.leaders = nil, 0, leaders{} }
+
+// Now returns the member's time.
+func (c *Clock) Now() int64 { return c.host + c.correction }
+
+// Correction returns how far the member's time is ahead of its host's clock.
+func (c *Clock) Correction() int64 { return c.correction }
+
+// Until returns how long to sleep so as not to miss a time.
+func (c *Clock) Until(time int64) int64 {
+	left := max(0, time-c.Now())
+	if c.slew > 0 {
+		left -= left / slewDivisor
+	}
+	return left
+}
+
+// Advance takes simultaneous readings of the monotonic clock and the host's wall clock.
+func (c *Clock) Advance(monotonic, host int64) {
+	if jump := host - c.host - (monotonic - c.monotonic); c.started && abs(jump) > Resolution {
+		c.correction -= jump
+		c.nextAt, c.pause = min(c.nextAt, monotonic), 0
+		c.dropPoll()
+		c.Suspect()
+	}
+	c.started, c.monotonic, c.host = true, monotonic, host
+	most := (monotonic - c.slewedAt) / slewDivisor
+	gain := max(-most, min(c.slew, most))
+	c.correction, c.slew, c.slewedAt = c.correction+gain, c.slew-gain, c.slewedAt+most*slewDivisor
+}
+
+// Mirror replaces Advance in a group that cannot poll. The member's time is then its host's clock.
+func (c *Clock) Mirror(host int64) { c.started, c.host, c.correction = false, host, 0 }
+
+// Suspect says that some member's time may be wrong, so that all should poll.
+func (c *Clock) Suspect() { c.wanted, c.alert = true, true }
+
+// Alerted says that another member has asked this one to poll.
+func (c *Clock) Alerted() { c.wanted = true }
+
+// Reading returns the answer to another member's poll.
+func (c *Clock) Reading() Reading {
+	return Reading{Host: c.host, Earliest: c.Now() + min(c.intent, 0), Latest: c.Now() + max(c.intent, 0)}
+}
+
+// Receive takes another member's answer. Only its first to the poll under way counts.
+func (c *Clock) Receive(seat int, serial uint16, r Reading) {
+	if c.poll != nil && serial == c.serial && seat != c.group.Self {
+		c.poll.add(seat, r)
+	}
+}
+
+// Due returns the monotonic time at which Step has work without any input, if there is one.
+func (c *Clock) Due() (at int64, ok bool) {
+	switch {
+	case c.poll == nil:
+		return c.nextAt, c.wanted
+	case c.poll.answered.Len() == int(c.group.Size)-1:
+		return c.monotonic, true
+	}
+	return c.poll.deadline, true
+}
+
+// Step acts on a poll that has ended, which may change Now, and begins the next if one is due.
+// A poll waits for all members or its timeout, so that a liar gains nothing by answering first.
+func (c *Clock) Step() (q Question, ask bool) {
+	if c.poll != nil {
+		c.poll.date(c.host)
+		if at, _ := c.Due(); at > c.monotonic {
+			return q, false
+		}
+		c.conclude(c.poll.survey(c.group, c.correction))
+		c.poll = nil
+	}
+	if c.intent == 0 && (!c.wanted || c.monotonic < c.nextAt) {
+		return q, false
+	}
+	if c.monotonic > c.nextAt+calmAfter {
+		c.pause = 0
+	}
+	c.pause = flow.Backoff(c.pause, firstPause, pollTimeout)
+	c.serial++
+	q = Question{Serial: c.serial, Alert: c.alert}
+	c.nextAt, c.wanted, c.alert = c.monotonic+c.pause, false, false
+	c.poll = &poll{askedAt: c.host, deadline: c.monotonic + pollTimeout}
+	return q, true
+}
+
+// conclude announces a step, takes one that was announced, or sets the gradual correction.
+func (c *Clock) conclude(s survey) {
+	intent := c.intent
+	c.intent = 0
+	if len(s.samples) < s.Size.Quorum() {
+		c.leaders = leaders{}
+		c.Suspect()
+		return
+	}
+	target := s.quorumTime()
+	if ahead, ok := c.leaders.observe(s, c.monotonic); ok && target == c.correction {
+		target = ahead
+	}
+	step := s.distance(s.nearHosts(target))
+	c.slew = 0
+	switch {
+	case intent != 0:
+		c.correction += max(min(intent, 0), min(step, max(intent, 0)))
+		c.leaders.postpone(c.monotonic)
+		c.Suspect()
+	case abs(step) > s.tolerance():
+		c.intent = step
+	case c.leaders.seats != 0:
+		c.Suspect()
+	default:
+		goal, certain := s.withinHosts()
+		if certain {
+			c.slew = s.distance(goal)
+		} else {
+			c.wanted = true
+		}
+	}
+}
+
+func abs(x int64) int64 { return max(x, -x) }
