@@ -14,10 +14,10 @@ import (
 	"github.com/tagma-db/tagma/internal/server/auditlog"
 )
 
-// hasAuditLog reports whether a binary knows the flag, which the first three releases do not.
-func hasAuditLog(ctx context.Context, binary string) (bool, error) {
+// hasStartFlag reports whether a binary knows a flag of `tagma start`, which earlier releases may not.
+func hasStartFlag(ctx context.Context, binary, flag string) (bool, error) {
 	help, err := exec.CommandContext(ctx, binary, "start", "--help").Output()
-	return bytes.Contains(help, []byte("--audit-log")), err
+	return bytes.Contains(help, []byte(flag)), err
 }
 
 // auditLog lies on the disk that fills up, and outlives the node's directory.

@@ -54,6 +54,7 @@ const (
 	entryAgent     = "ssh-agent"
 	entryRecover   = "recover"
 	entryUpgrade   = "upgrade"
+	entryClocks    = "clocks"
 	entryCut       = "cut"
 	entryCutLink   = "cut-link"
 	entryStopAny   = "stop-any"
@@ -116,6 +117,7 @@ var entries = []entry{
 	{name: entryCutLink, list: fault, layers: links, do: (*turn).cutOneLink},
 	{name: entryStopAny, list: fault, layers: ^layers(0), do: (*turn).stopAny},
 	{name: entryFirewall, list: fault, layers: processes | links, do: (*turn).firewall},
+	{name: entryClocks, list: fault, layers: processes, do: (*turn).skewClocks},
 	{name: "liar", list: fault, layers: processes, do: (*turn).lie},
 	{name: FullDisk, list: fault, layers: diskSpace, do: (*turn).fillDisk},
 	{name: "hoard", list: fault, layers: processes, do: (*turn).hoard, most: 2},

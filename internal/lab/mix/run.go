@@ -56,6 +56,7 @@ type run struct {
 	outdated atomic.Bool // the cluster may still run the previous protocol version
 	newest   int         // protocol version of the binary
 	audited  bool        // it can write an audit log
+	skewable bool        // its clock can be made wrong
 }
 
 // turn is one execution of an action or a fault, on one cluster.

@@ -51,7 +51,10 @@ func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
 	if r.newest, err = newestProtocol(ctx, r.Binary); err != nil {
 		return nil, err
 	}
-	if r.audited, err = hasAuditLog(ctx, r.Binary); err != nil {
+	if r.audited, err = hasStartFlag(ctx, r.Binary, "--audit-log"); err != nil {
+		return nil, err
+	}
+	if r.skewable, err = hasStartFlag(ctx, r.Binary, "--clock-error-file"); err != nil {
 		return nil, err
 	}
 	if err := os.Mkdir(r.path(clustersDir), 0o700); err != nil {

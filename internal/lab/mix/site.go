@@ -167,7 +167,7 @@ func (n *node) restart(meanwhile func() error, flags ...string) (err error) {
 	}
 	r := n.site.run
 	r.log.Printf("node %v starts %s", n, strings.Join(flags, " "))
-	n.Flags = slices.Concat(n.auditFlags(), flags)
+	n.Flags = slices.Concat(n.auditFlags(), n.clockFlags(), flags)
 	failed := n.Start()
 	n.upSince.Store(int64(model.Now()))
 	return errors.Join(err, failed)
