@@ -68,7 +68,9 @@ func loaded(t *testing.T, records string) *cluster {
 	c.Processes = c.cli.Init(dir, replicas, "--renewal=false")
 	c.StartAll(c.binary)
 	c.awaitHealth()
-	c.cli.Output("load", records, "--timeout", "2m")
+	if out, err := c.cli.Command("load", records, "--timeout", "2m").CombinedOutput(); err != nil { // a gigabyte can outlast the limit of Run
+		t.Fatalf("load: %v\n%s", err, out)
+	}
 	var logged [replicas]int
 	for id := range replicas {
 		logged[id] = len(c.Node(id).Log())
