@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/tagma-db/tagma/internal/base/embedding"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -33,8 +34,17 @@ const (
 // difference. operation draws the next operation of a client: hostile ones too,
 // for whoever holds a client's key can send any bytes. A panic of the service
 // ends the test where it happens.
+//
+// Check also fails if the machine is a machine.Stateless only because it embeds one. Its own
+// effects outside the rows would then happen twice, which no comparison of replicas can show.
 func Check(t Test, newMachine func() machine.Machine, operation func(*Chooser) []byte) {
 	t.Helper()
+	m := newMachine()
+	if from, inherits := embedding.InheritsStateless(m); inherits {
+		t.Errorf("%T inherits the marker of machine.Stateless from %s, so replicas may execute an operation twice.\n"+
+			"If it has no effect outside its rows, declare KeepsAllStateInRows on it. Otherwise embed an interface without that method, such as machine.Machine.", m, from)
+		return
+	}
 	for seed := uint64(1); seed <= checkRuns; seed++ {
 		r := Run(seed, Options{Protocol: protocolOf(seed), Tier: "model", Messages: checkMessages, service: &service{newMachine, operation}})
 		if r.Violation != "" {

@@ -20,7 +20,8 @@ func CheckPure(t *Tree) []string {
 			importPath, _ := strconv.Unquote(spec.Path.Value)
 			dir, own := ownDir(importPath)
 			crashableDisk := room == "sim" && dir == "storage"
-			if own && !t.pure(dir) && !crashableDisk {
+			checksMachineType := f.Path == "sim/service.go" && dir == "internal/base/embedding" // before any run
+			if own && !t.pure(dir) && !crashableDisk && !checksMachineType {
 				bad = append(bad, t.complain(spec.Pos(), "%s is pure and may not import %q; see the list in .golangci.yml", room, importPath))
 			}
 		}

@@ -13,7 +13,7 @@ import (
 var layers = [][]string{
 	{"wire", "internal/state/trail", "internal/base/failpoint", "internal/base/flow", "internal/base/input", "quorum", "internal/base/fdlimit", "internal/base/spool", "internal/lab/netns", "internal/lab/launch", "internal/lab/locals3"},
 	{"machine", "internal/lab/proxy", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/base/memory", "internal/base/monitorhttp"},
-	{"internal/lab/inject", "auth", "merkle", "internal/state/split", "internal/state/changes", "internal/state/twophase", "internal/state/keyscan", "internal/state/rowstore"},
+	{"internal/lab/inject", "internal/base/embedding", "auth", "merkle", "internal/state/split", "internal/state/changes", "internal/state/twophase", "internal/state/keyscan", "internal/state/rowstore"},
 	{"internal/cluster/protocol", "internal/state/readindex"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/base/edverify", "internal/state/packed"},
 	{"internal/base/advice", "internal/base/catalog", "internal/cluster/directory", "internal/state/engine", "internal/state/readtxn", "internal/state/subscription"},
