@@ -11,7 +11,7 @@ func leavesNothing(op kv.Op) bool {
 	switch op := op.(type) {
 	case kv.TableLease:
 		return leavesNothing(op.Op)
-	case kv.TimeToLive, kv.Leases, kv.Pause:
+	case kv.TimeToLive, kv.Leases, kv.Pause, kv.LoginChallenge:
 		return true
 	}
 	return false

@@ -27,8 +27,9 @@ func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 	}
 	if kv.ReadOnly(op) {
 		_, short := op.(kv.Access)
+		_, login := op.(kv.SingleUseLogin)
 		_, barrier := op.(kv.Barrier)
-		result, err := c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short || barrier, Indexed: isIndexable(op)})
+		result, err := c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short || login || barrier, Indexed: isIndexable(op)})
 		if read, ok := op.(kv.Range); ok && mustCount(read, err) {
 			return c.sendCounted(ctx, read)
 		}

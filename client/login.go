@@ -30,6 +30,7 @@ func (c *Client) As(user string) *Client { return c.AsLogin(user, [16]byte{}) }
 
 // AsLogin is As for who logged in with one password, whose salt Login returned: with
 // another password the user is refused, also if somebody else logs in here with that.
+// From protocol version 5 on, that also holds once authentication has been disabled and enabled again.
 func (c *Client) AsLogin(user string, salt [16]byte) *Client {
 	as := *c
 	as.as = kv.As{User: user, Salt: salt}
@@ -40,7 +41,7 @@ func (c *Client) AsLogin(user string, salt [16]byte) *Client {
 // the user gets another password or the cluster's login-ttl has passed. Calls then fail with
 // kv.CodeNotLoggedIn and have no effect; another Login renews it, also beforehand.
 // The password does not leave this process: replicas are
-// shown a signature by a key that is made of it.
+// shown a signature by a key that is made of it. From protocol version 5 on, it works only once.
 //
 // The salt that it returns tells this password from the user's earlier and later ones:
 // see AsLogin. The empty password always fails with kv.CodeLoginFailed.
@@ -63,26 +64,18 @@ func (c *Client) login(ctx context.Context, user, password string, derive keyDer
 	if password == "" {
 		return salt, refusedBy(kv.CodeLoginFailed)
 	}
-	return reply.Salt, c.provePassword(ctx, user, password, reply.Salt, derive)
+	return c.provePassword(ctx, user, password, reply.Salt, derive)
 }
 
-// provePassword sends the replicas a login signed with the key derived from a password. A read
-// tries the signature first, so that a wrong password is neither ordered nor written to the WAL.
-func (c *Client) provePassword(ctx context.Context, user, password string, salt [16]byte, derive keyDerivation) error {
+// provePassword sends the replicas a login signed with the key derived from a password, and returns
+// the salt for AsLogin.
+func (c *Client) provePassword(ctx context.Context, user, password string, salt [16]byte, derive keyDerivation) ([16]byte, error) {
 	key, err := derive(ctx, user, password, salt)
 	if err != nil {
-		return err
+		return salt, err
 	}
-	_, err = follow(c, func(c *Client) (kv.Result, error) { // the statement names the keyspace
-		op := kv.Access{Do: kv.LoginSalt, User: user}
-		copy(op.Signature[:], ed25519.Sign(key, kv.LoginStatement(c.conn.Name, c.conn.Router.Signer.Public(), user)))
-		if result, err := c.Execute(ctx, op); err != nil {
-			return result, err
-		}
-		op.Do = kv.Login
-		return c.Execute(ctx, op)
-	})
-	return err
+	reply, err := credential{user, key}.logIn(ctx, c)
+	return cmp.Or(reply.Salt, salt), err // the reply to a legacy login has none
 }
 
 // HasEmptyPassword reports whether an earlier release stored the key of the empty password
@@ -98,7 +91,7 @@ func (c *Client) HasEmptyPassword(ctx context.Context, user string) (bool, error
 	}
 	reply, _, err := execute[kv.AccessReply](ctx, c, kv.Access{Do: kv.LoginSalt, User: user})
 	if err == nil {
-		err = c.provePassword(ctx, user, "", reply.Salt, keyOf)
+		_, err = c.provePassword(ctx, user, "", reply.Salt, keyOf)
 	}
 	if errors.Is(err, kv.CodeLoginFailed) {
 		return false, nil

@@ -262,9 +262,7 @@ func (d shardDeletion) deleterKey() ed25519.PrivateKey {
 }
 
 func (d shardDeletion) loginAsDeleter(ctx context.Context) (*Client, error) {
-	op := kv.Access{Do: kv.Login, User: kv.Root}
-	copy(op.Signature[:], ed25519.Sign(d.deleterKey(), kv.LoginStatement(d.c.conn.Name, d.c.conn.Router.Signer.Public(), kv.Root)))
-	_, err := d.c.As("").Execute(ctx, op)
+	_, err := credential{kv.Root, d.deleterKey()}.logIn(ctx, d.c.As(""))
 	return d.c.As(kv.Root), err
 }
 

@@ -59,6 +59,9 @@ func newModel(t *testing.T, version int) *model {
 	return &model{t: t, protocol: version, keyspaces: map[string]*modelRows{}, watches: map[string][]*conn.Call{}}
 }
 
+// modelCluster is the cluster of every stand-in.
+var modelCluster = testGenesis(1).ID()
+
 // unlimited is a number of writes that no test reaches.
 const unlimited = 1 << 30
 
@@ -99,7 +102,7 @@ func (m *model) execute(key auth.PublicKey, keyspace []byte, k *conn.Call) conn.
 		m.arrive(string(keyspace))
 	}
 	store, rows := kv.Machine{}, m.rows(string(keyspace))
-	call := machine.Call{Keyspace: keyspace, Principal: key, Protocol: m.protocol, Op: k.Op, Time: 1 + m.elapsed}
+	call := machine.Call{Keyspace: keyspace, Principal: key, Protocol: m.protocol, Op: k.Op, Time: 1 + m.elapsed, Cluster: modelCluster}
 	if k.Read {
 		result, version, _ := store.Read(rows, call)
 		if m.answered != nil {

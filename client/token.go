@@ -20,12 +20,7 @@ func (c *Client) ShareLogin(ctx context.Context, token string) error {
 // LoginWithToken is [Client.Login] with a token of [Client.ShareLogin] in place
 // of the name and password.
 func (c *Client) LoginWithToken(ctx context.Context, token string) (user string, salt [16]byte, err error) {
-	key := tokenKey(token)
-	op := kv.TokenLogin{Key: auth.NewSigner(key).Public()}
-	reply, _, err := replyOf[kv.AccessReply](follow(c, func(c *Client) (kv.Result, error) { // the statement names the keyspace
-		copy(op.Signature[:], ed25519.Sign(key, kv.LoginStatement(c.conn.Name, c.conn.Router.Signer.Public(), "")))
-		return c.Execute(ctx, op)
-	}))
+	reply, err := credential{key: tokenKey(token)}.logIn(ctx, c)
 	if err != nil {
 		return "", salt, err
 	}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -134,8 +135,12 @@ func (u *users) of(ctx context.Context) (login, error) {
 // issue returns a token for a login. Under protocol 1 or with full disks it cannot
 // be shared, and is valid only at gateways with this client key.
 func (u *users) issue(ctx context.Context, who login, term tokenTerm) (string, error) {
-	token := u.token(who, term)
-	err := who.as(u.client).ShareLogin(ctx, token)
+	limits, err := u.client.Limits(ctx)
+	if err != nil {
+		return "", asStatus(ctx, err)
+	}
+	token := u.token(who, term, protocol.Has(limits.Protocol, protocol.SingleUseLogins))
+	err = who.as(u.client).ShareLogin(ctx, token)
 	var refused kv.Code
 	if err == nil || errors.As(err, &refused) || errors.Is(err, client.ErrNoSpace) {
 		return token, nil

@@ -128,7 +128,7 @@ const (
 	tokenFailureBurst = 16 * tokenFailureCost
 )
 
-// failureLimiter is a token bucket for failed logins with a token, each of which is ordered.
+// failureLimiter is a token bucket for failed logins with a token, each of which may be ordered.
 type failureLimiter struct {
 	mu     sync.Mutex
 	began  time.Time   // the bucket's time 0

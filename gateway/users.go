@@ -21,6 +21,11 @@ const (
 	maxToken  = 512     // bytes: a user's name has 128
 	mostOfOne = 1 << 10 // tokens of a user; the one that was not used for longest makes room
 
+	// taggedToken is a bit in the sealed time of a token whose salt may be that of a kv.SingleUseLogin.
+	// Gateways of earlier releases could not verify a proof with such a salt. They take the token for
+	// one of another time, and log in with it as if it came from a gateway with another key.
+	taggedToken = 1 << 40
+
 	feedPatience = time.Second // with feeds that are behind
 )
 
@@ -40,7 +45,7 @@ type users struct {
 }
 
 // login is a user, and the salt of the password that was given: the cluster refuses it once
-// there is another.
+// there is another or, from protocol version 5 on, once authentication has been disabled.
 type login struct {
 	user string
 	salt [16]byte
@@ -82,7 +87,8 @@ func (u *users) known(token string) (session, bool) {
 }
 
 // endTokens makes the known tokens invalid, as disabling authentication does in etcd. They stay
-// known, because an unknown token that is young enough would be accepted again.
+// known, because an unknown token that is young enough would be accepted again. From protocol
+// version 5 on, the replicas also end the tokens of all other gateways.
 func (u *users) endTokens() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -106,9 +112,13 @@ func newUsers(o Options, terms *tokenTerms) users {
 
 // token makes one for who has logged in. Those of the user's other passwords make room, and
 // if there is none, it is good for a while without being known.
-func (u *users) token(who login, term tokenTerm) string {
+func (u *users) token(who login, term tokenTerm, tagged bool) string {
 	now := time.Now()
-	text := append(binary.BigEndian.AppendUint64(nil, uint64(now.Unix())), who.salt[:]...)
+	stamp := uint64(now.Unix())
+	if tagged {
+		stamp |= taggedToken
+	}
+	text := append(binary.BigEndian.AppendUint64(nil, stamp), who.salt[:]...)
 	made := tokenText.EncodeToString(u.sealed.Seal(nil, nil, append(text, who.user...), []byte(term.suffix()))) + term.suffix()
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -146,7 +156,7 @@ func (u *users) open(token string) (who session, ok bool) {
 	if err != nil || len(text) < 8+len(who.salt) {
 		return who, false
 	}
-	age := time.Since(time.Unix(int64(binary.BigEndian.Uint64(text)), 0))
+	age := time.Since(time.Unix(int64(binary.BigEndian.Uint64(text)&^taggedToken), 0))
 	who.user = string(text[8+copy(who.salt[:], text[8:]):])
 	return who, age.Abs() <= tokenIdle
 }

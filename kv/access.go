@@ -13,7 +13,7 @@ import (
 // the user, hold the user's key, or have the delegate right.
 type As struct {
 	User string
-	Salt [16]byte // of the password that the user must still have; zero: whichever it is
+	Salt [16]byte // of the password that the user must still have, or from a SingleUseLogin; zero: whichever it is
 	Op            // any but an As
 }
 
@@ -67,8 +67,8 @@ const (
 	RoleGrant  // Permission
 	RoleRevoke // the one of Permission's interval
 
-	LoginSalt // tell the user's salt; from protocol 3 on, refuse a Signature that Login would refuse
-	Login     // with Signature of LoginStatement by the user's key
+	LoginSalt // tell the user's salt; from protocol 3 on, refuse a wrong Signature
+	Login     // with Signature of LoginStatement by the user's key; it can be replayed, unlike a SingleUseLogin
 	Logout
 
 	verbs

@@ -23,6 +23,8 @@ type guarded struct {
 	protocol int
 	delegate bool
 	logins   machine.LoginPolicy
+	cluster  [32]byte
+	seq      uint64
 }
 
 // do has an operation done, for a user unless the name is empty.
@@ -32,7 +34,8 @@ func (g *guarded) do(user string, op kv.Op) kv.Result {
 		op = kv.As{User: user, Op: op}
 	}
 	writes := g.rows.writes
-	raw := kv.Machine{}.Execute(g.rows, machine.Call{Keyspace: []byte("k"), Principal: g.client, Time: g.now, Protocol: g.protocol, Delegate: g.delegate, Logins: g.logins, Op: op.Encode()})
+	raw := kv.Machine{}.Execute(g.rows, machine.Call{Keyspace: []byte("k"), Principal: g.client, Time: g.now, Protocol: g.protocol, Delegate: g.delegate, Logins: g.logins,
+		Cluster: g.cluster, Seq: g.seq, Op: op.Encode()})
 	result, err := kv.DecodeResult(raw)
 	if err != nil {
 		g.Fatalf("the result of %+v does not decode", op)

@@ -17,7 +17,8 @@ var _ machine.Machine = Machine{}
 
 func newStore(rows machine.Rows, h head, call machine.Call) store {
 	return store{rows: rows, head: h, now: call.Time - call.LeaseLag, keyspace: call.Keyspace, client: call.Principal, room: MaxPayload, left: boundless,
-		protocol: call.Protocol, floor: int64(call.Floor), limits: call.Limits, delegate: call.Delegate, loginPolicy: call.Logins}
+		protocol: call.Protocol, floor: int64(call.Floor), limits: call.Limits, delegate: call.Delegate, loginPolicy: call.Logins,
+		cluster: call.Cluster, seq: call.Seq}
 }
 
 // Execute runs the operation that call.Op encodes and returns an encoded
@@ -145,6 +146,8 @@ func ReadOnly(op Op) bool {
 			return false
 		case Access:
 			return !o.Do.asks()
+		case SingleUseLogin:
+			return !o.onlyTests()
 		}
 		return true
 	})
@@ -169,7 +172,7 @@ func (s *store) runAllowed(op Op) (Reply, Code) {
 	if !protocol.Has(s.protocol, protocol.Sweeps) && contains(op, isSweep) {
 		return nil, CodeMalformed
 	}
-	if reply, code, ok := s.runTokenOp(op); ok {
+	if reply, code, ok := s.runLoginOp(op); ok {
 		return reply, code
 	}
 	op, code := s.judge(op)

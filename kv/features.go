@@ -23,6 +23,9 @@ var opFeatures = [256]protocol.Feature{
 
 	opTicketedPrepare: protocol.FairLocks,
 	opQueue:           protocol.FairLocks,
+
+	opLoginChallenge: protocol.SingleUseLogins,
+	opSingleUseLogin: protocol.SingleUseLogins,
 }
 
 // requireFeature makes the operation malformed if the call's version lacks the feature of a code in it.

@@ -15,6 +15,7 @@ func TestOperationsAreMalformedBeforeTheirVersion(t *testing.T) {
 		protocol.V2: {kv.KeyChanges{Keys: key}, kv.LeaseKeys{}, kv.GetLimits{}, kv.Sweep{}, kv.ShareLogin{}, kv.TokenLogin{}},
 		protocol.V3: append(partOps(), kv.Drop{}, kv.Skip{Revision: 5}, kv.InShard{Op: kv.Put{Key: key.Key}}, kv.InitShard{}, kv.GetShard{}),
 		protocol.V4: append(tableLeaseOps(), lightReads(key.Key)...),
+		protocol.V5: {kv.LoginChallenge{}, kv.SingleUseLogin{}},
 	}
 	for _, named := range goldenOps {
 		added[protocol.Oldest] = append(added[protocol.Oldest], named.op)

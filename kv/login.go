@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -16,7 +17,7 @@ func (Machine) IsLogin(b []byte) bool {
 
 func isLogin(op Op) bool {
 	switch op := op.(type) {
-	case ShareLogin, TokenLogin:
+	case ShareLogin, TokenLogin, LoginChallenge, SingleUseLogin:
 		return true
 	case Access:
 		return op.Do == Login || op.Do == Logout
@@ -24,7 +25,34 @@ func isLogin(op Op) bool {
 	return false
 }
 
-// EndLogins ends all logins and tokens of a keyspace. A recovery that may have lost writes calls it,
+// runLoginOp runs the login operations other than those of Access. They do their own access checks.
+func (s *store) runLoginOp(op Op) (reply Reply, code Code, ok bool) {
+	as, wrapped := op.(As)
+	if wrapped {
+		op = as.Op
+	}
+	switch _, isAccess := op.(Access); {
+	case isAccess || !isLogin(op):
+		return nil, CodeOK, false
+	case !protocol.Has(s.protocol, protocol.SharedLogins):
+		return nil, CodeMalformed, true
+	case !s.enabled:
+		return nil, CodeAccessDisabled, true
+	}
+	switch op := op.(type) {
+	case ShareLogin:
+		reply, code = s.shareLogin(as, op.Key)
+	case TokenLogin:
+		reply, code = s.tokenLogin(op)
+	case LoginChallenge:
+		reply = AccessReply{Salt: s.challenges().issue(s.seq)}
+	case SingleUseLogin:
+		reply, code = s.singleUseLogin(op)
+	}
+	return reply, code, true
+}
+
+// EndLogins ends all logins, tokens and challenges of a keyspace. A recovery that may have lost writes calls it,
 // because any of them may have been ended since. It checks the whole form of each row, because a
 // machine that extends this one has rows of its own.
 func (Machine) EndLogins(rows machine.Rows) {
@@ -35,6 +63,7 @@ func (Machine) EndLogins(rows machine.Rows) {
 		case name < 0:
 		case row[0] == tagLogin && name == int(row[1]) && (len(value) == 0 || len(value) == loginTermBytes),
 			row[0] == tagRules && row[1] == rulesLoginExpiry && name == 8,
+			row[0] == tagRules && row[1] == rulesChallenges && name == 0,
 			row[0] == tagRules && (row[1] == rulesToken && name == 0 || row[1] == rulesTokenExpiry && name == 8):
 			ended = append(ended, bytes.Clone(row))
 		}

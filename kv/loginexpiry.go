@@ -162,7 +162,8 @@ func expireLogins(rows machine.Rows, h head, now int64) {
 }
 
 // LoginPolicy returns the cluster's policy from the reply to an AccessStatus or an AccessCheck.
-// It takes the place of the salt, because released clients accept no further field.
+// It takes the place of the salt, because released clients accept no further field, and so it
+// lacks SingleUseOnly.
 func (r AccessReply) LoginPolicy() machine.LoginPolicy {
 	fields := wire.NewReader(r.Salt[:])
 	return machine.LoginPolicy{TTLMillis: fields.I64(), Generation: fields.I64()}

@@ -36,6 +36,9 @@ const (
 	opShareLogin = 40
 	opTokenLogin = 41
 
+	opLoginChallenge = 42
+	opSingleUseLogin = 43
+
 	opKeyChanges = 34
 	opLeaseKeys  = 35
 	opLimits     = 36

@@ -305,6 +305,10 @@ func (d *decoder) opOf(code uint8) Op {
 		return d.shareLogin()
 	case opTokenLogin:
 		return d.tokenLogin()
+	case opLoginChallenge:
+		return LoginChallenge{}
+	case opSingleUseLogin:
+		return d.singleUseLogin()
 	case opAccess:
 		return d.access()
 	default:

@@ -90,7 +90,7 @@ func (d *decoder) inShard() Op {
 
 func worksOnPointer(op Op) bool {
 	switch op.(type) {
-	case Access, Drop:
+	case Access, Drop, LoginChallenge, SingleUseLogin:
 		return true
 	}
 	return false

@@ -61,7 +61,9 @@ type store struct {
 	rights   *rights        // of the user for whom it asks; nil: all
 
 	loginPolicy machine.LoginPolicy
-	loggedIn    bool // the login was checked when a subscription opened, and may have expired since
+	loggedIn    bool     // the login was checked when a subscription opened, and may have expired since
+	cluster     [32]byte // which a SingleUseLogin must name
+	seq         uint64   // of the slot; 0 in an unordered read
 
 	protocol int
 	floor    int64 // see belowFloor

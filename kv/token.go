@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -16,7 +15,7 @@ import (
 type ShareLogin struct{ Key auth.PublicKey }
 
 // TokenLogin logs the client in with a key of ShareLogin. The AccessReply has the
-// user's name and salt. It needs protocol 2.
+// user's name and salt. It needs protocol 2, and can be replayed, unlike a SingleUseLogin.
 type TokenLogin struct {
 	Key       auth.PublicKey
 	Signature [auth.SignatureSize]byte // of LoginStatement with an empty user name
@@ -45,29 +44,6 @@ func tokenExpiryKey(end int64, key []byte) []byte {
 	return append(binary.BigEndian.AppendUint64([]byte{tagRules, rulesTokenExpiry}, uint64(end)), key...)
 }
 
-// runTokenOp runs ShareLogin and TokenLogin, which do their own access checks.
-func (s *store) runTokenOp(op Op) (reply Reply, code Code, ok bool) {
-	as, wrapped := op.(As)
-	if wrapped {
-		op = as.Op
-	}
-	share, isShare := op.(ShareLogin)
-	login, isLogin := op.(TokenLogin)
-	switch {
-	case !isShare && !isLogin:
-		return nil, CodeOK, false
-	case !protocol.Has(s.protocol, protocol.SharedLogins):
-		code = CodeMalformed
-	case !s.enabled:
-		code = CodeAccessDisabled
-	case isShare:
-		reply, code = s.shareLogin(as, share.Key)
-	default:
-		reply, code = s.tokenLogin(login)
-	}
-	return reply, code, true
-}
-
 func (s *store) shareLogin(as As, key auth.PublicKey) (Reply, Code) {
 	u, ok := readUser(s.rows, as.User)
 	if !ok || !s.speaksFor(u, as.Salt) {
@@ -80,7 +56,7 @@ func (s *store) shareLogin(as As, key auth.PublicKey) (Reply, Code) {
 	s.sweepTokens()
 	var w wire.Writer
 	w.I64(s.now + tokenMillis)
-	u.encode(&w)
+	s.authPeriod().tokenSecret(u.Secret).encode(&w)
 	w.Bytes([]byte(u.name))
 	w.Raw(s.logins().sharedTerm(u.name, s.client).encode())
 	s.rows.Set(tokenKey(key[:]), w.B)
@@ -101,27 +77,37 @@ func (s *store) sweepTokens() {
 	}
 }
 
-func (s *store) tokenLogin(op TokenLogin) (Reply, Code) {
-	value, ok := s.rows.Get(tokenKey(op.Key[:]))
+// findToken returns the user of a valid token, and the term of a login with it. It pays for checking
+// a signature if the token has a row.
+func (s *store) findToken(key auth.PublicKey) (u user, term loginTerm, ok bool) {
+	value, ok := s.rows.Get(tokenKey(key[:]))
 	if !ok {
-		return nil, CodeLoginFailed
+		return u, term, false
 	}
 	d := decoder{Reader: wire.NewReader(value)}
 	end, secret, name := d.I64(), d.secret(), d.name()
-	term := decodeLoginTerm(d.Raw(d.Left()))
+	term = decodeLoginTerm(d.Raw(d.Left()))
 	if d.Done() != nil {
 		panic("kv: a token's row is corrupt")
 	}
 	machine.Pay(s.rows, loginRows)
-	u, ok := readUser(s.rows, name)
-	if !ok || end <= s.now || u.Secret != secret || !(auth.Ed25519{}).Verify(op.Key, LoginStatement(s.keyspace, s.client, ""), op.Signature[:]) {
+	u, ok = readUser(s.rows, name)
+	if !ok || end <= s.now || s.authPeriod().tokenSecret(u.Secret) != secret || !s.logins().valid(term) {
+		return u, term, false
+	}
+	return u, term, true
+}
+
+func (s *store) tokenLogin(op TokenLogin) (Reply, Code) {
+	u, term, ok := s.findToken(op.Key)
+	if !ok || !(auth.Ed25519{}).Verify(op.Key, LoginStatement(s.keyspace, s.client, ""), op.Signature[:]) {
 		return nil, CodeLoginFailed
 	}
-	if !s.logins().valid(term) {
-		return nil, CodeLoginFailed
+	if s.loginPolicy.SingleUseOnly {
+		return nil, CodeDenied
 	}
-	s.logins().add(loginKey(name, s.client[:]), term)
-	return AccessReply{Names: []string{name}, Salt: u.Salt}, CodeOK
+	s.logins().add(loginKey(u.name, s.client[:]), term)
+	return AccessReply{Names: []string{u.name}, Salt: u.Salt}, CodeOK
 }
 
 // Encode implements Op.

@@ -95,6 +95,9 @@ func TestPermissionsAreNeverTruncated(t *testing.T) {
 func FuzzTokenOps(f *testing.F) {
 	f.Add(shareLogin("root", "one").Encode())
 	f.Add(tokenLogin("one", auth.PublicKey{1}).Encode())
+	f.Add(kv.LoginChallenge{}.Encode())
+	f.Add(kv.SingleUseLogin{User: "root", Challenge: [16]byte{1}}.Encode())
+	f.Add(kv.SingleUseLogin{Token: auth.PublicKey{1}}.Encode())
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { _, _ = kv.DecodeOp(b) })
 		if op, err := kv.DecodeOp(raw); err == nil && !bytes.Equal(op.Encode(), raw) {

@@ -104,7 +104,7 @@ func (s *store) writeRole(name string, list []Permission) bool {
 // speaksFor reports whether who asks may act for a user. A client may serve several who
 // know passwords of the user: a login with the present one says nothing for the others.
 func (s *store) speaksFor(u user, salt [16]byte) bool {
-	if salt != u.Salt && salt != [16]byte{} {
+	if !s.acceptsSalt(u, salt) {
 		return false
 	}
 	_, ok := s.logins().find(loginKey(u.name, s.client[:]))
@@ -169,6 +169,7 @@ func (s *store) enable(on bool) Code {
 	}
 	if s.enabled = on; !on {
 		s.rules++
+		s.endAuthPeriod()
 	}
 	return CodeOK
 }
@@ -213,6 +214,9 @@ func (s *store) user(op Access) (Reply, Code) {
 	case Login:
 		if !s.signedLogin(u, op) {
 			return nil, CodeLoginFailed
+		}
+		if s.loginPolicy.SingleUseOnly {
+			return nil, CodeDenied
 		}
 		s.logins().add(loginKey(u.name, s.client[:]), s.logins().newTerm())
 		return AccessReply{}, CodeOK

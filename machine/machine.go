@@ -26,6 +26,9 @@ type Call struct {
 	// Logins says how long the logins of an Authenticator last. Read and MayProve may depend
 	// on it too, but a verified read itself sees the zero value.
 	Logins LoginPolicy
+	// Cluster is the identity of the cluster's genesis, to which an Authenticator can bind a signature.
+	// A restored or recovered cluster has another. It is zero in a verified read, and before protocol version 5.
+	Cluster [32]byte
 }
 
 // Machine is a deterministic replicated service.

@@ -50,9 +50,12 @@ type Authenticator interface {
 	IsLogin(op []byte) bool
 }
 
-// LoginPolicy follows from `tagma config set login-ttl`. It is zero before protocol version 4.
+// LoginPolicy follows from the settings login-ttl and legacy-logins. It is zero before protocol version 4.
 type LoginPolicy struct {
 	TTLMillis int64 // of a new login; 0 if it does not expire
-	// Generation rises when the TTL is turned on or shortened, which ends all earlier logins.
+	// Generation rises when the TTL is turned on or shortened, or legacy logins are turned off.
+	// That ends all earlier logins.
 	Generation int64
+	// SingleUseOnly says that legacy logins, which can be replayed, are turned off.
+	SingleUseOnly bool
 }

@@ -17,7 +17,7 @@ import (
 
 func (a *app) configSetCmd() *cobra.Command {
 	help, defaults := "Set changes one parameter on all nodes, without a restart. The parameters are:\n", directory.FirstPolicy(protocol.Newest)
-	for _, s := range append(defaults.List(), defaults.LoginTTL()) {
+	for _, s := range append(defaults.List(), defaults.LoginSettings()...) {
 		help += fmt.Sprintf("\n  %-18s %s (default %s)", s.Name, s.Help, cmp.Or(s.Value, "none"))
 	}
 	help += `
@@ -35,6 +35,10 @@ Patterns are those of client add --keyspaces. A table's is KEYSPACE/tables/NAME/
 				_, err := directory.ParseLoginTTL(given[1])
 				return withTimeUnits(err)
 			}
+			if given[0] == directory.LegacyLoginsName {
+				_, err := directory.ParseLegacyLogins(given[1])
+				return err
+			}
 			return withTimeUnits(defaults.Set(given[0], given[1]))
 		}),
 	}, func(c *governance.Change, given []string) (directory.Command, error) {
@@ -44,6 +48,9 @@ Patterns are those of client add --keyspaces. A table's is KEYSPACE/tables/NAME/
 		if strings.HasPrefix(given[0], directory.QuotaSetting) && !protocol.Has(c.Before.Protocol(), protocol.SharedQuotas) ||
 			given[0] == directory.LoginTTLName && !protocol.Has(c.Before.Protocol(), protocol.LoginExpiry) {
 			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 4, which the cluster does not run yet", given[0])
+		}
+		if given[0] == directory.LegacyLoginsName && !protocol.Has(c.Before.Protocol(), protocol.SingleUseLogins) {
+			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 5, which the cluster does not run yet", given[0])
 		}
 		return &directory.Configure{Name: given[0], Value: given[1]}, nil
 	})
@@ -63,10 +70,7 @@ func (a *app) configLsCmd() *cobra.Command {
 			var text listing
 			text.line("NAME\tVALUE\tMEANING")
 			values := map[string]string{}
-			settings := v.Policy.List()
-			if protocol.Has(v.Policy.Protocol, protocol.LoginExpiry) {
-				settings = append(settings, v.Policy.LoginTTL())
-			}
+			settings := append(v.Policy.List(), v.Policy.LoginSettings()...)
 			for _, q := range v.Policy.Quotas {
 				settings = append(settings, q.Setting())
 			}

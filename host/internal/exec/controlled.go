@@ -79,6 +79,9 @@ func (c *controlled) newCall(keyspace []byte, client auth.PublicKey, version int
 		call.Floor = s.Floor()
 		call.Logins = s.Policy.Logins
 	}
+	if protocol.Has(version, protocol.SingleUseLogins) {
+		call.Cluster = c.x.epoch.Config.Cluster
+	}
 	return call
 }
 

@@ -139,6 +139,9 @@ func (x *Configure) run(d *Directory) error {
 		if x.Name == LoginTTLName && protocol.Has(p.Protocol, protocol.LoginExpiry) {
 			return p.setLoginTTL(x.Value, d.now)
 		}
+		if x.Name == LegacyLoginsName && protocol.Has(p.Protocol, protocol.SingleUseLogins) {
+			return p.setLegacyLogins(x.Value, d.now)
+		}
 		before := p.slowdown()
 		err := p.Set(x.Name, x.Value)
 		if err == nil && p.slowdown() < before {

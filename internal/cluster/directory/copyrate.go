@@ -35,13 +35,14 @@ func (p *Policy) Set(name, value string) error {
 	case HistoryName:
 		return p.setHistory(value)
 	}
-	later := []string{BalanceFloorName, ShardBytesName, HistoryName, CopyRateName}
-	if protocol.Has(p.Protocol, protocol.LoginExpiry) {
-		if name == LoginTTLName { // Configure handles it
+	var later []string
+	for _, s := range p.LoginSettings() {
+		if name == s.Name { // Configure handles it
 			return fmt.Errorf("%s cannot be part of a genesis; run `tagma config set` once the cluster runs", name)
 		}
-		later = append([]string{LoginTTLName}, later...)
+		later = append(later, s.Name)
 	}
+	later = append(later, BalanceFloorName, ShardBytesName, HistoryName, CopyRateName)
 	if name != CopyRateName {
 		return p.Settings.set(name, value, later...)
 	}

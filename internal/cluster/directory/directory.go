@@ -145,13 +145,13 @@ func (d *Directory) Head() *Head { return decodeRow[Head](d.get(HeadRow)) }
 
 // Policy returns the policy.
 func (d *Directory) Policy() *Policy {
-	return decodeRow[Policy](slices.Concat(d.get(PolicyRow), d.peek(policyTailRow), d.peek(extensionRow)))
+	return decodeRow[Policy](slices.Concat(d.get(PolicyRow), d.peek(policyTailRow), d.encodedExtension()))
 }
 
 // ChangedPolicy returns the encoding of the whole policy if committed rows have changed it.
 func (d *Directory) ChangedPolicy(rows []Row) []byte {
 	if at := slices.IndexFunc(rows, func(r Row) bool { return r.Key == PolicyRow }); at >= 0 {
-		return slices.Concat(rows[at].Value, d.peek(policyTailRow), d.peek(extensionRow))
+		return slices.Concat(rows[at].Value, d.peek(policyTailRow), d.encodedExtension())
 	}
 	return nil
 }
@@ -161,11 +161,7 @@ func (d *Directory) putPolicy(p *Policy) {
 	if p.Protocol != 0 {
 		d.put(policyTailRow, &p.policyTail)
 	}
-	if p.Extended() {
-		d.put(extensionRow, &p.PolicyExtension)
-	} else if d.peek(extensionRow) != nil {
-		d.changed[extensionRow] = nil
-	}
+	d.putExtension(p.PolicyExtension)
 }
 
 // Node returns a node, or nil.

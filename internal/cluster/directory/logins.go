@@ -3,7 +3,7 @@ package directory
 import (
 	"fmt"
 
-	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // LoginTTLName names a setting of protocol 4, which is part of the PolicyExtension.
@@ -35,22 +35,36 @@ func (x *PolicyExtension) LoginTTL() Setting {
 	return Setting{p.name, p.format(*p.value), p.help}
 }
 
+// LoginSettings returns those of the protocol in force. List lacks them, because no genesis can name them.
+func (p *Policy) LoginSettings() (list []Setting) {
+	if protocol.Has(p.Protocol, protocol.LoginExpiry) {
+		list = append(list, p.LoginTTL())
+	}
+	if protocol.Has(p.Protocol, protocol.SingleUseLogins) {
+		list = append(list, p.LegacyLogins())
+	}
+	return list
+}
+
 // ShortensLogins reports whether existing logins could outlast a new TTL, which then ends them all.
 func (x *PolicyExtension) ShortensLogins(ttlMillis int64) bool {
 	return ttlMillis != 0 && (x.Logins.TTLMillis == 0 || ttlMillis < x.Logins.TTLMillis)
 }
 
-// setLoginTTL numbers a generation by its time, so that a cluster that was restored to an
-// earlier state repeats no number.
+// endLogins starts a generation. It numbers that by its time, so that a cluster that was restored
+// to an earlier state repeats no number.
+func (x *PolicyExtension) endLogins(now int64) {
+	x.Logins.Generation = max(x.Logins.Generation+1, now)
+}
+
 func (x *PolicyExtension) setLoginTTL(value string, now int64) error {
 	ttl, err := ParseLoginTTL(value)
 	if err != nil {
 		return err
 	}
-	next := machine.LoginPolicy{TTLMillis: ttl, Generation: x.Logins.Generation}
 	if x.ShortensLogins(ttl) {
-		next.Generation = max(next.Generation+1, now)
+		x.endLogins(now)
 	}
-	x.Logins = next
+	x.Logins.TTLMillis = ttl
 	return nil
 }

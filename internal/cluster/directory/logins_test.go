@@ -32,3 +32,32 @@ func TestLoginTTLStartsAGenerationWhenItShortens(t *testing.T) {
 		}
 	}
 }
+
+func TestTurningLegacyLoginsOffEndsAllLogins(t *testing.T) {
+	f, _ := movingFixture(t)
+	set := func(name, value string) error { return f.Run(&directory.Configure{Name: name, Value: value}) }
+	const legacy = directory.LegacyLoginsName
+	for _, version := range []int{protocol.V4, protocol.V5} {
+		f.refuses("unknown setting", func() error { return set(legacy, "off") })
+		f.must(f.Run(&directory.Upgrade{Upgrade: protocol.Upgrade{Version: version}}))
+		f.Activate()
+	}
+	f.refuses("on or off", func() error { return set(legacy, "0") })
+	f.refuses("genesis", func() error { return f.Policy().Set(legacy, "off") })
+	for _, step := range []struct {
+		name, value, want string
+		ends              bool
+	}{
+		{legacy, "on", "on", false}, {legacy, "off", "off", true}, {legacy, "off", "off", false},
+		{directory.LoginTTLName, "1h", "off", true}, {"rebalance", "off", "off", false},
+		{legacy, "on", "on", false}, {legacy, "off", "off", true},
+	} {
+		before := f.Policy().Logins.Generation
+		f.must(set(step.name, step.value))
+		f.publish()
+		p := f.source.Policy
+		if p.LegacyLogins().Value != step.want || p.Logins.Generation > before != step.ends || p.Logins != f.Policy().Logins || p.Logins != f.Extension().Logins {
+			t.Errorf("%+v: generation %d is followed by %+v in a copy, and by %+v in the directory", step, before, p.Logins, f.Policy().Logins)
+		}
+	}
+}

@@ -163,6 +163,7 @@ func (p *Policy) Code(c *codec.Coder) {
 	}
 	if protocol.Has(p.Protocol, protocol.SharedQuotas) && c.Optional(p.Extended()) {
 		p.PolicyExtension.Code(c)
+		c.Require(!p.Logins.SingleUseOnly || protocol.Has(p.Protocol, protocol.SingleUseLogins))
 	}
 }
 

@@ -52,6 +52,7 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 	if s.Policy != nil {
 		tail, extension = s.Policy.policyTail, s.Policy.PolicyExtension
 	}
+	singleUse := extension.Logins.SingleUseOnly
 	for _, r := range rows {
 		switch r.Key[0] {
 		case HeadRow[0]:
@@ -66,6 +67,8 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			tail = *decodeRow[policyTail](r.Value)
 		case extensionRow[0]:
 			extension = decodeExtension(r.Value)
+		case singleUseRow[0]:
+			singleUse = r.Value != nil
 		case upgradeRow[0]:
 			s.Upgrade = decodeRow[Upgrade](r.Value)
 		case tasksRow[0]:
@@ -88,9 +91,10 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			s.support = setByID(s.support, r.Key, decodeRow[Support](r.Value))
 		}
 	}
-	if s.Policy != nil && (s.Policy.policyTail != tail || touched[extensionRow[0]]) {
+	if s.Policy != nil && (s.Policy.policyTail != tail || touched[extensionRow[0]] || touched[singleUseRow[0]]) {
 		s.Policy = s.Policy.withTail(tail)
 		s.Policy.PolicyExtension = extension
+		s.Policy.Logins.SingleUseOnly = singleUse
 	}
 	return &s
 }

@@ -90,7 +90,9 @@ func (f *fixture) sampleValues() []codec.Value {
 	limited.Quotas = directory.Quotas{{Pattern: "*", Bytes: 9}, {Pattern: "a", Bytes: 1, Reached: true}}
 	limited.Logins.TTLMillis, limited.Logins.Generation = 1000, 7
 	report.Quotas.Add(limited.Quotas, name, 5)
-	values = append(values, &limited, report)
+	strict := limited
+	strict.Protocol, strict.Logins.SingleUseOnly = protocol.V5, true
+	values = append(values, &limited, &strict, report)
 	return append(values, &directory.Manifest{{Ranges: directory.Everything(), Certificate: f.source.Certificate}})
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
@@ -23,6 +24,7 @@ type access struct {
 	client, user           string
 	secret                 kv.Secret
 	clients, users, logins model.Rights
+	recorded               atomic.Pointer[kv.SingleUseLogin] // the last that recordLogins has used
 }
 
 func (t *turn) createAccess(ctx context.Context) (err error) {
@@ -45,7 +47,7 @@ func (t *turn) createAccess(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if t.has(entryUsers) || t.has(entryEtcd) || t.has(entryLoginTTL) {
+	if t.has(entryUsers) || t.has(entryEtcd) || t.has(entryLoginTTL) || t.has(entryReplay) {
 		return t.createVault(ctx)
 	}
 	return nil
@@ -179,7 +181,7 @@ func (t *turn) auditUsers(ctx context.Context) error {
 			err = errors.Join(err, t.access.logins.CheckUse(name, called, "an ended login works"))
 		}
 	}
-	return err
+	return errors.Join(err, t.replayRecorded(ctx))
 }
 
 // agreeToOldUsers accepts the warning of a lossy recovery or a cluster's restore: users return, but no login does.

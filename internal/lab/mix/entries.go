@@ -51,6 +51,7 @@ const (
 	entryAbandon   = "abandon"
 	entryUsers     = "users"
 	entryLoginTTL  = "login-ttl"
+	entryReplay    = "login-replay"
 	entryAgent     = "ssh-agent"
 	entryRecover   = "recover"
 	entryUpgrade   = "upgrade"
@@ -95,6 +96,7 @@ var entries = []entry{
 	{name: "clients", list: action, do: (*turn).changeClients},
 	{name: entryUsers, list: action, do: (*turn).changeUsers},
 	{name: entryLoginTTL, list: action, do: (*turn).expireLogin},
+	{name: entryReplay, list: action, do: (*turn).recordLogins},
 	{name: entryAgent, list: action, do: (*turn).signWithAgent},
 	{name: "compact", list: action, do: (*turn).compact},
 	{name: "defrag", list: action, do: (*turn).defrag},

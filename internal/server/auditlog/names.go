@@ -120,6 +120,8 @@ func storeOpName(op kv.Op) (name string, lease int64) {
 		return "lease-list", 0
 	case kv.ShareLogin:
 		return "login-share", 0
+	case kv.LoginChallenge:
+		return "login-challenge", 0
 	case kv.TokenLogin:
 		return "login-token", 0
 	case kv.Queue:

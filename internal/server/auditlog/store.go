@@ -23,9 +23,9 @@ func (f *formatter) storeOperation(e *trail.Event) {
 			user = op.User
 		}
 	case kv.TokenLogin:
-		if reply, _ := result.Reply.(kv.AccessReply); len(reply.Names) == 1 {
-			user = reply.Names[0]
-		}
+		user = loggedInUser(result, user)
+	case kv.SingleUseLogin:
+		user = loggedInUser(result, op.User)
 	}
 	f.begin(e)
 	if outcome == "ok" && !provesUser(op) {
@@ -40,11 +40,21 @@ func (f *formatter) storeOperation(e *trail.Event) {
 	f.end()
 }
 
+// loggedInUser returns the user that the reply to a login names, or else the claimed one.
+func loggedInUser(r kv.Result, claimed string) string {
+	if reply, _ := r.Reply.(kv.AccessReply); len(reply.Names) == 1 {
+		return reply.Names[0]
+	}
+	return claimed
+}
+
 // provesUser reports false for the operations that can succeed in any name, despite authentication.
 func provesUser(op kv.Op) bool {
 	switch op := op.(type) {
-	case kv.Cancel, kv.GetLimits, kv.GetShard:
+	case kv.Cancel, kv.GetLimits, kv.GetShard, kv.LoginChallenge:
 		return false
+	case kv.SingleUseLogin:
+		return !kv.ReadOnly(op) // the test of a signature can be replayed
 	case kv.Access:
 		return op.Do != kv.AccessStatus && op.Do != kv.LoginSalt && op.Do != kv.Logout
 	}
@@ -134,6 +144,8 @@ func (f *formatter) describe(op kv.Op, reply kv.Reply) {
 		f.part("txn-cancel", op.Manifest)
 	case kv.Access:
 		f.access(op)
+	case kv.SingleUseLogin:
+		f.singleUseLogin(op)
 	case kv.Grant:
 		f.kind("lease-grant")
 		f.lease(op.ID)
@@ -166,6 +178,20 @@ func (f *formatter) access(op kv.Access) {
 	f.escaped("role", []byte(op.Role))
 	f.flag("read", op.Read)
 	f.flag("write", op.Write)
+}
+
+// singleUseLogin uses the kinds of the legacy operations, so that a search for logins finds both forms.
+func (f *formatter) singleUseLogin(op kv.SingleUseLogin) {
+	switch {
+	case kv.ReadOnly(op):
+		f.kind(verbNames[kv.LoginSalt])
+		return
+	case op.User == "":
+		f.kind("login-token")
+	default:
+		f.kind(verbNames[kv.Login])
+	}
+	f.flag("single_use", true)
 }
 
 // list adds the items of an operation that has several keys.

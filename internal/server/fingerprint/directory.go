@@ -49,6 +49,9 @@ func (r *replica) govern() {
 	if protocol.Has(r.host.Plane().State().Policy.Protocol, protocol.LoginExpiry) {
 		command(&directory.Configure{Name: directory.LoginTTLName, Value: "1h"})
 	}
+	if protocol.Has(r.host.Plane().State().Policy.Protocol, protocol.SingleUseLogins) {
+		command(&directory.Configure{Name: directory.LegacyLoginsName, Value: "off"})
+	}
 	command(&directory.RunTask{Kind: directory.ResetAccess, Keyspace: keyspace})
 	state(control.TopicHealth, 2, 1, []byte{byte(directory.Down)})
 	plans := directory.Edit(r.host.Plane().Env().Control, r.wall).Head().Plans

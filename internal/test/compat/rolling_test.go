@@ -76,6 +76,8 @@ func rollFrom(t *testing.T, binary string, version int) {
 		commandFails(t, "--propose", c.tagma, "upgrade", "--dir", c.Dir, "--yes")
 		c.upgrade()
 		progress("enabled the newest protocol")
+		checkReleasedLogins(t, c, released.tagma)
+		progress("turned legacy logins off")
 	}
 
 	released.moveAway("load")

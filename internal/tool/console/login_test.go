@@ -155,6 +155,8 @@ func TestLogin(t *testing.T) {
 		}
 	}
 
+	c.gets(root, http.StatusUnauthorized, "keys") // authentication has been disabled since its login
+	root = c.logIn(kv.Root)
 	c.gets(root, http.StatusOK, "keys")
 	app = c.logInInsteadOf(c.logIn("watcher"), "app")
 	c.cluster.StopAll()

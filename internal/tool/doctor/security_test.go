@@ -16,6 +16,7 @@ func TestChecklistGivesOnlyNotes(t *testing.T) {
 		"unencrypted file":      func(x *Security) { x.OperatorKeyFile = "key.pem" },
 		"every keyspace":        func(x *Security) { x.Unconfined = []string{"app"} },
 		"never expire":          func(x *Security) { x.EndlessLogins = true },
+		"can be replayed":       func(x *Security) { x.LegacyLogins = true },
 		"no audit log":          func(x *Security) { x.Audits[1] = control.Audit{} },
 		"cannot write":          func(x *Security) { x.Audits[1] = control.Audit{Enabled: true, Blocked: true} },
 		"dropped 7 lines":       func(x *Security) { x.Audits[1] = control.Audit{Enabled: true, Dropped: 7} },

@@ -11,7 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 )
 
-// keepsLogins reports whether the state has every write, and login-ttl has never been set. The new
+// keepsLogins reports whether the state has every write, and no setting has ever ended the logins. The new
 // groups start with the policy of their genesis, under which logins that it has ended would be valid.
 func (s firstState) keepsLogins() bool {
 	return s.Complete && s.Directory.Policy.Logins.Generation == 0
@@ -30,7 +30,7 @@ func (s firstState) endLogins() error {
 func (s firstState) userNotes() []string {
 	switch _, hasLogins := s.machine().(salvage.LoginEnder); {
 	case s.Complete && hasLogins && !s.keepsLogins():
-		return []string{"all logins end, because the cluster has used login-ttl"}
+		return []string{"all logins end, because the cluster has used login-ttl or legacy-logins"}
 	case s.Complete:
 		return nil
 	case hasLogins:

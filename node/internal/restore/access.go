@@ -15,7 +15,8 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// The rows of the key-value machine that decide who has access (kv/rows.go, users.go, token.go and loginexpiry.go).
+// The rows of the key-value machine that decide who has access (kv/rows.go, users.go, token.go, loginexpiry.go,
+// challenges.go and authperiod.go).
 // Their layout is frozen, because released clients repeat verified reads on them.
 const (
 	tagHead  = 1
@@ -26,6 +27,8 @@ const (
 	rulesToken       = 3
 	rulesTokenExpiry = 4
 	rulesLoginExpiry = 5
+	rulesChallenges  = 6
+	rulesPeriod      = 7
 
 	headRevisions = 3*8 + 4 // bytes, which the count of rule changes and the switch for authentication follow
 	maxHead       = headRevisions + 8 + 1
@@ -45,10 +48,15 @@ func isLogin(key, value []byte) bool {
 	return len(key) > 2 && key[0] == tagLogin && len(key) == 2+int(key[1])+keyBytes && (len(value) == 0 || len(value) == termBytes)
 }
 
-// expires reports whether a row belongs to a token, or to a login with an end. No restore keeps
-// these: their times are of another lease clock, on which they may not have expired yet.
+func isChallenge(key []byte) bool {
+	return len(key) == 2+keyBytes && key[0] == tagRules && key[1] == rulesChallenges
+}
+
+// expires reports whether a row belongs to a token, a challenge, or a login with an end. No restore keeps
+// these: their times are of another lease clock, on which they may not have expired yet, and a challenge
+// may have been used since.
 func expires(key, value []byte) bool {
-	return isToken(key) || len(key) == 2+8+sha256.Size && key[0] == tagRules && key[1] == rulesLoginExpiry ||
+	return isToken(key) || isChallenge(key) || len(key) == 2+8+sha256.Size && key[0] == tagRules && key[1] == rulesLoginExpiry ||
 		isLogin(key, value) && len(value) == termBytes && binary.BigEndian.Uint64(value[8:]) != 0
 }
 
@@ -88,10 +96,12 @@ func hashAccess(rows machine.Rows) (sum wire.Digest) {
 
 func (a accessRows) enabled() bool { return len(a.head) == maxHead && a.head[maxHead-1] != 0 }
 
-// sameRules ignores logins.
+// sameRules ignores logins, and how often authentication was disabled.
 func (a accessRows) sameRules(b accessRows) bool {
 	rules := func(a accessRows) control.RestorePage {
-		return slices.DeleteFunc(slices.Clone(a.rows), func(r control.RestoreRow) bool { return r.Key[0] == tagLogin })
+		return slices.DeleteFunc(slices.Clone(a.rows), func(r control.RestoreRow) bool {
+			return r.Key[0] == tagLogin || bytes.Equal(r.Key, []byte{tagRules, rulesPeriod})
+		})
 	}
 	return a.enabled() == b.enabled() && slices.EqualFunc(rules(a), rules(b), func(x, y control.RestoreRow) bool {
 		return bytes.Equal(x.Key, y.Key) && bytes.Equal(x.Value, y.Value)

@@ -25,6 +25,7 @@ func TestNoRestoreKeepsALoginThatExpires(t *testing.T) {
 		for _, op := range []kv.Access{{Do: kv.UserAdd, User: kv.Root, Secret: kv.Secret{Key: root.Public()}}, {Do: kv.UserGrant, User: kv.Root, Role: kv.Root}, {Do: kv.AccessEnable}, login} {
 			kv.Machine{}.Execute(rows, machine.Call{Protocol: protocol.Newest, Logins: machine.LoginPolicy{TTLMillis: ttl, Generation: 1}, Op: op.Encode()})
 		}
+		kv.Machine{}.Execute(rows, machine.Call{Protocol: protocol.Newest, Op: kv.LoginChallenge{}.Encode()}) // which no restore keeps either
 		if plain, kept := count(withoutLogins("", rows)), count(readAccess("", rows).onto(rows)); plain != headAndUser || kept != headAndUser+keptLogins {
 			t.Errorf("with a TTL of %d ms, a restore writes %d rows, and %d with --keep-access", ttl, plain, kept)
 		}

@@ -95,7 +95,7 @@ var expected = []string{
 	`"verified":true,"kind":"get","key":"proven-read","outcome":"ok"`,
 	`"kind":"watch","key":"part"`,
 	`"kind":"user-grant","target":"root","role":"root"`,
-	`"user":"root","kind":"login","outcome":"ok"`,
+	`"user":"root","kind":"login","single_use":true,"outcome":"ok"`,
 	`"user":"root","kind":"login-check","outcome":"login-failed"`,
 	`"user":"victim","kind":"login-check","outcome":"login-failed"`,
 	`"claimed_user":"victim","kind":"logout","outcome":"ok"`,

@@ -1,0 +1,72 @@
+package client
+
+import (
+	"context"
+	"crypto/ed25519"
+	"errors"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// credential is the key of a user's password, or that of a token if user is empty.
+type credential struct {
+	user string
+	key  ed25519.PrivateKey
+}
+
+// logIn makes a single-use login. It signs a legacy login only if the group agrees that it lacks the
+// other form, so one replica cannot obtain a signature that can be replayed.
+func (x credential) logIn(ctx context.Context, c *Client) (kv.AccessReply, error) {
+	reply, _, err := replyOf[kv.AccessReply](follow(c, func(c *Client) (kv.Result, error) { // the statements name the keyspace
+		result, outdated, err := x.singleUse(ctx, c)
+		if outdated && errors.Is(err, kv.CodeLoginFailed) {
+			result, _, err = x.singleUse(ctx, c)
+		}
+		if errors.Is(err, kv.CodeMalformed) {
+			return x.legacy(ctx, c)
+		}
+		return result, err
+	}))
+	return reply, err
+}
+
+// singleUse tests the key with a read, so that a wrong password is neither ordered nor written to the WAL,
+// and then signs a challenge. outdated says that a refusal need not be the key's fault: a restore or an
+// outage may have ended the challenge, or the client has followed to a restored cluster meanwhile.
+func (x credential) singleUse(ctx context.Context, c *Client) (_ kv.Result, outdated bool, _ error) {
+	cluster := c.Config().Cluster
+	signed := func(challenge [16]byte) kv.SingleUseLogin {
+		op := kv.SingleUseLogin{User: x.user, Challenge: challenge}
+		if x.user == "" {
+			op.Token = auth.NewSigner(x.key).Public()
+		}
+		op.Signature = x.sign(op.Statement(cluster, c.conn.Name, c.conn.Router.Signer.Public()))
+		return op
+	}
+	if result, err := c.Execute(ctx, signed([16]byte{})); err != nil {
+		return result, c.Config().Cluster != cluster, err
+	}
+	challenge, _, err := execute[kv.AccessReply](ctx, c, kv.LoginChallenge{})
+	if err != nil {
+		return kv.Result{}, false, err
+	}
+	result, err := c.Execute(ctx, signed(challenge.Salt))
+	return result, true, err
+}
+
+// legacy logs in before protocol version 5. It too tests a password with a read first.
+func (x credential) legacy(ctx context.Context, c *Client) (kv.Result, error) {
+	signature := x.sign(kv.LoginStatement(c.conn.Name, c.conn.Router.Signer.Public(), x.user))
+	if x.user == "" {
+		return c.Execute(ctx, kv.TokenLogin{Key: auth.NewSigner(x.key).Public(), Signature: signature})
+	}
+	if result, err := c.Execute(ctx, kv.Access{Do: kv.LoginSalt, User: x.user, Signature: signature}); err != nil {
+		return result, err
+	}
+	return c.Execute(ctx, kv.Access{Do: kv.Login, User: x.user, Signature: signature})
+}
+
+func (x credential) sign(statement []byte) [auth.SignatureSize]byte {
+	return [auth.SignatureSize]byte(ed25519.Sign(x.key, statement))
+}

@@ -1,0 +1,51 @@
+package client
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// protectedClient returns a client of a keyspace whose root has the password "secret".
+func (m *model) protectedClient() *Client {
+	c := m.client(firstKey, unlimited)
+	secret, err := NewSecret(m.t.Context(), "secret")
+	m.must(err)
+	m.must(rulesOf(c).enable(m.t.Context(), secret))
+	return c
+}
+
+func TestLoginUsesTheNewestFormThatTheGroupHas(t *testing.T) {
+	for version, want := range map[int][]string{
+		protocol.V4:     {"kv.Access", "kv.As", "kv.TokenLogin"},
+		protocol.Newest: {"kv.LoginChallenge", "kv.SingleUseLogin", "kv.As", "kv.LoginChallenge", "kv.SingleUseLogin"},
+	} {
+		m, ctx := newModel(t, version), t.Context()
+		first, second := m.protectedClient(), m.client(otherKey, unlimited)
+		var ordered []string
+		m.before = func(_ string, op kv.Op) { ordered = append(ordered, fmt.Sprintf("%T", op)) }
+		salt, err := first.Login(ctx, kv.Root, "secret")
+		m.must(err)
+		m.must(first.AsLogin(kv.Root, salt).ShareLogin(ctx, "token"))
+		user, shared, err := second.LoginWithToken(ctx, "token")
+		m.must(err)
+		if user != kv.Root || shared != salt || !slices.Equal(ordered, want) {
+			t.Errorf("version %d: %v log %q in, with the salts %x and %x", version, ordered, user, salt, shared)
+		}
+	}
+}
+
+func TestLoginOutlastsTheEndOfItsChallenge(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	c := m.protectedClient()
+	m.before = func(_ string, op kv.Op) {
+		if _, answers := op.(kv.SingleUseLogin); answers {
+			m.elapsed = 3_600_000
+		}
+	}
+	_, err := c.Login(t.Context(), kv.Root, "secret")
+	m.must(err)
+}

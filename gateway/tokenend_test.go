@@ -1,0 +1,46 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/tagma-db/tagma/kv"
+)
+
+// The gateway does not see the two changes, and has another login of the same user afterwards.
+func TestTokensEndWhenAuthenticationIsDisabledElsewhere(t *testing.T) {
+	w := startWatched(t, Options{VerifiedReads: true})
+	auth := pb.NewAuthClient(w.conn)
+	_, err := auth.UserAdd(w.ctx, &pb.AuthUserAddRequest{Name: kv.Root, Password: kv.Root})
+	must(t, err)
+	_, err = auth.UserGrantRole(w.ctx, &pb.AuthUserGrantRoleRequest{User: kv.Root, Role: kv.Root})
+	must(t, err)
+	_, err = auth.AuthEnable(w.ctx, &pb.AuthEnableRequest{})
+	must(t, err)
+	read := func(ctx context.Context, verified bool) error {
+		_, err := pb.NewKVClient(w.conn).Range(ctx, &pb.RangeRequest{Key: []byte("first"), Serializable: verified})
+		return err
+	}
+	logIn := func() (withToken context.Context) {
+		w.as(kv.Root, func(ctx context.Context, _ string) error {
+			withToken = ctx
+			return errors.Join(read(ctx, false), read(ctx, true))
+		})
+		return withToken
+	}
+	old := logIn()
+	for _, verb := range []kv.Verb{kv.AccessDisable, kv.AccessEnable} {
+		_, err := w.direct.As(kv.Root).Execute(w.ctx, kv.Access{Do: verb})
+		must(t, err)
+	}
+	for _, when := range []string{"before", "after"} {
+		if err := read(old, false); !errors.Is(err, rpctypes.ErrGRPCInvalidAuthToken) {
+			t.Errorf("%s the next login, the old token gets %v", when, err)
+		}
+		logIn()
+	}
+}
