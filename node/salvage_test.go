@@ -138,8 +138,12 @@ func TestSalvageOfADamagedLog(t *testing.T) {
 	at, _ := c.standing(2)
 	c.stop(0, 1, 2, 3) // cleanly: all rows are flushed
 	segments := c.files(2, dirLog+"/*.segment")
-	for i, beyondRepair := range []bool{false, true} { // a record, and then its parity too
-		damage(t, segments[len(segments)-1], (2+i)*4096+10)
+	for _, blocks := range [][]int{{5, 6, 7, 8}, {9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19}} { // a page, and then its parity too
+		beyondRepair := len(blocks) > 4
+		for _, block := range blocks {
+			damage(t, segments[len(segments)-1], block*4096+10)
+			damage(t, segments[len(segments)-1], block*4096+4090)
+		}
 		s, err := Salvage(t.TempDir(), []string{c.dirs[2]})
 		if err != nil {
 			t.Fatal(err)

@@ -52,7 +52,7 @@ func TestRewriteOfACorruptWALRecyclesNoFile(t *testing.T) {
 	t.Parallel()
 	for _, corrupt := range []bool{false, true} {
 		dir := t.TempDir()
-		wal, err := storage.OpenLog(storage.LogOptions{Dir: dir, SegmentBytes: 4 * storage.BlockSize, Repairable: true}, true, nil)
+		wal, err := storage.OpenLog(storage.LogOptions{Dir: dir, SegmentBytes: 8 * storage.BlockSize, Repairable: true}, true, nil)
 		noError(t, err)
 		d := &disk{wal: wal, log: slog.New(slog.DiscardHandler)}
 		d.walCorrupt.Store(corrupt)

@@ -11,16 +11,20 @@ import (
 )
 
 // corruptLogs names the fault in Options.Faults at which all replicas lose power and each finds
-// one block of its log damaged. They stay correct: the damage does not count towards f.
+// up to one page of its log damaged. They stay correct: the damage does not count towards f.
 const corruptLogs = "corrupt logs"
 
-const sector = 512
+const (
+	sector = 512
+	page   = 16 << 10 // a disk's pages may begin at any block of a file
+)
 
 // corruption is what one such fault expects of a node's next start.
 type corruption struct {
 	synced [][]byte // the records that it must replay, in order
 	kind   byte     // of the record that was hit
 	left   *int     // nodes that have not repaired records after this fault; halted liars do not count
+	page   bool     // a whole page was lost
 }
 
 // openLog opens a node's log and returns its records up to a position.
@@ -39,6 +43,13 @@ func (w *World) openLog(fs *storage.CrashFS, create bool, last uint64) (log *sto
 // sync or parity, and the power may fail again during the repair.
 func (w *World) corruptAll(c *Chooser, varied bool) {
 	left := new(int)
+	if w.pages == nil {
+		w.pages = w.source.of("bad pages")
+	}
+	var pages *Chooser
+	if w.pages.Chance(1, 2) {
+		pages = w.pages
+	}
 	for _, n := range w.nodes {
 		if !n.halted {
 			*left++
@@ -56,8 +67,8 @@ func (w *World) corruptAll(c *Chooser, varied bool) {
 			continue // its start reports the error
 		}
 		record := synced[len(synced)-c.Scale(1, len(synced))] // recent ones matter most
-		n.corruption = corruption{synced, record[0], left}
-		corrupt(c, n.fs, record, varied && c.Chance(1, 4))
+		n.corruption = corruption{synced, record[0], left, pages != nil}
+		corrupt(c, n.fs, record, varied && c.Chance(1, 4), pages)
 		if varied && c.Chance(1, 2) {
 			n.fs.CutPower(1 + c.Choose(12))
 			if _, _, err := w.openLog(n.fs, false, 0); errors.Is(err, storage.ErrPowerCut) {
@@ -76,7 +87,8 @@ func (w *World) corruptLast() {
 }
 
 // corrupt damages a record or the block after it, and sometimes a copy of the manifest too.
-func corrupt(c *Chooser, fs *storage.CrashFS, record []byte, after bool) {
+// Unless pages is nil, it chooses a whole page around that place, which is lost.
+func corrupt(c *Chooser, fs *storage.CrashFS, record []byte, after bool, pages *Chooser) {
 	if c.Chance(1, 4) {
 		editFile(fs, []string{"log/manifest", "log/manifest.spare"}[c.Choose(2)], func(b []byte) { b[c.Choose(len(b))] ^= 1 << c.Choose(8) })
 	}
@@ -92,7 +104,10 @@ func corrupt(c *Chooser, fs *storage.CrashFS, record []byte, after bool) {
 				at, size = min(at+block, len(b)-1), block
 			}
 			b[at] ^= 1 << c.Choose(8)
-			if size > 0 {
+			if pages != nil {
+				from := max(0, at/block-pages.Choose(page/block)) * block
+				clear(b[from:min(from+page, len(b))])
+			} else if size > 0 {
 				clear(b[at/size*size : min(at/size*size+size, len(b))])
 			}
 		})
@@ -104,7 +119,7 @@ func ruin(c *Chooser, fs *storage.CrashFS) {
 	if names := segments(fs); len(names) > 0 {
 		editFile(fs, names[c.Choose(len(names))], func(b []byte) {
 			at := c.Choose(len(b)/block+1) * block
-			clear(b[at:min(at+4*block, len(b))])
+			clear(b[at:min(at+3*page, len(b))])
 		})
 	}
 }
@@ -150,15 +165,20 @@ func (n *node) checkRepairs(log *storage.Log, records [][]byte) {
 	if len(records) < len(x.synced) || !slices.EqualFunc(records[:len(x.synced)], x.synced, bytes.Equal) {
 		n.w.violate(n, "I5", "a repaired log differs from what was synced")
 	}
+	counted := false
 	for _, r := range repairs {
 		n.w.mark("repaired: " + r.Part)
-		if r.Part != "records" {
+		if r.Part != "records" || counted { // a page may hold records of two syncs
 			continue
 		}
+		counted = true
 		n.w.mark("repaired: a record of kind " + strconv.Itoa(int(x.kind)))
 		*x.left--
 		if *x.left == 0 {
 			n.w.mark("repaired: records at every replica")
+		}
+		if *x.left == 0 && x.page {
+			n.w.mark("repaired: a page at every replica")
 		}
 	}
 }

@@ -22,7 +22,7 @@ func TestCorruptLogs(t *testing.T) {
 			reached[mark] += runs
 		}
 	}
-	want := []string{"repaired: records", "repaired: parity", "repaired: manifest", "repaired: records at every replica", "power loss during a repair"}
+	want := []string{"repaired: records", "repaired: parity", "repaired: manifest", "repaired: records at every replica", "repaired: a page at every replica", "power loss during a repair"}
 	if each >= 40 {
 		want = append(want, "refused to start: corrupt log", "tentative result accepted", "cut")
 		for kind := recVote; kind <= recMark; kind++ {

@@ -126,7 +126,7 @@ func draw(s *source, o Options) plan {
 	p.segment = int64(16<<10) << c.Choose(4)
 	p.repairable = protocol.Has(p.protocol, protocol.TentativeReplies) || slices.Contains(o.Faults, corruptLogs)
 	if p.repairable {
-		p.segment *= 2 // for as many syncs
+		p.segment *= 5 // for as many syncs
 	}
 	p.room = 1 << s.of("room").Between(15, 21)
 	p.archive = pbft.Seq(c.Scale(1, int(16*p.params.Log)))

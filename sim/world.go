@@ -15,6 +15,7 @@ import (
 // World is one group with its clients, network, disks and adversaries.
 type World struct {
 	source     *source
+	pages      *Chooser // which pages of the logs go bad; nil until the first does
 	ties       *Chooser // which of the events of one moment comes first
 	o          Options
 	plan       plan

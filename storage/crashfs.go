@@ -234,7 +234,7 @@ func (c *CrashFS) sync(n *crashNode) error {
 		n.changes = n.changes[:0]
 		return err
 	}
-	if n.forgot = n.forgot || err != nil; n.forgot {
+	if n.forgot = n.forgot || err != nil; n.forgot || !n.shared && len(n.disk) > 0 { // sharing again would make each overwrite copy the file
 		c.settle(n, n, keep)
 	} else if len(n.dirty) > 0 { // what was written is all that differs
 		n.disk, n.shared = slices.Clip(n.cache), true

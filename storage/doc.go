@@ -23,8 +23,8 @@
 //	L4  What OpenLog replayed is durable when it returns.
 //	L5  A block that was synced is not written again while the log needs it,
 //	    unless it is damaged.
-//	L6  A repairable log loses nothing if at most one block of each sync, and one
-//	    copy of the manifest, are damaged. See parity.go.
+//	L6  A repairable log loses nothing if at most four adjacent blocks of each sync,
+//	    and one copy of the manifest, are damaged. See parity.go.
 //
 // A folder holds numbered segments and a manifest, which alone says which of
 // them are the log. Every change of shape (start, roll, Cut) writes a new

@@ -90,6 +90,7 @@ type Log struct {
 	number   uint64     // last segment number used
 	spares   []uint64   // at most maxSpares
 	out      aligned    // what is being written
+	previous []byte     // the data of the last segment's last stripe, if it is below pageBytes
 }
 
 // maxIdle bounds the buffers kept between syncs, in bytes.
@@ -112,11 +113,17 @@ func (l *Log) Append(record []byte) (position uint64) {
 	return position
 }
 
-// frame appends the record of the next position to buf. l.mu is held.
-func (l *Log) frame(buf []byte, k kind, body []byte) []byte {
+// framedBytes returns the size of a record with its header. It panics above MaxRecord.
+func framedBytes(body []byte) int {
 	if len(body) > MaxRecord {
 		panic("storage: log record of " + strconv.Itoa(len(body)) + " bytes: the caller broke a bound")
 	}
+	return headerSize + len(body)
+}
+
+// frame appends the record of the next position to buf. l.mu is held.
+func (l *Log) frame(buf []byte, k kind, body []byte) []byte {
+	buf = slices.Grow(buf, framedBytes(body))
 	h := header{kind: k, position: l.next, boot: l.boot, durable: l.durable.Load()}
 	l.next++
 	return appendRecord(buf, l.salt, h, body)
@@ -137,17 +144,16 @@ func (l *Log) sync(k kind) (uint64, error) {
 	if l.unconfirmed { // an Append has overtaken the closed record, and voids it
 		k = kindBoot
 	}
-	buf, s := l.seal(l.pending, l.Durable()+1, k)
-	last, err := l.next-1, l.err
-	if err == nil && len(buf) > 0 {
-		l.pending, l.idle = l.idle, nil
+	if l.err != nil || len(l.pending) == 0 {
+		defer l.mu.Unlock()
+		return l.Durable(), l.err
 	}
+	s := l.endStripe(l.Durable()+1, k)
+	buf, last := l.pending, l.next-1
+	l.pending, l.idle = l.idle, nil
 	l.mu.Unlock()
-	if err != nil || len(buf) == 0 {
-		return l.Durable(), err
-	}
-	buf = l.blocks(buf, s)
-	if err := l.write(buf, last); err != nil {
+	buf = slices.Grow(buf, s.size(len(buf))-len(buf))
+	if err := l.write(buf, s, last); err != nil {
 		return l.Durable(), l.fail(err)
 	}
 	l.release(buf)
@@ -155,9 +161,17 @@ func (l *Log) sync(k kind) (uint64, error) {
 }
 
 // syncThenMark syncs the log, and then an empty record of kind k, which names that sync as durable.
+// A repairable log also names it in the manifest, which damage to the segment cannot reach.
 func (l *Log) syncThenMark(k kind) error {
 	if _, err := l.sync(kindBoot); err != nil {
 		return err
+	}
+	if l.o.Repairable {
+		err := l.writeManifest(manifest{salt: l.salt, boot: l.boot, durable: l.Durable(), segments: l.segments})
+		// The old manifest is still true, so a shortage of descriptors must not stop an idle node.
+		if err != nil && !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) {
+			return l.fail(fmt.Errorf("storage: WAL manifest: %w", err))
+		}
 	}
 	l.mu.Lock()
 	l.unconfirmed = len(l.pending) > 0
@@ -191,13 +205,14 @@ func (l *Log) stride() int64 {
 	return min(l.o.SegmentBytes/strideShare/BlockSize*BlockSize, maxStrideBytes)
 }
 
-// write puts whole blocks, which end with position last, behind the log (L5)
+// write puts framed records, whose stripe ends with position last, behind the log (L5)
 // and makes them durable (L1).
-func (l *Log) write(blocks []byte, last uint64) error {
+func (l *Log) write(records []byte, st stripe, last uint64) error {
 	s := &l.segments[len(l.segments)-1]
-	if s.used+int64(len(blocks)) > l.capacity {
-		return l.begin(l.Durable()+1, last, blocks, l.segments)
+	if size := st.size(len(records)); s.used+int64(size) > l.capacity {
+		return l.begin(l.Durable()+1, last, size, oneStripe(records, st), l.segments)
 	}
+	blocks := l.blocks(records, st)
 	end := s.used + int64(len(blocks))
 	out := l.out.take(len(blocks) + int(l.ahead(end)))
 	clear(out[copy(out, blocks):])
@@ -252,32 +267,17 @@ func (l *Log) Cut(carry [][]byte) error {
 		defer l.mu.Unlock()
 		return l.err
 	}
-	body, first := slices.Grow(l.pending[:0], writtenBytes(carry)), l.next
-	for _, record := range carry {
-		body = l.frame(body, kindRecord, record)
-	}
-	body, s := l.seal(body, first, kindBoot)
+	buf, first := l.pending, l.next
+	pieces, size := l.planPieces(carry)
 	last := l.next - 1
 	l.pending, l.idle = l.idle, nil
 	l.mu.Unlock()
 
-	body = l.blocks(body, s)
-	if err := l.begin(first, last, body, nil); err != nil {
+	if err := l.begin(first, last, size, l.framePieces(pieces, buf), nil); err != nil {
 		return l.fail(err)
 	}
-	l.release(body)
+	l.release(buf)
 	return nil
-}
-
-// writtenBytes is at least what one sync of some records writes. They may have tens of megabytes,
-// and a buffer that grew to that size would leave several times as much garbage.
-func writtenBytes(records [][]byte) int {
-	size := BlockSize // for the seal
-	for _, record := range records {
-		size += headerSize + len(record)
-	}
-	sums, columns := paritySizes(size)
-	return align(size) + align(headerSize+parityHeadBytes+sums+columns)
 }
 
 // Close ends the use of the log. A clean close syncs everything, then writes

@@ -120,7 +120,7 @@ func (l *Log) load(in folder, replay func(position uint64, record []byte) error)
 		if i+1 < len(m.segments) {
 			limit = m.segments[i+1].first
 		}
-		buf, mended, err := l.readMended(*s, limit)
+		buf, mended, err := l.readMended(*s, limit, m.durable)
 		if err != nil {
 			return last, err
 		}
@@ -166,8 +166,8 @@ func (l *Log) checkStrays(in folder, m manifest) error {
 		if listed[number] {
 			continue
 		}
-		buf, err := l.readFile(segment{number: number})
-		if err != nil {
+		buf, _, err := l.readAround(segment{number: number})
+		if buf == nil {
 			return err
 		}
 		if witness(buf, 0, l.salt) >= l.next {
@@ -255,13 +255,14 @@ func (l *Log) start(last tailCopy, in folder) error {
 			return err
 		}
 	}
-	body, s := l.seal(l.frame(body, kindBoot, nil), last.first, kindBoot)
+	body = l.frame(body, kindBoot, nil)
+	s := l.endStripe(last.first, kindBoot)
 	for _, name := range in.rest {
 		if err := l.o.FS.Remove(l.o.FS.PathJoin(l.o.Dir, name)); err != nil {
 			return fmt.Errorf("storage: WAL: %w", err)
 		}
 	}
-	if err := l.begin(last.first, l.next-1, l.blocks(body, s), last.keep); err != nil {
+	if err := l.begin(last.first, l.next-1, s.size(len(body)), oneStripe(body, s), last.keep); err != nil {
 		return err
 	}
 	return l.sweep(in)

@@ -124,9 +124,12 @@ func walk(buf []byte, salt uint64, s segment, limit uint64, visit func(h header,
 // witness returns the highest durable position that a header in buf at or
 // behind off names. Each such name was true when it was written, so headers
 // left from an earlier use of the file, or torn bodies, do no harm. Records
-// after a sync begin a block, the others follow by length.
+// after a sync begin a block, the others follow by length, and a stripe's footer ends one.
 func witness(buf []byte, off int, salt uint64) (durable uint64) {
 	for start := off; start < len(buf); start = align(start + 1) {
+		if h, ok := readHeader(buf[min(align(start+1)-footerBytes, len(buf)):], salt); ok {
+			durable = max(durable, h.durable)
+		}
 		for at := start; at < len(buf); {
 			h, ok := readHeader(buf[at:], salt)
 			if !ok {

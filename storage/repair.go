@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -30,7 +31,7 @@ const (
 // as durable, because a power loss may have torn that one on a healthy disk.
 func (l *Log) Repairs() []Repair { return slices.Clone(l.repairs) }
 
-// Confirm syncs the log, and then writes a sync that names all records as durable. Damage to them
+// Confirm syncs the log, and then names all its records as durable. Damage to them
 // can then no longer pass for a torn write. Call it when the log goes idle. It does nothing if
 // no record was appended since the last call. Errors are sticky, as those of Sync.
 func (l *Log) Confirm() error {
@@ -56,30 +57,59 @@ type patch struct {
 // the first that is beyond repair or has no seal, and leaves it to walk to judge the result.
 // It also returns the position and the offset at which it stopped.
 func (l *Log) mend(buf []byte, s segment, limit uint64) (patches []patch, next uint64, start int) {
+	var previous, correct []byte
 	for s.first < limit { // s.first follows the stripes
 		rest := buf[start:]
-		note := func(part string, at, size int) {
-			patches = append(patches, patch{Repair{l.path(segmentName, s.number), int64(start + at), part}, s.first, slices.Clone(rest[at : at+size])})
-		}
+		var restored []int
 		seal, length := l.findSeal(rest, s)
 		if length == 0 {
-			for _, at := range l.restoreStripe(rest, s) {
-				note(partRecords, at, BlockSize)
-			}
+			restored = l.restoreStripe(rest, s)
 			seal, length = l.findSeal(rest, s)
 		}
-		sums, columns := paritySizes(length)
-		at, size := align(length), align(headerSize+parityHeadBytes+sums+columns)
-		if length == 0 || at+size > len(rest) {
+		if length == 0 {
 			break
 		}
-		if _, _, intact := l.code.readParity(rest, at, s); !intact {
-			copy(rest[at:], l.code.appendParity(nil, stripe{s.first, seal}, rest[:length]))
-			note(partParity, at, size)
+		correct = append(correct[:0], rest[:length]...)
+		if seal.length == sealBytesV1 {
+			correct = l.code.appendParityV1(correct, stripe{s.first, seal})
+		} else {
+			correct = l.code.appendParity(correct, stripe{s.first, seal}, previous)
 		}
-		start, s.first = start+at+size, seal.position+2
+		if len(correct) > len(rest) {
+			break
+		}
+		changed := slices.Concat(restored, overwrite(rest, correct))
+		slices.Sort(changed)
+		for _, at := range slices.Compact(changed) {
+			r := Repair{l.path(segmentName, s.number), int64(start + at), partParity}
+			if slices.Contains(restored, at) {
+				r.Part = partRecords
+			}
+			patches = appendPatch(patches, patch{r, s.first, slices.Clone(rest[at : at+BlockSize])})
+		}
+		previous, start, s.first = rest[:length], start+len(correct), seal.position+2
 	}
 	return patches, s.first, start
+}
+
+// appendPatch joins the adjacent blocks of one stripe into one patch.
+func appendPatch(patches []patch, p patch) []patch {
+	if n := len(patches) - 1; n >= 0 && patches[n].first == p.first && patches[n].Offset+int64(len(patches[n].blocks)) == p.Offset {
+		patches[n].blocks = append(patches[n].blocks, p.blocks...)
+		return patches
+	}
+	return append(patches, p)
+}
+
+// overwrite copies correct to the beginning of buf, and returns the offsets of the blocks that differed.
+func overwrite(buf, correct []byte) (offsets []int) {
+	for at := 0; at < len(correct); at += BlockSize {
+		if block := correct[at:min(at+BlockSize, len(correct))]; !bytes.HasPrefix(buf[at:], block) {
+			copy(buf[at:], block)
+			offsets = append(offsets, at)
+		}
+	}
+	return offsets
 }
 
 // findSeal returns the seal of the stripe with which buf begins, and the bytes of its data.
@@ -95,18 +125,33 @@ func (l *Log) findSeal(buf []byte, s segment) (seal header, length int) {
 	if found == nil {
 		return header{}, 0
 	}
-	return seal, at + headerSize + sealBytes
+	return seal, at + headerSize + seal.length
 }
 
-// restoreStripe searches for the parity record of the stripe with which buf begins, applies it,
-// and returns the offsets of the blocks that it has changed.
-func (l *Log) restoreStripe(buf []byte, s segment) []int {
-	for at := BlockSize; at < len(buf); at += BlockSize {
-		if data, masked, ok := l.code.readParity(buf, at, s); ok {
-			return l.code.restore(data, masked)
+// restoreStripe restores the data of the stripe with which buf begins, from its parity record or
+// else from its copy in the next stripe. It returns the offsets of the blocks that it has changed.
+func (l *Log) restoreStripe(buf []byte, s segment) (offsets []int) {
+	for end := BlockSize; end <= len(buf); end += BlockSize {
+		if data, masked, ok := l.code.readParityV1(buf, end, s); ok {
+			return l.code.restoreV1(data, masked)
+		}
+		footer, at, ok := l.code.readFooter(buf[:end])
+		if !ok || footer.boot != s.boot {
+			continue
+		}
+		if footer.position == s.first && at.total == end {
+			offsets = l.code.restore(buf[:end], at)
+			if _, length := l.findSeal(buf, s); length > 0 {
+				return offsets
+			}
+		} else if footer.position > s.first {
+			columns, _ := l.code.unmask(buf[:end], at)
+			if _, length := l.findSeal(columns[:at.unused], s); length > 0 {
+				return append(offsets, overwrite(buf, columns[:length])...)
+			}
 		}
 	}
-	return nil
+	return offsets
 }
 
 // applyPatches writes back the repairs up to the position that is named durable; a start copies

@@ -56,6 +56,19 @@ func (c *CrashFS) damage(t testing.TB, name string, change func([]byte)) {
 	c.file(t, name).set(b)
 }
 
+// stripeOf returns what a sync of one record writes.
+func stripeOf(l *Log, record []byte) []byte {
+	first := l.next
+	return l.blocks(l.frame(nil, kindRecord, record), l.endStripe(first, kindBoot))
+}
+
+// stripeV1Of returns what it wrote in release e8da1be.
+func stripeV1Of(l *Log, record []byte) []byte {
+	first := l.next
+	data, s := l.frame(nil, kindRecord, record), l.endStripe(first, kindBoot)
+	return l.code.appendParityV1(appendRecord(data, l.salt, s.seal, binary.BigEndian.AppendUint64(nil, l.boot)), s)
+}
+
 func zero(b []byte) { clear(b) }
 
 func TestRepairableLogHistories(t *testing.T) {
@@ -103,6 +116,7 @@ func TestRepairOfEveryBlock(t *testing.T) {
 // With two damaged blocks, a confirmed log is either complete or reported as corrupt (L3).
 func TestRepairNeverShortensTheLog(t *testing.T) {
 	fsys, l, want := stripedLog(t)
+	want = append(want, appendTo(l, noise(30_000))...)
 	must(t, l.Confirm())
 	size := l.Size()
 	must(t, l.Confirm())
@@ -138,9 +152,9 @@ func TestRepairNeverShortensTheLog(t *testing.T) {
 func TestRepairOfAdjacentBlocksInALargeSync(t *testing.T) {
 	fsys := NewCrashFS(seeded(1))
 	l, _ := mustOpen(t, repairable(fsys), true)
-	want := appendTo(l, noise(3*blocksPerColumn*BlockSize))
+	want := appendTo(l, noise(7*blocksPerColumn*BlockSize))
 	mustSync(t, l)
-	fsys.damage(t, l.path(segmentName, l.number), func(b []byte) { clear(b[93*BlockSize : 97*BlockSize]) })
+	fsys.damage(t, l.path(segmentName, l.number), func(b []byte) { clear(b[93*BlockSize : 101*BlockSize]) })
 	if err := l.Scrub(); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("the scrub reports %v", err)
 	}
@@ -148,7 +162,7 @@ func TestRepairOfAdjacentBlocksInALargeSync(t *testing.T) {
 	must(t, l.Replay(func(record []byte) error { replayed = append(replayed, record...); return nil }))
 	l, got := mustOpen(t, repairable(fsys), false)
 	same(t, got, want)
-	if string(replayed) != want[0].record || len(l.Repairs()) != 4 {
+	if string(replayed) != want[0].record || len(l.Repairs()) != 1 {
 		t.Errorf("the running log replayed %d bytes, and the start repaired %v", len(replayed), l.Repairs())
 	}
 }
@@ -232,9 +246,10 @@ func TestRepairableLogRemembersACleanStop(t *testing.T) {
 
 // The start of an earlier release copies seals and parity records with their bodies.
 func TestRepairIgnoresStripesThatAnEarlierReleaseCopied(t *testing.T) {
-	for _, size := range []int{10, fullBlock} {
+	for i, write := range []func(*Log, []byte) []byte{stripeOf, stripeOf, stripeV1Of, stripeV1Of} {
+		size := []int{10, fullBlock, 10, fullBlock + sealBytes - sealBytesV1}[i]
 		l := &Log{o: repairable(NewCrashFS(seeded(1))), boot: 1, next: 1, code: newParityCode(0)}
-		original := l.blocks(l.seal(l.frame(nil, kindRecord, []byte(noise(size))), 1, kindBoot))
+		original := write(l, []byte(noise(size)))
 		l.boot, l.next = 2, 1
 		var copied []byte
 		_, _, err := walk(original, 0, segment{first: 1, boot: 1}, math.MaxUint64, func(h header, body []byte) error {
@@ -254,10 +269,10 @@ func TestRepairIgnoresStripesThatAnEarlierReleaseCopied(t *testing.T) {
 func TestParityHoldsNoForgedHeader(t *testing.T) {
 	delta := appendRecord(nil, 0, header{}, nil)
 	fold(delta, appendRecord(nil, 0, header{position: 1 << 41, durable: 1 << 40}, nil))
-	value := make([]byte, BlockSize)
-	copy(value[BlockSize-headerSize:], delta)
+	value := make([]byte, pageBytes)
+	copy(value[pageBytes-headerSize:], delta)
 	l := &Log{o: repairable(nil), salt: 99, boot: 1, next: 1, code: newParityCode(99)}
-	written := l.blocks(l.seal(l.frame(nil, kindRecord, value), 1, kindBoot))
+	written := stripeOf(l, value)
 	for at := range written {
 		if h, ok := readHeader(written[at:], l.salt); ok && h.durable > 0 {
 			t.Errorf("offset %d holds the header %+v", at, h)
@@ -267,21 +282,21 @@ func TestParityHoldsNoForgedHeader(t *testing.T) {
 
 func TestRepairRefusesParityOfAnotherSize(t *testing.T) {
 	l := &Log{o: repairable(nil), boot: 1, next: 1, code: newParityCode(0)}
-	written := l.blocks(l.seal(l.frame(nil, kindRecord, nil), 1, kindBoot))
+	written := stripeV1Of(l, nil)
 	body := append(slices.Clone(l.code.body), 0)
 	for size := range len(body) + 1 {
 		buf := appendRecord(written[:BlockSize], 0, header{kind: kindBoot, position: 3, boot: 1}, body[:size])
-		if _, _, ok := l.code.readParity(buf, BlockSize, segment{first: 1, boot: 1}); ok != (size == len(body)-1) {
+		if _, _, ok := l.code.readParityV1(buf, BlockSize, segment{first: 1, boot: 1}); ok != (size == len(body)-1) {
 			t.Errorf("%d bytes of %d are accepted: %v", size, len(body)-1, ok)
 		}
 	}
 }
 
-// FuzzParity repairs a damaged stripe with a parity record that has valid checksums and any body.
+// FuzzParity repairs a damaged stripe of version 1 with a parity record that has valid checksums and any body.
 func FuzzParity(f *testing.F) {
 	l := &Log{o: repairable(NewCrashFS(seeded(1))), boot: 1, next: 1, code: newParityCode(0)}
 	record, s := []byte("a vote"), segment{first: 1, boot: 1}
-	written := l.blocks(l.seal(l.frame(nil, kindRecord, record), 1, kindBoot))
+	written := stripeV1Of(l, record)
 	valid := slices.Clone(l.code.body)
 	f.Add(valid)
 	f.Add(binary.BigEndian.AppendUint64(valid[:16:16], math.MaxUint64))

@@ -12,7 +12,7 @@ func (l *Log) Replay(yield func(record []byte) error) error {
 			limit = min(limit, l.segments[i+1].first)
 		}
 		var buf []byte
-		if buf, _, err = l.readMended(l.segments[i], limit); err != nil {
+		if buf, _, err = l.readMended(l.segments[i], limit, durable); err != nil {
 			break
 		}
 		err = l.walkAll(buf, l.segments[i], limit, func(h header, body []byte) error {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"iter"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -91,12 +92,12 @@ func decodeManifest(b []byte) (m manifest, err error) {
 	return m, r.Done()
 }
 
-// begin makes a new segment of whole blocks body, which holds the positions
+// begin makes a new segment of the stripes in body, which take used bytes and the positions
 // first to last, and makes keep and it the log. It is the one way a log
 // changes shape: a start, a roll and a Cut differ in body and keep alone.
 // When it returns, everything up to last is durable and all other segments
 // are recycled or removed. A crash before leaves the log as it was (L2).
-func (l *Log) begin(first, last uint64, body []byte, keep []segment) error {
+func (l *Log) begin(first, last uint64, used int, body iter.Seq2[[]byte, stripe], keep []segment) error {
 	shrink := keep == nil && l.shrink.Swap(false)
 	for len(keep) > 0 && keep[len(keep)-1].first >= first {
 		keep = keep[:len(keep)-1] // empty, or replaced as a whole
@@ -104,7 +105,7 @@ func (l *Log) begin(first, last uint64, body []byte, keep []segment) error {
 	if len(keep) >= maxSegments {
 		return errors.New("storage: too many WAL segments; truncate the WAL")
 	}
-	next := segment{number: l.number + 1, first: first, boot: l.boot, used: int64(len(body))}
+	next := segment{number: l.number + 1, first: first, boot: l.boot, used: int64(used)}
 	size := max(l.o.SegmentBytes, next.used)
 	if shrink {
 		size = next.used + l.stride()
@@ -115,7 +116,7 @@ func (l *Log) begin(first, last uint64, body []byte, keep []segment) error {
 		return fmt.Errorf("storage: new WAL segment: %w", err)
 	}
 	l.number = next.number
-	if _, err = f.WriteAt(body, 0); err == nil {
+	if err = l.writeStripes(f, body); err == nil {
 		err = f.Sync()
 	}
 	if err == nil {
@@ -148,6 +149,20 @@ func (l *Log) begin(first, last uint64, body []byte, keep []segment) error {
 		return err
 	}
 	return l.removeSpares()
+}
+
+// writeStripes writes the first stripes of a segment.
+func (l *Log) writeStripes(f vfs.File, body iter.Seq2[[]byte, stripe]) error {
+	l.previous = l.previous[:0]
+	var at int64
+	for records, s := range body {
+		n, err := f.WriteAt(l.blocks(records, s), at)
+		if err != nil {
+			return err
+		}
+		at += int64(n)
+	}
+	return nil
 }
 
 // newFile opens the file of a new segment: a spare one, whose blocks are
@@ -191,7 +206,10 @@ func (l *Log) replaceManifest(temp, name string, m manifest) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(m.encode())
+	content := m.encode()
+	// A file system puts small files side by side, where one bad page would take both copies.
+	_ = f.Preallocate(0, int64(len(content)+pageBytes)) // not all can do it
+	_, err = f.Write(content)
 	if err == nil {
 		err = f.Sync()
 	}

@@ -22,7 +22,9 @@ func (f *syncHookFile) SyncData() error {
 // A record that is appended during a Confirm shares its last sync, so the next Confirm must cover it.
 func TestStripeOfAnAppendDuringConfirm(t *testing.T) {
 	fsys := NewCrashFS(seeded(1))
-	l, _ := mustOpen(t, repairable(fsys), true)
+	o := repairable(fsys)
+	o.SegmentBytes *= 2
+	l, _ := mustOpen(t, o, true)
 	want := appendTo(l, "vote")
 	l.file = &syncHookFile{l.file, func() { want = append(want, appendTo(l, "late vote")...) }}
 	must(t, l.Confirm())
@@ -30,7 +32,7 @@ func TestStripeOfAnAppendDuringConfirm(t *testing.T) {
 	must(t, l.Confirm())
 	_, got := mustOpen(t, repairable(fsys.Crash()), false)
 	same(t, got, want)
-	fsys.damage(t, l.path(segmentName, l.number), func(b []byte) { clear(b[end-2*BlockSize : end]) })
+	fsys.damage(t, l.path(segmentName, l.number), func(b []byte) { clear(b[end-tailGuardBytes:]) })
 	if _, got, err := openLog(repairable(fsys), false); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("a log that has lost the late vote opens with %v and %v", got, err)
 	}

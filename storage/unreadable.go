@@ -11,30 +11,32 @@ import (
 // maxUnreadable bounds the failed reads of one segment, each of which may take a disk many seconds.
 const maxUnreadable = 16
 
-// tailGuardBytes must be readable after the last sync. A further one would have its parity
-// record there, or else its first header, its seal and that record in three different blocks.
-const tailGuardBytes = 3 * BlockSize
+// tailGuardBytes is the size of the smallest stripe. A sync has at least its first header within them.
+const tailGuardBytes = pageBytes + BlockSize
 
-// readMended reads a segment and repairs it in memory below position limit. An unreadable block
-// counts as damaged. Unless it is restored, unused or beyond limit, the I/O error is returned:
-// the block might hold the last sync, and a later attempt might read it.
-func (l *Log) readMended(s segment, limit uint64) ([]byte, []patch, error) {
-	buf, readErr := l.readFile(s)
-	var unreadable []int
-	if errors.Is(readErr, syscall.EIO) {
-		buf, unreadable = l.readBlocks(s)
-	}
-	if readErr != nil && buf == nil {
+// readMended reads a segment and repairs it in memory below position limit. The log is known to be
+// durable up to position named. An unreadable block counts as damaged. Unless it is restored, unused
+// or beyond limit, the I/O error is returned: the block might hold the last sync, and a later attempt might read it.
+func (l *Log) readMended(s segment, limit, named uint64) ([]byte, []patch, error) {
+	buf, unreadable, readErr := l.readAround(s)
+	if buf == nil {
 		return nil, nil, readErr
 	}
 	patches, next, end := l.mend(buf, s, limit)
-	// Only the last segment has no limit, and the manifest says that it has a first sync.
-	unusedTail := len(unreadable) > 0 && limit == math.MaxUint64 && end > 0 && !l.hasHeaderFrom(buf[end:], next)
+	inside, _ := slices.BinarySearch(unreadable, end)
+	unusedTail := false
+	// Only the last segment has no limit, and only its first seal shows what parity it has.
+	if beyond := unreadable[inside:]; len(beyond) > 0 && limit == math.MaxUint64 && end > 0 && max(named, witness(buf, end, l.salt)) < next {
+		seal, _ := l.findSeal(buf, s)
+		// A completed sync would have been restored if it had lost only one page.
+		onePage := seal.length == sealBytes && beyond[len(beyond)-1]-beyond[0] < pageBytes
+		unusedTail = onePage || beyond[0] >= end+tailGuardBytes && !l.hasHeaderFrom(buf[end:], next)
+	}
 	for _, at := range unreadable {
 		file, block := l.path(segmentName, s.number), buf[at:min(at+BlockSize, len(buf))]
 		if at < end {
 			patches = rewrite(patches, Repair{file, int64(at), partRecords}, block)
-		} else if unusedTail && at >= end+tailGuardBytes {
+		} else if unusedTail {
 			patches = rewrite(patches, Repair{file, int64(at), partUnused}, block)
 		} else if next < limit {
 			return nil, nil, readErr
@@ -63,6 +65,15 @@ func rewrite(patches []patch, r Repair, block []byte) []patch {
 		}
 	}
 	return append(patches, patch{r, 0, slices.Clone(block)})
+}
+
+// readAround is readFile, but falls back on readBlocks after an I/O error. It returns that error
+// in any case, and buf is nil if there is nothing to repair.
+func (l *Log) readAround(s segment) (buf []byte, unreadable []int, err error) {
+	if buf, err = l.readFile(s); errors.Is(err, syscall.EIO) {
+		buf, unreadable = l.readBlocks(s)
+	}
+	return buf, unreadable, err
 }
 
 // readBlocks is like readFile, but reads block by block. It returns zeros for the unreadable

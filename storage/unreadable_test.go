@@ -62,7 +62,7 @@ func (f badSectorFile) WriteAt(p []byte, at int64) (int, error) {
 // One unreadable block is repaired. Two never shorten the log, even in its last sync, and never mean amnesia.
 func TestRepairOfUnreadableBlocks(t *testing.T) {
 	fsys, l, want := stripedLog(t)
-	for _, record := range []string{strings.Repeat("\x00", 2*BlockSize), "the last vote"} {
+	for _, record := range []string{strings.Repeat("\x00", 2*BlockSize), noise(30_000), "the last vote"} {
 		want = append(want, appendTo(l, record, "a vote")...)
 		mustSync(t, l)
 	}
@@ -90,7 +90,7 @@ func TestRepairOfUnreadableBlocks(t *testing.T) {
 }
 
 // logWithTail returns a log whose last sync has one record and begins at an offset. The file goes
-// on with eight blocks of older syncs, as a recycled one does.
+// on with twenty blocks of older syncs, as a recycled one does.
 func logWithTail(t *testing.T, record string) (fsys *CrashFS, name string, start, end int64, want []kept) {
 	fsys = NewCrashFS(seeded(1))
 	o := repairable(fsys)
@@ -99,35 +99,44 @@ func logWithTail(t *testing.T, record string) (fsys *CrashFS, name string, start
 	name, start, want = l.path(segmentName, l.number), l.Size(), appendTo(l, record)
 	mustSync(t, l)
 	file := fsys.file(t, name)
-	file.set(slices.Concat(file.disk[:l.Size()], slices.Repeat(file.disk[:2*BlockSize], 4)))
+	file.set(slices.Concat(file.disk[:l.Size()], slices.Repeat(file.disk[:start], 4)))
 	return fsys, name, start, l.Size(), want
 }
 
 func TestRepairOfAnUnreadableTail(t *testing.T) {
 	fsys, name, _, end, want := logWithTail(t, "the last vote")
-	for at := end + tailGuardBytes; at < end+7*BlockSize; at += BlockSize {
-		disk := withBadSectors(t, fsys.Crash(), name, at, at+BlockSize)
+	for at := end + tailGuardBytes; at < end+9*BlockSize; at += BlockSize {
+		disk := withBadSectors(t, fsys.Crash(), name, at, at+pageBytes)
 		l, got := mustOpen(t, repairable(disk), false)
 		same(t, got, want)
-		if len(disk.offsets) > 0 || !slices.Equal(l.Repairs(), []Repair{{name, at, partUnused}, {name, at + BlockSize, partUnused}}) {
+		if len(disk.offsets) > 0 || !slices.Equal(l.Repairs(), []Repair{{name, at, partUnused}, {name, at + pageBytes, partUnused}}) {
 			t.Errorf("blocks %v are still unreadable after the repairs %v", disk.offsets, l.Repairs())
 		}
 	}
 }
 
-// The sync's first block reads as zeros, and a later one not at all. Its seal may span two blocks.
+// The sync's first block reads as zeros, and neither a later one nor an unused page can be read.
+// Its seal may span two blocks.
 func TestRepairTakesNoSyncForAnUnusedTail(t *testing.T) {
 	for blocks := range 5 {
 		for _, size := range []int{10, fullBlock + 1, fullBlock + headerSize} {
 			fsys, name, start, end, _ := logWithTail(t, strings.Repeat("\x00", blocks*BlockSize+size))
 			fsys.damage(t, name, func(b []byte) { clear(b[start:][:BlockSize]) })
 			for at := start + BlockSize; at < end; at += BlockSize {
-				_, got, err := openLog(repairable(withBadSectors(t, fsys.Crash(), name, at)), false)
+				_, got, err := openLog(repairable(withBadSectors(t, fsys.Crash(), name, at, end+pageBytes)), false)
 				if !errors.Is(err, syscall.EIO) && (err != nil || len(got) != 1) {
 					t.Errorf("%d blocks and %d bytes, unreadable at %d: %d records, %v", blocks, size, at, len(got), err)
 				}
 			}
 		}
+	}
+}
+
+func TestRepairTakesNoConfirmedSyncForAnUnusedTail(t *testing.T) {
+	fsys, name, ends, _ := logOfSmallSyncs(t, true)
+	fsys.damage(t, name, func(b []byte) { clear(b[ends[3]:]) })
+	if _, _, err := openLog(repairable(withBadSectors(t, fsys, name, ends[3])), false); !errors.Is(err, syscall.EIO) {
+		t.Errorf("the log opens with %v", err)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
-// ruinWAL zeroes the first sync of a stopped node's WAL with its parity, and returns the file's
+// ruinWAL zeroes the first two syncs of a stopped node's WAL with their parity, and returns the file's
 // path within the node's directory.
 func ruinWAL(t *testing.T, dir string) string {
 	t.Helper()
@@ -26,7 +26,7 @@ func ruinWAL(t *testing.T, dir string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	clear(content[:8192])
+	clear(content[:min(40<<10, len(content))])
 	if err := os.WriteFile(segments[0], content, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -65,11 +65,11 @@ func TestFourCorruptWALsAreRepaired(t *testing.T) {
 	}
 	c.Kill(0, 1, 2, 3)
 	port := testport.Range(t, 4)
-	for id, sector := range []int{0, 512, 4096, 0} {
+	for id, sector := range []int{16 << 10, 512, 16 << 10, 0} {
 		path, content, at := findInWAL(c.NodeDir(id), fmt.Sprint("damaged at node ", id))
 		content[at] ^= 1
 		if sector > 0 {
-			clear(content[at/sector*sector:][:sector])
+			clear(content[at-at%min(sector, 4096):][:sector])
 		}
 		check(os.WriteFile(path, content, 0o600))
 		check(os.WriteFile(filepath.Join(c.NodeDir(id), "log", "manifest"), make([]byte, 62), 0o600))

@@ -128,6 +128,7 @@ var entries = []entry{
 	{name: "flip", list: fault, layers: processes, do: (*turn).flipBit, most: 2},
 	{name: "bad-sector", list: fault, layers: processes, do: (*turn).zeroSector},
 	{name: "damaged-stores", list: fault, layers: processes | links | diskSpace, do: (*turn).damageStores, most: 2},
+	{name: "bad-wal-pages", list: fault, layers: processes | links | diskSpace, do: (*turn).zeroPages, most: 3},
 	{name: "ruined-wal", list: fault, layers: processes, do: (*turn).ruinWAL, most: 2},
 	{name: "quorum-loss", list: fault, layers: processes | links | diskSpace, do: (*turn).loseQuorum, most: 1, once: true},
 	{name: entryInterrupt, list: fault}, // it acts within the operator's commands

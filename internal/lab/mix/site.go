@@ -162,15 +162,38 @@ func (n *node) restart(meanwhile func() error, flags ...string) (err error) {
 	if meanwhile != nil {
 		err = meanwhile()
 	}
+	return errors.Join(err, n.start(flags))
+}
+
+// restartAll kills all nodes, calls meanwhile for each that is not lost, and starts those again.
+func (s *site) restartAll(meanwhile func(*node) error) (err error) {
+	nodes := s.all()
+	for _, n := range nodes {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+	}
+	for _, n := range nodes {
+		n.stop()
+	}
+	for _, n := range nodes {
+		if !n.lost.Load() {
+			err = errors.Join(err, meanwhile(n), n.start(nil))
+		}
+	}
+	return err
+}
+
+// start starts the node unless it is lost. The caller holds the lock.
+func (n *node) start(flags []string) error {
 	if n.lost.Load() {
-		return err
+		return nil
 	}
 	r := n.site.run
 	r.log.Printf("node %v starts %s", n, strings.Join(flags, " "))
 	n.Flags = slices.Concat(n.auditFlags(), n.clockFlags(), flags)
 	failed := n.Start()
 	n.upSince.Store(int64(model.Now()))
-	return errors.Join(err, failed)
+	return failed
 }
 
 func (n *node) lose() {

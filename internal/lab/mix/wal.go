@@ -48,11 +48,36 @@ func (t *turn) zeroSector(ctx context.Context) error {
 	})
 }
 
+// zeroPages kills all nodes, and zeroes a page of 16 KiB in the WAL of each. They must all repair it.
+func (t *turn) zeroPages(ctx context.Context) error {
+	defer t.start()()
+	var damaged []*node
+	err := t.site.restartAll(func(n *node) error {
+		if n.faulty() || !exists(filepath.Join(n.Dir, "log", "manifest.spare")) {
+			return nil
+		}
+		bit, err := t.walBit(n.Dir, "*.segment")
+		if err != nil {
+			return err
+		}
+		damaged = append(damaged, n)
+		return bit.ZeroSector(16 << 10)
+	})
+	if err != nil {
+		return err
+	}
+	err = t.hold(ctx)
+	for _, n := range damaged {
+		err = cmp.Or(n.checkWAL(), err)
+	}
+	return err
+}
+
 func (n *node) checkWAL() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.Run != nil && strings.Contains(n.Run.Log(), "WAL is corrupt") {
-		return model.Bystanders.Violated("node %v has not repaired one bad sector of its WAL", n)
+		return model.Bystanders.Violated("node %v has not repaired one bad sector or page of its WAL", n)
 	}
 	return nil
 }
@@ -64,6 +89,6 @@ func (t *turn) ruinWAL(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return bit.ZeroSector(32 << 10)
+		return bit.ZeroSector(64 << 10)
 	})
 }
