@@ -3,6 +3,7 @@ package host
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/tagma-db/tagma/auth"
@@ -134,26 +135,33 @@ func (h *Host) describeDamage(withNames bool) string {
 	if t := h.stateSync.transfer; len(lost) == 0 || t != nil && t.into != nil && t.lacking.Len() < len(h.cfg.Members)-1 {
 		return control.StoreDamaged + "; it is fetching the damaged items from its peers"
 	}
-	kind, first, last := "rows", lost[0].row.Key, lost[len(lost)-1].row.Key
-	if !h.stateSync.repair.hasTrees {
-		kind, first, last = "tree nodes", lost[0].node.Lo, lost[len(lost)-1].node.Hi()
-	}
-	text := fmt.Sprintf("%s%d of its %s", control.ItemsLost, len(lost), kind)
+	items, names := h.stateSync.repair.describe(lost, h.state.Rows.Stored(), h.o.Changes)
+	text := control.ItemsLost + items
 	if withNames {
-		text += h.describeRows(first, last)
+		text += names
 	}
 	return strings.ToValidUTF8(text[:min(len(text), maxStateBytes)], "")
 }
 
+// describe counts lost items, and names the range that they lie in. source may be nil.
+func (r *repair) describe(lost []*missingItem, store engine.Stored, source changes.Source) (items, names string) {
+	kind, first, last := "rows", lost[0].row.Key, lost[len(lost)-1].row.Key
+	if !r.hasTrees {
+		order := func(a, b *missingItem) int { return bytes.Compare(a.node.Lo, b.node.Lo) }
+		kind, first, last = "tree nodes", slices.MinFunc(lost, order).node.Lo, slices.MaxFunc(lost, order).node.Hi()
+	}
+	return fmt.Sprintf("%d of its %s", len(lost), kind), describeRows(store, source, first, last)
+}
+
 // describeRows names the ends of a range of rows, as far as their keys tell.
-func (h *Host) describeRows(first, last []byte) (text string) {
+func describeRows(store engine.Stored, source changes.Source, first, last []byte) (text string) {
 	for i, key := range [][]byte{first, last} {
-		keyspace, row, ok := exec.LocateRow(h.state.Rows.Stored(), key)
+		keyspace, row, ok := exec.LocateRow(store, key)
 		if !ok {
 			continue
 		}
 		name := "the sessions"
-		if namer, ok := h.o.Changes.(changes.RowNamer); ok && row != nil {
+		if namer, ok := source.(changes.RowNamer); ok && row != nil {
 			name = namer.NameRow(row)
 		} else if row != nil {
 			name = fmt.Sprintf("row %.48q", row)

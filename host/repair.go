@@ -1,7 +1,6 @@
 package host
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/tagma-db/tagma/host/internal/exec"
@@ -246,7 +245,7 @@ func (r *repair) take(item *missingItem, raw []byte) bool {
 	return true
 }
 
-// lost returns the items that every peer has lacked, in key order.
+// lost returns the items that every peer has lacked.
 func (r *repair) lost() (items []*missingItem) {
 	if r == nil || !r.stalled {
 		return nil
@@ -256,7 +255,6 @@ func (r *repair) lost() (items []*missingItem) {
 			items = append(items, item)
 		}
 	}
-	slices.SortStableFunc(items, func(a, b *missingItem) int { return bytes.Compare(a.node.Lo, b.node.Lo) })
 	return items
 }
 

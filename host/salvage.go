@@ -39,19 +39,13 @@ func (p Plane) Root() wire.Digest {
 // Serve answers a frame with a pbft.StateFetch from the state of a Remains, in the name of
 // a seat. It returns nil for anything else.
 func (p Plane) Serve(cfg *pbft.Config, seat int, f *wire.Frame) *wire.Frame {
-	if pbft.Kind(f.Kind) != pbft.KindStateFetch || seat < 0 || seat >= len(cfg.Members) {
-		return nil
-	}
-	m, err := pbft.Decode(cfg, f)
-	if err != nil {
-		return nil
-	}
-	fetch, _ := m.StateFetch()
-	blob := &pbft.StateBlob{ID: fetch.ID, Held: uint64(fetch.Seq) == p.state.Seq && !p.state.Partial}
-	if blob.Held {
-		blob.Items, _ = p.state.checkpoint(false).items(fetch)
-	}
-	return blob.Frame(cfg, seat)
+	return serveFetch(cfg, seat, f, func(fetch *pbft.StateFetch) (items [][]byte, held bool) {
+		if uint64(fetch.Seq) != p.state.Seq || p.state.Partial {
+			return OpenFragments(p.state.store, p.state.group).answer(fetch)
+		}
+		items, _ = p.state.checkpoint(false).items(fetch)
+		return items, true
+	})
 }
 
 // ListKeyspaces returns an encoded control.KeyspacePage of the executed state, or nil if the

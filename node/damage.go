@@ -20,7 +20,7 @@ import (
 const (
 	fileNeedsSalvage = "rows-need-salvage" // from the discovery of damage until the store is replaced
 	dirSalvaged      = "rows-salvaged"     // the complete replacement, until it is renamed
-	dirDamaged       = "rows-damaged"      // the store that was replaced last
+	dirDamaged       = datadir.DamagedDir  // the store that was replaced last
 )
 
 // markDamaged has the next start salvage a closed store, if err says that it is damaged and peers

@@ -86,6 +86,7 @@ type Revisions = recovery.Revisions
 //	Bump      machine.Bump              // what was done to the revisions for the new cluster
 //
 //	AccessNotes []string // sentences about the keys that a new cluster leaves out, and those that may return
+//	LostItems   []string // sentences that name items which no store has intact, so that a newer state is lost
 //
 //	Unrecorded error // why the cluster has no record of an online backup, which is complete all the same
 //	Encrypted  bool  // the backup is

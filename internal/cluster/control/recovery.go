@@ -140,3 +140,6 @@ func (*Keyspaces) Tag() uint8 { return 77 }
 
 // Code implements codec.Value.
 func (m *Keyspaces) Code(c *codec.Coder) { c.Bytes(&m.Page, MaxBlob) }
+
+// SurvivorsDamaged begins the Problem of a Rebuild that lacks items which no survivor has intact.
+const SurvivorsDamaged = "the group's state is damaged"

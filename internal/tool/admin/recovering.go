@@ -83,9 +83,13 @@ func (c *Conn) rebuilds(ctx context.Context, s *directory.Snapshot, r *directory
 
 func describeRebuilds(s *directory.Snapshot, r *directory.Recovery, reports []*control.Rebuild) (string, error) {
 	count, fetched, problem := map[control.RebuildStage]int{}, uint64(0), ""
+	damage := ""
 	for seat, m := range reports {
 		if m == nil {
 			continue
+		}
+		if strings.HasPrefix(m.Problem, control.SurvivorsDamaged) {
+			damage = fmt.Sprintf(" (node %d reports %q; `tagma recover group %d` names them, given each survivor's directory with --from)", r.Members[seat], m.Problem, r.Group)
 		}
 		if count[m.Stage], fetched = count[m.Stage]+1, max(fetched, m.Bytes); m.Problem != "" {
 			problem = fmt.Sprintf("; node %d reports: %s", r.Members[seat], strings.Join(strings.Fields(m.Problem), " "))
@@ -95,10 +99,10 @@ func describeRebuilds(s *directory.Snapshot, r *directory.Recovery, reports []*c
 	switch {
 	case count[control.RebuildEmpty] >= weak:
 		return "", advice.Refuse(fmt.Sprintf("use a backup with `tagma recover group %d --backup`, or repeat the command with --accept-empty --accept-loss", r.Group),
-			"group %d stays condemned, because %w", r.Group, directory.ErrEmpty)
+			"group %d stays condemned, because %w%s", r.Group, directory.ErrEmpty, damage)
 	case count[control.RebuildLossy] >= weak:
 		return "", advice.Refuse("start any other member that is left and repeat the command, or repeat it with --accept-loss",
-			"group %d stays condemned, because the logs of nodes %v do not rule out that %v", r.Group, r.Survivors, directory.ErrLossy)
+			"group %d stays condemned, because the logs of nodes %v do not rule out that %v%s", r.Group, r.Survivors, directory.ErrLossy, damage)
 	case !g.Buildable():
 		return fmt.Sprintf("group %d waits for the outcome of its move to group %d", r.Group, g.Orders.Move.Target), nil
 	}

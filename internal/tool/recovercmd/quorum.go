@@ -226,6 +226,9 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 		if s.PartialTransactions {
 			answer["partial_transactions"], answer["keyspaces_at_risk"], answer["in_doubt"] = true, append([]string{}, s.AtRisk...), doubtsOf(s)
 		}
+		if len(s.LostItems) > 0 {
+			answer["lost_items"] = s.LostItems
+		}
 		if r.Propose != "" {
 			answer["proposal"] = r.Propose
 		}
@@ -273,6 +276,9 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 func (p *Program) tellLoss(s *node.Salvaged, given, enough int, rehearsal bool) error {
 	if known := s.Known(); known > s.State.Seq {
 		p.Notice("WARNING: these nodes saw slots up to %d but cannot recover those above %d: writes acknowledged there are LOST", known, s.State.Seq)
+	}
+	for _, sentence := range s.LostItems {
+		p.Notice("WARNING: %s", sentence)
 	}
 	if s.Over {
 		p.Notice("WARNING: the members changed after slot %d, and none of these nodes knows the new ones: writes that they acknowledged are LOST; give their directories", s.State.Seq)

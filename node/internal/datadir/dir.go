@@ -27,7 +27,8 @@ import (
 const (
 	WALDir      = "log"
 	RowsDir     = "rows"
-	GroupsDir   = "groups" // has a directory for each group but group 0, whose files are in the node's own
+	DamagedDir  = "rows-damaged" // beside RowsDir: the damaged store that was replaced last
+	GroupsDir   = "groups"       // has a directory for each group but group 0, whose files are in the node's own
 	PIDFile     = "pid"
 	NextKeyFile = "next.pem" // the key that is to take the place of key.pem
 )

@@ -31,12 +31,21 @@ type donation struct {
 	agent *Agent
 	old   *directory.Group
 	store *workcopy.Store
+
+	remnants []*workcopy.Remnant // if the store is damaged; the first is served
+}
+
+func (d *donation) release() {
+	d.store.Release()
+	for _, r := range d.remnants {
+		r.Close()
+	}
 }
 
 func (d *donation) run(ctx context.Context, t *task) {
 	a := d.agent
 	d.store = &workcopy.Store{Origin: datadir.GroupDir(a.o.Dir, d.old.ID), Dir: filepath.Join(a.dir(d.old.ID), "offered"), Genesis: a.o.Genesis, Group: d.old, Memory: &donorMemory}
-	defer d.store.Release()
+	defer d.release()
 	var donor *salvage.Donor
 	var err error
 	preparing, prepared := context.WithCancel(context.Background())
@@ -54,7 +63,7 @@ func (d *donation) run(ctx context.Context, t *task) {
 	if err == nil {
 		d.answer(ctx, t, donor.Answer)
 	} else if ctx.Err() == nil {
-		d.store.Release()
+		d.release()
 		err = errors.Join(err, os.RemoveAll(d.store.Dir)) // half a copy may have filled the disk
 		a.o.Log.Error("cannot hand over a condemned group; retrying", "group", d.old.ID, "error", err)
 		failing, cancel := context.WithTimeout(ctx, failurePause)
@@ -80,13 +89,15 @@ func (d *donation) answer(ctx context.Context, t *task, with func(control.Packet
 // donorHeadroom is what the working copy must leave free, in bytes: a node stops when its disk runs out.
 const donorHeadroom = 128 << 20
 
-// checkSpace refuses a copy of the rows that would take the space of the node's other groups.
-func (d *donation) checkSpace() error {
+// checkSpace refuses copies of stores that would take the space of the node's other groups.
+func (d *donation) checkSpace(stores ...string) error {
 	need := uint64(donorHeadroom)
-	entries, _ := os.ReadDir(filepath.Join(d.store.Origin, datadir.RowsDir)) // copyRows reports what matters
-	for _, e := range entries {
-		if info, err := e.Info(); err == nil {
-			need += uint64(info.Size())
+	for _, dir := range stores {
+		entries, _ := os.ReadDir(dir) // the copy reports what matters
+		for _, e := range entries {
+			if info, err := e.Info(); err == nil {
+				need += uint64(info.Size())
+			}
 		}
 	}
 	usage, err := d.agent.o.FS.GetDiskUsage(d.agent.o.Dir)
@@ -96,7 +107,7 @@ func (d *donation) checkSpace() error {
 	return fmt.Errorf("it needs %d MiB of free disk space for a copy of the group, and has %d MiB", need>>20+1, usage.AvailBytes>>20)
 }
 
-// prepare offers the log alone if the rows are corrupt or lag behind it. Any other failure
+// prepare offers no complete state if the rows are corrupt or lag behind the log. Any other failure
 // may pass, and must not make the operators give up data.
 func (d *donation) prepare() (*salvage.Donor, error) {
 	x := d.store
@@ -114,7 +125,7 @@ func (d *donation) prepare() (*salvage.Donor, error) {
 	if err := os.RemoveAll(x.Dir); err != nil {
 		return nil, err
 	}
-	if err := d.checkSpace(); err != nil {
+	if err := d.checkSpace(filepath.Join(x.Origin, datadir.RowsDir)); err != nil {
 		return nil, err
 	}
 	if err = x.CopyRows(); err == nil {
@@ -123,15 +134,38 @@ func (d *donation) prepare() (*salvage.Donor, error) {
 	if err != nil {
 		return nil, err
 	}
+	damaged := x.DamagedOrigins()
 	offer.Closings.List = host.KnownClosings(x.Options.Config, x.Rows, export.Records)
 	logs := salvage.Read(x.FirstEpoch(), d.old, []salvage.Log{offer.Log()}, auth.Ed25519{})
 	err = contained(func() error { _, err := x.Reach(logs, export.Records, true); return err })
 	switch {
 	case err == nil:
 		return salvage.NewDonor(offer, x.Remains)
+	case unsound(err) && len(damaged) > 0:
+		return d.offerRemnant(offer, damaged)
 	case unsound(err):
 		d.agent.o.Log.Info("handing over the log of a condemned group without a state", "group", d.old.ID, "cause", err)
 		return salvage.NewDonor(offer, nil)
 	}
 	return nil, err
+}
+
+// offerRemnant offers the readable part of the newest of the survivor's damaged stores.
+func (d *donation) offerRemnant(offer salvage.Offer, damaged []string) (_ *salvage.Donor, err error) {
+	d.agent.o.Log.Warn("handing over the readable part of a condemned group's damaged store", "group", d.old.ID)
+	first, err := d.store.HostOptions()
+	if err != nil {
+		return nil, err
+	}
+	if err := d.checkSpace(append(damaged, damaged[0])...); err != nil { // each is copied before it is salvaged
+		return nil, err
+	}
+	if d.remnants, err = d.store.OpenRemnants(damaged); err != nil {
+		return nil, err
+	}
+	rows := d.remnants[0].Rows
+	if known := host.KnownClosings(first.Config, rows, offer.Records); len(known) > len(offer.Closings.List) {
+		offer.Closings.List = known
+	}
+	return salvage.NewDamagedDonor(offer, host.OpenFragments(rows, d.old.ID))
 }

@@ -3,6 +3,7 @@ package recovery
 import (
 	"cmp"
 	"errors"
+	"path/filepath"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/kv"
@@ -41,7 +42,7 @@ func editStore(dir string, g *client.Genesis, edit func(*workcopy.Store) error) 
 
 // CheckDonorSpace says whether a node may copy the rows in its directory.
 func CheckDonorSpace(dir string, disk storage.FS) error {
-	return (&donation{agent: NewAgent(AgentOptions{Dir: dir, FS: disk}), store: &workcopy.Store{Origin: dir}}).checkSpace()
+	return (&donation{agent: NewAgent(AgentOptions{Dir: dir, FS: disk})}).checkSpace(filepath.Join(dir, datadir.RowsDir))
 }
 
 // ForgeLoneEpoch logs that a stopped node has become the only member of group 0 at a checkpoint.

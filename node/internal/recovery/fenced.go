@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -27,9 +26,10 @@ type fenced struct {
 	fences   []directory.Signature
 	homes    map[int]string // by surviving node: its directory, or "" for a copy
 	replicas []*replica     // of those that had joined; the caller closes their stores
+	lost     []string       // see losses
 }
 
-// add takes a node's fence, and replays a copy of its replica if it had one.
+// add takes a node's fence, and a copy of its replica if it had one.
 func (f *fenced) add(dir, work string) error {
 	g, home := f.group, ""
 	if _, err := files.ReadFormat(dir); err == nil {
@@ -60,14 +60,18 @@ func (f *fenced) add(dir, work string) error {
 	if err := x.CopyRows(); err != nil {
 		return err
 	}
-	r := &replica{store: x, key: export.Fence.Key, report: &workcopy.Survivor{Dir: dir, Node: id}}
+	r := &replica{store: x, key: export.Fence.Key, records: export.Records, report: &workcopy.Survivor{Dir: dir, Node: id}}
 	f.replicas = append(f.replicas, r)
-	return r.unusable(r.replay(export.Records, host.OpenRemains), leaveOut)
+	return nil
 }
 
 // state merges the logs, and checks the rows of the result.
 func (f *fenced) state() (salvage.Recovered, error) {
+	if err := replayAll(f.replicas); err != nil {
+		return salvage.Recovered{}, err
+	}
 	s, own, err := mergeAny(f.group.ID, f.replicas)
+	f.lost = losses(f.replicas, s)
 	if own.Usable() {
 		if err := own.Remains.Check(); err != nil {
 			return own, advice.Refuse(leaveOut, "the rows of %s are corrupt: %w", s.Parts[0].Store.Origin, err)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
@@ -45,8 +46,8 @@ func forgeRows(t *testing.T, dir string) {
 	check(t, rows.Close())
 }
 
-func TestLiarIsNeverPreferredToACertificate(t *testing.T) {
-	t.Parallel()
+// withStableWrite returns a running cluster whose last slot is stable on all nodes.
+func withStableWrite(t *testing.T) *testcluster.Cluster {
 	c := testcluster.Start(t, testcluster.Genesis(4), node.Options{})
 	x := testcluster.Connect(t, c.Options)
 	_, _, err := x.Put(t.Context(), kv.Put{Key: []byte("k"), Value: []byte("honest")})
@@ -62,6 +63,12 @@ func TestLiarIsNeverPreferredToACertificate(t *testing.T) {
 		}
 		return true
 	})
+	return c
+}
+
+func TestLiarIsNeverPreferredToACertificate(t *testing.T) {
+	t.Parallel()
+	c := withStableWrite(t)
 	c.StopAll()
 	honest := c.NodeDir(0)
 	want, err := node.Salvage(t.TempDir(), []string{honest})
@@ -85,5 +92,47 @@ func TestLiarIsNeverPreferredToACertificate(t *testing.T) {
 	check(t, os.RemoveAll(filepath.Join(honest, datadir.RowsDir)))
 	if s, err := node.Salvage(t.TempDir(), []string{c.NodeDir(1), honest}); err == nil && s.State != want.State {
 		t.Errorf("without a sound state, the liar's is taken: %+v", s.State)
+	}
+}
+
+// A store has a slot's record without its rows, either parked or saved. The log still leads to that slot.
+func TestWrongRowsAreNotBlamedOnTheMachine(t *testing.T) {
+	t.Parallel()
+	c, wal := withStableWrite(t), t.TempDir()
+	dir := c.NodeDir(0)
+	testcluster.Await(t, func() error { // before a stop notes that the rows are flushed
+		check(t, os.RemoveAll(wal))
+		return datadir.CopyDir(wal, filepath.Join(dir, datadir.WALDir))
+	})
+	c.StopAll()
+	check(t, os.RemoveAll(filepath.Join(dir, datadir.WALDir)))
+	check(t, datadir.CopyDir(filepath.Join(dir, datadir.WALDir), wal))
+	check(t, recovery.SaveParkedSlots(dir, c.Genesis))
+	dirs, path := []string{dir, c.NodeDir(1)}, filepath.Join(dir, datadir.RowsDir)
+	want, err := node.Salvage(t.TempDir(), dirs)
+	check(t, err)
+	rows, err := storage.OpenPebble(storage.Disk(), path, storage.PebbleOptions{})
+	check(t, err)
+	record, _ := rows.Peek(engine.RecordKey(0))
+	slot := rows.Applied()
+	check(t, rows.Close())
+	for _, parked := range []bool{true, false} {
+		check(t, os.RemoveAll(path))
+		rows, err := storage.OpenPebble(storage.Disk(), path, storage.PebbleOptions{})
+		check(t, err)
+		if parked {
+			const spaceParked, headerBytes = 10, 9
+			rows.Set(engine.SlotKey(spaceParked, 0, slot), append(make([]byte, headerBytes), record...))
+			rows.Commit(0)
+		} else {
+			rows.Set(engine.RecordKey(0), record)
+			rows.Commit(slot)
+		}
+		_, err = rows.Flush()
+		check(t, err)
+		check(t, rows.Close())
+		if s, err := node.Salvage(t.TempDir(), dirs); err != nil || s.State != want.State {
+			t.Errorf("parked %t: %+v, %v", parked, s, err)
+		}
 	}
 }

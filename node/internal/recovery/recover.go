@@ -76,7 +76,7 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*workcopy.Sa
 			return nil, err
 		}
 		intact, n := s.Result().Intact(), quorum.Size(len(s.Members.Nodes))
-		switch hasQuorum := intact >= n.Quorum() && !s.Over; {
+		switch hasQuorum := intact >= n.Quorum() && !s.Over && !s.OnlyDamaged; {
 		case hasQuorum && len(s.Directory.LiveGroups()) > 1:
 			return nil, advice.Refuse("start them, and run `tagma recover` for the other groups",
 				"%d of group 0's %d members survive, which is a quorum: no new cluster is needed", intact, n)
@@ -85,7 +85,7 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*workcopy.Sa
 				"%d of %d nodes survive, which is a quorum: the cluster needs no recovery", intact, n)
 		case len(s.Empty) > 0 && !to.AcceptEmpty:
 			return nil, advice.Refuse("give the directories of their members, or give those keyspaces up with --accept-empty and restore them from a backup afterwards",
-				"none of these nodes has a copy of all that groups %v own", s.Empty)
+				"none of these nodes has a copy of all that groups %v own%s", s.Empty, because(s.LostItems))
 		case !rehearses(to):
 			return s, requireStopped(s, to)
 		}

@@ -131,11 +131,11 @@ func (r *refounding) run(ctx context.Context, work string) error {
 	switch err := accepted.Allow(r.successor.Attestation()); {
 	case errors.Is(err, directory.ErrEmpty):
 		return advice.Refuse("name more survivors with --from or a backup with --backup, or give those keyspaces up with --accept-empty",
-			"there is no copy of %.3g%% of what group %d owns", 100*float64(x.Empty.Size())/float64(x.Ranges.Size()), x.Group)
+			"there is no copy of %.3g%% of what group %d owns%s", 100*float64(x.Empty.Size())/float64(x.Ranges.Size()), x.Group, because(r.survivors.lost))
 	case err != nil:
 		n := r.group.Seats.Size()
 		return advice.Refuse("name more survivors with --from, or add --accept-loss",
-			"acknowledged writes may be lost, and with them changes of users and roles: ruling that out takes the complete logs of %d of the group's last %d members", int(n)-n.Quorum()+1, n)
+			"acknowledged writes may be lost, and with them changes of users and roles: ruling that out takes the complete logs of %d of the group's last %d members%s", int(n)-n.Quorum()+1, n, because(r.survivors.lost))
 	}
 	if err := r.build(work); err != nil {
 		return err

@@ -3,12 +3,14 @@ package recovery
 import (
 	"cmp"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
+	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/pbft"
@@ -18,12 +20,13 @@ import (
 
 // replica is the working copy of one member's store, with its log replayed.
 type replica struct {
-	store  *workcopy.Store
-	key    auth.PublicKey
-	report *workcopy.Survivor
+	store   *workcopy.Store
+	key     auth.PublicKey
+	report  *workcopy.Survivor
+	records datadir.Records // of its group
+	damage  damage
 
 	// replay sets these.
-	records  datadir.Records
 	closings []*pbft.Closing // unverified
 	root     wire.Digest     // of the executed state
 }
@@ -31,14 +34,48 @@ type replica struct {
 // An opener brings a store to some slot of its log, as host.OpenRemains does.
 type opener func(host.Options, host.Recovery) (*host.Remains, error)
 
-// replay opens the store and executes its group's records. The caller closes the store.
-func (r *replica) replay(records datadir.Records, open opener) error {
-	x := r.store
-	err := x.OpenOrReset()
-	if err != nil {
+// replayAll opens the stores of one group's replicas, and brings each to the last slot that it has
+// executed. The caller closes them.
+func replayAll(replicas []*replica) error {
+	if err := combine(replicas, leaveOut); err != nil {
 		return err
 	}
-	r.records = records
+	for _, r := range replicas {
+		if err := r.replayToEnd(); err != nil {
+			return r.unusable(err, leaveOut)
+		}
+	}
+	return nil
+}
+
+// replayToEnd blames the machine for a wrong root only if the store cannot be the cause. So it tries
+// again without the rows that a clean stop has parked, and without any if the saved state is itself wrong.
+func (r *replica) replayToEnd() error {
+	check := *r.store.Check
+	retry := func(empty bool, open opener) error {
+		*r.store.Check = check
+		if err := r.store.StartOver(empty); err != nil {
+			return err
+		}
+		return r.replay(open)
+	}
+	err := r.replay(host.OpenRemains)
+	if errors.Is(err, host.ErrRootMismatch) || errors.Is(err, engine.ErrMismatch) {
+		err = retry(false, func(o host.Options, rec host.Recovery) (*host.Remains, error) {
+			return host.OpenAt(o, rec, math.MaxInt64)
+		})
+	}
+	if errors.Is(err, host.ErrRootMismatch) && r.store.Remains != nil {
+		if executed, _ := r.store.Remains.Replayed(); executed == 0 {
+			err = retry(true, host.OpenRemains)
+		}
+	}
+	return err
+}
+
+// replay executes the replica's records on its open store.
+func (r *replica) replay(open opener) error {
+	x, records := r.store, r.records
 	if known := host.KnownClosings(x.Options.Config, x.Rows, records); len(known) > len(r.closings) {
 		r.closings = known
 	}
@@ -46,7 +83,7 @@ func (r *replica) replay(records datadir.Records, open opener) error {
 	if err := x.Check.Inspect(x.Options, workcopy.ReplayOf(records)); err != nil {
 		return err
 	}
-	err = r.execute(func() (err error) {
+	err := r.execute(func() (err error) {
 		x.Remains, err = open(x.Options, workcopy.ReplayOf(records))
 		return err
 	})
@@ -131,6 +168,7 @@ func merge(group uint64, replicas []*replica) (*workcopy.State, error) {
 	}
 	s := &workcopy.State{Genesis: newest.store.Genesis, Parts: []workcopy.Part{{GroupState: workcopy.GroupState{Group: group, State: state}, Store: newest.store}}, Newest: newest.report, Over: from.Over() || logs.Outdated()}
 	_, s.Members = from.Epoch()
+	s.LostItems, s.OnlyDamaged = losses(replicas, s), onlyDamaged(replicas)
 	if vouched != nil && !proven {
 		s.Unproven = []uint64{group}
 	}

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -22,6 +23,9 @@ import (
 
 // What to do about a folder that tells nothing.
 const leaveOut = "leave it out and give the other directories"
+
+// pageBlocks is how many adjacent blocks a WAL repairs. More unreadable ones may hide its last syncs.
+const pageBlocks = 4
 
 var errNoSurvivors = advice.Refuse("give the directories of other nodes", "none of the given nodes has a state")
 
@@ -56,9 +60,12 @@ func Survivors(m machine.Machine, dirs []string) workcopy.Source {
 			}
 			replicas = append(replicas, r)
 		}
+		if err := replayAll(replicas); err != nil {
+			return nil, err
+		}
 		s, err := merge(0, replicas)
 		if errors.Is(err, host.ErrNoState) || err == nil && s.Parts[0].State.Seq == 0 && len(c.newest.LiveGroups()) == 1 { // the logs prove nothing either
-			return nil, errNoSurvivors
+			return nil, noState(losses(replicas, nil))
 		} else if err != nil {
 			return nil, err
 		}
@@ -92,15 +99,22 @@ func StoppedNode(m machine.Machine, dir string) workcopy.Source {
 			return nil, err
 		}
 		defer r.store.Release()
-		var stable *pbft.Stable
 		logs, err := r.readWAL(d)
-		if err == nil {
-			err = r.replay(logs[0].Records, func(o host.Options, rec host.Recovery) (remains *host.Remains, err error) {
-				remains, stable, err = host.OpenCertified(o, rec)
-				return remains, err
-			})
-		}
 		if err != nil {
+			return nil, r.unusable(err, backup.TakeAnotherNode)
+		}
+		r.records = logs[0].Records
+		if err := cmp.Or(combine([]*replica{r}, backup.TakeAnotherNode), r.store.RemoveRemnants()); err != nil { // work becomes the backup
+			return nil, err
+		}
+		var stable *pbft.Stable
+		err = r.replay(func(o host.Options, rec host.Recovery) (remains *host.Remains, err error) {
+			remains, stable, err = host.OpenCertified(o, rec)
+			return remains, err
+		})
+		if lost := losses([]*replica{r}, nil); unsound(err) && len(lost) > 0 {
+			return nil, advice.Refuse(backup.TakeAnotherNode+", or start the nodes, which repair each other, and "+backup.BackUpOnline, "%s", lost[0])
+		} else if err != nil {
 			return nil, r.unusable(err, backup.TakeAnotherNode)
 		}
 		return backup.OfNode(r.store, stable, r.report)
@@ -127,14 +141,16 @@ func copyNode(m machine.Machine, d *datadir.Dir, work, next string) (*replica, e
 		return nil, advice.Refuse(next, "the node is running: %w", err)
 	}
 	x := &workcopy.Store{Origin: d.Path, Dir: work, Genesis: d.Genesis}
-	if err = datadir.CopyDir(filepath.Join(work, datadir.WALDir), filepath.Join(d.Path, datadir.WALDir)); err == nil {
-		err = errors.Join(x.CopyRows(), datadir.CopyDir(filepath.Join(work, datadir.GroupsDir), filepath.Join(d.Path, datadir.GroupsDir)))
+	unreadable, err := datadir.CopyReadable(filepath.Join(work, datadir.WALDir), filepath.Join(d.Path, datadir.WALDir))
+	if err == nil {
+		_, err = datadir.CopyReadable(filepath.Join(work, datadir.GroupsDir), filepath.Join(d.Path, datadir.GroupsDir))
+		err = errors.Join(err, x.CopyRows())
 	}
 	if err = errors.Join(err, lock.Close()); err != nil {
 		return nil, err
 	}
 	x.Check, err = datadir.NewMachineCheck(d.Path, m)
-	return &replica{store: x, key: auth.NewSigner(d.Key).Public(), report: &workcopy.Survivor{Dir: d.Path, Node: d.ID}}, err
+	return &replica{store: x, key: auth.NewSigner(d.Key).Public(), report: &workcopy.Survivor{Dir: d.Path, Node: d.ID, Damaged: unreadable > pageBlocks}}, err
 }
 
 // readWAL reads the copy of a node's WAL as a start would, and deletes it.
@@ -145,8 +161,9 @@ func (r *replica) readWAL(d *datadir.Dir) (map[uint64]multihost.History, error) 
 	if err == nil {
 		err = log.Close(false)
 	}
-	r.report.Damaged = errors.Is(err, storage.ErrCorrupt)
-	if err != nil && !r.report.Damaged { // what came before the damage, and the rows, tell too
+	if errors.Is(err, storage.ErrCorrupt) { // what came before the damage, and the rows, tell too
+		r.report.Damaged = true
+	} else if err != nil {
 		return nil, err
 	}
 	if err := os.RemoveAll(filepath.Join(copied.Path, datadir.WALDir)); err != nil {

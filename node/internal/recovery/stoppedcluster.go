@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/server/multihost"
@@ -37,20 +36,21 @@ type stoppedMember struct {
 	logs map[uint64]multihost.History
 }
 
-// add replays a node's replica of group 0, and remembers its other logs.
+// add prepares a node's replica of group 0, and remembers its other logs.
 func (c *stoppedCluster) add(d *datadir.Dir, root *replica, logs map[uint64]multihost.History) error {
 	if c.newest == nil || d.Directory.Version > c.newest.Version {
 		c.newest = d.Directory.Snapshot
 	}
 	c.nodes = append(c.nodes, stoppedMember{root, logs})
 	if log := logs[0]; len(d.Directory.LiveGroups()) > 1 && log.Joined == nil && len(log.Records) == 0 && !root.report.Damaged {
-		if err := os.RemoveAll(root.store.Path()); err != nil { // a learner's, or one that is about to be deleted
+		if err := root.store.Discard(); err != nil { // a learner's, or one that is about to be deleted
 			return err
 		}
 	} else {
 		root.closings = d.Epochs
 	}
-	return root.replay(logs[0].Records, host.OpenRemains)
+	root.records = logs[0].Records
+	return nil
 }
 
 // complete adds the other groups to a state that has only group 0, whose store is open.
@@ -68,7 +68,7 @@ func (c *stoppedCluster) complete(s *workcopy.State) error {
 		return nil
 	}
 	if root.State.Seq == 0 && !s.Complete {
-		return errNoSurvivors
+		return noState(s.LostItems)
 	}
 	c.parts, c.states = map[uint64]workcopy.Part{0: root}, []*group.State{root.Store.Remains.Plane().State()}
 	c.exposure.add(known.Group(0), salvage.Recovered{Remains: root.Store.Remains, Complete: s.Complete}, !s.Complete)
@@ -97,7 +97,7 @@ func (c *stoppedCluster) complete(s *workcopy.State) error {
 func (c *stoppedCluster) mergeGroup(s *workcopy.State, g *directory.Group) error {
 	var replicas []*replica
 	for _, n := range c.nodes {
-		r, err := c.replay(n, g)
+		r, err := c.replica(n, g)
 		if r != nil {
 			defer r.store.Release()
 			replicas = append(replicas, r)
@@ -106,10 +106,14 @@ func (c *stoppedCluster) mergeGroup(s *workcopy.State, g *directory.Group) error
 			return err
 		}
 	}
+	if err := replayAll(replicas); err != nil {
+		return err
+	}
 	merged, own, err := mergeAny(g.ID, replicas)
 	if err != nil {
 		return err
 	}
+	s.LostItems, s.OnlyDamaged = append(s.LostItems, losses(replicas, merged)...), s.OnlyDamaged || onlyDamaged(replicas)
 	if own.Usable() {
 		p := merged.Parts[0]
 		state := p.Store.Remains.Plane().State()
@@ -123,9 +127,9 @@ func (c *stoppedCluster) mergeGroup(s *workcopy.State, g *directory.Group) error
 	return nil
 }
 
-// replay returns a node's replica of a group, or nil if it has nothing to tell. A member
+// replica returns a node's replica of a group, or nil if it has nothing to tell. A member
 // that has not joined tells that it has not voted.
-func (c *stoppedCluster) replay(n stoppedMember, g *directory.Group) (_ *replica, err error) {
+func (c *stoppedCluster) replica(n stoppedMember, g *directory.Group) (_ *replica, err error) {
 	node, log := n.root.store, n.logs[g.ID]
 	joined := log.Joined != nil && (len(log.Records) > 0 || slices.Contains(g.Origin.Members.Keys(), n.root.key))
 	if !joined && g.Seats.Of(n.root.key) < 0 {
@@ -135,13 +139,13 @@ func (c *stoppedCluster) replay(n stoppedMember, g *directory.Group) (_ *replica
 	if x.Check, err = datadir.NewMachineCheck(node.Origin, c.machine); err != nil {
 		return nil, err
 	}
-	r := &replica{store: x, key: n.root.key, report: &workcopy.Survivor{Dir: x.Origin, Node: n.root.report.Node, Damaged: n.root.report.Damaged}}
+	r := &replica{store: x, key: n.root.key, records: log.Records, report: &workcopy.Survivor{Dir: x.Origin, Node: n.root.report.Node, Damaged: n.root.report.Damaged}}
 	if joined {
 		r.closings = log.Joined.Closings.List
-	} else if err := os.RemoveAll(x.Path()); err != nil { // a learner's, or an earlier key's
+	} else if err := x.Discard(); err != nil { // a learner's, or an earlier key's
 		return nil, err
 	}
-	return r, r.unusable(r.replay(log.Records, host.OpenRemains), leaveOut)
+	return r, nil
 }
 
 // take adds the part of one share. Its store is the group's own if that fits, and otherwise a new one.

@@ -50,6 +50,8 @@ type Salvaged struct {
 	Lossy []uint64
 	// Unproven lists the groups whose state has no certificate and at most f witnesses, ascending.
 	Unproven []uint64
+	// LostItems are sentences that name items which no store has intact, and for lack of which a newer state is lost.
+	LostItems []string
 
 	protocol int
 	state    *State // for Give
@@ -85,7 +87,7 @@ func Inspect(from Source, work string) (*Salvaged, error) {
 func (s *State) Result() *Salvaged {
 	r := &Salvaged{Genesis: s.Genesis, Members: s.Members, Survivors: s.Survivors, Newest: s.Newest, State: cmp.Or(s.Merged, s.Parts[0].State),
 		Over: s.Over, PartialTransactions: s.Partial, Restoring: s.Restoring, Lossy: s.Lossy, Unproven: s.Unproven, Threshold: s.Directory.Head.Threshold, protocol: s.Protocol, state: s}
-	r.AtRisk, r.InDoubt, r.Encrypted = s.AtRisk, s.InDoubt, s.Encrypted
+	r.AtRisk, r.InDoubt, r.Encrypted, r.LostItems = s.AtRisk, s.InDoubt, s.Encrypted, s.LostItems
 	for _, p := range s.Parts {
 		r.Groups = append(r.Groups, p.GroupState)
 	}

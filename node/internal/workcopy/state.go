@@ -41,10 +41,12 @@ type State struct {
 	AtRisk    []string
 	InDoubt   []control.OpenTransaction
 	Unproven  []uint64
+	LostItems []string
 	Empty     []uint64        // the groups in which ranges start without their data
 	Merged    pbft.Checkpoint // of group 0 before its part was rebuilt; zero if it was not
 
-	Encrypted bool // its backup is
+	OnlyDamaged bool // a group's newest saved state was in no intact store, so its nodes may not get it back themselves
+	Encrypted   bool // its backup is
 }
 
 // Proof shows to whoever knows the genesis that quorums have certified a State.

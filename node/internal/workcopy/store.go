@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
+	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -40,6 +41,10 @@ type Store struct {
 	Rows    *storage.PebbleRows
 	Options host.Options
 	Remains *host.Remains
+
+	damaged   bool   // OpenOrReset has emptied it
+	discarded bool   // see Discard
+	repaired  string // if not empty, the directory that replaces the rows of Origin
 }
 
 // Path returns the directory of the rows.
@@ -47,7 +52,8 @@ func (x *Store) Path() string { return filepath.Join(x.Dir, datadir.RowsDir) }
 
 // CopyRows makes the working copy.
 func (x *Store) CopyRows() error {
-	return datadir.CopyDir(x.Path(), filepath.Join(x.Origin, datadir.RowsDir))
+	_, err := datadir.CopyReadable(x.Path(), cmp.Or(x.repaired, filepath.Join(x.Origin, datadir.RowsDir)))
+	return err
 }
 
 // openRows opens the rows and reads them all, because damage shows only then.
@@ -167,9 +173,12 @@ func (x *Store) FirstEpoch() *directory.Epoch {
 }
 
 // OpenOrReset opens the rows, and empties them if they are corrupt: the log may prove what others lack.
+// OpenRemnants finds what is left of them.
 func (x *Store) OpenOrReset() error {
 	err := x.openRows()
-	if errors.Is(err, storage.ErrDamaged) {
+	if errors.Is(err, storage.ErrDamaged) || err == nil && engine.Damaged(x.Rows) {
+		x.damaged = true
+		x.Release()
 		if err = os.RemoveAll(x.Path()); err == nil {
 			err = x.openRows()
 		}

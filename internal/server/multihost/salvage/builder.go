@@ -2,6 +2,7 @@ package salvage
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -61,19 +62,14 @@ type Builder struct {
 	// These are set once all offers are here.
 	logs    *Logs
 	fences  []directory.Signature
-	intact  int      // logs of members of the last epoch
-	waiting int      // those of them that have a seat in the ordered next epoch, and have not entered it
-	sources []source // the first is being fetched
+	intact  int             // logs of members of the last epoch
+	waiting int             // those of them that have a seat in the ordered next epoch, and have not entered it
+	sources []source        // the first is being fetched
+	lost    *host.LostError // why the newest state that was given up is incomplete
 
 	store   Store
-	learner *host.Learner
-	work    uint64 // that the learner had done when it last advanced
-}
-
-// source is a certified state and the survivors that offer it.
-type source struct {
-	Point
-	holders []int
+	fetcher fetcher
+	work    uint64 // that the fetcher had done when it last advanced
 }
 
 // NewBuilder starts at tick 0. The caller closes the result.
@@ -93,10 +89,14 @@ func (b *Builder) Bytes() uint64 { return b.bytes }
 // liar's, and other members might choose differently.
 func (b *Builder) Awaited() (nodes []int) {
 	if b.logs != nil {
-		if b.learner != nil && b.now > b.advanced+overdue {
-			return b.sources[0].holders
+		if b.fetcher != nil && b.now > b.advanced+overdue {
+			for i, node := range b.sources[0].holders {
+				if b.fetcher.Awaits(i) {
+					nodes = append(nodes, node)
+				}
+			}
 		}
-		return nil
+		return nodes
 	}
 	for _, d := range b.downloads {
 		if d.offer == nil && (d.done || b.now > overdue) {
@@ -151,7 +151,7 @@ func (b *Builder) Receive(survivor int, p control.Packet) {
 		}
 	case *control.State:
 		f, err := wire.Decode(m.Blob)
-		if err == nil && b.learner != nil && b.holder(int(f.Author)) == survivor && b.learner.Receive(int(f.Author), f) {
+		if err == nil && b.fetcher != nil && b.holder(int(f.Author)) == survivor && b.fetcher.Receive(int(f.Author), f) {
 			b.bytes += uint64(len(m.Blob))
 		}
 	}
@@ -209,63 +209,58 @@ func (b *Builder) readOffers() error {
 			}
 		}
 	}
-	for _, p := range b.logs.Points() {
-		s := source{Point: p}
-		for _, d := range valid {
-			if d.offer.Holds == uint64(p.Seq) {
-				s.holders = append(s.holders, d.node)
-			}
-		}
-		if s.holders != nil {
-			b.sources = append(b.sources, s)
-		}
-	}
-	if start, ok := b.logs.Start(); ok && b.sources == nil {
-		b.sources = []source{{Point: start}}
-	}
+	b.setSources(sourcesOf(b.logs, valid))
 	if b.sources != nil && !EnoughLogs(b.logs.Last().Config.Size(), b.intact) && len(b.old.Ranges) > 0 {
 		return b.terms.Allow(&directory.Attestation{Lossy: true})
 	}
 	return nil
 }
 
-// fetchState goes on to an older state if the holders of one stall. The logs may bridge the gap.
+// setSources falls back on the empty state if there is no source, and the logs may lead on from there.
+func (b *Builder) setSources(sources []source) {
+	b.sources = sources
+	if start, ok := b.logs.Start(); ok && len(sources) == 0 {
+		b.sources = []source{{Point: start}}
+	}
+}
+
+// fetchState goes on to an older state if the holders of one stall, or all lack an item. The logs may bridge the gap.
 func (b *Builder) fetchState() (fetched bool, err error) {
-	if b.learner != nil && b.now > b.advanced+patience {
-		if len(b.sources) == 1 {
-			return false, fmt.Errorf("nodes %v do not hand over the state", b.sources[0].holders)
+	if b.fetcher != nil && b.now > b.advanced+patience {
+		// A damaged state may prove incomplete, and slow holders must not lead to an empty group.
+		if !slices.ContainsFunc(b.sources[1:], func(s source) bool { return !s.damaged }) {
+			return false, fmt.Errorf("nodes %v do not hand over the state", b.Awaited())
 		}
 		b.Close()
 		b.sources = b.sources[1:]
 	}
-	if s := b.sources[0]; b.learner == nil {
+	if s := b.sources[0]; b.fetcher == nil {
 		if b.store, err = b.job.Store(s.Seq); err != nil {
 			return false, err
 		}
-		if b.learner, err = host.OpenLearner(host.Options{Config: s.Epoch.Config, Store: b.store, Outbox: b}, b.job.Boot%maxBoot<<4+uint64(len(b.sources)%16)); err != nil {
+		if b.fetcher, err = s.open(b.store, b, b.job.Boot%maxBoot<<4+uint64(len(b.sources)%16)); err != nil {
 			return false, err
 		}
 		b.advanced, b.work = b.now, 0
-		b.learner.Fetch(&pbft.Stable{Checkpoint: s.Checkpoint})
 	}
-	if b.learner.Tick(b.now); b.learner.NeedsFlush() {
-		applied, err := b.store.Flush()
-		if err != nil {
-			return false, err
-		}
-		b.learner.Flushed(applied)
+	fetched, err = b.fetcher.Tick(b.now)
+	if lost, ok := errors.AsType[*host.LostError](err); ok {
+		b.lost = cmp.Or(b.lost, lost)
+		b.Close()
+		b.setSources(b.sources[1:])
+		return false, nil
 	}
-	if t := b.learner.Transfers(); t.Nodes+t.Rows+t.Looked > b.work {
+	if t := b.fetcher.Transfers(); t.Nodes+t.Rows+t.Looked > b.work {
 		b.advanced, b.work = b.now, t.Nodes+t.Rows+t.Looked
 	}
-	return b.learner.Held().Seq != 0, b.learner.Err()
+	return fetched, err
 }
 
 // Close lets go of the store.
 func (b *Builder) Close() {
-	if b.learner != nil {
-		b.learner.Close()
-		b.learner = nil
+	if b.fetcher != nil {
+		b.fetcher.Close()
+		b.fetcher = nil
 	}
 }
 
@@ -291,6 +286,8 @@ func (b *Builder) Finish(into Store) (*directory.Attestation, error) {
 	err := b.terms.Allow(a)
 	if err == nil {
 		a.Base, err = b.fill(into, successor)
+	} else if b.lost != nil {
+		err = fmt.Errorf("%s, and %w, so %w", control.SurvivorsDamaged, b.lost, err)
 	}
 	return a, err
 }

@@ -3,7 +3,8 @@
 //
 // [Logs] says what signatures prove: a chain of epochs, certified checkpoints, and the
 // prepared slots above them. A [Donor] serves one survivor's log and certified state, and a
-// [Builder] fetches those, and turns them into the first state of the group's successor.
+// [Builder] fetches those, and turns them into the first state of the group's successor. If all
+// stores are damaged, the builder takes each item from any survivor that has it intact.
 //
 // Every kind of recovery takes its decisions here, whether its inputs come from running nodes, from
 // directories or from a backup: [Coverage] and [Recovered] say whether writes may be lost,

@@ -2,6 +2,7 @@ package salvage
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 
 	"github.com/tagma-db/tagma/auth"
@@ -21,7 +22,7 @@ type Offer struct {
 	NextFence        []directory.Signature // of its next key, if it was rotating; at most one
 	Closings         directory.Closings    // from the first epoch on
 	Holds            uint64                // the slot of the Point whose state it serves; 0: none
-	Spare            codec.Spare
+	Spare            codec.Spare           // see fragments
 }
 
 // maxRecords keeps tiny records from taking many times their size in memory. Those of a correct
@@ -39,6 +40,14 @@ func (x *Offer) Code(c *codec.Coder) {
 	c.Require(x.Closings.First == 0)
 }
 
+// fragments reports whether the survivor serves the rest of a damaged store, and the slot that this
+// has saved, or 0. The slot begins Spare, which earlier releases ignore.
+func (x *Offer) fragments() (slot pbft.Seq, ok bool) {
+	r := wire.NewReader([]byte(x.Spare))
+	slot = pbft.Seq(r.U64())
+	return slot, r.Err() == nil
+}
+
 // Log returns the part that Read takes.
 func (x *Offer) Log() Log { return Log{x.Closings.List, x.Records} }
 
@@ -46,15 +55,29 @@ func (x *Offer) Log() Log { return Log{x.Closings.List, x.Records} }
 type Donor struct {
 	offer  []byte
 	digest wire.Digest
-	state  *host.Remains
+	serve  server // nil: it has only a log
 }
+
+// server answers a frame with a pbft.StateFetch in the name of a seat, or returns nil.
+type server func(epoch *pbft.Config, seat int, fetch *wire.Frame) *wire.Frame
 
 // NewDonor serves an offer and, unless it is nil, the state of a Point.
 func NewDonor(offer Offer, state *host.Remains) (*Donor, error) {
-	d := &Donor{state: state}
-	if state != nil {
-		offer.Holds = uint64(state.Executed())
+	if state == nil {
+		return newDonor(offer, nil)
 	}
+	offer.Holds = uint64(state.Executed())
+	return newDonor(offer, state.Plane().Serve)
+}
+
+// NewDamagedDonor serves an offer and what is readable of a damaged store.
+func NewDamagedDonor(offer Offer, rest *host.Fragments) (*Donor, error) {
+	offer.Spare = codec.Spare(binary.BigEndian.AppendUint64(nil, uint64(rest.Slot())))
+	return newDonor(offer, rest.Serve)
+}
+
+func newDonor(offer Offer, serve server) (*Donor, error) {
+	d := &Donor{serve: serve}
 	if d.offer = codec.Encode(&offer); len(d.offer) > control.MaxExport {
 		return nil, fmt.Errorf("the log has %d bytes, and at most %d are sent; use `tagma recover group`", len(d.offer), control.MaxExport)
 	}
@@ -71,12 +94,12 @@ func (d *Donor) Answer(p control.Packet) control.Message {
 		return &control.Export{Size: size, Digest: d.digest, Offset: from, Bytes: d.offer[from:min(from+control.ExportChunk, size)]}
 	case *control.GetState:
 		f, err := wire.Decode(m.Fetch)
-		if err != nil || d.state == nil {
+		if err != nil || d.serve == nil {
 			return nil
 		}
 		// The asker may know this state as the start of the next epoch, with other seats.
 		epoch := &pbft.Config{Cluster: f.Cluster, Group: f.Group, Epoch: f.Epoch, Members: make([]auth.PublicKey, quorum.MaxN)}
-		if blob := d.state.Plane().Serve(epoch, int(p.Nonce%quorum.MaxN), f); blob != nil && len(blob.Raw()) <= control.MaxBlob {
+		if blob := d.serve(epoch, int(p.Nonce%quorum.MaxN), f); blob != nil && len(blob.Raw()) <= control.MaxBlob {
 			return &control.State{Blob: blob.Raw()}
 		}
 	}
