@@ -63,4 +63,9 @@ func TestTruncationWaitsForTheSave(t *testing.T) {
 	if left := n.disk.wal.Size(); left >= size {
 		t.Errorf("%d bytes of WAL are left", left)
 	}
+	n.turn.Lock()
+	defer n.turn.Unlock()
+	if n.replica(0).save.walSize >= size {
+		t.Error("the next truncation would not wait for a save of its own")
+	}
 }

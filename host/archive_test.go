@@ -1,0 +1,30 @@
+package host
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// A backup sees slots commit but gets no batches, and its peers lack the memory to keep them.
+// Then the primary fails, so the next view needs that backup [I9].
+func TestBackupCatchesUpBeyondASmallArchive(t *testing.T) {
+	s := newSquad(t)
+	for _, m := range s.all {
+		m.host.exec.Machine = filler(false)
+		m.host.Plane().SetJournal(16 << 20)
+	}
+	late := s.all[3]
+	s.lost = func(x letter) bool { return x.to == late.signer.Public() && pbft.Kind(x.frame.Kind) == pbft.KindBatch }
+	for range 17 {
+		s.put(strings.Repeat("x", 1<<20))
+	}
+	s.run(300) // to a stable checkpoint
+	s.lost, s.all[0].cut = nil, true
+	s.run(600) // the backup's status requests have backed off
+	s.put("last")
+	if late.host.Transfers().Installed == 0 {
+		t.Error("I7: the backup has replayed slots that its peers had no memory for")
+	}
+}
