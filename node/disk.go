@@ -60,9 +60,10 @@ type disk struct {
 	flushedAt         time.Time
 	truncateAt        int64 // bytes of WAL
 
-	walCorrupt   atomic.Bool // set by the scrubber or by replay; the next truncation rewrites the WAL
-	unreadableAt time.Time   // when replay last failed on the present WAL
-	walRepairs   int         // at the start, and by such truncations
+	walCorrupt   atomic.Bool   // set by the scrubber or by replay; the next truncation rewrites the WAL
+	unreadableAt time.Time     // when replay last failed on the present WAL
+	rewritePause time.Duration // before an idle node tries that rewrite again
+	walRepairs   int           // at the start, and by such truncations
 	scrubbing    sync.WaitGroup
 }
 
@@ -248,7 +249,7 @@ func (d *disk) truncate(retained [][]byte) error {
 	}
 	if d.walCorrupt.Swap(false) {
 		d.walRepairs++
-		d.unreadableAt = time.Time{}
+		d.unreadableAt, d.rewritePause = time.Time{}, 0
 	}
 	d.truncateAt = max(jitter(truncateSize), 2*d.wal.Size())
 	d.log.Info("WAL truncated", "bytes_before", before, "bytes_after", d.wal.Size())

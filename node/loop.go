@@ -353,6 +353,10 @@ func (n *Node) flushed(result flushResult) error {
 	if err != nil && !errors.Is(err, errWALUnreadable) {
 		return d.failed(err)
 	} else if retained == nil {
+		if d.walCorrupt.Load() { // an idle node has no later round, and a restart would lose its votes
+			d.rewritePause = min(max(2*d.rewritePause, flushEvery), rereadAfter)
+			n.after(pbft.Ticks(d.rewritePause/tick), n.wake)
+		}
 		return nil // too much was executed meanwhile; a later round flushes again
 	}
 	if err := d.truncate(append([][]byte{n.folder.GenesisRecord()}, retained...)); err != nil {

@@ -178,6 +178,9 @@ func (r *replica) Close(release func()) {
 	if release(); r.filer != nil {
 		r.filer.close()
 	}
+	if r.host != nil && r.failure == nil && n.folder.Directory.Group(r.first.Group).Condemned() {
+		_, r.failure = r.store.rows.Flush() // see multihost.Resources
+	}
 	n.disk.closeStore(r.store, r.failure)
 	if n.replicas = slices.DeleteFunc(n.replicas, func(x *replica) bool { return x == r }); !n.over {
 		n.relink()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -57,7 +58,7 @@ func TestUnreadableWALIsRewrittenFromMemory(t *testing.T) {
 		n.unlockAndSend()
 		noError(t, broken)
 	}
-	pollUntil(t, "the WAL is rewritten", func() bool { n.wake(); return !n.disk.walCorrupt.Load() })
+	pollUntil(t, "the WAL is rewritten", func() bool { return !n.disk.walCorrupt.Load() })
 	noError(t, n.disk.wal.Scrub())
 
 	n.turn.Lock()
@@ -72,9 +73,65 @@ func TestUnreadableWALIsRewrittenFromMemory(t *testing.T) {
 	}
 }
 
-// truncateOverwrittenWAL damages the WAL beyond repair, and ends a flush that has covered only group 0.
-func truncateOverwrittenWAL(n *Node) error {
-	segments, err := filepath.Glob(filepath.Join(n.o.Dir, dirLog, "*.segment"))
+func TestCondemnedGroupIsExportedDespiteACorruptWAL(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	c := newTwoGroups(t)
+	c.start(0, 1, 2, 3, 4)
+	head := c.command(&directory.MoveKeyspace{Keyspace: []byte("moves"), Target: 1}).Head
+	n, app := c.nodes[1], c.app("moves")
+	for n.disk.wal.Size() < 256<<10 {
+		c.write(app, "key", "value")
+	}
+	var saved uint64
+	pollUntil(t, "the group has saved a checkpoint", func() bool {
+		n.turn.Lock()
+		defer n.turn.Unlock()
+		saved = n.replica(1).store.rows.Applied()
+		return saved > 0
+	})
+	noError(t, overwriteWAL(filepath.Join(n.o.Dir, dirLog)))
+	p := &directory.Proposal{Cluster: c.genesis.ID(), Previous: head.LastCommand, Expires: 1 << 62, Command: &directory.Condemn{Group: 1}}
+	p.Sign(c.operator)
+	noError(t, c.admin.Submit(c.ctx, p))
+
+	dir := datadir.GroupDir(n.o.Dir, 1)
+	pollUntil(t, "the group is exported and the WAL is rewritten", func() bool {
+		_, err := os.Stat(filepath.Join(dir, datadir.FenceFile))
+		return err == nil && !n.disk.walCorrupt.Load()
+	})
+	noError(t, n.disk.wal.Scrub())
+	rows, err := storage.OpenPebble(storage.Disk(), filepath.Join(dir, dirRows), storage.PebbleOptions{})
+	noError(t, err)
+	if rows.Applied() < saved {
+		t.Errorf("D4: the rows end at slot %d, but the export begins after slot %d", rows.Applied(), saved)
+	}
+	noError(t, rows.Close())
+}
+
+// Reading the WAL blocks the loop, so a failure is remembered until the WAL is replaced.
+func TestUnreadableWALIsNotReadAgain(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	c.start(0)
+	n, reads := c.nodes[0], 0
+	c.write(c.app("default"), "key", "value")
+	n.turn.Lock()
+	for range 2 {
+		if err := n.disk.replay(func([]byte) error { reads++; return storage.ErrCorrupt }); !errors.Is(err, errWALUnreadable) || reads != 1 {
+			t.Errorf("the WAL was read %d times: %v", reads, err)
+		}
+	}
+	n.turn.Unlock()
+	pollUntil(t, "the WAL is rewritten", func() bool { n.wake(); return !n.disk.walCorrupt.Load() })
+	n.turn.Lock()
+	defer n.turn.Unlock()
+	noError(t, n.disk.replay(func([]byte) error { return nil }))
+}
+
+// overwriteWAL damages the WAL in a directory beyond repair.
+func overwriteWAL(dir string) error {
+	segments, err := filepath.Glob(filepath.Join(dir, "*.segment"))
 	if err != nil {
 		return err
 	}
@@ -83,7 +140,12 @@ func truncateOverwrittenWAL(n *Node) error {
 		return err
 	}
 	_, err = f.WriteAt(bytes.Repeat([]byte{0xa5}, 128<<10), 64<<10)
-	if err = errors.Join(err, f.Close()); err != nil {
+	return errors.Join(err, f.Close())
+}
+
+// truncateOverwrittenWAL damages the WAL, and ends a flush that has covered only group 0.
+func truncateOverwrittenWAL(n *Node) error {
+	if err := overwriteWAL(filepath.Join(n.o.Dir, dirLog)); err != nil {
 		return err
 	}
 	n.disk.truncateAt = 0

@@ -62,6 +62,7 @@ func (n *Node) fence(g *directory.Group) {
 		r = n.addReplica(g.ID, History{Joined: &Joined{Origin: g.Origin}})
 	}
 	if r.Host != nil {
+		r.history.Records = r.Host.Carry(r.store.Applied()) // in case the log is corrupt; see readBack
 		r.resources.Close(r.Host.Close)
 		r.onlyInLog = true
 	}

@@ -33,7 +33,8 @@ type Resources interface {
 	// a misbehaviour that wraps it.
 	Enter(cfg *pbft.Config, members *placement.Configuration, out host.Outbox) host.Outbox
 	// Close stops the group's background work and forgets its results, calls release,
-	// and closes the store. What was not flushed may be lost.
+	// and closes the store. What was not flushed may be lost, but a driver whose Reader can fail
+	// must flush the store of a condemned group.
 	Close(release func())
 }
 

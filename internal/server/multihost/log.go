@@ -118,7 +118,8 @@ func ReadLog(records func(yield func(record []byte) error) error) (map[uint64]Hi
 type Reader func(yield func(record []byte) error) error
 
 // readBack reads the records of some replicas, and retains no others. Those of a replica
-// that has stopped cannot change any more, so they stay in memory from then on.
+// that has stopped cannot change any more, so they stay in memory from then on. If the log cannot
+// be read, that replica settles for the shorter history that its host left, so a retry can succeed.
 func readBack(current Reader, replicas []*Replica) (map[uint64]History, error) {
 	log, err := ReadLog(func(yield func(record []byte) error) error {
 		return current(func(record []byte) error {
@@ -128,15 +129,14 @@ func readBack(current Reader, replicas []*Replica) (map[uint64]History, error) {
 			return yield(bytes.Clone(record))
 		})
 	})
-	if err != nil {
-		return nil, err
-	}
 	for _, r := range replicas {
-		if r.onlyInLog {
+		if r.onlyInLog && err == nil {
 			r.history, r.onlyInLog = log[r.Group], false
+		} else if r.history.Records != nil {
+			r.onlyInLog = false
 		}
 	}
-	return log, nil
+	return log, err
 }
 
 // FencedRecords returns the records of a group that Options.Fenced has been told of.

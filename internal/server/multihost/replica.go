@@ -27,11 +27,12 @@ type Replica struct {
 	groupSeat
 
 	resources Resources
+	store     host.Store
 	front     struct{ host.Outbox } // what the host sends to
 	joined    *Joined
 	joinedAt  uint64  // log position that must be durable before the host starts
 	history   History // while there is no host
-	onlyInLog bool    // the host has stopped, and history is yet to be read back
+	onlyInLog bool    // the host has stopped, and history has at most what a truncation would keep
 	flushed   uint64  // slot up to which the store is durable
 	carried   bool    // by the last Carry
 	exported  bool    // its fence and records, since the node started
@@ -90,6 +91,7 @@ func (n *Node) start(r *Replica, clean bool) (err error) {
 		r.time.Enter(groupclock.Group{Size: cfg.Size(), Self: slices.Index(cfg.Members, n.key), TimeBound: cfg.Params.TimeBound})
 		r.front.Outbox = r.resources.Enter(cfg, members, outbox{n.o.Driver, members.Nodes})
 	}
+	r.store = o.Store
 	host.KeepClosings(first.Config, o.Store, chain)
 	h, err := r.resources.Start(o, host.Recovery{Records: r.history.Replay, Clean: clean, Boot: n.boot, Next: n.synced + 1, Epochs: chain})
 	if err != nil {
