@@ -49,6 +49,7 @@ func TestTransactionsOnTwoGroups(t *testing.T) {
 		"RepliesEqualThoseOfOneKeyspace":   (*twoGroups).repliesEqualThoseOfOneKeyspace,
 		"AbandonedLockEndsForAWaiter":      (*twoGroups).abandonedLockEndsForAWaiter,
 		"HotKeyServesEveryCaller":          (*twoGroups).hotKeyServesEveryCaller,
+		"KeyRecoversFromAbandonedParts":    (*twoGroups).keyRecoversFromAbandonedParts,
 		"ConflictIsRetried":                (*twoGroups).conflictIsRetried,
 		"CancelledContextLeavesNoLock":     (*twoGroups).cancelledContextLeavesNoLock,
 		"SkewedClockIsCorrected":           (*twoGroups).skewedClockIsCorrected,

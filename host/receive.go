@@ -121,6 +121,8 @@ func (h *Host) fromClient(from Source, m *pbft.Message) (worth bool) {
 		h.junk(from, m.Frame, pbft.ErrSignature)
 	case (h.full || h.replica.Crowded()) && h.grows(q):
 		h.reply(q, pbft.Reply{Status: pbft.NoSpace})
+	case !h.exec.AdmitsParts(q, 10*uint64(h.now), h.wall) && !h.replica.Awaits(q): // a tick is 10 ms
+		h.reply(q, pbft.Reply{Status: pbft.Busy})
 	default:
 		return h.stepReceived(pbft.FromClient, v)
 	}

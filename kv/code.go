@@ -51,7 +51,7 @@ const (
 
 	// Of a Prepare, which has then done nothing.
 	CodeConflict      Code = 38 // it met another transaction, a waiting operation, a snapshot, a split or a backup
-	CodeTooManyLocks  Code = 39 // 1,024 prepared parts in the keyspace, or 256 of the client key
+	CodeTooManyLocks  Code = 39 // 1,024 prepared parts in the keyspace, or 256 of the client key, or the key has used up its allowance in the group
 	CodeDeadline      Code = 40 // it came after its deadline, or more than 10 s before
 	CodeNotFlat       Code = 41 // see Prepare.Part
 	CodeLeasedKey     Code = 42 // before protocol version 4: it names a key that has a lease
@@ -105,7 +105,7 @@ var texts = [codes]string{
 	CodeWrongShard: "kv: the shard header does not match the keyspace",
 
 	CodeConflict:      "kv: the transaction met another one, or a snapshot, split or backup",
-	CodeTooManyLocks:  "kv: the keyspace has 1,024 unfinished transactions, or 256 of this client key",
+	CodeTooManyLocks:  "kv: the keyspace has 1,024 unfinished transactions, or this client key has too many",
 	CodeDeadline:      "kv: the transaction arrived after its deadline, or more than 10 s before it",
 	CodeNotFlat:       "kv: a transaction across routes or keyspaces may name only single keys, without leases, revisions or nested transactions",
 	CodeLeasedKey:     "kv: a transaction across routes or keyspaces names a key that has a lease",

@@ -17,6 +17,7 @@ var refusalCodes = [...]Code{
 	twophase.Conflict:      CodeConflict,
 	twophase.Late:          CodeConflict,
 	twophase.Unanswered:    CodeConflict,
+	twophase.Forbidden:     CodeConflict, // the policy may lag; otherwise the client reports the forbidden keyspace's own refusal
 }
 
 // prepare finds whatever could make either branch fail, and then has the part's keys locked.

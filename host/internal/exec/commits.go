@@ -21,6 +21,7 @@ type commits struct {
 	c       *controlled
 	t       *tracked
 	machine twophase.Machine
+	clients slotClients
 
 	sent        []twophase.Notice // by the slot's ledgers so far, in order
 	rescheduled bool              // the index of ledgers has changed
@@ -28,7 +29,7 @@ type commits struct {
 
 func (c *controlled) beginCommits(t *tracked) *commits {
 	if m, ok := c.x.Machine.(twophase.Machine); ok && t.has(protocol.Transactions) {
-		return &commits{c: c, t: t, machine: m}
+		return &commits{c: c, t: t, machine: m, clients: slotClients{c: c, t: t}}
 	}
 	return nil
 }
@@ -52,7 +53,7 @@ func (s *commits) ledger(u *usage, create bool) *twophase.Ledger {
 	if s.t.present != 0 { // the null batch has no time
 		e.Present = s.t.present
 	}
-	e.Held, e.Counts = s.held(u), &s.c.x.transactions
+	e.Held, e.Counts, e.Clients = s.held(u), &s.c.x.transactions, &s.clients
 	e.Send = func(n twophase.Notice) { s.sent = append(s.sent, n) }
 	e.Apply = func(writes []byte) { s.apply(u, writes) }
 	if s.t.trail != nil {
@@ -166,29 +167,38 @@ func (s *commits) endSlot() {
 	}
 	s.noteParts()
 	x := s.c.x
+	var fenced twophase.ID // a coordinator's notices about one transaction follow each other
 	for i := 0; i < len(s.sent); i++ {
 		n := s.sent[i]
+		if n.Kind == twophase.Fence && n.ID == fenced && s.t.has(protocol.ChargedWork) {
+			continue // one fence aborts the transaction
+		}
 		if _, local := s.c.state.Serves([]byte(n.To)); local && !s.t.spent() {
-			s.deliver(n)
+			if s.deliver(n) {
+				fenced = n.ID
+			}
 		} else if len(x.notices) < maxNotices {
 			x.notices = append(x.notices, n)
 		}
 	}
 	s.sent = nil
+	s.clients.save()
 }
 
-func (s *commits) deliver(n twophase.Notice) {
+// deliver applies a notice within the group, and reports whether that has stored a fence.
+func (s *commits) deliver(n twophase.Notice) (fenced bool) {
 	if s.fences(n) {
 		s.fence(n)
-		return
+		return true
 	}
 	l := s.existing([]byte(n.To))
 	if l == nil || l.Deliver(n) {
-		return // if the recipient prepares later, it sends a notice of its own, which is answered
+		return false // if the recipient prepares later, it sends a notice of its own, which is answered
 	}
 	if answer, ok := l.Answer(n); ok {
 		s.sent = append(s.sent, answer)
 	}
+	return false
 }
 
 // saveLedger writes what a slot has changed in a keyspace's ledger, and its entries in the index.

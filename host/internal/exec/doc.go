@@ -38,5 +38,7 @@
 //     state root [I3]. A refusal that another replica or group might not share is never definite.
 //   - Only Execute writes, apart from Fill and Bump on an offline state.
 //   - The work of a batch, and of the unordered reads of a round, is bounded [I9].
+//   - What a request causes in later slots is bounded (allowances.go, dueturns.go), and charged to its
+//     client key (debts.go).
 //   - A released version never changes. Its results, costs and refusal texts are all replicated.
 package exec

@@ -28,6 +28,8 @@ const (
 	rowLedgerDue  = 2
 	rowLedgerOpen = 3
 
+	indexHead = 1 + 8 // bytes of an entry before its keyspace
+
 	mostDue = 64 // keyspaces in which something expires in one slot
 )
 
@@ -85,19 +87,29 @@ func (x *Executor) expire(t *tracked, next int64) (due [][]byte) {
 	if !ok || next == 0 || next > now {
 		return nil
 	}
+	if t.has(protocol.ChargedWork) {
+		return x.expireInTurns(t, m, now)
+	}
 	for _, keyspace := range x.dueRows(t.scope(nil, partMachine), rowDueAt, now) {
 		if due = append(due, slices.Clone(keyspace)); len(due) == mostDue {
 			break
 		}
 	}
+	x.expireIn(t, m, due)
+	return due
+}
+
+// expireIn takes one step of what is due in each of some keyspaces.
+func (x *Executor) expireIn(t *tracked, m machine.Timed, due [][]byte) {
 	for _, keyspace := range due {
 		if !t.spent() && !t.hidden(keyspace, t.control) && !(t.yields && t.purges(keyspace)) && !t.commits.paused(keyspace) {
 			t.running = keyspace
+			before := t.cost
 			m.Expire(t.metered(keyspace), x.authority().deadlineTime(keyspace))
+			t.debts.billPayer(keyspace, t.cost-before)
 		}
 	}
 	t.continueDeletions(m, due)
-	return due
 }
 
 // noteDue looks at keyspaces that may have changed for when something falls due.

@@ -23,6 +23,7 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 	previous := g.Time
 	t, changed := x.executeRequests(o)
 	t.commits.endSlot()
+	x.partsExecuted(o.Requests)
 	changed = append(changed, t.alsoChanged...)
 	changed = append(changed, x.authority().runTask(t)...)
 	out.Defragment = x.saveUsage(t)
@@ -51,7 +52,7 @@ func (x *Executor) executeRequests(o *pbft.Ordered) (t *tracked, changed [][]byt
 	g.Time, g.Next = max(g.Time, o.Time), wire.Digest{}
 	g.protocol = x.Protocol()
 	t = x.track()
-	t.subscribers = x.subscribers
+	t.subscribers, t.debts = x.subscribers, x.beginDebts()
 	if x.tentative == nil {
 		t.index = &x.state.derived.index
 	}
@@ -116,6 +117,8 @@ func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 	var w wire.Writer
 	left, begun, ops := pbft.MaxResult-4*q.Count, 0, x.orderedOps
 	cost, replaced := t.cost, t.replaced // what stands before it in the batch cuts no request short
+	before := rows.usage.causes()
+	t.uncharged = 0
 	q.Each(func(op []byte) {
 		if begun > 0 && (t.endsRequest(q, begun, t.cost-cost) || t.replaced-replaced > maxReplaced || len(w.B) > maxAnswers) {
 			pbft.EncodeLeftOut(&w)
@@ -149,7 +152,7 @@ func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 	}
 	result := pbft.Reply{Status: pbft.Done, Seq: pbft.Seq(x.state.Seq), Digest: pbft.ResultDigest(w.B), Full: true, Result: w.B}
 	s.save(space, q, &result, x.state.Time, t.present)
-	x.Charge(q.Client, extraWork(t.cost-cost, begun, len(q.Frame().Raw())))
+	x.Charge(q.Client, extraWork(t.cost-cost-t.uncharged, begun, len(q.Frame().Raw()))+t.debts.afterRequest(q.Client, rows.usage, before))
 	x.reply(q, result)
 }
 

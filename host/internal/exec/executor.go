@@ -59,6 +59,11 @@ type derived struct {
 		seq     uint64
 		session *session
 	}
+
+	// These follow from the recent slots, and decide no result. The maps have at most one entry for each client key.
+	allowances map[auth.PublicKey][]byte // see slotClients
+	pacers     map[auth.PublicKey]*partPacer
+	debts      *debts
 }
 
 // Replace says that the rows have jumped to the slot of a record, other than by execution.

@@ -207,15 +207,16 @@ func (s *scoped) DeleteKeyspace() {
 // a deletion ends without further requests. It precedes the slot's requests. The many copies of
 // an abandoned split take turns and yield to requests, so that it does not pause the shard's writes.
 func (t *tracked) continueDeletions(m machine.Machine, keyspaces [][]byte) {
-	discarding := false
 	for _, keyspace := range keyspaces {
 		if t.has(protocol.Drops) && !t.spent() && !t.split.builds(keyspace) && t.deleting(keyspace) {
 			u := t.usageOf(sha256.Sum256(keyspace))
-			if u.unborn && (discarding || t.yields) {
+			if u.unborn && (t.discarding || t.yields) {
 				continue
 			}
-			discarding = discarding || u.unborn
+			t.discarding = t.discarding || u.unborn
+			before := t.cost
 			t.deleteKeyspace(m, u.hash)
+			t.debts.billPayer(keyspace, t.cost-before)
 		}
 	}
 }

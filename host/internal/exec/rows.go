@@ -61,18 +61,22 @@ type tracked struct {
 	trail     *trail.Slot   // nil unless an audit log wants the events
 	running   []byte        // the keyspace of the present request or expiry
 
+	debts     *debts // nil outside a committed slot
+	uncharged int    // of cost, what the present request has spent on the parts of others
+
 	subscribers Subscribers      // nil outside a committed slot
 	index       *readindex.Index // likewise
 
 	alsoChanged [][]byte // keyspaces in which a restore has taken a step, or a transaction has committed
 	restaged    bool     // the index of staged restores has changed
 
-	control *group.State // nil outside a slot, or if the group has none
-	env     *group.Env
-	usages  []*usage   // of the keyspaces that the slot has used, ascending by hash
-	split   *splitting // nil unless the group is splitting shards
-	yields  bool       // the split leaves this slot to its requests
-	commits *commits   // nil outside a slot, and unless the group runs transactions
+	control    *group.State // nil outside a slot, or if the group has none
+	env        *group.Env
+	usages     []*usage   // of the keyspaces that the slot has used, ascending by hash
+	split      *splitting // nil unless the group is splitting shards
+	yields     bool       // the split leaves this slot to its requests
+	discarding bool       // the slot has deleted rows of an abandoned split's copy
+	commits    *commits   // nil outside a slot, and unless the group runs transactions
 }
 
 // spent reports whether the batch has cost enough.

@@ -29,6 +29,8 @@ type SessionLimits struct {
 //	4                                      in the cluster keyspace: the sweep
 //	5 | client 32                          likewise: its newKeyspaces
 //	6 | seat 1                             likewise: its fenceStatements
+//	7 | client 32                          likewise: its twophase.Allowance, unless that is full
+//	8                                      likewise: the duePass, if one is unfinished
 //
 // Departure (docs/internals/protocol/sessions.md): a client that opens more sessions
 // than are recorded, as a command line does, is not refused. A quarter of the
@@ -44,6 +46,8 @@ const (
 	rowSweep           = 4
 	rowNewKeyspaces    = 5
 	rowFenceStatements = 6
+	rowAllowance       = 7
+	rowDuePass         = 8
 
 	sweepEvery  = 16      // sessions of a client, so that few requests look at all of them
 	sweepBytes  = 8 << 20 // of results that go with old sessions when one begins, or one session's

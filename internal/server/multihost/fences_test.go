@@ -31,3 +31,15 @@ func TestGroupBeforeProtocol4TakesAnUrgeAsAVote(t *testing.T) {
 	r.settle()
 	r.expect(slices.Equal(r.told(8, false), []twophase.Kind{twophase.CommitElse}), "the coordinator has sent %v", r.told(8, false))
 }
+
+func TestAGroupIsAskedAboutOneMissingPart(t *testing.T) {
+	for kind, want := range map[twophase.Kind]int{twophase.Fence: 2, twophase.Ask: 4, twophase.Abort: 6} {
+		var list []twophase.Notice
+		for i := range int64(6) { // two transactions, of which the first is past its deadline
+			list = appendNotice(list, twophase.Notice{Link: twophase.Link{ID: twophase.ID{Deadline: i / 3}}, Kind: kind}, 1)
+		}
+		if len(list) != want {
+			t.Errorf("%d notices of kind %d are sent; want %d", len(list), kind, want)
+		}
+	}
+}

@@ -92,8 +92,19 @@ func (ex *noticeExchange) address(to *batches, notice twophase.Notice) {
 		*to = batches{}
 	}
 	for _, id := range ex.servers(notice.To) {
-		(*to)[id] = append((*to)[id], notice)
+		(*to)[id] = appendNotice((*to)[id], notice, ex.clock.wall)
 	}
+}
+
+// appendNotice adds to the notices for one group. One missing part aborts a transaction, so a
+// coordinator that has lost patience asks only one of its keyspaces there. All members pick the same
+// one. If that has its part after all, it votes, and the next repetition picks the next.
+func appendNotice(list []twophase.Notice, notice twophase.Notice, wall int64) []twophase.Notice {
+	impatient := notice.Kind == twophase.Fence || notice.Kind == twophase.Ask && wall > notice.Deadline
+	if last := len(list) - 1; impatient && last >= 0 && list[last].ID == notice.ID && list[last].Kind == notice.Kind {
+		return list
+	}
+	return append(list, notice)
 }
 
 func (ex *noticeExchange) post(all batches, repeat bool) {

@@ -109,7 +109,7 @@ func (l *Ledger) release(r *record, o Outcome) {
 		writes = p.Then
 	}
 	if o != Aborted && len(writes) > 0 && p.generation == l.generation {
-		l.Apply(writes)
+		l.Clients.Bill(p.client, l.Clients.Measure(func() { l.Apply(writes) })-len(writes)) // its request has paid for those bytes
 	}
 	if l.Released != nil {
 		l.Released(r.id, p.client, o)
@@ -121,5 +121,6 @@ func (l *Ledger) release(r *record, o Outcome) {
 		l.openQueue().penalize(r.owner, footprintOf(p.Keys), l.Present)
 	}
 	l.account(p.client, size, -1)
+	l.settleLinks(r, p.client, o)
 	r.waitState = waitState{}
 }

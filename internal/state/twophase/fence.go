@@ -8,8 +8,8 @@ func (l *Ledger) Fences(n Notice) bool {
 	return l.Fair && n.Kind.Urgent() && l.record(n.ID) == nil && !l.over(n.ID)
 }
 
-// fence refuses a transaction's part for good, and only then says so [I20]. No bound applies: each
-// fence has cost its client an accepted part, and one of MaxClientPrepared for at least Patience.
+// fence refuses a transaction's part for good, and only then says so [I20]. A keyspace never refuses
+// to, or locks would stay. The sender's group bounds fences instead, by the client's Allowance.
 func (l *Ledger) fence(n Notice) {
 	l.storeFence(n.ID, nil)
 	if n.Kind == Fence {

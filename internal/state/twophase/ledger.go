@@ -52,6 +52,8 @@ type Machine interface {
 	CommitPart(rows machine.Rows, call machine.Call)
 	// LeavesOutcome reports whether an operation may call Ledger.Prepare or Ledger.Cancel.
 	LeavesOutcome(op []byte) bool
+	// PartLinks returns Manifest.Links if an operation may call Ledger.Prepare, and otherwise 0.
+	PartLinks(keyspace, op []byte) int
 }
 
 // Of returns the ledger of the keyspace that a machine's rows belong to. It is nil for the rows
@@ -81,11 +83,14 @@ type Env struct {
 	Fair     bool  // the group has protocol.FairLocks
 
 	LightReads bool // the group has protocol.LightReads
+	Bounded    bool // the group has protocol.ChargedWork
+	Distant    bool // the group has protocol.DistantGroups
 
 	// Only a ledger that is changed needs these.
-	Counts *Counts
-	Send   func(Notice)        // gets each notice as it becomes true
-	Apply  func(writes []byte) // calls Machine.CommitPart
+	Counts  *Counts
+	Clients Clients             // may be nil
+	Send    func(Notice)        // gets each notice as it becomes true
+	Apply   func(writes []byte) // calls Machine.CommitPart
 
 	Released func(id ID, client [32]byte, o Outcome) // told how each prepared part ends; may be nil
 }
@@ -137,6 +142,9 @@ func (h *head) Code(c *codec.Coder) {
 
 // Open reads a keyspace's ledger, which may be empty.
 func Open(e Env) *Ledger {
+	if e.Clients == nil {
+		e.Clients = noClients{}
+	}
 	l := &Ledger{Env: e}
 	if raw, ok := e.Rows.Get([]byte{rowHead}); ok {
 		l.stored = bytes.Clone(raw)

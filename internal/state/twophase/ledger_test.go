@@ -27,7 +27,7 @@ type keyspace struct {
 
 func newKeyspace(t *testing.T, name string) *keyspace {
 	k := &keyspace{t: t}
-	k.Ledger = Open(Env{Rows: storage.NewMemRows(), Keyspace: name, Time: start, Present: start, Counts: &Counts{}, LightReads: true,
+	k.Ledger = Open(Env{Rows: storage.NewMemRows(), Keyspace: name, Time: start, Present: start, Counts: &Counts{}, Clients: &clients{k: k}, LightReads: true,
 		Send: func(n Notice) { k.sent = append(k.sent, n) }, Apply: func(writes []byte) { k.applied = append(k.applied, string(writes)) }})
 	return k
 }

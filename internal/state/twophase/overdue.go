@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
+	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 )
@@ -12,7 +13,11 @@ import (
 const (
 	reviewPeriod = 250
 	crowdedAfter = 1000 // the age from which parts are urged because they use up a bound, or prolong a hold
-	overdueAfter = 2000 // without the answer that a keyspace with a quorum would have given
+	overdueAfter = 2000 // without the answer that a nearby keyspace with a quorum would have given
+
+	// silentAfter is the same for a distant keyspace. An answer takes up to three rounds of consensus,
+	// two of which may queue behind earlier ones: about 21 message delays, or 6.3 s at 300 ms each.
+	silentAfter = 8000
 
 	maxSilent = 256
 )
@@ -44,10 +49,14 @@ func (l *Ledger) review() {
 		return
 	}
 	l.reviewed, l.silent = l.Present, nil
-	for _, r := range l.lockedFor(crowdedAfter) {
-		if !l.unanswered(r) {
-			if l.Held || l.prepared-l.overdue >= MaxPrepared/2 || l.preparedBy(r.client) >= MaxClientPrepared/2 {
+	old := l.lockedFor(crowdedAfter)
+	probes := l.probesAmong(old)
+	for _, r := range old {
+		probe := probes[r.wait()]
+		if !l.unansweredFor(r, overdueAfter) && (probe == nil || !l.unansweredFor(probe, overdueAfter)) {
+			if l.Held || l.prepared-l.overdue >= MaxPrepared/2 || probe == nil && l.preparedBy(r.client) >= MaxClientPrepared/2 {
 				l.urge(r)
+				probes.add(r)
 			}
 			continue
 		}
@@ -56,12 +65,47 @@ func (l *Ledger) review() {
 			l.countOverdue(r, 1)
 			l.write(r)
 		}
+		if l.Distant && !l.unansweredFor(r, silentAfter) {
+			continue
+		}
 		for _, peer := range r.awaited() {
 			if hash := shortHash([]byte(peer)); !r.excused && len(l.silent) < maxSilent && !slices.Contains(l.silent, hash) {
 				l.silent = append(l.silent, hash)
 			}
 		}
 	}
+}
+
+// wait is what the parts of one client key have in common if they wait for the same keyspaces.
+type wait struct {
+	client [32]byte
+	peers  string
+}
+
+func (r *record) wait() wait { return wait{r.client, strings.Join(r.awaited(), clusterKeyspace)} }
+
+// probes has the part of each wait that was urged first. One answer tells whether the awaited keyspaces
+// are lost, so a key that only fills its own bound does not get a fence for every part. If the
+// probe becomes overdue, so do the others. It is nil without protocol.ChargedWork.
+type probes map[wait]*record
+
+func (p probes) add(r *record) {
+	if p == nil || r.urged == 0 {
+		return
+	}
+	if first := p[r.wait()]; first == nil || r.urged < first.urged {
+		p[r.wait()] = r
+	}
+}
+
+func (l *Ledger) probesAmong(records []*record) (p probes) {
+	if l.Bounded {
+		p = probes{}
+	}
+	for _, r := range records {
+		p.add(r)
+	}
+	return p
 }
 
 // lockedFor returns the records that have held locks for at least so many milliseconds.
@@ -83,9 +127,9 @@ func (l *Ledger) lockedFor(millis int64) (old []*record) {
 	return old
 }
 
-// unanswered reports whether a record would have ended by now if all its groups had quorums.
-func (l *Ledger) unanswered(r *record) bool {
-	return l.Time > r.id.Deadline+overdueAfter || r.urged != 0 && l.elapsed(r.urged, overdueAfter)
+// unansweredFor reports whether so many milliseconds have passed since a record's urging or deadline.
+func (l *Ledger) unansweredFor(r *record, millis int64) bool {
+	return l.Time > r.id.Deadline+millis || r.urged != 0 && l.elapsed(r.urged, millis)
 }
 
 // countOverdue moves a part from its client's count to that of overdue parts, or with sign -1 back.

@@ -14,10 +14,11 @@ const (
 	NotInManifest         // the signer, the keyspace or the part is not the manifest's
 	Repeated              // the transaction was prepared or cancelled here before
 	OutsideWindow         // its deadline has passed, or is too far ahead
-	TooMany               // see MaxPrepared and MaxClientPrepared
+	TooMany               // see MaxPrepared, MaxClientPrepared and Allowance
 	Conflict              // it met a lock, a waiting operation, a pause or a hold
 	Late                  // a waiter has had it fenced
 	Unanswered            // see Ledger.SilentIn
+	Forbidden             // the manifest names a keyspace to which the client key may not write
 )
 
 // inWindow reports whether a transaction may get a record now. After the deadline it may not,
@@ -30,7 +31,7 @@ func (l *Ledger) inWindow(id ID) bool {
 // Refuses judges a part that a client has signed. It must precede Prepare.
 func (l *Ledger) Refuses(m *Manifest, signer [32]byte, part wire.Digest, keys []Key) Refusal {
 	id, at := m.ID(), m.Index(l.Keyspace)
-	l.review()
+	l.Clients.Measure(l.review) // the parts of others cause that work
 	switch fenced, cancelled := l.readFence(id); {
 	case signer != m.Client || at < 0 || m.Parts[at].Digest != part:
 		return NotInManifest
@@ -40,10 +41,13 @@ func (l *Ledger) Refuses(m *Manifest, signer [32]byte, part wire.Digest, keys []
 		return Late
 	case l.record(id) != nil || l.outcome(id) != Unknown:
 		return Repeated
+	case l.exceedsRights(m):
+		l.Clients.Allowance(signer).lower(m.Links(l.Keyspace)) // it could only have been abandoned
+		return Forbidden
 	case l.SilentIn(m) != "":
 		l.Counts.Conflicts++
 		return Unanswered
-	case l.prepared-l.overdue >= MaxPrepared || l.preparedBy(signer) >= MaxClientPrepared:
+	case l.prepared-l.overdue >= MaxPrepared || l.preparedBy(signer) >= MaxClientPrepared || l.exceedsAllowance(m):
 		return TooMany
 	case l.Held || l.Paused() || l.drain.left(l.Present) > 0 || l.conflicts(keys):
 		l.urgeBlockers(keys)
@@ -68,6 +72,7 @@ func (l *Ledger) Prepare(m *Manifest, p Part, holds bool) {
 	raw := codec.Encode(&storedPart{Part: p, client: m.Client, generation: l.generation})
 	l.storePart(r.id, raw)
 	l.account(m.Client, len(raw), 1)
+	l.Clients.Allowance(m.Client).count(r.id, len(r.peers))
 	l.lock(p.Keys, r.id)
 	l.pin(p.Leases, r.id)
 	l.open++
@@ -93,6 +98,7 @@ func (l *Ledger) Cancel(m *Manifest, signer [32]byte) (o Outcome, allowed bool) 
 	if r := l.record(id); r != nil && r.stage == announcing {
 		return committed(r.holds), true
 	} else if r != nil {
+		r.cancelled = true
 		l.abort(r)
 		return Aborted, true
 	}

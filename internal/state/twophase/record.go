@@ -32,6 +32,8 @@ type record struct {
 	spare        codec.Spare
 
 	waitState
+
+	cancelled bool // its client is ending it in this slot; not stored
 }
 
 // maxTallies is the number of kinds that go in one direction.

@@ -15,6 +15,9 @@ import (
 // waitBound is how long an operation waits for an abandoned lock while there are no faults.
 const waitBound = 2 * second
 
+// silenceBound is how long after its deadline an unanswered part makes a keyspace count as lost.
+const silenceBound = 8 * second
+
 // call runs an operation, and waits for its result.
 func (t *teller) call(k *keyspace, op kv.Op) kv.Result {
 	var result *kv.Result
@@ -122,7 +125,7 @@ func silentGroup(w *world) {
 	tx := b.transfer(b.accounts[0], b.accounts[4])
 	b.guard(tx, b.accounts[2])
 	lost := t.abandon(tx, 2).k
-	w.sleep(twophase.Window + lockBound)
+	w.sleep(twophase.Window + silenceBound)
 	t.mustCommit(b.transfer(b.accounts[1], b.accounts[5]))
 	p := t.between(1, 3, second).parts[0]
 	w.require(t.call(p.k, p.request()).Code == kv.CodeConflict, "I9: a released client's part that needs a lost group is no conflict")
@@ -140,7 +143,7 @@ func (r rogue) silence() {
 	w.await("the bank's clients", r.idle)
 	r.block(func(_ *node, n twophase.Notice) bool { return w.truth.dir.Owner([]byte(n.From)).ID == 2 })
 	r.offer(r.between(0, 2, second).parts...)
-	w.sleep(4 * second)
+	w.sleep(2*second + silenceBound)
 	r.update(r.accounts[1], r.accounts[3], 2, func(bool) {})
 	w.sleep(w.between(100, second))
 	w.net.drop = meddle
@@ -235,20 +238,32 @@ func mixedVersions(w *world) {
 // distantGroups: with 150 ms between all nodes, ending an abandoned transaction takes seconds. No
 // keyspace may take another for lost meanwhile.
 func distantGroups(w *world) {
+	w.abandonAtADistance(150, []abandonment{{1, 0, 0}, {0, 2, 0}, {2, 2, 0}, {1, 0, 9 * second}, {0, 2, 9 * second}, {2, 2, 9 * second}})
+}
+
+// farthestGroups is the same with up to 300 ms, for transactions that a waiter ends.
+func farthestGroups(w *world) {
+	w.abandonAtADistance([]millis{200, 300, 250}[w.seed%3], []abandonment{{1, 0, 0}, {0, 2, 0}, {2, 2, 0}})
+}
+
+// abandonment is a transaction that lacks one part, and one of whose accounts is wanted after some time.
+type abandonment struct {
+	missing, wanted int
+	unnoticed       millis
+}
+
+func (w *world) abandonAtADistance(delay millis, cases []abandonment) {
 	b, t := w.openBank(false)
 	w.configure("view-timeout", "2s")
 	w.sleep(second)
-	w.net.delay = 150
-	for _, c := range []struct {
-		missing, wanted int
-		unnoticed       millis
-	}{{1, 0, 0}, {0, 2, 0}, {2, 2, 0}, {1, 0, 9 * second}, {0, 2, 9 * second}, {2, 2, 9 * second}} {
+	w.net.delay = delay
+	for _, c := range cases {
 		tx := b.transfer(b.accounts[0], b.accounts[2])
 		b.guard(tx, b.accounts[4])
 		b.newTeller().abandon(tx, c.missing)
 		w.sleep(c.unnoticed)
 		t.touch(b.accounts[c.wanted], nil)
-		for range 24 {
+		for range 40 {
 			probe := b.transfer(b.accounts[c.wanted], b.accounts[2-c.wanted])
 			probe.ticket = t.ticket()
 			p := t.sign(probe, 2*second).parts[0]
