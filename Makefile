@@ -102,7 +102,7 @@ PROTOCOLS = $(shell sed -n 's/^[[:space:]]*Newest = V\([0-9]*\)$$/\1 -1 1/p' int
 campaign-sim: build ## RUNS simulated runs of at least MESSAGES messages at each protocol version, from SEED on
 	for version in $(PROTOCOLS); do bin/tagma sim --protocol $$version --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES) || exit; done
 
-cluster-sim: ## simulated clusters: 1,000 seeds each of governance and restores, and 2,000 each of moves, splits, transactions, watches and ranges, from SEED on
+cluster-sim: ## simulated clusters: 1,000 seeds each of governance, restores and hostile-tenant, and 2,000 each of moves, splits, transactions, watches and ranges, from SEED on
 	$(MAKE) cluster-campaign SCENARIO=governance RUNS=1000
 	$(MAKE) cluster-campaign SCENARIO=moves RUNS=2000
 	$(MAKE) cluster-campaign SCENARIO=splits RUNS=2000
@@ -110,6 +110,7 @@ cluster-sim: ## simulated clusters: 1,000 seeds each of governance and restores,
 	$(MAKE) cluster-campaign SCENARIO=transactions RUNS=2000
 	$(MAKE) cluster-campaign SCENARIO=watches RUNS=2000
 	$(MAKE) cluster-campaign SCENARIO=ranges RUNS=2000
+	$(MAKE) cluster-campaign SCENARIO=hostile-tenant RUNS=1000
 
 clients: ## etcd's clients at length: random requests, events, leases, histories, its robustness suite, a liar, kills
 	for seed in 1 2 3 4; do SEED=$$seed OPS=50000 $(ETCD) 'Differences|Rules' || exit 1; done

@@ -47,6 +47,12 @@ func (t *turn) createAccess(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	if t.has(entryTenant) {
+		dir, err := add("confined", "--keyspaces", tenantPrefix+"*")
+		if err = cmp.Or(err, t.openTenant(dir)); err != nil {
+			return err
+		}
+	}
 	if t.has(entryUsers) || t.has(entryEtcd) || t.has(entryLoginTTL) || t.has(entryReplay) {
 		return t.createVault(ctx)
 	}

@@ -49,6 +49,7 @@ const (
 	entryEtcd      = "etcd"
 	entryReader    = "reader"
 	entryAbandon   = "abandon"
+	entryTenant    = "tenant"
 	entryUsers     = "users"
 	entryLoginTTL  = "login-ttl"
 	entryReplay    = "login-replay"
@@ -72,6 +73,7 @@ var entries = []entry{
 	{name: "hot-key", caller: (*run).hotKey, callers: 1, period: 2 * time.Second, competes: true},
 	{name: "read-only", caller: (*run).readOnlyTxns, callers: 1, period: 2 * time.Second, competes: true},
 	{name: entryAbandon, caller: (*run).abandon, callers: 1, period: 3 * time.Second, competes: true},
+	{name: entryTenant, caller: (*run).hostileTenant, callers: 1, period: 3 * time.Second},
 	{name: "update", caller: (*run).updates, callers: 2, period: 2 * time.Second, competes: true},
 	{name: "histories", caller: (*run).histories, callers: 1, period: 4 * time.Second},
 	{name: "snapshots", caller: (*run).snapshots, callers: 1, period: 3 * time.Second, competes: true},

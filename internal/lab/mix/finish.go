@@ -41,6 +41,9 @@ func (t *turn) finish(ctx context.Context, apps *applications) error {
 	}
 	checks.Wait()
 	t.note("compete", require(model.Bystanders, "running the bank's applications together", apps.compete))
+	if t.has(entryTenant) {
+		t.note(entryTenant, require(model.Bystanders, "bounding the work of a hostile tenant", t.judgeTenant))
+	}
 	for _, audit := range []step{t.auditClients, t.auditUsers, t.auditNodes} {
 		t.note("audit", require(model.WayBack, "listing rights", audit))
 	}

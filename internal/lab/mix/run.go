@@ -44,6 +44,7 @@ type run struct {
 	numbers atomic.Int64
 
 	client, reader    *client.Client
+	tenant            confinedKey
 	gateway           *gateway
 	shop, bank, vault *dataset // the vault has users, and is nil if no entry needs it
 	transferred       atomic.Int64

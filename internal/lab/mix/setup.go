@@ -126,7 +126,7 @@ func (t *turn) populate(ctx context.Context) (err error) {
 }
 
 func (r *run) closeClients() {
-	for _, c := range []*client.Client{r.client, r.reader} {
+	for _, c := range []*client.Client{r.client, r.reader, r.tenant.Client} {
 		if c != nil {
 			c.Close()
 		}

@@ -16,7 +16,7 @@ var layers = [][]string{
 	{"internal/lab/inject", "internal/base/embedding", "auth", "merkle", "internal/state/split", "internal/state/changes", "internal/state/twophase", "internal/state/keyscan", "internal/state/rowstore"},
 	{"internal/cluster/protocol", "internal/state/readindex"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/base/edverify", "internal/state/packed"},
-	{"internal/base/advice", "internal/base/catalog", "internal/cluster/directory", "internal/state/engine", "internal/state/readtxn", "internal/state/subscription"},
+	{"internal/base/advice", "internal/base/catalog", "internal/cluster/directory", "internal/state/engine", "internal/state/readtxn", "internal/state/subscription", "internal/lab/wideops"},
 	{"internal/base/outcome", "internal/base/txnparts", "internal/cluster/files", "internal/cluster/control", "internal/cluster/planner"},
 	{"internal/cluster/group", "internal/tool/scalesim", "internal/cluster/route", "internal/state/proof"},
 	{"host", "client", "internal/tool/records", "internal/tool/txntext"},

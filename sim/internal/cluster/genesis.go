@@ -66,6 +66,7 @@ func (w *world) found(s setup) {
 		f.Policy.Put(directory.Client{Key: w.delegates[i].Public(), Rights: directory.Write | directory.Delegate})
 	}
 	w.hostile.enrol(&f.Policy)
+	w.tenant.enrol(&f.Policy)
 	for id := range s.nodes {
 		f.Nodes = append(f.Nodes, w.newNode(id, w.newKey()).identity())
 	}

@@ -69,8 +69,11 @@ func (l *ledger) executed(n *node, seq uint64, record []byte, s *slot) {
 		w.reach("epoch closed", n, l.id)
 	}
 	for _, x := range s.calls {
-		w.truth.space(x.space).repeat(l, before, x)
+		if !w.tenant.owns(x.space) {
+			w.truth.space(x.space).repeat(l, before, x)
+		}
 	}
+	w.tenant.executed(s)
 	l.checkTentatives(s.calls)
 	w.truth.commits.check(n, l, touched)
 	w.truth.restore.check(n, l, touched, s.calls)
@@ -94,6 +97,7 @@ func (l *ledger) apply(writes []byte) (touched []*keyspace) {
 			hash = sha256.Sum256(rest[1+8*min(rest[0], 1):])
 		}
 		switch {
+		case l.w.tenant.owns(hash):
 		case hash != clusterHash:
 			l.w.truth.shards.discover(l, key, value)
 			k := l.w.truth.space(hash)

@@ -338,6 +338,7 @@ func (n *node) Reply(to auth.PublicKey, f *wire.Frame) {
 		n.w.truth.votes.check(n, f)
 		n.w.truth.checkKind(n, f)
 		n.w.truth.noteTraffic(f)
+		n.w.tenant.sent(to, f)
 		if r := n.replica(f.Group); r != nil && pbft.IsTentative(f) {
 			n.w.check(r.rehearsal.answered(r.cfg, f))
 		}

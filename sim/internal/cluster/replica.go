@@ -38,6 +38,8 @@ type slot struct {
 	writes wire.Writer // operation, key and value of each
 	calls  []execution
 	last   wire.Digest // hash of the keyspace that was last written
+
+	rows, direct int // rows written, and those of them that the operations of clients wrote themselves
 }
 
 // execution is a call of the machine; one without an operation is Expire.
@@ -178,6 +180,7 @@ func (r *replica) Wrote(op engine.Op, key, value []byte, existed bool) {
 	r.slot.writes.U8(uint8(op))
 	r.slot.writes.Bytes(key[1:])
 	r.slot.writes.Bytes(value)
+	r.slot.rows++
 	r.slot.last = wire.Digest(key[1:])
 }
 
@@ -199,6 +202,7 @@ func (r *replica) Reached(seq uint64, record []byte, how engine.Transition) {
 	}
 	r.rehearsal.endSlot(pbft.Seq(seq))
 	r.slot.writes.B, r.slot.calls = r.slot.writes.B[:0], r.slot.calls[:0]
+	r.slot.rows, r.slot.direct = 0, 0
 }
 
 // recorder is the key-value machine, with its calls recorded.
@@ -210,7 +214,9 @@ type recorder struct {
 
 // Execute implements machine.Machine.
 func (m recorder) Execute(rows machine.Rows, call machine.Call) []byte {
+	before := m.slot.rows
 	result := m.Machine.Execute(rows, call)
+	m.slot.direct += m.slot.rows - before
 	m.by.rehearsal.called(execution{Call: call, result: result}, isScratch(rows))
 	if isScratch(rows) {
 		m.by.n.w.truth.ledger(m.by.id).computeTentatively(execution{Call: call, result: result})

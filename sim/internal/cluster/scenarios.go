@@ -50,12 +50,15 @@ var scenarios = map[string]func(*world){
 	"abandoned-split":    abandonedSplit,
 	"deleted-part":       deletedPart,
 
+	"hostile-tenant": hostileTenant,
+
 	"abandoned-locks": abandonedLocks,
 	"overtaken-fence": overtakenFence,
 	"moved-fence":     movedFence,
 	"hot-account":     hotAccount,
 	"silent-group":    silentGroup,
 	"distant-groups":  distantGroups,
+	"farthest-groups": farthestGroups,
 	"vanished-key":    vanishedKey,
 	"light-reads":     lightReads,
 	"mixed-versions":  mixedVersions,

@@ -47,6 +47,7 @@ type world struct {
 	clients  []*client
 	admin    *client
 	hostile  *hostile // nil: there is none
+	tenant   *tenant  // likewise
 	keys     int      // generated so far
 	net      network
 	scarcity scarcity
