@@ -45,6 +45,8 @@ var kinds = []kind{
 	{"As", func(h *Habit) kv.Op { return kv.As{User: h.user(), Op: h.put()} }},
 	{"ShareLogin", func(h *Habit) kv.Op { return kv.ShareLogin{Key: h.Client} }},
 	{"TokenLogin", func(h *Habit) kv.Op { return kv.TokenLogin{Key: h.Client} }},
+	{"LoginChallenge", func(*Habit) kv.Op { return kv.LoginChallenge{} }},
+	{"SingleUseLogin", func(h *Habit) kv.Op { return kv.SingleUseLogin{User: h.user(), Challenge: [16]byte{1}} }},
 
 	{"InitShard", func(h *Habit) kv.Op { return kv.InitShard{Header: h.header().Encode()} }},
 	{"GetShard", func(*Habit) kv.Op { return kv.GetShard{} }},
