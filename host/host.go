@@ -145,6 +145,7 @@ type Host struct {
 	seesLosses func(auth.PublicKey) bool // see Plane.NameLossesTo; may be nil
 
 	minViewTimeout pbft.Ticks
+	shares         pbft.Shares
 }
 
 // SessionLimits bound what one client can make every replica keep. They are
@@ -255,6 +256,10 @@ func (h *Host) Begin(now pbft.Ticks, wall int64) {
 		if h.exec.Has(protocol.FlowControl) {
 			h.replica.EnableAnnouncements()
 		}
+		if h.exec.Has(protocol.FairOrdering) {
+			h.replica.EnableFairOrdering()
+		}
+		h.replica.SetShares(h.shares)
 	}
 	h.step(pbft.Clock{Now: now, Wall: wall})
 	h.tellAll()

@@ -91,6 +91,9 @@ func (p Plane) TakeTraffic() (total int64, byPosition map[uint64]int64) {
 // that of plain operations: scans, long results and proofs. It is called inside a round.
 func (p Plane) OnWork(charge func(client auth.PublicKey, units int)) { p.exec.OnWork(charge) }
 
+// SetShares is pbft.Replica.SetShares, from the next round on and for all epochs.
+func (p Plane) SetShares(shares pbft.Shares) { p.h.shares = shares }
+
 // SetContention names the function that says whether a client shares the node with others. Its long
 // scans must then be ordered.
 func (p Plane) SetContention(contended func(client auth.PublicKey) bool) {

@@ -41,6 +41,9 @@ func (h *Host) execute(o *pbft.Ordered) {
 	for _, q := range out.Postponed {
 		h.inputs = append(h.inputs, pbft.Postponed{Request: q})
 	}
+	if len(out.Postponed) > 0 && h.replica != nil {
+		h.replica.CostLimitReached(o.Seq)
+	}
 	if o.MayEnd {
 		h.inputs = append(h.inputs, pbft.Ended{Seq: o.Seq, Over: !h.state.Next.IsZero()})
 	}

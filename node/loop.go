@@ -284,6 +284,12 @@ func (n *Node) deliverForwarded(client transport.Key, f *wire.Frame) {
 	n.scheduler.fromClient(client, f, n.core)
 }
 
+// countRequest implements pbft.Shares. The requests of nodes have no share.
+func (n *Node) countRequest(q *pbft.Request, force bool) bool {
+	key := transport.Key(q.Client)
+	return n.folder.Directory.NodeOf(q.Client) != nil || n.scheduler.count(key, q.Frame(), force)
+}
+
 // misses implements receiver.
 func (n *Node) misses(request *wire.Frame) bool {
 	for r := range n.core.Replicas {

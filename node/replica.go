@@ -102,6 +102,7 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 		r.failure = errors.Join(err, o.Store.Err())
 	default:
 		r.host.Plane().OnWork(n.scheduler.charge)
+		r.host.Plane().SetShares(n.countRequest)
 		r.host.Plane().SetContention(n.scheduler.contended)
 		r.host.Plane().SetReadWorkers(cap(r.reads.slots), r.reads.start)
 	}

@@ -128,9 +128,14 @@ func isCall(f *wire.Frame) bool {
 	return kind == pbft.KindRequest || kind == pbft.KindRead || control.ReadsState(f)
 }
 
-// admitsAt returns the test of whether a client's share has room for a call.
+// admitsAt returns the test of whether a client's share has room for a call. A request that waits
+// inside a replica is older than those of the backlog, and comes first.
 func (s *scheduler) admitsAt(now time.Time) func(transport.Key, *wire.Frame) bool {
-	return func(client transport.Key, f *wire.Frame) bool { return s.admits(client, f, now) }
+	return func(client transport.Key, f *wire.Frame) bool {
+		x := s.shares.accounts[client]
+		behind := x != nil && now.Sub(x.heldAt) < competeFor && pbft.Kind(f.Kind) == pbft.KindRequest
+		return !behind && s.admits(client, f, now)
+	}
 }
 
 func (s *scheduler) admits(client transport.Key, f *wire.Frame, now time.Time) bool {
@@ -145,7 +150,7 @@ func (s *scheduler) mustWait(client transport.Key, p parked, to receiver) bool {
 	}
 	q, now := s.backlogs.byClient[client], time.Now()
 	behind := q != nil && (p.isRequest() || q.admitted(s.admitsAt(now)) >= 0)
-	return (behind || !s.admits(client, p.frame, now)) && !to.misses(p.frame)
+	return (behind || !s.admitsAt(now)(client, p.frame)) && !to.misses(p.frame)
 }
 
 // park puts a call into its client's backlog, if it must wait. A wasteful connection gets
@@ -236,10 +241,11 @@ func (s *scheduler) due() bool {
 }
 
 // fromClient passes a client's frame to a host, and counts it if it is a read or a new request.
+// A request that has left the backlog only because a replica misses it is left to count.
 func (s *scheduler) fromClient(client transport.Key, f *wire.Frame, to *multihost.Node) (useful bool) {
 	thread, number, ok := pbft.RequestOf(f)
 	id, now := requestID{thread, number}, time.Now()
-	fresh := ok && s.shares.begin(client, id, costOf(f), now)
+	fresh := ok && s.admits(client, f, now) && s.shares.begin(client, id, costOf(f), now)
 	if fresh || !ok && isCall(f) {
 		s.shares.visit(client).call(now)
 	}
@@ -250,6 +256,27 @@ func (s *scheduler) fromClient(client transport.Key, f *wire.Frame, to *multihos
 		s.shares.end(client, id, false, now)
 	}
 	return useful
+}
+
+// count adds a request that is pending in a replica to its client's share, however it got there.
+// Unless force is set, it reports false if the share has no room.
+func (s *scheduler) count(client transport.Key, f *wire.Frame, force bool) bool {
+	thread, number, _ := pbft.RequestOf(f)
+	id, now := requestID{thread, number}, time.Now()
+	if x := s.shares.accounts[client]; x != nil {
+		if _, counted := x.requests[id]; counted && id == s.current {
+			return true
+		}
+		if !force && !s.admits(client, f, now) {
+			x.heldAt = now
+			return false
+		}
+		x.heldAt = time.Time{}
+	}
+	if s.shares.begin(client, id, costOf(f), now) {
+		s.shares.visit(client).call(now)
+	}
+	return true
 }
 
 // toClient returns a request's cost to the quota if the frame is its reply.

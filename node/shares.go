@@ -80,6 +80,7 @@ type account struct {
 	inFlight int                   // their cost
 	served   int64                 // the cost of all its requests, on the scale of shares.virtual
 	at       time.Time             // of the last request or reply
+	heldAt   time.Time             // when a replica last had to hold one of its requests back; zero once one is admitted
 
 	credit   time.Duration // earned by its cost, less the time for which the group was kept for it
 	lost     time.Duration // earned by its latency above the best, less all that others have waited for it

@@ -213,3 +213,22 @@ func TestScansAreChargedOnEveryPath(t *testing.T) {
 	_, _, _, err = direct.GetVerified(t.Context(), []byte("x"), client.VerifyOptions{Receipt: true})
 	expect("a verified read", 1, err)
 }
+
+func TestRelayedRequestsCountTowardsTheShare(t *testing.T) {
+	s, heavy, future := newScheduler(transport.NewInbox(0)), transport.Key{1}, time.Now().Add(time.Hour)
+	f := pbft.NewRequest(&pbft.Config{}, auth.NewSigner(make([]byte, 64)), pbft.Request{Keyspace: []byte("k"), Number: 1}, nil).Frame()
+	s.shares.begin(transport.Key{2}, requestID{}, 1, future)
+	x := s.shares.visit(heavy)
+	x.paidAt = future
+	if s.count(heavy, f, false) || x.inFlight != 0 {
+		t.Fatal("a relayed request of a debtor is admitted")
+	}
+	x.paidAt = time.Time{}
+	if s.admitsAt(x.heldAt)(heavy, f) {
+		t.Error("the backlog overtakes a request that a replica holds back")
+	}
+	x.paidAt = future
+	if !s.count(heavy, f, true) || x.inFlight != costOf(f) {
+		t.Errorf("a request that others vouch for counts as %d, want %d", x.inFlight, costOf(f))
+	}
+}

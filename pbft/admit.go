@@ -83,7 +83,7 @@ func (r *Replica) screen(from int, m *Message) Verdict {
 func (r *Replica) isFreshVote(from int, m *Message, v *Vote) bool {
 	if !r.log.inWindow(v.Seq) {
 		r.noteOverrun(from, m, v)
-		return r.wantsLateVote(from, m, v)
+		return r.isEarly(from, m, v) || r.wantsLateVote(from, m, v)
 	}
 	if m.Kind() != KindCommit && v.View < r.view {
 		return false
@@ -92,7 +92,7 @@ func (r *Replica) isFreshVote(from int, m *Message, v *Vote) bool {
 	return s == nil || s.wants(from, m, v)
 }
 
-// noteOverrun makes this backup ask for a proposal that it drops because it lacks a stable
+// noteOverrun makes this backup ask for a proposal that it cannot accept because it lacks a stable
 // checkpoint. A faulty replica can give its checkpoint only to the others, and then stop voting,
 // so that the group waits for this one [I9]. Groups without announcements keep their behaviour.
 func (r *Replica) noteOverrun(from int, m *Message, v *Vote) {

@@ -156,6 +156,7 @@ func (r *Replica) runDeferred() {
 	}
 	if r.recheck {
 		r.recheck = false
+		r.takeEarlyVotes()
 		r.advanceAll()
 		r.countChanges()
 		r.tryNewView()
@@ -171,6 +172,7 @@ func (r *Replica) sweep() {
 		r.log.compact(r.exec.ordered, r.history.keep, keep)
 		r.views.batches(min(r.log.low, r.exec.ordered), keep)
 		r.catchUp.batches(r.exec.ordered, keep)
+		r.keepEarlyBatches(keep)
 	})
 	r.pool.compact(r.log.low, r.store.KeepRequest)
 	r.wantAgain()

@@ -22,7 +22,9 @@ func (Arriving) input() {}
 // EnableAnnouncements has the replica announce large requests, and wait with them until a
 // quorum holds them. Every correct member must run a build that knows KindHave. It also
 // turns on the other rules for slow links, such as the pacing of retransmissions.
-func (r *Replica) EnableAnnouncements() { r.offers.enabled, r.pacer.enabled = true, true }
+func (r *Replica) EnableAnnouncements() {
+	r.offers.enabled, r.pacer.enabled, r.pool.quota.forPeers = true, true, true
+}
 
 func (r *Replica) onArriving(in Arriving) {
 	if in.From >= 0 {
@@ -96,6 +98,7 @@ func (r *Replica) onHave(from int, h *message.Have) {
 	if h.Overdue && r.isPrimary() {
 		r.proposePromptly()
 	}
+	r.monitor.period.announced = true
 	var answers []*offer
 	for _, claim := range h.Requests {
 		x := r.offerOf(from, claim)
@@ -112,11 +115,11 @@ func (r *Replica) onHave(from int, h *message.Have) {
 		if x.holders.Add(from); x.entry == nil {
 			continue
 		}
-		if e := x.entry; !x.holders.Has(r.self) {
+		if e := x.entry; !x.holders.Has(r.self) && !e.excess {
 			// The primary waits for a quorum, which it may do unless it says so late.
 			e.waiting = from == r.cfg.Primary(r.view) && !e.proposed && !e.postponed && r.now <= e.arrived+headStart
 			r.announce(x)
-		} else if h.Ask {
+		} else if h.Ask && !e.excess {
 			answers = append(answers, x)
 		}
 		r.judgeOffer(x)
@@ -155,7 +158,7 @@ func (r *Replica) judgeOffer(x *offer) {
 	if x.entry.by |= x.overdue; x.overdue != 0 {
 		r.pool.release(x.entry, r.now)
 	}
-	if !x.entry.waiting {
+	if !x.entry.waiting || x.entry.excess {
 		return
 	}
 	x.skew = max(x.skew, Ticks(r.offers.from(x.client).Skew(uint64(r.now), x.size)))
@@ -182,7 +185,7 @@ func (r *Replica) offersDue() {
 		case x.entry.gone:
 			return false
 		}
-		if r.judgeOffer(x); x.entry.waiting && r.now >= x.next {
+		if r.judgeOffer(x); r.now >= x.next && r.awaitsHolders(x.entry) {
 			x.tries++
 			x.next, again = r.now+min(r.p.ViewTimeout/2<<min(x.tries, 5), r.p.StatusMax), append(again, x)
 		}

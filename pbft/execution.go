@@ -119,6 +119,7 @@ func (r *Replica) lookAhead(seq Seq) {
 
 // deliver makes seq the last executed slot.
 func (r *Replica) deliver(seq Seq, d wire.Digest, b *content.Batch) {
+	r.justifySlot(seq, b.Bodies)
 	r.eff.Execute = append(r.eff.Execute, r.exec.advance(&r.p, seq, d, b, r.now))
 	r.catchUp.executed(seq, r.checkpoints.stableSeq())
 	r.store.Archive(seq, d, b)

@@ -32,6 +32,9 @@ func (r *Replica) Held(tell func(what string, have, most int)) {
 	for i := range r.pacer.paths {
 		tell("frames repeated to one replica", len(r.pacer.paths[i].repeats), maxRepeats)
 	}
+	for _, list := range r.watermarks.early {
+		tell("early votes of one replica", len(list), r.maxEarlyVotes())
+	}
 	for _, list := range r.checkpoints.votes {
 		tell("checkpoints of one replica", len(list), log/int(r.p.Interval)+2)
 	}

@@ -258,7 +258,7 @@ func TestFullPoolsStarveNoClient(t *testing.T) {
 			g.key = hashSigner{2, key}
 			g.fill(8, to...)
 		}
-		full = full || len(g.all[0].pool.byKey) >= g.all[0].p.PendingCount
+		full = full || len(g.all[0].pool.byKey) >= g.all[0].p.PendingCount-g.all[0].pool.quota.reserved()
 	}
 	g.every(1, func() { fill(0) })
 	g.every(20, func() { fill(others...) })

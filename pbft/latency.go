@@ -47,6 +47,7 @@ type period struct {
 
 	probation bool
 	probedAt  Ticks
+	announced bool  // a peer has announced requests in this round
 	lateAt    Ticks // of the last sample with an outlier, or a forwarded request older than the round trip
 	// baseline is tally.open per 100 requests of the period before. Once one backup has left
 	// the view the others need the primary's votes, and it could inflate a new baseline.
@@ -113,6 +114,7 @@ func (m *primaryMonitor) sample(now Ticks, pending []*entry, busy map[auth.Publi
 		case e.proposed && e.at < unvoted:
 			p.all.open++
 			p.of(client).open++
+		case p.probation && e.untimed:
 		case e.postponed && now <= e.turn+outlierTicks:
 		case busy[client]: // the primary may have refused these, but has a place for the oldest
 			if seenBusy {

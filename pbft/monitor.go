@@ -171,7 +171,7 @@ func (m *primaryMonitor) overtaken(s, open *slot, oldest *entry) {
 	} else if proposed && s.arrived > max(open.arrived, m.start)+m.timeout {
 		m.skipped++
 	}
-	if proposed && oldest != nil && m.isOverdue(oldest, s.ripe) {
+	if proposed && oldest != nil && oldest.behind != s.seq && m.isOverdue(oldest, s.ripe) {
 		oldest.passed++
 	}
 }

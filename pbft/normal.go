@@ -51,7 +51,11 @@ func (r *Replica) onRequest(from int, q *Request) {
 		e.by.Add(from)
 	}
 	r.store.KeepRequest(q)
-	r.offerRequest(e, wanted || from >= 0 && r.isPrimary())
+	if r.fitsShare(e, wanted) {
+		r.offerRequest(e, wanted || from >= 0 && r.isPrimary())
+	} else {
+		r.holdExcess(e)
+	}
 }
 
 // isProposed reports whether a proposal that has yet to execute waits for a request. It is one
@@ -80,13 +84,13 @@ func (r *Replica) propose() {
 		if r.abstains(r.log.next) {
 			return // the abdication is on its way
 		}
-		if r.delaysBatch() {
+		if r.delaysBatch() || r.rationing() && r.log.next > r.exec.ordered+1 {
 			return
 		}
 		now := max(r.wall, r.exec.agreed)
 		var stale []*entry
 		var unfit map[*entry]bool // judged in vain
-		picked := r.pool.pick(r.p.BatchCount, r.p.BatchSize, func(e *entry) bool {
+		picked := r.pool.pick(r.p.BatchCount, r.p.BatchSize, r.nextTurn(), func(e *entry) bool {
 			if e.waiting {
 				return false
 			}
@@ -109,7 +113,7 @@ func (r *Replica) propose() {
 		for _, e := range stale {
 			r.pool.discard(e)
 		}
-		if len(picked) == 0 && (r.log.next > r.exec.ordered+1 || !r.isDue()) {
+		if len(picked) == 0 && (r.log.next > r.exec.ordered+1 || !r.isDue() && !r.owesHeartbeat()) {
 			return
 		}
 		b := &Batch{Time: r.wall} // agreed time stands still where clocks were set back
@@ -133,6 +137,9 @@ func (r *Replica) proposeBatch(b *Batch) {
 	r.eager(ToAll, m.Frame)
 	whole := r.store.Batch(v.Digest)
 	for _, q := range whole.Bodies {
+		for id := range r.cfg.Members { // a backup may have fetched it before, when it had no room for it
+			r.pacer.forget(id, q.Frame().Digest())
+		}
 		if r.pool.late[q.Client] && r.offers.holders(q.Frame().Digest()).Len() < r.n.Quorum() { // else every slot waits until its bodies are fetched
 			r.eager(ToAll, q.Frame())
 		}

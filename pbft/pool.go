@@ -34,6 +34,8 @@ type entry struct {
 	guest    int        // the replica whose reserved place it takes, plus 1; 0: within the quota
 
 	waiting bool // for a quorum to hold it: it is neither proposed nor timed (see offers)
+	excess  bool // it is waiting because it exceeds its client's share (see sharing)
+	sought  bool // this replica needs to know who vouches for it
 
 	postponed bool  // it was ordered, but the requests before it used up the batch's cost limit
 	fair      bool  // that batch began with a client whose turn it was
@@ -46,6 +48,10 @@ type entry struct {
 	forwarded Ticks // when it was sent to the primary alone; 0: not yet
 	passed    int   // slots that were ordered without it while it was overdue
 	judged    Seq   // like fit, but by a slow clock, and only during probation
+	chosen    Ticks // when it was first among the next of its client to be forwarded
+	untimed   bool  // its wait in this tick of a probation is not the primary's fault
+	due       Seq   // once it is relayed or forwarded: the slot by which it should be ordered (see overload)
+	behind    Seq   // the last slot that was rightly ordered ahead of it
 }
 
 // requestPool holds the admissible requests that have not executed, and picks the
@@ -60,6 +66,8 @@ type requestPool struct {
 	gone  int
 	left  map[requestKey]departure // executed in this tick: the host may still postpone them
 	led   map[auth.PublicKey]Seq   // last slot that a client's request began; of clients that are pending or led recently
+
+	overflowed bool // the last batch that was picked left requests behind
 
 	// Since the last compaction.
 	discarded int                     // bytes of requests that left unexecuted and are still in the content store
@@ -97,19 +105,23 @@ func (p *requestPool) refused(client auth.PublicKey) {
 //
 // A backup times every request that it forwards, and the client may have used up its quota at the
 // primary with others. So the primary takes another quota of each client from each peer, as far
-// as the bounds of the whole pool allow [I7, I9].
+// as the bounds of the whole pool allow. Each peer has places that nobody else can use up [I7, I9].
 func (p *requestPool) admits(q *Request, from int, primary bool) bool {
 	if full := p.full(q); !full || from < 0 {
 		return !full
 	}
-	all, own := p.guests(from, q.Client)
+	all, own, places := p.guests(from, q.Client)
 	if all.count == 0 {
 		return true
 	}
 	limits, total, size := p.quota.p, p.quota.total, len(q.Frame().Raw())
-	return primary && own.count < limits.ClientCount && own.size+size <= limits.ClientSize && total.count < limits.PendingCount &&
+	return primary && own.count < limits.ClientCount && own.size+size <= limits.ClientSize &&
+		(places < p.peerPlaces() && total.count < limits.PendingCount || total.count+p.quota.reserved() < limits.PendingCount) &&
 		(all.size+size <= message.RequestCeiling || total.size+size <= limits.PendingSize-limits.PendingSize/quotaReserve)
 }
+
+// peerPlaces returns how many places a primary keeps for each peer.
+func (p *requestPool) peerPlaces() int { return p.quota.reserved() / int(p.n) }
 
 // add takes a request that the pool admits.
 func (p *requestPool) add(q *Request, now Ticks, from int) *entry {
@@ -131,7 +143,7 @@ func (p *requestPool) insert(at int, e *entry) {
 func (p *requestPool) markProposed(requests []*Request, seq Seq, now Ticks) {
 	for _, q := range requests {
 		if e := p.find(q); e != nil && (!e.proposed || seq < e.at) {
-			e.proposed, e.at = true, seq
+			e.proposed, e.at, e.excess = true, seq, false
 			p.release(e, now)
 		}
 	}
@@ -139,7 +151,7 @@ func (p *requestPool) markProposed(requests []*Request, seq Seq, now Ticks) {
 
 // release ends a request's wait for its holders. It counts as having arrived now.
 func (p *requestPool) release(e *entry, now Ticks) {
-	if e.waiting && !e.gone {
+	if e.waiting && !e.gone && !e.excess {
 		at := slices.Index(p.order, e)
 		e.waiting, e.arrived, p.order = false, now, append(slices.Delete(p.order, at, at+1), e)
 	}
@@ -175,6 +187,9 @@ func (p *requestPool) executed(seq Seq, requests []*Request, judge func(*Request
 			// key made up for each batch would always have the next turn.
 			e.fair = p.led[head.Client] <= p.led[q.Client] && (first != nil || judge(head) == Admissible)
 		}
+		if e.behind == seq {
+			e.fair, d.batch = true, nil
+		}
 		p.left[keyOf(q)] = d
 		if e.request.Frame().Digest() != q.Frame().Digest() {
 			p.discard(e) // another request used its number
@@ -182,7 +197,7 @@ func (p *requestPool) executed(seq Seq, requests []*Request, judge func(*Request
 			p.remove(keyOf(q))
 		}
 	}
-	p.led[head.Client] = seq
+	p.led[head.Client] = max(p.led[head.Client], seq)
 }
 
 // executableOf returns the requests of a batch that the host will not skip.
@@ -201,6 +216,18 @@ func (p *requestPool) spentByOwnClient(q *Request, batch []*Request) bool {
 	return first > 0 && batch[first-1].Client == q.Client
 }
 
+// yieldsTo reports whether a client may begin a batch ahead of a request, and counts that if it is
+// the request's own. That client may have given the primary its requests in another order, or others
+// altogether. The primary holds at most one quota of them from each member.
+func (p *requestPool) yieldsTo(e *entry, client auth.PublicKey) bool {
+	if client != e.request.Client {
+		return p.led[client] <= p.led[e.request.Client]
+	}
+	yields := e.yields < int(p.n)*p.quota.p.ClientCount
+	e.yields++
+	return yields
+}
+
 // requeue takes back a request that the host postponed, with its age unchanged. It
 // returns nil if the request was not pending here, or is pending again.
 func (p *requestPool) requeue(q *Request, now Ticks) *entry {
@@ -211,11 +238,9 @@ func (p *requestPool) requeue(q *Request, now Ticks) *entry {
 		return nil
 	}
 	e := *old.entry
-	e.gone, e.proposed, e.waiting, e.postponed = false, false, false, true
-	// The client may have given the primary its requests in another order, or others altogether.
-	// The primary holds at most one quota of them from each member.
-	if e.yields < int(p.n)*p.quota.p.ClientCount && p.spentByOwnClient(q, old.batch) {
-		e.fair, e.yields, e.yielded = true, e.yields+1, now
+	e.gone, e.proposed, e.waiting, e.excess, e.postponed = false, false, false, false, true
+	if p.spentByOwnClient(q, old.batch) && p.yieldsTo(&e, q.Client) {
+		e.fair, e.yielded = true, now
 	}
 	if e.fair || e.turn == 0 {
 		e.turn = now
@@ -285,9 +310,14 @@ func (p *requestPool) oldest() *entry {
 }
 
 // guests counts the unproposed requests in the places of a replica: all, and those of one client.
-func (p *requestPool) guests(id int, client auth.PublicKey) (all, own usage) {
+// places includes the proposed ones.
+func (p *requestPool) guests(id int, client auth.PublicKey) (all, own usage, places int) {
 	for _, e := range p.order {
-		if e.guest != id+1 || e.gone || e.proposed {
+		if e.guest != id+1 || e.gone {
+			continue
+		}
+		places++
+		if e.proposed {
 			continue
 		}
 		size := len(e.request.Frame().Raw())
@@ -296,17 +326,68 @@ func (p *requestPool) guests(id int, client auth.PublicKey) (all, own usage) {
 			own = usage{own.count + 1, own.size + size}
 		}
 	}
-	return all, own
+	return all, own, places
+}
+
+// turn says who comes first in a batch (see overload). The zero value is for groups without announcements.
+type turn struct {
+	seq       Seq
+	rationing bool       // every client competes to begin it, not only those with a postponed request
+	peer      quorum.Set // all that this member has handed over comes next
+	backups   quorum.Set
+}
+
+// leader returns an eligible request of the client that began a batch longest ago, or nil. That is its
+// oldest, unless a backup has handed over another.
+func (p *requestPool) leader(backups quorum.Set, eligible func(*entry) bool) (first *entry) {
+	precedes := func(e *entry) bool {
+		if e.request.Client == first.request.Client {
+			return e.by&backups != 0 && first.by&backups == 0
+		}
+		return p.led[e.request.Client] < p.led[first.request.Client]
+	}
+	for _, e := range p.order {
+		if !e.gone && !e.proposed && (first == nil || precedes(e)) && eligible(e) {
+			first = e
+		}
+	}
+	return first
+}
+
+// pickFirst takes the requests whose turn it is. While batches overflow, clients take turns to begin those
+// that nothing else claims, so that a client's wait does not grow with the queues of the others.
+func (p *requestPool) pickFirst(t turn, admissible, take func(*entry) bool) {
+	overflowed, claimed := p.overflowed, false
+	p.overflowed = false
+	if e := p.leader(t.backups, func(e *entry) bool { return (e.postponed || t.rationing) && admissible(e) }); e != nil {
+		claimed = take(e)
+	}
+	for _, e := range p.order {
+		if e.by&t.peer != 0 && !e.gone && !e.proposed && admissible(e) {
+			if !take(e) {
+				return
+			}
+			claimed = true
+		}
+	}
+	if claimed || !overflowed || t.seq == 0 {
+		return
+	}
+	if e := p.leader(t.backups, admissible); e != nil {
+		take(e)
+		p.led[e.request.Client] = t.seq
+	}
 }
 
 // pick chooses up to count requests of together size bytes for the next
-// batch, but always one: first the guest or the oldest relayed of each replica, then
-// clients in turn by arrival.
-func (p *requestPool) pick(count, size int, admissible func(*entry) bool) []*entry {
+// batch, but always one: first those whose turn it is, then the guest or the oldest relayed of each
+// replica, then clients in turn by arrival.
+func (p *requestPool) pick(count, size int, t turn, admissible func(*entry) bool) []*entry {
 	var out []*entry
 	take := func(e *entry) bool {
 		length := len(e.request.Frame().Raw())
 		if len(out) == count || len(out) > 0 && length > size {
+			p.overflowed = true
 			return false
 		}
 		e.proposed = true
@@ -314,15 +395,7 @@ func (p *requestPool) pick(count, size int, admissible func(*entry) bool) []*ent
 		out = append(out, e)
 		return true
 	}
-	var first *entry // of those that were put off, whose client began a batch longest ago
-	for _, e := range p.order {
-		if e.postponed && !e.gone && !e.proposed && (first == nil || p.led[e.request.Client] < p.led[first.request.Client]) && admissible(e) {
-			first = e
-		}
-	}
-	if first != nil {
-		take(first)
-	}
+	p.pickFirst(t, admissible, take)
 	var relayed quorum.Set
 	for _, guests := range []bool{true, false} {
 		for _, e := range p.order {
@@ -361,6 +434,6 @@ func (p *requestPool) pick(count, size int, admissible func(*entry) bool) []*ent
 // unpropose makes every request eligible again: a new view began.
 func (p *requestPool) unpropose() {
 	for _, e := range p.order {
-		e.proposed, e.relayed, e.forwarded, e.passed = false, 0, 0, 0
+		e.proposed, e.relayed, e.forwarded, e.passed, e.due = false, 0, 0, 0, 0
 	}
 }

@@ -66,7 +66,7 @@ func TestReplicaHasAPlace(t *testing.T) {
 	if one, two := r.Room(guest), r.Room(other); one != RoomHeld || two != RoomFull {
 		t.Errorf("I9: beyond the room one is %v and one more %v", one, two)
 	}
-	if next := r.pool.pick(1, 1<<20, func(*entry) bool { return true }); next[0].request.Number != 3 {
+	if next := r.pool.pick(1, 1<<20, turn{}, func(*entry) bool { return true }); next[0].request.Number != 3 {
 		t.Errorf("I9: request %d is the next", next[0].request.Number)
 	}
 }

@@ -8,6 +8,8 @@ type quota struct {
 	p     *Params
 	total usage
 	each  map[auth.PublicKey]usage // of the clients that have an item
+
+	forPeers bool // one part in peerReserve of the items is not for clients
 }
 
 type usage struct{ count, size int }
@@ -15,6 +17,16 @@ type usage struct{ count, size int }
 // One part in quotaReserve is kept for clients that have no item yet. Otherwise a
 // few clients could keep all others out.
 const quotaReserve = 16
+
+const peerReserve = 8
+
+// reserved returns how many items only peers may add.
+func (q *quota) reserved() int {
+	if !q.forPeers {
+		return 0
+	}
+	return q.p.PendingCount / peerReserve
+}
 
 func newQuota(p *Params) quota { return quota{p: p, each: map[auth.PublicKey]usage{}} }
 
@@ -26,7 +38,7 @@ func (q *quota) full(client auth.PublicKey, size int) bool {
 	if own.count > 0 {
 		all = usage{all.count + q.p.PendingCount/quotaReserve, all.size + q.p.PendingSize/quotaReserve}
 	}
-	return all.count >= q.p.PendingCount || all.size+size > q.p.PendingSize || own.count >= q.p.ClientCount || own.size+size > q.p.ClientSize
+	return all.count+q.reserved() >= q.p.PendingCount || all.size+size > q.p.PendingSize || own.count >= q.p.ClientCount || own.size+size > q.p.ClientSize
 }
 
 // add accounts for items that enter the queue or, with negative values, leave it.

@@ -50,6 +50,9 @@ type Replica struct {
 	catchUp     catchUp
 	pacer       pacer
 	batching    batching
+	watermarks  watermarks
+	sharing     sharing
+	overload    overload
 }
 
 // Options of a new Replica.
@@ -86,6 +89,8 @@ func newReplica(o Options) *Replica {
 	r.views = newViewChange(&r.p, r.n, r.self)
 	r.catchUp = newCatchUp(&r.p, r.n, r.self, o.Counter)
 	r.pacer = newPacer(&r.p, r.n, r.self)
+	r.watermarks.early = make([][]*Message, r.n)
+	r.sharing.passAt = make([]Ticks, r.n)
 	return r
 }
 
@@ -133,7 +138,10 @@ func (r *Replica) Step(in Input, out *Effects) {
 		}
 	case Flush:
 		r.runDeferred()
+		r.reviewExcess()
+		r.forwardVouched()
 		r.flushOffers()
+		r.shareCertificate()
 		r.propose()
 	case Stop:
 		if r.isPrimary() && r.canVote() && r.n > 1 {
@@ -163,7 +171,11 @@ func (r *Replica) receive(from int, m Verified) {
 	case *Batch:
 		r.onBatch(from, m.Message, b)
 	case *Vote:
-		r.onVote(m.Message, b)
+		if r.isEarly(from, m.Message, b) {
+			r.watermarks.early[from] = append(r.watermarks.early[from], m.Message)
+		} else {
+			r.onVote(m.Message, b)
+		}
 	case *Checkpoint:
 		r.onCheckpoint(m.Message, b)
 	case *ViewChange:

@@ -13,7 +13,7 @@ func TestBackupAsksForAProposalAboveItsWindow(t *testing.T) {
 	for from, want := range map[int]int{0: 1, 3: 0} { // only the primary's link vouches for an unchecked frame
 		c := newCongested(t)
 		c.status(2, Status{Active: true})
-		vote := Vote{Seq: c.r.log.high() + 1, Digest: c.batchNaming().Digest()}
+		vote := Vote{Seq: c.r.log.high() + c.r.p.Window + 1, Digest: c.batchNaming().Digest()}
 		if c.r.Wants(from, c.msg(t, c.signed(KindPrePrepare, 0, message.Encode(vote))).Message) {
 			t.Fatal("a proposal above the window is admitted")
 		}

@@ -100,7 +100,21 @@ func (g *timed) step(id int, in Input) {
 	r := g.all[id]
 	var e Effects
 	r.Step(in, &e)
+	var postponed []*Request
+	executed := 0
+	execute := func() {
+		for ; g.host != nil && executed < len(e.Execute); executed++ {
+			o := e.Execute[executed]
+			for _, q := range g.host(id, o.Requests) {
+				postponed = append(postponed, q)
+				r.CostLimitReached(o.Seq)
+				r.Step(Postponed{q}, &e)
+			}
+		}
+	}
+	execute()
 	r.Step(Flush{}, &e)
+	execute()
 	for _, s := range e.Eager {
 		g.post(id, s)
 	}
@@ -108,11 +122,7 @@ func (g *timed) step(id int, in Input) {
 		g.held[id] = append(g.held[id], held{r.wal.appended, s})
 	}
 	g.release(id)
-	var postponed []*Request
 	for _, o := range e.Execute {
-		if g.host != nil {
-			postponed = append(postponed, g.host(id, o.Requests)...)
-		}
 		for _, q := range o.Requests {
 			if slices.Contains(postponed, q) {
 				continue
@@ -128,12 +138,6 @@ func (g *timed) step(id int, in Input) {
 	}
 	g.wanted[id] = g.wanted[id] || e.Sync
 	g.sync(id)
-	for _, q := range postponed {
-		r.Step(Postponed{q}, &e)
-	}
-	if postponed != nil {
-		g.step(id, Flush{})
-	}
 }
 
 // sync makes durable what is in the log now, if that is wanted and no sync is under way.

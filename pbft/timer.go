@@ -16,6 +16,7 @@ func (r *Replica) clock(c Clock) {
 	elapsed, inGrace, age := c.Now-r.now, r.inGrace(), Ticks(0)
 	if r.working() {
 		age = r.monitor.age(r.now, backlog{oldest: r.pool.oldest(), open: r.openSlot()})
+		r.noteRound(elapsed)
 	}
 	r.now = c.Now
 	r.monitor.accountGrace(elapsed, inGrace && r.lag() == lagReported)
@@ -86,7 +87,10 @@ func (r *Replica) unsettled() bool { return !r.checkpoints.covers(r.exec.ordered
 // wait too long (docs/internals/protocol/view-change.md#primary-monitoring).
 func (r *Replica) requestTimer() {
 	if r.canVote() && r.working() {
-		b := backlog{oldest: r.oldestAdmissible(), open: r.openSlot(), progress: r.exec.progress, work: r.offers.work()}
+		b := backlog{oldest: r.oldestAdmissible(), open: r.openSlot(), progress: r.exec.progress, work: r.offers.work() + r.rationedWork()}
+		if e := b.oldest; e != nil && e.relayed != 0 && !r.seekVouchers(e) && r.now < e.relayed+excessPatience {
+			e.yielded, e.due = r.now, r.dueSlot()
+		}
 		r.act(r.monitor.checkTimeout(r.now, b, r.inGrace()), ReasonTimeout)
 	}
 }
@@ -121,6 +125,9 @@ func (r *Replica) sampleRequests() {
 		next++ // what lies behind any other slot waits for the primary too
 	}
 	r.dropInadmissible()
+	if r.onProbation() {
+		r.chooseTimed(next)
+	}
 	for _, q := range r.monitor.sample(r.now, r.pool.order, r.pool.busy, next) {
 		r.forward(q)
 	}
@@ -167,7 +174,7 @@ func (r *Replica) votesWithoutProposal(yield func(*Message) bool) {
 
 // relay sends a pending request to all that may lack it.
 func (r *Replica) relay(e *entry, send func(to int, f *wire.Frame)) {
-	e.relayed = r.now
+	e.relayed, e.due = r.now, r.dueSlot()
 	r.handOver(e.request, ToAll, send)
 	r.askAgain()
 	r.event(Event{Kind: EventRelayed, Peer: -1, View: r.view})

@@ -168,6 +168,7 @@ func (d driver) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 	h, err := host.Open(o, rec)
 	if err == nil {
 		d.n.host = h
+		h.Plane().SetShares(d.n.fitsShare)
 	}
 	return h, err
 }

@@ -73,11 +73,11 @@ func (o *oversight) timely() bool {
 	return w.plan.calm || w.phase > chaos && w.now > w.timelyAt
 }
 
-// saturated reports whether the clients' queue alone can make a primary look slow. The default pool
-// holds only two windows. Such a queue excuses the latency monitor, but no timeout.
+// saturated reports whether the clients' queue alone can make a primary look slow, in the versions
+// that do not protect it from clients. Such a queue excuses the latency monitor, but no timeout.
 func (o *oversight) saturated() bool {
 	p := &o.w.plan
-	return p.clients*p.depth > 2*int(p.params.Window)*p.params.BatchCount
+	return !protocol.Has(p.protocol, protocol.FlowControl) && p.clients*p.depth > 2*int(p.params.Window)*p.params.BatchCount
 }
 
 // disturb excuses the view changes of a planned outage, which can also strike a calm or healed run.

@@ -155,6 +155,12 @@ func TestOldDelaysCostNoView(t *testing.T) {
 	must(t, Run(700_096, Options{Protocol: 4, Byzantine: kindUnscripted}))
 }
 
+// A liar gives its checkpoints to some replicas only, so that their short logs fill up at different slots [I9].
+func TestUnevenCheckpointsCostNoView(t *testing.T) {
+	testenv.FullTier(t)
+	must(t, Run(1_942_527_032, Options{Protocol: 4, Horizon: 1500}))
+}
+
 // A member that was replaced starts again, and its log repeats all of its epoch: it
 // holds more checkpoints than a member may [I7].
 func TestReplacedMemberStartsAgain(t *testing.T) {

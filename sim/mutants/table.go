@@ -281,6 +281,6 @@ var Mutants = []Mutant{
 		Old: "<= smallBytes || c.now >= f.blindAt)", New: "> 0)",
 		Invariants: []string{"overload"}, Directed: "./sim TestOverloadSlowsDownAndNothingElse"},
 	{Name: "large requests are ordered before they are spread", File: "pbft/dissemination.go",
-		Old: "{ r.offers.enabled, r.pacer.enabled = true, true }", New: "{}",
+		Old: "r.pool.quota.forPeers = true, true, true", New: "r.pool.quota.forPeers = false, false, false",
 		Invariants: []string{"overload"}, Directed: "./sim TestOverloadSlowsDownAndNothingElse"},
 }

@@ -76,6 +76,7 @@ const (
 	LinkReports                                       // nodes say which members of their groups they cannot reach
 	SingleUseLogins                                   // a signed login works once, in one cluster
 	ShortOutages                                      // a lease survives an outage of any length
+	FairOrdering                                      // relayed requests wait for their client's share, and clients take turns at expensive batches
 )
 
 // Since returns the first version that has the feature.

@@ -1,0 +1,148 @@
+package pbft
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/test/testenv"
+)
+
+var everyone = []int{0, 1, 2, 3}
+
+// newCrowded returns a besieged group with fair ordering, whose limits are small enough to be reached cheaply.
+func newCrowded(t *testing.T) *besieged {
+	g := newBesieged(t)
+	g.disk = func(int) int { return 300 }
+	for _, r := range g.all {
+		r.EnableFairOrdering()
+		r.p.Window, r.p.BatchCount, r.p.BatchSize, r.p.ClientCount, r.p.PendingCount = 8, 4, 4000, 16, 256
+	}
+	return g
+}
+
+// crowd has each of 24 keys keep its quota used up at some replicas.
+func (g *besieged) crowd(keyspace string, size int, to ...int) {
+	g.every(20, func() {
+		for key := range byte(24) {
+			g.key = hashSigner{3, key}
+			for pool := &g.all[to[0]].pool; !pool.quota.full(g.key.Public(), 2*size+500); {
+				g.send(g.next(keyspace, 0), size, to...)
+			}
+		}
+	})
+}
+
+// slowExecution makes a replica deaf for some milliseconds after each expensive batch.
+func (g *besieged) slowExecution(millis ...int) {
+	execute, until := g.host, make([]int, len(g.all))
+	g.host = func(id int, requests []*Request) []*Request {
+		if slices.ContainsFunc(requests, func(q *Request) bool { return string(q.Keyspace) == "expensive" }) {
+			until[id] = max(until[id], g.now) + 10*millis[id]
+		}
+		return execute(id, requests)
+	}
+	g.withholds = func(id int, in Input) bool {
+		if m, ok := in.(Received); g.now >= until[id] || ok && m.From == FromClient {
+			return false
+		}
+		if _, ok := in.(Clock); !ok {
+			g.after(until[id]-g.now, func() {
+				g.step(id, Clock{1 + Ticks(g.now/100), 10_000 + int64(g.now/10)})
+				g.step(id, in)
+			})
+		}
+		return true
+	}
+}
+
+// censor keeps the requests of one client from the first primary.
+func (g *besieged) censor(client auth.PublicKey) {
+	before := g.withholds
+	g.withholds = func(id int, in Input) bool {
+		if m, ok := in.(Received); ok && id == 0 {
+			if q, ok := m.Message.Request(); ok && q.Client == client {
+				return true
+			}
+		}
+		return before != nil && before(id, in)
+	}
+}
+
+// crowds are ways of many keys to overload a group.
+var crowds = map[string]func(g *besieged){
+	"fill every pool": func(g *besieged) { g.crowd("k", 1, everyone...) },
+	"fill the primary's pool with other requests": func(g *besieged) {
+		g.crowd("k", 1, 0)
+		g.crowd("k", 1, others...)
+	},
+	"fill each pool with requests of its own": func(g *besieged) {
+		for id := range g.all {
+			g.crowd("k", 1, id)
+		}
+	},
+	"fill each batch with one request": func(g *besieged) { g.crowd("k", 3000, everyone...) },
+	"fill the primary's batches with other requests": func(g *besieged) {
+		g.crowd("k", 3000, 0)
+		g.crowd("k", 3000, others...)
+	},
+	"use up each batch": func(g *besieged) { g.crowd("expensive", 1, everyone...) },
+	"use up each batch with other requests": func(g *besieged) {
+		g.crowd("expensive", 1, 0)
+		g.crowd("expensive", 1, others...)
+	},
+	"use up batches that the primary executes last": func(g *besieged) {
+		g.slowExecution(70, 40, 40, 40)
+		g.disk = func(int) int { return 10 }
+		g.crowd("expensive", 1, everyone...)
+	},
+}
+
+// Many keys neither end the view of a correct primary nor starve another client [I9].
+func TestCrowdDeposesNoPrimary(t *testing.T) {
+	testenv.FullTier(t)
+	for name, attack := range crowds {
+		g := newCrowded(t)
+		attack(g)
+		done := g.run(1, 8)
+		for id, r := range g.all {
+			if r.view != 0 || done < 2 {
+				t.Errorf("I9: keys %s: replica %d is in view %d, after %d honest requests", name, id, r.view, done)
+				break
+			}
+		}
+	}
+}
+
+// Overload is no excuse for censorship [I9].
+func TestCrowdShieldsNoPrimary(t *testing.T) {
+	testenv.FullTier(t)
+	for name, attack := range crowds {
+		g := newCrowded(t)
+		attack(g)
+		g.censor(g.client.Public())
+		for g.done == 0 && g.now < 200_000 {
+			g.run(1, 1)
+		}
+		if g.done == 0 || g.all[2].view != 1 {
+			t.Errorf("I9: keys %s, and the primary censors a client: view %d, after %d of its requests", name, g.all[2].view, g.done)
+		}
+	}
+}
+
+// A full window excuses only a bounded number of slots, and the search for vouchers excuses none [I9].
+func TestSlowPrimaryGainsNothingFromFairOrdering(t *testing.T) {
+	testenv.FullTier(t)
+	for name, lie := range hiding {
+		l := newLying(t)
+		for _, r := range l.all {
+			r.EnableAnnouncements()
+			r.EnableFairOrdering()
+		}
+		lie(l)
+		l.run(1, 3)
+		if l.all[1].view != 1 {
+			t.Errorf("I9: a primary that %s: view %d after 3 s", name, l.all[1].view)
+		}
+	}
+}
