@@ -103,7 +103,12 @@ func TestAbandonedSplitYieldsToItsShard(t *testing.T) {
 	x.wall++ // so that the lease ends within an interval
 	x.expect(kv.CodeOK, x.root, kv.Grant{ID: 1, TTL: kv.MinTTL})
 	x.expect(kv.CodeOK, x.root, kv.Put{Key: []byte("key-leased"), Lease: 1})
-	x.wall += 1000*kv.MinTTL - 1
+	end := x.wall + 1000*kv.MinTTL
+	for x.Due() < end { // without its checks, the lease would get the grace period of an outage
+		x.wall = x.Due()
+		x.batch()
+	}
+	x.wall = end - 1
 	x.order(directory.SplitShard{Levels: 2})
 	x.midCopy()
 	x.order(directory.SplitShard{})
