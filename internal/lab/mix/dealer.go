@@ -12,7 +12,7 @@ import (
 
 const (
 	operators     = 3 // actions that run at the same time, not counting companions
-	maxCompanions = 3 // of one entry
+	maxCompanions = 4 // of one entry
 	maxFaults     = 2 // at the same time
 )
 
@@ -91,15 +91,42 @@ func (d *dealer) deal(l list) (hand []*card) {
 		c.running, c.turns, hand = true, c.turns+1, append(hand, c)
 	}
 	take(ready[max(0, slices.IndexFunc(ready, func(c *card) bool { return len(d.partners(c)) > 0 }))])
-	for i := 0; i < len(hand); i++ { // a companion may not get a turn of its own, so it brings its partners too
-		for _, c := range d.partners(hand[i]) {
-			if len(hand) <= maxCompanions && d.fits(c, operators+maxCompanions) {
-				d.tried[pair(hand[i].name, c.name)]++
-				take(c)
+	for len(hand) <= maxCompanions {
+		c := d.bestCompanion(hand)
+		if c == nil {
+			break
+		}
+		take(c)
+	}
+	return hand
+}
+
+// rarity is greater for the entries that have few chances to overlap: faults exclude each other,
+// and some actions get no further turn as a companion.
+func (c *card) rarity() int {
+	if c.once || c.list == fault {
+		return 2
+	}
+	return 1
+}
+
+// bestCompanion returns the entry that adds the most and rarest missing pairs to a hand, or nil, and counts
+// a try for them. A companion may not get a turn of its own, so its partners count too.
+func (d *dealer) bestCompanion(hand []*card) (best *card) {
+	pairs, worth := map[*card][]string{}, map[*card]int{}
+	for _, dealt := range hand {
+		for _, c := range d.partners(dealt) {
+			pairs[c] = append(pairs[c], pair(dealt.name, c.name))
+			worth[c] += dealt.rarity() * c.rarity()
+			if worth[c] > worth[best] && d.fits(c, operators+maxCompanions) {
+				best = c
 			}
 		}
 	}
-	return hand
+	for _, p := range pairs[best] {
+		d.tried[p]++
+	}
+	return best
 }
 
 // putBack lets a fault rest for as long as it has taken, or commands would hardly ever succeed.

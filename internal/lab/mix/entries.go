@@ -154,8 +154,11 @@ func pick[T any](random *rand.Rand, from ...T) T { return from[random.IntN(len(f
 // Draw returns the entries of a seed: half of each list, rounded up.
 func Draw(seed uint64) (names []string) {
 	for _, l := range []list{application, action, fault} {
-		all := selected(l, Names())
-		slices.SortFunc(all, func(a, b entry) int { return cmp.Compare(source(seed, a.name).Int(), source(seed, b.name).Int()) })
+		all, rank := selected(l, Names()), map[string]int{}
+		for _, e := range all {
+			rank[e.name] = source(seed, e.name).Int()
+		}
+		slices.SortFunc(all, func(a, b entry) int { return cmp.Compare(rank[a.name], rank[b.name]) })
 		for _, e := range all[:(len(all)+1)/2] {
 			names = append(names, e.name)
 		}

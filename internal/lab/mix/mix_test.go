@@ -50,7 +50,7 @@ func TestMatrixAddsUpOverlaps(t *testing.T) {
 // Here entries overlap only if they are dealt together, as if all were very short, and every third hand fails.
 func TestDealerReachesEveryPair(t *testing.T) {
 	c, reached, seed := &Campaign{}, Matrix{}, uint64(1)
-	for range 30 {
+	for run := range 30 {
 		j := newJournal(io.Discard, reached)
 		d := newDealer(seed, c.entries(seed), j.missing)
 		for _, e := range entries {
@@ -67,7 +67,7 @@ func TestDealerReachesEveryPair(t *testing.T) {
 				used |= x.layers
 				j.begin(x.name)()
 				for _, other := range hand[:i] {
-					if n%3 != 2 {
+					if (run+n)%3 != 2 { // shifted, or the late entry might get a failing hand in every run
 						j.overlapped(x.name, other.name)
 					}
 				}
