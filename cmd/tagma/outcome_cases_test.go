@@ -75,7 +75,7 @@ var faultSuites = []faultSuite{
 		{line: "auth disable --user root $K", setup: withLogin},
 		{line: "user add ann $K"},
 		{line: "user passwd root $K", setup: withRoot},
-		{line: "user login root $K", setup: withRoot + "auth enable $K"},
+		{line: "user login root $K", setup: withRoot + "auth enable $K", logsIn: true},
 		{line: "user logout root $K", setup: withLogin},
 		{line: "user delete ann $K", setup: withUser},
 		{line: "user grant-role ann clerk $K", setup: withUser},

@@ -91,6 +91,7 @@ type faultCase struct {
 	stdin     string
 	holds     bool // it holds a lease until Ctrl-C, and then leaves only history
 	locks     bool // its locks may take space for a moment after an abort
+	logsIn    bool // it may leave an unused challenge, so the login itself is tested in place of the space
 	timed     bool // its time may end before its first write
 	invisible bool // no read shows its change, so every write that was answered counts as one
 }
@@ -301,7 +302,10 @@ func (x *faultTrial) describeKeyspace(k control.KeyspaceUsage) (text string) {
 		}
 		text += fmt.Sprintln(k.Name, result.Code, result.Reply)
 	}
-	if !x.holds && !x.locks {
+	if x.logsIn {
+		_, err := x.cluster.client.Keyspace(k.Name).Execute(x.t.Context(), kv.As{User: "root", Op: kv.Range{Interval: all}})
+		text += fmt.Sprintln("as root:", err)
+	} else if !x.holds && !x.locks {
 		text += fmt.Sprintln(k.Bytes, "bytes")
 	}
 	return text
