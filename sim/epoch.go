@@ -139,7 +139,7 @@ func (w *World) arriveAnew(r *renewal) {
 		}
 		n.fs, n.seen, n.book, n.installed = storage.NewCrashFS(n.data.Choose), newMemory(), nil, 0
 		n.corruption = corruption{} // that was the old disk's
-		if w.pace.Chance(1, 2) { // it renews its key: the rows stay
+		if w.pace.Chance(1, 2) {    // it renews its key: the rows stay
 			w.mark("newcomer with rows")
 		} else if n.rowFS != nil {
 			if n.rows != nil {

@@ -81,8 +81,8 @@ func waitForFlushes(t *testing.T, commit func(r *PebbleRows, step uint64, value 
 			}
 		}()
 		synctest.Wait()
-		if r.Applied() != 4*8 {
-			t.Errorf("%d eighths of a memtable wait for a flush, want four memtables", r.Applied())
+		if r.Applied() != 28 {
+			t.Errorf("%d eighths of a memtable wait for a flush, want 28, which fit in four memtables", r.Applied())
 		}
 		r.fail(errDiskFailed)
 		<-ended
