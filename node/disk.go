@@ -170,23 +170,6 @@ func (d *disk) flushDue(shrinks bool) bool {
 	})
 }
 
-// lastSave is when a store was last seen to have saved a checkpoint.
-type lastSave struct {
-	slot    uint64
-	walSize int64 // 0 if the WAL has been truncated since
-}
-
-// awaitsSave reports whether a truncation should wait for the store's next save, and updates last.
-// A truncation copies the requests that the store lacks, in memory and on the loop. There are few
-// of them just after the stable slot is saved, and up to a whole checkpoint interval later. The
-// wait is bounded, because a replica that lags may never have the newest stable slot.
-func (d *disk) awaitsSave(last *lastSave, saved, stable uint64) bool {
-	if saved != last.slot {
-		*last = lastSave{saved, d.wal.Size()}
-	}
-	return (saved < stable || last.walSize < d.truncateAt) && d.wal.Size() < d.truncateAt+truncateSize
-}
-
 func (d *disk) truncateDue(shrinks bool) bool {
 	return shrinks && d.wal.Size() >= d.truncateAt || d.walCorrupt.Load() ||
 		slices.ContainsFunc(d.stores(), func(s *store) bool { return s.defragmented != s.rows.Defragmentations() })

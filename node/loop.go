@@ -230,16 +230,12 @@ func (n *Node) poll() {
 // startFlush flushes the stores that a state transfer waits for, or all before a truncation.
 func (n *Node) startFlush() {
 	var stores []*store
-	shrinks := false
 	for _, r := range n.replicas {
 		if n.core.NeedsFlush(r.first.Group) {
 			stores = append(stores, r.store)
 		}
-		if r.host != nil && !n.disk.awaitsSave(&r.save, r.store.rows.Applied(), uint64(r.host.Stable())) {
-			shrinks = shrinks || r.host.Stable() != r.truncated
-		}
 	}
-	if n.disk.flushDue(shrinks) || stores != nil && n.disk.truncateDue(true) {
+	if n.disk.flushDue(n.walShrinks()) || stores != nil && n.disk.truncateDue(true) {
 		n.disk.startFlush(n.disk.stores())
 	} else if stores != nil {
 		n.disk.startFlush(stores)
@@ -371,7 +367,7 @@ func (n *Node) flushed(result flushResult) error {
 	n.core.Carried(d.wal.Durable())
 	for r := range n.core.Replicas {
 		own := n.replica(r.Group)
-		own.truncated, own.save.walSize = r.Host.Stable(), 0
+		own.truncated, own.save.walSize, own.wal.bytes = r.Host.Stable(), 0, 0
 	}
 	return nil
 }

@@ -40,6 +40,7 @@ type replica struct {
 	truncated pbft.Seq                 // the stable checkpoint when the WAL was last truncated
 	damage    string                   // as it was logged last
 	save      lastSave
+	wal       countedLog
 }
 
 func (r *replica) Options() host.Options {
@@ -88,6 +89,7 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 	} else {
 		o.Record = r.filer.record
 	}
+	r.wal.Log, o.Log = o.Log, &r.wal
 	r.beginAudit(&o)
 	if n.core == nil {
 		r.host, err = n.machine.openHost(n.disk, o, rec)

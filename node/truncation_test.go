@@ -37,6 +37,37 @@ func TestTruncationStartsRightAfterASave(t *testing.T) {
 	expect(20, 30, false, "with a replica that lags and a WAL at its bound")
 }
 
+func TestBusiestGroupChoosesWhenToTruncate(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	c := newTwoGroups(t)
+	c.start(0, 1, 2, 3, 4)
+	const size = 1 << 20
+	c.write(c.app("stays"), "key", string(make([]byte, size)))
+	n := c.nodes[1]
+	pollUntil(t, "both groups have saved their stable slots", func() bool {
+		n.turn.Lock()
+		defer n.turn.Unlock()
+		busy, quiet := n.replica(0), n.replica(1)
+		saved := func(r *replica) bool {
+			return r != nil && r.host != nil && r.store.rows.Applied() >= uint64(r.host.Stable())
+		}
+		if !saved(busy) || !saved(quiet) || busy.wal.bytes < size || busy.host.Stable() == 0 {
+			return false
+		}
+		for _, r := range []*replica{quiet, busy} {
+			r.save = lastSave{r.store.rows.Applied(), n.disk.truncateAt}
+			if got := n.walShrinks(); r.save.walSize != n.disk.truncateAt {
+				return false // the store has saved again meanwhile
+			} else if got != (r == busy) {
+				t.Errorf("a save of group %d starts a truncation: %t", r.first.Group, got)
+			}
+			r.save.walSize = 0
+		}
+		return true
+	})
+}
+
 // One group's rows lag, so the truncation needs that group's records from a WAL that has lost them.
 func TestUnreadableWALIsRewrittenFromMemory(t *testing.T) {
 	testenv.FullTier(t)
