@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"slices"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/kv"
@@ -30,7 +29,7 @@ func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 		_, short := op.(kv.Access)
 		_, login := op.(kv.SingleUseLogin)
 		_, barrier := op.(kv.Barrier)
-		result, err := c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short || login || barrier, Indexed: isIndexable(op), Scans: scans(op)})
+		result, err := c.result(ctx, &conn.Call{Op: raw, Read: true, Exact: true, Short: short || login || barrier, Indexed: isIndexable(op)})
 		if read, ok := op.(kv.Range); ok && mustCount(read, err) {
 			return c.sendCounted(ctx, read)
 		}
@@ -51,17 +50,6 @@ func isIndexable(op kv.Op) bool {
 		return true
 	case kv.Access:
 		return op.Do == kv.AccessStatus
-	}
-	return false
-}
-
-// scans reports whether a read-only operation has a range of more than one key.
-func scans(op kv.Op) bool {
-	switch op := op.(type) {
-	case kv.Range:
-		return len(op.End) > 0
-	case kv.Txn:
-		return slices.ContainsFunc(op.Then, scans) || slices.ContainsFunc(op.Else, scans)
 	}
 	return false
 }

@@ -41,5 +41,5 @@ func (c *Client) scanShard(ctx context.Context, op kv.Op) (kv.Result, error) {
 
 func (c *Client) scanOnce(ctx context.Context, op kv.Scan) (kv.Result, error) {
 	_, short := op.Op.(kv.Barrier)
-	return c.readLightly(ctx, op, &conn.Call{Read: true, Exact: true, Short: short, Indexed: true, Scans: scans(op)})
+	return c.readLightly(ctx, op, &conn.Call{Read: true, Exact: true, Short: short, Indexed: true})
 }

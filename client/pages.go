@@ -71,7 +71,7 @@ func (p *pager) readFrom(ctx context.Context, c *Client, op kv.Op, long bool) (k
 			return kv.Result{}, errReadsPending
 		}
 	}
-	return p.call(ctx, c, &conn.Call{Op: raw, Read: true, Page: true, Horizon: p.horizon, Indexed: isIndexable(op), Scans: scans(op)})
+	return p.call(ctx, c, &conn.Call{Op: raw, Read: true, Page: true, Horizon: p.horizon, Indexed: isIndexable(op)})
 }
 
 func (p *pager) call(ctx context.Context, c *Client, k *conn.Call) (kv.Result, error) {
@@ -100,7 +100,7 @@ func (p *pager) readRange(ctx context.Context, op kv.Range, exact, long bool) (k
 		if err != nil {
 			return kv.Result{}, err
 		}
-		return p.call(ctx, c, &conn.Call{Op: raw, Read: true, Exact: true, Indexed: true, Scans: scans(op)})
+		return p.call(ctx, c, &conn.Call{Op: raw, Read: true, Exact: true, Indexed: true})
 	}))
 }
 

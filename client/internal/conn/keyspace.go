@@ -58,7 +58,6 @@ type Call struct {
 	Short    bool // of a read: its result is known to be short
 	Exact    bool // of a read: at one version
 	Indexed  bool // of a read: see pbft.Client.IndexLastRead
-	Scans    bool // of an indexed read: see pbft.Client.ExpectScan
 	Checked  bool // against the limits of the store
 
 	// Horizon, unless zero, makes a Page continue the read that gave it. A call that is done

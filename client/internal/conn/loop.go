@@ -238,9 +238,6 @@ func (l *loop) read(k *Call) {
 	if k.Indexed {
 		l.core.IndexLastRead()
 	}
-	if k.Scans {
-		l.core.ExpectScan()
-	}
 }
 
 // leave ends calls that were cancelled. What was not sent yet is forgotten.

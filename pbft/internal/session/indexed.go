@@ -28,10 +28,6 @@ const (
 	maxMisses = 2 // or of which f+1 replicas could not read the state that was asked for
 
 	workerRetries = 5 * pageRetries // see awaitWorkers; longer than a replica lets a read wait for a worker
-
-	heavyTicks = 500  // for which a long read explains the silence of replicas towards its client
-	scanTicks  = 1000 // for which a scan waits without that explanation
-	shareTicks = 3000 // after which an unanswered read is ordered all the same
 )
 
 // claim is the last slot that a replica had executed when it answered a question.
@@ -43,7 +39,6 @@ type claim struct {
 // indexing is the state of an indexed read. The zero value is that of any other read.
 type indexing struct {
 	on       bool
-	scans    bool   // see ExpectScan
 	since    uint64 // its first question; answers to that and to later ones are claims. 0: there was none
 	point    message.ReadPoint
 	doubtful bool // perhaps only liars have claimed point.Slot
@@ -58,13 +53,6 @@ func (c *Client) IndexLastRead() {
 	if len(d.op) <= message.MaxIndexedBytes && !d.tooCostly {
 		d.indexing = indexing{on: true, point: message.ReadPoint{Long: d.continues}}
 	}
-}
-
-// ExpectScan says that the indexed read that was queued last may pass many keys. It then waits
-// longer for its answers before it is ordered.
-func (c *Client) ExpectScan() {
-	x := &c.unread[len(c.unread)-1].indexing
-	x.scans = x.on
 }
 
 // noteClaim takes the claim of an answer to a question of this session.
@@ -181,7 +169,6 @@ func (c *Client) nextRound(d *reading) {
 		return
 	case v.refused >= c.cfg.Size().Weak() && !x.point.Long:
 		x.point.Long, d.page, d.long, d.again = true, true, true, false
-		c.timing.heavyTo = c.now + heavyTicks
 	default:
 		d.again = x.point.Long || x.rounds > 1
 	}

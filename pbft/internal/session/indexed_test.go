@@ -213,36 +213,3 @@ func TestTheAnswersOfSlowWorkersCount(t *testing.T) {
 		t.Errorf("%d reads are done after %d frames", len(out.Done), len(out.Sends))
 	}
 }
-
-// Replicas are silent towards a client that has used up its share. An ordered scan would stall them all.
-func TestScansWaitForTheirShare(t *testing.T) {
-	noWorker := func(nonce uint64, _ message.ReadPoint) *message.ReadAnswer { return &message.ReadAnswer{Nonce: nonce} }
-	for name, x := range map[string]struct {
-		scans                 bool
-		rounds                []answerer
-		deadline, least, most message.Ticks
-	}{
-		"a get":                    {false, nil, 10_000, 0, 50},
-		"a scan":                   {true, nil, 10_000, scanTicks, scanTicks + 1},
-		"a scan with little time":  {true, nil, 500, 250, 251},
-		"a read that is long":      {false, []answerer{onlyInWorker(stuckAt(40))}, 10_000, shareTicks, 2 * shareTicks},
-		"one that finds no worker": {false, []answerer{onlyInWorker(stuckAt(40)), noWorker, noWorker}, 10_000, shareTicks, 2 * shareTicks},
-	} {
-		w, out := newWorld(4), &ClientEffects{}
-		c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
-		c.Read(1, []byte("op"), true, x.deadline)
-		c.IndexLastRead()
-		if x.scans {
-			c.ExpectScan()
-		}
-		for _, answer := range x.rounds {
-			answerNext(c, out, answer, answer, answer, answer)
-		}
-		for c.Flush(out); c.InFlight() == 0 && c.now < x.deadline; c.Flush(out) {
-			c.Clock(c.now+1, out)
-		}
-		if c.now < x.least || c.now > x.most {
-			t.Errorf("%s is ordered after %d ticks, want %d to %d", name, c.now, x.least, x.most)
-		}
-	}
-}

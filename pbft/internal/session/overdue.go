@@ -61,7 +61,7 @@ func (c *Client) retryUnanswered(d *reading, k readClock, out *ClientEffects) {
 			d.orderAt += overdueFactor * c.p.Retry
 		}
 	}
-	if c.now >= d.orderAt && !c.mayBeOnItsWay(d, k, orderFactor) && !c.awaitsShare(d) && (c.timing.executed > d.asked || c.probe(k)) {
+	if c.now >= d.orderAt && !c.mayBeOnItsWay(d, k, orderFactor) && (c.timing.executed > d.asked || c.probe(k)) {
 		c.orderRead(d)
 		return
 	}
@@ -73,17 +73,6 @@ func (c *Client) retryUnanswered(d *reading, k readClock, out *ClientEffects) {
 		}
 		d.repeatAt = c.now + max(pause, repeatFactor*k.latency)
 	}
-}
-
-// awaitsShare reports whether an indexed read has probably no answer because its client has used up its
-// share. An ordered read would wait for that too, and then run in every replica's loop, where it delays all others.
-func (c *Client) awaitsShare(d *reading) bool {
-	x, waited := &d.indexing, c.now-d.asked
-	if x.point.Long || x.scans && c.now < c.timing.heavyTo {
-		return waited < shareTicks
-	}
-	// Another process with the same key may have used it up. But too few replicas may also be readable.
-	return x.scans && waited < min((d.deadline-d.asked)/2, scanTicks)
 }
 
 // probe reports whether a read may be ordered on trial. One request at a time is enough to make

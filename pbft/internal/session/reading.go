@@ -231,9 +231,6 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 			}
 			continue
 		}
-		if len(a.Items) == 0 && d.indexing.point.Long { // no worker was free, and the question will be repeated
-			continue
-		}
 		x := &readVote{ReadItem: message.ReadItem{Kind: message.ReadRetry}}
 		if d.index < len(a.Items) {
 			x.ReadItem, x.seq, x.slotRead, x.indexed = a.Items[d.index], a.Seq, slotRead, indexed
@@ -383,9 +380,6 @@ func (c *Client) acceptRead(d *reading, out *ClientEffects) {
 			c.judgeRead(d, d.agreed, out)
 			out.Done = append(out.Done, d.done(b.Result))
 			c.endEqualReads(d, b, out)
-			if d.indexing.point.Long {
-				c.timing.heavyTo = c.now + heavyTicks
-			}
 			return
 		}
 	}

@@ -27,7 +27,6 @@ type Timing struct {
 	silentAt message.Ticks // of the first question since the group last answered; 0: there is none
 	repeatAt message.Ticks // until then that silence allows no further retransmission without a sign of loss
 	probeAt  message.Ticks // until then a read that was ordered on trial is awaited
-	heavyTo  message.Ticks // until then the client's long reads may explain why its reads wait
 }
 
 type replicaTiming struct {
