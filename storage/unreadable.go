@@ -31,6 +31,7 @@ func (l *Log) readMended(s segment, limit, named uint64) ([]byte, []patch, error
 		// A completed sync would have been restored if it had lost only one page.
 		onePage := seal.length == sealBytes && beyond[len(beyond)-1]-beyond[0] < pageBytes
 		unusedTail = onePage || beyond[0] >= end+tailGuardBytes && !l.hasHeaderFrom(buf[end:], next)
+		unusedTail = unusedTail && !l.mayHideSync(buf, end, next, beyond)
 	}
 	for _, at := range unreadable {
 		file, block := l.path(segmentName, s.number), buf[at:min(at+BlockSize, len(buf))]

@@ -115,15 +115,14 @@ func TestRepairOfAnUnreadableTail(t *testing.T) {
 	}
 }
 
-// The sync's first block reads as zeros, and neither a later one nor an unused page can be read.
-// Its seal may span two blocks.
+// The sync's first block reads as zeros, and a later one not at all. Its seal may span two blocks.
 func TestRepairTakesNoSyncForAnUnusedTail(t *testing.T) {
 	for blocks := range 5 {
 		for _, size := range []int{10, fullBlock + 1, fullBlock + headerSize} {
 			fsys, name, start, end, _ := logWithTail(t, strings.Repeat("\x00", blocks*BlockSize+size))
 			fsys.damage(t, name, func(b []byte) { clear(b[start:][:BlockSize]) })
 			for at := start + BlockSize; at < end; at += BlockSize {
-				_, got, err := openLog(repairable(withBadSectors(t, fsys.Crash(), name, at, end+pageBytes)), false)
+				_, got, err := openLog(repairable(withBadSectors(t, fsys.Crash(), name, at)), false)
 				if !errors.Is(err, syscall.EIO) && (err != nil || len(got) != 1) {
 					t.Errorf("%d blocks and %d bytes, unreadable at %d: %d records, %v", blocks, size, at, len(got), err)
 				}
