@@ -156,10 +156,15 @@ func (n *Node) readClocks(now pbft.Ticks, host int64) {
 
 // setControlTime gives the control plane the time of the node's first group. Only the duties of
 // group 0 need an exact time, and that group comes first.
+//
+// This time also dates the node's sessions with its other groups, and starts its new replicas. A group
+// with more than f liars must not stop those, so only group 0 may take it far from the host's clock.
 func (n *Node) setControlTime() {
 	n.clock.wall = n.timekeeper.host
 	for r := range n.Replicas {
-		n.clock.wall = r.Now()
+		if r.Group == 0 || max(r.Correction(), -r.Correction()) <= groupclock.MaxSpread {
+			n.clock.wall = r.Now()
+		}
 		break
 	}
 }

@@ -29,8 +29,8 @@ func TestJumpDuringARoundReachesNoBatch(t *testing.T) {
 	})
 }
 
-// answerPolls has some keys answer the polls of node 4 as an earlier release does, with clocks that are 5 s behind.
-func (r *rig) answerPolls(from ...int) {
+// answerPolls has some keys answer the polls of node 4 as an earlier release does, with clocks that are some milliseconds behind.
+func (r *rig) answerPolls(behind int64, from ...int) {
 	r.sent = nil
 	r.Replica(1).time.Suspect()
 	for range 3 * second {
@@ -42,7 +42,7 @@ func (r *rig) answerPolls(from ...int) {
 				_, unknown := p.Body.(*control.Clock)
 				r.expect(!unknown, "an earlier release is sent a message that it does not know")
 				if _, asks := p.Body.(*control.GetVitals); asks {
-					p.Body = &control.Vitals{ClockMillis: r.timekeeper.host - 5000}
+					p.Body = &control.Vitals{ClockMillis: r.timekeeper.host - behind}
 					for _, id := range from {
 						r.Receive(keyOf(id), p.Frame(rigCluster))
 					}
@@ -54,9 +54,20 @@ func (r *rig) answerPolls(from ...int) {
 
 func TestClockFollowsMembersOfAnEarlierRelease(t *testing.T) {
 	r := runningRig(t, 4)
-	r.answerPolls(5, 8, 9, clientID, strangerID)
+	r.answerPolls(5000, 5, 8, 9, clientID, strangerID)
 	r.expect(r.Replica(1).Correction() == 0, "one member and some strangers have moved the clock")
-	r.answerPolls(5, 6, 7)
+	r.answerPolls(5000, 5, 6, 7)
 	got := r.Replica(1).Correction()
 	r.expect(got >= -5000 && got < -4900, "the correction is %d ms, want -5 s", got)
+}
+
+func TestLyingGroupCannotMisdateTheNodesOtherWork(t *testing.T) {
+	const day = 24 * 3600 * 1000
+	for _, behind := range []int64{day, -day} {
+		r := runningRig(t, 4)
+		r.answerPolls(behind, 5, 6, 7)
+		r.expect(r.Replica(1).Correction() != 0, "the replica has not followed its group")
+		r.expect(r.clock.wall == r.timekeeper.host, "sessions with other groups are dated %d ms ahead", r.clock.wall-r.timekeeper.host)
+		r.expect(r.timekeeper.newClock(2).Correction() == 0, "a replica of another group inherits the false time")
+	}
 }
