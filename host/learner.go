@@ -22,7 +22,7 @@ func OpenLearner(o Options, boot uint64) (*Learner, error) {
 	l := &Learner{at: &endpoint{cfg: o.Config, self: -1, outbox: o.Outbox, onEvent: o.Event}, state: newLocalState(&o)}
 	l.sync = &stateSync{at: l.at, state: l.state, boot: boot}
 	l.state.checkpoints.settled = everySlot
-	if _, used := o.Store.Get(engine.RecordKey(o.Config.Group)); used {
+	if _, used := o.Store.Get(engine.RecordKey(o.Config.Group)); used || engine.Damaged(o.Store) {
 		l.state.lost()
 	}
 	if err := l.state.open(&o, 0); err != nil {

@@ -1,0 +1,27 @@
+package host
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// A salvaged store has a wrong row. It has lost the group's record, and perhaps its note of the slot.
+func TestLearnerDistrustsADamagedStoreWithoutARecord(t *testing.T) {
+	for _, applied := range []uint64{0, 7} {
+		store, _ := storeOfRows(t, "true", 5)
+		store.Delete(engine.RecordKey(0))
+		store.Set([]byte(rowstore.DamageKey), nil)
+		store.Commit(applied)
+		l, err := OpenLearner(Options{Config: &pbft.Config{}, Store: store}, 1)
+		if err != nil {
+			t.Fatalf("at slot %d: %v", applied, err)
+		}
+		if !l.state.Partial {
+			t.Errorf("at slot %d: the learner would keep the rows without comparing them with the trees", applied)
+		}
+		l.Close()
+	}
+}
