@@ -24,9 +24,6 @@ import (
 // What to do about a folder that tells nothing.
 const leaveOut = "leave it out and give the other directories"
 
-// pageBlocks is how many adjacent blocks a WAL repairs. More unreadable ones may hide its last syncs.
-const pageBlocks = 4
-
 var errNoSurvivors = advice.Refuse("give the directories of other nodes", "none of the given nodes has a state")
 
 // Survivors yields the newest state that the stopped nodes of a cluster tell together. It
@@ -150,7 +147,7 @@ func copyNode(m machine.Machine, d *datadir.Dir, work, next string) (*replica, e
 		return nil, err
 	}
 	x.Check, err = datadir.NewMachineCheck(d.Path, m)
-	return &replica{store: x, key: auth.NewSigner(d.Key).Public(), report: &workcopy.Survivor{Dir: d.Path, Node: d.ID, Damaged: unreadable > pageBlocks}}, err
+	return &replica{store: x, key: auth.NewSigner(d.Key).Public(), report: &workcopy.Survivor{Dir: d.Path, Node: d.ID, Damaged: unreadable > 0}}, err
 }
 
 // readWAL reads the copy of a node's WAL as a start would, and deletes it.
