@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
@@ -156,4 +157,12 @@ func TestHunt(t *testing.T) {
 func options() Options {
 	return Options{Protocol: env("SIM_PROTOCOL", 0), Hostile: os.Getenv("SIM_HOSTILE") != "", Byzantine: os.Getenv("SIM_BYZANTINE"), N: env("SIM_N", 0), Calm: os.Getenv("SIM_CALM") != "",
 		Crash: os.Getenv("SIM_CRASH") != "", Primary: os.Getenv("SIM_PRIMARY") != ""}
+}
+
+// protocolOf gives odd seeds the newest version, and the others each older one in turn.
+func protocolOf(seed uint64) int {
+	if seed%2 == 1 {
+		return protocol.Newest
+	}
+	return protocol.Oldest + int(seed/2%(protocol.Newest-protocol.Oldest))
 }

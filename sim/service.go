@@ -27,7 +27,7 @@ const (
 // Check tries a service of one's own: it replicates it in simulated groups with
 // crashes, power losses, partitions and Byzantine replicas, always the same
 // ones, and fails the test if replicas come to different results or states.
-// Half of the runs use the newest protocol version, and the rest the older ones.
+// It tries every protocol version, and the newest most often.
 //
 // newMachine makes the service for one replica; it is asked again whenever a
 // replica starts, so what a service remembers outside its rows shows as a
@@ -46,20 +46,27 @@ func Check(t Test, newMachine func() machine.Machine, operation func(*Chooser) [
 		return
 	}
 	for seed := uint64(1); seed <= checkRuns; seed++ {
-		r := Run(seed, Options{Protocol: protocolOf(seed), Tier: "model", Messages: checkMessages, service: &service{newMachine, operation}})
-		if r.Violation != "" {
-			t.Errorf("run %d, under protocol %d, broke %s\nIs the service deterministic? Results and writes may follow from the rows and the call alone.", seed, r.Protocol, r.Violation)
-			return
+		for _, version := range protocolsOf(seed) {
+			r := Run(seed, Options{Protocol: version, Tier: "model", Messages: checkMessages, service: &service{newMachine, operation}})
+			if r.Violation != "" {
+				t.Errorf("run %d, under protocol %d, broke %s\nIs the service deterministic? Results and writes may follow from the rows and the call alone.", seed, r.Protocol, r.Violation)
+				return
+			}
 		}
 	}
 }
 
-// protocolOf gives odd seeds the newest version, and the others each older one in turn.
-func protocolOf(seed uint64) int {
+// protocolsOf gives odd seeds the newest version, and each older version every third even seed.
+// A new version thus takes no run from an older one.
+func protocolsOf(seed uint64) (versions []int) {
 	if seed%2 == 1 {
-		return protocol.Newest
+		return []int{protocol.Newest}
 	}
-	return protocol.Oldest + int(seed/2%(protocol.Newest-protocol.Oldest))
+	const turns = 3
+	for version := protocol.Oldest + int(seed/2%turns); version < protocol.Newest; version += turns {
+		versions = append(versions, version)
+	}
+	return versions
 }
 
 // service is what Check replicates.
