@@ -140,8 +140,10 @@ var procedures = []procedure{
 		func(x *trial, step string) {
 			if step == "target arrived" { // the target then waits for the time of the seal
 				for _, n := range x.nodes[4:8] {
+					x.hold(n.id) // a running node would cancel the jump
 					n.offset = 700
 				}
+				x.release()
 			}
 			x.startMove(step)
 		}, (*trial).cancelMove, (*trial).settled},
