@@ -40,7 +40,7 @@ if [[ -z $pure ]]; then
 fi
 sequential='internal/base/edverify|internal/tool/scalesim'
 # Drivers only read source or run other programs.
-drivers='examples|internal/tool/admin/clitest|internal/test/(arch|compat|modules)'
+drivers='cmd/tagma/repairtest|examples|internal/tool/admin/clitest|internal/test/(arch|compat|modules)'
 separate='client|cmd/tagma|cmd/tagma/recoverytest|node'
 packages=$(go list ./... | grep -Evx "$(go list -m)/(($pure|$sequential|$drivers)(/.*)?|$separate)")
 
@@ -48,7 +48,8 @@ packages=$(go list ./... | grep -Evx "$(go list -m)/(($pure|$sequential|$drivers
 # rowstore is pure apart from one lock. TestMix runs the tagma binary, which is built without the detector.
 # shellcheck disable=SC2086 # one argument per package
 race -skip "$(named LogBitFlips LogCutCrash LogHistories LogTornTail ManifestBitFlips Mix RepairableLogHistories \
-  RepairNeverShortensTheLog RepairOfEveryBlock RepairSurvivesAPowerLossAtEveryStep RowsBitFlips)" $packages ./internal/state/rowstore
+  RepairNeverShortensTheLog RepairOfEveryBlock RepairOfEveryBlockOfVersion1 RepairOfEveryPage RepairOfLostAndMisdirectedWrites \
+  RepairSurvivesAPowerLossAtEveryStep RowsBitFlips)" $packages ./internal/state/rowstore
 
 # The skipped tests only run that binary, apart from the last, whose faults TestExitCode1MeansNoChange races.
 race -skip "$(named Backup Commands Demo DemoNamesTheLiar EvidenceOutlivesARestart Formats FourCorruptWALsAreRepaired ImportFollows KillAll \
