@@ -40,7 +40,7 @@ if [[ -z $pure ]]; then
 fi
 sequential='internal/base/edverify|internal/tool/scalesim'
 # Drivers only read source or run other programs.
-drivers='cmd/tagma/repairtest|examples|internal/tool/admin/clitest|internal/test/(arch|compat|modules)'
+drivers='examples|internal/tool/admin/clitest|internal/test/(arch|compat|modules)'
 separate='client|cmd/tagma|cmd/tagma/recoverytest|node'
 packages=$(go list ./... | grep -Evx "$(go list -m)/(($pure|$sequential|$drivers)(/.*)?|$separate)")
 
