@@ -30,6 +30,9 @@ func TestListsOfALargeStore(t *testing.T) {
 		return testcluster.Connect(t, client.Options{Dir: dir, Timeout: 5 * time.Minute})
 	}
 	writer := connect()
+	_, _, err := writer.Put(t.Context(), kv.Put{Key: []byte("started")}) // the node has then written its PID
+	check(t, err)
+	usage := &peakMemory{pid: nodePID(t, dir, 0)}
 	write := func(count int) {
 		for first := 0; first < count; first += perTxn {
 			var txn kv.Txn
@@ -40,11 +43,11 @@ func TestListsOfALargeStore(t *testing.T) {
 			}
 			_, _, err := writer.Txn(t.Context(), txn)
 			check(t, err)
+			usage.sample(t)
 		}
 	}
 	write(keys)
-	pid := nodePID(t, dir, 0)
-	loaded := peak(t, pid)
+	loaded := usage.sample(t)
 
 	var readers sync.WaitGroup
 	written := make(chan struct{})
@@ -53,6 +56,7 @@ func TestListsOfALargeStore(t *testing.T) {
 		readers.Go(func() {
 			err := reader.Pages(t.Context(), kv.Range{Interval: kv.Prefix([]byte("k"))}, func(page kv.RangeReply, _ int64) error {
 				listed += len(page.KVs)
+				usage.sample(t)
 				if stalls {
 					<-written
 				}
@@ -66,10 +70,30 @@ func TestListsOfALargeStore(t *testing.T) {
 	write(keys / 10)
 	close(written)
 	readers.Wait()
-	code := status(t, pid, "RssFile:") // the program's own pages, which the kernel can drop
-	used := peak(t, pid) - code
-	t.Logf("peak memory besides %d MiB of code: %d MiB after loading, %d MiB after listing", code, loaded-code, used)
+	used := usage.sample(t)
+	t.Logf("peak memory besides code: %d MiB after loading, %d MiB after listing; with code: %d MiB", loaded, used, usage.resident)
 	if used > budgetMiB {
 		t.Errorf("the node has used %d MiB of a budget of %d MiB", used, budgetMiB)
 	}
+}
+
+// peakMemory follows the peak memory of a process without the program's own pages, which the kernel
+// can drop at any time. So it subtracts those that were resident when the peak rose. Subtracting
+// those that are left at the end would count the dropped pages as data.
+type peakMemory struct {
+	pid int
+
+	mu             sync.Mutex
+	resident, data int // peaks in MiB, with and without the program's pages
+}
+
+// sample returns the peak so far, in MiB.
+func (m *peakMemory) sample(t *testing.T) int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if resident := peak(t, m.pid); resident > m.resident {
+		m.resident, m.data = resident, max(m.data, resident-status(t, m.pid, "RssFile:"))
+	}
+	m.data = max(m.data, status(t, m.pid, "RssAnon:")) // data may grow into the room of dropped pages
+	return m.data
 }
