@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -274,4 +275,5 @@ func pause(t testing.TB, dir string, id int) {
 	pid := nodePID(t, dir, id)
 	check(t, syscall.Kill(pid, syscall.SIGSTOP))
 	t.Cleanup(func() { syscall.Kill(pid, syscall.SIGCONT) })
+	check(t, inject.AwaitPaused(pid))
 }

@@ -138,7 +138,9 @@ func TestFaultsOfAProcess(t *testing.T) {
 		return strings.Contains(string(stat), ") T ")
 	}
 	check(t, node.WhilePaused(func() error {
-		testcluster.Until(t, "a stopped process", paused)
+		if !paused() {
+			t.Error("the process is not stopped yet")
+		}
 		return nil
 	}))
 	testcluster.Until(t, "a resumed process", func() bool { return !paused() })
