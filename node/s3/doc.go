@@ -4,7 +4,7 @@
 //
 // A backup's location may then be s3://BUCKET/PREFIX. The endpoint, region and credentials come from
 // AWS's environment variables and files, which AWS's own library reads;
-// docs/operating/offsite-backups.md lists them.
+// docs/reference/backups.md#s3 lists them.
 //
 // The store must be strongly consistent and support conditional puts. It is not trusted: the size
 // of every response and the wait for it are bounded.
