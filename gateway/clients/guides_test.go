@@ -24,7 +24,7 @@ import (
 var scenarios = map[string][]string{
 	"demo": {
 		"README.md", "docs/start.md", // which leaves a demo with a liar running
-		"docs/operating/evidence.md", "docs/guides/etcdctl.md", "docs/guides/applications.md",
+		"docs/operating/evidence.md", "docs/guides/applications.md",
 		"docs/guides/migrating.md", "docs/guides/load-and-dump.md",
 	},
 	"operating": {
