@@ -215,8 +215,8 @@ const (
 	taskKindEnd
 )
 
-// Status is what a group reports to the directory. Its Number fixes the rest, except that
-// a quiet policy raises only Policy. See Policy.Quiet.
+// Status is what a group reports to the directory. Number counts its reports, so two statuses of one group with the
+// same Number are equal, except in Policy: a group can take a new policy without reporting it. See Policy.Quiet.
 type Status struct {
 	Number uint64
 	Epoch  uint64 // in which it has ordered a slot

@@ -52,7 +52,7 @@ func TestAQuietPolicyDoesNotStrandAToolThatReadsRows(t *testing.T) {
 		pause                    int64
 		quiet, forged, confirmed bool
 	}{{0, true, false, false}, {0, false, true, false}, {0, true, false, false}, {0, false, false, true},
-		{loudFor - 1, true, false, true}, {1, true, false, false}} {
+		{legacyWaitMillis - 1, true, false, true}, {1, true, false, false}} {
 		h.wait(x.pause)
 		op := h.proposal(&directory.PutClient{Client: directory.Client{Key: testKeys[clientID]}})
 		if op.Quiet, op.Previous = x.quiet, h.dir().Head().LastCommand; !x.forged {
