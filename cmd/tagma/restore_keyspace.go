@@ -70,7 +70,7 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 	if r.Keyspace = a.keyspace; in.typed["table"] == nil {
 		r.Table = ""
 	}
-	if in.typed["as"] != nil && r.As == "" || in.typed["propose"] != nil && r.Propose == "" {
+	if (in.typed["as"] != nil && r.As == "") || (in.typed["propose"] != nil && r.Propose == "") {
 		return usage("give it a value, or leave it out", "--as or --propose is empty")
 	}
 	// Connecting once explains a wrong --dir, and notices an upgrade that admits the operator.

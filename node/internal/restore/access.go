@@ -41,7 +41,7 @@ var headKey = []byte{tagHead}
 
 // isToken and isLogin check the whole form, because a machine that extends kv has rows of its own.
 func isToken(key []byte) bool {
-	return len(key) > 2 && key[0] == tagRules && (key[1] == rulesToken && len(key) == 2+keyBytes || key[1] == rulesTokenExpiry && len(key) == 2+8+keyBytes)
+	return len(key) > 2 && key[0] == tagRules && ((key[1] == rulesToken && len(key) == 2+keyBytes) || (key[1] == rulesTokenExpiry && len(key) == 2+8+keyBytes))
 }
 
 func isLogin(key, value []byte) bool {
@@ -56,11 +56,12 @@ func isChallenge(key []byte) bool {
 // these: their times are of another lease clock, on which they may not have expired yet, and a challenge
 // may have been used since.
 func expires(key, value []byte) bool {
-	return isToken(key) || isChallenge(key) || len(key) == 2+8+sha256.Size && key[0] == tagRules && key[1] == rulesLoginExpiry ||
-		isLogin(key, value) && len(value) == termBytes && binary.BigEndian.Uint64(value[8:]) != 0
+	isLoginExpiry := len(key) == 2+8+sha256.Size && key[0] == tagRules && key[1] == rulesLoginExpiry
+	isLoginWithEnd := isLogin(key, value) && len(value) == termBytes && binary.BigEndian.Uint64(value[8:]) != 0
+	return isToken(key) || isChallenge(key) || isLoginExpiry || isLoginWithEnd
 }
 
-// withoutLogins is the usual restorePlan.access.
+// withoutLogins is the usual accessFilter.
 func withoutLogins(_ string, saved machine.Rows) rowSource {
 	return func(yield func(key, value []byte) bool) {
 		saved.Scan(nil, nil, func(key, value []byte) bool { return expires(key, value) || isLogin(key, value) || yield(key, value) })
@@ -72,6 +73,17 @@ type accessRows struct {
 	keyspace string
 	head     []byte              // empty if it has none
 	rows     control.RestorePage // ascending
+}
+
+// keptAccess is the access that the keyspaces of a plan had before their restore, which --keep-access keeps.
+type keptAccess []accessRows
+
+// rows is the accessFilter of --keep-access.
+func (all keptAccess) rows(name string, saved machine.Rows) rowSource {
+	if at := slices.IndexFunc(all, func(a accessRows) bool { return a.keyspace == name }); at >= 0 {
+		return all[at].onto(saved)
+	}
+	return withoutLogins(name, saved)
 }
 
 func readAccess(keyspace string, rows machine.Rows) accessRows {

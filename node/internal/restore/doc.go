@@ -1,10 +1,32 @@
-// Package restore sends one keyspace or table of a backup to a running cluster. Package node
+// Package restore loads one keyspace or table of a backup into a running cluster. Package node
 // exports it. A whole backup becomes a new cluster through package recovery instead.
 //
-// [Run] verifies the backup, cuts the rows into a plan of pages, has the operators approve the
-// plan's root, and uploads the pages. The groups keep the progress, so a repeated run resumes.
+// A restore destroys the data of its target, so the operators must approve it. The rows do not fit
+// into one request, the operator who sends them must not be able to change them, and the command
+// may be interrupted at any time. [Run] therefore takes these steps:
 //
-// From protocol 4 on they stage the pages, and group 0 decides the switch. Before, they delete the
-// target first. Every check therefore comes before the approval: that the nodes have
-// the space, that a key or a user would change, and which rights would return.
+//  1. It verifies the backup, and cuts the rows into pages (prepare.go, plan.go). The pages of all
+//     keyspaces are the plan, and one digest, the plan's root, covers them all.
+//  2. It chooses one of two protocols (choose.go). That protocol's driver takes the remaining steps.
+//  3. The driver checks the target: whether it has data, whether the nodes have the disk space, whether
+//     any key would change, and which users and rights would return (target.go). Nothing has changed yet.
+//  4. The driver has the operators approve the root (approval.go).
+//  5. The driver uploads the pages (upload.go), and the groups check each against the root. The groups
+//     also store the progress, so a repeated command continues where the last one stopped.
+//
+// The protocols differ in when the target loses its data:
+//
+//   - A staged restore (staged*.go) stores the pages beside the target, which keeps serving until
+//     group 0 switches to the new rows. Clusters use it from protocol version 4 on.
+//   - A delete-first restore (deletefirst*.go) deletes the target, and then loads the pages into it.
+//     It is for clusters at version 3, and for restores that were approved before an upgrade.
+//
+// The drivers do not call each other. They share the steps in the other files, and no shared step asks
+// which driver has called it.
+//
+// For example, `tagma restore monday --keyspace shop` on a new cluster plans the rows of "shop" in the
+// backup "monday", chooses the staged protocol, finds that "shop" has other data, and stops to ask for
+// --yes. With --yes, it approves the same plan with the operator's key, uploads it, and waits for the switch.
+//
+// docs/internals/protocol/restores.md describes what the cluster does during a staged restore.
 package restore

@@ -44,7 +44,7 @@ func BeginWithLogins(ctx context.Context, o client.Options, dir, work, name stri
 	if err != nil {
 		return err
 	}
-	x := &keyspaceRestore{command: &directory.RestoreKeyspaces{Source: []byte(name), Target: []byte(name), Cluster: s.Genesis.ID()}}
+	x := &keyspaceRestore{wasEmpty: true, command: &directory.RestoreKeyspaces{Source: []byte(name), Target: []byte(name), Cluster: s.Genesis.ID()}}
 	if x.cluster, err = remote.Dial(o); err != nil {
 		return err
 	}
@@ -54,13 +54,15 @@ func BeginWithLogins(ctx context.Context, o client.Options, dir, work, name stri
 	}
 	ctx, interrupt := context.WithCancel(ctx)
 	defer interrupt()
-	u := &upload{cluster: x.cluster, plan: &x.plan, progress: func(_, _ int64) { interrupt() }}
-	p := &preparation{keyspaceRestore: x, upload: u, saved: savedKeyspaces{state: s}}
+	x.upload = &upload{cluster: x.cluster, plan: &x.plan, progress: func(_, _ int64) { interrupt() }}
+	p := &preparation{keyspaceRestore: x, saved: savedKeyspaces{state: s}}
 	defer func() { err = errors.Join(err, p.saved.close(), x.plan.spool.Close()) }()
 	if err := p.makePlan(ctx, nil); err != nil {
 		return err
 	}
-	if u.id, err = x.approve(ctx, u.directory, false); err == nil && u.run(ctx) == nil {
+	d := &deleteFirstDriver{keyspaceRestore: x}
+	id, err := d.approve(ctx, x.upload.directory)
+	if err == nil && d.replaceTarget(ctx, id) == nil {
 		err = errors.New("the restore has finished")
 	}
 	return err

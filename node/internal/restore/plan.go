@@ -31,11 +31,13 @@ type restorePlan struct {
 	spool     *os.File           // has the pages
 	bytes     int64              // of all pages
 	kind      machineid.Kind     // of the machine that gets the rows
-	signable  bool               // no page exceeds signablePageBytes; else they are cut as release ac287e0 does
-
-	// access returns what a keyspace gets in place of its saved rows. With nil it gets those.
-	access func(name string, saved machine.Rows) rowSource
+	signable  bool               // no page exceeds signablePageBytes; else they are cut as release v0.3 does
+	access    accessFilter       // with nil, each keyspace gets its saved rows
 }
+
+// An accessFilter returns what a keyspace gets in place of its saved rows. It decides which users,
+// roles and logins the keyspace has after the restore.
+type accessFilter func(name string, saved machine.Rows) rowSource
 
 // plannedKeyspace is one keyspace of a restorePlan, under the name that it will have.
 type plannedKeyspace struct {

@@ -3,184 +3,233 @@ package restore
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
-const (
-	idleLimit = directory.RestoreIdleLimit * time.Millisecond
-	// slowestSwitch is the bytes per second for which the command waits, beyond its timeout.
-	slowestSwitch = 1 << 20
-)
-
-// stagedRestore follows an approved directory.StageRestore, which group 0 leads.
-type stagedRestore struct {
-	cluster *remote.Cluster
-	id      wire.Digest
+// stagedDriver runs a staged restore, the protocol of clusters from version 4 on.
+//
+// An upload can take hours and can fail, and the target must neither stop serving nor lose data
+// because of that. The groups therefore store the pages beside the target, and one decision of group 0
+// replaces all of the target's keyspaces. The driver's steps are:
+//
+//  1. It checks the target, and chooses a premise: a condition that must still hold at the switch.
+//  2. It submits the operators' approval, unless an upload of the same plan is still open.
+//  3. It uploads the pages, and renews the restore meanwhile. The target still serves its present data.
+//  4. It tells group 0 that the upload is complete. From here on, the cluster needs no command: it closes
+//     the target, checks the premise, and either switches to the new rows or cancels the restore.
+//  5. It waits for that outcome, and reports it.
+//
+// For example, the restore of "shop" is killed after 60 of 100 pages. Clients notice nothing. If the operator
+// repeats the command within 10 minutes, it finds the open upload, sends the last 40 pages and waits for the
+// switch. Otherwise group 0 cancels the restore, the groups delete the 60 pages, and "shop" is unchanged.
+type stagedDriver struct {
+	*keyspaceRestore
+	premise     directory.RestorePremise // of a new approval
+	afterSwitch func()                   // is called once this run has replaced the target
 }
 
-func (r stagedRestore) steer(ctx context.Context, action directory.RestoreAction) error {
-	if err := ctx.Err(); err != nil {
+func (d *stagedDriver) check(ctx context.Context, p *preparation) error {
+	if len(d.plan.keyspaces) > directory.MaxRestoredKeyspaces {
+		return advice.Refuse("restore the whole backup into a new cluster", "the table has more than %d shards", directory.MaxRestoredKeyspaces)
+	}
+	if d.finishedMeanwhile() {
+		return nil
+	}
+	anyShards := func([]control.KeyspaceUsage) error { return nil } // the switch deletes those that the plan lacks
+	if err := p.inspectTarget(ctx, anyShards); err != nil {
 		return err
 	}
-	ctx, cancel := sshagent.WithTimeout(ctx, r.cluster.Timeout)
-	defer cancel()
-	_, err := r.cluster.Conn.Do(ctx, 0, &control.SteerRestore{ID: r.id, Action: action})
-	return err
-}
-
-// whileRenewed keeps the restore from cancelling itself until work returns.
-func (r stagedRestore) whileRenewed(ctx context.Context, work func() error) error {
-	if err := r.steer(ctx, directory.RenewRestore); err != nil {
+	pagesTakeSpaceAlready := d.continues(d.upload.directory.Restore, directory.RestoreUploading)
+	if !pagesTakeSpaceAlready {
+		if err := p.checkSpace(ctx); err != nil {
+			return err
+		}
+	}
+	if err := p.compareTarget(ctx); err != nil {
 		return err
 	}
-	var renewer sync.WaitGroup
-	defer renewer.Wait()
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	renewer.Go(func() {
-		for remote.Pause(ctx, idleLimit/10) == nil {
-			_ = r.steer(ctx, directory.RenewRestore) // the upload fails if that has mattered
-		}
-	})
-	return work()
+	d.premise = d.choosePremise()
+	return nil
 }
 
-// pastUpload reports whether the restore is known to take no more pages, because it was cancelled
-// or another run has sent them.
-func (r stagedRestore) pastUpload(ctx context.Context) bool {
-	s, err := r.cluster.Conn.Directory(ctx)
-	return err == nil && s.Restore != nil && (s.Restore.ID != r.id || s.Restore.Phase != directory.RestoreUploading)
+// choosePremise protects what clients change during the upload, where the operators have not agreed to lose it.
+func (d *stagedDriver) choosePremise() directory.RestorePremise {
+	deletionAgreed := d.Replace || d.Propose != "" || len(d.Proposals) > 0
+	switch {
+	case d.keepsPresentAccess():
+		return directory.SameAccess
+	case d.wasEmpty && !deletionAgreed:
+		return directory.EmptyTarget
+	}
+	return directory.NoPremise
 }
 
-// await returns the directory's restore once this one has ended. That may be a later one.
-func (r stagedRestore) await(ctx context.Context, bytes int64) (*directory.StagedRestore, error) {
-	deadline := time.Now().Add(r.cluster.Timeout + directory.RestoreCloseLimit*time.Millisecond + time.Duration(bytes/slowestSwitch)*time.Second)
-	for wait := firstRestorePause; ; wait = flow.Backoff(wait, firstRestorePause, lastRestorePause) {
-		switch s, err := r.cluster.Conn.Directory(ctx); {
-		case err != nil:
-			return nil, err
-		case s.Restore == nil:
-			return nil, advice.Refuse("repeat the command", "a recovery of the cluster has lost the restore")
-		case !s.Restore.Running() || s.Restore.ID != r.id:
-			return s.Restore, nil
-		case time.Now().After(deadline):
-			return nil, advice.Refuse("try again when `tagma status` no longer shows it", "the restore of %q is still %s", s.Restore.Target, s.Restore.Phase)
-		}
-		if err := remote.Pause(ctx, wait); err != nil {
-			return nil, err
-		}
-	}
-}
+func (d *stagedDriver) proposed() directory.Command { return d.stageCommand() }
 
-// cancel fails if the switch is decided first.
-func (r stagedRestore) cancel(ctx context.Context) error {
-	if err := r.steer(ctx, directory.CancelRestore); err != nil {
-		return err
-	}
-	s, err := r.cluster.Conn.Directory(ctx)
-	if err == nil && (s.Restore == nil || s.Restore.ID != r.id || s.Restore.Phase != directory.RestoreCancelled) {
-		return advice.Refuse("see `tagma events --kind recovery`", "the restore was already decided, and ends by itself")
-	}
-	return err
-}
-
-// meetRunning deals with a staged restore that has not ended, and reports whether that was all to do.
-// It waits for one that needs no command, because its target may be half replaced.
-func (x *keyspaceRestore) meetRunning(ctx context.Context) (done bool, err error) {
-	if !x.earlier.Running() {
-		x.earlier = nil
-		return false, nil
-	}
-	r := stagedRestore{x.cluster, x.earlier.ID}
-	if x.Cancel && x.earlier.Target == string(x.command.Target) {
-		x.result.Staged = true
-		return true, r.cancel(ctx)
-	}
-	if x.earlier.Phase != directory.RestoreUploading {
-		x.earlier, err = r.await(ctx, 0)
-	}
-	return false, err
-}
-
-// continues reports whether a restore, which may be nil, has this run's plan and is in a phase.
-func (x *keyspaceRestore) continues(r *directory.StagedRestore, phase directory.RestorePhase) bool {
-	return x.Propose == "" && r != nil && r.Plan == x.command.Plan && r.Phase == phase
-}
-
-// accepts reports whether this run can go on under the premise of an earlier approval.
-func (x *keyspaceRestore) accepts(p directory.RestorePremise, isEmpty bool) bool {
-	return (p == directory.SameAccess) == (x.premise == directory.SameAccess) && (p != directory.EmptyTarget || isEmpty)
-}
-
-// proposed returns the command that the operators are to approve.
-func (x *keyspaceRestore) proposed() directory.Command {
-	if !x.result.Staged {
-		return x.command
-	}
-	c := &directory.StageRestore{RestoreKeyspaces: *x.command, Premise: x.premise}
-	for _, k := range x.plan.keyspaces {
+func (d *stagedDriver) stageCommand() *directory.StageRestore {
+	c := &directory.StageRestore{RestoreKeyspaces: *d.command, Premise: d.premise}
+	for _, k := range d.plan.keyspaces {
 		c.Keyspaces = append(c.Keyspaces, directory.KeyOf([]byte(k.name)))
 	}
 	return c
 }
 
-// runStaged uploads the plan, and waits for the switch.
-func (x *keyspaceRestore) runStaged(ctx context.Context, u *upload) error {
-	r := stagedRestore{x.cluster, u.id}
+func (d *stagedDriver) run(ctx context.Context, s *directory.Snapshot) error {
+	if d.finishedMeanwhile() {
+		d.result.Resumed = true
+		d.noteSwitch(d.earlier)
+		return nil
+	}
+	if d.canResume(s.Restore) {
+		d.result.Resumed = true
+		return d.replaceTarget(ctx, s.Restore.ID)
+	}
+	d.result.Unchanged = d.changesNothing()
+	if d.Propose != "" {
+		return d.writeProposal(ctx, s, d.proposed())
+	}
+	if d.result.Unchanged {
+		return nil
+	}
+	id, err := d.approve(ctx, s)
+	if err != nil {
+		return err
+	}
+	return d.replaceTarget(ctx, id)
+}
+
+// continues reports whether this run repeats a restore that is in a given phase. r may be nil.
+// A run that writes a proposal repeats nothing.
+func (d *stagedDriver) continues(r *directory.StagedRestore, phase directory.RestorePhase) bool {
+	return d.Propose == "" && r != nil && r.Plan == d.command.Plan && r.Phase == phase
+}
+
+// finishedMeanwhile reports whether the restore for which meetRunning has waited has loaded this run's plan.
+func (d *stagedDriver) finishedMeanwhile() bool {
+	return d.continues(d.earlier, directory.RestoreFinished)
+}
+
+// canResume reports whether r, which may be nil, is an open upload of this plan whose premise suits this run.
+func (d *stagedDriver) canResume(r *directory.StagedRestore) bool {
+	if !d.continues(r, directory.RestoreUploading) {
+		return false
+	}
+	guardsAccessAlike := (r.Premise == directory.SameAccess) == (d.premise == directory.SameAccess)
+	premiseIsBroken := r.Premise == directory.EmptyTarget && !d.wasEmpty
+	return guardsAccessAlike && !premiseIsBroken
+}
+
+// approve submits the operators' approval, and returns its ID.
+func (d *stagedDriver) approve(ctx context.Context, s *directory.Snapshot) (wire.Digest, error) {
+	p, err := d.signedProposal(s, approvalTerms{command: d.proposed(), checkSigned: d.checkSigned, deletesWhen: "once all rows of the backup have arrived"})
+	if err != nil {
+		return wire.Digest{}, err
+	}
+	return p.Digest(), d.cluster.Conn.Submit(ctx, p)
+}
+
+// checkSigned accepts only a staged restore with the rows, the keyspaces and the premise of this run.
+func (d *stagedDriver) checkSigned(c directory.Command) error {
+	switch signed := c.(type) {
+	case *directory.RestoreKeyspaces:
+		return advice.Refuse("write a new one with this binary and --propose, and have it signed", "%s was written before the upgrade to protocol 4, or by an earlier release", d.Proposals[0])
+	case *directory.StageRestore:
+		if signed.Digest() == d.stageCommand().Digest() && signed.Premise == d.premise {
+			return nil
+		}
+	}
+	return d.notThisRestore()
+}
+
+// replaceTarget uploads the plan under an approval, and waits for the switch.
+func (d *stagedDriver) replaceTarget(ctx context.Context, id wire.Digest) error {
+	r := stagedRestore{d.cluster, id}
+	d.upload.bind(id, d.besideKeyspace)
 	// The renewal counts as a change. A page that is still under way has no effect after a cancellation.
-	err := r.whileRenewed(ctx, func() error { return u.stage(outcome.Unrecorded(ctx)) })
+	err := r.whileRenewed(ctx, func() error { return d.uploadPages(outcome.Unrecorded(ctx)) })
 	switch {
 	case errors.Is(err, client.ErrNoSpace) && r.cancel(ctx) == nil:
 		return notRestored(makeRoom, "the disks have no space for both copies")
 	case err != nil && !r.pastUpload(ctx):
 		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the restore is unfinished, and its target still serves its present data (" + causeOf(err) + ")",
-			Next: "repeat the command with backup " + x.result.Backup + " to finish it; otherwise it cancels itself"}
+			Next: "repeat the command with backup " + d.result.Backup + " to finish it; otherwise it cancels itself"}
 	}
-	var ended *directory.StagedRestore
-	if err = r.steer(ctx, directory.CompleteRestore); err == nil {
-		u.count(0)
-		ended, err = r.await(ctx, x.plan.bytes)
+	if err := d.awaitSwitch(ctx, r); err != nil {
+		return err
 	}
-	if err == nil && ended.ID != u.id { // only the keyspaces still know the outcome
-		u.staged = false
-		err = u.query(ctx)
-	}
-	switch {
-	case err != nil:
-		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the upload has ended, and the cluster finishes or cancels the restore by itself (" + causeOf(err) + ")",
-			Next: "see `tagma events --kind recovery` for the outcome"}
-	case ended.ID == u.id && ended.Phase == directory.RestoreCancelled:
-		return notRestored("see `tagma doctor`, and repeat the command", ended.Reason)
-	case ended.ID == u.id:
-		x.noteSwitch(ended)
-	case x.plan.keyspaces[0].state.ID != u.id:
-		return notRestored("repeat the command when that has ended", "another restore was approved")
-	}
-	x.forgetAccess()
+	d.afterSwitch()
 	return nil
 }
 
-func (x *keyspaceRestore) noteSwitch(r *directory.StagedRestore) {
-	x.result.Unavailable = time.Duration(r.Ended-r.Closed) * time.Millisecond
+// besideKeyspace is the stepEncoding that leaves the keyspace's own rows alone.
+func (d *stagedDriver) besideKeyspace(step control.Restore) control.Op {
+	op := &control.Stage{Restore: step}
+	if d.premise == directory.SameAccess {
+		op.Access = d.compared.accessHashes[string(step.Keyspace)]
+	}
+	return op
+}
+
+// uploadPages stores all pages beside their keyspaces.
+func (d *stagedDriver) uploadPages(ctx context.Context) error {
+	u := d.upload
+	if err := u.refresh(ctx); err != nil {
+		return err
+	}
+	if err := u.phases(ctx, u.beginner(), d.plan.keyspaces); err != nil {
+		return err
+	}
+	return u.phases(ctx, u.load, d.plan.keyspaces)
+}
+
+// awaitSwitch hands the restore over to group 0. It returns nil only if the target has the plan's rows.
+func (d *stagedDriver) awaitSwitch(ctx context.Context, r stagedRestore) error {
+	if err := r.steer(ctx, directory.CompleteRestore); err != nil {
+		return endsByItself(err)
+	}
+	d.upload.count(0)
+	ended, err := r.await(ctx, d.plan.bytes)
+	switch {
+	case err != nil:
+		return endsByItself(err)
+	case ended.ID != r.id:
+		return d.askKeyspacesForOutcome(ctx, r.id)
+	case ended.Phase == directory.RestoreCancelled:
+		return notRestored("see `tagma doctor`, and repeat the command", ended.Reason)
+	}
+	d.noteSwitch(ended)
+	return nil
+}
+
+// askKeyspacesForOutcome is for a restore that a later one has replaced in the directory, which keeps only one.
+func (d *stagedDriver) askKeyspacesForOutcome(ctx context.Context, id wire.Digest) error {
+	if err := d.upload.query(ctx); err != nil {
+		return endsByItself(err)
+	}
+	if d.plan.keyspaces[0].state.ID != id {
+		return notRestored("repeat the command when that has ended", "another restore was approved")
+	}
+	return nil
+}
+
+func (d *stagedDriver) noteSwitch(r *directory.StagedRestore) {
+	d.result.Unavailable = time.Duration(r.Ended-r.Closed) * time.Millisecond
+}
+
+// endsByItself is the error of a run that could not learn the outcome of its upload.
+func endsByItself(err error) error {
+	return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the upload has ended, and the cluster finishes or cancels the restore by itself (" + causeOf(err) + ")",
+		Next: "see `tagma events --kind recovery` for the outcome"}
 }
 
 func notRestored(next, reason string) error {
 	return advice.Refuse(next, "the restore was cancelled and its target is unchanged, because %s", reason)
-}
-
-func causeOf(err error) string {
-	cause, _ := advice.Split(err)
-	return cause
 }

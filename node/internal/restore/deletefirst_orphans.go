@@ -15,6 +15,13 @@ import (
 	"github.com/tagma-db/tagma/node/internal/remote"
 )
 
+// An orphan is a shard of the target table that the plan does not replace, because the table has split or
+// was created again since the backup. A delete-first restore changes only the keyspaces of its plan, so an
+// orphan would keep serving the clients that know it, although the restored table does not refer to it.
+//
+// The driver refuses a table that has orphans before it deletes anything. A shard can still split until it
+// is hidden, so the driver looks again afterwards, and deletes the orphans that have appeared.
+
 // orphanTime bounds the wait for moves to switch and for a deletion to begin.
 const orphanTime = 2 * time.Minute
 
@@ -29,23 +36,30 @@ func (p *restorePlan) orphans(present []control.KeyspaceUsage) (names []string) 
 	return names
 }
 
-// deleteOrphans follows the hiding of a table's shards in an unstaged restore, and reports whether
-// there were any. A shard can split until it is hidden, and clients that know its children would
-// go on reading and writing them.
-func (u *upload) deleteOrphans(ctx context.Context) (found bool, _ error) {
-	if len(u.plan.keyspaces) == 1 {
+// refuseOrphans fails if the keyspaces of a group include an orphan.
+func (d *deleteFirstDriver) refuseOrphans(present []control.KeyspaceUsage) error {
+	if orphans := d.plan.orphans(present); len(orphans) > 0 {
+		return advice.Refuse("run `tagma upgrade`, delete it first with `tagma table delete`, or choose another name with --as",
+			"the table in %q was created again or has split since the backup, which lacks its shard %q", d.command.Target, orphans[0])
+	}
+	return nil
+}
+
+// deleteOrphans follows the hiding of a table's shards, and reports whether there were any orphans.
+func (d *deleteFirstDriver) deleteOrphans(ctx context.Context) (found bool, _ error) {
+	if len(d.plan.keyspaces) == 1 {
 		return false, nil
 	}
 	ordered, limit := map[string]bool{}, time.Now().Add(orphanTime)
 	for wait := firstRestorePause; time.Now().Before(limit); wait = flow.Backoff(wait, firstRestorePause, lastRestorePause) {
-		names, err := u.findOrphans(ctx)
+		names, err := d.findOrphans(ctx)
 		if err == nil && len(names) == 0 {
 			return found, nil
 		}
 		found = found || len(names) > 0
 		for _, name := range names {
 			if err == nil && !ordered[name] {
-				if err = u.deleteOrphan(ctx, name); err == nil {
+				if err = d.deleteOrphan(ctx, name); err == nil {
 					ordered[name], limit = true, time.Now().Add(orphanTime)
 				}
 			}
@@ -61,26 +75,28 @@ func (u *upload) deleteOrphans(ctx context.Context) (found bool, _ error) {
 }
 
 // findOrphans returns none once a restored shard serves, because that may have new children.
-func (u *upload) findOrphans(ctx context.Context) ([]string, error) {
-	present, err := u.cluster.Conn.AllKeyspaces(ctx)
+func (d *deleteFirstDriver) findOrphans(ctx context.Context) ([]string, error) {
+	present, err := d.cluster.Conn.AllKeyspaces(ctx)
 	if err != nil {
 		return nil, err
 	}
-	names := u.plan.orphans(present)
+	names := d.plan.orphans(present)
 	if len(names) == 0 {
 		return nil, nil
 	}
-	if err := u.query(ctx); err != nil || u.serving() { // after the list, since another run may be ahead
+	if err := d.upload.query(ctx); err != nil || d.servesRestoredRows() { // after the list, since another run may be ahead
 		return nil, err
 	}
-	if home := u.plan.keyspaces[0].state; home.ID != u.id || !home.Unfinished() {
+	home := d.plan.keyspaces[0].state
+	stillHidden := home.ID == d.upload.id && home.Unfinished()
+	if !stillHidden {
 		return nil, advice.Refuse("see `tagma events`", "another command has ended the restore")
 	}
 	return names, nil
 }
 
-func (u *upload) deleteOrphan(ctx context.Context, name string) error {
-	conn := u.cluster.Conn
+func (d *deleteFirstDriver) deleteOrphan(ctx context.Context, name string) error {
+	conn := d.cluster.Conn
 	s, err := conn.Directory(ctx)
 	if err != nil {
 		return err

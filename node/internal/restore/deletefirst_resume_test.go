@@ -14,8 +14,8 @@ func TestOnlyARunOfAnUnusedApprovalTakesItsPages(t *testing.T) {
 	var policy directory.Policy
 	policy.Restore = directory.RestoreGrant{ID: wire.Digest{1}, Target: "shop", Expires: math.MaxInt64}
 	awaits := func(r KeyspaceRestore, last wire.Digest) bool {
-		p := &preparation{keyspaceRestore: &keyspaceRestore{KeyspaceRestore: r, command: &directory.RestoreKeyspaces{Target: []byte("shop")}},
-			upload: &upload{directory: &directory.Snapshot{Policy: &policy}}}
+		p := &preparation{keyspaceRestore: &keyspaceRestore{KeyspaceRestore: r, command: &directory.RestoreKeyspaces{Target: []byte("shop")},
+			upload: &upload{directory: &directory.Snapshot{Policy: &policy}}}}
 		_, ok := p.awaitedPlan(control.RestoreState{ID: last})
 		return ok
 	}

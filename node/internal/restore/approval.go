@@ -1,0 +1,111 @@
+package restore
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// approvalTerms are the parts of an approval that depend on the protocol.
+type approvalTerms struct {
+	command     directory.Command                    // what the operators sign
+	checkSigned func(signed directory.Command) error // refuses a --proposal file that is not for this run
+	deletesWhen string                               // tells the operator when the target loses its data
+}
+
+// writeProposal writes the file of --propose, for the operators to sign.
+func (x *keyspaceRestore) writeProposal(ctx context.Context, s *directory.Snapshot, c directory.Command) error {
+	return admin.WriteProposal(ctx, x.Propose, x.cluster.Conn.Propose(s, c, admin.ProposalLifetime))
+}
+
+// signedProposal returns a proposal that is ready to be submitted, and changes nothing. The signatures
+// come from the files of --proposal or, if one operator is enough, from this operator's key.
+func (x *keyspaceRestore) signedProposal(s *directory.Snapshot, terms approvalTerms) (p *directory.Proposal, err error) {
+	if len(x.Proposals) > 0 {
+		p, err = x.readSigned(terms)
+	} else {
+		p, err = x.signAlone(s, terms)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return p, x.cluster.Conn.Check(s, p)
+}
+
+// readSigned needs no --yes, because the operators have signed a text that says what is deleted.
+func (x *keyspaceRestore) readSigned(terms approvalTerms) (*directory.Proposal, error) {
+	p, err := admin.ReadProposal(x.Proposals...)
+	if err != nil {
+		return nil, err
+	}
+	return p, terms.checkSigned(p.Command)
+}
+
+// notThisRestore is the error for a signed command that has other rows or another target than this run.
+func (x *keyspaceRestore) notThisRestore() error {
+	return advice.Refuse("give the same backup and names as with --propose; in a series, name the backup itself; with --keep-access, propose again if users or logins have changed; before protocol 4, a key in an SSH agent can run only what such a key has proposed", "%s was written for another restore", x.Proposals[0])
+}
+
+func (x *keyspaceRestore) signAlone(s *directory.Snapshot, terms approvalTerms) (*directory.Proposal, error) {
+	if s.Head.Threshold > 1 {
+		return nil, advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE", "a restore needs the signatures of %d operators", s.Head.Threshold)
+	}
+	if err := x.requireConsent(terms.deletesWhen); err != nil {
+		return nil, err
+	}
+	return x.cluster.Conn.Approve(s, terms.command, x.cluster.Conn.Key())
+}
+
+// requireConsent refuses, unless --yes was given, a restore that can lose data or give access.
+func (x *keyspaceRestore) requireConsent(deletesWhen string) error {
+	cluster := x.cluster.Conn.Genesis().ID()
+	destroysData := !x.wasEmpty
+	isForeign := x.command.Cluster != cluster
+	// A copy under another name gives nobody access to the original.
+	returnsRights := x.result.Rights != "" && bytes.Equal(x.command.Source, x.command.Target)
+	switch {
+	case x.Replace:
+		return nil
+	case destroysData:
+		return x.askToConfirm(cluster, deletesWhen)
+	case isForeign:
+		return advice.Usage("compare that with the cluster that you expect, and add --yes", "backup %s is of cluster %s, and this is %s%s", x.result.Backup, x.command.Cluster, cluster, x.rightsClause("; it includes "))
+	case returnsRights:
+		return advice.Usage("add --yes, which also replaces anything written meanwhile, and repeat the later changes of users afterwards",
+			"%q is empty, and backup %s of %s brings back %s, even if revoked since", x.command.Target, x.result.Backup, x.command.Taken, x.result.Rights)
+	}
+	return nil
+}
+
+// askToConfirm says what the restore would destroy, and whom it would let in. The same --yes
+// admits the backup of another cluster, so it says that too.
+func (x *keyspaceRestore) askToConfirm(cluster wire.Digest, when string) error {
+	next, rights := "choose another name with --as, or add --yes", x.rightsClause(", and with it ")
+	if rights != "" && x.compared.sameShards {
+		next += "; --keep-access keeps the present users and roles"
+	}
+	if x.result.Uncompared != nil {
+		when += ". It may change no key: the two were not compared, because " + causeOf(x.result.Uncompared)
+	}
+	if x.command.Cluster != cluster {
+		when += fmt.Sprintf(". The backup is of cluster %s, and this is %s", x.command.Cluster, cluster)
+	} else if later := x.result.LaterBackup; later != 0 {
+		when += ". The cluster has recorded a later backup, of " + time.UnixMilli(later).UTC().Format(time.RFC3339)
+	}
+	return advice.Usage(next, "this restores backup %s of %s%s. %q has data, which the restore deletes for good with all its history %s",
+		x.result.Backup, x.command.Taken, rights, x.command.Target, when)
+}
+
+// rightsClause is empty if no right returns.
+func (x *keyspaceRestore) rightsClause(lead string) string {
+	if x.result.Rights == "" {
+		return ""
+	}
+	return lead + x.result.Rights
+}

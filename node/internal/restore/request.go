@@ -1,0 +1,94 @@
+package restore
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/catalog"
+	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// KeyspaceRestore describes what Run takes from a backup.
+type KeyspaceRestore struct {
+	Backup   string // its directory or URL
+	Keyspace string
+	Table    string // if not empty, this table of Keyspace is restored instead
+	As       string // the new name of the keyspace or the table; empty keeps it
+
+	Anchor *client.TrustAnchor // unless nil, the backup must have been taken after it
+
+	// Identities are the files with the age keys for an encrypted backup.
+	Identities []string
+
+	// Reader is a client's directory. If its key has the backup right, it reads the target for an operator that may not.
+	Reader string
+
+	Replace    bool     // allow a target that has data, the return of its users, or a backup of another cluster
+	KeepAccess bool     // keep the target's present users, roles and logins
+	Cancel     bool     // end an interrupted restore; unless it is staged, that leaves the target empty
+	Propose    string   // write a proposal to this new file, and change nothing
+	Proposals  []string // signed copies of that file
+
+	Progress func(sent, total int64) // is told of bytes; it may be nil
+}
+
+// RestoredKeyspace is the result of Run.
+type RestoredKeyspace struct {
+	Command   string // what the operators approve
+	Threshold int    // of operators that must do so
+	Keyspaces int
+	Bytes     int64
+	Time      int64  // of the backup's oldest group, in milliseconds since 1970
+	Resumed   bool   // it has continued a restore that was approved before
+	Unchanged bool   // the target already had the backup's keys and users, so at most a proposal was written
+	Backup    string // the one that was read, also within a series
+	Rights    string // names the users and rights that the backup has and the target was not known to have
+
+	Staged      bool          // the target kept its data until all rows had arrived, as from protocol 4 on
+	Unavailable time.Duration // for at most which a staged restore then closed it; 0: unknown
+
+	PartialTransactions bool // see Salvaged
+
+	Foreign     wire.Digest // the cluster of the backup, if that is not the running one; otherwise zero
+	LaterBackup int64       // Time of a later backup that the running cluster has recorded of itself; 0: none
+
+	Uncompared error // why the target's data could not be compared with the backup
+	Unrecorded error // why the cluster's history may lack the end of the restore
+}
+
+// names returns the keyspace or the table's home in the backup, and in the cluster.
+func (r *KeyspaceRestore) names() (source, target string, err error) {
+	if r.Table != "" {
+		source, badSource := catalog.Home(r.Keyspace, r.Table)
+		target, badTarget := catalog.Home(r.Keyspace, cmp.Or(r.As, r.Table))
+		if bad := cmp.Or(badSource, badTarget); bad != nil {
+			return "", "", advice.Usage(bad.Next, "%s", bad.Cause)
+		}
+		return source, target, nil
+	}
+	source, target = r.Keyspace, cmp.Or(r.As, r.Keyspace)
+	for _, name := range []string{source, target} {
+		if name == "" || len(name) > pbft.MaxKeyspace || name == string(pbft.ClusterKeyspace) {
+			return "", "", advice.Usage("see `tagma keyspace ls`", "a keyspace's name has 1 to %d bytes, and is not the reserved %q", pbft.MaxKeyspace, pbft.ClusterKeyspace)
+		} else if _, ok := shard.HomeOf(name); ok {
+			return "", "", advice.Usage("restore the whole table with --table", "keyspace %q belongs to a table", name)
+		}
+	}
+	return source, target, nil
+}
+
+// checkOptions refuses a request that contradicts itself, or that the connection's options cannot serve.
+func (r *KeyspaceRestore) checkOptions(o client.Options) error {
+	proposes, submits := r.Propose != "", len(r.Proposals) > 0
+	if (proposes && submits) || (r.Cancel && (proposes || submits)) {
+		return advice.Usage("give only one of them", "--propose, --proposal and --cancel exclude each other")
+	}
+	if r.KeepAccess && o.Dir == "" {
+		return advice.Usage("set Options.Dir", "KeepAccess needs the operator's directory, to store the users until the restore has ended")
+	}
+	return nil
+}

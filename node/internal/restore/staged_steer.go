@@ -1,0 +1,114 @@
+package restore
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
+	"github.com/tagma-db/tagma/node/internal/remote"
+	"github.com/tagma-db/tagma/wire"
+)
+
+const (
+	idleLimit = directory.RestoreIdleLimit * time.Millisecond
+	// slowestSwitch is the bytes per second for which the command waits, beyond its timeout.
+	slowestSwitch = 1 << 20
+)
+
+// stagedRestore steers and watches an approved directory.StageRestore at group 0, which leads it.
+type stagedRestore struct {
+	cluster *remote.Cluster
+	id      wire.Digest
+}
+
+// steer asks group 0 to renew, complete or cancel the restore. Only the directory shows what has come of that.
+func (r stagedRestore) steer(ctx context.Context, action directory.RestoreAction) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	ctx, cancel := sshagent.WithTimeout(ctx, r.cluster.Timeout)
+	defer cancel()
+	_, err := r.cluster.Conn.Do(ctx, 0, &control.SteerRestore{ID: r.id, Action: action})
+	return err
+}
+
+// whileRenewed keeps the restore from cancelling itself until work returns.
+func (r stagedRestore) whileRenewed(ctx context.Context, work func() error) error {
+	if err := r.steer(ctx, directory.RenewRestore); err != nil {
+		return err
+	}
+	var renewer sync.WaitGroup
+	defer renewer.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	renewer.Go(func() {
+		for remote.Pause(ctx, idleLimit/10) == nil {
+			_ = r.steer(ctx, directory.RenewRestore) // the upload fails if that has mattered
+		}
+	})
+	return work()
+}
+
+// pastUpload reports whether the restore is known to take no more pages, because it was cancelled
+// or another run has sent them.
+func (r stagedRestore) pastUpload(ctx context.Context) bool {
+	s, err := r.cluster.Conn.Directory(ctx)
+	return err == nil && s.Restore != nil && (s.Restore.ID != r.id || s.Restore.Phase != directory.RestoreUploading)
+}
+
+// await returns the directory's restore once this one has ended. That may be a later one.
+func (r stagedRestore) await(ctx context.Context, bytes int64) (*directory.StagedRestore, error) {
+	deadline := time.Now().Add(r.cluster.Timeout + directory.RestoreCloseLimit*time.Millisecond + time.Duration(bytes/slowestSwitch)*time.Second)
+	for wait := firstRestorePause; ; wait = flow.Backoff(wait, firstRestorePause, lastRestorePause) {
+		switch s, err := r.cluster.Conn.Directory(ctx); {
+		case err != nil:
+			return nil, err
+		case s.Restore == nil:
+			return nil, advice.Refuse("repeat the command", "a recovery of the cluster has lost the restore")
+		case !s.Restore.Running() || s.Restore.ID != r.id:
+			return s.Restore, nil
+		case time.Now().After(deadline):
+			return nil, advice.Refuse("try again when `tagma status` no longer shows it", "the restore of %q is still %s", s.Restore.Target, s.Restore.Phase)
+		}
+		if err := remote.Pause(ctx, wait); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// cancel fails if the switch is decided first.
+func (r stagedRestore) cancel(ctx context.Context) error {
+	if err := r.steer(ctx, directory.CancelRestore); err != nil {
+		return err
+	}
+	s, err := r.cluster.Conn.Directory(ctx)
+	if err == nil && (s.Restore == nil || s.Restore.ID != r.id || s.Restore.Phase != directory.RestoreCancelled) {
+		return advice.Refuse("see `tagma events --kind recovery`", "the restore was already decided, and ends by itself")
+	}
+	return err
+}
+
+// meetRunning deals with the cluster's last staged restore, which may be nil, if that has not ended.
+// It comes before the backup is read and the protocol is chosen, and reports whether the run is done.
+//
+// A cancellation of that restore needs no backup, and ends the run. Otherwise meetRunning waits for a restore
+// that is past its upload, because its target may be half replaced, and it ends without a command.
+func (x *keyspaceRestore) meetRunning(ctx context.Context, last *directory.StagedRestore) (done bool, err error) {
+	if !last.Running() {
+		return false, nil
+	}
+	r := stagedRestore{x.cluster, last.ID}
+	if x.Cancel && last.Target == string(x.command.Target) {
+		x.result.Staged = true
+		return true, r.cancel(ctx)
+	}
+	if last.Phase != directory.RestoreUploading {
+		x.earlier, err = r.await(ctx, 0)
+	}
+	return false, err
+}

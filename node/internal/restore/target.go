@@ -1,0 +1,141 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/node/internal/backup"
+	"github.com/tagma-db/tagma/node/internal/remote"
+)
+
+// This file has the checks of the target from which both drivers compose their check method.
+// They only read, and they all come before the approval.
+
+// inspectTarget notes whether the target stores anything. For a table, it lists the keyspaces of each
+// group, and stops if checkShards refuses a list.
+func (p *preparation) inspectTarget(ctx context.Context, checkShards func([]control.KeyspaceUsage) error) error {
+	conn, s, target := p.cluster.Conn, p.upload.directory, p.command.Target
+	k, err := conn.Keyspace(ctx, s.Owner(target).ID, target)
+	if err != nil {
+		return err
+	}
+	if !p.command.Table {
+		p.wasEmpty = k.Bytes <= 0
+		return nil
+	}
+	hasData := false
+	for _, g := range s.LiveGroups() {
+		list, err := conn.Keyspaces(ctx, g.ID, g.Ranges)
+		if err != nil {
+			return err
+		}
+		if err := checkShards(list); err != nil {
+			return err
+		}
+		hasData = hasData || slices.ContainsFunc(list, func(k control.KeyspaceUsage) bool { return strings.HasPrefix(k.Name, string(target)) })
+	}
+	p.wasEmpty = !hasData
+	return nil
+}
+
+// checkSpace refuses a plan that does not fit on the nodes' disks. A proposal needs no space yet.
+func (p *preparation) checkSpace(ctx context.Context) error {
+	if p.Propose != "" {
+		return nil
+	}
+	return p.plan.checkSpace(ctx, p.cluster, p.upload.directory)
+}
+
+// compareTarget finds out whether any key would change, and which users and rights would return.
+// With --keep-access, it instead makes a new plan that has the target's present users.
+func (p *preparation) compareTarget(ctx context.Context) (err error) {
+	if p.kept != nil { // the plan already has the users, from before the target was deleted
+		return nil
+	}
+	readable := p.kind == machineid.KeyValue
+	halfLoaded := p.plan.keyspaces[0].state.Unfinished()
+	if readable && !p.wasEmpty && !halfLoaded {
+		err = p.orListAllRights(ctx, p.compareWithPresent(ctx, p.upload.directory, p.downloads))
+	} else if readable {
+		p.compared, err = p.plan.compare(ctx, nil)
+	}
+	const instead = "leave it out, and repeat the later changes of users afterwards"
+	switch {
+	case err != nil:
+		return err
+	case !p.KeepAccess:
+		p.result.Rights = cmp.Or(p.result.Rights, p.compared.rights())
+		return nil
+	case !readable:
+		return advice.Refuse(instead, "--keep-access must read the present users, which needs the built-in key-value machine")
+	case !p.compared.sameShards:
+		return advice.Refuse(instead, "--keep-access has nothing to keep: %q is empty, is being deleted, or has other shards than in the backup", p.command.Target)
+	}
+	p.kept = p.compared.access
+	return p.makePlan(ctx, p.kept.rows)
+}
+
+// keepsPresentAccess reports whether compareTarget has read the target's users and put them into the plan.
+func (x *keyspaceRestore) keepsPresentAccess() bool {
+	return x.KeepAccess && x.compared.sameShards
+}
+
+// changesNothing reports whether the target is known to have the plan's keys and users already.
+// A restore would then only destroy the target's history.
+func (x *keyspaceRestore) changesNothing() bool {
+	return x.compared.sameKeys && (x.compared.sameRules || x.KeepAccess)
+}
+
+// orListAllRights replaces a failed comparison, which only --keep-access cannot do without.
+func (p *preparation) orListAllRights(ctx context.Context, err error) error {
+	if err != nil && !p.KeepAccess {
+		p.result.Uncompared = err
+		p.compared, err = p.plan.compare(ctx, nil)
+	}
+	return err
+}
+
+// compareWithPresent downloads the target's groups, because an operator's key cannot read single keyspaces.
+func (p *preparation) compareWithPresent(ctx context.Context, s *directory.Snapshot, work string) error {
+	reader, err := p.dialReader(s)
+	if err != nil {
+		return err
+	} else if reader != p.cluster {
+		defer reader.Conn.Close()
+	}
+	if !p.KeepAccess {
+		if err := p.plan.checkDownload(ctx, p.cluster, s, work); err != nil {
+			return err
+		}
+	}
+	state, err := backup.Present(ctx, reader, s, p.plan.groups(s), work)
+	if err != nil {
+		return err
+	}
+	present := &savedKeyspaces{state: state}
+	p.compared, err = p.plan.compare(ctx, present)
+	return cmp.Or(present.close(), err)
+}
+
+// dialReader returns a connection whose key may download groups.
+func (p *preparation) dialReader(s *directory.Snapshot) (*remote.Cluster, error) {
+	if s.Policy.MayBackUp(p.cluster.Identity.Key()) {
+		return p.cluster, nil
+	}
+	if p.Reader != "" {
+		_, g, key, err := files.ReadClient(p.Reader)
+		if err == nil && g.ID() == p.cluster.Conn.Genesis().ID() && s.Policy.MayBackUp(key.Public()) {
+			o := p.options
+			o.Dir, o.Genesis, o.Key = p.Reader, nil, nil
+			return remote.Dial(o)
+		}
+	}
+	return nil, advice.Refuse("give --dir the directory of a client with the backup right, and --operator the operator's", "no single operator may read the target while the threshold is above 1")
+}
