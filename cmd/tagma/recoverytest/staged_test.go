@@ -298,3 +298,28 @@ func TestOvertakenUploadReportsItsOutcome(t *testing.T) {
 	c.check(overtake("--yes"))
 	c.exits(0, "saved", "get k")
 }
+
+// The pages of an open upload already take their space, so its repetition must not ask for that again.
+func TestResumedUploadNeedsNoSpaceForItsPages(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	for _, keepAccess := range []bool{false, true} {
+		t.Run(fmt.Sprint("keep-access=", keepAccess), func(t *testing.T) {
+			c := newCluster(t, 1, func(*client.Genesis) {})
+			c.tagma("put k saved")
+			c.tagma("backup monday")
+			c.tagma("put k other")
+			c.tagma("backup tuesday")
+			c.tagma("put k later")
+			c.tagma("role add clerk") // with which --keep-access has other pages
+
+			// The backup has only one page, so the repetition sends none.
+			c.interruptRestore(node.KeyspaceRestore{Backup: "monday", Keyspace: "default", KeepAccess: keepAccess})
+			c.fillDisks(c.client("old"), "other")
+			flags := fmt.Sprintf(" --keyspace default --yes --keep-access=%t", keepAccess)
+			c.exits(1, "lack the disk space", "restore tuesday"+flags)
+			c.exits(0, `"resumed":true`, "restore monday -w json"+flags)
+			c.exits(0, "saved", "get k")
+		})
+	}
+}

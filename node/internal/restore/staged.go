@@ -47,9 +47,11 @@ func (d *stagedDriver) check(ctx context.Context, p *preparation) error {
 	if err := p.inspectTarget(ctx, anyShards); err != nil {
 		return err
 	}
-	pagesTakeSpaceAlready := d.continues(d.upload.directory.Restore, directory.RestoreUploading)
-	if !pagesTakeSpaceAlready {
-		if err := p.checkSpace(ctx); err != nil {
+	// Only the final plan shows whether this run repeats an open upload. The comparison makes that plan
+	// for --keep-access. Otherwise it comes last, because it downloads the target.
+	planIsFinal := !d.KeepAccess
+	if planIsFinal {
+		if err := d.checkSpace(ctx, p); err != nil {
 			return err
 		}
 	}
@@ -57,7 +59,19 @@ func (d *stagedDriver) check(ctx context.Context, p *preparation) error {
 		return err
 	}
 	d.premise = d.choosePremise()
-	return nil
+	if planIsFinal {
+		return nil
+	}
+	return d.checkSpace(ctx, p)
+}
+
+// checkSpace asks no space for an open upload of the plan. That was checked when it began, and its
+// pages count as used by now.
+func (d *stagedDriver) checkSpace(ctx context.Context, p *preparation) error {
+	if d.continues(d.upload.directory.Restore, directory.RestoreUploading) {
+		return nil
+	}
+	return p.checkSpace(ctx)
 }
 
 // choosePremise protects what clients change during the upload, where the operators have not agreed to lose it.
