@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,14 +20,14 @@ import (
 func (a *app) evidenceCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "evidence",
-		Short: "List, explain and verify evidence of replica misbehaviour",
+		Short: "List, explain, export and verify evidence of replica misbehaviour",
 		Long: `Replicas record evidence when another replica violates the protocol. Signed evidence
 can be exported and verified offline with the members' public keys. Witnessed
 evidence is a replica's own observation, which others cannot verify.`,
-		Args: noSubcommand("run `tagma evidence ls`, `tagma evidence show ID` or `tagma evidence verify FILE`", "evidence "),
+		Args: noSubcommand("run `tagma evidence ls`, `tagma evidence show ID`, `tagma evidence export DIRECTORY` or `tagma evidence verify FILE`", "evidence "),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.evidenceLsCmd(), a.evidenceShowCmd(), a.evidenceVerifyCmd())
+	cmd.AddCommand(a.evidenceLsCmd(), a.evidenceShowCmd(), a.evidenceExportCmd(), a.evidenceVerifyCmd())
 	return cmd
 }
 
@@ -81,14 +83,59 @@ for tagma evidence verify.`,
 	})
 }
 
+func (a *app) evidenceExportCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "export DIRECTORY",
+		Short: "Save all signed evidence, with the public files that verify it",
+		Long: `Export creates DIRECTORY, and writes every signed item into it, together with the
+cluster's genesis and the history of its members. It writes no private key, so you
+can give the directory to a third party. If there is no signed evidence, it says so
+and creates nothing.
+
+Export the evidence before you replace a lying node. The replacement discards it.`,
+		Example: `  tagma evidence export incident-node-2 --dir shop
+  tagma evidence verify incident-node-2/*.evidence --dir incident-node-2`,
+		Args: args(1, 1, "a new directory"),
+	}
+	return a.viewCmd(cmd, func(ctx context.Context, v clusterView, args []string) error {
+		found, err := a.gather(ctx, v)
+		if err != nil {
+			return err
+		}
+		signed := slices.DeleteFunc(found, func(x health.Exhibit) bool { return !x.Proven() })
+		if len(signed) == 0 {
+			return a.tell(exportReport{1, []string{}}, "no signed evidence against any replica; nothing was written")
+		}
+		outcome.Watch(ctx, args[0])
+		paths, err := health.SaveEvidence(v.conn, signed, args[0])
+		if err != nil {
+			return err
+		}
+		return a.tell(exportReport{1, paths}, "signed items written to %[1]s: %[2]d; check them with: tagma evidence verify %[1]s/*.evidence --dir %[1]s",
+			health.ShellPath(filepath.Clean(args[0])), len(paths))
+	})
+}
+
+// exportReport is the JSON output of evidence export.
+type exportReport struct {
+	Format int      `json:"format"`
+	Files  []string `json:"files"` // of the items, in the order of evidence ls
+}
+
 func (a *app) evidenceVerifyCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify FILE…",
 		Short: "Verify exported evidence offline",
 		Long: `Verify checks each file against the members' public keys in --dir without contacting
 the cluster. It exits with code 0 if every file proves that the accused replica is
-faulty, and with code 4 otherwise.`,
-		Example: `  tagma evidence verify replica-2.evidence --dir shop/client
+faulty, and with code 4 otherwise.
+
+It needs no private key: --dir can be a directory that tagma evidence export wrote.
+If --dir records that the accused key has been retired, the file is not proven,
+because whoever obtains a retired key can forge one. Verify then says whether the
+signatures are valid under that key.`,
+		Example: `  tagma evidence verify incident-node-2/*.evidence --dir incident-node-2
+  tagma evidence verify replica-2.evidence --dir shop/client
   tagma evidence verify *.evidence -w json`,
 		Args: args(1, 1<<10, "one or more files"),
 		RunE: func(_ *cobra.Command, names []string) error {
@@ -111,7 +158,7 @@ faulty, and with code 4 otherwise.`,
 			return a.printVerified(all)
 		},
 	}
-	cmd.Flags().StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`, or its client directory")
+	cmd.Flags().StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`, its client directory, or one from tagma evidence export")
 	return cmd
 }
 
@@ -159,7 +206,7 @@ func (a *app) printExhibit(x *health.Exhibit, out string) error {
 	}
 	fmt.Fprintf(a.out, "\n%s\n", strings.Join(t.Why, "\n"))
 	if out != "" {
-		fmt.Fprintf(a.out, "written to %s; check it with: tagma evidence verify %s\n", out, out)
+		fmt.Fprintf(a.out, "written to %[1]s; check it with: tagma evidence verify %[1]s%s\n", health.ShellPath(out), a.dirFlag())
 	}
 	return nil
 }

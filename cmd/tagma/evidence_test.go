@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/pbft"
@@ -146,4 +147,49 @@ func TestEvidenceOutlivesARestart(t *testing.T) {
 		}
 	}
 	c.becomes("ok ok lying ok", exitBad)
+}
+
+// The liar has a key that the genesis does not list, so a third party needs the history too.
+func TestExportedEvidenceOutlivesTheReplacement(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	c := startDemo(t)
+	saved, liar := filepath.Join(t.TempDir(), "an incident"), filepath.Join(t.TempDir(), "liar")
+	if told := c.ok("", "evidence", "export", saved); !strings.Contains(told, "nothing was written") {
+		t.Errorf("without evidence: %s", told)
+	}
+	c.kill(2)
+	c.ok("", "node", "replace", "2", "--force", "--out", liar)
+	c.background(liar, "--byzantine", "equivocate")
+	testcluster.Until(t, "signed evidence", func() bool {
+		c.ok("", "put", "key", "value")
+		return strings.Contains(c.ok("", "evidence", "ls"), " signed ")
+	})
+	if told, want := c.ok("", "evidence", "export", saved), fmt.Sprintf("verify '%s'/*.evidence --dir '%[1]s'\n", saved); !strings.HasSuffix(told, want) {
+		t.Errorf("export says %q, want %q", told, want)
+	}
+	entries, err := os.ReadDir(saved)
+	if err != nil {
+		t.Fatal(err)
+	}
+	verify, others := []string{"evidence", "verify"}, []string{}
+	for _, e := range entries {
+		if filepath.Ext(e.Name()) == ".evidence" {
+			verify = append(verify, filepath.Join(saved, e.Name()))
+		} else {
+			others = append(others, e.Name())
+		}
+	}
+	if got := strings.Join(others, " "); got != "directory epochs genesis.json" {
+		t.Errorf("beside the items, export wrote: %s", got)
+	}
+	c.ok("", "node", "replace", "2", "--force")
+	c.ok("", "put", "after", "replacement") // the client directory learns of it
+	c.ok("", "node", "ls")
+	if a := c.run("", verify...); a.code != exitBad || !strings.Contains(a.out, "NOT PROVEN: the signatures are valid") {
+		t.Errorf("with the current directory: %+v", a)
+	}
+	if told := c.ok("", append(verify, "--dir", saved)...); !strings.Contains(told, "proven: replica 2 is faulty") {
+		t.Errorf("with the saved files: %s", told)
+	}
 }

@@ -91,7 +91,7 @@ func (a *app) tellChange(c *governance.Change) error {
 		return a.tell(c.Report, "%s\nwrote %s; have %d of the operators run `tagma proposal sign` on it, then run `tagma proposal submit`",
 			c.Summary(), c.Report.Proposal, c.Before.Head.Threshold)
 	case governance.Accepted:
-		return a.tell(c.Report, "accepted; `tagma status` shows the progress")
+		return a.tell(c.Report, "accepted; %s shows the progress", a.forThisCluster("`tagma status`"))
 	}
 	return a.tell(c.Report, "%s", cmp.Or(c.Report.Warning, "complete"))
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"net"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -110,11 +109,7 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 		if err != nil {
 			return err
 		}
-		if host, _, _ := net.SplitHostPort(member.Address); net.ParseIP(host).IsLoopback() {
-			fmt.Fprintf(a.out, "  node %d at %s: %s\n", member.ID, member.Address, governance.StartAdvice(machine, folder))
-			continue
-		}
-		fmt.Fprintf(a.out, "  node %d at %s: copy %s to its host and %s\n", member.ID, member.Address, folder, governance.StartAdvice(machine, founding.NodeDir(member.ID)))
+		fmt.Fprintf(a.out, "  node %d at %s: %s\n", member.ID, member.Address, governance.StartAdvice(machine, folder, member.Address))
 	}
 	fmt.Fprintf(a.out, "applications use %s; keep %s offline\n", filepath.Join(dir, "client"), filepath.Join(dir, "operator"))
 	a.warnSmall(n)

@@ -130,7 +130,10 @@ var faultSuites = []faultSuite{
 		{line: "debug zip $T/z $D"},
 		{line: "backup $T/b $D"},
 	}},
-	{name: "evidence", start: withLiar, cases: []faultCase{{line: "evidence show $ID --out $T/e $D", setup: "evidence ls $D", id: hexID}}},
+	{name: "evidence", start: withLiar, cases: []faultCase{
+		{line: "evidence show $ID --out $T/e $D", setup: "evidence ls $D", id: hexID},
+		{line: "evidence export $T/e $D"},
+	}},
 	{name: "series", start: oneNode, cases: []faultCase{{line: "backup $T/s --incremental $D"}}},
 	{name: "restores", start: oneNode, setup: withBackups, cases: []faultCase{
 		{line: "restore $C/series --keyspace default --as $N --yes $D", setup: withKey},

@@ -124,7 +124,11 @@ func firstLine(s string) string {
 func (a *app) complain(cmd *cobra.Command, err error) int {
 	v := a.record.Judge(err)
 	v.Cause += configSources(cmd, v.Cause, v.Next)
-	return v.Report(a.err, cmd.CommandPath(), a.format == "json", oneLine)
+	printable := oneLine
+	if cmd.Flag("via") != nil && cmd.Name() != "restore" { // whose --dir may be one to create
+		printable = func(text string) string { return a.forThisCluster(oneLine(text)) }
+	}
+	return v.Report(a.err, cmd.CommandPath(), a.format == "json", printable)
 }
 
 // oneLine makes untrusted text safe to print on one line of a terminal.
@@ -317,7 +321,7 @@ func (a *app) with(f func(c *client.Client) error) error {
 	defer c.Close()
 	err = f(c)
 	if liars := c.Suspects(); len(liars) > 0 && a.format != "json" {
-		fmt.Fprintf(a.err, "warning: replicas %v contradicted f+1 others and were outvoted; see `tagma status`\n", liars)
+		fmt.Fprintf(a.err, "warning: replicas %v contradicted f+1 others and were outvoted; see %s\n", liars, a.forThisCluster("`tagma status`"))
 	}
 	return err
 }

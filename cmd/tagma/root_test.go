@@ -315,7 +315,8 @@ func TestInitTells(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, c := range []struct{ flags, want string }{
 		{"--dir here --nodes 4", "node 1 at 127.0.0.1:7401: run `tagma start here/node-1`\n"},
-		{"--dir there --node a --node b", "node 1 at b:7400: copy there/node-1 to its host and run `tagma start node-1`\n"},
+		{"--dir a;b --nodes 4", "node 1 at 127.0.0.1:7401: run `tagma start 'a;b/node-1'`\n"},
+		{"--dir there --node a --node b", "node 1 at b:7400: copy there/node-1 to its host and run `sudo mv -T node-1 /var/lib/tagma/node && sudo systemctl enable --now tagma-node`, or without the package `tagma start node-1`\n"},
 	} {
 		if _, stdout, stderr := tagma(t, "", append([]string{"init"}, strings.Fields(c.flags)...)...); !strings.Contains(stdout, c.want) {
 			t.Errorf("init %s: %s%s", c.flags, stdout, stderr)

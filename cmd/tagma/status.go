@@ -61,6 +61,9 @@ SUPPORTS is the newest protocol version of a node's binary; see tagma upgrade.`,
 		}
 		s := health.SurveyOf(ctx, v.conn, v.Snapshot, groups, a.timeout)
 		s.Restores, _ = health.UnfinishedRestores(ctx, v.conn, v.Snapshot, s.Groups, a.timeout) // the report shows the groups that do not answer
+		for i := range s.Groups {
+			s.Groups[i].Advice = a.forThisCluster(s.Groups[i].Advice)
+		}
 		return judged(s.Healthy, a.printListing(statusText(v.conn.Genesis(), s, all), s))
 	})
 }

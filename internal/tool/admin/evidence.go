@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
@@ -100,10 +101,16 @@ func (c *Conn) ExportEvidence(r Roster, e *pbft.Evidence) []byte {
 // IsBundle reports whether a file begins like one that may have MaxEvidenceFile bytes.
 func IsBundle(file []byte) bool { return bytes.HasPrefix(file, []byte(bundleMagic)) }
 
-var errNotEvidence = errors.New("it is not a file that `tagma evidence show --out` wrote, or it is damaged")
+var errNotEvidence = errors.New("it is not a file that `tagma evidence export` or `show --out` wrote, or it is damaged")
+
+// ErrKeyRetired says that an item accuses a key that the reader knows to have been the node's,
+// and that has since been retired or has left the group. Such an item is no proof, even if its
+// signatures are valid: whoever obtains the old key can sign one, and so frame a correct node.
+var ErrKeyRetired = errors.New("the key that it accuses has been retired since")
 
 // OpenEvidence decodes a file and verifies the members that it names, but not the item.
-// known is what the reader has recorded of the cluster.
+// known is what the reader has recorded of the cluster. With ErrKeyRetired, it also
+// returns the item and the members of that time.
 func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (*pbft.Evidence, Roster, error) {
 	b := bundle{item: file}
 	if IsBundle(file) && codec.Decode(file[len(bundleMagic):], &b) != nil {
@@ -114,7 +121,8 @@ func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (
 		return nil, Roster{}, errNotEvidence
 	}
 	if !IsBundle(file) {
-		return e, newRoster(known, known.Epoch), nil
+		r, err := bareRoster(known, e)
+		return e, r, err
 	}
 	then, err := files.FirstDirectory(genesis, nil)
 	if err != nil || then.Load(&b.directory) != nil || then.Group(e.Frames[0].Group) == nil {
@@ -125,13 +133,39 @@ func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (
 		epoch = g.Origin.Epoch(epoch.Config, g.ID).Follow(b.closings, auth.Ed25519{})
 	}
 	r := newRoster(then, epoch)
-	if r.Node(e.Culprit) >= 0 && known.Key(epoch.Config.Members[e.Culprit]).Retired {
-		return nil, r, errors.New("the key that it accuses has been retired since")
+	id := r.Node(e.Culprit)
+	if id < 0 {
+		return e, r, nil
 	}
-	if id := r.Node(e.Culprit); id >= 0 && !agrees(known, then, epoch.Config.Members[e.Culprit], id) {
+	key := epoch.Config.Members[e.Culprit]
+	use := known.Key(key)
+	if use == (directory.KeyUse{Role: directory.NodeKey, Node: id, Retired: true}) {
+		return e, r, ErrKeyRetired
+	}
+	if use.Retired || !agrees(known, then, key, id) {
 		return nil, r, errors.New("the key that it accuses is not that node's in the history that this directory records: the file is forged with retired keys, or `tagma status` must update the directory")
 	}
 	return e, r, nil
+}
+
+// bareRoster returns the members of group 0 by which to judge an item that is not in a bundle.
+func bareRoster(known *directory.Copy, e *pbft.Evidence) (Roster, error) {
+	now, signed := known.Epoch.Config, e.Frames[0].Header
+	if signed.Cluster == now.Cluster && signed.Epoch > now.Epoch {
+		return newRoster(known, known.Epoch), fmt.Errorf("it is from epoch %d, and this directory knows the members only up to epoch %d; "+
+			"verify it with the files that `tagma evidence export` saved with it, or update the directory with `tagma status`", signed.Epoch, now.Epoch)
+	}
+	then := now.At(signed.Epoch)
+	if then == nil || then == now || now.Stays(then, e.Culprit) {
+		return newRoster(known, known.Epoch), nil
+	}
+	r := newRoster(known, &directory.Epoch{Config: then})
+	for seat, id := range r.nodes {
+		if id < 0 { // retired under protocol 1, where seats are node IDs
+			r.nodes[seat] = seat
+		}
+	}
+	return r, ErrKeyRetired
 }
 
 // agrees reports whether a reader can believe another directory that a key is a node's. The

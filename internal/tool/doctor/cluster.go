@@ -41,7 +41,7 @@ func (e *examination) reachability() string {
 	}
 	for _, r := range e.nodesWhere(func(r health.Replica) bool { return r.Unavailable() && !explained[r.ID] }) {
 		if r.Verdict == health.Lying {
-			e.found(Problem, e.command("node replace %d", r.ID), "node %d at %s, which has lied, does not answer", r.ID, r.Address)
+			e.found(Problem, e.saveEvidence(r.ID), "node %d at %s, which has lied, does not answer", r.ID, r.Address)
 			continue
 		}
 		if r.Absent && e.Vitals[r.ID] != nil {
@@ -61,6 +61,12 @@ func (e *examination) reachability() string {
 			"%v is missing, although both run; it counts as a fault of the groups that they share", l)
 	}
 	return fmt.Sprintf("%d of %d nodes answer", answering, len(e.Status.Nodes))
+}
+
+// saveEvidence returns the fix for a lying node. It leaves out the replacement, which
+// discards the evidence and needs a host that the operator has to choose.
+func (e *examination) saveEvidence(id int) string {
+	return e.command("evidence export incident-node-%d", id) + "  # keep its host isolated, and then replace the node: docs/operating/replace-and-rotate.md"
 }
 
 // rejoin returns the fix for a running node that has lost its WAL. A new key needs group 0 and the node's own groups.
@@ -108,7 +114,7 @@ func (e *examination) replicas() string {
 		e.found(Note, e.command("status"), "%d of %d groups serve with replicas or links that are not ok; group %d can lose %d more", len(degraded), len(e.Status.Groups), weakest.Group, weakest.CanLose)
 	}
 	for _, r := range e.nodesWhere(func(r health.Replica) bool { return r.Verdict == health.Lying }) {
-		e.found(Problem, e.command("node replace %d", r.ID)+"  # first save what tagma evidence ls lists", "node %d is lying: %s", r.ID, r.Reason)
+		e.found(Problem, e.saveEvidence(r.ID), "node %d is lying: %s", r.ID, r.Reason)
 	}
 	for _, r := range e.nodesWhere(func(r health.Replica) bool {
 		return r.Verdict == health.Slow || r.Verdict == health.Repairing && !r.Damaged()
@@ -177,7 +183,7 @@ func (e *examination) history() string {
 		if longest = max(longest, retained); h.Error != "" {
 			e.found(Note, e.command("doctor --user root")+"  # if it needs a login", "keyspace %q was not checked: %s", h.Name, h.Error)
 		} else if retained > e.limits.Revisions && !h.Automatic {
-			e.found(Problem, e.command("compaction %d --keyspace=%s", h.Revision-e.limits.Revisions/10, shellWord(h.Name))+"  # deletes older revisions",
+			e.found(Problem, e.command("compaction %d --keyspace=%s", h.Revision-e.limits.Revisions/10, health.ShellWord(h.Name))+"  # deletes older revisions",
 				"keyspace %q has %d uncompacted revisions", h.Name, retained)
 		}
 	}

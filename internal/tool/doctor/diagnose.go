@@ -2,9 +2,9 @@ package doctor
 
 import (
 	"fmt"
-	"regexp"
-	"strings"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
 // Limits are the thresholds beyond which a measurement is a problem.
@@ -79,7 +79,7 @@ func (e *examination) command(format string, args ...any) string {
 func Diagnose(f Facts, limits Limits, dir string) Report {
 	r, e := Report{Format: 1}, &examination{Facts: f, limits: limits}
 	if dir != "" {
-		e.flags = " --dir " + shellWord(dir)
+		e.flags = " --dir " + health.ShellWord(dir)
 	}
 	for _, check := range []struct {
 		name string
@@ -106,24 +106,3 @@ func Diagnose(f Facts, limits Limits, dir string) Report {
 }
 
 const notChecked = "not checked: no node supplied the figures"
-
-var (
-	plainWord = regexp.MustCompile(`^[\w./:@-]+$`)
-	printable = regexp.MustCompile(`^[ -~]*$`)
-)
-
-// shellWord quotes text that an operator may paste into a shell. Clients choose the
-// names of keyspaces.
-func shellWord(text string) string {
-	switch {
-	case plainWord.MatchString(text):
-		return text
-	case printable.MatchString(text):
-		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
-	}
-	var escaped strings.Builder
-	for _, b := range []byte(text) {
-		fmt.Fprintf(&escaped, `\x%02x`, b)
-	}
-	return "$'" + escaped.String() + "'"
-}

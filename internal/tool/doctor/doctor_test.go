@@ -3,7 +3,6 @@ package doctor
 import (
 	"fmt"
 	"math"
-	"os/exec"
 	"regexp"
 	"sync/atomic"
 	"testing"
@@ -15,7 +14,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
-	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
@@ -136,11 +134,11 @@ func TestOnlyTheFaultIsBlamed(t *testing.T) {
 				v.ClockMillis += 2000
 			}
 		},
-		"disk space: node 3 .* rejects writes.*\n":                   func(f *Facts, _ []health.Replica) { f.Vitals[3].DiskFull = true },
-		`versions: .*"v3" on nodes \[0\].*\n`:                        func(f *Facts, _ []health.Replica) { f.Vitals[0].Build = "v3" },
-		"versions: node 1 supports only protocol 1.*\n":              func(_ *Facts, r []health.Replica) { r[1].Supported = 1 },
-		"replicas: node 2 is lying.*\n":                              func(_ *Facts, r []health.Replica) { r[2].Verdict = health.Lying },
-		"(reachability: .*\n){2}replicas: group 0 has no quorum.*\n": func(_ *Facts, r []health.Replica) { r[0].Verdict, r[1].Verdict = health.Down, health.Silent },
+		"disk space: node 3 .* rejects writes.*\n":                                     func(f *Facts, _ []health.Replica) { f.Vitals[3].DiskFull = true },
+		`versions: .*"v3" on nodes \[0\].*\n`:                                          func(f *Facts, _ []health.Replica) { f.Vitals[0].Build = "v3" },
+		"versions: node 1 supports only protocol 1.*\n":                                func(_ *Facts, r []health.Replica) { r[1].Supported = 1 },
+		"replicas: node 2 is lying.* => tagma evidence export incident-node-2  # .*\n": func(_ *Facts, r []health.Replica) { r[2].Verdict = health.Lying },
+		"(reachability: .*\n){2}replicas: group 0 has no quorum.*\n":                   func(_ *Facts, r []health.Replica) { r[0].Verdict, r[1].Verdict = health.Down, health.Silent },
 		"(reachability: .*\n){2}replicas: group 0 has no quorum.*\nreplicas: node 2 is lying.*\n": func(_ *Facts, r []health.Replica) {
 			r[2].Verdict, r[2].Absent, r[3].Verdict = health.Lying, true, health.Down
 		},
@@ -165,16 +163,6 @@ func TestOnlyTheFaultIsBlamed(t *testing.T) {
 		plant(&f, f.Status.Groups[0].Replicas)
 		if got := problems(Diagnose(f, DefaultLimits(), "")); !regexp.MustCompile("^" + want + "$").MatchString(got) {
 			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-}
-
-func TestNamesSurviveTheShell(t *testing.T) {
-	testenv.FullTier(t) // it needs bash
-	for _, name := range []string{"plain", "two words", "it's $(echo expanded)", "line\n", "\x1b[2J\xff'é"} {
-		got, err := exec.Command("bash", "-c", "printf %s "+shellWord(name)).Output()
-		if err != nil || string(got) != name || !printable.MatchString(shellWord(name)) {
-			t.Errorf("%q became %q: %v", name, got, err)
 		}
 	}
 }

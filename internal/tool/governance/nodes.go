@@ -6,6 +6,7 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
+	"net"
 	"path/filepath"
 	"slices"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/founding"
+	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -47,7 +49,7 @@ func (c *Change) NewNode(dir string, id int, n directory.Identity) (directory.Id
 		if err := node.Create(dir, c.conn.Genesis(), id, key); err != nil {
 			return err
 		}
-		c.Note("copy %s to the host of %s and %s", dir, n.Address, StartAdvice(machine, dir))
+		c.Note("to start the node at %s, %s", n.Address, StartAdvice(machine, dir, n.Address))
 		return errors.Join(c.conn.SaveHistory(dir), machine.Write(dir), requireActiveVersion(ctx, c.conn.Group(0), dir))
 	})
 	return n, nil
@@ -151,10 +153,20 @@ func (c *Change) awaitReplacement(ctx context.Context, x *directory.ReplaceNode)
 	return nil
 }
 
-// StartAdvice says how to start the node in dir.
-func StartAdvice(id machineid.ID, dir string) string {
-	if id.Accepts(machineid.ID{Kind: machineid.KeyValue}) {
-		return "run `tagma start " + dir + "`"
+// StartAdvice says how to start the node in dir, which is to listen at address. A node
+// with a loopback address runs on this host. Any other may belong under the package's service.
+func StartAdvice(id machineid.ID, dir, address string) string {
+	host, _, _ := net.SplitHostPort(address) // a malformed address names no host
+	local, standard := net.ParseIP(host).IsLoopback(), id.Accepts(machineid.ID{Kind: machineid.KeyValue})
+	here, there := health.ShellPath(dir), health.ShellPath(filepath.Base(dir))
+	switch {
+	case local && standard:
+		return "run `tagma start " + here + "`"
+	case local:
+		return "start " + here + " with its own program, which runs " + id.Describe()
+	case standard:
+		return "copy " + here + " to its host and run `sudo mv -T " + there + " /var/lib/tagma/node && sudo systemctl enable --now tagma-node`, " +
+			"or without the package `tagma start " + there + "`"
 	}
-	return "start " + dir + " with its own program, which runs " + id.Describe()
+	return "copy " + here + " to its host and start it with its own program, which runs " + id.Describe()
 }

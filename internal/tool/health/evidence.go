@@ -2,10 +2,17 @@ package health
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 )
@@ -51,4 +58,29 @@ func groupEvidence(ctx context.Context, conn *admin.Conn, g *directory.Group, ti
 		}
 	}
 	return e
+}
+
+// SaveEvidence creates dir, and writes into it one file for each item, and the public files
+// that verify them: the genesis, and the cluster's history up to now. It returns the items' paths.
+// Each item is written after what verifies it, so it can be used even if a later one fails.
+func SaveEvidence(conn *admin.Conn, items []Exhibit, dir string) (paths []string, err error) {
+	if err := asowner.Mkdir(dir, 0o700); errors.Is(err, fs.ErrExist) {
+		return nil, advice.Refuse("name a new directory, so that earlier evidence keeps the files that verify it", "%w", err)
+	} else if err != nil {
+		return nil, err
+	}
+	if err := files.ReplaceFile(filepath.Join(dir, files.GenesisFile), conn.Genesis().Encode(), 0o644); err != nil {
+		return nil, err
+	}
+	if err := conn.SaveHistory(dir); err != nil {
+		return nil, err
+	}
+	for _, x := range items {
+		path := filepath.Join(dir, fmt.Sprintf("node-%d-%x.evidence", x.Roster.Node(x.Culprit), x.ID[:8]))
+		if err := files.ReplaceFile(path, conn.ExportEvidence(x.Roster, x.Item), 0o644); err != nil {
+			return nil, err
+		}
+		paths = append(paths, path)
+	}
+	return paths, nil
 }

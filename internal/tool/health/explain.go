@@ -3,6 +3,7 @@ package health
 import (
 	"bufio"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -211,17 +212,31 @@ func VerifyEvidenceFile(genesis *client.Genesis, known *directory.Copy, name str
 	if len(raw) > limit {
 		return ExhibitText{File: name, Problem: "it is larger than the limit of " + input.Size(limit) + " for an evidence file"}, nil
 	}
-	e, roster, err := admin.OpenEvidence(genesis, known, raw)
-	if err != nil {
-		return ExhibitText{File: name, Problem: err.Error()}, nil
+	e, roster, doubt := admin.OpenEvidence(genesis, known, raw)
+	if e == nil {
+		return ExhibitText{File: name, Problem: doubt.Error()}, nil
 	}
 	x := Exhibit{Exhibit: client.Exhibit{EvidenceRef: e.Ref(), Item: e}, Roster: roster}
 	t = x.Summary()
 	t.File = name
-	if err := pbft.NewOpener(roster.Config, auth.Ed25519{}).Verify(e); err != nil {
-		t.Proven, t.Problem = false, err.Error()
-		return t, nil
+	invalid := pbft.NewOpener(roster.Config, auth.Ed25519{}).Verify(e)
+	switch retired := errors.Is(doubt, admin.ErrKeyRetired); {
+	case retired && invalid == nil:
+		t.Problem = validButRetired
+	case retired:
+		t.Problem = invalid.Error() + " (checked with the key that the accused had then, which has been retired since)"
+	case doubt != nil:
+		t.Problem = doubt.Error()
+	case invalid != nil:
+		t.Problem = invalid.Error()
+	default:
+		t.Why, t.Frames = reasons(roster, e), frames(roster, e)
 	}
-	t.Why, t.Frames = reasons(roster, e), frames(roster, e)
+	t.Proven = t.Problem == ""
 	return t, nil
 }
+
+// validButRetired explains a file that was proof until the accused node lost its key.
+const validButRetired = "the signatures are valid under the key that the accused had then, but that key has since been retired or has left the group. " +
+	"Whoever obtains a retired key can forge such a file, so it counts only if it was saved before that. " +
+	"To verify it, give --dir the public files that `tagma evidence export` saved with it, and compare the checksums that were noted then"

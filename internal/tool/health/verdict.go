@@ -352,7 +352,7 @@ func advise(g Group, s surroundings) string {
 	case len(g.MissingLinks) > 0:
 		return fmt.Sprintf("start any node that is down, and stop no other until %v works; check the firewall, DNS and logs on both hosts", g.MissingLinks[0])
 	case lying > 0:
-		return "results are still correct; stop the lying node and investigate it; it counts as one of the f tolerated faults"
+		return adviseOnLiar(g)
 	case rejoining >= 0 && !s.rootLost:
 		return fmt.Sprintf("results are still correct; unless node %d rejoins by itself within a minute, give it a new key with `tagma node replace %[1]d`", g.Replicas[rejoining].ID)
 	case lost > 0:
@@ -361,6 +361,16 @@ func advise(g Group, s surroundings) string {
 		return fmt.Sprintf("free some disk space on node %d; `tagma doctor` shows how much each node has left", g.Replicas[full].ID)
 	}
 	return "run `tagma status` again in a moment"
+}
+
+// adviseOnLiar returns the next steps for a group that has a lying replica.
+func adviseOnLiar(g Group) string {
+	liar := g.Replicas[slices.IndexFunc(g.Replicas, func(r Replica) bool { return r.Verdict == Lying })]
+	first := "isolate node %d"
+	if liar.Unavailable() {
+		first = "node %d no longer answers, so leave it off"
+	}
+	return fmt.Sprintf("results are still correct; "+first+", run `tagma evidence export incident-node-%[1]d`, and replace it; it counts as one of the f tolerated faults", liar.ID)
 }
 
 // OneLine makes untrusted text safe for a terminal. It joins the lines and replaces

@@ -198,6 +198,14 @@ func TestStatusJSON(t *testing.T) {
 	}
 }
 
+func TestAdviceSeesThatALiarIsStopped(t *testing.T) {
+	for absent, want := range map[bool]string{false: "; isolate node 5, run `tagma evidence export incident-node-5`", true: "; node 5 no longer answers"} {
+		if got := adviseOnLiar(Group{Replicas: []Replica{{ID: 0, Verdict: OK}, {ID: 5, Verdict: Lying, Absent: absent}}}); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestAdvice(t *testing.T) {
 	g := newGroup()
 	if advice := g.judge().Advice; advice != "" {

@@ -35,6 +35,8 @@ func testGroups(c *cluster) {
 		}
 	}
 	c.expect(0, "proven: replica 4", "evidence verify item --dir auditor")
+	c.eventually(0, "tagma evidence verify incident/*.evidence --dir incident", "evidence export incident")
+	c.expect(1, "name a new directory", "evidence export incident")
 	c.expect(0, "", "init --nodes 5 --group-size 4 --dir other")
 	c.expect(4, "another cluster", "evidence verify item --dir other")
 	c.expect(0, status.Nodes[4].Address, "upgrade")
@@ -45,6 +47,8 @@ func testGroups(c *cluster) {
 	c.eventually(0, "is replaced", "node replace 4 --out c/node-5")
 	c.Start(5, c.binary)
 	c.eventually(0, `"settled":true`, "status -w json")
+	c.expect(4, "NOT PROVEN: the signatures are valid under the key that the accused had then", "evidence verify item")
+	c.expect(0, "proven: replica 4", "evidence verify item --dir incident")
 	testKeyspaces(c, len(status.Groups))
 
 	c.Stop(0, 1)

@@ -107,4 +107,4 @@ const chargeCard = (c) =>
     h("h3", "The messages", h("span.muted", ` · item ${c.id} of group ${c.group}, held by nodes ${(c.held_by ?? []).join(", ")}`)),
     h("pre", c.messages.join("\n")),
     c.proven && [h("h3", "What to do"), h("p", "Save the proof, which anyone can verify offline. Then replace the node and investigate its host."),
-      h("pre", `tagma evidence show ${c.id} --out node-${c.node}.evidence\ntagma node replace ${c.node}`)]);
+      h("pre", `tagma evidence export incident-node-${c.node}`)]);

@@ -152,7 +152,7 @@ func catchALiar(p *page) {
 	p.see("#view", "Only the holder of replica 2's private key can have signed this")
 	p.view("cluster")
 	p.see("#doctor", "Node 2 is lying")
-	p.see("#doctor", "tagma node replace 2")
+	p.see("#doctor", "tagma evidence export incident-node-2")
 	p.see("#link0-1", "up")
 	p.see("#link0-2", "not tested")
 	p.await("document.querySelectorAll('#banner .primary').length === 1")

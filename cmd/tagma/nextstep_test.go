@@ -1,0 +1,33 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestNextStepsNameTheCluster(t *testing.T) {
+	t.Setenv("TAGMA_DIR", "exported")
+	for _, c := range []struct{ dir, via, next, want string }{
+		{"shop", "", "see `tagma status`, or `tagma node replace 2`", "see `tagma status --dir shop`, or `tagma node replace 2 --dir shop`"},
+		{"my shop; id", "0=a:1", "`tagma recover`", "`tagma recover --dir 'my shop; id' --via '0=a:1'`"},
+		{defaultDir, "", "`tagma evidence ls`", "`tagma evidence ls --dir ./tagma-demo`"},
+		{"exported", "", "`tagma status`", "`tagma status`"},
+		{"shop", "", "`tagma status --dir new`", "`tagma status --dir new`"},
+		{"shop", "", "`tagma recover quorum` or `tagma restore`", "`tagma recover quorum` or `tagma restore`"},
+	} {
+		a := &app{dir: c.dir, routing: routingFlags{via: coordinators{given: strings.Fields(c.via)}}}
+		if got := a.forThisCluster(c.next); got != c.want {
+			t.Errorf("got %s, want %s", got, c.want)
+		}
+	}
+}
+
+func TestCommandsThatGetTheClustersFlagsHaveThem(t *testing.T) {
+	for _, parent := range new(app).root().Commands() {
+		for _, cmd := range append(parent.Commands(), parent) {
+			if clusterCommand.MatchString("`"+cmd.CommandPath()+"`") && (cmd.Flag("dir") == nil || cmd.Flag("via") == nil) {
+				t.Errorf("%s lacks --dir or --via", cmd.CommandPath())
+			}
+		}
+	}
+}
