@@ -100,7 +100,7 @@ func (t *turn) applyFix(ctx context.Context, f doctor.Finding) error {
 		return nil
 	}
 	for _, n := range t.site.all() {
-		if flagValue(step, "replace") != n.String() {
+		if nodeToReplace(step) != n.String() {
 			continue
 		}
 		if !n.faulty() && strings.Contains(f.Text, "lying") {
@@ -109,6 +109,15 @@ func (t *turn) applyFix(ctx context.Context, f doctor.Finding) error {
 		return t.replace(ctx, n)
 	}
 	return t.tagma(ctx, step...).err()
+}
+
+// nodeToReplace returns the ID of the node that a fix of the doctor leads to replacing, or "".
+// For a lying node, the printed step only exports the evidence, which a run does not keep.
+func nodeToReplace(step []string) string {
+	if id, lying := strings.CutPrefix(flagValue(step, "export"), "incident-node-"); lying {
+		return id
+	}
+	return flagValue(step, "replace")
 }
 
 // resume lifts the limits that an operator has walked away from, and writes to all data.

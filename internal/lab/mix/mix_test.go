@@ -89,6 +89,18 @@ func TestShrinkKeepsWhatFails(t *testing.T) {
 	}
 }
 
+func TestOperatorReplacesWhomTheDoctorNames(t *testing.T) {
+	for fix, want := range map[string]string{
+		"tagma evidence export incident-node-2 --dir c  # keep its host isolated": "2",
+		"tagma node replace 3 --dir c":                                            "3",
+		"tagma upgrade --yes":                                                     "",
+	} {
+		if got := nodeToReplace(printedStep(fix)); got != want {
+			t.Errorf("%q gives %q", fix, got)
+		}
+	}
+}
+
 func TestOperatorFindsPrintedSteps(t *testing.T) {
 	for advice, want := range map[string]string{
 		"tagma recover --destroyed '4,5' --yes":         "recover --destroyed 4,5 --yes",
