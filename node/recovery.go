@@ -53,6 +53,7 @@ type NewCluster = recovery.NewCluster
 //	AcceptLoss  bool       // allow a state that may lack acknowledged writes
 //	AcceptEmpty bool       // allow parts of the hash space of which there is no copy
 //	Revisions   Revisions  // how far those of the group's keyspaces jump
+//	OnUnproven  func()     // unless nil, it is called if the survivors' state is used although they could have made it up
 //
 // The state goes into the subdirectory seeds of each such directory. At least one new
 // member needs it.
@@ -77,9 +78,9 @@ type Revisions = recovery.Revisions
 //	Newest    *Survivor                 // whose state was continued
 //	State     pbft.Checkpoint           // of group 0
 //	Groups    []GroupState              // ascending, without those that own nothing
-//	Over      bool                      // members that no survivor knows came after Members
+//	Over      bool                      // members of which no survivor has a log came after Members
 //	Lossy     []uint64                  // the groups other than group 0 that may lack acknowledged writes
-//	Unproven  []uint64                  // the groups whose state has no certificate and at most f witnesses
+//	Unproven  []uint64                  // the groups whose state has no certificate of recent members and at most f witnesses
 //	Threshold int                       // of operators that must approve a new cluster
 //	Created   *client.Genesis           // of the new cluster, if one was created
 //	Installed []string                  // directories that got that genesis, relative to NewCluster.Dir

@@ -101,6 +101,7 @@ func (a *app) recoverGroup(ctx context.Context, c *governance.Change, o client.O
 	for _, dir := range slices.Concat(r.Seeds, r.Survivors) {
 		outcome.Watch(ctx, filepath.Join(dir, "seeds"))
 	}
+	r.OnUnproven = func() { c.Note("%s", recovercmd.UnprovenWarning([]uint64{r.Group})) }
 	text, err := node.RecoverGroup(ctx, nil, o, r)
 	if err != nil {
 		return nil, err
@@ -114,9 +115,6 @@ func (a *app) recoverGroup(ctx context.Context, c *governance.Change, o client.O
 		if c.Note("%s", recovercmd.DescribeBump(b)); !protocol.Has(c.Before.Protocol(), protocol.RevisionGaps) && !b.Compact {
 			c.Note("%s", recovercmd.UnreportedGap)
 		}
-	}
-	if g := c.Before.Group(x.Group); g != nil && len(r.Survivors) > 0 && len(r.Survivors) < g.Seats.Size().Weak() {
-		c.Note("WARNING: confirming a state takes %d survivors; with fewer, it may be false if they were faulty", g.Seats.Size().Weak())
 	}
 	for _, dir := range r.Seeds {
 		if f, err := files.ReadFormat(dir); err != nil || f.Cluster != p.Cluster || !slices.Contains(x.Nodes, f.Node) {

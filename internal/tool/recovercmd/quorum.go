@@ -281,13 +281,13 @@ func (p *Program) tellLoss(s *node.Salvaged, given, enough int, rehearsal bool) 
 		p.Notice("WARNING: %s", sentence)
 	}
 	if s.Over {
-		p.Notice("WARNING: the members changed after slot %d, and none of these nodes knows the new ones: writes that they acknowledged are LOST; give their directories", s.State.Seq)
+		p.Notice("WARNING: the members changed after slot %d, and none of these nodes has a log of the new ones: writes that they acknowledged are LOST; give their directories", s.State.Seq)
 	}
 	if len(s.Lossy) > 0 {
 		p.Notice("WARNING: too few logs of groups %v are here to rule out that their last acknowledged writes are LOST; give the directories of their other members", s.Lossy)
 	}
 	if len(s.Unproven) > 0 {
-		p.Notice("WARNING: no certificate covers the state of groups %v, and too few directories confirm it: it may be false if those nodes were faulty", s.Unproven)
+		p.Notice("%s", UnprovenWarning(s.Unproven))
 	}
 	if given < enough {
 		p.Notice("WARNING: %d of %d nodes may lack the last writes that the others acknowledged: these are LOST; with %d directories none would be", given, len(s.Members.Nodes), enough)
@@ -297,6 +297,12 @@ func (p *Program) tellLoss(s *node.Salvaged, given, enough int, rehearsal bool) 
 		return p.say("every acknowledged write is in it, unless one of the nodes was faulty while it ran")
 	}
 	return nil
+}
+
+// UnprovenWarning says that the recovered state of some groups may be false.
+func UnprovenWarning(groups []uint64) string {
+	return fmt.Sprintf("WARNING: no certificate covers the state of groups %v, or only one that retired node keys could have forged, and too few directories confirm it: "+
+		"if one of these nodes was faulty, it may hold values that no client wrote; give the directories of other members, or use a backup", groups)
 }
 
 func doubtsOf(s *node.Salvaged) *health.Doubts {

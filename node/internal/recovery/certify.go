@@ -9,17 +9,19 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/storage"
 )
 
 // This file chooses the state from which a group is recovered, given the data directories of stopped nodes.
 //
 // Some of those nodes may have been Byzantine, and a disk may be corrupt. If recovery simply took the replica
-// that claims to have executed the most, one liar could put invented data into the new cluster. So merge, in
-// replica.go, tries two ways:
+// that claims to have executed the most, one liar could put invented data into the new cluster. So choose
+// tries two ways:
 //
 //  1. vouchedFor accepts the newest state if f+1 of the replicas have it, so that a correct one is among them,
 //     and the rows of one pass their check. If fewer than f+1 directories were given, it accepts a state that
@@ -28,6 +30,9 @@ import (
 //     quorum has signed, and compares its rows with that checkpoint's root. If they differ, it tries the next
 //     replica, and in the end the empty state, if the logs begin there. It then executes the later slots for
 //     which the logs have certificates.
+//
+// Either way, a state is also reported as unproven if it rests on signatures that salvage.Logs does not trust,
+// because retired keys could have made them.
 //
 // For example, the operator gives the directories of A and B, from a group of four (f = 1) whose last certified
 // checkpoint is at slot 1,000. If both have the same state at slot 1,005, that is used. If B alone claims slot
@@ -40,21 +45,49 @@ func unsound(err error) bool {
 		func(cause error) bool { return errors.Is(err, cause) })
 }
 
-// readLogs returns what signatures prove in the logs of one group's replicas.
-func readLogs(replicas []*replica) *salvage.Logs {
+// readLogs returns what signatures prove in the logs of one group's replicas. recorded is that group's row.
+func readLogs(recorded *directory.Group, replicas []*replica) (*salvage.Logs, error) {
 	var claims []salvage.Log
 	for _, r := range replicas {
 		claims = append(claims, salvage.Log{Closings: r.closings, Records: r.records})
 	}
-	first := replicas[0].store
-	return salvage.Read(first.FirstEpoch(), first.Group, claims, auth.Ed25519{})
+	logs := salvage.Read(replicas[0].store.FirstEpoch(), recorded, claims, auth.Ed25519{})
+	return logs, refuseFork(logs, recorded.ID, replicas)
+}
+
+// refuseFork returns an error if the logs have a fork. owners has the replica of each log.
+func refuseFork(logs *salvage.Logs, group uint64, owners []*replica) error {
+	f := logs.Fork()
+	if f == nil {
+		return nil
+	}
+	return advice.Refuse("find out which one, and leave it out", "%s and %s disagree about the end of epoch %d of group %d: one of them was forged with retired node keys",
+		owners[f.Logs[0]].report.Dir, owners[f.Logs[1]].report.Dir, f.Epoch, group)
+}
+
+// choose returns the replica from which the group continues, after executing on it the later slots that the logs
+// have certificates for. If proven is false, up to f liars could have made up that state.
+func choose(newest *replica, replicas []*replica, logs *salvage.Logs) (_ *replica, proven bool, _ error) {
+	r, proven := vouchedFor(newest, replicas, logs)
+	if r == nil {
+		r, from, err := certify(replicas, logs)
+		return r, err == nil && logs.Proves(from, r.store.Remains), err
+	}
+	var all []*host.Remains
+	for _, other := range replicas {
+		all = append(all, other.store.Remains)
+	}
+	state := r.store.Remains
+	err := r.execute(func() error { return state.Complete(all) })
+	_, signers := state.Epoch() // of the added slots, if the replica's own log is right about them
+	return r, proven && (state.Executed() == r.report.Executed || logs.Trusts(signers)), err
 }
 
 // vouchedFor returns a replica that has the same state as newest and whose rows pass their check, provided that
 // f+1 replicas have that state, or all that were given. Otherwise it returns nil. It takes f from the
 // membership that signatures prove, because a liar's log may name a smaller group.
 //
-// proven is true if f+1 replicas have the state, if a certificate covers it, or if no slot has executed.
+// proven is true if f+1 replicas have the state, if a trusted certificate covers it, or if no slot has executed.
 // Otherwise the replicas that have it could all be liars, so the caller reports the group as unproven.
 func vouchedFor(newest *replica, replicas []*replica, logs *salvage.Logs) (_ *replica, proven bool) {
 	_, members := newest.store.Remains.Epoch()
@@ -66,9 +99,12 @@ func vouchedFor(newest *replica, replicas []*replica, logs *salvage.Logs) (_ *re
 	if len(equal) < min(len(replicas), weak) {
 		return nil, false
 	}
-	certified := slices.ContainsFunc(logs.Points(), func(p salvage.Point) bool { return p.Seq == newest.report.Executed && p.Root == newest.root })
+	certified := slices.ContainsFunc(logs.Points(), func(p salvage.Point) bool {
+		return p.Seq == newest.report.Executed && p.Root == newest.root && !p.Forgeable
+	})
+	witnesses := max(weak, quorum.Size(len(logs.Newest().Nodes)).Weak()) // an outdated chain may be forged, and name a smaller group
 	// A state cannot be a lie if a correct replica has it, if a quorum has signed it, or if no slot has executed.
-	cannotBeForged := len(equal) >= weak || certified || newest.report.Executed == 0
+	cannotBeForged := len(equal) >= witnesses || certified || newest.report.Executed == 0
 	if at := slices.IndexFunc(equal, func(r *replica) bool { return contained(r.store.Remains.Check) == nil }); at >= 0 {
 		return equal[at], cannotBeForged
 	}
@@ -76,9 +112,9 @@ func vouchedFor(newest *replica, replicas []*replica, logs *salvage.Logs) (_ *re
 }
 
 // certify finds the replica that can reach the newest certified checkpoint with matching rows, executes on it
-// the later slots that certificates prove, and returns it. What the replicas merely claim to have executed does
-// not enter the state.
-func certify(replicas []*replica, logs *salvage.Logs) (*replica, error) {
+// the later slots that certificates prove, and returns it with that checkpoint. What the replicas merely claim to
+// have executed does not enter the state.
+func certify(replicas []*replica, logs *salvage.Logs) (*replica, salvage.Point, error) {
 	reachable := func(r *replica) pbft.Seq {
 		if at := slices.IndexFunc(logs.Points(), func(p salvage.Point) bool { return p.Seq <= r.report.Executed }); at >= 0 {
 			return logs.Points()[at].Seq
@@ -86,8 +122,10 @@ func certify(replicas []*replica, logs *salvage.Logs) (*replica, error) {
 		return 0
 	}
 	var refuted []string
+	var best *replica
+	var reached salvage.Point // by best
 	for _, r := range slices.SortedStableFunc(slices.Values(replicas), func(a, b *replica) int { return cmp.Compare(reachable(b), reachable(a)) }) {
-		if reachable(r) == 0 {
+		if reachable(r) <= reached.Seq { // not just the first that succeeds: a liar may reach less than it claims
 			break
 		}
 		var p salvage.Point
@@ -97,26 +135,31 @@ func certify(replicas []*replica, logs *salvage.Logs) (*replica, error) {
 			}
 			return err
 		})
-		if err == nil {
-			return r, r.continueFrom(logs, p)
-		} else if !unsound(err) {
-			return nil, err
+		switch {
+		case unsound(err):
+			refuted = append(refuted, r.report.Dir)
+		case err != nil:
+			return nil, p, err
+		case p.Seq > reached.Seq:
+			best, reached = r, p
 		}
-		refuted = append(refuted, r.report.Dir)
+	}
+	if best != nil {
+		return best, reached, best.continueFrom(logs, reached)
 	}
 	start, fromNothing := logs.Start()
 	if r := replicas[0]; fromNothing {
 		if err := r.store.StartOver(true); err != nil {
-			return nil, err
+			return nil, start, err
 		}
 		if err := r.continueFrom(logs, start); err != nil || r.store.Remains.Executed() > 0 || refuted == nil {
-			return r, err
+			return r, start, err
 		}
 	}
 	if refuted == nil {
-		return nil, host.ErrNoState
+		return nil, start, host.ErrNoState
 	}
-	return nil, advice.Refuse("give the directories of other nodes, or restore a backup", "the rows in %s differ from what a quorum has certified", strings.Join(refuted, " and "))
+	return nil, start, advice.Refuse("give the directories of other nodes, or restore a backup", "the rows in %s differ from what a quorum has certified", strings.Join(refuted, " and "))
 }
 
 // verified runs a replay whose result is compared with a certificate, so it is safe even if this program has

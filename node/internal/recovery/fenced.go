@@ -27,6 +27,7 @@ type fenced struct {
 	homes    map[int]string // by surviving node: its directory, or "" for a copy
 	replicas []*replica     // of those that had joined; the caller closes their stores
 	lost     []string       // see losses
+	unproven bool           // the state may be false
 }
 
 // add takes a node's fence, and a copy of its replica if it had one.
@@ -70,9 +71,10 @@ func (f *fenced) state() (salvage.Recovered, error) {
 	if err := replayAll(f.replicas); err != nil {
 		return salvage.Recovered{}, err
 	}
-	s, own, err := mergeAny(f.group.ID, f.replicas)
+	s, own, err := mergeAny(f.group, f.replicas)
 	f.lost = losses(f.replicas, s)
 	if own.Usable() {
+		f.unproven = len(s.Unproven) > 0
 		if err := own.Remains.Check(); err != nil {
 			return own, advice.Refuse(leaveOut, "the rows of %s are corrupt: %w", s.Parts[0].Store.Origin, err)
 		}

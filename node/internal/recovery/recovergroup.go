@@ -50,6 +50,8 @@ type GroupRecovery struct {
 	AcceptEmpty bool
 	// Revisions says how far those of the group's keyspaces jump.
 	Revisions Revisions
+	// OnUnproven, unless it is nil, is called if the survivors' state is used although they could have made it up.
+	OnUnproven func()
 }
 
 // RecoverGroup writes the first state of a condemned group's replacement as seeds, and
@@ -193,6 +195,8 @@ func (r *refounding) collect(ctx context.Context, work string) error {
 	}
 	if own.Usable() && own.Remains.Executed() < saved.Part(g.ID).State.Seq {
 		own = salvage.Recovered{}
+	} else if r.survivors.unproven && r.OnUnproven != nil {
+		r.OnUnproven()
 	}
 	s := salvage.NewSuccessor(g, own)
 	for _, p := range saved.Parts {

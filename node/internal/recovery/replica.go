@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
@@ -140,24 +141,19 @@ func (r *replica) withoutMachine(run func() error, refusal error) (err error) {
 
 // merge continues the newest trustworthy state with what all the logs prove. The result has
 // one part and no directory. It fails with host.ErrNoState if no replica has a state.
-func merge(group uint64, replicas []*replica) (*workcopy.State, error) {
+func merge(g *directory.Group, replicas []*replica) (*workcopy.State, error) {
 	newest := slices.MaxFunc(replicas, func(a, b *replica) int { return cmp.Compare(a.report.Executed, b.report.Executed) })
 	from := newest.store.Remains
-	var all []*host.Remains
 	for _, r := range replicas {
 		if slot := r.store.Remains.Contradicts(from); slot != 0 {
 			return nil, advice.Refuse("find out which one, and leave it out", "%s and %s executed different things in slot %d: one of these nodes was faulty", r.report.Dir, newest.report.Dir, slot)
 		}
-		all = append(all, r.store.Remains)
 	}
-	var err error
-	logs := readLogs(replicas)
-	vouched, proven := vouchedFor(newest, replicas, logs)
-	if vouched != nil {
-		newest, err = vouched, vouched.execute(func() error { return vouched.store.Remains.Complete(all) })
-	} else {
-		newest, err = certify(replicas, logs)
+	logs, err := readLogs(g, replicas)
+	if err != nil {
+		return nil, err
 	}
+	newest, proven, err := choose(newest, replicas, logs)
 	if err != nil {
 		return nil, err
 	}
@@ -166,11 +162,11 @@ func merge(group uint64, replicas []*replica) (*workcopy.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &workcopy.State{Genesis: newest.store.Genesis, Parts: []workcopy.Part{{GroupState: workcopy.GroupState{Group: group, State: state}, Store: newest.store}}, Newest: newest.report, Over: from.Over() || logs.Outdated()}
+	s := &workcopy.State{Genesis: newest.store.Genesis, Parts: []workcopy.Part{{GroupState: workcopy.GroupState{Group: g.ID, State: state}, Store: newest.store}}, Newest: newest.report, Over: from.Over() || logs.Outdated()}
 	_, s.Members = from.Epoch()
 	s.LostItems, s.OnlyDamaged = losses(replicas, s), onlyDamaged(replicas)
-	if vouched != nil && !proven {
-		s.Unproven = []uint64{group}
+	if !proven {
+		s.Unproven = []uint64{g.ID}
 	}
 	for _, r := range replicas {
 		r.compareWith(s.Members, state.Seq)
@@ -189,11 +185,11 @@ func (r *replica) compareWith(members *placement.Configuration, slot pbft.Seq) {
 }
 
 // mergeAny is merge for a group of which no state may be left. The State is nil then.
-func mergeAny(group uint64, replicas []*replica) (s *workcopy.State, own salvage.Recovered, err error) {
+func mergeAny(g *directory.Group, replicas []*replica) (s *workcopy.State, own salvage.Recovered, err error) {
 	if len(replicas) == 0 {
 		return nil, own, nil
 	}
-	if s, err = merge(group, replicas); errors.Is(err, host.ErrNoState) {
+	if s, err = merge(g, replicas); errors.Is(err, host.ErrNoState) {
 		return nil, own, nil
 	} else if err != nil {
 		return nil, own, err

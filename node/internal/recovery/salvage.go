@@ -60,7 +60,11 @@ func Survivors(m machine.Machine, dirs []string) workcopy.Source {
 		if err := replayAll(replicas); err != nil {
 			return nil, err
 		}
-		s, err := merge(0, replicas)
+		root, err := c.rootRow()
+		if err != nil {
+			return nil, err
+		}
+		s, err := merge(root, replicas)
 		if errors.Is(err, host.ErrNoState) || err == nil && s.Parts[0].State.Seq == 0 && len(c.newest.LiveGroups()) == 1 { // the logs prove nothing either
 			return nil, noState(losses(replicas, nil))
 		} else if err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
@@ -15,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 // stoppedCluster is the part of Survivors that recovers the groups other than group 0, and
@@ -23,7 +25,8 @@ type stoppedCluster struct {
 	machine machine.Machine
 	work    string
 	nodes   []stoppedMember
-	newest  *directory.Snapshot // of those that the nodes have saved
+	newest  *directory.Copy // of those that the nodes have saved
+	last    *pbft.Config    // the last epoch of group 0 that a node knows; rootRow sets it
 
 	parts    map[uint64]workcopy.Part // by group: its merged state, in a closed store
 	states   []*group.State           // of those
@@ -32,16 +35,18 @@ type stoppedCluster struct {
 
 // stoppedMember is one surviving node.
 type stoppedMember struct {
-	root *replica // of group 0, which it need not be a member of
-	logs map[uint64]multihost.History
+	root   *replica // of group 0, which it need not be a member of
+	logs   map[uint64]multihost.History
+	epochs []*pbft.Closing // of group 0, which every node saves with its directory
 }
 
 // add prepares a node's replica of group 0, and remembers its other logs.
 func (c *stoppedCluster) add(d *datadir.Dir, root *replica, logs map[uint64]multihost.History) error {
-	if c.newest == nil || d.Directory.Version > c.newest.Version {
-		c.newest = d.Directory.Snapshot
+	// The certificate's epoch counts before the version, because retired keys can certify any version.
+	if c.newest == nil || cmp.Or(cmp.Compare(d.Directory.Certificate.Epoch, c.newest.Certificate.Epoch), cmp.Compare(d.Directory.Version, c.newest.Version)) > 0 {
+		c.newest = d.Directory
 	}
-	c.nodes = append(c.nodes, stoppedMember{root, logs})
+	c.nodes = append(c.nodes, stoppedMember{root, logs, d.Epochs})
 	if log := logs[0]; len(d.Directory.LiveGroups()) > 1 && log.Joined == nil && len(log.Records) == 0 && !root.report.Damaged {
 		if err := root.store.Discard(); err != nil { // a learner's, or one that is about to be deleted
 			return err
@@ -53,22 +58,48 @@ func (c *stoppedCluster) add(d *datadir.Dir, root *replica, logs map[uint64]mult
 	return nil
 }
 
+// rootRow returns a row with the last members of group 0 that any node knows, whether it is a member or not. The
+// saved directories cannot supply that row, because they are only as true as this group's chain. So the chains
+// of all nodes must agree. The replicas of group 0 must have been replayed.
+func (c *stoppedCluster) rootRow() (*directory.Group, error) {
+	var claims []salvage.Log
+	var owners []*replica
+	for _, n := range c.nodes {
+		claims, owners = append(claims, salvage.Log{Closings: n.epochs}, salvage.Log{Closings: n.root.closings}), append(owners, n.root, n.root)
+	}
+	chains := salvage.Read(owners[0].store.FirstEpoch(), nil, claims, auth.Ed25519{})
+	c.last = chains.Last().Config
+	return &directory.Group{Seats: directory.Seats{Members: chains.Newest()}}, refuseFork(chains, 0, owners)
+}
+
+// newestDirectory returns the directory in group 0's state, or a saved one if that state has lost slots. forgeable
+// reports that retired keys could have certified the saved one.
+func (c *stoppedCluster) newestDirectory(s *workcopy.State) (_ *directory.Snapshot, forgeable bool) {
+	signers := c.newest.Certificate.Epoch
+	superseded := signers < c.last.Epoch && c.last.At(signers+1).Base.Seq <= s.Parts[0].State.Seq // the state includes all of that epoch
+	if superseded || c.newest.Version <= s.Directory.Version {
+		return s.Directory, false
+	}
+	_, err := c.newest.Certificate.Stamp(c.last, auth.Ed25519{})
+	return c.newest.Snapshot, err != nil
+}
+
 // complete adds the other groups to a state that has only group 0, whose store is open.
 func (c *stoppedCluster) complete(s *workcopy.State) error {
 	root := s.Parts[0]
 	if err := s.ReadDirectory(root.Store.Remains); err != nil {
 		return err
 	}
-	known := s.Directory
-	if c.newest.Version > known.Version { // group 0 has lost slots
-		known = c.newest
-	}
+	known, forgeable := c.newestDirectory(s)
 	if len(s.Directory.LiveGroups()) == 1 && len(known.LiveGroups()) == 1 {
 		s.Parts[0].Ranges = directory.Everything()
 		return nil
 	}
 	if root.State.Seq == 0 && !s.Complete {
 		return noState(s.LostItems)
+	}
+	if forgeable { // the directory is a part of group 0's state
+		s.Unproven = []uint64{0}
 	}
 	c.parts, c.states = map[uint64]workcopy.Part{0: root}, []*group.State{root.Store.Remains.Plane().State()}
 	c.exposure.add(known.Group(0), salvage.Recovered{Remains: root.Store.Remains, Complete: s.Complete}, !s.Complete)
@@ -109,7 +140,7 @@ func (c *stoppedCluster) mergeGroup(s *workcopy.State, g *directory.Group) error
 	if err := replayAll(replicas); err != nil {
 		return err
 	}
-	merged, own, err := mergeAny(g.ID, replicas)
+	merged, own, err := mergeAny(g, replicas)
 	if err != nil {
 		return err
 	}

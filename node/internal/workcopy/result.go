@@ -23,7 +23,7 @@ type Salvaged struct {
 	Survivors []*Survivor              // as the folders were given
 	Newest    *Survivor                // from whose state it goes on
 	State     pbft.Checkpoint          // with the slots that the others prove above it
-	Over      bool                     // members that none of the folders knows came after Members
+	Over      bool                     // members of which none of the folders has a log came after Members
 	Created   *client.Genesis          // of the cluster that Recover or Restore created, if any
 	Installed []string                 // the directories that got that genesis, relative to NewCluster.Dir
 	KeptKeys  int                      // client keys of the old cluster that Created admits
@@ -51,7 +51,7 @@ type Salvaged struct {
 
 	// Lossy lists the groups other than group 0 that may lack acknowledged writes, ascending.
 	Lossy []uint64
-	// Unproven lists the groups whose state has no certificate and at most f witnesses, ascending.
+	// Unproven lists the groups whose state has no certificate of recent members and at most f witnesses, ascending.
 	Unproven []uint64
 	// LostItems are sentences that name items which no store has intact, and for lack of which a newer state is lost.
 	LostItems []string

@@ -63,11 +63,14 @@ func (g *Group) Certify(stamp directory.Stamp) directory.Certificate {
 }
 
 // Replace closes the epoch, and gives a seat to another key.
-func (g *Group) Replace(seat int, s auth.Signer) {
+func (g *Group) Replace(seat int, s auth.Signer) { g.ReplaceAt(wire.Digest{1}, seat, s) }
+
+// ReplaceAt is Replace with the root of the state that ends the epoch.
+func (g *Group) ReplaceAt(root wire.Digest, seat int, s auth.Signer) {
 	next := g.Epoch.Members.Replace(seat, placement.Node{Key: s.Public()})
 	var w wire.Writer
 	w.Bytes(next.Encode())
-	w.Bytes(g.stable(wire.Digest{1}, next.Digest()))
+	w.Bytes(g.stable(root, next.Digest()))
 	r := wire.NewReader(w.B)
 	g.Epoch, g.signers[seat] = g.Epoch.After(g.Epoch.Config.Epoch, []*pbft.Closing{pbft.DecodeClosing(&r)}), s
 }

@@ -201,6 +201,10 @@ func (b *Builder) readOffers() error {
 		return fmt.Errorf("too few of nodes %v have sent a valid promise to stop", b.terms.Survivors)
 	}
 	b.logs = Read(&directory.Epoch{Config: o.Config, Members: o.First}, b.old, logs, o.Verifier)
+	if f := b.logs.Fork(); f != nil {
+		return fmt.Errorf("nodes %d and %d disagree about the end of epoch %d, so one of their logs was forged with retired node keys; find out which one, and leave it out with --without",
+			valid[f.Logs[0]].node, valid[f.Logs[1]].node, f.Epoch)
+	}
 	for i, d := range valid {
 		if !b.logs.Malformed(i) && slices.Contains(b.logs.Last().Config.Members, d.offer.Fence.Key) {
 			b.intact++

@@ -11,7 +11,8 @@
 // [Seating] chooses the new members, and [Successor] writes their first state.
 //
 // Its one rule: nothing enters a state on a survivor's word. A liar can withhold what only
-// it knows, or claim to know of more, which makes the result count as lossy.
+// it knows, or claim to know of more, which makes the result count as lossy. One that has the retired
+// keys of a past quorum can do more; logs.go says what is done about that.
 //
 // Sources: docs/adr/0019-backup-and-recovery.md.
 package salvage

@@ -2,6 +2,7 @@ package salvage
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
@@ -9,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -31,10 +33,22 @@ import (
 // rows and B's log together give the state at slot 1,005. If B's log also mentions slot 1,006 without proof,
 // that slot is not executed, but Known reports it, so that the caller can tell that writes may be lost.
 //
-// Former members could forge a chain with their retired keys. So the caller may also pass the group's entry in
-// the cluster's directory, which group 0 keeps, and which records the members of one epoch. A chain that
-// reaches that epoch must have those members there. A chain that ends earlier cannot be checked in this way.
-// Read may still keep it, but Outdated then reports true.
+// A liar that has collected the retired keys of a quorum of a past epoch can sign anything in that epoch: a
+// checkpoint, a slot, or a closing that starts a chain of its own. The logs are read with what is known of later
+// epochs, including the group's row in the cluster's directory, which records the members of one epoch:
+//
+//   - A chain that contradicts the recorded members is ignored. If two others disagree about the end of an epoch,
+//     and the row does not tell which is true, Fork reports that, and the caller must refuse to go on.
+//   - An epoch counts only up to the slot at which it was closed. Read ignores its later points, and Continue
+//     fails if its slots lead further.
+//   - Only the signatures of the newest known members, and of those just before them, are trusted. Those two
+//     differ in one seat, so a quorum of either needs current keys. Older signatures are still used, because they
+//     are all that a correct survivor has if it lags. But Proves reports false for a state that rests on them.
+//
+// For example, the row records epoch 3, A has stopped in epoch 0, and B's chain leads to epoch 1. B may be correct,
+// or it may have forged that closing, and nothing here can tell. Its state is used. Outdated reports that later
+// writes are lost, and Proves that the state may be false. If neither a log nor the row knows that the forger's
+// epoch has ended, the forgery goes unnoticed, which is why retired keys must be destroyed.
 
 // Log is what one replica says about its group. None of it is verified.
 type Log struct {
@@ -45,7 +59,8 @@ type Log struct {
 // Point is a checkpoint that a quorum has certified, or with which an epoch begins.
 type Point struct {
 	pbft.Checkpoint
-	Epoch *directory.Epoch
+	Epoch     *directory.Epoch
+	Forgeable bool // its signers are not trusted
 }
 
 // recentEpochs is how many epochs are read. A survivor that lags by more has missed
@@ -61,6 +76,8 @@ type Logs struct {
 	points    []Point  // newest first
 	malformed []bool   // by log
 	outdated  bool
+	newest    *placement.Configuration // the recorded members if the logs are outdated, otherwise those of the last epoch
+	fork      *Fork
 }
 
 type epoch struct {
@@ -71,33 +88,42 @@ type epoch struct {
 // Read verifies logs, given the group's first epoch. recorded is the group's row in a certified
 // directory, which exposes chains that retired keys have forged. It may be nil.
 func Read(first *directory.Epoch, recorded *directory.Group, logs []Log, v auth.Verifier) *Logs {
-	chain := []*directory.Epoch{first}
-	for _, log := range logs {
-		own := []*directory.Epoch{first}
-		for i := 0; i < len(log.Closings) && len(own) > i; i++ {
-			if next := own[i].Follow(directory.Closings{First: uint64(i), List: log.Closings[i : i+1]}, v); next.Config != own[i].Config {
-				own = append(own, next)
-			}
-		}
-		if last := own[len(own)-1]; len(own) > len(chain) && (recorded == nil || last.Config.Epoch < recorded.Seats.Members.Epoch || recorded.Precedes(last)) {
-			chain = own
-		}
+	var members *placement.Configuration
+	if recorded != nil {
+		members = recorded.Seats.Members
 	}
-	l := &Logs{malformed: make([]bool, len(logs)), outdated: recorded != nil && !recorded.Precedes(chain[len(chain)-1])}
-	for _, known := range chain[max(0, len(chain)-recentEpochs):] {
-		e := &epoch{Epoch: known}
-		if l.epochs = append(l.epochs, e); known.Config.Base.Seq > 0 {
-			l.points = append(l.points, Point{known.Config.Base, known})
-		}
+	longest, fork := chooseChain(first, members, logs, v)
+	last := longest[len(longest)-1]
+	l := &Logs{malformed: make([]bool, len(logs)), outdated: recorded != nil && !recorded.Precedes(last), newest: last.Members, fork: fork}
+	if l.outdated {
+		l.newest = members
+	}
+	for at := max(0, len(longest)-recentEpochs); at < len(longest); at++ {
+		e := &epoch{Epoch: longest[at]}
+		l.epochs = append(l.epochs, e)
 		for i, log := range logs {
 			l.malformed[i] = !l.restore(e, log.Records, v) || l.malformed[i]
 		}
+		if e.Config.Base.Seq > 0 { // the members of the epoch before have signed it
+			l.points = append(l.points, Point{e.Config.Base, e.Epoch, at > 0 && !l.Trusts(longest[at-1].Members)})
+		}
 	}
-	slices.SortFunc(l.points, func(a, b Point) int {
-		return cmp.Or(cmp.Compare(b.Seq, a.Seq), cmp.Compare(b.Epoch.Config.Epoch, a.Epoch.Config.Epoch))
-	})
-	l.points = slices.CompactFunc(l.points, func(a, b Point) bool { return a.Seq == b.Seq })
+	l.points = newestFirst(l.points)
 	return l
+}
+
+// newestFirst sorts points, and keeps one for each slot. It drops those that an epoch has certified at or after a
+// point of a later epoch. Of those with the same epoch and slot, it keeps the first.
+func newestFirst(points []Point) (kept []Point) {
+	slices.SortStableFunc(points, func(a, b Point) int {
+		return cmp.Or(cmp.Compare(b.Epoch.Config.Epoch, a.Epoch.Config.Epoch), cmp.Compare(b.Seq, a.Seq))
+	})
+	for _, p := range points {
+		if len(kept) == 0 || p.Seq < kept[len(kept)-1].Seq {
+			kept = append(kept, p)
+		}
+	}
+	return kept
 }
 
 // restore adds a log to an epoch, as far as it is well-formed, and reports whether all of it is.
@@ -117,7 +143,7 @@ func (l *Logs) restore(e *epoch, records [][]byte, v auth.Verifier) bool {
 			if _, err := e.Config.Certified(s.Encode(), v); err != nil {
 				return false
 			}
-			l.points = append(l.points, Point{s.Checkpoint, e.Epoch})
+			l.points = append(l.points, Point{s.Checkpoint, e.Epoch, !l.Trusts(e.Members)})
 		}
 	}
 	return true
@@ -137,6 +163,28 @@ func (l *Logs) Last() *directory.Epoch { return l.epochs[len(l.epochs)-1].Epoch 
 
 // Outdated reports whether the directory records members that the logs do not lead to.
 func (l *Logs) Outdated() bool { return l.outdated }
+
+// Fork returns two logs of which one is forged, or nil. After a fork, the other results may be the forger's.
+func (l *Logs) Fork() *Fork { return l.fork }
+
+// Newest returns the last members that the logs or the directory know.
+func (l *Logs) Newest() *placement.Configuration { return l.newest }
+
+// Trusts reports whether some members are the Newest or those just before them, so that retired keys cannot
+// sign as their quorum.
+func (l *Logs) Trusts(members *placement.Configuration) bool {
+	digest := members.Digest()
+	return digest == l.newest.Digest() || digest == l.newest.Previous
+}
+
+// Proves reports whether trusted signatures cover the state that Continue has reached from a point.
+func (l *Logs) Proves(from Point, reached *host.Remains) bool {
+	epoch, members := reached.Epoch()
+	if epoch > from.Epoch.Config.Epoch && members.Digest() == l.newest.Digest() {
+		return true // Continue has compared the state with the closing that the members before these have signed
+	}
+	return !from.Forgeable && (reached.Executed() == from.Seq || l.Trusts(from.Epoch.Members))
+}
 
 // Malformed reports whether a log has a record that no correct replica writes.
 func (l *Logs) Malformed(log int) bool { return l.malformed[log] }
@@ -191,10 +239,12 @@ func (l *Logs) Reach(open func(slot pbft.Seq) (*host.Remains, error)) (Point, er
 func (l *Logs) Continue(from Point, o host.Options) (r *host.Remains, err error) {
 	for _, e := range l.epochs[from.Epoch.Config.Epoch-l.epochs[0].Config.Epoch:] {
 		if r != nil {
-			if !r.Over() {
+			if end := e.Config.Base.Seq; r.Executed() < end {
 				break
+			} else if r.Executed() > end {
+				return r, fmt.Errorf("the logs certify slots after the end of epoch %d, so one of them was forged with retired node keys; find out which one, and leave it out", e.Config.Epoch-1)
 			}
-			r.Close()
+			r.Close() // Open compares the state with the closing's root
 		}
 		o.Config, o.First = e.Config, e.Members
 		if r, err = Open(o); err == nil {
