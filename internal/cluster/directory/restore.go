@@ -50,12 +50,18 @@ func (x *RestoreKeyspaces) String() string {
 }
 
 func (x *RestoreKeyspaces) describe(digest wire.Digest) string {
-	what := "keyspace %q"
+	return fmt.Sprintf("Replace %s, with all its keys, history, leases and users, by %s.", x.describeTarget(), x.describeSource(digest))
+}
+
+func (x *RestoreKeyspaces) describeTarget() string {
 	if x.Table {
-		what = "the table in the keyspaces that begin with %q"
+		return fmt.Sprintf("the table in the keyspaces that begin with %q", x.Target)
 	}
-	return fmt.Sprintf("Replace "+what+", with all its keys, history, leases and users, by %q from the backup of cluster %s of %s (%d bytes, digest %x).",
-		x.Target, x.Source, x.Cluster, x.Taken, x.Bytes, digest[:])
+	return fmt.Sprintf("keyspace %q", x.Target)
+}
+
+func (x *RestoreKeyspaces) describeSource(digest wire.Digest) string {
+	return fmt.Sprintf("%q from the backup of cluster %s of %s (%d bytes, digest %x)", x.Source, x.Cluster, x.Taken, x.Bytes, digest[:])
 }
 
 func (x *RestoreKeyspaces) grant(d *Directory) RestoreGrant {

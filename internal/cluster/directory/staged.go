@@ -58,6 +58,9 @@ func (x *StageRestore) Digest() wire.Digest {
 
 func (x *StageRestore) String() string {
 	text := x.describe(x.Digest()) + " What it holds is deleted once all rows have arrived. That cannot be undone."
+	if x.Premise == EmptyTarget {
+		text = fmt.Sprintf("Fill %s, which is empty, with a copy of %s. No data is deleted.", x.describeTarget(), x.describeSource(x.Digest()))
+	}
 	if x.Premise != NoPremise {
 		text += " The restore is cancelled if " + x.Premise.breach() + "."
 	}

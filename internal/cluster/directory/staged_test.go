@@ -1,6 +1,7 @@
 package directory_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
@@ -156,4 +157,13 @@ func TestClosedShardsDoNotMove(t *testing.T) {
 	d.finishTask(0)
 	d.finishTask(1)
 	d.must(d.Apply(move))
+}
+
+func TestOnlyARestoreThatCanDeleteSaysSo(t *testing.T) {
+	for premise, deletes := range map[directory.RestorePremise]bool{directory.NoPremise: true, directory.SameAccess: true, directory.EmptyTarget: false} {
+		text := (&directory.StageRestore{Premise: premise}).String()
+		if strings.Contains(text, "cannot be undone") != deletes || strings.Contains(text, "No data is deleted") == deletes {
+			t.Errorf("premise %d: %s", premise, text)
+		}
+	}
 }
