@@ -111,7 +111,10 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 		}
 		fmt.Fprintf(a.out, "  node %d at %s: %s\n", member.ID, member.Address, governance.StartAdvice(machine, folder, member.Address))
 	}
-	fmt.Fprintf(a.out, "applications use %s; keep %s offline\n", filepath.Join(dir, "client"), filepath.Join(dir, "operator"))
+	if g.Recovered == nil { // after a restore or a recovery, applications keep their directories
+		fmt.Fprintf(a.out, "applications use %s; ", filepath.Join(dir, "client"))
+	}
+	fmt.Fprintf(a.out, "keep %s offline\n", filepath.Join(dir, "operator"))
 	a.warnSmall(n)
 	return nil
 }

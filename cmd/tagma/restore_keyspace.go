@@ -132,7 +132,7 @@ func restoreNotes(r node.KeyspaceRestore, x *node.RestoredKeyspace) (notes []str
 		notes = append(notes, fmt.Sprintf("warning: backup %s is of another cluster, %s", x.Backup, x.Foreign))
 	}
 	if x.LaterBackup != 0 {
-		notes = append(notes, fmt.Sprintf("warning: the cluster has recorded a later backup than %s, of %s; if you have expected the newest, check with `tagma backup ls` whether backups were deleted",
+		notes = append(notes, fmt.Sprintf("warning: the cluster has recorded a later backup than %s, of %s; that is normal if you chose an older backup, but if you expected the newest, somebody may have deleted it",
 			x.Backup, time.UnixMilli(x.LaterBackup).UTC().Format(time.RFC3339)))
 	}
 	if x.Rights != "" && !r.Cancel {

@@ -91,6 +91,9 @@ func (a *app) tableLsCmd() *cobra.Command {
 			Tables  []string      `json:"tables"`
 			Details []tableReport `json:"details,omitempty"`
 		}{Format: 1, Tables: append([]string{}, names...)}
+		if len(names) == 0 {
+			a.notice("keyspace %q has no tables; name another with --keyspace, or see `tagma keyspace ls`", a.keyspace)
+		}
 		if len(names) == 0 || !long && a.format != "json" && (a.format != "simple" || !isTerminal(a.out)) {
 			return a.list(list, names)
 		}

@@ -4,9 +4,11 @@ import (
 	"encoding/hex"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -39,6 +41,40 @@ func DescribeTolerance(g *client.Genesis) string {
 
 // Describe lists whom a genesis trusts, for a founder to review.
 func Describe(g *client.Genesis) (string, error) {
+	return describe(g, func(auth.PublicKey) string { return "" })
+}
+
+// DescribeSuccessor is Describe for a cluster that was restored or recovered into dir. Most clients
+// of such a cluster have two keys, so it says which one is kept and where the new one is.
+func DescribeSuccessor(dir string, s *node.Salvaged) (string, error) {
+	fresh := map[auth.PublicKey]string{}
+	for _, name := range s.Installed {
+		path := filepath.Join(dir, name)
+		if !files.Exists(path, files.KeyFile) { // an operator whose key is in an SSH agent
+			continue
+		}
+		key, err := files.OpenKey(path)
+		if err != nil {
+			return "", err
+		}
+		if slices.Contains(s.Created.Clients, key.Public().String()) {
+			fresh[key.Public()] = path
+		}
+	}
+	// The owner of a single node does not have the new client directories, and cannot tell the keys apart.
+	othersAreKept := len(fresh)+s.KeptKeys == len(s.Created.Clients)
+	return describe(s.Created, func(key auth.PublicKey) string {
+		if path, isNew := fresh[key]; isNew {
+			return " (new key, in " + path + ")"
+		} else if othersAreKept {
+			return " (kept key)"
+		}
+		return ""
+	})
+}
+
+// describe ends the line of each client with what note returns for its key.
+func describe(g *client.Genesis, note func(auth.PublicKey) string) (string, error) {
 	f, err := files.Founding(g)
 	if err != nil {
 		return "", err
@@ -56,7 +92,7 @@ func Describe(g *client.Genesis) (string, error) {
 		if len(c.Keyspaces) > 0 {
 			fmt.Fprintf(&text, " in the keyspaces %q", c.Keyspaces)
 		}
-		text.WriteString("\n")
+		text.WriteString(note(c.Key) + "\n")
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.Settings)) {
 		fmt.Fprintf(&text, "  %s = %s\n", name, g.Settings[name])
@@ -71,12 +107,15 @@ func Describe(g *client.Genesis) (string, error) {
 func DescribeSuccession(s *node.Salvaged) string {
 	switch {
 	case s.Created.Recovered.Rehearsal:
-		return "this is a rehearsal, so no client of the old cluster follows to it"
+		return "this is a rehearsal, so no client of the old cluster follows to it; use the new client directories"
 	case s.KeptKeys == 0:
 		return "no client key of the old cluster is kept, so applications need new client directories"
 	}
-	return fmt.Sprintf("applications with the %d kept client keys follow to the new cluster; check with `tagma client ls` that none was revoked later\n"+
-		"if this is only a test or a copy, delete it and repeat the command with --rehearsal, or it may capture applications during an outage", s.KeptKeys)
+	text := fmt.Sprintf("applications with the %d kept client keys follow to the new cluster; revoke any of those keys that should no longer have access\n", s.KeptKeys)
+	if len(s.Created.Clients) > s.KeptKeys {
+		text += "the new client keys are spares, for applications that have lost their directories; to revoke only a spare, give its key, because a client's name stands for both keys\n"
+	}
+	return text + "if this is only a test or a copy, delete it and repeat the command with --rehearsal, or it may capture applications during an outage"
 }
 
 // concentrationWarning names an organisation that could break a group on its own.

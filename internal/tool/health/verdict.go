@@ -356,7 +356,7 @@ func advise(g Group, s surroundings) string {
 	case rejoining >= 0 && !s.rootLost:
 		return fmt.Sprintf("results are still correct; unless node %d rejoins by itself within a minute, give it a new key with `tagma node replace %[1]d`", g.Replicas[rejoining].ID)
 	case lost > 0:
-		return "results are still correct; start the unavailable node, or read its log (standard error, or log.txt in a demo node's directory)"
+		return "results are still correct; start the unavailable node, or read its log (`journalctl -u tagma-node` under systemd, log.txt in a demo node's directory, or else its standard error)"
 	case full >= 0:
 		return fmt.Sprintf("free some disk space on node %d; `tagma doctor` shows how much each node has left", g.Replicas[full].ID)
 	}

@@ -38,6 +38,7 @@ type NewCluster struct {
 	empty    bool
 	faulty   []int
 	Bump     BumpFlags
+	given    []string // the flags of `recover quorum`, which the command after a dry run repeats
 
 	rehearsal, acceptOperators bool
 
@@ -79,8 +80,7 @@ func Notes(s *node.Salvaged) []string {
 
 // TellSuccessor reports the step that was taken towards a new cluster.
 func (p *Program) TellSuccessor(r *NewCluster, s *node.Salvaged) error {
-	switch g := s.Created; {
-	case g == nil:
+	if s.Created == nil {
 		impact, err := governance.RebuildImpact(r.Propose, r.Operator, s.Genesis)
 		if err != nil {
 			return err
@@ -88,20 +88,25 @@ func (p *Program) TellSuccessor(r *NewCluster, s *node.Salvaged) error {
 		lines := append(slices.Concat(impact.EffectLines(), impact.WarningLines()), "wrote "+r.Propose)
 		return p.Tell(governance.Report{Format: 1, State: governance.Proposed, Command: "Found a new cluster.", Proposal: r.Propose, Notes: r.Notes, FaultTolerance: impact},
 			"%s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %s", strings.Join(lines, "\n"), s.Threshold, r.Propose)
-	case len(r.Proposals) == 0 && len(g.Identities) <= s.KeptKeys: // only the second key of each client needs a name
-		if err := p.TellCluster(r.Dir, g); err != nil {
-			return err
-		}
-		return p.say(founding.DescribeSuccession(s))
 	}
-	text, err := founding.Describe(s.Created)
+	text, err := founding.DescribeSuccessor(r.Dir, s)
 	if err != nil {
 		return err
 	}
-	for _, name := range s.Installed {
-		text += "installed in " + filepath.Join(r.Dir, name) + "\n"
+	isElsewhere := func(n client.GenesisNode) bool { return !slices.Contains(s.Installed, founding.NodeDir(n.ID)) }
+	if slices.ContainsFunc(s.Created.Nodes, isElsewhere) { // each owner installs its own node
+		for _, name := range s.Installed {
+			text += "installed in " + filepath.Join(r.Dir, name) + "\n"
+		}
+		return p.Tell(p.ReportCluster(r.Dir, s.Created), "%sstart the nodes; %s", text, founding.DescribeSuccession(s))
 	}
-	return p.Tell(p.ReportCluster(r.Dir, s.Created), "%sstart the nodes; %s", text, founding.DescribeSuccession(s))
+	if err := p.say(strings.TrimSuffix(text, "\n")); err != nil {
+		return err
+	}
+	if err := p.TellCluster(r.Dir, s.Created); err != nil {
+		return err
+	}
+	return p.say(founding.DescribeSuccession(s))
 }
 
 func (p *Program) quorumCmd() *cobra.Command {
@@ -127,7 +132,10 @@ A cluster with a custom state machine needs this command from its own program; s
 		Example: `  tagma recover quorum --from shop/node-1 --from shop/node-3                       # dry run
   tagma recover quorum --from shop/node-1 --from shop/node-3 --dir shop2 --yes     # create the cluster`,
 		Args: noArguments,
-		RunE: func(cmd *cobra.Command, _ []string) error { return p.recoverQuorum(cmd.Context(), &r) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r.given = givenFlags(cmd)
+			return p.recoverQuorum(cmd.Context(), &r)
+		},
 	}
 	f := cmd.Flags()
 	f.StringArrayVar(&r.From, "from", nil, "`directory` of a surviving node; repeat for each")
@@ -260,11 +268,7 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 		return p.TellSuccessor(r, s)
 	}
 	if made == nil {
-		flag := "--yes"
-		if s.Threshold > 1 {
-			flag = "--propose FILE"
-		}
-		return p.Tell(nil, "dry run; to create a cluster from this state, add --dir NEW %s", flag)
+		return p.say(p.afterDryRun(r, s.Threshold))
 	}
 	if err := p.say("never start the old nodes again"); err != nil {
 		return err

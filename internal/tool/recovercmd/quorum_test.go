@@ -27,7 +27,7 @@ func TestLossIsTold(t *testing.T) {
 		var out, errors strings.Builder
 		p := &Program{JSON: func() bool { return false }, Notice: func(format string, args ...any) { fmt.Fprintf(&errors, format, args...) },
 			Tell: func(_ any, format string, args ...any) error { fmt.Fprintf(&out, format, args...); return nil }}
-		if err := p.tellRecovery(&NewCluster{}, s, nil); err != nil {
+		if err := p.tellRecovery(&NewCluster{From: []string{"0", "2"}}, s, nil); err != nil {
 			t.Fatal(err)
 		}
 		if lost := name != ""; strings.Contains(errors.String(), "LOST") != lost || strings.Contains(out.String(), "every acknowledged write is in it") == lost {

@@ -1,7 +1,6 @@
 package recovercmd
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
@@ -50,17 +49,37 @@ func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, a health.A
 	}
 	r.report.Groups = r.surveyStopped(ctx, s, a.Presence, left)
 	x := r.report.Groups[0]
-	r.report.Next = r.nextQuorum(s, home, left)
+	// A person is shown the dry run, because only they know whether the new cluster needs other addresses.
+	dryRun, operator := r.dryRun(home, left), r.options.Keys.OperatorDir()
+	r.report.Next = commandLine(slices.Concat(dryRun, creationFlags(operator, recoveredDir(home), s.Head.Threshold, r.options.Propose))...)
+	if filepath.Clean(operator) != filepath.Join(home, "operator") { // the dry run passes it on to the command that it prints
+		dryRun = append(dryRun, "--operator", operator)
+	}
 	if r.acts() {
-		return advice.Refuse(fmt.Sprintf("start %s if you can; otherwise stop all nodes, bring their directories here, and run `%s`", nodeList(x.Missing), r.report.Next), "%s", cause)
+		return advice.Refuse(fmt.Sprintf("start %s if you can; otherwise stop all nodes, bring their directories here, and begin with the dry run `%s`", nodeList(x.Missing), commandLine(dryRun...)), "%s", cause)
 	}
 	text := cause + "\n" + x.rows(rootLossText)
 	for _, g := range r.report.Groups[1:] {
 		text += fmt.Sprintf("group %d has too few survivors (%s)\n%s", g.Group, nodeList(g.Nodes), g.rows(rootLossText))
 	}
-	return r.tell("root_lost", "%sThis counts the running nodes, and the directories in %s that have a log.\n"+
-		"Start the missing nodes if you can. Otherwise the whole cluster is rebuilt: stop all nodes, bring every surviving\n"+
-		"node's directory to this host, and run this; without its last flag it only reads the logs and says what can be lost:\n  %s", text, home, r.report.Next)
+	return r.tell("root_lost", "%sThis counts the running nodes, and the directories in %s that have a log:\n%s"+
+		"Start the missing nodes if you can. Otherwise the whole cluster must be rebuilt, as disaster-recovery.md in the manual describes.\n"+
+		"Stop all nodes, bring every surviving node's directory to this host, and run this dry run. It says what can be lost,\n"+
+		"and prints the command that builds the new cluster, to which you add --node for other hosts:\n  %s",
+		text, home, nodeFates(s, home, left), commandLine(dryRun...))
+}
+
+// nodeFates gives the address of each member of a group, and for a survivor the place where the
+// printed command expects its directory.
+func nodeFates(s *directory.Snapshot, home string, left []int) (text string) {
+	for _, n := range s.Nodes {
+		if slices.Contains(left, n.ID) {
+			text += fmt.Sprintf("  node %d at %s survives; its directory belongs in %s\n", n.ID, n.Address, filepath.Join(home, founding.NodeDir(n.ID)))
+		} else if len(n.Groups) > 0 {
+			text += fmt.Sprintf("  node %d at %s counts as lost\n", n.ID, n.Address)
+		}
+	}
+	return text
 }
 
 // unreplaced returns the members that still have the key of their seat. A node that was given
@@ -106,20 +125,13 @@ func (r *repair) quorumFrom(home string, nodes []int) []string {
 	return words
 }
 
-// nextQuorum returns the command line that builds a new cluster from the directories in home.
-func (r *repair) nextQuorum(s *directory.Snapshot, home string, left []int) string {
+// dryRun returns the words of the command that says what a new cluster from the directories in home would lose.
+func (r *repair) dryRun(home string, left []int) []string {
 	words := r.quorumFrom(home, left)
 	if at := slices.IndexFunc(r.report.Groups, func(g groupPlan) bool { return g.Loss == lossAll }); at == 0 {
 		words = append(words, "--from", "NODE-DIR")
 	} else if at > 0 {
 		words = append(words, "--accept-empty")
 	}
-	if home == "." || filepath.Base(home) == ".." {
-		home = filepath.Join(home, "cluster")
-	}
-	words = append(append(words, r.faultyFlag()...), "--operator", r.options.Keys.OperatorDir(), "--dir", home+"-recovered")
-	if s.Head.Threshold > 1 {
-		return commandLine(append(words, "--propose", cmp.Or(r.options.Propose, "recover.txt"))...)
-	}
-	return commandLine(append(words, "--yes")...)
+	return append(words, r.faultyFlag()...)
 }

@@ -1,0 +1,59 @@
+//go:build unix
+
+package recoverytest
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testenv"
+)
+
+// printedCommand returns the arguments of the command line that an output suggests.
+func (c *cluster) printedCommand(output string) string {
+	c.Helper()
+	found := regexp.MustCompile(`(?m)^  tagma (.*)$`).FindStringSubmatch(output)
+	if found == nil {
+		c.Fatalf("no command is printed in:\n%s", output)
+	}
+	return found[1]
+}
+
+// TestPrintedStepsRebuildTheCluster runs nothing but what the previous command has printed.
+func TestPrintedStepsRebuildTheCluster(t *testing.T) {
+	testenv.FullTier(t)
+	c := newCluster(t, 4, func(*client.Genesis) {})
+	c.tagma("put greeting hello")
+	c.exits(0, `keyspace "default" has no tables; name another with --keyspace`, "table ls")
+	c.tagma("client add --out billing")
+	c.stop("old/node-*")
+	c.check(errors.Join(os.RemoveAll(c.path("old/node-0")), os.RemoveAll(c.path("old/node-2"))))
+
+	nodes := c.nodes.Genesis.Nodes
+	fates := fmt.Sprintf("node 0 at %s counts as lost\n  node 1 at %s survives; its directory belongs in old/node-1\n", nodes[0].Address, nodes[1].Address)
+	dryRun := c.printedCommand(c.exits(0, fates, "recover --timeout 1s"))
+	plan := c.exits(0, "--node HOST:PORT", dryRun)
+	if made := c.glob("old-recovered/*"); len(made) > 0 || strings.Contains(plan, "warning") {
+		t.Fatalf("the dry run %q has created %v, and printed:\n%s", dryRun, made, plan)
+	}
+
+	const from, flags = "recover quorum --from old/node-1 --from old/node-3", " --node e --node b --node f --node d --rehearsal"
+	if got, want := c.printedCommand(c.exits(0, "dry run", from+flags)), from+flags+" --operator old/operator --dir old-recovered --yes"; got != want {
+		t.Errorf("a dry run with flags suggests\n%s\nwant\n%s", got, want)
+	}
+
+	output := c.exits(0, "created cluster", c.printedCommand(plan))
+	spare := regexp.MustCompile(`(\w+)  client "billing".* \(new key, in old-recovered/client-billing\)`).FindStringSubmatch(output)
+	kept := regexp.MustCompile(`client "billing".* \(kept key\)`)
+	if spare == nil || !kept.MatchString(output) || strings.Contains(output, "applications use") {
+		t.Fatalf("the output does not tell the kept key from the new one:\n%s", output)
+	}
+	c.start("old-recovered/node-*")
+	c.tagma("client revoke " + spare[1] + " --dir old-recovered")
+	c.exits(0, "hello", "get greeting --dir billing")
+}
