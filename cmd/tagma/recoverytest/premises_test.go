@@ -117,9 +117,9 @@ func TestRecoverQuorumChecksItsSurvivors(t *testing.T) {
 		c.check(os.RemoveAll(path))
 	}
 	plan := c.exits(0, "can lose  THE LAST ACKNOWLEDGED WRITES", "recover --timeout 1s")
-	_, next, _ := strings.Cut(plan, "\n  tagma ")
 	c.exits(0, "all logins end, but users", "recover quorum --from old/node-3 -w json")
-	c.exits(0, "LOST", next)
+	dryRun := c.exits(0, "LOST", c.printedCommand(plan))
+	c.exits(0, "LOST", c.printedCommand(dryRun))
 	c.start("old-recovered/node-*")
 	c.requireCounter(c.client("old-recovered"), "shop", 1, 1)
 	c.requireLogin(c.client("old"), kv.CodeNotLoggedIn)
@@ -176,8 +176,8 @@ func TestLossyRecoveriesNameTransactionsInDoubt(t *testing.T) {
 	c.stop("old/node-*")
 	requireRisk(c.exits(0, listed, "recover quorum --from old/node-2 --from old/node-3 --dir new --yes"))
 	plan := c.exits(0, "group 1 has too few survivors", "recover --timeout 1s --destroyed 2,3,4,5,6")
-	_, next, _ := strings.Cut(plan, "\n  tagma ")
-	c.exits(0, listed, next) // group 1 starts empty
+	dryRun := c.exits(0, "dry run", c.printedCommand(plan))
+	c.exits(0, listed, c.printedCommand(dryRun)) // group 1 starts empty
 
 	c.start("old/node-[0-3]")
 	c.check(c.increment(x, inFirst))
