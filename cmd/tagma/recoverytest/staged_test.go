@@ -323,3 +323,20 @@ func TestResumedUploadNeedsNoSpaceForItsPages(t *testing.T) {
 		})
 	}
 }
+
+// The approval has the backup's users, so it does not cover the pages of --keep-access.
+func TestKeptAccessIsStagedBesideAnUnusedDeleteFirstApproval(t *testing.T) {
+	testenv.FullTier(t)
+	c := newCluster(t, 1, func(g *client.Genesis) { protocol3(g); g.Operators = make([]string, 2) })
+	c.tagma("put k saved")
+	c.tagma("backup monday")
+	c.tagma("put k later")
+	c.tagma("role add clerk")
+	const line = "restore monday --keyspace default"
+	c.approveRestore(line, "unused.txt")
+	c.tagma("upgrade --yes")
+
+	c.interruptRestoreAt(0, node.KeyspaceRestore{Backup: "monday", Keyspace: "default", KeepAccess: true})
+	c.exits(0, "which is unchanged", line+" --keep-access --cancel")
+	c.exits(0, "later", "get k")
+}

@@ -29,8 +29,9 @@ type driver interface {
 // from the backup, which may replace the plan of this run. The first rule that applies then decides:
 //
 //  1. --cancel is delete-first, because meetRunning has already cancelled any staged restore of the target.
-//  2. A delete-first approval that can still complete this plan is continued, unless the run is to write
-//     a new proposal, or meetRunning has just seen a staged restore load the plan.
+//  2. A delete-first approval that can still complete this plan is continued. There are three exceptions:
+//     the run is to write a new proposal, --keep-access has yet to replace the plan by one that the approval
+//     may not cover, or meetRunning has just seen a staged restore load the plan.
 //  3. A new restore is delete-first at protocol version 3, and staged from version 4 on.
 //
 // Under rule 3, a staged restore may take the place of a delete-first one that cannot be finished, for
@@ -44,12 +45,14 @@ func (p *preparation) chooseProtocol(ctx context.Context) (driver, error) {
 	deleteFirst := &deleteFirstDriver{keyspaceRestore: p.keyspaceRestore}
 	staged := &stagedDriver{keyspaceRestore: p.keyspaceRestore, afterSwitch: deleteFirst.forgetAccess}
 	id, approved := deleteFirst.standingApproval(s)
-	continuesDeleteFirst := approved && p.Propose == "" && !staged.finishedMeanwhile()
+	begun := p.plan.keyspaces[0].state.ID == id
+	planWillChange := p.KeepAccess && p.kept == nil && !begun
+	continuesDeleteFirst := approved && p.Propose == "" && !planWillChange && !staged.finishedMeanwhile()
 	switch {
 	case p.Cancel:
 		return deleteFirst, nil
 	case continuesDeleteFirst:
-		deleteFirst.begun = p.plan.keyspaces[0].state.ID == id
+		deleteFirst.begun = begun
 		return deleteFirst, nil
 	case !protocol.Has(s.Protocol(), protocol.StagedRestores):
 		return deleteFirst, nil

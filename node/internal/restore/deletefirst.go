@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -22,8 +23,8 @@ import (
 // The target's data is gone for good once step 3 has begun. The driver's steps are:
 //
 //  1. It checks the target, unless an earlier run has begun to delete it.
-//  2. It submits the operators' approval, unless an earlier one still holds. With --keep-access, it first
-//     writes the target's users to a file (deletefirst_kept.go).
+//  2. It submits the operators' approval, unless an earlier one still holds. On an upgraded cluster it submits
+//     none, and stops instead. With --keep-access, it first writes the target's users to a file (deletefirst_kept.go).
 //  3. It hides each keyspace from clients, which also deletes its rows (deletefirst_upload.go), and deletes
 //     the shards of a table that the plan does not replace (deletefirst_orphans.go).
 //  4. It loads the pages, and then shows the keyspaces again.
@@ -56,7 +57,8 @@ func (d *deleteFirstDriver) run(ctx context.Context, s *directory.Snapshot) erro
 	if d.Cancel {
 		return d.cancel(ctx)
 	}
-	// chooseProtocol has asked this too, but --keep-access may have replaced the plan since.
+	// chooseProtocol has asked this too, but the approval may have expired since, or --keep-access may
+	// have replaced the plan.
 	id, approved := d.standingApproval(s)
 	d.result.Resumed = approved
 	if approved && d.Propose == "" {
@@ -64,6 +66,12 @@ func (d *deleteFirstDriver) run(ctx context.Context, s *directory.Snapshot) erro
 			return err
 		}
 		return d.replaceTarget(ctx, id)
+	}
+	// Everything below leads to a new approval, and a cluster that can stage must get none that deletes first.
+	// The repeated command chooses the staged protocol.
+	if canStage := protocol.Has(s.Protocol(), protocol.StagedRestores); canStage {
+		return advice.Refuse("repeat the command, which then keeps the present data until all rows have arrived",
+			"this run has changed nothing, because the cluster was upgraded or an earlier approval of the restore ended while it read the backup")
 	}
 	d.result.Unchanged = d.changesNothing()
 	if d.Propose != "" {
