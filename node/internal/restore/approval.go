@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
@@ -78,28 +79,28 @@ func (x *keyspaceRestore) requireConsent(deletesWhen string) error {
 		return advice.Usage("compare that with the cluster that you expect, and add --yes", "backup %s is of cluster %s, and this is %s%s", x.result.Backup, x.command.Cluster, cluster, x.rightsClause("; it includes "))
 	case returnsRights:
 		return advice.Usage("add --yes, which also replaces anything written meanwhile, and repeat the later changes of users afterwards",
-			"%q is empty, and backup %s of %s brings back %s, even if revoked since", x.command.Target, x.result.Backup, x.command.Taken, x.result.Rights)
+			"%s is empty, and backup %s of %s brings back %s, even if revoked since", x.targetName(), x.result.Backup, x.command.Taken, x.result.Rights)
 	}
 	return nil
 }
 
-// askToConfirm says what the restore would destroy, and whom it would let in. The same --yes
-// admits the backup of another cluster, so it says that too.
-func (x *keyspaceRestore) askToConfirm(cluster wire.Digest, when string) error {
-	next, rights := "choose another name with --as, or add --yes", x.rightsClause(", and with it ")
-	if rights != "" && x.compared.sameShards {
-		next += "; --keep-access keeps the present users and roles"
-	}
-	if x.result.Uncompared != nil {
-		when += ". It may change no key: the two were not compared, because " + causeOf(x.result.Uncompared)
+// askToConfirm says whom the restore would let in, and what it would destroy. The same --yes admits the
+// backup of another cluster, so it says that too. The deletion comes last, because the next step refers to it.
+func (x *keyspaceRestore) askToConfirm(cluster wire.Digest, deletesWhen string) error {
+	sentences := []string{fmt.Sprintf("this restores backup %s of %s%s", x.result.Backup, x.command.Taken, x.rightsClause(", and with it "))}
+	if x.result.Rights != "" && x.compared.sameShards {
+		sentences = append(sentences, "To keep the present users and roles instead, add --keep-access")
 	}
 	if x.command.Cluster != cluster {
-		when += fmt.Sprintf(". The backup is of cluster %s, and this is %s", x.command.Cluster, cluster)
+		sentences = append(sentences, fmt.Sprintf("The backup is of cluster %s, and this is %s", x.command.Cluster, cluster))
 	} else if later := x.result.LaterBackup; later != 0 {
-		when += ". The cluster has recorded a later backup, of " + time.UnixMilli(later).UTC().Format(time.RFC3339)
+		sentences = append(sentences, "The cluster has recorded a later backup, of "+time.UnixMilli(later).UTC().Format(time.RFC3339))
 	}
-	return advice.Usage(next, "this restores backup %s of %s%s. %q has data, which the restore deletes for good with all its history %s",
-		x.result.Backup, x.command.Taken, rights, x.command.Target, when)
+	if x.result.Uncompared != nil {
+		sentences = append(sentences, "The backup may equal the present data: the two were not compared, because "+causeOf(x.result.Uncompared))
+	}
+	sentences = append(sentences, fmt.Sprintf("The %s has data, which the restore deletes for good with all its history %s", x.targetName(), deletesWhen))
+	return advice.Usage("choose another name with --as, or add --yes", "%s", strings.Join(sentences, ". "))
 }
 
 // rightsClause is empty if no right returns.

@@ -156,9 +156,9 @@ func (d *deleteFirstDriver) cancel(ctx context.Context) error {
 	d.upload.bind(home.state.ID, onKeyspace)
 	switch {
 	case !home.state.Unfinished(): // the target is in use, so the advice must not be to delete it
-		return advice.Refuse("give the backup and the names of the interrupted command; `tagma events` shows whether that has begun or finished", "%q has no unfinished restore of this backup", home.name)
+		return advice.Refuse("give the backup and the names of the interrupted command; `tagma events` shows whether that has begun or finished", "%s has no unfinished restore of this backup", d.targetName())
 	case home.state.Plan != d.command.Plan:
-		return advice.Refuse("give the backup and the names of the interrupted command; `tagma keyspace delete` cancels any restore of a keyspace", "%q has no unfinished restore of this backup", home.name)
+		return advice.Refuse("give the backup and the names of the interrupted command; `tagma keyspace delete` cancels any restore of a keyspace", "%s has no unfinished restore of this backup", d.targetName())
 	case d.servesRestoredRows():
 		return advice.Refuse("repeat the command without --cancel", "all rows have arrived, and some shards already serve them")
 	}

@@ -40,7 +40,7 @@ func (p *restorePlan) orphans(present []control.KeyspaceUsage) (names []string) 
 func (d *deleteFirstDriver) refuseOrphans(present []control.KeyspaceUsage) error {
 	if orphans := d.plan.orphans(present); len(orphans) > 0 {
 		return advice.Refuse("run `tagma upgrade`, delete it first with `tagma table delete`, or choose another name with --as",
-			"the table in %q was created again or has split since the backup, which lacks its shard %q", d.command.Target, orphans[0])
+			"%s was created again or has split since the backup, which lacks its shard %q", d.targetName(), orphans[0])
 	}
 	return nil
 }

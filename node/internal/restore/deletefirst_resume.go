@@ -32,7 +32,7 @@ func (p *preparation) adoptDeleteFirstPlan(ctx context.Context) (err error) {
 		case p.kept != nil:
 			return p.resumeKept(ctx, begun)
 		case p.KeepAccess && !p.Cancel:
-			return advice.Refuse("use the operator directory with which it began, or leave out --keep-access", "an unfinished restore has deleted the users of %q, and %s has no copy of them", p.command.Target, p.options.Dir)
+			return advice.Refuse("use the operator directory with which it began, or leave out --keep-access", "an unfinished restore has deleted the users of %s, and %s has no copy of them", p.targetName(), p.options.Dir)
 		}
 	}
 	root, ok := p.awaitedPlan(begun)
@@ -77,7 +77,7 @@ func (p *preparation) resumeKept(ctx context.Context, begun control.RestoreState
 		return err
 	}
 	return advice.Refuse("name that backup, or give up the kept users by deleting "+keptPath(p.options.Dir, begun.Plan),
-		"the unfinished restore of %q began with --keep-access and another backup than %s", p.command.Target, p.result.Backup)
+		"the unfinished restore of %s began with --keep-access and another backup than %s", p.targetName(), p.result.Backup)
 }
 
 // findPlan makes the plan that has a root, if one way to cut the pages gives it. Before protocol 4, that

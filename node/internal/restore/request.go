@@ -2,6 +2,7 @@ package restore
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
@@ -79,6 +80,14 @@ func (r *KeyspaceRestore) names() (source, target string, err error) {
 		}
 	}
 	return source, target, nil
+}
+
+// targetName names the target in a message as the user does, who does not know the name of a table's home.
+func (r *KeyspaceRestore) targetName() string {
+	if r.Table != "" {
+		return fmt.Sprintf("table %q of keyspace %q", cmp.Or(r.As, r.Table), r.Keyspace)
+	}
+	return fmt.Sprintf("keyspace %q", cmp.Or(r.As, r.Keyspace))
 }
 
 // checkOptions refuses a request that contradicts itself, or that the connection's options cannot serve.

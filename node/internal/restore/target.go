@@ -76,7 +76,7 @@ func (p *preparation) compareTarget(ctx context.Context) (err error) {
 	case !readable:
 		return advice.Refuse(instead, "--keep-access must read the present users, which needs the built-in key-value machine")
 	case !p.compared.sameShards:
-		return advice.Refuse(instead, "--keep-access has nothing to keep: %q is empty, is being deleted, or has other shards than in the backup", p.command.Target)
+		return advice.Refuse(instead, "--keep-access has nothing to keep: %s is empty, is being deleted, or has other shards than in the backup", p.targetName())
 	}
 	p.kept = p.compared.access
 	return p.makePlan(ctx, p.kept.rows)
