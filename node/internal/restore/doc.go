@@ -21,8 +21,13 @@
 //   - A delete-first restore (deletefirst*.go) deletes the target, and then loads the pages into it.
 //     It is for clusters at version 3, and for restores that were approved before an upgrade.
 //
-// The drivers do not call each other. They share the steps in the other files, and no shared step asks
-// which driver has called it.
+// The drivers share the steps in the other files, and no shared step asks which driver has called it.
+// Neither calls the other, except that a staged restore deletes the file of users that a delete-first
+// one has left. One staged step comes before all others: meetRunning (staged_steer.go) cancels a
+// running restore for --cancel, or waits for one that is past its upload.
+//
+// The target is the keyspace or table that is replaced. A table consists of several keyspaces: its shards,
+// and its home, which lists them. The home is always the first keyspace of a plan.
 //
 // For example, `tagma restore monday --keyspace shop` on a new cluster plans the rows of "shop" in the
 // backup "monday", chooses the staged protocol, finds that "shop" has other data, and stops to ask for

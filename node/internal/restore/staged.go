@@ -75,6 +75,8 @@ func (d *stagedDriver) checkSpace(ctx context.Context, p *preparation) error {
 }
 
 // choosePremise protects what clients change during the upload, where the operators have not agreed to lose it.
+// With --keep-access, the plan has a copy of the users, which would undo a later revocation. Without --yes
+// or a proposal, the restore was allowed only because the target was empty.
 func (d *stagedDriver) choosePremise() directory.RestorePremise {
 	deletionAgreed := d.Replace || d.Propose != "" || len(d.Proposals) > 0
 	switch {
@@ -132,6 +134,10 @@ func (d *stagedDriver) finishedMeanwhile() bool {
 }
 
 // canResume reports whether r, which may be nil, is an open upload of this plan whose premise suits this run.
+// Otherwise the run needs a new approval, which cancels r.
+//
+// The plan does not imply the premise: --keep-access gives the usual plan if no user has changed since the
+// backup. Such a run must not continue an upload that would ignore a revocation.
 func (d *stagedDriver) canResume(r *directory.StagedRestore) bool {
 	if !d.continues(r, directory.RestoreUploading) {
 		return false
@@ -176,6 +182,7 @@ func (d *stagedDriver) replaceTarget(ctx context.Context, id wire.Digest) error 
 		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the restore is unfinished, and its target still serves its present data (" + causeOf(err) + ")",
 			Next: "repeat the command with backup " + d.result.Backup + " to finish it; otherwise it cancels itself"}
 	}
+	// An upload also fails if the restore was cancelled, or another run has completed it. Group 0 knows which.
 	if err := d.awaitSwitch(ctx, r); err != nil {
 		return err
 	}
