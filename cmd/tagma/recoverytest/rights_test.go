@@ -259,3 +259,19 @@ func (c *cluster) requireJunkFound(backup, path string) {
 	}
 	c.check(os.WriteFile(path, intact, 0o600))
 }
+
+// The run that deletes the target must save its users, although it has not submitted the approval itself.
+func TestKeptAccessSurvivesADeleteFirstRestoreThatWasApprovedEarlier(t *testing.T) {
+	testenv.FullTier(t)
+	c := newCluster(t, 1, func(g *client.Genesis) { protocol3(g); g.Operators = make([]string, 2) })
+	c.tagma("put k saved")
+	c.tagma("backup monday")
+	c.tagma("put k later")
+	c.tagma("role add clerk")
+	const line = "restore monday --keyspace default --keep-access"
+	c.approveRestore(line, "restore.txt")
+	c.interruptRestoreAt(0, node.KeyspaceRestore{Backup: "monday", Keyspace: "default", KeepAccess: true})
+	c.exits(0, `"resumed":true`, line+" -w json")
+	c.exits(0, "saved", "get k")
+	c.exits(0, "clerk", "role list")
+}

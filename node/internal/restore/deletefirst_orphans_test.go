@@ -49,6 +49,10 @@ type savedTable struct {
 func newSavedTable(t *testing.T) *savedTable {
 	g := testcluster.Genesis(1)
 	g.Protocol = protocol.V3
+	return newSavedTableIn(t, g)
+}
+
+func newSavedTableIn(t *testing.T, g *client.Genesis) *savedTable {
 	c := testcluster.Start(t, g, node.Options{})
 	table, err := testcluster.Connect(t, c.Options).CreateTable(t.Context(), "t", client.TableOptions{TableLayout: client.TableLayout{Shards: 1}})
 	check(t, err)
@@ -146,6 +150,11 @@ func TestResumedRestoreKeepsTheChildrenOfARestoredShard(t *testing.T) {
 		return sent > 0 && slices.ContainsFunc(all, func(k control.KeyspaceUsage) bool { return strings.Contains(k.Name, "/tables/t/") && !k.Deleting })
 	})
 	s.expect("saved")
+	s.request.Cancel = true // which would delete a shard that clients already write to
+	if err := s.run(); err == nil || !strings.Contains(err.Error(), "some shards already serve") {
+		t.Fatalf("a cancellation gives %v", err)
+	}
+	s.request.Cancel = false
 	s.split()
 	if check(t, s.run()); len(s.children()) == 0 {
 		t.Fatal("the children were deleted")
@@ -183,14 +192,30 @@ func TestTwoOperatorsFinishARestoreByDeletingTheNamedChildren(t *testing.T) {
 	s.expect("saved")
 }
 
-func TestAllKeyspacesOmitsNoneThatMoves(t *testing.T) {
-	testenv.FullTier(t)
-	t.Parallel()
+// withEmptyLastGroup has two groups on one node, under protocol 3. The last owns almost no hash space.
+func withEmptyLastGroup() *client.Genesis {
 	g := testcluster.Genesis(1)
 	g.Protocol, g.Settings = protocol.V3, map[string]string{"rebalance": "off"}
 	g.Groups = []files.GenesisGroup{{Nodes: []int{0}, Ranges: directory.Ranges{{Hi: directory.Space - 1}}},
 		{ID: 1, Nodes: []int{0}, Ranges: directory.Ranges{{Lo: directory.Space - 1, Hi: directory.Space}}}}
-	c, ctx := testcluster.Start(t, g, node.Options{}), t.Context()
+	return g
+}
+
+func TestTableWithDataInAnyGroupNeedsConsent(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	s := newSavedTableIn(t, withEmptyLastGroup())
+	s.request.Replace = false
+	if err := s.run(); err == nil || !strings.Contains(err.Error(), `The table "t" of keyspace "default" has data`) {
+		t.Errorf("a restore without --yes gives %v", err)
+	}
+	s.expect("changed")
+}
+
+func TestAllKeyspacesOmitsNoneThatMoves(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	c, ctx := testcluster.Start(t, withEmptyLastGroup(), node.Options{}), t.Context()
 	_, _, err := testcluster.Connect(t, c.Options).Keyspace("moves").Put(ctx, kv.Put{Key: []byte("k")})
 	check(t, err)
 	conn := testcluster.Admin(t, client.Options{Dir: filepath.Join(c.Dir, "operator"), Timeout: testenv.Patience()})

@@ -1,0 +1,41 @@
+package restore
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/wire"
+)
+
+var premises = []directory.RestorePremise{directory.NoPremise, directory.EmptyTarget, directory.SameAccess}
+
+func stagedWith(premise directory.RestorePremise) *stagedDriver {
+	return &stagedDriver{premise: premise, keyspaceRestore: &keyspaceRestore{
+		KeyspaceRestore: KeyspaceRestore{Proposals: []string{"file"}},
+		command:         &directory.RestoreKeyspaces{Target: []byte("shop"), Plan: wire.Digest{1}},
+		plan:            restorePlan{keyspaces: []*plannedKeyspace{{name: "shop"}}},
+		wasEmpty:        true,
+	}}
+}
+
+// Under another premise, a right that is revoked during the upload would return with the switch.
+func TestKeptAccessResumesOnlyAnUploadThatGuardsIt(t *testing.T) {
+	d := stagedWith(directory.SameAccess)
+	for _, premise := range premises {
+		open := &directory.StagedRestore{RestoreGrant: directory.RestoreGrant{Plan: d.command.Plan}, Phase: directory.RestoreUploading, Premise: premise}
+		if got, want := d.canResume(open), premise == directory.SameAccess; got != want {
+			t.Errorf("an upload with premise %d: resumed = %t, want %t", premise, got, want)
+		}
+	}
+}
+
+// The digest of a staged restore does not cover its premise.
+func TestSignedProposalNeedsThePremiseOfTheRun(t *testing.T) {
+	for _, own := range premises {
+		for _, signed := range premises {
+			if err := stagedWith(own).checkSigned(stagedWith(signed).proposed()); (err == nil) != (own == signed) {
+				t.Errorf("a run with premise %d and a proposal with premise %d: %v", own, signed, err)
+			}
+		}
+	}
+}
