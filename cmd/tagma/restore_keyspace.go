@@ -23,7 +23,8 @@ into the running cluster in --dir. This needs the approval of the operators, and
 the target has data. The target serves until all rows have arrived, and pauses for the
 switch; then its revision has jumped, and its watchers get an error. If the upload is
 interrupted, run the command again within 10 minutes, or the restore cancels itself.
-A cluster that awaits tagma upgrade deletes the target first, and --cancel leaves it empty.
+If the cluster's protocol version is too old for such an upload, the request for --yes says
+that the target is deleted first, and --cancel then leaves it empty.
 No login is restored. Without --yes, the command names the users and rights that would return.`
 
 // keyspaceRestoreFlags registers the flags that only the restore of a keyspace or table has.
