@@ -114,6 +114,10 @@ func (a *app) importLive(ctx context.Context, c *client.Client, from *source, fo
 		return err
 	}
 	im.Progress = func() { fmt.Fprintf(a.err, "\rrevision %d", im.Revision()) }
-	defer fmt.Fprintln(a.err)
-	return im.Follow(ctx, etcd)
+	err = im.Follow(ctx, etcd)
+	fmt.Fprintln(a.err) // ends the line of progress
+	if err == nil {
+		fmt.Fprintf(a.err, "stopped following; the keyspace has etcd's data up to revision %d\n", im.Revision())
+	}
+	return err
 }

@@ -67,6 +67,9 @@ func TestImportFollows(t *testing.T) {
 	if err := run.Stop(syscall.SIGINT); err != nil {
 		t.Errorf("the import ends with %v", err)
 	}
+	if got := run.Stderr.String(); !strings.HasSuffix(got, "\nstopped following; the keyspace has etcd's data up to revision 2\n") {
+		t.Errorf("the import does not say how far it came: %q", got)
+	}
 	if got := c.ok("", "get", "a", "--keyspace", "other"); got != "a\n1\n" {
 		t.Errorf("get: %q", got)
 	}
