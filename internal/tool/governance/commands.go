@@ -88,7 +88,7 @@ func (c *Change) NewClient(dir, name string) (*files.Part, error) {
 	}
 	part := &files.Part{Role: directory.ClientKey, Name: name}
 	text := part.Sign(auth.NewSigner(key))
-	c.Report.Dirs, c.Report.Notes = []string{dir}, []string{"the application uses --dir " + health.ShellWord(dir)}
+	c.Report.Dirs, c.Report.Notes = []string{dir}, []string{"use the new key with --dir " + health.ShellWord(dir)}
 	c.create = append(c.create, func(context.Context) error {
 		return founding.CreateIdentity(dir, func() ([]byte, error) {
 			return text, errors.Join(files.WriteKey(filepath.Join(dir, files.KeyFile), key),
