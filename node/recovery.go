@@ -19,7 +19,7 @@ import (
 //	Dir       string                // to create, laid out as by CreateCluster; working copies are kept next to it
 //	DryRun    bool                  // only check and report the state
 //	ListContents bool               // also report its keyspaces and tables, which reads it once more
-//	Operator  string                // directory with an operator key of the old cluster; the revocations that it records apply
+//	Operator  string                // directory with an operator key of the old cluster; the revocations and members that it records apply
 //	Rehearsal bool                  // no client follows to the new cluster
 //	Nodes     []client.GenesisNode  // address and zone of each new node; nil keeps the old ones
 //	Revisions Revisions             // how far they jump; the same with Propose and with Proposals
@@ -78,7 +78,7 @@ type Revisions = recovery.Revisions
 //	Newest    *Survivor                 // whose state was continued
 //	State     pbft.Checkpoint           // of group 0
 //	Groups    []GroupState              // ascending, without those that own nothing
-//	Over      bool                      // members of which no survivor has a log came after Members
+//	Over      bool                      // members from which no survivor has a state came after Members
 //	Lossy     []uint64                  // the groups other than group 0 that may lack acknowledged writes
 //	Unproven  []uint64                  // the groups whose state has no certificate of recent members and at most f witnesses
 //	Threshold int                       // of operators that must approve a new cluster
@@ -215,5 +215,5 @@ func OpenBackup(dir, work string) (*Salvaged, error) {
 // them: it works on copies in the folder work, which must outlive the result.
 // It can replay only the key-value machine's log; Recover takes any machine.
 func Salvage(work string, dirs []string) (*Salvaged, error) {
-	return workcopy.Inspect(recovery.Survivors(nil, dirs), work)
+	return workcopy.Inspect(recovery.Survivors(nil, dirs, ""), work)
 }

@@ -156,7 +156,7 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 	if r.Operator == "" {
 		r.Operator = filepath.Join(filepath.Dir(filepath.Clean(r.From[0])), "operator")
 	}
-	to := node.NewCluster{Dir: r.Dir, DryRun: true, Rehearsal: r.rehearsal}
+	to := node.NewCluster{Dir: r.Dir, Operator: r.Operator, DryRun: true, Rehearsal: r.rehearsal}
 	if r.yes || r.Propose != "" || len(r.Parts)+len(r.Proposals) > 0 {
 		var err error
 		if to, err = r.Target(ctx); err != nil {
@@ -285,7 +285,7 @@ func (p *Program) tellLoss(s *node.Salvaged, given, enough int, rehearsal bool) 
 		p.Notice("WARNING: %s", sentence)
 	}
 	if s.Over {
-		p.Notice("WARNING: the members changed after slot %d, and none of these nodes has a log of the new ones: writes that they acknowledged are LOST; give their directories", s.State.Seq)
+		p.Notice("WARNING: the members changed after slot %d, and none of these nodes has a state from the new ones: writes that they acknowledged are LOST; give their directories", s.State.Seq)
 	}
 	if len(s.Lossy) > 0 {
 		p.Notice("WARNING: too few logs of groups %v are here to rule out that their last acknowledged writes are LOST; give the directories of their other members", s.Lossy)

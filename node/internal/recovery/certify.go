@@ -27,9 +27,9 @@ import (
 //     and the rows of one pass their check. If fewer than f+1 directories were given, it accepts a state that
 //     all of them have. It reports that as unproven, unless a certificate covers it or no slot has executed.
 //  2. Otherwise certify ignores what the replicas claim. It replays a replica to the newest checkpoint that a
-//     quorum has signed, and compares its rows with that checkpoint's root. If they differ, it tries the next
-//     replica, and in the end the empty state, if the logs begin there. It then executes the later slots for
-//     which the logs have certificates.
+//     quorum has signed, and compares its rows with that checkpoint's root. If they differ, or another replica may
+//     reach a newer checkpoint, it tries the next one, and in the end the empty state, if the logs begin there. It
+//     then executes the later slots for which the logs have certificates.
 //
 // Either way, a state is also reported as unproven if it rests on signatures that salvage.Logs does not trust,
 // because retired keys could have made them.
@@ -48,21 +48,22 @@ func unsound(err error) bool {
 // readLogs returns what signatures prove in the logs of one group's replicas. recorded is that group's row.
 func readLogs(recorded *directory.Group, replicas []*replica) (*salvage.Logs, error) {
 	var claims []salvage.Log
+	var dirs []string
 	for _, r := range replicas {
-		claims = append(claims, salvage.Log{Closings: r.closings, Records: r.records})
+		claims, dirs = append(claims, salvage.Log{Closings: r.closings, Records: r.records}), append(dirs, r.report.Dir)
 	}
 	logs := salvage.Read(replicas[0].store.FirstEpoch(), recorded, claims, auth.Ed25519{})
-	return logs, refuseFork(logs, recorded.ID, replicas)
+	return logs, refuseFork(logs, recorded.ID, dirs)
 }
 
-// refuseFork returns an error if the logs have a fork. owners has the replica of each log.
-func refuseFork(logs *salvage.Logs, group uint64, owners []*replica) error {
+// refuseFork returns an error if the logs have a fork. dirs has the directory of each log.
+func refuseFork(logs *salvage.Logs, group uint64, dirs []string) error {
 	f := logs.Fork()
 	if f == nil {
 		return nil
 	}
 	return advice.Refuse("find out which one, and leave it out", "%s and %s disagree about the end of epoch %d of group %d: one of them was forged with retired node keys",
-		owners[f.Logs[0]].report.Dir, owners[f.Logs[1]].report.Dir, f.Epoch, group)
+		dirs[f.Logs[0]], dirs[f.Logs[1]], f.Epoch, group)
 }
 
 // choose returns the replica from which the group continues, after executing on it the later slots that the logs
@@ -80,7 +81,8 @@ func choose(newest *replica, replicas []*replica, logs *salvage.Logs) (_ *replic
 	state := r.store.Remains
 	err := r.execute(func() error { return state.Complete(all) })
 	_, signers := state.Epoch() // of the added slots, if the replica's own log is right about them
-	return r, proven && (state.Executed() == r.report.Executed || logs.Trusts(signers)), err
+	addedOnlyTrustedSlots := state.Executed() == r.report.Executed || logs.Trusts(signers)
+	return r, proven && addedOnlyTrustedSlots, err
 }
 
 // vouchedFor returns a replica that has the same state as newest and whose rows pass their check, provided that

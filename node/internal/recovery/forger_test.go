@@ -154,21 +154,27 @@ func (f *forger) prepare(first, last pbft.Seq) {
 // closeEpochs logs that some epochs have ended at a checkpoint. The members stay the same, so the forger keeps its quorum.
 func (f *forger) closeEpochs(count int, at pbft.Checkpoint) {
 	for range count {
-		next := f.epoch.Members.Replace(0, f.epoch.Members.Nodes[0])
-		at.Mark = next.Digest()
-		var closing, w wire.Writer
-		closing.Bytes(next.Encode())
-		closing.Bytes(f.certificate(at))
-		r := wire.NewReader(closing.B)
-		f.epoch = f.epoch.After(f.epoch.Config.Epoch, []*pbft.Closing{pbft.DecodeClosing(&r)})
-		if f.epoch.Config.Epoch != next.Epoch {
-			f.t.Fatal("the forged closing does not verify")
-		}
-		w.U8(recordEpoch)
-		w.U64(f.group)
-		f.epoch.Config.EncodeEpoch(&w)
-		f.log(append(w.B, closing.B...))
+		f.closeEpoch(at, len(f.epoch.Members.Nodes))
 	}
+}
+
+// closeEpoch logs that the epoch has ended at a checkpoint, and that its first size members stay.
+func (f *forger) closeEpoch(at pbft.Checkpoint, size int) {
+	next := f.epoch.Members.Replace(0, f.epoch.Members.Nodes[0])
+	next.Nodes = next.Nodes[:size]
+	at.Mark = next.Digest()
+	var closing, w wire.Writer
+	closing.Bytes(next.Encode())
+	closing.Bytes(f.certificate(at))
+	r := wire.NewReader(closing.B)
+	f.epoch = f.epoch.After(f.epoch.Config.Epoch, []*pbft.Closing{pbft.DecodeClosing(&r)})
+	if f.epoch.Config.Epoch != next.Epoch {
+		f.t.Fatal("the forged closing does not verify")
+	}
+	w.U8(recordEpoch)
+	w.U64(f.group)
+	f.epoch.Config.EncodeEpoch(&w)
+	f.log(append(w.B, closing.B...))
 }
 
 // raiseDirectory certifies the node's copy of the cluster directory again, under a version that no cluster reaches.

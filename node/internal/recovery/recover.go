@@ -34,7 +34,8 @@ type NewCluster struct {
 	// ListContents also reports the state's keyspaces and tables, which reads it once more.
 	ListContents bool
 	// Operator is the directory with an operator key of the old cluster. Keys whose
-	// revocation it has recorded stay out, even if the state is older.
+	// revocation it has recorded stay out, even if the state is older. Except with Propose
+	// or Proposals, Recover also checks the survivors against its membership history.
 	Operator string
 	// Rehearsal makes a cluster to which no client follows. Except with Parts, it admits only new client keys.
 	Rehearsal bool
@@ -72,8 +73,12 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*workcopy.Sa
 	if len(survivors) == 0 {
 		return nil, errNoSurvivors
 	}
+	operator := to.Operator
+	if to.Propose != "" || len(to.Proposals) > 0 { // hosts without that directory must arrive at the same state
+		operator = ""
+	}
 	return WriteCluster(func(work string) (*workcopy.State, error) {
-		s, err := Survivors(m, survivors)(work)
+		s, err := Survivors(m, survivors, operator)(work)
 		if err != nil {
 			return nil, err
 		}

@@ -162,7 +162,7 @@ func merge(g *directory.Group, replicas []*replica) (*workcopy.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &workcopy.State{Genesis: newest.store.Genesis, Parts: []workcopy.Part{{GroupState: workcopy.GroupState{Group: g.ID, State: state}, Store: newest.store}}, Newest: newest.report, Over: from.Over() || logs.Outdated()}
+	s := &workcopy.State{Genesis: newest.store.Genesis, Parts: []workcopy.Part{{GroupState: workcopy.GroupState{Group: g.ID, State: state}, Store: newest.store}}, Newest: newest.report, Over: from.Over() || logs.Outdated() || logs.Ended(from)}
 	_, s.Members = from.Epoch()
 	s.LostItems, s.OnlyDamaged = losses(replicas, s), onlyDamaged(replicas)
 	if !proven {

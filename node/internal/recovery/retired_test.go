@@ -162,7 +162,7 @@ func TestRetiredKeysProveNoState(t *testing.T) {
 			run("prepared slots after the end of their epoch", func(t *testing.T, f *forger) {
 				f.stateAfter(behind) // so that the survivors differ, and only certificates count
 				f.prepare(behind+1, newest)
-				requireRefused(t, f, c.lagging, "after the end of epoch 0")
+				requireRefused(t, f, c.lagging, "contradict the end of epoch 0")
 			})
 			continue
 		}
@@ -170,6 +170,10 @@ func TestRetiredKeysProveNoState(t *testing.T) {
 			f.closeEpochs(1, f.stateAfter(newest))
 			requireUnproven(t, f)
 			requireIgnored(t, f)
+		})
+		run("a chain that ends before the recorded epoch, and in which one witness is enough", func(t *testing.T, f *forger) {
+			f.closeEpoch(f.stateAfter(newest), 3)
+			requireUnproven(t, f)
 		})
 		run("a chain and a directory that hides the later epochs", func(t *testing.T, f *forger) {
 			f.closeEpochs(1, f.stateAfter(newest))

@@ -27,8 +27,8 @@ const leaveOut = "leave it out and give the other directories"
 var errNoSurvivors = advice.Refuse("give the directories of other nodes", "none of the given nodes has a state")
 
 // Survivors yields the newest state that the stopped nodes of a cluster tell together. It
-// replays their logs with m.
-func Survivors(m machine.Machine, dirs []string) workcopy.Source {
+// replays their logs with m. Unless operator is "", it is a directory that may know later members of group 0.
+func Survivors(m machine.Machine, dirs []string, operator string) workcopy.Source {
 	return func(work string) (*workcopy.State, error) {
 		if len(dirs) == 0 {
 			return nil, errNoSurvivors
@@ -60,7 +60,7 @@ func Survivors(m machine.Machine, dirs []string) workcopy.Source {
 		if err := replayAll(replicas); err != nil {
 			return nil, err
 		}
-		root, err := c.rootRow()
+		root, err := c.rootRow(operator)
 		if err != nil {
 			return nil, err
 		}

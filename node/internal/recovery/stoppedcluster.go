@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
@@ -26,7 +27,7 @@ type stoppedCluster struct {
 	work    string
 	nodes   []stoppedMember
 	newest  *directory.Copy // of those that the nodes have saved
-	last    *pbft.Config    // the last epoch of group 0 that a node knows; rootRow sets it
+	last    *pbft.Config    // the last epoch of group 0 that a node or the operator knows; rootRow sets it
 
 	parts    map[uint64]workcopy.Part // by group: its merged state, in a closed store
 	states   []*group.State           // of those
@@ -60,16 +61,23 @@ func (c *stoppedCluster) add(d *datadir.Dir, root *replica, logs map[uint64]mult
 
 // rootRow returns a row with the last members of group 0 that any node knows, whether it is a member or not. The
 // saved directories cannot supply that row, because they are only as true as this group's chain. So the chains
-// of all nodes must agree. The replicas of group 0 must have been replayed.
-func (c *stoppedCluster) rootRow() (*directory.Group, error) {
+// of all nodes must agree, and so must the one in the operator's directory, unless operator is "". The replicas
+// of group 0 must have been replayed.
+func (c *stoppedCluster) rootRow(operator string) (*directory.Group, error) {
 	var claims []salvage.Log
-	var owners []*replica
+	var dirs []string
 	for _, n := range c.nodes {
-		claims, owners = append(claims, salvage.Log{Closings: n.epochs}, salvage.Log{Closings: n.root.closings}), append(owners, n.root, n.root)
+		claims = append(claims, salvage.Log{Closings: n.epochs}, salvage.Log{Closings: n.root.closings})
+		dirs = append(dirs, n.root.report.Dir, n.root.report.Dir)
 	}
-	chains := salvage.Read(owners[0].store.FirstEpoch(), nil, claims, auth.Ed25519{})
+	store := c.nodes[0].root.store
+	if operator != "" {
+		known, _ := files.ReadEpochs(operator, store.Genesis) // a dry run needs no access to that directory
+		claims, dirs = append(claims, salvage.Log{Closings: known}), append(dirs, operator)
+	}
+	chains := salvage.Read(store.FirstEpoch(), nil, claims, auth.Ed25519{})
 	c.last = chains.Last().Config
-	return &directory.Group{Seats: directory.Seats{Members: chains.Newest()}}, refuseFork(chains, 0, owners)
+	return &directory.Group{Seats: directory.Seats{Members: chains.Newest()}}, refuseFork(chains, 0, dirs)
 }
 
 // newestDirectory returns the directory in group 0's state, or a saved one if that state has lost slots. forgeable

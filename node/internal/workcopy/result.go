@@ -23,7 +23,7 @@ type Salvaged struct {
 	Survivors []*Survivor              // as the folders were given
 	Newest    *Survivor                // from whose state it goes on
 	State     pbft.Checkpoint          // with the slots that the others prove above it
-	Over      bool                     // members of which none of the folders has a log came after Members
+	Over      bool                     // members from which none of the folders has a state came after Members
 	Created   *client.Genesis          // of the cluster that Recover or Restore created, if any
 	Installed []string                 // the directories that got that genesis, relative to NewCluster.Dir
 	KeptKeys  int                      // client keys of the old cluster that Created admits

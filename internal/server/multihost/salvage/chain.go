@@ -30,9 +30,11 @@ func chooseChain(first *directory.Epoch, recorded *placement.Configuration, logs
 	}
 	for i, own := range chains {
 		for at, e := range own {
-			if sameMembers := e.Members.Digest() == longest[at].Members.Digest(); !sameMembers && longest.confirmed(at, recorded) {
-				break // this one is the forgery
-			} else if !sameMembers || e.Config.Base != longest[at].Config.Base {
+			sameMembers := e.Members.Digest() == longest[at].Members.Digest()
+			if exposedAsForgery := !sameMembers && longest.confirmed(at, recorded); exposedAsForgery {
+				break
+			}
+			if sameClosing := sameMembers && e.Config.Base == longest[at].Config.Base; !sameClosing {
 				return longest, &Fork{[2]int{min(i, owner), max(i, owner)}, uint64(at - 1)}
 			}
 		}

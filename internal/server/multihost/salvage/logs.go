@@ -39,11 +39,13 @@ import (
 //
 //   - A chain that contradicts the recorded members is ignored. If two others disagree about the end of an epoch,
 //     and the row does not tell which is true, Fork reports that, and the caller must refuse to go on.
-//   - An epoch counts only up to the slot at which it was closed. Read ignores its later points, and Continue
-//     fails if its slots lead further.
 //   - Only the signatures of the newest known members, and of those just before them, are trusted. Those two
 //     differ in one seat, so a quorum of either needs current keys. Older signatures are still used, because they
 //     are all that a correct survivor has if it lags. But Proves reports false for a state that rests on them.
+//   - Read ignores the points that an epoch has certified after it was closed. Continue fails if the slots of
+//     untrusted members run up to or past the closing slot without closing their epoch. Correct logs can do that
+//     too, with prepared slots that a later view has replaced. So with trusted members Continue only stays in that
+//     epoch, and Ended tells the caller.
 //
 // For example, the row records epoch 3, A has stopped in epoch 0, and B's chain leads to epoch 1. B may be correct,
 // or it may have forged that closing, and nothing here can tell. Its state is used. Outdated reports that later
@@ -180,10 +182,17 @@ func (l *Logs) Trusts(members *placement.Configuration) bool {
 // Proves reports whether trusted signatures cover the state that Continue has reached from a point.
 func (l *Logs) Proves(from Point, reached *host.Remains) bool {
 	epoch, members := reached.Epoch()
-	if epoch > from.Epoch.Config.Epoch && members.Digest() == l.newest.Digest() {
-		return true // Continue has compared the state with the closing that the members before these have signed
-	}
-	return !from.Forgeable && (reached.Executed() == from.Seq || l.Trusts(from.Epoch.Members))
+	// To enter the newest epoch, Continue has compared the state with a closing that trusted members have signed.
+	passedTrustedClosing := epoch > from.Epoch.Config.Epoch && members.Digest() == l.newest.Digest()
+	addedOnlyTrustedSlots := reached.Executed() == from.Seq || l.Trusts(from.Epoch.Members)
+	return passedTrustedClosing || (!from.Forgeable && addedOnlyTrustedSlots)
+}
+
+// Ended reports whether a state is at or beyond the slot at which its epoch is known to have been closed.
+func (l *Logs) Ended(state *host.Remains) bool {
+	epoch, _ := state.Epoch()
+	last := l.Last().Config
+	return epoch < last.Epoch && state.Executed() >= last.At(epoch+1).Base.Seq
 }
 
 // Malformed reports whether a log has a record that no correct replica writes.
@@ -239,10 +248,14 @@ func (l *Logs) Reach(open func(slot pbft.Seq) (*host.Remains, error)) (Point, er
 func (l *Logs) Continue(from Point, o host.Options) (r *host.Remains, err error) {
 	for _, e := range l.epochs[from.Epoch.Config.Epoch-l.epochs[0].Config.Epoch:] {
 		if r != nil {
-			if end := e.Config.Base.Seq; r.Executed() < end {
+			epoch, signers := r.Epoch()
+			closed := r.Over() && r.Executed() == e.Config.Base.Seq
+			if mayBeForged := !closed && l.Ended(r) && !l.Trusts(signers); mayBeForged {
+				return r, fmt.Errorf("the logs' slots contradict the end of epoch %d, so one of the logs is outdated, or was forged with retired node keys; "+
+					"leave out the nodes that stopped in that epoch, or else each node in turn", epoch)
+			}
+			if !closed {
 				break
-			} else if r.Executed() > end {
-				return r, fmt.Errorf("the logs certify slots after the end of epoch %d, so one of them was forged with retired node keys; find out which one, and leave it out", e.Config.Epoch-1)
 			}
 			r.Close() // Open compares the state with the closing's root
 		}

@@ -7,8 +7,11 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -90,6 +93,23 @@ func TestOnlyRecentMembersAreTrusted(t *testing.T) {
 	}
 	if logs := readChains([]int{10, 11}, []int{10}); !logs.Outdated() || !logs.Trusts(logs.Last().Members) {
 		t.Error("a survivor that has missed only the last change of members is not trusted")
+	}
+}
+
+// A survivor that lags by several epochs has only forgeable points, but other logs may lead from there to a trusted closing.
+func TestTrustedClosingProvesTheSlotsBeforeIt(t *testing.T) {
+	logs := readChains(nil, []int{10, 11, 12})
+	points := logs.Points()
+	for i, want := range []bool{true, false} {
+		e := points[i].Epoch
+		reached, err := Open(host.Options{Config: e.Config, First: e.Members, Store: storage.NewMemRows(), Machine: kv.Machine{}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := logs.Proves(points[len(points)-1], reached); got != want {
+			t.Errorf("a state that has reached epoch %d of 3 is proven: %t", e.Config.Epoch, got)
+		}
+		reached.Close()
 	}
 }
 
