@@ -98,7 +98,7 @@ func (t target) changed() bool {
 // changes names what a command that has failed with err has certainly changed.
 func (r *Record) changes(err error) (names []string) {
 	if r.made.Load() {
-		names = append(names, "the cluster")
+		names = append(names, theCluster)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -24,6 +24,7 @@ func TestJudge(t *testing.T) {
 		{nil, misused, ExitUsage, "x: cause; next\n"},
 		{[]Effect{Made, None}, refused, ExitUnknown, "x: cause; the command had already changed the cluster; next\n"},
 		{[]Effect{Made}, misused, ExitUnknown, "x: cause; the command had already changed the cluster; next\n"},
+		{[]Effect{Made}, advice.Wrap(ErrWithdrawn, "next", "cause"), ExitUnknown, "x: cause; the attempt remains in the cluster's history; next\n"},
 		{[]Effect{Possible, None}, refused, ExitUnknown, "x: outcome unknown: cause; what was sent may have taken effect or may still take effect; next\n"},
 	} {
 		var r Record

@@ -40,6 +40,9 @@ type Record struct {
 	lost    error    // the first failure of the output
 }
 
+// theCluster is how a verdict names the cluster among the files that a command has changed.
+const theCluster = "the cluster"
+
 type recordKey struct{}
 
 // With returns a context whose changes go into r.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
@@ -27,6 +28,9 @@ var (
 	ErrBad = errors.New("the answer is bad")
 	// ErrIncomplete is within an error that says that its operation took effect.
 	ErrIncomplete = errors.New("incomplete answer")
+	// ErrWithdrawn is within an error that says that its operation was approved, and then cancelled without
+	// effect. The approval still counts as a change of the cluster, which keeps it in its history.
+	ErrWithdrawn = errors.New("cancelled after its approval")
 )
 
 // Verdict is how a command has ended. Its JSON form is that of a command's error.
@@ -54,6 +58,8 @@ func (r *Record) Judge(err error) Verdict {
 		v.open = !errors.Is(err, ErrIncomplete)
 	case changes != nil && r.IsLostOutput(err) && !errors.As(err, new(*advice.Error)):
 		v.Cause, v.Next = fmt.Sprintf("the operation took effect, but its answer could not be printed (%v)", lost), "do not repeat the operation"
+	case errors.Is(err, ErrWithdrawn) && slices.Equal(changes, []string{theCluster}):
+		v.Cause += "; the attempt remains in the cluster's history"
 	case changes != nil:
 		v.Cause += "; the command had already changed " + strings.Join(changes, ", ")
 	case v.open:

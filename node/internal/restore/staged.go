@@ -252,5 +252,5 @@ func endsByItself(err error) error {
 }
 
 func notRestored(next, reason string) error {
-	return advice.Refuse(next, "the restore was cancelled and its target is unchanged, because %s", reason)
+	return advice.Wrap(outcome.ErrWithdrawn, next, "the restore was cancelled and its target is unchanged, because %s", reason)
 }

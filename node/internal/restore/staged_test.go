@@ -3,6 +3,7 @@ package restore
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -37,5 +38,16 @@ func TestSignedProposalNeedsThePremiseOfTheRun(t *testing.T) {
 				t.Errorf("a run with premise %d and a proposal with premise %d: %v", own, signed, err)
 			}
 		}
+	}
+}
+
+// The approval has changed the cluster, which decides the exit code. The message must not suggest that data has changed.
+func TestCancelledRestoreReportsOnlyItsTraceInTheHistory(t *testing.T) {
+	var r outcome.Record
+	outcome.Note(outcome.With(t.Context(), &r), outcome.Made)
+	v := r.Judge(notRestored("repeat the command", "another restore was approved"))
+	const want = "the restore was cancelled and its target is unchanged, because another restore was approved; the attempt remains in the cluster's history"
+	if v.Code != outcome.ExitUnknown || v.Cause != want || v.Next != "repeat the command" {
+		t.Errorf("got %+v, want exit code 3 and %q", v, want)
 	}
 }
