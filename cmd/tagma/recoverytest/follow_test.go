@@ -101,7 +101,7 @@ func TestApplicationsFollowARestore(t *testing.T) {
 	if s := c.follow("new")(); s.Policy.Client(c.signer("client-1").Public()) != nil {
 		t.Error("a key that was revoked after the backup is back")
 	}
-	c.tagma("client revoke client-2 --dir new")
+	c.exits(0, "was revoked too", "client revoke client-2 --dir new")
 	if s := c.follow("new")(); len(s.Policy.Clients) != 2 || s.Policy.Client(c.signer("client-2").Public()) != nil {
 		t.Errorf("a revoked name has kept a key: %v", s.Policy.Clients)
 	}

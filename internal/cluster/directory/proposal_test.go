@@ -111,3 +111,11 @@ func TestKeyRotation(t *testing.T) {
 	f.SetHealth(3, directory.Down)
 	f.must(renew(clusterID, 3, 12)())
 }
+
+// After a recovery a name has two keys, and the signer must see that only one of them is revoked.
+func TestRevocationSaysThatItEndsOneKey(t *testing.T) {
+	x := &directory.RevokeClient{Key: key(stranger), Name: "scheduled"}
+	if got, want := x.String(), `Revoke one key of client "scheduled" for good: `+x.Key.String()+"."; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

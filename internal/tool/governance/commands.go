@@ -75,6 +75,7 @@ func (c *Change) RevokeClient(ctx context.Context, text string) (directory.Comma
 		if err != nil {
 			return nil, err
 		}
+		c.Note("its other key %s was revoked too", other.Key)
 	}
 	x, err := findIdentity("client", text, c.Before.Policy.Clients, func(x directory.Client) (string, auth.PublicKey) { return x.Name, x.Key })
 	return &directory.RevokeClient{Key: x.Key, Name: x.Name}, err
