@@ -50,7 +50,7 @@ func (x *RevokeClient) Code(c *codec.Coder) {
 }
 
 func (x *RevokeClient) String() string {
-	return fmt.Sprintf("Revoke one key of client %q for good: %s.", x.Name, x.Key)
+	return fmt.Sprintf("Revoke client %q, with key %s, for good. Any other key of that name needs a revocation of its own.", x.Name, x.Key)
 }
 
 func (x *RevokeClient) run(d *Directory) error {

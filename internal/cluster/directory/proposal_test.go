@@ -113,9 +113,10 @@ func TestKeyRotation(t *testing.T) {
 }
 
 // After a recovery a name has two keys, and the signer must see that only one of them is revoked.
+// The first sentence is as released, because rules over the audit log may match it.
 func TestRevocationSaysThatItEndsOneKey(t *testing.T) {
 	x := &directory.RevokeClient{Key: key(stranger), Name: "scheduled"}
-	if got, want := x.String(), `Revoke one key of client "scheduled" for good: `+x.Key.String()+"."; got != want {
+	if got, want := x.String(), `Revoke client "scheduled", with key `+x.Key.String()+", for good. Any other key of that name needs a revocation of its own."; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
