@@ -47,17 +47,8 @@ func (p ControlPlane) Evidence(ctx context.Context, cfg *pbft.Config, probes []P
 	for id := range room {
 		room[id] = pbft.MaxBook
 	}
-	for {
-		wanted := make([][]wire.Digest, len(room))
-		asks := false
-		for i := range all {
-			x := &all[i]
-			at := slices.IndexFunc(x.Seen, func(id int) bool { return room[id] > 0 })
-			if x.Item == nil && at >= 0 && len(wanted[x.Seen[at]]) < pbft.MaxWanted {
-				wanted[x.Seen[at]] = append(wanted[x.Seen[at]], x.ID)
-				asks = true
-			}
-		}
+	for round := 0; ; round++ {
+		wanted, asks := assignItems(all, room, round)
 		if !asks || ctx.Err() != nil {
 			return all
 		}
@@ -73,7 +64,28 @@ func (p ControlPlane) Evidence(ctx context.Context, cfg *pbft.Config, probes []P
 	}
 }
 
-// gather lists the items that reports name.
+// assignItems returns the missing items to ask each replica for, and whether there are any.
+// An item's holders take turns. Otherwise a liar could claim the evidence against itself, and
+// be asked for it until the time is up, by showing one made-up witnessed item in each round.
+func assignItems(all []Exhibit, room []int, round int) (wanted [][]wire.Digest, asks bool) {
+	wanted = make([][]wire.Digest, len(room))
+	for _, x := range all {
+		holders := slices.DeleteFunc(slices.Clone(x.Seen), func(id int) bool { return room[id] <= 0 })
+		if x.Item != nil || len(holders) == 0 {
+			continue
+		}
+		if id := holders[round%len(holders)]; len(wanted[id]) < pbft.MaxWanted {
+			wanted[id], asks = append(wanted[id], x.ID), true
+		}
+	}
+	return wanted, asks
+}
+
+// maxOfCharge is how many items of one charge against one accused a correct replica holds.
+const maxOfCharge = 8
+
+// gather lists the items that reports name. It takes no more from a report than a correct replica
+// holds, because a liar can sign any number of items against itself, and an export stores each.
 func gather(probes []Probe) []Exhibit {
 	at := map[pbft.EvidenceRef]int{}
 	var all []Exhibit
@@ -81,7 +93,12 @@ func gather(probes []Probe) []Exhibit {
 		if p.Report == nil {
 			continue
 		}
+		named := map[pbft.EvidenceRef]int{} // by accused and charge
 		for _, ref := range p.Report.Held {
+			kind := pbft.EvidenceRef{Culprit: ref.Culprit, Charge: ref.Charge}
+			if named[kind]++; named[kind] > maxOfCharge {
+				continue
+			}
 			i, ok := at[ref]
 			if !ok {
 				i = len(all)

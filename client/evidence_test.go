@@ -80,3 +80,26 @@ func TestNobodyMakesEvidenceUp(t *testing.T) {
 		t.Error("the same again is news")
 	}
 }
+
+func TestLiarCannotKeepBackWhatAnotherHolds(t *testing.T) {
+	proof := newAccusers().item(0, 0, 1).Ref()
+	all, room := gather([]Probe{held(0, proof), held(2, proof)}), []int{1, 1, 1, 1}
+	first, _ := assignItems(all, room, 0)
+	second, _ := assignItems(all, room, 1)
+	if len(first[2])+len(second[2]) != 1 {
+		t.Errorf("the correct holder is not asked once in two rounds: %v, %v", first, second)
+	}
+}
+
+func TestLiarCannotListMoreThanAReplicaHolds(t *testing.T) {
+	g := newAccusers()
+	var flood []pbft.EvidenceRef
+	for size := range 100 {
+		flood = append(flood, g.item(0, 0, size).Ref())
+	}
+	other := g.item(1, 1, 1).Ref()
+	all := gather([]Probe{held(0, append(flood, other)...), held(2, flood[50:50+maxOfCharge]...)})
+	if want := 2*maxOfCharge + 1; len(all) != want {
+		t.Errorf("%d items are listed, want %d", len(all), want)
+	}
+}
