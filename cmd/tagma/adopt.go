@@ -78,7 +78,7 @@ func (a *adoption) run(genesis, dir string) error {
 		return err
 	}
 	if !x.Listed {
-		return a.tell(r, "installed in %s; the key works once the operators have registered %s with `tagma %s add`", dir, r.Part, r.Role)
+		return a.tell(r, "installed in %s; the key works once the operators have registered %s, which they may have done already", dir, r.Part)
 	}
 	return a.tell(r, "installed in %s", dir)
 }

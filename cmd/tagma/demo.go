@@ -14,12 +14,12 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/frontend"
 	"github.com/tagma-db/tagma/internal/tool/console"
 	"github.com/tagma-db/tagma/internal/tool/demo"
 	"github.com/tagma-db/tagma/internal/tool/founding"
-	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/quorum"
 )
 
@@ -156,7 +156,7 @@ func (a *app) tellDemo(dir string, g *client.Genesis, o demo.Options, file *demo
 	}
 	suffix := ""
 	if dir != defaultDir {
-		suffix = " --dir " + health.ShellWord(dir)
+		suffix = " --dir " + shell.Word(dir)
 	}
 	fmt.Fprintf(a.out, "in another terminal:\n  tagma put greeting hello%s\n  tagma get greeting%s\n  tagma status%s\n", suffix, suffix, suffix)
 	fmt.Fprintf(a.out, "or with etcd's clients:\n  etcdctl --endpoints %s get greeting\n", file.Gateway)
@@ -164,6 +164,6 @@ func (a *app) tellDemo(dir string, g *client.Genesis, o demo.Options, file *demo
 		fmt.Fprintf(a.out, "%s is in use: without --endpoints %s, etcdctl connects to another server\n", o.Listen, file.Gateway)
 	}
 	fmt.Fprintf(a.out, "console: %s\n", file.Console)
-	fmt.Fprintf(a.out, "try: kill -9 $(cat %s), then get and status again; Ctrl-C here stops all\n", health.ShellPath(filepath.Join(dir, file.Nodes[0].Dir, "pid")))
+	fmt.Fprintf(a.out, "try: kill -9 $(cat %s), then get and status again; Ctrl-C here stops all\n", shell.Path(filepath.Join(dir, file.Nodes[0].Dir, "pid")))
 	fmt.Fprintln(a.out, "ready")
 }

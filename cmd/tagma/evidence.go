@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
@@ -112,7 +113,7 @@ Export the evidence before you replace a lying node. The replacement discards it
 			return err
 		}
 		return a.tell(exportReport{1, paths}, "signed items written to %[1]s: %[2]d; check them with: tagma evidence verify %[1]s/*.evidence --dir %[1]s",
-			health.ShellPath(filepath.Clean(args[0])), len(paths))
+			shell.Path(filepath.Clean(args[0])), len(paths))
 	})
 }
 
@@ -206,7 +207,7 @@ func (a *app) printExhibit(x *health.Exhibit, out string) error {
 	}
 	fmt.Fprintf(a.out, "\n%s\n", strings.Join(t.Why, "\n"))
 	if out != "" {
-		fmt.Fprintf(a.out, "written to %[1]s; check it with: tagma evidence verify %[1]s%s\n", health.ShellPath(out), a.dirFlag())
+		fmt.Fprintf(a.out, "written to %[1]s; check it with: tagma evidence verify %[1]s%s\n", shell.Path(out), a.dirFlag())
 	}
 	return nil
 }

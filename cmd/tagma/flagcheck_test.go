@@ -66,6 +66,7 @@ func TestIgnoredFlags(t *testing.T) {
 		{line: "restore file --keyspace shop --with-auth"},
 		{line: "restore . --propose p --part a --dir new", warning: "--dir has no effect with --part"},
 		{line: "recover quorum --proposal p --operator o", warning: "--operator has no effect with --proposal"},
+		{line: "recover quorum --from n --operator o --node a --rehearsal --dir new"},
 		{line: "init --node a --base-port 9000", refusal: "--base-port has no effect with --node"},
 		{line: "init --nodes 4 --base-port 9000"},
 		{line: "member list --user ann", warning: "--user has no effect"},

@@ -46,7 +46,6 @@ var flagRules = []flagRule{
 	{commands: "backup", flags: "incremental allow-partial-transactions", when: withArgs(2), reason: "on the backup of a stopped node", instead: "leave it out, or back up the running cluster"},
 	{commands: "backup", flags: "cache-dir", when: withoutFlag("incremental"), reason: "without --incremental"},
 	{commands: "backup", flags: "dir timeout via trust-age", when: withArgs(2), reason: "on the backup of a stopped node"},
-	{commands: "recover quorum", flags: "dir node operator rehearsal accept-operators bump-revision bump-to mark-compacted", when: withoutFlag("yes", "propose", "part", "proposal"), reason: "in a dry run"},
 	{commands: "recover group", flags: "anchor identity", when: withoutFlag("backup"), reason: "without --backup"},
 	{commands: "import etcd", flags: "etcd-user cacert cert cert-key", when: withFlag("snapshot"), reason: "with --snapshot"},
 	{commands: "import etcd", flags: "cert-key", when: withoutFlag("cert", "snapshot"), reason: "without --cert"},

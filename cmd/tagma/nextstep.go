@@ -6,13 +6,17 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/internal/base/shell"
 )
 
 // clusterCommand matches a suggested command, in backquotes, whose --dir names the running
 // cluster. That of init, restore and recover quorum names a directory to create.
-var clusterCommand = regexp.MustCompile("`tagma (recover( --yes)?|(status|doctor|events|upgrade|evidence (ls|show|export)|config (ls|set)|" +
+var clusterCommand = regexp.MustCompile("^`tagma (recover( --yes)?|(status|doctor|events|upgrade|evidence (ls|show|export)|config (ls|set)|" +
 	"(node|group|keyspace|client|operator) [a-z]+)( [^`]*)?)`")
+
+// quotedText matches a name in double quotes, or a suggested command. Whichever begins first hides
+// what is inside it, so a name that looks like a command is not taken for one.
+var quotedText = regexp.MustCompile(`"(\\.|[^"\\])*"|` + "`[^`]*`")
 
 // dirFlag returns the --dir that another command needs to find this one's cluster, with a
 // leading space. It is empty if that command finds the cluster without the flag.
@@ -20,7 +24,7 @@ func (a *app) dirFlag() string {
 	if a.dir == cmp.Or(os.Getenv("TAGMA_DIR"), defaultDir) {
 		return ""
 	}
-	return " --dir " + health.ShellWord(a.dir)
+	return " --dir " + shell.Word(a.dir)
 }
 
 // forThisCluster adds this command's --dir and --via to the commands that a next step suggests,
@@ -31,10 +35,10 @@ func (a *app) forThisCluster(next string) string {
 	}
 	flags := a.dirFlag()
 	if via := a.routing.via.String(); via != "" {
-		flags += " --via " + health.ShellWord(via)
+		flags += " --via " + shell.Word(via)
 	}
-	return clusterCommand.ReplaceAllStringFunc(next, func(command string) string {
-		if strings.Contains(command, " --dir") || strings.Contains(command, " --via") {
+	return quotedText.ReplaceAllStringFunc(next, func(command string) string {
+		if !clusterCommand.MatchString(command) || strings.Contains(command, " --dir") || strings.Contains(command, " --via") {
 			return command
 		}
 		return strings.TrimSuffix(command, "`") + flags + "`"

@@ -19,6 +19,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -49,6 +50,8 @@ type app struct {
 	routing  routingFlags
 	format   string // of the output: simple, json, table or fields
 	running  bool   // flags and arguments were understood
+
+	createsDir bool // dir names a cluster to create, so no suggested command repeats it
 }
 
 // input is standard input until ctx ends: a signal ends the command also while it
@@ -124,11 +127,13 @@ func firstLine(s string) string {
 func (a *app) complain(cmd *cobra.Command, err error) int {
 	v := a.record.Judge(err)
 	v.Cause += configSources(cmd, v.Cause, v.Next)
-	printable := oneLine
-	if cmd.Flag("via") != nil && cmd.Name() != "restore" { // whose --dir may be one to create
-		printable = func(text string) string { return a.forThisCluster(oneLine(text)) }
+	if cmd.Flag("via") != nil && !a.createsDir {
+		v.Next = a.forThisCluster(v.Next)
+		if errors.As(err, new(governance.PreviewError)) { // any other cause may repeat a key, a file or a server
+			v.Cause = a.forThisCluster(v.Cause)
+		}
 	}
-	return v.Report(a.err, cmd.CommandPath(), a.format == "json", printable)
+	return v.Report(a.err, cmd.CommandPath(), a.format == "json", oneLine)
 }
 
 // oneLine makes untrusted text safe to print on one line of a terminal.

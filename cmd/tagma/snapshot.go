@@ -78,7 +78,7 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 				return a.restoreKeyspace(cmd.Context(), in, part)
 			}
 			if info, err := os.Stat(args[0]); node.IsBackupURL(args[0]) || err == nil && info.IsDir() {
-				r.From, r.Dir = args, a.dir
+				r.From, r.Dir, a.createsDir = args, a.dir, true
 				return a.restoreBackup(cmd.Context(), &r, part.Anchor, part.Identities)
 			} else if errors.Is(err, fs.ErrNotExist) {
 				return advice.Wrap(err, "name a snapshot file or the directory of a backup", "%s does not exist", args[0])

@@ -3,11 +3,11 @@ package conn
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
@@ -42,7 +42,7 @@ func (s *Keyspace) nameQuota(ctx context.Context, out Outcome) Outcome {
 		setting := x.quota.Setting()
 		out.Err = &Error{Outcome: pbft.OutcomeNotDone, Err: ErrQuota,
 			Cause: fmt.Sprintf("no space: the keyspaces %q have reached their quota of %s", x.quota.Pattern, setting.Value),
-			Next:  fmt.Sprintf("delete keys and compact, or raise the quota with `tagma config set '%s' SIZE`; `tagma keyspace ls` shows its use", strings.ReplaceAll(setting.Name, "'", `'\''`))}
+			Next:  fmt.Sprintf("delete keys and compact, or raise the quota with `tagma config set %s SIZE`; `tagma keyspace ls` shows its use", shell.Word(setting.Name))}
 	}
 	return out
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
@@ -183,7 +184,7 @@ func (e *examination) history() string {
 		if longest = max(longest, retained); h.Error != "" {
 			e.found(Note, e.command("doctor --user root")+"  # if it needs a login", "keyspace %q was not checked: %s", h.Name, h.Error)
 		} else if retained > e.limits.Revisions && !h.Automatic {
-			e.found(Problem, e.command("compaction %d --keyspace=%s", h.Revision-e.limits.Revisions/10, health.ShellWord(h.Name))+"  # deletes older revisions",
+			e.found(Problem, e.command("compaction %d --keyspace=%s", h.Revision-e.limits.Revisions/10, shell.Word(h.Name))+"  # deletes older revisions",
 				"keyspace %q has %d uncompacted revisions", h.Name, retained)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/internal/base/shell"
 )
 
 // Limits are the thresholds beyond which a measurement is a problem.
@@ -79,7 +79,7 @@ func (e *examination) command(format string, args ...any) string {
 func Diagnose(f Facts, limits Limits, dir string) Report {
 	r, e := Report{Format: 1}, &examination{Facts: f, limits: limits}
 	if dir != "" {
-		e.flags = " --dir " + health.ShellWord(dir)
+		e.flags = " --dir " + shell.Word(dir)
 	}
 	for _, check := range []struct {
 		name string

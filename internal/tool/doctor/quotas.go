@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
@@ -19,7 +20,7 @@ type Quota struct {
 func (e *examination) quotas() string {
 	for _, q := range e.Quotas {
 		if q.Reached {
-			e.found(Note, e.command("config set %s SIZE", health.ShellWord(directory.QuotaSetting+q.Pattern)),
+			e.found(Note, e.command("config set %s SIZE", shell.Word(directory.QuotaSetting+q.Pattern)),
 				"the keyspaces %q have reached their quota of %s, and refuse to grow; delete keys and compact, or raise it", q.Pattern, health.Bytes(q.Bytes))
 		}
 	}

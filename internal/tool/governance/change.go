@@ -151,12 +151,19 @@ func (c *Change) preview(after *directory.Snapshot) health.Preview {
 	return health.Preview{Before: c.Before, After: after, Conn: c.conn, Timeout: c.options.Timeout, Faulty: c.options.Faulty}
 }
 
+// PreviewError says why the directory would refuse a command, and may end with a next step.
+// Its text is made by this program, which puts the names in it in double quotes.
+type PreviewError struct{ error }
+
+// Unwrap returns the directory's error.
+func (e PreviewError) Unwrap() error { return e.error }
+
 // prepare refuses a command that the cluster would refuse or that would harm it, and
 // otherwise creates the command's local directories.
 func (c *Change) prepare(ctx context.Context, command directory.Command) error {
 	after, err := c.Before.Preview(command, time.Now().UnixMilli())
 	if err != nil {
-		return err
+		return PreviewError{err}
 	}
 	if err := admin.CheckAddresses(c.Before.Nodes, after.Nodes, c.options.Force); err != nil {
 		return advice.Usage("give the HOST:PORT at which the other nodes reach the new one", "%v", err)

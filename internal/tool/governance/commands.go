@@ -13,11 +13,11 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/tool/founding"
-	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
 // AddOperators returns the command that adds the operators of public parts. A threshold of 0
@@ -89,7 +89,7 @@ func (c *Change) NewClient(dir, name string) (*files.Part, error) {
 	}
 	part := &files.Part{Role: directory.ClientKey, Name: name}
 	text := part.Sign(auth.NewSigner(key))
-	c.Report.Dirs, c.Report.Notes = []string{dir}, []string{"use the new key with --dir " + health.ShellWord(dir)}
+	c.Report.Dirs, c.Report.Notes = []string{dir}, []string{"use the new key with --dir " + shell.Word(dir)}
 	c.create = append(c.create, func(context.Context) error {
 		return founding.CreateIdentity(dir, func() ([]byte, error) {
 			return text, errors.Join(files.WriteKey(filepath.Join(dir, files.KeyFile), key),

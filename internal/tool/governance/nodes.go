@@ -15,13 +15,13 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/founding"
-	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -157,8 +157,8 @@ func (c *Change) awaitReplacement(ctx context.Context, x *directory.ReplaceNode)
 // with a loopback address runs on this host. Any other may belong under the package's service.
 func StartAdvice(id machineid.ID, dir, address string) string {
 	host, _, _ := net.SplitHostPort(address) // a malformed address names no host
-	local, standard := net.ParseIP(host).IsLoopback(), id.Accepts(machineid.ID{Kind: machineid.KeyValue})
-	here, there := health.ShellPath(dir), health.ShellPath(filepath.Base(dir))
+	local, standard := host == "localhost" || net.ParseIP(host).IsLoopback(), id.Accepts(machineid.ID{Kind: machineid.KeyValue})
+	here, there := shell.Path(dir), shell.Path(filepath.Base(dir))
 	switch {
 	case local && standard:
 		return "run `tagma start " + here + "`"

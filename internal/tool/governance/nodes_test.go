@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -66,6 +67,18 @@ func TestReplaceRefusesUnreachableAddresses(t *testing.T) {
 	} {
 		if _, err := checkedSuccessor(c.other, 0, placement.Node{Address: c.address}); (err == nil) != c.ok {
 			t.Errorf("%s next to %s: %v", c.address, c.other, err)
+		}
+	}
+}
+
+func TestStartAdviceQuotesTheDirectory(t *testing.T) {
+	for address, want := range map[string]string{
+		"127.0.0.1:1": "run `tagma start './-a b/-node 1'`",
+		"localhost:1": "run `tagma start './-a b/-node 1'`",
+		"db1:1":       "copy './-a b/-node 1' to its host and run `sudo mv -T './-node 1' /var/lib/tagma/node ",
+	} {
+		if got := StartAdvice(machineid.ID{Kind: machineid.KeyValue}, "-a b/-node 1", address); !strings.HasPrefix(got, want) {
+			t.Errorf("at %s: got %s, want %s", address, got, want)
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// Node 2 has key 2 in epoch 0, key 50 in epoch 1, and key 51 from epoch 2 on.
+// Node 2 has key 2 in epoch 0, key 50 in epoch 1, and key 51 from epoch 2 on. In epoch 3, only node 1 changes its key.
 func TestRetiredKeyIsToldFromAForgery(t *testing.T) {
 	g := &client.Genesis{Format: 1, Protocol: client.NewestProtocol(), Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.NewGenesisParams(pbft.Defaults())}
 	for id, address := range []string{"a:1", "b:1", "c:1", "d:1"} {
@@ -32,6 +32,7 @@ func TestRetiredKeyIsToldFromAForgery(t *testing.T) {
 		{"rotated key, saved in time", 1, 50, 1, ""},
 		{"rotated key, genesis alone", 1, 50, 0, "it is from epoch 1, and this directory knows the members only up to epoch 0"},
 		{"rotated key, retired", 1, 50, 2, validButRetired},
+		{"another node's key was retired", 2, 51, 3, ""},
 		{"another key", 1, 99, 2, "a signature does not verify (checked with the key that the accused had then"},
 		{"the key of another epoch", 1, 2, 2, "a signature does not verify"},
 	} {
@@ -41,8 +42,8 @@ func TestRetiredKeyIsToldFromAForgery(t *testing.T) {
 		}
 		group := directorytest.NewGroup(g.ID(), 0)
 		group.Epoch = known.Epoch
-		for i := range c.known {
-			group.Replace(2, directorytest.Signer(50+i))
+		for i, seat := range []int{2, 2, 1}[:c.known] {
+			group.Replace(seat, directorytest.Signer(50+i))
 		}
 		known.Epoch = group.Epoch
 		item := pbft.Evidence{Charge: pbft.ChargeEquivocation, Culprit: 2}

@@ -2,12 +2,14 @@ package recovercmd
 
 import (
 	"cmp"
+	"fmt"
 	"path/filepath"
 	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 )
 
@@ -27,7 +29,7 @@ func (p *Program) afterDryRun(r *NewCluster, threshold int) string {
 		dir = recoveredDir(filepath.Dir(filepath.Clean(r.From[0])))
 	}
 	words := slices.Concat([]string{p.Name, "recover", "quorum"}, r.given, creationFlags(r.Operator, dir, threshold, ""))
-	return text + "To create the new cluster, run:\n  " + commandLine(words...)
+	return text + "To create the new cluster, run:\n  " + shell.Line(words...)
 }
 
 // givenFlags returns the words of the flags that were set, apart from those that afterDryRun adds.
@@ -50,12 +52,16 @@ func givenFlags(cmd *cobra.Command) (words []string) {
 	return words
 }
 
-// recoveredDir suggests the directory for the successor of the cluster whose directories are in home.
+// recoveredDir suggests an unused directory for the successor of the cluster whose directories are in home.
 func recoveredDir(home string) string {
 	if home == "." || filepath.Base(home) == ".." {
 		home = filepath.Join(home, "cluster")
 	}
-	return home + "-recovered"
+	dir := home + "-recovered"
+	for n := 2; founding.CheckUnused(dir) != nil; n++ { // such as after a rehearsal
+		dir = fmt.Sprintf("%s-recovered-%d", home, n)
+	}
+	return dir
 }
 
 // creationFlags returns the flags that turn a dry run into the real one.

@@ -121,12 +121,6 @@ func TestWaitingKeepsALiarOut(t *testing.T) {
 	}
 }
 
-func TestCommandLineSurvivesAShell(t *testing.T) {
-	if got := commandLine("tagma", "--dir", "ann's shop", "", "4,5"); got != `tagma --dir 'ann'\''s shop' '' 4,5` {
-		t.Error(got)
-	}
-}
-
 func TestPlanAsksForWhatTheNewMembersLack(t *testing.T) {
 	s, present := cluster(8), health.Presence{}
 	p, err := planFor(s, []int{6, 7}, destroyed(6, 7))

@@ -2,7 +2,6 @@ package recovercmd
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -95,18 +94,4 @@ func nodeList(ids []int) string {
 		return "node " + commas(ids)
 	}
 	return "nodes " + commas(ids)
-}
-
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
-// commandLine quotes words for a POSIX shell.
-func commandLine(words ...string) string {
-	var quoted []string
-	for _, word := range words {
-		if !plainWord.MatchString(word) {
-			word = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-		quoted = append(quoted, word)
-	}
-	return strings.Join(quoted, " ")
 }

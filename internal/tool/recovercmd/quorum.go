@@ -18,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -87,7 +88,7 @@ func (p *Program) TellSuccessor(r *NewCluster, s *node.Salvaged) error {
 		}
 		lines := append(slices.Concat(impact.EffectLines(), impact.WarningLines()), "wrote "+r.Propose)
 		return p.Tell(governance.Report{Format: 1, State: governance.Proposed, Command: "Found a new cluster.", Proposal: r.Propose, Notes: r.Notes, FaultTolerance: impact},
-			"%s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %s", strings.Join(lines, "\n"), s.Threshold, r.Propose)
+			"%s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %s", strings.Join(lines, "\n"), s.Threshold, shell.Word(r.Propose))
 	}
 	text, err := founding.DescribeSuccessor(r.Dir, s)
 	if err != nil {

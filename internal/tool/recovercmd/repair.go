@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -242,14 +243,14 @@ func (r *repair) faultyFlag() []string {
 
 // nextPlan returns the command line that only prints a plan.
 func (r *repair) nextPlan() string {
-	return commandLine(append([]string{r.Name, "recover"}, r.sharedFlags()...)...)
+	return shell.Line(append([]string{r.Name, "recover"}, r.sharedFlags()...)...)
 }
 
 // nextRepair returns the command line that carries out a plan.
 func (r *repair) nextRepair(s *directory.Snapshot, p *plan) string {
 	words := append([]string{r.Name, "recover"}, r.sharedFlags()...)
 	if r.options.Propose == "" && !slices.ContainsFunc(p.groups, func(g groupPlan) bool { return !g.UnderWay }) {
-		return commandLine(append(words, "--yes")...)
+		return shell.Line(append(words, "--yes")...)
 	}
 	if len(p.needs.Destroyed) > 0 {
 		words = append(words, "--destroyed", commas(p.needs.Destroyed))
@@ -264,9 +265,9 @@ func (r *repair) nextRepair(s *directory.Snapshot, p *plan) string {
 		words = append(words, "--accept-loss")
 	}
 	if r.options.Propose != "" || s.Head.Threshold > 1 {
-		return commandLine(append(words, "--propose", cmp.Or(r.options.Propose, "recover.txt"))...)
+		return shell.Line(append(words, "--propose", cmp.Or(r.options.Propose, "recover.txt"))...)
 	}
-	return commandLine(append(words, "--yes")...)
+	return shell.Line(append(words, "--yes")...)
 }
 
 // carryOut submits or proposes what is not under way yet, and with --yes waits for all.
@@ -289,7 +290,7 @@ func (r *repair) carryOut(ctx context.Context, p *plan, change *directory.Recove
 	case c.Proposes() && len(change.Groups) == 0:
 		return advice.Refuse("wait for it with --yes, which then needs no signature", "the recovery is under way, and there is nothing to propose")
 	case c.Proposes():
-		r.report.Next = commandLine(slices.Concat([]string{"tagma", "proposal", "submit", r.options.Propose, "--wait"}, r.sharedFlags())...)
+		r.report.Next = shell.Line(slices.Concat([]string{"tagma", "proposal", "submit", r.options.Propose, "--wait"}, r.sharedFlags())...)
 		return r.tell(governance.Proposed, "%s\nwrote %s; have %d of the operators run `tagma proposal sign` on it, then run:\n  %s",
 			c.Summary(), r.options.Propose, c.Before.Head.Threshold, r.report.Next)
 	case len(change.Groups) < len(p.groups) || len(p.groups) == 0:
@@ -316,9 +317,9 @@ func (r *repair) byHand(x groupPlan, g *directory.Group, destroyed []int) error 
 	if len(destroyed) > 0 {
 		rebuild = append(rebuild, "--destroyed", commas(destroyed))
 	}
-	lines := []string{commandLine(slices.Concat(rebuild, []string{"--wait"}, r.sharedFlags())...)}
+	lines := []string{shell.Line(slices.Concat(rebuild, []string{"--wait"}, r.sharedFlags())...)}
 	if !g.Condemned() {
-		lines = slices.Insert(lines, 0, commandLine(append([]string{"tagma", "recover", "condemn", fmt.Sprint(x.Group)}, r.sharedFlags()...)...))
+		lines = slices.Insert(lines, 0, shell.Line(append([]string{"tagma", "recover", "condemn", fmt.Sprint(x.Group)}, r.sharedFlags()...)...))
 	}
 	const cause = "the cluster has not been upgraded, so its nodes cannot rebuild a group by themselves"
 	if r.report.Next = strings.Join(lines, " && "); r.acts() {

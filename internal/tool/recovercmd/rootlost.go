@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/founding"
@@ -43,7 +44,7 @@ func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, a health.A
 		r.report.Groups = r.surveyStopped(ctx, s, a.Presence, left)
 		if len(up) > 0 {
 			start += "\nOnce all nodes are stopped, this changes nothing and says what a new cluster without those would lose:\n  " +
-				commandLine(append(r.quorumFrom(home, without(left, stopped)), r.faultyFlag()...)...)
+				shell.Line(append(r.quorumFrom(home, without(left, stopped)), r.faultyFlag()...)...)
 		}
 		return r.tell("root_lost", "%s\n%s", cause, start)
 	}
@@ -51,12 +52,12 @@ func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, a health.A
 	x := r.report.Groups[0]
 	// A person is shown the dry run, because only they know whether the new cluster needs other addresses.
 	dryRun, operator := r.dryRun(home, left), r.options.Keys.OperatorDir()
-	r.report.Next = commandLine(slices.Concat(dryRun, creationFlags(operator, recoveredDir(home), s.Head.Threshold, r.options.Propose))...)
+	r.report.Next = shell.Line(slices.Concat(dryRun, creationFlags(operator, recoveredDir(home), s.Head.Threshold, r.options.Propose))...)
 	if filepath.Clean(operator) != filepath.Join(home, "operator") { // the dry run passes it on to the command that it prints
 		dryRun = append(dryRun, "--operator", operator)
 	}
 	if r.acts() {
-		return advice.Refuse(fmt.Sprintf("start %s if you can; otherwise stop all nodes, bring their directories here, and begin with the dry run `%s`", nodeList(x.Missing), commandLine(dryRun...)), "%s", cause)
+		return advice.Refuse(fmt.Sprintf("start %s if you can; otherwise stop all nodes, bring their directories here, and begin with the dry run `%s`", nodeList(x.Missing), shell.Line(dryRun...)), "%s", cause)
 	}
 	text := cause + "\n" + x.rows(rootLossText)
 	for _, g := range r.report.Groups[1:] {
@@ -66,7 +67,7 @@ func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, a health.A
 		"Start the missing nodes if you can. Otherwise the whole cluster must be rebuilt, as disaster-recovery.md in the manual describes.\n"+
 		"Stop all nodes, bring every surviving node's directory to this host, and run this dry run. It says what can be lost,\n"+
 		"and prints the command that builds the new cluster, to which you add --node for other hosts:\n  %s",
-		text, home, nodeFates(s, home, left), commandLine(dryRun...))
+		text, home, nodeFates(s, home, left), shell.Line(dryRun...))
 }
 
 // nodeFates gives the address of each member of a group, and for a survivor the place where the
