@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -91,7 +92,7 @@ func (a *app) evidenceExportCmd() *cobra.Command {
 		Long: `Export creates DIRECTORY, and writes every signed item into it, together with the
 cluster's genesis and the history of its members. It writes no private key, so you
 can give the directory to a third party. If there is no signed evidence, it says so
-and creates nothing.
+and creates nothing. DIRECTORY appears only when it is complete.
 
 Export the evidence before you replace a lying node. The replacement discards it.`,
 		Example: `  tagma evidence export incident-node-2 --dir shop
@@ -108,7 +109,7 @@ Export the evidence before you replace a lying node. The replacement discards it
 			return a.tell(exportReport{1, []string{}}, "no signed evidence against any replica; nothing was written")
 		}
 		outcome.Watch(ctx, args[0])
-		paths, err := health.SaveEvidence(v.conn, signed, args[0])
+		paths, err := health.SaveEvidence(ctx, v.conn, signed, args[0])
 		if err != nil {
 			return err
 		}
@@ -138,7 +139,7 @@ signatures are valid under that key.`,
 		Example: `  tagma evidence verify incident-node-2/*.evidence --dir incident-node-2
   tagma evidence verify replica-2.evidence --dir shop/client
   tagma evidence verify *.evidence -w json`,
-		Args: args(1, 1<<10, "one or more files"),
+		Args: args(1, math.MaxInt, "one or more files"),
 		RunE: func(_ *cobra.Command, names []string) error {
 			folder, err := client.FindFolder(a.dir)
 			if err != nil {

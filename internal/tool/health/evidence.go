@@ -5,16 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
 )
 
 // Exhibit is an item of evidence, with the members to which its seats refer.
@@ -60,27 +64,62 @@ func groupEvidence(ctx context.Context, conn *admin.Conn, g *directory.Group, ti
 	return e
 }
 
-// SaveEvidence creates dir, and writes into it one file for each item, and the public files
-// that verify them: the genesis, and the cluster's history up to now. It returns the items' paths.
-// Each item is written after what verifies it, so it can be used even if a later one fails.
-func SaveEvidence(conn *admin.Conn, items []Exhibit, dir string) (paths []string, err error) {
-	if err := asowner.Mkdir(dir, 0o700); errors.Is(err, fs.ErrExist) {
-		return nil, advice.Refuse("name a new directory, so that earlier evidence keeps the files that verify it", "%w", err)
-	} else if err != nil {
+// PublicRecord is what an export needs of a cluster. An [admin.Conn] has it.
+type PublicRecord interface {
+	Genesis() *client.Genesis
+	SaveHistory(dir string) error
+	ExportEvidence(admin.Roster, *pbft.Evidence) []byte
+}
+
+// SaveEvidence creates dir with one file for each item, and the public files that verify them:
+// the genesis, and the cluster's history up to now. It returns the items' paths.
+//
+// The files are written into a hidden directory beside dir, which gets its name only when it is
+// complete. So a failed export cannot be mistaken for all the evidence, and can be repeated.
+func SaveEvidence(ctx context.Context, cluster PublicRecord, items []Exhibit, dir string) (paths []string, err error) {
+	dir = filepath.Clean(dir)
+	taken := outcome.Taken(dir, advice.Refuse("name a new directory, so that earlier evidence keeps the files that verify it", "%s already exists", dir))
+	if _, err := os.Lstat(dir); err == nil {
+		return nil, taken
+	}
+	staged, err := asowner.MkdirTemp(filepath.Dir(dir), ".tagma-export-")
+	if err != nil {
+		return nil, advice.Refuse("name a new directory inside one that exists, and that you may write to", "cannot create %s: %w", dir, err)
+	}
+	names, err := writeEvidence(ctx, cluster, items, staged)
+	if err == nil {
+		err = asowner.Rename(staged, dir)
+	}
+	if err != nil {
+		_ = asowner.RemoveAll(staged) // what remains is hidden, and hinders no later export
+		if errors.Is(err, fs.ErrExist) {
+			return nil, taken
+		}
+		return nil, advice.Refuse("repeat the command with a directory on a disk that works and has free space", "%s was not created: %w", dir, err)
+	}
+	for _, name := range names {
+		paths = append(paths, filepath.Join(dir, name))
+	}
+	return paths, storage.SyncDir(storage.Disk(), filepath.Dir(dir))
+}
+
+// writeEvidence fills dir, and returns the names of the items' files.
+func writeEvidence(ctx context.Context, cluster PublicRecord, items []Exhibit, dir string) (names []string, err error) {
+	if err := files.ReplaceFile(filepath.Join(dir, files.GenesisFile), cluster.Genesis().Encode(), 0o644); err != nil {
 		return nil, err
 	}
-	if err := files.ReplaceFile(filepath.Join(dir, files.GenesisFile), conn.Genesis().Encode(), 0o644); err != nil {
-		return nil, err
-	}
-	if err := conn.SaveHistory(dir); err != nil {
+	if err := cluster.SaveHistory(dir); err != nil {
 		return nil, err
 	}
 	for _, x := range items {
-		path := filepath.Join(dir, fmt.Sprintf("node-%d-%x.evidence", x.Roster.Node(x.Culprit), x.ID[:8]))
-		if err := files.ReplaceFile(path, conn.ExportEvidence(x.Roster, x.Item), 0o644); err != nil {
+		name := fmt.Sprintf("node-%d-%x.evidence", x.Roster.Node(x.Culprit), x.ID[:8])
+		if err := files.ReplaceFile(filepath.Join(dir, name), cluster.ExportEvidence(x.Roster, x.Item), 0o644); err != nil {
 			return nil, err
 		}
-		paths = append(paths, path)
+		if err := ctx.Err(); err != nil { // an interruption may also have cut the list of items short
+			return nil, err
+		}
+		names = append(names, name)
 	}
-	return paths, nil
+	return names, nil
 }
