@@ -228,6 +228,7 @@ func (o *cardOperator) look() {
 		o.asks(connects, 0, "", line)
 	}
 	o.asks(connects, 1, "", "evidence show 3f2a")
+	o.asks(connects, 0, "no signed evidence", "evidence export incident")
 	testcluster.Await(o.t, func() (err error) { // a loaded machine can make a node look slow
 		o.counting(connects, "status", func() { _, err = o.run(0, "healthy", "status") })
 		return err
