@@ -47,7 +47,7 @@ cluster-replay: ## print the events of one SEED of a SCENARIO
 	$(CLUSTER_SIM) -run Replay
 
 scale: ## the planner, directory and dissemination with modelled groups (SCALE: numbers of nodes)
-	GOGC=400 SCALE_MEASURED="100 1000" SCALE="$(or $(SCALE),100 1000 10000 50000)" $(GO) test -count=1 -v -run 'Scale|Dynamo|JoinsCopyLittle|UnequalKeyspaces' ./internal/tool/scalesim
+	GOGC=400 SCALE_MEASURED="100 1000" SCALE="$(or $(SCALE),100 1000 10000 50000)" $(GO) test -count=1 -timeout 1h -v -run 'Scale|Dynamo|JoinsCopyLittle|UnequalKeyspaces|LargeTableSpreads' ./internal/tool/scalesim
 
 ##@ etcd's clients
 
