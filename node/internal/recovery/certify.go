@@ -32,7 +32,7 @@ import (
 //     then executes the later slots for which the logs have certificates.
 //
 // Either way, a state is also reported as unproven if it rests on signatures that salvage.Logs does not trust,
-// because retired keys could have made them.
+// because retired keys, which are those of former members, could have made them.
 //
 // For example, the operator gives the directories of A and B, from a group of four (f = 1) whose last certified
 // checkpoint is at slot 1,000. If both have the same state at slot 1,005, that is used. If B alone claims slot

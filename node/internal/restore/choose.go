@@ -25,12 +25,12 @@ type driver interface {
 // The cluster's protocol version is not enough to decide. A cluster at version 4 or later may have a
 // delete-first restore that was approved before its upgrade, or with an earlier release. That restore may have
 // deleted its target already, and its approval still holds, so repeating its command must finish it.
-// It is recognised by the root of its plan. This function therefore first tries to reproduce that plan
+// It is recognised by the digest of its pages, the plan's root. This function therefore first tries to reproduce that plan
 // from the backup, which may replace the plan of this run. The first rule that applies then decides:
 //
 //  1. --cancel is delete-first, because meetRunning has already cancelled any staged restore of the target.
 //  2. A delete-first approval that can still complete this plan is continued. There are three exceptions:
-//     the run is to write a new proposal, --keep-access has yet to replace the plan by one that the approval
+//     the run is to write a new proposal, --keep-access has yet to replace a plan that has not begun by one that the approval
 //     may not cover, or meetRunning has just seen a staged restore load the plan.
 //  3. A new restore is delete-first at protocol version 3, and staged from version 4 on.
 //

@@ -30,8 +30,8 @@ import (
 //  4. It loads the pages, and then shows the keyspaces again.
 //  5. It deletes the file of users, and reports the end to group 0 for the cluster's history.
 //
-// For example, the restore of "shop" is killed after 60 of 100 pages. "shop" serves no request, and nothing
-// times out. If the operator repeats the command, even after an upgrade, it makes the same plan again
+// For example, the restore of "shop" is killed after 60 of 100 pages. "shop" serves no request until somebody
+// acts. If the operator repeats the command, even after an upgrade, it makes the same plan again
 // (deletefirst_resume.go), sends the last 40 pages and shows "shop". With --cancel, it leaves "shop" empty.
 type deleteFirstDriver struct {
 	*keyspaceRestore

@@ -17,14 +17,14 @@ import (
 // stagedDriver runs a staged restore, the protocol of clusters from version 4 on.
 //
 // An upload can take hours and can fail, and the target must neither stop serving nor lose data
-// because of that. The groups therefore store the pages beside the target, and one decision of group 0
-// replaces all of the target's keyspaces. The driver's steps are:
+// because of that. The groups therefore store the pages beside the target, and one decision of group 0,
+// which keeps the cluster's directory, replaces all of the target's keyspaces. The driver's steps are:
 //
 //  1. It checks the target, and chooses a premise: a condition that must still hold at the switch.
-//  2. It submits the operators' approval, unless an upload of the same plan is still open.
+//  2. It submits the operators' approval, unless an upload of the same plan is still open under a fitting premise.
 //  3. It uploads the pages, and renews the restore meanwhile. The target still serves its present data.
-//  4. It tells group 0 that the upload is complete. From here on, the cluster needs no command: it closes
-//     the target, checks the premise, and either switches to the new rows or cancels the restore.
+//  4. It tells group 0 that the upload is complete. From here on, the cluster needs no command: it pauses
+//     the target's requests, checks the premise, and either switches to the new rows or cancels the restore.
 //  5. It waits for that outcome, and reports it.
 //
 // For example, the restore of "shop" is killed after 60 of 100 pages. Clients notice nothing. If the operator

@@ -18,7 +18,7 @@ import (
 //
 // Too few replicas may be left to outvote a liar. Believing one log could put forged members or writes into the
 // recovered state, while using only the last checkpoint would lose the acknowledged writes after it. But the
-// logs contain signatures of quorums, which no survivor can forge, so they can be combined:
+// logs contain signatures of quorums, which no survivor can forge with its own key, so they can be combined:
 //
 //  1. Read follows the "closings", the certificates with which each epoch's members hand over to the next, from
 //     the group's first epoch. It keeps the longest chain that verifies.
@@ -40,8 +40,9 @@ import (
 //   - A chain that contradicts the recorded members is ignored. If two others disagree about the end of an epoch,
 //     and the row does not tell which is true, Fork reports that, and the caller must refuse to go on.
 //   - Only the signatures of the newest known members, and of those just before them, are trusted. Those two
-//     differ in one seat, so a quorum of either needs current keys. Older signatures are still used, because they
-//     are all that a correct survivor has if it lags. But Proves reports false for a state that rests on them.
+//     differ in one member, so a quorum of either needs current keys. Older signatures are still used, because they
+//     are all that a correct survivor has if it lags. But Proves reports false for a state that rests on them,
+//     unless trusted members have signed the closing that it has passed since.
 //   - Read ignores the points that an epoch has certified after it was closed. Continue fails if the slots of
 //     untrusted members run up to or past the closing slot without closing their epoch. Correct logs can do that
 //     too, with prepared slots that a later view has replaced. So with trusted members Continue only stays in that
