@@ -3,8 +3,8 @@
 #
 #   scripts/fixtures.sh RELEASED-BINARY internal/test/compat/testdata [BASE-PORT]
 #
-# The binaries of 64d84da, 357cff8, ac287e0 and e8da1be write one set each, and so does that of 985dd41, which
-# froze protocol 5. All but the first need jq and zstd, the last three also curl, Go and the git history, and the
+# The binaries of 64d84da, 357cff8, ac287e0, e8da1be and 6e5939f write one set each.
+# All but the first need jq and zstd, the last three also curl, Go and the git history, and the
 # last OpenSSH. Never replace the fixtures with a later build's: they stand for data that users already have, so the
 # script keeps those that exist. The keys in them are test keys.
 # internal/test/compat/fixture.go lists the fixtures, and the tests beside it state what they contain.
@@ -388,11 +388,33 @@ fourth_release() {
   single_node single-node KILL
 }
 
+# accused catches node 2 of a demo cluster lying, and exports the evidence. It then saves the cluster's data in each format.
+accused() {
+  export TAGMA_DIR=accused
+  t init --nodes $nodes --demo --base-port "$port"
+  for i in 0 1 3; do start $i node-$i; done
+  start 2 node-2 --byzantine equivocate
+  exported() { t put provoke votes && t evidence export accused/export && [[ -d accused/export ]]; }
+  await exported
+  for i in $(seq 100 399); do echo "{\"key\":\"orders/$i\",\"value\":\"order $i\"}"; done | t load -
+  t put greeting hello
+  t get greeting --verified --max-age 1s --receipt accused/receipt.json
+  t snapshot save accused/default.db
+  t backup accused/backup
+  t config set max-txn-ops 200 --propose accused/proposal --expires 876000h
+  t proposal sign accused/proposal
+  t put last acknowledged
+  stop KILL
+  pack accused
+}
+
 fifth_release() {
-  compress='zstd -19 --long=24' suffix=zst port=${base:-21590} protocol=5
-  build_with 985dd41 leftovers
+  nodes=4 compress='zstd -19 --long=24' suffix=zst port=${base:-21590} protocol=5
+  build_with 6e5939f leftovers
   single_node protocol5-clean TERM
   single_node protocol5-killed KILL
+  port=$((port - 15)) # the fixed ports end at 21600
+  accused
 }
 
 case $("$tagma" version -w json) in

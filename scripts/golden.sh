@@ -12,12 +12,12 @@ record() {
   local release=$1 protocol skip=
   shift
   case $release in
-  64d84da) protocol=1 skip='/(groups|operations|protocol4)' ;;
-  357cff8) protocol=2 skip='/(operations|protocol4)' ;;
-  ac287e0) protocol=3 skip=/protocol4 ;;
-  e8da1be) protocol=4 ;;
-  985dd41) protocol=5 && set -- ./internal/test/compat/protocol5 ;; # it froze the protocol of v0.5, but not its API
-  *) echo "golden: $release is not a release; name 64d84da, 357cff8, ac287e0, e8da1be or 985dd41" >&2 && exit 2 ;;
+  64d84da) protocol=1 skip='/(groups|operations|protocol[45])' ;;
+  357cff8) protocol=2 skip='/(operations|protocol[45])' ;;
+  ac287e0) protocol=3 skip='/protocol[45]' ;;
+  e8da1be) protocol=4 skip=/protocol5 ;;
+  6e5939f) protocol=5 ;;
+  *) echo "golden: $release is not a release; name 64d84da, 357cff8, ac287e0, e8da1be or 6e5939f" >&2 && exit 2 ;;
   esac
   if (($# == 0)); then
     # This test reads the release's packages, and so need not be compiled with them.
@@ -30,6 +30,7 @@ record() {
   mkdir -p "$work"
   git archive "$release" | tar -x -C "$work" --exclude=internal/test/compat
   tar -c internal/test/{compat,testcluster,testenv,testport} cmd/*/released_test.go | tar -x -C "$work"
+  ((protocol >= 6)) || rm -f "$work"/internal/test/compat/governed/v6*.go
   ((protocol >= 5)) || rm "$work"/internal/test/compat/governed/v5*.go
   ((protocol >= 4)) || rm "$work"/internal/test/compat/governed/v4*.go
   if ((protocol < 3)); then
@@ -45,6 +46,7 @@ record() {
   ((protocol < 2)) || cp cmd/tagma-live/released2_test.go "$work/cmd/tagma-live"
   ((protocol < 3)) || cp cmd/tagma-live/released3_test.go "$work/cmd/tagma-live"
   ((protocol < 4)) || cp cmd/tagma-live/released4_test.go "$work/cmd/tagma-live"
+  ((protocol < 5)) || cp cmd/tagma/released5_test.go "$work/cmd/tagma"
   touch "$work/started"
   TIER=full RECORD_RELEASE=$release go test -C "$work" -count=1 -vet=off -run '^Test(Golden|Released)' -skip "$skip" "$@"
   (cd "$work" && find internal/test/compat -name '*.txt' -newer started | tar -c -T -) | tar -x
@@ -57,5 +59,5 @@ else
   record 357cff8
   record ac287e0
   record e8da1be
-  record 985dd41
+  record 6e5939f
 fi

@@ -22,20 +22,23 @@ const (
 	Release2 Release = "357cff8aab7db381a4b86d19bec1f273fc66a7a6"
 	Release3 Release = "ac287e0f09f561062d55352d3d9e85a5e70a428f"
 	Release4 Release = "e8da1be878414f75eaa68063bb7493180825d194"
+	Release5 Release = "6e5939f563ed058b192ca0c1191b890b68d41c6a"
 
 	// NewestRelease is the only one that the full tier compiles.
-	NewestRelease = Release4
+	NewestRelease = Release5
+	// NewestVersion is its tag. It differs from the version of this build, which is how tests of packages and images tell them apart.
+	NewestVersion = "v0.5.0"
 )
 
 // Releases returns all releases, oldest first.
-func Releases() []Release { return []Release{Release1, Release2, Release3, Release4} }
+func Releases() []Release { return []Release{Release1, Release2, Release3, Release4, Release5} }
 
 // String returns the abbreviated commit, which names the release in subtests and recorded files.
 func (r Release) String() string { return string(r[:7]) }
 
 // Protocol returns the newest protocol version that the release knows. Releases may share a version.
 func (r Release) Protocol() int {
-	return map[Release]int{Release1: 1, Release2: 2, Release3: 3, Release4: 4}[r]
+	return map[Release]int{Release1: 1, Release2: 2, Release3: 3, Release4: 4, Release5: 5}[r]
 }
 
 // Binary returns the path of the release's tagma, built from its Source.

@@ -64,13 +64,17 @@ const (
 	SingleNode Fixture = "single-node"
 )
 
-// Fixtures of the commit that froze protocol version 5. They are like SingleNode, but the WAL's parity covers a page and
+// Fixtures of protocol version 5 from shortly before Release5. They are like SingleNode, but the WAL's parity covers a page and
 // the series' cache has digests. They add the keyspace "vault" with single-use logins, whose salts are in the files salt
 // and ended-salt, a delegated request, and a client key's allowance with an abandoned part in the keyspace "right".
 const (
 	Protocol5Clean  Fixture = "protocol5-clean"  // stopped with SIGTERM
 	Protocol5Killed Fixture = "protocol5-killed" // stopped with kill -9
 )
+
+// Accused is a demo cluster of Release5 with four nodes, stopped with kill -9 after node 2 had equivocated.
+// It also holds the directories export (of the evidence) and backup, and the files default.db, receipt.json and proposal.
+const Accused Fixture = "accused"
 
 // OpenTransaction is a cluster of protocol version 3 from shortly before Release3. It has two nodes
 // with groups of one, and its table "bank" has split. Both nodes have accepted their parts of a

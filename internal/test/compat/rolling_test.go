@@ -76,7 +76,7 @@ func rollFrom(t *testing.T, binary string, version int) {
 		commandFails(t, "--propose", c.tagma, "upgrade", "--dir", c.Dir, "--yes")
 		c.upgrade()
 		progress("enabled the newest protocol")
-		checkReleasedLogins(t, c, released.tagma)
+		checkReleasedLogins(t, c, released.tagma, version)
 		progress("turned legacy logins off")
 	}
 

@@ -11,8 +11,14 @@ import (
 
 // The release's node serves all backups, and the release and this build take turns with one series and its cache.
 func TestSeriesOfAReleasedNode(t *testing.T) {
-	released := Release4.Binary(t)
 	t.Parallel()
+	for _, release := range Releases()[3:] {
+		t.Run(release.String(), func(t *testing.T) { shareSeriesWith(t, release) })
+	}
+}
+
+func shareSeriesWith(t *testing.T, release Release) {
+	released := release.Binary(t)
 	dir, current := filepath.Join(t.TempDir(), "cluster"), testcluster.Tagma(t)
 	c := testcluster.NewCLI(t, released).Init(dir, 1)
 	c.StartAll(released)
@@ -28,7 +34,7 @@ func TestSeriesOfAReleasedNode(t *testing.T) {
 	for i, tagma := range writers {
 		run(released, "put", "backup", fmt.Sprint(i))
 		text := run(tagma, "backup", filepath.Join(dir, "series"), "--incremental")
-		if lacksCache := strings.Contains(text, "does not know"); lacksCache != (i == 1) {
+		if lacksCache := strings.Contains(text, "does not know"); lacksCache != (i == 1 && release == Release4) {
 			t.Errorf("backup %d prints %s", i, text)
 		}
 	}

@@ -59,12 +59,16 @@ func TestChartSchedulesBackups(t *testing.T) {
 
 // `helm upgrade --reuse-values` replaces the chart's defaults with those of the installed chart.
 func TestChartAcceptsTheValuesOfThePreviousRelease(t *testing.T) {
-	dir := t.TempDir()
-	check(t, os.CopyFS(dir, os.DirFS(chart)))
-	write(t, dir+"/values.yaml", read(t, compat.Release4.Source(t)+"/deploy/helm/tagma/values.yaml"), 0o644)
-	out := run(t, "helm", "template", "shop", dir, "--set", "backup.enabled=true,image.tag=new")
-	if images := strings.Count(out, `image: "tagma:new"`); images != 4 {
-		t.Errorf("%d containers have the new image, want the two of a node and the two of a backup", images)
+	for _, release := range compat.Releases()[3:] {
+		t.Run(release.String(), func(t *testing.T) {
+			dir := t.TempDir()
+			check(t, os.CopyFS(dir, os.DirFS(chart)))
+			write(t, dir+"/values.yaml", read(t, release.Source(t)+"/deploy/helm/tagma/values.yaml"), 0o644)
+			out := run(t, "helm", "template", "shop", dir, "--set", "backup.enabled=true,image.tag=new")
+			if images := strings.Count(out, `image: "tagma:new"`); images != 4 {
+				t.Errorf("%d containers have the new image, want the two of a node and the two of a backup", images)
+			}
+		})
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package protocol5 pins protocol version 5: the replies and state roots of fixed workloads, and
-// the fingerprint, must equal those of the commit that froze it. It contains only tests.
+// the fingerprint, must equal those of commit 6e5939f. It contains only tests.
 //
 // The golden files are written by running the tests against that commit's source (make golden).
 // A difference means that this build would diverge from nodes of v0.5 in a mixed group: gate the

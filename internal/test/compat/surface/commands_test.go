@@ -44,8 +44,8 @@ func (o *observer) first(line string) {
 	_ = p.Stop(os.Interrupt) // it may have ended by itself
 }
 
-func (o *observer) evidenceCommands() {
-	var id string
+// awaitSignedEvidence writes until a liar is caught, and returns the ID of the evidence.
+func (o *observer) awaitSignedEvidence() (id string) {
 	testcluster.Await(o.t, func() error {
 		var list struct{ Evidence []struct{ ID, Class string } }
 		put := o.cli().Run(inJSON("put provoke votes")...).Err()
@@ -58,7 +58,11 @@ func (o *observer) evidenceCommands() {
 		}
 		return errors.Join(fmt.Errorf("no signed evidence in %s", out), put, err)
 	})
-	o.run("", "evidence show --out item", id)
+	return id
+}
+
+func (o *observer) evidenceCommands() {
+	o.run("", "evidence show --out item", o.awaitSignedEvidence())
 	o.each("evidence ls", "evidence verify item", "status")
 }
 

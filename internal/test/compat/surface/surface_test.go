@@ -34,6 +34,7 @@ func TestReleasedSurface(t *testing.T) {
 	t.Run("groups", func(t *testing.T) { observeGroups(t, tagma) })
 	t.Run("operations", func(t *testing.T) { observeOperations(t, tagma) })
 	t.Run("protocol4", func(t *testing.T) { observeProtocol4(t, tagma) })
+	t.Run("protocol5", func(t *testing.T) { observeProtocol5(t, tagma) })
 }
 
 // observeFixture covers what all releases have, on a cluster of the first.

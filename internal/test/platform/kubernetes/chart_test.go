@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/platform"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
@@ -36,7 +37,7 @@ func TestChartOnKubelet(t *testing.T) {
 			o := newOperator(t, manual, dir)
 			o.use("current")
 			o.follow("tagma init", "YOUR_REPOSITORY", oneSmallHost)
-			o.forwardPort("")
+			o.forwardPort()
 			o.serveEtcd()
 			o.administer()
 			o.loseVolumes()
@@ -46,10 +47,10 @@ func TestChartOnKubelet(t *testing.T) {
 	})
 }
 
-// forwardPort gives the operator its only way to the cluster, until the test ends. The block's
-// shell runs next after it has started the forward. The test keeps that shell's job and variable.
-func (o *operator) forwardPort(next string) {
-	o.follow("kubectl port-forward", "2>&1 &\n", "2>&1 &\necho $! >forward.pid\n"+next)
+// forwardPort gives the operator its only way to the cluster, until the test ends. The test keeps
+// the job and the variable of the block's shell.
+func (o *operator) forwardPort() {
+	o.follow("kubectl port-forward", "2>&1 &\n", "2>&1 &\necho $! >forward.pid\n")
 	o.env = append(o.env, "TAGMA_VIA=0=127.0.0.1:7400")
 	o.Cleanup(func() {
 		o.run(`loop=$(cat forward.pid); kill -STOP $loop; kill -KILL $(cat /proc/$loop/task/*/children) $loop`)
@@ -145,13 +146,13 @@ func (o *operator) upgradeUnderLoad(applications []*application) {
 	pods := "kubectl get pods tagma-{0,1,2,3} -o jsonpath='{.items[*].metadata.uid}'"
 	before := o.run(pods)
 	o.follow("--set image.tag=")
-	o.forwardPort("exit\n") // the previous chart's nodes do not listen on loopback, so no command works before the first eviction
+	o.forwardPort()
 	if o.run(pods) != before {
 		o.Error("helm upgrade has replaced a pod")
 	}
 	o.follow("/eviction")
 	o.expect(o.run("kubectl get statefulset tagma -o jsonpath='{.status.updatedReplicas} updated'"), "4 updated")
-	o.expect(o.follow("tagma upgrade"), "version 5")
+	o.expect(o.follow("tagma upgrade"), fmt.Sprint("version ", client.NewestProtocol()))
 	stop()
 	writers.Wait()
 	for _, a := range applications {

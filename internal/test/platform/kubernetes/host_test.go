@@ -21,12 +21,12 @@ const (
 	root = "../../../.."
 	page = "docs/operating/containers.md"
 
-	// previousTag is that of the image of compat.Release4.
-	previousTag = "0.4.0"
-
 	// blockTimeout only catches hangs. The slowest block waits four times for the DNS cache.
 	blockTimeout = 10 * time.Minute
 )
+
+// previousTag is that of the newest release's image.
+var previousTag = strings.TrimPrefix(compat.NewestVersion, "v")
 
 func check(t testing.TB, err error) {
 	t.Helper()
@@ -41,8 +41,8 @@ func prepare(t *testing.T, dir string) {
 	t.Setenv("CGO_ENABLED", "0")
 	check(t, os.Mkdir(dir+"/bin", 0o755))
 	check(t, testenv.Build(root, dir+"/bin", "./cmd/tagma", "./internal/test/platform/kubernetes/testdata/pause"))
-	testcluster.NewCLI(t, "go").Output("build", "-C", compat.Release4.Source(t), "-trimpath", "-buildvcs=false", "-o", dir+"/previous/tagma", "./cmd/tagma")
-	testcluster.NewCLI(t, "bash", "dir="+dir, "previous="+compat.Release4.Source(t), "previousTag="+previousTag).In(root).Output("-ec", `
+	testcluster.NewCLI(t, "go").Output("build", "-C", compat.NewestRelease.Source(t), "-trimpath", "-buildvcs=false", "-o", dir+"/previous/tagma", "./cmd/tagma")
+	testcluster.NewCLI(t, "bash", "dir="+dir, "previous="+compat.NewestRelease.Source(t), "previousTag="+previousTag).In(root).Output("-ec", `
 		tools=$(scripts/kubernetes-tools.sh) weed=$(scripts/seaweedfs.sh)
 		ln -s "$tools" "$dir/tools"
 		ln -s "$weed" "$dir/bin/weed"
@@ -52,7 +52,7 @@ func prepare(t *testing.T, dir string) {
 		cp "$dir/bin/tagma" "$dir/current"
 		scripts/image.sh "$dir/current/tagma" "tagma:$(sed -n 's/^appVersion: "\(.*\)"/\1/p' deploy/helm/tagma/Chart.yaml)" "$dir/images/current.tar"
 		scripts/image.sh "$dir/previous/tagma" "tagma:$previousTag" "$dir/images/previous.tar"
-		sed -i 's/image: your-application/image: app:1/; s/image: tagma$/image: tagma:'$previousTag/ "$dir"/{current,previous}/deploy/helm/*.yaml
+		sed -i 's/image: your-application/image: app:1/' "$dir"/{current,previous}/deploy/helm/*.yaml
 
 		mkdir "$dir/app"
 		cp "$dir/bin/pause" "$tools/conda/bin/etcdctl" "$dir/app"

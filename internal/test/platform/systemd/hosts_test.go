@@ -60,7 +60,7 @@ echo 'ops ALL=(ALL) NOPASSWD:ALL' >"$root/etc/sudoers.d/ops"
 func address(i int) string { return fmt.Sprintf("10.77.0.%d", 10+i) }
 
 // startHosts boots all hosts. With debianHostsFile, each resolves its own name to 127.0.1.1.
-func startHosts(t *testing.T, tree string, debianHostsFile bool) (hosts []*host) {
+func startHosts(t *testing.T, tree string) (hosts []*host) {
 	dir := t.TempDir()
 	run(t, exec.Command("ip", "link", "add", "lan", "up", "type", "bridge"))
 	t.Cleanup(func() { run(t, exec.Command("ip", "link", "delete", "lan")) })
@@ -70,7 +70,7 @@ func startHosts(t *testing.T, tree string, debianHostsFile bool) (hosts []*host)
 		t.Cleanup(h.remove)
 		names := "127.0.0.1 localhost\n"
 		for j, other := range hostNames {
-			if debianHostsFile && other == name {
+			if other == name { // as Debian writes it
 				names += fmt.Sprintf("127.0.1.1 %s.example.org %[1]s\n", other)
 			} else {
 				names += fmt.Sprintf("%s %s.example.org %[2]s\n", address(j), other)

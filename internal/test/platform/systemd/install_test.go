@@ -2,22 +2,14 @@
 
 package systemd
 
+import "github.com/tagma-db/tagma/internal/test/platform"
+
 // maxInstallCommands is how many commands the manual may need for four nodes, a gateway and backups.
 const maxInstallCommands = 25
 
 // install follows the manual from five empty hosts, of which one has the package's file.
 func (c *cluster) install() {
-	c.app.receive(c.deb("new"))
-	c.follow(c.app, deployPage, "dpkg -i")
-	c.follow(c.app, deployPage, "tagma init")
-	c.follow(c.app, deployPage, "scp")
-	for _, h := range c.nodes { // one at a time, so the first starts without a quorum
-		c.follow(h, deployPage, "dpkg -i")
-		c.follow(h, deployPage, "enable --now tagma-node")
-	}
-	c.follow(c.app, deployPage, "tagma status --dir shop")
-	c.follow(c.app, deployPage, "enable --now tagma-gateway")
-	c.follow(c.app, backupPage, "enable --now tagma-backup.timer")
+	c.installFrom("new", func(page, containing string) platform.Block { return c.manual.Block(c.t, page, containing) })
 	if c.t.Logf("the installation took %d commands", c.typed); c.typed > maxInstallCommands {
 		c.t.Errorf("that is more than %d", maxInstallCommands)
 	}
@@ -26,6 +18,21 @@ func (c *cluster) install() {
 	c.app.expect("ls shop", "client\nclient-1\noperator")
 	c.nodes[0].expect("sudo find /var/lib/tagma ! -user tagma; stat --format=%a /var/lib/tagma", "700")
 	c.follow(c.app, backupPage, "systemctl start tagma-backup.service")
+}
+
+// installFrom installs the package in "old" or "new" with the blocks of its own manual.
+func (c *cluster) installFrom(build string, block func(page, containing string) platform.Block) {
+	c.app.receive(c.deb(build))
+	c.runBlock(c.app, block(deployPage, "dpkg -i"))
+	c.runBlock(c.app, block(deployPage, "tagma init"))
+	c.runBlock(c.app, block(deployPage, "scp"))
+	for _, h := range c.nodes { // one at a time, so the first starts without a quorum
+		c.runBlock(h, block(deployPage, "dpkg -i"))
+		c.runBlock(h, block(deployPage, "enable --now tagma-node"))
+	}
+	c.runBlock(c.app, block(deployPage, "tagma status --dir shop"))
+	c.runBlock(c.app, block(deployPage, "enable --now tagma-gateway"))
+	c.runBlock(c.app, block(backupPage, "enable --now tagma-backup.timer"))
 }
 
 func (c *cluster) checkDocumentation() {

@@ -29,7 +29,7 @@ func TestSystemd(t *testing.T) {
 	platform.Sandbox(t, func(dir string) { prepare(t, dir) }, func(dir string) {
 		manual := platform.OpenManual(t, os.DirFS(checkout), platform.Systemd)
 		t.Run("install", func(t *testing.T) {
-			c := newCluster(t, dir, manual, true)
+			c := newCluster(t, dir, manual)
 			c.install()
 			c.checkDocumentation()
 			c.checkGatewaySocket()
@@ -38,8 +38,8 @@ func TestSystemd(t *testing.T) {
 			c.checkRemoval()
 		})
 		t.Run("upgrade", func(t *testing.T) {
-			c := newCluster(t, dir, manual, false) // the release cannot listen under Debian's hosts file
-			c.installRelease()
+			c := newCluster(t, dir, manual)
+			c.installFrom("old", c.releaseBlock)
 			writes := startLoad(t, c.app)
 			c.upgrade(writes)
 			writes.stop()
@@ -67,7 +67,7 @@ func prepare(t *testing.T, dir string) {
 		clone := t.TempDir() // GoReleaser needs a repository
 		run(t, exec.Command("git", "clone", "--quiet", "--no-checkout", checkout, clone))
 		run(t, exec.Command("git", "-C", clone, "checkout", "--quiet", string(compat.NewestRelease)))
-		packages(clone, "v0.4.0", old)
+		packages(clone, compat.NewestVersion, old)
 	}
 	packages(checkout, release.Version, dir+"/new")
 	check(t, os.Symlink(tree, dir+"/tree"))
@@ -85,10 +85,10 @@ type cluster struct {
 	typed  int     // commands of the manual that have run
 }
 
-func newCluster(t *testing.T, dir string, manual *platform.Manual, debianHostsFile bool) *cluster {
+func newCluster(t *testing.T, dir string, manual *platform.Manual) *cluster {
 	tree, err := filepath.EvalSymlinks(dir + "/tree")
 	check(t, err)
-	hosts := startHosts(t, tree, debianHostsFile)
+	hosts := startHosts(t, tree)
 	return &cluster{t: t, dir: dir, manual: manual, hosts: hosts, nodes: hosts[:4], app: hosts[4]}
 }
 

@@ -25,30 +25,6 @@ func (c *cluster) releaseBlock(page, containing string) platform.Block {
 	return blocks[i]
 }
 
-// installRelease installs the newest release as its own manual says.
-func (c *cluster) installRelease() {
-	for _, h := range c.hosts {
-		h.receive(c.deb("old"))
-		c.follow(h, deployPage, "dpkg -i")
-	}
-	c.runBlock(c.app, c.releaseBlock(deployPage, "tagma init"))
-	for id, h := range c.nodes {
-		forHost := func(b platform.Block) platform.Block {
-			b.Text = strings.NewReplacer("node-0", fmt.Sprint("node-", id), "a.example.org", h.name+".example.org").Replace(b.Text)
-			return b
-		}
-		c.runBlock(c.app, forHost(c.releaseBlock(deployPage, "scp")))
-		c.runBlock(h, forHost(c.releaseBlock(deployPage, "enable --now tagma-node")))
-	}
-	c.follow(c.app, deployPage, "tagma status --dir shop")
-	c.runBlock(c.app, c.releaseBlock(deployPage, "enable --now tagma-gateway"))
-	addKey := c.releaseBlock(backupPage, "client add")
-	addKey.Text = strings.SplitAfter(addKey.Text, "\n")[0] // the rest takes backups by hand
-	c.runBlock(c.app, addKey)
-	c.runBlock(c.app, c.releaseBlock(backupPage, "enable --now tagma-backup.timer"))
-	c.t.Logf("the installation of the release took %d commands", c.typed)
-}
-
 // upgrade follows the manual to this build and its newest protocol, and writes succeed after each step.
 func (c *cluster) upgrade(writes *load) {
 	c.follow(c.app, backupPage, "systemctl start tagma-backup.service")
