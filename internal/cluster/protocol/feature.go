@@ -69,7 +69,7 @@ const (
 	LoginExpiry                                        // operators limit how long a login lasts
 )
 
-// The features of version 5. It is frozen like the earlier ones, so the next feature opens version 6.
+// The features of version 5.
 const (
 	ChargedWork       Feature = V5<<versionShift + iota // the work that a request causes later is bounded and charged to its client key
 	DistantGroups                                       // a group that answers over a slow link does not count as unreachable

@@ -16,7 +16,8 @@ const (
 	V3     = 3
 	V4     = 4
 	V5     = 5
-	Newest = V5
+	V6     = 6
+	Newest = V6
 )
 
 // Fingerprint1 is the fingerprint of version 1 in hexadecimal, as commit 64d84da
