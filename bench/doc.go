@@ -11,9 +11,12 @@
 //	go run -C bench . -workloads smallbank -turns 2
 //	go run -C bench . -workloads control-plane
 //	go run -C bench . -workloads etcd-benchmark -size 0.5
+//	go run -C bench . -workloads fleet -agents 250 -variants shared-both
 //
 // The links workload needs root. It gives each server and client a host of its own,
 // with a limited link:
 //
 //	go run -C bench . -workloads links -mbit 100 -value 65536
+//
+// So do the variants of the fleet workload in which each host has its own address.
 package main

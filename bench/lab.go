@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/lab/launch"
@@ -24,6 +25,7 @@ type lab struct {
 	servers                []*launch.Process // in the order of their start
 	clients                []func()          // closes one
 	network                *netns.Network    // nil: everything runs on loopback
+	loopback               *netns.Host       // whose loopback interface that is; nil: the machine's
 }
 
 func (l *lab) newDir() string {
@@ -52,9 +54,17 @@ func (l *lab) addresses(n int) (addresses []string, err error) {
 	return addresses, nil
 }
 
+// listenAddress returns where a server with an address listens. In a namespace of its own, that is every address.
+func (l *lab) listenAddress(address string) string {
+	if l.loopback == nil {
+		return address
+	}
+	return strings.Replace(address, "127.0.0.1", "0.0.0.0", 1)
+}
+
 // start runs one more server of a system. With a network, the i-th runs on the i-th host.
 func (l *lab) start(s *system, args ...string) error {
-	var host *netns.Host
+	host := l.loopback
 	if l.network != nil {
 		host = l.network.Hosts[len(s.servers)]
 	}
@@ -84,15 +94,21 @@ func (l *lab) printLogs() {
 	}
 }
 
-// clear ends all clients and servers, and deletes their files.
-func (l *lab) clear() error {
+// stop ends all clients and servers.
+func (l *lab) stop() {
 	for _, closeClient := range l.clients {
 		closeClient()
 	}
 	for _, server := range l.servers {
 		server.Kill()
 	}
-	l.clients, l.servers, l.ports = nil, nil, 0
+	l.clients = nil
+}
+
+// clear ends them, and deletes their files.
+func (l *lab) clear() error {
+	l.stop()
+	l.servers, l.ports = nil, 0
 	return os.RemoveAll(l.dir)
 }
 

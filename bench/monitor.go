@@ -13,19 +13,24 @@ import (
 	"time"
 
 	"github.com/google/pprof/profile"
+
+	"github.com/tagma-db/tagma/internal/lab/netns"
 )
 
-// monitor is the address of a Tagma node's --monitor.
-type monitor string
+// monitor is a Tagma node's --monitor.
+type monitor struct {
+	address string
+	host    *netns.Host // on whose loopback interface it listens
+}
 
 const maxPageBytes = 64 << 20
 
 func (m monitor) get(ctx context.Context, path string) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+string(m)+path, nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.address+path, nil)
 	if err != nil {
 		return nil, err
 	}
-	response, err := http.DefaultClient.Do(request)
+	response, err := (&http.Transport{DialContext: m.host.Dial, DisableKeepAlives: true}).RoundTrip(request)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +55,7 @@ func (m monitor) awaitSlot(ctx context.Context, slot uint64) (uint64, error) {
 			err = json.Unmarshal(page, &state)
 		}
 		if err == nil && state.Executed < slot {
-			err = fmt.Errorf("the node at %s has executed %d of %d slots", m, state.Executed, slot)
+			err = fmt.Errorf("the node at %s has executed %d of %d slots", m.address, state.Executed, slot)
 		}
 		return err
 	})
@@ -71,8 +76,12 @@ func (s *system) profile(ctx context.Context, o options, duration time.Duration,
 }
 
 func saveProfile(o options, row string, id int, data []byte) error {
-	name := strings.NewReplacer("/", "-", " ", "-").Replace(row)
-	return os.WriteFile(filepath.Join(o.out, fmt.Sprintf("%s-%d.pprof", name, id)), data, 0o644)
+	return os.WriteFile(o.outFile(fmt.Sprintf("%s-%d.pprof", row, id)), data, 0o644)
+}
+
+// outFile returns a path in -out for a name that begins with that of a row.
+func (o options) outFile(name string) string {
+	return filepath.Join(o.out, strings.NewReplacer("/", "-", " ", "-").Replace(name))
 }
 
 // startProfile profiles each Tagma node until stop is called, if -profile asks for that. A node

@@ -33,6 +33,7 @@ type options struct {
 	cpus      float64 // of each server host, likewise; 0: no limit
 	plane     planeOptions
 	tool      toolOptions
+	fleet     fleetOptions
 	tagma     string
 	baselines []string
 	audit     bool
@@ -53,14 +54,14 @@ func (o options) variants() []variant {
 
 func parseOptions(args []string) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ExitOnError)
-	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads; there are also sustained, scale, restart, smallbank, control-plane, etcd-benchmark, and links, which needs root")
+	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads; there are also sustained, scale, restart, smallbank, control-plane, etcd-benchmark, fleet, and links, which needs root")
 	only := f.String("only", "", "run only the rows that match this `pattern`, such as put/256/Tagma, scale/16/Tagma, restart/Tagma, skewed-report/etcd, plane/etcd, quiet/users/, txn-mixed/Tagma, or links/4/ for four client hosts")
-	f.DurationVar(&o.turn, "turn", minTurn, "hot, smallbank, links: duration of one turn")
-	f.IntVar(&o.turns, "turns", 3, "turns per row, except in growth and overwrite; control-plane and etcd-benchmark have 1 unless this is set")
+	f.DurationVar(&o.turn, "turn", minTurn, "hot, smallbank, links, fleet: duration of one turn")
+	f.IntVar(&o.turns, "turns", 3, "turns per row, except in growth, overwrite and fleet; control-plane and etcd-benchmark have 1 unless this is set")
 	f.DurationVar(&o.sustain, "sustain", time.Minute, "sustained, scale, restart: duration of one turn")
 	f.DurationVar(&o.compact, "compact", 10*time.Second, "sustained, scale, restart, control-plane: interval between compactions; the first three also warm up for that long")
 	sizes := f.String("nodes", "4,16,32", "scale: comma-separated `list` of cluster sizes")
-	f.BoolVar(&o.profile, "profile", false, "sustained, scale, control-plane, etcd-benchmark: save each Tagma node's CPU profile of the last turn in -out")
+	f.BoolVar(&o.profile, "profile", false, "sustained, scale, control-plane, etcd-benchmark, fleet: save each Tagma node's CPU profile of the last turn in -out; fleet also saves heap profiles, metrics and logs")
 	f.IntVar(&o.step, "step", 200_000, "growth, overwrite: writes between two samples")
 	f.IntVar(&o.keys, "keys", 1_600_000, "growth: keys to load into every system")
 	f.IntVar(&o.maxKeys, "max-keys", 0, "growth: keep loading Tagma alone up to this many keys")
@@ -68,9 +69,10 @@ func parseOptions(args []string) (o options, err error) {
 	f.IntVar(&o.mbit, "mbit", 100, "links: rate of each host's link in Mbit/s")
 	f.IntVar(&o.value, "value", 64<<10, "links: value size in bytes")
 	f.IntVar(&o.callers, "callers", 64, "smallbank, links: callers, on all client hosts together")
-	f.Float64Var(&o.cpus, "cpus", 0, "links: CPUs of each server host, such as 0.5; needs cgroups (0: no limit)")
+	f.Float64Var(&o.cpus, "cpus", 0, "links: CPUs of each server host; fleet: of all servers together; such as 0.5; needs cgroups (0: no limit)")
 	o.plane.register(f)
 	o.tool.register(f)
+	o.fleet.register(f)
 	f.StringVar(&o.tagma, "tagma", "", "tagma `binary` to measure (default: build this checkout as make does)")
 	f.Func("baseline", "another tagma `binary` to measure in the same run; may be repeated", func(path string) error {
 		o.baselines = append(o.baselines, path)
@@ -89,7 +91,7 @@ func parseOptions(args []string) (o options, err error) {
 	o.workloads = strings.Split(*names, ",")
 	for _, name := range o.workloads {
 		if workloads[name] == nil {
-			return o, fmt.Errorf("unknown workload %q; choose hot, growth, overwrite, sustained, scale, restart, smallbank, control-plane, etcd-benchmark or links", name)
+			return o, fmt.Errorf("unknown workload %q; choose hot, growth, overwrite, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, fleet or links", name)
 		}
 	}
 	for size := range strings.SplitSeq(*sizes, ",") {
@@ -116,5 +118,5 @@ func parseOptions(args []string) (o options, err error) {
 		return o, errors.New("-keys and -max-keys must be multiples of -step")
 	}
 	o.only, err = regexp.Compile(*only)
-	return o, cmp.Or(err, o.plane.check(), o.tool.check())
+	return o, cmp.Or(err, o.plane.check(), o.tool.check(), o.fleet.validate())
 }

@@ -16,7 +16,14 @@ import (
 var workloads = map[string]func(context.Context, options, *lab) (*report, error){
 	"hot": hot, "growth": growth, "overwrite": overwrite, "links": links,
 	"sustained": sustained, "scale": scale, "restart": restart, "smallbank": smallBank,
-	"control-plane": controlPlane, "etcd-benchmark": etcdBenchmark,
+	"control-plane": controlPlane, "etcd-benchmark": etcdBenchmark, "fleet": runFleet,
+}
+
+func (o options) needsEtcd(workload string) bool {
+	if workload == "fleet" {
+		return slices.ContainsFunc(o.fleet.systems, func(name string) bool { return name != "tagma" })
+	}
+	return workload != "scale" && workload != "restart"
 }
 
 // run builds the servers and runs each workload on fresh data directories.
@@ -34,7 +41,7 @@ func run(ctx context.Context, o options) (err error) {
 	log.Print("building the servers")
 	etcd, raft, tool := filepath.Join(dir, "etcd"), filepath.Join(dir, "raftkv"), filepath.Join(dir, "benchmark")
 	err = os.MkdirAll(o.out, 0o755)
-	if err == nil && slices.ContainsFunc(o.workloads, func(name string) bool { return name != "scale" && name != "restart" }) {
+	if err == nil && slices.ContainsFunc(o.workloads, o.needsEtcd) {
 		err = launch.Run(ctx, "go", "build", "-o", etcd, "go.etcd.io/etcd/server/v3")
 	}
 	if err == nil && slices.Contains(o.workloads, "hot") {

@@ -34,15 +34,16 @@ type history interface {
 
 // system is a running cluster and a way to reach it.
 type system struct {
-	name     string
-	dir      string
-	servers  []*launch.Process
-	endpoint string // of the etcd API, if store uses it
-	store    store
-	bulk     bulkStore // nil for hashicorp/raft and for a table
-	history  history   // nil for hashicorp/raft
-	accounts bankStore // nil for hashicorp/raft and for a keyspace
-	monitors []monitor // of Tagma's nodes on loopback, by node
+	name      string
+	dir       string
+	servers   []*launch.Process
+	addresses []string // at which the nodes or members serve clients
+	endpoint  string   // of the etcd API, if store uses it
+	store     store
+	bulk      bulkStore // nil for hashicorp/raft and for a table
+	history   history   // nil for hashicorp/raft
+	accounts  bankStore // nil for hashicorp/raft and for a keyspace
+	monitors  []monitor // of Tagma's nodes on loopback, by node
 }
 
 // nodesOnly returns the nodes of a Tagma cluster on loopback without its gateways, to measure their usage.

@@ -34,6 +34,7 @@ type variant struct {
 	name, binary string
 	audited      bool
 	moreClients  int // client keys besides the first, in the directories client-1 and up
+	startFlags   []string
 }
 
 func (l *lab) newTagma(v variant) *system {
@@ -54,6 +55,7 @@ func (l *lab) launchTagma(ctx context.Context, s *system, v variant, nodes int, 
 	if err != nil {
 		return err
 	}
+	s.addresses = addresses
 	if err := launch.Init(ctx, v.binary, s.dir, addresses, flags...); err != nil {
 		return err
 	}
@@ -63,7 +65,10 @@ func (l *lab) launchTagma(ctx context.Context, s *system, v variant, nodes int, 
 		}
 	}
 	for id := range nodes {
-		args := []string{v.binary, "start", launch.NodeDir(s.dir, id)}
+		args := append([]string{v.binary, "start", launch.NodeDir(s.dir, id)}, v.startFlags...)
+		if l.loopback != nil {
+			args = append(args, "--listen", l.listenAddress(addresses[id]))
+		}
 		if v.audited {
 			args = append(args, "--audit-log", launch.NodeDir(s.dir, id)+"-audit.log")
 		}
@@ -72,7 +77,7 @@ func (l *lab) launchTagma(ctx context.Context, s *system, v variant, nodes int, 
 			if err != nil {
 				return err
 			}
-			args, s.monitors = append(args, "--monitor", address[0]), append(s.monitors, monitor(address[0]))
+			args, s.monitors = append(args, "--monitor", address[0]), append(s.monitors, monitor{address[0], l.loopback})
 		}
 		if err := l.start(s, args...); err != nil {
 			return err

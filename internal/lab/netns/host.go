@@ -28,6 +28,12 @@ type Host struct {
 // Address returns HOST:PORT for a port of the host.
 func (h *Host) Address(port uint16) string { return netip.AddrPortFrom(h.addr, port).String() }
 
+// AddLocal gives the host all addresses of a prefix, for its own processes only. A connection to one
+// of them also comes from it, so one process can reach a server from many addresses.
+func (h *Host) AddLocal(prefix netip.Prefix) error {
+	return h.ns.run("", "ip", "route", "add", "local", prefix.String(), "dev", "lo")
+}
+
 // Start starts a command on the host. The process is killed when this program ends.
 func (h *Host) Start(cmd *exec.Cmd) error {
 	if h == nil {

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"regexp"
+	"time"
+
+	"github.com/tagma-db/tagma/bench/fleet"
+)
+
+// overloadFactor is how many hosts must ask for each one that the servers admit.
+const overloadFactor = 3
+
+// namesOverload matches an error that tells a host why it waits. A bare timeout does not.
+var namesOverload = regexp.MustCompile(`(?i)capacity|overload|too many connections`)
+
+// overload starts more hosts than the servers can serve, for two TTLs, and stops them again.
+// The servers' capacity is set with -memory or -cpus.
+func (f *fleetRun) overload(ctx context.Context, p *fleetPhase) error {
+	began := time.Now()
+	if err := f.fleet.start(f.accesses(f.hosts, f.o.fleet.newcomers)); err != nil {
+		return err
+	}
+	if err := f.amidChanges(ctx, p, func() error { return pause(ctx, 2*fleet.TTL) }); err != nil {
+		return err
+	}
+	states, err := f.audit()
+	if err != nil {
+		return err
+	}
+	p.noteJoins(began, states)
+	if err := judgeNewcomers(f.hosts, states[f.hosts:]); err != nil {
+		f.failures = append(f.failures, fmt.Errorf("overload: %w", err))
+	}
+	if err := f.fleet.stop(f.hosts); err != nil {
+		return err
+	}
+	return f.change(ctx, p)
+}
+
+// judgeNewcomers requires that those who got in have lost nothing, and that the others know why they wait.
+func judgeNewcomers(earlier int, newcomers []fleet.State) (err error) {
+	var losses, told, untold []string
+	for _, s := range newcomers {
+		switch {
+		case s.Losses != fleet.Losses{}:
+			losses = append(losses, s.Loss)
+		case s.Joined():
+		case namesOverload.MatchString(s.Failure):
+			told = append(told, s.Failure)
+		default:
+			untold = append(untold, s.Failure)
+		}
+	}
+	all, served := earlier+len(newcomers), earlier+countHosts(newcomers, fleet.State.Joined)
+	log.Printf("%d of %d hosts are served, and %d know why they wait%s", served, all, len(told), summarise(told))
+	if len(losses) > 0 {
+		err = fmt.Errorf("%d newcomers joined and then lost a lease, a watch or an event%s", len(losses), summarise(losses))
+	}
+	if len(untold) > 0 {
+		err = errors.Join(err, fmt.Errorf("%d newcomers do not know why they wait%s", len(untold), summarise(untold)))
+	}
+	if all < overloadFactor*served {
+		err = errors.Join(err, fmt.Errorf("the servers serve %d of %d hosts, which is too little overload; raise -newcomers, or lower -memory or -cpus", served, all))
+	}
+	return err
+}
