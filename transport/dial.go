@@ -69,7 +69,7 @@ func Dial(options DialOptions) *Link {
 	if options.AnyKey {
 		// Safety rule: such a link learns who answers at an address, and a jump server could
 		// answer for every address. Clients take f+1 addresses as proof of a successor cluster.
-		return dial(options, connectTCP)
+		return dial(options, options.Identity.connectTCP)
 	}
 	return dial(options, options.Identity.connect)
 }

@@ -102,7 +102,7 @@ func (s *Server) connectTunnel(t *tunnel, requested string) (net.Conn, tunnelSta
 	}
 	ctx, cancel := context.WithTimeout(s.closing, tunnelConnectTimeout)
 	defer cancel()
-	target, err := connectTCP(ctx, address)
+	target, err := s.options.Identity.connectTCP(ctx, address)
 	if err != nil {
 		return nil, tunnelUnreachable
 	}

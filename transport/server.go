@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
+	"github.com/tagma-db/tagma/internal/base/sockets"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -83,9 +84,7 @@ type Server struct {
 // Serve listens and accepts until Close. The error is net's, wrapped, for
 // instance because the port is in use.
 func Serve(options ServerOptions) (*Server, error) {
-	var config net.ListenConfig
-	config.SetMultipathTCP(false) // no dialer uses it
-	listener, err := config.Listen(context.Background(), "tcp", options.Listen)
+	listener, err := sockets.For(options.Listen).Listen(options.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("transport: %w", err)
 	}

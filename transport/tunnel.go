@@ -10,6 +10,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/sockets"
 )
 
 // A process may reach only one server of a cluster, as through `kubectl port-forward` or an SSH
@@ -68,7 +70,7 @@ func (id *Identity) Through(jumps ...string) *Identity {
 // connect makes the connection under a link.
 func (id *Identity) connect(ctx context.Context, address string) (net.Conn, error) {
 	if len(id.jumps) == 0 || slices.Contains(id.jumps, address) {
-		return connectTCP(ctx, address)
+		return id.connectTCP(ctx, address)
 	}
 	type attempt struct {
 		conn net.Conn
@@ -85,7 +87,7 @@ func (id *Identity) connect(ctx context.Context, address string) (net.Conn, erro
 		}
 		tunnelled <- attempt{conn, err}
 	}()
-	direct, err := connectTCP(ctx, address)
+	direct, err := id.connectTCP(ctx, address)
 	if err == nil {
 		cancel()
 	}
@@ -102,11 +104,8 @@ func (id *Identity) connect(ctx context.Context, address string) (net.Conn, erro
 	return direct, nil
 }
 
-func connectTCP(ctx context.Context, address string) (net.Conn, error) {
-	// The defaults of net suit us: no delay, and the kernel's keep-alive
-	// probes, which find a peer that vanished while the link is idle.
-	var d net.Dialer
-	return d.DialContext(ctx, "tcp", address)
+func (id *Identity) connectTCP(ctx context.Context, address string) (net.Conn, error) {
+	return sockets.For(address).Dial(ctx, id.key, address)
 }
 
 // connectThroughJumps tries the jump servers in order. Each gets an equal share of the time that
@@ -132,7 +131,7 @@ func (id *Identity) openTunnel(ctx context.Context, jump, target string) (net.Co
 	if len(target) > math.MaxUint8 {
 		return nil, errors.New("the address is too long for a tunnel")
 	}
-	tcp, err := connectTCP(ctx, jump)
+	tcp, err := id.connectTCP(ctx, jump)
 	if err != nil {
 		return nil, err
 	}
