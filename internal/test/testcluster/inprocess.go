@@ -46,10 +46,16 @@ type Cluster struct {
 // Create gives g new keys and reserved addresses, and creates its directories. No node runs yet.
 func Create(t T, g *client.Genesis) *Cluster {
 	t.Helper()
-	c := &Cluster{Dir: filepath.Join(t.TempDir(), "cluster"), Genesis: g, t: t, running: map[string]func() error{}}
 	for id := range g.Nodes {
 		g.Nodes[id].Address = testport.Address(t)
 	}
+	return CreateAtAddresses(t, g)
+}
+
+// CreateAtAddresses is Create for a genesis that has its addresses already.
+func CreateAtAddresses(t T, g *client.Genesis) *Cluster {
+	t.Helper()
+	c := &Cluster{Dir: filepath.Join(t.TempDir(), "cluster"), Genesis: g, t: t, running: map[string]func() error{}}
 	check(t, node.CreateCluster(c.Dir, g))
 	c.Options = client.Options{Genesis: g, Key: c.Key("client"), Timeout: time.Minute}
 	t.Cleanup(c.StopAll)
