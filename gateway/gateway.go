@@ -91,6 +91,7 @@ type Gateway struct {
 	rpcs    rpcMetrics
 	grpc    *grpc.Server
 	http    *http.Server
+	self    *grpc.ClientConn // see dialSelf
 	ports   *splitter
 	quorum  *quorumMonitor
 	leader  *leaderMonitor

@@ -24,6 +24,7 @@ func (g *Gateway) newHTTP() (*http.Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	g.self = conn
 	calls := runtime.NewServeMux(runtime.WithMarshalerOption(runtime.MIMEWildcard, etcdJSON), runtime.WithErrorHandler(tellJSONError),
 		runtime.WithDisablePathLengthFallback(), runtime.WithForwardResponseOption(unbufferStreams))
 	for _, register := range []func(context.Context, *runtime.ServeMux, *grpc.ClientConn) error{

@@ -60,6 +60,7 @@ func (g *Gateway) ServeAll(listeners ...Listener) error {
 func (g *Gateway) Close() {
 	g.stop()
 	_ = g.http.Close() // its listener is a queue, which cannot fail
+	_ = g.self.Close() // it fails only the second time
 	g.grpc.Stop()
 	_ = g.ports.Close() // likewise
 }
