@@ -67,6 +67,14 @@ func (a *admission) runsCluster(key auth.PublicKey) bool {
 	return a.dir != nil && a.dir.Head.IsOperator(key)
 }
 
+// retired reports whether a key may connect only because a node once had it. The caller has excluded the members.
+func (a *admission) retired(key auth.PublicKey) bool {
+	if a.dir == nil || a.runsCluster(key) {
+		return false
+	}
+	return a.dir.Policy.Client(key) == nil
+}
+
 // check reports whether a key may connect, and whether the directory decides that.
 func (a *admission) check(key auth.PublicKey) (allowed, listed bool) {
 	if a.dir == nil {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -32,6 +33,9 @@ func TestAdmissionFollowsTheDirectory(t *testing.T) {
 		for _, key := range []auth.PublicKey{first, second, third, client} {
 			if allowed, _ := a.check(key); allowed != x.allowed[key] {
 				t.Errorf("version %d: key %d is allowed: %t", i+1, key[0], allowed)
+			}
+			if allowed, _ := a.check(key); allowed && a.retired(key) != slices.Contains(x.former, key) {
+				t.Errorf("version %d: key %d is retired: %t", i+1, key[0], a.retired(key))
 			}
 			if got := a.runsCluster(key); got != (key == x.key && x.state == directory.Active) {
 				t.Errorf("version %d: key %d gets descriptors before clients: %t", i+1, key[0], got)

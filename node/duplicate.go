@@ -29,7 +29,7 @@ func (f *folder) refuseDuplicate(ctx context.Context) error {
 	defer time.AfterFunc(probeTimeout, func() { decide(nil) }).Stop()
 	inbox := transport.NewInbox(0)
 	defer inbox.Close()
-	link := transport.Dial(transport.DialOptions{Address: f.Address, Want: identity.Key(), Identity: identity, Inbox: inbox,
+	link := transport.Dial(transport.DialOptions{Address: f.Address, Want: identity.Key(), Identity: identity.Protected(), Inbox: inbox,
 		Up: func(*transport.Link) { decide(ErrDuplicate) },
 		Event: func(e transport.Event) {
 			if e.Kind == transport.AtCapacity { // it has proven the key

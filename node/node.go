@@ -268,6 +268,7 @@ func (n *Node) open() (err error) {
 	if err := n.peers.serve(n.o, n.folder); err != nil { // first, so that a port in use leaves the WAL as it was
 		return err
 	}
+	n.monitor.registry.MustRegister(connectionMetrics{n.peers.server})
 	if err := n.recover(); err != nil {
 		return err
 	}

@@ -10,8 +10,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/base/fdlimit"
-	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/state/subscription"
@@ -46,14 +45,14 @@ type peers struct {
 
 	refused func(transport.Event) // told of each key that may not connect; may be nil
 
-	traffic trafficMeter
-	members atomic.Pointer[map[transport.Key]*peer] // the nodes that share a group with this one; replaced as a whole
+	traffic  trafficMeter
+	warnings limitWarnings
+	members  atomic.Pointer[map[transport.Key]*peer] // the nodes that share a group with this one; replaced as a whole
 
 	mu       sync.Mutex
 	accepted map[transport.Key][]*transport.Link // oldest first; the server bounds them
 	known    map[int][]transport.Key             // by seat of group 0: at most formerKeys, oldest first
 	listed   admission                           // by the directory, which overrides known
-	warnings flow.Bucket                         // about the limit on open files
 
 	// The loop lock guards these.
 	sends  transport.Batch
@@ -93,21 +92,26 @@ func newPeers(o Options, f *folder, m *monitor, wake func()) (*peers, error) {
 	p := &peers{cluster: f.Genesis.ID(), addresses: o.Addresses, inbox: transport.NewInbox(0), log: o.Log, monitor: m, wake: wake, mismatch: make(chan struct{}, 1),
 		nodes: map[transport.Key]*peer{}, accepted: map[transport.Key][]*transport.Link{}, known: map[int][]transport.Key{}}
 	p.update(nil, f.Directory.Snapshot)
-	var err error
-	p.identity, err = transport.NewIdentity(f.Key)
-	return p, err
+	identity, err := transport.NewIdentity(f.Key)
+	if err != nil {
+		return nil, err
+	}
+	p.identity = identity.Protected()
+	return p, nil
 }
 
 // serve starts accepting connections.
 func (p *peers) serve(o Options, f *folder) (err error) {
-	p.server, err = listen(o, f, p.serverOptions())
+	options := p.serverOptions()
+	options.MaxLinks = int(memory.Budget(o.Memory).Connections() / transport.LinkBytes)
+	p.server, err = listen(o, f, options)
 	return err
 }
 
 func (p *peers) serverOptions() transport.ServerOptions {
 	return transport.ServerOptions{Identity: p.identity, Inbox: p.inbox,
 		MayDelegate: p.isOperator, Cluster: p.cluster,
-		Allow: p.allow, Protected: p.protected, Tunnel: p.tunnelTarget, Opened: p.opened, Closed: p.closed, Event: p.serverEvent,
+		Allow: p.allow, Protected: p.protected, Retired: p.retired, Tunnel: p.tunnelTarget, Opened: p.opened, Closed: p.closed, Event: p.serverEvent,
 		Drained: func(l *transport.Link) { p.linkUp(p.current()[l.Key()]) },
 	}
 }
@@ -335,11 +339,18 @@ func (p *peers) allow(key transport.Key) bool {
 	return false
 }
 
-// protected reports whether a key's connections come before those of clients when descriptors run short.
+// protected reports whether a key's connections come before those of clients when the node is full.
 func (p *peers) protected(key transport.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.current()[key] != nil || p.listed.runsCluster(key)
+}
+
+// retired reports whether a key that may connect is one that a node no longer uses.
+func (p *peers) retired(key transport.Key) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.current()[key] == nil && p.listed.retired(key)
 }
 
 // isOperator reports whether a key may connect through a temporary key.
@@ -398,21 +409,13 @@ func (p *peers) event(e transport.Event) {
 	p.log.Debug("link", "kind", e.Kind.String(), "address", e.Addr, "reason", e.Reason, "count", e.Count)
 }
 
-// serverEvent also warns, once a minute, that the node turns connections away.
+// serverEvent also warns that the node turns connections away.
 func (p *peers) serverEvent(e transport.Event) {
 	p.event(e)
 	if e.Kind == transport.RefusedKey && p.refused != nil {
 		p.refused(e)
 	}
-	if e.Kind != transport.AtCapacity {
-		return
-	}
-	p.mu.Lock()
-	due := p.warnings.Take(uint64(time.Now().Unix()), flow.Limit{Burst: 1, Rate: 1}, 60)
-	p.mu.Unlock()
-	if due {
-		p.log.Warn("short of file descriptors; refusing connections", "limit", fdlimit.Process.Limit(), "key", auth.PublicKey(e.Key).String(), "next", fdlimit.Advice)
-	}
+	p.warnings.note(p.log, e, time.Now())
 }
 
 func (p *peers) close() (err error) {

@@ -112,8 +112,8 @@ type assembly struct {
 }
 
 // read takes the piece whose header is next in r, and returns the frame after its last piece.
-// Every piece but the last is full, which bounds their number. large is as for readFrame.
-func (a *assembly) read(r io.Reader, header []byte, large func() bool) ([]byte, error) {
+// Every piece but the last is full, which bounds their number. admit is as for readFrame.
+func (a *assembly) read(r io.Reader, header []byte, admit func(length int) bool) ([]byte, error) {
 	if _, err := io.ReadFull(r, header[:headerBytes]); err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (a *assembly) read(r io.Reader, header []byte, large func() bool) ([]byte, 
 	if length == 0 || length > pieceBytes || length < pieceBytes && !last || a.size+length > MaxFrame {
 		return nil, fmt.Errorf("%w: a piece of %d bytes after %d", errFrameLength, length, a.size)
 	}
-	if a.size+length > chunkBytes && !large() {
+	if !admit(max(a.size+length, pieceBytes)) {
 		return nil, net.ErrClosed
 	}
 	piece := sparePieces.Get().(*[pieceBytes]byte)[:length]

@@ -188,7 +188,7 @@ func TestUnfinishedFrameKeepsItsPlaceWhileShortOnesPass(t *testing.T) {
 			synctest.Wait()
 			b.inbox.mu.Lock()
 			defer b.inbox.mu.Unlock()
-			return b.inbox.sources[a.id.Key()].large
+			return b.inbox.sources[a.id.Key()].reading[large].used
 		}
 		if places := placesAfter(append(bytes.Repeat(piece(pieceFlag, pieceBytes), 8), piece(0, 1)...)); places != 1 {
 			t.Errorf("an unfinished frame has %d places", places)

@@ -2,20 +2,159 @@ package transport
 
 import (
 	"errors"
-	"fmt"
+	"net/netip"
 	"slices"
 )
 
-// A server reserves file descriptors for so many connections, and borrows those of further ones.
+// A server holds as many links as it has memory and file descriptors for, and one key may use them all.
+// When it is full, it must choose between a newcomer and an established link. Closing a link for an
+// equal newcomer would only make its owner come back and close the next, so the server ranks links:
+//
+//  1. A link's weight is its position among the links of its key, or among those of its key from
+//     its network, whichever is the smaller part of what is guaranteed there. A key is guaranteed an
+//     eighth of the links, but at least minKeyShare. Each network of a key is guaranteed originShare.
+//  2. All links beyond both guarantees have the same weight.
+//  3. The heaviest link goes, and among equals the newest. So a newcomer gets in only if it is
+//     lighter than an established link. The link that it displaces cannot do the same when it returns.
+//
+// For example, a server has room for 1,000 links, of which a fleet with one key has 800. Another key opens
+// 200 from one address, and is then refused. A new host of the fleet, at a new address, displaces the newest of those 200.
+
+// LinkBytes is the memory that a server counts for each connection. An idle one needs a third of that.
+const LinkBytes = 64 << 10
+
 const (
+	defaultMaxLinks = 4096
+
+	// A server reserves file descriptors for so many connections, and borrows those of further ones.
 	reservedUnproven = 16
 	reservedLinks    = 32
+
+	minKeyShare = 64
+	originShare = 4
+
+	// protectedPerKey is how many connections a protected key may have and still come before other keys.
+	protectedPerKey = 4
 )
 
-// protectedPerKey is how many connections a protected key may have and still come before other keys.
-const protectedPerKey = 4
+var errAtCapacity = errors.New("the node has no memory or file descriptors left for more connections")
 
-var errAtCapacity = errors.New("the node has no file descriptors left for more connections")
+// origin is a key at one network. Hosts that share a key can be told apart only by their addresses.
+type origin struct {
+	key  Key
+	from netip.Prefix
+}
+
+// linkTable has the proven connections of a server. The server's mutex guards it.
+type linkTable struct {
+	protected, retired func(Key) bool
+
+	origins map[origin]*originLinks // those with a link
+	keys    map[Key]*keyLinks       // likewise
+	count   int
+	added   uint64 // links, ever
+}
+
+type keyLinks struct {
+	count   int
+	retired bool // when its latest link came
+	room    room // of their send queues
+}
+
+type originLinks struct {
+	ofKey *keyLinks
+	links []numberedLink // oldest first
+}
+
+type numberedLink struct {
+	conn   *conn
+	number uint64 // rises with each link that the table gets
+}
+
+func (t *linkTable) add(c *conn, p origin) {
+	if t.keys[p.key] == nil {
+		t.keys[p.key] = new(keyLinks)
+	}
+	if t.origins[p] == nil {
+		t.origins[p] = &originLinks{ofKey: t.keys[p.key]}
+	}
+	own := t.origins[p]
+	t.count, t.added = t.count+1, t.added+1
+	own.ofKey.count++
+	own.ofKey.retired = t.retired(p.key)
+	own.links = append(own.links, numberedLink{c, t.added})
+	c.queue.share(&own.ofKey.room)
+}
+
+// remove stops counting a connection, if it is counted.
+func (t *linkTable) remove(c *conn, p origin) {
+	own := t.origins[p]
+	if own == nil {
+		return
+	}
+	at := slices.IndexFunc(own.links, func(l numberedLink) bool { return l.conn == c })
+	if at < 0 {
+		return
+	}
+	t.count--
+	if own.links = slices.Delete(own.links, at, at+1); len(own.links) == 0 {
+		delete(t.origins, p)
+	}
+	if own.ofKey.count--; own.ofKey.count == 0 {
+		delete(t.keys, p.key)
+	}
+}
+
+// rank orders links by which goes first.
+type rank struct {
+	weight int
+	number uint64
+}
+
+func (a rank) above(b rank) bool {
+	return a.weight > b.weight || a.weight == b.weight && a.number > b.number
+}
+
+// weight is that of an origin's newest link, unless it is protected. The links of a retired key are the heaviest.
+func (t *linkTable) weight(own *originLinks) int {
+	keyShare := max(minKeyShare, t.count/8)
+	if own.ofKey.retired {
+		return protectedPerKey + keyShare + 2
+	}
+	return protectedPerKey + min(own.ofKey.count, len(own.links)*keyShare/originShare, keyShare+1)
+}
+
+// heaviest returns the link that goes first. The table must not be empty.
+func (t *linkTable) heaviest() (link *conn, owner origin) {
+	var highest rank
+	for p, own := range t.origins {
+		newest := own.links[len(own.links)-1]
+		r := rank{t.weight(own), newest.number}
+		if r.above(highest) && own.ofKey.count <= protectedPerKey && t.protected(p.key) { // asked last, because it takes a lock
+			r.weight = own.ofKey.count
+		}
+		if r.above(highest) {
+			link, owner, highest = newest.conn, p, r
+		}
+	}
+	return link, owner
+}
+
+// leftover returns the oldest link of a protected key that has more than it is guaranteed, or nil.
+// A crashed host may have left it behind, and it must not keep that host out.
+func (t *linkTable) leftover(key Key) (*conn, origin) {
+	var link numberedLink
+	var owner origin
+	if t.keys[key].count <= protectedPerKey || !t.protected(key) {
+		return nil, owner
+	}
+	for p, own := range t.origins {
+		if p.key == key && (link.conn == nil || own.links[0].number < link.number) {
+			link, owner = own.links[0], p
+		}
+	}
+	return link.conn, owner
+}
 
 // eviction is a connection that the server no longer counts, and closes once it has released its lock.
 type eviction struct {
@@ -32,78 +171,35 @@ func (s *Server) evict(evictions ...eviction) {
 	}
 }
 
-// seat counts a connection that has proven its key, and closes others if that makes too many.
+// seat counts a connection that has proven its key, and closes another if that makes too many.
 // It reports false if the connection itself is the one too many.
-func (s *Server) seat(c *conn, key Key) bool {
+func (s *Server) seat(c *conn, key Key) (seated bool) {
 	s.mu.Lock()
 	s.prove(c)
-	s.links[key] = append(s.links[key], c)
-	s.linked++
-	oldest := s.links[key][0]
-	c.queue.share(&oldest.queue)
-	var out []eviction
-	if len(s.links[key]) > maxPerKey {
-		s.unlink(oldest, key)
-		out = append(out, eviction{oldest, TooManyConnections, key, fmt.Sprintf("more than %d connections with this key; closing the oldest", maxPerKey)})
+	s.links.add(c, origin{key, c.wire.from})
+	out := s.surplusLinks(c)
+	at := slices.IndexFunc(out, func(e eviction) bool { return e.conn == c })
+	if at >= 0 {
+		out = slices.Delete(out, at, at+1)
+		s.load.Refused++
 	}
-	// Replacing a connection of an equal would only make that client come back and do the same.
-	// But a protected key replaces its own, which a crashed host may have left behind.
-	seated := s.linkFiles.Use(s.linked) || s.weight(key) < s.weight(s.heaviest()) ||
-		len(s.links[key]) > protectedPerKey && s.protects(key)
-	if !seated {
-		s.unlink(c, key)
-	}
-	out = append(out, s.surplusLinks()...)
+	s.load.Displaced += uint64(len(out))
 	s.mu.Unlock()
 	s.evict(out...)
-	return seated
+	return at < 0
 }
 
-// unlink stops counting a proven connection, if it is counted. The caller holds s.mu.
-func (s *Server) unlink(c *conn, key Key) {
-	i := slices.Index(s.links[key], c)
-	if i < 0 {
-		return
-	}
-	s.links[key] = slices.Delete(s.links[key], i, i+1)
-	if len(s.links[key]) == 0 {
-		delete(s.links, key)
-	}
-	s.linked--
-	s.linkFiles.Use(s.linked)
-}
-
-func (s *Server) protects(key Key) bool {
-	return s.options.Protected != nil && s.options.Protected(key)
-}
-
-// weight orders the keys by who loses a connection first. The caller holds s.mu.
-func (s *Server) weight(key Key) int {
-	count := len(s.links[key])
-	if count <= protectedPerKey && s.protects(key) {
-		return count
-	}
-	return protectedPerKey + count
-}
-
-// heaviest returns a key of the greatest weight. The caller holds s.mu.
-func (s *Server) heaviest() (heaviest Key) {
-	most := 0
-	for key := range s.links {
-		if weight := s.weight(key); weight > most {
-			heaviest, most = key, weight
+// surplusLinks removes the links for which there is no room. newcomer may be nil. The caller holds s.mu.
+func (s *Server) surplusLinks(newcomer *conn) (out []eviction) {
+	for !s.linkFiles.Use(s.links.count) || s.links.count > s.options.MaxLinks {
+		c, p := s.links.heaviest()
+		if c == newcomer {
+			if old, owner := s.links.leftover(p.key); old != nil {
+				c, p = old, owner
+			}
 		}
-	}
-	return heaviest
-}
-
-// surplusLinks removes the proven connections that have no descriptor. The caller holds s.mu.
-func (s *Server) surplusLinks() (out []eviction) {
-	for !s.linkFiles.Use(s.linked) {
-		key := s.heaviest()
-		oldest := s.links[key][0]
-		s.unlink(oldest, key)
-		out = append(out, eviction{oldest, AtCapacity, key, "short of file descriptors; closing a connection of the key that has the most"})
+		s.links.remove(c, p)
+		out = append(out, eviction{c, AtCapacity, p.key, "short of memory or file descriptors; closing a connection of a key that has more than its share"})
 	}
 	return out
 }
@@ -117,7 +213,29 @@ func (s *Server) shed() {
 	}
 	s.running.Add(1) // Close waits for the events (T6)
 	defer s.running.Done()
-	out := append(s.surplusUnproven(), s.surplusLinks()...)
+	links := s.surplusLinks(nil)
+	s.load.Displaced += uint64(len(links))
+	unproven, _ := s.surplusUnproven()
 	s.mu.Unlock()
-	s.evict(out...)
+	s.evict(append(unproven, links...)...)
+}
+
+// Load is how full a server is, and whom it has turned away since it started.
+type Load struct {
+	Links    int // connections that have proven an allowed key
+	MaxLinks int // ServerOptions.MaxLinks; the limit on open files may allow fewer
+	Waiting  int // connections whose handshake has not begun because of the rate limit
+
+	Refused    uint64 // connections of allowed keys for which there was no room
+	Displaced  uint64 // links that were closed to make room
+	TurnedAway uint64 // connections that waited for a handshake and got none; their keys are unknown
+}
+
+// Load returns the server's counters. Any goroutine may call it, except from Protected and Retired.
+func (s *Server) Load() Load {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := s.load
+	l.Links, l.MaxLinks, l.Waiting = s.links.count, s.options.MaxLinks, s.handshakes.length()+s.reserve.length()
+	return l
 }

@@ -1,121 +1,125 @@
 package transport
 
 import (
-	"crypto/tls"
-	"net/netip"
+	"math/rand/v2"
 	"testing"
-	"testing/synctest"
-	"time"
-
-	"github.com/tagma-db/tagma/internal/base/fdlimit"
 )
 
-const operatorSeed = 200
-
-// scarceServer has descriptors for its reserved connections and a few spare ones.
-type scarceServer struct {
-	*Server
-	t       *testing.T
-	budget  *fdlimit.Budget
-	network *pipes
-}
-
-func withScarceServer(t *testing.T, spare int, test func(*testing.T, scarceServer)) {
-	bubble(t, func(t *testing.T, _, b *party, network *pipes) {
-		options, operator := b.serverOptions(), newParty(t, operatorSeed).id.Key()
-		options.Allow = func(Key) bool { return true }
-		options.Protected = func(key Key) bool { return key == operator }
-		budget := fdlimit.NewBudget(func() int { return 1024 })
-		all := budget.Unreserved()
-		s := scarceServer{serveWithin(budget, options, network), t, budget, network}
-		release := budget.Hold(budget.Unreserved() - spare)
-		defer func() {
-			release()
-			if err := s.Close(); err != nil || !budget.Account(nil).Use(all) {
-				t.Errorf("the closed server keeps descriptors: %v", err)
-			}
-		}()
+// withScarceSite has descriptors for its reserved connections and a few spare ones.
+func withScarceSite(t *testing.T, spare int, test func(*testing.T, *site)) {
+	withSite(t, 0, func(t *testing.T, s *site) {
+		defer s.budget.Hold(s.budget.Unreserved() - spare)()
 		test(t, s)
 	})
 }
 
-// connect makes so many attempts with a key, which must then have want connections.
-func (s scarceServer) connect(seed byte, attempts, want int) {
-	s.t.Helper()
-	id := newParty(s.t, seed).id
-	for range attempts {
-		c := newConn(mustDial(s.t, s.network), tls.Client, id.clientConfig(s.options.Identity.Key()), nil)
-		if kind, err := awaitWelcome(c); err != nil && kind != AtCapacity {
-			s.t.Fatalf("%v: %v", kind, err)
-		}
-	}
-	synctest.Wait()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if got := len(s.links[id.Key()]); got != want || len(s.conns) != s.linked+len(s.unproven) {
-		s.t.Fatalf("key %d has %d connections, want %d; %d are open and %d counted", seed, got, want, len(s.conns), s.linked+len(s.unproven))
-	}
-}
-
 func TestKeysShareScarceDescriptors(t *testing.T) {
-	withScarceServer(t, 8, func(_ *testing.T, s scarceServer) {
-		s.connect(10, 45, 40)
-		s.connect(11, 25, 20)
+	withScarceSite(t, 8, func(_ *testing.T, s *site) {
+		s.attempts(10, 1, 45, 40)
+		s.attempts(11, 1, 25, 20)
 		defer s.budget.Hold(6)()
-		s.connect(10, 0, 17)
-		s.connect(11, 0, 17)
+		s.attempts(10, 1, 0, 17)
+		s.attempts(11, 1, 0, 17)
 	})
 }
 
 func TestProtectedKeyGetsIntoAFullServer(t *testing.T) {
-	withScarceServer(t, 0, func(t *testing.T, s scarceServer) {
+	withScarceSite(t, 0, func(_ *testing.T, s *site) {
 		for seed := range byte(reservedLinks) {
-			s.connect(10+seed, 1, 1)
+			s.attempts(10+seed, 1, 1, 1)
 		}
-		late := newParty(t, 100)
-		link := dial(late.dialOptions("", s.options.Identity.Key()), s.network.dial)
-		defer link.Close()
-		late.expectEvent(AtCapacity)
-		s.connect(operatorSeed, 2*protectedPerKey, protectedPerKey)
-		s.connect(101, 1, 0)
+		s.attempts(100, 1, 1, 0)
+		s.attempts(operatorSeed, 1, 2*protectedPerKey, protectedPerKey)
+		s.attempts(101, 1, 1, 0)
 	})
 }
 
 func TestSilentConnectionsTakeNoDescriptorFromKeys(t *testing.T) {
-	withScarceServer(t, 8, func(t *testing.T, s scarceServer) {
-		s.connect(10, 36, 36)
+	withScarceSite(t, 8, func(t *testing.T, s *site) {
+		s.attempts(10, 1, 36, 36)
 		for range 100 {
-			mustDial(t, s.network)
+			s.open(1)
 		}
-		s.connect(10, 0, 36)
-		if got := len(s.unproven); got != reservedUnproven+4 {
+		s.attempts(10, 1, 0, 36)
+		if got := len(s.unproven.list); got != reservedUnproven+4 {
 			t.Errorf("%d silent connections are open", got)
 		}
-		s.connect(10, 5, 40)
-	})
-}
-
-// Otherwise the retries of refused clients would keep the operators of their network out.
-func TestRefusedClientIsNotCharged(t *testing.T) {
-	withScarceServer(t, 0, func(t *testing.T, s scarceServer) {
-		s.connect(10, reservedLinks, reservedLinks)
-		began := time.Now()
-		s.gates.each[netip.Prefix{}].next = began.Add(greetGap)
-		s.connect(10, 3, reservedLinks)
-		if took := time.Since(began); took != 3*greetGap {
-			t.Errorf("three refusals took %v", took)
-		}
+		s.attempts(10, 1, 5, 40)
 	})
 }
 
 // A crashed host leaves connections behind, which must not keep it out when it returns.
 func TestProtectedKeyReplacesItsOwnConnection(t *testing.T) {
-	withScarceServer(t, 0, func(t *testing.T, s scarceServer) {
-		s.connect(operatorSeed, reservedLinks, reservedLinks)
-		c := newConn(mustDial(t, s.network), tls.Client, newParty(t, operatorSeed).id.clientConfig(s.options.Identity.Key()), nil)
-		if kind, err := awaitWelcome(c); err != nil {
-			t.Errorf("%v: %v", kind, err)
+	withScarceSite(t, 0, func(t *testing.T, s *site) {
+		oldest := s.connect(operatorSeed, 1).conn
+		s.attempts(operatorSeed, 1, reservedLinks-1, reservedLinks)
+		if got := s.connect(operatorSeed, 1); got.kind != 0 {
+			t.Error(got.kind)
 		}
-		s.connect(operatorSeed, 0, reservedLinks)
+		if _, err := oldest.tls.Read(make([]byte, 1)); err == nil || s.linksOf(operatorSeed) != reservedLinks {
+			t.Error("the oldest connection is still open")
+		}
 	})
+}
+
+// A fleet has most of a server, and another key opens connections without end.
+func TestConnectionsOfOneKeyAreBounded(t *testing.T) {
+	const room, fleet = 200, 130
+	withSite(t, room, func(t *testing.T, s *site) {
+		s.attempts(1, 1, fleet, fleet)
+		s.attempts(2, 2, room, room-fleet)
+		if want := (Load{Links: room, MaxLinks: room, Refused: fleet}); s.Load() != want {
+			t.Errorf("%+v, want %+v", s.Load(), want)
+		}
+		s.attempts(1, 3, 2*originShare, fleet+originShare) // a new host of the fleet
+		s.attempts(3, 4, 1, 1)
+		s.attempts(2, 2, 5, room-fleet-originShare-1)
+		if got := s.Load().Displaced; got != originShare+1 {
+			t.Errorf("%d links were displaced", got)
+		}
+	})
+}
+
+func TestRetiredKeyYieldsToEverybody(t *testing.T) {
+	withSite(t, 2*minKeyShare, func(_ *testing.T, s *site) {
+		s.attempts(retiredSeed, 1, 2, 2)
+		s.attempts(1, 2, 2*minKeyShare, 2*minKeyShare)
+		s.attempts(retiredSeed, 1, 1, 0)
+	})
+}
+
+// Every host that is refused or displaced comes back at once. That must end, whatever keys and
+// addresses the hosts share, and equals must displace nobody.
+func TestDisplacementComesToAnEnd(t *testing.T) {
+	const room, hosts = 150, 450
+	none := func(Key) bool { return false }
+	for seed := range uint64(40) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		keys, addresses := []int{1, 2, 5, 1 << 16}[seed%4], []int{1, 3, 40, 1 << 16}[seed/4%4]
+		table := linkTable{protected: none, retired: none, origins: map[origin]*originLinks{}, keys: map[Key]*keyLinks{}}
+		var outside []origin
+		for range hosts {
+			key := random.IntN(1 + random.IntN(keys))
+			outside = append(outside, origin{Key{byte(key), byte(key >> 8)}, hostNetwork(random.IntN(addresses))})
+		}
+		for round, displaced := 0, true; displaced; round++ {
+			if round == 10 {
+				t.Fatalf("seed %d: links are still displaced", seed)
+			}
+			displaced = false
+			returning := outside
+			outside = nil
+			for _, host := range returning {
+				c := new(conn)
+				if table.add(c, host); table.count > room {
+					victim, owner := table.heaviest()
+					table.remove(victim, owner)
+					outside, displaced = append(outside, owner), displaced || victim != c
+				}
+			}
+			if displaced && keys == 1 && addresses == 1 {
+				t.Fatalf("seed %d: a host has displaced its equal", seed)
+			}
+		}
+	}
 }

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"bufio"
 	"crypto/tls"
 	"encoding/binary"
 	"errors"
@@ -41,7 +40,7 @@ type conn struct {
 	// writing is held by whoever takes from the queue and writes: the writer,
 	// or a flush. It guards what follows.
 	writing sync.Mutex
-	out     *bufio.Writer
+	out     pooledWriter
 	batch   [][]byte
 	header  [headerBytes]byte
 	flight  flightLimit
@@ -57,8 +56,7 @@ func newConn(tcp net.Conn, protect func(net.Conn, *tls.Config) *tls.Conn, config
 
 // begin gets what only a connection needs whose other end is known.
 func (c *conn) begin() {
-	c.batch = make([][]byte, 0, batchFrames)
-	c.out = bufio.NewWriterSize(c.tls, writeBuffer)
+	c.out.to = c.tls
 	c.pieces = c.tls.ConnectionState().NegotiatedProtocol == piecesVersion
 	c.wire.begin()
 }
@@ -118,18 +116,18 @@ func (c *conn) write(link *Link) {
 // empty writes all that is queued and waits until the other end has it.
 func (c *conn) empty() error {
 	for {
-		frames := c.queue.take(c.batch[:0])
-		err, wrote := c.encode(frames), len(frames) > 0
+		if err := c.wire.drain(); err != nil { // first, so that a batch counts until it has left
+			return err
+		}
+		c.batch = c.queue.take(c.batch[:0])
+		err, wrote := c.encode(c.batch), len(c.batch) > 0
 		if err == nil { // one piece after each batch, so that neither kind of frame starves
 			var bulk bool
 			bulk, err = c.advanceBulk()
 			wrote = wrote || bulk
 		}
-		if err == nil && !wrote {
-			err = c.out.Flush()
-		}
 		if err == nil {
-			err = c.wire.drain()
+			err = c.out.Flush()
 		}
 		if err != nil || !wrote {
 			return err
@@ -144,15 +142,17 @@ func (c *conn) flush() {
 		return // whoever writes looks at the queue again afterwards
 	}
 	var err error
-	if !c.wire.spilled() {
-		if frames := c.queue.takeFew(c.batch[:0]); len(frames) > 0 {
-			if err = c.encode(frames); err == nil {
+	left := c.wire.spilled()
+	if !left {
+		if c.batch = c.queue.takeFew(c.batch[:0]); len(c.batch) > 0 {
+			if err = c.encode(c.batch); err == nil {
 				err = c.out.Flush()
 			}
-			c.queue.written()
+			if left = c.wire.spilled(); !left { // else the writer gives the room back
+				c.queue.written()
+			}
 		}
 	}
-	left := c.wire.spilled()
 	c.writing.Unlock()
 	if err != nil {
 		c.shut()

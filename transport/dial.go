@@ -19,6 +19,10 @@ import (
 const (
 	minPause = 50 * time.Millisecond
 	maxPause = 5 * time.Second
+
+	// maxBusyPause takes the place of maxPause while a server turns a client away. Each attempt costs
+	// that server CPU time which its established clients need.
+	maxBusyPause = 4 * maxPause
 )
 
 // DialOptions say what to connect to. Up, Down and Event may be nil.
@@ -48,6 +52,7 @@ type DialOptions struct {
 type dialer struct {
 	link    *Link
 	want    Key
+	urgent  bool // see Identity.Protected
 	inbox   *Inbox
 	tls     *tls.Config
 	connect func(ctx context.Context, address string) (net.Conn, error)
@@ -82,7 +87,11 @@ func dial(options DialOptions, connect func(context.Context, string) (net.Conn, 
 	if options.Identity.delegations != nil {
 		options.Identity.offerDelegation(config, !options.AnyKey)
 	}
+	if options.Identity.protected {
+		config.NextProtos = append(config.NextProtos, protectedClaim)
+	}
 	d := &dialer{
+		urgent:  options.Identity.protected,
 		want:    options.Want,
 		inbox:   options.Inbox,
 		tls:     config,
@@ -124,10 +133,15 @@ func (d *dialer) run() {
 		if d.attempt() && time.Since(began) >= maxPause {
 			pause = minPause
 		}
+		if busy := d.told == AtCapacity || d.told == TooManyConnections; busy && !d.urgent {
+			pause = min(pause, maxBusyPause)
+		} else {
+			pause = min(pause, maxPause)
+		}
 		if !sleep(d.ctx.Done(), pause/2+rand.N(pause/2)) {
 			return
 		}
-		pause = min(2*pause, maxPause)
+		pause *= 2
 	}
 }
 
@@ -158,14 +172,26 @@ func (d *dialer) attempt() (wasUp bool) {
 	return true
 }
 
+var errBusy = errors.New("the node has too many new connections, and admits others first")
+
+// isBusyAlert recognises the alert that crypto/tls sends when Server.greet refuses. It has no exported type.
+func isBusyAlert(err error) bool {
+	var remote *net.OpError
+	return errors.As(err, &remote) && remote.Op == "remote error" && remote.Err.Error() == "tls: internal error"
+}
+
 // awaitWelcome does the handshake and reads the greeting.
 func awaitWelcome(c *conn) (Kind, error) {
 	if err := c.wire.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return BadHandshake, err
 	}
-	if err := c.tls.Handshake(); err != nil {
+	if err := c.tls.Handshake(); isBusyAlert(err) {
+		return TooManyConnections, errBusy
+	} else if err != nil {
 		return handshakeKind(err), err
 	}
+	// The server may have kept us waiting, and has now paid for the handshake.
+	_ = c.wire.SetDeadline(time.Now().Add(handshakeTimeout)) // the read explains a closed connection
 	var got [1]byte
 	if _, err := c.tls.Read(got[:]); err != nil {
 		kind := handshakeKind(err)

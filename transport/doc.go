@@ -51,7 +51,8 @@
 //
 // # Cost of a connection
 //
-// Two goroutines, a 64 KiB write buffer and a 16 KiB read buffer. Few and small
+// Two goroutines and the state of TLS. It borrows a 64 KiB write buffer and a
+// 16 KiB read buffer only while it uses them. Few and small
 // frames leave on the goroutine that sends them; the link's writer takes over
 // once the system does not take all at once. A frame sent is not copied before
 // the write buffer and allocates nothing; a frame received

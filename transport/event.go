@@ -22,9 +22,9 @@ const (
 	Unwelcome
 	// Unreachable: no TCP connection could be made to the dialed address.
 	Unreachable
-	// TooManyConnections: a server had 256 unproven connections and closed an
-	// old one, 64 connections of one key and closed the oldest, or more clients
-	// that wanted a handshake than it can serve in a second.
+	// TooManyConnections: a server had too many unproven connections and closed
+	// one, or a client's turn for a handshake did not come within 3 s. A dialer
+	// that had sent its hello reports it too, and goes on trying.
 	TooManyConnections
 	// BadFrame: the other end announced a frame of 0 or more than MaxFrame bytes.
 	BadFrame
@@ -36,8 +36,8 @@ const (
 	// AcceptFailed: the operating system gave no connection to the server,
 	// usually for want of file descriptors; the server goes on trying.
 	AcceptFailed
-	// AtCapacity: a server refused or closed a connection of an allowed key, to keep file
-	// descriptors for other uses. A refused dialer reports it too, and goes on trying.
+	// AtCapacity: a server refused or closed a connection of an allowed key, to keep memory
+	// or file descriptors for other uses. A refused dialer reports it too, and goes on trying.
 	AtCapacity
 )
 

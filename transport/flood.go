@@ -7,13 +7,23 @@ import (
 )
 
 const (
+	// A server may always have minUnproven connections that have not proven an allowed key,
+	// and up to maxUnproven while its links leave room.
+	minUnproven = 256
+	maxUnproven = 2048
+
+	// crowdPause is what a server waits for each connection that it accepts while so many have
+	// proven nothing that each costs another its place. The others wait in the system's
+	// queue, where they cost nothing: 2500 of them for no longer than a dialer does.
+	crowdPause = 2 * time.Millisecond
+
 	// floodBatch is how many connections a flooded server accepts between two pauses. Waking up
 	// for each would cost more than the connection, and late timers would slow down the queue.
 	floodBatch = 32
 
 	// helloPatience is how long a connection from a flooding network may have been silent in the
 	// kernel's queue before its hello is whole. An accepted one keeps its place for as long.
-	helloPatience = maxUnproven * crowdPause
+	helloPatience = minUnproven * crowdPause
 )
 
 // A screened listener returns these for a connection that it has closed.
@@ -39,15 +49,22 @@ func (f *flood) pause(batch int) (pause time.Duration) {
 
 // batchSize scales floodBatch to the unproven connections that there are descriptors for.
 // The caller holds s.mu.
-func (s *Server) batchSize() int { return max(1, len(s.unproven)*floodBatch/maxUnproven) }
+func (s *Server) batchSize() int {
+	return max(1, min(len(s.unproven.list), minUnproven)*floodBatch/minUnproven)
+}
 
-// surplusUnproven removes the unproven connections that are too many. It spares the newest batch,
-// whose hellos may not have been read yet. The caller holds s.mu.
-func (s *Server) surplusUnproven() (out []eviction) {
-	for len(s.unproven) > maxUnproven || !s.unprovenFiles.Use(len(s.unproven)) {
-		c := crowding(s.unproven[:len(s.unproven)-s.batchSize()+1])
-		s.prove(c)
-		out = append(out, eviction{c, TooManyConnections, Key{}, "too many unauthenticated connections; closing the oldest from the busiest address"})
+// surplusUnproven removes the unproven connections that are too many, and returns the last of them.
+// It spares the newest batch, whose hellos may not have been read yet. The caller holds s.mu.
+func (s *Server) surplusUnproven() (out []eviction, last *applicant) {
+	limit := min(max(s.options.MaxLinks-s.links.count, minUnproven), maxUnproven)
+	for len(s.unproven.list) > limit || !s.unprovenFiles.Use(len(s.unproven.list)) {
+		last = s.unproven.crowding(s.batchSize())
+		s.prove(last.conn)
+		if last.phase == waiting {
+			last.queues.withdraw(last.turn) // its own goroutine tells the dialer why, and closes it
+			continue
+		}
+		out = append(out, eviction{last.conn, TooManyConnections, Key{}, "too many unauthenticated connections; closing one from the busiest address"})
 	}
-	return out
+	return out, last
 }

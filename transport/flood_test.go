@@ -1,48 +1,42 @@
 package transport
 
 import (
-	"net/netip"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
 // All other connections have sent a hello, so a newcomer is the only silent one for a moment.
 func TestFloodIsAcceptedInBatchesThatSpareNewcomers(t *testing.T) {
-	bubble(t, func(t *testing.T, a, b *party, network *pipes) {
-		server := serve(b.serverOptions(a), network)
-		defer func() { _ = server.Close() }()
-		for range maxUnproven {
-			mustDial(t, network)
-		}
-		synctest.Wait()
-		for _, c := range server.unproven {
-			c.wire.heard.Store(true)
-		}
-		began, newcomer := time.Now(), mustDial(t, network)
+	withSite(t, minUnproven, func(t *testing.T, s *site) {
+		s.stall(1, minUnproven)
+		began, newcomer := time.Now(), s.open(1)
 		for range floodBatch - 1 {
-			mustDial(t, network)
+			s.open(1)
 		}
-		synctest.Wait()
-		if _, err := a.foreignClient(newcomer, b.id.Key(), nil); err != nil || time.Since(began) != 0 {
+		if _, err := s.client(1).foreignClient(newcomer, s.key, claimProtection); err != nil || time.Since(began) != 0 {
 			t.Fatalf("the newcomer got %v after %v", err, time.Since(began))
 		}
-		mustDial(t, network)
+		s.open(1)
 		if took := time.Since(began); took != floodBatch*crowdPause {
 			t.Errorf("the next batch began after %v", took)
 		}
 	})
 }
 
-func TestClientOutwaitsTheDebtOfItsNetwork(t *testing.T) {
-	for debt, served := range map[time.Duration]bool{maxWasteDebt: true, time.Hour: false} {
-		bubble(t, func(t *testing.T, a, b *party, network *pipes) {
-			server, began := serve(b.serverOptions(a), network), time.Now()
-			defer func() { _ = server.Close() }()
-			server.gates.each[netip.Prefix{}] = &gate{next: began.Add(debt)}
-			if _, err := a.foreignClient(mustDial(t, network), b.id.Key(), nil); (err == nil) != served || time.Since(began) != maxWasteDebt {
-				t.Errorf("with a debt of %v: %v after %v", debt, err, time.Since(began))
-			}
-		})
-	}
+// A fleet that starts together can be larger than the server's room for unproven connections.
+func TestConnectionThatLosesItsPlaceIsToldWhy(t *testing.T) {
+	withSite(t, minUnproven, func(t *testing.T, s *site) {
+		s.indebt(1, time.Hour)
+		results := make(chan Kind, minUnproven+1)
+		for range minUnproven + 1 {
+			go func() { results <- s.connect(1, 1).kind }()
+			s.settle()
+		}
+		if len(results) != 1 || <-results != TooManyConnections || s.Load().Waiting != minUnproven {
+			t.Fatalf("%d more were turned away; %+v", len(results), s.Load())
+		}
+		if got := s.connect(2, 2); got.kind != 0 || got.took != 0 {
+			t.Errorf("another address got %+v", got)
+		}
+	})
 }

@@ -18,6 +18,12 @@ const (
 	// frameOverhead is what a queued frame is charged beyond its bytes, so that
 	// a flood of tiny frames is bounded too.
 	frameOverhead = 64
+
+	// Any connection may hold a frame of smallFrame bytes in each direction, and LinkBytes counts that.
+	// Longer frames draw on what the connections of a key share.
+	smallFrame = 4 << 10
+	// spareChunks is how many connections of a key can hold a frame of up to chunkBytes, whatever its others do.
+	spareChunks = 64
 )
 
 var errFrameLength = errors.New("frame length out of bounds")
@@ -25,14 +31,26 @@ var errFrameLength = errors.New("frame length out of bounds")
 // frameCost is what a queue charges for a frame.
 func frameCost(frame []byte) int { return len(frame) + frameOverhead }
 
+// exceeds reports whether a cost is too much for queues of one key that hold so much already, and share
+// a bound. Empty queues take anything. alone says that nothing waits on this connection, which may then exceed the bound a little.
+func exceeds(bound, held, cost int, alone bool) bool {
+	switch {
+	case held == 0 || alone && cost <= smallFrame+frameOverhead:
+		return false
+	case alone && cost <= chunkBytes+frameOverhead:
+		bound += spareChunks * (chunkBytes + frameOverhead)
+	}
+	return held+cost > bound
+}
+
 // readFrame reads one frame from r; header is scratch space of headerBytes.
 // A frame up to 64 KiB is one allocation. A longer one is gathered in chunks
 // and joined when its last byte is here: a length is only a claim, and a peer
-// must send a megabyte to make us hold a megabyte (T3). Before such a one large is asked,
-// which may wait, or answer false: net.ErrClosed.
+// must send a megabyte to make us hold a megabyte (T3). Before it allocates, it asks admit
+// for that length, which may wait, or answer false: net.ErrClosed.
 // The error is errFrameLength for a length of 0 or beyond MaxFrame, else r's,
 // and io.ErrUnexpectedEOF for a frame cut short.
-func readFrame(r io.Reader, header []byte, large func() bool) ([]byte, error) {
+func readFrame(r io.Reader, header []byte, admit func(length int) bool) ([]byte, error) {
 	if _, err := io.ReadFull(r, header[:headerBytes]); err != nil {
 		return nil, err
 	}
@@ -40,11 +58,11 @@ func readFrame(r io.Reader, header []byte, large func() bool) ([]byte, error) {
 	if length == 0 || length > MaxFrame {
 		return nil, fmt.Errorf("%w: %d bytes, allowed are 1 to %d", errFrameLength, length, MaxFrame)
 	}
+	if !admit(int(length)) {
+		return nil, net.ErrClosed
+	}
 	if length <= chunkBytes {
 		return readChunk(r, int(length))
-	}
-	if !large() {
-		return nil, net.ErrClosed
 	}
 	var chunks [][]byte
 	for left := int(length); left > 0; {

@@ -24,7 +24,7 @@ func (c *claims) Read(b []byte) (int, error) {
 	return c.Reader.Read(b)
 }
 
-func always() bool { return true }
+func always(int) bool { return true }
 
 // Laws of readFrame, for any bytes: it returns the first frame and consumes
 // exactly that, or names what is wrong with it; and (T3) it allocates at most

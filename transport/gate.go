@@ -1,125 +1,81 @@
 package transport
 
 import (
-	"crypto/tls"
-	"errors"
 	"maps"
-	"net/netip"
-	"slices"
-	"sync"
 	"time"
 )
 
-// A handshake costs a server half a millisecond before it knows who is at the other
-// end. So it does a few at once and then so many a second, of one network and of all;
-// others wait, for up to a second.
-const (
-	greetGap      = 30 * time.Millisecond // of one network
-	greetGapAll   = 5 * time.Millisecond
-	greetBurst    = 64
-	greetWait     = time.Second
-	greetNetworks = 1024 // told apart
-)
-
-// A handshake that had to wait for its network's turn, and then brought no frame, costs that
-// network wastedTurns more. The debt is at most maxWasteDebt, so it ends soon after a flood.
-const (
-	wastedTurns  = 7
-	maxWasteDebt = 2 * greetWait
-)
-
-// crowdPause is what a server waits for each connection that it accepts while so many have
-// proven nothing that each costs another its place. The others wait in the system's
-// queue, where they cost nothing: 2500 of them for no longer than a dialer does.
-const crowdPause = 2 * time.Millisecond
-
-var errCrowd = errors.New("handshake rate limit exceeded")
-
-// gate spaces handshakes. The zero value is open.
-type gate struct {
-	next time.Time // when the next may begin, less what is saved up
+// rate is a rate limit: a burst of turns at once, and then one for each gap.
+type rate struct {
+	gap   time.Duration
+	burst int
 }
 
-// enter tells how long to wait for one's turn; false if that is too long.
-func (g *gate) enter(now time.Time, gap time.Duration) (wait time.Duration, ok bool) {
-	if saved := now.Add(-greetBurst * gap); g.next.Before(saved) {
+// gate is the token bucket of a rate limit. The zero value has its whole burst.
+type gate struct {
+	next time.Time // when the next turn may begin; a time in the past stands for turns that are saved up
+}
+
+// open reports whether a turn may begin now.
+func (g *gate) open(now time.Time) bool { return !g.next.After(now) }
+
+// saved returns the value of next at which a gate has its whole burst.
+func (r rate) saved(now time.Time) time.Time { return now.Add(-time.Duration(r.burst) * r.gap) }
+
+// take charges a turn, even if the gate is not open.
+func (g *gate) take(now time.Time, r rate) {
+	if saved := r.saved(now); g.next.Before(saved) {
 		g.next = saved
 	}
-	if wait = g.next.Sub(now); wait > greetWait {
+	g.next = g.next.Add(r.gap)
+}
+
+// refund undoes take.
+func (g *gate) refund(r rate) { g.next = g.next.Add(-r.gap) }
+
+// charge takes so many turns, but keeps the gate closed for no longer than maxDebt.
+func (g *gate) charge(now time.Time, r rate, turns int, maxDebt time.Duration) {
+	for ; turns > 0 && !g.next.Add(r.gap).After(now.Add(maxDebt)); turns-- {
+		g.take(now, r)
+	}
+}
+
+// enter takes a turn and tells how long to wait for it; false if that would be longer than patience.
+func (g *gate) enter(now time.Time, r rate, patience time.Duration) (wait time.Duration, ok bool) {
+	if wait = g.next.Sub(now); wait > patience {
 		return 0, false
 	}
-	g.next = g.next.Add(gap)
+	g.take(now, r)
 	return max(wait, 0), true
 }
 
-// gates are those of a server.
-type gates struct {
-	mu   sync.Mutex
-	all  gate
-	each map[netip.Prefix]*gate // at most greetNetworks
+// sparse is a map that forgets the entries which have become equal to new ones. It looks for
+// those whenever it has doubled, so it holds at most twice as many entries as matter.
+type sparse[K comparable, V any] struct {
+	entries map[K]*V
+	kept    int // by the last sweep
 }
 
-// enterOwn is the first gate, of a network.
-func (g *gates) enterOwn(now time.Time, from netip.Prefix) (wait time.Duration, ok bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	own := g.each[from]
-	if own == nil {
-		own = new(gate)
-		if len(g.each) >= greetNetworks {
-			maps.DeleteFunc(g.each, func(_ netip.Prefix, x *gate) bool { return !x.next.After(now) })
-		}
-		if len(g.each) < greetNetworks {
-			g.each[from] = own
-		}
+// get returns the entry of a key, and adds a zero one if necessary.
+func (m *sparse[K, V]) get(key K, unused func(*V) bool) *V {
+	if v := m.entries[key]; v != nil {
+		return v
 	}
-	return own.enter(now, greetGap)
+	if m.entries == nil {
+		m.entries = map[K]*V{}
+	}
+	if len(m.entries) >= 2*m.kept {
+		maps.DeleteFunc(m.entries, func(_ K, v *V) bool { return unused(v) })
+		m.kept = len(m.entries)
+	}
+	v := new(V)
+	m.entries[key] = v
+	return v
 }
 
-// wasted charges a network for a handshake that served nothing.
-func (g *gates) wasted(now time.Time, from netip.Prefix) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if own := g.each[from]; own != nil {
-		own.next = own.next.Add(min(wastedTurns*greetGap, now.Add(maxWasteDebt).Sub(own.next)))
-	}
-}
+// gates has a gate for each key. All must be used with the same rate.
+type gates[K comparable] struct{ sparse[K, gate] }
 
-// enterAll is the second.
-func (g *gates) enterAll(now time.Time) (wait time.Duration, ok bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.all.enter(now, greetGapAll)
-}
-
-// greet is called when a client's hello is here, and nothing has been paid for it.
-func (s *Server) greet(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-	conn := hello.Conn.(*socket)
-	wait, ok := s.gates.enterOwn(time.Now(), conn.from)
-	waited := wait > 0 || !ok
-	// A client that is refused at once comes back at once, so it is held until its network's debt
-	// may have ended. Meanwhile it counts as silent, and is the first to lose its place.
-	for held := time.Duration(0); !ok && held < maxWasteDebt; held += greetWait {
-		if !sleep(conn.gone, greetWait) || conn.raw != nil && conn.raw.peerLeft() {
-			return nil, errCrowd
-		}
-		wait, ok = s.gates.enterOwn(time.Now(), conn.from)
-	}
-	conn.heard.Store(true)
-	if ok = ok && (wait == 0 || sleep(conn.gone, wait)); ok {
-		wait, ok = s.gates.enterAll(time.Now())
-	}
-	if !ok || wait > 0 && !sleep(conn.gone, wait) {
-		return nil, errCrowd
-	}
-	// A client that gave up waiting gets no handshake, and is not charged. Its debt would
-	// make the next ones give up too, for as long as they keep coming.
-	if waited && conn.raw != nil && conn.raw.peerLeft() {
-		return nil, errCrowd
-	}
-	conn.queued = waited
-	if slices.Contains(hello.SupportedProtos, delegationOffer) {
-		return s.delegated, nil
-	}
-	return nil, nil
+func (g *gates[K]) of(key K, now time.Time, r rate) *gate {
+	return g.get(key, func(x *gate) bool { return !x.next.After(r.saved(now)) })
 }

@@ -4,9 +4,7 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
-	"net/netip"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
@@ -35,11 +33,15 @@ func TestClientThatLeavesTheGateIsNotCharged(t *testing.T) {
 			must(near.Close())
 			_, _ = io.ReadAll(far) // it returns once the end or the reset has arrived
 		}
-		synctest.Test(t, func(t *testing.T) {
-			conn, s := newSocket(far), &Server{}
-			s.gates.each = map[netip.Prefix]*gate{conn.from: {next: time.Now().Add(greetGap)}}
-			if _, err := s.greet(&tls.ClientHelloInfo{Conn: conn}); (err != nil) != leaves || conn.queued == leaves {
-				t.Errorf("the client %s: error %v, and may be charged: %t", client, err, conn.queued)
+		withSite(t, 0, func(t *testing.T, s *site) {
+			c := &conn{wire: newSocket(far)}
+			s.unproven.add(c)
+			defer s.unproven.remove(c)
+			q := s.handshakes.queueOf(c.wire.from, time.Now())
+			q.gate.next = time.Now().Add(greetGap)
+			_, err := s.greet(&tls.ClientHelloInfo{Conn: c.wire})
+			if refunded := q.gate.open(time.Now()); (err != nil) != leaves || refunded != leaves {
+				t.Errorf("the client %s: error %v, and is refunded: %t", client, err, refunded)
 			}
 		})
 	}

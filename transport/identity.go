@@ -37,6 +37,7 @@ type Identity struct {
 	certificate tls.Certificate
 	delegations *Delegations // usually nil
 	jumps       []string     // see Through
+	protected   bool         // see Protected
 }
 
 // NewIdentity makes a self-signed certificate for key, in memory. The
@@ -82,6 +83,14 @@ func newIdentity(key, issuer crypto.Signer, uris ...*url.URL) (*Identity, error)
 
 // Key returns the public key of the identity.
 func (id *Identity) Key() Key { return id.key }
+
+// Protected returns the same identity for a key that servers name in ServerOptions.Protected.
+// Its handshakes then do not wait behind those of clients. A false claim gains no link.
+func (id *Identity) Protected() *Identity {
+	protected := *id
+	protected.protected = true
+	return &protected
+}
 
 // serverConfig asks for some Ed25519 key; whether it is allowed is asked after
 // the handshake, because only then is possession proven.

@@ -1,6 +1,9 @@
 package transport
 
-import "sync"
+import (
+	"slices"
+	"sync"
+)
 
 // defaultInboxBytes is the bound of what waits of one key if none is given.
 const defaultInboxBytes = 8 << 20
@@ -63,10 +66,18 @@ type source struct {
 	turns [ranks]fifo[*feed] // connections with a frame, each once in all, in order of their turn
 	cost  int                // of all its frames, bounded by Inbox.bound
 	feeds map[*feed]struct{} // connections that feed it
-	large int                // frames of more than chunkBytes that are being read, at most mostLarge
 	held  bool
 	due   [ranks]bool // in Inbox.turns
-	room  sync.Cond   // woken when frames are taken, a feed ends or the inbox closes
+
+	reading [frameSizes]places
+	blocked map[*feed]struct{} // connections that wait until cost falls
+}
+
+// wake lets all connections of the key check again what they wait for.
+func (s *source) wake() {
+	for f := range s.feeds {
+		f.room.Signal()
+	}
 }
 
 // NewInbox makes an inbox that holds at most bytesPerKey bytes of each key,
@@ -115,7 +126,7 @@ func (in *Inbox) rerank(s *source, base Rank) {
 		for f := range s.feeds {
 			f.waste = 0
 		}
-		s.room.Broadcast()
+		s.wake()
 	}
 	var waiting []*feed
 	for rank := range ranks {
@@ -180,8 +191,14 @@ func (in *Inbox) take(rank Rank, into []Received, max int) []Received {
 		f := s.turns[rank].pop()
 		r := f.frames.pop()
 		s.cost -= frameCost(r.Frame)
-		if f.frames.n == 0 || !f.wasteful() && s.cost <= in.bound/2 { // else all its connections wake for one frame's room
-			s.room.Broadcast()
+		if f.frames.n == 0 || !f.wasteful() && s.cost <= in.bound/2 {
+			f.room.Signal()
+		}
+		if s.cost <= in.bound/2 { // else all its connections wake for one frame's room
+			for other := range s.blocked {
+				other.room.Signal()
+			}
+			s.blocked = nil
 		}
 		in.list(s, rank)
 		if f.frames.n > 0 {
@@ -247,7 +264,7 @@ func (in *Inbox) Close() {
 	defer in.mu.Unlock()
 	in.closed = true
 	for _, s := range in.sources {
-		s.room.Broadcast()
+		s.wake()
 	}
 }
 
@@ -273,7 +290,8 @@ type feed struct {
 	frames fifo[Received] // oldest first
 	waste  int            // 0 to wasteKept
 	ended  bool
-	fed    bool // it has brought a frame
+	fed    bool      // it has brought a frame
+	room   sync.Cond // wakes its reader, so that a key's thousand others can sleep on
 
 	unannounced bool // an arrival is still to be announced; only the reader uses it
 }
@@ -288,11 +306,10 @@ func (f *feed) begin(key Key) {
 	s := in.sources[key]
 	if s == nil {
 		s = &source{key: key, base: in.rankOf(key), feeds: map[*feed]struct{}{}}
-		s.room.L = &in.mu
 		in.sources[key] = s
 	}
 	s.feeds[f] = struct{}{}
-	f.source = s
+	f.source, f.room.L = s, &in.mu
 }
 
 // put appends a frame to the queue and blocks while there is no room. It returns
@@ -330,14 +347,21 @@ func (f *feed) append(r Received, block bool) (ok, first bool) {
 	in, s, cost := f.inbox, f.source, frameCost(r.Frame)
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	waits := func() bool { // a connection may always have one small frame there, whatever the key's others do
-		return (f.frames.n > 0 || s.cost > 0 && cost > chunkBytes+64) && s.cost+cost > in.bound || f.wasteful() && f.frames.n >= wasteLimit
-	}
-	for waits() && !f.ended && !in.closed { // T3
-		if !block {
+	for !f.ended && !in.closed { // T3
+		full := exceeds(in.bound, s.cost, cost, f.frames.n == 0)
+		if !full && (!f.wasteful() || f.frames.n < wasteLimit) {
+			break
+		} else if !block {
 			return false, false
 		}
-		s.room.Wait()
+		if full {
+			if s.blocked == nil {
+				s.blocked = map[*feed]struct{}{}
+			}
+			s.blocked[f] = struct{}{}
+		}
+		f.room.Wait()
+		delete(s.blocked, f)
 	}
 	if f.ended || in.closed {
 		return false, false
@@ -354,30 +378,67 @@ func (f *feed) append(r Received, block bool) (ok, first bool) {
 	return true, first
 }
 
-// mostLarge bounds the large frames of a key that are read at a time: what has come of them
-// takes memory, and the rest may never come.
-const mostLarge = 8
+// frameSize classifies the frames above smallFrame.
+type frameSize uint8
 
-// gather waits until a large frame may be read. It returns false once the feed has ended;
-// else gathered must follow, after put.
-func (f *feed) gather() bool {
-	f.inbox.mu.Lock()
-	defer f.inbox.mu.Unlock()
-	for f.source.large == mostLarge && !f.ended && !f.inbox.closed {
-		f.source.room.Wait()
-	}
-	if f.ended || f.inbox.closed {
-		return false
-	}
-	f.source.large++
-	return true
+const (
+	medium frameSize = iota // up to chunkBytes
+	large
+	frameSizes
+)
+
+// mostUnfinished bounds the frames of a key that are read at a time: what has come of them
+// takes memory, and the rest may never come.
+var mostUnfinished = [frameSizes]int{medium: spareChunks, large: 8}
+
+// places counts a key's unfinished frames of one size.
+type places struct {
+	used    int
+	waiting []*feed // oldest first, each at most once
 }
 
-func (f *feed) gathered() {
+func (p *places) wakeNext() {
+	if len(p.waiting) > 0 {
+		p.waiting[0].room.Signal()
+	}
+}
+
+// gather waits until a frame of that size may be read. It returns false once the feed has ended;
+// else gathered must follow, after put.
+func (f *feed) gather(size frameSize) bool {
+	ok := f.takePlace(size, !f.unannounced)
+	if !ok && f.unannounced { // the frame before must not wait with this one
+		f.announce()
+		ok = f.takePlace(size, true)
+	}
+	return ok
+}
+
+func (f *feed) takePlace(size frameSize, block bool) (ok bool) {
 	f.inbox.mu.Lock()
 	defer f.inbox.mu.Unlock()
-	f.source.large--
-	f.source.room.Broadcast()
+	p := &f.source.reading[size]
+	p.waiting = append(p.waiting, f)
+	for !f.ended && !f.inbox.closed {
+		if ok = p.used < mostUnfinished[size] && p.waiting[0] == f; ok || !block {
+			break
+		}
+		f.room.Wait()
+	}
+	p.waiting = slices.DeleteFunc(p.waiting, func(other *feed) bool { return other == f })
+	p.wakeNext()
+	if ok {
+		p.used++
+	}
+	return ok
+}
+
+func (f *feed) gathered(size frameSize) {
+	f.inbox.mu.Lock()
+	defer f.inbox.mu.Unlock()
+	p := &f.source.reading[size]
+	p.used--
+	p.wakeNext()
 }
 
 // end wakes a put that waits and makes it and all later ones fail. It may be
@@ -386,9 +447,7 @@ func (f *feed) end() {
 	f.inbox.mu.Lock()
 	defer f.inbox.mu.Unlock()
 	f.ended = true
-	if f.source != nil {
-		f.source.room.Broadcast()
-	}
+	f.room.Signal()
 }
 
 func (f *feed) hasEnded() bool {

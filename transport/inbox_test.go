@@ -318,7 +318,7 @@ func TestFloodDoesNotStarve(t *testing.T) {
 // TestLargeFramesOfOneKey: what has come of large frames takes memory, and the rest may never
 // come: only a few of one key are read at a time, whatever it opens, and those of others go on.
 func TestLargeFramesOfOneKey(t *testing.T) {
-	in := NewInbox(0)
+	in, mostLarge := NewInbox(0), mostUnfinished[large]
 	feeds := make([]*feed, mostLarge+1)
 	for i := range feeds {
 		feeds[i] = &feed{inbox: in}
@@ -327,22 +327,22 @@ func TestLargeFramesOfOneKey(t *testing.T) {
 	other := &feed{inbox: in}
 	other.begin(Key{2})
 	for _, f := range append(feeds[:mostLarge:mostLarge], other) {
-		if !f.gather() {
+		if !f.gather(large) {
 			t.Fatal("no room for the first")
 		}
 	}
 	last := make(chan bool)
-	go func() { last <- feeds[mostLarge].gather() }()
+	go func() { last <- feeds[mostLarge].gather(large) }()
 	select {
 	case <-last:
 		t.Fatal("there is room for one more")
 	default:
 	}
-	feeds[0].gathered()
+	feeds[0].gathered(large)
 	if !<-last {
 		t.Fatal("the last one has no room after the first has ended")
 	}
-	go func() { last <- feeds[0].gather() }()
+	go func() { last <- feeds[0].gather(large) }()
 	feeds[0].end()
 	if <-last {
 		t.Error("a connection that has ended may read on")

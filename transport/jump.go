@@ -3,7 +3,6 @@ package transport
 import (
 	"context"
 	"io"
-	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -27,6 +26,9 @@ const (
 	// the jump server's address in debt there, and delay every link that the server makes itself.
 	tunnelGapPerKey = (1 + wastedTurns + 2) * greetGap
 
+	// tunnelWait is how long a tunnel may wait for its turn.
+	tunnelWait = time.Second
+
 	// tunnelCheckInterval is how long a tunnel may outlive its key's permission.
 	tunnelCheckInterval = time.Second
 
@@ -39,7 +41,7 @@ func (c *conn) wantsTunnel() bool { return c.tls.ConnectionState().NegotiatedPro
 // serveTunnel is the life of a connection that has proven an allowed key and asks for a tunnel.
 // The deadline of its handshake still applies.
 func (s *Server) serveTunnel(c *conn, key Key) {
-	t := &tunnel{conn: c, key: key, protected: s.protects(key)}
+	t := &tunnel{conn: c, key: key, protected: s.options.Protected(key)}
 	admitted := s.tunnels.add(t)
 	defer s.tunnels.remove(t)
 	requested, err := readTunnelRequest(c.tls)
@@ -126,9 +128,9 @@ type tunnelQueue struct {
 type tunnels struct {
 	files *fdlimit.Account // two for each tunnel, all borrowed
 
-	mu    sync.Mutex
-	open  []*tunnel             // oldest first, at most 2*maxTunnels
-	gates map[tunnelQueue]*gate // those used lately; the server's rate of handshakes bounds their number
+	mu             sync.Mutex
+	open           []*tunnel          // oldest first, at most 2*maxTunnels
+	perKey, shared gates[tunnelQueue] // those used lately; the server's rate of handshakes bounds their number
 }
 
 // add counts a tunnel, unless that would pass a limit.
@@ -173,21 +175,11 @@ func (ts *tunnels) shed() {
 func (ts *tunnels) enter(now time.Time, t *tunnel, target string) (wait time.Duration, ok bool) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	own, ok := ts.gate(now, tunnelQueue{target, t.protected, t.key}).enter(now, tunnelGapPerKey)
+	perKey, inAll := rate{tunnelGapPerKey, greetBurst}, rate{tunnelGap, greetBurst}
+	own, ok := ts.perKey.of(tunnelQueue{target, t.protected, t.key}, now, perKey).enter(now, perKey, tunnelWait)
 	if !ok {
 		return 0, false
 	}
-	shared, ok := ts.gate(now, tunnelQueue{target: target, protected: t.protected}).enter(now, tunnelGap)
+	shared, ok := ts.shared.of(tunnelQueue{target: target, protected: t.protected}, now, inAll).enter(now, inAll, tunnelWait)
 	return max(own, shared), ok
-}
-
-// gate returns the gate of a queue. Before it adds one, it drops those that have saved up a whole
-// burst, and so equal a new one. The caller holds ts.mu.
-func (ts *tunnels) gate(now time.Time, queue tunnelQueue) *gate {
-	if ts.gates[queue] == nil {
-		idle := now.Add(-greetBurst * tunnelGapPerKey)
-		maps.DeleteFunc(ts.gates, func(_ tunnelQueue, g *gate) bool { return g.next.Before(idle) })
-		ts.gates[queue] = new(gate)
-	}
-	return ts.gates[queue]
 }

@@ -37,14 +37,8 @@ type queue struct {
 // room is what the queues of the connections of one key have together.
 type room struct{ cost atomic.Int64 }
 
-// share makes q use the room of another queue, or a new one if that is q itself.
-func (q *queue) share(with *queue) {
-	r := &room{}
-	if with != q {
-		with.mu.Lock()
-		r = with.room
-		with.mu.Unlock()
-	}
+// share makes q use the room of its key.
+func (q *queue) share(r *room) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.room = r
@@ -61,14 +55,11 @@ func (q *queue) charge(cost int) {
 // full tells whether a cost is too much. A connection for which nothing waits always
 // takes a little, whatever the key's others hold. The caller holds q.mu.
 func (q *queue) full(cost int) bool {
-	have := int64(q.cost)
-	if have == 0 && cost <= chunkBytes {
-		return false
-	}
+	have := q.cost
 	if q.room != nil {
-		have = q.room.cost.Load()
+		have = int(q.room.cost.Load())
 	}
-	return have > 0 && have+int64(cost) > maxQueue
+	return exceeds(maxQueue, have, cost, q.cost == 0)
 }
 
 // idle reports whether no frame waits. The caller holds q.mu.

@@ -1,8 +1,6 @@
 package transport
 
 import (
-	"bufio"
-	"encoding/binary"
 	"errors"
 	"time"
 )
@@ -12,18 +10,18 @@ import (
 type reader struct {
 	conn   *conn
 	link   *Link
-	in     *bufio.Reader
+	in     pooledReader
 	header [headerBytes]byte
 	bulk   assembly
-	large  bool      // it has one of its key's places for large frames
-	since  time.Time // when the first bytes of an unfinished frame came; zero: there is none
-	last   time.Time // when its latest bytes came
-	slowAt time.Time // when a frame last arrived slowly
+	places [frameSizes]bool // which of its key's places for unfinished frames it has
+	since  time.Time        // when the first bytes of an unfinished frame came; zero: there is none
+	last   time.Time        // when its latest bytes came
+	slowAt time.Time        // when a frame last arrived slowly
 }
 
 // read delivers frames to the inbox until the connection ends.
 func (c *conn) read(link *Link) {
-	r := &reader{conn: c, link: link, in: bufio.NewReaderSize(c.tls, readBuffer)}
+	r := &reader{conn: c, link: link, in: pooledReader{from: c.tls}}
 	c.wire.onRead = r.received
 	defer r.release()
 	gather := r.gather
@@ -32,7 +30,7 @@ func (c *conn) read(link *Link) {
 		if errors.Is(err, errFrameLength) {
 			link.report(BadFrame, err.Error())
 		}
-		if err != nil || !c.feed.putInBurst(Received{From: link, Frame: frame}, holdsFrame(r.in)) {
+		if err != nil || !c.feed.putInBurst(Received{From: link, Frame: frame}, r.in.holdsFrame()) {
 			return
 		}
 		if r.bulk.size == 0 {
@@ -43,28 +41,44 @@ func (c *conn) read(link *Link) {
 }
 
 // next returns the next whole frame.
-func (r *reader) next(gather func() bool) ([]byte, error) {
-	for r.conn.pieces {
-		if first, err := r.in.Peek(1); err != nil || uint32(first[0])<<24&pieceFlag == 0 {
-			break // readFrame meets the same error
+func (r *reader) next(gather func(length int) bool) ([]byte, error) {
+	for {
+		first, err := r.in.peek()
+		if err != nil {
+			return nil, err
 		}
-		if frame, err := r.bulk.read(r.in, r.header[:], gather); frame != nil || err != nil {
+		if !r.conn.pieces || uint32(first)<<24&pieceFlag == 0 {
+			return readFrame(&r.in, r.header[:], gather)
+		}
+		if frame, err := r.bulk.read(&r.in, r.header[:], gather); frame != nil || err != nil {
 			return frame, err
 		}
 	}
-	return readFrame(r.in, r.header[:], gather)
 }
 
-func (r *reader) gather() bool {
-	r.large = r.large || r.conn.feed.gather()
-	return r.large
+// gather waits until the connection may hold an unfinished frame of that length.
+func (r *reader) gather(length int) bool {
+	if length <= smallFrame {
+		return true
+	}
+	size := medium
+	if length > chunkBytes {
+		size = large
+	}
+	if r.places[size] || r.places[large] { // waiting with a large place could deadlock
+		return true
+	}
+	r.places[size] = r.conn.feed.gather(size)
+	return r.places[size]
 }
 
 func (r *reader) release() {
-	if r.large {
-		r.conn.feed.gathered()
-		r.large = false
+	for size, held := range r.places {
+		if held {
+			r.conn.feed.gathered(frameSize(size))
+		}
 	}
+	clear(r.places[:])
 }
 
 // received is called whenever the socket has given bytes.
@@ -82,14 +96,4 @@ func (r *reader) received() {
 		r.slowAt = now
 		r.conn.feed.inbox.arrivals.note(r.link.key, took)
 	}
-}
-
-// holdsFrame reports whether the next frame can be read without waiting or failing.
-func holdsFrame(r *bufio.Reader) bool {
-	buffered, _ := r.Peek(r.Buffered()) // cannot fail
-	if len(buffered) <= headerBytes {
-		return false
-	}
-	length := binary.BigEndian.Uint32(buffered)
-	return length > 0 && length <= uint32(len(buffered)-headerBytes)
 }

@@ -11,6 +11,7 @@ import (
 	"math/big"
 	mathrand "math/rand/v2"
 	"net"
+	"slices"
 	"testing"
 )
 
@@ -202,22 +203,33 @@ type from struct {
 
 func (f *from) RemoteAddr() net.Addr { return &f.addr }
 
-// Who holds the most connections that prove nothing loses the oldest of them.
+// Who holds the most connections that prove nothing loses the one that has cost the least.
 func TestCrowding(t *testing.T) {
-	var conns []*conn
+	var as applicants
 	for _, ip := range []string{"10.0.0.1", "2001:db8::1", "10.0.0.2", "2001:db8::2", "10.0.0.1", "::ffff:10.0.0.2", "2001:db8::ffff:3"} {
-		conns = append(conns, &conn{wire: newSocket(&from{addr: net.TCPAddr{IP: net.ParseIP(ip)}})})
+		as.add(&conn{wire: newSocket(&from{addr: net.TCPAddr{IP: net.ParseIP(ip)}})})
 	}
-	if got := crowding(conns).wire.RemoteAddr().String(); got != "[2001:db8::1]:0" {
-		t.Fatalf("%s is closed", got)
+	all := slices.Clone(as.list)
+	expect := func(want int, why string) {
+		t.Helper()
+		if got := slices.Index(all, as.crowding(1)); got != want {
+			t.Fatalf("connection %d is closed, and not %d, %s", got, want, why)
+		}
 	}
-	if got := crowding(conns[4:]).wire.RemoteAddr().String(); got != "10.0.0.1:0" {
-		t.Fatalf("%s is closed", got)
+	expect(1, "the oldest of the busiest network")
+	all[1].phase = begun
+	expect(3, "the oldest that is silent")
+	all[3].phase = begun
+	expect(1, "although the last had no time to say anything")
+	all[3].phase, all[6].phase = waiting, waiting
+	expect(6, "the newest that waits")
+	as.remove(all[6].conn)
+	as.remove(all[0].conn)
+	expect(2, "the oldest silent one of two equal networks")
+	for _, a := range all {
+		as.remove(a.conn)
 	}
-	for _, c := range conns[:6] {
-		c.wire.heard.Store(true) // and then nothing more
-	}
-	if crowding(conns) == conns[6] {
-		t.Error("who came last had no time to say anything, and is closed")
+	if len(as.list)+len(as.bySocket)+len(as.byNetwork) > 0 {
+		t.Error("connections are remembered")
 	}
 }

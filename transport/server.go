@@ -1,24 +1,18 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/base/sockets"
 	"github.com/tagma-db/tagma/wire"
-)
-
-const (
-	maxUnproven = 256 // connections of a server that have not yet proven an allowed key
-	maxPerKey   = 64  // connections of one key
 )
 
 // ServerOptions say what to accept. Opened, Closed, Drained and Event may be nil.
@@ -39,8 +33,15 @@ type ServerOptions struct {
 	Event func(Event)
 
 	// Protected, if set, names the keys whose first four connections come before all others
-	// when file descriptors run short. It must not call the server.
+	// when the server is full. It must not call the server.
 	Protected func(Key) bool
+
+	// Retired, if set, names allowed keys that may have become public. Their handshakes are rate-limited
+	// like those of strangers, and their links go first when the server is full. It must not call the server.
+	Retired func(Key) bool
+
+	// MaxLinks bounds the links, each of which counts for LinkBytes of memory. 0 means 4,096.
+	MaxLinks int
 
 	// MayDelegate, if set, names the keys that may connect through a temporary key, with an
 	// auth.Delegation for Cluster. Such a link has the delegating key, of which Allow is asked as well.
@@ -52,31 +53,34 @@ type ServerOptions struct {
 	Tunnel func(requested string) (address string, ok bool)
 }
 
-// Server accepts connections and makes a Link of each that proves an allowed
-// key. It has at most 256 connections that have not; for a further one it closes
-// the oldest of the address that has the most, so that who holds many pays for
-// them, and not who comes from elsewhere. Of one key it keeps the 64 newest and closes the oldest, because the
-// oldest are most likely the remains of a process or network that is gone.
+// Server accepts connections and makes a Link of each that proves an allowed key.
 //
-// It leaves the process the file descriptors that its stores and dialed links need. At that limit
-// a new connection replaces one of a key that has more, or is refused as AtCapacity.
+// Connections that have proven nothing may use the room that links leave, up to 2,048, and can
+// always be 256. For a further one the server closes one of the address that has the most, so
+// that who holds many pays for them, and not who comes from elsewhere.
+//
+// It has at most MaxLinks links, and leaves the process the file descriptors that its stores and dialed
+// links need. At either limit a new connection is refused as AtCapacity, unless it is within the share
+// that its key or its address is guaranteed. It then replaces the newest link of one that has more.
 type Server struct {
-	options   ServerOptions
-	listener  net.Listener
-	tls       *tls.Config
-	delegated *tls.Config // for dialers that offer a delegation; nil without MayDelegate
-	gates     gates
-	flood     flood
-	tunnels   tunnels
-	closing   context.Context
-	cancel    context.CancelFunc
-	running   sync.WaitGroup // the accepting goroutine and one for each connection
+	options    ServerOptions
+	listener   net.Listener
+	tls        *tls.Config
+	delegated  *tls.Config // for dialers that offer a delegation; nil without MayDelegate
+	handshakes *handshakes
+	reserve    *handshakes // for dialers that claim a protected key
+	flood      flood
+	tunnels    tunnels
+	closing    context.Context
+	cancel     context.CancelFunc
+	running    sync.WaitGroup // the accepting goroutine and one for each connection
 
-	mu       sync.Mutex
-	unproven []*conn // oldest first, at most maxUnproven
-	conns    map[*conn]struct{}
-	links    map[Key][]*conn // proven; oldest first, 1 to maxPerKey of each key
-	linked   int             // connections in links
+	mu         sync.Mutex
+	conns      map[*conn]struct{}
+	unproven   applicants
+	links      linkTable
+	allowances allowances
+	load       Load // only its counters
 
 	unprovenFiles, linkFiles *fdlimit.Account
 }
@@ -100,18 +104,22 @@ func serveWithin(budget *fdlimit.Budget, options ServerOptions, listener net.Lis
 	options.Closed = orElse(options.Closed, ignoreLink)
 	options.Drained = orElse(options.Drained, ignoreLink)
 	options.Event = orElse(options.Event, ignoreEvent)
+	options.Protected, options.Retired = orNone(options.Protected), orNone(options.Retired)
+	options.MaxLinks = cmp.Or(max(options.MaxLinks, 0), defaultMaxLinks)
 	s := &Server{
-		options: options,
-		tls:     options.Identity.serverConfig(),
-		conns:   map[*conn]struct{}{},
-		links:   map[Key][]*conn{},
-		gates:   gates{each: map[netip.Prefix]*gate{}},
+		options:    options,
+		tls:        options.Identity.serverConfig(),
+		handshakes: newHandshakes(1),
+		reserve:    newHandshakes(reserveGaps),
+		conns:      map[*conn]struct{}{},
+		links:      linkTable{protected: options.Protected, retired: options.Retired, origins: map[origin]*originLinks{}, keys: map[Key]*keyLinks{}},
+		allowances: allowances{burst: options.MaxLinks},
 	}
 	s.listener = screened(listener, &s.flood)
 	s.unprovenFiles, s.linkFiles = budget.Account(s.shed), budget.Account(s.shed)
 	s.unprovenFiles.Reserve(reservedUnproven)
 	s.linkFiles.Reserve(reservedLinks)
-	s.tunnels.files, s.tunnels.gates = budget.Account(s.tunnels.shed), map[tunnelQueue]*gate{}
+	s.tunnels.files = budget.Account(s.tunnels.shed)
 	if options.Tunnel != nil {
 		s.tls.NextProtos = append(s.tls.NextProtos, tunnelVersion)
 	}
@@ -123,6 +131,14 @@ func serveWithin(budget *fdlimit.Budget, options ServerOptions, listener net.Lis
 	s.closing, s.cancel = context.WithCancel(context.Background())
 	s.running.Go(s.accept)
 	return s
+}
+
+// orNone returns a test of keys, or one that no key passes if it is nil.
+func orNone(test func(Key) bool) func(Key) bool {
+	if test == nil {
+		return func(Key) bool { return false }
+	}
+	return test
 }
 
 // Addr returns the address listened on, with the port the system chose.
@@ -184,95 +200,65 @@ func (s *Server) admit(raw net.Conn) (pause time.Duration) {
 		c.shut()
 		return 0
 	}
-	s.unproven, s.conns[c] = append(s.unproven, c), struct{}{}
-	out := s.surplusUnproven()
+	s.conns[c] = struct{}{}
+	a := s.unproven.add(c)
+	out, crowded := s.surplusUnproven()
 	batch := s.batchSize()
-	s.running.Go(func() { s.attend(c) })
+	s.running.Go(func() { s.attend(a) })
 	s.mu.Unlock()
-	if len(out) == 0 {
+	if crowded == nil {
 		return 0
 	}
 	s.evict(out...)
-	s.flood.from = out[0].conn.wire.from
+	s.flood.from = crowded.wire.from
 	return s.flood.pause(batch)
 }
 
 // prove takes a connection from the unproven ones, if it is there. The caller
 // holds s.mu.
 func (s *Server) prove(c *conn) {
-	if i := slices.Index(s.unproven, c); i >= 0 {
-		s.unproven = slices.Delete(s.unproven, i, i+1)
-		s.unprovenFiles.Use(len(s.unproven))
-	}
-}
-
-// crowding is the oldest connection of the network from which most come, of those
-// that have said nothing yet, if there are any. The last one had no time to say anything.
-func crowding(conns []*conn) *conn {
-	silent := make([]*conn, 0, len(conns))
-	for _, c := range conns[:len(conns)-1] {
-		if !c.wire.heard.Load() {
-			silent = append(silent, c)
-		}
-	}
-	if len(silent) > 0 {
-		conns = silent
-	}
-	count, most := map[netip.Prefix]int{}, netip.Prefix{}
-	for rest := conns; len(rest) > 0; { // in runs of one network, because a flood has few and hashing is slow
-		from, run := rest[0].wire.from, 1
-		for run < len(rest) && rest[run].wire.from == from {
-			run++
-		}
-		if count[from] += run; count[from] > count[most] {
-			most = from
-		}
-		rest = rest[run:]
-	}
-	return conns[slices.IndexFunc(conns, func(c *conn) bool { return c.wire.from == most })]
-}
-
-// networkOf is what one party can have of addresses: one of IPv4, 2^64 of IPv6.
-func networkOf(a net.Addr) netip.Prefix {
-	tcp, ok := a.(*net.TCPAddr)
-	if !ok {
-		return netip.Prefix{}
-	}
-	ip := tcp.AddrPort().Addr().Unmap()
-	p, _ := ip.Prefix(min(64, ip.BitLen()))
-	return p
+	s.unproven.remove(c)
+	s.unprovenFiles.Use(len(s.unproven.list))
 }
 
 // attend is the life of one connection.
-func (s *Server) attend(c *conn) {
+func (s *Server) attend(a *applicant) {
+	c := a.conn
 	key, kind, err := s.authenticate(c)
-	if err == nil && c.wantsTunnel() {
+	defer s.forget(c, key)
+	tunnel := err == nil && c.wantsTunnel()
+	refunded := a.phase == begun && s.settle(a, key, err == nil && !tunnel)
+	if tunnel {
 		s.serveTunnel(c, key)
-		s.forget(c, key)
 		return
 	}
-	addr := c.wire.RemoteAddr().String()
+	linkedAt := time.Now()
 	if err == nil {
-		link := &Link{
-			key:     key,
-			addr:    addr,
-			opened:  s.options.Opened,
-			closed:  s.options.Closed,
-			drained: s.options.Drained,
-			event:   s.options.Event,
-			stop:    c.shut,
-		}
-		if !c.expires.IsZero() {
-			defer time.AfterFunc(time.Until(c.expires), c.shut).Stop()
-		}
-		link.run(c)
+		s.runLink(c, key)
 	} else if !c.feed.hasEnded() { // else we broke the handshake off ourselves
-		s.options.Event(newEvent(kind, key, addr, err.Error()))
+		s.options.Event(newEvent(kind, key, c.wire.RemoteAddr().String(), err.Error()))
 	}
-	if c.wire.queued && !c.feed.hasFed() && kind != AtCapacity { // a refused client could send nothing
-		s.gates.wasted(time.Now(), c.wire.from)
+	if a.phase == begun && time.Since(linkedAt) < shortLife {
+		wasted := a.turn.inDebt && !c.feed.hasFed() && kind != AtCapacity // a refused client could send nothing
+		a.queues.charge(c.wire.from, refunded, wasted)
 	}
-	s.forget(c, key)
+}
+
+// runLink makes a link of an authenticated connection, and returns when that has ended.
+func (s *Server) runLink(c *conn, key Key) {
+	link := &Link{
+		key:     key,
+		addr:    c.wire.RemoteAddr().String(),
+		opened:  s.options.Opened,
+		closed:  s.options.Closed,
+		drained: s.options.Drained,
+		event:   s.options.Event,
+		stop:    c.shut,
+	}
+	if !c.expires.IsZero() {
+		defer time.AfterFunc(time.Until(c.expires), c.shut).Stop()
+	}
+	link.run(c)
 }
 
 var errNotAllowed = errors.New("key not allowed")
@@ -320,5 +306,6 @@ func (s *Server) forget(c *conn, key Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)
-	s.unlink(c, key)
+	s.links.remove(c, origin{key, c.wire.from})
+	s.linkFiles.Use(s.links.count)
 }

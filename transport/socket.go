@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/netip"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -24,12 +23,10 @@ var errSpill = errors.New("write buffer overflow: the peer is not reading")
 // drain. So a peer that reads nothing holds up only who calls drain.
 type socket struct {
 	net.Conn
-	raw    *raw          // nil if the system offers none
-	from   netip.Prefix  // the network of the other end
-	heard  atomic.Bool   // of a server's: a client's hello has come
-	queued bool          // of a server's: its handshake began after a wait at its network's gate
-	gone   chan struct{} // closed by Close
-	once   sync.Once
+	raw  *raw          // nil if the system offers none
+	from netip.Prefix  // the network of the other end
+	gone chan struct{} // closed by Close
+	once sync.Once
 	// onRead is called by Read when it has got bytes. Only the reader sets it.
 	onRead func()
 	meter  meter

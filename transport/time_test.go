@@ -60,9 +60,11 @@ func fill(t *testing.T, link *Link) {
 
 func TestSilentClientsAreBoundedAndTimeOut(t *testing.T) {
 	bubble(t, func(t *testing.T, a, b *party, network *pipes) {
-		server := serve(b.serverOptions(a), network)
+		options := b.serverOptions(a)
+		options.MaxLinks = minUnproven
+		server := serve(options, network)
 		first := mustDial(t, network)
-		for range maxUnproven {
+		for range minUnproven {
 			mustDial(t, network)
 		}
 		began := time.Now()
@@ -73,7 +75,7 @@ func TestSilentClientsAreBoundedAndTimeOut(t *testing.T) {
 		if time.Since(began) != 0 {
 			t.Fatal("not closed at once")
 		}
-		for range maxUnproven {
+		for range minUnproven {
 			b.expectEvent(HandshakeTimeout)
 		}
 		if time.Since(began) != handshakeTimeout {
@@ -319,33 +321,6 @@ func TestPausesBetweenAttempts(t *testing.T) {
 			last, pause = now, min(2*pause, maxPause)
 		}
 		link.Close()
-	})
-}
-
-func TestConnectionsOfOneKeyAreBounded(t *testing.T) {
-	bubble(t, func(t *testing.T, a, b *party, network *pipes) {
-		server := serve(b.serverOptions(a), network)
-		var first *Link
-		for range maxPerKey + 1 {
-			peer, err := a.foreignClient(mustDial(t, network), b.id.Key(), nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			go io.Copy(io.Discard, peer)
-			if l := next(t, b.up); first == nil {
-				first = l
-			}
-		}
-		if e := b.expectEvent(TooManyConnections); e.Key != a.id.Key() {
-			t.Fatalf("event %+v", e)
-		}
-		if next(t, b.down) != first || len(b.down) != 0 {
-			t.Fatal("not the oldest was closed")
-		}
-		server.Close()
-		if len(server.conns)+len(server.links)+len(server.unproven) != 0 {
-			t.Fatal("the server remembers connections")
-		}
 	})
 }
 

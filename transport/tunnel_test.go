@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/netip"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -156,7 +155,7 @@ func TestTunnelRefusals(t *testing.T) {
 func TestClientsCannotTakeAnOperatorsTunnels(t *testing.T) {
 	limit := 1 << 20
 	budget := fdlimit.NewBudget(func() int { return limit })
-	ts := &tunnels{gates: map[tunnelQueue]*gate{}}
+	ts := new(tunnels)
 	ts.files = budget.Account(ts.shed)
 	fill := func(key byte, protected bool) (added int) {
 		for {
@@ -191,25 +190,24 @@ func TestClientsCannotTakeAnOperatorsTunnels(t *testing.T) {
 
 // One key asks for tunnels as fast as it can, and wastes the handshake in each.
 func TestOneKeysTunnelsDelayNobodyElseForLong(t *testing.T) {
-	ts, target := &tunnels{gates: map[tunnelQueue]*gate{}}, &gates{each: map[netip.Prefix]*gate{}}
-	jump, now := netip.MustParsePrefix("10.0.0.1/32"), time.Now()
-	target.each[jump] = &gate{next: now.Add(maxWasteDebt)}
+	now, perNetwork := time.Now(), rate{greetGap, greetBurst}
+	ts, atTarget := new(tunnels), gate{next: now.Add(maxWasteDebt)}
 	for end := now.Add(time.Minute); now.Before(end); now = now.Add(10 * time.Millisecond) {
-		if _, ok := ts.enter(now, &tunnel{key: Key{1}}, "a"); !ok {
-			continue
-		}
-		if wait, ok := target.enterOwn(now, jump); ok && wait > 0 {
-			target.wasted(now, jump)
+		if _, ok := ts.enter(now, &tunnel{key: Key{1}}, "a"); ok {
+			atTarget.charge(now, perNetwork, 1+wastedTurns, maxWasteDebt)
 		}
 	}
-	if wait, ok := target.enterOwn(now, jump); wait > 0 || !ok {
-		t.Errorf("the jump server's own link waits %v, %v", wait, ok)
+	if !atTarget.open(now) {
+		t.Errorf("the jump server's own link waits for %v", atTarget.next.Sub(now))
 	}
 	if wait, ok := ts.enter(now, &tunnel{key: Key{2}}, "a"); wait > 0 || !ok {
 		t.Errorf("another client's tunnel waits %v, %v", wait, ok)
 	}
-	if ts.enter(now.Add(time.Minute), &tunnel{key: Key{3}}, "b"); len(ts.gates) != 2 {
-		t.Errorf("%d gates are kept for one key and one target", len(ts.gates))
+	for i := range 200 {
+		ts.enter(now.Add(time.Duration(i)*time.Minute), &tunnel{key: Key{byte(i)}}, "b")
+	}
+	if kept := len(ts.perKey.entries); kept > 4 {
+		t.Errorf("%d gates are kept for one key at a time", kept)
 	}
 }
 

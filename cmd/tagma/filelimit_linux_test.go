@@ -54,7 +54,7 @@ func TestNodeAtItsFileLimit(t *testing.T) {
 	shell.Expect(exitFailed, "the limit of 64 open files is too low: this process needs at least 1024; raise", underLimit(t, 64, "start", c.NodeDir(0))...)
 	c.StartCommand(0, shell.Command(underLimit(t, 1024, "start", c.NodeDir(0), "--metrics", metrics, "--monitor", monitor)...))
 	c.Node(0).Stderr.Find("running")
-	// Reaching the lowest limit with which a node starts would take 15 s of handshakes.
+	// Reaching the lowest limit with which a node starts would take hundreds of handshakes.
 	if err := unix.Prlimit(c.Node(0).Pid(), unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: lowFileLimit, Max: lowFileLimit}, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -62,9 +62,9 @@ func TestNodeAtItsFileLimit(t *testing.T) {
 	// Two keys take all connections. They get no more, but a third key gets in.
 	hoardConnections(t, clientDir(1), address, 50)
 	hoardConnections(t, clientDir(2), address, 50)
-	c.Node(0).Stderr.Find("short of file descriptors; refusing connections")
+	c.Node(0).Stderr.Find("connection limit reached; refusing new clients")
 	testcluster.Await(t, func() error {
-		return cli.Run("get", "k", "--dir", clientDir(1), "--timeout=3s").Check(exitFailed, "no file descriptors left for more connections); close other clients")
+		return cli.Run("get", "k", "--dir", clientDir(1), "--timeout=3s").Check(exitFailed, "no memory or file descriptors left for more connections); close other clients")
 	})
 	app := testcluster.Connect(t, client.Options{Dir: dir})
 	testcluster.AwaitLinks(t, app, 1)

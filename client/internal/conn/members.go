@@ -121,8 +121,8 @@ func (m *Members) unreached() string {
 	if m.failing(transport.RefusedKey, 0) >= m.Config.Size().Weak() {
 		return "their keys do not match this client directory: copy the file " + files.EpochsFile + " from an up-to-date client directory or, if the cluster was rebuilt (tagma restore or recover quorum) without this key, ask its operator for the new client directory"
 	}
-	if m.failing(transport.AtCapacity, 0) >= m.Config.Size().Weak() {
-		return "close other clients, or have the operators raise the nodes' limit on open files"
+	if m.failing(transport.AtCapacity, 0)+m.failing(transport.TooManyConnections, 0) >= m.Config.Size().Weak() {
+		return "close other clients or try again later, or have the operators raise the nodes' memory budget or limit on open files"
 	}
 	return "start the nodes, or see `tagma status`"
 }

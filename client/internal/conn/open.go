@@ -58,6 +58,9 @@ func newRouter(o Options) (*Router, error) {
 		return nil, err
 	}
 	identity = identity.Through(route.CoordinatorAddresses(o.Known.Snapshot, o.Coordinators, o.Addresses)...)
+	if role := o.Known.Key(o.Key.Public()).Role; role == directory.NodeKey || role == directory.OperatorKey {
+		identity = identity.Protected()
+	}
 	r := &Router{
 		options: o, Timeout: o.Timeout, coordinators: slices.Clone(o.Coordinators),
 		began: sshagent.Now(), inbox: transport.NewInbox(0), table: route.NewTable(o.Known, auth.Ed25519{}),

@@ -15,7 +15,7 @@ import (
 )
 
 // Budget is the memory that a node aims to stay within, in bytes. Caches and buffers get
-// about half. The rest is for messages in flight and for the garbage collector.
+// about half, and connections up to a third. The rest is for messages in flight and for the garbage collector.
 type Budget int64
 
 // The default and the smallest budget.
@@ -56,6 +56,9 @@ func (b Budget) MemTable(groups int) int64 { return min(b.divisible()/32/int64(g
 
 // WriteBuffers is the size of the write buffers of each of a number of groups.
 func (b Budget) WriteBuffers(groups int) int { return int(min(b.divisible()/8/int64(groups), 1<<30)) }
+
+// Connections is the memory for the connections that a node accepts.
+func (b Budget) Connections() int64 { return b.divisible() / 3 }
 
 // ReadWorkers is how many long reads may run at once. Each holds an answer of up to 4 MiB twice.
 // One core is left for the consensus loop.

@@ -93,7 +93,7 @@ func (p *Node) WhileHoarded(key ed25519.PrivateKey, meanwhile func() error) erro
 	})
 }
 
-// hoardLinks keeps nearly as many connections to a node as one key may have.
+// hoardLinks keeps dozens of connections to a node with one key.
 func hoardLinks(address string, key ed25519.PrivateKey) (release func(), _ error) {
 	identity, err := transport.NewIdentity(key)
 	if err != nil {

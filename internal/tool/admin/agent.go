@@ -30,6 +30,9 @@ func (c *Conn) Identity() (*transport.Identity, error) {
 	if err != nil {
 		return nil, err
 	}
+	if known.Head.IsOperator(c.key.Public()) {
+		identity = identity.Protected()
+	}
 	return identity.Through(route.CoordinatorAddresses(known, c.coordinators, c.addresses)...), nil
 }
 
