@@ -87,7 +87,7 @@ check-root: ## commands that root runs in other users' directories (needs root)
 ##@ Campaigns
 
 # A test fails if these targets leave out a test of any module; see internal/test/arch/tiers.go.
-LONG := test-full race lint fuzz mutants upgrade campaign-sim crashes crashpoints corruption store-repair divisions \
+LONG := test-full race lint fuzz mutants guards critical-mutants upgrade campaign-sim crashes crashpoints corruption store-repair divisions \
 	cluster-sim cluster-interruptions cluster-large scale clients heavy-etcd large-store smoke \
 	live-short live mix bank bank-restore bank-fairness scale-out scale-grow scale-nodes recovery-matrix table-splits table-lifecycle backup-transactions backup-offsite backup-traffic bench-backup \
 	load-formats show-records show-faults show-steady show-table show-sync show-full \
@@ -102,6 +102,17 @@ fuzz: ## every fuzz target for FUZZTIME (FUZZ=pattern: only those)
 
 mutants: ## every planted bug must fail a test (MUTANTS=pattern: only those)
 	MUTANTS="$${MUTANTS:-all}" $(GO) test -count=1 -timeout 0 -v -run TestMutants ./sim/mutants
+
+# These targets run the quick tier. docs/internals/testing.md#generated-mutants describes their variables.
+MUTATE = ./internal/test/mutate -packages '$(PACKAGES)' -since '$(SINCE)' -only '$(value ONLY)' $(if $(NEAR),-near) $(if $(FOR),-for $(FOR)) $(ARGS)
+guards: ## every check of the replicas and the client must refuse in a test, or be listed (PACKAGES, SINCE)
+	$(GO) run $(MUTATE) guards
+
+critical-mutants: ## every mutant of a quorum size or a sync must be killed, or be listed (Linux; PACKAGES, SINCE, ONLY)
+	$(GO) run -exec scripts/sandbox.sh $(MUTATE) critical
+
+mutation-sample: ## judge SIZE generated mutants of the replicas, drawn uniformly by SEED (Linux; ONLY)
+	$(GO) run -exec scripts/sandbox.sh $(MUTATE) -seed $(SEED) -size $(or $(SIZE),200) sample
 
 # The protocol versions from the newest down to 1. They come from the source, so that `make -n` builds nothing.
 PROTOCOLS = $(shell sed -n 's/^[[:space:]]*Newest = V\([0-9]*\)$$/\1 -1 1/p' internal/cluster/protocol/upgrade.go | xargs seq)

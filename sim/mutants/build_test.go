@@ -1,7 +1,6 @@
 package mutants
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,56 +9,36 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/test/overlay"
 )
-
-// memo computes the value of each key once, also for concurrent callers.
-type memo[K comparable, V any] struct{ values sync.Map }
-
-func (m *memo[K, V]) get(key K, compute func() V) V {
-	once, _ := m.values.LoadOrStore(key, sync.OnceValue(compute))
-	return once.(func() V)()
-}
 
 // build runs the tests of a module under an overlay, and compiles each package's once.
 type build struct {
 	root, dir string
+	flag      string     // selects the overlay
 	compiling sync.Mutex // concurrent builds would each compile the packages that they share
-	compiled  memo[string, error]
+	compiled  overlay.Memo[string, error]
 }
 
 func newBuild(root, dir string, patches patchSet) (*build, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, err
-	}
-	b, paths := &build{root: root, dir: dir}, map[string]string{}
-	for name, source := range patches.files() {
-		paths[filepath.Join(root, name)] = b.path(name)
-		if err := os.WriteFile(b.path(name), []byte(source), 0o600); err != nil {
-			return nil, err
-		}
-	}
-	overlay, err := json.Marshal(struct{ Replace map[string]string }{paths})
-	if err != nil {
-		return nil, err
-	}
-	return b, os.WriteFile(b.path("overlay.json"), overlay, 0o600)
+	flag, err := overlay.Write(root, dir, patches.files())
+	return &build{root: root, dir: dir, flag: flag}, err
 }
 
-func (b *build) path(name string) string {
-	return filepath.Join(b.dir, strings.ReplaceAll(filepath.Clean(name), "/", "_"))
-}
+func (b *build) path(name string) string { return overlay.Path(b.dir, name) }
 
 // command passes the overlay in GOFLAGS, so that it also applies to programs that a test builds.
 func (b *build) command(dir, name string, args ...string) *exec.Cmd {
 	cmd := exec.Command(name, args...)
 	cmd.Dir = filepath.Join(b.root, dir)
-	cmd.Env = append(cmd.Environ(), "TIER=full", "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+b.path("overlay.json"))
+	cmd.Env = append(cmd.Environ(), "TIER=full", "GOFLAGS="+os.Getenv("GOFLAGS")+" "+b.flag)
 	cmd.WaitDelay = 10 * time.Second // a child of a failed test may keep its output open
 	return cmd
 }
 
 func (b *build) compile(pkg string) error {
-	return b.compiled.get(pkg, func() error {
+	return b.compiled.Get(pkg, func() error {
 		b.compiling.Lock()
 		defer b.compiling.Unlock()
 		if out, err := b.command(".", "go", "test", "-vet=off", "-ldflags=-s -w", "-c", "-o", b.path(pkg)+".test", pkg).CombinedOutput(); err != nil {

@@ -1,12 +1,13 @@
 package mutants
 
 import (
-	"cmp"
 	"fmt"
 	"go/ast"
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/tagma-db/tagma/internal/test/overlay"
 )
 
 const plantedDeclarations = `
@@ -22,67 +23,40 @@ func plantedSwap[T any](active bool, right, wrong T) T {
 }
 `
 
-// patch puts text around the bytes from start to end, or in their place.
-type patch struct {
-	start, end    int
-	before, after string
-	replaces      bool
-}
-
 // patch returns the change behind the switch id, unless it replaces text.
-func (c change) patch(id string) patch {
-	p, on, off := patch{start: c.start, end: c.end}, fmt.Sprintf("plantedBug == %q", id), fmt.Sprintf("plantedBug != %q", id)
+func (c change) patch(id string) overlay.Patch {
+	p, on, off := overlay.Patch{Start: c.start, End: c.end}, fmt.Sprintf("plantedBug == %q", id), fmt.Sprintf("plantedBug != %q", id)
 	switch c.verb {
 	case "never":
-		p.before, p.after = "("+off+" && (", "))"
+		p.Before, p.After = "("+off+" && (", "))"
 	case "always":
-		p.before, p.after = "("+on+" || (", "))"
+		p.Before, p.After = "("+on+" || (", "))"
 	case "swap":
-		p.before, p.after = "plantedSwap("+on+", ", ", "+c.with+")"
+		p.Before, p.After = "plantedSwap("+on+", ", ", "+c.with+")"
 	case "skip":
-		p.before, p.after = "if "+off+" { ", " }"
+		p.Before, p.After = "if "+off+" { ", " }"
 		if c.simple {
-			p.before, p.after = "func() { "+p.before, " } }()"
+			p.Before, p.After = "func() { "+p.Before, " } }()"
 		}
 	case "before":
-		p.before, p.end = "if "+on+" { "+c.with+" }; ", len(c.source.text) // outside of all that start here
+		p.Before, p.End = "if "+on+" { "+c.with+" }; ", len(c.source.text) // outside of all that start here
 	default:
-		p.before, p.replaces = c.with, true
+		p.Before, p.Replaces = c.with, true
 	}
 	return p
 }
 
-// patched returns the text from start to end with the patches, which may nest.
-func (f *sourceFile) patched(start, end int, patches []patch) string {
-	outerFirst := func(a, b patch) int { return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(b.end, a.end)) }
-	opening, closing, resume := map[int]string{}, map[int]string{}, map[int]int{}
-	for _, p := range slices.SortedStableFunc(slices.Values(patches), outerFirst) {
-		opening[p.start], closing[p.end] = opening[p.start]+p.before, p.after+closing[p.end]
-		if p.replaces {
-			resume[p.start] = p.end
-		}
-	}
-	var out strings.Builder
-	for at := start; at < end; at = max(at+1, resume[at]) {
-		out.WriteString(closing[at] + opening[at])
-		if resume[at] == 0 {
-			out.WriteByte(f.text[at])
-		}
-	}
-	return out.String()
-}
-
 // detour makes a function run a patched copy of its body while the switch is on. That puts
 // any replacement of text behind a switch. A line directive keeps the original's line numbers.
-func (f *sourceFile) detour(function *ast.FuncDecl, id string, patches []patch) patch {
+func (f *sourceFile) detour(function *ast.FuncDecl, id string, patches []overlay.Patch) overlay.Patch {
 	start, end := f.span(function.Body)
-	body := f.patched(start, end, patches)
+	body := overlay.Apply(f.text, start, end, patches)
 	call := "func() " + body + "(); return"
 	if results := function.Type.Results; results != nil {
 		call = "return func() " + f.quote(results) + " " + body + "()"
 	}
 	line := 1 + strings.Count(f.text[:start], "\n")
-	return patch{start: start + 1, end: end, before: fmt.Sprintf(" if plantedBug == %q { %s }; /*line :%d:1*/", id, call, line)}
+	return overlay.Patch{Start: start + 1, End: end, Before: fmt.Sprintf(" if plantedBug == %q { %s }; /*line :%d:1*/", id, call, line)}
 }
 
 // needsOwnBuild reports whether the mutant changes a declaration, which no switch can do.
@@ -90,7 +64,7 @@ func (m mutant) needsOwnBuild() bool {
 	return slices.ContainsFunc(m.changes, func(c change) bool { return c.enclosing() == nil })
 }
 
-type patchSet map[*sourceFile][]patch
+type patchSet map[*sourceFile][]overlay.Patch
 
 func (m mutant) patches() patchSet {
 	set := patchSet{}
@@ -106,7 +80,7 @@ func sharedPatches(all []mutant) patchSet {
 	for _, m := range slices.DeleteFunc(slices.Clone(all), mutant.needsOwnBuild) {
 		for _, c := range m.changes {
 			p := c.patch(m.id())
-			if p.replaces {
+			if p.Replaces {
 				p = c.source.detour(c.enclosing(), m.id(), m.patches()[c.source])
 			}
 			set[c.source] = append(set[c.source], p)
@@ -119,7 +93,7 @@ func sharedPatches(all []mutant) patchSet {
 func (s patchSet) files() map[string]string {
 	files := map[string]string{}
 	for f, patches := range s {
-		files[f.name] = f.patched(0, len(f.text), patches)
+		files[f.name] = overlay.Apply(f.text, 0, len(f.text), patches)
 		files[path.Join(path.Dir(f.name), "planted_bug.go")] = "package " + f.syntax.Name.Name + plantedDeclarations
 	}
 	return files

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/test/overlay"
 )
 
 type status string
@@ -34,7 +36,7 @@ type runner struct {
 	limit    time.Duration // of one trial
 	hints    string        // a directory with the test or seed that last caught each mutant
 	recent   sync.Map      // the test that last failed, by catcher
-	controls memo[trial, outcome]
+	controls overlay.Memo[trial, outcome]
 }
 
 func (r *runner) hintFile(m mutant) string {
@@ -124,7 +126,7 @@ func (r *runner) judge(m mutant) verdict {
 
 // control makes a trial with all switches off.
 func (r *runner) control(t trial) outcome {
-	return r.controls.get(t, func() outcome { return r.shared.run(t, "", r.limit) })
+	return r.controls.Get(t, func() outcome { return r.shared.run(t, "", r.limit) })
 }
 
 // judgeInterruption tells an endless loop from a slow machine by CPU time, which load does not multiply.

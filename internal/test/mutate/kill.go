@@ -1,0 +1,145 @@
+package main
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/test/overlay"
+)
+
+// A test runs with all its open mutants switched on at once, because it passes with most of them. If it fails:
+//
+//  1. It runs without mutants. If it fails then too, it can kill none.
+//  2. The mutants that made no difference in that run have passed.
+//  3. If one mutant made a difference in the failed run, that one is killed. Otherwise each half of the others is examined in turn.
+//
+// For example, one culprit among 32 suspects takes at most twelve runs, and 32 harmless mutants take one.
+// A mutant may hide another, which then counts as a survivor, so the killed share errs downwards.
+
+// newMutantSearch returns a search for tests that kill the wanted mutants.
+func newMutantSearch(o options, name string, m *module, mutants []*site) (*search, error) {
+	s, err := newSearch(o, name, m, mutants)
+	if err != nil {
+		return nil, err
+	}
+	s.examine = s.examineMutants
+	return s, nil
+}
+
+func (s *search) costOf(t test) (c cost, known bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c, known = s.hints.Costs[t]
+	return c, known
+}
+
+func (s *search) examineMutants(ctx context.Context, t test, mutants []*site) error {
+	if _, known := s.costOf(t); !known {
+		if err := s.acquitByControl(ctx, t, nil); err != nil {
+			return err
+		}
+	}
+	mutants = s.owedBy(t, among(mutants...))
+	if len(mutants) == 0 {
+		return nil
+	}
+	expected, _ := s.costOf(t)
+	o, err := s.trial(ctx, t, mutants, expected.limit())
+	if err != nil {
+		return err
+	}
+	if o.passed {
+		return s.acquit(t, mutants)
+	}
+	suspects := slices.DeleteFunc(slices.Clone(mutants), func(x *site) bool { return !slices.Contains(o.hit, x) })
+	if err := s.acquitByControl(ctx, t, suspects); err != nil {
+		return err
+	}
+	switch len(suspects) {
+	case 0: // no mutant has caused this failure, so the test is unreliable here
+		return s.update(t, func(known *testProgress) { known.Done = true })
+	case 1:
+		err = s.convict(ctx, t, suspects[0], o)
+	default:
+		for half := range slices.Chunk(suspects, (len(suspects)+1)/2) {
+			if err := s.examineMutants(ctx, t, half); err != nil {
+				return err
+			}
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return s.examineMutants(ctx, t, mutants)
+}
+
+func (s *search) acquit(t test, mutants []*site) error {
+	return s.update(t, func(known *testProgress) {
+		for _, x := range mutants {
+			known.Passed[x.key] = true
+		}
+	})
+}
+
+// acquitByControl acquits the mutants that make no difference to a test, except for the suspects.
+func (s *search) acquitByControl(ctx context.Context, t test, suspects []*site) error {
+	o, err := s.control(ctx, t)
+	if err != nil {
+		return err
+	}
+	if !o.passed {
+		return s.update(t, func(known *testProgress) { known.Done = true })
+	}
+	return s.acquit(t, s.owedBy(t, func(x *site) bool { return !slices.Contains(o.hit, x) && !slices.Contains(suspects, x) }))
+}
+
+// convict records a kill. Outside the simulators, a slow failure may be a deadline that a busy machine missed,
+// and any test may have exceeded a limit that came from an idle one, so these must happen twice.
+func (s *search) convict(ctx context.Context, t test, x *site, o outcome) (err error) {
+	if len(s.owedBy(t, among(x))) == 0 {
+		return nil
+	}
+	if o.exceeded || o.cost.Wall > 2*time.Second && !(scope{"sim/..."}).has(t.dir()) {
+		expected, _ := s.costOf(t)
+		if o, err = s.trial(ctx, t, []*site{x}, expected.limit()); err != nil {
+			return err
+		}
+		if o.passed {
+			return s.acquit(t, []*site{x})
+		}
+	}
+	if err := s.keepOutput(x.key, o); err != nil {
+		return err
+	}
+	return s.update(t, func(*testProgress) { s.settle(x, settlement{t, o.exceeded}) })
+}
+
+func (s *search) logFile(name string) string {
+	return overlay.Path(s.dir, strings.ReplaceAll(name, " ", ".")) + ".log"
+}
+
+func (s *search) keepOutput(name string, o outcome) error {
+	return os.WriteFile(s.logFile(name), []byte(o.output), 0o600)
+}
+
+const killed, survived, open = "killed", "SURVIVED", "open"
+
+// verdict describes a mutant after a search, which may have left out tests.
+func (s *search) verdict(x *site, complete bool) (status, detail string) {
+	switch how := s.progress.Settled[x.key]; {
+	case how.Exceeded:
+		return killed, string(how.By) + " exceeds its time or memory"
+	case how.By != "":
+		return killed, string(how.By)
+	case !complete:
+		return open, "some tests have not run"
+	case !s.progress.Covered[x.key]:
+		return survived, "no test runs it"
+	case !s.progress.Hit[x.key]:
+		return survived, "it makes no difference in any test"
+	}
+	return survived, "no test notices the difference"
+}
