@@ -213,3 +213,29 @@ func TestTheAnswersOfSlowWorkersCount(t *testing.T) {
 		t.Errorf("%d reads are done after %d frames", len(out.Done), len(out.Sends))
 	}
 }
+
+// A question has one read point, so reads of several kinds that are queued together need a question each.
+func TestIndexedAndPlainReadsAreAllAsked(t *testing.T) {
+	w, out := newWorld(4), &ClientEffects{}
+	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
+	for token, op := range []string{"range 1", "lease 1", "range 2", "lease 2"} {
+		c.Read(uint64(token+1), []byte(op), true, 10_000)
+		if token%2 == 0 {
+			c.IndexLastRead()
+		}
+	}
+	c.Flush(out)
+	var asked []string
+	for _, s := range out.Sends {
+		m, err := message.Decode(c.cfg, s.Frame)
+		if err != nil {
+			t.Fatal(err)
+		}
+		q, _ := m.Read()
+		q, _, indexed := q.CutPoint()
+		asked = append(asked, fmt.Sprintf("%q %t", q.Ops, indexed))
+	}
+	if want := []string{`["range 1" "range 2"] true`, `["lease 1" "lease 2"] false`}; !slices.Equal(asked, want) {
+		t.Errorf("the questions are %v, want %v", asked, want)
+	}
+}
