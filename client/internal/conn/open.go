@@ -53,7 +53,7 @@ func newRouter(o Options) (*Router, error) {
 	if err := checkKeyspace([]byte(o.Keyspace)); err != nil {
 		return nil, err
 	}
-	identity, err := o.Key.Identity(o.Genesis.ID(), o.Known.Protocol())
+	identity, err := o.Key.Identity(o.Known.Epoch.Config.Cluster, o.Known.Protocol())
 	if err != nil {
 		return nil, err
 	}

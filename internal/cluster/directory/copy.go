@@ -71,8 +71,13 @@ type Copy struct {
 func NewCopy(f *Founding, known *Epoch, v auth.Verifier) *Copy {
 	d := Edit(Memory{}, 0)
 	d.Found(f, f.FirstEpoch(), nil)
-	_, rows := d.Commit()
-	c := &Copy{Snapshot: Snapshot{}.With(0, rows), Epoch: known, verifier: v, rows: map[string]Row{}, tree: Memory{}}
+	var rows []Row // as Commit would return them; version 0 has no root, so nothing is hashed
+	for _, key := range slices.Sorted(maps.Keys(d.changed)) {
+		if value := d.changed[key]; len(value) > 0 {
+			rows = append(rows, Row{key, 1, value})
+		}
+	}
+	c := &Copy{Snapshot: Snapshot{}.With(0, rows), Epoch: known, verifier: v, rows: make(map[string]Row, len(rows)), tree: Memory{}}
 	for _, r := range rows {
 		c.rows[r.Key] = r
 	}

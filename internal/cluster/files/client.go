@@ -43,15 +43,18 @@ func ReadClient(dir string) (directory string, g *Genesis, key Key, err error) {
 
 // FirstDirectory returns version 0 of the directory, with as many of group 0's closings as verify.
 func FirstDirectory(g *Genesis, closings []*pbft.Closing) (*directory.Copy, error) {
-	cfg, err := g.Config()
+	if err := g.checkFields(); err != nil {
+		return nil, err
+	}
+	f, err := Founding(g) // the rest of the check, which is slow with many client keys
+	if err != nil {
+		return nil, err
+	}
+	cfg, err := g.config()
 	if err != nil {
 		return nil, err
 	}
 	first, err := g.First()
-	if err != nil {
-		return nil, err
-	}
-	f, err := Founding(g)
 	if err != nil {
 		return nil, err
 	}

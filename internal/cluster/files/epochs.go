@@ -66,11 +66,20 @@ func (g *Genesis) readMembers(dir string) (*Epoch, error) {
 	if err != nil {
 		return nil, err
 	}
+	closings, err := readEpochs(dir)
+	if err != nil {
+		return nil, err
+	}
+	return Epoch{Config: cfg, Members: first}.After(0, closings), nil
+}
+
+// readEpochs returns the recorded closings, which are not verified yet.
+func readEpochs(dir string) ([]*pbft.Closing, error) {
 	raw, err := ReadBounded(filepath.Join(dir, EpochsFile), maxEpochs)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	return Epoch{Config: cfg, Members: first}.After(0, decodeEpochs(raw)), nil
+	return decodeEpochs(raw), nil
 }
 
 func decodeEpochs(raw []byte) (chain []*pbft.Closing) {

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -129,15 +128,14 @@ const DirectoryFile = "directory"
 // ReadDirectory returns the newest directory that dir records. A missing or damaged
 // file gives version 0; the rest can be fetched from the cluster.
 func ReadDirectory(dir string, g *Genesis) (*directory.Copy, error) {
-	known, err := g.readMembers(dir)
+	closings, err := readEpochs(dir)
 	if err != nil {
 		return nil, err
 	}
-	f, err := Founding(g)
+	c, err := FirstDirectory(g, closings)
 	if err != nil {
 		return nil, err
 	}
-	c := directory.NewCopy(f, known, auth.Ed25519{})
 	if err := loadDirectory(dir, c); err != nil {
 		return nil, err
 	}

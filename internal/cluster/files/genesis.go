@@ -245,6 +245,15 @@ func (g *Genesis) ID() wire.Digest { return sha256.Sum256(g.Encode()) }
 
 // check refuses a genesis with which no cluster can run.
 func (g *Genesis) check() error {
+	if err := g.checkFields(); err != nil {
+		return err
+	}
+	_, err := Founding(g)
+	return err
+}
+
+// checkFields is the part of check that Founding does not do.
+func (g *Genesis) checkFields() error {
 	if g.Format != GenesisFormat || g.Protocol < protocol.Oldest || g.Protocol > protocol.Newest {
 		return fmt.Errorf("format and protocol version are %d and %d, but this build supports format %d and protocol versions 1 to %d", g.Format, g.Protocol, GenesisFormat, protocol.Newest)
 	}
@@ -272,9 +281,6 @@ func (g *Genesis) check() error {
 		if err := g.Recovered.check(g); err != nil {
 			return err
 		}
-	}
-	if _, err := Founding(g); err != nil {
-		return err
 	}
 	return g.Params.check(quorum.Size(len(g.firstGroup())))
 }
@@ -368,6 +374,11 @@ func (g *Genesis) Config() (*pbft.Config, error) {
 	if err := g.check(); err != nil {
 		return nil, err
 	}
+	return g.config()
+}
+
+// config is Config for a genesis that has been checked.
+func (g *Genesis) config() (*pbft.Config, error) {
 	c := &pbft.Config{Cluster: g.ID(), Params: g.Params.Params()}
 	for _, n := range g.firstGroup() {
 		key, err := ParseKey(n.Key)
