@@ -112,6 +112,7 @@ func (e *Engine) store(v *Version, drop []uint32) {
 		value, ok := e.backend.Peek(from)
 		if !ok {
 			e.backend.Fail(ErrMismatch)
+			return
 		}
 		e.unspill(from, key, value)
 	}
