@@ -124,10 +124,8 @@ func checkManifest(fsys FS, dir string) error {
 			intact = records.Offset()
 		case err == io.EOF, n >= 2 && !hasRecord(content[intact:]):
 			return nil
-		case record.IsInvalidRecord(err):
+		default: // the content is in memory, so only an invalid record fails
 			return fmt.Errorf("storage: store: %w: %s: %w", ErrDamaged, have.ManifestFilename, err)
-		default:
-			return fmt.Errorf("storage: store: %w", err)
 		}
 	}
 }
