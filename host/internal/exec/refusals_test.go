@@ -1,0 +1,81 @@
+package exec
+
+import (
+	"crypto/sha256"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/merkle"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/wire"
+)
+
+func TestStagingNeedsTheGrantOfItsRestoreAndKeyspace(t *testing.T) {
+	l := newStaging(t)
+	plan := merkle.List{{Name: []byte("space"), Digest: l.begin.Link}, {Name: []byte("space2"), Digest: l.begin.Link}}
+	otherKeyspace, otherRestore := l.begin, l.begin
+	otherKeyspace.Keyspace, otherKeyspace.Proof = plan[1].Name, plan.Prove(1) // the plan lists it, but the operators have not read the plan
+	otherRestore.ID[0]++
+	for _, op := range []control.Restore{otherKeyspace, otherRestore} {
+		if r := l.step(l.operator, op, "not approved"); r.Stage != control.NeverRestored {
+			t.Errorf("restore %s of %q has reached stage %d", op.ID, op.Keyspace, r.Stage)
+		}
+	}
+	l.step(l.operator, l.begin, "")
+}
+
+func TestRestoreDeletesNothingThatTheMachineCannotLoad(t *testing.T) {
+	l := newRestoring(t)
+	l.Machine = struct{ machine.Machine }{l.Machine}
+	l.step(l.operator, l.begin, "no machine.Restorer")
+	l.require("key", "newer")
+}
+
+// Each change is valid alone. If the second replaced the first, both senders would be told of a success.
+func TestOnlyOneChangeOfMembersInASlot(t *testing.T) {
+	operator, first := directorytest.Signer(9), directorytest.NewGroup(wire.Digest{1}, 0).Epoch
+	o := Options{Machine: counter{}, Verifier: auth.Ed25519{}, Sessions: testSessions, Founded: protocol.Oldest, Allowed: func(auth.PublicKey) bool { return true },
+		Membership: placement.Rules{Operators: []auth.PublicKey{operator.Public()}}}
+	l := &solo{New(o, &State{Rows: newEngine(t)}, *first), t, operator, 1_000_000_000}
+	var next []*placement.Configuration
+	var ops [][]byte
+	for seat := range 2 {
+		next = append(next, first.Members.Replace(seat, placement.Node{Key: directorytest.Signer(10 + seat).Public()}))
+		ops = append(ops, placement.Sign(first.Config.Cluster, next[seat], operator, nil))
+	}
+	reply := l.ask(pbft.NewRequest(first.Config, operator, pbft.Request{Session: sessionAt(l.wall, 1), Number: 1, Keyspace: pbft.ClusterKeyspace}, ops))
+	results, err := pbft.DecodeResults(reply.Result, 2)
+	if err != nil || placement.ParseResult(results[0]) != nil || !strings.Contains(string(results[1]), "at the same moment") {
+		t.Fatalf("%v, and the results are %q: %v", reply.Status, results, err)
+	}
+	if l.state.Next != sha256.Sum256(next[0].Encode()) {
+		t.Error("the epoch does not end with the first change")
+	}
+}
+
+func TestRowsOfAnotherClusterNeedItsOperatorsApproval(t *testing.T) {
+	operator := directorytest.Signer(9).Public()
+	for want, signers := range map[error][]auth.PublicKey{nil: {operator}, directory.ErrUnapproved: nil} {
+		old := directorytest.NewGroup(wire.Digest{1}, 0).Epoch
+		f := &directory.Founding{Policy: directory.FirstPolicy(protocol.Newest), Operators: []directory.Operator{{Key: operator}}, Threshold: 1,
+			Groups: []directory.FoundingGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Everything()}}, Signers: signers}
+		for _, n := range old.Members.Nodes {
+			f.Nodes = append(f.Nodes, directory.Identity{Node: n})
+		}
+		o := Options{Machine: counter{}, Verifier: auth.Ed25519{}, Sessions: testSessions, Founded: protocol.Newest, Founding: f}
+		l := &solo{Executor: New(o, &State{Rows: newEngine(t)}, *old), t: t, wall: 1_000_000_000}
+		l.batch()
+		recovered := New(o, &State{Rows: l.state.Rows, Record: l.state.Record}, *directorytest.NewGroup(wire.Digest{2}, 0).Epoch)
+		if recovered.Control(); !errors.Is(recovered.state.Err(), want) {
+			t.Errorf("with %d signers: got %v, want %v", len(signers), recovered.state.Err(), want)
+		}
+	}
+}
