@@ -64,22 +64,22 @@ type server func(epoch *pbft.Config, seat int, fetch *wire.Frame) *wire.Frame
 // NewDonor serves an offer and, unless it is nil, the state of a Point.
 func NewDonor(offer Offer, state *host.Remains) (*Donor, error) {
 	if state == nil {
-		return newDonor(offer, nil)
+		return newDonor(offer, nil, control.MaxExport)
 	}
 	offer.Holds = uint64(state.Executed())
-	return newDonor(offer, state.Plane().Serve)
+	return newDonor(offer, state.Plane().Serve, control.MaxExport)
 }
 
 // NewDamagedDonor serves an offer and what is readable of a damaged store.
 func NewDamagedDonor(offer Offer, rest *host.Fragments) (*Donor, error) {
 	offer.Spare = codec.Spare(binary.BigEndian.AppendUint64(nil, uint64(rest.Slot())))
-	return newDonor(offer, rest.Serve)
+	return newDonor(offer, rest.Serve, control.MaxExport)
 }
 
-func newDonor(offer Offer, serve server) (*Donor, error) {
+func newDonor(offer Offer, serve server, maxBytes int) (*Donor, error) {
 	d := &Donor{serve: serve}
-	if d.offer = codec.Encode(&offer); len(d.offer) > control.MaxExport {
-		return nil, fmt.Errorf("the log has %d bytes, and at most %d are sent; use `tagma recover group`", len(d.offer), control.MaxExport)
+	if d.offer = codec.Encode(&offer); len(d.offer) > maxBytes {
+		return nil, fmt.Errorf("the log has %d bytes, and at most %d are sent; use `tagma recover group`", len(d.offer), maxBytes)
 	}
 	d.digest = sha256.Sum256(d.offer)
 	return d, nil
