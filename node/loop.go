@@ -208,7 +208,7 @@ func (n *Node) round(ended *syncResult) error {
 	} else if err != nil {
 		return d.failed(err)
 	}
-	return n.halted()
+	return n.halted(n.core.Halted())
 }
 
 // poll reports background work that has finished and peers that have reconnected.

@@ -133,8 +133,8 @@ func (r *replica) Enter(cfg *pbft.Config, conf *placement.Configuration, out hos
 }
 
 // halted turns a halt of the protocol into the error that stops the node.
-func (n *Node) halted() error {
-	switch why := n.core.Halted(); why {
+func (n *Node) halted(why pbft.Reason) error {
+	switch why {
 	case pbft.ReasonNone:
 		return nil
 	case pbft.ReasonAmnesia:
