@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/wire"
 )
 
 func TestOpenRefusesInvalidOptions(t *testing.T) {
@@ -134,5 +135,17 @@ func TestRefusedKeyIsToldSo(t *testing.T) {
 	defer s.Router.routing.Unlock()
 	if err := l.notSent(); !errors.Is(err, ErrDenied) {
 		t.Errorf("an operation fails with %v", err)
+	}
+}
+
+// A node may keep its key in a cluster that was restored from this one.
+func TestAnswersOfAnotherClusterAreIgnored(t *testing.T) {
+	l := testLoop(t)
+	l.r.loops = []*loop{l}
+	for _, member := range l.m.Config.Members {
+		l.r.receive(nil, member, control.Packet{Body: &control.Refusal{Reason: control.Denied, Keyspace: l.s.Name}}.Frame(wire.Digest{9}))
+	}
+	if l.r.heard || len(l.obstacles.reasons) > 0 {
+		t.Errorf("the genesis counts as confirmed: %t; the obstacles are %v", l.r.heard, l.obstacles.reasons)
 	}
 }

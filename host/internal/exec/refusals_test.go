@@ -79,3 +79,22 @@ func TestRowsOfAnotherClusterNeedItsOperatorsApproval(t *testing.T) {
 		}
 	}
 }
+
+func TestUploadIsNotCheckedAfterItsGrantIsWithdrawn(t *testing.T) {
+	l := newUploaded(t)
+	l.grantStaging(directory.RestoreGrant{})
+	if l.phases(directory.RestoreChecking) {
+		t.Error("the check has passed")
+	}
+	l.require("key", "newer")
+}
+
+func TestOnlyClientsAndOperatorsListKeyspaces(t *testing.T) {
+	l := newRestoring(t)
+	l.BeginRound()
+	for asker, want := range map[auth.PublicKey]bool{l.client.Public(): true, l.operator.Public(): true, directorytest.Signer(1).Public(): false} {
+		if page, _ := l.ListKeyspaces(asker, wire.Digest{}); (page != nil) != want {
+			t.Errorf("key %.8s gets the page %q", asker, page)
+		}
+	}
+}

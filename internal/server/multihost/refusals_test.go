@@ -50,3 +50,12 @@ func TestRebuildWaitsForDiskSpace(t *testing.T) {
 	r.settle()
 	r.expect(worker.builds == 1, "with space there are %d builders", worker.builds)
 }
+
+func TestOnlyMembersReportForTheirGroup(t *testing.T) {
+	r := runningRig(t, 0)
+	for _, from := range []int{4, 8, spareID} {
+		r.tell(from, 1, &control.Report{LoadReport: directory.LoadReport{Number: 1}})
+		_, claimed := r.registrar.claimed[1][keyOf(from)]
+		r.expect(claimed == (from == 4), "the claim of node %d is kept: %t", from, claimed)
+	}
+}
