@@ -75,3 +75,29 @@ func TestRepairOfAPageBesideAWriteThatWasCutShort(t *testing.T) {
 		}
 	}
 }
+
+// The sync's first block reads as zeros, and the page with its copy not at all. A client chooses the size and the
+// content of its records, so the search for the sync's footer must pass over whatever ends a block like one.
+func TestRepairFindsASyncBehindFalseFooters(t *testing.T) {
+	forged := string(appendRecord(nil, 1, header{kind: kindBoot, position: 1 << 40, boot: 1}, make([]byte, footerBytes-headerSize)))
+	filler := noise(2*BlockSize - headerSize - footerBytes)
+	for what, records := range map[string][]string{
+		"a record of a footer's size": {filler, noise(footerBytes - headerSize), "the last vote"},
+		"a footer within a record":    {filler + forged, "the last vote"},
+	} {
+		fsys := NewCrashFS(seeded(1))
+		o := repairable(fsys)
+		o.SegmentBytes = 32 * BlockSize
+		l, _ := mustOpen(t, o, true)
+		name, start, want := l.path(segmentName, l.number), l.Size(), appendTo(l, records...)
+		mustSync(t, l)
+		fsys.damage(t, name, func(b []byte) { clear(b[start:][:BlockSize]) })
+		for at := start + BlockSize; at+pageBytes <= l.Size(); at += BlockSize {
+			if _, _, err := openLog(repairable(withBadSectors(t, fsys.Crash(), name, blocksOfPage(at)...)), false); !errors.Is(err, syscall.EIO) {
+				t.Errorf("with %s, and the page at block %d unreadable, the log opens with %v", what, (at-start)/BlockSize, err)
+			}
+		}
+		_, got := mustOpen(t, repairable(fsys), false) // the disk has recovered
+		same(t, got, want)
+	}
+}

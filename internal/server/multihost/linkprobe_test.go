@@ -78,3 +78,16 @@ func TestOneWitnessDoesNotEndTheWaitForALink(t *testing.T) {
 	r.tell(6, 1, &control.Unreached{})
 	r.expect(r.AwaitedLinks() == nil, "a member has made a ready node wait again")
 }
+
+// A member that has left a group, or lies, may report on one that the node does not host.
+func TestReportsOnOtherGroupsDoNotEndTheWaitForALink(t *testing.T) {
+	r := runningRig(t, 4)
+	r.AwaitLinks()
+	r.answerProbe(5, 6)
+	for range 2 {
+		r.now += absentAfter
+		r.tell(5, 99, &control.Unreached{Members: keysOf(7, 7)})
+		r.tell(6, 99, &control.Unreached{Members: keysOf(7, 7)})
+	}
+	r.expect(slices.Equal(r.AwaitedLinks(), keysOf(7)), "it does not wait for node 7")
+}

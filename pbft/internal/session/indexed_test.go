@@ -138,7 +138,10 @@ func TestEqualLongReadsShareAResultThatIsRecentEnough(t *testing.T) {
 	refuse(41, "count")
 	c.Read(token+1, []byte("count"), true, 10_000) // which has no horizon yet
 	c.IndexLastRead()
-	for id := range 4 {
+	lie := rows(first, 41, 40, "after 40") // replica 0 claims that the old result is recent enough for the later read
+	lie.AnswerPoint(41)
+	c.ReceiveRead(0, lie, &out)
+	for id := 1; id < 4; id++ {
 		c.ReceiveRead(id, stateAfter(first, 41, 40), &out)
 	}
 	var ended []string

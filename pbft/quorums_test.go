@@ -1,0 +1,119 @@
+package pbft
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// In these tests, f replicas try what takes f+1, or q−1 what takes q.
+
+func (w *world) checkpointOf(t *testing.T, author int, seq Seq, root byte) Received {
+	k := Checkpoint{Seq: seq, Time: 9, Root: wire.Digest{root}}
+	return Received{author, w.msg(t, w.signed(KindCheckpoint, author, message.Encode(k)))}
+}
+
+func TestOneFalseCheckpointHaltsNobody(t *testing.T) {
+	w := newWorld(4)
+	r, seq := w.replica(1, nil), w.cfg.Params.Interval
+	r.checkpoints.add(1, w.checkpointOf(t, 1, seq, 1).Message.Message)
+	var e Effects
+	r.Step(w.checkpointOf(t, 2, seq, 2), &e)
+	if e.Halt != ReasonNone {
+		t.Fatalf("one replica's checkpoint halts another for %v", e.Halt)
+	}
+	r.Step(w.checkpointOf(t, 3, seq, 2), &e)
+	if e.Halt != ReasonDiverged {
+		t.Errorf("f+1 checkpoints contradict the replica's own, and it halts for %v", e.Halt)
+	}
+}
+
+func TestOneReplicaCannotChooseTheStateToFetch(t *testing.T) {
+	w := newWorld(4)
+	r, e := w.restarted(t, Applied{Partial: true}, func(*Replica) {})
+	stable := w.cfg.Params.Interval
+	for _, id := range []int{0, 2, 3} {
+		r.Step(w.checkpointOf(t, id, stable, 1), e)
+	}
+	for _, step := range []struct {
+		author int
+		want   Seq
+	}{{2, stable}, {3, 2 * stable}} {
+		r.Step(w.checkpointOf(t, step.author, 2*stable, 2), e)
+		if e.Transfer == nil || e.Transfer.Seq != step.want {
+			t.Fatalf("after the later checkpoint of replica %d, the state to fetch is %+v, want that of slot %d", step.author, e.Transfer, step.want)
+		}
+	}
+}
+
+func TestOneFullDiskDoesNotStopWrites(t *testing.T) {
+	w := newWorld(4)
+	r := w.replica(1, nil)
+	for i, id := range []int{2, 3} {
+		r.Step(Received{id, w.msg(t, w.plain(KindStatus, id, message.Encode(&Status{Ask: true, Counter: 1, Full: true})))}, &Effects{})
+		if r.Crowded() != (i == 1) {
+			t.Errorf("with %d full disks, Crowded is %t", i+1, r.Crowded())
+		}
+	}
+}
+
+// A backup waits for a proposal that f+1 others have voted for, and for the next view once q have asked for it.
+func TestOneReplicaNeitherKeepsNorSkipsAView(t *testing.T) {
+	w := newWorld(4)
+	r := w.replica(2, nil)
+	var e Effects
+	wait := func() {
+		for range 20 * w.cfg.Params.ViewTimeout {
+			e.Reset()
+			r.Step(Clock{r.now + 1, 1}, &e)
+			r.Step(Synced{r.wal.appended}, &e)
+		}
+	}
+	r.Step(Clock{1, 1}, &e)
+	q := NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Session: SessionID{1}, Number: 1}, [][]byte{[]byte("x")})
+	r.Step(Received{FromClient, w.msg(t, q.Frame())}, &e)
+	r.Step(Received{3, w.msg(t, w.signed(KindPrepare, 3, message.Encode(Vote{Seq: 1, Digest: wire.Digest{1}})))}, &e)
+	wait()
+	if r.view != 1 {
+		t.Fatalf("I9: beside a silent primary and one prepare for nothing, the view is %d", r.view)
+	}
+	for _, step := range []struct {
+		author int
+		want   View
+	}{{3, 1}, {0, 2}} {
+		r.Step(Received{step.author, w.msg(t, w.signed(KindViewChange, step.author, message.Encode(&ViewChange{View: 1})))}, &e)
+		wait()
+		if r.view != step.want {
+			t.Fatalf("after the view-change of replica %d, the view is %d, want %d", step.author, r.view, step.want)
+		}
+	}
+}
+
+// Slots that commit without the primary's own certificate cause no sync, so it must ask for one when its window ends [D3].
+func TestPrimaryAsksForTheSyncThatLetsItPropose(t *testing.T) {
+	w := newWorld(4)
+	r := w.replica(0, nil)
+	var e Effects
+	r.Step(Clock{1, 1}, &e)
+	for seq := Seq(1); seq <= w.cfg.Params.Window+2; seq++ {
+		e.Reset()
+		q := NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Session: SessionID{byte(seq)}, Number: 1}, [][]byte{[]byte("x")})
+		r.Step(Received{FromClient, Verified{Message: message.New(q.Frame(), q)}}, &e)
+		r.Step(Flush{}, &e)
+		if e.Sync {
+			r.Step(Synced{r.wal.appended}, &e)
+			r.Step(Flush{}, &e)
+		}
+		s := r.log.peek(seq)
+		if s == nil || s.proposal == nil {
+			t.Fatalf("I9: slot %d is not proposed", seq)
+		}
+		for _, id := range []int{1, 2, 3} {
+			r.Step(Received{id, w.msg(t, w.plain(KindCommit, id, message.Encode(*message.VoteOf(s.proposal))))}, &e)
+		}
+		if e.Sync {
+			r.Step(Synced{r.wal.appended}, &e)
+		}
+	}
+}
