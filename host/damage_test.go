@@ -92,3 +92,17 @@ func TestLogIsKeptDuringARepair(t *testing.T) {
 		t.Errorf("it would replace its log by %d records", len(records))
 	}
 }
+
+// One liar must not lure a replica into a state transfer while the others are out of reach.
+func TestOnePeerCannotStallARepair(t *testing.T) {
+	m := newDamagedMember(t)
+	lacking, _ := storeOfRows(t, "true", 5)
+	m.run(map[int]Store{0: lacking})
+	if m.host.stateSync.repair.yields() {
+		t.Error("the repair gives way to a transfer on the word of one peer")
+	}
+	m.run(map[int]Store{0: lacking, 2: lacking})
+	if !m.host.stateSync.repair.yields() {
+		t.Error("two peers lack the row and the third is silent, but the repair goes on waiting")
+	}
+}
