@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/state/twophase"
+	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
@@ -35,37 +36,61 @@ const (
 	requestBytes = 128 << 10
 )
 
-func TestTransactionsOnTwoGroups(t *testing.T) {
-	t.Parallel()
+func twoGroupsGenesis() *client.Genesis {
 	g := testcluster.Genesis(4)
 	g.Settings = map[string]string{"rebalance": "off", "max-txn-ops": fmt.Sprint(txnOps), "max-request-bytes": "128KiB", "keyspace-quota": "512KiB"}
 	g.Groups = []files.GenesisGroup{
 		{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Ranges{{Hi: directory.Space / 2}}},
 		{ID: 1, Nodes: []int{1, 2, 3, 0}, Ranges: directory.Ranges{{Lo: directory.Space / 2, Hi: directory.Space}}},
 	}
-	cluster := testcluster.Start(t, g, node.Options{})
+	return g
+}
+
+func newTwoGroups(t *testing.T, cluster *testcluster.Cluster, name string) *twoGroups {
+	c := testcluster.Connect(t, cluster.Options)
+	return &twoGroups{t, cluster, c, c.Keyspace(keyspaceIn(0, name)), c.Keyspace(keyspaceIn(1, name))}
+}
+
+func TestTransactionsOnTwoGroups(t *testing.T) {
+	t.Parallel()
+	cluster := testcluster.Start(t, twoGroupsGenesis(), node.Options{})
 	for name, test := range map[string]func(*twoGroups){
-		"ThenAndElse":                      (*twoGroups).thenAndElse,
-		"RepliesEqualThoseOfOneKeyspace":   (*twoGroups).repliesEqualThoseOfOneKeyspace,
-		"AbandonedLockEndsForAWaiter":      (*twoGroups).abandonedLockEndsForAWaiter,
-		"HotKeyServesEveryCaller":          (*twoGroups).hotKeyServesEveryCaller,
-		"KeyRecoversFromAbandonedParts":    (*twoGroups).keyRecoversFromAbandonedParts,
-		"ConflictIsRetried":                (*twoGroups).conflictIsRetried,
-		"CancelledContextLeavesNoLock":     (*twoGroups).cancelledContextLeavesNoLock,
-		"SkewedClockIsCorrected":           (*twoGroups).skewedClockIsCorrected,
-		"VerifiedReadSeesOwnTransaction":   (*twoGroups).verifiedReadSeesOwnTransaction,
-		"AccessRulesApplyToEveryPart":      (*twoGroups).accessRulesApplyToEveryPart,
-		"KeyRightsApplyToEveryPart":        (*twoGroups).keyRightsApplyToEveryPart,
-		"QuotaAppliesToEveryPart":          (*twoGroups).quotaAppliesToEveryPart,
-		"StoredLimitsApplyToEveryPart":     (*twoGroups).storedLimitsApplyToEveryPart,
-		"SizeLimitsApplyToEveryPart":       (*twoGroups).sizeLimitsApplyToEveryPart,
-		"SnapshotsKeepTheTotalOfTransfers": (*twoGroups).snapshotsKeepTheTotalOfTransfers,
-		"ScanSeesAcknowledgedTransaction":  (*twoGroups).scanSeesAcknowledgedTransaction,
+		"ThenAndElse":                     (*twoGroups).thenAndElse,
+		"RepliesEqualThoseOfOneKeyspace":  (*twoGroups).repliesEqualThoseOfOneKeyspace,
+		"AbandonedLockEndsForAWaiter":     (*twoGroups).abandonedLockEndsForAWaiter,
+		"ConflictIsRetried":               (*twoGroups).conflictIsRetried,
+		"CancelledContextLeavesNoLock":    (*twoGroups).cancelledContextLeavesNoLock,
+		"SkewedClockIsCorrected":          (*twoGroups).skewedClockIsCorrected,
+		"AccessRulesApplyToEveryPart":     (*twoGroups).accessRulesApplyToEveryPart,
+		"KeyRightsApplyToEveryPart":       (*twoGroups).keyRightsApplyToEveryPart,
+		"QuotaAppliesToEveryPart":         (*twoGroups).quotaAppliesToEveryPart,
+		"StoredLimitsApplyToEveryPart":    (*twoGroups).storedLimitsApplyToEveryPart,
+		"SizeLimitsApplyToEveryPart":      (*twoGroups).sizeLimitsApplyToEveryPart,
+		"ScanSeesAcknowledgedTransaction": (*twoGroups).scanSeesAcknowledgedTransaction,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := testcluster.Connect(t, cluster.Options)
-			test(&twoGroups{t, cluster, c, c.Keyspace(keyspaceIn(0, name)), c.Keyspace(keyspaceIn(1, name))})
+			test(newTwoGroups(t, cluster, name))
+		})
+	}
+}
+
+// These calls must beat the product's own deadlines, which a slow machine would miss in real time.
+func TestTransactionsOnTwoGroupsInVirtualTime(t *testing.T) {
+	for name, test := range map[string]func(*twoGroups){
+		"HotKeyServesEveryCaller":          (*twoGroups).hotKeyServesEveryCaller,
+		"KeyRecoversFromAbandonedParts":    (*twoGroups).keyRecoversFromAbandonedParts,
+		"SnapshotsKeepTheTotalOfTransfers": (*twoGroups).snapshotsKeepTheTotalOfTransfers,
+		"VerifiedReadSeesOwnTransaction":   (*twoGroups).verifiedReadSeesOwnTransaction,
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T, network *bubble.Network) {
+				cluster, hosts := bubble.Create(t, network, twoGroupsGenesis())
+				for id := range hosts {
+					cluster.Start(id, node.Options{})
+				}
+				test(newTwoGroups(t, cluster, name))
+			})
 		})
 	}
 }
