@@ -88,7 +88,7 @@ check-root: ## commands that root runs in other users' directories (needs root)
 
 # A test fails if these targets leave out a test of any module; see internal/test/arch/tiers.go.
 LONG := test-full race lint fuzz mutants guards critical-mutants upgrade campaign-sim crashes crashpoints corruption store-repair divisions \
-	cluster-sim cluster-interruptions cluster-large scale clients heavy-etcd large-store smoke \
+	whole-system cluster-sim cluster-interruptions cluster-large scale clients heavy-etcd large-store smoke \
 	live-short live mix bank bank-restore bank-fairness scale-out scale-grow scale-nodes recovery-matrix table-splits table-lifecycle backup-transactions backup-offsite backup-traffic bench-backup \
 	load-formats show-records show-faults show-steady show-table show-sync show-full \
 	check-root check-hosts hosts-overload hosts-copies hosts-soak \
@@ -129,6 +129,9 @@ cluster-sim: ## simulated clusters: 1,000 seeds each of governance, restores and
 	$(MAKE) cluster-campaign SCENARIO=watches RUNS=2000
 	$(MAKE) cluster-campaign SCENARIO=ranges RUNS=2000
 	$(MAKE) cluster-campaign SCENARIO=hostile-tenant RUNS=1000
+
+whole-system: ## RUNS runs of real nodes, clients and gateways in virtual time, with power losses, bad links and a liar, from SEED on
+	WHOLE_SEED=$(SEED) WHOLE_RUNS=$(RUNS) $(GO) test -count=1 -timeout $$((10 + $(RUNS)))m -v ./internal/test/wholesystem
 
 clients: ## etcd's clients at length: random requests, events, leases, histories, its robustness suite, a liar, kills
 	for seed in 1 2 3 4; do SEED=$$seed OPS=50000 $(ETCD) 'Differences|Rules' || exit 1; done

@@ -75,7 +75,7 @@ func parseRows(name, content string) (all []mutant) {
 			}
 		case verb == "func":
 			scope.function = rest
-		case verb == "by" || verb == "scenario" || verb == "seeds":
+		case verb == "by" || verb == "scenario" || verb == "seeds" || verb == "whole-system":
 			m.catcher = parseCatcher(verb, rest)
 		case m.name != "":
 			m.rows = append(m.rows, scope.parse(verb, rest))
@@ -114,6 +114,11 @@ func parseCatcher(verb, rest string) catcher {
 		first, _ := strconv.Atoi(from)
 		return catcher{pkg: "./sim/internal/cluster", tests: "TestCampaign$", env: "GOMAXPROCS=1 CLUSTER_RUNS=1 CLUSTER_SCENARIO=" + name,
 			seedVariable: "CLUSTER_SEED", skippedSeeds: max(first-1, 0), seeds: 40, finding: clusterFinding, want: want}
+	}
+	if verb == "whole-system" {
+		runs, _ := strconv.Atoi(rest)
+		return catcher{pkg: "./internal/test/wholesystem", tests: "TestWholeSystem$", env: "WHOLE_RUNS=1",
+			seedVariable: "WHOLE_SEED", seeds: runs, persistent: true, finding: clusterFinding, want: want}
 	}
 	if verb == "seeds" {
 		runs, _ := strconv.Atoi(rest)

@@ -149,7 +149,7 @@ func (r *runner) confirm(b *build, m mutant, t trial, o outcome) verdict {
 		return verdict{undecided, fmt.Sprint(t, " does not pass without the mutant"), control.output}
 	}
 	// Outside the simulators, a slow failure may be a deadline of the test that a busy machine missed.
-	if o.wall > 2*time.Second && !strings.HasPrefix(t.pkg, "./sim") {
+	if o.wall > 2*time.Second && t.seed == "" && !strings.HasPrefix(t.pkg, "./sim") {
 		if again := b.run(t, m.id(), r.limit); again.passed || again.interrupted {
 			return verdict{undecided, fmt.Sprint(t, " failed only once in two runs"), o.output}
 		}

@@ -1,0 +1,68 @@
+package wholesystem
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"path/filepath"
+
+	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/node"
+)
+
+// backUpAndRestore takes two backups of the running cluster. After each, it restores the shop under
+// another name, where it must have what it had during that backup. The backups are on the real disk.
+func (o *operator) backUpAndRestore(ctx context.Context, dice *rand.Rand) error {
+	work, incremental := o.t.TempDir(), dice.IntN(2) == 0
+	var backup string
+	for range 2 {
+		var taken model.Span
+		if err := o.insist(ctx, func() (err error) {
+			began := model.Now()
+			backup, err = o.backUp(ctx, work, incremental)
+			taken = model.Since(began)
+			return err
+		}); err != nil {
+			return err
+		}
+		if err := o.restoreShop(ctx, backup, taken); err != nil {
+			return err
+		}
+	}
+	if incremental {
+		if _, err := node.PruneBackupsContext(ctx, filepath.Dir(backup), node.Retention{Keep: 1}, false); err != nil {
+			return err
+		}
+	}
+	// A rehearsal verifies every row, and lays out a cluster that no client follows to.
+	_, err := node.RestoreContext(ctx, nil, backup, node.NewCluster{Dir: filepath.Join(work, "rehearsal"), Rehearsal: true, ListContents: true,
+		Operator: filepath.Join(o.cluster.Dir, "operator")})
+	return err
+}
+
+func (o *operator) backUp(ctx context.Context, work string, incremental bool) (path string, _ error) {
+	options := node.BackupOptions{CacheDir: filepath.Join(work, "cache")}
+	if !incremental {
+		path = filepath.Join(work, o.unique("backup"))
+		return path, errorOf(options.Full(ctx, o.options, path))
+	}
+	increment, err := options.Incremental(ctx, o.options, filepath.Join(work, "series"))
+	if err != nil {
+		return "", err
+	}
+	return increment.Path, errors.Join(increment.Damage...)
+}
+
+func (o *operator) restoreShop(ctx context.Context, backup string, taken model.Span) error {
+	restore := node.KeyspaceRestore{Backup: backup, Keyspace: o.shop.name, As: o.keyspaceIn(1, "copy"), Replace: true}
+	if err := o.insist(ctx, func() error { return errorOf(node.RestoreKeyspace(ctx, o.options, restore)) }); err != nil {
+		return err
+	}
+	return o.insist(ctx, func() error {
+		found, _, err := goAPI{o.client.Keyspace(restore.As)}.read(ctx, ledgerPrefix)
+		if err != nil {
+			return err
+		}
+		return o.shop.ledger.CheckAll(valuesOf(found), taken)
+	})
+}

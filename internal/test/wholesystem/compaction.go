@@ -1,0 +1,78 @@
+package wholesystem
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// compaction overwrites large values, and discards their history. Its defragmentations make
+// the nodes flush their stores and truncate their WALs, which so little data would not.
+type compaction struct {
+	*run
+	c      *client.Client
+	ledger model.Ledger
+}
+
+func (r *run) startCompaction(context.Context) (application, error) {
+	return &compaction{run: r, c: r.client.Keyspace(r.keyspaceIn(2, "blobs"))}, nil
+}
+
+func (c *compaction) step(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	key := fmt.Sprint("blob/", rand.IntN(3))
+	first, err := c.put(ctx, key)
+	if err != nil {
+		return err
+	}
+	second, err := c.put(ctx, key)
+	if err != nil {
+		return err
+	}
+	past := kv.Range{Interval: kv.Key([]byte(key)), Revision: first, KeysOnly: true}
+	found, _, err := c.c.Range(ctx, past)
+	if err == nil && (len(found.KVs) != 1 || found.KVs[0].Mod != first) {
+		return model.Durability.Violated("revision %d has %+v in place of its own put", first, found.KVs)
+	}
+	if err := errors.Join(err, c.c.Compact(ctx, second)); err != nil {
+		return err
+	}
+	if _, _, err := c.c.Range(ctx, past); err == nil {
+		return model.Outcomes.Violated("revision %d can be read after a compaction at %d", first, second)
+	}
+	if rand.IntN(2) == 0 {
+		return c.verify(ctx)
+	}
+	c.history.Info("defragment")
+	return c.c.Defragment(ctx)
+}
+
+func (c *compaction) put(ctx context.Context, key string) (revision int64, _ error) {
+	value := c.unique("v")
+	end := c.ledger.Write(key, value)
+	_, revision, err := c.c.Put(ctx, kv.Put{Key: []byte(key), Value: []byte(value + strings.Repeat(" ", rand.IntN(100<<10)))})
+	end(model.OutcomeOf(err))
+	c.history.Info("blob", "key", key, "value", value, "revision", revision, "error", err)
+	return revision, err
+}
+
+func (c *compaction) verify(ctx context.Context) error {
+	called := model.Now()
+	found, _, err := goAPI{c.c}.read(ctx, "blob/")
+	if err != nil {
+		return err
+	}
+	values := valuesOf(found)
+	for key, value := range values {
+		values[key] = strings.TrimSpace(value)
+	}
+	return c.ledger.CheckAll(values, model.Since(called))
+}

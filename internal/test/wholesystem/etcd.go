@@ -1,0 +1,134 @@
+package wholesystem
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// startGateway serves a keyspace until the run ends, and connects to it. Faults hit the gateway's
+// links to the nodes, but not that connection: a gateway runs beside its application.
+func (r *run) startGateway(keyspace string) *grpc.ClientConn {
+	o, local := r.cluster.clientOptions(gatewayKey), r.cluster.network.NewHost()
+	o.Keyspace, o.Timeout = keyspace, gateway.Timeout
+	g, err := gateway.New(gateway.Options{Client: r.connect(o), Advertise: "http://" + local.Address(), Log: r.openLog("gateway-" + keyspace)})
+	r.must(err)
+	l, err := r.cluster.network.Listen(local.Address())
+	r.must(err)
+	served := make(chan error)
+	go func() { served <- g.Serve(l) }()
+	conn, err := grpc.NewClient("passthrough:///"+local.Address(), grpc.WithContextDialer(local.Dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	r.must(err)
+	r.t.Cleanup(func() {
+		err := conn.Close()
+		g.Close()
+		r.must(errors.Join(err, <-served))
+	})
+	return conn
+}
+
+// etcdAPI is etcd's gRPC API.
+type etcdAPI struct {
+	kv      pb.KVClient
+	watches pb.WatchClient
+}
+
+func newEtcdAPI(conn *grpc.ClientConn) etcdAPI {
+	return etcdAPI{pb.NewKVClient(conn), pb.NewWatchClient(conn)}
+}
+
+func (etcdAPI) String() string { return "the gateway" }
+
+func (etcdAPI) outcome(err error) model.Outcome {
+	switch {
+	case err == nil:
+		return model.Done
+	case status.Code(err) == codes.Unavailable && !errors.Is(rpctypes.Error(err), rpctypes.ErrTimeout):
+		return model.NotDone
+	}
+	return model.Unknown
+}
+
+func (a etcdAPI) write(ctx context.Context, value string, keys ...string) ([]kv.KV, int64, error) {
+	var ops []*pb.RequestOp
+	for _, key := range keys {
+		if value == "" {
+			ops = append(ops, &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte(key)}}})
+		} else {
+			ops = append(ops, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key), Value: []byte(value)}}})
+		}
+	}
+	ops = append(ops, &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte(keys[0])}}})
+	reply, err := a.kv.Txn(ctx, &pb.TxnRequest{Success: ops})
+	if err != nil {
+		return nil, 0, err
+	}
+	return pairsOf(reply.Responses[len(keys)].GetResponseRange().Kvs...), reply.Header.Revision, nil
+}
+
+func (a etcdAPI) read(ctx context.Context, prefix string) ([]kv.KV, int64, error) {
+	keys := kv.Prefix([]byte(prefix))
+	reply, err := a.kv.Range(ctx, &pb.RangeRequest{Key: keys.Key, RangeEnd: keys.End})
+	if err != nil {
+		return nil, 0, err
+	}
+	return pairsOf(reply.Kvs...), reply.Header.Revision, nil
+}
+
+func (a etcdAPI) watch(ctx context.Context, prefix string, from int64, yield func(client.Revision) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := a.watches.Watch(ctx)
+	if err != nil {
+		return err
+	}
+	keys := kv.Prefix([]byte(prefix))
+	create := &pb.WatchCreateRequest{Key: keys.Key, RangeEnd: keys.End, StartRevision: from}
+	if err := stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}); err != nil {
+		return err
+	}
+	for {
+		reply, err := stream.Recv()
+		if err != nil {
+			return err
+		} else if reply.Canceled {
+			return fmt.Errorf("the gateway has cancelled the watch: %s", reply.CancelReason)
+		}
+		for _, revision := range revisionsOf(reply.Events) {
+			if err := yield(revision); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+func revisionsOf(events []*mvccpb.Event) (list []client.Revision) {
+	for _, e := range events {
+		if len(list) == 0 || list[len(list)-1].Number != e.Kv.ModRevision {
+			list = append(list, client.Revision{Number: e.Kv.ModRevision})
+		}
+		last := &list[len(list)-1]
+		last.Events = append(last.Events, kv.Event{Deleted: e.Type == mvccpb.Event_DELETE, KV: pairsOf(e.Kv)[0]})
+	}
+	return list
+}
+
+func pairsOf(found ...*mvccpb.KeyValue) (pairs []kv.KV) {
+	for _, p := range found {
+		pairs = append(pairs, kv.KV{Key: p.Key, Value: p.Value, Create: p.CreateRevision, Mod: p.ModRevision, Version: p.Version, Lease: p.Lease})
+	}
+	return pairs
+}

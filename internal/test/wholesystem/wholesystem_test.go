@@ -1,0 +1,54 @@
+package wholesystem
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/test/testenv"
+)
+
+// faultTime is the length of a run's phase with faults.
+const faultTime = 30 * time.Second
+
+func setting(t *testing.T, text string, otherwise uint64) uint64 {
+	t.Helper()
+	if text == "" {
+		return otherwise
+	}
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil || n == 0 {
+		t.Fatalf("%q is not a positive number", text)
+	}
+	return n
+}
+
+// TestWholeSystem runs WHOLE_RUNS seeds from WHOLE_SEED on.
+func TestWholeSystem(t *testing.T) {
+	testenv.ReduceGC()
+	first := setting(t, os.Getenv("WHOLE_SEED"), 1)
+	runs := setting(t, os.Getenv("WHOLE_RUNS"), map[testenv.Tier]uint64{testenv.Quick: 1, testenv.Full: 3, testenv.Long: 3}[testenv.CurrentTier()])
+	for seed := first; seed < first+runs; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed) })
+	}
+}
+
+func runSeed(t *testing.T, seed uint64) {
+	dir, err := os.MkdirTemp("", fmt.Sprintf("tagma-whole-system-%d-", seed))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := draw(seed, faultTime)
+	advice := fmt.Sprintf("history and logs: %s; repeat with: make whole-system SEED=%d RUNS=1", dir, seed)
+	fmt.Printf("seed %d: %v\n\t%s\n", seed, p, advice) // t.Log would be lost if a node panics or hangs
+	if err := execute(t, p, dir); err != nil {
+		t.Fatalf("seed %d violates %v\n%s", seed, err, advice)
+	}
+	if !t.Failed() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	}
+}
