@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math/rand/v2"
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
@@ -66,7 +67,7 @@ func (f *follower) run(ctx context.Context) error {
 		if f.pause > 0 { // the attempt before has failed too
 			f.selection.opened()
 		}
-		until, cancel := context.WithTimeout(ctx, f.pause)
+		until, cancel := context.WithTimeout(ctx, f.pause-rand.N(f.pause/2+1)) // a fleet must not return all at once
 		err := f.poll(ctx, until)
 		if cancel(); err != nil {
 			return err

@@ -3,7 +3,9 @@ package client
 import (
 	"context"
 	"math/rand/v2"
+	"time"
 
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -20,10 +22,12 @@ type Lease struct {
 // still take effect, but that lease holds no keys and expires.
 func (c *Client) Grant(ctx context.Context, ttlSeconds int64) (Lease, error) {
 	id := 1 + rand.Int64N(1<<62)
+	asked := time.Now()
 	reply, revision, err := execute[kv.LeaseReply](ctx, c, kv.Grant{ID: id, TTL: ttlSeconds})
 	if err != nil {
 		return Lease{}, err
 	}
+	c.conn.LastGrant.Store(&conn.Grant{ID: id, Until: asked.Add(time.Duration(reply.TTL) * time.Second)})
 	return Lease{ID: id, TTL: reply.TTL, Revision: revision}, nil
 }
 

@@ -16,7 +16,11 @@ import (
 func (c *Client) Keep(ctx context.Context, id int64) error {
 	ttl := kv.MinTTL * time.Second
 	lease := renewer{c: c, id: id}
-	for alive := time.Now().Add(c.conn.Router.Timeout); ; {
+	alive := time.Now().Add(c.conn.Router.Timeout)
+	if g := c.conn.LastGrant.Load(); g != nil && g.ID == id && g.Until.After(alive) {
+		alive = g.Until // a busy cluster may take longer than the timeout for the first renewal
+	}
+	for {
 		asked := time.Now()
 		asking, cancel := context.WithDeadline(ctx, alive)
 		reply, err := lease.renew(asking)

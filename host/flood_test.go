@@ -11,6 +11,7 @@ import (
 func TestWorthlessFrames(t *testing.T) {
 	l := newLone(t)
 	l.limits.Window = 1000
+	l.cfg.Params.PendingCount = 2 * l.cfg.Params.ClientCount // so that the pool has no place to lend
 	l.open(false)
 	l.done(l.request(1, 1, 0, "a"), "a")
 	give := func(f *wire.Frame) bool {

@@ -2,7 +2,6 @@ package host
 
 import (
 	"github.com/tagma-db/tagma/internal/state/readindex"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 )
 
@@ -19,7 +18,7 @@ func (h *Host) Held(tell func(what string, have, most int)) {
 	tell("steps whose messages wait for a sync", len(h.barrier.gates), mostGates)
 	// L slots above the last root; after a start all that the log repeated.
 	tell("checkpoints", len(h.state.checkpoints.points), int(h.cfg.Params.Log)+len(h.cfg.Members)+guests+2+h.state.checkpoints.repeated)
-	tell("watchers", len(h.watchers.list), pbft.MaxWatches)
+	tell("watchers", len(h.watchers.list), maxWatchers)
 	h.subscriptions.hub.Held(tell)
 	tell("bytes of waiting indexed reads", h.reads.queue.bytes, readQueueBytes)
 	tell("views of long reads", len(h.reads.running), h.reads.workers)

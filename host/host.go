@@ -146,6 +146,7 @@ type Host struct {
 
 	minViewTimeout pbft.Ticks
 	shares         pbft.Shares
+	renews         func(*pbft.Request) bool // exec.Renews, which Begin would otherwise allocate in each round
 }
 
 // SessionLimits bound what one client can make every replica keep. They are
@@ -153,13 +154,14 @@ type Host struct {
 type SessionLimits struct {
 	Expiry  int64  // E: milliseconds without use after which a session is over
 	Window  uint64 // numbers above acked that may execute
-	Records int    // session records of one client in one keyspace
+	Records int    // session records of one client in one keyspace, before protocol 6
 	Cached  uint64 // bytes of results kept of one session
+	Bytes   uint64 // from protocol 6 on, for all sessions of one client in one keyspace; 0: the default
 }
 
 // DefaultSessions are the limits of docs/reference/configuration-and-limits.md.
 func DefaultSessions() SessionLimits {
-	return SessionLimits{Expiry: 3_600_000, Window: 64, Records: 256, Cached: 4 << 20}
+	return SessionLimits{Expiry: 3_600_000, Window: 64, Records: 256, Cached: 4 << 20, Bytes: exec.DefaultSessionBytes}
 }
 
 // Recovery is what the driver read before it opens a Host.
@@ -240,7 +242,7 @@ func newHost(o Options, rec Recovery, disk *onDisk) *Host {
 	h := &Host{o: o, boot: rec.Boot, state: disk.state, exec: disk.executor(&o), epochs: disk.epochs,
 		endpoint: endpoint{cfg: o.Config, outbox: o.Outbox, onEvent: o.Event},
 		barrier:  syncBarrier{log: o.Log, synced: rec.Next - 1, last: rec.Next - 1}}
-	h.state.hashed = h.hashed
+	h.state.hashed, h.renews = h.hashed, h.exec.Renews
 	h.stateSync = stateSync{at: &h.endpoint, state: h.state, boot: rec.Boot, preempt: h.enter, basic: o.Founding == nil}
 	h.serving = serving{at: &h.endpoint, state: h.state, sync: &h.stateSync, copies: new(flow.Copies)}
 	h.prover = prover{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec, deferral: &h.deferral}
@@ -266,6 +268,7 @@ func (h *Host) Begin(now pbft.Ticks, wall int64) {
 			h.replica.EnableFairOrdering()
 		}
 		h.replica.SetShares(h.shares)
+		h.replica.SetRenewals(h.renews)
 	}
 	h.step(pbft.Clock{Now: now, Wall: wall})
 	h.tellAll()

@@ -249,7 +249,7 @@ func TestWindow(t *testing.T) {
 }
 
 func TestExpiry(t *testing.T) {
-	l := newLone(t)
+	l := newLoneAt(t, protocol.V5) // later ones leave expired records to the sweep
 	l.limits.Records = 2
 	l.open(false)
 	f := l.request(1, 1, 0, "a")

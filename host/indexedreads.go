@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/host/internal/exec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -56,6 +57,7 @@ func (s *indexedReads) add(d pbft.Reading, point pbft.ReadPoint) {
 		s.answer(q)
 	case slices.ContainsFunc(s.running, func(r *runningRead) bool { return r.repeats(d) }):
 	case !s.queue.add(q):
+		s.exec.Reached(control.LimitWaitingReads, d.Client)
 		s.turnAway(&q)
 	case point.Long:
 		s.serve()

@@ -192,12 +192,12 @@ func TestLongReadsHoldNoWriteAndFewViews(t *testing.T) {
 	r.host.Plane().SetReadWorkers(2, func(work, done func()) { jobs = append(jobs, func() { work(); done() }) })
 	r.fill(100)
 	turnedAway := 0
-	for range 280 {
+	for range 800 {
 		if a := r.send(kv.Range{Interval: numberedKeys}, &pbft.ReadPoint{Long: true}); a != nil && len(a.Items) == 0 {
 			turnedAway++
 		}
 	}
-	if len(jobs) != 2 || turnedAway == 0 || r.host.reads.queue.bytes > clientReadBytes {
+	if len(jobs) != 2 || turnedAway == 0 || r.host.reads.queue.bytes > loneReadBytes {
 		t.Fatalf("%d reads run, %d were turned away, and %d bytes wait", len(jobs), turnedAway, r.host.reads.queue.bytes)
 	}
 	r.run(kv.DeleteRange{Interval: numberedKeys})

@@ -94,6 +94,22 @@ func (p Plane) TakeTraffic() (total int64, byPosition map[uint64]int64) {
 // that of plain operations: scans, long results and proofs. It is called inside a round.
 func (p Plane) OnWork(charge func(client auth.PublicKey, units int)) { p.exec.OnWork(charge) }
 
+// OnLimit names the function that is told, inside a round, whenever a client reaches a limit.
+func (p Plane) OnLimit(reached func(control.Limit, auth.PublicKey)) { p.exec.OnLimit(reached) }
+
+// Renews reports whether a client's frame is a short request that only renews leases in this group.
+func (p Plane) Renews(f *wire.Frame) bool {
+	if p.Retired() || pbft.Kind(f.Kind) != pbft.KindRequest || len(f.Raw()) > exec.MaxRenewalBytes {
+		return false
+	}
+	m, err := pbft.Decode(p.h.cfg, f)
+	if err != nil {
+		return false
+	}
+	q, _ := m.Request()
+	return p.exec.Renews(q) && p.Wants(q)
+}
+
 // SetShares is pbft.Replica.SetShares, from the next round on and for all epochs.
 func (p Plane) SetShares(shares pbft.Shares) { p.h.shares = shares }
 

@@ -11,7 +11,8 @@ const (
 	// readQueueBytes bounds a readQueue. Its second half is only for clients that have no read in it.
 	readQueueBytes  = 2 << 20
 	clientReadBytes = readQueueBytes / 8
-	queuedReadBytes = 1 << 10 // that a read counts for besides its operations, which also bounds their number
+	loneReadBytes   = readQueueBytes/2 - clientReadBytes // of a client that is alone, which leaves the next its share
+	queuedReadBytes = 1 << 10                            // that a read counts for besides its operations, which also bounds their number
 )
 
 // readQueue holds the indexed reads that wait for a slot or a worker. The zero value is empty.
@@ -58,7 +59,11 @@ func (s *readQueue) add(q queuedRead) bool {
 	} else if slices.ContainsFunc(s.reads, func(other queuedRead) bool { return other.repeats(q.Reading) }) {
 		return true
 	}
-	if s.bytes+size > limit || client.bytes+size > clientReadBytes {
+	own := clientReadBytes
+	if client.bytes == s.bytes {
+		own = loneReadBytes
+	}
+	if s.bytes+size > limit || client.bytes+size > own {
 		return false
 	}
 	if s.clients == nil {

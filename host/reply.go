@@ -72,6 +72,9 @@ func (h *Host) execute(o *pbft.Ordered) {
 
 // reply answers the client of q outside a slot.
 func (h *Host) reply(q *pbft.Request, p pbft.Reply) {
+	if p.Status == pbft.Busy {
+		h.exec.Reached(control.LimitPendingRequests, q.Client)
+	}
 	if r := (exec.Reply{Request: q, Reply: p}); h.exec.Address(&r) {
 		h.exec.ObserveRefusal(&r)
 		h.send(&r)
@@ -98,6 +101,9 @@ func (h *Host) answered(q *pbft.Request) bool {
 
 // answerRead answers a read that has passed the read barrier.
 func (h *Host) answerRead(d *pbft.DueRead) {
+	if d.Crowded {
+		h.exec.Reached(control.LimitWaitingReads, d.Client)
+	}
 	if h.subscriptions.carries(d.Read) {
 		h.subscriptions.open(d)
 		return

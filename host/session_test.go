@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -27,7 +28,7 @@ func TestOwnClockDecidesNothing(t *testing.T) {
 
 func TestSessionsOpenAfterManyEndedWhileClocksWereAhead(t *testing.T) {
 	const jump = 24 * 3_600_000
-	l := newLone(t)
+	l := newLoneAt(t, protocol.V5)
 	l.limits.Records = 8
 	l.open(false)
 	var old []*wire.Frame

@@ -26,6 +26,8 @@ type subscriptions struct {
 	hub     *subscription.Hub
 	enabled bool
 	policy  uint64 // the number of the group's policy after the last slot
+
+	linked func(client auth.PublicKey, nonce uint64) bool // see SetSubscriberLinks; may be nil
 }
 
 func newSubscriptions(at *endpoint, state *localState, x *exec.Executor, source changes.Source) *subscriptions {
@@ -44,6 +46,22 @@ func (s *subscriptions) Send(client auth.PublicKey, u *subscription.Update) {
 
 // Charge implements subscription.Replica.
 func (s *subscriptions) Charge(client auth.PublicKey, work int) { s.exec.Charge(client, work) }
+
+// SetSubscriberLinks names the function that says whether the link of a subscription lives. Quiet
+// subscribers then renew rarely, so the driver must tell them of dropped updates; see subscription.Lost.
+func (p Plane) SetSubscriberLinks(linked func(client auth.PublicKey, nonce uint64) bool) {
+	p.h.subscriptions.linked = linked
+}
+
+// Linked implements subscription.Replica.
+func (s *subscriptions) Linked(client auth.PublicKey, nonce uint64) bool {
+	return s.linked != nil && s.linked(client, nonce)
+}
+
+// Overloaded implements subscription.Replica.
+func (s *subscriptions) Overloaded(client auth.PublicKey) {
+	s.exec.Reached(control.LimitSubscriptions, client)
+}
 
 // beginRound also ends the subscriptions of a replica that is to fetch the state, and so skips slots.
 func (s *subscriptions) beginRound(transferring bool) {

@@ -50,6 +50,9 @@ func (h *Host) replyTentatively() {
 	if !ok || !h.fast.admits(h.now, &s) || !slices.ContainsFunc(s.Requests, (*pbft.Request).AcceptsTentative) {
 		return
 	}
+	if len(s.Requests) > 1 && !slices.ContainsFunc(s.Requests, func(q *pbft.Request) bool { return !h.exec.Renews(q) }) {
+		return // renewals that have waited for each other are in no hurry
+	}
 	for _, r := range h.exec.Tentative(&s.Ordered) {
 		if r.Request.AcceptsTentative() && len(r.Result) <= pbft.ShortResult {
 			r.Status, r.View = pbft.Tentative, s.View

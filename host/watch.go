@@ -12,18 +12,12 @@ import (
 	"github.com/tagma-db/tagma/pbft"
 )
 
-// watcher is a client that wants to hear once when a keyspace is beyond a version.
-type watcher struct {
-	client auth.PublicKey
-	*pbft.Watch
-}
-
 // watchers are the watches that wait at a replica.
 type watchers struct {
 	at    *endpoint
 	state *localState
 	exec  *exec.Executor
-	list  []watcher // by arrival, at most pbft.MaxWatches
+	watchList
 }
 
 // add answers at once, or when the time has come. It leaves no trace in the state.
@@ -32,55 +26,50 @@ func (ws *watchers) add(client auth.PublicKey, q *pbft.Watch) (worth bool) {
 	if !ok || !ws.exec.Listed(client) || bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
 		return false
 	}
-	if ws.refuse(watcher{client, q}) {
+	w := &watcher{client, q, ws.at.now}
+	if ws.refuse(w) {
 		return true
 	}
-	excess := 1 - pbft.MaxClientWatches
-	for _, w := range ws.list {
-		if w.client == client {
-			excess++
-		}
+	if ws.answer(w, ws.version(q.Keyspace)) {
+		ws.remove(w.id())
+	} else if loser, full := ws.put(w); full {
+		ws.exec.Reached(control.LimitPollingWatches, loser) // it asks again after a while
 	}
-	ws.list = slices.DeleteFunc(ws.list, func(w watcher) bool {
-		if w.client != client || w.Nonce != q.Nonce && excess <= 0 {
-			return false
-		}
-		excess--
-		return true
-	})
-	if len(ws.list) == pbft.MaxWatches {
-		ws.list = ws.list[1:] // it asks again after a while
-	}
-	ws.list = append(ws.list, watcher{client, q})
-	ws.tell(q.Keyspace)
 	return true
+}
+
+// version returns that of a keyspace, or 0 if it may not be told.
+func (ws *watchers) version(keyspace []byte) uint64 {
+	if ws.state.Partial || ws.exec.Deleting(keyspace) {
+		return 0
+	}
+	return ws.exec.Version(keyspace)
 }
 
 // tell answers those who wait for a keyspace that is beyond their version.
 func (ws *watchers) tell(keyspace []byte) {
-	if ws.state.Partial || !slices.ContainsFunc(ws.list, func(w watcher) bool { return bytes.Equal(w.Keyspace, keyspace) }) {
-		return
+	waits := func(w *watcher) bool { return bytes.Equal(w.Keyspace, keyspace) }
+	if slices.ContainsFunc(ws.list, waits) {
+		version := ws.version(keyspace)
+		ws.removeFunc(func(w *watcher) bool { return waits(w) && ws.answer(w, version) })
 	}
-	var version uint64
-	if !ws.exec.Deleting(keyspace) {
-		version = ws.exec.Version(keyspace)
+}
+
+// answer tells a watcher of a version if that is news to it, and reports whether it is.
+func (ws *watchers) answer(w *watcher, version uint64) bool {
+	if version <= w.After {
+		return false
 	}
-	ws.list = slices.DeleteFunc(ws.list, func(w watcher) bool {
-		if !bytes.Equal(w.Keyspace, keyspace) || version <= w.After {
-			return false
-		}
-		// A state transfer may have brought the policy only after the watch was registered.
-		if ws.refuse(w) {
-			return true
-		}
+	// A state transfer may have brought the policy only after the watch was registered.
+	if !ws.refuse(w) {
 		news := pbft.News{Nonce: w.Nonce, Version: version}
 		ws.at.outbox.ToClient(w.client, news.Frame(ws.at.cfg, ws.at.self))
-		return true
-	})
+	}
+	return true
 }
 
 // refuse tells a watcher why it may not watch, and reports whether that is so.
-func (ws *watchers) refuse(w watcher) bool {
+func (ws *watchers) refuse(w *watcher) bool {
 	reason := ws.exec.FenceRead(w.client, w.Keyspace)
 	if reason == control.Denied {
 		ws.exec.Observe(trail.Event{Kind: trail.Watch, Refusal: trail.Denied, Client: w.client, Keyspace: w.Keyspace})
@@ -89,12 +78,10 @@ func (ws *watchers) refuse(w watcher) bool {
 }
 
 // dropRefused ends the watches that placement or policy has ruled out.
-func (ws *watchers) dropRefused() { ws.list = slices.DeleteFunc(ws.list, ws.refuse) }
+func (ws *watchers) dropRefused() { ws.removeFunc(ws.refuse) }
 
 // review looks at every watch, after the state was replaced.
 func (ws *watchers) review() {
 	ws.dropRefused()
-	for _, w := range slices.Clone(ws.list) {
-		ws.tell(w.Keyspace)
-	}
+	ws.removeFunc(func(w *watcher) bool { return ws.answer(w, ws.version(w.Keyspace)) })
 }

@@ -194,6 +194,11 @@ func (s *store) revoke(op Revoke) (Reply, Code) {
 	return LeaseReply{TTL: l.ttl}, CodeOK
 }
 
+// Renews reports whether an operation is a KeepAlive. Replicas let those of several clients share a slot.
+func (Machine) Renews(b []byte) bool {
+	return anyOf(b, func(op Op) bool { _, ok := op.(KeepAlive); return ok })
+}
+
 func (s *store) keepAlive(op KeepAlive) (Reply, Code) {
 	l, ok := s.lease(op.ID)
 	if !ok {

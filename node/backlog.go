@@ -9,9 +9,11 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// A backlog is full at either bound. Its client's further frames then stay in the inbox.
+// A backlog is full at either bound. Its client's further frames then stay in the inbox, and that includes
+// the renewals of all hosts that share its key. So it has one more place for each further connection.
 const (
 	backlogCount = 64
+	backlogExtra = 1024 // places at most for further connections
 	backlogBytes = 1 << 20
 )
 
@@ -20,12 +22,15 @@ const (
 type backlogs struct {
 	byClient map[transport.Key]*backlog // none is empty
 	turns    []*backlog                 // the same, next to be served first
+
+	connections func(transport.Key) int // nil: each client has one
 }
 
 type backlog struct {
 	client   transport.Key
 	requests []parked // oldest first
 	size     int      // their bytes
+	extra    int      // places beyond backlogCount
 	held     bool     // the inbox keeps the client's frames until this is empty
 }
 
@@ -34,7 +39,9 @@ type parked struct {
 	frame    *wire.Frame
 }
 
-func (q *backlog) full() bool { return len(q.requests) >= backlogCount || q.size >= backlogBytes }
+func (q *backlog) full() bool {
+	return len(q.requests) >= backlogCount+q.extra || q.size >= backlogBytes
+}
 
 func (p parked) isRequest() bool { return pbft.Kind(p.frame.Kind) == pbft.KindRequest }
 
@@ -62,6 +69,9 @@ func (b *backlogs) add(client transport.Key, p parked) (full bool) {
 	q := b.byClient[client]
 	if q == nil {
 		q = &backlog{client: client}
+		if b.connections != nil {
+			q.extra = min(max(b.connections(client)-1, 0), backlogExtra)
+		}
 		b.byClient[client], b.turns = q, append(b.turns, q)
 	}
 	if !q.full() {

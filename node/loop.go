@@ -139,6 +139,9 @@ func (n *Node) take(do func() error) {
 	} else if needed || n.peers.transient {
 		n.arm(time.Duration(min(after, pbft.Ticks(linkIdle/tick))) * tick)
 	}
+	if len(n.peers.subscribers.lost) > 0 {
+		n.arm(lostRetry)
+	}
 	if n.busy && !wakes {
 		n.idle.Reset(idleTime)
 	} else if wakes && !n.busy {
@@ -258,9 +261,11 @@ func (n *Node) deliver(r transport.Received, f *wire.Frame) bool {
 	key := r.From.Key()
 	x := n.peers.current()[key]
 	if x == nil || f.Kind == control.Kind {
-		n.peers.askers.note(asker{key, pbft.ThreadOf(f)}, r.From)
+		n.peers.asked(r.From, f)
 	}
 	if x == nil {
+		n.peers.asking = r.From
+		defer func() { n.peers.asking = nil }()
 		return n.scheduler.fromClient(key, f, n.core)
 	}
 	if f.Author != wire.NoAuthor {
@@ -284,6 +289,16 @@ func (n *Node) deliverForwarded(client transport.Key, f *wire.Frame) {
 func (n *Node) countRequest(q *pbft.Request, force bool) bool {
 	key := transport.Key(q.Client)
 	return n.folder.Directory.NodeOf(q.Client) != nil || n.scheduler.count(key, q.Frame(), force)
+}
+
+// exempts implements scheduler.exempts.
+func (n *Node) exempts(l *transport.Link, f *wire.Frame) bool {
+	for r := range n.core.Replicas {
+		if r.Host.Plane().Renews(f) {
+			return n.peers.callers.exempts(l, time.Now())
+		}
+	}
+	return false
 }
 
 // misses implements receiver.

@@ -39,6 +39,7 @@ type monitor struct {
 	junked   prometheus.Counter
 	sync     prometheus.Histogram
 	etcd     etcdMetrics
+	limits   *clientLimits
 	requests prometheus.Histogram
 	stops    []func() // one for each listener
 }
@@ -63,6 +64,7 @@ func newMonitor(state func(context.Context) (state, bool)) *monitor {
 	m.registry.MustRegister(m.events, m.frames, m.bytes, m.links, m.junked, m.sync, m.requests,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	m.etcd = newEtcdMetrics(m.registry)
+	m.limits = newClientLimits(m.registry)
 	m.zeroCounters()
 	return m
 }

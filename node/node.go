@@ -244,7 +244,8 @@ func newNode(o Options, f *folder) (*Node, error) {
 	n.saved.version, n.saved.log.Dir = f.Directory.Version, o.Dir
 	n.peers.inbox.OnArrival(n.arrived)
 	n.scheduler = newScheduler(n.peers.inbox)
-	n.scheduler.answered = n.answered
+	n.scheduler.answered, n.scheduler.exempts = n.answered, n.exempts
+	n.scheduler.backlogs.connections = n.peers.connections
 	return n, nil
 }
 

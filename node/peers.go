@@ -55,8 +55,10 @@ type peers struct {
 	listed   admission                           // by the directory, which overrides known
 
 	// The loop lock guards these.
-	sends  transport.Batch
-	askers askers
+	sends   transport.Batch
+	askers  askers
+	callers callers
+	asking  *transport.Link // whose frame is being delivered; nil: none
 
 	subscribers subscriberLinks
 
@@ -180,6 +182,9 @@ func (p *peers) update(list []*peer, dir *directory.Snapshot) {
 
 // poll reports the peers that may have missed frames, and closes idle links.
 func (p *peers) poll(linkUp func(auth.PublicKey)) {
+	now := time.Now()
+	p.callers.sweep(now)
+	p.subscribers.tellLosses(p.sends.Offer, now)
 	if p.reconnected.Swap(false) {
 		for key, x := range p.nodes {
 			if !x.reconnected.Swap(false) {
@@ -283,24 +288,38 @@ func (p *peers) linkUp(x *peer) {
 	p.wake()
 }
 
-// toClient sends a frame on the connection that asked for it. If that is gone, it uses
-// all of the client's connections, whose sessions pick out their own replies.
+// asked learns on which connection the answers to a frame belong.
+func (p *peers) asked(l *transport.Link, f *wire.Frame) {
+	who := asker{l.Key(), pbft.ThreadOf(f)}
+	p.askers.note(who, l)
+	if kind := pbft.Kind(f.Kind); kind == pbft.KindRequest || kind == pbft.KindWatch {
+		p.callers.note(who, l)
+	}
+}
+
+// toClient sends a frame on the connection that asked for it. If that is unknown, it uses all of the
+// client's connections, whose sessions pick out their own replies. If those are many, the frame goes only to
+// the one that is being served: any other session asks again, and is then answered at once.
 func (p *peers) toClient(key transport.Key, f *wire.Frame) {
 	who := asker{key, pbft.ThreadOf(f)}
 	if f.Kind == subscription.Kind {
-		if l := p.subscribers.find(who, p.askers.find(who), subscription.IsLast(f), time.Now()); l != nil {
-			p.sends.Offer(l, f.Raw())
-		}
+		p.toSubscriber(who, f)
 		return
 	}
 	unasked := f.Kind == control.Kind && who.thread == pbft.Thread{} && p.nodes[key] == nil
-	if l := p.askers.find(who); l != nil && !unasked {
+	if l := cmp.Or(p.askers.find(who), p.callers.find(who)); l != nil && !unasked {
 		p.sends.Offer(l, f.Raw())
 		return
 	}
 	links := p.acceptedFrom(key)
 	if x := p.nodes[key]; x != nil && len(links) == 0 {
 		p.toPeer(x, f)
+	}
+	if len(links) > maxBroadcast {
+		if l := p.asking; l != nil && l.Key() == key {
+			p.sends.Offer(l, f.Raw())
+		}
+		return
 	}
 	for _, l := range links {
 		p.sends.Offer(l, f.Raw())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -104,6 +105,8 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 		r.failure = errors.Join(err, o.Store.Err())
 	default:
 		r.host.Plane().OnWork(n.scheduler.charge)
+		r.host.Plane().OnLimit(func(limit control.Limit, client auth.PublicKey) { n.monitor.limits.reached(r.log, limit, client) })
+		r.host.Plane().SetSubscriberLinks(n.peers.subscriberLinked)
 		r.host.Plane().SetShares(n.countRequest)
 		r.host.Plane().SetContention(n.scheduler.contended)
 		r.host.Plane().SetReadWorkers(cap(r.reads.slots), r.reads.start)

@@ -31,7 +31,8 @@ const maxWasteDebt = time.Second / wasteShare
 //     timers therefore never wait long for clients.
 //   - Connections that mostly send useless frames come last and share 1% of the time.
 //   - A request or read beyond its client's share waits in a backlog, until shares admits it
-//     or a replica misses it.
+//     or a replica misses it. A connection's occasional renewal of a lease is exempt, so that the hosts
+//     that share a key keep their leases while others of them overload the node.
 //
 // Frames that are not taken stay in the inbox, which pushes back on their sender.
 // The loop lock guards the scheduler.
@@ -44,8 +45,10 @@ type scheduler struct {
 
 	shares   shares
 	backlogs backlogs
-	current  requestID           // being delivered
-	answered func(time.Duration) // receives the latency of each request
+	current  requestID                               // being delivered
+	exempt   bool                                    // it is a renewal that counts towards no share
+	exempts  func(*transport.Link, *wire.Frame) bool // decides that
+	answered func(time.Duration)                     // receives the latency of each request
 
 	chargedAt time.Time // when the round began, or its last work was charged
 }
@@ -61,7 +64,7 @@ type receiver interface {
 }
 
 func newScheduler(inbox *transport.Inbox) *scheduler {
-	return &scheduler{inbox: inbox, answered: func(time.Duration) {},
+	return &scheduler{inbox: inbox, answered: func(time.Duration) {}, exempts: func(*transport.Link, *wire.Frame) bool { return false },
 		shares: shares{accounts: map[transport.Key]*account{}}, backlogs: backlogs{byClient: map[transport.Key]*backlog{}}}
 }
 
@@ -107,6 +110,10 @@ func (s *scheduler) slice(rank transport.Rank, batch int, limit time.Duration, t
 		for _, r := range s.taken {
 			if f, err := wire.Decode(r.Frame); err != nil {
 				s.inbox.Judge(r, to.deliver(r, nil))
+			} else if rank != transport.Preferred && s.exempts(r.From, f) {
+				s.exempt = true
+				s.inbox.Judge(r, to.deliver(r, f))
+				s.exempt = false
 			} else if rank == transport.Preferred || !s.park(parked{r, f}, rank, to) {
 				s.inbox.Judge(r, to.deliver(r, f))
 			}
@@ -245,9 +252,11 @@ func (s *scheduler) due() bool {
 func (s *scheduler) fromClient(client transport.Key, f *wire.Frame, to *multihost.Node) (useful bool) {
 	thread, number, ok := pbft.RequestOf(f)
 	id, now := requestID{thread, number}, time.Now()
-	fresh := ok && s.admits(client, f, now) && s.shares.begin(client, id, costOf(f), now)
+	fresh := ok && !s.exempt && s.admits(client, f, now) && s.shares.begin(client, id, costOf(f), now)
 	if fresh || !ok && isCall(f) {
 		s.shares.visit(client).call(now)
+	} else if s.exempt {
+		s.shares.visit(client).calledAt = now // clients with expensive calls still yield to it
 	}
 	s.current = id
 	useful = to.Receive(auth.PublicKey(client), f)
@@ -264,7 +273,7 @@ func (s *scheduler) count(client transport.Key, f *wire.Frame, force bool) bool 
 	thread, number, _ := pbft.RequestOf(f)
 	id, now := requestID{thread, number}, time.Now()
 	if x := s.shares.accounts[client]; x != nil {
-		if _, counted := x.requests[id]; counted && id == s.current {
+		if _, counted := x.requests[id]; (counted || s.exempt) && id == s.current {
 			return true
 		}
 		if !force && !s.admits(client, f, now) {

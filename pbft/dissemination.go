@@ -101,6 +101,9 @@ func (r *Replica) onHave(from int, h *message.Have) {
 	r.monitor.period.announced = true
 	var answers []*offer
 	for _, claim := range h.Requests {
+		if h.Overdue && r.isPrimary() {
+			r.takeBack(from, r.store.Request(claim.Digest))
+		}
 		x := r.offerOf(from, claim)
 		if x == nil {
 			continue

@@ -115,6 +115,8 @@ func (m *primaryMonitor) sample(now Ticks, pending []*entry, busy map[auth.Publi
 			p.all.open++
 			p.of(client).open++
 		case p.probation && e.untimed:
+		case e.mayBeHeld(now, holdTime(m.p)):
+			e.turn = now
 		case e.postponed && now <= e.turn+outlierTicks:
 		case busy[client]: // the primary may have refused these, but has a place for the oldest
 			if seenBusy {

@@ -156,8 +156,8 @@ const (
 	MaxResult        = message.MaxResult        // bytes of the result of one request
 	ShortResult      = message.ShortResult      // bytes up to which a result is never replaced by its digest
 	MaxReads         = message.MaxReads         // operations of a Read
-	MaxWatches       = message.MaxWatches       // watches that a replica keeps
-	MaxClientWatches = message.MaxClientWatches // those of one client
+	MaxWatches       = message.MaxWatches       // watches that a replica keeps at least
+	MaxClientWatches = message.MaxClientWatches // no longer a limit: a client may use the room that others leave
 	MaxRowKey        = message.MaxRowKey        // bytes of a key in a StateFetch
 	MaxConfiguration = message.MaxConfiguration // bytes of an encoded configuration
 	MaxClosings      = message.MaxClosings      // closings in an Epochs message

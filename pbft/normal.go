@@ -50,6 +50,8 @@ func (r *Replica) onRequest(from int, q *Request) {
 	if from >= 0 {
 		e.by.Add(from)
 	}
+	e.renewal = r.isRenewal(q)
+	e.held = e.renewal && from < 0 && r.isPrimary() && r.renewals.gainsByWaiting(q.Session, r.now, r.p.PendingCount)
 	r.store.KeepRequest(q)
 	if r.fitsShare(e, wanted) {
 		r.offerRequest(e, wanted || from >= 0 && r.isPrimary())
@@ -84,7 +86,7 @@ func (r *Replica) propose() {
 		if r.abstains(r.log.next) {
 			return // the abdication is on its way
 		}
-		if r.delaysBatch() || r.rationing() && r.log.next > r.exec.ordered+1 {
+		if r.holdsRenewals() || r.delaysBatch() || r.rationing() && r.log.next > r.exec.ordered+1 {
 			return
 		}
 		now := max(r.wall, r.exec.agreed)

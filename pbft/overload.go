@@ -32,6 +32,7 @@ func (r *Replica) CostLimitReached(seq Seq) {
 			o.drainTo = seq + r.p.Window
 		}
 		o.rationTo = seq + r.p.Window
+		r.pool.quota.lends = false
 	}
 }
 

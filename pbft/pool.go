@@ -32,6 +32,10 @@ type entry struct {
 	at       Seq        // if proposed: the first slot that has it, of those voted for or prepared
 	by       quorum.Set // the replicas that relayed it here
 	guest    int        // the replica whose reserved place it takes, plus 1; 0: within the quota
+	borrowed bool       // its place is one that the quota has lent
+
+	renewal bool // it only renews leases (see renewals)
+	held    bool // and the primary lets it wait for others
 
 	waiting bool // for a quorum to hold it: it is neither proposed nor timed (see offers)
 	excess  bool // it is waiting because it exceeds its client's share (see sharing)
@@ -128,6 +132,8 @@ func (p *requestPool) add(q *Request, now Ticks, from int) *entry {
 	e := &entry{request: q, arrived: now}
 	if p.full(q) {
 		e.guest = from + 1
+	} else {
+		e.borrowed = p.quota.exhausted(q.Client)
 	}
 	p.insert(len(p.order), e)
 	return e
@@ -405,29 +411,34 @@ func (p *requestPool) pick(count, size int, t turn, admissible func(*entry) bool
 			}
 		}
 	}
-	for {
+	p.pickInTurns(admissible, take)
+	return out
+}
+
+// pickInTurns passes over the requests by arrival, and takes one of each client in each pass, until take refuses.
+func (p *requestPool) pickInTurns(admissible, take func(*entry) bool) {
+	for clients := len(p.quota.each); clients > 0; {
 		taken := map[auth.PublicKey]bool{}
-		more := false
+		var served *auth.PublicKey // in taken; spares a lookup for each request of a key that has thousands
 		for _, e := range p.order {
-			c := e.request.Client
-			if e.gone || e.proposed {
+			c := &e.request.Client
+			if e.gone || e.proposed || served != nil && *c == *served {
 				continue
 			}
-			if taken[c] {
-				more = true
-				continue
+			if !taken[*c] {
+				if !admissible(e) {
+					continue
+				}
+				if !take(e) {
+					return
+				}
+				taken[*c] = true
 			}
-			if !admissible(e) {
-				continue
+			if served = c; len(taken) == clients {
+				break
 			}
-			if !take(e) {
-				return out
-			}
-			taken[c] = true
 		}
-		if !more {
-			return out
-		}
+		clients = len(taken)
 	}
 }
 

@@ -4,12 +4,16 @@ import "github.com/tagma-db/tagma/auth"
 
 // quota limits the items that a queue holds for clients, and their bytes: at most
 // Params.PendingCount and PendingSize in all, ClientCount and ClientSize of one client.
+//
+// Thousands of processes may share a key, each with one small item. If most were refused, every replica
+// would refuse others, and then fetch or relay them. So the queue lends the places that nobody else needs.
 type quota struct {
 	p     *Params
 	total usage
 	each  map[auth.PublicKey]usage // of the clients that have an item
 
 	forPeers bool // one part in peerReserve of the items is not for clients
+	lends    bool // a client may exceed ClientCount while the queue is less than half full
 }
 
 type usage struct{ count, size int }
@@ -38,8 +42,12 @@ func (q *quota) full(client auth.PublicKey, size int) bool {
 	if own.count > 0 {
 		all = usage{all.count + q.p.PendingCount/quotaReserve, all.size + q.p.PendingSize/quotaReserve}
 	}
-	return all.count+q.reserved() >= q.p.PendingCount || all.size+size > q.p.PendingSize || own.count >= q.p.ClientCount || own.size+size > q.p.ClientSize
+	return all.count+q.reserved() >= q.p.PendingCount || all.size+size > q.p.PendingSize || own.size+size > q.p.ClientSize ||
+		q.exhausted(client) && !(q.lends && q.total.count < q.p.PendingCount/2)
 }
+
+// exhausted reports whether a client's next item would need a borrowed place.
+func (q *quota) exhausted(client auth.PublicKey) bool { return q.each[client].count >= q.p.ClientCount }
 
 // add accounts for items that enter the queue or, with negative values, leave it.
 func (q *quota) add(client auth.PublicKey, count, size int) {

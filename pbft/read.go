@@ -14,7 +14,8 @@ func (Reading) input() {}
 // Effects lead to, or, if Late, with the word that it is to come again.
 type DueRead struct {
 	Reading
-	Late bool
+	Late    bool
+	Crowded bool // it is Late because it found no room to wait in
 }
 
 // readQueue holds the unordered reads that wait for execution to reach their barrier.
@@ -53,7 +54,8 @@ func (q *readQueue) add(in Reading, barrier Seq, now Ticks) bool {
 // have waited for a base timeout. If the state is not readable, all are dropped.
 func (q *readQueue) release(now Ticks, executed Seq, readable bool, out *Effects) {
 	if len(q.waiting) > 0 && !readable {
-		*q = readQueue{quota: newQuota(q.quota.p)}
+		q.waiting, q.quota.total = nil, usage{}
+		clear(q.quota.each)
 	}
 	for ; len(q.waiting) > 0; q.waiting = q.waiting[1:] {
 		x := &q.waiting[0]
@@ -61,7 +63,7 @@ func (q *readQueue) release(now Ticks, executed Seq, readable bool, out *Effects
 		if late && now-x.arrived < q.quota.p.ViewTimeout {
 			return
 		}
-		out.Reads = append(out.Reads, DueRead{x.Reading, late})
+		out.Reads = append(out.Reads, DueRead{Reading: x.Reading, Late: late})
 		q.quota.add(x.Client, -1, -readCost(x.Read))
 		*x = waitingRead{}
 	}
@@ -83,8 +85,8 @@ func (r *Replica) onRead(in Reading) {
 	}
 	barrier := r.log.barrier()
 	if r.exec.ordered >= barrier {
-		r.eff.Reads = append(r.eff.Reads, DueRead{in, false})
+		r.eff.Reads = append(r.eff.Reads, DueRead{Reading: in})
 	} else if !r.reads.add(in, barrier, r.now) {
-		r.eff.Reads = append(r.eff.Reads, DueRead{in, true})
+		r.eff.Reads = append(r.eff.Reads, DueRead{Reading: in, Late: true, Crowded: true})
 	}
 }

@@ -53,6 +53,7 @@ type Replica struct {
 	watermarks  watermarks
 	sharing     sharing
 	overload    overload
+	renewals    renewals
 }
 
 // Options of a new Replica.
@@ -138,6 +139,7 @@ func (r *Replica) Step(in Input, out *Effects) {
 		}
 	case Flush:
 		r.runDeferred()
+		r.reviewLoans()
 		r.reviewExcess()
 		r.forwardVouched()
 		r.flushOffers()

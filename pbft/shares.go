@@ -45,7 +45,9 @@ func (r *Replica) SetShares(shares Shares) { r.sharing.shares = shares }
 
 // EnableFairOrdering lets Shares hold requests back, and has clients take turns while batches reach
 // their cost limit. Every correct member must know these rules, and have announcements enabled.
-func (r *Replica) EnableFairOrdering() { r.sharing.enabled = true }
+func (r *Replica) EnableFairOrdering() {
+	r.sharing.enabled, r.reads.quota.lends, r.pool.quota.lends = true, true, !r.rationing()
+}
 
 // vouchers counts the backups that have announced a request.
 func (r *Replica) vouchers(e *entry) int {

@@ -16,7 +16,9 @@ func (r *Replica) clock(c Clock) {
 	elapsed, inGrace, age := c.Now-r.now, r.inGrace(), Ticks(0)
 	if r.working() {
 		age = r.monitor.age(r.now, backlog{oldest: r.pool.oldest(), open: r.openSlot()})
-		r.noteRound(elapsed)
+		if r.restTicks() == 0 { // else the time was no work
+			r.noteRound(elapsed)
+		}
 	}
 	r.now = c.Now
 	r.monitor.accountGrace(elapsed, inGrace && r.lag() == lagReported)
@@ -270,26 +272,29 @@ func (r *Replica) armed() bool {
 	if r.halted || r.stopped {
 		return false
 	}
-	return r.needsTicks() || r.unsettled()
+	return r.working() || r.needsTicks() || r.unsettled()
 }
 
-// needsTicks reports whether a timer other than that of the quiet checkpoint runs.
+// needsTicks reports whether a timer runs, other than those of the quiet checkpoint and of held renewals.
 func (r *Replica) needsTicks() bool {
-	return r.working() || r.isDue() || r.missing() || r.store.Usage().Wants > 0 || len(r.offers.order) > 0 || len(r.reads.waiting) > 0
+	return r.working() && r.restTicks() == 0 || r.isDue() || r.missing() || r.store.Usage().Wants > 0 || len(r.offers.order) > 0 || len(r.reads.waiting) > 0
 }
 
 // ClockDue returns in how many ticks the Clock that Effects.Wake asks for is needed, unless other
-// input comes first. That is more than one if the replica only waits to checkpoint its last slot.
+// input comes first. That is more than one if the replica only waits to checkpoint its last slot, or for renewals.
 // It is always one before EnableAnnouncements.
 func (r *Replica) ClockDue() Ticks {
-	quiet := r.exec.progress + r.p.Quiet
-	if !r.pacer.enabled || quiet <= r.now || r.needsTicks() {
+	due := r.exec.progress + r.p.Quiet
+	if rest := r.restTicks(); rest > 0 && (r.now+rest < due || !r.unsettled()) {
+		due = r.now + rest
+	}
+	if !r.pacer.enabled || due <= r.now || r.needsTicks() {
 		return 1
 	}
 	for range r.votesWithoutProposal {
 		return 1 // for seekProposals
 	}
-	return quiet - r.now
+	return due - r.now
 }
 
 // SetViewTimeout replaces Params.ViewTimeout. Replicas need not do so at the same moment.

@@ -18,6 +18,7 @@ type client struct {
 	id      int
 	signer  auth.Signer
 	core    *pbft.Client
+	session pbft.SessionID
 	eff     pbft.ClientEffects
 	life    uint32 // counts sessions
 	ticking bool
@@ -64,6 +65,9 @@ type operation struct {
 func newClient(w *World, id int) *client {
 	c := &client{w: w, id: id, signer: signerOf(w.result.Seed, "client "+strconv.Itoa(id), w.plan.real),
 		c: w.source.of("workload", id), mail: w.source.of("mail", id)}
+	if w.hasFleet() && id > 0 {
+		c.signer = w.clients[0].signer
+	}
 	return c
 }
 
@@ -78,6 +82,7 @@ func (c *client) start() {
 	var id pbft.SessionID
 	binary.BigEndian.PutUint64(id[:], uint64(epochMillis+c.w.now/millisecond))
 	binary.BigEndian.PutUint64(id[8:], uint64(c.life)<<32|uint64(c.c.Choose(1<<30)))
+	c.session = id
 	c.core = pbft.NewClient(c.w.eras[len(c.w.eras)-1].cfg, pbft.ClientDefaults(), c.signer, keyspace, id)
 	if !protocol.Has(c.w.plan.protocol, protocol.FlowControl) {
 		c.core.DisableBackoff()

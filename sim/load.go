@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // load replaces a run's workload by puts of one size, with the default parameters, on
@@ -15,8 +17,22 @@ type load struct {
 	valueBytes int
 	callers    int        // of each client, which do not pause
 	timeout    pbft.Ticks // of a call
+	fleet      *fleet     // nil: the callers put
 
 	usefulBytes int64 // of the operations that were done
+}
+
+// fleet makes the clients of a load the hosts of one key, which renew leases.
+type fleet struct {
+	pause        micros // between two renewals of a host, at most
+	sessionBytes uint64 // see host.SessionLimits
+}
+
+func (w *World) hasFleet() bool { return w.o.load != nil && w.o.load.fleet != nil }
+
+// gets reports whether a frame for a key reaches a client. Nodes send a reply only to the host that asked.
+func (c *client) gets(key auth.PublicKey, f *wire.Frame) bool {
+	return c.key() == key && (!c.w.hasFleet() || pbft.ThreadOf(f) == pbft.Thread(c.session))
 }
 
 const (
@@ -29,10 +45,16 @@ const (
 func (l *load) shape(p *plan) {
 	p.params, p.depth, p.think, p.skew = pbft.Defaults(), l.callers, 0, 0
 	p.room, p.segment, p.journal = 64<<20, 16<<20, 64<<20
+	if l.fleet != nil {
+		p.think, p.sessions.Bytes = int(l.fleet.pause), l.fleet.sessionBytes
+	}
 }
 
 // operation returns a put that no other equals. The history's checker leaves its result alone.
 func (l *load) operation(c *client, token int) operation {
+	if l.fleet != nil { // the lease need not exist for replicas to treat this as a renewal
+		return operation{client: c.id, kind: opLease, begun: c.w.now, op: kv.KeepAlive{ID: int64(token) + 1}.Encode()}
+	}
 	value := make([]byte, l.valueBytes)
 	copy(value, strconv.Itoa(token))
 	return operation{client: c.id, kind: opLease, begun: c.w.now, op: kv.Put{Key: []byte("load"), Value: value}.Encode()}
@@ -55,7 +77,7 @@ func (w *World) checkLoad() {
 		}
 	}
 	switch {
-	case w.result.Byzantine > 0:
+	case w.result.Byzantine > 0, !w.plan.calm:
 	case len(w.check.views) > 0:
 		w.violate(nil, "overload", fmt.Sprintf("a correct primary was replaced %d times", len(w.check.views)))
 	case sent > allowed:

@@ -269,7 +269,7 @@ func (w *World) answer(n *node, key auth.PublicKey, f *wire.Frame) {
 		w.hostile.checkAnswer(n, key, f)
 	}
 	for _, c := range w.clients {
-		if c.key() != key || w.phase == chaos && w.plan.drop > 0 && c.mail.Chance(w.plan.drop, 10_000) {
+		if !c.gets(key, f) || w.phase == chaos && w.plan.drop > 0 && c.mail.Chance(w.plan.drop, 10_000) {
 			continue
 		}
 		w.cross(n.slot, w.hostOf(c), micros(w.plan.delay+c.mail.Choose(w.plan.jitter)), event{kind: evReply, to: int32(c.id), from: int32(n.id), frame: f})

@@ -37,6 +37,12 @@ func (n *node) Due(rows machine.Rows) int64 {
 	return 0
 }
 
+// Renews recognizes the renewals of leases, where the machine does.
+func (n *node) Renews(op []byte) bool {
+	m, is := n.machine.(interface{ Renews(op []byte) bool })
+	return is && m.Renews(op)
+}
+
 // Expire implements machine.Timed.
 func (n *node) Expire(rows machine.Rows, time int64) {
 	n.w.mark("expired")

@@ -38,7 +38,7 @@ func TestWatchTells(t *testing.T) {
 	}
 }
 
-// TestWatchersAreBounded: who asks for news too often pushes out only its own.
+// TestWatchersAreBounded: a key may have thousands of watches, and a repetition adds none.
 func TestWatchersAreBounded(t *testing.T) {
 	s := newStage(t)
 	a := s.actors[0]
@@ -48,11 +48,11 @@ func TestWatchersAreBounded(t *testing.T) {
 		a.round(func() { a.host.Receive(host.Source{Replica: pbft.FromClient, Client: client}, f) })
 	}
 	ask(other, 1)
-	for nonce := range uint64(2 * pbft.MaxClientWatches) {
-		ask(s.client.Public(), nonce)
+	for nonce := range uint64(4000) {
+		ask(s.client.Public(), nonce/2)
 	}
 	a.host.Held(func(what string, have, most int) {
-		if what == "watchers" && have != pbft.MaxClientWatches+1 {
+		if what == "watchers" && have != 2001 {
 			t.Errorf("%d watchers of one client and another", have)
 		}
 	})

@@ -112,7 +112,7 @@ var Mutants = []Mutant{
 		Old: "one may be this replica's own\n\t\t\tr.send(to, f)", New: "one may be this replica's own\n\t\t\tr.eager(to, f)",
 		Invariants: []string{"D2", "halt"}},
 	{Name: "an executed number executes again", File: "host/internal/exec/execute.go",
-		Old: "case verdictDone: // executed before, this number or this very request: skipped\n\t\treturn", New: "case verdictDone:",
+		Old: "if s.verdict != verdictRun {\n\t\treturn", New: "if s.verdict != verdictRun && s.verdict != verdictDone {\n\t\treturn",
 		Invariants: []string{"I3"}, Directed: "./host/internal/exec TestRepeatedInABatch"},
 	{Name: "the request timer never fires", File: "pbft/monitor.go",
 		Old: "if idle >= m.timeout+min(b.work, maxWork*m.p.ViewTimeout) ||", New: "if idle >= m.timeout && false ||",

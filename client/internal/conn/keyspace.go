@@ -23,11 +23,13 @@ type Keyspace struct {
 	Name    []byte
 	IsShard bool // of a table
 	Fresh   Freshness
-	bulk    bool // see Binding
+
+	bulk, keepAlives bool // see Binding
 
 	// What the callers have learned about the store, and share for as long as the session lasts.
 	Limits        atomic.Pointer[kv.Limits] // last read; nil: none
 	Version1Until atomic.Int64              // the Router.After until which kv.KeyChanges is not tried
+	LastGrant     atomic.Pointer[Grant]     // nil: none
 
 	path *route.Path // guarded by Router.routing
 	loop *loop       // likewise; nil before the first call
@@ -47,6 +49,12 @@ type Keyspace struct {
 	left      []*Call // cancelled, likewise
 	scheduled bool    // it is in Router.ready
 	used      time.Time
+}
+
+// Grant is a lease, and the time until which it is certain to last.
+type Grant struct {
+	ID    int64
+	Until time.Time
 }
 
 // Call is one operation on its way. It is used once.

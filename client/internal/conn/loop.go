@@ -59,11 +59,18 @@ func newLoop(s *Keyspace) *loop {
 	return l
 }
 
+// keepAliveRetry is the first pause before a renewal is sent again. The primary may hold one for 120 ms.
+const keepAliveRetry = 25
+
 // session makes a core for a session that was never used before.
 func (l *loop) session() *pbft.Client {
 	id := newSession()
 	l.orderedAt, l.obstacles.sessionOpen = id.Opened(), false
-	core := pbft.NewClient(l.m.Config, pbft.ClientDefaults(), l.r.Signer, l.s.Name, id)
+	params := pbft.ClientDefaults()
+	if l.s.keepAlives {
+		params.Retry = keepAliveRetry
+	}
+	core := pbft.NewClient(l.m.Config, params, l.r.Signer, l.s.Name, id)
 	core.Relay(l.via != nil)
 	core.ShareTiming(&l.m.timing)
 	core.ShareResults()

@@ -98,7 +98,7 @@ func (r *Router) Bind(b Binding) *Keyspace {
 	defer r.mu.Unlock()
 	s := r.keyspaces[b]
 	if s == nil {
-		s = &Keyspace{Router: r, Name: []byte(b.Keyspace), IsShard: b.Shard, bulk: b.Bulk, used: time.Now(), Fresh: Freshness{&r.floors, b.Keyspace}}
+		s = &Keyspace{Router: r, Name: []byte(b.Keyspace), IsShard: b.Shard, bulk: b.Bulk, keepAlives: b.KeepAlives, used: time.Now(), Fresh: Freshness{&r.floors, b.Keyspace}}
 		if s.path = r.table.Path(s.Name); s.path.IsPinned() {
 			s.path = r.table.Pinned(b.Group)
 		}

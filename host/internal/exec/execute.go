@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -85,28 +86,38 @@ func (x *Executor) EndSlot() {
 	x.state.derived.index.EndSlot(x.state.Seq, x.inspect)
 }
 
-// executeRequest runs one request at most once and answers its client.
-func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
-	space := t.scope(q.Keyspace, partSessions)
+// admitRequest returns the session of an ordered request, and answers one that is not to run.
+func (x *Executor) admitRequest(space *scoped, q *pbft.Request) *session {
+	t := space.t
 	s := x.openSession(space, q, t.present)
-	if t.spent() && s.verdict == verdictRun {
+	switch {
+	case s.verdict != verdictRun:
+	case t.spent():
 		s.verdict = verdictLater // this batch has cost enough
 		x.out.Postponed = append(x.out.Postponed, q)
+	case s.fresh && t.has(protocol.ManySessions) && !x.addRecord(space, q):
+		s.verdict = verdictLater
 	}
 	switch s.verdict {
-	case verdictRun:
-	case verdictDone: // executed before, this number or this very request: skipped
-		return
+	case verdictRun, verdictDone: // the latter was executed before, this number or this very request: skipped
 	case verdictLater:
 		x.auditDenial(t, q)
 		x.reply(q, pbft.Reply{Status: pbft.Refused})
-		return
 	default:
 		if s.fresh && s.status == pbft.Expired {
 			x.shut(space, q) // a later batch may have an earlier time
 		}
 		x.auditDenial(t, q)
 		x.reply(q, pbft.Reply{Status: s.status, Seq: pbft.Seq(x.state.Seq)})
+	}
+	return s
+}
+
+// executeRequest runs one request at most once and answers its client.
+func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
+	space := t.scope(q.Keyspace, partSessions)
+	s := x.admitRequest(space, q)
+	if s.verdict != verdictRun {
 		return
 	}
 	if s.fresh {
@@ -151,8 +162,14 @@ func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 		x.traffic.count(rows, x.orderedOps-ops, t.cost-cost)
 	}
 	result := pbft.Reply{Status: pbft.Done, Seq: pbft.Seq(x.state.Seq), Digest: pbft.ResultDigest(w.B), Full: true, Result: w.B}
+	cached := s.cached
 	s.save(space, q, &result, x.state.Time, t.present)
-	x.Charge(q.Client, extraWork(t.cost-cost-t.uncharged, begun, len(q.Frame().Raw()))+t.debts.afterRequest(q.Client, rows.usage, before))
+	if t.has(protocol.ManySessions) {
+		x.countResults(space, q, cached, s.cached)
+	}
+	extra := extraWork(t.cost-cost-t.uncharged, begun, len(q.Frame().Raw()))
+	x.noteWork(q, extra)
+	x.Charge(q.Client, extra+t.debts.afterRequest(q.Client, rows.usage, before))
 	x.reply(q, result)
 }
 

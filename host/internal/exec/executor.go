@@ -61,9 +61,10 @@ type derived struct {
 	}
 
 	// These follow from the recent slots, and decide no result. The maps have at most one entry for each client key.
-	allowances map[auth.PublicKey][]byte // see slotClients
-	pacers     map[auth.PublicKey]*partPacer
-	debts      *debts
+	allowances  map[auth.PublicKey][]byte // see slotClients
+	pacers      map[auth.PublicKey]*partPacer
+	debts       *debts
+	costlyUntil map[auth.PublicKey]int64 // see Renews
 }
 
 // Replace says that the rows have jumped to the slot of a record, other than by execution.
@@ -88,9 +89,10 @@ type Executor struct {
 	subscribers Subscribers    // see Feed; may be nil
 	source      changes.Source // see IndexReads
 
-	onWork    func(auth.PublicKey, int) // see OnWork; may be nil
-	contended func(auth.PublicKey) bool // see SetContention; may be nil
-	reserved  map[auth.PublicKey]bool   // the listed clients that have had their readReserve in this round
+	onLimit   func(control.Limit, auth.PublicKey) // see OnLimit; may be nil
+	onWork    func(auth.PublicKey, int)           // see OnWork; may be nil
+	contended func(auth.PublicKey) bool           // see SetContention; may be nil
+	reserved  map[auth.PublicKey]bool             // the listed clients that have had their readReserve in this round
 
 	readsLeft           int    // what reads may still cost in this round
 	orderedOps, readOps uint64 // see Operations

@@ -56,5 +56,9 @@ func (c *clientRecord) encode() []byte {
 		w.I64(g.after)
 		w.I64(g.before)
 	}
+	if c.results != 0 || c.fullUntil != 0 { // shorter than a gap
+		w.U32(c.results)
+		w.I64(c.fullUntil)
+	}
 	return w.B
 }

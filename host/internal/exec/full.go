@@ -77,6 +77,9 @@ func (x *Executor) isDrop(q *pbft.Request) bool {
 // hoards reports whether the client's sessions in a keyspace keep more answers
 // than one of them may.
 func (x *Executor) hoards(q *pbft.Request) bool {
+	if c := clientOf(x.read(q), q); c.sessions > x.Sessions.Records { // too many to scan for each request
+		return uint64(c.results)*recordBytes > x.Sessions.Cached
+	}
 	kept := uint64(0)
 	lo := append([]byte{rowSession}, q.Client[:]...)
 	x.read(q).Scan(lo, after(lo), func(_, value []byte) bool {

@@ -19,13 +19,14 @@ type SessionLimits struct {
 	Window  uint64
 	Records int
 	Cached  uint64
+	Bytes   uint64
 }
 
 // Rows of a keyspace's session part:
 //
 //	1 | client 32 | session 16             used, acked, top, cached, and seen unless it is 0
 //	2 | client 32 | session 16 | number 8  seq, status, request digest, result
-//	3 | client 32                          floor, number of its sessions, gaps of the floor
+//	3 | client 32                          floor, number of its sessions, gaps of the floor, and its use of the budget
 //	4                                      in the cluster keyspace: the sweep
 //	5 | client 32                          likewise: its newKeyspaces
 //	6 | seat 1                             likewise: its fenceStatements
@@ -37,7 +38,7 @@ type SessionLimits struct {
 // records goes, those unused for longest, and the floor rises to the time at which
 // the last of these sessions was opened; a session opened at or before the floor
 // and without a record is over. So nothing can execute twice, and the records stay
-// bounded.
+// bounded. From protocol 6 on, sessionbudget.go chooses the records that go.
 const (
 	rowSession = 1
 	rowResult  = 2
@@ -64,6 +65,7 @@ type session struct {
 
 	limits  *SessionLimits
 	fresh   bool // no record yet
+	full    bool // and its key has no room for one
 	verdict verdict
 	status  pbft.ReplyStatus // of a definite verdict
 	cache   *pbft.Reply      // of verdictDone, when the request was this very one
@@ -151,10 +153,27 @@ func (x *Executor) judgeFresh(rows machine.Rows, s *session, q *pbft.Request, no
 		s.verdict = verdictLater
 	case opened < now-s.limits.Expiry, all.floor.covers(opened):
 		s.verdict, s.status = verdictError, pbft.Expired
-	case opened > now+s.limits.Expiry, q.Number > q.Acked+s.limits.Window,
-		opened > now+futureBound && all.sessions >= s.limits.Records/2 && countFuture(rows, q, now) >= s.limits.Records/2:
+	case opened > now+s.limits.Expiry, q.Number > q.Acked+s.limits.Window, opened > now+futureBound && all.tooManyAhead(rows, q, now, s.limits):
 		s.verdict = verdictLater
+	case all.waits(s.limits, now):
+		s.verdict, s.full = verdictLater, true
 	}
+}
+
+// tooManyAhead reports whether a session that is dated in the future must wait.
+func (c *clientRecord) tooManyAhead(rows machine.Rows, q *pbft.Request, now int64, limits *SessionLimits) bool {
+	if !protocol.Has(machine.ProtocolOf(rows), protocol.ManySessions) {
+		return c.sessions >= limits.Records/2 && countFuture(rows, q, now) >= limits.Records/2
+	}
+	if c.sessions < limits.MaxRecords()/2 {
+		return false
+	}
+	lo, left := append([]byte{rowSession}, q.Client[:]...), min(limits.Records, limits.MaxRecords())/2
+	rows.Scan(binary.BigEndian.AppendUint64(slices.Clip(lo), uint64(now+futureBound+1)), after(lo), func(_, _ []byte) bool {
+		left--
+		return left > 0
+	})
+	return left <= 0
 }
 
 // countFuture counts the client's sessions that were opened well after now: by a
@@ -176,6 +195,10 @@ func countFuture(rows machine.Rows, q *pbft.Request, now int64) int {
 type clientRecord struct {
 	floor    sessionFloor
 	sessions int // that have one
+
+	// These are zero before protocol.ManySessions.
+	results   uint32 // the resultUnits of all sessions
+	fullUntil int64  // a time of the batches; see waits
 }
 
 func clientKey(q *pbft.Request) []byte { return append([]byte{rowClient}, q.Client[:]...) }
@@ -186,6 +209,9 @@ func clientOf(rows machine.Rows, q *pbft.Request) (c clientRecord) {
 		c.floor.top, c.sessions = r.I64(), int(r.U64())
 		for r.Left() >= 16 {
 			c.floor.gaps = append(c.floor.gaps, gap{r.I64(), r.I64()})
+		}
+		if r.Left() > 0 {
+			c.results, c.fullUntil = r.U32(), r.I64()
 		}
 		if r.Done() != nil {
 			panic("exec: client record does not decode")
@@ -229,7 +255,7 @@ func (x *Executor) findResult(rows machine.Rows, s *session, q *pbft.Request) bo
 
 // save records that q executed, and its result.
 func (s *session) save(rows machine.Rows, q *pbft.Request, p *pbft.Reply, now, present int64) {
-	if s.fresh {
+	if s.fresh && !protocol.Has(machine.ProtocolOf(rows), protocol.ManySessions) { // else addRecord has counted it
 		makeRoom(rows, q, now, present, s.limits)
 	}
 	s.used, s.seen = now, 0
@@ -314,7 +340,7 @@ func makeRoom(rows machine.Rows, q *pbft.Request, now, present int64, limits *Se
 		}
 		for gone := uint64(0); len(leaving) > 0 && gone < sweepBytes; leaving = leaving[1:] {
 			gone += leaving[0].cached
-			c.drop(rows, leaving[0].key, present)
+			c.drop(rows, leaving[0].key, leaving[0].cached, present)
 		}
 	}
 	c.sessions++
@@ -348,9 +374,10 @@ func livedOf(rows machine.Rows, q *pbft.Request, now, present, expiry int64) (ov
 }
 
 // drop deletes a session's record and its results. It cannot be opened again.
-func (c *clientRecord) drop(rows machine.Rows, key []byte, present int64) {
+func (c *clientRecord) drop(rows machine.Rows, key []byte, cached uint64, present int64) {
 	c.floor.cover(sessionOf(key).Opened(), present, protocol.Has(machine.ProtocolOf(rows), protocol.ClockRecovery))
 	c.sessions--
+	c.results -= min(c.results, resultUnits(cached))
 	rows.Delete(key)
 	lo := append([]byte{rowResult}, key[1:]...)
 	var results [][]byte
@@ -399,7 +426,11 @@ func (x *Executor) Judge(q *pbft.Request, now int64) pbft.Admission {
 	case verdictRun:
 		return pbft.Admissible
 	case verdictLater: // a new session, or too early
-		if x.openSession(x.read(q), q, now).verdict == verdictLater {
+		s := x.openSession(x.read(q), q, now)
+		if s.full {
+			x.Reached(control.LimitSessions, q.Client)
+		}
+		if s.verdict == verdictLater {
 			return pbft.NotNow
 		}
 		return pbft.Admissible // if it has expired, the order will say so

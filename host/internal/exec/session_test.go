@@ -5,13 +5,14 @@ import (
 	"encoding/binary"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 )
 
 func TestSessionRecordsAreBounded(t *testing.T) {
-	l := newSolo(t, counter{})
+	l := newSoloAt(t, counter{}, protocol.V5)
 	l.Sessions.Records = 3
 	for i := byte(1); i <= 3; i++ {
 		if p := l.ask(l.request(i, 1, "x")); p.Status != pbft.Done {

@@ -43,16 +43,18 @@ type solo struct {
 	wall   int64
 }
 
-func newSolo(t *testing.T, m machine.Machine) *solo {
+func newSolo(t *testing.T, m machine.Machine) *solo { return newSoloAt(t, m, protocol.Newest) }
+
+func newSoloAt(t *testing.T, m machine.Machine, version int) *solo {
 	member, client := directorytest.Signer(1).Public(), directorytest.Signer(2)
 	epoch := directory.Epoch{
 		Config:  &pbft.Config{Cluster: wire.Digest{1}, Group: 1, Epoch: 1, Members: []auth.PublicKey{member}, Params: pbft.Defaults()},
 		Members: &placement.Configuration{Epoch: 1, Nodes: []placement.Node{{Key: member}}},
 	}
-	f := &directory.Founding{Policy: directory.FirstPolicy(protocol.Newest),
+	f := &directory.Founding{Policy: directory.FirstPolicy(version),
 		Groups: []directory.FoundingGroup{{ID: 1, Ranges: directory.Ranges{{Hi: directory.Space}}}}}
 	f.Policy.Put(directory.Client{Key: client.Public(), Rights: directory.Write})
-	o := Options{Machine: m, Verifier: auth.Ed25519{}, Sessions: testSessions, Founded: protocol.Newest, Founding: f}
+	o := Options{Machine: m, Verifier: auth.Ed25519{}, Sessions: testSessions, Founded: version, Founding: f}
 	return &solo{New(o, &State{Rows: newEngine(t)}, epoch), t, client, 1_000_000_000}
 }
 

@@ -158,6 +158,6 @@ func (s *sweepStep) visitSession(rows *scoped, key []byte, record session) {
 	}
 	q := &pbft.Request{Client: auth.PublicKey(key[1:])}
 	c := clientOf(rows, q)
-	c.drop(rows, key, present)
+	c.drop(rows, key, record.cached, present)
 	rows.Set(clientKey(q), c.encode())
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -38,6 +39,16 @@ func (t *tracked) endsRequest(q *pbft.Request, operations, cost int) bool {
 // OnWork names the function that is told of each client's extra work, in cost units, as soon as
 // that is done. No result depends on it.
 func (x *Executor) OnWork(charge func(client auth.PublicKey, units int)) { x.onWork = charge }
+
+// OnLimit names the function that is told whenever a client reaches a limit. No result depends on it.
+func (x *Executor) OnLimit(reached func(control.Limit, auth.PublicKey)) { x.onLimit = reached }
+
+// Reached reports that a client has reached a limit.
+func (x *Executor) Reached(limit control.Limit, client auth.PublicKey) {
+	if x.onLimit != nil && x.tentative == nil {
+		x.onLimit(limit, client)
+	}
+}
 
 // SetContention names the function that says whether a client shares the node with others. Only
 // unordered reads depend on it.

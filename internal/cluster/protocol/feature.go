@@ -80,6 +80,11 @@ const (
 	DelegatedRequests                                   // a temporary key signs the requests of an operator
 )
 
+// The features of version 6.
+const (
+	ManySessions Feature = V6<<versionShift + iota // the sessions of a key are bounded by bytes, and only idle ones are evicted
+)
+
 // Since returns the first version that has the feature.
 func (f Feature) Since() int { return max(Oldest, int(f>>versionShift)) }
 

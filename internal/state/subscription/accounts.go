@@ -30,6 +30,8 @@ const (
 	allWorkPerTick = 1 << 15
 	pauseDebt      = 1 << 18
 	maxDebt        = 1 << 20
+	// streamDebt adds to maxDebt for each subscription, so that one full batch does not end those of a fleet.
+	streamDebt = 64 * (matchWork + linkWork)
 
 	// plainWork is what a key's subscriptions may cost in one flush without counting towards its share of the node.
 	plainWork = 1 << 12
@@ -47,7 +49,7 @@ type account struct {
 }
 
 func (a *account) paused() bool    { return a.debt > pauseDebt }
-func (a *account) overdrawn() bool { return a.debt > maxDebt }
+func (a *account) overdrawn() bool { return a.debt > maxDebt+streamDebt*len(a.streams) }
 
 // backlog returns the cost of all its streams' backlogs.
 func (a *account) backlog() (cost int) {

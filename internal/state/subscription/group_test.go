@@ -54,6 +54,9 @@ type replica struct {
 	tamper  func(*Update) []*Update // replaces each of its updates
 	lagging bool                    // it executes nothing for now
 	missed  [][]kv.Op
+
+	linked    bool // it knows that its subscribers' links live
+	overloads int
 }
 
 func newGroup(t *testing.T, n int) *group {
@@ -97,6 +100,9 @@ func (r *replica) History(client auth.PublicKey, _ []byte, from int64, previous 
 }
 
 func (r *replica) Charge(client auth.PublicKey, work int) { r.charged[client] += work }
+
+func (r *replica) Linked(auth.PublicKey, uint64) bool { return r.linked }
+func (r *replica) Overloaded(auth.PublicKey)          { r.overloads++ }
 
 func (r *replica) Send(_ auth.PublicKey, u *Update) {
 	updates, nonce := []*Update{u}, u.Nonce

@@ -13,14 +13,15 @@ import (
 const (
 	// lazyTicks is how long a lazy witness keeps a mark back, so that it covers many revisions.
 	lazyTicks = 9
-	// expiryTicks without a renewal end a subscription.
-	expiryTicks = 3 * renewTicks
-	sweepTicks  = 100
+	// expiryTicks without a renewal end a subscription, or lastingTicks while its link lives.
+	expiryTicks  = 3 * renewTicks
+	lastingTicks = 3 * quietTicks
+	sweepTicks   = 100
 )
 
 // Limits bound the memory of a hub, in bytes.
 type Limits struct {
-	Subscriptions int // for their ranges and state; one client key gets at most half
+	Subscriptions int // for their ranges and state
 	Tail          int // for the events that their subscribers have not acknowledged
 }
 
@@ -35,6 +36,10 @@ type Replica interface {
 	Send(client auth.PublicKey, u *Update)
 	// Charge counts work towards a client's share of the node.
 	Charge(client auth.PublicKey, work int)
+	// Linked reports whether the link over which a subscription was last asked for is known to live.
+	Linked(client auth.PublicKey, nonce uint64) bool
+	// Overloaded is told of each subscription that is refused or ends for lack of memory or time.
+	Overloaded(client auth.PublicKey)
 }
 
 // Hub is the subscriptions at one replica. Its host calls:
@@ -87,13 +92,17 @@ func (h *Hub) Advance(now pbft.Ticks, limits Limits) {
 	h.markCompactions()
 	if now >= h.sweptAt+sweepTicks {
 		h.sweptAt = now
-		h.endEach(Expired, func(s *stream) bool { return now > s.renewedAt+expiryTicks })
+		h.endEach(Expired, h.expired)
 		h.accounts.dropIdle()
 	}
 	for h.weight > limits.Subscriptions {
 		h.evictSubscription(h.heaviest())
 	}
 	h.trimTail()
+}
+
+func (h *Hub) expired(s *stream) bool {
+	return h.now > s.renewedAt+expiryTicks && (h.now > s.renewedAt+lastingTicks || !h.replica.Linked(s.id.client, s.id.nonce))
 }
 
 // Wakes reports whether updates wait for time to pass.
@@ -121,6 +130,7 @@ func (h *Hub) apply(s *stream, q *Request) {
 		s.rewind(q.Verified)
 	}
 	s.serial, s.role, s.turn, s.renewedAt = q.Serial, q.Role, q.Turn, h.now
+	s.lasts = h.replica.Linked(s.id.client, s.id.nonce)
 	if s.wantsMark = s.wantsMark || q.WantMark; s.wantsMark {
 		h.schedule(s)
 	} else if s.sendable() {
@@ -271,6 +281,9 @@ func (h *Hub) Flush() {
 func (h *Hub) push(s *stream, status Status) {
 	u, bytes := s.next()
 	u.Status = status
+	if s.lasts && len(u.Revisions) == 0 {
+		u.After = lasting
+	}
 	h.accounts.charge(s.account, frameWork+bytes/sentBytesPerWork)
 	for _, r := range u.Revisions {
 		h.counts.EventsSent += uint64(len(r.Events))
@@ -308,6 +321,9 @@ func (h *Hub) forget(s *stream, cause Cause) {
 	}
 	a.streams, a.weight, h.weight = without(a.streams, s), a.weight-s.weight, h.weight-s.weight
 	h.counts.Ended[cause]++
+	if cause == Overloaded {
+		h.replica.Overloaded(a.client)
+	}
 	*s = stream{closed: true} // queues may still point to it
 }
 

@@ -258,7 +258,7 @@ func TestEndlessSubscriptionsShutNobodyOut(t *testing.T) {
 	late.check(2)
 	for _, a := range r.hub.accounts.all {
 		if a.weight > g.limits.Subscriptions/2 {
-			t.Errorf("one key has %d bytes of subscriptions", a.weight)
+			t.Errorf("one of four keys has %d bytes of subscriptions", a.weight)
 		}
 	}
 	if g.wait(expiryTicks + 2*sweepTicks); len(r.hub.streams) != 2 || len(r.hub.accounts.all) != 2 {

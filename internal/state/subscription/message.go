@@ -152,9 +152,16 @@ type Update struct {
 	Grant   wire.Digest // of the keys that the replica selects
 	Mark    Mark
 
-	After     int64      // the revision of the link before Revisions
+	After     int64      // the revision of the link before Revisions; without those, see Lasts
 	Revisions []Revision // ascending, and only from the sender; at most a window
 }
+
+// lasting is a value of Update.After, which earlier releases ignore in an update without revisions.
+const lasting = -1
+
+// Lasts reports whether the replica says that it keeps the subscription for as long as its link lives,
+// if that is renewed every quietTicks.
+func (u *Update) Lasts() bool { return len(u.Revisions) == 0 && u.After == lasting }
 
 // Bytes of the parts of an encoded Update, without the events.
 const (
@@ -239,4 +246,11 @@ func IsLast(f *wire.Frame) bool {
 	r := wire.NewReader(f.Body)
 	r.Raw(8 + 8)
 	return Status(r.U8()) != Live
+}
+
+// Lost returns the frame to send later in place of one of Kind that had to be dropped. It has the subscriber
+// open the subscription again, which a quiet one would otherwise not do for a long time.
+func Lost(f *wire.Frame) *wire.Frame {
+	r := wire.NewReader(f.Body)
+	return (&Update{Nonce: r.U64(), Serial: r.U64(), Status: Forgotten}).Frame(f.Header)
 }

@@ -51,6 +51,7 @@ func (h *Hub) Refuse(client auth.PublicKey, nonce uint64, q *Request, present in
 // the request, and the spans also the rows.
 func (h *Hub) authorize(s *stream, keyspace []byte, o *Opening) (changes.Head, bool) {
 	if s.account.paused() {
+		h.replica.Overloaded(s.id.client)
 		return changes.Head{}, false
 	}
 	g, head, work, ok := h.replica.Authorize(s.id.client, keyspace, o.Op, o.Ranges, false)
@@ -82,16 +83,14 @@ func digestOf(g changes.Grant) wire.Digest {
 	return sha256.Sum256(w.B)
 }
 
-// makeRoom reports whether a new stream fits. In a full hub it takes the place of the newest
-// subscriptions of a key that has more, so that no keys can shut the others out.
+// makeRoom reports whether a new stream fits. One key may fill the hub. In a full hub, a stream takes the
+// place of the newest subscriptions of a key that has clearly more, so that no keys can shut the others out.
 func (h *Hub) makeRoom(s *stream) bool {
 	own := s.account.weight + s.weight
-	if own > h.limits.Subscriptions/2 {
-		return false
-	}
 	for h.weight+s.weight > h.limits.Subscriptions {
 		other := h.heaviest()
-		if other.weight <= own {
+		if other.weight < own+s.weight { // or its evicted subscriber would come back, and evict the next
+			h.replica.Overloaded(s.id.client)
 			return false
 		}
 		h.evictSubscription(other)

@@ -45,6 +45,7 @@ type stream struct {
 	turn      uint64
 	acked     int64
 	renewedAt pbft.Ticks
+	lasts     bool // see Update.Lasts
 
 	base     Link    // the link before the backlog
 	backlog  []entry // ascending; they cost at most backlogWindows windows

@@ -69,6 +69,7 @@ type seat struct {
 	openedAs uint64      // the serial of the last opening that it was sent
 	present  int64       // the keyspace's revision, as it last told
 	heard    bool        // since the last renewal
+	lasts    bool        // see Update.Lasts
 	role     Role        // as it was last told
 	turn     uint64      // likewise
 }
@@ -161,6 +162,8 @@ func (s *Subscriber) receiveUpdate(from int, u *Update) {
 		if from == s.roles.sender() {
 			s.ledger.addEvents(from, u)
 		}
+	} else {
+		x.lasts = u.Lasts()
 	}
 	s.ledger.addMark(from, u.Mark)
 	s.replaceLateWitness(from)
@@ -254,8 +257,9 @@ func (s *Subscriber) Step(now pbft.Ticks) {
 		return
 	}
 	renewing := s.timers.renewalDue(now, s.state)
+	var renewed quorum.Set
 	if renewing {
-		s.markSilent()
+		renewed = s.beginRenewal()
 	}
 	if s.hopeless() {
 		s.Close()
@@ -264,7 +268,7 @@ func (s *Subscriber) Step(now pbft.Ticks) {
 	if s.chooseRoles(); s.roles.turn != turn {
 		s.SenderChanges++
 	}
-	s.request(renewing)
+	s.request(renewed)
 }
 
 // Due returns when Step is needed next, unless something comes before. It is 0 once the subscription is over.
@@ -348,16 +352,23 @@ func (s *Subscriber) verify() {
 	s.roles.demote(l.origin)
 }
 
-// markSilent precedes a renewal. Every member that has the subscription answered the one before.
-func (s *Subscriber) markSilent() {
+// beginRenewal returns the members to renew. Each that has the subscription must have answered its last renewal.
+func (s *Subscriber) beginRenewal() (renewed quorum.Set) {
+	rests := s.timers.rests(s.state == Open && s.unacked == 0 && !s.stuck(), s.now)
 	for id := range s.seats {
 		x := &s.seats[id]
 		if x.state == serving && !x.heard && s.state == Open {
 			x.state = silent
 		}
-		x.heard = false
+		if !rests || x.state != serving || !x.lasts {
+			x.heard = false
+			renewed.Add(id)
+		}
 	}
+	return renewed
 }
+
+func (s *Subscriber) stuck() bool { return s.ledger.waits() || s.wanted > s.ledger.verified }
 
 func (s *Subscriber) chooseRoles() {
 	usable := seat.mayAnswer
@@ -378,19 +389,19 @@ func (s *Subscriber) chooseRoles() {
 }
 
 // request sends each member what it needs to hear now.
-func (s *Subscriber) request(renewing bool) {
-	stuck := s.ledger.waits() || s.wanted > s.ledger.verified
-	wantMark := s.state == Open && (s.timers.askDue(stuck, s.now) || renewing)
-	acking := s.timers.ackDue(s.unacked, s.o.Window, s.now) || wantMark
-	if acking {
+func (s *Subscriber) request(renewed quorum.Set) {
+	asking := s.state == Open && s.timers.askDue(s.stuck(), s.now)
+	acking := s.timers.ackDue(s.unacked, s.o.Window, s.now) || asking
+	if acking || s.state == Open && renewed.Len() == len(s.seats) {
 		s.unacked = 0
 	}
 	for id := range s.seats {
+		wantMark := asking || s.state == Open && renewed.Has(id)
 		switch x := &s.seats[id]; {
-		case x.state == unasked, renewing && (x.state == asked || (x.state == ended && s.state == Open)):
+		case x.state == unasked, renewed.Has(id) && (x.state == asked || (x.state == ended && s.state == Open)):
 			s.open(id)
 		case x.state != serving && x.state != silent:
-		case acking || x.role != s.roles.of(id) || (x.role == Sender && x.turn != s.roles.turn):
+		case acking || wantMark || x.role != s.roles.of(id) || (x.role == Sender && x.turn != s.roles.turn):
 			s.send(id, &Request{WantMark: wantMark})
 		}
 	}
@@ -403,7 +414,7 @@ func (s *Subscriber) open(seat int) {
 	if x.state != asked { // on a slow link, the answer to the first attempt still counts
 		x.openedAs = s.serial
 	}
-	x.state = asked
+	x.state, x.lasts = asked, false
 }
 
 func (s *Subscriber) send(seat int, q *Request) {

@@ -7,14 +7,16 @@ import (
 )
 
 const (
-	renewTicks     = 500 // between renewals, each of which also brings progress
+	renewTicks     = 500  // between renewals, each of which also brings progress
+	quietTicks     = 6000 // likewise, at a member that keeps the subscription with its link, while nothing happens
 	firstOpenRetry = 50
 	openTicks      = 500 // after which an opening has failed
 	rejoinTicks    = 100 // for which an open subscription waits for a quorum
 	firstAskTicks  = 15  // without progress, after which a subscriber asks for marks that may have been lost
 
 	// A subscriber acknowledges smallAckCost within ackTicks, and less than that at the next renewal.
-	smallAckCost = 16 << 10
+	// That is little, because thousands of subscribers share the tail.
+	smallAckCost = 4 << 10
 	ackTicks     = 50
 )
 
@@ -23,6 +25,7 @@ type timers struct {
 	beganAt   pbft.Ticks
 	roundTrip pbft.Ticks // that the opening took, up to a second
 	renewAt   pbft.Ticks
+	restUntil pbft.Ticks // until then, a renewal may leave out the members that need none
 	openGap   pbft.Ticks // between attempts to open
 	giveUpAt  pbft.Ticks // unless q members serve by then
 	rejoined  quorum.Set // members that were sent an opening since the last renewal, because they had forgotten it
@@ -40,6 +43,7 @@ func newTimers(now pbft.Ticks) timers {
 
 func (t *timers) opened(now pbft.Ticks) {
 	t.roundTrip, t.renewAt, t.giveUpAt = min(now-t.beganAt, 100), now+renewTicks, 0
+	t.restUntil = now + quietTicks
 }
 
 func (t *timers) openingFailed(now pbft.Ticks) bool { return now >= t.giveUpAt }
@@ -65,6 +69,15 @@ func (t *timers) renewalDue(now pbft.Ticks, state State) bool {
 		t.renewAt = now + t.openGap
 	}
 	return true
+}
+
+// rests reports whether a renewal that is due may leave members out.
+func (t *timers) rests(quiet bool, now pbft.Ticks) bool {
+	if quiet && now < t.restUntil {
+		return true
+	}
+	t.restUntil = now + quietTicks
+	return false
 }
 
 // rejoin returns the state of a member that has forgotten the subscription. It is asked again at

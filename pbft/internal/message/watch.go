@@ -50,8 +50,8 @@ func (m *Message) News() (*News, bool) {
 	return a, ok
 }
 
-// MaxWatches bounds the questions for news that a replica keeps, MaxClientWatches
-// those of one client.
+// A replica has room for at least MaxWatches questions for news. Replicas up to v0.5
+// keep only MaxClientWatches of one client.
 const (
 	MaxWatches       = 4096
 	MaxClientWatches = 256

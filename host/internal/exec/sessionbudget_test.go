@@ -1,0 +1,144 @@
+package exec
+
+import (
+	"bytes"
+	"encoding/binary"
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// sized answers with a KiB for each byte of the operation, and counts its executions.
+type sized struct{ runs *int }
+
+func (m sized) Execute(_ machine.Rows, call machine.Call) []byte {
+	*m.runs++
+	return make([]byte, len(call.Op)<<10)
+}
+
+// budgeted is a group with room for 64 records.
+type budgeted struct {
+	*solo
+	runs    int
+	opened  uint64
+	reached map[control.Limit]int
+}
+
+const budgetedRecords = 64
+
+func newBudgeted(t *testing.T) *budgeted {
+	b := &budgeted{reached: map[control.Limit]int{}}
+	b.solo = newSolo(t, sized{&b.runs})
+	b.Sessions.Bytes = 2 * budgetedRecords * recordBytes
+	b.OnLimit(func(l control.Limit, _ auth.PublicKey) { b.reached[l]++ })
+	return b
+}
+
+// first returns the first request of a session that is dated some milliseconds ahead.
+func (b *budgeted) first(ahead int64, op string) *pbft.Request {
+	b.wall, b.opened = b.wall+1, b.opened+1
+	id := sessionAt(b.wall+ahead, 0)
+	binary.BigEndian.PutUint64(id[8:], b.opened)
+	return b.sign(pbft.Request{Session: id, Number: 1}, op)
+}
+
+func (b *budgeted) next(q *pbft.Request) *pbft.Request {
+	return b.sign(pbft.Request{Session: q.Session, Number: q.Number + 1, Acked: q.Number}, "x")
+}
+
+func (b *budgeted) expect(q *pbft.Request, want pbft.ReplyStatus) *pbft.Request {
+	b.t.Helper()
+	if p := b.ask(q); p.Status != want {
+		b.t.Fatalf("request %d of session %x: %v, want %v", q.Number, q.Session[8:], p.Status, want)
+	}
+	return q
+}
+
+func (b *budgeted) open(count int, op string) (all []*pbft.Request) {
+	b.t.Helper()
+	for range count {
+		all = append(all, b.expect(b.first(0, op), pbft.Done))
+	}
+	return all
+}
+
+func TestNewSessionWaitsWhileAllAreInUse(t *testing.T) {
+	b := newBudgeted(t)
+	all := b.open(budgetedRecords, "x")
+	late := b.expect(b.first(0, "x"), pbft.Refused)
+	if b.Judge(late, b.wall) != pbft.NotNow || b.reached[control.LimitSessions] != 2 {
+		t.Errorf("a newcomer is ordered again at once, or was not counted: %v", b.reached)
+	}
+	if b.Judge(late, b.wall+fullMillis) != pbft.Admissible {
+		t.Error("a newcomer cannot try again")
+	}
+	b.wall += idleMillis / 2
+	for i, q := range all[:budgetedRecords-1] {
+		all[i] = b.expect(b.next(q), pbft.Done)
+	}
+	b.wall += idleMillis/2 + 1
+	b.expect(late, pbft.Done)
+	b.expect(all[budgetedRecords-1], pbft.Expired) // the only idle one, which must not execute again [I3]
+	for _, q := range all[:budgetedRecords-1] {
+		b.expect(b.next(q), pbft.Done)
+	}
+}
+
+func TestSessionsUnusedForLongestGoFirst(t *testing.T) {
+	b := newBudgeted(t)
+	all := b.open(budgetedRecords, "x")
+	used := b.expect(b.next(all[0]), pbft.Done)
+	b.wall += 2 * idleMillis
+	b.open(1, "x")
+	if c := clientOf(b.read(used), used); c.sessions != budgetedRecords-budgetedRecords/batchShare+1 {
+		t.Errorf("%d records are left after one batch", c.sessions)
+	}
+	b.expect(all[1], pbft.Expired)
+	b.expect(b.next(used), pbft.Done)
+	b.expect(b.next(all[budgetedRecords-1]), pbft.Done)
+}
+
+func TestLongResultsEvictOnlyResults(t *testing.T) {
+	b := newBudgeted(t)
+	all := b.open(40, string(bytes.Repeat([]byte{'x'}, 64)))
+	var c clientRecord
+	if c.byLastUse(b.read(all[0]), all[0]); uint64(len(all)+int(c.results))*recordBytes > b.Sessions.Bytes || b.reached[control.LimitSessionResults] == 0 {
+		t.Errorf("results take %d units, after %v", c.results, b.reached)
+	}
+	oldest, _ := b.Answer(all[0])
+	newest, _ := b.Answer(all[len(all)-2])
+	if b.batch(all...); oldest.Status != pbft.TooOld || newest.Status != pbft.Done || b.runs != len(all) {
+		t.Errorf("I3: the answers are %v and %v, after %d executions", oldest.Status, newest.Status, b.runs)
+	}
+	for _, q := range all {
+		b.expect(b.next(q), pbft.Done)
+	}
+	if c := clientOf(b.read(all[0]), all[0]); c.results != 0 {
+		t.Errorf("acknowledged results still count for %d units", c.results)
+	}
+}
+
+func TestFastClocksTakeHalfOfTheRecords(t *testing.T) {
+	b := newBudgeted(t)
+	for range budgetedRecords / 2 {
+		b.expect(b.first(30*idleMillis, "x"), pbft.Done)
+	}
+	b.expect(b.first(30*idleMillis, "x"), pbft.Refused)
+	for range 3 { // the floor must not rise to the sessions of the fast clock
+		b.open(budgetedRecords/2, "x")
+		b.wall += 2 * idleMillis
+	}
+}
+
+func TestSessionsAreEvictedWhileAgreedTimeStandsStill(t *testing.T) {
+	b := newBudgeted(t)
+	const jump = 24 * 60 * idleMillis
+	b.open(1, "x")
+	b.wall += jump
+	b.open(budgetedRecords-1, "x")
+	b.wall -= jump
+	b.open(2*budgetedRecords, "x")
+}

@@ -1,0 +1,104 @@
+package host
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+const (
+	// maxWatchers take about 6 MiB with the longest names of keyspaces.
+	maxWatchers = 4 * pbft.MaxWatches
+	// watchTicks without a repetition show that a watcher has left. Clients repeat every 5 s.
+	watchTicks = 1500
+	// watchSweepTicks is how often a full list is searched for those.
+	watchSweepTicks = 100
+)
+
+// watcher is a client that wants to hear once when a keyspace is beyond a version.
+type watcher struct {
+	client auth.PublicKey
+	*pbft.Watch
+	askedAt pbft.Ticks
+}
+
+type watcherID struct {
+	client auth.PublicKey
+	nonce  uint64
+}
+
+func (w *watcher) id() watcherID { return watcherID{w.client, w.Nonce} }
+
+// watchList holds the watches that wait. One key may fill it. When it is full, a new watch takes the place
+// of those that have left, or of the newest of a key that has more, and is refused otherwise.
+type watchList struct {
+	list    []*watcher // by first arrival; at most maxWatchers
+	byID    map[watcherID]*watcher
+	counts  map[auth.PublicKey]int
+	sweptAt pbft.Ticks
+}
+
+// put adds or repeats a watch. If the list was full, it returns the key that has lost a watch or was refused one.
+func (l *watchList) put(w *watcher) (loser auth.PublicKey, full bool) {
+	if old := l.byID[w.id()]; old != nil {
+		*old = *w
+		return loser, false
+	}
+	if len(l.list) == maxWatchers && w.askedAt >= l.sweptAt+watchSweepTicks {
+		l.sweptAt = w.askedAt
+		l.removeFunc(func(x *watcher) bool { return w.askedAt > x.askedAt+watchTicks })
+	}
+	if full = len(l.list) == maxWatchers; full {
+		if loser = l.takeFromHeavier(w.client); loser == w.client {
+			return loser, true
+		}
+	}
+	if l.byID == nil {
+		l.byID, l.counts = map[watcherID]*watcher{}, map[auth.PublicKey]int{}
+	}
+	l.list, l.byID[w.id()] = append(l.list, w), w
+	l.counts[w.client]++
+	return loser, full
+}
+
+// takeFromHeavier removes the newest watch of a key that has more than its equal part, if the client has
+// less. It returns that key, or else the client.
+func (l *watchList) takeFromHeavier(client auth.PublicKey) auth.PublicKey {
+	part := maxWatchers / len(l.counts)
+	if l.counts[client]+1 >= part {
+		return client
+	}
+	for at, w := range slices.Backward(l.list) {
+		if l.counts[w.client] >= part {
+			l.list = slices.Delete(l.list, at, at+1)
+			l.forget(w)
+			return w.client
+		}
+	}
+	return client
+}
+
+func (l *watchList) removeFunc(gone func(*watcher) bool) {
+	l.list = slices.DeleteFunc(l.list, func(w *watcher) bool {
+		if !gone(w) {
+			return false
+		}
+		l.forget(w)
+		return true
+	})
+}
+
+func (l *watchList) forget(w *watcher) {
+	delete(l.byID, w.id())
+	if l.counts[w.client]--; l.counts[w.client] == 0 {
+		delete(l.counts, w.client)
+	}
+}
+
+// remove forgets a watch, if it is there.
+func (l *watchList) remove(id watcherID) {
+	if old := l.byID[id]; old != nil {
+		l.removeFunc(func(w *watcher) bool { return w == old })
+	}
+}

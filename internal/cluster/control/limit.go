@@ -1,0 +1,20 @@
+package control
+
+// Limit names a bound of a replica that correct clients can reach. It is never sent or stored.
+type Limit uint8
+
+// The limits.
+const (
+	LimitSessions        Limit = iota // a new session waits, because all those of its key are in use
+	LimitSessionResults               // cached results were dropped before their client acknowledged them
+	LimitPendingRequests              // a request was answered Busy
+	LimitWaitingReads                 // a read found no room to wait in, and must come again
+	LimitSubscriptions                // a subscription was refused or ended for lack of memory or time
+	LimitPollingWatches               // a watch that polls was refused or dropped
+	NumberOfLimits
+)
+
+var limitNames = [NumberOfLimits]string{"sessions", "session_results", "pending_requests", "waiting_reads", "subscriptions", "polling_watches"}
+
+// String returns the limit as a metric's label.
+func (l Limit) String() string { return limitNames[l] }

@@ -1,0 +1,101 @@
+package node
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/transport"
+)
+
+const (
+	// callerSessions is how many sessions and polling watches of one connection are certain to be remembered.
+	callerSessions = 8
+	callerSweep    = 10 * time.Second
+	// exemptEvery is below the interval at which the shortest lease is renewed.
+	exemptEvery = 500 * time.Millisecond
+	// maxBroadcast is the most connections of a key that all get a frame whose own connection is unknown.
+	maxBroadcast = 64
+)
+
+// callers remembers the latest sessions of each connection. askers alone would not do, because its room is
+// shared: thousands of processes, or one flood of reads, make it forget a request that is still pending.
+// The loop lock guards it.
+type callers struct {
+	byAsker map[asker]*transport.Link
+	byLink  map[*transport.Link]*caller // connections that have closed stay for callerSweep
+	sweptAt time.Time
+}
+
+// caller is what is known of one connection.
+type caller struct {
+	sessions []asker   // oldest first; at most callerSessions
+	exemptAt time.Time // when it last had a renewal exempted from its key's share
+}
+
+func (c *callers) of(l *transport.Link) *caller {
+	x := c.byLink[l]
+	if x == nil {
+		if c.byLink == nil {
+			c.byAsker, c.byLink = map[asker]*transport.Link{}, map[*transport.Link]*caller{}
+		}
+		x = &caller{}
+		c.byLink[l] = x
+	}
+	return x
+}
+
+// note learns that a connection has used a session.
+func (c *callers) note(who asker, l *transport.Link) {
+	if c.byAsker[who] == l {
+		return
+	}
+	x := c.of(l)
+	if len(x.sessions) == callerSessions {
+		c.forget(x.sessions[0], l)
+		x.sessions = slices.Delete(x.sessions, 0, 1)
+	}
+	x.sessions, c.byAsker[who] = append(x.sessions, who), l
+}
+
+func (c *callers) forget(who asker, l *transport.Link) {
+	if c.byAsker[who] == l {
+		delete(c.byAsker, who)
+	}
+}
+
+// find returns the connection that has used a session last, or nil if it is gone or forgotten.
+func (c *callers) find(who asker) *transport.Link {
+	if l := c.byAsker[who]; l != nil && l.Connected() {
+		return l
+	}
+	return nil
+}
+
+// connections counts those of a key.
+func (p *peers) connections(key transport.Key) int { return len(p.acceptedFrom(key)) }
+
+// exempts reports whether a connection's renewal need not wait for the share of its key.
+func (c *callers) exempts(l *transport.Link, now time.Time) bool {
+	x := c.of(l)
+	if now.Sub(x.exemptAt) < exemptEvery {
+		return false
+	}
+	x.exemptAt = now
+	return true
+}
+
+// sweep forgets the connections that have closed, now and then.
+func (c *callers) sweep(now time.Time) {
+	if now.Sub(c.sweptAt) < callerSweep {
+		return
+	}
+	c.sweptAt = now
+	for l, x := range c.byLink {
+		if !l.Connected() {
+			for _, who := range x.sessions {
+				c.forget(who, l)
+			}
+			delete(c.byLink, l)
+		}
+	}
+}

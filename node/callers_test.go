@@ -1,0 +1,85 @@
+package node
+
+import (
+	"encoding/binary"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/state/subscription"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/wire"
+)
+
+func TestFloodDoesNotHideAnotherConnectionsSession(t *testing.T) {
+	p, key, connections := connectionsOfOneKey(t, 2)
+	watch := func(nonce uint64) *wire.Frame {
+		return (&pbft.Watch{Nonce: nonce, Keyspace: []byte("k")}).Frame(&pbft.Config{})
+	}
+	quiet, who := connections[0].accepted, asker{key, pbft.ThreadOf(watch(1))}
+	p.asked(quiet, watch(1))
+	for nonce := range uint64(2 * maxAskers) {
+		p.asked(connections[1].accepted, watch(2+nonce))
+	}
+	if p.callers.find(who) != quiet || len(p.callers.byAsker) != 1+callerSessions {
+		t.Errorf("the session is forgotten, or %d are remembered", len(p.callers.byAsker))
+	}
+	p.asked(new(transport.Link), watch(1))
+	if p.callers.sweep(time.Now()); len(p.callers.byLink) != 2 || len(p.callers.byAsker) != 1+callerSessions {
+		t.Error("a closed connection is remembered")
+	}
+}
+
+func TestFrameWithoutARouteIsNotSentToAFleet(t *testing.T) {
+	p, key, connections := connectionsOfOneKey(t, 1)
+	c := connections[0]
+	received := func(news uint64) (count int) {
+		p.toClient(key, (&pbft.News{Nonce: news}).Frame(&pbft.Config{}, 0))
+		p.sends.Flush()
+		c.accepted.Send((&pbft.Probe{}).Frame(&pbft.Config{}).Raw()) // it arrives after them
+		for {
+			<-c.inbox.Ready()
+			for _, r := range c.inbox.Drain(nil, 1000) {
+				if f, err := wire.Decode(r.Frame); err != nil || pbft.Kind(f.Kind) != pbft.KindNews {
+					return count
+				}
+				count++
+			}
+		}
+	}
+	if got := received(1); got != 1 {
+		t.Errorf("the only connection got %d frames", got)
+	}
+	for range maxBroadcast {
+		p.accepted[key] = append(p.accepted[key], c.accepted)
+	}
+	if got := received(2); got != 0 {
+		t.Errorf("the fleet got %d frames", got)
+	}
+	if p.asking = c.accepted; received(3) != 1 {
+		t.Error("the connection that is being served got no answer")
+	}
+}
+
+func TestConnectionHasFewRenewalsExempted(t *testing.T) {
+	var c callers
+	a, b, now := new(transport.Link), new(transport.Link), time.Now()
+	if !c.exempts(a, now) || c.exempts(a, now.Add(exemptEvery/2)) || !c.exempts(b, now) || !c.exempts(a, now.Add(exemptEvery)) {
+		t.Error("want one renewal of each connection in each period")
+	}
+}
+
+func TestSubscriberIsToldOfDroppedUpdates(t *testing.T) {
+	_, key, connections := connectionsOfOneKey(t, 1)
+	var s subscriberLinks
+	who, now := asker{client: key}, time.Now()
+	binary.BigEndian.PutUint64(who.thread[:], 7)
+	s.dropped(who, connections[0].accepted, (&subscription.Update{Nonce: 7}).Frame(subscription.Header(&pbft.Config{}, 0)), now)
+	offers := 0
+	for second := range time.Duration(5) {
+		s.tellLosses(func(*transport.Link, []byte) bool { offers++; return offers == 2 }, now.Add(second*lostRetry))
+	}
+	if offers != 2 || len(s.lost) > 0 {
+		t.Errorf("the notice was offered %d times, want once more after the queue was still full", offers)
+	}
+}

@@ -1,0 +1,108 @@
+package pbft
+
+// An idle fleet sends little but renewals of its leases, evenly spread. Each would take a slot of its own,
+// whose votes and syncs cost far more than the request. So the primary holds renewals for a moment:
+//
+//  1. The host says which requests are renewals. One is held only if another session has just sent one too,
+//     and its own has not. A lone client, or one that renews in a loop, would wait in vain.
+//  2. The primary proposes nothing while all that is pending is held, unless that fills a batch. Any other
+//     request takes the held ones along.
+//  3. A hold ends after holdTicks, at most a quarter of the view timeout. It also ends before anything falls
+//     due in the state machine, so that no lease expires while its renewal is held.
+//  4. A backup does not count that time against the primary. One of an earlier release does, and hands the
+//     requests over before it suspects the primary, which then holds nothing (see proposePromptly) [I9].
+//
+// For example, 1,000 hosts renew every 5 s. They take about nine slots a second instead of 200.
+const (
+	// holdTicks leaves most of the 500 ms that the shortest lease has after an outage.
+	holdTicks = 12
+	// holdSlack allows for a request that reaches the primary later than a backup, and for the way of the proposal.
+	holdSlack = 2
+	// loopTicks is below the interval at which the shortest lease is renewed.
+	loopTicks = 50
+	// dueMarginMillis is how long before a due time all holds end.
+	dueMarginMillis = 20
+	tickMillis      = 10
+)
+
+// renewals is what a replica remembers of the recent ones.
+type renewals struct {
+	is func(*Request) bool // see SetRenewals
+
+	young, old map[SessionID]Ticks // when each session last sent one; each at most Params.PendingCount
+	rotatedAt  Ticks
+	lastAt     Ticks // when any did; 0: never
+}
+
+// SetRenewals names the function that recognizes requests that only renew leases, and so may wait
+// for a shared slot. It has no effect before EnableFairOrdering. Replicas may differ in it.
+func (r *Replica) SetRenewals(is func(*Request) bool) { r.renewals.is = is }
+
+func (r *Replica) isRenewal(q *Request) bool {
+	return r.sharing.enabled && r.renewals.is != nil && r.renewals.is(q)
+}
+
+func holdTime(p *Params) Ticks { return min(p.ViewTimeout/4, holdTicks) }
+
+// gainsByWaiting notes the arrival of a renewal, and applies rule 1.
+func (n *renewals) gainsByWaiting(session SessionID, now Ticks, most int) bool {
+	if n.young == nil || now >= n.rotatedAt+loopTicks {
+		n.old, n.young, n.rotatedAt = n.young, map[SessionID]Ticks{}, now
+	}
+	own, other := max(n.young[session], n.old[session]), n.lastAt
+	if n.lastAt = now; len(n.young) >= most {
+		return false
+	}
+	n.young[session] = now
+	return other != 0 && now <= other+2*holdTicks && (own == 0 || now >= own+loopTicks)
+}
+
+// untilDue returns for how many ticks rule 3 allows holds, as far as the state machine decides.
+func (r *Replica) untilDue() Ticks {
+	at := r.judge.Due()
+	if at == 0 {
+		return holdTicks
+	}
+	return Ticks(max(at-dueMarginMillis-r.wall, 0) / tickMillis)
+}
+
+// holdsRenewals applies rules 2 and 3 at the primary.
+func (r *Replica) holdsRenewals() bool {
+	count := 0
+	for _, e := range r.pool.order {
+		switch {
+		case e.gone || e.proposed:
+		case !e.held || r.now >= e.arrived+holdTime(&r.p):
+			return false
+		default:
+			count++
+		}
+	}
+	return count > 0 && count < r.p.BatchCount && r.now >= r.batching.promptUntil && r.untilDue() > 0
+}
+
+// mayBeHeld applies rule 4 to a request that waits for the primary.
+func (e *entry) mayBeHeld(now, hold Ticks) bool {
+	return e.renewal && e.forwarded == 0 && now <= e.arrived+hold+holdSlack
+}
+
+// restTicks returns for how long nothing can happen, because all work is renewals that may be held. It is 0 otherwise.
+func (r *Replica) restTicks() Ticks {
+	if len(r.pool.byKey) == 0 || r.monitor.overdue != 0 || r.monitor.period.probation || !r.active {
+		return 0
+	}
+	rest := holdTime(&r.p)
+	for _, e := range r.pool.order {
+		switch end := e.arrived + holdTime(&r.p); {
+		case e.gone:
+		case !e.renewal || e.proposed || r.now >= end:
+			return 0
+		default:
+			rest = min(rest, end-r.now)
+		}
+	}
+	if r.openSlot() != nil || r.isPrimary() && !r.holdsRenewals() {
+		return 0
+	}
+	return min(rest, r.untilDue())
+}

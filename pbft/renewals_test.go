@@ -1,0 +1,119 @@
+package pbft
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/pbft/internal/message"
+)
+
+func renewsLeases(q *Request) bool { return string(q.Keyspace) == "renew" }
+
+type dueAt struct {
+	anyone
+	at int64
+}
+
+func (j dueAt) Due() int64 { return j.at }
+
+func (c *congested) renewal(session byte) *Request {
+	return NewRequest(c.cfg, c.client, Request{Keyspace: []byte("renew"), Session: SessionID{session}, Number: uint64(c.now)}, [][]byte{{0}})
+}
+
+// newHolding returns a primary that has proposed a lone renewal of session 1, and holds that of session 2.
+func newHolding(t *testing.T) *congested {
+	c := newCongested(t)
+	c.r = c.replica(0, nil)
+	c.r.EnableAnnouncements()
+	c.r.EnableFairOrdering()
+	c.r.SetRenewals(renewsLeases)
+	c.wait(1)
+	c.give(FromClient, c.renewal(1).Frame())
+	c.give(FromClient, c.renewal(2).Frame())
+	c.wait(holdTicks - 2)
+	if slots := c.r.log.next - 1; slots != 1 {
+		t.Fatalf("the primary has proposed %d slots, want one for the first renewal", slots)
+	}
+	return c
+}
+
+func TestWhatEndsTheHoldOfRenewals(t *testing.T) {
+	for name, end := range map[string]func(*congested){
+		"a quarter of the timeout": func(c *congested) { c.wait(2) },
+		"a shorter timeout":        func(c *congested) { c.r.SetViewTimeout(20); c.step(Flush{}) },
+		"a longer timeout":         func(c *congested) { c.r.SetViewTimeout(800); c.wait(2) },
+		"another request":          func(c *congested) { c.give(FromClient, c.request(1, 1).Frame()) },
+		"a renewal in a loop":      func(c *congested) { c.give(FromClient, c.renewal(1).Frame()) },
+		"a full batch":             func(c *congested) { c.r.p.BatchCount = 2; c.give(FromClient, c.renewal(3).Frame()) },
+		"a lease about to end":     func(c *congested) { c.r.judge = dueAt{at: c.wall + dueMarginMillis}; c.step(Flush{}) },
+		"an overdue request":       func(c *congested) { c.r.onHave(1, &message.Have{Overdue: true}); c.step(Flush{}) },
+	} {
+		c := newHolding(t)
+		if end(c); c.r.log.next != 3 || c.r.holdsRenewals() {
+			t.Errorf("after %s, the primary has proposed %d slots, want 2", name, c.r.log.next-1)
+		}
+	}
+	c := newHolding(t)
+	c.r.judge = dueAt{at: c.wall + 1000}
+	if c.give(FromClient, c.renewal(3).Frame()); c.r.log.next != 2 {
+		t.Error("a third session or a distant due time has ended the hold")
+	}
+}
+
+func TestBackupNeedsNoTicksWhileRenewalsMayBeHeld(t *testing.T) {
+	c := newCongested(t)
+	c.r.EnableFairOrdering()
+	c.r.SetRenewals(renewsLeases)
+	c.give(FromClient, c.renewal(1).Frame())
+	if due := c.r.ClockDue(); due != holdTicks || !c.r.armed() {
+		t.Errorf("the next clock is due in %d ticks, want %d", due, holdTicks)
+	}
+	if c.wait(holdTicks); c.r.ClockDue() != 1 {
+		t.Error("the backup does not time a renewal after the hold")
+	}
+}
+
+// renewing returns a group to which 250 sessions send a renewal every 5 s. The first members know about holds.
+func renewing(t *testing.T, knowing int) *besieged {
+	g := newBesieged(t)
+	g.disk = func(int) int { return 10 }
+	for id, r := range g.all {
+		if r.EnableFairOrdering(); id < knowing {
+			r.SetRenewals(renewsLeases)
+		}
+	}
+	g.every(20, func() { g.send(g.next("renew", byte(g.serial%250)), 1, everyone...) })
+	return g
+}
+
+func TestHeldRenewalsDeposeNoPrimary(t *testing.T) {
+	for knowing, mostSlots := range map[int]Seq{4: 50, 1: 260} {
+		g := renewing(t, knowing)
+		g.run(0, 5)
+		for id, r := range g.all {
+			if r.view != 0 || r.exec.ordered > mostSlots {
+				t.Errorf("I9: %d members know about holds, and replica %d is in view %d after %d slots", knowing, id, r.view, r.exec.ordered)
+			}
+		}
+	}
+}
+
+func TestHoldsExcuseNoSlowPrimary(t *testing.T) {
+	testenv.FullTier(t)
+	g, due := renewing(t, 4), map[uint64]int{}
+	g.withholds = func(id int, in Input) bool {
+		m, ok := in.(Received)
+		if !ok || id != 0 {
+			return false
+		}
+		q, ok := m.Message.Request()
+		if ok && due[q.Number] == 0 {
+			due[q.Number] = g.now + 3500
+			g.after(3500, func() { g.step(id, in) })
+		}
+		return ok && g.now < due[q.Number]
+	}
+	if g.run(0, 3); g.all[2].view != 1 {
+		t.Errorf("I9: the primary delays renewals by 350 ms, and the view is %d", g.all[2].view)
+	}
+}
