@@ -220,6 +220,16 @@ func (c *Client) changesOp(op kv.Changes, keys kv.Interval) kv.Op {
 	return op
 }
 
+// readsHistory reports whether an operation reads the changes of at least one revision. As an indexed
+// read, a long one then runs beside the consensus loop, and a replica searches once for all who ask.
+func readsHistory(op kv.Op) bool {
+	if some, ok := op.(kv.KeyChanges); ok {
+		op = some.Changes
+	}
+	all, ok := op.(kv.Changes)
+	return ok && all.From.Revision <= all.To
+}
+
 // changes reads one page, which may include the events of other keys.
 func (p *pager) changes(ctx context.Context, op kv.Changes, keys kv.Interval) (kv.ChangesReply, error) {
 	c := p.c

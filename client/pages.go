@@ -71,7 +71,7 @@ func (p *pager) readFrom(ctx context.Context, c *Client, op kv.Op, long bool) (k
 			return kv.Result{}, errReadsPending
 		}
 	}
-	return p.call(ctx, c, &conn.Call{Op: raw, Read: true, Page: true, Horizon: p.horizon, Indexed: isIndexable(op)})
+	return p.call(ctx, c, &conn.Call{Op: raw, Read: true, Page: true, Horizon: p.horizon, Indexed: isIndexable(op) || readsHistory(op)})
 }
 
 func (p *pager) call(ctx context.Context, c *Client, k *conn.Call) (kv.Result, error) {

@@ -3,13 +3,14 @@ package kv
 import "github.com/tagma-db/tagma/internal/state/readindex"
 
 // An indexed read is an unordered read whose answers must match although the replicas have executed different
-// numbers of slots (see package readindex). It differs from other reads in three ways:
+// numbers of slots (see package readindex). It differs from other reads in four ways:
 //
 //   - The replica may name an earlier revision, which then counts as the present one, also for compares.
 //   - A Part ends after a number of keys and not of rows. Rows include later versions and history that is not
 //     swept yet, so replicas would end it at different keys.
 //   - A range with a limit takes its count from an earlier one. If /jobs/ had 10,000 keys at revision 70, and
 //     revisions 71 to 75 have created two of them and deleted one, it has 10,001 without a scan.
+//   - A page of changes ends regardless of the changes of other keys, so a replica may find it in any way (changesearch.go).
 //
 // An ordered read does none of this, because its cost is part of the replicated state.
 
@@ -21,7 +22,7 @@ func (s *store) enterScope(scope *readindex.Scope, op Op) bool {
 	}
 	return !contains(op, func(o Op) bool {
 		switch o := o.(type) {
-		case Range, Barrier:
+		case Range, Barrier, Changes, KeyChanges:
 			return false
 		case Access:
 			return o.Do != AccessStatus

@@ -29,8 +29,12 @@ var allKeys = Interval{Key: []byte{0}, End: []byte{0}}
 
 // scanChanges yields the change rows in [lo, hi), in order. It may omit those of other keys.
 func (s *store) scanChanges(keys Interval, lo, hi []byte, yield func(row, value []byte) bool) {
-	rows, ok := s.findChanges(keys, lo, hi)
-	if !ok {
+	if s.scope != nil {
+		s.searchChanges(keys, lo, hi, yield)
+		return
+	}
+	rows, left := s.findChanges(keys, lo, hi, partRows)
+	if left < 0 {
 		s.rows.Scan(lo, hi, yield)
 		return
 	}
@@ -47,17 +51,17 @@ func (s *store) scanChanges(keys Interval, lo, hi []byte, yield func(row, value 
 }
 
 // findChanges derives the names of those change rows from the version rows of the keys. It
-// reads no value, and gives up after partRows rows.
-func (s *store) findChanges(keys Interval, lo, hi []byte) (rows [][]byte, ok bool) {
+// reads no value, and returns what is left of a limit on the rows that it passes. If that is negative, it has given up.
+func (s *store) findChanges(keys Interval, lo, hi []byte, limit int) (rows [][]byte, left int) {
 	if keys.open() && bytes.Equal(keys.Key, allKeys.Key) {
-		return nil, false
+		return nil, -1
 	}
 	next, end := keys.bounds()
 	if keys.single() {
 		next, end = stem(keys.Key), past(stem(keys.Key))
 	}
 	first, _ := splitChangeKey(lo)
-	left := partRows
+	left = limit
 	var current []byte // stem
 	for next != nil && bytes.Compare(next, end) < 0 {
 		from, old := next, 0
@@ -80,5 +84,5 @@ func (s *store) findChanges(keys Interval, lo, hi []byte) (rows [][]byte, ok boo
 			return next == nil
 		})
 	}
-	return rows, left >= 0
+	return rows, left
 }

@@ -48,7 +48,7 @@ func (x *Executor) BeginIndexed(d pbft.Reading, point pbft.ReadPoint, self int) 
 	run.rows.scope = &readindex.Scope{Spent: func() bool { return !run.rows.charge(0) }}
 	run.history = x.state.derived.index.Use(d.Read.Keyspace, wire.Digest(run.rows.prefix[1:]), x.state.Seq, x.inspect)
 	if run.history != nil {
-		run.rows.scope.Known = run.history.Counts()
+		run.rows.scope.Known, run.rows.scope.Changes = run.history.Counts(), run.history.Changes()
 		if revision, ok := run.history.RevisionAfter(uint64(point.Slot)); ok && point.Slot != 0 && point.Slot < slot {
 			slot, run.rows.scope.Revision, run.rows.ledger = point.Slot, revision, nil
 		}

@@ -93,8 +93,8 @@ func (x *Executor) endRead(r *readRun) {
 		x.readOps += r.answered
 		x.traffic.count(r.rows.scoped, r.answered, r.rows.t.cost)
 	}
-	if r.history != nil && len(r.learned) > 0 {
-		x.state.derived.index.Learn(r.history, r.learned)
+	if r.history != nil && len(r.learned)+len(r.found) > 0 {
+		x.state.derived.index.Learn(r.history, r.learned, r.found...)
 	}
 	x.Charge(r.call.Principal, extraWork(r.work, len(r.ops), 0))
 }

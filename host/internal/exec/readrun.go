@@ -22,8 +22,9 @@ type readRun struct {
 	history *readindex.History // may be nil
 	opCost  int                // if not 0, an operation is refused when it scans beyond this cost
 
-	observe  func(trail.Event) // is told of each answered operation
-	learned  []readindex.Count // bounded by readindex.WithCounts
+	observe  func(trail.Event)       // is told of each answered operation
+	learned  []readindex.Count       // bounded by readindex.WithCounts
+	found    []*readindex.ChangeRows // bounded by readindex.WithChanges
 	answered uint64
 	work     int // in cost units
 }
@@ -68,7 +69,7 @@ func (r *readRun) readOne() ([]byte, uint64, pbft.ReadKind) {
 		rows.floor = max(*left-r.opCost, 0)
 	}
 	if rows.scope != nil {
-		rows.scope.Learned = nil
+		rows.scope.Learned, rows.scope.Found = nil, nil
 	}
 	alone := *left == r.whole
 	result, version, ok := r.reader.Read(rows, r.call)
@@ -85,6 +86,8 @@ func (r *readRun) readOne() ([]byte, uint64, pbft.ReadKind) {
 	if s := rows.scope; s != nil {
 		s.Known = readindex.WithCounts(s.Known, s.Learned)
 		r.learned = readindex.WithCounts(r.learned, s.Learned)
+		s.Changes = readindex.WithChanges(s.Changes, s.Found)
+		r.found = readindex.WithChanges(r.found, s.Found)
 	}
 	return result, version, pbft.ReadRows
 }

@@ -15,7 +15,8 @@
 // A read after slot 42 sees revision 7. A read after slot 43 cannot use the past, because a transaction held a
 // lock and may already have been acknowledged; the replica answers from its present state instead.
 //
-// The same History remembers how many keys some ranges had, so that a range with a limit need not count them again.
+// The same History remembers how many keys some ranges had, so that a range with a limit need not count them again,
+// and where the changes of some ranges are, so that watchers that catch up together cause one search.
 //
 // Nothing here is replicated, and forgetting a History is always safe. Package exec keeps the [Index], and
 // gives package kv a [Scope] with each read.

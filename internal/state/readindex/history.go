@@ -11,9 +11,9 @@ import (
 const (
 	maxMoments = 1024 // a second or more of a busy keyspace
 	maxCounts  = 64
-	// A count is remembered if it has at least minCountKeys, and its bounds have at most maxCountBounds bytes.
+	// A count is remembered if it has at least minCountKeys, and its bounds have at most maxRangeBounds bytes.
 	minCountKeys   = 32
-	maxCountBounds = 512
+	maxRangeBounds = 512
 
 	// Bytes of memory, with the slack of the slices and the map.
 	historyBytes = 320
@@ -38,13 +38,14 @@ type moment struct {
 type History struct {
 	keyspace []byte
 	hash     wire.Digest
-	head     changes.Head // the present one
-	moments  []moment     // ascending, 1 to maxMoments
-	counts   []Count      // the last to change comes last; replaced and never modified, because workers read it
-	readAt   uint64       // the slot after which it was last used
-	used     uint64       // Index.uses then
-	written  bool         // by the running slot
-	bytes    int          // as counted in the Index
+	head     changes.Head  // the present one
+	moments  []moment      // ascending, 1 to maxMoments
+	counts   []Count       // the last to change comes last; replaced and never modified, because workers read it
+	changes  []*ChangeRows // likewise
+	readAt   uint64        // the slot after which it was last used
+	used     uint64        // Index.uses then
+	written  bool          // by the running slot
+	bytes    int           // as counted in the Index
 }
 
 // RevisionAfter returns the revision that a read after an executed slot would have seen. It reports false
@@ -60,6 +61,9 @@ func (h *History) RevisionAfter(slot uint64) (revision int64, ok bool) {
 
 // Counts returns the remembered counts. The slice never changes.
 func (h *History) Counts() []Count { return h.counts }
+
+// Changes returns the remembered changes. The slice never changes.
+func (h *History) Changes() []*ChangeRows { return h.changes }
 
 func (h *History) record(slot uint64, s State) {
 	h.head = s.Head
@@ -80,7 +84,7 @@ func WithCounts(known, learned []Count) []Count {
 		switch {
 		case at >= 0 && known[at].Revision < c.Revision:
 			known = slices.Concat(known[:at], known[at+1:], []Count{c})
-		case at < 0 && c.Keys >= minCountKeys && len(c.Key)+len(c.End) <= maxCountBounds:
+		case at < 0 && c.Keys >= minCountKeys && len(c.Key)+len(c.End) <= maxRangeBounds:
 			known = slices.Concat(known[max(len(known)+1-maxCounts, 0):], []Count{c})
 		}
 	}
@@ -91,6 +95,9 @@ func (h *History) size() int {
 	size := historyBytes + len(h.keyspace) + momentBytes*len(h.moments)
 	for _, c := range h.counts {
 		size += countBytes + len(c.Key) + len(c.End)
+	}
+	for _, c := range h.changes {
+		size += c.size()
 	}
 	return size
 }

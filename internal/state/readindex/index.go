@@ -54,10 +54,13 @@ func (x *Index) Use(keyspace []byte, hash wire.Digest, slot uint64, inspect Insp
 	return h
 }
 
-// Learn adds counts to a History, unless that has ended since their read began.
-func (x *Index) Learn(h *History, counts []Count) {
+// Learn adds counts and changes to a History, unless that has ended since their read began.
+func (x *Index) Learn(h *History, counts []Count, changes ...*ChangeRows) {
 	if x.histories[h.hash] == h {
 		h.counts = WithCounts(h.counts, counts)
+		for _, c := range changes {
+			h.changes = WithChanges(h.changes, c)
+		}
 		x.resized(h)
 	}
 }

@@ -9,6 +9,9 @@ type Scope struct {
 	Known    []Count // read-only, at most maxCounts
 	Learned  []Count // by the read, at most one for each of its ranges; void unless the read succeeds
 
+	Changes []*ChangeRows // read-only, at most maxChangeLists
+	Found   *ChangeRows   // by the read, or nil; void unless the read succeeds
+
 	// Spent reports whether the read has cost too much. The replica then discards its answer.
 	// Scans end by themselves, so only a series of lookups needs to ask.
 	Spent func() bool
@@ -36,4 +39,12 @@ func (s *Scope) Recall(key, end []byte) (Count, bool) {
 		}
 	}
 	return Count{}, false
+}
+
+// RecallChanges returns the known changes of a range, or nil.
+func (s *Scope) RecallChanges(key, end []byte) *ChangeRows {
+	if at := indexOfRange(s.Changes, string(key), string(end)); at >= 0 {
+		return s.Changes[at]
+	}
+	return nil
 }

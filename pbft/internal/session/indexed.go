@@ -47,7 +47,7 @@ type indexing struct {
 }
 
 // IndexLastRead makes the read that was queued last an indexed one (docs/internals/protocol/reads.md).
-// Its operation must be a range or a read-only transaction of the key-value store.
+// Its operation must be a range, a read-only transaction or a read of changes of the key-value store.
 func (c *Client) IndexLastRead() {
 	d := c.unread[len(c.unread)-1]
 	if len(d.op) <= message.MaxIndexedBytes && !d.tooCostly {
