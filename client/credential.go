@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"errors"
@@ -19,16 +20,30 @@ type credential struct {
 // other form, so one replica cannot obtain a signature that can be replayed.
 func (x credential) logIn(ctx context.Context, c *Client) (kv.AccessReply, error) {
 	reply, _, err := replyOf[kv.AccessReply](follow(c, func(c *Client) (kv.Result, error) { // the statements name the keyspace
-		result, outdated, err := x.singleUse(ctx, c)
-		if outdated && errors.Is(err, kv.CodeLoginFailed) {
-			result, _, err = x.singleUse(ctx, c)
-		}
+		result, err := x.persist(ctx, c)
 		if errors.Is(err, kv.CodeMalformed) {
 			return x.legacy(ctx, c)
 		}
 		return result, err
 	}))
 	return reply, err
+}
+
+var errLoginsDisplaced = Refuse("log in again, or give the busiest hosts client keys of their own", "too many logins with this client key are under way at once")
+
+// persist repeats a login whose challenge has ended. The challenges of one client key displace each other
+// beyond a few hundred, so the processes that share it back off until few enough are under way. A token
+// gets only a second attempt, because the test of its key cannot tell that it has expired.
+func (x credential) persist(ctx context.Context, c *Client) (kv.Result, error) {
+	for attempt, pace := 1, newBackoff(ctx, c); ; attempt++ {
+		result, outdated, err := x.singleUse(ctx, c)
+		switch {
+		case !outdated || !errors.Is(err, kv.CodeLoginFailed), x.user == "" && attempt == 2:
+			return result, err
+		case attempt > 1 && !pace.wait(ctx, 0):
+			return kv.Result{}, cmp.Or(ctx.Err(), error(errLoginsDisplaced))
+		}
+	}
 }
 
 // singleUse tests the key with a read, so that a wrong password is neither ordered nor written to the WAL,

@@ -1,9 +1,12 @@
 package client
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
@@ -48,4 +51,28 @@ func TestLoginOutlastsTheEndOfItsChallenge(t *testing.T) {
 	}
 	_, err := c.Login(t.Context(), kv.Root, "secret")
 	m.must(err)
+}
+
+// Other processes with the same client key take every challenge's place for a while.
+func TestLoginBacksOffWhileItsChallengesAreDisplaced(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	c, attempts := m.protectedClient(), 0
+	m.before = func(_ string, op kv.Op) {
+		if _, answers := op.(kv.SingleUseLogin); answers {
+			if attempts++; attempts <= 4 {
+				m.elapsed += 3_600_000
+			}
+		}
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+	defer cancel()
+	salt, err := c.Login(ctx, kv.Root, "secret")
+	if m.must(err); attempts != 5 {
+		t.Errorf("the login took %d attempts", attempts)
+	}
+	m.must(c.AsLogin(kv.Root, salt).ShareLogin(ctx, "token"))
+	attempts = 0
+	if _, _, err := c.LoginWithToken(ctx, "token"); !errors.Is(err, kv.CodeLoginFailed) || attempts > 2 {
+		t.Errorf("an expired token gets %v after %d attempts", err, attempts)
+	}
 }
