@@ -22,6 +22,8 @@ const (
 	leastPolling       = 50 * time.Millisecond
 	mostPolling        = 10 * time.Second
 	stableSubscription = 2 * time.Second
+	// farBehind is the number of missed revisions from which a follower that resumes reads before it subscribes.
+	farBehind = 16
 )
 
 // follower delivers the changes of one keyspace, once and in order. It alternates between two ways to learn of them:
@@ -42,6 +44,7 @@ type follower struct {
 	yield     func(list []Revision, upTo int64) error
 	table     bool // it follows one shard for a table watch
 	everyRise bool // yield is also to learn soon of revisions that change only other keys
+	resumes   bool // its first revision may be far in the past
 
 	from      int64  // the next revision to deliver
 	reached   int64  // by the keyspace, as far as is known
@@ -60,6 +63,9 @@ func (f *follower) run(ctx context.Context) error {
 		f.selection.Progress = new(Progress)
 		go f.selection.Progress.requestOnRise(requesting, f.c.conn)
 	}
+	if err := f.resume(ctx); err != nil {
+		return err
+	}
 	for {
 		if err := f.subscribe(ctx); err != nil {
 			return err
@@ -74,6 +80,19 @@ func (f *follower) run(ctx context.Context) error {
 		}
 		f.pause = flow.Backoff(f.pause, leastPolling, mostPolling)
 	}
+}
+
+// resume reads a long past. For a subscription, every replica would scan it within its consensus loop, and again
+// for each client that resumes the same keys.
+func (f *follower) resume(ctx context.Context) error {
+	if !f.resumes || f.from < 1 {
+		return nil
+	}
+	if now, err := f.c.currentRevision(ctx); err == nil && now-f.from >= farBehind { // a lasting error comes again
+		f.reached = now
+		return f.catchUp(ctx)
+	}
+	return nil
 }
 
 // subscribe delivers the changes of one subscription, and returns nil when that is over.

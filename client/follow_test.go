@@ -130,6 +130,27 @@ func TestASubscribedWatchReadsNothingAndSurvivesCompactions(t *testing.T) {
 	}
 }
 
+func TestAWatchThatResumesReadsThePastBeforeItSubscribes(t *testing.T) {
+	t.Parallel()
+	c := open(t, startNodes(t, 4, nil), time.Minute)
+	from := mustPut(t, c, "a", "")
+	for range 20 {
+		mustPut(t, c, "other", "")
+	}
+	var last int64
+	for r, err := range c.Watch(t.Context(), kv.Key([]byte("a")), client.WatchOptions{From: from}) {
+		switch {
+		case err != nil:
+			t.Fatal(err)
+		case last != 0 && r.Number == last:
+			return
+		case r.Number != from || c.WatchStats().Subscriptions != 0:
+			t.Fatalf("the watch gets revision %d, with %+v", r.Number, c.WatchStats())
+		}
+		last = mustPut(t, c, "a", "")
+	}
+}
+
 func TestAWatchReadsALargeDeleteAndSubscribesAgain(t *testing.T) {
 	t.Parallel()
 	c := open(t, startNodes(t, 4, nil), time.Minute)

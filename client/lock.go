@@ -60,7 +60,7 @@ func (c *Client) Lock(ctx context.Context, name string, lease int64, value []byt
 	all := kv.Prefix([]byte(name + "/"))
 	if follow == nil {
 		follow = func(ctx context.Context, from int64, yield func([]Revision) error) error {
-			return c.followOf(ctx, from, Selection{Keys: all}, false, func(list []Revision, _ int64) error { return yield(list) })
+			return c.followOf(ctx, follower{from: from, selection: Selection{Keys: all}, yield: func(list []Revision, _ int64) error { return yield(list) }})
 		}
 	}
 	if err := c.part.staysWhole(all); err != nil {

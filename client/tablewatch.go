@@ -19,6 +19,15 @@ type TableWatchOptions struct {
 	// Progress also yields items without events: one at the start, and whenever changes
 	// to other keys advance the cursor, which keeps it ahead of compaction.
 	Progress bool
+	// Follower, if not nil, takes the place of the watch's own subscriptions. A server uses it to let many watches share theirs.
+	Follower ShardFollower
+}
+
+// ShardFollower gets the changes of single shards for a watch of a table.
+type ShardFollower interface {
+	// FollowShard is like shard.FollowOf with the watch's keys and PrevKV. It is called for all shards at once, and must
+	// end with the error that the client of the shard gives, by which the watch learns of a split.
+	FollowShard(ctx context.Context, keyspace string, shard *Client, from int64, yield func(list []Revision, upTo int64) error) error
 }
 
 // TableRevision is one revision of one shard.
@@ -39,7 +48,7 @@ func (t *Table) Watch(ctx context.Context, keys kv.Interval, o TableWatchOptions
 			return
 		}
 		following, cancel := context.WithCancelCause(ctx)
-		w := tableWatch{table: t, selection: Selection{Keys: keys, PrevKV: o.PrevKV}, progress: o.Progress,
+		w := tableWatch{table: t, selection: Selection{Keys: keys, PrevKV: o.PrevKV}, progress: o.Progress, shared: o.Follower, resumes: o.From > 0 || o.Cursor != "",
 			changes: make(chan shardRevision), turns: make(chan struct{}, watchPages), fail: cancel}
 		defer w.followers.Wait()
 		defer cancel(nil)
@@ -78,6 +87,8 @@ type tableWatch struct {
 	table     *Table
 	selection Selection
 	progress  bool
+	resumes   bool
+	shared    ShardFollower // may be nil
 	changes   chan shardRevision
 	turns     chan struct{} // see watchPages
 	fail      context.CancelCauseFunc
@@ -91,12 +102,7 @@ type shardRevision struct {
 
 // follow sends a shard's changes, and then has its children go on at the first revision that it has not sent.
 func (w *tableWatch) follow(ctx context.Context, n *shardNode, from int64) {
-	held, selection := memory.NewHold(ctx), w.selection
-	defer held.Release()
-	selection.Received = held.Add
-	f := follower{c: w.table.home.shardClient(w.table, n, withHeader), selection: selection, from: from, window: shardWindow, turns: w.turns, table: true, everyRise: w.progress}
-	f.yield = func(list []Revision, upTo int64) error {
-		defer held.Release()
+	err := w.followShard(ctx, n, from, func(list []Revision, upTo int64) error {
 		for _, r := range withProgress(list, upTo) {
 			select {
 			case w.changes <- shardRevision{r, n}:
@@ -104,18 +110,40 @@ func (w *tableWatch) follow(ctx context.Context, n *shardNode, from int64) {
 				return ctx.Err()
 			}
 		}
+		from = upTo + 1
 		return nil
-	}
-	if err := f.run(ctx); !isSplit(err) {
+	})
+	if !isSplit(err) {
 		w.fail(err)
 		return
 	}
 	table, keys := &n.tree.table, w.selection.Keys
 	for _, child := range n.children.Load() {
 		if !table.InOneRoute(keys.Key, keys.End) || child.Covers(table.Locate(keys.Key)) {
-			w.followers.Go(func() { w.follow(ctx, child, f.from) })
+			w.followers.Go(func() { w.follow(ctx, child, from) })
 		}
 	}
+}
+
+// followShard returns errSplit only once the shard's children are known.
+func (w *tableWatch) followShard(ctx context.Context, n *shardNode, from int64, yield func([]Revision, int64) error) error {
+	c := w.table.home.shardClient(w.table, n, withHeader)
+	if w.shared != nil {
+		err := w.shared.FollowShard(ctx, n.keyspace, c, from, yield)
+		if isSplit(err) && n.children.Load() == nil { // the client of another Table has met the split
+			_, err = c.currentRevision(ctx)
+		}
+		return cmp.Or(err, error(errShardGone))
+	}
+	held, selection := memory.NewHold(ctx), w.selection
+	defer held.Release()
+	selection.Received = held.Add
+	f := follower{c: c, selection: selection, from: from, window: shardWindow, turns: w.turns, table: true, everyRise: w.progress, resumes: w.resumes}
+	f.yield = func(list []Revision, upTo int64) error {
+		defer held.Release()
+		return yield(list, upTo)
+	}
+	return f.run(ctx)
 }
 
 // watchStart returns the shards that hold the keys, and their first revisions to report.

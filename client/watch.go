@@ -55,17 +55,23 @@ func (c *Client) Follow(ctx context.Context, from int64, prev bool, yield func(l
 // to ten times a second. With a [Selection].Progress it reports them only when asked and every five
 // seconds, and such changes then cost nothing.
 func (c *Client) FollowOf(ctx context.Context, from int64, s Selection, yield func(list []Revision, upTo int64) error) error {
-	return c.followOf(ctx, from, s, s.Progress == nil, yield)
+	return c.followOf(ctx, follower{from: from, selection: s, everyRise: s.Progress == nil, resumes: s.Opened == nil, yield: yield})
 }
 
-func (c *Client) followOf(ctx context.Context, from int64, s Selection, everyRise bool, yield func(list []Revision, upTo int64) error) error {
+// followOf runs a follower of which only the caller's wishes are set.
+func (c *Client) followOf(ctx context.Context, wishes follower) error {
+	wishes.window, wishes.turns = subscription.MaxWindow, make(chan struct{}, 1)
+	if c.part.node != nil { // for a ShardFollower
+		wishes.window, wishes.table = shardWindow, true
+	}
 	// Unlike follow, it does not start again above a missing shard, whose revisions no ancestor has.
 	for {
-		f := follower{c: c.current(), selection: s, from: from, window: subscription.MaxWindow, turns: make(chan struct{}, 1), yield: yield, everyRise: everyRise}
+		f := wishes
+		f.c = c.current()
 		if err := f.run(ctx); !c.part.isRoute() || !isSplit(err) {
 			return err
 		}
-		from = f.from
+		wishes.from = f.from
 	}
 }
 
@@ -96,6 +102,7 @@ func (c *Client) WatchWithProgress(ctx context.Context, keys kv.Interval, o Watc
 
 func (c *Client) watch(ctx context.Context, keys kv.Interval, o WatchOptions, progress bool) iter.Seq2[Revision, error] {
 	var startErr error
+	resumes := o.From > 0
 	if len(keys.Key) == 0 && len(keys.End) == 0 {
 		startErr = refusedBy(kv.CodeEmptyKey)
 	} else if o.From <= 0 {
@@ -109,7 +116,8 @@ func (c *Client) watch(ctx context.Context, keys kv.Interval, o WatchOptions, pr
 			return
 		}
 		if err == nil {
-			err = c.followOf(ctx, o.From, Selection{Keys: keys, PrevKV: o.PrevKV}, progress, func(list []Revision, upTo int64) error {
+			f := follower{from: o.From, selection: Selection{Keys: keys, PrevKV: o.PrevKV}, everyRise: progress, resumes: resumes}
+			f.yield = func(list []Revision, upTo int64) error {
 				if progress {
 					list = withProgress(list, upTo)
 				}
@@ -122,7 +130,8 @@ func (c *Client) watch(ctx context.Context, keys kv.Interval, o WatchOptions, pr
 					}
 				}
 				return nil
-			})
+			}
+			err = c.followOf(ctx, f)
 		}
 		if errors.Is(err, kv.CodeCompacted) {
 			cause, _ := advice.Split(err)
