@@ -54,6 +54,9 @@ scale: ## the planner, directory and dissemination with modelled groups (SCALE: 
 heavy-etcd: ## large workloads against etcd, Tagma, and Tagma with a liar, timed (HEAVY: size in percent; ONLY: name after TestHeavy)
 	HEAVY=$(or $(HEAVY),100) $(ETCD) '^TestHeavy$(ONLY)'
 
+shared-directory: ## GATEWAYS processes share one client directory for DURATION, with logins, leases and watches; no link may be cut, and no call fail
+	TIER=long GATEWAYS=$(or $(GATEWAYS),100) DURATION=$(or $(DURATION),10m) $(GO) test -count=1 -timeout 0 -v -run '^TestGatewaysShareAClientDirectory$$' ./gateway
+
 large-store: ## one node loads and lists ten times its memory budget (BUDGET in MiB; without it, the default and the smallest budget, with 15 GB of disk)
 	for budget in $(or $(BUDGET),1024 128); do BUDGET=$$budget $(GO) test -C gateway/clients -tags largestore -count=1 -timeout 2h -v -run '^TestListsOfALargeStore$$' || exit 1; done
 
