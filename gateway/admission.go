@@ -25,13 +25,17 @@ const (
 	memoryLimit limit = iota
 	connectionLimit
 	loginLimit
+	tokenLimit
 	limits
 )
 
-var limitNames = [limits]struct{ label, text string }{
-	memoryLimit:     {"memory", "the gateway has reached its memory limit (--max-memory)"},
-	connectionLimit: {"connections", "the gateway has reached its connection limit (--max-connections or --max-client-connections)"},
-	loginLimit:      {"logins", "the gateway's queue of logins is full"},
+var limitNames = [limits]struct{ label, text, next string }{
+	memoryLimit: {"memory", "the gateway has reached its memory limit (--max-memory)", "raise --max-memory, or add gateways"},
+	connectionLimit: {"connections", "the gateway has reached its connection limit (--max-connections or --max-client-connections), or has no memory or files for more connections",
+		"raise those flags if you have set them, and otherwise --max-memory or `ulimit -n`; or add gateways"},
+	loginLimit: {"logins", "the gateway's queue of logins is full", "have clients reuse their tokens, or add gateways"},
+	tokenLimit: {"tokens", "the gateway has no room for more tokens, so some expire five minutes after their login even if they are in use",
+		"have clients reuse their tokens, or raise --max-memory"},
 }
 
 func (l limit) String() string { return limitNames[l].text }
@@ -68,7 +72,7 @@ func newAdmission(t *connectionTable) *admission {
 
 // refuse returns the error for a unary call.
 func (a *admission) refuse(ctx context.Context, l limit) error {
-	a.table.refused[l].Add(1)
+	a.table.refuse(l)
 	return l.tell(ctx)
 }
 
@@ -102,8 +106,8 @@ func (a *admission) admitStream(ctx context.Context, call *tap.Info) (context.Co
 		return ctx, nil
 	}
 	c := connectionOf(ctx)
-	if c.overLimit() {
-		a.table.refused[memoryLimit].Add(1)
+	if c.overLimit() || openEnded(call.FullMethodName) && !c.hasRoomToWatch(0) {
+		a.table.refuse(memoryLimit)
 		return ctx, memoryLimit.errorFor(call.FullMethodName)
 	}
 	return context.WithValue(ctx, streamIDKey{}, c.streams.opened(max(headers, 0))), nil
@@ -116,6 +120,8 @@ func meterStream(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo,
 	}
 	ctx, call := reserveForCall(stream.Context())
 	defer call.release()
+	connectionOf(ctx).beginCall()
+	defer connectionOf(ctx).endCall()
 	metered := &meteredStream{contextStream: contextStream{stream, ctx}, frames: connectionOf(ctx).streams, id: ctx.Value(streamIDKey{}).(uint32), queue: newSendQueue(call)}
 	err := handle(server, metered)
 	if refusal := metered.refusal.Load(); refusal != nil { // handlers take any failure to receive for a cancellation
@@ -144,7 +150,12 @@ func (g guarded) RegisterService(given *grpc.ServiceDesc, implementation any) {
 		g.unary["/"+service.ServiceName+"/"+m.MethodName] = true
 		service.Methods[i].Handler = func(server any, ctx context.Context, decode func(any) error, next grpc.UnaryServerInterceptor) (any, error) {
 			ctx, call := reserveForCall(ctx)
-			response, err := m.Handler(server, ctx, func(request any) error { return g.upload(ctx, decode, request) }, next)
+			c := connectionOf(ctx)
+			response, err := m.Handler(server, ctx, func(request any) error { // every handler begins with one call of this
+				defer c.beginCall()
+				return g.upload(ctx, decode, request)
+			}, next)
+			c.endCall()
 			if err == nil {
 				return meteredMessage{response, call}, nil // the codec releases it
 			}
@@ -188,7 +199,7 @@ var errAborted = errors.New("the upload was aborted")
 // uploads are the requests that are arriving on a connection.
 type uploads struct {
 	mu      sync.Mutex
-	results list.List // of chan error, oldest first; bounded by maxStreams
+	results list.List // of chan error, oldest first; bounded by streamLimit
 }
 
 func (u *uploads) add(result chan error) *list.Element {

@@ -74,7 +74,7 @@ func (s *authServer) AuthEnable(ctx context.Context, _ *pb.AuthEnableRequest) (*
 func (s *authServer) AuthDisable(ctx context.Context, _ *pb.AuthDisableRequest) (*pb.AuthDisableResponse, error) {
 	_, header, err := s.do(ctx, kv.Access{Do: kv.AccessDisable})
 	if err == nil {
-		s.g.users.endTokens()
+		s.g.users.tokens.endAll()
 	}
 	return answer(&pb.AuthDisableResponse{Header: header}, err)
 }

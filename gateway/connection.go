@@ -29,6 +29,7 @@ type connection struct {
 	inHeader atomic.Bool  // what HTTP/1 reads next belongs to a header
 	header   reservation  // of the present HTTP/1 request
 	lastRead atomic.Int64 // in ticks of the table
+	calls    atomic.Int32 // that have arrived and are not answered, such as watches
 	uploads  uploads
 	certName string // common name of the verified client certificate
 }
@@ -113,6 +114,33 @@ func (c *connection) Close() error {
 	return c.Conn.Close()
 }
 
+func (c *connection) beginCall() { c.calls.Add(1) }
+
+func (c *connection) endCall() {
+	c.lastRead.Store(c.table.ticks.Load())
+	c.calls.Add(-1)
+}
+
+// idle reports whether closing the connection would interrupt nothing. A request that stalls half way does not count.
+func (c *connection) idle() bool {
+	return c.calls.Load() == 0 && c.table.ticks.Load()-c.lastRead.Load() >= idleTicks
+}
+
+// hasRoomToWatch reports whether a call that never ends by itself may take more bytes. Such calls stop short of an
+// overload. That would not pass, so the gateway would close connections, whose clients would come back and renew it.
+func (c *connection) hasRoomToWatch(bytes int64) bool {
+	b := c.table.budget
+	return b.used.Load()+bytes <= b.limit/16*7 || c.host == inProcess || c.memory.size()+bytes <= c.share()
+}
+
+// admitWatch is hasRoomToWatch with a refusal.
+func (c *connection) admitWatch(bytes int64) error {
+	if !c.hasRoomToWatch(bytes) {
+		return c.refuse()
+	}
+	return nil
+}
+
 // overLimit reports whether the connection may take no more memory. Those with less than an
 // equal share may go on for longer, so that one client cannot have all others refused.
 func (c *connection) overLimit() bool {
@@ -137,7 +165,7 @@ func (c *connection) fits(bytes int64) bool {
 
 // refuse counts a refusal for lack of memory, and returns its error.
 func (c *connection) refuse() error {
-	c.table.refused[memoryLimit].Add(1)
+	c.table.refuse(memoryLimit)
 	return errNoMemory
 }
 

@@ -1,8 +1,8 @@
 package gateway
 
 import (
-	"cmp"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	defaultMaxConnections = 4096
-	connectionBytes       = 32 << 10 // reserved for the buffers and goroutines of each
-	reservedConnections   = 8        // always have a file descriptor
+	connectionBytes     = 32 << 10  // reserved for the buffers and goroutines of each
+	watchingBytes       = 128 << 10 // that one with a watch takes at most, apart from its events
+	reservedConnections = 8         // always have a file descriptor
 
 	connectionTick = 250 * time.Millisecond
 	overloadMargin = 3 * time.Second // for calls that time out to be answered
@@ -23,17 +23,20 @@ const (
 // connectionTable enforces the connection limits and the budget by refusing and
 // closing connections. etcd's clients reconnect.
 type connectionTable struct {
+	*limitLog
 	budget           *budget
-	limit, hostLimit int
+	limit, hostLimit int // 0: none
 	ticks            atomic.Int64
-	refused          [limits]atomic.Uint64 // calls and connections
-	jsonCallers      sync.Map              // of *connection, by the value of callerKey; one for each JSON call
+	jsonCallers      sync.Map // of *connection, by the value of callerKey; one for each JSON call
 	jsonCalls        atomic.Uint64
 	reserving        sync.Mutex // makes checking for room and taking it one step; taken before mu
 
 	mu     sync.Mutex
 	open   map[*connection]struct{}
 	byHost map[string]int // open connections; no zero entries
+	// fruitless is the last search that found no victim, unless a connection has entered since. Clients that keep
+	// coming back to a full gateway thus cost it one search in a tick.
+	fruitless victimSearch
 
 	descriptors *fdlimit.Account // of the clients' connections
 	refusing    chan struct{}    // holds a token for each connection that is being told of the limit
@@ -43,7 +46,7 @@ type connectionTable struct {
 const inProcess = "in-process"
 
 func newConnectionTable(o Options) *connectionTable {
-	t := &connectionTable{budget: newBudget(o.MaxMemory), limit: cmp.Or(o.MaxConnections, defaultMaxConnections), hostLimit: o.MaxClientConnections,
+	t := &connectionTable{limitLog: newLimitLog(o.Log), budget: newBudget(o.MaxMemory), limit: o.MaxConnections, hostLimit: o.MaxClientConnections,
 		open: map[*connection]struct{}{}, byHost: map[string]int{}, refusing: make(chan struct{}, fdlimit.Process.Portion(maxRefusing))}
 	t.descriptors = fdlimit.Process.Account(t.returnDescriptors)
 	return t
@@ -65,12 +68,17 @@ func (t *connectionTable) enter(raw net.Conn, host string) *connection {
 	c.lastRead.Store(t.ticks.Load())
 	t.open[c] = struct{}{}
 	t.byHost[host]++
+	t.fruitless = victimSearch{}
 	return c
 }
 
 // hasRoom reports whether the limits allow one more connection, and then has taken its descriptor.
+// As long as each connection's equal share of the memory suffices for a watch, nobody's use of it keeps a
+// connection out. Beyond that number, new ones leave room for the calls of those that are open.
 func (t *connectionTable) hasRoom() bool {
-	return t.clients() < t.limit && t.descriptors.Use(t.clients()+1)
+	n, b := t.clients()+1, t.budget
+	hasMemory := int64(n) <= max(b.limit/2/watchingBytes, reservedConnections) || b.used.Load() < b.limit/8*3
+	return hasMemory && (t.limit == 0 || n <= t.limit) && t.descriptors.Use(n)
 }
 
 // countDescriptors reports whether the process can spare the descriptors of the open connections.
@@ -81,23 +89,41 @@ func (t *connectionTable) returnDescriptors() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for !t.countDescriptors() {
-		t.evict(t.victim(0))
+		t.drop(t.victim(0), connectionLimit)
 	}
 }
 
-// displace closes one connection for the sake of a host. Candidates are idle
-// connections and those of hosts that have more; the host with the most loses.
-func (t *connectionTable) displace(host string) bool { return t.evict(t.victim(t.byHost[host] + 1)) }
+// displace closes one connection for the sake of a host: an idle one, or else one of the host that has the most.
+// That host keeps at least as many as the newcomer's, and so cannot take the connection back.
+func (t *connectionTable) displace(host string) bool {
+	search := victimSearch{t.ticks.Load(), t.byHost[host] + 1}
+	if search.tick == t.fruitless.tick && t.fruitless.share != 0 && search.share >= t.fruitless.share {
+		return false
+	}
+	victim := t.victim(search.share)
+	if victim == nil {
+		t.fruitless = search
+	}
+	return t.drop(victim, connectionLimit)
+}
+
+type victimSearch struct {
+	tick  int64
+	share int
+}
 
 // victim chooses among the idle connections and those of hosts with more than share. It may return nil.
 func (t *connectionTable) victim(share int) (victim *connection) {
+	var best [4]int64
 	for c := range t.open { //order-free: finds the maximum
-		idle := t.ticks.Load()-c.lastRead.Load() >= idleTicks
-		if c.host == inProcess || !idle && t.byHost[c.host] <= share {
+		rank := [4]int64{0, int64(t.byHost[c.host]), -int64(c.calls.Load()), -c.lastRead.Load()}
+		if c.idle() {
+			rank[0] = 1
+		} else if t.byHost[c.host] <= share {
 			continue
 		}
-		if victim == nil || cmp.Or(t.byHost[c.host]-t.byHost[victim.host], cmp.Compare(victim.lastRead.Load(), c.lastRead.Load())) > 0 {
-			victim = c
+		if c.host != inProcess && (victim == nil || slices.Compare(rank[:], best[:]) > 0) {
+			victim, best = c, rank
 		}
 	}
 	return victim
@@ -114,13 +140,15 @@ func (t *connectionTable) evictLargest() bool {
 			victim, most = c, size
 		}
 	}
-	return t.evict(victim)
+	return t.drop(victim, memoryLimit)
 }
 
-func (t *connectionTable) evict(c *connection) bool {
+// drop closes a connection, unless it is nil, because of a limit.
+func (t *connectionTable) drop(c *connection, why limit) bool {
 	if c == nil {
 		return false
 	}
+	t.evict(why)
 	t.remove(c)
 	go func() { _ = c.Conn.Close() }() // closing a TLS connection can block
 	return true

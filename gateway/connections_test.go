@@ -85,3 +85,53 @@ func FuzzStreamMeter(f *testing.F) {
 		}
 	})
 }
+
+func TestAnIdleConnectionMakesRoomBeforeAnyOther(t *testing.T) {
+	table := newConnectionTable(Options{MaxConnections: 4})
+	idle := enterPipe(table, "small")
+	for range 3 {
+		enterPipe(table, "large").beginCall()
+	}
+	table.ticks.Add(idleTicks)
+	if enterPipe(table, "new").beginCall(); !idle.memory.ended() || table.byHost["large"] != 3 {
+		t.Errorf("after the first newcomer, the hosts have %v", table.byHost)
+	}
+	enterPipe(table, "small").beginCall()
+	table.ticks.Add(idleTicks)
+	for _, host := range []string{"large", "small", "new"} { // whoever has lost a connection cannot take it back
+		if enterPipe(table, host) != nil {
+			t.Errorf("%s displaces a busy connection: %v", host, table.byHost)
+		}
+	}
+	if refused, evicted := table.refused[connectionLimit].Load(), table.evicted[connectionLimit].Load(); refused != 0 || evicted != 2 {
+		t.Errorf("%d refusals and %d evictions are counted", refused, evicted)
+	}
+}
+
+// Whatever a watch takes, those that are admitted never cause the overload at which connections are closed.
+func TestConnectionsAndWatchesStopShortOfAnOverload(t *testing.T) {
+	const memory, assured = 16 << 20, 16 << 20 / 2 / watchingBytes
+	for _, watch := range []int64{0, streamBytes, streamBytes + jsonWindow} {
+		for _, together := range []int{1, 1000} {
+			table, watches := newConnectionTable(Options{MaxMemory: memory}), 0
+			for range 1000 / together {
+				var entered []*connection
+				for range together {
+					if c := enterPipe(table, "a"); c != nil {
+						entered = append(entered, c)
+					}
+				}
+				for _, c := range entered {
+					if c.admitWatch(watch) == nil {
+						c.memory.add(watch)
+						watches++
+					}
+				}
+			}
+			if table.budget.overloaded() || table.connections() < assured || together == 1 && watches < assured {
+				t.Errorf("%d connections with %d watches of %d bytes hold %d bytes", table.connections(), watches, watch, table.budget.used.Load())
+			}
+			table.shed(0)
+		}
+	}
+}

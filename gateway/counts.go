@@ -11,42 +11,40 @@ import (
 // tells how many keys there are in all, and the cluster would count them anew: whoever reads
 // a million keys in pages of a thousand would have them counted five hundred times.
 type counts struct {
-	mu   sync.Mutex
-	list [256]tail
-	next int // the oldest
+	mu            sync.Mutex
+	recent, older map[tail]int64 // older is dropped when recent has countsBytes
+	bytes         int            // of recent
 }
 
-// tail is what a page left of its interval, and how many keys that has at a revision.
+// countsBytes is enough for the last page of each of 10,000 lists with keys of 50 bytes.
+const countsBytes = 2 << 20
+
+// tail is what a page left of its interval at a revision.
 type tail struct {
 	key, end string
 	revision int64
-	keys     int64
 }
 
 // keep replaces an earlier count of the same tail, because a cluster that was rolled back may use its
 // revisions again. The deletion of a keyspace needs no such care: it compacts, and the revision goes on rising.
-func (c *counts) keep(t tail) {
+func (c *counts) keep(t tail, keys int64) {
+	const entryBytes = 96
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i, old := range c.list {
-		if old.key == t.key && old.end == t.end && old.revision == t.revision {
-			c.list[i] = t
-			return
-		}
+	if c.recent == nil || c.bytes >= countsBytes {
+		c.recent, c.older, c.bytes = map[tail]int64{}, c.recent, 0
 	}
-	c.list[c.next] = t
-	c.next = (c.next + 1) % len(c.list)
+	c.recent[t] = keys
+	c.bytes += entryBytes + len(t.key) + len(t.end)
 }
 
 func (c *counts) find(key, end string, revision int64) (keys int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, t := range c.list {
-		if t.key == key && t.end == end && t.revision == revision {
-			return t.keys, true
-		}
+	if keys, ok = c.recent[tail{key, end, revision}]; !ok {
+		keys, ok = c.older[tail{key, end, revision}]
 	}
-	return 0, false
+	return keys, ok
 }
 
 // page is one that is being read, in parts.
@@ -108,7 +106,7 @@ func (p *page) done(err error) error {
 		return err
 	}
 	if p.follows() && p.pairs == p.op.Limit && p.keys > p.pairs && len(p.op.End) <= kv.MaxKey {
-		p.counts.keep(tail{string(p.last) + "\x00", string(p.op.End), p.revision, p.keys - p.pairs})
+		p.counts.keep(tail{string(p.last) + "\x00", string(p.op.End), p.revision}, p.keys-p.pairs)
 	}
 	return nil
 }

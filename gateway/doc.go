@@ -23,6 +23,7 @@
 //
 // The watchers, waiting locks and observers of one login share one subscription to the ranges that they
 // watch, so writes to other keys cost the gateway nothing. watchfeed.go explains how it follows them.
+// Those that catch up share their reads (watchhistory.go), as do equal lists (equalreads.go).
 //
 // Each connection reserves its requests, watchers and unread responses from a byte budget,
 // Options.MaxMemory. Above half of it the gateway refuses the calls of the connections that hold

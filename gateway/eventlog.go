@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"slices"
 	"sync/atomic"
 
@@ -125,11 +124,7 @@ func (l *eventLog) between(from, to int64) []client.Revision {
 	return l.recent[l.at(from):l.at(to+1)]
 }
 
-// at returns the index that a revision has, or would have.
-func (l *eventLog) at(revision int64) int {
-	at, _ := slices.BinarySearchFunc(l.recent, revision, func(r client.Revision, n int64) int { return cmp.Compare(r.Number, n) })
-	return at
-}
+func (l *eventLog) at(revision int64) int { return indexOfRevision(l.recent, revision) }
 
 // lag returns how many revisions the slowest reader is behind the log.
 func (l *eventLog) lag() (revisions int64) {

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -35,7 +34,7 @@ const (
 	MinProgressInterval = 100 * time.Millisecond
 
 	maxRequest = kv.OpCeiling + 512<<10 // bytes of a message; the cluster applies its own limit
-	maxStreams = 16_384                 // calls at once over one connection
+	maxStreams = 16_384                 // calls at once over one connection; see streamLimit
 	maxHeader  = 64 << 10               // bytes before a request
 	maxIdle    = 10 * time.Minute       // without a call; clients connect again when they want to
 	window     = 256 << 10              // bytes that a stream may be ahead; a connection has 64 times as many on their way. Were they not fixed, gRPC would ping at every request
@@ -59,8 +58,8 @@ type Options struct {
 	// connections that hold the most are refused. The default is 8 times the Go memory limit, or 4 GiB without one,
 	// but at most half of the memory limit of the process's cgroup.
 	MaxMemory int64
-	// MaxConnections limits the open connections, to 4,096 by default. At the limit,
-	// IP addresses with few connections displace those with many.
+	// MaxConnections limits the open connections, unless it is 0. MaxMemory and the process's limit on
+	// open files always do. At a limit, IP addresses with few connections displace those with many.
 	MaxConnections int
 	// MaxClientConnections limits the connections from one IP address, unless it is 0.
 	MaxClientConnections int
@@ -77,7 +76,7 @@ type Options struct {
 	HostWhitelist []string
 	// Log receives failed TLS handshakes, at most ten per minute, and the calls without a login
 	// that the gateway refuses by itself, about one per second. It also gets the start and the end
-	// of each outage and of each lack of space. It may be nil.
+	// of each outage and of each lack of space, and each limit that clients begin to meet. It may be nil.
 	Log *slog.Logger
 }
 
@@ -88,6 +87,9 @@ type Gateway struct {
 	members []*pb.Member      // the gateways, by ID, ascending
 	users   users
 	counts  counts
+	lists   equalReads[wholeRange]
+	pages   equalReads[client.TablePage] // of /v1/range
+	checks  equalReads[kv.Result]        // of the rights of table watches
 	rpcs    rpcMetrics
 	grpc    *grpc.Server
 	http    *http.Server
@@ -111,8 +113,6 @@ type Gateway struct {
 	stop    context.CancelFunc
 
 	watching sync.Once // starts watchOutages
-
-	tableWatches atomic.Int64
 }
 
 // New makes a gateway. Serve runs it.
@@ -134,7 +134,7 @@ func (p *process) newGateway(o Options, keyspace string) (*Gateway, error) {
 	o.Client = o.Client.As("") // who calls says for whom
 	cfg := o.Client.Config()
 	quorum := newQuorumMonitor()
-	g := &Gateway{o: o, members: members(o), users: newUsers(o, &quorum.terms), quorum: quorum,
+	g := &Gateway{o: o, members: members(o), users: newUsers(o, &quorum.terms, newTokenCache(p.table.budget, p.table.limitLog)), quorum: quorum,
 		process: p, admission: p.admission, logins: p.logins, keyspace: keyspace}
 	g.header.ClusterId = binary.BigEndian.Uint64(cfg.Cluster[:])
 	g.header.MemberId = memberID(o.Advertise)
@@ -143,7 +143,7 @@ func (p *process) newGateway(o Options, keyspace string) (*Gateway, error) {
 	g.writes.wanted, g.noSpace = make(chan struct{}, 1), make(spaceLog, 1)
 	g.running, g.stop = context.WithCancel(context.Background())
 	g.grpc = grpc.NewServer(
-		grpc.MaxRecvMsgSize(maxRequest), grpc.MaxSendMsgSize(1<<31-1), grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeader),
+		grpc.MaxRecvMsgSize(maxRequest), grpc.MaxSendMsgSize(1<<31-1), grpc.MaxConcurrentStreams(streamLimit(p.table.budget)), grpc.MaxHeaderListSize(maxHeader),
 		grpc.ConnectionTimeout(5*time.Second), grpc.InTapHandle(g.admission.admitStream), grpc.ReadBufferSize(0), // see useHTTP2
 		grpc.ForceServerCodecV2(countedCodec{newMeteredCodec(), &g.rpcs}),
 		grpc.ChainUnaryInterceptor(handleLongRange, g.quorum.guardUnary),

@@ -53,6 +53,8 @@ func (a *admission) admitHTTP(next http.Handler, refuse func(http.ResponseWriter
 		case err != nil:
 			tell(w, http.StatusBadRequest, map[string]string{"error": "the request's body is incomplete: " + err.Error(), "outcome": "not done", "next": "send it again"})
 		default:
+			call.conn.beginCall()
+			defer call.conn.endCall()
 			next.ServeHTTP(w, r)
 		}
 	})

@@ -44,10 +44,10 @@ func (u *users) local(ctx context.Context) (login, error) {
 }
 
 func (u *users) sessionOf(token string) (session, error) {
-	s, ok := u.known(token)
+	s, ok := u.tokens.use(token)
 	if !ok {
 		if s, ok = u.open(token); ok {
-			u.remember(token, s)
+			u.tokens.add(token, s)
 		}
 	}
 	if !ok || s.ended || u.terms.over(s.term) {
@@ -81,7 +81,7 @@ func (u *users) termOf(ctx context.Context, who login) (tokenTerm, bool) {
 	if !ok || who.user == "" {
 		return tokenTerm{}, false
 	}
-	s, ok := u.known(token)
+	s, ok := u.tokens.use(token)
 	if !ok { // the cache is full
 		_, s.term = splitToken(token)
 	}
@@ -103,7 +103,7 @@ func (u *users) of(ctx context.Context) (login, error) {
 		return who, nil
 	}
 	token, _ := tokenOf(ctx)
-	if s, _ := u.known(token); s.ended {
+	if s, _ := u.tokens.use(token); s.ended {
 		return login{}, invalid
 	}
 	if len(token) < minToken || len(token) > maxToken || !u.failures.allow(hostOf(ctx)) {
@@ -128,7 +128,7 @@ func (u *users) of(ctx context.Context) (login, error) {
 	}
 	who = login{user, salt}
 	term.end = min(cmp.Or(term.end, stated.end), cmp.Or(stated.end, term.end))
-	u.remember(token, session{login: who, term: term})
+	u.tokens.add(token, session{login: who, term: term})
 	return who, nil
 }
 

@@ -26,6 +26,10 @@ var etcdJSON = &runtime.HTTPBodyMarshaler{Marshaler: &runtime.JSONPb{
 	UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},
 }}
 
+// streamLimit is the calls at once over one connection. All JSON calls share one, which the
+// watches that the budget allows must not fill.
+func streamLimit(b *budget) uint32 { return uint32(min(max(b.limit/watchingBytes, maxStreams), 1<<30)) }
+
 // dialSelf opens the connection that carries JSON calls to the gRPC server. Each response
 // counts against its HTTP request before it is decoded.
 func (g *Gateway) dialSelf() (*grpc.ClientConn, error) {
@@ -83,6 +87,11 @@ func mayHaveWritten(response any) bool {
 }
 
 func meterJSONStream(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
+	if openEnded(method) {
+		if err := connectionOf(ctx).admitWatch(jsonWindow); err != nil {
+			return nil, err
+		}
+	}
 	if err := reserve(ctx, jsonWindow); err != nil {
 		return nil, err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 
 	"github.com/tagma-db/tagma/client"
@@ -23,40 +22,67 @@ func (s *kvServer) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResp
 	if err != nil {
 		return nil, err
 	}
-	for restarts := 0; ; restarts++ {
-		whole, err := s.gather(ctx, op, r.Serializable)
-		if op.Revision > 0 || restarts == maxRestarts || !errors.Is(err, rpctypes.ErrGRPCCompacted) {
-			return whole, err
-		}
+	who, told := s.g.identify(ctx)
+	read := func() (wholeRange, error) { return s.readWhole(ctx, who.as(s.g.o.Client), op, r.Serializable) }
+	var whole wholeRange
+	var shared bool
+	if len(op.End) == 0 || r.Serializable {
+		whole, err = read()
+	} else if whole, shared, err = s.g.lists.do(ctx, questionOf(who, "", op), read); shared && err == nil {
+		err = reserve(ctx, whole.bytes)
 	}
+	if err != nil {
+		return nil, told(err)
+	}
+	if long := longRangeOf(ctx); long != nil {
+		long.pages = whole.early.pages
+	}
+	return whole.rest, nil
+}
+
+// wholeRange is the answer to a range; see longRange.
+type wholeRange struct {
+	early longRange
+	rest  *pb.RangeResponse
+	bytes int // that a call reserves for it
 }
 
 // maxRestarts is how often a read of the present starts again because a compaction overtook it.
 const maxRestarts = 4
 
-func (s *kvServer) gather(ctx context.Context, op kv.Range, serializable bool) (*pb.RangeResponse, error) {
-	var whole pb.RangeResponse
-	long := restartLongRange(ctx)
-	gathered := memory.NewHold(ctx) // until the response is encoded
-	err := s.g.rangePages(ctx, op, serializable, func(h *pb.ResponseHeader, page kv.RangeReply) error {
-		whole.Header, whole.Count, whole.More = h, whole.Count+page.Count, page.More
-		if long != nil && len(page.Rest) > 0 {
-			if err := gathered.Add(pairsBytes(page.KVs, encodedPairBytes)); err != nil {
-				return err
-			}
-			return long.add(page.KVs)
+func (s *kvServer) readWhole(ctx context.Context, c *client.Client, op kv.Range, serializable bool) (wholeRange, error) {
+	for restarts := 0; ; restarts++ {
+		whole, err := s.gather(ctx, c, op, serializable)
+		if op.Revision > 0 || restarts == maxRestarts || !errors.Is(err, kv.CodeCompacted) {
+			return whole, err
 		}
-		if err := gathered.Add(pairsBytes(page.KVs, decodedPairBytes) + pairsBytes(page.KVs, encodedPairBytes)); err != nil {
+	}
+}
+
+func (s *kvServer) gather(ctx context.Context, c *client.Client, op kv.Range, serializable bool) (wholeRange, error) {
+	whole := wholeRange{rest: &pb.RangeResponse{}}
+	long := longRangeOf(ctx) != nil
+	gathered := memory.NewHold(ctx) // until the response is encoded
+	err := s.g.rangePages(ctx, c, op, serializable, func(h *pb.ResponseHeader, page kv.RangeReply) error {
+		whole.rest.Header, whole.rest.Count, whole.rest.More = h, whole.rest.Count+page.Count, page.More
+		early := long && len(page.Rest) > 0
+		if whole.bytes += pairsBytes(page.KVs, encodedPairBytes); !early {
+			whole.bytes += pairsBytes(page.KVs, decodedPairBytes)
+		}
+		if err := gathered.Set(whole.bytes); err != nil {
 			return err
 		}
-		whole.Kvs = append(whole.Kvs, pairsOf(page.KVs)...)
+		if early {
+			return whole.early.add(page.KVs)
+		}
+		whole.rest.Kvs = append(whole.rest.Kvs, pairsOf(page.KVs)...)
 		return nil
 	})
 	if err != nil {
 		gathered.Release()
-		return nil, err
+		return wholeRange{}, err
 	}
-	return &whole, nil
+	return whole, nil
 }
 
 // RangeStream sends a range in parts; header, more and count stand in the last.
@@ -67,7 +93,8 @@ func (s *kvServer) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingSe
 	}
 	var last *pb.RangeResponse
 	held, lastBytes := memory.NewHold(stream.Context()), 0
-	err = s.g.rangePages(stream.Context(), op, r.Serializable, func(h *pb.ResponseHeader, page kv.RangeReply) error {
+	c, told := s.g.caller(stream.Context())
+	err = s.g.rangePages(stream.Context(), c, op, r.Serializable, func(h *pb.ResponseHeader, page kv.RangeReply) error {
 		bytes := pairsBytes(page.KVs, decodedPairBytes)
 		if err := held.Set(lastBytes + bytes); err != nil {
 			return err
@@ -83,16 +110,9 @@ func (s *kvServer) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingSe
 		return nil
 	})
 	if err != nil {
-		return err
+		return told(err)
 	}
 	return stream.Send(&pb.RangeStreamResponse{RangeResponse: last})
-}
-
-// pages reads a range for the user of a call, all at one revision.
-func (g *Gateway) pages(ctx context.Context, op kv.Range, yield func(*pb.ResponseHeader, kv.RangeReply) error) error {
-	c, told := g.caller(ctx)
-	p := page{counts: &g.counts, op: op, yield: func(part kv.RangeReply, revision int64) error { return yield(g.at(revision), part) }}
-	return told(p.done(c.Pages(ctx, p.read(), p.part)))
 }
 
 func (s *kvServer) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, error) {

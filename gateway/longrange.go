@@ -33,12 +33,9 @@ func handleLongRange(ctx context.Context, request any, _ *grpc.UnaryServerInfo, 
 	return long, err
 }
 
-// restartLongRange returns the call's longRange without any pages, or nil if it has none.
-func restartLongRange(ctx context.Context) *longRange {
-	long, ok := ctx.Value(longRangeKey{}).(*longRange)
-	if ok {
-		long.pages = nil
-	}
+// longRangeOf returns the call's longRange, or nil if it has none.
+func longRangeOf(ctx context.Context) *longRange {
+	long, _ := ctx.Value(longRangeKey{}).(*longRange)
 	return long
 }
 

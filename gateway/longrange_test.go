@@ -35,7 +35,6 @@ func TestLongRangeIsOneResponse(t *testing.T) {
 	for _, limit := range []int64{0, 4} {
 		request := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), Limit: limit}
 		response, err := handleLongRange(t.Context(), request, nil, func(ctx context.Context, _ any) (any, error) {
-			must(restartLongRange(ctx).add(pairs[:1])) // of an attempt that a compaction has overtaken
 			return (&kvServer{g: g}).Range(ctx, request)
 		})
 		must(err)

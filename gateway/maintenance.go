@@ -42,7 +42,7 @@ func (s *maintenanceServer) Status(ctx context.Context, _ *pb.StatusRequest) (*p
 	for _, a := range alarms {
 		texts = append(texts, a.String())
 	}
-	return s.g.withSizes(ctx, &pb.StatusResponse{Header: header, Version: version.Version, StorageVersion: format, Errors: texts,
+	return s.g.withSizes(ctx, &pb.StatusResponse{Header: header, Version: version.Version, StorageVersion: format, Errors: texts, DowngradeInfo: &pb.DowngradeInfo{},
 		Leader: s.g.leader.leader(), RaftTerm: s.g.header.RaftTerm, RaftIndex: uint64(header.Revision), RaftAppliedIndex: uint64(header.Revision)}), nil
 }
 

@@ -15,10 +15,11 @@ import (
 )
 
 const (
-	smallAnswer   = memory.Allowance // bytes of a response that streamBytes covers
-	messagePrefix = 5                // bytes before each gRPC message
-	watcherBytes  = 416              // of a watcher, beside its keys
-	queuedBytes   = 256              // of gRPC's record of a message that waits to be sent
+	smallAnswer    = memory.Allowance // bytes of a response that streamBytes covers
+	messagePrefix  = 5                // bytes before each gRPC message
+	watcherBytes   = 416              // of a watcher, beside its keys
+	compactedBytes = 32               // of the ID of one that a compaction has ended
+	queuedBytes    = 256              // of gRPC's record of a message that waits to be sent
 
 	// What a key-value pair takes beside its key and value.
 	encodedPairBytes = 32

@@ -12,6 +12,9 @@ import (
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 )
 
+// usualConnections is how many the limit on open files should allow, unless Options.MaxConnections says otherwise.
+const usualConnections = 4096
+
 // process is what the gateways of a Set share: the limits on their clients, and the links
 // to the cluster. A gateway from New has its own.
 type process struct {
@@ -36,10 +39,10 @@ func newProcess(o Options) (*process, error) {
 		return nil, errors.New("gateway: a memory or connection limit is negative; use 0 for the default")
 	}
 	table := newConnectionTable(o)
-	if o.Log != nil && fdlimit.Process.Unreserved() < table.limit {
-		o.Log.Warn("the limit on open files allows fewer connections than configured", "limit", fdlimit.Process.Limit(), "max_connections", table.limit, "next", fdlimit.Advice)
+	log := table.log
+	if wanted := cmp.Or(table.limit, usualConnections); fdlimit.Process.Unreserved() < wanted {
+		log.Warn("the limit on open files allows fewer connections than a gateway may need", "limit", fdlimit.Process.Limit(), "max_connections", wanted, "next", fdlimit.Advice)
 	}
-	log := cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return &process{client: o.Client, log: log, table: table, admission: newAdmission(table), logins: newFairQueue(loginsAtOnce, maxWaitingLogins),
 		reads: newReadQuota(table.budget), scrapes: make(scrapeLimit, scrapesAtOnce),
 		handshakes: &monitorhttp.HandshakeLog{Log: log}, refusals: newRefusalLog(log), guesses: monitorhttp.NewLoginLog(log)}, nil

@@ -12,18 +12,18 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// rangePages is pages for a request that may be serializable.
-func (g *Gateway) rangePages(ctx context.Context, op kv.Range, serializable bool, yield func(*pb.ResponseHeader, kv.RangeReply) error) error {
+// rangePages reads a range, all at one revision.
+func (g *Gateway) rangePages(ctx context.Context, c *client.Client, op kv.Range, serializable bool, yield func(*pb.ResponseHeader, kv.RangeReply) error) error {
 	if !serializable {
-		return g.pages(ctx, op, yield)
+		p := page{counts: &g.counts, op: op, yield: func(part kv.RangeReply, revision int64) error { return yield(g.at(revision), part) }}
+		return p.done(c.Pages(ctx, p.read(), p.part))
 	}
-	c, told := g.caller(ctx)
 	r := serializableRead{g: g, c: c}
 	r.page = page{counts: &g.counts, op: op, yield: func(part kv.RangeReply, revision int64) error {
 		r.started = true
 		return yield(g.at(revision), part)
 	}}
-	return told(r.page.done(r.run(ctx)))
+	return r.page.done(r.run(ctx))
 }
 
 // serializableRead is a range that one replica may answer with a proof.

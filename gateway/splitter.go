@@ -97,7 +97,7 @@ const maxRefusing = 64
 // turnAway closes a connection beyond the limit, after a status 503 if it speaks HTTP/1. A gRPC
 // client gets no answer: it then backs off and keeps its calls, or tries another gateway.
 func (s *splitter) turnAway(c net.Conn) {
-	s.refused[connectionLimit].Add(1)
+	s.refuse(connectionLimit)
 	select {
 	case s.refusing <- struct{}{}:
 	default:

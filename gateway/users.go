@@ -16,10 +16,8 @@ import (
 
 const (
 	tokenIdle = 5 * time.Minute // after which a token that nobody uses ends, as in etcd
-	maxTokens = 1 << 14
-	minToken  = 64      // bytes
-	maxToken  = 512     // bytes: a user's name has 128
-	mostOfOne = 1 << 10 // tokens of a user; the one that was not used for longest makes room
+	minToken  = 64              // bytes
+	maxToken  = 512             // bytes: a user's name has 128
 
 	// taggedToken is a bit in the sealed time of a token whose salt may be that of a kv.SingleUseLogin.
 	// Gateways of earlier releases could not verify a proof with such a salt. They take the token for
@@ -39,9 +37,16 @@ type users struct {
 
 	terms  *tokenTerms
 	sealed cipher.AEAD
-	mu     sync.Mutex
-	tokens map[string]*session // maxTokens
-	feeds  map[login]*feed     // while somebody watches
+	tokens *tokenCache
+
+	mu    sync.Mutex
+	feeds map[feedKey]*feed // while somebody watches
+}
+
+// feedKey names the feed of a login.
+type feedKey struct {
+	who   login
+	shard string // the keyspace of a table's shard; empty for the gateway's own
 }
 
 // login is a user, and the salt of the password that was given: the cluster refuses it once
@@ -58,46 +63,10 @@ func (l login) as(c *client.Client) *client.Client { return c.AsLogin(l.user, l.
 type session struct {
 	login
 	term  tokenTerm
-	used  time.Time
-	ended bool // see endTokens
+	ended bool // see tokenCache.endAll
 }
 
-// remember caches a valid token, if there is space.
-func (u *users) remember(token string, s session) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if len(u.tokens) == maxTokens {
-		maps.DeleteFunc(u.tokens, func(_ string, s *session) bool { return time.Since(s.used) > tokenIdle })
-	}
-	if len(u.tokens) < maxTokens {
-		s.used = time.Now()
-		u.tokens[token] = &s
-	}
-}
-
-func (u *users) known(token string) (session, bool) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	s := u.tokens[token]
-	if s == nil || time.Since(s.used) > tokenIdle {
-		return session{}, false
-	}
-	s.used = time.Now()
-	return *s, true
-}
-
-// endTokens makes the known tokens invalid, as disabling authentication does in etcd. They stay
-// known, because an unknown token that is young enough would be accepted again. From protocol
-// version 5 on, the replicas also end the tokens of all other gateways.
-func (u *users) endTokens() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for _, s := range u.tokens {
-		s.ended = true
-	}
-}
-
-func newUsers(o Options, terms *tokenTerms) users {
+func newUsers(o Options, terms *tokenTerms, tokens *tokenCache) users {
 	secret := o.Client.Secret("tokens")
 	block, err := aes.NewCipher(secret[:])
 	if err != nil {
@@ -107,38 +76,18 @@ func newUsers(o Options, terms *tokenTerms) users {
 	if err != nil {
 		panic(err)
 	}
-	return users{client: o.Client, certAuth: o.ClientCertAuth, terms: terms, sealed: sealed, tokens: map[string]*session{}, feeds: map[login]*feed{}}
+	return users{client: o.Client, certAuth: o.ClientCertAuth, terms: terms, sealed: sealed, tokens: tokens, feeds: map[feedKey]*feed{}}
 }
 
-// token makes one for who has logged in. Those of the user's other passwords make room, and
-// if there is none, it is good for a while without being known.
+// token makes one for who has logged in.
 func (u *users) token(who login, term tokenTerm, tagged bool) string {
-	now := time.Now()
-	stamp := uint64(now.Unix())
+	stamp := uint64(time.Now().Unix())
 	if tagged {
 		stamp |= taggedToken
 	}
 	text := append(binary.BigEndian.AppendUint64(nil, stamp), who.salt[:]...)
 	made := tokenText.EncodeToString(u.sealed.Seal(nil, nil, append(text, who.user...), []byte(term.suffix()))) + term.suffix()
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	own, idle, oldest := 0, now, ""
-	for token, s := range u.tokens { //order-free: each is judged by itself, or the oldest found
-		switch {
-		case now.Sub(s.used) > tokenIdle || s.user == who.user && s.salt != who.salt:
-			delete(u.tokens, token)
-		case s.user == who.user:
-			if own++; s.used.Before(idle) {
-				idle, oldest = s.used, token
-			}
-		}
-	}
-	if own >= mostOfOne {
-		delete(u.tokens, oldest)
-	}
-	if len(u.tokens) < maxTokens {
-		u.tokens[made] = &session{login: who, term: term, used: now}
-	}
+	u.tokens.add(made, session{login: who, term: term})
 	return made
 }
 
@@ -167,11 +116,16 @@ var tokenText = base64.RawURLEncoding.Strict()
 // feed is what a user may know, shared by all streams of who logged in with one password
 // until each has released it.
 func (u *users) feed(ctx context.Context, who login) (f *feed, release func()) {
+	return u.feedOf(ctx, feedKey{who: who}, who.as(u.client))
+}
+
+// feedOf is feed for the keyspace or a shard, in which c acts for the login.
+func (u *users) feedOf(ctx context.Context, key feedKey, c *client.Client) (f *feed, release func()) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if f = u.feeds[who]; f == nil || f.ended() != nil { // who was logged out may be back
-		f = newFeed(who.as(u.client), who, connectionOf(ctx).table.budget)
-		u.feeds[who] = f
+	if f = u.feeds[key]; f == nil || f.ended() != nil { // who was logged out may be back
+		f = newFeed(c, key.who, connectionOf(ctx).table.budget)
+		f.ofShard, u.feeds[key] = key.shard != "", f
 	}
 	f.streams++
 	return f, func() {
@@ -179,8 +133,8 @@ func (u *users) feed(ctx context.Context, who login) (f *feed, release func()) {
 		defer u.mu.Unlock()
 		if f.streams--; f.streams == 0 {
 			f.end(context.Canceled)
-			if u.feeds[who] == f {
-				delete(u.feeds, who)
+			if u.feeds[key] == f {
+				delete(u.feeds, key)
 			}
 		}
 	}
@@ -192,12 +146,12 @@ func (u *users) allFeeds() []*feed {
 	return slices.Collect(maps.Values(u.feeds))
 }
 
-// know waits until all feeds know a revision, but not for long. That keeps a compaction from
+// know waits until all feeds of the keyspace know a revision, but not for long. That keeps a compaction from
 // overtaking a feed that has to poll, as it does behind a coordinator.
 func (u *users) know(ctx context.Context, revision int64) {
 	ctx, cancel := context.WithTimeout(ctx, feedPatience)
 	defer cancel()
-	feeds := u.allFeeds()
+	feeds := slices.DeleteFunc(u.allFeeds(), func(f *feed) bool { return f.ofShard })
 	for _, f := range feeds {
 		f.reach(revision)
 	}

@@ -289,10 +289,6 @@ func (x *v1) watch() error {
 	ctx := x.r.Context()
 	feed, release := x.g.users.feed(ctx, x.who)
 	defer release()
-	defer feed.pages.Add(-1)
-	if feed.pages.Add(1) > maxWatchers {
-		return &refusal{http.StatusTooManyRequests, "more than 10,000 watchers for one user"}
-	}
 	return x.endStream(x.g.untilShutdown(ctx, func(ctx context.Context) error {
 		return x.g.users.untilLoginsEnd(ctx, x.who, func(ctx context.Context) error {
 			return x.g.whileReadable(ctx, x.c, keys, func(ctx context.Context) error { return x.watchFeed(ctx, feed, keys, next) })
@@ -363,7 +359,7 @@ func (x *v1) follow(ctx context.Context, from *reader, now int64) error {
 		}
 		return flush()
 	}
-	return from.follow(ctx, ticker.C, heartbeat, func(list []client.Revision) error {
+	return from.follow(ctx, ticker.C, heartbeat, func(list []client.Revision, _ int64) error {
 		if !slices.ContainsFunc(list, func(r client.Revision) bool { return concerns(r, keys) }) {
 			return nil
 		}

@@ -51,22 +51,25 @@ func (x *v1) list() error {
 	if err != nil {
 		return err
 	}
-	var page client.TablePage
+	ctx, q := x.r.Context(), questionOf(x.who, "", op)
 	merged := 0 // replies that are held while others are awaited
 	table, isTable := x.store.(*client.Table)
 	if isTable {
-		merged = 2
+		merged, q.who, q.table = 2, x.tableLogin(), table.ID()+" "+cursor
 	}
-	err = x.g.process.reads.run(x.r.Context(), merged, func() (err error) {
-		if isTable {
-			page, err = table.Page(x.r.Context(), op, cursor)
-		} else {
-			page.RangeReply, page.Revision, err = x.store.Range(x.r.Context(), op)
-		}
-		return err
+	page, _, err := x.g.pages.do(ctx, q, func() (page client.TablePage, _ error) {
+		err := x.g.process.reads.run(ctx, merged, func() (err error) {
+			if isTable {
+				page, err = table.Page(ctx, op, cursor)
+			} else {
+				page.RangeReply, page.Revision, err = x.store.Range(ctx, op)
+			}
+			return err
+		})
+		return page, err
 	})
 	if err == nil {
-		err = reserve(x.r.Context(), max(merged, 1)*pairsBytes(page.KVs, decodedPairBytes)+len(page.Cursor))
+		err = reserve(ctx, max(merged, 1)*pairsBytes(page.KVs, decodedPairBytes)+len(page.Cursor))
 	}
 	if err != nil {
 		return err

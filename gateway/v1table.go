@@ -12,9 +12,6 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// maxTableWatches is low because each such watch reads and buffers its shards' changes itself.
-const maxTableWatches = 128
-
 // store is the gateway's keyspace or one of its tables.
 type store interface {
 	Execute(ctx context.Context, op kv.Op) (kv.Result, error)
@@ -37,20 +34,34 @@ func (x *v1) openStore() (_ store, err error) {
 // vouch returns the name under which the caller may reach the keyspace's tables. That
 // requires passing the keyspace's authentication, of which a table knows nothing.
 func (x *v1) vouch(ctx context.Context) (user string, err error) {
-	result, err := x.c.Execute(ctx, kv.Access{Do: kv.AccessCheck})
+	return x.vouched(x.c.Execute(ctx, kv.Access{Do: kv.AccessCheck}))
+}
+
+// vouched takes the outcome of a check of the caller's login.
+func (x *v1) vouched(result kv.Result, err error) (user string, _ error) {
 	if rules, _ := result.Reply.(kv.AccessReply); !rules.Enabled {
 		return "", err // nothing has checked the name
 	}
 	return x.who.user, nil
 }
 
+// tableLogin is the caller as a table knows it.
+func (x *v1) tableLogin() login { return login{x.tableUser, kv.DelegatedSalt()} }
+
+// check makes an access check through c, which acts for a login in the keyspace or in a table. The watches that
+// need the same check at the same time share it.
+func (g *Gateway) check(ctx context.Context, c *client.Client, who login, table string, op kv.Access) (kv.Result, error) {
+	result, _, err := g.checks.do(ctx, questionOf(who, table, op), func() (kv.Result, error) { return c.Execute(ctx, op) })
+	return result, err
+}
+
 func (x *v1) openTable(ctx context.Context, name string) (*client.Table, error) {
-	return x.c.AsLogin(x.tableUser, kv.DelegatedSalt()).Table(ctx, name)
+	return x.tableLogin().as(x.c).Table(ctx, name)
 }
 
 // stillVouched fails once a new request would not reach the table as this one did.
 func (x *v1) stillVouched(ctx context.Context) error {
-	user, err := x.vouch(ctx)
+	user, err := x.vouched(x.g.check(ctx, x.c, x.who, "", kv.Access{Do: kv.AccessCheck}))
 	if err == nil && x.tableUser != "" && user == "" {
 		return kv.CodeAccessDisabled
 	}
@@ -65,12 +76,9 @@ func (x *v1) whileServed(ctx context.Context, call func(context.Context) error) 
 
 // watchTable is watch with the table's cursor as the ID of events.
 func (x *v1) watchTable(t *client.Table, keys kv.Interval, from int64, cursor string) error {
-	defer x.g.tableWatches.Add(-1)
-	if x.g.tableWatches.Add(1) > maxTableWatches {
-		return &refusal{http.StatusTooManyRequests, fmt.Sprintf("a gateway serves at most %d watches of tables", maxTableWatches)}
-	}
 	cursor = cmp.Or(x.r.Header.Get("Last-Event-ID"), cursor) // a browser reconnects to the same URL
-	o := client.TableWatchOptions{WatchOptions: client.WatchOptions{From: from}, Cursor: cursor, Progress: true}
+	o := client.TableWatchOptions{WatchOptions: client.WatchOptions{From: from}, Cursor: cursor, Progress: true,
+		Follower: shardFeeds{&x.g.users, x.tableLogin(), keys, make(chan struct{}, shardsAtOnce)}}
 	return x.endStream(x.whileServed(x.r.Context(), func(ctx context.Context) error {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
@@ -117,16 +125,18 @@ func batchRevisions(ctx context.Context, from <-chan client.TableRevision, to ch
 
 // streamTable sends events and heartbeats until ctx ends, a write fails or the caller's right ends.
 func (x *v1) streamTable(ctx context.Context, t *client.Table, keys kv.Interval, batches <-chan []client.TableRevision) (err error) {
-	ticker := time.NewTicker(heartbeatEvery)
-	defer ticker.Stop()
+	heartbeat := time.NewTimer(untilHeartbeat())
+	defer heartbeat.Stop()
+	right := tableRight{x: x, table: t, keys: keys}
 	for cursor := ""; err == nil; {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-ticker.C:
+		case <-heartbeat.C:
 			if x.streaming {
-				err = x.tableHeartbeat(ctx, t, keys, cursor)
+				err = x.tableHeartbeat(ctx, &right, cursor)
 			}
+			heartbeat.Reset(untilHeartbeat())
 		case batch := <-batches:
 			cursor, err = batch[len(batch)-1].Cursor, x.sendRevisions(ctx, keys, batch)
 			for _, r := range batch {
@@ -165,21 +175,53 @@ func (x *v1) sendRevisions(ctx context.Context, keys kv.Interval, batch []client
 	return err
 }
 
+// untilHeartbeat makes the heartbeats of all table watches coincide, so that they share their checks.
+func untilHeartbeat() time.Duration {
+	now := time.Now()
+	return now.Truncate(heartbeatEvery).Add(heartbeatEvery).Sub(now)
+}
+
 // tableHeartbeat also ends an idle watch that has lost its right, in the keyspace or in the table.
-func (x *v1) tableHeartbeat(ctx context.Context, t *client.Table, keys kv.Interval, cursor string) error {
+func (x *v1) tableHeartbeat(ctx context.Context, right *tableRight, cursor string) error {
 	ctx, cancel := context.WithTimeout(ctx, heartbeatEvery)
 	defer cancel()
 	err := x.stillVouched(ctx)
 	if err == nil {
-		// All shards have the same rules.
-		var shard *client.Client
-		if shard, err = t.Route(kv.Interval{Key: keys.Key}); err == nil {
-			_, err = shard.Execute(ctx, kv.Access{Do: kv.AccessCheck, Permission: kv.Permission{Interval: keys, Read: true}})
-		}
+		err = right.check(ctx)
 	}
 	if refused(err) {
 		return err
 	}
 	_, err = fmt.Fprintf(x.w, "id: %s\n\n", cursor)
+	return err
+}
+
+// tableRight is a watch's permission to read some keys of a table.
+type tableRight struct {
+	x       *v1
+	table   *client.Table
+	keys    kv.Interval
+	checked rulesVersion // under which it was last found
+}
+
+// check asks for the version of the access rules, which all the user's watches have in common, and about the
+// keys only if that is new. All shards have the same rules, so any one will do.
+func (r *tableRight) check(ctx context.Context) error {
+	shard, err := r.table.Route(kv.Key([]byte{0}))
+	if err != nil {
+		return err
+	}
+	ask := func(op kv.Access) (rulesVersion, error) {
+		result, err := r.x.g.check(ctx, shard, r.x.tableLogin(), r.table.ID(), op)
+		reply, _ := result.Reply.(kv.AccessReply)
+		return rulesVersion{enabled: reply.Enabled, rules: reply.Rules}, err
+	}
+	now, err := ask(kv.Access{Do: kv.AccessCheck})
+	if err != nil || now == r.checked {
+		return err
+	}
+	if now, err = ask(readCheck(r.keys)); err == nil {
+		r.checked = now
+	}
 	return err
 }

@@ -21,9 +21,8 @@ import (
 )
 
 const (
-	maxWatchers   = 10_000           // of /v1/watch, for one user
 	progressEvery = 10 * time.Second // the default of Options.ProgressInterval
-	eventsSize    = 1 << 20          // bytes of events after which a response ends, with its revision
+	eventsSize    = 1 << 20          // bytes of events after which a response ends at the latest, with its revision
 	fragmentSize  = 3 << 19          // bytes of events in a fragment
 	noWatcher     = -1               // identity in answers that are about none, or all
 )
@@ -41,25 +40,26 @@ type watcher struct {
 	next     int64 // revision of the next event to look at
 	created  int64 // revision in the response to its creation
 	bare     int64 // revision whose previous pairs were forgotten before it began; 0: none
-	told     time.Time
+	busy     bool  // it has had events since the last periodic notifications
 	*pb.WatchCreateRequest
 }
 
 // watches is one stream. One goroutine sends, so that nothing overtakes anything; it
 // waits for a slow client, and reads what that missed when it goes on.
 type watches struct {
-	g      *Gateway
-	who    login
-	told   func(error) error
-	feed   *feed
-	stream grpc.BidiStreamingServer[pb.WatchRequest, pb.WatchResponse]
-	all    map[int64]*watcher
-	seen   int64      // all watchers have their events up to this revision, except those behind
-	behind []*watcher // may include cancelled ones
-	shared sharedCheck
-	rules  int64 // the version of the access rules at the last check
-	nextID int64
-	cursor cursor
+	g         *Gateway
+	who       login
+	told      func(error) error
+	feed      *feed
+	stream    grpc.BidiStreamingServer[pb.WatchRequest, pb.WatchResponse]
+	all       map[int64]*watcher
+	compacted map[int64]bool // the watchers that a compaction has ended, until the client cancels them; bounded by the budget
+	seen      int64          // all watchers have their events up to this revision, except those behind
+	behind    []*watcher     // may include cancelled ones
+	shared    sharedCheck
+	rules     int64 // the version of the access rules at the last check
+	nextID    int64
+	cursor    cursor
 
 	// A progress request is answered with at least the revision that the gateway had shown by then.
 	// These are those of the oldest and the newest request that wait, or 0.
@@ -73,7 +73,7 @@ func (s *watchServer) Watch(stream grpc.BidiStreamingServer[pb.WatchRequest, pb.
 	who, told := s.g.identify(stream.Context()) // create says if it is nobody
 	feed, release := s.g.users.feed(stream.Context(), who)
 	defer release()
-	w := &watches{g: s.g, who: who, told: told, feed: feed, stream: stream, all: map[int64]*watcher{}}
+	w := &watches{g: s.g, who: who, told: told, feed: feed, stream: stream, all: map[int64]*watcher{}, compacted: map[int64]bool{}}
 	defer func() {
 		for _, one := range w.all {
 			feed.forget(one.interest)
@@ -127,19 +127,28 @@ func (w *watches) handle(ctx context.Context, r *pb.WatchRequest) error {
 	case r.GetCreateRequest() != nil:
 		return w.create(ctx, r.GetCreateRequest())
 	case r.GetCancelRequest() != nil:
-		one := w.all[r.GetCancelRequest().WatchId]
-		if one == nil {
-			return nil
-		}
-		header := w.g.at(min(one.next-1, max(w.feed.known(), one.created)))
-		w.remove(ctx, one)
-		return w.send(&pb.WatchResponse{Header: header, WatchId: one.id, Canceled: true})
+		return w.cancel(ctx, r.GetCancelRequest().WatchId)
 	case r.GetProgressRequest() != nil && len(w.all) > 0:
 		w.feed.refresh()
 		w.askedLast = w.requestProgress()
 		w.asked = cmp.Or(w.asked, w.askedLast)
 	}
 	return nil
+}
+
+func (w *watches) cancel(ctx context.Context, id int64) error {
+	var header *pb.ResponseHeader
+	if one := w.all[id]; one != nil {
+		header = w.g.at(min(one.next-1, max(w.feed.known(), one.created)))
+		w.remove(ctx, one)
+	} else if w.compacted[id] {
+		header = w.g.at(w.g.quorum.shown.Load())
+		holds(ctx, -compactedBytes)
+		delete(w.compacted, id)
+	} else {
+		return nil
+	}
+	return w.send(&pb.WatchResponse{Header: header, WatchId: id, Canceled: true})
 }
 
 // requestProgress has the feed advance to the revision that the gateway has shown, and returns that.
@@ -172,7 +181,7 @@ func (w *watches) create(ctx context.Context, r *pb.WatchCreateRequest) error {
 	} else if err != nil {
 		return err
 	}
-	one := &watcher{id: r.WatchId, interval: keys, next: r.StartRevision, told: time.Now(), WatchCreateRequest: wishes(r)}
+	one := &watcher{id: r.WatchId, interval: keys, next: r.StartRevision, WatchCreateRequest: wishes(r)}
 	refused := ""
 	switch {
 	case r.StartRevision < 0:
@@ -219,8 +228,7 @@ func (w *watches) start(ctx context.Context, one *watcher, now int64) error {
 	if err == nil && one.next <= now { // what others read lately may be forgotten already
 		w.feed.reach(now)
 		if compacted := w.feed.compacted(ctx, max(one.next-1, 1)); compacted > one.next {
-			w.remove(ctx, one)
-			return w.forgotten(one.id, compacted)
+			return w.forgotten(ctx, one, compacted)
 		} else if compacted > 0 {
 			one.bare = one.next
 		}
@@ -263,8 +271,12 @@ func (w *watches) refuse(header *pb.ResponseHeader, why string) error {
 }
 
 // forgotten cancels a watcher of what is compacted; as with etcd its header has no revision.
-func (w *watches) forgotten(id, compacted int64) error {
-	return w.send(&pb.WatchResponse{Header: w.g.at(0), WatchId: id, Canceled: true, CompactRevision: compacted})
+func (w *watches) forgotten(ctx context.Context, one *watcher, compacted int64) error {
+	if w.remove(ctx, one); !w.compacted[one.id] {
+		w.compacted[one.id] = true
+		holds(ctx, compactedBytes)
+	}
+	return w.send(&pb.WatchResponse{Header: w.g.at(0), WatchId: one.id, Canceled: true, CompactRevision: compacted})
 }
 
 // deliver sends each watcher its next events, once around, and returns the revision up to
@@ -348,15 +360,14 @@ func (w *watches) events(ctx context.Context, one *watcher, to int64) error {
 		if compacted == 0 {
 			return status.Error(codes.Unavailable, "tagma: request timed out") // the client asks again
 		}
-		w.remove(ctx, one)
-		return w.forgotten(one.id, compacted)
+		return w.forgotten(ctx, one, compacted)
 	} else if code == kv.CodeDenied {
 		return w.deny(ctx, one, w.g.at(one.next-1), asStatus(ctx, err))
 	} else if err != nil {
 		return asStatus(ctx, err)
 	}
 	var events []*mvccpb.Event
-	size := 0
+	size, batch := 0, w.feed.batchBytes()
 	held := memory.NewHold(ctx)
 	defer held.Release()
 	for _, r := range list {
@@ -371,7 +382,7 @@ func (w *watches) events(ctx context.Context, one *watcher, to int64) error {
 				size += 64 + len(e.Kv.Key) + len(e.Kv.Value) + len(e.PrevKv.GetKey()) + len(e.PrevKv.GetValue())
 			}
 		}
-		if one.next = r.Number + 1; size >= eventsSize {
+		if one.next = r.Number + 1; size >= batch {
 			return w.sendEvents(one, events)
 		}
 	}
@@ -407,7 +418,7 @@ func (w *watches) sendEvents(one *watcher, events []*mvccpb.Event) error {
 	if len(events) == 0 {
 		return nil
 	}
-	one.told = time.Now()
+	one.busy = true
 	header := w.g.at(one.next - 1)
 	for one.Fragment {
 		n := 0
@@ -452,8 +463,9 @@ func (w *watches) progress() error {
 	w.notifyAt = 0
 	for _, id := range slices.Sorted(maps.Keys(w.all)) {
 		one := w.all[id]
-		if one.ProgressNotify && one.next <= known+1 && time.Since(one.told) >= w.g.o.ProgressInterval {
-			one.told = time.Now()
+		if one.busy {
+			one.busy = false
+		} else if one.ProgressNotify && one.next <= known+1 {
 			if err := w.send(&pb.WatchResponse{Header: w.g.at(one.next - 1), WatchId: id}); err != nil {
 				return err
 			}

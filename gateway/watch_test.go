@@ -34,7 +34,7 @@ func feedFrom(revision int64) *feed {
 }
 
 // TestPagesShareAFeed: who watches over HTTP asks the cluster for nothing that the feed
-// knows, and there are not more of them than a feed allows.
+// knows.
 func TestPagesShareAFeed(t *testing.T) {
 	f, w := fed(), httptest.NewRecorder()
 	x := &v1{g: &Gateway{}, w: w, r: httptest.NewRequest(http.MethodGet, "/v1/watch", nil)}
@@ -59,15 +59,6 @@ data: {"error":"the end"}
 `
 	if got := w.Body.String(); got != want {
 		t.Errorf("got %s\nwant %s", got, want)
-	}
-
-	f = fed()
-	f.pages.Store(maxWatchers)
-	f.streams = 1
-	x.g.users.feeds = map[login]*feed{{}: f}
-	var refused *refusal
-	if err := x.watch(); !errors.As(err, &refused) || refused.code != http.StatusTooManyRequests {
-		t.Errorf("one watcher more: %v", err)
 	}
 }
 

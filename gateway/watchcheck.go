@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/kv"
@@ -65,8 +66,12 @@ func (w *watches) reauthorize(ctx context.Context) error {
 	return nil
 }
 
-// deny cancels a watcher whose keys the user may not read.
+// deny cancels a watcher whose keys the user may not read. etcd's Go client reports the reason only for a
+// watcher that is being created, so it is made to resume the stream instead.
 func (w *watches) deny(ctx context.Context, one *watcher, header *pb.ResponseHeader, why error) error {
+	if len(metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataClientAPIVersionKey)) > 0 {
+		return status.Error(codes.Unavailable, status.Convert(why).Message())
+	}
 	w.remove(ctx, one)
 	return w.send(&pb.WatchResponse{Header: header, WatchId: one.id, Canceled: true, CancelReason: why.Error()})
 }

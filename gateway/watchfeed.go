@@ -55,9 +55,10 @@ type feed struct {
 	who     login
 	budget  *budget
 	fetched reservation // what the sources have received, and not yet logged
+	past    *historyCache
+	ofShard bool // it serves the watches of a table; see shardFeeds
 
-	streams int          // that hold the feed; users.mu guards it
-	pages   atomic.Int32 // watchers of /v1/watch
+	streams int // that hold the feed; users.mu guards it
 
 	mu        sync.Mutex
 	log       eventLog
@@ -97,7 +98,7 @@ type interest struct {
 var closedChannel = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
 
 func newFeed(c *client.Client, who login, b *budget) *feed {
-	return &feed{c: c, who: who, budget: b, fetched: reservation{parent: b}, log: newEventLog(b),
+	return &feed{c: c, who: who, budget: b, fetched: reservation{parent: b}, past: newHistoryCache(b), log: newEventLog(b),
 		interests: map[*interest]bool{}, waiting: map[*interest]bool{}, news: make(chan struct{})}
 }
 
@@ -332,11 +333,13 @@ func (f *feed) failed(s *source, err error) {
 	}
 	s.close()
 	final := errors.Is(err, kv.CodeNotLoggedIn) || errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrTrustExpired) || errors.Is(err, client.ErrRolledBack)
+	verdict := refused(err) && !errors.Is(err, kv.CodeCompacted)
+	final = final || f.ofShard && verdict // such as a split, of which nothing else tells the watchers
 	switch {
 	case final && f.current == nil:
 		f.endLocked(err)
 		return
-	case final || (refused(err) && !errors.Is(err, kv.CodeCompacted)):
+	case final || verdict:
 		f.refuseWaiting(err) // the current source goes on, because it outlives the expiry of its login
 	default:
 		f.narrowLater()
@@ -365,6 +368,7 @@ func (f *feed) endLocked(why error) {
 	if f.narrowing != nil {
 		f.narrowing.Stop()
 	}
+	f.past.close()
 	f.log.releaseBudget() // its readers finish what it has, and then leave
 	close(f.news)
 }

@@ -15,6 +15,7 @@ type reader struct {
 	feed     *feed
 	interest *interest
 	cursor   cursor
+	turns    chan struct{} // if not nil, it holds one from the start of each read until yield returns
 }
 
 // newReader waits until the feed covers some keys. The reader starts at the revision next, or if
@@ -46,21 +47,17 @@ func (f *feed) follower(keys kv.Interval) client.Follower {
 			return err
 		}
 		defer r.close()
-		return r.follow(ctx, nil, nil, yield)
+		return r.follow(ctx, nil, nil, func(list []client.Revision, _ int64) error { return yield(list) })
 	}
 }
 
 // follow calls yield with the revisions as they come, which may include events of other keys. At every
 // tick it calls heartbeat with the revision up to which everything has been yielded.
-func (r *reader) follow(ctx context.Context, ticks <-chan time.Time, heartbeat func(delivered int64) error, yield func([]client.Revision) error) error {
+func (r *reader) follow(ctx context.Context, ticks <-chan time.Time, heartbeat func(delivered int64) error, yield func(list []client.Revision, upTo int64) error) error {
 	f, next := r.feed, r.cursor.next.Load()
 	for {
 		for known := f.known(); next <= known; {
-			list, upTo, err := f.read(ctx, r.interest, next, known)
-			if err == nil {
-				list, upTo = firstBatch(list, upTo)
-				err = yield(list)
-			}
+			upTo, err := r.pass(ctx, next, known, yield)
 			if err != nil {
 				return err
 			}
@@ -82,11 +79,38 @@ func (r *reader) follow(ctx context.Context, ticks <-chan time.Time, heartbeat f
 	}
 }
 
+// pass yields the next batch of revisions, and returns the revision up to which that was complete.
+func (r *reader) pass(ctx context.Context, from, to int64, yield func([]client.Revision, int64) error) (upTo int64, _ error) {
+	if r.turns != nil {
+		select {
+		case r.turns <- struct{}{}:
+			defer func() { <-r.turns }()
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		}
+	}
+	list, upTo, err := r.feed.read(ctx, r.interest, from, to)
+	if err != nil {
+		return 0, err
+	}
+	list, upTo = firstBatch(list, upTo, r.feed.batchBytes())
+	return upTo, yield(list, upTo)
+}
+
+// batchBytes returns the size after which a response ends, with its revision. It is smaller if there are many
+// streams, so that all of them can catch up at once without a refusal for lack of memory.
+func (f *feed) batchBytes() int {
+	const least = 16 << 10
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return min(max(f.budget.feedShare()/4/max(len(f.log.cursors), 1), least), eventsSize)
+}
+
 // firstBatch returns as much of a list as is passed on at once, and the revision up to which that is
 // complete. It is a copy, so that a slow reader does not keep the whole log in memory.
-func firstBatch(list []client.Revision, upTo int64) ([]client.Revision, int64) {
+func firstBatch(list []client.Revision, upTo int64, bytes int) ([]client.Revision, int64) {
 	for i, size := 0, 0; i < len(list); i++ {
-		if size += sizeOf(list[i]); size >= eventsSize {
+		if size += sizeOf(list[i]); size >= bytes {
 			return slices.Clone(list[:i+1]), list[i].Number
 		}
 	}
@@ -120,10 +144,23 @@ func (f *feed) read(ctx context.Context, in *interest, from, to int64) (list []c
 	if first = max(first, in.since); from >= first {
 		return list, to, nil
 	}
-	held := memory.NewHold(ctx)
-	defer held.Release()
-	list, next, err := f.history(ctx, in, from, min(to, first-1), held.Add)
-	return list, next - 1, err
+	key := historyKey{string(in.interval.Key), string(in.interval.End), in.prev, in.rules.Load()}
+	return f.past.read(ctx, key, from, min(to, first-1), f.historyRoom(), func(to int64) (list []client.Revision, next int64, _ error) {
+		err := untilAnswered(ctx, func() (err error) {
+			held := memory.NewHold(ctx)
+			defer held.Release()
+			list, next, err = f.history(ctx, in, from, to, held.Add)
+			return err
+		})
+		return list, next, err
+	})
+}
+
+// historyRoom returns the bytes that the log leaves of the feed's share, for pages of the history.
+func (f *feed) historyRoom() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return min(f.budget.feedShare()-f.log.size, maxLogBytes)
 }
 
 // cached returns revisions from the log, unless from is before the first that it has.

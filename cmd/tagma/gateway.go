@@ -92,8 +92,8 @@ func (a *app) gatewayCmd() *cobra.Command {
 	f.BoolVar(&o.Gateway.ClientCertAuth, "client-cert-auth", false, "take a client certificate's common name as the user; needs --cacert and a key with the delegate right")
 	f.BoolVar(&o.Gateway.VerifiedReads, "verified-reads", false, "answer serializable reads from the nearest replica, with a proof, even while there is a quorum")
 	f.StringVar(&o.MaxMemory, "max-memory", "", "`size` of the memory held for clients, e.g. 1GiB (default 4GiB, or 8 times GOMEMLIMIT; at most half of a cgroup's limit)")
-	f.IntVar(&o.Gateway.MaxConnections, "max-connections", 4096, "`number` of open connections")
-	f.IntVar(&o.Gateway.MaxClientConnections, "max-client-connections", 0, "`number` of connections from one IP address (default: a fair share of --max-connections)")
+	f.IntVar(&o.Gateway.MaxConnections, "max-connections", 0, "`number` of open connections (default: as many as --max-memory and the limit on open files allow)")
+	f.IntVar(&o.Gateway.MaxClientConnections, "max-client-connections", 0, "`number` of connections from one IP address (default: a fair share)")
 	return cmd
 }
 

@@ -25,7 +25,7 @@ func startSmallGateway(t *testing.T) (address string) {
 	dir := filepath.Join(t.TempDir(), "demo")
 	startTagmaIn(t, dir)
 	t.Setenv("GOMEMLIMIT", "64MiB")
-	address, _ = startGateway(t, dir)
+	address, _ = startGateway(t, dir, "--max-connections", "4096")
 	return address
 }
 
@@ -198,7 +198,7 @@ func TestHalfRequestsInJSON(t *testing.T) {
 	}
 }
 
-// TestConnections: a gateway has 4096 at most, and none that says nothing for long. Headers
+// TestConnections: a gateway has no more than --max-connections, and none that says nothing for long. Headers
 // are bounded too.
 func TestConnections(t *testing.T) {
 	address := startSmallGateway(t)

@@ -1,0 +1,116 @@
+package gateway
+
+import (
+	"container/list"
+	"sync"
+	"time"
+)
+
+const (
+	// The tokens in use may take a thirty-second of the memory budget, beside it, but are never limited to fewer than minTokens.
+	tokenBytes = 512
+	minTokens  = 1 << 14
+)
+
+// tokenCache holds the tokens in use. A token that it does not hold is valid only while it is young, so
+// it keeps each until that has been idle for tokenIdle. One user may fill it. When it is full, a new token
+// replaces one of a user who has more, or else is left out: a user's tokens never displace each other.
+type tokenCache struct {
+	limit int
+	log   *limitLog
+
+	mu     sync.Mutex
+	all    map[string]*list.Element // at most limit
+	byUser map[string]*list.List    // of *cachedToken, the most recently used last; none is empty
+}
+
+type cachedToken struct {
+	session
+	text string
+	used time.Time
+}
+
+func newTokenCache(b *budget, log *limitLog) *tokenCache {
+	return &tokenCache{limit: int(min(max(b.limit/32/tokenBytes, minTokens), 1<<30)), log: log, all: map[string]*list.Element{}, byUser: map[string]*list.List{}}
+}
+
+// add notes a valid token.
+func (c *tokenCache) add(token string, s session) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if old := c.all[token]; old != nil {
+		c.remove(old)
+	}
+	if c.expire(); len(c.all) >= c.limit && !c.displace(s.user) {
+		c.log.refuse(tokenLimit)
+		return
+	}
+	if c.byUser[s.user] == nil {
+		c.byUser[s.user] = list.New()
+	}
+	c.all[token] = c.byUser[s.user].PushBack(&cachedToken{s, token, time.Now()})
+}
+
+// use returns what a token stands for, and keeps it for another tokenIdle.
+func (c *tokenCache) use(token string) (session, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.all[token]
+	if e == nil || isIdle(e) {
+		return session{}, false
+	}
+	t := e.Value.(*cachedToken)
+	t.used = time.Now()
+	c.byUser[t.user].MoveToBack(e)
+	return t.session, true
+}
+
+// endAll makes the tokens invalid, as disabling authentication does in etcd. They stay in the cache,
+// because an unknown token that is young enough would be accepted again. From protocol
+// version 5 on, the replicas also end the tokens of all other gateways.
+func (c *tokenCache) endAll() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, e := range c.all {
+		e.Value.(*cachedToken).ended = true
+	}
+}
+
+func isIdle(e *list.Element) bool { return time.Since(e.Value.(*cachedToken).used) > tokenIdle }
+
+func (c *tokenCache) expire() {
+	for _, tokens := range c.byUser {
+		for tokens.Len() > 0 && isIdle(tokens.Front()) {
+			c.remove(tokens.Front())
+		}
+	}
+}
+
+// displace drops a token of the user who has the most, unless that user would then have fewer than the given one.
+func (c *tokenCache) displace(user string) bool {
+	var victim *list.List
+	most := 1
+	if own := c.byUser[user]; own != nil {
+		most += own.Len()
+	}
+	for _, tokens := range c.byUser {
+		if tokens.Len() > most {
+			victim, most = tokens, tokens.Len()
+		}
+	}
+	if victim == nil {
+		return false
+	}
+	c.remove(victim.Front())
+	c.log.evict(tokenLimit)
+	return true
+}
+
+func (c *tokenCache) remove(e *list.Element) {
+	t := e.Value.(*cachedToken)
+	delete(c.all, t.text)
+	tokens := c.byUser[t.user]
+	if tokens.Remove(e); tokens.Len() == 0 {
+		delete(c.byUser, t.user)
+	}
+}
