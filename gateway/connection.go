@@ -130,7 +130,7 @@ func (c *connection) idle() bool {
 // overload. That would not pass, so the gateway would close connections, whose clients would come back and renew it.
 func (c *connection) hasRoomToWatch(bytes int64) bool {
 	b := c.table.budget
-	return b.used.Load()+bytes <= b.limit/16*7 || c.host == inProcess || c.memory.size()+bytes <= c.share()
+	return b.used.Load()+bytes <= b.limit/16*7 || c.host == inProcess || c.withinShare(bytes)
 }
 
 // admitWatch is hasRoomToWatch with a refusal.
@@ -151,6 +151,8 @@ func (c *connection) overLimit() bool {
 // overShare is false for the connection of the JSON calls, which were admitted on their own connections.
 func (c *connection) overShare() bool { return c.host != inProcess && c.memory.size() > c.share() }
 
+func (c *connection) withinShare(more int64) bool { return c.memory.size()+more <= c.share() }
+
 func (c *connection) share() int64 {
 	return c.table.budget.limit / 2 / int64(max(c.table.connections(), 1))
 }
@@ -160,7 +162,7 @@ func (c *connection) share() int64 {
 func (c *connection) fits(bytes int64) bool {
 	b := c.table.budget
 	used := b.used.Load() + bytes
-	return used <= b.limit/4*3 || used <= b.limit/8*7 && c.memory.size()+bytes <= c.share()
+	return used <= b.limit/4*3 || used <= b.limit/8*7 && c.withinShare(bytes)
 }
 
 // refuse counts a refusal for lack of memory, and returns its error.
