@@ -192,6 +192,7 @@ func (t *connectionTable) enforce(done <-chan struct{}, timeout time.Duration) {
 	defer t.descriptors.Reserve(0)
 	ticker := time.NewTicker(connectionTick)
 	defer ticker.Stop()
+	backstop := max(t.budget.limit, heapLimit()) // the soft limit may rise with the load
 	overloaded, lastCycle := int64(0), uint64(0)
 	for {
 		select {
@@ -209,7 +210,7 @@ func (t *connectionTable) enforce(done <-chan struct{}, timeout time.Duration) {
 			t.shed(t.budget.limit / 2)
 		}
 		// The backstop for memory that no reservation covers.
-		if live, cycle := liveHeap(); cycle != lastCycle && live/2 > max(t.budget.limit, heapLimit()) {
+		if live, cycle := liveHeap(); cycle != lastCycle && live/2 > backstop {
 			lastCycle = cycle
 			t.shed(t.budget.used.Load() / 4 * 3)
 		}

@@ -68,7 +68,9 @@ func (a *app) gatewayCmd() *cobra.Command {
 			if len(o.Serve) > 0 && !cmd.Flags().Changed("listen") && !cmd.Flags().Changed("keyspace") {
 				o.Listen = ""
 			}
-			collectLess(o.HeapLimit())
+			if collectLess(o.HeapLimit()) {
+				go o.FollowLoad(cmd.Context())
+			}
 			return a.serveGateway(cmd.Context(), o, compaction, logs)
 		},
 	}

@@ -211,12 +211,14 @@ func withNext(err error) error {
 
 // collectLess trades memory for time: a gateway's live heap is small, so the
 // collector may wait for more garbage, but not beyond a limit that keeps a
-// loaded one small too. GOGC and GOMEMLIMIT overrule it.
-func collectLess(limit int64) {
+// loaded one small too. GOGC and GOMEMLIMIT overrule it. It reports whether it has set the limit.
+func collectLess(limit int64) bool {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(400)
 	}
-	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(limit)
+	if os.Getenv("GOMEMLIMIT") != "" {
+		return false
 	}
+	debug.SetMemoryLimit(limit)
+	return true
 }

@@ -74,23 +74,6 @@ func (o *Options) limits() (g gateway.Options, err error) {
 	return g, nil
 }
 
-// DefaultHeapLimit is the Go runtime's soft memory limit in a gateway process, in bytes.
-const DefaultHeapLimit = 512 << 20
-
-// HeapLimit lowers DefaultHeapLimit for a small MaxMemory, so that garbage does not outweigh the budget.
-// Like a node's budget, it leaves a quarter of the limit of the process's cgroup free.
-func (o *Options) HeapLimit() int64 { return o.heapLimit(memory.Limit()) }
-
-func (o *Options) heapLimit(cgroupLimit int64) int64 {
-	const own = 96 << 20 // for the links to the cluster, the hashing of passwords and the runtime
-	limit := min(DefaultHeapLimit, cgroupLimit/4*3)
-	budget, err := memory.Parse(o.MaxMemory)
-	if err != nil { // Open reports an invalid size
-		return limit
-	}
-	return min(budget+own, limit)
-}
-
 // Local reports whether only this host can connect. It leaves invalid addresses to endpoints.
 func (o *Options) Local() bool {
 	all, _ := parseEndpoints(o.addresses())
