@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/transport"
 )
 
@@ -63,4 +64,26 @@ func (w *limitWarnings) reached(last *time.Time, now time.Time) bool {
 	quiet := now.Sub(*last) >= limitQuiet
 	*last = now
 	return quiet
+}
+
+// recentLimit is for how long a node reports a limit that was reached. It outlasts a refused client's back-off.
+const recentLimit = 30 * time.Second
+
+// recent names the limits on connections that were met within recentLimit.
+func (w *limitWarnings) recent(now time.Time) (names []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if now.Sub(w.full) < recentLimit {
+		names = append(names, control.ConnectionLimit)
+	}
+	if now.Sub(w.flooded) < recentLimit {
+		names = append(names, control.HandshakeLimit)
+	}
+	return names
+}
+
+func (n *Node) reportAdmission() *control.Admission {
+	load, now := n.peers.server.Load(), time.Now()
+	return &control.Admission{Connections: uint64(load.Links), MaxConnections: uint64(load.MaxLinks), Waiting: uint64(load.Waiting),
+		Reached: append(n.peers.warnings.recent(now), n.monitor.limits.recent(now)...)}
 }

@@ -47,3 +47,13 @@ func (l *clientLimits) reached(log *slog.Logger, limit control.Limit, client aut
 	}
 	l.reachedAt[limit] = now
 }
+
+// recent names the limits that were reached within recentLimit.
+func (l *clientLimits) recent(now time.Time) (names []string) {
+	for limit := range control.NumberOfLimits {
+		if now.Sub(l.reachedAt[limit]) < recentLimit {
+			names = append(names, limit.String())
+		}
+	}
+	return names
+}

@@ -17,9 +17,10 @@ func (a *app) doctorCmd() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check the cluster for problems, and print how to fix them",
 		Long: `Doctor checks reachability, replicas, clock skew, agreed time, disk space, WAL sync
-time, links, CPU, versions, key age, backup age, restores, shared quotas, uncompacted history,
-placement and transaction locks. It prints a command for each finding, and changes nothing. It works
-without a quorum. With an operator's key, which cannot read data, it skips the history check.
+time, links, CPU, clients that wait or are refused, versions, key age, backup age, restores, shared
+quotas, uncompacted history, placement and transaction locks. It prints a command for each finding,
+and changes nothing. It works without a quorum.
+With an operator's key, which cannot read data, it skips the history check.
 
 Its security notes follow the production checklist in docs/operating/deploy.md.
 Exit code 4 means that it found a problem. Notes do not affect the exit code.`,

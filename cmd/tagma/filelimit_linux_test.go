@@ -66,6 +66,17 @@ func TestNodeAtItsFileLimit(t *testing.T) {
 	testcluster.Await(t, func() error {
 		return cli.Run("get", "k", "--dir", clientDir(1), "--timeout=3s").Check(exitFailed, "no memory or file descriptors left for more connections); close other clients")
 	})
+	for _, c := range []struct {
+		command, dir string
+		exit         int
+		want         string
+	}{
+		{"status", "operator", 0, "node 0 is LIMITING CLIENTS (connections"},
+		{"doctor", "operator", exitBad, "nodes [0] have refused or closed connections of clients"},
+		{"status", "client-1", exitBad, "UNKNOWN: REFUSING THIS CLIENT"},
+	} {
+		testcluster.Await(t, func() error { return cli.Run(c.command, "--dir", filepath.Join(dir, c.dir), "--timeout=1s").Check(c.exit, c.want) })
+	}
 	app := testcluster.Connect(t, client.Options{Dir: dir})
 	testcluster.AwaitLinks(t, app, 1)
 

@@ -39,7 +39,8 @@ its WAL is corrupt); lying (with evidence); repairing (fetching the state from
 other replicas); unknown (the group as a whole does not answer).
 
 A group that is NOT HEALTHY still serves, unless it is also marked NO QUORUM or
-NOT ANSWERING.
+NOT ANSWERING. LIMITING CLIENTS means that a node has made clients wait, or refused
+them, in the last 30 s. It does not affect the exit code; see tagma doctor.
 
 With several groups, status prints a summary with the worst groups first. JSON
 output always has every group. Replicas are named by the IDs of their nodes.
@@ -94,11 +95,23 @@ func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 		text.line("%s; see `tagma doctor`", r)
 	}
 	text.abridged(nodes, "nodes; see `tagma node ls`")
+	text.abridged(limitLines(s), "nodes; see `tagma doctor`")
 	text.abridged(moves, "moves; see `tagma group ls`")
 	if len(s.Groups) > 0 && len(s.Nodes) > s.Groups[0].N { // otherwise the planner has no choice
 		text.line("planner: %s", s.Planner)
 	}
 	return text
+}
+
+// limitLines has a line for each node that limits its clients.
+func limitLines(s statusReport) (lines []string) {
+	for _, id := range slices.Sorted(maps.Keys(s.Clients)) {
+		if a := s.Clients[id]; len(a.Reached) > 0 {
+			lines = append(lines, fmt.Sprintf("node %d is LIMITING CLIENTS (%s); it has %d of %d connections, and %d wait",
+				id, strings.Join(a.Reached, ", "), a.Connections, a.MaxConnections, a.Waiting))
+		}
+	}
+	return lines
 }
 
 // abridged adds the first statusRows lines, and counts the rest.
@@ -113,8 +126,12 @@ func (l *listing) abridged(lines []string, rest string) {
 
 func groupState(g health.Group) string {
 	switch {
+	case g.Healthy && g.LimitsClients:
+		return "healthy, but LIMITING CLIENTS"
 	case g.Healthy:
 		return "healthy"
+	case g.Full():
+		return "UNKNOWN: REFUSING THIS CLIENT"
 	case g.Serving():
 		return "NOT HEALTHY"
 	}
@@ -183,7 +200,7 @@ func summarizeGroups(text *listing, s statusReport) {
 		}
 		if g.Healthy {
 			healthy++
-		} else if !g.Serving() {
+		} else if !g.Serving() && !g.Full() {
 			stopped++
 		}
 		rows = append(rows, fmt.Sprintf("%d\t%s\t%s\t%s\t%d\t%.1f%%\t%s", g.Group, groupState(g), numbers(ids), primaryText(g), g.CanLose, 100*g.Share, changesText(g.Changes, g.Reason)))

@@ -130,3 +130,24 @@ groups:
         annotations:
           summary: Node {{ $labels.instance }} cannot write its audit log, or has dropped lines.
           runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmaauditloglosing
+      - alert: TagmaClientsRefused
+        expr: >-
+          group by (job, instance) (
+          increase(tagma_connections_refused_total{reason="at-capacity"}[5m]) > 0
+          or increase(tagma_connections_displaced_total[5m]) > 0)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} is full, and refuses or cuts off clients.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmaclientsrefused
+      - alert: TagmaClientsWaiting
+        expr: >-
+          group by (job, instance) (
+          tagma_connections_waiting > 0
+          or increase(tagma_connections_refused_total{reason="handshake-rate"}[2m]) > 0
+          or increase(tagma_client_limit_reached_total[2m]) > 0)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} keeps making clients wait.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmaclientswaiting

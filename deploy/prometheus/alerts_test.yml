@@ -187,3 +187,21 @@ tests:
         exp_samples:
           - {labels: '{instance="a"}', value: 1}
           - {labels: '{instance="b"}', value: 1}
+  - name: nodes refuse, displace and delay clients, and one only has a burst of new ones
+    interval: 1m
+    input_series:
+      - {series: 'tagma_connections_refused_total{job="tagma",instance="a",reason="at-capacity"}', values: '0+9x15'}
+      - {series: 'tagma_connections_displaced_total{job="tagma",instance="b"}', values: '0+0x10 1+0x4'}
+      - {series: 'tagma_connections_refused_total{job="tagma",instance="c",reason="handshake-rate"}', values: '0+9x15'}
+      - {series: 'tagma_client_limit_reached_total{job="tagma",instance="d",limit="sessions"}', values: '0+9x15'}
+      - {series: 'tagma_connections_waiting{job="tagma",instance="e"}', values: '9+0x15'}
+      - {series: 'tagma_connections_refused_total{job="tagma",instance="f",reason="handshake-rate"}', values: '0+0x9 500+0x5'}
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertname=~"TagmaClients.*",alertstate="firing"})
+        eval_time: 14m
+        exp_samples:
+          - {labels: '{alertname="TagmaClientsRefused",instance="a"}', value: 1}
+          - {labels: '{alertname="TagmaClientsRefused",instance="b"}', value: 1}
+          - {labels: '{alertname="TagmaClientsWaiting",instance="c"}', value: 1}
+          - {labels: '{alertname="TagmaClientsWaiting",instance="d"}', value: 1}
+          - {labels: '{alertname="TagmaClientsWaiting",instance="e"}', value: 1}

@@ -35,6 +35,7 @@ func sampleMessages() []Message {
 		&Report{directory.LoadReport{Number: 1, Total: directory.Usage{Bytes: 2, Load: 3}, Pieces: []directory.Piece{{Range: directory.Range{Hi: 2}, Keyspaces: 1}}}},
 		&Latency{P50Micros: 1, P90Micros: 2, P99Micros: 3},
 		&GetUnreached{WithinMillis: 1}, &Unreached{Members: []auth.PublicKey{{1}, {2}}},
+		&Admission{Connections: 1, MaxConnections: 2, Waiting: 3, Reached: []string{ConnectionLimit}},
 		&Recorded{Number: 1},
 		&Disk{Disk: directory.Disk{Level: directory.Full, Bytes: 2}},
 		&Sizes{Groups: []GroupSize{{1, directory.Usage{Bytes: 2, Load: 3}}}},
@@ -82,7 +83,8 @@ func TestPackets(t *testing.T) {
 			t.Errorf("another cluster accepted a %T", m)
 		}
 	}
-	for _, m := range []Message{&Refusal{Reason: reasonEnd}, &Links{Peers: make([]PeerTraffic, MaxPeers+1)}, &Links{Peers: []PeerTraffic{{Peer: -3}}},
+	for _, m := range []Message{&Admission{Reached: make([]string, maxReached+1)}, &Admission{Reached: []string{"\x1b[2J"}},
+		&Refusal{Reason: reasonEnd}, &Links{Peers: make([]PeerTraffic, MaxPeers+1)}, &Links{Peers: []PeerTraffic{{Peer: -3}}},
 		&Report{directory.LoadReport{Total: directory.Usage{Bytes: -1}}}, &Report{directory.LoadReport{Pieces: make([]directory.Piece, 1)}}, &Disk{Disk: directory.Disk{Level: 4}},
 		&Export{Size: MaxExport + 1}, &Export{Size: 1, Offset: 2}, &Export{Size: 2, Offset: 1, Bytes: []byte{1, 2}}, &Rebuild{Stage: rebuildStageEnd},
 		&Notices{List: make([]twophase.Notice, 1)}, &Notices{List: slices.Repeat([]twophase.Notice{sampleNotice}, MaxNotices+1)},

@@ -1,6 +1,6 @@
 package control
 
-// Limit names a bound of a replica that correct clients can reach. It is never sent or stored.
+// Limit names a bound of a replica that correct clients can reach. Only its name is ever sent.
 type Limit uint8
 
 // The limits.

@@ -15,7 +15,7 @@ type Message interface{ codec.Tagged }
 
 func messages() []Message {
 	return []Message{&Hello{}, &GetDirectory{}, &DirectoryPage{}, &GetRoute{}, &Route{}, &Refusal{}, &GetCheckpoint{}, &Checkpoint{},
-		&GetVitals{}, &Vitals{}, &GetLinks{}, &Links{}, &GetLatency{}, &Latency{}, &GetAudit{}, &Audit{},
+		&GetVitals{}, &Vitals{}, &GetLinks{}, &Links{}, &GetLatency{}, &Latency{}, &GetAudit{}, &Audit{}, &GetAdmission{}, &Admission{},
 		&GetExport{}, &Export{}, &GetState{}, &State{}, &GetRebuild{}, &Rebuild{}, &GetKeyspaces{}, &Keyspaces{},
 		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}, &GetProof{}, &Proof{}, &Support{},
 		&GetLineage{}, &Lineage{}, &GetUnreached{}, &Unreached{}, &Clock{},

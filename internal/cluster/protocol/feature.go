@@ -82,7 +82,8 @@ const (
 
 // The features of version 6.
 const (
-	ManySessions Feature = V6<<versionShift + iota // the sessions of a key are bounded by bytes, and only idle ones are evicted
+	ManySessions     Feature = V6<<versionShift + iota // the sessions of a key are bounded by bytes, and only idle ones are evicted
+	AdmissionReports                                   // nodes say which limits their clients have reached
 )
 
 // Since returns the first version that has the feature.

@@ -189,17 +189,13 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 	case *control.GetRoute:
 		return n.route(m)
 	case *control.GetVitals:
-		if n.o.Vitals != nil {
-			return n.o.Vitals()
-		}
+		return ownAccount(n.o.Vitals)
 	case *control.GetLatency:
-		if n.o.Latency != nil {
-			return n.o.Latency()
-		}
+		return ownAccount(n.o.Latency)
 	case *control.GetAudit:
-		if n.o.Audit != nil {
-			return n.o.Audit()
-		}
+		return ownAccount(n.o.Audit)
+	case *control.GetAdmission:
+		return ownAccount(n.o.Admission)
 	case *control.GetSizes:
 		return n.sizes()
 	case *control.GetRebuild:
@@ -216,9 +212,7 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 	case *control.GetUnfinished:
 		return listUnfinished(r, from, m.Ranges)
 	case *control.GetLinks:
-		if n.o.Links != nil {
-			return n.o.Links()
-		}
+		return ownAccount(n.o.Links)
 	case *control.GetCheckpoint:
 		if r != nil {
 			return r.Host.Plane().Checkpoint(m.Epoch)
@@ -242,6 +236,14 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 		}
 	}
 	return nil
+}
+
+// ownAccount returns what the driver reports, or nil if it has no such report.
+func ownAccount[M control.Message](report func() M) control.Message {
+	if report == nil {
+		return nil
+	}
+	return report()
 }
 
 func (n *Node) route(m *control.GetRoute) *control.Route {

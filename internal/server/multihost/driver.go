@@ -64,6 +64,8 @@ type Options struct {
 	Vitals func() *control.Vitals
 	// Audit answers control.GetAudit. It may be nil.
 	Audit func() *control.Audit
+	// Admission answers control.GetAdmission. It may be nil.
+	Admission func() *control.Admission
 	// Latency answers control.GetLatency. It may be nil.
 	Latency func() *control.Latency
 	// Links answers control.GetLinks. It may be nil.

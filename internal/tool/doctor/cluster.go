@@ -45,6 +45,10 @@ func (e *examination) reachability() string {
 			e.found(Problem, e.saveEvidence(r.ID), "node %d at %s, which has lied, does not answer", r.ID, r.Address)
 			continue
 		}
+		if r.Full() {
+			e.found(Problem, "tagma doctor --dir OPERATOR-DIR  # an operator's connections come first", "node %d at %s runs, but has no room for this client: %s", r.ID, r.Address, r.Reason)
+			continue
+		}
 		if r.Absent && e.Vitals[r.ID] != nil {
 			e.found(Problem, e.command("doctor --timeout 30s")+"  # and see its check of links", "node %d at %s runs, but its replica did not answer in time", r.ID, r.Address)
 			continue
@@ -100,6 +104,8 @@ func (e *examination) replicas() string {
 			e.found(Problem, e.command("recover"), "group %d is condemned, and has not been replaced yet", g.Group)
 		case g.Healthy:
 			healthy++
+		case g.Full():
+			e.found(Note, "tagma doctor --dir OPERATOR-DIR", "group %d could not be examined, because its nodes refuse this client", g.Group)
 		case len(available) < g.Quorum:
 			e.found(Problem, "tagma start NODE-DIR  # for each node that is down; if their data is lost, follow "+e.command("recover"),
 				"group %d has no quorum: %d of %d replicas are available and %d are needed", g.Group, len(available), g.N, g.Quorum)

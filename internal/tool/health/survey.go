@@ -37,6 +37,8 @@ func SurveyOf(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, grou
 	r.Epoch, r.Moves = conn.Group(0).Config().Epoch, Moves(ctx, conn, s, min(timeout, client.DefaultTimeout))
 	r.Healthy = !slices.ContainsFunc(r.Groups, func(g Group) bool { return !g.Healthy })
 	r.Nodes = (<-sizes).Nodes(s)
+	r.Clients = askAdmissions(ctx, conn, s, r.Groups, min(timeout, client.DefaultTimeout))
+	r.noteLimits()
 	adviseAll(s, r.Groups)
 	return r
 }

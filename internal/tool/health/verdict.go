@@ -54,6 +54,8 @@ type Report struct {
 
 	Restores []Restore      `json:"unfinished_restores,omitempty"` // from UnfinishedRestores; Survey leaves it empty
 	Staged   *StagedRestore `json:"staged_restore,omitempty"`
+
+	Clients map[int]control.Admission `json:"clients,omitempty"` // by the ID of each node that reports it
 }
 
 // Group is the health of one replica group.
@@ -69,7 +71,7 @@ type Group struct {
 	CanLose  int       `json:"can_lose"` // further replicas, beside those that are not ok and the missing links
 	Replicas []Replica `json:"replicas"` // by seat
 	Quorum   int       `json:"quorum"`   // replicas needed to make progress
-	Advice   string    `json:"advice"`   // the next step; empty if the group is healthy
+	Advice   string    `json:"advice"`   // the next step; empty if the group is healthy and limits no client
 	Protocol int       `json:"protocol"` // version in force; 0 if unknown
 
 	Epoch   uint64   `json:"epoch"`
@@ -81,6 +83,8 @@ type Group struct {
 	Condemned bool `json:"condemned,omitempty"` // it never serves again
 
 	MissingLinks []Link `json:"missing_links,omitempty"` // between members that run; ascending
+
+	LimitsClients bool `json:"limits_clients,omitempty"` // a member says that it makes clients wait, or refuses them
 }
 
 // Serving reports whether the group executes operations.
@@ -338,8 +342,12 @@ func advise(g Group, s surroundings) string {
 	switch {
 	case g.Condemned:
 		return "the group is condemned and never serves again; `tagma recover` replaces it, or shows how far that is"
+	case g.Healthy && g.LimitsClients:
+		return "run `tagma doctor`, which explains the limits that clients have reached"
 	case g.Healthy:
 		return ""
+	case g.Full():
+		return adviceWhenFull
 	case available < g.Quorum:
 		return fmt.Sprintf("no quorum: %d of %d replicas are available and %d are needed; start the nodes that are down and read their logs; "+
 			"if their data is lost or corrupt, %s", available, g.N, g.Quorum, s.recovery(g.Group))
@@ -355,6 +363,8 @@ func advise(g Group, s surroundings) string {
 		return adviseOnLiar(g)
 	case rejoining >= 0 && !s.rootLost:
 		return fmt.Sprintf("results are still correct; unless node %d rejoins by itself within a minute, give it a new key with `tagma node replace %[1]d`", g.Replicas[rejoining].ID)
+	case slices.ContainsFunc(g.Replicas, Replica.Full):
+		return adviceWhenFull
 	case lost > 0:
 		return "results are still correct; start the unavailable node, or read its log (`journalctl -u tagma-node` under systemd, log.txt in a demo node's directory, or else its standard error)"
 	case full >= 0:

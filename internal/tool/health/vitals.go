@@ -42,9 +42,17 @@ func askRunning[A any, P interface {
 	*A
 	control.Message
 }](ctx context.Context, conn *admin.Conn, s *directory.Snapshot, running VitalsByNode, timeout time.Duration, question control.Message) map[int]A {
+	return askNodes[A, P](ctx, conn, s, func(id int) bool { return running[id] != nil }, timeout, question)
+}
+
+// askNodes is askRunning for the nodes that a function selects.
+func askNodes[A any, P interface {
+	*A
+	control.Message
+}](ctx context.Context, conn *admin.Conn, s *directory.Snapshot, selected func(id int) bool, timeout time.Duration, question control.Message) map[int]A {
 	all := map[int]A{}
 	for id, m := range Each(s.Nodes, func(n *directory.Node) P {
-		if running[n.ID] == nil {
+		if !selected(n.ID) {
 			return nil
 		}
 		asking, cancel := sshagent.WithTimeout(ctx, timeout)

@@ -34,6 +34,7 @@ function summary() {
     return ["bad", title, `${faults && faults + ". "}Reads and writes${groups.length > 1 ? " of those groups" : ""} fail until ${lost[0].quorum} of ${lost[0].n} replicas take part. See \`tagma doctor\`.`];
   }
   const margin = Math.min(...groups.map((g) => g.can_lose));
+  if (healthy && groups.some((g) => g.limits_clients)) return ["warn", "Limiting clients", "The replicas are healthy, but nodes make clients wait or refuse them. See `tagma doctor`."];
   if (healthy) {
     const size = `${count(nodes.length, "node")} in ${count(groups.length, "group")}.`;
     return ["good", settled ? "Healthy" : "Healthy, and rebalancing", `${size} ${groups.length > 1 ? "Each" : "The"} group tolerates ${count(margin, "crashed or lying node")}.`];

@@ -1,0 +1,70 @@
+package doctor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/cluster/control"
+)
+
+// clientLimit explains a limit of control.Admission.
+type clientLimit struct {
+	severity    Severity // a note if clients only wait, and go on by themselves
+	effect, fix string
+}
+
+const (
+	moreMemory = "tagma start NODE-DIR --memory SIZE  # restart those nodes one at a time, with a larger budget"
+	busyNodes  = "top  # on those hosts; if this lasts, lower the load or give them more CPUs"
+)
+
+var clientLimits = map[string]clientLimit{
+	control.ConnectionLimit: {Problem, "have refused or closed connections of clients, for lack of memory or open files",
+		moreMemory + "; or raise their limit on open files"},
+	control.HandshakeLimit: {Problem, "have turned away new connections, which arrived faster than they could be authenticated",
+		"journalctl -u tagma-node --grep 'too many new connections'  # on those hosts, for the address of a flood or of clients that reconnect in a loop"},
+	control.LimitSessions.String(): {Problem, "have made new clients wait, because all sessions of their key are in use",
+		"tagma client add NAME --out DIR  # spread the hosts over more keys, and keep clients open between calls"},
+	control.LimitSessionResults.String(): {Note, "have dropped cached results of a key early, so a repeated request may find none",
+		"tagma client add NAME --out DIR  # spread the hosts over more keys"},
+	control.LimitPendingRequests.String(): {Note, "have made requests wait, because their queues were full", busyNodes},
+	control.LimitWaitingReads.String():    {Note, "have made reads wait, because their queues were full", busyNodes},
+	control.LimitSubscriptions.String():   {Problem, "have refused or ended subscriptions, so some watches poll", moreMemory + "; or watch fewer ranges"},
+	control.LimitPollingWatches.String():  {Problem, "have refused or dropped watches that poll", "tagma version  # on the clients' hosts; newer clients and gateways subscribe instead"},
+}
+
+// clients names the limits that have recently made clients wait, or refused or cut them off.
+// Nobody can verify a node's account, so each finding is its claim.
+func (e *examination) clients() string {
+	if len(e.Status.Clients) == 0 {
+		return notChecked
+	}
+	nodes := map[string][]int{}
+	var fullest control.Admission
+	var waiting uint64
+	for _, id := range slices.Sorted(maps.Keys(e.Status.Clients)) {
+		a := e.Status.Clients[id]
+		for _, limit := range slices.Compact(slices.Sorted(slices.Values(a.Reached))) {
+			nodes[limit] = append(nodes[limit], id)
+		}
+		if waiting = max(waiting, a.Waiting); a.Connections >= fullest.Connections {
+			fullest = a
+		}
+		if nearlyFull(a) && !slices.Contains(a.Reached, control.ConnectionLimit) {
+			e.found(Note, moreMemory, "node %d has %d of the %d connections that its memory budget allows", id, a.Connections, a.MaxConnections)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(nodes)) {
+		limit, known := clientLimits[name]
+		if !known {
+			limit = clientLimit{Note, "have reached a limit that this build does not know", "tagma version  # run the doctor of the nodes' release"}
+		}
+		e.found(limit.severity, limit.fix, "nodes %v %s (limit %q)", nodes[name], limit.effect, name)
+	}
+	return fmt.Sprintf("the busiest node has %d of %d connections, and at most %d wait at a node", fullest.Connections, fullest.MaxConnections, waiting)
+}
+
+func nearlyFull(a control.Admission) bool {
+	return a.Connections > a.MaxConnections-a.MaxConnections/10
+}

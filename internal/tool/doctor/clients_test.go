@@ -1,0 +1,39 @@
+package doctor
+
+import (
+	"regexp"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/tool/health"
+)
+
+func TestEveryLimitOfClientsIsExplained(t *testing.T) {
+	for limit := range control.NumberOfLimits {
+		if clientLimits[limit.String()].fix == "" {
+			t.Errorf("the limit %q has no finding", limit)
+		}
+	}
+}
+
+func TestLimitsOfClientsAreNamed(t *testing.T) {
+	full := control.Admission{Connections: 100, MaxConnections: 100, Reached: []string{control.ConnectionLimit, control.ConnectionLimit}}
+	e := &examination{Facts: Facts{Status: health.Report{Clients: map[int]control.Admission{
+		0: full,
+		1: {Connections: 90, MaxConnections: 100, Waiting: 7, Reached: []string{"novel"}},
+		2: {Connections: 91, MaxConnections: 100},
+		3: full,
+	}}}}
+	got := e.clients() + "\n"
+	for _, f := range e.findings {
+		got += string(f.Severity) + ": " + f.Text + "\n"
+	}
+	const want = `^the busiest node has 100 of 100 connections, and at most 7 wait at a node
+note: node 2 has 91 of the 100 connections .*
+problem: nodes \[0 3\] have refused or closed connections .*
+note: nodes \[1\] have reached a limit that this build does not know \(limit "novel"\)
+$`
+	if !regexp.MustCompile(want).MatchString(got) {
+		t.Error(got)
+	}
+}

@@ -1,0 +1,53 @@
+package health
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/transport"
+)
+
+// askAdmissions queries the nodes whose replicas have just answered, if their builds know the question.
+func askAdmissions(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, groups []Group, timeout time.Duration) map[int]control.Admission {
+	able := map[int]bool{}
+	for _, g := range groups {
+		for _, r := range g.Replicas {
+			able[r.ID] = able[r.ID] || !r.Unavailable() && protocol.Has(r.Supported, protocol.AdmissionReports)
+		}
+	}
+	return askNodes[control.Admission](ctx, conn, s, func(id int) bool { return able[id] }, timeout, &control.GetAdmission{})
+}
+
+// noteLimits marks the groups of which a member limits its clients. That is no fault of a replica,
+// and a restart with more memory may be the remedy, so it changes neither Healthy nor CanLose.
+func (r *Report) noteLimits() {
+	for i, g := range r.Groups {
+		r.Groups[i].LimitsClients = slices.ContainsFunc(g.Replicas, func(x Replica) bool { return len(r.Clients[x.ID].Reached) > 0 })
+	}
+}
+
+// Full reports whether the node runs, but has refused the connection of this command for lack of room.
+func (r Replica) Full() bool {
+	return r.Verdict == Down && r.Absent &&
+		(strings.HasPrefix(r.Reason, transport.AtCapacity.String()) || strings.HasPrefix(r.Reason, transport.TooManyConnections.String()))
+}
+
+// Full reports whether a group seems to have no quorum only because such nodes could not be examined.
+func (g Group) Full() bool {
+	available := g.Available()
+	for _, r := range g.Replicas {
+		if r.Full() {
+			available++
+		}
+	}
+	return g.Available() < g.Quorum && available >= g.Quorum
+}
+
+const adviceWhenFull = "some nodes run, but have no room for this client's connections, so their health is unknown; " +
+	"run `tagma doctor` with an operator's directory, whose connections come first"

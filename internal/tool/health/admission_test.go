@@ -1,0 +1,28 @@
+package health
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/transport"
+)
+
+// An operator who reads "no quorum" may begin a recovery.
+func TestFullNodesAreNotTakenForALostQuorum(t *testing.T) {
+	ok, down := Replica{Verdict: OK}, Replica{Verdict: Down, Absent: true, Reason: "no connection"}
+	full := Replica{Verdict: Down, Absent: true, Reason: transport.AtCapacity.String() + ": no memory"}
+	for _, c := range []struct {
+		replicas        []Replica
+		unknown, advice bool
+	}{
+		{[]Replica{full, full, full, full}, true, true},
+		{[]Replica{ok, full, full, down}, true, true},
+		{[]Replica{ok, ok, ok, full}, false, true},
+		{[]Replica{ok, full, down, down}, false, false},
+		{[]Replica{ok, ok, ok, down}, false, false},
+	} {
+		g := Group{N: 4, F: 1, Quorum: 3, Replicas: c.replicas}
+		if got := advise(g, surroundings{}); g.Full() != c.unknown || (got == adviceWhenFull) != c.advice {
+			t.Errorf("%+v: full %t: %s", c, g.Full(), got)
+		}
+	}
+}
