@@ -53,6 +53,9 @@ var attackers = map[string]func(*attacker) error{
 	"watches":            (*attacker).watches,
 	"slow-loris":         (*attacker).slowLoris,
 	"handshakes":         (*attacker).handshakes,
+	"strangers":          (*attacker).strangers,
+	"connections":        (*attacker).connections,
+	"sessions":           (*attacker).sessions,
 }
 
 func attackerCmd() *cobra.Command {

@@ -25,11 +25,12 @@ import (
 
 // attack is one row of the table.
 type attack struct {
-	name    string
-	gate    float64 // least share of the throughput that must be left
-	proxies bool
-	settle  time.Duration // until it is measured; 0: settle
-	tool    begin         // what it needs that costs time by itself, also without it; nil: nothing
+	name     string
+	gate     float64 // least share of the throughput that must be left
+	proxies  bool
+	exhausts bool          // it tries to use up what the nodes have, and must pass the checks of containment
+	settle   time.Duration // until it is measured; 0: settle
+	tool     begin         // what it needs that costs time by itself, also without it; nil: nothing
 	// begin starts it and returns how to end it; nil: the attacker of that name does.
 	begin begin
 }
@@ -75,6 +76,9 @@ var attacks = []attack{
 	{name: "valid-flood", gate: 0.50},
 	{name: "light-neighbour", gate: 0.80},
 	{name: "handshakes", gate: 0.80, settle: 3 * time.Second},
+	{name: "strangers", gate: 0.50, settle: 3 * time.Second, exhausts: true},
+	{name: "connections", gate: 0.50, settle: 6 * time.Second, exhausts: true},
+	{name: "sessions", gate: 0.50, settle: 10 * time.Second, exhausts: true}, // its share of two
 }
 
 // someBackup is a replica that is not primary.
@@ -155,7 +159,11 @@ least one. The nodes and the honest client run on the others, in the baseline to
   at first        the share that is kept during the warm-up
   attacker's CPU  its CPU time, in percent of one CPU
   cost of a put   node and client CPU time per honest put, relative to the baseline
-  all puts        puts of both clients under attack, relative to the baseline`,
+  all puts        puts of both clients under attack, relative to the baseline
+
+The attacks strangers, connections and sessions try to exhaust nodes that have a memory
+budget of 256 MiB. It is a violation if they cut an established link, shut out a client
+at another address, or make a node exceed that budget.`,
 		Example: "  tagma-live attacks --only junk --only fetches --during 4s --pairs 3",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -207,6 +215,9 @@ func (t *trial) run(ctx context.Context) error {
 func (t *trial) measure(ctx context.Context, a *attack) error {
 	return setup{binary: t.binary, nodes: 4, proxies: a.proxies}.run(ctx, func(c *testbed.Cluster) error {
 		t.c = c
+		if a.exhausts {
+			c.Flags = append(c.Flags, fmt.Sprintf("--memory=%dMiB", containedMiB))
+		}
 		return t.compare(ctx, a)
 	})
 }
@@ -221,6 +232,15 @@ func (t *trial) compare(ctx context.Context, a *attack) error {
 		return err
 	}
 	defer stop()
+	contained := func(context.Context) error { return nil }
+	if a.exhausts {
+		w, err := establish(ctx, t.c)
+		if err != nil {
+			return err
+		}
+		defer w.close()
+		contained = w.check
+	}
 	var plain, first, under speed
 	var cpu float64
 	for range t.pairs {
@@ -246,7 +266,7 @@ func (t *trial) compare(ctx context.Context, a *attack) error {
 		first.add(t.rate(ctx, calm))
 		under.add(t.rate(ctx, t.during))
 		cpu += (cpuSeconds(pid) - before) / (t.during + calm).Seconds()
-		if err := errors.Join(<-profiled, endAttack(), t.c.Running()); err != nil {
+		if err := errors.Join(<-profiled, contained(ctx), endAttack(), t.c.Running()); err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,7 +24,7 @@ type Fault struct {
 
 // Proxy carries the connections that one node makes to another.
 type Proxy struct {
-	host        *netns.Host // where it listens and connects; nil: this machine
+	dial        func(ctx context.Context, network, address string) (net.Conn, error)
 	listener    net.Listener
 	to          string
 	ctx         context.Context // ended by close
@@ -48,11 +49,20 @@ func New(host *netns.Host, to string) (*Proxy, error) { return NewAt(host, "127.
 
 // NewAt returns a proxy that listens at the given address.
 func NewAt(host *netns.Host, address, to string) (*Proxy, error) {
+	return start(host, address, to, host.Dial)
+}
+
+// NewFrom returns a proxy on a free loopback port, whose own connections come from an address of this machine.
+func NewFrom(source netip.Addr, to string) (*Proxy, error) {
+	return start(nil, "127.0.0.1:0", to, (&net.Dialer{LocalAddr: &net.TCPAddr{IP: source.AsSlice()}}).DialContext)
+}
+
+func start(host *netns.Host, address, to string, dial func(context.Context, string, string) (net.Conn, error)) (*Proxy, error) {
 	l, err := host.Listen("tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	p := &Proxy{host: host, listener: l, to: to, conns: map[net.Conn]bool{}}
+	p := &Proxy{dial: dial, listener: l, to: to, conns: map[net.Conn]bool{}}
 	p.There, p.Back = Way{p: p, changed: make(chan struct{})}, Way{p: p, changed: make(chan struct{})}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	go p.accept()
@@ -109,7 +119,7 @@ func (p *Proxy) accept() {
 func (p *Proxy) join(from net.Conn) {
 	defer from.Close()
 	dialing, dialed := context.WithTimeout(p.ctx, 5*time.Second)
-	to, err := p.host.Dial(dialing, "tcp", p.to)
+	to, err := p.dial(dialing, "tcp", p.to)
 	dialed()
 	if err != nil {
 		return
