@@ -91,7 +91,7 @@ LONG := test-full race lint fuzz mutants guards critical-mutants upgrade campaig
 	whole-system cluster-sim cluster-interruptions cluster-large scale clients heavy-etcd shared-directory large-store smoke \
 	live-short live mix bank bank-restore bank-fairness scale-out scale-grow scale-nodes recovery-matrix table-splits table-lifecycle backup-transactions backup-offsite backup-traffic bench-backup \
 	load-formats show-records show-faults show-steady show-table show-sync show-full \
-	check-root check-hosts hosts-overload hosts-copies hosts-soak \
+	check-root check-hosts hosts-overload hosts-copies hosts-soak fleet fleet-overload fleet-released exhaustion \
 	check-console console-screenshots check-monitoring check-chart check-release check-sandbox check-systemd check-kubernetes
 long: ## the long tier: .ci/run, every seed, mutants and campaigns (hours; needs root, strace and the deployment tools; LONG: only those targets)
 	.ci/run

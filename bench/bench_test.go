@@ -53,6 +53,17 @@ func TestWorkloads(t *testing.T) {
 			"plane-Tagma-with-1-more-gateways-list-pages-3.pprof": "\x1f\x8b",
 		})
 	})
+	o.workloads, o.only = []string{"fleet"}, regexp.MustCompile("/(etcd-tls|Tagma)$")
+	o.fleet.sizes, o.fleet.requesters, o.fleet.idle, o.fleet.nice = []int{3}, 2, 100*time.Millisecond, 0
+	o.fleet.variants, o.fleet.phases = words{"shared-address"}, words{"idle", "change", "requests"}
+	t.Run("fleet", func(t *testing.T) {
+		testenv.LongTier(t)
+		checkReports(t, o, map[string]string{
+			"fleet.md":  "| 3 | shared-address | Tagma | change | 3 | 0, 0, 0 |",
+			"fleet.svg": "etcd-tls",
+			"fleet-requests-shared-address-Tagma-get-3.pprof": "\x1f\x8b",
+		})
+	})
 	o.workloads, o.only, o.tool.size = []string{"etcd-benchmark"}, regexp.MustCompile("/Tagma$|^watch-latency/"), 0.01
 	t.Run("etcd-benchmark", func(t *testing.T) {
 		testenv.LongTier(t)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/bench/fleet"
@@ -15,7 +16,7 @@ import (
 const overloadFactor = 3
 
 // namesOverload matches an error that tells a host why it waits. A bare timeout does not.
-var namesOverload = regexp.MustCompile(`(?i)capacity|overload|too many connections`)
+var namesOverload = regexp.MustCompile(`at-capacity|too-many-connections|\d are busy`)
 
 // overload starts more hosts than the servers can serve, for two TTLs, and stops them again.
 // The servers' capacity is set with -memory or -cpus.
@@ -32,13 +33,26 @@ func (f *fleetRun) overload(ctx context.Context, p *fleetPhase) error {
 		return err
 	}
 	p.noteJoins(began, states)
-	if err := judgeNewcomers(f.hosts, states[f.hosts:]); err != nil {
+	if err := errors.Join(judgeNewcomers(f.hosts, states[f.hosts:]), f.judgeStatus(ctx)); err != nil {
 		f.failures = append(f.failures, fmt.Errorf("overload: %w", err))
 	}
 	if err := f.fleet.stop(f.hosts); err != nil {
 		return err
 	}
 	return f.change(ctx, p)
+}
+
+// judgeStatus requires that an operator learns of the overload from Tagma's status.
+func (f *fleetRun) judgeStatus(ctx context.Context) error {
+	cluster, isTagma := f.servers.fleetCluster.(tagmaFleet)
+	if !isTagma {
+		return nil
+	}
+	text, err := cluster.operate(ctx, "status")
+	if strings.Contains(text, "LIMITING CLIENTS") {
+		return nil
+	}
+	return errors.Join(fmt.Errorf("tagma status does not report the overload:\n%s", text), err)
 }
 
 // judgeNewcomers requires that those who got in have lost nothing, and that the others know why they wait.

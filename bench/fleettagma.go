@@ -60,14 +60,14 @@ func (t tagmaFleet) ready(ctx context.Context, id int) error { return t.monitors
 func (t tagmaFleet) replace(ctx context.Context, id int) ([]string, error) {
 	args := slices.Clone(t.servers[id].Cmd.Args)
 	args[2] = launch.NodeDir(t.dir, id) + "-new"
-	_, err := t.command(ctx, "node", "replace", fmt.Sprint(id), "--out", args[2])
+	_, err := t.operate(ctx, "node", "replace", fmt.Sprint(id), "--out", args[2])
 	return args, err
 }
 
-// command runs tagma with the cluster's directory, and returns all that it prints.
-func (t tagmaFleet) command(ctx context.Context, args ...string) (string, error) {
+// operate runs tagma with the operator's directory, and returns all that it prints.
+func (t tagmaFleet) operate(ctx context.Context, args ...string) (string, error) {
 	var output strings.Builder
-	cmd := exec.CommandContext(ctx, t.servers[0].Cmd.Path, append(args, "--dir", t.dir)...)
+	cmd := exec.CommandContext(ctx, t.servers[0].Cmd.Path, append(args, "--dir", filepath.Join(t.dir, "operator"))...)
 	cmd.Stdout, cmd.Stderr = &output, &output
 	err := t.lab.loopback.Start(cmd)
 	if err == nil {

@@ -176,6 +176,23 @@ hosts-soak: build host-tools ## twelve hosts with changing bandwidth, loss, cuts
 bench-links: host-tools ## etcd and Tagma on the same limited links, from one and four client hosts (ARGS)
 	$(GO) run -C bench . -workloads links $(ARGS)
 
+##@ Many clients (need root, except exhaustion)
+
+FLEET := $(GO) run -C bench . -workloads fleet -check -systems tagma -tagma $(abspath $(or $(TAGMA),bin/tagma))
+FLEET_NEEDS := $(if $(TAGMA),,build) host-tools
+
+fleet: $(FLEET_NEEDS) ## 1,000 hosts join, with and without shared keys and addresses, and lose nothing while nodes fail (TAGMA, ARGS)
+	$(FLEET) -agents 1000 -phases primary,replace,liar,restart $(ARGS)
+
+fleet-overload: $(FLEET_NEEDS) ## three times the hosts that the nodes' memory allows: those that are in stay, and the others know why they wait (TAGMA, ARGS)
+	$(FLEET) -agents 300 -newcomers 1000 -memory 128MiB -phases overload -variants own,shared-both $(ARGS)
+
+fleet-released: $(FLEET_NEEDS) ## the same faults, with hosts that use the Go client of v0.5 (TAGMA, ARGS)
+	$(FLEET) -agents 1000 -phases primary,replace,liar,restart -variants shared-both -client 6e5939f -protocol 5 $(ARGS)
+
+exhaustion: $(if $(TAGMA),,build) ## floods of strangers, connections and sessions cut no link, shut out no other address, and stay within the memory budget (TAGMA, ARGS)
+	$(LIVE) attacks --tagma $(or $(TAGMA),bin/tagma) --pairs 1 --only strangers,connections,sessions $(ARGS)
+
 ##@ Deployment and the console
 
 DEPLOYCHECK := $(GO) test -tags deploy -count=1 -timeout 30m -v ./internal/test/deploycheck -run
