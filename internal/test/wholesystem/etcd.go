@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -15,6 +16,8 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
+	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -88,7 +91,22 @@ func (a etcdAPI) read(ctx context.Context, prefix string) ([]kv.KV, int64, error
 	return pairsOf(reply.Kvs...), reply.Header.Revision, nil
 }
 
+// watch resumes after Unavailable, as etcd's clients do, and as the gateway expects of them.
 func (a etcdAPI) watch(ctx context.Context, prefix string, from int64, yield func(client.Revision) error) error {
+	for pause := time.Duration(0); ; {
+		var refused error
+		err := a.stream(ctx, prefix, from, func(r client.Revision) error {
+			from, refused = r.Number+1, yield(r)
+			return refused
+		})
+		pause = flow.Backoff(pause, 10*time.Millisecond, time.Second)
+		if refused != nil || status.Code(err) != codes.Unavailable || !launch.Sleep(ctx, pause) {
+			return err
+		}
+	}
+}
+
+func (a etcdAPI) stream(ctx context.Context, prefix string, from int64, yield func(client.Revision) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := a.watches.Watch(ctx)

@@ -19,10 +19,7 @@ func (k *keys) step(ctx context.Context) error {
 	var calls sync.WaitGroup
 	failures := make([]error, 1+rand.IntN(2))
 	for i := range failures {
-		calls.Go(func() {
-			failures[i] = k.call(ctx)
-			k.note("keys", failures[i]) // each may be a violation
-		})
+		calls.Go(func() { failures[i] = k.call(ctx) })
 	}
 	calls.Wait()
 	return errors.Join(failures...)

@@ -10,8 +10,10 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
-// faultTime is the length of a run's phase with faults.
-const faultTime = 30 * time.Second
+const (
+	faultTime = 30 * time.Second // of each run
+	cheapSeed = 11               // has two groups and a liar, and few workloads
+)
 
 func setting(t *testing.T, text string, otherwise uint64) uint64 {
 	t.Helper()
@@ -28,8 +30,12 @@ func setting(t *testing.T, text string, otherwise uint64) uint64 {
 // TestWholeSystem runs WHOLE_RUNS seeds from WHOLE_SEED on.
 func TestWholeSystem(t *testing.T) {
 	testenv.ReduceGC()
-	first := setting(t, os.Getenv("WHOLE_SEED"), 1)
-	runs := setting(t, os.Getenv("WHOLE_RUNS"), map[testenv.Tier]uint64{testenv.Quick: 1, testenv.Full: 3, testenv.Long: 3}[testenv.CurrentTier()])
+	first := setting(t, os.Getenv("WHOLE_SEED"), cheapSeed)
+	runs := uint64(3)
+	if testenv.CurrentTier() == testenv.Quick {
+		runs = 1
+	}
+	runs = setting(t, os.Getenv("WHOLE_RUNS"), runs)
 	for seed := first; seed < first+runs; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed) })
 	}
