@@ -2,9 +2,6 @@ package bubble
 
 import (
 	"errors"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"runtime"
 	"sync"
 
@@ -26,23 +23,7 @@ type Disk struct {
 // NewDisk returns a disk with a durable copy of a real directory. random is as for storage.NewCrashFS.
 func NewDisk(dir string, random func(n int) int) (*Disk, error) {
 	d := &Disk{CrashFS: storage.NewCrashFS(random)}
-	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		} else if entry.IsDir() {
-			return d.MkdirAll(path, 0o700)
-		}
-		content, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		f, err := d.Create(path, vfs.WriteCategoryUnspecified)
-		if err != nil {
-			return err
-		}
-		_, err = f.Write(content)
-		return errors.Join(err, f.Close())
-	})
+	_, err := vfs.Clone(vfs.Default, d.CrashFS, dir, dir)
 	return d.Lose(storage.LossNone), err
 }
 
@@ -75,6 +56,18 @@ func (d *Disk) beginSync() {
 
 // GetDiskUsage implements vfs.FS. It reports no size, so a node keeps no reserve.
 func (*Disk) GetDiskUsage(string) (vfs.DiskUsage, error) { return vfs.DiskUsage{}, nil }
+
+// Rename implements vfs.FS. A CrashFS cannot rename into another directory, so that is a copy and
+// then a removal. After a power loss the old name is whole or gone, but the new one may be incomplete.
+func (d *Disk) Rename(from, to string) error {
+	if err := d.CrashFS.Rename(from, to); !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	if _, err := vfs.Clone(d.CrashFS, d.CrashFS, from, to); err != nil {
+		return err
+	}
+	return d.RemoveAll(from)
+}
 
 // Create implements vfs.FS.
 func (d *Disk) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
