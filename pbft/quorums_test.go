@@ -58,7 +58,7 @@ func TestOneFullDiskDoesNotStopWrites(t *testing.T) {
 	}
 }
 
-// A backup waits for a proposal that f+1 others have voted for, and for the next view once q have asked for it.
+// A backup leaves a silent primary whatever one liar votes for, and times the next view only once q have asked for it.
 func TestOneReplicaNeitherKeepsNorSkipsAView(t *testing.T) {
 	w := newWorld(4)
 	r := w.replica(2, nil)
@@ -90,7 +90,7 @@ func TestOneReplicaNeitherKeepsNorSkipsAView(t *testing.T) {
 	}
 }
 
-// Slots that commit without the primary's own certificate cause no sync, so it must ask for one when its window ends [D3].
+// A slot that commits without the primary's own certificate causes no sync, but the next window needs one [D3].
 func TestPrimaryAsksForTheSyncThatLetsItPropose(t *testing.T) {
 	w := newWorld(4)
 	r := w.replica(0, nil)
