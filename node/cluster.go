@@ -54,12 +54,16 @@ func CreateCluster(dir string, g *client.Genesis) (err error) {
 		return datadir.InvalidGenesis(err)
 	}
 	return scratch.CreateDir(dir, func(work string) (err error) {
+		clients := &files.Siblings{Count: len(g.Clients)}
 		for i, name := range names {
 			path := filepath.Join(work, name)
-			if i >= len(g.Nodes) {
-				err = datadir.WriteIdentity(path, g, files.PrivateKey(keys[i]))
-			} else {
+			switch {
+			case i < len(g.Nodes):
 				err = Create(path, g, i, keys[i])
+			case i < len(g.Nodes)+len(g.Clients):
+				err = datadir.WriteIdentity(path, g, files.PrivateKey(keys[i]), clients)
+			default: // an operator shares no file with a client
+				err = datadir.WriteIdentity(path, g, files.PrivateKey(keys[i]), new(files.Siblings))
 			}
 			if err != nil {
 				return err

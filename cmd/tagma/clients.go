@@ -40,26 +40,36 @@ type clientFlags struct {
 	name, out         string
 	rights, keyspaces []string
 	readOnly          bool
+	count             int
+	many              bool // --count was given
 }
 
 func (a *app) clientAddCmd() *cobra.Command {
 	var o clientFlags
 	cmd := a.changeCmd(&cobra.Command{
-		Use:   "add (PART | --out DIR)",
-		Short: "Add a client, or replace the rights of one",
-		Long: `Add registers the public part that tagma keygen client wrote. With --out it creates
-the key and a complete client directory here instead.
+		Use:   "add (PART... | --out DIR [--count N])",
+		Short: "Add clients, or replace their rights",
+		Long: `Add registers the public parts that tagma keygen client wrote. With --out it creates
+the key and a complete client directory here instead. With --count it creates so many
+directories in DIR, named NAME-1, NAME-2 and so on.
+
+All keys of one command get the same rights under one signature, or none is added.
 
 Every client may read. The other rights are write, proofs (verified reads), backup
 (fetch all data) and delegate (vouch for user names). The default is write, plus
 proofs for a client that is not confined to keyspaces.`,
 		Example: `  tagma client add billing.txt --keyspaces 'billing,billing/*'
-  tagma client add --out reports --read-only`,
-		Args: args(0, 1, "a public part"),
+  tagma client add --out reports --read-only
+  tagma client add --out hosts --count 1000 --keyspaces config
+  tagma client add parts/*.txt --propose hosts.proposal`,
+		Args:   args(0, directory.MaxClients, "public parts"),
+		PreRun: func(cmd *cobra.Command, _ []string) { o.many = cmd.Flags().Changed("count") },
 	}, o.command)
 	f := cmd.Flags()
 	f.StringVar(&o.name, "name", "", "`name` of the client (default: from its part or directory)")
 	f.StringVar(&o.out, "out", "", "new `directory` for the client")
+	f.IntVar(&o.count, "count", 0, "with --out, the `number` of clients to create in that directory")
+	f.Bool("force", false, "go beyond the 4,096 client keys with which programs of earlier releases work")
 	f.StringSliceVar(&o.rights, "rights", nil, "comma-separated `rights`")
 	f.StringSliceVar(&o.keyspaces, "keyspaces", nil, "confine the client to these comma-separated `names`; a final * matches any suffix")
 	f.BoolVar(&o.readOnly, "read-only", false, "withhold the write right")
@@ -71,6 +81,10 @@ func (o *clientFlags) command(c *governance.Change, paths []string) (_ directory
 	switch {
 	case (len(paths) == 0) == (o.out == ""):
 		return nil, usage("give one of them", "exactly one of a public part and --out is required")
+	case o.many && o.out == "":
+		return nil, usage("add --out, or leave it out", "--count does not apply to public parts")
+	case len(paths) > 1 && o.name != "":
+		return nil, usage("leave it out; each part has its own name", "--name cannot name %d clients", len(paths))
 	case o.keyspaces != nil && (len(o.keyspaces) == 0 || slices.Contains(o.keyspaces, "")):
 		return nil, usage("name the keyspaces, or omit the flag to allow all", "--keyspaces has an empty name")
 	case slices.ContainsFunc(o.keyspaces, func(name string) bool { return name != strings.TrimSpace(name) }):
@@ -85,16 +99,30 @@ func (o *clientFlags) command(c *governance.Change, paths []string) (_ directory
 	if o.readOnly {
 		x.Rights &^= directory.Write
 	}
-	var part *files.Part
-	if o.out == "" {
-		part, err = files.ReadPartOf(directory.ClientKey, paths[0])
-	} else {
-		part, err = c.NewClient(o.out, cmp.Or(o.name, filepath.Base(o.out)))
-	}
+	parts, err := o.parts(c, paths)
 	if err != nil {
 		return nil, err
+	} else if o.many {
+		return c.PutClients(parts, "", x), nil
 	}
-	return c.PutClient(part, o.name, x), nil
+	return c.PutClients(parts, o.name, x), nil
+}
+
+// parts reads the public parts, or makes those of new keys.
+func (o *clientFlags) parts(c *governance.Change, paths []string) (parts []*files.Part, _ error) {
+	if o.many {
+		return c.NewFleet(o.out, o.name, o.count)
+	} else if o.out != "" {
+		return c.NewClient(o.out, cmp.Or(o.name, filepath.Base(o.out)))
+	}
+	for _, path := range paths {
+		part, err := files.ReadPartOf(directory.ClientKey, path)
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, part)
+	}
+	return parts, nil
 }
 
 type clientEntry struct {

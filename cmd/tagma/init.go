@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/governance"
@@ -73,8 +74,8 @@ func (a *app) initCmd() *cobra.Command {
 			if err := layout.Apply(g); err != nil {
 				return err
 			}
-			if g.Clients = make([]string, max(1, min(clients, founding.MaxClients))); len(g.Clients) != clients {
-				return usage(fmt.Sprintf("give 1 to %d", founding.MaxClients), "--clients is %d", clients)
+			if g.Clients = make([]string, max(1, min(clients, directory.MaxClients))); len(g.Clients) != clients {
+				return usage(fmt.Sprintf("give 1 to %d", directory.MaxClients), "--clients is %d", clients)
 			}
 			if err := founding.Create(dir, g); err != nil {
 				return err

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -36,6 +38,7 @@ func reportIdentity(dir string, p *files.Part) identityReport {
 func (a *app) keygenRoleCmd(role directory.Role, example string) *cobra.Command {
 	name, part := files.RoleNames[role], files.Part{Role: role}
 	var sshKey string
+	var count int
 	cmd := &cobra.Command{
 		Use:   name + " DIR",
 		Short: "Create the key and the public part of a new " + name,
@@ -49,6 +52,9 @@ Then install the cluster's genesis with tagma adopt.`,
 				return usage("give the HOST:PORT at which others reach the node", "--address is missing")
 			}
 			outcome.Watch(cmd.Context(), given[0])
+			if cmd.Flags().Changed("count") {
+				return a.keygenFleet(cmd.Context(), given[0], part.Name, count)
+			}
 			if sshKey != "" || cmd.Flags().Changed("ssh-key") {
 				return a.keygenWithAgent(given[0], &part, sshKey)
 			}
@@ -64,6 +70,13 @@ Then install the cluster's genesis with tagma adopt.`,
 	} else {
 		cmd.Flags().StringVar(&part.Name, "name", "", "`name` under which the cluster lists the "+name)
 	}
+	if role == directory.ClientKey {
+		cmd.Long += `
+
+With --count, DIR gets so many such directories, named NAME-1, NAME-2 and so on.
+One tagma client add DIR/* registers them all.`
+		cmd.Flags().IntVar(&count, "count", 0, "`number` of clients to create in DIR")
+	}
 	if role == directory.OperatorKey {
 		cmd.Long += `
 
@@ -72,6 +85,26 @@ signature. Use an Ed25519 key that logs in nowhere, and never forward that agent
 		cmd.Flags().StringVar(&sshKey, "ssh-key", "", "OpenSSH public key `file` of a key in the SSH agent")
 	}
 	return cmd
+}
+
+func (a *app) keygenFleet(ctx context.Context, parent, name string, count int) error {
+	dirs, err := founding.Fleet(parent, name, count)
+	if err != nil {
+		return err
+	}
+	report := struct {
+		Format  int              `json:"format"`
+		Dir     string           `json:"dir"`
+		Clients []identityReport `json:"clients"`
+	}{Format: 1, Dir: parent}
+	for _, dir := range dirs {
+		part := &files.Part{Role: directory.ClientKey, Name: dir.Name}
+		if err := cmp.Or(founding.NewIdentity(dir.Path, part), ctx.Err()); err != nil {
+			return err
+		}
+		report.Clients = append(report.Clients, reportIdentity(dir.Path, part))
+	}
+	return a.tell(report, "created %d client keys\nhand over %s, and keep the rest of %s private", count, filepath.Join(parent, "*", files.PartFile), parent)
 }
 
 func (a *app) keygenWithAgent(dir string, part *files.Part, path string) error {

@@ -14,7 +14,7 @@ import (
 func (a *app) operatorCmd() *cobra.Command {
 	var threshold int
 	add := a.changeCmd(&cobra.Command{
-		Use: "add PART...", Short: "Add operators from their public parts", Args: args(1, founding.MaxClients, "public parts"),
+		Use: "add PART...", Short: "Add operators from their public parts", Args: args(1, founding.MaxOperators, "public parts"),
 		Example: "  tagma operator add elm.txt --threshold 2",
 	}, func(c *governance.Change, paths []string) (directory.Command, error) {
 		return c.AddOperators(paths, threshold)

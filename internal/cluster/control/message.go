@@ -86,13 +86,17 @@ func (*DirectoryPage) Tag() uint8 { return 3 }
 type GetRoute struct {
 	Epoch    uint64 // the newest of group 0 that the sender knows
 	Keyspace []byte
+	Policy   uint64 // the number of the one that it has, from protocol.ManyClients on; otherwise 0
 }
 
 func (*GetRoute) Tag() uint8 { return 4 }
 
 func (m *GetRoute) Code(c *codec.Coder) {
 	codec.Numbers(c, &m.Epoch)
-	c.Bytes(&m.Keyspace, pbft.MaxKeyspace)
+	if c.Bytes(&m.Keyspace, pbft.MaxKeyspace); c.Optional(m.Policy != 0) {
+		codec.Numbers(c, &m.Policy)
+		c.Require(m.Policy != 0)
+	}
 }
 
 // Route proves the policy, the sender, the owner of a keyspace and, if that is moving, the target.

@@ -16,11 +16,14 @@ type PutClient struct{ Client }
 func (*PutClient) Tag() uint8 { return 7 }
 
 func (x *PutClient) String() string {
-	where := "every keyspace"
-	if len(x.Keyspaces) > 0 {
-		where = fmt.Sprintf("the keyspaces %q", x.Keyspaces)
+	return fmt.Sprintf("Give client %q, with key %s, these rights in %s: %s.", x.Name, x.Key, describeKeyspaces(x.Keyspaces), strings.Join(x.Rights.Names(), ", "))
+}
+
+func describeKeyspaces(patterns []string) string {
+	if len(patterns) == 0 {
+		return "every keyspace"
 	}
-	return fmt.Sprintf("Give client %q, with key %s, these rights in %s: %s.", x.Name, x.Key, where, strings.Join(x.Rights.Names(), ", "))
+	return fmt.Sprintf("the keyspaces %q", patterns)
 }
 
 func (x *PutClient) run(d *Directory) error {

@@ -14,7 +14,6 @@ func (*PutClient) Feature() protocol.Feature        { return protocol.Directory 
 func (*RevokeClient) Feature() protocol.Feature     { return protocol.Directory }
 func (*ChangeOperators) Feature() protocol.Feature  { return protocol.Directory }
 func (*Configure) Feature() protocol.Feature        { return protocol.Directory }
-func (*Rebuild) Feature() protocol.Feature          { return protocol.Directory }
 func (*Condemn) Feature() protocol.Feature          { return protocol.Directory }
 func (*Refound) Feature() protocol.Feature          { return protocol.Directory }
 func (*SetAddresses) Feature() protocol.Feature     { return protocol.AddressChanges }
@@ -24,6 +23,15 @@ func (*Recover) Feature() protocol.Feature          { return protocol.OnlineReco
 func (*RestoreKeyspaces) Feature() protocol.Feature { return protocol.Restores }
 func (*StageRestore) Feature() protocol.Feature     { return protocol.StagedRestores }
 func (*Upgrade) Feature() protocol.Feature          { return protocol.ProposedUpgrades }
+func (*PutClients) Feature() protocol.Feature       { return protocol.ManyClients }
+
+// Feature implements Command. Earlier builds cannot decode a longer list of clients.
+func (x *Rebuild) Feature() protocol.Feature {
+	if len(x.Clients) > MaxPrincipals {
+		return protocol.ManyClients
+	}
+	return protocol.Directory
+}
 
 // Since returns the first protocol version that has the command. Released programs can call it
 // through exported types.

@@ -20,6 +20,8 @@ func TestCommandsAreRefusedBeforeTheirVersion(t *testing.T) {
 			since = protocol.V3
 		case *StageRestore:
 			since = protocol.V4
+		case *PutClients:
+			since = protocol.V6
 		default:
 			t.Errorf("add the first version of %T to this test", c)
 		}

@@ -55,7 +55,7 @@ func (d *Directory) voidPlans() {
 // a steady stream without holding up a repair.
 func outdatesPlans(c Command) bool {
 	switch c := c.(type) {
-	case *PutClient, *RevokeClient, *ChangeOperators, *RunTask:
+	case *PutClient, *PutClients, *RevokeClient, *ChangeOperators, *RunTask:
 		return false
 	case *Configure:
 		return c.Name != maxTxnOps && c.Name != maxRequestBytes

@@ -15,9 +15,12 @@ import (
 
 // Bounds of a Policy. Its encoding must fit in one operation.
 const (
-	MaxPrincipals  = 4096
+	MaxPrincipals  = 4096 // operators, and clients before protocol.ManyClients
 	MaxPatterns    = 64
 	maxPolicyBytes = 1 << 20
+
+	// MaxClients bounds lists of clients before they are read. Fewer fit in a policy, because they have names and rights too.
+	MaxClients = maxPolicyBytes / len(auth.PublicKey{})
 )
 
 // Rights say what a client may do besides reading.
@@ -73,8 +76,12 @@ type Client struct {
 func (x *Client) Code(c *codec.Coder) {
 	codec.Hash(&x.Key, c)
 	c.Text(&x.Name)
-	codec.Enum(c, &x.Rights, rightsEnd)
-	codec.List(c, &x.Keyspaces, MaxPatterns, func(s *string, c *codec.Coder) { c.String(s, pbft.MaxKeyspace) })
+	codeRights(c, &x.Rights, &x.Keyspaces)
+}
+
+func codeRights(c *codec.Coder, rights *Rights, keyspaces *[]string) {
+	codec.Enum(c, rights, rightsEnd)
+	codec.List(c, keyspaces, MaxPatterns, func(s *string, c *codec.Coder) { c.String(s, pbft.MaxKeyspace) })
 }
 
 // Has reports whether the client, which may be nil, has all of rights.
@@ -155,7 +162,7 @@ func (p Policy) withTail(t policyTail) *Policy {
 func (p *Policy) Code(c *codec.Coder) {
 	codec.Numbers(c, &p.Number)
 	p.Settings.Code(c)
-	codec.List(c, &p.Clients, MaxPrincipals, (*Client).Code)
+	codec.List(c, &p.Clients, MaxClients, (*Client).Code)
 	codec.List(c, &p.Operators, MaxPrincipals, codec.Hash)
 	codec.Numbers(c, &p.Threshold)
 	if c.Optional(p.Protocol != 0) {
@@ -196,9 +203,24 @@ func (p *Policy) Put(x Client) {
 	}
 }
 
+// PutAll is Put for many identities, and takes no longer than sorting them.
+func (p *Policy) PutAll(clients []Client) {
+	all := slices.Concat(p.Clients, clients)
+	slices.Reverse(all) // so that the last identity of each key stays
+	slices.SortStableFunc(all, func(a, b Client) int { return bytes.Compare(a.Key[:], b.Key[:]) })
+	p.Clients = slices.CompactFunc(all, func(a, b Client) bool { return a.Key == b.Key })
+}
+
 // Check refuses a policy that groups could not receive or enforce.
 func (p *Policy) Check() error {
-	if raw := codec.Encode(p.withTail(policyTail{})); len(raw) > maxPolicyBytes || codec.Decode(raw, &Policy{}) != nil {
+	raw, many := codec.Encode(p.withTail(policyTail{})), protocol.Has(p.Protocol, protocol.ManyClients)
+	malformed := len(raw) > maxPolicyBytes || codec.Decode(raw, &Policy{}) != nil
+	switch {
+	case many && len(raw) > maxPolicyBytes:
+		return errPolicyFull
+	case many && malformed:
+		return fmt.Errorf("a client needs a printable name of at most %d bytes, and has at most %d keyspace patterns of %d bytes each", codec.MaxText, MaxPatterns, pbft.MaxKeyspace)
+	case !many && (malformed || len(p.Clients) > MaxPrincipals):
 		return fmt.Errorf("the policy is limited to %d clients with printable names, %d keyspace patterns each and %d bytes in all", MaxPrincipals, MaxPatterns, maxPolicyBytes)
 	}
 	for i := range p.Clients {

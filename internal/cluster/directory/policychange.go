@@ -19,13 +19,17 @@ type PolicyChange struct {
 // Code implements codec.Value.
 func (x *PolicyChange) Code(c *codec.Coder) {
 	codec.Numbers(c, &x.Base)
-	codec.List(c, &x.Removed, MaxPrincipals, codec.Hash)
+	codec.List(c, &x.Removed, MaxClients, codec.Hash)
 	x.Next.Code(c)
 }
 
 // ChangeTo returns the change from this policy to a later one.
 func (p *Policy) ChangeTo(next *Policy) *PolicyChange {
 	x := &PolicyChange{Base: p.Number, Next: *next}
+	if len(p.Clients) > 0 && len(p.Clients) == len(next.Clients) && &p.Clients[0] == &next.Clients[0] { // most readers have the newest policy
+		x.Next.Clients = nil
+		return x
+	}
 	x.Next.Clients = slices.DeleteFunc(slices.Clone(next.Clients), func(c Client) bool {
 		old := p.Client(c.Key)
 		return old != nil && old.Name == c.Name && old.Rights == c.Rights && slices.Equal(old.Keyspaces, c.Keyspaces)
@@ -70,7 +74,7 @@ func (d *Directory) RequireConfirmations() {
 
 const (
 	// policyChangeRow holds a PolicyChange in place of the PolicyRow, and sorts next to it.
-	// It exists only in a page, and only if the Cursor has named a policy.
+	// It exists only in a page or a route, and only if the reader has named a policy.
 	policyChangeRow = "p+"
 	keptPolicies    = 4 // besides the current one
 )
@@ -110,4 +114,34 @@ func (c *Copy) expand(r Row) Row {
 		row.Value = codec.Encode(base.After(&x))
 	}
 	return row
+}
+
+// ProvePolicy returns the proof of the PolicyRow, in its shortest form for a reader that has the policy of some
+// number, or 0. Otherwise each client of a fleet would download the keys of all others after every change of the directory.
+func (c *Copy) ProvePolicy(have uint64) Proof {
+	p := c.Prove(PolicyRow)
+	p.Row = c.shorten(p.Row, have)
+	return p
+}
+
+// ExpandPolicy undoes ProvePolicy in untrusted proofs, which must be verified afterwards. It
+// leaves out a change that does not fit the reader's policy, which may be nil or have become newer.
+func ExpandPolicy(proofs []Proof, have *Policy) []Proof {
+	var whole []Proof
+	for _, p := range proofs {
+		var x PolicyChange
+		switch {
+		case p.Row.Key != policyChangeRow:
+		case have == nil || codec.Decode(p.Row.Value, &x) != nil:
+			continue
+		case x.Base == have.Number:
+			p.Row = Row{PolicyRow, p.Row.Version, codec.Encode(have.After(&x))}
+		case x.Next.Number == have.Number: // another answer has brought it
+			p.Row = Row{PolicyRow, p.Row.Version, codec.Encode(have.withTail(policyTail{}))}
+		default:
+			continue
+		}
+		whole = append(whole, p)
+	}
+	return whole
 }

@@ -139,7 +139,7 @@ func (d *Directory) Run(c Command) error {
 	}
 	return d.atomically(func() error {
 		switch c.(type) {
-		case *PutClient, *RevokeClient, *ChangeOperators: // the planner does not read keys
+		case *PutClient, *PutClients, *RevokeClient, *ChangeOperators: // the planner does not read keys
 		default:
 			d.unsettle()
 		}
@@ -162,5 +162,5 @@ func Commands() []Command {
 	return []Command{&AddNodes{}, &ReplaceNode{}, &SetNodeState{}, &SetAddresses{}, &Resize{}, &MoveKeyspace{}, &RunTask{},
 		&PutClient{}, &RevokeClient{}, &ChangeOperators{}, &Configure{}, &Rebuild{}, &Condemn{}, &Refound{}, &Recover{},
 		&RestoreKeyspaces{}, &StageRestore{},
-		&Upgrade{}, &AbortMove{}, &SetCapacity{}}
+		&Upgrade{}, &AbortMove{}, &SetCapacity{}, &PutClients{}}
 }

@@ -37,7 +37,7 @@ func (x *Rebuild) Code(c *codec.Coder) {
 	c.Bytes(&x.Genesis, MaxGenesis)
 	codec.Numbers(c, &x.Threshold)
 	codec.List(c, &x.Operators, MaxPrincipals, (*Operator).Code)
-	codec.List(c, &x.Clients, MaxPrincipals, (*Client).Code)
+	codec.List(c, &x.Clients, MaxClients, (*Client).Code)
 	codec.List(c, &x.Nodes, MaxNodes, (*Identity).Code)
 	codec.List(c, &x.Groups, MaxNodes, func(g *FoundingGroup, c *codec.Coder) {
 		codec.Numbers(c, &g.ID)

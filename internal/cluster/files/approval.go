@@ -134,6 +134,9 @@ func Inherit(g *Genesis, old *directory.Snapshot, operators []directory.Operator
 	if version > old.Protocol() && !old.Upgrading() { // a backup copied group 0 before the upgrade began, and another group after it
 		g.Protocol = version
 	}
+	if len(old.Policy.Clients) > directory.MaxPrincipals { // no earlier release can read such a cluster anyway
+		g.Protocol = max(g.Protocol, protocol.ManyClients.Since())
+	}
 	g.Operators, g.Clients, g.Settings, g.Identities = nil, nil, map[string]string{}, map[string]GenesisIdentity{}
 	defaults, err := g.policy()
 	if err != nil {

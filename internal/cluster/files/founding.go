@@ -96,6 +96,7 @@ func (g *Genesis) policy() (directory.Policy, error) {
 			return p, err
 		}
 	}
+	var clients []directory.Client
 	for i, text := range g.Clients {
 		given := g.Identities[text]
 		x := directory.Client{Name: cmp.Or(given.Name, numbered("client", i)), Rights: directory.FounderRights, Keyspaces: given.Keyspaces}
@@ -109,8 +110,9 @@ func (g *Genesis) policy() (directory.Policy, error) {
 		if err != nil {
 			return p, fmt.Errorf("client %d: %w", i, err)
 		}
-		p.Put(x)
+		clients = append(clients, x)
 	}
+	p.PutAll(clients)
 	return p, nil
 }
 

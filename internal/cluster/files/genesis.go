@@ -33,8 +33,7 @@ const (
 	GenesisFile     = "genesis.json"
 	KeyFile         = "key.pem"
 
-	smallGenesis  = 1 << 20 // bytes of a genesis file in any layout; see sizeLimit
-	maxPrincipals = 4096    // clients, and operators, of a genesis
+	smallGenesis = 1 << 20 // bytes of a genesis file in any layout; see sizeLimit
 )
 
 // Sizes, in bytes, that bound the parameters.
@@ -271,8 +270,8 @@ func (g *Genesis) checkFields() error {
 	if !quorum.Size(len(g.firstGroup())).Valid() {
 		return fmt.Errorf("a group has 1 to %d nodes, not %d", quorum.MaxN, len(g.firstGroup()))
 	}
-	if len(g.Clients) > maxPrincipals || len(g.Operators) > maxPrincipals {
-		return fmt.Errorf("more than %d clients or operators", maxPrincipals)
+	if len(g.Clients) > directory.MaxClients || len(g.Operators) > directory.MaxPrincipals { // the policy's check is exact
+		return fmt.Errorf("more than %d clients or %d operators", directory.MaxClients, directory.MaxPrincipals)
 	}
 	if err := g.checkKeys(); err != nil {
 		return err

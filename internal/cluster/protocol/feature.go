@@ -84,6 +84,7 @@ const (
 const (
 	ManySessions     Feature = V6<<versionShift + iota // the sessions of a key are bounded by bytes, and only idle ones are evicted
 	AdmissionReports                                   // nodes say which limits their clients have reached
+	ManyClients                                        // one command adds many client keys, only bytes limit their number, and routes carry only their changes
 )
 
 // Since returns the first version that has the feature.

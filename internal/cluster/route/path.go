@@ -180,5 +180,9 @@ func (p *Path) Step(now pbft.Ticks, s Situation) (a Action) {
 
 // Request returns the message that asks any node for this path's route.
 func (p *Path) Request() *control.GetRoute {
-	return &control.GetRoute{Epoch: p.table.groups[0].Config.Epoch, Keyspace: p.keyspace}
+	m := &control.GetRoute{Epoch: p.table.groups[0].Config.Epoch, Keyspace: p.keyspace}
+	if p.table.asksChanges && p.table.certified != nil {
+		m.Policy = p.table.certified.Number
+	}
+	return m
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/placement"
 )
 
@@ -52,12 +53,14 @@ type Table struct {
 	// Floor is the oldest directory version whose routes may be used.
 	Floor uint64
 
-	verifier   auth.Verifier
-	groups     map[uint64]*Group // certified groups only
-	nodes      map[int]knownNode // certified nodes only
-	policy     *directory.Policy
-	verified   directory.Stamp // the last, whose signatures need no second check
-	generation uint64
+	verifier    auth.Verifier
+	groups      map[uint64]*Group // certified groups only
+	nodes       map[int]knownNode // certified nodes only
+	policy      *directory.Policy
+	certified   *directory.Policy // the newest that a certificate has proven, or nil
+	asksChanges bool              // the nodes are known to understand GetRoute.Policy
+	verified    directory.Stamp   // the last, whose signatures need no second check
+	generation  uint64
 }
 
 // NewTable starts from a copy of the directory, which may be version 0.
@@ -108,7 +111,7 @@ func (t *Table) Nodes() (nodes []Node) {
 func (t *Table) Adopt(s *directory.Snapshot, root *directory.Epoch) {
 	t.HasDirectory = t.HasDirectory || s.Version > 0 || len(s.Groups) > 1
 	t.advance(t.groups[0], root)
-	t.learnPolicy(s.Policy)
+	t.learnPolicy(s.Policy, s.Version > 0)
 	for _, n := range s.Nodes {
 		if n != nil && n.State != directory.Removed {
 			t.learnNode(Node{n.ID, n.Node}, s.Version)
@@ -133,7 +136,7 @@ func (t *Table) advance(g *Group, e *directory.Epoch) {
 }
 
 // Learn verifies a node's answer to GetRoute and adds what is new in it. It reports
-// whether a group's members or ranges differ from what was known.
+// whether a group's members or ranges differ from what was known. It leaves the whole policy in r.
 func (t *Table) Learn(r *control.Route) (changed bool, err error) {
 	if t.Follow(0, r.Closings); len(r.Rows) == 0 {
 		return false, nil
@@ -144,6 +147,7 @@ func (t *Table) Learn(r *control.Route) (changed bool, err error) {
 		}
 		t.verified = stamp
 	}
+	r.Rows = directory.ExpandPolicy(r.Rows, t.certified)
 	return t.learnRows(t.verified, r.Rows)
 }
 
@@ -166,7 +170,7 @@ func (t *Table) learnRows(stamp directory.Stamp, proofs []directory.Proof) (chan
 		switch key, value := p.Row.Key, p.Row.Value; {
 		case value == nil:
 		case key == directory.PolicyRow && codec.Decode(value, policy) == nil:
-			t.learnPolicy(policy)
+			t.learnPolicy(policy, true)
 		case codec.Decode(value, group) == nil && key == directory.GroupRow(group.ID):
 			changed = t.learnGroup(group, stamp.Version) || changed
 		case codec.Decode(value, node) == nil && key == directory.NodeRow(node.ID):
@@ -176,10 +180,15 @@ func (t *Table) learnRows(stamp directory.Stamp, proofs []directory.Proof) (chan
 	return changed, nil
 }
 
-func (t *Table) learnPolicy(p *directory.Policy) {
+func (t *Table) learnPolicy(p *directory.Policy, certified bool) {
 	if p.Number > t.policy.Number {
 		t.policy = p
 	}
+	if certified && (t.certified == nil || p.Number > t.certified.Number) {
+		t.certified = p
+	}
+	// A route's policy does not name the version, but only that version allows so many clients.
+	t.asksChanges = t.asksChanges || protocol.Has(p.Protocol, protocol.ManyClients) || len(p.Clients) > directory.MaxPrincipals
 }
 
 func (t *Table) learnNode(n Node, version uint64) {

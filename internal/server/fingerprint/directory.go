@@ -44,6 +44,9 @@ func (r *replica) govern() {
 	command(&directory.Resize{Size: 4}) // refused
 	command(&directory.AddNodes{Nodes: []directory.Identity{identity(auth.PublicKey{3}), identity(auth.PublicKey{4})}})
 	command(&directory.PutClient{Client: directory.Client{Key: auth.PublicKey{5}, Keyspaces: []string{"a*"}}})
+	if protocol.Has(r.host.Plane().State().Policy.Protocol, protocol.ManyClients) {
+		command(&directory.PutClients{Keys: []directory.NamedKey{{Key: auth.PublicKey{9}, Name: "b"}, {Key: auth.PublicKey{8}, Name: "a"}}, Rights: directory.Write})
+	}
 	command(&directory.RevokeClient{Key: auth.PublicKey{5}})
 	command(&directory.ChangeOperators{Add: []directory.Operator{{Key: auth.PublicKey{6}}}, Threshold: 1})
 	command(&directory.Configure{Name: "keyspace-quota", Value: "1GiB"})

@@ -253,7 +253,7 @@ func (n *Node) route(m *control.GetRoute) *control.Route {
 		return route
 	}
 	owner := n.dir.Owner(m.Keyspace)
-	route.Rows = append(route.Rows, n.dir.Prove(directory.PolicyRow), n.dir.Prove(directory.GroupRow(owner.ID)))
+	route.Rows = append(route.Rows, n.dir.ProvePolicy(m.Policy), n.dir.Prove(directory.GroupRow(owner.ID)))
 	if move := owner.Orders.Move; move.Target != owner.ID && move.Ranges.Has(directory.Position(m.Keyspace)) && !bytes.Equal(m.Keyspace, pbft.ClusterKeyspace) {
 		route.Rows = append(route.Rows, n.dir.Prove(directory.GroupRow(move.Target)))
 	}

@@ -23,9 +23,9 @@ import (
 
 // Limits and defaults of a new cluster.
 const (
-	DefaultPort = 7400
-	MaxClients  = 64   // directories of clients, and of operators, that are made at once
-	maxFounders = 1000 // nodes of a genesis, so that its file stays readable by nodes
+	DefaultPort  = 7400
+	MaxOperators = 64   // that are added at once
+	maxFounders  = 1000 // nodes of a genesis, so that its file stays readable by nodes
 )
 
 // Options lay out a new cluster.
@@ -71,8 +71,8 @@ func (o *Options) Size(nodes int) (quorum.Size, error) {
 
 // Apply writes the options into a genesis that has its nodes.
 func (o *Options) Apply(g *client.Genesis) error {
-	if o.Operators < 1 || o.Operators > MaxClients {
-		return advice.Usage(fmt.Sprintf("give 1 to %d", MaxClients), "--operators is %d", o.Operators)
+	if o.Operators < 1 || o.Operators > MaxOperators {
+		return advice.Usage(fmt.Sprintf("give 1 to %d", MaxOperators), "--operators is %d", o.Operators)
 	}
 	g.Operators = append(g.Operators, make([]string, o.Operators-1)...)
 	switch k := cmp.Or(o.Threshold, len(g.Operators)/2+1); {

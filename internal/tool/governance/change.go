@@ -205,6 +205,9 @@ func (c *Change) prepare(ctx context.Context, command directory.Command) error {
 		if err := create(ctx); err != nil {
 			return err
 		}
+		if err := admin.Interrupted(ctx); err != nil && len(c.create) > 1 { // a fleet takes seconds
+			return notSubmitted(c.Report.Dirs, err)
+		}
 	}
 	return nil
 }

@@ -3,21 +3,16 @@ package governance
 import (
 	"cmp"
 	"context"
-	"crypto/ed25519"
-	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
-	"github.com/tagma-db/tagma/internal/tool/founding"
 )
 
 // AddOperators returns the command that adds the operators of public parts. A threshold of 0
@@ -48,16 +43,6 @@ func (c *Change) RemoveOperator(text string, threshold int) (directory.Command, 
 	return &directory.ChangeOperators{Remove: []directory.Operator{o}, Threshold: cmp.Or(threshold, c.Before.Head.Threshold)}, err
 }
 
-// PutClient returns the command that gives the key of part the rights and keyspaces of x.
-// With an empty name, a known client keeps its own.
-func (c *Change) PutClient(part *files.Part, name string, x directory.Client) directory.Command {
-	if known := c.Before.Policy.Client(part.Key); known != nil {
-		part.Name = known.Name
-	}
-	x.Key, x.Name = part.Key, cmp.Or(name, partName(part))
-	return &directory.PutClient{Client: x}
-}
-
 // RevokeClient returns the command that revokes the client with a name or key. A restore
 // gives one name to several keys, so it first revokes all but the last of those.
 func (c *Change) RevokeClient(ctx context.Context, text string) (directory.Command, error) {
@@ -79,28 +64,6 @@ func (c *Change) RevokeClient(ctx context.Context, text string) (directory.Comma
 	}
 	x, err := findIdentity("client", text, c.Before.Policy.Clients, func(x directory.Client) (string, auth.PublicKey) { return x.Name, x.Key })
 	return &directory.RevokeClient{Key: x.Key, Name: x.Name}, err
-}
-
-// NewClient generates a key, and arranges for its directory to be created.
-func (c *Change) NewClient(dir, name string) (*files.Part, error) {
-	_, key, err := ed25519.GenerateKey(nil)
-	if err != nil {
-		return nil, err
-	}
-	part := &files.Part{Role: directory.ClientKey, Name: name}
-	text := part.Sign(auth.NewSigner(key))
-	c.Report.Dirs, c.Report.Notes = []string{dir}, []string{"use the new key with --dir " + shell.Word(dir)}
-	c.create = append(c.create, func(context.Context) error {
-		return founding.CreateIdentity(dir, func() ([]byte, error) {
-			return text, errors.Join(files.WriteKey(filepath.Join(dir, files.KeyFile), key),
-				files.WriteFile(filepath.Join(dir, files.GenesisFile), c.conn.Genesis().Encode(), 0o644), c.conn.SaveHistory(dir))
-		})
-	})
-	if files.Exists(dir, files.PartFile) { // its key may be in use, or in a proposal
-		return nil, advice.Refuse("choose another directory; if an interrupted command has made this one, register its key by giving its "+files.PartFile+" instead of --out",
-			"%s exists and is not empty", dir)
-	}
-	return part, founding.CheckUnused(dir)
 }
 
 func partName(p *files.Part) string {

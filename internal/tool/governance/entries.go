@@ -56,8 +56,8 @@ func entryOf(command directory.Command) entry {
 		return entry{accepted: follow, remaining: taskDone(x)}
 	case *directory.RestoreKeyspaces, *directory.StageRestore:
 		return entry{remaining: settled}
-	case *directory.PutClient:
-		return policyChange()
+	case *directory.PutClient, *directory.PutClients:
+		return putClients()
 	case *directory.RevokeClient:
 		return policyChange(x.Key)
 	case *directory.ChangeOperators:

@@ -59,11 +59,11 @@ func Adopt(dir string, g *client.Genesis) error {
 }
 
 // WriteIdentity creates the directory of a client or an operator.
-func WriteIdentity(dir string, g *client.Genesis, key files.Key) error {
+func WriteIdentity(dir string, g *client.Genesis, key files.Key, siblings *files.Siblings) error {
 	if err := asowner.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	return errors.Join(files.WriteFile(filepath.Join(dir, files.GenesisFile), g.Encode(), 0o644),
+	return errors.Join(siblings.Fill(dir, func() error { return files.WriteFile(filepath.Join(dir, files.GenesisFile), g.Encode(), 0o644) }),
 		key.Write(dir), storage.SyncDir(storage.Disk(), dir))
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node/internal/datadir"
@@ -22,7 +21,7 @@ type installation struct {
 	genesis  *client.Genesis
 	founding *directory.Founding
 	lineage  files.Lineage
-	written  string // the genesis file of a client or an operator, if there is one yet
+	siblings files.Siblings // the directories of clients and operators
 }
 
 // install completes parent and the directories in it, as far as the genesis lists their
@@ -73,17 +72,9 @@ func (x *installation) complete(dir string) (bool, error) {
 	return false, nil
 }
 
-// linkAbove is the number of clients from which they share one genesis file. It lists
-// them all, so that 4,000 copies take 5 GB.
-const linkAbove = 64
-
 func (x *installation) writeGenesis(dir string) error {
-	path := filepath.Join(dir, files.GenesisFile)
-	if len(x.genesis.Clients) > linkAbove && x.written != "" && asowner.Link(x.written, path) == nil {
-		return storage.SyncDir(storage.Disk(), dir)
-	}
-	x.written = path
-	return files.WriteFile(path, x.genesis.Encode(), 0o644)
+	x.siblings.Count = len(x.genesis.Clients)
+	return x.siblings.Fill(dir, func() error { return files.WriteFile(filepath.Join(dir, files.GenesisFile), x.genesis.Encode(), 0o644) })
 }
 
 // completeNode gives a node the genesis and the states of its groups. It overwrites no store.

@@ -206,7 +206,7 @@ func (w *clusterWriter) createAlone() error {
 			return datadir.InvalidGenesis(err)
 		}
 		operator := filepath.Join(work, "operator")
-		return cmp.Or(w.install(work, g), datadir.WriteIdentity(operator, g, signer), files.WritePredecessors(operator, w.lineage(g)), s.records.Write(operator))
+		return cmp.Or(w.install(work, g), datadir.WriteIdentity(operator, g, signer, new(files.Siblings)), files.WritePredecessors(operator, w.lineage(g)), s.records.Write(operator))
 	})
 }
 

@@ -116,7 +116,7 @@ func TestClientsOfOneNameGetTheirOwnDirectories(t *testing.T) {
 }
 
 func TestManyClientsShareOneGenesisFile(t *testing.T) {
-	x := &installation{genesis: &client.Genesis{Clients: make([]string, linkAbove+1)}}
+	x := &installation{genesis: &client.Genesis{Clients: make([]string, 1000)}}
 	var infos []os.FileInfo
 	for _, dir := range []string{t.TempDir(), t.TempDir()} {
 		noError(t, x.writeGenesis(dir))
@@ -126,5 +126,23 @@ func TestManyClientsShareOneGenesisFile(t *testing.T) {
 	}
 	if !os.SameFile(infos[0], infos[1]) || infos[1].Size() != int64(len(x.genesis.Encode())) {
 		t.Error("each client has a copy of its own")
+	}
+}
+
+// The cluster was founded with a version whose genesis cannot list so many.
+func TestMoreClientsThanEarlierVersionsCanBeRestored(t *testing.T) {
+	clients := make([]directory.Client, directory.MaxPrincipals+1)
+	for i := range clients {
+		clients[i].Key = sha256.Sum256(fmt.Append(nil, i))
+	}
+	s := largeState(t, numberedKey("operator", 0), 4, clients)
+	g, err := s.successor(NewCluster{}, "", s.Directory.Head.Operators, time.Now())
+	noError(t, err)
+	for id := range g.Nodes {
+		g.Nodes[id].Key = s.Directory.Nodes[id].Key.String()
+	}
+	_, err = files.ProposeGenesis(g, 1)
+	if noError(t, err); len(g.Clients) != len(clients) || !protocol.Has(g.Protocol, protocol.ManyClients) {
+		t.Errorf("the genesis has protocol %d and %d clients", g.Protocol, len(g.Clients))
 	}
 }

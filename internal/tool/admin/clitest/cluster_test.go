@@ -16,9 +16,9 @@ func TestMain(m *testing.M) { testcluster.Main(m) }
 
 func TestOperatorCommands(t *testing.T) {
 	binary := testcluster.Tagma(t)
-	for name, test := range map[string]func(*cluster){"signatures": testSignatures, "groups": testGroups, "protocol1": testProtocol1} {
+	for name, test := range map[string]func(*cluster){"signatures": testSignatures, "groups": testGroups, "protocol1": testProtocol1, "fleets": testFleets} {
 		t.Run(name, func(t *testing.T) {
-			if name == "groups" {
+			if name == "groups" || name == "fleets" {
 				testenv.FullTier(t)
 			}
 			t.Parallel()

@@ -1,0 +1,40 @@
+package clitest
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+)
+
+func testFleets(c *cluster) {
+	c.found(1, "--protocol 5 --clients 70")
+	c.expect(0, "value", "get key --dir c/client-69")
+	c.expect(1, "tagma upgrade", "client add --out early --count 2")
+	c.expect(0, "upgraded", "upgrade --yes")
+
+	c.expect(0, "Give 70 clients", "client add --out hosts --count 70 --name web --keyspaces default")
+	c.expect(0, "value", "get key --dir hosts/web-70")
+	c.expect(1, "not empty", "client add --out hosts --count 2")
+	c.expect(1, `another client is named "web-1"`, "client add --out again --count 2 --name web")
+	c.expect(2, "--count", "client add hosts/web-1 --count 2")
+	c.expect(2, "--count is 0", "client add --out none --count 0")
+	c.expect(2, "--name", "client add hosts/web-1 hosts/web-2 --name both")
+	c.expect(2, "slash", "keygen client agents --count 2 --name ../agent")
+
+	c.expect(0, "created 2 client keys", "keygen client agents --count 2")
+	c.expect(0, "", "client add agents/agents-1 agents/agents-2 hosts/web-70 --read-only --propose fleet")
+	c.expect(0, `Client "agents-2" has the key`, "proposal sign fleet")
+	c.expect(0, "complete", "proposal submit fleet")
+	c.expect(0, "", "adopt c/client/genesis.json agents/agents-2 --join")
+	c.expect(0, "value", "get key --dir agents/agents-2")
+	c.expect(1, "read-only", "put key other --dir hosts/web-70")
+
+	c.expect(1, "--force", fmt.Sprint("client add --out large --count ", directory.MaxPrincipals))
+	for _, refused := range []string{"early", "again", "large"} {
+		if made, _ := filepath.Glob(c.path(refused)); made != nil {
+			c.t.Errorf("a refused command has made %s", strings.Join(made, " "))
+		}
+	}
+}
