@@ -75,7 +75,9 @@ func TestNodeAtItsFileLimit(t *testing.T) {
 		{"doctor", "operator", exitBad, "nodes [0] have refused or closed connections of clients"},
 		{"status", "client-1", exitBad, "UNKNOWN: REFUSING THIS CLIENT"},
 	} {
-		testcluster.Await(t, func() error { return cli.Run(c.command, "--dir", filepath.Join(dir, c.dir), "--timeout=1s").Check(c.exit, c.want) })
+		testcluster.Await(t, func() error {
+			return cli.Run(c.command, "--dir", filepath.Join(dir, c.dir), "--timeout=1s").Check(c.exit, c.want)
+		})
 	}
 	app := testcluster.Connect(t, client.Options{Dir: dir})
 	testcluster.AwaitLinks(t, app, 1)
