@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/monitorhttp"
 	"github.com/tagma-db/tagma/internal/server/multihost"
@@ -170,17 +171,29 @@ func (n *Node) state(ctx context.Context) (state, bool) {
 			s.Accused = append(s.Accused, ref.Culprit)
 		}
 		s.Accused = slices.Compact(s.Accused) // they come by accused
-		for _, key := range n.core.AwaitedLinks() {
-			if x := n.peers.nodes[key]; x != nil {
-				s.AwaitedLinks = append(s.AwaitedLinks, x.id)
-			}
-		}
-		slices.Sort(s.AwaitedLinks)
+		s.AwaitedLinks = n.nodeIDs(n.core.AwaitedLinks())
 	}
 	if !n.inLoop(ctx, call) {
 		return state{}, false
 	}
 	return s, true
+}
+
+// nodeIDs returns the numbers of the peers that have some keys, ascending.
+func (n *Node) nodeIDs(keys []auth.PublicKey) (ids []int) {
+	for _, key := range keys {
+		if x := n.peers.nodes[key]; x != nil {
+			ids = append(ids, x.id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// warnOfMissedLinks is multihost.Options.MissedLinks.
+func (n *Node) warnOfMissedLinks(members []auth.PublicKey) {
+	n.o.Log.Warn("some members have not answered since the start; no longer waiting for them", "nodes", n.nodeIDs(members),
+		"next", "run tagma doctor before you stop another node")
 }
 
 // leastReady returns the first replica that does not take part in its view, or else the first.

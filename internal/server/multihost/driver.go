@@ -60,6 +60,8 @@ type Options struct {
 	// SaveCorrections keeps them for the next start, at which each replica checks them with its peers.
 	// It must not block. If it is nil, replicas poll their peers only once a clock seems wrong.
 	SaveCorrections func(Corrections)
+	// MissedLinks is told the members that have not answered when the wait of AwaitLinks times out. It may be nil.
+	MissedLinks func([]auth.PublicKey)
 	// Vitals answers control.GetVitals. It may be nil.
 	Vitals func() *control.Vitals
 	// Audit answers control.GetAudit. It may be nil.

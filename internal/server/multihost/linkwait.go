@@ -1,6 +1,7 @@
 package multihost
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
@@ -12,6 +13,9 @@ import (
 // means nothing, because it probes only when it is asked.
 const absentAfter = 2 * second
 
+// maxLinkWait outlasts a stale DNS entry, which Kubernetes caches for 30 s.
+const maxLinkWait = 60 * second
+
 // linkWait decides when a node that has started has its links.
 //
 // A replica takes part as soon as it reaches a quorum. If a rolling restart went on then, it could
@@ -21,13 +25,15 @@ const absentAfter = 2 * second
 //  1. probes the members of its groups, and waits for each to answer once;
 //  2. asks the members that have answered whom they miss;
 //  3. stops waiting for a member that f+1 of them keep missing, because that member is at fault;
-//  4. never waits again once it has waited for nobody.
+//  4. gives up after maxLinkWait, because a liar that answers only some nodes looks like a cut link;
+//  5. never waits again once it has waited for nobody.
 //
 // For example, nodes 1 and 2 of four have stale addresses for each other. Nodes 0 and 3 reach both, so
 // 1 and 2 keep waiting. If node 2 is down instead, 0 and 3 miss it too, and node 1 is ready after
-// about 3 s. A liar gains little: a node that it answers is ready, and if it answers none, all are.
+// about 3 s.
 type linkWait struct {
 	active bool
+	until  pbft.Ticks // 0 before the first round of the wait
 	poll   backoff
 }
 
@@ -75,8 +81,14 @@ func (e *env) awaitedBy(r *Replica) []auth.PublicKey {
 
 // pollLinks sends the probes and questions that are due, or ends the wait.
 func (n *Node) pollLinks() {
-	w := &n.linkWait
-	w.active = len(n.AwaitedLinks()) > 0
+	w, awaited := &n.linkWait, n.AwaitedLinks()
+	w.active, w.until = len(awaited) > 0, cmp.Or(w.until, n.clock.now+maxLinkWait)
+	if w.active && n.clock.reached(w.until) {
+		w.active = false
+		if n.o.MissedLinks != nil {
+			n.o.MissedLinks(awaited)
+		}
+	}
 	if !w.active || !w.poll.due(&n.clock, second) {
 		return
 	}

@@ -52,7 +52,7 @@ func TestCutLinkKeepsItsEndsUnready(t *testing.T) {
 	})
 }
 
-// Node 3 chooses whom it answers. Those nodes become ready, and all do if it answers none.
+// Node 3 chooses whom it answers. Those nodes become ready at once, and all do if it answers none. The rest wait for a minute.
 func TestOneNodeCannotKeepAllUnready(t *testing.T) {
 	runScript(t, func(w *world) {
 		w.found(setup{nodes: 4, groups: [][]int{firstFour}, keyspaces: 1})
@@ -60,6 +60,8 @@ func TestOneNodeCannotKeepAllUnready(t *testing.T) {
 		for answered, want := range [][]int{nil, {1, 2}, {2}, nil} {
 			w.net.drop = func(from, to *node, _ *wire.Frame) bool { return from == w.nodes[3] && to != nil && to.id >= answered }
 			w.restartAndAwaitLinks(firstFour[:3], want...)
+			w.sleep(51 * second)
+			w.requireUnready()
 		}
 	})
 }
