@@ -52,6 +52,10 @@ type primaryMonitor struct {
 	stalled   bool  // this replica abdicated for its disk, and slots have not been quick since
 	wokeUntil Ticks // before this time, the replica has only just resumed after a pause longer than T
 
+	timed   Ticks // when the running timer began
+	held    Ticks // the highest timeout since then
+	relayed Ticks // the first relay since the timer began or a slot last executed
+
 	graceFrom Ticks // since when this replica is behind and has executed nothing; 0: it is not
 	graceUsed Ticks // times graceRefill
 
@@ -88,17 +92,38 @@ func (m *primaryMonitor) age(now Ticks, b backlog) Ticks {
 	return m.since(now, arrived)
 }
 
+// limit is the timeout of the running timer. A lower timeout applies only to the next one, because a
+// primary that was within its time must not be overdue a tick later.
+func (m *primaryMonitor) limit() Ticks { return max(m.timeout, m.held) }
+
+// holdLimit observes when the running timer began. One that is suspended, or that a view change
+// has taken over, keeps its limit.
+func (m *primaryMonitor) holdLimit(began Ticks, suspended bool) {
+	if began != m.timed && !suspended {
+		m.held = 0
+	}
+	m.timed, m.held = began, m.limit()
+}
+
 // checkTimeout relays the oldest request at T/2. From T on it suspects a primary that
 // orders nothing, or keeps ordering other work. A long queue alone is not a fault.
+//
+// The primary may have lacked the request, so it gets T/2 after the relay, even if a pause has delayed
+// that. Only the first relay counts, or a client could prolong the wait by replacing its requests.
 func (m *primaryMonitor) checkTimeout(now Ticks, b backlog, inGrace bool) (do action) {
 	e, age, idle := b.oldest, m.age(now, b), m.since(now, b.progress)
-	if age >= m.timeout/2 && e != nil && e.relayed == 0 {
+	limit := m.limit()
+	if age >= limit/2 && e != nil && e.relayed == 0 {
 		do |= actRelay
+		if m.relayed <= now-min(age, idle) {
+			m.relayed = now
+		}
 	}
-	if inGrace || age < m.timeout {
+	if inGrace || age < limit {
 		return do
 	}
-	if idle >= m.timeout+min(b.work, maxWork*m.p.ViewTimeout) || e != nil && e.passed > maxOvertakes || m.skipped > maxOvertakes {
+	silent := idle >= limit+min(b.work, maxWork*m.p.ViewTimeout) && now >= m.relayed+limit/2
+	if silent || e != nil && e.passed > maxOvertakes || m.skipped > maxOvertakes {
 		do |= actSuspect
 	}
 	return do
@@ -113,7 +138,7 @@ func (m *primaryMonitor) inGrace(now, progress Ticks, l lag) bool {
 	case m.graceFrom == 0 || progress > m.graceFrom:
 		m.graceFrom = max(now, 1)
 	}
-	return l == lagCertified || now-min(m.graceFrom, now) < graceIdle*m.timeout && m.graceUsed < graceTotal*m.timeout*graceRefill
+	return l == lagCertified || now-min(m.graceFrom, now) < graceIdle*m.limit() && m.graceUsed < graceTotal*m.limit()*graceRefill
 }
 
 // accountGrace spends grace for the elapsed ticks, or earns some back.
@@ -168,7 +193,7 @@ func (m *primaryMonitor) overtaken(s, open *slot, oldest *entry) {
 	proposed := s != nil && s.proposal != nil
 	if open == nil {
 		m.skipped = 0
-	} else if proposed && s.arrived > max(open.arrived, m.start)+m.timeout {
+	} else if proposed && s.arrived > max(open.arrived, m.start)+m.limit() {
 		m.skipped++
 	}
 	if proposed && oldest != nil && oldest.behind != s.seq && m.isOverdue(oldest, s.ripe) {
@@ -187,7 +212,7 @@ func (m *primaryMonitor) requestPostponed(now Ticks, e, oldest *entry) {
 // isOverdue reports whether a request was T old, and relayed for T/2, at the given time.
 // Under load a request can be old before it becomes the oldest and is relayed.
 func (m *primaryMonitor) isOverdue(e *entry, at Ticks) bool {
-	return e.relayed != 0 && at > max(max(e.arrived, m.start)+m.timeout, max(e.relayed, e.yielded)+m.timeout/2)
+	return e.relayed != 0 && at > max(max(e.arrived, m.start)+m.limit(), max(e.relayed, e.yielded)+m.limit()/2)
 }
 
 // diskStalled abdicates once, and not again until slots have been quick: if they stay

@@ -27,7 +27,7 @@ func TestMonitorTimeout(t *testing.T) {
 		{name: "T/2", backlog: backlog{oldest: &entry{arrived: 75}}, want: actRelay},
 		{name: "relayed, just under T", backlog: backlog{oldest: &entry{arrived: 51, relayed: 76}}},
 		{name: "T", backlog: backlog{oldest: &entry{arrived: 50, relayed: 75}}, want: actSuspect},
-		{name: "T, never relayed", backlog: backlog{oldest: &entry{arrived: 50}}, want: actRelay | actSuspect},
+		{name: "T, never relayed", backlog: backlog{oldest: &entry{arrived: 50}}, want: actRelay},
 		{name: "catching up", backlog: backlog{oldest: &entry{arrived: 1}}, inGrace: true, want: actRelay},
 		{name: "inherited by a new primary", backlog: backlog{oldest: &entry{arrived: 1}}, start: 90},
 		{name: "long queue", backlog: backlog{oldest: &entry{arrived: 1, relayed: 26, passed: 2}, progress: 99}},

@@ -302,7 +302,7 @@ const maxBodyDelay = 8
 // before it was sent, which is what leases rely on.
 func (r *Replica) onlyLate(s *slot, b *content.Batch) bool {
 	tooOld := func(wall int64) bool { return wall == 0 || b.Time < wall-r.p.TimeBound } // 0: before the first Clock
-	proposedInTime := !tooOld(s.wall) && r.now <= s.arrived+maxBodyDelay*r.monitor.timeout
+	proposedInTime := !tooOld(s.wall) && r.now <= s.arrived+maxBodyDelay*r.monitor.limit()
 	return r.pacer.enabled && (proposedInTime || len(b.Bodies) > 0 && !slices.ContainsFunc(b.Bodies, func(q *Request) bool {
 		e := r.pool.find(q)
 		return e == nil || e.request.Frame().Digest() != q.Frame().Digest() || tooOld(e.wall)

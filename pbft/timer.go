@@ -20,6 +20,7 @@ func (r *Replica) clock(c Clock) {
 			r.noteRound(elapsed)
 		}
 	}
+	r.monitor.holdLimit(r.now-age, inGrace || !r.active)
 	r.now = c.Now
 	r.monitor.accountGrace(elapsed, inGrace && r.lag() == lagReported)
 	r.seekProposals()
@@ -217,7 +218,7 @@ func (r *Replica) viewTimer() {
 	if r.active || !r.needed() {
 		return
 	}
-	if r.views.timedOut(r.now, r.monitor.timeout) {
+	if r.views.timedOut(r.now, r.monitor.limit()) {
 		r.leave(r.view+1, ReasonNewView)
 		return
 	}

@@ -115,7 +115,7 @@ var Mutants = []Mutant{
 		Old: "if s.verdict != verdictRun {\n\t\treturn", New: "if s.verdict != verdictRun && s.verdict != verdictDone {\n\t\treturn",
 		Invariants: []string{"I3"}, Directed: "./host/internal/exec TestRepeatedInABatch"},
 	{Name: "the request timer never fires", File: "pbft/monitor.go",
-		Old: "if idle >= m.timeout+min(b.work, maxWork*m.p.ViewTimeout) ||", New: "if idle >= m.timeout && false ||",
+		Old: "if silent ||", New: "if silent && false ||",
 		Invariants: []string{"I9"}, Hunt: Hunt{Byzantine: "mute", Primary: true}},
 	{Name: "the new view's timer never starts", File: "pbft/views.go",
 		Old: "complete >= v.n.Quorum() && v.newViewAt == 0", New: "false",
