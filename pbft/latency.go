@@ -163,7 +163,7 @@ func (m *primaryMonitor) checkLatency(now Ticks, primary bool) action {
 	roundTrip, known, recent, probation := 0, true, true, p.probation
 	if probation && !primary {
 		roundTrip, known = m.roundTrip()
-		recent = now < p.lateAt+least
+		recent = now < p.lateAt+m.p.ViewTimeout
 	}
 	slow := p.outliers > least || p.slow(&p.all, roundTrip)
 	for _, t := range p.each { //order-free: whether there is one

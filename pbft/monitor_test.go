@@ -206,10 +206,11 @@ func TestWhichRequestsCountAsLate(t *testing.T) {
 	}
 }
 
-// A late request is recent for one base timeout, doubled for each step of back-off.
+// A late request is recent for one base timeout. With back-off, a liar's request could otherwise
+// complete a probation seconds after the fault has ended.
 func TestHowLongALateRequestCounts(t *testing.T) {
-	const now, roundTrip = 1000, 3
-	for backoff, window := range []Ticks{50, 100, 200, 400} {
+	const now, roundTrip, window = 1000, 3, 50
+	for backoff := range maxBackoff + 1 {
 		for age, want := range map[Ticks]action{window - 1: actSuspect, window: 0} {
 			m := slowProbation(now, roundTrip, backoff)
 			m.period.lateAt = now - age
