@@ -8,6 +8,9 @@ import (
 const (
 	// MaxSpread is how far the clocks of correct hosts may be apart: a minute, and a margin.
 	MaxSpread = 64_000
+	// maxLead is how far the times of correct members may be apart. Each may be MaxSpread from its host's
+	// clock, for example if that was set while the node was down.
+	maxLead = 3 * MaxSpread
 	// Resolution is the largest difference between clocks that counts as an error of measurement.
 	Resolution = 100
 
@@ -51,6 +54,7 @@ type Clock struct {
 	slew, slewedAt  int64 // what the correction has yet to gain gradually, and when it last did
 	intent          int64 // the step that the poll under way must confirm
 	leaders         leaders
+	gap             gap
 
 	poll          *poll // nil: none is under way
 	serial        uint16
@@ -90,6 +94,9 @@ func (c *Clock) Until(time int64) int64 {
 // Advance takes simultaneous readings of the monotonic clock and the host's wall clock.
 func (c *Clock) Advance(monotonic, host int64) {
 	if jump := host - c.host - (monotonic - c.monotonic); c.started && abs(jump) > Resolution {
+		if jump > 0 {
+			c.gap.open(c.correction)
+		}
 		c.correction -= jump
 		c.nextAt, c.pause = min(c.nextAt, monotonic), 0
 		c.dropPoll()
@@ -112,7 +119,20 @@ func (c *Clock) Alerted() { c.wanted = true }
 
 // Reading returns the answer to another member's poll.
 func (c *Clock) Reading() Reading {
-	return Reading{Host: c.host, Earliest: c.Now() + min(c.intent, 0), Latest: c.Now() + max(c.intent, 0)}
+	back, forward := c.announced()
+	return Reading{Host: c.host, Earliest: c.Now() + back, Latest: c.Now() + forward}
+}
+
+// announced returns the largest steps that the member may take when its next poll ends.
+func (c *Clock) announced() (back, forward int64) {
+	back, forward = min(c.intent, 0), max(c.intent, 0)
+	if c.leaders.due {
+		forward = max(forward, c.leaders.time-c.correction)
+	}
+	if c.gap.polls > 0 {
+		forward = max(forward, c.gap.time-c.correction)
+	}
+	return back, forward
 }
 
 // Receive takes another member's answer. Only its first to the poll under way counts.
@@ -158,29 +178,33 @@ func (c *Clock) Step() (q Question, ask bool) {
 	return q, true
 }
 
-// conclude announces a step, takes one that was announced, or sets the gradual correction.
+// conclude takes a step as far as it was announced, announces one, or sets the gradual correction.
 func (c *Clock) conclude(s survey) {
-	intent := c.intent
+	back, forward := c.announced()
+	confirms := c.intent != 0
 	c.intent = 0
 	if len(s.samples) < s.Size.Quorum() {
 		c.leaders = leaders{}
 		c.Suspect()
 		return
 	}
-	target := s.quorumTime()
-	if ahead, ok := c.leaders.observe(s, c.monotonic); ok && target == c.correction {
-		target = ahead
+	target, resumed, followed := s.quorumTime(), c.gap.observe(s), c.leaders.observe(s, c.monotonic)
+	if target >= s.own {
+		target = max(target, resumed, followed)
 	}
 	step := s.distance(s.nearHosts(target))
+	taken := max(back, min(step, forward))
 	c.slew = 0
 	switch {
-	case intent != 0:
-		c.correction += max(min(intent, 0), min(step, max(intent, 0)))
-		c.leaders.postpone(c.monotonic)
+	case confirms, abs(taken) > s.tolerance():
+		c.correction += taken
+		if taken < 0 {
+			c.leaders = leaders{}
+		}
 		c.Suspect()
 	case abs(step) > s.tolerance():
 		c.intent = step
-	case c.leaders.seats != 0:
+	case c.leaders.seats != 0, c.gap.polls > 0:
 		c.Suspect()
 	default:
 		goal, certain := s.withinHosts()

@@ -27,10 +27,16 @@ type network struct {
 	delay  int64                 // one way, in ticks at most
 	lie    func(asker int) int64 // how far a faulty member claims to be ahead; nil: it is silent
 	polls  int
+
+	// script, if set, replaces lie. It returns how far the faulty members claim to be ahead, and whether they answer.
+	script func(asker int, q Question) (earliest, latest int64, answers bool)
+	slept  []int64 // for how long each correct member's monotonic clock has stood still
+	cut    func(from, to int) bool
 }
 
 func newNetwork(seed uint64, size quorum.Size, hosts ...int64) *network {
-	w := &network{size: size, random: rand.New(rand.NewPCG(seed, 0)), hosts: hosts, events: map[int64][]func(){}, delay: 2}
+	w := &network{size: size, random: rand.New(rand.NewPCG(seed, 0)), hosts: hosts, events: map[int64][]func(){}, delay: 2,
+		slept: make([]int64, len(hosts))}
 	for seat := range hosts {
 		c := New(0)
 		c.Enter(Group{size, seat, timeBound})
@@ -49,7 +55,7 @@ func (w *network) run(millis int64) {
 	for range millis / tick {
 		w.now += tick
 		for seat, c := range w.clocks {
-			c.Advance(w.now, epoch+w.now+w.hosts[seat])
+			c.Advance(w.now-w.slept[seat], epoch+w.now+w.hosts[seat])
 		}
 		for _, do := range w.events[w.now] {
 			do()
@@ -67,7 +73,7 @@ func (w *network) ask(from int, q Question) {
 	w.polls++
 	for to := range int(w.size) {
 		switch {
-		case to == from:
+		case to == from, w.cut != nil && w.cut(from, to):
 		case to < len(w.clocks):
 			w.within(w.delay, func() {
 				if q.Alert {
@@ -76,6 +82,13 @@ func (w *network) ask(from int, q Question) {
 				r := w.clocks[to].Reading()
 				w.within(w.delay, func() { w.clocks[from].Receive(to, q.Serial, r) })
 			})
+		case w.script != nil:
+			if earliest, latest, answers := w.script(from, q); answers {
+				w.within(1, func() {
+					now := epoch + w.now
+					w.clocks[from].Receive(to, q.Serial, Reading{now + earliest, now + earliest, now + latest})
+				})
+			}
 		case w.lie != nil:
 			w.within(1<<w.random.IntN(8), func() {
 				time := epoch + w.now + w.lie(from)

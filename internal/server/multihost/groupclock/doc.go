@@ -7,7 +7,8 @@
 //
 // A member's time is its host's clock plus a correction:
 //
-//  1. When the host's clock jumps, the correction cancels the jump.
+//  1. When the host's clock jumps, the correction cancels the jump. If f+1 others have moved on by
+//     as much, the host was paused instead, and the member joins them.
 //  2. A member that has cause polls the others for their times and their hosts' clocks.
 //  3. It steps to the latest time that a quorum has reached. A quorum has voted for the time of each
 //     lease, and two quorums share a correct member, so this takes nothing from a lease.

@@ -29,16 +29,18 @@ func (p *poll) add(seat int, r Reading) {
 // date turns the answers that have arrived by now into samples. Each was read at some moment
 // since the question, so a slow answer widens its bounds and never looks like a wrong clock.
 func (p *poll) date(now int64) {
-	between := func(earliest, latest int64) bounds {
-		return bounds{max(-maxTime, min(earliest, maxTime)) - now, max(-maxTime, min(latest, maxTime)) - p.askedAt}
+	lead := func(time int64) bounds {
+		time = max(-maxTime, min(time, maxTime))
+		return bounds{time - now, time - p.askedAt}
 	}
 	for _, a := range p.undated {
-		p.samples = append(p.samples, sample{a.seat, between(a.Earliest, a.Latest), between(a.Host, a.Host)})
+		p.samples = append(p.samples, sample{a.seat, lead(a.Earliest), lead(a.Latest), lead(a.Host)})
 	}
 	p.undated = nil
 }
 
 // survey ends the poll, and adds this member's own sample.
 func (p *poll) survey(g Group, correction int64) survey {
-	return survey{g, correction, append(p.samples, sample{seat: g.Self, time: bounds{correction, correction}})}
+	own := bounds{correction, correction}
+	return survey{g, correction, append(p.samples, sample{seat: g.Self, earliest: own, latest: own})}
 }

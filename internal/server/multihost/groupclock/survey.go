@@ -7,11 +7,13 @@ type bounds struct{ least, most int64 }
 
 // sample is what a poll has shown of one member.
 type sample struct {
-	seat       int
-	time, host bounds
+	seat                   int
+	earliest, latest, host bounds // as in its Reading
 }
 
-func memberTime(x sample) bounds { return x.time }
+// memberTime covers a member's time before and after the step that it has announced.
+func memberTime(x sample) bounds { return bounds{x.earliest.least, x.latest.most} }
+func latestTime(x sample) bounds { return x.latest }
 func hostClock(x sample) bounds  { return x.host }
 
 // survey is the result of a poll. Its methods need a quorum of samples. Like a correction, each
@@ -20,6 +22,12 @@ type survey struct {
 	Group
 	own     int64    // this member's time
 	samples []sample // at most one for each member, including this one
+}
+
+// only returns the survey of some members. It need not have a quorum.
+func (s survey) only(keep func(sample) bool) survey {
+	s.samples = slices.DeleteFunc(slices.Clone(s.samples), func(x sample) bool { return !keep(x) })
+	return s
 }
 
 // reachedBy returns the latest time that so many clocks have certainly reached.
@@ -45,7 +53,7 @@ func (s survey) quorumTime() int64 {
 		return ahead
 	}
 	behind := s.notPassedBy(n-q+1, memberTime)
-	if behind < s.own-MaxSpread { // two hosts that boot in 1970 must not take two others along
+	if behind < s.own-maxLead { // two hosts that boot in 1970 must not take two others along
 		behind = s.notPassedBy(n/2+1, memberTime)
 	}
 	if behind < s.own-s.tolerance() {

@@ -1,0 +1,165 @@
+package groupclock
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// settled returns a group whose members have agreed and fallen silent. Their hosts are right.
+func settled(seed uint64, size quorum.Size, correct int) *network {
+	w := newNetwork(seed, size, make([]int64, correct)...)
+	w.run(50_000)
+	return w
+}
+
+// resume has some hosts come back from a pause, during which nobody has polled.
+func (w *network) resume(pause int64, seats ...int) {
+	for _, seat := range seats {
+		w.slept[seat] += pause
+	}
+}
+
+// requireAgreement runs until the correct members are within half a time bound, and requires that they stay so.
+func (w *network) requireAgreement(t *testing.T, limit int64) {
+	t.Helper()
+	w.run(limit)
+	for range 100 {
+		if all := w.times(); all[len(all)-1]-all[0] > timeBound/2 {
+			t.Fatalf("I9: after %d ms the members are at %v; their hosts are at %v", w.now, all, w.hosts)
+		}
+		w.run(100)
+	}
+}
+
+// The liars claim to have been paused too. No healthy member ever steps back.
+func TestPausedHostsRejoinTheirGroup(t *testing.T) {
+	for _, c := range []struct {
+		size            quorum.Size
+		correct, paused int
+	}{{4, 4, 1}, {4, 4, 2}, {4, 3, 1}, {7, 7, 4}, {7, 5, 2}} {
+		for _, pause := range []int64{300, 3000, 40_000} {
+			t.Run(fmt.Sprint(c, pause), func(t *testing.T) {
+				w := settled(1, c.size, c.correct)
+				w.lie = func(int) int64 { return -pause }
+				w.resume(pause, []int{0, 1, 2, 3}[:c.paused]...)
+				for range 1200 / tick {
+					if w.run(tick); w.times()[c.paused] != 0 {
+						t.Fatalf("the members are at %v", w.times())
+					}
+				}
+				w.run(10_000)
+				if got := w.times(); !slices.Equal(got, w.hosts) {
+					t.Errorf("the members end at %v", got)
+				}
+			})
+		}
+	}
+}
+
+func TestPausedHostsWaitForTheirLinks(t *testing.T) {
+	w := settled(1, 4, 4)
+	w.resume(20_000, 0, 1)
+	for _, down := range [][]int{{2, 3}, {2, 3}, {2, 3}, {3}} {
+		w.cut = func(from, to int) bool {
+			return from < 2 && slices.Contains(down, to) || to < 2 && slices.Contains(down, from)
+		}
+		w.run(2500)
+	}
+	w.cut = nil
+	w.run(2000)
+	w.want(t, 0)
+}
+
+// One member has drifted ahead unnoticed, and a liar sides with it when the host of another jumps.
+func TestJumpIsNoPauseUnlessTheOthersAreWhereItEnds(t *testing.T) {
+	for _, jump := range []int64{10_000, 50_000} {
+		w := settled(1, 4, 3)
+		for range 30_000 / 50 {
+			w.hosts[0] += 50
+			w.run(tick)
+		}
+		w.lie, w.hosts[1] = func(int) int64 { return jump }, jump
+		for range 20_000 / tick {
+			if w.run(tick); w.times()[1] > timeBound/4 {
+				t.Fatalf("a jump of %d ms has moved the members to %v", jump, w.times())
+			}
+		}
+		w.want(t, 0)
+	}
+}
+
+// Member 0 is 30 s behind the other two, and the liar provokes steps that lead nowhere.
+func TestLiarCannotProlongTheWaitForLeaders(t *testing.T) {
+	const behind = -30_000
+	for name, lie := range map[string]func(asker int, c *Clock, q Question) (claim int64, answers bool){
+		"every second poll": func(_ int, _ *Clock, q Question) (int64, bool) { return 0, q.Serial%2 == 0 },
+		"steps forward that no poll confirms": func(asker int, c *Clock, _ Question) (int64, bool) {
+			return 0, asker == 0 && c.intent == 0
+		},
+		"steps back that no poll confirms": func(asker int, c *Clock, _ Question) (int64, bool) {
+			return behind, asker > 0 && c.intent == 0
+		},
+		"small steps forward": func(asker int, c *Clock, _ Question) (int64, bool) { return behind + c.correction + 250, asker == 0 },
+		"small steps back":    func(asker int, c *Clock, _ Question) (int64, bool) { return c.correction - 250, asker > 0 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newNetwork(1, 4, behind, 0, 0)
+			w.script = func(asker int, q Question) (int64, int64, bool) {
+				claim, answers := lie(asker, w.clocks[asker], q)
+				return claim, claim, answers
+			}
+			w.requireAgreement(t, 10_000)
+		})
+	}
+}
+
+// The liar is one of only two leaders, and keeps its earliest time back. A third member gets ahead later.
+func TestLeadersThatLeadNowhereAreChosenAgain(t *testing.T) {
+	w := newNetwork(1, 4, -30_000, 0, 0)
+	w.script = func(int, Question) (int64, int64, bool) { return -30_000, 0, true }
+	w.cut = func(from, to int) bool { return from == 0 && to == 2 }
+	w.run(2000)
+	w.cut = nil
+	w.requireAgreement(t, 15_000)
+}
+
+// The liar keeps to a random pattern for each member, which depends on whether it has announced a step.
+func TestMembersAgreeBesideAnyPatternOfLies(t *testing.T) {
+	for seed := range uint64(200) {
+		size := []quorum.Size{4, 5, 6, 7}[seed%4]
+		w := newNetwork(seed, size, make([]int64, size-1)...)
+		for seat := range w.hosts {
+			w.hosts[seat] = 20_000 * w.random.Int64N(4)
+		}
+		w.delay = 1 + w.random.Int64N(5)
+		patterns := make([][2][2]int, len(w.hosts))
+		for i := range 4 * len(patterns) {
+			patterns[i/4][i/2%2][i%2] = w.random.IntN(8)
+		}
+		w.script = func(asker int, _ Question) (int64, int64, bool) {
+			c := w.clocks[asker]
+			own, pattern := c.Now()-epoch-w.now, patterns[asker][min(abs(c.intent), 1)]
+			claims := []int64{0, 20_000, 40_000, 60_000, own - 250, own + 250, own, 0}
+			earliest, latest := claims[pattern[0]], claims[pattern[0]]
+			if pattern[1] < 2 {
+				earliest -= 60_000
+			}
+			return earliest, latest, pattern[0] < 7
+		}
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { w.requireAgreement(t, 15_000) })
+	}
+}
+
+// The hosts are within a minute, but the members start with corrections from before the clocks were set.
+func TestMembersAgreeFromOverAMinuteApart(t *testing.T) {
+	for _, corrections := range [][]int64{{-40_000, 40_000, 30_000}, {-40_000, -40_000, 40_000}} {
+		w := newNetwork(1, 4, 0, 0, 10_000)
+		for seat, c := range w.clocks {
+			c.correction = corrections[seat]
+		}
+		w.requireAgreement(t, 10_000)
+	}
+}
