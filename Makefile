@@ -120,7 +120,7 @@ PROTOCOLS = $(shell sed -n 's/^[[:space:]]*Newest = V\([0-9]*\)$$/\1 -1 1/p' int
 campaign-sim: build ## RUNS simulated runs of at least MESSAGES messages at each protocol version, from SEED on
 	for version in $(PROTOCOLS); do bin/tagma sim --protocol $$version --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES) || exit; done
 
-cluster-sim: ## simulated clusters: 1,000 seeds each of governance, restores and hostile-tenant, and 2,000 each of moves, splits, transactions, watches and ranges, from SEED on
+cluster-sim: ## simulated clusters: 1,000 seeds each of governance, restores, hostile-tenant and selective-lies, and 2,000 each of moves, splits, transactions, watches and ranges, from SEED on
 	$(MAKE) cluster-campaign SCENARIO=governance RUNS=1000
 	$(MAKE) cluster-campaign SCENARIO=moves RUNS=2000
 	$(MAKE) cluster-campaign SCENARIO=splits RUNS=2000
@@ -129,6 +129,7 @@ cluster-sim: ## simulated clusters: 1,000 seeds each of governance, restores and
 	$(MAKE) cluster-campaign SCENARIO=watches RUNS=2000
 	$(MAKE) cluster-campaign SCENARIO=ranges RUNS=2000
 	$(MAKE) cluster-campaign SCENARIO=hostile-tenant RUNS=1000
+	$(MAKE) cluster-campaign SCENARIO=selective-lies RUNS=1000
 
 whole-system: ## RUNS runs of real nodes, clients and gateways in virtual time, with power losses, bad links and a liar, from SEED on
 	WHOLE_SEED=$(SEED) WHOLE_RUNS=$(RUNS) $(GO) test -count=1 -timeout $$((10 + $(RUNS)))m -v ./internal/test/wholesystem

@@ -146,8 +146,10 @@ func TestSeed(t *testing.T) {
 // first one found: package mutants runs it on code with a planted bug.
 func TestHunt(t *testing.T) {
 	testenv.FullTier(t)
+	o := options()
+	o.pinned = true
 	for i := range env("SIM_HUNT", 8) {
-		if r := Run(uint64(env("SIM_SEED", 1)+i), options()); r.Violation != "" {
+		if r := Run(uint64(env("SIM_SEED", 1)+i), o); r.Violation != "" {
 			t.Fatalf("HUNT %d %s", r.Seed, r.Violation)
 		}
 	}

@@ -1,10 +1,11 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/multihost"
+	"github.com/tagma-db/tagma/internal/server/multihost/groupclock"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -14,10 +15,13 @@ const wrongClocks = "wrong clocks"
 // maxClockError keeps the clocks within a minute of each other, in milliseconds.
 const maxClockError = 30_000
 
-// drawClocks gives one unrestricted run in eight wrong clocks. The healing does not set them right.
+// clockBound is how long after the healing the correct members may disagree on the time [I9].
+const clockBound = 15 * second
+
+// drawClocks gives wrong clocks to one unrestricted run in eight, and to half of those with selective
+// liars. The healing does not set them right.
 func (p *plan) drawClocks(c *Chooser, o Options) {
-	restricted := o.Calm || o.Crash || len(o.Faults) > 0 || len(o.Periods) > 0 || o.Outage != nil || o.load != nil
-	if !restricted && p.protocol == protocol.Newest && c.Chance(1, 8) {
+	if !o.restrictsFaults() && p.hasLaterFaults() && (c.Chance(1, 8) || o.Byzantine == kindSelective && c.Chance(1, 2)) {
 		p.kinds = append(p.kinds, faultClocks, faultClocks)
 	}
 }
@@ -25,6 +29,11 @@ func (p *plan) drawClocks(c *Chooser, o Options) {
 // hasWrongClocks is false under protocol 1, whose nodes cannot compare their clocks.
 func (p *plan) hasWrongClocks() bool {
 	return p.hasDirectory() && slices.Contains(p.kinds, faultClocks)
+}
+
+// disturbsClocks reports whether the members' times can differ.
+func (p *plan) disturbsClocks() bool {
+	return p.hasWrongClocks() || p.hasDirectory() && slices.Contains(p.kinds, faultSuspend)
 }
 
 // startClocks lets the nodes of half of those runs begin with clocks that are far apart.
@@ -60,21 +69,53 @@ func (n *node) drift(step int64, until micros) {
 	}
 }
 
+// setClockBy gives a newcomer's host a member's time if it arrives after the healing, when no new fault may begin.
+func (n *node) setClockBy(member *node) {
+	if m, ok := member.process.(*fullNode); ok && m.timed && n.w.phase > chaos {
+		n.offset, n.corrections = m.lead, nil
+	}
+}
+
 // extendWrongClocks makes the fault last while one correct replica rejects the time of another.
 // The healing leaves the clocks wrong, so the fault ends only when the members have corrected them.
 // A batch from before then can never prepare, and only a view change gets the group past it.
-// The bound on healing still holds.
+// The fault ends at the latest after clockBound.
 func (n *node) extendWrongClocks(e pbft.Event) {
 	w := n.w
 	rejected := e.Kind == pbft.EventIgnored && e.Reason == pbft.ReasonTime
-	if rejected && w.plan.hasWrongClocks() && n.correct() && w.nodes[e.Peer].correct() {
+	switch {
+	case !rejected || !w.plan.disturbsClocks() || !n.correct() || !w.nodes[e.Peer].correct():
+	case w.phase > chaos && w.now > w.clocksDue:
+		w.violate(n, "I9", fmt.Sprintf("the clocks still disagree: it rejects the time of replica %d", e.Peer))
+	default:
 		w.timelyAt = max(w.timelyAt, w.now+aftermath)
+	}
+}
+
+// checkClock requires that two correct members could vote for one batch, also if none is proposed [I9].
+func (m *fullNode) checkClock() {
+	n, w, r := m.n, m.n.w, m.Replica(0)
+	if m.timed = r != nil && n.correct() && w.plan.disturbsClocks() && !r.Host.Plane().Retired(); !m.timed {
+		return
+	}
+	lead := r.Now() - epochMillis - w.now/millisecond
+	if max(lead-m.lead, m.lead-lead) > groupclock.Resolution {
+		w.logf("  %d/%d is now %d ms ahead, and its host %d ms", n.id, n.boot, lead, lead-r.Correction())
+	}
+	m.lead = lead
+	if w.phase == chaos || w.now <= w.clocksDue {
+		return
+	}
+	for _, peer := range w.nodes {
+		if other, ok := peer.process.(*fullNode); ok && other.timed && max(m.lead-other.lead, other.lead-m.lead) > 2*w.plan.params.TimeBound {
+			w.violate(n, "I9", fmt.Sprintf("the clocks still disagree: it is %d ms ahead of replica %d", m.lead-other.lead, peer.id))
+		}
 	}
 }
 
 // correctionSaver returns multihost.Options.SaveCorrections. Only runs with wrong clocks model that file.
 func (n *node) correctionSaver() func(multihost.Corrections) {
-	if !n.w.plan.hasWrongClocks() {
+	if !n.w.plan.disturbsClocks() {
 		return nil
 	}
 	return func(c multihost.Corrections) { n.corrections = c }

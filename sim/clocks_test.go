@@ -24,5 +24,34 @@ func TestWrongClocks(t *testing.T) {
 // its first batches before it has corrected its clock, and its later ones after.
 func TestViewMayEndUntilClocksAreCorrected(t *testing.T) {
 	testenv.FullTier(t)
-	must(t, Run(701_471, Options{Protocol: 5}))
+	must(t, Run(701_471, Options{Protocol: 5, pinned: true}))
+}
+
+func TestPausedHosts(t *testing.T) {
+	o := Options{Protocol: protocol.Newest, Tier: "model", Horizon: 3000, Faults: []string{pausedHosts, "kill", "broken link"}}
+	s := campaign(1, 3, 1, o)
+	if s.report(t); s.marks["fault: "+pausedHosts] == 0 {
+		t.Error("no host was paused")
+	}
+}
+
+// The liar stands outside the whole node, and not only outside its replica.
+func TestSelectiveLiarReachesTheControlPlane(t *testing.T) {
+	testenv.FullTier(t)
+	missing := map[string]bool{}
+	for _, kind := range []string{"commit", "reply", "*control.Clock", "answer to a link probe"} {
+		for _, action := range []string{"drops", "delays", "changes"} {
+			missing["a liar "+action+" "+kind] = true
+		}
+	}
+	for seed := uint64(1); len(missing) > 0 && seed <= 100; seed++ {
+		r := Run(seed, Options{Byzantine: kindSelective, Tier: "model", Messages: 1500, Faults: []string{wrongClocks}})
+		must(t, r)
+		for _, mark := range r.Marks {
+			delete(missing, mark)
+		}
+	}
+	if len(missing) > 0 {
+		t.Errorf("no run covered %v", missing)
+	}
 }

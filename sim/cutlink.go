@@ -1,12 +1,9 @@
 package sim
 
-import "github.com/tagma-db/tagma/internal/cluster/protocol"
-
 // cutLinks has one in four unrestricted runs cut single links, one after the other, in one direction
 // or in both. Unlike a partition, such a cut leaves both ends a quorum, but not the same one.
-// Released protocol versions are left alone, so that their seeds keep their runs.
 func (w *World) cutLinks() {
-	if w.plan.protocol != protocol.Newest || w.plan.n < 3 || w.plan.calm || w.o.restrictsFaults() {
+	if !w.plan.hasLaterFaults() || w.plan.n < 3 || w.plan.calm || w.o.restrictsFaults() {
 		return
 	}
 	if c := w.source.of("single links"); c.Chance(1, 4) {

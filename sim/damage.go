@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/storage"
@@ -29,7 +28,7 @@ type storedItem struct {
 // damageLast ends the faults of a run that asks for damaged stores, and of some unrestricted ones.
 func (w *World) damageLast() {
 	o := &w.o
-	unrestricted := w.plan.protocol == protocol.Newest && !w.plan.calm && !o.Crash && len(o.Faults)+len(o.Periods) == 0 && o.Outage == nil && o.load == nil
+	unrestricted := w.plan.hasLaterFaults() && !w.plan.calm && !o.Crash && len(o.Faults)+len(o.Periods) == 0 && o.Outage == nil && o.load == nil
 	asked := slices.Contains(w.plan.kinds, faultDamage)
 	if !asked && !unrestricted {
 		return

@@ -39,5 +39,5 @@ func TestDamagedStores(t *testing.T) {
 // log again, and must save the result, because its peers repair themselves from its store [I9].
 func TestReplayedStoreServesItsRowsAgain(t *testing.T) {
 	testenv.FullTier(t)
-	must(t, Run(700_916, Options{Protocol: 5}))
+	must(t, Run(700_916, Options{Protocol: 5, pinned: true}))
 }

@@ -55,6 +55,9 @@ func (n *node) entered(cfg *pbft.Config, conf *placement.Configuration) {
 func (n *node) enter(cfg *pbft.Config, conf *placement.Configuration, honest host.Outbox) {
 	w := n.w
 	n.epoch = cfg.Epoch
+	if n.saboteur != nil {
+		n.saboteur.Seat(cfg, n.id)
+	}
 	if n.misbehaves() {
 		out, err := w.behaviour(n, cfg, honest)
 		if err != nil {
@@ -149,7 +152,9 @@ func (w *World) arriveAnew(r *renewal) {
 		} else {
 			n.rows = storage.NewMemRows()
 		}
-		w.signers[n.id], n.replaced, n.halted, n.paused = r.signer, false, false, 0
+		w.signers[n.id], n.replaced, n.halted = r.signer, false, false
+		n.resume()
+		n.setClockBy(other)
 		w.renewal = nil
 		w.mark("newcomer")
 		n.start(true)

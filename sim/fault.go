@@ -55,7 +55,7 @@ func (w *World) befall(c *Chooser, n *node, kind int, span micros) {
 			w.call(span/8, func() { w.mend(n, m) })
 		}
 	case faultPause:
-		n.paused = w.now + span
+		n.paused = max(w.now+span, n.suspension.until)
 	case faultCut:
 		if n.up && n.host != nil {
 			n.cut(c.Chance(1, 8))
@@ -76,6 +76,8 @@ func (w *World) befall(c *Chooser, n *node, kind int, span micros) {
 		w.damageAll(c)
 	case faultClocks:
 		w.disturbClocks(c, span)
+	case faultSuspend:
+		w.suspendHosts(c, n)
 	case faultRenew:
 		w.renew(c, n)
 	case faultReplay:
@@ -107,7 +109,7 @@ func (w *World) bootLater(n *node, span micros) {
 // restart starts a process that is down and makes its links anew.
 func (w *World) restart(n *node) {
 	if !n.up && !n.halted && w.phase < over {
-		n.paused = 0
+		n.resume()
 		n.start(false)
 		w.connect(n)
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -21,6 +22,10 @@ type fullNode struct {
 	version uint64     // of the directory after the last round
 	alarm   pbft.Ticks // when the next round is needed; 0: it is not
 	checkAt pbft.Ticks // when the alarm is looked at next; 0: never
+
+	openedAt pbft.Ticks // of its first round
+	lead     int64      // of its replica's time over the simulator's in the last round, in milliseconds
+	timed    bool       // lead is known
 }
 
 // openFullNode starts n on its log. own are the records of its host.
@@ -44,10 +49,17 @@ func openFullNode(n *node, rec host.Recovery) (p process, own [][]byte, err erro
 	if err != nil {
 		return nil, nil, err
 	}
+	if slices.Contains(w.plan.kindOf, kindSelective) { // the probes would change the runs of other seeds
+		core.AwaitLinks()
+	}
 	return &fullNode{Node: core, n: n, version: dir.Version}, groups[0].Records, nil
 }
 
-func (m *fullNode) begin(now pbft.Ticks, wall int64)        { m.Begin(now, wall, false) }
+func (m *fullNode) begin(now pbft.Ticks, wall int64) {
+	m.openedAt = cmp.Or(m.openedAt, now)
+	m.Begin(now, wall, false)
+}
+
 func (m *fullNode) receive(from host.Source, f *wire.Frame) { m.Receive(from.Client, f) }
 func (m *fullNode) linkUp(peer *node)                       { m.LinkUp(peer.key()) }
 func (m *fullNode) ran()                                    { m.Ran(0) }
@@ -58,6 +70,8 @@ func (m *fullNode) flushed(seq uint64)                      { m.Flushed(0, seq) 
 // restart may find an old one.
 func (m *fullNode) End() {
 	m.Node.End()
+	m.checkReady()
+	m.checkClock()
 	n, dir := m.n, m.Directory()
 	if dir.Version == m.version || n.dark {
 		return

@@ -110,7 +110,7 @@ func (w *World) arrive(e *event) {
 		l.dirty = true
 		return
 	}
-	if to.improviser.intercept(from, e.frame) {
+	if to.improviser.intercept(from, e.frame) || to.saboteur != nil && to.saboteur.Receive(e.frame) {
 		return
 	}
 	if !from.correct() {

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/sim/internal/unscripted"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -44,7 +45,10 @@ type node struct {
 	suspect    int         // bytes from faulty replicas since its memory was last walked
 	excessAt   pbft.Ticks  // when that walk found too much; 0: it did not
 
+	saboteur *unscripted.Saboteur // nil unless it is a selective liar
+
 	corrections multihost.Corrections // of its clock, as saved
+	suspension  suspension            // of its host
 
 	epoch    uint64
 	front    host.Outbox     // where it sends, if it is Byzantine
@@ -83,14 +87,16 @@ type arrival struct {
 func (n *node) correct() bool { return n.kind == "" }
 
 // misbehaves reports whether a behaviour stands between its host and the network.
-func (n *node) misbehaves() bool { return !n.correct() && n.kind != "twins" && n.kind != "decay" }
+func (n *node) misbehaves() bool {
+	return !n.correct() && n.kind != "twins" && n.kind != "decay" && n.kind != kindSelective
+}
 
 func (n *node) key() auth.PublicKey { return n.w.signers[n.id].Public() }
 
 // local is the node's own time.
 func (n *node) local() micros { return n.w.now/1_000_000*n.rate + n.w.now%1_000_000*n.rate/1_000_000 }
 
-func (n *node) ticks() pbft.Ticks { return pbft.Ticks(n.local()/tick) + 1 }
+func (n *node) ticks() pbft.Ticks { return pbft.Ticks(n.monotonic()/tick) + 1 }
 
 func (n *node) wall() int64 { return epochMillis + n.local()/millisecond + n.offset }
 
@@ -439,12 +445,20 @@ func (s sender) ToReplica(id int, f *wire.Frame) {
 		s.n.w.watch(s.n, f)
 		s.n.w.overhear(f)
 	}
+	if s.n.saboteur != nil && id >= 0 && id < s.n.w.plan.n {
+		s.n.sabotage(s.n.w.signers[id].Public(), f, func(f *wire.Frame) { s.n.w.transmit(s.n, id, f) })
+		return
+	}
 	s.n.w.transmit(s.n, id, f)
 }
 
 // ToClient implements host.Outbox.
 func (s sender) ToClient(key auth.PublicKey, f *wire.Frame) {
-	if s.n.reach(1); !s.n.dark {
+	switch s.n.reach(1); {
+	case s.n.dark:
+	case s.n.saboteur != nil:
+		s.n.sabotage(key, f, func(f *wire.Frame) { s.n.w.answer(s.n, key, f) })
+	default:
 		s.n.w.check.early.sent(s.n, f)
 		s.n.w.answer(s.n, key, f)
 	}

@@ -35,6 +35,7 @@ type Options struct {
 	Log        func(line string) `json:"-"`
 	service    *service          // what is replicated, nil: the store
 	load       *load             // nil: the drawn workload
+	pinned     bool              // selective liars and paused hosts are not drawn, so that a seed that a test or a mutant names keeps its run
 }
 
 // plan is all that a run decides before it begins.
@@ -104,6 +105,7 @@ const (
 	faultCorrupt // only on request
 	faultDamage  // on request, and as the last fault of some runs
 	faultClocks  // see drawClocks
+	faultSuspend // see drawPauses
 )
 
 var faultNames = [faultKinds]string{"kill", "power loss", "clean stop", "all crash", "one isolated", "two halves", "one way only",
@@ -135,9 +137,11 @@ func draw(s *source, o Options) plan {
 	p.drawTimes(s.of("times"))
 	p.messages, p.horizon = c.Between(6000, 16_000), micros(c.Between(10_000, 30_000))*millisecond
 	o = p.drawUnscripted(s.of("unscripted"), o)
+	o = p.drawSelective(s.of("selective"), o)
 	p.calm = o.Calm && len(o.Periods) == 0 && o.Outage == nil
 	p.drawFaults(s.of("faults"), o)
 	p.drawClocks(s.of("clocks"), o)
+	p.drawPauses(s.of("pauses"), o)
 	p.drawByzantine(s.of("byzantine"), o)
 	if o.load != nil {
 		o.load.shape(&p)
@@ -173,6 +177,10 @@ func (s *source) protocol(asked int) int {
 
 // hasDirectory reports whether nodes run the control plane.
 func (p *plan) hasDirectory() bool { return protocol.Has(p.protocol, protocol.Directory) }
+
+// hasLaterFaults reports whether a run may draw the faults that were added with protocol 5 or since.
+// Earlier versions are left alone, so that their seeds keep their runs.
+func (p *plan) hasLaterFaults() bool { return protocol.Has(p.protocol, protocol.ChargedWork) }
 
 func (p *plan) drawTimes(c *Chooser) {
 	p.think, p.patient = c.Between(1, 6)*c.Scale(1000, 80_000), c.Choose(9)
@@ -230,6 +238,9 @@ func (p *plan) drawFaults(c *Chooser, o Options) {
 			if name == wrongClocks {
 				kind = faultClocks
 			}
+			if name == pausedHosts {
+				kind = faultSuspend
+			}
 			p.kinds = append(p.kinds, kind)
 		}
 	}
@@ -240,7 +251,7 @@ func (p *plan) drawFaults(c *Chooser, o Options) {
 
 // Kinds are the kinds of Byzantine replicas that Options.Byzantine can name,
 // besides "none".
-func Kinds() []string { return append(slices.Clone(byzantine), kindUnscripted) }
+func Kinds() []string { return append(slices.Clone(byzantine), kindUnscripted, kindSelective) }
 
 // kinds of Byzantine replicas that runs draw.
 var byzantine = append(Behaviours(), "twins", "mutate", "replay", "stale", "decay")

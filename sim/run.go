@@ -46,6 +46,9 @@ func Crash(seed uint64) Result { return Run(seed, Options{Crash: true}) }
 func (w *World) begin() {
 	w.startClocks()
 	for _, n := range w.nodes {
+		if n.kind == kindSelective {
+			n.startSaboteur()
+		}
 		n.start(true)
 	}
 	w.strike()
@@ -132,10 +135,11 @@ func (w *World) still() {
 // heal ends all faults: links are whole, every process runs.
 func (w *World) heal() {
 	w.phase, w.healedAt, w.timelyAt = healed, w.now, w.now+aftermath
+	w.clocksDue = w.now + clockBound
 	w.logf("heal")
 	w.mark("healed")
 	for _, n := range w.nodes {
-		n.paused = 0
+		n.resume()
 		n.fs.FailSync(0)
 		if !n.up && !n.halted {
 			w.restart(n)

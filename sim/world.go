@@ -47,6 +47,7 @@ type World struct {
 	improvisers []*improviser // of the unscripted liars
 	oversight   oversight
 	timelyAt    micros // from when the faults have no more effect, once they are healed
+	clocksDue   micros // from when the correct members must agree on the time, once the faults are healed
 
 	delivered int
 	result    Result

@@ -23,6 +23,9 @@ func messages() []Message {
 		&GetUnfinished{}, &Unfinished{}, &SubmitFor{}}
 }
 
+// Messages returns a zero value of every type of Message.
+func Messages() []Message { return messages() }
+
 // Packet is a message with its addressing.
 type Packet struct {
 	Group uint64 // that it is about

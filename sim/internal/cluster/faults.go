@@ -21,6 +21,7 @@ type faults struct {
 func (w *world) startFaults(steps []string) {
 	w.faults = faults{active: true, aim: w.aimOf(steps), crashes: w.random.IntN(3)}
 	w.cutLinks()
+	w.suspendHost()
 	w.net.lossRate = pick(w, 0, 1000, 100)
 	for range w.random.IntN(3) {
 		w.after(w.between(0, 3*second), w.randomFault)

@@ -14,6 +14,7 @@ const silence = 6 * second
 // finish heals all faults, and requires that all work completes and the cluster falls silent.
 func (w *world) finish() {
 	w.faults.active, w.net.drop = false, nil
+	w.after(clockBound, w.requireAgreedClocks)
 	w.hostile.stop()
 	w.release()
 	for _, c := range w.clients {

@@ -70,6 +70,7 @@ func (w *world) improvise(n *node) {
 	n.liar, n.improviser, w.improvisers = &liar{n: n}, a, append(w.improvisers, a)
 	w.Coverage["unscripted liars"]++
 	w.after(a.pause, a.invent)
+	w.maySabotage(n)
 }
 
 // enter is told of each epoch in which the node has a seat. a may be nil.

@@ -38,7 +38,17 @@ func (t *network) node(key auth.PublicKey) *node {
 	return n
 }
 
+// send is the only way onto the network for what a node says, so that a saboteur misses nothing.
 func (t *network) send(from, to auth.PublicKey, f *wire.Frame) {
+	if n := t.node(from); n != nil && n.saboteur != nil {
+		n.sendSabotaged(to, f)
+	} else {
+		t.carry(from, to, f)
+	}
+}
+
+// carry takes a frame along a link.
+func (t *network) carry(from, to auth.PublicKey, f *wire.Frame) {
 	w, a, b, target := t.w, t.node(from), t.node(to), t.endpoints[to]
 	if target == nil || t.drop != nil && t.drop(a, b, f) {
 		b.miss(a)

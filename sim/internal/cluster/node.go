@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
+	"github.com/tagma-db/tagma/sim/internal/unscripted"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -27,8 +28,9 @@ type node struct {
 	offset millis // of its clock
 	liar   *liar  // nil: it is correct
 
-	improviser *improviser // not nil: it is a liar without a script
-	calmFrom   millis      // when the effects of its last fault end
+	improviser *improviser          // not nil: it is a liar without a script
+	saboteur   *unscripted.Saboteur // not nil: all that it sends passes through that
+	calmFrom   millis               // when the effects of its last fault end
 
 	// On its disk.
 	log     wal
@@ -63,6 +65,7 @@ type process struct {
 	inbox     []func()
 	roundAt   millis // 0: none is scheduled
 	busyUntil millis // no round begins earlier
+	resumesAt millis // when the last pause of its host ends
 	rounds    int
 	fromLiars int // bytes received since its memory was checked
 	syncing   bool
@@ -172,7 +175,7 @@ func (n *node) receive(from auth.PublicKey, f *wire.Frame) bool {
 	if !n.admits(from) {
 		return false
 	}
-	if n.improviser.intercept(from, f) || n.liar.ignores(f) {
+	if n.improviser.intercept(from, f) || n.liar.ignores(f) || n.saboteur != nil && n.saboteur.Receive(f) {
 		return true
 	}
 	if n.w.net.node(from).lies() {
@@ -204,7 +207,7 @@ func (n *node) later(delay millis, do func()) {
 }
 
 func (n *node) schedule(delay millis) {
-	delay = max(delay, n.busyUntil-n.w.now)
+	delay = max(delay, n.busyUntil-n.w.now, n.resumesAt-n.w.now)
 	if at := n.w.now + max(delay, 1); n.roundAt == 0 || at < n.roundAt {
 		n.roundAt = at
 		n.w.after(delay, func() {
@@ -216,7 +219,7 @@ func (n *node) schedule(delay millis) {
 }
 
 func (n *node) begin() {
-	n.core.Begin(pbft.Ticks((n.w.now-n.started)/tick+1), n.wall(), n.full)
+	n.core.Begin(pbft.Ticks((max(n.w.now, n.resumesAt)-n.started)/tick+1), n.wall(), n.full)
 	n.core.SetBusy(n.w.seed >= scriptedSeeds && (n.w.seed+uint64(n.id))%2 == 0)
 	n.w.variation.chooseTimes(n)
 }
@@ -331,6 +334,7 @@ func (n *node) Reply(to auth.PublicKey, f *wire.Frame) {
 		return
 	case n.improviser != nil:
 		f = n.improviser.distort(f)
+	case n.saboteur != nil:
 	case n.liar != nil:
 		f = n.liar.distort(f)
 	case !carries(f, &control.Hello{}):

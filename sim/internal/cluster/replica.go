@@ -107,6 +107,9 @@ func (r *replica) Enter(cfg *pbft.Config, members *placement.Configuration, out 
 	}
 	n.w.truth.enter(n, r.id, members)
 	n.improviser.enter(cfg, seat)
+	if n.saboteur != nil {
+		n.saboteur.Seat(cfg, seat)
+	}
 	if n.liar == nil || n.liar.behaviour == "" || n.liar.behaviour == alwaysFull || n.liar.behaviour == ownClock {
 		return out
 	}

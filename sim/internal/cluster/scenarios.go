@@ -25,6 +25,8 @@ var scenarios = map[string]func(*world){
 
 	"only-lies": withVariation(withHostileClient(onlyLies)),
 
+	"selective-lies": selectiveLies,
+
 	"splits":        withVariation(withHostileClient(splits)),
 	"busy-split":    busySplit,
 	"lost-split":    lostSplit,

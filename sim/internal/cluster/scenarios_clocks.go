@@ -1,12 +1,31 @@
 package cluster
 
 import (
+	"slices"
+
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/kv"
 )
 
 // maxClockError keeps the clocks within a minute of each other.
 const maxClockError = 30 * second
+
+// clockBound is how long after the healing the correct members of a group may disagree on the time [I9].
+const clockBound = 15 * second
+
+// requireAgreedClocks requires that any two correct members of a group could vote for one batch.
+func (w *world) requireAgreedClocks() {
+	for _, g := range w.truth.dir.LiveGroups() {
+		var leads []millis
+		for _, id := range g.Seats.Nodes {
+			if n := w.nodes[id]; n.liar == nil && n.core != nil && n.core.Replica(g.ID) != nil {
+				leads = append(leads, n.replica(g.ID).lead)
+			}
+		}
+		w.require(len(leads) == 0 || slices.Max(leads)-slices.Min(leads) <= 2*w.first.Config.Params.TimeBound,
+			"I9: the clocks still disagree: the correct members of group %d are %v ms ahead", g.ID, leads)
+	}
+}
 
 // correctionSaver returns multihost.Options.SaveCorrections. Only runs with wrong clocks model that file.
 func (n *node) correctionSaver() func(multihost.Corrections) {

@@ -24,7 +24,7 @@ type tenureWatch struct {
 }
 
 // trouble notes a fault of a node's process, links, disk or clock.
-func (n *node) trouble() { n.calmFrom = n.w.now + aftermath }
+func (n *node) trouble() { n.calmFrom = max(n.calmFrom, max(n.w.now, n.resumesAt)+aftermath) }
 
 // miss notes that a frame is lost or late. A client is a nil node, and a liar's frame excuses nothing.
 func (n *node) miss(from *node) {

@@ -6,6 +6,9 @@
 // An [Updater] lies to subscribers. It forges, omits, reorders and withholds events and marks, and a
 // [Forger] recomputes the hash chain that covers them, as the liar signs its other lies again.
 //
+// A [Saboteur] stands between a whole node and the network. It drops, delays and changes frames of
+// every [Kind], by a pattern for each kind and receiver.
+//
 // The package knows the layout of messages, but nothing of how a replica treats them. Keep it
 // so: a rule aimed at a known fault belongs in a directed test.
 package unscripted

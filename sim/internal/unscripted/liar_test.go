@@ -9,10 +9,6 @@ import (
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
 )
 
-type seeded struct{ *rand.Rand }
-
-func (s seeded) Choose(n int) int { return s.IntN(n) }
-
 func TestEveryKindHasALayout(t *testing.T) {
 	for kind := pbft.KindRequest; kind.String() != pbft.Kind(0).String(); kind++ {
 		if layouts[kind] == nil {
