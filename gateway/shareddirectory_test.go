@@ -81,7 +81,7 @@ func TestGatewaysShareAClientDirectory(t *testing.T) {
 	if now := listFiles(t, shared); !slices.Equal(now, files) {
 		t.Errorf("nothing has changed in the cluster, but the directory's files were %v, and are %v", files, now)
 	}
-	cli.Expect(0, "config", "get", "config", "--user", "root:secret") // what they have written still opens
+	cli.Expect(0, "config", "get", "config", "--user", kv.Root) // what they have written still opens, and has their login
 	var calls, logins int64
 	for _, s := range sidecars {
 		calls, logins = calls+s.calls.Load(), logins+s.logins.Load()
@@ -102,7 +102,7 @@ type sidecar struct {
 func startSidecars(t *testing.T, cli testcluster.CLI, dir string, count int) (all []*sidecar) {
 	var processes []*testcluster.Process
 	for range count {
-		processes = append(processes, cli.Start("gateway", "--dir", dir, "--listen", "127.0.0.1:0"))
+		processes = append(processes, cli.Start("gateway", "--dir", dir, "--listen", "127.0.0.1:0", "--timeout", "1m"))
 	}
 	for i, p := range processes {
 		address, _, _ := strings.Cut(p.Stderr.Find(" at "), ";")
