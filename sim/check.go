@@ -137,7 +137,7 @@ func (k *checker) event(n *node, e pbft.Event) {
 	switch e.Kind {
 	case pbft.EventIgnored:
 		w.mark("ignored: " + e.Reason.String())
-		if e.Reason == pbft.ReasonUnproven && w.nodes[e.Peer].correct() {
+		if e.Reason == pbft.ReasonUnproven && e.Peer != pbft.FromClient && w.nodes[e.Peer].correct() {
 			w.violate(n, "I6", "would accuse the correct replica "+strconv.Itoa(e.Peer)+" of what its frames do not show")
 		}
 	case pbft.EventCommitted, pbft.EventReplayed:
