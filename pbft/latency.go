@@ -146,6 +146,10 @@ func (m *primaryMonitor) sample(now Ticks, pending []*entry, busy map[auth.Publi
 	return forward
 }
 
+// clockCorrected forgets the period. Its requests may have waited for this replica's own vote, which
+// a wrong clock withheld, and a probation can last long enough for a liar to complete it.
+func (m *primaryMonitor) clockCorrected() { m.period = period{} }
+
 // sampleDisk observes that the group waits for the disk of this replica, its primary.
 func (m *primaryMonitor) sampleDisk() { m.period.outliers++ }
 

@@ -82,3 +82,19 @@ func TestReplacedRequestsProlongTheTimerOnce(t *testing.T) {
 		}
 	}
 }
+
+// The backup's clock was behind, so the requests of a probation have waited for its own vote.
+func TestCorrectedClockEndsAProbation(t *testing.T) {
+	bound := Defaults().TimeBound
+	for step, want := range map[int64]View{bound: 1, bound + 1: 0} {
+		b := newWaitingBackup(t, Defaults().ViewTimeout)
+		b.monitor.period = period{probation: true, probedAt: 1, samples: b.p.ViewTimeout, lastAt: 1, lateAt: 1, all: tally{waits: 1000}}
+		for id := range 3 {
+			b.monitor.statusAnswered(1, id)
+		}
+		b.Step(Clock{b.now, 1 + step}, &Effects{})
+		if b.Step(Clock{b.now + 1, 1 + step}, &Effects{}); b.view != want {
+			t.Errorf("I9: after a step of %d ms it is in view %d, want %d", step, b.view, want)
+		}
+	}
+}

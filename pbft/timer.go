@@ -8,8 +8,12 @@ import (
 // clock moves time and fires what is due. Wall time only proposes and judges
 // batch times.
 func (r *Replica) clock(c Clock) {
+	step := c.Wall - r.wall
 	r.wall = c.Wall
 	if c.Now <= r.now {
+		if max(step, -step) > r.p.TimeBound {
+			r.monitor.clockCorrected()
+		}
 		return
 	}
 	clear(r.pool.left)
