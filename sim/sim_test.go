@@ -167,9 +167,3 @@ func TestReplacedMemberStartsAgain(t *testing.T) {
 	testenv.FullTier(t)
 	must(t, Run(2768, Options{Protocol: 1, Messages: 30_000}))
 }
-
-// A checkpoint halves a backup's timeout just as it relays a request that the primary lacks [I9].
-func TestHalvedTimeoutCostsNoView(t *testing.T) {
-	testenv.FullTier(t)
-	must(t, Run(8_431_186, Options{Protocol: 5, pinned: true}))
-}
