@@ -45,7 +45,7 @@ func costOf(pid int) (cost, error) {
 // cost returns that of a server, which must be running, and of its predecessors.
 func (s *fleetServers) cost(id int) (cost, error) {
 	if s.servers[id].Exited() {
-		return cost{}, fmt.Errorf("server %d has exited: %w", id, s.servers[id].Wait())
+		return cost{}, fmt.Errorf("server %d has ended with %v", id, s.servers[id].Cmd.ProcessState)
 	}
 	c, err := costOf(s.servers[id].Pid())
 	c.cpuSeconds, c.writtenMiB = c.cpuSeconds+s.spent[id].cpuSeconds, c.writtenMiB+s.spent[id].writtenMiB
