@@ -8,22 +8,26 @@ import (
 	"github.com/tagma-db/tagma/storage"
 )
 
-// A prune is killed after it has renamed a backup, and before it syncs. The next one deletes that
-// backup's parts, and then the power fails.
+// A prune renames a backup and deletes its parts, and then the power fails. An earlier prune may have
+// done the renaming, and been killed before it synced.
 func TestBackupDoesNotReturnWithoutItsParts(t *testing.T) {
-	f := newFixture(t, 20)
-	must(f.backUp(f.Series))
-	for key := range 20 {
-		f.put(key)
-	}
-	must(f.backUp(f.Series))
-	must(0, f.FS.Rename(f.Path(must(f.Names())[0]), f.Path(stagingDir)))
-	if must(prune(f.Series, Retention{Keep: 1})).Freed == 0 {
-		t.Fatal("the prune has deleted no part")
-	}
-	must(0, storage.SyncDir(f.FS, f.Path(partsDir)))
-	f.mount(f.FS.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{}))
-	if names := f.requireRestorable(f.Series); len(names) != 1 {
-		t.Errorf("the series has the backups %v", names)
+	for _, killed := range []bool{false, true} {
+		f := newFixture(t, 20)
+		must(f.backUp(f.Series))
+		for key := range 20 {
+			f.put(key)
+		}
+		must(f.backUp(f.Series))
+		if killed {
+			must(0, f.FS.Rename(f.Path(must(f.Names())[0]), f.Path(stagingDir)))
+		}
+		if must(prune(f.Series, Retention{Keep: 1})).Freed == 0 {
+			t.Fatal("the prune has deleted no part")
+		}
+		must(0, storage.SyncDir(f.FS, f.Path(partsDir)))
+		f.mount(f.FS.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{}))
+		if names := f.requireRestorable(f.Series); len(names) != 1 {
+			t.Errorf("killed: %t, and the series has the backups %v", killed, names)
+		}
 	}
 }

@@ -1,0 +1,40 @@
+package groupclock
+
+import "testing"
+
+// surveyOfFour is what member 0, at time 0, has heard of the times of the next members.
+func surveyOfFour(times ...int64) survey {
+	s := survey{Group: Group{Size: 4, TimeBound: 1000}, samples: []sample{{}}}
+	for i, time := range times {
+		s.samples = append(s.samples, sample{seat: i + 1, earliest: bounds{time, time}, latest: bounds{time, time}})
+	}
+	return s
+}
+
+func TestOneLeaderDoesNotChooseTheTime(t *testing.T) {
+	for want, s := range map[int64]survey{0: surveyOfFour(0, 0, 9000), 5000: surveyOfFour(0, 5000, 9000)} {
+		var l leaders
+		l.observe(s, 1)
+		if got := l.observe(s, 1+patience); got != want || l.time != want {
+			t.Errorf("the member follows to %d and announces %d, want %d", got, l.time, want)
+		}
+	}
+}
+
+func TestOneMemberDoesNotExplainAGap(t *testing.T) {
+	for name, c := range map[string]struct {
+		survey survey
+		want   int64
+		open   bool
+	}{
+		"the others deny it":  {surveyOfFour(0, 0, 9000), 0, false},
+		"one is silent":       {surveyOfFour(0, 9000), 0, true},
+		"a second is near it": {surveyOfFour(0, 8500, 9000), 8500, true},
+	} {
+		var g gap
+		g.open(9000)
+		if got := g.observe(c.survey); got != c.want || c.open != (g.polls > 0) {
+			t.Errorf("%s: the member resumes at %d with %d polls left, want %d", name, got, g.polls, c.want)
+		}
+	}
+}
