@@ -88,19 +88,22 @@ func newClient(keyspace *conn.Keyspace) *Client {
 
 // load reads the client directory, unless the options have a genesis and a key, and fills in the defaults.
 func (o Options) load() (settings conn.Options, err error) {
-	var dir string
+	var dir, stamp string
 	var known *directory.Copy
 	key := files.PrivateKey(o.Key)
 	if o.Genesis != nil && o.Key != nil {
 		known, err = files.FirstDirectory(o.Genesis, o.Epochs)
-	} else if dir, o.Genesis, key, err = files.ReadClient(o.Dir); err == nil {
-		known, err = files.ReadDirectory(dir, o.Genesis)
+	} else if dir, err = files.FindClient(o.Dir); err == nil {
+		stamp = files.Stamp(dir)
+		if o.Genesis, known, err = files.ReadKnown(dir); err == nil {
+			key, err = files.OpenKey(dir)
+		}
 		if err == nil && o.Keyspace != string(pbft.ClusterKeyspace) {
 			err = checkClientKey(dir, known, key.Public())
 		}
 	}
 	return conn.Options{
-		Dir: dir, Genesis: o.Genesis, Key: key, Known: known,
+		Dir: dir, Stamp: stamp, Genesis: o.Genesis, Key: key, Known: known,
 		Addresses: o.Addresses, Coordinators: o.Coordinators, TrustAge: o.TrustAge, Event: o.Event,
 		Keyspace: cmp.Or(o.Keyspace, DefaultKeyspace), Timeout: cmp.Or(max(o.Timeout, 0), DefaultTimeout),
 	}, err

@@ -18,6 +18,7 @@ import (
 // Options say which cluster a Router talks to, and as whom. They have no defaults.
 type Options struct {
 	Dir     string // where epochs, routes and confirmations are kept; empty: nowhere
+	Stamp   string // the files.Stamp of Dir from before it was read; empty: unknown
 	Genesis *files.Genesis
 	Known   *directory.Copy // what is already verified of the directory
 	Key     files.Key
@@ -72,7 +73,8 @@ func newRouter(o Options) (*Router, error) {
 	r.pool = pool{identity: identity, inbox: r.inbox, override: maps.Clone(o.Addresses), event: o.Event, changed: r.linkChanged}
 	r.options.Known, r.options.Addresses, r.options.Coordinators = nil, r.pool.override, r.coordinators
 	r.genesis.Store(o.Genesis)
-	r.family, r.search.disabled = files.ReadLineage(o.Genesis, o.Dir).Clusters(), o.visiting
+	r.family = []files.Lineage{files.ReadLineage(o.Genesis, o.Dir)}
+	r.search.disabled, r.search.stamp = o.visiting, o.Stamp
 	r.operators = operatorWatch{nonce: rand.Uint64(), polledAt: time.Now(), asked: map[*transport.Link]uint64{}}
 	r.table.HasDirectory = r.table.HasDirectory || protocol.Has(o.Genesis.Protocol, protocol.Directory)
 	r.cache.load(o.Dir, r.table)

@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Tick is the unit of the protocol's clock.
@@ -74,8 +73,8 @@ type Router struct {
 	// For following a restore or a recovery; guarded by routing.
 	operators operatorWatch
 	search    search
-	family    []wire.Digest // the cluster, and those known to precede it
-	losses    uint64        // successors that may lack acknowledged writes
+	family    []files.Lineage // of the cluster, and of those that the client has left
+	losses    uint64          // successors that may lack acknowledged writes
 
 	mu        sync.Mutex
 	closed    bool

@@ -3,9 +3,6 @@ package conn
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -73,13 +70,7 @@ func (r *Router) searchDirectory() bool {
 	if dir == "" {
 		return false
 	}
-	stamp := ""
-	for _, name := range []string{files.GenesisFile, files.EpochsFile, files.DirectoryFile} {
-		if info, err := os.Stat(filepath.Join(dir, name)); err == nil {
-			stamp += fmt.Sprintln(name, info.Size(), info.ModTime().UnixNano())
-		}
-	}
-	if stamp != s.stamp {
+	if stamp := files.Stamp(dir); stamp != s.stamp {
 		s.stamp, s.copied = stamp, nil
 		if g, known, err := files.ReadKnown(dir); err == nil && g.ID() != r.Genesis().ID() {
 			s.copied = files.ReadLineage(g, dir)

@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // visitTime bounds the wait for a quorum of a successor.
@@ -58,7 +59,11 @@ func (r *Router) follow(l files.Lineage, vouched func() bool) error {
 
 // mayFollow checks all that needs no answer from the successor. The caller holds routing.
 func (r *Router) mayFollow(l files.Lineage, vouched func() bool) error {
-	if err := l.CheckSuccession(r.Genesis(), r.family, r.table.Policy()); err != nil {
+	var family []wire.Digest
+	for _, known := range r.family {
+		family = append(family, known.Clusters()...)
+	}
+	if err := l.CheckSuccession(r.Genesis(), family, r.table.Policy()); err != nil {
 		return err
 	}
 	own := r.membersOf(r.table.Group(0))
@@ -116,7 +121,7 @@ func (r *Router) succeed(l files.Lineage, table *route.Table) {
 	r.genesis.Store(l[0])
 	r.delegations.Store(false) // it may come from a backup of an earlier version
 	r.noteProtocol(l[0].Protocol)
-	r.family = append(r.family, l.Clusters()...)
+	r.family = append(r.family, l)
 	if !l[0].Continues(old) {
 		r.losses++
 		r.floors.reset()

@@ -2,6 +2,7 @@ package directory
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -206,9 +207,16 @@ func (p *Policy) Put(x Client) {
 // PutAll is Put for many identities, and takes no longer than sorting them.
 func (p *Policy) PutAll(clients []Client) {
 	all := slices.Concat(p.Clients, clients)
-	slices.Reverse(all) // so that the last identity of each key stays
-	slices.SortStableFunc(all, func(a, b Client) int { return bytes.Compare(a.Key[:], b.Key[:]) })
-	p.Clients = slices.CompactFunc(all, func(a, b Client) bool { return a.Key == b.Key })
+	order := make([]int, len(all)) // identities are large, so their indexes are sorted
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(a, b int) int { return cmp.Or(bytes.Compare(all[a].Key[:], all[b].Key[:]), b-a) })
+	order = slices.CompactFunc(order, func(a, b int) bool { return all[a].Key == all[b].Key }) // the last of each key stays
+	p.Clients = slices.Grow([]Client(nil), len(order))
+	for _, i := range order {
+		p.Clients = append(p.Clients, all[i])
+	}
 }
 
 // Check refuses a policy that groups could not receive or enforce.

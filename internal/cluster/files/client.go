@@ -2,11 +2,11 @@ package files
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
@@ -43,20 +43,19 @@ func ReadClient(dir string) (directory string, g *Genesis, key Key, err error) {
 
 // FirstDirectory returns version 0 of the directory, with as many of group 0's closings as verify.
 func FirstDirectory(g *Genesis, closings []*pbft.Closing) (*directory.Copy, error) {
-	if err := g.checkFields(); err != nil {
-		return nil, err
-	}
-	f, err := Founding(g) // the rest of the check, which is slow with many client keys
+	c, err := g.checked(g.Encode())
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := g.config()
-	if err != nil {
-		return nil, err
+	return c.firstDirectory(closings)
+}
+
+// Stamp returns a text that changes whenever the files that ReadKnown reads are replaced.
+func Stamp(dir string) (stamp string) {
+	for _, name := range []string{GenesisFile, EpochsFile, DirectoryFile} {
+		if info, err := os.Stat(filepath.Join(dir, name)); err == nil {
+			stamp += fmt.Sprintln(name, info.Size(), info.ModTime().UnixNano())
+		}
 	}
-	first, err := g.First()
-	if err != nil {
-		return nil, err
-	}
-	return directory.NewCopy(f, Epoch{Config: cfg, Members: first}.After(0, closings), auth.Ed25519{}), nil
+	return stamp
 }

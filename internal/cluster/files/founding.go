@@ -96,7 +96,7 @@ func (g *Genesis) policy() (directory.Policy, error) {
 			return p, err
 		}
 	}
-	var clients []directory.Client
+	clients := make([]directory.Client, 0, len(g.Clients))
 	for i, text := range g.Clients {
 		given := g.Identities[text]
 		x := directory.Client{Name: cmp.Or(given.Name, numbered("client", i)), Rights: directory.FounderRights, Keyspaces: given.Keyspaces}
@@ -130,16 +130,9 @@ const DirectoryFile = "directory"
 // ReadDirectory returns the newest directory that dir records. A missing or damaged
 // file gives version 0; the rest can be fetched from the cluster.
 func ReadDirectory(dir string, g *Genesis) (*directory.Copy, error) {
-	closings, err := readEpochs(dir)
+	c, err := g.checked(g.Encode())
 	if err != nil {
 		return nil, err
 	}
-	c, err := FirstDirectory(g, closings)
-	if err != nil {
-		return nil, err
-	}
-	if err := loadDirectory(dir, c); err != nil {
-		return nil, err
-	}
-	return c, nil
+	return c.readDirectory(dir)
 }

@@ -170,15 +170,20 @@ func (p GenesisParams) check(n quorum.Size) error {
 // Unicode encoding, layout and order of fields. Fields that are unknown, repeated
 // or missing are refused.
 func ReadGenesis(path string) (*Genesis, error) {
+	c, err := readChecked(path)
+	return c.genesis, err
+}
+
+func readChecked(path string) (checkedGenesis, error) {
 	raw, err := ReadBounded(path, int64(sizeLimit(path, `"format": 1`, smallGenesis, directory.MaxGenesis)))
 	if err != nil {
-		return nil, err
+		return checkedGenesis{}, err
 	}
-	g, err := DecodeGenesis(raw)
+	c, err := decodeChecked(raw)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return c, fmt.Errorf("%s: %w", path, err)
 	}
-	return g, nil
+	return c, nil
 }
 
 // copyGenesis is the advice for a modified genesis file.
@@ -186,34 +191,40 @@ const copyGenesis = "copy genesis.json again from a node or from the client dire
 
 // DecodeGenesis is like ReadGenesis, but takes the content of the file.
 func DecodeGenesis(raw []byte) (*Genesis, error) {
-	raw, err := input.DecodeText(raw)
+	c, err := decodeChecked(raw)
+	return c.genesis, err
+}
+
+func decodeChecked(raw []byte) (c checkedGenesis, err error) {
+	raw, err = input.DecodeText(raw)
 	if err != nil {
-		return nil, advice.Refuse(copyGenesis, "not a genesis file: %w", err)
+		return c, advice.Refuse(copyGenesis, "not a genesis file: %w", err)
 	}
 	var version struct {
 		Format   int `json:"format"`
 		Protocol int `json:"protocol"`
 	}
 	if err := json.Unmarshal(raw, &version); err != nil {
-		return nil, advice.Refuse(copyGenesis, "not a genesis file: %w", err)
+		return c, advice.Refuse(copyGenesis, "not a genesis file: %w", err)
 	}
 	if version.Format != GenesisFormat {
-		return nil, advice.Refuse("use the build that made it", "genesis format %d is unknown to this build, which reads format %d", version.Format, GenesisFormat)
+		return c, advice.Refuse("use the build that made it", "genesis format %d is unknown to this build, which reads format %d", version.Format, GenesisFormat)
 	}
 	if version.Protocol < protocol.Oldest || version.Protocol > protocol.Newest {
-		return nil, advice.Refuse("use the build that the cluster runs", "protocol version %d is unknown to this build, which supports versions up to %d", version.Protocol, protocol.Newest)
+		return c, advice.Refuse("use the build that the cluster runs", "protocol version %d is unknown to this build, which supports versions up to %d", version.Protocol, protocol.Newest)
 	}
 	g, err := unmarshalGenesis(raw)
 	if err != nil {
-		return nil, advice.Refuse(copyGenesis, "not a genesis file: %w", err)
+		return c, advice.Refuse(copyGenesis, "not a genesis file: %w", err)
 	}
-	if !sameJSON(g.Encode(), raw) {
-		return nil, advice.Refuse(copyGenesis, "not a genesis file: a field is repeated, missing, null, renamed or not in UTF-8")
+	canonical := g.Encode()
+	if !sameJSON(canonical, raw) {
+		return c, advice.Refuse(copyGenesis, "not a genesis file: a field is repeated, missing, null, renamed or not in UTF-8")
 	}
-	if err := g.check(); err != nil {
-		return nil, advice.Refuse(copyGenesis, "%w", err)
+	if c, err = g.checked(canonical); err != nil {
+		return c, advice.Refuse(copyGenesis, "%w", err)
 	}
-	return g, nil
+	return c, nil
 }
 
 // Encode returns the canonical form of the genesis.
@@ -242,16 +253,7 @@ func orEmpty[T any](s []T) []T {
 // ID is the cluster's identity.
 func (g *Genesis) ID() wire.Digest { return sha256.Sum256(g.Encode()) }
 
-// check refuses a genesis with which no cluster can run.
-func (g *Genesis) check() error {
-	if err := g.checkFields(); err != nil {
-		return err
-	}
-	_, err := Founding(g)
-	return err
-}
-
-// checkFields is the part of check that Founding does not do.
+// checkFields refuses a genesis with which no cluster can run, apart from what Founding refuses.
 func (g *Genesis) checkFields() error {
 	if g.Format != GenesisFormat || g.Protocol < protocol.Oldest || g.Protocol > protocol.Newest {
 		return fmt.Errorf("format and protocol version are %d and %d, but this build supports format %d and protocol versions 1 to %d", g.Format, g.Protocol, GenesisFormat, protocol.Newest)
@@ -285,23 +287,27 @@ func (g *Genesis) checkFields() error {
 }
 
 func (g *Genesis) checkKeys() error {
-	keys, addresses := map[auth.PublicKey]string{}, map[string]int{}
-	add := func(role, text string) error {
+	type holder struct {
+		role  string
+		index int
+	}
+	keys, addresses := make(map[auth.PublicKey]holder, len(g.Clients)), map[string]int{}
+	add := func(role string, index int, text string) error {
 		key, err := ParseKey(text)
 		if err != nil {
-			return fmt.Errorf("%s: %w", role, err)
+			return fmt.Errorf("%s %d: %w", role, index, err)
 		}
 		if other, twice := keys[key]; twice {
-			return fmt.Errorf("%s has the key of %s", role, other)
+			return fmt.Errorf("%s %d has the key of %s %d", role, index, other.role, other.index)
 		}
-		keys[key] = role
+		keys[key] = holder{role, index}
 		return nil
 	}
 	for i, n := range g.Nodes {
 		if n.ID != i {
 			return fmt.Errorf("node %d is at index %d: nodes must be listed by id, from 0", n.ID, i)
 		}
-		if err := add(fmt.Sprintf("node %d", i), n.Key); err != nil {
+		if err := add("node", i, n.Key); err != nil {
 			return err
 		}
 		if err := errors.Join(CheckAddress(n.Address), CheckZone(n.Zone)); err != nil {
@@ -313,12 +319,12 @@ func (g *Genesis) checkKeys() error {
 		addresses[n.Address] = i
 	}
 	for i, k := range g.Clients {
-		if err := add(fmt.Sprintf("client %d", i), k); err != nil {
+		if err := add("client", i, k); err != nil {
 			return err
 		}
 	}
 	for i, k := range g.Operators {
-		if err := add(fmt.Sprintf("operator %d", i), k); err != nil {
+		if err := add("operator", i, k); err != nil {
 			return err
 		}
 	}
@@ -360,40 +366,23 @@ func CheckAddress(address string) error {
 // ParseKey reads a public key in lower-case hexadecimal and refuses those that
 // must not be registered (auth.CheckKey).
 func ParseKey(text string) (key auth.PublicKey, err error) {
-	raw, err := hex.DecodeString(text)
-	if err != nil || len(raw) != len(key) || hex.EncodeToString(raw) != text {
-		return key, fmt.Errorf("key %q is not %d bytes in lower-case hexadecimal", text, len(key))
+	valid := len(text) == hex.EncodedLen(len(key)) && !strings.ContainsAny(text, "ABCDEF")
+	if valid {
+		_, err = hex.Decode(key[:], []byte(text))
 	}
-	copy(key[:], raw)
+	if !valid || err != nil {
+		return auth.PublicKey{}, fmt.Errorf("key %q is not %d bytes in lower-case hexadecimal", text, len(key))
+	}
 	return key, auth.CheckKey(key)
 }
 
 // Config validates the genesis and returns the configuration of the cluster's group.
 func (g *Genesis) Config() (*pbft.Config, error) {
-	if err := g.check(); err != nil {
+	c, err := g.checked(g.Encode())
+	if err != nil {
 		return nil, err
 	}
-	return g.config()
-}
-
-// config is Config for a genesis that has been checked.
-func (g *Genesis) config() (*pbft.Config, error) {
-	c := &pbft.Config{Cluster: g.ID(), Params: g.Params.Params()}
-	for _, n := range g.firstGroup() {
-		key, err := ParseKey(n.Key)
-		if err != nil {
-			return nil, err
-		}
-		c.Members = append(c.Members, key)
-	}
-	if g.Recovered != nil {
-		base, err := g.Recovered.base()
-		if err != nil {
-			return nil, err
-		}
-		c.Base = base
-	}
-	return c, nil
+	return c.config()
 }
 
 // Principals are the keys of the clients, who may use every keyspace.

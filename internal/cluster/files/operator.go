@@ -9,12 +9,12 @@ import (
 
 // ReadKnown returns the genesis of a directory, and what else it records about the cluster.
 func ReadKnown(dir string) (*Genesis, *directory.Copy, error) {
-	g, err := ReadGenesis(filepath.Join(dir, GenesisFile))
+	c, err := readChecked(filepath.Join(dir, GenesisFile))
 	if err != nil {
 		return nil, nil, err
 	}
-	known, err := ReadDirectory(dir, g)
-	return g, known, err
+	known, err := c.readDirectory(dir)
+	return c.genesis, known, err
 }
 
 // PreferOperator reports whether to connect with an operator's directory rather than a
