@@ -19,6 +19,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -127,6 +128,7 @@ func TestWaiterWhoseLeaseHasEndedDoesNotGetTheLock(t *testing.T) {
 	}
 }
 
+// Each part is within the limit, but two of them share a keyspace.
 func TestTransactionAboveTheLimitsIsNotSent(t *testing.T) {
 	scripted(t, func(s *script) {
 		s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
@@ -134,8 +136,9 @@ func TestTransactionAboveTheLimitsIsNotSent(t *testing.T) {
 			return accept(keyspace, op)
 		}
 		a, b, read := s.c.Keyspace("a"), s.c.Keyspace("b"), kv.Op(kv.Range{Interval: kv.Key([]byte("k"))})
-		short, long := kv.Txn{Then: []kv.Op{read}}, kv.Txn{Then: slices.Repeat([]kv.Op{read}, 20_000)}
-		for name, parts := range map[string][]Part{"in one keyspace": {a.Part(short), a.Part(long)}, "a read of two": {a.Part(short), b.Part(long)}} {
+		full := kv.Txn{Then: slices.Repeat([]kv.Op{read}, kv.LimitsAt(protocol.Newest, machine.Limits{}).TxnOps)}
+		one := kv.Txn{Then: []kv.Op{read}}
+		for name, parts := range map[string][]Part{"in one keyspace": {a.Part(one), a.Part(full)}, "a read of two": {a.Part(one), b.Part(one), b.Part(full)}} {
 			_, err := s.c.Transact(s.t.Context(), parts...)
 			expectError(s.t, name, err, "that max-txn-ops allows")
 		}

@@ -49,8 +49,10 @@ func TestStartRefusesAForeignStoreAndAnInvalidEpoch(t *testing.T) {
 		t.Errorf("with the store of another group: %v", err)
 	}
 	s.cfg.Group--
-	e, m := sampleEpoch(), s.all[1]
-	e.closing.Next = e.closing.Next[1:]
+	s.replace(1, 11, s.client)
+	m := s.all[2]
+	e := *m.host.epochs.present()
+	e.closing.Next = e.closing.Next[:len(e.closing.Next)-1]
 	m.log.Append(e.record())
 	if _, err := m.open(true, nil); !errors.Is(err, wire.ErrMalformed) {
 		t.Errorf("with an epoch whose members do not decode: %v", err)
