@@ -29,6 +29,7 @@ func Check(n Size) error {
 func Vouched(n Size, votes int) bool { return votes >= n.Weak() }
 func Witnesses(n Size) int { return n.Weak() }
 func Spare(n Size) int { return n.Weak() }
+func Larger(a, b Size) bool { return a.Weak() > b.Weak() }
 type Disk struct{ Synced bool }
 func (d *Disk) Sync() error { d.Synced = true; return nil }
 func Save(d *Disk) error { return errors.Join(d.Sync()) }
@@ -39,7 +40,7 @@ func TestOwn(t *testing.T) {
 	var d Disk
 	Spare(4)
 	Witnesses(4)
-	if Check(0) == nil || Vouched(4, 1) || Save(&d) != nil || !d.Synced { t.Fatal() }
+	if Check(0) == nil || Vouched(4, 1) || Larger(4, 4) || !Larger(7, 4) || Save(&d) != nil || !d.Synced { t.Fatal() }
 }
 func TestBroken(t *testing.T) { t.Fatal(Spare(4)) }
 `,
@@ -108,7 +109,7 @@ func TestCriticalMutants(t *testing.T) {
 		"SURVIVED.*Spare.*no test notices")
 
 	m.write(criticalList, "quorum/quorum.go\tSpare\tn.Weak()\tonly a hint\n")
-	m.expect("critical", true, "3 are killed, 1 are explained", "round 3: .* after 0 runs")
+	m.expect("critical", true, "5 are killed, 1 are explained", "round 3: .* after 0 runs")
 
 	// A kill is forgotten with its test.
 	m.write("user/user_test.go", "package user\n")
@@ -124,7 +125,7 @@ func TestSampleResumes(t *testing.T) {
 	if err := judgeSample(stopped, m.options, replicaSide); !errors.Is(err, errUnfinished) {
 		t.Fatalf("a stopped run returns %v", err)
 	}
-	m.expect("sample", true, "drew 8 covered mutants of 8.* 5 killed .* 3 survived, 0 open",
+	m.expect("sample", true, "drew 11 covered mutants of 11.* 8 killed .* 3 survived, 0 open",
 		"SURVIVED.*guard\tn == -1\tit makes no difference", "SURVIVED.*bound\tvotes >= n.Weak")
-	m.expect("sample", true, "5 killed", "round 3: .* after 0 runs")
+	m.expect("sample", true, "8 killed", "round 3: .* after 0 runs")
 }

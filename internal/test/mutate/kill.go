@@ -17,7 +17,8 @@ import (
 //  3. If one mutant made a difference in the failed run, that one is killed. Otherwise each half of the others is examined in turn.
 //
 // For example, one culprit among 32 suspects takes at most twelve runs, and 32 harmless mutants take one.
-// A mutant may hide another, which then counts as a survivor, so the killed share errs downwards.
+// Two mutants of one line may cancel each other, as in a.F() < b.F(), so they never run together. Others rarely do, and then
+// count as survivors: the killed share errs downwards.
 
 // newMutantSearch returns a search for tests that kill the wanted mutants.
 func newMutantSearch(o options, name string, m *module, mutants []*site) (*search, error) {
@@ -46,15 +47,34 @@ func (s *search) examineMutants(ctx context.Context, t test, mutants []*site) er
 	if len(mutants) == 0 {
 		return nil
 	}
+	together := onePerLine(mutants)
 	expected, _ := s.costOf(t)
-	o, err := s.trial(ctx, t, mutants, expected.limit())
+	o, err := s.trial(ctx, t, together, expected.limit())
 	if err != nil {
 		return err
 	}
 	if o.passed {
-		return s.acquit(t, mutants)
+		err = s.acquit(t, together)
+	} else {
+		err = s.blame(ctx, t, slices.DeleteFunc(together, func(x *site) bool { return !slices.Contains(o.hit, x) }), o)
 	}
-	suspects := slices.DeleteFunc(slices.Clone(mutants), func(x *site) bool { return !slices.Contains(o.hit, x) })
+	if err != nil {
+		return err
+	}
+	return s.examineMutants(ctx, t, mutants)
+}
+
+func onePerLine(mutants []*site) (chosen []*site) {
+	for _, x := range mutants {
+		if !slices.ContainsFunc(chosen, func(other *site) bool { return other.file == x.file && other.line == x.line }) {
+			chosen = append(chosen, x)
+		}
+	}
+	return chosen
+}
+
+// blame kills or acquits each of the mutants that have made a difference in a failed run.
+func (s *search) blame(ctx context.Context, t test, suspects []*site, failure outcome) error {
 	if err := s.acquitByControl(ctx, t, suspects); err != nil {
 		return err
 	}
@@ -62,18 +82,14 @@ func (s *search) examineMutants(ctx context.Context, t test, mutants []*site) er
 	case 0: // no mutant has caused this failure, so the test is unreliable here
 		return s.update(t, func(known *testProgress) { known.Done = true })
 	case 1:
-		err = s.convict(ctx, t, suspects[0], o)
-	default:
-		for half := range slices.Chunk(suspects, (len(suspects)+1)/2) {
-			if err := s.examineMutants(ctx, t, half); err != nil {
-				return err
-			}
+		return s.convict(ctx, t, suspects[0], failure)
+	}
+	for half := range slices.Chunk(suspects, (len(suspects)+1)/2) {
+		if err := s.examineMutants(ctx, t, half); err != nil {
+			return err
 		}
 	}
-	if err != nil {
-		return err
-	}
-	return s.examineMutants(ctx, t, mutants)
+	return nil
 }
 
 func (s *search) acquit(t test, mutants []*site) error {
