@@ -27,7 +27,7 @@ type testProgress struct {
 	Program string          // the digest of its source
 	Done    bool            `json:",omitempty"` // it has nothing more to tell
 	Failed  bool            `json:",omitempty"` // without a mutant
-	Passed  map[string]bool `json:",omitempty"` // with these mutants
+	Passed  map[string]bool // with these mutants; never nil
 }
 
 // loadProgress keeps those results of an earlier run whose source has not changed.

@@ -87,3 +87,17 @@ func TestScope(t *testing.T) {
 		}
 	}
 }
+
+func TestLoadedProgressTakesFurtherResults(t *testing.T) {
+	s := &search{build: &build{dir: t.TempDir(), digest: "overlay"}, options: options{cache: t.TempDir()}}
+	for _, passed := range [][]*site{nil, {{key: "a"}}} {
+		var err error
+		s.progress, err = loadProgress(s.progressFile(), s.build)
+		check(t, err)
+		check(t, s.acquit("p TestP", passed))
+		check(t, s.save())
+	}
+	if !s.progress.Tests["p TestP"].Passed["a"] {
+		t.Error("the result is lost")
+	}
+}
