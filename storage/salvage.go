@@ -117,6 +117,9 @@ func (s *salvage) readManifest() ([][]pebble.SSTableInfo, error) {
 		return nil, unreadable(err)
 	}
 	levels, err := db.SSTables()
+	if err != nil { // it fails if a table is missing
+		err = unreadable(err)
+	}
 	return levels, errors.Join(err, db.Close())
 }
 

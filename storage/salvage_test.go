@@ -107,6 +107,17 @@ func filesWith(t testing.TB, fsys FS, suffixes ...string) (paths []string) {
 	return paths
 }
 
+func TestSalvageGoesOnWithoutAMissingTable(t *testing.T) {
+	fsys, rows, nodes := layeredStore(t)
+	for _, path := range filesWith(t, fsys, ".sst") {
+		damaged := fsys.Crash()
+		if err := damaged.Remove(path); err != nil {
+			t.Fatal(err)
+		}
+		checkSalvage(t, "without "+path, damaged, rows, nodes, len(rows))
+	}
+}
+
 const rowsPerBlock = 45 // of a layeredStore, at most
 
 func TestSalvageLosesOnlyTheDamagedBlock(t *testing.T) {
