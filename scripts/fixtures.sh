@@ -408,6 +408,23 @@ accused() {
   pack accused
 }
 
+# repairing truncates the tables of node 0's store, and kills that node while it waits for its peers to repair them.
+repairing() {
+  export TAGMA_DIR=repairing
+  t init --nodes $nodes --base-port "$port"
+  start_all
+  for i in $(seq 100 399); do echo "{\"key\":\"orders/$i\",\"value\":\"order $i\"}"; done | t load -
+  t defrag # the WAL no longer has the rows
+  settle
+  stop TERM
+  truncate --size=100 repairing/node-0/rows/*.sst
+  start 0 node-0 --monitor "127.0.0.1:$((port + 4))"
+  waiting() { [[ -d repairing/node-0/rows-damaged ]] && curl -fs --noproxy '*' "http://127.0.0.1:$((port + 4))/debug/state" | grep -q 'fetching the damaged'; }
+  await waiting
+  stop KILL
+  pack repairing
+}
+
 fifth_release() {
   nodes=4 compress='zstd -19 --long=24' suffix=zst port=${base:-21590} protocol=5
   build_with 6e5939f leftovers
@@ -415,6 +432,8 @@ fifth_release() {
   single_node protocol5-killed KILL
   port=$((port - 15)) # the fixed ports end at 21600
   accused
+  port=$((port - 10))
+  repairing
 }
 
 case $("$tagma" version -w json) in

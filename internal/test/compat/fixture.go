@@ -76,6 +76,10 @@ const (
 // It also holds the directories export (of the evidence) and backup, and the files default.db, receipt.json and proposal.
 const Accused Fixture = "accused"
 
+// Repairing is a stopped cluster of Release5 with four nodes. Node 0 had lost its rows, and was killed
+// after it had salvaged its store, while it waited for its peers.
+const Repairing Fixture = "repairing"
+
 // OpenTransaction is a cluster of protocol version 3 from shortly before Release3. It has two nodes
 // with groups of one, and its table "bank" has split. Both nodes have accepted their parts of a
 // transfer, and no vote has arrived. It also holds the file receipt.json.

@@ -35,3 +35,16 @@ func TestAccusedFixture(t *testing.T) {
 		c.run("proposal", "submit", filepath.Join(c.Dir, "proposal"))
 	})
 }
+
+// TestRepairingFixture requires that this build finishes a repair that Release5 has begun.
+func TestRepairingFixture(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	c := startUnfinished(t, Repairing)
+	c.awaitHealth(Release5.Protocol())
+	c.requireNoEvidence()
+	c.Stop(3) // every quorum now has node 0
+	if all := allPairs(t, c.Dir, "default"); len(all) != 300 || all[299] != "orders/399=order 399" {
+		t.Errorf("the cluster has %d keys", len(all))
+	}
+}
