@@ -137,7 +137,7 @@ linters:
           internal/base/edverify/(verify|verify_test)|\
           internal/base/spool/(spool|spool_test)|\
           internal/cluster/files/(genesis|genesis_test|key|recovered|recovered_test)|\
-          internal/lab/live/(attackers|attacks|flips|history|kills|ledger|live_test|load|plot|proc_linux|proc_other|profiles|soak)|\
+          internal/lab/live/(attackers|attacks|history|kills|ledger|live_test|load|plot|proc_linux|proc_other|profiles|soak)|\
           internal/lab/proxy/(proxy)|\
           internal/lab/testbed/(process)|\
           internal/test/arch/(arch_test|attacks|doc|docs|hygiene|maps|pure|rooms|rules_test|texts_test|tree)|\

@@ -44,7 +44,7 @@ var shortRuns = map[string]string{
 }
 
 // startedBy names, for each hidden command, a short run that starts it as a child process.
-var startedBy = map[string]string{"attacker": "attacks", "worker": "bank run"}
+var startedBy = map[string]string{"attacker": "attacks", "worker": "hosts soak"}
 
 func TestEveryCommandHasAShortRun(t *testing.T) {
 	unused := maps.Clone(shortRuns)

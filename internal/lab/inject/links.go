@@ -11,9 +11,6 @@ import (
 // without one is direct, which saves CPU time.
 type Links map[int]map[int]*proxy.Proxy
 
-// Clients stands for the ID of a node in the links of clients.
-const Clients = -1
-
 // Add gives a node a proxy to each other address, whose index is a node's ID. The proxies run on
 // host, or on this machine if that is nil.
 func (l Links) Add(from int, host *netns.Host, addresses []string) error {

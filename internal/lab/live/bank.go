@@ -90,21 +90,6 @@ func createBank(ctx context.Context, dir string, layout client.TableLayout) (ban
 // hostileDir is that of the second client key.
 func hostileDir(c *testbed.Cluster) string { return filepath.Join(c.Dir, "client-1") }
 
-// keyspaceOf returns the shard of a key, as far as the client knows.
-func (c bankClient) keyspaceOf(key []byte) string {
-	shard := c.table.ShardOf(key)
-	return c.table.Keyspaces()[shard]
-}
-
-// groupOf returns the group that last served a key's shard to this client.
-func (c bankClient) groupOf(key []byte) uint64 {
-	route, err := c.table.Route(kv.Key(key))
-	if err != nil {
-		panic(err) // one key has one route
-	}
-	return route.Config().Group
-}
-
 // awaitUnlocked returns once every shard has been without write locks on some keys.
 func (c bankClient) awaitUnlocked(ctx context.Context, keys kv.Interval) error {
 	shards, err := c.table.Shards(ctx)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -214,12 +215,16 @@ func (x *bankBench) throughput(ctx context.Context, c *testbed.Cluster, across, 
 }
 
 func (x *bankBench) hostile(ctx context.Context, c *testbed.Cluster, honest measurement) error {
-	f, err := openForger(ctx, c)
+	b, err := openBank(ctx, client.Options{Dir: hostileDir(c), Timeout: patience})
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	h, seconds := &hoarder{forger: f, lifetime: x.lifetime}, 0.0
+	defer b.Close()
+	f, err := model.NewForger(b.Client, hostileDir(c))
+	if err != nil {
+		return err
+	}
+	h, seconds := &hoarder{bankClient: b, Forger: f, lifetime: x.lifetime}, 0.0
 	m, err := x.compare(ctx, c, "hostile", func(d time.Duration) (rate float64, err error) {
 		err = h.during(ctx, func() error {
 			began := time.Now()
@@ -233,7 +238,7 @@ func (x *bankBench) hostile(ctx context.Context, c *testbed.Cluster, honest meas
 		return err
 	}
 	return x.printf("hostile callers=%d beside_per_s=%.0f alone_per_s=%.0f ratio=%.2f target_min=0.8 hostile_requests_per_s=%.0f renewals_per_s=%.0f shards=%d first_locks=%d",
-		hostileCallers, m[0], m[1], m[0]/m[1], float64(h.requests.Load())/seconds, float64(h.accepted.Load())/seconds, len(f.table.Keyspaces()), h.first.Load()/h.starts)
+		hostileCallers, m[0], m[1], m[0]/m[1], float64(h.requests.Load())/seconds, float64(h.accepted.Load())/seconds, len(b.table.Keyspaces()), h.first.Load()/h.starts)
 }
 
 // accountPair is two keys that only ever change together.
@@ -261,7 +266,7 @@ func newPairs(ctx context.Context, c bankClient) (across, within accountPairs, _
 		puts = append(puts, kv.Put{Key: a, Value: randomBytes(benchValue)}, kv.Put{Key: b, Value: randomBytes(benchValue)})
 	}
 	for a := 0; len(across.idle) < benchPairs; a += 2 {
-		if b := a + 1; c.groupOf(key(a, "")) != c.groupOf(key(b, "")) {
+		if b := a + 1; model.GroupOf(c.table, key(a, "")) != model.GroupOf(c.table, key(b, "")) {
 			add(across, key(a, "a"), key(b, "a"))
 			add(across, key(b, "b"), key(a, "b"))
 			add(within, key(a, "c"), key(a, "d"))
@@ -293,7 +298,7 @@ func (p accountPairs) transfer(ctx context.Context) error {
 func (p accountPairs) inOneGroup() (count int) {
 	for range benchPairs {
 		pair := <-p.idle
-		if p.idle <- pair; p.groupOf(pair.keys[0]) == p.groupOf(pair.keys[1]) {
+		if p.idle <- pair; model.GroupOf(p.table, pair.keys[0]) == model.GroupOf(p.table, pair.keys[1]) {
 			count++
 		}
 	}

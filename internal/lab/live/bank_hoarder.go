@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -19,7 +20,8 @@ const hoarderRetry = 500 * time.Millisecond
 // hoarder holds all the locks that one client key may have in each shard. It sends one part of each
 // transaction, replays it once, and replaces it after its deadline.
 type hoarder struct {
-	*forger
+	bankClient
+	model.Forger
 	lifetime time.Duration
 
 	starts             int64        // calls of during
@@ -73,21 +75,21 @@ func (h *hoarder) during(ctx context.Context, work func() error) error {
 // hold keeps one key locked until holding ends. The first deadlines are spread, so that locks
 // expire at a steady rate from the start.
 func (h *hoarder) hold(ctx, holding context.Context, puts [2]kv.Put, part int, begun func()) error {
-	t := h.forge(puts, time.Now().Add(hoarderRetry+rand.N(h.lifetime-hoarderRetry)))
-	err := h.send(ctx, t, part)
+	t := h.Forge(h.table, puts, time.Now().Add(hoarderRetry+rand.N(h.lifetime-hoarderRetry)))
+	err := h.Send(ctx, t, part)
 	if err == nil {
 		h.first.Add(1)
 	}
-	for begun(); err == nil || isRefusal(err); {
+	for begun(); err == nil || model.IsRefusal(err); {
 		if err == nil && !h.keep(ctx, holding, t, part) {
-			_, err := h.cancel(ctx, t)
+			_, err := h.Cancel(ctx, t)
 			return err
 		}
 		if !sleep(holding, hoarderRetry) {
 			return nil
 		}
-		t = h.forge(puts, time.Now().Add(h.lifetime))
-		if err = h.send(ctx, t, part); err == nil {
+		t = h.Forge(h.table, puts, time.Now().Add(h.lifetime))
+		if err = h.Send(ctx, t, part); err == nil {
 			h.accepted.Add(1)
 		}
 		h.requests.Add(1)
@@ -96,19 +98,14 @@ func (h *hoarder) hold(ctx, holding context.Context, puts [2]kv.Put, part int, b
 }
 
 // keep replays an accepted part, and waits for its deadline. It reports false if holding ends first.
-func (h *hoarder) keep(ctx, holding context.Context, t *forgery, part int) bool {
+func (h *hoarder) keep(ctx, holding context.Context, t *model.Forgery, part int) bool {
 	since, deadline := time.Now(), time.UnixMilli(t.Deadline)
 	if !sleep(holding, time.Until(deadline.Add(-h.lifetime/2))) {
 		return false
 	}
 	if time.Since(since) > hoarderRetry { // not all the first ones at once
-		_ = h.send(ctx, t, part) // it is refused
+		_ = h.Send(ctx, t, part) // it is refused
 		h.requests.Add(1)
 	}
 	return sleep(holding, time.Until(deadline))
-}
-
-func isRefusal(err error) bool {
-	_, refused := errors.AsType[kv.Code](err)
-	return refused
 }

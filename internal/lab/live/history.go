@@ -178,10 +178,8 @@ var errUndecided = errors.New("a history was not decided in time")
 
 // check finds out whether the history is linearizable. One that is not is written
 // to dir, with a picture.
-func (h *history) check(dir string) error { return h.checkAgainst(register, dir) }
-
-func (h *history) checkAgainst(model porcupine.Model, dir string) error {
-	result, info := porcupine.CheckOperationsVerbose(model, h.ops, searchTime)
+func (h *history) check(dir string) error {
+	result, info := porcupine.CheckOperationsVerbose(register, h.ops, searchTime)
 	switch result {
 	case porcupine.Ok:
 		return nil
@@ -194,7 +192,7 @@ func (h *history) checkAgainst(model porcupine.Model, dir string) error {
 		err = os.WriteFile(name+".json", text, 0o644)
 	}
 	if err == nil {
-		err = porcupine.VisualizePath(model, info, name+".html")
+		err = porcupine.VisualizePath(register, info, name+".html")
 	}
 	return errors.Join(&testbed.Violation{What: fmt.Sprintf("history %d is not linearizable: see %s.html", h.number, name), Dir: dir}, err)
 }

@@ -209,7 +209,7 @@ func (f *faults) cut(ctx context.Context, id int) (err error) {
 func (f *faults) keepMoving(ctx context.Context) (moves int) {
 	for i := 0; sleep(ctx, soakPause); i++ {
 		keyspace := checkedKeyspaces[i%len(checkedKeyspaces)]
-		if err := f.Move(ctx, keyspace, f.logf, func(testbed.Placement) bool { return true }); err == nil {
+		if err := f.Move(ctx, keyspace, f.logf); err == nil {
 			moves++
 		} else if ctx.Err() == nil { // a fault may be in the way
 			f.logf("moving %s failed: %v", keyspace, err)

@@ -51,12 +51,7 @@ func mixCmd() *cobra.Command {
 			if !cmd.Flags().Changed("seed") {
 				c.Seed = rand.Uint64N(1e9)
 			}
-			c.Out = cmd.OutOrStdout()
-			failed, err := c.Run(cmd.Context())
-			if len(failed) > 0 {
-				return errors.Join(&testbed.Violation{What: fmt.Sprintf("the seeds %v violate the model", failed), Dir: c.Dir}, err)
-			}
-			return err
+			return runCampaign(cmd, c)
 		},
 	}
 	for line := range slices.Chunk(mix.Names(), 8) {
@@ -70,11 +65,21 @@ func mixCmd() *cobra.Command {
 	f.StringSliceVar(&c.Entries, "entries", nil, "comma-separated `names` to run in place of those that the seed draws")
 	f.StringSliceVar(&c.Without, "without", nil, "comma-separated `names` of entries to leave out")
 	f.StringSliceVar(&c.Matrices, "matrix", nil, "comma-separated `files` of the pairs that have overlapped; runs add to the first, which campaigns may share")
+	f.IntVar(&c.FleetSize, "fleet-size", mix.FleetSize, "`number` of clients of the entry fleet")
 	f.BoolVar(&c.Keep, "keep", false, "also keep the logs of runs that pass")
 	f.BoolVar(&c.Shrink, "shrink", false, "after a violation, drop entries for as long as it recurs")
 	f.DurationVar((*time.Duration)(&c.Patience), "patience", patience, "least `time` for which a call must keep failing to violate a rule")
 	f.StringVar(&c.Dir, "dir", os.TempDir(), "existing `directory` in which each run makes its own")
 	return cmd
+}
+
+func runCampaign(cmd *cobra.Command, c *mix.Campaign) error {
+	c.Out = cmd.OutOrStdout()
+	failed, err := c.Run(cmd.Context())
+	if len(failed) > 0 {
+		return errors.Join(&testbed.Violation{What: fmt.Sprintf("the seeds %v violate the model", failed), Dir: c.Dir}, err)
+	}
+	return err
 }
 
 func checkMix(c *mix.Campaign) (err error) {
@@ -83,8 +88,8 @@ func checkMix(c *mix.Campaign) (err error) {
 			return fmt.Errorf("there is no entry %q; see `tagma-live mix --help`", name)
 		}
 	}
-	if c.Time <= 0 || c.Patience <= 0 || c.For < 0 {
-		return errors.New("--time and --patience must be positive, and --for must not be negative")
+	if c.Time <= 0 || c.Patience <= 0 || c.FleetSize <= 0 || c.For < 0 {
+		return errors.New("--time, --patience and --fleet-size must be positive, and --for must not be negative")
 	}
 	if c.Binary, err = filepath.Abs(c.Binary); err != nil {
 		return err

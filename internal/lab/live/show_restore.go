@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -18,6 +19,8 @@ const (
 	probePause   = 20 * time.Millisecond
 	probeTimeout = 500 * time.Millisecond
 )
+
+func backupDir(c *testbed.Cluster) string { return filepath.Join(c.Dir, "backup") }
 
 // restore fills a keyspace with random values, backs it up, overwrites some and restores it.
 func (s *show) restore(ctx context.Context, c *testbed.Cluster) (string, error) {

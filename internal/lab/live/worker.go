@@ -27,7 +27,6 @@ type worker struct {
 type job struct {
 	Puts    *puts
 	Checked *checked
-	Tellers *tellers
 }
 
 // startWorker returns once the worker is connected and waits for its first step.
@@ -114,8 +113,6 @@ func workerCmd() *cobra.Command {
 				return j.Puts.work(cmd.Context(), s)
 			case j.Checked != nil:
 				return j.Checked.work(cmd.Context(), s)
-			case j.Tellers != nil:
-				return j.Tellers.work(cmd.Context(), s)
 			}
 			return fmt.Errorf("the job %s names no work", args[0])
 		}}

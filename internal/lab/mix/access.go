@@ -47,6 +47,17 @@ func (t *turn) createAccess(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	if t.has(entryFleet) {
+		if err := t.enrolFleet(add); err != nil {
+			return err
+		}
+	}
+	if t.has(entryFraud) {
+		dir, err := add("swindler")
+		if err = cmp.Or(err, t.openSwindler(dir)); err != nil {
+			return err
+		}
+	}
 	if t.has(entryTenant) {
 		dir, err := add("confined", "--keyspaces", tenantPrefix+"*")
 		if err = cmp.Or(err, t.openTenant(dir)); err != nil {

@@ -24,7 +24,7 @@ const (
 	quotaKiB     = 128 // the shop is larger, and the bank's shards are too small to split at it
 	bankQuota    = "quota:default/tables/bank/*"
 	shopQuota    = "quota:shop*"
-	maxShards    = 6
+	maxSplits    = 4
 	noShardLimit = "8GiB"
 )
 
@@ -93,7 +93,7 @@ func (t *turn) awaitSettled(ctx context.Context) error {
 // split lowers the size limit of shards until the bank's largest one has split.
 func (t *turn) split(ctx context.Context) error {
 	before, err := t.bank.shards(ctx)
-	if err != nil || len(before) >= maxShards {
+	if err != nil || len(before) >= t.shards()+maxSplits {
 		return err
 	}
 	all, err := query[keyspaces](ctx, t, "keyspace", "ls")
@@ -149,7 +149,7 @@ func (t *turn) register(ctx context.Context, args ...string) error {
 }
 
 func (t *turn) addNode(ctx context.Context) error {
-	if err := t.register(ctx, "node", "add", "--address", t.address(founders)); err != nil {
+	if err := t.register(ctx, "node", "add", "--address", t.address(t.nodes())); err != nil {
 		return err
 	}
 	return t.awaitSettled(ctx)

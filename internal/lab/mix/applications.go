@@ -17,6 +17,9 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
+// failurePause is the least pause of a caller whose step has failed.
+const failurePause = 100 * time.Millisecond
+
 // step makes a few calls of an application, and checks their answers.
 type step func(context.Context) error
 
@@ -30,19 +33,24 @@ type applications struct {
 func (r *run) startApplications(ctx context.Context) *applications {
 	calling, cancel := context.WithCancel(ctx)
 	a := &applications{steps: map[string]step{}, cancel: cancel}
-	for _, e := range selected(application, r.Entries) {
+	for _, e := range r.selected(application) {
 		for range e.callers {
 			next := r.judged(e.name, e.caller(r))
 			a.steps[e.name] = next
 			a.running.Go(func() {
-				for {
+				for least := time.Duration(0); ; {
 					select {
 					case <-calling.Done():
 						return
 					case <-r.wake[e.name]:
-					case <-time.After(rand.N(2 * e.period)):
+					case <-time.After(least + rand.N(2*e.period+1)):
 					}
-					r.note(e.name, next(calling))
+					err := next(calling)
+					if r.note(e.name, err); err == nil {
+						least = 0
+					} else {
+						least = failurePause
+					}
 				}
 			})
 		}
@@ -86,20 +94,6 @@ func (r *run) puts() step {
 	}
 }
 
-func (r *run) transfers() step {
-	return func(ctx context.Context) error {
-		return r.bank.withTable(ctx, func(t *client.Table) error {
-			_, err := model.Transfer(ctx, t, accounts)
-			if err == nil {
-				r.transferred.Add(1)
-			} else if r.bank.lossy.Load() {
-				return errors.New(err.Error()) // a missing account is no violation then
-			}
-			return err
-		})
-	}
-}
-
 // updates increments a contended counter, whose value equals its version unless an update is lost or repeated.
 func (r *run) updates() step {
 	counter := []byte("counter")
@@ -131,13 +125,19 @@ func (r *run) histories() step {
 	return func(ctx context.Context) error {
 		return r.bank.withTable(ctx, func(t *client.Table) error {
 			var keys [model.TxnKeys][]byte
-			for k := range keys {
-				keys[k] = []byte(r.unique("history/"))
-			}
+			model.KeysApart(t, r.unique("history/"), keys[:])
 			began := model.Now()
-			calling, cancel := context.WithTimeout(ctx, time.Second)
+			calling, cancel := context.WithTimeout(ctx, cmp.Or(r.historyTime, time.Second))
 			defer cancel()
-			history := model.RecordTxns(ctx, calling, t, keys, 500*time.Millisecond, func(model.TxnStep) {})
+			history := model.RecordTxns(ctx, calling, t, keys, cmp.Or(r.historyPause, 500*time.Millisecond), func(s model.TxnStep) {
+				var groups [model.TxnKeys]uint64
+				for k, key := range keys {
+					groups[k] = model.GroupOf(t, key)
+				}
+				if s.WritesAcross(groups) {
+					r.count(eventHistoryAcross)
+				}
+			})
 			if len(history) == 0 {
 				return errors.New("no call of the history has succeeded")
 			}
@@ -150,7 +150,14 @@ func (r *run) histories() step {
 }
 
 func (r *run) snapshots() step {
-	return func(ctx context.Context) error { return r.audit(ctx, r.bank) }
+	return func(ctx context.Context) error {
+		if r.timeout > 0 {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, r.timeout)
+			defer cancel()
+		}
+		return r.audit(ctx, r.bank)
+	}
 }
 
 // verifiedReads relies on a verified read having all that its client has seen.

@@ -19,11 +19,10 @@ import (
 
 // backup is one that its command has reported as complete.
 type backup struct {
-	path      string
-	taken     model.Span
-	transfers int64  // acknowledged before it
-	outdated  bool   // it may have the previous protocol version
-	output    string // names the data that it cannot restore
+	path     string
+	taken    model.Span
+	outdated bool   // it may have the previous protocol version
+	output   string // names the data that it cannot restore
 }
 
 // shelf holds a run's backups. The first is a full one, which nothing deletes.
@@ -93,7 +92,7 @@ func (t *turn) incrementalBackup(ctx context.Context) error {
 }
 
 func (t *turn) takeBackup(ctx context.Context, dir string, flags ...string) (backup, error) {
-	b, called := backup{transfers: t.transferred.Load(), outdated: t.outdated.Load()}, model.Now()
+	b, called := backup{outdated: t.outdated.Load()}, model.Now()
 	r := t.operate(ctx, append([]string{"backup", dir}, flags...)...)
 	var printed struct{ Backup string }
 	if err := cmp.Or(r.err(), json.Unmarshal([]byte(r.stdout), &printed)); err != nil {
@@ -237,7 +236,7 @@ func (t *turn) restoreCopy(ctx context.Context, d *dataset, b backup, flags ...s
 	}
 	pairs, err := c.snapshot(ctx)
 	if err == nil && !t.site.facts.RolledBack(began) {
-		err = t.judge(d, pairs, b.taken, b.transfers)
+		err = t.judge(d, pairs, b.taken, t.acknowledged(b.taken))
 	}
 	return errors.Join(err, t.tagma(ctx, c.kind(), "delete", c.name, "--yes").err())
 }
@@ -248,7 +247,12 @@ func (t *turn) restoreCluster(ctx context.Context) error {
 	if err := t.verify(ctx, b); err != nil {
 		return err
 	}
-	return t.rebuildWith(func(ctx context.Context) (dir string, _ error) {
+	return t.rebuildWith(t.restoringCluster(b))
+}
+
+// restoringCluster returns the step of a rebuild that makes the new cluster from a backup.
+func (t *turn) restoringCluster(b backup) func(context.Context) (string, error) {
+	return func(ctx context.Context) (dir string, _ error) {
 		if !exists(t.path(b.path)) {
 			b = pick(t.random, t.backups.kept(t.Dir)...)
 		}
@@ -265,7 +269,7 @@ func (t *turn) restoreCluster(ctx context.Context) error {
 		t.outdated.Store(b.outdated)
 		t.access.agreeToOldUsers()
 		return dir, nil
-	})
+	}
 }
 
 func (s *site) operator() string { return filepath.Join(s.dir, "operator") }

@@ -3,7 +3,6 @@ package mix
 import (
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
@@ -21,11 +20,6 @@ type Campaign struct {
 	Matrices []string      // files with the pairs of other campaigns; the first gets those of this one
 	Shrink   bool
 	Keep     bool // the directories of runs that pass, too
-	Out      io.Writer
-}
-
-func (c *Campaign) printf(format string, args ...any) {
-	_, _ = fmt.Fprintf(c.Out, format+"\n", args...) // the exit code and the kept logs have the result too
 }
 
 // Run returns the seeds that have violated the model.
@@ -112,6 +106,7 @@ func (c *Campaign) once(ctx context.Context, o Options) (report Report, err erro
 	}
 	c.printf("seed %d: the model holds; %d pairs overlapped in %.0f s", o.Seed, len(report.Pairs), time.Since(began).Seconds())
 	if c.Keep {
+		c.printf("seed %d: the logs are in %s", o.Seed, o.Dir)
 		return report, nil
 	}
 	return report, os.RemoveAll(o.Dir)

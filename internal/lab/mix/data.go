@@ -148,12 +148,17 @@ func (d *dataset) snapshot(ctx context.Context) (pairs []kv.KV, _ error) {
 	if !d.isTable {
 		return d.read(ctx, ledgerPrefix)
 	}
+	return d.snapshotOf(ctx, []kv.Interval{allKeys})
+}
+
+// snapshotOf reads some keys of a table as of one moment.
+func (d *dataset) snapshotOf(ctx context.Context, intervals []kv.Interval) (pairs []kv.KV, _ error) {
 	err := d.withTable(ctx, func(t *client.Table) error {
 		s, err := t.Snapshot(ctx)
-		if err != nil {
-			return err
+		for i := 0; err == nil && i < len(intervals); i++ {
+			err = s.Pages(ctx, kv.Range{Interval: intervals[i]}, collect(&pairs))
 		}
-		return s.Pages(ctx, kv.Range{Interval: allKeys}, collect(&pairs))
+		return err
 	})
 	return pairs, err
 }
@@ -178,7 +183,7 @@ func (d *dataset) scan(ctx context.Context, via *dataset) error {
 	return d.checkLedger(pairs, model.Since(called))
 }
 
-// judge checks what a dataset held at one moment of a span, before which so many transfers were acknowledged.
+// judge checks what a dataset held at one moment of a span, in which so many transfers must be.
 func (r *run) judge(d *dataset, pairs []kv.KV, read model.Span, transfers int64) error {
 	if err := d.checkLedger(pairs, read); err != nil || d != r.bank || d.lossy.Load() {
 		return err
@@ -189,20 +194,18 @@ func (r *run) judge(d *dataset, pairs []kv.KV, read model.Span, transfers int64)
 			books.Add(p)
 		}
 	}
-	if d.ledger.RolledBack(0) {
-		transfers = 0
-	}
-	if err := books.Check(accounts, int(transfers)); err != nil {
+	if err := books.Check(r.accounts(), int(transfers)); err != nil {
 		return model.Atomicity.Violated("in a snapshot of the bank, %v", err)
 	}
 	return nil
 }
 
 func (r *run) audit(ctx context.Context, d *dataset) error {
-	called, transfers := model.Now(), r.transferred.Load()
+	called := model.Now()
 	pairs, err := d.snapshot(ctx)
 	if err != nil {
 		return fmt.Errorf("a snapshot of %s: %w", d.name, err)
 	}
-	return r.judge(d, pairs, model.Since(called), transfers)
+	read := model.Since(called)
+	return r.judge(d, pairs, read, r.acknowledged(read))
 }

@@ -36,10 +36,10 @@ type card struct {
 	rested  time.Time // before which it starts only as a companion
 }
 
-func newDealer(seed uint64, names []string, missing func(a, b string) bool) *dealer {
+func newDealer(seed uint64, entries []entry, missing func(a, b string) bool) *dealer {
 	d := &dealer{missing: missing, random: source(seed), tried: map[string]int{}}
 	for _, e := range entries {
-		if e.do != nil && slices.Contains(names, e.name) {
+		if e.do != nil {
 			d.cards = append(d.cards, &card{entry: e})
 		}
 	}
@@ -80,7 +80,9 @@ func (d *dealer) deal(l list) (hand []*card) {
 	defer d.mu.Unlock()
 	d.random.Shuffle(len(d.cards), func(i, j int) { d.cards[i], d.cards[j] = d.cards[j], d.cards[i] })
 	slices.SortStableFunc(d.cards, func(a, b *card) int { return cmp.Compare(a.turns, b.turns) })
-	waiting := d.where(func(c *card) bool { return c.list == l && c.available() && !d.early(c) })
+	waiting := d.where(func(c *card) bool {
+		return c.list == l && c.available() && !d.early(c) && (c.period == 0 || time.Now().After(c.rested)) // a paced entry holds up no round
+	})
 	ready := d.where(func(c *card) bool {
 		return slices.Contains(waiting, c) && c.turns == waiting[0].turns && d.fits(c, operators) && time.Now().After(c.rested)
 	})
@@ -134,7 +136,9 @@ func (d *dealer) putBack(c *card, took time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c.running = false
-	if c.list == fault {
+	if c.period > 0 {
+		c.rested = time.Now().Add(c.period)
+	} else if c.list == fault {
 		c.rested = time.Now().Add(took)
 	}
 }

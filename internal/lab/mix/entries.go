@@ -34,7 +34,7 @@ type entry struct {
 
 	caller   func(*run) step // of an application
 	callers  int
-	period   time.Duration // mean pause of each caller
+	period   time.Duration // mean pause of each caller; for an action or a fault, the least pause between its turns
 	competes bool          // with others for the bank's keys
 
 	do     func(*turn, context.Context) error // of an action or a fault
@@ -46,22 +46,29 @@ type entry struct {
 
 // The entries that also affect how the cluster is set up, or how commands run.
 const (
-	entryEtcd      = "etcd"
-	entryReader    = "reader"
-	entryAbandon   = "abandon"
-	entryTenant    = "tenant"
-	entryUsers     = "users"
-	entryLoginTTL  = "login-ttl"
-	entryReplay    = "login-replay"
-	entryAgent     = "ssh-agent"
-	entryRecover   = "recover"
-	entryUpgrade   = "upgrade"
-	entryClocks    = "clocks"
-	entryCut       = "cut"
-	entryCutLink   = "cut-link"
-	entryStopAny   = "stop-any"
-	entryFirewall  = "firewall"
-	entryInterrupt = "interrupt"
+	entryEtcd       = "etcd"
+	entryReader     = "reader"
+	entryAbandon    = "abandon"
+	entryTenant     = "tenant"
+	entryUsers      = "users"
+	entryLoginTTL   = "login-ttl"
+	entryReplay     = "login-replay"
+	entryAgent      = "ssh-agent"
+	entryRecover    = "recover"
+	entryUpgrade    = "upgrade"
+	entryClocks     = "clocks"
+	entryCut        = "cut"
+	entryCutLink    = "cut-link"
+	entryStopAny    = "stop-any"
+	entryFirewall   = "firewall"
+	entryInterrupt  = "interrupt"
+	entryFleet      = "fleet"
+	entryQuorumLoss = "quorum-loss"
+	entryFraud      = "fraud"
+	entryCongest    = "congest"
+	entryFlip       = "flip"
+
+	entryRestoreSteps = "restore-steps"
 
 	// FullDisk is the entry that needs a mount namespace; see inject.Isolate.
 	FullDisk = "full-disk"
@@ -73,6 +80,8 @@ var entries = []entry{
 	{name: "hot-key", caller: (*run).hotKey, callers: 1, period: 2 * time.Second, competes: true},
 	{name: "read-only", caller: (*run).readOnlyTxns, callers: 1, period: 2 * time.Second, competes: true},
 	{name: entryAbandon, caller: (*run).abandon, callers: 1, period: 3 * time.Second, competes: true},
+	{name: "crash", caller: (*run).crashes, callers: 1, period: 4 * time.Second},
+	{name: entryFraud, caller: (*run).commitFrauds, callers: 1, period: time.Second},
 	{name: entryTenant, caller: (*run).hostileTenant, callers: 1, period: 3 * time.Second},
 	{name: "update", caller: (*run).updates, callers: 2, period: 2 * time.Second, competes: true},
 	{name: "histories", caller: (*run).histories, callers: 1, period: 4 * time.Second},
@@ -81,6 +90,7 @@ var entries = []entry{
 	{name: "locks", caller: (*run).locks, callers: 2, period: 2 * time.Second},
 	{name: "watches", caller: (*run).watches, callers: 1, period: time.Second},
 	{name: "subscriptions", caller: (*run).subscriptions, callers: 1, period: time.Second},
+	{name: entryFleet, caller: (*run).fleetChanges, callers: 1, period: 2 * time.Second},
 	{name: "lists", caller: (*run).lists, callers: 2, period: 2 * time.Second},
 	{name: "cache", caller: (*run).caches, callers: 1, period: 2 * time.Second},
 	{name: "verified", caller: (*run).verifiedReads, callers: 1, period: time.Second},
@@ -119,6 +129,7 @@ var entries = []entry{
 	{name: "pause", list: fault, layers: processes, do: (*turn).pause},
 	{name: entryCut, list: fault, layers: links, do: (*turn).cut},
 	{name: entryCutLink, list: fault, layers: links, do: (*turn).cutOneLink},
+	{name: entryCongest, list: fault, layers: links, do: (*turn).congest},
 	{name: entryStopAny, list: fault, layers: ^layers(0), do: (*turn).stopAny},
 	{name: entryFirewall, list: fault, layers: processes | links, do: (*turn).firewall},
 	{name: entryClocks, list: fault, layers: processes, do: (*turn).skewClocks},
@@ -127,12 +138,12 @@ var entries = []entry{
 	{name: "hoard", list: fault, layers: processes, do: (*turn).hoard, most: 2},
 	{name: "wipe", list: fault, layers: processes, do: (*turn).wipe, most: 2},
 	{name: "stale-disk", list: fault, layers: processes, do: (*turn).revertDisk, most: 2},
-	{name: "flip", list: fault, layers: processes, do: (*turn).flipBit, most: 2},
+	{name: entryFlip, list: fault, layers: processes, do: (*turn).flipBit, most: 2},
 	{name: "bad-sector", list: fault, layers: processes, do: (*turn).zeroSector},
 	{name: "damaged-stores", list: fault, layers: processes | links | diskSpace, do: (*turn).damageStores, most: 2},
 	{name: "bad-wal-pages", list: fault, layers: processes | links | diskSpace, do: (*turn).zeroPages, most: 3},
 	{name: "ruined-wal", list: fault, layers: processes, do: (*turn).ruinWAL, most: 2},
-	{name: "quorum-loss", list: fault, layers: processes | links | diskSpace, do: (*turn).loseQuorum, most: 1, once: true},
+	{name: entryQuorumLoss, list: fault, layers: processes | links | diskSpace, do: (*turn).loseQuorum, most: 1, once: true},
 	{name: entryInterrupt, list: fault}, // it acts within the operator's commands
 }
 

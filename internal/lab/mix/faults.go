@@ -157,6 +157,13 @@ func (t *turn) cut(ctx context.Context) error {
 	})
 }
 
+// congest delays and limits all links of one node.
+func (t *turn) congest(ctx context.Context) error {
+	defer t.start()()
+	defer t.site.cluster.Congest(t.random.IntN(t.site.founders()))()
+	return t.hold(ctx)
+}
+
 // firewall hides some nodes from clients and operators, but not from the other nodes.
 func (t *turn) firewall(ctx context.Context) error {
 	defer t.start()()
@@ -233,14 +240,6 @@ func (t *turn) damage(ctx context.Context, change func(dir string) error) error 
 }
 
 func (t *turn) wipe(ctx context.Context) error { return t.damage(ctx, testbed.EraseData) }
-
-func (t *turn) flipBit(ctx context.Context) error {
-	return t.damage(ctx, func(dir string) error {
-		where, err := testbed.FlipBitIn(dir, t.random)
-		t.log.Printf("%s: %s", t.name, where)
-		return err
-	})
-}
 
 // revertDisk starts the suspect from a copy of its directory that is a few seconds old.
 func (t *turn) revertDisk(ctx context.Context) error {

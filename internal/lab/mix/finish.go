@@ -16,8 +16,12 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/doctor"
 )
 
-// nodeBound is what a node may hold after a run, whose data takes a few MiB. The memory is the default budget.
-var nodeBound = model.Usage{MemoryMiB: 1024, DiskMiB: 320, OpenFiles: 512, Sockets: 48}
+// nodeBound is what a node may hold after a run, whose data takes a few MiB unless its preset has
+// more. The memory is the default budget.
+func (r *run) nodeBound() model.Usage {
+	keys := int64(len(r.records) + r.accountCount) // each gets 4 KiB, for its history and for the copies of restores
+	return model.Usage{MemoryMiB: 1024, DiskMiB: 320 + keys>>8, OpenFiles: 512, Sockets: 8 * int64(max(r.nodes(), founders))}
+}
 
 // speedChecks are those of `tagma doctor` whose findings depend on the machine.
 var speedChecks = []string{"clock skew", "sync time", "links", "cpu"}
@@ -28,6 +32,9 @@ func (t *turn) finish(ctx context.Context, apps *applications) error {
 		return t.Patience.Require(ctx, rule, what, func() error { return try(ctx) })
 	}
 	apps.stop()
+	if t.steadyLiar {
+		t.note("audit", errors.Join(t.unmaskLiar(ctx), t.site.suspect.restart(nil)))
+	}
 	if err := require(model.WayBack, "following the doctor", t.consultDoctor); err != nil {
 		return err
 	}
@@ -40,7 +47,11 @@ func (t *turn) finish(ctx context.Context, apps *applications) error {
 		checks.Go(func() { t.note(name, require(model.Bystanders, "the application "+name, next)) })
 	}
 	checks.Wait()
+	t.fleet.stop()
 	t.note("compete", require(model.Bystanders, "running the bank's applications together", apps.compete))
+	if t.has(entryFraud) {
+		t.note(entryFraud, require(model.Bystanders, "replaying old parts", t.replayFrauds))
+	}
 	if t.has(entryTenant) {
 		t.note(entryTenant, require(model.Bystanders, "bounding the work of a hostile tenant", t.judgeTenant))
 	}
@@ -161,7 +172,7 @@ func (t *turn) findLeaks(ctx context.Context) error {
 	for _, n := range t.site.all() {
 		usage, unknown := n.usage()
 		t.log.Printf("node %v holds %+v", n, usage)
-		if wrong := cmp.Or(unknown, usage.Within(nodeBound)); wrong != nil {
+		if wrong := cmp.Or(unknown, usage.Within(t.nodeBound())); wrong != nil {
 			err = errors.Join(err, fmt.Errorf("node %v: %w", n, wrong))
 		}
 	}

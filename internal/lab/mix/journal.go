@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"log"
+	"maps"
 	"slices"
 	"sync"
 
@@ -22,13 +23,15 @@ type journal struct {
 	reached Matrix // by earlier runs
 
 	mu     sync.Mutex
-	active map[string]int // by entry
+	active map[string]int          // by entry
+	ended  map[string]model.Moment // by entry, when it was last under way
+	counts map[string]int          // of the entries' successes, and of events
 	report Report
 	wake   map[string]chan struct{} // by application; constant
 }
 
 func newJournal(w io.Writer, reached Matrix) *journal {
-	j := &journal{reached: reached, log: log.New(w, "", log.Lmicroseconds), active: map[string]int{}, report: Report{Pairs: Matrix{}}}
+	j := &journal{reached: reached, log: log.New(w, "", log.Lmicroseconds), active: map[string]int{}, ended: map[string]model.Moment{}, counts: map[string]int{}, report: Report{Pairs: Matrix{}}}
 	j.wake = map[string]chan struct{}{}
 	for _, e := range selected(application, Names()) {
 		j.wake[e.name] = make(chan struct{})
@@ -69,7 +72,15 @@ func (j *journal) begin(name string) (end func()) {
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		j.active[name]--
+		j.ended[name] = model.Now()
 	}
+}
+
+// underWaySince reports whether one of some entries has been under way since a moment.
+func (j *journal) underWaySince(m model.Moment, names ...string) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slices.ContainsFunc(names, func(name string) bool { return j.active[name] > 0 || j.ended[name] > m })
 }
 
 // note records how an operation has ended. Faults cause errors, so only a violation fails the run.
@@ -79,6 +90,7 @@ func (j *journal) note(name string, err error) {
 	v, violated := errors.AsType[*model.Violation](err)
 	switch {
 	case err == nil:
+		j.counts[name]++
 		j.log.Printf("%s: ok", name)
 	case !violated:
 		j.log.Printf("%s: failed: %v", name, err)
@@ -99,4 +111,22 @@ func (j *journal) overlapped(a, b string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.report.Pairs[pair(a, b)] = 1
+}
+
+func (j *journal) count(event string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.counts[event]++
+}
+
+func (j *journal) counted() map[string]int {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return maps.Clone(j.counts)
+}
+
+func (j *journal) violated() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return len(j.report.Violations) > 0
 }

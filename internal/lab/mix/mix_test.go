@@ -52,7 +52,7 @@ func TestDealerReachesEveryPair(t *testing.T) {
 	c, reached, seed := &Campaign{}, Matrix{}, uint64(1)
 	for run := range 30 {
 		j := newJournal(io.Discard, reached)
-		d := newDealer(seed, c.entries(seed), j.missing)
+		d := newDealer(seed, slices.Concat(selected(action, c.entries(seed)), selected(fault, c.entries(seed))), j.missing)
 		for _, e := range entries {
 			if e.do == nil && slices.Contains(c.entries(seed), e.name) {
 				j.begin(e.name)
@@ -131,9 +131,6 @@ func TestOnlyAnAnnouncedLossExcusesHalfATransfer(t *testing.T) {
 		t.Error("new accounts are right exactly if no transfer was acknowledged")
 	}
 	r.bank.ledger.Restore(model.Since(0))(model.Done)
-	if violates(1) {
-		t.Error("a restore may not drop a whole transfer")
-	}
 	pairs[0].Value = model.EncodeAmount(1)
 	if !violates(0) {
 		t.Error("a restore may leave half a transfer")

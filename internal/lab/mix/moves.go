@@ -85,7 +85,10 @@ func (t *turn) move(ctx context.Context) error {
 	if now.destination() != target && !ended.MatchString(events) {
 		return model.Outcomes.Violated("%s stays in group %d after the command %v has succeeded", name, now.Group, r.args)
 	}
-	return t.awaitSettled(ctx)
+	if err = t.awaitSettled(ctx); err == nil && (now.Move != nil || ended.MatchString(events)) {
+		t.count(eventMoved)
+	}
+	return err
 }
 
 var startedMove = regexp.MustCompile(`(?s).*Move (\d+) started`)

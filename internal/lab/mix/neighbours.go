@@ -51,7 +51,7 @@ func (r *run) hotKey() step { return r.inBursts(model.PayTill) }
 func (r *run) readOnlyTxns() step {
 	return r.inBursts(func(ctx context.Context, t *client.Table) error {
 		began := model.Now()
-		total, err := model.ReadTills(ctx, t, accounts)
+		total, err := model.ReadTills(ctx, t, r.accounts())
 		if total != 0 && !r.bank.lossy.Load() && !r.bank.ledger.RolledBack(began) {
 			return model.Atomicity.Violated("a read-only transaction finds %d in tills that add up to 0", total)
 		}
@@ -68,7 +68,7 @@ func (r *run) abandon() step {
 			if _, err := t.Shards(ctx); err != nil {
 				return err
 			}
-			key := model.AnyMoneyKey(accounts)
+			key := model.AnyMoneyKey(r.accounts())
 			ops := []kv.Op{kv.Range{Interval: kv.Key(key)}, kv.Put{Key: key, Value: model.EncodeAmount(1 << 40)}}
 			shard := t.ShardOf(key)
 			keyspace := t.Keyspaces()[shard]

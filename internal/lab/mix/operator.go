@@ -104,7 +104,7 @@ func (t *turn) within(ctx context.Context, limit time.Duration, args ...string) 
 	var stdout, stderr strings.Builder
 	cmd := t.program(args...)
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	cmd.Env = append(cmd.Env, "TAGMA_DIR="+t.site.dir, "TAGMA_WRITE_OUT=json", "TAGMA_TIMEOUT="+callTimeout.String())
+	cmd.Env = append(cmd.Env, "TAGMA_DIR="+t.site.dir, "TAGMA_WRITE_OUT=json", "TAGMA_TIMEOUT="+cmp.Or(t.timeout, callTimeout).String())
 	cmd.Env = append(cmd.Env, sshagent.SocketVariable+"="+agentSocket)
 	cmd.Env = append(cmd.Env, locals3.Environment(t.bucket.URL, t.path("home"))...)
 	t.log.Printf("%s: $ tagma %s", t.name, strings.Join(args, " "))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -25,13 +26,21 @@ const callTimeout = 10 * time.Second // of one operation of a client or a comman
 
 // Options describe one run.
 type Options struct {
-	Binary   string // absolute path of tagma
-	Dir      string // absolute path of an empty directory for the clusters, the logs and operations.log
-	Seed     uint64
-	Entries  []string
-	Time     time.Duration // in which actions and faults begin; it is extended until each has had a turn
-	Patience model.Patience
-	Reached  Matrix // by earlier runs; this one prefers the other pairs
+	Binary    string // absolute path of tagma
+	Dir       string // absolute path of an empty directory for the clusters, the logs and operations.log
+	Seed      uint64
+	Entries   []string
+	Time      time.Duration // in which actions and faults begin; it is extended until each has had a turn
+	Patience  model.Patience
+	Reached   Matrix    // by earlier runs; this one prefers the other pairs
+	FleetSize int       // agents of the entry "fleet"; 0: the default
+	Out       io.Writer // for results
+
+	preset
+}
+
+func (o *Options) printf(format string, args ...any) {
+	_, _ = fmt.Fprintf(o.Out, format+"\n", args...) // the exit code and the kept logs have the result too
 }
 
 // run is what lasts through all clusters of a run.
@@ -47,13 +56,17 @@ type run struct {
 	tenant            confinedKey
 	gateway           *gateway
 	shop, bank, vault *dataset // the vault has users, and is nil if no entry needs it
-	transferred       atomic.Int64
+	fleet             fleet
+	swindler          swindler
+	transferred       transferLog
 	backups           shelf
 	bucket            bucket
 	access            access
 	moves             model.Ledger // commands, by their text in the cluster's history
 	durations         durations
 
+	current  atomic.Pointer[site]
+	lying    atomic.Bool // see preset.steadyLiar
 	outdated atomic.Bool // the cluster may still run the previous protocol version
 	newest   int         // protocol version of the binary
 	audited  bool        // it can write an audit log
@@ -132,7 +145,7 @@ func (r *run) execute(ctx context.Context) error {
 	}
 	apps := r.startApplications(ctx)
 	defer apps.stop()
-	cards := newDealer(r.Seed, r.Entries, r.missing)
+	cards := newDealer(r.Seed, slices.Concat(r.selected(action), r.selected(fault)), r.missing)
 	for left := r.Time; ; {
 		began := time.Now()
 		rebuild := r.disturb(ctx, s, left, cards)
@@ -147,7 +160,9 @@ func (r *run) execute(ctx context.Context) error {
 		s = next
 	}
 	err = r.turn(s, "end", 0).finish(ctx, apps)
-	r.note("audit", s.compareAuditLogs())
+	if r.note("audit", s.compareAuditLogs()); err == nil && r.rehearsal {
+		err = r.turn(s, "rehearsal", 0).rehearse(ctx)
+	}
 	return err
 }
 
@@ -156,7 +171,8 @@ func (r *run) disturb(ctx context.Context, s *site, d time.Duration, from *deale
 	ctx, s.giveUp = context.WithCancelCause(ctx)
 	defer s.giveUp(nil)
 	var turns sync.WaitGroup
-	for end := time.Now().Add(d); launch.Sleep(ctx, rand.N(time.Second/2)) && (time.Now().Before(end) || !from.dealt()); {
+	short := &shortfall{run: r}
+	for end := time.Now().Add(d); launch.Sleep(ctx, rand.N(time.Second/2)) && (time.Now().Before(end) || !from.dealt() || short.worthWaiting()); {
 		hand := from.deal([]list{action, fault}[rand.IntN(2)])
 		together := newBarrier(len(hand))
 		for _, c := range hand {
@@ -171,6 +187,9 @@ func (r *run) disturb(ctx context.Context, s *site, d time.Duration, from *deale
 		}
 	}
 	turns.Wait()
+	if r.printCounts(); ctx.Err() == nil && !r.violated() {
+		r.note("preset", short.lacking())
+	}
 	next, _ := errors.AsType[*rebuild](context.Cause(ctx))
 	return next
 }

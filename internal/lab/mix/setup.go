@@ -60,7 +60,7 @@ func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
 	if err := os.Mkdir(r.path(clustersDir), 0o700); err != nil {
 		return nil, err
 	}
-	if r.has(FullDisk) {
+	if r.has(FullDisk) || r.has(entryRestoreSteps) {
 		if r.disk, err = inject.Mount(r.path(clustersDir), inject.RoomyBytes); err != nil {
 			return nil, fmt.Errorf("%w; add --without %s", err, FullDisk)
 		}
@@ -72,7 +72,7 @@ func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
 		r.outdated.Store(true)
 	}
 	var addresses []string
-	for id := range founders {
+	for id := range r.nodes() {
 		addresses = append(addresses, r.address(id))
 	}
 	if err := launch.Init(ctx, r.Binary, r.path(firstCluster), addresses, flags...); err != nil {
@@ -81,6 +81,7 @@ func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
 	if err := copyDir(r.path(appDir), r.path(firstCluster, "client")); err != nil {
 		return nil, err
 	}
+	r.lying.Store(r.steadyLiar)
 	return r.openSite(firstCluster)
 }
 
@@ -102,11 +103,11 @@ func (t *turn) populate(ctx context.Context) (err error) {
 	if _, _, err := t.shop.keyspace().Put(ctx, kv.Put{Key: []byte("ballast"), Value: make([]byte, quotaKiB<<10)}); err != nil {
 		return err
 	}
-	table, err := t.client.CreateTable(ctx, t.bank.name, client.TableOptions{TableLayout: client.TableLayout{Shards: 2}})
+	table, err := t.client.CreateTable(ctx, t.bank.name, client.TableOptions{TableLayout: client.TableLayout{Shards: t.shards()}})
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(model.OpenAccounts(ctx, table, accounts), t.createAccess(ctx)); err != nil {
+	if err := cmp.Or(model.OpenAccounts(ctx, table, t.accounts()), t.createAccess(ctx)); err != nil {
 		return err
 	}
 	if t.has(entryEtcd) {
@@ -126,10 +127,14 @@ func (t *turn) populate(ctx context.Context) (err error) {
 }
 
 func (r *run) closeClients() {
+	r.fleet.stop()
 	for _, c := range []*client.Client{r.client, r.reader, r.tenant.Client} {
 		if c != nil {
 			c.Close()
 		}
+	}
+	if r.swindler.bank != nil {
+		r.swindler.bank.client.Close()
 	}
 	if r.gateway != nil {
 		r.gateway.close()

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/model"
@@ -55,6 +56,7 @@ type node struct {
 	lost     atomic.Bool  // it cannot start until it is replaced
 	revived  atomic.Bool  // it was lost, and runs with a new key
 	reverted atomic.Bool  // its directory has been rolled back to a copy
+	flipped  atomic.Bool  // a bit of its files has been inverted, at which it may stop
 	upSince  atomic.Int64 // the model.Moment since which it runs undisturbed; 0 if it does not
 
 	mu sync.Mutex // held for as long as somebody keeps the node stopped
@@ -72,15 +74,20 @@ func (r *run) openSite(dir string) (*site, error) {
 		s.nodes = append(s.nodes, &node{site: s, Node: n})
 	}
 	s.suspect = pick(source(r.Seed, "suspect"), s.nodes...)
-	if r.has(entryFirewall) {
+	s.tainted.Store(r.lying.Load())
+	r.current.Store(s)
+	if r.has(entryFirewall) || r.slowLinks {
 		err = c.AddFirewalls()
 	}
-	if err == nil && (r.has(entryCut) || r.has(entryCutLink) || r.has(entryStopAny)) {
+	if err == nil && (r.has(entryCut) || r.has(entryCutLink) || r.has(entryStopAny) || r.has(entryCongest)) {
 		err = c.AddProxies()
 	}
 	if err != nil {
 		c.Close()
 		return nil, err
+	}
+	if r.slowLinks {
+		c.SlowLinks(2*time.Millisecond, 20*time.Millisecond)
 	}
 	for _, n := range s.nodes {
 		if err := n.restart(nil); err != nil {
@@ -105,6 +112,14 @@ func (s *site) others(random *rand.Rand) []*node {
 	nodes := slices.DeleteFunc(s.all(), func(n *node) bool { return n == s.suspect })
 	random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	return nodes
+}
+
+// upSince reports whether all nodes have run undisturbed since a moment.
+func (s *site) upSince(m model.Moment) bool {
+	return !slices.ContainsFunc(s.all(), func(n *node) bool {
+		since := model.Moment(n.upSince.Load())
+		return since == 0 || since > m
+	})
 }
 
 func (s *site) close() {
@@ -189,6 +204,9 @@ func (n *node) start(flags []string) error {
 		return nil
 	}
 	r := n.site.run
+	if r.lying.Load() && n == n.site.suspect {
+		flags = []string{"--byzantine", "lie"}
+	}
 	r.log.Printf("node %v starts %s", n, strings.Join(flags, " "))
 	n.Flags = slices.Concat(n.auditFlags(), n.clockFlags(), flags)
 	failed := n.Start()
@@ -213,7 +231,7 @@ func (n *node) stop() {
 		text := n.Run.Log()
 		if crash := crashLine.FindString(text); crash != "" {
 			s.run.note("node", model.Bystanders.Violated("node %v has crashed: %s", n, crash))
-		} else if !n.faulty() && !s.filled.Load() && !s.recovered.Load() {
+		} else if !n.faulty() && !n.flipped.Load() && !s.filled.Load() && !s.recovered.Load() {
 			s.run.note("node", model.Bystanders.Violated("node %v has stopped by itself: %s", n, testbed.LastLine(text)))
 		}
 	}

@@ -103,6 +103,19 @@ func (l *Ledger) RolledBack(since Moment) bool {
 	return slices.ContainsFunc(l.rollbacks, func(c *change) bool { return c.outcome != NotDone && c.To > since })
 }
 
+// LastRollback returns the latest moment at which a restore or a loss may have taken effect, of those
+// that began before a moment. It returns 0 if there is none.
+func (l *Ledger) LastRollback(before Moment) (last Moment) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.rollbacks {
+		if c.outcome != NotDone && c.From < before {
+			last = max(last, c.To)
+		}
+	}
+	return last
+}
+
 // possible adds the values that a key may have had during a span: that of each change which had begun
 // by its end, unless another change had certainly followed before its start.
 func (l *Ledger) possible(key string, during Span, values map[string]bool, followed map[*change]bool) {

@@ -52,13 +52,13 @@ type Placement struct {
 // Layout is what tagma group ls prints.
 type Layout struct{ Groups []Placement }
 
-// Move takes a keyspace to a random other group that suits, and waits until it has arrived.
-func (c *Cluster) Move(ctx context.Context, keyspace string, logf func(string, ...any), suits func(Placement) bool) error {
+// Move takes a keyspace to a random other group, and waits until it has arrived.
+func (c *Cluster) Move(ctx context.Context, keyspace string, logf func(string, ...any)) error {
 	from, noHome := Query[Placement](ctx, c, "keyspace", "describe", keyspace)
 	l, err := Query[Layout](ctx, c, "group", "ls")
-	others := slices.DeleteFunc(l.Groups, func(g Placement) bool { return g.Group == from.Group || !suits(g) })
+	others := slices.DeleteFunc(l.Groups, func(g Placement) bool { return g.Group == from.Group })
 	if err = errors.Join(noHome, err); err != nil || len(others) == 0 {
-		return cmp.Or(err, errors.New("no other group suits"))
+		return cmp.Or(err, errors.New("there is no other group"))
 	}
 	to := others[rand.IntN(len(others))]
 	logf("%s moves from group %d %v to group %d %v", keyspace, from.Group, from.Nodes, to.Group, to.Nodes)

@@ -36,15 +36,35 @@ func EraseData(dir string) error {
 	return err
 }
 
-// FlipBitIn inverts one bit of a node's WAL or store.
-func FlipBitIn(dir string, random *rand.Rand) (where string, _ error) {
+// Files is a kind of file in a node's directory.
+type Files int
+
+// The kinds.
+const (
+	WALFiles Files = iota
+	StoreFiles
+	OtherFiles // those of the directory itself, such as the key and the genesis
+)
+
+func kindOf(dir, path string) Files {
+	switch filepath.Dir(path) {
+	case filepath.Join(dir, "log"):
+		return WALFiles
+	case filepath.Clean(dir):
+		return OtherFiles
+	}
+	return StoreFiles
+}
+
+// FlipBitIn inverts one bit of a node's files.
+func FlipBitIn(dir string, kind Files, random *rand.Rand) (inject.Bit, error) {
 	sizes := FilesIn(dir)
-	maps.DeleteFunc(sizes, func(path string, size int64) bool {
-		return size == 0 || !slices.Contains([]string{".segment", ".sst", ".tree"}, filepath.Ext(path))
+	maps.DeleteFunc(sizes, func(path string, _ int64) bool {
+		return kindOf(dir, path) != kind || slices.Contains([]string{"log.txt", "pid", "LOCK", "reserve"}, filepath.Base(path))
 	})
 	bit, err := inject.RandomBit(slices.Sorted(maps.Keys(sizes)), random)
 	if err != nil {
-		return "", err
+		return bit, err
 	}
-	return bit.String(), bit.Flip()
+	return bit, bit.Flip()
 }

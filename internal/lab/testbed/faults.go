@@ -110,10 +110,13 @@ func hoardLinks(address string, key ed25519.PrivateKey) (release func(), _ error
 	}, nil
 }
 
-// SlowLinks gives each proxied link a random latency between least and most, in each direction.
+// SlowLinks gives each proxied link, and each firewall, a random latency between least and most, in each direction.
 func (c *Cluster) SlowLinks(least, most time.Duration) {
 	for link := range c.Links.All {
 		link.Latency.Store(int64(least + rand.N(most-least)))
+	}
+	for _, f := range c.firewalls {
+		f.proxy.Latency.Store(int64(least + rand.N(most-least)))
 	}
 }
 

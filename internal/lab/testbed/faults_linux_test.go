@@ -184,9 +184,9 @@ func TestHoardingLowersTheFileLimit(t *testing.T) {
 
 func TestDamageChangesOnlyData(t *testing.T) {
 	dir := t.TempDir()
-	key, segment := filepath.Join(dir, client.KeyFile), filepath.Join(dir, "1.segment")
-	check(t, errors.Join(os.WriteFile(key, []byte{1}, 0o600), os.WriteFile(segment, []byte{1}, 0o600)))
-	_, err := FlipBitIn(dir, rand.New(rand.NewPCG(1, 1)))
+	key, segment := filepath.Join(dir, client.KeyFile), filepath.Join(dir, "log", "1.segment")
+	check(t, errors.Join(os.Mkdir(filepath.Dir(segment), 0o700), os.WriteFile(key, []byte{1}, 0o600), os.WriteFile(segment, []byte{1}, 0o600)))
+	_, err := FlipBitIn(dir, WALFiles, rand.New(rand.NewPCG(1, 1)))
 	check(t, err)
 	if data, err := os.ReadFile(segment); err != nil || slices.Equal(data, []byte{1}) {
 		t.Errorf("the WAL is unchanged: %v, %v", data, err)

@@ -47,12 +47,6 @@ func (c *Cluster) AddProxies() (err error) {
 	return err
 }
 
-// AddClientProxies puts a proxy between the clients and each node, and returns the addresses for clients.
-func (c *Cluster) AddClientProxies() (map[int]string, error) {
-	err := c.Links.Add(inject.Clients, nil, c.listenAddresses())
-	return c.Links.Addresses(inject.Clients), err
-}
-
 // listenAddresses are where the nodes listen, by id.
 func (c *Cluster) listenAddresses() (list []string) {
 	for _, n := range c.Nodes {

@@ -1,4 +1,4 @@
-package live
+package mix
 
 import (
 	"cmp"
@@ -15,7 +15,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/launch"
-	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -46,10 +45,10 @@ var stepOfPhase = map[directory.RestorePhase]restoreStep{
 
 // restorer runs `tagma restore` of the bank's table, and stops it at a step.
 type restorer struct {
-	*testbed.Cluster
-	backup string
-	shards []string    // that it has
-	conn   *admin.Conn // with the operator's key
+	*turn
+	backup    backup
+	keyspaces []string    // of its shards
+	conn      *admin.Conn // with the operator's key
 
 	command  *launch.Process
 	earlier  wire.Digest // the restore that had ended before the command began
@@ -67,10 +66,10 @@ type restoreEnd struct {
 }
 
 func (r *restorer) arguments(more ...string) []string {
-	return append([]string{"restore", r.backup, "--table", bankTable, "--timeout", patience.String()}, more...)
+	return append([]string{"restore", r.backup.path, "--table", r.bank.name, "--timeout", time.Duration(r.Patience).String()}, more...)
 }
 
-func (r *restorer) begin(ctx context.Context) error {
+func (r *restorer) launch(ctx context.Context) error {
 	s, err := r.conn.Directory(ctx)
 	if err != nil {
 		return err
@@ -78,15 +77,14 @@ func (r *restorer) begin(ctx context.Context) error {
 	if s.Restore != nil && !s.Restore.Running() {
 		r.earlier = s.Restore.ID
 	}
-	cmd := exec.CommandContext(ctx, r.Binary, r.arguments("--yes", "--dir", r.Dir)...)
-	inject.Own(cmd)
+	cmd := r.program(r.arguments("--yes", "--dir", r.site.dir)...)
 	r.uploaded = 0
-	r.command, err = launch.Start(cmd, filepath.Join(r.Dir, "restore.log"), (*exec.Cmd).Start)
+	r.command, err = launch.Start(cmd, r.path("restore.log"), (*exec.Cmd).Start)
 	return err
 }
 
-// has reports whether the running command has a file of a name in its working directory.
-func (r *restorer) has(name string) bool {
+// hasFile reports whether the running command has a file of a name in its working directory.
+func (r *restorer) hasFile(name string) bool {
 	open, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", r.command.Pid())) // the pattern is valid
 	for _, descriptor := range open {
 		if path, err := os.Readlink(descriptor); err == nil && filepath.Base(path) == "pages" {
@@ -114,8 +112,8 @@ func (r *restorer) step(ctx context.Context) (restoreStep, error) {
 	if step != stepApproved {
 		return max(step, stepPreparing), err
 	}
-	for ; r.uploaded < len(r.shards); r.uploaded++ {
-		name := []byte(r.shards[r.uploaded])
+	for ; r.uploaded < len(r.keyspaces); r.uploaded++ {
+		name := []byte(r.keyspaces[r.uploaded])
 		state, err := r.conn.Restore(ctx, s.Owner(name).ID, &control.Stage{Restore: control.Restore{Keyspace: name}})
 		if err != nil || state.ID != s.Restore.ID || r.uploaded == 0 && state.Pages == 0 {
 			return stepApproved, err
@@ -123,7 +121,7 @@ func (r *restorer) step(ctx context.Context) (restoreStep, error) {
 			return stepUploading, nil
 		}
 	}
-	sleep(ctx, time.Second) // for a last request that is on its way
+	launch.Sleep(ctx, time.Second) // for a last request that is on its way
 	step, _, err = r.phase(ctx)
 	return max(step, stepUploaded), err
 }
@@ -131,16 +129,16 @@ func (r *restorer) step(ctx context.Context) (restoreStep, error) {
 // pauseAt stops the command at a step or soon after it, and returns the step. Until the upload
 // ends, a prepared command runs only for moments, between which the cluster answers its requests.
 func (r *restorer) pauseAt(ctx context.Context, target restoreStep) (restoreStep, error) {
-	for prepared, moment := false, 10*time.Millisecond; sleep(ctx, moment); {
+	for prepared, moment := false, 10*time.Millisecond; launch.Sleep(ctx, moment); {
 		if r.command.Exited() {
 			return stepEnded, nil
 		}
 		if !prepared {
-			preparing := r.has("copies")
+			preparing := r.hasFile("copies")
 			if preparing && target == stepPreparing {
 				return stepPreparing, inject.Pause(r.command)
 			}
-			prepared = !preparing && r.has("pages") && !r.has("copies")
+			prepared = !preparing && r.hasFile("pages") && !r.hasFile("copies")
 			continue
 		}
 		if target > stepUploaded {
@@ -164,16 +162,17 @@ func (r *restorer) pauseAt(ctx context.Context, target restoreStep) (restoreStep
 	return 0, context.Cause(ctx)
 }
 
-// finish waits for the command, and for all that the cluster does without it.
-func (r *restorer) finish(ctx context.Context) (end restoreEnd, err error) {
+// awaitEnd waits for the command, and for all that the cluster does without it.
+func (r *restorer) awaitEnd(ctx context.Context) (end restoreEnd, err error) {
 	if err := inject.Resume(r.command); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return end, err
 	}
+	defer context.AfterFunc(ctx, r.command.Kill)()
 	<-r.command.Done()
 	end.exit = r.command.Cmd.ProcessState.ExitCode()
-	for ; ; sleep(ctx, 100*time.Millisecond) {
+	for ; ; launch.Sleep(ctx, 100*time.Millisecond) {
 		step, s, err := r.phase(ctx)
-		if err = cmp.Or(r.Running(), err); err != nil || step <= stepApproved {
+		if err = cmp.Or(r.site.cluster.Running(), err); err != nil || step <= stepApproved {
 			end.uploading = step == stepApproved
 			return end, err
 		}

@@ -1,0 +1,209 @@
+package mix
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const (
+	// FleetSize is the default number of agents.
+	FleetSize = 32
+
+	fleetKeyspace = "fleet"
+	configPrefix  = "config/" // of the keys that all agents watch
+	hostPrefix    = "hosts/"  // of the key that each attaches to its lease
+	agentTTL      = 30 * time.Second
+	agentRenewal  = agentTTL / 6 // the mean pause
+)
+
+// leaseExcuses are the entries that can keep a correct client from renewing while its group's time goes on.
+var leaseExcuses = []string{entryFirewall, FullDisk, entryQuorumLoss}
+
+// fleet is many independent clients that each hold a lease and watch a prefix. Half have a key and a
+// directory of their own, and the others share one. They run from their first step until the last checks.
+type fleet struct {
+	dirs   []string // of each agent
+	agents []*fleetAgent
+
+	started sync.Once
+	cancel  context.CancelFunc // nil before the start
+	running sync.WaitGroup
+}
+
+// enrolFleet registers the agents' keys. Without the command for many keys, only a few agents get their own.
+func (t *turn) enrolFleet(add func(prefix string, flags ...string) (string, error)) error {
+	shared, err := add("shared")
+	size := cmp.Or(t.FleetSize, FleetSize)
+	if own := size / 2; err == nil && own > 0 && t.inForce(protocol.ManyClients) {
+		var parent string
+		parent, err = add("hosts", "--count", strconv.Itoa(own), "--force")
+		for i := range own {
+			t.fleet.dirs = append(t.fleet.dirs, filepath.Join(parent, fmt.Sprint(parent, "-", i+1)))
+		}
+	}
+	for err == nil && len(t.fleet.dirs) < min(size/2, 4) {
+		var dir string
+		dir, err = add("host")
+		t.fleet.dirs = append(t.fleet.dirs, dir)
+	}
+	for len(t.fleet.dirs) < size {
+		t.fleet.dirs = append(t.fleet.dirs, shared)
+	}
+	return err
+}
+
+// fleetChanges changes a watched key, and waits until every agent has seen that and holds its lease.
+func (r *run) fleetChanges() step {
+	return func(ctx context.Context) error {
+		r.fleet.started.Do(func() { r.startFleet(context.WithoutCancel(ctx)) })
+		c := r.client.Keyspace(fleetKeyspace)
+		_, revision, err := c.Put(ctx, kv.Put{Key: fmt.Append(nil, configPrefix, rand.IntN(4)), Value: []byte(r.unique("v"))})
+		if err != nil {
+			return err
+		}
+		end := time.Now().Add(callTimeout)
+		for i, a := range r.fleet.agents {
+			for a.seen.Load() < revision || !a.holds.Load() {
+				if time.Now().After(end) || !launch.Sleep(ctx, 20*time.Millisecond) {
+					return fmt.Errorf("agent %d is at revision %d of %d, and holds a lease: %t", i, a.seen.Load(), revision, a.holds.Load())
+				}
+			}
+		}
+		hosts, _, err := c.Range(ctx, kv.Range{Interval: kv.Prefix([]byte(hostPrefix)), CountOnly: true})
+		if err == nil && hosts.Count != int64(len(r.fleet.agents)) {
+			err = fmt.Errorf("%d of %d agents have their key", hosts.Count, len(r.fleet.agents))
+		}
+		return err
+	}
+}
+
+// startFleet starts all agents at once.
+func (r *run) startFleet(ctx context.Context) {
+	ctx, r.fleet.cancel = context.WithCancel(ctx)
+	for i, dir := range r.fleet.dirs {
+		a := &fleetAgent{run: r, key: fmt.Append(nil, hostPrefix, i)}
+		r.fleet.agents = append(r.fleet.agents, a)
+		r.fleet.running.Go(func() {
+			c, err := r.open(dir)
+			if err != nil {
+				r.note(entryFleet, model.Bystanders.Violated("an agent cannot open its directory: %v", err))
+				return
+			}
+			defer c.Close()
+			a.Client = c.Keyspace(fleetKeyspace)
+			var watching sync.WaitGroup
+			watching.Go(func() { a.repeat(ctx, a.watch) })
+			a.repeat(ctx, a.keepLease)
+			watching.Wait()
+		})
+	}
+}
+
+func (f *fleet) stop() {
+	if f.cancel != nil {
+		f.cancel()
+		f.running.Wait()
+	}
+}
+
+// fleetAgent is one host of the fleet.
+type fleetAgent struct {
+	run *run
+	*client.Client
+	key []byte
+
+	holds atomic.Bool  // it has a lease with its key, as far as it knows
+	seen  atomic.Int64 // the revision up to which its mirror is complete
+
+	mirror   model.Mirror // nil before it has listed the keys
+	mirrored *site        // the cluster whose keys it has listed
+}
+
+// repeat runs a task again after each failure, with back-off.
+func (a *fleetAgent) repeat(ctx context.Context, task step) {
+	for pause := failurePause; ; pause = min(2*pause, agentRenewal) {
+		err := task(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		a.run.note(entryFleet, err)
+		launch.Sleep(ctx, pause/2+rand.N(pause))
+	}
+}
+
+// rebuiltSince reports whether a restore or a recovery may have taken the fleet's keys back.
+func (r *run) rebuiltSince(s *site) bool { return r.current.Load() != s || s.recovered.Load() }
+
+// keepLease returns only when it has no lease. Calls may fail, but only a few faults excuse the lease's end.
+func (a *fleetAgent) keepLease(ctx context.Context) error {
+	granting, renewed := a.run.current.Load(), model.Now()
+	lease, err := a.Grant(ctx, int64(agentTTL/time.Second))
+	if err != nil {
+		return err
+	}
+	if _, _, err := a.Put(ctx, kv.Put{Key: a.key, Lease: lease.ID}); err != nil {
+		return err
+	}
+	a.holds.Store(true)
+	defer a.holds.Store(false)
+	for pause := rand.N(agentRenewal); launch.Sleep(ctx, pause); {
+		called := model.Now()
+		switch _, err := a.Execute(ctx, kv.KeepAlive{ID: lease.ID}); {
+		case err == nil:
+			renewed, pause = called, agentRenewal/2+rand.N(agentRenewal)
+		case !errors.Is(err, kv.CodeLeaseNotFound):
+			pause = time.Second/2 + rand.N(time.Second)
+		case a.run.mayLoseLease(granting, renewed):
+			return err
+		default:
+			return model.Bystanders.Violated("the agent of %s has lost its lease, and no fault excuses that", a.key)
+		}
+	}
+	return ctx.Err()
+}
+
+// mayLoseLease judges a lease of a cluster, whose last acknowledged renewal was sent at a moment.
+func (r *run) mayLoseLease(granting *site, renewed model.Moment) bool {
+	return r.rebuiltSince(granting) || r.underWaySince(renewed, leaseExcuses...) || r.has(entryClocks) || !r.inForce(protocol.ShortOutages)
+}
+
+// watch follows the prefix, and goes on where it has stopped. Only a rebuilt cluster makes it list the keys again.
+func (a *fleetAgent) watch(ctx context.Context) error {
+	keys := kv.Prefix([]byte(configPrefix))
+	if a.mirror == nil || a.run.rebuiltSince(a.mirrored) {
+		listing := a.run.current.Load()
+		list, revision, err := a.Range(ctx, kv.Range{Interval: keys})
+		if err != nil {
+			return err
+		}
+		a.mirror, a.mirrored = model.Mirror{}, listing
+		for _, pair := range list.KVs {
+			a.mirror[string(pair.Key)] = model.StateOf(pair)
+		}
+		a.seen.Store(revision)
+	}
+	for r, err := range a.Watch(ctx, keys, client.WatchOptions{From: a.seen.Load() + 1}) {
+		if err != nil {
+			return cmp.Or(ctx.Err(), model.CheckWatchEnd(err), err)
+		} else if err := a.mirror.Apply(r); err != nil {
+			a.mirror = nil
+			return err
+		}
+		a.seen.Store(max(a.seen.Load(), r.Number))
+	}
+	return cmp.Or(ctx.Err(), model.CheckWatchEnd(nil))
+}

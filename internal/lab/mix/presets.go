@@ -1,0 +1,181 @@
+package mix
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/lab/model"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// preset fits a run with fixed entries to one purpose. Runs whose seed draws the entries have the zero preset.
+type preset struct {
+	nodeCount, shardCount, accountCount int // 0: the default
+
+	steadyLiar bool          // the suspect lies until the faults end, and must be the only node that clients suspect
+	onlyFlips  bool          // no other fault or command can excuse a node
+	slowLinks  bool          // each link has a latency, also those of clients
+	lockBound  time.Duration // for which a lock may outlast its deadline while no node is down; 0: any time
+	timeout    time.Duration // of a snapshot and of each step of a command; 0: callTimeout
+	rehearsal  bool          // at the end, the newest backup replaces the cluster
+
+	historyTime, historyPause time.Duration // the most of one history, and before each of its steps; 0: the default
+
+	pacing map[string]pacing // by entry
+	// required says how often entries must succeed, and events occur. The faults go on until they have.
+	required map[string]int
+
+	records   map[string]string // of entryRestoreSteps
+	skipCases int               // likewise
+}
+
+// pacing replaces the fields of an entry.
+type pacing struct {
+	callers int
+	period  time.Duration
+}
+
+// Events that are counted beside the entries' successes.
+const (
+	eventMoved           = "moves of a keyspace"
+	eventTransferAcross  = "transfers across groups"
+	eventHistoryAcross   = "commits of a history across groups"
+	eventFraudCommitted  = "commits of a hostile client"
+	eventFraudLockPrefix = "measured locks of a client that "
+)
+
+func (p *preset) nodes() int    { return cmp.Or(p.nodeCount, founders) }
+func (p *preset) shards() int   { return cmp.Or(p.shardCount, 2) }
+func (p *preset) accounts() int { return cmp.Or(p.accountCount, accounts) }
+
+// Flips returns a run that flips so many bits, each in the files of the next node of one group.
+func Flips(count int) Options {
+	return Options{Entries: []string{"puts", "bank", entryFlip}, preset: preset{nodeCount: groupSize, onlyFlips: true, required: map[string]int{entryFlip: count}}}
+}
+
+// Bank returns a run in which callers transfer beside splits, moves, kills, slow links, a liar and a hostile client.
+// period is their mean pause.
+func Bank(nodes, accounts, callers int, period, faults time.Duration) Options {
+	required := map[string]int{"snapshots": 3, "crash": 1, "split": 1, "backup": 2, "kill": 1, entryCongest: 1,
+		eventMoved: 1, eventTransferAcross: 1, eventHistoryAcross: 1, eventFraudCommitted: 1}
+	for _, x := range frauds {
+		required[eventFraudLockPrefix+x.name] = 1
+	}
+	return Options{
+		Entries: []string{"bank", "histories", "snapshots", "crash", entryFraud, "split", "move", "backup", "kill", entryCongest},
+		Time:    faults,
+		preset: preset{nodeCount: nodes, shardCount: 4, accountCount: accounts, steadyLiar: true, slowLinks: true, rehearsal: true, required: required,
+			timeout: time.Minute, historyTime: faults, historyPause: 50 * time.Millisecond,
+			lockBound: 8 * time.Second, // [I22] It covers the first repetitions of a notice, a move, and the back-off of the read that waits.
+			pacing: map[string]pacing{"bank": {callers, period}, "histories": {3, time.Second}, entryFraud: {len(frauds), time.Second / 2},
+				"split": {period: 3 * time.Second}, "move": {period: 3 * time.Second}, "backup": {period: faults / 3}, "kill": {period: 12 * time.Second}}},
+	}
+}
+
+// RestoreSteps returns a run that restores a table with records over itself, beside transfers and a liar.
+// It leaves out the first of the RestoreCases.
+func RestoreSteps(records map[string]string, skip int) Options {
+	return Options{Entries: []string{"bank", entryRestoreSteps}, preset: preset{nodeCount: 8, shardCount: 8, accountCount: 1000, steadyLiar: true,
+		required: map[string]int{entryRestoreSteps: 1}, records: records, skipCases: skip}}
+}
+
+// selected returns the run's entries of a list, as its preset paces them.
+func (o *Options) selected(l list) []entry {
+	list := selected(l, o.Entries)
+	if l == action && slices.Contains(o.Entries, entryRestoreSteps) {
+		list = append(list, restoreStepsEntry)
+	}
+	for i := range list {
+		e := &list[i]
+		if p, ok := o.pacing[e.name]; ok {
+			e.callers, e.period = p.callers, p.period
+		}
+		if o.required[e.name] > 0 && !e.once {
+			e.most = 0
+		}
+	}
+	return list
+}
+
+// shortfall follows what a run still lacks of its preset's requirements.
+type shortfall struct {
+	*run
+	least      int // of the missing counts together
+	progressed time.Time
+}
+
+// lacking returns an error that names what has not occurred often enough, or nil.
+func (s *shortfall) lacking() error {
+	var names []string
+	missing, counts := 0, s.counted()
+	for _, name := range slices.Sorted(maps.Keys(s.required)) {
+		if want := s.required[name]; counts[name] < want {
+			missing, names = missing+want-counts[name], append(names, fmt.Sprintf("%s (%d of %d)", name, counts[name], want))
+		}
+	}
+	if missing < s.least || s.progressed.IsZero() {
+		s.least, s.progressed = missing, time.Now()
+	}
+	if names == nil {
+		return nil
+	}
+	return model.Bystanders.Violated("the run lacks %q", names)
+}
+
+// worthWaiting reports whether something is lacking that may still come.
+func (s *shortfall) worthWaiting() bool {
+	return s.lacking() != nil && !s.violated() && time.Since(s.progressed) < time.Duration(s.Patience)
+}
+
+// unmaskLiar requires that the applications' client suspects the steady liar and no other node. The liar then stops lying.
+func (t *turn) unmaskLiar(ctx context.Context) error {
+	liar := t.site.suspect
+	defer t.lying.Store(false)
+	return t.Patience.Require(ctx, model.Bystanders, "noticing the liar", func() (err error) {
+		for i := 0; i < bystanders && err == nil && len(t.client.Suspects()) == 0; i++ { // so far, it may have served none of the keyspaces
+			_, _, err = t.client.Keyspace(t.unique("probe")).Put(ctx, kv.Put{Key: []byte("probe")})
+		}
+		suspects := t.client.Suspects()
+		if len(suspects) == 0 {
+			return cmp.Or(err, fmt.Errorf("the client does not suspect node %v", liar))
+		} else if !slices.Equal(suspects, []int{liar.ID}) {
+			return model.Bystanders.Violated("the client suspects the nodes %v, and only node %v lies", suspects, liar)
+		}
+		return nil
+	})
+}
+
+// rehearse replaces the cluster by one from its newest backup, which must have all that was acknowledged before it.
+func (t *turn) rehearse(ctx context.Context) error {
+	kept := t.backups.kept(t.Dir)
+	b := kept[len(kept)-1]
+	transfers := t.acknowledged(b.taken)
+	if transfers == 0 {
+		return model.Bystanders.Violated("no transfer has preceded the newest backup")
+	}
+	s, err := (&rebuild{t, t.restoringCluster(b)}).carryOut(ctx)
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	t.printf("restore transfers_before_backup=%d", transfers)
+	return t.Patience.Require(ctx, model.WayBack, "a snapshot of the restored cluster", func() error {
+		pairs, err := t.bank.snapshot(ctx)
+		if err != nil {
+			return err
+		}
+		return t.judge(t.bank, pairs, b.taken, transfers)
+	})
+}
+
+// printCounts prints how often each required thing has occurred.
+func (r *run) printCounts() {
+	counts := r.counted()
+	for _, name := range slices.Sorted(maps.Keys(r.required)) {
+		r.printf("%6d %s", counts[name], name)
+	}
+}

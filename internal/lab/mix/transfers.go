@@ -1,0 +1,81 @@
+package mix
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/lab/model"
+)
+
+// transferLog has the calls of all transfers that were acknowledged.
+type transferLog struct {
+	mu    sync.Mutex
+	calls []model.Span
+}
+
+func (l *transferLog) add(call model.Span) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.calls = append(l.calls, call)
+}
+
+// acknowledged counts the transfers that a read or a backup must find: those between the last restore and its start.
+func (r *run) acknowledged(read model.Span) (count int64) {
+	restored := r.bank.ledger.LastRollback(read.To)
+	r.transferred.mu.Lock()
+	defer r.transferred.mu.Unlock()
+	for _, call := range r.transferred.calls {
+		if call.From > restored && call.To < read.From {
+			count++
+		}
+	}
+	return count
+}
+
+// transfer moves money through the client of via.
+func (r *run) transfer(ctx context.Context, via *dataset) error {
+	return via.withTable(ctx, func(t *client.Table) error {
+		called := model.Now()
+		keys, err := model.Transfer(ctx, t, r.accounts())
+		if err == nil {
+			r.transferred.add(model.Since(called))
+			if model.GroupOf(t, keys[0]) != model.GroupOf(t, keys[1]) {
+				r.count(eventTransferAcross)
+			}
+		} else if r.bank.lossy.Load() {
+			return errors.New(err.Error()) // a missing account is no violation then
+		}
+		return err
+	})
+}
+
+func (r *run) transfers() step {
+	return func(ctx context.Context) error { return r.transfer(ctx, r.bank) }
+}
+
+// crashes closes a new client while its transfers are under way. As after a kill of its process, it
+// sends neither their other parts nor a Cancel.
+func (r *run) crashes() step {
+	return func(ctx context.Context) error {
+		c, err := r.open(appDir)
+		if err != nil {
+			return err
+		}
+		crash, via := sync.OnceFunc(c.Close), &dataset{client: c, name: r.bank.name, isTable: true}
+		defer crash()
+		transfer := func(ctx context.Context) error { return r.transfer(ctx, via) }
+		if err := transfer(ctx); err != nil {
+			return err
+		}
+		defer time.AfterFunc(rand.N(burst), crash).Stop()
+		if v, violated := errors.AsType[*model.Violation](repeatAll(ctx, callTimeout, slices.Repeat([]step{transfer}, burstCallers)...)); violated {
+			return v
+		}
+		return nil
+	}
+}
