@@ -52,11 +52,12 @@ func (r *Replica) noteLateness(from int, q *Request) {
 // offerRequest announces a request that has become pending, if it is large or others wait for it.
 // The primary also does so if peers have lately had to fetch this client's requests, and sending
 // them to all itself would load its link. It does send a few, which saves them a round trip.
+// That includes all renewals: they are short, and one late host would have a whole fleet's announced.
 // An urgent request does not wait for holders: a batch wants it, or a backup is timing it.
 func (r *Replica) offerRequest(e *entry, urgent bool) {
 	f := e.request.Frame()
 	late := false
-	if r.isPrimary() && r.offers.enabled && r.pool.late[e.request.Client] {
+	if r.isPrimary() && r.offers.enabled && r.pool.late[e.request.Client] && !e.renewal {
 		late = r.now < r.offers.pushedBy
 		r.offers.notePush(r.now, int(r.n-1)*len(f.Raw()))
 	}
