@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
 )
 
@@ -21,6 +22,8 @@ const (
 	perRound    = 256              // frames taken from the inbox in one round
 	loopIdle    = 30 * time.Second // after which a keyspace no longer takes part in rounds
 	sessionIdle = 30 * time.Minute // half of the time after which replicas expire a session
+
+	maxClockPeriod = 20 // ticks
 )
 
 // Router is what the clients of all keyspaces share: the routes, the links, and the one
@@ -112,14 +115,17 @@ func (r *Router) run() {
 	defer ticker.Stop()
 	defer sweep.Stop()
 	defer linger.Stop()
-	for running := true; ; {
+	for period, heardAt := pbft.Ticks(1), r.now(); ; {
 		wake, wait := r.round()
-		if wake && !running {
-			ticker.Reset(Tick)
-		} else if running && !wake {
-			ticker.Stop()
+		if !wake {
+			if period != 0 {
+				ticker.Stop()
+			}
+			period = 0
+		} else if next := r.clockPeriod(heardAt); next != period {
+			period = next
+			ticker.Reset(time.Duration(period) * Tick)
 		}
-		running = wake
 		if wait > 0 {
 			linger.Reset(wait)
 		} else {
@@ -129,6 +135,7 @@ func (r *Router) run() {
 		case <-r.wake:
 		case <-r.inbox.Ready():
 		case <-ticker.C:
+			continue
 		case <-linger.C:
 		case now := <-sweep.C:
 			r.evict(now)
@@ -137,7 +144,27 @@ func (r *Router) run() {
 			r.fail()
 			return
 		}
+		heardAt = r.now()
 	}
+}
+
+// clockPeriod returns after how many ticks the loops next get the time. While nothing but time happens, that
+// is a quarter of the wait so far: the clients of a process would otherwise use up its CPU when the cluster is
+// slow. Deadlines are kept to the tick.
+func (r *Router) clockPeriod(heardAt pbft.Ticks) pbft.Ticks {
+	now := r.now()
+	period := min((now-heardAt)/4, maxClockPeriod)
+	if period <= 1 {
+		return 1
+	}
+	r.routing.Lock()
+	defer r.routing.Unlock()
+	for _, l := range r.loops {
+		for _, k := range slices.AppendSeq(slices.Clip(l.held), maps.Values(l.calls)) {
+			period = min(period, k.deadline-min(k.deadline, now+1))
+		}
+	}
+	return max(period, 1)
 }
 
 // round hands out what has arrived and runs the loops that have work. It reports whether
