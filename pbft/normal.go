@@ -50,7 +50,7 @@ func (r *Replica) onRequest(from int, q *Request) {
 	if from >= 0 {
 		e.by.Add(from)
 	}
-	e.renewal = r.isRenewal(q)
+	e.renewal = r.sharing.enabled && r.pool.isRenewal(q)
 	e.held = e.renewal && from < 0 && r.isPrimary() && r.renewals.gainsByWaiting(q.Session, r.now, r.p.PendingCount)
 	r.store.KeepRequest(q)
 	if r.fitsShare(e, wanted) {

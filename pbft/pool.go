@@ -71,6 +71,8 @@ type requestPool struct {
 	left  map[requestKey]departure // executed in this tick: the host may still postpone them
 	led   map[auth.PublicKey]Seq   // last slot that a client's request began; of clients that are pending or led recently
 
+	renews func(*Request) bool // see Replica.SetRenewals; may be nil
+
 	overflowed bool // the last batch that was picked left requests behind
 
 	// Since the last compaction.
@@ -96,7 +98,11 @@ func newRequestPool(p *Params, n quorum.Size) requestPool {
 // find returns the pending request with the number of q, or nil.
 func (p *requestPool) find(q *Request) *entry { return p.byKey[keyOf(q)] }
 
-func (p *requestPool) full(q *Request) bool { return p.quota.full(q.Client, len(q.Frame().Raw())) }
+// full keeps some of the places that the pool lends for renewals, so that newcomers do not cost the hosts of their key their leases.
+func (p *requestPool) full(q *Request) bool {
+	size := len(q.Frame().Raw())
+	return p.quota.full(q.Client, size) && (p.quota.fullLending(q.Client, size, p.quota.p.PendingCount/8*5) || !p.isRenewal(q))
+}
 
 // refused notes that a client ran into the quota.
 func (p *requestPool) refused(client auth.PublicKey) {
@@ -387,7 +393,7 @@ func (p *requestPool) pickFirst(t turn, admissible, take func(*entry) bool) {
 
 // pick chooses up to count requests of together size bytes for the next
 // batch, but always one: first those whose turn it is, then the guest or the oldest relayed of each
-// replica, then clients in turn by arrival.
+// replica, then some renewals, then clients in turn by arrival.
 func (p *requestPool) pick(count, size int, t turn, admissible func(*entry) bool) []*entry {
 	var out []*entry
 	take := func(e *entry) bool {
@@ -411,6 +417,7 @@ func (p *requestPool) pick(count, size int, t turn, admissible func(*entry) bool
 			}
 		}
 	}
+	p.pickRenewals(count/2, admissible, take)
 	p.pickInTurns(admissible, take)
 	return out
 }

@@ -38,12 +38,17 @@ func (q *quota) holds(client auth.PublicKey) bool { return q.each[client].count 
 
 // full reports whether an item of size bytes would exceed a limit.
 func (q *quota) full(client auth.PublicKey, size int) bool {
+	return q.fullLending(client, size, q.p.PendingCount/2)
+}
+
+// fullLending is full for a queue that lends places while it has fewer than so many items.
+func (q *quota) fullLending(client auth.PublicKey, size, items int) bool {
 	all, own := q.total, q.each[client]
 	if own.count > 0 {
 		all = usage{all.count + q.p.PendingCount/quotaReserve, all.size + q.p.PendingSize/quotaReserve}
 	}
 	return all.count+q.reserved() >= q.p.PendingCount || all.size+size > q.p.PendingSize || own.size+size > q.p.ClientSize ||
-		q.exhausted(client) && !(q.lends && q.total.count < q.p.PendingCount/2)
+		q.exhausted(client) && !(q.lends && q.total.count < items)
 }
 
 // exhausted reports whether a client's next item would need a borrowed place.

@@ -27,8 +27,6 @@ const (
 
 // renewals is what a replica remembers of the recent ones.
 type renewals struct {
-	is func(*Request) bool // see SetRenewals
-
 	young, old map[SessionID]Ticks // when each session last sent one; each at most Params.PendingCount
 	rotatedAt  Ticks
 	lastAt     Ticks // when any did; 0: never
@@ -36,10 +34,17 @@ type renewals struct {
 
 // SetRenewals names the function that recognizes requests that only renew leases, and so may wait
 // for a shared slot. It has no effect before EnableFairOrdering. Replicas may differ in it.
-func (r *Replica) SetRenewals(is func(*Request) bool) { r.renewals.is = is }
+func (r *Replica) SetRenewals(is func(*Request) bool) { r.pool.renews = is }
 
-func (r *Replica) isRenewal(q *Request) bool {
-	return r.sharing.enabled && r.renewals.is != nil && r.renewals.is(q)
+func (p *requestPool) isRenewal(q *Request) bool { return p.renews != nil && p.renews(q) }
+
+// pickRenewals takes up to count renewals ahead of older requests, because a long queue could outlast their leases.
+func (p *requestPool) pickRenewals(count int, admissible, take func(*entry) bool) {
+	for _, e := range p.order {
+		if count > 0 && e.renewal && !e.gone && !e.proposed && admissible(e) && take(e) {
+			count--
+		}
+	}
 }
 
 func holdTime(p *Params) Ticks { return min(p.ViewTimeout/4, holdTicks) }

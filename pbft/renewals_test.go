@@ -117,3 +117,23 @@ func TestHoldsExcuseNoSlowPrimary(t *testing.T) {
 		t.Errorf("I9: the primary delays renewals by 350 ms, and the view is %d", g.all[2].view)
 	}
 }
+
+func TestRenewalsPassTheQueueOfTheirKey(t *testing.T) {
+	g, r := newLending(t, 0)
+	r.SetRenewals(renewsLeases)
+	for session := range byte(r.p.PendingCount / 4) {
+		g.queue(g.next("renew", session), 0)
+	}
+	if got := len(r.pool.byKey); got != r.p.PendingCount/8*5 {
+		t.Errorf("%d requests are pending, want an eighth of the pool more than without renewals", got)
+	}
+	renewals := 0
+	for _, e := range r.pool.pick(8, r.p.BatchSize, turn{}, func(*entry) bool { return true }) {
+		if e.renewal {
+			renewals++
+		}
+	}
+	if renewals != 4 {
+		t.Errorf("a batch of 8 has %d renewals, want half", renewals)
+	}
+}
