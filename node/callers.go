@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/transport"
 )
 
@@ -28,8 +29,9 @@ type callers struct {
 
 // caller is what is known of one connection.
 type caller struct {
-	sessions []asker   // oldest first; at most callerSessions
-	exemptAt time.Time // when it last had a renewal exempted from its key's share
+	sessions []asker     // oldest first; at most callerSessions
+	exemptAt time.Time   // when it last had a renewal exempted from its key's share
+	repeats  flow.Bucket // of its useless requests, in seconds
 }
 
 func (c *callers) of(l *transport.Link) *caller {
@@ -82,6 +84,11 @@ func (c *callers) exempts(l *transport.Link, now time.Time) bool {
 	}
 	x.exemptAt = now
 	return true
+}
+
+// forgives reports whether a connection's useless requests are as rare as a correct client's retransmissions.
+func (c *callers) forgives(l *transport.Link, now time.Time) bool {
+	return c.of(l).repeats.Take(uint64(now.Unix()), flow.Limit{Burst: 8, Rate: 1}, 1)
 }
 
 // sweep forgets the connections that have closed, now and then.

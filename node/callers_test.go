@@ -83,3 +83,22 @@ func TestSubscriberIsToldOfDroppedUpdates(t *testing.T) {
 		t.Errorf("the notice was offered %d times, want once more after the queue was still full", offers)
 	}
 }
+
+func TestRetransmissionsAreForgivenAndAFloodIsNot(t *testing.T) {
+	var c callers
+	patient, flooding, now, forgiven := new(transport.Link), new(transport.Link), time.Now(), 0
+	for range 60 {
+		now = now.Add(time.Second)
+		if !c.forgives(patient, now) {
+			t.Fatal("a client that repeats a request every second counts as wasteful")
+		}
+		for range 100 {
+			if c.forgives(flooding, now) {
+				forgiven++
+			}
+		}
+	}
+	if forgiven > 70 {
+		t.Errorf("%d requests of a flood were forgiven in a minute", forgiven)
+	}
+}

@@ -48,7 +48,9 @@ type scheduler struct {
 	current  requestID                               // being delivered
 	exempt   bool                                    // it is a renewal that counts towards no share
 	exempts  func(*transport.Link, *wire.Frame) bool // decides that
-	answered func(time.Duration)                     // receives the latency of each request
+
+	forgives func(*transport.Link, time.Time) bool // whether a useless request passes for a retransmission
+	answered func(time.Duration)                   // receives the latency of each request
 
 	chargedAt time.Time // when the round began, or its last work was charged
 }
@@ -65,7 +67,8 @@ type receiver interface {
 
 func newScheduler(inbox *transport.Inbox) *scheduler {
 	return &scheduler{inbox: inbox, answered: func(time.Duration) {}, exempts: func(*transport.Link, *wire.Frame) bool { return false },
-		shares: shares{accounts: map[transport.Key]*account{}}, backlogs: backlogs{byClient: map[transport.Key]*backlog{}}}
+		forgives: func(*transport.Link, time.Time) bool { return false },
+		shares:   shares{accounts: map[transport.Key]*account{}}, backlogs: backlogs{byClient: map[transport.Key]*backlog{}}}
 }
 
 // ready reports whether a round would handle a frame at once. It needs no lock.
@@ -112,10 +115,10 @@ func (s *scheduler) slice(rank transport.Rank, batch int, limit time.Duration, t
 				s.inbox.Judge(r, to.deliver(r, nil))
 			} else if rank != transport.Preferred && s.exempts(r.From, f) {
 				s.exempt = true
-				s.inbox.Judge(r, to.deliver(r, f))
+				s.judge(r, f, to.deliver(r, f))
 				s.exempt = false
 			} else if rank == transport.Preferred || !s.park(parked{r, f}, rank, to) {
-				s.inbox.Judge(r, to.deliver(r, f))
+				s.judge(r, f, to.deliver(r, f))
 			}
 		}
 		switch {
@@ -127,6 +130,12 @@ func (s *scheduler) slice(rank transport.Rank, batch int, limit time.Duration, t
 			return count
 		}
 	}
+}
+
+// judge tells the inbox whether a frame was worth its cost. A client repeats its requests while the group is
+// slow. If that made its connection wasteful, it would wait longer and repeat more, and never recover.
+func (s *scheduler) judge(r transport.Received, f *wire.Frame, useful bool) {
+	s.inbox.Judge(r, useful || pbft.Kind(f.Kind) == pbft.KindRequest && s.forgives(r.From, time.Now()))
 }
 
 // isCall reports whether a frame from a client counts towards its share.
@@ -168,7 +177,7 @@ func (s *scheduler) park(p parked, rank transport.Rank, to receiver) bool {
 		return false
 	}
 	if q := s.backlogs.byClient[client]; q != nil && slices.ContainsFunc(q.requests, p.repeats) {
-		s.inbox.Judge(p.received, false)
+		s.judge(p.received, p.frame, false)
 	} else if full := s.backlogs.add(client, p); full || rank == transport.Wasteful {
 		s.backlogs.byClient[client].held = true
 		s.inbox.Hold(client, true)
@@ -218,7 +227,7 @@ func (s *scheduler) release(to receiver, heard bool) (count int) {
 			if p.received.From == nil {
 				to.deliverForwarded(client, p.frame)
 			} else {
-				s.inbox.Judge(p.received, to.deliver(p.received, p.frame))
+				s.judge(p.received, p.frame, to.deliver(p.received, p.frame))
 			}
 			if s.backlogs.byClient[client] == nil {
 				s.inbox.Hold(client, false)
