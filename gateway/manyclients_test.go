@@ -153,6 +153,28 @@ func TestSharedWatchesOfATableFollowItsSplits(t *testing.T) {
 	}
 }
 
+// A quiet subscription alone would learn of the other key only after a minute.
+func TestHeartbeatsFollowTheChangesOfOtherKeys(t *testing.T) {
+	testenv.FullTier(t)
+	w := startWatched(t, Options{})
+	table, err := w.direct.CreateTable(w.ctx, "t", client.TableOptions{TableLayout: client.TableLayout{Shards: 1}})
+	must(t, err)
+	plain, _ := w.open(http.MethodGet, "/v1/watch?prefix=quiet", "")
+	sharded, _ := w.open(http.MethodGet, "/v1/watch?prefix=quiet&table=t", "")
+	w.awaitMetric("tagma_gateway_watchers", 2, w.address)
+	_, revision, err := table.Put(w.ctx, kv.Put{Key: []byte("other")})
+	must(t, err)
+	plain.await(fmt.Sprint("id: ", w.put("other", "")))
+	sharded.await(fmt.Sprint("id: ", table.ID(), ".", revision+1))
+	for _, f := range w.g.users.allFeeds() {
+		testcluster.Until(t, "each feed to ask for progress", func() bool {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			return f.current != nil && !f.current.refreshed.IsZero()
+		})
+	}
+}
+
 func TestAQuietWatcherIsNotifiedInEveryInterval(t *testing.T) {
 	f, s := fed(), &sent{}
 	w := &watches{g: &Gateway{quorum: newQuorumMonitor(), o: Options{ProgressInterval: progressEvery}}, feed: f, stream: s, all: map[int64]*watcher{

@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/memory"
@@ -54,6 +55,16 @@ func (s shardFeeds) FollowShard(ctx context.Context, keyspace string, shard *cli
 			return err
 		}
 		return yield(list, upTo)
+	})
+}
+
+// refreshForHeartbeats keeps the cursors of quiet watches recent, until the feed ends.
+func (f *feed) refreshForHeartbeats() {
+	time.AfterFunc(heartbeatEvery, func() {
+		if f.ended() == nil {
+			f.refresh(refreshPause)
+			f.refreshForHeartbeats()
+		}
 	})
 }
 

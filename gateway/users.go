@@ -126,6 +126,9 @@ func (u *users) feedOf(ctx context.Context, key feedKey, c *client.Client) (f *f
 	if f = u.feeds[key]; f == nil || f.ended() != nil { // who was logged out may be back
 		f = newFeed(c, key.who, connectionOf(ctx).table.budget)
 		f.ofShard, u.feeds[key] = key.shard != "", f
+		if f.ofShard {
+			f.refreshForHeartbeats()
+		}
 	}
 	f.streams++
 	return f, func() {

@@ -354,6 +354,7 @@ func (x *v1) follow(ctx context.Context, from *reader, now int64) error {
 	ticker := time.NewTicker(heartbeatEvery)
 	defer ticker.Stop()
 	heartbeat := func(delivered int64) error {
+		from.feed.refresh(heartbeatEvery / 2) // for the next one, because a quiet subscription hears little
 		if _, err := fmt.Fprintf(x.w, "id: %d\n\n", delivered); err != nil {
 			return err
 		}

@@ -129,7 +129,7 @@ func (w *watches) handle(ctx context.Context, r *pb.WatchRequest) error {
 	case r.GetCancelRequest() != nil:
 		return w.cancel(ctx, r.GetCancelRequest().WatchId)
 	case r.GetProgressRequest() != nil && len(w.all) > 0:
-		w.feed.refresh()
+		w.feed.refresh(refreshPause)
 		w.askedLast = w.requestProgress()
 		w.asked = cmp.Or(w.asked, w.askedLast)
 	}

@@ -392,10 +392,10 @@ func (f *feed) reach(revision int64) {
 
 // refresh has the log advance to the present, which writes through other gateways may have moved. Without
 // it, a client that repeats a progress request until it sees such a write would wait for the next poll.
-func (f *feed) refresh() {
+func (f *feed) refresh(pause time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.current.refresh()
+	f.current.refresh(pause)
 }
 
 // until waits until the log has reached a revision, unless nobody watches.

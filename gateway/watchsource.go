@@ -91,9 +91,9 @@ func (s *source) reach(revision int64) {
 	}
 }
 
-// refresh asks the replicas for their present revision, unless it has just done so. The source may be nil.
-func (s *source) refresh() {
-	if s != nil && time.Since(s.refreshed) >= refreshPause {
+// refresh asks the replicas for their present revision, unless it has done so within a pause. The source may be nil.
+func (s *source) refresh(pause time.Duration) {
+	if s != nil && time.Since(s.refreshed) >= pause {
 		s.refreshed = time.Now()
 		s.progress.Request(0)
 	}
