@@ -27,7 +27,7 @@ func (p plan) fleet() fleetSize {
 		return fleetSize{}
 	}
 	dice := p.dice("fleet size")
-	agents := 24 + dice.IntN(25)
+	agents := 24 + dice.IntN(77)
 	return fleetSize{agents, pick(dice, 1, agents)}
 }
 
