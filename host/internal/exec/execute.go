@@ -162,11 +162,12 @@ func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 		x.traffic.count(rows, x.orderedOps-ops, t.cost-cost)
 	}
 	result := pbft.Reply{Status: pbft.Done, Seq: pbft.Seq(x.state.Seq), Digest: pbft.ResultDigest(w.B), Full: true, Result: w.B}
-	cached := s.cached
+	old := *s
 	s.save(space, q, &result, x.state.Time, t.present)
 	if t.has(protocol.ManySessions) {
-		x.countResults(space, q, cached, s.cached)
+		x.countResults(space, q, old.cached, s.cached)
 	}
+	x.noteGrowth(q, &old, s)
 	extra := extraWork(t.cost-cost-t.uncharged, begun, len(q.Frame().Raw()))
 	x.noteWork(q, extra)
 	x.Charge(q.Client, extra+t.debts.afterRequest(q.Client, rows.usage, before))

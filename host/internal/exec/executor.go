@@ -65,6 +65,7 @@ type derived struct {
 	pacers      map[auth.PublicKey]*partPacer
 	debts       *debts
 	costlyUntil map[auth.PublicKey]int64 // see Renews
+	growth      map[auth.PublicKey]*resultGrowth
 }
 
 // Replace says that the rows have jumped to the slot of a record, other than by execution.

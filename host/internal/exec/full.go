@@ -3,6 +3,7 @@ package exec
 import (
 	"bytes"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
@@ -38,7 +39,14 @@ func (x *Executor) Growth(q *pbft.Request) Growth {
 		grows = grows || !ok || m.Grows(op)
 		tells = tells || ok && m.Tells(op)
 	})
-	if grows || tells && x.hoards(q) {
+	many := clientOf(x.read(q), q).sessions > x.Sessions.Records // too many to scan for each request
+	if grows || tells && !many && x.hoards(q) {
+		return Grows
+	}
+	if many && x.outgrown(q) && (tells || q.Count > freeOperations || q.Number > q.Acked+1) {
+		if q.Count == 0 {
+			return Withdrawal
+		}
 		return Grows
 	}
 	switch {
@@ -77,9 +85,6 @@ func (x *Executor) isDrop(q *pbft.Request) bool {
 // hoards reports whether the client's sessions in a keyspace keep more answers
 // than one of them may.
 func (x *Executor) hoards(q *pbft.Request) bool {
-	if c := clientOf(x.read(q), q); c.sessions > x.Sessions.Records { // too many to scan for each request
-		return uint64(c.results)*recordBytes > x.Sessions.Cached
-	}
 	kept := uint64(0)
 	lo := append([]byte{rowSession}, q.Client[:]...)
 	x.read(q).Scan(lo, after(lo), func(_, value []byte) bool {
@@ -87,4 +92,45 @@ func (x *Executor) hoards(q *pbft.Request) bool {
 		return true
 	})
 	return kept > x.Sessions.Cached
+}
+
+// Thousands of sessions could fill the reserve of a full disk even with short results. So the results of a key with
+// many sessions may grow by SessionLimits.Cached while disks are full. Each of its sessions may then still
+// have one request of up to freeOperations, which is enough to renew leases and to delete keys.
+const (
+	freeOperations = 8
+	resultRowBytes = 256 // with the key, and without the result
+)
+
+// resultGrowth is by how much the results of a key have grown since disks are full.
+type resultGrowth struct {
+	bytes   int64
+	askedAt int64 // the agreed time of the last call of outgrown
+}
+
+// outgrown reports whether a key has used up that allowance. The count begins with the first call, and
+// again after a pause in which all its sessions would have expired.
+func (x *Executor) outgrown(q *pbft.Request) bool {
+	d := &x.state.derived
+	g := d.growth[q.Client]
+	if g == nil || x.state.Time > g.askedAt+x.Sessions.Expiry {
+		if g = new(resultGrowth); d.growth == nil {
+			d.growth = map[auth.PublicKey]*resultGrowth{}
+		}
+		d.growth[q.Client] = g
+	}
+	g.askedAt = x.state.Time
+	return g.bytes > int64(x.Sessions.Cached)
+}
+
+// noteGrowth follows a request that has changed the results of its session.
+func (x *Executor) noteGrowth(q *pbft.Request, before, after *session) {
+	if g := x.state.derived.growth[q.Client]; g != nil && x.tentative == nil {
+		g.bytes += after.resultBytes() - before.resultBytes()
+	}
+}
+
+// resultBytes leaves out the row of the last result, which every session has.
+func (s *session) resultBytes() int64 {
+	return int64(s.cached + resultRowBytes*(max(s.top, s.acked+1)-(s.acked+1)))
 }

@@ -25,7 +25,7 @@ import (
 const (
 	// DefaultSessionBytes has room for 16,384 records.
 	DefaultSessionBytes = 256 << 20
-	// recordBytes covers a record and the short results of its window.
+	// recordBytes is what a record counts for with its short results. A full window can take twice as much.
 	recordBytes = 8 << 10
 
 	idleMillis = 60_000 // without a request, after which a session may be evicted

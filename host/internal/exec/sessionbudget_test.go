@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -141,4 +142,47 @@ func TestSessionsAreEvictedWhileAgreedTimeStandsStill(t *testing.T) {
 	b.open(budgetedRecords-1, "x")
 	b.wall -= jump
 	b.open(2*budgetedRecords, "x")
+}
+
+func TestSweptResultsLeaveTheBudget(t *testing.T) {
+	b := newBudgeted(t)
+	q := b.open(3, string(bytes.Repeat([]byte{'x'}, 64)))[0]
+	b.rest(b.Sessions.Expiry * 3 / 2)
+	if c := clientOf(b.read(q), q); c.sessions != 0 || c.results != 0 {
+		t.Errorf("%d sessions and %d units of results still count", c.sessions, c.results)
+	}
+}
+
+func TestBudgetLeavesTheRowsOfVersion5Alone(t *testing.T) {
+	l := newSoloAt(t, sized{new(int)}, protocol.V5)
+	l.Sessions.Bytes = 2 * recordBytes
+	for session := range byte(3) {
+		q := l.request(session, 1, string(bytes.Repeat([]byte{'x'}, 64)))
+		l.requireStatus(q, pbft.Done)
+		if row, _ := l.read(q).Get(clientKey(q)); len(row) != 16 {
+			t.Fatalf("the key's row is %x, and should have only the floor and a count", row)
+		}
+	}
+}
+
+// Version 5 has evicted some sessions, and has not counted the results of the others.
+func TestSessionsExecuteNothingTwiceAcrossTheUpgrade(t *testing.T) {
+	b := newBudgeted(t)
+	b.Founded, b.Founding.Policy.Protocol, b.Sessions.Records = protocol.V5, protocol.V5, 32
+	long := string(bytes.Repeat([]byte{'x'}, 64))
+	all := b.open(40, long)
+	b.state.protocol = protocol.V6
+	for range 3 {
+		all = append(all, b.open(budgetedRecords/2, long)...)
+		b.state.Replace(b.state.Record) // as after a restart
+		b.wall += 2 * idleMillis
+	}
+	if b.batch(all...); b.runs != len(all) {
+		t.Errorf("I3: %d requests have executed %d times", len(all), b.runs)
+	}
+	stored := clientOf(b.read(all[0]), all[0])
+	var counted clientRecord
+	if records := len(counted.byLastUse(b.read(all[0]), all[0])); records != stored.sessions || counted.results != stored.results || records <= b.Sessions.Records {
+		t.Errorf("the key's row has %+v, but there are %d records and %d units of results", stored, records, counted.results)
+	}
 }
