@@ -11,15 +11,17 @@ import (
 const (
 	// callerSessions is how many sessions and polling watches of one connection are certain to be remembered.
 	callerSessions = 8
-	callerSweep    = 10 * time.Second
+	// callerReads is the same for the reads that have not been answered.
+	callerReads = 32
+	callerSweep = 10 * time.Second
 	// exemptEvery is below the interval at which the shortest lease is renewed.
 	exemptEvery = 500 * time.Millisecond
 	// maxBroadcast is the most connections of a key that all get a frame whose own connection is unknown.
 	maxBroadcast = 64
 )
 
-// callers remembers the latest sessions of each connection. askers alone would not do, because its room is
-// shared: thousands of processes, or one flood of reads, make it forget a request that is still pending.
+// callers remembers the latest sessions and open reads of each connection. askers alone would not do, because its room
+// is shared: thousands of processes, or one flood of reads, make it forget a request or a long read that is still pending.
 // The loop lock guards it.
 type callers struct {
 	byAsker map[asker]*transport.Link
@@ -30,6 +32,7 @@ type callers struct {
 // caller is what is known of one connection.
 type caller struct {
 	sessions []asker     // oldest first; at most callerSessions
+	reads    []asker     // likewise; at most callerReads
 	exemptAt time.Time   // when it last had a renewal exempted from its key's share
 	repeats  flow.Bucket // of its useless requests, in seconds
 }
@@ -46,17 +49,31 @@ func (c *callers) of(l *transport.Link) *caller {
 	return x
 }
 
-// note learns that a connection has used a session.
-func (c *callers) note(who asker, l *transport.Link) {
+// note learns that a connection has used a session, or has sent a read.
+func (c *callers) note(who asker, l *transport.Link, read bool) {
 	if c.byAsker[who] == l {
 		return
 	}
 	x := c.of(l)
-	if len(x.sessions) == callerSessions {
-		c.forget(x.sessions[0], l)
-		x.sessions = slices.Delete(x.sessions, 0, 1)
+	list, most := &x.sessions, callerSessions
+	if read {
+		list, most = &x.reads, callerReads
 	}
-	x.sessions, c.byAsker[who] = append(x.sessions, who), l
+	if len(*list) == most {
+		c.forget((*list)[0], l)
+		*list = slices.Delete(*list, 0, 1)
+	}
+	*list, c.byAsker[who] = append(*list, who), l
+}
+
+// answered forgets a read, so that a connection's short reads do not displace its long ones.
+func (c *callers) answered(who asker) {
+	if x := c.byLink[c.byAsker[who]]; x != nil {
+		if at := slices.Index(x.reads, who); at >= 0 {
+			x.reads = slices.Delete(x.reads, at, at+1)
+			delete(c.byAsker, who)
+		}
+	}
 }
 
 func (c *callers) forget(who asker, l *transport.Link) {
@@ -99,7 +116,7 @@ func (c *callers) sweep(now time.Time) {
 	c.sweptAt = now
 	for l, x := range c.byLink {
 		if !l.Connected() {
-			for _, who := range x.sessions {
+			for _, who := range slices.Concat(x.sessions, x.reads) {
 				c.forget(who, l)
 			}
 			delete(c.byLink, l)

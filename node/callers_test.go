@@ -102,3 +102,41 @@ func TestRetransmissionsAreForgivenAndAFloodIsNot(t *testing.T) {
 		t.Errorf("%d requests of a flood were forgiven in a minute", forgiven)
 	}
 }
+
+// A key with many connections gets no frame without a route, so the read would be repeated for as long as the node is busy.
+func TestLongReadKeepsItsRouteOnABusyNode(t *testing.T) {
+	p, key, connections := connectionsOfOneKey(t, 2)
+	read := func(nonce uint64) *wire.Frame {
+		return (&pbft.Read{Nonce: nonce, Keyspace: []byte("k"), Ops: [][]byte{{1}}}).Frame(&pbft.Config{})
+	}
+	answer := func(nonce uint64) { p.toClient(key, (&pbft.ReadAnswer{Nonce: nonce}).Frame(&pbft.Config{}, 0)) }
+	patient, who := connections[0].accepted, asker{key, pbft.ThreadOf(read(1))}
+	p.asked(patient, read(1))
+	for nonce := range uint64(2 * callerReads) {
+		p.asked(patient, read(2+nonce))
+		answer(2 + nonce)
+	}
+	for nonce := range uint64(2 * maxAskers) {
+		p.asked(connections[1].accepted, read(1000+nonce))
+	}
+	if p.route(who) != patient {
+		t.Error("the read is forgotten")
+	}
+	if answer(1); len(p.callers.byAsker) != callerReads {
+		t.Errorf("%d reads are remembered, want the last unanswered ones of the flood", len(p.callers.byAsker))
+	}
+}
+
+func TestUpdateThatFindsTheQueueFullIsNotForgotten(t *testing.T) {
+	p, key, connections := connectionsOfOneKey(t, 1)
+	update := (&subscription.Update{Nonce: 7}).Frame(subscription.Header(&pbft.Config{}, 0))
+	l, who := connections[0].accepted, asker{key, pbft.ThreadOf(update)}
+	p.askers.note(who, l)
+	long := wire.Encode(update.Header, append(update.Body, make([]byte, 15<<10)...))
+	for sent := 0; sent < 1<<30 && len(p.subscribers.lost) == 0; sent += len(long.Raw()) { // the client reads nothing
+		p.toClient(key, long)
+	}
+	if p.subscribers.lost[who].link != l {
+		t.Error("a quiet subscriber would not hear of the dropped update for a minute")
+	}
+}

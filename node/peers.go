@@ -292,9 +292,17 @@ func (p *peers) linkUp(x *peer) {
 func (p *peers) asked(l *transport.Link, f *wire.Frame) {
 	who := asker{l.Key(), pbft.ThreadOf(f)}
 	p.askers.note(who, l)
-	if kind := pbft.Kind(f.Kind); kind == pbft.KindRequest || kind == pbft.KindWatch {
-		p.callers.note(who, l)
+	if kind := pbft.Kind(f.Kind); kind == pbft.KindRequest || kind == pbft.KindWatch || kind == pbft.KindRead {
+		p.callers.note(who, l, kind == pbft.KindRead)
 	}
+}
+
+// route returns the connection that has asked last, or nil.
+func (p *peers) route(who asker) *transport.Link {
+	if l := p.askers.find(who); l != nil {
+		return l
+	}
+	return p.callers.find(who)
 }
 
 // toClient sends a frame on the connection that asked for it. If that is unknown, it uses all of the
@@ -302,12 +310,13 @@ func (p *peers) asked(l *transport.Link, f *wire.Frame) {
 // the one that is being served: any other session asks again, and is then answered at once.
 func (p *peers) toClient(key transport.Key, f *wire.Frame) {
 	who := asker{key, pbft.ThreadOf(f)}
+	defer p.callers.answered(who)
 	if f.Kind == subscription.Kind {
 		p.toSubscriber(who, f)
 		return
 	}
 	unasked := f.Kind == control.Kind && who.thread == pbft.Thread{} && p.nodes[key] == nil
-	if l := cmp.Or(p.askers.find(who), p.callers.find(who)); l != nil && !unasked {
+	if l := p.route(who); l != nil && !unasked {
 		p.sends.Offer(l, f.Raw())
 		return
 	}

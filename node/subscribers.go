@@ -88,7 +88,7 @@ func (s *subscriberLinks) tellLosses(offer func(*transport.Link, []byte) bool, n
 // toSubscriber sends an update on the connection of its subscription.
 func (p *peers) toSubscriber(who asker, f *wire.Frame) {
 	now := time.Now()
-	if l := p.subscribers.find(who, p.askers.find(who), subscription.IsLast(f), now); l != nil && !p.sends.Offer(l, f.Raw()) {
+	if l := p.subscribers.find(who, p.route(who), subscription.IsLast(f), now); l != nil && !p.sends.Offer(l, f.Raw()) {
 		p.subscribers.dropped(who, l, f, now)
 	}
 }
@@ -98,5 +98,5 @@ func (p *peers) subscriberLinked(client auth.PublicKey, nonce uint64) bool {
 	who := asker{client: transport.Key(client)}
 	binary.BigEndian.PutUint64(who.thread[:], nonce)
 	l := p.subscribers.byAsker[who].link
-	return l != nil && l.Connected() || p.askers.find(who) != nil
+	return l != nil && l.Connected() || p.route(who) != nil
 }
