@@ -2,7 +2,6 @@ package host
 
 import (
 	"bytes"
-	"slices"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host/internal/exec"
@@ -48,10 +47,9 @@ func (ws *watchers) version(keyspace []byte) uint64 {
 
 // tell answers those who wait for a keyspace that is beyond their version.
 func (ws *watchers) tell(keyspace []byte) {
-	waits := func(w *watcher) bool { return bytes.Equal(w.Keyspace, keyspace) }
-	if slices.ContainsFunc(ws.list, waits) {
+	if ws.byKeyspace[string(keyspace)].count > 0 {
 		version := ws.version(keyspace)
-		ws.removeFunc(func(w *watcher) bool { return waits(w) && ws.answer(w, version) })
+		ws.removeDue(keyspace, version, func(w *watcher) { ws.answer(w, version) })
 	}
 }
 

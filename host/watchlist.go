@@ -1,6 +1,7 @@
 package host
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
@@ -37,12 +38,22 @@ type watchList struct {
 	byID    map[watcherID]*watcher
 	counts  map[auth.PublicKey]int
 	sweptAt pbft.Ticks
+
+	byKeyspace map[string]waiting // spares most slots the pass over a long list
+}
+
+// waiting sums up the watches of one keyspace.
+type waiting struct {
+	count int
+	after uint64 // none of them has a lower After
 }
 
 // put adds or repeats a watch. If the list was full, it returns the key that has lost a watch or was refused one.
 func (l *watchList) put(w *watcher) (loser auth.PublicKey, full bool) {
 	if old := l.byID[w.id()]; old != nil {
+		l.forget(old)
 		*old = *w
+		l.index(old)
 		return loser, false
 	}
 	if len(l.list) == maxWatchers && w.askedAt >= l.sweptAt+watchSweepTicks {
@@ -54,12 +65,44 @@ func (l *watchList) put(w *watcher) (loser auth.PublicKey, full bool) {
 			return loser, true
 		}
 	}
-	if l.byID == nil {
-		l.byID, l.counts = map[watcherID]*watcher{}, map[auth.PublicKey]int{}
-	}
-	l.list, l.byID[w.id()] = append(l.list, w), w
-	l.counts[w.client]++
+	l.list = append(l.list, w)
+	l.index(w)
 	return loser, full
+}
+
+// index is the opposite of forget.
+func (l *watchList) index(w *watcher) {
+	if l.byID == nil {
+		l.byID, l.counts, l.byKeyspace = map[watcherID]*watcher{}, map[auth.PublicKey]int{}, map[string]waiting{}
+	}
+	l.byID[w.id()] = w
+	l.counts[w.client]++
+	k := l.byKeyspace[string(w.Keyspace)]
+	if k.count++; k.count == 1 || w.After < k.after {
+		k.after = w.After
+	}
+	l.byKeyspace[string(w.Keyspace)] = k
+}
+
+// removeDue removes the watches of a keyspace that wait for less than a version, and passes them to tell.
+func (l *watchList) removeDue(keyspace []byte, version uint64, tell func(*watcher)) {
+	if k, ok := l.byKeyspace[string(keyspace)]; !ok || version <= k.after {
+		return
+	}
+	lowest := ^uint64(0)
+	l.removeFunc(func(w *watcher) bool {
+		if !bytes.Equal(w.Keyspace, keyspace) {
+			return false
+		} else if w.After >= version {
+			lowest = min(lowest, w.After)
+			return false
+		}
+		tell(w)
+		return true
+	})
+	if k, ok := l.byKeyspace[string(keyspace)]; ok {
+		l.byKeyspace[string(keyspace)] = waiting{k.count, lowest}
+	}
 }
 
 // takeFromHeavier removes the newest watch of a key that has more than its equal part, if the client has
@@ -93,6 +136,11 @@ func (l *watchList) forget(w *watcher) {
 	delete(l.byID, w.id())
 	if l.counts[w.client]--; l.counts[w.client] == 0 {
 		delete(l.counts, w.client)
+	}
+	if k := l.byKeyspace[string(w.Keyspace)]; k.count > 1 {
+		l.byKeyspace[string(w.Keyspace)] = waiting{k.count - 1, k.after}
+	} else {
+		delete(l.byKeyspace, string(w.Keyspace))
 	}
 }
 

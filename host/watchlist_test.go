@@ -1,6 +1,7 @@
 package host
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
@@ -26,5 +27,33 @@ func TestFullWatchListEvictsNoPeerOfTheNewcomer(t *testing.T) {
 	}
 	if put(fleet, 0, watchTicks); !put(fleet, maxWatchers, watchTicks+2) || len(l.list) != 3 {
 		t.Errorf("%d watches are left, want the 3 that are recent", len(l.list))
+	}
+}
+
+// One key can leave a full list of watches that never fall due.
+func TestOnlyADueWatchCostsASlotAPass(t *testing.T) {
+	var l watchList
+	put := func(nonce uint64, keyspace string, after uint64) {
+		l.put(&watcher{Watch: &pbft.Watch{Nonce: nonce, Keyspace: []byte(keyspace), After: after}})
+	}
+	told := func(keyspace string, version uint64) (nonces []uint64) {
+		l.removeDue([]byte(keyspace), version, func(w *watcher) { nonces = append(nonces, w.Nonce) })
+		return nonces
+	}
+	put(1, "a", 100)
+	put(2, "a", 5)
+	put(3, "a", 100)
+	put(3, "b", 5) // a repetition may differ
+	if got := told("a", 6); !slices.Equal(got, []uint64{2}) {
+		t.Errorf("version 6 is news to %v", got)
+	}
+	list := l.list
+	l.list = []*watcher{nil} // a pass would panic
+	if told("a", 100) != nil || told("b", 5) != nil || told("c", 1000) != nil {
+		t.Error("a watch was told too early")
+	}
+	l.list = list
+	if got := append(told("a", 101), told("b", 6)...); !slices.Equal(got, []uint64{1, 3}) || len(l.byKeyspace)+len(l.byID)+len(l.counts) > 0 {
+		t.Errorf("%v were told, and %v remain", got, l.byKeyspace)
 	}
 }
