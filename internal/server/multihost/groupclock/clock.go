@@ -74,7 +74,10 @@ func (c *Clock) Enter(g Group) {
 	c.dropPoll()
 }
 
-func (c *Clock) dropPoll() { c.poll, c.intent, c.leaders = nil, 0, leaders{} }
+func (c *Clock) dropPoll() {
+	c.poll, c.intent = nil, 0
+	c.leaders.drop(c.monotonic)
+}
 
 // Now returns the member's time.
 func (c *Clock) Now() int64 { return c.host + c.correction }
@@ -184,7 +187,7 @@ func (c *Clock) conclude(s survey) {
 	confirms := c.intent != 0
 	c.intent = 0
 	if len(s.samples) < s.Size.Quorum() {
-		c.leaders = leaders{}
+		c.leaders.drop(c.monotonic)
 		c.Suspect()
 		return
 	}
@@ -199,12 +202,12 @@ func (c *Clock) conclude(s survey) {
 	case confirms, abs(taken) > s.tolerance():
 		c.correction += taken
 		if taken < 0 {
-			c.leaders = leaders{}
+			c.leaders.drop(c.monotonic)
 		}
 		c.Suspect()
 	case abs(step) > s.tolerance():
 		c.intent = step
-	case c.leaders.seats != 0, c.gap.polls > 0:
+	case c.leaders.seen, c.gap.polls > 0:
 		c.Suspect()
 	default:
 		goal, certain := s.withinHosts()

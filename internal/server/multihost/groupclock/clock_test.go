@@ -30,13 +30,14 @@ type network struct {
 
 	// script, if set, replaces lie. It returns how far the faulty members claim to be ahead, and whether they answer.
 	script func(asker int, q Question) (earliest, latest int64, answers bool)
+	late   []int64 // by how many ticks the scripted answers to each correct member are delayed
 	slept  []int64 // for how long each correct member's monotonic clock has stood still
 	cut    func(from, to int) bool
 }
 
 func newNetwork(seed uint64, size quorum.Size, hosts ...int64) *network {
 	w := &network{size: size, random: rand.New(rand.NewPCG(seed, 0)), hosts: hosts, events: map[int64][]func(){}, delay: 2,
-		slept: make([]int64, len(hosts))}
+		late: make([]int64, len(hosts)), slept: make([]int64, len(hosts))}
 	for seat := range hosts {
 		c := New(0)
 		c.Enter(Group{size, seat, timeBound})
@@ -84,7 +85,8 @@ func (w *network) ask(from int, q Question) {
 			})
 		case w.script != nil:
 			if earliest, latest, answers := w.script(from, q); answers {
-				w.within(1, func() {
+				at := w.now + tick*(1+w.late[from])
+				w.events[at] = append(w.events[at], func() {
 					now := epoch + w.now
 					w.clocks[from].Receive(to, q.Serial, Reading{now + earliest, now + earliest, now + latest})
 				})

@@ -6,6 +6,10 @@ import "github.com/tagma-db/tagma/quorum"
 // after two more, even if a liar makes each of them time out.
 const patience = 4 * pollTimeout
 
+// retryPause precedes another wait for the same leaders. Two members that take turns at announcing
+// their time then leave a leader the two polls that it needs to step back.
+const retryPause = 6 * pollTimeout
+
 // leaders are the members that were well ahead of this one in every recent poll. A member follows
 // f+1 of them once they have had the chance to step back.
 //
@@ -19,19 +23,38 @@ const patience = 4 * pollTimeout
 //  3. at its end, this member announces the leaders' time for as long again. That stops their
 //     announcements of a step back, so that a poll finds them where they are.
 //
+// If a liar is one of only f+1 leaders, it can hold back, and the announcement just keeps the correct ones
+// from stepping back. So the same leaders get their next chance only after retryPause.
+//
 // For example, a member is 30 s behind two others, and the fourth answers every second poll. Each
 // answer shows a quorum ahead, and no poll confirms that. The member follows the two after 4 s.
 type leaders struct {
+	seen  bool       // the last poll has found more than f ahead, so another is needed
 	seats quorum.Set // more than f, or none
 	since int64      // monotonic time of the last change
 	due   bool       // the wait is over
+	dueAt int64      // if due: since when
 	time  int64      // if due: what f+1 of them will have reached unless they step back
+
+	tried   quorum.Set // the leaders whose time this member has announced lately
+	retryAt int64      // monotonic time at which they are forgotten
+}
+
+// drop ends the wait, or the announcement.
+func (l *leaders) drop(now int64) {
+	if l.due {
+		l.tried, l.retryAt = l.tried|l.seats, now+retryPause
+	}
+	l.seats, l.due = 0, false
 }
 
 // observe returns the time to follow, or this member's own.
 func (l *leaders) observe(s survey, now int64) int64 {
-	if l.due && now > l.since+2*patience { // a liar among them holds back, and others may be ahead by now
-		*l = leaders{}
+	if l.due && now > l.dueAt+patience { // a liar among them holds back, and others may be ahead by now
+		l.drop(now)
+	}
+	if now >= l.retryAt {
+		l.tried = 0
 	}
 	ahead := s.only(func(x sample) bool {
 		lead := x.latest.least - s.own
@@ -41,13 +64,17 @@ func (l *leaders) observe(s survey, now int64) int64 {
 	for _, x := range ahead.samples {
 		seats.Add(x.seat)
 	}
+	l.seen = seats.Len() >= s.Size.Weak()
 	switch {
-	case seats.Len() < s.Size.Weak():
-		*l = leaders{}
+	case !l.seen, seats&^l.tried == 0:
+		l.drop(now)
 	case seats != l.seats:
-		*l = leaders{seats: seats, since: now}
+		l.seats, l.since, l.due = seats, now, false
 	case now >= l.since+patience:
-		l.due, l.time = true, ahead.reachedBy(s.Size.Weak(), latestTime)
+		if !l.due {
+			l.due, l.dueAt = true, now
+		}
+		l.time = ahead.reachedBy(s.Size.Weak(), latestTime)
 		return ahead.reachedBy(s.Size.Weak(), memberTime)
 	}
 	return s.own

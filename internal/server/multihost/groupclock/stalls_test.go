@@ -163,3 +163,52 @@ func TestMembersAgreeFromOverAMinuteApart(t *testing.T) {
 		w.requireAgreement(t, 10_000)
 	}
 }
+
+// delayLies draws by how much the liar delays its answers to each member.
+func (w *network) delayLies() {
+	for seat := range w.late {
+		w.late[seat] = []int64{0, 50, 95, w.random.Int64N(96)}[w.random.IntN(4)]
+	}
+}
+
+// Member 2 is ahead, and cannot step back while its link to member 1 is cut. The liar poses as a second leader, but holds back.
+// The other two then announce the leaders' time, and member 2 must get its chance although they take turns.
+func TestAnnouncementsLetALeaderStepBack(t *testing.T) {
+	const ahead = 30_000
+	for seed := range uint64(100) {
+		w := newNetwork(seed, 4, 0, 0, ahead)
+		w.delayLies()
+		w.script = func(asker int, _ Question) (int64, int64, bool) {
+			if c := w.clocks[asker]; asker == 2 || seed%2 == 0 && c.intent == 0 && !c.leaders.due {
+				return ahead, ahead, true
+			}
+			return 0, ahead, true
+		}
+		later := w.random.Int64N(5000)
+		w.cut = func(from, to int) bool { return from == 2 && to == 1 || from == 1 && to == 2 && w.now < later }
+		w.run(5000 + w.random.Int64N(12_000))
+		w.cut = nil
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { w.requireAgreement(t, 15_000) })
+	}
+}
+
+// Member 0 chooses its leaders while it misses one of them. The liar makes both announce steps back, and leaves
+// the leaders just when their time is announced.
+func TestLeaderThatWasCutOffEndsThePause(t *testing.T) {
+	const ahead = 30_000
+	for seed := range uint64(100) {
+		w := newNetwork(seed, 4, 0, ahead, ahead)
+		w.delayLies()
+		w.script = func(asker int, _ Question) (int64, int64, bool) {
+			c := w.clocks[asker]
+			if asker > 0 {
+				return 0, 0, c.intent == 0
+			}
+			return 0, ahead, !c.leaders.due || c.leaders.seats.Len() == 2
+		}
+		w.cut = func(from, to int) bool { return from == 0 && to == 2 }
+		w.run(500 + w.random.Int64N(12_000))
+		w.cut = nil
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { w.requireAgreement(t, 25_000) })
+	}
+}
