@@ -12,6 +12,9 @@ import (
 func TestAdmissionFollowsTheDirectory(t *testing.T) {
 	first, second, third, client := auth.PublicKey{1}, auth.PublicKey{2}, auth.PublicKey{3}, auth.PublicKey{4}
 	var a admission
+	if allowed, _ := a.check(first); allowed {
+		t.Error("a key may connect before there is a directory")
+	}
 	now := time.Now().UnixMilli()
 	for i, x := range []struct {
 		key     auth.PublicKey

@@ -87,6 +87,11 @@ func TestAssemblerRefusesAnOutlineOfNoTree(t *testing.T) {
 		"a long value":      func(a *Assembler) { a.Add(Row{Key: []byte("a"), Length: numberMask}) },
 		"a separator first": func(a *Assembler) { a.Separate([]byte("a"), 1); a.Add(row("a")) },
 		"a separator last":  func(a *Assembler) { a.Add(row("a")); a.Separate([]byte("b"), 1) },
+		"an overfull leaf": func(a *Assembler) {
+			for i := range shape.MaxEntries + 1 {
+				a.Add(row(string([]byte{byte(i >> 8), byte(i)})))
+			}
+		},
 		"an empty leaf": func(a *Assembler) {
 			a.Add(row("a"))
 			a.Separate([]byte("b"), 1)

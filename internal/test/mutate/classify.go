@@ -14,7 +14,8 @@ import (
 
 var (
 	verifyingName = regexp.MustCompile(`(?i)verif|check|valid|decode|parse|admit|authori|authent|unmarshal|unseal|decrypt|allow|permit`)
-	refusingName  = regexp.MustCompile(`(?i:refus|reject|invalid|malform|corrupt|damaged|denied|deny|accuse|unauth|forbid)|^Verdict(Dup|Thr)|^([Ff]ail|Reason\w+|[Ee]rr[A-Z]\w*)$`)
+	refusingName  = regexp.MustCompile(`(?i:refus|reject|invalid|malform|corrupt|damaged|denied|deny|accuse|unauth|forbid)|^Verdict(Dup|Thr)|^([Ff]ail|ignore|Reason\w+|[Ee]rr[A-Z]\w*)$`)
+	judgingName   = regexp.MustCompile(`(^|\.)(?i:verify|check|valid|decode|parse|authorize)($|[A-Z])`) // a function that refuses by returning false
 	syncingName   = regexp.MustCompile(`^[Ss]ync($|[A-Z])`)
 	errorMakers   = []string{"fmt", "errors", "advice", "status"}
 	// Without a call to one of these packages, only a lock, a log line or a metric is missing.
@@ -29,7 +30,8 @@ const (
 	goesOn   exit = iota
 	refuses       // with a new error, a refusing code, or a call such as reject
 	forwards      // returns an error that came from elsewhere
-	givesUp       // returns false or nothing, or continues a loop
+	denies        // returns false
+	givesUp       // returns nothing, or continues a loop
 )
 
 // nameOf returns the last identifier of a name or of a called function.
@@ -118,7 +120,9 @@ func (f *sourceFile) exitWith(results []ast.Expr, alone bool) exit {
 		return refuses
 	case last >= 0 && f.isError(results[last]):
 		return forwards
-	case last >= 0 && f.quote(results[last]) == "false", alone && !slices.ContainsFunc(results, hasContent):
+	case last >= 0 && f.quote(results[last]) == "false":
+		return denies
+	case alone && !slices.ContainsFunc(results, hasContent):
 		return givesUp
 	}
 	return goesOn

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -42,7 +43,7 @@ func TestOwn(t *testing.T) {
 	Witnesses(4)
 	if Check(0) == nil || Vouched(4, 1) || Larger(4, 4) || !Larger(7, 4) || Save(&d) != nil || !d.Synced { t.Fatal() }
 }
-func TestBroken(t *testing.T) { t.Fatal(Spare(4)) }
+func TestBroken(t *testing.T) { t.Fatal(Spare(4), Check(-1)) }
 `,
 	"user/user_test.go": `package user
 import ("testing"; "toy/quorum")
@@ -117,6 +118,28 @@ func TestCriticalMutants(t *testing.T) {
 	m.expect("critical", false, "SURVIVED.*Witnesses", "STALE.*Gone")
 }
 
+// The test passes without the mutant, and then fails for a reason of its own, once or until that is repaired.
+func TestUnrelatedFailureKillsNoMutant(t *testing.T) {
+	m := newToy(t)
+	runs := filepath.Join(t.TempDir(), "runs")
+	m.only = "Spare"
+	for _, failing := range []string{"len(earlier) == 1", "len(earlier) >= 1"} {
+		check(t, os.WriteFile(runs, nil, 0o600))
+		m.cache = t.TempDir()
+		m.write("quorum/quorum_test.go", fmt.Sprintf(`package quorum
+import ("os"; "testing")
+func TestUnreliable(t *testing.T) {
+	earlier, _ := os.ReadFile(%[1]q)
+	os.WriteFile(%[1]q, append(earlier, 0), 0o600)
+	if Spare(4); %[2]s { t.Fatal("the disk is full") }
+}`, runs, failing))
+		m.near = true
+		m.expect("critical", false, "open.*Spare", "0 are killed")
+	}
+	check(t, os.WriteFile(runs, nil, 0o600))
+	m.expect("critical", false, "round 3: .* after [1-9] runs")
+}
+
 func TestSampleResumes(t *testing.T) {
 	m := newToy(t)
 	m.out, m.seed = new(strings.Builder), 7
@@ -126,6 +149,6 @@ func TestSampleResumes(t *testing.T) {
 		t.Fatalf("a stopped run returns %v", err)
 	}
 	m.expect("sample", true, "drew 11 covered mutants of 11.* 8 killed .* 3 survived, 0 open",
-		"SURVIVED.*guard\tn == -1\tit makes no difference", "SURVIVED.*bound\tvotes >= n.Weak")
-	m.expect("sample", true, "8 killed", "round 3: .* after 0 runs")
+		"SURVIVED.*guard\tn == -1", "SURVIVED.*bound\tvotes >= n.Weak..\tit makes no difference")
+	m.expect("sample", true, "8 killed", "round 3: .* after 1 runs") // of TestBroken
 }

@@ -54,14 +54,14 @@ func checkGuards(ctx context.Context, o options, whole scope) error {
 	return errors.Join(g.report(g.staleLines(list, checks)), err)
 }
 
-// examineChecks settles every check that a test makes refuse, whichever it was run for.
+// examineChecks settles every check that a passing test makes refuse, whichever it was run for.
 func (g *guardSearch) examineChecks(ctx context.Context, t test, _ []*site) error {
 	o, err := g.control(ctx, t)
-	if err != nil {
+	if err != nil || !o.passed { // a test that fails proves nothing, and the next run tries it again
 		return err
 	}
 	return g.update(t, func(known *testProgress) {
-		known.Done = o.passed
+		known.Done = true
 		for _, x := range o.hit {
 			g.settle(x, settlement{By: t})
 		}

@@ -5,7 +5,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/tagma-db/tagma/internal/test/overlay"
 )
@@ -14,9 +13,9 @@ import (
 //
 //  1. It runs without mutants. If it fails then too, it can kill none.
 //  2. The mutants that made no difference in that run have passed.
-//  3. If one mutant made a difference in the failed run, that one is killed. Otherwise each half of the others is examined in turn.
+//  3. If one mutant made a difference in the failed run, that one is killed if it does so again. Otherwise each half of the others is examined in turn.
 //
-// For example, one culprit among 32 suspects takes at most twelve runs, and 32 harmless mutants take one.
+// For example, one culprit among 32 suspects takes at most fourteen runs, and 32 harmless mutants take one.
 // Two mutants of one line may cancel each other, as in a.F() < b.F(), so they never run together. Others rarely do, and then
 // count as survivors: the killed share errs downwards.
 
@@ -80,7 +79,7 @@ func (s *search) blame(ctx context.Context, t test, suspects []*site, failure ou
 	}
 	switch len(suspects) {
 	case 0: // no mutant has caused this failure, so the test is unreliable here
-		return s.update(t, func(known *testProgress) { known.Done = true })
+		return s.giveUp(t)
 	case 1:
 		return s.convict(ctx, t, suspects[0], failure)
 	}
@@ -100,6 +99,11 @@ func (s *search) acquit(t test, mutants []*site) error {
 	})
 }
 
+// giveUp leaves an unreliable test out of the rest of this run.
+func (s *search) giveUp(t test) error {
+	return s.update(t, func(known *testProgress) { known.GivenUp = true })
+}
+
 // acquitByControl acquits the mutants that make no difference to a test, except for the suspects.
 func (s *search) acquitByControl(ctx context.Context, t test, suspects []*site) error {
 	o, err := s.control(ctx, t)
@@ -107,23 +111,27 @@ func (s *search) acquitByControl(ctx context.Context, t test, suspects []*site) 
 		return err
 	}
 	if !o.passed {
-		return s.update(t, func(known *testProgress) { known.Done = true })
+		return s.giveUp(t)
 	}
 	return s.acquit(t, s.owedBy(t, func(x *site) bool { return !slices.Contains(o.hit, x) && !slices.Contains(suspects, x) }))
 }
 
-// convict records a kill. Outside the simulators, a slow failure may be a deadline that a busy machine missed,
-// and any test may have exceeded a limit that came from an idle one, so these must happen twice.
-func (s *search) convict(ctx context.Context, t test, x *site, o outcome) (err error) {
+// convict records a kill. A failure may be due to the machine, such as a missed deadline or a full disk, and the control may
+// have run before that began. So the test must now pass without the mutant, and then fail with it again. Only the verdict of a simulator stands.
+func (s *search) convict(ctx context.Context, t test, x *site, o outcome) error {
 	if len(s.owedBy(t, among(x))) == 0 {
 		return nil
 	}
-	if o.exceeded || o.cost.Wall > 2*time.Second && !(scope{"sim/..."}).has(t.dir()) {
-		expected, _ := s.costOf(t)
-		if o, err = s.trial(ctx, t, []*site{x}, expected.limit()); err != nil {
+	if o.exceeded || !(scope{"sim/..."}).has(t.dir()) {
+		without, err := s.runControl(ctx, t)
+		if err != nil {
 			return err
+		} else if !without.passed {
+			return s.giveUp(t)
 		}
-		if o.passed {
+		if o, err = s.trial(ctx, t, []*site{x}, without.cost.limit()); err != nil {
+			return err
+		} else if o.passed {
 			return s.acquit(t, []*site{x})
 		}
 	}

@@ -27,6 +27,7 @@ type testProgress struct {
 	Program string          // the digest of its source
 	Done    bool            `json:",omitempty"` // it has nothing more to tell
 	Failed  bool            `json:",omitempty"` // without a mutant
+	GivenUp bool            `json:"-"`          // for this run only, since the machine may be at fault
 	Passed  map[string]bool // with these mutants; never nil
 }
 

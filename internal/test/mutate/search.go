@@ -159,7 +159,7 @@ func (s *search) owedBy(t test, filter func(*site) bool) []*site {
 	defer s.mu.Unlock()
 	known := cmp.Or(s.progress.Tests[t], &testProgress{})
 	return slices.DeleteFunc(slices.Clone(s.wanted()), func(x *site) bool {
-		return known.Done || known.Passed[x.key] || s.isSettled(x) || !filter(x)
+		return known.Done || known.GivenUp || known.Passed[x.key] || s.isSettled(x) || !filter(x)
 	})
 }
 
@@ -216,21 +216,27 @@ type control struct {
 	err error
 }
 
+// control returns the outcome of a test's first run without mutants.
 func (s *search) control(ctx context.Context, t test) (outcome, error) {
 	c := s.controls.Get(t, func() control {
-		o, err := s.trial(ctx, t, nil, controlLimit)
-		if err == nil && !o.passed {
-			err = s.keepOutput(string(t), o)
-		}
-		if err != nil {
-			return control{o, err}
-		}
-		return control{o, s.update(t, func(known *testProgress) {
-			known.Failed = !o.passed
-			if o.passed {
-				s.hints.Costs[t] = o.cost
-			}
-		})}
+		o, err := s.runControl(ctx, t)
+		return control{o, err}
 	})
 	return c.outcome, c.err
+}
+
+func (s *search) runControl(ctx context.Context, t test) (outcome, error) {
+	o, err := s.trial(ctx, t, nil, controlLimit)
+	if err == nil && !o.passed {
+		err = s.keepOutput(string(t), o)
+	}
+	if err != nil {
+		return o, err
+	}
+	return o, s.update(t, func(known *testProgress) {
+		known.Failed = !o.passed
+		if o.passed {
+			s.hints.Costs[t] = o.cost
+		}
+	})
 }

@@ -128,7 +128,11 @@ func (f *finder) walk(root ast.Node) {
 		case *ast.IfStmt:
 			f.walk(n.Init)
 			f.branch([]ast.Expr{n.Cond}, f.quote(n.Cond), n.Body.Lbrace, n.Body.List)
-			f.walk(n.Else)
+			if otherwise, ok := n.Else.(*ast.BlockStmt); ok {
+				f.branch(nil, "else of "+f.quote(n.Cond), otherwise.Lbrace, otherwise.List)
+			} else {
+				f.walk(n.Else)
+			}
 		case *ast.SwitchStmt:
 			f.walk(n.Init)
 			f.walk(n.Tag)
@@ -172,7 +176,7 @@ func (f *finder) cases(body *ast.BlockStmt, areConditions bool) {
 	}
 }
 
-// branch handles the body of an if or a case, which follows the brace or colon at opening.
+// branch handles the body of an if, an else or a case, which follows the brace or colon at opening.
 func (f *finder) branch(conditions []ast.Expr, text string, opening token.Pos, body []ast.Stmt) {
 	exit, reasons := f.exitOf(body), f.reasons(conditions, f.origin)
 	if slices.ContainsFunc(reasons, f.comparesError) {
@@ -181,10 +185,13 @@ func (f *finder) branch(conditions []ast.Expr, text string, opening token.Pos, b
 			exit = refuses
 		}
 	}
+	if exit == denies && judgingName.MatchString(f.function) {
+		exit = refuses
+	}
 	if exit == refuses && (conditions == nil || reasons != nil) {
 		f.add(opCheck, opening, text, f.insert(f.offset(opening)+1, " probe_.On(@);"))
 	}
-	if exit == refuses || exit == givesUp {
+	if exit == refuses || exit == denies || exit == givesUp {
 		for _, x := range reasons {
 			f.add(opGuard, x.Pos(), f.quote(x), f.around(x, "(", " && !probe_.On(@))"))
 		}

@@ -29,6 +29,7 @@ func verify() error
 func Sync() error
 func syncClock()
 func reject()
+func ignore()
 func f(n int, x float64) (bool, error) {` + body + "\nreturn true, nil }"
 	positions := token.NewFileSet()
 	syntax, err := parser.ParseFile(positions, f.name, f.text, 0)
@@ -44,14 +45,18 @@ func f(n int, x float64) (bool, error) {` + body + "\nreturn true, nil }"
 
 func TestSites(t *testing.T) {
 	for body, want := range map[string]string{
-		"if n == 0 || n == 9 { return false, ErrFull }":         "check n == 0 || n == 9; guard n == 0; guard n == 9",
-		"if err := verify(); err != nil { return false, err }":  "check err != nil (after verify); guard err != nil",
-		"if err := read(); err != nil { return false, err }":    "drop if err := read(); err != nil { return false, err }",
-		"switch n { case 1: default: reject() }":                "check default; drop reject()",
-		"for range n { if n == 1 { continue } }":                "guard n == 1",
-		"if n == 1 { return true, nil }; if x < 1 { panic(1) }": "",
-		"if n >= Weak() { n++; n++ }":                           "bound n >= Weak(); quorum n >= Weak(); drop n++; drop n++ #2",
-		"syncClock(); if n == 1 { return true, Sync() }":        "drop syncClock(); sync Sync()",
+		"if n == 0 || n == 9 { return false, ErrFull }":                                                             "check n == 0 || n == 9; guard n == 0; guard n == 9",
+		"if err := verify(); err != nil { return false, err }":                                                      "check err != nil (after verify); guard err != nil",
+		"if err := read(); err != nil { return false, err }":                                                        "drop if err := read(); err != nil { return false, err }",
+		"switch n { case 1: default: reject() }":                                                                    "check default; drop reject()",
+		"if n == 1 { ignore(); return true, nil }":                                                                  "check n == 1; guard n == 1; drop ignore()",
+		"if n == 1 { x = 1 } else { return false, ErrFull }":                                                        "drop x = 1; check else of n == 1",
+		"panic(0) }; func has(n int) bool { if n == 1 { return false }; panic(0) }; func g() (bool, error) {":       "guard n == 1",
+		"panic(0) }; func validSeat(n int) bool { if n == 1 { return false }; panic(0) }; func g() (bool, error) {": "check n == 1; guard n == 1",
+		"for range n { if n == 1 { continue } }":                                                                    "guard n == 1",
+		"if n == 1 { return true, nil }; if x < 1 { panic(1) }":                                                     "",
+		"if n >= Weak() { n++; n++ }":                                                                               "bound n >= Weak(); quorum n >= Weak(); drop n++; drop n++ #2",
+		"syncClock(); if n == 1 { return true, Sync() }":                                                            "drop syncClock(); sync Sync()",
 	} {
 		if got := strings.Join(sitesIn(t, body), "; "); got != want {
 			t.Errorf("%s\n got %s\nwant %s", body, got, want)
