@@ -73,6 +73,19 @@ func TestLowerTimeoutSparesTheRunningTimer(t *testing.T) {
 	}
 }
 
+// The work that began the timer is done while the backup waits for the new view.
+func TestViewChangeKeepsItsLimit(t *testing.T) {
+	const base = 10
+	b := newWaitingBackup(t, base)
+	b.runUntil(10 * base)
+	b.pass(1)
+	b.SkipCheckpoint()
+	b.monitor.restart(b.now)
+	if b.pass(1); b.active || b.monitor.timeout != base || b.monitor.limit() != 2*base {
+		t.Errorf("I9: the timeout is %d ticks, and the limit of the view change %d", b.monitor.timeout, b.monitor.limit())
+	}
+}
+
 // A client keeps replacing the oldest request, so each tick finds one that has not been relayed.
 func TestReplacedRequestsProlongTheTimerOnce(t *testing.T) {
 	m := testMonitor()
@@ -86,7 +99,7 @@ func TestReplacedRequestsProlongTheTimerOnce(t *testing.T) {
 // The backup's clock was behind, so the requests of a probation have waited for its own vote.
 func TestCorrectedClockEndsAProbation(t *testing.T) {
 	bound := Defaults().TimeBound
-	for step, want := range map[int64]View{bound: 1, bound + 1: 0} {
+	for step, want := range map[int64]View{bound: 1, bound + 1: 0, -bound: 1, -bound - 1: 0} {
 		b := newWaitingBackup(t, Defaults().ViewTimeout)
 		b.monitor.period = period{probation: true, probedAt: 1, samples: b.p.ViewTimeout, lastAt: 1, lateAt: 1, all: tally{waits: 1000}}
 		for id := range 3 {

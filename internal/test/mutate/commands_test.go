@@ -104,6 +104,22 @@ func TestGuards(t *testing.T) {
 	m.expect("guards", false, "STALE.*txt:2.*quorum TestOwn makes it refuse", "STALE.*txt:3.*no such check")
 }
 
+func TestOneLineExemptsOneOfTwoEqualChecks(t *testing.T) {
+	m := newToy(t)
+	m.write("quorum/twins.go", `package quorum
+import "errors"
+func Twins(n int) error {
+	if n == 1 { return errors.New("first") }
+	if n--; n == 1 { return errors.New("second") }
+	return nil
+}`)
+	const other, twin = "quorum/quorum.go\tCheck\tcase n == -1\tno caller\n", "quorum/twins.go\tTwins\tn == 1\tno caller\n"
+	m.write(guardsList, other+twin)
+	m.expect("guards", false, "UNTESTED\tquorum/twins.go")
+	m.write(guardsList, other+twin+twin)
+	m.expect("guards", true, "3 are listed")
+}
+
 func TestCriticalMutants(t *testing.T) {
 	m := newToy(t)
 	m.expect("critical", false, "killed.*Vouched.*quorum TestOwn", "killed.*Save\tsync.*quorum TestOwn", "killed.*Witnesses.*user TestUser",

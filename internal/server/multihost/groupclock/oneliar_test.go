@@ -29,6 +29,7 @@ func TestOneMemberDoesNotExplainAGap(t *testing.T) {
 	}{
 		"the others deny it":  {surveyOfFour(0, 0, 9000), 0, false},
 		"one is silent":       {surveyOfFour(0, 9000), 0, true},
+		"two are beyond it":   {surveyOfFour(0, 9500, 9900), 9000, true},
 		"a second is near it": {surveyOfFour(0, 8500, 9000), 8500, true},
 	} {
 		var g gap
@@ -36,5 +37,18 @@ func TestOneMemberDoesNotExplainAGap(t *testing.T) {
 		if got := g.observe(c.survey); got != c.want || c.open != (g.polls > 0) {
 			t.Errorf("%s: the member resumes at %d with %d polls left, want %d", name, got, g.polls, c.want)
 		}
+	}
+}
+
+// Once this member has joined the three behind it, the three ahead may step back too, and need their time for that.
+func TestOwnStepBackStartsTheWaitAgain(t *testing.T) {
+	s, c := surveyOfFour(-5000, -5000, -5000, 9000, 9000, 9000), New(0)
+	s.Size = 7
+	for _, c.monotonic = range []int64{1, patience, 1 + patience} {
+		s.own, s.samples[0].earliest, s.samples[0].latest = c.correction, bounds{c.correction, c.correction}, bounds{c.correction, c.correction}
+		c.conclude(s)
+	}
+	if r := c.Reading(); r.Earliest != -5000 || r.Latest != -5000 {
+		t.Errorf("the member answers %+v", r)
 	}
 }
