@@ -80,6 +80,13 @@ func execute(t *testing.T, p plan, dir string) (verdict error) {
 }
 
 func (r *run) phases(ctx context.Context) error {
+	// A keyspace without a key is in no backup, and the operator may take one at once.
+	if err := r.require(ctx, model.Bystanders, "the first write", func(ctx context.Context) error {
+		_, _, err := r.shop.write(ctx, r.shop.direct, "yes", "opened")
+		return err
+	}); err != nil {
+		return err
+	}
 	operator := r.newOperator()
 	applications := make([]application, len(r.workloads))
 	for i, w := range r.workloads {
