@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
 	"slices"
@@ -10,10 +11,10 @@ import (
 // When it is full, it must choose between a newcomer and an established link. Closing a link for an
 // equal newcomer would only make its owner come back and close the next, so the server ranks links:
 //
-//  1. A link's weight is its position among the links of its key, or among those of its key from
-//     its network, whichever is the smaller part of what is guaranteed there. A key is guaranteed an
-//     eighth of the links, but at least minKeyShare. Each network of a key is guaranteed originShare.
-//  2. All links beyond both guarantees have the same weight.
+//  1. A key with more links is heavier. A key is guaranteed an eighth of the links, but at least
+//     minKeyShare, and all keys beyond that weigh the same.
+//  2. Among keys of one weight, a network with more links of its key is heavier. Each is guaranteed
+//     originShare, and all beyond that weigh the same. This comes second, because one party may have many networks.
 //  3. The heaviest link goes, and among equals the newest. So a newcomer gets in only if it is
 //     lighter than an established link. The link that it displaces cannot do the same when it returns.
 //
@@ -107,21 +108,21 @@ func (t *linkTable) remove(c *conn, p origin) {
 
 // rank orders links by which goes first.
 type rank struct {
-	weight int
-	number uint64
+	key, network int // their weights
+	number       uint64
 }
 
 func (a rank) above(b rank) bool {
-	return a.weight > b.weight || a.weight == b.weight && a.number > b.number
+	return cmp.Or(a.key-b.key, a.network-b.network, cmp.Compare(a.number, b.number)) > 0
 }
 
-// weight is that of an origin's newest link, unless it is protected. The links of a retired key are the heaviest.
-func (t *linkTable) weight(own *originLinks) int {
+// keyWeight is that of a key which is not protected. A retired key is the heaviest.
+func (t *linkTable) keyWeight(own *keyLinks) int {
 	keyShare := max(minKeyShare, t.count/8)
-	if own.ofKey.retired {
+	if own.retired {
 		return protectedPerKey + keyShare + 2
 	}
-	return protectedPerKey + min(own.ofKey.count, len(own.links)*keyShare/originShare, keyShare+1)
+	return protectedPerKey + min(own.count, keyShare+1)
 }
 
 // heaviest returns the link that goes first. The table must not be empty.
@@ -129,9 +130,9 @@ func (t *linkTable) heaviest() (link *conn, owner origin) {
 	var highest rank
 	for p, own := range t.origins {
 		newest := own.links[len(own.links)-1]
-		r := rank{t.weight(own), newest.number}
+		r := rank{t.keyWeight(own.ofKey), min(len(own.links), originShare+1), newest.number}
 		if r.above(highest) && own.ofKey.count <= protectedPerKey && t.protected(p.key) { // asked last, because it takes a lock
-			r.weight = own.ofKey.count
+			r.key = own.ofKey.count
 		}
 		if r.above(highest) {
 			link, owner, highest = newest.conn, p, r

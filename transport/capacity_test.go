@@ -80,6 +80,17 @@ func TestConnectionsOfOneKeyAreBounded(t *testing.T) {
 	})
 }
 
+// One party may have thousands of addresses, and each is within the share of a network.
+func TestManyAddressesDoNotOutweighTheShareOfAKey(t *testing.T) {
+	const room = 2*minKeyShare + 2
+	withSite(t, room, func(_ *testing.T, s *site) {
+		s.attempts(1, 1, minKeyShare/2, minKeyShare/2)
+		s.connectAll(2, room, hostsFrom(2))
+		s.attempts(1, 1, 0, minKeyShare/2)
+		s.attempts(1, 1, minKeyShare, minKeyShare)
+	})
+}
+
 func TestRetiredKeyYieldsToEverybody(t *testing.T) {
 	withSite(t, 2*minKeyShare, func(_ *testing.T, s *site) {
 		s.attempts(retiredSeed, 1, 2, 2)
