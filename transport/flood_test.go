@@ -40,3 +40,16 @@ func TestConnectionThatLosesItsPlaceIsToldWhy(t *testing.T) {
 		}
 	})
 }
+
+func TestUnprovenConnectionsHaveTheRoomThatLinksLeave(t *testing.T) {
+	const links, left = 5, minUnproven + 5
+	withSite(t, links+left, func(t *testing.T, s *site) {
+		s.attempts(1, 1, links, links)
+		for range links + left {
+			s.open(2)
+		}
+		if s.attempts(1, 1, 0, links); len(s.unproven.list) != left {
+			t.Errorf("%d unproven connections are open, want %d", len(s.unproven.list), left)
+		}
+	})
+}
