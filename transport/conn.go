@@ -61,6 +61,12 @@ func (c *conn) begin() {
 	c.wire.begin()
 }
 
+// Read implements io.Reader, for the bytes that TLS has decrypted.
+func (c *conn) Read(b []byte) (int, error) {
+	c.wire.quota = recordQuota
+	return c.tls.Read(b)
+}
+
 // shut ends the connection and wakes whatever waits for it. It does not wait,
 // and may be called at any time, by anyone, more than once. TLS is not closed
 // politely, as that could block on a peer that does not read.

@@ -9,8 +9,8 @@ type fifo[T any] struct {
 }
 
 // keptRing is the most places an empty fifo keeps; a larger ring is the mark of
-// a burst and is given back.
-const keptRing = 1024
+// a burst and is given back. The rings of a connection count towards LinkBytes.
+const keptRing = 128
 
 func (f *fifo[T]) push(v T) {
 	if f.n == len(f.ring) {

@@ -135,6 +135,12 @@ func (id *Identity) config() *tls.Config {
 	}
 }
 
+// maxCertificate bounds what a connection keeps of the other end's certificate. A parsed
+// certificate takes several times its bytes, and a parsed URI up to seventy times.
+const maxCertificate = 2 << 10
+
+var errCertificate = errors.New("the peer must send one certificate of at most 2 KiB, with at most one URI")
+
 // provenKey returns the key of the other end. It also insists on the protocol,
 // because crypto/tls lets a peer pass that offers none.
 func provenKey(state tls.ConnectionState) (Key, error) {
@@ -147,6 +153,9 @@ func provenKey(state tls.ConnectionState) (Key, error) {
 	key, ok := state.PeerCertificates[0].PublicKey.(ed25519.PublicKey)
 	if !ok || len(key) != ed25519.PublicKeySize {
 		return Key{}, errKeyType
+	}
+	if chain := state.PeerCertificates; len(chain) > 1 || len(chain[0].Raw) > maxCertificate || len(chain[0].URIs) > 1 {
+		return Key{}, errCertificate
 	}
 	return Key(key), nil
 }

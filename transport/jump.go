@@ -44,7 +44,7 @@ func (s *Server) serveTunnel(c *conn, key Key) {
 	t := &tunnel{conn: c, key: key, protected: s.options.Protected(key)}
 	admitted := s.tunnels.add(t)
 	defer s.tunnels.remove(t)
-	requested, err := readTunnelRequest(c.tls)
+	requested, err := readTunnelRequest(c)
 	if err != nil {
 		return
 	}
@@ -62,12 +62,12 @@ func (s *Server) serveTunnel(c *conn, key Key) {
 	}
 	// The target closes its end if no handshake comes, or the dialer stops reading.
 	var copying sync.WaitGroup
-	for _, ends := range [][2]io.ReadWriter{{target, c.tls}, {c.tls, target}} {
-		copying.Go(func() {
-			_, _ = io.Copy(ends[0], ends[1]) // the link in the tunnel notices every failure
-			c.shut()
-		})
+	relay := func(to io.Writer, from io.Reader) {
+		_, _ = io.Copy(to, from) // the link in the tunnel notices every failure
+		c.shut()
 	}
+	copying.Go(func() { relay(target, c) })
+	copying.Go(func() { relay(c.tls, target) })
 	for s.mayKeep(t) && sleep(c.wire.gone, tunnelCheckInterval) {
 	}
 	c.shut()

@@ -1,9 +1,13 @@
 package transport
 
 import (
+	"crypto/tls"
 	"encoding/binary"
+	"net/url"
 	"slices"
+	"strings"
 	"testing"
+	"unsafe"
 )
 
 // A key may have thousands of connections, so none of them may hold much by itself.
@@ -80,4 +84,41 @@ func TestIdleConnectionHoldsNoBuffer(t *testing.T) {
 			t.Errorf("read %q, %v; buffers are held: %t, %t", frame, err, r.buffer != nil, c.out.buffer != nil)
 		}
 	})
+}
+
+func TestServerKeepsLittleOfAHandshake(t *testing.T) {
+	withURIs := func(count, length int) func(*tls.Config) {
+		id, err := newIdentity(privateKey(1), privateKey(1), slices.Repeat([]*url.URL{{Scheme: "a", Opaque: strings.Repeat("b", length)}}, count)...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return func(c *tls.Config) { c.Certificates = []tls.Certificate{id.certificate} }
+	}
+	for name, change := range map[string]func(*tls.Config){
+		"a long hello": func(c *tls.Config) {
+			c.NextProtos = append(c.NextProtos, slices.Repeat([]string{"a"}, handshakeQuota/2)...)
+		},
+		"a long certificate": withURIs(1, maxCertificate),
+		"two URIs":           withURIs(2, 1),
+		"a chain":            func(c *tls.Config) { c.Certificates = []tls.Certificate{twice(c.Certificates[0])} },
+	} {
+		withSite(t, 0, func(t *testing.T, s *site) {
+			if got := s.connect(1, 1, change); got.kind == 0 {
+				t.Errorf("%s is accepted", name)
+			}
+		})
+	}
+}
+
+func twice(c tls.Certificate) tls.Certificate {
+	c.Certificate = slices.Repeat(c.Certificate, 2)
+	return c
+}
+
+func TestRingsOfAnIdleConnectionAreSmall(t *testing.T) {
+	var c conn
+	place := unsafe.Sizeof(c.feed.frames.ring[0]) + unsafe.Sizeof(c.queue.frames.ring[0]) + 2*unsafe.Sizeof(c.queue.waits.short.ring[0])
+	if kept := keptRing * place; kept > LinkBytes/4 {
+		t.Errorf("after a burst they keep %d bytes", kept)
+	}
 }

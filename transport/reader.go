@@ -21,7 +21,7 @@ type reader struct {
 
 // read delivers frames to the inbox until the connection ends.
 func (c *conn) read(link *Link) {
-	r := &reader{conn: c, link: link, in: pooledReader{from: c.tls}}
+	r := &reader{conn: c, link: link, in: pooledReader{from: c}}
 	c.wire.onRead = r.received
 	defer r.release()
 	gather := r.gather

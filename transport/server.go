@@ -194,6 +194,7 @@ func (s *Server) accept() {
 // to wait before the next.
 func (s *Server) admit(raw net.Conn) (pause time.Duration) {
 	c := newConn(raw, tls.Server, s.tls, s.options.Inbox)
+	c.wire.accepted, c.wire.quota = true, handshakeQuota
 	s.mu.Lock()
 	if s.closing.Err() != nil {
 		s.mu.Unlock()

@@ -16,7 +16,17 @@ const maxSpill = 4 * chunkBytes
 // The rest waits in the queue, where short frames can still overtake it.
 const unsentBytes = 32 << 10
 
-var errSpill = errors.New("write buffer overflow: the peer is not reading")
+// TLS would buffer and parse messages of up to 256 KiB, also after the handshake, which is far more
+// than LinkBytes. So a server lets it read only so much before it returns something.
+const (
+	handshakeQuota = 8 << 10            // a dialer sends under 3 KiB
+	recordQuota    = readBuffer + 1<<10 // one record with its overhead
+)
+
+var (
+	errSpill = errors.New("write buffer overflow: the peer is not reading")
+	errQuota = errors.New("the peer's TLS messages are too long")
+)
 
 // socket is the connection under TLS. Once begin has been called its writes
 // never block: what the system does not take at once is kept, in order, for
@@ -30,6 +40,10 @@ type socket struct {
 	// onRead is called by Read when it has got bytes. Only the reader sets it.
 	onRead func()
 	meter  meter
+
+	// An accepted socket gives only quota more bytes. Only who reads uses that.
+	accepted bool
+	quota    int
 
 	mu       sync.Mutex
 	begun    bool
@@ -65,11 +79,18 @@ func (s *socket) begin() {
 
 // Read implements net.Conn.
 func (s *socket) Read(b []byte) (n int, err error) {
+	if s.accepted {
+		if s.quota == 0 {
+			return 0, errQuota
+		}
+		b = b[:min(len(b), s.quota)]
+	}
 	if s.raw == nil || len(b) == 0 {
 		n, err = s.Conn.Read(b)
 	} else {
 		n, err = s.raw.read(b)
 	}
+	s.quota -= n
 	if s.meter.received.Add(uint64(n)); n > 0 && s.onRead != nil {
 		s.onRead()
 	}
