@@ -103,19 +103,22 @@ func (m *GetRoute) Code(c *codec.Coder) {
 }
 
 // Route proves the policy, the sender, the owner of a keyspace and, if that is moving, the target.
-// It has no rows if the node has no certified directory, or more closings than fit.
+// It has no rows if the node has no certified directory, or more closings than fit. A spare row may prove the protocol version.
 type Route struct {
 	Closings    directory.Closings
 	Certificate directory.Certificate
 	Rows        []directory.Proof
 }
 
+// MaxRouteRows bounds Route.Rows.
+const MaxRouteRows = 4
+
 func (*Route) Tag() uint8 { return 5 }
 
 func (m *Route) Code(c *codec.Coder) {
 	m.Closings.Code(c)
 	m.Certificate.Code(c)
-	codec.List(c, &m.Rows, 4, (*directory.Proof).Code)
+	codec.List(c, &m.Rows, MaxRouteRows, (*directory.Proof).Code)
 }
 
 // Reason says why a replica refuses a request, a read or a watch for now.

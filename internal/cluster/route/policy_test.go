@@ -90,6 +90,17 @@ func TestRoutesCarryOnlyTheChangedClients(t *testing.T) {
 	}
 }
 
+func TestReplayedPolicyIsNotTheBaseOfChanges(t *testing.T) {
+	s := newPolicySource(t, protocol.Newest)
+	old := &control.Route{Certificate: s.node.Certificate, Rows: []directory.Proof{s.node.ProvePolicy(0)}}
+	s.add(500)
+	check(t, s.learn(s.answer()))
+	check(t, s.learn(old))
+	if named, want := s.table.Path([]byte("a")).Request().Policy, s.node.Policy.Number; named != want || s.table.Policy().Number != want {
+		t.Errorf("the client has policy %d and names %d, want %d", s.table.Policy().Number, named, want)
+	}
+}
+
 func TestFalseChangeOfThePolicyIsRefused(t *testing.T) {
 	s := newPolicySource(t, protocol.Newest)
 	before := s.node.Policy

@@ -169,6 +169,8 @@ func (t *Table) learnRows(stamp directory.Stamp, proofs []directory.Proof) (chan
 		policy, group, node := new(directory.Policy), new(directory.Group), new(directory.Node)
 		switch key, value := p.Row.Key, p.Row.Value; {
 		case value == nil:
+		case protocol.Has(directory.ProvenProtocol(p.Row), protocol.ManyClients):
+			t.asksChanges = true
 		case key == directory.PolicyRow && codec.Decode(value, policy) == nil:
 			t.learnPolicy(policy, true)
 		case codec.Decode(value, group) == nil && key == directory.GroupRow(group.ID):
@@ -187,8 +189,7 @@ func (t *Table) learnPolicy(p *directory.Policy, certified bool) {
 	if certified && (t.certified == nil || p.Number > t.certified.Number) {
 		t.certified = p
 	}
-	// A route's policy does not name the version, but only that version allows so many clients.
-	t.asksChanges = t.asksChanges || protocol.Has(p.Protocol, protocol.ManyClients) || len(p.Clients) > directory.MaxPrincipals
+	t.asksChanges = t.asksChanges || protocol.Has(p.Protocol, protocol.ManyClients) // a route has the version in another row
 }
 
 func (t *Table) learnNode(n Node, version uint64) {

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -259,6 +260,11 @@ func (n *Node) route(m *control.GetRoute) *control.Route {
 	}
 	if self := n.dir.NodeOf(n.key); self != nil {
 		route.Rows = append(route.Rows, n.dir.Prove(directory.NodeRow(self.ID)))
+	}
+	// A client whose files predate the upgrade would otherwise never know that it may name its policy.
+	upgraded := !protocol.Has(n.o.Protocol, protocol.ManyClients) && protocol.Has(n.dir.Protocol(), protocol.ManyClients)
+	if upgraded && m.Policy == 0 && len(route.Rows) < control.MaxRouteRows {
+		route.Rows = append(route.Rows, n.dir.ProveProtocol())
 	}
 	return route
 }

@@ -4,8 +4,11 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	routing "github.com/tagma-db/tagma/internal/cluster/route"
 )
 
 // A group that is created in an upgraded cluster starts at the genesis's version.
@@ -21,4 +24,30 @@ func TestOrdersWaitForTheVersionInForce(t *testing.T) {
 		got := slices.ContainsFunc(known, func(st control.Statement) bool { return st.Topic == control.TopicOrders })
 		r.expect(got == want, "a member at protocol %d states the orders: %t", version, got)
 	}
+}
+
+// The files of such a client never name the new version.
+func TestClientFromBeforeAnUpgradeLearnsToNameItsPolicy(t *testing.T) {
+	f := rigFounding()
+	f.Policy.Protocol = protocol.V5
+	r := foundedRig(t, spareID, f)
+	r.restart(r.source.Export())
+	r.o.Require = func(protocol.Upgrade) bool { return true }
+	table := routing.NewTable(r.genesis(), auth.Ed25519{})
+	lookUp := func() (rows int, next *control.GetRoute) {
+		path := table.Path([]byte("a"))
+		answer := r.route(path.Request())
+		_, err := table.Learn(answer)
+		r.must(err)
+		return len(answer.Rows), path.Request()
+	}
+	usual, next := lookUp()
+	r.expect(next.Policy == 0, "before the upgrade, the client names policy %d", next.Policy)
+
+	r.edit.InheritUpgrade(&directory.Upgrade{Upgrade: protocol.Upgrade{Version: protocol.Newest}}, protocol.Newest, 0)
+	r.announce()
+	_, next = lookUp()
+	r.expect(next.Policy == r.source.Policy.Number, "after it, the client names policy %d of %d", next.Policy, r.source.Policy.Number)
+	rows, _ := lookUp()
+	r.expect(rows == usual, "later routes have %d rows, not %d", rows, usual)
 }
