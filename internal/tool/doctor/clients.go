@@ -16,6 +16,7 @@ type clientLimit struct {
 
 const (
 	moreMemory = "tagma start NODE-DIR --memory SIZE  # restart those nodes one at a time, with a larger budget"
+	moreKeys   = "tagma client add --out DIR --keyspaces NAMES  # spread the hosts over more keys"
 	busyNodes  = "top  # on those hosts; if this lasts, lower the load or give them more CPUs"
 )
 
@@ -25,9 +26,8 @@ var clientLimits = map[string]clientLimit{
 	control.HandshakeLimit: {Problem, "have turned away new connections, which arrived faster than they could be authenticated",
 		"journalctl -u tagma-node --grep 'too many new connections'  # on those hosts, for the address of a flood or of clients that reconnect in a loop"},
 	control.LimitSessions.String(): {Problem, "have made new clients wait, because all sessions of their key are in use",
-		"tagma client add NAME --out DIR  # spread the hosts over more keys, and keep clients open between calls"},
-	control.LimitSessionResults.String(): {Note, "have dropped cached results of a key early, so a repeated request may find none",
-		"tagma client add NAME --out DIR  # spread the hosts over more keys"},
+		moreKeys + ", and keep clients open between calls"},
+	control.LimitSessionResults.String():  {Note, "have dropped cached results of a key early, so a repeated request may find none", moreKeys},
 	control.LimitPendingRequests.String(): {Note, "have made requests wait, because their queues were full", busyNodes},
 	control.LimitWaitingReads.String():    {Note, "have made reads wait, because their queues were full", busyNodes},
 	control.LimitSubscriptions.String():   {Problem, "have refused or ended subscriptions, so some watches poll", moreMemory + "; or watch fewer ranges"},
