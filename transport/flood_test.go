@@ -13,6 +13,7 @@ func TestFloodIsAcceptedInBatchesThatSpareNewcomers(t *testing.T) {
 		for range floodBatch - 1 {
 			s.open(1)
 		}
+		s.settle() // the last of the batch is counted before the newcomer frees a place
 		if _, err := s.client(1).foreignClient(newcomer, s.key, claimProtection); err != nil || time.Since(began) != 0 {
 			t.Fatalf("the newcomer got %v after %v", err, time.Since(began))
 		}
