@@ -36,6 +36,9 @@ const (
 
 	// protectedPerKey is how many connections a protected key may have and still come before other keys.
 	protectedPerKey = 4
+	// protectedSpare is by how many links those may exceed ServerOptions.MaxLinks. Otherwise an operator
+	// who asks a full cluster for its status would cost some client all its links.
+	protectedSpare = 16
 )
 
 var errAtCapacity = errors.New("the node has no memory or file descriptors left for more connections")
@@ -177,8 +180,12 @@ func (s *Server) evict(evictions ...eviction) {
 func (s *Server) seat(c *conn, key Key) (seated bool) {
 	s.mu.Lock()
 	s.prove(c)
+	most := max(s.options.MaxLinks, s.links.count)
 	s.links.add(c, origin{key, c.wire.from})
-	out := s.surplusLinks(c)
+	if s.links.keys[key].count <= protectedPerKey && s.options.Protected(key) {
+		most = s.options.MaxLinks + protectedSpare
+	}
+	out := s.surplusLinks(c, most)
 	at := slices.IndexFunc(out, func(e eviction) bool { return e.conn == c })
 	if at >= 0 {
 		out = slices.Delete(out, at, at+1)
@@ -190,9 +197,9 @@ func (s *Server) seat(c *conn, key Key) (seated bool) {
 	return at < 0
 }
 
-// surplusLinks removes the links for which there is no room. newcomer may be nil. The caller holds s.mu.
-func (s *Server) surplusLinks(newcomer *conn) (out []eviction) {
-	for !s.linkFiles.Use(s.links.count) || s.links.count > s.options.MaxLinks {
+// surplusLinks removes the links that are more than most, or have no descriptor. newcomer may be nil. The caller holds s.mu.
+func (s *Server) surplusLinks(newcomer *conn, most int) (out []eviction) {
+	for !s.linkFiles.Use(s.links.count) || s.links.count > most {
 		c, p := s.links.heaviest()
 		if c == newcomer {
 			if old, owner := s.links.leftover(p.key); old != nil {
@@ -214,7 +221,7 @@ func (s *Server) shed() {
 	}
 	s.running.Add(1) // Close waits for the events (T6)
 	defer s.running.Done()
-	links := s.surplusLinks(nil)
+	links := s.surplusLinks(nil, s.links.count)
 	s.load.Displaced += uint64(len(links))
 	unproven, _ := s.surplusUnproven()
 	s.mu.Unlock()

@@ -91,6 +91,17 @@ func TestManyAddressesDoNotOutweighTheShareOfAKey(t *testing.T) {
 	})
 }
 
+func TestOperatorDisplacesNobodyFromAFullServer(t *testing.T) {
+	const room = 2 * minKeyShare
+	withSite(t, room, func(t *testing.T, s *site) {
+		s.attempts(1, 1, room+1, room)
+		s.attempts(operatorSeed, 1, protectedPerKey, protectedPerKey)
+		if s.attempts(1, 1, 1, room); s.Load().Displaced != 0 {
+			t.Errorf("%+v", s.Load())
+		}
+	})
+}
+
 func TestRetiredKeyYieldsToEverybody(t *testing.T) {
 	withSite(t, 2*minKeyShare, func(_ *testing.T, s *site) {
 		s.attempts(retiredSeed, 1, 2, 2)

@@ -40,7 +40,7 @@ type ServerOptions struct {
 	// like those of strangers, and their links go first when the server is full. It must not call the server.
 	Retired func(Key) bool
 
-	// MaxLinks bounds the links, each of which counts for LinkBytes of memory. 0 means 4,096.
+	// MaxLinks bounds the links, each of which counts for LinkBytes of memory. Protected keys may have 16 more. 0 means 4,096.
 	MaxLinks int
 
 	// MayDelegate, if set, names the keys that may connect through a temporary key, with an
