@@ -24,7 +24,7 @@ const (
 // of the process does not look like a jump of one against the other.
 func (n *Node) readClocks() (now pbft.Ticks, wallMillis int64) {
 	t := time.Now()
-	now = pbft.Ticks(t.Sub(n.began) / tick)
+	now = 1 + pbft.Ticks(t.Sub(n.began)/tick) // to many timers, tick 0 means that they do not run
 	if n.o.ClockError != nil {
 		t = t.Add(n.o.ClockError())
 	}

@@ -29,7 +29,7 @@ type viewChange struct {
 	basis   []*change // the q view-changes that it names
 
 	entered    Ticks // when this replica began to take part in the view
-	newViewAt  Ticks // since when a quorum waits for the NewView; 0: none does
+	newViewAt  Ticks // since when a quorum waits for the NewView, plus 1; 0: none does
 	resendAt   Ticks // next retransmission of own
 	resendWait Ticks
 }
@@ -103,12 +103,12 @@ func (v *viewChange) startTimer(view View, now Ticks, isComplete func(*change) b
 		}
 	}
 	if complete >= v.n.Quorum() && v.newViewAt == 0 {
-		v.newViewAt = now
+		v.newViewAt = now + 1
 	}
 }
 
 func (v *viewChange) timedOut(now, timeout Ticks) bool {
-	return v.newViewAt != 0 && now-v.newViewAt >= timeout
+	return v.newViewAt != 0 && now+1-v.newViewAt >= timeout
 }
 
 // resendDue reports whether own is to be retransmitted now, and backs off if so.
