@@ -48,7 +48,7 @@ func (q *quota) fullLending(client auth.PublicKey, size, items int) bool {
 		all = usage{all.count + q.p.PendingCount/quotaReserve, all.size + q.p.PendingSize/quotaReserve}
 	}
 	return all.count+q.reserved() >= q.p.PendingCount || all.size+size > q.p.PendingSize || own.size+size > q.p.ClientSize ||
-		q.exhausted(client) && !(q.lends && q.total.count < items)
+		q.exhausted(client) && (!q.lends || q.total.count >= items)
 }
 
 // exhausted reports whether a client's next item would need a borrowed place.

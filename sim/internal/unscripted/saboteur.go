@@ -1,7 +1,6 @@
 package unscripted
 
 import (
-	"math"
 	"math/rand/v2"
 
 	"github.com/tagma-db/tagma/auth"
@@ -142,7 +141,7 @@ func (s *Saboteur) Treat(nowMillis int64, to auth.PublicKey, f *wire.Frame) Deed
 }
 
 func (s *Saboteur) beginEra(now int64) {
-	s.era = era{end: math.MaxInt64, special: fields.Pick(s.c, []int{8, 3, 2, 1}), usual: map[uint8]habit{}, kinds: map[Kind]habit{}, links: map[link]*progress{}}
+	s.era = era{end: 1<<63 - 1, special: fields.Pick(s.c, []int{8, 3, 2, 1}), usual: map[uint8]habit{}, kinds: map[Kind]habit{}, links: map[link]*progress{}}
 	switch {
 	case s.longest != 0:
 		s.era.end, s.era.honest = now+1+int64(s.c.Choose(int(s.longest))), s.c.Choose(4) == 0
