@@ -5,6 +5,7 @@ import (
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -85,5 +86,5 @@ var ErrRolledBack = conn.ErrRolledBack
 // lacksSpace reports whether a quota or full disks have stopped an operation.
 func lacksSpace(err error) bool {
 	e, ok := errors.AsType[*Error](err)
-	return errors.Is(err, ErrNoSpace) || ok && e.Cause == conn.DisksFull
+	return errors.Is(err, ErrNoSpace) || ok && e.Cause == control.DisksFull
 }

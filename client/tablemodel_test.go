@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -112,7 +113,7 @@ func (m *model) execute(key auth.PublicKey, keyspace []byte, k *conn.Call) conn.
 	}
 	switch full := m.capacity > 0 && m.bytes("") >= m.capacity; {
 	case full && rows.bytes()+rows.tombstone == 0 && (m.protocol < protocol.V3 || !store.Drops(k.Op)):
-		return conn.Outcome{Err: unknown(conn.DisksFull)}
+		return conn.Outcome{Err: unknown(control.DisksFull)}
 	case full && store.Grows(k.Op):
 		return conn.Outcome{Err: &Error{Outcome: pbft.OutcomeNotDone, Err: ErrNoSpace}}
 	case m.quota > 0 && rows.bytes() >= m.quota && store.Grows(k.Op):

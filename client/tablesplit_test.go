@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -264,7 +265,7 @@ func TestLongAnswersSurviveSplits(t *testing.T) {
 
 // The write has run in the parent, whose session alone could tell [I3].
 func TestWriteIsNotResubmittedAfterATimeout(t *testing.T) {
-	for _, cause := range []string{"timeout", conn.DisksFull} {
+	for _, cause := range []string{"timeout", control.DisksFull} {
 		m, ctx, key := newModel(t, protocol.Newest), t.Context(), []byte("k")
 		m.create(TableOptions{})
 		var table *Table

@@ -11,10 +11,6 @@ import (
 	"github.com/tagma-db/tagma/quorum"
 )
 
-// DisksFull is the cause of a request that has timed out because of full disks. Its withdrawal
-// was not ordered either, so it stays a timeout without an Err: the outcome is unknown.
-const DisksFull = "no space: the disks of too many replicas are full, and the request has timed out"
-
 // obstacles are the replicas' reasons for holding a keyspace's operations back, since the
 // last result. They explain a timeout, and one counts only if f+1 replicas give it.
 type obstacles struct {
@@ -54,7 +50,7 @@ func (o *obstacles) explain(e *Error, size quorum.Size, direct bool) {
 	full, refused, busy := countOf(o.replies, pbft.NoSpace), countOf(o.replies, pbft.Refused), countOf(o.replies, pbft.Busy)
 	switch weak := size.Weak(); {
 	case full >= weak:
-		e.Cause = DisksFull
+		e.Cause = control.DisksFull
 		e.Next = "free disk space, or delete keys and compact; see `tagma status`, which shows whether nodes with room are taking over"
 	case o.explainPlacement(e, size):
 	case refused >= weak && !o.sessionOpen && direct:

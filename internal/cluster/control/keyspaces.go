@@ -24,3 +24,7 @@ func (x *ListKeyspaces) Code(c *codec.Coder) {
 
 // DiskFull is the state that a replica reports to a probe while it rejects writes.
 const DiskFull = "its disk is full; it rejects writes"
+
+// DisksFull is the cause of a request that has timed out because of full disks. Its withdrawal
+// was not ordered either, so it stays a timeout without an Err: the outcome is unknown.
+const DisksFull = "no space: the disks of too many replicas are full, and the request has timed out"

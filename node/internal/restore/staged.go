@@ -176,7 +176,7 @@ func (d *stagedDriver) replaceTarget(ctx context.Context, id wire.Digest) error 
 	// The renewal counts as a change. A page that is still under way has no effect after a cancellation.
 	err := r.whileRenewed(ctx, func() error { return d.uploadPages(outcome.Unrecorded(ctx)) })
 	switch {
-	case errors.Is(err, client.ErrNoSpace) && r.cancel(ctx) == nil:
+	case metFullDisks(err) && r.cancel(ctx) == nil:
 		return notRestored(makeRoom, "the disks have no space for both copies")
 	case err != nil && !r.pastUpload(ctx):
 		return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "the restore is unfinished, and its target still serves its present data (" + causeOf(err) + ")",
@@ -188,6 +188,13 @@ func (d *stagedDriver) replaceTarget(ctx context.Context, id wire.Digest) error 
 	}
 	d.afterSwitch()
 	return nil
+}
+
+// metFullDisks reports whether full disks have refused a page. Only group 0 orders the withdrawal of a refused
+// page, because an empty request names no group. In the other groups, the page times out.
+func metFullDisks(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return errors.Is(err, client.ErrNoSpace) || ok && e.Cause == control.DisksFull
 }
 
 // besideKeyspace is the stepEncoding that leaves the keyspace's own rows alone.
