@@ -168,24 +168,30 @@ func (g *growth) verify(ctx context.Context) error {
 type catalog struct {
 	*run
 	owner *client.Client
-	last  string // the only table that may exist
+	last  string // the newest table
+	// late has the tables whose creation has had an unknown outcome, and that no deletion has found.
+	// Their first request may still execute.
+	late map[string]bool
 }
 
 func (r *run) startCatalog(context.Context) (application, error) {
-	return &catalog{run: r, owner: r.client.Keyspace("catalog")}, nil
+	return &catalog{run: r, owner: r.client.Keyspace("catalog"), late: map[string]bool{}}, nil
 }
 
 func (c *catalog) step(ctx context.Context) error {
 	ctx, cancel := impatient(ctx)
 	defer cancel()
 	if c.last != "" {
-		if err := c.owner.DeleteTable(ctx, c.last); err != nil && !errors.Is(err, client.ErrNoTable) {
+		if err := c.owner.DeleteTable(ctx, c.last); err == nil {
+			delete(c.late, c.last)
+		} else if !errors.Is(err, client.ErrNoTable) {
 			return err
 		}
 	}
 	name, fixed := c.unique("table"), rand.IntN(2) == 0
 	c.last = name
 	table, err := c.owner.CreateTable(ctx, name, client.TableOptions{Fixed: fixed, TableLayout: client.TableLayout{Shards: 2}})
+	c.late[name] = client.Unknown(err)
 	if c.history.Info("create table", "name", name, "fixed", fixed, "error", err); err != nil {
 		return err
 	}
@@ -204,6 +210,7 @@ func (c *catalog) step(ctx context.Context) error {
 
 func (c *catalog) verify(ctx context.Context) error {
 	listed, err := c.owner.Tables(ctx)
+	listed = slices.DeleteFunc(listed, func(name string) bool { return c.late[name] })
 	if err == nil && !slices.Equal(listed, []string{c.last}) { // the last step has worked
 		return model.Outcomes.Violated("the tables are %q, but only %q should remain", listed, c.last)
 	}
