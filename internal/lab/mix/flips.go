@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/inject"
@@ -13,6 +15,40 @@ import (
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
+
+// The ballast of Flips overwrites its keys until it has more bytes than a WAL holds before its truncation.
+const (
+	ballastKeyspace                         = "ballast"
+	ballastKeys, ballastValue, ballastBytes = 64, 256 << 10, 80 << 20
+)
+
+// What a flip may lead to.
+const (
+	flipRefused  = "refused"
+	flipRenewed  = "came back as a newcomer"
+	flipHarmless = "harmless or repaired"
+)
+
+func ballastKey(n int) []byte { return fmt.Append(nil, "ballast/", n%ballastKeys) }
+
+// writeBallast makes every node flush its store and truncate its WAL, as it does under a long load.
+func (t *turn) writeBallast(ctx context.Context) error {
+	for n := range ballastBytes / ballastValue {
+		put := kv.Put{Key: ballastKey(n), Value: make([]byte, ballastValue)}
+		copy(put.Value, fmt.Sprint(n))
+		if _, _, err := t.client.Keyspace(ballastKeyspace).Put(ctx, put); err != nil {
+			return err
+		}
+	}
+	return t.Patience.Require(ctx, model.Leaks, "the truncation of every WAL", func() error {
+		for _, n := range t.site.all() {
+			if !strings.Contains(n.Log(), "WAL truncated") {
+				return fmt.Errorf("node %v has not truncated its WAL", n)
+			}
+		}
+		return nil
+	})
+}
 
 // flip is one inverted bit in the files of a node.
 type flip struct {
@@ -25,11 +61,12 @@ type flip struct {
 // flipBit stops or kills the suspect, and inverts a bit of its WAL, its store or its other files. The node may
 // repair that or be unaffected. If it refuses to go on, it gets the bit back.
 func (t *turn) flipBit(ctx context.Context) error {
-	if t.onlyFlips { // each node in turn, because one cannot return as a newcomer too often
+	kinds := []testbed.Files{testbed.WALFiles, testbed.StoreFiles, testbed.OtherFiles}
+	files := pick(t.random, kinds...)
+	if t.onlyFlips { // each kind and each node in turn; one node cannot return as a newcomer too often
 		nodes := t.site.all()
-		t.site.suspect = nodes[(t.site.suspect.ID+1)%len(nodes)]
+		t.site.suspect, files = nodes[(t.site.suspect.ID+1)%len(nodes)], kinds[t.counted()[entryFlip]%len(kinds)]
 	}
-	files := pick(t.random, testbed.WALFiles, testbed.StoreFiles, testbed.OtherFiles)
 	if files == testbed.StoreFiles { // so that the store has rows that are no longer in the WAL
 		if _, err := t.writeColdKeys(ctx, t.unique("cold"), 1); err != nil {
 			return err
@@ -86,26 +123,33 @@ func (t *turn) judgeFlip(ctx context.Context, f *flip) error {
 	}); err != nil {
 		return err
 	}
-	if f.said == "" {
-		t.printf("%v: harmless or repaired", f.Bit)
-	} else {
-		t.printf("%v: refused: %.240s", f.Bit, f.said)
+	outcome, detail := flipHarmless, ""
+	if f.said != "" {
+		outcome, detail = flipRefused, ": "+f.said
+	} else if strings.Contains(f.node.Log(), "comes back under a new key") {
+		outcome = flipRenewed
 	}
+	t.count(eventFlipPrefix + outcome)
+	t.printf("%v: %s%.240s", f.Bit, outcome, detail)
 	return t.writeWithout(ctx, t.site.others(t.random)[0])
 }
 
-// compareReplicas has every replica read all keys.
+// compareReplicas has every replica read all keys. One reply could not hold those of the ballast.
 func (t *turn) compareReplicas(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(t.Patience)/4)
+	defer cancel()
 	all, err := query[keyspaces](ctx, t, "keyspace", "ls")
 	for _, k := range all.Keyspaces {
-		c := t.client.Keyspace(k.Name)
-		asking, cancel := context.WithTimeout(ctx, callTimeout)
-		answers := c.Survey(asking, kv.Range{Interval: allKeys}.Encode())[0]
-		cancel()
-		if _, liars := client.Agreed(answers, c.Config().Size().Weak()); len(liars) > 0 {
-			return model.Outcomes.Violated("the replicas %v of %s contradict the others", liars, k.Name)
-		} else if slices.ContainsFunc(answers, func(a client.Answer) bool { return a.Reply == nil }) || len(answers) == 0 {
-			return fmt.Errorf("not every replica of %s has answered", k.Name)
+		c, reads := t.client.Keyspace(k.Name), [][]byte{kv.Range{Interval: allKeys}.Encode()}
+		for n := 0; k.Name == ballastKeyspace && n < ballastKeys; n++ {
+			reads = append(reads, kv.Range{Interval: kv.Key(ballastKey(n))}.Encode())
+		}
+		for _, answers := range c.Survey(ctx, reads...) {
+			if _, liars := client.Agreed(answers, c.Config().Size().Weak()); len(liars) > 0 {
+				return model.Outcomes.Violated("the replicas %v of %s contradict the others", liars, k.Name)
+			} else if slices.ContainsFunc(answers, func(a client.Answer) bool { return a.Reply == nil }) || len(answers) == 0 {
+				return fmt.Errorf("not every replica of %s has answered", k.Name)
+			}
 		}
 	}
 	return err

@@ -136,9 +136,10 @@ func (r *run) tryFraud(ctx context.Context, t *client.Table, x fraud, began mode
 	launch.Sleep(ctx, time.Until(deadline)+time.Millisecond)
 	_, err = a.versions(ctx, t)
 	if answers.locked && ctx.Err() == nil && r.current.Load().upSince(began) {
-		r.count(eventFraudLockPrefix + x.name)
 		if overdue := time.Since(deadline); r.lockBound > 0 && overdue > r.lockBound {
 			return model.Leaks.Violated("a lock of a client that %s has outlasted its deadline by %v", x.name, overdue)
+		} else if err == nil { // a read that has failed early does not show that the lock has ended
+			r.count(eventFraudLockPrefix + x.name)
 		}
 	}
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,7 +42,11 @@ func (t *turn) moveEvents(ctx context.Context) (lines string, _ error) {
 
 // startMove asks for a part of some dataset to move to some group.
 func (t *turn) startMove(ctx context.Context) (name string, target uint64, _ result, _ error) {
-	names, err := pick(t.random, t.datasets()...).shards(ctx)
+	d := pick(t.random, t.datasets()...)
+	if t.movesBank {
+		d = t.bank
+	}
+	names, err := d.shards(ctx)
 	if err != nil {
 		return "", 0, result{}, err
 	}
@@ -49,11 +54,30 @@ func (t *turn) startMove(ctx context.Context) (name string, target uint64, _ res
 	if err != nil {
 		return "", 0, result{}, err
 	}
-	name, target = pick(t.random, names...), pick(t.random, l.Groups...).Group
+	name = pick(t.random, names...)
+	if t.movesBank {
+		if l.Groups, err = t.otherGroups(ctx, name, l.Groups); err != nil {
+			return "", 0, result{}, err
+		}
+	}
+	target = pick(t.random, l.Groups...).Group
 	end := t.moves.Write(moveCommand(name, target), present)
 	r := t.operate(ctx, "keyspace", "move", name, fmt.Sprint(target))
 	end(r.outcome)
 	return name, target, r, nil
+}
+
+// otherGroups returns those to which the next move of preset.movesBank may take a keyspace.
+func (t *turn) otherGroups(ctx context.Context, keyspace string, groups []health.Placement) ([]health.Placement, error) {
+	now, err := query[home](ctx, t, "keyspace", "describe", keyspace)
+	toSuspect := t.counted()[eventMoved]%2 == 0
+	groups = slices.DeleteFunc(groups, func(g health.Placement) bool {
+		return g.Group == now.destination() || toSuspect && !slices.Contains(g.Nodes, t.site.suspect.ID)
+	})
+	if err == nil && len(groups) == 0 {
+		err = fmt.Errorf("no other group suits %s", keyspace)
+	}
+	return groups, err
 }
 
 func moveCommand(name string, target uint64) string {

@@ -18,6 +18,7 @@ type preset struct {
 
 	steadyLiar bool          // the suspect lies until the faults end, and must be the only node that clients suspect
 	onlyFlips  bool          // no other fault or command can excuse a node
+	movesBank  bool          // each move takes a shard of the bank to another group, every second one to the suspect's
 	slowLinks  bool          // each link has a latency, also those of clients
 	lockBound  time.Duration // for which a lock may outlast its deadline while no node is down; 0: any time
 	timeout    time.Duration // of a snapshot and of each step of a command; 0: callTimeout
@@ -46,6 +47,7 @@ const (
 	eventHistoryAcross   = "commits of a history across groups"
 	eventFraudCommitted  = "commits of a hostile client"
 	eventFraudLockPrefix = "measured locks of a client that "
+	eventFlipPrefix      = "flips with the outcome: "
 )
 
 func (p *preset) nodes() int    { return cmp.Or(p.nodeCount, founders) }
@@ -54,7 +56,15 @@ func (p *preset) accounts() int { return cmp.Or(p.accountCount, accounts) }
 
 // Flips returns a run that flips so many bits, each in the files of the next node of one group.
 func Flips(count int) Options {
-	return Options{Entries: []string{"puts", "bank", entryFlip}, preset: preset{nodeCount: groupSize, onlyFlips: true, required: map[string]int{entryFlip: count}}}
+	required := map[string]int{entryFlip: count, "puts": 1, "histories": 1}
+	for _, outcome := range []string{flipRefused, flipRenewed, flipHarmless} {
+		required[eventFlipPrefix+outcome] = 0 // only printed
+	}
+	return Options{
+		Entries: []string{"puts", "histories", "bank", entryFlip},
+		preset: preset{nodeCount: groupSize, onlyFlips: true, required: required,
+			pacing: map[string]pacing{"puts": {8, 5 * time.Millisecond}, "histories": {1, 0}}},
+	}
 }
 
 // Bank returns a run in which callers transfer beside splits, moves, kills, slow links, a liar and a hostile client.
@@ -69,7 +79,7 @@ func Bank(nodes, accounts, callers int, period, faults time.Duration) Options {
 		Entries: []string{"bank", "histories", "snapshots", "crash", entryFraud, "split", "move", "backup", "kill", entryCongest},
 		Time:    faults,
 		preset: preset{nodeCount: nodes, shardCount: 4, accountCount: accounts, steadyLiar: true, slowLinks: true, rehearsal: true, required: required,
-			timeout: time.Minute, historyTime: faults, historyPause: 50 * time.Millisecond,
+			movesBank: true, timeout: time.Minute, historyTime: faults, historyPause: 50 * time.Millisecond,
 			lockBound: 8 * time.Second, // [I22] It covers the first repetitions of a notice, a move, and the back-off of the read that waits.
 			pacing: map[string]pacing{"bank": {callers, period}, "histories": {3, time.Second}, entryFraud: {len(frauds), time.Second / 2},
 				"split": {period: 3 * time.Second}, "move": {period: 3 * time.Second}, "backup": {period: faults / 3}, "kill": {period: 12 * time.Second}}},

@@ -27,6 +27,8 @@ func TestPresetsNameOnlyEntriesThatRun(t *testing.T) {
 func TestPresetWaitsForWhatItLacks(t *testing.T) {
 	s := &shortfall{run: &run{Options: Flips(2), journal: newJournal(io.Discard, nil)}}
 	s.Patience = model.Patience(time.Hour)
+	s.note("puts", nil)
+	s.note("histories", nil)
 	for i, err := range []error{nil, io.EOF, nil} {
 		if s.lacking() == nil || !s.worthWaiting() {
 			t.Fatalf("it is content after %d turns", i)

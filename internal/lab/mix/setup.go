@@ -123,6 +123,11 @@ func (t *turn) populate(ctx context.Context) (err error) {
 	if err := t.Patience.Require(ctx, model.WayBack, "the first backup", func() error { return t.fullBackup(ctx) }); err != nil {
 		return err
 	}
+	if t.onlyFlips {
+		if err := t.writeBallast(ctx); err != nil {
+			return err
+		}
+	}
 	return t.writeAll(ctx) // a restore that would change nothing does nothing
 }
 
