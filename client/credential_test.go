@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -75,4 +76,26 @@ func TestLoginBacksOffWhileItsChallengesAreDisplaced(t *testing.T) {
 	if _, _, err := c.LoginWithToken(ctx, "token"); !errors.Is(err, kv.CodeLoginFailed) || attempts > 2 {
 		t.Errorf("an expired token gets %v after %d attempts", err, attempts)
 	}
+}
+
+func TestLoginGivesUpIfItsChallengesStayDisplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(t, protocol.Newest)
+		m.protectedClient()
+		c, attempts := m.client(otherKey, unlimited), 0
+		m.before = func(_ string, op kv.Op) {
+			if _, answers := op.(kv.SingleUseLogin); answers {
+				attempts++
+				m.elapsed += 3_600_000
+			}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		if _, err := c.Login(ctx, kv.Root, "secret"); !errors.Is(err, errLoginsDisplaced) || attempts < 2 || ctx.Err() != nil {
+			t.Errorf("got %v after %d attempts; the context has ended: %v", err, attempts, ctx.Err())
+		}
+		if _, err := c.Execute(t.Context(), kv.Range{Interval: allKeys}); !errors.Is(err, kv.CodeNoUser) {
+			t.Errorf("a read after the failed login: %v", err)
+		}
+	})
 }

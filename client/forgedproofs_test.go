@@ -2,7 +2,9 @@ package client
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -148,5 +150,23 @@ func TestReceiptNeedsTheWholeLineageOfItsSigners(t *testing.T) {
 	from.Close()
 	if l, err := fetchLineage(t.Context(), c.conn, from, 1, &directory.Certificate{}); l != nil || !errors.Is(err, proof.ErrLineage) {
 		t.Errorf("without the route of group 1: got %+v, %v", l, err)
+	}
+}
+
+// A round asks a silent member again, and accuses only one whose proof is invalid.
+func TestMemberThatSendsNoProofCountsAsSilent(t *testing.T) {
+	g := newScriptedGroup(t)
+	ctx, giveUp := context.WithCancel(t.Context())
+	defer giveUp()
+	g.prove = func(int, *control.Query) *control.Proof {
+		giveUp()
+		return nil
+	}
+	c := g.connect(clientKey, "")
+	f := proofFetcher{keyspace: c.conn, members: c.conn.Members(), machine: kv.Machine{},
+		query: &control.Query{Keyspace: c.conn.Name, Op: kv.Range{Interval: allKeys}.Encode()}}
+	var a proofAnswer
+	if err := f.fetch(ctx, &a); !errors.Is(err, errSilent) || !reflect.DeepEqual(a, proofAnswer{}) {
+		t.Errorf("got %v and the answer %+v", err, a)
 	}
 }

@@ -37,7 +37,7 @@ type scriptedGroup struct {
 	epoch *directory.Epoch
 	query func(seat int, op []byte) []byte                     // a read of the cluster keyspace
 	order func(seat int, op []byte) (pbft.ReplyStatus, []byte) // a request of one operation
-	prove func(seat int, q *control.Query) *control.Proof
+	prove func(seat int, q *control.Query) *control.Proof      // nil is silence
 }
 
 // clientKey is the number of the only client of a testGenesis.
@@ -99,7 +99,11 @@ func (g *scriptedGroup) answer(seat int, from auth.PublicKey, f *wire.Frame) *wi
 	if p, err := control.Decode(cfg.Cluster, f); err == nil {
 		switch m := p.Body.(type) {
 		case *control.GetProof:
-			p.Body = g.prove(seat, &m.Query)
+			answer := g.prove(seat, &m.Query)
+			if answer == nil {
+				return nil
+			}
+			p.Body = answer
 		case *control.GetRoute:
 			p.Body = &control.Route{}
 		case *control.GetCheckpoint:

@@ -170,3 +170,28 @@ func TestCursorCannotClaimASplit(t *testing.T) {
 		}
 	}
 }
+
+// endingFollower is a ShardFollower that returns at once.
+type endingFollower struct{ err error }
+
+func (f endingFollower) FollowShard(context.Context, string, *Client, int64, func([]Revision, int64) error) error {
+	return f.err
+}
+
+// A watch that went on without one of its shards would miss changes in silence.
+func TestTableWatchFailsWhenItsFollowerEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, failure := newModel(t, protocol.Newest), errors.New("the feed has failed")
+		table := m.create(byFirstPart)
+		m.fill(table, 2, 1)
+		for given, want := range map[error]error{failure: failure, nil: kv.CodeNoShard} {
+			var got []error
+			for _, err := range table.Watch(t.Context(), allKeys, TableWatchOptions{WatchOptions: WatchOptions{From: 1}, Follower: endingFollower{given}}) {
+				got = append(got, err)
+			}
+			if len(got) != 1 || !errors.Is(got[0], want) {
+				t.Errorf("the follower returns %v, and the watch yields %v", given, got)
+			}
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,6 +18,8 @@ type damagedMember struct {
 	*member
 	sent fetchQueue
 	now  pbft.Ticks
+
+	refusals []control.Reason
 }
 
 func newDamagedMember(t *testing.T) *damagedMember {
@@ -38,6 +41,14 @@ func newDamagedMember(t *testing.T) *damagedMember {
 }
 
 func (m *damagedMember) ToReplica(to int, f *wire.Frame) { m.sent.ToReplica(to, f) }
+
+func (m *damagedMember) ToClient(client auth.PublicKey, f *wire.Frame) {
+	if p, err := control.Decode(m.cfg.Cluster, f); err == nil {
+		m.refusals = append(m.refusals, p.Body.(*control.Refusal).Reason)
+	} else {
+		m.member.ToClient(client, f)
+	}
+}
 
 // run has peers answer from their stores for two minutes. The others are silent.
 func (m *damagedMember) run(peers map[int]Store) {
@@ -104,5 +115,26 @@ func TestOnePeerCannotStallARepair(t *testing.T) {
 	m.run(map[int]Store{0: lacking, 2: lacking})
 	if !m.host.stateSync.repair.yields() {
 		t.Error("two peers lack the row and the third is silent, but the repair goes on waiting")
+	}
+}
+
+func TestDamagedReplicaTellsClientsWhyTheyWait(t *testing.T) {
+	m, client := newDamagedMember(t), seeded(100)
+	space, ops := []byte("space"), [][]byte{[]byte("x")}
+	for name, x := range map[string]struct {
+		frame *wire.Frame
+		want  []control.Reason
+	}{
+		"a read":                 {(&pbft.Read{Nonce: 1, Keyspace: space, Ops: ops}).Frame(m.cfg), []control.Reason{control.Damaged}},
+		"a request":              {pbft.NewRequest(m.cfg, client, pbft.Request{Keyspace: space, Number: 1}, ops).Frame(), []control.Reason{control.Damaged}},
+		"a query of the cluster": {(&pbft.Read{Nonce: 2, Keyspace: pbft.ClusterKeyspace, Ops: ops}).Frame(m.cfg), nil},
+	} {
+		m.now, m.refusals = m.now+askTime, nil
+		m.host.Begin(m.now, 1000)
+		m.host.Receive(Source{Replica: pbft.FromClient, Client: client.Public()}, x.frame)
+		m.host.End()
+		if !slices.Equal(m.refusals, x.want) || m.host.Plane().Damage() == "" || m.host.Err() != nil {
+			t.Errorf("%s is refused with %v; the replica reports %q, %v", name, m.refusals, m.host.Plane().Damage(), m.host.Err())
+		}
 	}
 }

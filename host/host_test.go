@@ -61,6 +61,7 @@ type lone struct {
 	version  int // of the protocol
 	founding *directory.Founding
 	refusals []control.Reason
+	proofs   []*control.Proof
 	changes  changes.Source
 	updates  []*subscription.Update
 }
@@ -99,7 +100,11 @@ func (l *lone) ToClient(_ auth.PublicKey, f *wire.Frame) {
 		return
 	}
 	if p, err := control.Decode(l.cfg.Cluster, f); err == nil {
-		l.refusals = append(l.refusals, p.Body.(*control.Refusal).Reason)
+		if proof, ok := p.Body.(*control.Proof); ok {
+			l.proofs = append(l.proofs, proof)
+		} else {
+			l.refusals = append(l.refusals, p.Body.(*control.Refusal).Reason)
+		}
 		return
 	}
 	m, err := pbft.Decode(l.cfg, f)

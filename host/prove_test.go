@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
 func TestProofQueueIsBoundedAndFair(t *testing.T) {
@@ -27,5 +28,34 @@ func TestProofQueueIsBoundedAndFair(t *testing.T) {
 	}
 	if _, ok := q.pop(2); !ok {
 		t.Error("the rate limit has not recovered")
+	}
+}
+
+// The node's directory may learn of a revocation before the group does.
+func TestNewerPolicyOfTheNodeRevokesTheRightToProofs(t *testing.T) {
+	const admitted = control.ProofUnsupported // the next refusal, because a counter has no reads
+	for name, x := range map[string]struct {
+		ahead  uint64
+		rights directory.Rights
+		want   control.ProofStatus
+	}{
+		"a newer one without the right": {1, directory.Write, control.ProofDenied},
+		"a newer one with it":           {1, directory.Proofs, admitted},
+		"no newer one":                  {0, directory.Write, admitted},
+	} {
+		l := newLone(t)
+		l.done(l.request(1, 1, 0, "a"), "a")
+		client, own, known := l.client.Public(), l.host.Plane().State().Policy, directory.FirstPolicy(l.version)
+		own.Put(directory.Client{Key: client, Rights: directory.Proofs})
+		known.Number = own.Number + x.ahead
+		known.Put(directory.Client{Key: client, Rights: x.rights})
+		l.host.Plane().Prove(client, 1, &control.Query{Keyspace: []byte("space"), Principal: client, Limits: own.Settings.Limits()}, &known)
+		l.round()
+		if len(l.proofs) != 1 {
+			t.Fatalf("%s: %d answers", name, len(l.proofs))
+		}
+		if got := l.proofs[0]; got.Status != x.want || len(got.Body) > 0 || l.host.prover.queue.waiting > 0 {
+			t.Errorf("%s: got %+v, and %d reads wait", name, got, l.host.prover.queue.waiting)
+		}
 	}
 }

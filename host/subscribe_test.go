@@ -23,14 +23,19 @@ func subscribable(t *testing.T, prepare func(*lone)) (*lone, func(kv.Op) kv.Resu
 	return l, run
 }
 
-// subscribe makes the replica the sender of a prefix, with previous values, and returns its first update.
-func (l *lone) subscribe(nonce uint64, prefix string) *subscription.Update {
+// opening asks the replica to be the sender of a prefix, with previous values.
+func (l *lone) opening(nonce uint64, prefix string) *pbft.Read {
 	keys := kv.Prefix([]byte(prefix))
 	revision := int64(l.host.exec.Version([]byte("space")))
 	q := subscription.Request{Serial: 1, Role: subscription.Sender, Verified: revision, Open: &subscription.Opening{
 		Op: kv.Changes{PrevKV: true}.Encode(), Ranges: []changes.Span{changes.SpanOf(keys.Key, keys.End)}, Window: subscription.MaxWindow}}
+	return q.Read(nonce, []byte("space"))
+}
+
+// subscribe sends an opening, and returns its first update.
+func (l *lone) subscribe(nonce uint64, prefix string) *subscription.Update {
 	l.updates = nil
-	l.round(q.Read(nonce, []byte("space")).Frame(l.cfg))
+	l.round(l.opening(nonce, prefix).Frame(l.cfg))
 	if len(l.updates) != 1 {
 		l.t.Fatalf("an opening is answered with %d updates", len(l.updates))
 	}
@@ -145,5 +150,22 @@ func TestOtherMachinesAnswerARequestAsARead(t *testing.T) {
 	l.round((&subscription.Request{}).Read(1, []byte("space")).Frame(l.cfg))
 	if len(l.updates) != 0 || len(l.reads) != 1 || l.reads[0].Items[0].Kind != pbft.ReadRows {
 		t.Errorf("got %d updates and the answers %+v", len(l.updates), l.reads)
+	}
+}
+
+// A replica that has not passed the read barrier may not know of a revoked right.
+func TestLateOpeningIsRefused(t *testing.T) {
+	l, run := subscribable(t, func(*lone) {})
+	run(kv.Put{Key: []byte("k")})
+	l.host.answerRead(&pbft.DueRead{Reading: pbft.Reading{Client: l.client.Public(), Read: l.opening(1, "k")}, Late: true})
+	run(kv.Put{Key: []byte("k")})
+	if len(l.updates) != 1 {
+		t.Fatalf("got %d updates", len(l.updates))
+	}
+	if u, stats := l.updates[0], l.host.Plane().Subscriptions(); u.Status != subscription.Refused || u.Nonce != 1 || u.Present != 0 || stats.Subscriptions != 0 {
+		t.Errorf("got %+v, and the counts %+v", u, stats)
+	}
+	if u := l.subscribe(1, "k"); u.Status != subscription.Live {
+		t.Errorf("the same opening in time: %+v", u)
 	}
 }

@@ -174,3 +174,25 @@ func (w *world) newViewOf(digest wire.Digest, changes ...*wire.Frame) *wire.Fram
 func resigned(f *wire.Frame) *wire.Frame {
 	return wire.EncodeSigned(f.Header, f.Body, func([]byte) []byte { return make([]byte, 64) })
 }
+
+func TestReplicaShowsTwoViewChangesForOneView(t *testing.T) {
+	w := newWorld(4)
+	r, first := w.replica(3, nil), w.changeOf(2, 1, 1)
+	var e Effects
+	for range 2 {
+		r.Step(Received{2, w.msg(t, first)}, &e)
+	}
+	if len(e.Accused) > 0 {
+		t.Fatalf("a repeated view-change is held against its author: %v", e.Accused)
+	}
+	r.Step(Received{2, w.msg(t, w.changeOf(2, 1, 2))}, &e)
+	if len(e.Accused) != 1 {
+		t.Fatalf("accused %v", e.Accused)
+	}
+	if err := NewOpener(w.cfg, auth.Ed25519{}).Verify(e.Accused[0]); err != nil || e.Accused[0].Culprit != 2 || e.Accused[0].Charge != message.ChargeEquivocation {
+		t.Errorf("the evidence is %+v: %v", e.Accused[0], err)
+	}
+	if kept := r.views.latest[2].frame.Digest() == first.Digest(); !kept || r.view != 0 {
+		t.Errorf("the replica is in view %d, and has kept the first view-change: %t", r.view, kept)
+	}
+}

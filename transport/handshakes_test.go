@@ -2,6 +2,8 @@ package transport
 
 import (
 	"context"
+	"crypto/tls"
+	"errors"
 	"net"
 	"testing"
 	"time"
@@ -240,5 +242,24 @@ func TestRefusedClientBacksOffFurther(t *testing.T) {
 		}
 		first.conn.shut()
 		next(t, late.up)
+	})
+}
+
+// A connection may be crowded out while its hello is being read.
+func TestConnectionThatHasLostItsPlaceGetsNoTurn(t *testing.T) {
+	withSite(t, 0, func(t *testing.T, s *site) {
+		s.open(1)
+		s.settle()
+		s.Server.mu.Lock()
+		a := s.unproven.list[0]
+		s.prove(a.conn)
+		s.Server.mu.Unlock()
+		before := s.Load()
+		if _, err := s.greet(&tls.ClientHelloInfo{Conn: a.wire}); !errors.Is(err, errCrowd) || a.turn != nil || s.Load() != before {
+			t.Errorf("got %v and the turn %+v; the load went from %+v to %+v", err, a.turn, before, s.Load())
+		}
+		if got := s.connect(1, 1); got.kind != 0 || got.took != 0 {
+			t.Errorf("the next connection of the host: %v after %v", got.kind, got.took)
+		}
 	})
 }

@@ -98,3 +98,35 @@ func TestOnlyClientsAndOperatorsListKeyspaces(t *testing.T) {
 		}
 	}
 }
+
+// Denied is final, and the other members may be past an upgrade and have added the client.
+func TestStrangerIsDeniedOnlyByAGroupThatCannotUpgrade(t *testing.T) {
+	for upgradable, want := range map[bool]pbft.ReplyStatus{true: pbft.Refused, false: pbft.Denied} {
+		l, listed := newSoloAt(t, counter{}, protocol.Oldest), false
+		l.Allowed = func(auth.PublicKey) bool { return listed }
+		if !upgradable {
+			l.Founding = nil
+		}
+		if r := l.ask(l.request(1, 1, "a")); r.Status != want || len(r.Result) > 0 {
+			t.Errorf("upgradable: %t, and the answer is %v %q", upgradable, r.Status, r.Result)
+		}
+		listed = true
+		l.done(l.request(1, 1, "b"), "b") // neither the row nor the number was used
+	}
+}
+
+func TestOnlyKnownKeysUseTheClusterKeyspace(t *testing.T) {
+	l, stranger := newSolo(t, counter{}), directorytest.Signer(7)
+	for key, want := range map[auth.PublicKey]control.Reason{
+		l.client.Public(): control.Allowed, l.epoch.Config.Members[0]: control.Allowed, stranger.Public(): control.Denied,
+	} {
+		if got := l.FenceRead(key, pbft.ClusterKeyspace); got != want {
+			t.Errorf("a read of key %.8s: got %v, want %v", key, got, want)
+		}
+	}
+	q := pbft.NewRequest(l.epoch.Config, stranger, pbft.Request{Session: sessionAt(l.wall, 1), Number: 1, Keyspace: pbft.ClusterKeyspace},
+		[][]byte{control.EncodeOp(l.epoch.Config.Group, &control.GetPolicy{})})
+	if r := l.ask(q); r.Status != pbft.Refused || r.Reason != control.Denied || len(r.Result) > 0 {
+		t.Errorf("the stranger's request: %v, %v, %q", r.Status, r.Reason, r.Result)
+	}
+}

@@ -1,6 +1,7 @@
 package directory_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -95,6 +96,32 @@ func TestQuotaNeedsAPatternOfShortText(t *testing.T) {
 	for _, pattern := range []string{"a\x00", strings.Repeat("a", codec.MaxText)} {
 		if _, _, err := directory.ParseQuota(directory.QuotaSetting+pattern, "1MiB"); err == nil || !strings.Contains(err.Error(), "printable text") {
 			t.Errorf("%.10q: got %v", pattern, err)
+		}
+	}
+}
+
+func TestUpgradeMustRaiseTheVersion(t *testing.T) {
+	f := fixtureOfProtocol(t, protocol.V4)
+	for _, version := range []int{protocol.V3, protocol.V4} {
+		f.refuses("version 4 is already in force", func() error { return f.Run(&directory.Upgrade{Upgrade: protocol.Upgrade{Version: version}}) })
+	}
+}
+
+// No group could decode such a policy.
+func TestPolicyRefusesAMalformedClient(t *testing.T) {
+	for name, x := range map[string]struct {
+		client directory.Client
+		valid  bool
+	}{
+		"the longest name":    {directory.Client{Name: strings.Repeat("a", codec.MaxText)}, true},
+		"a longer name":       {directory.Client{Name: strings.Repeat("a", codec.MaxText+1)}, false},
+		"an unprintable name": {directory.Client{Name: "a\x1b"}, false},
+		"too many patterns":   {directory.Client{Keyspaces: slices.Repeat([]string{"a"}, directory.MaxPatterns+1)}, false},
+	} {
+		p := directory.FirstPolicy(protocol.Newest)
+		p.Put(x.client)
+		if err := p.Check(); (err == nil) != x.valid || err != nil && !strings.Contains(err.Error(), "a client needs a printable name") {
+			t.Errorf("%s: got %v", name, err)
 		}
 	}
 }

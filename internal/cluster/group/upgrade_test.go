@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // Group 0 runs protocol 2, or 3 where a proposal of an upgrade has to decode.
@@ -63,4 +64,21 @@ func TestRecordOfABackupNeedsTheRightAndTheVersion(t *testing.T) {
 		recorded := after != before
 		h.expect(strings.Contains(r.Refusal, x.refusal) && recorded == (x.refusal == ""), "%s: %q; it is recorded: %t", name, r.Refusal, recorded)
 	}
+}
+
+func TestOperationThatDoesNotDecodeChangesNothing(t *testing.T) {
+	h := foundedAt(t, 0, protocol.V2)
+	enable := h.enabling(operatorID)
+	valid := control.EncodeOp(0, enable)
+	before, _ := h.dir().Commit()
+	for name, raw := range map[string][]byte{
+		"an empty one": nil, "a truncated one": valid[:len(valid)-1], "one for another group": control.EncodeOp(1, enable),
+	} {
+		var r control.Result
+		h.runSlot(func() { codec.MustDecode(h.Execute(h.e, testKeys[operatorID], raw), &r) })
+		after, _ := h.dir().Commit()
+		h.expect(r.Refusal == wire.ErrMalformed.Error() && after == before, "%s: %q; the directory has changed: %t", name, r.Refusal, after != before)
+	}
+	r := h.submit(operatorID, enable)
+	h.expect(r.Refusal == "" && h.Preparing(h.e) != 0, "the intact operation starts no upgrade: %q", r.Refusal)
 }

@@ -54,3 +54,17 @@ func TestResultsOfAnImpossibleNumberOfOperations(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyNodesAreFetchedByLevel(t *testing.T) {
+	w := newWorld(4)
+	for _, x := range []struct {
+		part  StatePart
+		level uint8
+		want  error
+	}{{StateNodes, 1, nil}, {StateRows, 0, nil}, {StateRows, 1, wire.ErrMalformed}} {
+		fetch := StateFetch{ID: 7, Seq: 4, Part: x.part, Items: []StateItem{{0, []byte("a")}, {x.level, []byte("b")}}}
+		if _, err := Decode(w.cfg, fetch.Frame(w.cfg, 3)); !errors.Is(err, x.want) {
+			t.Errorf("part %d at level %d: got %v, want %v", x.part, x.level, err, x.want)
+		}
+	}
+}

@@ -139,3 +139,26 @@ func TestDoneIsNotTakenBack(t *testing.T) {
 		}
 	}
 }
+
+func TestReplyWhoseResultBeliesItsDigestIsNoVote(t *testing.T) {
+	w := newWorld(4)
+	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
+	var out ClientEffects
+	c.Submit(1, []byte("put"), 500)
+	c.Flush(&out)
+	var right, wrong wire.Writer
+	message.EncodeResults(&right, []byte("right"))
+	message.EncodeResults(&wrong, []byte("wrong"))
+	reply := func(from int, result []byte) {
+		c.Receive(from, &message.Reply{Session: c.session, Number: 1, Seq: 7, Status: message.Done, Digest: message.ResultDigest(right.B), Full: true, Result: result}, &out)
+	}
+	reply(0, wrong.B)
+	reply(1, right.B)
+	if len(out.Done) > 0 || len(out.Accused) != 1 || out.Accused[0] != (Accusation{0, message.ReasonReply}) {
+		t.Fatalf("after a false and a true reply: done %+v, accused %+v", out.Done, out.Accused)
+	}
+	reply(2, right.B)
+	if len(out.Done) != 1 || string(out.Done[0].Result) != "right" || len(out.Accused) != 1 {
+		t.Errorf("after two true replies: done %+v, accused %+v", out.Done, out.Accused)
+	}
+}
