@@ -70,7 +70,7 @@ func TestFullDisksCancelAnUploadInEveryGroup(t *testing.T) {
 			check(t, err)
 			fill := sync.OnceFunc(func() { // after the upload has begun, and before its first page
 				disk.freeMiB.Store(100)
-				time.Sleep(10 * time.Second)
+				<-time.After(10 * time.Second) // in virtual time, so every node has measured its disk by then
 			})
 			_, err = node.RestoreKeyspace(t.Context(), operator, node.KeyspaceRestore{Backup: backup, Keyspace: "shop", As: target, Progress: func(_, _ int64) { fill() }})
 			if !errors.Is(err, outcome.ErrWithdrawn) {
