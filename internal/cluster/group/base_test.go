@@ -1,0 +1,17 @@
+package group
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+)
+
+func TestRecoveredGroupHasThePolicyOfTheDirectory(t *testing.T) {
+	lost, successor := founded(t, 1), unfounded(t, 1, protocol.Newest)
+	revoked := directory.FirstPolicy(lost.Policy.Protocol)
+	revoked.Number, revoked.Threshold = lost.Policy.Number+1, 1
+	NewBase(&directory.Group{Ranges: halves[1]}, lost.State, lost.e).Write(successor.e, &revoked)
+	got := Load(successor.e, lost.genesis).Policy
+	lost.expect(got.Number == revoked.Number && len(got.Clients) == 0, "the successor has policy %d with %d clients", got.Number, len(got.Clients))
+}

@@ -1,0 +1,23 @@
+package twophase
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestPostponedWorkResumesWhenTheLastPinEnds(t *testing.T) {
+	const lease = 7
+	k := newKeyspace(t, "a")
+	first, second := manifest(1, "a", "b"), manifest(2, "a", "b")
+	k.Prepare(first, Part{Keys: []Key{writes("x")}, Leases: []int64{lease}}, true)
+	k.Prepare(second, Part{Keys: []Key{writes("y")}, Leases: []int64{lease}}, true)
+	if k.Postpone(lease+1, []byte("other")) || !k.Postpone(lease, []byte("resume")) {
+		t.Fatal("the wrong lease is pinned")
+	}
+	if k.Cancel(first, alice); len(k.applied) > 0 {
+		t.Errorf("%q is applied while a part pins the lease", k.applied)
+	}
+	if k.Cancel(second, alice); !slices.Equal(k.applied, []string{"resume"}) {
+		t.Errorf("%q is applied after the last part", k.applied)
+	}
+}

@@ -1,0 +1,85 @@
+package message
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Otherwise one replica's view-change would count as a quorum's.
+func TestNewViewNamesDifferentMembers(t *testing.T) {
+	w := newWorld(4)
+	for authors, want := range map[[3]int]error{
+		{0, 1, 3}: nil,
+		{0, 1, 1}: wire.ErrMalformed,
+		{0, 2, 1}: wire.ErrMalformed,
+		{0, 1, 4}: wire.ErrMalformed,
+	} {
+		var refs []ChangeRef
+		for _, author := range authors {
+			refs = append(refs, ChangeRef{Author: author})
+		}
+		body := EncodeNewView(1, refs, nil)
+		if _, err := Decode(w.cfg, w.signed(KindNewView, 1, body)); !errors.Is(err, want) {
+			t.Errorf("authors %v: got %v, want %v", authors, err, want)
+		}
+		withoutProposals := body[:len(body)-2]
+		if _, err := Decode(w.cfg, w.signed(KindNewView, 1, withoutProposals)); !errors.Is(err, wire.ErrMalformed) {
+			t.Errorf("authors %v in a message that ends after them: got %v", authors, err)
+		}
+	}
+}
+
+func TestRequestHasAsManyOperationsAsItSays(t *testing.T) {
+	w := newWorld(4)
+	valid := NewRequest(w.cfg, w.client, Request{Keyspace: []byte("k"), Number: 1}, [][]byte{[]byte("first"), []byte("second")})
+	for name, x := range map[string]struct {
+		count int
+		ops   []byte
+		want  error
+	}{
+		"as many":          {2, valid.ops, nil},
+		"more":             {1, valid.ops, wire.ErrMalformed},
+		"fewer":            {3, valid.ops, wire.ErrMalformed},
+		"the last is cut":  {2, valid.ops[:len(valid.ops)-1], wire.ErrMalformed},
+		"a byte after all": {2, append(bytes.Clone(valid.ops), 0), wire.ErrMalformed},
+	} {
+		q := Request{Keyspace: valid.Keyspace, Client: valid.Client, Number: 1, Count: x.count, ops: x.ops}
+		if _, err := Decode(w.cfg, wire.EncodeSigned(valid.frame.Header, q.encode(), w.client.Sign)); !errors.Is(err, x.want) {
+			t.Errorf("%s: got %v, want %v", name, err, x.want)
+		}
+	}
+}
+
+func TestStateFetchFitsItsPart(t *testing.T) {
+	w, items := newWorld(4), []StateItem{{Key: []byte("a")}}
+	for name, x := range map[string]struct {
+		fetch StateFetch
+		want  error
+	}{
+		"the head":            {StateFetch{Seq: 4}, nil},
+		"nodes of a tree":     {StateFetch{Seq: 4, Part: StateNodes, Tree: 1, Items: items}, nil},
+		"slot 0":              {StateFetch{}, wire.ErrMalformed},
+		"beyond all slots":    {StateFetch{Seq: MaxSeq + 1}, wire.ErrMalformed},
+		"an unknown part":     {StateFetch{Seq: 4, Part: statePartEnd, Items: items}, wire.ErrMalformed},
+		"the head with items": {StateFetch{Seq: 4, Items: items}, wire.ErrMalformed},
+		"no rows":             {StateFetch{Seq: 4, Part: StateRows}, wire.ErrMalformed},
+		"rows of a tree":      {StateFetch{Seq: 4, Part: StateRows, Tree: 1, Items: items}, wire.ErrMalformed},
+	} {
+		if _, err := Decode(w.cfg, x.fetch.Frame(w.cfg, 3)); !errors.Is(err, x.want) {
+			t.Errorf("%s: got %v, want %v", name, err, x.want)
+		}
+	}
+}
+
+func TestEverySeatStaysUnlessItsKeyChanges(t *testing.T) {
+	old, next := newWorld(4).cfg, newWorld(4)
+	next.cfg.Members[2] = next.client.Public()
+	for seat, want := range map[int]bool{-1: false, 0: true, 1: true, 2: false, 3: true, 4: false} {
+		if got := next.cfg.Stays(old, seat); got != want {
+			t.Errorf("seat %d stays: %t", seat, got)
+		}
+	}
+}
