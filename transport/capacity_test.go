@@ -34,6 +34,13 @@ func TestProtectedKeyGetsIntoAFullServer(t *testing.T) {
 	})
 }
 
+func TestProtectedKeyGetsNoMoreThanItsShareOfFurtherLinks(t *testing.T) {
+	withScarceSite(t, 0, func(_ *testing.T, s *site) {
+		s.attempts(operatorSeed, 1, reservedLinks, reservedLinks)
+		s.attempts(10, 1, reservedLinks, reservedLinks/2)
+	})
+}
+
 func TestSilentConnectionsTakeNoDescriptorFromKeys(t *testing.T) {
 	withScarceSite(t, 8, func(t *testing.T, s *site) {
 		s.attempts(10, 1, 36, 36)

@@ -60,8 +60,10 @@ func TestSendQueuesOfOneKeyShareABound(t *testing.T) {
 	if held := shared.cost.Load(); held > maxQueue+spareChunks*(chunkBytes+frameOverhead) || held < maxQueue {
 		t.Errorf("the queues hold %d bytes", held)
 	}
-	if !queues[len(queues)-1].push([][]byte{make([]byte, smallFrame)}) {
-		t.Error("an empty queue refuses a small frame")
+	for i := len(queues) - 100; i < len(queues); i++ { // together they exceed what is left of the bound
+		if !queues[i].push([][]byte{make([]byte, smallFrame)}) {
+			t.Fatal("an empty queue refuses a small frame")
+		}
 	}
 }
 
