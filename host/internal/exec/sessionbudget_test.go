@@ -132,6 +132,7 @@ func TestFastClocksTakeHalfOfTheRecords(t *testing.T) {
 		b.open(budgetedRecords/2, "x")
 		b.wall += 2 * idleMillis
 	}
+	b.expect(b.first(30*idleMillis, "x"), pbft.Refused) // none of them was evicted
 }
 
 func TestSessionsAreEvictedWhileAgreedTimeStandsStill(t *testing.T) {
