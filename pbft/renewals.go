@@ -12,7 +12,8 @@ package pbft
 //  4. A backup does not count that time against the primary. One of an earlier release does, and hands the
 //     requests over before it suspects the primary, which then holds nothing (see proposePromptly) [I9].
 //
-// For example, 1,000 hosts renew every 5 s. They take about nine slots a second instead of 200.
+// For example, 1,000 hosts renew every 5 s. While nothing ends the holds early, they take a slot every 120 ms
+// instead of 200 slots a second.
 const (
 	// holdTicks leaves most of the 500 ms that the shortest lease has after an outage.
 	holdTicks = 12
