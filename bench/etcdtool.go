@@ -81,6 +81,9 @@ type toolTrial struct {
 	system string
 	start  func() (*system, error)
 	turns  [][]toolSummary // by turn and part
+
+	work     work // of the servers during the measured commands
+	requests int  // of those commands
 }
 
 func (t *toolTrial) name() string { return t.load.name + "/" + t.system }
@@ -88,7 +91,7 @@ func (t *toolTrial) name() string { return t.load.name + "/" + t.system }
 // etcdBenchmark runs etcd's own benchmark tool against etcd's leader and against a Tagma gateway.
 func etcdBenchmark(ctx context.Context, o options, l *lab) (*report, error) {
 	r := &report{xLabel: "load, in the order of the table", yLabel: "requests per second"}
-	r.table("Load", "Operations", "System", "Per second", "× etcd", "p50 ms", "× etcd", "p99 ms", "× etcd")
+	r.table("Load", "Operations", "System", "Per second", "× etcd", "p50 ms", "× etcd", "p99 ms", "× etcd", "Busiest server CPU µs/request", "× etcd")
 	for i, load := range toolLoads {
 		trials := []*toolTrial{{load: load, system: "etcd", start: func() (*system, error) { return l.startEtcd(ctx, 3) }}}
 		for _, v := range o.variants() {
@@ -102,7 +105,8 @@ func etcdBenchmark(ctx context.Context, o options, l *lab) (*report, error) {
 			for _, t := range measured {
 				own, etcd := t.mean(part), trials[0].mean(part)
 				r.row([]string{load.name, p.name, t.system}, own.rate, ratio(own.rate, etcd.rate),
-					own.p50Millis, ratio(own.p50Millis, etcd.p50Millis), own.p99Millis, ratio(own.p99Millis, etcd.p99Millis))
+					own.p50Millis, ratio(own.p50Millis, etcd.p50Millis), own.p99Millis, ratio(own.p99Millis, etcd.p99Millis),
+					t.busiestMicros(), ratio(t.busiestMicros(), trials[0].busiestMicros()))
 			}
 		}
 		for _, t := range measured {
@@ -133,6 +137,12 @@ func (t *toolTrial) mean(part int) toolSummary {
 	return toolSummary{rate / n, p50 / n, p99 / n}
 }
 
+// busiestMicros is the busiest server's CPU time for one request of the command. Its parts run
+// in one process, so they share this figure. Without a turn, it is NaN.
+func (t *toolTrial) busiestMicros() float64 {
+	return ratio(1e6*t.work.busiestSeconds, float64(t.requests))
+}
+
 // run adds one turn on a new cluster.
 func (t *toolTrial) run(ctx context.Context, o options, l *lab) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(max(o.tool.size, 1)*float64(patience))) // the tool has no timeout
@@ -150,10 +160,10 @@ func (t *toolTrial) run(ctx context.Context, o options, l *lab) error {
 		}
 	}
 	requests := max(int(o.tool.size*float64(t.load.requests)), minToolRequests)
-	stop := s.startProfile(ctx, o, t.name())
+	stop, addWork := s.startProfile(ctx, o, t.name()), s.meterWork()
 	summaries, err := l.runTool(ctx, s, fmt.Sprintf(t.load.command, requests), len(t.load.parts))
-	t.turns = append(t.turns, summaries)
-	return errors.Join(err, stop())
+	t.turns, t.requests = append(t.turns, summaries), t.requests+requests
+	return errors.Join(err, addWork(&t.work), stop())
 }
 
 // runTool runs a command of etcd's benchmark tool, which must print that many summaries and no errors.

@@ -34,7 +34,7 @@ func (f *fleetRun) runLoads(ctx context.Context) error {
 		if err := errors.Join(failure, err, stopProfile()); err != nil {
 			return err
 		}
-		f.loads = append(f.loads, fleetLoad{name, out.Failures, sample{latencies: out.Latencies, seconds: seconds, cpuSeconds: cost.cpuSeconds}, cost})
+		f.loads = append(f.loads, fleetLoad{name, out.Failures, sample{latencies: out.Latencies, seconds: seconds, work: cost.work}, cost})
 		if out.Failures > 0 {
 			f.failures = append(f.failures, fmt.Errorf("%d %ss failed", out.Failures, name))
 		}
@@ -57,7 +57,7 @@ func reportFleetLoads(r *report, trials []*fleetTrial) {
 			ops := float64(len(x.latencies))
 			r.row([]string{x.name, fmt.Sprint(t.hosts), string(t.variant), t.system, fmt.Sprint(x.failures)},
 				x.rate(), ratio(x.rate(), etcd[x.name]), x.percentileMillis(50), x.percentileMillis(99),
-				x.cpuMicros(), 1e6*x.cost.busiestSeconds/ops, 1e6*x.cost.agentSeconds/ops, x.cost.residentMiB, 1024*x.cost.writtenMiB/ops)
+				x.cpuMicros(), x.busiestMicros(), 1e6*x.cost.agentSeconds/ops, x.cost.residentMiB, x.writtenKiB())
 		}
 	}
 }

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/prometheus/procfs"
-
 	"github.com/tagma-db/tagma/bench/fleet"
 )
 
@@ -29,19 +27,6 @@ type fleetServers struct {
 	spent []cost // by server
 }
 
-// cost is what a process has used so far, and the memory that it has now.
-type cost struct{ cpuSeconds, writtenMiB, residentMiB float64 }
-
-func costOf(pid int) (cost, error) {
-	process, err := procfs.NewProc(pid)
-	if err != nil {
-		return cost{}, err
-	}
-	stat, statErr := process.Stat()
-	disk, err := process.IO()
-	return cost{stat.CPUTime(), float64(disk.WriteBytes) / (1 << 20), float64(stat.ResidentMemory()) / (1 << 20)}, errors.Join(statErr, err)
-}
-
 // cost returns that of a server, which must be running, and of its predecessors.
 func (s *fleetServers) cost(id int) (cost, error) {
 	if s.servers[id].Exited() {
@@ -54,9 +39,9 @@ func (s *fleetServers) cost(id int) (cost, error) {
 
 // fleetCost is the cost of a phase.
 type fleetCost struct {
-	cost           // of all servers
-	busiestSeconds float64
-	agentSeconds   float64
+	work
+	residentMiB  float64 // of all servers
+	agentSeconds float64
 }
 
 // meter returns a function that reports the cost since this call.
@@ -72,10 +57,8 @@ func (s *fleetServers) meter(hosts *agents) func() (fleetCost, error) {
 	before, agentsBefore, failure := read()
 	return func() (sum fleetCost, err error) {
 		after, agentsAfter, err := read()
-		for id, c := range after {
-			seconds := c.cpuSeconds - before[id].cpuSeconds
-			sum.cpuSeconds, sum.busiestSeconds = sum.cpuSeconds+seconds, max(sum.busiestSeconds, seconds)
-			sum.writtenMiB += c.writtenMiB - before[id].writtenMiB
+		sum.add(before, after)
+		for _, c := range after {
 			sum.residentMiB += c.residentMiB
 		}
 		sum.agentSeconds = agentsAfter.cpuSeconds - agentsBefore.cpuSeconds

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -32,7 +33,7 @@ func hot(ctx context.Context, o options, l *lab) (*report, error) {
 		}
 	}
 	r := &report{xLabel: "callers", yLabel: "puts per second"}
-	r.table("Workload", "Callers", "System", "Ops/s", "× etcd", "p50 ms", "p99 ms", "Server CPU µs/op", "Memory MiB", "MiB per server")
+	r.table("Workload", "Callers", "System", "Ops/s", "× etcd", "p50 ms", "p99 ms", "Server CPU µs/op", "Busiest server", "Memory MiB", "MiB per server")
 	for _, m := range []mix{{name: "put", putPercent: 100}, {name: "get"}, {name: "mixed", putPercent: 50}} {
 		for _, m.callers = range []int{1, 64, maxCallers} {
 			if err := m.compare(ctx, o, systems, r); err != nil {
@@ -102,14 +103,21 @@ func (l *lab) startClusters(ctx context.Context, o options) ([]*system, error) {
 
 // sample accumulates the turns of one system.
 type sample struct {
-	latencies                                   []time.Duration
-	seconds, cpuSeconds, residentMiB, serverMiB float64
+	work
+	latencies                       []time.Duration
+	seconds, residentMiB, serverMiB float64
 }
 
 func (s *sample) rate() float64 { return float64(len(s.latencies)) / s.seconds }
 
 // cpuMicros is the servers' CPU time for one operation.
 func (s *sample) cpuMicros() float64 { return 1e6 * s.cpuSeconds / float64(len(s.latencies)) }
+
+// busiestMicros is the busiest server's CPU time for one operation.
+func (s *sample) busiestMicros() float64 { return 1e6 * s.busiestSeconds / float64(len(s.latencies)) }
+
+// writtenKiB is what the servers write to disk for one operation.
+func (s *sample) writtenKiB() float64 { return 1024 * s.writtenMiB / float64(len(s.latencies)) }
 
 func (s *sample) noteMemory(u usage) {
 	s.residentMiB, s.serverMiB = max(s.residentMiB, u.residentMiB), max(s.serverMiB, u.serverMiB)
@@ -138,7 +146,7 @@ func (m mix) compare(ctx context.Context, o options, systems []*system, r *repor
 			continue
 		}
 		r.row([]string{m.name, fmt.Sprint(m.callers), systems[i].name}, x.rate(), x.rate()/samples[0].rate(),
-			x.percentileMillis(50), x.percentileMillis(99), x.cpuMicros(), x.residentMiB, x.serverMiB)
+			x.percentileMillis(50), x.percentileMillis(99), x.cpuMicros(), x.busiestMicros(), x.residentMiB, x.serverMiB)
 		if m.putPercent == 100 {
 			r.point(systems[i].name, float64(m.callers), x.rate())
 		}
@@ -152,10 +160,7 @@ func (m mix) turn(ctx context.Context, s *system, duration time.Duration, into *
 
 // measure adds a turn in which callers repeat an operation.
 func (s *sample) measure(on *system, callers int, duration time.Duration, operation func(caller int) error) error {
-	before, err := on.processUsage()
-	if err != nil {
-		return err
-	}
+	addWork := on.meterWork()
 	latencies, start := make([][]time.Duration, callers), time.Now()
 	if err := parallel(callers, func(caller int) error {
 		for {
@@ -172,9 +177,8 @@ func (s *sample) measure(on *system, callers int, duration time.Duration, operat
 	s.seconds += time.Since(start).Seconds()
 	after, err := on.processUsage()
 	s.latencies = append(s.latencies, slices.Concat(latencies...)...)
-	s.cpuSeconds += after.cpuSeconds - before.cpuSeconds
 	s.noteMemory(after)
-	return err
+	return errors.Join(err, addWork(&s.work))
 }
 
 func (m mix) operation(ctx context.Context, s store, caller int) error {

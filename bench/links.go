@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -45,7 +46,7 @@ func links(ctx context.Context, o options, l *lab) (r *report, err error) {
 	}
 	r = &report{xLabel: "client hosts", yLabel: "puts per second"}
 	r.line(fmt.Sprintf("Puts of %d bytes from %d callers, on links of %d Mbit/s", o.value, o.callers, o.mbit))
-	r.table("Client hosts", "System", "Puts/s", "× etcd", "Target", "p50 ms", "p99 ms", "Bytes sent per copy stored")
+	r.table("Client hosts", "System", "Puts/s", "× etcd", "Target", "p50 ms", "p99 ms", "Busiest server CPU µs/put", "Bytes sent per copy stored")
 	for _, hosts := range []int{1, clientHosts} {
 		if err := l.compareRemotes(ctx, o, systems, hosts, r); err != nil {
 			return nil, err
@@ -111,7 +112,7 @@ func (l *lab) compareRemotes(ctx context.Context, o options, systems []*remote, 
 			target = linkTargets[hosts]
 		}
 		r.row([]string{fmt.Sprint(hosts), systems[i].name}, x.rate(), x.rate()/samples[0].rate(), target,
-			x.percentileMillis(50), x.percentileMillis(99), float64(sent[i])/float64(len(x.latencies)*o.value*systems[i].copies))
+			x.percentileMillis(50), x.percentileMillis(99), x.busiestMicros(), float64(sent[i])/float64(len(x.latencies)*o.value*systems[i].copies))
 		r.point(systems[i].name, float64(hosts), x.rate())
 	}
 	return nil
@@ -133,7 +134,7 @@ func (l *lab) remoteTurn(ctx context.Context, o options, s *remote, hosts int, i
 	if err != nil {
 		return 0, err
 	}
-	results := make([]linkResult, hosts)
+	results, addWork := make([]linkResult, hosts), s.meterWork()
 	if err := parallel(hosts, func(i int) error { return clients[i].run(&results[i]) }); err != nil {
 		return 0, err
 	}
@@ -143,5 +144,5 @@ func (l *lab) remoteTurn(ctx context.Context, o options, s *remote, hosts int, i
 	}
 	into.seconds += seconds
 	after, err := l.network.Sent()
-	return after - before, err
+	return after - before, errors.Join(err, addWork(&into.work))
 }

@@ -180,15 +180,15 @@ func trailingCompaction(ctx context.Context, c *clientv3.Client) func() error {
 
 // planePhase accumulates the turns of one phase of writes.
 type planePhase struct {
-	writes      sample // with the CPU time and memory of all servers
-	events      sample // from the start of a write to its event, at each watcher
-	nodeSeconds float64
-	loop        loopLockShare
+	writes sample // with the CPU time and memory of all servers
+	events sample // from the start of a write to its event, at each watcher
+	nodes  work
+	loop   loopLockShare
 }
 
 // measure adds a turn. Its CPU time includes the events that arrive after the last write.
 func (p *planePhase) measure(ctx context.Context, o options, s *planeSystem, load *planeLoad, when *schedule, name string) error {
-	servers, nodes := s.meterCPU(), s.nodes.meterCPU()
+	servers, nodes := s.meterWork(), s.nodes.meterWork()
 	stop := p.writes.trackMemory(ctx, s.system)
 	profiled := make(chan error, 1)
 	go func() { profiled <- p.loop.measure(ctx, o, s.system, when.length, name) }()
@@ -196,13 +196,13 @@ func (p *planePhase) measure(ctx context.Context, o options, s *planeSystem, loa
 	if err == nil {
 		err = load.collectEvents(ctx, &p.events)
 	}
-	return errors.Join(err, servers(&p.writes.cpuSeconds), nodes(&p.nodeSeconds), stop(), <-profiled)
+	return errors.Join(err, servers(&p.writes.work), nodes(&p.nodes), stop(), <-profiled)
 }
 
 func (p *planePhase) figures() []float64 {
-	nodeMicros := 1e6 * p.nodeSeconds / float64(len(p.writes.latencies))
+	nodeMicros := 1e6 * p.nodes.cpuSeconds / float64(len(p.writes.latencies))
 	return []float64{p.writes.rate(), p.writes.percentileMillis(50), p.writes.percentileMillis(99), p.events.percentileMillis(50), p.events.percentileMillis(99),
-		p.writes.cpuMicros(), nodeMicros, nodeMicros * p.loop.share(), p.writes.residentMiB}
+		p.writes.cpuMicros(), nodeMicros, nodeMicros * p.loop.share(), p.writes.busiestMicros(), p.writes.writtenKiB(), p.writes.residentMiB}
 }
 
 // planeLists accumulates the turns of one kind of list.
@@ -226,7 +226,7 @@ func (p *planeLists) measure(ctx context.Context, o options, s *planeSystem, lim
 }
 
 func (p *planeLists) figures() []float64 {
-	return []float64{p.lists.percentileMillis(50), p.lists.cpuMicros() / 1000, 100 * p.loop.share(), p.lists.residentMiB}
+	return []float64{p.lists.percentileMillis(50), p.lists.cpuMicros() / 1000, p.lists.busiestMicros() / 1000, 100 * p.loop.share(), p.lists.residentMiB}
 }
 
 func reportPlane(r *report, etcd *planeTrial, measured []*planeTrial) {
@@ -246,10 +246,10 @@ func reportPlane(r *report, etcd *planeTrial, measured []*planeTrial) {
 		}
 	}
 	r.table("Writes", "System", "Writes/s", "Write p50 ms", "Write p99 ms", "Event p50 ms", "Event p99 ms",
-		"Server CPU µs/write", "Of that in nodes", "Of that under the loop lock", "Peak MiB")
+		"Server CPU µs/write", "Of that in nodes", "Of that under the loop lock", "Busiest server", "KiB written/write", "Peak MiB")
 	rows("100 a second", func(t *planeTrial) []float64 { return t.paced.figures() })
 	rows("highest rate", func(t *planeTrial) []float64 { return t.peak.figures() })
-	r.table("List", "System", "Median ms", "Server CPU ms/list", "% of node CPU under the loop lock", "Peak MiB")
+	r.table("List", "System", "Median ms", "Server CPU ms/list", "Busiest server", "% of node CPU under the loop lock", "Peak MiB")
 	rows("whole", func(t *planeTrial) []float64 { return t.lists[0].figures() })
 	rows("pages of 500", func(t *planeTrial) []float64 { return t.lists[1].figures() })
 	for _, t := range measured {

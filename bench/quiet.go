@@ -54,12 +54,12 @@ func reportQuietWatchers(ctx context.Context, o options, l *lab, r *report) erro
 	if err != nil || len(measured) == 0 {
 		return err
 	}
-	r.table("Quiet watchers", "System", "Puts/s", "Node CPU µs/put", "× without watchers", "Peak MiB of a gateway")
+	r.table("Quiet watchers", "System", "Puts/s", "Node CPU µs/put", "× without watchers", "Busiest node", "Peak MiB of a gateway")
 	for _, t := range measured {
 		if t.kind != ownGateway || t.count == 0 { // the peak of a gateway with users is that of hashing their passwords
 			t.gatewayMiB = math.NaN()
 		}
-		r.row([]string{fmt.Sprint(t.count, " ", t.kind), t.variant.name}, t.rate(), t.cpuMicros(), t.cpuMicros()/t.alone.cpuMicros(), t.gatewayMiB)
+		r.row([]string{fmt.Sprint(t.count, " ", t.kind), t.variant.name}, t.rate(), t.cpuMicros(), t.cpuMicros()/t.alone.cpuMicros(), t.busiestMicros(), t.gatewayMiB)
 	}
 	return nil
 }

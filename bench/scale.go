@@ -31,7 +31,7 @@ func scale(ctx context.Context, o options, l *lab) (*report, error) {
 		return nil, err
 	}
 	r := &report{xLabel: "nodes", yLabel: "server CPU µs per put"}
-	r.table("Nodes", "Callers", "System", "Puts/s", "Server CPU µs/put", "× first size", "p50 ms", "p99 ms", "p99.9 ms", "Peak MiB per server")
+	r.table("Nodes", "Callers", "System", "Puts/s", "Server CPU µs/put", "× first size", "Busiest server", "p50 ms", "p99 ms", "p99.9 ms", "Peak MiB per server")
 	first := map[string]*trial{} // by system
 	for _, t := range measured {
 		if first[t.system] == nil {
@@ -39,7 +39,7 @@ func scale(ctx context.Context, o options, l *lab) (*report, error) {
 		}
 		nodes := t.load.callers / callersPerNode
 		r.row([]string{fmt.Sprint(nodes), fmt.Sprint(t.load.callers), t.system}, t.rate(), t.cpuMicros(), t.cpuMicros()/first[t.system].cpuMicros(),
-			t.percentileMillis(50), t.percentileMillis(99), t.percentileMillis(99.9), t.serverMiB)
+			t.busiestMicros(), t.percentileMillis(50), t.percentileMillis(99), t.percentileMillis(99.9), t.serverMiB)
 		r.point(t.system, float64(nodes), t.cpuMicros())
 	}
 	return r, nil

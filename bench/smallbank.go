@@ -32,7 +32,7 @@ func smallBank(ctx context.Context, o options, l *lab) (*report, error) {
 		return nil, err
 	}
 	r := &report{xLabel: "percent of hot customers", yLabel: "transactions per second beside reports"}
-	r.table("Load", "System", "Transactions/s", "× etcd", "p50 ms", "p99 ms", "Longest ms", "Server CPU µs/transaction", "Report p50 ms")
+	r.table("Load", "System", "Transactions/s", "× etcd", "p50 ms", "p99 ms", "Longest ms", "Server CPU µs/transaction", "Busiest server", "Report p50 ms")
 	for _, load := range bankLoads {
 		if err := load.compare(ctx, o, banks, r); err != nil {
 			return nil, err
@@ -83,7 +83,7 @@ func (load bankLoad) compare(ctx context.Context, o options, banks []*bank, r *r
 			r.point(banks[i].name, float64(load.hotPercent), x.rate())
 		}
 		r.row([]string{load.name, banks[i].name}, x.rate(), x.rate()/txns[0].rate(),
-			x.percentileMillis(50), x.percentileMillis(99), x.percentileMillis(100), x.cpuMicros(), reportMillis)
+			x.percentileMillis(50), x.percentileMillis(99), x.percentileMillis(100), x.cpuMicros(), x.busiestMicros(), reportMillis)
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ type trial struct {
 // sustained measures long turns with periodic compaction, on clusters that tolerate one fault.
 func sustained(ctx context.Context, o options, l *lab) (*report, error) {
 	r := &report{xLabel: "callers", yLabel: "puts per second"}
-	r.table("Workload", "Callers", "System", "Ops/s", "× etcd", "p50 ms", "p99 ms", "p99.9 ms", "Max ms", "Server CPU µs/op", "Peak MiB", "Peak MiB per server")
+	r.table("Workload", "Callers", "System", "Ops/s", "× etcd", "p50 ms", "p99 ms", "p99.9 ms", "Max ms", "Server CPU µs/op", "Busiest server", "Peak MiB", "Peak MiB per server")
 	for _, m := range []mix{{"put", 100, 1}, {"put", 100, 64}, {"put", 100, maxCallers}, {"mixed", 50, maxCallers}} {
 		var trials []*trial
 		add := func(name string, start func() (*system, error)) {
@@ -43,7 +43,7 @@ func sustained(ctx context.Context, o options, l *lab) (*report, error) {
 		}
 		for _, t := range measured {
 			r.row([]string{m.name, fmt.Sprint(m.callers), t.system}, t.rate(), t.rate()/trials[0].rate(), t.percentileMillis(50), t.percentileMillis(99),
-				t.percentileMillis(99.9), t.percentileMillis(100), t.cpuMicros(), t.residentMiB, t.serverMiB)
+				t.percentileMillis(99.9), t.percentileMillis(100), t.cpuMicros(), t.busiestMicros(), t.residentMiB, t.serverMiB)
 			if m.putPercent == 100 {
 				r.point(t.system, float64(m.callers), t.rate())
 			}

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/prometheus/procfs"
-
 	"github.com/tagma-db/tagma/internal/lab/launch"
 )
 
@@ -49,39 +47,20 @@ type system struct {
 // nodesOnly returns the nodes of a Tagma cluster on loopback without its gateways, to measure their usage.
 func (s *system) nodesOnly() *system { return &system{servers: s.servers[:len(s.monitors)]} }
 
-// meterCPU returns a function that adds the CPU time that the servers have used since this call to a sum.
-func (s *system) meterCPU() (addTo func(seconds *float64) error) {
-	before, failure := s.processUsage()
-	return func(seconds *float64) error {
-		after, err := s.processUsage()
-		*seconds += after.cpuSeconds - before.cpuSeconds
-		return errors.Join(failure, err)
-	}
-}
-
 // usage is the sum over a system's servers. serverMiB is the resident memory of the median one.
 type usage struct{ cpuSeconds, residentMiB, serverMiB, diskMiB float64 }
 
 // processUsage leaves out the disk.
 func (s *system) processUsage() (u usage, err error) {
+	costs, err := s.costs()
 	var resident []float64
-	for _, server := range s.servers {
-		process, err := procfs.NewProc(server.Pid())
-		if err != nil {
-			return u, err
-		}
-		stat, err := process.Stat()
-		if err != nil {
-			return u, err
-		}
-		u.cpuSeconds += stat.CPUTime()
-		mib := float64(stat.ResidentMemory()) / (1 << 20)
-		u.residentMiB, resident = u.residentMiB+mib, append(resident, mib)
+	for _, c := range costs {
+		u.cpuSeconds, u.residentMiB, resident = u.cpuSeconds+c.cpuSeconds, u.residentMiB+c.residentMiB, append(resident, c.residentMiB)
 	}
 	if slices.Sort(resident); len(resident) > 0 {
 		u.serverMiB = resident[len(resident)/2]
 	}
-	return u, nil
+	return u, err
 }
 
 func (s *system) usage() (usage, error) {
