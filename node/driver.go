@@ -121,10 +121,8 @@ func (n *Node) relink() {
 	n.noteAddress(dir.Snapshot)
 	n.peers.update(members, dir.Snapshot)
 	n.peers.announce(dir)
-	for _, x := range dir.Policy.Clients {
-		keys = append(keys, x.Key)
-	}
 	n.verifier.SetKeys(keys)
+	n.verifier.dropRemovedKeys()
 }
 
 // directoryFile saves the node's copy of the directory in the background. A crash may

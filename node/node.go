@@ -14,7 +14,6 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/base/edverify"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -101,7 +100,7 @@ type Node struct {
 	disk      *disk
 	peers     *peers
 	scheduler *scheduler
-	verifier  *edverify.Verifier
+	verifier  *signatures
 	versions  *versions
 	monitor   *monitor
 	vitals    vitals
@@ -231,7 +230,7 @@ func newNode(o Options, f *folder) (*Node, error) {
 		o.Log.Warn("lowering the memory budget to fit the cgroup limit", "budget", budget)
 	}
 	o.Memory = int64(budget)
-	n := &Node{o: o, folder: f, began: time.Now(), over: true, disk: newDisk(o), verifier: edverify.New(),
+	n := &Node{o: o, folder: f, began: time.Now(), over: true, disk: newDisk(o),
 		poke: make(chan struct{}, 1), calls: make(chan func()), stop: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
 	n.lineage, n.registered = f.lineage(), make(chan string, 1)
 	n.monitor = newMonitor(n.state)
@@ -242,6 +241,9 @@ func newNode(o Options, f *folder) (*Node, error) {
 	n.peers.admit(first.Members)
 	n.peers.announce(f.Directory) // the node listens before it has opened its groups
 	n.saved.version, n.saved.log.Dir = f.Directory.Version, o.Dir
+	n.verifier = newSignatures(first, budget.SignatureTables(), func(key auth.PublicKey) bool { return n.peers.allow(key) })
+	n.monitor.registry.MustRegister(n.verifier)
+	n.peers.inbox.OnRead(n.verifier.checkAhead)
 	n.peers.inbox.OnArrival(n.arrived)
 	n.scheduler = newScheduler(n.peers.inbox)
 	n.scheduler.answered, n.scheduler.exempts = n.answered, n.exempts

@@ -111,7 +111,7 @@ func (s *scheduler) slice(rank transport.Rank, batch int, limit time.Duration, t
 		s.taken = s.inbox.Take(rank, s.taken[:0], batch)
 		count += len(s.taken)
 		for _, r := range s.taken {
-			if f, err := wire.Decode(r.Frame); err != nil {
+			if f, err := decoded(r); err != nil {
 				s.inbox.Judge(r, to.deliver(r, nil))
 			} else if rank != transport.Preferred && s.exempts(r.From, f) {
 				s.exempt = true
@@ -130,6 +130,14 @@ func (s *scheduler) slice(rank transport.Rank, batch int, limit time.Duration, t
 			return count
 		}
 	}
+}
+
+// decoded returns a received frame, which its link may have decoded already.
+func decoded(r transport.Received) (*wire.Frame, error) {
+	if r.Decoded != nil {
+		return r.Decoded, nil
+	}
+	return wire.Decode(r.Frame)
 }
 
 // judge tells the inbox whether a frame was worth its cost. A client repeats its requests while the group is

@@ -185,6 +185,9 @@ func Defaults() Params { return message.Defaults() }
 func Decode(c *Config, f *wire.Frame) (*Message, error) { return message.Decode(c, f) }
 
 // NewOpener makes an Opener for one group and epoch.
+//
+// If v has a method VerifyFrame(auth.PublicKey, *wire.Frame) bool, the Opener calls that for the
+// signature of a frame. It must return what Verify does.
 func NewOpener(c *Config, v auth.Verifier) *Opener { return message.NewOpener(c, v) }
 
 // NewRequest signs a request with the given operations.

@@ -14,7 +14,8 @@
 // The node and the client call it. A program makes one Identity and one Inbox,
 // calls Serve for what comes to it and Dial for each link it wants, and drains
 // the Inbox from one loop, woken by Inbox.Ready, or on the goroutine of the link
-// that brings a frame, called by Inbox.OnArrival.
+// that brings a frame, called by Inbox.OnArrival. Work that needs no
+// shared state can be done before that, with Inbox.OnRead.
 //
 // The one rule: what the other end does, or fails to do, costs bounded memory
 // and holds up nobody but itself. Junk from others is an Event, never an error.

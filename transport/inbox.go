@@ -3,6 +3,8 @@ package transport
 import (
 	"slices"
 	"sync"
+
+	"github.com/tagma-db/tagma/wire"
 )
 
 // defaultInboxBytes is the bound of what waits of one key if none is given.
@@ -11,9 +13,10 @@ const defaultInboxBytes = 8 << 20
 // Received is a frame and the link it came on. The receiver owns Frame, whose
 // length is 1 to MaxFrame.
 type Received struct {
-	From  *Link
-	Frame []byte
-	line  *feed
+	From    *Link
+	Frame   []byte
+	Decoded *wire.Frame // what the function of Inbox.OnRead made of Frame, or nil
+	line    *feed
 }
 
 // Rank is how soon the frames of a connection are taken.
@@ -48,7 +51,8 @@ const (
 type Inbox struct {
 	bound  int
 	ready  chan struct{}
-	arrive func() // nil: none
+	arrive func()                        // nil: none
+	read   func(Key, []byte) *wire.Frame // nil: none
 
 	arrivals arrivals
 

@@ -30,7 +30,7 @@ func (c *conn) read(link *Link) {
 		if errors.Is(err, errFrameLength) {
 			link.report(BadFrame, err.Error())
 		}
-		if err != nil || !c.feed.putInBurst(Received{From: link, Frame: frame}, r.in.holdsFrame()) {
+		if err != nil || !c.feed.putInBurst(c.feed.prepare(link, frame), r.in.holdsFrame()) {
 			return
 		}
 		if r.bulk.size == 0 {

@@ -86,7 +86,7 @@ func BenchmarkVerify(b *testing.B) {
 	a := testSigner(1)
 	statement := bytes.Repeat([]byte{7}, 128)
 	signature := a.Sign(statement)
-	for name, v := range map[string]auth.Verifier{"tables": tablesOf([]auth.PublicKey{a.Public()}), "standard": auth.Ed25519{}} {
+	for name, v := range map[string]auth.Verifier{"tables": tablesOf([]auth.PublicKey{a.Public()}), "compact": compactOf(a.Public()), "standard": auth.Ed25519{}} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
 				if !v.Verify(a.Public(), statement, signature) {
@@ -98,7 +98,7 @@ func BenchmarkVerify(b *testing.B) {
 }
 
 func tablesOf(keys []auth.PublicKey) *Verifier {
-	t := New()
+	t := New(0, anyKey)
 	t.SetKeys(keys)
 	return t
 }

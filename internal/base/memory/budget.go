@@ -60,6 +60,9 @@ func (b Budget) WriteBuffers(groups int) int { return int(min(b.divisible()/8/in
 // Connections is the memory for the connections that a node accepts.
 func (b Budget) Connections() int64 { return b.divisible() / 3 }
 
+// SignatureTables is the memory for the tables that speed up the signature checks of active keys.
+func (b Budget) SignatureTables() int64 { return b.divisible() / 24 }
+
 // ReadWorkers is how many long reads may run at once. Each holds an answer of up to 4 MiB twice.
 // One core is left for the consensus loop.
 func (b Budget) ReadWorkers() int { return max(min(runtime.GOMAXPROCS(0)-1, int(b/(64<<20))), 2) }

@@ -46,7 +46,7 @@ func TestFullCachesLeaveRoomForTheCollector(t *testing.T) {
 	for _, b := range []Budget{Min, 256 << 20, Default, 64 << 30} {
 		buffers := int64(b.WriteBuffers(1))
 		rowCaches, archive := buffers/8*7, max(buffers, requests)
-		live := b.BlockCache() + b.NodeCache() + buffers + rowCaches + archive
+		live := b.BlockCache() + b.NodeCache() + b.SignatureTables() + buffers + rowCaches + archive
 		if limit := int64(b) / 4 * 3; live > limit {
 			t.Errorf("with a budget of %s, full caches take %d MiB; want at most %d", b, live>>20, limit>>20)
 		}

@@ -212,7 +212,7 @@ func (o *Opener) check(key auth.PublicKey, f *wire.Frame) bool {
 	}
 	if _, ok := o.old[d]; !ok {
 		o.checked++
-		if !o.verifier.Verify(key, f.Statement(), f.Signature) {
+		if !o.verify(key, f) {
 			return false
 		}
 	}
@@ -221,4 +221,17 @@ func (o *Opener) check(key auth.PublicKey, f *wire.Frame) bool {
 	}
 	o.young[d] = struct{}{}
 	return true
+}
+
+// frameVerifier is an auth.Verifier that may already know the verdict on a frame, by its digest.
+type frameVerifier interface {
+	// VerifyFrame returns what Verify returns for the frame's statement and signature.
+	VerifyFrame(auth.PublicKey, *wire.Frame) bool
+}
+
+func (o *Opener) verify(key auth.PublicKey, f *wire.Frame) bool {
+	if v, ok := o.verifier.(frameVerifier); ok {
+		return v.VerifyFrame(key, f)
+	}
+	return o.verifier.Verify(key, f.Statement(), f.Signature)
 }
