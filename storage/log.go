@@ -85,7 +85,6 @@ type Log struct {
 	disk     sync.Mutex // guards what follows; taken before mu
 	file     vfs.File   // of the last segment
 	capacity int64      // bytes of the last segment
-	zeroed   int64      // bytes of it that have been written, with zeros ahead of use
 	segments []segment  // in order
 	number   uint64     // last segment number used
 	spares   []uint64   // at most maxSpares
@@ -181,26 +180,13 @@ func (l *Log) syncThenMark(k kind) error {
 	return err
 }
 
-// ahead is how many zeros to write behind blocks that end at end, if a fresh file has no
-// written ones there: the first write to a preallocated block changes the file
-// system's metadata and makes its sync twice as slow, so that is done for many
-// blocks at once. Zeros are what a preallocated block reads as, and no record.
-func (l *Log) ahead(end int64) (zeros int64) {
-	if end <= l.zeroed {
-		return 0
-	}
-	zeros = min(l.stride(), l.capacity-end)
-	l.zeroed = end + zeros
-	return zeros
-}
-
 // A stride is 1/64 of a segment, but at most 256 KiB.
 const (
 	strideShare    = 64
 	maxStrideBytes = 256 << 10
 )
 
-// stride is how many zeros are written ahead, and the free space with which a shrunk log begins.
+// stride is the free space with which a shrunk log begins.
 func (l *Log) stride() int64 {
 	return min(l.o.SegmentBytes/strideShare/BlockSize*BlockSize, maxStrideBytes)
 }
@@ -213,9 +199,8 @@ func (l *Log) write(records []byte, st stripe, last uint64) error {
 		return l.begin(l.Durable()+1, last, size, oneStripe(records, st), l.segments)
 	}
 	blocks := l.blocks(records, st)
-	end := s.used + int64(len(blocks))
-	out := l.out.take(len(blocks) + int(l.ahead(end)))
-	clear(out[copy(out, blocks):])
+	out := l.out.take(len(blocks))
+	copy(out, blocks)
 	_, err := l.file.WriteAt(out, s.used)
 	if errors.Is(err, syscall.EINVAL) && direct(l.file.Fd(), false) { // the file system refused
 		_, err = l.file.WriteAt(out, s.used)
@@ -226,7 +211,7 @@ func (l *Log) write(records []byte, st stripe, last uint64) error {
 	if err != nil {
 		return fmt.Errorf("storage: WAL segment %016x: %w", s.number, err)
 	}
-	s.used = end
+	s.used += int64(len(blocks))
 	l.size.Add(int64(len(blocks)))
 	l.durable.Store(last)
 	return nil

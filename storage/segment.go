@@ -110,7 +110,6 @@ func (l *Log) begin(first, last uint64, used int, body iter.Seq2[[]byte, stripe]
 	if shrink {
 		size = next.used + l.stride()
 	}
-	spare := len(l.spares) > 0 && size == l.o.SegmentBytes
 	f, err := l.newFile(next.number, size)
 	if err != nil {
 		return fmt.Errorf("storage: new WAL segment: %w", err)
@@ -131,10 +130,7 @@ func (l *Log) begin(first, last uint64, used int, body iter.Seq2[[]byte, stripe]
 	}
 	direct(f.Fd(), true)
 	old, oldFile := l.segments, l.file
-	l.segments, l.file, l.capacity, l.zeroed = segments, f, size, next.used
-	if spare {
-		l.zeroed = size
-	}
+	l.segments, l.file, l.capacity = segments, f, size
 	if oldFile != nil {
 		if err := oldFile.Close(); err != nil {
 			return fmt.Errorf("storage: WAL segment: %w", err)

@@ -40,6 +40,22 @@ func TestLogOpensWithAnotherSegmentSize(t *testing.T) {
 	}
 }
 
+// A sync writes its stripe and nothing else, also to a segment that is not recycled.
+func TestSyncWritesOnlyItsStripe(t *testing.T) {
+	l, _ := mustOpen(t, LogOptions{FS: NewCrashFS(seeded(1)), Dir: logDir, SegmentBytes: 16 << 20, Repairable: true}, true)
+	for _, x := range []struct{ record, blocks int64 }{{100, 5}, {4300, 6}, {100_000, 29}} {
+		want := l.Size() + x.blocks*BlockSize
+		l.Append(make([]byte, x.record))
+		mustSync(t, l)
+		info, err := l.file.Stat()
+		must(t, err)
+		if info.Size() != want {
+			t.Errorf("after a record of %d bytes, the segment has %d bytes, want %d", x.record, info.Size(), want)
+		}
+	}
+	must(t, l.Close(false))
+}
+
 func TestStrideIsTheSameForBothSegmentSizes(t *testing.T) {
 	for _, size := range []int64{16 << 20, DefaultSegmentBytes} {
 		if got := (&Log{o: LogOptions{SegmentBytes: size}}).stride(); got != 256<<10 {
