@@ -32,9 +32,13 @@ func (x RestoreTask) Task(number uint64) Task {
 }
 
 // Restore returns the RestoreTask that a task stands for, if any. Protocol 3 has none.
-func (t *Task) Restore() (x RestoreTask, ok bool) {
+func (t *Task) Restore() (_ RestoreTask, ok bool) {
 	raw, marked := bytes.CutPrefix(t.Keyspace, []byte(restoreMark))
-	if !marked || t.Kind != ResetAccess || codec.Decode(raw, &x) != nil {
+	if !marked || t.Kind != ResetAccess {
+		return RestoreTask{}, false
+	}
+	var x RestoreTask // decoding puts it on the heap, and every step of every replica asks
+	if codec.Decode(raw, &x) != nil {
 		return RestoreTask{}, false
 	}
 	return x, true
