@@ -26,7 +26,7 @@ type planeOptions struct {
 
 func (p *planeOptions) register(f *flag.FlagSet) {
 	p.turns = 1
-	f.DurationVar(&p.phase, "phase", 10*time.Second, "control-plane: duration of the paced writes; the highest rate takes twice as long, each kind of list 0.3 times as long, and a quiet row half")
+	f.DurationVar(&p.phase, "phase", 10*time.Second, "control-plane: duration of the paced writes; the highest rate takes twice as long, each kind of list 0.3 times as long, and the warm-up and a quiet row half")
 	f.IntVar(&p.objects, "objects", 10_000, "control-plane: number of objects")
 	f.IntVar(&p.gateways, "gateways", 20, "control-plane: gateways with a quiet watcher")
 	f.IntVar(&p.subscribers, "subscribers", 1000, "control-plane: Go clients with their own client key and a quiet watch")
@@ -142,6 +142,10 @@ func (t *planeTrial) run(ctx context.Context, o options) (err error) {
 	defer func() { err = errors.Join(err, stop()) }()
 	load, err := startPlaneLoad(ctx, s.connections, o.plane.objects)
 	if err != nil {
+		return err
+	}
+	// A node saves the objects seconds after their creation, which would count towards the first writes.
+	if err := errors.Join(load.write(ctx, newSchedule(pacedRate, o.plane.phase/2), &sample{}), load.collectEvents(ctx, &sample{})); err != nil {
 		return err
 	}
 	if err := t.paced.measure(ctx, o, s, load, newSchedule(pacedRate, o.plane.phase), t.name()+"/paced"); err != nil {
