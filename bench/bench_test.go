@@ -33,12 +33,13 @@ func TestWorkloads(t *testing.T) {
 		})
 	})
 	o.workloads, o.only = []string{"sustained", "scale", "restart", "smallbank"}, regexp.MustCompile("^(mixed|scale|restart|skewed-report)/")
-	o.sustain, o.compact, o.nodes, o.profile = 200*time.Millisecond, 100*time.Millisecond, []int{4}, true
+	o.sustain, o.compact, o.nodes, o.profile = 200*time.Millisecond, 100*time.Millisecond, []int{4, 8}, true
+	o.puts, o.allGroups = 2, true
 	t.Run("optional", func(t *testing.T) {
 		testenv.LongTier(t)
 		checkReports(t, o, map[string]string{
 			"sustained.md":          "| mixed | 256 | Tagma via gateway |",
-			"scale.md":              "| 4 | 256 | Tagma |",
+			"scale.md":              "| 8 | 512 | Tagma |",
 			"smallbank.md":          "| skewed-report | Tagma, 8 nodes |",
 			"restart.md":            "| Tagma | 4 |",
 			"scale-4-Tagma-3.pprof": "\x1f\x8b", // gzip

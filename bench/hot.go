@@ -45,9 +45,11 @@ func hot(ctx context.Context, o options, l *lab) (*report, error) {
 }
 
 // fill puts every hot key.
-func fill(ctx context.Context, s *system) error {
-	return parallel(maxCallers, func(caller int) (err error) {
-		for i := caller; i < hotKeys && err == nil; i += maxCallers {
+func fill(ctx context.Context, s *system) error { return fillKeys(ctx, s, maxCallers, hotKeys) }
+
+func fillKeys(ctx context.Context, s *system, callers, keys int) error {
+	return parallel(callers, func(caller int) (err error) {
+		for i := caller; i < keys && err == nil; i += callers {
 			err = s.store.put(ctx, caller, pairOf(i, 0))
 		}
 		return err
@@ -119,6 +121,13 @@ func (s *sample) busiestMicros() float64 { return 1e6 * s.busiestSeconds / float
 // writtenKiB is what the servers write to disk for one operation.
 func (s *sample) writtenKiB() float64 { return 1024 * s.writtenMiB / float64(len(s.latencies)) }
 
+// merge adds the turns of another sample.
+func (s *sample) merge(other sample) {
+	s.latencies, s.seconds = append(s.latencies, other.latencies...), s.seconds+other.seconds
+	s.work = work{s.cpuSeconds + other.cpuSeconds, s.writtenMiB + other.writtenMiB, s.busiestSeconds + other.busiestSeconds}
+	s.noteMemory(usage{residentMiB: other.residentMiB, serverMiB: other.serverMiB})
+}
+
 func (s *sample) noteMemory(u usage) {
 	s.residentMiB, s.serverMiB = max(s.residentMiB, u.residentMiB), max(s.serverMiB, u.serverMiB)
 }
@@ -160,6 +169,11 @@ func (m mix) turn(ctx context.Context, s *system, duration time.Duration, into *
 
 // measure adds a turn in which callers repeat an operation.
 func (s *sample) measure(on *system, callers int, duration time.Duration, operation func(caller int) error) error {
+	return s.measureWhile(on, callers, func(elapsed time.Duration) bool { return elapsed < duration }, operation)
+}
+
+// measureWhile is measure with another end of the turn. Each caller does at least one operation.
+func (s *sample) measureWhile(on *system, callers int, more func(elapsed time.Duration) bool, operation func(caller int) error) error {
 	addWork := on.meterWork()
 	latencies, start := make([][]time.Duration, callers), time.Now()
 	if err := parallel(callers, func(caller int) error {
@@ -167,7 +181,7 @@ func (s *sample) measure(on *system, callers int, duration time.Duration, operat
 			began := time.Now()
 			err := operation(caller)
 			latencies[caller] = append(latencies[caller], time.Since(began))
-			if err != nil || time.Since(start) >= duration {
+			if err != nil || !more(time.Since(start)) {
 				return err
 			}
 		}

@@ -19,9 +19,11 @@ type options struct {
 	only      *regexp.Regexp // selects rows
 	turn      time.Duration
 	turns     int           // of each system in each row
-	sustain   time.Duration // of a turn of the sustained, scale and restart workloads
+	sustain   time.Duration // of a turn of the sustained and restart workloads
 	compact   time.Duration // between their compactions
 	nodes     []int         // cluster sizes of the scale workload
+	puts      int           // for each caller, likewise
+	allGroups bool          // likewise
 	profile   bool
 	step      int     // keys written between two samples
 	keys      int     // loaded into every system by the growth workload
@@ -58,9 +60,11 @@ func parseOptions(args []string) (o options, err error) {
 	only := f.String("only", "", "run only the rows that match this `pattern`, such as put/256/Tagma, scale/16/Tagma, restart/Tagma, skewed-report/etcd, plane/etcd, quiet/users/, txn-mixed/Tagma, or links/4/ for four client hosts")
 	f.DurationVar(&o.turn, "turn", minTurn, "hot, smallbank, links, fleet: duration of one turn")
 	f.IntVar(&o.turns, "turns", 3, "turns per row, except in growth, overwrite and fleet; control-plane and etcd-benchmark have 1 unless this is set")
-	f.DurationVar(&o.sustain, "sustain", time.Minute, "sustained, scale, restart: duration of one turn")
-	f.DurationVar(&o.compact, "compact", 10*time.Second, "sustained, scale, restart, control-plane: interval between compactions; the first three also warm up for that long")
-	sizes := f.String("nodes", "4,16,32", "scale: comma-separated `list` of cluster sizes")
+	f.DurationVar(&o.sustain, "sustain", time.Minute, "sustained, restart: duration of one turn")
+	f.DurationVar(&o.compact, "compact", 10*time.Second, "sustained, restart, control-plane: interval between compactions; the first two also warm up for that long")
+	sizes := f.String("nodes", "4,8,16,32", "scale: comma-separated `list` of cluster sizes")
+	f.IntVar(&o.puts, "puts", 64, "scale: puts for each caller")
+	f.BoolVar(&o.allGroups, "all-groups", false, "scale: put a shard into every group, as in a table that has grown; a new table uses as few groups as cover the nodes")
 	f.BoolVar(&o.profile, "profile", false, "sustained, scale, control-plane, etcd-benchmark, fleet: save each Tagma node's CPU profile of the last turn in -out; fleet also saves heap profiles, metrics and logs")
 	f.IntVar(&o.step, "step", 200_000, "growth, overwrite: writes between two samples")
 	f.IntVar(&o.keys, "keys", 1_600_000, "growth: keys to load into every system")
@@ -108,8 +112,8 @@ func parseOptions(args []string) (o options, err error) {
 		return o, fmt.Errorf("-turn must be at least %v", minTurn)
 	case o.compact <= 0 || o.sustain < o.compact:
 		return o, errors.New("-compact must be positive, and -sustain at least as long")
-	case min(o.turns, o.step, o.keys, o.rounds) < 1:
-		return o, errors.New("-turns, -step, -keys and -rounds must be positive")
+	case min(o.turns, o.step, o.keys, o.rounds, o.puts) < 1:
+		return o, errors.New("-turns, -step, -keys, -rounds and -puts must be positive")
 	case o.mbit < 1 || o.value < 1 || o.value > maxLinkValue || !(o.cpus >= 0):
 		return o, fmt.Errorf("-mbit must be positive, -value from 1 to %d, and -cpus not negative", maxLinkValue)
 	case o.callers < clientHosts || o.callers%clientHosts != 0:

@@ -1,100 +1,86 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
-	"os"
-	"os/exec"
-
-	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/lab/launch"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
 )
 
 const (
 	callersPerNode = 64
+	keysPerNode    = hotKeys / groupSize
 	maxNodes       = 256
-	tableName      = "bench"
 )
 
-// scale measures what a put into one table costs as the nodes and the callers grow together.
+// scaleTrial is one system at one size.
+type scaleTrial struct {
+	sample
+	variant variant
+	nodes   int
+}
+
+func (t *scaleTrial) name() string { return fmt.Sprintf("scale/%d/%s", t.nodes, t.variant.name) }
+
+// capacity is the rate at which the busiest node would use one core fully.
+func (t *scaleTrial) capacity() float64 { return 1e6 / t.busiestMicros() }
+
+// scale measures how the capacity of one table grows with the cluster. All nodes share this machine's cores,
+// so the rate itself cannot grow, and the busiest node's CPU time stands in for it.
+//
+// That time depends on a node's share of the cores: checkpoints and timers follow the clock, so a node that gets
+// a sixteenth of a core pays for them sixteen times as often for each put. Smaller clusters therefore run side by side,
+// as many as have the nodes of the largest. Every node then has the same share, callers, keys and puts at each size.
 func scale(ctx context.Context, o options, l *lab) (*report, error) {
-	var trials []*trial
+	var trials []*scaleTrial
 	for _, nodes := range o.nodes {
 		for _, v := range o.variants() {
-			trials = append(trials, &trial{load: mix{"put", 100, callersPerNode * nodes}, row: fmt.Sprint("scale/", nodes), system: v.name,
-				start: func() (*system, error) { return l.startTable(ctx, v, nodes) }})
+			trials = append(trials, &scaleTrial{variant: v, nodes: nodes})
 		}
 	}
-	measured, err := l.runTrials(ctx, o, trials, measureLoad)
+	measured, err := takeTurns(l, o.only, o.turns, trials, func(t *scaleTrial) error { return t.run(ctx, o, l) })
 	if err != nil {
 		return nil, err
 	}
-	r := &report{xLabel: "nodes", yLabel: "server CPU µs per put"}
-	r.table("Nodes", "Callers", "System", "Puts/s", "Server CPU µs/put", "× first size", "Busiest server", "p50 ms", "p99 ms", "p99.9 ms", "Peak MiB per server")
-	first := map[string]*trial{} // by system
+	r := &report{xLabel: "nodes", yLabel: "puts per CPU second of the busiest node"}
+	r.table("Nodes", "Callers", "System", "Puts/s", "Server CPU µs/put", "Busiest server", "Capacity, puts/s", "× first size", "p50 ms", "p99 ms", "MiB per server")
+	first := map[string]*scaleTrial{} // by system
 	for _, t := range measured {
-		if first[t.system] == nil {
-			first[t.system] = t
-		}
-		nodes := t.load.callers / callersPerNode
-		r.row([]string{fmt.Sprint(nodes), fmt.Sprint(t.load.callers), t.system}, t.rate(), t.cpuMicros(), t.cpuMicros()/first[t.system].cpuMicros(),
-			t.busiestMicros(), t.percentileMillis(50), t.percentileMillis(99), t.percentileMillis(99.9), t.serverMiB)
-		r.point(t.system, float64(nodes), t.cpuMicros())
+		name := t.variant.name
+		first[name] = cmp.Or(first[name], t)
+		r.row([]string{fmt.Sprint(t.nodes), fmt.Sprint(callersPerNode * t.nodes), name}, t.rate(), t.cpuMicros(), t.busiestMicros(),
+			t.capacity(), t.capacity()/first[name].capacity(), t.percentileMillis(50), t.percentileMillis(99), t.serverMiB)
+		r.point(name, float64(t.nodes), t.capacity())
 	}
 	return r, nil
 }
 
-// startTable runs a cluster with a table. Flags are those of tagma table create.
-func (l *lab) startTable(ctx context.Context, v variant, nodes int, flags ...string) (*system, error) {
-	s := l.newTagma(v)
-	if err := l.launchTagma(ctx, s, v, nodes, "--group-size", fmt.Sprint(groupSize)); err != nil {
-		return nil, err
-	}
-	for _, m := range s.monitors {
-		if err := await(ctx, m.ready); err != nil {
-			return nil, err
+// run adds one turn of each of several new clusters. It writes every key first.
+func (t *scaleTrial) run(ctx context.Context, o options, l *lab) (err error) {
+	clusters := make([]*system, slices.Max(o.nodes)/t.nodes)
+	for i := range clusters {
+		if clusters[i], err = l.startTable(ctx, t.variant, t.nodes, o.allGroups); err != nil {
+			return err
 		}
 	}
-	if err := launch.Run(ctx, v.binary, append([]string{"table", "create", tableName, "--dir", s.dir, "--timeout", patience.String()}, flags...)...); err != nil {
-		return nil, err
+	callers, keys := callersPerNode*t.nodes, keysPerNode*t.nodes
+	if err := parallel(len(clusters), func(i int) error { return fillKeys(ctx, clusters[i], callers, keys) }); err != nil {
+		return err
 	}
-	c, err := l.dialTagma(s.dir)
-	if err != nil {
-		return nil, err
+	stopProfile, turns := clusters[0].startProfile(ctx, o, t.name()), make([]sample, len(clusters))
+	var left atomic.Int64 // puts of all clusters, so that they end together
+	left.Store(int64(len(clusters) * callers * o.puts))
+	err = parallel(len(clusters), func(i int) error {
+		return turns[i].measureWhile(clusters[i], callers, func(time.Duration) bool { return left.Add(-1) > 0 }, func(caller int) error {
+			return clusters[i].store.put(ctx, caller, pairOf(rand.IntN(keys), rand.Uint64()))
+		})
+	})
+	for _, turn := range turns {
+		t.merge(turn)
 	}
-	table, err := c.Table(ctx, tableName)
-	if err != nil {
-		return nil, err
-	}
-	s.store, s.history, s.accounts = tagmaKeys{table}, tableHistory{table}, tableBank{table}
-	return s, requireSpread(ctx, v.binary, s)
+	return errors.Join(err, stopProfile())
 }
-
-// requireSpread fails unless every node holds a part of the table: idle nodes would make a large cluster look cheap.
-func requireSpread(ctx context.Context, binary string, s *system) error {
-	cmd := exec.CommandContext(ctx, binary, "table", "describe", tableName, "--dir", s.dir, "--timeout", patience.String(), "-w", "json")
-	cmd.Stderr = os.Stderr
-	out, err := cmd.Output()
-	var table struct{ Placement []struct{ Nodes []int } }
-	if err == nil {
-		err = json.Unmarshal(out, &table)
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", cmd, err)
-	}
-	holders := map[int]bool{}
-	for _, shard := range table.Placement {
-		for _, id := range shard.Nodes {
-			holders[id] = true
-		}
-	}
-	if len(holders) != len(s.servers) {
-		return fmt.Errorf("the table is on only %d of %d nodes", len(holders), len(s.servers))
-	}
-	return nil
-}
-
-type tableHistory struct{ table *client.Table }
-
-func (h tableHistory) compact(ctx context.Context) error { return h.table.Compact(ctx, 0) }

@@ -50,7 +50,7 @@ func (l *lab) startBanks(ctx context.Context, o options) ([]*bank, error) {
 	banks := []*bank{{system: etcd}}
 	for _, nodes := range []int{groupSize, 2 * groupSize} {
 		for _, v := range o.variants() {
-			s, err := l.startTable(ctx, v, nodes, "--route-separator", "/")
+			s, err := l.startTable(ctx, v, nodes, false, "--route-separator", "/")
 			if err != nil {
 				return nil, err
 			}
