@@ -39,6 +39,7 @@ linters:
             - ${config-path}/internal/state/changes/**
             - ${config-path}/internal/state/engine/**
             - ${config-path}/internal/state/keyscan/**
+            - ${config-path}/internal/state/rowdigest/**
             - ${config-path}/internal/state/packed/**
             - ${config-path}/internal/state/proof/**
             - ${config-path}/internal/state/split/**

@@ -118,10 +118,14 @@ func (s *store) event(at Position, value []byte, prev bool) Event {
 		}
 		e.KV.Value = bytes.Clone(far)
 	}
-	if prev && at.Revision > s.compacted && (e.Deleted || e.KV.Version > 1) {
+	if prev && s.mayHavePrevious(&e) {
 		e.Prev = s.pairAt(e.KV.Key, at.Revision-1)
 	}
 	return e
+}
+
+func (s *store) mayHavePrevious(e *Event) bool {
+	return e.KV.Mod > s.compacted && (e.Deleted || e.KV.Version > 1)
 }
 
 // pairAt returns a key's pair as of a revision, or nil. A far value is not copied, because

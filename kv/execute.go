@@ -462,18 +462,19 @@ func (s *store) holds(c Compare) bool {
 	found, holds := false, true
 	s.visit(c.Interval, s.revision, func(r row) bool {
 		found = true
-		create, version, lease, _ := meta(r.kind, r.record())
-		switch c.Target {
+		switch c.Target { // the row's key has the revision, so not every target reads the row
 		case TargetValue:
 			holds = c.Relation.of(bytes.Compare(s.value(r), c.Value))
 		case TargetVersion:
+			_, version, _, _ := meta(r.kind, r.record())
 			holds = c.Relation.of(cmp.Compare(version, c.Number))
 		case TargetCreate:
+			create, _, _, _ := meta(r.kind, r.record())
 			holds = c.Relation.of(cmp.Compare(create, c.Number))
 		case TargetMod:
 			holds = c.Relation.of(cmp.Compare(r.mod, c.Number))
 		case TargetLease:
-			holds = c.Relation.of(cmp.Compare(lease, c.Number))
+			holds = c.Relation.of(cmp.Compare(r.lease(), c.Number))
 		}
 		return holds
 	})

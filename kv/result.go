@@ -187,6 +187,10 @@ func encodeKVs(w *wire.Writer, kvs []KV) {
 func (kv *KV) encode(w *wire.Writer) {
 	w.Bytes(kv.Key)
 	w.Bytes(kv.Value)
+	kv.encodeNumbers(w)
+}
+
+func (kv *KV) encodeNumbers(w *wire.Writer) {
 	w.I64(kv.Create)
 	w.I64(kv.Mod)
 	w.I64(kv.Version)

@@ -2,8 +2,10 @@ package kv
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/binary"
 
+	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -151,6 +153,27 @@ func splitChange(row []byte) (kind byte, replaced suffix, key, value []byte) {
 		panic("kv: a change row is damaged")
 	}
 	return kind, replaced, key, value
+}
+
+// changeHead is how the value of a change row begins. Clients hash that value too (package rowdigest).
+func changeHead(kind byte, replaced suffix) (head rowdigest.Head) {
+	head[0] = kind
+	*(*suffix)(head[1:]) = replaced
+	return head
+}
+
+// changeDigest returns the SHA-256 and the length of a change row's value, which it avoids reading if it can.
+func changeDigest(rows machine.Rows, key []byte) (digest wire.Digest, length int) {
+	var ok bool
+	if r, knows := rows.(rowdigest.Rows); knows {
+		digest, length, ok = r.Digest(key)
+	} else if value, found := rows.Get(key); found {
+		digest, length, ok = sha256.Sum256(value), len(value), true
+	}
+	if !ok {
+		panic("kv: a far value is missing")
+	}
+	return digest, length
 }
 
 // bounds are the row keys between which the versions of an interval lie.

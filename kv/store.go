@@ -266,8 +266,11 @@ func (s *store) before(key []byte) (b before) {
 
 // change writes the two rows of one change. Of a tombstone, only the key counts.
 func (s *store) change(kv *KV, kind byte, replaced suffix) {
-	s.observeChange(kv, kind == kindTombstone)
+	observed := s.observeChange(kv, kind == kindTombstone)
 	s.writeChange(position{s.revision + 1, s.changes}, kv, kind, replaced)
+	if observed != nil {
+		s.reportChange(observed, kind, replaced)
+	}
 	s.changes++
 }
 

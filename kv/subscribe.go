@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/tagma-db/tagma/internal/state/changes"
+	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -85,16 +86,19 @@ func (changeSource) History(rows machine.Rows, call machine.Call, from int64, pr
 	if from > s.revision {
 		return true
 	}
-	room := historyBytes
+	room, unmetered := historyBytes, rows
+	if r, ok := rows.(changes.ObservedRows); ok {
+		unmetered = r.Unmetered()
+	}
 	rows.Scan(changeKey(max(from, 0), 0), changeKey(s.revision+1, 0), func(row, value []byte) bool {
 		var at Position
 		at.Revision, at.Sub = splitChangeKey(row)
 		_, _, key, _ := splitChange(value)
 		room -= 64 + len(value)
 		if selected, wantsPrevious := o.Selects(at.Revision, key); selected {
-			e := s.event(at, value, wantsPrevious)
-			room -= e.size()
-			o.Changed(changes.Event{Deleted: e.Deleted, Pair: changes.Pair(e.KV), Previous: (*changes.Pair)(e.Prev)})
+			x := s.pastChange(at, value, wantsPrevious)
+			x.report(rows, unmetered, o)
+			room -= (&Event{KV: KV(x.Pair), Prev: (*KV)(x.Previous)}).size()
 		}
 		return room >= 0
 	})
@@ -103,35 +107,92 @@ func (changeSource) History(rows machine.Rows, call machine.Call, from int64, pr
 
 func (p *pendingDelete) span() changes.Span { return changes.SpanOf(p.keys.Key, p.keys.End) }
 
-// observeChange tells the keyspace's subscribers of the change that is about to be written. It
+// observedChange is an event without what the change rows of its far values have to add.
+type observedChange struct {
+	changes.Event
+	row, previousRow []byte // the keys of those rows, or nil
+}
+
+// setPrevious takes the previous pair from its version row.
+func (x *observedChange) setPrevious(r row) {
+	p := &changes.Pair{Key: x.Pair.Key, Mod: r.mod}
+	p.Create, p.Version, p.Lease, p.Value = meta(r.kind, r.record())
+	if x.Previous, p.Value = p, bytes.Clone(p.Value); isFar(r.kind) {
+		x.previousRow = changeKey(r.mod, r.sub)
+	}
+}
+
+// report completes the event, and gives it to an observer.
+// The previous value comes from rows, and the digests from unmetered, so that no value is paid for twice.
+func (x *observedChange) report(rows, unmetered machine.Rows, o changes.Observer) {
+	if x.row != nil {
+		x.Row.Digest, _ = changeDigest(unmetered, x.row)
+	}
+	if x.previousRow != nil {
+		digest, _ := changeDigest(unmetered, x.previousRow)
+		stored, ok := (&store{rows: rows}).borrow(x.previousRow) // valid until the next call of the rows
+		x.Previous.Value = farValue(stored, ok)
+		x.PreviousRow = &rowdigest.Row{Head: rowdigest.Head(stored), Digest: digest}
+	}
+	o.Changed(x.Event)
+}
+
+// pastChange is event for an observer.
+func (s *store) pastChange(at Position, value []byte, previous bool) *observedChange {
+	x := &observedChange{}
+	if kind, replaced, _, _ := splitChange(value); isFar(kind) {
+		x.row, x.Row = changeKey(at.Revision, at.Sub), &rowdigest.Row{Head: changeHead(kind, replaced)}
+	}
+	e := s.event(at, value, false)
+	if x.Deleted, x.Pair = e.Deleted, changes.Pair(e.KV); previous && s.mayHavePrevious(&e) {
+		s.visit(Interval{Key: e.KV.Key}, at.Revision-1, func(r row) bool {
+			x.setPrevious(r)
+			return false
+		})
+	}
+	return x
+}
+
+// observeChange precedes the write of a change, and returns nil unless a subscriber wants it. It
 // reads no row unless one of them wants the previous value.
-func (s *store) observeChange(pair *KV, deleted bool) {
+func (s *store) observeChange(pair *KV, deleted bool) *observedChange {
 	o := changes.ObserverOf(s.rows)
 	if o == nil {
-		return
+		return nil
 	}
 	revision := s.revision + 1
 	selected, previous := o.Selects(revision, pair.Key)
 	if !selected {
-		return
+		return nil
 	}
-	e := changes.Event{Deleted: deleted, Pair: changes.Pair{Key: pair.Key}}
+	x := &observedChange{Event: changes.Event{Deleted: deleted, Pair: changes.Pair{Key: pair.Key}}}
 	if !deleted {
-		e.Pair = changes.Pair(*pair)
+		x.Pair = changes.Pair(*pair)
 	}
-	e.Pair.Mod = revision
+	x.Pair.Mod = revision
 	if previous && (deleted || pair.Version > 1) {
-		e.Previous = pairBefore(s.rows.(changes.ObservedRows).Unmetered(), pair.Key, revision)
+		if r, ok := versionBefore(s.rows.(changes.ObservedRows).Unmetered(), pair.Key, revision); ok {
+			x.setPrevious(r)
+		}
 	}
-	o.Changed(e)
+	return x
 }
 
-// pairBefore returns what pairAt will return for the revision before the one that is being written.
+// reportChange follows the write, so that the rows hash a far value once for its event and for the checkpoint.
+func (s *store) reportChange(x *observedChange, kind byte, replaced suffix) {
+	if isFar(kind) {
+		x.row, x.Row = changeKey(s.revision+1, s.changes), &rowdigest.Row{Head: changeHead(kind, replaced)}
+	}
+	rows := s.rows.(changes.ObservedRows).Unmetered()
+	x.report(rows, rows, changes.ObserverOf(s.rows))
+}
+
+// versionBefore returns what a visit will find for the revision before the one that is being written.
 // It need not consider pending deletes, because a write to a key stores its pending tombstone first.
-func pairBefore(rows machine.Rows, key []byte, revision int64) *changes.Pair {
+func versionBefore(rows machine.Rows, key []byte, revision int64) (r row, found bool) {
 	name, stored, found := rows.First(stem(key), suffixSize)
 	if !found {
-		return nil
+		return r, false
 	}
 	_, mod, sub, kind := splitVersion(name)
 	if mod >= revision { // this revision has changed the key before
@@ -142,15 +203,7 @@ func pairBefore(rows machine.Rows, key []byte, revision int64) *changes.Pair {
 			return false
 		})
 	}
-	if !found || kind == kindTombstone {
-		return nil
-	}
-	pair := &changes.Pair{Key: key, Mod: mod}
-	pair.Create, pair.Version, pair.Lease, pair.Value = meta(kind, stored)
-	if isFar(kind) {
-		pair.Value = farValue((&store{rows: rows}).borrow(changeKey(mod, sub)))
-	}
-	return pair
+	return row{mod: mod, sub: sub, kind: kind, stored: stored}, found && kind != kindTombstone
 }
 
 // observeDeferredDelete tells the keyspace's subscribers of a delete whose events come later.

@@ -101,9 +101,14 @@ func EncodeUnhashed(h Header, size int, body func(*Writer)) *Frame {
 // EncodeSigned makes a frame signed by sign, which gets the statement and
 // returns SignatureSize bytes.
 func EncodeSigned(h Header, body []byte, sign func(statement []byte) []byte) *Frame {
+	return EncodeSignedUnhashed(h, body, sign).hashed()
+}
+
+// EncodeSignedUnhashed is EncodeSigned for a frame whose digest is rarely needed: each call of Digest computes it.
+func EncodeSignedUnhashed(h Header, body []byte, sign func(statement []byte) []byte) *Frame {
 	w := begin(h, len(body), trailerSize)
 	w.Raw(body)
-	return seal(w.B, sign(w.B)).hashed()
+	return seal(w.B, sign(w.B))
 }
 
 // begin writes all that precedes a body of so many bytes.

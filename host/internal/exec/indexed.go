@@ -5,6 +5,7 @@ import (
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/readindex"
+	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -60,15 +61,23 @@ func (x *Executor) BeginIndexed(d pbft.Reading, point pbft.ReadPoint, self int) 
 		x.reserveReads(d.Client)
 		run.opCost = shortReadCost
 	}
+	if point.RowDigests {
+		run.rows.scope.Page = &rowdigest.Page{Outlined: run.longest <= pbft.ShortResult}
+	}
 	r.Answer.AnswerPoint(slot)
+	r.Answer.OfferRowDigests()
 	run.items = r.Answer.Items
 	return r
 }
 
 // Run reads the rows.
 func (r *IndexedRead) Run() {
-	if r.run != nil {
-		r.run.run()
+	if r.run == nil {
+		return
+	}
+	r.run.run()
+	if page := r.run.page(); page != nil && r.Answer.Items[0].Full {
+		r.Answer.AddPage(page.Encode())
 	}
 }
 

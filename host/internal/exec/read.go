@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // MaxReadCost bounds what the unordered reads of one round cost together, in
@@ -157,6 +158,13 @@ func (r *readOnly) Borrow(key []byte) ([]byte, bool) {
 	value, ok := r.scoped.Borrow(key)
 	r.pay(value)
 	return value, ok
+}
+
+// Digest is scoped.Digest within the budget. A witness thus refuses the same reads as the replica that sends the values.
+func (r *readOnly) Digest(key []byte) (digest wire.Digest, length int, ok bool) {
+	digest, length, ok = r.scoped.Digest(key)
+	*r.budget -= 1 + length/64
+	return digest, length, ok
 }
 
 // Set implements machine.Rows: it only notes that it was called.

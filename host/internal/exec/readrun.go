@@ -2,9 +2,11 @@ package exec
 
 import (
 	"github.com/tagma-db/tagma/internal/state/readindex"
+	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // readRun is the operations of one unordered read. The Executor prepares it and accounts for it
@@ -43,17 +45,38 @@ func (r *readRun) run() {
 		r.answered++
 		r.observe(trail.Event{Kind: trail.Read, Client: r.call.Principal, Keyspace: r.call.Keyspace, Op: op, Result: result, Number: item.Version})
 		hashed += len(result)
-		item.Full = len(result) <= min(r.longest, room)
+		page := r.page()
+		item.Full = len(result) <= min(r.longest, room) && (page == nil || !page.Outlined)
 		if item.Full {
 			item.Result = result
 			room -= len(result)
 		}
 		// The client of an indexed read hashes the results that it gets, and needs no digest beside them.
 		if !item.Full || r.rows.scope == nil {
-			item.Digest = pbft.ResultDigest(result)
+			item.Digest = digestOf(result, page)
 		}
 	}
 	r.work = max(budget-*r.rows.budget, hashed/64)
+}
+
+// page returns where the result has long values. It is nil without any, or unless the client has asked
+// for row digests, which it does only for a single operation.
+func (r *readRun) page() *rowdigest.Page {
+	if s := r.rows.scope; s != nil && s.Page != nil && len(s.Page.Offsets) > 0 {
+		return s.Page
+	}
+	return nil
+}
+
+func digestOf(result []byte, page *rowdigest.Page) wire.Digest {
+	switch {
+	case page == nil:
+		return pbft.ResultDigest(result)
+	case page.Outlined:
+		return page.SumOutline(result)
+	}
+	digest, _ := rowdigest.SumResult(result, page.Encode()) // the store has made both
+	return digest
 }
 
 func (r *readRun) readOne() ([]byte, uint64, pbft.ReadKind) {

@@ -152,6 +152,13 @@ func (s *scoped) Borrow(key []byte) ([]byte, bool) {
 	return value, ok
 }
 
+// Digest implements rowdigest.Rows.
+func (s *scoped) Digest(key []byte) (digest wire.Digest, length int, ok bool) {
+	digest, length, ok = s.store.Digest(s.key(key))
+	s.t.cost += 1 + length/64
+	return digest, length, ok
+}
+
 // Peek is Get at no cost, for packages directory and kv.
 func (s *scoped) Peek(key []byte) ([]byte, bool) { return s.store.Get(s.key(key)) }
 

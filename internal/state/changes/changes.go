@@ -1,6 +1,9 @@
 package changes
 
-import "github.com/tagma-db/tagma/machine"
+import (
+	"github.com/tagma-db/tagma/internal/state/rowdigest"
+	"github.com/tagma-db/tagma/machine"
+)
 
 // Pair has the fields of kv.KV, so that each converts to the other.
 type Pair struct {
@@ -13,6 +16,8 @@ type Event struct {
 	Deleted  bool
 	Pair     Pair
 	Previous *Pair // as of the revision before; nil if the key is new, or nobody asked
+
+	Row, PreviousRow *rowdigest.Row // that hold the two values; nil unless those are long
 }
 
 // Observer is told of the changes of one keyspace, in the order of their revisions.

@@ -25,6 +25,9 @@ type buffer struct {
 	size   int    // bytes of chunks and cells
 	spill  []byte // key prefix of the rows that hold spilled values
 
+	digests []wire.Digest // append-only; of the values that were hashed ahead of the checkpoint, at most maxDigests
+	shared  bool          // it is a View's copy, and must not change its pages
+
 	generation uint64 // counts the Views that were taken; they may share pages of earlier generations
 
 	// Many kinds of rows are written in key order, or again and again, and kinds differ in the
@@ -40,6 +43,8 @@ const (
 	cellSize  = 56 // including its share of a page's free space
 	minChunk  = 1 << 10
 	maxChunk  = 256 << 10
+
+	maxDigests = 1<<16 - 1
 )
 
 // page is a sorted run of cells. Searches compare heads first, which saves a cache miss
@@ -68,6 +73,7 @@ type cell struct {
 	key, value span
 	slot       uint32 // the low bits of the slot that wrote it last
 	kind       cellKind
+	digest     uint16 // 1 + the index of an inline value's digest in buffer.digests, or 0
 }
 
 type cellKind uint8
@@ -214,17 +220,35 @@ func (b *buffer) value(c *cell, stored func(key []byte) ([]byte, bool)) ([]byte,
 	return stored(key) // saving the buffer has moved it
 }
 
+// digest returns the SHA-256 of the value of a cell that is not deleted.
+func (b *buffer) digest(c *cell) wire.Digest {
+	switch {
+	case c.kind == spilled:
+		return wire.Digest(b.bytes(c.value))
+	case c.digest != 0:
+		return b.digests[c.digest-1]
+	}
+	return sha256.Sum256(b.bytes(c.value))
+}
+
+// keepDigest hashes the value of a cell of the active buffer, so that neither the checkpoint nor a reader does it again.
+func (b *buffer) keepDigest(n, at int) {
+	if c := &b.pages[n].cells[at]; c.kind == inline && c.digest == 0 && !b.shared && len(b.digests) < maxDigests {
+		b.digests, b.size = append(b.digests, b.digest(c)), b.size+sha256.Size
+		b.ownPage(n).cells[at].digest = uint16(len(b.digests))
+	}
+}
+
 // changes hashes the values, adds them to a cache, and returns the rows in ascending order.
 func (b *buffer) changes(cache *rowstore.Values) []packed.Row {
 	rows := make([]packed.Row, 0, b.rows)
 	for key, c := range b.cells {
 		row := packed.Row{Key: key, Length: b.length(c)}
-		switch c.kind {
-		case inline:
-			row.Value = sha256.Sum256(b.bytes(c.value))
+		if c.kind != deleted {
+			row.Value = b.digest(c)
+		}
+		if c.kind == inline {
 			cache.AddWritten(row.Value, b.bytes(c.value))
-		case spilled:
-			row.Value = wire.Digest(b.bytes(c.value))
 		}
 		rows = append(rows, row)
 	}

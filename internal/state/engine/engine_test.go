@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"errors"
 	"maps"
 	"math/rand/v2"
@@ -36,6 +37,7 @@ func TestEngineMatchesModel(t *testing.T) {
 			for range 40 {
 				r.compareFirst(testKey(random.IntN(900)), random.IntN(2))
 			}
+			r.compareDigests(r.seq)
 			if len(r.versions) > 0 && r.versions[0].hashed && random.IntN(2) == 0 {
 				r.compareVersion(r.versions[0])
 				r.releaseBelow(r.versions[0].seq + 1)
@@ -65,6 +67,16 @@ func (r *replica) compareFirst(key []byte, rest int) {
 	}
 	if want, exists := rows[string(key)]; ok != exists || ok && (!bytes.Equal(got, key) || !bytes.Equal(value, want)) {
 		r.t.Fatalf("slot %d: found %x, want %x (%v)", r.seq, got, key, exists)
+	}
+}
+
+// compareDigests asks for the digests of a third of the rows, which the buffer then keeps for the checkpoint.
+func (r *replica) compareDigests(slot uint64) {
+	for i := int(slot % 3); i < 900; i += 3 {
+		want, exists := r.slots[r.seq].rows[string(testKey(i))]
+		if digest, length, ok := r.Digest(testKey(i)); ok != exists || ok && (digest != sha256.Sum256(want) || length != len(want)) {
+			r.t.Fatalf("slot %d: row %d has the digest %v of %d bytes, and should exist: %v", r.seq, i, digest, length, exists)
+		}
 	}
 }
 
@@ -199,6 +211,35 @@ func TestLargeValuesSpill(t *testing.T) {
 	value, _ := e.Get(testKey(49))
 	if _, size := e.Buffered(); size > 5<<18 || len(value) != 100_199 {
 		t.Errorf("%d bytes are buffered, and the last value has %d", size, len(value))
+	}
+}
+
+func TestAViewAndItsEngineKeepDigestsApart(t *testing.T) {
+	e := must(Open(Options{Store: storage.NewMemRows()}))
+	for i := range 3 {
+		e.Write(Set, testKey(i), []byte{byte(i)})
+	}
+	e.Digest(testKey(0))
+	view := e.View()
+	defer view.Close()
+	for _, step := range []struct {
+		rows *Engine
+		row  int
+	}{{view.Rows, 1}, {e, 2}, {e, 1}, {view.Rows, 2}, {view.Rows, 1}, {view.Rows, 0}} {
+		if digest, _, _ := step.rows.Digest(testKey(step.row)); digest != sha256.Sum256([]byte{byte(step.row)}) {
+			t.Errorf("row %d has a wrong digest", step.row)
+		}
+	}
+}
+
+func TestABufferKeepsABoundedNumberOfDigests(t *testing.T) {
+	e := must(Open(Options{Store: storage.NewMemRows()}))
+	for i := range maxDigests + 2 {
+		value := []byte{byte(i)}
+		e.Write(Set, testKey(0), value)
+		if digest, _, _ := e.Digest(testKey(0)); digest != sha256.Sum256(value) || len(e.active.digests) > maxDigests {
+			t.Fatalf("write %d has a wrong digest, or %d are kept", i, len(e.active.digests))
+		}
 	}
 }
 

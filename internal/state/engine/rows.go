@@ -65,7 +65,7 @@ func (e *Engine) Write(op Op, key, value []byte) (first bool, replaced int) {
 	} else {
 		c.value = b.keep(value)
 	}
-	c.slot, c.kind = e.slot, kind
+	c.slot, c.kind, c.digest = e.slot, kind, 0
 	return first, replaced
 }
 
@@ -180,6 +180,22 @@ func (e *Engine) Length(key []byte) (length int, ok bool) {
 		return int(it.length()), true
 	}
 	return 0, false
+}
+
+// Digest returns the SHA-256 and the length of a row's value. It reads no saved value, because the trees have both.
+func (e *Engine) Digest(key []byte) (digest wire.Digest, length int, ok bool) {
+	it := e.iterator()
+	if !it.find(key, 0) {
+		return digest, 0, false
+	}
+	c, buffered := it.tiers[it.top].(*bufferCursor)
+	if !buffered {
+		return it.tiers[it.top].(*forestCursor).Digest(), int(it.length()), true
+	}
+	if c.buffer == e.active {
+		c.buffer.keepDigest(c.page, c.at)
+	}
+	return c.buffer.digest(c.cell()), int(it.length()), true
 }
 
 // Get is machine.Rows.Get for replicated rows.

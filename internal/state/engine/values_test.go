@@ -106,3 +106,14 @@ func TestNoCorruptValueOutlivesAStateTransfer(t *testing.T) {
 	r.fetch(v, -1)
 	expectLargeValue(t, r.Engine, 1, "after the transfer")
 }
+
+func TestADigestReadsNoSavedValue(t *testing.T) {
+	store := &rowReadCounter{Store: storage.NewMemRows()}
+	r := must(start(t, nil, Options{Store: store}))
+	r.Release(r.saveLargeValue(Add, 1))
+	e := must(Open(Options{Store: store})) // with an empty cache of values
+	store.reads = 0
+	if digest, length, _ := e.Digest(testKey(1)); digest != sha256.Sum256(largeValue(1)) || length != 3000 || store.reads > 0 {
+		t.Errorf("got %v of %d bytes after %d reads of the store", digest, length, store.reads)
+	}
+}

@@ -51,7 +51,8 @@ func (v *View) Close() {
 // share returns a copy of a buffer that later writes do not change. Chunks are append-only, so it copies no key or value.
 func (b *buffer) share() *buffer {
 	b.generation++
-	return &buffer{pages: slices.Clone(b.pages), bounds: slices.Clone(b.bounds), chunks: slices.Clone(b.chunks), rows: b.rows, spill: b.spill}
+	return &buffer{pages: slices.Clone(b.pages), bounds: slices.Clone(b.bounds), chunks: slices.Clone(b.chunks), rows: b.rows, spill: b.spill,
+		digests: b.digests, shared: true}
 }
 
 // ownPage returns page n for writing.

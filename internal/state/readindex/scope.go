@@ -1,6 +1,9 @@
 package readindex
 
-import "github.com/tagma-db/tagma/machine"
+import (
+	"github.com/tagma-db/tagma/internal/state/rowdigest"
+	"github.com/tagma-db/tagma/machine"
+)
 
 // Scope is what a replica tells the store about one indexed read. The answer of such a read depends only
 // on the keys and values of its revision, and not on how much history a replica has kept around them.
@@ -11,6 +14,9 @@ type Scope struct {
 
 	Changes []*ChangeRows // read-only, at most maxChangeLists
 	Found   *ChangeRows   // by the read, or nil; void unless the read succeeds
+
+	// Page is nil unless the client wants row digests. The replica sets Outlined, and the store fills in the rest.
+	Page *rowdigest.Page
 
 	// Spent reports whether the read has cost too much. The replica then discards its answer.
 	// Scans end by themselves, so only a series of lookups needs to ask.

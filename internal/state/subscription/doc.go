@@ -13,7 +13,8 @@
 //     request passes the read barrier, and the replica's [Hub] works out which of those keys the user
 //     may read. The subscription is open once q replicas report the same keys.
 //  2. While a replica executes a committed batch, the hub looks each changed key up in an interval
-//     index. It encodes and hashes a selected event once, however many subscribers want it.
+//     index. It encodes and hashes a selected event once, however many subscribers want it. For a long
+//     value it takes the digest of the value's row (package rowdigest), unless a subscriber is too old for that.
 //  3. For each subscription, every replica extends a hash chain by one link for each revision that
 //     has selected events. Correct replicas have equal chains at equal revisions.
 //  4. One replica, the sender, pushes the events in an [Update]. The others push only a [Mark], which

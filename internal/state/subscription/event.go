@@ -4,11 +4,13 @@ import (
 	"crypto/sha256"
 
 	"github.com/tagma-db/tagma/internal/state/changes"
+	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/wire"
 )
 
 // Event is an encoded changes.Event. Its two parts are hashed separately, so that subscribers
-// with and without previous values share the first.
+// with and without previous values share the first. In a subscription with row digests, a part
+// with a long value ends with the head of that value's row (package rowdigest).
 type Event struct {
 	Change   []byte // whether it is a deletion, and the pair
 	Previous []byte // the previous pair without its key; empty if there is none
@@ -21,60 +23,102 @@ const (
 
 // Encode encodes an event. The result does not alias it.
 func Encode(e changes.Event) Event {
-	size := minChangeBytes + len(e.Pair.Key) + len(e.Pair.Value)
+	size := minChangeBytes + len(e.Pair.Key) + len(e.Pair.Value) + headBytes(e.Row)
 	if e.Previous != nil {
-		size += pairBytes + len(e.Previous.Value)
+		size += pairBytes + len(e.Previous.Value) + headBytes(e.PreviousRow)
 	}
 	w := wire.Writer{B: make([]byte, 0, size)}
 	w.Bool(e.Deleted)
 	w.Bytes(e.Pair.Key)
-	encodePair(&w, &e.Pair)
+	encodePair(&w, &e.Pair, e.Row)
 	end := len(w.B)
 	if e.Previous != nil {
-		encodePair(&w, e.Previous)
+		encodePair(&w, e.Previous, e.PreviousRow)
 	}
 	return Event{Change: w.B[:end:end], Previous: w.B[end:]}
 }
 
-func encodePair(w *wire.Writer, p *changes.Pair) {
+func headBytes(row *rowdigest.Row) int {
+	if row == nil {
+		return 0
+	}
+	return rowdigest.HeadBytes
+}
+
+func encodePair(w *wire.Writer, p *changes.Pair, row *rowdigest.Row) {
 	w.I64(p.Create)
 	w.I64(p.Mod)
 	w.I64(p.Version)
 	w.I64(p.Lease)
 	w.Bytes(p.Value)
+	if row != nil {
+		w.Raw(row.Head[:])
+	}
 }
 
-// Decode is the inverse of Encode. The result aliases the event.
+// Decode is the inverse of Encode. The result aliases the event, and its rows have no digests.
 func (x Event) Decode() (changes.Event, error) {
 	r := wire.NewReader(x.Change)
 	e := changes.Event{Deleted: r.Bool()}
-	e.Pair = decodePair(&r, r.Bytes(wire.MaxFrame))
+	e.Pair, e.Row = decodePair(&r, r.Bytes(wire.MaxFrame))
 	if err := r.Done(); err != nil || len(x.Previous) == 0 {
 		return e, err
 	}
 	r = wire.NewReader(x.Previous)
-	previous := decodePair(&r, e.Pair.Key)
-	e.Previous = &previous
+	previous, row := decodePair(&r, e.Pair.Key)
+	e.Previous, e.PreviousRow = &previous, row
 	return e, r.Done()
 }
 
-func decodePair(r *wire.Reader, key []byte) changes.Pair {
-	p := changes.Pair{Key: key, Create: r.I64(), Mod: r.I64(), Version: r.I64(), Lease: r.I64(), Value: r.Bytes(wire.MaxFrame)}
+func decodePair(r *wire.Reader, key []byte) (p changes.Pair, row *rowdigest.Row) {
+	p = changes.Pair{Key: key, Create: r.I64(), Mod: r.I64(), Version: r.I64(), Lease: r.I64(), Value: r.Bytes(wire.MaxFrame)}
 	if len(p.Value) == 0 {
 		p.Value = nil
 	}
-	return p
+	if r.Left() == rowdigest.HeadBytes {
+		row = &rowdigest.Row{}
+		copy(row.Head[:], r.Raw(rowdigest.HeadBytes))
+	}
+	return p, row
 }
 
 // digests are those of an event's parts. That of an absent previous pair is zero.
 type digests struct{ change, previous wire.Digest }
 
+// digests hashes an event that has been received. A malformed one gets digests for which no correct replica vouches.
 func (x Event) digests() digests {
-	d := digests{change: sha256.Sum256(x.Change)}
-	if len(x.Previous) > 0 {
+	e, err := x.Decode()
+	if err != nil {
+		e = changes.Event{}
+	}
+	if e.Row != nil {
+		e.Row.Digest = rowdigest.Of(e.Row.Head, e.Pair.Key, e.Pair.Value)
+	}
+	if e.PreviousRow != nil {
+		e.PreviousRow.Digest = rowdigest.Of(e.PreviousRow.Head, e.Pair.Key, e.Previous.Value)
+	}
+	return x.digestsWith(e)
+}
+
+// digestsWith hashes the encoding of e, apart from the values that its rows' digests stand for.
+func (x Event) digestsWith(e changes.Event) (d digests) {
+	if e.Row != nil {
+		d.change = sumOutline(x.Change, e.Pair.Value, e.Row.Digest)
+	} else {
+		d.change = sha256.Sum256(x.Change)
+	}
+	if e.PreviousRow != nil {
+		d.previous = sumOutline(x.Previous, e.Previous.Value, e.PreviousRow.Digest)
+	} else if len(x.Previous) > 0 {
 		d.previous = sha256.Sum256(x.Previous)
 	}
 	return d
+}
+
+// sumOutline hashes a part that ends with a value and a head, with their row's digest in their place.
+func sumOutline(part, value []byte, row wire.Digest) wire.Digest {
+	var small [256]byte
+	return rowdigest.Sum(append(append(small[:0], part[:len(part)-len(value)-rowdigest.HeadBytes]...), row[:]...))
 }
 
 // Revision is the selected events of one revision, in order. It has at least one.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/changes"
+	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/kv"
@@ -79,8 +80,10 @@ func FuzzUpdate(f *testing.F) {
 func FuzzEvent(f *testing.F) {
 	e := Encode(changes.Event{Pair: changes.Pair{Key: []byte("k"), Value: []byte("v"), Mod: 3}, Previous: &changes.Pair{Mod: 2}})
 	f.Add(e.Change, e.Previous)
+	e = Encode(changes.Event{Pair: changes.Pair{Value: []byte("v")}, Previous: &changes.Pair{}, Row: &rowdigest.Row{}, PreviousRow: &rowdigest.Row{Head: rowdigest.Head{3}}})
+	f.Add(e.Change, e.Previous)
 	f.Fuzz(func(t *testing.T, change, previous []byte) {
-		allocs.Check(t, len(change)+len(previous), allocs.Default, func() { _, _ = Event{change, previous}.Decode() })
+		allocs.Check(t, len(change)+len(previous), allocs.Default, func() { Event{change, previous}.digests() })
 		decoded, err := Event{change, previous}.Decode()
 		if again := Encode(decoded); err == nil && (!bytes.Equal(again.Change, change) || !bytes.Equal(again.Previous, previous)) {
 			t.Fatalf("%x %x is a second encoding of %+v", change, previous, decoded)

@@ -52,6 +52,7 @@ type replica struct {
 	charged map[auth.PublicKey]int
 	deaf    bool                    // it gets no requests
 	tamper  func(*Update) []*Update // replaces each of its updates
+	old     bool                    // it knows no row digests, like release v0.5
 	lagging bool                    // it executes nothing for now
 	missed  [][]kv.Op
 
@@ -123,6 +124,9 @@ func (r *replica) request(client auth.PublicKey, read *pbft.Read) {
 	case err != nil:
 		r.g.Fatalf("a request does not decode: %v", err)
 	case r.deaf:
+	case r.old && len(read.Ops) > 1:
+		answer := pbft.ReadAnswer{Nonce: read.Nonce, Items: make([]pbft.ReadItem, len(read.Ops))}
+		r.g.toClient = append(r.g.toClient, letter{r.seat, answer.Frame(r.g.cfg, r.seat), read.Nonce})
 	case q.Open != nil:
 		r.hub.Open(client, read.Nonce, read.Keyspace, q)
 	default:

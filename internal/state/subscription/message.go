@@ -23,10 +23,14 @@ const (
 	maxOpBytes = 32 << 10
 )
 
-// A Request travels as the only operation of a pbft.Read, whose nonce identifies the subscription.
+// A Request travels as the first operation of a pbft.Read, whose nonce identifies the subscription.
 // So it passes the read barrier, counts towards its client's share, and is never forwarded by a
 // coordinator. A replica of an earlier release answers that the operation is malformed, and blames nobody.
 const requestPrefix = "\xffsubscribe 1"
+
+// rowDigestsOp follows an opening that asks for row digests. A replica of release v0.5 therefore does not
+// take that read for a request. It answers both operations as malformed, and blames nobody either.
+const rowDigestsOp = "\xffrow digests 1"
 
 // Role says what a replica sends.
 type Role uint8
@@ -58,11 +62,23 @@ type Opening struct {
 	Ranges []changes.Span // merged; at most MaxRanges
 	Window uint32         // bytes, as Revision.cost counts them
 	Link   Link           // the last verified one, or zero
+
+	RowDigests bool // the chain has the digests of outlines (package rowdigest); alike at all members
 }
 
 // IsRequest reports whether a read carries a Request.
 func IsRequest(q *pbft.Read) bool {
-	return len(q.Ops) == 1 && bytes.HasPrefix(q.Ops[0], []byte(requestPrefix))
+	return (len(q.Ops) == 1 || len(q.Ops) == 2 && string(q.Ops[1]) == rowDigestsOp) && bytes.HasPrefix(q.Ops[0], []byte(requestPrefix))
+}
+
+// answersRowDigests reports whether a frame is the answer to a read that asked for row digests.
+func answersRowDigests(cfg *pbft.Config, f *wire.Frame) bool {
+	m, err := pbft.Decode(cfg, f)
+	if err != nil {
+		return false
+	}
+	a, ok := m.ReadAnswer()
+	return ok && len(a.Items) == 2
 }
 
 // Read wraps the request.
@@ -83,7 +99,11 @@ func (q *Request) Read(nonce uint64, keyspace []byte) *pbft.Read {
 		w.U32(o.Window)
 		o.Link.encode(&w)
 	}
-	return &pbft.Read{Nonce: nonce, Keyspace: keyspace, Ops: [][]byte{w.B}}
+	read := &pbft.Read{Nonce: nonce, Keyspace: keyspace, Ops: [][]byte{w.B}}
+	if q.Open != nil && q.Open.RowDigests {
+		read.Ops = append(read.Ops, []byte(rowDigestsOp))
+	}
+	return read
 }
 
 func encodeSpans(w *wire.Writer, spans []changes.Span) {
@@ -105,6 +125,9 @@ func DecodeRequest(read *pbft.Read) (*Request, error) {
 	}
 	if r.Bool() {
 		q.Open = decodeOpening(&r)
+		q.Open.RowDigests = len(read.Ops) > 1
+	} else if len(read.Ops) > 1 {
+		r.Fail()
 	}
 	return q, r.Done()
 }

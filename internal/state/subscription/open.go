@@ -28,7 +28,8 @@ func (h *Hub) Open(client auth.PublicKey, nonce uint64, keyspace []byte, q *Requ
 	} else if old != nil {
 		h.forget(old, Closed)
 	}
-	s := &stream{id: id, number: h.counts.Opened, account: h.accounts.of(client), window: int(q.Open.Window), from: q.Verified + 1, base: q.Open.Link}
+	s := &stream{id: id, number: h.counts.Opened, account: h.accounts.of(client), window: int(q.Open.Window), from: q.Verified + 1, base: q.Open.Link,
+		rowDigests: q.Open.RowDigests}
 	head, ok := h.authorize(s, keyspace, q.Open)
 	if !ok || !h.makeRoom(s) || !h.catchUp(s, keyspace) {
 		s.acknowledge(maxRevision, &h.tail)

@@ -40,6 +40,8 @@ type stream struct {
 	digest wire.Digest // of grant.Spans
 	weight int         // bytes of all the above
 
+	rowDigests bool // see Opening
+
 	serial    uint64
 	role      Role
 	turn      uint64
@@ -62,13 +64,6 @@ type stream struct {
 	closed    bool
 }
 
-// sharedEvent is an event of the tail: the events that some subscriber has not acknowledged yet.
-type sharedEvent struct {
-	Event
-	digests digests
-	holders int // entries of backlogs
-}
-
 // entry is a revision in a backlog.
 type entry struct {
 	link   Link
@@ -77,11 +72,27 @@ type entry struct {
 }
 
 // view returns an event as this subscriber wants it.
-func (s *stream) view(e *sharedEvent) (Event, digests) {
-	if s.grant.Previous {
-		return e.Event, e.digests
+func (s *stream) view(e *sharedEvent) Event {
+	event := e.Event
+	if !s.rowDigests {
+		event = e.withoutHeads()
 	}
-	return Event{Change: e.Change}, digests{change: e.digests.change}
+	if !s.grant.Previous {
+		event.Previous = nil
+	}
+	return event
+}
+
+// digestsOf returns the digests of that view.
+func (s *stream) digestsOf(e *sharedEvent) digests {
+	d := e.digests
+	if !s.rowDigests {
+		d = e.plainDigests()
+	}
+	if !s.grant.Previous {
+		d.previous = wire.Digest{}
+	}
+	return d
 }
 
 // linkBefore returns the link before a position in the backlog.
@@ -99,18 +110,14 @@ func (s *stream) link(revision int64, t *tail) (Cause, bool) {
 	s.selected = nil
 	cost := revisionCost
 	for _, e := range events {
-		event, _ := s.view(e)
-		cost += event.cost()
+		cost += s.view(e).cost()
 	}
 	if cost > largestRevision(s.window) {
 		return LargeRevision, false
 	} else if s.cost+cost > backlogWindows*s.window {
 		return SlowSubscriber, false
 	}
-	link := s.linkBefore(len(s.backlog)).extend(revision, len(events), func(i int) digests {
-		_, d := s.view(events[i])
-		return d
-	})
+	link := s.linkBefore(len(s.backlog)).extend(revision, len(events), func(i int) digests { return s.digestsOf(events[i]) })
 	if revision <= s.acked { // this replica lags behind those that delivered it
 		s.base = link
 		return 0, true
@@ -161,7 +168,7 @@ func (s *stream) next() (u *Update, bytes int) {
 			}
 			r := Revision{Number: x.link.Revision, Events: make([]Event, len(x.events))}
 			for i, e := range x.events {
-				r.Events[i], _ = s.view(e)
+				r.Events[i] = s.view(e)
 			}
 			u.Revisions, bytes = append(u.Revisions, r), bytes+x.cost
 		}
@@ -206,8 +213,3 @@ func (t *tail) release(events []*sharedEvent) {
 		}
 	}
 }
-
-// sharedEventBytes covers a sharedEvent without the bytes that it refers to.
-const sharedEventBytes = 160
-
-func (e *sharedEvent) memory() int { return sharedEventBytes + len(e.Change) + len(e.Previous) }

@@ -48,6 +48,7 @@ type Subscriber struct {
 	state  State
 	now    pbft.Ticks
 	grant  wire.Digest // on which q members agreed
+	plain  bool        // a member knows no row digests, so none uses them
 	seats  []seat
 	ledger ledger
 	roles  roles
@@ -127,7 +128,7 @@ func (s *Subscriber) Receive(from int, f *wire.Frame, now pbft.Ticks) {
 	}
 	x := &s.seats[from]
 	if pbft.Kind(f.Kind) == pbft.KindReadAnswer {
-		s.lose(from, unsupported)
+		s.notUnderstood(from, f)
 		return
 	}
 	u, err := DecodeUpdate(f)
@@ -143,6 +144,27 @@ func (s *Subscriber) Receive(from int, f *wire.Frame, now pbft.Ticks) {
 	case Forgotten:
 		if x.state == serving || x.state == silent {
 			s.lose(from, s.timers.rejoin(from))
+		}
+	}
+}
+
+// notUnderstood takes the answer of a member that has taken an opening for an ordinary read.
+//
+// Marks of different forms never match, so a subscription that is still connecting begins again without row
+// digests. An open one goes on without that member, because a liar must not make the others drop their events.
+func (s *Subscriber) notUnderstood(from int, answer *wire.Frame) {
+	switch {
+	case s.plain && answersRowDigests(s.o.Config, answer): // to an opening that has been replaced
+	case s.plain || s.state == Open:
+		s.lose(from, unsupported)
+	default:
+		s.plain = true
+		for id := range s.seats {
+			s.forgetSaid(id)
+			x := &s.seats[id]
+			if x.granted, x.openedAs = false, s.serial+1; x.state != ended {
+				x.state = unasked
+			}
 		}
 	}
 }
@@ -410,7 +432,7 @@ func (s *Subscriber) request(renewed quorum.Set) {
 // open asks a member to open the subscription after the verified revision.
 func (s *Subscriber) open(seat int) {
 	x := &s.seats[seat]
-	s.send(seat, &Request{Open: &Opening{Op: s.o.Op, Ranges: s.o.Ranges, Window: uint32(s.o.Window), Link: s.ledger.base}})
+	s.send(seat, &Request{Open: &Opening{Op: s.o.Op, Ranges: s.o.Ranges, Window: uint32(s.o.Window), Link: s.ledger.base, RowDigests: !s.plain}})
 	if x.state != asked { // on a slow link, the answer to the first attempt still counts
 		x.openedAs = s.serial
 	}

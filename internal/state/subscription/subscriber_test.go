@@ -232,6 +232,7 @@ func TestASubscriptionNeedsAQuorum(t *testing.T) {
 
 	g.replicas[1].deaf = true
 	refused, unanswered := g.watch("k"), g.watch("k")
+	oldRelease(g, refused, 0) // the subscriber tries again without row digests
 	oldRelease(g, refused, 0)
 	oldRelease(g, refused, 1)
 	g.slot(put("k", 1))

@@ -97,13 +97,11 @@ func (c *capture) Selects(revision int64, key []byte) (selected, previous bool) 
 
 // Changed implements changes.Observer.
 func (c *capture) Changed(e changes.Event) {
-	shared := &sharedEvent{Event: Encode(e)}
-	shared.digests = shared.Event.digests()
+	shared := newSharedEvent(e)
 	c.events = append(c.events, captured{e.Pair.Mod, shared, slices.Clone(c.matches)})
 	c.bytes += shared.memory()
 	for _, s := range c.matches {
-		event, _ := s.view(shared)
-		c.hub.accounts.charge(s.account, linkWork+event.cost()/hashedBytesPerWork/len(c.matches))
+		c.hub.accounts.charge(s.account, linkWork+s.view(shared).cost()/hashedBytesPerWork/len(c.matches))
 	}
 	c.hub.counts.EventsBuilt++
 	if e.Previous != nil {

@@ -27,7 +27,8 @@ const watcherProgram = "internal/test/compat/testdata/watcher"
 //
 // Four watchers run throughout, so they meet restarts of every node beside writes. In each mixture of
 // builds, four more start in new processes, read some history and then follow new writes. Each
-// watcher must report every event once and in order, with its previous value.
+// watcher must report every event once and in order, with its previous value. In each mixture, the gateway and
+// the command of both builds also list long values, for which only this build's nodes send row digests.
 func TestWatchesAcrossBuilds(t *testing.T) {
 	t.Parallel()
 	released := watchingBuild{name: NewestRelease.String(), tagma: NewestRelease.Binary(t), watcher: NewestRelease.Program(t, watcherProgram)}
@@ -37,6 +38,8 @@ func TestWatchesAcrossBuilds(t *testing.T) {
 	released.dir, current.dir = filepath.Join(nodes.Dir, "client-1"), filepath.Join(nodes.Dir, "client")
 	c, writes := operate(t, nodes), newWatchedWrites(t, nodes.Dir)
 	c.awaitHealth(NewestRelease.Protocol())
+	listed := writes.fillListed(t)
+	gateways := []*lister{released.lister(t), current.lister(t)}
 	lasting := append(released.watch(t, 1), current.watch(t, 1)...)
 
 	checkMixture := func(name string) {
@@ -49,6 +52,9 @@ func TestWatchesAcrossBuilds(t *testing.T) {
 			check(t, writes.round())
 			writes.requireSeenBy(t, fresh)
 			writes.requireSeenBy(t, lasting)
+			for _, l := range gateways {
+				l.require(t, listed)
+			}
 		})
 		if !passed {
 			t.FailNow()

@@ -40,7 +40,7 @@ func (w *watchedWrites) round() error {
 		{put(a, 1)},
 		{put("other", 1)},
 		{put("other", 2), put(a, 300), put(b, 1), put(c, 0)},
-		{put(b, 2)},
+		{put(b, 2), put(a, 200)},
 		{remove(b), put(c, 1)},
 		{remove(c)},
 		{put(a, 2)},

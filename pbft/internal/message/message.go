@@ -155,13 +155,22 @@ func decodeRequest(r *wire.Reader, frame *wire.Frame) *Request {
 
 // NewRequest signs a request with the given operations.
 func NewRequest(c *Config, s auth.Signer, q Request, ops [][]byte) *Request {
+	return newRequest(c, s, q, ops, wire.EncodeSigned)
+}
+
+// NewUnhashedRequest is NewRequest for a client, which never needs the digest of its request.
+func NewUnhashedRequest(c *Config, s auth.Signer, q Request, ops [][]byte) *Request {
+	return newRequest(c, s, q, ops, wire.EncodeSignedUnhashed)
+}
+
+func newRequest(c *Config, s auth.Signer, q Request, ops [][]byte, encode func(wire.Header, []byte, func([]byte) []byte) *wire.Frame) *Request {
 	var w wire.Writer
 	for _, op := range ops {
 		w.Bytes(op)
 	}
 	q.Client, q.Count, q.ops = s.Public(), len(ops), w.B
 	s, q.delegation = auth.RequestSigner(s, c.Cluster)
-	q.frame = wire.EncodeSigned(Header(c, KindRequest, wire.NoAuthor), q.encode(), s.Sign)
+	q.frame = encode(Header(c, KindRequest, wire.NoAuthor), q.encode(), s.Sign)
 	return &q
 }
 

@@ -2,6 +2,7 @@ package message
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/tagma-db/tagma/wire"
 )
@@ -14,6 +15,10 @@ import (
 type ReadPoint struct {
 	Slot Seq  // read the state after this slot if possible; 0: the present state
 	Long bool // run the only operation in a worker; otherwise refuse the operations that take long
+
+	// RowDigests, only with Long, asks for the digest of the result's outline if it has long values. A replica
+	// that has not offered that (ReadAnswer.OfferRowDigests) takes the whole point for a malformed operation.
+	RowDigests bool
 }
 
 const readPointPrefix = "\xffread point 1"
@@ -29,6 +34,9 @@ func (p ReadPoint) Encode() []byte {
 	w := wire.Writer{B: []byte(readPointPrefix)}
 	w.U64(uint64(p.Slot))
 	w.Bool(p.Long)
+	if p.RowDigests {
+		w.Bool(true)
+	}
 	return w.B
 }
 
@@ -40,6 +48,11 @@ func (q *Read) CutPoint() (*Read, ReadPoint, bool) {
 	}
 	r := wire.NewReader(q.Ops[last][len(readPointPrefix):])
 	point, rest, size := ReadPoint{Slot: Seq(r.U64()), Long: r.Bool()}, *q, 0
+	if r.Left() > 0 {
+		if point.RowDigests = r.Bool(); !point.RowDigests || !point.Long {
+			r.Fail()
+		}
+	}
 	rest.Ops = q.Ops[:last]
 	for _, op := range rest.Ops {
 		size += len(op)
@@ -61,4 +74,31 @@ func (a *ReadAnswer) SlotRead() (slot Seq, indexed bool) {
 		return Seq(a.Items[n-1].Version), true
 	}
 	return a.Seq, false
+}
+
+// OfferRowDigests follows AnswerPoint, and says that the replica understands ReadPoint.RowDigests.
+// It changes the kind of that item, which earlier releases ignore.
+func (a *ReadAnswer) OfferRowDigests() { a.Items[len(a.Items)-1].Kind = ReadRefused }
+
+// OffersRowDigests reports whether the answer is an indexed one with that offer.
+func (a *ReadAnswer) OffersRowDigests() bool {
+	_, indexed := a.SlotRead()
+	return indexed && a.Items[len(a.Items)-1].Kind == ReadRefused
+}
+
+// pageMark is the digest of the item that says where a result has long values. No result has it.
+var pageMark = wire.Digest{'p', 'a', 'g', 'e'}
+
+// AddPage puts an encoded rowdigest.Page between the only result and the item of AnswerPoint.
+func (a *ReadAnswer) AddPage(page []byte) {
+	a.Items = slices.Insert(a.Items, 1, ReadItem{Digest: pageMark, Full: true, Result: page})
+}
+
+// CutPage removes what AddPage has added, and returns it.
+func (a *ReadAnswer) CutPage() (page []byte, ok bool) {
+	if len(a.Items) != 3 || a.Items[1].Digest != pageMark {
+		return nil, false
+	}
+	page, a.Items = a.Items[1].Result, []ReadItem{a.Items[0], a.Items[2]}
+	return page, true
 }

@@ -59,6 +59,7 @@ func (c *Client) IndexLastRead() {
 func (c *Client) noteClaim(from int, question uint64, a *message.ReadAnswer) {
 	if s := &c.senders[from]; len(a.Items) > 0 && question >= s.claim.question {
 		s.claim = claim{question, a.Seq}
+		s.noteOffer(a)
 	}
 }
 
@@ -217,6 +218,7 @@ func (c *Client) askByKind(reads []*reading, brief bool, out *ClientEffects) {
 		if d.indexing.on && d.indexing.since != 0 {
 			c.aim(d)
 		}
+		d.indexing.point.RowDigests = d.indexing.point.Long && c.allOfferRowDigests()
 	}
 	for len(reads) > 0 {
 		var others []*reading

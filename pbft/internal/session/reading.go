@@ -217,12 +217,13 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 	}
 	size := 0
 	slotRead, indexed := a.SlotRead()
+	hashed := indexed && c.Owns(a.Nonce) // the replica has left that to the client
+	if hashed && !hashResults(a) {
+		c.accuse(from, out)
+		return
+	}
 	for i := range a.Items {
-		x := &a.Items[i]
-		size += len(x.Result)
-		if indexed && x.Full && c.Owns(a.Nonce) { // the replica has left that to the client
-			x.Digest = message.ResultDigest(x.Result)
-		}
+		size += len(a.Items[i].Result)
 	}
 	for _, d := range append([]*reading(nil), c.reads...) {
 		if d.nonce != a.Nonce || d.answers[from] != nil {
@@ -241,6 +242,9 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 			break
 		}
 		d.answers[from] = x
+		if d.indexing.on && !indexed && x.Kind != message.ReadRetry {
+			c.senders[from].rowDigests = notOffered
+		}
 		c.noteResult(from, x.Result)
 		c.paceAnswer(from, d, size)
 		if c.decideRead(d, out); d.answerCount() >= c.cfg.Size().Quorum() || d.agreed != (wire.Digest{}) {
@@ -250,7 +254,7 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 	c.downloads.dropStray(func(s strayAnswer) bool { return s.nonce == a.Nonce && s.teller == from })
 	for i := range a.Items {
 		if x := &a.Items[i]; len(x.Result) > message.BriefResult {
-			c.shareResult(x, out)
+			c.shareResult(x, hashed, out)
 		}
 	}
 }
@@ -261,9 +265,10 @@ func (c *Client) ShareResults() { c.shareResults = true }
 
 // shareResult ends the reads whose agreed result this is, whichever question it answers. A
 // late result is thus not wasted, and one that many callers wait for travels once.
-func (c *Client) shareResult(x *message.ReadItem, out *ClientEffects) {
+// hashed says that its digest is the client's own.
+func (c *Client) shareResult(x *message.ReadItem, hashed bool, out *ClientEffects) {
 	wants := func(d *reading) bool { return d.agreed == x.Digest }
-	if !slices.ContainsFunc(c.reads, wants) && !slices.ContainsFunc(c.unread, wants) || message.ResultDigest(x.Result) != x.Digest {
+	if !slices.ContainsFunc(c.reads, wants) && !slices.ContainsFunc(c.unread, wants) || !hashed && message.ResultDigest(x.Result) != x.Digest {
 		return
 	}
 	shared := x.Result

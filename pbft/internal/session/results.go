@@ -12,7 +12,8 @@ type sender struct {
 	avoid  message.Ticks // until then others are asked for the results of reads
 	silent bool          // it owed a result, and has not replied since
 
-	stopwatch stopwatch
+	rowDigests offer
+	stopwatch  stopwatch
 }
 
 // trickleTicks is for how long a replica that has trickled a result is not asked for another.

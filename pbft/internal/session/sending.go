@@ -132,7 +132,7 @@ func (c *Client) launch(operations []operation, out *ClientEffects) *flight {
 		ops[i] = o.op
 	}
 	c.next()
-	q := message.NewRequest(c.cfg, c.sign, message.Request{Keyspace: c.keyspace, Session: c.session, Number: c.number, Acked: c.acked}, ops)
+	q := message.NewUnhashedRequest(c.cfg, c.sign, message.Request{Keyspace: c.keyspace, Session: c.session, Number: c.number, Acked: c.acked}, ops)
 	f := &flight{request: q, ops: slices.Clone(operations), sample: c.window.Sent(len(q.Frame().Raw()), len(ops) == 1),
 		replies: make([]*message.Reply, len(c.cfg.Members)), results: make([][]byte, len(c.cfg.Members)),
 		source: Designated(c.session, c.number, len(c.cfg.Members)), owedAt: c.now,

@@ -16,7 +16,7 @@ func (c *Client) withdraw(f *flight, out *ClientEffects) {
 		return
 	}
 	q := f.request
-	f.without = message.NewRequest(c.cfg, c.sign, message.Request{Keyspace: q.Keyspace, Session: q.Session, Number: q.Number, Acked: q.Acked}, nil)
+	f.without = message.NewUnhashedRequest(c.cfg, c.sign, message.Request{Keyspace: q.Keyspace, Session: q.Session, Number: q.Number, Acked: q.Acked}, nil)
 	f.odd, f.gap = (f.sent+1)%2, c.p.Retry
 	c.transmit(f, out)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // claim is a way to lie about the state that an indexed read has seen.
@@ -15,9 +16,10 @@ const (
 	nearClaim  claim = "near claims"    // a slot that the group may reach soon
 	lowClaim   claim = "low claims"     // an earlier slot and revision
 	staleClaim claim = "echoed answers" // the answer of a correct replica that has read an old state
+	valueClaim claim = "forged values"  // in a page whose witnesses send the digests of its rows
 )
 
-var allClaims = []claim{farClaim, nearClaim, lowClaim, staleClaim}
+var allClaims = []claim{farClaim, nearClaim, lowClaim, staleClaim, valueClaim}
 
 // claimant is a liar that votes correctly, so that its group can leave a correct replica behind, and lies to readers.
 type claimant struct {
@@ -36,7 +38,7 @@ func (c *claimant) claimFor(a *pbft.ReadAnswer) claim {
 
 // answer sends a lie in place of the node's own answer.
 func (c *claimant) answer(cfg *pbft.Config, to auth.PublicKey, own *pbft.ReadAnswer) {
-	w, lie := c.n.w, &pbft.ReadAnswer{Nonce: own.Nonce, Seq: own.Seq, Items: []pbft.ReadItem{own.Items[0]}}
+	w, lie := c.n.w, &pbft.ReadAnswer{Nonce: own.Nonce, Seq: own.Seq, Items: slices.Clone(own.Items[:len(own.Items)-1])}
 	switch c.claimFor(own) {
 	case farClaim:
 		lie.Seq += pick[pbft.Seq](w, 1000, 1<<40)
@@ -49,10 +51,31 @@ func (c *claimant) answer(cfg *pbft.Config, to auth.PublicKey, own *pbft.ReadAns
 	case staleClaim: // only a replica's first answer counts, so an echo must overtake this one
 		w.after(tick, func() { c.send(cfg, to, own) })
 		return
+	case valueClaim:
+		c.forgeValue(cfg, to, own)
+		return
 	}
 	w.Coverage[string(c.claimFor(own))]++
 	lie.AnswerPoint(lie.Seq)
+	lie.OfferRowDigests()
 	c.send(cfg, to, lie)
+}
+
+// forgeValue changes one bit of a long value in a page with row digests. It sends any other answer
+// as it is, so that the client does not suspect it early.
+func (c *claimant) forgeValue(cfg *pbft.Config, to auth.PublicKey, own *pbft.ReadAnswer) {
+	lie := *own
+	if page, ok := lie.CutPage(); ok {
+		c.n.w.Coverage[string(valueClaim)]++
+		result := slices.Clone(lie.Items[0].Result)
+		offset := wire.NewReader(page)
+		pair := wire.NewReader(result[offset.U32():])
+		pair.Bytes(len(result))
+		pair.Bytes(len(result))[0] ^= 1
+		lie.Items[0].Result = result
+		lie.AddPage(page)
+	}
+	c.send(cfg, to, &lie)
 }
 
 // overhear is told of each answer of a correct replica.

@@ -177,7 +177,14 @@ func (a *rangeAudit) checkAnswer(from *replica, q rangeQuestion, answer *pbft.Re
 		if item.Full {
 			return bytes.Equal(item.Result, q.read.resultIn(state))
 		}
-		return item.Digest == pbft.ResultDigest(q.read.resultIn(state))
+		if item.Digest == pbft.ResultDigest(q.read.resultIn(state)) {
+			return true
+		}
+		w.Coverage["witnesses by row digests"]++
+		return q.point.RowDigests && item.Digest == a.outlineDigest(state, q.read.resultIn(state))
+	}
+	if len(answer.Items) > 2 {
+		w.Coverage["pages with row digests"]++
 	}
 	// A named revision may have been compacted since that slot.
 	same := matches(state) || (q.read.named && matches(a.find(from.id, answer.Seq)))

@@ -26,7 +26,11 @@ func (w *world) randomListedKey() []byte { return listedKey(w.random.IntN(listed
 func fillListed(_ *client, unique int64) kv.Op {
 	var txn kv.Txn
 	for i := range listedKeys {
-		txn.Then = append(txn.Then, kv.Put{Key: listedKey(i), Value: fmt.Append(nil, unique)})
+		var padding []byte
+		if i%8 == 7 { // so that most pages have a value that is stored apart
+			padding = make([]byte, 600)
+		}
+		txn.Then = append(txn.Then, kv.Put{Key: listedKey(i), Value: fmt.Append(padding, unique)})
 	}
 	return txn
 }
@@ -131,6 +135,11 @@ func anyRead(r *rangeReader, then func()) {
 func countedRange(r *rangeReader, then func()) {
 	w, keys := r.w, pick(r.w, r.intervals...)
 	r.read(kv.Range{Interval: keys, Revision: -r.unique(), Limit: w.between(1, 5), CountOnly: w.oneIn(3), Part: w.oneIn(2)}, keys, nil, then)
+}
+
+func wholeList(r *rangeReader, then func()) {
+	keys := pick(r.w, r.intervals...)
+	r.read(kv.Range{Interval: keys, Revision: -r.unique(), Part: true}, keys, nil, then)
 }
 
 func otherRange(r *rangeReader, then func()) {

@@ -5,7 +5,7 @@ import "testing"
 func rangeCoverage() []string {
 	all := []string{"ranges", "ranges ordered", "later pages", "read-only transactions", "answers of workers", "answers from a past revision",
 		"ranges after a tentative result", "ranges of committed locks", "lagging replicas", "groups of seven", "state installed",
-		"keyspaces moved", "restore finished", "partitions", "full disks", "silent endings"}
+		"pages with row digests", "witnesses by row digests", "keyspaces moved", "restore finished", "partitions", "full disks", "silent endings"}
 	for _, c := range allClaims {
 		all = append(all, string(c))
 	}
@@ -30,5 +30,12 @@ func TestFarClaimsGetFewRangesOrdered(t *testing.T) {
 		if c[what] < least {
 			t.Errorf("the run had %d %s, want at least %d", c[what], what, least)
 		}
+	}
+}
+
+func TestForgedValuesInPagesAreRefused(t *testing.T) {
+	c := run(t, "forged-values", 1, nil).Coverage
+	if c[string(valueClaim)] == 0 || c["witnesses by row digests"] == 0 || c["ranges ordered"] > 0 {
+		t.Errorf("%d forged values, %d witnesses by row digests, and %d ordered ranges", c[string(valueClaim)], c["witnesses by row digests"], c["ranges ordered"])
 	}
 }

@@ -78,6 +78,7 @@ var scenarios = map[string]func(*world){
 	"ranges":             withVariation(withHostileClient(ranges)),
 	"counted-delete":     countedDelete,
 	"far-claims":         farClaims,
+	"forged-values":      forgedValues,
 	"restored-counts":    restoredCounts,
 	"transferred-counts": transferredCounts,
 	"transferred-ranges": transferredRanges,

@@ -319,3 +319,14 @@ func farClaims(w *world) {
 	all, ordered := w.Coverage["ranges"], w.Coverage["ranges ordered"]
 	w.require(100*ordered < all, "I9: %d of %d ranges were ordered", ordered, all)
 }
+
+// forgedValues: a liar changes long values in the pages that it sends, for which the others vouch without reading them.
+func forgedValues(w *world) {
+	x := w.foundForRanges()
+	x.writer.do(fillHeavy)
+	x.addClaimant(pick(w, w.nodes...), valueClaim)
+	x.writer.run(changeListed, 20, 5)
+	for range 3 { // each reader suspects the liar after one page
+		x.newReader(kv.Interval{Key: listed.Key, End: heavy.End}).repeat(wholeList, 5)
+	}
+}

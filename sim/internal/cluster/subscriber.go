@@ -41,7 +41,19 @@ func (x *watcher) subscribe() *subscriber {
 		Ranges: x.spans(), Window: x.window, From: x.from, Order: order}, x.c.ticks())
 	w.logf("%v subscribes from revision %d in epoch %d of group %d, in the order %v", x, x.from, cfg.Epoch, cfg.Group, order)
 	s.step()
+	if s.nonce%4 == 0 {
+		w.after(millis(s.nonce/4%4), s.meetEarlierRelease)
+	}
 	return s
+}
+
+// meetEarlierRelease answers the opening as a member does that knows no row digests. The subscriber then
+// opens again without them, while the updates of its first attempt are on their way.
+func (s *subscriber) meetEarlierRelease() {
+	if s.State() == subscription.Connecting {
+		s.x.w.Coverage["subscriptions without row digests"]++
+		s.receive(s.cfg.Members[0], (&pbft.ReadAnswer{Nonce: s.nonce, Items: make([]pbft.ReadItem, 2)}).Frame(s.cfg, 0))
+	}
 }
 
 func (s *subscriber) member(seat int) *node { return s.x.w.net.node(s.cfg.Members[seat]) }
@@ -138,6 +150,12 @@ func (s *subscriber) take() *handover {
 		for _, encoded := range r.Events {
 			e, err := encoded.Decode()
 			s.x.w.require(err == nil && e.Pair.Mod == r.Number, "watch: %v gets a malformed event in revision %d", s.x, r.Number)
+			if e.Row != nil {
+				s.x.w.Coverage["values by row digests"]++
+			}
+			if e.PreviousRow != nil {
+				s.x.w.Coverage["previous values by row digests"]++
+			}
 			h.events = append(h.events, kv.Event{Deleted: e.Deleted, KV: kv.KV(e.Pair), Prev: (*kv.KV)(e.Previous)})
 		}
 	}

@@ -1,11 +1,15 @@
 package cluster
 
 import (
+	"bytes"
+	"encoding/binary"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // timeline is a keyspace's reference copy after each slot. It is read with plain reads, so it uses
@@ -79,4 +83,30 @@ func (t *timeline) read(state int, o *operation) []byte {
 	rows := t.states[state].rows
 	result, _, _ := kv.Machine{}.Read(rows, machine.Call{Keyspace: t.k.name, Principal: o.by, Op: o.bytes, Protocol: rows.version})
 	return result
+}
+
+// outlineDigest returns the digest that a client computes for a page with row digests, or zero for any other
+// result. It finds the rows of the long values by their layout (kv/rows.go), and hashes the result's own bytes.
+func (t *timeline) outlineDigest(state int, result []byte) wire.Digest {
+	const changeTag, longValue, firstPair, pairBytes = 3, 513, 12, 40
+	decoded, _ := kv.DecodeResult(result)
+	reply, _ := decoded.Reply.(kv.RangeReply)
+	var page rowdigest.Page
+	offset := firstPair
+	for _, pair := range reply.KVs {
+		if len(pair.Value) >= longValue {
+			var head rowdigest.Head
+			changesOf := func(revision int64) []byte { return binary.BigEndian.AppendUint64([]byte{changeTag}, uint64(revision)) }
+			t.states[state].rows.Scan(changesOf(pair.Mod), changesOf(pair.Mod+1), func(_, row []byte) bool {
+				if r := wire.NewReader(row[rowdigest.HeadBytes:]); bytes.Equal(r.Bytes(len(row)), pair.Key) {
+					head = rowdigest.Head(row)
+				}
+				return true
+			})
+			page.Offsets, page.Heads = append(page.Offsets, uint32(offset)), append(page.Heads, head)
+		}
+		offset += pairBytes + len(pair.Key) + len(pair.Value)
+	}
+	digest, _ := rowdigest.SumResult(result, page.Encode())
+	return digest
 }

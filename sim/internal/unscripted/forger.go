@@ -52,6 +52,27 @@ func Falsify(x subscription.Event) subscription.Event {
 	if err != nil {
 		return x
 	}
-	e.Deleted, e.Pair.Value = false, append(slices.Clip(e.Pair.Value), '!')
+	if e.Row != nil {
+		e.Pair.Value = flipped(e.Pair.Value)
+	} else {
+		e.Deleted, e.Pair.Value = false, append(slices.Clip(e.Pair.Value), '!')
+	}
 	return subscription.Encode(e)
+}
+
+// falsifyPrevious changes a previous value for which a row's digest stands, and drops any other.
+func falsifyPrevious(x subscription.Event) subscription.Event {
+	e, err := x.Decode()
+	if err != nil || e.PreviousRow == nil {
+		return subscription.Event{Change: x.Change}
+	}
+	e.Previous.Value = flipped(e.Previous.Value)
+	return subscription.Encode(e)
+}
+
+// flipped returns another value of the same length, so that only the digest of its row can tell them apart.
+func flipped(value []byte) []byte {
+	value = slices.Clone(value)
+	value[len(value)/2] ^= 1
+	return value
 }

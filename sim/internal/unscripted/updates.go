@@ -102,7 +102,7 @@ func (p *plot) edit(c fields.Chooser, revisions []subscription.Revision) []subsc
 	switch p.tactic {
 	case forging:
 		if len(r.Events[at].Previous) > 0 && c.Choose(2) == 0 {
-			r.Events[at].Previous = nil
+			r.Events[at] = falsifyPrevious(r.Events[at])
 		} else {
 			r.Events[at] = Falsify(r.Events[at])
 		}

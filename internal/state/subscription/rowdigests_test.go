@@ -1,0 +1,123 @@
+package subscription
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/state/changes"
+	"github.com/tagma-db/tagma/internal/state/rowdigest"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// changeLongValues replaces long and short values by each other, and deletes one.
+func (g *group) changeLongValues() {
+	for _, size := range []int{3000, 513, 512, 600} {
+		g.slot(kv.Put{Key: []byte("k"), Value: bytes.Repeat([]byte{byte(g.revision())}, size)})
+	}
+	g.slot(kv.Txn{Then: []kv.Op{kv.DeleteRange{Interval: kv.Key([]byte("k"))}, put("k2", 700)}})
+}
+
+func TestSubscribersOfBothFormsShareEvents(t *testing.T) {
+	g := newGroup(t, 4)
+	g.changeLongValues() // these come from the history
+	watchers := []*watcher{g.watch("k", withPrevious, from(2)), g.watch("k", from(2))}
+	g.replicas[0].old = true
+	watchers = append(watchers, g.watch("k", withPrevious, from(2)), g.watch("k", from(2)))
+	heads := map[uint64]bool{}
+	g.replicas[0].tamper = func(u *Update) []*Update {
+		for _, r := range u.Revisions {
+			e, _ := r.Events[0].Decode()
+			heads[u.Nonce] = heads[u.Nonce] || e.Row != nil || e.PreviousRow != nil
+		}
+		return []*Update{u}
+	}
+	built := g.replicas[0].hub.counts.EventsBuilt
+	g.changeLongValues()
+	for i, w := range watchers {
+		if w.check(g.revision()); heads[w.o.Nonce] != (i < 2) || w.SenderChanges > 0 {
+			t.Errorf("subscriber %d: heads %v, after %d changes of the sender", i, heads[w.o.Nonce], w.SenderChanges)
+		}
+	}
+	if built = g.replicas[0].hub.counts.EventsBuilt - built; built != 6 {
+		t.Errorf("%d events were built for 6 changes", built)
+	}
+}
+
+func TestASubscriberMeetsAnyNumberOfOlderMembers(t *testing.T) {
+	for old := range 1 << 4 {
+		t.Run(fmt.Sprintf("%04b", old), func(t *testing.T) {
+			g := newGroup(t, 4)
+			for _, r := range g.replicas {
+				r.old = old&(1<<r.seat) != 0
+			}
+			w := g.watch("k", withPrevious)
+			g.changeLongValues()
+			w.ticksUntil(g.revision())
+			serving := w.seatsWhere(seat.answers).Len()
+			if late := old == 1<<3; w.plain != (old != 0 && !late) || serving != 4 && !late || len(w.Accused) > 0 {
+				t.Errorf("plain: %v, with %d members, accusing %v", w.plain, serving, w.Accused)
+			}
+			w.check(g.revision())
+		})
+	}
+}
+
+func TestALiarCannotReopenAnOpenSubscription(t *testing.T) {
+	g := newGroup(t, 4)
+	w := g.watch("k")
+	w.Receive(3, (&pbft.ReadAnswer{Nonce: w.o.Nonce, Items: make([]pbft.ReadItem, 2)}).Frame(g.cfg, 3), g.now)
+	g.changeLongValues()
+	if w.check(g.revision()); w.plain || g.replicas[0].hub.counts.Opened != 1 {
+		t.Errorf("plain: %v, after %d openings", w.plain, g.replicas[0].hub.counts.Opened)
+	}
+}
+
+func TestAMalformedAnswerCountsAgainstItsMember(t *testing.T) {
+	g := newGroup(t, 4)
+	g.replicas[0].old = true
+	w := g.watch("k")
+	header := (&pbft.ReadAnswer{}).Frame(g.cfg, 1).Header
+	if w.Receive(1, wire.Encode(header, []byte{1}), g.now); !w.plain || w.seats[1].state != unsupported {
+		t.Errorf("plain: %v, and the member has state %d", w.plain, w.seats[1].state)
+	}
+}
+
+func TestTheDigestsOfAnEventBindEveryBit(t *testing.T) {
+	pair := changes.Pair{Key: []byte("key"), Value: []byte("value"), Create: 1, Mod: 3, Version: 2, Lease: 4}
+	x := Encode(changes.Event{Pair: pair, Previous: &pair, Row: &rowdigest.Row{}, PreviousRow: &rowdigest.Row{}})
+	want := x.digests()
+	for name, part := range map[string][]byte{"change": x.Change, "previous pair": x.Previous} {
+		for bit := range 8 * len(part) {
+			if part[bit/8] ^= 1 << (bit % 8); x.digests() == want {
+				t.Errorf("bit %d of the %s does not count", bit, name)
+			}
+			part[bit/8] ^= 1 << (bit % 8)
+		}
+	}
+	row := rowdigest.Of(rowdigest.Head{}, pair.Key, pair.Value)
+	outline := slices.Concat(x.Change[:len(x.Change)-len(pair.Value)-rowdigest.HeadBytes], row[:])
+	if rowdigest.Sum(outline) != want.change || (Event{Change: outline}).digests().change == want.change {
+		t.Error("the outline is not what witnesses hash, or it passes for an event")
+	}
+}
+
+func TestOnlyAnOpeningAsksForRowDigests(t *testing.T) {
+	read := (&Request{Open: &Opening{Window: MinWindow, RowDigests: true}}).Read(1, keyspace)
+	if q, err := DecodeRequest(read); !IsRequest(read) || err != nil || !q.Open.RowDigests {
+		t.Errorf("an opening decodes to %+v: %v", q, err)
+	}
+	if _, err := kv.DecodeOp(read.Ops[1]); err != error(kv.CodeMalformed) {
+		t.Errorf("the machine of an earlier release gets %v", err)
+	}
+	read.Ops[0] = (&Request{}).Read(1, keyspace).Ops[0]
+	if _, err := DecodeRequest(read); err == nil {
+		t.Error("a renewal may ask for them")
+	}
+	if read.Ops[1] = []byte("other"); IsRequest(read) {
+		t.Error("a read with another operation is a request")
+	}
+}
