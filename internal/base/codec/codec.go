@@ -2,6 +2,7 @@ package codec
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -140,8 +141,17 @@ const MaxText = 255
 func (c *Coder) Text(fields ...*string) {
 	for _, v := range fields {
 		c.String(v, MaxText)
-		c.Require(utf8.ValidString(*v) && !strings.ContainsFunc(*v, func(r rune) bool { return !strconv.IsPrint(r) }))
+		c.Require(!c.reading || isPrintable(*v))
 	}
+}
+
+func isPrintable(text string) bool {
+	for i := range len(text) {
+		if rest := text[i:]; rest[0] < ' ' || rest[0] > '~' {
+			return utf8.ValidString(rest) && !strings.ContainsFunc(rest, func(r rune) bool { return !strconv.IsPrint(r) })
+		}
+	}
+	return true
 }
 
 // List codes at most limit elements. Memory grows with the bytes read, not with the count claimed.
@@ -155,6 +165,9 @@ func List[S ~[]T, T any](c *Coder, list *S, limit int, code func(*T, *Coder)) {
 	}
 	count := c.r.U32()
 	for c.Require(uint64(count) <= uint64(limit)); count > 0 && c.r.Err() == nil; count-- {
+		if n := len(*list); n == cap(*list) { // append would copy a long list five times over
+			*list = slices.Grow(*list, min(n, int(count)))
+		}
 		*list = append(*list, *new(T))
 		code(&(*list)[len(*list)-1], c)
 	}

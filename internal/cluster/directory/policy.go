@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // Bounds of a Policy. Its encoding must fit in one operation.
@@ -173,6 +174,12 @@ func (p *Policy) Code(c *codec.Coder) {
 		p.PolicyExtension.Code(c)
 		c.Require(!p.Logins.SingleUseOnly || protocol.Has(p.Protocol, protocol.SingleUseLogins))
 	}
+}
+
+// PolicyNumber returns the Number of an encoded policy, without decoding the rest. It is 0 if that is too short.
+func PolicyNumber(encoded []byte) uint64 {
+	r := wire.NewReader(encoded)
+	return r.U64()
 }
 
 func (p *Policy) search(key auth.PublicKey) (int, bool) {

@@ -138,7 +138,8 @@ func ProvenProtocol(r Row) int {
 
 // ExpandPolicy undoes ProvePolicy in untrusted proofs, which must be verified afterwards. It
 // leaves out a change that does not fit the reader's policy, which may be nil or have become newer.
-func ExpandPolicy(proofs []Proof, have *Policy) []Proof {
+// encoded is the PolicyRow of that policy, or nil.
+func ExpandPolicy(proofs []Proof, have *Policy, encoded []byte) []Proof {
 	var whole []Proof
 	for _, p := range proofs {
 		var x PolicyChange
@@ -146,6 +147,8 @@ func ExpandPolicy(proofs []Proof, have *Policy) []Proof {
 		case p.Row.Key != policyChangeRow:
 		case have == nil || codec.Decode(p.Row.Value, &x) != nil:
 			continue
+		case x.Next.Number == have.Number && encoded != nil:
+			p.Row = Row{PolicyRow, p.Row.Version, encoded}
 		case x.Base == have.Number:
 			p.Row = Row{PolicyRow, p.Row.Version, codec.Encode(have.After(&x))}
 		case x.Next.Number == have.Number: // another answer has brought it

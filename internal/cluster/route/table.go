@@ -53,14 +53,15 @@ type Table struct {
 	// Floor is the oldest directory version whose routes may be used.
 	Floor uint64
 
-	verifier    auth.Verifier
-	groups      map[uint64]*Group // certified groups only
-	nodes       map[int]knownNode // certified nodes only
-	policy      *directory.Policy
-	certified   *directory.Policy // the newest that a certificate has proven, or nil
-	asksChanges bool              // the nodes are known to understand GetRoute.Policy
-	verified    directory.Stamp   // the last, whose signatures need no second check
-	generation  uint64
+	verifier     auth.Verifier
+	groups       map[uint64]*Group // certified groups only
+	nodes        map[int]knownNode // certified nodes only
+	policy       *directory.Policy
+	certified    *directory.Policy // the newest that a certificate has proven, or nil
+	certifiedRow []byte            // its row, if that is how it came
+	asksChanges  bool              // the nodes are known to understand GetRoute.Policy
+	verified     directory.Stamp   // the last, whose signatures need no second check
+	generation   uint64
 }
 
 // NewTable starts from a copy of the directory, which may be version 0.
@@ -147,7 +148,7 @@ func (t *Table) Learn(r *control.Route) (changed bool, err error) {
 		}
 		t.verified = stamp
 	}
-	r.Rows = directory.ExpandPolicy(r.Rows, t.certified)
+	r.Rows = directory.ExpandPolicy(r.Rows, t.certified, t.certifiedRow)
 	return t.learnRows(t.verified, r.Rows)
 }
 
@@ -171,8 +172,11 @@ func (t *Table) learnRows(stamp directory.Stamp, proofs []directory.Proof) (chan
 		case value == nil:
 		case protocol.Has(directory.ProvenProtocol(p.Row), protocol.ManyClients):
 			t.asksChanges = true
-		case key == directory.PolicyRow && codec.Decode(value, policy) == nil:
-			t.learnPolicy(policy, true)
+		case key == directory.PolicyRow:
+			if !t.hasCertified(value) && codec.Decode(value, policy) == nil {
+				t.learnPolicy(policy, true)
+				t.certifiedRow = slices.Clone(value)
+			}
 		case codec.Decode(value, group) == nil && key == directory.GroupRow(group.ID):
 			changed = t.learnGroup(group, stamp.Version) || changed
 		case codec.Decode(value, node) == nil && key == directory.NodeRow(node.ID):
@@ -182,12 +186,17 @@ func (t *Table) learnRows(stamp directory.Stamp, proofs []directory.Proof) (chan
 	return changed, nil
 }
 
+// hasCertified reports whether an encoded policy is the known one or older. One of a fleet takes milliseconds to decode.
+func (t *Table) hasCertified(policy []byte) bool {
+	return t.certified != nil && directory.PolicyNumber(policy) <= t.certified.Number
+}
+
 func (t *Table) learnPolicy(p *directory.Policy, certified bool) {
 	if p.Number > t.policy.Number {
 		t.policy = p
 	}
 	if certified && (t.certified == nil || p.Number > t.certified.Number) {
-		t.certified = p
+		t.certified, t.certifiedRow = p, nil
 	}
 	t.asksChanges = t.asksChanges || protocol.Has(p.Protocol, protocol.ManyClients) // a route has the version in another row
 }
