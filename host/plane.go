@@ -76,6 +76,13 @@ func (p Plane) SetWall(wall int64) {
 	p.h.step(pbft.Clock{Now: p.h.now, Wall: wall})
 }
 
+// SetManyCallers is pbft.Replica.SetManyCallers, until the end of the epoch.
+func (p Plane) SetManyCallers(many bool) {
+	if !p.Retired() {
+		p.h.replica.SetManyCallers(many)
+	}
+}
+
 // SetBusy is pbft.Replica.SetBusy, until the end of the epoch.
 func (p Plane) SetBusy(busy bool) {
 	if !p.Retired() {

@@ -1,30 +1,33 @@
 package pbft
 
-const (
-	fullBatchBytes = 32 << 10 // of requests that are worth a slot of their own
-	// promptTimeouts is for how many view timeouts nothing is delayed after a backup has handed over a request.
-	promptTimeouts = 4
-)
-
-// batching is what a primary needs to decide whether requests wait for a fuller batch.
-type batching struct {
-	busy        bool // see Replica.SetBusy
-	promptUntil Ticks
-}
+// fullBatchBytes is the size of requests that are worth a slot of their own.
+const fullBatchBytes = 32 << 10
 
 // SetBusy says whether CPU time limits the process. Most of a slot's cost is fixed, so a busy
-// primary collects short requests while its last slot is in flight.
-func (r *Replica) SetBusy(busy bool) { r.batching.busy = busy }
+// primary collects short requests while its last slot is in flight. A busy replica also takes
+// what is late for queued, and waits longer before it fetches or repeats anything.
+func (r *Replica) SetBusy(busy bool) { r.busy = busy }
 
-// proposePromptly suspends the delay of batches, because a backup is timing this primary. A backup hands
-// over what waits before it suspects a primary, so the delay cannot cause a view change [I9].
-func (r *Replica) proposePromptly() {
-	r.batching.promptUntil = r.now + promptTimeouts*r.p.ViewTimeout
+// queueingTime returns for how long a frame may be waiting for a CPU, here or at its receiver. It
+// leaves the other half of the view timeout for repairing a real loss.
+func (r *Replica) queueingTime() Ticks {
+	if !r.busy {
+		return 0
+	}
+	return r.p.ViewTimeout / 2
 }
+
+// handedOver reports whether a backup is timing a request. It hands over what waits before it suspects
+// the primary. That request then ends every delay of its batch, so no delay can cause a view change [I9].
+func (e *entry) handedOver() bool { return e.by != 0 }
+
+// proposePromptly suspends the delays for a view timeout, because a backup has handed over a request that the primary had
+// from its client. That backup is measuring the delays, and its messages may come too late to end them one by one.
+func (r *Replica) proposePromptly() { r.holds.promptUntil = r.now + r.p.ViewTimeout }
 
 // delaysBatch reports whether the pending requests wait for the slots in flight.
 func (r *Replica) delaysBatch() bool {
-	if !r.batching.busy || r.now < r.batching.promptUntil || r.log.next <= r.exec.ordered+1 {
+	if !r.busy || r.now < r.holds.promptUntil || r.log.next <= r.exec.ordered+1 {
 		return false
 	}
 	last := r.log.peek(r.log.next - 1)
@@ -37,6 +40,8 @@ func (r *Replica) delaysBatch() bool {
 		case e.gone || e.waiting:
 		case e.proposed:
 			inFlight++
+		case e.handedOver():
+			return false
 		default:
 			count, size = count+1, size+len(e.request.Frame().Raw())
 		}

@@ -6,6 +6,12 @@ import (
 	"github.com/tagma-db/tagma/pbft/internal/message"
 )
 
+// overdue has replica 1 tell the primary that it is timing a request.
+func (c *congested) overdue(q *Request) {
+	c.r.onHave(1, &message.Have{Overdue: true, Requests: []message.Holding{{Digest: q.Frame().Digest(), Size: len(q.Frame().Raw()), Client: q.Client}}})
+	c.step(Flush{})
+}
+
 func TestWhatEndsTheDelayOfABatch(t *testing.T) {
 	ask := func(c *congested, number uint64, size int) { c.give(FromClient, c.request(number, size).Frame()) }
 	for name, end := range map[string]func(*congested){
@@ -13,8 +19,9 @@ func TestWhatEndsTheDelayOfABatch(t *testing.T) {
 		"a stalled slot":      func(c *congested) { c.wait(1) },
 		"enough bytes":        func(c *congested) { c.r.offers.enabled = false; ask(c, 5, fullBatchBytes) },
 		"enough requests":     func(c *congested) { c.r.p.BatchCount = 3; ask(c, 5, 1) },
+		"a relayed request":   func(c *congested) { c.give(1, c.request(9, 1).Frame()) },
 		"a forwarded request": func(c *congested) { c.give(1, c.request(3, 1).Frame()) },
-		"an overdue request":  func(c *congested) { c.r.onHave(1, &message.Have{Overdue: true}); c.step(Flush{}) },
+		"an overdue request":  func(c *congested) { c.overdue(c.request(3, 1)) },
 	} {
 		c := newCongested(t)
 		c.r = c.replica(0, nil)
@@ -31,6 +38,34 @@ func TestWhatEndsTheDelayOfABatch(t *testing.T) {
 		end(c)
 		if slots := c.r.log.next - 1; slots != 3 {
 			t.Errorf("after %s, it has proposed %d slots, want 3", name, slots)
+		}
+	}
+}
+
+func TestHandOverEndsTheDelaysOnlyBriefly(t *testing.T) {
+	for name, x := range map[string]struct {
+		relayed uint64 // the number of a request
+		pause   Ticks
+		want    Seq
+	}{
+		"a request that the primary lacked": {relayed: 9, want: 2},
+		"one that it had":                   {relayed: 1, want: 4},
+		"that, a while ago":                 {relayed: 1, pause: 50, want: 2},
+	} {
+		c := newCongested(t)
+		c.r = c.replica(0, nil)
+		c.r.EnableAnnouncements()
+		c.r.SetBusy(true)
+		c.wait(1)
+		c.give(FromClient, c.request(1, 1).Frame())
+		c.give(1, c.request(x.relayed, 1).Frame())
+		c.r.monitor.timeout *= 2 // nobody votes
+		c.wait(x.pause)
+		for number := range uint64(3) {
+			c.give(FromClient, c.request(number+2, 1).Frame())
+		}
+		if slots := c.r.log.next - 1; slots != x.want {
+			t.Errorf("after the relay of %s, the primary has proposed %d slots, want %d", name, slots, x.want)
 		}
 	}
 }
@@ -74,8 +109,8 @@ func TestDelayedBatchesDeposeNoPrimary(t *testing.T) {
 
 func TestWhatLeavesABatchDelayed(t *testing.T) {
 	for name, event := range map[string]func(*congested){
-		"an old overdue request": func(*congested) {},
-		"an announcement":        func(c *congested) { c.r.onHave(1, &message.Have{}) },
+		"an overdue request that is unknown": func(c *congested) { c.overdue(c.request(9, 1)) },
+		"an announcement":                    func(c *congested) { c.r.onHave(1, &message.Have{}) },
 		"a request that lacks holders": func(c *congested) {
 			c.give(FromClient, c.request(5, fullBatchBytes).Frame())
 		},
@@ -85,8 +120,6 @@ func TestWhatLeavesABatchDelayed(t *testing.T) {
 		c.r.EnableAnnouncements()
 		c.r.SetBusy(true)
 		c.wait(1)
-		c.r.onHave(1, &message.Have{Overdue: true})
-		c.wait(promptTimeouts * c.r.p.ViewTimeout)
 		for number := range uint64(4) {
 			c.give(FromClient, c.request(number+1, 1).Frame())
 		}

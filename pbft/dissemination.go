@@ -96,14 +96,12 @@ func (r *Replica) onHave(from int, h *message.Have) {
 	if !r.offers.enabled { // an answer could reach a member that calls it malformed
 		return
 	}
-	if h.Overdue && r.isPrimary() {
-		r.proposePromptly()
-	}
 	r.monitor.period.announced = true
 	var answers []*offer
 	for _, claim := range h.Requests {
-		if h.Overdue && r.isPrimary() {
-			r.takeBack(from, r.store.Request(claim.Digest))
+		if q := r.store.Request(claim.Digest); q != nil && h.Overdue && r.isPrimary() {
+			r.proposePromptly()
+			r.takeBack(from, q)
 		}
 		x := r.offerOf(from, claim)
 		if x == nil {
@@ -222,11 +220,14 @@ func (r *Replica) fetchFrom(peer int, d wire.Digest) {
 }
 
 // stillArriving reports whether a fetch should wait, because the content may be on its
-// way: from the replica that was asked at some tick, or from its client. A group that
+// way: from the replica that was asked at some tick, or else from its client since it was missed. A group that
 // needs this replica does not wait long for a client, which could trickle its bytes.
 func (r *Replica) stillArriving(kind Kind, digest wire.Digest, asked int, at Ticks) bool {
 	if asked >= 0 {
 		return r.now < at+r.pacer.usualRoundTrip(r.now) || r.offers.from(r.cfg.Members[asked]).Expects(uint64(r.now), uint64(at), fetchedBytes)
+	}
+	if kind == KindRequest && r.now < at+r.queueingTime()/2 || kind == KindBatch && r.now < at+r.queueingTime()/8 {
+		return true // it may be in this node's inbox, where the frames of replicas wait less than those of clients
 	}
 	if kind != KindRequest || !r.offers.onItsWay(digest, r.now) {
 		return false

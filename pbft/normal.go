@@ -12,11 +12,11 @@ import (
 // fetched as the body of a batch.
 func (r *Replica) onRequest(from int, q *Request) {
 	r.noteLateness(from, q)
-	proposed := r.isProposed(q)
+	proposed, had := r.isProposed(q), r.store.Request(q.Frame().Digest()) != nil
 	wanted := r.store.AddRequest(q)
 	r.recheck = r.recheck || wanted
 	pulled := from >= 0 && r.offers.takePulled(q.Frame(), r.cfg.Members[from], r.now, 2*r.p.ViewTimeout)
-	if from >= 0 && !pulled && !wanted && r.isPrimary() {
+	if from >= 0 && !pulled && !wanted && r.isPrimary() && had {
 		r.proposePromptly()
 	}
 	if e := r.pool.find(q); e != nil && from >= 0 && !wanted && r.displaces(from, q, e) {
@@ -51,7 +51,7 @@ func (r *Replica) onRequest(from int, q *Request) {
 		e.by.Add(from)
 	}
 	e.renewal = r.sharing.enabled && r.pool.isRenewal(q)
-	e.held = e.renewal && from < 0 && r.isPrimary() && r.renewals.gainsByWaiting(q.Session, r.now, r.p.PendingCount)
+	e.held = from < 0 && r.isPrimary() && r.mayHold(e)
 	r.store.KeepRequest(q)
 	if r.fitsShare(e, wanted) {
 		r.offerRequest(e, wanted || from >= 0 && r.isPrimary())
@@ -86,7 +86,7 @@ func (r *Replica) propose() {
 		if r.abstains(r.log.next) {
 			return // the abdication is on its way
 		}
-		if r.holdsRenewals() || r.delaysBatch() || r.rationing() && r.log.next > r.exec.ordered+1 {
+		if r.holdsRequests() || r.delaysBatch() || r.rationing() && r.log.next > r.exec.ordered+1 {
 			return
 		}
 		now := max(r.wall, r.exec.agreed)

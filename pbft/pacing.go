@@ -34,6 +34,7 @@ type path struct {
 	roundTrip Ticks // of the last one that was answered, queues included
 	validTo   Ticks // when roundTrip is forgotten
 	counter   uint64
+	brokenAt  Ticks // when frames to the peer may last have been lost
 	repeats   map[wire.Digest]pause
 }
 
@@ -85,7 +86,7 @@ func (c *pacer) asked(now Ticks, to int) {
 func (c *pacer) observe(now Ticks, from int, s *Status) {
 	switch x := &c.paths[from]; {
 	case s.Ask && s.Counter != 0 && s.Counter != x.counter:
-		*x = path{counter: s.Counter}
+		*x = path{counter: s.Counter, brokenAt: now}
 	case !s.Ask && x.asking:
 		x.roundTrip = min(now-x.askedAt, c.p.StatusMax)
 		x.asking, x.ask, x.validTo = false, pause{}, now+roundTripMemory*x.roundTrip
@@ -93,13 +94,16 @@ func (c *pacer) observe(now Ticks, from int, s *Status) {
 }
 
 // linkUp forgets what was sent to a peer, or to all, because it may be lost.
-func (c *pacer) linkUp(peer int) {
+func (c *pacer) linkUp(now Ticks, peer int) {
 	for id := range c.paths {
 		if peer == ToAll || peer == id {
-			c.paths[id] = path{}
+			c.paths[id] = path{brokenAt: now}
 		}
 	}
 }
+
+// unbrokenSince reports whether the link to a peer has accepted all that was sent from some tick on.
+func (c *pacer) unbrokenSince(peer int, at Ticks) bool { return c.paths[peer].brokenAt < at }
 
 // forget ends the pause before a frame may be sent to a peer again.
 func (c *pacer) forget(peer int, d wire.Digest) { delete(c.paths[peer].repeats, d) }

@@ -34,8 +34,8 @@ type entry struct {
 	guest    int        // the replica whose reserved place it takes, plus 1; 0: within the quota
 	borrowed bool       // its place is one that the quota has lent
 
-	renewal bool // it only renews leases (see renewals)
-	held    bool // and the primary lets it wait for others
+	renewal bool // it only renews leases
+	held    bool // the primary may let it wait for others (see holds)
 
 	waiting bool // for a quorum to hold it: it is neither proposed nor timed (see offers)
 	excess  bool // it is waiting because it exceeds its client's share (see sharing)

@@ -10,10 +10,14 @@ package pbft
 //  3. A hold ends after holdTicks, at most a quarter of the view timeout. It also ends before anything falls
 //     due in the state machine, so that no lease expires while its renewal is held.
 //  4. A backup does not count that time against the primary. One of an earlier release does, and hands the
-//     requests over before it suspects the primary, which then holds nothing (see proposePromptly) [I9].
+//     requests over before it suspects the primary, which ends their hold (see entry.handedOver) [I9].
 //
 // For example, 1,000 hosts renew every 5 s. While nothing ends the holds early, they take a slot every 120 ms
 // instead of 200 slots a second.
+//
+// A fleet's other requests would take a slot each too, but somebody waits for those. While the node has many
+// callers, all requests that meet rule 1 wait for the next tick if this one has had a slot, even if something
+// is due. That is within the error that backups allow for in their measurements.
 const (
 	// holdTicks leaves most of the 500 ms that the shortest lease has after an outage.
 	holdTicks = 12
@@ -26,8 +30,8 @@ const (
 	tickMillis      = 10
 )
 
-// renewals is what a replica remembers of the recent ones.
-type renewals struct {
+// arrivals is what a replica remembers of the recent requests of one kind.
+type arrivals struct {
 	young, old map[SessionID]Ticks // when each session last sent one; each at most Params.PendingCount
 	rotatedAt  Ticks
 	lastAt     Ticks // when any did; 0: never
@@ -50,8 +54,29 @@ func (p *requestPool) pickRenewals(count int, admissible, take func(*entry) bool
 
 func holdTime(p *Params) Ticks { return min(p.ViewTimeout/4, holdTicks) }
 
-// gainsByWaiting notes the arrival of a renewal, and applies rule 1.
-func (n *renewals) gainsByWaiting(session SessionID, now Ticks, most int) bool {
+// SetManyCallers says whether so many connections send requests that some arrive in every tick.
+func (r *Replica) SetManyCallers(many bool) { r.holds.manyCallers = many }
+
+// holds is what a primary needs to decide which requests wait for a shared slot.
+type holds struct {
+	renewals, others arrivals
+	manyCallers      bool  // see Replica.SetManyCallers
+	promptUntil      Ticks // see Replica.proposePromptly
+}
+
+// mayHold notes that a client's request has reached the primary, and applies rule 1.
+func (r *Replica) mayHold(e *entry) bool {
+	kind := &r.holds.others
+	if e.renewal {
+		kind = &r.holds.renewals
+	} else if !r.holds.manyCallers || !r.sharing.enabled {
+		return false
+	}
+	return kind.gainsByWaiting(e.request.Session, r.now, r.p.PendingCount)
+}
+
+// gainsByWaiting notes the arrival of a request, and applies rule 1.
+func (n *arrivals) gainsByWaiting(session SessionID, now Ticks, most int) bool {
 	if n.young == nil || now >= n.rotatedAt+loopTicks {
 		n.old, n.young, n.rotatedAt = n.young, map[SessionID]Ticks{}, now
 	}
@@ -72,19 +97,22 @@ func (r *Replica) untilDue() Ticks {
 	return Ticks(max(at-dueMarginMillis-r.wall, 0) / tickMillis)
 }
 
-// holdsRenewals applies rules 2 and 3 at the primary.
-func (r *Replica) holdsRenewals() bool {
-	count := 0
+// holdsRequests applies rules 2 and 3 at the primary.
+func (r *Replica) holdsRequests() bool {
+	last := r.log.peek(r.log.next - 1)
+	count, untilNextTick := 0, r.holds.manyCallers && last != nil && last.arrived == r.now
 	for _, e := range r.pool.order {
 		switch {
 		case e.gone || e.proposed:
-		case !e.held || r.now >= e.arrived+holdTime(&r.p):
+		case !e.held || e.handedOver():
 			return false
-		default:
+		case untilNextTick || e.renewal && r.now < e.arrived+holdTime(&r.p):
 			count++
+		default:
+			return false
 		}
 	}
-	return count > 0 && count < r.p.BatchCount && r.now >= r.batching.promptUntil && r.untilDue() > 0
+	return count > 0 && count < r.p.BatchCount && (untilNextTick || r.now >= r.holds.promptUntil && r.untilDue() > 0)
 }
 
 // mayBeHeld applies rule 4 to a request that waits for the primary.
@@ -107,7 +135,7 @@ func (r *Replica) restTicks() Ticks {
 			rest = min(rest, end-r.now)
 		}
 	}
-	if r.openSlot() != nil || r.isPrimary() && !r.holdsRenewals() {
+	if r.openSlot() != nil || r.isPrimary() && !r.holdsRequests() {
 		return 0
 	}
 	return min(rest, r.untilDue())

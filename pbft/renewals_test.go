@@ -1,10 +1,10 @@
 package pbft
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/pbft/internal/message"
 )
 
 func renewsLeases(q *Request) bool { return string(q.Keyspace) == "renew" }
@@ -46,10 +46,10 @@ func TestWhatEndsTheHoldOfRenewals(t *testing.T) {
 		"a renewal in a loop":      func(c *congested) { c.give(FromClient, c.renewal(1).Frame()) },
 		"a full batch":             func(c *congested) { c.r.p.BatchCount = 2; c.give(FromClient, c.renewal(3).Frame()) },
 		"a lease about to end":     func(c *congested) { c.r.judge = dueAt{at: c.wall + dueMarginMillis}; c.step(Flush{}) },
-		"an overdue request":       func(c *congested) { c.r.onHave(1, &message.Have{Overdue: true}); c.step(Flush{}) },
+		"an overdue request":       func(c *congested) { c.overdue(c.r.pool.order[1].request) },
 	} {
 		c := newHolding(t)
-		if end(c); c.r.log.next != 3 || c.r.holdsRenewals() {
+		if end(c); c.r.log.next != 3 || c.r.holdsRequests() {
 			t.Errorf("after %s, the primary has proposed %d slots, want 2", name, c.r.log.next-1)
 		}
 	}
@@ -135,5 +135,34 @@ func TestRenewalsPassTheQueueOfTheirKey(t *testing.T) {
 	}
 	if renewals != 4 {
 		t.Errorf("a batch of 8 has %d renewals, want half", renewals)
+	}
+}
+
+func TestManyCallersShareTheSlotOfATick(t *testing.T) {
+	for name, x := range map[string]struct {
+		many     bool
+		sessions []byte
+		want     Seq
+	}{
+		"few callers":          {false, []byte{1, 2, 3}, 3},
+		"many callers":         {true, []byte{1, 2, 3}, 1},
+		"a caller in a loop":   {true, []byte{1, 1, 1}, 3},
+		"one that joins these": {true, []byte{1, 2, 1}, 2},
+	} {
+		c := newCongested(t)
+		c.r = c.replica(0, nil)
+		c.r.EnableAnnouncements()
+		c.r.EnableFairOrdering()
+		c.r.SetManyCallers(x.many)
+		c.wait(1)
+		for i, session := range x.sessions {
+			c.give(FromClient, NewRequest(c.cfg, c.client, Request{Keyspace: []byte("k"), Session: SessionID{session}, Number: uint64(i + 1)}, [][]byte{{0}}).Frame())
+		}
+		if slots := c.r.log.next - 1; slots != x.want {
+			t.Errorf("with %s, three requests have taken %d slots in their tick, want %d", name, slots, x.want)
+		}
+		if c.wait(1); slices.ContainsFunc(c.r.pool.order, func(e *entry) bool { return !e.proposed }) {
+			t.Errorf("with %s, a request waits for longer than a tick", name)
+		}
 	}
 }

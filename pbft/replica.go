@@ -49,11 +49,11 @@ type Replica struct {
 	views       viewChange
 	catchUp     catchUp
 	pacer       pacer
-	batching    batching
+	busy        bool // see SetBusy
 	watermarks  watermarks
 	sharing     sharing
 	overload    overload
-	renewals    renewals
+	holds       holds
 }
 
 // Options of a new Replica.
@@ -122,7 +122,7 @@ func (r *Replica) Step(in Input, out *Effects) {
 	case Ended:
 		r.onEnded(in)
 	case LinkUp:
-		r.pacer.linkUp(in.Peer)
+		r.pacer.linkUp(r.now, in.Peer)
 		r.ask(in.Peer)
 		r.exposeAgain(in.Peer)
 	case Arriving:

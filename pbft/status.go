@@ -157,6 +157,9 @@ func (r *Replica) resend(to int, s *Status, base Seq) {
 		if x == nil || seq > r.log.high() || r.now < x.arrived+roundTrip { // the last: the request has crossed the originals
 			continue
 		}
+		if r.now < x.arrived+r.queueingTime() && r.pacer.unbrokenSince(to, x.arrived) {
+			continue
+		}
 		if r.active && r.wal.viewDurable() && s.View == r.view && x.proposal != nil && seq > r.log.low {
 			if b := r.store.Find(message.VoteOf(x.proposal).Digest); b != nil && r.isPrimary() {
 				repair(to, b.Frame)

@@ -267,9 +267,15 @@ func (r *Replica) statusDue() {
 		r.catchUp.resetBackoff()
 	case r.exec.progress+r.p.StatusMin > r.now && !r.catchUp.joining && r.active:
 		r.catchUp.askAfter(r.exec.progress)
+	case r.mayBeQueued(r.openSlot()):
 	case r.catchUp.askDue(r.now):
 		r.askAgain()
 	}
+}
+
+// mayBeQueued reports whether all that is missing may be the votes for a slot, and those only wait for a CPU.
+func (r *Replica) mayBeQueued(s *slot) bool {
+	return s != nil && r.now < s.arrived+r.queueingTime() && s.seq == r.exec.ordered+1 && r.canVote()
 }
 
 // armed reports whether a timer runs. An idle group, up to date, has none.

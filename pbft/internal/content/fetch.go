@@ -18,8 +18,8 @@ type want struct {
 	source  int // who must have it
 	due     message.Ticks
 	tries   int
-	asked   int // the replica that was asked last; -1: none
-	askedAt message.Ticks
+	asked   int           // the replica that was asked last; -1: none
+	askedAt message.Ticks // when that was; before that, when the content was missed
 	listed  message.Ticks // in asked, seen at this tick
 	slot    message.Seq   // the highest whose proposal waits for this request; 0: none
 }
@@ -32,7 +32,7 @@ func (t *Store) Want(kind message.Kind, d wire.Digest, source int, now message.T
 func (t *Store) want(k wantKey, source int, now message.Ticks) *want {
 	w := t.wants[k]
 	if w == nil {
-		w = &want{source: source, due: now + 1, asked: -1}
+		w = &want{source: source, due: now + 1, asked: -1, askedAt: now}
 		t.wants[k], t.asked = w, append(t.asked, k)
 	}
 	return w

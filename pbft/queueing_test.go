@@ -1,0 +1,91 @@
+package pbft
+
+import (
+	"slices"
+	"testing"
+)
+
+// saturate makes every frame wait for its receiver's CPU, for up to 30 ms, and those of clients now and then for 100 ms, but keeps each
+// link in order. It returns the frames that are sent from then on, by kind.
+func (g *timed) saturate() map[Kind]int {
+	sent, last := map[Kind]int{}, map[[2]int]int{}
+	queue := func(from, to int) int {
+		wait := (g.now*7 + to*131) % 300
+		if from == FromClient && g.now/1000%8 == to {
+			wait = 1000
+		}
+		link := [2]int{from, to}
+		last[link] = max(last[link], g.now+1+wait)
+		return last[link] - g.now
+	}
+	g.link = func(from, to int, kind Kind) int { sent[kind]++; return queue(from, to) }
+	g.asks = func(to int, _ uint64) int { return queue(FromClient, to) }
+	return sent
+}
+
+func TestSaturatedGroupRetransmitsNothing(t *testing.T) {
+	extra := func(busy bool) (frames int, sent map[Kind]int) {
+		g := newTimed(t)
+		for _, r := range g.all {
+			r.EnableAnnouncements()
+			r.EnableFairOrdering()
+			r.SetBusy(busy)
+		}
+		g.run(0, 1)
+		sent = g.saturate()
+		if done := g.run(128, 3); done < 1000 || slices.ContainsFunc(g.all, func(r *Replica) bool { return r.view > 0 }) {
+			t.Fatalf("%d requests are done, and the view is %d", done, g.all[1].view)
+		}
+		slots := int(g.all[0].log.next - 1)
+		for kind, each := range map[Kind]int{KindBatch: 3, KindPrePrepare: 3, KindPrepare: 9, KindCommit: 12, KindRequest: 0, KindFetch: 0, KindHave: 0} {
+			frames += max(sent[kind]-each*slots, 0)
+		}
+		return frames, sent
+	}
+	if frames, sent := extra(true); frames > 0 {
+		t.Errorf("the replicas have sent %d frames that their slots did not need: %v", frames, sent)
+	}
+	if frames, _ := extra(false); frames == 0 {
+		t.Error("replicas that do not know of the queues repeat nothing either, so the test shows nothing")
+	}
+}
+
+func TestBusyReplicaStillRepairsALoss(t *testing.T) {
+	for name, x := range map[string]struct {
+		before func(*congested)
+		want   int
+	}{
+		"at once":             {func(*congested) {}, 1},
+		"after a broken link": {func(c *congested) { c.step(LinkUp{Peer: 2}) }, 2},
+		"after the queueing":  {func(c *congested) { c.wait(c.r.p.ViewTimeout / 2) }, 2},
+	} {
+		c := newCongested(t)
+		c.r.SetBusy(true)
+		q := c.request(1, 1)
+		c.give(FromClient, q.Frame())
+		c.propose(c.wall, q)
+		x.before(c)
+		if c.status(2, Status{Ask: true, Active: true}); c.sent[KindPrepare] != x.want {
+			t.Errorf("asked %s, the replica has sent its Prepare %d times, want %d", name, c.sent[KindPrepare], x.want)
+		}
+	}
+}
+
+func TestBusyReplicaFetchesAndAsksInTime(t *testing.T) {
+	c := newCongested(t)
+	c.r.SetBusy(true)
+	c.propose(c.wall, c.request(1, 1))
+	asked := func() bool {
+		_, asked := c.r.store.Asked(KindRequest, c.request(1, 1).Frame().Digest(), 0)
+		return asked
+	}
+	if c.wait(c.r.p.ViewTimeout/4 - 1); asked() || c.sent[KindStatus] > 0 {
+		t.Error("the replica has asked for what may be in its own inbox")
+	}
+	if c.wait(2); !asked() {
+		t.Error("the replica has not fetched a request after a quarter of the view timeout")
+	}
+	if c.wait(c.r.p.ViewTimeout/4 + 1 + c.r.p.StatusMin); c.sent[KindStatus] == 0 {
+		t.Error("the replica has not asked for the votes after half of the view timeout")
+	}
+}
