@@ -17,7 +17,7 @@ var (
 	connectionsDesc = prometheus.NewDesc("tagma_connections", "Accepted connections that have proven an allowed key.", nil, nil)
 	maxLinksDesc    = prometheus.NewDesc("tagma_connections_limit", "Connections that the memory budget allows. The limit on open files may allow fewer.", nil, nil)
 	waitingDesc     = prometheus.NewDesc("tagma_connections_waiting", "Connections that wait for their handshake.", nil, nil)
-	refusedDesc     = prometheus.NewDesc("tagma_connections_refused_total", "Connections that were refused because the node was full, or got no turn for a handshake.", []string{"reason"}, nil)
+	refusedDesc     = prometheus.NewDesc("tagma_connections_refused_total", "Connections that were refused because the node was full or overloaded, or got no turn for a handshake.", []string{"reason"}, nil)
 	displacedDesc   = prometheus.NewDesc("tagma_connections_displaced_total", "Established connections that were closed to make room for others.", nil, nil)
 )
 
@@ -34,6 +34,7 @@ func (m connectionMetrics) Collect(to chan<- prometheus.Metric) {
 	to <- prometheus.MustNewConstMetric(maxLinksDesc, prometheus.GaugeValue, float64(load.MaxLinks))
 	to <- prometheus.MustNewConstMetric(waitingDesc, prometheus.GaugeValue, float64(load.Waiting))
 	to <- prometheus.MustNewConstMetric(refusedDesc, prometheus.CounterValue, float64(load.Refused), "at-capacity")
+	to <- prometheus.MustNewConstMetric(refusedDesc, prometheus.CounterValue, float64(load.Overloaded), "overloaded")
 	to <- prometheus.MustNewConstMetric(refusedDesc, prometheus.CounterValue, float64(load.TurnedAway), "handshake-rate")
 	to <- prometheus.MustNewConstMetric(displacedDesc, prometheus.CounterValue, float64(load.Displaced))
 }
@@ -43,8 +44,8 @@ const limitQuiet = time.Minute
 
 // limitWarnings logs each limit on connections once when it is reached. It is safe for concurrent use.
 type limitWarnings struct {
-	mu            sync.Mutex
-	full, flooded time.Time // when each limit was last met
+	mu                        sync.Mutex
+	full, flooded, overloaded time.Time // when each limit was last met
 }
 
 func (w *limitWarnings) note(log *slog.Logger, e transport.Event, now time.Time) {
@@ -52,6 +53,8 @@ func (w *limitWarnings) note(log *slog.Logger, e transport.Event, now time.Time)
 	case e.Kind == transport.AtCapacity && w.reached(&w.full, now):
 		log.Warn("connection limit reached; refusing new clients", "key", auth.PublicKey(e.Key).String(), "address", e.Addr, "open_files_limit", fdlimit.Process.Limit(),
 			"next", "raise --memory, or "+fdlimit.Advice)
+	case e.Kind == transport.Overloaded && w.reached(&w.overloaded, now):
+		log.Warn("no CPU time left for more clients; new ones wait", "address", e.Addr, "next", "add CPUs or groups, or lengthen the clients' leases")
 	case e.Kind == transport.TooManyConnections && w.reached(&w.flooded, now):
 		log.Warn("too many new connections; turning some away", "address", e.Addr,
 			"next", "if this lasts, look for a flood or for clients that reconnect in a loop at that address")
@@ -78,6 +81,9 @@ func (w *limitWarnings) recent(now time.Time) (names []string) {
 	}
 	if now.Sub(w.flooded) < recentLimit {
 		names = append(names, control.HandshakeLimit)
+	}
+	if now.Sub(w.overloaded) < recentLimit {
+		names = append(names, control.CPULimit)
 	}
 	return names
 }

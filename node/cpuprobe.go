@@ -1,6 +1,8 @@
 package node
 
 import (
+	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -31,4 +33,46 @@ func (p *cpuProbe) result() (late time.Duration, ok bool) {
 	}
 	p.running = false
 	return *done, true
+}
+
+// runQueueProbe measures how long the reader of a connection waits for a CPU. Unlike a timer's goroutine, that
+// also waits behind all others that can run. It takes samples only while somebody asks, and is safe for concurrent use.
+type runQueueProbe struct {
+	mu       sync.Mutex
+	sampling bool
+	askedAt  time.Time
+	mean     time.Duration // a moving average; 0 while it takes no samples
+}
+
+// wait returns the mean of the recent samples, and has more taken for the next second.
+func (p *runQueueProbe) wait() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.askedAt = time.Now(); !p.sampling {
+		p.sampling = true
+		p.sample()
+	}
+	return p.mean
+}
+
+func (p *runQueueProbe) sample() {
+	due := time.Now().Add(tick)
+	time.AfterFunc(tick, func() {
+		runtime.Gosched()
+		p.note(time.Since(due))
+	})
+}
+
+// note weighs a sample by the time that it covers. Otherwise the many short ones between two long waits would hide those.
+func (p *runQueueProbe) note(wait time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	const memory = 500 * time.Millisecond
+	wait = min(wait, memory/4) // a single pause of the process is no overload
+	p.mean += (wait - p.mean) * ((tick + wait) / time.Millisecond) / (memory / time.Millisecond)
+	if p.sampling = time.Since(p.askedAt) < waitMemory; p.sampling {
+		p.sample()
+	} else {
+		p.mean = 0
+	}
 }

@@ -32,7 +32,7 @@ func (f *folder) refuseDuplicate(ctx context.Context) error {
 	link := transport.Dial(transport.DialOptions{Address: f.Address, Want: identity.Key(), Identity: identity.Protected(), Inbox: inbox,
 		Up: func(*transport.Link) { decide(ErrDuplicate) },
 		Event: func(e transport.Event) {
-			if e.Kind == transport.AtCapacity { // it has proven the key
+			if e.Kind == transport.AtCapacity || e.Kind == transport.Overloaded { // it has proven the key
 				decide(ErrDuplicate)
 			}
 			decide(nil)

@@ -180,7 +180,10 @@ func (n *Node) round(ended *syncResult) error {
 		n.core.Waited(pbft.Ticks(late / tick))
 		n.load.waited(late)
 	}
-	n.core.SetBusy(n.load.busy(time.Now()))
+	began := time.Now()
+	busy := n.load.busy(began)
+	n.peers.delay.measure(began, busy)
+	n.core.SetBusy(busy, n.peers.delay.manyCallers())
 	if ended != nil {
 		n.synced(*ended)
 	}

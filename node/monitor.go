@@ -85,7 +85,7 @@ func (m *monitor) zeroCounters() {
 		m.frames.WithLabelValues(kind.String())
 		m.bytes.WithLabelValues(kind.String())
 	}
-	for kind := transport.RefusedKey; kind <= transport.AtCapacity; kind++ {
+	for kind := transport.RefusedKey; kind <= transport.Overloaded; kind++ {
 		m.links.WithLabelValues(kind.String())
 	}
 }

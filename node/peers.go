@@ -58,6 +58,7 @@ type peers struct {
 	sends   transport.Batch
 	askers  askers
 	callers callers
+	delay   clientDelay
 	asking  *transport.Link // whose frame is being delivered; nil: none
 
 	subscribers subscriberLinks
@@ -113,7 +114,7 @@ func (p *peers) serve(o Options, f *folder) (err error) {
 func (p *peers) serverOptions() transport.ServerOptions {
 	return transport.ServerOptions{Identity: p.identity, Inbox: p.inbox,
 		MayDelegate: p.isOperator, Cluster: p.cluster,
-		Allow: p.allow, Protected: p.protected, Retired: p.retired, Tunnel: p.tunnelTarget, Opened: p.opened, Closed: p.closed, Event: p.serverEvent,
+		Allow: p.allow, Protected: p.protected, Retired: p.retired, Delay: p.delay.current, Tunnel: p.tunnelTarget, Opened: p.opened, Closed: p.closed, Event: p.serverEvent,
 		Drained: func(l *transport.Link) { p.linkUp(p.current()[l.Key()]) },
 	}
 }
@@ -295,6 +296,9 @@ func (p *peers) asked(l *transport.Link, f *wire.Frame) {
 	if kind := pbft.Kind(f.Kind); kind == pbft.KindRequest || kind == pbft.KindWatch || kind == pbft.KindRead {
 		p.callers.note(who, l, kind == pbft.KindRead)
 	}
+	if pbft.Kind(f.Kind) == pbft.KindRequest {
+		p.delay.asked(l, time.Now())
+	}
 }
 
 // route returns the connection that has asked last, or nil.
@@ -317,6 +321,9 @@ func (p *peers) toClient(key transport.Key, f *wire.Frame) {
 	}
 	unasked := f.Kind == control.Kind && who.thread == pbft.Thread{} && p.nodes[key] == nil
 	if l := p.route(who); l != nil && !unasked {
+		if pbft.Kind(f.Kind) == pbft.KindReply {
+			p.delay.answered(l, time.Now())
+		}
 		p.sends.Offer(l, f.Raw())
 		return
 	}
@@ -410,6 +417,7 @@ func (p *peers) announce(dir *directory.Copy) {
 
 func (p *peers) opened(l *transport.Link) {
 	p.traffic.began(l)
+	p.delay.links.Add(1)
 	if f := p.hello.Load(); f != nil {
 		l.Send(f.Raw())
 	}
@@ -423,6 +431,7 @@ func (p *peers) opened(l *transport.Link) {
 
 func (p *peers) closed(l *transport.Link) {
 	p.traffic.ended(l)
+	p.delay.links.Add(-1)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// toClient may be reading the old slice.

@@ -29,5 +29,6 @@ func TestOnlyRecentLimitsAreReported(t *testing.T) {
 	expect(began, control.HandshakeLimit, "sessions")
 	later := time.Now().Add(recentLimit)
 	server.note(log, transport.Event{Kind: transport.AtCapacity}, later)
-	expect(later, control.ConnectionLimit)
+	server.note(log, transport.Event{Kind: transport.Overloaded}, later)
+	expect(later, control.ConnectionLimit, control.CPULimit)
 }

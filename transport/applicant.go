@@ -30,6 +30,8 @@ type applicant struct {
 	phase  phase
 	queues *handshakes // nil while it is silent
 	turn   *turn       // likewise
+
+	overloaded bool // it got no turn while the server paused between handshakes
 }
 
 // applicants are the unproven connections of a server. The server's mutex guards them.
@@ -124,7 +126,7 @@ func (s *Server) greet(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	return nil, nil
 }
 
-// enqueue has a connection wait for its turn. It returns nil if the connection has lost its place.
+// enqueue has a connection wait for its turn. It returns nil if the connection has lost its place, or gets none.
 func (s *Server) enqueue(wire *socket, claimsProtection bool) *applicant {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,6 +136,10 @@ func (s *Server) enqueue(wire *socket, claimsProtection bool) *applicant {
 	}
 	if a.queues = s.handshakes; claimsProtection && s.reserve.delay(wire.from) < s.handshakes.delay(wire.from) {
 		a.queues = s.reserve
+	}
+	if a.overloaded = a.queues.hopeless(wire.from); a.overloaded {
+		s.load.Overloaded++
+		return nil
 	}
 	a.phase, a.turn = waiting, a.queues.join(wire.from)
 	return a
@@ -154,7 +160,11 @@ func (s *Server) begin(a *applicant) bool {
 	if granted {
 		a.queues.settle(a.turn, true)
 	}
-	s.load.TurnedAway++
+	if a.overloaded = s.handshakePause() > 0; a.overloaded {
+		s.load.Overloaded++
+	} else {
+		s.load.TurnedAway++
+	}
 	return false
 }
 

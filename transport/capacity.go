@@ -176,10 +176,15 @@ func (s *Server) evict(evictions ...eviction) {
 }
 
 // seat counts a connection that has proven its key, and closes another if that makes too many.
-// It reports false if the connection itself is the one too many.
-func (s *Server) seat(c *conn, key Key) (seated bool) {
+// It returns greeting, or a refusal if the connection itself is the one too many.
+func (s *Server) seat(c *conn, key Key) (answer byte) {
 	s.mu.Lock()
 	s.prove(c)
+	if s.refusesForDelay(key) {
+		s.load.Overloaded++
+		s.mu.Unlock()
+		return overloadRefusal
+	}
 	most := max(s.options.MaxLinks, s.links.count)
 	s.links.add(c, origin{key, c.wire.from})
 	if s.links.keys[key].count <= protectedPerKey && s.options.Protected(key) {
@@ -194,7 +199,10 @@ func (s *Server) seat(c *conn, key Key) (seated bool) {
 	s.load.Displaced += uint64(len(out))
 	s.mu.Unlock()
 	s.evict(out...)
-	return at < 0
+	if at >= 0 {
+		return refusal
+	}
+	return greeting
 }
 
 // surplusLinks removes the links that are more than most, or have no descriptor. newcomer may be nil. The caller holds s.mu.
@@ -232,9 +240,10 @@ func (s *Server) shed() {
 type Load struct {
 	Links    int // connections that have proven an allowed key
 	MaxLinks int // ServerOptions.MaxLinks; the limit on open files may allow fewer
-	Waiting  int // connections whose handshake has not begun because of the rate limit
+	Waiting  int // connections whose handshake has not begun because of the rate limit, or of ServerOptions.Delay
 
 	Refused    uint64 // connections of allowed keys for which there was no room
+	Overloaded uint64 // connections that were refused, or got no handshake, because of ServerOptions.Delay
 	Displaced  uint64 // links that were closed to make room
 	TurnedAway uint64 // connections that waited for a handshake and got none; their keys are unknown
 }

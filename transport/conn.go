@@ -25,6 +25,8 @@ const (
 	// refusal takes its place if the server is at capacity. A released dialer takes that for a
 	// failed handshake and tries again, whereas no byte at all would mean a revoked key.
 	refusal = 0xff
+	// overloadRefusal does so if the server lacks CPU time.
+	overloadRefusal = 0xfe
 )
 
 // conn is one connection, from TCP to its end. A link has one at a time.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
+	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
 // The pause between two attempts to connect: doubled from minPause to maxPause,
@@ -20,9 +21,10 @@ const (
 	minPause = 50 * time.Millisecond
 	maxPause = 5 * time.Second
 
-	// maxBusyPause takes the place of maxPause while a server turns a client away. Each attempt costs
+	// These take their places while a server turns a client away. Each attempt costs
 	// that server CPU time which its established clients need.
-	maxBusyPause = 4 * maxPause
+	minBusyPause = 4 * time.Second
+	maxBusyPause = 4 * minBusyPause
 )
 
 // DialOptions say what to connect to. Up, Down and Event may be nil.
@@ -52,7 +54,8 @@ type DialOptions struct {
 type dialer struct {
 	link    *Link
 	want    Key
-	urgent  bool // see Identity.Protected
+	urgent  bool      // see Identity.Protected
+	beat    time.Time // of the identity
 	inbox   *Inbox
 	tls     *tls.Config
 	connect func(ctx context.Context, address string) (net.Conn, error)
@@ -92,6 +95,7 @@ func dial(options DialOptions, connect func(context.Context, string) (net.Conn, 
 	}
 	d := &dialer{
 		urgent:  options.Identity.protected,
+		beat:    options.Identity.beat,
 		want:    options.Want,
 		inbox:   options.Inbox,
 		tls:     config,
@@ -127,22 +131,38 @@ func (l *Link) address() string {
 func (d *dialer) run() {
 	defer close(d.done)
 	defer fdlimit.Process.Hold(1)()
-	pause := minPause
+	var pause, busyPeriod time.Duration
 	for {
 		began := time.Now()
 		if d.attempt() && time.Since(began) >= maxPause {
-			pause = minPause
+			pause, busyPeriod = 0, 0
 		}
-		if busy := d.told == AtCapacity || d.told == TooManyConnections; busy && !d.urgent {
-			pause = min(pause, maxBusyPause)
-		} else {
-			pause = min(pause, maxPause)
+		pause = flow.Backoff(pause, minPause, maxPause)
+		wait := untilBeat(d.beat, pause/2, pause/2)
+		if d.turnedAway() && !d.urgent {
+			busyPeriod = flow.Backoff(busyPeriod, minBusyPause, maxBusyPause)
+			wait = untilBeat(d.beat, busyPeriod, busyPeriod/4)
 		}
-		if !sleep(d.ctx.Done(), pause/2+rand.N(pause/2)) {
+		if !sleep(d.ctx.Done(), wait) {
 			return
 		}
-		pause *= 2
 	}
+}
+
+// newBeat returns a random time in the recent past.
+func newBeat() time.Time { return time.Now().Add(-rand.N(maxBusyPause)) }
+
+// untilBeat returns the time until a multiple of period has passed since beat, but more than least.
+//
+// All links of an identity have one beat, so they try again together, and a client gets a quorum of them or none.
+// Otherwise each full server would give the room that a client has left to another newcomer.
+func untilBeat(beat time.Time, period, least time.Duration) time.Duration {
+	return least + period - (time.Since(beat)+least)%period
+}
+
+// turnedAway reports whether the server has said that it is busy.
+func (d *dialer) turnedAway() bool {
+	return d.told == AtCapacity || d.told == TooManyConnections || d.told == Overloaded
 }
 
 // attempt makes one connection and, if it comes up, carries it to its end.
@@ -159,7 +179,9 @@ func (d *dialer) attempt() (wasUp bool) {
 	if !d.hold(c) {
 		return false
 	}
-	if kind, err := awaitWelcome(c); err != nil {
+	d.link.greeting.Store(true)
+	kind, err := awaitWelcome(c)
+	if d.link.greeting.Store(false); err != nil {
 		d.failed(kind, err)
 		return false
 	}
@@ -200,13 +222,21 @@ func awaitWelcome(c *conn) (Kind, error) {
 		}
 		return kind, err
 	}
-	if got[0] == refusal {
-		return AtCapacity, errAtCapacity
-	}
 	if got[0] != greeting {
-		return BadHandshake, errors.New("unknown greeting")
+		return refusalOf(got[0])
 	}
 	return 0, c.wire.SetDeadline(time.Time{})
+}
+
+// refusalOf explains what a server has sent in place of its greeting.
+func refusalOf(answer byte) (Kind, error) {
+	switch answer {
+	case refusal:
+		return AtCapacity, errAtCapacity
+	case overloadRefusal:
+		return Overloaded, errOverloaded
+	}
+	return BadHandshake, errors.New("unknown greeting")
 }
 
 // hold lets close shut the connection; false if close has been called already.
@@ -233,7 +263,7 @@ func (d *dialer) failed(kind Kind, err error) {
 	} else {
 		d.link.unwelcome.Store(0)
 	}
-	if d.ctx.Err() != nil || kind == d.told {
+	if d.ctx.Err() != nil || kind == d.told || d.turnedAway() && (kind == HandshakeTimeout || kind == BadHandshake) { // it is still busy
 		return
 	}
 	d.told = kind

@@ -39,6 +39,9 @@ const (
 	// AtCapacity: a server refused or closed a connection of an allowed key, to keep memory
 	// or file descriptors for other uses. A refused dialer reports it too, and goes on trying.
 	AtCapacity
+	// Overloaded: a server turned a connection away, to keep CPU time for the links that it has. A dialer
+	// reports it if its key was proven, and TooManyConnections otherwise. See ServerOptions.Delay.
+	Overloaded
 )
 
 var kindNames = [...]string{
@@ -54,6 +57,7 @@ var kindNames = [...]string{
 	DroppedFrames:      "dropped-frames",
 	AcceptFailed:       "accept-failed",
 	AtCapacity:         "at-capacity",
+	Overloaded:         "overloaded",
 }
 
 // String returns the kind's name: lower case, words joined by hyphens, fit for

@@ -32,6 +32,18 @@ var (
 	errReset   = errors.New("connection reset before it was accepted")
 )
 
+// busyAlert is the record that crypto/tls sends when Server.greet refuses: a fatal internal_error.
+var busyAlert = []byte{21, 3, 3, 0, 2, 2, 80}
+
+// sayBusy tells the dialer of a connection whose hello has not arrived why that is closed. It does not block.
+func (s *socket) sayBusy() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.raw != nil {
+		_, _ = s.raw.write(busyAlert) // it is closed in any case
+	}
+}
+
 // flood paces the accept loop while each new connection costs one its place. Only that loop uses it.
 type flood struct {
 	from   netip.Prefix // the network that last lost a connection
@@ -63,6 +75,9 @@ func (s *Server) surplusUnproven() (out []eviction, last *applicant) {
 		if last.phase == waiting {
 			last.queues.withdraw(last.turn) // its own goroutine tells the dialer why, and closes it
 			continue
+		}
+		if last.phase == silent {
+			last.wire.sayBusy()
 		}
 		out = append(out, eviction{last.conn, TooManyConnections, Key{}, "too many unauthenticated connections; closing one from the busiest address"})
 	}

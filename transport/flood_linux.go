@@ -72,7 +72,8 @@ func (s *screen) Accept() (net.Conn, error) {
 		return nil, os.NewSyscallError("accept", err)
 	}
 	if networkOf(hostOf(from)) == s.flood.from && helloOverdue(fd, helloPatience) {
-		_ = unix.Close(fd) // nothing was read or written
+		_, _ = unix.Write(fd, busyAlert) // the dialer may only be slow
+		_ = unix.Close(fd)
 		return nil, errStalled
 	}
 	file := os.NewFile(uintptr(fd), "connection")

@@ -49,9 +49,11 @@ var errCrowd = errors.New("handshake rate limit exceeded")
 // handshakes decides when the handshakes of a server begin. It is safe for concurrent use.
 type handshakes struct {
 	perNetwork, inAll rate
+	pause             func() time.Duration // after each handshake that begins; see overload.go
 
 	mu       sync.Mutex
 	all      gate
+	resumeAt time.Time                          // the end of the last pause
 	networks sparse[netip.Prefix, networkQueue] // those with a debt, or with a turn that is not settled
 	rotation []*networkQueue                    // those in which somebody waits, in the order of their turns
 	waiting  int                                // in all queues
@@ -75,8 +77,13 @@ type turn struct {
 }
 
 func newHandshakes(gaps time.Duration) *handshakes {
-	return &handshakes{perNetwork: rate{gaps * greetGap, greetBurst}, inAll: rate{gaps * greetGapAll, greetBurst}}
+	return &handshakes{perNetwork: rate{gaps * greetGap, greetBurst}, inAll: rate{gaps * greetGapAll, greetBurst}, pause: noPause}
 }
+
+func noPause() time.Duration { return 0 }
+
+// open reports whether a handshake of some network may begin. The caller holds h.mu.
+func (h *handshakes) open(now time.Time) bool { return h.all.open(now) && !h.resumeAt.After(now) }
 
 // queueOf returns the queue of a network. The caller holds h.mu.
 func (h *handshakes) queueOf(from netip.Prefix, now time.Time) *networkQueue {
@@ -94,7 +101,8 @@ func (h *handshakes) delay(from netip.Prefix) time.Duration {
 	behind := func(g gate, others int, r rate) time.Duration {
 		return max(g.next.Sub(now), 0) + time.Duration(others)*r.gap
 	}
-	return max(behind(q.gate, len(q.waiting), h.perNetwork), behind(h.all, len(h.rotation), h.inAll))
+	paused := time.Duration((len(q.waiting)+1)*len(h.rotation)) * h.pause() // each network may have as many
+	return max(behind(q.gate, len(q.waiting), h.perNetwork), behind(h.all, len(h.rotation), h.inAll), paused)
 }
 
 // join queues a connection. Once the turn is decided, and if it was granted, settle must follow.
@@ -134,7 +142,7 @@ func (h *handshakes) settle(t *turn, refund bool) {
 	q.gate.refund(h.perNetwork)
 	h.all.refund(h.inAll)
 	// The refund stays with this network. Otherwise a flood from other networks would use it up.
-	if len(q.waiting) > 0 && q.gate.open(now) && h.all.open(now) {
+	if len(q.waiting) > 0 && q.gate.open(now) && h.open(now) {
 		h.grant(q, now)
 	}
 	h.dispatch(now)
@@ -158,7 +166,7 @@ func (h *handshakes) charge(from netip.Prefix, refunded, wasted bool) {
 
 // dispatch grants the turns that the gates allow, and sets the timer for the next. The caller holds h.mu.
 func (h *handshakes) dispatch(now time.Time) {
-	for h.all.open(now) {
+	for h.open(now) {
 		at := slices.IndexFunc(h.rotation, func(q *networkQueue) bool { return q.gate.open(now) })
 		if at < 0 {
 			break
@@ -177,6 +185,9 @@ func (h *handshakes) dispatch(now time.Time) {
 
 // nextTurn returns when time alone may let a waiting connection begin. The caller holds h.mu.
 func (h *handshakes) nextTurn(now time.Time) time.Time {
+	if h.resumeAt.After(now) {
+		return h.resumeAt
+	}
 	if !h.all.open(now) {
 		return h.all.next
 	}
@@ -203,6 +214,7 @@ func (h *handshakes) grant(q *networkQueue, now time.Time) {
 	q.running++
 	q.gate.take(now, h.perNetwork)
 	h.all.take(now, h.inAll)
+	h.resumeAt = now.Add(h.pause())
 	h.decide(q, 0)
 }
 

@@ -38,6 +38,7 @@ type Identity struct {
 	delegations *Delegations // usually nil
 	jumps       []string     // see Through
 	protected   bool         // see Protected
+	beat        time.Time    // see untilBeat
 }
 
 // NewIdentity makes a self-signed certificate for key, in memory. The
@@ -76,6 +77,7 @@ func newIdentity(key, issuer crypto.Signer, uris ...*url.URL) (*Identity, error)
 		return nil, fmt.Errorf("transport: making a certificate: %w", err)
 	}
 	return &Identity{
+		beat:        newBeat(),
 		key:         Key(key.Public().(ed25519.PublicKey)),
 		certificate: tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key},
 	}, nil

@@ -22,6 +22,7 @@ type Link struct {
 	missed atomic.Int64         // frames refused for want of a connection
 
 	unwelcome atomic.Int64 // see Unwelcomed
+	greeting  atomic.Bool  // see Handshaking
 
 	counting sync.Mutex // guards past, and the end of conn
 	past     Traffic    // of the connections that have ended
@@ -40,6 +41,9 @@ func (l *Link) Key() Key { return l.key }
 // Connected tells whether there is a connection on which the other end has
 // proven its key and, for a dialed link, has welcomed ours.
 func (l *Link) Connected() bool { return l.conn.Load() != nil }
+
+// Handshaking reports whether a dialed link has reached its address, and waits for the handshake.
+func (l *Link) Handshaking() bool { return l.greeting.Load() }
 
 // Unwelcomed returns how many of a dialed link's latest attempts in a row ended as
 // Unwelcome. A single one may only mean that the server was shutting down.

@@ -43,6 +43,10 @@ type ServerOptions struct {
 	// MaxLinks bounds the links, each of which counts for LinkBytes of memory. Protected keys may have 16 more. 0 means 4,096.
 	MaxLinks int
 
+	// Delay, if set, returns by how much a lack of CPU time delays the answers to the present links. While that
+	// is long, the server admits new links slowly or not at all. It is called often, and must not call the server.
+	Delay func() time.Duration
+
 	// MayDelegate, if set, names the keys that may connect through a temporary key, with an
 	// auth.Delegation for Cluster. Such a link has the delegating key, of which Allow is asked as well.
 	MayDelegate func(Key) bool
@@ -106,6 +110,9 @@ func serveWithin(budget *fdlimit.Budget, options ServerOptions, listener net.Lis
 	options.Event = orElse(options.Event, ignoreEvent)
 	options.Protected, options.Retired = orNone(options.Protected), orNone(options.Retired)
 	options.MaxLinks = cmp.Or(max(options.MaxLinks, 0), defaultMaxLinks)
+	if options.Delay == nil {
+		options.Delay = noPause
+	}
 	s := &Server{
 		options:    options,
 		tls:        options.Identity.serverConfig(),
@@ -115,6 +122,7 @@ func serveWithin(budget *fdlimit.Budget, options ServerOptions, listener net.Lis
 		links:      linkTable{protected: options.Protected, retired: options.Retired, origins: map[origin]*originLinks{}, keys: map[Key]*keyLinks{}},
 		allowances: allowances{burst: options.MaxLinks},
 	}
+	s.handshakes.pause = s.handshakePause
 	s.listener = screened(listener, &s.flood)
 	s.unprovenFiles, s.linkFiles = budget.Account(s.shed), budget.Account(s.shed)
 	s.unprovenFiles.Reserve(reservedUnproven)
@@ -227,6 +235,9 @@ func (s *Server) attend(a *applicant) {
 	c := a.conn
 	key, kind, err := s.authenticate(c)
 	defer s.forget(c, key)
+	if a.overloaded {
+		kind = Overloaded
+	}
 	tunnel := err == nil && c.wantsTunnel()
 	refunded := a.phase == begun && s.settle(a, key, err == nil && !tunnel)
 	if tunnel {
@@ -240,7 +251,7 @@ func (s *Server) attend(a *applicant) {
 		s.options.Event(newEvent(kind, key, c.wire.RemoteAddr().String(), err.Error()))
 	}
 	if a.phase == begun && time.Since(linkedAt) < shortLife {
-		wasted := a.turn.inDebt && !c.feed.hasFed() && kind != AtCapacity // a refused client could send nothing
+		wasted := a.turn.inDebt && !c.feed.hasFed() && kind != AtCapacity && kind != Overloaded // a refused client could send nothing
 		a.queues.charge(c.wire.from, refunded, wasted)
 	}
 }
@@ -291,9 +302,10 @@ func (s *Server) authenticate(c *conn) (Key, Kind, error) {
 	if c.wantsTunnel() {
 		return key, 0, nil
 	}
-	if !s.seat(c, key) {
-		_, _ = c.tls.Write([]byte{refusal}) // it is closed in any case
-		return key, AtCapacity, errAtCapacity
+	if answer := s.seat(c, key); answer != greeting {
+		_, _ = c.tls.Write([]byte{answer}) // it is closed in any case
+		kind, err := refusalOf(answer)
+		return key, kind, err
 	}
 	if _, err := c.tls.Write([]byte{greeting}); err != nil {
 		return key, handshakeKind(err), err

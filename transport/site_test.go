@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,6 +29,7 @@ type site struct {
 	key     Key
 	budget  *fdlimit.Budget
 	network *pipes
+	delay   atomic.Int64 // of ServerOptions.Delay
 
 	mu      sync.Mutex
 	clients map[byte]*party
@@ -43,6 +45,7 @@ func withSite(t *testing.T, maxLinks int, test func(*testing.T, *site)) {
 		}
 		stranger, all := is(strangerSeed), s.budget.Unreserved()
 		s.Server = serveWithin(s.budget, ServerOptions{Identity: b.id, Inbox: b.inbox, MaxLinks: maxLinks,
+			Delay: func() time.Duration { return time.Duration(s.delay.Load()) },
 			Allow: func(key Key) bool { return !stranger(key) }, Protected: is(operatorSeed), Retired: is(retiredSeed)}, network)
 		defer func() {
 			err := s.Close()

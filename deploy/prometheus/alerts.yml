@@ -144,7 +144,7 @@ groups:
         expr: >-
           group by (job, instance) (
           tagma_connections_waiting > 0
-          or increase(tagma_connections_refused_total{reason="handshake-rate"}[2m]) > 0
+          or increase(tagma_connections_refused_total{reason=~"handshake-rate|overloaded"}[2m]) > 0
           or increase(tagma_client_limit_reached_total[2m]) > 0)
         for: 10m
         labels: {severity: warning}

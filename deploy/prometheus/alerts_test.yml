@@ -196,6 +196,7 @@ tests:
       - {series: 'tagma_client_limit_reached_total{job="tagma",instance="d",limit="sessions"}', values: '0+9x15'}
       - {series: 'tagma_connections_waiting{job="tagma",instance="e"}', values: '9+0x15'}
       - {series: 'tagma_connections_refused_total{job="tagma",instance="f",reason="handshake-rate"}', values: '0+0x9 500+0x5'}
+      - {series: 'tagma_connections_refused_total{job="tagma",instance="g",reason="overloaded"}', values: '0+9x15'}
     promql_expr_test:
       - expr: sum by (alertname, instance) (ALERTS{alertname=~"TagmaClients.*",alertstate="firing"})
         eval_time: 14m
@@ -205,3 +206,4 @@ tests:
           - {labels: '{alertname="TagmaClientsWaiting",instance="c"}', value: 1}
           - {labels: '{alertname="TagmaClientsWaiting",instance="d"}', value: 1}
           - {labels: '{alertname="TagmaClientsWaiting",instance="e"}', value: 1}
+          - {labels: '{alertname="TagmaClientsWaiting",instance="g"}', value: 1}

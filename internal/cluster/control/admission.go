@@ -15,6 +15,7 @@ func (*GetAdmission) Code(*codec.Coder) {}
 const (
 	ConnectionLimit = "connections" // it has refused or closed a connection of an allowed key
 	HandshakeLimit  = "handshakes"  // a connection got no turn for its handshake
+	CPULimit        = "cpu"         // it has turned away a connection to keep CPU time for the others
 )
 
 const maxReached = 32

@@ -104,10 +104,11 @@ func (n *Node) Waited(ticks pbft.Ticks) {
 // 0 on a machine that keeps up.
 func (n *Node) CPUDelay() pbft.Ticks { return n.load.cpuDelay(&n.clock) }
 
-// SetBusy says, in each round, whether CPU time limits the node. Its primaries then fill their slots.
+// SetBusy says, in each round, whether CPU time limits the node, and whether many connections send it requests. Its primaries then fill their slots.
 // Each waits only for its own group, so a stalled or distant group delays no other.
-func (n *Node) SetBusy(busy bool) {
+func (n *Node) SetBusy(busy, manyCallers bool) {
 	for r := range n.Replicas {
 		r.Host.Plane().SetBusy(busy)
+		r.Host.Plane().SetManyCallers(manyCallers)
 	}
 }

@@ -81,7 +81,7 @@ func Probe(ctx context.Context, id *transport.Identity, n placement.Node) Occupa
 		Up: func(*transport.Link) { decide(SameKey) },
 		Event: func(e transport.Event) {
 			switch e.Kind { // after any other failure the link tries again, because a busy node breaks handshakes off
-			case transport.Unwelcome, transport.AtCapacity:
+			case transport.Unwelcome, transport.AtCapacity, transport.Overloaded:
 				decide(SameKey)
 			case transport.RefusedKey:
 				decide(OtherKey)

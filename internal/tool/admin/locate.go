@@ -49,7 +49,7 @@ func Locate(ctx context.Context, dir string, moved []directory.NodeAddress) (fou
 		defer transport.Dial(transport.DialOptions{Address: x.Address, Want: want, Identity: identity, Inbox: inbox,
 			Up: func(*transport.Link) { decide(true) },
 			Event: func(e transport.Event) {
-				decide(e.Kind == transport.AtCapacity || e.Kind == transport.RefusedKey && free)
+				decide(e.Kind == transport.AtCapacity || e.Kind == transport.Overloaded || e.Kind == transport.RefusedKey && free)
 			},
 		}).Close()
 		context.AfterFunc(ctx, func() { decide(false) })

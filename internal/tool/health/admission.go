@@ -35,7 +35,9 @@ func (r *Report) noteLimits() {
 // Full reports whether the node runs, but has refused the connection of this command for lack of room.
 func (r Replica) Full() bool {
 	return r.Verdict == Down && r.Absent &&
-		(strings.HasPrefix(r.Reason, transport.AtCapacity.String()) || strings.HasPrefix(r.Reason, transport.TooManyConnections.String()))
+		slices.ContainsFunc([]transport.Kind{transport.AtCapacity, transport.Overloaded, transport.TooManyConnections}, func(k transport.Kind) bool {
+			return strings.HasPrefix(r.Reason, k.String())
+		})
 }
 
 // Full reports whether a group seems to have no quorum only because such nodes could not be examined.

@@ -220,7 +220,7 @@ func (n *node) schedule(delay millis) {
 
 func (n *node) begin() {
 	n.core.Begin(pbft.Ticks((max(n.w.now, n.resumesAt)-n.started)/tick+1), n.wall(), n.full)
-	n.core.SetBusy(n.w.seed >= scriptedSeeds && (n.w.seed+uint64(n.id))%2 == 0)
+	n.core.SetBusy(n.w.seed >= scriptedSeeds && (n.w.seed+uint64(n.id))%2 == 0, n.w.seed >= scriptedSeeds && n.w.seed%3 == 0)
 	n.w.variation.chooseTimes(n)
 }
 

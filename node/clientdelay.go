@@ -1,0 +1,140 @@
+package node
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/tagma-db/tagma/transport"
+)
+
+// A node that admits more clients than its CPUs can serve slows all of them down, until their leases expire.
+// It cannot count the CPU time that a client will need, so it watches what happens to those that it has:
+//
+//  1. It notes how long each connection waits for the reply to a request.
+//  2. Ten times a second it takes the median of the connections that wait, or have lately. A few heavy clients
+//     therefore change nothing: they wait for their own requests, while the scheduler serves the others.
+//  3. While the node has CPU time to spare, that median is the usual wait, which links and disks cause.
+//  4. While it has none, the rest is the delay. The server then admits newcomers slowly, or not at all.
+//  5. A frame that waits for the CPU has not been read, so a sudden overload shows late in that median. A node with many
+//     connections therefore also samples how long a goroutine waits for the CPU. A request waits as long at each of its steps.
+//
+// For example, 900 hosts arrive at a node that has CPU time for 300. Its clients' usual 20 ms become 200 ms, so it
+// begins eight handshakes a second. It admits nobody from the number of hosts on that it can just serve.
+const (
+	delayPeriod = 100 * time.Millisecond
+	// leastWaiters is the number of connections below which the median says nothing about the node.
+	leastWaiters = 16
+	// manyWaiters is the number from which they send a request in about every other tick.
+	manyWaiters = 50
+	// leastLinks is the number of connections below which fewer newcomers would not relieve a node.
+	leastLinks = 64
+	// requestSteps is how often a request waits for a replica: as itself, and in each of the three phases.
+	requestSteps = 4
+	// waitMemory is for how long a wait counts after it has ended, and a delay after it was measured.
+	waitMemory = time.Second
+	// abandonedAfter exceeds a client's longest pause between two copies of a request.
+	abandonedAfter = 3 * time.Second
+	// maxUsualWait keeps an outage from passing for the usual wait.
+	maxUsualWait = 500 * time.Millisecond
+)
+
+// clientDelay measures by how much a lack of CPU time delays the node's clients. The loop lock guards it, except for current and links.
+type clientDelay struct {
+	waiters    map[*transport.Link]waiter // that have sent a request within abandonedAfter, or had a reply within waitMemory
+	usual      time.Duration
+	measuredAt time.Time
+	waits      []time.Duration // of the last measurement, one for each waiter
+
+	latest atomic.Pointer[measuredDelay] // nil: there is none
+	links  atomic.Int64                  // accepted ones
+	queue  runQueueProbe
+}
+
+// waiter is what is known of the requests of one connection.
+type waiter struct {
+	since   time.Time     // of the first request after its last reply; zero if there is none
+	askedAt time.Time     // of its last request
+	longest time.Duration // of the waits that have ended within waitMemory
+	endedAt time.Time     // of that wait
+}
+
+type measuredDelay struct {
+	length time.Duration
+	at     time.Time
+}
+
+// asked notes a connection's request.
+func (d *clientDelay) asked(l *transport.Link, now time.Time) {
+	if d.waiters == nil {
+		d.waiters = map[*transport.Link]waiter{}
+	}
+	w := d.waiters[l]
+	if w.askedAt = now; w.since.IsZero() {
+		w.since = now
+	}
+	d.waiters[l] = w
+}
+
+// answered notes a reply. The immediate one to a late copy of a request does not replace the wait for the request.
+func (d *clientDelay) answered(l *transport.Link, now time.Time) {
+	w := d.waiters[l]
+	if w.since.IsZero() {
+		return
+	}
+	if wait := now.Sub(w.since); wait >= w.longest || now.Sub(w.endedAt) > waitMemory {
+		w.longest, w.endedAt = wait, now
+	}
+	w.since = time.Time{}
+	d.waiters[l] = w
+}
+
+// wait returns how long the connection is waiting or has lately waited, and false if neither.
+func (w waiter) wait(now time.Time) (length time.Duration, ok bool) {
+	if now.Sub(w.endedAt) <= waitMemory {
+		length, ok = w.longest, true
+	}
+	if !w.since.IsZero() && now.Sub(w.askedAt) <= abandonedAfter {
+		length, ok = max(length, now.Sub(w.since)), true
+	}
+	return length, ok
+}
+
+// measure applies rules 2 to 4, if that is due. busy says that CPU time limits the node.
+func (d *clientDelay) measure(now time.Time, busy bool) {
+	if now.Sub(d.measuredAt) < delayPeriod {
+		return
+	}
+	d.measuredAt, d.waits = now, d.waits[:0]
+	for l, w := range d.waiters {
+		if length, ok := w.wait(now); ok {
+			d.waits = append(d.waits, length)
+		} else {
+			delete(d.waiters, l)
+		}
+	}
+	var delay *measuredDelay
+	if len(d.waits) >= leastWaiters {
+		slices.Sort(d.waits)
+		if median := d.waits[len(d.waits)/2]; busy {
+			delay = &measuredDelay{max(median-d.usual, 0), now}
+		} else {
+			d.usual += (min(median, maxUsualWait) - d.usual) / 16
+		}
+	}
+	d.latest.Store(delay)
+}
+
+// manyCallers reports whether a slot for each request would take much of the node's CPU time.
+func (d *clientDelay) manyCallers() bool { return len(d.waits) >= manyWaiters }
+
+// current implements transport.ServerOptions.Delay. An idle node has no rounds, so an old measurement counts as none.
+func (d *clientDelay) current() (delay time.Duration) {
+	if m := d.latest.Load(); m != nil && time.Since(m.at) <= waitMemory {
+		delay = m.length
+	}
+	if d.links.Load() >= leastLinks {
+		delay = max(delay, requestSteps*d.queue.wait())
+	}
+	return delay
+}

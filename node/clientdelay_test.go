@@ -1,0 +1,120 @@
+package node
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tagma-db/tagma/transport"
+)
+
+// delayTrial drives a clientDelay in virtual time.
+type delayTrial struct{ clientDelay }
+
+// ask has so many new connections send a request.
+func (d *delayTrial) ask(count int) (links []*transport.Link) {
+	for range count {
+		links = append(links, new(transport.Link))
+		d.asked(links[len(links)-1], time.Now())
+	}
+	return links
+}
+
+func (d *delayTrial) answer(links []*transport.Link) {
+	for _, l := range links {
+		d.answered(l, time.Now())
+	}
+}
+
+// after lets time pass, and returns the delay then.
+func (d *delayTrial) after(pause time.Duration, busy bool) time.Duration {
+	<-time.After(pause)
+	d.measure(time.Now(), busy)
+	return d.current()
+}
+
+func TestClientDelay(t *testing.T) {
+	const wait = 300 * time.Millisecond
+	for name, x := range map[string]struct {
+		run  func(*delayTrial) time.Duration
+		want time.Duration
+	}{
+		"many wait":               {func(d *delayTrial) time.Duration { d.ask(leastWaiters); return d.after(wait, true) }, wait},
+		"a few wait":              {func(d *delayTrial) time.Duration { d.ask(leastWaiters - 1); return d.after(wait, true) }, 0},
+		"the CPU is not at fault": {func(d *delayTrial) time.Duration { d.ask(leastWaiters); return d.after(wait, false) }, 0},
+		"most are served": {func(d *delayTrial) time.Duration {
+			d.ask(leastWaiters)
+			d.answer(d.ask(leastWaiters + 1))
+			return d.after(wait, true)
+		}, 0},
+		"late copies are answered at once": {func(d *delayTrial) time.Duration {
+			links := d.ask(leastWaiters)
+			<-time.After(wait)
+			d.answer(links)
+			for _, l := range links {
+				d.asked(l, time.Now())
+			}
+			d.answer(links)
+			return d.after(0, true)
+		}, wait},
+		"the requests are abandoned": {func(d *delayTrial) time.Duration { d.ask(leastWaiters); return d.after(abandonedAfter+1, true) }, 0},
+		"the node falls idle": {func(d *delayTrial) time.Duration {
+			d.ask(leastWaiters)
+			d.after(wait, true)
+			<-time.After(waitMemory + 1)
+			return d.current()
+		}, 0},
+		"the links are long": {func(d *delayTrial) time.Duration {
+			for range 200 {
+				links := d.ask(leastWaiters)
+				<-time.After(wait)
+				d.answer(links)
+				d.after(0, false)
+			}
+			return d.after(delayPeriod, true).Round(time.Millisecond)
+		}, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			if got := x.run(new(delayTrial)); got != x.want {
+				t.Errorf("when %s, the delay is %v, want %v", name, got, x.want)
+			}
+		})
+	}
+}
+
+func TestConnectionsAreForgottenOnceTheyAreQuiet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var d delayTrial
+		d.answer(d.ask(manyWaiters))
+		if d.after(delayPeriod, false); !d.manyCallers() {
+			t.Errorf("%d callers are not many", manyWaiters)
+		}
+		if d.after(waitMemory, false); d.manyCallers() || len(d.waiters) > 0 {
+			t.Errorf("%d connections are remembered", len(d.waiters))
+		}
+	})
+}
+
+func TestWaitForTheCPUDelaysOnlyANodeWithManyLinks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var d clientDelay
+		d.queue.sampling, d.queue.askedAt = true, time.Now()
+		if d.queue.note(time.Hour); d.queue.mean*requestSteps >= 250*time.Millisecond {
+			t.Errorf("one pause of the process has made the mean wait %v", d.queue.mean)
+		}
+		d.links.Store(leastLinks - 1)
+		if got := d.current(); got != 0 {
+			t.Errorf("with few links the delay is %v", got)
+		}
+		d.links.Add(1)
+		if got := d.current(); got == 0 || got != requestSteps*d.queue.mean {
+			t.Errorf("the delay is %v, and the mean wait %v", got, d.queue.mean)
+		}
+		<-time.After(2 * waitMemory)
+		d.queue.mu.Lock()
+		defer d.queue.mu.Unlock()
+		if d.queue.sampling || d.queue.mean != 0 {
+			t.Error("the probe goes on although nobody asks")
+		}
+	})
+}

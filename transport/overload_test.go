@@ -1,0 +1,136 @@
+package transport
+
+import (
+	"bytes"
+	"crypto/tls"
+	"io"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestDelayPacesHandshakes(t *testing.T) {
+	const hosts = 11
+	for delay, pause := range map[time.Duration]time.Duration{toleratedDelay: 0, toleratedDelay + 30*time.Millisecond: 30 * time.Millisecond} {
+		for name, hostOf := range map[string]func(int) int{"one address": oneHost(1), "an address each": hostsFrom(1)} {
+			withSite(t, 0, func(t *testing.T, s *site) {
+				s.delay.Store(int64(delay))
+				if made, took := s.connectAll(1, hosts, hostOf); len(made) != hosts || took != (hosts-1)*pause {
+					t.Errorf("%s, with a delay of %v: %d connected in %v", name, delay, len(made), took)
+				}
+			})
+		}
+	}
+}
+
+func TestHopelessConnectionIsTurnedAwayAtOnce(t *testing.T) {
+	withSite(t, 0, func(t *testing.T, s *site) {
+		s.delay.Store(int64(overloadDelay - time.Millisecond))
+		s.stall(1, 30)
+		if got := s.connect(1, 1); got.kind != TooManyConnections || got.took != 0 {
+			t.Errorf("behind a long queue: %v after %v", got.kind, got.took)
+		}
+		if load := s.Load(); load.Overloaded == 0 || load.TurnedAway != 0 || load.Waiting > 16 {
+			t.Errorf("the load is %+v", load)
+		}
+		if got := s.connect(operatorSeed, 1, claimProtection); got.kind != 0 || got.took != 0 {
+			t.Errorf("an operator at that address: %v after %v", got.kind, got.took)
+		}
+		if got := s.connect(1, 2); got.kind != 0 || got.took > 2*overloadDelay {
+			t.Errorf("another address: %v after %v", got.kind, got.took)
+		}
+	})
+}
+
+func TestOverloadedServerKeepsItsLinksAndAdmitsOnlyLightKeys(t *testing.T) {
+	withSite(t, 0, func(t *testing.T, s *site) {
+		expect := func(seed byte, want Kind, changes ...func(*tls.Config)) {
+			t.Helper()
+			if got := s.connect(seed, 99, changes...); got.kind != want {
+				t.Errorf("key %d got %v, want %v", seed, got.kind, want)
+			}
+		}
+		for seed := range byte(8) {
+			expect(seed+1, 0)
+		}
+		s.delay.Store(int64(overloadDelay))
+		expect(9, Overloaded) // all keys are equal
+		for range protectedPerKey {
+			expect(operatorSeed, 0, claimProtection)
+		}
+		expect(operatorSeed, Overloaded, claimProtection)
+
+		s.delay.Store(0)
+		s.connectAll(1, 20, hostsFrom(1))
+		s.delay.Store(int64(time.Minute))
+		expect(1, Overloaded)
+		expect(9, 0) // key 1 must not keep it out
+		expect(9, Overloaded)
+		if load := s.Load(); load.Links != 8+protectedPerKey+20+1 || load.Displaced != 0 || load.Overloaded != 4 {
+			t.Errorf("the load is %+v", load)
+		}
+	})
+}
+
+// An overloaded server may not even answer every attempt. The reason stays, and with it the long back-off.
+func TestDialerRemembersThatItWasTurnedAway(t *testing.T) {
+	var told []Kind
+	d := &dialer{ctx: t.Context(), link: &Link{event: func(e Event) { told = append(told, e.Kind) }}}
+	d.failed(Overloaded, errOverloaded)
+	if d.failed(HandshakeTimeout, errBusy); !d.turnedAway() || len(told) != 1 {
+		t.Errorf("after a timeout, the dialer has reported %v", told)
+	}
+	if d.failed(Unreachable, errBusy); d.turnedAway() {
+		t.Error("a server that is down still counts as busy")
+	}
+}
+
+func TestLinksThatWereTurnedAwayReturnTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		beat := newBeat()
+		for period := minBusyPause; period <= maxBusyPause; period *= 2 {
+			for range 40 {
+				<-time.After(period / 7)
+				wait := untilBeat(beat, period, period/4)
+				if wait < period/4 || wait > period+period/4 || (time.Since(beat)+wait)%period != 0 {
+					t.Fatalf("%v after the beat, the pause for a period of %v is %v", time.Since(beat), period, wait)
+				}
+			}
+		}
+	})
+}
+
+func TestSlowDialerLearnsWhyItLostItsPlace(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	a, b := newParty(t, 1), newParty(t, 2)
+	s := serve(ServerOptions{Identity: b.id, Inbox: b.inbox, MaxLinks: 1, Allow: func(Key) bool { return true }}, listener)
+	defer func() { _ = s.Close() }()
+	var silent []net.Conn
+	for range minUnproven + 1 {
+		c, err := net.Dial("tcp", s.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = c.Close() }()
+		silent = append(silent, c)
+	}
+	said, err := io.ReadAll(silent[0]) // the oldest loses its place
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := tls.Client(&replayer{said: said}, a.id.clientConfig(b.id.Key())).Handshake(); !isBusyAlert(err) {
+		t.Errorf("the server has said %x, which a dialer takes for %v", said, err)
+	}
+}
+
+// replayer answers whatever is written to it with the same bytes.
+type replayer struct {
+	recorder
+	said []byte
+}
+
+func (r *replayer) Read(b []byte) (int, error) { return bytes.NewReader(r.said).Read(b) }
