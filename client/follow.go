@@ -112,10 +112,10 @@ func (f *follower) subscribe(ctx context.Context) error {
 	if err := f.c.conn.RolledBack(f.rollbacks); err != nil {
 		return err
 	}
-	select {
-	case <-sub.Settled.Done():
-	case <-ctx.Done():
-	case <-time.After(openPatience):
+	opening, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(sub.Settled, cancel)()
+	if f.c.conn.Router.Outlasts(opening, openPatience) {
 		if err := f.poll(ctx, sub.Settled); err != nil {
 			return err
 		}

@@ -13,9 +13,10 @@ func (s *Keyspace) send(ctx context.Context, calls ...*Call) error {
 	if err := failpoint.Request(ctx, false); err != nil {
 		return notDone("try again", err.Error())
 	}
+	stalled := s.Router.stalls.total()
 	deadline, limit := s.Router.deadlines(ctx)
 	for _, k := range calls {
-		k.deadline, k.limit, k.done = deadline, limit, make(chan Outcome, 1)
+		k.stalled, k.deadline, k.limit, k.done = stalled, deadline, limit, make(chan Outcome, 1)
 		if k.mayWrite() && !k.Transient {
 			k.request = outcome.Begin(ctx)
 		}

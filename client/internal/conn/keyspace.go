@@ -84,11 +84,12 @@ type Call struct {
 	again    bool // sent anew after its session had expired
 	left     bool // cancelled: nobody waits for it
 	deadline pbft.Ticks
-	limit    pbft.Ticks // up to which deadline moves while the call waits behind others; 0: it stays
-	started  pbft.Ticks // when it entered a core
-	watch    *uint64    // not nil: wait until the keyspace is beyond this version
-	denial   *Error     // why it lost its permission
-	token    uint64     // in a core
+	limit    pbft.Ticks    // up to which deadline moves while the call waits behind others; 0: it stays
+	started  pbft.Ticks    // when it entered a core
+	stalled  time.Duration // the total of Router.stalls when it got its deadline
+	watch    *uint64       // not nil: wait until the keyspace is beyond this version
+	denial   *Error        // why it lost its permission
+	token    uint64        // in a core
 	done     chan Outcome
 }
 
@@ -170,6 +171,7 @@ func (s *Keyspace) DoAll(ctx context.Context, calls []*Call) []Outcome {
 // giveUp has the loop end calls whose context is done, because only it knows whether they were sent.
 func (s *Keyspace) giveUp(ctx context.Context, calls ...*Call) {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		s.Router.stalls.reduceTo(calls[0].stalled)
 		return // the core keeps the deadline
 	}
 	s.Router.mu.Lock()

@@ -361,6 +361,7 @@ func (l *loop) complete(d pbft.Completion) {
 	}
 	if d.Outcome == pbft.OutcomeDone {
 		l.obstacles.clear()
+		l.m.serving.Store(true)
 		l.r.search.refusal = ""
 		if l.s.path.Answered(); !d.Read {
 			l.orderedAt, l.obstacles.sessionOpen = time.Now().UnixMilli(), true

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/pbft"
@@ -26,18 +28,23 @@ type Members struct {
 	chain []*pbft.Closing   // what ended the epochs since the genesis; complete only for group 0
 	links []*transport.Link // of Peers
 
+	serving atomic.Bool // the group has answered a call, and the client has had a link to one of them ever since
+
 	// Guarded by Router.routing.
-	guessed bool // the directory has not confirmed IDs
-	used    time.Time
-	askedAt time.Time   // for later epochs
-	timing  pbft.Timing // shared by the sessions, each of which may have few samples
+	guessed  bool // the directory has not confirmed IDs
+	used     time.Time
+	askAt    time.Duration // from when on it may be asked for later epochs again, by Router.elapsed
+	askPause time.Duration // the last pause between two such questions
+	timing   pbft.Timing   // shared by the sessions, each of which may have few samples
 }
 
 // membersOf returns a group's members, and dials those that have no link yet.
 func (r *Router) membersOf(g *route.Group) *Members {
 	m := r.groups[g.Config.Group]
 	if m == nil || m.Config != g.Config || !slices.Equal(m.IDs, g.Nodes) || r.pool.outdated(m) {
+		serving := m != nil && m.serving.Load()
 		m = &Members{Config: g.Config, Placement: g.Members, chain: g.Chain, IDs: g.Nodes, used: time.Now()}
+		m.serving.Store(serving)
 		for seat, n := range g.Members.Nodes {
 			p := r.pool.node(route.Node{ID: g.Nodes[seat], Node: n})
 			m.Peers, m.links = append(m.Peers, p), append(m.links, p.Link)
@@ -68,16 +75,29 @@ func (s *Keyspace) resolve() *Members {
 	return m
 }
 
-// connected counts the links that are made, and reports whether no other is
-// likely to follow at once.
+// connected counts the links that are made, and reports whether the client should go on without the others.
+//
+// A newcomer waits for those that are likely to follow at once. It also waits for a quorum while f+1 members, so at
+// least one correct one, say that they are busy: to go around them through other nodes would cost them more than to
+// admit it. A client that they are serving already may have leases to keep, and waits only briefly, and only for a quorum.
 func (m *Members) connected() (count int, settled bool) {
 	settled = !slices.ContainsFunc(m.Peers, (*Peer).connecting)
+	waiting := 0
 	for _, p := range m.Peers {
 		if p.Connected() {
 			count++
+		} else if p.keptWaiting() {
+			waiting++
 		}
 	}
-	return count, settled
+	if count == 0 {
+		m.serving.Store(false)
+	}
+	size, serving := m.Config.Size(), m.serving.Load()
+	if count >= size.Quorum() {
+		return count, settled || serving
+	}
+	return count, settled && (waiting < size.Weak() || serving)
 }
 
 // failing counts the links that have been failing in one way for at least so long.
@@ -124,19 +144,28 @@ func (m *Members) unreached() string {
 	if m.failing(transport.AtCapacity, 0)+m.failing(transport.TooManyConnections, 0) >= m.Config.Size().Weak() {
 		return "close other clients or try again later, or have the operators raise the nodes' memory budget or limit on open files"
 	}
+	if m.failing(transport.Overloaded, 0)+m.failing(transport.TooManyConnections, 0) >= m.Config.Size().Weak() {
+		return "try again later, or have the operators add CPUs; see `tagma doctor`"
+	}
 	return "start the nodes, or see `tagma status`"
 }
 
-// askEpochs is the pause between two questions for later epochs.
-const askEpochs = 100 * time.Millisecond
+// The pause between two questions for later epochs.
+const askEpochs, maxAskEpochs = 100 * time.Millisecond, time.Second
 
 // askEpochs asks whoever is connected for later epochs: those that are not may
 // have been replaced.
 func (r *Router) askEpochs(m *Members) {
-	if time.Since(m.askedAt) < askEpochs {
+	now := r.elapsed()
+	if now < m.askAt {
 		return
 	}
-	m.askedAt = time.Now()
+	if now > m.askAt+maxAskEpochs {
+		m.askPause = 0
+	}
+	m.askPause = flow.Backoff(m.askPause, askEpochs, maxAskEpochs)
+	m.askAt = now + m.askPause
+	r.stalls.probe()
 	probe := (&pbft.Probe{}).Frame(m.Config).Raw()
 	for _, link := range m.links {
 		r.sends.Send(link, probe)

@@ -70,7 +70,7 @@ func newRouter(o Options) (*Router, error) {
 	}
 	r.Signer = o.Key.ForRequests(r.delegations.Load)
 	r.noteProtocol(o.Known.Protocol())
-	r.pool = pool{identity: identity, inbox: r.inbox, override: maps.Clone(o.Addresses), event: o.Event, changed: r.linkChanged}
+	r.pool = pool{identity: identity, inbox: r.inbox, stalls: &r.stalls, override: maps.Clone(o.Addresses), event: o.Event, changed: r.linkChanged}
 	r.options.Known, r.options.Addresses, r.options.Coordinators = nil, r.pool.override, r.coordinators
 	r.genesis.Store(o.Genesis)
 	r.family = []files.Lineage{files.ReadLineage(o.Genesis, o.Dir)}

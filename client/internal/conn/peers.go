@@ -39,6 +39,8 @@ type Peer struct {
 	*transport.Link
 	distance distance
 	dialed   time.Time                   // on the clock of sshagent.Now, because a handshake may wait for a prompt
+	stalls   *stalls                     // of the router
+	stalled  time.Duration               // their total when it was dialed
 	connects atomic.Uint64               // rises whenever frames may have been lost
 	failure  atomic.Pointer[linkFailure] // nil while connected or on the first attempt
 	setup    atomic.Int64                // how long the first attempt took, if it succeeded
@@ -67,13 +69,27 @@ func (p *Peer) onFirstAttempt() bool { return !p.Connected() && p.failure.Load()
 // connecting reports whether the first attempt is likely to succeed or fail soon.
 func (p *Peer) connecting() bool { return p.onFirstAttempt() && p.age() <= settleTime }
 
+// keptWaiting reports whether the node runs, and has yet to find the time or the room for this link.
+func (p *Peer) keptWaiting() bool {
+	switch p.failed().kind {
+	case transport.TooManyConnections, transport.Overloaded, transport.AtCapacity:
+		return true
+	case 0, transport.Unreachable:
+		return p.Handshaking()
+	}
+	return false
+}
+
 // age is the time since the link was dialed.
-func (p *Peer) age() time.Duration { return sshagent.Now().Sub(p.dialed) }
+func (p *Peer) age() time.Duration {
+	return sshagent.Now().Sub(p.dialed) - (p.stalls.total() - p.stalled)
+}
 
 // pool holds the links that all keyspaces share.
 type pool struct {
 	identity *transport.Identity
 	inbox    *transport.Inbox
+	stalls   *stalls
 	override map[int]string        // Options.Addresses
 	event    func(transport.Event) // may be nil
 	changed  func(transport.Kind)  // called when a link is made or fails
@@ -116,7 +132,7 @@ func (s *pool) get(id int, e endpoint) *Peer {
 		}
 		return s.peers[at]
 	}
-	p := &Peer{endpoint: e, id: id, dialed: sshagent.Now()}
+	p := &Peer{endpoint: e, id: id, dialed: sshagent.Now(), stalls: s.stalls, stalled: s.stalls.total()}
 	if s.closed {
 		p.Link = new(transport.Link) // never connected
 		return p

@@ -31,13 +31,30 @@ func (s *savedRoutes) Code(c *codec.Coder) { codec.List(c, s, maxSavedRoutes, (*
 // a file that cannot be read or written only costs the next client a lookup.
 type routeCache struct {
 	dir    string // empty: nothing is kept
-	epochs int    // closings in the epochs file
+	epochs int    // closings in the epochs file, or on their way there
 	routes savedRoutes
 	policy *directory.Policy // has the operators that the next client would trust; nil if that is unknown
 
-	unsaved atomic.Pointer[[]byte]
-	file    sync.Mutex // held while the routes file is replaced
-	writing sync.WaitGroup
+	epochsFile, routesFile lateWrite
+	epochsLost             atomic.Bool // the last write of the epochs file has failed
+	writing                sync.WaitGroup
+}
+
+// lateWrite replaces one file in the background, so that a slow disk holds up no call when members change or a keyspace moves.
+type lateWrite struct {
+	next atomic.Pointer[func()] // nil unless a write has yet to begin
+	file sync.Mutex             // held while the file is replaced
+}
+
+// start has write called soon, in place of an earlier one that has not begun.
+func (w *lateWrite) start(running *sync.WaitGroup, write func()) {
+	if w.next.Swap(&write) == nil {
+		running.Go(func() {
+			w.file.Lock()
+			defer w.file.Unlock()
+			(*w.next.Swap(nil))()
+		})
+	}
 }
 
 func (s *routeCache) load(dir string, t *route.Table) {
@@ -76,29 +93,25 @@ func (s *routeCache) saveOperators(newest *directory.Policy, c directory.Certifi
 func (s *routeCache) succeed(from *files.Genesis, to files.Lineage) {
 	s.writing.Wait()
 	s.epochs, s.routes, s.policy = 0, nil, nil
+	s.epochsLost.Store(false)
 	if s.dir != "" && files.Succeed(s.dir, from, to) != nil {
 		s.dir = ""
 	}
 }
 
 func (s *routeCache) saveEpochs(chain []*pbft.Closing) {
-	if s.dir != "" && len(chain) > s.epochs && files.WriteEpochs(s.dir, chain) == nil {
+	if dir := s.dir; dir != "" && (len(chain) > s.epochs || s.epochsLost.Swap(false)) {
 		s.epochs = len(chain)
+		s.epochsFile.start(&s.writing, func() { s.epochsLost.Store(files.WriteEpochs(dir, chain) != nil) })
 	}
 }
 
-// saveRoute writes in the background, so that a slow disk does not lengthen a move's pause.
 func (s *routeCache) saveRoute(r *control.Route) {
 	if s.dir == "" {
 		return
 	}
 	rows := slices.DeleteFunc(slices.Clone(r.Rows), func(p directory.Proof) bool { return p.Row.Key == directory.PolicyRow })
 	s.routes = append(s.routes[max(0, len(s.routes)+1-maxSavedRoutes):], control.Route{Certificate: r.Certificate, Rows: rows})
-	if raw := codec.Encode(&s.routes); s.unsaved.Swap(&raw) == nil {
-		s.writing.Go(func() {
-			s.file.Lock()
-			defer s.file.Unlock()
-			_ = files.ReplaceFile(filepath.Join(s.dir, routesFile), *s.unsaved.Swap(nil), 0o600)
-		})
-	}
+	path, raw := filepath.Join(s.dir, routesFile), codec.Encode(&s.routes)
+	s.routesFile.start(&s.writing, func() { _ = files.ReplaceFile(path, raw, 0o600) })
 }

@@ -37,9 +37,10 @@ type Router struct {
 
 	delegations atomic.Bool // the cluster is known to accept requests that a temporary key has signed
 
-	began time.Time // on the clock of sshagent.Now, which the ticks follow
-	inbox *transport.Inbox
-	first *Keyspace // of Options.Keyspace; its links stay open
+	began  time.Time // on the clock of sshagent.Now, which the ticks follow
+	stalls stalls
+	inbox  *transport.Inbox
+	first  *Keyspace // of Options.Keyspace; its links stay open
 
 	coordinators []int // Options.Coordinators
 	trust        trust
@@ -135,6 +136,9 @@ func (r *Router) run() {
 		case <-r.wake:
 		case <-r.inbox.Ready():
 		case <-ticker.C:
+			if r.now() > heardAt { // a client that keeps hearing from the nodes is not starved
+				r.stalls.probe()
+			}
 			continue
 		case <-linger.C:
 		case now := <-sweep.C:

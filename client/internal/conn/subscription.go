@@ -154,6 +154,7 @@ func (x *Subscription) end() {
 // check runs when the timer fires, and when links or members may have changed.
 func (x *Subscription) check() {
 	r := x.s.Router
+	defer r.stalls.probe() // for the answers to what it sends
 	r.routing.Lock()
 	defer r.routing.Unlock()
 	x.mu.Lock()

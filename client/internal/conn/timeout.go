@@ -55,8 +55,8 @@ func (r *Router) deadlines(ctx context.Context) (deadline, limit pbft.Ticks) {
 	return timeout, 0
 }
 
-// elapsed leaves out the time that the process has waited for an SSH agent.
-func (r *Router) elapsed() time.Duration { return sshagent.Now().Sub(r.began) }
+// elapsed leaves out the time that the process has waited for an SSH agent, or for a CPU.
+func (r *Router) elapsed() time.Duration { return r.stalls.subtractFrom(sshagent.Now().Sub(r.began)) }
 
 func (r *Router) now() pbft.Ticks { return pbft.Ticks(r.elapsed() / Tick) }
 
@@ -67,8 +67,19 @@ func (r *Router) ticksAt(t time.Time) pbft.Ticks {
 	return 0
 }
 
-// After returns the router's monotonic clock, in nanoseconds, as it will be after d.
-func (r *Router) After(d time.Duration) int64 { return int64(r.elapsed() + d) }
+// After returns a monotonic clock that includes stalls, in nanoseconds, as it will be after d.
+func (r *Router) After(d time.Duration) int64 { return int64(sshagent.Now().Sub(r.began) + d) }
+
+// Outlasts reports whether ctx is still open after d, without the time that the process waits for a CPU.
+func (r *Router) Outlasts(ctx context.Context, d time.Duration) bool {
+	for end := r.elapsed() + d; d > 0; d = end - r.elapsed() {
+		if !r.Pause(ctx, max(d, toleratedStall)) {
+			return false
+		}
+		r.stalls.probe()
+	}
+	return true
+}
 
 // Pause waits, and reports false if ctx or the router has ended first.
 func (r *Router) Pause(ctx context.Context, d time.Duration) bool {

@@ -1,0 +1,69 @@
+package conn
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/transport"
+)
+
+func TestClientWaitsForMembersThatAreBusy(t *testing.T) {
+	cfg, err := testGenesis(4).Config()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const down, full, busy, overloaded = transport.Unreachable, transport.AtCapacity, transport.TooManyConnections, transport.Overloaded
+	for failures, want := range map[[4]transport.Kind]bool{
+		{down, down, down, down}:       true,
+		{busy, down, down, down}:       true, // one member may lie
+		{full, full, down, down}:       false,
+		{busy, overloaded, down, down}: false,
+	} {
+		m := &Members{Config: cfg}
+		for _, kind := range failures {
+			p := &Peer{Link: new(transport.Link)}
+			p.failure.Store(&linkFailure{kind: kind})
+			m.Peers = append(m.Peers, p)
+		}
+		if _, settled := m.connected(); settled != want {
+			t.Errorf("with the failures %v, settled is %t", failures, settled)
+		}
+	}
+}
+
+func TestClientThatIsServedDoesNotWait(t *testing.T) {
+	g := testGenesis(4)
+	cfg, err := g.Config()
+	if err != nil {
+		t.Fatal(err)
+	}
+	id, err := transport.NewIdentity(testKey(0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	server, err := transport.Serve(transport.ServerOptions{Listen: "127.0.0.1:0", Identity: id, Inbox: transport.NewInbox(0), Allow: func(transport.Key) bool { return true }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = server.Close() }()
+	up := make(chan struct{}, 1)
+	link := transport.Dial(transport.DialOptions{Address: server.Addr().String(), Want: id.Key(), Identity: id, Inbox: transport.NewInbox(0), Up: func(*transport.Link) { tell(up) }})
+	defer link.Close()
+	<-up
+	m := &Members{Config: cfg, Peers: []*Peer{{Link: link}}}
+	for range 3 {
+		p := &Peer{Link: new(transport.Link)}
+		p.failure.Store(&linkFailure{kind: transport.AtCapacity})
+		m.Peers = append(m.Peers, p)
+	}
+	expect := func(when string, want bool) {
+		t.Helper()
+		if _, settled := m.connected(); settled != want {
+			t.Errorf("%s, settled is %t", when, settled)
+		}
+	}
+	expect("for a newcomer", false)
+	m.serving.Store(true)
+	expect("for a client that is served", true)
+	link.Close()
+	expect("once it has lost its last link", false)
+}

@@ -1,0 +1,92 @@
+package conn
+
+import (
+	"runtime"
+	"sync"
+	"time"
+)
+
+// A process that lacks CPU time runs its timers long before it reads its connections, because Go's scheduler puts
+// their readers at the end of its queue. A client would then repeat requests whose answers have arrived, doubt its route,
+// and poll beside its subscriptions. That multiplies the work of a process that cannot keep up, and that of the nodes.
+//
+// So the client's clock leaves such time out:
+//
+//  1. When a timer fires, a goroutine goes to the end of the scheduler's queue, as a reader would.
+//  2. Once it has waited there for toleratedStall, the clock stands still until it runs.
+//
+// For example, a request is answered after 10 ms, and the answer is read 3 s later. The client's clock has then
+// advanced by 70 ms, so it has sent no copy. When the deadline of a call's context passes, the clock catches up.
+const toleratedStall = 50 * time.Millisecond
+
+// stalls adds up the time that the client's clock leaves out. The zero value is ready for concurrent use.
+type stalls struct {
+	mu       sync.Mutex
+	probedAt time.Time // when the probe that waits began; zero if there is none
+	past     time.Duration
+	latest   time.Duration // result of subtractFrom
+}
+
+// probe applies rule 1, unless a probe is waiting already.
+func (s *stalls) probe() {
+	if s.begin() {
+		go func() {
+			runtime.Gosched()
+			s.end()
+		}()
+	}
+}
+
+func (s *stalls) begin() (began bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if began = s.probedAt.IsZero(); began {
+		s.probedAt = time.Now()
+	}
+	return began
+}
+
+func (s *stalls) end() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.past, s.probedAt = s.past+s.present(), time.Time{}
+}
+
+// present applies rule 2 to the probe that waits. The caller holds mu.
+func (s *stalls) present() time.Duration {
+	if s.probedAt.IsZero() {
+		return 0
+	}
+	return max(time.Since(s.probedAt)-toleratedStall, 0)
+}
+
+// reduceTo takes back what was left out beyond an earlier total. The clock then jumps forward.
+func (s *stalls) reduceTo(earlier time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.past+s.present() <= earlier {
+		return
+	}
+	if s.past = earlier; !s.probedAt.IsZero() {
+		s.probedAt = time.Now()
+	}
+}
+
+// subtractFrom turns a reading of a real clock into one of the client's. That never goes back, although
+// the caller may have been stalled since its reading.
+func (s *stalls) subtractFrom(reading time.Duration) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.latest = max(s.latest, reading-s.past-s.present())
+	return s.latest
+}
+
+// total returns all the time that is left out so far. s may be nil.
+func (s *stalls) total() time.Duration {
+	if s == nil {
+		return 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.past + s.present()
+}
