@@ -131,14 +131,20 @@ func (t *fleetTrial) isolate(ctx context.Context, o options, l *lab, program str
 // fleetRun is a trial while it runs.
 type fleetRun struct {
 	*fleetTrial
-	o       options
-	servers *fleetServers
-	fleet   *agents
-	writer  *agents // one more host, at the normal priority: it makes the changes, and reads the leases
+	o         options
+	servers   *fleetServers
+	fleet     *agents
+	newcomers *agents // of the overload phase; nil without it
+	writer    *agents // one more host, at the normal priority: it makes the changes, and reads the leases
 }
 
 func (f *fleetRun) start(ctx context.Context, l *lab, program string) (err error) {
 	args := []string{"nice", "-n", fmt.Sprint(f.o.fleet.nice), program}
+	if f.o.fleet.has("overload") {
+		if f.newcomers, err = l.startAgents(ctx, args...); err != nil {
+			return err
+		}
+	}
 	if f.o.profile {
 		args = append(args, f.o.outFile(f.name()+"/agents.pprof"))
 	}

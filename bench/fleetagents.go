@@ -81,8 +81,8 @@ func (a *agents) connect(hosts []fleet.Access, limit time.Duration) error {
 	return err
 }
 
-func (a *agents) stop(keep int) error {
-	_, err := call[fleet.None](a, "Stop", keep)
+func (a *agents) stop() error {
+	_, err := call[fleet.None](a, "Stop", fleet.None{})
 	return err
 }
 

@@ -16,27 +16,28 @@ import (
 const overloadFactor = 3
 
 // namesOverload matches an error that tells a host why it waits. A bare timeout does not.
-var namesOverload = regexp.MustCompile(`at-capacity|too-many-connections|\d are busy`)
+var namesOverload = regexp.MustCompile(`at-capacity|overloaded|too-many-connections|\d are busy`)
 
 // overload starts more hosts than the servers can serve, for two TTLs, and stops them again.
-// The servers' capacity is set with -memory or -cpus.
+// The servers' capacity is set with -memory or -cpus. The newcomers have a process of their own, because
+// Go's scheduler would make the earlier hosts wait behind their start, which is none of the servers' doing.
 func (f *fleetRun) overload(ctx context.Context, p *fleetPhase) error {
 	began := time.Now()
-	if err := f.fleet.start(f.accesses(f.hosts, f.o.fleet.newcomers)); err != nil {
+	if err := f.newcomers.start(f.accesses(f.hosts, f.o.fleet.newcomers)); err != nil {
 		return err
 	}
 	if err := f.amidChanges(ctx, p, func() error { return pause(ctx, 2*fleet.TTL) }); err != nil {
 		return err
 	}
-	states, err := f.audit()
+	states, err := f.audit(f.newcomers)
 	if err != nil {
 		return err
 	}
 	p.noteJoins(began, states)
-	if err := errors.Join(judgeNewcomers(f.hosts, states[f.hosts:]), f.judgeStatus(ctx)); err != nil {
+	if err := errors.Join(judgeNewcomers(f.hosts, states), f.judgeStatus(ctx)); err != nil {
 		f.failures = append(f.failures, fmt.Errorf("overload: %w", err))
 	}
-	if err := f.fleet.stop(f.hosts); err != nil {
+	if err := f.newcomers.stop(); err != nil {
 		return err
 	}
 	return f.change(ctx, p)

@@ -91,7 +91,7 @@ func (f *fleetRun) runPhase(ctx context.Context, step fleetStep, hold time.Durat
 	if err := errors.Join(err, stopProfile()); err != nil {
 		return errors.Join(failure, err)
 	}
-	after, err := f.audit()
+	after, err := f.audit(f.fleet)
 	if err != nil {
 		return errors.Join(failure, err)
 	}
@@ -113,8 +113,8 @@ func pause(ctx context.Context, d time.Duration) error {
 
 // audit returns the hosts' states. A host whose key the cluster no longer has under its lease has
 // lost that, also if it has not noticed yet.
-func (f *fleetRun) audit() ([]fleet.State, error) {
-	states, err := f.fleet.states()
+func (f *fleetRun) audit(hosts *agents) ([]fleet.State, error) {
+	states, err := hosts.states()
 	if err != nil {
 		return nil, err
 	}

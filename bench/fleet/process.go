@@ -63,12 +63,12 @@ func (p *Process) add(hosts []Access, begin func(context.Context, *host) error) 
 	return group.Wait()
 }
 
-// Stop ends all hosts but the first few.
-func (p *Process) Stop(keep int, _ *None) error {
-	for _, stop := range p.stops[keep:] {
+// Stop ends all hosts.
+func (p *Process) Stop(None, *None) error {
+	for _, stop := range p.stops {
 		stop()
 	}
-	p.hosts, p.stops = p.hosts[:keep], p.stops[:keep]
+	p.hosts, p.stops = nil, nil
 	return nil
 }
 
