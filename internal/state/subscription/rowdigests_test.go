@@ -66,6 +66,23 @@ func TestASubscriberMeetsAnyNumberOfOlderMembers(t *testing.T) {
 	}
 }
 
+func TestAForgedPreviousValueIsNeverDelivered(t *testing.T) {
+	g := newGroup(t, 4)
+	g.slot(put("k", 3000))
+	w := g.watch("k", withPrevious)
+	g.replicas[0].tamper = rechained(func(r []Revision) []Revision {
+		e := &r[0].Events[0]
+		e.Previous = slices.Clone(e.Previous)
+		e.Previous[len(e.Previous)/2] ^= 1
+		return r
+	})
+	g.slot(put("k", 3000))
+	w.ticksUntil(g.revision())
+	if w.check(g.revision()); !slices.Equal(w.Accused, []int{0}) {
+		t.Errorf("the subscriber accuses %v", w.Accused)
+	}
+}
+
 func TestALiarCannotReopenAnOpenSubscription(t *testing.T) {
 	g := newGroup(t, 4)
 	w := g.watch("k")
