@@ -2,7 +2,10 @@ package conn
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/transport"
 )
 
@@ -66,4 +69,36 @@ func TestClientThatIsServedDoesNotWait(t *testing.T) {
 	expect("for a client that is served", true)
 	link.Close()
 	expect("once it has lost its last link", false)
+}
+
+func TestClientIsStillServedAfterAChangeOfMembers(t *testing.T) {
+	l := testLoop(t)
+	l.m.serving.Store(true)
+	next, cfg := *l.r.table.Group(0), *l.m.Config
+	next.Epoch = &directory.Epoch{Config: &cfg, Members: next.Members}
+	if m := l.r.membersOf(&next); m == l.m || !m.serving.Load() {
+		t.Error("the client would wait for the new members like a newcomer")
+	}
+}
+
+func TestQuestionsForEpochsBackOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := testLoop(t)
+		ask := func(ticks int) (questions int) {
+			for range ticks {
+				before := l.m.askAt
+				if l.r.askEpochs(l.m); l.m.askAt != before {
+					questions++
+				}
+				<-time.After(Tick)
+			}
+			return questions
+		}
+		if got := ask(500); got != 8 { // after pauses of 0.1, 0.2, 0.4, 0.8 and then 1 s
+			t.Errorf("a client that waits for 5 s asks %d times", got)
+		}
+		if <-time.After(time.Minute); ask(15) != 2 {
+			t.Error("the pause stays long after a quiet time")
+		}
+	})
 }

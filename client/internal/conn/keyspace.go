@@ -83,6 +83,7 @@ type Call struct {
 	leave    bool // only end the call that waits
 	again    bool // sent anew after its session had expired
 	left     bool // cancelled: nobody waits for it
+	expired  bool // it was cancelled by its context's deadline
 	deadline pbft.Ticks
 	limit    pbft.Ticks    // up to which deadline moves while the call waits behind others; 0: it stays
 	started  pbft.Ticks    // when it entered a core
@@ -170,12 +171,15 @@ func (s *Keyspace) DoAll(ctx context.Context, calls []*Call) []Outcome {
 
 // giveUp has the loop end calls whose context is done, because only it knows whether they were sent.
 func (s *Keyspace) giveUp(ctx context.Context, calls ...*Call) {
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		s.Router.stalls.reduceTo(calls[0].stalled)
-		return // the core keeps the deadline
+	expired := errors.Is(ctx.Err(), context.DeadlineExceeded)
+	if expired && s.Router.stalls.total() == calls[0].stalled {
+		return // the core keeps the deadline, because its clock has not stood still
 	}
 	s.Router.mu.Lock()
 	defer s.Router.mu.Unlock()
+	for _, k := range calls {
+		k.expired = expired
+	}
 	s.left = append(s.left, calls...)
 	s.schedule()
 }

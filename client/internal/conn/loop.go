@@ -261,7 +261,11 @@ func (l *loop) leave(left []*Call) {
 		return gone
 	})
 	for _, k := range left {
-		k.end(k.abandoned(l.calls[k.token] == k))
+		if sent := l.calls[k.token] == k; k.expired && k.denial == nil {
+			k.end(l.timedOut(k, sent))
+		} else {
+			k.end(k.abandoned(sent))
+		}
 	}
 }
 

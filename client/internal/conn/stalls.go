@@ -16,7 +16,7 @@ import (
 //  2. Once it has waited there for toleratedStall, the clock stands still until it runs.
 //
 // For example, a request is answered after 10 ms, and the answer is read 3 s later. The client's clock has then
-// advanced by 70 ms, so it has sent no copy. When the deadline of a call's context passes, the clock catches up.
+// advanced by 70 ms, so it has sent no copy. A call still ends at the deadline of its context; see Keyspace.giveUp.
 const toleratedStall = 50 * time.Millisecond
 
 // stalls adds up the time that the client's clock leaves out. The zero value is ready for concurrent use.
@@ -58,18 +58,6 @@ func (s *stalls) present() time.Duration {
 		return 0
 	}
 	return max(time.Since(s.probedAt)-toleratedStall, 0)
-}
-
-// reduceTo takes back what was left out beyond an earlier total. The clock then jumps forward.
-func (s *stalls) reduceTo(earlier time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.past+s.present() <= earlier {
-		return
-	}
-	if s.past = earlier; !s.probedAt.IsZero() {
-		s.probedAt = time.Now()
-	}
 }
 
 // subtractFrom turns a reading of a real clock into one of the client's. That never goes back, although

@@ -2,9 +2,13 @@ package conn
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestClockLeavesOutStalls(t *testing.T) {
@@ -34,25 +38,44 @@ func TestClockLeavesOutStalls(t *testing.T) {
 
 // Keep relies on this to report a lease that may have expired.
 func TestStallDoesNotOutlastAContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := &Router{began: time.Now()}
-		r.stalls.past = time.Minute // earlier stalls stay left out
-		r.began = r.began.Add(-time.Minute)
-		s := &Keyspace{Router: r}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		k := &Call{Read: true}
-		if err := s.send(ctx, k); err != nil {
-			t.Fatal(err)
-		}
-		r.stalls.begin()
-		if <-ctx.Done(); r.now() >= k.deadline {
-			t.Fatal("the clock has not stood still")
-		}
-		if s.giveUp(ctx, k); r.now() != k.deadline {
-			t.Errorf("the context has ended, and the clock reads %d for a deadline of %d", r.now(), k.deadline)
-		}
-	})
+	for name, x := range map[string]struct {
+		read, started, sent bool
+		outcome             pbft.Outcome
+		cause               string
+	}{
+		"a write without links": {outcome: pbft.OutcomeNotDone, cause: "not sent: "},
+		"a write in the queue":  {started: true, outcome: pbft.OutcomeNotDone, cause: "not sent in time"},
+		"a write in flight":     {started: true, sent: true, outcome: pbft.OutcomeUnknown, cause: "timed out"},
+		"a read in flight":      {read: true, started: true, sent: true, outcome: pbft.OutcomeNotDone, cause: "timed out"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := testLoop(t)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			k := &Call{Op: []byte("op"), Read: x.read}
+			if err := l.s.send(ctx, k); err != nil {
+				t.Fatal(err)
+			}
+			if x.started {
+				l.s.queue = nil
+				l.start(k)
+			}
+			if x.sent {
+				l.flush(l.core)
+			}
+			l.r.stalls.begin()
+			<-ctx.Done()
+			stalled := l.r.now()
+			l.s.giveUp(ctx, k)
+			if l.take(l.r.now()); stalled >= k.deadline || l.r.now() != stalled {
+				t.Errorf("%s: the clock has gone from %d to %d, which would end other calls early", name, stalled, l.r.now())
+			}
+			var e *Error
+			if len(k.done) == 0 || !errors.As((<-k.done).Err, &e) || e.Outcome != x.outcome || !strings.HasPrefix(e.Cause, x.cause) {
+				t.Errorf("%s: when its context ends, its error is %v", name, e)
+			}
+		})
+	}
 }
 
 func TestPatienceOutlastsAStall(t *testing.T) {

@@ -55,6 +55,19 @@ func (r *Router) deadlines(ctx context.Context) (deadline, limit pbft.Ticks) {
 	return timeout, 0
 }
 
+// timedOut returns the error that a call would get at its deadline, if its context has ended before the clock is there.
+func (l *loop) timedOut(k *Call, sent bool) *Error {
+	switch {
+	case sent:
+		return l.failure(k, pbft.Completion{Outcome: pbft.OutcomeUnknown})
+	case k.token == 0:
+		return l.notSent()
+	case k.Read:
+		return l.failure(k, pbft.Completion{Outcome: pbft.OutcomeNotDone, Status: pbft.Refused})
+	}
+	return l.failure(k, pbft.Completion{Outcome: pbft.OutcomeNotDone, Status: pbft.Busy})
+}
+
 // elapsed leaves out the time that the process has waited for an SSH agent, or for a CPU.
 func (r *Router) elapsed() time.Duration { return r.stalls.subtractFrom(sshagent.Now().Sub(r.began)) }
 
