@@ -49,11 +49,16 @@ type lateWrite struct {
 // start has write called soon, in place of an earlier one that has not begun.
 func (w *lateWrite) start(running *sync.WaitGroup, write func()) {
 	if w.next.Swap(&write) == nil {
-		running.Go(func() {
-			w.file.Lock()
-			defer w.file.Unlock()
-			(*w.next.Swap(nil))()
-		})
+		running.Go(w.finish)
+	}
+}
+
+// finish returns when the writes that were started so far have ended.
+func (w *lateWrite) finish() {
+	w.file.Lock()
+	defer w.file.Unlock()
+	if write := w.next.Swap(nil); write != nil {
+		(*write)()
 	}
 }
 
@@ -100,10 +105,16 @@ func (s *routeCache) succeed(from *files.Genesis, to files.Lineage) {
 }
 
 func (s *routeCache) saveEpochs(chain []*pbft.Closing) {
-	if dir := s.dir; dir != "" && (len(chain) > s.epochs || s.epochsLost.Swap(false)) {
+	if dir := s.dir; dir != "" && (len(chain) > s.epochs || s.epochsLost.Load()) {
 		s.epochs = len(chain)
 		s.epochsFile.start(&s.writing, func() { s.epochsLost.Store(files.WriteEpochs(dir, chain) != nil) })
 	}
+}
+
+// awaitEpochs waits for the epochs file, and reports whether it has all that saveEpochs was given. It needs no lock.
+func (s *routeCache) awaitEpochs() bool {
+	s.epochsFile.finish()
+	return !s.epochsLost.Load()
 }
 
 func (s *routeCache) saveRoute(r *control.Route) {

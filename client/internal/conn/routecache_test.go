@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -8,9 +9,12 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/failpoint"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/allocs"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // FuzzCacheFiles checks that corrupt files give a client neither routes nor trust.
@@ -31,6 +35,68 @@ func FuzzCacheFiles(f *testing.F) {
 			t.Fatalf("%d routes; trust: %v", len(r.cache.routes), err)
 		}
 	})
+}
+
+// onEpochsWrite has a function decide the steps in writing the epochs file of a new directory.
+func onEpochsWrite(t *testing.T, step func() error) (cache *routeCache, stored func() bool) {
+	cache = &routeCache{dir: t.TempDir()}
+	path := filepath.Join(cache.dir, files.EpochsFile)
+	failpoint.OnWrite = func(written string) error {
+		if written != path {
+			return nil
+		}
+		return step()
+	}
+	t.Cleanup(func() { cache.writing.Wait(); failpoint.OnWrite = nil })
+	return cache, func() bool { _, err := os.Stat(path); return err == nil }
+}
+
+func TestSlowDiskHoldsUpNoChangeOfMembers(t *testing.T) {
+	writing, disk := make(chan struct{}, 1), make(chan struct{})
+	cache, stored := onEpochsWrite(t, func() error { tell(writing); <-disk; return nil })
+	chain := []*pbft.Closing{{}, {}, {}}
+	cache.saveEpochs(chain[:1]) // its caller holds the lock that all calls need
+	<-writing
+	cache.saveEpochs(chain[:2])
+	cache.saveEpochs(chain)
+	if close(disk); !cache.awaitEpochs() || !stored() {
+		t.Fatal("the epochs are not stored")
+	}
+	var want wire.Writer
+	for _, x := range chain {
+		x.Encode(&want)
+	}
+	if got, err := os.ReadFile(filepath.Join(cache.dir, files.EpochsFile)); err != nil || !bytes.Equal(got, want.B) {
+		t.Errorf("the file has %d bytes, want the %d of the newest chain: %v", len(got), len(want.B), err)
+	}
+}
+
+func TestFailedWriteOfEpochsIsRepeated(t *testing.T) {
+	failure := errors.New("no space left")
+	cache, stored := onEpochsWrite(t, func() error { return failure })
+	chain := []*pbft.Closing{{}}
+	if cache.saveEpochs(chain); cache.awaitEpochs() || stored() {
+		t.Fatal("a write that has failed counts as done")
+	}
+	failure = nil
+	if cache.saveEpochs(chain); !cache.awaitEpochs() || !stored() {
+		t.Fatal("the write is not repeated")
+	}
+	failure = errors.New("written once more")
+	if cache.saveEpochs(chain); !cache.awaitEpochs() {
+		t.Error(failure)
+	}
+}
+
+func TestConfirmationIsNotAheadOfTheEpochs(t *testing.T) {
+	for _, failure := range []error{nil, errors.New("no space left")} {
+		cache, stored := onEpochsWrite(t, func() error { return failure })
+		cache.saveEpochs([]*pbft.Closing{{}})
+		cache.saveConfirmation(cache.dir, &pbft.Config{Epoch: 1}, time.Now(), 1)
+		if _, err := os.Stat(filepath.Join(cache.dir, files.ConfirmedFile)); stored() != (failure == nil) || stored() != (err == nil) {
+			t.Errorf("with the failure %v, the epochs are stored: %t; the confirmation: %v", failure, stored(), err)
+		}
+	}
 }
 
 func TestIdleSessionsAreDropped(t *testing.T) {

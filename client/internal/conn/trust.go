@@ -89,8 +89,14 @@ func (r *Router) confirm() {
 		return
 	}
 	r.trust.confirmed.Store(began.UnixMilli())
-	if dir != "" {
-		_ = files.WriteConfirmation(dir, cfg, began, result.Version) // the directory may be read-only
+	r.cache.saveConfirmation(dir, cfg, began, result.Version)
+}
+
+// saveConfirmation writes after the epochs file, and not without it. The next client would discard the
+// confirmation of an epoch that it does not know, and its trust would have expired. It needs no lock.
+func (s *routeCache) saveConfirmation(dir string, cfg *pbft.Config, asked time.Time, version uint64) {
+	if dir != "" && s.awaitEpochs() {
+		_ = files.WriteConfirmation(dir, cfg, asked, version) // the directory may be read-only
 	}
 }
 
