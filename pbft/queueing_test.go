@@ -89,3 +89,23 @@ func TestBusyReplicaFetchesAndAsksInTime(t *testing.T) {
 		t.Error("the replica has not asked for the votes after half of the view timeout")
 	}
 }
+
+// A busy backup waits before it fetches a request. A client that leaves the backups out must not turn that against the primary.
+func TestBusyGroupKeepsItsPrimaryWhenAClientSkipsTheBackups(t *testing.T) {
+	g := newTimed(t)
+	for _, r := range g.all {
+		r.EnableAnnouncements()
+		r.EnableFairOrdering()
+		r.SetBusy(true)
+	}
+	g.link = func(int, int, Kind) int { return 30 }
+	g.asks = func(to int, number uint64) int {
+		if to != 0 && number%16 == 0 {
+			return -1
+		}
+		return 30
+	}
+	if done := g.run(4, 3); done < 100 || slices.ContainsFunc(g.all, func(r *Replica) bool { return r.view > 0 }) {
+		t.Errorf("%d requests are done, and the view is %d", done, g.all[1].view)
+	}
+}

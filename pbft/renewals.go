@@ -135,7 +135,7 @@ func (r *Replica) restTicks() Ticks {
 			rest = min(rest, end-r.now)
 		}
 	}
-	if r.openSlot() != nil || r.isPrimary() && !r.holdsRequests() {
+	if r.openSlot() != nil || r.isPrimary() && (r.now < r.holds.promptUntil || !r.holdsRequests()) {
 		return 0
 	}
 	return min(rest, r.untilDue())

@@ -46,6 +46,7 @@ func TestWhatEndsTheHoldOfRenewals(t *testing.T) {
 		"a renewal in a loop":      func(c *congested) { c.give(FromClient, c.renewal(1).Frame()) },
 		"a full batch":             func(c *congested) { c.r.p.BatchCount = 2; c.give(FromClient, c.renewal(3).Frame()) },
 		"a lease about to end":     func(c *congested) { c.r.judge = dueAt{at: c.wall + dueMarginMillis}; c.step(Flush{}) },
+		"a relayed copy":           func(c *congested) { c.r.pool.order[1].by.Add(1); c.step(Flush{}) },
 		"an overdue request":       func(c *congested) { c.overdue(c.r.pool.order[1].request) },
 	} {
 		c := newHolding(t)
@@ -165,4 +166,34 @@ func TestManyCallersShareTheSlotOfATick(t *testing.T) {
 			t.Errorf("with %s, a request waits for longer than a tick", name)
 		}
 	}
+}
+
+// The primary must not sleep through a renewal's whole hold, if that only waits for the next tick.
+func TestPromptPrimaryHoldsARenewalForOneTick(t *testing.T) {
+	g := newTimed(t)
+	for _, r := range g.all {
+		r.EnableAnnouncements()
+		r.EnableFairOrdering()
+		r.SetRenewals(renewsLeases)
+		r.SetManyCallers(true)
+	}
+	g.run(0, 1)
+	primary := g.all[0]
+	renew := func(session byte) {
+		q := NewRequest(g.cfg, g.client, Request{Keyspace: []byte("renew"), Session: SessionID{session}, Number: uint64(session)}, [][]byte{{0}})
+		for id := range g.all {
+			g.step(id, Received{FromClient, g.msg(t, q.Frame())})
+		}
+	}
+	primary.proposePromptly()
+	renew(1)
+	g.after(50, func() { // that slot has executed, and the tick is not over
+		if renew(2); primary.openSlot() != nil || !primary.holdsRequests() {
+			t.Fatal("the renewal does not wait for the next tick alone, so the test shows nothing")
+		}
+		if due := primary.ClockDue(); due != 1 {
+			t.Errorf("the next clock is due in %d ticks", due)
+		}
+	})
+	g.run(0, 1)
 }
