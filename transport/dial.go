@@ -25,6 +25,8 @@ const (
 	// that server CPU time which its established clients need.
 	minBusyPause = 4 * time.Second
 	maxBusyPause = 4 * minBusyPause
+	// busyMemory is for how long after a refusal a server that completes no handshake counts as busy, and not as broken.
+	busyMemory = 4 * maxBusyPause
 )
 
 // DialOptions say what to connect to. Up, Down and Event may be nil.
@@ -67,7 +69,9 @@ type dialer struct {
 	mu   sync.Mutex
 	held *conn // what close must shut; nil between connections
 
-	told Kind // the kind of failure last reported in this outage; only run uses it
+	// Only run uses these.
+	told   Kind      // the kind of failure last reported in this outage
+	toldAt time.Time // when that last happened
 }
 
 // Dial makes a lasting link to one address: it connects, and reconnects for
@@ -263,11 +267,14 @@ func (d *dialer) failed(kind Kind, err error) {
 	} else {
 		d.link.unwelcome.Store(0)
 	}
-	if d.ctx.Err() != nil || kind == d.told || d.turnedAway() && (kind == HandshakeTimeout || kind == BadHandshake) { // it is still busy
+	stillBusy := d.turnedAway() && (kind == HandshakeTimeout || kind == BadHandshake) && time.Since(d.toldAt) < busyMemory
+	if d.ctx.Err() != nil || stillBusy {
 		return
 	}
-	d.told = kind
-	d.link.report(kind, err.Error())
+	if d.toldAt = time.Now(); kind != d.told {
+		d.told = kind
+		d.link.report(kind, err.Error())
+	}
 }
 
 // sleep waits for pause; false if done was closed before.

@@ -12,7 +12,8 @@ import (
 //     So hosts that arrive together join at the rate at which the earlier ones are served.
 //  2. A connection that could not get its turn within greetWait is turned away at once, which costs the least.
 //  3. From overloadDelay on, the few handshakes that still begin let in only keys that have less than half
-//     of an equal share of the links. One key can thus not keep the others out. No link is closed.
+//     of an equal share of the links. A key that has most of the links can thus not keep the others out.
+//     No link is closed.
 //
 // Dialers that claim a protected key have queues of their own without a pause, and rule 3 spares their first links.
 const (

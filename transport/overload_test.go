@@ -86,6 +86,24 @@ func TestDialerRemembersThatItWasTurnedAway(t *testing.T) {
 	}
 }
 
+// A client waits for busy members. It must not wait for ever for those that have hung since.
+func TestDialerForgetsAnOldRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &dialer{ctx: t.Context(), link: &Link{event: ignoreEvent}}
+		for range 3 {
+			d.failed(Overloaded, errOverloaded)
+			<-time.After(busyMemory - 1)
+			if d.failed(HandshakeTimeout, errBusy); !d.turnedAway() {
+				t.Fatal("a recent refusal is forgotten")
+			}
+		}
+		<-time.After(1)
+		if d.failed(HandshakeTimeout, errBusy); d.told != HandshakeTimeout {
+			t.Errorf("a server that has hung counts as %v", d.told)
+		}
+	})
+}
+
 func TestLinksThatWereTurnedAwayReturnTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		beat := newBeat()
