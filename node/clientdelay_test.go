@@ -64,6 +64,19 @@ func TestClientDelay(t *testing.T) {
 			<-time.After(waitMemory + 1)
 			return d.current()
 		}, 0},
+		"an outage has come before": {func(d *delayTrial) time.Duration {
+			links := d.ask(leastWaiters)
+			for range 300 {
+				for _, l := range links {
+					d.asked(l, time.Now())
+				}
+				d.after(delayPeriod, false)
+			}
+			d.answer(links)
+			d.after(2*waitMemory, false)
+			d.ask(leastWaiters)
+			return d.after(maxUsualWait+wait, true).Round(time.Millisecond)
+		}, wait},
 		"the links are long": {func(d *delayTrial) time.Duration {
 			for range 200 {
 				links := d.ask(leastWaiters)

@@ -5,8 +5,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"reflect"
+	"strconv"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
@@ -103,3 +105,23 @@ func FuzzDecode(f *testing.F) {
 		})
 	})
 }
+
+func TestTextAcceptsExactlyWhatIsPrintable(t *testing.T) {
+	texts := []string{"", "é", "世界", "\u00a0", "\u200b", "\u2028", "\ufffd", "é\n", "é\x7f", "\xc3", "é\xa9", "\xed\xa0\x80", "\xc0\xaf"}
+	for b := range 256 {
+		texts = append(texts, string([]byte{byte(b)}), string(rune(b)))
+	}
+	for _, middle := range texts {
+		for _, text := range []string{middle, "a" + middle, middle + "a"} {
+			want := utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) })
+			var got line
+			if err := Decode(Encode((*line)(&text)), &got); (err == nil) != want || want && string(got) != text {
+				t.Errorf("%q decodes as %q: %v", text, got, err)
+			}
+		}
+	}
+}
+
+type line string
+
+func (l *line) Code(c *Coder) { c.Text((*string)(l)) }

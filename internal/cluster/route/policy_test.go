@@ -119,3 +119,12 @@ func TestOlderNodesAreAskedForRoutesInTheirOwnEncoding(t *testing.T) {
 		t.Errorf("a request of protocol 5 is %+v", m)
 	}
 }
+
+func TestAdoptedPolicyReplacesTheKeptRow(t *testing.T) {
+	s := newPolicySource(t, protocol.Newest)
+	s.add(500)
+	check(t, s.learn(s.answer()))
+	s.add(501)
+	s.table.Adopt(s.node.Snapshot, s.node.Epoch)
+	check(t, s.learn(s.answer()))
+}
