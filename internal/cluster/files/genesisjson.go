@@ -17,20 +17,31 @@ const (
 // unmarshalGenesis counts the entries of the lists before it decodes them. A node can send a
 // genesis to any client, and two bytes of text could otherwise become a hundred in memory.
 func unmarshalGenesis(raw []byte) (*Genesis, error) {
+	if err := checkEntryCounts(raw); err != nil {
+		return nil, err
+	}
+	g, d := &Genesis{}, json.NewDecoder(bytes.NewReader(raw))
+	d.DisallowUnknownFields()
+	return g, d.Decode(g)
+}
+
+func checkEntryCounts(raw []byte) error {
+	// Each entry follows a comma or a bracket. That bound suffices for a fleet's genesis, and spares three passes over it.
+	if most := bytes.Count(raw, []byte(",")) + bytes.Count(raw, []byte("[")); most*minKeyText <= len(raw)+spareText {
+		return nil
+	}
 	var lists struct {
 		Nodes, Clients, Operators entryCount
 		Groups                    groupCount
 	}
 	if err := json.Unmarshal(raw, &lists); err != nil {
-		return nil, err
+		return err
 	}
 	keys := int(lists.Nodes + lists.Clients + lists.Operators)
 	if keys*minKeyText+lists.Groups.text > len(raw)+spareText {
-		return nil, errors.New("its lists have entries that are too short to be valid")
+		return errors.New("its lists have entries that are too short to be valid")
 	}
-	g, d := &Genesis{}, json.NewDecoder(bytes.NewReader(raw))
-	d.DisallowUnknownFields()
-	return g, d.Decode(g)
+	return nil
 }
 
 // entryCount adds up the lengths of a list, whose field may be repeated.
