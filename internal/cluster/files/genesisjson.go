@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"io"
 )
 
 // The shortest text of a valid entry, in bytes.
@@ -22,7 +23,13 @@ func unmarshalGenesis(raw []byte) (*Genesis, error) {
 	}
 	g, d := &Genesis{}, json.NewDecoder(bytes.NewReader(raw))
 	d.DisallowUnknownFields()
-	return g, d.Decode(g)
+	if err := d.Decode(g); err != nil {
+		return g, err
+	}
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return nil, errors.New("more text follows its end")
+	}
+	return g, nil
 }
 
 func checkEntryCounts(raw []byte) error {
