@@ -1,6 +1,8 @@
 package node
 
 import (
+	"bytes"
+	"cmp"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -12,8 +14,9 @@ import (
 // It cannot count the CPU time that a client will need, so it watches what happens to those that it has:
 //
 //  1. It notes how long each connection waits for the reply to a request.
-//  2. Ten times a second it takes the median of the connections that wait, or have lately. A few heavy clients
-//     therefore change nothing: they wait for their own requests, while the scheduler serves the others.
+//  2. Ten times a second it takes the median of each key's connections that wait, or have lately, and then the median
+//     of the keys. A few heavy keys therefore change nothing: they wait for their own requests, while the scheduler serves
+//     the others. If only a few keys call at all, they count only if they have most of the connections.
 //  3. While the node has CPU time to spare, that median is the usual wait, which links and disks cause.
 //  4. While it has none, the rest is the delay. The server then admits newcomers slowly, or not at all.
 //  5. A frame that waits for the CPU has not been read, so a sudden overload shows late in that median. A node with many
@@ -23,7 +26,7 @@ import (
 // begins eight handshakes a second. It admits nobody from the number of hosts on that it can just serve.
 const (
 	delayPeriod = 100 * time.Millisecond
-	// leastWaiters is the number of connections below which the median says nothing about the node.
+	// leastWaiters is the number of connections, and of keys, below which a median says nothing about the node.
 	leastWaiters = 16
 	// manyWaiters is the number from which they send a request in about every other tick.
 	manyWaiters = 50
@@ -44,7 +47,9 @@ type clientDelay struct {
 	waiters    map[*transport.Link]waiter // that have sent a request within abandonedAfter, or had a reply within waitMemory
 	usual      time.Duration
 	measuredAt time.Time
-	waits      []time.Duration // of the last measurement, one for each waiter
+	waits      []keyWait // of the last measurement, one for each waiter
+
+	connections func(transport.Key) int
 
 	latest atomic.Pointer[measuredDelay] // nil: there is none
 	links  atomic.Int64                  // accepted ones
@@ -53,10 +58,16 @@ type clientDelay struct {
 
 // waiter is what is known of the requests of one connection.
 type waiter struct {
+	key     transport.Key
 	since   time.Time     // of the first request after its last reply; zero if there is none
 	askedAt time.Time     // of its last request
 	longest time.Duration // of the waits that have ended within waitMemory
 	endedAt time.Time     // of that wait
+}
+
+type keyWait struct {
+	key    transport.Key
+	length time.Duration
 }
 
 type measuredDelay struct {
@@ -65,12 +76,12 @@ type measuredDelay struct {
 }
 
 // asked notes a connection's request.
-func (d *clientDelay) asked(l *transport.Link, now time.Time) {
+func (d *clientDelay) asked(l *transport.Link, key transport.Key, now time.Time) {
 	if d.waiters == nil {
 		d.waiters = map[*transport.Link]waiter{}
 	}
 	w := d.waiters[l]
-	if w.askedAt = now; w.since.IsZero() {
+	if w.key, w.askedAt = key, now; w.since.IsZero() {
 		w.since = now
 	}
 	d.waiters[l] = w
@@ -108,21 +119,39 @@ func (d *clientDelay) measure(now time.Time, busy bool) {
 	d.measuredAt, d.waits = now, d.waits[:0]
 	for l, w := range d.waiters {
 		if length, ok := w.wait(now); ok {
-			d.waits = append(d.waits, length)
+			d.waits = append(d.waits, keyWait{w.key, length})
 		} else {
 			delete(d.waiters, l)
 		}
 	}
 	var delay *measuredDelay
-	if len(d.waits) >= leastWaiters {
-		slices.Sort(d.waits)
-		if median := d.waits[len(d.waits)/2]; busy {
-			delay = &measuredDelay{max(median-d.usual, 0), now}
-		} else {
-			d.usual += (min(median, maxUsualWait) - d.usual) / 16
-		}
+	if median, ok := d.median(); ok && busy {
+		delay = &measuredDelay{max(median-d.usual, 0), now}
+	} else if ok {
+		d.usual += (min(median, maxUsualWait) - d.usual) / 16
 	}
 	d.latest.Store(delay)
+}
+
+// median applies rule 2 to the waits.
+func (d *clientDelay) median() (_ time.Duration, ok bool) {
+	if len(d.waits) < leastWaiters {
+		return 0, false
+	}
+	slices.SortFunc(d.waits, func(a, b keyWait) int {
+		return cmp.Or(bytes.Compare(a.key[:], b.key[:]), cmp.Compare(a.length, b.length))
+	})
+	var medians []time.Duration
+	first, links := 0, 0
+	for i, w := range d.waits {
+		if i+1 == len(d.waits) || d.waits[i+1].key != w.key {
+			if medians, first = append(medians, d.waits[(first+i+1)/2].length), i+1; len(medians) < leastWaiters {
+				links += d.connections(w.key)
+			}
+		}
+	}
+	slices.Sort(medians)
+	return medians[(len(medians)-1)/2], len(medians) >= leastWaiters || 2*int64(links) > d.links.Load()
 }
 
 // manyCallers reports whether a slot for each request would take much of the node's CPU time.

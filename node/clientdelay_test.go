@@ -9,13 +9,26 @@ import (
 )
 
 // delayTrial drives a clientDelay in virtual time.
-type delayTrial struct{ clientDelay }
+type delayTrial struct {
+	clientDelay
+	keys byte // used so far
+}
 
-// ask has so many new connections send a request.
+// ask has so many new connections send a request, each with a key of its own.
 func (d *delayTrial) ask(count int) (links []*transport.Link) {
 	for range count {
+		d.keys++
+		links = append(links, d.askAs(transport.Key{d.keys}, 1)...)
+	}
+	return links
+}
+
+// askAs is ask for connections of one key.
+func (d *delayTrial) askAs(key transport.Key, count int) (links []*transport.Link) {
+	d.connections = func(transport.Key) int { return count }
+	for range count {
 		links = append(links, new(transport.Link))
-		d.asked(links[len(links)-1], time.Now())
+		d.asked(links[len(links)-1], key, time.Now())
 	}
 	return links
 }
@@ -42,6 +55,21 @@ func TestClientDelay(t *testing.T) {
 		"many wait":               {func(d *delayTrial) time.Duration { d.ask(leastWaiters); return d.after(wait, true) }, wait},
 		"a few wait":              {func(d *delayTrial) time.Duration { d.ask(leastWaiters - 1); return d.after(wait, true) }, 0},
 		"the CPU is not at fault": {func(d *delayTrial) time.Duration { d.ask(leastWaiters); return d.after(wait, false) }, 0},
+		"one key with many connections waits, and others do not": {func(d *delayTrial) time.Duration {
+			d.askAs(transport.Key{}, 200)
+			d.answer(d.ask(leastWaiters))
+			return d.after(wait, true)
+		}, 0},
+		"it waits alone, and has most of the links": {func(d *delayTrial) time.Duration {
+			d.links.Store(2*leastWaiters - 1)
+			d.askAs(transport.Key{}, leastWaiters)
+			return d.after(wait, true)
+		}, wait},
+		"it waits alone, and has half of them": {func(d *delayTrial) time.Duration {
+			d.links.Store(2 * leastWaiters)
+			d.askAs(transport.Key{}, leastWaiters)
+			return d.after(wait, true)
+		}, 0},
 		"most are served": {func(d *delayTrial) time.Duration {
 			d.ask(leastWaiters)
 			d.answer(d.ask(leastWaiters + 1))
@@ -52,7 +80,7 @@ func TestClientDelay(t *testing.T) {
 			<-time.After(wait)
 			d.answer(links)
 			for _, l := range links {
-				d.asked(l, time.Now())
+				d.asked(l, d.waiters[l].key, time.Now())
 			}
 			d.answer(links)
 			return d.after(0, true)

@@ -105,6 +105,7 @@ func newPeers(o Options, f *folder, m *monitor, wake func()) (*peers, error) {
 
 // serve starts accepting connections.
 func (p *peers) serve(o Options, f *folder) (err error) {
+	p.delay.connections = p.connections
 	options := p.serverOptions()
 	options.MaxLinks = int(memory.Budget(o.Memory).Connections() / transport.LinkBytes)
 	p.server, err = listen(o, f, options)
@@ -297,7 +298,7 @@ func (p *peers) asked(l *transport.Link, f *wire.Frame) {
 		p.callers.note(who, l, kind == pbft.KindRead)
 	}
 	if pbft.Kind(f.Kind) == pbft.KindRequest {
-		p.delay.asked(l, time.Now())
+		p.delay.asked(l, l.Key(), time.Now())
 	}
 }
 

@@ -19,6 +19,10 @@ const (
 	// made nor refused: it should reach all replicas at once.
 	settleTime = 300 * time.Millisecond
 
+	// admissionTime is that within which a node begins a handshake, or says that it is busy. It leaves a call
+	// with the default timeout some time to go around a node that stays silent.
+	admissionTime = 3200 * time.Millisecond
+
 	peerIdle     = 30 * time.Second // after which a link to a node outside the groups in use is closed
 	exploreBatch = 8                // nodes dialed at a time in search of a route
 	exploreLimit = 32               // connected nodes at which the search dials no more
@@ -75,7 +79,7 @@ func (p *Peer) keptWaiting() bool {
 	case transport.TooManyConnections, transport.Overloaded, transport.AtCapacity:
 		return true
 	case 0, transport.Unreachable:
-		return p.Handshaking()
+		return p.Handshaking() && (!p.onFirstAttempt() || p.age() <= admissionTime)
 	}
 	return false
 }
