@@ -37,9 +37,15 @@ func (c *Client) Keep(ctx context.Context, id int64) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(min(ttl/3, max(time.Until(alive)/2, tick))):
+		case <-time.After(renewalPause(ttl, time.Since(asked), time.Until(alive))):
 		}
 	}
+}
+
+// renewalPause returns the pause after a renewal that has taken some time, and has left the lease some.
+// A slow one shortens it, because the next may take as long.
+func renewalPause(ttl, took, left time.Duration) time.Duration {
+	return max(min(ttl/3-took, left/2), tick)
 }
 
 // ErrLockLost is within the Error of a Lock whose key was deleted, usually because its lease expired.

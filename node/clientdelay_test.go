@@ -96,7 +96,7 @@ func TestClientDelay(t *testing.T) {
 			links := d.ask(leastWaiters)
 			for range 300 {
 				for _, l := range links {
-					d.asked(l, time.Now())
+					d.asked(l, d.waiters[l].key, time.Now())
 				}
 				d.after(delayPeriod, false)
 			}
