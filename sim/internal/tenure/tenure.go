@@ -2,6 +2,7 @@ package tenure
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
@@ -17,6 +18,7 @@ type Watch struct {
 	since   pbft.Ticks              // when the first did
 	top     pbft.Seq                // the highest slot that its primary has proposed
 	voters  map[pbft.Seq]quorum.Set // of the slots proposed since the last disturbance, until the view settles
+	open    []pbft.Seq              // ascending: the slots proposed in this view that no correct replica has committed
 	settled bool
 
 	unsettledAt pbft.Ticks // of the last event before the view settled
@@ -53,20 +55,28 @@ func (w *Watch) Sent(f *wire.Frame, timely bool) {
 	v, _ := m.Vote()
 	voters, counts := w.voters[v.Seq]
 	if v.View == w.view && kind == pbft.KindPrePrepare && v.Seq > w.top {
-		w.top, counts = v.Seq, true
+		w.top, w.open, counts = v.Seq, append(w.open, v.Seq), true
 	}
 	if v.View != w.view || !counts || w.settled {
 		return
 	}
 	voters.Add(m.Author())
 	w.voters[v.Seq] = voters
+	// A replica that has crashed abstains up to some slot. Its vote for a later one does not help those.
+	stuck := func(seq pbft.Seq) bool { return seq < v.Seq && !w.hasAllVotes(seq) }
+	if w.hasAllVotes(v.Seq) && !slices.ContainsFunc(w.open, stuck) {
+		w.settled = true
+		clear(w.voters)
+	}
+}
+
+func (w *Watch) hasAllVotes(seq pbft.Seq) bool {
 	for id := range w.cfg.Members {
-		if w.correct(id) && !voters.Has(id) {
-			return
+		if w.correct(id) && !w.voters[seq].Has(id) {
+			return false
 		}
 	}
-	w.settled = true
-	clear(w.voters)
+	return true
 }
 
 // Event must be told the events of correct replicas. It describes a violation, or returns "".
@@ -74,13 +84,16 @@ func (w *Watch) Event(now pbft.Ticks, id int, e pbft.Event) (violation string) {
 	if !w.settled {
 		w.unsettledAt = now
 	}
+	if e.Kind == pbft.EventCommitted {
+		w.open = slices.DeleteFunc(w.open, func(seq pbft.Seq) bool { return seq == e.Seq })
+	}
 	if e.Kind != pbft.EventLeft && e.Kind != pbft.EventEntered || e.View <= w.view {
 		return ""
 	}
 	if w.settled && w.correct(w.cfg.Primary(w.view)) && !w.excused(now, e.Reason) {
 		violation = fmt.Sprintf("a correct primary lost view %d on timely links: replica %d left it (%s)", w.view, id, e.Reason)
 	}
-	w.view, w.since, w.top = e.View, now, 0
+	w.view, w.since, w.top, w.open = e.View, now, 0, nil
 	w.Disturb()
 	return violation
 }

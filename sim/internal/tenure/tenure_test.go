@@ -84,3 +84,15 @@ func TestPrimaryThatStartsToLieMayLoseItsView(t *testing.T) {
 		t.Errorf("deposing a liar is reported: %s", text)
 	}
 }
+
+func TestViewDoesNotSettleAboveASlotThatLacksACorrectVote(t *testing.T) {
+	w := newWatch()
+	vote(w, 0, 1, 0, 1) // replica 2 abstains
+	if vote(w, 0, 2, 0, 1, 2); w.Settled() {
+		t.Fatal("the view has settled although only a view change can fill its first slot")
+	}
+	w.Event(0, 1, pbft.Event{Kind: pbft.EventCommitted, Seq: 1}) // the liar has voted
+	if vote(w, 0, 3, 0, 1, 2); !w.Settled() {
+		t.Error("a slot that has every correct vote, and is not committed yet, keeps the view from settling")
+	}
+}
