@@ -110,11 +110,13 @@ func (s *signatures) signedItself(key auth.PublicKey, f *wire.Frame) bool {
 	return q.Client == key && q.Delegation() == nil
 }
 
-// begin charges for a check by a link, unless the frame has been seen before or the credit is gone.
+// begin charges for a check by a link. If the frame has been seen before or the credit is gone, it charges
+// only for the bytes that the link has hashed, which may leave the key in debt.
 func (s *signatures) begin(id signedFrame, cost int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.find(id) != unchecked || s.credit[id.key] < cost {
+		s.credit[id.key] -= cost - checkCost
 		return false
 	}
 	s.credit[id.key] -= cost

@@ -177,6 +177,26 @@ func TestChecksAheadAreEarned(t *testing.T) {
 	}
 }
 
+// Only its digest shows that a request is a repetition, so a link hashes that too within the key's credit [I7].
+func TestRepetitionsPayForTheirHashing(t *testing.T) {
+	c := newChecker(t, 7)
+	short, long := c.next(nil), c.next(make([]byte, 2*checkBytes))
+	if !c.opens(short) || !c.opens(long) {
+		t.Fatal("a valid request is refused")
+	}
+	hashed := map[*wire.Frame]int{}
+	for _, f := range []*wire.Frame{short, long} {
+		for range 20 {
+			if c.checkAhead(c.signer.Public(), f.Raw()) != nil {
+				hashed[f]++
+			}
+		}
+	}
+	if hashed[short] != 20 || hashed[long] != 3 {
+		t.Errorf("links have hashed %d short and %d long repetitions, want all 20 and the 3 that were earned", hashed[short], hashed[long])
+	}
+}
+
 func TestCreditAndVerdictsAreBounded(t *testing.T) {
 	c := newChecker(t, 1)
 	key := c.signer.Public()
