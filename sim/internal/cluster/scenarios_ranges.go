@@ -290,9 +290,11 @@ func transferredCounts(w *world) {
 	x.doomed = true
 	w.command(x.k.deletion())
 	w.await("the deletion", func() bool { return !x.doomed })
-	x.writer.do(func(c *client, unique int64) kv.Op {
-		txn := fillListed(c, unique).(kv.Txn)
-		txn.Then = txn.Then[:listedKeys/2]
+	x.writer.do(func(_ *client, unique int64) kv.Op {
+		var txn kv.Txn
+		for i := range listedKeys / 2 { // with long values, counting anew would be cheaper than reading these changes
+			txn.Then = append(txn.Then, kv.Put{Key: listedKey(i), Value: fmt.Append(nil, unique)})
+		}
 		return txn
 	})
 	x.writer.do(changeListed)
