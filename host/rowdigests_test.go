@@ -58,3 +58,20 @@ func TestWitnessesVouchForThePageThatTheSenderSends(t *testing.T) {
 		}
 	}
 }
+
+// Otherwise a witness would vouch for a page that no replica sends, and would look up rows for nothing.
+func TestAWitnessPaysAsMuchAsTheSender(t *testing.T) {
+	r := newIndexedReader(t)
+	for i := range 5 {
+		r.run(kv.Put{Key: numberedKey(i), Value: make([]byte, 100<<10)})
+	}
+	var work [2]int
+	for sender := range work {
+		r.work = 0
+		r.askFor(kv.Range{Interval: numberedKeys}, sender)
+		work[sender] = r.work
+	}
+	if work[0] == 0 || work[1] != work[0] {
+		t.Errorf("the sender charges %d units of work, and a witness %d", work[0], work[1])
+	}
+}

@@ -91,7 +91,7 @@ func TestWritesToOtherKeysSendNoFrameAndReadNoRow(t *testing.T) {
 	}
 }
 
-// A request ends early once it has cost enough, so the previous values that a subscriber wants must be free [I4].
+// A request ends early once it has cost enough, so the previous values and row digests that a subscriber wants must be free [I4].
 func TestSubscribersChangeNoCost(t *testing.T) {
 	costs := map[bool]string{}
 	for _, subscribed := range []bool{false, true} {
@@ -102,7 +102,7 @@ func TestSubscribersChangeNoCost(t *testing.T) {
 			l.subscribe(1, "k")
 		}
 		l.host.Plane().TakeTraffic()
-		run(kv.Put{Key: []byte("k")})
+		run(kv.Put{Key: []byte("k"), Value: make([]byte, 100<<10)})
 		if subscribed && len(l.updates[0].Revisions[0].Events[0].Previous) < 200<<10 {
 			t.Fatal("the event lacks its previous value")
 		}

@@ -83,6 +83,31 @@ func TestAForgedPreviousValueIsNeverDelivered(t *testing.T) {
 	}
 }
 
+// A member that has missed the second opening still has the other form, and its marks would accuse a correct sender.
+func TestAnswersToTheReplacedOpeningDoNotCount(t *testing.T) {
+	g := newGroup(t, 4)
+	g.replicas[0].old = true
+	for _, r := range g.replicas[1:] {
+		r.tamper = func(u *Update) []*Update {
+			if r.deaf = true; r.seat == 3 { // so it is sent no second opening, and its answer is late
+				g.watchers[u.Nonce].Disconnected(r.seat)
+			}
+			return []*Update{u}
+		}
+	}
+	w := g.watch("k", withPrevious)
+	if g.changeLongValues(); w.State() != Connecting || w.seats[3].granted {
+		t.Errorf("the subscription has state %d and the members %+v, but only the first has its form", w.State(), w.seats)
+	}
+	for _, r := range g.replicas {
+		r.deaf, r.tamper = false, nil
+	}
+	w.ticksUntil(g.revision())
+	if w.check(g.revision()); len(w.Accused) > 0 {
+		t.Errorf("the subscriber accuses %v", w.Accused)
+	}
+}
+
 func TestALiarCannotReopenAnOpenSubscription(t *testing.T) {
 	g := newGroup(t, 4)
 	w := g.watch("k")

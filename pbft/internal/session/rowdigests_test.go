@@ -1,6 +1,7 @@
 package session
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 
@@ -94,6 +95,36 @@ func TestAPageMustFitTheDigestOfItsWitnesses(t *testing.T) {
 		if (len(out.Done) == 1) != x.done || (len(out.Accused) == 0) != x.done {
 			t.Errorf("%s: %d reads are done, and %+v", name, len(out.Done), out.Accused)
 		}
+	}
+}
+
+// The client has not hashed an answer to another session's question, so the digest in it is only a claim.
+func TestALateResultCountsOnlyByItsOwnDigest(t *testing.T) {
+	truth, page := longPage("v")
+	forged, _ := longPage("w")
+	digest, _ := rowdigest.SumResult(truth, page)
+	c, nonce := askedForRowDigests(t)
+	teller := c.reads[0].teller
+	var out ClientEffects
+	answer := func(from int, nonce uint64, result, page []byte) {
+		a := stateAfter(nonce, 40, 40)
+		if a.Items[0] = (message.ReadItem{Version: 40, Digest: digest, Full: result != nil, Result: result}); page != nil {
+			a.AddPage(page)
+		}
+		c.ReceiveRead(from%4, a, &out)
+	}
+	answer(teller+1, nonce, nil, nil)
+	answer(teller+2, nonce, nil, nil)
+	earlier, foreign := nonce-1, nonce+1<<32
+	for _, nonce := range []uint64{earlier, foreign} {
+		answer(teller+3, nonce, forged, nil)
+		answer(teller+3, nonce, forged, page)
+	}
+	if len(out.Done) > 0 {
+		t.Fatalf("the read ends with %.20q", out.Done[0].Result)
+	}
+	if answer(teller, earlier, truth, page); len(out.Done) != 1 || !bytes.Equal(out.Done[0].Result, truth) {
+		t.Errorf("the true result ends %d reads", len(out.Done))
 	}
 }
 
