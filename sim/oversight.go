@@ -113,6 +113,9 @@ func (o *oversight) event(n *node, e pbft.Event) {
 	o.auditor.Event(e)
 	n.extendWrongClocks(e)
 	if watch := o.watch(n); watch != nil && n.correct() {
+		if e.Kind == pbft.EventCommitted {
+			watch.Committed(e.Seq)
+		}
 		if text := watch.Event(pbft.Ticks(o.w.now/tick), n.id, e); text != "" && (e.Reason != pbft.ReasonSlow || !o.saturated()) {
 			o.w.violate(n, "I9", text)
 		}

@@ -66,6 +66,9 @@ func (t tenures) voted(w *world, cfg *pbft.Config, f *wire.Frame) {
 
 // event is told of each event of a replica.
 func (t tenures) event(r *replica, e pbft.Event) {
+	if r.n.liar == nil && r.cfg != nil && e.Kind == pbft.EventCommitted {
+		t.of(r.n.w, r.cfg).Committed(e.Seq)
+	}
 	if r.n.liar != nil || r.cfg == nil || e.Kind != pbft.EventLeft && e.Kind != pbft.EventEntered || e.Reason == pbft.ReasonReplaced {
 		return
 	}

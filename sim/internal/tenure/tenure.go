@@ -79,13 +79,15 @@ func (w *Watch) hasAllVotes(seq pbft.Seq) bool {
 	return true
 }
 
+// Committed must be told the slots that correct replicas commit.
+func (w *Watch) Committed(seq pbft.Seq) {
+	w.open = slices.DeleteFunc(w.open, func(open pbft.Seq) bool { return open == seq })
+}
+
 // Event must be told the events of correct replicas. It describes a violation, or returns "".
 func (w *Watch) Event(now pbft.Ticks, id int, e pbft.Event) (violation string) {
 	if !w.settled {
 		w.unsettledAt = now
-	}
-	if e.Kind == pbft.EventCommitted {
-		w.open = slices.DeleteFunc(w.open, func(seq pbft.Seq) bool { return seq == e.Seq })
 	}
 	if e.Kind != pbft.EventLeft && e.Kind != pbft.EventEntered || e.View <= w.view {
 		return ""

@@ -91,7 +91,7 @@ func TestViewDoesNotSettleAboveASlotThatLacksACorrectVote(t *testing.T) {
 	if vote(w, 0, 2, 0, 1, 2); w.Settled() {
 		t.Fatal("the view has settled although only a view change can fill its first slot")
 	}
-	w.Event(0, 1, pbft.Event{Kind: pbft.EventCommitted, Seq: 1}) // the liar has voted
+	w.Committed(1) // the liar has voted
 	if vote(w, 0, 3, 0, 1, 2); !w.Settled() {
 		t.Error("a slot that has every correct vote, and is not committed yet, keeps the view from settling")
 	}
