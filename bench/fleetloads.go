@@ -38,6 +38,11 @@ func (f *fleetRun) runLoads(ctx context.Context) error {
 		if out.Failures > 0 {
 			f.failures = append(f.failures, fmt.Errorf("%d %ss failed", out.Failures, name))
 		}
+		if f.o.profile {
+			if err := f.servers.saveDiagnostics(ctx, f.o, f.name()+"/"+name); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }

@@ -25,6 +25,8 @@ const (
 	holdSlack = 2
 	// loopTicks is below the interval at which the shortest lease is renewed.
 	loopTicks = 50
+	// tightLoopTicks takes its place for other requests. A session that waits a tick each time still comes back sooner.
+	tightLoopTicks = 3
 	// dueMarginMillis is how long before a due time all holds end.
 	dueMarginMillis = 20
 	tickMillis      = 10
@@ -66,18 +68,18 @@ type holds struct {
 
 // mayHold notes that a client's request has reached the primary, and applies rule 1.
 func (r *Replica) mayHold(e *entry) bool {
-	kind := &r.holds.others
+	kind, loop := &r.holds.others, Ticks(tightLoopTicks)
 	if e.renewal {
-		kind = &r.holds.renewals
+		kind, loop = &r.holds.renewals, loopTicks
 	} else if !r.holds.manyCallers || !r.sharing.enabled {
 		return false
 	}
-	return kind.gainsByWaiting(e.request.Session, r.now, r.p.PendingCount)
+	return kind.gainsByWaiting(e.request.Session, r.now, loop, r.p.PendingCount)
 }
 
 // gainsByWaiting notes the arrival of a request, and applies rule 1.
-func (n *arrivals) gainsByWaiting(session SessionID, now Ticks, most int) bool {
-	if n.young == nil || now >= n.rotatedAt+loopTicks {
+func (n *arrivals) gainsByWaiting(session SessionID, now, loop Ticks, most int) bool {
+	if n.young == nil || now >= n.rotatedAt+loop {
 		n.old, n.young, n.rotatedAt = n.young, map[SessionID]Ticks{}, now
 	}
 	own, other := max(n.young[session], n.old[session]), n.lastAt
@@ -85,7 +87,7 @@ func (n *arrivals) gainsByWaiting(session SessionID, now Ticks, most int) bool {
 		return false
 	}
 	n.young[session] = now
-	return other != 0 && now <= other+2*holdTicks && (own == 0 || now >= own+loopTicks)
+	return other != 0 && now <= other+2*holdTicks && (own == 0 || now >= own+loop)
 }
 
 // untilDue returns for how many ticks rule 3 allows holds, as far as the state machine decides.

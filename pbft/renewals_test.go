@@ -197,3 +197,18 @@ func TestPromptPrimaryHoldsARenewalForOneTick(t *testing.T) {
 	})
 	g.run(0, 1)
 }
+
+func TestOnlyATightLoopIsSparedTheWaitForTheNextTick(t *testing.T) {
+	for pause, held := range map[Ticks]bool{tightLoopTicks - 1: false, tightLoopTicks: true} {
+		c := newCongested(t)
+		c.r = c.replica(0, nil)
+		c.r.EnableAnnouncements()
+		c.r.EnableFairOrdering()
+		c.r.SetManyCallers(true)
+		c.wait(1)
+		c.give(FromClient, c.request(1, 1).Frame())
+		if c.wait(pause); c.r.mayHold(&entry{request: c.request(2, 1)}) != held {
+			t.Errorf("a session is back after %d ticks, and that it may be held is %t", pause, !held)
+		}
+	}
+}
