@@ -9,9 +9,10 @@ const fullBatchBytes = 32 << 10
 func (r *Replica) SetBusy(busy bool) { r.busy = busy }
 
 // queueingTime returns for how long a frame may be waiting for a CPU, here or at its receiver. It
-// leaves the other half of the view timeout for repairing a real loss.
+// leaves the other half of the view timeout for repairing a real loss. With many callers, the
+// readers of their connections can keep a frame waiting although the node gets a CPU at once.
 func (r *Replica) queueingTime() Ticks {
-	if !r.busy {
+	if !r.busy && !r.holds.manyCallers {
 		return 0
 	}
 	return r.p.ViewTimeout / 2

@@ -226,8 +226,12 @@ func (r *Replica) stillArriving(kind Kind, digest wire.Digest, asked int, at Tic
 	if asked >= 0 {
 		return r.now < at+r.pacer.usualRoundTrip(r.now) || r.offers.from(r.cfg.Members[asked]).Expects(uint64(r.now), uint64(at), fetchedBytes)
 	}
-	if kind == KindRequest && r.now < at+r.queueingTime()/2 || kind == KindBatch && r.now < at+r.queueingTime()/8 {
-		return true // it may be in this node's inbox, where the frames of replicas wait less than those of clients
+	queued := r.queueingTime() / 8
+	if kind == KindRequest && r.busy { // the frames of clients wait longer in the inbox than those of replicas
+		queued = r.queueingTime() / 2
+	}
+	if kind != KindViewChange && r.now < at+queued {
+		return true
 	}
 	if kind != KindRequest || !r.offers.onItsWay(digest, r.now) {
 		return false

@@ -109,3 +109,15 @@ func TestBusyGroupKeepsItsPrimaryWhenAClientSkipsTheBackups(t *testing.T) {
 		t.Errorf("%d requests are done, and the view is %d", done, g.all[1].view)
 	}
 }
+
+func TestReplicaWithManyCallersRepeatsNothingAtOnce(t *testing.T) {
+	c := newCongested(t)
+	c.r.SetManyCallers(true)
+	q := c.request(1, 1)
+	c.give(FromClient, q.Frame())
+	c.propose(c.wall, q)
+	c.wait(c.r.p.ViewTimeout/2 - 1)
+	if c.status(2, Status{Ask: true, Active: true}); c.sent[KindPrepare] != 1 || c.sent[KindStatus] != 0 {
+		t.Errorf("the replica has sent %v", c.sent)
+	}
+}
