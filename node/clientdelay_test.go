@@ -46,12 +46,25 @@ func (d *delayTrial) after(pause time.Duration, busy bool) time.Duration {
 	return d.current()
 }
 
+// delayCase is a run, and the delay that it must return.
+type delayCase struct {
+	run  func(*delayTrial) time.Duration
+	want time.Duration
+}
+
+func checkDelays(t *testing.T, cases map[string]delayCase) {
+	for name, x := range cases {
+		synctest.Test(t, func(t *testing.T) {
+			if got := x.run(new(delayTrial)); got != x.want {
+				t.Errorf("when %s, the delay is %v, want %v", name, got, x.want)
+			}
+		})
+	}
+}
+
 func TestClientDelay(t *testing.T) {
 	const wait = 300 * time.Millisecond
-	for name, x := range map[string]struct {
-		run  func(*delayTrial) time.Duration
-		want time.Duration
-	}{
+	checkDelays(t, map[string]delayCase{
 		"many wait":               {func(d *delayTrial) time.Duration { d.ask(leastWaiters); return d.after(wait, true) }, wait},
 		"a few wait":              {func(d *delayTrial) time.Duration { d.ask(leastWaiters - 1); return d.after(wait, true) }, 0},
 		"the CPU is not at fault": {func(d *delayTrial) time.Duration { d.ask(leastWaiters); return d.after(wait, false) }, 0},
@@ -75,6 +88,12 @@ func TestClientDelay(t *testing.T) {
 			d.answer(d.ask(leastWaiters + 1))
 			return d.after(wait, true)
 		}, 0},
+	})
+}
+
+func TestClientDelayOverTime(t *testing.T) {
+	const wait = 300 * time.Millisecond
+	checkDelays(t, map[string]delayCase{
 		"late copies are answered at once": {func(d *delayTrial) time.Duration {
 			links := d.ask(leastWaiters)
 			<-time.After(wait)
@@ -114,13 +133,7 @@ func TestClientDelay(t *testing.T) {
 			}
 			return d.after(delayPeriod, true).Round(time.Millisecond)
 		}, 0},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			if got := x.run(new(delayTrial)); got != x.want {
-				t.Errorf("when %s, the delay is %v, want %v", name, got, x.want)
-			}
-		})
-	}
+	})
 }
 
 func TestConnectionsAreForgottenOnceTheyAreQuiet(t *testing.T) {
