@@ -153,16 +153,16 @@ func TestWaitForTheCPUDelaysOnlyANodeWithManyLinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d clientDelay
 		d.queue.sampling, d.queue.askedAt = true, time.Now()
-		if d.queue.note(time.Hour); d.queue.mean*requestSteps >= 250*time.Millisecond {
-			t.Errorf("one pause of the process has made the mean wait %v", d.queue.mean)
+		if d.queue.note(time.Hour); d.queue.wait()*requestSteps >= 250*time.Millisecond {
+			t.Errorf("one pause of the process has made the mean wait %v", d.queue.wait())
 		}
 		d.links.Store(leastLinks - 1)
 		if got := d.current(); got != 0 {
 			t.Errorf("with few links the delay is %v", got)
 		}
 		d.links.Add(1)
-		if got := d.current(); got == 0 || got != requestSteps*d.queue.mean {
-			t.Errorf("the delay is %v, and the mean wait %v", got, d.queue.mean)
+		if got := d.current(); got == 0 || got != requestSteps*d.queue.wait() {
+			t.Errorf("the delay is %v, and the mean wait %v", got, d.queue.wait())
 		}
 		<-time.After(2 * waitMemory)
 		d.queue.mu.Lock()
