@@ -188,8 +188,8 @@ fleet-overload: $(FLEET_NEEDS) ## three times the hosts that the nodes' memory a
 	$(FLEET) -agents 300 -newcomers 1200 -memory 128MiB -phases overload -variants own,shared-both $(ARGS)
 	$(FLEET) -agents 100 -newcomers 900 -cpus 0.2 -phases overload -variants own,shared-both $(ARGS)
 
-fleet-released: $(FLEET_NEEDS) ## the same faults, with 250 hosts that use the Go client of v0.5 (TAGMA, ARGS)
-	$(FLEET) -agents 250 -phases primary,replace,liar,restart -variants shared-both -client 6e5939f -protocol 5 $(ARGS)
+fleet-released: $(FLEET_NEEDS) ## the same faults, with hosts that use the Go client of v0.5 (TAGMA, ARGS)
+	$(FLEET) -agents 1000 -phases primary,replace,liar,restart -variants shared-both -client 6e5939f -protocol 5 $(ARGS)
 
 exhaustion: $(if $(TAGMA),,build) ## floods of strangers, connections and sessions cut no link, shut out no other address, and stay within the memory budget (TAGMA, ARGS)
 	$(LIVE) attacks --tagma $(or $(TAGMA),bin/tagma) --pairs 1 --only strangers,connections,sessions $(ARGS)
