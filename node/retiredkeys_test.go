@@ -106,11 +106,12 @@ func (c operatedCluster) awaitObstacle(want string) {
 	})
 }
 
-// The new key never starts, so the old one keeps its seat, and the change stays pending.
+// A replacement does not wait for the new key. But neither that key nor node 2 ever starts,
+// so the next epoch has no quorum with which to record the change, and it stays pending.
 func TestKeyThatAnOperatorReplacesNeitherRotatesNorJoins(t *testing.T) {
 	t.Parallel()
 	c := newOperatedCluster(t, 4, protocol.Newest)
-	c.start(0, 1, 2, 3)
+	c.start(0, 1, 3)
 	o := Options{Dir: c.dirs[3], Log: slog.New(slog.DiscardHandler)}
 	f, err := openFolder(o.Dir)
 	noError(t, err)
@@ -129,6 +130,10 @@ func TestKeyThatAnOperatorReplacesNeitherRotatesNorJoins(t *testing.T) {
 	p := &directory.Proposal{Cluster: c.genesis.ID(), Expires: 1 << 62, Command: &directory.ReplaceNode{ID: 3, With: next}}
 	p.Sign(c.operator)
 	noError(t, operator.Submit(c.ctx, p))
+	pollUntil(t, "the directory shows the change", func() bool {
+		dir, err := operator.Latest(c.ctx)
+		return err == nil && dir.Groups[0].Resizing()
+	})
 	c.awaitObstacle("is changing its members")
 	pollUntil(t, "the node learns that its key is retired", func() bool { return f.retired(c.ctx, auth.PublicKey{}, o) })
 	if err := f.awaitListed(c.ctx, f.Key, o); !errors.Is(err, ErrReplaced) {
