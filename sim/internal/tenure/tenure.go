@@ -19,6 +19,7 @@ type Watch struct {
 	top     pbft.Seq                // the highest slot that its primary has proposed
 	voters  map[pbft.Seq]quorum.Set // of the slots proposed since the last disturbance, until the view settles
 	open    []pbft.Seq              // ascending: the slots proposed in this view that no correct replica has committed
+	done    map[pbft.Seq]bool       // the slots that one has committed, in any view
 	settled bool
 
 	unsettledAt pbft.Ticks // of the last event before the view settled
@@ -26,7 +27,7 @@ type Watch struct {
 
 // New makes a Watch.
 func New(cfg *pbft.Config, correct func(id int) bool) *Watch {
-	return &Watch{cfg: cfg, correct: correct, voters: map[pbft.Seq]quorum.Set{}}
+	return &Watch{cfg: cfg, correct: correct, voters: map[pbft.Seq]quorum.Set{}, done: map[pbft.Seq]bool{}}
 }
 
 // Settled reports whether leaving the present view would be a violation.
@@ -55,7 +56,10 @@ func (w *Watch) Sent(f *wire.Frame, timely bool) {
 	v, _ := m.Vote()
 	voters, counts := w.voters[v.Seq]
 	if v.View == w.view && kind == pbft.KindPrePrepare && v.Seq > w.top {
-		w.top, w.open, counts = v.Seq, append(w.open, v.Seq), true
+		w.top, counts = v.Seq, true
+		if !w.done[v.Seq] { // a primary also repeats what its NewView has proposed again
+			w.open = append(w.open, v.Seq)
+		}
 	}
 	if v.View != w.view || !counts || w.settled {
 		return
@@ -81,6 +85,7 @@ func (w *Watch) hasAllVotes(seq pbft.Seq) bool {
 
 // Committed must be told the slots that correct replicas commit.
 func (w *Watch) Committed(seq pbft.Seq) {
+	w.done[seq] = true
 	w.open = slices.DeleteFunc(w.open, func(open pbft.Seq) bool { return open == seq })
 }
 

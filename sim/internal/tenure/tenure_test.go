@@ -96,3 +96,25 @@ func TestViewDoesNotSettleAboveASlotThatLacksACorrectVote(t *testing.T) {
 		t.Error("a slot that has every correct vote, and is not committed yet, keeps the view from settling")
 	}
 }
+
+// A primary repeats the proposals of its NewView to a backup that lags. Nobody commits those slots again.
+func TestRepeatedProposalOfACommittedSlotDoesNotKeepAViewUnsettled(t *testing.T) {
+	w := newWatch()
+	w.Committed(1)
+	w.Event(0, 1, pbft.Event{Kind: pbft.EventEntered, View: 1})
+	vote(w, 1, 1, 1)
+	if vote(w, 1, 2, 1, 0, 2); !w.Settled() {
+		t.Error("the view does not settle, so its primary could be deposed unnoticed")
+	}
+}
+
+func TestOnlyEarlierSlotsOfItsOwnKeepAViewUnsettled(t *testing.T) {
+	w := newWatch()
+	vote(w, 0, 1, 0)
+	w.Event(0, 1, pbft.Event{Kind: pbft.EventEntered, View: 1})
+	vote(w, 1, 2, 1)
+	vote(w, 1, 3, 1)
+	if vote(w, 1, 2, 0, 2); !w.Settled() {
+		t.Error("a slot of the last view, or a later one in flight, keeps the view from settling")
+	}
+}
