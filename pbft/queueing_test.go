@@ -3,6 +3,8 @@ package pbft
 import (
 	"slices"
 	"testing"
+
+	"github.com/tagma-db/tagma/wire"
 )
 
 // saturate makes every frame wait for its receiver's CPU, for up to 30 ms, and those of clients now and then for 100 ms, but keeps each
@@ -92,11 +94,17 @@ func TestBusyReplicaFetchesAndAsksInTime(t *testing.T) {
 
 // A busy backup waits before it fetches a request. A client that leaves the backups out must not turn that against the primary.
 func TestBusyGroupKeepsItsPrimaryWhenAClientSkipsTheBackups(t *testing.T) {
+	t.Run("short of CPU time", func(t *testing.T) { skipBackups(t, true, false) })
+	t.Run("with many callers", func(t *testing.T) { skipBackups(t, false, true) })
+}
+
+func skipBackups(t *testing.T, busy, manyCallers bool) {
 	g := newTimed(t)
 	for _, r := range g.all {
 		r.EnableAnnouncements()
 		r.EnableFairOrdering()
-		r.SetBusy(true)
+		r.SetBusy(busy)
+		r.SetManyCallers(manyCallers)
 	}
 	g.link = func(int, int, Kind) int { return 30 }
 	g.asks = func(to int, number uint64) int {
@@ -119,5 +127,25 @@ func TestReplicaWithManyCallersRepeatsNothingAtOnce(t *testing.T) {
 	c.wait(c.r.p.ViewTimeout/2 - 1)
 	if c.status(2, Status{Ask: true, Active: true}); c.sent[KindPrepare] != 1 || c.sent[KindStatus] != 0 {
 		t.Errorf("the replica has sent %v", c.sent)
+	}
+}
+
+// One key can open enough connections to count as many callers, so that may delay a fetch only briefly.
+func TestReplicaWithManyCallersFetchesSoon(t *testing.T) {
+	c := newCongested(t)
+	c.r.SetManyCallers(true)
+	c.propose(c.wall, c.request(1, 1))
+	asked := func() bool {
+		_, asked := c.r.store.Asked(KindRequest, c.request(1, 1).Frame().Digest(), 0)
+		return asked
+	}
+	if c.wait(c.r.p.ViewTimeout/16 - 1); asked() {
+		t.Error("the replica has asked for what may be in its own inbox")
+	}
+	if c.wait(2); !asked() {
+		t.Error("the replica has not fetched a request after a sixteenth of the view timeout")
+	}
+	if !c.r.stillArriving(KindBatch, wire.Digest{1}, -1, c.r.now) || c.r.stillArriving(KindViewChange, wire.Digest{1}, -1, c.r.now) {
+		t.Error("a missing batch may be queued, but nobody sends a missing ViewChange unasked")
 	}
 }

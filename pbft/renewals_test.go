@@ -212,3 +212,21 @@ func TestOnlyATightLoopIsSparedTheWaitForTheNextTick(t *testing.T) {
 		}
 	}
 }
+
+// The sessions are remembered in two generations, and other sessions' requests begin a new one.
+func TestSessionIsRememberedForAWholeLoop(t *testing.T) {
+	for _, loop := range []Ticks{tightLoopTicks, loopTicks} {
+		for first := Ticks(1); first <= loop; first++ {
+			var n arrivals
+			for now := Ticks(1); now < first+loop; now++ {
+				n.gainsByWaiting(SessionID{1}, now, loop, 8)
+				if now == first {
+					n.gainsByWaiting(SessionID{2}, now, loop, 8)
+				}
+			}
+			if n.gainsByWaiting(SessionID{2}, first+loop-1, loop, 8) {
+				t.Fatalf("a session of tick %d is forgotten within %d ticks", first, loop)
+			}
+		}
+	}
+}
