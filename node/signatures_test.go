@@ -197,6 +197,16 @@ func TestRepetitionsPayForTheirHashing(t *testing.T) {
 	}
 }
 
+// The links of a key can all see the same credit before they hash [I7].
+func TestLinkThatFindsTheCreditGonePaysForItsHashing(t *testing.T) {
+	c := newChecker(t, 1)
+	key, long := c.signer.Public(), c.next(make([]byte, 2*checkBytes))
+	c.credit[key] = 0
+	if c.begin(signedBy(key, long), costOfCheck(long)) || c.credit[key] != -2*checkCost {
+		t.Errorf("the link may check, or the key's credit is %d", c.credit[key])
+	}
+}
+
 func TestCreditAndVerdictsAreBounded(t *testing.T) {
 	c := newChecker(t, 1)
 	key := c.signer.Public()
