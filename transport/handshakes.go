@@ -54,7 +54,7 @@ type handshakes struct {
 	mu       sync.Mutex
 	all      gate
 	resumeAt time.Time                          // the end of the last pause
-	networks sparse[netip.Prefix, networkQueue] // those with a debt, or with a turn that is not settled
+	networks sparse[netip.Prefix, networkQueue] // those with a debt, with a turn that is not settled, or that are suspect
 	rotation []*networkQueue                    // those in which somebody waits, in the order of their turns
 	waiting  int                                // in all queues
 	timer    *time.Timer                        // calls dispatch when a gate opens; nil until somebody has waited
@@ -65,6 +65,8 @@ type networkQueue struct {
 	gate    gate
 	waiting []*turn // oldest first; the server's limit on unproven connections bounds them
 	running int     // turns that were granted and are not settled
+
+	unprovenAt time.Time // when its last handshake began; zero once one has proven a current key
 }
 
 // turn is one connection's claim to a handshake. The mutex of handshakes guards its fields.
@@ -88,7 +90,7 @@ func (h *handshakes) open(now time.Time) bool { return h.all.open(now) && !h.res
 // queueOf returns the queue of a network. The caller holds h.mu.
 func (h *handshakes) queueOf(from netip.Prefix, now time.Time) *networkQueue {
 	return h.networks.get(from, func(q *networkQueue) bool {
-		return len(q.waiting) == 0 && q.running == 0 && !q.gate.next.After(h.perNetwork.saved(now))
+		return len(q.waiting) == 0 && q.running == 0 && !q.suspect(now) && !q.gate.next.After(h.perNetwork.saved(now))
 	})
 }
 
@@ -101,7 +103,7 @@ func (h *handshakes) delay(from netip.Prefix) time.Duration {
 	behind := func(g gate, others int, r rate) time.Duration {
 		return max(g.next.Sub(now), 0) + time.Duration(others)*r.gap
 	}
-	paused := time.Duration((len(q.waiting)+1)*len(h.rotation)) * h.pause() // each network may have as many
+	paused := time.Duration((len(q.waiting)+1)*h.rivals(q, now)) * h.pause() // each network may have as many
 	return max(behind(q.gate, len(q.waiting), h.perNetwork), behind(h.all, len(h.rotation), h.inAll), paused)
 }
 
@@ -167,7 +169,7 @@ func (h *handshakes) charge(from netip.Prefix, refunded, wasted bool) {
 // dispatch grants the turns that the gates allow, and sets the timer for the next. The caller holds h.mu.
 func (h *handshakes) dispatch(now time.Time) {
 	for h.open(now) {
-		at := slices.IndexFunc(h.rotation, func(q *networkQueue) bool { return q.gate.open(now) })
+		at := h.nextNetwork(now)
 		if at < 0 {
 			break
 		}
@@ -212,6 +214,7 @@ func (h *handshakes) grant(q *networkQueue, now time.Time) {
 	debt := q.gate.next.Add(-time.Duration(q.running) * h.perNetwork.gap) // without the turns that may be refunded
 	t.granted, t.inDebt = true, debt.After(now.Add(-greetBurst/2*h.perNetwork.gap))
 	q.running++
+	q.unprovenAt = now
 	q.gate.take(now, h.perNetwork)
 	h.all.take(now, h.inAll)
 	h.resumeAt = now.Add(h.pause())

@@ -43,6 +43,33 @@ func TestHopelessConnectionIsTurnedAwayAtOnce(t *testing.T) {
 	})
 }
 
+func TestFloodFromManyNetworksDoesNotTakeAllTurnsOfAnOverloadedServer(t *testing.T) {
+	const networks, newcomer = 20, 100
+	withSite(t, 0, func(t *testing.T, s *site) {
+		for host := range networks {
+			s.connect(strangerSeed, host)
+		}
+		s.connect(retiredSeed, 0)
+		s.connect(1, newcomer)
+		<-time.After(suspectTime / 2) // their debts are paid
+		s.delay.Store(int64(overloadDelay - time.Millisecond))
+		for host := range 4 * networks { // as many new ones make the server forget what it can
+			s.handshakes.delay(hostNetwork(1000 + host))
+		}
+		for host := range networks {
+			s.stall((host+1)%networks, 1)
+		}
+		if got := s.connect(retiredSeed, 0); got.kind != TooManyConnections || got.took != 0 {
+			t.Errorf("an address of the flood: %v after %v", got.kind, got.took)
+		}
+		for _, host := range []int{newcomer, newcomer + 1} {
+			if got := s.connect(1, host); got.kind != 0 || got.took > overloadDelay {
+				t.Errorf("host %d: %v after %v", host, got.kind, got.took)
+			}
+		}
+	})
+}
+
 func TestOverloadedServerKeepsItsLinksAndAdmitsOnlyLightKeys(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		expect := func(seed byte, want Kind, changes ...func(*tls.Config)) {

@@ -239,6 +239,9 @@ func (s *Server) attend(a *applicant) {
 		kind = Overloaded
 	}
 	tunnel := err == nil && c.wantsTunnel()
+	if (err == nil || kind == AtCapacity || kind == Overloaded) && a.phase == begun && !s.options.Retired(key) {
+		a.queues.proven(a.turn)
+	}
 	refunded := a.phase == begun && s.settle(a, key, err == nil && !tunnel)
 	if tunnel {
 		s.serveTunnel(c, key)
