@@ -16,7 +16,7 @@ import (
 //  1. It notes how long each connection waits for the reply to a request.
 //  2. Ten times a second it takes the median of each key's connections that wait, or have lately, and then the median
 //     of the keys. A few heavy keys therefore change nothing: they wait for their own requests, while the scheduler serves
-//     the others. If only a few keys call at all, they count only if they have most of the connections.
+//     the others. If only a few keys call at all, it takes the wait that the keys with most of the connections reach.
 //  3. While the node has CPU time to spare, that median is the usual wait, which links and disks cause.
 //  4. While it has none, the rest is the delay. The server then admits newcomers slowly, or not at all.
 //  5. A frame that waits for the CPU has not been read, so a sudden overload shows late in that median. A node with many
@@ -141,17 +141,24 @@ func (d *clientDelay) median() (_ time.Duration, ok bool) {
 	slices.SortFunc(d.waits, func(a, b keyWait) int {
 		return cmp.Or(bytes.Compare(a.key[:], b.key[:]), cmp.Compare(a.length, b.length))
 	})
-	var medians []time.Duration
-	first, links := 0, 0
+	var medians []keyWait
+	first := 0
 	for i, w := range d.waits {
 		if i+1 == len(d.waits) || d.waits[i+1].key != w.key {
-			if medians, first = append(medians, d.waits[(first+i+1)/2].length), i+1; len(medians) < leastWaiters {
-				links += d.connections(w.key)
-			}
+			medians, first = append(medians, d.waits[(first+i+1)/2]), i+1
 		}
 	}
-	slices.Sort(medians)
-	return medians[(len(medians)-1)/2], len(medians) >= leastWaiters || 2*int64(links) > d.links.Load()
+	slices.SortFunc(medians, func(a, b keyWait) int { return cmp.Compare(b.length, a.length) }) // longest first
+	if len(medians) >= leastWaiters {
+		return medians[len(medians)/2].length, true
+	}
+	links := 0
+	for _, m := range medians {
+		if links += d.connections(m.key); 2*int64(links) > d.links.Load() {
+			return m.length, true
+		}
+	}
+	return 0, false
 }
 
 // manyCallers reports whether a slot for each request would take much of the node's CPU time.

@@ -5,13 +5,16 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // delayTrial drives a clientDelay in virtual time.
 type delayTrial struct {
 	clientDelay
-	keys byte // used so far
+	keys  byte // used so far
+	count map[transport.Key]int
 }
 
 // ask has so many new connections send a request, each with a key of its own.
@@ -25,7 +28,11 @@ func (d *delayTrial) ask(count int) (links []*transport.Link) {
 
 // askAs is ask for connections of one key.
 func (d *delayTrial) askAs(key transport.Key, count int) (links []*transport.Link) {
-	d.connections = func(transport.Key) int { return count }
+	if d.count == nil {
+		d.count = map[transport.Key]int{}
+		d.connections = func(key transport.Key) int { return d.count[key] }
+	}
+	d.count[key] += count
 	for range count {
 		links = append(links, new(transport.Link))
 		d.asked(links[len(links)-1], key, time.Now())
@@ -89,6 +96,32 @@ func TestClientDelay(t *testing.T) {
 			return d.after(wait, true)
 		}, 0},
 	})
+}
+
+func TestClientDelayOfAFleetWithOneKey(t *testing.T) {
+	const wait, fleet = 300 * time.Millisecond, 40
+	run := func(served int, others func(*delayTrial)) func(*delayTrial) time.Duration {
+		return func(d *delayTrial) time.Duration {
+			d.links.Store(fleet + 2)
+			d.answer(d.askAs(transport.Key{}, fleet)[:served])
+			others(d)
+			return d.after(wait, true)
+		}
+	}
+	checkDelays(t, map[string]delayCase{
+		"it is served, and two small keys wait": {run(fleet, func(d *delayTrial) { d.ask(2) }), 0},
+		"it waits, and a small key is served":   {run(0, func(d *delayTrial) { d.answer(d.ask(1)) }), wait},
+		"most of it is served":                  {run(fleet/2+1, func(*delayTrial) {}), 0},
+		"most of it waits":                      {run(fleet/2-1, func(*delayTrial) {}), wait},
+	})
+}
+
+func TestRequestCountsForTheKeyOfItsConnection(t *testing.T) {
+	p, key, connections := connectionsOfOneKey(t, 1)
+	l := connections[0].accepted
+	if p.asked(l, &wire.Frame{Header: wire.Header{Kind: uint8(pbft.KindRequest)}}); p.delay.waiters[l].key != key {
+		t.Errorf("it counts for %v", p.delay.waiters[l].key)
+	}
 }
 
 func TestClientDelayOverTime(t *testing.T) {
