@@ -150,9 +150,14 @@ func (a *app) keep(ctx context.Context, c *client.Client, id int64, once bool) e
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(min(ttl/3, time.Until(alive)/2)):
+		case <-time.After(renewalPause(ttl, asked, alive)):
 		}
 	}
+}
+
+// renewalPause counts a third of the TTL from the start of the last renewal, as client.Keep does.
+func renewalPause(ttl time.Duration, asked, alive time.Time) time.Duration {
+	return min(time.Until(asked.Add(ttl/3)), time.Until(alive)/2)
 }
 
 func parseLease(text string) (int64, error) {
