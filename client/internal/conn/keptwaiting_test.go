@@ -1,11 +1,13 @@
 package conn
 
 import (
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/transport"
 )
 
@@ -31,6 +33,36 @@ func TestClientWaitsForMembersThatAreBusy(t *testing.T) {
 			t.Errorf("with the failures %v, settled is %t", failures, settled)
 		}
 	}
+}
+
+func TestSilentMemberCountsAsBusyForLessThanTheDefaultTimeout(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = listener.Close() }()
+	id, err := transport.NewIdentity(testKey(0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	link := transport.Dial(transport.DialOptions{Address: listener.Addr().String(), Want: id.Key(), Identity: id, Inbox: transport.NewInbox(0)})
+	defer link.Close()
+	silent, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = silent.Close() }()
+	if _, err := silent.Read(make([]byte, 1)); err != nil { // of the hello
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		for age, want := range map[time.Duration]bool{3 * time.Second: true, 4 * time.Second: false} {
+			p := &Peer{Link: link, dialed: sshagent.Now().Add(-age), stalls: new(stalls)}
+			if got := p.keptWaiting(); got != want && link.Handshaking() { // else a stalled machine has let it time out
+				t.Errorf("after %v, keptWaiting is %t", age, got)
+			}
+		}
+	})
 }
 
 func TestClientThatIsServedDoesNotWait(t *testing.T) {

@@ -12,6 +12,7 @@ func TestShortEntriesOfAGenesisAreNotDecoded(t *testing.T) {
 	many := func(entry string) string { return "[" + strings.Repeat(entry+",", 20_000) + entry + "]" }
 	for name, fields := range map[string]string{
 		"nodes":            `"nodes":` + many("{}"),
+		"padded nodes":     `"nodes":` + many("{"+strings.Repeat(" ", minKeyText-5)+"}"),
 		"the wrong type":   `"nodes":` + many("0"),
 		"a repeated field": `"NODES":` + many("{}") + `,"nodes":[]`,
 		"clients":          `"clients":` + many(`""`),
