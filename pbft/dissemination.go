@@ -99,22 +99,17 @@ func (r *Replica) onHave(from int, h *message.Have) {
 	r.monitor.period.announced = true
 	var answers []*offer
 	for _, claim := range h.Requests {
-		if q := r.store.Request(claim.Digest); q != nil && h.Overdue && r.isPrimary() {
-			r.proposePromptly()
-			r.takeBack(from, q)
+		if h.Overdue && r.isPrimary() {
+			r.onOverdue(from, claim)
 		}
 		x := r.offerOf(from, claim)
 		if x == nil {
 			continue
 		}
-		if h.Overdue && r.isPrimary() && !x.overdue.Has(from) {
-			x.overdue.Add(from)
-			if x.refused && x.entry == nil { // the relayed copy may have come first, and passed for a fetched one
-				r.fetchFrom(from, x.digest)
-			}
-			x.refused = false // it may displace a rival now
+		if x.holders.Add(from); x.rival != nil {
+			r.reviewSetAside(x) // an offer that is not needed ends at the next tick
 		}
-		if x.holders.Add(from); x.entry == nil {
+		if x.entry == nil {
 			continue
 		}
 		if e := x.entry; !x.holders.Has(r.self) && !e.excess {
@@ -138,18 +133,10 @@ func (r *Replica) offerOf(from int, claim message.Holding) *offer {
 	if e := r.pool.find(q); e != nil && e.request.Frame().Digest() == claim.Digest {
 		return r.offers.hold(e, r.now)
 	}
-	return nil
-}
-
-// displaces reports whether a request from a peer takes the place of one with its number
-// that still waits for holders. The backups may be timing it, and never accept the other.
-func (r *Replica) displaces(from int, q *Request, rival *entry) bool {
-	f := q.Frame()
-	if !rival.waiting || f.Digest() == rival.request.Frame().Digest() {
-		return false
+	if x := r.offers.byDigest[claim.Digest]; x != nil && x.rival != nil {
+		return x
 	}
-	x := r.offers.byDigest[f.Digest()]
-	return (x == nil || x.overdue != 0) && r.judgeNow(q) == Admissible && r.pool.admits(q, from, r.isPrimary())
+	return nil
 }
 
 // judgeOffer releases a request for ordering once a quorum holds it. A backup starts its
@@ -179,10 +166,18 @@ func (r *Replica) judgeOffer(x *offer) {
 // and that have stopped arriving from their client.
 func (r *Replica) offersDue() {
 	r.offers.expireSenders(r.now)
+	for _, x := range r.offers.order { // before retain, because a request that returns adds offers
+		if x.rival != nil && !r.reviewSetAside(x) {
+			x.rival, x.refused, x.owed, x.next = nil, true, 0, 0
+		}
+	}
 	var again []*offer
 	r.offers.retain(func(x *offer) bool {
 		switch {
+		case x.rival != nil:
+			return true
 		case x.entry == nil:
+			r.fetchOwed(x)
 			return r.store.Request(x.digest) == nil && r.pull(x)
 		case x.entry.gone:
 			return false

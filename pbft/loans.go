@@ -50,11 +50,3 @@ func (p *requestPool) recallable() (list []*entry) {
 	}
 	return list
 }
-
-// takeBack makes a request pending again that the primary had announced before it recalled its place.
-// A backup that hands it over sends no copy, because it knows the primary as a holder.
-func (r *Replica) takeBack(from int, q *Request) {
-	if r.sharing.enabled && r.pool.find(q) == nil {
-		r.onRequest(from, q)
-	}
-}

@@ -15,15 +15,16 @@ func (r *Replica) onRequest(from int, q *Request) {
 	proposed, had := r.isProposed(q), r.store.Request(q.Frame().Digest()) != nil
 	wanted := r.store.AddRequest(q)
 	r.recheck = r.recheck || wanted
-	pulled := from >= 0 && r.offers.takePulled(q.Frame(), r.cfg.Members[from], r.now, 2*r.p.ViewTimeout)
+	pulled := from >= 0 && r.offers.takePulled(q.Frame(), from, r.cfg.Members[from], r.now, 2*r.p.ViewTimeout) && !r.isUnasked(from, q)
 	if from >= 0 && !pulled && !wanted && r.isPrimary() && had {
 		r.proposePromptly()
 	}
-	if e := r.pool.find(q); e != nil && from >= 0 && !wanted && r.displaces(from, q, e) {
-		r.pool.discard(e)
-	} else if e != nil {
+	rival := r.pool.find(q)
+	if rival != nil && from >= 0 && !wanted && r.displaces(from, q, rival) {
+		r.pool.discard(rival)
+	} else if rival != nil {
 		if from >= 0 && !pulled {
-			r.onRelayedAgain(from, q, e)
+			r.onRelayedAgain(from, q, rival)
 		}
 		return
 	}
@@ -58,6 +59,7 @@ func (r *Replica) onRequest(from int, q *Request) {
 	} else {
 		r.holdExcess(e)
 	}
+	r.succeed(e, rival)
 }
 
 // isProposed reports whether a proposal that has yet to execute waits for a request. It is one

@@ -51,6 +51,11 @@ type offer struct {
 	tries    int
 	asked    auth.PublicKey // the holder that was last asked for it
 	refused  bool           // it has arrived and was not kept, so it is not fetched again
+
+	// At the primary, of a request that was handed over and is not pending (see rivals.go).
+	rival  *entry     // the request with its number for which it is set aside; nil: none
+	owed   quorum.Set // who has handed it over, and has neither sent it nor been asked for it
+	owedAt Ticks      // when the last of them did so
 }
 
 // offers tracks the dissemination of large requests, which is kept apart from their
@@ -116,6 +121,7 @@ func (o *offers) hold(e *entry, now Ticks) *offer {
 		o.insert(x)
 	case x.entry == nil:
 		o.unheld[x.first]--
+		x.rival, x.owed = nil, 0
 	default:
 		x.entry = e
 		return x
@@ -174,11 +180,12 @@ func (o *offers) work() Ticks {
 // takePulled reports whether a request from a peer is one that was fetched for its
 // announcement alone. Unless it becomes pending, its offer then ends after linger. The primary
 // may be fetching it from that peer too, and gets twice the time that it took here.
-func (o *offers) takePulled(f *wire.Frame, peer auth.PublicKey, now, linger Ticks) bool {
+func (o *offers) takePulled(f *wire.Frame, from int, peer auth.PublicKey, now, linger Ticks) bool {
 	x := o.byDigest[f.Digest()]
 	if x == nil || x.entry != nil {
 		return false
 	}
+	x.owed &^= 1 << from
 	if x.refused, x.next = true, now+linger; x.tries > 0 {
 		x.skew = min(Ticks(o.from(peer).Skew(uint64(now), len(f.Raw()))), 2*(now-x.since))
 	}

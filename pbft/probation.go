@@ -135,8 +135,11 @@ func (r *Replica) forward(q *Request) {
 // request says so in a Have instead: its copy may only be the late answer to a fetch.
 func (r *Replica) onRelayedAgain(from int, q *Request, e *entry) {
 	e.by.Add(from)
-	if r.isPrimary() && !r.offers.holders(q.Frame().Digest()).Has(from) {
+	if r.isUnasked(from, q) {
 		r.pool.release(e, r.now)
+	}
+	if r.isPrimary() && q.Frame().Digest() != e.request.Frame().Digest() && !e.proposed && !r.isStuck(e) {
+		r.setAside(q, 1<<from, e)
 	}
 }
 
