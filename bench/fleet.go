@@ -133,22 +133,22 @@ type fleetRun struct {
 	*fleetTrial
 	o         options
 	servers   *fleetServers
-	fleet     *agents
-	newcomers *agents // of the overload phase; nil without it
-	writer    *agents // one more host, at the normal priority: it makes the changes, and reads the leases
+	fleet     hostProcesses
+	newcomers hostProcesses // of the overload phase; nil without it
+	writer    *agents       // one more host, at the normal priority: it makes the changes, and reads the leases
 }
 
 func (f *fleetRun) start(ctx context.Context, l *lab, program string) (err error) {
-	args := []string{"nice", "-n", fmt.Sprint(f.o.fleet.nice), program}
+	processes := f.o.fleet.processes
+	if f.requests {
+		processes = 1
+	}
 	if f.o.fleet.has("overload") {
-		if f.newcomers, err = l.startAgents(ctx, args...); err != nil {
+		if f.newcomers, err = l.startHostProcesses(ctx, f.o, program, f.name()+"/newcomers", processes); err != nil {
 			return err
 		}
 	}
-	if f.o.profile {
-		args = append(args, f.o.outFile(f.name()+"/agents.pprof"))
-	}
-	if f.fleet, err = l.startAgents(ctx, args...); err != nil {
+	if f.fleet, err = l.startHostProcesses(ctx, f.o, program, f.name()+"/agents", processes); err != nil {
 		return err
 	}
 	if f.writer, err = l.startAgents(ctx, program); err != nil {

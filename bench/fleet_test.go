@@ -27,8 +27,21 @@ func TestFleetCheckFailsOnEachKindOfLoss(t *testing.T) {
 		{hostWith(fleet.Losses{Leases: 1, Events: 1}), true, "1 events"},
 		{fleet.State{Lease: 1, Failure: "timeout", Losses: before[0].Losses}, true, "1 of 1 hosts have no lease or no watch\n  - 1 × timeout"},
 	} {
-		if got := fmt.Sprint(new(fleetPhase).judge(before, []fleet.State{c.after}, c.mayLose)); !strings.Contains(got, c.want) {
+		if got := fmt.Sprint(new(fleetPhase).judge(before, []fleet.State{c.after}, c.mayLose, false)); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
+
+func TestFleetCheckThatLetsLeasesEndAllowsNothingElse(t *testing.T) {
+	for want, after := range map[string]fleet.State{
+		"<nil>":         hostWith(fleet.Losses{Leases: 1}),
+		"1 watches":     hostWith(fleet.Losses{Leases: 1, Watches: 1}),
+		"1 events":      hostWith(fleet.Losses{Events: 1}),
+		"have no lease": {Watching: true, Losses: fleet.Losses{Leases: 1}},
+	} {
+		if got := fmt.Sprint(new(fleetPhase).judge(nil, []fleet.State{after}, false, true)); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -71,45 +71,7 @@ func call[Result, Argument any](a *agents, method string, argument Argument) (re
 	return result, nil
 }
 
-func (a *agents) start(hosts []fleet.Access) error {
-	_, err := call[fleet.None](a, "Start", hosts)
-	return err
-}
-
 func (a *agents) connect(hosts []fleet.Access, limit time.Duration) error {
 	_, err := call[fleet.None](a, "Connect", fleet.Connection{Hosts: hosts, Limit: limit})
 	return err
-}
-
-func (a *agents) stop() error {
-	_, err := call[fleet.None](a, "Stop", fleet.None{})
-	return err
-}
-
-func (a *agents) states() ([]fleet.State, error) {
-	return call[[]fleet.State](a, "States", fleet.None{})
-}
-
-const pollInterval = 200 * time.Millisecond
-
-// await returns the hosts' states once all are as wanted, or after a time limit.
-func (a *agents) await(ctx context.Context, limit time.Duration, wanted func(fleet.State) bool) ([]fleet.State, error) {
-	for end := time.Now().Add(limit); ; {
-		states, err := a.states()
-		if err != nil || countHosts(states, wanted) == len(states) || time.Now().After(end) {
-			return states, err
-		}
-		if !launch.Sleep(ctx, pollInterval) {
-			return nil, ctx.Err()
-		}
-	}
-}
-
-func countHosts(states []fleet.State, wanted func(fleet.State) bool) (n int) {
-	for _, s := range states {
-		if wanted(s) {
-			n++
-		}
-	}
-	return n
 }

@@ -19,16 +19,17 @@ type fleetLoad struct {
 
 // runLoads measures puts and then gets, each after a warm-up.
 func (f *fleetRun) runLoads(ctx context.Context) error {
-	if err := f.fleet.connect(f.accesses(0, f.hosts), f.o.fleet.wait); err != nil {
+	hosts := f.fleet[0] // this phase has one process
+	if err := hosts.connect(f.accesses(0, f.hosts), f.o.fleet.wait); err != nil {
 		return err
 	}
 	for _, name := range []string{"put", "get"} {
-		if _, err := call[fleet.Outcome](f.fleet, "Request", fleet.Load{Put: name == "put", Duration: f.o.turn / 5}); err != nil {
+		if _, err := call[fleet.Outcome](hosts, "Request", fleet.Load{Put: name == "put", Duration: f.o.turn / 5}); err != nil {
 			return err
 		}
 		stopProfile := f.servers.startProfile(ctx, f.o, f.name()+"/"+name)
 		began, meter := time.Now(), f.servers.meter(f.fleet)
-		out, failure := call[fleet.Outcome](f.fleet, "Request", fleet.Load{Put: name == "put", Duration: f.o.turn})
+		out, failure := call[fleet.Outcome](hosts, "Request", fleet.Load{Put: name == "put", Duration: f.o.turn})
 		seconds := time.Since(began).Seconds()
 		cost, err := meter()
 		if err := errors.Join(failure, err, stopProfile()); err != nil {

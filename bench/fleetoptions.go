@@ -18,11 +18,11 @@ type fleetOptions struct {
 	sizes                             []int // agents, parsed
 	requesters, newcomers             int
 	idle, wait                        time.Duration
-	nice                              int
+	nice, processes                   int
 	memory                            string
 	protocol                          int
 	client                            string // a commit
-	check                             bool
+	upgrade, check, leasesMayEnd      bool
 }
 
 // words is a flag with a comma-separated list.
@@ -67,11 +67,14 @@ func (o *fleetOptions) register(f *flag.FlagSet) {
 	f.IntVar(&o.newcomers, "newcomers", 2000, "fleet: hosts that arrive in the overload phase")
 	f.DurationVar(&o.idle, "idle", 15*time.Second, "fleet: duration of the idle phase")
 	f.DurationVar(&o.wait, "wait", 100*time.Second, "fleet: longest wait for the hosts to join or to see a change")
-	f.IntVar(&o.nice, "nice", 10, "fleet: niceness of the hosts' process")
+	f.IntVar(&o.nice, "nice", 10, "fleet: niceness of the hosts' processes")
+	f.IntVar(&o.processes, "processes", 1, "fleet: processes over which the hosts are spread, except in the requests phase")
 	f.StringVar(&o.memory, "memory", "", "fleet: memory budget of each Tagma node, a `size` such as 256MiB (default: the node's)")
 	f.IntVar(&o.protocol, "protocol", 0, "fleet: protocol `version` of the Tagma cluster (default: the newest)")
+	f.BoolVar(&o.upgrade, "upgrade", false, "fleet: upgrade the Tagma cluster from -protocol to the newest version before the hosts start")
 	f.StringVar(&o.client, "client", "", "fleet: build the hosts with the Go client of this `commit`; an older one needs -protocol")
 	f.BoolVar(&o.check, "check", false, "fleet: fail if a host of Tagma does not join, loses a lease, a watch or an event, or waits without a reason")
+	f.BoolVar(&o.leasesMayEnd, "leases-may-end", false, "fleet: with -check, only count lost leases, if their hosts take new ones")
 }
 
 func (o *fleetOptions) validate() error {
@@ -87,6 +90,8 @@ func (o *fleetOptions) validate() error {
 		return fmt.Errorf("-requesters must be from 1 to %d", maxFleet)
 	case o.newcomers < 1 || o.has("overload") && o.newcomers > maxFleet-slices.Max(o.sizes):
 		return fmt.Errorf("-newcomers must be positive, and with -agents at most %d", maxFleet)
+	case o.processes < 1 || o.processes > maxFleet:
+		return fmt.Errorf("-processes must be from 1 to %d", maxFleet)
 	case o.idle <= 0 || o.wait <= 0:
 		return errors.New("-idle and -wait must be positive")
 	case o.check && !slices.Contains(o.systems, "tagma"):

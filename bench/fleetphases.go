@@ -91,11 +91,11 @@ func (f *fleetRun) runPhase(ctx context.Context, step fleetStep, hold time.Durat
 	if err := errors.Join(err, stopProfile()); err != nil {
 		return errors.Join(failure, err)
 	}
-	after, err := f.audit(f.fleet)
+	after, err := f.auditFleet(ctx)
 	if err != nil {
 		return errors.Join(failure, err)
 	}
-	if err := p.judge(before, after, step.mayLose); err != nil {
+	if err := p.judge(before, after, step.mayLose, f.o.fleet.leasesMayEnd); err != nil {
 		f.failures = append(f.failures, fmt.Errorf("%s: %w", step.name, err))
 	}
 	f.phases = append(f.phases, p)
@@ -111,9 +111,22 @@ func pause(ctx context.Context, d time.Duration) error {
 	return ctx.Err()
 }
 
+// auditFleet is audit for the whole fleet. If leases may end, it gives their hosts time to take new ones.
+func (f *fleetRun) auditFleet(ctx context.Context) ([]fleet.State, error) {
+	for end := time.Now().Add(f.o.fleet.wait); ; {
+		states, err := f.audit(f.fleet)
+		if err != nil || !f.o.fleet.leasesMayEnd || countHosts(states, fleet.State.Joined) == len(states) || time.Now().After(end) {
+			return states, err
+		}
+		if err := pause(ctx, renewalInterval); err != nil {
+			return nil, err
+		}
+	}
+}
+
 // audit returns the hosts' states. A host whose key the cluster no longer has under its lease has
 // lost that, also if it has not noticed yet.
-func (f *fleetRun) audit(hosts *agents) ([]fleet.State, error) {
+func (f *fleetRun) audit(hosts hostProcesses) ([]fleet.State, error) {
 	states, err := hosts.states()
 	if err != nil {
 		return nil, err
@@ -128,7 +141,7 @@ func (f *fleetRun) audit(hosts *agents) ([]fleet.State, error) {
 }
 
 // judge counts the hosts and their losses, and returns what is wrong with them.
-func (p *fleetPhase) judge(before, after []fleet.State, mayLose bool) (err error) {
+func (p *fleetPhase) judge(before, after []fleet.State, mayLose, leasesMayEnd bool) (err error) {
 	var causes, reasons []string
 	for i, s := range after {
 		var old fleet.State
@@ -146,7 +159,7 @@ func (p *fleetPhase) judge(before, after []fleet.State, mayLose bool) (err error
 	if p.joined = len(after) - len(reasons); len(reasons) > 0 {
 		err = fmt.Errorf("%d of %d hosts have no lease or no watch%s", len(reasons), len(after), summarise(reasons))
 	}
-	if p.lost.Events > 0 || !mayLose && len(causes) > 0 {
+	if p.lost.Events > 0 || !mayLose && (p.lost.Watches > 0 || p.lost.Leases > 0 && !leasesMayEnd) {
 		err = errors.Join(err, fmt.Errorf("the hosts lost %d leases, %d watches and %d events%s", p.lost.Leases, p.lost.Watches, p.lost.Events, summarise(causes)))
 	}
 	return err

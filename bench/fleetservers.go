@@ -45,14 +45,14 @@ type fleetCost struct {
 }
 
 // meter returns a function that reports the cost since this call.
-func (s *fleetServers) meter(hosts *agents) func() (fleetCost, error) {
-	read := func() (servers []cost, agents cost, err error) {
-		agents, err = costOf(hosts.cmd.Process.Pid)
+func (s *fleetServers) meter(hosts hostProcesses) func() (fleetCost, error) {
+	read := func() (servers []cost, agentSeconds float64, err error) {
+		agentSeconds, err = hosts.cpuSeconds()
 		for id := range s.servers {
 			c, failure := s.cost(id)
 			servers, err = append(servers, c), errors.Join(err, failure)
 		}
-		return servers, agents, err
+		return servers, agentSeconds, err
 	}
 	before, agentsBefore, failure := read()
 	return func() (sum fleetCost, err error) {
@@ -61,7 +61,7 @@ func (s *fleetServers) meter(hosts *agents) func() (fleetCost, error) {
 		for _, c := range after {
 			sum.residentMiB += c.residentMiB
 		}
-		sum.agentSeconds = agentsAfter.cpuSeconds - agentsBefore.cpuSeconds
+		sum.agentSeconds = agentsAfter - agentsBefore
 		return sum, errors.Join(failure, err)
 	}
 }

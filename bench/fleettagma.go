@@ -34,7 +34,16 @@ func (l *lab) startTagmaFleet(ctx context.Context, o options, v variant, keys in
 	}
 	v.moreClients = keys
 	s := l.newTagma(v)
-	return &fleetServers{s, tagmaFleet{s, l}, l, make([]cost, groupSize)}, l.launchTagma(ctx, s, v, groupSize, flags...)
+	cluster := tagmaFleet{s, l}
+	servers := &fleetServers{s, cluster, l, make([]cost, groupSize)}
+	if err := l.launchTagma(ctx, s, v, groupSize, flags...); err != nil || !o.fleet.upgrade {
+		return servers, err
+	}
+	if err := servers.awaitReady(ctx, o); err != nil {
+		return nil, err
+	}
+	_, err := cluster.operate(ctx, "upgrade", "--yes")
+	return servers, err
 }
 
 func (t tagmaFleet) access(key int) fleet.Access {

@@ -179,6 +179,7 @@ bench-links: host-tools ## etcd and Tagma on the same limited links, from one an
 ##@ Many clients (need root, except exhaustion)
 
 FLEET := $(GO) run -C bench . -workloads fleet -check -systems tagma -tagma $(abspath $(or $(TAGMA),bin/tagma))
+FLEET_RELEASED := $(FLEET) -phases primary,replace,liar,restart -variants shared-both -client 6e5939f -protocol 5
 FLEET_NEEDS := $(if $(TAGMA),,build) host-tools
 
 fleet: $(FLEET_NEEDS) ## 1,000 hosts join, with and without shared keys and addresses, and lose nothing while nodes fail (TAGMA, ARGS)
@@ -189,7 +190,8 @@ fleet-overload: $(FLEET_NEEDS) ## three times the hosts that the nodes' memory a
 	$(FLEET) -agents 100 -newcomers 900 -cpus 0.2 -phases overload -variants own,shared-both $(ARGS)
 
 fleet-released: $(FLEET_NEEDS) ## the same faults, with hosts that use the Go client of v0.5 (TAGMA, ARGS)
-	$(FLEET) -agents 1000 -phases primary,replace,liar,restart -variants shared-both -client 6e5939f -protocol 5 $(ARGS)
+	$(FLEET_RELEASED) -agents 250 $(ARGS)
+	$(FLEET_RELEASED) -agents 1000 -upgrade -processes 10 -leases-may-end $(ARGS)
 
 exhaustion: $(if $(TAGMA),,build) ## floods of strangers, connections and sessions cut no link, shut out no other address, and stay within the memory budget (TAGMA, ARGS)
 	$(LIVE) attacks --tagma $(or $(TAGMA),bin/tagma) --pairs 1 --only strangers,connections,sessions $(ARGS)
