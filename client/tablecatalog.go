@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/catalog"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -56,7 +57,7 @@ func openTable(ctx context.Context, name string, home *Client) (*Table, error) {
 	pair, ok, err := home.Get(home.Soon(ctx), descriptorKey.Key)
 	switch {
 	case errors.Is(err, kv.CodeNotLoggedIn):
-		return nil, tableError(kv.CodeNotLoggedIn, "run `tagma user login NAME --table "+name+"`", "%v", kv.CodeNotLoggedIn)
+		return nil, tableError(kv.CodeNotLoggedIn, "run `tagma user login NAME --table "+shell.Word(name)+"`", "%v", kv.CodeNotLoggedIn)
 	case err != nil:
 		return nil, err
 	case !ok:

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -138,7 +139,7 @@ func (t *Table) finishCreation(ctx context.Context, want TableLayout, o TableOpt
 	case err != nil:
 		return err
 	case state >= shardLocked:
-		return tableError(ErrTableExists, "finish that with `tagma table delete "+t.name+" --yes`", "table %q already exists, and its deletion is unfinished", t.name)
+		return tableError(ErrTableExists, "finish that with `tagma table delete "+shell.Word(t.name)+" --yes`", "table %q already exists, and its deletion is unfinished", t.name)
 	case state != shardProtected || password == "" || t.Layout() != want:
 		return tableExists(t.name)
 	}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -85,11 +86,13 @@ func (a *app) userCmd() *cobra.Command {
 		if err := a.login(cmd.Context(), c, args[0], password); err != nil {
 			return err
 		}
-		return a.tell(&jsonDone{a.header(c, 0)}, "Logged in%s; use --user %s", loginLifetime(cmd.Context(), c), args[0])
+		return a.tell(&jsonDone{a.header(c, 0)}, "Logged in%s; use --user %s", loginLifetime(cmd.Context(), c), shell.Word(args[0]))
 	})
 	for _, cmd := range []*cobra.Command{add, passwd, login} {
 		cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
-			return noPassword(args[0], "run `"+cmd.CommandPath()+" %s` and enter the password at the prompt or on standard input")
+			return noPassword(args[0], func(name string) string {
+				return "run `" + cmd.CommandPath() + " " + shell.Word(name) + "` and enter the password at the prompt or on standard input"
+			})
 		}
 	}
 	cmd.AddCommand(add, passwd, login,
@@ -172,11 +175,16 @@ Authentication must be enabled. The exit code is 4 if a user is found.`
 // noPassword refuses NAME:PASSWORD, which etcdctl takes: others on the computer see
 // arguments, and a user of that name would show the password to all. next says what to do
 // with the name alone.
-func noPassword(user, next string) error {
+func noPassword(user string, next func(name string) string) error {
 	if name, _, found := strings.Cut(user, ":"); found {
-		return usage(fmt.Sprintf(next, name), "the user's name has a colon: passwords are not accepted on the command line, where other users can see them")
+		return usage(next(name), "the user's name has a colon: passwords are not accepted on the command line, where other users can see them")
 	}
 	return nil
+}
+
+// logInFirst is the next step for a password in --user.
+func logInFirst(name string) string {
+	return fmt.Sprintf("run `tagma user login %[1]s` once, then --user %[1]s", shell.Word(name))
 }
 
 // newPassword asks twice, if a person types.

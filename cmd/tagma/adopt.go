@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/founding"
@@ -69,7 +70,7 @@ func (a *adoption) run(genesis, dir string) error {
 		return err
 	}
 	if a.dryRun {
-		return a.tell(r, "dry run; once the others confirm this ID, repeat the command with --cluster %s and without --dry-run", r.Cluster)
+		return a.tell(r, "dry run; once the others confirm this ID, repeat the command with --cluster %s and without --dry-run", shell.Word(r.Cluster))
 	}
 	if err = x.Install(); err == nil && x.Part.Role == directory.NodeKey {
 		err = node.Adopt(dir, x.Genesis)

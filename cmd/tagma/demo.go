@@ -159,9 +159,9 @@ func (a *app) tellDemo(dir string, g *client.Genesis, o demo.Options, file *demo
 		suffix = " --dir " + shell.Word(dir)
 	}
 	fmt.Fprintf(a.out, "in another terminal:\n  tagma put greeting hello%s\n  tagma get greeting%s\n  tagma status%s\n", suffix, suffix, suffix)
-	fmt.Fprintf(a.out, "or with etcd's clients:\n  etcdctl --endpoints %s get greeting\n", file.Gateway)
+	fmt.Fprintf(a.out, "or with etcd's clients:\n  etcdctl --endpoints %s get greeting\n", shell.Word(file.Gateway))
 	if o.AnyPort && file.Gateway != o.Listen {
-		fmt.Fprintf(a.out, "%s is in use: without --endpoints %s, etcdctl connects to another server\n", o.Listen, file.Gateway)
+		fmt.Fprintf(a.out, "%s is in use: without --endpoints %s, etcdctl connects to another server\n", o.Listen, shell.Word(file.Gateway))
 	}
 	fmt.Fprintf(a.out, "console: %s\n", file.Console)
 	fmt.Fprintf(a.out, "try: kill -9 $(cat %s), then get and status again; Ctrl-C here stops all\n", shell.Path(filepath.Join(dir, file.Nodes[0].Dir, "pid")))

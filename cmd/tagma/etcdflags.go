@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/tagma-db/tagma/internal/base/shell"
 )
 
 // acceptEtcdFlags lets the gateway's flags be given by etcd's names too, also in its configuration file.
@@ -27,7 +29,7 @@ func insteadOfEtcdFlag(name string) string {
 		return "use `--metrics`"
 	}
 	if own, ok := etcdAliases[name]; ok || slices.Contains(gatewayOnlyEtcdFlags, name) {
-		return "use `tagma gateway --" + cmp.Or(own, name) + "`"
+		return "use `" + shell.Line("tagma", "gateway", "--"+cmp.Or(own, name)) + "`"
 	}
 	name = strings.TrimPrefix(name, "experimental-")
 	for _, row := range otherEtcdFlags {

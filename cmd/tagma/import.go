@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 )
 
@@ -48,7 +49,10 @@ Only --etcd-user keeps its password; the command lists the users who need a new 
 			if follow && from.snapshot != "" {
 				return usage("use --endpoint, or omit --follow", "--follow needs a running etcd, not a snapshot")
 			}
-			if err := noPassword(from.login, "use --etcd-user %s and enter the password at the prompt or on standard input"); err != nil {
+			withoutPassword := func(name string) string {
+				return "use --etcd-user " + shell.Word(name) + " and enter the password at the prompt or on standard input"
+			}
+			if err := noPassword(from.login, withoutPassword); err != nil {
 				return err
 			}
 			flags.finish = flags.finish || follow

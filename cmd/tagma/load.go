@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"io"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -102,21 +101,14 @@ func (a *app) load(ctx context.Context, job *records.Job, s store, in io.Reader,
 	return a.tell(result, "%s", result)
 }
 
-var shellSafe = regexp.MustCompile(`^[\w./:=@+-]+$`)
-
 // resumeArguments repeats the command line without its starting position, so that
 // a resumed load reads the same way and writes to the same keyspace.
-func resumeArguments(file string, flags *pflag.FlagSet) string {
+func resumeArguments(file string, flags *pflag.FlagSet) []string {
 	words := []string{file}
 	flags.Visit(func(f *pflag.Flag) {
 		if !strings.HasPrefix(f.Name, "from-") {
 			words = append(words, "--"+f.Name+"="+strings.ReplaceAll(f.Value.String(), "\t", `\t`))
 		}
 	})
-	for i, word := range words {
-		if !shellSafe.MatchString(word) {
-			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(words, " ")
+	return words
 }

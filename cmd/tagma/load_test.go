@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/tool/records"
 )
 
@@ -20,7 +21,7 @@ func TestLoadResumesWithItsFlags(t *testing.T) {
 	if err := cmd.ParseFlags([]string{"--keyspace", "shop", "--separator", ";", "--from-line", "7"}); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := resumeArguments("it's.csv", cmd.Flags()), `'it'\''s.csv' --keyspace=shop '--separator=;'`; got != want {
+	if got, want := shell.Line(resumeArguments("it's.csv", cmd.Flags())...), `'it'\''s.csv' --keyspace=shop '--separator=;'`; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }

@@ -26,6 +26,18 @@ func TestNextStepsNameTheCluster(t *testing.T) {
 	}
 }
 
+func TestSuggestedCommandsSurviveAShell(t *testing.T) {
+	for got, want := range map[string]string{
+		putCommand("$HOME/tables", "a b"): `tagma put 'a b' '' --keyspace '$HOME/tables'`,
+		putCommand("shop", "-x"):          `tagma put --keyspace shop -- -x ''`,
+		logInFirst("$(id)"):               "run `tagma user login '$(id)'` once, then --user '$(id)'",
+	} {
+		if got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 func TestCommandsThatGetTheClustersFlagsHaveThem(t *testing.T) {
 	for _, parent := range new(app).root().Commands() {
 		for _, cmd := range append(parent.Commands(), parent) {

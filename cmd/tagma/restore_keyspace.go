@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/catalog"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -103,7 +105,8 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 	switch {
 	case r.Propose != "":
 		report.State = governance.Proposed
-		return a.tell(report, "%s\nwrote %s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %[2]s", x.Command, r.Propose, x.Threshold)
+		return a.tell(report, "%s\nwrote %s; have %d of the operators run `tagma proposal sign` on it, then repeat this command with --proposal %s",
+			x.Command, r.Propose, x.Threshold, shell.Word(r.Propose))
 	case r.Cancel && x.Staged:
 		report.State = "cancelled"
 		return a.tell(report, "cancelled the restore of %s, which is unchanged", what)
@@ -154,6 +157,14 @@ func restoreNotes(r node.KeyspaceRestore, x *node.RestoredKeyspace) (notes []str
 	return notes
 }
 
+// putCommand returns the command that writes a key with an empty value.
+func putCommand(keyspace, key string) string {
+	if strings.HasPrefix(key, "-") {
+		return shell.Line("tagma", "put", "--keyspace", keyspace, "--", key, "")
+	}
+	return shell.Line("tagma", "put", key, "", "--keyspace", keyspace)
+}
+
 // listRestoredTable adds a table to its keyspace's index, which only a client's key can write.
 func (a *app) listRestoredTable(ctx context.Context, cmd *cobra.Command, name string) {
 	index := a.keyspace + catalog.IndexSuffix
@@ -162,6 +173,6 @@ func (a *app) listRestoredTable(ctx context.Context, cmd *cobra.Command, name st
 		return err
 	})
 	if err != nil {
-		a.warn(cmd, fmt.Sprintf("the table works, but `tagma table ls` may not list it (%s); with a client's key, run: tagma put %s '' --keyspace %q", oneLine(err.Error()), name, index))
+		a.warn(cmd, fmt.Sprintf("the table works, but `tagma table ls` may not list it (%s); with a client's key, run: %s", oneLine(err.Error()), putCommand(index, name)))
 	}
 }

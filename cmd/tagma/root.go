@@ -304,7 +304,7 @@ func (a *app) open() (*client.Client, error) {
 	if n := len(a.keyspace); n < 1 || n > pbft.MaxKeyspace {
 		return nil, usage("give another --keyspace", "a keyspace's name has 1 to %d bytes, not %d", pbft.MaxKeyspace, n)
 	}
-	if err := noPassword(a.user, "run `tagma user login %[1]s` once, then --user %[1]s"); err != nil {
+	if err := noPassword(a.user, logInFirst); err != nil {
 		return nil, err
 	}
 	if _, err := client.FindFolder(a.dir); errors.Is(err, fs.ErrNotExist) {

@@ -144,7 +144,7 @@ func (l *txnLines) parseFlags(cmd *cobra.Command, words []string) (txntext.Flags
 		return txntext.Flags{}, fmt.Errorf("a keyspace's name has 1 to %d bytes, not %d", pbft.MaxKeyspace, n)
 	}
 	if f.Changed("user") {
-		if err := noPassword(*user, "run `tagma user login %[1]s` once, then --user %[1]s"); err != nil {
+		if err := noPassword(*user, logInFirst); err != nil {
 			return txntext.Flags{}, err
 		}
 	}

@@ -34,7 +34,7 @@ func (a *app) versionCmd() *cobra.Command {
 			if a.format == "json" {
 				return writeJSON(a.out, v)
 			}
-			return printLine(a.out, "tagma %s, commit %s\nwire %d, protocol %d, genesis format %d, %s",
+			return printLine(a.out, "tagma %s, commit %s\nwire %d, protocol %d, genesis format %d, %s", //quoted: it is no command
 				v.Version, v.Commit, v.Wire, v.Protocol, v.Genesis, v.Go)
 		},
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/base/shell"
 )
 
 const (
@@ -56,7 +57,7 @@ func checkPrivate(path string) error {
 		return err
 	}
 	if mode := info.Mode().Perm(); mode&0o077 != 0 && mode != 0o440 && runtime.GOOS != "windows" {
-		return advice.Refuse("run `chmod 600 "+path+"` or mount it with mode 0440, and if someone may have copied it, replace the identity",
+		return advice.Refuse("run `chmod 600 "+shell.Path(path)+"` or mount it with mode 0440, and if someone may have copied it, replace the identity",
 			"%s: others may read this private key (mode %04o)", path, info.Mode().Perm())
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 )
@@ -94,7 +95,7 @@ func ReadPart(path string) (*Part, error) {
 func ReadPartOf(role directory.Role, path string) (*Part, error) {
 	p, err := ReadPart(path)
 	if err == nil && p.Role != role {
-		return nil, advice.Refuse("create one with `tagma keygen "+RoleNames[role]+"`", "%s has the role %s, not %s", path, RoleNames[p.Role], RoleNames[role])
+		return nil, advice.Refuse("create one with `tagma keygen "+shell.Word(RoleNames[role])+"`", "%s has the role %s, not %s", path, RoleNames[p.Role], RoleNames[role])
 	}
 	return p, err
 }

@@ -27,6 +27,7 @@ func TestTree(t *testing.T) {
 		{"rooms", CheckRooms(tree)},
 		{"groups", CheckGroups(tree)},
 		{"file access", CheckFileAccess(tree)},
+		{"commands", CheckCommands(tree)},
 		{"pure", CheckPure(tree)},
 		{"versions", CheckVersions(tree)},
 		{"maps", impureMaps},

@@ -22,6 +22,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/tool/load"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/sim"
@@ -109,7 +110,7 @@ func (c *Campaign) check() error {
 	case f == 0:
 		return advice.Usage("give at least 4", "with --nodes %d no replica may be Byzantine (f = 0)", o.N)
 	case o.Crash:
-		return advice.Usage("omit one of them", "--crash cannot be combined with --byzantine %q", o.Byzantine)
+		return advice.Usage("omit one of them", "--crash cannot be combined with --byzantine %s", shell.Word(o.Byzantine))
 	}
 	return nil
 }
@@ -289,7 +290,7 @@ func (c *Campaign) keep(ctx context.Context, x *sim.Result) (*Failure, error) {
 			return nil, err
 		}
 	}
-	return &Failure{script.Seed, script.Shows, "tagma sim --replay " + name}, nil
+	return &Failure{script.Seed, script.Shows, "tagma sim --replay " + shell.Word(name)}, nil
 }
 
 // shrunk makes a script smaller that breaks an invariant.

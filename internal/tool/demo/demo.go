@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/frontend"
 	"github.com/tagma-db/tagma/internal/tool/console"
@@ -269,5 +270,5 @@ func (d *Demo) report(dead *child) {
 	if last := dead.lastLine(); last != "" {
 		text += "; last log line: " + last
 	}
-	d.options.Log("%s; start it again with `tagma start %s`", text, dead.dir)
+	d.options.Log("%s; start it again with `tagma start %s`", text, shell.Path(dead.dir))
 }

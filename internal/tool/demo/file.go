@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
@@ -117,7 +118,7 @@ func (d *Demo) running() string {
 			pids = append(pids, strconv.Itoa(pid))
 		}
 	}
-	return strings.Join(pids, " ")
+	return shell.Line(pids...)
 }
 
 // NodePID is the process that runs the node of a folder, 0 if none does.

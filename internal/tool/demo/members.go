@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/founding"
@@ -53,7 +54,7 @@ func (d *Demo) updateMembers(nodes []Node) []Node {
 				nodes = slices.DeleteFunc(nodes, func(old Node) bool { return old.ID == id })
 				nodes = append(nodes, Node{ID: id, Address: address, Dir: name})
 			} else if known.NodeOf(public) == nil && file == files.KeyFile && !slices.ContainsFunc(nodes, func(n Node) bool { return n.Dir == name }) {
-				d.options.Notice("%s is not known as a member; once it is one, run `tagma start %s`", name, filepath.Join(d.dir, name))
+				d.options.Notice("%s is not known as a member; once it is one, run `tagma start %s`", name, shell.Path(filepath.Join(d.dir, name)))
 			}
 		}
 	}

@@ -246,7 +246,7 @@ func (e *examination) spread(kind, flag string, domainOf func(health.Node) strin
 		severity = Note
 	}
 	for _, d := range slices.Sorted(maps.Keys(exposed)) {
-		e.found(severity, e.command("node replace %d --address HOST:PORT%s", surplus[d], flag),
+		e.found(severity, e.command("node replace %d --address HOST:PORT%s", surplus[d], flag), //quoted: each caller gives a literal
 			"%s %q is a single point of failure: it has more than f replicas in %d of %d groups", kind, d, exposed[d], len(e.Status.Groups))
 	}
 }

@@ -72,7 +72,7 @@ func (e *examination) found(severity Severity, fix, format string, args ...any) 
 
 // command returns a tagma command line for the examined cluster.
 func (e *examination) command(format string, args ...any) string {
-	return "tagma " + fmt.Sprintf(format, args...) + e.flags
+	return "tagma " + fmt.Sprintf(format, args...) + e.flags //quoted: the callers quote args, and flags is quoted when it is set
 }
 
 // Diagnose runs every check. Suggested commands get --dir, unless dir is empty.

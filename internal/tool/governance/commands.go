@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
@@ -82,7 +83,7 @@ func findIdentity[T directory.Operator | directory.Client](role, text string, al
 		}
 	}
 	if matches != 1 {
-		err = advice.Refuse("give a name or key from `tagma "+role+" ls`", "%d %ss match %q", matches, role, text)
+		err = advice.Refuse("give a name or key from `tagma "+shell.Word(role)+" ls`", "%d %ss match %q", matches, role, text)
 	}
 	return found, err
 }

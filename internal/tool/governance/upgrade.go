@@ -134,7 +134,7 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 			next = "tagma upgrade --propose FILE"
 		}
 		if u.To != 0 {
-			next += fmt.Sprint(" --to ", u.To)
+			next += fmt.Sprintf(" --to %d", u.To)
 		}
 		return report.concluding(fmt.Sprintf("%s\nnext: enable version %d with `%s`; this cannot be undone", strings.Join(report.Notes, "\n"), target, next)), nil
 	}

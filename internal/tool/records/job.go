@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/base/shell"
 )
 
 // Job loads one input. Set the exported fields, and call Run once.
@@ -16,7 +17,7 @@ type Job struct {
 	Options              Options // Warn is set from Note
 	FromLine, FromRecord int64   // where to start, from 1
 	SkipInvalid          bool
-	Arguments            string // of the `tagma load` command that resumes
+	Arguments            []string // of the `tagma load` command that resumes
 
 	Note     func(format string, args ...any) // is told of warnings and skipped records
 	Progress func(records int64, bytes int)   // is told the records so far, and the bytes since the last call
@@ -109,7 +110,7 @@ func (j *Job) where(r Record) string {
 }
 
 func (j *Job) resume(position int64) string {
-	return fmt.Sprintf("`tagma load %s --from-%s %d`", j.Arguments, j.unit, position)
+	return fmt.Sprintf("`tagma load %s %s %d`", shell.Line(j.Arguments...), shell.Word("--from-"+j.unit), position)
 }
 
 // unreadable explains why reading stopped at a record.

@@ -30,7 +30,7 @@ func testLoader(store map[string]string, fail func(key string) error) *Job {
 		}
 		return kv.PutReply{}, 0, err
 	}
-	return &Job{Loader: NewLoader(put, time.Minute), Arguments: "in.jsonl", Note: func(string, ...any) {}, Progress: func(int64, int) {}}
+	return &Job{Loader: NewLoader(put, time.Minute), Arguments: []string{"in.jsonl"}, Note: func(string, ...any) {}, Progress: func(int64, int) {}}
 }
 
 // report runs a job, and writes its notes and its result to out.

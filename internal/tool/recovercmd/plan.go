@@ -2,7 +2,6 @@ package recovercmd
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
@@ -234,13 +233,14 @@ func (p *plan) consent(given directory.Concessions, next string) error {
 	first := func(loss ...string) uint64 {
 		return p.groups[slices.IndexFunc(p.groups, func(g groupPlan) bool { return !g.UnderWay && slices.Contains(loss, g.Loss) })].Group
 	}
+	run := "run `" + next + "`" //quoted: it comes from nextRepair, which uses shell.Line
 	switch {
 	case len(p.undeclared) > 0:
-		return advice.Refuse(fmt.Sprintf("start them if you can; if their keys can never be used again, run `%s`", next), "%s do not answer, and are not declared destroyed", nodeList(p.undeclared))
+		return advice.Refuse("start them if you can; if their keys can never be used again, "+run, "%s do not answer, and are not declared destroyed", nodeList(p.undeclared))
 	case p.needs.AcceptEmpty && !given.AcceptEmpty:
-		return advice.Refuse(fmt.Sprintf("to give its keyspaces up, run `%s`, and then restore them from a backup", next), "no member of group %d survives", first(lossAll))
+		return advice.Refuse("to give its keyspaces up, "+run+", and then restore them from a backup", "no member of group %d survives", first(lossAll))
 	case p.needs.AcceptLoss && !given.AcceptLoss:
-		return advice.Refuse(fmt.Sprintf("to accept that, run `%s`", next), "group %d may lose acknowledged writes", first(lossRecent, lossAll))
+		return advice.Refuse("to accept that, "+run, "group %d may lose acknowledged writes", first(lossRecent, lossAll))
 	}
 	return nil
 }

@@ -323,7 +323,7 @@ func (r *repair) byHand(x groupPlan, g *directory.Group, destroyed []int) error 
 	}
 	const cause = "the cluster has not been upgraded, so its nodes cannot rebuild a group by themselves"
 	if r.report.Next = strings.Join(lines, " && "); r.acts() {
-		return advice.Refuse(fmt.Sprintf("if the missing nodes are gone for good, run `%s`, and likewise for each other group", r.report.Next), cause)
+		return advice.Refuse(fmt.Sprintf("if the missing nodes are gone for good, run `%s`, and likewise for each other group", r.report.Next), cause) //quoted: its lines come from shell.Line
 	}
 	return r.tell("planned", "%s. If the missing nodes are gone for good, run this, and likewise for each other group:\n  %s", cause, strings.Join(lines, "\n  "))
 }

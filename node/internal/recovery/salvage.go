@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/backup"
@@ -95,7 +96,7 @@ func StoppedNode(m machine.Machine, dir string) workcopy.Source {
 		if err != nil {
 			return nil, err
 		}
-		r, err := copyNode(m, d, work, fmt.Sprintf("stop this node, with `kill $(cat %s)`; the others keep serving", filepath.Join(dir, datadir.PIDFile)))
+		r, err := copyNode(m, d, work, fmt.Sprintf("stop this node, with `kill $(cat %s)`; the others keep serving", shell.Path(filepath.Join(dir, datadir.PIDFile))))
 		if err != nil {
 			return nil, err
 		}
