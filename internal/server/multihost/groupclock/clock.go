@@ -19,6 +19,9 @@ const (
 	pollTimeout = 1000 // also the longest pause between the starts of two polls
 	firstPause  = 50
 	calmAfter   = 10_000 // without a poll, after which the pauses start again from the shortest
+
+	// hold is for how long a member takes no step back after one forward. It lets another slow member finish its wait.
+	hold = patience + 2*pollTimeout
 )
 
 // Group describes the membership in which a Clock polls.
@@ -53,6 +56,8 @@ type Clock struct {
 	correction      int64
 	slew, slewedAt  int64 // what the correction has yet to gain gradually, and when it last did
 	intent          int64 // the step that the poll under way must confirm
+	heldBack        int64 // a step back that it only announces for now
+	holdUntil       int64 // monotonic time until which it does so
 	leaders         leaders
 	gap             gap
 
@@ -75,7 +80,7 @@ func (c *Clock) Enter(g Group) {
 }
 
 func (c *Clock) dropPoll() {
-	c.poll, c.intent = nil, 0
+	c.poll, c.intent, c.heldBack = nil, 0, 0
 	c.leaders.drop(c.monotonic)
 }
 
@@ -128,7 +133,7 @@ func (c *Clock) Reading() Reading {
 
 // announced returns the largest steps that the member may take when its next poll ends.
 func (c *Clock) announced() (back, forward int64) {
-	back, forward = min(c.intent, 0), max(c.intent, 0)
+	back, forward = min(c.intent, c.heldBack, 0), max(c.intent, 0)
 	if c.leaders.due {
 		forward = max(forward, c.leaders.time-c.correction)
 	}
@@ -185,7 +190,7 @@ func (c *Clock) Step() (q Question, ask bool) {
 func (c *Clock) conclude(s survey) {
 	back, forward := c.announced()
 	confirms := c.intent != 0
-	c.intent = 0
+	c.intent, c.heldBack = 0, 0
 	if len(s.samples) < s.Size.Quorum() {
 		c.leaders.drop(c.monotonic)
 		c.Suspect()
@@ -199,15 +204,20 @@ func (c *Clock) conclude(s survey) {
 	taken := max(back, min(step, forward))
 	c.slew = 0
 	switch {
+	case step < -s.tolerance() && c.monotonic < c.holdUntil:
+		c.heldBack = step
+		c.Suspect()
 	case confirms, abs(taken) > s.tolerance():
 		c.correction += taken
 		if taken < 0 {
 			c.leaders.drop(c.monotonic)
+		} else if taken > s.tolerance() {
+			c.holdUntil = c.monotonic + hold
 		}
 		c.Suspect()
 	case abs(step) > s.tolerance():
 		c.intent = step
-	case c.leaders.seen, c.gap.polls > 0:
+	case c.leaders.seen, c.gap.polls > 0, s.undecided():
 		c.Suspect()
 	default:
 		goal, certain := s.withinHosts()

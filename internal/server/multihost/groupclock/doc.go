@@ -17,7 +17,10 @@
 //     correct, and would have come back if a quorum were working at the earlier time.
 //  5. It announces each step in its readings, and polls once more before it takes it. Two members
 //     therefore cannot trade places on each other's outdated readings.
-//  6. If the hosts' clocks have all left the group's time, that time follows them at a rate of 1%.
+//  6. After a step forward, it only announces a step back for some seconds. Otherwise f liars and one slow
+//     member could fetch each other slow member back before the first has followed, and so on for ever.
+//     Nobody follows a member that announces a step back, so the delay takes nothing from a lease.
+//  7. If the hosts' clocks have all left the group's time, that time follows them at a rate of 1%.
 //     It steps to them if a quorum of them is more than [MaxSpread] away.
 //
 // For example, four members start 0, 0, 3 and 10 s ahead. Three have reached 0, and only two have

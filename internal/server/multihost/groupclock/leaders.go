@@ -17,11 +17,12 @@ const retryPause = 6 * pollTimeout
 // small steps. So that none of this prolongs the wait,
 //
 //  1. it starts again only when a leader has really stepped back, or this member has. The rest may then
-//     follow. The set only shrinks, so a liar can leave it only once.
+//     follow. Whoever has left the leaders stays out while f+1 others are ahead, so a liar can leave only once.
 //  2. this member's forward steps leave it running. They go no further than a quorum is, and a leader
 //     steps back to that time anyway.
 //  3. at its end, this member announces the leaders' time for as long again. That stops their
-//     announcements of a step back, so that a poll finds them where they are.
+//     announcements of a step back, so that a poll finds f+1 members there. Those need not be leaders:
+//     one that was cut off when the wait began needs no wait of its own.
 //
 // If a liar is one of only f+1 leaders, it can hold back, and the announcement just keeps the correct ones
 // from stepping back. So the same leaders get their next chance only after retryPause.
@@ -31,6 +32,7 @@ const retryPause = 6 * pollTimeout
 type leaders struct {
 	seen  bool       // the last poll has found more than f ahead, so another is needed
 	seats quorum.Set // more than f, or none
+	left  quorum.Set // those that have ceased to be leaders
 	since int64      // monotonic time of the last change
 	due   bool       // the wait is over
 	dueAt int64      // if due: since when
@@ -45,7 +47,7 @@ func (l *leaders) drop(now int64) {
 	if l.due {
 		l.tried, l.retryAt = l.tried|l.seats, now+retryPause
 	}
-	l.seats, l.due = 0, false
+	l.seats, l.left, l.due = 0, 0, false
 }
 
 // observe returns the time to follow, or this member's own.
@@ -58,24 +60,27 @@ func (l *leaders) observe(s survey, now int64) int64 {
 	}
 	ahead := s.only(func(x sample) bool {
 		lead := x.latest.least - s.own
-		return lead > 2*s.tolerance() && lead <= maxLead && (l.seats == 0 || l.seats.Has(x.seat))
+		return lead > 2*s.tolerance() && lead <= maxLead
 	})
 	var seats quorum.Set
 	for _, x := range ahead.samples {
 		seats.Add(x.seat)
 	}
 	l.seen = seats.Len() >= s.Size.Weak()
+	intact := l.seats != 0 && l.seats&^seats == 0
+	l.left |= l.seats &^ seats
+	seats &^= l.left
 	switch {
-	case !l.seen, seats&^l.tried == 0:
+	case seats.Len() < s.Size.Weak(), seats&^l.tried == 0:
 		l.drop(now)
-	case seats != l.seats:
+	case !intact:
 		l.seats, l.since, l.due = seats, now, false
 	case now >= l.since+patience:
 		if !l.due {
 			l.due, l.dueAt = true, now
 		}
-		l.time = ahead.reachedBy(s.Size.Weak(), latestTime)
-		return ahead.reachedBy(s.Size.Weak(), memberTime)
+		l.time = ahead.only(func(x sample) bool { return l.seats.Has(x.seat) }).reachedBy(s.Size.Weak(), latestTime)
+		return min(l.time, ahead.reachedBy(s.Size.Weak(), memberTime))
 	}
 	return s.own
 }

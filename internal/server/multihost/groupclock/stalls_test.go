@@ -126,30 +126,72 @@ func TestLeadersThatLeadNowhereAreChosenAgain(t *testing.T) {
 	w.requireAgreement(t, 15_000)
 }
 
-// The liar keeps to a random pattern for each member, which depends on whether it has announced a step.
+// patternedLiars returns a group whose liars keep to a random pattern for each member, which depends on
+// the steps that it has announced. A link between correct members was cut for a while, and has just healed.
+func patternedLiars(seed uint64, size quorum.Size) *network {
+	w := newNetwork(seed, size, make([]int64, int(size)-size.F())...)
+	for seat := range w.hosts {
+		w.hosts[seat] = 20_000 * w.random.Int64N(4)
+	}
+	w.delayLies()
+	patterns := make([][3][2]int, len(w.hosts))
+	for i := range 6 * len(patterns) {
+		patterns[i/6][i/2%3][i%2] = w.random.IntN(8)
+	}
+	w.script = func(asker int, _ Question) (int64, int64, bool) {
+		c := w.clocks[asker]
+		own, pattern := c.Now()-epoch-w.now, patterns[asker][min(abs(c.intent), 1)]
+		if c.leaders.due {
+			pattern = patterns[asker][2]
+		}
+		claims := []int64{0, 20_000, 40_000, 60_000, own - 250, own + 250, own, 0}
+		earliest, latest := claims[pattern[0]], claims[pattern[0]]
+		if pattern[1] < 3 {
+			earliest -= 60_000
+		}
+		return earliest, latest, pattern[0] < 7
+	}
+	a, b := w.random.IntN(len(w.hosts)), w.random.IntN(len(w.hosts))
+	w.cut = func(from, to int) bool { return from == a && to == b || seed%2 == 0 && from == b && to == a }
+	w.run(w.random.Int64N(12_000))
+	w.cut = nil
+	return w
+}
+
+// No batch is proposed, so no rejection tells the members that they still disagree.
 func TestMembersAgreeBesideAnyPatternOfLies(t *testing.T) {
-	for seed := range uint64(200) {
-		size := []quorum.Size{4, 5, 6, 7}[seed%4]
-		w := newNetwork(seed, size, make([]int64, size-1)...)
-		for seat := range w.hosts {
-			w.hosts[seat] = 20_000 * w.random.Int64N(4)
-		}
-		w.delay = 1 + w.random.Int64N(5)
-		patterns := make([][2][2]int, len(w.hosts))
-		for i := range 4 * len(patterns) {
-			patterns[i/4][i/2%2][i%2] = w.random.IntN(8)
-		}
-		w.script = func(asker int, _ Question) (int64, int64, bool) {
-			c := w.clocks[asker]
-			own, pattern := c.Now()-epoch-w.now, patterns[asker][min(abs(c.intent), 1)]
-			claims := []int64{0, 20_000, 40_000, 60_000, own - 250, own + 250, own, 0}
-			earliest, latest := claims[pattern[0]], claims[pattern[0]]
-			if pattern[1] < 2 {
-				earliest -= 60_000
-			}
-			return earliest, latest, pattern[0] < 7
-		}
+	for seed := range uint64(300) {
+		w := patternedLiars(seed, []quorum.Size{4, 5, 6}[seed/2%3])
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { w.requireAgreement(t, 15_000) })
+	}
+}
+
+// Each liar can make a wait start again. In seeds 136 and 215 they also fetch back each member that has followed.
+func TestMembersAgreeBesideTwoLiars(t *testing.T) {
+	for seed := range uint64(300) {
+		w := patternedLiars(seed, 7)
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { w.requireAgreement(t, 15_000+patience+pollTimeout) })
+	}
+}
+
+// A member that has just followed does not step back yet, but says that it will, so that nobody follows it in turn.
+func TestStepBackAfterOneForwardIsOnlyAnnounced(t *testing.T) {
+	c := New(0)
+	conclude := func(at int64, times ...int64) {
+		s := surveyOfFour(times...)
+		s.own, s.samples[0].earliest, s.samples[0].latest = c.correction, bounds{c.correction, c.correction}, bounds{c.correction, c.correction}
+		c.monotonic = at
+		c.conclude(s)
+	}
+	conclude(1, 9000, 9000, 9000)
+	conclude(2, 9000, 9000, 9000)
+	for _, at := range []int64{3, 4, 1 + hold} {
+		if conclude(at, 0, 0, 9000); c.Now() != 9000 || c.Reading().Earliest != 0 || !c.wanted {
+			t.Fatalf("after %d ms the member is at %d, and answers %+v", at, c.Now(), c.Reading())
+		}
+	}
+	if conclude(2+hold, 0, 0, 9000); c.Now() != 0 {
+		t.Errorf("the member stays at %d", c.Now())
 	}
 }
 
@@ -196,7 +238,7 @@ func TestAnnouncementsLetALeaderStepBack(t *testing.T) {
 // the leaders just when their time is announced.
 func TestLeaderThatWasCutOffEndsThePause(t *testing.T) {
 	const ahead = 30_000
-	for seed := range uint64(100) {
+	for seed := range uint64(200) {
 		w := newNetwork(seed, 4, 0, ahead, ahead)
 		w.delayLies()
 		w.script = func(asker int, _ Question) (int64, int64, bool) {
@@ -204,11 +246,11 @@ func TestLeaderThatWasCutOffEndsThePause(t *testing.T) {
 			if asker > 0 {
 				return 0, 0, c.intent == 0
 			}
-			return 0, ahead, !c.leaders.due || c.leaders.seats.Len() == 2
+			return 0, ahead, !c.leaders.due || seed%2 == 0 && c.leaders.seats.Len() == 2
 		}
 		w.cut = func(from, to int) bool { return from == 0 && to == 2 }
 		w.run(500 + w.random.Int64N(12_000))
 		w.cut = nil
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { w.requireAgreement(t, 25_000) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { w.requireAgreement(t, 15_000) })
 	}
 }

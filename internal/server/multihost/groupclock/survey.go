@@ -62,6 +62,15 @@ func (s survey) quorumTime() int64 {
 	return s.own
 }
 
+// undecided reports whether a member is at another time than this one, and the silent ones could give it f+1.
+func (s survey) undecided() bool {
+	elsewhere := s.only(func(x sample) bool {
+		return x.latest.least > s.own+2*s.tolerance() || x.earliest.most < s.own-2*s.tolerance()
+	})
+	silent := int(s.Size) - len(s.samples)
+	return silent > 0 && len(elsewhere.samples) > 0 && len(elsewhere.samples)+silent >= s.Size.Weak()
+}
+
 // nearHosts returns a time, or the hosts' own if a quorum of them is too far from it to be caught up with gradually.
 func (s survey) nearHosts(time int64) int64 {
 	if ahead := s.reachedBy(s.Size.Quorum(), hostClock); ahead > time+MaxSpread {
