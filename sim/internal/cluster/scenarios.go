@@ -84,6 +84,7 @@ var scenarios = map[string]func(*world){
 	"transferred-ranges": transferredRanges,
 
 	"wrong-clocks": wrongClocks,
+	"clock-faults": clockFaults,
 	"clock-liar":   clockLiar,
 	"jumping-bank": jumpingBank,
 

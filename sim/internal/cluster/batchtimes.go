@@ -1,0 +1,69 @@
+package cluster
+
+import (
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// batchTimes compares the time of each batch of group 0 with the true time. Within the time bound,
+// it must lie between the sending of the batch's newest request and the Commit of any correct member.
+// A batch without requests counts from its own sending.
+type batchTimes struct {
+	w       *world
+	sent    map[wire.Digest]millis     // when each request was first sent; unbounded, unordered
+	batches map[wire.Digest]datedBatch // likewise
+}
+
+type datedBatch struct{ time, earliest millis }
+
+func newBatchTimes(w *world) *batchTimes {
+	return &batchTimes{w, map[wire.Digest]millis{}, map[wire.Digest]datedBatch{}}
+}
+
+// observe must be told every frame. A client is a nil node.
+func (b *batchTimes) observe(from *node, f *wire.Frame) {
+	switch pbft.Kind(f.Kind) {
+	case pbft.KindRequest:
+		if _, known := b.sent[f.Digest()]; !known {
+			b.sent[f.Digest()] = startWall + b.w.now
+		}
+	case pbft.KindBatch:
+		b.noteBatch(f)
+	case pbft.KindCommit:
+		if !from.lies() {
+			b.checkCommit(f)
+		}
+	}
+}
+
+func (b *batchTimes) noteBatch(f *wire.Frame) {
+	m, err := pbft.Decode(b.w.first.Config, f)
+	if _, known := b.batches[f.Digest()]; known || err != nil {
+		return
+	}
+	batch, _ := m.Batch()
+	now, newest := startWall+b.w.now, millis(0)
+	for _, digest := range batch.Requests {
+		sent, known := b.sent[digest]
+		if !known {
+			sent = now
+		}
+		newest = max(newest, sent)
+	}
+	if len(batch.Requests) == 0 {
+		newest = now
+	}
+	b.batches[f.Digest()] = datedBatch{batch.Time, newest}
+}
+
+func (b *batchTimes) checkCommit(f *wire.Frame) {
+	w := b.w
+	m, err := pbft.Decode(w.first.Config, f)
+	w.require(err == nil, "a correct member has sent an invalid Commit: %v", err)
+	vote, _ := m.Vote()
+	if batch, known := b.batches[vote.Digest]; known {
+		now, bound := startWall+w.now, w.first.Config.Params.TimeBound
+		w.Coverage["batches with a checked time"]++
+		w.require(batch.earliest-bound <= batch.time && batch.time <= now+bound, "time: the batch of slot %d is %d ms ahead of the true time", vote.Seq, batch.time-now)
+	}
+}
