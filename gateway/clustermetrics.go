@@ -16,7 +16,37 @@ const scrapeTimeout = 3 * time.Second
 
 // clusterMetrics asks the cluster at each scrape and exports the answers under etcd's
 // metric names. It omits what the cluster does not tell.
-type clusterMetrics struct{ *vitals }
+type clusterMetrics struct {
+	*vitals
+	client *client.Client
+	views  *viewChanges
+}
+
+// viewChanges turns a group's views into a counter that only rises. Views start at 0 in each epoch,
+// a keyspace may move to another group, and a report may be older than the one before it.
+type viewChanges struct {
+	mu           sync.Mutex
+	known        bool
+	group, epoch uint64
+	view, total  int64 // the highest view of that epoch, and the counter
+}
+
+// observe returns the counter, given the view in an epoch of the keyspace's group.
+func (c *viewChanges) observe(group, epoch uint64, view int64) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.known && group != c.group:
+		c.view = view // the earlier changes of that group did not affect the keyspace
+	case epoch < c.epoch:
+		return c.total
+	case epoch > c.epoch:
+		c.view = 0
+	}
+	c.total += max(view-c.view, 0)
+	c.known, c.group, c.epoch, c.view = true, group, epoch, max(c.view, view)
+	return c.total
+}
 
 // Describe implements prometheus.Collector, as an unchecked one.
 func (clusterMetrics) Describe(chan<- *prometheus.Desc) {}
@@ -48,7 +78,8 @@ func (m clusterMetrics) Collect(out chan<- prometheus.Metric) {
 	if u.QuotaBytes > 0 {
 		export(gauge, "etcd_server_quota_backend_bytes", "The keyspace's quota.", u.QuotaBytes)
 	}
-	export(counter, "etcd_server_leader_changes_seen_total", "View changes since the group's last membership change.", u.View)
+	cfg := m.client.Config()
+	export(counter, "etcd_server_leader_changes_seen_total", "View changes of the keyspace's group.", m.views.observe(cfg.Group, cfg.Epoch, u.View))
 	export(gauge, "etcd_server_proposals_committed_total", "Batches that the group has committed and executed.", u.Executed)
 	export(gauge, "etcd_server_proposals_applied_total", "Batches that the group has executed.", u.Executed)
 }

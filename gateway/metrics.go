@@ -17,7 +17,7 @@ func (g *Gateway) newSeries() prometheus.Collector {
 		}, func() float64 { return float64(count()) })
 	}
 	r := prometheus.NewRegistry()
-	r.MustRegister(clusterMetrics{g.vitals},
+	r.MustRegister(clusterMetrics{g.vitals, g.o.Client, &viewChanges{}},
 		reads("agreed", func() uint64 { agreed, _ := g.o.Client.Reads(); return agreed }),
 		reads("ordered", func() uint64 { _, ordered := g.o.Client.Reads(); return ordered }))
 	r.MustRegister(g.users.feedMetrics()...)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -29,20 +28,17 @@ type nodeSnapshot struct {
 
 // replicaSnapshot is the state of this node's replica in one group.
 type replicaSnapshot struct {
-	group                     uint64
-	report                    *pbft.Report
-	epoch, lag, rows, fetched uint64
-	protocol                  int
-	size, quorum, reachable   int
-	primary                   bool
-	move                      control.Progress
-	accused                   map[int]bool // by node ID of the members
+	group                   uint64
+	report                  *pbft.Report
+	epoch, lag, rows        uint64
+	protocol                int
+	size, quorum, reachable int
+	primary                 bool
+	move                    control.Progress
+	accused                 map[int]bool // by node ID of the members
 
-	splitting                           bool
-	splits, abandonedSplits, splitBytes uint64
-	tentativeReplies                    uint64
-
-	transactions     twophase.Counts
+	groupCounts
+	splitting        bool
 	oldestLockMillis int64
 	correctionMillis int64
 }
@@ -50,6 +46,7 @@ type replicaSnapshot struct {
 // snapshot needs the loop lock.
 func (n *Node) snapshot() nodeSnapshot {
 	s := nodeSnapshot{walBytes: n.disk.wal.Size(), walRepairs: n.disk.walRepairs, diskFull: n.disk.full, connected: map[int]bool{}, directory: n.folder.Directory.Snapshot}
+	s.subscriptions.Counts = n.closed.subscriptions
 	_, wall := n.readClocks()
 	for r := range n.core.Replicas {
 		s.replicas = append(s.replicas, n.replica(r.Group).snapshot(wall, r.Correction()))
@@ -67,14 +64,13 @@ func (n *Node) snapshot() nodeSnapshot {
 func (r *replica) snapshot(wallMillis, correctionMillis int64) replicaSnapshot {
 	h := r.host
 	s := replicaSnapshot{group: uint64(r.cfg.Group), report: h.Report(), epoch: r.cfg.Epoch, lag: uint64(h.Lag()), rows: h.EstimateRows(),
-		fetched: h.Transfers().Bytes, protocol: h.Protocol(), size: len(r.cfg.Members), quorum: r.cfg.Size().Quorum(), accused: map[int]bool{}}
+		protocol: h.Protocol(), size: len(r.cfg.Members), quorum: r.cfg.Size().Quorum(), accused: map[int]bool{}}
 	if state := h.Plane().State(); state != nil {
 		s.move = *state.Progress()
 		_, _, s.splitting = state.Split()
 	}
-	s.splits, s.abandonedSplits, s.splitBytes = h.Splits()
-	s.tentativeReplies = h.Plane().TentativeReplies()
-	s.transactions, s.oldestLockMillis = h.Plane().Transactions(), h.Plane().OldestLock(wallMillis+correctionMillis)
+	s.groupCounts = r.node.closed.groups[s.group].plus(h)
+	s.oldestLockMillis = h.Plane().OldestLock(wallMillis + correctionMillis)
 	s.correctionMillis = correctionMillis
 	for seat, x := range r.members {
 		s.accused[x.id] = slices.ContainsFunc(s.report.Held, func(e pbft.EvidenceRef) bool { return e.Culprit == seat })
@@ -158,7 +154,7 @@ func (r replicaSnapshot) collect(s series) {
 	s.emit("tagma_lock_waits_total", "Times that an ordered operation had to wait for a lock or a snapshot.", prometheus.CounterValue, float64(r.transactions.Waits))
 	s.gauge("tagma_oldest_lock_seconds", "Age of the oldest lock of a transaction; 0 if there is none.", float64(r.oldestLockMillis)/1000)
 	s.gauge("tagma_clock_correction_seconds", "What this replica adds to its host's clock to get the group's time.", float64(r.correctionMillis)/1000)
-	s.emit("tagma_state_transfer_bytes_total", "Bytes of state fetched from peers.", prometheus.CounterValue, float64(r.fetched))
+	s.emit("tagma_state_transfer_bytes_total", "Bytes of state fetched from peers.", prometheus.CounterValue, float64(r.fetchedBytes))
 	for id, accused := range r.accused {
 		s.with("peer", strconv.Itoa(id)).flag("tagma_peer_accused", "Whether this replica holds evidence against a member.", accused)
 	}

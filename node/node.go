@@ -120,6 +120,7 @@ type Node struct {
 
 	core     *multihost.Node // nil until every joined group is restored
 	replicas []*replica      // one for each group with an open store
+	closed   closedCounts    // of earlier replicas
 	queued   []func()        // for the next round
 
 	poke    chan struct{} // asks the loop for a round

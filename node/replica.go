@@ -180,6 +180,7 @@ func (r *replica) Close(release func()) {
 	r.reads.close()
 	if r.host != nil {
 		r.failure = cmp.Or(r.failure, r.host.Err())
+		n.closed.add(r.first.Group, r.host)
 	}
 	if release(); r.filer != nil {
 		r.filer.close()

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -31,7 +30,8 @@ type trafficMeter struct {
 	mu        sync.Mutex
 	peerOf    map[transport.Key]int // for the keys of members
 	nodes     nodeIndex
-	totals    map[int]*peerTotal                // by peer
+	totals    map[int]*peerTotal                // by peer; a node that is no longer one keeps its entry
+	peers     []int                             // the present ones, ascending
 	counted   map[countedLink]transport.Traffic // of each connected link: what is in the totals
 	sampledAt time.Time
 	sample    []control.PeerTraffic
@@ -63,14 +63,17 @@ func (b *busyTime) take(peer int) uint64 {
 	return uint64(busy.Microseconds())
 }
 
-// classify sets the peers. The counters of a node that is no longer one are forgotten.
+// classify sets the peers. The counters of a node that becomes one again continue where they were.
 func (m *trafficMeter) classify(members []*peer, dir *directory.Snapshot) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	old := m.totals
-	m.peerOf, m.totals = map[transport.Key]int{}, map[int]*peerTotal{}
+	if m.totals == nil {
+		m.totals = map[int]*peerTotal{}
+	}
+	m.peerOf, m.peers = map[transport.Key]int{}, nil
 	keep := func(id int) {
-		if m.totals[id] = old[id]; old[id] == nil {
+		m.peers = append(m.peers, id)
+		if m.totals[id] == nil {
 			m.totals[id] = &peerTotal{PeerTraffic: control.PeerTraffic{Peer: id}}
 		}
 	}
@@ -83,6 +86,8 @@ func (m *trafficMeter) classify(members []*peer, dir *directory.Snapshot) {
 			keep(x.id)
 		}
 	}
+	slices.Sort(m.peers)
+	m.peers = slices.Compact(m.peers) // a node may have two keys while it rotates
 }
 
 // began starts counting a connected link, unless it is counted already. A dialed link
@@ -140,7 +145,7 @@ func (m *trafficMeter) read(now time.Time) ([]control.PeerTraffic, time.Time) {
 		m.count(l)
 	}
 	m.sample, m.sampledAt = nil, now
-	for _, id := range slices.Sorted(maps.Keys(m.totals)) {
+	for _, id := range m.peers {
 		t := m.totals[id]
 		t.Out.BusyMicros += t.busyOut.take(id)
 		t.In.BusyMicros += t.busyIn.take(id)

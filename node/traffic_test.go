@@ -67,6 +67,9 @@ func TestTrafficIsSummedByABoundedSetOfPeers(t *testing.T) {
 	m.classify(nil, dir)
 	links[0].carry()
 	expect(total(control.Clients, 98, 2), total(control.OtherNodes, 3, 2))
+
+	m.classify([]*peer{{id: 0, key: links[0].key, dialed: &transport.Link{}}}, dir)
+	expect(total(control.Clients, 98, 2), total(control.OtherNodes, 3, 2), total(0, 3, 2))
 }
 
 func TestClientThatTricklesIsNotABusyLink(t *testing.T) {
