@@ -3,7 +3,7 @@ version: 2
 project_name: tagma
 
 before:
-  hooks: [scripts/completions.sh, scripts/man.sh]
+  hooks: [scripts/completions.sh, scripts/man.sh, "scripts/changelog.sh {{ .Version }}"]
 
 builds:
   - main: ./cmd/tagma
@@ -27,16 +27,27 @@ archives:
 
 nfpms:
   - formats: [deb]
-    description: Byzantine-fault-tolerant key-value store with an etcd-compatible API
+    description: |-
+      Byzantine-fault-tolerant key-value store with an etcd-compatible API
+      A group of 3f+1 nodes keeps its data correct while f of them fail or lie.
+      This package has the tagma program, and systemd units for a node, a gateway
+      and scheduled backups.
     homepage: https://github.com/tagma-db/tagma
-    maintainer: The Tagma project
+    maintainer: The Tagma project <tagma-db@users.noreply.github.com>
     section: database
-    license: Apache-2.0
+    dependencies: [ca-certificates] # for backups to S3
+    deb:
+      lintian_overrides:
+        - statically-linked-binary [usr/bin/tagma] # one binary serves all distributions and the image
+        # The administrator enables the units, and deb-systemd-helper disables only those that it has enabled itself.
+        - maintainer-script-calls-systemctl [prerm:*]
     scripts:
       postinstall: deploy/debian/postinst
       preremove: deploy/debian/prerm
+      postremove: deploy/debian/postrm
     contents:
-      - {src: LICENSE, dst: /usr/share/doc/tagma/copyright}
+      - {src: deploy/debian/copyright, dst: /usr/share/doc/tagma/copyright}
+      - {src: bin/changelog.gz, dst: /usr/share/doc/tagma/changelog.gz}
       - {src: "*.md", dst: /usr/share/doc/tagma/}
       - {src: docs, dst: /usr/share/doc/tagma/docs, type: tree}
       - {src: deploy, dst: /usr/share/doc/tagma/deploy, type: tree}

@@ -3,7 +3,7 @@
 # builds it in the user's cache directory, which takes a minute and needs root.
 set -eu
 suite=bookworm
-packages=systemd,systemd-sysv,systemd-container,dbus,sudo,logrotate,procps,openssh-server,openssh-client,man-db,curl
+packages=systemd,systemd-sysv,systemd-container,dbus,sudo,logrotate,procps,openssh-server,openssh-client,man-db,curl,ca-certificates
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/tagma-systemd
 tree=$cache/$suite-$(echo $packages | cksum | cut -d ' ' -f 1)
 if [ ! -d "$tree" ]; then

@@ -30,6 +30,7 @@ function begin(command, summary) {
 	page = command
 	gsub(/ /, "-", page)
 	emit(".TH " toupper(page) " 1 " date " Tagma")
+	current = ""
 	section("NAME")
 	emit(escape(page " - " summary))
 	parent = page

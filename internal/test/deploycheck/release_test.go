@@ -81,7 +81,7 @@ func TestReleasePackages(t *testing.T) {
 	source, commit := cloneHead(t)
 	t.Chdir(source)
 	run(t, "make", "release", "ARCHES="+runtime.GOARCH)
-	name, unpacked, system := fmt.Sprintf("tagma_%s_linux_%s", version, runtime.GOARCH), t.TempDir(), t.TempDir()
+	name, unpacked := fmt.Sprintf("tagma_%s_linux_%s", version, runtime.GOARCH), t.TempDir()
 	files := []string{"tagma-" + version + ".tgz", name + ".deb", name + ".image.tar", name + ".tar.gz"}
 	checked := run(t, "sh", "-c", "cd dist && sha256sum --check checksums.txt | LC_ALL=C sort")
 	if want := strings.Join(files, ": OK\n") + ": OK"; checked != want {
@@ -104,9 +104,19 @@ func TestReleasePackages(t *testing.T) {
 	}
 	check(t, binary.Close())
 
+	checkDebianPackage(t, "dist/"+name+".deb")
+}
+
+// checkDebianPackage installs a package in an empty root directory, and purges it.
+func checkDebianPackage(t *testing.T, deb string) {
+	run(t, "lintian", "--fail-on=error,warning", deb)
+	if depends := run(t, "dpkg-deb", "--field", deb, "Depends"); depends != "ca-certificates" {
+		t.Errorf("the package depends on %q", depends)
+	}
+	system := t.TempDir()
 	check(t, os.MkdirAll(system+"/var/lib/dpkg/updates", 0o755))
-	dpkg := []string{"--root", system, "--log", system + "/dpkg.log", "--force-not-root,script-chrootless,bad-path"}
-	run(t, "dpkg", append(dpkg, "--install", "dist/"+name+".deb")...)
+	dpkg := []string{"--root", system, "--log", system + "/dpkg.log", "--force-not-root,script-chrootless,bad-path,depends"}
+	run(t, "dpkg", append(dpkg, "--install", deb)...)
 	t.Chdir(system)
 	for _, file := range []string{"etc/passwd", "etc/tagma/node.yaml", "etc/tagma/gateway.yaml", "etc/needrestart/conf.d/tagma.conf", "etc/logrotate.d/tagma", "usr/share/bash-completion/completions/tagma",
 		"usr/share/zsh/vendor-completions/_tagma", "usr/share/fish/vendor_completions.d/tagma.fish"} {
@@ -115,7 +125,18 @@ func TestReleasePackages(t *testing.T) {
 		}
 	}
 	checkDemo(t, system+"/usr/bin/tagma")
-	run(t, "dpkg", append(dpkg, "--purge", "tagma")...)
+	kept := []string{"var/lib/tagma/node/key.pem", "var/lib/tagma-gateway/client/key.pem", "var/lib/tagma-backup/series/file", "var/log/tagma/audit.log", "etc/tagma/backup.env"}
+	for _, file := range kept {
+		write(t, system+"/"+file, "kept", 0o600)
+	}
+	if out := run(t, "dpkg", append(dpkg, "--purge", "tagma")...); !strings.Contains(out, "are kept in /var/lib/tagma") {
+		t.Errorf("a purge does not say what it keeps: %s", out)
+	}
+	for _, file := range kept {
+		if read(t, system+"/"+file) != "kept" {
+			t.Errorf("a purge has changed %s", file)
+		}
+	}
 }
 
 // TestReleaseNeedrestart evaluates the file as needrestart does: as Perl that adds to its patterns.
