@@ -199,7 +199,7 @@ exhaustion: $(if $(TAGMA),,build) ## floods of strangers, connections and sessio
 ##@ Deployment and the console
 
 DEPLOYCHECK := $(GO) test -tags deploy -count=1 -timeout 30m -v ./internal/test/deploycheck -run
-check-monitoring: ## dashboard and alerts against a live cluster (needs prometheus, promtool)
+check-monitoring: ## dashboard and alerts against a live cluster (needs prometheus, promtool, helm)
 	$(DEPLOYCHECK) Monitoring
 
 check-chart: ## Helm chart and Compose file (needs helm, kubectl, kube-apiserver, kube-controller-manager, etcd, openssl, docker-compose)
@@ -208,7 +208,7 @@ check-chart: ## Helm chart and Compose file (needs helm, kubectl, kube-apiserver
 check-kubernetes: ## the manual's installation, upgrade, backup and restore on a real kubelet (needs root and micromamba; installs the rest)
 	TIER=long $(GO) test -tags deploy -count=1 -timeout 1h -v ./internal/test/platform/kubernetes
 
-check-release: ## make release and go install in a clone of the last commit (needs dpkg, systemd-sysusers, perl; installs the rest)
+check-release: ## make release and go install in a clone of the last commit (needs dpkg, lintian, systemd-sysusers, perl; installs the rest)
 	$(DEPLOYCHECK) ^TestRelease
 
 check-systemd: ## the manual's installation, upgrade and backups on five systemd hosts (needs root; installs the rest)

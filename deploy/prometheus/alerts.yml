@@ -1,6 +1,13 @@
 groups:
   - name: tagma
     rules:
+      # The series "up" of the nodes, whose targets have the label tagma_role="node". The other two parts are for
+      # targets without that label: the jobs that v0.5 and earlier asked for, and those of its Helm chart.
+      - record: tagma:node_up
+        expr: >-
+          up{tagma_role="node"}
+          or up{tagma_role="",job=~".*tagma.*",job!~".*gateway.*"}
+          or up{tagma_role="",job=~".+/.+/tagma"}
       - alert: TagmaReplicaLying
         expr: max by (job, group, peer) (tagma_peer_accused) == 1
         labels: {severity: critical}
@@ -14,7 +21,7 @@ groups:
           summary: Gateway {{ $labels.instance }} outvoted a wrong answer.
           runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmagatewaycontradicted
       - alert: TagmaNodeDown
-        expr: up{job=~".*tagma.*",job!~".*gateway.*"} == 0 or tagma_responsive == 0
+        expr: tagma:node_up == 0 or tagma_responsive == 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -42,7 +49,7 @@ groups:
           summary: No scraped replica of group {{ $labels.group }} can reach a quorum.
           runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmaquorumlost
       - alert: TagmaClusterDown
-        expr: max by (job) (up{job=~".*tagma.*",job!~".*gateway.*"}) == 0
+        expr: max by (job) (tagma:node_up) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -52,8 +59,8 @@ groups:
         # Service discovery drops the series "up" with its target. The first part names
         # a cluster that has vanished while others remain.
         expr: >-
-          (group by (job) (max_over_time(up{job=~".*tagma.*",job!~".*gateway.*"}[1d])) unless group by (job) (up))
-          or on () absent(up{job=~".*tagma.*",job!~".*gateway.*"})
+          (group by (job) (max_over_time(tagma:node_up[1d])) unless group by (job) (tagma:node_up))
+          or on () absent(tagma:node_up)
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -68,6 +68,45 @@ tests:
         exp_samples:
           - {labels: '{alertname="TagmaNodeDown",instance="a"}', value: 1}
           - {labels: '{alertname="TagmaClusterDown"}', value: 1}
+  - name: the label gives the role, whatever the job is called
+    interval: 1m
+    input_series:
+      - {series: 'up{job="api-gateway",instance="a",tagma_role="node"}', values: '1+0x4 0+0x25'}
+      - {series: 'up{job="etcd",instance="b",tagma_role="node"}', values: '1+0x4 0+0x25'}
+      - {series: 'up{job="etcd",instance="c",tagma_role="gateway"}', values: '1+0x30'}
+      - {series: 'up{job="tagma-front",instance="d",tagma_role="gateway"}', values: '1+0x4 0+0x25'}
+      - {series: 'up{job="shop",instance="e",tagma_role="node"}', values: '1+0x4 stale'}
+      - {series: 'up{job="shop",instance="f",tagma_role="gateway"}', values: '1+0x30'}
+      - {series: 'up{job="printer",instance="g"}', values: '1+0x4 0+0x25'}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 4m, exp_samples: []}
+      - expr: sum by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="TagmaNodeDown",job="api-gateway"}', value: 1}
+          - {labels: '{alertname="TagmaClusterDown",job="api-gateway"}', value: 1}
+          - {labels: '{alertname="TagmaNodeDown",job="etcd"}', value: 1}
+          - {labels: '{alertname="TagmaClusterDown",job="etcd"}', value: 1}
+          - {labels: '{alertname="TagmaTargetsMissing",job="shop"}', value: 1}
+  - name: the chart of v0.5 sets no role, and its namespace has "gateway" in its name
+    interval: 1m
+    input_series:
+      - {series: 'up{job="api-gateway/shop/tagma",instance="a"}', values: '1+0x4 0+0x25'}
+      - {series: 'up{job="api-gateway/shop/tagma-gateway",instance="b"}', values: '1+0x4 0+0x25'}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 4m, exp_samples: []}
+      - expr: sum by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="TagmaNodeDown",job="api-gateway/shop/tagma"}', value: 1}
+          - {labels: '{alertname="TagmaClusterDown",job="api-gateway/shop/tagma"}', value: 1}
+  - name: a target gets its role while it runs
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tagma",instance="a"}', values: '1+0x4 stale'}
+      - {series: 'up{job="tagma",instance="a",tagma_role="node"}', values: '_x5 1+0x25'}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS[25m])', eval_time: 25m, exp_samples: []}
   - name: a full disk
     interval: 1m
     input_series:

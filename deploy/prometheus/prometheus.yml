@@ -1,5 +1,5 @@
-# The alerts and the dashboard expect one job for the nodes of each cluster, with
-# "tagma" in its name. The job of the gateways must also have "gateway" in its name.
+# The alerts and the dashboard expect one job for the nodes of each cluster.
+# The label tagma_role tells nodes from gateways.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -8,6 +8,8 @@ scrape_configs:
   - job_name: tagma
     static_configs:
       - targets: ["node-0:7401", "node-1:7401", "node-2:7401", "node-3:7401"]
+        labels: {tagma_role: node}
   - job_name: tagma-gateway
     static_configs:
       - targets: ["gateway:2381"]
+        labels: {tagma_role: gateway}

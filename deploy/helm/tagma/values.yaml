@@ -1,7 +1,7 @@
 # Build the image from deploy/Containerfile and push it to your registry.
 image:
   repository: tagma
-  # The default is the chart's appVersion.
+  # The default is the chart's appVersion. Quote a tag that looks like a number.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -120,7 +120,8 @@ backup:
 # Only while a new cluster is restored from a backup; see docs/operating/containers.md.
 # The Secret RELEASE-restore holds the signed proposal restore.txt, and age's secret key backup.key.
 restore:
-  # An s3:// URL, which is read with backup.s3SecretName, or a directory in extraVolumeMounts.
+  # An s3:// URL, or a directory in extraVolumeMounts or backup.extraVolumeMounts. While it is set, the nodes' pods
+  # have backup's s3SecretName, serviceAccountName, podAnnotations and extra volumes, also if backups are not enabled.
   url: ""
   # With false, backup.key is not needed.
   encrypted: true

@@ -147,7 +147,7 @@ func TestChartServiceMonitorSelectsNodesAndGateways(t *testing.T) {
 	}
 	check(t, yaml.Unmarshal([]byte(out), &monitor))
 	got := fmt.Sprintf("%s %v", monitor.Metadata.Labels["team"], monitor.Spec)
-	if want := "data {{[{[tagma tagma-gateway]}]} [{metrics [{prod/shop/$1} {}]}]}"; got != want {
+	if want := "data {{[{[tagma tagma-gateway]}]} [{metrics [{prod/shop/$1} {node} {gateway} {}]}]}"; got != want {
 		t.Errorf("the ServiceMonitor has %s, want %s", got, want)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -99,7 +100,8 @@ func TestMonitoringLiveCluster(t *testing.T) {
 	queries := dashboardQueries(t)
 	awaitData(t, prometheus, queries...)
 	t.Logf("%d dashboard queries returned data", len(queries))
-	awaitData(t, prometheus, regexp.MustCompile(`tagma_\w+`).FindAllString(rules, -1)...)
+	names := regexp.MustCompile(`tagma[_:]\w+`).FindAllString(rules, -1)
+	awaitData(t, prometheus, slices.DeleteFunc(names, func(name string) bool { return name == "tagma_role" })...) // a label
 
 	var written time.Time
 	testcluster.Await(t, func() error {

@@ -9,9 +9,47 @@ namespace: {{ .Release.Namespace | quote }}
 labels: {{- include "tagma.labels" . | nindent 2 }}
 {{- end }}
 
+{{- /*
+The release's name with a suffix, in at most so many characters: (list $ "-backup" 52).
+A name that fits is never changed. In a longer one, a hash keeps similar releases apart.
+*/}}
+{{- define "tagma.name" -}}
+{{- $release := (index . 0).Release.Name }}
+{{- $suffix := index . 1 }}
+{{- $room := sub (index . 2) (len $suffix) }}
+{{- if gt (len $release) $room }}
+{{- $release = printf "%s-%s" (trunc (int (sub $room 9)) $release | trimAll "-.") (sha256sum $release | trunc 8) }}
+{{- end }}
+{{- $release }}{{ $suffix }}
+{{- end }}
+
+{{- /*
+The StatefulSet's name. Its pods have a label of at most 63 characters, which holds that name and a hash of up to 10.
+A longer name works if the hash happens to be shorter. Such a StatefulSet is kept, because it names the nodes' addresses and volumes.
+*/}}
+{{- define "tagma.nodes" -}}
+{{- $name := include "tagma.name" (list . "" 52) }}
+{{- if and (ne $name .Release.Name) (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name) }}
+{{- $name = .Release.Name }}
+{{- end }}
+{{- $name }}
+{{- end }}
+
+{{- /* Helm reads an unquoted number as a float, and would print 20260101 as 2.0260101e+07. */}}
+{{- define "tagma.tag" -}}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion }}
+{{- if not (kindIs "float64" $tag) }}
+{{- $tag }}
+{{- else if lt $tag 1e15 }}
+{{- toJson $tag }}
+{{- else }}
+{{- fail "image.tag was read as a number, and has lost digits; put it in quotes, or use --set-string" }}
+{{- end }}
+{{- end }}
+
 {{- /* The image and the restrictions of every container. */}}
 {{- define "tagma.container" -}}
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+image: "{{ .Values.image.repository }}:{{ include "tagma.tag" . }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext:
   allowPrivilegeEscalation: false

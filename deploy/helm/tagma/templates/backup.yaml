@@ -41,7 +41,7 @@ spec:
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ quote $name }}
+  name: {{ include "tagma.name" (list . "-backup" 52) | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "tagma.labels" . | nindent 4 }}
 spec:

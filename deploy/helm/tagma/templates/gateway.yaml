@@ -37,7 +37,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: "{{ $name }}-metrics"
+  name: {{ include "tagma.name" (list . "-gateway-metrics" 63) | quote }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "tagma.gatewayLabels" . | nindent 4 }}
 spec:

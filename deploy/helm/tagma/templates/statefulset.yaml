@@ -1,6 +1,11 @@
+{{- $name := include "tagma.nodes" . }}
+{{- $restore := include "tagma.restoreStorage" . | fromYaml -}}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{- include "tagma.metadata" . | nindent 2 }}
+metadata:
+  name: {{ quote $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "tagma.labels" . | nindent 4 }}
 spec:
   serviceName: {{ .Release.Name | quote }}
   replicas: {{ .Values.replicas }}
@@ -17,10 +22,11 @@ spec:
   template:
     metadata:
       labels: {{- include "tagma.labels" . | nindent 8 }}
-      annotations:
-        checksum/config: {{ toYaml .Values.config | sha256sum | quote }}
-        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+      annotations: {{- include "tagma.nodeAnnotations" . | nindent 8 }}
     spec:
+      {{- if and (.Values.restore).url .Values.backup.serviceAccountName }}
+      serviceAccountName: {{ quote .Values.backup.serviceAccountName }}
+      {{- end }}
       {{- include "tagma.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: 60
       {{- if .Values.onePodPerHost }}
@@ -83,7 +89,7 @@ spec:
             - {name: data, mountPath: /var/lib/tagma}
             - {name: restore, mountPath: /etc/tagma/restore, readOnly: true}
             {{- include "tagma.caMount" $ | indent 12 }}
-            {{- include "tagma.items" $.Values.extraVolumeMounts | indent 12 }}
+            {{- include "tagma.items" $restore.mounts | indent 12 }}
         {{- end }}
       containers:
         - name: node
@@ -132,13 +138,14 @@ spec:
                   optional: true
                   items:
                     {{- range list "key.pem" "genesis.json" "FORMAT" "epochs" "directory" }}
-                    - {key: {{ . }}, path: {{ $.Release.Name }}-{{ $i }}/{{ . }}}
+                    - {key: {{ . }}, path: {{ $name }}-{{ $i }}/{{ . }}}
                     {{- end }}
               {{- end }}
         {{- if (.Values.restore).url }}
         - name: restore
           secret: {secretName: "{{ .Release.Name }}-restore", defaultMode: 0440}
         {{- include "tagma.caVolume" . | indent 8 }}
+        {{- include "tagma.items" $restore.volumes | indent 8 }}
         {{- end }}
         {{- include "tagma.items" .Values.extraVolumes | indent 8 }}
   volumeClaimTemplates:
