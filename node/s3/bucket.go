@@ -69,8 +69,8 @@ func open(ctx context.Context, url string, t timing) (_ *bucket, err error) {
 		return nil, b.fail(inaccessible("correct AWS_ENDPOINT_URL", "the S3 endpoint is invalid: %v", err))
 	}
 	b.encryption = c.encryption
-	b.client.SetS3EnableDualstack(c.dualStack)
-	if c.accelerate { // like the setting above, it applies only to AWS
+	b.client.SetS3EnableDualstack(c.s3DualStack)
+	if c.accelerate && !strings.Contains(b.name, ".") { // like the setting above, it applies only to AWS, which has it for no name with a dot
 		b.client.SetS3TransferAccelerate("s3-accelerate.amazonaws.com")
 	}
 	return b, nil

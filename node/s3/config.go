@@ -3,19 +3,24 @@ package s3
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
+	"errors"
 	"io/fs"
 	"net"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	awsconfig "github.com/aws/aws-sdk-go-v2/config"
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
-const maxConfigFile = 4 << 20 // bytes
+const (
+	defaultProfile = "default"
+	defaultRegion  = "us-east-1"
+)
 
 // parseURL returns a prefix that is empty or ends in a slash. Like AWS's tools, it decodes no
 // escapes. No error repeats the text, which may have a password.
@@ -36,74 +41,116 @@ func parseURL(text string) (name, prefix string, _ error) {
 	return name, prefix + "/", nil
 }
 
-// config is what AWS's variables and files say. AWS's own library reads them.
+// config is what AWS's variables and files say. A setting is read only where it is used.
 type config struct {
-	env     awsconfig.EnvConfig
-	profile awsconfig.SharedConfig // empty if the files have none
+	files   sharedFiles
+	profile profile
 
-	endpoint   *url.URL
-	region     string
-	caBundle   string
-	addressing minio.BucketLookupType
-	accelerate bool
-	dualStack  bool
-	encryption headers // ask the store to encrypt a new object
+	ignoresEndpoints bool
+	fips             bool
+	dualStack        aws.DualStackEndpointState
 
-	credentials *credentialSource
+	endpoint    *url.URL
+	region      string
+	authorities *x509.CertPool // nil for those of the system
+	addressing  minio.BucketLookupType
+	accelerate  bool
+	s3DualStack bool
+	encryption  headers // ask the store to encrypt a new object
+
+	credentials *credentialChain
 }
 
 // readConfig sends no request. It warns of the settings that have no effect.
-func readConfig(ctx context.Context, t timing) (c config, err error) {
-	if c.env, err = awsconfig.NewEnvConfig(); err != nil {
-		return c, invalidConfig(err)
-	}
-	files, err := openSharedFiles(c.env)
+func readConfig(ctx context.Context, t timing) (config, error) {
+	files, err := readSharedFiles(ctx)
 	if err != nil {
-		return c, err
+		return config{}, err
 	}
-	defer files.close()
-	if c.profile, err = files.profile(ctx, c.env); err != nil {
-		return c, err
+	name := os.Getenv("AWS_PROFILE")
+	c, err := configOf(ctx, files, cmp.Or(name, os.Getenv("AWS_DEFAULT_PROFILE"), defaultProfile), t)
+	useless := err
+	if keys := keysInVariables(); !keys.HasKeys() {
+		useless = cmp.Or(err, c.missingProfile())
 	}
-	c.region, c.caBundle = cmp.Or(c.env.Region, c.profile.Region), cmp.Or(c.env.CustomCABundle, c.profile.CustomCABundle)
-	if err := c.chooseEndpoint(); err != nil {
-		return c, err
+	if useless != nil && name == "" && c.profile.name != defaultProfile { // v0.4 does not know that variable
+		if other, errOther := configOf(ctx, files, defaultProfile, t); errOther == nil {
+			warnOf(ctx, "AWS_DEFAULT_PROFILE is ignored", useless)
+			return other, nil
+		}
 	}
-	if err := c.applyS3Settings(ctx, files.s3Settings); err != nil {
-		return c, err
-	}
-	if c.encryption, err = readEncryption(); err != nil {
-		return c, err
-	}
-	c.credentials, err = c.chooseCredentials(ctx, files, t)
 	return c, err
 }
 
-// invalidConfig explains an error of AWS's library, which names the setting and quotes no key.
-func invalidConfig(err error) error {
-	return inaccessible("correct AWS's variables, or the profile in its config and credentials files",
-		"AWS's configuration is invalid: %.300s", strings.Join(strings.Fields(err.Error()), " "))
+func configOf(ctx context.Context, files sharedFiles, name string, t timing) (c config, err error) {
+	c = config{files: files, profile: files.profile(name)}
+	c.region = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), c.profile.word("region"))
+	c.readFlags(ctx)
+	if err := c.chooseEndpoint(); err != nil {
+		return c, cmp.Or(c.missingProfile(), err)
+	}
+	c.applyS3Settings(ctx)
+	if c.encryption, err = readEncryption(); err != nil {
+		return c, err
+	}
+	if c.authorities, err = readAuthorities(c.caBundle(ctx)); err != nil {
+		if c.endpoint.Scheme == "https" {
+			return c, err
+		}
+		warnOf(ctx, "no TLS server is trusted", err)
+	}
+	c.credentials, err = c.chooseCredentials(ctx, t)
+	return c, err
 }
 
-// configuredEndpoint returns that of a service such as "S3", or "" for AWS's own.
+// missingProfile returns an error if a variable names a profile that does not exist.
+func (c config) missingProfile() error {
+	if c.profile.section != nil || c.profile.name == defaultProfile {
+		return nil
+	}
+	return cmp.Or(c.files.unreadable, inaccessible("correct AWS_PROFILE", "AWS's config and credentials files have no profile %q", c.profile.name))
+}
+
+func (c *config) readFlags(ctx context.Context) {
+	c.ignoresEndpoints, _ = c.profile.flag(ctx, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "ignore_configured_endpoint_urls")
+	if hasRegion := c.region != ""; c.ignoresEndpoints && !hasRegion {
+		warn(ctx, "unset it, or set AWS_REGION for AWS itself", "ignore_configured_endpoint_urls has no effect without a region")
+		c.ignoresEndpoints = false
+	}
+	c.fips, _ = c.profile.flag(ctx, "AWS_USE_FIPS_ENDPOINT", "use_fips_endpoint")
+	enabled, set := c.profile.flag(ctx, "AWS_USE_DUALSTACK_ENDPOINT", "use_dualstack_endpoint")
+	if c.s3DualStack = enabled || !set; enabled {
+		c.dualStack = aws.DualStackEndpointStateEnabled
+	}
+}
+
+// configuredEndpoint returns that of a service such as "s3", or "" for AWS's own. The endpoint for
+// all services counts only for those that a store may have.
 func (c config) configuredEndpoint(service string) string {
-	if ignored := cmp.Or(c.env.IgnoreConfiguredEndpoints, c.profile.IgnoreConfiguredEndpoints); aws.ToBool(ignored) {
+	if c.ignoresEndpoints {
 		return ""
 	}
-	inEnv, _, _ := c.env.GetServiceBaseEndpoint(context.Background(), service) // neither can fail
-	inProfile, _, _ := c.profile.GetServiceBaseEndpoint(context.Background(), service)
-	return strings.TrimSpace(cmp.Or(inEnv, c.env.BaseEndpoint, inProfile, c.profile.BaseEndpoint))
+	general := func(endpoint string) string {
+		u, err := url.Parse(strings.TrimSpace(endpoint))
+		if service == "s3" || service == "sts" && (err != nil || !s3utils.IsAmazonEndpoint(*u)) {
+			return endpoint
+		}
+		return ""
+	}
+	services := c.files.config.section("services " + c.profile.word("services"))
+	return strings.TrimSpace(cmp.Or(os.Getenv("AWS_ENDPOINT_URL_"+strings.ToUpper(service)), general(os.Getenv("AWS_ENDPOINT_URL")),
+		services.word(service+".endpoint_url"), general(c.profile.word("endpoint_url"))))
 }
 
 func (c *config) chooseEndpoint() error {
-	endpoint := c.configuredEndpoint("S3")
+	endpoint := c.configuredEndpoint("s3")
 	switch {
 	case endpoint != "":
 	case c.region == "": // a forgotten variable or a misspelt profile must not select AWS
 		return inaccessible("set AWS_ENDPOINT_URL, or AWS_REGION for AWS itself, or check AWS_PROFILE", "neither an S3 endpoint nor a region is configured")
 	case strings.HasPrefix(c.region, "cn-"):
 		endpoint = "https://s3." + c.region + ".amazonaws.com.cn"
-	case cmp.Or(c.env.UseFIPSEndpoint, c.profile.UseFIPSEndpoint) == aws.FIPSEndpointStateEnabled:
+	case c.fips:
 		endpoint = "https://s3-fips." + c.region + ".amazonaws.com"
 	default:
 		endpoint = "https://s3.amazonaws.com" // the S3 client chooses the region's host
@@ -115,38 +162,73 @@ func (c *config) chooseEndpoint() error {
 	if c.endpoint = u; !c.isAWS() {
 		c.region = cmp.Or(c.region, defaultRegion)
 	}
-	c.dualStack = cmp.Or(c.env.UseDualStackEndpoint, c.profile.UseDualStackEndpoint) != aws.DualStackEndpointStateDisabled
 	return nil
 }
 
-const defaultRegion = "us-east-1"
-
 func (c config) isAWS() bool { return s3utils.IsAmazonEndpoint(*c.endpoint) }
+
+// caBundle returns the path of the trusted certificates, or "" for those of the system.
+func (c config) caBundle(ctx context.Context) string {
+	if path := os.Getenv("AWS_CA_BUNDLE"); path != "" {
+		return path
+	}
+	v, inConfig := c.profile.section["ca_bundle"], c.profile.inConfig["ca_bundle"]
+	if v != inConfig && v.whole != "" && isMissing(v.whole) { // v0.4 does not look for it in the credentials file
+		warn(ctx, "correct or remove it", "ca_bundle in AWS's credentials file is ignored, because %.300s does not exist", v.whole)
+		v = inConfig
+	}
+	if v.word != "" && isMissing(v.whole) {
+		return v.word
+	}
+	return v.whole
+}
+
+func isMissing(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// readAuthorities returns nil for no path, and with an error a pool that trusts nobody.
+func readAuthorities(path string) (*x509.CertPool, error) {
+	if path == "" {
+		return nil, nil
+	}
+	const next = "correct AWS_CA_BUNDLE, or the profile's ca_bundle"
+	pool := x509.NewCertPool()
+	if text, err := readInput(path); err != nil {
+		return pool, inaccessible(next, "cannot read the certificate authorities: %.500v", err)
+	} else if !pool.AppendCertsFromPEM(text) {
+		return pool, inaccessible(next, "%s is not a file with PEM certificates", path)
+	}
+	return pool, nil
+}
 
 var addressingStyles = map[string]minio.BucketLookupType{"auto": minio.BucketLookupAuto, "path": minio.BucketLookupPath, "virtual": minio.BucketLookupDNS}
 
 // applyS3Settings takes the settings that AWS's CLI reads below "s3 =" in a profile.
-func (c *config) applyS3Settings(ctx context.Context, settings []setting) error {
-	for _, s := range settings {
-		switch s.key {
-		case "addressing_style":
-			style, known := addressingStyles[s.value]
-			if !known {
-				return inaccessible("set it to auto, path or virtual", "the profile's addressing_style is %.40q", s.value)
+func (c *config) applyS3Settings(ctx context.Context) {
+	var unused []string
+	for name, v := range c.profile.section {
+		switch key, nested := strings.CutPrefix(name, "s3."); {
+		case !nested, key == "signature_version" && v.word == "s3v4":
+		case key == "addressing_style":
+			if style, known := addressingStyles[v.word]; !known {
+				warn(ctx, "set it to auto, path or virtual", "the profile's addressing_style is ignored, because it is %.40q", v.word)
 			} else if net.ParseIP(c.endpoint.Hostname()) == nil { // an address has no subdomains
 				c.addressing = style
 			}
-		case "use_accelerate_endpoint":
-			c.accelerate = strings.EqualFold(s.value, "true")
-		case "use_dualstack_endpoint":
-			c.dualStack = strings.EqualFold(s.value, "true")
+		case key == "use_accelerate_endpoint":
+			c.accelerate = strings.EqualFold(v.word, "true")
+		case key == "use_dualstack_endpoint":
+			c.s3DualStack = strings.EqualFold(v.word, "true")
 		default:
-			if s != (setting{"signature_version", "s3v4"}) {
-				warn(ctx, "remove it, or give Tagma a profile of its own", "the setting %.60q below \"s3 =\" in AWS's profile has no effect on Tagma", s.key)
-			}
+			unused = append(unused, key)
 		}
 	}
-	return nil
+	slices.Sort(unused)
+	for _, key := range unused[:min(len(unused), 20)] {
+		warn(ctx, "remove it, or give Tagma a profile of its own", "the setting %.60q below \"s3 =\" in AWS's profile has no effect on Tagma", key)
+	}
 }
 
 // readEncryption reads Tagma's own variables, because AWS's CLI has only flags for server-side encryption.

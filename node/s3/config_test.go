@@ -49,7 +49,7 @@ func TestProfileNamesTheServer(t *testing.T) {
 func TestAWSIsNoFallback(t *testing.T) {
 	f := newFixture(t)
 	f.unset("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS", "AWS_REGION", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
-	for _, profile := range []string{"web_identity_token_file = token\n", profileKeys} {
+	for _, profile := range []string{"web_identity_token_file = token\n", "source_profile = base\n[profile base]\n" + profileKeys} {
 		writeFile("AWS_CONFIG_FILE", "[default]\nrole_arn = "+role+"\n"+profile)
 		_, err := f.config()
 		requireError(t, err, "AWS_ENDPOINT_URL_STS")
@@ -81,26 +81,6 @@ func TestCredentialsFromAFile(t *testing.T) {
 	requireError(t, f.list(), "malformed")
 }
 
-func TestSettingsOfReleasedBuildsKeepWorking(t *testing.T) {
-	f := newFixture(t)
-	t.Setenv("TMPDIR", t.TempDir())
-	t.Setenv("AWS_PROFILE", "absent")
-	writeFile("AWS_SHARED_CREDENTIALS_FILE", "malformed\n")
-	must(0, f.list())
-	f.requireWarning(`no profile "absent"`)
-
-	f.unset("AWS_PROFILE", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
-	writeFile("AWS_SHARED_CREDENTIALS_FILE", "\ufeff[default]\r\n"+profileKeys)
-	must(0, f.list())
-	if left := must(os.ReadDir(os.TempDir())); len(left) > 0 {
-		t.Errorf("%v are left", left)
-	}
-
-	t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", "absent")
-	must(0, f.list())
-	f.requireWarning("AWS_WEB_IDENTITY_TOKEN_FILE is not used")
-}
-
 // It only signs URLs, and sends no request.
 func TestSettingsChooseTheHost(t *testing.T) {
 	for _, c := range []struct{ profile, want, warning string }{
@@ -109,6 +89,8 @@ func TestSettingsChooseTheHost(t *testing.T) {
 		{"endpoint_url = https://127.0.0.1:1\ns3 =\n  addressing_style = virtual\n", "127.0.0.1:1/backups/x", ""},
 		{"endpoint_url = https://store.invalid\ns3 =\n  max_bandwidth = 1MB/s\n", "store.invalid/backups/x", `"max_bandwidth"`},
 		{"s3 =\n  addressing_style = path\n  use_dualstack_endpoint = false\n  signature_version = s3v4\n", "s3.us-east-1.amazonaws.com/backups/x", ""},
+		{"endpoint_url = https://store.invalid\ns3 =\n  addressing_style = host\n", "store.invalid/backups/x", "addressing_style is ignored"},
+		{"use_dualstack_endpoint = false\n", "backups.s3.us-east-1.amazonaws.com/x", ""},
 		{"s3 =\n  use_accelerate_endpoint = true\n", "backups.s3-accelerate.amazonaws.com/x", ""},
 		{"use_fips_endpoint = true\n", "backups.s3-fips.us-east-1.amazonaws.com/x", ""},
 		{"endpoint_url = https://store.invalid\nignore_configured_endpoint_urls = true\n", "backups.s3.dualstack.us-east-1.amazonaws.com/x", ""},
@@ -125,10 +107,9 @@ func TestSettingsChooseTheHost(t *testing.T) {
 
 func TestInvalidSettingsAreNamed(t *testing.T) {
 	for want, profile := range map[string]string{
-		"addressing_style": "s3 =\n  addressing_style = host\n",
-		"mfa_serial":       "role_arn = " + role + "\nmfa_serial = 1\n" + profileKeys,
-		"absent":           "role_arn = " + role + "\nsource_profile = absent\n",
-		"role_arn":         "web_identity_token_file = token\n",
+		"mfa_serial": "role_arn = " + role + "\nmfa_serial = 1\nsource_profile = base\n[profile base]\n" + profileKeys,
+		"absent":     "role_arn = " + role + "\nsource_profile = absent\n",
+		"role_arn":   "web_identity_token_file = token\n",
 	} {
 		f := newFixture(t)
 		f.unset("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")

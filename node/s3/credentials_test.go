@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/credentials/ssocreds"
-	"github.com/aws/aws-sdk-go-v2/service/sts"
 
 	"github.com/tagma-db/tagma/internal/lab/locals3"
 )
@@ -61,7 +60,7 @@ func TestBusySTSIsRetried(t *testing.T) {
 		}
 	})
 	useWebIdentity(t)
-	t.Setenv("AWS_ENDPOINT_URL_STS", " "+f.URL) // only a redirected client can use it
+	t.Setenv("AWS_ENDPOINT_URL_STS", " "+f.URL)
 	if must(f.backUp(random(10))); calls.Load() != 5 {
 		t.Errorf("STS was asked %d times, want 5", calls.Load())
 	}
@@ -87,9 +86,9 @@ func TestFailuresOfSTSAreNamed(t *testing.T) {
 		`the web identity: STS answers "AccessDenied" (HTTP 403)`: {1, func(w http.ResponseWriter, _ *http.Request) { refuseRole(w, http.StatusForbidden, "AccessDenied") }},
 		"(HTTP 503)":            {attempts, func(w http.ResponseWriter, _ *http.Request) { refuseRole(w, http.StatusServiceUnavailable, "Busy") }},
 		"STS cannot be reached": {attempts, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }},
-		"is invalid": {1, func(w http.ResponseWriter, r *http.Request) {
+		"larger than 16 MiB": {1, func(w http.ResponseWriter, r *http.Request) {
 			must(0, r.ParseForm())
-			_, _ = io.WriteString(w, strings.Repeat(" ", maxCredentialResponse))
+			_, _ = io.WriteString(w, strings.Repeat(" ", maxResponse))
 			locals3.GrantRole(w, r, time.Hour)
 		}},
 	} {
@@ -112,7 +111,7 @@ func TestRoleOfAProfileIsAssumed(t *testing.T) {
 			}
 			locals3.GrantRole(w, r, time.Hour)
 		})
-		t.Setenv("AWS_ENDPOINT_URL_STS", " "+f.URL) // only a redirected client can use it
+		t.Setenv("AWS_ENDPOINT_URL_STS", " "+f.URL)
 		writeFile("AWS_CONFIG_FILE", "[default]\nrole_arn = "+role+"\n"+profile)
 		must(0, f.list()) // the store accepts only the role's key
 		t.Setenv("AWS_ACCESS_KEY_ID", locals3.AccessKey)
@@ -130,10 +129,14 @@ func TestSTSIsAtTheConfiguredEndpoint(t *testing.T) {
 	f.unset("AWS_ENDPOINT_URL_STS")
 	writeFile("AWS_CONFIG_FILE", "[default]\nendpoint_url = http://127.0.0.1:1\n")
 	for _, want := range []string{f.URL, "http://127.0.0.1:1"} {
-		if got := must(f.config()).redirected(sts.New(sts.Options{})).Options().BaseEndpoint; got == nil || *got != want {
+		if got := must(sources{config: must(f.config())}.sts("")).BaseEndpoint; got == nil || *got != want {
 			t.Errorf("STS is at %v, want %s", got, want)
 		}
 		f.unset("AWS_ENDPOINT_URL")
+	}
+	writeFile("AWS_CONFIG_FILE", "[default]\nendpoint_url = https://s3.eu-west-1.amazonaws.com\n")
+	if got := must(f.config()).configuredEndpoint("sts"); got != "" {
+		t.Errorf("STS is at %s, which serves only S3", got)
 	}
 }
 

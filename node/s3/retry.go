@@ -72,7 +72,7 @@ func (b *bucket) fail(err error) error {
 }
 
 // retry replaces the library's retries, which do not cover a response that is cut short.
-func (b *bucket) retry(ctx context.Context, request func() error) error {
+func (t timing) retry(ctx context.Context, request func() error) error {
 	for left, pause := attempts, time.Duration(0); ; {
 		if err := remote.Pause(ctx, pause); err != nil {
 			return err
@@ -84,7 +84,7 @@ func (b *bucket) retry(ctx context.Context, request func() error) error {
 		if left -= cost; err == nil || left <= 0 || !transient(err) {
 			return err
 		}
-		pause = flow.Backoff(pause, b.pause, 64*b.pause)
+		pause = flow.Backoff(pause, t.pause, 64*t.pause)
 	}
 }
 

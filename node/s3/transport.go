@@ -1,16 +1,14 @@
 package s3
 
 import (
+	"cmp"
 	"context"
-	"crypto/x509"
 	"errors"
 	"io"
 	"net/http"
 	"time"
 
 	"github.com/minio/minio-go/v7"
-
-	"github.com/tagma-db/tagma/internal/base/input"
 )
 
 const (
@@ -44,13 +42,7 @@ func newTransport(c config) (*http.Transport, error) {
 		return nil, err
 	}
 	t.ResponseHeaderTimeout = 0 // it would run while a request is still in the buffers; guard has the limit
-	if c.caBundle == "" {
-		return t, nil
-	}
-	t.TLSClientConfig.RootCAs = x509.NewCertPool()
-	if text, err := input.ReadText(c.caBundle, maxConfigFile); err != nil || !t.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
-		return nil, inaccessible("correct AWS_CA_BUNDLE, or the profile's ca_bundle", "%s is not a readable file with PEM certificates", c.caBundle)
-	}
+	t.TLSClientConfig.RootCAs = cmp.Or(c.authorities, t.TLSClientConfig.RootCAs)
 	return t, nil
 }
 

@@ -26,3 +26,9 @@ func warn(ctx context.Context, next, cause string, args ...any) {
 		slog.WarnContext(ctx, text)
 	}
 }
+
+// warnOf reports an error that a command can do without, with its next step.
+func warnOf(ctx context.Context, consequence string, err error) {
+	cause, next := advice.Split(err)
+	warn(ctx, next, "%s: %s", consequence, cause)
+}
