@@ -30,6 +30,7 @@ func clockFaults(w *world) {
 	for range 2 {
 		t.disturbSome()
 	}
+	w.require(w.Coverage["batches with a checked time"] > 0, "time: no batch was checked")
 	t.times = nil
 	for range 2 {
 		t.disturbAll()
@@ -39,8 +40,9 @@ func clockFaults(w *world) {
 func newClockTrial(w *world) *clockTrial {
 	t := &clockTrial{w: w, size: pick[quorum.Size](w, 4, 4, 7), polls: map[[2]*node]*pollHabit{}, times: newBatchTimes(w)}
 	order := w.random.Perm(int(t.size))
-	w.wrongClocks, w.net.drop = true, t.drops
+	w.wrongClocks = true
 	w.found(setup{nodes: len(order), groups: [][]int{slices.Sorted(slices.Values(order))}, keyspaces: 1})
+	w.net.drop = t.drops
 	t.writer, t.other = w.user(w.truth.spaces[0]), w.user(w.truth.spaces[0])
 	t.writer.do(increment)
 	liars := pick(w, t.size.F(), t.size.F(), t.size.F(), t.size.F()-1)

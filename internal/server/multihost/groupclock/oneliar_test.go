@@ -52,3 +52,16 @@ func TestOwnStepBackStartsTheWaitAgain(t *testing.T) {
 		t.Errorf("the member answers %+v", r)
 	}
 }
+
+// Members 4 and 5 take turns at being ahead. Each can start the wait again only once.
+func TestLiarsCannotTakeTurnsAtLeavingTheLeaders(t *testing.T) {
+	var l leaders
+	for second := range int64(8) {
+		s := surveyOfFour(9000, 9000, 9000, second%2*9000, (1-second%2)*9000)
+		s.Size = 7
+		if l.observe(s, 1+1000*second) == 9000 {
+			return
+		}
+	}
+	t.Errorf("the member still waits for %v", l.seats)
+}
