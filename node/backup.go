@@ -33,7 +33,7 @@ func IsBackupURL(location string) bool { return stored.IsURL(location) }
 //	*Salvaged
 //	Name    string   // of the backup's directory in the series
 //	Written int64    // bytes of new files, without the index
-//	Damage  []error  // in the previous backup, whose affected groups were copied in full
+//	Damage  []error  // one for each damaged file of the series; the new backup needs none of them
 //
 //	Path     string // of the backup, as Restore takes it
 //	Uncached error  // why the cache has made this backup copy or read everything, or may make the next one
@@ -44,6 +44,9 @@ type Increment = backups.Increment
 // temporary copy of the state. It keeps the state's keys and hashes in [os.UserCacheDir], so that
 // the next backup fetches only what has changed. Whatever takes a backup also takes dir, which stands for the
 // newest, or the directory of one backup in it.
+//
+// It reads back what it has written, and a share of the series' other files, so that any 24 backups
+// read every byte. Damage is no error, since the new backup is intact: check [Increment]'s Damage.
 func BackupIncremental(ctx context.Context, o client.Options, dir string, progress func(BackupProgress)) (*Increment, error) {
 	return BackupOptions{Progress: progress}.Incremental(ctx, o, dir)
 }
@@ -61,6 +64,7 @@ func IsBackupSeries(dir string) bool { return backups.IsSeries(dir) }
 //	Written int64  // bytes of those that it has added
 //	Damage  error  // names its missing or damaged files
 //	Mixed   error  // the same for all backups; unless it is nil, they are of several clusters
+//	Unnoted error  // likewise; why the next backup may not know of the damage
 //
 //	PartialTransactions bool // it was taken with AllowPartialTransactions
 //	UnfinishedRestore   bool // it lacks a keyspace or table that was being restored
@@ -68,7 +72,8 @@ func IsBackupSeries(dir string) bool { return backups.IsSeries(dir) }
 type ListedBackup = backups.Listed
 
 // ListBackups describes the backups of a series, oldest first. It looks at the size of every
-// file, and with checksums also reads it. It verifies no certificate; [Restore] does.
+// file, and reads those that were found corrupt before. With checksums it reads all, and notes their
+// damage in the series for the next backup and prune. It verifies no certificate; [Restore] does.
 func ListBackups(dir string, checksums bool) ([]ListedBackup, error) {
 	return ListBackupsContext(context.Background(), dir, checksums)
 }
@@ -98,6 +103,7 @@ type BackupDataset = workcopy.Dataset
 //	Keep      int       // the newest so many stay
 //	KeepDaily int       // so does the last backup of each of so many days in UTC that have one
 //	Delete    []string  // these go in any case
+//	Damaged   bool      // so do those that are known to be damaged
 type Retention = stored.Retention
 
 // Pruned is the result of [PruneBackups]. The fields are:
@@ -111,8 +117,8 @@ type Retention = stored.Retention
 type Pruned = stored.Pruned
 
 // PruneBackups deletes backups of a series, and every file that no remaining backup needs. It
-// deletes nothing while a backup is being added, if none would remain, if one that remains
-// lacks a file, or if a backup that goes may be intact while all newer ones that remain are corrupt.
+// deletes nothing while a backup is being added, if none would remain, if one is known to be damaged and
+// neither Delete nor Damaged selects it, or if a backup that goes may be intact while all newer ones that remain are corrupt.
 // Keep and KeepDaily are refused while the series has backups of several clusters.
 func PruneBackups(dir string, r Retention, dryRun bool) (Pruned, error) {
 	return PruneBackupsContext(context.Background(), dir, r, dryRun)

@@ -45,6 +45,8 @@ across keyspaces in full or not at all, so new ones wait until every group has a
 
 With --incremental, BACKUP-DIR holds a series of backups that share unchanged data.
 Commands that take a backup take BACKUP-DIR for the newest, or BACKUP-DIR/NAME.
+It reads back what it has written, and a share of the older files, so that any 24 backups
+check the whole series. Exit code 4 means that the new backup is intact, but the series is not.
 
 In every command, BACKUP-DIR may be s3://BUCKET/PREFIX. The endpoint, region and credentials
 come from AWS's variables and files. Such a backup, or an encrypted one, needs space in TMPDIR.
@@ -213,6 +215,7 @@ With --anchor, node keys that were retired before the anchor cannot forge it eit
 
 Given a series of incremental backups, it checks the files of all of them, names those that
 are missing or damaged, and verifies the newest. Name BACKUP-DIR/NAME to verify another.
+It notes corrupt files in the series, so that the next backup does without them.
 A series that has backups of several clusters fails.
 
 With --list it also prints the backup's keyspaces and tables, by the names that
@@ -305,6 +308,7 @@ type backupReport struct {
 
 	Restoring []string `json:"unfinished_restores,omitempty"`
 	Encrypted bool     `json:"encrypted,omitempty"`
+	Damage    []string `json:"damage,omitempty"` // in other backups of the series
 
 	Contents []savedDataset `json:"contents,omitzero"` // with --list
 	Unnamed  int            `json:"unnamed_keyspaces,omitempty"`

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/node"
 )
@@ -30,14 +31,24 @@ func (a *app) backupIncremental(ctx context.Context, b node.BackupOptions, dir s
 	if x.Uncached != nil {
 		a.notice("warning: %s", oneLine(x.Uncached.Error()))
 	}
-	for _, damage := range x.Damage {
-		a.notice("warning: an earlier backup is damaged, and the new one does not depend on it: %s", oneLine(damage.Error()))
-	}
 	a.noteUnrecorded(x.Salvaged)
 	a.notices(backupGaps(x.Salvaged))
 	report := newBackupReport(x.Salvaged)
 	report.Backup, report.Written = x.Path, x.Written
-	return a.tell(report, "%s\nwrote %s", describeBackup(x.Path, x.Salvaged), health.Bytes(x.Written))
+	var text strings.Builder
+	for _, damage := range x.Damage {
+		report.Damage = append(report.Damage, damage.Error())
+		fmt.Fprintf(&text, "\nDAMAGED: %s", oneLine(damage.Error()))
+	}
+	if x.Damage != nil {
+		fmt.Fprintf(&text, "\nThe series has damage, and the new backup does not depend on it. `tagma backup ls %s` shows the backups that do. Copy the files back, or %s.",
+			shell.Path(dir), deleteDamaged(dir))
+	}
+	return judged(x.Damage == nil, a.tell(report, "%s\nwrote %s%s", describeBackup(x.Path, x.Salvaged), health.Bytes(x.Written), text.String()))
+}
+
+func deleteDamaged(dir string) string {
+	return fmt.Sprintf("delete those backups with `tagma backup prune %s --damaged`", shell.Path(dir))
 }
 
 func watchSeries(ctx context.Context, dir string) {
@@ -60,21 +71,27 @@ type listedBackup struct {
 }
 
 func (a *app) backupListCmd() *cobra.Command {
-	return &cobra.Command{
+	var check bool
+	cmd := &cobra.Command{
 		Use:   "ls DIR",
 		Short: "List the backups of a series",
 		Long: `Ls lists the backups that tagma backup --incremental has written to DIR, oldest first.
 SIZE counts all files that a backup needs, and ADDED those that it has written.
-Exit code 4 means that a file is missing or has the wrong size, or that the backups are of
-several clusters. tagma verify also reads the files.`,
-		Example: "  tagma backup ls backups",
+Exit code 4 means that a file is missing, has the wrong size or is known to be corrupt,
+or that the backups are of several clusters.
+
+With --check it reads every file now, which needs no decryption key. It notes the corrupt
+ones in the series, so that the next backup does without them.`,
+		Example: "  tagma backup ls backups\n  tagma backup ls s3://backups/shop --check",
 		Args:    args(1, 1, "the directory of a series"),
-		RunE:    func(cmd *cobra.Command, args []string) error { return a.listBackups(cmd.Context(), args[0]) },
+		RunE:    func(cmd *cobra.Command, args []string) error { return a.listBackups(cmd.Context(), args[0], check) },
 	}
+	cmd.Flags().BoolVar(&check, "check", false, "compare every file with its checksum")
+	return cmd
 }
 
-func (a *app) listBackups(ctx context.Context, dir string) error {
-	backups, err := node.ListBackupsContext(ctx, dir, false)
+func (a *app) listBackups(ctx context.Context, dir string, check bool) error {
+	backups, err := node.ListBackupsContext(ctx, dir, check)
 	if err != nil {
 		return err
 	}
@@ -110,6 +127,9 @@ func (a *app) listBackups(ctx context.Context, dir string) error {
 		report.Backups = append(report.Backups, x)
 		text.line("%s\t%s\t%d\t%s\t%s\t%s", b.Name, when, b.Groups, health.Bytes(b.Bytes), health.Bytes(b.Written), state)
 	}
+	if len(backups) > 0 && backups[0].Unnoted != nil {
+		a.notice("warning: the next backup may not know of the damage: %s", oneLine(backups[0].Unnoted.Error()))
+	}
 	if report.Mixed != "" {
 		a.notice("warning: %s", oneLine(report.Mixed))
 	}
@@ -127,15 +147,17 @@ keeps. It then deletes every file that no remaining backup needs, also those tha
 interrupted command has left. Each remaining backup can still be restored. While the newest
 lacks the target of an unfinished restore, the last one that has it stays unless it is named.
 
-It deletes nothing while a backup is running in DIR, if no backup would remain, if one that
-remains lacks a file, or if a backup that goes may be intact while all newer ones are corrupt.
-To tell, it reads the files of the next backup that remains, except those that the two share.
+It deletes nothing while a backup is running in DIR, or if no backup would remain. While
+backups are known to be damaged, it deletes nothing unless you name them all or add --damaged.
+Nor does it delete a backup that may be intact while all newer ones are corrupt. To tell,
+it reads the files of the next backup that remains, except those that the two share.
 If the backups are of several clusters, it refuses --keep and --keep-daily until you name the
 foreign ones.
 
 A versioned bucket keeps what is deleted, so only its lifecycle rules free the space.`,
 		Example: `  tagma backup prune backups --keep 24 --keep-daily 14
-  tagma backup prune backups 000007-20260301T020000Z`,
+  tagma backup prune backups 000007-20260301T020000Z
+  tagma backup prune backups --damaged`,
 		Args: args(1, 1<<20, "the directory of a series, and optionally names of its backups"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f := cmd.Flags(); min(r.Keep, r.KeepDaily) < 0 || max(r.Keep, r.KeepDaily) == 0 && (f.Changed("keep") || f.Changed("keep-daily")) {
@@ -151,6 +173,7 @@ A versioned bucket keeps what is deleted, so only its lifecycle rules free the s
 	f := cmd.Flags()
 	f.IntVar(&r.Keep, "keep", 0, "keep this `number` of the newest backups")
 	f.IntVar(&r.KeepDaily, "keep-daily", 0, "keep the last backup of this `number` of days in UTC, counting only days that have one")
+	f.BoolVar(&r.Damaged, "damaged", false, "also delete the backups that tagma backup ls shows as damaged")
 	f.BoolVar(&dryRun, "dry-run", false, "only print what would be deleted")
 	return cmd
 }
@@ -160,7 +183,7 @@ func (a *app) pruneBackups(ctx context.Context, dir string, r node.Retention, dr
 	if err != nil {
 		return err
 	}
-	if max(r.Keep, r.KeepDaily, len(r.Delete)) == 0 {
+	if max(r.Keep, r.KeepDaily, len(r.Delete)) == 0 && !r.Damaged {
 		a.notice("no backup was selected; use --keep or --keep-daily, or name some")
 	}
 	deleted, freed := "deleted", "freed"
@@ -220,9 +243,12 @@ func checkSeries(ctx context.Context, dir string, verified ...string) (newest st
 			}
 		}
 	}
-	last, next := backups[len(backups)-1], "delete those backups with `tagma backup prune`"
-	if last.Damage != nil { // a backup from the cache reads too little of its predecessor to notice
-		next = "delete the cache of `tagma backup` (--cache-dir, by default ~/.cache/tagma) so that the next backup does not build on them, take a backup, and " + next
+	last, next := backups[len(backups)-1], deleteDamaged(dir)
+	if last.Damage != nil {
+		next = "take a backup, and " + next
+	}
+	if last.Unnoted != nil {
+		next = fmt.Sprintf("run `tagma backup ls %s --check` on the backup host, because the damage could not be noted in the series from here, and then %s", shell.Path(dir), next)
 	}
 	if names != nil {
 		return "", fmt.Errorf("%s; this affects %d of %d backups: %s; copy the files back, or %s",

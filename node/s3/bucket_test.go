@@ -140,7 +140,10 @@ func TestFailuresSayWhetherSomethingMayHaveChanged(t *testing.T) {
 				}
 			})
 			_, err := f.backUp(random(10))
-			if err == nil {
+			if step == "GET index" && !advice.Unknown(err) {
+				t.Errorf("a backup that cannot read its index back gives %v", err)
+			}
+			if err == nil || step == "GET index" {
 				err = f.prune(1)
 			}
 			requireError(t, err, code)

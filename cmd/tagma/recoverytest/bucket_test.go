@@ -23,6 +23,7 @@ import (
 const (
 	bucketURL = "s3://" + locals3.Bucket + "/"
 	seriesURL = bucketURL + "shop"
+	ledgerKey = "shop/.checks/ledger"
 	identity  = " --identity backup.key"
 )
 
@@ -56,11 +57,11 @@ func (c *cluster) newIdentity(file string) (recipient string) {
 // addBackup returns the command line that extends the series.
 func (o *offsite) addBackup() string { return "backup " + seriesURL + " --incremental" + o.encrypt }
 
-// objects returns the ETags by key.
+// objects returns the ETags by key, without that of the ledger, in which any command may note damage.
 func (o *offsite) objects() map[string]string {
 	etags := map[string]string{}
 	for x := range o.direct.ListObjectsIter(o.Context(), locals3.Bucket, minio.ListObjectsOptions{Prefix: "shop/", Recursive: true}) {
-		if o.check(x.Err); !strings.HasSuffix(x.Key, "/") {
+		if o.check(x.Err); !strings.HasSuffix(x.Key, "/") && x.Key != ledgerKey {
 			etags[x.Key] = x.ETag
 		}
 	}
@@ -213,9 +214,7 @@ func (o *offsite) requireRefusals() {
 		altered[len(altered)/2] ^= 1
 		o.put(key, altered)
 		damaged(key + " does not match its checksum")
-		if key == index { // a prune that has no backup to delete reads no part
-			o.refuses(1, key+" does not match its checksum", prune)
-		}
+		o.refuses(1, key+" does not match its checksum", prune)
 		o.put(key, intact[:len(intact)-1])
 		o.refuses(4, key+" does not match its checksum", readingCommands[0]+identity)
 		o.check(o.direct.RemoveObject(o.Context(), locals3.Bucket, key, minio.RemoveObjectOptions{}))

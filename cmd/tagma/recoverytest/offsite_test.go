@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/minio/minio-go/v7"
+
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/locals3"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -51,10 +53,12 @@ func TestEncryptedSeriesInABucket(t *testing.T) {
 
 	_, part := o.anIndexAndPart()
 	o.put(part, make([]byte, len(o.get(part))))
-	o.exits(0, "the new one does not depend on it", o.addBackup())
+	o.exits(4, "DAMAGED", "backup ls --check "+seriesURL)
+	o.exits(4, "the new backup does not depend on it", o.addBackup())
 	o.exits(4, "affects 1 of 2 backups", "verify "+seriesURL+identity)
 	o.tagma("restore " + seriesURL + " --keyspace " + inSecond + " --as copy" + identity)
 	o.requireValues(x.Keyspace("copy"), values)
+	o.tagma("backup prune --damaged " + seriesURL)
 	o.exits(0, "the recipients have changed", o.addBackup()+" --encrypt-to "+o.newIdentity("second.key"))
 	o.stop("old/node-*")
 	o.tagma("restore " + seriesURL + " --dir new --operator old/operator --identity second.key")
@@ -73,6 +77,7 @@ func TestFirstInterruptEndsAReadOfABucket(t *testing.T) {
 	}
 	o.interruptAt("GET index", "backup ls "+seriesURL)
 	o.interruptAt("GET part", "backup prune "+seriesURL+" --keep 1")
+	o.check(o.direct.RemoveObject(t.Context(), locals3.Bucket, ledgerKey, minio.RemoveObjectOptions{})) // so that the backup reads before it writes
 	o.interruptAt("GET part", o.addBackup())
 }
 

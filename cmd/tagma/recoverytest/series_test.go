@@ -102,8 +102,8 @@ func TestIncrementalBackups(t *testing.T) {
 	c.exits(4, filepath.Base(parts[0])+" is missing", "verify copy")
 	c.exits(4, filepath.Base(parts[1])+" does not match its checksum", "verify copy/"+second.Name)
 	c.exits(4, "DAMAGED", "backup ls copy")
-	c.tagma("backup copy --incremental")
-	c.tagma("backup prune copy --keep 1")
+	c.exits(4, "does not depend on it", "backup copy --incremental")
+	c.tagma("backup prune copy --keep 1 --damaged")
 	c.exits(0, "every keyspace", "verify copy")
 
 	c.write(x, inFirst)
@@ -132,12 +132,11 @@ func TestStepsThatVerifyPrintsRepairASeries(t *testing.T) {
 		raw[len(raw)-1] ^= 1
 		c.check(os.WriteFile(part, raw, 0o600))
 	}
-	damaged := filepath.Base(c.glob("series/000001-*")[0])
-	c.exits(4, "delete the cache", "verify series")
+	c.exits(4, "take a backup, and delete those backups with `tagma backup prune series --damaged`", "verify series")
 
-	c.check(os.RemoveAll(c.path("cache/tagma")))
-	c.exits(0, "does not depend on it", "backup series --incremental")
+	c.write(c.client("old"), "default")
+	c.exits(4, "does not depend on it", "backup series --incremental")
 	c.exits(4, "copy the files back, or delete those backups", "verify series")
-	c.tagma("backup prune series " + damaged)
+	c.tagma("backup prune series --damaged")
 	c.tagma("verify series")
 }

@@ -94,6 +94,9 @@ func (t *turn) incrementalBackup(ctx context.Context) error {
 func (t *turn) takeBackup(ctx context.Context, dir string, flags ...string) (backup, error) {
 	b, called := backup{outdated: t.outdated.Load()}, model.Now()
 	r := t.operate(ctx, append([]string{"backup", dir}, flags...)...)
+	if r.code == exitBad {
+		return b, model.WayBack.Violated("a backup finds damage in a series that no fault has touched: %v", r.err())
+	}
 	var printed struct{ Backup string }
 	if err := cmp.Or(r.err(), json.Unmarshal([]byte(r.stdout), &printed)); err != nil {
 		return b, err

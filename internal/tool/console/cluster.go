@@ -70,6 +70,7 @@ type lastBackup struct {
 	Time        int64 `json:"time"` // Unix milliseconds
 	Bytes       int64 `json:"bytes"`
 	Incremental bool  `json:"incremental"`
+	Damaged     int   `json:"damaged,omitempty"` // files of earlier backups
 }
 
 type groupActivity struct {
@@ -91,7 +92,7 @@ func (c *connection) activity(*http.Request) (activity, error) {
 		a.Vitals, a.Moves = health.AskVitals(c.ctx, c.admin, v.Snapshot, timeout), health.Moves(c.ctx, c.admin, v.Snapshot, timeout)
 		a.Latencies = health.AskLatencies(c.ctx, c.admin, v.Snapshot, a.Vitals, timeout)
 		if b := v.LastBackup; b != nil {
-			a.Backup = &lastBackup{b.Time, b.Bytes, b.Incremental}
+			a.Backup = &lastBackup{b.Time, b.Bytes, b.Incremental, b.DamagedFiles()}
 		}
 		if v.Upgrading() {
 			a.Upgrade, a.Blockers = v.Upgrade.Version, v.UpgradeBlockers()

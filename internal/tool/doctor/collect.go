@@ -34,6 +34,7 @@ type Facts struct {
 
 	RecordsBackups bool      `json:"records_backups"`
 	LastBackup     time.Time `json:"last_backup,omitzero"`
+	DamagedFiles   int       `json:"damaged_backup_files,omitempty"`
 	AllRestores    bool      `json:"all_restores"` // none is missing from Status
 
 	Quotas []Quota `json:"quotas,omitempty"`
@@ -74,7 +75,7 @@ func Collect(ctx context.Context, src Source) Facts {
 	s := src.Directory
 	f := Facts{Time: time.Now(), Demo: src.Conn.Genesis().Demo, Renewal: s.Head.Renewal, Rebalance: s.Policy.Settings.Rebalance != 0}
 	if f.RecordsBackups = s.RecordsBackups(); s.LastBackup != nil {
-		f.LastBackup = time.UnixMilli(s.LastBackup.Time)
+		f.LastBackup, f.DamagedFiles = time.UnixMilli(s.LastBackup.Time), s.LastBackup.DamagedFiles()
 	}
 	for _, q := range s.Policy.Quotas {
 		f.Quotas = append(f.Quotas, Quota(q))

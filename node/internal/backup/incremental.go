@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -28,7 +29,7 @@ type Increment struct {
 	*workcopy.Salvaged
 	Name    string  // of the backup's directory in the series
 	Written int64   // bytes of new files, without the index
-	Damage  []error // in the previous backup, whose affected groups were copied in full
+	Damage  []error // one for each damaged file of the series; the new backup needs none of them
 
 	Path     string // of the backup, as commands take it
 	Uncached error  // why the cache has made this backup copy or read everything, or may make the next one
@@ -54,9 +55,19 @@ func (c *runningCluster) extendSeries(ctx context.Context, w *series.Writer, cac
 	if w.Offsite() {
 		near = temporary()
 	}
+	id, err := w.ID()
+	if err != nil {
+		return nil, err
+	}
 	var x *increment
-	err = c.attempt(ctx, func() error {
-		x = &increment{cluster: c, series: w}
+	var scrub *series.Scrub
+	err = c.attempt(ctx, func() (err error) {
+		if scrub == nil {
+			if scrub, err = w.Scrub(ctx); err != nil {
+				return err
+			}
+		}
+		x = &increment{cluster: c, series: w, scrub: scrub}
 		defer x.close()
 		if err := x.readPrevious(); err != nil {
 			return err
@@ -65,9 +76,14 @@ func (c *runningCluster) extendSeries(ctx context.Context, w *series.Writer, cac
 		return scratch.With(near, func(work string) error { return x.run(ctx, work) })
 	})
 	if err != nil {
+		if scrub != nil {
+			_ = w.SaveDamage() // otherwise the next scrub finds it again
+		}
 		return nil, err
 	}
-	x.result.Unrecorded = c.record(ctx, x.saved, directory.BackupRecord{Bytes: x.result.Written, Incremental: true})
+	x.result.Damage = scrub.Damage()
+	x.result.Unrecorded = c.record(ctx, x.saved, directory.BackupRecord{Bytes: x.result.Written, Incremental: true},
+		directory.SeriesDamage{Series: binary.BigEndian.Uint64(id[:]), Files: len(x.result.Damage)})
 	return &x.result, nil
 }
 
@@ -83,6 +99,7 @@ func (c *runningCluster) extendSeries(ctx context.Context, w *series.Writer, cac
 type increment struct {
 	cluster  *runningCluster
 	series   *series.Writer
+	scrub    *series.Scrub
 	cache    *series.Cache  // nil if it cannot be opened
 	recalled bool           // previous came from the cache
 	previous []series.Chain // of the backup to build on, without the damaged ones
@@ -106,8 +123,7 @@ func (x *increment) readPrevious() error {
 		if errors.Is(err, series.ErrInaccessible) {
 			return err
 		} else if err != nil {
-			x.result.Damage = append(x.result.Damage, err)
-			continue
+			continue // the scrub has reported it
 		}
 		if id := x.cluster.Conn.Genesis().ID(); index.Cluster != id {
 			if err := x.series.RequireOneCluster(names); err != nil { // it names the foreign backup
@@ -207,7 +223,9 @@ func (x *increment) seed(ctx context.Context, work string) error {
 	for i, c := range x.previous {
 		switch s := seeds[i]; {
 		case s.damage != nil:
-			x.result.Damage = append(x.result.Damage, s.damage)
+			if err := x.scrub.Note(s.damage); err != nil {
+				return err
+			}
 		case s.uncached != nil:
 			x.result.Uncached = fmt.Errorf("this backup has a full copy of group %d, because %w", c.Group, s.uncached)
 		default:
@@ -230,16 +248,16 @@ type seeded struct {
 }
 
 func (x *increment) seedGroup(ctx context.Context, c *series.Chain, dir string) (s seeded) {
+	if s.damage = eachPart(c.Parts(), x.scrub.Check); s.damage != nil {
+		return s
+	}
 	if !x.recalled {
 		if s.damage = checkParts(x.series.Series, c.Parts()); s.damage == nil {
 			s.entries, s.damage = unpack(ctx, x.series.String(), x.series.Entries(c), c, dir)
 		}
 		return s
 	}
-	if s.damage = eachPart(c.Parts(), x.series.Present); s.damage == nil {
-		s.damage = x.cache.Scrub(c)
-	}
-	if digests := x.cache.Digests(c); digests != nil && s.damage == nil {
+	if digests := x.cache.Digests(c); digests != nil {
 		s.sparse = true
 		s.entries, s.uncached = unpack(ctx, "the cache", digests, c, dir)
 	}

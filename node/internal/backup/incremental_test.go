@@ -38,6 +38,9 @@ func emptyBackup(t *testing.T, groups uint64) (*series.Writer, []series.Chain) {
 		}
 		index.Chains = append(index.Chains, c)
 	}
+	if index.Genesis, err = w.Put([]byte("genesis")); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := w.Commit(index); err != nil {
 		t.Fatal(err)
 	}
@@ -55,9 +58,13 @@ func TestDamageInThePreviousBackupCostsOnlyItsGroup(t *testing.T) {
 				w, chains := emptyBackup(t, remote.ParallelGroups+1)
 				damage(&chains[group])
 				chains[group], chains[remote.ParallelGroups] = chains[remote.ParallelGroups], chains[group] // the last starts when another is complete
-				x, work := &increment{cluster: &runningCluster{}, series: w, previous: chains}, t.TempDir()
-				if err := x.seed(t.Context(), work); err != nil || len(x.result.Damage) != 1 {
-					t.Fatalf("error: %v; damage: %v", err, x.result.Damage)
+				scrub, err := w.Scrub(t.Context())
+				if err != nil {
+					t.Fatal(err)
+				}
+				x, work := &increment{cluster: &runningCluster{}, series: w, scrub: scrub, previous: chains}, t.TempDir()
+				if err := x.seed(t.Context(), work); err != nil || len(scrub.Damage()) != 1 {
+					t.Fatalf("error: %v; damage: %v", err, scrub.Damage())
 				}
 				for i, c := range chains {
 					_, err := os.Stat(filepath.Join(datadir.GroupDir(work, c.Group), datadir.RowsDir))

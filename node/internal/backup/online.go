@@ -129,12 +129,18 @@ func (c *runningCluster) attempt(ctx context.Context, backUp func() error) (err 
 	return err
 }
 
-// record tells group 0 of a backup that is durable, if its protocol keeps that.
-func (c *runningCluster) record(ctx context.Context, s *workcopy.State, r directory.BackupRecord) error {
+// record tells group 0 of a backup that is durable, if its protocol keeps that. checked has
+// the series that the backup has scrubbed, if any.
+func (c *runningCluster) record(ctx context.Context, s *workcopy.State, r directory.BackupRecord, checked ...directory.SeriesDamage) error {
 	if !s.Directory.RecordsBackups() {
 		return nil
 	}
 	r.Time, r.Groups = s.Oldest(), len(s.Parts)
+	latest, err := c.Conn.Directory(ctx)
+	if err != nil {
+		return err
+	}
+	r.ReportDamage(latest.LastBackup, checked...)
 	op := &control.BackedUp{BackupRecord: r}
 	// The backup is complete, so an SSH agent that refuses this request must not make the command fail.
 	if err := c.Conn.CheckSignable(len(control.EncodeOp(0, op))); err != nil {
@@ -142,7 +148,7 @@ func (c *runningCluster) record(ctx context.Context, s *workcopy.State, r direct
 	}
 	ctx, cancel := sshagent.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	_, err := c.Conn.Do(ctx, 0, op)
+	_, err = c.Conn.Do(ctx, 0, op)
 	return err
 }
 

@@ -58,7 +58,8 @@ func loadSeries(ctx context.Context, m machine.Machine, s series.Series, name, w
 		state, err = loadChains(ctx, m, s, index, path, work)
 	}
 	if err != nil { // a damaged part can cause any error before its end shows the damage
-		return nil, cmp.Or(damaged(path, checkParts(s, index.Parts())), err)
+		damage := checkParts(s, index.Parts())
+		return nil, cmp.Or(damaged(path, note(s, damage)), err)
 	}
 	if index.Cluster != state.Genesis.ID() || index.Time != state.Oldest() || index.Groups() != len(state.Parts) {
 		return nil, advice.Refuse(workcopy.TakeAnotherBackup, "backup %s is invalid: its index describes another state than the certified one", path)
@@ -68,6 +69,16 @@ func loadSeries(ctx context.Context, m machine.Machine, s series.Series, name, w
 	}
 	state.Encrypted = s.Encrypted()
 	return state, nil
+}
+
+// note tells the series' next backup and prune of damage, which may be nil. It returns the damage,
+// and says so if it could not.
+func note(s series.Series, damage error) error {
+	if err := s.NoteDamage(damage); err != nil {
+		cause, _ := advice.Split(err)
+		return fmt.Errorf("%w (the next backup may not know that, so run `tagma backup ls --check` on the backup host: %s)", damage, cause)
+	}
+	return damage
 }
 
 // damaged explains an error in reading a backup's files, which may be nil.
@@ -186,6 +197,7 @@ type Listed struct {
 	Written int64 // bytes of those that it has added
 	Damage  error // names its missing or damaged files
 	Mixed   error // the same for all backups; unless it is nil, they are of several clusters
+	Unnoted error // likewise; why the next backup may not know of the damage
 
 	PartialTransactions bool // it was taken with AllowPartialTransactions
 	UnfinishedRestore   bool // it lacks a keyspace or table that was being restored
@@ -212,13 +224,18 @@ func existingSeries(ctx context.Context, dir string) (series.Series, error) {
 }
 
 // List describes the backups of a series, oldest first. It looks at the size of every
-// file, and with checksums also reads those that no verified backup needs.
+// file, and reads those that were found corrupt before. With checksums it reads all that no verified
+// backup needs, and notes their damage in the series.
 func List(ctx context.Context, dir string, checksums bool, verified ...string) (list []Listed, err error) {
 	s, err := existingSeries(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	check, checked := s.Present, map[series.Part]error{}
+	check, err := s.KnownDamage()
+	if errors.Is(err, series.ErrInaccessible) { // a damaged ledger harms no backup, and the next one reports it
+		return nil, err
+	}
+	checked := map[series.Part]error{}
 	if checksums {
 		check = s.Check
 	}
@@ -246,9 +263,16 @@ func List(ctx context.Context, dir string, checksums bool, verified ...string) (
 		})
 		list = append(list, b)
 	}
+	var damage error
 	for _, b := range list {
 		if errors.Is(b.Damage, series.ErrInaccessible) {
 			return nil, b.Damage
+		}
+		damage = errors.Join(damage, b.Damage)
+	}
+	if unnoted := s.NoteDamage(damage); unnoted != nil {
+		for i := range list {
+			list[i].Unnoted = unnoted
 		}
 	}
 	return list, cmp.Or(err, markMixed(s, names, list))

@@ -414,9 +414,10 @@ func TestBackupNoticesACorruptLayer(t *testing.T) {
 	for _, path := range must(filepath.Glob(x.location + "/parts.age/*")) {
 		flipLastByte(path)
 	}
-	for range 3 { // each reads 256 KiB
-		if b := x.backUp(); b.Damage != nil {
+	for range series.ScrubPeriod {
+		if b := x.backUp(); len(b.Damage) == 2 { // the layer and the genesis
 			x.verify(b)
+			x.write(func(w *series.Writer) { must(w.Prune(series.Retention{Damaged: true})) })
 			x.requireIncremental()
 			return
 		}

@@ -29,13 +29,8 @@ type Cache struct {
 	legacyKey     []byte // nil unless the recalled cache is a legacyNote's
 
 	mu     sync.Mutex
-	groups map[uint64]cachedGroup // as recalled, until Extend replaces a group's
-	failed error                  // why the digests of some group were not written
-}
-
-type cachedGroup struct {
-	digests  []Layer // one, in the cache
-	scrubbed scrubPosition
+	groups map[uint64][]Layer // one layer of digests each: as recalled, until Extend replaces a group's
+	failed error              // why the digests of some group were not written
 }
 
 const cacheMagic = "tagma backup cache 2"
@@ -61,25 +56,22 @@ func (n *cacheNote) Code(c *codec.Coder) {
 func (w *Writer) OpenCache(dir string) (*Cache, error) { return w.openCache(storage.Disk(), dir) }
 
 func (w *Writer) openCache(disk storage.FS, dir string) (_ *Cache, err error) {
-	location := w.endpoint + " " + w.String()
-	if w.endpoint == "" {
-		if location, err = filepath.Abs(w.String()); err != nil {
-			return nil, err
-		}
-	}
-	id := sha256.Sum256([]byte(location))
-	local, err := InDir(disk, filepath.Join(dir, "backup-"+hex.EncodeToString(id[:8]))).lock(partsDir)
+	id, err := w.ID()
 	if err != nil {
 		return nil, err
 	}
-	return &Cache{local: local, series: w, note: cacheNote{recipients: sha256.Sum256([]byte(w.recipients.text))}, groups: map[uint64]cachedGroup{}}, nil
+	local, err := InDir(disk, filepath.Join(dir, "backup-"+hex.EncodeToString(id[:]))).lock(partsDir)
+	if err != nil {
+		return nil, err
+	}
+	return &Cache{local: local, series: w, note: cacheNote{recipients: sha256.Sum256([]byte(w.recipients.text))}, groups: map[uint64][]Layer{}}, nil
 }
 
 // Close releases the lock.
 func (c *Cache) Close() error { return c.local.Close() }
 
 // Recall returns the chains on which the next backup can build, or the reason why there are none.
-// The caller checks their parts with Scrub.
+// The caller checks their parts with a Scrub.
 func (c *Cache) Recall() ([]Chain, error) {
 	names, err := c.local.Names()
 	if err != nil || len(names) == 0 {
@@ -99,12 +91,12 @@ func (c *Cache) Recall() ([]Chain, error) {
 	if listed, err := c.series.Index(note.name); err != nil || !slices.Equal(listed.Parts(), note.index.Parts()) {
 		return nil, fmt.Errorf("the last backup from this host, %s, is gone or damaged", note.name)
 	}
-	groups := map[uint64]cachedGroup{}
-	for i, chain := range cached.Chains {
+	groups := map[uint64][]Layer{}
+	for _, chain := range cached.Chains {
 		if err := c.local.Check(chain.Layers[0].Part); err != nil {
 			return nil, err
 		}
-		groups[chain.Group] = cachedGroup{chain.Layers, note.scrubbed[i]}
+		groups[chain.Group] = chain.Layers
 	}
 	c.groups, c.legacyKey = groups, legacyKey
 	return note.index.Chains, nil
@@ -118,7 +110,6 @@ func (c *Cache) readNote(cached *Index) (note cacheNote, legacyKey []byte, _ err
 	if err = codec.Decode(raw, &note); err != nil {
 		note, legacyKey = cacheNote{}, make([]byte, 32)
 		err = codec.Decode(raw, legacyNote{&note, (*[32]byte)(legacyKey)})
-		note.scrubbed = make([]scrubPosition, len(note.index.Chains))
 	}
 	if err != nil || !slices.EqualFunc(cached.Chains, note.index.Chains, func(a, b Chain) bool { return a.Group == b.Group }) {
 		return note, nil, fmt.Errorf("the cache %s %w", c.local, errFormat)
@@ -126,24 +117,16 @@ func (c *Cache) readNote(cached *Index) (note cacheNote, legacyKey []byte, _ err
 	return note, legacyKey, nil
 }
 
-func (c *Cache) group(id uint64) cachedGroup {
+func (c *Cache) group(id uint64) []Layer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.groups[id]
 }
 
-func (c *Cache) setGroup(id uint64, g cachedGroup, failed error) {
+func (c *Cache) setGroup(id uint64, digests []Layer, failed error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.groups[id], c.failed = g, cmp.Or(c.failed, failed)
-}
-
-// Scrub compares the next share of a recalled chain's files with their checksums. See scrubPosition.
-func (c *Cache) Scrub(chain *Chain) (err error) {
-	g := c.group(chain.Group)
-	g.scrubbed, err = c.series.scrub(chain.Layers, g.scrubbed)
-	c.setGroup(chain.Group, g, nil)
-	return err
+	c.groups[id], c.failed = digests, cmp.Or(c.failed, failed)
 }
 
 // Digests returns a recalled chain's state without its values. It returns nil if the next backup
@@ -153,20 +136,20 @@ func (c *Cache) Digests(chain *Chain) Export {
 	if c.legacyKey != nil || len(chain.Layers) >= maxLayers {
 		return nil
 	}
-	return c.local.Entries(&Chain{Layers: c.group(chain.Group).digests})
+	return c.local.Entries(&Chain{Layers: c.group(chain.Group)})
 }
 
 // Select returns the choice of rows for the next layer of a chain that has Digests. The caller closes it.
 func (c *Cache) Select(chain *Chain) *Selection {
-	return &Selection{base: baseline{Series: c.local.Series, layers: c.group(chain.Group).digests}, from: chain.Layers[len(chain.Layers)-1].To}
+	return &Selection{base: baseline{Series: c.local.Series, layers: c.group(chain.Group)}, from: chain.Layers[len(chain.Layers)-1].To}
 }
 
 // Extend is Writer.Extend, but does not read layers that came from Recall. It is called once for each
 // group, and remembers its state. A failure to write the cache is left for Save to report.
 func (c *Cache) Extend(group uint64, layers []Layer, state Export) ([]Layer, error) {
-	g, base := c.group(group), baseline{Series: c.series.Series, layers: layers}
-	if g.digests != nil && len(layers) > 0 {
-		base = baseline{Series: c.local.Series, layers: g.digests}
+	digests, base := c.group(group), baseline{Series: c.series.Series, layers: layers}
+	if digests != nil && len(layers) > 0 {
+		base = baseline{Series: c.local.Series, layers: digests}
 		if c.legacyKey != nil {
 			base.legacy = hmac.New(sha256.New, c.legacyKey)
 		}
@@ -175,11 +158,8 @@ func (c *Cache) Extend(group uint64, layers []Layer, state Export) ([]Layer, err
 	if err != nil {
 		return nil, err
 	}
-	if len(extended) == 1 {
-		g.scrubbed = scrubPosition{}
-	}
 	part, failed := c.local.stage(func(to io.Writer) error { return writeDigests(to, state) })
-	c.setGroup(group, cachedGroup{[]Layer{{Part: part}}, g.scrubbed.without(len(layers) + 1 - len(extended))}, failed)
+	c.setGroup(group, []Layer{{Part: part}}, failed)
 	return extended, nil
 }
 
@@ -200,11 +180,10 @@ func (c *Cache) Save(name string, x *Index) (err error) {
 	if c.failed != nil {
 		return c.failed
 	}
-	c.note.name, c.note.index = name, *x
+	c.note.name, c.note.index, c.note.scrubbed = name, *x, make([]scrubPosition, len(x.Chains))
 	cached := &Index{Time: x.Time}
 	for _, chain := range x.Chains {
-		g := c.groups[chain.Group]
-		cached.Chains, c.note.scrubbed = append(cached.Chains, Chain{Group: chain.Group, Layers: g.digests}), append(c.note.scrubbed, g.scrubbed)
+		cached.Chains = append(cached.Chains, Chain{Group: chain.Group, Layers: c.groups[chain.Group]})
 	}
 	if cached.Genesis, err = c.local.Put(codec.Encode(&c.note)); err != nil {
 		return err

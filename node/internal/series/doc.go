@@ -2,6 +2,10 @@
 //
 //	DIR/parts/SHA256                        a genesis, or a layer of one group's entries
 //	DIR/000012-20260301T020000Z/index       one backup: its proof, and the parts that it needs
+//	DIR/.checks/ledger                      which parts have been read, and which were corrupt
+//
+// Only the ledger is ever replaced. Each backup reads back what it has written, and a [Scrub] reads a
+// share of all other files, so that [ScrubPeriod] backups find any damage without an identity.
 //
 // A group's state is a [Chain] of layers, in which the newest entry of a key counts. Each
 // layer has what changed since the backup before it, and also repeats the next fortieth of

@@ -151,14 +151,23 @@ var (
 	errFormat   = errors.New("has a format that this build does not know")
 )
 
-func decodeIndex(raw []byte) (*Index, error) {
+// withoutChecksum returns the content of a file that ends with its SHA-256.
+func withoutChecksum(raw []byte) ([]byte, error) {
 	end := len(raw) - sha256.Size
 	if end < 0 || sha256.Sum256(raw[:end]) != [sha256.Size]byte(raw[end:]) {
 		return nil, errChecksum
 	}
+	return raw[:end], nil
+}
+
+func decodeIndex(raw []byte) (*Index, error) {
+	content, err := withoutChecksum(raw)
+	if err != nil {
+		return nil, err
+	}
 	x := &Index{}
 	magic, into := x.format(bytes.HasPrefix(raw, []byte(extendedMagic)))
-	if body, ok := bytes.CutPrefix(raw[:end], []byte(magic)); !ok || codec.Decode(body, into) != nil {
+	if body, ok := bytes.CutPrefix(content, []byte(magic)); !ok || codec.Decode(body, into) != nil {
 		return nil, errFormat
 	}
 	return x, nil

@@ -31,3 +31,16 @@ func fingerprint(mac hash.Hash, x *engine.Entry) []byte {
 	mac.Write(x.Value)
 	return binary.AppendUvarint(mac.Sum(nil)[:macBytes], uint64(len(x.Value)))
 }
+
+// scrubPosition says how far release 6e5939f has read a chain's files. This build writes zeros, so
+// that both can use one cache.
+type scrubPosition struct {
+	layer, offset int64
+	hash          []byte
+}
+
+func (p *scrubPosition) code(c *codec.Coder) {
+	const maxHashState = 1 << 10 // bytes
+	codec.Numbers(c, &p.layer, &p.offset)
+	c.Bytes(&p.hash, maxHashState)
+}

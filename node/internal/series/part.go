@@ -8,6 +8,7 @@ import (
 	"errors"
 	"hash"
 	"io"
+	"io/fs"
 
 	"filippo.io/age"
 )
@@ -26,12 +27,19 @@ func (s Series) Present(p Part) error {
 }
 
 // Check returns a FileError unless a part has its digest. It needs no identity.
-func (s Series) Check(p Part) error {
+func (s Series) Check(p Part) error { return s.checkWith(p, drain) }
+
+// checkWith is Check for a caller that also reads the stored bytes.
+func (s Series) checkWith(p Part, read func(io.Reader) error) error {
 	f, err := s.openStored(p)
 	if err == nil {
-		err = cmp.Or(drain(f), f.Close())
+		err = cmp.Or(read(f), drain(f), f.Close())
 	}
-	return s.fileError(s.object(p), err)
+	err = s.fileError(s.object(p), err)
+	if file, ok := err.(*FileError); ok && !errors.Is(err, fs.ErrNotExist) { // Present finds a missing one
+		file.part = &p
+	}
+	return err
 }
 
 // Content returns a part of at most limit bytes.

@@ -1,7 +1,6 @@
 package series
 
 import (
-	"errors"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ type Retention struct {
 	Keep      int      // the newest so many stay
 	KeepDaily int      // so does the last backup of each of so many days in UTC that have one
 	Delete    []string // these go in any case
+	Damaged   bool     // so do those that are known to be damaged
 }
 
 // expired returns those of a series' names that go.
@@ -47,12 +47,13 @@ type Pruned struct {
 }
 
 // Prune deletes backups, and then every part that no remaining backup needs. It deletes
-// nothing unless at least one backup remains, all that remain have their files, and each
-// that goes has a successor which is at least as intact.
+// nothing unless at least one backup remains, all that are known to be damaged are in
+// r.Delete or r.Damaged is set, and each that goes has a successor which is at least as intact.
 // Only names can select backups in a series of several clusters.
 func (w *Writer) Prune(r Retention) (Pruned, error) {
 	p, unused, err := w.planPrune(r)
 	if err != nil {
+		_ = w.noteDamage(err) // otherwise the next prune finds it again, and a scrub does too
 		return p, err
 	}
 	return p, w.locked.Delete(slices.Concat(p.Deleted, unused)...)
@@ -75,6 +76,13 @@ func (s Series) planPrune(r Retention) (Pruned, []string, error) {
 			return Pruned{}, nil, advice.Refuse("see `tagma backup ls`", "%s has no backup %q", s, name)
 		}
 	}
+	known, err := s.survey(names)
+	if err != nil {
+		return Pruned{}, nil, err
+	}
+	if r.Delete, err = known.deletions(r); err != nil {
+		return Pruned{}, nil, err
+	}
 	if r.Keep+r.KeepDaily > 0 { // a foreign backup must not count as one of those to keep
 		if err := s.RequireOneCluster(without(names, r.Delete)); err != nil {
 			return Pruned{}, nil, err
@@ -90,7 +98,7 @@ func (s Series) planPrune(r Retention) (Pruned, []string, error) {
 	if p.Kept = len(names) - len(p.Deleted); p.Kept == 0 {
 		return Pruned{}, nil, advice.Refuse("take a backup first, or delete the whole directory", "no backup would remain in %s", s)
 	}
-	unused, err := s.unusedParts(without(names, p.Deleted))
+	unused, err := s.unusedParts(known.partsExcept(p.Deleted))
 	if err == nil {
 		err = s.checkSuccessors(names, p.Deleted)
 	}
@@ -112,24 +120,8 @@ func without(names, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(others, name) })
 }
 
-// unusedParts returns the objects of the parts that none of these backups needs.
-func (s Series) unusedParts(kept []string) (objects []string, err error) {
-	used := map[string]bool{}
-	for _, name := range slices.Backward(kept) {
-		x, err := s.Index(name)
-		if err == nil {
-			for _, p := range x.Parts() {
-				if !used[p.name()] && err == nil {
-					used[p.name()], err = true, s.Present(p)
-				}
-			}
-		}
-		if errors.Is(err, ErrInaccessible) {
-			return nil, err
-		} else if err != nil {
-			return nil, refusePrune(name, err)
-		}
-	}
+// unusedParts returns the objects of all parts but those with the used names.
+func (s Series) unusedParts(used map[string]bool) (objects []string, err error) {
 	all, err := s.store.List(s.parts())
 	for _, name := range all {
 		if object := s.parts() + "/" + name; IsPart(object) && !used[name] {

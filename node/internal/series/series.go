@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -65,6 +66,19 @@ func IsPart(object string) bool {
 	return strings.TrimSuffix(prefix, encryptedSuffix) == partsDir && len(name) == 2*sha256.Size && partName.MatchString(name)
 }
 
+// ID tells the series from others, also if it is named by a relative path.
+func (s Series) ID() (id [8]byte, err error) {
+	location := s.endpoint + " " + s.String()
+	if s.endpoint == "" {
+		location, err = filepath.Abs(s.String())
+	}
+	sum := sha256.Sum256([]byte(location))
+	return [8]byte(sum[:]), err
+}
+
+// IsLedger reports whether an object's name is that of the ledger, which replaces its predecessor.
+func IsLedger(object string) bool { return object == ledgerObject }
+
 // String returns where the series is.
 func (s Series) String() string { return s.store.Path("") }
 
@@ -96,6 +110,8 @@ func numberOf(name string) uint64 {
 type FileError struct {
 	Path string
 	Err  error
+
+	part *Part // if it is one whose content was read
 }
 
 // fileError blames an object for err, unless that is nil or no fault of the object.
@@ -103,7 +119,7 @@ func (s Series) fileError(name string, err error) error {
 	if err == nil || errors.Is(err, ErrInaccessible) {
 		return err
 	}
-	return &FileError{s.store.Path(name), err}
+	return &FileError{Path: s.store.Path(name), Err: err}
 }
 
 func (e *FileError) Error() string {

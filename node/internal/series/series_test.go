@@ -63,6 +63,9 @@ type fixture struct {
 	want    map[string]string // digests by name
 	time    int64
 	lacking []string // in the next backup
+
+	to     Recipients // of backUpSparse
+	damage []error    // that its last call has found
 }
 
 func newFixture(t *testing.T, keys int) *fixture {

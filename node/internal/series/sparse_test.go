@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -40,7 +39,7 @@ func fetch(s *Selection, state Export) (_ Export, fetched int64) {
 
 // backUpSparse takes the steps of a backup with a cache on disk. It returns the bytes of rows that it has fetched.
 func (f *fixture) backUpSparse(disk vfs.FS) (x *Index, fetched int64, err error) {
-	w, err := InDir(disk, f.String()).Create(Recipients{})
+	w, err := InDir(disk, f.String()).Create(f.to)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -50,13 +49,16 @@ func (f *fixture) backUpSparse(disk vfs.FS) (x *Index, fetched int64, err error)
 		return nil, 0, err
 	}
 	defer func() { err = errors.Join(err, cache.Close()) }()
-	x = &Index{Chains: make([]Chain, 1)}
+	scrub, err := w.Scrub(f.t.Context())
+	if err != nil {
+		return nil, 0, err
+	}
+	f.damage = scrub.Damage()
+	x = &Index{Time: f.time, Chains: make([]Chain, 1)}
 	c, state := &x.Chains[0], f.state.export()
-	if previous, _ := cache.Recall(); previous != nil { // otherwise this is a full copy
+	isDamaged := func(p Part) bool { return scrub.Check(p) != nil }
+	if previous, _ := cache.Recall(); previous != nil && !slices.ContainsFunc(previous[0].Parts(), isDamaged) { // otherwise this is a full copy
 		*c = previous[0]
-		if err := cache.Scrub(c); err != nil {
-			return nil, 0, err
-		}
 		state, fetched = fetch(cache.Select(c), state)
 	}
 	if x.Genesis, err = w.Put([]byte("genesis")); err != nil {
@@ -165,55 +167,7 @@ func TestCrashAtEveryWriteLeavesAUsableCache(t *testing.T) {
 }
 
 func (f *fixture) flipByte(p Part, at int64) {
-	raw := must(readAll(f.store.Open(f.object(p), 0, p.Size)))
-	raw[at] ^= 1
-	file := must(f.FS.Create(f.Path(f.object(p)), "test"))
-	must(file.Write(raw))
-	must(0, file.Close())
-}
-
-func TestEveryCorruptLayerIsFoundAfterSomeBackups(t *testing.T) {
-	for layer := range 2 {
-		f := newFixture(t, 0)
-		for i := range 40 { // three times minScrubBytes
-			value := make([]byte, 20_000)
-			for i := range value {
-				value[i] = byte(f.random.Uint32())
-			}
-			f.state[fmt.Sprint(i)] = string(value)
-		}
-		f.mustBackUpSparse()
-		x, _ := f.mustBackUpSparse()
-		p := x.Chains[0].Layers[layer].Part
-		f.flipByte(p, p.Size-1)
-		var err error
-		backups := 0
-		for ; err == nil && backups < 5; backups++ {
-			_, _, err = f.backUpSparse(f.FS)
-		}
-		if !errors.Is(err, errChecksum) || !strings.Contains(err.Error(), p.name()) || backups < 2 {
-			t.Errorf("layer %d: backup %d gives %v", layer, backups, err)
-		}
-	}
-}
-
-func TestScrubReadsItsShareOfALargeChain(t *testing.T) {
-	const share = minScrubBytes + 1000
-	f := newFixture(t, 0)
-	w := must(f.Create(Recipients{}))
-	layers := []Layer{{Part: must(w.Put(make([]byte, rewriteShare*share)))}}
-	must(w.Commit(&Index{Genesis: layers[0].Part, Chains: []Chain{{Layers: layers}}}))
-	must(0, w.Close())
-	if at := must(f.scrub(layers, scrubPosition{})); at.offset != share {
-		t.Errorf("it has read %d bytes, want %d", at.offset, share)
-	}
-}
-
-func TestScrubFollowsItsLayerWhenOlderOnesLeave(t *testing.T) {
-	at := scrubPosition{layer: 2, offset: 7}
-	if kept, lost := at.without(2), at.without(3); kept.layer != 0 || kept.offset != 7 || lost.layer != 0 || lost.offset != 0 {
-		t.Errorf("got %+v and %+v", kept, lost)
-	}
+	f.rewrite(f.object(p), func(raw []byte) []byte { return harms[0](raw, int(at)) })
 }
 
 // partReads records the parts that are opened.
@@ -248,7 +202,7 @@ func TestPruneReadsOneLayerAndKeepsTheLastIntactBackup(t *testing.T) {
 		}
 	}
 	f.mustBackUpSparse() // a full copy, which is a successor of all
-	must(prune(f.Series, Retention{Keep: 3}))
+	must(prune(f.Series, Retention{Keep: 1, Damaged: true}))
 }
 
 func TestPruneKeepsTheNewestBackupIfOnlyThatIsIntact(t *testing.T) {

@@ -13,12 +13,13 @@ var (
 	ErrLockLost = errors.New("the lock was lost")
 )
 
-// Store holds the objects of one series. Their names have the form PREFIX/NAME, and an object
-// never changes. The error for a missing object is fs.ErrNotExist. It is safe for concurrent use.
+// Store holds the objects of one series. Their names have the form PREFIX/NAME, and no object
+// but the ledger changes. The error for a missing object is fs.ErrNotExist. It is safe for concurrent use.
 type Store interface {
 	// Path returns what users call an object, a prefix or, given "", the store.
 	Path(name string) string
 	// List returns the names within a prefix or, given "", the prefixes and any foreign objects.
+	// It leaves out those that start with a dot.
 	List(prefix string) ([]string, error)
 	// Size returns that of an object in bytes.
 	Size(name string) (int64, error)

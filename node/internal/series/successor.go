@@ -15,6 +15,9 @@ import (
 // that the two share are intact, and so is the newer backup, or both are damaged and nothing is lost.
 // Neighbours share all but a layer of each group, so deleting the oldest of 25 hourly backups reads
 // what the second oldest has written. If no newer backup remains, an older one takes that role.
+//
+// If every file of the deleted backup has been read, so has every file of its successor by then.
+// The newest backup that was read whole therefore stays, unless it is named.
 type successors struct {
 	series  Series
 	kept    []string       // oldest first
@@ -78,5 +81,5 @@ func (x *successors) checkExcept(name string, shared map[Part]bool) error {
 }
 
 func refusePrune(name string, damage error) error {
-	return advice.Refuse("copy the file back, or name the backups that `tagma verify` reports as damaged, to delete them", "nothing was deleted, because backup %s is damaged: %w", name, damage)
+	return advice.Refuse("copy the file back, or delete the backups that `tagma backup ls` shows as damaged with --damaged", "nothing was deleted, because backup %s is damaged: %w", name, damage)
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"slices"
 	"sync"
 
@@ -22,6 +23,7 @@ type Writer struct {
 	Series
 	locked     Locked
 	recipients Recipients
+	scrub      *Scrub // nil before Scrub
 
 	mu     sync.Mutex
 	staged map[Part]Staged
@@ -122,6 +124,7 @@ func (c *byteCount) Write(b []byte) (int, error) {
 }
 
 // Commit adds a backup to the series, atomically and durably, and returns its name. It sets x.Written.
+// It succeeds only after it has read back what it has written.
 func (w *Writer) Commit(x *Index) (name string, err error) {
 	names, err := w.Names()
 	if err != nil {
@@ -152,6 +155,9 @@ func (w *Writer) Commit(x *Index) (name string, err error) {
 	if err := w.locked.Publish(w.parts(), parts); err != nil {
 		return "", err
 	}
+	if err := w.readBack(slices.Collect(maps.Keys(w.staged))); err != nil {
+		return "", err
+	}
 	clear(w.staged)
 	if err := w.locked.Publish(name, map[string]Staged{indexFile: index}); err != nil {
 		return name, err
@@ -159,18 +165,32 @@ func (w *Writer) Commit(x *Index) (name string, err error) {
 	if lost := w.locked.Confirm(); lost != nil {
 		return name, w.settle(name, x, lost)
 	}
+	if _, err := w.Index(name); err != nil {
+		return name, w.unconfirmed(name, err)
+	}
 	return name, nil
+}
+
+// explainReadBack explains an error in reading a part that has just been written.
+func explainReadBack(err error) error {
+	if errors.Is(err, ErrInaccessible) {
+		return err
+	}
+	return advice.Refuse("check the disk or the store, and repeat the command", "no backup was added, because a new file does not read back: %w", err)
+}
+
+// unconfirmed is the error of a backup whose index has been published.
+func (w *Writer) unconfirmed(name string, err error) error {
+	cause, _ := advice.Split(err)
+	return &advice.Error{Outcome: pbft.OutcomeUnknown, Err: err, Next: "take another backup, and see `tagma backup ls`",
+		Cause: fmt.Sprintf("%s was written, but could not be confirmed as complete: %s", w.Path(name), cause)}
 }
 
 // settle decides on a backup whose index may have arrived after a prune had taken the lock and
 // listed the backups. Under a new lock, the backup stays if it has all its parts, since a prune may
 // have kept no other. That is no success: the deletions of a stalled prune may still arrive.
 func (w *Writer) settle(name string, x *Index, lost error) error {
-	unknown := func(err error) error {
-		cause, _ := advice.Split(err)
-		return &advice.Error{Outcome: pbft.OutcomeUnknown, Err: err, Next: "take another backup, and see `tagma backup ls`",
-			Cause: fmt.Sprintf("%s was written, but could not be confirmed as complete: %s", w.Path(name), cause)}
-	}
+	unknown := func(err error) error { return w.unconfirmed(name, err) }
 	locked, err := w.store.Lock()
 	if err != nil {
 		return unknown(err)

@@ -64,6 +64,7 @@ function backups() {
   return card("Backups", "as reported by the keys that took them",
     h(`p.advice.${time - backup.time > backupAgeMillis ? "bad" : "good"}`,
       `The last backup is ${age(time - backup.time)} old. It is ${backup.incremental ? "incremental" : "a full copy"}, and wrote ${bytes(backup.bytes)}.`),
+    backup.damaged > 0 && h("p.advice.bad", `Earlier backups have ${count(backup.damaged, "damaged file")}. See `, h("code", "tagma backup ls"), " on the backup host."),
     recent.length > 0 && [table(["Time", "Backup"], recent.map((e) => [when(e.time), e.text])), h("p.shortcuts", h("a", { href: link("events", { kind: "backup" }) }, "All backups"))]);
 }
 

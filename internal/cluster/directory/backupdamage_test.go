@@ -1,0 +1,44 @@
+package directory
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+)
+
+func TestOnlyItsOwnSeriesOrTimeClearsAReportOfDamage(t *testing.T) {
+	var last *BackupRecord
+	for i, step := range []struct {
+		hour    int64
+		checked []SeriesDamage
+		want    int
+	}{
+		{1, []SeriesDamage{{Series: 1}}, 0},
+		{2, []SeriesDamage{{Series: 1, Files: 2}}, 2},
+		{3, nil, 2},
+		{4, []SeriesDamage{{Series: 2}}, 2},
+		{5, []SeriesDamage{{Series: 2, Files: 5}}, 7},
+		{6, []SeriesDamage{{Series: 1, Files: 1}}, 6},
+		{7, []SeriesDamage{{Series: 2}}, 1},
+		{32, nil, 1},
+		{33, nil, 0},
+	} {
+		r := &BackupRecord{Time: step.hour * 3_600_000, Groups: 1}
+		r.ReportDamage(last, step.checked...)
+		last = decodeRow[BackupRecord](codec.Encode(r))
+		if got := last.DamagedFiles(); got != step.want || got == 0 && last.Spare != "" {
+			t.Errorf("step %d leaves %d damaged files in %q, want %d", i, got, last.Spare, step.want)
+		}
+	}
+}
+
+func FuzzBackupDamage(f *testing.F) {
+	f.Add(codec.Encode(&damageReports{{Series: 1, Files: 2, time: 3}}))
+	f.Fuzz(func(t *testing.T, spare []byte) {
+		r := &BackupRecord{Time: 1, Groups: 1}
+		r.ReportDamage(&BackupRecord{Spare: codec.Spare(spare)}, SeriesDamage{Files: 1})
+		if decodeRow[BackupRecord](codec.Encode(r)).DamagedFiles() < 1 {
+			t.Error("the previous record hides new damage")
+		}
+	})
+}

@@ -1,0 +1,78 @@
+package series
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+)
+
+// survey is what a prune knows of the backups before it reads their successors, oldest first.
+type survey []surveyed
+
+type surveyed struct {
+	name   string
+	parts  []Part
+	damage error // of the index or the first part that has any
+}
+
+func (s Series) survey(names []string) (all survey, _ error) {
+	check, err := s.KnownDamage()
+	if errors.Is(err, ErrInaccessible) {
+		return nil, err
+	} else if err != nil {
+		return nil, advice.Refuse("take a backup, which reads every file and replaces that one", "nothing was deleted, because the record of damaged files is lost: %w", err)
+	}
+	checked := map[Part]error{}
+	for _, name := range names {
+		b := surveyed{name: name}
+		x, err := s.Index(name)
+		if b.damage = err; err == nil {
+			b.parts = x.Parts()
+		}
+		for _, p := range b.parts {
+			if _, ok := checked[p]; !ok {
+				checked[p] = check(p)
+			}
+			b.damage = cmp.Or(b.damage, checked[p])
+		}
+		if errors.Is(b.damage, ErrInaccessible) {
+			return nil, b.damage
+		}
+		all = append(all, b)
+	}
+	return all, nil
+}
+
+// deletions returns the backups that go in any case. It fails if a damaged one is not among them,
+// because the operator must decide between repairing it and giving it up.
+func (all survey) deletions(r Retention) ([]string, error) {
+	names := slices.Clone(r.Delete)
+	for _, b := range slices.Backward(all) {
+		switch {
+		case b.damage == nil || slices.Contains(r.Delete, b.name):
+		case errors.Is(b.damage, fs.ErrPermission) || errors.Is(b.damage, errFormat): // it may be intact
+			return nil, advice.Refuse("use a user and a build that can read it, or name the backup to delete it", "nothing was deleted, because backup %s cannot be checked: %w", b.name, b.damage)
+		case r.Damaged:
+			names = append(names, b.name)
+		default:
+			return nil, refusePrune(b.name, b.damage)
+		}
+	}
+	return names, nil
+}
+
+// partsExcept returns the names of the parts that the other backups need.
+func (all survey) partsExcept(deleted []string) map[string]bool {
+	used := map[string]bool{}
+	for _, b := range all {
+		if !slices.Contains(deleted, b.name) {
+			for _, p := range b.parts {
+				used[p.name()] = true
+			}
+		}
+	}
+	return used
+}
