@@ -123,6 +123,13 @@ groups:
         annotations:
           summary: Cluster {{ $labels.job }} has no backup of the last 26 hours.
           runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmabackupold
+      - alert: TagmaBackupDamaged
+        expr: count by (job) (tagma_backup_damaged_files > 0) * 2 > count by (job) (tagma_backup_damaged_files)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Some backups of cluster {{ $labels.job }} cannot be restored.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmabackupdamaged
       - alert: TagmaLockOld
         expr: count by (job, group) (tagma_oldest_lock_seconds > 30) * 2 > count by (job, group) (tagma_oldest_lock_seconds)
         for: 1m

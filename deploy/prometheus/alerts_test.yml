@@ -199,6 +199,21 @@ tests:
         eval_time: 28h
         exp_samples:
           - {labels: '{alertname="TagmaBackupOld",job="tagma-shop"}', value: 1}
+  - name: one cluster's series is damaged and repaired, and one node of another is behind
+    interval: 1m
+    input_series:
+      - {series: 'tagma_backup_damaged_files{job="tagma-shop",instance="a"}', values: '0 1+0x9 0+0x5'}
+      - {series: 'tagma_backup_damaged_files{job="tagma-shop",instance="b"}', values: '0 1+0x9 0+0x5'}
+      - {series: 'tagma_backup_damaged_files{job="tagma-shop",instance="c"}', values: '0+0x16'}
+      - {series: 'tagma_backup_damaged_files{job="tagma-bank",instance="d"}', values: '1+0x16'}
+      - {series: 'tagma_backup_damaged_files{job="tagma-bank",instance="e"}', values: '0+0x16'}
+      - {series: 'tagma_backup_damaged_files{job="tagma-bank",instance="f"}', values: '0+0x16'}
+    promql_expr_test:
+      - expr: sum by (alertname, job) (ALERTS{alertname="TagmaBackupDamaged",alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="TagmaBackupDamaged",job="tagma-shop"}', value: 1}
+      - {expr: 'ALERTS{alertname="TagmaBackupDamaged"}', eval_time: 13m, exp_samples: []}
   - name: a lock stays in one group, and one replica of another is behind
     interval: 1m
     input_series:

@@ -50,6 +50,10 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 2
+      # With exit code 4 the backup was taken, and another attempt would only find the same damage.
+      podFailurePolicy:
+        rules:
+          - {action: FailJob, onExitCodes: {containerName: backup, operator: In, values: [4]}}
       template:
         metadata:
           # With the nodes' labels, the Service and the disruption budget would count this pod.
@@ -63,7 +67,7 @@ spec:
           serviceAccountName: {{ quote . }}
           {{- end }}
           {{- include "tagma.pod" . | nindent 10 }}
-          # The prune runs only after a backup that has succeeded.
+          # The backup also checks a 24th of the series. The prune runs only if it has found no damage.
           initContainers:
             - name: backup
               args: [backup, {{ quote $series }}, --incremental, --dir=/etc/tagma/client]

@@ -32,6 +32,7 @@ func TestChartOnKubelet(t *testing.T) {
 			applications := []*application{o.startApplication("previous"), o.startApplication("current")}
 			o.upgradeUnderLoad(applications)
 			o.backUpAndRestore(applications)
+			o.checkBackupReportsDamage()
 		})
 		t.Run("install", func(t *testing.T) {
 			o := newOperator(t, manual, dir)

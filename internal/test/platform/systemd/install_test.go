@@ -99,6 +99,30 @@ func (c *cluster) checkTimerStartsBackup() {
 	c.app.run("sudo -u tagma-backup tagma verify /var/lib/tagma-backup/series")
 }
 
+// checkBackupReportsDamage changes one byte of the newest file, and starts the service as the timer would for a day.
+func (c *cluster) checkBackupReportsDamage() {
+	const series = "/var/lib/tagma-backup/series"
+	const metric = "curl --silent --fail http://127.0.0.1:7401/metrics | grep --line-regexp 'tagma_backup_damaged_files "
+	c.app.run(`sudo systemctl stop tagma-backup.timer
+		file=` + series + `/parts/$(sudo ls -t ` + series + `/parts | sed -n 1p)
+		printf X | sudo dd of="$file" conv=notrunc status=none`)
+	runs := 1
+	for c.app.run(`sudo systemctl reset-failed; sudo systemctl start tagma-backup.service 2>/dev/null || true
+		systemctl show --property=ExecMainStatus --value tagma-backup.service`) != "4" {
+		if runs++; runs > 24 {
+			c.t.Fatal("24 runs have not reported the damage")
+		}
+	}
+	c.t.Logf("run %d has reported the damage", runs)
+	c.app.expect("systemctl show --property=Result --value tagma-backup.service", "exit-code")
+	c.app.await("sudo journalctl --unit tagma-backup.service | grep 'does not match its checksum'")
+	c.app.run("{ tagma doctor --dir shop || true; } | grep 'earlier backups cannot be restored'")
+	c.nodes[0].await(metric + "1'")
+	c.follow(c.app, backupPage, "series --damaged")
+	c.nodes[0].await(metric + "0'")
+	c.app.run("sudo -u tagma-backup tagma verify " + series)
+}
+
 func (c *cluster) checkRemoval() {
 	h := c.nodes[0]
 	h.run("sudo dpkg --purge tagma; sudo test -s /var/lib/tagma/node/key.pem")

@@ -35,6 +35,7 @@ func TestSystemd(t *testing.T) {
 			c.checkGatewaySocket()
 			c.checkRestarts()
 			c.checkTimerStartsBackup()
+			c.checkBackupReportsDamage()
 			c.checkRemoval()
 		})
 		t.Run("upgrade", func(t *testing.T) {
