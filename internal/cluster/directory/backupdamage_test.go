@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 func TestOnlyItsOwnSeriesOrTimeClearsAReportOfDamage(t *testing.T) {
@@ -35,6 +36,7 @@ func TestOnlyItsOwnSeriesOrTimeClearsAReportOfDamage(t *testing.T) {
 func FuzzBackupDamage(f *testing.F) {
 	f.Add(codec.Encode(&damageReports{{Series: 1, Files: 2, time: 3}}))
 	f.Fuzz(func(t *testing.T, spare []byte) {
+		allocs.Decoder(t, allocs.Default, spare, func(b []byte) { (&BackupRecord{Spare: codec.Spare(b)}).DamagedFiles() })
 		r := &BackupRecord{Time: 1, Groups: 1}
 		r.ReportDamage(&BackupRecord{Spare: codec.Spare(spare)}, SeriesDamage{Files: 1})
 		if decodeRow[BackupRecord](codec.Encode(r)).DamagedFiles() < 1 {

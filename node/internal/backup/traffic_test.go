@@ -277,7 +277,7 @@ func TestIncrementalBackupTraffic(t *testing.T) {
 		took, nodes, store := time.Since(began), s.percent(s.fromNodes.Load()), s.percent(s.fromStore.Load())
 		x.write(func(w *series.Writer) { must(w.Prune(series.Retention{Keep: 1})) })
 		t.Logf("%s: the second fetches %.1f%% from the node and %.1f%% from the store, and writes %.1f%%, in %.1f s; deleting the first reads %.1f%%; the cache has %.1f%%",
-			name, nodes, store, s.percent(b.Written), took.Seconds(), s.fetchedPercent(), s.percent(bytesIn(x.cache)))
+			name, nodes, store, s.percent(b.Written), took.Seconds(), s.fetchedPercent(), s.percent(bytesOf(x.cache+"/*/parts/*")))
 		if nodes+store+s.fetchedPercent() > 15 || b.Uncached != nil {
 			t.Errorf("%s fetches more than 15%%; cache: %v", name, b.Uncached)
 		}
@@ -288,27 +288,29 @@ func TestIncrementalBackupTraffic(t *testing.T) {
 }
 
 // A chain reaches its full length after about 40 backups. The state grows meanwhile, because it keeps the old versions.
+// To find damage in time, a backup must also read its share of the series, whose size depends on the retention.
 func TestTrafficOfALongSeries(t *testing.T) {
 	testenv.LongTier(t)
 	x := newSite(t, 1, 10_000).target("series", false, true)
 	b := x.backUp()
-	var most, mostPruned float64
+	var most, mostWithShare, mostPruned float64
 	for round := 1; round <= 50; round++ {
 		x.change()
+		share := x.percent(bytesOf(x.location+"/parts.age/*") / series.ScrubPeriod)
 		b = x.backUp()
 		grown := 1 + float64(round)/100
-		most = max(most, x.fetchedPercent()/grown)
+		most, mostWithShare = max(most, (x.fetchedPercent()-share)/grown), max(mostWithShare, x.fetchedPercent()/grown)
 		x.write(func(w *series.Writer) { must(w.Prune(series.Retention{Keep: 24})) })
 		mostPruned = max(mostPruned, x.fetchedPercent()/grown)
 	}
-	t.Logf("a backup fetches at most %.1f%% of the stored values, and a prune %.1f%%", most, mostPruned)
+	t.Logf("a backup fetches at most %.1f%% of the stored values, or %.1f%% with its share of the series, and a prune %.1f%%", most, mostWithShare, mostPruned)
 	if x.verify(b); most > 15 {
-		t.Error("a backup fetches more than 15%")
+		t.Error("a backup fetches more than 15% besides its share of the series")
 	}
 }
 
-func bytesIn(cache string) (size int64) {
-	for _, path := range must(filepath.Glob(cache + "/*/parts/*")) {
+func bytesOf(pattern string) (size int64) {
+	for _, path := range must(filepath.Glob(pattern)) {
 		size += must(os.Stat(path)).Size()
 	}
 	return size
