@@ -11,8 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials/logincreds"
 	"github.com/aws/aws-sdk-go-v2/credentials/ssocreds"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
 
 	"github.com/tagma-db/tagma/internal/lab/locals3"
 	"github.com/tagma-db/tagma/internal/test/allocs"
@@ -183,4 +185,17 @@ func FuzzAWSFile(f *testing.F) {
 			}
 		}
 	})
+}
+
+// It only creates a client, and sends no request.
+func TestSTSFollowsTheEndpointVariant(t *testing.T) {
+	f := newFixture(t)
+	f.unset("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL_STS")
+	for _, enabled := range []bool{false, true} {
+		writeFile("AWS_CONFIG_FILE", fmt.Sprintf("[default]\nuse_fips_endpoint = %[1]t\nuse_dualstack_endpoint = %[1]t\n", enabled))
+		o := sts.NewFromConfig(must(sources{config: must(f.config())}.sts(""))).Options().EndpointOptions
+		if (o.UseFIPSEndpoint == aws.FIPSEndpointStateEnabled) != enabled || (o.UseDualStackEndpoint == aws.DualStackEndpointStateEnabled) != enabled {
+			t.Errorf("with %t, the client has %+v", enabled, o)
+		}
+	}
 }
