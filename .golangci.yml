@@ -47,6 +47,7 @@ linters:
             - ${config-path}/internal/state/subscription/**
             - ${config-path}/internal/state/trail/**
             - ${config-path}/internal/state/twophase/**
+            - ${config-path}/internal/state/loss/**
             - ${config-path}/internal/state/readindex/**
             - ${config-path}/internal/state/rowstore/**
             - ${config-path}/internal/state/shape/**

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/storage"
@@ -307,7 +308,8 @@ func (d *disk) failed(err error) error {
 	case errors.Is(err, storage.ErrFormat):
 		cause, next = "cannot read this data directory", "use the release that wrote it"
 	case errors.Is(err, storage.ErrDamaged):
-		cause, next = "data corruption detected", "restart the node to repair it from its peers, or restore a backup if it has none"
+		cause, next = "data corruption detected", "restart the node to repair it from its peers; if it has none, restore a backup, or list what is lost with `"+
+			shell.Line("tagma", "recover", "quorum", "--accept-damage", "--from", d.dir)+"`"
 	case errors.Is(err, syscall.EROFS):
 		cause, next = "the file system is read-only", "mount it read-write, and check the kernel log for disk errors"
 	case errors.Is(err, fs.ErrPermission):

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/state/loss"
 	"github.com/tagma-db/tagma/machine"
 	backups "github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/node/internal/recovery"
@@ -26,6 +27,7 @@ import (
 //	Anchor    *client.TrustAnchor   // unless nil, Restore refuses a backup that was not taken after it
 //	Identities []string             // files with the age keys for an encrypted backup
 //	AcceptEmpty bool                // let Recover give up the keyspaces of which no survivor has a copy
+//	AcceptDamage bool               // let Recover give up what is damaged in every store, and keep the rest
 //	AcceptOperators bool            // without a proposal, let a removed operator or a lower threshold return
 //	Faulty    []int                 // old nodes that may still run during Recover, at most f of any group
 //	Propose   string                // proposal file to create; Dir then gets only the new keys
@@ -89,6 +91,7 @@ type Revisions = recovery.Revisions
 //
 //	AccessNotes []string // sentences about the keys that a new cluster leaves out, and those that may return
 //	LostItems   []string // sentences that name items which no store has intact, so that a newer state is lost
+//	LostData    []LostData // what NewCluster.AcceptDamage has given up
 //
 //	Unrecorded error // why the cluster has no record of an online backup, which is complete all the same
 //	Encrypted  bool  // the backup is
@@ -110,6 +113,16 @@ type Revisions = recovery.Revisions
 //	Protocol() int          // protocol version of the state
 //	Give(dir string) error  // copies a state from Salvage or OpenBackup into a directory from Create
 type Salvaged = workcopy.Salvaged
+
+// LostData is something that a recovery has given up, because it was damaged in every store. The fields are:
+//
+//	Group    uint64
+//	Keyspace string    // empty if its name is lost too
+//	Hash     [32]byte  // SHA-256 of that name; zero if the item belongs to no one keyspace
+//	Kind     string    // "key", "range", "lease", "user", "role" or "other"
+//	Key, End []byte    // the key, or the bounds of the range; an empty End is no bound
+//	Name     string    // of the user or role, the lease's ID in hexadecimal, or a description
+type LostData = loss.Item
 
 // Survivor describes what the directory of a stopped node holds. The fields are:
 //

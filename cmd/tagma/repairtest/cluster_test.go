@@ -61,21 +61,29 @@ func generate(t *testing.T, count, size int) string {
 }
 
 // loaded returns a running cluster that has a file's records in its stores, and no longer in its WALs.
-func loaded(t *testing.T, records string) *cluster {
-	dir := filepath.Join(t.TempDir(), "c")
+func loaded(t *testing.T, records string) *cluster { return loadedOn(t, replicas, records) }
+
+func loadedOn(t *testing.T, nodes int, records string) *cluster {
+	dir := filepath.Join(t.TempDir(), "shop")
 	c := &cluster{t: t, binary: testcluster.Tagma(t)}
 	c.cli = testcluster.NewCLI(t, c.binary, "TAGMA_DIR="+dir)
-	c.Processes = c.cli.Init(dir, replicas, "--renewal=false")
+	c.Processes = c.cli.Init(dir, nodes, "--renewal=false")
 	c.StartAll(c.binary)
 	c.awaitHealth()
 	if out, err := c.cli.Command("load", records, "--timeout", "2m").CombinedOutput(); err != nil { // a gigabyte can outlast the limit of Run
 		t.Fatalf("load: %v\n%s", err, out)
 	}
-	var logged [replicas]int
-	for id := range replicas {
+	c.flush(nodes)
+	return c
+}
+
+// flush waits until the nodes have all writes in their stores, and no longer in their WALs.
+func (c *cluster) flush(nodes int) {
+	t, logged := c.t, make([]int, nodes)
+	for id := range nodes {
 		logged[id] = len(c.Node(id).Log())
 	}
-	for id := range replicas {
+	for id := range nodes {
 		testcluster.Until(t, "a truncated WAL", func() bool { // a replica that lags may miss a defragmentation
 			truncated := strings.Contains(c.Node(id).Log()[logged[id]:], "WAL truncated")
 			if !truncated {
@@ -85,7 +93,6 @@ func loaded(t *testing.T, records string) *cluster {
 			return truncated
 		})
 	}
-	return c
 }
 
 func (c *cluster) awaitHealth() {

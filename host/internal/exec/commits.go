@@ -86,7 +86,7 @@ func (s *commits) apply(u *usage, writes []byte) {
 	}
 	call := s.c.orderedCall(s.t, &pbft.Request{Keyspace: u.name})
 	call.Op = writes
-	s.machine.CommitPart(s.t.metered(u.name), call)
+	s.c.x.mending.keyspace(s.t, u.name).commitPart(s.machine, s.t.metered(u.name), call)
 	if !u.ledger.applied {
 		u.ledger.applied, s.t.alsoChanged = true, append(s.t.alsoChanged, u.name)
 	}

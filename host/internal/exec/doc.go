@@ -36,7 +36,7 @@
 //     or on where a row is stored.
 //   - A request executes at most once, because its session and its result are rows under the
 //     state root [I3]. A refusal that another replica or group might not share is never definite.
-//   - Only Execute writes, apart from Fill and Bump on an offline state.
+//   - Only Execute writes, apart from Fill, Bump and Mend on an offline state.
 //   - The work of a batch, and of the unordered reads of a round, is bounded [I9].
 //   - What a request causes in later slots is bounded (allowances.go, dueturns.go), and charged to its
 //     client key (debts.go).

@@ -115,8 +115,9 @@ func (x *Executor) admitRequest(space *scoped, q *pbft.Request) *session {
 
 // executeRequest runs one request at most once and answers its client.
 func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
-	space := t.scope(q.Keyspace, partSessions)
+	space, damaged := t.scope(q.Keyspace, partSessions), x.mending.keyspace(t, q.Keyspace)
 	s := x.admitRequest(space, q)
+	damaged.admitted(x, t, q, s)
 	if s.verdict != verdictRun {
 		return
 	}
@@ -141,7 +142,7 @@ func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 		var status pbft.ReplyStatus
 		if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
 			result = x.authority().executeCluster(t, q.Client, op)
-		} else if result, status = executeLimited(x.Machine, rows, call); status != pbft.Done {
+		} else if result, status = damaged.execute(x.Machine, rows, call); status != pbft.Done {
 			pbft.EncodeRejected(&w, status)
 			t.auditOp(q, op, nil, status)
 			return

@@ -86,6 +86,7 @@ type Executor struct {
 	out   Outcome // its slices are reused
 
 	tentative *tentativeRun // nil unless the state is a scratch copy
+	mending   *Mending      // nil unless an offline state has lost rows
 
 	subscribers Subscribers    // see Feed; may be nil
 	source      changes.Source // see IndexReads

@@ -6,7 +6,7 @@ import "github.com/tagma-db/tagma/internal/tool/health"
 func (e *examination) damage() {
 	for _, g := range e.Status.Groups {
 		if loss := g.Loss(); loss != "" {
-			e.found(Problem, "tagma restore BACKUP-DIR --dir NEW-DIR --operator OPERATOR-DIR  # and keep the nodes' directories",
+			e.found(Problem, g.ListLossCommand()+"  # with the directories of all nodes, once they are stopped; it only lists what is lost; or use tagma restore",
 				"group %d has lost %s: they are damaged at every replica", g.Group, loss)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 )
 
@@ -33,6 +34,15 @@ func (g Group) Loss() (loss string) {
 	return loss
 }
 
+// ListLossCommand returns the dry run that lists what the group's members have lost. It is safe to paste.
+func (g Group) ListLossCommand() string {
+	words := []string{"tagma", "recover", "quorum", "--accept-damage"}
+	for _, r := range g.Replicas {
+		words = append(words, "--from", fmt.Sprintf("node-%d", r.ID))
+	}
+	return shell.Line(words...)
+}
+
 // lostKeys matches the count of lost items in a replica's state, and then the keys that it names.
 var lostKeys = regexp.MustCompile(`(?s)(` + regexp.QuoteMeta(control.ItemsLost) + `\d+ of its (?:rows|tree nodes)).*`)
 
@@ -55,7 +65,8 @@ func (r *Report) HideKeys() {
 func adviseOnDamage(g Group) string {
 	if loss := g.Loss(); loss != "" {
 		return fmt.Sprintf("the group has lost %s: they are damaged at every replica, and it executes nothing without them; "+
-			"keep the nodes' directories, and restore a backup into a new cluster with `tagma restore`", loss)
+			"stop all nodes, copy each one's directory to this host as node-ID, and there run `%s` with a --from for every node of the cluster; "+
+			"it changes nothing, lists what is lost, and prints the command that keeps the rest; or restore a backup with `tagma restore`", loss, g.ListLossCommand())
 	}
 	var nodes, unavailable []int
 	for _, r := range g.Replicas {
@@ -73,4 +84,12 @@ func adviseOnDamage(g Group) string {
 			"if they cannot run and the repair does not end, stop all nodes and give every directory to `tagma recover quorum`", nodes, unavailable)
 	}
 	return fmt.Sprintf("the stores of nodes %v are damaged, and are being repaired from their peers; keep all nodes running, delete nothing, and check those disks", nodes)
+}
+
+// adviseOnOnlyCopy continues the advice for a group that is down. A replica without peers stops at damage, and cannot report it.
+func adviseOnOnlyCopy(g Group) string {
+	if g.N > 1 {
+		return ""
+	}
+	return fmt.Sprintf("; after \"data corruption detected\", `%s` lists what is lost, and prints the command that keeps the rest", g.ListLossCommand())
 }

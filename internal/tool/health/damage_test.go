@@ -19,6 +19,7 @@ func TestOnlyAQuorumOfAStoppedGroupReportsALoss(t *testing.T) {
 		{GroupStalled, []string{lie, lost, busy, busy}, "nodes [0 1 2 3] are damaged"},
 		{GroupDegraded, []string{lost, lost, lost, "joining"}, "nodes [0 1 2] are damaged"},
 		{GroupStalled, []string{lie, lost, lost, busy}, "has lost 3 of its rows"},
+		{GroupStalled, []string{lost, lost, lost, lost}, "`tagma recover quorum --accept-damage --from node-0 --from node-1 --from node-2 --from node-3`"},
 	} {
 		g := Group{N: 4, F: 1, Quorum: 3, State: c.state}
 		for id, reason := range c.reasons {

@@ -350,7 +350,7 @@ func advise(g Group, s surroundings) string {
 		return adviceWhenFull
 	case available < g.Quorum:
 		return fmt.Sprintf("no quorum: %d of %d replicas are available and %d are needed; start the nodes that are down and read their logs; "+
-			"if their data is lost or corrupt, %s", available, g.N, g.Quorum, s.recovery(g.Group))
+			"if their data is lost or corrupt, %s%s", available, g.N, g.Quorum, s.recovery(g.Group), adviseOnOnlyCopy(g))
 	case len(s.destroyed) > 0:
 		return fmt.Sprintf("the key of node %d was declared destroyed; give it a new one with `tagma node replace %[1]d`", s.destroyed[0])
 	case lost+lying > g.F:

@@ -41,7 +41,7 @@ type NewCluster struct {
 	Bump     BumpFlags
 	given    []string // the flags of `recover quorum`, which the command after a dry run repeats
 
-	rehearsal, acceptOperators bool
+	rehearsal, acceptOperators, acceptDamage bool
 
 	Propose          string
 	Parts, Proposals []string
@@ -125,6 +125,9 @@ identity and new node keys, so it refuses the old nodes. Creating it needs
 the operator directory from tagma init. It is for the loss of group 0, in a cluster
 of any size; tagma recover repairs other groups within the running cluster.
 
+If some data is damaged at every replica of a group, give all nodes' directories and
+--accept-damage. The command then lists what is lost, and keeps everything else.
+
 ` + BumpHelp + `
 
 ` + ApprovalHelp + `
@@ -144,6 +147,7 @@ A cluster with a custom state machine needs this command from its own program; s
 	f.StringVar(&r.Operator, "operator", "", "`directory` with the operator key (default: operator beside the first --from)")
 	f.StringArrayVar(&r.Members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node; repeat for each (default: the old addresses)")
 	f.BoolVar(&r.empty, "accept-empty", false, "give up the keyspaces of which no survivor has a copy")
+	f.BoolVar(&r.acceptDamage, "accept-damage", false, "give up the keys that are damaged in every store, list them, and keep the rest")
 	f.IntSliceVar(&r.faulty, "faulty", nil, FaultyHelp)
 	f.BoolVar(&r.yes, "yes", false, "make the new cluster; the old one must never run again")
 	r.ApprovalFlags(cmd)
@@ -164,7 +168,7 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 			return err
 		}
 	}
-	to.AcceptEmpty, to.Faulty = r.empty, r.faulty
+	to.AcceptEmpty, to.AcceptDamage, to.Faulty = r.empty, r.acceptDamage, r.faulty
 	s, err := node.Recover(p.Machine, r.From, to)
 	if err != nil {
 		return founding.AsUsage(err)
@@ -238,6 +242,9 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 		if len(s.LostItems) > 0 {
 			answer["lost_items"] = s.LostItems
 		}
+		if r.acceptDamage {
+			answer["lost_data"] = lostEntries(s.LostData)
+		}
 		if r.Propose != "" {
 			answer["proposal"] = r.Propose
 		}
@@ -262,7 +269,7 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 		&text, subject, s.State.Seq, time.UnixMilli(s.State.Time).UTC().Format(time.RFC3339), s.Newest.Dir); err != nil {
 		return err
 	}
-	if err := cmp.Or(p.tellLoss(s, s.Intact(), enough, r.rehearsal), p.tellDoubts(s)); err != nil {
+	if err := cmp.Or(p.tellLoss(s, s.Intact(), enough, r.rehearsal), p.tellLostData(s), p.tellDoubts(s)); err != nil {
 		return err
 	}
 	if r.Propose != "" {
@@ -284,6 +291,9 @@ func (p *Program) tellLoss(s *node.Salvaged, given, enough int, rehearsal bool) 
 	}
 	for _, sentence := range s.LostItems {
 		p.Notice("WARNING: %s", sentence)
+	}
+	if len(s.LostItems) > 0 && len(s.LostData) == 0 {
+		p.Notice("--accept-damage keeps the rest of such a state, and lists what it lacks")
 	}
 	if s.Over {
 		p.Notice("WARNING: the members changed after slot %d, and none of these nodes has a state from the new ones: writes that they acknowledged are LOST; give their directories", s.State.Seq)

@@ -31,6 +31,8 @@ func (s firstState) userNotes() []string {
 	switch _, hasLogins := s.machine().(salvage.LoginEnder); {
 	case s.Complete && hasLogins && !s.keepsLogins():
 		return []string{"all logins end, because the cluster has used login-ttl or legacy-logins"}
+	case s.HasAllSlots && !s.Complete && hasLogins:
+		return []string{"all logins end, because data is lost"}
 	case s.Complete:
 		return nil
 	case hasLogins:

@@ -27,17 +27,27 @@ func (d *damage) slot() pbft.Seq {
 	return d.remnants[0].Slot
 }
 
+// reopen opens the remnants again after combine.
+func (d *damage) reopen() (err error) {
+	for _, remnant := range d.remnants {
+		err = errors.Join(err, remnant.Open())
+	}
+	return err
+}
+
+func closeRemnants(replicas []*replica) {
+	for _, r := range replicas {
+		for _, remnant := range r.damage.remnants {
+			remnant.Close()
+		}
+	}
+}
+
 // combine opens the stores of one group's replicas, and completes each damaged one with items from
 // all the others. One that stays incomplete is left empty, and only its log counts. This comes before any
 // log is replayed, which would overwrite items. next is the operator's next step after an error.
 func combine(replicas []*replica, next string) error {
-	defer func() {
-		for _, r := range replicas {
-			for _, remnant := range r.damage.remnants {
-				remnant.Close()
-			}
-		}
-	}()
+	defer closeRemnants(replicas)
 	for _, r := range replicas {
 		err := r.store.OpenOrReset()
 		if err == nil {
@@ -112,12 +122,15 @@ func because(losses []string) string {
 }
 
 // noState is the error if nothing of group 0 can be recovered.
-func noState(losses []string) error {
+func (c *stoppedCluster) noState(losses []string) error {
 	if len(losses) == 0 {
 		return errNoSurvivors
 	}
-	return advice.Refuse("give the directories of more nodes, even damaged or outdated ones, or restore a backup with `tagma restore`",
-		"none of the given nodes has a complete state%s", because(losses))
+	next := "give the directories of more nodes, even damaged or outdated ones, or restore a backup with `tagma restore`"
+	if !c.acceptDamage {
+		next += "; to keep all other data instead, use `tagma recover quorum` and " + acceptDamage
+	}
+	return advice.Refuse(next, "none of the given nodes has a complete state%s", because(losses))
 }
 
 // onlyDamaged reports whether a damaged store had saved a slot that no intact replica reaches.

@@ -71,7 +71,7 @@ func (f *fenced) state() (salvage.Recovered, error) {
 	if err := replayAll(f.replicas); err != nil {
 		return salvage.Recovered{}, err
 	}
-	s, own, err := mergeAny(f.group, f.replicas)
+	s, own, err := mergeAny(f.group, f.replicas, merge)
 	f.lost = losses(f.replicas, s)
 	if own.Usable() {
 		f.unproven = len(s.Unproven) > 0

@@ -51,6 +51,8 @@ type NewCluster struct {
 
 	// AcceptEmpty lets Recover give up the keyspaces of which no survivor has a copy.
 	AcceptEmpty bool
+	// AcceptDamage lets Recover give up what is damaged in every store, and keep the rest.
+	AcceptDamage bool
 	// AcceptOperators lets one operator bring back a removed operator or a lower threshold.
 	// A proposal warns of that instead.
 	AcceptOperators bool
@@ -78,7 +80,7 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*workcopy.Sa
 		operator = ""
 	}
 	return WriteCluster(func(work string) (*workcopy.State, error) {
-		s, err := Survivors(m, survivors, operator)(work)
+		s, err := survivorsOf(m, survivors, operator, to.AcceptDamage)(work)
 		if err != nil {
 			return nil, err
 		}
@@ -90,6 +92,9 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*workcopy.Sa
 		case hasQuorum:
 			return nil, advice.Refuse("start them, and replace the others with `tagma node replace`",
 				"%d of %d nodes survive, which is a quorum: the cluster needs no recovery", intact, n)
+		case len(s.Empty) > 0 && len(s.LostItems) > 0 && !to.AcceptEmpty && !to.AcceptDamage:
+			return nil, advice.Refuse("give the directories of more of their members, or "+acceptDamage,
+				"none of these nodes has a copy of all that groups %v own%s", s.Empty, because(s.LostItems))
 		case len(s.Empty) > 0 && !to.AcceptEmpty:
 			return nil, advice.Refuse("give the directories of their members, or give those keyspaces up with --accept-empty and restore them from a backup afterwards",
 				"none of these nodes has a copy of all that groups %v own%s", s.Empty, because(s.LostItems))

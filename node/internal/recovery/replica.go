@@ -157,7 +157,12 @@ func merge(g *directory.Group, replicas []*replica) (*workcopy.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	from = newest.store.Remains
+	return mergedState(g, newest, replicas, logs, proven)
+}
+
+// mergedState seals and describes the state that one of the replicas has been brought to.
+func mergedState(g *directory.Group, newest *replica, replicas []*replica, logs *salvage.Logs, proven bool) (*workcopy.State, error) {
+	from := newest.store.Remains
 	state, err := newest.store.Seal()
 	if err != nil {
 		return nil, err
@@ -185,7 +190,7 @@ func (r *replica) compareWith(members *placement.Configuration, slot pbft.Seq) {
 }
 
 // mergeAny is merge for a group of which no state may be left. The State is nil then.
-func mergeAny(g *directory.Group, replicas []*replica) (s *workcopy.State, own salvage.Recovered, err error) {
+func mergeAny(g *directory.Group, replicas []*replica, merge func(*directory.Group, []*replica) (*workcopy.State, error)) (s *workcopy.State, own salvage.Recovered, err error) {
 	if len(replicas) == 0 {
 		return nil, own, nil
 	}

@@ -30,12 +30,17 @@ var errNoSurvivors = advice.Refuse("give the directories of other nodes", "none 
 // Survivors yields the newest state that the stopped nodes of a cluster tell together. It
 // replays their logs with m. Unless operator is "", it is a directory that may know later members of group 0.
 func Survivors(m machine.Machine, dirs []string, operator string) workcopy.Source {
+	return survivorsOf(m, dirs, operator, false)
+}
+
+// survivorsOf is Survivors that with acceptDamage gives up the items that are intact in no store.
+func survivorsOf(m machine.Machine, dirs []string, operator string, acceptDamage bool) workcopy.Source {
 	return func(work string) (*workcopy.State, error) {
 		if len(dirs) == 0 {
 			return nil, errNoSurvivors
 		}
 		var replicas []*replica
-		c := &stoppedCluster{machine: m, work: work}
+		c := &stoppedCluster{machine: m, work: work, acceptDamage: acceptDamage}
 		for i, dir := range dirs {
 			d, err := datadir.Open(dir)
 			if d == nil { // ErrNewcomer comes with the directory: a member may have lost its file of epochs
@@ -65,13 +70,15 @@ func Survivors(m machine.Machine, dirs []string, operator string) workcopy.Sourc
 		if err != nil {
 			return nil, err
 		}
-		s, err := merge(root, replicas)
+		s, err := c.merge(root, replicas)
 		if errors.Is(err, host.ErrNoState) || err == nil && s.Parts[0].State.Seq == 0 && len(c.newest.LiveGroups()) == 1 { // the logs prove nothing either
-			return nil, noState(losses(replicas, nil))
+			return nil, c.noState(losses(replicas, nil))
 		} else if err != nil {
 			return nil, err
 		}
-		return s, c.complete(s)
+		err = c.complete(s)
+		s.HasAllSlots, s.Complete = s.Complete, s.Complete && len(s.LostData) == 0
+		return s, err
 	}
 }
 

@@ -29,6 +29,8 @@ type stoppedCluster struct {
 	newest  *directory.Copy // of those that the nodes have saved
 	last    *pbft.Config    // the last epoch of group 0 that a node or the operator knows; rootRow sets it
 
+	acceptDamage bool // see NewCluster
+
 	parts    map[uint64]workcopy.Part // by group: its merged state, in a closed store
 	states   []*group.State           // of those
 	exposure exposure
@@ -88,8 +90,13 @@ func (c *stoppedCluster) newestDirectory(s *workcopy.State) (_ *directory.Snapsh
 	if superseded || c.newest.Version <= s.Directory.Version {
 		return s.Directory, false
 	}
+	return c.newest.Snapshot, c.forgeableDirectory()
+}
+
+// forgeableDirectory reports whether retired keys could have certified the newest saved directory.
+func (c *stoppedCluster) forgeableDirectory() bool {
 	_, err := c.newest.Certificate.Stamp(c.last, auth.Ed25519{})
-	return c.newest.Snapshot, err != nil
+	return err != nil
 }
 
 // complete adds the other groups to a state that has only group 0, whose store is open.
@@ -104,7 +111,7 @@ func (c *stoppedCluster) complete(s *workcopy.State) error {
 		return nil
 	}
 	if root.State.Seq == 0 && !s.Complete {
-		return noState(s.LostItems)
+		return c.noState(s.LostItems)
 	}
 	if forgeable { // the directory is a part of group 0's state
 		s.Unproven = []uint64{0}
@@ -148,7 +155,7 @@ func (c *stoppedCluster) mergeGroup(s *workcopy.State, g *directory.Group) error
 	if err := replayAll(replicas); err != nil {
 		return err
 	}
-	merged, own, err := mergeAny(g, replicas)
+	merged, own, err := mergeAny(g, replicas, c.merge)
 	if err != nil {
 		return err
 	}
@@ -158,6 +165,7 @@ func (c *stoppedCluster) mergeGroup(s *workcopy.State, g *directory.Group) error
 		state := p.Store.Remains.Plane().State()
 		c.parts[g.ID], c.states, s.Protocol = p, append(c.states, state), max(s.Protocol, p.Store.Remains.Protocol())
 		s.Unproven = append(s.Unproven, merged.Unproven...)
+		s.LostData = append(s.LostData, merged.LostData...)
 	}
 	c.exposure.add(g, own, own.Lossy(g))
 	if own.Lossy(g) {

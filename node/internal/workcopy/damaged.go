@@ -22,6 +22,14 @@ type Remnant struct {
 	Rows *storage.PebbleRows // nil once it is closed
 	Slot pbft.Seq            // whose state the store had saved; 0 if it does not tell
 	path string
+
+	memory storage.PebbleOptions
+}
+
+// Open opens a closed remnant.
+func (r *Remnant) Open() (err error) {
+	r.Rows, err = storage.OpenPebble(storage.Disk(), r.path, r.memory)
+	return err
 }
 
 // Close closes the remnant. An error loses nothing, because it was only read, or has been flushed.
@@ -50,7 +58,7 @@ func (x *Store) OpenRemnants(origins []string) (all []*Remnant, err error) {
 		group = x.Group.ID
 	}
 	for _, origin := range origins {
-		r := &Remnant{path: filepath.Join(x.Dir, remnantsDir, filepath.Base(origin))}
+		r := &Remnant{path: filepath.Join(x.Dir, remnantsDir, filepath.Base(origin)), memory: memory}
 		copied := r.path + "-copy" // Pebble locks what it reads, and may have merged or deleted files of the working copy
 		if _, err = datadir.CopyReadable(copied, origin); err == nil {
 			err = storage.Salvage(disk, copied, r.path, memory)
@@ -58,7 +66,7 @@ func (x *Store) OpenRemnants(origins []string) (all []*Remnant, err error) {
 		if err = errors.Join(err, asowner.RemoveAll(copied)); err != nil {
 			return all, err
 		}
-		if r.Rows, err = storage.OpenPebble(disk, r.path, memory); err != nil {
+		if err = r.Open(); err != nil {
 			return all, err
 		}
 		r.Slot, all = host.OpenFragments(r.Rows, group).Slot(), append(all, r)

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
+	"github.com/tagma-db/tagma/internal/state/loss"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
@@ -55,6 +56,8 @@ type Salvaged struct {
 	Unproven []uint64
 	// LostItems are sentences that name items which no store has intact, and for lack of which a newer state is lost.
 	LostItems []string
+	// LostData is what NewCluster.AcceptDamage has given up, by group and keyspace.
+	LostData []loss.Item
 
 	protocol int
 	state    *State // for Give
@@ -91,6 +94,7 @@ func (s *State) Result() *Salvaged {
 	r := &Salvaged{Genesis: s.Genesis, Members: s.Members, Survivors: s.Survivors, Newest: s.Newest, State: cmp.Or(s.Merged, s.Parts[0].State),
 		Over: s.Over, PartialTransactions: s.Partial, Restoring: s.Restoring, Lossy: s.Lossy, Unproven: s.Unproven, Threshold: s.Directory.Head.Threshold, protocol: s.Protocol, state: s}
 	r.AtRisk, r.InDoubt, r.Encrypted, r.LostItems = s.AtRisk, s.InDoubt, s.Encrypted, s.LostItems
+	r.LostData = s.LostData
 	for _, p := range s.Parts {
 		r.Groups = append(r.Groups, p.GroupState)
 	}
@@ -125,7 +129,7 @@ func (s *Salvaged) Intact() (count int) {
 // acknowledged write, provided that no survivor was faulty.
 func (s *Salvaged) Complete() bool {
 	covered := salvage.Coverage{Members: quorum.Size(len(s.Members.Nodes)), Intact: s.Intact(), Known: s.Known(), Executed: s.State.Seq, Outdated: s.Over}
-	return covered.Complete() && len(s.Lossy) == 0
+	return covered.Complete() && len(s.Lossy) == 0 && len(s.LostData) == 0
 }
 
 // Give puts the state into the folder of a node of the new cluster, made by

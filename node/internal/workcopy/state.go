@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/state/loss"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -42,10 +43,12 @@ type State struct {
 	InDoubt   []control.OpenTransaction
 	Unproven  []uint64
 	LostItems []string
+	LostData  []loss.Item
 	Empty     []uint64        // the groups in which ranges start without their data
 	Merged    pbft.Checkpoint // of group 0 before its part was rebuilt; zero if it was not
 
 	OnlyDamaged bool // a group's newest saved state was in no intact store, so its nodes may not get it back themselves
+	HasAllSlots bool // the survivors' logs have every acknowledged write, so only LostData keeps it from being Complete
 	Encrypted   bool // its backup is
 }
 
