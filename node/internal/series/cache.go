@@ -188,9 +188,13 @@ func (c *Cache) Save(name string, x *Index) (err error) {
 	if cached.Genesis, err = c.local.Put(codec.Encode(&c.note)); err != nil {
 		return err
 	}
+	earlier, err := c.local.Names()
+	if err != nil {
+		return err
+	}
 	if _, err := c.local.Commit(cached); err != nil {
 		return err
 	}
-	_, err = c.local.Prune(Retention{Keep: 1})
+	_, err = c.local.Prune(Retention{Delete: earlier}) // by name, since they may be damaged
 	return err
 }

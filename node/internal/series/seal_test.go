@@ -86,6 +86,7 @@ func TestUnusableCacheCostsOneFullBackup(t *testing.T) {
 		"recipients have changed": func(f *encryptedFixture, _ string) { f.identity = classicIdentity() },
 		"is gone":                 func(f *encryptedFixture, last string) { must(0, f.FS.RemoveAll(f.Path(last))) },
 		"checksum": func(f *encryptedFixture, _ string) {
+			f.put(0) // so that the next cache does not replace the file
 			for _, path := range must(filepath.Glob(f.cache + "/*/parts/*")) {
 				if bytes.HasPrefix(must(os.ReadFile(path)), []byte(layerMagic)) {
 					must(0, os.Truncate(path, 30))
