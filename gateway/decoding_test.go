@@ -83,10 +83,11 @@ func FuzzJSONFootprint(f *testing.F) {
 		{`{"create_request":{"filters":[`, `0,`, `0]}}`}, {`{"peerURLs":[`, `"",`, `""]}`}, {`{`, `"a":0,`, `"b":0}`}, {`{"a":`, `[`, ``},
 		{`{"key":"`, `YWFhYWFhYWFh`, `"}`}, {`{"key":"`, `YWFhYWF\/`, `"}`}, {`{"key":"`, `no base64`, `"}`}, {`{"lease":`, `11111111`, `}`}, {`{"`, `\"{{{\\`, `":1}`},
 		{`{"then":[`, `{"key":"k","value":""},`, `{}]}`}, {`{"then":[`, `null,`, `{}]}`}, {`{"then":[{"value":"`, "\xff\xff\xff\xff", `"}]}`}, {`{"tokens":{"a":"`, `token`, `"}}`},
+		{`{"ops":[`, `null,`, `{}]}`}, {`{"ops":[{"key":"`, "\xff\xff\xff\xff", `","value":""}]}`},
 	} {
 		f.Add(s[0], s[1], s[2], uint16(4000))
 	}
-	decoders := []func(io.Reader){func(r io.Reader) { _, _ = decodeTxn(r) }}
+	decoders := []func(io.Reader){func(r io.Reader) { _, _ = decodeTxn(r) }, func(r io.Reader) { _, _ = decodeBatch(r) }}
 	for _, request := range []proto.Message{&pb.TxnRequest{}, &pb.PutRequest{}, &pb.WatchRequest{}, &pb.MemberAddRequest{}, &pb.AuthUserAddRequest{}} {
 		decoders = append(decoders, func(r io.Reader) { _ = etcdJSON.NewDecoder(r).Decode(request.ProtoReflect().New().Interface()) })
 	}

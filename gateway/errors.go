@@ -147,19 +147,34 @@ func relistAdvice(err error) string {
 	return ""
 }
 
-// fail tells an error: what happened, whether anything was done, and what to do next.
+// v1Error says what happened, whether anything was done, and what to do next.
+type v1Error struct {
+	Error   string `json:"error"`
+	Next    string `json:"next"`
+	Outcome string `json:"outcome"`
+}
+
+// fail answers with an error.
 func (x *v1) fail(err error) {
-	if errors.Is(err, errNoMemory) && !client.Unknown(err) {
+	if lacksMemory(err) {
 		x.w.Header().Set(limitKey, memoryLimit.String())
-		tell(x.w, http.StatusServiceUnavailable, map[string]string{"error": memoryLimit.String(), "outcome": "not done", "next": "try again"})
-		return
+	}
+	code, body := x.describe(err)
+	tell(x.w, code, body)
+}
+
+func lacksMemory(err error) bool { return errors.Is(err, errNoMemory) && !client.Unknown(err) }
+
+// describe returns the HTTP status and the body of an error.
+func (x *v1) describe(err error) (int, v1Error) {
+	if lacksMemory(err) {
+		return http.StatusServiceUnavailable, v1Error{Error: memoryLimit.String(), Outcome: "not done", Next: "try again"}
 	} else if errors.Is(err, errExcessive) {
 		err = bad("%s", status.Convert(err).Message())
 	}
 	var own *refusal
 	if errors.As(err, &own) {
-		tell(x.w, own.code, map[string]string{"error": own.text, "outcome": "not done", "next": ""})
-		return
+		return own.code, v1Error{Error: own.text, Outcome: "not done"}
 	}
 	outcome, next := "not done", ""
 	if client.Unknown(err) {
@@ -177,5 +192,5 @@ func (x *v1) fail(err error) {
 	if errors.As(err, new(otherLoginError)) && nextOver[refused] != "" {
 		next = "get a token from POST /v3/auth/authenticate at that keyspace's address, and send it in tokens"
 	}
-	tell(x.w, x.status(err), map[string]string{"error": text, "outcome": outcome, "next": cmp.Or(relistAdvice(err), next)})
+	return x.status(err), v1Error{Error: text, Outcome: outcome, Next: cmp.Or(relistAdvice(err), next)}
 }

@@ -90,6 +90,7 @@ type Gateway struct {
 	lists   equalReads[wholeRange]
 	pages   equalReads[client.TablePage] // of /v1/range
 	checks  equalReads[kv.Result]        // of the rights of table watches
+	leases  leasePool                    // of the puts of /v1 that have a ttl
 	rpcs    rpcMetrics
 	grpc    *grpc.Server
 	http    *http.Server

@@ -53,7 +53,11 @@ func TestMetering(t *testing.T) {
 }
 
 func serveMetered(t *testing.T, c *client.Client) metered {
-	g, err := New(Options{Client: c, MaxMemory: 32 << 20})
+	return serveMeteredWith(t, Options{Client: c, MaxMemory: 32 << 20})
+}
+
+func serveMeteredWith(t *testing.T, o Options) metered {
+	g, err := New(o)
 	must(t, err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)

@@ -27,10 +27,18 @@ func (q *readQuota) run(ctx context.Context, replies int, read func() error) err
 	if replies == 0 {
 		return read()
 	}
-	pool := q.wide
 	if replies <= narrowReplies {
-		pool = q.narrow
+		return q.runIn(ctx, q.narrow, replies, read)
 	}
+	return q.runIn(ctx, q.wide, replies, read)
+}
+
+// runPart is run for one of the many replies of a call that asks for each separately.
+func (q *readQuota) runPart(ctx context.Context, read func() error) error {
+	return q.runIn(ctx, q.wide, 1, read)
+}
+
+func (q *readQuota) runIn(ctx context.Context, pool replyPool, replies int, read func() error) error {
 	wanted := min(replies, cap(pool.tokens))
 	taken := pool.take(ctx, wanted)
 	defer pool.giveBack(taken)

@@ -38,11 +38,12 @@ func (g *Gateway) newV1() http.Handler {
 		parameters string
 	}{
 		"GET /v1/keys/{key...}":    {(*v1).get, "rev table"},
-		"PUT /v1/keys/{key...}":    {(*v1).put, "table"},
+		"PUT /v1/keys/{key...}":    {(*v1).put, "table ttl"},
 		"DELETE /v1/keys/{key...}": {(*v1).del, "table"},
 		"GET /v1/range":            {(*v1).list, "prefix from to values rev limit table count order cursor"},
 		"DELETE /v1/range":         {(*v1).delRange, "prefix from to table"},
 		"POST /v1/txn":             {(*v1).txn, "table"},
+		"POST /v1/batch":           {(*v1).batch, "table ttl"},
 		"GET /v1/watch":            {(*v1).watch, "prefix from to rev table cursor"},
 		"GET /v1/evidence":         {(*v1).evidence, ""},
 		"/v1/":                     {(*v1).none, ""},
@@ -151,6 +152,11 @@ func (x *v1) get() error {
 	if err != nil {
 		return err
 	}
+	match, err := ifMatch(x.r.Header)
+	if err != nil {
+		return err
+	}
+	changed, _ := ifNoneMatch(x.r.Header) // an invalid one costs only the transfer of the value
 	reply, at, err := x.store.Range(x.r.Context(), kv.Range{Interval: kv.Interval{Key: []byte(x.r.PathValue("key"))}, Revision: revision})
 	if err == nil {
 		err = reserve(x.r.Context(), pairsBytes(reply.KVs, 0))
@@ -163,49 +169,18 @@ func (x *v1) get() error {
 	if len(reply.KVs) == 0 {
 		return &refusal{http.StatusNotFound, "there is no such key"}
 	}
-	h.Set("ETag", fmt.Sprintf(`"%d"`, reply.KVs[0].Mod))
+	mod := reply.KVs[0].Mod
+	h.Set("ETag", entityTag(mod))
+	if !match.has(mod) {
+		return errPrecondition
+	} else if !changed.has(mod) {
+		x.w.WriteHeader(http.StatusNotModified)
+		return nil
+	}
 	h.Set("Content-Type", "application/octet-stream")
 	h.Set("X-Content-Type-Options", "nosniff")
 	_, err = x.w.Write(reply.KVs[0].Value)
 	return err
-}
-
-// condition reads If-Match and If-None-Match: the revision that a key must have, 0 if it
-// must not exist.
-func (x *v1) condition() (mod int64, given bool, err error) {
-	match, none := x.r.Header.Get("If-Match"), x.r.Header.Get("If-None-Match")
-	switch {
-	case none == "*" && match == "":
-		return 0, true, nil
-	case none != "":
-		return 0, false, bad("If-None-Match can only be *, for a key that must not exist")
-	case match == "":
-		return 0, false, nil
-	}
-	if mod, err = strconv.ParseInt(strings.Trim(match, `"`), 10, 64); err != nil || mod < 1 {
-		return 0, false, bad("If-Match must be the ETag of a response, not %s", match)
-	}
-	return mod, true, nil
-}
-
-// change does one operation, if the key is as the condition wants it.
-func (x *v1) change(key []byte, op kv.Op) (kv.Reply, int64, error) {
-	mod, given, err := x.condition()
-	if err != nil {
-		return nil, 0, err
-	}
-	if !given {
-		result, err := x.store.Execute(x.r.Context(), op)
-		return result.Reply, result.Revision, err
-	}
-	reply, revision, err := x.store.Txn(x.r.Context(), kv.Txn{Then: []kv.Op{op},
-		Compares: []kv.Compare{{Interval: kv.Interval{Key: key}, Target: kv.TargetMod, Relation: kv.Equal, Number: mod}}})
-	if err != nil {
-		return nil, 0, err
-	} else if !reply.Succeeded {
-		return nil, 0, &refusal{http.StatusPreconditionFailed, "precondition failed: the key does not satisfy If-Match or If-None-Match"}
-	}
-	return reply.Replies[0], revision, nil
 }
 
 func (x *v1) put() error {
@@ -213,27 +188,30 @@ func (x *v1) put() error {
 	if err != nil {
 		return &refusal{http.StatusRequestEntityTooLarge, "the value is larger than 1.5 MiB, or than max-request-bytes if that is set"}
 	}
-	key := []byte(x.r.PathValue("key"))
-	_, revision, err := x.change(key, kv.Put{Key: key, Value: value})
+	allowed, err := writePrecondition(x.r.Header)
 	if err != nil {
 		return err
 	}
-	x.w.Header().Set("ETag", fmt.Sprintf(`"%d"`, revision))
+	ttl, err := x.ttl()
+	if err != nil {
+		return err
+	}
+	revision, err := x.write(x.r.Context(), kv.Put{Key: []byte(x.r.PathValue("key")), Value: value}, allowed, ttl)
+	if err != nil {
+		return err
+	}
+	x.w.Header().Set("ETag", entityTag(revision))
 	tell(x.w, http.StatusOK, map[string]any{"revision": revision})
 	return nil
 }
 
 func (x *v1) del() error {
-	key := []byte(x.r.PathValue("key"))
-	return x.deleted(x.change(key, kv.DeleteRange{Interval: kv.Interval{Key: key}}))
-}
-
-// unconditional refuses If-Match and If-None-Match on a write that has no single key to check.
-func (x *v1) unconditional() error {
-	if x.r.Header.Get("If-Match") != "" || x.r.Header.Get("If-None-Match") != "" {
-		return bad("If-Match and If-None-Match apply only to /v1/keys; use the conditions of /v1/txn")
+	allowed, err := writePrecondition(x.r.Header)
+	if err != nil {
+		return err
 	}
-	return nil
+	key := []byte(x.r.PathValue("key"))
+	return x.deleted(x.change(x.r.Context(), key, kv.DeleteRange{Interval: kv.Key(key)}, allowed))
 }
 
 func (x *v1) delRange() error {

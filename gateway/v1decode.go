@@ -20,16 +20,22 @@ func decodeTxn(body io.Reader) (in v1Txn, _ error) {
 	lists := []*v1Ops{&in.If, &in.Then, &in.Else}
 	err := decodeFields(d, []string{"if", "then", "else", "tokens"}, func(field int) error {
 		if field < len(lists) {
-			return lists[field].decode(d)
+			return lists[field].decode(d, "if, then and else are lists", kv.TxnOpsCeiling)
 		}
 		return d.Decode(&in.Tokens)
 	})
 	if err != nil {
 		return in, bad("the transaction cannot be read: %.200v", err)
-	} else if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return in, bad("unexpected data after the transaction; send one JSON object per request")
 	}
-	return in, nil
+	return in, decodeEnd(d, "unexpected data after the transaction; send one JSON object per request")
+}
+
+// decodeEnd refuses anything but white space after the body's object.
+func decodeEnd(d *json.Decoder, otherwise string) error {
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return bad("%s", otherwise)
+	}
+	return nil
 }
 
 // v1OpNames has the JSON names of the fields of v1Op, in their order.
@@ -40,15 +46,15 @@ var v1OpNames = func() (names []string) {
 	return names
 }()
 
-func (l *v1Ops) decode(d *json.Decoder) error {
-	return decodeEach(d, '[', "if, then and else are lists", func() error {
-		if len(*l) == kv.TxnOpsCeiling {
+func (l *v1Ops) decode(d *json.Decoder, otherwise string, most int) error {
+	return decodeEach(d, '[', otherwise, func() error {
+		if len(*l) == most {
 			return kv.CodeTooManyOps
 		}
 		o := new(v1Op)
 		if err := decodeFields(d, v1OpNames, func(field int) error {
 			if err := d.Decode(reflect.ValueOf(o).Elem().Field(field).Addr().Interface()); err != nil {
-				return fmt.Errorf("%s: %.200v", v1OpNames[field], err)
+				return fmt.Errorf("%s: %.200w", v1OpNames[field], err)
 			}
 			return nil
 		}); err != nil {
@@ -94,7 +100,7 @@ func decodeFields(d *json.Decoder, names []string, value func(field int) error) 
 }
 
 func decodeObject(d *json.Decoder, value func(name string) error) error {
-	return decodeEach(d, '{', "a transaction, its operations and its tokens are objects", func() error {
+	return decodeEach(d, '{', "the body, its operations and its tokens are objects", func() error {
 		token, err := d.Token()
 		if err != nil {
 			return err

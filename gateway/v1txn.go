@@ -4,13 +4,14 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/txnparts"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
 
-// v1Op is an operation of a transaction, or one of its conditions.
+// v1Op is an operation of a transaction or a batch, or a condition of a transaction.
 type v1Op struct {
 	Key     string  `json:"key"`
 	Key64   []byte  `json:"key64"`
@@ -26,7 +27,7 @@ type v1Op struct {
 // v1Tokens has the caller's token for each other keyspace, by name.
 type v1Tokens map[string]string
 
-// v1Ops is a list of a transaction, with at most kv.TxnOpsCeiling entries.
+// v1Ops is a list of a transaction or a batch, with at most kv.TxnOpsCeiling entries.
 type v1Ops []*v1Op
 
 // check refuses what means two things: one of them would be left out.
@@ -143,7 +144,10 @@ func (x *v1) txn() error {
 		reply, revision, err = x.runParts(&txn, in.Tokens)
 		return err
 	})
-	if err != nil {
+	if errors.Is(err, kv.CodeTooManyOps) {
+		cause, next := advice.Split(err)
+		return advice.Wrap(err, advice.Join(next, "if it need not be atomic, use POST /v1/batch"), "%s", cause)
+	} else if err != nil {
 		return err
 	}
 	_ = x.tellTxn(reply, revision) // fails only if the caller has gone

@@ -114,6 +114,15 @@ func (w *v1Writer) event(e *kv.Event) {
 	w.printf(`,"mod":%d}`, e.KV.Mod)
 }
 
+// failure writes the error of one operation of a batch.
+func (w *v1Writer) failure(status int, e v1Error) {
+	fields, _ := json.Marshal(struct { // strings and a number never fail
+		v1Error
+		Status int `json:"status"`
+	}{e, status})
+	w.printf("%s", fields)
+}
+
 // result writes that of one operation of a transaction.
 func (w *v1Writer) result(r kv.Reply) {
 	switch r := r.(type) {

@@ -1,0 +1,159 @@
+package gateway
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tagma-db/tagma/kv"
+)
+
+// A key's entity tag is its modification revision, and a missing key has revision 0. If-Match and
+// If-None-Match [RFC 9110 §13.1] thus each name a set of revisions, and a write needs the key's
+// revision to be in their intersection. One transaction checks that and writes. For example:
+//
+//	If-Match: "3", "7"                   3 or 7
+//	If-Match: *                          any but 0
+//	If-None-Match: *                     0
+//	If-Match: * with If-None-Match: "3"  any but 0 and 3
+
+var errPrecondition = &refusal{http.StatusPreconditionFailed, "precondition failed: the key does not satisfy If-Match or If-None-Match"}
+
+// revisionSet is the listed revisions or, with except, all others.
+type revisionSet struct {
+	listed []int64 // ascending and distinct; bounded by maxHeader
+	except bool
+}
+
+var anyRevision = revisionSet{except: true}
+
+func (s revisionSet) all() bool { return s.except && len(s.listed) == 0 }
+
+func (s revisionSet) has(revision int64) bool {
+	_, found := slices.BinarySearch(s.listed, revision)
+	return found != s.except
+}
+
+func (s revisionSet) complement() revisionSet { return revisionSet{s.listed, !s.except} }
+
+func (s revisionSet) intersect(other revisionSet) revisionSet {
+	both := revisionSet{except: s.except && other.except}
+	for _, revision := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.listed, other.listed)))) {
+		if (s.has(revision) && other.has(revision)) != both.except {
+			both.listed = append(both.listed, revision)
+		}
+	}
+	return both
+}
+
+// guard returns a transaction that runs op only if the key's revision is in the set. Compares
+// cannot say "or", so for a choice of revisions they rule out each, and op is the other branch.
+func (s revisionSet) guard(key []byte, op kv.Op) kv.Txn {
+	if !s.except && len(s.listed) == 1 {
+		return kv.Txn{Compares: []kv.Compare{kv.ModIs(key, s.listed[0])}, Then: []kv.Op{op}}
+	}
+	var txn kv.Txn
+	for _, revision := range s.listed {
+		txn.Compares = append(txn.Compares, kv.Compare{Interval: kv.Key(key), Target: kv.TargetMod, Relation: kv.NotEqual, Number: revision})
+	}
+	if s.except {
+		txn.Then = []kv.Op{op}
+	} else {
+		txn.Else = []kv.Op{op}
+	}
+	return txn
+}
+
+func entityTag(revision int64) string { return `"` + strconv.FormatInt(revision, 10) + `"` }
+
+// parseTags returns the revisions that "*" or a list of entity tags matches. A weak tag matches
+// only in a weak comparison, and a tag that the gateway never sends matches nothing.
+func parseTags(field string, weakComparison bool) (s revisionSet, ok bool) {
+	if field == "*" {
+		return revisionSet{listed: []int64{0}, except: true}, true
+	}
+	for {
+		if field = strings.TrimLeft(field, ", \t"); field == "" {
+			slices.Sort(s.listed)
+			return revisionSet{listed: slices.Compact(s.listed)}, true
+		}
+		quoted, weak := strings.CutPrefix(field, "W/")
+		inside, opened := strings.CutPrefix(quoted, `"`)
+		tag, rest, closed := strings.Cut(inside, `"`)
+		field = strings.TrimLeft(rest, " \t")
+		if !opened || !closed || field != "" && field[0] != ',' || strings.ContainsFunc(tag, func(r rune) bool { return r <= ' ' || r == 0x7f }) {
+			return revisionSet{}, false
+		}
+		if tag == "" || tag[0] < '1' || tag[0] > '9' || weak && !weakComparison {
+			continue
+		}
+		if revision, err := strconv.ParseInt(tag, 10, 64); err == nil {
+			s.listed = append(s.listed, revision)
+		}
+	}
+}
+
+// tagField joins the lines of a header, which together are one list.
+func tagField(h http.Header, name string) string { return strings.Join(h.Values(name), ",") }
+
+// ifMatch returns the revisions that If-Match allows.
+func ifMatch(h http.Header) (revisionSet, error) {
+	field := tagField(h, "If-Match")
+	if field == "" {
+		return anyRevision, nil
+	}
+	// Departure: a single revision needs no quotes, which shells tend to remove.
+	if revision, err := strconv.ParseInt(strings.Trim(field, `"`), 10, 64); err == nil && revision > 0 {
+		return revisionSet{listed: []int64{revision}}, nil
+	}
+	s, ok := parseTags(field, false)
+	if !ok {
+		return s, bad("If-Match must be * or the ETags of responses, with their quotes, not %.80s", field)
+	}
+	return s, nil
+}
+
+// ifNoneMatch returns the revisions that If-None-Match allows. With an error, that is all of them.
+func ifNoneMatch(h http.Header) (revisionSet, error) {
+	field := tagField(h, "If-None-Match")
+	s, ok := parseTags(field, true)
+	if !ok {
+		return anyRevision, bad("If-None-Match must be * or the ETags of responses, with their quotes, not %.80s", field)
+	}
+	return s.complement(), nil
+}
+
+// writePrecondition returns the revisions that a key may have for a request to change it.
+func writePrecondition(h http.Header) (revisionSet, error) {
+	match, err := ifMatch(h)
+	if err != nil {
+		return match, err
+	}
+	noneMatch, err := ifNoneMatch(h)
+	return match.intersect(noneMatch), err
+}
+
+// unconditional refuses If-Match and If-None-Match on a write that has no single key to check.
+func (x *v1) unconditional() error {
+	if tagField(x.r.Header, "If-Match") != "" || tagField(x.r.Header, "If-None-Match") != "" {
+		return bad("If-Match and If-None-Match apply only to /v1/keys; use the conditions of /v1/txn")
+	}
+	return nil
+}
+
+// change runs an operation on a key, if that has one of the allowed revisions.
+func (x *v1) change(ctx context.Context, key []byte, op kv.Op, allowed revisionSet) (kv.Reply, int64, error) {
+	if allowed.all() {
+		result, err := x.store.Execute(ctx, op)
+		return result.Reply, result.Revision, err
+	}
+	reply, revision, err := x.store.Txn(ctx, allowed.guard(key, op))
+	if err != nil {
+		return nil, 0, err
+	} else if len(reply.Replies) == 0 {
+		return nil, 0, errPrecondition
+	}
+	return reply.Replies[0], revision, nil
+}

@@ -1,0 +1,133 @@
+package gateway
+
+import (
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/allocs"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// preconditionCases lists the revisions among 0 (no key), 3, 7 and 9 that a write may find.
+var preconditionCases = []struct {
+	match, noneMatch string // a newline separates lines of the header
+	allowed          []int64
+}{
+	{"", "", []int64{0, 3, 7, 9}},
+	{`*`, "", []int64{3, 7, 9}},
+	{`"3"`, "", []int64{3}},
+	{`3`, "", []int64{3}},
+	{`"7" ,, "3",	"7"`, "", []int64{3, 7}},
+	{"\"3\"\n\"7\"", "", []int64{3, 7}},
+	{`W/"3", "7"`, "", []int64{7}},
+	{`"0"`, "", nil},
+	{`"a,3", "", "03", "+3", "-3", "*", "99999999999999999999"`, "", nil},
+	{`,`, "", nil},
+	{"", `*`, []int64{0}},
+	{"", `"3"`, []int64{0, 7, 9}},
+	{"", "W/\"3\"\n\"7\", \"0\"", []int64{0, 9}},
+	{"", `"other"`, []int64{0, 3, 7, 9}},
+	{`*`, `*`, nil},
+	{`*`, `"3"`, []int64{7, 9}},
+	{`"3", "7"`, `"3", "9"`, []int64{7}},
+	{`"3"`, `*`, nil},
+}
+
+// runs evaluates a transaction of revisionSet.guard.
+func runs(txn kv.Txn, revision int64) bool {
+	if slices.ContainsFunc(txn.Compares, func(c kv.Compare) bool { return (c.Number == revision) != (c.Relation == kv.Equal) }) {
+		return len(txn.Else) == 1
+	}
+	return len(txn.Then) == 1
+}
+
+func TestPreconditionsOfWrites(t *testing.T) {
+	for _, c := range preconditionCases {
+		s, err := writePrecondition(http.Header{"If-Match": strings.Split(c.match, "\n"), "If-None-Match": strings.Split(c.noneMatch, "\n")})
+		must(t, err)
+		for _, revision := range []int64{0, 3, 7, 9} {
+			if want := slices.Contains(c.allowed, revision); s.has(revision) != want || runs(s.guard([]byte("k"), kv.Put{}), revision) != want {
+				t.Errorf("If-Match %q and If-None-Match %q are wrong about revision %d: %+v", c.match, c.noneMatch, revision, s)
+			}
+		}
+	}
+	for _, field := range []string{`x`, `0`, `3, 7`, `"3" "7"`, `"3, "7`, `*, "3"`, `w/"3"`, `W/*`, `"a b"`, `"3"x`} {
+		for _, name := range []string{"If-Match", "If-None-Match"} {
+			if s, err := writePrecondition(http.Header{name: {field}}); err == nil {
+				t.Errorf("%s: %s is taken for %+v", name, field, s)
+			}
+		}
+	}
+}
+
+// FuzzEntityTags compares the parser with the grammar of RFC 9110, for the bytes that a header can have.
+func FuzzEntityTags(f *testing.F) {
+	const tag = `(W/)?"([^\x00-\x20"\x7f]*)"`
+	tags, list := regexp.MustCompile(tag), regexp.MustCompile(`^[ \t,]*(`+tag+`[ \t]*(,[ \t,]*`+tag+`[ \t]*)*(,[ \t,]*)?)?$`)
+	for _, c := range preconditionCases {
+		f.Add(c.match+c.noneMatch, true)
+		f.Add(c.match, false)
+	}
+	f.Fuzz(func(t *testing.T, field string, weak bool) {
+		allocs.Decoder(t, allocs.Text, field, func(field string) { parseTags(field, weak) })
+		s, ok := parseTags(field, weak)
+		if ok != (field == "*" || list.MatchString(field)) {
+			t.Fatalf("%q is valid: %t", field, ok)
+		} else if !ok || field == "*" {
+			return
+		}
+		var sent []string
+		for _, m := range tags.FindAllStringSubmatch(field, -1) {
+			if weak || m[1] == "" {
+				sent = append(sent, `"`+m[2]+`"`)
+			}
+		}
+		for _, revision := range append([]int64{0, 3, 7}, s.listed...) {
+			if s.has(revision) != (revision > 0 && slices.Contains(sent, entityTag(revision))) {
+				t.Fatalf("%q gives %+v", field, s)
+			}
+		}
+	})
+}
+
+func (a api) conditions() {
+	const key = "/v1/keys/conditional"
+	send := func(method, header, tags string, status int) apiAnswer {
+		a.Helper()
+		return a.with(header, tags).expect(method+" "+key, "value", status)
+	}
+	send("PUT", "If-Match", "*", 412)
+	send("DELETE", "If-Match", "*", 412)
+	send("PUT", "If-Match", `"0"`, 412)
+	send("GET", "If-Match", "*", 404)
+	send("GET", "If-None-Match", "*", 404)
+	old := send("PUT", "If-None-Match", "*", 200).tag
+	send("PUT", "If-None-Match", "*", 412)
+	now := send("PUT", "If-Match", "*", 200).tag
+	for _, tags := range []string{now, "W/" + now, old + ", " + now, "*"} {
+		for _, method := range []string{"GET", "HEAD"} {
+			if got := send(method, "If-None-Match", tags, 304); got.tag != now || got.body != "" {
+				a.Errorf("an unchanged key gets %+v", got)
+			}
+		}
+		send("PUT", "If-None-Match", tags, 412)
+	}
+	for _, tags := range []string{old, "invalid"} {
+		if got := send("GET", "If-None-Match", tags, 200); got.tag != now || got.body != "value" {
+			a.Errorf("a changed key gets %+v", got)
+		}
+	}
+	a.with("If-None-Match", old).expect("GET "+key+"?rev="+strings.Trim(old, `"`), "", 304)
+	a.with("If-Match", old).with("If-None-Match", now).expect("GET "+key, "", 412)
+	send("GET", "If-Match", now, 200)
+	send("PUT", "If-Match", old+", W/"+now, 412)
+	send("PUT", "If-Match", "invalid", 400)
+	now = send("PUT", "If-Match", old+", "+now, 200).tag
+	now = send("PUT", "If-None-Match", old, 200).tag
+	send("DELETE", "If-Match", old+`, "other"`, 412)
+	a.with("If-Match", old+", "+now).expect("DELETE "+key, "", 200, `"deleted":1`)
+	a.with("If-Match", "*").expect("POST /v1/batch", "{}", 400, "only to /v1/keys")
+}
