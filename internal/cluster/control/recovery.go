@@ -1,6 +1,8 @@
 package control
 
 import (
+	"errors"
+
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/quorum"
@@ -143,3 +145,7 @@ func (m *Keyspaces) Code(c *codec.Coder) { c.Bytes(&m.Page, MaxBlob) }
 
 // SurvivorsDamaged begins the Problem of a Rebuild that lacks items which no survivor has intact.
 const SurvivorsDamaged = "the group's state is damaged"
+
+// ErrUnproven begins the Problem of a Rebuild that will not attest the state to which the survivors' logs lead.
+// It has no RebuildStage, because released commands refuse one that they do not know.
+var ErrUnproven = errors.New("the survivors' logs do not prove the group's state")

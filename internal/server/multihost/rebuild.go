@@ -139,6 +139,8 @@ func (b *rebuilder) finish(group uint64, a *directory.Attestation, err error) {
 		x.report.Stage, pause = control.RebuildLossy, 600*second // only new terms are likely to help
 	case errors.Is(err, directory.ErrEmpty):
 		x.report.Stage, pause = control.RebuildEmpty, 600*second
+	case errors.Is(err, control.ErrUnproven):
+		pause = 600 * second
 	}
 	x.retry = backoff{next: b.clock.now + pause, pause: pause}
 }

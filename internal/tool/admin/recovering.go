@@ -21,7 +21,7 @@ import (
 const watchedRebuilds = 8
 
 // Recovering says what a recovery waits for, or "" once all successors order operations. It
-// fails if a correct new member needs more concessions from the operators.
+// fails if a correct new member needs more concessions from the operators, or cannot prove the state.
 func (c *Conn) Recovering(ctx context.Context, s *directory.Snapshot, x *directory.Recover) (remaining string, _ error) {
 	var left []*directory.Recovery
 	for _, terms := range x.Groups {
@@ -58,7 +58,8 @@ func (c *Conn) Recovering(ctx context.Context, s *directory.Snapshot, x *directo
 // Lacking returns what a recovery's new members have stopped for, because its terms do not concede it.
 func (c *Conn) Lacking(ctx context.Context, s *directory.Snapshot, r *directory.Recovery) directory.Concessions {
 	_, err := describeRebuilds(s, r, c.rebuilds(ctx, s, r))
-	return directory.Concessions{AcceptLoss: err != nil, AcceptEmpty: errors.Is(err, directory.ErrEmpty)}
+	empty := errors.Is(err, directory.ErrEmpty)
+	return directory.Concessions{AcceptLoss: empty || errors.Is(err, directory.ErrLossy), AcceptEmpty: empty}
 }
 
 // rebuilds returns the unverified accounts of a group's new members, by seat. Those of members
@@ -84,13 +85,16 @@ func (c *Conn) rebuilds(ctx context.Context, s *directory.Snapshot, r *directory
 
 func describeRebuilds(s *directory.Snapshot, r *directory.Recovery, reports []*control.Rebuild) (string, error) {
 	count, fetched, problem := map[control.RebuildStage]int{}, uint64(0), ""
-	damage := ""
+	damage, unproven := "", 0
 	for seat, m := range reports {
 		if m == nil {
 			continue
 		}
 		if strings.HasPrefix(m.Problem, control.SurvivorsDamaged) {
 			damage = fmt.Sprintf(" (node %d reports %q; `tagma recover group %d` names them, given each survivor's directory with --from)", r.Members[seat], m.Problem, r.Group)
+		}
+		if strings.HasPrefix(m.Problem, control.ErrUnproven.Error()) {
+			unproven++
 		}
 		if count[m.Stage], fetched = count[m.Stage]+1, max(fetched, m.Bytes); m.Problem != "" {
 			problem = fmt.Sprintf("; node %d reports: %s", r.Members[seat], strings.Join(strings.Fields(m.Problem), " "))
@@ -103,7 +107,11 @@ func describeRebuilds(s *directory.Snapshot, r *directory.Recovery, reports []*c
 			"group %d stays condemned, because %w%s", r.Group, directory.ErrEmpty, damage)
 	case count[control.RebuildLossy] >= weak:
 		return "", advice.Refuse("start any other member that is left and repeat the command, or repeat it with --accept-loss",
-			"group %d stays condemned, because the logs of nodes %v do not rule out that %v%s", r.Group, r.Survivors, directory.ErrLossy, damage)
+			"group %d stays condemned, because the logs of nodes %v do not rule out that %w%s", r.Group, r.Survivors, directory.ErrLossy, damage)
+	case unproven >= weak && count[control.RebuildAttested] < weak:
+		return "", advice.Refuse(fmt.Sprintf("start any other member that is left and repeat the command; otherwise stop the survivors, and run `tagma recover group %d` "+
+			"with --from for each of their directories, or with --backup", r.Group),
+			"group %d stays condemned, because %w: retired node keys could have forged it, or it lacks the batch that closed its epoch", r.Group, control.ErrUnproven)
 	case !g.Buildable():
 		return fmt.Sprintf("group %d waits for the outcome of its move to group %d", r.Group, g.Orders.Move.Target), nil
 	}

@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -30,5 +32,18 @@ func TestOneMemberCannotHaveASurvivorBlamed(t *testing.T) {
 		if err != nil || !strings.Contains(text, c.want) || strings.Contains(text, "--without") != (c.want != "") {
 			t.Errorf("case %d: %v: %s", i, err, text)
 		}
+	}
+}
+
+func TestUnprovenStateEndsTheWaitOnTheWordOfTwoMembers(t *testing.T) {
+	r := &directory.Recovery{Replacement: directory.Replacement{Survivors: []int{4, 5}, Members: []int{4, 5, 0, 1}}}
+	s := &directory.Snapshot{Groups: []*directory.Group{{}}}
+	refused := &control.Rebuild{Problem: control.Problem(fmt.Errorf("%w: details", control.ErrUnproven))}
+	if _, err := describeRebuilds(s, r, []*control.Rebuild{refused, {}, nil, nil}); err != nil {
+		t.Errorf("one member has ended the wait: %v", err)
+	}
+	_, err := describeRebuilds(s, r, []*control.Rebuild{refused, {}, refused, nil})
+	if !errors.Is(err, control.ErrUnproven) || errors.Is(err, directory.ErrLossy) || !strings.Contains(err.Error(), "tagma recover group 0") {
+		t.Errorf("with two members that refuse: %v", err)
 	}
 }

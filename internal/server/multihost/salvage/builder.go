@@ -270,7 +270,8 @@ func (b *Builder) Close() {
 
 // Finish executes what the logs prove, and writes the successor's first state durably into an
 // empty store. Every member gets the same result from the same offers. It fails with
-// directory.ErrLossy or ErrEmpty if that loses more than the operators have accepted.
+// directory.ErrLossy or ErrEmpty if that loses more than the operators have accepted, and with
+// control.ErrUnproven if the state may be false, or would wrongly count as complete.
 func (b *Builder) Finish(into Store) (*directory.Attestation, error) {
 	b.Close()
 	var own Recovered
@@ -285,6 +286,9 @@ func (b *Builder) Finish(into Store) (*directory.Attestation, error) {
 		own = Recovered{Remains: r, Complete: b.coverage(r.Executed(), r.Plane().NextMembers()).Complete()}
 	}
 	successor := NewSuccessor(b.old, own)
+	if doubt := b.doubt(own, successor); doubt != "" {
+		return nil, fmt.Errorf("%w: %s; stop the survivors, and give their directories to `tagma recover group %d --from`", control.ErrUnproven, doubt, b.old.ID)
+	}
 	a := successor.Attestation()
 	a.Group, a.Basis, a.Fences = b.old.ID, b.terms.Basis(b.old, b.job.Directory.Policy), b.fences
 	err := b.terms.Allow(a)
@@ -294,6 +298,22 @@ func (b *Builder) Finish(into Store) (*directory.Attestation, error) {
 		err = fmt.Errorf("%s, and %w, so %w", control.SurvivorsDamaged, b.lost, err)
 	}
 	return a, err
+}
+
+// doubt says why a state must not be attested, or returns "". The offline commands warn of such a state, but here
+// the operators have signed before anybody knew it. Calling it lossy would change the root that released builds
+// attest, whereas a refusal attests none, and so needs no protocol version.
+func (b *Builder) doubt(own Recovered, successor *Successor) string {
+	if !own.Usable() {
+		return ""
+	}
+	switch epoch, _ := own.Remains.Epoch(); {
+	case !b.logs.Proves(b.sources[0].Point, own.Remains):
+		return fmt.Sprintf("retired node keys could have forged the signatures on which its slot %d rests", own.Remains.Executed())
+	case epoch < b.logs.Last().Config.Epoch && !successor.Lossy && MayHoldData(b.old):
+		return fmt.Sprintf("they lack the batch that closed epoch %d", epoch)
+	}
+	return ""
 }
 
 // coverage judges the state of a slot. If that has ended its epoch, next is the digest of the next

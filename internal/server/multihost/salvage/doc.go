@@ -12,7 +12,8 @@
 //
 // Its one rule: nothing enters a state on a survivor's word. A liar can withhold what only
 // it knows, or claim to know of more, which makes the result count as lossy. One that has the retired
-// keys of a past quorum can do more; logs.go says what is done about that.
+// keys of a past quorum can do more; logs.go says what is done about that, and a Builder
+// attests no state that they could have signed.
 //
 // Sources: docs/adr/0019-backup-and-recovery.md.
 package salvage
