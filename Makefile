@@ -82,7 +82,7 @@ check-console: ## the web console of a demo, in a headless browser (needs chromi
 	$(BROWSERTEST)
 
 check-root: ## commands that root runs in other users' directories (needs root)
-	$(GO) test -count=1 -tags root -run '^TestRoot' ./internal/base/asowner ./node/internal/scratch ./cmd/tagma
+	$(GO) test -count=1 -tags root -run '^TestRoot' ./internal/base/asowner ./node/internal/scratch ./internal/tool/health ./cmd/tagma
 
 ##@ Campaigns
 

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"os"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -19,7 +20,18 @@ func (d osFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 }
 
 func (d osFS) OpenReadWrite(name string, category vfs.DiskWriteCategory, options ...vfs.OpenOption) (vfs.File, error) {
-	return asowner.Call(asowner.Follow, name, func(name string) (vfs.File, error) { return d.FS.OpenReadWrite(name, category, options...) })
+	open := func(name string) (vfs.File, error) { return d.FS.OpenReadWrite(name, category, options...) }
+	if f, err := asowner.Call(asowner.Follow, name, open); !errors.Is(err, os.ErrNotExist) {
+		return f, err
+	}
+	created, err := asowner.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o666) // where others can plant links, only this creates it
+	if err == nil {
+		err = created.Close()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return asowner.Call(asowner.Follow, name, open)
 }
 
 func (d osFS) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (vfs.File, error) {
@@ -29,9 +41,7 @@ func (d osFS) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (vf
 	return d.OpenReadWrite(to, category)
 }
 
-func (d osFS) MkdirAll(dir string, mode os.FileMode) error {
-	return asowner.Do(asowner.Follow, dir, func(dir string) error { return d.FS.MkdirAll(dir, mode) })
-}
+func (osFS) MkdirAll(dir string, mode os.FileMode) error { return asowner.MkdirAll(dir, mode) }
 
 func (d osFS) Link(from, to string) error   { return asowner.Share(from, to, d.FS.Link) }
 func (d osFS) Rename(from, to string) error { return asowner.Move(from, to, d.FS.Rename) }

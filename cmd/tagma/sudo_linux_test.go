@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -53,13 +54,18 @@ func (s services) as(dir, line string) string {
 func (s services) requireOwners() {
 	s.Helper()
 	for dir, user := range s.users {
-		s.check(filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
-			if err == nil && int(info.Sys().(*syscall.Stat_t).Uid) != user {
-				s.Errorf("%s does not belong to the owner of %s", path, dir)
-			}
-			return err
-		}))
+		s.requireOwner(user, dir)
 	}
+}
+
+func (s services) requireOwner(user int, tree string) {
+	s.Helper()
+	s.check(filepath.Walk(tree, func(path string, info fs.FileInfo, err error) error {
+		if err == nil && int(info.Sys().(*syscall.Stat_t).Uid) != user {
+			s.Errorf("%s does not belong to user %d", path, user)
+		}
+		return err
+	}))
 }
 
 func newServices(t *testing.T) services {
@@ -103,11 +109,65 @@ func TestRootLeavesDirectoriesToTheirOwners(t *testing.T) {
 	nodes.Stop(0, 1, 2, 3)
 	s.give("new")
 	sudo("backup shop/node-0 backups/stopped", "init --dir new --nodes 1", "restore backups/series --dir home/restored --operator shop/operator --rehearsal")
+	s.requireOwner(0, "home/restored/operator") // the key is another user's
+	s.check(os.RemoveAll("home/restored/operator"))
 	s.requireOwners()
 
 	s.check(errors.Join(os.Mkdir("private", 0o700), os.Symlink("../private", "backups/planted"), os.Lchown("backups/planted", s.users["backups"], s.users["backups"])))
 	cli.Expect(exitFailed, "is a link of user", "backup", "shop/node-0", "backups/planted/backup")
 	if entries, err := os.ReadDir("private"); err != nil || len(entries) > 0 {
 		t.Errorf("behind the link, root has written %v: %v", entries, err)
+	}
+}
+
+func TestRootKeepsKeysFromTheOwnerOfTheSurvivors(t *testing.T) {
+	s := newServices(t)
+	cli := testcluster.NewCLI(t, testcluster.Tagma(t), longTimeout...)
+	nodes := cli.Init("shop", 4)
+	nodes.StartAll(testcluster.Tagma(t))
+	cli.Output("put", "k", "v", "--dir", "shop")
+	nodes.Stop(0, 1, 2, 3)
+	s.check(errors.Join(os.Mkdir("home", 0o700), os.Mkdir("safe", 0o700), os.Rename("shop/operator", "safe/operator"), os.Rename("shop", "home/shop")))
+	s.give("home")
+	s.give("empty")
+	dryRun := strings.Fields("recover quorum --from home/shop/node-1 --from home/shop/node-3 --operator safe/operator")
+
+	_, printed, _ := strings.Cut(cli.Output(dryRun...), "run:\n  tagma ")
+	cli.Output(strings.Fields(printed)...)
+	s.requireOwner(0, "safe/shop-recovered")
+
+	// Whoever owns a directory that the administrator names gets the new keys, but not the operator's.
+	for owner, dir := range map[string]string{"home": "home/new", "empty": "empty"} {
+		cli.Output(append(dryRun, "--dir", dir, "--yes")...)
+		s.requireOwner(s.users[owner], dir+"/node-0")
+		s.requireOwner(0, dir+"/operator")
+	}
+
+	s.check(errors.Join(os.Symlink(".", "home/link"), os.Lchown("home/link", s.users["home"], s.users["home"])))
+	cli.Expect(exitFailed, "would get a copy", append(dryRun, "--dir", "home/link/other", "--yes")...)
+	cli.Expect(exitFailed, "would get a copy", "start", "home/link/node", "--identity", "safe/shop-recovered/node-0")
+}
+
+func TestRootBacksUpWithLimitedRights(t *testing.T) {
+	s := newServices(t)
+	cli := testcluster.NewCLI(t, testcluster.Tagma(t), longTimeout...)
+	cli.Init("shop", 1).StartAll(testcluster.Tagma(t))
+	cli.Output("put", "k", "v", "--dir", "shop")
+	s.give("volume")
+	s.give("volume/empty")
+	s.give("readonly")
+	s.check(errors.Join(os.Chmod("volume", 0o777), os.Chmod("volume/empty", 0o777), os.Chmod("readonly", 0o555)))
+
+	for _, line := range []string{"backup volume/once --dir shop", "backup volume/series --incremental --dir shop", "backup volume/series --incremental --dir shop",
+		"init --nodes 1 --dir volume/empty"} {
+		cmd := exec.CommandContext(t.Context(), "setpriv", strings.Fields("--bounding-set=-all,+chown "+s.binary+" "+line)...)
+		cmd.Env = cli.Command().Env
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%s, with only CAP_CHOWN: %v\n%s", line, err, out)
+		}
+	}
+	for _, line := range []string{"snapshot save readonly/snapshot.db --dir shop", "debug zip readonly/debug.zip --dir shop", "backup readonly/once --dir shop",
+		"backup readonly/series --incremental --dir shop", "keygen client readonly/key", "verify volume/once", "verify volume/series", "verify readonly/series"} {
+		cli.Output(strings.Fields(line)...)
 	}
 }

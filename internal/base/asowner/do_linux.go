@@ -5,9 +5,11 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"syscall"
 )
+
+// maxWalks bounds the attempts to open a file that others keep creating and removing.
+const maxWalks = 8
 
 // Do calls op as the right user, with a path to the same file. That path is valid only during
 // the call. op must not use this package, or do its work in another goroutine.
@@ -21,18 +23,22 @@ func at(access Access, path string, op func(*place) error) error {
 		return err
 	}
 	defer p.close()
-	return p.explain(p.actor.run(func() error { return op(p) }))
+	return p.explain(p.run(func() error { return op(p) }))
 }
 
-// Move calls op, which renames a file, as Do does. If that takes the file from a directory
-// of root's to another user's, Move first gives it to that user.
+// Move calls op, which renames a file, as Do does. If that takes the file out of a directory
+// from MkdirTemp and into another user's, Move first gives it to that user.
 func Move(from, to string, op func(from, to string) error) error {
-	return between(from, to, op, func(source, target *place) error {
-		if source.actor != root || target.actor != root || source.owner != root {
+	err := between(from, to, op, func(source, target *place) error {
+		if target.actor != root || target.missing {
 			return nil
 		}
-		return source.explain(give(source.path(), target.owner))
+		return source.give(target.owner)
 	})
+	if err == nil {
+		forget(from)
+	}
+	return err
 }
 
 // Share calls op, which makes a hard link, as Do does. Both names would have one owner, who could
@@ -72,41 +78,6 @@ func between(from, to string, op func(from, to string) error, prepare func(sourc
 	return err
 }
 
-// Give passes a tree in a directory from MkdirTemp to the owner of dir, which it is about to replace.
-func Give(tree, dir string) error {
-	target, err := resolve(Replace, filepath.Join(dir, "entry"))
-	if err != nil {
-		return err
-	}
-	defer target.close()
-	return Do(Unlink, tree, func(tree string) error { return give(tree, target.owner) })
-}
-
-// give changes the owner of root's files in a tree. A directory comes after its entries, so that
-// its new owner cannot replace them meanwhile.
-func give(path string, to user) error {
-	if to == root {
-		return nil
-	}
-	info, err := os.Lstat(path)
-	if err != nil || info.Sys().(*syscall.Stat_t).Uid != 0 {
-		return nil // the operation that follows reports a missing file
-	}
-	if info.IsDir() {
-		entries, err := os.ReadDir(path)
-		for _, e := range entries {
-			err = cmp.Or(err, give(filepath.Join(path, e.Name()), to))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if err := os.Lchown(path, to.uid, to.gid); !errors.Is(err, syscall.EPERM) && !errors.Is(err, syscall.EINVAL) {
-		return err
-	}
-	return nil // the file system has no owners, or this root may not change them
-}
-
 // OpenFile is like os.OpenFile.
 func OpenFile(path string, flag int, mode fs.FileMode) (f *os.File, err error) {
 	access := Follow
@@ -115,22 +86,34 @@ func OpenFile(path string, flag int, mode fs.FileMode) (f *os.File, err error) {
 	} else if flag&syscall.O_NOFOLLOW != 0 {
 		access = noFollow
 	}
-	err = at(access, path, func(p *place) (err error) {
-		if p.path() == path {
-			f, err = os.OpenFile(path, flag, mode)
+	for range maxWalks {
+		err = at(access, path, func(p *place) (err error) {
+			f, err = p.open(flag, mode)
 			return err
+		})
+		if appeared := access != Replace && errors.Is(err, fs.ErrExist); !appeared {
+			break
 		}
-		if len(p.rest) == 0 { // the path is a link in /proc to the file itself
-			flag &^= syscall.O_NOFOLLOW
-		}
-		fd, err := retry(func() (int, error) { return syscall.Open(p.path(), flag|syscall.O_CLOEXEC, uint32(mode.Perm())) })
-		if err != nil {
-			return &fs.PathError{Op: "open", Path: path, Err: err}
-		}
-		f = os.NewFile(uintptr(fd), path) // callers use its name
-		return nil
-	})
+	}
 	return f, err
+}
+
+// open fails with fs.ErrExist if it is to create a file that has appeared since the walk.
+func (p *place) open(flag int, mode fs.FileMode) (*os.File, error) {
+	path := p.path()
+	switch {
+	case !p.shared:
+		return os.OpenFile(p.given, flag, mode)
+	case p.missing && p.creates && flag&os.O_CREATE != 0:
+		path, flag = p.pathToCreate(), flag|os.O_EXCL
+	case len(p.rest) == 0 && path != p.given: // the path is a link in /proc to the file itself
+		flag &^= syscall.O_NOFOLLOW
+	}
+	fd, err := retry(func() (int, error) { return syscall.Open(path, flag|syscall.O_CLOEXEC, uint32(mode.Perm())) })
+	if err != nil {
+		return nil, &fs.PathError{Op: "open", Path: p.given, Err: err}
+	}
+	return os.NewFile(uintptr(fd), p.given), nil // callers use its name
 }
 
 func retry(open func() (int, error)) (fd int, err error) {

@@ -12,12 +12,17 @@
 //  1. It opens the components of the path one by one, and follows only links that root owns. It
 //     stops at the first component that is missing, or is another user's link.
 //  2. It picks a user. Behind another user's link, that is the link's owner, so the link leads only
-//     where its owner could go. A new file or directory is created by the owner of its parent.
-//     What exists is opened, renamed and removed by root.
+//     where its owner could go. A new file or directory is created by the owner of its parent,
+//     or by root if that owner may not. What exists is opened, renamed and removed by root.
 //  3. It runs on one thread that has this user's file system IDs, and starts from the descriptor of
-//     step 1. Replacing a component meanwhile has no effect, and the user need not be allowed to
-//     enter the directories above.
+//     step 1. Replacing a component meanwhile has no effect, nor has adding the one that was
+//     missing, and the user need not be allowed to enter the directories above.
 //
-// A root that may not change its IDs, as in a container without CAP_SETUID, stays root.
+// Work that takes many operations happens in a directory from [MkdirTemp], which stays root's, and which
+// no other directory can replace. [Move] and [Give] pass the result to its new owner, except for the
+// copies of secrets that [Reserve] has marked.
+//
+// A root that may not change its IDs, as in a container without CAP_SETUID, stays root. One that could
+// not go on using another user's files, for lack of CAP_DAC_OVERRIDE, keeps those that it creates.
 // A test in internal/test/arch keeps the product's code from calling these functions of os directly.
 package asowner

@@ -1,12 +1,14 @@
 package asowner
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // Access says what an operation does with the last component of its path.
@@ -14,9 +16,9 @@ type Access int
 
 // The kinds of access.
 const (
-	Follow   Access = iota // opens it, or what it links to, and may create that
-	noFollow               // opens it unless it is a link, and may create it
-	Replace                // creates it, and may first remove what has that name
+	Follow   Access = iota // opens it, or what it links to; only OpenFile can also create that
+	noFollow               // opens it unless it is a link
+	Replace                // creates it without following a link, and may first remove what has that name
 	Unlink                 // removes or renames it
 )
 
@@ -42,7 +44,12 @@ func ReadFile(path string) ([]byte, error) { return Call(Follow, path, os.ReadFi
 
 // WriteFile is like os.WriteFile.
 func WriteFile(path string, content []byte, mode fs.FileMode) error {
-	return Do(Follow, path, func(path string) error { return os.WriteFile(path, content, mode) })
+	f, err := OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	return cmp.Or(err, f.Close())
 }
 
 // Mkdir is like os.Mkdir.
@@ -52,7 +59,20 @@ func Mkdir(path string, mode fs.FileMode) error {
 
 // MkdirAll is like os.MkdirAll.
 func MkdirAll(path string, mode fs.FileMode) error {
-	return Do(Follow, path, func(path string) error { return os.MkdirAll(path, mode) })
+	all := func() error { return Do(Follow, path, func(path string) error { return os.MkdirAll(path, mode) }) }
+	parent, name := filepath.Split(strings.TrimRight(path, "/"))
+	err := all()
+	if !errors.Is(err, fs.ErrNotExist) || name == "" || path == "." {
+		return err
+	}
+	// Where others can plant links, root walks the path again for each directory that it adds.
+	if err := MkdirAll(cmp.Or(parent, "."), mode); err != nil {
+		return err
+	}
+	if err := Mkdir(path, mode); !errors.Is(err, fs.ErrExist) || all() != nil {
+		return err
+	}
+	return nil
 }
 
 // Chmod is like os.Chmod.
@@ -64,9 +84,12 @@ func Chmod(path string, mode fs.FileMode) error {
 func Remove(path string) error { return Do(Unlink, path, os.Remove) }
 
 // RemoveAll is like os.RemoveAll.
-func RemoveAll(path string) error { return Do(Unlink, path, os.RemoveAll) }
+func RemoveAll(path string) error {
+	defer forget(path)
+	return Do(Unlink, path, os.RemoveAll)
+}
 
-// Rename is like os.Rename. What root moves from a directory of its own into another user's becomes that user's.
+// Rename is like os.Rename. What root moves out of a directory from MkdirTemp into another user's becomes that user's.
 func Rename(from, to string) error { return Move(from, to, os.Rename) }
 
 // Link is like os.Link, but root makes no link between the directories of two users. The caller copies the file then.
@@ -81,10 +104,11 @@ func CreateTemp(dir, prefix string) (*os.File, error) {
 
 // MkdirTemp creates a private directory in dir whose name is prefix and a random suffix. Unlike
 // other new directories it belongs to this process, because it may hold what dir's owner must not
-// read or change, such as a decrypted backup.
+// read or change, such as a decrypted backup. If somebody replaces it, root's operations in it fail.
+// The caller ends its use with RemoveAll or Rename.
 func MkdirTemp(dir, prefix string) (string, error) {
 	path := temporaryName(dir, prefix)
-	return path, Do(Unlink, path, func(path string) error { return os.Mkdir(path, 0o700) })
+	return path, mkdirPrivate(path)
 }
 
 // DirFS is like os.DirFS. It cannot read links, so CopyFS makes none that root would own.

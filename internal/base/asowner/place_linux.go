@@ -30,10 +30,15 @@ type place struct {
 	fd    int      // the last component that was opened, or -1
 	rest  []string // the components after it
 
-	owner  user   // of the last directory that was opened
-	actor  user   // who runs the operation
-	shared bool   // another user owns a directory or a link on the way
-	link   string // the name of another user's link at which the walk has stopped
+	owner  user       // of the last directory that was opened
+	mode   uint32     // of that directory
+	within *temporary // the outermost one on the way, or nil
+
+	actor   user   // who runs the operation
+	shared  bool   // another user could replace a component, or add the one that is missing
+	link    string // the name of another user's link at which the walk has stopped
+	missing bool   // the walk has stopped at a component that does not exist
+	creates bool   // all that the operation can do is add an entry to the opened directory
 }
 
 func resolve(access Access, path string) (*place, error) {
@@ -41,16 +46,39 @@ func resolve(access Access, path string) (*place, error) {
 	if os.Geteuid() != 0 || path == "" {
 		return p, nil
 	}
-	if err := p.walk(access); err != nil {
+	err := p.walk(access)
+	if err == nil {
+		p.chooseActor(access)
+		err = p.checkRest(access)
+	}
+	if err != nil {
 		p.close()
 		return nil, &fs.PathError{Op: "open", Path: path, Err: err}
 	}
-	// Root may use an entry of the opened directory. Anything further may be a link by now.
-	opened, onlyUnlinks := len(p.rest) == 0, access == Unlink && len(p.rest) == 1
-	if p.link == "" && !opened && !onlyUnlinks {
+	return p, nil
+}
+
+// chooseActor keeps root for an entry of the opened directory, unless that is a new one for its owner.
+func (p *place) chooseActor(access Access) {
+	switch entry := len(p.rest) == 1; {
+	case p.link != "", len(p.rest) == 0, entry && access == Unlink, p.missing && !entry:
+	case entry && (access == Replace || p.missing):
+		p.creates = true
+		if p.owner != root && hasCapabilities(unix.CAP_DAC_OVERRIDE, unix.CAP_FOWNER) { // to go on using it
+			p.actor = p.owner
+		}
+	default: // the kernel goes on from here, and may find a link by now
 		p.actor = p.owner
 	}
-	return p, nil
+}
+
+// run calls op as the right user. Root itself creates what the owner of a directory may not.
+func (p *place) run(op func() error) error {
+	err := p.actor.run(op)
+	if p.creates && p.actor != root && errors.Is(err, fs.ErrPermission) {
+		return op()
+	}
+	return err
 }
 
 // components begins with where the kernel starts: "/" or ".".
@@ -70,7 +98,9 @@ func (p *place) walk(access Access) error {
 			return nil
 		}
 		fd, stat, err := p.openNext()
-		if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EACCES) {
+		p.missing = errors.Is(err, unix.ENOENT)
+		p.shared = p.shared || p.isOpenToOthers(err == nil && stat.Uid == 0)
+		if p.missing || errors.Is(err, unix.EACCES) {
 			return nil // the operation creates it, or reports that
 		} else if err != nil {
 			return err
@@ -80,7 +110,9 @@ func (p *place) walk(access Access) error {
 			continue
 		}
 		var target string
-		if isLink && (!last || access == Follow) {
+		if !isLink && p.shared { // a file in place of a directory, which may be a link by the time the kernel looks
+			err = unix.ENOTDIR
+		} else if isLink && (!last || access == Follow) {
 			target, err = p.readLink(fd, &stat)
 		}
 		_ = unix.Close(fd) // it only names a file
@@ -95,6 +127,12 @@ func (p *place) walk(access Access) error {
 	return nil
 }
 
+// isOpenToOthers reports whether the permissions of the opened directory let other users than its owner put something
+// in the place of an entry. In a sticky directory, they cannot do that to one of root's.
+func (p *place) isOpenToOthers(entryIsRoots bool) bool {
+	return p.mode&(unix.S_IWGRP|unix.S_IWOTH) != 0 && (p.mode&unix.S_ISVTX == 0 || !entryIsRoots)
+}
+
 func (p *place) openNext() (fd int, stat unix.Stat_t, err error) {
 	dir := p.fd
 	if dir < 0 {
@@ -102,7 +140,10 @@ func (p *place) openNext() (fd int, stat unix.Stat_t, err error) {
 	}
 	fd, err = retry(func() (int, error) { return unix.Openat(dir, p.rest[0], unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0) })
 	if err == nil {
-		if err = unix.Fstat(fd, &stat); err != nil {
+		if err = unix.Fstat(fd, &stat); err == nil {
+			err = p.checkNext(&stat)
+		}
+		if err != nil {
 			_ = unix.Close(fd) // it only names a file
 		}
 	}
@@ -114,10 +155,12 @@ func (p *place) enter(fd int, stat *unix.Stat_t, last bool) bool {
 	mayBePlanted := stat.Nlink > 1 && p.owner != root && int(stat.Uid) != p.owner.uid // a hard link to another's file
 	switch {
 	case stat.Mode&unix.S_IFMT == unix.S_IFDIR:
-		p.owner = ownerOf(stat)
+		p.owner, p.mode = ownerOf(stat), stat.Mode
 		p.shared = p.shared || p.owner != root
-	case !last, mayBePlanted:
+	case !last:
 		return false
+	case mayBePlanted:
+		p.actor = p.owner
 	}
 	p.close()
 	p.fd, p.rest = fd, p.rest[1:]
@@ -145,8 +188,17 @@ func (p *place) close() {
 	}
 }
 
-// path leads to the file by way of what has been opened.
+// path leads to the file by way of what has been opened. If that was missing it is "", which never exists,
+// so the operation fails in its own words whatever has appeared there since.
 func (p *place) path() string {
+	if p.shared && p.missing {
+		return ""
+	}
+	return p.pathToCreate()
+}
+
+// pathToCreate is path for an operation that fails if the last component exists.
+func (p *place) pathToCreate() string {
 	if !p.shared || !hasProc() {
 		return p.given
 	}
@@ -159,7 +211,7 @@ func (p *place) explain(err error) error {
 	if !ok {
 		return err
 	}
-	if strings.HasPrefix(failed.Path, descriptors) {
+	if failed.Path == "" || strings.HasPrefix(failed.Path, descriptors) {
 		failed.Path = p.given
 	}
 	if p.link != "" && errors.Is(err, fs.ErrPermission) {

@@ -27,17 +27,66 @@ func TestWalkSurvivesAReplacedDirectory(t *testing.T) {
 	p := &place{given: "dir/./sub/../sub//new", fd: -1, shared: true}
 	check(t, p.walk(Follow))
 	defer p.close()
-	check(t, errors.Join(os.Rename("dir/sub", "moved"), os.Symlink("../victim", "dir/sub"), os.WriteFile(p.path(), nil, 0o600)))
+	check(t, errors.Join(os.Rename("dir/sub", "moved"), os.Symlink("../victim", "dir/sub"), os.WriteFile(p.pathToCreate(), nil, 0o600)))
 	if _, err := os.Stat("moved/new"); err != nil || !slices.Equal(p.rest, []string{"new"}) {
 		t.Errorf("the walk has left %q, and the file is not in the directory that it opened: %v", p.rest, err)
 	}
 }
 
+// Between the walk and the operation, a member of the directory's group puts a link in the place of an entry.
+func TestLinkThatAppearsAfterTheWalkIsNotFollowed(t *testing.T) {
+	for _, c := range []struct {
+		path, target string
+		exists       bool
+		flag         int
+		want         error
+	}{
+		{"shared/entry", "../victim/file", true, os.O_WRONLY | os.O_TRUNC, nil},
+		{"shared/entry", "../victim/file", false, os.O_WRONLY | os.O_TRUNC, fs.ErrNotExist},
+		{"shared/entry", "../victim/file", false, os.O_WRONLY | os.O_TRUNC | os.O_CREATE, fs.ErrExist},
+		{"shared/entry", "../victim/new", false, os.O_WRONLY | os.O_CREATE, fs.ErrExist},
+		{"shared/entry/new", "../victim", false, os.O_WRONLY | os.O_CREATE, fs.ErrNotExist},
+	} {
+		t.Chdir(t.TempDir())
+		check(t, errors.Join(os.Mkdir("shared", 0o700), os.Chmod("shared", 0o770), os.Mkdir("victim", 0o700), os.WriteFile("victim/file", []byte("kept"), 0o600)))
+		if c.exists {
+			check(t, os.WriteFile("shared/entry", nil, 0o600))
+		}
+		p := &place{given: c.path, fd: -1}
+		check(t, p.walk(Follow))
+		p.chooseActor(Follow)
+		check(t, errors.Join(os.Symlink(c.target, "link"), os.Rename("link", "shared/entry")))
+		f, err := p.open(c.flag, 0o600)
+		if p.close(); err == nil {
+			check(t, f.Close())
+		}
+		entries, _ := os.ReadDir("victim")
+		if text, _ := os.ReadFile("victim/file"); !errors.Is(err, c.want) || string(text) != "kept" || len(entries) != 1 {
+			t.Errorf("%+v: %v; behind the link are %v, and the file has %q", c, err, entries, text)
+		}
+	}
+}
+
+// A directory could be replaced as soon as it is made, before it is recorded.
+func TestOnlyANewPrivateDirectoryBecomesATemporaryOne(t *testing.T) {
+	t.Chdir(t.TempDir())
+	check(t, errors.Join(os.Mkdir("new", 0o700), os.MkdirAll("used/data", 0o700), os.Mkdir("public", 0o700), os.Chmod("public", 0o777)))
+	for name, want := range map[string]error{"new": nil, "used": errReplaced, "public": errReplaced} {
+		dir, err := os.Open(name)
+		check(t, err)
+		if err := (&temporary{dir: dir}).checkNew(); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", name, err, want)
+		}
+		check(t, dir.Close())
+	}
+}
+
 func TestWalkTrustsNoLinkOfAnotherUser(t *testing.T) {
 	p := &place{fd: -1, rest: []string{"epochs"}, owner: user{7, 8}}
-	if p.enter(-1, &unix.Stat_t{Mode: unix.S_IFREG, Nlink: 2}, true) {
+	if !p.enter(-1, &unix.Stat_t{Mode: unix.S_IFREG, Nlink: 2}, true) || p.actor != p.owner {
 		t.Error("root opens a hard link to its own file in another user's directory")
 	}
+	p.rest = []string{"epochs"}
 	target, err := p.readLink(-1, &unix.Stat_t{Mode: unix.S_IFLNK, Uid: 5, Gid: 6})
 	if err != nil || target != "" || p.actor != (user{5, 6}) {
 		t.Errorf("at a link of user 5, the walk goes on to %q as %v: %v", target, p.actor, err)
@@ -56,6 +105,24 @@ func TestErrorsAreThoseOfPackageOS(t *testing.T) {
 		_, got := Open(path)
 		if _, want := os.Open(path); got == nil || got.Error() != want.Error() {
 			t.Errorf("got %v, want %v", got, want)
+		}
+	}
+}
+
+func TestOperationsWorkInAGroupsDirectory(t *testing.T) {
+	t.Chdir(t.TempDir())
+	check(t, errors.Join(os.Chmod(".", 0o770), os.Symlink("target", "dangling")))
+	check(t, errors.Join(MkdirAll("a/b/../c/", 0o770), MkdirAll("a/c", 0o770), WriteFile("a/c/file", nil, 0o600), WriteFile("dangling", nil, 0o600),
+		Rename("target", "a/b/file"), RemoveAll("missing/below")))
+	for want, errs := range map[error][]error{
+		fs.ErrNotExist:  {Mkdir("missing/below", 0o700), Chmod("missing", 0o700), Rename("a", "missing/below"), WriteFile("missing/below", nil, 0o600), MkdirAll("", 0o700)},
+		fs.ErrExist:     {MkdirAll("dangling", 0o700)},
+		syscall.ENOTDIR: {MkdirAll("a/c/file", 0o700), MkdirAll("a/c/file/below", 0o700)},
+	} {
+		for i, err := range errs {
+			if !errors.Is(err, want) || strings.Contains(err.Error(), descriptors) {
+				t.Errorf("operation %d: got %v, want %v", i, err, want)
+			}
 		}
 	}
 }

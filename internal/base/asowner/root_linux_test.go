@@ -6,10 +6,14 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 const service = 54321
@@ -129,5 +133,116 @@ func TestRootFollowsNoPlantedLink(t *testing.T) {
 	entries, _ := os.ReadDir("vault")
 	if text, err := os.ReadFile("vault/secret"); err != nil || string(text) != "secret" || len(entries) != 1 {
 		t.Errorf("root's directory has %v, and its file %q: %v", entries, text, err)
+	}
+}
+
+func TestRootNoticesAReplacedTemporaryDirectory(t *testing.T) {
+	ownDirectory := func(path string) error {
+		return errors.Join(os.MkdirAll(path, 0o700), os.Chown(path, service, service))
+	}
+	ownLink := func(target, path string) error {
+		return errors.Join(os.Symlink(target, path), os.Lchown(path, service, service))
+	}
+	for name, replace := range map[string]func(work string) error{
+		"with nothing":     func(work string) error { return os.Rename(work, "dir/taken") },
+		"with a directory": func(work string) error { return errors.Join(os.Rename(work, "dir/taken"), ownDirectory(work)) },
+		"with a link":      func(work string) error { return errors.Join(os.Rename(work, "dir/taken"), ownLink(".", work)) },
+		"its parent with a link": func(work string) error {
+			return errors.Join(os.Rename("dir/sub", "dir/taken"), ownLink(".", "dir/sub"), ownDirectory("dir/"+filepath.Base(work)))
+		},
+	} {
+		inServiceDirectory(t)
+		check(t, ownDirectory("dir/sub"))
+		work, err := MkdirTemp("dir/sub", "work")
+		check(t, errors.Join(err, WriteFile(work+"/before", nil, 0o600), replace(work)))
+		for i, err := range []error{WriteFile(work+"/key", nil, 0o600), MkdirAll(work+"/a/b", 0o700), closed(Open(work + "/before")), Rename(work+"/before", "dir/result")} {
+			if !errors.Is(err, errReplaced) {
+				t.Errorf("%s: operation %d: %v", name, i, err)
+			}
+		}
+		if _ = RemoveAll(work); temporaryNamed(filepath.Base(work)) != nil {
+			t.Errorf("%s: the directory is still held open", name)
+		}
+	}
+}
+
+func TestRootGivesOnlyWhatItHasPrepared(t *testing.T) {
+	inServiceDirectory(t)
+	check(t, Rename("vault/secret", "dir/moved"))
+	requireOwner(t, 0, "dir/moved")
+}
+
+func TestRootGivesACopyOfASecretOnlyToItsOwner(t *testing.T) {
+	for owner, want := range map[int]uint32{0: 0, neighbour: 0, service: service} {
+		inServiceDirectory(t)
+		check(t, errors.Join(os.Chown("vault/secret", owner, owner), os.Symlink(".", "dir/link"), os.Lchown("dir/link", service, service)))
+		secret, errStat := os.Stat("vault/secret")
+		work, err := MkdirTemp("dir", "work")
+		check(t, errors.Join(errStat, err, MkdirAll(work+"/tree/keys", 0o700), Reserve(work+"/tree/keys", secret), WriteFile(work+"/tree/keys/copy", nil, 0o600),
+			Rename(work+"/tree", "dir/tree"), RemoveAll(work)))
+		requireOwner(t, service, "dir/tree")
+		requireOwner(t, want, "dir/tree/keys", "dir/tree/keys/copy")
+
+		behindLink, err := MkdirTemp("dir/link", "work")
+		check(t, errors.Join(err, WriteFile(behindLink+"/file", nil, 0o600)))
+		for _, dir := range []string{"dir", behindLink, "dir/" + filepath.Base(behindLink)} {
+			if err := Reserve(dir, secret); (err == nil) != (owner == service) {
+				t.Errorf("a secret of user %d, copied into the service's %s: %v", owner, dir, err)
+			}
+		}
+		check(t, RemoveAll(behindLink))
+	}
+}
+
+func TestRootKnowsWhoCouldTakeANewDirectory(t *testing.T) {
+	inServiceDirectory(t)
+	check(t, errors.Join(os.Mkdir("dir/roots", 0o700), os.Mkdir("public", 0o700), os.Chmod("public", 0o777|fs.ModeSticky)))
+	services, err := os.Stat("dir")
+	check(t, err)
+	for path, want := range map[string]bool{"new": false, "vault/new": false, "dir": true, "dir/new": true, "dir/roots/new": true, "public/new": true} {
+		if Exposes(path, nil) != want || Exposes(path, services) != (path == "public/new") {
+			t.Errorf("%s is exposed: %t; for the service's secret: %t", path, Exposes(path, nil), Exposes(path, services))
+		}
+	}
+}
+
+func TestRootCreatesWhatTheOwnerMayNot(t *testing.T) {
+	inServiceDirectory(t)
+	check(t, errors.Join(os.Chmod("dir", 0o500), closed(Create("dir/file")), closed(CreateTemp("dir", "file")), MkdirAll("dir/a/b", 0o700)))
+	requireOwner(t, 0, "dir/file", "dir/a/b")
+}
+
+// withCapabilities calls op on a thread that has no others, and that ends afterwards.
+func withCapabilities(set uint32, op func() error) error {
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread()
+		sets := [2]unix.CapUserData{{Effective: set, Permitted: set}}
+		err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
+		if err == nil {
+			err = op()
+		}
+		done <- err
+	}()
+	return <-done
+}
+
+func TestRootWorksWithAnyOfItsCapabilities(t *testing.T) {
+	relevant := []uint32{1 << unix.CAP_CHOWN, 1 << unix.CAP_DAC_OVERRIDE, 1 << unix.CAP_FOWNER, 1<<unix.CAP_SETUID | 1<<unix.CAP_SETGID}
+	for subset := range 1 << len(relevant) {
+		var set uint32
+		for i, bits := range relevant {
+			set |= bits * uint32(subset>>i&1)
+		}
+		inServiceDirectory(t)
+		check(t, os.Chmod("dir", 0o777))
+		err := withCapabilities(set, func() error {
+			work, err := MkdirTemp("dir", "work")
+			return errors.Join(err, Mkdir(work+"/tree", 0o700), WriteFile(work+"/tree/file", nil, 0o600), Rename(work+"/tree", "dir/tree"), RemoveAll(work),
+				closed(Open("dir/tree/file")), MkdirAll("dir/a/b", 0o700), WriteFile("dir/a/b/file", nil, 0o600), Chmod("dir/a/b/file", 0o644), RemoveAll("dir/a"))
+		})
+		if err != nil {
+			t.Errorf("with the capabilities %#x: %v", set, err)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package asowner
 
 import (
 	"runtime"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -16,6 +17,15 @@ func ownerOf(stat *unix.Stat_t) user {
 		return root
 	}
 	return user{int(stat.Uid), int(stat.Gid)}
+}
+
+// hasCapabilities reports whether this root has some of root's powers, which a container may withhold.
+func hasCapabilities(wanted ...int) bool {
+	var sets [2]unix.CapUserData
+	if unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0]) != nil {
+		return false
+	}
+	return !slices.ContainsFunc(wanted, func(c int) bool { return sets[c/32].Effective&(1<<(c%32)) == 0 })
 }
 
 // run calls op on a thread that has the user's rights to files, and none of root's groups. Unlike

@@ -15,15 +15,22 @@ import (
 
 // ReadBounded reads a file, and refuses one of more than limit bytes.
 func ReadBounded(path string, limit int64) ([]byte, error) {
+	raw, _, err := readAndStat(path, limit)
+	return raw, err
+}
+
+// readAndStat also describes the file that it has read, whatever has its name by now.
+func readAndStat(path string, limit int64) ([]byte, fs.FileInfo, error) {
 	f, err := asowner.Open(path)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	info, errStat := f.Stat()
 	raw, err := io.ReadAll(io.LimitReader(f, limit+1))
-	if err = errors.Join(err, f.Close()); err == nil && int64(len(raw)) > limit {
+	if err = errors.Join(err, errStat, f.Close()); err == nil && int64(len(raw)) > limit {
 		err = advice.Refuse("restore the original file", "%s: larger than %d bytes", path, limit)
 	}
-	return raw, err
+	return raw, info, err
 }
 
 // ReplaceFile writes a file atomically and durably.

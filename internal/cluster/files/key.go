@@ -23,14 +23,26 @@ const (
 // the group or others may access. The exception is mode 0440, with which Kubernetes
 // and systemd mount secrets for a process that does not own them.
 func ReadKey(path string) (ed25519.PrivateKey, error) {
+	key, _, err := readKeyFile(path)
+	return key, err
+}
+
+// readKeyFile also describes the file, whose owner decides who may get a copy of the key.
+func readKeyFile(path string) (ed25519.PrivateKey, fs.FileInfo, error) {
 	if err := checkPrivate(path); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	raw, err := ReadBounded(path, 1<<16)
+	raw, info, err := readAndStat(path, 1<<16)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	if raw, err = input.DecodeText(raw); err != nil {
+	key, err := parseKey(path, raw)
+	return key, info, err
+}
+
+func parseKey(path string, raw []byte) (ed25519.PrivateKey, error) {
+	raw, err := input.DecodeText(raw)
+	if err != nil {
 		return nil, advice.Refuse(restoreKey, "%s: %w", path, err)
 	}
 	block, _ := pem.Decode(raw)

@@ -68,7 +68,10 @@ func (m MountedIdentity) copyTo(dir string, format Format) error {
 	if g.ID() != format.Cluster {
 		return advice.Refuse("copy all files from one node directory", "%s: FORMAT and genesis.json belong to different clusters", m.Source)
 	}
-	key, err := ReadKey(filepath.Join(m.Source, KeyFile))
+	key, source, err := readKeyFile(filepath.Join(m.Source, KeyFile))
+	if err == nil {
+		err = asowner.Reserve(dir, source)
+	}
 	if err != nil {
 		return err
 	}

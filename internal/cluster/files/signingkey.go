@@ -3,10 +3,12 @@ package files
 import (
 	"crypto"
 	"crypto/ed25519"
+	"io/fs"
 	"path/filepath"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -34,7 +36,8 @@ type Key interface {
 	// ForRequests returns the signer of requests. With an agent, that is an auth.Delegator which uses the
 	// temporary key whenever accepted says that the cluster has protocol.DelegatedRequests.
 	ForRequests(accepted func() bool) auth.Signer
-	// Write stores the key, or the reference to it, in a directory that has none.
+	// Write stores the key, or the reference to it, in a directory that has none. Root gives the copy of a
+	// key file to nobody but that file's owner.
 	Write(dir string) error
 }
 
@@ -56,19 +59,22 @@ func OpenKey(dir string) (Key, error) {
 	if UsesAgent(dir) {
 		return ReadAgentKey(filepath.Join(dir, AgentKeyFile))
 	}
-	private, err := ReadKey(filepath.Join(dir, KeyFile))
+	private, source, err := readKeyFile(filepath.Join(dir, KeyFile))
 	if err != nil {
 		return nil, err
 	}
-	return PrivateKey(private), nil
+	return privateKey{auth.NewSigner(private), private, source}, nil
 }
 
 // PrivateKey returns the Key for one in memory.
-func PrivateKey(private ed25519.PrivateKey) Key { return privateKey{auth.NewSigner(private), private} }
+func PrivateKey(private ed25519.PrivateKey) Key {
+	return privateKey{Signer: auth.NewSigner(private), private: private}
+}
 
 type privateKey struct {
 	auth.Signer
 	private ed25519.PrivateKey
+	source  fs.FileInfo // of the file that it was read from, or nil
 }
 
 func (privateKey) Err() error    { return nil }
@@ -84,7 +90,14 @@ func (k privateKey) Identity(wire.Digest, int) (*transport.Identity, error) {
 	return transport.NewIdentity(k.private)
 }
 
-func (k privateKey) Write(dir string) error { return WriteKey(filepath.Join(dir, KeyFile), k.private) }
+func (k privateKey) Write(dir string) error {
+	if k.source != nil {
+		if err := asowner.Reserve(dir, k.source); err != nil {
+			return err
+		}
+	}
+	return WriteKey(filepath.Join(dir, KeyFile), k.private)
+}
 
 // ReadAgentKey reads an OpenSSH public key, whose private key is in the agent.
 func ReadAgentKey(path string) (Key, error) {

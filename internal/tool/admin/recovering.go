@@ -109,8 +109,8 @@ func describeRebuilds(s *directory.Snapshot, r *directory.Recovery, reports []*c
 		return "", advice.Refuse("start any other member that is left and repeat the command, or repeat it with --accept-loss",
 			"group %d stays condemned, because the logs of nodes %v do not rule out that %w%s", r.Group, r.Survivors, directory.ErrLossy, damage)
 	case unproven >= weak && count[control.RebuildAttested] < weak:
-		return "", advice.Refuse(fmt.Sprintf("start any other member that is left and repeat the command; otherwise stop the survivors, and run `tagma recover group %d` "+
-			"with --from for each of their directories, or with --backup", r.Group),
+		return "", advice.Refuse(fmt.Sprintf("start any other member that is left and repeat the command; otherwise run `tagma recover group %d` "+
+			"with --from for each survivor's directory, or with --backup", r.Group),
 			"group %d stays condemned, because %w: retired node keys could have forged it, or it lacks the batch that closed its epoch", r.Group, control.ErrUnproven)
 	case !g.Buildable():
 		return fmt.Sprintf("group %d waits for the outcome of its move to group %d", r.Group, g.Orders.Move.Target), nil

@@ -82,16 +82,21 @@ func SaveEvidence(ctx context.Context, cluster PublicRecord, items []Exhibit, di
 	if _, err := os.Lstat(dir); err == nil {
 		return nil, taken
 	}
-	staged, err := asowner.MkdirTemp(filepath.Dir(dir), ".tagma-export-")
+	work, err := asowner.MkdirTemp(filepath.Dir(dir), ".tagma-export-")
 	if err != nil {
 		return nil, advice.Refuse("name a new directory inside one that exists, and that you may write to", "cannot create %s: %w", dir, err)
 	}
-	names, err := writeEvidence(ctx, cluster, items, staged)
+	defer func() { _ = asowner.RemoveAll(work) }() // what remains is hidden, and hinders no later export
+	// Only what root moves out of a temporary directory passes to the owner of its new place.
+	staged := filepath.Join(work, "evidence")
+	var names []string
+	if err = asowner.Mkdir(staged, 0o700); err == nil {
+		names, err = writeEvidence(ctx, cluster, items, staged)
+	}
 	if err == nil {
 		err = asowner.Rename(staged, dir)
 	}
 	if err != nil {
-		_ = asowner.RemoveAll(staged) // what remains is hidden, and hinders no later export
 		if errors.Is(err, fs.ErrExist) {
 			return nil, taken
 		}

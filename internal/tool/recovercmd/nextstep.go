@@ -3,13 +3,16 @@ package recovercmd
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 )
 
@@ -26,7 +29,7 @@ func (p *Program) afterDryRun(r *NewCluster, threshold int) string {
 	}
 	dir := r.Dir
 	if dir == "" || founding.CheckUnused(dir) != nil { // TAGMA_DIR usually names the old cluster
-		dir = recoveredDir(filepath.Dir(filepath.Clean(r.From[0])))
+		dir = recoveredDir(filepath.Dir(filepath.Clean(r.From[0])), r.Operator)
 	}
 	words := slices.Concat([]string{p.Name, "recover", "quorum"}, r.given, creationFlags(r.Operator, dir, threshold, ""))
 	return text + "To create the new cluster, run:\n  " + shell.Line(words...)
@@ -53,13 +56,30 @@ func givenFlags(cmd *cobra.Command) (words []string) {
 }
 
 // recoveredDir suggests an unused directory for the successor of the cluster whose directories are in home.
-func recoveredDir(home string) string {
+// Whoever owns that place gets all new keys, so root takes the first one that is its own or the operator's:
+// beside home, beside the operator's directory, in the working directory, or in root's home.
+func recoveredDir(home, operator string) string {
 	if home == "." || filepath.Base(home) == ".." {
 		home = filepath.Join(home, "cluster")
 	}
-	dir := home + "-recovered"
-	for n := 2; founding.CheckUnused(dir) != nil; n++ { // such as after a rehearsal
-		dir = fmt.Sprintf("%s-recovered-%d", home, n)
+	key, err := os.Stat(filepath.Join(operator, files.KeyFile))
+	if err != nil {
+		key, _ = os.Stat(filepath.Join(operator, files.AgentKeyFile)) // without a key, only root's places will do
+	}
+	name := filepath.Base(home) + "-recovered"
+	for _, parent := range []string{filepath.Dir(home), filepath.Dir(filepath.Clean(operator)), "."} {
+		if dir := unusedDir(filepath.Join(parent, name)); !asowner.Exposes(dir, key) {
+			return dir
+		}
+	}
+	return unusedDir(filepath.Join("/root", name))
+}
+
+// unusedDir adds a number to a name that is taken, such as after a rehearsal.
+func unusedDir(name string) string {
+	dir := name
+	for n := 2; founding.CheckUnused(dir) != nil; n++ {
+		dir = fmt.Sprintf("%s-%d", name, n)
 	}
 	return dir
 }

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/storage"
 )
 
@@ -14,7 +15,7 @@ func TestNoRoomForTheDirectoryIsAFullDisk(t *testing.T) {
 	mkdirTemp = func(dir, _ string) (string, error) {
 		return "", &os.PathError{Op: "mkdir", Path: dir, Err: syscall.ENOSPC}
 	}
-	defer func() { mkdirTemp = os.MkdirTemp }()
+	defer func() { mkdirTemp = asowner.MkdirTemp }()
 	if err := With(filepath.Join(t.TempDir(), "backup"), nil); !errors.Is(err, storage.ErrFull) {
 		t.Errorf("got %v", err)
 	}

@@ -6,8 +6,11 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
 func TestRootGivesNothingToWhoeverTakesTheName(t *testing.T) {
@@ -27,5 +30,24 @@ func TestRootGivesNothingToWhoeverTakesTheName(t *testing.T) {
 		if err := errors.Join(err, syscall.Stat(filepath.Join(dir, "data"), &stat)); err != nil || stat.Uid != want {
 			t.Errorf("directory made before the command: %v; the data belongs to user %d, want %d: %v", madeBefore, stat.Uid, want, err)
 		}
+	}
+}
+
+func TestRootWritesNothingIntoASubstituteForItsScratch(t *testing.T) {
+	const user = 54321
+	home := t.TempDir()
+	noError(t, os.Chown(home, user, user))
+	err := With(filepath.Join(home, "restored"), func(work string) error {
+		scratch := filepath.Dir(work)
+		noError(t, errors.Join(os.Rename(scratch, filepath.Join(home, "taken")), os.MkdirAll(work, 0o700), os.Chown(scratch, user, user), os.Chown(work, user, user)))
+		key := filepath.Join(work, files.KeyFile)
+		err := files.WriteFile(key, nil, 0o600)
+		if pathExists(key) {
+			t.Error("the key is in the user's directory")
+		}
+		return err
+	})
+	if err == nil || !strings.Contains(err.Error(), "moved or replaced") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -287,7 +287,7 @@ func (b *Builder) Finish(into Store) (*directory.Attestation, error) {
 	}
 	successor := NewSuccessor(b.old, own)
 	if doubt := b.doubt(own, successor); doubt != "" {
-		return nil, fmt.Errorf("%w: %s; stop the survivors, and give their directories to `tagma recover group %d --from`", control.ErrUnproven, doubt, b.old.ID)
+		return nil, fmt.Errorf("%w: %s; give each survivor's directory to `tagma recover group %d` with --from", control.ErrUnproven, doubt, b.old.ID)
 	}
 	a := successor.Attestation()
 	a.Group, a.Basis, a.Fences = b.old.ID, b.terms.Basis(b.old, b.job.Directory.Policy), b.fences
