@@ -13,7 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shell"
 )
 
-// acceptEtcdFlags lets the gateway's flags be given by etcd's names too, also in its configuration file.
+// acceptEtcdFlags lets the gateway's flags be given by etcd's names too, also in its configuration file and its variables.
 func acceptEtcdFlags(cmd *cobra.Command) {
 	cmd.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(cmp.Or(etcdAliases[name], name))

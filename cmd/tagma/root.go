@@ -194,6 +194,9 @@ Exit codes:
 				return usage("choose another, such as json", "%s has no output format %s", cmd.CommandPath(), a.format)
 			}
 			a.running = true
+			for _, text := range ignoredVariables(cmd) {
+				a.warn(cmd, text)
+			}
 			return a.checkFlags(cmd, given)
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -268,22 +271,6 @@ func unknownIsUsage(root *cobra.Command) {
 			cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 		}
 	}
-}
-
-// fromEnvironment sets flags that the command line leaves alone from TAGMA_
-// variables.
-func fromEnvironment(cmd *cobra.Command) error {
-	for _, name := range flagNames(cmd) {
-		variable := "TAGMA_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
-		value, ok := os.LookupEnv(variable)
-		if !ok || cmd.Flags().Changed(name) {
-			continue
-		}
-		if err := cmd.Flags().Set(name, value); err != nil {
-			return usage("unset it or correct its value", "variable %s: %v", variable, err)
-		}
-	}
-	return nil
 }
 
 // clusterFlags adds the flags of commands that talk to a cluster.
