@@ -28,7 +28,9 @@ type cluster struct {
 	*testcluster.Processes
 	t      *testing.T
 	binary string
-	cli    testcluster.CLI
+	cli    testcluster.CLI // as the operator, where a command can
+
+	clientDir string
 }
 
 func check(t *testing.T, err error) {
@@ -65,7 +67,7 @@ func loaded(t *testing.T, records string) *cluster { return loadedOn(t, replicas
 
 func loadedOn(t *testing.T, nodes int, records string) *cluster {
 	dir := filepath.Join(t.TempDir(), "shop")
-	c := &cluster{t: t, binary: testcluster.Tagma(t)}
+	c := &cluster{t: t, binary: testcluster.Tagma(t), clientDir: filepath.Join(dir, "client")}
 	c.cli = testcluster.NewCLI(t, c.binary, "TAGMA_DIR="+dir)
 	c.Processes = c.cli.Init(dir, nodes, "--renewal=false")
 	c.StartAll(c.binary)

@@ -137,6 +137,13 @@ func (c *cluster) loseEverywhere(key, value string) {
 		if ends := lostKeys.FindStringSubmatch(text); ends == nil || key < ends[1] || key > ends[2] || !strings.Contains(text, "tagma restore") {
 			t.Errorf("%s does not name the lost key %q and the next step", command, key)
 		}
+		testcluster.Await(t, func() error {
+			r = c.cli.Run(command, "--timeout", "2s", "-w", "json", "--dir", c.clientDir)
+			return r.Check(4, "has lost")
+		})
+		if strings.Contains(r.Text(), "from key") {
+			t.Errorf("%s names the lost keys to a client: %s", command, r)
+		}
 	}
 }
 

@@ -104,15 +104,13 @@ func (n *Node) start(r *Replica, clean bool) (err error) {
 	}
 	r.Host, r.history = h, History{}
 	h.Plane().ShareCopies(&n.copies)
-	h.Plane().NameLossesTo(n.unconfined)
+	h.Plane().NameLossesTo(n.seesLostKeys)
 	return nil
 }
 
-// unconfined reports whether a key is an operator's, or that of a client of all keyspaces.
-func (n *Node) unconfined(key auth.PublicKey) bool {
-	client := n.dir.Policy.Client(key)
-	return client != nil && len(client.Keyspaces) == 0 || slices.Contains(n.dir.Policy.Operators, key)
-}
+// seesLostKeys reports whether a key is an operator's. Even a client of all keyspaces may be
+// unable to read any key without a login, which a damaged replica cannot check.
+func (n *Node) seesLostKeys(key auth.PublicKey) bool { return n.dir.Head.IsOperator(key) }
 
 // Protocol returns the version with which a group starts in a cluster founded with another.
 // An upgrade reaches it with the policy, before it serves any keyspace.

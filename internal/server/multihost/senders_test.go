@@ -208,6 +208,13 @@ func TestFormerKeyIsNoSignOfLife(t *testing.T) {
 	}
 }
 
+func TestOnlyOperatorsSeeLostKeys(t *testing.T) {
+	r := runningRig(t, 4)
+	for id := range strangerID + 1 {
+		r.expect(r.seesLostKeys(keyOf(id)) == (id == operatorID), "key %d: wrong decision", id)
+	}
+}
+
 func TestRoundTripNeedsItsNonce(t *testing.T) {
 	all := roundTrips{keyOf(1): {nonce: 5}, keyOf(2): {}}
 	if all.answered(keyOf(1), 4, 9) || all.answered(keyOf(2), 0, 9) || all.answered(keyOf(3), 5, 9) || !all.answered(keyOf(1), 5, 9) {
