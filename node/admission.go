@@ -75,6 +75,11 @@ func (a *admission) retired(key auth.PublicKey) bool {
 	return a.dir.Policy.Client(key) == nil
 }
 
+// seated reports whether a key of a node is a member of one of that node's groups.
+func (a *admission) seated(node *directory.Node, key auth.PublicKey) bool {
+	return slices.ContainsFunc(node.Groups, func(id uint64) bool { return a.dir.Groups[id].Seats.Of(key) >= 0 })
+}
+
 // check reports whether a key may connect, and whether the directory decides that.
 func (a *admission) check(key auth.PublicKey) (allowed, listed bool) {
 	if a.dir == nil {
@@ -88,7 +93,7 @@ func (a *admission) check(key auth.PublicKey) (allowed, listed bool) {
 	recent := time.Since(time.UnixMilli(node.KeySince)) < retiredKeyGrace
 	switch {
 	case node.Key != key || node.Destroyed():
-		return recent || slices.ContainsFunc(node.Groups, func(id uint64) bool { return a.dir.Groups[id].Seats.Of(key) >= 0 }), true
+		return recent || a.seated(node, key), true
 	case a.dir.Version == 0 && slices.Contains(node.Groups, 0):
 		return false, false // peers.admit decides
 	}

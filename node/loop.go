@@ -263,6 +263,9 @@ func (n *Node) deliver(r transport.Received, f *wire.Frame) bool {
 	}
 	key := r.From.Key()
 	x := n.peers.current()[key]
+	if x == nil && !n.accepts(key, f) {
+		return false
+	}
 	if x == nil || f.Kind == control.Kind {
 		n.peers.asked(r.From, f)
 	}

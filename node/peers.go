@@ -115,7 +115,8 @@ func (p *peers) serve(o Options, f *folder) (err error) {
 func (p *peers) serverOptions() transport.ServerOptions {
 	return transport.ServerOptions{Identity: p.identity, Inbox: p.inbox,
 		MayDelegate: p.isOperator, Cluster: p.cluster,
-		Allow: p.allow, Protected: p.protected, Retired: p.retired, Delay: p.delay.current, Tunnel: p.tunnelTarget, Opened: p.opened, Closed: p.closed, Event: p.serverEvent,
+		Allow: p.allow, Protected: p.protected, Retired: p.retired, Delay: p.delay.current, Tunnel: p.tunnelTarget, MayTunnel: p.mayTunnel,
+		Opened: p.opened, Closed: p.closed, Event: p.serverEvent,
 		Drained: func(l *transport.Link) { p.linkUp(p.current()[l.Key()]) },
 	}
 }
@@ -379,14 +380,14 @@ func (p *peers) allow(key transport.Key) bool {
 func (p *peers) protected(key transport.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.current()[key] != nil || p.listed.runsCluster(key)
+	return p.current()[key] != nil || p.listed.runsCluster(key) && p.standingOf(key) == inUse
 }
 
 // retired reports whether a key that may connect is one that a node no longer uses.
 func (p *peers) retired(key transport.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.current()[key] == nil && p.listed.retired(key)
+	return p.current()[key] == nil && (p.listed.retired(key) || p.standingOf(key) != inUse)
 }
 
 // isOperator reports whether a key may connect through a temporary key.

@@ -75,11 +75,16 @@ func (s *Server) serveTunnel(c *conn, key Key) {
 	copying.Wait()
 }
 
-// mayKeep reports whether a tunnel's key is still allowed, and its delegation has not expired.
+// mayTunnel reports whether an allowed key may have a tunnel.
+func (s *Server) mayTunnel(key Key) bool {
+	return !s.options.Retired(key) && (s.options.MayTunnel == nil || s.options.MayTunnel(key))
+}
+
+// mayKeep reports whether a tunnel's key may still have it, and its delegation has not expired.
 // The target cannot be left to check that, because the link in the tunnel may have another key.
 func (s *Server) mayKeep(t *tunnel) bool {
 	expired := !t.conn.expires.IsZero() && time.Now().After(t.conn.expires)
-	return !expired && s.options.Allow(t.key)
+	return !expired && s.options.Allow(t.key) && s.mayTunnel(t.key)
 }
 
 // readTunnelRequest returns the requested address, of at most 255 bytes.

@@ -55,6 +55,10 @@ type ServerOptions struct {
 	// Tunnel, if set, lets allowed keys reach other servers through this one; see Identity.Through.
 	// It returns where to connect for a requested address, and must refuse all but a known few.
 	Tunnel func(requested string) (address string, ok bool)
+
+	// MayTunnel, if set, names the allowed keys that may have tunnels. A Retired key never may.
+	// It is asked again every second while a tunnel is open, and must not call the server.
+	MayTunnel func(Key) bool
 }
 
 // Server accepts connections and makes a Link of each that proves an allowed key.
@@ -276,7 +280,10 @@ func (s *Server) runLink(c *conn, key Key) {
 	link.run(c)
 }
 
-var errNotAllowed = errors.New("key not allowed")
+var (
+	errNotAllowed = errors.New("key not allowed")
+	errNoTunnel   = errors.New("key may not open a tunnel")
+)
 
 // authenticate does the handshake, asks Allow and greets. With an error comes
 // the kind of event it is, and the key if it was proven.
@@ -303,6 +310,9 @@ func (s *Server) authenticate(c *conn) (Key, Kind, error) {
 		return key, RefusedKey, errNotAllowed
 	}
 	if c.wantsTunnel() {
+		if !s.mayTunnel(key) {
+			return key, RefusedKey, errNoTunnel
+		}
 		return key, 0, nil
 	}
 	if answer := s.seat(c, key); answer != greeting {

@@ -20,7 +20,7 @@ import (
 //  1. The dialer tries the target's address. If that fails, or takes directHeadStart, it also
 //     connects to a jump server, with the ALPN name tunnelVersion, and proves its key.
 //  2. It sends the target's address: one byte of length, and the text.
-//  3. The jump server checks that the key is allowed and that the address is one of its cluster,
+//  3. The jump server checks that the key may have tunnels and that the address is one of its cluster,
 //     connects to it, and answers with one tunnelStatus.
 //  4. It then copies bytes both ways. Through them the dialer makes an ordinary link to the target.
 //

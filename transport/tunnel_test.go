@@ -254,6 +254,28 @@ func TestTunnelEndsWhenItsKeyIsRevoked(t *testing.T) {
 	}
 }
 
+func TestAllowedKeyMayLackTunnels(t *testing.T) {
+	client, jump, target := newParty(t, 1), newParty(t, 2), newParty(t, 3)
+	address := target.serve(client).Addr().String()
+	for name, deny := range map[string]func(*ServerOptions){
+		"Retired":   func(o *ServerOptions) { o.Retired = everyKey },
+		"MayTunnel": func(o *ServerOptions) { o.MayTunnel = func(Key) bool { return false } },
+	} {
+		o := jump.serverOptions(client)
+		o.Tunnel = func(string) (string, bool) { return address, true }
+		deny(&o)
+		server, err := Serve(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = server.Close() })
+		if conn, err := client.id.openTunnel(t.Context(), server.Addr().String(), hidden); err == nil {
+			t.Errorf("%s does not prevent a tunnel", name)
+			_ = conn.Close()
+		}
+	}
+}
+
 func TestTunnelOutlivesTheDeadlineOfItsHandshake(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
@@ -279,7 +301,7 @@ func TestFullJumpServerRefusesClientsButNotOperators(t *testing.T) {
 }
 
 func TestTunnelEndsWithItsDelegation(t *testing.T) {
-	s := &Server{options: ServerOptions{Allow: everyKey}}
+	s := &Server{options: ServerOptions{Allow: everyKey, Retired: orNone(nil)}}
 	for expires, want := range map[time.Time]bool{{}: true, time.Now().Add(time.Hour): true, time.Now().Add(-time.Second): false} {
 		if got := s.mayKeep(&tunnel{conn: &conn{expires: expires}}); got != want {
 			t.Errorf("a tunnel that expires at %v may be kept: %t", expires, got)

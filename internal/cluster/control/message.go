@@ -56,10 +56,20 @@ func Decode(cluster wire.Digest, f *wire.Frame) (Packet, error) {
 
 // ReadsState reports, without decoding it, whether a frame asks a replica to read its rows.
 func ReadsState(f *wire.Frame) bool {
+	tag := tagOf(f)
+	return f.Kind == Kind && (tag == (*GetProof).Tag(nil) || tag == (*GetKeyspaces).Tag(nil) || tag == (*GetLocks).Tag(nil))
+}
+
+// SharesDirectory reports, without decoding it, whether a frame is part of the exchange of the directory.
+func SharesDirectory(f *wire.Frame) bool {
+	tag := tagOf(f)
+	return f.Kind == Kind && (tag == (*Hello).Tag(nil) || tag == (*GetDirectory).Tag(nil) || tag == (*DirectoryPage).Tag(nil) || tag == (*GetRoute).Tag(nil))
+}
+
+func tagOf(f *wire.Frame) uint8 {
 	r := wire.NewReader(f.Body)
 	r.U64() // the nonce
-	tag := r.U8()
-	return f.Kind == Kind && (tag == (*GetProof).Tag(nil) || tag == (*GetKeyspaces).Tag(nil) || tag == (*GetLocks).Tag(nil))
+	return r.U8()
 }
 
 // Hello tells the sender's directory version, as a hint. With Probe it asks for one in return.
