@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // indexedReader asks a lone replica of the store.
@@ -286,5 +287,24 @@ func TestAWaitingReadGetsNoViewDuringAStateTransfer(t *testing.T) {
 		if len(jobs) != 1 || !r.host.reads.queue.empty() {
 			t.Errorf("%s: %d reads have started, and %d bytes wait", name, len(jobs), r.host.reads.queue.bytes)
 		}
+	}
+}
+
+func TestAReadThatFindsTheRoundUsedUpIsMarkedBusy(t *testing.T) {
+	r := newIndexedReader(t)
+	r.fill(2500)
+	count := kv.Range{Interval: numberedKeys, CountOnly: true}.Encode()
+	ask := func(nonce uint64, ops ...[]byte) *wire.Frame {
+		return (&pbft.Read{Nonce: nonce, Keyspace: []byte("space"), Ops: ops}).Frame(r.cfg)
+	}
+	counts := append(slices.Repeat([][]byte{count}, 63), pbft.ReadPoint{}.Encode())
+	r.reads = nil
+	r.round(ask(1, counts...), ask(2, counts...), ask(3, counts...), ask(4, counts...), ask(5, count))
+	if len(r.reads) != 5 {
+		t.Fatalf("%d answers", len(r.reads))
+	}
+	first, last, plain := r.reads[0].Items[0], r.reads[3].Items[62], r.reads[4].Items[0]
+	if first.Kind != pbft.ReadRefused || !last.IsBusy() || plain.Kind != pbft.ReadRetry || plain.IsBusy() {
+		t.Errorf("the first count gets %+v, the last %+v, and a plain one %+v", first, last, plain)
 	}
 }

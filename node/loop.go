@@ -1,6 +1,7 @@
 package node
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"time"
@@ -295,6 +296,16 @@ func (n *Node) deliverForwarded(client transport.Key, f *wire.Frame) {
 func (n *Node) countRequest(q *pbft.Request, force bool) bool {
 	key := transport.Key(q.Client)
 	return n.folder.Directory.NodeOf(q.Client) != nil || n.scheduler.count(key, q.Frame(), force)
+}
+
+// tellHeld tells a client that its read waits for its share, so that the client does not order it.
+func (n *Node) tellHeld(to *transport.Link, read *wire.Frame) {
+	if r := n.replica(read.Group); r != nil && r.cfg != nil && r.seat >= 0 {
+		thread := pbft.ThreadOf(read)
+		notice := pbft.ReadAnswer{Nonce: binary.BigEndian.Uint64(thread[:])}
+		notice.MarkHeld()
+		n.peers.sends.Offer(to, notice.Frame(r.cfg, r.seat).Raw())
+	}
 }
 
 // exempts implements scheduler.exempts.

@@ -248,7 +248,7 @@ func newNode(o Options, f *folder) (*Node, error) {
 	n.peers.inbox.OnArrival(n.arrived)
 	n.scheduler = newScheduler(n.peers.inbox)
 	n.scheduler.answered, n.scheduler.exempts = n.answered, n.exempts
-	n.scheduler.forgives = n.peers.callers.forgives
+	n.scheduler.forgives, n.scheduler.holds = n.peers.callers.forgives, n.tellHeld
 	n.scheduler.backlogs.connections = n.peers.connections
 	return n, nil
 }

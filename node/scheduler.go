@@ -51,6 +51,7 @@ type scheduler struct {
 
 	forgives func(*transport.Link, time.Time) bool // whether a useless request passes for a retransmission
 	answered func(time.Duration)                   // receives the latency of each request
+	holds    func(*transport.Link, *wire.Frame)    // receives each read that goes into a backlog
 
 	chargedAt time.Time // when the round began, or its last work was charged
 }
@@ -67,8 +68,8 @@ type receiver interface {
 
 func newScheduler(inbox *transport.Inbox) *scheduler {
 	return &scheduler{inbox: inbox, answered: func(time.Duration) {}, exempts: func(*transport.Link, *wire.Frame) bool { return false },
-		forgives: func(*transport.Link, time.Time) bool { return false },
-		shares:   shares{accounts: map[transport.Key]*account{}}, backlogs: backlogs{byClient: map[transport.Key]*backlog{}}}
+		forgives: func(*transport.Link, time.Time) bool { return false }, holds: func(*transport.Link, *wire.Frame) {},
+		shares: shares{accounts: map[transport.Key]*account{}}, backlogs: backlogs{byClient: map[transport.Key]*backlog{}}}
 }
 
 // ready reports whether a round would handle a frame at once. It needs no lock.
@@ -183,6 +184,9 @@ func (s *scheduler) park(p parked, rank transport.Rank, to receiver) bool {
 	client := p.received.From.Key()
 	if !s.mustWait(client, p, to) {
 		return false
+	}
+	if pbft.Kind(p.frame.Kind) == pbft.KindRead {
+		s.holds(p.received.From, p.frame)
 	}
 	if q := s.backlogs.byClient[client]; q != nil && slices.ContainsFunc(q.requests, p.repeats) {
 		s.judge(p.received, p.frame, false)

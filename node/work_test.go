@@ -1,8 +1,10 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -230,5 +232,32 @@ func TestRelayedRequestsCountTowardsTheShare(t *testing.T) {
 	x.paidAt = future
 	if !s.count(heavy, f, true) || x.inFlight != costOf(f) {
 		t.Errorf("a request that others vouch for counts as %d, want %d", x.inFlight, costOf(f))
+	}
+}
+
+func TestAReadThatWaitsForItsShareIsNotOrdered(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	c.start(0)
+	app, n, future := c.app("k"), c.nodes[0], time.Now().Add(time.Hour)
+	c.write(app, "k", "v")
+	oweUntil := func(paidAt time.Time) {
+		n.turn.Lock()
+		defer n.wake()
+		defer n.turn.Unlock()
+		n.scheduler.shares.begin(transport.Key{1}, requestID{}, 1, future) // another client
+		n.scheduler.shares.visit(transport.Key(auth.NewSigner(c.key).Public())).paidAt = paidAt
+	}
+	scan := kv.Range{Interval: kv.Prefix([]byte("k"))}
+	oweUntil(future)
+	pollUntil(t, "a read has failed because the node holds it back", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 600*time.Millisecond) // it would be ordered after 400 ms
+		defer cancel()
+		_, _, err := app.Range(ctx, scan)
+		return err != nil && !client.Unknown(err) && strings.Contains(err.Error(), "too busy for this read")
+	})
+	oweUntil(time.Time{})
+	if reply, _, err := app.Range(t.Context(), scan); err != nil || reply.Count != 1 {
+		t.Errorf("after the debt, the read gives %+v, %v", reply, err)
 	}
 }

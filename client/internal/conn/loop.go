@@ -393,6 +393,9 @@ func (l *loop) failure(k *Call, d pbft.Completion) *Error {
 	case d.Blocked:
 		e.Cause = "timed out while the replicas held the operation back: it may be waiting for a transaction's lock, or for the keyspace's deletion (" + l.m.Reachable() + ")"
 		e.Next = "see `tagma doctor`"
+	case d.Overloaded:
+		e.Cause = "timed out because the replicas are too busy for this read (" + l.m.Reachable() + ")"
+		e.Next = "read again with a longer timeout, or send fewer long reads at once with this client key; see `tagma status`"
 	case d.Outcome == pbft.OutcomeNotDone && d.Status == pbft.Busy:
 		e.Cause = "not sent in time: earlier operations are still pending (" + l.m.Reachable() + ")"
 		e.Next = "try again, with a longer timeout if the cluster is busy; see `tagma status`"

@@ -39,6 +39,9 @@ func (r *readRun) run() {
 		r.call.Op = op
 		var result []byte
 		result, item.Version, item.Kind = r.readOne()
+		if item.Kind == pbft.ReadRetry && r.rows.scope != nil && *r.rows.budget < 0 {
+			item.MarkBusy()
+		}
 		if item.Kind != pbft.ReadRows {
 			continue
 		}

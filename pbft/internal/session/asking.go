@@ -24,7 +24,7 @@ func (c *Client) startReads(out *ClientEffects) {
 	c.unread = slices.DeleteFunc(c.unread, func(d *reading) bool {
 		wasteful := !d.indexing.on && d.exact && d.agreed == wire.Digest{} && c.downloads.contended && (d.long || c.downloads.long())
 		ordered := d.ordered || c.relayed || wasteful && d.long
-		if room <= 0 && !ordered || d.waits && !c.downloads.inTime(d, c.now) {
+		if c.now < d.indexing.resumeAt || room <= 0 && !ordered || d.waits && !c.downloads.inTime(d, c.now) {
 			return false
 		}
 		if ordered || !wasteful {

@@ -137,6 +137,8 @@ type Completion struct {
 	Horizon Horizon // if Read: for ReadLaterPage
 	Blocked bool    // it timed out after the replicas had held it back, as they do for a lock
 	Shared  bool    // other Completions may have the same Result; see ShareResults
+
+	Overloaded bool // a read timed out after f+1 replicas had said that they were too busy for it
 }
 
 // Accusation says that a replica contradicted f+1 others.

@@ -22,6 +22,7 @@ import (
 // they have executed it, the third reads its past if it has moved on, and the liar's claim changes nothing.
 //
 // Replicas refuse a long read in step 1. Step 3 then goes to f+1 of them, which run it in their workers.
+// busy.go has the rules for replicas that have no time for a read.
 
 const (
 	maxRounds = 6 // questions after which an indexed read is ordered
@@ -42,8 +43,10 @@ type indexing struct {
 	since    uint64 // its first question; answers to that and to later ones are claims. 0: there was none
 	point    message.ReadPoint
 	doubtful bool // perhaps only liars have claimed point.Slot
+	long     bool // it needs a worker, although its present question may be a short one
 
 	rounds, misses int
+	backoff
 }
 
 // IndexLastRead makes the read that was queued last an indexed one (docs/internals/protocol/reads.md).
@@ -51,7 +54,7 @@ type indexing struct {
 func (c *Client) IndexLastRead() {
 	d := c.unread[len(c.unread)-1]
 	if len(d.op) <= message.MaxIndexedBytes && !d.tooCostly {
-		d.indexing = indexing{on: true, point: message.ReadPoint{Long: d.continues}}
+		d.indexing = indexing{on: true, long: d.continues, point: message.ReadPoint{Long: d.continues}}
 	}
 }
 
@@ -92,6 +95,9 @@ func (c *Client) lowerHorizon(d *reading) {
 // replicas know only their recent past.
 func (c *Client) aim(d *reading) {
 	slot, reached, ok := c.claimedHorizon(d)
+	if d.indexing.resumeAt != 0 { // the claims are as old as the pause
+		slot, ok, d.indexing.resumeAt = 0, false, 0
+	}
 	d.indexing.point.Slot, d.indexing.doubtful = slot, ok && !reached
 	c.lowerHorizon(d)
 }
@@ -109,6 +115,7 @@ type indexedVotes struct {
 	plain          int // by replicas that know no ReadPoint
 	refused        int
 	missed         int // the read met a lock, or the replica does not know the state after the slot
+	busy           int // the replica had no time for the read, or only when that state was too old
 }
 
 func (c *Client) countIndexed(d *reading) (v indexedVotes) {
@@ -121,6 +128,8 @@ func (c *Client) countIndexed(d *reading) (v indexedVotes) {
 		}
 		v.answered++
 		switch asked := d.indexing.point.Slot; {
+		case a.IsBusy(), a.empty && d.indexing.long:
+			v.busy++
 		case a.Kind == message.ReadRetry:
 			if !a.crowded {
 				v.missed++
@@ -129,7 +138,10 @@ func (c *Client) countIndexed(d *reading) (v indexedVotes) {
 			v.plain++
 		case a.Kind == message.ReadRefused:
 			v.refused++
-		case asked != 0 && a.slotRead > asked:
+		case asked == 0 || a.slotRead <= asked:
+		case a.slotRead-asked > pastSlots:
+			v.busy++
+		default:
 			v.missed++
 		}
 	}
@@ -150,14 +162,14 @@ func (c *Client) continueIndexed(d *reading) bool {
 		c.requeue(d)
 	case v.answered < size.Quorum():
 	case v.open == 0, refused && reached:
-		c.nextRound(d)
+		c.retryIndexed(d)
 	default: // the others may be down or mute
 		d.retryAt = min(d.retryAt, c.now+1+(c.now-d.asked)+c.p.Retry*message.Ticks(x.rounds)+d.allowance(c.now))
 	}
 	return true
 }
 
-// nextRound is askAgain for an indexed read.
+// nextRound asks again at once, or orders a read that has been asked often enough.
 func (c *Client) nextRound(d *reading) {
 	v, x := c.countIndexed(d), &d.indexing
 	x.rounds++
@@ -169,7 +181,7 @@ func (c *Client) nextRound(d *reading) {
 		c.orderRead(d)
 		return
 	case v.refused >= c.cfg.Size().Weak() && !x.point.Long:
-		x.point.Long, d.page, d.long, d.again = true, true, true, false
+		x.point.Long, x.long, d.page, d.long, d.again = true, true, true, true, false
 	default:
 		d.again = x.point.Long || x.rounds > 1
 	}

@@ -61,7 +61,9 @@ func (c *Client) retryUnanswered(d *reading, k readClock, out *ClientEffects) {
 			d.orderAt += overdueFactor * c.p.Retry
 		}
 	}
-	if c.now >= d.orderAt && !c.mayBeOnItsWay(d, k, orderFactor) && (c.timing.executed > d.asked || c.probe(k)) {
+	held := c.isHeld(d)
+	d.turnedAway = d.turnedAway || held
+	if !held && !d.indexing.long && c.now >= d.orderAt && !c.mayBeOnItsWay(d, k, orderFactor) && (c.timing.executed > d.asked || c.probe(k)) {
 		c.orderRead(d)
 		return
 	}

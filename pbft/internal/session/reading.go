@@ -44,8 +44,9 @@ type reading struct {
 	first     firstRound
 	continues bool // after began as the horizon of the page before
 
-	indexing  indexing
-	tooCostly bool // for an indexed read; so are probably the pages that follow
+	indexing   indexing
+	tooCostly  bool // for an indexed read; so are probably the pages that follow
+	turnedAway bool // f+1 replicas have said that they have no time for it now
 
 	question      *wire.Frame // nil if it was for other members
 	retransmitted bool
@@ -60,6 +61,7 @@ type readVote struct {
 	slotRead message.Seq // after which it has read; see message.ReadAnswer.SlotRead
 	indexed  bool        // likewise
 	crowded  bool        // the reads before it have used up the replica's round
+	empty    bool        // the replica had no room for the question, or let it wait in vain
 }
 
 // Read queues an operation that writes nothing; Flush sends it. It is asked of
@@ -99,7 +101,7 @@ func (c *Client) isQuiet(id int) bool { return c.asked > c.heard[id]+quiet }
 // askAgain asks once more, and after that has the read ordered.
 func (c *Client) askAgain(d *reading) {
 	if d.indexing.on {
-		c.nextRound(d)
+		c.retryIndexed(d)
 		return
 	}
 	if d.again {
@@ -172,7 +174,7 @@ func (c *Client) clockReads(out *ClientEffects) {
 		if d.waits {
 			why = message.Busy
 		}
-		out.Done = append(out.Done, Completion{Token: d.token, Outcome: OutcomeNotDone, Status: why})
+		out.Done = append(out.Done, Completion{Token: d.token, Outcome: OutcomeNotDone, Status: why, Overloaded: d.turnedAway})
 		return true
 	}
 	c.unread = slices.DeleteFunc(c.unread, over)
@@ -210,6 +212,10 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 	if from < 0 || from >= len(c.cfg.Members) {
 		return
 	}
+	if c.Owns(a.Nonce) && a.Nonce-c.nonces() >= message.HeldOffset {
+		c.timing.replicas[from].heldUntil = c.now + heldTicks
+		return
+	}
 	if n := a.Nonce - c.nonces(); n-1 < c.asked {
 		c.heard[from] = max(c.heard[from], n)
 		c.timeAnswer(from, n, a)
@@ -232,7 +238,7 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 			}
 			continue
 		}
-		x := &readVote{ReadItem: message.ReadItem{Kind: message.ReadRetry}}
+		x := &readVote{ReadItem: message.ReadItem{Kind: message.ReadRetry}, empty: len(a.Items) == 0}
 		if d.index < len(a.Items) {
 			x.ReadItem, x.seq, x.slotRead, x.indexed = a.Items[d.index], a.Seq, slotRead, indexed
 			x.crowded = x.Kind == message.ReadRetry && a.Items[0].Kind == message.ReadRows

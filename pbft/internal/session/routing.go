@@ -7,7 +7,7 @@ import (
 
 // Owns reports whether an answer is for this session, given its nonce or, for a reply,
 // the last eight bytes of its session ID as a big-endian number.
-func (c *Client) Owns(nonce uint64) bool { return nonce-c.nonces() <= c.asked }
+func (c *Client) Owns(nonce uint64) bool { return (nonce-c.nonces())%message.HeldOffset <= c.asked }
 
 // Resend repeats the requests in flight and the watch by the next tick. Unlike Follow,
 // it keeps the answers so far.
@@ -30,7 +30,9 @@ func (c *Client) Postpone(later func(token uint64) message.Ticks) {
 		move(&c.queue[i])
 	}
 	for _, d := range c.unread {
-		move(&d.operation)
+		if d.indexing.resumeAt == 0 {
+			move(&d.operation)
+		}
 	}
 }
 

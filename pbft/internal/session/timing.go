@@ -33,6 +33,8 @@ type replicaTiming struct {
 	peak    message.Ticks // the longest that a short answer has lately taken
 	holdsTo message.Ticks // from then on a lower sample replaces it
 	heardAt message.Ticks // its last answer to a read
+
+	heldUntil message.Ticks // see isHeld
 }
 
 func newTiming(cfg *message.Config) *Timing {
