@@ -47,6 +47,7 @@ type entry struct {
 // The entries that also affect how the cluster is set up, or how commands run.
 const (
 	entryEtcd       = "etcd"
+	entryHTTP       = "http"
 	entryReader     = "reader"
 	entryAbandon    = "abandon"
 	entryTenant     = "tenant"
@@ -95,6 +96,7 @@ var entries = []entry{
 	{name: "cache", caller: (*run).caches, callers: 1, period: 2 * time.Second},
 	{name: "verified", caller: (*run).verifiedReads, callers: 1, period: time.Second},
 	{name: entryEtcd, caller: (*run).etcdCalls, callers: 1, period: time.Second},
+	{name: entryHTTP, caller: (*run).httpBatches, callers: 1, period: 2 * time.Second},
 	{name: entryReader, caller: (*run).scans, callers: 1, period: 3 * time.Second, competes: true},
 
 	{name: "split", list: action, do: (*turn).split, most: 3},

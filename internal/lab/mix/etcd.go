@@ -22,21 +22,25 @@ type gateway struct {
 }
 
 func (r *run) startGateway() (*gateway, error) {
-	const dir = "gateway"
-	if err := copyDir(r.path(dir), r.path(firstCluster, "client")); err != nil {
-		return nil, err
-	}
 	address := r.host + ":7379"
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy())
 	if err != nil {
 		return nil, err
 	}
-	cmd := r.program("gateway", "--dir", dir, "--keyspace", r.vault.name, "--listen", address)
-	process, err := launch.Start(cmd, r.path("gateway.log"), (*exec.Cmd).Start)
+	process, err := r.serve("gateway", r.vault.name, address)
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
 	return &gateway{process, conn}, nil
+}
+
+// serve starts a gateway for a keyspace, with a new client directory.
+func (r *run) serve(dir, keyspace, address string) (*launch.Process, error) {
+	if err := copyDir(r.path(dir), r.path(firstCluster, "client")); err != nil {
+		return nil, err
+	}
+	cmd := r.program("gateway", "--dir", dir, "--keyspace", keyspace, "--listen", address)
+	return launch.Start(cmd, r.path(dir+".log"), (*exec.Cmd).Start)
 }
 
 func (g *gateway) close() {

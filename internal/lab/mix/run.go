@@ -55,6 +55,7 @@ type run struct {
 	client, reader    *client.Client
 	tenant            confinedKey
 	gateway           *gateway
+	tableGateway      *launch.Process
 	shop, bank, vault *dataset // the vault has users, and is nil if no entry needs it
 	fleet             fleet
 	swindler          swindler

@@ -115,6 +115,11 @@ func (t *turn) populate(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	if t.has(entryHTTP) {
+		if t.tableGateway, err = t.serve("table-gateway", client.DefaultKeyspace, t.httpAddress()); err != nil {
+			return err
+		}
+	}
 	for range 4 {
 		if err := t.writeAll(ctx); err != nil {
 			return err
@@ -140,6 +145,9 @@ func (r *run) closeClients() {
 	}
 	if r.swindler.bank != nil {
 		r.swindler.bank.client.Close()
+	}
+	if r.tableGateway != nil {
+		r.tableGateway.Kill()
 	}
 	if r.gateway != nil {
 		r.gateway.close()

@@ -1,0 +1,121 @@
+package mix
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/lab/model"
+)
+
+const (
+	batchKeys      = 6
+	maxBatchAnswer = 1 << 20
+)
+
+// batchOp is an operation of the gateway's /v1/batch.
+type batchOp struct {
+	Key    string `json:"key"`
+	Value  string `json:"value,omitempty"`
+	Delete bool   `json:"delete,omitempty"`
+}
+
+// batchResult is the result of one, or the error of a whole batch.
+type batchResult struct{ Value, Error, Outcome string }
+
+// err is nil also for a release from before batches, so that such a binary can still be tested.
+func (b batchResult) err() error {
+	if b.Error == "" || strings.HasPrefix(b.Error, "there is no POST /v1/batch") {
+		return nil
+	}
+	return errors.New(b.Error)
+}
+
+func (b batchResult) outcome() model.Outcome {
+	switch {
+	case b.Error == "":
+		return model.Done
+	case b.Outcome == "not done":
+		return model.NotDone
+	}
+	return model.Unknown
+}
+
+func (r *run) httpAddress() string { return r.host + ":7380" }
+
+// httpBatches reads and writes the bank's ledger keys in batches, and adds keys that findLeasedKeys expects to expire.
+func (r *run) httpBatches() step {
+	return func(ctx context.Context) (failures error) {
+		var ops, expiring []batchOp
+		ends, called := map[string]func(model.Outcome){}, model.Now()
+		for len(ops) < batchKeys {
+			op := batchOp{Key: r.bank.randomKey()}
+			if _, named := ends[op.Key]; named {
+				continue
+			}
+			switch ends[op.Key] = nil; rand.IntN(6) {
+			case 0:
+				op.Delete, ends[op.Key] = true, r.bank.ledger.Write(op.Key, "")
+			case 1, 2:
+				op.Value = r.unique("v")
+				ends[op.Key] = r.bank.ledger.Write(op.Key, op.Value)
+			}
+			ops, expiring = append(ops, op), append(expiring, batchOp{Key: r.unique(leasedPrefix + "http"), Value: "v"})
+		}
+		for i, result := range r.postBatch(ctx, "", ops) {
+			if end := ends[ops[i].Key]; end != nil {
+				end(result.outcome())
+			} else if result.Error == "" {
+				failures = cmp.Or(r.bank.ledger.Check(ops[i].Key, result.Value, model.Since(called)), failures)
+			}
+			failures = cmp.Or(failures, result.err())
+		}
+		for _, result := range r.postBatch(ctx, fmt.Sprint("&ttl=", leaseSeconds), expiring) {
+			failures = cmp.Or(failures, result.err())
+		}
+		return failures
+	}
+}
+
+// postBatch returns a result for each operation, which is the batch's error if that has failed as a whole.
+func (r *run) postBatch(ctx context.Context, query string, ops []batchOp) []batchResult {
+	var answer struct {
+		batchResult
+		Results []batchResult
+	}
+	text, err := post(ctx, "http://"+r.httpAddress()+"/v1/batch?table="+r.bank.name+query, ops)
+	if err == nil {
+		err = json.Unmarshal(text, &answer)
+	}
+	if err == nil && len(answer.Results) == len(ops) {
+		return answer.Results
+	} else if err != nil || answer.Error == "" {
+		answer.batchResult = batchResult{Error: fmt.Sprintf("a batch gets %.200q: %v", text, err)}
+	}
+	return slices.Repeat([]batchResult{answer.batchResult}, len(ops))
+}
+
+func post(ctx context.Context, url string, ops []batchOp) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, 3*callTimeout)
+	defer cancel()
+	body, _ := json.Marshal(map[string][]batchOp{"ops": ops}) // strings never fail
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	request.Close = true
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxBatchAnswer))
+	return text, cmp.Or(err, response.Body.Close())
+}
