@@ -20,6 +20,11 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
+func TestMain(m *testing.M) {
+	testenv.ReduceGC() // each layer allocates a compressor
+	m.Run()
+}
+
 // packaged is the retention of the timer and the CronJob.
 var packaged = Retention{Keep: 24, KeepDaily: 14}
 
@@ -191,14 +196,18 @@ func TestDamageToSomeFilesIsReportedInTime(t *testing.T) {
 func TestDamageToAnyFileIsReportedInTime(t *testing.T) {
 	testenv.LongTier(t)
 	forEachHour(t, func(s *schedule, hour int) {
-		files, latest := s.objects(), 0
-		for i, object := range files {
-			latest = max(latest, s.fork().survive(object, 0))
-			if harm := (i + hour) % (3 * len(harms)); harm > 0 && harm < len(harms) {
-				s.fork().survive(object, harm)
+		s.t.Run(fmt.Sprint(hour), func(t *testing.T) {
+			base := s.fork()
+			base.t = t
+			files, latest := base.objects(), 0
+			for i, object := range files {
+				latest = max(latest, base.fork().survive(object, 0))
+				if harm := (i + hour) % (3 * len(harms)); harm > 0 && harm < len(harms) {
+					base.fork().survive(object, harm)
+				}
 			}
-		}
-		s.t.Logf("hour %d: %d files; the latest report takes %d runs", hour, len(files), latest)
+			t.Logf("%d files; the latest report takes %d runs", len(files), latest)
+		})
 	})
 }
 
