@@ -17,7 +17,7 @@ func (c *cluster) install() {
 	c.app.expect("curl --silent --fail http://127.0.0.1:2379/readyz", "ok") // at once, because the start has waited
 	c.app.expect("ls shop", "client\nclient-1\noperator")
 	c.nodes[0].expect("sudo find /var/lib/tagma ! -user tagma; stat --format=%a /var/lib/tagma", "700")
-	c.follow(c.app, backupPage, "systemctl start tagma-backup.service")
+	c.follow(c.app, backupPage, "tagma verify /var/lib/tagma-backup/series")
 }
 
 // installFrom installs the package in "old" or "new" with the blocks of its own manual.

@@ -27,7 +27,7 @@ func (c *cluster) releaseBlock(page, containing string) platform.Block {
 
 // upgrade follows the manual to this build and its newest protocol, and writes succeed after each step.
 func (c *cluster) upgrade(writes *load) {
-	c.follow(c.app, backupPage, "systemctl start tagma-backup.service")
+	c.follow(c.app, backupPage, "tagma verify /var/lib/tagma-backup/series")
 	for _, h := range c.nodes {
 		c.follow(c.app, upgradePage, "tagma status")
 		h.receive(c.deb("new"))
