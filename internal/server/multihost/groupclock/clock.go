@@ -20,8 +20,9 @@ const (
 	firstPause  = 50
 	calmAfter   = 10_000 // without a poll, after which the pauses start again from the shortest
 
-	// hold is for how long a member takes no step back after one forward. It lets another slow member finish its wait.
-	hold = patience + 2*pollTimeout
+	// hold is for how long a member takes no step back after one forward. It lets another slow member
+	// finish its wait, even if that starts again once. A step of over maxLead is no work of a slow member, and is not held.
+	hold = 2*patience + 2*pollTimeout
 )
 
 // Group describes the membership in which a Clock polls.
@@ -80,7 +81,7 @@ func (c *Clock) Enter(g Group) {
 }
 
 func (c *Clock) dropPoll() {
-	c.poll, c.intent, c.heldBack = nil, 0, 0
+	c.poll, c.intent = nil, 0
 	c.leaders.drop(c.monotonic)
 }
 
@@ -190,21 +191,24 @@ func (c *Clock) Step() (q Question, ask bool) {
 func (c *Clock) conclude(s survey) {
 	back, forward := c.announced()
 	confirms := c.intent != 0
-	c.intent, c.heldBack = 0, 0
+	c.intent = 0
 	if len(s.samples) < s.Size.Quorum() {
 		c.leaders.drop(c.monotonic)
 		c.Suspect()
 		return
 	}
 	target, resumed, followed := s.quorumTime(), c.gap.observe(s), c.leaders.observe(s, c.monotonic)
+	if c.heldBack != 0 { // the wait of those that announce this member's time has given it no chance to step back
+		target = s.atEarliest().quorumTime()
+	}
 	if target >= s.own {
 		target = max(target, resumed, followed)
 	}
 	step := s.distance(s.nearHosts(target))
 	taken := max(back, min(step, forward))
-	c.slew = 0
+	c.slew, c.heldBack = 0, 0
 	switch {
-	case step < -s.tolerance() && c.monotonic < c.holdUntil:
+	case step < -s.tolerance() && step >= -maxLead && c.monotonic < c.holdUntil:
 		c.heldBack = step
 		c.Suspect()
 	case confirms, abs(taken) > s.tolerance():

@@ -19,7 +19,8 @@
 //     therefore cannot trade places on each other's outdated readings.
 //  6. After a step forward, it only announces a step back for some seconds. Otherwise f liars and one slow
 //     member could fetch each other slow member back before the first has followed, and so on for ever.
-//     Nobody follows a member that announces a step back, so the delay takes nothing from a lease.
+//     Nobody follows a member that announces a step back, and the announcements of those that would
+//     do not withdraw this one. So the delay takes nothing from a lease.
 //  7. If the hosts' clocks have all left the group's time, that time follows them at a rate of 1%.
 //     It steps to them if a quorum of them is more than [MaxSpread] away.
 //

@@ -65,3 +65,19 @@ func TestLiarsCannotTakeTurnsAtLeavingTheLeaders(t *testing.T) {
 	}
 	t.Errorf("the member still waits for %v", l.seats)
 }
+
+// Member 3 has got ahead during the wait. It counts towards f+1, but only as far as the leaders are.
+func TestOnlyLeadersChooseTheTime(t *testing.T) {
+	var l leaders
+	l.observe(surveyOfFour(5000, 9000, 0), 1)
+	if got := l.observe(surveyOfFour(5000, 9000, 9000), 1+patience); got != 5000 || l.time != 5000 {
+		t.Errorf("the member follows to %d and announces %d", got, l.time)
+	}
+}
+
+func TestFaultyMembersAloneLeaveNothingUndecided(t *testing.T) {
+	s := surveyOfFour(0, 0, 0, 0, 9000)
+	if s.Size = 7; s.undecided() {
+		t.Error("one wrong clock and one silent member keep a group of seven polling")
+	}
+}

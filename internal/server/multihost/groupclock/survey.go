@@ -30,6 +30,15 @@ func (s survey) only(keep func(sample) bool) survey {
 	return s
 }
 
+// atEarliest returns the survey as if every member were at the earliest time of its reading.
+func (s survey) atEarliest() survey {
+	s.samples = slices.Clone(s.samples)
+	for i, x := range s.samples {
+		s.samples[i].latest = x.earliest
+	}
+	return s
+}
+
 // reachedBy returns the latest time that so many clocks have certainly reached.
 func (s survey) reachedBy(count int, clock func(sample) bounds) int64 {
 	var all []int64
