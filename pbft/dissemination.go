@@ -144,7 +144,8 @@ func (r *Replica) offerOf(from int, claim message.Holding) *offer {
 // cannot censor by denying that. Only the bytes of the request's own client earn the primary
 // time, or an accomplice could trickle some. No request waits for ever, whatever was lost or refused.
 func (r *Replica) judgeOffer(x *offer) {
-	if x.entry.by |= x.overdue; x.overdue != 0 {
+	if x.overdue != 0 {
+		x.entry.by, x.entry.sentBy = x.entry.by|x.overdue, x.entry.sentBy|x.overdue
 		r.pool.release(x.entry, r.now)
 	}
 	if !x.entry.waiting || x.entry.excess {

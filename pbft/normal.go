@@ -50,6 +50,7 @@ func (r *Replica) onRequest(from int, q *Request) {
 	e.fit, e.proposed, e.at, e.wall = r.exec.ordered+1, wanted && proposed, ^Seq(0), r.wall
 	if from >= 0 {
 		e.by.Add(from)
+		e.sentBy.Add(from)
 	}
 	e.renewal = r.sharing.enabled && r.pool.isRenewal(q)
 	e.held = from < 0 && r.isPrimary() && r.mayHold(e)

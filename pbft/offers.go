@@ -30,7 +30,7 @@ const (
 	pushRate       = 256
 	maxPushBacklog = 200
 
-	maxOffers = 256 // requests that one peer has announced first and that are not held here
+	maxOffers = 256 // requests that are not held here: that one peer has announced first, and as many set aside for it
 	pullTries = 2   // times that each member is asked for such a request
 )
 
@@ -42,7 +42,7 @@ type offer struct {
 	holders quorum.Set     // that have said so; this replica once it has announced it
 	since   Ticks          // when it was first heard of, or when it arrived
 	entry   *entry         // nil: it is not pending here
-	first   int            // who announced it first; it counts against that peer while entry is nil
+	account int            // the element of offers.unheld in which it counts while entry is nil
 
 	skew     Ticks      // how much later than here the primary may get it
 	quorumAt Ticks      // when a quorum was first known to hold it; 0: not yet
@@ -64,9 +64,9 @@ type offer struct {
 // and the replicas that have their copy would blame the primary.
 type offers struct {
 	enabled  bool
-	byDigest map[wire.Digest]*offer // at most the pending requests, and maxOffers of each peer
+	byDigest map[wire.Digest]*offer // at most the pending requests, and 2*maxOffers of each peer
 	order    []*offer               // the same, oldest first
-	unheld   []int                  // by peer: offers without an entry that it announced first
+	unheld   []int                  // offers without an entry: by the peer that announced them first, and then by the one for which they were set aside
 	news     []*offer               // to announce at the end of the round
 	pushedBy Ticks                  // when the requests of late clients would all have been sent at pushRate
 
@@ -75,7 +75,7 @@ type offers struct {
 }
 
 func newOffers(n quorum.Size) offers {
-	return offers{byDigest: map[wire.Digest]*offer{}, unheld: make([]int, n), senders: map[auth.PublicKey]flow.Inflow{}}
+	return offers{byDigest: map[wire.Digest]*offer{}, unheld: make([]int, 2*n), senders: map[auth.PublicKey]flow.Inflow{}}
 }
 
 // notePush accounts for bytes that this replica sends for a late client, or would have to.
@@ -120,7 +120,7 @@ func (o *offers) hold(e *entry, now Ticks) *offer {
 		x = &offer{digest: f.Digest()}
 		o.insert(x)
 	case x.entry == nil:
-		o.unheld[x.first]--
+		o.unheld[x.account]--
 		x.rival, x.owed = nil, 0
 	default:
 		x.entry = e
@@ -142,7 +142,7 @@ func (o *offers) hear(from int, claim message.Holding, now Ticks) *offer {
 		return nil
 	}
 	o.unheld[from]++
-	x := &offer{digest: claim.Digest, size: claim.Size, client: claim.Client, since: now, first: from, next: now + headStart}
+	x := &offer{digest: claim.Digest, size: claim.Size, client: claim.Client, since: now, account: from, next: now + headStart}
 	o.insert(x)
 	return x
 }
@@ -156,7 +156,7 @@ func (o *offers) retain(keep func(*offer) bool) {
 			return false
 		}
 		if delete(o.byDigest, x.digest); x.entry == nil {
-			o.unheld[x.first]--
+			o.unheld[x.account]--
 		}
 		return true
 	})

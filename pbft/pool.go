@@ -30,7 +30,8 @@ type entry struct {
 	fit      Seq        // admissible after this slot, plus 1: not judged again until another executes
 	proposed bool       // in a batch of the present view
 	at       Seq        // if proposed: the first slot that has it, of those voted for or prepared
-	by       quorum.Set // the replicas that relayed it here
+	by       quorum.Set // the replicas that relayed it here, or a rival of it
+	sentBy   quorum.Set // those of them that relayed this very request
 	guest    int        // the replica whose reserved place it takes, plus 1; 0: within the quota
 	borrowed bool       // its place is one that the quota has lent
 

@@ -138,7 +138,9 @@ func (r *Replica) onRelayedAgain(from int, q *Request, e *entry) {
 	if r.isUnasked(from, q) {
 		r.pool.release(e, r.now)
 	}
-	if r.isPrimary() && q.Frame().Digest() != e.request.Frame().Digest() && !e.proposed && !r.isStuck(e) {
+	if q.Frame().Digest() == e.request.Frame().Digest() {
+		e.sentBy.Add(from)
+	} else if r.isPrimary() && !e.proposed && !r.isStuck(e) {
 		r.setAside(q, 1<<from, e)
 	}
 }

@@ -60,22 +60,27 @@ func (r *Replica) succeed(e, rival *entry) {
 	if e.excess && rival.excess {
 		e.arrived = rival.arrived
 	}
-	r.setAside(rival.request, rival.by, e)
+	r.setAside(rival.request, rival.sentBy, e)
 }
 
-// setAside applies rule 3 to a request that some peers have handed over. Its offer counts against one of them [I7].
+// setAside applies rule 3 to a request that some peers have handed over. Its offer counts against one of them [I7],
+// apart from that peer's announcements, because a client can make any peer announce as many requests as it likes.
 func (r *Replica) setAside(q *Request, by quorum.Set, rival *entry) {
 	o, f := &r.offers, q.Frame()
-	by &^= 1 << r.self
-	for id, count := range o.unheld {
-		if !o.enabled || !by.Has(id) || count == maxOffers {
+	for id := range int(r.n) {
+		account := int(r.n) + id
+		if !o.enabled || !by.Has(id) || o.unheld[account] == maxOffers {
 			continue
 		}
-		x := o.hear(id, message.Holding{Digest: f.Digest(), Size: len(f.Raw()), Client: q.Client}, r.now)
-		if x.entry != nil {
-			x.entry, x.first = nil, id
-			o.unheld[id]++
+		x := o.byDigest[f.Digest()]
+		if x == nil {
+			x = &offer{digest: f.Digest(), since: r.now}
+			o.insert(x)
+		} else if x.entry == nil {
+			o.unheld[x.account]--
 		}
+		o.unheld[account]++
+		x.entry, x.account, x.size, x.client = nil, account, len(f.Raw()), q.Client
 		x.holders &^= 1 << r.self
 		x.overdue, x.rival, x.refused = x.overdue|by, rival, true
 		return

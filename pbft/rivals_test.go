@@ -73,6 +73,14 @@ func (c *contested) tick() {
 	c.input(Flush{})
 }
 
+func (c *contested) displaceBeforeLastVoucher(sweep func()) {
+	c.have(3, c.a, false)
+	c.copyFrom(1, c.b)
+	sweep()
+	c.tick()
+	c.have(2, c.a, false)
+}
+
 // handOvers end with backup 3 timing request a. The primary drops what is not pending at each call of sweep.
 var handOvers = map[string]func(c *contested, sweep func()){
 	"displaced, and handed over without a copy": func(c *contested, sweep func()) {
@@ -96,6 +104,23 @@ var handOvers = map[string]func(c *contested, sweep func()){
 			c.tick()
 		}
 		c.have(2, c.a, false)
+	},
+	"displaced while its backup has announced many others": func(c *contested, sweep func()) {
+		c.copyFrom(3, c.a)
+		for i := range maxOffers {
+			c.have(3, c.rival(3+i), false)
+		}
+		c.displaceBeforeLastVoucher(sweep)
+	},
+	"relayed when it was pending, and then displaced": func(c *contested, sweep func()) {
+		c.copyFrom(FromClient, c.a)
+		c.copyFrom(3, c.a)
+		c.displaceBeforeLastVoucher(sweep)
+	},
+	"overdue when it was pending, and then displaced": func(c *contested, sweep func()) {
+		c.copyFrom(FromClient, c.a)
+		c.have(3, c.a, true)
+		c.displaceBeforeLastVoucher(sweep)
 	},
 	"contested in the round of its last voucher": func(c *contested, sweep func()) {
 		c.copyFrom(3, c.a)
@@ -168,5 +193,57 @@ func TestDisplacedRequestsCostNoView(t *testing.T) {
 	g.run(1, 3)
 	if g.expectView(0); executed() < 20 {
 		t.Errorf("I9: %d of 30 requests were ordered", executed())
+	}
+}
+
+// However many rivals a faulty backup sends, they use up nothing of the backup whose request they displace [I7].
+func TestRivalsCountAgainstTheBackupThatSentThem(t *testing.T) {
+	c := newContested(t)
+	c.copyFrom(3, c.a)
+	for i := range 3 * maxOffers {
+		c.copyFrom(1, c.rival(2+i))
+	}
+	c.tick()
+	if held := len(c.r.offers.order); held > maxOffers+2 {
+		t.Errorf("I7: one faulty backup has left %d offers", held)
+	}
+	for _, x := range c.r.offers.order {
+		if x.overdue.Has(3) && x.digest != c.a.Frame().Digest() {
+			t.Fatal("I7: a correct backup counts as the sender of a rival")
+		}
+	}
+}
+
+func TestPrimaryIsNoVoucherOfWhatItHasSetAside(t *testing.T) {
+	c := newContested(t)
+	c.copyFrom(3, c.a)
+	c.r.announce(c.r.offers.byDigest[c.a.Frame().Digest()])
+	c.displaceBeforeLastVoucher(func() {
+		if c.tick(); c.r.pool.find(c.a).request != c.b {
+			t.Error("a request with one voucher has returned")
+		}
+	})
+}
+
+func TestRequestThatIsSetAsideIsForgotten(t *testing.T) {
+	for name, end := range map[string]func(c *contested, rival *entry){
+		"its rival has executed": func(c *contested, rival *entry) { c.r.pool.discard(rival) },
+		"another is the primary": func(c *contested, _ *entry) { c.r.view++ },
+	} {
+		c := newContested(t)
+		c.r.SetShares(nil)
+		c.copyFrom(FromClient, c.b)
+		c.have(2, c.a, false)
+		c.copyFrom(3, c.a)
+		rival := c.r.pool.find(c.b)
+		if c.r.offers.byDigest[c.a.Frame().Digest()].rival != rival {
+			t.Fatal("the request is not set aside")
+		}
+		rival.proposed = true
+		end(c, rival)
+		c.tick()
+		if c.r.offers.byDigest[c.a.Frame().Digest()] != nil || slices.Max(c.r.offers.unheld) != 0 {
+			t.Errorf("I7: %s, and its offer stays; the peers have %v", name, c.r.offers.unheld)
+		}
 	}
 }
