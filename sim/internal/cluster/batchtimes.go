@@ -61,7 +61,9 @@ func (b *batchTimes) checkCommit(f *wire.Frame) {
 	m, err := pbft.Decode(w.first.Config, f)
 	w.require(err == nil, "a correct member has sent an invalid Commit: %v", err)
 	vote, _ := m.Vote()
-	if batch, known := b.batches[vote.Digest]; known {
+	if vote.Digest != (wire.Digest{}) { // the null batch has no time
+		batch, known := b.batches[vote.Digest]
+		w.require(known, "time: the batch of slot %d was never seen", vote.Seq)
 		now, bound := startWall+w.now, w.first.Config.Params.TimeBound
 		w.Coverage["batches with a checked time"]++
 		w.require(batch.earliest-bound <= batch.time && batch.time <= now+bound, "time: the batch of slot %d is %d ms ahead of the true time", vote.Seq, batch.time-now)

@@ -102,10 +102,12 @@ func (t *clockTrial) disturbSome() {
 	span := w.between(second, maxClockError)
 	lead := pick(w, -span, -span, span)
 	t.setLiars(lead)
+	pause := millis(0)
 	for _, n := range t.correct[t.size.Weak():] {
 		switch w.random.IntN(4) {
 		case 0, 1:
 			n.suspend(span)
+			pause = span
 		case 2:
 			shiftClocks([]*node{n}, lead-n.offset)
 		}
@@ -113,7 +115,7 @@ func (t *clockTrial) disturbSome() {
 	if w.oneIn(2) { // otherwise no rejected batch tells anybody of the fault
 		t.other.run(increment, 6, span/2)
 	}
-	w.outlastClockFault(t.writer, span)
+	w.outlastClockFault(t.writer, pause)
 	w.await("the writes of the pause", t.other.idle)
 	t.other.load++
 }
