@@ -112,7 +112,13 @@ func TestClientDelayOfAFleetWithOneKey(t *testing.T) {
 		"it is served, and two small keys wait": {run(fleet, func(d *delayTrial) { d.ask(2) }), 0},
 		"it waits, and a small key is served":   {run(0, func(d *delayTrial) { d.answer(d.ask(1)) }), wait},
 		"most of it is served":                  {run(fleet/2+1, func(*delayTrial) {}), 0},
-		"most of it waits":                      {run(fleet/2-1, func(*delayTrial) {}), wait},
+		"half of it and two small keys wait": {func(d *delayTrial) time.Duration {
+			d.links.Store(fleet + 2)
+			d.askAs(transport.Key{}, fleet/2)
+			d.ask(2)
+			return d.after(wait, true)
+		}, wait},
+		"most of it waits": {run(fleet/2-1, func(*delayTrial) {}), wait},
 	})
 }
 

@@ -70,6 +70,28 @@ func TestFloodFromManyNetworksDoesNotTakeAllTurnsOfAnOverloadedServer(t *testing
 	})
 }
 
+func TestNetworkIsSuspectOnlyWithoutAKeyAndForAWhile(t *testing.T) {
+	withSite(t, 0, func(t *testing.T, s *site) {
+		suspect := func(host int) bool {
+			s.settle()
+			s.handshakes.mu.Lock()
+			defer s.handshakes.mu.Unlock()
+			return s.handshakes.queueOf(hostNetwork(host), time.Now()).suspect(time.Now())
+		}
+		s.connect(1, 1)
+		s.delay.Store(int64(overloadDelay))
+		if got := s.connect(1, 2); got.kind != Overloaded || suspect(2) {
+			t.Errorf("a host with a key got %v, and suspect is %t", got.kind, suspect(2))
+		}
+		if s.connect(strangerSeed, 3); !suspect(3) {
+			t.Error("a host without a key is not suspect")
+		}
+		if <-time.After(suspectTime); suspect(3) {
+			t.Error("it stays suspect")
+		}
+	})
+}
+
 func TestOverloadedServerKeepsItsLinksAndAdmitsOnlyLightKeys(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		expect := func(seed byte, want Kind, changes ...func(*tls.Config)) {
