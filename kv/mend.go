@@ -49,6 +49,9 @@ func (mender) Guess(rows machine.Rows, yield func([]byte)) {
 func (mender) Mend(k *loss.Keyspace) loss.Mended {
 	m := &mending{Keyspace: k, mended: newMended()}
 	call := machine.Call{Protocol: machine.ProtocolOf(k.Rows)}
+	if k.Restoring && (valueLength(k.Rows, restoredHeadKey) > 0 || len(k.Damage.Between(tagged(tagRestoredHead))) > 0) {
+		k.Void = true // it has only a part of its backup
+	}
 	if k.Void || !k.Damage.Empty() {
 		m.s = newStore(k.Rows, m.restoreHead(), call)
 		m.mendHeader()

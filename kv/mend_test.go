@@ -244,3 +244,22 @@ func TestLostPendingDeleteBringsNoKeyBack(t *testing.T) {
 		}
 	}
 }
+
+func TestUnfinishedRestoreIsNotServed(t *testing.T) {
+	saved := newMendRows()
+	saved.do(kv.Put{Key: []byte("k")}, 1)
+	for _, finished := range []bool{false, true} {
+		r := newMendRows()
+		saved.Scan(nil, nil, func(key, value []byte) bool {
+			kv.Machine{}.RestoreRow(r, bytes.Clone(key), bytes.Clone(value))
+			return true
+		})
+		if finished {
+			kv.Machine{}.FinishRestore(r, machine.Call{Time: 2, Protocol: protocol.Newest})
+		}
+		items := kv.Machine{}.Mender().Mend(&loss.Keyspace{Rows: r, Restoring: true, Pause: func() {}}).Finish(r)
+		if kept := len(r.pairs(3)) == 1; kept != finished || listsKey(items, "k") == finished {
+			t.Errorf("finished %t: the key is kept: %t, and the list is %q", finished, kept, items)
+		}
+	}
+}

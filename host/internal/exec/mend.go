@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -205,12 +206,16 @@ func (m *Mending) mendKeyspace(t *tracked, hash wire.Digest, pause func()) *mend
 	usageLost := own.Damage.Lacks(usageKey)
 	data.Busy = a.urgent || indexLost
 	data.Void = usageLost && data.Busy // it may be half deleted
+	data.Restoring = usageLost && own.Damage.Lacks(restoreKey)
+	if stage := t.restoreState(hash).Stage; usageLost && (stage == control.Clearing || stage == control.Loading) {
+		u.deleting = true
+	}
 
 	_, staged := own.Rows.Get([]byte{rowStaging})
 	if lost := own.Damage.Between([]byte{rowStaging}, nil); len(lost) > 0 || staged && (usageLost || own.Damage.Hides([]byte{rowStaging}, nil)) || u.enlisted && !staged {
 		own.Clear([]byte{rowStaging}, nil)
 		m.dropEntries(t, hash, rowUploading, rowEnlisted)
-		data.Void, u.enlisted = data.Void || u.deleting || usageLost, false
+		data.Void, u.enlisted = data.Void || u.deleting, false
 		k.notes = append(k.notes, "the state of its restore")
 	}
 	deleted, locked, complete := twophase.Mend(own)
@@ -285,9 +290,15 @@ func (m *Mending) mendDueIndex(t *tracked) {
 	}
 	for _, hash := range hashes {
 		if name := m.nameOf(t, hash); len(name) > 0 {
-			m.x.noteDue(t, [][]byte{name})
+			m.noteDue(name)
 		}
 	}
+}
+
+func (m *Mending) noteDue(keyspace []byte) {
+	t := m.x.track()
+	t.control = m.x.Control() // it tells whether a restore has closed the keyspace
+	m.x.noteDue(t, [][]byte{keyspace})
 }
 
 func (m *Mending) nameOf(t *tracked, hash wire.Digest) []byte {
@@ -364,7 +375,7 @@ func (m *Mending) Finish() (items []loss.Item) {
 		}
 		if len(name) > 0 {
 			x.saveUsage(t)
-			x.noteDue(t, [][]byte{name})
+			m.noteDue(name)
 		} else if t.has(protocol.Metering) && !t.scopeOf(hash, partMachine).empty() {
 			own = append(own, loss.Item{Kind: loss.Other, Name: "its name, which `tagma keyspace ls` shows again after the next write to it"})
 		}

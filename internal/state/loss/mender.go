@@ -41,6 +41,8 @@ type Keyspace struct {
 
 	// Busy says that work such as a large delete may have been unfinished.
 	Busy bool
+	// Restoring says that the host cannot tell whether a restore was unfinished.
+	Restoring bool
 	// Void says that none of the data is certain to be current.
 	Void bool
 	// Doubtful are keys that a lost transaction may have changed.
