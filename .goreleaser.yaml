@@ -33,7 +33,7 @@ nfpms:
       This package has the tagma program, and systemd units for a node, a gateway
       and scheduled backups.
     homepage: https://github.com/tagma-db/tagma
-    maintainer: The Tagma project <tagma-db@users.noreply.github.com>
+    maintainer: The Tagma project <maintainers@users.noreply.tagma.example>
     section: database
     dependencies: [ca-certificates] # for backups to S3
     deb:
