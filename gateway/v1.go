@@ -156,7 +156,6 @@ func (x *v1) get() error {
 	if err != nil {
 		return err
 	}
-	changed, _ := ifNoneMatch(x.r.Header) // an invalid one costs only the transfer of the value
 	reply, at, err := x.store.Range(x.r.Context(), kv.Range{Interval: kv.Interval{Key: []byte(x.r.PathValue("key"))}, Revision: revision})
 	if err == nil {
 		err = reserve(x.r.Context(), pairsBytes(reply.KVs, 0))
@@ -170,10 +169,11 @@ func (x *v1) get() error {
 		return &refusal{http.StatusNotFound, "there is no such key"}
 	}
 	mod := reply.KVs[0].Mod
-	h.Set("ETag", entityTag(mod))
+	tag, cached := revalidate(x.r.Header, mod, reply.KVs[0].Value)
+	h.Set("ETag", tag)
 	if !match.has(mod) {
 		return errPrecondition
-	} else if !changed.has(mod) {
+	} else if cached {
 		x.w.WriteHeader(http.StatusNotModified)
 		return nil
 	}

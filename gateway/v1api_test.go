@@ -70,6 +70,7 @@ func TestKeysAndBatchesOverHTTP(t *testing.T) {
 	t.Parallel()
 	c := checkAPI(t, testcluster.Genesis(4))
 	t.Run("long", func(t *testing.T) { serveAPI(t, c.Keyspace("long")).longBatches() })
+	t.Run("repeated revision", func(t *testing.T) { serveAPI(t, c.Keyspace("recreated")).repeatedRevision() })
 	t.Run("rights", func(t *testing.T) { serveAPI(t, c.Keyspace("guarded")).rights() })
 }
 

@@ -2,6 +2,8 @@ package gateway
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
@@ -18,6 +20,10 @@ import (
 //	If-Match: *                          any but 0
 //	If-None-Match: *                     0
 //	If-Match: * with If-None-Match: "3"  any but 0 and 3
+//
+// A revision does not identify a value, because revisions repeat after a table or keyspace is created
+// again, and after a restore. A read with If-None-Match therefore gets a tag that also has the value's
+// digest, and only such a tag leads to status 304. Other conditions use just its revision.
 
 var errPrecondition = &refusal{http.StatusPreconditionFailed, "precondition failed: the key does not satisfy If-Match or If-None-Match"}
 
@@ -68,6 +74,18 @@ func (s revisionSet) guard(key []byte, op kv.Op) kv.Txn {
 
 func entityTag(revision int64) string { return `"` + strconv.FormatInt(revision, 10) + `"` }
 
+// revalidate returns the tag of a key for a read, and whether If-None-Match shows that the caller has its value.
+// Without that header the tag is the plain revision, which callers may parse.
+func revalidate(h http.Header, mod int64, value []byte) (tag string, cached bool) {
+	field := tagField(h, "If-None-Match")
+	if field == "" {
+		return entityTag(mod), false
+	}
+	digest := sha256.Sum256(value)
+	tag = fmt.Sprintf(`"%d-%x"`, mod, digest[:16])
+	return tag, field == "*" || strings.Contains(field, tag)
+}
+
 // parseTags returns the revisions that "*" or a list of entity tags matches. A weak tag matches
 // only in a weak comparison, and a tag that the gateway never sends matches nothing.
 func parseTags(field string, weakComparison bool) (s revisionSet, ok bool) {
@@ -86,6 +104,7 @@ func parseTags(field string, weakComparison bool) (s revisionSet, ok bool) {
 		if !opened || !closed || field != "" && field[0] != ',' || strings.ContainsFunc(tag, func(r rune) bool { return r <= ' ' || r == 0x7f }) {
 			return revisionSet{}, false
 		}
+		tag, _, _ = strings.Cut(tag, "-") // see revalidate
 		if tag == "" || tag[0] < '1' || tag[0] > '9' || weak && !weakComparison {
 			continue
 		}
@@ -115,12 +134,12 @@ func ifMatch(h http.Header) (revisionSet, error) {
 	return s, nil
 }
 
-// ifNoneMatch returns the revisions that If-None-Match allows. With an error, that is all of them.
+// ifNoneMatch returns the revisions that If-None-Match allows a write to find.
 func ifNoneMatch(h http.Header) (revisionSet, error) {
 	field := tagField(h, "If-None-Match")
 	s, ok := parseTags(field, true)
 	if !ok {
-		return anyRevision, bad("If-None-Match must be * or the ETags of responses, with their quotes, not %.80s", field)
+		return s, bad("If-None-Match must be * or the ETags of responses, with their quotes, not %.80s", field)
 	}
 	return s.complement(), nil
 }

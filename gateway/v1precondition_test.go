@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -23,6 +24,7 @@ var preconditionCases = []struct {
 	{`"7" ,, "3",	"7"`, "", []int64{3, 7}},
 	{"\"3\"\n\"7\"", "", []int64{3, 7}},
 	{`W/"3", "7"`, "", []int64{7}},
+	{`"3-ab", "-7"`, "", []int64{3}},
 	{`"0"`, "", nil},
 	{`"a,3", "", "03", "+3", "-3", "*", "99999999999999999999"`, "", nil},
 	{`,`, "", nil},
@@ -82,7 +84,7 @@ func FuzzEntityTags(f *testing.F) {
 		var sent []string
 		for _, m := range tags.FindAllStringSubmatch(field, -1) {
 			if weak || m[1] == "" {
-				sent = append(sent, `"`+m[2]+`"`)
+				sent = append(sent, `"`+strings.Split(m[2], "-")[0]+`"`)
 			}
 		}
 		for _, revision := range append([]int64{0, 3, 7}, s.listed...) {
@@ -106,7 +108,11 @@ func (a api) conditions() {
 	send("GET", "If-None-Match", "*", 404)
 	old := send("PUT", "If-None-Match", "*", 200).tag
 	send("PUT", "If-None-Match", "*", 412)
-	now := send("PUT", "If-Match", "*", 200).tag
+	plain := send("PUT", "If-Match", "*", 200).tag
+	now := send("GET", "If-None-Match", plain, 200).tag
+	if got := a.expect("GET "+key, "", 200).tag; got != plain {
+		a.Errorf("a read without conditions gets the tag %s, want %s", got, plain)
+	}
 	for _, tags := range []string{now, "W/" + now, old + ", " + now, "*"} {
 		for _, method := range []string{"GET", "HEAD"} {
 			if got := send(method, "If-None-Match", tags, 304); got.tag != now || got.body != "" {
@@ -120,7 +126,8 @@ func (a api) conditions() {
 			a.Errorf("a changed key gets %+v", got)
 		}
 	}
-	a.with("If-None-Match", old).expect("GET "+key+"?rev="+strings.Trim(old, `"`), "", 304)
+	past := "GET " + key + "?rev=" + strings.Trim(old, `"`)
+	a.with("If-None-Match", a.with("If-None-Match", now).expect(past, "", 200).tag).expect(past, "", 304)
 	a.with("If-Match", old).with("If-None-Match", now).expect("GET "+key, "", 412)
 	send("GET", "If-Match", now, 200)
 	send("PUT", "If-Match", old+", W/"+now, 412)
@@ -130,4 +137,19 @@ func (a api) conditions() {
 	send("DELETE", "If-Match", old+`, "other"`, 412)
 	a.with("If-Match", old+", "+now).expect("DELETE "+key, "", 200, `"deleted":1`)
 	a.with("If-Match", "*").expect("POST /v1/batch", "{}", 400, "only to /v1/keys")
+}
+
+func (a api) repeatedRevision() {
+	a.table = "again"
+	var written, cached []string
+	for _, value := range []string{"first", "second"} {
+		_, err := a.g.o.Client.CreateTable(a.Context(), a.table, client.TableOptions{TableLayout: client.TableLayout{Shards: 1}})
+		must(a, err)
+		written = append(written, a.expect("PUT /v1/keys/k", value, 200).tag)
+		cached = append(cached, a.with("If-None-Match", strings.Join(slices.Concat(written, cached), ",")).expect("GET /v1/keys/k", "", 200, value).tag)
+		must(a, a.g.o.Client.DeleteTable(a.Context(), a.table))
+	}
+	if written[0] != written[1] {
+		a.Errorf("the revisions %v do not repeat, so this test shows nothing", written)
+	}
 }
