@@ -89,7 +89,7 @@ type Gateway struct {
 	counts  counts
 	lists   equalReads[wholeRange]
 	pages   equalReads[client.TablePage] // of /v1/range
-	checks  equalReads[kv.Result]        // of the rights of table watches
+	checks  equalReads[kv.Result]        // of the rights of table watches, and of shared leases
 	leases  leasePool                    // of the puts of /v1 that have a ttl
 	rpcs    rpcMetrics
 	grpc    *grpc.Server

@@ -200,6 +200,8 @@ func (a api) rights() {
 	root, ann := a.as(kv.Root), a.as("ann")
 	checkRights(root, ann, a.as("bob"))
 
+	checkReplacedLease(ann, a.as("bob"))
+
 	// The open lease of ann now has keys that she may not write.
 	root.expect("POST /v3/auth/role/grant", `{"name":"ann","perm":{"permType":"READWRITE","key":"eA=="}}`, 200)
 	root.expect("POST /v3/auth/role/revoke", `{"role":"ann","key":"YW5u","range_end":"YW5v"}`, 200)

@@ -48,9 +48,9 @@ func (x *v1) vouched(result kv.Result, err error) (user string, _ error) {
 // tableLogin is the caller as a table knows it.
 func (x *v1) tableLogin() login { return login{x.tableUser, kv.DelegatedSalt()} }
 
-// check makes an access check through c, which acts for a login in the keyspace or in a table. The watches that
+// check reads a permission or a lease through c, which acts for a login in the keyspace or in a table. The calls that
 // need the same check at the same time share it.
-func (g *Gateway) check(ctx context.Context, c *client.Client, who login, table string, op kv.Access) (kv.Result, error) {
+func (g *Gateway) check(ctx context.Context, c *client.Client, who login, table string, op kv.Op) (kv.Result, error) {
 	result, _, err := g.checks.do(ctx, questionOf(who, table, op), func() (kv.Result, error) { return c.Execute(ctx, op) })
 	return result, err
 }

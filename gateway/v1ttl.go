@@ -20,6 +20,8 @@ import (
 //  2. Others use that lease until the slack has passed, so each key gets at least its TTL.
 //  3. Nobody renews or revokes it. After a split, each half thus expires its own copy on time.
 //  4. If a put is refused because of the lease, it is repeated with another.
+//  5. While a lease has no keys, any user may revoke it and grant its ID with another TTL. So the put
+//     of a user first confirms the TTL of a lease that it has not granted itself.
 //
 // With ttl=600, for example, the lease has 630 s, and takes the keys of the next 30 s.
 
@@ -119,7 +121,9 @@ func (x *v1) write(ctx context.Context, put kv.Put, allowed revisionSet, ttl int
 		if err != nil {
 			return 0, err
 		}
+		own := false
 		grant := func() (int64, error) { // other requests may wait for it, so it outlasts this one
+			own = true
 			lease, err := c.Grant(context.WithoutCancel(ctx), ttl+slackSeconds(ttl))
 			return lease.ID, err
 		}
@@ -127,8 +131,14 @@ func (x *v1) write(ctx context.Context, put kv.Put, allowed revisionSet, ttl int
 		if attempt < sharedAttempts {
 			lease = x.g.leases.take(scope, grant)
 		}
-		if put.Lease, err = lease.id(); err != nil {
+		if put.Lease, err = lease.id(); err == nil && !own && scope.who.user != "" {
+			err = x.confirmLease(ctx, c, scope, put.Lease)
+		}
+		if err != nil {
 			x.g.leases.discard(lease)
+			if !own && errors.Is(err, kv.CodeLeaseNotFound) {
+				continue
+			}
 			return 0, grantFailure(err)
 		}
 		_, revision, err = x.change(ctx, put.Key, put, allowed)
@@ -137,6 +147,15 @@ func (x *v1) write(ctx context.Context, put kv.Put, allowed revisionSet, ttl int
 		}
 		x.g.leases.discard(lease)
 	}
+}
+
+// confirmLease fails with kv.CodeLeaseNotFound unless a lease has the TTL of its scope. Concurrent puts share the read.
+func (x *v1) confirmLease(ctx context.Context, c *client.Client, scope leaseScope, id int64) error {
+	result, err := x.g.check(ctx, c, scope.who, scope.table, kv.TimeToLive{ID: id})
+	if reply, _ := result.Reply.(kv.LeaseReply); err == nil && reply.TTL != scope.ttl+slackSeconds(scope.ttl) {
+		return kv.CodeLeaseNotFound
+	}
+	return err
 }
 
 // leaseHolder returns the client through which a key's lease is granted, and who may share that.

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -99,5 +100,25 @@ func (a api) revokedLease() {
 			a.Errorf("the lease was %+v", result.Reply)
 		}
 		a.expect("GET /v1/keys/leased", "", 404)
+	}
+}
+
+// checkReplacedLease has bob, who may not touch ann's keys, try to choose when they expire.
+func checkReplacedLease(ann, bob api) {
+	put := func() int64 {
+		ann.expect("PUT /v1/keys/ann-session?ttl=1200", "", 200)
+		return ann.succeed("", `{"key":"ann-session"}`)[0].leaseID(ann.T)
+	}
+	id := put()
+	for _, ttl := range []int{0, 60, 1e6} {
+		revoke := fmt.Sprintf(`{"ID":"%d"}`, id)
+		bob.expect("POST /v3/lease/revoke", revoke, 403)
+		ann.expect("DELETE /v1/keys/ann-session", "", 200)
+		bob.expect("POST /v3/lease/revoke", revoke, 200)
+		if ttl != 0 {
+			bob.expect("POST /v3/lease/grant", fmt.Sprintf(`{"ID":"%d","TTL":%d}`, id, ttl), 200)
+		}
+		id = put()
+		ann.expect("POST /v3/lease/timetolive", fmt.Sprintf(`{"ID":"%d"}`, id), 200, `"grantedTTL":"1260"`)
 	}
 }
