@@ -90,6 +90,7 @@ func checkAPI(t *testing.T, genesis *client.Genesis) *client.Client {
 	served := serveAPI(t, c)
 	for name, check := range map[string]func(api){
 		"conditions": api.conditions, "batches": api.batches, "invalid": api.invalidBatches, "expiry": api.expiry, "revoked": api.revokedLease,
+		"shared": api.sharedLeases,
 	} {
 		for _, table := range []string{"", "wide"} {
 			t.Run(name+" "+cmp.Or(table, "keyspace"), func(t *testing.T) {

@@ -1,8 +1,10 @@
 package gateway
 
 import (
+	"context"
 	"crypto/ed25519"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
@@ -296,6 +299,15 @@ func TestBatchWithoutAQuorumReportsEachOutcome(t *testing.T) {
 		if r.Status != http.StatusServiceUnavailable || r.Outcome != "not done" {
 			t.Errorf("the results are %+v", got)
 		}
+	}
+}
+
+func TestALateBatchReadsNoMoreKeys(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	items := []*batchItem{{}, {}}
+	if again := (&batchReader{held: memory.NewHold(ctx)}).readGroup(ctx, items); len(again) != 0 || !errors.Is(items[1].err, errBatchLate) {
+		t.Errorf("%d keys are to be read again, and the last has the error %v", len(again), items[1].err)
 	}
 }
 

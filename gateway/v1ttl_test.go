@@ -122,3 +122,19 @@ func checkReplacedLease(ann, bob api) {
 		ann.expect("POST /v3/lease/timetolive", fmt.Sprintf(`{"ID":"%d"}`, id), 200, `"grantedTTL":"1260"`)
 	}
 }
+
+// sharedLeases shows that the puts to one shard do not displace the open lease of another.
+func (a api) sharedLeases() {
+	leases := map[string]bool{}
+	for range 2 {
+		for i := range 8 {
+			a.expect(fmt.Sprintf("PUT /v1/keys/shared%d?ttl=86400", i), "", 200)
+		}
+		for _, r := range a.succeed("", numbered(8, `{"key":"shared%d"}`)...) {
+			leases[r.Key+" "+r.Lease] = true
+		}
+	}
+	if len(leases) != 8 {
+		a.Errorf("the keys have changed their leases: %v", leases)
+	}
+}

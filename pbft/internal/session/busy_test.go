@@ -185,6 +185,7 @@ func TestAClaimToBeBusyStopsNoReadThatNeedsTheOrder(t *testing.T) {
 		return a
 	}
 	lockedLater := func() answerer { return inWorker(atFirst(1, digestOnly, metLock)) }
+	lostLater := func() answerer { return atFirst(1, holding, noAnswer) }
 	heldOnce := func() answerer { return atFirst(1, holding, stuckAt(40)) }
 	checkBusyCases(t, map[string]busyCase{
 		"it meets a lock":                     {beginRange, fourOf(locked), "ordered"},
@@ -194,6 +195,7 @@ func TestAClaimToBeBusyStopsNoReadThatNeedsTheOrder(t *testing.T) {
 		"three loops never agree":             {beginRange, []answerer{roundUsedUp, stuckAt(30), stuckAt(31), stuckAt(32)}, "ordered"},
 		"only a liar holds it":                {beginRange, []answerer{holding, noAnswer, noAnswer, noAnswer}, "ordered"},
 		"the client reaches only two nodes":   {beginRange, []answerer{heldOnce(), heldOnce(), noAnswer, noAnswer}, "ordered"},
+		"the nodes hold it, and then lose it": {beginRange, []answerer{lostLater(), lostLater(), lostLater(), lostLater()}, "ordered"},
 		"the read barrier never opens":        {beginRange, fourOf(noRoom), "ordered"},
 	})
 }
