@@ -287,8 +287,12 @@ func TestSeriesWithoutALedgerIsReadInFull(t *testing.T) {
 	}
 	must(f.backUp(f.Series))
 	f.flipByte(old, 30)
-	if f.mustBackUpSparse(); len(f.damage) != 1 {
+	x, _ := f.mustBackUpSparse()
+	if len(f.damage) != 1 {
 		t.Errorf("the first scrub finds %v", f.damage)
+	}
+	if l := must(f.ledger()); !l.suspect(old) || slices.ContainsFunc(x.Parts(), func(p Part) bool { return l[p].sums == nil }) {
+		t.Errorf("it leaves the ledger %v", l)
 	}
 }
 
