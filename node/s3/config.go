@@ -61,28 +61,35 @@ type config struct {
 	credentials *credentialChain
 }
 
-// readConfig sends no request. It warns of the settings that have no effect.
+// readConfig warns of the settings that have no effect. It asks for credentials only if that decides the profile.
 func readConfig(ctx context.Context, t timing) (config, error) {
 	files, err := readSharedFiles(ctx)
 	if err != nil {
 		return config{}, err
 	}
-	name := os.Getenv("AWS_PROFILE")
-	c, err := configOf(ctx, files, cmp.Or(name, os.Getenv("AWS_DEFAULT_PROFILE"), defaultProfile), t)
-	useless := err
-	if keys := keysInVariables(); !keys.HasKeys() {
-		useless = cmp.Or(err, c.missingProfile())
+	name := cmp.Or(os.Getenv("AWS_PROFILE"), os.Getenv("AWS_DEFAULT_PROFILE"), defaultProfile)
+	if name == os.Getenv("AWS_PROFILE") || name == defaultProfile {
+		return configOf(ctx, files, name, allSources, t)
 	}
-	if useless != nil && name == "" && c.profile.name != defaultProfile { // v0.4 does not know that variable
-		if other, errOther := configOf(ctx, files, defaultProfile, t); errOther == nil {
-			warnOf(ctx, "AWS_DEFAULT_PROFILE is ignored", useless)
-			return other, nil
+	// v0.4 does not know AWS_DEFAULT_PROFILE, so the fallbacks are those of the default profile, and go to its server.
+	c, err := configOf(ctx, files, name, onlyPreferred, t)
+	if err == nil {
+		_, err = c.credentials.insist()
+		failure, failed := errors.AsType[*credentialError](err)
+		if !failed || ctx.Err() != nil { // the first request reports an interruption
+			return c, nil
 		}
+		err = failure.explain()
 	}
-	return c, err
+	other, errOther := configOf(ctx, files, defaultProfile, onlyFallbacks, t)
+	if errOther != nil {
+		return c, err
+	}
+	warnOf(ctx, "AWS_DEFAULT_PROFILE is ignored", err)
+	return other, nil
 }
 
-func configOf(ctx context.Context, files sharedFiles, name string, t timing) (c config, err error) {
+func configOf(ctx context.Context, files sharedFiles, name string, which selection, t timing) (c config, err error) {
 	c = config{files: files, profile: files.profile(name)}
 	c.region = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), c.profile.word("region"))
 	c.readFlags(ctx)
@@ -99,7 +106,7 @@ func configOf(ctx context.Context, files sharedFiles, name string, t timing) (c 
 		}
 		warnOf(ctx, "no TLS server is trusted", err)
 	}
-	c.credentials, err = c.chooseCredentials(ctx, t)
+	c.credentials, err = c.chooseCredentials(ctx, which, t)
 	return c, err
 }
 

@@ -2,12 +2,12 @@ package s3
 
 // The settings may name several sources of credentials, and some of them may be stale. Released
 // builds differ in which they take: v0.5 takes one, much as AWS's SDK does, while v0.4 ignores roles
-// and tries the others in turn. So that the settings of both work, a command tries these in order:
+// and tries the others in turn. So that the settings of both work, and no third account is used, a command
+// takes the keys in variables and nothing else, or tries these in order:
 //
-//  1. the keys in variables, and then nothing else;
-//  2. the profile's role, or its login_session;
-//  3. the profile's own keys, SSO session or credential_process;
-//  4. the web identity in variables, or else the metadata service if that is allowed.
+//  1. the preferred source, which is that of v0.5, such as the profile's role;
+//  2. the fallbacks, which are those of v0.4: the profile's own keys, SSO session or credential_process,
+//     and then the web identity in variables, or else the metadata service if that is allowed.
 //
 // It warns of each source that fails, and stays with the first that provides credentials. For
 // example, a profile with keys and a role_arn that STS refuses uses those keys, with a warning.
@@ -16,6 +16,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -40,10 +41,19 @@ func cached(provider aws.CredentialsProvider) aws.CredentialsProvider {
 	return aws.NewCredentialsCache(provider, func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = refreshMargin })
 }
 
+// selection says which of a profile's sources a command may use.
+type selection int
+
+const (
+	allSources selection = iota
+	onlyPreferred
+	onlyFallbacks
+)
+
 // chooseCredentials sends no request.
-func (c config) chooseCredentials(ctx context.Context, t timing) (*credentialChain, error) {
+func (c config) chooseCredentials(ctx context.Context, which selection, t timing) (*credentialChain, error) {
 	chain := &credentialChain{ctx: ctx, timing: t}
-	listed := sources{c, ctx, t}.inOrder()
+	listed := sources{c, ctx, t}.inOrder(which)
 	first := slices.IndexFunc(listed, func(s source) bool { return s.err == nil })
 	if first < 0 {
 		return nil, listed[0].err
@@ -52,7 +62,7 @@ func (c config) chooseCredentials(ctx context.Context, t timing) (*credentialCha
 		warnOf(ctx, "using "+listed[first].name, s.err)
 	}
 	for _, s := range listed[first:] {
-		if s.err == nil {
+		if s.err == nil && !slices.ContainsFunc(chain.sources, func(earlier source) bool { return earlier.name == s.name }) {
 			chain.sources = append(chain.sources, source{name: s.name, provider: cached(s.provider)})
 		}
 	}
@@ -60,7 +70,7 @@ func (c config) chooseCredentials(ctx context.Context, t timing) (*credentialCha
 }
 
 // inOrder returns at least one source.
-func (s sources) inOrder() []source {
+func (s sources) inOrder(which selection) []source {
 	p, missing := s.profile, source{err: s.missingProfile()}
 	if keys := keysInVariables(); keys.HasKeys() {
 		if p.text("role_arn") != "" {
@@ -77,27 +87,41 @@ func (s sources) inOrder() []source {
 	} else {
 		last = s.webIdentity("the web identity", token, os.Getenv("AWS_ROLE_ARN"), os.Getenv("AWS_ROLE_SESSION_NAME"))
 	}
-	if s.files.unreadable != nil { // it may override anything in the config file
-		return []source{{err: s.files.unreadable}, last}
+	preferred, own := source{err: s.files.unreadable}, source{}
+	if s.files.unreadable == nil { // or else it might override anything in the config file
+		preferred, own = s.preferred(last, token != ""), s.own(s.withInherited(p))
 	}
-	preferred, own := s.login(p), s.own(p)
-	if p.text("role_arn") != "" {
-		preferred = s.role(p, nil)
-	}
-	switch {
-	case own.absent() && token != "":
-		return present(missing, last, s.inherited(p))
-	case own.absent() && last.err != nil:
-		return present(missing, preferred, s.inherited(p), incomplete(p), last)
-	case own.absent():
-		return present(missing, preferred, incomplete(p), last, s.inherited(p))
-	case token == "":
-	case p.text("role_arn") != "" && p.text("source_profile") != "" && preferred.err == nil: // the profile's role does not rest on its own credentials
-		return []source{last, own}
-	case own.err == nil:
-		warn(s.ctx, "remove one of them", "AWS_WEB_IDENTITY_TOKEN_FILE is not used while profile %q provides credentials; AWS's tools would use it", p.name)
+	switch which {
+	case onlyPreferred:
+		return present(preferred, last)[:1]
+	case onlyFallbacks:
+		return present(own, last)
 	}
 	return present(preferred, own, last)
+}
+
+// preferred returns the source that v0.5 takes, if any. last is the web identity in variables, or the metadata service.
+func (s sources) preferred(last source, isWebIdentity bool) source {
+	p := s.profile
+	assumed, own := s.login(p), s.own(p)
+	if p.text("role_arn") != "" {
+		assumed = s.role(p, nil)
+	}
+	restsOnAnother := p.text("role_arn") != "" && p.text("source_profile") != "" && assumed.err == nil
+	switch err := s.missingProfile(); {
+	case err != nil:
+		return source{err: err}
+	case isWebIdentity && (own.absent() || restsOnAnother):
+		return last
+	case isWebIdentity && own.err == nil:
+		warn(s.ctx, "remove one of them", "AWS_WEB_IDENTITY_TOKEN_FILE is not used while profile %q provides credentials; AWS's tools would use it", p.name)
+	}
+	if named := present(assumed, own, incomplete(p)); len(named) > 0 {
+		return named[0]
+	} else if last.err == nil {
+		return last
+	}
+	return source{}
 }
 
 func keysInVariables() aws.Credentials {
@@ -121,15 +145,16 @@ func incomplete(p profile) source {
 	return source{}
 }
 
-// inherited returns the own credentials of profile "a" for an existing profile "a.b", as v0.4 does.
-func (s sources) inherited(p profile) source {
+// withInherited gives an existing profile "a.b" the settings of profile "a" that it lacks, as v0.4 does.
+func (s sources) withInherited(p profile) profile {
 	for name := p.name; p.section != nil && strings.Contains(name, "."); {
 		name = name[:strings.LastIndex(name, ".")]
-		if own := s.own(s.files.profile(name)); !own.absent() {
-			return own
+		if merged := s.files.profile(name).section; merged != nil {
+			maps.Copy(merged, p.section)
+			p.section = merged
 		}
 	}
-	return source{}
+	return p
 }
 
 // credentialChain gives the S3 client the credentials of its first source that works. It never
@@ -149,10 +174,7 @@ func (c *credentialChain) Retrieve() (credentials.Value, error) {
 
 func (c *credentialChain) RetrieveWithCredContext(*credentials.CredContext) (v credentials.Value, err error) {
 	for len(c.sources) > 1 {
-		err = c.retry(c.ctx, func() (err error) { // an outage of a second must not change the account
-			v, err = c.askFirst()
-			return err
-		})
+		v, err = c.insist()
 		failure, failed := errors.AsType[*credentialError](err)
 		if !failed || c.ctx.Err() != nil {
 			return v, err
@@ -161,6 +183,15 @@ func (c *credentialChain) RetrieveWithCredContext(*credentials.CredContext) (v c
 		warnOf(c.ctx, "using "+c.sources[0].name, failure.explain())
 	}
 	return c.askFirst() // the request that needs the credentials is retried
+}
+
+// insist retries the first source, because an outage of a second must not change the account.
+func (c *credentialChain) insist() (v credentials.Value, err error) {
+	err = c.retry(c.ctx, func() (err error) {
+		v, err = c.askFirst()
+		return err
+	})
+	return v, err
 }
 
 func (c *credentialChain) askFirst() (credentials.Value, error) {

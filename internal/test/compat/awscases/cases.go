@@ -29,7 +29,7 @@ func (c Case) Want() string { return cmp.Or(c.V5, c.V4) }
 
 // All returns the cases, each with a name of its own.
 func All() []Case {
-	return slices.Concat(unusedSettings(), syntax, profiles, servers, roles, identities, processes, sessions, differences, refused)
+	return slices.Concat(unusedSettings(), syntax, profiles, servers, roles, identities, processes, sessions, fallbacks, differences, refused)
 }
 
 const (
@@ -170,6 +170,9 @@ var identities = []Case{
 	{Name: "web identity without a role", Variables: webToken + "AWS_ENDPOINT_URL={http}", V4: "web.jwt", V5: "web.jwt"},
 	{Name: "web identity without an expiry", Variables: web + "AWS_ROLE_ARN=arn:aws:iam::123456789012:role/lasting", V4: "lasting.jwt", V5: "lasting.jwt"},
 	{Name: "web identity at the profile's endpoint", Config: head + "endpoint_url = {http}\n", Variables: webToken, V5: "web.jwt"},
+	{Name: "STS with a path", Variables: webToken + "AWS_ENDPOINT_URL_STS={http}/exact", V4: "web.jwt", V5: "web.jwt"},
+	{Name: "STS with a query", Variables: webToken + "AWS_ENDPOINT_URL_STS={http}/exact?tenant=1", V4: "web.jwt", V5: "web.jwt"},
+	{Name: "STS with a final slash", Variables: webToken + "AWS_ENDPOINT_URL_STS={http}/slash/", V4: "web.jwt", V5: "web.jwt"},
 	{Name: "web identity and FIPS", Variables: web + "AWS_USE_FIPS_ENDPOINT=true AWS_USE_DUALSTACK_ENDPOINT=true", V4: "web.jwt"},
 	{Name: "web identity and keys", Config: head + keys, Variables: web, V4: "file", V5: "file", Warning: "AWS_WEB_IDENTITY_TOKEN_FILE is not used"},
 	{Name: "web identity and a role", Config: head + role + "source_profile = base\n" + base, Variables: web, V4: "web.jwt", V5: "web.jwt"},
@@ -209,6 +212,26 @@ var sessions = []Case{
 	{Name: "SSO without a session", Config: head + sso + "sso_region = us-east-1\nsso_start_url = start#/\n", Files: ssoToken("start#/", `"expiresAt": "`+never+`"`), V4: NotTried, V5: "sso.token"},
 	{Name: "expired SSO token", Config: head + sso + session, Files: ssoToken("work", `"expiresAt": "2001-01-01T00:00:00Z", "clientId": "c", "clientSecret": "s", "refreshToken": "r"`), V5: "sso.renewed"},
 	{Name: "login_session", Config: head + "login_session = me\n", Files: loginToken, V5: "login+token"},
+}
+
+const (
+	otherDefault = "AWS_DEFAULT_PROFILE=b "
+	failing      = "credential_process = false x\n"
+	ignored      = "AWS_DEFAULT_PROFILE is ignored"
+)
+
+// fallbacks has the cases in which the source of v0.5 fails, and the settings also name an account that v0.4 does not use.
+var fallbacks = []Case{
+	{Name: "AWS_DEFAULT_PROFILE with a failing process", Config: head + keys + "[profile b]\n" + failing, Variables: otherDefault, V4: "file", Warning: ignored},
+	{Name: "AWS_DEFAULT_PROFILE and an instance", Config: head + keys + "[profile b]\n" + failing, Variables: otherDefault + metadata, V4: "file", Warning: ignored},
+	{Name: "AWS_DEFAULT_PROFILE with a denied role", Config: head + keys + "[profile b]\n" + others + denied, Variables: otherDefault + withSTS, V4: "file", Warning: ignored},
+	{Name: "AWS_DEFAULT_PROFILE with another server", Config: head + keys + "endpoint_url = {http}\n[profile b]\nendpoint_url = {https}\nregion = south\n" + failing,
+		Variables: otherDefault + noEndpoint, V4: "file", Warning: ignored},
+	{Name: "AWS_DEFAULT_PROFILE and a default role", Config: head + keys + role + "[profile b]\n", Variables: otherDefault + withSTS, V4: "file", Warning: ignored},
+	{Name: "AWS_DEFAULT_PROFILE with a parent", Credentials: head + keys + "[a]\n" + others + "[a.b]\n", Variables: "AWS_DEFAULT_PROFILE=a.b", V4: "file", Warning: ignored},
+	{Name: "AWS_DEFAULT_PROFILE and no default", Config: "[profile b]\n" + others + denied, Variables: otherDefault + withSTS, Warning: "AccessDenied"},
+	{Name: "parent profile and a failing process", Credentials: "[a]\n" + keys + "[a.b]\n" + failing, Variables: metadata + "AWS_PROFILE=a.b", V4: "file", Warning: "exit status 1"},
+	{Name: "parent profile and a denied role", Credentials: "[a]\n" + keys + "[a.b]\n" + denied, Variables: metadata + withSTS + "AWS_PROFILE=a.b", V4: "file", Warning: "AccessDenied"},
 }
 
 // differences has the cases in which both releases work, but not alike. The release notes list them.

@@ -93,7 +93,7 @@ func (trial *Trial) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		status = http.StatusForbidden
 	case route == "GET /"+locals3.Bucket:
 		status, answer = trial.list(r)
-	case route == "POST ":
+	case route == "POST ", r.RequestURI == "/exact", r.RequestURI == "/exact?tenant=1", r.RequestURI == "/slash/":
 		status, answer = trial.grant(r)
 	case route == "PUT /latest/api/token":
 		w.Header().Set("X-Aws-Ec2-Metadata-Token-Ttl-Seconds", "300")
