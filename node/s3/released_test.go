@@ -115,6 +115,15 @@ func TestCommandStaysWithItsSource(t *testing.T) {
 	f.requireWarning(`using the keys of profile "default"`)
 }
 
+// It only reads the settings, and sends no request.
+func TestContainerEndpointWithoutTLSMustBeLocal(t *testing.T) {
+	f, _ := withSource(t, func(http.ResponseWriter, *http.Request, int64) { t.Error("the endpoint was asked") })
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "false")
+	t.Setenv(fullURI, strings.Replace(f.URL, "127.0.0.1", "0.0.0.0", 1)) // the same server, by an address that is not for loopback
+	_, err := f.config()
+	requireError(t, err, "neither an https URL nor on this host")
+}
+
 func TestLargeInputIsRefused(t *testing.T) {
 	const endless = "/dev/zero"
 	link := func(path string) {

@@ -67,6 +67,29 @@ func TestLinkThatAppearsAfterTheWalkIsNotFollowed(t *testing.T) {
 	}
 }
 
+// The kernel would look at the file again, and might find a link by then.
+func TestWalkFailsAtAFileInPlaceOfASharedDirectory(t *testing.T) {
+	t.Chdir(t.TempDir())
+	check(t, errors.Join(os.Chmod(".", 0o770), os.WriteFile("file", nil, 0o600)))
+	p := &place{given: "file/below", fd: -1}
+	defer p.close()
+	if err := p.walk(Follow); !errors.Is(err, syscall.ENOTDIR) {
+		t.Errorf("the walk leaves %q to the kernel: %v", p.rest, err)
+	}
+}
+
+func TestTemporaryDirectoryBehindALinkStaysWithItsMaker(t *testing.T) {
+	const name = "behind-a-link"
+	maker := user{5, 5}
+	temporaries.Store(name, &temporary{indirect: true, maker: maker})
+	defer temporaries.Delete(name)
+	for actor, want := range map[user]error{maker: nil, {6, 6}: errReplaced} {
+		if err := (&place{rest: []string{"link", name, "key"}, actor: actor}).checkRest(Follow); !errors.Is(err, want) {
+			t.Errorf("behind a link of %v: got %v, want %v", actor, err, want)
+		}
+	}
+}
+
 // A directory could be replaced as soon as it is made, before it is recorded.
 func TestOnlyANewPrivateDirectoryBecomesATemporaryOne(t *testing.T) {
 	t.Chdir(t.TempDir())

@@ -42,6 +42,10 @@ func TestUnprovenStateEndsTheWaitOnTheWordOfTwoMembers(t *testing.T) {
 	if _, err := describeRebuilds(s, r, []*control.Rebuild{refused, {}, nil, nil}); err != nil {
 		t.Errorf("one member has ended the wait: %v", err)
 	}
+	attested := &control.Rebuild{Stage: control.RebuildAttested} // as members of an older release do
+	if _, err := describeRebuilds(s, r, []*control.Rebuild{refused, attested, refused, attested}); err != nil {
+		t.Errorf("the wait has ended although enough members have attested: %v", err)
+	}
 	_, err := describeRebuilds(s, r, []*control.Rebuild{refused, {}, refused, nil})
 	if !errors.Is(err, control.ErrUnproven) || errors.Is(err, directory.ErrLossy) || !strings.Contains(err.Error(), "tagma recover group 0") {
 		t.Errorf("with two members that refuse: %v", err)

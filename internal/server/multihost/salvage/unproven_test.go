@@ -150,6 +150,16 @@ func TestStateWithoutTheClosingBatchIsNotComplete(t *testing.T) {
 	}
 }
 
+func TestGroupWithoutDataNeedsNoClosingBatch(t *testing.T) {
+	g := newLostGroup(false)
+	g.row.Ranges = nil
+	g.survives(2, 2, g.emptySlots(3))
+	g.survives(3, 13, nil, g.closeAt(3))
+	if a, err := g.attest(t); err != nil || a.Lossy {
+		t.Errorf("the builder attests %+v: %v", a, err)
+	}
+}
+
 // Node 3 has the retired keys, and signs slots that the group never ordered. Accepting a loss does not accept that.
 func TestStateThatRetiredKeysCouldForgeIsNotAttested(t *testing.T) {
 	for retired := range 4 {

@@ -138,6 +138,7 @@ var servers = []Case{
 	{Name: "variable over services", Config: head + keys + "services = own\n[services own]\ns3 =\n  endpoint_url = {https}\n", Variables: noEndpoint + "AWS_ENDPOINT_URL={http}", V4: "file", V5: "file"},
 	{Name: "endpoint in credentials", Credentials: head + keys + "endpoint_url = {http}\n", Variables: noEndpoint, V5: "file"},
 	{Name: "endpoint in both files", Config: head + "endpoint_url = {http}\n", Credentials: head + keys + "endpoint_url = {https}\n", Variables: noEndpoint, V4: "file", V5: "file"},
+	{Name: "services in credentials", Config: head + "endpoint_url = {http}\n[services own]\ns3 =\n  endpoint_url = {https}\n", Credentials: head + keys + "services = own\n", Variables: noEndpoint, V4: "file", V5: "file"},
 	{Name: "ignored endpoint without a region", Config: head + keys + "ignore_configured_endpoint_urls = true\n", V4: "file", Warning: "no effect without a region"},
 	{Name: "CA", Config: head + keys + "ca_bundle = {home}/ca.pem\n", Variables: secure, V4: "file over TLS", V5: "file over TLS"},
 	{Name: "CA with a byte order mark", Files: map[string]string{"ca.pem": "\ufeff{ca}"}, Config: head + keys, Variables: secure + "AWS_CA_BUNDLE={home}/ca.pem", V4: "file over TLS"},
