@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -93,7 +94,7 @@ func (p process) output(words []string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	} else if err := cmd.Start(); err != nil {
-		return nil, err
+		return nil, cmp.Or(context.Cause(ctx), err)
 	}
 	defer context.AfterFunc(ctx, func() { _ = pipe.Close() })() // its children may keep the pipe open
 	output, err := io.ReadAll(input.Text(input.Limit(pipe, maxInput), nil))

@@ -171,9 +171,11 @@ func TestLargeInputIsRefused(t *testing.T) {
 func TestHangingProcessIsEnded(t *testing.T) {
 	fifo := filepath.Join(t.TempDir(), "fifo")
 	must(process{t.Context(), nil, time.Minute}.output([]string{"mkfifo", fifo}))
-	_, err := process{t.Context(), [][]string{{"cat", fifo}}, time.Millisecond}.Retrieve(context.Background())
-	if failure := (&credentialError{processName, err}); failure.transient() || !strings.Contains(failure.Error(), "does not end") {
-		t.Errorf("got %v", failure)
+	for _, limit := range []time.Duration{0, 10 * time.Millisecond} { // the first ends before the command starts
+		_, err := process{t.Context(), [][]string{{"cat", fifo}}, limit}.Retrieve(context.Background())
+		if failure := (&credentialError{processName, err}); failure.transient() || !strings.Contains(failure.Error(), "does not end") {
+			t.Errorf("with %v, got %v", limit, failure)
+		}
 	}
 }
 
