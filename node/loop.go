@@ -255,17 +255,17 @@ func (n *Node) deliver(r transport.Received, f *wire.Frame) bool {
 		n.monitor.junk()
 		return false
 	}
+	key := r.From.Key()
+	x := n.peers.current()[key]
+	if x == nil && !n.accepts(key, f) {
+		return false
+	}
 	if f.Cluster == control.AnyCluster {
 		n.answerLineage(r.From, f)
 		return false // the answer may be long, so a connection that keeps asking is slowed down
 	}
 	if r := n.replica(f.Group); n.o.Behave != nil && r != nil && r.host != nil && int(f.Author) == r.seat {
 		return true // a replica that lies on purpose does not stop for its own lies
-	}
-	key := r.From.Key()
-	x := n.peers.current()[key]
-	if x == nil && !n.accepts(key, f) {
-		return false
 	}
 	if x == nil || f.Kind == control.Kind {
 		n.peers.asked(r.From, f)

@@ -301,7 +301,8 @@ func TestRetiredKeyGetsOnlyTheDirectory(t *testing.T) {
 	c := newRightsCluster(t)
 	key := c.replace(t, spareNode)
 	frames := []*wire.Frame{(&pbft.Probe{}).Frame(c.cfg), (&pbft.Watch{Keyspace: []byte("k")}).Frame(c.cfg),
-		(&pbft.Read{Keyspace: pbft.ClusterKeyspace, Ops: [][]byte{[]byte(machineid.Query)}}).Frame(c.cfg), (&pbft.StateFetch{Part: pbft.StateHead}).Frame(c.cfg, 0)}
+		(&pbft.Read{Keyspace: pbft.ClusterKeyspace, Ops: [][]byte{[]byte(machineid.Query)}}).Frame(c.cfg), (&pbft.StateFetch{Part: pbft.StateHead}).Frame(c.cfg, 0),
+		control.Packet{Body: &control.GetLineage{}}.Frame(control.AnyCluster)}
 	for _, m := range control.Messages() {
 		if strings.HasPrefix(fmt.Sprintf("%T", m), "*control.Get") {
 			frames = append(frames, control.Packet{Body: m}.Frame(c.cfg.Cluster))
@@ -364,5 +365,24 @@ func TestStandingOfKeys(t *testing.T) {
 		if x.version == 0 && p.standing(successor) != inUse {
 			t.Errorf("%s: the new key is not in use", name)
 		}
+	}
+}
+
+// A node that was down while its key was replaced learns that only through these frames.
+func TestRetiredKeyMayLearnWhatItHasMissed(t *testing.T) {
+	old, cfg := auth.PublicKey{1}, &pbft.Config{Epoch: 1}
+	n := &Node{peers: &peers{known: map[int][]transport.Key{0: {old, {2}}}}, replicas: []*replica{{first: &pbft.Config{}, cfg: cfg}}}
+	frames := []*wire.Frame{(&pbft.Probe{}).Frame(&pbft.Config{}), (&pbft.Epochs{}).Frame(&pbft.Config{Group: 1})}
+	for _, m := range []control.Message{&control.Hello{}, &control.GetDirectory{}, &control.DirectoryPage{}, &control.GetRoute{}} {
+		frames = append(frames, control.Packet{Body: m}.Frame(cfg.Cluster))
+	}
+	for i, f := range frames {
+		if !n.accepts(old, f) {
+			t.Errorf("frame %d is ignored", i)
+		}
+	}
+	// A control message names no epoch, so it must not pass for one of an earlier epoch.
+	if n.accepts(old, (&pbft.Probe{}).Frame(cfg)) || n.accepts(old, control.Packet{Body: &control.GetVitals{}}.Frame(cfg.Cluster)) {
+		t.Error("it may read the status of a group whose members have changed")
 	}
 }

@@ -273,6 +273,9 @@ func TestAllowedKeyMayLackTunnels(t *testing.T) {
 			t.Errorf("%s does not prevent a tunnel", name)
 			_ = conn.Close()
 		}
+		if server.mayKeep(&tunnel{conn: new(conn), key: client.id.Key()}) {
+			t.Errorf("%s does not end an open tunnel", name)
+		}
 	}
 }
 
