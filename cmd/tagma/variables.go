@@ -34,11 +34,14 @@ func variablesOf(cmd *cobra.Command, flag string) []string {
 	return names
 }
 
-// setVariablesOf returns those of a flag's variables that are set. The first one counts.
+// setVariablesOf returns those of a flag's variables that are set. The first one counts. An empty one with
+// etcd's name is not set, as in etcd: it would otherwise turn off what the configuration file has turned on.
 func setVariablesOf(cmd *cobra.Command, flag string) []string {
-	return slices.DeleteFunc(variablesOf(cmd, flag), func(variable string) bool {
-		_, set := os.LookupEnv(variable)
-		return !set
+	all := variablesOf(cmd, flag)
+	own := all[0]
+	return slices.DeleteFunc(all, func(variable string) bool {
+		value, set := os.LookupEnv(variable)
+		return !set || value == "" && variable != own
 	})
 }
 

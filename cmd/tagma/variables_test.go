@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"io/fs"
 	"maps"
 	"os"
@@ -46,6 +47,30 @@ func TestVariableOfAFlagsOwnNameComesFirst(t *testing.T) {
 	}
 	if got := ignoredVariables(cmd); len(got) != 1 || !strings.Contains(got[0], "TAGMA_TRUSTED_CA_FILE has no effect, because TAGMA_CACERT") {
 		t.Errorf("the warnings are %q", got)
+	}
+}
+
+func TestEmptyVariableOfEtcdsNameLeavesTheFileInForce(t *testing.T) {
+	t.Setenv("TAGMA_TRUSTED_CA_FILE", "")
+	t.Setenv("TAGMA_METRICS", "")
+	cmd := leaves(new(app).root())["gateway"]
+	if err := errors.Join(fromEnvironment(cmd), applyConfig(cmd, []byte("cacert: clients.pem\nmetrics: 127.0.0.1:9"))); err != nil {
+		t.Fatal(err)
+	}
+	if cacert, metrics := cmd.Flag("cacert").Value.String(), cmd.Flag("metrics").Value.String(); cacert != "clients.pem" || metrics != "" {
+		t.Errorf("--cacert is %q, and --metrics is %q", cacert, metrics)
+	}
+}
+
+func TestVariablesOfEtcdsNamesAffectOnlyTheGateway(t *testing.T) {
+	for alias := range etcdAliases {
+		t.Setenv("TAGMA_"+strings.ToUpper(strings.ReplaceAll(alias, "-", "_")), "1s")
+	}
+	for name, cmd := range leaves(new(app).root()) {
+		err := fromEnvironment(cmd)
+		if affected := slices.ContainsFunc(flagNames(cmd), cmd.Flags().Changed); err != nil || affected != (name == "gateway") {
+			t.Errorf("%s: affected %t: %v", name, affected, err)
+		}
 	}
 }
 
