@@ -81,7 +81,8 @@ func (h *Host) onProbe(key auth.PublicKey, p *pbft.Probe) bool {
 }
 
 // visibleEvidence removes the items that could show a key the data of keyspaces that it
-// may not read. Signed items hold digests, but the others are whatever a replica has sent.
+// may not read: unsigned ones are whatever a replica has sent. A signed item is shown even if it has
+// the requests of an invalid batch, because no client could prove that fault without them.
 func visibleEvidence(x *exec.Executor, key auth.PublicKey, items []*pbft.Evidence) []*pbft.Evidence {
 	if x.SeesAllData(key) {
 		return items

@@ -176,13 +176,14 @@ func TestOnlyWhatHoldsIsFiled(t *testing.T) {
 	}
 }
 
-func TestConfinedKeysSeeOnlySignedEvidence(t *testing.T) {
-	const free, confined, operator, member, retired = 1, 2, 3, 4, 5
+func TestOrdinaryClientsSeeOnlySignedEvidence(t *testing.T) {
+	const free, confined, operator, member, retired, archiver = 1, 2, 3, 4, 5, 6
 	l := newLone(t)
 	l.cfg.Members = []auth.PublicKey{{member}}
 	l.host.exec.Control().Policy = &directory.Policy{Operators: []auth.PublicKey{{operator}},
-		Clients: []directory.Client{{Key: auth.PublicKey{free}}, {Key: auth.PublicKey{confined}, Keyspaces: []string{"a"}}}}
-	for key, want := range map[byte]int{free: 2, confined: 1, operator: 2, member: 2, retired: 1} {
+		Clients: []directory.Client{{Key: auth.PublicKey{free}, Rights: directory.FounderRights},
+			{Key: auth.PublicKey{confined}, Keyspaces: []string{"a"}}, {Key: auth.PublicKey{archiver}, Rights: directory.Backup}}}
+	for key, want := range map[byte]int{free: 1, confined: 1, operator: 2, member: 2, retired: 1, archiver: 2} {
 		got := visibleEvidence(l.host.exec, auth.PublicKey{key}, []*pbft.Evidence{{Charge: pbft.ChargeEquivocation}, {Charge: pbft.ChargeJunk}})
 		if len(got) != want || !got[0].Charge.Signed() {
 			t.Errorf("key %d sees %v", key, got)

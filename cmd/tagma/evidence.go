@@ -12,7 +12,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -76,8 +75,7 @@ for tagma evidence verify.`,
 			return err
 		}
 		if out != "" {
-			outcome.Watch(ctx, out)
-			if err := asowner.WriteFile(out, v.conn.ExportEvidence(x.Roster, x.Item), 0o644); err != nil {
+			if err := x.Save(ctx, v.conn, out); err != nil {
 				return err
 			}
 		}

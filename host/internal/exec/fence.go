@@ -45,10 +45,10 @@ func (c *controlled) readOnlyClient(key auth.PublicKey) bool {
 	return !c.state.Policy.Client(key).Has(directory.Write)
 }
 
+// seesAllData is false for a mere client of all keyspaces, which may be unable to read anything without a login.
 func (c *controlled) seesAllData(key auth.PublicKey) bool {
 	policy := c.state.Policy
-	client := policy.Client(key)
-	return client != nil && len(client.Keyspaces) == 0 || slices.Contains(policy.Operators, key) || slices.Contains(c.x.epoch.Config.Members, key)
+	return policy.Client(key).Has(directory.Backup) || slices.Contains(policy.Operators, key) || slices.Contains(c.x.epoch.Config.Members, key)
 }
 
 func (c *controlled) throttled(q *pbft.Request) bool {

@@ -21,7 +21,8 @@ import (
 	"github.com/tagma-db/tagma/storage"
 )
 
-// Exhibit is an item of evidence, with the members to which its seats refer.
+// Exhibit is an item of evidence, with the members to which its seats refer. A witnessed one
+// may lack its Item, which replicas do not show to every key.
 type Exhibit struct {
 	client.Exhibit
 	Roster admin.Roster
@@ -31,7 +32,7 @@ type Exhibit struct {
 type Evidence struct {
 	Items           []Exhibit // by group, accused, charge and ID
 	Asked, Answered int       // replicas
-	Withheld        int       // items that were listed, and that no replica supplied
+	Withheld        int       // signed items that were listed, and that no replica supplied
 }
 
 // GatherEvidence fetches and verifies the evidence of all groups.
@@ -53,15 +54,19 @@ func groupEvidence(ctx context.Context, conn *admin.Conn, g *directory.Group, ti
 	}
 	asking, cancel := sshagent.WithTimeout(ctx, timeout)
 	defer cancel()
-	exhibits, roster := conn.Evidence(asking, g, probes)
+	e.add(conn.Evidence(asking, g, probes))
+	return e
+}
+
+// add keeps a witnessed item even without its content, which would prove no more than its listing does.
+func (e *Evidence) add(exhibits []client.Exhibit, roster admin.Roster) {
 	for _, x := range exhibits {
-		if x.Item == nil {
+		if x.Item == nil && x.Charge.Signed() {
 			e.Withheld++
 		} else {
 			e.Items = append(e.Items, Exhibit{x, roster})
 		}
 	}
-	return e
 }
 
 // PublicRecord is what an export needs of a cluster. An [admin.Conn] has it.
@@ -69,6 +74,15 @@ type PublicRecord interface {
 	Genesis() *client.Genesis
 	SaveHistory(dir string) error
 	ExportEvidence(admin.Roster, *pbft.Evidence) []byte
+}
+
+// Save writes one item to a file.
+func (x *Exhibit) Save(ctx context.Context, cluster PublicRecord, path string) error {
+	if x.Item == nil {
+		return advice.Refuse("give --dir the directory of an operator, or of a client with the backup right", "no replica shows this witnessed item to this key")
+	}
+	outcome.Watch(ctx, path)
+	return asowner.WriteFile(path, cluster.ExportEvidence(x.Roster, x.Item), 0o644)
 }
 
 // SaveEvidence creates dir with one file for each item, and the public files that verify them:

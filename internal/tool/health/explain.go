@@ -30,7 +30,7 @@ type ExhibitText struct {
 	Class   string      `json:"class"` // signed or witnessed
 	Proven  bool        `json:"proven"`
 	Problem string      `json:"problem,omitempty"` // why it is not
-	Message string      `json:"message"`           // kind of the accused's message
+	Message string      `json:"message"`           // kind of the accused's message; "-" if that is not shown
 	View    uint64      `json:"view"`
 	Seq     uint64      `json:"seq"`
 	Group   uint64      `json:"group"`
@@ -86,15 +86,23 @@ func Place(message string, view, seq uint64) (string, string) {
 // Explain is Summary with the item's messages, and with why they convict.
 func (x *Exhibit) Explain() ExhibitText {
 	t := x.Summary()
+	if x.Item == nil {
+		t.Why = []string{fmt.Sprintf("The reporting replicas say that replica %d sent them an invalid message. Trust that once f+1 replicas report such items.", t.Accused),
+			"The message may contain data, so they show it only to an operator's key, or to a client key with the backup right."}
+		return t
+	}
 	t.Why, t.Frames = reasons(x.Roster, x.Item), frames(x.Roster, x.Item)
 	return t
 }
 
 // Summary says whom an item accuses, and of what.
 func (x *Exhibit) Summary() ExhibitText {
-	view, seq := x.Item.Place()
 	t := ExhibitText{ID: hex.EncodeToString(x.ID[:]), Accused: x.Roster.Node(x.Culprit), Kind: x.Charge.String(), Class: "witnessed", Proven: x.Proven(),
-		Message: pbft.Kind(x.Item.Frames[0].Kind).String(), View: uint64(view), Seq: uint64(seq), Group: x.Roster.Config.Group}
+		Message: "-", Group: x.Roster.Config.Group}
+	if x.Item != nil {
+		view, seq := x.Item.Place()
+		t.Message, t.View, t.Seq = pbft.Kind(x.Item.Frames[0].Kind).String(), uint64(view), uint64(seq)
+	}
 	for _, seat := range x.Seen {
 		t.Seen = append(t.Seen, x.Roster.Node(seat))
 	}
