@@ -132,7 +132,7 @@ func (a api) conditions() {
 	send("GET", "If-Match", now, 200)
 	send("PUT", "If-Match", old+", W/"+now, 412)
 	send("PUT", "If-Match", "invalid", 400)
-	now = send("PUT", "If-Match", old+", "+now, 200).tag
+	send("PUT", "If-Match", old+", "+now, 200)
 	now = send("PUT", "If-None-Match", old, 200).tag
 	send("DELETE", "If-Match", old+`, "other"`, 412)
 	a.with("If-Match", old+", "+now).expect("DELETE "+key, "", 200, `"deleted":1`)
