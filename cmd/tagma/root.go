@@ -126,7 +126,7 @@ func firstLine(s string) string {
 // complain prints a command's error, if it has one, and returns its exit code.
 func (a *app) complain(cmd *cobra.Command, err error) int {
 	v := a.record.Judge(err)
-	v.Cause += configSources(cmd, v.Cause, v.Next)
+	v.Cause += configSources(cmd, v.Cause, v.Next) + variableSources(cmd, advice.Join(v.Cause, v.Next))
 	if cmd.Flag("via") != nil && !a.createsDir {
 		v.Next = a.forThisCluster(v.Next)
 		if errors.As(err, new(governance.PreviewError)) { // any other cause may repeat a key, a file or a server

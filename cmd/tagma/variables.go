@@ -59,6 +59,19 @@ func fromEnvironment(cmd *cobra.Command) error {
 	return nil
 }
 
+// variableSources returns a clause for each flag that an error mentions, and whose value is that of a variable
+// with etcd's name. A name such as TAGMA_KEY_FILE may have been meant for something else.
+func variableSources(cmd *cobra.Command, text string) (clauses string) {
+	words := strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" ,;:`", r) })
+	for _, name := range flagNames(cmd) {
+		set := setVariablesOf(cmd, name)
+		if len(set) > 0 && set[0] != variablesOf(cmd, name)[0] && os.Getenv(set[0]) == cmd.Flag(name).Value.String() && slices.Contains(words, "--"+name) {
+			clauses += fmt.Sprintf(" (the variable %s sets --%s)", set[0], name)
+		}
+	}
+	return clauses
+}
+
 // ignoredVariables returns a warning for each TAGMA_ variable that no command knows, or that another
 // overrides. One of another command gets none, because commands share their environment. Values may be secret.
 func ignoredVariables(cmd *cobra.Command) (warnings []string) {

@@ -74,6 +74,18 @@ func TestVariablesOfEtcdsNamesAffectOnlyTheGateway(t *testing.T) {
 	}
 }
 
+func TestErrorNamesTheVariableOfEtcdsName(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "c")
+	expectOutput(t, exitDone, "init --nodes 4 --dir "+dir)
+	t.Setenv("TAGMA_KEY_FILE", "key.pem")
+	for flags, named := range map[string]bool{"": true, " --cert-key other.pem": false} {
+		code, _, stderr := tagma(t, "", strings.Fields("gateway --listen 127.0.0.1:0 --dir "+dir+flags)...)
+		if code == exitDone || strings.Contains(stderr, "the variable TAGMA_KEY_FILE sets --cert-key") != named {
+			t.Errorf("with %q: exit code %d: %s", flags, code, stderr)
+		}
+	}
+}
+
 var variableWarnings = map[string]string{
 	"TAGMA_TRUSTED_CA=secret":      "warning: the variable TAGMA_TRUSTED_CA has no effect",
 	"TAGMA_keyspace=secret":        "TAGMA_keyspace has no effect",
