@@ -10,11 +10,13 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
 	"filippo.io/age"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -40,9 +42,23 @@ func newSchedule(t *testing.T, encrypted bool) *schedule {
 	s := &schedule{fixture: newFixture(t, scheduleKeys)}
 	if encrypted {
 		key := classicIdentity()
-		s.encrypted, s.identities, s.to = true, []age.Identity{key}, must(ParseRecipients([]string{key.Recipient().String()}))
+		s.encrypted, s.identities, s.to = true, []age.Identity{cachingIdentity{key, map[string][]byte{}}}, must(ParseRecipients([]string{key.Recipient().String()}))
 	}
 	return s
+}
+
+// cachingIdentity saves the key agreement for a file that it has opened before.
+type cachingIdentity struct {
+	age.Identity
+	keys map[string][]byte
+}
+
+func (c cachingIdentity) Unwrap(stanzas []*age.Stanza) (_ []byte, err error) {
+	id := stanzas[0].Args[0] + string(stanzas[0].Body)
+	if c.keys[id] == nil {
+		c.keys[id], err = c.Identity.Unwrap(stanzas)
+	}
+	return c.keys[id], err
 }
 
 func (s *schedule) fork() *schedule {
@@ -78,10 +94,26 @@ func (s *schedule) objects() []string {
 	return all
 }
 
-// needs reports whether a backup cannot be restored without a file.
-func (s *schedule) needs(name, object string) bool {
-	return object == name+"/"+indexFile ||
-		IsPart(object) && slices.ContainsFunc(must(s.Index(name)).Parts(), func(p Part) bool { return s.object(p) == object })
+// needs has the files without which each backup cannot be restored, by its name.
+type needs map[string][]string
+
+func (s *schedule) needs() needs {
+	all := needs{}
+	for _, name := range must(s.Names()) {
+		all[name] = []string{name + "/" + indexFile}
+		for _, p := range must(s.Index(name)).Parts() {
+			all[name] = append(all[name], s.object(p))
+		}
+	}
+	return all
+}
+
+// losesBest reports whether a prune has deleted the newest backup, or the newest that does without a file.
+func (all needs) losesBest(p Pruned, object string) bool {
+	names := slices.Sorted(maps.Keys(all))
+	slices.Reverse(names)
+	intact := slices.IndexFunc(names, func(name string) bool { return !slices.Contains(all[name], object) })
+	return slices.Contains(p.Deleted, names[0]) || intact >= 0 && slices.Contains(p.Deleted, names[intact])
 }
 
 // harms change the content of a file. nil removes it.
@@ -103,11 +135,12 @@ func (f *fixture) rewrite(object string, change func([]byte) []byte) {
 
 // survive damages a file, goes on with the schedule, and returns the number of the run that reports it.
 // That is 0 if the file has expired first, or if it is the ledger and has vanished.
-func (s *schedule) survive(object string, harm int) (runs int) {
-	what := fmt.Sprintf("harm %d to %s after hour %d", harm, object, s.time/3_600_000)
+// The count includes so many earlier runs, which have not opened the file.
+func (s *schedule) survive(object string, harm, earlier int) (runs int) {
+	what := fmt.Sprintf("harm %d to %s after hour %d", harm, object, int(s.time/3_600_000)-earlier)
 	s.rewrite(object, func(raw []byte) []byte { return harms[harm](raw, s.random.IntN(len(raw))) })
 	vanished := object == ledgerObject && !slices.Contains(must(s.FS.List(s.Path(ledgerDir))), ledgerFile)
-	for runs = 1; ; runs++ {
+	for runs = earlier + 1; ; runs++ {
 		if s.backUpHour(); s.damage != nil {
 			break
 		} else if vanished {
@@ -115,15 +148,10 @@ func (s *schedule) survive(object string, harm int) (runs int) {
 		} else if runs == ScrubPeriod {
 			s.t.Fatalf("%s is not reported", what)
 		}
-		names, intact := must(s.Names()), ""
-		for i := len(names) - 1; i >= 0 && intact == ""; i-- {
-			if !s.needs(names[i], object) {
-				intact = names[i]
-			}
-		}
+		needs := s.needs()
 		p, err := prune(s.Series, packaged)
-		if slices.Contains(p.Deleted, intact) || slices.Contains(p.Deleted, names[len(names)-1]) || err != nil && !errors.Is(err, errChecksum) {
-			s.t.Fatalf("after %s, the newest intact backup is %q, and a prune gives %+v, %v", what, intact, p, err)
+		if needs.losesBest(p, object) || err != nil && !errors.Is(err, errChecksum) {
+			s.t.Fatalf("after %s, a prune gives %+v, %v", what, p, err)
 		}
 		if !slices.Contains(s.objects(), object) {
 			s.requireRestorable(s.reader())
@@ -140,9 +168,15 @@ func (s *schedule) survive(object string, harm int) (runs int) {
 // repair follows a report of damage.
 func (s *schedule) repair(what string) {
 	names, files := must(s.Names()), s.objects()
+	checked := map[Part]error{}
 	damaged := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		x, err := s.Index(name)
-		return err == nil && !slices.ContainsFunc(x.Parts(), func(p Part) bool { return s.Check(p) != nil })
+		return err == nil && !slices.ContainsFunc(x.Parts(), func(p Part) bool {
+			if _, ok := checked[p]; !ok {
+				checked[p] = s.Check(p)
+			}
+			return checked[p] != nil
+		})
 	})
 	if slices.Contains(damaged, names[len(names)-1]) {
 		s.t.Fatalf("the backup that reports %s is damaged", what)
@@ -162,52 +196,90 @@ func (s *schedule) repair(what string) {
 	s.requireRestorable(s.reader())
 }
 
-// forEachHour calls try after each of 100 runs of a plain and an encrypted series.
-func forEachHour(t *testing.T, try func(s *schedule, hour int)) {
+func forEachKind(t *testing.T, run func(*schedule)) {
 	for name, encrypted := range map[string]bool{"plain": false, "encrypted": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newSchedule(t, encrypted)
-			for hour := 1; hour <= 100; hour++ {
-				if s.backUpHour(); s.damage != nil {
-					t.Fatalf("an intact series has %v", s.damage)
-				}
-				must(prune(s.Series, packaged))
-				try(s, hour)
-			}
+			run(newSchedule(t, encrypted))
 		})
 	}
 }
 
+const scheduleHours = 100
+
+// runIntact runs one hour. It returns the paths that it has opened, and the backups that the prune has met.
+func (s *schedule) runIntact() (opened *sync.Map, before needs, p Pruned) {
+	opened = &sync.Map{}
+	disk, series := s.FS, s.Series
+	s.FS = errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpOpen {
+			opened.Store(op.Path, true)
+		}
+		return nil
+	}))
+	if s.backUpHour(); s.damage != nil {
+		s.t.Fatalf("an intact series has %v", s.damage)
+	}
+	series.store, s.FS = dir{s.FS, s.String()}, disk
+	before = s.needs()
+	return opened, before, must(prune(series, packaged))
+}
+
 func TestDamageToSomeFilesIsReportedInTime(t *testing.T) {
-	forEachHour(t, func(s *schedule, hour int) {
-		if files := s.objects(); hour == 1 {
-			for i, object := range files {
-				s.fork().survive(object, 0)
-				s.fork().survive(object, 1+i%(len(harms)-1))
+	forEachKind(t, func(s *schedule) {
+		for hour := 1; hour <= scheduleHours; hour++ {
+			s.runIntact()
+			if files := s.objects(); hour == 1 {
+				for i, object := range files {
+					s.fork().survive(object, 0, 0)
+					s.fork().survive(object, 1+i%(len(harms)-1), 0)
+				}
+			} else if hour%25 == 0 {
+				s.fork().survive(files[s.random.IntN(len(files))], 0, 0)
 			}
-		} else if hour%25 == 0 {
-			s.fork().survive(files[s.random.IntN(len(files))], 0)
 		}
 	})
 }
 
 // It flips a bit in every file after every run, and does each other harm to a part of them.
+//
+// A flipped bit changes nothing until a run opens its file, so the intact series stands for the damaged one
+// until then. For example, if runs 5 and 29 open a part, one copy of the series from before run 29 serves
+// for the flips after runs 5 to 28, and it must meet the deadline of the first.
 func TestDamageToAnyFileIsReportedInTime(t *testing.T) {
 	testenv.LongTier(t)
-	forEachHour(t, func(s *schedule, hour int) {
-		s.t.Run(fmt.Sprint(hour), func(t *testing.T) {
-			base := s.fork()
-			base.t = t
-			files, latest := base.objects(), 0
-			for i, object := range files {
-				latest = max(latest, base.fork().survive(object, 0))
-				if harm := (i + hour) % (3 * len(harms)); harm > 0 && harm < len(harms) {
-					base.fork().survive(object, harm)
+	forEachKind(t, func(s *schedule) {
+		unopened := map[string]int{} // for each file with a flip, the runs since the first
+		flips, latest := 0, 0
+		for hour := 1; hour <= scheduleHours || len(unopened) > 0; hour++ {
+			before := s.fork()
+			opened, needs, p := s.runIntact()
+			files := s.objects()
+			s.requireRestorable(s.reader())
+			for _, object := range slices.Sorted(maps.Keys(unopened)) {
+				if _, ok := opened.Load(s.Path(object)); ok {
+					latest = max(latest, before.fork().survive(object, 0, unopened[object]))
+					delete(unopened, object)
+				} else if unopened[object]++; unopened[object] == ScrubPeriod || needs.losesBest(p, object) {
+					s.t.Fatalf("run %d deletes %v, and is number %d not to read %s", hour, p.Deleted, unopened[object], object)
+				} else if !slices.Contains(files, object) {
+					delete(unopened, object)
 				}
 			}
-			t.Logf("%d files; the latest report takes %d runs", len(files), latest)
-		})
+			if hour > scheduleHours {
+				continue
+			}
+			for i, object := range files {
+				if _, ok := unopened[object]; !ok {
+					unopened[object] = 0
+				}
+				if harm := (i + hour) % (3 * len(harms)); harm > 0 && harm < len(harms) {
+					s.fork().survive(object, harm, 0)
+				}
+			}
+			flips += len(files)
+		}
+		s.t.Logf("of %d flips, the latest is reported by run %d", flips, latest)
 	})
 }
 
