@@ -294,18 +294,28 @@ func TestTrafficOfALongSeries(t *testing.T) {
 	x := newSite(t, 1, 10_000).target("series", false, true)
 	b := x.backUp()
 	var most, mostWithShare, mostPruned float64
+	var ahead, mostAhead, largest int64 // bytes: read from the series beyond what is due, and written by one increment
 	for round := 1; round <= 50; round++ {
 		x.change()
-		share := x.percent(bytesOf(x.location+"/parts.age/*") / series.ScrubPeriod)
+		slice, indexes := bytesOf(x.location+"/parts.age/*")/series.ScrubPeriod, bytesOf(x.location+"/*/index")
+		share := x.percent(slice)
 		b = x.backUp()
+		// A small part is read at once, so one backup may exceed its share by a part if others have read less.
+		const ledgerAndNewestIndex = 64 << 10
+		excess := x.fromStore.Load() - (slice + b.Written + indexes + ledgerAndNewestIndex)
+		ahead, mostAhead, largest = ahead+excess, max(mostAhead, excess), max(largest, b.Written)
+		if ahead > 0 || excess > largest {
+			t.Errorf("backup %d reads %d bytes more of the series than its share and what it has written, and all so far %d", round, excess, ahead)
+		}
 		grown := 1 + float64(round)/100
 		most, mostWithShare = max(most, (x.fetchedPercent()-share)/grown), max(mostWithShare, x.fetchedPercent()/grown)
 		x.write(func(w *series.Writer) { must(w.Prune(series.Retention{Keep: 24})) })
 		mostPruned = max(mostPruned, x.fetchedPercent()/grown)
 	}
 	t.Logf("a backup fetches at most %.1f%% of the stored values, or %.1f%% with its share of the series, and a prune %.1f%%", most, mostWithShare, mostPruned)
-	if x.verify(b); most > 15 {
-		t.Error("a backup fetches more than 15% besides its share of the series")
+	t.Logf("a check exceeds its share by at most %.1f%%, and on average by %.1f%%", x.percent(mostAhead), x.percent(ahead/50))
+	if x.verify(b); most > 15 || mostPruned > 15 {
+		t.Error("a prune, or a backup besides its share of the series, fetches more than 15%")
 	}
 }
 
