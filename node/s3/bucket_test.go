@@ -169,3 +169,22 @@ func TestRefusedMarkerFailsTheCommandAndDamagesNothing(t *testing.T) {
 	requireError(t, f.prune(1), "AccessDenied")
 	f.requireNewest(value)
 }
+
+// S3 reveals that an object is missing only to those who may list the whole bucket.
+func TestReaderOfASeriesWithoutALedgerDoesNotAskForIt(t *testing.T) {
+	f := newFixture(t)
+	must(f.backUp(random(10)))
+	must(0, f.bucket().remove(t.Context(), ".checks/ledger"))
+	f.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if strings.HasSuffix(r.URL.Path, "/ledger") {
+			locals3.Refuse(w, http.StatusForbidden, "AccessDenied")
+			return
+		}
+		store.ServeHTTP(w, r)
+	})
+	s := f.series()
+	must(s.Names())
+	if _, err := s.KnownDamage(); err != nil {
+		t.Error(err)
+	}
+}
