@@ -270,12 +270,13 @@ func List(ctx context.Context, dir string, checksums bool, verified ...string) (
 		}
 		damage = errors.Join(damage, b.Damage)
 	}
+	err = cmp.Or(err, markMixed(s, names, list)) // first, since a refused write ends the use of a bucket
 	if unnoted := s.NoteDamage(damage); unnoted != nil {
 		for i := range list {
 			list[i].Unnoted = unnoted
 		}
 	}
-	return list, cmp.Or(err, markMixed(s, names, list))
+	return list, err
 }
 
 // markMixed sets Listed.Mixed. It reads the indexes again only if their clusters differ.
