@@ -18,12 +18,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"io"
 	"maps"
 	"slices"
 	"sync"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/node/internal/remote"
 )
 
@@ -194,7 +196,19 @@ func (x *Scrub) Damage() (damage []error) {
 // SaveDamage records what the Scrub has found, after a backup that has failed.
 func (w *Writer) SaveDamage() error { return w.noteDamage(errors.Join(w.scrub.Damage()...)) }
 
-// readBack reads the parts that a backup has published, and then stores the ledger if it has scrubbed.
+// saveScrub stores the ledger after a complete backup. A failure must not cost that backup, but it
+// counts as damage, because the next one would read the same slices again.
+func (w *Writer) saveScrub() {
+	if w.scrub == nil {
+		return
+	}
+	if err := w.saveLedger(w.scrub.ledger); err != nil {
+		cause, _ := advice.Split(err)
+		_ = w.scrub.Note(fmt.Errorf("%s was not replaced, so the check of the series does not advance (%s); allow backups to overwrite it", w.Path(ledgerObject), cause)) // it wraps no error
+	}
+}
+
+// readBack reads the parts that a backup has published.
 func (w *Writer) readBack(parts []Part) error {
 	err := remote.Limited(context.Background(), parallelReads, len(parts), func(_ context.Context, i int) error { // the store ends its reads
 		r, err := w.readWhole(parts[i])
@@ -205,8 +219,6 @@ func (w *Writer) readBack(parts []Part) error {
 	})
 	if err != nil { // a prune that has taken the lock may have deleted the part
 		return cmp.Or(w.locked.Confirm(), explainReadBack(err))
-	} else if w.scrub == nil {
-		return nil
 	}
-	return w.saveLedger(w.scrub.ledger)
+	return nil
 }

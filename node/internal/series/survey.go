@@ -23,7 +23,7 @@ func (s Series) survey(names []string) (all survey, _ error) {
 	if errors.Is(err, ErrInaccessible) {
 		return nil, err
 	} else if err != nil {
-		return nil, advice.Refuse("take a backup, which reads every file and replaces that one", "nothing was deleted, because the record of damaged files is lost: %w", err)
+		return nil, advice.Refuse("take a backup, which replaces that file, or delete it and run `tagma backup ls --check`", "nothing was deleted, because the record of damaged files is lost: %w", err)
 	}
 	checked := map[Part]error{}
 	for _, name := range names {
@@ -53,8 +53,8 @@ func (all survey) deletions(r Retention) ([]string, error) {
 	for _, b := range slices.Backward(all) {
 		switch {
 		case b.damage == nil || slices.Contains(r.Delete, b.name):
-		case errors.Is(b.damage, fs.ErrPermission) || errors.Is(b.damage, errFormat): // it may be intact
-			return nil, advice.Refuse("use a user and a build that can read it, or name the backup to delete it", "nothing was deleted, because backup %s cannot be checked: %w", b.name, b.damage)
+		case !provesLoss(b.damage):
+			return nil, advice.Refuse("repeat the command with a user and a build that can read it, delete the file if it is lost, or name the backup to delete it", "nothing was deleted, because backup %s cannot be checked: %w", b.name, b.damage)
 		case r.Damaged:
 			names = append(names, b.name)
 		default:
@@ -62,6 +62,12 @@ func (all survey) deletions(r Retention) ([]string, error) {
 		}
 	}
 	return names, nil
+}
+
+// provesLoss tells a missing or altered file from one that may be intact: an I/O error can
+// pass, and another user or build may be able to read it.
+func provesLoss(damage error) bool {
+	return slices.ContainsFunc([]error{fs.ErrNotExist, errSize, errChecksum, errMisplaced}, func(loss error) bool { return errors.Is(damage, loss) })
 }
 
 // partsExcept returns the names of the parts that the other backups need.

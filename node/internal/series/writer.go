@@ -168,6 +168,7 @@ func (w *Writer) Commit(x *Index) (name string, err error) {
 	if _, err := w.Index(name); err != nil {
 		return name, w.unconfirmed(name, err)
 	}
+	w.saveScrub()
 	return name, nil
 }
 
