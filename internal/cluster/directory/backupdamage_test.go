@@ -33,6 +33,21 @@ func TestOnlyItsOwnSeriesOrTimeClearsAReportOfDamage(t *testing.T) {
 	}
 }
 
+// A key with the backup right can record any report.
+func TestFalseReportsNeitherHideDamageNorStay(t *testing.T) {
+	for time, want := range map[int64]int{1: 5 + maxDamagedSeries - 1, 2 + damageMillis: 5} {
+		var all damageReports
+		for series := range uint64(maxDamagedSeries) {
+			all = append(all, SeriesDamage{1 + series, 1, time})
+		}
+		r := &BackupRecord{Time: 1, Groups: 1}
+		r.ReportDamage(&BackupRecord{Spare: codec.Spare(codec.Encode(&all))}, SeriesDamage{Files: 5})
+		if got := r.DamagedFiles(); got != want {
+			t.Errorf("after reports of time %d, %d files are damaged, want %d", time, got, want)
+		}
+	}
+}
+
 func FuzzBackupDamage(f *testing.F) {
 	f.Add(codec.Encode(&damageReports{{Series: 1, Files: 2, time: 3}}))
 	f.Fuzz(func(t *testing.T, spare []byte) {

@@ -76,3 +76,36 @@ func TestLedgerThatCannotBeReplacedIsReportedAndCostsNoBackup(t *testing.T) {
 		t.Errorf("the backups are %v, and the damage is %v", must(f.Names()), scrub.Damage())
 	}
 }
+
+// A reader takes no lock, so it may learn the size of one ledger and the content of the next.
+func TestLedgerThatIsBeingReplacedIsNoDamage(t *testing.T) {
+	f := newFixture(t, 10)
+	f.mustBackUpSparse()
+	reader, replace := f.Series, true
+	reader.store = dir{errorfs.Wrap(f.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpOpen && replace {
+			replace = false
+			f.mustBackUpSparse()
+		}
+		return nil
+	})), f.String()}
+	if _, err := reader.KnownDamage(); err != nil || replace {
+		t.Errorf("got %v, and the ledger is the same: %t", err, replace)
+	}
+}
+
+// The lock could make a scheduled backup fail.
+func TestOnlyNewDamageTakesTheLock(t *testing.T) {
+	f := newFixture(t, 10)
+	x, _ := f.mustBackUpSparse()
+	p := x.Chains[0].Layers[0].Part
+	f.flipByte(p, 30)
+	readOnly := f.failing(errorfs.OpLock, "", syscall.EROFS)
+	if err := readOnly.NoteDamage(f.Check(p)); !errors.Is(err, syscall.EROFS) {
+		t.Errorf("new damage gives %v", err)
+	}
+	must(0, f.NoteDamage(f.Check(p)))
+	if err := readOnly.NoteDamage(f.Check(p)); err != nil {
+		t.Errorf("known damage gives %v", err)
+	}
+}
