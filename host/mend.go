@@ -79,9 +79,9 @@ func (m *Mending) Continue(e directory.Epoch, logs []*pbft.Restore) error {
 		if _, size := r.state.Rows.Buffered(); size >= mendBytes {
 			r.Plane().saveSlot()
 		}
-		return !r.exec.Over() && r.err() == nil
+		return !r.exec.Over() && r.err() == nil && m.exec.Err() == nil
 	})
-	return r.err()
+	return cmp.Or(r.err(), m.exec.Err())
 }
 
 // Finish saves the state, and returns what it has lost.

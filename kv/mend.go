@@ -49,18 +49,22 @@ func (mender) Guess(rows machine.Rows, yield func([]byte)) {
 func (mender) Mend(k *loss.Keyspace) loss.Mended {
 	m := &mending{Keyspace: k, mended: newMended()}
 	call := machine.Call{Protocol: machine.ProtocolOf(k.Rows)}
-	if k.Restoring && (valueLength(k.Rows, restoredHeadKey) > 0 || len(k.Damage.Between(tagged(tagRestoredHead))) > 0) {
-		k.Void = true // it has only a part of its backup
-	}
-	if k.Void || !k.Damage.Empty() {
+	halfRestored := k.Restoring && (valueLength(k.Rows, restoredHeadKey) > 0 || len(k.Damage.Between(tagged(tagRestoredHead))) > 0)
+	if k.Void = k.Void || halfRestored; k.Void || !k.Damage.Empty() {
 		m.s = newStore(k.Rows, m.restoreHead(), call)
+		locked := m.s.locked()
+		if k.Void {
+			m.loseRules(&m.s, halfRestored) // the backup may have had authentication
+		}
+		if halfRestored {
+			m.ranges = []Interval{{End: []byte{0}}} // the rest of its backup
+		}
 		m.mendHeader()
 		m.mendAccess()
-		m.mendData()
+		if m.mendData(); locked { // or the end of its deletion would unlock it
+			m.s.rules = lockedRules
+		}
 		k.Rows.Set(headKey, m.s.head.appendTo(nil))
-	}
-	for _, key := range k.Doubtful {
-		m.giveUp(k.Rows, call, Put{Key: key})
 	}
 	return m.mended
 }
@@ -109,7 +113,7 @@ func (m *mending) restoreHead() head {
 	// An empty keyspace may be one that a Drop has locked.
 	if h.enabled = hasRoot || m.Damage.Lacks(rulesKey(rulesUser, Root)) || empty && h.shard == notAShard; h.enabled {
 		m.accessLost = true
-		m.note("whether authentication was enabled; it is enabled now")
+		m.note(lostAuthState)
 	}
 	return h
 }
@@ -174,7 +178,6 @@ func (m *mending) mendData() {
 	if m.s.shard == splitShard { // what it had not purged yet belongs to its children
 		m.keys, m.ranges = map[string]bool{}, nil
 	} else {
-		m.served = m.s.shard == servingShard
 		m.note(lostHistory)
 	}
 	m.s.compacted, m.s.swept, m.edited = m.s.revision, position{m.s.revision, sweptAll}, true

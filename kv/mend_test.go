@@ -209,6 +209,7 @@ func TestLostRowsGiveNoRights(t *testing.T) {
 			as(kv.Root, kv.Access{Do: kv.RoleAdd, Role: "reader"}), as(kv.Root, grant)}, kv.CodeDenied, "reader"},
 		{"who revokes a role", "\x08\x01admin", []kv.Op{as("admin", kv.Access{Do: kv.UserRevoke, User: "alice", Role: "reader"})}, kv.CodeDenied, "alice"},
 		{"who deletes a role", "\x08\x01admin", []kv.Op{as("admin", kv.Access{Do: kv.RoleDelete, Role: "reader"})}, kv.CodeDenied, "reader"},
+		{"who deletes the keyspace", "\x08\x01admin", []kv.Op{as("admin", kv.Drop{Lock: true})}, kv.CodeDenied, "alice"},
 		{"a user whose second add was refused", "\x08\x01alice", []kv.Op{as(kv.Root, kv.Access{Do: kv.UserAdd, User: "alice"}),
 			as(kv.Root, kv.Access{Do: kv.UserGrant, User: "alice", Role: "reader"})}, kv.CodeDenied, "alice"},
 	} {
@@ -220,7 +221,7 @@ func TestLostRowsGiveNoRights(t *testing.T) {
 		if anybody, alice := rest.do(read, 4).Code, rest.do(as("alice", read), 4).Code; anybody != kv.CodeNoUser || alice != c.alice {
 			t.Errorf("without %s, anybody gets %q and alice %q", c.name, anybody, alice)
 		}
-		if !slices.ContainsFunc(items, func(x loss.Item) bool { return strings.Contains(x.Name, c.listed) }) || listsKey(items, "k") {
+		if !slices.ContainsFunc(items, func(x loss.Item) bool { return strings.Contains(x.Name, c.listed) }) || listsKey(items, "k") != strings.HasSuffix(c.name, "keyspace") {
 			t.Errorf("without %s, the list is %q", c.name, items)
 		}
 	}
@@ -258,6 +259,10 @@ func TestUnfinishedRestoreIsNotServed(t *testing.T) {
 			kv.Machine{}.FinishRestore(r, machine.Call{Time: 2, Protocol: protocol.Newest})
 		}
 		items := kv.Machine{}.Mender().Mend(&loss.Keyspace{Rows: r, Restoring: true, Pause: func() {}}).Finish(r)
+		if open := r.do(kv.Range{Interval: kv.Key([]byte("k"))}, 3).Code == kv.CodeOK; open != finished || listsKey(items, "not loaded yet") == finished {
+			t.Errorf("finished %t: anybody may read: %t, and the list is %q", finished, open, items)
+		}
+		kv.Machine{}.ResetAccess(r)
 		if kept := len(r.pairs(3)) == 1; kept != finished || listsKey(items, "k") == finished {
 			t.Errorf("finished %t: the key is kept: %t, and the list is %q", finished, kept, items)
 		}

@@ -29,11 +29,13 @@ type mended struct {
 	leasesLost  bool
 	accessLost  bool // an operation may be refused that was allowed
 	rulesHidden bool // users or roles are lost without their names
-	served      bool // it was a shard that had not split
 	edited      bool // its history no longer tells how its keys came about
 }
 
-const lostHistory = "its history before the recovery"
+const (
+	lostHistory   = "its history before the recovery"
+	lostAuthState = "whether authentication was enabled; it is enabled now"
+)
 
 func newMended() *mended {
 	return &mended{keys: map[string]bool{}, users: map[string]bool{}, roles: map[string]bool{}, recounted: map[string]bool{}, exactUpTo: maxRevision}
@@ -86,8 +88,10 @@ func (m *mended) uncertain(c Compare) bool {
 // caused reports whether the loss may be the cause of a refusal.
 func (m *mended) caused(code Code) bool {
 	switch code {
-	case CodeCompacted, CodeFutureRevision, CodeSplit, CodeNoShard:
+	case CodeCompacted, CodeFutureRevision, CodeNoShard:
 		return m.edited
+	case CodeOldRevision:
+		return m.exactUpTo < maxRevision
 	case CodeLeaseNotFound:
 		return m.leasesLost
 	case CodeNoUser, CodeNotLoggedIn, CodeDenied, CodeNoRoot:
@@ -103,11 +107,11 @@ func decodeBare(b []byte) Op {
 }
 
 // Repeat implements loss.Mended.
-func (m *mended) Repeat(rows machine.Rows, call machine.Call, execute func() []byte) {
+func (m *mended) Repeat(rows machine.Rows, call machine.Call, execute func() []byte) (certain bool) {
 	op, before := decodeBare(call.Op), readHead(rows).revision
 	if m.depends(op) {
 		m.giveUp(rows, call, op)
-		return
+		return false
 	}
 	raw := execute()
 	if raw == nil { // a prepared part, which has only writes
@@ -116,7 +120,9 @@ func (m *mended) Repeat(rows machine.Rows, call machine.Call, execute func() []b
 		m.settle(op, result.Reply, before)
 	} else if m.caused(result.Code) {
 		m.giveUp(rows, call, op)
+		return false
 	}
+	return true
 }
 
 // settle ends the loss of the keys that an operation has written or deleted after a revision.
@@ -172,6 +178,9 @@ func (m *mended) giveUp(rows machine.Rows, call machine.Call, op Op) {
 }
 
 func (m *mended) discard(s *store, op Op) {
+	if s.shard == splitShard && !worksOnPointer(op) {
+		return // it was refused, and sent on to a child
+	}
 	switch op := withoutTable(op).(type) {
 	case Put:
 		m.discardKeys(s, Key(op.Key), 0)
@@ -180,6 +189,7 @@ func (m *mended) discard(s *store, op Op) {
 		m.discardKeys(s, op.Interval, 0)
 	case Drop:
 		m.discardKeys(s, allKeys, 0)
+		m.loseRules(s, op.Lock)
 	case Revoke:
 		m.discardKeys(s, allKeys, op.ID)
 	case Grant:
@@ -192,7 +202,6 @@ func (m *mended) discard(s *store, op Op) {
 			m.discard(s, Put{Key: e.KV.Key})
 		}
 	case Prepare:
-		m.note("its part in a transaction across keyspaces, whose other parts may be missing too")
 		m.discard(s, op.Part)
 	case Txn:
 		for _, inner := range slices.Concat(op.Then, op.Else) {
@@ -208,8 +217,7 @@ func (m *mended) discardKeys(s *store, i Interval, lease int64) {
 	m.shift(s.revision)
 	m.edited = true
 	if s.shard == splitShard {
-		m.note(loss.DuringSplit)
-		return
+		return // its children have the keys
 	}
 	var keys [][]byte
 	if lease != 0 {
@@ -244,6 +252,22 @@ func (m *mended) discardAccess(s *store, op Access) {
 	m.accessLost, s.rules = true, s.rules+1
 }
 
+// loseRules deletes all users and roles. With lock it also enables authentication.
+func (m *mended) loseRules(s *store, lock bool) {
+	for _, name := range s.names(rulesUser) {
+		m.loseUser(s, name)
+	}
+	for _, name := range s.names(rulesRole) {
+		m.roles[name] = true
+		s.rows.Delete(rulesKey(rulesRole, name))
+	}
+	if lock && !s.enabled {
+		s.enabled = true
+		m.note(lostAuthState)
+	}
+	m.accessLost, s.rules = true, s.rules+1
+}
+
 func (m *mended) loseUser(s *store, name string) {
 	m.users[name] = true
 	s.rows.Delete(rulesKey(rulesUser, name))
@@ -256,8 +280,6 @@ func (m *mended) Finish(rows machine.Rows) (items []loss.Item) {
 		Machine{}.Bump(rows, machine.Bump{By: 2, Compact: true})
 		if readHead(rows).shard != splitShard {
 			m.note(lostHistory)
-		} else if m.served { // its children know nothing of the loss
-			m.note(loss.DuringSplit)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(m.keys)) {

@@ -147,6 +147,9 @@ func (c *controlled) runTask(t *tracked) (changed [][]byte) {
 		return c.runRestore(t, order)
 	}
 	if order, number, ok := c.state.Split(); ok {
+		if c.x.mending.holdsSplit(t.split) {
+			return nil
+		}
 		return c.runSplit(t, order, number)
 	}
 	task, pending := c.state.Task()

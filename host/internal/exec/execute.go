@@ -42,6 +42,7 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 		g.bytes, g.boundary, g.since = 0, g.Seq, g.Time
 	}
 	x.endTrail(t.trail)
+	x.mending.review(t, changed)
 	return out
 }
 
@@ -117,7 +118,7 @@ func (x *Executor) admitRequest(space *scoped, q *pbft.Request) *session {
 func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 	space, damaged := t.scope(q.Keyspace, partSessions), x.mending.keyspace(t, q.Keyspace)
 	s := x.admitRequest(space, q)
-	damaged.admitted(x, t, q, s)
+	x.mending.admitted(t, damaged, q, s)
 	if s.verdict != verdictRun {
 		return
 	}

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
@@ -16,7 +15,6 @@ import (
 	"github.com/tagma-db/tagma/internal/state/loss"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -31,7 +29,7 @@ import (
 //     machine mend its own rows. A machine that is no loss.Mender loses the whole keyspace.
 //
 // The caller then executes the later slots, in which the operations of those keyspaces pass through
-// their loss.Mended, and calls Finish. The roots of such a state match no signed one.
+// their loss.Mended (mendreplay.go), and calls Finish. The roots of such a state match no signed one.
 //
 // For example, one block had a keyspace's usage row, a session and its first ten keys. The usage row is
 // counted anew, the session gets a record with which its later requests run and then expires, and the keys are listed.
@@ -47,25 +45,37 @@ type Mending struct {
 	agenda    map[wire.Digest]agenda // what the due index said of each keyspace
 	keyspaces map[wire.Digest]*mendedKeyspace
 	items     []loss.Item // of no one keyspace
+
+	split       heldSplit
+	tasksDone   uint64 // in the saved state
+	restoreLost bool   // rows of a staged restore may be lost
+	err         error  // see Err
 }
 
 // agenda is a keyspace's entries in the due index.
 type agenda struct {
-	name    []byte
-	urgent  bool // it is being deleted, or has a large delete to finish
-	open    bool // it has open transactions
-	entries [][]byte
+	name     []byte
+	urgent   bool // it is being deleted, or has a large delete to finish
+	open     bool // it has open transactions
+	enlisted bool // in a staged restore
+	entries  [][]byte
 }
 
 // mendedKeyspace is a keyspace that has lost rows.
 type mendedKeyspace struct {
+	of       *Mending
+	name     []byte      // empty if it is lost
 	machine  loss.Mended // nil if the whole keyspace is given up
 	sessions sessionLoss
 	notes    []string
+
+	altered    bool // its machine's rows differ from those of the old group
+	ledgerLost bool
+	restore    control.RestoreState // in the saved state
 }
 
 // Mend begins a Mending. c is the newest certified copy of the directory. save stores what is written
-// so far, as the state of the same slot. The error is group.ErrControlLost.
+// so far, as the state of the same slot. The error is group.ErrControlLost, or that of Err.
 func (x *Executor) Mend(d loss.Damage, mender loss.Mender, c *directory.Copy, save func()) (*Mending, error) {
 	m := &Mending{x: x, mender: mender, damage: d, save: save, agenda: map[wire.Digest]agenda{}, keyspaces: map[wire.Digest]*mendedKeyspace{}}
 	t := x.track()
@@ -75,14 +85,15 @@ func (x *Executor) Mend(d loss.Damage, mender loss.Mender, c *directory.Copy, sa
 	}
 	x.state.Replace(x.state.Record)
 	m.readAgenda(t)
+	m.readTask(t)
 	for _, hash := range m.damagedKeyspaces(t) {
 		m.mendKeyspace(t, hash, m.pauser(t))
 	}
-	m.restartSplit(t)
 	m.mendDueIndex(t)
 	m.commit(t)
 	x.mending = m
-	return m, nil
+	m.review(x.track(), nil)
+	return m, m.err
 }
 
 func (m *Mending) commit(t *tracked) {
@@ -117,7 +128,10 @@ func (m *Mending) guess(t *tracked, c *directory.Copy) {
 			values[digest] = bytes.Clone(value)
 		}
 	}
-	if group.Guess(c, try); m.mender != nil {
+	if !m.damage.Within(prefixOf(internalHashes[1], partMachine)).Empty() {
+		group.Guess(c, try)
+	}
+	if m.mender != nil {
 		m.x.eachOffline(t, m.save, func(hash wire.Digest) { m.mender.Guess(t.scopeOf(hash, partMachine), try) })
 	}
 	m.damage.Rows = slices.DeleteFunc(m.damage.Rows, func(r loss.Row) bool {
@@ -150,7 +164,7 @@ func (m *Mending) readAgenda(t *tracked) {
 		a := m.agenda[sha256.Sum256(name)]
 		a.name, a.entries = name, append(a.entries, bytes.Clone(key))
 		a.urgent = a.urgent || key[0] == rowDueAt && bytes.Compare(key, indexKey(rowDueAt, m.x.state.Time/2, nil)) < 0 // long before any deadline
-		a.open = a.open || key[0] == rowLedgerOpen
+		a.open, a.enlisted = a.open || key[0] == rowLedgerOpen, a.enlisted || key[0] == rowEnlisted
 		m.agenda[sha256.Sum256(name)] = a
 		return true
 	})
@@ -186,6 +200,10 @@ func (m *Mending) damagedKeyspaces(t *tracked) (hashes []wire.Digest) {
 	return slices.Compact(hashes)
 }
 
+func (m *Mending) mendedHashes() []wire.Digest {
+	return slices.SortedFunc(maps.Keys(m.keyspaces), compareDigests)
+}
+
 func compareDigests(a, b wire.Digest) int { return bytes.Compare(a[:], b[:]) }
 
 // hashBound returns the keyspace's hash in a bound of the engine's keys, padded.
@@ -198,7 +216,7 @@ func hashBound(key []byte) []byte {
 
 func (m *Mending) mendKeyspace(t *tracked, hash wire.Digest, pause func()) *mendedKeyspace {
 	own, data := m.part(t, hash, partSessions, pause), m.part(t, hash, partMachine, pause)
-	k := &mendedKeyspace{sessions: mendSessions(own)}
+	k := &mendedKeyspace{of: m, sessions: mendSessions(own)}
 	if m.keyspaces[hash] = k; isInternal(hash) {
 		return k
 	}
@@ -207,50 +225,59 @@ func (m *Mending) mendKeyspace(t *tracked, hash wire.Digest, pause func()) *mend
 	data.Busy = a.urgent || indexLost
 	data.Void = usageLost && data.Busy // it may be half deleted
 	data.Restoring = usageLost && own.Damage.Lacks(restoreKey)
-	if stage := t.restoreState(hash).Stage; usageLost && (stage == control.Clearing || stage == control.Loading) {
-		u.deleting = true
+	if k.restore = t.restoreState(hash); usageLost {
+		u.name, u.unborn = a.name, m.split.progress.builds(a.name)
+		u.deleting, u.enlisted = u.unborn || k.restore.Unfinished(), a.enlisted
 	}
-
-	_, staged := own.Rows.Get([]byte{rowStaging})
-	if lost := own.Damage.Between([]byte{rowStaging}, nil); len(lost) > 0 || staged && (usageLost || own.Damage.Hides([]byte{rowStaging}, nil)) || u.enlisted && !staged {
-		own.Clear([]byte{rowStaging}, nil)
-		m.dropEntries(t, hash, rowUploading, rowEnlisted)
-		data.Void, u.enlisted = data.Void || u.deleting, false
-		k.notes = append(k.notes, "the state of its restore")
-	}
-	deleted, locked, complete := twophase.Mend(own)
-	if deleted {
+	k.name, k.altered = u.name, data.Void || !data.Damage.Empty()
+	m.mendRestore(t, k, u, own)
+	if k.ledgerLost = twophase.Damaged(own); k.ledgerLost {
+		if a.open || indexLost && twophase.MayBeOpen(own) {
+			m.refuse(k.name, "has lost the records of unfinished transactions across keyspaces")
+		}
+		twophase.Delete(own)
 		m.dropEntries(t, hash, rowLedgerDue, rowLedgerOpen)
-		data.Doubtful, data.Void = locked, data.Void || !complete && (a.open || indexLost)
 	}
-	if deleted && a.open {
-		k.notes = append(k.notes, "its unfinished transactions across keyspaces, which may be applied elsewhere")
+	u.transacts = !k.ledgerLost && (u.transacts || usageLost && twophase.Exists(own.Rows))
+	if t.has(protocol.Metering) {
+		saveUndamagedUsage(t, u, data.Damage)
 	}
-	u.transacts = !deleted && (u.transacts || usageLost && twophase.Exists(own.Rows))
 
-	if m.mender != nil {
+	if u.unborn { // its split is held, and then begins again
+		k.machine = untouched{}
+	} else if m.mender != nil {
 		k.machine = m.mender.Mend(data)
-	} else if data.Void || !data.Damage.Empty() || len(locked) > 0 || k.sessions.hidden {
+	} else if k.altered = k.altered || k.sessions.hidden; k.altered {
 		data.Clear(nil, nil)
 	} else {
 		k.machine = untouched{}
 	}
-	if usageLost {
-		u.name = a.name
-	}
-	m.saveMendedUsage(t, u, usageLost || data.Void || !data.Damage.Empty() || len(locked) > 0)
+	k.altered = k.altered || data.Void
 	return k
 }
 
-func (m *Mending) saveMendedUsage(t *tracked, u *usage, recount bool) {
-	if !t.has(protocol.Metering) {
-		return
+// mendRestore deletes the pages of a staged restore if some are lost. It refuses if the loss has hit a restore that may replace the keyspace.
+func (m *Mending) mendRestore(t *tracked, k *mendedKeyspace, u *usage, own *loss.Keyspace) {
+	_, staged := own.Rows.Get([]byte{rowStaging})
+	lost := len(own.Damage.Between([]byte{rowStaging}, nil)) > 0 || own.Damage.Hides([]byte{rowStaging}, nil) && (staged || u.enlisted)
+	if lost && u.enlisted || k.restore.Unfinished() && (k.altered || own.Damage.Lacks(continuedKey)) || u.deleting && !u.unborn && own.Damage.Lacks(restoreKey) {
+		m.refuse(k.name, beingRestored)
 	}
-	if recount {
-		u.bytes, u.counted, u.cursor = 0, false, nil
+	if lost {
+		own.Clear([]byte{rowStaging}, nil)
+		m.dropEntries(t, u.hash, rowUploading, rowEnlisted)
+		k.notes = append(k.notes, "the pages that were uploaded to restore it")
 	}
-	for !u.counted {
-		u.count(t)
+	m.restoreLost = m.restoreLost || own.Damage.Touches([]byte{rowStaging}, nil)
+}
+
+// saveUndamagedUsage keeps the size that a keyspace had, so that its quota admits no write that it has refused. Finish counts again.
+func saveUndamagedUsage(t *tracked, u *usage, d loss.Damage) {
+	if !u.counted {
+		recount(t, u)
+		for _, r := range d.Rows {
+			u.bytes += int64(len(r.Key) + r.Length)
+		}
 	}
 	if len(u.name) == 0 && u.hash == sha256.Sum256([]byte(defaultKeyspace)) {
 		u.name = []byte(defaultKeyspace)
@@ -258,31 +285,29 @@ func (m *Mending) saveMendedUsage(t *tracked, u *usage, recount bool) {
 	t.scopeOf(u.hash, partSessions).Set(usageKey, u.encode())
 }
 
-// defaultKeyspace is the only name that can be guessed from its hash.
-const defaultKeyspace = "default"
-
-// untouched is the loss.Mended of a keyspace whose machine has lost nothing.
-type untouched struct{}
-
-func (untouched) Repeat(_ machine.Rows, _ machine.Call, execute func() []byte) { execute() }
-func (untouched) Doubt(machine.Rows, machine.Call)                             {}
-func (untouched) Finish(machine.Rows) []loss.Item                              { return nil }
-
-// restartSplit makes a split begin again if the shard or one of its copies has been mended.
-func (m *Mending) restartSplit(t *tracked) {
-	var s splitting
-	if raw, ok := m.x.env(t).Control.Get(splitKey); ok {
-		codec.MustDecode(raw, &s)
-	}
-	if s.stage == stageCopying && slices.ContainsFunc(s.names, func(name []byte) bool { return m.keyspaces[sha256.Sum256(name)] != nil }) {
-		m.x.dropSplit(t)
-		m.items = append(m.items, loss.Item{Keyspace: string(s.names[0]), Hash: sha256.Sum256(s.names[0]), Kind: loss.Other, Name: loss.DuringSplit})
+func recount(t *tracked, u *usage) {
+	for u.bytes, u.counted, u.cursor = 0, false, nil; !u.counted; {
+		u.count(t)
 	}
 }
 
+// defaultKeyspace is the only name that can be guessed from its hash.
+const defaultKeyspace = "default"
+
+// untouched is the loss.Mended of a keyspace whose machine has lost nothing that it needs.
+type untouched struct{}
+
+func (untouched) Repeat(_ machine.Rows, _ machine.Call, execute func() []byte) bool {
+	execute()
+	return true
+}
+
+func (untouched) Doubt(machine.Rows, machine.Call) {}
+func (untouched) Finish(machine.Rows) []loss.Item  { return nil }
+
 // mendDueIndex enters the mended keyspaces in the due index again, or all if it is damaged itself.
 func (m *Mending) mendDueIndex(t *tracked) {
-	hashes := slices.SortedFunc(maps.Keys(m.keyspaces), compareDigests)
+	hashes := m.mendedHashes()
 	if index := m.part(t, internalHashes[0], partMachine, func() {}); !index.Damage.Empty() {
 		index.Clear([]byte{rowDueOf}, []byte{rowDueAt + 1})
 		hashes = nil
@@ -308,62 +333,11 @@ func (m *Mending) nameOf(t *tracked, hash wire.Digest) []byte {
 	return m.agenda[hash].name
 }
 
-// keyspace returns nil unless the state has lost rows of a keyspace. One that lies wholly in a lost span shows only now.
-func (m *Mending) keyspace(t *tracked, name []byte) *mendedKeyspace {
-	if m == nil {
-		return nil
-	}
-	hash := sha256.Sum256(name)
-	k := m.keyspaces[hash]
-	if k == nil && m.damage.Hides(prefixOf(hash, partSessions), prefixOf(hash, partMachine+1)) {
-		k = m.mendKeyspace(t, hash, func() {})
-	}
-	return k
-}
-
-// execute is executeLimited in a keyspace that may be damaged. k may be nil.
-func (k *mendedKeyspace) execute(m machine.Machine, rows *scoped, call machine.Call) (result []byte, status pbft.ReplyStatus) {
-	if k == nil {
-		return executeLimited(m, rows, call)
-	}
-	if status = pbft.Refused; k.machine != nil {
-		k.machine.Repeat(rows, call, func() []byte {
-			result, status = executeLimited(m, rows, call)
-			return append([]byte{}, result...)
-		})
-	}
-	return result, status
-}
-
-// commitPart is twophase.Machine.CommitPart in a keyspace that may be damaged. k may be nil.
-func (k *mendedKeyspace) commitPart(m twophase.Machine, rows *scoped, call machine.Call) {
-	if k == nil {
-		m.CommitPart(rows, call)
-	} else if k.machine != nil {
-		k.machine.Repeat(rows, call, func() []byte {
-			m.CommitPart(rows, call)
-			return nil
-		})
-	}
-}
-
-// admitted follows admitRequest. A request whose session only seems to have expired may have run before. k may be nil.
-func (k *mendedKeyspace) admitted(x *Executor, t *tracked, q *pbft.Request, s *session) {
-	if k == nil || k.machine == nil || !k.sessions.hidden || !s.fresh || s.status != pbft.Expired {
-		return
-	}
-	call := x.authority().orderedCall(t, q)
-	q.Each(func(op []byte) {
-		call.Op = op
-		k.machine.Doubt(t.metered(q.Keyspace), call)
-	})
-}
-
 // Finish follows the last slot, and returns what is lost, by keyspace.
 func (m *Mending) Finish() (items []loss.Item) {
 	x, t := m.x, m.x.track()
 	x.mending = nil
-	for _, hash := range slices.SortedFunc(maps.Keys(m.keyspaces), compareDigests) {
+	for _, hash := range m.mendedHashes() {
 		k := m.keyspaces[hash]
 		ended := k.sessions.end(x, t.scopeOf(hash, partSessions))
 		if isInternal(hash) {
@@ -397,8 +371,11 @@ func (m *Mending) finishKeyspace(t *tracked, hash wire.Digest, k *mendedKeyspace
 	}
 	if k.machine == nil {
 		items = []loss.Item{{Kind: loss.Other, Name: "all its data, because its state machine cannot do without single rows"}}
-	} else if rows.usage == nil || !rows.usage.deleting || t.loading(hash) { // else its data was on its way out
+	} else if rows.usage == nil || !rows.usage.deleting { // else its data was on its way out
 		items = k.machine.Finish(rows)
+	}
+	if u := rows.usage; u != nil && k.altered && u.bytes != 0 { // the head of a deleted keyspace does not count
+		recount(t, u)
 	}
 	for _, note := range k.notes {
 		items = append(items, loss.Item{Kind: loss.Other, Name: note})

@@ -6,5 +6,5 @@
 // and the operator gets the [Item] list.
 //
 // The one rule: whatever is not certain to be current is deleted and listed. A loss never
-// gives a right back, and exposes no older value unless an item says so.
+// gives a right back or exposes an older value. Where it could, the recovery fails with [ErrUnlistable].
 package loss

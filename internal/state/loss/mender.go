@@ -2,6 +2,7 @@ package loss
 
 import (
 	"bytes"
+	"errors"
 
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
@@ -20,8 +21,8 @@ const (
 	Other Kind = "other" // Item.Name is a sentence
 )
 
-// DuringSplit describes the loss of a shard whose split has taken another course than before the damage.
-const DuringSplit = "perhaps its last writes, because it was splitting; its keys may have older values"
+// ErrUnlistable says that a loss may leave wrong values behind whose keys cannot be named.
+var ErrUnlistable = errors.New("its loss cannot be listed key by key")
 
 // Item is something that a recovery gives up.
 type Item struct {
@@ -43,10 +44,8 @@ type Keyspace struct {
 	Busy bool
 	// Restoring says that the host cannot tell whether a restore was unfinished.
 	Restoring bool
-	// Void says that none of the data is certain to be current.
+	// Void says that none of the data or access rules is certain to be current.
 	Void bool
-	// Doubtful are keys that a lost transaction may have changed.
-	Doubtful [][]byte
 
 	// Pause lets the host save what is written. It must not be called during a scan.
 	Pause func()
@@ -90,8 +89,8 @@ type Mender interface {
 // Mended is a keyspace on which the operations that the logs have after the damaged state are repeated.
 type Mended interface {
 	// Repeat calls execute, which returns the result, unless the effect of the operation depends on
-	// something lost. Then it gives up whatever the operation may have changed.
-	Repeat(rows machine.Rows, call machine.Call, execute func() []byte)
+	// something lost. Then it gives up whatever the operation may have changed, and reports false.
+	Repeat(rows machine.Rows, call machine.Call, execute func() []byte) (certain bool)
 	// Doubt gives that up for an operation that may or may not have run.
 	Doubt(rows machine.Rows, call machine.Call)
 	// Finish follows the last operation. The caller names the items' group and keyspace.

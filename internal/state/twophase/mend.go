@@ -5,21 +5,21 @@ import (
 	"github.com/tagma-db/tagma/machine"
 )
 
-// Mend deletes a ledger that has lost rows, and reports whether it had. k is its keyspace's session part.
-// It returns the keys that were locked for writing, whose transactions may have committed, and whether it knows all.
-func Mend(k *loss.Keyspace) (deleted bool, locked [][]byte, complete bool) {
-	lo, hi := []byte{rowHead}, []byte{rowQueue + 1}
-	if !k.Damage.Touches(lo, hi) {
-		return false, nil, true
-	}
-	from, to := []byte{rowWriteLock}, []byte{rowWriteLock + 1}
-	k.Each(from, to, func(key, _ []byte) { locked = append(locked, key[1:]) })
-	for _, r := range k.Damage.Between(from, to) {
-		locked = append(locked, r.Key[1:])
-	}
-	k.Clear(lo, hi)
-	return true, locked, !k.Damage.Hides(from, to)
+// Damaged reports whether a ledger may have lost rows. k is its keyspace's session part.
+func Damaged(k *loss.Keyspace) bool { return k.Damage.Touches([]byte{rowHead}, []byte{rowQueue + 1}) }
+
+// MayBeOpen reports whether a damaged ledger has or may have lost the record of an open transaction.
+func MayBeOpen(k *loss.Keyspace) (open bool) {
+	lo, hi := []byte{rowRecord}, []byte{rowRecord + 1}
+	k.Rows.Scan(lo, hi, func(_, _ []byte) bool {
+		open = true
+		return false
+	})
+	return open || k.Damage.Touches(lo, hi)
 }
+
+// Delete deletes what is left of a damaged ledger.
+func Delete(k *loss.Keyspace) { k.Clear([]byte{rowHead}, []byte{rowQueue + 1}) }
 
 // Exists reports whether the session part of a keyspace has a ledger.
 func Exists(rows machine.Rows) bool {

@@ -3,6 +3,7 @@ package recovery
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/tagma-db/tagma/host"
@@ -50,7 +51,8 @@ func (c *stoppedCluster) merge(g *directory.Group, replicas []*replica) (*workco
 		mended, err = c.mend(g, replicas, s)
 		return err
 	}); {
-	case errors.Is(failure, group.ErrControlLost) && g.ID != 0: // --accept-empty gives it up
+	case g.ID != 0 && (errors.Is(failure, group.ErrControlLost) || errors.Is(failure, loss.ErrUnlistable)): // --accept-empty gives it up
+		c.unusable = append(c.unusable, fmt.Sprintf("the damaged state of group %d cannot be used: %v", g.ID, failure))
 		return nil, host.ErrNoState
 	case failure != nil:
 		return nil, advice.Refuse("give the directories of more nodes, even outdated ones, or restore a backup with `tagma restore`",

@@ -77,6 +77,7 @@ func survivorsOf(m machine.Machine, dirs []string, operator string, acceptDamage
 			return nil, err
 		}
 		err = c.complete(s)
+		s.LostItems = append(s.LostItems, c.unusable...)
 		s.HasAllSlots, s.Complete = s.Complete, s.Complete && len(s.LostData) == 0
 		return s, err
 	}

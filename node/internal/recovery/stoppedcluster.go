@@ -29,7 +29,8 @@ type stoppedCluster struct {
 	newest  *directory.Copy // of those that the nodes have saved
 	last    *pbft.Config    // the last epoch of group 0 that a node or the operator knows; rootRow sets it
 
-	acceptDamage bool // see NewCluster
+	acceptDamage bool     // see NewCluster
+	unusable     []string // why it has not helped some groups
 
 	parts    map[uint64]workcopy.Part // by group: its merged state, in a closed store
 	states   []*group.State           // of those
