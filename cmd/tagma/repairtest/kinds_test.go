@@ -53,10 +53,10 @@ func newVaried(t *testing.T) *varied {
 	return c
 }
 
-// damaged returns a copy of the node's directory that lacks some rows. lose gets each row's key and position.
-func (c *varied) damaged(lose func(key []byte, at int) bool) (dir string, rows, lost int) {
+// damagedCopy returns a copy of a node's directory that lacks some rows. lose gets each row's key and position.
+func (c *cluster) damagedCopy(id int, lose func(key []byte, at int) bool) (dir string, rows, lost int) {
 	dir = filepath.Join(c.t.TempDir(), "node-0")
-	check(c.t, exec.Command("cp", "-rp", c.NodeDir(0), dir).Run())
+	check(c.t, exec.Command("cp", "-rp", c.NodeDir(id), dir).Run())
 	store, err := storage.OpenPebble(storage.Disk(), filepath.Join(dir, "rows"), storage.PebbleOptions{})
 	check(c.t, err)
 	var keys [][]byte
@@ -170,7 +170,7 @@ func TestEachKindOfLostRow(t *testing.T) {
 		{"the directory", rowsOf(string(pbft.ClusterKeyspace), "\x01\x41"), nil},
 		{"all of the control state", rowsOf(string(pbft.ClusterKeyspace), ""), []string{"other some of the group's own records"}},
 	} {
-		dir, _, lost := c.damaged(x.lose)
+		dir, _, lost := c.damagedCopy(0, x.lose)
 		got := c.recoverAndCheck(dir)
 		if lost == 0 || !slices.EqualFunc(got, x.want, func(e lostEntry, want string) bool { return strings.HasPrefix(e.String(), want) }) {
 			t.Errorf("the loss of %s, in %d rows, costs %v, want %q", x.name, lost, got, x.want)
@@ -181,7 +181,7 @@ func TestEachKindOfLostRow(t *testing.T) {
 
 // Nothing says which rows of another machine belong together.
 func (c *varied) requireCustomMachineLosesKeyspace() {
-	dir, _, _ := c.damaged(nth(1, rowsOf("default", "\x01\x02twice")))
+	dir, _, _ := c.damagedCopy(0, nth(1, rowsOf("default", "\x01\x02twice")))
 	s, err := node.Recover(struct{ kv.Machine }{}, []string{dir}, node.NewCluster{DryRun: true, ListContents: true, AcceptDamage: true})
 	check(c.t, err)
 	if len(s.LostData) != 1 || s.LostData[0].Keyspace != "default" || !strings.HasPrefix(s.LostData[0].Name, "all its data") || s.Complete() {
@@ -200,12 +200,12 @@ func TestLostTreeNodes(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
 	c := newVaried(t)
-	dir, _, _ := c.damaged(func([]byte, int) bool { return false })
+	dir, _, _ := c.damagedCopy(0, func([]byte, int) bool { return false })
 	damageTrees(t, dir, nil)
 	if lost := c.recoverAndCheck(dir); len(lost) > 0 {
 		t.Errorf("a store with all its rows loses %v", lost)
 	}
-	dir, _, _ = c.damaged(rowsOf("default", "\x01\x02"+keyOf(100)))
+	dir, _, _ = c.damagedCopy(0, rowsOf("default", "\x01\x02"+keyOf(100)))
 	damageTrees(t, dir, []byte(keyOf(100)[len("key-0000"):]+"\x00\x01"))
 	lost := c.recoverAndCheck(dir)
 	if !slices.ContainsFunc(lost, func(x lostEntry) bool {
@@ -236,7 +236,7 @@ func TestAnyRunOfLostRows(t *testing.T) {
 	c := newVaried(t)
 	for from, rows := 0, 1; from < rows; from += 15 {
 		var dir string
-		dir, rows, _ = c.damaged(func(_ []byte, at int) bool { return at >= from && at < from+25 })
+		dir, rows, _ = c.damagedCopy(0, func(_ []byte, at int) bool { return at >= from && at < from+25 })
 		t.Log(from, c.recoverAndCheck(dir))
 	}
 }
