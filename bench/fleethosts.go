@@ -29,10 +29,13 @@ func (l *lab) startHostProcesses(ctx context.Context, o options, program, name s
 	return processes, nil
 }
 
-// start starts the hosts in all processes at once.
-func (h hostProcesses) start(hosts []fleet.Access) error {
+func (h hostProcesses) start(hosts []fleet.Access) error  { return h.spread("Start", hosts) }
+func (h hostProcesses) arrive(hosts []fleet.Access) error { return h.spread("Arrive", hosts) }
+
+// spread calls a method of all processes at once, each with its share of the hosts.
+func (h hostProcesses) spread(method string, hosts []fleet.Access) error {
 	return parallel(len(h), func(i int) error {
-		_, err := call[fleet.None](h[i], "Start", hosts[i*len(hosts)/len(h):(i+1)*len(hosts)/len(h)])
+		_, err := call[fleet.None](h[i], method, hosts[i*len(hosts)/len(h):(i+1)*len(hosts)/len(h)])
 		return err
 	})
 }

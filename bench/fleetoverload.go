@@ -23,7 +23,7 @@ var namesOverload = regexp.MustCompile(`at-capacity|overloaded|too-many-connecti
 // Go's scheduler would make the earlier hosts wait behind their start, which is none of the servers' doing.
 func (f *fleetRun) overload(ctx context.Context, p *fleetPhase) error {
 	began := time.Now()
-	if err := f.newcomers.start(f.accesses(f.hosts, f.o.fleet.newcomers)); err != nil {
+	if err := f.newcomers.arrive(f.accesses(f.hosts, f.o.fleet.newcomers)); err != nil {
 		return err
 	}
 	if err := f.amidChanges(ctx, p, func() error { return pause(ctx, 2*fleet.TTL) }); err != nil {

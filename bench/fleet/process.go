@@ -3,6 +3,7 @@ package fleet
 import (
 	"context"
 	"errors"
+	"runtime"
 	"strings"
 	"sync"
 	"time"
@@ -11,7 +12,7 @@ import (
 )
 
 // Process is the hosts of one process. Its methods have the form that net/rpc requires.
-// Calls may overlap, except with Start, Connect and Stop.
+// Calls may overlap, except with Start, Arrive, Connect and Stop.
 type Process struct {
 	hosts []*host              // in the order of their start
 	stops []context.CancelFunc // of the same hosts
@@ -21,11 +22,17 @@ type Process struct {
 type None struct{}
 
 // Start starts more hosts, all at once, and returns when their clients are open.
-func (p *Process) Start(hosts []Access, _ *None) error {
-	return p.add(hosts, func(ctx context.Context, h *host) error {
-		go h.run(ctx)
-		return nil
-	})
+func (p *Process) Start(hosts []Access, _ *None) error { return p.add(hosts, len(hosts), startHost) }
+
+// Arrive is Start, but opens only as many clients at a time as there are CPUs. Opening a thousand can take
+// longer than a TTL, and the first hosts' renewals would wait in Go's scheduler behind all the others.
+func (p *Process) Arrive(hosts []Access, _ *None) error {
+	return p.add(hosts, runtime.GOMAXPROCS(0), startHost)
+}
+
+func startHost(ctx context.Context, h *host) error {
+	go h.run(ctx)
+	return nil
 }
 
 // Connection names hosts that take no lease and watch nothing.
@@ -36,7 +43,7 @@ type Connection struct {
 
 // Connect adds such hosts, and returns when each has had an answer.
 func (p *Process) Connect(c Connection, _ *None) error {
-	return p.add(c.Hosts, func(ctx context.Context, h *host) error {
+	return p.add(c.Hosts, len(c.Hosts), func(ctx context.Context, h *host) error {
 		ctx, cancel := context.WithTimeout(ctx, c.Limit)
 		defer cancel()
 		return h.retry(ctx, func(ctx context.Context) error {
@@ -46,8 +53,9 @@ func (p *Process) Connect(c Connection, _ *None) error {
 	})
 }
 
-func (p *Process) add(hosts []Access, begin func(context.Context, *host) error) error {
+func (p *Process) add(hosts []Access, atOnce int, begin func(context.Context, *host) error) error {
 	var group errgroup.Group
+	group.SetLimit(atOnce)
 	for _, a := range hosts {
 		h := &host{state: State{Name: a.Name}}
 		ctx, stop := context.WithCancel(context.Background())
