@@ -34,13 +34,15 @@ func TestFleetCheckFailsOnEachKindOfLoss(t *testing.T) {
 }
 
 func TestFleetCheckThatLetsLeasesEndAllowsNothingElse(t *testing.T) {
+	others := slices.Clip(slices.Repeat([]fleet.State{hostWith(fleet.Losses{})}, 3))
 	for want, after := range map[string]fleet.State{
 		"<nil>":         hostWith(fleet.Losses{Leases: 1}),
+		"2 leases":      hostWith(fleet.Losses{Leases: 2}),
 		"1 watches":     hostWith(fleet.Losses{Leases: 1, Watches: 1}),
 		"1 events":      hostWith(fleet.Losses{Events: 1}),
 		"have no lease": {Watching: true, Losses: fleet.Losses{Leases: 1}},
 	} {
-		if got := fmt.Sprint(new(fleetPhase).judge(nil, []fleet.State{after}, false, true)); !strings.Contains(got, want) {
+		if got := fmt.Sprint(new(fleetPhase).judge(nil, append(others, after), false, true)); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

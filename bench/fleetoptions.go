@@ -74,7 +74,7 @@ func (o *fleetOptions) register(f *flag.FlagSet) {
 	f.BoolVar(&o.upgrade, "upgrade", false, "fleet: upgrade the Tagma cluster from -protocol to the newest version before the hosts start")
 	f.StringVar(&o.client, "client", "", "fleet: build the hosts with the Go client of this `commit`; an older one needs -protocol")
 	f.BoolVar(&o.check, "check", false, "fleet: fail if a host of Tagma does not join, loses a lease, a watch or an event, or waits without a reason")
-	f.BoolVar(&o.leasesMayEnd, "leases-may-end", false, "fleet: with -check, only count lost leases, if their hosts take new ones")
+	f.BoolVar(&o.leasesMayEnd, "leases-may-end", false, "fleet: with -check, let a quarter of the hosts lose a lease in each phase, if they take new ones")
 }
 
 func (o *fleetOptions) validate() error {

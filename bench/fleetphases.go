@@ -159,7 +159,11 @@ func (p *fleetPhase) judge(before, after []fleet.State, mayLose, leasesMayEnd bo
 	if p.joined = len(after) - len(reasons); len(reasons) > 0 {
 		err = fmt.Errorf("%d of %d hosts have no lease or no watch%s", len(reasons), len(after), summarise(reasons))
 	}
-	if p.lost.Events > 0 || !mayLose && (p.lost.Watches > 0 || p.lost.Leases > 0 && !leasesMayEnd) {
+	tolerated := 0
+	if leasesMayEnd {
+		tolerated = len(after) / 4
+	}
+	if p.lost.Events > 0 || !mayLose && (p.lost.Watches > 0 || p.lost.Leases > tolerated) {
 		err = errors.Join(err, fmt.Errorf("the hosts lost %d leases, %d watches and %d events%s", p.lost.Leases, p.lost.Watches, p.lost.Events, summarise(causes)))
 	}
 	return err
