@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -24,14 +25,32 @@ func newBatchTimes(w *world) *batchTimes {
 func (b *batchTimes) observe(from *node, f *wire.Frame) {
 	switch pbft.Kind(f.Kind) {
 	case pbft.KindRequest:
-		if _, known := b.sent[f.Digest()]; !known {
-			b.sent[f.Digest()] = startWall + b.w.now
-		}
+		b.noteRequest(f)
+	case pbft.Kind(control.Kind):
+		b.noteRelay(f)
 	case pbft.KindBatch:
 		b.noteBatch(f)
 	case pbft.KindCommit:
 		if !from.lies() {
 			b.checkCommit(f)
+		}
+	}
+}
+
+func (b *batchTimes) noteRequest(f *wire.Frame) {
+	if _, known := b.sent[f.Digest()]; !known {
+		b.sent[f.Digest()] = startWall + b.w.now
+	}
+}
+
+// noteRelay notes a node's own request, which travels in a control message.
+func (b *batchTimes) noteRelay(f *wire.Frame) {
+	if !carries(f, &control.Relay{}) {
+		return
+	}
+	if p, err := control.Decode(f.Cluster, f); err == nil {
+		if q, err := wire.Decode(p.Body.(*control.Relay).Request); err == nil {
+			b.noteRequest(q)
 		}
 	}
 }
