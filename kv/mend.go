@@ -64,7 +64,7 @@ func (mender) Mend(k *loss.Keyspace) loss.Mended {
 		if m.mendData(); locked { // or the end of its deletion would unlock it
 			m.s.rules = lockedRules
 		}
-		k.Rows.Set(headKey, m.s.head.appendTo(nil))
+		k.Rows.Set(headKey, m.s.appendTo(nil))
 	}
 	return m.mended
 }

@@ -141,7 +141,7 @@ func TestMendedKeyIsRightOrListed(t *testing.T) {
 		for key := range want {
 			if _, has := got[key]; !has {
 				if listed++; !listsKey(items, key) {
-					t.Fatalf("seed %d: %q is missing, and not among %q", seed, key, items)
+					t.Fatalf("seed %d: %q is missing, and not among %+v", seed, key, items)
 				}
 			}
 		}
@@ -209,6 +209,8 @@ func TestLostRowsGiveNoRights(t *testing.T) {
 			as(kv.Root, kv.Access{Do: kv.RoleAdd, Role: "reader"}), as(kv.Root, grant)}, kv.CodeDenied, "reader"},
 		{"who revokes a role", "\x08\x01admin", []kv.Op{as("admin", kv.Access{Do: kv.UserRevoke, User: "alice", Role: "reader"})}, kv.CodeDenied, "alice"},
 		{"who deletes a role", "\x08\x01admin", []kv.Op{as("admin", kv.Access{Do: kv.RoleDelete, Role: "reader"})}, kv.CodeDenied, "reader"},
+		{"who deletes a role that is made again", "\x08\x01admin", []kv.Op{as("admin", kv.Access{Do: kv.RoleDelete, Role: "reader"}),
+			as(kv.Root, kv.Access{Do: kv.RoleAdd, Role: "reader"}), as(kv.Root, grant)}, kv.CodeDenied, "reader"},
 		{"who deletes the keyspace", "\x08\x01admin", []kv.Op{as("admin", kv.Drop{Lock: true})}, kv.CodeDenied, "alice"},
 		{"a user whose second add was refused", "\x08\x01alice", []kv.Op{as(kv.Root, kv.Access{Do: kv.UserAdd, User: "alice"}),
 			as(kv.Root, kv.Access{Do: kv.UserGrant, User: "alice", Role: "reader"})}, kv.CodeDenied, "alice"},
@@ -222,7 +224,7 @@ func TestLostRowsGiveNoRights(t *testing.T) {
 			t.Errorf("without %s, anybody gets %q and alice %q", c.name, anybody, alice)
 		}
 		if !slices.ContainsFunc(items, func(x loss.Item) bool { return strings.Contains(x.Name, c.listed) }) || listsKey(items, "k") != strings.HasSuffix(c.name, "keyspace") {
-			t.Errorf("without %s, the list is %q", c.name, items)
+			t.Errorf("without %s, the list is %+v", c.name, items)
 		}
 	}
 }
@@ -260,11 +262,11 @@ func TestUnfinishedRestoreIsNotServed(t *testing.T) {
 		}
 		items := kv.Machine{}.Mender().Mend(&loss.Keyspace{Rows: r, Restoring: true, Pause: func() {}}).Finish(r)
 		if open := r.do(kv.Range{Interval: kv.Key([]byte("k"))}, 3).Code == kv.CodeOK; open != finished || listsKey(items, "not loaded yet") == finished {
-			t.Errorf("finished %t: anybody may read: %t, and the list is %q", finished, open, items)
+			t.Errorf("finished %t: anybody may read: %t, and the list is %+v", finished, open, items)
 		}
 		kv.Machine{}.ResetAccess(r)
 		if kept := len(r.pairs(3)) == 1; kept != finished || listsKey(items, "k") == finished {
-			t.Errorf("finished %t: the key is kept: %t, and the list is %q", finished, kept, items)
+			t.Errorf("finished %t: the key is kept: %t, and the list is %+v", finished, kept, items)
 		}
 	}
 }

@@ -99,7 +99,7 @@ func (c *varied) recoverAndCheck(from string) []lostEntry {
 		for _, x := range report.Lost {
 			maps.DeleteFunc(want, func(key, _ string) bool {
 				_, kept := got[key]
-				return (x.Keyspace != "default") == inTable && (x.Kind == "key" && x.Key == key && !(inTable && kept) || x.Kind == "range" && !kept && key >= x.Key && (x.End == "" || key < x.End))
+				return (x.Keyspace != "default") == inTable && (x.Kind == "key" && x.Key == key && (!inTable || !kept) || x.Kind == "range" && !kept && key >= x.Key && (x.End == "" || key < x.End))
 			})
 		}
 		if !maps.Equal(got, want) {

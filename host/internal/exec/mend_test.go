@@ -339,3 +339,15 @@ func TestLossOfASessionRunsNoRequestTwice(t *testing.T) {
 		t.Errorf("I3: two puts have led to revision %d", x.Version(left))
 	}
 }
+
+func TestLossOfUnknownKeyspacesInAMoveIsRefused(t *testing.T) {
+	x := newTable(t, 0, 0)
+	x.moveAway(left)
+	lo := prefixOf(sha256.Sum256(right), partSessions)
+	for _, span := range []loss.Span{{Lo: lo, Hi: loss.Next(lo)}, {Lo: prefixOf(sha256.Sum256(left), 0)[:5], Hi: prefixOf(sha256.Sum256(left), 0)[:9]}} {
+		_, err := x.Mend(loss.Damage{Spans: []loss.Span{span}}, kv.Machine{}.Mender(), nil, func() {})
+		if refused := errors.Is(err, loss.ErrUnlistable); refused == bytes.Equal(span.Lo, lo) {
+			t.Errorf("the loss of %x gives the error %v", span, err)
+		}
+	}
+}

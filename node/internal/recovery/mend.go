@@ -156,7 +156,7 @@ func (c *stoppedCluster) rebuildDamaged(from *damagedState, replicas []*replica,
 		return nil, false, err
 	}
 	items, err := m.Finish()
-	proven = from.proven && trusted && (m.Witnesses == 0 || m.Witnesses >= witnessesNeeded(logs)) && !(m.Rebuilt && c.forgeableDirectory())
+	proven = from.proven && trusted && (m.Witnesses == 0 || m.Witnesses >= witnessesNeeded(logs)) && (!m.Rebuilt || !c.forgeableDirectory())
 	return items, proven, err
 }
 

@@ -1,0 +1,25 @@
+package group
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/state/loss"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
+)
+
+func TestMendRefusesRowsThatNothingCanReplace(t *testing.T) {
+	for row, want := range map[byte]error{rowRecord: ErrControlLost, rowPolicy: ErrControlLost, rowPage: ErrControlLost, rowSurvey: nil} {
+		e := &Env{Control: storage.NewMemRows(), Epoch: directory.Epoch{Config: &pbft.Config{Group: 1}}}
+		if row != rowRecord {
+			e.Control.Set([]byte{rowRecord}, codec.Encode(&record{Status: directory.Status{Phase: directory.Sending}}))
+		}
+		k := &loss.Keyspace{Rows: e.Control, Damage: loss.Damage{Rows: []loss.Row{{Key: []byte{row}}}}}
+		if _, _, err := Mend(e, k, directory.Summary{}, &directory.Copy{Snapshot: &directory.Snapshot{}}); !errors.Is(err, want) {
+			t.Errorf("without row %#x the error is %v, want %v", row, err, want)
+		}
+	}
+}
