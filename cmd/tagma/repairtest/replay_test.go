@@ -83,7 +83,7 @@ func TestLossThatATransactionHasSpreadIsRefused(t *testing.T) {
 	for i := range 32 { // some are in the other shard
 		writes += "put " + keyOf(i) + " 1\n"
 	}
-	c.cli.Stdin("value(\"guard\") = \"1\"\n\n" + writes + "\n\n").Output("txn", "--table", "orders")
+	c.cli.Stdin("value(\"guard\") = \"1\"\n\n"+writes+"\n\n").Output("txn", "--table", "orders")
 	c.Kill(0)
 	from, _, _ := c.damagedCopy(0, func(key []byte, _ int) bool { return strings.HasPrefix(string(key[33:]), "\x01\x02guard") })
 	dir := filepath.Join(t.TempDir(), "new")

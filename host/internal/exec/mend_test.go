@@ -11,6 +11,8 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/loss"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -349,5 +351,15 @@ func TestLossOfUnknownKeyspacesInAMoveIsRefused(t *testing.T) {
 		if refused := errors.Is(err, loss.ErrUnlistable); refused == bytes.Equal(span.Lo, lo) {
 			t.Errorf("the loss of %x gives the error %v", span, err)
 		}
+	}
+}
+
+func TestLossOfControlRowsBeforeTheDirectoryIsRefused(t *testing.T) {
+	x := newSoloAt(t, kv.Machine{}, protocol.Oldest)
+	x.Founding = nil
+	d := loss.Damage{Rows: []loss.Row{{Key: append(prefixOf(internalHashes[1], partMachine), rowConfiguration)}}}
+	m := &Mending{x: x.Executor, damage: d}
+	if err := m.mendControl(x.track(), nil); !errors.Is(err, group.ErrControlLost) {
+		t.Errorf("the error is %v", err)
 	}
 }
