@@ -226,7 +226,7 @@ tests:
 			rules := render(t, source+"/deploy/helm/tagma", release, "serviceMonitor: {enabled: true}",
 				"--namespace", namespace, "--show-only=templates/servicemonitor.yaml")[0].Spec.Endpoints[0].Relabelings
 			node, gateway := targetLabels(rules, "tagma"), targetLabels(rules, "tagma-gateway")
-			if source == root && !(strings.HasSuffix(node, `role="node"`) && strings.HasSuffix(gateway, `role="gateway"`)) {
+			if source == root && (!strings.HasSuffix(node, `role="node"`) || !strings.HasSuffix(gateway, `role="gateway"`)) {
 				t.Errorf("the targets have the labels %s and %s", node, gateway)
 			}
 			dir := t.TempDir()
