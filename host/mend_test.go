@@ -53,3 +53,10 @@ func TestGatherNeedsAgreeingStoresBelowALostNode(t *testing.T) {
 		}
 	}
 }
+
+func TestMendRefusesAStateWithAnInvalidRecord(t *testing.T) {
+	from := &Fragments{head: &engine.Head{Record: []byte("no record")}}
+	if m, err := new(Remains).Mend(from, nil, nil, nil); m != nil || err == nil {
+		t.Errorf("it returns %v and the error %v", m, err)
+	}
+}
