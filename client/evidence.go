@@ -67,11 +67,17 @@ func (p ControlPlane) Evidence(ctx context.Context, cfg *pbft.Config, probes []P
 // assignItems returns the missing items to ask each replica for, and whether there are any.
 // An item's holders take turns. Otherwise a liar could claim the evidence against itself, and
 // be asked for it until the time is up, by showing one made-up witnessed item in each round.
+//
+// Signed items come first. A correct replica may hide witnessed ones from this key, and one that
+// shows nothing is not asked again, although it may be the only other holder of a proof.
 func assignItems(all []Exhibit, room []int, round int) (wanted [][]wire.Digest, asks bool) {
 	wanted = make([][]wire.Digest, len(room))
+	signedFirst := slices.ContainsFunc(all, func(x Exhibit) bool {
+		return x.Item == nil && x.Charge.Signed() && slices.ContainsFunc(x.Seen, func(id int) bool { return room[id] > 0 })
+	})
 	for _, x := range all {
 		holders := slices.DeleteFunc(slices.Clone(x.Seen), func(id int) bool { return room[id] <= 0 })
-		if x.Item != nil || len(holders) == 0 {
+		if x.Item != nil || len(holders) == 0 || signedFirst && !x.Charge.Signed() {
 			continue
 		}
 		if id := holders[round%len(holders)]; len(wanted[id]) < pbft.MaxWanted {

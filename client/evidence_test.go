@@ -103,3 +103,15 @@ func TestLiarCannotListMoreThanAReplicaHolds(t *testing.T) {
 		t.Errorf("%d items are listed, want %d", len(all), want)
 	}
 }
+
+func TestWitnessedItemsAreAskedForAfterSignedOnes(t *testing.T) {
+	all := []Exhibit{{EvidenceRef: pbft.EvidenceRef{Charge: pbft.ChargeJunk}, Seen: []int{1}},
+		{EvidenceRef: pbft.EvidenceRef{Charge: pbft.ChargeEquivocation}, Seen: []int{0, 1}}}
+	if wanted, _ := assignItems(all, []int{1, 1}, 0); len(wanted[0]) != 1 || len(wanted[1]) > 0 {
+		t.Errorf("while a proof is missing, the replicas are asked for %v", wanted)
+	}
+	all[1].Item = new(pbft.Evidence)
+	if wanted, _ := assignItems(all, []int{1, 1}, 1); len(wanted[1]) != 1 {
+		t.Errorf("with the proof, the replicas are asked for %v", wanted)
+	}
+}
