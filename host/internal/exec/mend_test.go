@@ -363,3 +363,21 @@ func TestLossOfControlRowsBeforeTheDirectoryIsRefused(t *testing.T) {
 		t.Errorf("the error is %v", err)
 	}
 }
+
+func TestGivingUpRecountsUsage(t *testing.T) {
+	x := newTable(t, 0, 0)
+	x.expect(kv.CodeOK, left, puts("k", string(make([]byte, 5000))))
+	lo := append(prefixOf(sha256.Sum256(left), partSessions), rowSession)
+	m, err := x.Mend(loss.Damage{Spans: []loss.Span{{Lo: lo, Hi: loss.Next(lo)}}}, kv.Machine{}.Mender(), nil, func() {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	q := x.next(left, 2, puts("k", "new").Encode())
+	m.admitted(x.track(), m.keyspace(x.track(), left), q, &session{fresh: true, status: pbft.Expired, verdict: verdictError})
+	requireLost(t, m, "k")
+	u := x.track().readUsage(sha256.Sum256(left))
+	got := u.bytes
+	if recount(x.track(), u); got != u.bytes {
+		t.Errorf("usage %d, want %d", got, u.bytes)
+	}
+}
