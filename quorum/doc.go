@@ -9,5 +9,10 @@
 // share a correct replica (2q−n ≥ f+1) and the correct replicas alone form
 // one (q ≤ n−f). 2f+1 is not enough at n = 5 or 6.
 //
+// A group has two tolerances. It is safe with up to f Byzantine replicas (F), and it
+// serves while at most n−q have stopped or are Byzantine (Outages). A claim is true if
+// f+1 replicas make it, but those may all stop: wait for no more than q replicas,
+// and rely on being helped by one of a set only if it has more than n−q.
+//
 // Source: docs/internals/protocol/README.md.
 package quorum

@@ -17,6 +17,11 @@ func (n Size) Quorum() int { return (int(n) + n.F() + 2) / 2 }
 // Weak is f+1: any set of that size holds a correct replica.
 func (n Size) Weak() int { return n.F() + 1 }
 
+// Outages is n−q: a group serves while at most that many replicas have stopped or
+// are Byzantine, of which at most F are Byzantine. It is F+1 where n is a multiple of
+// three, which lets such a group lose one of three zones, and F otherwise.
+func (n Size) Outages() int { return int(n) - n.Quorum() }
+
 // Valid reports whether n is a size that a group may have.
 func (n Size) Valid() bool { return n >= 1 && n <= MaxN }
 

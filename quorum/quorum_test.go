@@ -26,6 +26,23 @@ func TestArithmetic(t *testing.T) {
 	}
 }
 
+func TestOutages(t *testing.T) {
+	for n, want := range map[Size]int{1: 0, 2: 0, 3: 1, 4: 1, 5: 1, 6: 2, 7: 2, 8: 2, 9: 3} {
+		if got := n.Outages(); got != want {
+			t.Errorf("n=%d: %d outages, want %d", n, got, want)
+		}
+	}
+	for n := Size(1); n <= MaxN; n++ {
+		largestZone := (int(n) + 2) / 3
+		if survives := largestZone <= n.Outages(); survives != (n%3 == 0) {
+			t.Errorf("n=%d: survives one of three zones: %t", n, survives)
+		}
+		if extra := n.Outages() - n.F(); extra != 0 && (extra != 1 || n%3 != 0) {
+			t.Errorf("n=%d: %d outages with f=%d", n, n.Outages(), n.F())
+		}
+	}
+}
+
 func TestSet(t *testing.T) {
 	var s Set
 	for id := 0; id < MaxN; id++ {
