@@ -124,6 +124,9 @@ func (g gauges) Collect(out chan<- prometheus.Metric) {
 		collectTraffic(all, t)
 	}
 	s.subscriptions.collect(all)
+	if slices.ContainsFunc(s.replicas, func(r replicaSnapshot) bool { return r.group == 0 }) {
+		collectZones(all, s.directory, s.connected)
+	}
 	for _, r := range s.replicas {
 		r.collect(all.with("group", strconv.FormatUint(r.group, 10)))
 	}

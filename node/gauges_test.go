@@ -66,7 +66,7 @@ func TestGaugesFollowPeers(t *testing.T) {
 		`tagma_link_bytes_total{direction="in",peer="3"} 0`, `tagma_link_dropped_frames_total{peer="others"} 0`, `tagma_link_queue_bytes{peer="3"} 0`,
 		`tagma_link_retransmitted_bytes_total{peer="3"} 0`, `tagma_link_busy_seconds_total{direction="out",peer="3"} 0`, `tagma_link_wait_seconds{direction="in",peer="3"} 0`)
 	c.stop(2)
-	awaitSamples(t, address, `tagma_group_reachable_replicas{group="0"} 2`, `tagma_peer_connected{peer="2"} 0`,
+	awaitSamples(t, address, `tagma_group_reachable_replicas{group="0"} 2`, `tagma_peer_connected{peer="2"} 0`, `tagma_zone_nodes{zone=""} 4`, `tagma_zone_nodes_down{zone=""} 2`,
 		`tagma_link_bytes_total{direction="out",peer="2"} [1-9].*`)
 }
 

@@ -27,7 +27,8 @@ func (a *app) planCmd() *cobra.Command {
 		Short: "Estimate the balance, rebalancing traffic and risk of a cluster",
 		Long: `Plan runs the planner on a modelled cluster, and needs no running one. It shows how
 evenly data spreads, how much is copied when nodes join or leave, and how likely it
-is that some group has more faulty members than it tolerates.
+is that some group has more faulty members than it tolerates. With --zones it says
+whether the cluster survives the outage of a zone, and its compromise.
 
 It assumes many keyspaces of similar size, and nodes that are faulty independently.`,
 		Example: `  tagma plan --nodes 12 --group-size 4
@@ -50,7 +51,7 @@ It assumes many keyspaces of similar size, and nodes that are faulty independent
 			if a.format == "json" {
 				return writeJSON(a.out, f)
 			}
-			return printForecast(a.out, f)
+			return printForecast(a.out, f, p.Zones)
 		},
 	}
 	f := cmd.Flags()
@@ -87,9 +88,12 @@ func (p *planFlags) check() (float64, error) {
 	return faulty, nil
 }
 
-func printForecast(w io.Writer, f *scalesim.Forecast) error {
+func printForecast(w io.Writer, f *scalesim.Forecast, zones int) error {
 	var text strings.Builder
 	fmt.Fprintf(&text, "Nodes:    %d\nGroups:   %d of size %d, each tolerating %d faulty", f.Nodes, f.Groups, f.GroupSize, f.Faults)
+	if f.Outages > f.Faults {
+		fmt.Fprintf(&text, " or %d stopped", f.Outages)
+	}
 	if f.DirectoryGroup {
 		text.WriteString(", and one more for the directory")
 	}
@@ -97,6 +101,13 @@ func printForecast(w io.Writer, f *scalesim.Forecast) error {
 	fmt.Fprintf(&text, "Planner:  %s\n", f.Planner)
 	fmt.Fprintf(&text, "Risk:     if each node is faulty with probability %.3g%%, the chance that some group has\n", 100*f.Faulty)
 	fmt.Fprintf(&text, "          more than %d faulty is at most %.3g%% (expected number of such groups: %.3g)\n", f.Faults, 100*f.ChanceBroken, f.ExpectedBroken)
+	if f.Outages > f.Faults {
+		fmt.Fprintf(&text, "          if they only stop, the chance that some group loses its quorum is at most %.3g%%\n", 100*f.ChanceStopped)
+	}
+	if zones > 0 {
+		survives := map[bool]string{true: "survives", false: "does not survive"}
+		fmt.Fprintf(&text, "Zones:    the cluster %s the outage of a zone, and %s an intruder who owns one\n", survives[f.ZoneOutage], survives[f.ZoneCompromise])
+	}
 	text.WriteString("\nNODES  STORED BYTES COPIED  OVER IDEAL  MAX/MEAN AFTER  REASONS")
 	for _, x := range f.Changes {
 		fmt.Fprintf(&text, "\n%+5d  %18.3g%%  %10.2f  %14.2f  %s", x.Added, 100*x.Copied, x.OverIdeal, x.MaxOverMean, strings.Join(x.Reasons, "; "))

@@ -32,14 +32,21 @@ func (a *app) statusCmd() *cobra.Command {
 		Long: `Status asks every replica to execute two operations and to report what it sees,
 compares all answers, and checks the evidence in the reports against the
 members' keys. It also has the members of each group probe each other. Exit
-code 4 means that a replica is not ok, or that a link between two is missing.
+code 4 means that a replica is not ok, that a link between two is missing, or that
+a node is down, even if its replicas have been rebuilt elsewhere.
+
+A group stays correct with up to f lying replicas. "Can lose" counts the further
+ones that may stop, which in a group of 6 or 9 is more than f. With several zones,
+status says whether the cluster survives one's outage, and one's compromise.
 
 Verdicts: ok; slow; silent (connected, not responding); down (no connection, or
 its WAL is corrupt); lying (with evidence); repairing (fetching the state from
-other replicas); unknown (the group as a whole does not answer).
+other replicas); unknown (the group as a whole does not answer, or only this host
+cannot reach the node).
 
 A group that is NOT HEALTHY still serves, unless it is also marked NO QUORUM or
-NOT ANSWERING. LIMITING CLIENTS means that a node has made clients wait, or refused
+NOT ANSWERING. UNKNOWN and FROM THIS HOST mean that the trouble may be this host's
+or this key's. LIMITING CLIENTS means that a node has made clients wait, or refused
 them, in the last 30 s. It does not affect the exit code; see tagma doctor.
 
 With several groups, status prints a summary with the worst groups first. JSON
@@ -72,9 +79,10 @@ SUPPORTS is the newest protocol version of a node's binary; see tagma upgrade.`,
 func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 	text := new(listing)
 	text.line("cluster %q %s, epoch %d", genesis.Name, genesis.ID(), s.Epoch)
+	text.abridged(s.Summary, "lines; use -w json")
 	if all || len(s.Groups) == 1 {
 		for _, g := range s.Groups {
-			describeGroup(text, g)
+			describeGroup(text, g, s.Nodes)
 		}
 	} else {
 		summarizeGroups(text, s)
@@ -126,12 +134,18 @@ func (l *listing) abridged(lines []string, rest string) {
 
 func groupState(g health.Group) string {
 	switch {
+	case g.State == health.GroupEmpty:
+		return "empty"
 	case g.Healthy && g.LimitsClients:
 		return "healthy, but LIMITING CLIENTS"
 	case g.Healthy:
 		return "healthy"
-	case g.Full():
+	case g.Full(), g.RefusesKey():
 		return "UNKNOWN: REFUSING THIS CLIENT"
+	case g.State == health.GroupUnknown:
+		return "UNKNOWN: NOT REACHABLE FROM THIS HOST"
+	case g.Unconfirmed:
+		return "NOT HEALTHY: NO QUORUM FROM THIS HOST"
 	case g.Serving():
 		return "NOT HEALTHY"
 	}
@@ -149,7 +163,7 @@ func primaryText(g health.Group) string {
 // recovery of the others needs.
 func urgency(g health.Group) int {
 	switch {
-	case g.Serving():
+	case g.Serving(), g.Healthy:
 		return 0
 	case g.Group != 0:
 		return 1
@@ -157,14 +171,25 @@ func urgency(g health.Group) int {
 	return 2
 }
 
-func describeGroup(text *listing, g health.Group) {
-	text.line("group %d: %s; n %d, f %d, view %d, primary %s, stable %d, executed %d; can lose %d more; protocol %s",
-		g.Group, groupState(g), g.N, g.F, g.View, primaryText(g), g.Stable, g.Executed, g.CanLose, versionText(g.Protocol))
+func faults(g health.Group) int {
+	if g.Healthy { // it may be empty, and have no replicas yet
+		return 0
+	}
+	return len(g.Faulty())
+}
+
+func describeGroup(text *listing, g health.Group, nodes []health.Node) {
+	liars := ""
+	if g.CanLose > g.CanLie {
+		liars = fmt.Sprintf(", of which %d may lie", g.CanLie)
+	}
+	text.line("group %d: %s; n %d, f %d, view %d, primary %s, stable %d, executed %d; can lose %d more%s; protocol %s",
+		g.Group, groupState(g), g.N, g.F, g.View, primaryText(g), g.Stable, g.Executed, g.CanLose, liars, versionText(g.Protocol))
 	text.line("REPLICA\tADDRESS\tROLE\tVERDICT\tLAG\tKEY SINCE\tSUPPORTS\tREASON")
 	for _, r := range g.Replicas {
 		text.line("%d\t%s\t%s\t%s\t%d\t%.10s\t%s\t%s", r.ID, r.Address, r.Role, r.Verdict, r.Lag, r.KeySince, versionText(r.Supported), r.Reason)
 	}
-	describeLinks(text, g.MissingLinks)
+	describeLinks(text, statusReport{Groups: []health.Group{g}, Nodes: nodes})
 	if len(g.Changes) > 0 {
 		text.line("under way: %s", changesText(g.Changes, g.Reason))
 	}
@@ -173,10 +198,10 @@ func describeGroup(text *listing, g health.Group) {
 	}
 }
 
-func describeLinks(text *listing, missing []health.Link) {
+func describeLinks(text *listing, s statusReport) {
 	var lines []string
-	for _, l := range missing {
-		lines = append(lines, fmt.Sprintf("%v is missing", l))
+	for _, c := range s.Cuts() {
+		lines = append(lines, c.Text)
 	}
 	text.abridged(lines, "links; see `tagma doctor`")
 }
@@ -184,7 +209,7 @@ func describeLinks(text *listing, missing []health.Link) {
 // summarizeGroups prints a line for each group, and one for each node with a problem.
 func summarizeGroups(text *listing, s statusReport) {
 	groups := slices.SortedStableFunc(slices.Values(s.Groups), func(a, b health.Group) int {
-		return cmp.Or(urgency(b)-urgency(a), len(b.Faulty())-len(a.Faulty()), len(b.MissingLinks)-len(a.MissingLinks), len(b.Changes)-len(a.Changes))
+		return cmp.Or(urgency(b)-urgency(a), faults(b)-faults(a), len(b.MissingLinks)-len(a.MissingLinks), len(b.Changes)-len(a.Changes))
 	})
 	var rows, nodes []string
 	healthy, stopped, problems := 0, 0, map[int][]health.Replica{}
@@ -194,13 +219,13 @@ func summarizeGroups(text *listing, s statusReport) {
 			ids = append(ids, r.ID)
 		}
 		for _, r := range g.Faulty() {
-			if r.Verdict != health.Unknown {
+			if r.Verdict != health.Unknown || r.CutOff {
 				problems[r.ID] = append(problems[r.ID], r)
 			}
 		}
 		if g.Healthy {
 			healthy++
-		} else if !g.Serving() && !g.Full() {
+		} else if g.Lost() {
 			stopped++
 		}
 		rows = append(rows, fmt.Sprintf("%d\t%s\t%s\t%s\t%d\t%.1f%%\t%s", g.Group, groupState(g), numbers(ids), primaryText(g), g.CanLose, 100*g.Share, changesText(g.Changes, g.Reason)))
@@ -209,15 +234,21 @@ func summarizeGroups(text *listing, s statusReport) {
 		r := problems[id][max(0, slices.IndexFunc(problems[id], func(r health.Replica) bool { return r.Verdict == health.Lying }))]
 		nodes = append(nodes, fmt.Sprintf("node %d at %s is %s (%d groups affected): %s", id, r.Address, r.Verdict, len(problems[id]), r.Reason))
 	}
-	text.line("%d nodes; %d of %d groups are healthy", len(s.Nodes), healthy, len(groups))
+	up := ""
+	if len(s.Down) > 0 {
+		up = fmt.Sprintf(", of which %d answer", len(s.Nodes)-len(s.Down))
+	}
+	text.line("%d nodes%s; %d of %d groups are healthy", len(s.Nodes), up, healthy, len(groups))
 	if stopped > 0 {
 		text.line("%d of %d groups DO NOT SERVE: reads and writes of their keyspaces fail", stopped, len(groups))
 	}
 	text.line("GROUP\tSTATE\tNODES\tPRIMARY\tCAN LOSE\tSHARE\tCHANGE")
 	text.abridged(rows, "groups; use --all or --group ID")
 	text.abridged(nodes, "nodes; use --all")
-	describeLinks(text, s.MissingLinks())
+	describeLinks(text, s)
 	if worst := groups[0]; worst.Advice != "" {
 		text.line("next, for group %d: %s", worst.Group, worst.Advice)
+	} else if len(s.Down) > 0 {
+		text.line("next: start the nodes that are down, which then get replicas again; if they are lost for good, add others and remove them")
 	}
 }

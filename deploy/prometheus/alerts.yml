@@ -41,6 +41,25 @@ groups:
         annotations:
           summary: Node {{ $labels.instance }} cannot connect to node {{ $labels.peer }}, which other nodes reach.
           runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmalinkmissing
+      # The members of group 0 report on every zone. The median outvotes those that are themselves cut off.
+      - alert: TagmaZoneDown
+        expr: quantile by (job, zone) (0.5, tagma_zone_nodes_down{zone!=""} / tagma_zone_nodes) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: All nodes of zone {{ $labels.zone }} are down.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmazonedown
+      - alert: TagmaNoZoneToSpare
+        # No placement survives the loss of one of two zones, so such clusters are left out.
+        expr: >-
+          max by (job) (quantile by (job, zone) (0.5, tagma_zone_outage_stops_groups)) > 0
+          and sum by (job) (quantile by (job, zone) (0.5, tagma_zone_nodes_down)) >= 1
+          and count by (job) (group by (job, zone) (tagma_zone_nodes{zone!=""})) > 2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Nodes of {{ $labels.job }} are down, and the outage of a zone would now stop up to {{ $value }} of its groups.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmanozonetospare
       - alert: TagmaQuorumLost
         expr: max by (job, group) (tagma_group_reachable_replicas - tagma_group_quorum) < 0
         for: 1m

@@ -56,6 +56,50 @@ tests:
         eval_time: 25m
         exp_samples:
           - {labels: '{alertname="TagmaQuorumLost",group="0"}', value: 1}
+  - name: a zone is cut off, and its own node blames another
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tagma",instance="a"}', values: '1+0x30'}
+      - {series: 'tagma_zone_nodes{job="tagma",instance="a",zone="x"}', values: '2+0x30'}
+      - {series: 'tagma_zone_nodes_down{job="tagma",instance="a",zone="x"}', values: '0+0x4 0+0x25'}
+      - {series: 'tagma_zone_outage_stops_groups{job="tagma",instance="a",zone="x"}', values: '0+0x4 1+0x25'}
+      - {series: 'tagma_zone_nodes{job="tagma",instance="a",zone="y"}', values: '2+0x30'}
+      - {series: 'tagma_zone_nodes_down{job="tagma",instance="a",zone="y"}', values: '0+0x4 0+0x25'}
+      - {series: 'tagma_zone_outage_stops_groups{job="tagma",instance="a",zone="y"}', values: '0+0x4 1+0x25'}
+      - {series: 'tagma_zone_nodes{job="tagma",instance="a",zone="z"}', values: '2+0x30'}
+      - {series: 'tagma_zone_nodes_down{job="tagma",instance="a",zone="z"}', values: '0+0x4 2+0x25'}
+      - {series: 'tagma_zone_outage_stops_groups{job="tagma",instance="a",zone="z"}', values: '0+0x4 0+0x25'}
+      - {series: 'tagma_zone_nodes{job="tagma",instance="b",zone="x"}', values: '2+0x30'}
+      - {series: 'tagma_zone_nodes_down{job="tagma",instance="b",zone="x"}', values: '0+0x4 0+0x25'}
+      - {series: 'tagma_zone_outage_stops_groups{job="tagma",instance="b",zone="x"}', values: '0+0x4 1+0x25'}
+      - {series: 'tagma_zone_nodes{job="tagma",instance="c",zone="x"}', values: '2+0x30'}
+      - {series: 'tagma_zone_nodes_down{job="tagma",instance="c",zone="x"}', values: '0+0x4 2+0x25'}
+      - {series: 'tagma_zone_outage_stops_groups{job="tagma",instance="c",zone="x"}', values: '0+0x4 0+0x25'}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 4m, exp_samples: []}
+      - expr: sum by (alertname, zone) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="TagmaZoneDown",zone="z"}', value: 1}
+          - {labels: '{alertname="TagmaNoZoneToSpare"}', value: 1}
+  - name: a node is evicted, and every zone may still go
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tagma",instance="a"}', values: '1+0x30'}
+      - {series: 'tagma_zone_nodes{job="tagma",instance="a",zone="x"}', values: '3+0x30'}
+      - {series: 'tagma_zone_nodes_down{job="tagma",instance="a",zone="x"}', values: '0+0x4 1+0x25'}
+      - {series: 'tagma_zone_outage_stops_groups{job="tagma",instance="a",zone="x"}', values: '0+0x4 0+0x25'}
+      - {series: 'tagma_zone_nodes{job="tagma",instance="a",zone="y"}', values: '3+0x30'}
+      - {series: 'tagma_zone_nodes_down{job="tagma",instance="a",zone="y"}', values: '0+0x4 0+0x25'}
+      - {series: 'tagma_zone_outage_stops_groups{job="tagma",instance="a",zone="y"}', values: '0+0x4 0+0x25'}
+      - {series: 'tagma_zone_nodes{job="tagma",instance="a",zone="z"}', values: '3+0x30'}
+      - {series: 'tagma_zone_nodes_down{job="tagma",instance="a",zone="z"}', values: '0+0x4 0+0x25'}
+      - {series: 'tagma_zone_outage_stops_groups{job="tagma",instance="a",zone="z"}', values: '0+0x4 0+0x25'}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 4m, exp_samples: []}
+      - expr: sum by (alertname, zone) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples: []
   - name: all nodes lost
     interval: 1m
     input_series:

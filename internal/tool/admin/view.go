@@ -23,7 +23,7 @@ func (c *Conn) View(ctx context.Context) (_ *directory.Snapshot, warning string,
 	case err != nil:
 		warning = "no node answers: these are the members last recorded in this client directory"
 	case !c.confirm(ctx):
-		warning = "group 0 has no quorum: this is the newest directory that a node has, and it may be outdated"
+		warning = "no quorum of group 0 answers this host: this is the newest directory that a node has, and it may be outdated"
 	}
 	if err := Interrupted(ctx); err != nil {
 		return nil, "", err

@@ -105,11 +105,9 @@ func (c *connection) activity(*http.Request) (activity, error) {
 	})
 }
 
-// health leaves out groups that are still starting and own nothing, which would look faulty.
 func (c *connection) health(*http.Request) (health.Report, error) {
 	return shared(c, &c.lastHealth, func(v view, _ health.Report) health.Report {
-		started := slices.DeleteFunc(v.LiveGroups(), func(g *directory.Group) bool { return g.ID != 0 && g.Status.Number == 0 && len(g.Ranges) == 0 })
-		report := health.SurveyOf(c.ctx, c.admin, v.Snapshot, started, c.options.Client.Timeout/2) // without a quorum, it waits twice
+		report := health.Survey(c.ctx, c.admin, v.Snapshot, c.options.Client.Timeout/2) // without a quorum, it waits twice
 		if c.options.Login {
 			report.HideKeys()
 		}

@@ -31,7 +31,7 @@ func (c *connection) unavailable(r *http.Request) ([]lostGroup, error) {
 		return nil, err
 	}
 	return shared(c, &c.lastUnavailable, func(v view, _ []lostGroup) []lostGroup {
-		lost := slices.DeleteFunc(slices.Clone(report.Groups), func(g health.Group) bool { return g.Serving() || v.Group(g.Group) == nil })
+		lost := slices.DeleteFunc(slices.Clone(report.Groups), func(g health.Group) bool { return !g.Lost() || v.Group(g.Group) == nil })
 		ctx, cancel := context.WithTimeout(c.ctx, listingTime)
 		defer cancel()
 		return health.Each(lost[:min(len(lost), maxLostGroups)], func(g health.Group) lostGroup {

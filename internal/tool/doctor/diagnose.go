@@ -64,6 +64,7 @@ type examination struct {
 	limits   Limits
 	flags    string // that select the cluster
 	findings []Finding
+	absent   map[int]bool // the nodes that the check of reachability has explained
 }
 
 func (e *examination) found(severity Severity, fix, format string, args ...any) {

@@ -97,11 +97,11 @@ func TestPlantedFaultsAreNamed(t *testing.T) {
 			`reachability: node 3 at .* is down.* => tagma start`,
 			`clock skew: the clock of node 0 is .* ahead of .* => timedatectl`,
 			`disk space: node 1 has 7.0 GiB \(7%\).* => tagma defrag`,
-			`sync time: node 2 takes .* => tagma node replace 2`,
-			`versions: the cluster runs protocol 1.* => tagma upgrade --yes --dir 'my shop'`,
-			`key age: the key of node 0 is 365 days old => .* --renew`,
+			`sync time: node 2 takes .* => iostat .* node 2`,
+			`versions: the cluster runs protocol 1.* => tagma upgrade --dir 'my shop'`,
+			`key age: the key of nodes 0, 1, 2 and 3 is up to 365 days old => .* --renew`,
 			`history: keyspace "default" has 7 uncompacted revisions => tagma compaction 10 --keyspace=default`,
-			`placement: zone "east" .* => tagma node replace 1`,
+			`placement: zone "east" .* => tagma group resize 6`,
 			`placement: host "127.0.0.1"`,
 		} {
 			if !regexp.MustCompile(want).MatchString(got) {
@@ -136,13 +136,13 @@ func TestOnlyTheFaultIsBlamed(t *testing.T) {
 		},
 		"disk space: node 3 .* rejects writes.*\n":                                     func(f *Facts, _ []health.Replica) { f.Vitals[3].DiskFull = true },
 		`versions: .*"v3" on nodes \[0\].*\n`:                                          func(f *Facts, _ []health.Replica) { f.Vitals[0].Build = "v3" },
-		"versions: node 1 supports only protocol 1.*\n":                                func(_ *Facts, r []health.Replica) { r[1].Supported = 1 },
+		"versions: .* node 1 supports only protocol 1.*\n":                             func(_ *Facts, r []health.Replica) { r[1].Supported = 1 },
 		"replicas: node 2 is lying.* => tagma evidence export incident-node-2  # .*\n": func(_ *Facts, r []health.Replica) { r[2].Verdict = health.Lying },
 		"(reachability: .*\n){2}replicas: group 0 has no quorum.*\n":                   func(_ *Facts, r []health.Replica) { r[0].Verdict, r[1].Verdict = health.Down, health.Silent },
 		"(reachability: .*\n){2}replicas: group 0 has no quorum.*\nreplicas: node 2 is lying.*\n": func(_ *Facts, r []health.Replica) {
 			r[2].Verdict, r[2].Absent, r[3].Verdict = health.Lying, true, health.Down
 		},
-		"reachability: node 2 .* runs, but .* => tagma doctor --timeout.*\n": func(_ *Facts, r []health.Replica) {
+		"reachability: the replicas of node 2 did not answer in time.* => tagma doctor --timeout.*\n": func(_ *Facts, r []health.Replica) {
 			r[2].Verdict, r[2].Absent = health.Down, true
 		},
 		"reachability: node 4 .*\n": func(f *Facts, _ []health.Replica) {

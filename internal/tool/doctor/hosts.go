@@ -60,7 +60,7 @@ func (e *examination) agreedTime() string {
 	if ahead > 0 {
 		fix, harm := "timedatectl timesync-status  # on each host, to find what set the clocks ahead", "the times in receipts stand still, and reads with --max-age may fail"
 		if slices.ContainsFunc(e.Status.Groups, func(g health.Group) bool { return g.Protocol > 0 && !protocol.Has(g.Protocol, protocol.ClockRecovery) }) {
-			fix, harm = e.command("upgrade --yes")+"  # protocol 3 recovers from this; cannot be undone", "leases do not expire, and moves and evictions wait"
+			fix, harm = e.upgrade()+"; protocol 3 recovers from this", "leases do not expire, and moves and evictions wait"
 		}
 		e.found(Problem, fix, "the agreed time of group %d is %v ahead of the nodes' clocks, and cannot go back: until %s, %s",
 			latest.Group, latest.Time.Sub(now).Round(time.Second), latest.Time.Format(time.RFC3339), harm)
@@ -118,7 +118,7 @@ func (e *examination) syncTime() string {
 	var worst int64
 	for id, v := range e.eachVitals {
 		if worst = max(worst, v.SyncMicros); v.SyncMicros > e.limits.SyncTime.Microseconds() {
-			e.found(Problem, e.command("node replace %d --address HOST:PORT", id)+"  # a host with a faster disk; or stop other I/O on this one",
+			e.found(Problem, onHost(id, "iostat -x 1 5")+"; stop other I/O there, or give the node a faster disk",
 				"node %d takes %.1f ms to sync its WAL", id, float64(v.SyncMicros)/1000)
 		}
 	}

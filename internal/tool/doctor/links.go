@@ -37,9 +37,14 @@ func (e *examination) links() string {
 		return notChecked
 	}
 	var most float64
+	cutOff := e.cutOff()
+	explained := func(id int) bool { return e.absent[id] || slices.Contains(cutOff, id) } // queues fill towards a peer that takes nothing
 	for _, id := range slices.Sorted(maps.Keys(e.Traffic)) {
 		var out, in saturation
 		for _, l := range e.Traffic[id].Links {
+			if l.Peer != control.Clients && (explained(id) || explained(l.Peer) || l.Peer == control.OtherNodes && len(cutOff) > 0) {
+				continue
+			}
 			out.add(l.Peer, l.Out, l.Dropped, e.limits)
 			in.add(l.Peer, l.In, 0, e.limits)
 		}

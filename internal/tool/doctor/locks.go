@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -75,7 +76,7 @@ func (e *examination) locks() string {
 	if e.Locks == nil {
 		return "the cluster has transactions across keyspaces only after `tagma upgrade`"
 	}
-	oldest, checked := time.Duration(-1), 0
+	oldest, checked, blocked := time.Duration(-1), 0, map[uint64][]string{} // by the group that lacks a quorum
 	for _, g := range e.Locks {
 		if g.Checked {
 			checked++
@@ -83,8 +84,17 @@ func (e *examination) locks() string {
 		for _, l := range g.Locks {
 			age := (time.Duration(min(l.AgeMillis, math.MaxInt64/int64(time.Second))) * time.Millisecond).Round(100 * time.Millisecond)
 			oldest = max(oldest, age)
-			e.explainLock(g.Group, l, age)
+			if id, found := e.withoutQuorum(l.AwaitedGroup, g.Group); found {
+				blocked[id] = append(blocked[id], describeLock(g.Group, l, age))
+			} else if age > e.limits.LockAge {
+				e.found(Problem, e.command("status --group %d", l.AwaitedGroup),
+					"%s, which may itself wait for another group; otherwise check the links between both groups' nodes, and their agreed time", describeLock(g.Group, l, age))
+			}
 		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(blocked)) {
+		e.found(Problem, fmt.Sprintf("%s  # for each node of group %d that is down; if their data is lost, follow %s", startNode, id, e.command("status --group %d", id)),
+			"%s, and group %d has no quorum; the locks that wait for it (%d) end by themselves once it serves again or is recovered", blocked[id][0], id, len(blocked[id]))
 	}
 	summary := "no transaction holds a lock"
 	if oldest >= 0 {
@@ -98,21 +108,20 @@ func (e *examination) locks() string {
 	return summary
 }
 
-func (e *examination) explainLock(group uint64, l control.Lock, age time.Duration) {
+func describeLock(group uint64, l control.Lock, age time.Duration) string {
 	awaited := "a keyspace that this key may not read"
 	if l.Awaited != "" {
 		awaited = fmt.Sprintf("keyspace %q", l.Awaited)
 	}
-	text := fmt.Sprintf("a transaction has locked keys of keyspace %q in group %d for %v, and operations on them wait; it waits for %s in group %d", l.Keyspace, group, age, awaited, l.AwaitedGroup)
-	for _, id := range []uint64{l.AwaitedGroup, group} {
-		at := slices.IndexFunc(e.Status.Groups, func(g health.Group) bool { return g.Group == id })
-		if at >= 0 && e.Status.Groups[at].Available() < e.Status.Groups[at].Quorum {
-			e.found(Problem, fmt.Sprintf("tagma start NODE-DIR  # for each node of group %d that is down; if their data is lost, follow %s", id, e.command("status --group %d", id)),
-				"%s, and group %d has no quorum; the lock ends by itself once that group serves again or is recovered", text, id)
-			return
+	return fmt.Sprintf("a transaction has locked keys of keyspace %q in group %d for %v, and operations on them wait; it waits for %s in group %d", l.Keyspace, group, age, awaited, l.AwaitedGroup)
+}
+
+// withoutQuorum returns the first of some groups that has none.
+func (e *examination) withoutQuorum(ids ...uint64) (_ uint64, found bool) {
+	for _, id := range ids {
+		if slices.ContainsFunc(e.Status.Groups, func(g health.Group) bool { return g.Group == id && g.State == health.GroupNoQuorum }) {
+			return id, true
 		}
 	}
-	if age > e.limits.LockAge {
-		e.found(Problem, e.command("status --group %d", l.AwaitedGroup), "%s, which may itself wait for another group; otherwise check the links between both groups' nodes, and their agreed time", text)
-	}
+	return 0, false
 }

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -56,6 +57,29 @@ func TestMissingLinkIsNamed(t *testing.T) {
 	c.Stop(2)
 	c.Start(2, node.Options{}) // one connection carries both directions
 	awaitDiagnosis(t, conn, `^healthy, can lose 1: \n$`)
+}
+
+// The cluster is healthy, and only this host has wrong addresses.
+func TestHostThatIsCutOffBlamesItself(t *testing.T) {
+	t.Parallel()
+	c, closed := testcluster.Start(t, testcluster.Genesis(4), node.Options{}), testport.Address(t)
+	o := c.Options
+	o.Addresses = map[int]string{1: closed, 2: closed, 3: closed}
+	conn := testcluster.Admin(t, o)
+	s, _, err := conn.View(t.Context())
+	check(t, err)
+	testcluster.Await(t, func() error {
+		status := health.Survey(t.Context(), conn, s, time.Second)
+		g := status.Groups[0]
+		got := fmt.Sprintf("%s %v: %s\n%s", g.State, status.Down, g.Advice, problems(Diagnose(Facts{Status: status, Demo: true}, DefaultLimits(), "")))
+		if destructive.MatchString(got) {
+			t.Fatal(got)
+		}
+		if !regexp.MustCompile(`^unknown \[\]: .* --via 0.\nreachability: this host cannot reach nodes 1, 2 and 3, .*\n$`).MatchString(got) {
+			return errors.New(got)
+		}
+		return nil
+	})
 }
 
 func TestNodeWithoutRotationsLeftIsToBeReplaced(t *testing.T) {

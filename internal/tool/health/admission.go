@@ -42,13 +42,7 @@ func (r Replica) Full() bool {
 
 // Full reports whether a group seems to have no quorum only because such nodes could not be examined.
 func (g Group) Full() bool {
-	available := g.Available()
-	for _, r := range g.Replicas {
-		if r.Full() {
-			available++
-		}
-	}
-	return g.Available() < g.Quorum && available >= g.Quorum
+	return g.Available() < g.Quorum && g.Available()+g.count(Replica.Full) >= g.Quorum
 }
 
 const adviceWhenFull = "some nodes run, but have no room for this client's connections, so their health is unknown; " +

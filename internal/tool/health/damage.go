@@ -28,7 +28,7 @@ func (g Group) Loss() (loss string) {
 			}
 		}
 	}
-	if g.Serving() || total < g.Quorum {
+	if !g.Lost() || total < g.Quorum {
 		return ""
 	}
 	return loss

@@ -7,34 +7,49 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/quorum"
 )
 
 // maxDomainLines bounds the fault domains of one kind that an Impact names.
 const maxDomainLines = 8
 
-// domainKind is a way in which nodes fail together.
-type domainKind struct {
-	name   string
-	of     func(directory.Identity) string // "": unknown
-	threat string                          // if one domain has more than f replicas
+// DomainKind is a way in which nodes fail together.
+type DomainKind struct {
+	Name string
+	of   func(directory.Identity) string // "": unknown
 }
 
+// The kinds of fault domains.
 var (
-	labelKinds = []domainKind{
-		{"organisation", func(n directory.Identity) string { return n.Organisation }, "it alone can stop the group or break its guarantees"},
-		{"zone", func(n directory.Identity) string { return n.Zone }, "it is a single point of failure"},
-	}
-	domainKinds = append(slices.Clip(labelKinds), domainKind{"host", remoteHost, "it is a single point of failure"})
+	ByOrganisation = DomainKind{"organisation", func(n directory.Identity) string { return n.Organisation }}
+	ByZone         = DomainKind{"zone", func(n directory.Identity) string { return n.Zone }}
+	ByHost         = DomainKind{"host", hostOf}
+
+	labelKinds  = []DomainKind{ByOrganisation, ByZone}
+	domainKinds = []DomainKind{ByOrganisation, ByZone, {"host", remoteHost}}
 )
+
+// nameOf counts names that differ only in case or outer spaces as one domain.
+func (k DomainKind) nameOf(n directory.Identity) string {
+	return strings.ToLower(strings.TrimSpace(k.of(n)))
+}
+
+// Adversarial reports whether such a domain is expected to lie as one, and so may have only f members
+// of a group. The others are expected to stop as one, and may have n-q.
+func (k DomainKind) Adversarial() bool { return k.Name == ByOrganisation.Name }
+
+func hostOf(n directory.Identity) string {
+	host, _, _ := net.SplitHostPort(n.Address) // a malformed address names no host
+	return host
+}
 
 // remoteHost ignores loopback addresses, which only a trial cluster has.
 func remoteHost(n directory.Identity) string {
-	host, _, _ := net.SplitHostPort(n.Address) // a malformed address names no host
-	if host == "localhost" || net.ParseIP(host).IsLoopback() {
-		return ""
+	if host := hostOf(n); host != "localhost" && !net.ParseIP(host).IsLoopback() {
+		return host
 	}
-	return host
+	return ""
 }
 
 // seating lists the nodes of one group.
@@ -72,7 +87,7 @@ func rebuiltMembers(x *directory.Rebuild) (list []seating) {
 	return list
 }
 
-// exposure describes a fault domain that has more than f replicas of some groups.
+// exposure describes a fault domain that has more replicas of some groups than they tolerate.
 type exposure struct {
 	groups   int
 	worst    seating
@@ -81,33 +96,38 @@ type exposure struct {
 
 func (e exposure) hasQuorum() bool { return e.groups > 0 && e.replicas >= e.worst.size().Quorum() }
 
-// exposures counts names that differ only in case or outer spaces as one domain.
-func (k domainKind) exposures(groups []seating) map[string]exposure {
+func survivesOutage(x planner.Exposure) bool     { return x.SurvivesOutage }
+func survivesCompromise(x planner.Exposure) bool { return x.SurvivesCompromise }
+
+func (k DomainKind) exposures(groups []seating, survives func(planner.Exposure) bool) map[string]exposure {
 	all := map[string]exposure{}
 	for _, g := range groups {
-		counts := map[string]int{}
+		var names []string
 		for _, n := range g.nodes {
-			counts[strings.ToLower(strings.TrimSpace(k.of(n)))]++
+			names = append(names, k.nameOf(n))
 		}
-		for name, replicas := range counts {
-			if e := all[name]; name != "" && replicas > g.size().F() {
-				if e.groups++; replicas > e.replicas {
-					e.worst, e.replicas = g, replicas
-				}
-				all[name] = e
+		for _, x := range slices.DeleteFunc(planner.Exposures(names, 0), survives) {
+			e := all[x.Domain]
+			if e.groups++; x.Members > e.replicas {
+				e.worst, e.replicas = g, x.Members
 			}
+			all[x.Domain] = e
 		}
 	}
 	return all
 }
 
-func (i *Impact) compareDomains(kind domainKind, before, after []seating) {
-	was, is := kind.exposures(before), kind.exposures(after)
-	if smallest(after).F() == 0 { // every node is a single point of failure
+func (i *Impact) compareDomains(kind DomainKind, before, after []seating) {
+	survives, tolerated, threat := survivesOutage, quorum.Size.Outages, "it is a single point of failure"
+	if kind.Adversarial() {
+		survives, tolerated, threat = survivesCompromise, quorum.Size.F, "it alone can break the group's guarantees"
+	}
+	if tolerated(smallest(after)) == 0 { // every node is a single point of failure
 		return
 	}
+	was, is := kind.exposures(before, survives), kind.exposures(after, survives)
 	if len(is) == 0 && slices.ContainsFunc(after[0].nodes, func(n directory.Identity) bool { return kind.of(n) != "" }) {
-		i.effect("No %s has more replicas of a group than may be faulty.", kind.name)
+		i.compareCompromise(kind, before, after)
 	}
 	var found Impact
 	for _, name := range slices.Sorted(maps.Keys(is)) {
@@ -115,16 +135,32 @@ func (i *Impact) compareDomains(kind domainKind, before, after []seating) {
 		if e.groups*len(before) > old.groups*len(after) || e.hasQuorum() && !old.hasQuorum() || e.replicas*len(old.worst.nodes) > old.replicas*len(e.worst.nodes) {
 			report, verb = found.warn, "gets"
 		}
-		threat := kind.threat
+		threat := threat
 		if e.hasQuorum() {
 			threat = "it has a quorum by itself"
 		}
 		report("The %s %q %s %d of the %d replicas of group %d, where %d may be faulty: %s (%d of %d groups affected).",
-			kind.name, name, verb, e.replicas, len(e.worst.nodes), e.worst.group, e.worst.size().F(), threat, e.groups, len(after))
+			kind.Name, name, verb, e.replicas, len(e.worst.nodes), e.worst.group, tolerated(e.worst.size()), threat, e.groups, len(after))
 	}
 	i.Effects = append(i.Effects, found.Effects[:min(len(found.Effects), maxDomainLines)]...)
 	i.Warnings = append(i.Warnings, found.Warnings[:min(len(found.Warnings), maxDomainLines)]...)
 	if more := len(found.Warnings) - maxDomainLines; more > 0 {
-		i.warn("The same holds for %d more %ss.", more, kind.name)
+		i.warn("The same holds for %d more %ss.", more, kind.Name)
 	}
+}
+
+// compareCompromise describes domains of which every group survives the outage.
+func (i *Impact) compareCompromise(kind DomainKind, before, after []seating) {
+	if smallest(after).F() == 0 { // no liar is tolerated, wherever it runs
+		return
+	}
+	if len(kind.exposures(after, survivesCompromise)) == 0 {
+		i.effect("No %s has more replicas of a group than may be faulty.", kind.Name)
+		return
+	}
+	report := i.effect
+	if len(kind.exposures(before, survivesCompromise)) == 0 {
+		report = i.warn
+	}
+	report("Every group survives the outage of any one %[1]s, but not an intruder who owns a whole %[1]s.", kind.Name)
 }

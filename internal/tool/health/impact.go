@@ -95,7 +95,7 @@ func (i *Impact) CheckLabels(before *directory.Snapshot, added ...directory.Iden
 	for _, kind := range labelKinds {
 		used := slices.ContainsFunc(before.Nodes, func(n *directory.Node) bool { return n.State != directory.Removed && kind.of(n.Identity) != "" })
 		if at := slices.IndexFunc(added, func(n directory.Identity) bool { return kind.of(n) == "" }); used && at >= 0 {
-			i.warn("The node at %q names no %s, so it may share one with other replicas unnoticed.", added[at].Address, kind.name)
+			i.warn("The node at %q names no %s, so it may share one with other replicas unnoticed.", added[at].Address, kind.Name)
 		}
 	}
 }
@@ -121,17 +121,26 @@ func (i *Impact) compareGroups(before, after []seating) {
 		return
 	}
 	was, is := smallest(before), smallest(after)
-	switch text := fmt.Sprintf("A group tolerates %d faulty of %d replicas", is.F(), is); {
+	old := fmt.Sprintf("%d of %d%s", was.F(), was, orStopped(was))
+	switch text := fmt.Sprintf("A group tolerates %d faulty of %d replicas%s", is.F(), is, orStopped(is)); {
 	case is == was:
 		i.effect("%s, as it does now.", text)
-	case is.F() < was.F():
-		i.warn("%s, down from %d of %d.", text, was.F(), was)
+	case is.F() < was.F() || is.Outages() < was.Outages():
+		i.warn("%s, down from %s.", text, old)
 	default:
-		i.effect("%s (now %d of %d).", text, was.F(), was)
+		i.effect("%s (now %s).", text, old)
 	}
 	for _, kind := range domainKinds {
 		i.compareDomains(kind, before, after)
 	}
+}
+
+// orStopped returns a clause for a group that tolerates more stopped replicas than lying ones, or "".
+func orStopped(n quorum.Size) string {
+	if n.Outages() == n.F() {
+		return ""
+	}
+	return fmt.Sprintf(", or %d stopped", n.Outages())
 }
 
 func smallest(groups []seating) quorum.Size {

@@ -27,8 +27,8 @@ func TestImpactOfMovingAKeyspace(t *testing.T) {
 					c.Nodes[id].Organisation = c.Nodes[target.Seats.Nodes[0]].Organisation
 				}
 			}
-			was := labelKinds[0].exposures(membersOf(c.Snapshot, owner))
-			if is := labelKinds[0].exposures(membersOf(c.Snapshot, target)); len(was) == 0 && len(is) > 0 {
+			was := labelKinds[0].exposures(membersOf(c.Snapshot, owner), survivesCompromise)
+			if is := labelKinds[0].exposures(membersOf(c.Snapshot, target), survivesCompromise); len(was) == 0 && len(is) > 0 {
 				var i Impact
 				if i.HandOver(Preview{Before: c.Snapshot, After: c.Snapshot}, owner.ID, target.ID); len(i.Warnings) != 1 {
 					t.Errorf("%+v", i)

@@ -59,11 +59,10 @@ func findMissingLinks(ctx context.Context, conn *admin.Conn, g Group, roster adm
 	})...))
 }
 
-// connected returns how many of the replicas that count are left once one end of each missing link
+// connected returns the nodes of the replicas that count, and that are left once one end of each missing link
 // is taken for faulty. It takes the node with the most missing links first, so all links of one node
 // cost one fault. For other patterns the result may be too low, but never too high.
-func (g Group) connected(counts func(Replica) bool) int {
-	var nodes []int
+func (g Group) connected(counts func(Replica) bool) (nodes []int) {
 	for _, r := range g.Replicas {
 		if counts(r) {
 			nodes = append(nodes, r.ID)
@@ -78,7 +77,7 @@ func (g Group) connected(counts func(Replica) bool) int {
 			}
 		}
 		if len(missing) == 0 {
-			return len(nodes)
+			return nodes
 		}
 		worst := slices.MaxFunc(nodes, func(a, b int) int { return missing[a] - missing[b] })
 		nodes = slices.DeleteFunc(nodes, func(id int) bool { return id == worst })
@@ -88,9 +87,27 @@ func (g Group) connected(counts func(Replica) bool) int {
 // discount corrects the verdict on a group for what its replicas' answers do not show: its missing
 // links, and the replicas that are about to stop because their nodes have new keys.
 func (g *Group) discount(retiring func(Replica) bool) {
-	faults := g.N - g.connected(func(r Replica) bool { return r.Verdict == OK && !retiring(r) })
-	g.CanLose = max(0, min(g.CanLose, g.F-faults))
+	for seat, r := range g.Replicas {
+		g.Replicas[seat].retiring = r.retiring || retiring(r)
+	}
+	g.setMargins()
 	if g.Healthy && len(g.MissingLinks) > 0 {
 		g.Healthy, g.State = false, GroupDegraded
 	}
+}
+
+// setMargins counts the faults against both tolerances. A liar uses up one of each.
+func (g *Group) setMargins() {
+	spare := g.F - g.count(func(r Replica) bool { return r.Verdict == Lying })
+	g.CanLie, g.CanLose = max(0, spare), max(0, len(g.connected(Replica.dependable))-g.Quorum)
+	if spare < 0 {
+		g.CanLose = 0
+	}
+}
+
+func adviseOnLinks(missing []Link) string {
+	if len(missing) > 1 {
+		return "start any node that is down, and stop no other until the missing links work; `tagma doctor` says where to check the firewall, DNS and logs"
+	}
+	return fmt.Sprintf("start any node that is down, and stop no other until %v works; check the firewall, DNS and logs on both hosts", missing[0])
 }

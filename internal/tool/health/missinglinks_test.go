@@ -8,7 +8,7 @@ import (
 )
 
 func groupWithout(n quorum.Size, links ...Link) Group {
-	g := Group{N: int(n), F: n.F(), Quorum: n.Quorum(), CanLose: n.F(), Healthy: true, State: GroupHealthy, MissingLinks: links}
+	g := Group{N: int(n), F: n.F(), Quorum: n.Quorum(), Outages: n.Outages(), Healthy: true, State: GroupHealthy, MissingLinks: links}
 	for id := range g.N {
 		g.Replicas = append(g.Replicas, Replica{ID: id, Seat: id, Verdict: OK})
 	}
@@ -26,6 +26,9 @@ func TestCanLoseCountsLinks(t *testing.T) {
 		"a retired key":           {groupWithout(4), none, 2, 0},
 		"the links of one liar":   {groupWithout(7, Link{0, 3}, Link{1, 3}, Link{3, 6}), none, none, 1},
 		"two separate links":      {groupWithout(7, Link{0, 1}, Link{2, 3}), none, none, 0},
+		"six":                     {groupWithout(6), none, none, 2},
+		"six with a link":         {groupWithout(6, Link{0, 1}), none, none, 1},
+		"nine with a slow node":   {groupWithout(9), 1, none, 2},
 		"a triangle":              {groupWithout(10, Link{0, 1}, Link{0, 2}, Link{1, 2}), none, none, 1},
 		"the link of a slow node": {groupWithout(7, Link{0, 1}), 1, none, 1},
 		"a link and a slow node":  {groupWithout(7, Link{0, 1}), 2, none, 0},

@@ -84,7 +84,7 @@ func (r Replica) counts(maxLag uint64) bool {
 
 // checkQuorumWithout requires a healthy quorum that does not include a node, which may be -1.
 func (g Group) checkQuorumWithout(id int, maxLag uint64) error {
-	healthy, details := g.connected(func(r Replica) bool { return r.ID != id && r.counts(maxLag) }), ""
+	healthy, details := len(g.connected(func(r Replica) bool { return r.ID != id && r.counts(maxLag) })), ""
 	for _, r := range g.Replicas {
 		if r.ID != id && !r.counts(maxLag) {
 			details += fmt.Sprintf(", node %d is %s", r.ID, r.Verdict)

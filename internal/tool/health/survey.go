@@ -34,13 +34,32 @@ func SurveyOf(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, grou
 	sizes := make(chan Sizes, 1)
 	go func() { sizes <- AskSizes(ctx, conn, s, timeout) }()
 	r.Groups = EachGroup(groups, func(g *directory.Group) Group { return surveyGroup(ctx, conn, s, g, timeout) })
+	reconsider(ctx, conn, s, r.Groups, timeout)
 	r.Epoch, r.Moves = conn.Group(0).Config().Epoch, Moves(ctx, conn, s, min(timeout, client.DefaultTimeout))
 	r.Healthy = !slices.ContainsFunc(r.Groups, func(g Group) bool { return !g.Healthy })
 	r.Nodes = (<-sizes).Nodes(s)
 	r.Clients = askAdmissions(ctx, conn, s, r.Groups, min(timeout, client.DefaultTimeout))
 	r.noteLimits()
 	adviseAll(s, r.Groups)
+	if r.Down, r.Zones, r.Summary = []int{}, []Domain{}, []string{}; len(groups) == len(s.LiveGroups()) {
+		r.summarize()
+	}
 	return r
+}
+
+// reconsider takes from the verdicts what is due to this host's view, and not to the groups.
+func reconsider(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, groups []Group, timeout time.Duration) {
+	newest := s
+	if slices.ContainsFunc(groups, func(g Group) bool { return !g.Healthy && g.Group != 0 }) {
+		if latest, err := conn.Latest(ctx); err == nil && latest.Version > s.Version {
+			newest = latest
+		}
+	}
+	excuseEmpty(newest, groups)
+	cutOff := findCutOff(ctx, conn, s, groups, timeout)
+	for i := range groups {
+		groups[i].allowForVantage(cutOff, recordedDown(newest))
+	}
 }
 
 // adviseAll fits the advice for each group to the rest of the cluster.

@@ -22,7 +22,7 @@ const (
 	Down      = "down"      // no connection, or reports that it cannot start
 	Lying     = "lying"     // evidence, or an answer of its own, shows it
 	Repairing = "repairing" // says itself that it cannot take part yet
-	Unknown   = "unknown"   // the group as a whole does not answer
+	Unknown   = "unknown"   // the group as a whole does not answer, or only this host cannot reach it
 )
 
 // States of a group.
@@ -31,6 +31,8 @@ const (
 	GroupDegraded = "degraded"      // it serves, and some replica is not ok or some link is missing
 	GroupStalled  = "not answering" // a quorum is reachable, and executes nothing
 	GroupNoQuorum = "no quorum"
+	GroupUnknown  = "unknown" // enough of its members run, but this command cannot ask them
+	GroupEmpty    = "empty"   // it holds no data, and is starting or being retired
 )
 
 // downPrefix begins the state reported by a node that runs but cannot start its replica.
@@ -45,12 +47,17 @@ type Report struct {
 	Epoch   uint64  `json:"epoch"`
 	Groups  []Group `json:"groups"`
 
-	Healthy   bool   `json:"healthy"`   // every group is
+	Healthy   bool   `json:"healthy"`   // every group is, and no node is down
 	Settled   bool   `json:"settled"`   // no change is under way or planned
 	Directory uint64 `json:"directory"` // its version
 	Nodes     []Node `json:"nodes"`
 	Moves     []Move `json:"moves"`
 	Planner   string `json:"planner"` // what it is doing, or why it does nothing
+
+	// A survey of one group among several leaves these empty.
+	Down    []int    `json:"down_nodes"` // see DownNodes
+	Zones   []Domain `json:"zones"`
+	Summary []string `json:"summary"` // what is down, and what the cluster survives, for people
 
 	Restores []Restore      `json:"unfinished_restores,omitempty"` // from UnfinishedRestores; Survey leaves it empty
 	Staged   *StagedRestore `json:"staged_restore,omitempty"`
@@ -68,7 +75,7 @@ type Group struct {
 	Stable   uint64    `json:"stable"`
 	Executed uint64    `json:"executed"`
 	Healthy  bool      `json:"healthy"`
-	CanLose  int       `json:"can_lose"` // further replicas, beside those that are not ok and the missing links
+	CanLose  int       `json:"can_lose"` // further replicas that may stop, beside those that are not ok and the missing links
 	Replicas []Replica `json:"replicas"` // by seat
 	Quorum   int       `json:"quorum"`   // replicas needed to make progress
 	Advice   string    `json:"advice"`   // the next step; empty if the group is healthy and limits no client
@@ -85,10 +92,18 @@ type Group struct {
 	MissingLinks []Link `json:"missing_links,omitempty"` // between members that run; ascending
 
 	LimitsClients bool `json:"limits_clients,omitempty"` // a member says that it makes clients wait, or refuses them
+
+	Outages     int  `json:"outages"`               // n-q: it serves while at most so many replicas have stopped or lie
+	CanLie      int  `json:"can_lie"`               // further replicas that may lie before results can be wrong
+	Unconfirmed bool `json:"unconfirmed,omitempty"` // the lack of a quorum is only this host's view
+
+	executes bool // f+1 replicas have answered the last operation alike
 }
 
-// Serving reports whether the group executes operations.
-func (g Group) Serving() bool { return g.State != GroupNoQuorum && g.State != GroupStalled }
+// Serving reports whether the group is seen to execute operations.
+func (g Group) Serving() bool {
+	return !slices.Contains([]string{GroupNoQuorum, GroupStalled, GroupUnknown, GroupEmpty}, g.State)
+}
 
 // Available counts the replicas that could help to form a quorum.
 func (g Group) Available() int {
@@ -114,7 +129,14 @@ type Replica struct {
 	Seat      int      `json:"seat"`
 	Address   string   `json:"address"`
 	Absent    bool     `json:"absent,omitempty"` // it answered nothing, which the verdict "lying" would hide
+
+	CutOff bool `json:"cut_off,omitempty"` // from this host, while it answers other nodes
+
+	retiring bool // it is about to stop, because its node has a new key
 }
+
+// dependable reports whether the group can count on a replica when others fail.
+func (r Replica) dependable() bool { return r.Verdict == OK && !r.retiring }
 
 // Unavailable reports whether a replica cannot help to form a quorum, honestly or not.
 func (r Replica) Unavailable() bool { return r.Absent || r.Verdict == Down || r.Verdict == Silent }
@@ -131,11 +153,11 @@ func (r Replica) LostWAL() bool {
 // or before; judge adds to it. node gives the ID of the node in a seat.
 func judge(cfg *pbft.Config, node func(seat int) int, answers [][]client.Answer, probes []client.Probe, exhibits []client.Exhibit, lied []bool) Group {
 	n := cfg.Size()
-	g := Group{Group: cfg.Group, N: int(n), F: n.F(), Quorum: n.Quorum()}
+	g := Group{Group: cfg.Group, N: int(n), F: n.F(), Quorum: n.Quorum(), Outages: n.Outages()}
 	alive := false // the group answers
 	for _, round := range answers {
 		agreed, liars := client.Agreed(round, n.Weak())
-		alive = alive || agreed != nil
+		alive, g.executes = alive || agreed != nil, agreed != nil
 		for _, id := range liars {
 			lied[id] = true
 		}
@@ -155,19 +177,16 @@ func judge(cfg *pbft.Config, node func(seat int) int, answers [][]client.Answer,
 		}
 	}
 	g.View, g.Stable, g.Executed = vouched(views, n), vouched(stable, n), vouched(executed, n)
-	bad := 0
 	for id, p := range probes {
 		r := Replica{ID: node(id), Seat: id, Role: "backup", Evidence: append([]string{}, evidence[id]...)}
 		if p.Report != nil && uint64(p.Report.Executed) < g.Executed {
 			r.Lag = g.Executed - uint64(p.Report.Executed)
 		}
 		r.Verdict, r.Reason = verdictOn(cfg, id, p, answers, alive, &r)
-		if r.Verdict != OK {
-			bad++
-		}
 		g.Replicas = append(g.Replicas, r)
 	}
-	g.Healthy, g.CanLose = bad == 0, max(0, n.F()-bad)
+	g.Healthy = len(g.Faulty()) == 0
+	g.setMargins()
 	g.State, g.Primary = stateOf(g, alive), -1
 	if r := &g.Replicas[cfg.Primary(pbft.View(g.View))]; len(views) >= n.Weak() && !r.Unavailable() {
 		g.Primary, r.Role = r.ID, "primary"
@@ -312,7 +331,7 @@ func members(s quorum.Set, node func(seat int) int) (ids []int) {
 // surroundings are the facts outside a group that decide how it can be recovered.
 type surroundings struct {
 	severalGroups bool
-	rootLost      bool  // group 0 does not serve, so no operator command works
+	rootLost      bool  // group 0 is not seen to serve, so no operator command works
 	destroyed     []int // members that cannot start, because a recovery has retired their keys
 }
 
@@ -346,19 +365,21 @@ func advise(g Group, s surroundings) string {
 		return "run `tagma doctor`, which explains the limits that clients have reached"
 	case g.Healthy:
 		return ""
-	case g.Full():
-		return adviceWhenFull
+	case lying > g.F:
+		return fmt.Sprintf("%d replicas are lying and the group stays correct with %d, so results may be wrong; stop all writes, keep every node's directory, and run `tagma evidence export incident`", lying, g.F)
+	case adviseOnVantage(g) != "":
+		return adviseOnVantage(g)
 	case available < g.Quorum:
 		return fmt.Sprintf("no quorum: %d of %d replicas are available and %d are needed; start the nodes that are down and read their logs; "+
 			"if their data is lost or corrupt, %s%s", available, g.N, g.Quorum, s.recovery(g.Group), adviseOnOnlyCopy(g))
 	case len(s.destroyed) > 0:
 		return fmt.Sprintf("the key of node %d was declared destroyed; give it a new one with `tagma node replace %[1]d`", s.destroyed[0])
-	case lost+lying > g.F:
-		return fmt.Sprintf("more than f = %d replicas are unavailable or lying, and %d correct ones are needed; first start any node that is down", g.F, g.Quorum)
+	case lost+lying > g.N-g.Quorum:
+		return fmt.Sprintf("%d of %d replicas are unavailable or lying, and %d correct ones are needed; first start any node that is down", lost+lying, g.N, g.Quorum)
 	case adviseOnDamage(g) != "" && (lost+lying == 0 || !g.Serving()):
 		return adviseOnDamage(g)
 	case len(g.MissingLinks) > 0:
-		return fmt.Sprintf("start any node that is down, and stop no other until %v works; check the firewall, DNS and logs on both hosts", g.MissingLinks[0])
+		return adviseOnLinks(g.MissingLinks)
 	case lying > 0:
 		return adviseOnLiar(g)
 	case rejoining >= 0 && !s.rootLost:

@@ -22,6 +22,14 @@ type Forecast struct {
 	ChanceBroken   float64          `json:"chance_of_broken_group"`
 	Changes        []ForecastChange `json:"changes"`
 	Planner        string           `json:"planner"` // why it leaves the cluster as it is
+
+	Outages         int     `json:"outages_per_group"` // members that may stop or lie while the group serves
+	ExpectedStopped float64 `json:"expected_stopped_groups"`
+	ChanceStopped   float64 `json:"chance_of_stopped_group"`
+
+	// Whether every group survives that of any one zone; false without zones.
+	ZoneOutage     bool `json:"survives_zone_outage"`
+	ZoneCompromise bool `json:"survives_zone_compromise"`
 }
 
 // ForecastChange is the cost of adding or draining nodes.
@@ -52,6 +60,11 @@ func NewForecast(ctx context.Context, o Options, tolerance string, faulty float6
 		f.Groups--
 	}
 	f.ExpectedBroken, f.ChanceBroken = c.Risk(faulty)
+	f.Outages = quorum.Size(o.GroupSize).Outages()
+	f.ExpectedStopped, f.ChanceStopped = c.riskBeyond(f.Outages, faulty)
+	if o.Zones > 0 {
+		f.ZoneOutage, f.ZoneCompromise = survivesZones(c.Snapshot)
+	}
 	for _, added := range []int{1, max(2, o.GroupSize), -1} {
 		if o.Nodes+added < o.GroupSize {
 			continue
@@ -70,6 +83,20 @@ func NewForecast(ctx context.Context, o Options, tolerance string, faulty float6
 		f.Changes = append(f.Changes, ForecastChange{added, cost, reasons})
 	}
 	return f, nil
+}
+
+func survivesZones(s *directory.Snapshot) (outage, compromise bool) {
+	outage, compromise = true, true
+	for _, g := range s.LiveGroups() {
+		var zones []string
+		for _, id := range g.Seats.Nodes {
+			zones = append(zones, s.Node(id).Zone)
+		}
+		for _, x := range planner.Exposures(zones, 0) {
+			outage, compromise = outage && x.SurvivesOutage, compromise && x.SurvivesCompromise
+		}
+	}
+	return outage, compromise
 }
 
 // addReasons adds the distinct reasons for the changes under way.

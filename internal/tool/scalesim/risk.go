@@ -11,12 +11,17 @@ import (
 // Risk returns the expected number of groups with more than f faulty members, and an upper
 // bound on the chance that there is one, if each node is faulty independently with probability p.
 func (c *Cluster) Risk(p float64) (expected, chance float64) {
+	return c.riskBeyond(quorum.Size(c.Head.GroupSize).F(), p)
+}
+
+// riskBeyond is Risk for groups that tolerate a given number of faulty members.
+func (c *Cluster) riskBeyond(tolerated int, p float64) (expected, chance float64) {
 	groups, sets := c.LiveGroups(), map[string]bool{}
 	for _, g := range groups {
 		sets[fmt.Sprint(slices.Sorted(slices.Values(g.Seats.Nodes)))] = true
 	}
 	// Groups that share members fail together more often than independent ones would.
-	each := binomialTail(c.Head.GroupSize, quorum.Size(c.Head.GroupSize).F(), p)
+	each := binomialTail(c.Head.GroupSize, tolerated, p)
 	return each * float64(len(groups)), -math.Expm1(float64(len(sets)) * math.Log1p(-each))
 }
 

@@ -1,7 +1,7 @@
 // The overview, and the views of groups, moves and evidence.
 import { h } from "./dom.js";
 import { nodeMap } from "./nodes.js";
-import { hashSpace, ownership, query, state, unavailable } from "./state.js";
+import { hashSpace, ownership, query, state, unavailable, unseen } from "./state.js";
 import {
   badge, bytes, card, chart, count, empty, groupColour, groupName, heading, link, loaded, maxRows, meter, millis, number, omitted, percent, prose, sentence, table, tone,
 } from "./widgets.js";
@@ -39,7 +39,7 @@ function unavailableData() {
 
 export function groups() {
   const surveyed = new Map(state.health?.groups.map((g) => [g.group, g]));
-  const margin = (g) => (!g ? 0 : unavailable(g) ? -1 : g.can_lose);
+  const margin = (g) => (!g ? 0 : unavailable(g) || unseen(g) ? -1 : g.can_lose);
   const all = state.activity.groups.toSorted((a, b) => margin(surveyed.get(a.group)) - margin(surveyed.get(b.group)));
   const worst = surveyed.get(all[0].group);
   return card("Replica groups", "weakest first · ★ marks the primary · the latency is the p99 of writes",
@@ -49,8 +49,8 @@ export function groups() {
 }
 
 function groupRow(g, survey) {
-  const working = survey && !unavailable(survey);
-  const [kind, text] = !survey ? ["plain", "checking"] : !working ? ["bad", "no quorum"] : survey.healthy ? ["good", "healthy"] : ["warn", "degraded"];
+  const working = survey && !unavailable(survey) && !unseen(survey);
+  const [kind, text] = !survey ? ["plain", "checking"] : survey.state === "empty" ? ["plain", "empty"] : unseen(survey) ? ["warn", "unknown"] : !working ? ["bad", "no quorum"] : survey.healthy ? ["good", "healthy"] : ["warn", "degraded"];
   const seat = (r) => h(`span.seat.${tone(r.verdict)}`, { title: r.reason }, working && r.role === "primary" && "★ ", r.id, ["bad", "warn"].includes(tone(r.verdict)) && ` ${r.verdict}`);
   return [groupName(g.group), badge(kind, text), !working ? "–" : survey.can_lose ? count(survey.can_lose, "more fault") : "no more faults",
     (survey?.replicas ?? g.nodes.map((id) => ({ id }))).map(seat), percent(g.share), g.bytes >= 0 ? bytes(g.bytes) : "–", number(g.writes), number(g.reads),

@@ -6,12 +6,16 @@ import { keys } from "./keys.js";
 import { loginForm, logoutButton } from "./login.js";
 import { nodes } from "./nodes.js";
 import { cluster, events } from "./records.js";
-import { route, startPolling, state, unavailable } from "./state.js";
+import { route, startPolling, state, unavailable, unseen } from "./state.js";
 import { count, prose, sentence } from "./widgets.js";
 
 const clusterViews = { overview, nodes, groups, moves, events, cluster, evidence, keys };
 
-const nodesThatAre = (verdict) => [...state.verdicts.values()].filter((r) => r.verdict === verdict).map((r) => r.id).sort((a, b) => a - b);
+// nodesThatAre counts a node without replicas, such as an evicted one, among those that are down.
+function nodesThatAre(verdict) {
+  const seatless = verdict === "down" ? (state.health?.down_nodes ?? []).filter((id) => !state.verdicts.has(id)) : [];
+  return [...state.verdicts.values()].filter((r) => r.verdict === verdict).map((r) => r.id).concat(seatless).sort((a, b) => a - b);
+}
 
 function describeNodes(verdict) {
   const ids = nodesThatAre(verdict);
@@ -24,24 +28,33 @@ function describeNodes(verdict) {
 function summary() {
   if (state.failure) return ["bad", "Not connected", state.failure];
   if (!state.health) return ["plain", "Checking the replicas…", "Each replica runs the same operations, and the console compares their answers."];
-  const { groups, nodes, healthy, settled } = state.health;
+  const { nodes, healthy, settled, summary: lines } = state.health;
+  const groups = state.health.groups.filter((g) => g.state !== "empty");
+  const outlook = lines.map((line) => ` ${sentence(line)}.`).join("");
   const links = [...new Set(groups.flatMap((g) => g.missing_links ?? []).map((ends) => ends.join(" and ")))];
   const cuts = links.length > 1 ? [`${links.length} links between nodes are missing`] : links.map((ends) => `the link between nodes ${ends} is missing`);
-  const faults = sentence(["lying", "down", "silent", "repairing", "slow"].flatMap(describeNodes).concat(cuts).join(", "));
+  const faults = sentence(["lying", "down", "silent", "repairing", "slow"].flatMap(describeNodes).concat(cuts).join(", ")) || "Not healthy";
   const lost = groups.filter(unavailable);
   if (lost.length) {
     const title = groups.length > 1 ? `No quorum in ${lost.length} of ${groups.length} groups` : "No quorum";
-    return ["bad", title, `${faults && faults + ". "}Reads and writes${groups.length > 1 ? " of those groups" : ""} fail until ${lost[0].quorum} of ${lost[0].n} replicas take part. See \`tagma doctor\`.`];
+    return ["bad", title, `${faults}. Reads and writes${groups.length > 1 ? " of those groups" : ""} fail until ${lost[0].quorum} of ${lost[0].n} replicas take part. See \`tagma doctor\`.`];
   }
+  const blind = groups.find((g) => unseen(g) || g.replicas.some((r) => r.cut_off));
+  if (blind) return [blind.unconfirmed ? "bad" : "warn", blind.unconfirmed ? "No quorum from this host" : "Cannot reach all nodes", `${sentence(blind.advice)}.`];
   const margin = Math.min(...groups.map((g) => g.can_lose));
+  const liars = Math.min(...groups.map((g) => g.can_lie));
+  const ofWhich = margin > liars ? `, of which ${liars} may lie` : "";
   if (healthy && groups.some((g) => g.limits_clients)) return ["warn", "Limiting clients", "The replicas are healthy, but nodes make clients wait or refuse them. See `tagma doctor`."];
   if (healthy) {
     const size = `${count(nodes.length, "node")} in ${count(groups.length, "group")}.`;
-    return ["good", settled ? "Healthy" : "Healthy, and rebalancing", `${size} ${groups.length > 1 ? "Each" : "The"} group tolerates ${count(margin, "crashed or lying node")}.`];
+    return ["good", settled ? "Healthy" : "Healthy, and rebalancing", `${size} ${groups.length > 1 ? "Each" : "The"} group tolerates ${count(margin, ofWhich ? "failed node" : "crashed or lying node")}${ofWhich}.${outlook}`];
   }
-  const exceeded = groups.find((g) => g.replicas.filter((r) => ["lying", "down", "silent"].includes(r.verdict)).length > g.f);
+  const exceeded = groups.find((g) => {
+    const counted = (...verdicts) => g.replicas.filter((r) => verdicts.includes(r.verdict)).length;
+    return counted("lying") > g.f || counted("lying", "down", "silent") > g.outages;
+  });
   if (exceeded) return ["bad", faults, `Group ${exceeded.group}: ${exceeded.advice}.`];
-  return ["warn", faults, `Results are still correct. The ${groups.length > 1 ? "weakest " : ""}group tolerates ${margin ? count(margin, "more fault") : "no further fault"}.`];
+  return ["warn", faults, `Results are still correct. The ${groups.length > 1 ? "weakest " : ""}group tolerates ${margin ? count(margin, "more fault") : "no further fault"}${ofWhich}.${outlook}`];
 }
 
 // remedy tells the user of a read-only console what to do about a lying node.

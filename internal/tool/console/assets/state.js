@@ -138,8 +138,11 @@ function noteTransfers(before, now) {
 
 export const severity = (replica) => ["unknown", "ok", "slow", "repairing", "silent", "down", "lying"].indexOf(replica?.verdict);
 
+// unseen reports whether the console reaches too little of a group to judge it. The trouble may be its own.
+export const unseen = (g) => g.state === "unknown" || !!g.unconfirmed;
+
 // unavailable reports whether a group cannot order requests.
-export const unavailable = (g) => g.replicas.filter((r) => !r.absent && !["down", "silent", "unknown"].includes(r.verdict)).length < g.quorum;
+export const unavailable = (g) => ["no quorum", "not answering"].includes(g.state) && !unseen(g);
 
 function takeHealth(now) {
   const verdicts = new Map();
@@ -151,7 +154,7 @@ function takeHealth(now) {
   for (const g of now.groups) {
     const before = known.get(g.group) ?? g;
     if (unavailable(g) && !unavailable(before)) note(`Group ${g.group} lost its quorum`, "down");
-    if (!unavailable(g) && unavailable(before)) note(`Group ${g.group} has a quorum again`, "ok");
+    if (!unavailable(g) && !unseen(g) && unavailable(before)) note(`Group ${g.group} has a quorum again`, "ok");
     if (!unavailable(g) && g.primary >= 0 && g.primary !== before.primary) note(`Node ${g.primary} became the primary of group ${g.group}`);
   }
   Object.assign(state, { health: now, verdicts });

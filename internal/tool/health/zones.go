@@ -1,0 +1,221 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// maxNamed bounds the nodes or domains that one sentence names.
+const maxNamed = 8
+
+// Domain is a zone, an organisation or a host, and what its failure would do beside the present faults.
+// All lists are ascending.
+type Domain struct {
+	Name  string `json:"name"` // in lower case
+	Nodes []int  `json:"nodes"`
+	Down  []int  `json:"down_nodes"`
+
+	SurvivesOutage     bool     `json:"survives_outage"`     // every group serves if its nodes stop
+	SurvivesCompromise bool     `json:"survives_compromise"` // every group stays correct if its nodes lie
+	Stops              []uint64 `json:"outage_stops_groups"`
+	Breaks             []uint64 `json:"compromise_breaks_groups"`
+}
+
+// IsDown reports whether all its nodes are.
+func (d Domain) IsDown() bool { return len(d.Down) == len(d.Nodes) }
+
+func (n Node) identity() directory.Identity {
+	id := directory.Identity{Organisation: n.Organisation}
+	id.Address, id.Zone = n.Address, n.Zone
+	return id
+}
+
+// DownNodes returns the nodes that the cluster should have and that answer for none of their replicas,
+// ascending. For a node without replicas, such as an evicted one, that is the opinion of group 0.
+func (r Report) DownNodes() []int {
+	answers, down := map[int]bool{}, []int{}
+	for _, g := range r.Groups {
+		for _, x := range g.Replicas {
+			if !g.Condemned && g.State != GroupEmpty { // whose replicas may have stopped on purpose
+				answers[x.ID] = answers[x.ID] || !x.Unavailable() || x.Unexamined()
+			}
+		}
+	}
+	for _, n := range r.Nodes {
+		dismissed := n.State == directory.Draining.String() || n.State == directory.Leaving.String()
+		if up, asked := answers[n.ID]; asked && !up || !asked && n.Down && !dismissed {
+			down = append(down, n.ID)
+		}
+	}
+	return down
+}
+
+// Domains returns those of one kind, by name. It leaves out the nodes that name none.
+func (r Report) Domains(kind DomainKind) []Domain {
+	names, byName, down := map[int]string{}, map[string]*Domain{}, r.DownNodes()
+	for _, n := range r.Nodes {
+		name := kind.nameOf(n.identity())
+		if name == "" {
+			continue
+		}
+		if byName[name] == nil {
+			byName[name] = &Domain{Name: name, Down: []int{}, Stops: []uint64{}, Breaks: []uint64{}}
+		}
+		d := byName[name]
+		names[n.ID], d.Nodes = name, append(d.Nodes, n.ID)
+		if _, found := slices.BinarySearch(down, n.ID); found {
+			d.Down = append(d.Down, n.ID)
+		}
+	}
+	allServe := true
+	for _, g := range r.Groups {
+		if g.State == GroupEmpty {
+			continue
+		}
+		allServe = allServe && g.Serving()
+		for _, x := range g.exposures(names) {
+			d := byName[x.Domain]
+			if !x.SurvivesOutage {
+				d.Stops = append(d.Stops, g.Group)
+			}
+			if !x.SurvivesCompromise {
+				d.Breaks = append(d.Breaks, g.Group)
+			}
+		}
+	}
+	domains := []Domain{}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		d := byName[name]
+		d.SurvivesOutage, d.SurvivesCompromise = allServe && len(d.Stops) == 0, len(d.Breaks) == 0
+		domains = append(domains, *d)
+	}
+	return domains
+}
+
+// exposures judges the domains of a group's nodes beside its faults. An intruder in any domain has
+// the help of the replicas that lie already.
+func (g Group) exposures(domains map[int]string) []planner.Exposure {
+	var stopped quorum.Set
+	bySeat, working := make([]string, len(g.Replicas)), g.connected(Replica.dependable)
+	for seat, r := range g.Replicas {
+		if bySeat[seat] = domains[r.ID]; !slices.Contains(working, r.ID) {
+			stopped.Add(seat)
+		}
+	}
+	all := planner.Exposures(bySeat, stopped)
+	for i, x := range all {
+		hostile := make([]string, len(bySeat))
+		for seat, r := range g.Replicas {
+			if bySeat[seat] == x.Domain || r.Verdict == Lying {
+				hostile[seat] = x.Domain
+			}
+		}
+		all[i].SurvivesCompromise = planner.Exposures(hostile, 0)[0].SurvivesCompromise
+	}
+	return all
+}
+
+// Faultless returns the report as it would be if all replicas and links worked, which shows what
+// the placement alone survives.
+func (r Report) Faultless() Report {
+	r.Groups = slices.DeleteFunc(slices.Clone(r.Groups), func(g Group) bool { return g.Condemned })
+	for i, g := range r.Groups {
+		whole := Group{Group: g.Group, N: g.N, F: g.F, Quorum: g.Quorum}
+		for _, x := range g.Replicas {
+			whole.Replicas = append(whole.Replicas, Replica{ID: x.ID, Verdict: OK})
+		}
+		r.Groups[i] = whole
+	}
+	return r
+}
+
+// summarize says what is down in the whole cluster, and what it survives.
+func (r *Report) summarize() {
+	r.Down, r.Zones = r.DownNodes(), r.Domains(ByZone)
+	r.Healthy = r.Healthy && len(r.Down) == 0
+	verb, rest := "down", r.Down
+	if slices.ContainsFunc(r.Groups, func(g Group) bool { return g.Unconfirmed || g.State == GroupUnknown }) {
+		verb = "not answering this host"
+	}
+	for _, z := range r.Zones {
+		if z.IsDown() {
+			r.Summary = append(r.Summary, fmt.Sprintf("zone %q is %s (%s)", z.Name, verb, NodeList(z.Nodes)))
+			rest = slices.DeleteFunc(slices.Clone(rest), func(id int) bool { return slices.Contains(z.Nodes, id) })
+		}
+	}
+	if len(rest) > 0 {
+		r.Summary = append(r.Summary, fmt.Sprintf("%s %s %s", NodeList(rest), plural(len(rest), "is", "are"), verb))
+	}
+	if len(r.Zones) > 1 && !slices.ContainsFunc(r.Groups, func(g Group) bool { return !g.Serving() && g.State != GroupEmpty }) {
+		r.Summary = append(r.Summary, r.describeOutage(), r.describeCompromise())
+	}
+}
+
+func (r Report) describeOutage() string {
+	if names, groups := Exposed(r.Zones, func(d Domain) []uint64 { return d.Stops }); groups > 0 {
+		return fmt.Sprintf("zone outage: NOT SURVIVED; the loss of zone %s would stop %s", names, r.someGroups(groups))
+	}
+	if slices.ContainsFunc(r.Zones, Domain.IsDown) {
+		return "zone outage: survived; every group still serves if one more zone stops"
+	}
+	return "zone outage: survived; every group serves if any one zone stops"
+}
+
+func (r Report) describeCompromise() string {
+	if names, groups := Exposed(r.Zones, func(d Domain) []uint64 { return d.Breaks }); groups > 0 {
+		return fmt.Sprintf("zone compromise: not survived; an intruder who owns all of zone %s could corrupt %s", names, r.someGroups(groups))
+	}
+	return "zone compromise: survived; every group stays correct if all nodes of any one zone lie"
+}
+
+func (r Report) someGroups(most int) string {
+	if len(r.Groups) == 1 {
+		return "the cluster"
+	}
+	return fmt.Sprintf("up to %d of %d groups", most, len(r.Groups))
+}
+
+// Exposed names the domains whose failure affects any group, as `"a", "b" or "c"`, and returns the
+// most groups that one affects.
+func Exposed(domains []Domain, affected func(Domain) []uint64) (names string, groups int) {
+	var quoted []string
+	for _, d := range domains {
+		if n := len(affected(d)); n > 0 {
+			quoted, groups = append(quoted, strconv.Quote(d.Name)), max(groups, n)
+		}
+	}
+	return enumerate(quoted, "or"), groups
+}
+
+// NodeList returns "node 1" or "nodes 1, 2 and 3", and abridges a long list.
+func NodeList(ids []int) string {
+	var numbers []string
+	for _, id := range ids {
+		numbers = append(numbers, strconv.Itoa(id))
+	}
+	return plural(len(ids), "node ", "nodes ") + enumerate(numbers, "and")
+}
+
+func enumerate(words []string, conjunction string) string {
+	if len(words) > maxNamed+1 {
+		words = append(words[:maxNamed:maxNamed], fmt.Sprintf("%d more", len(words)-maxNamed))
+	}
+	if last := len(words) - 1; last > 0 {
+		return strings.Join(words[:last], ", ") + " " + conjunction + " " + words[last]
+	}
+	return strings.Join(words, "")
+}
+
+func plural(n int, one, several string) string {
+	if n == 1 {
+		return one
+	}
+	return several
+}
