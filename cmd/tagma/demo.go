@@ -113,7 +113,7 @@ func parseByzantine(given []string, nodes int, n quorum.Size) (map[int]string, e
 
 func (a *app) runDemo(ctx context.Context, d *demo.Demo, dir string, o demo.Options) error {
 	collectLess(frontend.DefaultHeapLimit) // the gateway runs here
-	a.warnSmall(founding.GroupSize(d.Genesis()))
+	a.warnLayout(d.Genesis())
 	o.Log, o.Notice = func(format string, args ...any) { fmt.Fprintf(a.err, format+"\n", args...) }, a.notice
 	o.Ready = func(file *demo.File) { a.tellDemo(dir, d.Genesis(), o, file) }
 	o.Register = func(ctx context.Context, replaces int, n directory.Identity) (int, string, error) {

@@ -51,7 +51,7 @@ func (a *app) initFromParts(cmd *cobra.Command, dir string, g *client.Genesis, p
 	if err != nil {
 		return err
 	}
-	a.warnSmall(founding.GroupSize(g))
+	a.warnLayout(g)
 	return a.tell(reportInit(dir, g), "%swrote %s; the owner of each part installs it with `tagma adopt`", summary, filepath.Join(dir, client.GenesisFile))
 }
 
@@ -64,9 +64,10 @@ type initReport struct {
 	F       int    `json:"f"`
 	Nodes   int    `json:"nodes"`
 	Groups  int    `json:"groups"`
+	Outages int    `json:"outages"` // replicas of each group that may stop
 }
 
 func reportInit(dir string, g *client.Genesis) initReport {
 	n := founding.GroupSize(g)
-	return initReport{1, dir, founding.ClusterID(g), int(n), n.F(), len(g.Nodes), max(1, len(g.Groups))}
+	return initReport{1, dir, founding.ClusterID(g), int(n), n.F(), len(g.Nodes), max(1, len(g.Groups)), n.Outages()}
 }

@@ -41,6 +41,29 @@ func TestInitOptions(t *testing.T) {
 	expectExit(t, exitDone, "operator-2: ok", "config check c")
 }
 
+func TestInitInThreeZones(t *testing.T) {
+	t.Chdir(t.TempDir())
+	expectExit(t, exitDone, "`tagma group resize 6`", "init --dir fours --nodes 6 --zones a,b,c --group-size 4")
+	expectExit(t, exitDone, `"outages":2`, "init --dir six --nodes 6 --zones a,b,c -w json")
+	for i, zone := range "aabbcc" {
+		expectExit(t, exitDone, "", fmt.Sprintf("keygen node n%d --address 127.0.0.1:%d --zone %c", i, i+1, zone))
+	}
+	expectExit(t, exitDone, "", "keygen operator op")
+	code, out, warnings := tagma(t, "", strings.Fields("init --from n0 n1 n2 n3 n4 n5 op")...)
+	if code != exitDone || !strings.Contains(out, "tolerating 1 faulty or 2 stopped") || warnings != "" {
+		t.Fatalf("exit %d\n%s%s", code, out, warnings)
+	}
+	g, err := client.ReadGenesis("genesis.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for id, n := range g.Nodes {
+		if want := "abcabc"[id : id+1]; n.Zone != want {
+			t.Errorf("node %d is in zone %q, want %q", id, n.Zone, want)
+		}
+	}
+}
+
 func TestAdoptChecksTheGenesis(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for i, name := range []string{"a", "b", "late"} {

@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/governance"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 const initHelp = `Init creates --dir with these directories in it:
@@ -23,6 +22,10 @@ const initHelp = `Init creates --dir with these directories in it:
 
 Move each node directory to its host, leaving no copy, and run tagma start there.
 Keep every key.pem secret: it is the credential of that node, client or operator.
+
+To survive the outage of one of three zones, give each zone at least two nodes, list
+the nodes so that the zones take turns, and use --group-size 6. Init warns if the
+outage of one zone would stop a group.
 
 With --from, init creates no keys. It assembles genesis.json from public parts that
 their owners made with tagma keygen, so that no party ever holds another's key.`
@@ -40,6 +43,7 @@ func (a *app) initCmd() *cobra.Command {
 		Example: `  tagma init --dir shop --node a.example.org --node b.example.org@east --node c.example.org:7401 --node d.example.org
   tagma init --dir test --nodes 4 --base-port 9000 --demo
   tagma init --dir large --nodes 8 --group-size 4 --set view-timeout=1s
+  tagma init --dir region --nodes 6 --zones a,b,c --group-size 6
   tagma init --dir shared --threshold 3 --from parts/*.txt`,
 		Args: func(cmd *cobra.Command, given []string) error {
 			if len(parts) > 0 {
@@ -99,7 +103,6 @@ func (a *app) initCmd() *cobra.Command {
 }
 
 func (a *app) tellCluster(dir string, g *client.Genesis) error {
-	n := founding.GroupSize(g)
 	if a.format == "json" {
 		return writeJSON(a.out, reportInit(dir, g))
 	}
@@ -116,13 +119,16 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 		fmt.Fprintf(a.out, "applications use %s; ", filepath.Join(dir, "client"))
 	}
 	fmt.Fprintf(a.out, "keep %s offline\n", filepath.Join(dir, "operator"))
-	a.warnSmall(n)
+	a.warnLayout(g)
 	return nil
 }
 
-// warnSmall says loudly what a small cluster does not survive.
-func (a *app) warnSmall(n quorum.Size) {
-	if n.F() == 0 {
+// warnLayout says loudly what a cluster does not survive.
+func (a *app) warnLayout(g *client.Genesis) {
+	if text := founding.ZoneAdvice(g); text != "" {
+		fmt.Fprintln(a.err, text)
+	}
+	if n := founding.GroupSize(g); n.F() == 0 {
 		fmt.Fprintf(a.err, "WARNING: a cluster of %d nodes tolerates no faults (f = 0). Use 4 or more to tolerate one.\n", n)
 	}
 }

@@ -30,13 +30,17 @@ func GroupSize(g *client.Genesis) quorum.Size {
 	return quorum.Size(len(g.Nodes))
 }
 
-// DescribeTolerance says how many faulty nodes a genesis tolerates.
+// DescribeTolerance says how many faulty nodes a genesis tolerates, and how many stopped ones if those are more.
 func DescribeTolerance(g *client.Genesis) string {
 	n := GroupSize(g)
-	if len(g.Groups) > 1 {
-		return fmt.Sprintf("%d groups of %d, each tolerating %d faulty", len(g.Groups), n, n.F())
+	text := fmt.Sprintf("tolerating %d faulty", n.F())
+	if n.Outages() > n.F() {
+		text += fmt.Sprintf(" or %d stopped", n.Outages())
 	}
-	return fmt.Sprintf("tolerating %d faulty", n.F())
+	if len(g.Groups) > 1 {
+		return fmt.Sprintf("%d groups of %d, each %s", len(g.Groups), n, text)
+	}
+	return text
 }
 
 // Describe lists whom a genesis trusts, for a founder to review.

@@ -1,0 +1,48 @@
+package founding
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestZoneAdvice(t *testing.T) {
+	for _, c := range []struct {
+		zones string // of each node, one letter each; - is none
+		size  int
+		want  string
+	}{
+		{"abcabc", 0, ""},
+		{"abcabcabc", 6, ""},
+		{"abcabcabcabc", 6, ""},
+		{"abcd", 0, ""},
+		{"aaaa", 0, ""},
+		{"-a--", 0, ""},
+		{"abc", 0, ""}, // it tolerates no fault, which has its own warning
+		{"abab", 0, "add a third"},
+		{"abca", 0, `zone "a" stops group 0, which has 2 of its 4 replicas there and can lose 1. Three zones need at least two nodes each`},
+		{"abcabc", 4, "--group-size 6, or run `tagma group resize 6`"},
+		{"abcabca", 0, "has 3 of its 7 replicas there and can lose 2. Three zones need groups of six"},
+		{"abcda", 0, "four or six"},
+		{"aaabcd", 0, "the same number of nodes"},
+		{"aaaabbbbcccc", 6, "can lose 2. List the nodes so that the zones take turns"},
+		{"aabbcc", 0, "NOTE: nodes 0 and 1 follow each other"},
+		{"abcbca", 0, "NOTE: nodes 5 and 0 follow each other"},
+		{"abcabcabcabc", 0, "NOTE: each write goes to 12 replicas. With --group-size 6"},
+	} {
+		var members []string
+		for id, zone := range c.zones {
+			members = append(members, fmt.Sprintf("host-%d@%s", id, strings.Trim(string(zone), "-")))
+		}
+		g, err := Plan("shop", false, members)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := (&Options{Operators: 1, GroupSize: c.size}).Apply(g); err != nil {
+			t.Fatal(err)
+		}
+		if got := ZoneAdvice(g); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("zones %s with --group-size %d: got %q, want %q", c.zones, c.size, got, c.want)
+		}
+	}
+}
