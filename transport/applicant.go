@@ -101,6 +101,10 @@ func networkOf(a net.Addr) netip.Prefix {
 // greet is called when a client's hello is here, and nothing has been paid for it. It returns when
 // the handshake may begin. For an error TLS sends an alert, which tells the dialer that the server is busy.
 func (s *Server) greet(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	if wantsOtherKey(hello.SupportedProtos, s.options.Identity.key) {
+		_, _ = hello.Conn.Write(otherKeyAlert) // it is closed in any case
+		return nil, errWantsOtherKey
+	}
 	a := s.enqueue(hello.Conn.(*socket), slices.Contains(hello.SupportedProtos, protectedClaim))
 	if a == nil {
 		return nil, errCrowd

@@ -86,23 +86,33 @@ func Dial(options DialOptions) *Link {
 	return dial(options, options.Identity.connect)
 }
 
-func dial(options DialOptions, connect func(context.Context, string) (net.Conn, error)) *Link {
-	config := options.Identity.clientConfig(options.Want)
-	if options.AnyKey {
-		options.Want, config.VerifyConnection = Key{}, verifyAnyKey
+// tlsConfig returns the configuration of a dialer's handshakes.
+func (o DialOptions) tlsConfig() *tls.Config {
+	config := o.Identity.clientConfig(o.Want)
+	if o.AnyKey {
+		config.VerifyConnection = verifyAnyKey
 	}
-	if options.Identity.delegations != nil {
-		options.Identity.offerDelegation(config, !options.AnyKey)
+	if o.Identity.delegations != nil {
+		o.Identity.offerDelegation(config, !o.AnyKey)
 	}
-	if options.Identity.protected {
+	if o.Identity.protected {
 		config.NextProtos = append(config.NextProtos, protectedClaim)
+	} else if !o.AnyKey { // nodes and operators are few, and their logs should show which key they have met
+		config.NextProtos = append(config.NextProtos, wantedName(o.Want))
+	}
+	return config
+}
+
+func dial(options DialOptions, connect func(context.Context, string) (net.Conn, error)) *Link {
+	if options.AnyKey {
+		options.Want = Key{}
 	}
 	d := &dialer{
 		urgent:  options.Identity.protected,
 		beat:    options.Identity.beat,
 		want:    options.Want,
 		inbox:   options.Inbox,
-		tls:     config,
+		tls:     options.tlsConfig(),
 		connect: connect,
 		done:    make(chan struct{}),
 	}
@@ -200,10 +210,13 @@ func (d *dialer) attempt() (wasUp bool) {
 
 var errBusy = errors.New("the node has too many new connections, and admits others first")
 
-// isBusyAlert recognises the alert that crypto/tls sends when Server.greet refuses. It has no exported type.
-func isBusyAlert(err error) bool {
+// isBusyAlert recognises the alert that crypto/tls sends when Server.greet refuses.
+func isBusyAlert(err error) bool { return isAlert(err, "tls: internal error") }
+
+// isAlert recognises an alert of the other end by its text, because it has no exported type.
+func isAlert(err error, text string) bool {
 	var remote *net.OpError
-	return errors.As(err, &remote) && remote.Op == "remote error" && remote.Err.Error() == "tls: internal error"
+	return errors.As(err, &remote) && remote.Op == "remote error" && remote.Err.Error() == text
 }
 
 // awaitWelcome does the handshake and reads the greeting.
@@ -213,6 +226,8 @@ func awaitWelcome(c *conn) (Kind, error) {
 	}
 	if err := c.tls.Handshake(); isBusyAlert(err) {
 		return TooManyConnections, errBusy
+	} else if isAlert(err, "tls: unrecognized name") {
+		return RefusedKey, errHasOtherKey
 	} else if err != nil {
 		return handshakeKind(err), err
 	}
