@@ -200,7 +200,9 @@ func (f *follower) deliver(revisions []subscription.Revision, upTo int64) error 
 
 // poll reads the changes up to f.reached, and goes on with later ones until another context ends.
 func (f *follower) poll(ctx, until context.Context) error {
-	defer f.c.conn.Listen()()
+	if until.Err() == nil { // or else it only catches up, and needs no news
+		defer f.c.conn.Listen()()
+	}
 	polling := &f.c.conn.Router.Watches.Polling
 	polling.Add(1)
 	defer polling.Add(-1)
