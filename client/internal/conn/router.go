@@ -132,23 +132,49 @@ func (r *Router) run() {
 		} else {
 			linger.Stop()
 		}
-		select {
-		case <-r.wake:
-		case <-r.inbox.Ready():
-		case <-ticker.C:
-			if r.now() > heardAt { // a client that keeps hearing from the nodes is not starved
-				r.stalls.probe()
-			}
-			continue
-		case <-linger.C:
-		case now := <-sweep.C:
-			r.evict(now)
-			r.pollOperators(now)
-		case <-r.stop:
+		switch r.sleep(ticker.C, linger.C, sweep.C, heardAt) {
+		case byInput:
+			heardAt = r.now()
+		case byClock:
+		case byClose:
 			r.fail()
 			return
 		}
-		heardAt = r.now()
+	}
+}
+
+// waking is what has ended the router's sleep.
+type waking uint8
+
+const (
+	byInput waking = iota
+	byClock
+	byClose
+)
+
+// sleep waits until the next round is due.
+func (r *Router) sleep(ticks, linger, sweep <-chan time.Time, heardAt pbft.Ticks) waking {
+	var probed <-chan struct{}
+	for {
+		select {
+		case <-ticks:
+			if r.now() <= heardAt && !r.stalls.standing() { // a client that keeps hearing from the nodes is not starved
+				return byClock
+			}
+			ticks, probed = nil, r.stalls.probe()
+			continue
+		case <-probed:
+			return byClock
+		case <-r.wake:
+		case <-r.inbox.Ready():
+		case <-linger:
+		case now := <-sweep:
+			r.evict(now)
+			r.pollOperators(now)
+		case <-r.stop:
+			return byClose
+		}
+		return byInput
 	}
 }
 

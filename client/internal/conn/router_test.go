@@ -3,9 +3,11 @@ package conn
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/transport"
 )
 
 func TestClockSlowsDownButKeepsDeadlines(t *testing.T) {
@@ -26,5 +28,27 @@ func TestClockSlowsDownButKeepsDeadlines(t *testing.T) {
 				t.Errorf("%+v: the period is %d ticks", c, got)
 			}
 		}
+	})
+}
+
+// The ticks of a thousand clients would use up the CPU time that their readers are waiting for.
+func TestRouterDoesNotTickDuringAStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &Router{began: sshagent.Now(), inbox: transport.NewInbox(0), wake: make(chan struct{}, 1)}
+		ticker := time.NewTicker(Tick)
+		defer ticker.Stop()
+		expect := func(want waking, after time.Duration) {
+			t.Helper()
+			began := time.Now()
+			if got := r.sleep(ticker.C, nil, nil, r.now()); got != want || time.Since(began) != after {
+				t.Errorf("the router wakes by %d after %v, want by %d after %v", got, time.Since(began), want, after)
+			}
+		}
+		expect(byClock, Tick)
+		r.stalls.begin()
+		time.AfterFunc(time.Second, func() { tell(r.wake) })
+		time.AfterFunc(3*time.Second, r.stalls.end)
+		expect(byInput, time.Second)
+		expect(byClock, 2*time.Second) // its clock has stood still since the input
 	})
 }

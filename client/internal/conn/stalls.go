@@ -14,6 +14,8 @@ import (
 //
 //  1. When a timer fires, a goroutine goes to the end of the scheduler's queue, as a reader would.
 //  2. Once it has waited there for toleratedStall, the clock stands still until it runs.
+//  3. The client's timers wait for that goroutine too. Go runs timers ahead of its queue, so those of a thousand
+//     clients would otherwise take the CPU time that their readers are waiting for.
 //
 // For example, a request is answered after 10 ms, and the answer is read 3 s later. The client's clock has then
 // advanced by 70 ms, so it has sent no copy. A call still ends at the deadline of its context; see Keyspace.giveUp.
@@ -22,34 +24,45 @@ const toleratedStall = 50 * time.Millisecond
 // stalls adds up the time that the client's clock leaves out. The zero value is ready for concurrent use.
 type stalls struct {
 	mu       sync.Mutex
-	probedAt time.Time // when the probe that waits began; zero if there is none
+	probedAt time.Time     // when the probe that waits began; zero if there is none
+	probed   chan struct{} // closed when that probe has run
 	past     time.Duration
 	latest   time.Duration // result of subtractFrom
 }
 
-// probe applies rule 1, unless a probe is waiting already.
-func (s *stalls) probe() {
-	if s.begin() {
+// probe applies rule 1, unless a probe is waiting already. It returns a channel that is closed when the probe has run.
+func (s *stalls) probe() <-chan struct{} {
+	probed, began := s.begin()
+	if began {
 		go func() {
 			runtime.Gosched()
 			s.end()
 		}()
 	}
+	return probed
 }
 
-func (s *stalls) begin() (began bool) {
+func (s *stalls) begin() (probed <-chan struct{}, began bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if began = s.probedAt.IsZero(); began {
-		s.probedAt = time.Now()
+		s.probedAt, s.probed = time.Now(), make(chan struct{})
 	}
-	return began
+	return s.probed, began
 }
 
 func (s *stalls) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.past, s.probedAt = s.past+s.present(), time.Time{}
+	close(s.probed)
+}
+
+// standing reports whether the clock stands still now.
+func (s *stalls) standing() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.present() > 0
 }
 
 // present applies rule 2 to the probe that waits. The caller holds mu.

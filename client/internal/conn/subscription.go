@@ -83,7 +83,7 @@ func (s *Keyspace) Subscribe(ctx context.Context, o subscription.Options, table 
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.timer = time.AfterFunc(0, x.check)
+	x.timer = time.AfterFunc(0, x.ring)
 	r.subscriptions.add(x)
 	r.Watches.Subscriptions.Add(1)
 	return x
@@ -151,7 +151,19 @@ func (x *Subscription) end() {
 	x.step()
 }
 
-// check runs when the timer fires, and when links or members may have changed.
+// ring runs when the timer fires. That is early if the client's clock has stood still.
+func (x *Subscription) ring() {
+	r := x.s.Router
+	x.mu.Lock()
+	early := x.alarm > max(r.now(), 1)
+	x.mu.Unlock()
+	if early {
+		<-r.stalls.probe()
+	}
+	x.check()
+}
+
+// check runs when the alarm is due, and when links or members may have changed.
 func (x *Subscription) check() {
 	r := x.s.Router
 	defer r.stalls.probe() // for the answers to what it sends

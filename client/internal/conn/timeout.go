@@ -86,10 +86,14 @@ func (r *Router) After(d time.Duration) int64 { return int64(sshagent.Now().Sub(
 // Outlasts reports whether ctx is still open after d, without the time that the process waits for a CPU.
 func (r *Router) Outlasts(ctx context.Context, d time.Duration) bool {
 	for end := r.elapsed() + d; d > 0; d = end - r.elapsed() {
-		if !r.Pause(ctx, max(d, toleratedStall)) {
+		if !r.Pause(ctx, d) {
 			return false
 		}
-		r.stalls.probe()
+		select {
+		case <-r.stalls.probe():
+		case <-ctx.Done():
+			return false
+		}
 	}
 	return true
 }
