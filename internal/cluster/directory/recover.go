@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
@@ -53,7 +54,7 @@ func (x *Concessions) Code(c *codec.Coder) {
 }
 
 // Recover condemns groups and has new members rebuild them. It names no state: each
-// successor starts from the one that f+1 of its members attest. For a group that is being
+// successor starts from the one that enough of its members attest. For a group that is being
 // rebuilt already, it replaces the terms.
 type Recover struct {
 	Groups []Replacement // ascending
@@ -179,7 +180,7 @@ func (r *Recovery) checkSurvivors(g *Group) error {
 	return nil
 }
 
-// checkMembers lets destroyed nodes hold up to f seats, so that a cluster without enough
+// checkMembers lets destroyed nodes hold up to n − q seats, so that a cluster without enough
 // other nodes serves again before they are replaced.
 func (r *Recovery) checkMembers(d *Directory, old *Group) error {
 	size := quorum.Size(d.Head().GroupSize)
@@ -281,8 +282,18 @@ func (x *Concessions) Allow(a *Attestation) error {
 	return nil
 }
 
-// Attest records a new member's result, and founds the successor once f+1 members agree, so
-// that a correct one vouches for the state and holds it. A member has one vote for each basis.
+// Needed returns how many members must attest one state. Of f+1, a correct one vouches for it. But the other members
+// then stop building, and f+1 may be one zone, so from protocol.DurableRecovery on it takes more than may stop.
+func (r *Recovery) Needed(version int) int {
+	n := quorum.Size(len(r.Members))
+	if protocol.Has(version, protocol.DurableRecovery) {
+		return n.Outages() + 1
+	}
+	return n.Weak()
+}
+
+// Attest records a new member's result, and founds the successor once the Needed members agree.
+// A member has one vote for each basis.
 // The vote stays if the founding is refused, and a repetition tries that again.
 func (d *Directory) Attest(member auth.PublicKey, a *Attestation, v auth.Verifier) error {
 	r, old, use := d.recovery(a.Group), d.Group(a.Group), d.Key(member)
@@ -300,7 +311,7 @@ func (d *Directory) Attest(member auth.PublicKey, a *Attestation, v auth.Verifie
 		return err
 	}
 	agreeing := r.vote(use.Node, *a)
-	if d.put(recoveryRow(old.ID), r); agreeing < quorum.Size(len(r.Members)).Weak() {
+	if d.put(recoveryRow(old.ID), r); agreeing < r.Needed(d.Protocol()) {
 		return nil
 	}
 	if at := slices.IndexFunc(r.Members, func(id int) bool { return d.Node(id).State == Removed }); at >= 0 {

@@ -82,9 +82,11 @@ const (
 
 // The features of version 6.
 const (
-	ManySessions     Feature = V6<<versionShift + iota // the sessions of a key are bounded by bytes, and only idle ones are evicted
-	AdmissionReports                                   // nodes say which limits their clients have reached
-	ManyClients                                        // one command adds many client keys, only bytes limit their number, and routes carry only their changes
+	ManySessions       Feature = V6<<versionShift + iota // the sessions of a key are bounded by bytes, and only idle ones are evicted
+	AdmissionReports                                     // nodes say which limits their clients have reached
+	ManyClients                                          // one command adds many client keys, only bytes limit their number, and routes carry only their changes
+	InheritedPlacement                                   // a recovered cluster keeps capacities, drains and the settings that its genesis cannot name
+	DurableRecovery                                      // a rebuilt group is founded once more members hold its state than may stop
 )
 
 // Since returns the first version that has the feature.

@@ -100,7 +100,7 @@ func describeRebuilds(s *directory.Snapshot, r *directory.Recovery, reports []*c
 			problem = fmt.Sprintf("; node %d reports: %s", r.Members[seat], strings.Join(strings.Fields(m.Problem), " "))
 		}
 	}
-	g, weak := s.Group(r.Group), quorum.Size(len(r.Members)).Weak()
+	g, weak, needed := s.Group(r.Group), quorum.Size(len(r.Members)).Weak(), r.Needed(s.Protocol())
 	switch {
 	case count[control.RebuildEmpty] >= weak:
 		return "", advice.Refuse(fmt.Sprintf("use a backup with `tagma recover group %d --backup`, or repeat the command with --accept-empty --accept-loss", r.Group),
@@ -108,7 +108,7 @@ func describeRebuilds(s *directory.Snapshot, r *directory.Recovery, reports []*c
 	case count[control.RebuildLossy] >= weak:
 		return "", advice.Refuse("start any other member that is left and repeat the command, or repeat it with --accept-loss",
 			"group %d stays condemned, because the logs of nodes %v do not rule out that %w%s", r.Group, r.Survivors, directory.ErrLossy, damage)
-	case unproven >= weak && count[control.RebuildAttested] < weak:
+	case unproven >= weak && count[control.RebuildAttested] < needed:
 		return "", advice.Refuse(fmt.Sprintf("start any other member that is left and repeat the command; otherwise run `tagma recover group %d` "+
 			"with --from for each survivor's directory, or with --backup", r.Group),
 			"group %d stays condemned, because %w: retired node keys could have forged it, or it lacks the batch that closed its epoch", r.Group, control.ErrUnproven)
@@ -116,24 +116,24 @@ func describeRebuilds(s *directory.Snapshot, r *directory.Recovery, reports []*c
 		return fmt.Sprintf("group %d waits for the outcome of its move to group %d", r.Group, g.Orders.Move.Target), nil
 	}
 	return fmt.Sprintf("group %d: %d members have rebuilt it, and %d must agree; %.1f MB fetched%s%s",
-		r.Group, count[control.RebuildAttested], weak, float64(fetched)/1e6, problem, holdUp(r, reports)), nil
+		r.Group, count[control.RebuildAttested], needed, float64(fetched)/1e6, problem, holdUp(r, reports, needed)), nil
 }
 
 // holdUp names the next step if survivors keep a group from being rebuilt, or returns "". It
 // blames a node only on the word of f+1 members, so that a liar cannot have a correct one left out.
-func holdUp(r *directory.Recovery, reports []*control.Rebuild) string {
+func holdUp(r *directory.Recovery, reports []*control.Rebuild, needed int) string {
 	n := quorum.Size(len(r.Members))
-	confirmed := func(says func(*control.Rebuild) bool) bool {
-		return len(slices.DeleteFunc(slices.Clone(reports), func(m *control.Rebuild) bool { return m == nil || !says(m) })) >= n.Weak()
+	confirmed := func(members int, says func(*control.Rebuild) bool) bool {
+		return len(slices.DeleteFunc(slices.Clone(reports), func(m *control.Rebuild) bool { return m == nil || !says(m) })) >= members
 	}
 	for _, id := range r.Survivors {
-		if confirmed(func(m *control.Rebuild) bool { return slices.Contains(m.Awaited, id) }) {
+		if confirmed(n.Weak(), func(m *control.Rebuild) bool { return slices.Contains(m.Awaited, id) }) {
 			return fmt.Sprintf("\n    it waits for node %d; if that node is faulty and not just slow, run `tagma recover --without %[1]d`", id)
 		}
 	}
 	results := slices.DeleteFunc(slices.Clone(reports), func(m *control.Rebuild) bool { return m == nil || m.Stage != control.RebuildAttested })
 	agreed := slices.ContainsFunc(results, func(a *control.Rebuild) bool {
-		return confirmed(func(m *control.Rebuild) bool { return m.Root == a.Root })
+		return confirmed(needed, func(m *control.Rebuild) bool { return m.Root == a.Root })
 	})
 	if len(results) >= n.Quorum() && !agreed {
 		return fmt.Sprintf("\n    their results differ, so the machine is not deterministic or one of nodes %v lies; leave that one out with `tagma recover --without ID`", r.Survivors)

@@ -13,7 +13,7 @@ import (
 
 func TestOneMemberCannotHaveASurvivorBlamed(t *testing.T) {
 	r := &directory.Recovery{Replacement: directory.Replacement{Survivors: []int{4, 5}, Members: []int{4, 5, 0, 1}}}
-	s := &directory.Snapshot{Groups: []*directory.Group{{}}}
+	s := &directory.Snapshot{Policy: &directory.Policy{}, Groups: []*directory.Group{{}}}
 	awaits := func(ids ...int) *control.Rebuild { return &control.Rebuild{Awaited: ids} }
 	built := func(root byte) *control.Rebuild {
 		return &control.Rebuild{Stage: control.RebuildAttested, Root: wire.Digest{root}}
@@ -37,7 +37,7 @@ func TestOneMemberCannotHaveASurvivorBlamed(t *testing.T) {
 
 func TestUnprovenStateEndsTheWaitOnTheWordOfTwoMembers(t *testing.T) {
 	r := &directory.Recovery{Replacement: directory.Replacement{Survivors: []int{4, 5}, Members: []int{4, 5, 0, 1}}}
-	s := &directory.Snapshot{Groups: []*directory.Group{{}}}
+	s := &directory.Snapshot{Policy: &directory.Policy{}, Groups: []*directory.Group{{}}}
 	refused := &control.Rebuild{Problem: control.Problem(fmt.Errorf("%w: details", control.ErrUnproven))}
 	if _, err := describeRebuilds(s, r, []*control.Rebuild{refused, {}, nil, nil}); err != nil {
 		t.Errorf("one member has ended the wait: %v", err)

@@ -137,7 +137,7 @@ func (r *refounding) run(ctx context.Context, work string) error {
 	case err != nil:
 		n := r.group.Seats.Size()
 		return advice.Refuse("name more survivors with --from, or add --accept-loss",
-			"acknowledged writes may be lost, and with them changes of users and roles: ruling that out takes the complete logs of %d of the group's last %d members%s", int(n)-n.Quorum()+1, n, because(r.survivors.lost))
+			"acknowledged writes may be lost, and with them changes of users and roles: ruling that out takes the complete logs of %d of the group's last %d members%s", salvage.LogsNeeded(n), n, because(r.survivors.lost))
 	}
 	if err := r.build(work); err != nil {
 		return err

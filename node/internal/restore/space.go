@@ -62,7 +62,7 @@ func (p *restorePlan) checkSpace(ctx context.Context, c *remote.Cluster, s *dire
 	return err
 }
 
-// judgeSpace lets up to f members be short of space or silent, so that a liar has no veto.
+// judgeSpace lets as many members be short of space or silent as the group can do without, so that a liar has no veto.
 // needs and vitals are by node.
 func judgeSpace(group uint64, members []int, needs map[int]int64, vitals []*control.Vitals) error {
 	var short []int
@@ -75,7 +75,7 @@ func judgeSpace(group uint64, members []int, needs map[int]int64, vitals []*cont
 			short, most = append(short, id), max(most, need)
 		}
 	}
-	if len(short) == 0 || len(short)+silent <= quorum.Size(len(members)).F() {
+	if len(short) == 0 || len(short)+silent <= quorum.Size(len(members)).Outages() {
 		return nil
 	}
 	return advice.Refuse(makeRoom,

@@ -7,8 +7,11 @@ import (
 	"github.com/tagma-db/tagma/quorum"
 )
 
+// LogsNeeded returns how many members share one with every quorum: 2 of 4, but 3 of 6, where f+1 may all have missed a write.
+func LogsNeeded(members quorum.Size) int { return members.Outages() + 1 }
+
 // EnoughLogs reports whether the intact logs of so many members include one of every quorum.
-func EnoughLogs(members quorum.Size, intact int) bool { return intact > int(members)-members.Quorum() }
+func EnoughLogs(members quorum.Size, intact int) bool { return intact >= LogsNeeded(members) }
 
 // Coverage says how much of a group's history a recovered state and the survivors' logs cover.
 type Coverage struct {
