@@ -22,7 +22,8 @@ import (
 //	ListContents bool               // also report its keyspaces and tables, which reads it once more
 //	Operator  string                // directory with an operator key of the old cluster; the revocations and members that it records apply
 //	Rehearsal bool                  // no client follows to the new cluster
-//	Nodes     []client.GenesisNode  // address and zone of each new node; nil keeps the old ones
+//	Nodes     []client.GenesisNode  // address, zone and organisation of each new node; nil keeps the old ones. An old address keeps its labels and restrictions
+//	Ineligible []string             // addresses of further new nodes that may not join group 0
 //	Revisions Revisions             // how far they jump; the same with Propose and with Proposals
 //	Anchor    *client.TrustAnchor   // unless nil, Restore refuses a backup that was not taken after it
 //	Identities []string             // files with the age keys for an encrypted backup
@@ -90,6 +91,7 @@ type Revisions = recovery.Revisions
 //	Bump      machine.Bump              // what was done to the revisions for the new cluster
 //
 //	AccessNotes []string // sentences about the keys that a new cluster leaves out, and those that may return
+//	PlacementNotes []string // sentences about the nodes that it leaves out, and the labels and restrictions that it lacks
 //	LostItems   []string // sentences that name items which no store has intact, so that a newer state is lost
 //	LostData    []LostData // what NewCluster.AcceptDamage has given up
 //

@@ -186,7 +186,7 @@ func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster, ancho
 	if err != nil {
 		return founding.AsUsage(err)
 	}
-	r.Notes = append(backupGaps(s), recovercmd.Notes(s)...)
+	r.Notes = append(backupGaps(s), r.Describe(s)...)
 	if a.format == "json" && s.Created != nil {
 		return writeJSON(a.out, struct {
 			initReport

@@ -146,6 +146,10 @@ func (s *State) found(e *Env) {
 	var stale [][]byte
 	retired, upgrade, copyRate := directory.RetiredKeys(e.Control), s.edit(e).Upgrade(), s.edit(e).CopyRate()
 	restore, extension := s.edit(e).Restore(), s.edit(e).Extension()
+	var inherited *directory.Inheritance
+	if s.Group == 0 && protocol.Has(e.Protocol, protocol.InheritedPlacement) {
+		inherited = s.edit(e).Inheritance()
+	}
 	e.Control.Scan([]byte{rowRetired}, nil, func(key, _ []byte) bool {
 		if s.Group == 0 && directory.InHistory(key) { // it outlives a restore
 			return true
@@ -168,6 +172,7 @@ func (s *State) found(e *Env) {
 		d.InheritUpgrade(upgrade, e.Protocol, copyRate)
 		d.InheritRestore(restore)
 		d.InheritExtension(extension)
+		d.Inherit(inherited)
 		s.Summary.Directory, _ = d.Commit()
 		if upgrade != nil || extension.Extended() {
 			s.setPolicy(e, codec.Encode(d.Policy()))

@@ -116,13 +116,32 @@ func RebuildImpact(path, operator string, old *client.Genesis) (health.Impact, e
 	if err != nil {
 		return health.Impact{}, err
 	}
-	g, known, err := files.ReadKnown(operator)
-	if err != nil || g.ID() != old.ID() {
-		if known, err = files.FirstDirectory(old, nil); err != nil {
-			return health.Impact{}, err
-		}
+	known, err := lastKnown(operator, old)
+	if err != nil {
+		return health.Impact{}, err
 	}
 	return impactOf(context.Background(), known.Snapshot, p.Command)
+}
+
+// PlacementImpact is RebuildImpact for the groups of a cluster that has been created.
+func PlacementImpact(created *client.Genesis, operator string, old *client.Genesis) (health.Impact, error) {
+	f, err := files.Founding(created)
+	if err != nil {
+		return health.Impact{}, err
+	}
+	known, err := lastKnown(operator, old)
+	if err != nil {
+		return health.Impact{}, err
+	}
+	return impactOf(context.Background(), known.Snapshot, &directory.Rebuild{Nodes: f.Nodes, Groups: f.Groups, Operators: known.Head.Operators, Threshold: known.Head.Threshold})
+}
+
+// lastKnown returns the directory that an operator has recorded of a cluster, or else the first.
+func lastKnown(operator string, cluster *client.Genesis) (*directory.Copy, error) {
+	if g, known, err := files.ReadKnown(operator); err == nil && g.ID() == cluster.ID() {
+		return known, nil
+	}
+	return files.FirstDirectory(cluster, nil)
 }
 
 // Sign adds the operator's signature to p, unless it knows that p cannot be submitted.

@@ -19,7 +19,8 @@ import (
 // addressAdvice precedes a command that builds a cluster. Without it, a reader would not notice
 // that the new nodes get the addresses of hosts that no longer exist.
 const addressAdvice = "The new nodes get the old addresses, including those of the lost nodes. To use other hosts, add\n" +
-	"--node HOST:PORT once for every node of the new cluster, including the surviving hosts.\n"
+	"--node HOST:PORT once for every node of the new cluster, including the surviving hosts.\n" +
+	"An old address keeps its zone and restrictions; give a new one its zone with HOST:PORT@ZONE.\n"
 
 // afterDryRun names the command that builds the cluster which a dry run has described.
 func (p *Program) afterDryRun(r *NewCluster, threshold int) string {

@@ -22,6 +22,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -42,6 +43,7 @@ type NewCluster struct {
 	given    []string // the flags of `recover quorum`, which the command after a dry run repeats
 
 	rehearsal, acceptOperators, acceptDamage bool
+	organisations, ineligible                []string
 
 	Propose          string
 	Parts, Proposals []string
@@ -52,6 +54,7 @@ type NewCluster struct {
 // ApprovalHelp explains the flags of ApprovalFlags.
 const ApprovalHelp = `Operators, threshold, settings and clients are those of the recovered state. Applications
 keep their keys, and follow to the new cluster unless it is made with --rehearsal.
+A node at an old address keeps that host's zone, organisation and restrictions.
 If the threshold is above 1, add --propose FILE, have the operators run tagma proposal
 sign, and repeat the command with --proposal FILE. With --part, the new nodes are made
 with tagma keygen node, and each owner names its own with --proposal FILE --dir NODE-DIR.`
@@ -62,14 +65,16 @@ func (r *NewCluster) ApprovalFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.BoolVar(&r.rehearsal, "rehearsal", false, "make a cluster to which no client of the old one follows, for a test or a copy")
 	f.BoolVar(&r.acceptOperators, "accept-operators", false, "let a removed operator or a lower threshold return")
+	f.StringArrayVar(&r.organisations, "organisation", nil, "`HOST[:PORT]=NAME` gives a new node of --node its organisation; may be repeated")
+	f.StringArrayVar(&r.ineligible, "ineligible", nil, "`HOST[:PORT]` of a new node that may not join group 0; may be repeated")
 	f.StringVar(&r.Propose, "propose", "", "write the new cluster's unsigned proposal to this new `file`")
 	f.StringArrayVar(&r.Parts, "part", nil, "with --propose, the `file` with a new node's public part; repeat for each")
 	f.StringArrayVar(&r.Proposals, "proposal", nil, "install the cluster of this signed proposal `file` in --dir; repeat for separately signed copies")
 }
 
-// Notes says what becomes of the keys, the users and the revisions in a new cluster.
-func Notes(s *node.Salvaged) []string {
-	notes := append([]string{}, s.AccessNotes...)
+// Describe says what becomes of the keys, the users, the placement and the revisions in a new cluster.
+func (r *NewCluster) Describe(s *node.Salvaged) []string {
+	notes := append([]string{}, slices.Concat(s.AccessNotes, s.PlacementNotes, r.exposureWarnings(s))...)
 	if text := DescribeBump(s.Bump); text != "" {
 		notes = append(notes, text)
 		if s.Created != nil && !protocol.Has(s.Protocol(), protocol.RevisionGaps) && !s.Bump.Compact {
@@ -167,13 +172,15 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 		if to, err = r.Target(ctx); err != nil {
 			return err
 		}
+	} else if err := r.nameNodes(&to); err != nil {
+		return err
 	}
 	to.AcceptEmpty, to.AcceptDamage, to.Faulty = r.empty, r.acceptDamage, r.faulty
 	s, err := node.Recover(p.Machine, r.From, to)
 	if err != nil {
 		return founding.AsUsage(err)
 	}
-	r.Notes = Notes(s)
+	r.Notes = r.Describe(s)
 	for _, note := range r.Notes {
 		p.Notice("%s", note)
 	}
@@ -191,12 +198,8 @@ func (r *NewCluster) Target(ctx context.Context) (to node.NewCluster, err error)
 	} else if r.Dir == "" {
 		return to, advice.Usage("name the directory to create with --dir", "--dir is missing")
 	}
-	if len(r.Members) > 0 {
-		g, err := founding.Plan("", false, r.Members)
-		if err != nil {
-			return to, err
-		}
-		to.Nodes = g.Nodes
+	if err := r.nameNodes(&to); err != nil {
+		return to, err
 	}
 	outcome.Watch(ctx, to.Dir, to.Propose)
 	if len(to.Proposals) > 0 {
@@ -229,8 +232,6 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 	for i, x := range s.Survivors {
 		list[i] = survivorEntry{x.Dir, x.Node, x.Epoch, uint64(x.Executed), uint64(x.Known)}
 	}
-	n := quorum.Size(len(s.Members.Nodes))
-	enough := int(n) - n.Quorum() + 1 // any so many share a node with every quorum
 	lost := s.Genesis.ID()
 	if p.JSON() {
 		answer := map[string]any{"format": 1, "lost_cluster": hex.EncodeToString(lost[:]), "survivors": list, "slot": uint64(s.State.Seq),
@@ -269,7 +270,7 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 		&text, subject, s.State.Seq, time.UnixMilli(s.State.Time).UTC().Format(time.RFC3339), s.Newest.Dir); err != nil {
 		return err
 	}
-	if err := cmp.Or(p.tellLoss(s, s.Intact(), enough, r.rehearsal), p.tellLostData(s), p.tellDoubts(s)); err != nil {
+	if err := cmp.Or(p.tellLoss(s, r.rehearsal), p.tellLostData(s), p.tellDoubts(s)); err != nil {
 		return err
 	}
 	if r.Propose != "" {
@@ -285,7 +286,7 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 }
 
 // tellLoss says loudly which acknowledged writes may be lost.
-func (p *Program) tellLoss(s *node.Salvaged, given, enough int, rehearsal bool) error {
+func (p *Program) tellLoss(s *node.Salvaged, rehearsal bool) error {
 	if known := s.Known(); known > s.State.Seq {
 		p.Notice("WARNING: these nodes saw slots up to %d but cannot recover those above %d: writes acknowledged there are LOST", known, s.State.Seq)
 	}
@@ -304,7 +305,7 @@ func (p *Program) tellLoss(s *node.Salvaged, given, enough int, rehearsal bool) 
 	if len(s.Unproven) > 0 {
 		p.Notice("%s", UnprovenWarning(s.Unproven))
 	}
-	if given < enough {
+	if given, enough := s.Intact(), salvage.LogsNeeded(quorum.Size(len(s.Members.Nodes))); given < enough {
 		p.Notice("WARNING: %d of %d nodes may lack the last writes that the others acknowledged: these are LOST; with %d directories none would be", given, len(s.Members.Nodes), enough)
 	} else if s.Complete() && rehearsal {
 		return p.say("it has every write that was acknowledged before these directories were copied, unless one of the nodes was faulty")

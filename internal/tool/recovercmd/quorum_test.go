@@ -40,7 +40,7 @@ func TestUnprovenStateIsTold(t *testing.T) {
 	told := ""
 	p := &Program{Notice: func(format string, args ...any) { told += fmt.Sprintf(format, args...) }}
 	s := &node.Salvaged{Members: &placement.Configuration{Nodes: make([]placement.Node, 4)}, Unproven: []uint64{3}}
-	if err := p.tellLoss(s, 1, 2, false); err != nil || !strings.Contains(told, "no certificate covers the state of groups [3]") {
+	if err := p.tellLoss(s, false); err != nil || !strings.Contains(told, "no certificate covers the state of groups [3]") {
 		t.Errorf("%v: %s", err, told)
 	}
 }

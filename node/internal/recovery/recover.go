@@ -39,8 +39,11 @@ type NewCluster struct {
 	Operator string
 	// Rehearsal makes a cluster to which no client follows. Except with Parts, it admits only new client keys.
 	Rehearsal bool
-	// Nodes gives the address and zone of each new node. Nil keeps the old ones.
+	// Nodes gives the address of each new node. Nil keeps the old ones. A node at an old address keeps that
+	// host's restrictions, and its zone and organisation unless it has others.
 	Nodes []client.GenesisNode
+	// Ineligible lists the addresses of further new nodes that may not join group 0.
+	Ineligible []string
 	// Revisions says how far they jump. With Proposals, it must be what it was with Propose.
 	Revisions Revisions
 
@@ -148,9 +151,10 @@ func (w *clusterWriter) create() (err error) {
 	}
 	switch to := w.to; {
 	case to.DryRun:
+		w.previewLayout()
 		return nil
-	case len(to.Proposals) > 0 && (to.Propose != "" || len(to.Parts)+len(to.Nodes) > 0):
-		return advice.Refuse("leave out --propose, --part and --node", "a signed proposal already defines the new cluster")
+	case len(to.Proposals) > 0 && (to.Propose != "" || len(to.Parts)+len(to.Nodes)+len(to.Ineligible) > 0):
+		return advice.Refuse("leave out --propose, --part, --ineligible and --node", "a signed proposal already defines the new cluster")
 	case len(to.Proposals) > 0:
 		return w.createApproved()
 	case len(to.Parts) > 0 && (to.Propose == "" || len(to.Nodes) > 0):
@@ -164,6 +168,19 @@ func (w *clusterWriter) create() (err error) {
 			"a new cluster needs the signatures of %d operators", w.result.Threshold)
 	}
 	return w.createAlone()
+}
+
+// previewLayout says where the groups of survivors would go. A dry run reports the state even if they fit nowhere.
+func (w *clusterWriter) previewLayout() {
+	if w.state.Proof != nil { // a backup is only being verified
+		return
+	}
+	w.state.records, _ = w.state.readRecords(w.to.Operator) // a dry run needs no access to that directory
+	if l, err := w.state.layOut(w.to); err != nil {
+		w.result.PlacementNotes = []string{"warning: no cluster can be created on these nodes: " + err.Error()}
+	} else {
+		w.result.PlacementNotes = l.notes
+	}
 }
 
 // withoutOperators continues a next step with the way to a backup's data that needs no old key.
@@ -271,6 +288,10 @@ func (w *clusterWriter) createApproved() error {
 
 // successor returns the unsigned genesis of the new cluster, and prepares the state for it.
 func (w *clusterWriter) successor(keys string, operators []directory.Operator) (g *client.Genesis, err error) {
+	l, err := w.state.layOut(w.to)
+	if err != nil {
+		return nil, err
+	}
 	created := time.Now().Truncate(time.Second)
 	if old := w.state.Genesis.CreatedAt(); !created.After(old) { // clients follow only to a later genesis
 		created = old.Truncate(time.Second).Add(time.Second)
@@ -282,5 +303,9 @@ func (w *clusterWriter) successor(keys string, operators []directory.Operator) (
 		return nil, err
 	}
 	w.result.AccessNotes = append(w.result.AccessNotes, w.state.keyNotes(operators)...)
-	return w.state.successor(w.to, keys, operators, created)
+	if g, err = w.state.successor(w.to, l, keys, operators, created); err != nil {
+		return nil, err
+	}
+	w.result.PlacementNotes = append(l.notes, w.state.lostSettings(g)...)
+	return g, nil
 }

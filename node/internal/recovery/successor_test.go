@@ -56,6 +56,15 @@ func largeState(t *testing.T, operator auth.PublicKey, nodes int, clients []dire
 	return firstState{State: s}
 }
 
+// propose returns a genesis without node keys.
+func (s firstState) propose(to NewCluster) (*client.Genesis, error) {
+	l, err := s.layOut(to)
+	if err != nil {
+		return nil, err
+	}
+	return s.successor(to, l, "", s.Directory.Head.Operators, time.Now())
+}
+
 // The clients have no names and fill the policy, and the genesis escapes their patterns.
 func TestLargestClusterCanBeRestored(t *testing.T) {
 	testenv.FullTier(t)
@@ -66,7 +75,7 @@ func TestLargestClusterCanBeRestored(t *testing.T) {
 	}
 	operator := auth.NewSigner(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)))
 	s := largeState(t, operator.Public(), 2000, clients)
-	g, err := s.successor(NewCluster{}, "", s.Directory.Head.Operators, time.Now())
+	g, err := s.propose(NewCluster{})
 	noError(t, err)
 	for id := range g.Nodes {
 		g.Nodes[id].Key = s.Directory.Nodes[id].Key.String()
@@ -85,7 +94,7 @@ func TestLargestClusterCanBeRestored(t *testing.T) {
 	if noError(t, err); read.Protocol != protocol.V2 || len(read.Clients) != len(clients) || len(read.Nodes) != 2000 {
 		t.Errorf("the genesis has protocol %d, %d clients and %d nodes", read.Protocol, len(read.Clients), len(read.Nodes))
 	}
-	if _, err := s.successor(NewCluster{Nodes: g.Nodes[:4]}, "", nil, time.Now()); err == nil || !strings.Contains(err.Error(), "need at least") {
+	if _, err := s.propose(NewCluster{Nodes: g.Nodes[:4]}); err == nil || !strings.Contains(err.Error(), "need at least") {
 		t.Errorf("onto four nodes: %v", err)
 	}
 	noError(t, os.WriteFile(path, make([]byte, 2<<20), 0o600))
@@ -100,7 +109,7 @@ func TestUpgradeDuringABackupReachesTheNewDirectory(t *testing.T) {
 	for inherited, want := range map[*directory.Upgrade]int{nil: protocol.Newest, started: protocol.V2} {
 		s, policy := largeState(t, numberedKey("operator", 0), 8, nil), directory.FirstPolicy(protocol.V2)
 		s.Directory.Policy, s.Directory.Upgrade = &policy, inherited
-		g, err := s.successor(NewCluster{}, "", s.Directory.Head.Operators, time.Now())
+		g, err := s.propose(NewCluster{})
 		if noError(t, err); g.Protocol != want {
 			t.Errorf("with the upgrade %v in group 0, the genesis has protocol %d", inherited, g.Protocol)
 		}
@@ -136,7 +145,7 @@ func TestMoreClientsThanEarlierVersionsCanBeRestored(t *testing.T) {
 		clients[i].Key = sha256.Sum256(fmt.Append(nil, i))
 	}
 	s := largeState(t, numberedKey("operator", 0), 4, clients)
-	g, err := s.successor(NewCluster{}, "", s.Directory.Head.Operators, time.Now())
+	g, err := s.propose(NewCluster{})
 	noError(t, err)
 	for id := range g.Nodes {
 		g.Nodes[id].Key = s.Directory.Nodes[id].Key.String()

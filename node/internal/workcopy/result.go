@@ -34,6 +34,8 @@ type Salvaged struct {
 
 	// AccessNotes are sentences about the keys that a new cluster leaves out, and those that may return in it.
 	AccessNotes []string
+	// PlacementNotes are sentences about the nodes that it leaves out, and the labels and restrictions that it lacks.
+	PlacementNotes []string
 
 	Unrecorded error // why the cluster has no record of this online backup, which is complete all the same
 	Encrypted  bool  // the backup is

@@ -4,18 +4,20 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/planner"
 )
 
 // Seating chooses the members of the groups that one recovery founds.
 type Seating struct {
 	directory *directory.Snapshot
+	rules     planner.Rules
 	declared  directory.Concessions
 	seats     map[int]int // by node: the new seats so far
 }
 
 // NewSeating starts a recovery in which these nodes are declared destroyed.
 func NewSeating(s *directory.Snapshot, destroyed []int) *Seating {
-	return &Seating{directory: s, declared: directory.Concessions{Destroyed: destroyed}, seats: map[int]int{}}
+	return &Seating{directory: s, rules: planner.RulesOf(s), declared: directory.Concessions{Destroyed: destroyed}, seats: map[int]int{}}
 }
 
 // Candidates returns the nodes that may join a group's successor and pass a test, ascending.
@@ -28,9 +30,9 @@ func (s *Seating) Candidates(lost *directory.Group, wanted func(*directory.Node)
 	return ids
 }
 
-// Fill adds candidates to members until the group is full or none is left. It prefers survivors,
-// then nodes that share no organisation and no zone with the members so far, and then those with
-// few groups. The planner of the cluster evens out the rest later.
+// Fill adds candidates to members until the group is full or none is left. It prefers nodes that the
+// planner's rules allow beside the members so far, then survivors, then nodes with room on their disks, then those
+// that share the fewest organisations and zones, and then the emptiest. The planner evens out the rest later.
 func (s *Seating) Fill(members, candidates, survivors []int) []int {
 	members, candidates = slices.Clone(members), slices.Clone(candidates)
 	for {
@@ -55,9 +57,12 @@ func (s *Seating) load(n *directory.Node) int { return len(n.Groups) + s.seats[n
 
 func (s *Seating) cost(id int, members, survivors []int) []int {
 	n := s.directory.Node(id)
-	var newcomer, sameOrganisation, sameZone int
+	var newcomer, full, sameOrganisation, sameZone int
 	if !slices.Contains(survivors, id) {
 		newcomer = 1
+	}
+	if !s.rules.HasRoom(id) {
+		full = 1
 	}
 	for _, member := range members {
 		other := s.directory.Node(member)
@@ -68,5 +73,5 @@ func (s *Seating) cost(id int, members, survivors []int) []int {
 			sameZone++
 		}
 	}
-	return []int{newcomer, sameOrganisation, sameZone, s.load(n)}
+	return []int{s.rules.Conflict(id, members), newcomer, full, sameOrganisation, sameZone, s.rules.Level(id) + s.seats[id]}
 }

@@ -1,0 +1,56 @@
+//go:build unix
+
+package recoverytest
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/test/testenv"
+)
+
+// threeZones has two groups of six on seven nodes. Node 6 has no seat, and may not join group 0.
+func threeZones(g *client.Genesis) {
+	twoGroups(g)
+	g.Groups = []files.GenesisGroup{{Nodes: []int{0, 1, 2, 3, 4, 5}, Ranges: g.Groups[0].Ranges}, {ID: 1, Nodes: []int{1, 2, 3, 4, 5, 0}, Ranges: g.Groups[1].Ranges}}
+	for id := range g.Nodes {
+		g.Nodes[id].Zone, g.Nodes[id].Ineligible = fmt.Sprint("zone-", id%3), id == 6
+	}
+}
+
+func TestBackupWithoutAZoneRestoresThePlacement(t *testing.T) {
+	testenv.FullTier(t)
+	c := newCluster(t, 7, threeZones)
+	x := c.client("old")
+	c.tagma("node set 2 --capacity 2")
+	c.tagma("node drain 6")
+	c.stop("old/node-[14]")
+	c.check(c.increment(x, inFirst))
+	c.check(c.increment(x, inSecond))
+	c.tagma("backup saved --dir old/operator")
+	old := c.follow("old")()
+	c.stop("old/node-[02356]")
+
+	line := "restore saved --operator old/operator --dir new"
+	for _, n := range slices.Backward(old.Nodes) {
+		line += " --node " + n.Address
+	}
+	c.exits(1, "only 5 of the 7 nodes are eligible", line+" --ineligible "+old.Nodes[0].Address)
+	c.exits(2, "does not give a new node an organisation", line+" --organisation elsewhere=ash")
+	c.exits(0, "numbered in another order", line)
+	c.start("new/node-*")
+	y := c.client("new")
+	c.check(c.increment(y, inFirst))
+	c.requireCounter(y, inSecond, 1, 1)
+	s := c.follow("new")()
+	for _, was := range old.Nodes {
+		n := s.Nodes[slices.IndexFunc(s.Nodes, func(n *directory.Node) bool { return n.Address == was.Address })]
+		if n.Zone != was.Zone || n.Eligible != was.Eligible || n.Drained() != was.Drained() || len(n.Groups) != len(was.Groups) || s.Capacity(n.ID).Units != old.Capacity(was.ID).Units {
+			t.Errorf("%+v has become %+v, with capacity %d", was, n, s.Capacity(n.ID).Units)
+		}
+	}
+}

@@ -1,0 +1,217 @@
+package recovery
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/node/internal/workcopy"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+func hostAddress(number int) string { return fmt.Sprintf("host-%d:7400", number) }
+
+// zonedState has nodes in zones in turn, each zone of its own organisation if there are four. The last nodes are ineligible.
+func zonedState(t *testing.T, version, nodes, size, zones, ineligible int) firstState {
+	f := &directory.Founding{Threshold: 1, Policy: directory.FirstPolicy(version)}
+	for id := range nodes {
+		n := directory.Identity{Node: placement.Node{Key: numberedKey("node", id), Address: hostAddress(id), Zone: fmt.Sprint("zone-", id%zones)}}
+		if zones == 4 {
+			n.Organisation = fmt.Sprint("org-", id%zones)
+		}
+		if f.Nodes = append(f.Nodes, n); id >= nodes-ineligible {
+			f.Ineligible = append(f.Ineligible, id)
+		}
+	}
+	f.Groups = planner.Layout(f.Nodes, size)
+	noError(t, f.Check())
+	return firstState{State: &workcopy.State{Genesis: &client.Genesis{}, Directory: directory.NewCopy(f, nil, nil).Snapshot, Protocol: version}}
+}
+
+func (s firstState) after(t *testing.T, commands ...directory.Command) firstState {
+	state := *s.State
+	for _, x := range commands {
+		var err error
+		state.Directory, err = state.Directory.Preview(x, 1)
+		noError(t, err)
+	}
+	return firstState{State: &state}
+}
+
+func onHosts(numbers ...int) (to NewCluster) {
+	for _, number := range numbers {
+		to.Nodes = append(to.Nodes, client.GenesisNode{Address: hostAddress(number)})
+	}
+	return to
+}
+
+func (s firstState) mustLayOut(t *testing.T, to NewCluster) *layout {
+	t.Helper()
+	l, err := s.layOut(to)
+	noError(t, err)
+	for seat, id := range l.seats[0] {
+		if seat != id || l.hosts[id].Ineligible {
+			t.Fatalf("group 0 has nodes %v of %+v", l.seats[0], l.hosts)
+		}
+	}
+	return l
+}
+
+// seatsAt counts the groups that the node at an address joins, or returns -1 if there is none.
+func (l *layout) seatsAt(number int) int {
+	id := slices.IndexFunc(l.hosts, func(h newHost) bool { return h.Address == hostAddress(number) })
+	if id < 0 {
+		return -1
+	}
+	return len(slices.DeleteFunc(slices.Clone(l.seats), func(members []int) bool { return !slices.Contains(members, id) }))
+}
+
+func (l *layout) requireNotes(t *testing.T, want ...string) {
+	t.Helper()
+	if !slices.EqualFunc(l.notes, want, strings.Contains) {
+		t.Errorf("the notes are %q, want %q", l.notes, want)
+	}
+}
+
+func TestRestrictionsSurviveAnyOrderOfNodes(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for _, c := range []struct{ nodes, size, zones, ineligible int }{{8, 4, 4, 1}, {16, 4, 4, 6}, {6, 6, 3, 0}, {9, 6, 3, 2}, {12, 6, 3, 3}, {18, 9, 3, 3}} {
+		s := zonedState(t, protocol.Newest, c.nodes, c.size, c.zones, c.ineligible)
+		for range 30 {
+			l, seats := s.mustLayOut(t, onHosts(random.Perm(c.nodes)...)), make([]int, c.nodes)
+			for number, old := range s.Directory.Nodes {
+				h := l.hosts[slices.IndexFunc(l.hosts, func(h newHost) bool { return h.Address == old.Address })]
+				if seats[number] = l.seatsAt(number); h.Zone != old.Zone || h.Organisation != old.Organisation || h.Ineligible == old.Eligible {
+					t.Fatalf("%+v: %+v has become %+v", c, old, h)
+				}
+			}
+			for _, members := range l.seats {
+				inZone := map[string]int{}
+				for _, id := range members {
+					if inZone[l.hosts[id].Zone]++; len(members) != c.size || inZone[l.hosts[id].Zone] > quorum.Size(c.size).Outages() {
+						t.Fatalf("%+v: a group has nodes %v of %+v", c, members, l.hosts)
+					}
+				}
+			}
+			if slices.Max(seats) > slices.Min(seats)+1 || strings.Contains(strings.Join(l.notes, ""), "warning") {
+				t.Fatalf("%+v: the nodes have %v seats: %q", c, seats, l.notes)
+			}
+		}
+	}
+}
+
+func TestOldAddressesKeepTheirSeats(t *testing.T) {
+	s := zonedState(t, protocol.Newest, 12, 6, 3, 1)
+	l := s.mustLayOut(t, NewCluster{})
+	for i, g := range s.Directory.LiveGroups() {
+		if !slices.Equal(l.seats[i], g.Seats.Nodes) {
+			t.Errorf("group %d moves from %v to %v", g.ID, g.Seats.Nodes, l.seats[i])
+		}
+	}
+	l.requireNotes(t)
+}
+
+func TestUnknownHostsAreNamed(t *testing.T) {
+	s, to := zonedState(t, protocol.Newest, 8, 4, 4, 1), onHosts(0, 1, 2, 3, 4, 5, 6, 20)
+	s.mustLayOut(t, to).requireNotes(t, "zones, but none is known for host-20:7400", "organisations, but none is known for host-20:7400", "kept host-7:7400 out of group 0")
+	to.Nodes[7].Zone, to.Nodes[7].Organisation, to.Ineligible = "zone-3", "org-3", []string{hostAddress(20)}
+	to.Nodes[6].Zone = "zone-9"
+	l := s.mustLayOut(t, to)
+	if l.requireNotes(t, `host-6:7400 moves from zone "zone-2" to "zone-9"`); !l.hosts[7].Ineligible || l.hosts[6].Zone != "zone-9" {
+		t.Errorf("the hosts are %+v", l.hosts)
+	}
+}
+
+func TestLayoutRefusesWhatBreaksARestriction(t *testing.T) {
+	s, unknown := zonedState(t, protocol.Newest, 8, 4, 4, 2), onHosts(0, 1, 2, 3)
+	unknown.Ineligible = []string{hostAddress(5)}
+	for reason, to := range map[string]NewCluster{"only 3 of the 5 nodes are eligible": onHosts(0, 1, 2, 6, 7), "there are only 3 nodes": onHosts(0, 1, 2), "not in the new cluster": unknown} {
+		if _, err := s.layOut(to); err == nil || !strings.Contains(err.Error(), reason) {
+			t.Errorf("%v, want %q", err, reason)
+		}
+	}
+}
+
+func TestOneGroupKeepsItsSizeOnlyBesideSpares(t *testing.T) {
+	s := zonedState(t, protocol.Newest, 4, 4, 4, 0)
+	spare := s.after(t, &directory.AddNodes{Nodes: []directory.Identity{{Node: placement.Node{Key: numberedKey("node", 4), Address: hostAddress(4)}}}})
+	for _, c := range []struct {
+		state firstState
+		to    NewCluster
+		size  int
+	}{{s, onHosts(10, 11, 12, 13, 14, 15, 16), 7}, {s, onHosts(0), 1}, {spare, onHosts(4, 0, 1, 2, 3), 4}, {spare, NewCluster{}, 4}, {spare, onHosts(0), 1}} {
+		if l := c.state.mustLayOut(t, c.to); len(l.seats[0]) != c.size {
+			t.Errorf("on %v, the group has nodes %v", c.to.Nodes, l.seats[0])
+		}
+	}
+}
+
+func TestUnfinishedResizeIsCompleted(t *testing.T) {
+	for _, members := range zonedState(t, protocol.Newest, 9, 4, 3, 0).after(t, &directory.Resize{Size: 6}).mustLayOut(t, NewCluster{}).seats {
+		if len(members) != 6 {
+			t.Errorf("a group has nodes %v", members)
+		}
+	}
+}
+
+func TestDrainsAndCapacitiesSurviveOrAreNamed(t *testing.T) {
+	all, drain := onHosts(0, 1, 2, 3, 4, 5, 6, 7), &directory.SetNodeState{Nodes: []int{7}, State: directory.Draining}
+	for version, notes := range map[int][]string{protocol.V6: nil, protocol.V5: {"tagma node set 5 --capacity 2", "tagma node drain 7"}} {
+		s := zonedState(t, version, 8, 4, 8, 0).after(t, drain, &directory.SetCapacity{Node: 5, Units: 2})
+		l := s.mustLayOut(t, all)
+		if l.requireNotes(t, notes...); l.seatsAt(7) != 0 || l.seatsAt(5) <= l.seatsAt(4) {
+			t.Errorf("under protocol %d, the groups are %v", version, l.seats)
+		}
+		if l = s.mustLayOut(t, NewCluster{}); l.seatsAt(7) != -1 || !strings.Contains(l.notes[0], "left out host-7:7400") {
+			t.Errorf("under protocol %d, the default has %+v: %q", version, l.hosts, l.notes)
+		}
+		if l = s.mustLayOut(t, onHosts(0, 1, 2, 7)); !strings.Contains(l.notes[0], "holds data again") {
+			t.Errorf("under protocol %d, on too few nodes: %q", version, l.notes)
+		}
+	}
+}
+
+// withRecord returns the state with the operator's record of a later one.
+func (s firstState) withRecord(later firstState) firstState {
+	record := *later.Directory
+	record.Version = s.Directory.Version + 1
+	s.records = files.Records{{Genesis: s.Genesis, Copy: &directory.Copy{Snapshot: &record}}}
+	return s
+}
+
+func TestRestrictionsAfterABackupApply(t *testing.T) {
+	s := zonedState(t, protocol.Newest, 8, 4, 8, 0)
+	s = s.withRecord(s.after(t, &directory.SetNodeState{Nodes: []int{1}, State: directory.Leaving},
+		&directory.AddNodes{Nodes: []directory.Identity{{Node: placement.Node{Key: numberedKey("node", 8), Address: hostAddress(8), Zone: "far"}}}}))
+	if l := s.mustLayOut(t, NewCluster{}); l.seatsAt(1) != -1 {
+		t.Errorf("a host that was removed later is among %+v", l.hosts)
+	}
+	if l := s.mustLayOut(t, onHosts(8, 0, 2, 3, 4)); !l.hosts[4].Ineligible || l.hosts[4].Zone != "far" {
+		t.Errorf("a host that was added later is among %+v", l.hosts)
+	}
+}
+
+func TestSettingsThatAnOldGenesisLosesAreNamed(t *testing.T) {
+	for version, want := range map[int]int{protocol.V5: 1, protocol.V6: 0} {
+		s := largeState(t, numberedKey("operator", 0), 4, nil)
+		policy := directory.FirstPolicy(version)
+		noError(t, policy.Set(directory.HistoryName, "0"))
+		s.Directory.Policy, s.Protocol = &policy, version
+		g, err := s.propose(NewCluster{})
+		noError(t, err)
+		for id := range g.Nodes {
+			g.Nodes[id].Key = numberedKey("new", id).String()
+		}
+		if notes := s.lostSettings(g); len(notes) != want || want > 0 && !strings.Contains(notes[0], "tagma config set table-history 0") {
+			t.Errorf("under protocol %d: %q", version, notes)
+		}
+	}
+}

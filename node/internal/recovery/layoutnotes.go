@@ -1,0 +1,106 @@
+package recovery
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+)
+
+// shownAddresses bounds those of one note.
+const shownAddresses = 8
+
+// keptHost is what the state itself records of an address, which directory.Inherit passes on.
+type keptHost struct {
+	units   int
+	drained bool
+}
+
+func (s firstState) keptAt() map[string]keptHost {
+	kept := map[string]keptHost{}
+	for _, n := range s.Directory.Nodes {
+		if n.State != directory.Removed {
+			kept[n.Address] = keptHost{s.Directory.Capacity(n.ID).Units, n.Drained()}
+		}
+	}
+	return kept
+}
+
+func listAddresses(addresses []string) string {
+	text := strings.Join(addresses[:min(len(addresses), shownAddresses)], ", ")
+	if more := len(addresses) - shownAddresses; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// noteUnknownHosts warns of the restrictions that no address has carried over.
+func (l *layout) noteUnknownHosts() {
+	var zones, organisations bool
+	var noZone, noOrganisation, unrestricted, ineligible []string
+	for _, n := range l.state.Directory.Nodes {
+		if n.State != directory.Removed {
+			zones, organisations = zones || n.Zone != "", organisations || n.Organisation != ""
+		}
+		if n.State != directory.Removed && !n.Eligible && !slices.ContainsFunc(l.hosts, func(h newHost) bool { return h.Address == n.Address }) {
+			ineligible = append(ineligible, n.Address)
+		}
+	}
+	for _, h := range l.hosts {
+		if zones && !h.known && h.Zone == "" {
+			noZone = append(noZone, h.Address)
+		}
+		if organisations && !h.known && h.Organisation == "" {
+			noOrganisation = append(noOrganisation, h.Address)
+		}
+		if !h.known && !h.Ineligible {
+			unrestricted = append(unrestricted, h.Address)
+		}
+	}
+	if noZone != nil {
+		l.note("warning: the old cluster had zones, but none is known for %s, so a zone's outage may stop a group; write --node HOST:PORT@ZONE, or give each --part a zone", listAddresses(noZone))
+	}
+	if noOrganisation != nil {
+		l.note("warning: the old cluster had organisations, but none is known for %s, so one of them may get too many seats; add --organisation HOST:PORT=NAME, or give each --part one", listAddresses(noOrganisation))
+	}
+	if ineligible != nil && unrestricted != nil {
+		l.note("warning: the old cluster kept %s out of group 0, but the new addresses %s are eligible for it; add --ineligible HOST:PORT for any that must stay out",
+			listAddresses(ineligible), listAddresses(unrestricted))
+	}
+}
+
+// noteUninherited names the commands that repeat what the new cluster's first directory will lack.
+func (l *layout) noteUninherited() {
+	inherits, kept := protocol.Has(l.state.Protocol, protocol.InheritedPlacement), l.state.keptAt()
+	for _, h := range l.hosts {
+		id, old := strconv.Itoa(h.ID), kept[h.Address]
+		if h.drained && !(inherits && old.drained) {
+			l.note("warning: %s was drained and starts without a seat, but the new cluster does not know that; once it runs, run `%s`", h.Address, shell.Line("tagma", "node", "drain", id))
+		}
+		if old.units > 1 && !inherits {
+			l.note("warning: the capacity of %s returns to 1; once the new cluster runs, run `%s`", h.Address, shell.Line("tagma", "node", "set", id, "--capacity", strconv.Itoa(old.units)))
+		}
+	}
+}
+
+// lostSettings warns of the settings that neither a genesis nor the state's protocol version passes on.
+func (s firstState) lostSettings(g *client.Genesis) (notes []string) {
+	f, err := files.Founding(g)
+	if err != nil || protocol.Has(s.Protocol, protocol.InheritedPlacement) { // the caller reports an invalid genesis
+		return nil
+	}
+	defaults := directory.FirstPolicy(s.Directory.Protocol())
+	known, unchanged := len(f.Policy.List()), defaults.List()
+	for i, x := range s.Directory.Policy.List() {
+		if i >= known && x != unchanged[i] && x.Name != directory.CopyRateName {
+			notes = append(notes, fmt.Sprintf("warning: %s returns to %s; as soon as the new cluster runs, run `%s`", x.Name, unchanged[i].Value, shell.Line("tagma", "config", "set", x.Name, x.Value)))
+		}
+	}
+	return notes
+}
