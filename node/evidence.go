@@ -27,10 +27,16 @@ type filer struct {
 	done  chan struct{}
 }
 
-// filing is an item to write, and those that made room for it.
+// filing is files to remove, and then one to write unless its name is empty.
 type filing struct {
-	item    *pbft.Evidence
-	dropped []wire.Digest
+	remove []string
+	name   string
+	data   []byte
+}
+
+// newFiler returns a filer whose caller has to start run.
+func newFiler(files *storage.Files, log *slog.Logger) *filer {
+	return &filer{files: files, log: log, jobs: make(chan filing, filings), done: make(chan struct{})}
 }
 
 // openFiler opens the folder and returns what is in it and holds, at most what a
@@ -40,7 +46,7 @@ func openFiler(fsys storage.FS, dir string, opener *pbft.Opener, cfg *pbft.Confi
 	if err != nil {
 		return nil, nil, err
 	}
-	f := &filer{files: files, log: log, jobs: make(chan filing, filings), done: make(chan struct{})}
+	f := newFiler(files, log)
 	var known []*pbft.Evidence
 	book := pbft.NewBook(cfg)
 	err = files.Each(pbft.MaxEvidence+1, func(name string, data []byte) {
@@ -76,20 +82,35 @@ func fileName(id wire.Digest) string { return hex.EncodeToString(id[:]) }
 
 // record takes an item that was filed, and does not block.
 func (f *filer) record(e *pbft.Evidence, dropped []wire.Digest) {
-	select {
-	case f.jobs <- filing{e, dropped}:
-	default:
+	job := filing{name: fileName(e.ID()), data: e.Encode()}
+	for _, d := range dropped {
+		job.remove = append(job.remove, fileName(d))
+	}
+	if !f.submit(job) {
 		f.log.Warn("evidence is kept in memory only: the disk is slow", "replica", e.Culprit, "charge", e.Charge.String())
+	}
+}
+
+// submit reports whether the queue has taken a job.
+func (f *filer) submit(job filing) bool {
+	select {
+	case f.jobs <- job:
+		return true
+	default:
+		return false
 	}
 }
 
 func (f *filer) run() {
 	defer close(f.done)
 	for job := range f.jobs {
-		for _, d := range job.dropped {
-			f.remove(fileName(d))
+		for _, name := range job.remove {
+			f.remove(name)
 		}
-		if err := f.files.Write(fileName(job.item.ID()), job.item.Encode()); err != nil {
+		if job.name == "" {
+			continue
+		}
+		if err := f.files.Write(job.name, job.data); err != nil {
 			f.log.Warn("evidence is kept in memory only", "error", err)
 		}
 	}
@@ -105,4 +126,24 @@ func (f *filer) remove(name string) {
 func (f *filer) close() {
 	close(f.jobs)
 	<-f.done
+}
+
+// record keeps a new item of the replica's evidence pool.
+func (r *replica) record(e *pbft.Evidence, dropped []wire.Digest) {
+	if r.filer != nil {
+		r.filer.record(e, dropped)
+	}
+	r.accuse(r.cfg, e)
+}
+
+// accuse makes an accusation of a signed item. Protocol 1 has no directory that could end it.
+func (r *replica) accuse(cfg *pbft.Config, e *pbft.Evidence) {
+	dir := r.node.folder.Directory
+	if !e.Charge.Signed() || dir.Version == 0 {
+		return
+	}
+	if n := dir.NodeOf(cfg.Members[e.Culprit]); n != nil {
+		_, wall := r.node.readClocks()
+		r.node.accusations.add(dir.Snapshot, n, cfg.Members[e.Culprit], e, wall)
+	}
 }

@@ -205,6 +205,7 @@ func (n *Node) round(ended *syncResult) error {
 	}
 	if dir := n.folder.Directory; dir.Version != n.saved.version {
 		n.saved.save(&n.o, dir)
+		n.accusations.follow(dir.Snapshot)
 		n.relink()
 	}
 	if !d.flushing {

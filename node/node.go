@@ -112,6 +112,7 @@ type Node struct {
 	tasks   sync.WaitGroup  // see spawn
 
 	corrections correctionsFile
+	accusations *accusations // nil until the WAL is open
 
 	releaseFiles func() // ends the reservation of ownFiles
 
@@ -311,7 +312,8 @@ func (n *Node) recover() error {
 		Founding: f.Founding, Directory: f.Directory, Plan: plan, Room: n.disk.reserve.Left, Vitals: n.reportVitals, Latency: n.reportLatency, Links: n.reportLinks, Background: n.background, Fenced: n.exportFenced}
 	o.Corrections, o.SaveCorrections = n.corrections.open(n.o.Dir, n.o.Log), n.corrections.save
 	o.Forwarded, o.Audit, o.Admission = n.forwarded, n.reportAudit, n.reportAdmission
-	o.MissedLinks = n.warnOfMissedLinks
+	n.accusations = openAccusations(n.o.FS, n.o.Dir, f.Directory.Snapshot, n.o.Log)
+	o.MissedLinks, o.Accusations = n.warnOfMissedLinks, n.accusations.report
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: records.Replay, Clean: datadir.Clean(d.wal, records), Boot: d.wal.Boot(), Next: d.wal.Next()}}
 	rec.Epochs, rec.Member = f.chain(len(records) == 0), f.inFirstGroup()
 	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.Rules.Operators, log: n.o.Log, required: f.Requires}
@@ -374,6 +376,7 @@ func (n *Node) close() error {
 		n.audit.Close()
 	}
 	n.corrections.writing.Wait()
+	n.accusations.close()
 	n.saved.close(&n.o, n.folder.Directory)
 	return errors.Join(err, n.disk.close())
 }

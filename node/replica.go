@@ -87,8 +87,10 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 	newest := host.Newest(r.first, o.Store, records)
 	if r.filer, o.Evidence, err = openFiler(n.o.FS, datadir.GroupDir(n.o.Dir, r.first.Group), pbft.NewOpener(newest, auth.Ed25519{}), newest, r.log); err != nil {
 		r.log.Warn("evidence is kept in memory only", "error", err)
-	} else {
-		o.Record = r.filer.record
+	}
+	o.Record = r.record
+	for _, e := range o.Evidence { // an older build, or a crash, may have left it without an accusation
+		r.accuse(newest, e)
 	}
 	r.wal.Log, o.Log = o.Log, &r.wal
 	r.beginAudit(&o)

@@ -102,7 +102,7 @@ Export the evidence before you replace a lying node. The replacement discards it
 		if err != nil {
 			return err
 		}
-		signed := slices.DeleteFunc(found, func(x health.Exhibit) bool { return !x.Proven() })
+		signed := slices.DeleteFunc(found, func(x health.Exhibit) bool { return !x.Exhibit.Proven() })
 		if len(signed) == 0 {
 			return a.tell(exportReport{1, []string{}}, "no signed evidence against any replica; nothing was written")
 		}
@@ -110,6 +110,10 @@ Export the evidence before you replace a lying node. The replacement discards it
 		paths, err := health.SaveEvidence(ctx, v.conn, signed, args[0])
 		if err != nil {
 			return err
+		}
+		if !slices.ContainsFunc(signed, func(x health.Exhibit) bool { return x.Proven() }) {
+			return a.tell(exportReport{1, paths}, "signed items written to %s: %d; none is proven, because they rely on keys that have been retired",
+				shell.Path(filepath.Clean(args[0])), len(paths))
 		}
 		return a.tell(exportReport{1, paths}, "signed items written to %[1]s: %[2]d; check them with: tagma evidence verify %[1]s/*.evidence --dir %[1]s",
 			shell.Path(filepath.Clean(args[0])), len(paths))
@@ -186,11 +190,12 @@ func (a *app) printEvidence(found []health.Exhibit) error {
 	if len(list) == 0 {
 		text.line("no evidence against any replica")
 	} else {
-		text.line("ID\tACCUSED\tKIND\tCLASS\tMESSAGE\tVIEW\tSLOT\tSEEN BY\tGROUP")
+		text.line("ID\tACCUSED\tKIND\tCLASS\tMESSAGE\tVIEW\tSLOT\tSEEN BY\tGROUP\tPROVEN")
 	}
 	for _, t := range list {
 		view, slot := health.Place(t.Message, t.View, t.Seq)
-		text.line("%.16s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d", t.ID, t.Accused, t.Kind, t.Class, t.Message, view, slot, numbers(t.Seen), t.Group)
+		text.line("%.16s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s", t.ID, t.Accused, t.Kind, t.Class, t.Message, view, slot, numbers(t.Seen), t.Group,
+			map[bool]string{true: "yes", false: "no"}[t.Proven])
 	}
 	return a.printListing(&text, map[string]any{"format": 1, "evidence": list})
 }
@@ -227,4 +232,13 @@ func (a *app) printVerified(all []health.ExhibitText) error {
 		return judged(!bad, writeJSON(a.out, map[string]any{"format": 1, "files": all}))
 	}
 	return judged(!bad, nil)
+}
+
+// describeLiars adds the lines of status on the nodes that have lied.
+func describeLiars(text *listing, liars []health.Liar) {
+	var lines []string
+	for _, l := range liars {
+		lines = append(lines, fmt.Sprintf("%v\nnext, for node %d: %s", l, l.Node, l.Advice))
+	}
+	text.abridged(lines, "nodes; see `tagma doctor`")
 }

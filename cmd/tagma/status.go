@@ -72,6 +72,9 @@ SUPPORTS is the newest protocol version of a node's binary; see tagma upgrade.`,
 		for i := range s.Groups {
 			s.Groups[i].Advice = a.forThisCluster(s.Groups[i].Advice)
 		}
+		for i := range s.Liars {
+			s.Liars[i].Advice = a.forThisCluster(s.Liars[i].Advice)
+		}
 		return judged(s.Healthy, a.printListing(statusText(v.conn.Genesis(), s, all), s))
 	})
 }
@@ -87,6 +90,7 @@ func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 	} else {
 		summarizeGroups(text, s)
 	}
+	describeLiars(text, s.Liars)
 	var nodes, moves []string
 	for _, n := range s.Nodes {
 		if n.State != directory.Active.String() || n.Down {

@@ -106,6 +106,13 @@ func (d *Directory) reidentify(n *Node, next placement.Node, own bool) error {
 	return nil
 }
 
+// ReplacedSince reports whether operators have given the node a new key since its row had these
+// values. Only the node's own rotations change Renewals, and each leaves it at least one interval
+// ahead. The answer is false if the node has also rotated its key itself, later or within that interval.
+func (n *Node) ReplacedSince(key auth.PublicKey, renewals int64) bool {
+	return n.Key != key && (n.Renewals == renewals || n.Renewals < n.KeySince+renewalInterval)
+}
+
 // retireNodeKey makes a node's present key a former one. The caller stores the node.
 func (d *Directory) retireNodeKey(n *Node) {
 	d.retire(n.Key)

@@ -197,6 +197,10 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 		return ownAccount(n.o.Audit)
 	case *control.GetAdmission:
 		return ownAccount(n.o.Admission)
+	case *control.GetAccusations:
+		if n.o.Accusations != nil {
+			return n.o.Accusations(n.dir.Head.IsOperator(from))
+		}
 	case *control.GetSizes:
 		return n.sizes()
 	case *control.GetRebuild:

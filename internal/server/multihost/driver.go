@@ -66,6 +66,8 @@ type Options struct {
 	Vitals func() *control.Vitals
 	// Audit answers control.GetAudit. It may be nil.
 	Audit func() *control.Audit
+	// Accusations answers control.GetAccusations. It may be nil.
+	Accusations func(operator bool) *control.Accusations
 	// Admission answers control.GetAdmission. It may be nil.
 	Admission func() *control.Admission
 	// Latency answers control.GetLatency. It may be nil.

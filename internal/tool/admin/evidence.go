@@ -51,9 +51,55 @@ func (c *Conn) Roster(group uint64) Roster {
 	for e.Config.Epoch != e.Members.Epoch { // the members changed between the two calls
 		e.Config, e.Members = g.Config(), g.Members()
 	}
+	return c.rosterOf(e)
+}
+
+func (c *Conn) rosterOf(e *directory.Epoch) Roster {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return newRoster(c.copy, e)
+}
+
+// History is the configurations that a group has had.
+type History func(epoch uint64) (r Roster, known bool)
+
+// History fetches and verifies the configurations of a live group.
+func (c *Conn) History(ctx context.Context, group uint64) History {
+	now := plumbing.ControlPlane{Client: c.Group(group)}.History(ctx)
+	return func(epoch uint64) (Roster, bool) {
+		then := now.Config.At(epoch)
+		if then == nil || then.Epoch != epoch {
+			return Roster{}, false
+		}
+		return c.rosterOf(&directory.Epoch{Config: then, Chain: now.Chain[:min(epoch, uint64(len(now.Chain)))]}), true
+	}
+}
+
+// NewRoster returns a roster with the given node in each seat.
+func NewRoster(cfg *pbft.Config, nodes []int) Roster {
+	return Roster{&directory.Epoch{Config: cfg}, nodes}
+}
+
+// Signers returns the seats whose keys are enough to forge an item: that of the accused, and for a
+// diverged checkpoint those of the certificate.
+func Signers(e *pbft.Evidence) []int {
+	seats := []int{e.Culprit}
+	if e.Charge == pbft.ChargeDiverged {
+		for _, f := range e.Frames[1:] {
+			seats = append(seats, int(f.Author))
+		}
+	}
+	return seats
+}
+
+// Count returns how many of some nodes have a seat.
+func (r Roster) Count(ids []int) (count int) {
+	for _, id := range ids {
+		if slices.Contains(r.nodes, id) {
+			count++
+		}
+	}
+	return count
 }
 
 // Evidence fetches and verifies the items that a group's probes list. Items outlive
@@ -92,7 +138,7 @@ func (b *bundle) Code(c *codec.Coder) {
 // ExportEvidence returns the file for an item. Where the first release would read it
 // correctly, it is the bare item.
 func (c *Conn) ExportEvidence(r Roster, e *pbft.Evidence) []byte {
-	if r.Config.Group == 0 && r.Node(e.Culprit) == e.Culprit {
+	if r.Config.Group == 0 && r.Node(e.Culprit) == e.Culprit && c.Group(0).Config().Stays(r.Config, e.Culprit) {
 		return e.Encode()
 	}
 	return append([]byte(bundleMagic), codec.Encode(&bundle{*c.Export(), directory.Closings{List: r.Chain}, e.Encode()})...)
@@ -107,6 +153,19 @@ var errNotEvidence = errors.New("it is not a file that `tagma evidence export` o
 // and that has since been retired or has left the group. Such an item is no proof, even if its
 // signatures are valid: whoever obtains the old key can sign one, and so frame a correct node.
 var ErrKeyRetired = errors.New("the key that it accuses has been retired since")
+
+// ErrSignerRetired says that the certificate in an item has a signature by a key that the reader knows to be retired.
+var ErrSignerRetired = errors.New("a key that signed its certificate has been retired since, and whoever obtains retired keys can forge such a file; " +
+	"give --dir the public files that `tagma evidence export` saved with it")
+
+// CheckSigners returns ErrSignerRetired or nil for an item that verifies.
+func CheckSigners(known *directory.Copy, r Roster, e *pbft.Evidence) error {
+	then := r.Config.At(e.Frames[0].Epoch)
+	if slices.ContainsFunc(Signers(e), func(seat int) bool { return known.Key(then.Members[seat]).Retired }) {
+		return ErrSignerRetired
+	}
+	return nil
+}
 
 // OpenEvidence decodes a file and verifies the members that it names, but not the item.
 // known is what the reader has recorded of the cluster. With ErrKeyRetired, it also
@@ -131,6 +190,9 @@ func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (
 	epoch := then.Epoch
 	if g := then.Group(e.Frames[0].Group); g.ID != 0 {
 		epoch = g.Origin.Epoch(epoch.Config, g.ID).Follow(b.closings, auth.Ed25519{})
+	}
+	if old := epoch.Config.At(e.Frames[0].Epoch); old != nil && !epoch.Config.Stays(old, e.Culprit) { // the accused has left the seat
+		epoch = &directory.Epoch{Config: old}
 	}
 	r := newRoster(then, epoch)
 	id := r.Node(e.Culprit)

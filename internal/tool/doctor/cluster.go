@@ -17,18 +17,12 @@ func (e *examination) nodesWhere(match func(health.Replica) bool) []health.Repli
 	byNode := map[int]health.Replica{}
 	for _, g := range e.Status.Groups {
 		for _, r := range g.Replicas {
-			if match(r) && !g.Condemned { // whose replicas have stopped on purpose
+			if match(r) && !g.Condemned && !e.Status.Lied(r.ID) { // a condemned group has stopped on purpose
 				byNode[r.ID] = r
 			}
 		}
 	}
 	return slices.SortedFunc(maps.Values(byNode), func(a, b health.Replica) int { return a.ID - b.ID })
-}
-
-// saveEvidence returns the fix for a lying node. It leaves out the replacement, which
-// discards the evidence and needs a host that the operator has to choose.
-func (e *examination) saveEvidence(id int) string {
-	return e.command("evidence export incident-node-%d", id) + "  # keep its host isolated, and then replace the node: docs/operating/replace-and-rotate.md"
 }
 
 func idsOf(replicas []health.Replica) (ids []int) {
@@ -78,9 +72,7 @@ func (e *examination) replicas() string {
 		weakest := slices.MinFunc(degraded, func(a, b health.Group) int { return a.CanLose - b.CanLose })
 		e.found(Note, e.command("status"), "%d of %d groups serve with replicas or links that are not ok; group %d can lose %d more", len(degraded), len(e.Status.Groups), weakest.Group, weakest.CanLose)
 	}
-	for _, r := range e.nodesWhere(func(r health.Replica) bool { return r.Verdict == health.Lying }) {
-		e.found(Problem, e.saveEvidence(r.ID), "node %d is lying: %s", r.ID, r.Reason)
-	}
+	e.liars()
 	cutOff := e.cutOff()
 	for _, r := range e.nodesWhere(func(r health.Replica) bool {
 		explained := slices.Contains(cutOff, r.ID) || r.Damaged() || e.Vitals[r.ID] != nil && e.Vitals[r.ID].DiskFull

@@ -68,7 +68,7 @@ type examination struct {
 }
 
 func (e *examination) found(severity Severity, fix, format string, args ...any) {
-	e.findings = append(e.findings, Finding{severity, fmt.Sprintf(format, args...), fix})
+	e.findings = append(e.findings, Finding{severity, fmt.Sprintf(format, args...), e.exceptLiars(fix)})
 }
 
 // command returns a tagma command line for the examined cluster.
@@ -78,7 +78,7 @@ func (e *examination) command(format string, args ...any) string {
 
 // Diagnose runs every check. Suggested commands get --dir, unless dir is empty.
 func Diagnose(f Facts, limits Limits, dir string) Report {
-	r, e := Report{Format: 1}, &examination{Facts: f, limits: limits}
+	r, e := Report{Format: 1}, &examination{Facts: f.withoutLiars(), limits: limits}
 	if dir != "" {
 		e.flags = " --dir " + shell.Word(dir)
 	}

@@ -139,7 +139,7 @@ func TestOnlyTheFaultIsBlamed(t *testing.T) {
 		"versions: .* node 1 supports only protocol 1.*\n":                             func(_ *Facts, r []health.Replica) { r[1].Supported = 1 },
 		"replicas: node 2 is lying.* => tagma evidence export incident-node-2  # .*\n": func(_ *Facts, r []health.Replica) { r[2].Verdict = health.Lying },
 		"(reachability: .*\n){2}replicas: group 0 has no quorum.*\n":                   func(_ *Facts, r []health.Replica) { r[0].Verdict, r[1].Verdict = health.Down, health.Silent },
-		"(reachability: .*\n){2}replicas: group 0 has no quorum.*\nreplicas: node 2 is lying.*\n": func(_ *Facts, r []health.Replica) {
+		"reachability: node 3 .*\nreplicas: group 0 has no quorum.*\nreplicas: node 2 is lying.*leave it off.*\n": func(_ *Facts, r []health.Replica) {
 			r[2].Verdict, r[2].Absent, r[3].Verdict = health.Lying, true, health.Down
 		},
 		"reachability: the replicas of node 2 did not answer in time.* => tagma doctor --timeout.*\n": func(_ *Facts, r []health.Replica) {

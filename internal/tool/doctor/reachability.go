@@ -34,7 +34,7 @@ func (e *examination) take(match func(health.Replica) bool) ([]health.Replica, [
 // explainLostState covers the only nodes that need a new key.
 func (e *examination) explainLostState() {
 	for _, n := range e.Status.Nodes {
-		if n.Destroyed {
+		if n.Destroyed && !e.Status.Lied(n.ID) {
 			e.absent[n.ID] = true
 			e.found(Problem, e.command("node replace %d", n.ID)+"  # or remove it", "node %d at %s cannot start, because its key was declared destroyed", n.ID, n.Address)
 		}
@@ -67,7 +67,7 @@ func (e *examination) explainDown() {
 	down, reasons := map[int]bool{}, map[int]string{}
 	hostCutOff := len(e.nodesWhere(health.Replica.Unexamined)) > 0
 	for _, n := range e.Status.Nodes {
-		if len(n.Groups) == 0 && e.Vitals[n.ID] == nil && !e.absent[n.ID] && (n.Down || !hostCutOff) {
+		if len(n.Groups) == 0 && e.Vitals[n.ID] == nil && !e.absent[n.ID] && !e.Status.Lied(n.ID) && (n.Down || !hostCutOff) {
 			e.absent[n.ID], down[n.ID], reasons[n.ID] = true, true, "does not answer, and holds no replica"
 		}
 	}

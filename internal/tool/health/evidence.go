@@ -25,20 +25,32 @@ import (
 // may lack its Item, which replicas do not show to every key.
 type Exhibit struct {
 	client.Exhibit
-	Roster admin.Roster
+	Roster  admin.Roster
+	Keepers []int  // IDs of nodes that hold it, besides the seats in Seen
+	Doubt   string // why a signed item is no proof
 }
+
+// Proven reports whether the item convinces whoever knows the cluster's directory.
+func (x *Exhibit) Proven() bool { return x.Exhibit.Proven() && x.Doubt == "" }
 
 // Evidence is what the replicas of all groups hold.
 type Evidence struct {
-	Items           []Exhibit // by group, accused, charge and ID
+	Items           []Exhibit // by group, accused, charge and ID; then those that no replica holds any more
 	Asked, Answered int       // replicas
 	Withheld        int       // signed items that were listed, and that no replica supplied
 }
 
 // GatherEvidence fetches and verifies the evidence of all groups.
 func GatherEvidence(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, timeout time.Duration) (all Evidence) {
+	kept := make(chan []accusation, 1)
+	go func() { kept <- askAccusations(ctx, conn, s, awaitLinks(ctx, conn.Group(0), timeout)) }()
 	for _, e := range EachGroup(s.LiveGroups(), func(g *directory.Group) Evidence { return groupEvidence(ctx, conn, g, timeout) }) {
 		all = Evidence{append(all.Items, e.Items...), all.Asked + e.Asked, all.Answered + e.Answered, all.Withheld + e.Withheld}
+	}
+	for _, a := range <-kept {
+		for _, x := range a.items {
+			all.Items = merge(all.Items, x)
+		}
 	}
 	return all
 }
@@ -64,7 +76,7 @@ func (e *Evidence) add(exhibits []client.Exhibit, roster admin.Roster) {
 		if x.Item == nil && x.Charge.Signed() {
 			e.Withheld++
 		} else {
-			e.Items = append(e.Items, Exhibit{x, roster})
+			e.Items = append(e.Items, Exhibit{Exhibit: x, Roster: roster})
 		}
 	}
 }
@@ -79,7 +91,7 @@ type PublicRecord interface {
 // Save writes one item to a file.
 func (x *Exhibit) Save(ctx context.Context, cluster PublicRecord, path string) error {
 	if x.Item == nil {
-		return advice.Refuse("give --dir the directory of an operator, or of a client with the backup right", "no replica shows this witnessed item to this key")
+		return advice.Refuse("give --dir the directory of an operator, or of a client with the backup right", "no replica shows this item to this key")
 	}
 	outcome.Watch(ctx, path)
 	return asowner.WriteFile(path, cluster.ExportEvidence(x.Roster, x.Item), 0o644)
@@ -132,6 +144,9 @@ func writeEvidence(ctx context.Context, cluster PublicRecord, items []Exhibit, d
 	}
 	for _, x := range items {
 		name := fmt.Sprintf("node-%d-%x.evidence", x.Roster.Node(x.Culprit), x.ID[:8])
+		if x.Doubt != "" {
+			name += ".unproven"
+		}
 		if err := files.ReplaceFile(filepath.Join(dir, name), cluster.ExportEvidence(x.Roster, x.Item), 0o644); err != nil {
 			return nil, err
 		}

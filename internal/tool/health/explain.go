@@ -86,12 +86,19 @@ func Place(message string, view, seq uint64) (string, string) {
 // Explain is Summary with the item's messages, and with why they convict.
 func (x *Exhibit) Explain() ExhibitText {
 	t := x.Summary()
+	if x.Item == nil && x.Charge.Signed() {
+		t.Why = []string{"This item could not be verified: " + x.Doubt + "."}
+		return t
+	}
 	if x.Item == nil {
 		t.Why = []string{fmt.Sprintf("The reporting replicas say that replica %d sent them an invalid message. Trust that once f+1 replicas report such items.", t.Accused),
 			"The message may contain data, so they show it only to an operator's key, or to a client key with the backup right."}
 		return t
 	}
 	t.Why, t.Frames = reasons(x.Roster, x.Item), frames(x.Roster, x.Item)
+	if x.Doubt != "" {
+		t.Why = append(t.Why, "But this item is not proven: "+x.Doubt+".")
+	}
 	return t
 }
 
@@ -103,9 +110,7 @@ func (x *Exhibit) Summary() ExhibitText {
 		view, seq := x.Item.Place()
 		t.Message, t.View, t.Seq = pbft.Kind(x.Item.Frames[0].Kind).String(), uint64(view), uint64(seq)
 	}
-	for _, seat := range x.Seen {
-		t.Seen = append(t.Seen, x.Roster.Node(seat))
-	}
+	t.Seen, t.Problem = x.holders(), x.Doubt
 	if x.Charge.Signed() {
 		t.Class = "signed"
 	}
@@ -228,6 +233,9 @@ func VerifyEvidenceFile(genesis *client.Genesis, known *directory.Copy, name str
 	t = x.Summary()
 	t.File = name
 	invalid := pbft.NewOpener(roster.Config, auth.Ed25519{}).Verify(e)
+	if doubt == nil && invalid == nil {
+		doubt = admin.CheckSigners(known, roster, e)
+	}
 	switch retired := errors.Is(doubt, admin.ErrKeyRetired); {
 	case retired && invalid == nil:
 		t.Problem = validButRetired

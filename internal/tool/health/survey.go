@@ -31,12 +31,14 @@ func SurveyOf(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, grou
 	id := conn.Genesis().ID()
 	r := Report{Format: 1, Cluster: hex.EncodeToString(id[:]), Directory: s.Version, Settled: planner.Settled(s), Planner: planner.Verdict(s, time.Now().UnixMilli())}
 	r.Staged = stagedRestore(s.Restore)
+	liars := findLiars(ctx, conn, s, timeout)
 	sizes := make(chan Sizes, 1)
 	go func() { sizes <- AskSizes(ctx, conn, s, timeout) }()
 	r.Groups = EachGroup(groups, func(g *directory.Group) Group { return surveyGroup(ctx, conn, s, g, timeout) })
 	reconsider(ctx, conn, s, r.Groups, timeout)
 	r.Epoch, r.Moves = conn.Group(0).Config().Epoch, Moves(ctx, conn, s, min(timeout, client.DefaultTimeout))
-	r.Healthy = !slices.ContainsFunc(r.Groups, func(g Group) bool { return !g.Healthy })
+	r.markLiars(liars())
+	r.Healthy = !slices.ContainsFunc(r.Groups, func(g Group) bool { return !g.Healthy }) && !slices.ContainsFunc(r.Liars, Liar.Certain)
 	r.Nodes = (<-sizes).Nodes(s)
 	r.Clients = askAdmissions(ctx, conn, s, r.Groups, min(timeout, client.DefaultTimeout))
 	r.noteLimits()
@@ -69,7 +71,7 @@ func adviseAll(s *directory.Snapshot, groups []Group) {
 		row := s.Group(g.Group)
 		around.destroyed = slices.DeleteFunc(slices.Clone(row.Seats.Nodes), func(id int) bool { return !s.Node(id).Destroyed() })
 		groups[i].Condemned = row.Condemned()
-		groups[i].Advice = advise(groups[i], around)
+		groups[i].Advice = g.exceptLiars(advise(groups[i], around))
 	}
 }
 

@@ -59,6 +59,8 @@ type Report struct {
 	Zones   []Domain `json:"zones"`
 	Summary []string `json:"summary"` // what is down, and what the cluster survives, for people
 
+	Liars []Liar `json:"liars"` // by ascending node
+
 	Restores []Restore      `json:"unfinished_restores,omitempty"` // from UnfinishedRestores; Survey leaves it empty
 	Staged   *StagedRestore `json:"staged_restore,omitempty"`
 
@@ -392,16 +394,6 @@ func advise(g Group, s surroundings) string {
 		return fmt.Sprintf("free some disk space on node %d; `tagma doctor` shows how much each node has left", g.Replicas[full].ID)
 	}
 	return "run `tagma status` again in a moment"
-}
-
-// adviseOnLiar returns the next steps for a group that has a lying replica.
-func adviseOnLiar(g Group) string {
-	liar := g.Replicas[slices.IndexFunc(g.Replicas, func(r Replica) bool { return r.Verdict == Lying })]
-	first := "isolate node %d"
-	if liar.Unavailable() {
-		first = "node %d no longer answers, so leave it off"
-	}
-	return fmt.Sprintf("results are still correct; "+first+", run `tagma evidence export incident-node-%[1]d`, and replace it; it counts as one of the f tolerated faults", liar.ID)
 }
 
 // OneLine makes untrusted text safe for a terminal. It joins the lines and replaces

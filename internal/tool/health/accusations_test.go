@@ -1,0 +1,78 @@
+package health
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// equivocation returns an item against seat 2 of group 0, which a key has signed.
+func equivocation(cluster wire.Digest, key int) *pbft.Evidence {
+	e := &pbft.Evidence{Charge: pbft.ChargeEquivocation, Culprit: 2}
+	for batch := range byte(2) {
+		var vote wire.Writer
+		vote.U64(1)
+		vote.U64(5)
+		vote.Raw(append([]byte{batch + 1}, make([]byte, 31)...))
+		e.Frames = append(e.Frames, wire.EncodeSigned(wire.Header{Kind: uint8(pbft.KindPrepare), Cluster: cluster, Author: 2}, vote.B, directorytest.Signer(key).Sign))
+	}
+	if a, b := e.Frames[0].Digest(), e.Frames[1].Digest(); string(a[:]) > string(b[:]) {
+		e.Frames[0], e.Frames[1] = e.Frames[1], e.Frames[0]
+	}
+	return e
+}
+
+// Nodes 0 to 3 form group 0, and nodes 4 and 5 have never belonged to it. Node 2 is accused.
+func TestWhoIsBelieved(t *testing.T) {
+	const hour = 3_600_000
+	cfg := directorytest.NewGroup(wire.Digest{}, 0).Epoch.Config
+	history := func(uint64) admin.History {
+		return func(epoch uint64) (admin.Roster, bool) { return admin.NewRoster(cfg, []int{0, 1, 2, 3}), epoch == 0 }
+	}
+	rotate := func(n *directory.Node) {
+		n.Key, n.KeySince, n.Renewals = directorytest.Signer(50).Public(), hour, 2*hour
+	}
+	for name, c := range map[string]struct {
+		holders []int
+		signer  int
+		late    bool
+		change  func(*directory.Node)
+		want    string
+	}{
+		"one holder of a proof":         {[]int{5}, 2, false, nil, Proven},
+		"a forgery":                     {[]int{1}, 1, false, nil, ""},
+		"a retired key, and one holder": {[]int{1}, 2, false, rotate, Alleged},
+		"f+1 members":                   {[]int{0, 1}, 2, false, rotate, Attested},
+		"f+1 that came too late":        {[]int{0, 1}, 2, true, rotate, Alleged},
+		"liars of other groups":         {[]int{1, 4, 5}, 2, false, rotate, Alleged},
+		"the accused as a witness":      {[]int{1, 2}, 2, false, rotate, Alleged},
+		"replaced":                      {[]int{0, 1, 3}, 2, false, func(n *directory.Node) { n.Key, n.KeySince = directorytest.Signer(50).Public(), hour }, ""},
+		"removed":                       {[]int{0, 1, 3}, 2, false, func(n *directory.Node) { n.State = directory.Removed }, ""},
+	} {
+		s := &directory.Snapshot{Version: 2, Head: &directory.Head{GroupSize: 4, NextGroup: 1}}
+		for id := range 6 {
+			s.Nodes = append(s.Nodes, &directory.Node{ID: id})
+			s.Nodes[id].Key = directorytest.Signer(id).Public()
+		}
+		e, answers := equivocation(wire.Digest{}, c.signer), map[int]control.Accusations{}
+		for _, id := range c.holders {
+			answers[id] = control.Accusations{List: []control.Accusation{
+				{Node: 2, Seat: 2, Charge: e.Charge, ID: e.ID(), Late: c.late, Proof: e.Encode(), Version: 1, Key: s.Nodes[2].Key}}}
+		}
+		if c.change != nil {
+			c.change(s.Nodes[2])
+		}
+		got := ""
+		for _, l := range liarsOf(s, weigh(s, answers, history)) {
+			got += l.Standing
+		}
+		if got != c.want {
+			t.Errorf("%s: the node is %q, want %q", name, got, c.want)
+		}
+	}
+}

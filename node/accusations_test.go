@@ -1,0 +1,113 @@
+package node
+
+import (
+	"log/slog"
+	"path/filepath"
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// withNode returns a directory in which only node 2 has a row of interest.
+func withNode(version uint64, n directory.Node) *directory.Snapshot {
+	n.ID = 2
+	return &directory.Snapshot{Version: version, Nodes: []*directory.Node{{}, {}, &n}}
+}
+
+func keyedRow(key byte, sinceHours, renewalsHours int64) (n directory.Node) {
+	const hour = 3_600_000
+	n.Key, n.KeySince, n.Renewals = auth.PublicKey{key}, sinceHours*hour, renewalsHours*hour
+	return n
+}
+
+func TestOnlyOperatorsEndAnAccusation(t *testing.T) {
+	first, rotated := keyedRow(1, 0, 0), keyedRow(2, 100, 101)
+	evicted, removed := first, first
+	evicted.State, removed.State = directory.Evicted, directory.Removed
+	for name, x := range map[string]struct {
+		rows  []directory.Node // that the holder sees, with a power loss after each
+		stays bool
+	}{
+		"evicted":                        {[]directory.Node{evicted, first}, true},
+		"rotates twice":                  {[]directory.Node{rotated, keyedRow(3, 100, 102)}, true},
+		"removed":                        {[]directory.Node{removed}, false},
+		"replaced":                       {[]directory.Node{keyedRow(2, 100, 0)}, false},
+		"rotates, and is replaced":       {[]directory.Node{rotated, keyedRow(3, 100, 101)}, false},
+		"both while the holder was down": {[]directory.Node{keyedRow(3, 200, 101)}, false},
+	} {
+		c := newCourt()
+		reopen := func(s *directory.Snapshot) *accusations {
+			c.fsys = c.fsys.Crash()
+			return openAccusations(c.fsys, "node-0", s, slog.New(slog.DiscardHandler))
+		}
+		s := withNode(1, first)
+		k := reopen(s)
+		k.add(s, s.Node(2), first.Key, c.twice(2, 2, 5), 1)
+		for i, row := range x.rows {
+			s = withNode(uint64(2+i), row)
+			k.follow(s)
+			k.close()
+			k = reopen(s)
+		}
+		if k.close(); x.stays { // the node's copy of the directory may have lost its newest versions
+			k = reopen(withNode(1, first))
+			k.close()
+		}
+		if got := k.report(false).List; (len(got) == 1 && len(got[0].Proof) > 0 && !got[0].Late) != x.stays {
+			t.Errorf("%s: the holder keeps %+v", name, got)
+		}
+	}
+}
+
+func TestHolderDoesNotVouchForALateItem(t *testing.T) {
+	c, k, old := newCourt(), &accusations{}, auth.PublicKey{1}
+	replaced := withNode(2, keyedRow(2, 100, 0))
+	if k.add(replaced, replaced.Node(2), old, c.twice(2, 2, 5), 1); len(k.list) > 0 {
+		t.Fatal("the successor of a replaced node is accused")
+	}
+	s := withNode(2, keyedRow(2, 100, 101))
+	if k.add(s, s.Node(2), old, c.twice(2, 2, 5), 1); len(k.list) != 1 || !k.list[0].Late {
+		t.Fatalf("after an item against a retired key: %+v", k.list)
+	}
+	if k.add(s, s.Node(2), s.Node(2).Key, c.twice(2, 2, 6), 1); len(k.list) != 1 || k.list[0].Late {
+		t.Fatalf("after an item against the current key: %+v", k.list)
+	}
+}
+
+func TestAccusationsAreBounded(t *testing.T) {
+	c, s := newCourt(), &directory.Snapshot{Version: 1}
+	k := openAccusations(c.fsys, "node-0", s, slog.New(slog.DiscardHandler))
+	k.close()
+	k.filer = nil
+	for id := range control.MaxAccusations + 1 {
+		size := smallProof - 1<<10
+		if id < 3 {
+			size = 900 << 10
+		}
+		frame := wire.Encode(wire.Header{}, make([]byte, size))
+		k.add(s, &directory.Node{ID: id}, auth.PublicKey{}, &pbft.Evidence{Charge: pbft.ChargeInvalid, Frames: []*wire.Frame{frame}}, 1)
+	}
+	all, public := k.report(true), k.report(false)
+	if len(all.List) != control.MaxAccusations || all.List[1].Proof == nil || all.List[2].Proof != nil || all.List[3].Proof == nil {
+		t.Errorf("%d accusations, of which the third large one must lack its proof", len(all.List))
+	}
+	if public.List[0].Proof != nil || public.List[3].Proof == nil {
+		t.Error("a client must get the small proofs only")
+	}
+	if _, err := wire.Decode(control.Packet{Body: all}.Frame(wire.Digest{}).Raw()); err != nil {
+		t.Errorf("they do not fit into a frame: %v", err)
+	}
+	files, err := storage.OpenFiles(c.fsys, filepath.Join("node-0", dirAccusations))
+	if err != nil || files.Write(accusationFile(1), []byte("torn")) != nil {
+		t.Fatal(err)
+	}
+	k = openAccusations(c.fsys, "node-0", s, slog.New(slog.DiscardHandler))
+	if k.close(); len(k.list) > 0 {
+		t.Errorf("a damaged file accuses: %+v", k.list)
+	}
+}
