@@ -15,5 +15,16 @@ func (p Plane) Handover() {
 	}
 }
 
+// Primary returns the seat of the primary, and whether the replica votes in its view.
+func (p Plane) Primary() (seat int, voting bool) {
+	if p.Retired() {
+		return 0, false
+	}
+	return p.h.cfg.Primary(p.h.replica.View()), p.h.replica.Voting()
+}
+
+// Depose makes a replica that votes leave its view. It must not be Retired.
+func (p Plane) Depose() { p.h.step(pbft.Depose{}) }
+
 // SetMinViewTimeout sets a lower bound on the policy's view timeout, from the next round on.
 func (p Plane) SetMinViewTimeout(timeout pbft.Ticks) { p.h.minViewTimeout = timeout }

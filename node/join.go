@@ -185,10 +185,15 @@ func (f *folder) renew(ctx context.Context, next ed25519.PrivateKey, o Options, 
 		switch {
 		case slices.Contains(c.Config().Members, wanted.Public()) && !f.HasDirectory():
 			return files.WriteEpochs(f.Path, plumbing.Closings(c))
-		case err == nil:
-			return f.await(ctx, next, o)
-		case errors.Is(err, ErrReplaced) || f.retired(ctx, wanted.Public(), o):
+		case errors.Is(err, ErrReplaced) || err != nil && f.retired(ctx, wanted.Public(), o):
 			return fmt.Errorf("%s: %w", f.Path, f.whyRetired())
+		}
+		if err == nil { // group 0 has yet to allow it, and something may come in between
+			asking, cancel := context.WithTimeout(ctx, 10*time.Second)
+			err = f.await(asking, next, o)
+			if cancel(); err == nil || ctx.Err() != nil {
+				return err
+			}
 		}
 		refusal, _ := errors.AsType[*keyRefusal](err)
 		failed(refusal)

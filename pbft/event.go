@@ -71,6 +71,7 @@ const (
 	ReasonSlow         = message.ReasonSlow         // the primary kept requests waiting for half of the time
 	ReasonAlone        = message.ReasonAlone        // a replica is in a higher view alone, and votes again only in a new one
 	ReasonZone         = message.ReasonZone         // the primary is outside the preferred zone
+	ReasonConvicted    = message.ReasonConvicted    // the primary is convicted of lying
 )
 
 // Event is one thing that happened. Fields that do not apply are zero; Peer

@@ -5,6 +5,14 @@ type Handover struct{}
 
 func (Handover) input() {}
 
+// Depose asks a replica to leave the view, because its primary is convicted of lying.
+type Depose struct{}
+
+func (Depose) input() {}
+
+// Voting reports whether this replica takes part in an active view.
+func (r *Replica) Voting() bool { return r.canVote() }
+
 // UpToDate reports whether a peer has answered a status request after the given time,
 // and then said that it takes part in this view, has disk space, and lags by at most a
 // window. [LinkUp] sends such a request. The peer may lie.

@@ -137,6 +137,10 @@ func (r *Replica) Step(in Input, out *Effects) {
 		if r.Leads() {
 			r.abdicate(ReasonZone)
 		}
+	case Depose:
+		if r.canVote() {
+			r.leave(r.view+1, ReasonConvicted)
+		}
 	case Flush:
 		r.runDeferred()
 		r.reviewLoans()

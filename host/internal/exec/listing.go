@@ -10,11 +10,13 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// answerListing answers a control.ListKeyspaces or ListEvents, and anything else with nil.
+// answerListing answers a control.ListKeyspaces, ListEvents or GetLieProof, and anything else with nil.
 // It writes no row, and adds its cost to t.
 func (c *controlled) answerListing(t *tracked, principal auth.PublicKey, raw []byte) []byte {
 	if _, tag := control.PeekOp(raw); tag == control.TagListEvents {
 		return c.state.ListEvents(c.x.env(t), principal, raw)
+	} else if tag == control.TagGetLieProof {
+		return c.state.ReadLieProof(c.x.env(t), principal, raw)
 	} else if tag != control.TagListKeyspaces {
 		return nil
 	}

@@ -51,6 +51,7 @@ func sampleMessages() []Message {
 		&GetUnfinished{Ranges: directory.Everything()}, &Unfinished{List: []OpenTransaction{{"01", 2, "a", "b", true}}, More: true},
 		&Relay{Request: text},
 		&SubmitFor{Op: text},
+		&Accuse{Proof: text, Sponsored: true},
 		&Forward{Frame: text, Signature: text, Delegation: &auth.Delegation{Key: auth.PublicKey{1}, Expires: 2}},
 		&Lineage{Files: [][]byte{text, text}},
 		&Progress{Status: directory.Status{Number: 1, Phase: directory.Sealed}, Pages: 2, Digests: []wire.Digest{{3}}, Bytes: 4},
@@ -64,7 +65,7 @@ var sampleNotice = twophase.Notice{Link: twophase.Link{ID: twophase.ID{Deadline:
 func sampleOps() []Op {
 	return []Op{&Version{}, &Renew{directory.Renewal{New: directory.Signature{Bytes: []byte{1}}}},
 		&Submit{Proposal: directory.Proposal{Expires: 5, Command: &directory.Resize{Size: 7}}},
-		&Submit{Proposal: directory.Proposal{Command: &directory.PutClient{}}, Quiet: true}, &GetPolicy{}, &HoldParts{Token: 1, Millis: 2},
+		&Submit{Proposal: directory.Proposal{Command: &directory.PutClient{}}, Quiet: true}, &GetPolicy{}, &GetLieProof{Conviction: 1}, &HoldParts{Token: 1, Millis: 2},
 		&Notify{List: []twophase.Notice{sampleNotice}},
 		&ListEvents{directory.EventQuery{Kinds: 5, Before: 6, Limit: 7}},
 		&Submit{Proposal: directory.Proposal{Command: &directory.Recover{Groups: []directory.Replacement{{Group: 1, Survivors: []int{2}, Members: []int{3}}}}}},

@@ -19,6 +19,7 @@ func (*Restore) Feature() protocol.Feature       { return protocol.Restores }
 func (*Stage) Feature() protocol.Feature         { return protocol.StagedRestores }
 func (*SteerRestore) Feature() protocol.Feature  { return protocol.StagedRestores }
 func (*RestoreEnded) Feature() protocol.Feature  { return protocol.Restores }
+func (*GetLieProof) Feature() protocol.Feature   { return protocol.Convictions }
 
 // Feature implements Op.
 func (x *Submit) Feature() protocol.Feature {
@@ -55,6 +56,9 @@ var topicFeatures = [topicEnd]protocol.Feature{
 	TopicPolicyChange: protocol.PolicyChanges,
 	TopicQuotas:       protocol.SharedQuotas,
 	TopicCheckpoints:  protocol.LazyBoundaries,
+	TopicProof:        protocol.Convictions,
+	TopicRemoval:      protocol.Convictions,
+	TopicRotation:     protocol.Convictions,
 }
 
 // Since returns the first protocol version that has the operation. Released programs can call it

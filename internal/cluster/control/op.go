@@ -25,7 +25,7 @@ type Op interface {
 // Ops returns an empty operation of each kind.
 func Ops() []Op {
 	return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}, &Backup{}, &BackedUp{}, &Restore{}, &RestoreEnded{}, &Enable{},
-		&GetPolicy{}, &ListEvents{}, &Attest{}, &Notify{}, &HoldParts{}, &Stage{}, &SteerRestore{}}
+		&GetPolicy{}, &ListEvents{}, &Attest{}, &Notify{}, &HoldParts{}, &Stage{}, &SteerRestore{}, &GetLieProof{}}
 }
 
 type envelope struct {
@@ -150,6 +150,10 @@ const (
 	TopicPolicyChange // Number: that of a policy; Value: the directory.PolicyChange to it from the group's
 	TopicQuotas       // group 0. Number: that of the next policy; Value: its directory.Quotas.Verdict
 	TopicCheckpoints  // the author needs the group to defer no checkpoint
+
+	TopicProof    // group 0. ID: the seat of its sponsor; Number: Removals.Convictions+1; Value: a directory.LieProof
+	TopicRemoval  // group 0. Number: Removals.Started+1; Value: the ID of a conviction whose removal is due
+	TopicRotation // group 0. ID: a node; Number: the slot of its request. The author holds no proof against it
 	topicEnd
 )
 
@@ -189,5 +193,9 @@ func (s *Statement) Code(c *codec.Coder) {
 	s.Subject.Code(c)
 	codec.Numbers(c, &s.Number)
 	codec.Hash(&s.Digest, c)
-	c.Bytes(&s.Value, pbft.MaxOperation)
+	limit := pbft.MaxOperation
+	if s.Topic == TopicProof {
+		limit = directory.MaxLieProof
+	}
+	c.Bytes(&s.Value, limit)
 }

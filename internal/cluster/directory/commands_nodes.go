@@ -96,8 +96,10 @@ func (x *ReplaceNode) run(d *Directory) error {
 	if err != nil {
 		return err
 	}
-	if n.Destroyed() && x.With.Key == n.Key {
-		return errDestroyed(n.ID)
+	if x.With.Key != n.Key {
+		d.endConvictions(n, EndedByReplacement, "")
+	} else if n.Destroyed() {
+		return d.errDestroyed(n.ID)
 	}
 	n.Organisation = x.With.Organisation
 	return d.reidentify(n, x.With.Node, false)
@@ -131,8 +133,11 @@ func (x *SetNodeState) run(d *Directory) error {
 		if err != nil {
 			return err
 		}
+		if x.State == Active && d.Convicted(id) {
+			return errConvicted(id, "cannot become active")
+		}
 		if n.Destroyed() && x.State == Active {
-			return errDestroyed(id)
+			return d.errDestroyed(id)
 		}
 		n.State = x.State
 		d.putNode(n)

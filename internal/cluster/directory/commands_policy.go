@@ -132,6 +132,9 @@ func (x *Configure) Code(c *codec.Coder) { c.Text(&x.Name, &x.Value) }
 func (x *Configure) String() string      { return fmt.Sprintf("Set %q to %q.", x.Name, x.Value) }
 
 func (x *Configure) run(d *Directory) error {
+	if x.Name == RemoveLiarsName && protocol.Has(d.Protocol(), protocol.Convictions) {
+		return d.configureRemovals(x.Value)
+	}
 	return d.editPolicy(func(p *Policy) error {
 		if q, ok, err := ParseQuota(x.Name, x.Value); ok && protocol.Has(p.Protocol, protocol.SharedQuotas) {
 			if err == nil {

@@ -36,7 +36,11 @@ func (p *Policy) Set(name, value string) error {
 		return p.setHistory(value)
 	}
 	var later []string
-	for _, s := range p.LoginSettings() {
+	running := p.LoginSettings()
+	if protocol.Has(p.Protocol, protocol.Convictions) {
+		running = append(running, Removals{}.Setting())
+	}
+	for _, s := range running {
 		if name == s.Name { // Configure handles it
 			return fmt.Errorf("%s cannot be part of a genesis; run `tagma config set` once the cluster runs", name)
 		}

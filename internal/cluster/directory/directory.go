@@ -103,6 +103,14 @@ func (d *Directory) atomically(do func() error) error {
 	return err
 }
 
+// rehearse returns the error of do, and undoes its changes in any case.
+func (d *Directory) rehearse(do func() error) error {
+	before, noted := maps.Clone(d.changed), len(d.notes)
+	err := do()
+	d.changed, d.notes = before, d.notes[:noted]
+	return err
+}
+
 // Commit writes the changes as the next version, if there are any, and returns them.
 func (d *Directory) Commit() (stamp Stamp, rows []Row) {
 	if raw, ok := d.store.Get([]byte{spaceStamp}); ok {
@@ -219,11 +227,14 @@ func (d *Directory) retire(key auth.PublicKey) {
 	d.put(KeyRow(key), &use)
 }
 
-// putNode also keeps the census, and removes a leaving node that has no seat left.
+// putNode also keeps the census. Of the nodes that have no seat left, it removes a leaving one and shuts out a convicted one.
 func (d *Directory) putNode(n *Node) {
 	if n.State == Leaving && len(n.Groups) == 0 {
 		n.State, n.KeySince = Removed, d.now
 		d.retire(n.Key)
+	}
+	if d.Convicted(n.ID) {
+		d.settleConvicted(n)
 	}
 	d.editHead(func(h *Head) {
 		h.Census.count(d.Node(n.ID), -1)

@@ -24,6 +24,7 @@ func (*RestoreKeyspaces) Feature() protocol.Feature { return protocol.Restores }
 func (*StageRestore) Feature() protocol.Feature     { return protocol.StagedRestores }
 func (*Upgrade) Feature() protocol.Feature          { return protocol.ProposedUpgrades }
 func (*PutClients) Feature() protocol.Feature       { return protocol.ManyClients }
+func (*Pardon) Feature() protocol.Feature           { return protocol.Convictions }
 
 // Feature implements Command. Earlier builds cannot decode a longer list of clients.
 func (x *Rebuild) Feature() protocol.Feature {

@@ -94,6 +94,15 @@ func (f *fixture) refuses(reason string, change func() error) {
 	}
 }
 
+// Renew opens a request and rotates the key at once.
+func (f *fixture) Renew(cluster wire.Digest, r *directory.Renewal, v auth.Verifier) error {
+	rotation, err := f.OpenRenewal(cluster, r, v)
+	if err != nil {
+		return err
+	}
+	return f.Rotate(rotation)
+}
+
 func (f *fixture) report(group uint64, edit func(*directory.Status)) {
 	s := f.Group(group).Status
 	s.Number++

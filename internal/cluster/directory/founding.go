@@ -85,6 +85,7 @@ func (d *Directory) Found(f *Founding, current *Epoch, retired []auth.PublicKey)
 	d.put(HeadRow, &Head{GroupSize: len(current.Members.Nodes), Threshold: f.Threshold, Operators: f.Operators, Renewal: f.Renewal,
 		NextNode: len(f.Nodes), NextGroup: f.Groups[len(f.Groups)-1].ID + 1})
 	d.putPolicy(&f.Policy)
+	d.foundRemovals()
 	d.noteFounding(f)
 	for _, key := range retired {
 		d.put(KeyRow(key), &KeyUse{Role: NodeKey, Node: -1, Retired: true})

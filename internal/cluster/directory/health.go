@@ -43,7 +43,7 @@ func (d *Directory) SetHealth(id int, opinion Health) {
 		n.State = Evicted
 		d.editHead(func(h *Head) { h.EvictedAt = d.now })
 	case Up:
-		if n.DownSince = 0; n.State == Evicted {
+		if n.DownSince = 0; n.State == Evicted && !d.Convicted(id) {
 			n.State = Active
 			d.voidPlans()
 		}

@@ -36,10 +36,11 @@ const (
 	EventSplit
 	EventUpgrade
 	EventBackup
-	EventRecovery // of a group, a keyspace or the cluster
+	EventRecovery   // of a group, a keyspace or the cluster
+	EventConviction // a node is convicted of lying, loses its seats for it, or the operators end that
 )
 
-var eventKindNames = []string{"command", "node", "health", "eviction", "group", "move", "split", "upgrade", "backup", "recovery"}
+var eventKindNames = []string{"command", "node", "health", "eviction", "group", "move", "split", "upgrade", "backup", "recovery", "conviction"}
 
 // EventKindNames returns the names of all kinds, by kind.
 func EventKindNames() []string { return slices.Clone(eventKindNames) }

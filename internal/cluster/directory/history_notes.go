@@ -157,6 +157,9 @@ func (d *Directory) noteNode(old, n *Node) {
 	if n.Address != old.Address {
 		d.Note(EventNode, "Node %d changed its address from %+q to %+q.", n.ID, old.Address, n.Address)
 	}
+	if n.Destroyed() && !old.Destroyed() && d.Convicted(n.ID) {
+		return // settleConvicted has noted it
+	}
 	if n.DownSince != 0 && old.DownSince == 0 {
 		d.Note(EventHealth, "Node %d stopped answering.", n.ID)
 	} else if n.DownSince == 0 && old.DownSince != 0 {

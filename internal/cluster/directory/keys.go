@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -47,24 +48,65 @@ func (r *Renewal) Code(c *codec.Coder) {
 	r.New.Code(c)
 }
 
-// Renew rotates a node's key. Each of its groups then replaces the seat.
-func (d *Directory) Renew(cluster wire.Digest, r *Renewal, v auth.Verifier) error {
+// Rotation is a change of key that a node has asked for itself.
+type Rotation struct {
+	Old, New auth.PublicKey
+	Address  string // empty: it stays
+}
+
+// Code implements codec.Value.
+func (r *Rotation) Code(c *codec.Coder) {
+	codec.Hash(&r.Old, c)
+	codec.Hash(&r.New, c)
+	c.Text(&r.Address)
+}
+
+var errNotCurrent = errors.New("the old key is not the current key of a node")
+
+// OpenRenewal checks the signatures of a request.
+func (d *Directory) OpenRenewal(cluster wire.Digest, r *Renewal, v auth.Verifier) (*Rotation, error) {
 	use, signed := d.Key(r.Old.Key), r.statement(cluster)
 	switch {
 	case !d.Head().Renewal:
-		return errors.New("this cluster does not let nodes rotate their own keys; use `tagma node replace`")
+		return nil, errors.New("this cluster does not let nodes rotate their own keys; use `tagma node replace`")
 	case use.Role != NodeKey || use.Retired:
-		return errors.New("the old key is not the current key of a node")
+		return nil, errNotCurrent
 	case !v.Verify(r.Old.Key, signed, r.Old.Bytes) || !v.Verify(r.New.Key, signed, r.New.Bytes):
-		return errors.New("the rotation is not signed by both keys")
+		return nil, errors.New("the rotation is not signed by both keys")
+	}
+	return &Rotation{Old: r.Old.Key, New: r.New.Key}, nil
+}
+
+// Rotate changes a node's key. Each of its groups then replaces the seat.
+func (d *Directory) Rotate(r *Rotation) error {
+	return d.atomically(func() error { return d.rotate(r) })
+}
+
+// CheckRotation returns what Rotate would, and changes nothing.
+func (d *Directory) CheckRotation(r *Rotation) error {
+	return d.rehearse(func() error { return d.rotate(r) })
+}
+
+func (d *Directory) rotate(r *Rotation) error {
+	use := decodeRow[KeyUse](d.peek(KeyRow(r.Old))) // OpenRenewal has paid for the row
+	if use.Retired {
+		return errNotCurrent
 	}
 	n := d.Node(use.Node)
 	if err := d.checkRotation(n); err != nil {
 		return err
 	}
 	next := n.Node
-	next.Key = r.New.Key
-	return d.atomically(func() error { return d.reidentify(n, next, true) })
+	next.Key, next.Address = r.New, cmp.Or(r.Address, n.Address)
+	return d.reidentify(n, next, true)
+}
+
+// OwnRotation returns the rotation that a placement.Change amounts to, if a node makes it and Change would accept it.
+func (d *Directory) OwnRotation(c *placement.Change) *Rotation {
+	if d.Head().IsOperator(c.By) || c.By == c.Owner || d.rehearse(func() error { return d.Change(c) }) != nil {
+		return nil
+	}
+	return &Rotation{c.By, c.Owner, c.Next.Nodes[d.Group(0).Seats.Of(c.By)].Address}
 }
 
 // checkRotation requires that all groups of a running node can be given their steps at once.
@@ -84,6 +126,9 @@ func (d *Directory) checkRotation(n *Node) error {
 
 // reidentify gives a node another key, address or zone; own says that it asked for that itself.
 func (d *Directory) reidentify(n *Node, next placement.Node, own bool) error {
+	if own && d.Convicted(n.ID) {
+		return errConvicted(n.ID, "cannot rotate its own key")
+	}
 	if own {
 		n.Renewals = max(n.Renewals, d.now) + renewalInterval
 		if wait := n.Renewals - d.now - renewalBurst*renewalInterval; wait > 0 {
@@ -122,7 +167,10 @@ func (d *Directory) retireNodeKey(n *Node) {
 	n.KeySince = d.now
 }
 
-func errDestroyed(id int) error {
+func (d *Directory) errDestroyed(id int) error {
+	if d.Convicted(id) {
+		return errConvicted(id, "its key is retired")
+	}
 	return fmt.Errorf("the key of node %d was declared destroyed; give it a new one with `tagma node replace %[1]d --out DIR`", id)
 }
 
@@ -154,7 +202,11 @@ func (d *Directory) Change(c *placement.Change) error {
 			if !operator && next.Zone != old.Zone {
 				return errors.New("only operators can change the zone of a node")
 			}
-			if err := d.reidentify(d.Node(g.Seats.Nodes[seat]), next, !operator); err != nil {
+			n := d.Node(g.Seats.Nodes[seat])
+			if operator && next.Key != n.Key {
+				d.endConvictions(n, EndedByReplacement, "")
+			}
+			if err := d.reidentify(n, next, !operator); err != nil {
 				return err
 			}
 		}

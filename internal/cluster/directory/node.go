@@ -93,7 +93,7 @@ const (
 	Active   NodeState = iota
 	Draining           // gives up its seats and stays listed
 	Leaving            // gives up its seats and is then Removed
-	Evicted            // was down for too long; Active again once it answers, unless it is Destroyed
+	Evicted            // was down for too long; Active again once it answers, unless it is Destroyed or convicted
 	Removed
 	nodeStateEnd
 )
@@ -140,8 +140,8 @@ func (n *Node) Code(c *codec.Coder) {
 	codec.List(c, &n.Groups, MaxSeats, codec.Number)
 }
 
-// Destroyed reports whether operators have declared the node's key destroyed, and have not given
-// it another. That key is then already among the former ones, which released clients can decode.
+// Destroyed reports whether operators have declared the node's key destroyed, or it is convicted and has no
+// seat left, and they have not given it another. That key is then already among the former ones, which released clients can decode.
 func (n *Node) Destroyed() bool { return n != nil && slices.Contains(n.Former, n.Key) }
 
 // Role is what a key is used for.

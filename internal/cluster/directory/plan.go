@@ -83,6 +83,9 @@ func (d *Directory) checkMembers(g *Group, ids []int) error {
 			!slices.Contains(g.Seats.Nodes, id) && (n.State != Active || len(n.Groups) >= MaxSeats && !slices.Contains(n.Groups, g.ID) || g.ID == 0 && !n.Eligible) {
 			return fmt.Errorf("node %d cannot join group %d", id, g.ID)
 		}
+		if !slices.Contains(g.Seats.Nodes, id) && d.Convicted(id) {
+			return errConvicted(id, fmt.Sprintf("cannot join group %d", g.ID))
+		}
 		if !slices.Contains(g.Involved(), id) && !d.Supports(n) {
 			return fmt.Errorf("node %d cannot join group %d until it runs a build that supports protocol version %d", id, g.ID, d.Upgrade().Version)
 		}

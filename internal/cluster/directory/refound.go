@@ -166,9 +166,7 @@ func (x *Refound) CheckSeats(old *Group, node func(id int) *Node) error {
 func (x *Refound) evictGone(d *Directory, old *Group) {
 	for _, id := range x.Destroyed {
 		if n := d.Node(id); x.Gone(old, n) && n.State != Removed {
-			if n.Verdicts, n.DownSince = n.Verdicts+1, cmp.Or(n.DownSince, d.now); n.State == Active {
-				n.State = Evicted
-			}
+			d.shutOut(n)
 			if protocol.Has(d.Protocol(), protocol.DestroyedKeys) {
 				d.retireNodeKey(n)
 			}

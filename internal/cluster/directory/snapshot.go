@@ -26,6 +26,10 @@ type Snapshot struct {
 	Restore    *StagedRestore // the last one, or nil
 	Recoveries []*Recovery    // ascending by group
 
+	Removals    Removals
+	convictions []*Conviction    // by ID, from 1
+	standing    []*convictionIDs // by node ID; may be short, and has nil for a node that is not convicted
+
 	capacities []*Capacity // by node ID; may be short, and has nil for no row
 
 	support []*Support       // by node ID; may be short, and has nil for no row
@@ -41,6 +45,7 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 	}
 	s.Version, s.Nodes, s.Groups = version, cloneIf(touched['n'], s.Nodes), cloneIf(touched['g'], s.Groups)
 	s.support, s.capacities = cloneIf(touched[supportPrefix], s.support), cloneIf(touched[capacityPrefix], s.capacities)
+	s.convictions, s.standing = cloneIf(touched[convictionPrefix], s.convictions), cloneIf(touched[standingPrefix], s.standing)
 	retries := s.retries
 	if touched[retryPrefix] || retries == nil {
 		retries = map[string]Retry{}
@@ -89,6 +94,8 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			s.capacities = setByID(s.capacities, r.Key, decodeRow[Capacity](r.Value))
 		case supportPrefix:
 			s.support = setByID(s.support, r.Key, decodeRow[Support](r.Value))
+		default:
+			s.setConvictionRow(r)
 		}
 	}
 	if s.Policy != nil && (s.Policy.policyTail != tail || touched[extensionRow[0]] || touched[singleUseRow[0]]) {
@@ -99,14 +106,30 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 	return &s
 }
 
-func cloneIf[T Node | Group | Support | Capacity](changes bool, list []*T) []*T {
+func (s *Snapshot) setConvictionRow(r Row) {
+	switch r.Key[0] {
+	case removalsRow[0]:
+		s.Removals = *decodeRow[Removals](r.Value)
+	case convictionPrefix:
+		s.convictions = setByID(s.convictions, r.Key, decodeRow[Conviction](r.Value))
+	case standingPrefix:
+		s.standing = setByID(s.standing, r.Key, decodeRow[convictionIDs](r.Value))
+	}
+}
+
+// listedRow is a row that a Snapshot keeps in a list by ID.
+type listedRow interface {
+	Node | Group | Support | Capacity | Conviction | convictionIDs
+}
+
+func cloneIf[T listedRow](changes bool, list []*T) []*T {
 	if changes {
 		return slices.Clone(list)
 	}
 	return list
 }
 
-func setByID[T Node | Group | Support | Capacity](list []*T, key string, v *T) []*T {
+func setByID[T listedRow](list []*T, key string, v *T) []*T {
 	id := int(binary.BigEndian.Uint64([]byte(key[1:])))
 	list = append(list, make([]*T, max(0, id+1-len(list)))...)
 	list[id] = v

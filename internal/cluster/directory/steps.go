@@ -73,7 +73,8 @@ func (d *Directory) nextStep(g *Group) Step {
 			return Step{Next: Seats{members, ids}, Urgent: true}
 		}
 		if g.Want != nil && !slices.Contains(g.Want, id) && !failed {
-			leaver, failed = seat, n.DownSince != 0
+			// A liar can ignore probes and still vote, so until it is evicted its successor must be ready first.
+			leaver, failed = seat, n.DownSince != 0 && (n.State != Active || !d.Convicted(id))
 		}
 	}
 	switch joiners, last := without(g.Want, ids), len(ids)-1; {

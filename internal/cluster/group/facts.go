@@ -2,6 +2,7 @@ package group
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
@@ -34,8 +35,9 @@ import (
 // A states the real one. Each has one vote, so nothing happens. When B states the same as A, every replica
 // adopts the real policy 8 in that slot. C's statement then comes too late to be open, and is ignored.
 //
-// Five topics are counted differently. A node's health, and that the group's time is ahead of the clocks, need
-// a quorum, because a correct member can be wrong about them. A change of members needs a quorum of the next
+// Six topics are counted differently. A node's health, that no proof stands against its key rotation, and that
+// the group's time is ahead of the clocks, need a quorum, because a correct member can be wrong about them.
+// A change of members needs a quorum of the next
 // members to state that they hold a recent state. For acknowledgements of pages, the highest number that f+1
 // members have reached counts. And each member measures the group's traffic by itself, so those statements
 // differ, and survey.go combines them.
@@ -95,7 +97,7 @@ func (s *State) lifetime(e *Env, t control.Topic) int64 {
 		return ReadyFor
 	case control.TopicCheckpoints:
 		return demandFor
-	case control.TopicHealth, control.TopicClock, control.TopicQuotas:
+	case control.TopicHealth, control.TopicClock, control.TopicQuotas, control.TopicRemoval:
 		return opinionFor
 	case control.TopicPlan, control.TopicDisk, control.TopicActivate:
 		if protocol.Has(max(s.Policy.Protocol, s.Preparing(e)), protocol.FreshVotes) {
@@ -176,6 +178,11 @@ func (s *State) open(e *Env, d *directory.Directory, st *control.Statement) bool
 		return keeper && st.ID == 0 && st.Number == s.Policy.Number+1
 	case control.TopicDisk:
 		return s.has(protocol.Balancing) && keeper && s.diskOpen(e, d, st)
+	case control.TopicProof, control.TopicRemoval, control.TopicRotation:
+		if !keeper {
+			return s.has(protocol.Convictions) && s.Group == 0 // as for TopicHealth
+		}
+		return s.convictionOpen(e, d, st)
 	default:
 		return keeper && st.ID == 0 && st.Number == d.Head().Plans+1
 	}
@@ -231,7 +238,7 @@ func (s *State) carried(e *Env, st *control.Statement, authors []auth.PublicKey)
 	switch cfg := e.Epoch.Config; st.Topic {
 	case control.TopicReady:
 		return len(authors) >= s.Orders.Step.Next.Size().Quorum() && s.LearnerAmong(cfg, authors)
-	case control.TopicHealth, control.TopicClock: // an opinion: f liars and one member with a bad link must not be enough
+	case control.TopicHealth, control.TopicClock, control.TopicRotation: // an opinion: f liars and one member with a bad link must not be enough
 		return len(authors) >= cfg.Size().Quorum()
 	default:
 		return len(authors) >= cfg.Size().Weak()
@@ -284,6 +291,12 @@ func (s *State) apply(e *Env, d *directory.Directory, st *control.Statement) {
 		var disk directory.Disk
 		codec.MustDecode(st.Value, &disk)
 		d.SetDisk(int(st.ID), disk)
+	case control.TopicProof:
+		s.convict(e, d, st.Value)
+	case control.TopicRemoval:
+		d.StartRemoval(binary.BigEndian.Uint64(st.Value))
+	case control.TopicRotation:
+		s.allowRotation(e, d, st.ID)
 	case control.TopicPlan:
 		var p directory.Plan
 		codec.MustDecode(st.Value, &p)

@@ -37,6 +37,8 @@ func TestOperationsAreMalformedBeforeTheirVersion(t *testing.T) {
 			requireSince(t, &control.Stage{Restore: control.Restore{Keyspace: []byte("k")}}, protocol.V4)
 		case *control.SteerRestore:
 			requireSince(t, op, protocol.V4)
+		case *control.GetLieProof:
+			requireSince(t, op, protocol.V6)
 		case *control.ListEvents:
 			requireSince(t, &control.ListEvents{EventQuery: directory.EventQuery{Limit: 1}}, protocol.V3)
 		case *control.Submit:
@@ -56,7 +58,7 @@ func TestTopicsAreMalformedBeforeTheirVersion(t *testing.T) {
 		return &control.Witness{Statements: []control.Statement{old, control.NewStatement(topic, 0, 1, nil), old}}
 	}
 	var topic control.Topic
-	for i, last := range []control.Topic{control.TopicPlan, control.TopicPolicyChange, control.TopicCheckpoints} {
+	for i, last := range []control.Topic{control.TopicPlan, control.TopicPolicyChange, control.TopicCheckpoints, control.TopicCheckpoints, control.TopicRotation} {
 		for ; topic <= last; topic++ {
 			requireSince(t, witness(topic), protocol.V2+i)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/placement"
 )
 
@@ -42,7 +43,10 @@ func (s *State) Execute(e *Env, principal auth.PublicKey, raw []byte) []byte {
 		case *control.Attest:
 			err = d.Attest(principal, &op.Attestation, e.Verifier)
 		case *control.Renew:
-			err = d.Renew(s.cluster, &op.Renewal, e.Verifier)
+			var rotation *directory.Rotation
+			if rotation, err = d.OpenRenewal(s.cluster, &op.Renewal, e.Verifier); err == nil {
+				err = s.rotate(e, d, rotation)
+			}
 		}
 	}
 	s.syncDirectory(e, d)
@@ -73,6 +77,11 @@ func (s *State) Change(e *Env, raw []byte) error {
 		return errors.New("another change was decided on at the same moment")
 	}
 	d := s.edit(e)
+	if s.has(protocol.Convictions) {
+		if rotation := d.OwnRotation(c); rotation != nil {
+			return s.rotate(e, d, rotation)
+		}
+	}
 	if err = d.Change(c); err == nil {
 		s.setOrders(e, d.Group(0).Orders)
 		s.closeEpoch()

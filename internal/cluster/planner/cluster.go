@@ -17,6 +17,8 @@ type node struct {
 	record    record   // as a learner
 	outdated  bool     // it is not known to support the last upgrade, so it gets no new seat
 
+	convicted bool // it gets no new seat
+
 	capacity directory.Capacity
 	quota    int // seats that it should have
 	handicap int // see level
@@ -30,7 +32,7 @@ type node struct {
 
 func (n *node) up() bool     { return n.DownSince == 0 }
 func (n *node) active() bool { return n.State == directory.Active }
-func (n *node) unfit() bool  { return !n.active() || !n.up() || n.outdated }
+func (n *node) unfit() bool  { return !n.active() || !n.up() || n.outdated || n.convicted }
 
 // load is the number of positions of the hash space that the node will store.
 func (n *node) load() (sum int64) {
@@ -60,6 +62,7 @@ type group struct {
 	edited    bool   // this plan names its members
 	paused    bool   // its last move failed recently
 	late      *node  // its learner, if that has missed a deadline
+	expelled  *node  // the convicted member that it must lose now
 	limit     record // the worst that a new member may have
 
 	// Only with reports.
@@ -112,6 +115,7 @@ func project(s *directory.Snapshot, rebalance bool) *cluster {
 		groups[i] = c.projectGroup(row)
 		c.groups[i] = &groups[i]
 	}
+	c.markConvicted(s)
 	return c
 }
 

@@ -36,7 +36,7 @@ func (c *cluster) repairGroups() {
 
 // mustLose reports whether a wanted member has to be replaced. A learner with a full disk fetches nothing.
 func (g *group) mustLose(n *node) bool {
-	return !n.active() || (!n.up() || n.full()) && !g.seated(n) || n == g.late
+	return !n.active() || (!n.up() || n.full()) && !g.seated(n) || n == g.late || n == g.expelled
 }
 
 // choose returns up to size members, with as few changes as possible. A member

@@ -87,6 +87,7 @@ const (
 	ManyClients                                          // one command adds many client keys, only bytes limit their number, and routes carry only their changes
 	InheritedPlacement                                   // a recovered cluster keeps capacities, drains and the settings that its genesis cannot name
 	DurableRecovery                                      // a rebuilt group is founded once more members hold its state than may stop
+	Convictions                                          // the directory records proven liars and takes their seats, and group 0 has to allow a key rotation
 )
 
 // Since returns the first version that has the feature.

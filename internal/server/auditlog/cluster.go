@@ -80,6 +80,7 @@ func clusterRefusal(tag uint8, result []byte) string {
 	var plain control.Result
 	var restore control.RestoreResult
 	var held control.Held
+	var proof control.LieProofAnswer
 	switch {
 	case (tag == control.TagRestore || tag == control.TagStage) && codec.Decode(result, &restore) == nil:
 		if !restore.Served {
@@ -88,6 +89,11 @@ func clusterRefusal(tag uint8, result []byte) string {
 		return restore.Refusal
 	case tag == control.TagHoldParts && codec.Decode(result, &held) == nil:
 		return held.Refusal
+	case tag == control.TagGetLieProof && codec.Decode(result, &proof) == nil:
+		if proof.Denied {
+			return "only operators may read a proof"
+		}
+		return ""
 	case tag != 0 && codec.Decode(result, &plain) == nil:
 		return plain.Refusal
 	case tag == control.TagListKeyspaces || tag == control.TagListEvents:

@@ -162,6 +162,8 @@ func clusterOpName(op control.Op) string {
 		return "backup-end"
 	case *control.Renew:
 		return "key-rotation"
+	case *control.GetLieProof:
+		return "proof-read"
 	case *control.Attest:
 		return "recovery-attest"
 	case *control.ListKeyspaces:

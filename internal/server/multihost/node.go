@@ -34,6 +34,7 @@ type Node struct {
 	disks     disks
 	forwarder forwarder
 	linkWait  linkWait
+	accuser   accuser
 
 	recentProbes recentProbes
 	timekeeper   timekeeper
@@ -44,6 +45,8 @@ type Node struct {
 	registrar registrar
 	quotas    quotaJudge
 	planning  planning
+	examiner  examiner
+	remover   remover
 	submitter proposalSubmitter
 
 	// All replicas share these.
@@ -65,6 +68,9 @@ func newNode(o Options, rec Recovery) *Node {
 	n.disks = disks{env: &n.env}
 	n.prober = prober{env: &n.env}
 	n.registrar = registrar{env: &n.env}
+	n.accuser = accuser{env: &n.env}
+	n.examiner = examiner{env: &n.env, sponsored: map[auth.PublicKey]*verifiedProof{}, paused: map[int]pbft.Ticks{}}
+	n.remover = remover{env: &n.env}
 	return n
 }
 
@@ -186,7 +192,7 @@ func (n *Node) End() {
 func (n *Node) controlDue() bool {
 	due := n.clock.now >= n.clock.alarm
 	for r := range n.Replicas {
-		due = due || r.seen != r.Host.Plane().Changes() || r.leads != r.Host.Plane().Leads() || r.demands != r.Host.Plane().WantsCheckpoints()
+		due = due || r.seen != r.Host.Plane().Changes() || r.leads != r.Host.Plane().Leads() || r.demands != r.Host.Plane().WantsCheckpoints() || r.followsLiar()
 	}
 	return due && !n.stopped
 }
@@ -197,6 +203,8 @@ func (n *Node) runControl() {
 	for r := range n.Replicas {
 		r.seen, r.leads = r.Host.Plane().Changes(), r.Host.Plane().Leads()
 		r.demands = r.Host.Plane().WantsCheckpoints()
+		n.accuser.take(r)
+		n.deposeLiar(r)
 	}
 	if n.Err() != nil || !n.hasDirectory() {
 		n.linkWait.active = false // or an upgrade would make all nodes unready at once
@@ -207,6 +215,8 @@ func (n *Node) runControl() {
 	}
 	n.follower.step(n.pollInterval())
 	n.upgrader.declareSupport()
+	n.examiner.prune(n.Replica(0))
+	n.accuser.step()
 	n.fenceCondemned()
 	n.rebuilder.rebuildGroups()
 	n.placeReplicas()

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/multihost/groupclock"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -53,6 +54,9 @@ type Replica struct {
 	handover handover
 	notices  noticeExchange
 
+	found []*pbft.Evidence // since the control plane last ran; the host's pool bounds it
+	liars quorum.Set       // the seats that must not be the primary
+
 	probes linkProbes // see links
 }
 
@@ -85,9 +89,11 @@ func (n *Node) start(r *Replica, clean bool) (err error) {
 	o.Config, o.First, o.Founding, o.Protocol = first.Config, first.Members, n.o.Founding, Protocol(n.o.Protocol, r.Group)
 	o.Signer, o.Verifier, o.Log, o.Outbox = n.o.Signer, n.o.Verifier, groupLog{n.o.Log, r.Group}, &r.front
 	r.time = n.timekeeper.newClock(r.Group)
+	r.found, o.Record = slices.Clone(o.Evidence), n.collectEvidence(r, o.Record)
 	o.Event = suspectClocks(r.time, o.Event)
 	o.Epoch = func(cfg *pbft.Config, members *placement.Configuration) {
 		r.Config, r.Members, r.speaker, r.notices.stating.speaker = cfg, members, speaker{}, speaker{}
+		r.liars = 0
 		r.time.Enter(groupclock.Group{Size: cfg.Size(), Self: slices.Index(cfg.Members, n.key), TimeBound: cfg.Params.TimeBound})
 		r.front.Outbox = r.resources.Enter(cfg, members, outbox{n.o.Driver, members.Nodes})
 	}

@@ -91,7 +91,7 @@ func (s *speaker) stepsIn(e *env, st *control.Statement, turn, size int, pause p
 	return e.clock.reached(at) && (turn == 0 || size == 0 || !e.stillArriving(at, size))
 }
 
-// Renew asks group 0 once to rotate the node's key, inside a round. If it does, Halted
+// Renew asks group 0 once to rotate the node's key, inside a round. Once its members have allowed that, Halted
 // says so as soon as all the node's groups have closed their epochs.
 func (n *Node) Renew(next auth.Signer) {
 	n.out.request(&speaker{}, n.dir.Epoch, &control.Renew{Renewal: directory.NewRenewal(n.cluster.Cluster, n.o.Signer, next)})

@@ -48,7 +48,8 @@ func (n *Node) witness(r *Replica, s *group.State) {
 // knowledge returns the statements that this member could truthfully make.
 func (n *Node) knowledge(r *Replica, s *group.State, e *group.Env) (all []control.Statement) {
 	if g := n.dir.Group(r.Group); r.Group == 0 {
-		all = slices.Concat(n.statuses(), n.prober.opinions(), n.upgrader.upgradeFacts(), n.disks.diskFacts(), n.registrar.reports(e), n.quotaVerdict(s, e), n.plan(s, e))
+		all = slices.Concat(n.statuses(), n.prober.opinions(), n.upgrader.upgradeFacts(), n.disks.diskFacts(), n.registrar.reports(e), n.quotaVerdict(s, e), n.plan(s, e),
+			n.examiner.proofs(s, e), n.examiner.rotations(s, e), n.remover.removals())
 	} else if g != nil {
 		if p := n.dir.Policy; p.Number > s.Policy.Number {
 			all = append(all, policyStatement(s.Policy, p))

@@ -42,7 +42,7 @@ func (h *handover) step(c *clock, upToDate bool) (ask, abdicate bool) {
 func (n *Node) preferZone(r *Replica, zone string) {
 	var seats []int
 	for seat, member := range r.Members.Nodes {
-		if zone != "" && member.Zone == zone {
+		if zone != "" && member.Zone == zone && !r.liars.Has(seat) {
 			seats = append(seats, seat)
 		}
 	}

@@ -40,6 +40,8 @@ func entryOf(command directory.Command) entry {
 		return addNodes(x)
 	case *directory.ReplaceNode:
 		return replaceNode(x)
+	case *directory.Pardon:
+		return entry{impact: forecast, remaining: settled}
 	case *directory.SetNodeState:
 		return setNodeState(x)
 	case *directory.SetAddresses:

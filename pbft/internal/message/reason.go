@@ -37,6 +37,7 @@ const (
 	ReasonSlow
 	ReasonAlone
 	ReasonZone
+	ReasonConvicted
 	reasonEnd
 )
 
@@ -47,7 +48,7 @@ var reasonNames = [reasonEnd]string{"", "old view", "outside the window", "dupli
 	"invalid new-view", "checkpoint differs from the stable one",
 	"reply differs from f+1 others", "invalid signature", "amnesia", "more than f faults", "time too far from this clock",
 	"state not readable", "accusation not proven", "replaced by another member", "primary is slow",
-	"a replica is alone in a higher view", "another zone is preferred"}
+	"a replica is alone in a higher view", "another zone is preferred", "primary is convicted of lying"}
 
 // String is the reason in words.
 func (r Reason) String() string {

@@ -29,7 +29,8 @@ func (t *truth) checkPlan(old *directory.Snapshot) {
 	returned := slices.ContainsFunc(old.Nodes, func(n *directory.Node) bool {
 		return n.State == directory.Evicted && t.dir.Nodes[n.ID].State == directory.Active
 	})
-	explained := len(taken) == 0 && (returned || t.dir.Head.LastCommand != old.Head.LastCommand)
+	judged := t.dir.Removals.Convictions+t.dir.Removals.Started > old.Removals.Convictions+old.Removals.Started // likewise
+	explained := len(taken) == 0 && (returned || judged || t.dir.Head.LastCommand != old.Head.LastCommand)
 	for number := old.Head.Plans + 1; number <= t.dir.Head.Plans; number++ {
 		explained = explained || slices.ContainsFunc(t.plans[number], explains)
 	}
