@@ -54,13 +54,15 @@ func seeded(b byte) auth.Signer {
 	return auth.NewSigner(ed25519.NewKeyFromSeed(bytes.Repeat([]byte{b}, 32)))
 }
 
-func newSquad(t *testing.T) *squad {
+func newSquad(t *testing.T) *squad { return newSquadOf(t, 4) }
+
+func newSquadOf(t *testing.T, size int) *squad {
 	s := &squad{t: t, client: seeded(100), wall: 1_000_000_000}
 	s.cfg = &pbft.Config{Cluster: wire.Digest{1}, Group: 1, Params: pbft.Defaults()}
-	for i := range 4 {
+	for i := range size {
 		s.cfg.Members = append(s.cfg.Members, seeded(byte(i+1)).Public())
 	}
-	for i := range 4 {
+	for i := range size {
 		s.add(byte(i+1)).start(true, nil)
 	}
 	s.run(20)

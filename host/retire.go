@@ -10,14 +10,23 @@ import (
 
 // farewell is what a member that was replaced has left to do. It may be the only
 // one that knows how its epoch ended, and the others may need its vote in it: so
-// it tells them until f+1 members of the next say that they know. One of those
-// is correct, and does not forget.
+// it tells them until n−q+1 members of the next say that they know. One of those
+// neither lies nor stops, and does not forget. f+1 could all be in a zone that then fails.
 type farewell struct {
 	heard  quorum.Set
 	toldAt pbft.Ticks
 }
 
 const farewellEvery = 20 // ticks between two tellings
+
+// farewellWitnesses is n−q+1, except in a group of three. The newcomer does not count, so that
+// would take both others, and a key could not be rotated while one of them is down.
+func farewellWitnesses(n quorum.Size) int {
+	if n.F() == 0 {
+		return 1
+	}
+	return n.Outages() + 1
+}
 
 // Unanimous reports whether every member says that it has the newest stable
 // state: then the group can do without one for a moment. If not it asks them, for
@@ -58,7 +67,7 @@ func (h *Host) known(from int, epoch uint64) {
 		return // a newcomer's key is unknown to those that have not heard: it cannot tell them
 	}
 	h.bye.heard.Add(from)
-	if h.bye.heard.Len() >= h.cfg.Size().Weak() && h.halt == pbft.ReasonNone {
+	if h.bye.heard.Len() >= farewellWitnesses(h.cfg.Size()) && h.halt == pbft.ReasonNone {
 		h.halt = pbft.ReasonReplaced
 		h.event(pbft.Event{Kind: pbft.EventHalted, Reason: h.halt, Peer: -1})
 	}

@@ -174,8 +174,8 @@ func (c *catchUp) executed(seq, stable Seq) {
 	}
 }
 
-// giveUpReplay reports true when the replica comes to need a state transfer: all but
-// f peers have answered, and still no f+1 of them claim the same next slot.
+// giveUpReplay reports true when the replica comes to need a state transfer: q−1 peers
+// have answered, which may be all that are up, and still no f+1 of them claim the same next slot.
 func (c *catchUp) giveUpReplay(now Ticks, executed, stable Seq) bool {
 	if c.behind || stable <= executed {
 		c.stuck = 0
@@ -195,7 +195,7 @@ func (c *catchUp) giveUpReplay(now Ticks, executed, stable Seq) bool {
 			late++ // as late as this replica
 		}
 	}
-	if gone == 0 || able+gone+late < int(c.n)-1-c.n.F() {
+	if gone == 0 || able+gone+late < c.n.Quorum()-1 {
 		return false
 	}
 	if c.stuck == 0 || executed+1 >= c.stuck+c.p.Window { // a liar could restart a wait for each slot for ever

@@ -269,7 +269,7 @@ func (r *Replica) handOver(q *Request, to int, send func(to int, f *wire.Frame))
 
 // outpaced reports whether a quorum of other replicas has executed more than this one. The
 // group then works without it, and f+1 correct replicas can show it what it lacks. No more
-// than f replicas are outpaced at a time, so the others still judge the primary.
+// than n−q replicas are outpaced at a time, so the others still judge the primary.
 func (r *Replica) outpaced() bool {
 	ahead := 0
 	for id := range r.catchUp.peers {

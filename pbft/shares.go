@@ -28,7 +28,8 @@ type Shares func(q *Request, force bool) bool
 //  1. A request that exceeds its client's share here is an excess one. It is not proposed, timed or vouched for.
 //  2. That ends when the share has room, or when f+1 backups vouch for it, because one of them is correct.
 //  3. A backup holds a request against the primary only once 2f+1 backups vouch for it. The primary has
-//     then heard f+1 of them. If the primary is faulty, there are that many correct backups.
+//     then heard f+1 of them. There are that many correct backups if the primary is faulty, and in a group
+//     of six or nine also if a zone is down. Waiting for more would leave a slow primary unjudged then.
 //  4. A request that never finds them, such as one with a rival, is ordered within excessPatience.
 //
 // For example, a faulty backup of four relays 60 scans of a client that is in debt. The primary announces

@@ -230,7 +230,7 @@ var Mutants = []Mutant{
 		Old: "until > x.state.Time+MostRenewals*RenewEvery", New: "false",
 		Invariants: []string{"I9"}, Directed: "./host TestRenewalsAreFew"},
 	{Name: "a replaced member goes at once", File: "host/retire.go",
-		Old: "if h.bye.heard.Len() >= h.cfg.Size().Weak() && h.halt", New: "if h.halt",
+		Old: "if h.bye.heard.Len() >= farewellWitnesses(h.cfg.Size()) && h.halt", New: "if h.halt",
 		Invariants: []string{"I9"}, Directed: "./host TestReplacedMemberStaysForASecond"},
 	{Name: "tree roots become durable before their nodes", File: "storage/gate.go",
 		Old: "g.r.check(g.r.trees.sync())", New: "",

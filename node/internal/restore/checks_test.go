@@ -23,13 +23,15 @@ func TestOneMemberCannotVetoForLackOfSpace(t *testing.T) {
 		'F': {DiskFull: true},
 		'?': {}, // its file system reports no size
 	}
-	needs := map[int]int64{0: 100 << 20, 1: 100 << 20, 2: 100 << 20, 3: 100 << 20}
-	for members, refused := range map[string]bool{"++++": false, "+++F": false, "????": false, "++--": true, "++F ": true, "FFFF": true} {
+	for members, refused := range map[string]bool{"++++": false, "+++F": false, "????": false, "++--": true, "++F ": true, "FFFF": true,
+		"++++  ": false, "++++F ": false, "++++--": true, "+++F  ": true} {
 		var vitals []*control.Vitals
-		for _, kind := range members {
-			vitals = append(vitals, reports[kind])
+		var ids []int
+		needs := map[int]int64{}
+		for id, kind := range members {
+			vitals, ids, needs[id] = append(vitals, reports[kind]), append(ids, id), 100<<20
 		}
-		if err := judgeSpace(0, []int{0, 1, 2, 3}, needs, vitals); (err != nil) != refused {
+		if err := judgeSpace(0, ids, needs, vitals); (err != nil) != refused {
 			t.Errorf("%q: %v", members, err)
 		}
 	}

@@ -62,7 +62,8 @@ func (p *restorePlan) checkSpace(ctx context.Context, c *remote.Cluster, s *dire
 	return err
 }
 
-// judgeSpace lets as many members be short of space or silent as the group can do without, so that a liar has no veto.
+// judgeSpace lets up to n−q members be short of space or silent, so that a liar has no veto.
+// At most f may be short, because a group refuses writes once f+1 disks are full.
 // needs and vitals are by node.
 func judgeSpace(group uint64, members []int, needs map[int]int64, vitals []*control.Vitals) error {
 	var short []int
@@ -75,7 +76,7 @@ func judgeSpace(group uint64, members []int, needs map[int]int64, vitals []*cont
 			short, most = append(short, id), max(most, need)
 		}
 	}
-	if len(short) == 0 || len(short)+silent <= quorum.Size(len(members)).Outages() {
+	if size := quorum.Size(len(members)); len(short) == 0 || len(short) <= size.F() && len(short)+silent <= size.Outages() {
 		return nil
 	}
 	return advice.Refuse(makeRoom,

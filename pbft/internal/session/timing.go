@@ -94,7 +94,7 @@ func (c *Client) timeAnswer(from int, question uint64, a *message.ReadAnswer) {
 }
 
 // latency returns the longest time that f+1 replicas have lately taken to answer. A quorum
-// includes one of them, and faulty replicas alone cannot raise it.
+// may need one of them, and liars alone cannot raise it.
 func (c *Client) latency() (longest message.Ticks) {
 	for _, r := range c.timing.replicas {
 		slow := 0

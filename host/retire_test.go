@@ -1,0 +1,35 @@
+package host
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// Two members of six may be one zone, which can fail with all that it knows [I9].
+func TestReplacedMemberOutlastsAZone(t *testing.T) {
+	s := newSquadOf(t, 6)
+	s.put("a")
+	s.replace(0, 11, s.client)
+	old := s.all[0]
+	old.start(false, nil)
+	s.all[3].cut, s.all[4].cut, s.all[5].cut = true, true, true
+	s.run(100)
+	if why := old.host.Halted(); why != pbft.ReasonNone {
+		t.Fatalf("I9: it left on the word of one zone: %v", why)
+	}
+	s.all[3].cut = false
+	s.run(100)
+	if why := old.host.Halted(); why != pbft.ReasonReplaced {
+		t.Fatalf("I9: it waits for a zone that is down: %v", why)
+	}
+}
+
+func TestFarewellEndsDuringAnOutage(t *testing.T) {
+	for n := quorum.Size(2); n <= quorum.MaxN; n++ {
+		if got, present := farewellWitnesses(n), n.Quorum()-1; got < n.Weak() || got > present {
+			t.Errorf("n=%d: it waits for %d members, and only %d besides the newcomer need be up", n, got, present)
+		}
+	}
+}
