@@ -180,7 +180,7 @@ func (b *bank) shuffle(tx *transaction) {
 // disturbed reports whether a group may lack a quorum or timely links.
 func (w *world) disturbed() bool {
 	return w.faults.active || w.net.drop != nil || w.faults.isolated != nil || w.faults.cut.from != nil ||
-		slices.ContainsFunc(w.nodes, func(n *node) bool { return !n.gone && (n.core == nil || n.full) })
+		slices.ContainsFunc(w.nodes, func(n *node) bool { return !n.gone && n.absent == "" && (n.core == nil || n.full) })
 }
 
 // watchLocks checks I22 ten times a second.

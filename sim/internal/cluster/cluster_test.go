@@ -147,6 +147,9 @@ func TestCampaign(t *testing.T) {
 		return
 	}
 	required := append([]string{"slots", "operations"}, campaigns[name].others...)
+	if name == "zones" {
+		required = append(required, zoneCoverage()...)
+	}
 	if _, random := campaigns[name]; random {
 		required = append(required, "hostile requests executed", "tentative results accepted", "tentative executions compared", "times chosen by a primary")
 		if name != "only-lies" {

@@ -31,7 +31,7 @@ func (w *world) startFaults(steps []string) {
 func (w *world) aimOf(steps []string) string { return steps[w.seed%uint64(len(steps))] }
 
 func (f *faults) separated(a, b *node) bool {
-	return f.cut.drops(a, b) || a != nil && b != nil && slices.Contains(f.isolated, a) != slices.Contains(f.isolated, b)
+	return f.cut.drops(a, b) || outageDrops(a, b) || a != nil && b != nil && slices.Contains(f.isolated, a) != slices.Contains(f.isolated, b)
 }
 
 func (n *node) diskDelay() millis {

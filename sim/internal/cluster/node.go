@@ -46,6 +46,7 @@ type node struct {
 
 	corrections multihost.Corrections // of its clock, as saved
 
+	absent      absence
 	held        bool // a scenario keeps it down
 	gone        bool // for good
 	truncations int
@@ -95,16 +96,21 @@ func identity(id int, key auth.PublicKey) directory.Identity {
 	return directory.Identity{Node: placement.Node{Key: key, Address: fmt.Sprintf("node%d:1", id)}}
 }
 
-func (n *node) identity() directory.Identity { return identity(n.id, n.key) }
-func (n *node) signer() auth.Signer          { return idealsig.Signer{Key: n.key} }
-func (n *node) wall() int64                  { return startWall + n.w.now + n.offset }
+func (n *node) identity() directory.Identity {
+	x := identity(n.id, n.key)
+	x.Zone = n.w.zoneOf(n.id)
+	return x
+}
+
+func (n *node) signer() auth.Signer { return idealsig.Signer{Key: n.key} }
+func (n *node) wall() int64         { return startWall + n.w.now + n.offset }
 
 // lies reports whether n is a faulty node. It is nil for a client.
 func (n *node) lies() bool { return n != nil && n.liar != nil }
 
 func (n *node) start() {
 	w := n.w
-	if n.core != nil || n.held || n.gone {
+	if n.core != nil || n.held || n.gone || n.absent == stopped {
 		return
 	}
 	w.logf("node %d starts", n.id)

@@ -27,6 +27,8 @@ var scenarios = map[string]func(*world){
 
 	"selective-lies": selectiveLies,
 
+	"zones": withVariation(zones),
+
 	"splits":        withVariation(withHostileClient(splits)),
 	"busy-split":    busySplit,
 	"lost-split":    lostSplit,

@@ -18,7 +18,7 @@ func (w *world) requireAgreedClocks() {
 	for _, g := range w.truth.dir.LiveGroups() {
 		var leads []millis
 		for _, id := range g.Seats.Nodes {
-			if n := w.nodes[id]; n.liar == nil && n.core != nil && n.core.Replica(g.ID) != nil {
+			if n := w.nodes[id]; n.liar == nil && n.absent == "" && n.core != nil && n.core.Replica(g.ID) != nil {
 				leads = append(leads, n.replica(g.ID).lead)
 			}
 		}

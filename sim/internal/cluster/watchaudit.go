@@ -111,7 +111,7 @@ func (p prober) put(prefix []byte) int64 {
 	w.await("the correct members to execute it", func() bool {
 		return !slices.ContainsFunc(w.truth.dir.Groups[k.owner.id].Seats.Nodes, func(id int) bool {
 			r := w.nodes[id].replica(k.owner.id)
-			return !w.nodes[id].lies() && (r == nil || r.Applied() < uint64(slot))
+			return !w.nodes[id].lies() && w.nodes[id].absent == "" && (r == nil || r.Applied() < uint64(slot))
 		})
 	})
 	r, err := kv.DecodeResult(o.executed)

@@ -67,6 +67,8 @@ type world struct {
 
 	wrongClocks bool // nodes save their clock corrections, and check them at each start
 
+	zones []int // of the nodes, by ID; empty unless the scenario has zones
+
 	oldTools bool // the operators wait for the directory to show that groups have a policy
 
 	// intent, if it returns a plan, takes the place of the planner.

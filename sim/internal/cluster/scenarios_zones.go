@@ -1,0 +1,223 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+// zoneSteps are those at which the scenario adds short crashes to its outage.
+var zoneSteps = []string{"state installed", "epoch closed", "epoch entered", "log truncated", "source sealed"}
+
+// zoneWork is what a cluster does when its outage begins. It calls disturb, and ends while the outage lasts.
+type zoneWork struct {
+	name              string
+	groups, keyspaces int
+	spare             bool // there is one more node
+	run               func(*zoneRun)
+}
+
+var zoneWorks = []zoneWork{
+	{"writes", 1, 1, false, (*zoneRun).write},
+	{"a key rotation", 1, 1, false, (*zoneRun).rotateKey},
+	{"a new member", 1, 1, true, (*zoneRun).replaceMember},
+	{"watchers", 1, 1, false, (*zoneRun).subscribe},
+	{"indexed reads", 1, 1, false, (*zoneRun).readRanges},
+	{"wrong clocks", 1, 1, false, (*zoneRun).restartWithWrongClocks},
+	{"a move", 2, 1, false, (*zoneRun).moveKeyspace},
+	{"transactions", 2, bankKeyspaces, false, (*zoneRun).transfer},
+	{"probes", 1, 1, true, (*zoneRun).recordAbsence},
+}
+
+// zoneCoverage is what a long campaign must have done.
+func zoneCoverage() []string {
+	all := []string{"groups of 6", "groups of 9", "outages beside a liar", "outages in a row", "unscripted liars", "nodes wiped", "state installed",
+		"keys rotated", "seat taken", "keyspaces moved", "commits across groups", "ranges"}
+	for _, how := range absences {
+		all = append(all, "outages: "+string(how))
+	}
+	for _, work := range zoneWorks {
+		all = append(all, "outages during "+work.name)
+	}
+	return slices.Compact(all)
+}
+
+// zoneRun is a cluster in three zones whose groups all have the same six or nine members.
+type zoneRun struct {
+	*world
+	size   quorum.Size
+	outage *outage
+}
+
+// zones requires that all work completes with n−q faulty members in each group, of which up to f lie [I9].
+// In half of the runs the next outage begins as soon as the first has ended, and needs those who have returned.
+func zones(w *world) {
+	work, zone := zoneWorks[w.seed%uint64(len(zoneWorks))], w.random.IntN(zoneCount)
+	z := &zoneRun{world: w, size: pick[quorum.Size](w, 6, 6, 6, 6, 6, 9)}
+	z.found(work)
+	z.outage = w.newOutage(z.size, zone)
+	work.run(z)
+	z.requireService()
+	w.Coverage["outages during "+work.name]++
+	if z.outage.end(); w.oneIn(2) {
+		w.Coverage["outages in a row"]++
+		z.outage = w.newOutage(z.size, (zone+1)%zoneCount)
+		z.outage.begin()
+		z.requireService()
+		z.outage.end()
+	}
+}
+
+func (z *zoneRun) found(work zoneWork) {
+	w, size := z.world, int(z.size)
+	s := setup{nodes: size, keyspaces: work.keyspaces + 1, delegates: 4, skew: pick[millis](w, 0, 50, 400), interval: pick[pbft.Seq](w, 4, 4, 8),
+		settings: []string{"probe-interval", "1h", "move-page-bytes", "8KiB"}}
+	for range work.groups {
+		s.groups = append(s.groups, w.random.Perm(size))
+	}
+	slices.Sort(s.groups[0])                 // as in every genesis
+	for _, at := range w.random.Perm(size) { // so successive primaries may share a zone
+		w.zones = append(w.zones, at%zoneCount)
+	}
+	if work.spare {
+		s.nodes, w.zones = size+1, append(w.zones, w.random.IntN(zoneCount))
+	}
+	w.found(s)
+	w.Coverage[fmt.Sprint("groups of ", size)]++
+	for _, id := range w.random.Perm(size)[:pick(w, 0, z.size.F())] {
+		if w.corrupt(id); w.unscripted {
+			w.nodes[id].improviser.left /= 8
+		}
+	}
+}
+
+// disturb starts short random faults, and the outage among them.
+func (z *zoneRun) disturb() {
+	z.startFaults(zoneSteps)
+	z.outage.beginSoon()
+}
+
+// requireService runs a command, and more slots than a group can order without a stable checkpoint.
+func (z *zoneRun) requireService() {
+	z.outage.awaitBeginning()
+	z.configure("max-txn-ops", "100")
+	z.faults.active = false
+	c := z.user(z.truth.spaces[len(z.truth.spaces)-1]) // no work uses that keyspace
+	for range z.first.Config.Params.Log + 1 {
+		c.do(increment)
+	}
+	c.do(readAll)
+	c.close()
+}
+
+// present returns a correct member that the outage spares.
+func (z *zoneRun) present() int {
+	order := z.random.Perm(int(z.size))
+	return order[slices.IndexFunc(order, func(id int) bool { return !z.nodes[id].lies() && !slices.Contains(z.outage.victims, id) })]
+}
+
+func (z *zoneRun) write() {
+	c := z.user(z.truth.spaces[0])
+	c.watch()
+	c.run(mixed, 12, 100)
+	z.disturb()
+	z.outage.awaitBeginning()
+	c.do(longRow, leasing, readAll)
+	z.await("the watch", func() bool { return c.seen == c.space.revision() })
+}
+
+// rotateKey shows the end of the epoch only to the victims and the old key.
+func (z *zoneRun) rotateKey() {
+	id := z.present()
+	laggards := slices.DeleteFunc(z.random.Perm(int(z.size)), func(other int) bool { return other == id || slices.Contains(z.outage.victims, other) })
+	z.startFaults(zoneSteps)
+	z.outage.beginAfterHeadStart(laggards, concludesEpoch, z.between(1, 1500))
+	z.rotate(id)
+	z.settle()
+}
+
+// replaceMember gives the spare node a seat of its zone, whether the member there is faulty or not.
+func (z *zoneRun) replaceMember() {
+	spare, nodes := int(z.size), slices.Clone(z.founding.Groups[0].Nodes)
+	nodes[slices.Index(z.zones, z.zones[spare])] = spare
+	z.user(z.truth.spaces[0]).do(increment, longRow)
+	z.disturb()
+	z.act(&directory.SetMembers{Group: 0, Nodes: nodes})
+	z.settle()
+	z.require(slices.Contains(z.truth.dir.Groups[0].Seats.Nodes, spare), "I9: the spare node has no seat")
+}
+
+func (z *zoneRun) subscribe() {
+	k := z.truth.spaces[0]
+	x, by := z.startWatching(k), z.newScribe(k)
+	for range 2 {
+		x.addWatcher(k, z.randomRanges(watchedKeys)...)
+	}
+	by.run(by.next, 10, 200)
+	z.disturb()
+	z.outage.awaitBeginning()
+	x.audit()
+}
+
+func (z *zoneRun) readRanges() {
+	x := z.newRangeRun(z.truth.spaces[0])
+	x.newReader(listed)
+	z.disturb()
+	x.load(4, 200, z.outage.awaitBeginning)
+	x.load(3, 20, nil)
+}
+
+// restartWithWrongClocks has the remaining members agree on the time, and stop waiting for links to the others.
+func (z *zoneRun) restartWithWrongClocks() {
+	z.wrongClocks = true
+	z.outage.begin()
+	z.restartWithClocks(func(*node) millis { return z.between(-maxClockError, maxClockError) })
+	for _, n := range z.nodes {
+		n.post(func() { n.core.AwaitLinks() })
+	}
+	z.sleep(clockBound)
+	z.requireAgreedClocks()
+	if z.hasLiar(z.founding.Groups[0].Nodes) || z.outage.how == deaf || z.outage.how == unheard {
+		return // a node that answers only some others delays them for readyBound
+	}
+	for _, n := range z.running() {
+		z.require(n.absent != "" || len(n.core.AwaitedLinks()) == 0, "I9: node %d still waits for its links", n.id)
+	}
+}
+
+func (z *zoneRun) moveKeyspace() {
+	k := z.truth.spaces[0]
+	c := z.user(k)
+	c.do(increment, longRow)
+	c.run(mixed, 5, 200)
+	z.disturb()
+	z.move(k, 0)
+	z.settle()
+	z.require(k.owner.id == 0, "I9: the keyspace has not moved")
+}
+
+func (z *zoneRun) transfer() {
+	b := z.newBank(nil)
+	t := b.tellers[0]
+	z.disturb()
+	t.run(3, 200, t.step)
+	z.outage.awaitBeginning()
+	b.audit()
+}
+
+// recordAbsence needs the word of every remaining member.
+func (z *zoneRun) recordAbsence() {
+	if z.outage.how == deaf { // its own probes count as signs of life
+		z.outage.how = silent
+	}
+	z.configure("probe-interval", "500ms")
+	z.disturb()
+	z.outage.awaitBeginning()
+	z.await("the victims to be recorded as down", func() bool {
+		return !slices.ContainsFunc(z.outage.victims, func(id int) bool { return z.truth.dir.Nodes[id].DownSince == 0 })
+	})
+	z.configure("probe-interval", "1h")
+}
