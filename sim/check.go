@@ -302,7 +302,7 @@ func (k *checker) finish() {
 		}
 	}
 	for _, n := range w.nodes {
-		if !n.correct() {
+		if !n.correct() || n.absent != "" {
 			continue
 		}
 		if n.host == nil {

@@ -84,7 +84,7 @@ func (n *node) extendWrongClocks(e pbft.Event) {
 	w := n.w
 	rejected := e.Kind == pbft.EventIgnored && e.Reason == pbft.ReasonTime
 	switch {
-	case !rejected || !w.plan.disturbsClocks() || !n.correct() || !w.nodes[e.Peer].correct():
+	case !rejected || n.absent != "" || !w.plan.disturbsClocks() || !n.correct() || !w.nodes[e.Peer].correct():
 	case w.phase > chaos && w.now > w.clocksDue:
 		w.violate(n, "I9", fmt.Sprintf("the clocks still disagree: it rejects the time of replica %d", e.Peer))
 	default:
@@ -103,11 +103,11 @@ func (m *fullNode) checkClock() {
 		w.logf("  %d/%d is now %d ms ahead, and its host %d ms", n.id, n.boot, lead, lead-r.Correction())
 	}
 	m.lead = lead
-	if w.phase == chaos || w.now <= w.clocksDue {
+	if w.phase == chaos || w.now <= w.clocksDue || n.absent != "" {
 		return
 	}
 	for _, peer := range w.nodes {
-		if other, ok := peer.process.(*fullNode); ok && other.timed && max(m.lead-other.lead, other.lead-m.lead) > 2*w.plan.params.TimeBound {
+		if other, ok := peer.process.(*fullNode); ok && other.timed && peer.absent == "" && max(m.lead-other.lead, other.lead-m.lead) > 2*w.plan.params.TimeBound {
 			w.violate(n, "I9", fmt.Sprintf("the clocks still disagree: it is %d ms ahead of replica %d", m.lead-other.lead, peer.id))
 		}
 	}

@@ -133,7 +133,7 @@ func (w *World) press(r *renewal, c *Chooser) {
 func (w *World) arriveAnew(r *renewal) {
 	n := r.n
 	for _, other := range w.nodes {
-		if !other.up || other.host == nil || other == n || !other.correct() || other.epoch < r.epoch {
+		if !other.up || other.host == nil || other == n || !other.correct() || w.plan.zone.victims.Has(other.id) || other.epoch < r.epoch {
 			continue
 		}
 		n.chain, n.saved = other.host.Closings(), other.saved
@@ -153,6 +153,9 @@ func (w *World) arriveAnew(r *renewal) {
 			n.rows = storage.NewMemRows()
 		}
 		w.signers[n.id], n.replaced, n.halted = r.signer, false, false
+		if n.absent != zoneSilent {
+			n.absent = "" // the newcomer has a host of its own
+		}
 		n.resume()
 		n.setClockBy(other)
 		w.renewal = nil

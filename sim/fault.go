@@ -108,7 +108,7 @@ func (w *World) bootLater(n *node, span micros) {
 
 // restart starts a process that is down and makes its links anew.
 func (w *World) restart(n *node) {
-	if !n.up && !n.halted && w.phase < over {
+	if !n.up && !n.halted && (n.absent == "" || n.absent == zoneSilent) && w.phase < over {
 		n.resume()
 		n.start(false)
 		w.connect(n)

@@ -5,7 +5,7 @@ import "slices"
 // marks are the rare things that some 800 runs must reach: a campaign that
 // misses one shows less than it seems to.
 var marks = []string{
-	"4 replicas", "5 replicas", "6 replicas", "7 replicas", "a tenth view",
+	"4 replicas", "5 replicas", "6 replicas", "7 replicas", "9 replicas", "a tenth view",
 	"ambush: committed", "ambush: new epoch", "ambush: new view", "ambush: prepared", "ambush: stable", "behind", "client accuses", "cut",
 	"decay", "disk damaged", "disk lost", "disk rolled back", "equivocate",
 	"evidence: checkpoint differs from the stable one", "evidence: equivocation", "evidence: invalid signature", "expired",
@@ -19,6 +19,7 @@ var marks = []string{
 	"lie", "mutate", "mute", "newcomer with rows", "outcome: not done", "outcome: unknown", "real rows", "real signatures",
 	"refused to start: corrupt log", "refused to start: no log", "relayed", "replay", "replayed", "scarce bandwidth", "selective", "settled view beside a liar", "slow sync",
 	"stale", "sync failed", "tentative result accepted", "tentative result dropped", "twins", "two stories, on record", "unordered read", "unscripted",
+	string(zoneStopped), string(zoneDiskless), string(zoneSilent), "zone returned",
 }
 
 // Missed are the marks that none of the runs reached whose marks were put into

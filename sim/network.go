@@ -218,11 +218,11 @@ func (w *World) cut(apart func(from, to *node) bool) {
 	}
 }
 
-// join ends all partitions.
+// join ends all partitions but that of a silent zone.
 func (w *World) join() {
 	for i := range w.net.links {
 		for j := range w.net.links[i] {
-			w.net.links[i][j].cut = false
+			w.net.links[i][j].cut = silenced(w.nodes[i], w.nodes[j])
 		}
 	}
 	w.connectAll()
@@ -269,7 +269,7 @@ func (w *World) answer(n *node, key auth.PublicKey, f *wire.Frame) {
 		w.hostile.checkAnswer(n, key, f)
 	}
 	for _, c := range w.clients {
-		if !c.gets(key, f) || w.phase == chaos && w.plan.drop > 0 && c.mail.Chance(w.plan.drop, 10_000) {
+		if !c.gets(key, f) || n.absent != "" || w.phase == chaos && w.plan.drop > 0 && c.mail.Chance(w.plan.drop, 10_000) {
 			continue
 		}
 		w.cross(n.slot, w.hostOf(c), micros(w.plan.delay+c.mail.Choose(w.plan.jitter)), event{kind: evReply, to: int32(c.id), from: int32(n.id), frame: f})

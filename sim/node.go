@@ -55,6 +55,7 @@ type node struct {
 	chain    []*pbft.Closing // of a newcomer: what led to its first epoch
 	replaced bool            // a newcomer is about to take its place
 
+	absent    absence
 	up        bool
 	boot      uint32 // counts starts: events of an earlier life are void
 	inbox     []arrival
@@ -273,7 +274,7 @@ func (n *node) call(delay micros, f func()) {
 
 // hear takes a frame from a client's link.
 func (n *node) hear(client auth.PublicKey, f *wire.Frame) {
-	if n.up {
+	if n.up && n.absent == "" {
 		n.inbox = append(n.inbox, arrival{host.Source{Replica: pbft.FromClient, Client: client}, f})
 		n.wake()
 	}

@@ -17,7 +17,7 @@ type Options struct {
 	// anyway, unless Calm, Crash or Faults restrict them.
 	Hostile bool `json:"hostile,omitempty"`
 
-	N          int               `json:"nodes,omitempty"`      // replicas, 0: drawn from 4 … 7
+	N          int               `json:"nodes,omitempty"`      // replicas, 0: drawn from 4 … 7, or 9
 	Tier       string            `json:"tier,omitempty"`       // "model": ideal signatures and rows, "codec": real ones, "disk": real rows, "": mostly the model
 	Byzantine  string            `json:"byzantine,omitempty"`  // kind of the Byzantine replicas, "none", or "": drawn
 	Primary    bool              `json:"primary,omitempty"`    // with Byzantine: f of them, the first primary among them
@@ -35,7 +35,7 @@ type Options struct {
 	Log        func(line string) `json:"-"`
 	service    *service          // what is replicated, nil: the store
 	load       *load             // nil: the drawn workload
-	pinned     bool              // selective liars and paused hosts are not drawn, so that a seed that a test or a mutant names keeps its run
+	pinned     bool              // selective liars, paused hosts and zones are not drawn, so that a seed that a test or a mutant names keeps its run
 }
 
 // plan is all that a run decides before it begins.
@@ -75,6 +75,7 @@ type plan struct {
 	pace               int      // µs between faults on average
 	away               int      // ms that a fault lasts at most
 	kindOf             []string // by identity, "" for correct
+	zone               zoneLoss
 	messages           int
 	horizon            micros
 	calm               bool // links, disks and processes never fail
@@ -117,6 +118,7 @@ func draw(s *source, o Options) plan {
 	if p.n == 0 {
 		p.n = []int{4, 4, 4, 4, 4, 5, 6, 7}[c.Choose(8)]
 	}
+	p.drawZones(s.of("zones"), o)
 	if p.offset = c.Choose(p.n); p.hasDirectory() {
 		p.offset = 0 // as in every genesis
 	}
@@ -138,11 +140,13 @@ func draw(s *source, o Options) plan {
 	p.messages, p.horizon = c.Between(6000, 16_000), micros(c.Between(10_000, 30_000))*millisecond
 	o = p.drawUnscripted(s.of("unscripted"), o)
 	o = p.drawSelective(s.of("selective"), o)
+	o.Calm = o.Calm && p.zone.how == ""
 	p.calm = o.Calm && len(o.Periods) == 0 && o.Outage == nil
 	p.drawFaults(s.of("faults"), o)
 	p.drawClocks(s.of("clocks"), o)
 	p.drawPauses(s.of("pauses"), o)
 	p.drawByzantine(s.of("byzantine"), o)
+	p.drawVictims(s.of("victims"))
 	if o.load != nil {
 		o.load.shape(&p)
 	}

@@ -54,6 +54,9 @@ func (w *World) begin() {
 	w.strike()
 	w.divide()
 	w.cutLinks()
+	if z := w.plan.zone; z.how != "" {
+		w.call(z.at, w.loseZone)
+	}
 	for _, n := range w.nodes {
 		w.connect(n)
 	}
@@ -81,7 +84,10 @@ func (w *World) advance() {
 			busy = busy || c.left > 0 || len(c.open) > 0
 		}
 		if !busy {
-			w.result.Healing = (w.now - w.healedAt) / millisecond
+			w.result.Healing = max(w.result.Healing, (w.now-w.healedAt)/millisecond)
+			if w.returnZone() {
+				return
+			}
 			w.healedAt, w.phase = w.now, quiet
 			w.logf("quiet")
 		} else if w.now > w.healedAt+healBound {
@@ -132,8 +138,9 @@ func (w *World) still() {
 	w.phase = over
 }
 
-// heal ends all faults: links are whole, every process runs.
+// heal ends all faults: links are whole, every process runs. Only a lost zone stays away.
 func (w *World) heal() {
+	w.loseZone()
 	w.phase, w.healedAt, w.timelyAt = healed, w.now, w.now+aftermath
 	w.clocksDue = w.now + clockBound
 	w.logf("heal")

@@ -30,6 +30,7 @@ type World struct {
 	hostile    *hostileClient // nil: there is none
 	renewal    *renewal       // nil: none is under way
 	outage     outage
+	zoneLost   bool    // the plan's loss of a zone has happened
 	ambush     *ambush // nil: none waits
 	lease      int64   // that a client asked for last
 	signers    []auth.Signer

@@ -61,7 +61,7 @@ and exits with code 4. --shrink minimizes that run first, which can take minutes
 	f.BoolVar(&s.Shrink, "shrink", false, "minimize the first failing run")
 	f.StringVar(&s.Story, "story", "", "write the event log to this `file` (with --runs 1 or --replay)")
 	f.IntVar(&s.Options.Messages, "messages", 0, "`number` of messages delivered before faults stop (0: 6,000 to 16,000, or fewer in a slow cluster)")
-	f.IntVar(&s.Options.N, "nodes", 0, "number of replicas (0: 4 to 7, chosen by the seed)")
+	f.IntVar(&s.Options.N, "nodes", 0, "number of replicas (0: 4 to 9, chosen by the seed)")
 	f.StringVar(&s.Options.Byzantine, "byzantine", "", "`behaviour` of Byzantine replicas: "+kinds+" (default: chosen by the seed)")
 	f.BoolVar(&s.Options.Crash, "crash", false, "inject power failures of one or all nodes, without Byzantine faults")
 	return cmd
