@@ -4,16 +4,18 @@
  *
  *   SLOTS=1, SLOTS=2   the number of slots
  *   VIEWS=n            the views are 0 to n-1
+ *   SIX                the group has six replicas instead of four
  *   BUG_...            plants a bug; EXPECT then names the only property that is checked
  *
- * The group has three correct replicas and a liar. The inlines with capital initials are a correct
+ * The group has a liar, and the others are correct. The inlines with capital initials are a correct
  * replica's steps, and name the code that they follow. These reductions make an exhaustive search
  * possible. Each keeps or adds behaviour; that is argued here, and not checked by Spin.
  *
  * 1. A message that was sent may arrive at any later time, repeatedly or never. So there are no
  *    links, and a slot counts as executed or accepted as soon as enough messages exist.
+ *    This also covers replicas that stop, however many.
  * 2. The liar has signed everything, and holds every certificate that can be formed. A quorum
- *    therefore needs two correct replicas.
+ *    therefore needs two correct replicas, or three in a group of six.
  * 3. A PrePrepare and a Prepare are both a vote, and any valid proposal or NewView is on offer to
  *    each replica. This covers a correct and a lying primary in every view.
  * 4. A replica never returns to a view once its ViewChange is out [D2], and its votes and
@@ -38,9 +40,19 @@ mtype = { I1, I5, I6 };
 	:: else \
 	fi
 
+#ifdef SIX
+#define Correct 5
+#else
 #define Correct 3
-#define Liars   1
+#endif
+
+#if defined(SIX) && !defined(BUG_QUORUM_OF_THREE)
+#define Quorum  4
+#else
 #define Quorum  3
+#endif
+
+#define Liars   1
 #define Weak    2
 #define Window  1 /* W; a larger one acts like a higher D */
 
@@ -52,6 +64,7 @@ mtype = { I1, I5, I6 };
 #define letter(d)      ((d) == None -> '-' : ((d) == Null -> '0' : 'A' + (d) - A))
 #define only(d)        (1 << (d))
 #define has(set, d)    (((set) >> (d)) & 1)
+#define sizeOf(set)    (has(set, 0) + has(set, 1) + has(set, 2) + has(set, 3) + has(set, 4))
 #define atMostOne(set) (((set) & ((set) - 1)) == 0)
 
 /* A prepared certificate, or None. Its rank is its view + 1. */
@@ -70,7 +83,10 @@ mtype = { I1, I5, I6 };
 
 typedef Slot {
 	byte votedOnce;        /* batches with a correct replica's vote in this view */
-	byte prepared[VIEWS];  /* batches with two, and so with a certificate */
+#if Quorum == 4
+	byte votedTwice;
+#endif
+	byte prepared[VIEWS];  /* batches with a quorum of votes, and so with a certificate */
 	byte held[Correct];    /* each replica's synced certificate of the highest view */
 	byte replied[Correct]; /* batches of its tentative replies that name this view */
 	byte executed;         /* batches that a correct replica may have executed for good */
@@ -90,7 +106,7 @@ int validNewViews;
 byte self, newView, newViewRecord, mark, abstain;
 
 /* Scratch variables, outside the state. */
-hidden byte i, j, k, batch, omitted, best, shown, commits, tentative, finals, choices[2];
+hidden byte i, j, k, batch, senders, best, shown, commits, tentative, finals, choices[2];
 
 #ifdef BUG_VOTE_BEFORE_NEW_VIEW_SYNC
 #define canVote (newViewRecord != Absent)
@@ -174,7 +190,12 @@ inline CrashWhileVoting() {
 
 inline endVoting() {
 	for (i : 0 .. SLOTS - 1) {
+#if Quorum == 4
+		slot[i].prepared[view] = slot[i].prepared[view] | (slot[i].votedTwice & slot[i].signedFor);
+		slot[i].votedTwice = (self == Correct - 1 -> 0 : slot[i].votedTwice | (slot[i].votedOnce & slot[i].signedFor));
+#else
 		slot[i].prepared[view] = slot[i].prepared[view] | (slot[i].votedOnce & slot[i].signedFor);
+#endif
 		slot[i].votedOnce = (self == Correct - 1 -> 0 : slot[i].votedOnce | slot[i].signedFor);
 		slot[i].signedFor = 0;
 		slot[i].voteRecord = Absent
@@ -248,14 +269,14 @@ inline decide(s) {
 }
 
 /*
- * message.Choose for one slot, from the ViewChanges of two correct replicas and the liar. The liar
- * shows any certificate or none, which includes what the omitted replica would show. It wins ties.
+ * message.Choose for one slot, from the ViewChanges of the correct senders and the liar. The liar
+ * shows any certificate or none, which includes what another replica would show. It wins ties.
  */
 inline choose(s) {
 	best = None;
 	for (j : 0 .. Correct - 1) {
 		shown = slot[s].held[j];
-		best = (j != omitted && beats(shown, best) -> shown : best)
+		best = (has(senders, j) && beats(shown, best) -> shown : best)
 	}
 	choices[s] = only(batchOf(best));
 	for (shown : certificate(0, A) .. certificate(view - 1, Null)) {
@@ -269,14 +290,18 @@ inline choose(s) {
 /* Replica.tryAccept. A slot without a certificate below one that has one gets the null batch. */
 inline findNewViews() {
 	choices[1] = only(None);
-	for (omitted : 0 .. Correct - 1) {
-		for (i : 0 .. SLOTS - 1) { choose(i) }
-		for (j : None .. Null) {
-			for (k : None .. Null) {
-				batch = (j == None && k != None -> Null : j);
-				validNewViews = validNewViews | ((has(choices[0], j) & has(choices[1], k)) << newViewOf(batch, k))
+	for (senders : 1 .. only(Correct) - 1) {
+		if
+		:: sizeOf(senders) + Liars == Quorum ->
+			for (i : 0 .. SLOTS - 1) { choose(i) }
+			for (j : None .. Null) {
+				for (k : None .. Null) {
+					batch = (j == None && k != None -> Null : j);
+					validNewViews = validNewViews | ((has(choices[0], j) & has(choices[1], k)) << newViewOf(batch, k))
+				}
 			}
-		}
+		:: else
+		fi
 	}
 }
 
@@ -296,7 +321,8 @@ inline forget(s) {
 /* Of the outcomes of view 0 that differ only in names, the search continues with one. */
 #define Last        (SLOTS - 1)
 #define holdings(r) (256 * slot[0].held[r] + slot[Last].held[r])
-#define canonical   (holdings(0) >= holdings(1) && holdings(1) >= holdings(2) && slot[0].prepared[0] != only(B) && slot[Last].prepared[0] != only(B))
+#define inOrder(r)  (holdings(r) >= holdings(r + 1) && holdings(r + 1) >= holdings(r + 2))
+#define canonical   (inOrder(0) && inOrder(Correct - 3) && slot[0].prepared[0] != only(B) && slot[Last].prepared[0] != only(B))
 
 active proctype group() {
 voting:
