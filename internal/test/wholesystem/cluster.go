@@ -50,9 +50,12 @@ func (p plan) genesis() *client.Genesis {
 	}
 	g.Params.IntervalSlots, g.Params.LogSlots = 32, 64 // a node that was down for seconds then needs a state transfer
 	g.Settings = map[string]string{"rebalance": "off", "probe-interval": "2s", "move-page-bytes": "4KiB", directory.ShardBytesName: "16KiB"}
+	for id := range g.Nodes {
+		g.Nodes[id].Zone = p.zoneOf(id)
+	}
 	for id := range p.groups {
 		group := files.GenesisGroup{ID: uint64(id), Ranges: directory.Ranges{p.rangeOf(id)}}
-		for seat := range groupSize {
+		for seat := range p.size {
 			group.Nodes = append(group.Nodes, (id+seat)%p.nodes)
 		}
 		g.Groups = append(g.Groups, group)
@@ -122,7 +125,7 @@ func (c *cluster) all() []*machine {
 	return slices.Clone(c.machines)
 }
 
-// machine is a host and a disk, and the node that runs on them. Once it is installed, only the power faults stop and start it.
+// machine is a host and a disk, and the node that runs on them. Once it is installed, only the power faults and the loss of its zone stop and start it.
 type machine struct {
 	run  *run
 	dir  string

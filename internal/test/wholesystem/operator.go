@@ -99,7 +99,7 @@ func (o *operator) newNode(id int) (*machine, directory.Identity) {
 	h.Own(key)
 	o.must(node.Create(dir, o.cluster.Genesis, id, key))
 	o.must(o.conn.SaveHistory(dir))
-	return o.newMachine(dir, h), directory.Identity{Node: placement.Node{Key: auth.NewSigner(key).Public(), Address: h.Address()}}
+	return o.newMachine(dir, h), directory.Identity{Node: placement.Node{Key: auth.NewSigner(key).Public(), Address: h.Address(), Zone: o.zoneOf(id)}}
 }
 
 // replaceNode gives a node's seats to a new machine. If the groups can afford it, the old one may be lost first.
@@ -111,6 +111,11 @@ func (o *operator) replaceNode(ctx context.Context, dice *rand.Rand) error {
 		o.history.Info("lost for good", "node", old)
 		o.cluster.network.Impair(old.host, nil, cut)
 	}
+	return o.install(ctx, id)
+}
+
+// install puts an empty node in the place of another.
+func (o *operator) install(ctx context.Context, id int) error {
 	m, identity := o.newNode(id)
 	o.cluster.install(id, m)
 	return o.execute(ctx, &directory.ReplaceNode{ID: id, With: identity})

@@ -48,18 +48,23 @@ var changes = []change{
 	{"replace", 3, nil, (*operator).replaceNode},
 	{"add-and-drain", 4, nil, (*operator).addAndDrain},
 	{"move", 3, func(p plan) bool { return p.groups > 1 }, (*operator).moveKeyspace},
-	{"resize", 5, func(p plan) bool { return p.nodes > groupSize }, (*operator).resize},
+	{"resize", 5, func(p plan) bool { return p.nodes > p.size }, (*operator).resize},
 	{"revoke", 4, nil, (*operator).addAndRevokeClient},
 	{"restore", 4, nil, (*operator).backUpAndRestore},
 }
 
-const groupSize = 4
+const (
+	groupSize      = 4   // unless the plan has zones
+	firstZonedSeed = 100 // mutants rely on those below it
+)
 
 // plan is all that a seed decides.
 type plan struct {
 	seed          uint64
 	length        time.Duration // of the phase with faults
 	nodes, groups int
+	size          int    // of the groups
+	zoned         bool   // the nodes lie in three zones, in turn, and each is in every group
 	liar          int    // a node's ID; -1 if there is none
 	lie           string // one of sim.Behaviours
 	coordinated   bool   // the applications' client sends everything through one node
@@ -68,13 +73,17 @@ type plan struct {
 }
 
 func draw(seed uint64, length time.Duration) plan {
-	p := plan{seed: seed, length: length, liar: -1}
+	p := plan{seed: seed, length: length, size: groupSize, liar: -1}
 	dice := p.dice("cluster")
 	p.nodes, p.groups = groupSize+dice.IntN(3), pick(dice, 1, 2, 2, 2, 3)
 	if dice.IntN(3) > 0 {
 		p.liar, p.lie = dice.IntN(groupSize), pick(dice, "lie", pick(dice, sim.Behaviours()...))
 	}
 	p.coordinated = dice.IntN(6) == 0
+	if zones := p.dice("zones"); seed >= firstZonedSeed && zones.IntN(4) == 0 {
+		p.size = pick(zones, 6, 6, 6, 9)
+		p.zoned, p.nodes, p.groups = true, p.size, min(p.groups, 2)
+	}
 	for _, w := range workloads {
 		if p.dice(w.name).IntN(w.oneIn) == 0 {
 			p.workloads = append(p.workloads, w)
@@ -109,6 +118,9 @@ func between(dice *rand.Rand, least, most time.Duration) time.Duration {
 
 func (p plan) String() string {
 	parts := []string{fmt.Sprintf("%d groups on %d nodes", p.groups, p.nodes)}
+	if p.zoned {
+		parts = append(parts, "three zones")
+	}
 	if p.liar >= 0 {
 		parts = append(parts, fmt.Sprintf("node %d is told to %s", p.liar, p.lie))
 	}

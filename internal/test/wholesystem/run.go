@@ -95,6 +95,11 @@ func (r *run) phases(ctx context.Context) error {
 			return model.Bystanders.Violated("%s cannot start, before any fault: %v", w.name, err)
 		}
 	}
+	if r.zoned {
+		if err := r.loseZones(ctx, operator, applications); err != nil {
+			return err
+		}
+	}
 	healed := time.Now().Add(r.length)
 	var running sync.WaitGroup
 	running.Go(func() { r.inflict(ctx, "power", powerFaults, healed) })
