@@ -129,23 +129,38 @@ func (z *zoneRun) write() {
 	z.await("the watch", func() bool { return c.seen == c.space.revision() })
 }
 
-// rotateKey shows the end of the epoch only to the victims and the old key.
-func (z *zoneRun) rotateKey() {
-	id := z.present()
-	laggards := slices.DeleteFunc(z.random.Perm(int(z.size)), func(other int) bool { return other == id || slices.Contains(z.outage.victims, other) })
+// changeSeat begins the outage around the start of a change, or else while only the victims and the
+// member that leaves can see the end of the epoch.
+func (z *zoneRun) changeSeat(leaver int, start func()) {
+	if z.oneIn(3) {
+		z.disturb()
+		start()
+		return
+	}
 	z.startFaults(zoneSteps)
-	z.outage.beginAfterHeadStart(laggards, concludesEpoch, z.between(1, 1500))
-	z.rotate(id)
+	start()
+	z.await("the end of the epoch", func() bool { return z.Coverage["epoch closed"] > 0 })
+	laggards := slices.DeleteFunc(z.random.Perm(len(z.nodes)), func(id int) bool { return id == leaver || slices.Contains(z.outage.victims, id) })
+	z.outage.beginAfterHeadStart(laggards, concludesEpoch, z.between(1, 600))
+}
+
+func (z *zoneRun) rotateKey() {
+	n := z.nodes[z.present()]
+	z.changeSeat(n.id, func() {
+		n.nextKey = z.newKey()
+		n.askForRotation()
+	})
+	z.await("the old key to stop", func() bool { return n.gone })
 	z.settle()
 }
 
 // replaceMember gives the spare node a seat of its zone, whether the member there is faulty or not.
 func (z *zoneRun) replaceMember() {
 	spare, nodes := int(z.size), slices.Clone(z.founding.Groups[0].Nodes)
-	nodes[slices.Index(z.zones, z.zones[spare])] = spare
+	leaver := slices.Index(z.zones, z.zones[spare])
+	nodes[leaver] = spare
 	z.user(z.truth.spaces[0]).do(increment, longRow)
-	z.disturb()
-	z.act(&directory.SetMembers{Group: 0, Nodes: nodes})
+	z.changeSeat(leaver, func() { z.act(&directory.SetMembers{Group: 0, Nodes: nodes}) })
 	z.settle()
 	z.require(slices.Contains(z.truth.dir.Groups[0].Seats.Nodes, spare), "I9: the spare node has no seat")
 }
