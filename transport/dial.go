@@ -91,14 +91,14 @@ func (o DialOptions) tlsConfig() *tls.Config {
 	config := o.Identity.clientConfig(o.Want)
 	if o.AnyKey {
 		config.VerifyConnection = verifyAnyKey
+	} else if !o.Identity.protected { // nodes and operators are few, and their logs should show which key they have met
+		config.NextProtos = append(config.NextProtos, wantedName(o.Want))
 	}
 	if o.Identity.delegations != nil {
 		o.Identity.offerDelegation(config, !o.AnyKey)
 	}
 	if o.Identity.protected {
 		config.NextProtos = append(config.NextProtos, protectedClaim)
-	} else if !o.AnyKey { // nodes and operators are few, and their logs should show which key they have met
-		config.NextProtos = append(config.NextProtos, wantedName(o.Want))
 	}
 	return config
 }
