@@ -123,6 +123,14 @@ func TestOneCauseIsOneFindingWithAHarmlessFix(t *testing.T) {
 	}
 }
 
+func TestUnreadableKeyspacesAreOneNote(t *testing.T) {
+	f := healthyFacts()
+	f.AllKeyspaces, f.Histories = true, []History{{Error: "a login is needed"}, {}, {Error: "a login is needed"}}
+	if c := result(f, "history"); len(c.Findings) != 1 || !regexp.MustCompile(`login is needed \(2 such`).MatchString(c.Findings[0].Text) {
+		t.Errorf("got %+v", c)
+	}
+}
+
 func TestCompromiseOfAZoneIsOnlyANote(t *testing.T) {
 	c := result(zonedFacts(6, "abcabc"), "placement")
 	if want := `survives the outage of any one zone, but not an intruder who owns all of zone "a", "b" or "c"`; c.Result != Note || !regexp.MustCompile(want).MatchString(c.Findings[0].Text) {

@@ -158,14 +158,18 @@ func (e *examination) history() string {
 		return "not checked: it needs a client key"
 	}
 	var longest int64
+	var unchecked []History
 	for _, h := range e.Histories {
 		retained := h.retained()
 		if longest = max(longest, retained); h.Error != "" {
-			e.found(Note, e.command("doctor --user root")+"  # if it needs a login", "keyspace %q was not checked: %s", h.Name, h.Error)
+			unchecked = append(unchecked, h)
 		} else if retained > e.limits.Revisions && !h.Automatic {
 			e.found(Problem, e.command("compaction %d --keyspace=%s", h.Revision-e.limits.Revisions/10, shell.Word(h.Name))+"  # deletes older revisions",
 				"keyspace %q has %d uncompacted revisions", h.Name, retained)
 		}
+	}
+	if unchecked != nil {
+		e.found(Note, e.command("doctor --user root")+"  # if it needs a login", "keyspace %q was not checked: %s (%d such keyspaces in all)", unchecked[0].Name, unchecked[0].Error, len(unchecked))
 	}
 	if !e.AllKeyspaces {
 		e.found(Note, e.command("keyspace ls"), "keyspaces may be missing: the check covers the %d largest, and needs protocol 2 and a quorum", maxKeyspaces)

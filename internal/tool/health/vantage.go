@@ -111,6 +111,11 @@ func (g *Group) allowForVantage(cutOff []int, recordedDown func(node int) bool) 
 	available := g.Available()
 	if g.executes || available+g.count(Replica.Unexamined) >= g.Quorum || available == 0 && g.count(Replica.RefusesKey) > 0 {
 		g.State = GroupUnknown
+		for seat, r := range g.Replicas {
+			if r.Verdict == Unknown && !r.CutOff {
+				g.Replicas[seat].Reason = "this command reaches too few others to compare their answers"
+			}
+		}
 		return
 	}
 	g.Unconfirmed = g.count(func(r Replica) bool { return r.Absent && !recordedDown(r.ID) }) >= g.Quorum
@@ -146,7 +151,7 @@ func adviseOnVantage(g Group) string {
 	cutOff := slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.CutOff })
 	switch {
 	case g.RefusesKey():
-		return "the nodes that this host reaches refuse its key, so their health is unknown; the key was revoked or never added: use another directory, and see `tagma client ls` there"
+		return "the nodes that this host reaches refuse its key, so their health is unknown; the key was revoked or never added: check with `tagma client ls --dir OTHER-DIR`"
 	case g.Full():
 		return adviceWhenFull
 	case g.State == GroupUnknown, cutOff && g.count(func(r Replica) bool { return r.Verdict != OK && !r.CutOff }) == 0:

@@ -63,6 +63,20 @@ func TestConsole(t *testing.T) {
 	}
 }
 
+// All groups are healthy again after an eviction, but the cluster is not.
+func TestEvictedZoneIsShown(t *testing.T) {
+	d := newDemo(t)
+	url, _ := d.serve("demo", "--nodes=5", "--group-size=4", "--zones=a,b,c,a,d")
+	d.tagma("config", "set", "probe-interval", "500ms")
+	d.tagma("config", "set", "evict-after", "2s")
+	p := newPage(t)
+	p.open(url)
+	p.press("#kill4")
+	p.see("#node4", "evicted")
+	p.see("#banner", `tolerates 1 more fault. Zone "d" is down (node 4). Zone outage: NOT SURVIVED; the loss of zone "a" would stop`)
+	p.see("#banner h1", "Node 4 is down")
+}
+
 func otherSitesAreRefused(d *demo, p *page, url string) {
 	p.open(strings.Replace(url, "127.0.0.1", otherHost, 1) + "/api/activity")
 	p.see("body", "refused: unknown host name")
