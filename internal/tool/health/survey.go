@@ -59,8 +59,10 @@ func reconsider(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, gr
 	}
 	excuseEmpty(newest, groups)
 	cutOff := findCutOff(ctx, conn, s, groups, timeout)
-	for i := range groups {
-		groups[i].allowForVantage(cutOff, recordedDown(newest))
+	for i, g := range groups {
+		if !s.Group(g.Group).Condemned() { // the operators have confirmed its loss
+			groups[i].allowForVantage(cutOff, recordedDown(newest))
+		}
 	}
 }
 

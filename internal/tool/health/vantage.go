@@ -158,7 +158,7 @@ func adviseOnVantage(g Group) string {
 		through := g.Replicas[max(0, slices.IndexFunc(g.Replicas, func(r Replica) bool { return !r.Unavailable() }))].ID
 		return fmt.Sprintf("some nodes run, but this host cannot reach them, so their health is unknown; check this host's firewall, routes and DNS, or run `tagma status --via %d`", through)
 	case g.Unconfirmed:
-		return fmt.Sprintf("this host reaches %d of %d replicas, and cannot tell whether the others are down or serve without it; run `tagma status` on another host, "+
+		return fmt.Sprintf("%d of %d replicas answer this host, which cannot tell whether the others are down or serve without it; run `tagma status` on another host, "+
 			"start the nodes that are down and read their logs; docs/operating/troubleshoot.md has the further steps%s", g.N-g.count(func(r Replica) bool { return r.Absent }), g.N, adviseOnOnlyCopy(g))
 	}
 	return ""

@@ -39,7 +39,7 @@ func TestOnlyAConfirmedLossNamesARecovery(t *testing.T) {
 		"one down and two cut off":  {without(false, ids{0, 1, 3}, nil), ids{0, 1}, nil, GroupUnknown, "--via 2"},
 		"two down and one cut off":  {without(false, ids{1, 2, 3}, nil), ids{1}, ids{2, 3}, GroupNoQuorum, "tagma recover"},
 		"one is cut off":            {without(true, ids{3}, nil), ids{3}, nil, GroupDegraded, "this host cannot reach"},
-		"three may serve elsewhere": {without(false, ids{1, 2, 3}, nil), nil, nil, GroupNoQuorum, "reaches 1 of 4 replicas, and cannot tell"},
+		"three may serve elsewhere": {without(false, ids{1, 2, 3}, nil), nil, nil, GroupNoQuorum, "1 of 4 replicas answer this host"},
 		"nobody answers":            {without(false, ids{0, 1, 2, 3}, nil), nil, nil, GroupNoQuorum, "on another host"},
 		"group 0 has seen them go":  {without(false, ids{0, 1, 2, 3}, nil), nil, ids{0, 1, 2, 3}, GroupNoQuorum, "tagma recover"},
 		"the key is refused":        {without(false, ids{1, 2, 3}, ids{0}), nil, nil, GroupUnknown, "revoked"},
