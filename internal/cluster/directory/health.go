@@ -25,15 +25,18 @@ func (h *Head) Accepts(n *Node, opinion Health, s *Settings, now int64) bool {
 		replaceable := c.Active > h.GroupSize && (c.Eligible > h.GroupSize || !n.Eligible)
 		room := c.Evicting < max(1, c.Active/100) || now-h.EvictedAt >= s.EvictAfter
 		return down && n.State == Active && now-n.DownSince >= s.EvictAfter &&
-			replaceable && room && 3*c.Down <= c.Active
+			replaceable && room && !c.widelyDown()
 	}
 	return opinion == Up && down || opinion == Down && !down
 }
 
+// widelyDown reports whether over a third of the active nodes are down.
+func (s *Census) widelyDown() bool { return 3*s.Down > s.Active }
+
 // SetHealth applies an opinion that a quorum shares.
 func (d *Directory) SetHealth(id int, opinion Health) {
 	n := d.Node(id)
-	if n == nil || !d.Head().Accepts(n, opinion, &d.Policy().Settings, d.now) {
+	if n == nil || !d.Accepts(n, opinion, &d.Policy().Settings, d.now) {
 		return
 	}
 	switch n.Verdicts++; opinion {

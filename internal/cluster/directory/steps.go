@@ -3,6 +3,7 @@ package directory
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
@@ -65,31 +66,53 @@ func (d *Directory) nextStep(g *Group) Step {
 	old := g.Seats.Members
 	members := &placement.Configuration{Epoch: old.Epoch + 1, Previous: old.Digest(), Nodes: slices.Clone(old.Nodes)}
 	ids := slices.Clone(g.Seats.Nodes)
-	leaver, failed := -1, false
+	down := map[int]*Node{} // the members that are, by ID
 	for seat, id := range ids {
 		n := d.Node(id)
 		if n.Node != old.Nodes[seat] {
 			members.Nodes[seat] = n.Node
 			return Step{Next: Seats{members, ids}, Urgent: true}
 		}
-		if g.Want != nil && !slices.Contains(g.Want, id) && !failed {
-			// A liar can ignore probes and still vote, so until it is evicted its successor must be ready first.
-			leaver, failed = seat, n.DownSince != 0 && (n.State != Active || !d.Convicted(id))
+		if n.DownSince != 0 {
+			down[id] = n
 		}
 	}
+	// A liar can ignore probes and still vote, so until it is evicted its successor must be ready first.
+	failed := func(id int) bool { return down[id] != nil && (down[id].State != Active || !d.Convicted(id)) }
+	leaver := NextLeaver(ids, g.Want, failed)
 	switch joiners, last := without(g.Want, ids), len(ids)-1; {
 	case len(joiners) > 0 && leaver >= 0 && last > 0: // a group of one grows first, so that a member stays
 		members.Nodes[leaver], ids[leaver] = d.Node(joiners[0]).Node, joiners[0]
-		return Step{Next: Seats{members, ids}, Urgent: failed}
+		return Step{Next: Seats{members, ids}, Urgent: failed(g.Seats.Nodes[leaver])}
 	case len(joiners) > 0:
 		members.Nodes, ids = append(members.Nodes, d.Node(joiners[0]).Node), append(ids, joiners[0])
 	case leaver >= 0:
 		members.Nodes[leaver], ids[leaver] = members.Nodes[last], ids[last]
 		members.Nodes, ids = members.Nodes[:last], ids[:last]
+	case g.Want != nil && len(down) == 0 && g.Seats.NeedReordering() && protocol.Has(d.Protocol(), protocol.ZoneOutages):
+		// This waits for all members, or the new epoch could start with a primary that is down.
+		Alternate(members.Nodes, func(n placement.Node) string { return n.Zone })
+		for seat, n := range members.Nodes {
+			ids[seat] = g.Seats.Nodes[g.Seats.Of(n.Key)]
+		}
 	default:
 		return Step{}
 	}
 	return Step{Next: Seats{members, ids}}
+}
+
+// NextLeaver returns the seat that is vacated next on the way to the wanted nodes: the first whose
+// node has failed, or else the last. It is -1 if none is, or if want is nil.
+func NextLeaver(seats, want []int, failed func(id int) bool) int {
+	leaver := -1
+	for seat, id := range seats {
+		if want != nil && !slices.Contains(want, id) {
+			if leaver = seat; failed(id) {
+				break
+			}
+		}
+	}
+	return leaver
 }
 
 // updateNode stores a node and lets its groups follow.

@@ -160,7 +160,7 @@ func (s *State) open(e *Env, d *directory.Directory, st *control.Statement) bool
 			return s.Group == 0 // the slot that orders it founds the directory first
 		}
 		n := d.Node(int(min(st.ID, directory.MaxNodes)))
-		return n != nil && st.Number == n.Verdicts+1 && len(st.Value) == 1 && d.Head().Accepts(n, directory.Health(st.Value[0]), &s.Policy.Settings, s.now(e))
+		return n != nil && st.Number == n.Verdicts+1 && len(st.Value) == 1 && d.Accepts(n, directory.Health(st.Value[0]), &s.Policy.Settings, s.now(e))
 	case control.TopicClock:
 		return st.ID == 0 && st.Number == s.timeline.corrections+1 && s.setBack(e)
 	case control.TopicSupport, control.TopicActivate:

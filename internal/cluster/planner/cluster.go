@@ -34,6 +34,11 @@ func (n *node) up() bool     { return n.DownSince == 0 }
 func (n *node) active() bool { return n.State == directory.Active }
 func (n *node) unfit() bool  { return !n.active() || !n.up() || n.outdated || n.convicted }
 
+// absent reports whether the cluster has to do without a node that no operator has taken out of it.
+func (n *node) absent() bool {
+	return n.State == directory.Evicted || n.active() && n.unfit() && len(n.Groups) == 0
+}
+
 // load is the number of positions of the hash space that the node will store.
 func (n *node) load() (sum int64) {
 	for _, g := range n.seats {
@@ -77,6 +82,9 @@ type group struct {
 }
 
 func (g *group) seated(n *node) bool { return g.row != nil && slices.Contains(g.row.Seats.Nodes, n.ID) }
+
+// ownsShare reports whether a group has more of the hash space than the keyspaces that operators have placed.
+func (g *group) ownsShare() bool { return g.row == nil || g.weight > int64(len(g.row.Ranges)) }
 
 // admits reports whether a node may become a member.
 func (g *group) admits(n *node) bool {
@@ -154,16 +162,18 @@ func (c *cluster) lookup(list []int) []*node {
 // survey sets the goal, and counts the seats of each node. A node that is down still
 // counts while it has a seat, so that a restart moves no data.
 func (c *cluster) survey(settings *directory.Settings) {
-	present := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return !n.active() || n.unfit() && len(n.Groups) == 0 })
-	spread := newSpread(present, c.size)
-	seats, raised := c.setQuotas(present)
-	c.goal = newGoal(len(present), seats, raised, c.size, settings.Tolerance, spread)
+	present := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return !n.active() || n.absent() })
+	absent := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return !n.absent() })
+	absent = absent[:min(len(absent), len(present))] // so that the others get at most twice their seats
 	for _, g := range c.groups {
 		if g.first {
-			g.counted = len(present) <= dedicatedAbove || c.goal.groups == 1
+			g.counted = len(present) <= dedicatedAbove && (len(present)+len(absent) <= dedicatedAbove || g.ownsShare())
 		} else {
 			g.counted = !g.row.Merging
 		}
+	}
+	spread := c.setGoal(present, absent, settings.Tolerance)
+	for _, g := range c.groups {
 		for _, n := range g.members {
 			if g.counted {
 				n.seats = append(n.seats, g)
@@ -175,7 +185,7 @@ func (c *cluster) survey(settings *directory.Settings) {
 	if c.measured { // the members of a new group give up another seat, which relieves them
 		slices.SortStableFunc(present, func(a, b *node) int { return cmp.Compare(b.bytes()/int64(b.quota), a.bytes()/int64(a.quota)) })
 	}
-	c.pool = newPool(present, spread)
+	c.pool = newPool(present, spread, c.goal.groups)
 }
 
 // fits reports whether the plan has space for more actions.

@@ -1,6 +1,10 @@
 package planner
 
-import "github.com/tagma-db/tagma/internal/cluster/directory"
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+)
 
 const (
 	seatsPerNode   = directory.SeatsPerUnit // of capacity 1
@@ -14,6 +18,9 @@ type goal struct {
 	seats  int // the level of the fullest node
 	raised int // the level of an empty node of capacity 1
 
+	standingIn bool  // the present nodes hold the seats of absent ones
+	tolerance  int64 // in percent: balance-tolerance, and one seat more while standingIn
+
 	minLoad, maxLoad             int64
 	minWeight, weight, maxWeight int64
 
@@ -22,13 +29,48 @@ type goal struct {
 	undershoot, overshoot int64
 }
 
-func newGoal(nodes, quotas, raised, size int, tolerance int64, s *spread) goal {
-	g := goal{groups: 1, raised: raised}
-	if nodes, quotas = max(nodes, size), max(quotas, seatsPerNode*size); raised > 0 {
-		g.groups = quotas / size
-	} else if nodes > size {
-		g.groups = s.trim(quotas/size, size)
+// setGoal returns the spread of the present nodes.
+//
+// Dissolving a group copies about as much as repairing a node does, and so does creating it again.
+// The number of groups therefore changes only when it leaves the range from what the running nodes
+// need to what all nodes could hold. Absent nodes keep their place in that, and in the limits on
+// fault domains. Until they return, are removed or have successors, the others stand in for them,
+// and the tolerance allows for the extra seat.
+func (c *cluster) setGoal(present, absent []*node, tolerance int64) *spread {
+	all := slices.Concat(present, absent)
+	c.setQuotas(all)
+	whole, most := newSpread(c.nodes, all, c.size), c.groupsFor(all)
+	quotas, raised := c.setQuotas(present)
+	s, needed, neededByAll := whole.except(absent), c.groupsFor(slices.DeleteFunc(slices.Clone(present), (*node).unfit)), most
+	if raised == 0 {
+		neededByAll = whole.trim(most, c.size)
+		needed = min(needed, s.trim(c.groupsFor(present), c.size), neededByAll)
 	}
+	groups := max(needed, min(count(c.groups, func(g *group) bool { return g.counted }), most))
+	standingIn := len(absent) > 0 && (groups > needed || groups >= neededByAll)
+	if standingIn {
+		tolerance += 100 / seatsPerNode
+	}
+	c.goal = newGoal(groups, len(present), quotas, raised, c.size, tolerance)
+	c.goal.standingIn = standingIn
+	return s
+}
+
+// groupsFor returns how many groups the quotas of some nodes fill.
+func (c *cluster) groupsFor(nodes []*node) int {
+	if len(nodes) <= c.size {
+		return 1
+	}
+	seats := 0
+	for _, n := range nodes {
+		seats += n.quota
+	}
+	return seats / c.size
+}
+
+func newGoal(groups, nodes, quotas, raised, size int, tolerance int64) goal {
+	g := goal{groups: groups, raised: raised, tolerance: tolerance}
+	nodes, quotas = max(nodes, size), max(quotas, seatsPerNode*size)
 	seats := max(1, (g.groups*size-quotas+seatsPerNode*nodes+nodes-1)/nodes) // of a node of capacity 1
 	g.seats = seats + raised
 	mean := directory.Space * int64(size) * seatsPerNode / int64(quotas)
@@ -43,8 +85,9 @@ func newGoal(nodes, quotas, raised, size int, tolerance int64, s *spread) goal {
 func (g *goal) overloaded(n *node) bool { return n.load()*seatsPerNode > g.maxLoad*int64(n.quota) }
 
 // tooManySeats reports whether a node exceeds the tolerance with more than its share of seats.
+// While nodes stand in for others, seats go only to underused nodes, or a repair would copy them twice.
 func (g *goal) tooManySeats(n *node) bool {
-	return n.level() > g.seats && (int64(len(n.seats))*g.weight*seatsPerNode > g.maxLoad*int64(n.quota) || g.overloaded(n))
+	return !g.standingIn && n.level() > g.seats && (int64(len(n.seats))*g.weight*seatsPerNode > g.maxLoad*int64(n.quota) || g.overloaded(n))
 }
 
 // sparseSeats returns the highest level at which a node is underused.

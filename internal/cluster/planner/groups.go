@@ -39,7 +39,8 @@ func (c *cluster) createGroups() {
 	}
 }
 
-// seatPrimary returns the members of a new group, starting with the one that should lead it.
+// seatPrimary returns the members of a new group, starting with the one that should lead it,
+// and with consecutive primaries in different zones.
 func (g *group) seatPrimary(preferredZone string) []int {
 	preferred := func(n *node) bool { return preferredZone == "" || n.Zone == preferredZone }
 	primary := slices.MinFunc(g.members, func(a, b *node) int {
@@ -47,5 +48,7 @@ func (g *group) seatPrimary(preferredZone string) []int {
 	})
 	primary.primaries++
 	at := slices.Index(g.members, primary)
-	return ids(slices.Concat(g.members[at:], g.members[:at]))
+	members := slices.Concat(g.members[at:], g.members[:at])
+	directory.Alternate(members, func(n *node) string { return n.Zone })
+	return ids(members)
 }

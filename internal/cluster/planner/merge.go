@@ -88,7 +88,7 @@ func (c *cluster) priceMerge(g *group, open []vacancy) merge {
 			continue
 		}
 		at := slices.IndexFunc(open, func(v vacancy) bool {
-			return v.group.admits(n) && !slices.Contains(v.group.members, n) && c.pool.conflict(n, v.group.members) == 0 &&
+			return v.group.admits(n) && !slices.Contains(v.group.members, n) && c.pool.conflict(n, without(v.group.members, v.leaver)) == 0 &&
 				!slices.ContainsFunc(m.fills, func(filled vacancy) bool { return filled.group == v.group })
 		})
 		if at < 0 {

@@ -33,6 +33,7 @@ func Next(s *directory.Snapshot, now int64) directory.Plan {
 		c.spreadGroups()
 		c.balanceSeats()
 		c.startMoves()
+		c.reorderSeats(s)
 	}
 	if s.Loads != nil {
 		c.balanceMeasured(s, now)
@@ -41,7 +42,7 @@ func Next(s *directory.Snapshot, now int64) directory.Plan {
 		if g.row == nil {
 			c.plan = append(c.plan, &directory.CreateGroup{Nodes: g.seatPrimary(s.Policy.Settings.PreferredZone)})
 		} else {
-			c.plan = append(c.plan, &directory.SetMembers{Group: g.row.ID, Nodes: ids(g.members)})
+			c.plan = append(c.plan, &directory.SetMembers{Group: g.row.ID, Nodes: ids(c.inStepOrder(g))})
 		}
 	}
 	return c.plan

@@ -57,7 +57,7 @@ func (c cluster) plan() directory.Plan {
 	plan, err := c.Plan()
 	c.must(err)
 	c.must(codec.Decode(codec.Encode(&plan), new(directory.Plan)))
-	if again := planner.Next(before, c.Now); !bytes.Equal(codec.Encode(&plan), codec.Encode(&again)) {
+	if again := planner.Next(before.WithLoads(c.Loads), c.Now); !bytes.Equal(codec.Encode(&plan), codec.Encode(&again)) {
 		c.Fatal("the same directory gave two plans")
 	}
 	var owned directory.Ranges

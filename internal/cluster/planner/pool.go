@@ -14,12 +14,13 @@ type pool struct {
 	*spread
 	bySeats  [][]*node // queues by node.level; an entry is stale once its node has another
 	searched int
+	groups   int // that the cluster should have
 }
 
 // newPool interleaves the domains in proportion to their sizes, so that neighbours
 // in a queue can form a group and no domain is left over at its end.
-func newPool(nodes []*node, s *spread) pool {
-	p, major := pool{spread: s}, s.tightest()
+func newPool(nodes []*node, s *spread, groups int) pool {
+	p, major := pool{spread: s, groups: groups}, s.tightest()
 	sizes := s[major].nodes
 	rounds, seen := make([][]*node, slices.Max(sizes)), make([]int, len(sizes))
 	for _, n := range nodes {
@@ -99,7 +100,7 @@ func (p *pool) best(g *group, members []*node) (best *node) {
 func (p *pool) successor(g *group, leaver *node, maxSeats int) *node {
 	others := without(g.members, leaver)
 	for n := range p.emptiest(maxSeats) {
-		if p.succeeds(g, others, leaver, n) {
+		if p.succeeds(g, others, leaver, n) && !p.awaitsZone(n) {
 			return n
 		}
 	}
@@ -108,6 +109,13 @@ func (p *pool) successor(g *group, leaver *node, maxSeats int) *node {
 
 func (p *pool) succeeds(g *group, others []*node, leaver, joiner *node) bool {
 	return p.conflict(joiner, others) <= p.conflict(leaver, others) && g.admits(joiner) && !slices.Contains(g.members, joiner)
+}
+
+// awaitsZone reports whether a node has its part of its zone's seats, and over a third of the zone is still absent.
+// The first node of a zone that returns would otherwise copy every group, only to pass most of them on.
+func (p *pool) awaitsZone(n *node) bool {
+	d, zone := &p.spread[zones], n.domain[zones]
+	return zone != 0 && 2*d.absent[zone] > d.nodes[zone] && len(n.seats)*(d.nodes[zone]+d.absent[zone]) >= p.groups*d.limit
 }
 
 // domains returns the fault domains of the nodes with at most some seats.

@@ -26,6 +26,8 @@ func Verdict(s *directory.Snapshot, now int64) string {
 		return fmt.Sprintf("the disks of group %d are almost full, and no other node has room for it; add nodes or free space", s.LiveGroups()[full].ID)
 	case len(s.LiveGroups()) == 1:
 		return "nothing moves, because there is only one group"
+	case standsIn(s):
+		return "the other nodes stand in for those that are evicted or cannot take seats; balance returns when those are back or removed, or nodes are added"
 	case s.Balance == nil:
 		return "the hash space is spread as evenly as the nodes allow, and no group has reported enough data or load to count"
 	case s.Balance.State.Finding == directory.Balanced:
@@ -34,6 +36,13 @@ func Verdict(s *directory.Snapshot, now int64) string {
 		return fmt.Sprintf("%s; keyspaces move if the load lasts for %d s", describe(s.Balance.State), s.Policy.LoadPatience()/1000)
 	}
 	return describe(s.Balance.State) + ", and no move would help: keyspaces are too large or were placed by hand, or other disks lack room"
+}
+
+// standsIn reports whether some nodes hold the seats of absent ones.
+func standsIn(s *directory.Snapshot) bool {
+	c := project(s, true)
+	c.survey(&s.Policy.Settings)
+	return c.goal.standingIn
 }
 
 func lacksRoom(s *directory.Snapshot, g *directory.Group) bool {
@@ -81,7 +90,11 @@ func WhyMembers(s *directory.Snapshot, g *directory.Group) string {
 	case len(g.Want) != len(g.Seats.Nodes):
 		return fmt.Sprintf("the group size is %d", s.Head.GroupSize)
 	}
-	for _, id := range without(g.Seats.Nodes, g.Want...) {
+	leavers := without(g.Seats.Nodes, g.Want...)
+	if len(leavers) == 0 && g.Seats.NeedReordering() {
+		return "consecutive primaries share a zone"
+	}
+	for _, id := range leavers {
 		if n := s.Node(id); n.State != directory.Active {
 			return fmt.Sprintf("node %d is %s", id, n.State)
 		} else if x := s.Capacity(id); x.Disk.Level == directory.Full || x.Limited && len(n.Groups) > x.Limit {

@@ -36,7 +36,7 @@ type scale struct {
 	floor     [2]int64 // of the whole cluster
 	mean      [2]int64 // that one unit stands for
 	group     int64    // amount of a mean group
-	setting   int64    // balance-tolerance, in percent
+	setting   int64    // goal.tolerance
 	tolerance int64    // in force; see allowForDrift
 
 	perGroup   [2]int64 // the mean of the groups' bytes and load, without the floor; at least 1
@@ -74,7 +74,7 @@ func (c *cluster) readReports(loads directory.Loads) {
 // follows from its quota, unless it cannot have that many seats.
 func (c *cluster) weigh(p *directory.Policy) *scale {
 	floor, groups := p.Floor(), int64(c.goal.groups)
-	s := &scale{floor: [2]int64{floor.Bytes * groups, floor.Load * groups}, setting: p.Settings.Tolerance,
+	s := &scale{floor: [2]int64{floor.Bytes * groups, floor.Load * groups}, setting: c.goal.tolerance,
 		shardLimit: p.ShardLimit(), splitFloor: p.SplitFloor()}
 	total, shares := s.floor, int64(0)
 	for _, g := range c.groups {

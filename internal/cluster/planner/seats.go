@@ -18,7 +18,7 @@ func (c *cluster) spreadGroups() {
 			}
 			others := without(g.members, n)
 			if rating := c.pool.conflict(n, others); rating > 0 {
-				if joiner := c.pool.best(g, others); joiner != nil && c.pool.conflict(joiner, others) < rating {
+				if joiner := c.pool.best(g, others); joiner != nil && c.pool.conflict(joiner, others) < rating && !c.pool.awaitsZone(joiner) {
 					c.replace(g, n, joiner)
 				}
 			}

@@ -88,6 +88,7 @@ const (
 	InheritedPlacement                                   // a recovered cluster keeps capacities, drains and the settings that its genesis cannot name
 	DurableRecovery                                      // a rebuilt group is founded once more members hold its state than may stop
 	Convictions                                          // the directory records proven liars and takes their seats, and group 0 has to allow a key rotation
+	ZoneOutages                                          // the nodes of a large zone can be evicted, and a step reorders seats so that primaries alternate between zones
 )
 
 // Since returns the first version that has the feature.

@@ -70,7 +70,7 @@ func (p *prober) opinions() (all []control.Statement) {
 		case x.unanswered > 0 || !x.heard:
 			continue
 		}
-		if d.Head.Accepts(node, opinion, &d.Policy.Settings, p.clock.wall) {
+		if d.Accepts(node, opinion, p.clock.wall) {
 			all = append(all, control.NewStatement(control.TopicHealth, uint64(id), node.Verdicts+1, []byte{byte(opinion)}))
 		}
 	}

@@ -64,9 +64,11 @@ func TestScaleOutFromTheRelease(t *testing.T) {
 	c.growAndDrain(load)
 	victim := c.spread(10).Groups[0].Seats.Nodes[0]
 	c.Kill(victim)
-	if n := c.spread(9).Nodes[victim]; n.State != directory.Evicted || len(n.Groups) > 0 {
-		t.Fatalf("the dead node is %s, in groups %v", n.State, n.Groups)
-	}
+	c.await("the dead node's eviction", func(s *directory.Snapshot) bool {
+		return s.Nodes[victim].State == directory.Evicted && len(s.Nodes[victim].Groups) == 0
+	})
+	c.run("node", "remove", fmt.Sprint(victim), "--force")
+	c.spread(9)
 	load.progress("an eviction")
 	load.verify()
 	checkContents(t, c.Dir)

@@ -21,7 +21,7 @@ func evictionOf(s *directory.Snapshot, n *directory.Node) *Eviction {
 	h, after := s.Head, s.Policy.Settings.EvictAfter
 	e := &Eviction{At: time.UnixMilli(n.DownSince + after).UTC()}
 	switch {
-	case h.Accepts(n, directory.Evict, &s.Policy.Settings, max(n.DownSince, h.EvictedAt)+after):
+	case s.Accepts(n, directory.Evict, max(n.DownSince, h.EvictedAt)+after):
 	case h.Census.Active <= h.GroupSize || n.Eligible && h.Census.Eligible <= h.GroupSize:
 		e.Blocked = "there is no spare node"
 	default:

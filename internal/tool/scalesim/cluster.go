@@ -1,6 +1,7 @@
 package scalesim
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -17,6 +18,9 @@ import (
 type Options struct {
 	Nodes, GroupSize     int
 	Zones, Organisations int // that nodes are assigned to in turn; 0: no labels
+
+	ZoneOf   []string // by node ID; overrides Zones for the nodes that it covers
+	Protocol int      // 0: the newest
 }
 
 // Cluster is a directory with modelled groups.
@@ -43,7 +47,7 @@ func New(o Options, observe func(directory.Stamp, []directory.Row)) (*Cluster, e
 	c := &Cluster{Snapshot: &directory.Snapshot{}, Now: 1, options: o, store: directory.Memory{}, observe: observe}
 	nodes := c.Newcomers(o.Nodes)
 	c.Founding = &directory.Founding{Threshold: 1, Nodes: nodes, Groups: planner.Layout(nodes, o.GroupSize),
-		Policy: directory.FirstPolicy(protocol.Newest)}
+		Policy: directory.FirstPolicy(cmp.Or(o.Protocol, protocol.Newest))}
 	if err := c.Founding.Check(); err != nil {
 		return nil, err
 	}
@@ -66,6 +70,9 @@ func (c *Cluster) Newcomers(count int) []directory.Identity {
 		n.Address = fmt.Sprintf("node-%d.example:7400", id)
 		n.Key = sha256.Sum256([]byte(n.Address))
 		n.Zone, n.Organisation = label("zone", id, c.options.Zones), label("org", id, c.options.Organisations)
+		if id < len(c.options.ZoneOf) {
+			n.Zone = c.options.ZoneOf[id]
+		}
 	}
 	return nodes
 }

@@ -39,9 +39,14 @@ func TestLargeTableSpreadsBeforeANodeFails(t *testing.T) {
 				before := c.CopiedBytes
 				peak := replaceFailed(t, c, 5)
 				settle(t, c)
+				if repaired := float64(c.CopiedBytes-before) / float64(node.bytes); repaired > repair {
+					t.Errorf("the repair copied %.2f times the node's bytes, want at most %.1f", repaired, repair)
+				}
+				must(t, c.Run(&directory.SetNodeState{Nodes: []int{5}, State: directory.Leaving}))
+				settle(t, c)
 				fullest, _ := c.Fullest()
 				copied := float64(c.CopiedBytes-before) / float64(node.bytes)
-				t.Logf("spreading copied %.2f of the table, and the failure %.1f times the node's bytes; the fullest node had %.2f of the mean, and ends with %.2f",
+				t.Logf("spreading copied %.2f of the table, and the failure and the removal %.1f times the node's bytes; the fullest node had %.2f of the mean, and ends with %.2f",
 					float64(before)/float64(node.bytes*x.nodes), copied, peak, fullest)
 				if copied > 4 || peak > 1.3 || fullest > 1.2 {
 					t.Error("want at most 4 times, 1.3 and 1.2")

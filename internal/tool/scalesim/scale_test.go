@@ -147,39 +147,57 @@ func (w *world) zone(name string) (ids []int) {
 	return ids
 }
 
-func (w *world) event(name string, maxTraffic float64, change func() error) {
+// event measures a change. maxBalance bounds the fullest node over the mean afterwards.
+func (w *world) event(name string, maxTraffic, maxBalance float64, change func() error) {
 	cost, err := w.Measure(w.t.Context(), change)
 	must(w.t, err)
 	size := w.download()
 	hops, missed := w.gossip()
 	w.t.Logf("%-14s max/mean %.3f  copied/ideal %.2f  plans %4d  directory delta %6d kB  hops %d  missed %d",
 		name, cost.MaxOverMean, cost.OverIdeal, cost.Plans, size/1000, hops, missed)
-	if cost.MaxOverMean > 1.10 || cost.OverIdeal > maxTraffic || !planner.Settled(w.Snapshot) {
-		w.t.Errorf("%s: want a settled cluster, max/mean at most 1.10 and copied/ideal at most %.2f", name, maxTraffic)
+	if cost.MaxOverMean > maxBalance || cost.OverIdeal > maxTraffic || !planner.Settled(w.Snapshot) {
+		w.t.Errorf("%s: want a settled cluster, max/mean at most %.2f and copied/ideal at most %.2f", name, maxBalance, maxTraffic)
 	}
 }
 
-// Bounds of the bytes copied over the ideal, for several nodes at once and for one.
-const together, single = 1.0 * 1.2, 1.75 * 1.2
+// loseAndRemove evicts nodes, and then removes them, which dissolves their share of the groups.
+func (w *world) loseAndRemove(name string, ids []int) {
+	share := float64(len(ids)) / float64(w.Head.Census.Active)
+	w.event("lose "+name, repair, standingIn, func() error { return w.lose(ids) })
+	before := w.Copied
+	must(w.t, w.Run(&directory.SetNodeState{Nodes: ids, State: directory.Leaving}))
+	_, err := w.Settle(w.t.Context())
+	must(w.t, err)
+	traffic := float64(w.Copied-before) / directory.Space / float64(w.Head.GroupSize) / share
+	w.t.Logf("%-14s max/mean %.3f  copied/ideal %.2f", "remove "+name, w.MaxOverMean(), traffic)
+	if w.MaxOverMean() > balanced || traffic > repair || !planner.Settled(w.Snapshot) {
+		w.t.Errorf("remove %s: want a settled cluster, max/mean at most %.2f and copied/ideal at most %.2f", name, balanced, repair)
+	}
+}
+
+// Bounds of the fullest node over the mean. One that stands in for an evicted node has a fifth seat.
+const balanced, standingIn = 1.10, 1.10 + 0.25
+
+// Bounds of the bytes copied over the ideal, for several nodes at once, for one, and for failed ones.
+const together, single, repair = 1.0 * 1.2, 1.75 * 1.2, 1.5
 
 func TestScale(t *testing.T) {
 	testenv.FullTier(t)
-	const zone = 2.2 // some seats are then relayed, which copies them twice
 	eachSize(t, func(t *testing.T, nodes int) {
 		w := newWorld(t, nodes)
 		t.Logf("%-14s max/mean %.3f  directory %d kB", "founded", w.MaxOverMean(), w.download()/1000)
 		w.checkClientAdd()
-		w.event("join 1", single, func() error {
+		w.event("join 1", single, balanced, func() error {
 			err, start := w.Add(1), time.Now()
 			plan := planner.Next(w.Snapshot, w.Now)
 			t.Logf("planned %d actions for one join in %v", len(plan), time.Since(start))
 			return err
 		})
-		w.event("join 4", together, func() error { return w.Add(4) })
-		w.event("drain 1", single, func() error { return w.Drain(nodes / 2) })
-		w.event("fail 1", single, func() error { return w.lose([]int{nodes / 3}) })
-		w.event("join 4%", together, func() error { return w.Add(nodes / 25) })
-		w.event("lose a zone", zone, func() error { return w.lose(w.zone("zone-1")) })
+		w.event("join 4", together, balanced, func() error { return w.Add(4) })
+		w.event("drain 1", single, balanced, func() error { return w.Drain(nodes / 2) })
+		w.loseAndRemove("1", []int{nodes / 3})
+		w.event("join 4%", together, balanced, func() error { return w.Add(nodes / 25) })
+		w.loseAndRemove("a zone", w.zone("zone-1"))
 	})
 }
 

@@ -75,8 +75,12 @@ func imbalance(s *directory.Snapshot) string {
 		groups = seatsPerNode * nodes / size
 	}
 	got := uint64(len(s.LiveGroups()))
-	if nodes > dedicatedAbove && len(s.Groups[0].Ranges) == 0 {
+	evicted := uint64(len(slices.DeleteFunc(slices.Clone(s.Nodes), func(n *directory.Node) bool { return n.State != directory.Evicted })))
+	if nodes+evicted > dedicatedAbove && len(s.Groups[0].Ranges) == 0 {
 		got--
+	}
+	if evicted > 0 && got >= groups && got <= seatsPerNode*(nodes+evicted)/size {
+		return "" // the others stand in for evicted nodes, whose groups stay
 	}
 	if got != groups {
 		return fmt.Sprintf("%d nodes have %d groups, not %d", nodes, got, groups)
