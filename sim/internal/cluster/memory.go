@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim/internal/heapwalk"
@@ -23,6 +24,9 @@ const (
 	bytesPerKey  = 512      // hints, probes, declarations and rate limits
 	bytesPerSeat = 16 << 10 // in any group: its last Progress and Report
 )
+
+// proofsPerSeat allows for two offences of a member, each as found and as queued, and for one that it sponsors.
+const proofsPerSeat = 5
 
 const inPlane = "internal/server/multihost."
 
@@ -49,6 +53,7 @@ type memoryAudit struct {
 
 	n      *node // that is being walked
 	frames int   // of others, found in it
+	proofs int   // against liars, likewise; their frames do not count
 }
 
 func newMemoryAudit() *memoryAudit {
@@ -65,6 +70,10 @@ func (m *memoryAudit) walker(without ...string) *heapwalk.Walker {
 	w := heapwalk.New(slices.Concat(outsidePlane, without)...)
 	heapwalk.On(w, func(r *multihost.Replica) bool { return r.Host != nil }) // else it holds only its own log
 	heapwalk.On(w, func(q *pbft.Request) bool { return q.Client != m.n.key })
+	heapwalk.On(w, func(*directory.LieProof) bool {
+		m.proofs++
+		return false
+	})
 	heapwalk.On(w, func(*wire.Frame) bool {
 		m.frames++
 		return false
@@ -85,7 +94,7 @@ func (m *memoryAudit) check(n *node) {
 		return
 	}
 	n.w.truth.watching.walkHubs(n)
-	m.n, m.frames, n.fromLiars = n, 0, 0
+	m.n, m.frames, m.proofs, n.fromLiars = n, 0, 0, 0
 	w, peers, seats := n.w, 0, 0
 	for r := range n.core.Replicas {
 		excess := m.hosts.Check(r.Host, r.Config)
@@ -100,6 +109,7 @@ func (m *memoryAudit) check(n *node) {
 	for _, g := range n.core.Directory().LiveGroups() {
 		seats += len(g.Seats.Nodes)
 	}
+	limit(m.proofs, proofsPerSeat*seats, "proofs")
 	rest := m.rest.Size(n.core)
 	limit(rest, planeBytes+len(w.net.endpoints)*bytesPerKey+seats*bytesPerSeat, "bytes outside its buffers")
 	for _, b := range buffers {
