@@ -172,8 +172,10 @@ func (s *Keyspace) DoAll(ctx context.Context, calls []*Call) []Outcome {
 // giveUp has the loop end calls whose context is done, because only it knows whether they were sent.
 func (s *Keyspace) giveUp(ctx context.Context, calls ...*Call) {
 	expired := errors.Is(ctx.Err(), context.DeadlineExceeded)
-	if expired && s.Router.stalls.total() == calls[0].stalled {
-		return // the core keeps the deadline, because its clock has not stood still
+	if expired && s.Router.stalls.totalAfter(Tick) == calls[0].stalled {
+		// The core keeps the deadline, because its clock gets there within a tick. That round must not wait for a probe.
+		time.AfterFunc(Tick, func() { tell(s.Router.wake) })
+		return
 	}
 	s.Router.mu.Lock()
 	defer s.Router.mu.Unlock()

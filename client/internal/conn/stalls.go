@@ -54,7 +54,7 @@ func (s *stalls) begin() (probed <-chan struct{}, began bool) {
 func (s *stalls) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.past, s.probedAt = s.past+s.present(), time.Time{}
+	s.past, s.probedAt = s.past+s.present(0), time.Time{}
 	close(s.probed)
 }
 
@@ -62,15 +62,15 @@ func (s *stalls) end() {
 func (s *stalls) standing() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.present() > 0
+	return s.present(0) > 0
 }
 
-// present applies rule 2 to the probe that waits. The caller holds mu.
-func (s *stalls) present() time.Duration {
+// present applies rule 2 to the probe that waits, as if it had waited for ahead longer. The caller holds mu.
+func (s *stalls) present(ahead time.Duration) time.Duration {
 	if s.probedAt.IsZero() {
 		return 0
 	}
-	return max(time.Since(s.probedAt)-toleratedStall, 0)
+	return max(time.Since(s.probedAt)+ahead-toleratedStall, 0)
 }
 
 // subtractFrom turns a reading of a real clock into one of the client's. That never goes back, although
@@ -78,16 +78,19 @@ func (s *stalls) present() time.Duration {
 func (s *stalls) subtractFrom(reading time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.latest = max(s.latest, reading-s.past-s.present())
+	s.latest = max(s.latest, reading-s.past-s.present(0))
 	return s.latest
 }
 
 // total returns all the time that is left out so far. s may be nil.
-func (s *stalls) total() time.Duration {
+func (s *stalls) total() time.Duration { return s.totalAfter(0) }
+
+// totalAfter returns the most that total can be after d, which is at most toleratedStall.
+func (s *stalls) totalAfter(d time.Duration) time.Duration {
 	if s == nil {
 		return 0
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.past + s.present()
+	return s.past + s.present(d)
 }

@@ -88,3 +88,55 @@ func TestPatienceOutlastsAStall(t *testing.T) {
 		}
 	})
 }
+
+// A stall that begins around a deadline holds back the tick at which the core would end the call.
+func TestCallEndsOnTimeWheneverAStallBegins(t *testing.T) {
+	const timeout = 20*Tick + time.Millisecond
+	for begins := timeout - toleratedStall - Tick; begins < timeout+Tick; begins += 2 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			r := testLoop(t).r
+			go r.run()
+			defer r.Close()
+			time.AfterFunc(begins, func() { r.stalls.begin() })
+			ending := time.AfterFunc(time.Minute, r.stalls.end)
+			defer ending.Stop()
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			began := time.Now()
+			if out := r.first.Do(ctx, &Call{Op: []byte("op")}); out.Err == nil || time.Since(began) > timeout+Tick {
+				t.Errorf("with a stall from %v, a call of %v ends after %v with %v", begins, timeout, time.Since(began), out.Err)
+			}
+		})
+	}
+}
+
+func TestPatienceWaitsForTheProbeOrItsContext(t *testing.T) {
+	for name, x := range map[string]struct {
+		timeout, took time.Duration
+		outlasts      bool
+	}{
+		"the probe":   {timeout: time.Hour, took: time.Minute, outlasts: true},
+		"the context": {timeout: time.Second, took: time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := &Router{began: time.Now()}
+			r.stalls.begin()
+			defer time.AfterFunc(time.Minute, r.stalls.end).Stop()
+			ctx, cancel := context.WithTimeout(t.Context(), x.timeout)
+			defer cancel()
+			if got := r.Outlasts(ctx, Tick); got != x.outlasts || time.Since(r.began) != x.took {
+				t.Errorf("%s ends first: got %v after %v", name, got, time.Since(r.began))
+			}
+		})
+	}
+}
+
+// The clock also stands still during an SSH agent's prompt. Probes then run at once, and cannot slow the loop down.
+func TestPatiencePausesForAtLeastATick(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &Router{began: time.Now()}
+		if !r.Outlasts(t.Context(), time.Microsecond) || time.Since(r.began) != Tick {
+			t.Errorf("it has paused for %v", time.Since(r.began))
+		}
+	})
+}

@@ -86,7 +86,7 @@ func (r *Router) After(d time.Duration) int64 { return int64(sshagent.Now().Sub(
 // Outlasts reports whether ctx is still open after d, without the time that the process waits for a CPU.
 func (r *Router) Outlasts(ctx context.Context, d time.Duration) bool {
 	for end := r.elapsed() + d; d > 0; d = end - r.elapsed() {
-		if !r.Pause(ctx, d) {
+		if !r.Pause(ctx, max(d, Tick)) { // so that it does not spin during an SSH agent's prompt
 			return false
 		}
 		select {
