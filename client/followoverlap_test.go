@@ -1,8 +1,11 @@
 package client
 
 import (
+	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/state/changes"
@@ -43,4 +46,28 @@ func TestAWatchThatCannotSubscribeCountsNoFallback(t *testing.T) {
 	if err := f.subscribe(t.Context()); err != nil || f.c.WatchStats() != (WatchStats{}) {
 		t.Errorf("got %v and %+v", err, f.c.WatchStats())
 	}
+}
+
+// After a change of members all watches of a fleet catch up at once, and each question for news goes to every member.
+func TestAWatchThatOnlyCatchesUpAsksForNoNews(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var questions atomic.Int32
+		f := follower{from: 8, c: standIn(t, 100, func(_ []byte, k *conn.Call) conn.Outcome {
+			if k.Watches() {
+				questions.Add(1)
+			}
+			return conn.Outcome{}
+		})}
+		until, cancel := context.WithCancel(t.Context())
+		go func() {
+			synctest.Wait()
+			cancel()
+		}()
+		for _, when := range []string{"polling", "also catching up"} {
+			err := f.poll(t.Context(), until)
+			if synctest.Wait(); err != nil || questions.Load() != 1 {
+				t.Errorf("after %s it has asked %d times: %v", when, questions.Load(), err)
+			}
+		}
+	})
 }
