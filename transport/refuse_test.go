@@ -22,7 +22,7 @@ func TestWrongServerKeyIsRefused(t *testing.T) {
 	if e := a.expectEvent(RefusedKey); e.Key != other.id.Key() {
 		t.Fatalf("event %+v does not name the key wanted", e)
 	}
-	b.expectEvent(BadHandshake) // told by an alert, it cannot know why
+	b.expectEvent(BadHandshake) // and no RefusedKey, which is about the dialer's key
 	if link.Send([]byte("x")) {
 		t.Fatal("Send to a stranger")
 	}

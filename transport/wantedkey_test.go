@@ -2,6 +2,9 @@ package transport
 
 import (
 	"crypto/tls"
+	"fmt"
+	"net"
+	"strings"
 	"testing"
 )
 
@@ -26,6 +29,33 @@ func TestClientsThatWantAnotherKeyCostNoTurn(t *testing.T) {
 			if got := s.connect(1, 1, offering(o)); got.kind != 0 || got.took != 0 {
 				t.Errorf("a client that wants %s gets %v after %v", name, got.kind, got.took)
 			}
+		}
+	})
+}
+
+// Nodes and operators name no key, so that their logs show which one they have met.
+func TestProtectedDialerLearnsTheOtherKey(t *testing.T) {
+	a, b, other := newParty(t, 1), newParty(t, 2), newParty(t, 3)
+	a.id = a.id.Protected()
+	defer a.dial(b.serve(a), other).Close()
+	if e := a.expectEvent(RefusedKey); !strings.Contains(e.Reason, fmt.Sprintf("%x", b.id.Key())) {
+		t.Errorf("the reason is %q", e.Reason)
+	}
+}
+
+// The name authenticates nothing: a server that ignores it, as an older or a hostile one does, must still prove the key.
+func TestClientChecksTheKeyOfAServerThatIgnoresTheName(t *testing.T) {
+	bubble(t, func(t *testing.T, a, b *party, _ *pipes) {
+		for want, kind := range map[Key]Kind{b.id.Key(): 0, a.id.Key(): RefusedKey} {
+			near, far := net.Pipe()
+			go func() {
+				_, _ = tls.Server(far, b.id.serverConfig()).Write([]byte{greeting}) // the client's result tells
+			}()
+			c := newConn(near, tls.Client, DialOptions{Identity: a.id, Want: want}.tlsConfig(), NewInbox(0))
+			if got, err := awaitWelcome(c); got != kind {
+				t.Errorf("got %v, want %v: %v", got, kind, err)
+			}
+			c.shut()
 		}
 	})
 }
