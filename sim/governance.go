@@ -87,8 +87,10 @@ func (g *governance) check(n *node, d *directory.Copy) {
 	switch {
 	case !slices.Contains(g.commands, d.Head.LastCommand), d.Policy.Number != g.founding.Policy.Number:
 		g.w.violate(n, "access", "the directory accepted a command that the operator did not sign")
-	case d.Head.Plans > g.lastPlan(slices.Index(g.commands, d.Head.LastCommand)):
+	case d.Head.Plans > g.lastPlan(slices.Index(g.commands, d.Head.LastCommand))+d.Removals.Convictions+d.Removals.Started: // those skip a number too
 		g.w.violate(n, "access", "the directory accepted a plan that no member computed")
+	case slices.ContainsFunc(d.Convictions(), func(c *directory.Conviction) bool { return g.w.nodes[c.Node].correct() }):
+		g.w.violate(n, "I6", "the directory has convicted a correct node")
 	case slices.ContainsFunc(d.Nodes, func(x *directory.Node) bool { return x.Verdicts > 0 }):
 		g.w.violate(n, "access", "the directory accepted an opinion that no member holds")
 	case slices.ContainsFunc(d.Nodes, func(x *directory.Node) bool { return !slices.Contains(g.keys, x.Key) }):
