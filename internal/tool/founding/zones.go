@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/quorum"
 )
 
@@ -18,22 +19,24 @@ const threeZoneSize = 6
 // It only advises. Scripts rely on the default of one group, and on node i having the i-th address.
 // The first nodes form group 0, in the order of their IDs.
 func ZoneAdvice(g *client.Genesis) string {
-	everyNode := make([]int, len(g.Nodes))
-	for id := range everyNode {
-		everyNode[id] = id
+	var everyNode []int
+	zones, size, groups := map[string]int{}, GroupSize(g), g.Groups
+	for id, n := range g.Nodes {
+		everyNode = append(everyNode, id)
+		if n.Zone != "" {
+			zones[n.Zone]++
+		}
 	}
-	zones, size, groups := countZones(g, everyNode), GroupSize(g), g.Groups
 	if len(zones) < 2 || size.F() == 0 {
 		return ""
 	} else if len(groups) == 0 {
 		groups = []files.GenesisGroup{{Nodes: everyNode}}
 	}
 	for _, group := range groups {
-		seats := countZones(g, group.Nodes)
-		for _, zone := range slices.Sorted(maps.Keys(seats)) {
-			if seats[zone] > size.Outages() {
+		for _, x := range planner.Exposures(zonesOf(g, group.Nodes), 0) {
+			if !x.SurvivesOutage {
 				return fmt.Sprintf("WARNING: an outage of zone %q stops group %d, which has %d of its %d replicas there and can lose %d. %s",
-					zone, group.ID, seats[zone], size, size.Outages(), zoneRemedy(zones, size))
+					x.Domain, group.ID, x.Members, size, size.Outages(), zoneRemedy(zones, size))
 			}
 		}
 	}
@@ -69,13 +72,9 @@ func zoneRemedy(zones map[string]int, size quorum.Size) string {
 	return alternateZones
 }
 
-// countZones returns how many of some nodes each zone has.
-func countZones(g *client.Genesis, ids []int) map[string]int {
-	count := map[string]int{}
+func zonesOf(g *client.Genesis, ids []int) (zones []string) {
 	for _, id := range ids {
-		if zone := g.Nodes[id].Zone; zone != "" {
-			count[zone]++
-		}
+		zones = append(zones, g.Nodes[id].Zone)
 	}
-	return count
+	return zones
 }
