@@ -6,11 +6,14 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# The number of nodes. Pod i needs the Secret RELEASE-node-i.
+# The number of nodes. Node i needs the Secret RELEASE-node-i.
 # Changing this value does not change the cluster's membership.
 replicas: 4
 # The size of the smallest group, which sets the disruption budget. 0 means all nodes.
 groupSize: 0
+# Values of the hosts' label topology.kubernetes.io/zone, as for `tagma init --zones`; see values-three-zones.yaml.
+# Node i then runs only in zone i modulo their number. This value cannot change after the installation.
+zones: []
 
 # Only for a new cluster: an RFC 3339 time by which all pods will have started.
 # After it, a pod with an empty volume rejoins under a new key.
@@ -38,7 +41,7 @@ resources:
 
 # Set to false to try the chart with fewer hosts than pods.
 onePodPerHost: true
-# DoNotSchedule enforces an even spread, and needs a zone label on every host.
+# For the gateways, and for the nodes without `zones`. DoNotSchedule enforces an even spread, and needs a zone label on every host.
 zoneSpread: ScheduleAnyway
 
 # For the nodes.

@@ -17,18 +17,23 @@ import (
 	"github.com/tagma-db/tagma/internal/test/compat"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/quorum"
 )
 
 const chart = root + "/deploy/helm/tagma"
 
 func TestChartLint(t *testing.T) {
 	run(t, "helm", "lint", "--strict", chart)
-	for values, f := range map[string]int{"replicas=3": 0, "replicas=4": 1, "replicas=6": 1, "replicas=7": 2, "replicas=12,groupSize=4": 1} {
-		if out := run(t, "helm", "template", chart, "--set", values); !strings.Contains(out, fmt.Sprintf("maxUnavailable: %d\n", f)) {
-			t.Errorf("%s: the disruption budget is not %d", values, f)
+	sizes := map[string]quorum.Size{"replicas=12,groupSize=4": 4, "replicas=12,groupSize=6": 6}
+	for n := range quorum.Size(10) {
+		sizes[fmt.Sprint("replicas=", n+1)] = n + 1
+	}
+	for values, n := range sizes {
+		if out := run(t, "helm", "template", chart, "--set", values); !strings.Contains(out, fmt.Sprintf("maxUnavailable: %d\n", n.Outages())) {
+			t.Errorf("%s: the disruption budget is not %d", values, n.Outages())
 		}
 	}
-	for _, values := range []string{"replicas=0", "groupSize=7", "replica=4", "bootstrapUntil=soon", "caBundle=ca.pem", "gateway.enable=true", "restore.url=backups"} {
+	for _, values := range []string{"zones={a,a}", "zones={a,b,c,d,e}", "zones={a/b}", "replicas=0", "groupSize=7", "replica=4", "bootstrapUntil=soon", "caBundle=ca.pem", "gateway.enable=true", "restore.url=backups"} {
 		if _, err := try("helm", "template", chart, "--set", values); err == nil {
 			t.Errorf("%s was accepted", values)
 		}

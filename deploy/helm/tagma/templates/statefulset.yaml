@@ -1,14 +1,17 @@
-{{- $name := include "tagma.nodes" . }}
-{{- $restore := include "tagma.restoreStorage" . | fromYaml -}}
+{{- include "tagma.checkZones" . }}
+{{- $restore := include "tagma.restoreStorage" . | fromYaml }}
+{{- range $set := include "tagma.nodeSets" . | fromYamlArray }}
+{{- with $ }}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ quote $name }}
+  name: {{ quote $set.name }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "tagma.labels" . | nindent 4 }}
 spec:
   serviceName: {{ .Release.Name | quote }}
-  replicas: {{ .Values.replicas }}
+  replicas: {{ len $set.nodes }}
   # No pod is ready until a quorum runs.
   podManagementPolicy: Parallel
   # With that policy a rolling update deletes pods while others are down, and ignores the
@@ -18,10 +21,10 @@ spec:
     rollingUpdate: null
   minReadySeconds: 10
   selector:
-    matchLabels: {{- include "tagma.labels" . | nindent 6 }}
+    matchLabels: {{- include "tagma.setLabels" (list . $set) | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "tagma.labels" . | nindent 8 }}
+      labels: {{- include "tagma.setLabels" (list . $set) | nindent 8 }}
       annotations: {{- include "tagma.nodeAnnotations" . | nindent 8 }}
     spec:
       {{- if and (.Values.restore).url .Values.backup.serviceAccountName }}
@@ -29,20 +32,31 @@ spec:
       {{- end }}
       {{- include "tagma.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: 60
-      {{- if .Values.onePodPerHost }}
+      {{- if or $set.zone .Values.onePodPerHost }}
       affinity:
+        {{- with $set.zone }}
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+              - matchExpressions:
+                  - {key: topology.kubernetes.io/zone, operator: In, values: [{{ quote . }}]}
+        {{- end }}
+        {{- if .Values.onePodPerHost }}
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {{- include "tagma.labels" . | nindent 18 }}
+        {{- end }}
       {{- end }}
+      {{- if not $set.zone }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: {{ .Values.zoneSpread }}
           labelSelector:
             matchLabels: {{- include "tagma.labels" . | nindent 14 }}
+      {{- end }}
       # Only this container sees the keys. It mounts the whole volume, because a subPath
       # mount would never show a Secret that is created later. It is retried until then.
       initContainers:
@@ -130,15 +144,15 @@ spec:
           projected:
             defaultMode: 0440
             sources:
-              {{- range $i := until (int .Values.replicas) }}
+              {{- range $pod, $node := $set.nodes }}
               - secret:
-                  name: {{ $.Release.Name }}-node-{{ $i }}
+                  name: {{ $.Release.Name }}-node-{{ $node }}
                   # A missing Secret must not keep the other pods from starting, and only
                   # nodes that joined later have the files "epochs" and "directory".
                   optional: true
                   items:
                     {{- range list "key.pem" "genesis.json" "FORMAT" "epochs" "directory" }}
-                    - {key: {{ . }}, path: {{ $name }}-{{ $i }}/{{ . }}}
+                    - {key: {{ . }}, path: {{ $set.name }}-{{ $pod }}/{{ . }}}
                     {{- end }}
               {{- end }}
         {{- if (.Values.restore).url }}
@@ -157,3 +171,5 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ quote .Values.storage.size }}}
+{{- end }}
+{{- end }}
