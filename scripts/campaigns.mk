@@ -144,6 +144,9 @@ scale-nodes: build ## 128 node processes: a join, writes, a new client, and idle
 mix: build ## an hour of random applications, operator commands and faults together (ARGS)
 	$(LIVE) mix --for 1h $(ARGS)
 
+three-zones: build ## on 6 and 12 nodes, each of three zones is killed, cut off silently and wiped under load; prints the pauses of writes (ARGS)
+	$(LIVE) zones $(ARGS)
+
 bank: build ## transfers on twelve nodes with splits, moves, slow links, kills, a liar and a hostile client; checks totals and histories (ARGS)
 	$(LIVE) bank run $(ARGS)
 
@@ -231,6 +234,9 @@ bench-transactions: build ## transfers over two groups against those within a ro
 
 bench-zones: build ## latency across four zones, and five minutes without a view change (DURATION)
 	$(LIVE) show zones --time $(or $(DURATION),5m)
+
+bench-replicas: build ## six replicas against four, and with one of three zones down (DURATION of each of the 12 measurements)
+	$(LIVE) show replicas --time $(or $(DURATION),10s)
 
 proof-size: ## size and cost of a verified read of one key among a million
 	$(GO) test -run '^$$' -bench KeyAmongAMillion -benchtime 1000x ./internal/state/proof

@@ -34,6 +34,7 @@ var shortRuns = map[string]string{
 	"show idle":      "--time 1s",
 	"show primary":   "--rounds 1",
 	"show records":   "--byzantine 2=lie",
+	"show replicas":  "--time 1s",
 	"show restore":   "--megabytes 1 --time 1s",
 	"show scans":     "--keys 1000 --time 1s",
 	"show steady":    "--time 1s",
@@ -41,6 +42,7 @@ var shortRuns = map[string]string{
 	"show table":     "--time 1s",
 	"show zones":     "--time 1s",
 	"soak":           "--minutes 0.1 --warmup 0",
+	"zones":          "--nodes 6 --faults silent",
 }
 
 // startedBy names, for each hidden command, a short run that starts it as a child process.

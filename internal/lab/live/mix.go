@@ -23,7 +23,8 @@ import (
 const isolatedVariable = "TAGMA_LIVE_ISOLATED"
 
 const mixHelp = `Mix runs applications, operator commands and faults at the same time on a cluster of six
-processes. Each seed enables half of each of those lists. The operator is naive, and runs the
+processes in groups of four. Each seed enables half of each of those lists. With the fault zone,
+six or nine nodes form groups of six in three zones. The operator is naive, and runs the
 next steps that commands print. One model judges all runs; see docs/internals/testing.md.
 
 Exit code 4 means that the model was violated. Such a run keeps its logs and its list of

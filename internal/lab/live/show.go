@@ -70,6 +70,7 @@ func showCmd() *cobra.Command {
 	add("steady", "Saturating load causes no view change", s.on(s.steady), "time")
 	add("table", "Compare puts into a table with puts into a keyspace", s.on(s.table), "time", "profiles")
 	add("zones", "Measure latency across four zones; distance causes no view change", s.zones, "time")
+	add("replicas", "Measure what six replicas cost beside four, and with one of three zones down", s.replicaCosts, "time")
 	add("restore", "Measure for how long a restore makes a keyspace unavailable", s.on(s.restore), "megabytes", "value", "changed", "profiles", "time")
 	add("scans", "Measure a light client's latency beside another key's scans", s.on(s.scans), "keys", "time", "profiles")
 	add("sync", "No write is acknowledged before it is synced (needs strace)", s.on(showSync))

@@ -149,7 +149,11 @@ func (t *turn) register(ctx context.Context, args ...string) error {
 }
 
 func (t *turn) addNode(ctx context.Context) error {
-	if err := t.register(ctx, "node", "add", "--address", t.address(t.nodes())); err != nil {
+	args := []string{"node", "add", "--address", t.address(t.nodes())}
+	if t.zoned() {
+		args = append(args, "--zone", zoneOf(t.nodes()))
+	}
+	if err := t.register(ctx, args...); err != nil {
 		return err
 	}
 	return t.awaitSettled(ctx)
@@ -213,6 +217,7 @@ func (t *turn) setGroupSize(ctx context.Context, size int) error {
 }
 
 func (t *turn) resize(ctx context.Context) error {
+	groupSize := int(t.groupSize())
 	err := t.setGroupSize(ctx, groupSize+1)
 	if err == nil {
 		t.linger(ctx)

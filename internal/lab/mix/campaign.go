@@ -76,7 +76,7 @@ func (c *Campaign) entries(seed uint64) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(c.Without, name) })
 }
 
-const seedsAhead = 16
+const seedsAhead = 32
 
 // next returns, of the few seeds after this one, the first that draws the most missing pairs.
 func (c *Campaign) next(seed uint64, reached Matrix) (best uint64) {

@@ -7,5 +7,6 @@
 // of each command and fault, but not their order and timing, so a failure may need several runs to recur.
 //
 // No entry may aim at a particular bug: the point is to draw the combinations that
-// nobody has thought of. All lies and disk damage hit one node, so every group stays within f.
+// nobody has thought of. All lies and disk damage hit one node, so every group stays within f liars.
+// Other faults stop as many nodes as a group can lose, which is two in a run with three zones.
 package mix

@@ -68,7 +68,9 @@ const (
 	entryFraud      = "fraud"
 	entryCongest    = "congest"
 	entryFlip       = "flip"
+	entryZone       = "zone" // also gives the cluster three zones, and groups of six
 
+	entryZoneTour     = "zone-tour"
 	entryRestoreSteps = "restore-steps"
 
 	// FullDisk is the entry that needs a mount namespace; see inject.Isolate.
@@ -145,6 +147,7 @@ var entries = []entry{
 	{name: "damaged-stores", list: fault, layers: processes | links | diskSpace, do: (*turn).damageStores, most: 2},
 	{name: "bad-wal-pages", list: fault, layers: processes | links | diskSpace, do: (*turn).zeroPages, most: 3},
 	{name: "ruined-wal", list: fault, layers: processes, do: (*turn).ruinWAL, most: 2},
+	{name: entryZone, list: fault, layers: processes | links | diskSpace, do: (*turn).loseAnyZone},
 	{name: entryQuorumLoss, list: fault, layers: processes | links | diskSpace, do: (*turn).loseQuorum, most: 1, once: true},
 	{name: entryInterrupt, list: fault}, // it acts within the operator's commands
 }

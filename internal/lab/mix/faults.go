@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/quorum"
 )
 
 // taint returns the suspect, which counts as faulty from now on.
@@ -31,43 +32,53 @@ const bystanders = 8
 
 func bystanderName(n int) string { return fmt.Sprint("bystander", n) }
 
-// victim is the node that the present faults share, so that together they stay within f.
-type victim struct {
-	mu     sync.Mutex
-	node   *node
-	faults int
+// victims are the nodes that the present faults hit. There are no more of them than a group can lose.
+type victims struct {
+	mu    sync.Mutex
+	nodes []*node // one for each fault, so a node can occur twice
 }
 
-// claim returns the present victim, or else the first of some nodes. It returns nil if the victim is none of them.
-func (v *victim) claim(nodes []*node) *node {
+// claim returns the first of some nodes that keeps the victims within a limit, or nil.
+func (v *victims) claim(nodes []*node, limit int) *node {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.faults == 0 {
-		v.node = nodes[0]
-	} else if !slices.Contains(nodes, v.node) {
+	hit := map[*node]bool{}
+	for _, n := range v.nodes {
+		hit[n] = true
+	}
+	i := slices.IndexFunc(nodes, func(n *node) bool { return hit[n] || len(hit) < limit })
+	if i < 0 {
 		return nil
 	}
-	v.faults++
-	return v.node
+	v.nodes = append(v.nodes, nodes[i])
+	return nodes[i]
 }
 
-func (v *victim) release() {
+func (v *victims) release(n *node) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.faults--
+	i := slices.Index(v.nodes, n)
+	v.nodes = slices.Delete(v.nodes, i, i+1)
 }
 
-// strike applies a fault to one of some nodes, once no other node has one.
+func (v *victims) has(n *node) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return slices.Contains(v.nodes, n)
+}
+
+// strike applies a fault to one of some nodes, once the groups can lose it beside those that have a fault.
 func (t *turn) strike(ctx context.Context, nodes []*node, apply func(*node) error) error {
 	t.random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	t.meet() // first, because a companion may need another victim
-	n := t.site.victim.claim(nodes)
-	for ; n == nil; n = t.site.victim.claim(nodes) {
+	limit := t.groupSize().Outages()
+	n := t.site.victims.claim(nodes, limit)
+	for ; n == nil; n = t.site.victims.claim(nodes, limit) {
 		if !launch.Sleep(ctx, 200*time.Millisecond) {
 			return ctx.Err()
 		}
 	}
-	defer t.site.victim.release()
+	defer t.site.victims.release(n)
 	defer t.start()()
 	return apply(n)
 }
@@ -99,12 +110,15 @@ func (t *turn) hold(ctx context.Context, affected ...*node) error {
 
 // mustServe reports whether the faults leave a keyspace's group its quorum.
 func (t *turn) mustServe(ctx context.Context, keyspace string, affected []*node) bool {
-	bad := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !n.faulty() && !n.lost.Load() && !slices.Contains(affected, n) })
-	if recovered := t.site.recovered.Load(); recovered || len(bad) <= 1 {
+	bad := slices.DeleteFunc(t.site.all(), func(n *node) bool {
+		return !n.faulty() && !n.lost.Load() && !slices.Contains(affected, n) && !t.site.victims.has(n)
+	})
+	if recovered := t.site.recovered.Load(); recovered || len(bad) <= t.groupSize().Outages() {
 		return !recovered
 	}
 	home, err := query[home](ctx, t, "keyspace", "describe", keyspace, "--timeout", "2s")
-	return err == nil && home.Move == nil && len(slices.DeleteFunc(bad, func(n *node) bool { return !slices.Contains(home.Nodes, n.ID) })) <= 1
+	bad = slices.DeleteFunc(bad, func(n *node) bool { return !slices.Contains(home.Nodes, n.ID) })
+	return err == nil && home.Move == nil && len(bad) <= quorum.Size(len(home.Nodes)).Outages()
 }
 
 func (t *turn) kill(ctx context.Context) error {
@@ -168,7 +182,7 @@ func (t *turn) congest(ctx context.Context) error {
 func (t *turn) firewall(ctx context.Context) error {
 	defer t.start()()
 	var hidden []*node
-	ids := t.random.Perm(t.site.founders())[:2+t.random.IntN(2)]
+	ids := t.random.Perm(t.site.founders())[:t.groupSize().Outages()+1+t.random.IntN(2)]
 	defer t.site.cluster.Hide(ids)()
 	for _, id := range ids {
 		hidden = append(hidden, t.site.all()[id])
@@ -254,11 +268,11 @@ func (t *turn) revertDisk(ctx context.Context) error {
 	})
 }
 
-// loseQuorum takes the suspect and one or two other nodes away until the operator has recovered their
-// groups. Either their hosts lose the data, or they vanish and return afterwards.
+// loseQuorum takes one or two nodes more away than a group can lose, among them the suspect, until the
+// operator has recovered their groups. Either their hosts lose the data, or they vanish and return afterwards.
 func (t *turn) loseQuorum(ctx context.Context) error {
 	defer t.start()()
-	lost := append(t.site.others(t.random)[:pick(t.random, 1, 1, 1, 2)], t.site.suspect)
+	lost := append(t.site.others(t.random)[:t.groupSize().Outages()+pick(t.random, 0, 0, 0, 1)], t.site.suspect)
 	erased := t.random.IntN(3) == 0
 	for _, n := range lost {
 		if err := n.restart(func() error {

@@ -39,7 +39,7 @@ func (t *turn) sever(l health.Link) (mend func()) {
 	return c.Silence(l[0], l[1:])
 }
 
-// stopAny takes `tagma status` at its word: if every group can lose a node, it stops one, and writes
+// stopAny takes `tagma status` at its word: it stops as many nodes as every group can lose, and writes
 // must go on. Unlike other faults it ignores what the run knows about the cluster, such as a damaged
 // suspect. Most turns first cut a link, and mend it only if status objects.
 //
@@ -58,21 +58,45 @@ func (t *turn) stopAny(ctx context.Context) error {
 	if l, third, ok := t.hiddenLink(report); ok && t.random.IntN(4) > 0 {
 		mend := sync.OnceFunc(t.sever(l))
 		defer mend()
-		if _, ok := t.canLoseOne(ctx); ok {
-			return t.writeWithout(ctx, third)
+		if report, ok = t.canLoseOne(ctx); ok {
+			return t.writeWithout(ctx, t.allowedToStop(report, third)...)
 		}
 		mend()
-		if _, err := t.awaitMargin(ctx); err != nil {
+		if report, err = t.awaitMargin(ctx); err != nil {
 			return err
 		}
 	}
-	return t.writeWithout(ctx, pick(t.random, t.site.all()...))
+	return t.writeWithout(ctx, t.allowedToStop(report, pick(t.random, t.site.all()...))...)
+}
+
+// allowedToStop returns a node, and its zone or as many random others as a report allows to stop with it.
+func (t *turn) allowedToStop(r health.Report, first *node) []*node {
+	if zone := zoneOf(first.ID); survives(r, zone) && t.random.IntN(2) == 0 {
+		return t.site.inZone(zone)
+	}
+	others := slices.DeleteFunc(t.site.all(), func(n *node) bool { return n == first })
+	t.random.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	return append(others[:leastMargin(r)-1], first)
+}
+
+// status returns the report of `tagma status`, whatever its exit code.
+func (t *turn) status(ctx context.Context) (r health.Report, _ error) {
+	out := t.tagma(ctx, "status")
+	if err := json.Unmarshal([]byte(out.stdout), &r); err != nil || len(r.Groups) == 0 {
+		return r, errors.Join(errors.New("`tagma status` lists no group"), out.err(), err)
+	}
+	return r, nil
+}
+
+// leastMargin is how many nodes a report with groups allows to stop, whichever they are.
+func leastMargin(r health.Report) int {
+	return slices.MinFunc(r.Groups, func(a, b health.Group) int { return a.CanLose - b.CanLose }).CanLose
 }
 
 // canLoseOne reports whether `tagma status` says so of every group.
-func (t *turn) canLoseOne(ctx context.Context) (r health.Report, ok bool) {
-	err := json.Unmarshal([]byte(t.tagma(ctx, "status").stdout), &r)
-	return r, err == nil && len(r.Groups) > 0 && !slices.ContainsFunc(r.Groups, func(g health.Group) bool { return g.CanLose == 0 })
+func (t *turn) canLoseOne(ctx context.Context) (health.Report, bool) {
+	r, err := t.status(ctx)
+	return r, err == nil && leastMargin(r) > 0
 }
 
 // awaitMargin gives the cluster a short time to get over earlier faults.
@@ -110,23 +134,23 @@ func (t *turn) hiddenLink(r health.Report) (_ health.Link, third *node, ok bool)
 	return health.Link{}, nil, false
 }
 
-// writeWithout stops or kills a node, and requires a series of puts within the timeout of one call.
+// writeWithout stops or kills some nodes, and requires a series of puts within the timeout of one call.
 // A single put would prove little, because a group without a connected quorum still executes a few.
-func (t *turn) writeWithout(ctx context.Context, n *node) error {
-	t.log.Printf("%s: status allows node %v to stop", t.name, n)
-	if t.random.IntN(2) == 0 {
+func (t *turn) writeWithout(ctx context.Context, nodes ...*node) error {
+	t.log.Printf("%s: status allows the nodes %v to stop", t.name, nodes)
+	if n := nodes[0]; t.random.IntN(2) == 0 {
 		if err := n.whileUp(func() error { return n.terminate(ctx) }); err != nil {
 			return errors.Join(err, n.restart(nil))
 		}
 	}
-	return n.restart(func() error {
+	return whileStopped(nodes, func() error {
 		return t.Patience.Require(ctx, model.Margin, "writing after a stop that `tagma status` allowed", func() error {
 			ctx, cancel := context.WithTimeout(ctx, callTimeout)
 			defer cancel()
 			for i := range 4 * bystanders {
 				name := bystanderName(i % bystanders)
 				if _, _, err := t.client.Keyspace(name).Put(ctx, kv.Put{Key: []byte("margin")}); err != nil {
-					return fmt.Errorf("put %d, to %s, without node %v: %w", i+1, name, n, err)
+					return fmt.Errorf("put %d, to %s, without the nodes %v: %w", i+1, name, nodes, err)
 				}
 			}
 			return nil

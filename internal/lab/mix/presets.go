@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/quorum"
 )
 
 // preset fits a run with fixed entries to one purpose. Runs whose seed draws the entries have the zero preset.
@@ -32,6 +33,7 @@ type preset struct {
 
 	records   map[string]string // of entryRestoreSteps
 	skipCases int               // likewise
+	outages   []Outage          // of entryZoneTour
 }
 
 // pacing replaces the fields of an entry.
@@ -50,9 +52,28 @@ const (
 	eventFlipPrefix      = "flips with the outcome: "
 )
 
-func (p *preset) nodes() int    { return cmp.Or(p.nodeCount, founders) }
 func (p *preset) shards() int   { return cmp.Or(p.shardCount, 2) }
 func (p *preset) accounts() int { return cmp.Or(p.accountCount, accounts) }
+
+// zoned reports whether the cluster spans three zones.
+func (o *Options) zoned() bool {
+	return slices.Contains(o.Entries, entryZone) || slices.Contains(o.Entries, entryZoneTour)
+}
+
+func (o *Options) groupSize() quorum.Size {
+	if o.zoned() {
+		return zonedGroupSize
+	}
+	return smallGroupSize
+}
+
+// nodes returns the number of founders. In three zones, they form one group or several, by the seed.
+func (o *Options) nodes() int {
+	if o.nodeCount == 0 && o.zoned() {
+		return pick(source(o.Seed, "nodes"), founders, founders+len(zoneNames))
+	}
+	return cmp.Or(o.nodeCount, founders)
+}
 
 // Flips returns a run that flips so many bits, each in the files of the next node of one group.
 func Flips(count int) Options {
@@ -62,7 +83,7 @@ func Flips(count int) Options {
 	}
 	return Options{
 		Entries: []string{"puts", "histories", "bank", entryFlip},
-		preset: preset{nodeCount: groupSize, onlyFlips: true, required: required,
+		preset: preset{nodeCount: smallGroupSize, onlyFlips: true, required: required,
 			pacing: map[string]pacing{"puts": {8, 5 * time.Millisecond}, "histories": {1, 0}}},
 	}
 }
@@ -93,11 +114,23 @@ func RestoreSteps(records map[string]string, skip int) Options {
 		required: map[string]int{entryRestoreSteps: 1}, records: records, skipCases: skip}}
 }
 
+// Zones returns a run that loses each of three zones in each of some ways, beside applications of every kind.
+func Zones(nodes int, outages []Outage) Options {
+	return Options{
+		Entries:   []string{"puts", "bank", "histories", "snapshots", "leases", "locks", "watches", "subscriptions", entryFleet, "verified", entryEtcd, entryZoneTour},
+		FleetSize: 4,
+		preset: preset{nodeCount: nodes, shardCount: 4, outages: outages, required: map[string]int{entryZoneTour: 1},
+			pacing: map[string]pacing{"histories": {1, time.Second}, "snapshots": {1, time.Second}, "locks": {2, time.Second}, entryFleet: {1, time.Second}}},
+	}
+}
+
 // selected returns the run's entries of a list, as its preset paces them.
 func (o *Options) selected(l list) []entry {
 	list := selected(l, o.Entries)
-	if l == action && slices.Contains(o.Entries, entryRestoreSteps) {
-		list = append(list, restoreStepsEntry)
+	for _, e := range []entry{restoreStepsEntry, zoneTourEntry} {
+		if e.list == l && slices.Contains(o.Entries, e.name) {
+			list = append(list, e)
+		}
 	}
 	for i := range list {
 		e := &list[i]

@@ -148,7 +148,7 @@ func (t *turn) followPlan(ctx context.Context, byHand bool) error {
 	case step == nil && plan.State != "root_lost" || len(plan.Groups) == 0:
 		return nil
 	case plan.State == "root_lost":
-		if lost := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !n.gone() || !slices.Contains(plan.Groups[0].Missing, n.ID) }); step == nil || len(lost) <= 1 {
+		if lost := slices.DeleteFunc(t.site.all(), func(n *node) bool { return !n.gone() || !slices.Contains(plan.Groups[0].Missing, n.ID) }); step == nil || len(lost) <= t.groupSize().Outages() {
 			return errors.New("the first printed step is to wait for the missing nodes, which will return")
 		}
 		return t.rebuildWith(func(ctx context.Context) (string, error) { return t.recoverQuorum(ctx, step) })

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
@@ -19,9 +20,10 @@ import (
 )
 
 const (
-	founders  = 6 // nodes: the fewest with which one group can lose its quorum while another has all its members
-	groupSize = 4
-	accounts  = 200
+	founders       = 6 // nodes: the fewest with which one group can lose its quorum while another has all its members
+	smallGroupSize = 4
+	zonedGroupSize = 6
+	accounts       = 200
 
 	// Directories of a run.
 	clustersDir  = "clusters"
@@ -65,8 +67,14 @@ func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
 			return nil, fmt.Errorf("%w; add --without %s", err, FullDisk)
 		}
 	}
-	flags := []string{"--demo", "--group-size", strconv.Itoa(groupSize), "--set", "view-timeout=2s", "--set", "probe-interval=2s",
+	flags := []string{"--demo", "--group-size", fmt.Sprint(r.groupSize()), "--set", "probe-interval=2s",
 		"--set", fmt.Sprint("table-history=", tableHistory.Seconds(), "s"), "--set", "move-page-bytes=16KiB"}
+	if !r.has(entryZoneTour) { // which measures the pauses that the default gives
+		flags = append(flags, "--set", "view-timeout=2s")
+	}
+	if r.zoned() {
+		flags = append(flags, "--zones", strings.Join(zoneNames, ","))
+	}
 	if r.has(entryUpgrade) {
 		flags = append(flags, "--protocol", strconv.Itoa(r.newest-1))
 		r.outdated.Store(true)

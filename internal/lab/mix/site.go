@@ -40,7 +40,8 @@ type site struct {
 	recovered  atomic.Bool  // a recovery may have condemned groups
 	tainted    atomic.Bool  // the suspect may be faulty
 	full       atomic.Bool  // the disk is full now
-	victim     victim
+	wiped      atomic.Bool  // a zone has lost its disks
+	victims    victims
 	filled     atomic.Bool // the disk has been full, at which a node may stop
 
 	mu     sync.Mutex
@@ -76,10 +77,10 @@ func (r *run) openSite(dir string) (*site, error) {
 	s.suspect = pick(source(r.Seed, "suspect"), s.nodes...)
 	s.tainted.Store(r.lying.Load())
 	r.current.Store(s)
-	if r.has(entryFirewall) || r.slowLinks {
+	if r.has(entryFirewall) || r.slowLinks || r.zoned() {
 		err = c.AddFirewalls()
 	}
-	if err == nil && (r.has(entryCut) || r.has(entryCutLink) || r.has(entryStopAny) || r.has(entryCongest)) {
+	if err == nil && (r.has(entryCut) || r.has(entryCutLink) || r.has(entryStopAny) || r.has(entryCongest) || r.zoned()) {
 		err = c.AddProxies()
 	}
 	if err != nil {
@@ -173,7 +174,7 @@ func (n *node) String() string { return strconv.Itoa(n.ID) }
 func (n *node) restart(meanwhile func() error, flags ...string) (err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.stop()
+	stop(n)
 	if meanwhile != nil {
 		err = meanwhile()
 	}
@@ -181,19 +182,29 @@ func (n *node) restart(meanwhile func() error, flags ...string) (err error) {
 }
 
 // restartAll kills all nodes, calls meanwhile for each that is not lost, and starts those again.
-func (s *site) restartAll(meanwhile func(*node) error) (err error) {
+func (s *site) restartAll(meanwhile func(*node) error) error {
 	nodes := s.all()
+	return whileStopped(nodes, func() (err error) {
+		for _, n := range nodes {
+			if !n.lost.Load() {
+				err = errors.Join(err, meanwhile(n))
+			}
+		}
+		return err
+	})
+}
+
+// whileStopped kills some nodes, calls meanwhile, and starts those that are not lost.
+func whileStopped(nodes []*node, meanwhile func() error) error {
+	nodes = slices.SortedFunc(slices.Values(nodes), func(a, b *node) int { return a.ID - b.ID }) // the order of their locks
 	for _, n := range nodes {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 	}
+	stop(nodes...)
+	err := meanwhile()
 	for _, n := range nodes {
-		n.stop()
-	}
-	for _, n := range nodes {
-		if !n.lost.Load() {
-			err = errors.Join(err, meanwhile(n), n.start(nil))
-		}
+		err = errors.Join(err, n.start(nil))
 	}
 	return err
 }
@@ -218,11 +229,21 @@ func (n *node) lose() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lost.Store(true)
-	n.stop()
+	stop(n)
 }
 
-// stop kills the process, and judges it if it has ended by itself. The caller holds the lock.
-func (n *node) stop() {
+// stop kills the nodes' processes at the same moment. The caller holds their locks.
+func stop(nodes ...*node) {
+	for _, n := range nodes {
+		n.strike()
+	}
+	for _, n := range nodes {
+		n.Stop()
+	}
+}
+
+// strike begins to kill the process, and judges it if it has ended by itself.
+func (n *node) strike() {
 	n.upSince.Store(0)
 	if n.Run == nil {
 		return
@@ -236,7 +257,9 @@ func (n *node) stop() {
 		}
 	}
 	n.site.run.log.Printf("node %v is killed", n)
-	n.Stop()
+	if n.Up() {
+		n.Strike()
+	}
 }
 
 func (n *node) faulty() bool { return n == n.site.suspect && n.site.tainted.Load() }

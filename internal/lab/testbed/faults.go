@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/lab/inject"
@@ -132,6 +133,25 @@ func (c *Cluster) Silence(id int, deaf []int) (end func()) {
 	var ways []*proxy.Way
 	for _, other := range deaf {
 		ways = append(ways, c.Links.Ways(id, other)...)
+	}
+	return inject.Hinder(ways, proxy.Fault{Hole: true})
+}
+
+// Isolate holds back all bytes between some nodes and the other nodes, the clients and the operators,
+// until end is called. No connection breaks. It needs [Cluster.AddFirewalls] and [Cluster.AddProxies].
+func (c *Cluster) Isolate(ids []int) (end func()) {
+	var ways []*proxy.Way
+	for from, row := range c.Links {
+		for to, link := range row {
+			if slices.Contains(ids, from) != slices.Contains(ids, to) {
+				ways = append(ways, &link.There, &link.Back)
+			}
+		}
+	}
+	for id, f := range c.firewalls {
+		if slices.Contains(ids, id) {
+			ways = append(ways, &f.proxy.There, &f.proxy.Back)
+		}
 	}
 	return inject.Hinder(ways, proxy.Fault{Hole: true})
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/inject"
+	"github.com/tagma-db/tagma/internal/lab/proxy"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
@@ -85,6 +86,25 @@ func TestSilenceAffectsOnlyTheChosenLinks(t *testing.T) {
 	check(t, echo(c.Links[0][2].Address(), testenv.Patience()))
 	end()
 	check(t, echo(c.Links[0][1].Address(), testenv.Patience()))
+}
+
+func TestIsolateLeavesOnlyTheLinksWithinEachSide(t *testing.T) {
+	c := proxiedEchoes(t)
+	front, err := proxy.New(nil, c.Nodes[0].Address)
+	check(t, err)
+	c.firewalls = []firewall{{proxy: front}}
+	end := c.Isolate([]int{0, 1})
+	held := []string{front.Address(), c.Links[0][2].Address(), c.Links[2][1].Address()}
+	for i, address := range held {
+		if err := echo(address, 50*time.Millisecond); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("on connection %d, want a timeout, got %v", i, err)
+		}
+	}
+	check(t, echo(c.Links[0][1].Address(), testenv.Patience()))
+	end()
+	for _, address := range held {
+		check(t, echo(address, testenv.Patience()))
+	}
 }
 
 func TestCongestionAndLatencyDelayBothDirections(t *testing.T) {
