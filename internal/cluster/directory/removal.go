@@ -19,7 +19,7 @@ const removalsRow = "X"
 type Removals struct {
 	Enabled     bool   // the setting
 	Convictions uint64 // recorded so far
-	Started     uint64 // removals so far
+	Started     uint64 // statements that have started a removal, or have come too late for that
 	Current     uint64 // the conviction whose seats the planner takes, or 0
 	Nodes       int    // with a standing conviction whose removal has started
 	Spare       codec.Spare
@@ -58,9 +58,7 @@ func ParseRemoveLiars(value string) (enabled bool, _ error) {
 // EnableRemovals changes the setting. Changes of members that are under way finish.
 func (d *Directory) EnableRemovals(enabled bool) {
 	r := d.Removals()
-	if r.Enabled = enabled; !enabled {
-		r.Current = 0
-	}
+	r.Enabled = enabled
 	d.put(removalsRow, &r)
 }
 
@@ -150,33 +148,36 @@ func (s *Snapshot) Removal(x *Conviction) RemovalState {
 func (s *Snapshot) canRemove(x *Conviction) bool {
 	return slices.ContainsFunc(s.ForfeitedSeats(x), func(g *Group) bool {
 		up := slices.DeleteFunc(slices.Clone(g.Seats.Nodes), func(id int) bool { return s.Nodes[id].DownSince != 0 })
-		if g.Condemned() || len(up) < g.Seats.Size().Quorum() {
-			return false
-		}
-		return g.Want != nil && !slices.Contains(g.Want, x.Node) || slices.ContainsFunc(s.Nodes, func(n *Node) bool {
+		return g.Replaces(x.Node) || !g.Condemned() && len(up) >= g.Seats.Size().Quorum() && slices.ContainsFunc(s.Nodes, func(n *Node) bool {
 			return n.State == Active && n.DownSince == 0 && (n.Eligible || g.ID != 0) &&
 				!slices.Contains(g.Seats.Nodes, n.ID) && !s.Convicted(n.ID) && s.Supports(n)
 		})
 	})
 }
 
+// Replaces reports whether the group is on its way to members among which a node is not.
+func (g *Group) Replaces(node int) bool {
+	return !g.Condemned() && g.Want != nil && !slices.Contains(g.Want, node)
+}
+
 // Expelled reports whether the running removal takes a node's seat in a group.
 func (s *Snapshot) Expelled(node int, group uint64) bool {
 	x := s.Conviction(s.Removals.Current)
-	return x != nil && x.Node == node && x.Takes(group)
+	return s.Removals.Enabled && x != nil && x.Node == node && x.Takes(group)
 }
 
 // StartRemoval makes a conviction the current one. A correct member of group 0 has found it due since the last
-// start, so the limit holds. The operators may have acted since.
+// start, so the limit holds. But the operators may have acted since, or a stalled removal may have gone on.
 func (d *Directory) StartRemoval(id uint64) {
 	r, x := d.Removals(), d.Conviction(id)
-	if !r.Enabled || !x.Stands() {
+	r.Started++ // in any case, so that the votes are used up
+	if d.put(removalsRow, &r); !r.Enabled || !x.Stands() || d.replacing(d.Conviction(r.Current)) {
 		return
 	}
 	if !removalStarted(d.StandingConvictions(x.Node)) {
 		r.Nodes++
 	}
-	r.Started, r.Current, x.RemovalSince = r.Started+1, id, cmp.Or(x.RemovalSince, d.now)
+	r.Current, x.RemovalSince = id, cmp.Or(x.RemovalSince, d.now)
 	d.put(removalsRow, &r)
 	d.put(convictionRow(id), x)
 	if x.TakesAllSeats() {
@@ -186,4 +187,12 @@ func (d *Directory) StartRemoval(id uint64) {
 	}
 	d.voidPlans()
 	d.unsettle()
+}
+
+// replacing reports whether a seat that a conviction takes is changing hands. x may be nil.
+func (d *Directory) replacing(x *Conviction) bool {
+	return x != nil && slices.ContainsFunc(d.Node(x.Node).Groups, func(id uint64) bool {
+		g := d.Group(id)
+		return x.Takes(id) && slices.Contains(g.Seats.Nodes, x.Node) && g.Replaces(x.Node)
+	})
 }

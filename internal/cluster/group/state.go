@@ -28,12 +28,12 @@ const (
 	rowTimeline   = 0x18 // this and the next two exist from protocol 3 on
 	rowFloors     = 0x19
 	rowPace       = 0x1a
-	rowRotations  = 0x1b // node 8: its rotationRequest, in group 0 from protocol 6 on
 	rowPage       = 0x20 // page 8: not yet acknowledged or, at the target, not yet imported
 	rowDirty      = 0x21 // key of a row that changed after it was copied: its size
 	rowPartial    = 0x22 // the pages so far of a chunk that takes several
 	rowDebt       = 0x23 // keyspace hash 32 | client 32: bytes
 	rowMoveEnd    = 0x24
+	rowRotations  = 0x31 // node 8: its rotationRequest, in group 0 from protocol 6 on
 )
 
 // Env is what the state sees of its replica. Outside a slot it is only read.
