@@ -24,6 +24,7 @@ import (
 //	Rehearsal bool                  // no client follows to the new cluster
 //	Nodes     []client.GenesisNode  // address, zone and organisation of each new node; nil keeps the old ones. An old address keeps its labels and restrictions
 //	Ineligible []string             // addresses of further new nodes that may not join group 0
+//	Pardoned  []string              // addresses of convicted hosts that may be nodes of the new cluster
 //	Revisions Revisions             // how far they jump; the same with Propose and with Proposals
 //	Anchor    *client.TrustAnchor   // unless nil, Restore refuses a backup that was not taken after it
 //	Identities []string             // files with the age keys for an encrypted backup
@@ -110,7 +111,7 @@ type Revisions = recovery.Revisions
 // Its methods are:
 //
 //	Complete() bool         // the survivors had every acknowledged write, unless one was faulty
-//	Intact() int            // survivors that are still members and have an undamaged WAL
+//	Intact() int            // survivors that are still members, are not convicted, and have an undamaged WAL
 //	Known() pbft.Seq        // highest slot that a survivor knows of; those above State are lost
 //	Protocol() int          // protocol version of the state
 //	Give(dir string) error  // copies a state from Salvage or OpenBackup into a directory from Create
@@ -135,6 +136,7 @@ type LostData = loss.Item
 //	Known    pbft.Seq  // highest slot in its WAL
 //	Replaced bool      // another node has its place in Salvaged.Members
 //	Damaged  bool      // its WAL is corrupt, and may have had more
+//	Convicted bool     // it has lied, so only what others have signed in its WAL counts
 type Survivor = workcopy.Survivor
 
 // GroupState is the state of one group in a backup or a recovery. Its fields are the

@@ -74,6 +74,7 @@ type Conviction struct {
 	ID      uint64 // rises by one, from 1
 	Cluster wire.Digest
 	Offence
+	Address    string      // that the node had
 	Time       int64       // agreed time at which group 0 ordered it
 	Proof      wire.Digest // SHA-256 of the encoded LieProof
 	ProofBytes int
@@ -88,7 +89,7 @@ type Conviction struct {
 
 // Offence says who has lied, how, and in which group.
 type Offence struct {
-	Node   int
+	Node   int            // FormerNode if the lie was told in a cluster from which this one was recovered
 	Key    auth.PublicKey // that signed the lie
 	Charge pbft.Charge
 	Group  uint64
@@ -104,7 +105,7 @@ func (x *Conviction) Code(c *codec.Coder) {
 	codec.Numbers(c, &x.Time, &x.RemovalSince, &x.EndedAt)
 	codec.Hash(&x.Proof, c)
 	codec.Enum(c, &x.Ending, endingEnd)
-	c.Text(&x.Cause)
+	c.Text(&x.Cause, &x.Address)
 	x.Spare.Code(c)
 }
 
@@ -146,6 +147,11 @@ func (d *Directory) StandingConvictions(node int) (list []*Conviction) {
 
 // Convicted reports whether a node has a standing conviction.
 func (d *Directory) Convicted(node int) bool { return d.peek(standingRow(node)) != nil }
+
+// Forfeits is Snapshot.Forfeits.
+func (d *Directory) Forfeits(node int, group uint64) bool {
+	return slices.ContainsFunc(d.StandingConvictions(node), func(x *Conviction) bool { return x.Takes(group) })
+}
 
 // ProofOf returns the encoded LieProof of a conviction, or nil.
 func (d *Directory) ProofOf(id uint64) (proof []byte) {
@@ -199,7 +205,7 @@ func (d *Directory) Convict(p *LieProof) error {
 		return err
 	}
 	raw := codec.Encode(p)
-	x := &Conviction{Cluster: p.Cluster(), Offence: offence, Time: d.now, Proof: p.Digest(), ProofBytes: len(raw)}
+	x := &Conviction{Cluster: p.Cluster(), Offence: offence, Address: d.Node(offence.Node).Address, Time: d.now, Proof: p.Digest(), ProofBytes: len(raw)}
 	d.store.Set(proofKey(x.Proof), raw)
 	d.Note(EventConviction, "Node %d was convicted of lying in group %d: %s. It gets no new seat, and cannot rotate its key.", x.Node, x.Group, chargeTexts[x.Charge])
 	d.AddConviction(x)

@@ -1,10 +1,17 @@
 package directory
 
+// FormerNode is the Offence.Node of an inherited conviction. A recovered cluster numbers its nodes again, so the
+// old ID would name another host.
+const FormerNode = -1
+
 // Inheritance is what the first directory of a recovered cluster takes from the old one's rows. A genesis cannot
 // name it, because clients of earlier releases must be able to read that.
 type Inheritance struct {
 	tail  policyTail
 	hosts map[string]formerHost // by address
+
+	removeLiars bool
+	convictions []*Conviction // oldest first
 }
 
 // formerHost is what operators had decided about the node at one address.
@@ -25,6 +32,16 @@ func (d *Directory) Inheritance() *Inheritance {
 			x.hosts[n.Address] = formerHost{d.Capacity(id).Units, n.Drained()}
 		}
 	}
+	removals := d.Removals()
+	x.removeLiars = removals.Enabled
+	for id := range removals.Convictions {
+		if old := d.Conviction(id + 1); old != nil { // operators may have accepted the loss of a damaged row
+			x.convictions = append(x.convictions, old)
+			if old.Stands() {
+				old.Address = d.Node(old.Node).Address
+			}
+		}
+	}
 	return x
 }
 
@@ -37,9 +54,11 @@ func (d *Directory) Inherit(x *Inheritance) {
 	if x == nil {
 		return
 	}
+	listed := map[string]bool{}
 	for id := range d.Head().NextNode {
 		n := d.Node(id)
 		host := x.hosts[n.Address]
+		listed[n.Address] = true
 		if host.units != 0 {
 			d.put(capacityRow(id), &Capacity{Units: host.units})
 		}
@@ -52,4 +71,22 @@ func (d *Directory) Inherit(x *Inheritance) {
 		p.BalanceFloor, p.shardSettings = x.tail.BalanceFloor, x.tail.shardSettings
 		d.putPolicy(p)
 	}
+	d.EnableRemovals(x.removeLiars)
+	for _, old := range x.convictions {
+		d.inheritConviction(*old, listed[old.Address])
+	}
+}
+
+// inheritConviction keeps a record of the old cluster. The operators have signed a genesis that lacks the convicted
+// host, or that lists it with a new key because they have pardoned it. Either ends the conviction.
+func (d *Directory) inheritConviction(x Conviction, listed bool) {
+	if x.Stands() {
+		x.Ending, x.EndedAt = EndedByRemoval, d.now
+		if listed {
+			x.Ending, x.Cause = EndedByPardon, "kept in a recovered cluster"
+		}
+		d.Note(EventConviction, "The conviction of the former cluster's node %d has ended, because the operators have %s it.", x.Node, x.Ending)
+	}
+	x.Node = FormerNode
+	d.AddConviction(&x)
 }

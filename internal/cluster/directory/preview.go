@@ -32,6 +32,17 @@ func (s *Snapshot) edit(store Memory, now int64) *Directory {
 	for _, r := range s.Recoveries {
 		d.put(recoveryRow(r.Group), r)
 	}
+	if s.Removals.Enabled || s.Removals.Convictions > 0 {
+		d.put(removalsRow, &s.Removals)
+	}
+	for _, x := range s.Convictions() {
+		d.put(convictionRow(x.ID), x)
+	}
+	for id, standing := range s.standing {
+		if standing != nil {
+			d.put(standingRow(id), standing)
+		}
+	}
 	for _, o := range s.Head.Operators {
 		d.put(KeyRow(o.Key), &KeyUse{Role: OperatorKey})
 	}

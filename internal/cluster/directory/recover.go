@@ -184,7 +184,7 @@ func (r *Recovery) checkSurvivors(g *Group) error {
 // other nodes serves again before they are replaced.
 func (r *Recovery) checkMembers(d *Directory, old *Group) error {
 	size := quorum.Size(d.Head().GroupSize)
-	vacant := slices.DeleteFunc(slices.Clone(r.Members), func(id int) bool { return !r.Gone(old, d.Node(id)) || d.Node(id).State == Removed })
+	vacant := slices.DeleteFunc(slices.Clone(r.Members), func(id int) bool { return !r.Gone(old, d.Node(id)) || d.Node(id).State == Removed || d.Convicted(id) })
 	if len(r.Members) != int(size) || len(r.Members)-len(vacant) < size.Quorum() {
 		return fmt.Errorf("the replacement of group %d needs %d members, of which %d are not destroyed", old.ID, size, size.Quorum())
 	}
@@ -196,12 +196,18 @@ func (x *Concessions) Gone(old *Group, n *Node) bool {
 	return (&Refound{Destroyed: x.Destroyed}).Gone(old, n)
 }
 
-// Basis identifies all in the directory that the rebuilt state depends on.
-func (r *Recovery) Basis(g *Group, policy *Policy) wire.Digest {
+// Basis identifies all in the directory that the rebuilt state depends on. forfeits is Snapshot.Forfeits: the log
+// of a convicted survivor does not show that no write is lost.
+func (r *Recovery) Basis(g *Group, policy *Policy, forfeits func(node int, group uint64) bool) wire.Digest {
 	var w wire.Writer
 	w.U64(r.Attempt)
 	w.U64(policy.Number)
 	w.Bool(g.Orders.Move.Undecided())
+	for _, id := range r.Survivors {
+		if forfeits(id, g.ID) {
+			w.U64(uint64(id))
+		}
+	}
 	return sha256.Sum256(codec.Append(w.B, &g.Ranges))
 }
 
@@ -302,7 +308,7 @@ func (d *Directory) Attest(member auth.PublicKey, a *Attestation, v auth.Verifie
 		return fmt.Errorf("group %d is not being recovered", a.Group)
 	case use.Role != NodeKey || use.Retired || !slices.Contains(r.Members, use.Node) || r.Gone(old, d.Node(use.Node)):
 		return fmt.Errorf("this key does not rebuild group %d", a.Group)
-	case a.Basis != r.Basis(old, d.Policy()):
+	case a.Basis != r.Basis(old, d.Policy(), d.Forfeits):
 		return errors.New("the state was built for an earlier directory")
 	}
 	x := &Refound{Group: old.ID, Successor: old.Successor, Nodes: r.Members, Base: a.Base, Ranges: a.Ranges, Empty: a.Empty,
@@ -316,6 +322,9 @@ func (d *Directory) Attest(member auth.PublicKey, a *Attestation, v auth.Verifie
 	}
 	if at := slices.IndexFunc(r.Members, func(id int) bool { return d.Node(id).State == Removed }); at >= 0 {
 		return fmt.Errorf("node %d has been removed; run `tagma recover` again", r.Members[at])
+	}
+	if at := slices.IndexFunc(r.Members, d.Convicted); at >= 0 {
+		return fmt.Errorf("node %d has been convicted of lying; run `tagma recover` again", r.Members[at])
 	}
 	return d.atomically(func() error {
 		d.unsettle()

@@ -22,6 +22,9 @@ func (c *Copy) Stored() Memory {
 // EndKey is the first byte of the keys of a Store that follow the directory, which are those of its history.
 const EndKey = spaceEvents
 
+// ProofsKey is the first byte of the keys that follow the history, which are those of the proofs of convictions.
+const ProofsKey = spaceProofs
+
 // RootChanged returns the last version that has changed the policy or the row of group 0.
 func (c *Copy) RootChanged() uint64 {
 	return max(c.rows[PolicyRow].Version, c.rows[GroupRow(0)].Version)

@@ -28,8 +28,8 @@ func Guess(c *directory.Copy, yield func(value []byte)) {
 // must also have the same policy and orders, or the later slots would not execute as they did.
 func Mend(e *Env, k *loss.Keyspace, summary directory.Summary, c *directory.Copy) (_ directory.Summary, rebuilt bool, _ error) {
 	d := k.Damage
-	if d.Touches([]byte{directory.EndKey}, nil) {
-		k.Clear([]byte{directory.EndKey}, nil)
+	if d.Touches([]byte{directory.EndKey}, []byte{directory.ProofsKey}) { // unlike the history, each proof is whole by itself
+		k.Clear([]byte{directory.EndKey}, []byte{directory.ProofsKey})
 	}
 	needsDirectory := e.Epoch.Config.Group == 0 && d.Touches([]byte{directory.FirstKey}, []byte{directory.EndKey})
 	var r record

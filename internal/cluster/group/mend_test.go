@@ -23,3 +23,16 @@ func TestMendRefusesRowsThatNothingCanReplace(t *testing.T) {
 		}
 	}
 }
+
+func TestDamagedHistoryCostsNoProof(t *testing.T) {
+	e := &Env{Control: storage.NewMemRows(), Epoch: directory.Epoch{Config: &pbft.Config{}}}
+	event, proof := []byte{directory.EndKey, 2}, []byte{directory.ProofsKey, 2}
+	e.Control.Set(event, []byte("event"))
+	e.Control.Set(proof, []byte("proof"))
+	lost := []loss.Row{{Key: []byte{directory.EndKey, 1}}, {Key: []byte{directory.ProofsKey, 1}}}
+	_, _, err := Mend(e, &loss.Keyspace{Rows: e.Control, Damage: loss.Damage{Rows: lost}, Pause: func() {}}, directory.Summary{}, nil)
+	_, hasEvent := e.Control.Get(event)
+	if _, hasProof := e.Control.Get(proof); err != nil || hasEvent || !hasProof {
+		t.Errorf("the event is kept: %t; the proof: %t; %v", hasEvent, hasProof, err)
+	}
+}

@@ -152,7 +152,7 @@ func (s *State) found(e *Env) {
 		inherited = s.edit(e).Inheritance()
 	}
 	e.Control.Scan([]byte{rowRetired}, nil, func(key, _ []byte) bool {
-		if s.Group == 0 && directory.InHistory(key) { // it outlives a restore
+		if s.Group == 0 && (directory.InHistory(key) || directory.InProofs(key)) { // they outlive a restore
 			return true
 		}
 		if stale = append(stale, bytes.Clone(key)); key[0] == rowRetired {

@@ -101,7 +101,9 @@ func describeRebuilds(s *directory.Snapshot, r *directory.Recovery, reports []*c
 		}
 	}
 	g, weak, needed := s.Group(r.Group), quorum.Size(len(r.Members)).Weak(), r.Needed(s.Protocol())
-	switch {
+	switch liar := slices.IndexFunc(r.Members, s.Convicted); {
+	case liar >= 0:
+		return "", advice.Refuse("run `tagma recover` again, which chooses another", "group %d stays condemned, because its new member, node %d, has been convicted of lying", r.Group, r.Members[liar])
 	case count[control.RebuildEmpty] >= weak:
 		return "", advice.Refuse(fmt.Sprintf("use a backup with `tagma recover group %d --backup`, or repeat the command with --accept-empty --accept-loss", r.Group),
 			"group %d stays condemned, because %w%s", r.Group, directory.ErrEmpty, damage)

@@ -32,6 +32,11 @@ func (i *Impact) warn(format string, args ...any) {
 // Rebuild compares a cluster with the one that a restore or a recovery founds.
 func (i *Impact) Rebuild(before *directory.Snapshot, x *directory.Rebuild) {
 	i.compareGroups(membersOf(before, before.LiveGroups()...), rebuiltMembers(x))
+	for _, n := range before.Nodes {
+		if before.Convicted(n.ID) && slices.ContainsFunc(x.Nodes, func(kept directory.Identity) bool { return kept.Address == n.Address }) {
+			i.warn("Node %d at %s is convicted of lying. The new cluster has a node at that address, which pardons it.", n.ID, n.Address)
+		}
+	}
 	i.CompareOperators(before.Head, &directory.Head{Operators: x.Operators, Threshold: x.Threshold})
 }
 

@@ -3,12 +3,15 @@ package recovercmd
 import (
 	"fmt"
 	"math/bits"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -33,7 +36,7 @@ func TestLossIsToldForEverySetOfSurvivors(t *testing.T) {
 		for id := range n {
 			g.Seats.Nodes = append(g.Seats.Nodes, id)
 		}
-		if loss := lossOf(g, nil); loss != lossAll {
+		if loss := lossOf(g, nil, nil); loss != lossAll {
 			t.Errorf("without any of %d members, the plan loses %s", n, loss)
 		}
 		for set := uint(1); set < 1<<n; set++ {
@@ -44,7 +47,7 @@ func TestLossIsToldForEverySetOfSurvivors(t *testing.T) {
 					ids, s.Survivors = append(ids, id), append(s.Survivors, &node.Survivor{Node: id})
 				}
 			}
-			if loss := lossOf(g, ids); loss != map[bool]string{false: lossNone, true: lossRecent}[lossy] {
+			if loss := lossOf(g, ids, nil); loss != map[bool]string{false: lossNone, true: lossRecent}[lossy] {
 				t.Fatalf("with nodes %v of %d, the plan loses %s", ids, n, loss)
 			}
 			var told strings.Builder
@@ -58,5 +61,51 @@ func TestLossIsToldForEverySetOfSurvivors(t *testing.T) {
 				t.Fatalf("with nodes %v of %d, the command says: %s", ids, n, text)
 			}
 		}
+	}
+}
+
+func TestPlanNeitherSeatsNorTrustsAConvictedNode(t *testing.T) {
+	for _, c := range []struct {
+		charge pbft.Charge
+		group  uint64
+		loss   string
+	}{{pbft.ChargeEquivocation, 0, lossRecent}, {pbft.ChargeDiverged, 1, lossRecent}, {pbft.ChargeDiverged, 0, lossNone}} {
+		s := directorytest.Convicted(cluster(7), 3, c.charge, c.group)
+		p, err := planFor(s, []int{5, 6}, destroyed(5, 6))
+		if err != nil {
+			t.Fatal(err)
+		}
+		g := p.groups[0]
+		if g.Loss != c.loss || slices.Contains(g.Members, 3) || !slices.Equal(g.Survivors, []int{3, 4}) || strings.Contains(p.text(), "convicted") != (c.loss != lossNone) {
+			t.Errorf("%+v: the plan is %s", c, p.text())
+		}
+		if _, err := s.Preview(p.command(everyGroup), 1); err != nil {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestPlanReplacesAMemberThatIsConvictedMeanwhile(t *testing.T) {
+	s, down := cluster(6), []int{4, 5}
+	p, err := planFor(s, down, destroyed(down...))
+	if err == nil {
+		s, err = s.Preview(p.command(everyGroup), 1)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err = planFor(directorytest.Convicted(s, 0, pbft.ChargeEquivocation, 0), down, directory.Concessions{})
+	if err != nil || p.groups[0].UnderWay || slices.Contains(p.groups[0].Members, 0) {
+		t.Errorf("the plan is %+v: %v", p, err)
+	}
+}
+
+// Nodes 0 and 1 share a zone.
+func TestPlanPutsTheZonesBeforeTheSurvivors(t *testing.T) {
+	s := cluster(8)
+	s.Node(5).Zone = s.Node(4).Zone
+	p, err := planFor(s, []int{6, 7}, destroyed(6, 7))
+	if err != nil || !slices.Equal(p.groups[0].Members, []int{4, 0, 2, 3}) {
+		t.Errorf("the plan is %+v: %v", p, err)
 	}
 }

@@ -28,11 +28,19 @@ func (r *NewCluster) nameNodes(to *node.NewCluster) (err error) {
 		}
 		to.Nodes[at].Organisation = name
 	}
-	ineligible, err := parseNodes(r.ineligible...)
-	for _, n := range ineligible {
-		to.Ineligible = append(to.Ineligible, n.Address)
+	if to.Ineligible, err = parseAddresses(r.ineligible); err != nil {
+		return err
 	}
+	to.Pardoned, err = parseAddresses(r.pardoned)
 	return err
+}
+
+func parseAddresses(texts []string) (addresses []string, _ error) {
+	nodes, err := parseNodes(texts...)
+	for _, n := range nodes {
+		addresses = append(addresses, n.Address)
+	}
+	return addresses, err
 }
 
 func parseNodes(members ...string) ([]client.GenesisNode, error) {

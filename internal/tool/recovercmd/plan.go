@@ -26,6 +26,7 @@ type groupPlan struct {
 	Nodes     []int           `json:"nodes"`
 	Missing   []int           `json:"missing"`   // present or next members that do not answer
 	Survivors []int           `json:"survivors"` // those whose data is used
+	Convicted []int           `json:"convicted"` // survivors that have lied, so that their logs rule out no loss
 	Members   []int           `json:"members"`   // of the new group
 	Loss      string          `json:"loss"`
 	UnderWay  bool            `json:"under_way"` // the cluster is rebuilding it on these terms
@@ -145,7 +146,7 @@ func (p *planner) survey(g *directory.Group, destroyed []int) groupPlan {
 	x := planOf(p.directory, g, without(g.Voters(), left), without(left, p.leftOut(g)))
 	// The next members may have nothing. A node that only rotates its key keeps the old one until the group is condemned.
 	if !g.Condemned() || r != nil && r.AcceptLoss {
-		x.loses(p.directory, lossOf(g, within(x.Survivors, p.present.Of(g.Seats))))
+		x.loses(p.directory, lossOf(g, within(x.Survivors, p.present.Of(g.Seats)), x.Convicted))
 	}
 	return x
 }
@@ -153,7 +154,8 @@ func (p *planner) survey(g *directory.Group, destroyed []int) groupPlan {
 // planOf describes a group that has no new members yet.
 func planOf(s *directory.Snapshot, g *directory.Group, missing, survivors []int) groupPlan {
 	x := groupPlan{Group: g.ID, Share: float64(g.Ranges.Size()) / directory.Space, Nodes: g.Seats.Nodes, Missing: missing, Survivors: survivors, Members: []int{}}
-	x.loses(s, lossOf(g, survivors))
+	x.Convicted = slices.DeleteFunc(append([]int{}, survivors...), func(id int) bool { return !s.Forfeits(id, g.ID) })
+	x.loses(s, lossOf(g, survivors, x.Convicted))
 	return x
 }
 
@@ -166,8 +168,8 @@ func (x *groupPlan) loses(s *directory.Snapshot, loss string) {
 }
 
 // lossOf says what a group can lose if the survivors' logs are intact.
-func lossOf(g *directory.Group, survivors []int) string {
-	switch gone := len(without(g.Seats.Nodes, survivors)); {
+func lossOf(g *directory.Group, survivors, convicted []int) string {
+	switch gone := len(without(g.Seats.Nodes, without(survivors, convicted))); {
 	case salvage.EnoughLogs(g.Seats.Size(), len(g.Seats.Nodes)-gone), !salvage.MayHoldData(g):
 		return lossNone
 	case len(survivors) > 0:
@@ -187,12 +189,12 @@ func (p *planner) place(g *directory.Group, x *groupPlan, needs *directory.Conce
 			"a new group needs %d running members, and only %d nodes can be", size.Quorum(), running)
 	}
 	r := s.Recovery(g.ID)
-	if r != nil && len(r.Members) == int(size) && len(r.Members)-len(without(r.Members, candidates)) == running {
+	if r != nil && len(r.Members) == int(size) && len(r.Members)-len(without(r.Members, candidates)) == running && !slices.ContainsFunc(r.Members, s.Convicted) {
 		x.Members = r.Members // they keep what they have fetched
 	}
 	x.Members = p.seating.Fill(x.Members, candidates, x.Survivors)
 	for _, id := range slices.Concat(x.Missing, needs.Destroyed) {
-		if n := s.Node(id); len(x.Members) < int(size) && !slices.Contains(x.Members, id) && (n.State == directory.Active || n.State != directory.Removed && needs.Gone(g, n)) {
+		if n := s.Node(id); len(x.Members) < int(size) && !slices.Contains(x.Members, id) && !s.Convicted(id) && (n.State == directory.Active || n.State != directory.Removed && needs.Gone(g, n)) {
 			x.Members = append(x.Members, id)
 		}
 	}

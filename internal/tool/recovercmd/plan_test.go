@@ -50,7 +50,7 @@ func TestPlanTakesNothingThatWasNotGiven(t *testing.T) {
 		{nodes: 8, down: []int{6, 7}, given: destroyed(6, 7), members: []int{4, 5, 0, 2}},
 		{nodes: 8, down: []int{6, 7}, given: destroyed(7), members: []int{4, 5, 0, 2}},
 		{nodes: 8, down: []int{6, 7}, given: destroyed(6, 7), leftOut: []int{4}, members: []int{5, 0, 2, 3}, refusal: "may lose acknowledged writes"},
-		{nodes: 8, down: []int{4, 5, 6, 7}, given: directory.Concessions{Destroyed: []int{4, 5, 6, 7}, AcceptLoss: true}, members: []int{0, 2, 3, 1}, refusal: "no member of group 1 survives"},
+		{nodes: 8, down: []int{4, 5, 6, 7}, given: directory.Concessions{Destroyed: []int{4, 5, 6, 7}, AcceptLoss: true}, members: []int{0, 2, 1, 3}, refusal: "no member of group 1 survives"},
 		{nodes: 5, down: []int{3, 4}, given: destroyed(3, 4), members: []int{1, 2, 0, 3}},
 	} {
 		s := cluster(c.nodes)

@@ -29,6 +29,9 @@ func row(name, text string) string { return fmt.Sprintf("  %-9s %s\n", name, tex
 // rows says what a group has lost, and what it can lose.
 func (g groupPlan) rows(losses map[string]string) string {
 	text := row("missing", nodeList(g.Missing)) + row("holds", describeHoldings(g.Holds)) + row("can lose", losses[g.Loss])
+	if len(g.Convicted) > 0 {
+		text += row("", "convicted of lying, so that only signed data counts: "+nodeList(g.Convicted))
+	}
 	if g.PartialTransactions {
 		text += row("", health.HalfTransactions)
 	}

@@ -43,7 +43,7 @@ type NewCluster struct {
 	given    []string // the flags of `recover quorum`, which the command after a dry run repeats
 
 	rehearsal, acceptOperators, acceptDamage bool
-	organisations, ineligible                []string
+	organisations, ineligible, pardoned      []string
 
 	Propose          string
 	Parts, Proposals []string
@@ -55,6 +55,7 @@ type NewCluster struct {
 const ApprovalHelp = `Operators, threshold, settings and clients are those of the recovered state. Applications
 keep their keys, and follow to the new cluster unless it is made with --rehearsal.
 A node at an old address keeps that host's zone, organisation and restrictions.
+A host that is convicted of lying is left out.
 If the threshold is above 1, add --propose FILE, have the operators run tagma proposal
 sign, and repeat the command with --proposal FILE. With --part, the new nodes are made
 with tagma keygen node, and each owner names its own with --proposal FILE --dir NODE-DIR.`
@@ -67,6 +68,7 @@ func (r *NewCluster) ApprovalFlags(cmd *cobra.Command) {
 	f.BoolVar(&r.acceptOperators, "accept-operators", false, "let a removed operator or a lower threshold return")
 	f.StringArrayVar(&r.organisations, "organisation", nil, "`HOST[:PORT]=NAME` gives a new node of --node its organisation; may be repeated")
 	f.StringArrayVar(&r.ineligible, "ineligible", nil, "`HOST[:PORT]` of a new node that may not join group 0; may be repeated")
+	f.StringArrayVar(&r.pardoned, "pardon", nil, "`HOST[:PORT]` of a convicted node that you have repaired or reinstalled, and that may hold data again; may be repeated")
 	f.StringVar(&r.Propose, "propose", "", "write the new cluster's unsigned proposal to this new `file`")
 	f.StringArrayVar(&r.Parts, "part", nil, "with --propose, the `file` with a new node's public part; repeat for each")
 	f.StringArrayVar(&r.Proposals, "proposal", nil, "install the cluster of this signed proposal `file` in --dir; repeat for separately signed copies")
@@ -225,12 +227,14 @@ type survivorEntry struct {
 	Epoch    uint64 `json:"epoch"`
 	Executed uint64 `json:"executed"`
 	Known    uint64 `json:"known"`
+
+	Convicted bool `json:"convicted,omitempty"`
 }
 
 func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Genesis) error {
 	list := make([]survivorEntry, len(s.Survivors))
 	for i, x := range s.Survivors {
-		list[i] = survivorEntry{x.Dir, x.Node, x.Epoch, uint64(x.Executed), uint64(x.Known)}
+		list[i] = survivorEntry{x.Dir, x.Node, x.Epoch, uint64(x.Executed), uint64(x.Known), x.Convicted}
 	}
 	lost := s.Genesis.ID()
 	if p.JSON() {
@@ -289,6 +293,11 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 func (p *Program) tellLoss(s *node.Salvaged, rehearsal bool) error {
 	if known := s.Known(); known > s.State.Seq {
 		p.Notice("WARNING: these nodes saw slots up to %d but cannot recover those above %d: writes acknowledged there are LOST", known, s.State.Seq)
+	}
+	for _, x := range s.Survivors {
+		if x.Convicted {
+			p.Notice("node %d is convicted of lying, so only signed data in %s is used, and its log does not count", x.Node, x.Dir)
+		}
 	}
 	for _, sentence := range s.LostItems {
 		p.Notice("WARNING: %s", sentence)

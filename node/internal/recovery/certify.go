@@ -26,6 +26,7 @@ import (
 //  1. vouchedFor accepts the newest state if f+1 of the replicas have it, so that a correct one is among them,
 //     and the rows of one pass their check. If fewer than f+1 directories were given, it accepts a state that
 //     all of them have. It reports that as unproven, unless a certificate covers it or no slot has executed.
+//     A replica that is convicted of lying never counts as having a state.
 //  2. Otherwise certify ignores what the replicas claim. It replays a replica to the newest checkpoint that a
 //     quorum has signed, and compares its rows with that checkpoint's root. If they differ, or another replica may
 //     reach a newer checkpoint, it tries the next one, and in the end the empty state, if the logs begin there. It
@@ -95,7 +96,7 @@ func vouchedFor(newest *replica, replicas []*replica, logs *salvage.Logs) (_ *re
 	_, members := newest.store.Remains.Epoch()
 	equal := slices.DeleteFunc(slices.Clone(replicas), func(r *replica) bool {
 		_, others := r.store.Remains.Epoch()
-		return r.report.Executed != newest.report.Executed || r.root != newest.root || others.Digest() != members.Digest()
+		return r.report.Convicted || r.report.Executed != newest.report.Executed || r.root != newest.root || others.Digest() != members.Digest()
 	})
 	weak := logs.Last().Config.Size().Weak()
 	if len(equal) < min(len(replicas), weak) {

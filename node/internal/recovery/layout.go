@@ -21,7 +21,7 @@ import (
 // or a whole group into one zone:
 //
 //  1. The hosts are those that the operator names, or else the old cluster's.
-//  2. Each takes its zone, organisation and restrictions from the newest record of its address.
+//  2. Each takes its zone, organisation and restrictions from the newest record of its address. A convicted one is left out.
 //  3. The planner deals out the seats.
 //  4. The members of group 0 get the first IDs, as a genesis requires.
 //
@@ -46,6 +46,8 @@ type layout struct {
 	hosts []newHost // by ID, once arrange has returned
 	seats [][]int   // by live group of the state
 	notes []string
+
+	convicted []string // the addresses that were left out for that
 }
 
 func (l *layout) note(format string, args ...any) {
@@ -65,7 +67,7 @@ func (s firstState) layOut(to NewCluster) (*layout, error) {
 	if !l.named {
 		l.hosts = s.formerHosts()
 	}
-	if err := l.restrict(to); err != nil {
+	if err := cmp.Or(l.excludeConvicted(to.Pardoned), l.restrict(to)); err != nil {
 		return nil, err
 	}
 	if err := l.arrange(); err != nil {
@@ -196,7 +198,10 @@ func (l *layout) arrange() error {
 	groups, size := l.state.Directory.LiveGroups(), l.groupSize()
 	least := (len(groups)*size + maxRestoredSeats - 1) / maxRestoredSeats
 	l.dropDrained(size, least)
-	const next = "name more nodes, with --node or --part for every node of the new cluster"
+	next := "name more nodes, with --node or --part for every node of the new cluster"
+	if len(l.convicted) > 0 {
+		next += "; " + l.convicted[0] + " is convicted of lying and was left out, so " + pardonAdvice(l.convicted[0])
+	}
 	switch nodes, eligible := len(l.hosts), l.count(newHost.joinsGroupZero); {
 	case nodes < size:
 		return advice.Refuse(next, "the groups have %d replicas each, and there are only %d nodes", size, nodes)

@@ -116,10 +116,10 @@ func chooseDamaged(id uint64, replicas []*replica, logs *salvage.Logs, complete 
 			d.proven = !logs.Points()[at].Forgeable
 			return d
 		}
-		equal := slices.DeleteFunc(slices.Clone(all), func(x *damagedState) bool { return x.saved.Root() != d.saved.Root() })
+		equal := slices.DeleteFunc(slices.Clone(all), func(x *damagedState) bool { return x.replica.report.Convicted || x.saved.Root() != d.saved.Root() })
 		if d.proven = len(equal) >= witnessesNeeded(logs); at < 0 && d.proven {
 			return d
-		} else if at < 0 && reached == 0 {
+		} else if at < 0 && reached == 0 && len(equal) > 0 {
 			uncertified = cmp.Or(uncertified, d)
 		}
 	}

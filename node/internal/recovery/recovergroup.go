@@ -181,6 +181,7 @@ func (r *refounding) chooseMembers() (seeds []string, err error) {
 // collect decides where each of the group's ranges comes from.
 func (r *refounding) collect(ctx context.Context, work string) error {
 	g, x := r.group, r.command
+	distrust(r.survivors.replicas, g.ID, r.directory)
 	own, err := r.survivors.state()
 	if err != nil {
 		return err

@@ -142,9 +142,13 @@ func (r *replica) withoutMachine(run func() error, refusal error) (err error) {
 // merge continues the newest trustworthy state with what all the logs prove. The result has
 // one part and no directory. It fails with host.ErrNoState if no replica has a state.
 func merge(g *directory.Group, replicas []*replica) (*workcopy.State, error) {
-	newest := slices.MaxFunc(replicas, func(a, b *replica) int { return cmp.Compare(a.report.Executed, b.report.Executed) })
+	trusted := slices.DeleteFunc(slices.Clone(replicas), func(r *replica) bool { return r.report.Convicted })
+	newest := replicas[0] // if all are convicted, choose believes none
+	if len(trusted) > 0 {
+		newest = slices.MaxFunc(trusted, func(a, b *replica) int { return cmp.Compare(a.report.Executed, b.report.Executed) })
+	}
 	from := newest.store.Remains
-	for _, r := range replicas {
+	for _, r := range trusted {
 		if slot := r.store.Remains.Contradicts(from); slot != 0 {
 			return nil, advice.Refuse("find out which one, and leave it out", "%s and %s executed different things in slot %d: one of these nodes was faulty", r.report.Dir, newest.report.Dir, slot)
 		}

@@ -70,6 +70,7 @@ func survivorsOf(m machine.Machine, dirs []string, operator string, acceptDamage
 		if err != nil {
 			return nil, err
 		}
+		c.distrust(replicas, 0)
 		s, err := c.merge(root, replicas)
 		if errors.Is(err, host.ErrNoState) || err == nil && s.Parts[0].State.Seq == 0 && len(c.newest.LiveGroups()) == 1 { // the logs prove nothing either
 			return nil, c.noState(losses(replicas, nil))

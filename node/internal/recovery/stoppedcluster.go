@@ -29,6 +29,8 @@ type stoppedCluster struct {
 	newest  *directory.Copy // of those that the nodes have saved
 	last    *pbft.Config    // the last epoch of group 0 that a node or the operator knows; rootRow sets it
 
+	records []*directory.Snapshot // that may know of convictions: newest, the operator's, and the recovered one
+
 	acceptDamage bool     // see NewCluster
 	unusable     []string // why it has not helped some groups
 
@@ -74,13 +76,22 @@ func (c *stoppedCluster) rootRow(operator string) (*directory.Group, error) {
 		dirs = append(dirs, n.root.report.Dir, n.root.report.Dir)
 	}
 	store := c.nodes[0].root.store
+	c.records = []*directory.Snapshot{c.newest.Snapshot}
 	if operator != "" {
+		if g, record, err := files.ReadKnown(operator); err == nil && g.ID() == store.Genesis.ID() {
+			c.records = append(c.records, record.Snapshot)
+		}
 		known, _ := files.ReadEpochs(operator, store.Genesis) // a dry run needs no access to that directory
 		claims, dirs = append(claims, salvage.Log{Closings: known}), append(dirs, operator)
 	}
 	chains := salvage.Read(store.FirstEpoch(), nil, claims, auth.Ed25519{})
 	c.last = chains.Last().Config
 	return &directory.Group{Seats: directory.Seats{Members: chains.Newest()}}, refuseFork(chains, 0, dirs)
+}
+
+// distrust applies the newest of the records, because an older one may have a conviction that has ended.
+func (c *stoppedCluster) distrust(replicas []*replica, group uint64) (marked bool) {
+	return distrust(replicas, group, slices.MaxFunc(c.records, func(a, b *directory.Snapshot) int { return cmp.Compare(a.Version, b.Version) }))
 }
 
 // newestDirectory returns the directory in group 0's state, or a saved one if that state has lost slots. forgeable
@@ -105,6 +116,12 @@ func (c *stoppedCluster) complete(s *workcopy.State) error {
 	root := s.Parts[0]
 	if err := s.ReadDirectory(root.Store.Remains); err != nil {
 		return err
+	}
+	c.records = append(c.records, s.Directory)
+	for _, n := range c.nodes { // group 0 may have ordered a conviction that no node has saved yet
+		if c.distrust([]*replica{n.root}, 0) {
+			s.Complete = s.Complete && (&workcopy.Salvaged{Members: s.Members, Survivors: s.Survivors, State: root.State, Over: s.Over}).Complete()
+		}
 	}
 	known, forgeable := c.newestDirectory(s)
 	if len(s.Directory.LiveGroups()) == 1 && len(known.LiveGroups()) == 1 {
@@ -156,6 +173,7 @@ func (c *stoppedCluster) mergeGroup(s *workcopy.State, g *directory.Group) error
 	if err := replayAll(replicas); err != nil {
 		return err
 	}
+	c.distrust(replicas, g.ID)
 	merged, own, err := mergeAny(g, replicas, c.merge)
 	if err != nil {
 		return err

@@ -74,6 +74,8 @@ type Survivor struct {
 	Known    pbft.Seq // highest slot that its log speaks of
 	Replaced bool     // another node has its place in Salvaged.Members
 	Damaged  bool     // its log is, and may have told of more
+
+	Convicted bool // it has lied, so only what others have signed in its log counts
 }
 
 // GroupState is the state of one group in a backup or a recovery.
@@ -116,11 +118,11 @@ func (s *Salvaged) Known() (known pbft.Seq) {
 	return known
 }
 
-// Intact counts the survivors that are still members and have an undamaged log.
+// Intact counts the survivors that are still members, are not convicted, and have an undamaged log.
 // Only they can know the last acknowledged writes.
 func (s *Salvaged) Intact() (count int) {
 	for _, x := range s.Survivors {
-		if !x.Replaced && !x.Damaged {
+		if !x.Replaced && !x.Damaged && !x.Convicted {
 			count++
 		}
 	}

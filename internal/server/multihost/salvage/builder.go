@@ -62,7 +62,7 @@ type Builder struct {
 	// These are set once all offers are here.
 	logs    *Logs
 	fences  []directory.Signature
-	intact  int             // logs of members of the last epoch
+	intact  int             // logs of members of the last epoch that are not convicted
 	waiting int             // those of them that have a seat in the ordered next epoch, and have not entered it
 	sources []source        // the first is being fetched
 	lost    *host.LostError // why the newest state that was given up is incomplete
@@ -206,7 +206,7 @@ func (b *Builder) readOffers() error {
 			valid[f.Logs[0]].node, valid[f.Logs[1]].node, f.Epoch)
 	}
 	for i, d := range valid {
-		if !b.logs.Malformed(i) && slices.Contains(b.logs.Last().Config.Members, d.offer.Fence.Key) {
+		if !b.logs.Malformed(i) && slices.Contains(b.logs.Last().Config.Members, d.offer.Fence.Key) && !b.job.Directory.Forfeits(d.node, b.old.ID) {
 			b.intact++
 			if step := b.old.Orders.Step; step.Pending() && step.Next.Of(d.offer.Fence.Key) >= 0 && !b.logs.Ahead(logs[i]) {
 				b.waiting++
@@ -290,7 +290,7 @@ func (b *Builder) Finish(into Store) (*directory.Attestation, error) {
 		return nil, fmt.Errorf("%w: %s; give each survivor's directory to `tagma recover group %d` with --from", control.ErrUnproven, doubt, b.old.ID)
 	}
 	a := successor.Attestation()
-	a.Group, a.Basis, a.Fences = b.old.ID, b.terms.Basis(b.old, b.job.Directory.Policy), b.fences
+	a.Group, a.Basis, a.Fences = b.old.ID, b.terms.Basis(b.old, b.job.Directory.Policy, b.job.Directory.Forfeits), b.fences
 	err := b.terms.Allow(a)
 	if err == nil {
 		a.Base, err = b.fill(into, successor)

@@ -94,6 +94,18 @@ func TestBuilderCountsOnlyIntactLogs(t *testing.T) {
 	}
 }
 
+func TestBuilderDoesNotCountAConvictedLog(t *testing.T) {
+	b, _, err := build(t, offering(t, 1), 2, 3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.job.Directory.Head = &directory.Head{}
+	b.job.Directory, b.intact = directorytest.Convicted(b.job.Directory, 1, pbft.ChargeEquivocation, 0), 0
+	if err := b.readOffers(); !errors.Is(err, directory.ErrLossy) {
+		t.Errorf("with one correct survivor of four: %v", err)
+	}
+}
+
 // slotRecord returns a log record that speaks of a slot.
 func slotRecord(epoch uint64, slot pbft.Seq) []byte {
 	const recExecuted = 9

@@ -16,7 +16,7 @@ func EnoughLogs(members quorum.Size, intact int) bool { return intact >= LogsNee
 // Coverage says how much of a group's history a recovered state and the survivors' logs cover.
 type Coverage struct {
 	Members  quorum.Size // of the last epoch that the survivors know
-	Intact   int         // undamaged logs of those members
+	Intact   int         // undamaged logs of those members, except convicted ones
 	Known    pbft.Seq    // the highest slot that any log mentions
 	Executed pbft.Seq    // the slot of the recovered state
 	Outdated bool        // other members came after that epoch

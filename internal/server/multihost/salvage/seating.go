@@ -23,7 +23,7 @@ func NewSeating(s *directory.Snapshot, destroyed []int) *Seating {
 // Candidates returns the nodes that may join a group's successor and pass a test, ascending.
 func (s *Seating) Candidates(lost *directory.Group, wanted func(*directory.Node) bool) (ids []int) {
 	for _, n := range s.directory.Nodes {
-		if n.State == directory.Active && s.directory.Supports(n) && !s.declared.Gone(lost, n) && s.load(n) < directory.MaxSeats && wanted(n) {
+		if n.State == directory.Active && !s.directory.Convicted(n.ID) && s.directory.Supports(n) && !s.declared.Gone(lost, n) && s.load(n) < directory.MaxSeats && wanted(n) {
 			ids = append(ids, n.ID)
 		}
 	}
@@ -43,6 +43,9 @@ func (s *Seating) Fill(members, candidates, survivors []int) []int {
 		members = append(members, slices.MinFunc(candidates, func(a, b int) int {
 			return slices.Compare(s.cost(a, members, survivors), s.cost(b, members, survivors))
 		}))
+		if len(members) == s.directory.Head.GroupSize {
+			directory.Alternate(members, func(id int) string { return s.directory.Node(id).Zone })
+		}
 	}
 }
 

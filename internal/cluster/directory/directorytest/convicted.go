@@ -1,0 +1,15 @@
+package directorytest
+
+import (
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// Convicted returns a directory after a node has been convicted of a lie in a group. The record has no proof.
+func Convicted(s *directory.Snapshot, node int, charge pbft.Charge, group uint64) *directory.Snapshot {
+	d, n := directory.Edit(s.Store(), 1), s.Node(node)
+	d.AddConviction(&directory.Conviction{Offence: directory.Offence{Node: node, Key: n.Key, Charge: charge, Group: group}, Address: n.Address, Proof: wire.Digest(n.Key)})
+	_, rows := d.Commit()
+	return s.With(s.Version+1, rows)
+}

@@ -1,0 +1,69 @@
+package recovery
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// convictedHosts returns the addresses of the hosts that have lied, and that operators have not let back in. Without
+// the later records, the restore of an older backup would bring back a liar that was convicted, or even removed, since.
+func (s firstState) convictedHosts() map[string]bool {
+	convicted, settled := map[string]bool{}, map[wire.Digest]bool{}
+	for _, x := range s.Directory.Convictions() {
+		settled[x.Proof] = !x.Stands()
+	}
+	for _, d := range append([]*directory.Snapshot{s.Directory}, s.laterDirectories()...) {
+		open := slices.DeleteFunc(d.Convictions(), func(x *directory.Conviction) bool { return settled[x.Proof] })
+		for _, x := range open {
+			convicted[x.Address] = !slices.ContainsFunc(d.Nodes, func(n *directory.Node) bool { return n.Address == x.Address && n.State != directory.Removed })
+		}
+		for _, x := range open {
+			if x.Stands() {
+				convicted[x.Address], convicted[d.Node(x.Node).Address] = true, true
+			}
+		}
+	}
+	return convicted
+}
+
+func pardonAdvice(address string) string {
+	return "use another host in its place, or add `" + shell.Line("--pardon", address) + "` once you have repaired or reinstalled it"
+}
+
+// excludeConvicted leaves out the convicted hosts, and refuses if the operator has named one.
+func (l *layout) excludeConvicted(pardoned []string) error {
+	convicted := l.state.convictedHosts()
+	for _, address := range pardoned {
+		if !convicted[address] {
+			return advice.Usage("give the address that `tagma node ls` showed for a convicted node", "--pardon names %s, which is not convicted", address)
+		}
+	}
+	for _, h := range l.hosts {
+		switch {
+		case !convicted[h.Address]:
+		case slices.Contains(pardoned, h.Address):
+			l.note("warning: %s was convicted of lying, and is pardoned; delete its old directory", h.Address)
+		case l.named:
+			return advice.Refuse(pardonAdvice(h.Address), "%s is convicted of lying, so it cannot be a node of the new cluster", h.Address)
+		default:
+			l.convicted = append(l.convicted, h.Address)
+			l.note("left out %s, which is convicted of lying", h.Address)
+		}
+	}
+	l.hosts = slices.DeleteFunc(l.hosts, func(h newHost) bool { return slices.Contains(l.convicted, h.Address) })
+	return nil
+}
+
+// distrust marks the replicas of a group that a directory convicts, and reports whether any is new. Such a replica
+// vouches for no state, and its log does not show that no write is lost. What quorums have signed in it still counts.
+func distrust(replicas []*replica, group uint64, d *directory.Snapshot) (marked bool) {
+	for _, r := range replicas {
+		lied := d.Forfeits(r.report.Node, group) || slices.ContainsFunc(d.Convictions(), func(x *directory.Conviction) bool { return x.Key == r.key && x.Takes(group) })
+		marked, r.report.Convicted = marked || lied && !r.report.Convicted, r.report.Convicted || lied
+	}
+	return marked
+}
