@@ -157,3 +157,20 @@ func (k *accusations) close() {
 		k.filer.close()
 	}
 }
+
+// count returns how many nodes this one vouches to have lied.
+func (k *accusations) count() int {
+	return len(slices.DeleteFunc(slices.Clone(k.list), func(a control.Accusation) bool { return a.Late }))
+}
+
+func collectLiars(all series, accused int, s *directory.Snapshot) {
+	convicted, seats := 0, 0
+	for _, n := range s.Nodes {
+		if s.Convicted(n.ID) {
+			convicted, seats = convicted+1, seats+len(n.Groups)
+		}
+	}
+	all.gauge("tagma_accused_nodes", "Nodes against which this one keeps a proof, until an operator deals with them.", float64(accused))
+	all.gauge("tagma_convicted_nodes", "Nodes that are convicted of lying, until an operator deals with them.", float64(convicted))
+	all.gauge("tagma_convicted_replicas", "Replicas that convicted nodes still hold.", float64(seats))
+}

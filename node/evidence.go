@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"path/filepath"
 
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
@@ -128,22 +129,18 @@ func (f *filer) close() {
 	<-f.done
 }
 
-// record keeps a new item of the replica's evidence pool.
+// record keeps an item of the replica's evidence pool, and makes an accusation of a signed one.
+// Protocol 1 has no directory that could end an accusation.
 func (r *replica) record(e *pbft.Evidence, dropped []wire.Digest) {
 	if r.filer != nil {
 		r.filer.record(e, dropped)
 	}
-	r.accuse(r.cfg, e)
-}
-
-// accuse makes an accusation of a signed item. Protocol 1 has no directory that could end it.
-func (r *replica) accuse(cfg *pbft.Config, e *pbft.Evidence) {
 	dir := r.node.folder.Directory
 	if !e.Charge.Signed() || dir.Version == 0 {
 		return
 	}
-	if n := dir.NodeOf(cfg.Members[e.Culprit]); n != nil {
+	if p := directory.NewLieProof(e, r.cfg); p != nil && dir.NodeOf(p.Accused()) != nil {
 		_, wall := r.node.readClocks()
-		r.node.accusations.add(dir.Snapshot, n, cfg.Members[e.Culprit], e, wall)
+		r.node.accusations.add(dir.Snapshot, dir.NodeOf(p.Accused()), p.Accused(), e, wall)
 	}
 }

@@ -22,6 +22,7 @@ type nodeSnapshot struct {
 	replicas   []replicaSnapshot
 	directory  *directory.Snapshot
 	links      *control.Links
+	accused    int // nodes
 
 	subscriptions subscriptionTotals
 }
@@ -52,7 +53,7 @@ func (n *Node) snapshot() nodeSnapshot {
 		s.replicas = append(s.replicas, n.replica(r.Group).snapshot(wall, r.Correction()))
 		s.subscriptions.add(n.replica(r.Group).host.Plane().Subscriptions())
 	}
-	s.links = n.reportLinks()
+	s.links, s.accused = n.reportLinks(), n.accusations.count()
 	for _, x := range n.peers.current() {
 		if x.dialed != nil {
 			s.connected[x.id] = !x.down()
@@ -114,6 +115,7 @@ func (g gauges) Collect(out chan<- prometheus.Metric) {
 		all.gauge("tagma_last_backup_timestamp_seconds", "Time of the state in the last recorded backup; 0 if there is none.", float64(s.directory.LastBackupTime())/1000)
 		all.gauge("tagma_backup_damaged_files", "Missing or corrupt files that backups have found in their series.", float64(s.directory.LastBackup.DamagedFiles()))
 	}
+	collectLiars(all, s.accused, s.directory)
 	all.gauge("tagma_hosted_groups", "Groups of which this node is a member.", float64(len(s.replicas)))
 	all.flag("tagma_disk_full", "Whether the node rejects writes for lack of disk space.", s.diskFull)
 	for id, connected := range s.connected {

@@ -164,6 +164,9 @@ func (f *folder) whyRetired() error {
 	switch {
 	case n == nil || n.State == directory.Removed:
 		return ErrReplaced
+	case f.Directory.Convicted(n.ID):
+		return advice.Wrap(ErrReplaced, fmt.Sprintf("leave it off, and keep this directory; an operator must remove, replace or pardon node %d, as docs/operating/evidence.md describes", n.ID),
+			"this node is no longer a member, because it is convicted of lying")
 	case n.Destroyed():
 		return advice.Wrap(ErrReplaced, fmt.Sprintf("unless that is done, give it a new key with `tagma node replace %d`", n.ID),
 			"this node is no longer a member, because a recovery has declared its key destroyed")

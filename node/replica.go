@@ -48,7 +48,7 @@ func (r *replica) Options() host.Options {
 	n := r.node
 	founder := func(key auth.PublicKey) bool { return n.folder.Founding.Policy.Client(key) != nil }
 	return host.Options{Rules: n.folder.Rules, Allowed: founder, Machine: n.o.Machine, Sessions: host.DefaultSessions(), Query: r.query,
-		Store: r.store.rows, Journal: n.disk.memory.WriteBuffers(r.shares), Migrate: n.o.migrate, Event: r.event, Beside: r.worker.do,
+		Store: r.store.rows, Journal: n.disk.memory.WriteBuffers(r.shares), Migrate: n.o.migrate, Event: r.event, Record: r.record, Beside: r.worker.do,
 		Tentative: isStateless(n.o.Machine), Changes: changeSource(n.o.Machine),
 		InTurn: func(work func()) func() { return r.worker.inTurn(work, max(r.seat, 0), cmp.Or(r.cfg, r.first).Size()) }}
 }
@@ -88,10 +88,6 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 	if r.filer, o.Evidence, err = openFiler(n.o.FS, datadir.GroupDir(n.o.Dir, r.first.Group), pbft.NewOpener(newest, auth.Ed25519{}), newest, r.log); err != nil {
 		r.log.Warn("evidence is kept in memory only", "error", err)
 	}
-	o.Record = r.record
-	for _, e := range o.Evidence { // an older build, or a crash, may have left it without an accusation
-		r.accuse(newest, e)
-	}
 	r.wal.Log, o.Log = o.Log, &r.wal
 	r.beginAudit(&o)
 	if n.core == nil {
@@ -106,6 +102,11 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 	case err != nil:
 		r.failure = errors.Join(err, o.Store.Err())
 	default:
+		for _, e := range o.Evidence {
+			if e.Charge.Signed() { // an older build, or a crash, may have left it without an accusation or a conviction
+				o.Record(e, nil)
+			}
+		}
 		r.host.Plane().OnWork(n.scheduler.charge)
 		r.host.Plane().OnLimit(func(limit control.Limit, client auth.PublicKey) { n.monitor.limits.reached(r.log, limit, client) })
 		r.host.Plane().SetSubscriberLinks(n.peers.subscriberLinked)
