@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -27,7 +28,7 @@ func (a *app) demoCmd() *cobra.Command {
 	var dir, listen string
 	var count int
 	var byzantine []string
-	var fresh bool
+	var fresh, spare bool
 	var layout foundingFlags
 	cmd := &cobra.Command{
 		Use:   "demo",
@@ -35,9 +36,14 @@ func (a *app) demoCmd() *cobra.Command {
 		Long: `Demo creates a cluster in --dir, or reuses the one there, starts one process per
 node, and prints "ready" once the cluster serves requests. To see it tolerate a
 fault, stop a node with kill -9, make one misbehave with --byzantine, or use the
-buttons of its web console.`,
+buttons of its web console.
+
+With --spare, the demo adds a node that holds no data, turns rebalancing off and
+keeps writing. It prints each step by which a liar is convicted and the spare takes
+its place.`,
 		Example: `  tagma demo
   tagma demo --byzantine 2=lie
+  tagma demo --byzantine 2=lie --spare --fresh
   tagma demo --nodes 7 --dir ./seven --fresh
   tagma demo --nodes 8 --group-size 4 --dir ./eight`,
 		Args: args(0, 0, "no arguments"),
@@ -61,7 +67,7 @@ buttons of its web console.`,
 				}
 				count, n = len(have.Nodes), founding.GroupSize(have)
 			}
-			o := demo.Options{Listen: listen, AnyPort: !cmd.Flags().Changed("listen")}
+			o := demo.Options{Listen: listen, AnyPort: !cmd.Flags().Changed("listen"), Spare: spare}
 			if o.Liars, err = parseByzantine(byzantine, count, n); err != nil {
 				return err
 			}
@@ -87,6 +93,7 @@ buttons of its web console.`,
 	f.StringVar(&listen, "listen", frontend.DefaultListen, "listen `address` of the etcd gateway; a free port is used if the default is busy")
 	f.IntVar(&count, "nodes", 4, "`number` of nodes of a new cluster")
 	f.StringArrayVar(&byzantine, "byzantine", nil, "`ID=BEHAVIOUR` of a node that misbehaves: "+behaviourList()+"; may be repeated")
+	f.BoolVar(&spare, "spare", false, "add a spare node, which takes the place of a liar while writes go on")
 	f.BoolVar(&fresh, "fresh", false, "delete the existing demo cluster and create a new one")
 	return cmd
 }
@@ -118,6 +125,11 @@ func (a *app) runDemo(ctx context.Context, d *demo.Demo, dir string, o demo.Opti
 	o.Ready = func(file *demo.File) { a.tellDemo(dir, d.Genesis(), o, file) }
 	o.Register = func(ctx context.Context, replaces int, n directory.Identity) (int, string, error) {
 		return a.registerNode(ctx, dir, replaces, n)
+	}
+	o.StopRebalancing = func(ctx context.Context) error {
+		root := (&app{out: io.Discard, err: io.Discard}).root()
+		root.SetArgs([]string{"config", "set", "rebalance", "off", "--dir", dir})
+		return root.ExecuteContext(ctx)
 	}
 	return d.Run(ctx, o)
 }

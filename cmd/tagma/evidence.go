@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -24,7 +25,10 @@ func (a *app) evidenceCmd() *cobra.Command {
 		Short: "List, explain, export and verify evidence of replica misbehaviour",
 		Long: `Replicas record evidence when another replica violates the protocol. Signed evidence
 can be exported and verified offline with the members' public keys. Witnessed
-evidence is a replica's own observation, which others cannot verify.`,
+evidence is a replica's own observation, which others cannot verify.
+
+Signed evidence convicts the node: the cluster records the proof for good, and other
+nodes take over its replicas.`,
 		Args: noSubcommand("run `tagma evidence ls`, `tagma evidence show ID`, `tagma evidence export DIRECTORY` or `tagma evidence verify FILE`", "evidence "),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -35,9 +39,13 @@ evidence is a replica's own observation, which others cannot verify.`,
 func (a *app) evidenceLsCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ls",
-		Short: "List the evidence that the replicas hold",
+		Short: "List the evidence that the nodes hold, and the convictions",
 		Long: `Ls collects evidence from all replicas and removes duplicates. It verifies signed
-items locally, so a replica cannot forge one, and omits items that it cannot fetch.`,
+items locally, so a replica cannot forge one, and omits items that it cannot fetch.
+
+STATUS is convicted for the proof of a conviction, and replaced, removed or pardoned
+once operators have ended it. Any other item is proven, or else unproven: it is only
+witnessed, or relies on a key that has been retired.`,
 		Example: `  tagma evidence ls
   tagma evidence ls -w json | jq -r '.evidence[] | select(.class == "signed") | .id'`,
 	}
@@ -92,7 +100,9 @@ cluster's genesis and the history of its members. It writes no private key, so y
 can give the directory to a third party. If there is no signed evidence, it says so
 and creates nothing. DIRECTORY appears only when it is complete.
 
-Export the evidence before you replace a lying node. The replacement discards it.`,
+The cluster keeps the proof of a conviction for good, and shows it to operators. It
+discards other items when the accused node is replaced or removed. A file whose name
+ends in .unproven relies on a key that has been retired.`,
 		Example: `  tagma evidence export incident-node-2 --dir shop
   tagma evidence verify incident-node-2/*.evidence --dir incident-node-2`,
 		Args: args(1, 1, "a new directory"),
@@ -101,6 +111,9 @@ Export the evidence before you replace a lying node. The replacement discards it
 		found, err := a.gather(ctx, v)
 		if err != nil {
 			return err
+		}
+		if slices.ContainsFunc(found, func(x health.Exhibit) bool { return x.Conviction != nil && x.Item == nil }) {
+			a.notice("warning: leaving out the proofs of convictions that this key could not read; that needs an operator's directory, and a quorum of group 0")
 		}
 		signed := slices.DeleteFunc(found, func(x health.Exhibit) bool { return !x.Exhibit.Proven() })
 		if len(signed) == 0 {
@@ -135,7 +148,8 @@ the cluster. It exits with code 0 if every file proves that the accused replica 
 faulty, and with code 4 otherwise.
 
 It needs no private key: --dir can be a directory that tagma evidence export wrote.
-If --dir records that the accused key has been retired, the file is not proven,
+The proof of a conviction verifies for good, because --dir records its digest. Any
+other file is not proven if --dir records that the accused key has been retired,
 because whoever obtains a retired key can forge one. Verify then says whether the
 signatures are valid under that key.`,
 		Example: `  tagma evidence verify incident-node-2/*.evidence --dir incident-node-2
@@ -190,12 +204,11 @@ func (a *app) printEvidence(found []health.Exhibit) error {
 	if len(list) == 0 {
 		text.line("no evidence against any replica")
 	} else {
-		text.line("ID\tACCUSED\tKIND\tCLASS\tMESSAGE\tVIEW\tSLOT\tSEEN BY\tGROUP\tPROVEN")
+		text.line("ID\tACCUSED\tKIND\tCLASS\tMESSAGE\tVIEW\tSLOT\tSEEN BY\tGROUP\tSTATUS")
 	}
 	for _, t := range list {
 		view, slot := health.Place(t.Message, t.View, t.Seq)
-		text.line("%.16s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s", t.ID, t.Accused, t.Kind, t.Class, t.Message, view, slot, numbers(t.Seen), t.Group,
-			map[bool]string{true: "yes", false: "no"}[t.Proven])
+		text.line("%.16s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s", t.ID, t.Accused, t.Kind, t.Class, t.Message, view, slot, numbers(t.Seen), t.Group, t.Status())
 	}
 	return a.printListing(&text, map[string]any{"format": 1, "evidence": list})
 }
@@ -205,11 +218,18 @@ func (a *app) printExhibit(x *health.Exhibit, out string) error {
 	if a.format == "json" {
 		return writeJSON(a.out, t)
 	}
-	fmt.Fprintf(a.out, "%s against replica %d, %s, held by replicas %s of group %d\n%s\n\n", t.Kind, t.Accused, t.Class, numbers(t.Seen), t.Group, t.ID)
+	where := "in"
+	if len(t.Seen) > 0 {
+		where = "held by replicas " + numbers(t.Seen) + " of"
+	}
+	fmt.Fprintf(a.out, "%s against replica %d, %s, %s group %d\n%s\n\n", t.Kind, t.Accused, t.Class, where, t.Group, t.ID)
 	for _, f := range t.Frames {
 		fmt.Fprintf(a.out, "  %s\n", f.String())
 	}
 	fmt.Fprintf(a.out, "\n%s\n", strings.Join(t.Why, "\n"))
+	if c := t.Conviction; c != nil {
+		fmt.Fprintf(a.out, "conviction %d, of %s, for the key %s: %s\n", c.ID, c.Time.Format(time.RFC3339), c.Key, strings.TrimSuffix(c.Ending+": "+c.Cause, ": "))
+	}
 	if out != "" {
 		fmt.Fprintf(a.out, "written to %[1]s; check it with: tagma evidence verify %[1]s%s\n", shell.Path(out), a.dirFlag())
 	}
@@ -238,7 +258,11 @@ func (a *app) printVerified(all []health.ExhibitText) error {
 func describeLiars(text *listing, liars []health.Liar) {
 	var lines []string
 	for _, l := range liars {
-		lines = append(lines, fmt.Sprintf("%v\nnext, for node %d: %s", l, l.Node, l.Advice))
+		line := l.String()
+		if l.Seats == 0 || !strings.Contains(text.String(), l.Advice) { // else a group has advised the same
+			line += fmt.Sprintf("\nnext, for node %d: %s", l.Node, l.Advice)
+		}
+		lines = append(lines, line)
 	}
 	text.abridged(lines, "nodes; see `tagma doctor`")
 }

@@ -193,3 +193,15 @@ func TestExportedEvidenceOutlivesTheReplacement(t *testing.T) {
 		t.Errorf("with the saved files: %s", told)
 	}
 }
+
+func TestDemoReplacesALiarByItsSpare(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	c := startDemo(t, "--byzantine", "2=lie", "--spare")
+	for _, step := range []string{"Node 2 was convicted", "started to take over", "to nodes [0 1 4 3]", "Convicted node 2 has no seat left"} {
+		testcluster.Until(t, "the demo prints: "+step, func() bool { return strings.Contains(c.demo.Stderr.String(), step) })
+	}
+	c.becomes("ok ok ok ok", exitBad)
+	c.ok("", "node", "remove", "2")
+	c.becomes("ok ok ok ok", exitDone)
+}

@@ -31,7 +31,8 @@ takes no more replicas) or full (it gives them up).
 
 The epoch is the membership version of group 0. A draining node is drained once it has
 no replica left. For a node that is down, the state says when it will be evicted,
-which rebuilds its replicas on other nodes.`,
+which rebuilds its replicas on other nodes. For a node that is convicted of lying, it
+says how far the removal of its replicas is; tagma status explains that.`,
 		Example: "  tagma node ls\n  tagma node ls -w json",
 	}
 	a.clusterFlags(ls, client.DefaultTimeout)

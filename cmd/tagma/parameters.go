@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,7 +18,7 @@ import (
 
 func (a *app) configSetCmd() *cobra.Command {
 	help, defaults := "Set changes one parameter on all nodes, without a restart. The parameters are:\n", directory.FirstPolicy(protocol.Newest)
-	for _, s := range append(defaults.List(), defaults.LoginSettings()...) {
+	for _, s := range slices.Concat(defaults.List(), defaults.LoginSettings(), []directory.Setting{directory.Removals{Enabled: true}.Setting()}) {
 		help += fmt.Sprintf("\n  %-18s %s (default %s)", s.Name, s.Help, cmp.Or(s.Value, "none"))
 	}
 	help += `
@@ -39,6 +40,10 @@ Patterns are those of client add --keyspaces. A table's is KEYSPACE/tables/NAME/
 				_, err := directory.ParseLegacyLogins(given[1])
 				return err
 			}
+			if given[0] == directory.RemoveLiarsName {
+				_, err := directory.ParseRemoveLiars(given[1])
+				return err
+			}
 			return withTimeUnits(defaults.Set(given[0], given[1]))
 		}),
 	}, func(c *governance.Change, given []string) (directory.Command, error) {
@@ -51,6 +56,9 @@ Patterns are those of client add --keyspaces. A table's is KEYSPACE/tables/NAME/
 		}
 		if given[0] == directory.LegacyLoginsName && !protocol.Has(c.Before.Protocol(), protocol.SingleUseLogins) {
 			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 5, which the cluster does not run yet", given[0])
+		}
+		if given[0] == directory.RemoveLiarsName && !protocol.Has(c.Before.Protocol(), protocol.Convictions) {
+			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 6, which the cluster does not run yet", given[0])
 		}
 		return &directory.Configure{Name: given[0], Value: given[1]}, nil
 	})
@@ -71,6 +79,9 @@ func (a *app) configLsCmd() *cobra.Command {
 			text.line("NAME\tVALUE\tMEANING")
 			values := map[string]string{}
 			settings := append(v.Policy.List(), v.Policy.LoginSettings()...)
+			if protocol.Has(v.Protocol(), protocol.Convictions) {
+				settings = append(settings, v.Removals.Setting())
+			}
 			for _, q := range v.Policy.Quotas {
 				settings = append(settings, q.Setting())
 			}

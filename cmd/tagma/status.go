@@ -33,7 +33,8 @@ func (a *app) statusCmd() *cobra.Command {
 compares all answers, and checks the evidence in the reports against the
 members' keys. It also has the members of each group probe each other. Exit
 code 4 means that a replica is not ok, that a link between two is missing, or that
-a node is down, even if its replicas have been rebuilt elsewhere.
+a node is down, even if its replicas have been rebuilt elsewhere. A node that has
+lied counts until an operator has removed, replaced or pardoned it.
 
 A group stays correct with up to f lying replicas. "Can lose" counts the further
 ones that may stop, which in a group of 6 or 9 is more than f. With several zones,
@@ -93,7 +94,7 @@ func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 	describeLiars(text, s.Liars)
 	var nodes, moves []string
 	for _, n := range s.Nodes {
-		if n.State != directory.Active.String() || n.Down {
+		if !n.Convicted && (n.State != directory.Active.String() || n.Down) {
 			nodes = append(nodes, fmt.Sprintf("node %d at %s is %s, with replicas in %d groups", n.ID, n.Address, n.Condition(time.Now()), len(n.Groups)))
 		}
 	}

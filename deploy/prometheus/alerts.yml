@@ -14,6 +14,19 @@ groups:
         annotations:
           summary: A replica holds evidence that node {{ $labels.peer }} lied in group {{ $labels.group }}.
           runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmareplicalying
+      - alert: TagmaLiarNeedsOperator
+        expr: max by (job) (tagma_convicted_nodes) > 0 or max by (job) (tagma_accused_nodes) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A node has lied, and no operator has removed, replaced or pardoned it yet.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmaliarneedsoperator
+      - alert: TagmaLiarKeepsReplicas
+        expr: max by (job) (tagma_convicted_replicas > 0 and tagma_convicted_replicas >= max_over_time(tagma_convicted_replicas[15m]))
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: Convicted nodes still hold {{ $value }} replicas, and the cluster does not take them.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmaliarkeepsreplicas
       - alert: TagmaGatewayContradicted
         expr: tagma_gateway_lying_replicas > 0
         labels: {severity: critical}

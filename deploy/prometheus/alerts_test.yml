@@ -15,6 +15,24 @@ tests:
         exp_samples:
           - {labels: '{alertname="TagmaReplicaLying",group="0",peer="2"}', value: 1}
           - {labels: '{alertname="TagmaGatewayContradicted",instance="gateway"}', value: 1}
+  - name: a convicted node loses its replicas in one cluster and keeps them in another; a third has no convictions
+    interval: 1m
+    input_series:
+      - {series: 'tagma_convicted_nodes{job="tagma-shop",instance="a"}', values: '0+0x4 1+0x25'}
+      - {series: 'tagma_convicted_replicas{job="tagma-shop",instance="a"}', values: '0+0x4 3+0x9 2+0x9 1+0x5'}
+      - {series: 'tagma_convicted_nodes{job="tagma-bank",instance="b"}', values: '0+0x4 1+0x25'}
+      - {series: 'tagma_convicted_replicas{job="tagma-bank",instance="b"}', values: '0+0x4 3+0x25'}
+      - {series: 'tagma_convicted_nodes{job="tagma-old",instance="c"}', values: '0+0x30'}
+      - {series: 'tagma_accused_nodes{job="tagma-old",instance="c"}', values: '0+0x4 1+0x25'}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 4m, exp_samples: []}
+      - expr: sum by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="TagmaLiarNeedsOperator",job="tagma-shop"}', value: 1}
+          - {labels: '{alertname="TagmaLiarNeedsOperator",job="tagma-bank"}', value: 1}
+          - {labels: '{alertname="TagmaLiarNeedsOperator",job="tagma-old"}', value: 1}
+          - {labels: '{alertname="TagmaLiarKeepsReplicas",job="tagma-bank"}', value: 1}
   - name: a lost node leaves the quorum intact
     interval: 1m
     input_series:

@@ -138,6 +138,7 @@ type charge struct {
 	Node     int      `json:"node"`
 	Kind     string   `json:"kind"`
 	Proven   bool     `json:"proven"`
+	Status   string   `json:"status"` // as health.ExhibitText.Status
 	Items    int      `json:"items"`
 	ID       string   `json:"id"`
 	Group    uint64   `json:"group"`
@@ -152,8 +153,8 @@ func (c *connection) evidence(*http.Request) (evidence, error) {
 		e := evidence{[]charge{}, found.Asked, found.Answered}
 		for _, x := range found.Items {
 			t := x.Summary()
-			k := charge{Node: t.Accused, Kind: t.Kind, Proven: t.Proven, Items: 1, ID: t.ID[:16], Group: t.Group, HeldBy: t.Seen}
-			if i := slices.IndexFunc(e.Charges, func(o charge) bool { return o.Node == k.Node && o.Kind == k.Kind && o.Proven == k.Proven }); i >= 0 {
+			k := charge{Node: t.Accused, Kind: t.Kind, Proven: t.Proven, Status: t.Status(), Items: 1, ID: t.ID[:16], Group: t.Group, HeldBy: t.Seen, Messages: []string{}}
+			if i := slices.IndexFunc(e.Charges, func(o charge) bool { return o.Node == k.Node && o.Kind == k.Kind && o.Status == k.Status }); i >= 0 {
 				e.Charges[i].Items++
 				continue
 			}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
@@ -22,6 +23,26 @@ type buttons struct {
 	*Demo
 	file  *File
 	exits chan *child
+}
+
+// run supervises a cluster that serves, until ctx ends or no node is left.
+func (d buttons) run(ctx context.Context) error {
+	var ready atomic.Bool
+	if d.options.Spare {
+		stop, err := d.narrate(ctx, &ready)
+		if err != nil {
+			return err
+		}
+		defer stop()
+		if err := d.addSpare(ctx); err != nil {
+			return err
+		}
+	}
+	calls, stopConsole := d.serve(ctx)
+	defer stopConsole()
+	d.options.Ready(d.file)
+	ready.Store(true)
+	return d.watch(ctx, d.exits, calls)
 }
 
 // serve starts the console. The caller runs what arrives in calls, until it calls stop.
@@ -42,7 +63,11 @@ func (d buttons) serve(ctx context.Context) (_ <-chan func(), stop func()) {
 
 func (d buttons) act(ctx context.Context, action console.Action, id int) error {
 	if action == console.Add {
-		return d.add(ctx)
+		n, err := d.add(ctx)
+		if err == nil {
+			d.options.Notice("console: add node %d", n.ID)
+		}
+		return err
 	}
 	i := slices.IndexFunc(d.file.Nodes, func(n Node) bool { return n.ID == id })
 	if i < 0 || !slices.Contains([]int{0, d.file.Nodes[i].PID}, NodePID(filepath.Join(d.dir, d.file.Nodes[i].Dir))) {
@@ -89,21 +114,20 @@ func (d buttons) stop(id int, force bool) {
 	c.reported = true
 }
 
-func (d buttons) add(ctx context.Context) error {
+func (d buttons) add(ctx context.Context) (Node, error) {
 	count := len(d.file.Nodes)
 	if count >= maxNodes {
-		return advice.Refuse("add more with `tagma node add`", "the demo already runs %d nodes", count)
+		return Node{}, advice.Refuse("add more with `tagma node add`", "the demo already runs %d nodes", count)
 	}
 	like := d.genesis.Nodes[count%len(d.genesis.Nodes)]
 	labels := directory.Identity{Organisation: like.Organisation}
 	labels.Zone = like.Zone
 	n, err := d.register(ctx, -1, labels)
 	if err != nil {
-		return err
+		return n, err
 	}
-	d.options.Notice("console: add node %d", n.ID)
 	d.file.Nodes = append(d.file.Nodes, n)
-	return d.launch(d.file, count, d.exits)
+	return n, d.launch(d.file, count, d.exits)
 }
 
 // register has the cluster accept a new node at a free address.

@@ -28,7 +28,7 @@ const (
 	readyTimeout = time.Minute // for the cluster to answer
 )
 
-// Options say how a demo runs. All but Liars and AnyPort are required.
+// Options say how a demo runs. All but Liars, AnyPort and those of a spare are required.
 type Options struct {
 	Liars   map[int]string // by node ID: a behaviour of package sim
 	Listen  string         // loopback address of the gateway
@@ -38,6 +38,10 @@ type Options struct {
 	// Register adds a node to the cluster, or replaces the node with that ID if it is not
 	// negative. It returns the ID and the directory that it has created for the new key.
 	Register func(ctx context.Context, replaces int, n directory.Identity) (id int, dir string, err error)
+	// Spare adds a node without replicas, keeps writing, and logs how a liar is removed. It needs StopRebalancing,
+	// which turns the setting rebalance off.
+	Spare           bool
+	StopRebalancing func(context.Context) error
 	// Ready is called once the cluster serves requests.
 	Ready func(*File)
 	// Log is told of processes that end or are slow, and Notice of everything else.
@@ -52,6 +56,7 @@ type Demo struct {
 	liars   map[int]string // by ID: behaviour
 	nodes   []*child       // the latest processes
 	ports   portReservations
+	started time.Time
 }
 
 // Open reads the cluster in dir, if there is one. It must be a demo's, and not running.
@@ -105,7 +110,7 @@ func (d *Demo) Create(count int, layout *founding.Options) error {
 // Run starts the nodes, waits until they answer, and supervises them until ctx ends or
 // none is left. It stops them before it returns.
 func (d *Demo) Run(ctx context.Context, o Options) error {
-	d.options, d.liars = o, map[int]string{}
+	d.options, d.liars, d.started = o, map[int]string{}, time.Now()
 	maps.Copy(d.liars, o.Liars)
 	exits := make(chan *child, len(d.genesis.Nodes))
 	file, err := d.startAll(exits)
@@ -115,10 +120,7 @@ func (d *Demo) Run(ctx context.Context, o Options) error {
 	if err == nil && ctx.Err() == nil {
 		var end func()
 		if end, err = d.openGateway(ctx, file); err == nil {
-			calls, stopConsole := buttons{d, file, exits}.serve(ctx)
-			o.Ready(file)
-			err = d.watch(ctx, exits, calls)
-			stopConsole()
+			err = buttons{d, file, exits}.run(ctx)
 			end()
 		}
 	}
@@ -146,7 +148,10 @@ func (d *Demo) startAll(exits chan<- *child) (*File, error) {
 	}
 	for i := range file.Nodes {
 		file.Nodes[i].Monitor = monitors[i]
-		if err := d.launch(file, i, exits); err != nil {
+		if id := file.Nodes[i].ID; d.expelled(id) {
+			d.options.Notice("node %d is convicted of lying, so it does not start", id)
+			delete(d.liars, id)
+		} else if err := d.launch(file, i, exits); err != nil {
 			return nil, err
 		}
 	}
@@ -266,6 +271,11 @@ func (d *Demo) watch(ctx context.Context, exits <-chan *child, calls <-chan func
 
 func (d *Demo) report(dead *child) {
 	dead.reported = true
+	if d.expelled(dead.id) {
+		delete(d.liars, dead.id)
+		d.options.Log("node %d has stopped, because it is convicted of lying; `tagma node remove %[1]d --dir %s` ends the incident", dead.id, shell.Path(d.dir))
+		return
+	}
 	text := fmt.Sprintf("node %d exited: %s", dead.id, dead.status)
 	if last := dead.lastLine(); last != "" {
 		text += "; last log line: " + last

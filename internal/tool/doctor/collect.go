@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
@@ -36,6 +37,8 @@ type Facts struct {
 	LastBackup     time.Time `json:"last_backup,omitzero"`
 	DamagedFiles   int       `json:"damaged_backup_files,omitempty"`
 	AllRestores    bool      `json:"all_restores"` // none is missing from Status
+
+	KeepsLiars bool `json:"keeps_liars"` // the cluster has convictions, and their removal is off
 
 	Quotas []Quota `json:"quotas,omitempty"`
 
@@ -77,6 +80,7 @@ func Collect(ctx context.Context, src Source) Facts {
 	if f.RecordsBackups = s.RecordsBackups(); s.LastBackup != nil {
 		f.LastBackup, f.DamagedFiles = time.UnixMilli(s.LastBackup.Time), s.LastBackup.DamagedFiles()
 	}
+	f.KeepsLiars = protocol.Has(s.Protocol(), protocol.Convictions) && !s.Removals.Enabled
 	for _, q := range s.Policy.Quotas {
 		f.Quotas = append(f.Quotas, Quota(q))
 	}

@@ -3,9 +3,9 @@ package doctor
 import (
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -13,6 +13,8 @@ import (
 func (f Facts) withoutLiars() Facts {
 	f.Vitals = maps.Clone(f.Vitals)
 	maps.DeleteFunc(f.Vitals, func(id int, _ *health.Vitals) bool { return f.Status.Lied(id) })
+	f.Traffic = maps.Clone(f.Traffic)
+	maps.DeleteFunc(f.Traffic, func(id int, _ health.Traffic) bool { return f.Status.Lied(id) })
 	return f
 }
 
@@ -20,9 +22,18 @@ func (f Facts) withoutLiars() Facts {
 func (e *examination) liars() {
 	told := map[int]bool{}
 	for _, l := range e.Status.Liars {
-		if !l.Certain() {
+		switch {
+		case l.Standing == health.Convicted:
+			e.found(Problem, e.afterConviction(l), "%v", l)
+		case !l.Certain():
 			e.found(Note, e.command("evidence ls")+"  # and examine the hosts of all these nodes", "%v", l)
+			continue
+		case l.Seats == 0:
+			e.found(Problem, e.saveEvidence(l.Node), "%v; it holds no replica now, but can get new ones until you replace or remove it", l)
+		default:
+			continue
 		}
+		told[l.Node] = true
 	}
 	for _, g := range e.Status.Groups {
 		for _, r := range g.Replicas {
@@ -32,8 +43,9 @@ func (e *examination) liars() {
 			}
 		}
 	}
-	for _, l := range slices.DeleteFunc(slices.Clone(e.Status.Liars), func(l health.Liar) bool { return told[l.Node] || !l.Certain() }) {
-		e.found(Problem, e.saveEvidence(l.Node), "%v; it holds no replica now, but can get new ones until you replace or remove it", l)
+	if e.KeepsLiars {
+		e.found(Note, e.command("config set %s on", directory.RemoveLiarsName), //quoted: a constant
+			"a node that is convicted of lying keeps its replicas until you replace it, because %s is off", directory.RemoveLiarsName)
 	}
 }
 
@@ -44,10 +56,24 @@ func leaveOff(unavailable bool) string {
 	return ""
 }
 
-// saveEvidence returns the fix for a lying node. It leaves out the replacement, which
+// afterConviction returns the fix for a convicted node.
+func (e *examination) afterConviction(l health.Liar) string {
+	const page = ": docs/operating/evidence.md"
+	switch l.Removal {
+	case directory.RemovalNoSpare.String():
+		return e.command("node add --address HOST:PORT") + "  # or replace the node; keep its host isolated" + page
+	case directory.RemovalDisabled.String():
+		return e.command("config set %s on", directory.RemoveLiarsName) + "  # or replace the node; keep its host isolated" + page //quoted: a constant
+	case directory.RemovalAtLimit.String():
+		return e.command("evidence ls") + "  # look for a common cause, such as a new build, before you remove more nodes" + page
+	}
+	return e.command("node remove %d", l.Node) + "  # keep its host isolated; the cluster keeps the proof" + page
+}
+
+// saveEvidence returns the fix for a liar without a conviction. It leaves out the replacement, which
 // discards the evidence and needs a host that the operator has to choose.
 func (e *examination) saveEvidence(id int) string {
-	return e.command("evidence export incident-node-%d", id) + "  # keep its host isolated, and then replace the node: docs/operating/replace-and-rotate.md"
+	return e.command("evidence export incident-node-%d", id) + "  # keep its host isolated, and then replace the node: docs/operating/evidence.md"
 }
 
 // exceptLiars completes a fix that starts or restarts nodes without naming them.

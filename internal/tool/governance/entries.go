@@ -41,7 +41,7 @@ func entryOf(command directory.Command) entry {
 	case *directory.ReplaceNode:
 		return replaceNode(x)
 	case *directory.Pardon:
-		return entry{impact: forecast, remaining: settled}
+		return pardon(x)
 	case *directory.SetNodeState:
 		return setNodeState(x)
 	case *directory.SetAddresses:
@@ -126,6 +126,27 @@ func replaceNode(x *directory.ReplaceNode) entry {
 			return conn.CatchingUp(ctx, s, x.ID), nil
 		},
 	}
+}
+
+// pardon is a replacement at the same address, whose host the operators trust again.
+func pardon(x *directory.Pardon) entry {
+	replacement := func(before *directory.Snapshot) *directory.ReplaceNode {
+		with := before.Node(x.ID).Identity
+		with.Key = x.Key
+		return &directory.ReplaceNode{ID: x.ID, With: with}
+	}
+	e := replaceNode(&directory.ReplaceNode{ID: x.ID})
+	e.impact = func(_ context.Context, i *health.Impact, p health.Preview) {
+		i.ReplaceNode(p.Before, p.After, replacement(p.Before))
+		i.Warnings = append(i.Warnings, "The same host is trusted again. The cluster cannot verify the cause: if an intruder controls that host, replace the node instead.")
+	}
+	e.accepted = func(ctx context.Context, c *Change, _ directory.Command) (directory.Command, error) {
+		if err := c.awaitReplacement(ctx, replacement(c.Before)); err != nil || c.options.Wait {
+			return x, err
+		}
+		return nil, nil
+	}
+	return e
 }
 
 func setNodeState(x *directory.SetNodeState) entry {

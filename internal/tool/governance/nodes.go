@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -89,6 +90,21 @@ func Successor(s *directory.Snapshot, id int, n directory.Identity) (directory.I
 	}
 	n.Address, n.Zone, n.Organisation = cmp.Or(n.Address, old.Address), cmp.Or(n.Zone, old.Zone), cmp.Or(n.Organisation, old.Organisation)
 	return n, nil
+}
+
+// Pardon returns the command that pardons a node, which gets the key of with.
+func Pardon(s *directory.Snapshot, id int, with directory.Identity, cause string) (directory.Command, error) {
+	x, same := &directory.Pardon{ID: id, Key: with.Key, Cause: cause}, s.Node(id).Identity
+	same.Key = with.Key
+	switch {
+	case cause == "" || codec.Decode(codec.Encode(x), new(directory.Pardon)) != nil:
+		return nil, advice.Usage("give a short line of ASCII text, such as \"bad memory\"", "--pardon needs the cause of the lie")
+	case with != same:
+		return nil, advice.Usage("leave --pardon out to replace the node by another", "a pardoned node keeps its address, zone and organisation")
+	case !s.Convicted(id):
+		return nil, advice.Refuse("leave --pardon out to replace it", "node %d is not convicted", id)
+	}
+	return x, nil
 }
 
 // ReplacementDir is the default directory of a new node. It is named after group 0's next

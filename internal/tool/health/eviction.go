@@ -48,6 +48,8 @@ func (n Node) Condition(now time.Time) string {
 		state = "drained"
 	}
 	switch {
+	case n.Convicted:
+		return fmt.Sprintf("convicted (removal: %s)", n.Removal)
 	case n.Destroyed:
 		return state + " (destroyed)"
 	case n.Eviction != nil:

@@ -28,10 +28,21 @@ type Exhibit struct {
 	Roster  admin.Roster
 	Keepers []int  // IDs of nodes that hold it, besides the seats in Seen
 	Doubt   string // why a signed item is no proof
+
+	Conviction *directory.Conviction // that rests on it, or nil
+	proof      *directory.LieProof   // of that conviction; nil if Item is
 }
 
 // Proven reports whether the item convinces whoever knows the cluster's directory.
-func (x *Exhibit) Proven() bool { return x.Exhibit.Proven() && x.Doubt == "" }
+func (x *Exhibit) Proven() bool { return x.Conviction != nil || x.Exhibit.Proven() && x.Doubt == "" }
+
+// file returns the exported form of an item that has its content.
+func (x *Exhibit) file(cluster PublicRecord) []byte {
+	if x.proof != nil {
+		return admin.ExportProof(x.proof)
+	}
+	return cluster.ExportEvidence(x.Roster, x.Item)
+}
 
 // Evidence is what the replicas of all groups hold.
 type Evidence struct {
@@ -52,6 +63,7 @@ func GatherEvidence(ctx context.Context, conn *admin.Conn, s *directory.Snapshot
 			all.Items = merge(all.Items, x)
 		}
 	}
+	all.addConvictions(ctx, conn, s, timeout)
 	return all
 }
 
@@ -90,11 +102,14 @@ type PublicRecord interface {
 
 // Save writes one item to a file.
 func (x *Exhibit) Save(ctx context.Context, cluster PublicRecord, path string) error {
+	if x.Item == nil && x.Charge.Signed() {
+		return advice.Refuse("give --dir the directory of an operator, and check that group 0 has a quorum", "no node shows this item to this key")
+	}
 	if x.Item == nil {
-		return advice.Refuse("give --dir the directory of an operator, or of a client with the backup right", "no replica shows this item to this key")
+		return advice.Refuse("give --dir the directory of an operator, or of a client with the backup right", "no replica shows this witnessed item to this key")
 	}
 	outcome.Watch(ctx, path)
-	return asowner.WriteFile(path, cluster.ExportEvidence(x.Roster, x.Item), 0o644)
+	return asowner.WriteFile(path, x.file(cluster), 0o644)
 }
 
 // SaveEvidence creates dir with one file for each item, and the public files that verify them:
@@ -147,7 +162,7 @@ func writeEvidence(ctx context.Context, cluster PublicRecord, items []Exhibit, d
 		if x.Doubt != "" {
 			name += ".unproven"
 		}
-		if err := files.ReplaceFile(filepath.Join(dir, name), cluster.ExportEvidence(x.Roster, x.Item), 0o644); err != nil {
+		if err := files.ReplaceFile(filepath.Join(dir, name), x.file(cluster), 0o644); err != nil {
 			return nil, err
 		}
 		if err := ctx.Err(); err != nil { // an interruption may also have cut the list of items short

@@ -37,6 +37,21 @@ type ExhibitText struct {
 	Seen    []int       `json:"seen,omitempty"` // replicas that hold it
 	Frames  []FrameText `json:"frames,omitempty"`
 	Why     []string    `json:"why,omitempty"`
+
+	Conviction *Conviction `json:"conviction,omitempty"` // that rests on it
+}
+
+// Status says in a word what has become of the item.
+func (t *ExhibitText) Status() string {
+	switch {
+	case t.Conviction != nil && t.Conviction.Ending == directory.Standing.String():
+		return Convicted
+	case t.Conviction != nil:
+		return t.Conviction.Ending
+	case t.Proven:
+		return Proven
+	}
+	return "unproven"
 }
 
 // FrameText is one message of an item.
@@ -86,6 +101,11 @@ func Place(message string, view, seq uint64) (string, string) {
 // Explain is Summary with the item's messages, and with why they convict.
 func (x *Exhibit) Explain() ExhibitText {
 	t := x.Summary()
+	if x.Item == nil && x.Conviction != nil {
+		t.Why = []string{fmt.Sprintf("Group 0 has verified a proof against node %d, and the directory records its digest.", t.Accused),
+			"A proof may contain data, so group 0 shows it only to an operator's key."}
+		return t
+	}
 	if x.Item == nil && x.Charge.Signed() {
 		t.Why = []string{"This item could not be verified: " + x.Doubt + "."}
 		return t
@@ -110,7 +130,7 @@ func (x *Exhibit) Summary() ExhibitText {
 		view, seq := x.Item.Place()
 		t.Message, t.View, t.Seq = pbft.Kind(x.Item.Frames[0].Kind).String(), uint64(view), uint64(seq)
 	}
-	t.Seen, t.Problem = x.holders(), x.Doubt
+	t.Seen, t.Problem, t.Conviction = x.holders(), x.Doubt, describeConviction(x.Conviction)
 	if x.Charge.Signed() {
 		t.Class = "signed"
 	}
@@ -215,7 +235,7 @@ func VerifyEvidenceFile(genesis *client.Genesis, known *directory.Copy, name str
 	}
 	defer func() { _ = f.Close() }() // it was only read
 	r, limit := bufio.NewReader(f), pbft.MaxEvidence
-	if head, _ := r.Peek(64); admin.IsBundle(head) {
+	if head, _ := r.Peek(64); admin.IsBundle(head) || admin.IsProof(head) {
 		limit = admin.MaxEvidenceFile
 	}
 	raw, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
@@ -224,6 +244,11 @@ func VerifyEvidenceFile(genesis *client.Genesis, known *directory.Copy, name str
 	}
 	if len(raw) > limit {
 		return ExhibitText{File: name, Problem: "it is larger than the limit of " + input.Size(limit) + " for an evidence file"}, nil
+	}
+	if admin.IsProof(raw) {
+		t = verifyProofFile(known, raw)
+		t.File = name
+		return t, nil
 	}
 	e, roster, doubt := admin.OpenEvidence(genesis, known, raw)
 	if e == nil {

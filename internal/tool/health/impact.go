@@ -59,6 +59,10 @@ func (i *Impact) CompareSettings(ctx context.Context, before, after *directory.S
 		i.warn("All logins end now, and clients and gateways of earlier releases cannot log in again.")
 	} else if was && !is {
 		i.warn("Whoever has a client key can again replay the legacy logins that were made with it.")
+	} else if was, is := before.Removals.Enabled, after.Removals.Enabled; is && !was {
+		i.effect("Other nodes take over the replicas of a node that is convicted of lying, for at most %d nodes until an operator acts.", after.RemovalLimit())
+	} else if was && !is {
+		i.warn("A node that is convicted of lying keeps its replicas, and counts as a fault of its groups, until an operator acts.")
 	}
 }
 
@@ -88,6 +92,9 @@ func (i *Impact) ReplaceNode(before, after *directory.Snapshot, x *directory.Rep
 	}
 	if old.Zone != x.With.Zone {
 		i.effect("Node %d moves from zone %q to %q.", x.ID, old.Zone, x.With.Zone)
+	}
+	if before.Convicted(x.ID) && !after.Convicted(x.ID) {
+		i.effect("The conviction of node %d ends, and it may hold replicas again. The record and its proof stay.", x.ID)
 	}
 	if len(old.Groups) > 0 && old.Key != x.With.Key {
 		i.effect("Until the new node has caught up, it counts as a faulty replica in each of its groups.")

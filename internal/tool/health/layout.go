@@ -68,6 +68,9 @@ type Node struct {
 	Size
 
 	Destroyed bool `json:"destroyed,omitempty"` // a recovery has retired its key, so it cannot start
+
+	Convicted bool   `json:"convicted"`         // of lying, and no operator has ended that
+	Removal   string `json:"removal,omitempty"` // of the seats that this costs it: done, running, queued, due, no spare, at limit or disabled
 }
 
 // Nodes lists the nodes that are not removed, by ascending ID.
@@ -75,7 +78,8 @@ func Nodes(s *directory.Snapshot) (nodes []Node) {
 	for _, n := range s.Nodes {
 		x := Node{n.ID, n.Address, n.Zone, n.Key.String(), n.Organisation, n.State.String(), n.DownSince != 0, n.Eligible, append([]uint64{}, n.Groups...), 0,
 			n.State == directory.Draining && len(n.Groups) == 0, evictionOf(s, n),
-			s.Capacity(n.ID).Seats() / directory.SeatsPerUnit, s.Capacity(n.ID).Disk.Level.String(), unknownSize, n.Destroyed()}
+			s.Capacity(n.ID).Seats() / directory.SeatsPerUnit, s.Capacity(n.ID).Disk.Level.String(), unknownSize, n.Destroyed() && !s.Convicted(n.ID),
+			s.Convicted(n.ID), removalOf(s, n.ID)}
 		for _, id := range n.Groups {
 			x.Share += share(s.Groups[id].Ranges)
 		}

@@ -13,9 +13,10 @@ import (
 
 // How firmly a node is known to have lied.
 const (
-	Proven   = "proven"   // this command has verified an item, under keys that are all current
-	Attested = "attested" // f+1 members of a group say that they verified one while the key was current
-	Alleged  = "alleged"  // fewer hold one that relies on a retired key, so either they or the accused are faulty
+	Convicted = "convicted" // the directory records a proof
+	Proven    = "proven"    // this command has verified an item, under keys that are all current
+	Attested  = "attested"  // f+1 members of a group say that they verified one while the key was current
+	Alleged   = "alleged"   // fewer hold one that relies on a retired key, so either they or the accused are faulty
 )
 
 // Liar is a node that is accused of lying, and that no operator has dealt with yet.
@@ -29,6 +30,9 @@ type Liar struct {
 	Seats     int       `json:"seats"`     // groups that it still belongs to
 	Reason    string    `json:"reason"`
 	Advice    string    `json:"advice"` // the next step
+
+	Removal  string `json:"removal,omitempty"`  // of a convicted node, as Node.Removal
+	Progress string `json:"progress,omitempty"` // the same for people
 }
 
 // Certain reports whether the node itself is known to be faulty.
@@ -36,6 +40,9 @@ func (l Liar) Certain() bool { return l.Standing != Alleged }
 
 // String describes the node in one line.
 func (l Liar) String() string {
+	if l.Standing == Convicted {
+		return fmt.Sprintf("node %d is convicted of lying in group %d (%s); %s", l.Node, l.Group, l.Kind, l.Progress)
+	}
 	if !l.Certain() {
 		return fmt.Sprintf("node %d may have lied in group %d: %s", l.Node, l.Group, l.Reason)
 	}
@@ -59,10 +66,19 @@ func findLiars(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, tim
 
 func liarsOf(s *directory.Snapshot, accusations []accusation) []Liar {
 	liars := []Liar{}
+	for _, n := range s.Nodes {
+		if x := mainConviction(s, n.ID); x != nil {
+			liars = append(liars, convictedLiar(s, x))
+		}
+	}
 	for _, x := range accusations {
 		a := x.first
+		if at := slices.IndexFunc(liars, func(l Liar) bool { return l.Node == a.Node }); at >= 0 {
+			liars[at].Witnesses = x.witnesses
+			continue
+		}
 		l := Liar{Node: a.Node, Kind: a.Charge.String(), Group: a.Group, Since: time.UnixMilli(a.Time).UTC(), Witnesses: x.witnesses, Seats: len(s.Node(a.Node).Groups)}
-		l.Advice = fmt.Sprintf("isolate node %d, run `tagma evidence export incident-node-%[1]d`, and then replace or remove it", l.Node)
+		l.Advice = fmt.Sprintf("isolate node %d, run `tagma evidence export incident-node-%[1]d`, and replace it", l.Node)
 		switch {
 		case x.proven:
 			l.Standing, l.Reason = Proven, l.Kind+", proven by what it signed"
@@ -74,6 +90,7 @@ func liarsOf(s *directory.Snapshot, accusations []accusation) []Liar {
 		}
 		liars = append(liars, l)
 	}
+	slices.SortFunc(liars, func(a, b Liar) int { return a.Node - b.Node })
 	return liars
 }
 
@@ -85,6 +102,9 @@ func (r *Report) markLiars(liars []Liar) {
 		for seat := range g.Replicas {
 			x := &g.Replicas[seat]
 			at := slices.IndexFunc(liars, func(l Liar) bool { return l.Node == x.ID && l.Certain() })
+			if at >= 0 && liars[at].Standing == Convicted {
+				x.afterConviction = liars[at].Advice
+			}
 			if at < 0 || x.Verdict == Lying {
 				continue
 			}
@@ -101,6 +121,9 @@ func (r *Report) markLiars(liars []Liar) {
 // adviseOnLiar returns the next steps for a group that has a lying replica.
 func adviseOnLiar(g Group) string {
 	liar := g.Replicas[slices.IndexFunc(g.Replicas, func(r Replica) bool { return r.Verdict == Lying })]
+	if liar.afterConviction != "" {
+		return fmt.Sprintf("results are still correct; node %d is convicted, and counts as one of the f tolerated faults; %s", liar.ID, liar.afterConviction)
+	}
 	first := "isolate node %d"
 	if liar.Unavailable() {
 		first = "node %d no longer answers, so leave it off"

@@ -132,6 +132,8 @@ type Replica struct {
 	Address   string   `json:"address"`
 	Absent    bool     `json:"absent,omitempty"` // it answered nothing, which the verdict "lying" would hide
 
+	afterConviction string // the next step, if its node is convicted
+
 	CutOff bool `json:"cut_off,omitempty"` // from this host, while it answers other nodes
 
 	retiring bool // it is about to stop, because its node has a new key

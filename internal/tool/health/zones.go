@@ -49,7 +49,7 @@ func (r Report) DownNodes() []int {
 		}
 	}
 	for _, n := range r.Nodes {
-		dismissed := n.State == directory.Draining.String() || n.State == directory.Leaving.String()
+		dismissed := n.Convicted || n.State == directory.Draining.String() || n.State == directory.Leaving.String()
 		if up, asked := answers[n.ID]; asked && !up || !asked && n.Down && !dismissed {
 			down = append(down, n.ID)
 		}

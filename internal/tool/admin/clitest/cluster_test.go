@@ -17,7 +17,7 @@ func TestMain(m *testing.M) { testcluster.Main(m) }
 func TestOperatorCommands(t *testing.T) {
 	binary := testcluster.Tagma(t)
 	for name, test := range map[string]func(*cluster){"signatures": testSignatures, "groups": testGroups, "protocol1": testProtocol1, "fleets": testFleets,
-		"accusations": testAccusations} {
+		"accusations": testAccusations, "convictions": testConvictions} {
 		t.Run(name, func(t *testing.T) {
 			if name != "signatures" && name != "protocol1" {
 				testenv.FullTier(t)

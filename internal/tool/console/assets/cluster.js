@@ -92,6 +92,7 @@ export const evidence = () =>
   loaded(query("evidence"), ({ charges, asked, answered }) => {
     const outvoted = [...state.verdicts.values()].filter((r) => r.verdict === "lying" && !charges.some((c) => c.node === r.id));
     return [
+      (state.health?.liars ?? []).filter((l) => l.standing === "convicted").map(convictionCard),
       charges.map(chargeCard),
       outvoted.map((r) => card(`Node ${r.id} gave wrong answers`, "seen by this console", h("p", sentence(r.reason), ". No replica has supplied signed evidence against it yet."))),
       charges.length + outvoted.length === 0 && h("section.card", answered === 0 ? empty("No replica answers") : empty("No evidence against any node",
@@ -100,11 +101,24 @@ export const evidence = () =>
     ];
   });
 
+const convictionCard = (l) =>
+  h("section.card.charge", { id: `conviction${l.node}` },
+    heading(`Node ${l.node} is convicted`, `${l.kind} in group ${l.group}`, badge(l.seats ? "bad" : "warn", l.seats ? `holds ${count(l.seats, "replica")}` : "holds no replica")),
+    h("p", sentence(l.progress), ". ", h("a", { href: link("events", { kind: "conviction" }) }, "Each step")),
+    h("h3", "What to do"), h("p", prose(sentence(l.advice)), "."));
+
+const convicted = (id) => state.activity.nodes.some((n) => n.id === id && n.convicted);
+const chargeBadge = (c) =>
+  !c.proven ? badge("warn", "reported, not proven")
+    : c.status === "proven" ? badge("bad", "proven by its signature")
+      : c.status === "convicted" ? badge("bad", "proof of the conviction") : badge("plain", `convicted, and since ${c.status}`);
+
 const chargeCard = (c) =>
   h("section.card.charge",
-    heading(`Node ${c.node}: ${c.kind === "junk" ? "invalid message" : c.kind}`, count(c.items, "item"), c.proven ? badge("bad", "proven by its signature") : badge("warn", "reported, not proven")),
+    heading(`Node ${c.node}: ${c.kind === "junk" ? "invalid message" : c.kind}`, count(c.items, "item"), chargeBadge(c)),
     h("p", c.why.join(" ")),
-    h("h3", "The messages", h("span.muted", ` · item ${c.id} of group ${c.group}, held by nodes ${(c.held_by ?? []).join(", ")}`)),
-    h("pre", c.messages.join("\n")),
-    c.proven && [h("h3", "What to do"), h("p", "Save the proof, which anyone can verify offline. Then replace the node and investigate its host."),
+    c.messages.length > 0 && [
+      h("h3", "The messages", h("span.muted", ` · item ${c.id} of group ${c.group}`, c.held_by && `, held by nodes ${c.held_by.join(", ")}`)),
+      h("pre", c.messages.join("\n"))],
+    c.status === "proven" && !convicted(c.node) && [h("h3", "What to do"), h("p", "Save the proof, which anyone can verify offline. Then replace the node and investigate its host."),
       h("pre", `tagma evidence export incident-node-${c.node}`)]);

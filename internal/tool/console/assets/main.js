@@ -58,8 +58,11 @@ function summary() {
 }
 
 // remedy tells the user of a read-only console what to do about a lying node.
-const remedy = (liar) =>
-  h("p", { id: "remedy" }, "Save the ", h("a", { href: "#evidence" }, "evidence"), ", and then replace the node with ", h("code", `tagma node replace ${liar}`), ".");
+function remedy(liar) {
+  const l = state.health.liars.find((x) => x.node === liar && x.standing === "convicted");
+  return h("p", { id: "remedy" }, l ? [`Node ${liar} is `, h("a", { href: "#evidence" }, "convicted"), `; ${l.progress}. `, prose(sentence(l.advice)), "."]
+    : ["Save the ", h("a", { href: "#evidence" }, "evidence"), ", and then replace the node with ", h("code", `tagma node replace ${liar}`), "."]);
+}
 
 function render() {
   const fill = (id, ...children) => patch(document.getElementById(id), children);

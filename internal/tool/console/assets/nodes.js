@@ -10,7 +10,7 @@ const maxCards = 12;
 // describe joins what the directory, the survey and the node itself say about a node.
 function describe(n) {
   const vitals = state.activity.vitals[n.id];
-  const { verdict, reason } = state.verdicts.get(n.id) ?? { verdict: n.groups.length ? "checking" : vitals ? "spare" : "down" };
+  const { verdict, reason } = state.verdicts.get(n.id) ?? { verdict: n.convicted ? "lying" : n.groups.length ? "checking" : vitals ? "spare" : "down" };
   const trouble = tone(verdict) === "bad" || tone(verdict) === "warn" ? 1 + severity({ verdict }) : Number(n.state !== "active");
   const load = verdict === "down" ? -1 : n.load; // the figure is that of its groups
   return { ...n, load, vitals, verdict, reason, trouble, latency: state.activity.latencies[n.id] };
@@ -18,7 +18,7 @@ function describe(n) {
 
 const worstFirst = () => state.activity.nodes.map(describe).sort((a, b) => b.trouble - a.trouble);
 const verdictOf = (n) => (n.verdict === "unknown" ? "waiting" : n.verdict);
-const badges = (n) => [n.state !== "active" && badge("plain", n.drained ? "drained" : n.state), badge(tone(n.verdict), verdictOf(n))];
+const badges = (n) => [n.convicted ? badge("bad", "convicted") : n.state !== "active" && badge("plain", n.drained ? "drained" : n.state), badge(tone(n.verdict), verdictOf(n))];
 
 export function nodeMap() {
   const by = route().by === "organisation" ? "organisation" : "zone";
@@ -45,7 +45,7 @@ function nodeCard(n, label) {
   return h(`article.card.node.${tone(verdict)}`, { id: `node${n.id}` },
     h("div.heading", h("h4", `Node ${n.id}`), badges(n)),
     h("p.muted", n.address, label && ` · ${label}`),
-    h("dl", n.eviction && fact("Eviction", n.eviction.blocked ? `none: ${n.eviction.blocked}` : new Date(n.eviction.at).toLocaleString("sv")),
+    h("dl", n.convicted && fact("Removal", n.removal), n.eviction && fact("Eviction", n.eviction.blocked ? `none: ${n.eviction.blocked}` : new Date(n.eviction.at).toLocaleString("sv")),
       fact("Groups", `${n.groups.length}${leads ? `, primary of ${leads}` : ""}`), fact("Stores", `${percent(n.share)} of hash space`),
       fact("Data", n.bytes >= 0 && bytes(n.bytes) + (n.load >= 0 ? `, ${number(n.load)} ops/s` : "")), n.capacity > 1 && fact("Capacity", n.capacity),
       fact("Disk free", vitals?.disk_bytes && bytes(vitals.disk_free_bytes)), fact("WAL sync", millis(vitals?.sync_us))),

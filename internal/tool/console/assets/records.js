@@ -5,7 +5,7 @@ import { links } from "./links.js";
 import { query, route, state } from "./state.js";
 import { badge, bytes, card, count, empty, link, loaded, nodeList, number, table } from "./widgets.js";
 
-const tones = { command: "accent", health: "warn", eviction: "bad", recovery: "warn" };
+const tones = { command: "accent", health: "warn", eviction: "bad", conviction: "bad", recovery: "warn" };
 const when = (time) => h("time", { title: time }, new Date(time).toLocaleString("sv"));
 const signer = ({ name, key }) => h("span", { title: key }, name || h("code", key.slice(0, 16)));
 

@@ -104,6 +104,8 @@ function takeActivity(now) {
   for (const n of now.nodes) {
     if (!known.has(n.id)) note(`Node ${n.id} was added`);
     else if (known.get(n.id).key !== n.key) note(`Node ${n.id} has a new key`);
+    if (n.convicted && !known.get(n.id)?.convicted) note(`Node ${n.id} was convicted of lying`, "lying");
+    if (n.convicted && n.groups.length < known.get(n.id)?.groups.length) note(`Node ${n.id} lost a replica, and has ${n.groups.length || "none"} left`, "ok");
   }
   noteTransfers(ownership(before), ownership(now));
   noteNewReplicas(before, now);
@@ -147,6 +149,7 @@ export const unavailable = (g) => ["no quorum", "not answering"].includes(g.stat
 function takeHealth(now) {
   const verdicts = new Map();
   for (const r of now.groups.flatMap((g) => g.replicas)) if (severity(r) > severity(verdicts.get(r.id))) verdicts.set(r.id, r);
+  for (const l of now.liars) if (l.standing !== "alleged" && !verdicts.has(l.node)) verdicts.set(l.node, { id: l.node, verdict: "lying", reason: l.reason });
   for (const [id, { verdict }] of verdicts) {
     if (verdict !== (state.verdicts.get(id)?.verdict ?? "ok") && verdict !== "unknown") note(`Node ${id} is ${verdict}`, verdict);
   }

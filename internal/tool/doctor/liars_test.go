@@ -1,0 +1,36 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/tool/health"
+)
+
+// Whatever else is wrong with a liar, it is one problem, and no fix runs on its host.
+func TestNoStepOnALiarsHost(t *testing.T) {
+	for fix, l := range map[string]health.Liar{
+		"tagma evidence export incident-node-2": {Standing: health.Attested},
+		"tagma node remove 2":                   {Standing: health.Convicted, Removal: "done"},
+		"tagma node add":                        {Standing: health.Convicted, Removal: "no spare", Seats: 1},
+		"tagma config set remove-liars on":      {Standing: health.Convicted, Removal: "disabled", Seats: 1},
+		"tagma evidence ls":                     {Standing: health.Convicted, Removal: "at limit", Seats: 1},
+	} {
+		for _, answers := range []bool{false, true} {
+			f := healthyFacts()
+			l.Node = 2
+			f.Status.Liars, f.Status.Nodes[2].Down = []health.Liar{l}, !answers
+			r := &f.Status.Groups[0].Replicas[2]
+			r.Verdict, r.Absent, r.Supported, r.KeySince = health.Lying, !answers, 1, "2001-01-01T00:00:00Z"
+			if l.Seats == 0 {
+				f.Status.Nodes[2].Groups, f.Status.Groups[0].Replicas[2] = nil, f.Status.Groups[0].Replicas[3]
+			}
+			if f.Vitals[2].DiskFull = true; !answers {
+				delete(f.Vitals, 2)
+			}
+			if got := problems(Diagnose(f, DefaultLimits(), "")); strings.Count(got, "\n") != 1 || !strings.Contains(got, "=> "+fix) {
+				t.Errorf("%+v, which answers: %t\n%s", l, answers, got)
+			}
+		}
+	}
+}
