@@ -141,6 +141,9 @@ scale-split: build ## the longest write while a shard splits under 2,000 writes/
 scale-nodes: build ## 128 node processes: a join, writes, a new client, and idle memory and CPU time (ARGS)
 	$(LIVE) scale nodes $(ARGS)
 
+liars: build ## 16 nodes under load remove four liars by themselves, and keep to the limit when a bad build is rolled out (ARGS)
+	$(LIVE) liars $(ARGS)
+
 mix: build ## an hour of random applications, operator commands and faults together (ARGS)
 	$(LIVE) mix --for 1h $(ARGS)
 

@@ -24,6 +24,7 @@ var shortRuns = map[string]string{
 	"hosts overload": "--rates 10 --values 4096 --loads 0.8 --time 1s",
 	"hosts soak":     "--nodes 8 --time 30s --period 1s --seed 1",
 	"kills":          "--single 1 --all 1 --period 50ms",
+	"liars":          "--nodes 8 --only removal --rate 50",
 	"mix":            "--seed 1 --time 5s --entries bank,watches,kill,pause,hoard,cut,firewall,liar,add",
 	"scale balance":  "--nodes 8 --items 2000 --zipf 0.8 --readers 2 --time 1s --zipf-time 1s",
 	"scale grow":     "--nodes 8 --records 4000 --slow 30s --balance-floor 16KiB",

@@ -159,6 +159,9 @@ func (f *faults) startLiar(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := f.KeepLiars(ctx); err != nil {
+		return err
+	}
 	f.liar = home.Nodes[f.random.IntN(len(home.Nodes))]
 	f.Nodes[f.liar].Misbehave("lie")
 	f.logf("node %d lies", f.liar)

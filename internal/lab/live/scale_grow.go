@@ -89,6 +89,9 @@ func firstLines(path string, count int) ([]byte, error) {
 func (x *growth) run(ctx context.Context, e *elastic, records []byte) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	if err := e.KeepLiars(ctx); err != nil { // the founders have no spare, so no removal has begun
+		return err
+	}
 	roots := len(e.table.Keyspaces())
 	w := watchTable(ctx, e.table)
 	counters := startCounters(ctx, e.table)
@@ -122,12 +125,13 @@ func (x *growth) run(ctx context.Context, e *elastic, records []byte) error {
 		return ctx.Err()
 	}
 	stored := s.byNode(x.nodes, groupBytes)
+	correct := slices.Delete(slices.Clone(stored), growLiar, growLiar+1) // the liar is convicted, and gets no new seat
 	var violated findings
 	violated.unless(bytes.Equal(dump, records), "the dump differs from the input")
 	violated.unless(watched == nil, "%v", watched)
 	violated.unless(increments > 0 && x.kills > 0, "the run was too short for an increment and a kill")
 	violated.unless(len(shards) > roots, "the table has not split")
-	violated.unless(slices.Min(stored) >= sum(stored)/float64(2*x.nodes), "a node stores less than half of the mean")
+	violated.unless(slices.Min(correct) >= sum(stored)/float64(2*x.nodes), "a correct node stores less than half of the mean")
 	violated.unless(wrong == nil, "not healthy: %v", wrong)
 	violated.unless(slices.Equal(e.client.Suspects(), []int{growLiar}), "the client suspects nodes %v, not only the liar", e.client.Suspects())
 	return errors.Join(violated.of(e.Cluster, "grow"), e.printf(

@@ -199,7 +199,11 @@ func (t *turn) lie(ctx context.Context) error {
 		if err := n.restart(nil, "--byzantine", pick(t.random, "lie", "lie", "equivocate", "corrupt", "mute")); err != nil {
 			return err
 		}
-		return errors.Join(t.hold(ctx, n), n.restart(nil))
+		err := t.hold(ctx, n)
+		if t.random.IntN(2) == 0 { // otherwise the operator interrupts the removal
+			err = errors.Join(err, t.awaitRemovals(ctx))
+		}
+		return errors.Join(err, n.restart(nil), t.endConvictions(ctx))
 	})
 }
 

@@ -55,7 +55,7 @@ func (t *turn) finish(ctx context.Context, apps *applications) error {
 	if t.has(entryTenant) {
 		t.note(entryTenant, require(model.Bystanders, "bounding the work of a hostile tenant", t.judgeTenant))
 	}
-	for _, audit := range []step{t.auditClients, t.auditUsers, t.auditNodes} {
+	for _, audit := range []step{t.auditClients, t.auditUsers, t.auditNodes, t.auditConvictions} {
 		t.note("audit", require(model.WayBack, "listing rights", audit))
 	}
 	for _, d := range t.datasets() {
@@ -69,6 +69,9 @@ func (t *turn) finish(ctx context.Context, apps *applications) error {
 // consultDoctor takes the step that `tagma doctor` prints for each problem, and returns the problems.
 func (t *turn) consultDoctor(ctx context.Context) (problems error) {
 	problems = t.startSpares(ctx)
+	if len(t.site.stopped()) > 0 { // a convicted node stops with its last seat
+		t.note("audit", t.endConvictions(ctx))
+	}
 	for _, n := range t.site.stopped() {
 		problems = errors.Join(problems, fmt.Errorf("node %v does not run", n), t.revive(ctx, n))
 	}
@@ -106,6 +109,9 @@ func (t *turn) applyFix(ctx context.Context, f doctor.Finding) error {
 	if strings.Contains(f.Fix, "tagma recover") {
 		return t.recoverGroups(ctx)
 	}
+	if strings.Contains(f.Text, "is convicted of lying") { // the printed step may add or remove a node, and a run keeps its nodes
+		return t.endConvictions(ctx)
+	}
 	step := printedStep(f.Fix)
 	if len(step) == 0 || onlyLooks(step) {
 		return nil
@@ -114,7 +120,7 @@ func (t *turn) applyFix(ctx context.Context, f doctor.Finding) error {
 		if nodeToReplace(step) != n.String() {
 			continue
 		}
-		if !n.faulty() && strings.Contains(f.Text, "lying") {
+		if !n.faulty() && (strings.Contains(f.Text, "lying") || strings.Contains(f.Text, "has lied")) {
 			return model.Bystanders.Violated("the doctor accuses a correct node: %s", f.Text)
 		}
 		return t.replace(ctx, n)

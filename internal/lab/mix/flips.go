@@ -112,7 +112,7 @@ func (f *flip) undoIfRefused() error {
 // its groups, contradict no other replica, and vote, so that another node can stop.
 func (t *turn) judgeFlip(ctx context.Context, f *flip) error {
 	if err := t.Patience.Require(ctx, model.WayBack, "the return of a node after a flipped bit", func() error {
-		err := f.undoIfRefused()
+		err := errors.Join(f.undoIfRefused(), t.endConvictions(ctx))
 		for _, n := range t.site.stopped() { // earlier damage may have come to light only now
 			err = errors.Join(err, n.restart(nil))
 		}

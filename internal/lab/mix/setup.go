@@ -89,7 +89,6 @@ func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
 	if err := copyDir(r.path(appDir), r.path(firstCluster, "client")); err != nil {
 		return nil, err
 	}
-	r.lying.Store(r.steadyLiar)
 	return r.openSite(firstCluster)
 }
 
@@ -106,6 +105,11 @@ func (t *turn) populate(ctx context.Context) (err error) {
 	defer cancel()
 	if t.client, err = t.open(appDir); err != nil {
 		return err
+	}
+	if t.steadyLiar {
+		if err := t.startSteadyLiar(ctx); err != nil {
+			return err
+		}
 	}
 	t.shop, t.bank = &dataset{client: t.client, name: "shop"}, &dataset{client: t.client, name: "bank", isTable: true}
 	if _, _, err := t.shop.keyspace().Put(ctx, kv.Put{Key: []byte("ballast"), Value: make([]byte, quotaKiB<<10)}); err != nil {
