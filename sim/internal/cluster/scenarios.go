@@ -27,7 +27,8 @@ var scenarios = map[string]func(*world){
 
 	"selective-lies": selectiveLies,
 
-	"zones": withVariation(zones),
+	"zones":         withVariation(zones),
+	"resize-to-six": resizeToSix,
 
 	"splits":        withVariation(withHostileClient(splits)),
 	"busy-split":    busySplit,
