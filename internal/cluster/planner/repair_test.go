@@ -68,11 +68,15 @@ func (c cluster) loseAndReturn(id int) (copied [2]float64) {
 }
 
 func TestRepairOfOneOfFifteenNodesCopiesOnlyItsData(t *testing.T) {
-	settled := inZones(t, 4, 4, 4, 4, 3)
-	for id := range 15 {
-		copied := cluster{settled.Clone(), t}.loseAndReturn(id)
-		if t.Logf("node %d: %.2f", id, copied); max(copied[0], copied[1]) > 1.001 {
-			t.Error("want 1")
+	founded, drained := inZones(t, 4, 4, 4, 4, 3), inZones(t, 4, 4, 4, 4, 4) // with 12 groups, and with 15
+	drained.must(drained.Drain(15))
+	drained.settle()
+	for _, settled := range []cluster{founded, drained} {
+		for id := range 15 {
+			copied := cluster{settled.Clone(), t}.loseAndReturn(id)
+			if t.Logf("%d groups, node %d: %.2f", len(settled.LiveGroups()), id, copied); copied[0] > 1.001 || copied[1] > maxRepair {
+				t.Errorf("want 1 for the repair, and at most %.1f for the return", maxRepair)
+			}
 		}
 	}
 }

@@ -123,7 +123,15 @@ func TestEveryStepKeepsTheSpread(t *testing.T) {
 
 func TestSeatsAreReorderedFromProtocolSix(t *testing.T) {
 	for version, want := range map[int]string{protocol.V5: "[a a b b c c]", protocol.V6: "[a c b a b c]"} {
-		c := start(t, scalesim.Options{Nodes: 6, GroupSize: 6, ZoneOf: []string{"a", "a", "b", "b", "c", "c"}, Protocol: version})
+		o := scalesim.Options{Nodes: 6, GroupSize: 6, ZoneOf: []string{"a", "a", "b", "b", "c", "c"}, Protocol: version}
+		named := start(t, o) // the directory's own rule, which is a replicated result
+		named.Edit(func(d *directory.Directory) {
+			named.must(d.Apply(directory.Plan{&directory.SetMembers{Nodes: named.Groups[0].Seats.Nodes}}))
+		})
+		if named.Answer(named.Groups...); fmt.Sprint(named.zonesOf(named.Groups[0])) != want {
+			t.Errorf("protocol %d: naming the members puts the seats in %v", version, named.zonesOf(named.Groups[0]))
+		}
+		c := start(t, o)
 		c.run(&directory.Configure{Name: "rebalance", Value: "off"})
 		if c.settle(); c.Head.Plans != 0 {
 			t.Error("the planner acted with rebalancing off")

@@ -160,8 +160,8 @@ func (w *world) event(name string, maxTraffic, maxBalance float64, change func()
 	}
 }
 
-// loseAndRemove evicts nodes, and then removes them, which dissolves their share of the groups.
-func (w *world) loseAndRemove(name string, ids []int) {
+// loseAndRemove evicts nodes, and then removes them, which dissolves their share of the groups. maxTraffic bounds the latter.
+func (w *world) loseAndRemove(name string, maxTraffic float64, ids []int) {
 	share := float64(len(ids)) / float64(w.Head.Census.Active)
 	w.event("lose "+name, repair, standingIn, func() error { return w.lose(ids) })
 	before := w.Copied
@@ -170,8 +170,8 @@ func (w *world) loseAndRemove(name string, ids []int) {
 	must(w.t, err)
 	traffic := float64(w.Copied-before) / directory.Space / float64(w.Head.GroupSize) / share
 	w.t.Logf("%-14s max/mean %.3f  copied/ideal %.2f", "remove "+name, w.MaxOverMean(), traffic)
-	if w.MaxOverMean() > balanced || traffic > repair || !planner.Settled(w.Snapshot) {
-		w.t.Errorf("remove %s: want a settled cluster, max/mean at most %.2f and copied/ideal at most %.2f", name, balanced, repair)
+	if w.MaxOverMean() > balanced || traffic > maxTraffic || !planner.Settled(w.Snapshot) {
+		w.t.Errorf("remove %s: want a settled cluster, max/mean at most %.2f and copied/ideal at most %.2f", name, balanced, maxTraffic)
 	}
 }
 
@@ -183,6 +183,7 @@ const together, single, repair = 1.0 * 1.2, 1.75 * 1.2, 1.5
 
 func TestScale(t *testing.T) {
 	testenv.FullTier(t)
+	const zone = 2.2 // some seats are then relayed, which copies them twice
 	eachSize(t, func(t *testing.T, nodes int) {
 		w := newWorld(t, nodes)
 		t.Logf("%-14s max/mean %.3f  directory %d kB", "founded", w.MaxOverMean(), w.download()/1000)
@@ -195,9 +196,9 @@ func TestScale(t *testing.T) {
 		})
 		w.event("join 4", together, balanced, func() error { return w.Add(4) })
 		w.event("drain 1", single, balanced, func() error { return w.Drain(nodes / 2) })
-		w.loseAndRemove("1", []int{nodes / 3})
+		w.loseAndRemove("1", single, []int{nodes / 3})
 		w.event("join 4%", together, balanced, func() error { return w.Add(nodes / 25) })
-		w.loseAndRemove("a zone", w.zone("zone-1"))
+		w.loseAndRemove("a zone", zone, w.zone("zone-1"))
 	})
 }
 
