@@ -47,7 +47,7 @@ func resizeToSix(w *world) {
 	})
 	w.awaitSpread(3)
 	w.release()
-	w.await("the zone to return", func() bool { // its liar may have been convicted
+	w.await("the zone to return", func() bool { // its liar may be mute, or convicted
 		return !slices.ContainsFunc(largest, func(id int) bool { return !w.nodes[id].lies() && w.truth.dir.Nodes[id].State != directory.Active })
 	})
 	w.awaitSpread(2)
