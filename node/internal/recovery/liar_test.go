@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
@@ -134,5 +135,38 @@ func TestWrongRowsAreNotBlamedOnTheMachine(t *testing.T) {
 		if s, err := node.Salvage(t.TempDir(), dirs); err != nil || s.State != want.State {
 			t.Errorf("parked %t: %+v, %v", parked, s, err)
 		}
+	}
+}
+
+// Alone, a liar's state would be used with a warning. Beside one other, its log would rule out a loss.
+func TestConvictedLiarVouchesForNothing(t *testing.T) {
+	t.Parallel()
+	g := testcluster.Genesis(4)
+	g.Demo = true
+	c := testcluster.Create(t, g)
+	c.Start(3, node.Options{Behave: testcluster.Equivocate})
+	for id := range 3 {
+		c.Start(id, node.Options{})
+	}
+	x := testcluster.Connect(t, c.Options)
+	testcluster.Until(t, "nodes 2 and 3 have saved the conviction", func() bool {
+		_, _, err := x.Put(t.Context(), kv.Put{Key: []byte("k"), Value: []byte("honest")})
+		check(t, err)
+		return !slices.ContainsFunc([]int{2, 3}, func(id int) bool {
+			_, known, err := files.ReadKnown(c.NodeDir(id))
+			return err != nil || !known.Convicted(3)
+		})
+	})
+	c.StopAll()
+	if s, err := node.Salvage(t.TempDir(), []string{c.NodeDir(2), c.NodeDir(3)}); err != nil || s.Complete() || s.Intact() != 1 || len(s.Unproven) > 0 {
+		t.Errorf("beside a correct node: %+v, %v", s, err)
+	}
+	want, err := node.Salvage(t.TempDir(), []string{c.NodeDir(0), c.NodeDir(1), c.NodeDir(2), c.NodeDir(3)})
+	if check(t, err); !want.Complete() {
+		t.Errorf("beside all others: %+v", want)
+	}
+	check(t, recovery.ForgeNewerState(c.NodeDir(3), c.Genesis))
+	if s, err := node.Salvage(t.TempDir(), []string{c.NodeDir(3)}); err == nil && (len(s.Unproven) > 0 || s.State.Seq > want.State.Seq) {
+		t.Errorf("alone, its word counts: %+v", s)
 	}
 }
