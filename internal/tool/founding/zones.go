@@ -17,7 +17,7 @@ const threeZoneSize = 6
 // ZoneAdvice says how a genesis would make better use of its zones, or returns "".
 //
 // It only advises. Scripts rely on the default of one group, and on node i having the i-th address.
-// The first nodes form group 0, in the order of their IDs.
+// The first nodes form group 0. The planner reorders its seats if neighbours share a zone.
 func ZoneAdvice(g *client.Genesis) string {
 	var everyNode []int
 	zones, size, groups := map[string]int{}, GroupSize(g), g.Groups
@@ -38,12 +38,6 @@ func ZoneAdvice(g *client.Genesis) string {
 				return fmt.Sprintf("WARNING: an outage of zone %q stops group %d, which has %d of its %d replicas there and can lose %d. %s",
 					x.Domain, group.ID, x.Members, size, size.Outages(), zoneRemedy(zones, size))
 			}
-		}
-	}
-	for seat, id := range groups[0].Nodes {
-		if next := groups[0].Nodes[(seat+1)%int(size)]; g.Nodes[id].Zone != "" && g.Nodes[id].Zone == g.Nodes[next].Zone {
-			return fmt.Sprintf("NOTE: nodes %d and %d follow each other as primary and share zone %q, so its outage can pause writes for longer. %s",
-				id, next, g.Nodes[id].Zone, alternateZones)
 		}
 	}
 	if len(zones) == 3 && size > threeZoneSize {

@@ -14,6 +14,10 @@ func TestZoneAdvice(t *testing.T) {
 	}{
 		{"abcabc", 0, ""},
 		{"abcabcabc", 6, ""},
+		{"abcabca", 6, ""},
+		{"abcabcab", 6, ""},
+		{"abcabcabca", 6, ""},
+		{"abcabcabcab", 6, ""},
 		{"abcabcabcabc", 6, ""},
 		{"abcd", 0, ""},
 		{"aaaa", 0, ""},
@@ -26,8 +30,7 @@ func TestZoneAdvice(t *testing.T) {
 		{"abcda", 0, "four or six"},
 		{"aaabcd", 0, "the same number of nodes"},
 		{"aaaabbbbcccc", 6, "can lose 2. List the nodes so that the zones take turns"},
-		{"aabbcc", 0, "NOTE: nodes 0 and 1 follow each other"},
-		{"abcbca", 0, "NOTE: nodes 5 and 0 follow each other"},
+		{"aabbcc", 0, ""},
 		{"abcabcabcabc", 0, "NOTE: each write goes to 12 replicas. With --group-size 6"},
 	} {
 		var members []string
