@@ -24,6 +24,7 @@ func TestNoStepOnALiarsHost(t *testing.T) {
 			r.Verdict, r.Absent, r.Supported, r.KeySince = health.Lying, !answers, 1, "2001-01-01T00:00:00Z"
 			if l.Seats == 0 {
 				f.Status.Nodes[2].Groups, f.Status.Groups[0].Replicas[2] = nil, f.Status.Groups[0].Replicas[3]
+				r.ID, f.Status.Nodes = 4, append(f.Status.Nodes, health.Node{ID: 4, Organisation: "shop", Groups: []uint64{0}})
 			}
 			if f.Vitals[2].DiskFull = true; !answers {
 				delete(f.Vitals, 2)
