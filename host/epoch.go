@@ -243,7 +243,7 @@ func (h *Host) begins(restore *pbft.Restore, clean bool) bool {
 	if h.book != nil {
 		book.Keep(h.book, func(id int) bool { return h.cfg.Stays(last, id) })
 	}
-	h.opener, h.book = pbft.NewOpener(h.cfg, h.o.Verifier), book
+	h.opener, h.book, h.proven = pbft.NewOpener(h.cfg, h.o.Verifier), book, proven{}
 	if base := h.cfg.Base.Seq; base > h.state.checkpoints.stable {
 		h.state.checkpoints.stable, h.state.checkpoints.stableAt = base, h.barrier.synced
 	}

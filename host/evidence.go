@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -15,18 +16,38 @@ import (
 // replica has seen on a link. It starts no sync: what is lost in a crash is made
 // again, or somebody else has it.
 func (h *Host) accuse(e *pbft.Evidence) {
-	if e == nil || h.book == nil || e.Culprit == h.self || !h.book.Wants(e) {
+	if e == nil || h.book == nil || e.Culprit == h.self || !h.book.Wants(e) && !h.proven.lacks(e) {
 		return
 	}
 	if err := h.opener.Verify(e); err != nil && !errors.Is(err, pbft.ErrWitnessed) {
 		h.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonUnproven, Peer: e.Culprit, Of: pbft.Kind(e.Frames[0].Kind)})
 		return
 	}
+	h.proven.add(e)
 	dropped := h.book.Add(e)
 	view, seq := e.Place()
 	h.event(pbft.Event{Kind: pbft.EventEvidence, Reason: e.Charge.Reason(), Peer: e.Culprit, View: view, Seq: seq, Digest: e.ID()})
 	if h.o.Record != nil {
 		h.o.Record(e, dropped)
+	}
+}
+
+// proven is the seats against which the replica has found signed evidence in this epoch. The first of either
+// sort is recorded even if the pool is full, or a liar could fill that with proofs that no longer convict.
+type proven struct{ equivocation, other quorum.Set }
+
+func (p *proven) of(e *pbft.Evidence) *quorum.Set {
+	if e.Charge == pbft.ChargeEquivocation {
+		return &p.equivocation
+	}
+	return &p.other
+}
+
+func (p *proven) lacks(e *pbft.Evidence) bool { return e.Charge.Signed() && !p.of(e).Has(e.Culprit) }
+
+func (p *proven) add(e *pbft.Evidence) {
+	if e.Charge.Signed() {
+		p.of(e).Add(e.Culprit)
 	}
 }
 

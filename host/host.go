@@ -108,6 +108,7 @@ type Host struct {
 	replica *pbft.Replica // nil while Open repeats earlier epochs, and once retired
 	opener  *pbft.Opener
 	book    *pbft.Book
+	proven  proven
 	eff     pbft.Effects
 	inputs  []pbft.Input // made while effects are applied, at most a few
 	halt    pbft.Reason
@@ -215,6 +216,9 @@ func Open(o Options, rec Recovery) (*Host, error) {
 	}
 	for _, e := range o.Evidence {
 		h.book.Add(e)
+		if e.Frames[0].Epoch == h.cfg.Epoch {
+			h.proven.add(e)
+		}
 	}
 	h.state.checkpoints.signed = nil
 	h.state.Rows.DropParked()

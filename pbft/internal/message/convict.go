@@ -21,6 +21,7 @@ func (u unproven) Error() string { return string(u) }
 const (
 	errNoMember  = unproven("it accuses a replica that the group does not have")
 	errReplaced  = unproven("the accused was replaced since")
+	errRetired   = unproven("a member that signed the certificate was replaced since, so its key may be in other hands")
 	errNotSigned = unproven("a frame is of a kind that replicas do not sign")
 	errNotOwn    = unproven("a frame is not by the accused, or is of another cluster, group or epoch")
 	errForged    = unproven("a signature does not verify")
@@ -79,7 +80,8 @@ func (o *Opener) Verify(e *Evidence) error {
 }
 
 // verifyOld judges what was signed in an earlier epoch by a replica that is
-// still a member: places do not change.
+// still a member: places do not change. Only a certificate can be forged with
+// other keys; every other exhibit is named by a digest that the accused signed.
 func (o *Opener) verifyOld(e *Evidence, epoch uint64) error {
 	old := o.cfg.At(epoch)
 	switch {
@@ -87,6 +89,10 @@ func (o *Opener) verifyOld(e *Evidence, epoch uint64) error {
 		return errNotOwn
 	case !o.cfg.Stays(old, e.Culprit):
 		return errReplaced
+	case e.Charge == ChargeDiverged && slices.ContainsFunc(e.Frames, func(f *wire.Frame) bool {
+		return int(f.Author) < len(old.Members) && !slices.Contains(o.cfg.Members, old.Members[f.Author])
+	}):
+		return errRetired
 	}
 	return NewOpener(old, o.verifier).Verify(e)
 }

@@ -70,3 +70,25 @@ func TestEvidenceOutlivesItsEpoch(t *testing.T) {
 		}
 	}
 }
+
+// Retired keys could certify any state, and so frame a correct replica [I6].
+func TestOldCertificateNeedsItsSigners(t *testing.T) {
+	w := newWorld(5)
+	root := func(author int, d byte) *wire.Frame {
+		return w.signed(KindCheckpoint, author, Checkpoint{Seq: 8, Root: wire.Digest{d}}.encode())
+	}
+	item := &Evidence{ChargeDiverged, 4, []*wire.Frame{root(4, 1), root(0, 2), root(1, 2), root(2, 2), root(3, 2)}}
+	for replaced, want := range map[int]error{-1: nil, 1: errRetired, 4: errReplaced} {
+		members := append([]auth.PublicKey(nil), w.cfg.Members...)
+		if replaced >= 0 {
+			members[replaced] = w.client.Public()
+		}
+		after, err := w.cfg.Close(w.ending([]byte("next")), members, auth.Ed25519{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := NewOpener(after, auth.Ed25519{}).Verify(item); err != want {
+			t.Errorf("I6: replica %d was replaced: %v, want %v", replaced, err, want)
+		}
+	}
+}

@@ -1,0 +1,27 @@
+package host
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+func TestFullPoolHidesNoProof(t *testing.T) {
+	m := newMember(t)
+	invalid := func(epoch uint64, salt byte) *pbft.Evidence {
+		h := m.header(pbft.KindCheckpoint, 2)
+		h.Epoch = epoch
+		return &pbft.Evidence{Charge: pbft.ChargeInvalid, Culprit: 2, Frames: []*wire.Frame{wire.EncodeSigned(h, []byte{salt}, m.signers[2].Sign)}}
+	}
+	var stale []*pbft.Evidence
+	for salt := range byte(16) {
+		stale = append(stale, invalid(m.cfg.Epoch-1, salt))
+	}
+	m = newMember(t, stale...)
+	m.host.accuse(invalid(m.cfg.Epoch, 0))
+	m.host.accuse(invalid(m.cfg.Epoch, 1))
+	if len(m.recorded) != 1 {
+		t.Errorf("%d items were recorded, want the first of this epoch", len(m.recorded))
+	}
+}
