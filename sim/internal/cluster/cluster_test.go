@@ -36,6 +36,7 @@ var campaigns = map[string]struct{ steps, others []string }{
 	"churn":        {nil, []string{"keys rotated", "keyspaces moved", "step dropped", "group created", "full disks"}},
 	"only-lies": {nil, []string{"unscripted consensus messages", "unscripted *control.Witness", "unscripted *control.Notify", "unscripted *control.Notices",
 		"unscripted *control.Progress", "unscripted *control.DirectoryPage", "timely votes beside an unscripted liar"}},
+	"convictions":       {convictionSteps, convictionCoverage()},
 	"lone-certificates": {nil, []string{"tentative results dropped"}},
 	"moves": {moveSteps, []string{"hostile page fetches", "older directories", "liar at source sealed", "liar at target open", "liar at directory moved", "partitions", "silent endings",
 		"false *control.Witness", "false *control.Progress", "false *control.Page", "false *control.Hello", "false *control.DirectoryPage", "false *control.Route"}},
@@ -53,6 +54,20 @@ func transactionCoverage() []string {
 		"slow links", "skewed clocks", "partitions", "full disks", "silent endings"}
 	for _, x := range tricks {
 		all = append(all, "rogue "+x.name)
+	}
+	return all
+}
+
+func convictionCoverage() []string {
+	all := []string{"convictions for: equivocation", "convictions for: diverged checkpoint", "convictions for: invalid message", "long proofs",
+		"liars with " + privateProofs, "rotations asked for after a conviction", "rotations that came before the proof", "rotations withheld",
+		"liars that wiped their disks", "evicted liars that answered again", "liars drained", "liars that waited for a spare",
+		"proofs by a node's own retired key", "proofs by a quorum of retired keys", "false proofs stated in group 0", "nodes framed by their whole group",
+		"seats kept while builds differ", "removals held at the limit", "seat forfeited", "last seat taken", "convicted primaries deposed",
+		"liars replaced", "liars removed", "liars pardoned", "old proofs replayed", "lies beside a move", "lies beside a split", "lies before an upgrade",
+		"groups rebuilt beside a conviction", "convictions restored", "partitions", "full disks"}
+	for _, x := range slanders {
+		all = append(all, "accusations with "+x.name)
 	}
 	return all
 }
@@ -150,7 +165,7 @@ func TestCampaign(t *testing.T) {
 	if name == "zones" {
 		required = append(required, zoneCoverage()...)
 	}
-	if _, random := campaigns[name]; random {
+	if _, random := campaigns[name]; random && name != "convictions" { // that has liars of its own
 		required = append(required, "hostile requests executed", "tentative results accepted", "tentative executions compared", "times chosen by a primary")
 		if name != "only-lies" {
 			required = append(required, "view-change votes")

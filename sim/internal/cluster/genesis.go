@@ -107,6 +107,10 @@ func (w *world) cluster() wire.Digest { return w.first.Config.Cluster }
 
 // plan is the planner of a correct node.
 func (w *world) plan(s *directory.Snapshot, now int64) (p directory.Plan, settled bool) {
+	if !w.removesLiars && s.Removals.Current != 0 {
+		lenient := *s
+		lenient.Removals.Current, s = 0, &lenient
+	}
 	if w.intent != nil {
 		p = w.intent(s)
 	}

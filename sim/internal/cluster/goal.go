@@ -36,7 +36,7 @@ func unfinished(s *directory.Snapshot) string {
 }
 
 func fit(s *directory.Snapshot, n *directory.Node) bool {
-	return n.State == directory.Active && n.DownSince == 0 && s.Supports(n)
+	return n.State == directory.Active && n.DownSince == 0 && s.Supports(n) && !s.Convicted(n.ID)
 }
 
 // allFit reports whether every active node can take seats, and none has a fault domain.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/state/engine"
@@ -47,6 +48,11 @@ func (l *ledger) load() *group.State {
 }
 
 func (l *ledger) state() *group.State { return l.states[len(l.states)-1] }
+
+// rotations returns a statement for each key rotation that waits in group 0.
+func (l *ledger) rotations() []control.Statement {
+	return l.state().Rotations(&group.Env{Control: l.own})
+}
 
 // executed compares a slot with its first execution, or checks that first execution.
 func (l *ledger) executed(n *node, seq uint64, record []byte, s *slot) {

@@ -43,7 +43,7 @@ func (w *world) corrupt(id int) {
 		w.improvise(w.nodes[id])
 		return
 	}
-	w.nodes[id].liar = &liar{w.nodes[id], pick(w, "", "", "", "mute", "lie", "equivocate")}
+	w.nodes[id].liar = &liar{n: w.nodes[id], behaviour: pick(w, "", "", "", "mute", "lie", "equivocate")}
 }
 
 func (w *world) hasLiar(ids []int) bool {
@@ -55,6 +55,9 @@ func (a *liar) distort(f *wire.Frame) *wire.Frame {
 	w := a.n.w
 	if a.behaviour == "mute" {
 		return nil
+	}
+	if f = a.falsify(f); a.behaviour == lapse {
+		return f
 	}
 	p, err := control.Decode(f.Cluster, f)
 	if err != nil {

@@ -32,6 +32,10 @@ type node struct {
 	saboteur   *unscripted.Saboteur // not nil: all that it sends passes through that
 	calmFrom   millis               // when the effects of its last fault end
 
+	signed     []*wire.Frame // see noteSigned
+	falseGroup *uint64       // in which a liar signs false roots; may be nil
+	falsified  []wire.Digest // the true checkpoints that it has kept to itself
+
 	// On its disk.
 	log     wal
 	stores  map[uint64]*storage.MemRows
@@ -131,7 +135,7 @@ func (n *node) start() {
 	n.process = process{started: w.now - w.now%tick, dialled: map[auth.PublicKey]bool{}, fences: map[uint64]directory.Signature{}}
 	core, err := multihost.Open(
 		multihost.Options{Driver: n, Log: &n.log, Signer: n.signer(), Verifier: idealsig.Verifier{}, Protocol: w.version, Founding: w.founding, Directory: dir, Plan: w.plan,
-			Require: n.require, Room: n.room, Fenced: n.export, Recoverer: n.newRecoverer(),
+			Require: n.require, Vitals: n.vitals, Room: n.room, Fenced: n.export, Recoverer: n.newRecoverer(),
 			Corrections: n.corrections, SaveCorrections: n.correctionSaver()},
 		multihost.Recovery{Member: slices.Contains(known.Config.Members, n.key), Stored: slices.Sorted(maps.Keys(n.stores)),
 			Recovery: host.Recovery{Records: n.log.replay, Clean: n.log.clean, Boot: n.boots, Next: n.log.end() + 1, Epochs: known.Chain}})
@@ -346,6 +350,7 @@ func (n *node) Reply(to auth.PublicKey, f *wire.Frame) {
 	case !carries(f, &control.Hello{}):
 		n.w.net.lastSent, n.w.net.lastKind = n.w.now, f.Kind
 		n.w.truth.votes.check(n, f)
+		n.noteSigned(f)
 		n.w.truth.checkKind(n, f)
 		n.w.truth.noteTraffic(f)
 		n.w.tenant.sent(to, f)

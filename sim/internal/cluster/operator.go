@@ -32,6 +32,7 @@ func (w *world) propose(c directory.Command) *directory.Proposal {
 
 func (w *world) submit(p *directory.Proposal) (refusal string) {
 	w.logf("proposal: %.100s", p.Command)
+	w.truth.verdicts.signed(p.Command)
 	var r control.Result
 	quiet := protocol.Has(w.truth.dir.Protocol(), protocol.PolicyChanges) && !w.oldTools
 	w.check(codec.Decode(w.order(control.EncodeOp(0, &control.Submit{Proposal: *p, Quiet: quiet})), &r))

@@ -110,7 +110,7 @@ func (r *replica) Enter(cfg *pbft.Config, members *placement.Configuration, out 
 	if n.saboteur != nil {
 		n.saboteur.Seat(cfg, seat)
 	}
-	if n.liar == nil || n.liar.behaviour == "" || n.liar.behaviour == alwaysFull || n.liar.behaviour == ownClock {
+	if n.liar == nil || n.liar.behaviour == "" || n.liar.behaviour == alwaysFull || n.liar.behaviour == ownClock || n.liar.behaviour == lapse {
 		return out
 	}
 	out, err := sim.Behaviour(n.liar.behaviour, cfg, seat, n.signer(), out, nil)
@@ -157,6 +157,9 @@ func (r *replica) event(e pbft.Event) {
 	default:
 		if e.Kind == pbft.EventLeft && e.Reason != pbft.ReasonReplaced {
 			w.Coverage["view left"]++
+		}
+		if e.Kind == pbft.EventLeft && e.Reason == pbft.ReasonConvicted {
+			w.Coverage["convicted primaries deposed"]++
 		}
 		w.logf("node %d group %d: %s %s, view %d, slot %d", r.n.id, r.id, e.Kind, e.Reason, e.View, e.Seq)
 	}

@@ -23,6 +23,8 @@ var scenarios = map[string]func(*world){
 
 	"lone-certificates": withVariation(withHostileClient(loneCertificates)),
 
+	"convictions": withVariation(convictions),
+
 	"only-lies": withVariation(withHostileClient(onlyLies)),
 
 	"selective-lies": selectiveLies,

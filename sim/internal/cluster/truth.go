@@ -35,6 +35,7 @@ type truth struct {
 	stated map[reportID][]int64 // the loads that correct members have stated
 	loads  directory.Loads      // that group 0 has recorded
 
+	verdicts  verdicts
 	votes     votes
 	entered   map[seat]uint64 // the newest epoch, plus 1
 	forgotten map[seat]uint64 // entered when the store was removed
@@ -54,7 +55,7 @@ type seat struct {
 
 func newTruth(w *world) truth {
 	return truth{w: w, dir: directory.NewCopy(w.founding, w.first, idealsig.Verifier{}).Snapshot, settled: true, ops: map[string]*operation{},
-		versions: map[uint64]*directory.Snapshot{}, facts: map[fact]bool{}, plans: map[uint64][]directory.Plan{}, votes: newVotes(),
+		versions: map[uint64]*directory.Snapshot{}, facts: map[fact]bool{}, plans: map[uint64][]directory.Plan{}, votes: newVotes(), verdicts: newVerdicts(),
 		stated: map[reportID][]int64{}, entered: map[seat]uint64{}, forgotten: map[seat]uint64{}}
 }
 
@@ -97,6 +98,7 @@ func (t *truth) publish(n *node, version uint64, rows []directory.Row) {
 		}
 	}
 	t.checkUpgrade(n, old)
+	t.checkVerdicts(n, old)
 	t.restore.publish(n)
 	if old.Version == 0 {
 		w.reach("directory founded", n, 0)

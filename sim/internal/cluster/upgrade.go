@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -24,9 +25,13 @@ func upgradeTo(version int) protocol.Upgrade {
 
 // build models the release that a node runs, and its FORMAT file.
 type build struct {
-	outdated bool // it stands for a release that lacks the version of the upgrade
-	marked   int  // releases that lack this version refuse its data
+	name     string // empty: the one that all have at first
+	outdated bool   // it stands for a release that lacks the version of the upgrade
+	marked   int    // releases that lack this version refuse its data
 }
+
+// vitals is multihost.Options.Vitals.
+func (n *node) vitals() *control.Vitals { return &control.Vitals{Build: cmp.Or(n.name, "first build")} }
 
 // require is multihost.Options.Require.
 func (n *node) require(u protocol.Upgrade) bool {

@@ -69,6 +69,9 @@ type world struct {
 
 	zones []int // of the nodes, by ID; empty unless the scenario has zones
 
+	// removesLiars lets the planner act on convictions. The other scenarios need their liars to keep their seats.
+	removesLiars bool
+
 	oldTools bool // the operators wait for the directory to show that groups have a policy
 
 	// intent, if it returns a plan, takes the place of the planner.
