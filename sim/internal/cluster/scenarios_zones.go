@@ -154,13 +154,12 @@ func (z *zoneRun) rotateKey() {
 	z.settle()
 }
 
-// replaceMember gives the spare node a seat of its zone, whether the member there is faulty or not.
+// replaceMember drains a member of the spare node's zone, whether that is faulty or not.
 func (z *zoneRun) replaceMember() {
-	spare, nodes := int(z.size), slices.Clone(z.founding.Groups[0].Nodes)
+	spare := int(z.size)
 	leaver := slices.Index(z.zones, z.zones[spare])
-	nodes[leaver] = spare
 	z.user(z.truth.spaces[0]).do(increment, longRow)
-	z.changeSeat(leaver, func() { z.act(&directory.SetMembers{Group: 0, Nodes: nodes}) })
+	z.changeSeat(leaver, func() { z.command(&directory.SetNodeState{Nodes: []int{leaver}, State: directory.Draining}) })
 	z.settle()
 	z.require(slices.Contains(z.truth.dir.Groups[0].Seats.Nodes, spare), "I9: the spare node has no seat")
 }
