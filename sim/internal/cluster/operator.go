@@ -40,8 +40,10 @@ func (w *world) submit(p *directory.Proposal) (refusal string) {
 }
 
 func (w *world) command(c directory.Command) {
-	refusal := w.submit(w.propose(c))
-	w.require(refusal == "", "governance: a valid command was refused: %s", refusal)
+	p := w.propose(c)
+	refusal := w.submit(p)
+	overtaken := len(w.improvisers) > 0 && w.truth.dir.Head.LastCommand == p.Digest() && refusal == directory.ErrSubmitted.Error() // by a liar's copy
+	w.require(refusal == "" || overtaken, "governance: a valid command was refused: %s", refusal)
 }
 
 func (w *world) configure(name, value string) {
