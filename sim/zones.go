@@ -33,7 +33,7 @@ type zoneLoss struct {
 func (p *plan) drawZones(c *Chooser, o Options) {
 	size := quorum.Size(o.N)
 	switch {
-	case p.protocol < protocol.V6 || o.restrictsFaults() || o.pinned:
+	case !protocol.Has(p.protocol, protocol.ManySessions), o.restrictsFaults(), o.pinned: // the seeds of earlier versions keep their runs
 		return
 	case o.N == 0 && c.Chance(1, 8):
 		p.n = []int{6, 6, 6, 9}[c.Choose(4)]
