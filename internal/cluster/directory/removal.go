@@ -171,6 +171,7 @@ func (s *Snapshot) Expelled(node int, group uint64) bool {
 func (d *Directory) StartRemoval(id uint64) {
 	r, x := d.Removals(), d.Conviction(id)
 	r.Started++ // in any case, so that the votes are used up
+	d.voidPlans()
 	if d.put(removalsRow, &r); !r.Enabled || !x.Stands() || d.replacing(d.Conviction(r.Current)) {
 		return
 	}
@@ -185,7 +186,6 @@ func (d *Directory) StartRemoval(id uint64) {
 	} else {
 		d.Note(EventConviction, "Another node started to take over the replica of convicted node %d in group %d.", x.Node, x.Group)
 	}
-	d.voidPlans()
 	d.unsettle()
 }
 

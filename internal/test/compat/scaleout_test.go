@@ -74,9 +74,14 @@ func TestScaleOutFromTheRelease(t *testing.T) {
 	checkContents(t, c.Dir)
 }
 
-// founded starts a new demo cluster with groups of four, in which some nodes lie.
+// founded starts a new demo cluster with groups of four, in which some nodes lie. It then has protocol 5,
+// so that they are not convicted, and take part in every change.
 func founded(t *testing.T, nodes int, liars ...int) *operated {
-	c := testcluster.NewCLI(t, testcluster.Tagma(t)).Init(filepath.Join(t.TempDir(), "cluster"), nodes, "--demo", "--group-size", "4")
+	flags := []string{"--demo", "--group-size", "4"}
+	if len(liars) > 0 {
+		flags = append(flags, "--protocol", "5")
+	}
+	c := testcluster.NewCLI(t, testcluster.Tagma(t)).Init(filepath.Join(t.TempDir(), "cluster"), nodes, flags...)
 	for id := range nodes {
 		if slices.Contains(liars, id) {
 			c.Start(id, testcluster.Tagma(t), "--byzantine", "lie")

@@ -121,11 +121,26 @@ func (o *operator) install(ctx context.Context, id int) error {
 	return o.execute(ctx, &directory.ReplaceNode{ID: id, With: identity})
 }
 
+// addNodes adds so many nodes, and one more if there is a liar, which stops counting once it is convicted.
+func (o *operator) addNodes(ctx context.Context, count int) error {
+	if o.liar >= 0 {
+		count++
+	}
+	add := &directory.AddNodes{Eligible: true}
+	for range count {
+		m, identity := o.newNode(-1)
+		o.cluster.install(len(o.cluster.all()), m)
+		add.Nodes = append(add.Nodes, identity)
+	}
+	if count == 0 {
+		return nil
+	}
+	return o.execute(ctx, add)
+}
+
 // addAndDrain has a node's replicas move to the others, one of which is new.
 func (o *operator) addAndDrain(ctx context.Context, dice *rand.Rand) error {
-	m, identity := o.newNode(-1)
-	o.cluster.install(o.nodes, m)
-	if err := o.execute(ctx, &directory.AddNodes{Nodes: []directory.Identity{identity}, Eligible: true}); err != nil {
+	if err := o.addNodes(ctx, 1); err != nil {
 		return err
 	}
 	return o.execute(ctx, &directory.SetNodeState{Nodes: []int{dice.IntN(o.nodes)}, State: directory.Draining})
@@ -138,6 +153,9 @@ func (o *operator) moveKeyspace(ctx context.Context, _ *rand.Rand) error {
 
 // resize gives every group one more member.
 func (o *operator) resize(ctx context.Context, _ *rand.Rand) error {
+	if err := o.addNodes(ctx, 0); err != nil {
+		return err
+	}
 	return o.execute(ctx, &directory.Resize{Size: groupSize + 1})
 }
 
@@ -185,6 +203,11 @@ func (o *operator) inspect(ctx context.Context) error {
 	s, err := o.conn.Directory(ctx)
 	if err != nil {
 		return err
+	}
+	for _, x := range s.Convictions() {
+		if !o.isLiar(x.Key) {
+			return model.Outcomes.Violated("node %d, which is correct, is convicted of %v", x.Node, x.Charge)
+		}
 	}
 	for _, g := range s.LiveGroups() {
 		if err := o.checkEvidence(ctx, g); err != nil {

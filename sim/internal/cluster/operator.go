@@ -53,15 +53,17 @@ func (w *world) configure(name, value string) {
 // act has group 0 apply an action as if the planner had chosen it. A change of the policy
 // wakes the planner, and races with the action.
 func (w *world) act(a directory.Action) {
-	plans := w.truth.dir.Head.Plans
+	// A conviction and the start of a removal each skip a number.
+	count := func(s *directory.Snapshot) uint64 { return s.Head.Plans - s.Removals.Convictions - s.Removals.Started }
+	plans := count(w.truth.dir)
 	w.intent = func(s *directory.Snapshot) directory.Plan {
-		if s.Head.Plans == plans {
+		if count(s) == plans {
 			return directory.Plan{a}
 		}
 		return nil
 	}
 	w.configure("max-txn-ops", "100")
-	w.await("a plan", func() bool { return w.truth.dir.Head.Plans > plans })
+	w.await("a plan", func() bool { return count(w.truth.dir) > plans })
 }
 
 func (w *world) settle() { w.await("all changes to finish", func() bool { return w.truth.settled }) }

@@ -346,9 +346,11 @@ func (t *prosecution) outlastsRecovery() {
 		return fit(t.truth.dir, n) && !slices.Contains(t.truth.dir.Groups[0].Seats.Nodes, n.ID)
 	})
 	members := []int{first, first + 1, first + 2, outside}
-	t.act(&directory.SetMembers{Group: g.ID, Nodes: members})
-	t.intent = nil
-	t.settle()
+	for !slices.Contains(t.truth.dir.Groups[g.ID].Seats.Nodes, first) { // the return of an evicted node voids a plan
+		t.act(&directory.SetMembers{Group: g.ID, Nodes: members})
+		t.intent = nil
+		t.settle()
+	}
 	root := t.truth.dir.Groups[0].Seats.Nodes
 	x := t.turn(t.nodes[pick(t.world, root[3], first)], lapse, twoCheckpoints)
 	t.awaitConviction(x)
