@@ -40,7 +40,7 @@ same_dump() {
   say "the dump is identical: $(sizes "$1")"
 }
 
-"$tagma" demo --dir "$work/old" --nodes 8 --group-size 4 --byzantine 2=lie --listen 127.0.0.1:0 --console 127.0.0.1:0 >"$work/log" 2>&1 &
+"$tagma" demo --dir "$work/old" --nodes 8 --group-size 4 --byzantine 2=lie --set remove-liars=off --listen 127.0.0.1:0 --console 127.0.0.1:0 >"$work/log" 2>&1 &
 pids=($!)
 await "the demo is ready" grep -qs ^ready "$work/log"
 empty=$(data_kib "$work/old")
@@ -52,10 +52,10 @@ same_dump "$work/old"
 stop
 
 "$tagma" restore "$work/backup" --dir "$work/new" --operator "$work/old/operator" >>"$work/log"
-for id in {0..7}; do
+for node in "$work"/new/node-?; do # the restore leaves out the convicted host
   lie=()
-  ((id != 2)) || lie=(--byzantine lie)
-  "$tagma" start "$work/new/node-$id" "${lie[@]}" >>"$work/log" 2>&1 &
+  [[ $node != */node-2 ]] || lie=(--byzantine lie)
+  "$tagma" start "$node" "${lie[@]}" >>"$work/log" 2>&1 &
   pids+=($!)
 done
 say "restored"

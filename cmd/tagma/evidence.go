@@ -208,7 +208,7 @@ func (a *app) printEvidence(found []health.Exhibit) error {
 	}
 	for _, t := range list {
 		view, slot := health.Place(t.Message, t.View, t.Seq)
-		text.line("%.16s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s", t.ID, t.Accused, t.Kind, t.Class, t.Message, view, slot, numbers(t.Seen), t.Group, t.Status())
+		text.line("%.16s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s", t.ID, t.Who(), t.Kind, t.Class, t.Message, view, slot, numbers(t.Seen), t.Group, t.Status())
 	}
 	return a.printListing(&text, map[string]any{"format": 1, "evidence": list})
 }
@@ -222,7 +222,7 @@ func (a *app) printExhibit(x *health.Exhibit, out string) error {
 	if len(t.Seen) > 0 {
 		where = "held by replicas " + numbers(t.Seen) + " of"
 	}
-	fmt.Fprintf(a.out, "%s against replica %d, %s, %s group %d\n%s\n\n", t.Kind, t.Accused, t.Class, where, t.Group, t.ID)
+	fmt.Fprintf(a.out, "%s against replica %s, %s, %s group %d\n%s\n\n", t.Kind, t.Who(), t.Class, where, t.Group, t.ID)
 	for _, f := range t.Frames {
 		fmt.Fprintf(a.out, "  %s\n", f.String())
 	}
@@ -242,7 +242,7 @@ func (a *app) printVerified(all []health.ExhibitText) error {
 		bad = bad || !t.Proven
 		if a.format != "json" {
 			if t.Proven {
-				fmt.Fprintf(a.out, "%s: proven: replica %d is faulty: %s\n", escapeName(t.File), t.Accused, t.Kind)
+				fmt.Fprintf(a.out, "%s: proven: replica %s is faulty: %s\n", escapeName(t.File), t.Who(), t.Kind)
 			} else {
 				fmt.Fprintf(a.out, "%s: NOT PROVEN: %s\n", escapeName(t.File), oneLine(t.Problem))
 			}

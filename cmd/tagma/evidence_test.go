@@ -161,9 +161,10 @@ func TestExportedEvidenceOutlivesTheReplacement(t *testing.T) {
 	c.kill(2)
 	c.ok("", "node", "replace", "2", "--force", "--out", liar)
 	c.background(liar, "--byzantine", "equivocate")
-	testcluster.Until(t, "signed evidence", func() bool {
+	testcluster.Until(t, "a conviction, and another proof", func() bool {
 		c.ok("", "put", "key", "value")
-		return strings.Contains(c.ok("", "evidence", "ls"), " signed ")
+		list := c.ok("", "evidence", "ls")
+		return strings.Contains(list, " convicted\n") && strings.Contains(list, " proven\n")
 	})
 	if told, want := c.ok("", "evidence", "export", saved), fmt.Sprintf("verify '%s'/*.evidence --dir '%[1]s'\n", saved); !strings.HasSuffix(told, want) {
 		t.Errorf("export says %q, want %q", told, want)
@@ -186,8 +187,8 @@ func TestExportedEvidenceOutlivesTheReplacement(t *testing.T) {
 	c.ok("", "node", "replace", "2", "--force")
 	c.ok("", "put", "after", "replacement") // the client directory learns of it
 	c.ok("", "node", "ls")
-	if a := c.run("", verify...); a.code != exitBad || !strings.Contains(a.out, "NOT PROVEN: the signatures are valid") {
-		t.Errorf("with the current directory: %+v", a)
+	if a := c.run("", verify...); a.code != exitBad || !strings.Contains(a.out, "NOT PROVEN: the signatures are valid") || strings.Count(a.out, ": proven:") != 1 {
+		t.Errorf("with the current directory, only the proof of the conviction is proven: %+v", a)
 	}
 	if told := c.ok("", append(verify, "--dir", saved)...); !strings.Contains(told, "proven: replica 2 is faulty") {
 		t.Errorf("with the saved files: %s", told)

@@ -40,10 +40,6 @@ Patterns are those of client add --keyspaces. A table's is KEYSPACE/tables/NAME/
 				_, err := directory.ParseLegacyLogins(given[1])
 				return err
 			}
-			if given[0] == directory.RemoveLiarsName {
-				_, err := directory.ParseRemoveLiars(given[1])
-				return err
-			}
 			return withTimeUnits(defaults.Set(given[0], given[1]))
 		}),
 	}, func(c *governance.Change, given []string) (directory.Command, error) {

@@ -321,7 +321,7 @@ func (c tableCluster) checkAccess() {
 func TestTableSurvivesMovesAndALiar(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
-	c := startTableCluster(t, "--nodes", "8", "--group-size", "4", "--byzantine", "2=lie")
+	c := startTableCluster(t, "--nodes", "8", "--group-size", "4", "--byzantine", "2=lie", "--set", "remove-liars=off")
 	count, err := strconv.Atoi(cmp.Or(os.Getenv("TABLE_RECORDS"), "6000"))
 	c.must(err)
 	var records []byte

@@ -33,7 +33,7 @@ await() {
   return 1
 }
 
-"$binary" demo --dir "$dir/demo" --nodes 8 --group-size 4 --listen 127.0.0.1:0 --console 127.0.0.1:0 --byzantine 2=lie >"$dir/demo.log" 2>&1 &
+"$binary" demo --dir "$dir/demo" --nodes 8 --group-size 4 --listen 127.0.0.1:0 --console 127.0.0.1:0 --byzantine 2=lie --set remove-liars=off >"$dir/demo.log" 2>&1 &
 demo=$!
 await grep -qsx ready "$dir/demo.log"
 tagma client add --out "$dir/client" --name kubernetes --keyspaces 'k8s,k8s-*' --timeout 1m

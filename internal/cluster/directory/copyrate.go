@@ -36,15 +36,18 @@ func (p *Policy) Set(name, value string) error {
 		return p.setHistory(value)
 	}
 	var later []string
-	running := p.LoginSettings()
-	if protocol.Has(p.Protocol, protocol.Convictions) {
-		running = append(running, Removals{}.Setting())
-	}
-	for _, s := range running {
+	for _, s := range p.LoginSettings() {
 		if name == s.Name { // Configure handles it
 			return fmt.Errorf("%s cannot be part of a genesis; run `tagma config set` once the cluster runs", name)
 		}
 		later = append(later, s.Name)
+	}
+	if protocol.Has(p.Protocol, protocol.Convictions) {
+		if name == RemoveLiarsName { // no part of the policy: Configure and Founding.KeepLiars carry its value
+			_, err := ParseRemoveLiars(value)
+			return err
+		}
+		later = append(later, RemoveLiarsName)
 	}
 	later = append(later, BalanceFloorName, ShardBytesName, HistoryName, CopyRateName)
 	if name != CopyRateName {

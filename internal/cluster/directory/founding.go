@@ -19,6 +19,8 @@ type Founding struct {
 	Nodes     []Identity      // by ID
 	Groups    []FoundingGroup // ascending from group 0, whose nodes are 0 to n-1 in order
 
+	KeepLiars bool // the setting remove-liars is off
+
 	Ineligible []int            // nodes that may not join group 0
 	Signers    []auth.PublicKey // the distinct operators who have signed a recovered genesis
 }
@@ -85,7 +87,7 @@ func (d *Directory) Found(f *Founding, current *Epoch, retired []auth.PublicKey)
 	d.put(HeadRow, &Head{GroupSize: len(current.Members.Nodes), Threshold: f.Threshold, Operators: f.Operators, Renewal: f.Renewal,
 		NextNode: len(f.Nodes), NextGroup: f.Groups[len(f.Groups)-1].ID + 1})
 	d.putPolicy(&f.Policy)
-	d.foundRemovals()
+	d.foundRemovals(!f.KeepLiars)
 	d.noteFounding(f)
 	for _, key := range retired {
 		d.put(KeyRow(key), &KeyUse{Role: NodeKey, Node: -1, Retired: true})

@@ -9,7 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
-// RemoveLiarsName names a setting of protocol 6. It is on in a cluster that is founded with that version.
+// RemoveLiarsName names a setting of protocol 6. It is on in a cluster that is founded with that version, unless its genesis says otherwise.
 const RemoveLiarsName = "remove-liars"
 
 // removalsRow holds the Removals, from protocol 6 on.
@@ -70,10 +70,10 @@ func (d *Directory) configureRemovals(value string) error {
 	return err
 }
 
-// foundRemovals turns the setting on in a new cluster.
-func (d *Directory) foundRemovals() {
+// foundRemovals gives a new cluster the setting.
+func (d *Directory) foundRemovals(enabled bool) {
 	if protocol.Has(d.Protocol(), protocol.Convictions) {
-		d.EnableRemovals(true)
+		d.EnableRemovals(enabled)
 	}
 }
 

@@ -43,7 +43,7 @@ func Founding(g *Genesis) (*directory.Founding, error) {
 	if !protocol.Has(g.Protocol, protocol.Directory) && (g.Threshold != 0 || len(g.Groups)+len(g.Settings)+len(g.Identities) > 0) {
 		return nil, errors.New("a threshold, settings, client rights and several groups need protocol version 2")
 	}
-	f := &directory.Founding{Threshold: cmp.Or(g.Threshold, 1), Renewal: g.Renewal}
+	f := &directory.Founding{Threshold: cmp.Or(g.Threshold, 1), Renewal: g.Renewal, KeepLiars: g.Settings[directory.RemoveLiarsName] == "off"}
 	for i, text := range g.Operators {
 		key, err := ParseKey(text)
 		if err != nil {

@@ -159,7 +159,7 @@ func (f *faults) startLiar(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := f.KeepLiars(ctx); err != nil {
+	if _, err := f.Tagma(ctx, nil, "config", "set", "remove-liars", "off", "--timeout", "1m"); err != nil { // it must keep its seats
 		return err
 	}
 	f.liar = home.Nodes[f.random.IntN(len(home.Nodes))]

@@ -82,6 +82,9 @@ type elastic struct {
 // on runs a test on a new cluster, of which the liar lies unless it is -1. Settings are NAME=VALUE.
 func (s *scale) on(ctx context.Context, liar int, settings []string, test func(*elastic) error) error {
 	flags := []string{"--renewal=false", "--group-size", fmt.Sprint(replicas)}
+	if liar >= 0 { // it is convicted, and must keep its seats
+		flags = append(flags, "--set", "remove-liars=off")
+	}
 	for _, setting := range slices.Concat(settings, s.settings) {
 		flags = append(flags, "--set", setting)
 	}

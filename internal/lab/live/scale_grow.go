@@ -89,9 +89,6 @@ func firstLines(path string, count int) ([]byte, error) {
 func (x *growth) run(ctx context.Context, e *elastic, records []byte) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if err := e.KeepLiars(ctx); err != nil { // the founders have no spare, so no removal has begun
-		return err
-	}
 	roots := len(e.table.Keyspaces())
 	w := watchTable(ctx, e.table)
 	counters := startCounters(ctx, e.table)

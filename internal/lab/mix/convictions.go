@@ -3,6 +3,7 @@ package mix
 import (
 	"context"
 	"errors"
+	"regexp"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -10,14 +11,8 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
-// startSteadyLiar makes the suspect lie. It is convicted, but must keep its seats for the whole run.
-func (t *turn) startSteadyLiar(ctx context.Context) error {
-	if err := t.set(ctx, directory.RemoveLiarsName, "off"); err != nil {
-		return err
-	}
-	t.lying.Store(true)
-	return t.taint().restart(nil)
-}
+// pardonAdvice matches a restore or a rebuild that has too few hosts without a convicted one.
+var pardonAdvice = regexp.MustCompile("add `--pardon ([0-9.:]+)`")
 
 // convicted returns the nodes that have a standing conviction.
 func (t *turn) convicted(ctx context.Context) ([]health.Node, error) {

@@ -59,6 +59,10 @@ func (b *rebuild) carryOut(ctx context.Context) (*site, error) {
 // create runs a command that makes a cluster in dir. The operator cannot walk away from this one.
 func (t *turn) create(ctx context.Context, dir string, args ...string) error {
 	r := t.operate(ctx, args...)
+	if m := pardonAdvice.FindStringSubmatch(r.text()); m != nil && r.code > 0 { // a run has no other host
+		args = append(slices.Clip(args), "--pardon", m[1])
+		r = t.operate(ctx, args...)
+	}
 	if r.outcome != model.Unknown {
 		return r.err()
 	} else if exists(t.path(dir)) {

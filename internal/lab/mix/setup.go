@@ -75,6 +75,9 @@ func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
 	if r.zoned() {
 		flags = append(flags, "--zones", strings.Join(zoneNames, ","))
 	}
+	if r.steadyLiar { // it is convicted, and must keep its seats
+		flags = append(flags, "--set", "remove-liars=off")
+	}
 	if r.has(entryUpgrade) {
 		flags = append(flags, "--protocol", strconv.Itoa(r.newest-1))
 		r.outdated.Store(true)
@@ -89,6 +92,7 @@ func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
 	if err := copyDir(r.path(appDir), r.path(firstCluster, "client")); err != nil {
 		return nil, err
 	}
+	r.lying.Store(r.steadyLiar)
 	return r.openSite(firstCluster)
 }
 
@@ -105,11 +109,6 @@ func (t *turn) populate(ctx context.Context) (err error) {
 	defer cancel()
 	if t.client, err = t.open(appDir); err != nil {
 		return err
-	}
-	if t.steadyLiar {
-		if err := t.startSteadyLiar(ctx); err != nil {
-			return err
-		}
 	}
 	t.shop, t.bank = &dataset{client: t.client, name: "shop"}, &dataset{client: t.client, name: "bank", isTable: true}
 	if _, _, err := t.shop.keyspace().Put(ctx, kv.Put{Key: []byte("ballast"), Value: make([]byte, quotaKiB<<10)}); err != nil {

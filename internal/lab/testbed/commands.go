@@ -69,12 +69,6 @@ func (c *Cluster) Move(ctx context.Context, keyspace string, logf func(string, .
 	return nil
 }
 
-// KeepLiars turns off the removal of convicted nodes, for a campaign whose liar must keep its seats.
-func (c *Cluster) KeepLiars(ctx context.Context) error {
-	_, err := c.Tagma(ctx, nil, "config", "set", "remove-liars", "off", "--timeout", "1m")
-	return err
-}
-
 // RecoveryTime is how long a cluster may take to become healthy after its last fault.
 const RecoveryTime = time.Minute
 

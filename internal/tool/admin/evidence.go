@@ -138,7 +138,7 @@ func (b *bundle) Code(c *codec.Coder) {
 // ExportEvidence returns the file for an item. Where the first release would read it
 // correctly, it is the bare item.
 func (c *Conn) ExportEvidence(r Roster, e *pbft.Evidence) []byte {
-	if r.Config.Group == 0 && r.Node(e.Culprit) == e.Culprit && c.Group(0).Config().Stays(r.Config, e.Culprit) {
+	if r.Config.Group == 0 && r.Node(e.Culprit) == e.Culprit && r.Config.Epoch == c.Group(0).Config().Epoch {
 		return e.Encode()
 	}
 	return append([]byte(bundleMagic), codec.Encode(&bundle{*c.Export(), directory.Closings{List: r.Chain}, e.Encode()})...)
@@ -191,7 +191,7 @@ func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (
 	if g := then.Group(e.Frames[0].Group); g.ID != 0 {
 		epoch = g.Origin.Epoch(epoch.Config, g.ID).Follow(b.closings, auth.Ed25519{})
 	}
-	if old := epoch.Config.At(e.Frames[0].Epoch); old != nil && !epoch.Config.Stays(old, e.Culprit) { // the accused has left the seat
+	if old := epoch.Config.At(e.Frames[0].Epoch); old != nil && old != epoch.Config { // the signers may have left their seats
 		epoch = &directory.Epoch{Config: old}
 	}
 	r := newRoster(then, epoch)

@@ -136,6 +136,7 @@ type evidence struct {
 // charge is all items of one kind against one node, explained by the first.
 type charge struct {
 	Node     int      `json:"node"`
+	Who      string   `json:"who"` // as health.ExhibitText.Who
 	Kind     string   `json:"kind"`
 	Proven   bool     `json:"proven"`
 	Status   string   `json:"status"` // as health.ExhibitText.Status
@@ -153,8 +154,8 @@ func (c *connection) evidence(*http.Request) (evidence, error) {
 		e := evidence{[]charge{}, found.Asked, found.Answered}
 		for _, x := range found.Items {
 			t := x.Summary()
-			k := charge{Node: t.Accused, Kind: t.Kind, Proven: t.Proven, Status: t.Status(), Items: 1, ID: t.ID[:16], Group: t.Group, HeldBy: t.Seen, Messages: []string{}}
-			if i := slices.IndexFunc(e.Charges, func(o charge) bool { return o.Node == k.Node && o.Kind == k.Kind && o.Status == k.Status }); i >= 0 {
+			k := charge{Node: t.Accused, Who: t.Who(), Kind: t.Kind, Proven: t.Proven, Status: t.Status(), Items: 1, ID: t.ID[:16], Group: t.Group, HeldBy: t.Seen, Messages: []string{}}
+			if i := slices.IndexFunc(e.Charges, func(o charge) bool { return o.Who == k.Who && o.Kind == k.Kind && o.Status == k.Status }); i >= 0 {
 				e.Charges[i].Items++
 				continue
 			}

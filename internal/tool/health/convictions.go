@@ -19,6 +19,7 @@ import (
 type Conviction struct {
 	ID      uint64    `json:"id"`
 	Cluster string    `json:"cluster"` // differs from this one's if the record has come through a recovery
+	Address string    `json:"address"` // that the node had
 	Key     string    `json:"key"`     // that signed the lie
 	Time    time.Time `json:"time"`
 	Ending  string    `json:"ending"`          // standing, replaced, removed or pardoned
@@ -29,7 +30,7 @@ func describeConviction(x *directory.Conviction) *Conviction {
 	if x == nil {
 		return nil
 	}
-	return &Conviction{x.ID, hex.EncodeToString(x.Cluster[:]), x.Key.String(), time.UnixMilli(x.Time).UTC(), x.Ending.String(), printable(x.Cause)}
+	return &Conviction{x.ID, hex.EncodeToString(x.Cluster[:]), printable(x.Address), x.Key.String(), time.UnixMilli(x.Time).UTC(), x.Ending.String(), printable(x.Cause)}
 }
 
 // mainConviction returns the standing conviction that says most about a node's seats, or nil.

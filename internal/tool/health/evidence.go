@@ -159,6 +159,9 @@ func writeEvidence(ctx context.Context, cluster PublicRecord, items []Exhibit, d
 	}
 	for _, x := range items {
 		name := fmt.Sprintf("node-%d-%x.evidence", x.Roster.Node(x.Culprit), x.ID[:8])
+		if x.Conviction != nil && x.Conviction.Node == directory.FormerNode {
+			name = fmt.Sprintf("former-node-%x.evidence", x.ID[:8])
+		}
 		if x.Doubt != "" {
 			name += ".unproven"
 		}

@@ -41,6 +41,14 @@ type ExhibitText struct {
 	Conviction *Conviction `json:"conviction,omitempty"` // that rests on it
 }
 
+// Who names the accused. One of a cluster from which this one was recovered has no ID any more.
+func (t *ExhibitText) Who() string {
+	if t.Conviction != nil && t.Accused == directory.FormerNode {
+		return t.Conviction.Address + "(former)"
+	}
+	return strconv.Itoa(t.Accused)
+}
+
 // Status says in a word what has become of the item.
 func (t *ExhibitText) Status() string {
 	switch {
@@ -102,7 +110,7 @@ func Place(message string, view, seq uint64) (string, string) {
 func (x *Exhibit) Explain() ExhibitText {
 	t := x.Summary()
 	if x.Item == nil && x.Conviction != nil {
-		t.Why = []string{fmt.Sprintf("Group 0 has verified a proof against node %d, and the directory records its digest.", t.Accused),
+		t.Why = []string{fmt.Sprintf("Group 0 has verified a proof against node %s, and the directory records its digest.", t.Who()),
 			"A proof may contain data, so group 0 shows it only to an operator's key."}
 		return t
 	}
@@ -116,6 +124,9 @@ func (x *Exhibit) Explain() ExhibitText {
 		return t
 	}
 	t.Why, t.Frames = reasons(x.Roster, x.Item), frames(x.Roster, x.Item)
+	if t.Accused == directory.FormerNode && t.Conviction != nil {
+		t.Why = append(t.Why, "This happened in a cluster from which this one was recovered, so the node has no ID any more. It ran at "+t.Conviction.Address+".")
+	}
 	if x.Doubt != "" {
 		t.Why = append(t.Why, "But this item is not proven: "+x.Doubt+".")
 	}

@@ -13,7 +13,7 @@ import (
 
 // testGroups has a liar whose node ID, 4, is not the number of any seat.
 func testGroups(c *cluster) {
-	c.found(5, "--group-size 4 --demo --set rebalance=off", "--byzantine", "lie")
+	c.found(5, "--group-size 4 --demo --set rebalance=off --set remove-liars=off", "--byzantine", "lie")
 	c.check(os.CopyFS(c.path("auditor"), os.DirFS(c.path("c/operator"))))
 	var status health.Report
 	testcluster.Await(c.t, func() error {
@@ -28,8 +28,8 @@ func testGroups(c *cluster) {
 		return nil
 	})
 	c.eventually(4, "node 4 at "+status.Nodes[4].Address+" is lying", "status")
-	for line := range strings.Lines(c.awaitSignedEvidence()) {
-		if strings.Contains(line, " signed ") {
+	for line := range strings.Lines(c.awaitEvidence(" proven\n")) { // which is not the proof of a conviction
+		if strings.HasSuffix(line, " proven\n") {
 			c.eventually(0, "against replica 4", "evidence show --out item "+strings.Fields(line)[0])
 			break
 		}
@@ -61,13 +61,13 @@ func testGroups(c *cluster) {
 	})
 }
 
-// awaitSignedEvidence returns the output of `evidence ls` once it has a signed item. A liar
+// awaitEvidence returns the output of `evidence ls` once it has a text. A liar
 // that is late for a checkpoint never signs it, so status has every group order more slots,
 // with pauses in which the groups go idle and checkpoint them.
-func (c *cluster) awaitSignedEvidence() (out string) {
+func (c *cluster) awaitEvidence(text string) (out string) {
 	ordered := time.Now()
 	testcluster.Await(c.t, func() (err error) {
-		if out, err = c.run(0, " signed ", "evidence ls"); err != nil && time.Since(ordered) > 3*time.Second {
+		if out, err = c.run(0, text, "evidence ls"); err != nil && time.Since(ordered) > 3*time.Second {
 			c.expect(4, "", "status")
 			ordered = time.Now()
 		}

@@ -12,7 +12,7 @@ import (
 // seats, its accusers restart, and it stays accused until an operator removes it.
 func testAccusations(c *cluster) {
 	c.found(5, "--protocol 5 --group-size 4 --demo --set rebalance=off", "--byzantine", "lie")
-	c.awaitSignedEvidence()
+	c.awaitEvidence(" signed ")
 	c.eventually(4, `"standing":"proven"`, "status -w json")
 	c.Stop(4)
 	c.check(os.RemoveAll(filepath.Join(c.NodeDir(4), "log")))
@@ -40,7 +40,7 @@ func testAccusations(c *cluster) {
 func testConvictions(c *cluster) {
 	c.found(4, "--demo --set rebalance=off --set probe-interval=1s", "--byzantine", "lie")
 	c.check(os.CopyFS(c.path("app"), os.DirFS(c.path("c/client"))))
-	c.awaitSignedEvidence()
+	c.awaitEvidence(" signed ")
 	c.eventually(0, "convicted (removal: no spare)", "node ls")
 	c.eventually(4, "add a node with `tagma node add", "status")
 	c.expect(0, "convicted", "evidence ls --dir app")

@@ -115,7 +115,7 @@ const chargeBadge = (c) =>
 
 const chargeCard = (c) =>
   h("section.card.charge",
-    heading(`Node ${c.node}: ${c.kind === "junk" ? "invalid message" : c.kind}`, count(c.items, "item"), chargeBadge(c)),
+    heading(`Node ${c.who}: ${c.kind === "junk" ? "invalid message" : c.kind}`, count(c.items, "item"), chargeBadge(c)),
     h("p", c.why.join(" ")),
     c.messages.length > 0 && [
       h("h3", "The messages", h("span.muted", ` · item ${c.id} of group ${c.group}`, c.held_by && `, held by nodes ${c.held_by.join(", ")}`)),

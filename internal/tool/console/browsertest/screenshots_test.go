@@ -54,7 +54,7 @@ func TestScreenshotsOfFourNodes(t *testing.T) {
 	p.save("4-healthy")
 	p.press("#corrupt2")
 	p.view("evidence")
-	p.see("#view", "proven by its signature")
+	p.see("#view", "proof of the conviction")
 	p.view("overview")
 	p.await("/last [2-9]\\d s/.test(document.querySelector('#writes').innerText)")
 	p.save("4-lying") // docs/operating/console.png
