@@ -112,12 +112,14 @@ ends in .unproven relies on a key that has been retired.`,
 		if err != nil {
 			return err
 		}
+		none := "against any replica"
 		if slices.ContainsFunc(found, func(x health.Exhibit) bool { return x.Conviction != nil && x.Item == nil }) {
+			none = "that this key may read"
 			a.notice("warning: leaving out the proofs of convictions that this key could not read; that needs an operator's directory, and a quorum of group 0")
 		}
 		signed := slices.DeleteFunc(found, func(x health.Exhibit) bool { return !x.Exhibit.Proven() })
 		if len(signed) == 0 {
-			return a.tell(exportReport{1, []string{}}, "no signed evidence against any replica; nothing was written")
+			return a.tell(exportReport{1, []string{}}, "no signed evidence %s; nothing was written", none)
 		}
 		outcome.Watch(ctx, args[0])
 		paths, err := health.SaveEvidence(ctx, v.conn, signed, args[0])

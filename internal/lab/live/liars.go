@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -203,7 +205,7 @@ func (t *liarRun) removal(ctx context.Context) error {
 		len(t.Nodes), len(t.lying), slowest.Seconds(), removalTarget.Seconds(), slowest <= removalTarget, written, proofs))
 }
 
-// times returns when the first node saved a proof against a liar, when it was convicted, and when it lost its last seat.
+// times returns when the first node had a proof against a liar, when it was convicted, and when it lost its last seat.
 func (t *liarRun) times(ctx context.Context, id int) (proven, convicted, gone time.Time, _ error) {
 	h, err := testbed.Query[health.History](ctx, t.Cluster, "events", "--kind", "conviction", "--grep", fmt.Sprintf("[Nn]ode %d (was convicted|has no seat)", id), "--timeout", "1m")
 	if err != nil || len(h.Events) < 2 {
@@ -212,8 +214,10 @@ func (t *liarRun) times(ctx context.Context, id int) (proven, convicted, gone ti
 	convicted, gone = h.Events[0].Time, h.Events[len(h.Events)-1].Time
 	proven = convicted
 	for _, p := range t.Nodes {
-		if file, err := os.Stat(filepath.Join(p.Dir, "accusations", fmt.Sprint("node-", id))); err == nil && file.ModTime().Before(proven) {
-			proven = file.ModTime()
+		var a control.Accusation
+		file, err := os.ReadFile(filepath.Join(p.Dir, "accusations", fmt.Sprint("node-", id)))
+		if err == nil && codec.Decode(file, &a) == nil && a.Time < proven.UnixMilli() {
+			proven = time.UnixMilli(a.Time)
 		}
 	}
 	return proven, convicted, gone, nil

@@ -23,8 +23,12 @@ func TestNoStepOnALiarsHost(t *testing.T) {
 			r := &f.Status.Groups[0].Replicas[2]
 			r.Verdict, r.Absent, r.Supported, r.KeySince = health.Lying, !answers, 1, "2001-01-01T00:00:00Z"
 			if l.Seats == 0 {
-				f.Status.Nodes[2].Groups, f.Status.Groups[0].Replicas[2] = nil, f.Status.Groups[0].Replicas[3]
-				r.ID, f.Status.Nodes = 4, append(f.Status.Nodes, health.Node{ID: 4, Organisation: "shop", Groups: []uint64{0}})
+				spare := f.Status.Nodes[2]
+				spare.ID, spare.Address, spare.Down = 4, "host4:7400", false
+				f.Status.Nodes[2].Groups = nil
+				f.Status.Nodes = append(f.Status.Nodes, spare)
+				*r, f.Vitals[4] = f.Status.Groups[0].Replicas[3], f.Vitals[3]
+				r.ID = 4
 			}
 			if f.Vitals[2].DiskFull = true; !answers {
 				delete(f.Vitals, 2)

@@ -60,7 +60,7 @@ func (i *Impact) CompareSettings(ctx context.Context, before, after *directory.S
 	} else if was && !is {
 		i.warn("Whoever has a client key can again replay the legacy logins that were made with it.")
 	} else if was, is := before.Removals.Enabled, after.Removals.Enabled; is && !was {
-		i.effect("Other nodes take over the replicas of a node that is convicted of lying, for at most %d nodes until an operator acts.", after.RemovalLimit())
+		i.effect("Other nodes take over the replicas of a node that is convicted of lying, until an operator has to act; the limit on such nodes is %d.", after.RemovalLimit())
 	} else if was && !is {
 		i.warn("A node that is convicted of lying keeps its replicas, and counts as a fault of its groups, until an operator acts.")
 	}

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
@@ -40,6 +41,7 @@ func testAccusations(c *cluster) {
 func testConvictions(c *cluster) {
 	c.found(4, "--demo --set rebalance=off --set probe-interval=1s", "--byzantine", "lie")
 	c.check(os.CopyFS(c.path("app"), os.DirFS(c.path("c/client"))))
+	c.check(os.Chmod(c.path("app/key.pem"), 0o600))
 	c.awaitEvidence(" signed ")
 	c.eventually(0, "convicted (removal: no spare)", "node ls")
 	c.eventually(4, "add a node with `tagma node add", "status")
@@ -55,7 +57,8 @@ func testConvictions(c *cluster) {
 	c.eventually(4, "config set remove-liars on", "doctor")
 	c.expect(0, "complete", "config set remove-liars on")
 	c.eventually(0, "Convicted node 3 has no seat left", "events --kind conviction")
-	c.Kill(3)
+	testcluster.Until(c.t, "the end of the liar's process", c.Node(3).Exited)
+	c.Node(3).Stderr.Find("because it is convicted of lying")
 	c.eventually(4, "`tagma node remove 3", "status")
 	if out := c.eventually(4, "tagma node remove 3", "doctor"); strings.Contains(out, "host of node 3") || strings.Contains(out, "destroyed") {
 		c.t.Errorf("doctor takes the liar for a node that is down:\n%s", out)
@@ -74,7 +77,7 @@ func testConvictions(c *cluster) {
 	c.expect(0, "proven: replica 3", "evidence verify --dir incident "+files[0])
 	c.expect(0, "proven: replica 3", "evidence verify --dir app "+files[0])
 	proof := []byte(c.read(files[0]))
-	proof[len(proof)-1] ^= 1
+	proof[40] ^= 1 // in the key of the first member
 	c.check(os.WriteFile(c.path("changed"), proof, 0o600))
 	c.expect(4, "records no conviction with this proof", "evidence verify --dir incident changed")
 }
