@@ -73,7 +73,7 @@ func convictedLiar(s *directory.Snapshot, x *directory.Conviction) Liar {
 			l.Progress = fmt.Sprintf("it has lost its replica there, and keeps those of %d groups in which no lie is proven", l.Seats)
 		}
 	case directory.RemovalDisabled:
-		l.Progress, l.Advice = "it keeps its replicas, because "+directory.RemoveLiarsName+" is off", "run `tagma config set "+directory.RemoveLiarsName+" on`, or "+replace
+		l.Progress, l.Advice = "it keeps its replicas, because remove-liars is off", "run `tagma config set remove-liars on`, or "+replace
 	case directory.RemovalAtLimit:
 		l.Progress = fmt.Sprintf("it keeps its replicas, because the limit of %d automatic removals is reached", s.RemovalLimit())
 		l.Advice = "look for a common cause, such as a new build; then remove, replace or pardon the convicted nodes that `tagma node ls` lists"
