@@ -46,12 +46,13 @@ func (t tenures) of(w *world, cfg *pbft.Config) *tenureWatch {
 	return t[id]
 }
 
-// timely reports whether no fault has hit a correct member since the last call.
+// timely reports whether no fault has hit a correct member since the last call. A group may
+// need the votes of members that have only lapsed, because it can have more than f of those.
 func (x *tenureWatch) timely(w *world) bool {
 	since := x.asked
 	x.asked = w.now
 	return w.scarcity.mbit == 0 && w.scarcity.cpuWait == 0 && !slices.ContainsFunc(x.members, func(n *node) bool {
-		return n == nil || n.liar == nil && (n.calmFrom > since || n.core == nil || n.full)
+		return n == nil || (n.liar == nil || n.liar.behaviour == lapse) && (n.calmFrom > since || n.core == nil || n.full)
 	})
 }
 
