@@ -24,6 +24,9 @@ const probePeriod = 100 * time.Millisecond
 // tourZones loses each zone in each way.
 func (t *turn) tourZones(ctx context.Context) error {
 	defer t.start()()
+	if err := t.requireMargin(ctx, nil); err != nil {
+		return err
+	}
 	for _, how := range t.outages {
 		var longest time.Duration
 		for _, zone := range zoneNames {
@@ -40,9 +43,6 @@ func (t *turn) tourZones(ctx context.Context) error {
 
 // visitZone returns the longest pause of writes from the fault until the cluster is whole again.
 func (t *turn) visitZone(ctx context.Context, zone string, how Outage) (time.Duration, error) {
-	if err := t.requireMargin(ctx, nil); err != nil {
-		return 0, err
-	}
 	keyspaces, err := t.keyspacePerGroup(ctx)
 	if err != nil {
 		return 0, err
