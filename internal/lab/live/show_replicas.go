@@ -30,7 +30,8 @@ func (s *show) replicaCosts(ctx context.Context) (figures string, _ error) {
 				callers  int
 			}{{"put", 1}, {"put", 64}, {"get", 1}, {"get", 64}} {
 				before := nodeCPUSeconds(c)
-				b, err := runBench(ctx, c, load.callers, s.time, "--workload", load.workload)
+				// The keys are few, because the CPU time includes writing them for the gets.
+				b, err := runBench(ctx, c, load.callers, s.time, "--workload", load.workload, "--keys", "100")
 				if err != nil {
 					return err
 				}
