@@ -66,6 +66,33 @@ func TestSummaryUsesBothTolerances(t *testing.T) {
 	}
 }
 
+func TestOnlyANodeThatShouldRunIsCalledDown(t *testing.T) {
+	for name, c := range map[string]struct {
+		change  func(*Report)
+		summary string
+	}{
+		"cut off":   {func(r *Report) { r.set(Down, 1).Groups[0].Replicas[1].CutOff = true }, ""},
+		"condemned": {func(r *Report) { r.set(Down, 1).Groups[0].Condemned = true }, ""},
+		"convicted": {func(r *Report) { r.seatless(directory.Evicted, 4).Nodes[4].Convicted = true }, ""},
+		"unconfirmed": {func(r *Report) { r.set(Down, 1, 2, 3).Groups[0].Unconfirmed = true },
+			"nodes 1, 2 and 3 are not answering this host"},
+	} {
+		r := zoned(4, "aaaaa")
+		c.change(r)
+		if r.summarize(); strings.Join(r.Summary, "\n") != c.summary {
+			t.Errorf("%s: %q, want %q", name, r.Summary, c.summary)
+		}
+	}
+}
+
+func TestAStoppedClusterSurvivesNoOutage(t *testing.T) {
+	r := zoned(4, "abcde")
+	r.Groups[0].State = GroupStalled
+	if r.summarize(); len(r.Summary) > 0 || slices.ContainsFunc(r.Zones, func(d Domain) bool { return d.SurvivesOutage }) {
+		t.Errorf("%q, %+v", r.Summary, r.Zones)
+	}
+}
+
 func TestAdviceUsesBothTolerances(t *testing.T) {
 	for _, c := range []struct {
 		r    *Report
