@@ -90,7 +90,7 @@ func TestOneCauseIsOneFindingWithAHarmlessFix(t *testing.T) {
 			for i := range f.Status.Groups {
 				f.Status.Groups[i].Unconfirmed = true
 			}
-		}, `reachability: none of the 4 nodes .*\nreplicas: group 0 has no quorum as seen from this host.* 2 more of the groups => tagma doctor .*\n`},
+		}, `reachability: none of the 4 nodes .*\nreplicas: group 0 has no quorum as seen from this host.* 2 more of the groups => tagma doctor .*troubleshoot.md.*\n`},
 		"the key is refused": {zonedFacts(4, "abcd"), func(f *Facts) {
 			f.stop(health.GroupUnknown, all...)
 			f.change(health.GroupUnknown, func(r *health.Replica) { r.Reason = "unwelcome" }, all...)

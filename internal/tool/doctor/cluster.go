@@ -57,7 +57,7 @@ func (e *examination) replicas() string {
 		e.found(Note, "tagma doctor --dir OPERATOR-DIR  # on a host that reaches all nodes", "group %d could not be examined, because this command cannot ask enough of its nodes%s", unknown[0].Group, likewise(unknown))
 	}
 	if unconfirmed != nil {
-		e.found(Problem, e.command("doctor")+"  # on another host, to tell an outage from trouble with this one",
+		e.found(Problem, e.command("doctor")+"  # on another host, to tell an outage from trouble with this one; then see "+health.UnconfirmedSteps,
 			"group %d has no quorum as seen from this host, which reaches too few of its nodes to be sure%s", unconfirmed[0].Group, likewise(unconfirmed))
 	}
 	if lost != nil {

@@ -42,7 +42,7 @@ func (r Replica) Full() bool {
 
 // Full reports whether a group seems to have no quorum only because such nodes could not be examined.
 func (g Group) Full() bool {
-	return g.Available() < g.Quorum && g.Available()+g.count(Replica.Full) >= g.Quorum
+	return g.State == GroupUnknown && g.Available() < g.Quorum && g.Available()+g.count(Replica.Full) >= g.Quorum
 }
 
 const adviceWhenFull = "some nodes run, but have no room for this client's connections, so their health is unknown; " +

@@ -125,7 +125,7 @@ func adviseOnLiar(g Group) string {
 		return fmt.Sprintf("results are still correct; node %d is convicted, and counts as one of the f tolerated faults; %s", liar.ID, liar.afterConviction)
 	}
 	first := "isolate node %d"
-	if liar.Unavailable() {
+	if liar.Unavailable() && !liar.CutOff {
 		first = "node %d no longer answers, so leave it off"
 	}
 	return fmt.Sprintf("results are still correct; "+first+", run `tagma evidence export incident-node-%[1]d`, and replace it; it counts as one of the f tolerated faults", liar.ID)

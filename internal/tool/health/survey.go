@@ -58,10 +58,10 @@ func reconsider(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, gr
 		}
 	}
 	excuseEmpty(newest, groups)
-	cutOff := findCutOff(ctx, conn, s, groups, timeout)
+	cutOff, down := findCutOff(ctx, conn, s, groups, timeout), confirmedDown(newest, groups)
 	for i, g := range groups {
 		if !s.Group(g.Group).Condemned() { // the operators have confirmed its loss
-			groups[i].allowForVantage(cutOff, recordedDown(newest))
+			groups[i].allowForVantage(cutOff, down)
 		}
 	}
 }

@@ -5,7 +5,9 @@ package health
 // it for a recovery. So silence is judged in three steps:
 //
 //  1. The nodes that answer probe those that do not. A signed answer shows that only this host is cut off.
-//  2. If the members that run could form a quorum, the group's state is unknown, and not lost.
+//  2. If the members that run could form a quorum, the group's state is unknown, and not lost. That
+//     takes more than f which this command cannot ask. With fewer, it reaches f+1 others, whose answers
+//     would show that the group serves, and liars could hide a loss by turning this command away.
 //  3. If the silent members could form one by themselves, nobody has confirmed the loss.
 //
 // For example, a firewall admits this host only to node 0 of four. Node 0 relays the answers of the
@@ -30,6 +32,9 @@ import (
 // that long beside a node that is really down.
 const relayTime = 1500 * time.Millisecond
 
+// UnconfirmedSteps is the section of the manual that leads from an unconfirmed loss to its remedy.
+const UnconfirmedSteps = "docs/operating/troubleshoot.md#no-quorum-from-this-host"
+
 // RefusesKey reports whether the node has proven its own key, and has not accepted that of this command.
 func (r Replica) RefusesKey() bool {
 	return r.Verdict == Down && r.Absent && strings.HasPrefix(r.Reason, transport.Unwelcome.String())
@@ -47,9 +52,11 @@ func (g Group) count(match func(Replica) bool) (n int) {
 	return n
 }
 
-// RefusesKey reports whether a group could not be examined because of this command's key.
+// RefusesKey reports whether a group could not be examined because of this command's key. Up to f
+// refusals may be lies, so they count only if no member accepts the key.
 func (g Group) RefusesKey() bool {
-	return g.State == GroupUnknown && slices.ContainsFunc(g.Replicas, Replica.RefusesKey)
+	refusing := g.count(Replica.RefusesKey)
+	return g.State == GroupUnknown && (refusing > g.F || refusing > 0 && g.Available() == 0)
 }
 
 // Lost reports whether a group does not serve, by more than this host's own view.
@@ -108,8 +115,9 @@ func (g *Group) allowForVantage(cutOff []int, recordedDown func(node int) bool) 
 	if g.State != GroupNoQuorum {
 		return
 	}
-	available := g.Available()
-	if g.executes || available+g.count(Replica.Unexamined) >= g.Quorum || available == 0 && g.count(Replica.RefusesKey) > 0 {
+	available, unexamined := g.Available(), g.count(Replica.Unexamined)
+	mayServeElsewhere := g.count(func(r Replica) bool { return r.Absent && !recordedDown(r.ID) }) >= g.Quorum
+	if g.executes || unexamined > g.F && available+unexamined >= g.Quorum || mayServeElsewhere && available == 0 && g.count(Replica.RefusesKey) > 0 {
 		g.State = GroupUnknown
 		for seat, r := range g.Replicas {
 			if r.Verdict == Unknown && !r.CutOff {
@@ -118,12 +126,21 @@ func (g *Group) allowForVantage(cutOff []int, recordedDown func(node int) bool) 
 		}
 		return
 	}
-	g.Unconfirmed = g.count(func(r Replica) bool { return r.Absent && !recordedDown(r.ID) }) >= g.Quorum
+	g.Unconfirmed = mayServeElsewhere
 }
 
 // recordedDown returns whether a directory has a node as down.
 func recordedDown(s *directory.Snapshot) func(int) bool {
 	return func(id int) bool { return s.Node(id) != nil && s.Node(id).DownSince != 0 }
+}
+
+// confirmedDown is recordedDown, unless group 0 has failed to answer. The directory may then be old: the
+// node that supplied it may be cut off or lie, and the nodes that it has as down may have returned.
+func confirmedDown(s *directory.Snapshot, groups []Group) func(int) bool {
+	if slices.ContainsFunc(groups, func(g Group) bool { return g.Group == 0 && !g.executes }) {
+		return func(int) bool { return false }
+	}
+	return recordedDown(s)
 }
 
 // excuseEmpty corrects the verdicts on groups that hold no data, and whose replicas have yet to start or
@@ -154,12 +171,12 @@ func adviseOnVantage(g Group) string {
 		return "the nodes that this host reaches refuse its key, so their health is unknown; the key was revoked or never added: check with `tagma client ls --dir OTHER-DIR`"
 	case g.Full():
 		return adviceWhenFull
-	case g.State == GroupUnknown, cutOff && g.count(func(r Replica) bool { return r.Verdict != OK && !r.CutOff }) == 0:
+	case g.State == GroupUnknown, cutOff && g.count(func(r Replica) bool { return r.Verdict == Lying || r.Verdict != OK && !r.CutOff }) == 0:
 		through := g.Replicas[max(0, slices.IndexFunc(g.Replicas, func(r Replica) bool { return !r.Unavailable() }))].ID
 		return fmt.Sprintf("some nodes run, but this host cannot reach them, so their health is unknown; check this host's firewall, routes and DNS, or run `tagma status --via %d`", through)
 	case g.Unconfirmed:
 		return fmt.Sprintf("%d of %d replicas answer this host, which cannot tell whether the others are down or serve without it; run `tagma status` on another host, "+
-			"start the nodes that are down and read their logs; docs/operating/troubleshoot.md has the further steps%s", g.N-g.count(func(r Replica) bool { return r.Absent }), g.N, adviseOnOnlyCopy(g))
+			"start the nodes that are down and read their logs; if their data is lost, see %s%s", g.N-g.count(func(r Replica) bool { return r.Absent }), g.N, UnconfirmedSteps, adviseOnOnlyCopy(g))
 	}
 	return ""
 }

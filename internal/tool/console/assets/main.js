@@ -33,13 +33,15 @@ function summary() {
   const outlook = lines.map((line) => ` ${sentence(line)}.`).join("");
   const links = [...new Set(groups.flatMap((g) => g.missing_links ?? []).map((ends) => ends.join(" and ")))];
   const cuts = links.length > 1 ? [`${links.length} links between nodes are missing`] : links.map((ends) => `the link between nodes ${ends} is missing`);
-  const faults = sentence(["lying", "down", "silent", "repairing", "slow"].flatMap(describeNodes).concat(cuts).join(", ")) || "Not healthy";
+  const named = ["lying", "down", "silent", "repairing", "slow"].flatMap(describeNodes).concat(cuts);
+  const faults = sentence(named.join(", ")) || "Not healthy";
   const lost = groups.filter(unavailable);
   if (lost.length) {
     const title = groups.length > 1 ? `No quorum in ${lost.length} of ${groups.length} groups` : "No quorum";
     return ["bad", title, `${faults}. Reads and writes${groups.length > 1 ? " of those groups" : ""} fail until ${lost[0].quorum} of ${lost[0].n} replicas take part. See \`tagma doctor\`.`];
   }
-  const blind = groups.find((g) => unseen(g) || g.replicas.some((r) => r.cut_off));
+  // One node can cut itself off from this host, which must not push the faults out of the banner.
+  const blind = groups.find((g) => unseen(g) || (!named.length && g.replicas.some((r) => r.cut_off)));
   if (blind) return [blind.unconfirmed ? "bad" : "warn", blind.unconfirmed ? "No quorum from this host" : "Cannot reach all nodes", `${sentence(blind.advice)}.`];
   const margin = Math.min(...groups.map((g) => g.can_lose));
   const liars = Math.min(...groups.map((g) => g.can_lie));
