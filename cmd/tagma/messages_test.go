@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -47,6 +48,18 @@ func TestStatusSaysWhoseTroubleItIs(t *testing.T) {
 	} {
 		if text := statusText(&client.Genesis{}, statusReport{Groups: []health.Group{g}}, false).String(); !strings.Contains(text, want) {
 			t.Errorf("%q is not in\n%s", want, text)
+		}
+	}
+}
+
+// Exit code 4 needs a next step, also where every group is healthy.
+func TestStatusAdvisesOnASpareThatIsDown(t *testing.T) {
+	for groups := 1; groups <= 2; groups++ {
+		s := statusReport{Down: []int{4}, Groups: slices.Repeat([]health.Group{{Healthy: true}}, groups)}
+		for _, all := range []bool{false, true} {
+			if text := statusText(&client.Genesis{}, s, all).String(); !strings.Contains(text, "next: every group is healthy without node 4") {
+				t.Errorf("%d groups, all %t:\n%s", groups, all, text)
+			}
 		}
 	}
 }

@@ -91,6 +91,9 @@ func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 	} else {
 		summarizeGroups(text, s)
 	}
+	if len(s.Down) > 0 && !slices.ContainsFunc(s.Groups, func(g health.Group) bool { return !g.Healthy }) {
+		text.line("next: every group is healthy without %s; start what is down, or drain or remove it, adding other nodes first if necessary", health.NodeList(s.Down))
+	}
 	describeLiars(text, s.Liars)
 	var nodes, moves []string
 	for _, n := range s.Nodes {
@@ -253,7 +256,5 @@ func summarizeGroups(text *listing, s statusReport) {
 	describeLinks(text, s)
 	if worst := groups[0]; worst.Advice != "" {
 		text.line("next, for group %d: %s", worst.Group, worst.Advice)
-	} else if len(s.Down) > 0 {
-		text.line("next: start the nodes that are down, which then get replicas again; if they are lost for good, add others and remove them")
 	}
 }
