@@ -351,6 +351,8 @@ func (t *prosecution) outlastsRecovery() {
 		t.intent = nil
 		t.settle()
 	}
+	t.sleep(2 * second)
+	t.await("the new members to hold the state", t.caughtUp())
 	root := t.truth.dir.Groups[0].Seats.Nodes
 	x := t.turn(t.nodes[pick(t.world, root[3], first)], lapse, twoCheckpoints)
 	t.awaitConviction(x)
