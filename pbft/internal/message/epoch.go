@@ -3,6 +3,7 @@ package message
 import (
 	"crypto/sha256"
 	"errors"
+	"slices"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/wire"
@@ -127,8 +128,10 @@ func (c *Config) Stays(old *Config, id int) bool {
 
 // Since is the agreed time since which replica id has its key, 0 if it always had.
 func (c *Config) Since(id int) int64 {
-	for c.Stays(c.Before, id) {
-		c = c.Before
+	if id >= 0 && id < len(c.Members) {
+		for key := c.Members[id]; c.Before != nil && slices.Contains(c.Before.Members, key); { // it may have had another seat
+			c = c.Before
+		}
 	}
 	return c.Base.Time
 }

@@ -3,6 +3,7 @@ package message
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/wire"
@@ -80,6 +81,20 @@ func TestEverySeatStaysUnlessItsKeyChanges(t *testing.T) {
 	for seat, want := range map[int]bool{-1: false, 0: true, 1: true, 2: false, 3: true, 4: false} {
 		if got := next.cfg.Stays(old, seat); got != want {
 			t.Errorf("seat %d stays: %t", seat, got)
+		}
+	}
+}
+
+// A node rotates its key by this time, so a new order of the seats must not postpone that.
+func TestKeyKeepsItsAgeInAnotherSeat(t *testing.T) {
+	w := newWorld(4)
+	rotated := &Config{Before: w.cfg, Base: Checkpoint{Time: 10}, Members: slices.Clone(w.cfg.Members)}
+	rotated.Members[3] = w.client.Public()
+	reordered := &Config{Before: rotated, Base: Checkpoint{Time: 20}, Members: slices.Clone(rotated.Members)}
+	slices.Reverse(reordered.Members[1:])
+	for seat, want := range map[int]int64{-1: 20, 0: 0, 1: 10, 2: 0, 3: 0, 4: 20} {
+		if got := reordered.Since(seat); got != want {
+			t.Errorf("seat %d has its key since %d, want %d", seat, got, want)
 		}
 	}
 }
