@@ -222,6 +222,12 @@ func bareRoster(known *directory.Copy, e *pbft.Evidence) (Roster, error) {
 		return newRoster(known, known.Epoch), nil
 	}
 	r := newRoster(known, &directory.Epoch{Config: then})
+	gone := func(seat int) bool {
+		return seat < 0 || seat >= len(then.Members) || !slices.Contains(now.Members, then.Members[seat])
+	}
+	if !slices.ContainsFunc(Signers(e), gone) { // the accused has only moved to another seat
+		return r, nil
+	}
 	for seat, id := range r.nodes {
 		if id < 0 { // retired under protocol 1, where seats are node IDs
 			r.nodes[seat] = seat

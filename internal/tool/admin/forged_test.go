@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
@@ -12,12 +13,49 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// Retired keys can certify a directory in which a node has a key of their choice, and then convict that key.
-func TestEvidenceCannotInventANodesKey(t *testing.T) {
+func genesisOfFour() *client.Genesis {
 	g := &client.Genesis{Format: 1, Protocol: client.NewestProtocol(), Name: "test", Created: "2026-01-01T00:00:00Z", Params: client.NewGenesisParams(pbft.Defaults())}
 	for id, address := range []string{"a:1", "b:1", "c:1", "d:1"} {
 		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Key: directorytest.Signer(id).Public().String(), Address: address})
 	}
+	return g
+}
+
+// A file without a bundle names seats of group 0, which may have been reordered since it was exported.
+func TestEvidenceOutlastsANewOrderOfSeats(t *testing.T) {
+	g := genesisOfFour()
+	frame := func(author uint16) *wire.Frame {
+		return wire.Encode(wire.Header{Kind: 1, Cluster: g.ID(), Author: author}, nil)
+	}
+	for name, x := range map[string]struct {
+		signer   uint16 // of the certificate
+		replaced int    // seat, before the swap
+		want     error
+	}{
+		"all keys are current":  {0, 3, nil},
+		"the accused's is gone": {0, 1, ErrKeyRetired},
+		"a signer's is gone":    {0, 0, ErrKeyRetired},
+		"a signer has no seat":  {4, 3, ErrKeyRetired},
+	} {
+		known, err := files.FirstDirectory(g, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		group := directorytest.NewGroup(g.ID(), 0)
+		group.Epoch = known.Epoch
+		group.Replace(x.replaced, directorytest.Signer(99))
+		group.Swap(1, 2)
+		known.Epoch = group.Epoch
+		item := &pbft.Evidence{Charge: pbft.ChargeDiverged, Culprit: 1, Frames: []*wire.Frame{frame(1), frame(x.signer)}}
+		if _, r, err := OpenEvidence(g, known, item.Encode()); !errors.Is(err, x.want) || r.Node(1) != 1 || r.Config.Epoch != 0 {
+			t.Errorf("%s: node %d is accused: %v", name, r.Node(1), err)
+		}
+	}
+}
+
+// Retired keys can certify a directory in which a node has a key of their choice, and then convict that key.
+func TestEvidenceCannotInventANodesKey(t *testing.T) {
+	g := genesisOfFour()
 	founding, err := files.Founding(g)
 	if err != nil {
 		t.Fatal(err)
@@ -39,7 +77,7 @@ func TestEvidenceCannotInventANodesKey(t *testing.T) {
 	d.Found(founding, fork.Epoch, nil)
 	stamp, rows := d.Commit()
 	b := bundle{directory: directory.Update{Closings: directory.Closings{List: fork.Epoch.Chain}, Rows: rows, Certificate: fork.Certify(stamp)},
-		item: pbft.Junk(2, wire.Encode(wire.Header{Kind: 1}, nil)).Encode()}
+		item: pbft.Junk(2, wire.Encode(wire.Header{Kind: 1, Epoch: 1}, nil)).Encode()}
 	for key, believed := range map[int]bool{0: true, 99: true, 50: false} { // that the reader knows to have replaced node 2's; 0: none
 		_, known := history(key)
 		if _, r, err := OpenEvidence(g, known, append([]byte(bundleMagic), codec.Encode(&b)...)); (err == nil) != believed || r.Node(2) != 2 {

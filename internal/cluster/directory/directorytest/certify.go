@@ -67,10 +67,22 @@ func (g *Group) Replace(seat int, s auth.Signer) { g.ReplaceAt(wire.Digest{1}, s
 
 // ReplaceAt is Replace with the root of the state that ends the epoch.
 func (g *Group) ReplaceAt(root wire.Digest, seat int, s auth.Signer) {
-	next := g.Epoch.Members.Replace(seat, placement.Node{Key: s.Public()})
+	g.close(root, g.Epoch.Members.Replace(seat, placement.Node{Key: s.Public()}))
+	g.signers[seat] = s
+}
+
+// Swap closes the epoch, and lets two members exchange their seats.
+func (g *Group) Swap(a, b int) {
+	next := g.Epoch.Members.Replace(a, g.Epoch.Members.Nodes[b])
+	next.Nodes[b] = g.Epoch.Members.Nodes[a]
+	g.close(wire.Digest{1}, next)
+	g.signers[a], g.signers[b] = g.signers[b], g.signers[a]
+}
+
+func (g *Group) close(root wire.Digest, next *placement.Configuration) {
 	var w wire.Writer
 	w.Bytes(next.Encode())
 	w.Bytes(g.stable(root, next.Digest()))
 	r := wire.NewReader(w.B)
-	g.Epoch, g.signers[seat] = g.Epoch.After(g.Epoch.Config.Epoch, []*pbft.Closing{pbft.DecodeClosing(&r)}), s
+	g.Epoch = g.Epoch.After(g.Epoch.Config.Epoch, []*pbft.Closing{pbft.DecodeClosing(&r)})
 }
