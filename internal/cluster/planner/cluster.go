@@ -28,6 +28,8 @@ type node struct {
 	share     int64   // in seats
 	amounts   amounts // of its seats
 	uncertain bool    // one of its groups has no current report
+
+	slackAbove, slackBelow int64 // added to the tolerance, in percent; see allowForStandIns
 }
 
 func (n *node) up() bool     { return n.DownSince == 0 }
@@ -164,10 +166,9 @@ func (c *cluster) lookup(list []int) []*node {
 func (c *cluster) survey(settings *directory.Settings) {
 	present := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return !n.active() || n.absent() })
 	absent := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return !n.absent() })
-	absent = absent[:min(len(absent), len(present))] // so that the others get at most twice their seats
 	for _, g := range c.groups {
 		if g.first {
-			g.counted = len(present) <= dedicatedAbove && (len(present)+len(absent) <= dedicatedAbove || g.ownsShare())
+			g.counted = len(present) <= dedicatedAbove && (len(present)+min(len(absent), len(present)) <= dedicatedAbove || g.ownsShare())
 		} else {
 			g.counted = !g.row.Merging
 		}

@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -9,6 +10,7 @@ import (
 const (
 	seatsPerNode   = directory.SeatsPerUnit // of capacity 1
 	dedicatedAbove = 64                     // nodes, above which group 0 keeps only the directory
+	extraSeat      = 100 / seatsPerNode     // in percent of a node's share
 )
 
 // goal is the balanced cluster, with the deviations that the tolerance allows.
@@ -19,7 +21,7 @@ type goal struct {
 	raised int // the level of an empty node of capacity 1
 
 	standingIn bool  // the present nodes hold the seats of absent ones
-	tolerance  int64 // in percent: balance-tolerance, and one seat more while standingIn
+	allQuotas  int64 // of the present nodes, and of the absent ones that have no successor
 
 	minLoad, maxLoad             int64
 	minWeight, weight, maxWeight int64
@@ -37,23 +39,51 @@ type goal struct {
 // fault domains. Until they return, are removed or have successors, the others stand in for them,
 // and the tolerance allows for the extra seat.
 func (c *cluster) setGoal(present, absent []*node, tolerance int64) *spread {
-	all := slices.Concat(present, absent)
-	c.setQuotas(all)
-	whole, most := newSpread(c.nodes, all, c.size), c.groupsFor(all)
+	awaited := c.withoutSuccessors(absent)
+	awaited, absent = awaited[:min(len(awaited), len(present))], absent[:min(len(absent), len(present))] // so that the others get at most twice their seats
+	c.setQuotas(slices.Concat(present, absent))
+	most, all := c.groupsFor(slices.Concat(present, absent)), slices.Concat(present, awaited)
+	allQuotas, _ := c.setQuotas(all)
+	whole, neededByAll := newSpread(c.nodes, all, c.size), c.groupsFor(all)
 	quotas, raised := c.setQuotas(present)
-	s, needed, neededByAll := whole.except(absent), c.groupsFor(slices.DeleteFunc(slices.Clone(present), (*node).unfit)), most
+	s, needed := whole.except(awaited), c.groupsFor(slices.DeleteFunc(slices.Clone(present), (*node).unfit))
 	if raised == 0 {
-		neededByAll = whole.trim(most, c.size)
+		neededByAll = whole.trim(neededByAll, c.size)
 		needed = min(needed, s.trim(c.groupsFor(present), c.size), neededByAll)
 	}
 	groups := max(needed, min(count(c.groups, func(g *group) bool { return g.counted }), most))
-	standingIn := len(absent) > 0 && (groups > needed || groups >= neededByAll)
+	standingIn := len(absent) > 0 && groups > needed || len(awaited) > 0 && groups >= neededByAll
 	if standingIn {
-		tolerance += 100 / seatsPerNode
+		tolerance += extraSeat
 	}
 	c.goal = newGoal(groups, len(present), quotas, raised, c.size, tolerance)
-	c.goal.standingIn = standingIn
+	c.goal.standingIn, c.goal.allQuotas = standingIn, int64(allQuotas)
 	return s
+}
+
+// withoutSuccessors returns the absent nodes whose place no later node of the same zone has taken.
+//
+// The directory records when a node got its key, and not when it was added. A rotation can therefore
+// make a node look like a successor. That only brings back the usual rules on spread and balance early.
+func (c *cluster) withoutSuccessors(absent []*node) []*node {
+	if len(absent) == 0 {
+		return nil
+	}
+	byZone := map[string][]*node{} // ascending by ID
+	for _, n := range c.nodes {
+		if n.active() || n.absent() { // a successor may have failed in turn
+			byZone[n.Zone] = append(byZone[n.Zone], n)
+		}
+	}
+	latestFirst := slices.SortedStableFunc(slices.Values(absent), func(a, b *node) int { return cmp.Compare(b.DownSince, a.DownSince) })
+	return slices.DeleteFunc(latestFirst, func(n *node) bool {
+		left := byZone[n.Zone]
+		if newest := left[len(left)-1]; n.up() || newest.ID <= n.ID || newest.KeySince <= n.DownSince {
+			return false
+		}
+		byZone[n.Zone] = left[:len(left)-1]
+		return true
+	})
 }
 
 // groupsFor returns how many groups the quotas of some nodes fill.
@@ -69,7 +99,7 @@ func (c *cluster) groupsFor(nodes []*node) int {
 }
 
 func newGoal(groups, nodes, quotas, raised, size int, tolerance int64) goal {
-	g := goal{groups: groups, raised: raised, tolerance: tolerance}
+	g := goal{groups: groups, raised: raised}
 	nodes, quotas = max(nodes, size), max(quotas, seatsPerNode*size)
 	seats := max(1, (g.groups*size-quotas+seatsPerNode*nodes+nodes-1)/nodes) // of a node of capacity 1
 	g.seats = seats + raised

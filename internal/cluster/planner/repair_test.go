@@ -34,13 +34,13 @@ func inZones(t *testing.T, size int, zones ...int) cluster {
 }
 
 // fill gives the cluster equal keyspaces of 1 GiB, so that reports decide on moves.
-func (c cluster) fill(keyspaces uint64) {
-	var all []scalesim.Keyspace
+func (c cluster) fill(keyspaces uint64) (all []scalesim.Keyspace) {
 	for i := range keyspaces {
 		all = append(all, scalesim.Keyspace{Position: i * directory.Space / keyspaces, Usage: directory.Usage{Bytes: 1 << 30}})
 	}
 	c.Store(all)
 	c.settle()
+	return all
 }
 
 // loseAndReturn evicts a node and lets it return. It returns what each copies, over the node's share of the hash space.
@@ -136,6 +136,60 @@ func TestBalanceReturnsOnceAnEvictedNodeIsRemovedOrHasASuccessor(t *testing.T) {
 		change(c)
 		if c.expect(groups, 1.10); standsIn() {
 			t.Errorf("with %d groups, nodes still stand in", groups)
+		}
+	}
+}
+
+// successors adds a node to the zone of each of some others.
+func (c cluster) successors(ids ...int) {
+	nodes := c.Newcomers(len(ids))
+	for i, id := range ids {
+		nodes[i].Zone = c.Nodes[id].Zone
+	}
+	c.run(&directory.AddNodes{Nodes: nodes, Eligible: true})
+}
+
+// With these zones and sizes, one node more or fewer does not change the number of groups.
+func TestBalanceReturnsWithASuccessorInTheSameZone(t *testing.T) {
+	for size, zones := range map[int][]int{4: {4, 4, 4, 4, 4}, 6: {4, 4, 4}, 7: {7, 7, 7, 7}} {
+		c := inZones(t, size, zones...)
+		groups := len(c.LiveGroups())
+		c.health(directory.Down, 5)
+		c.health(directory.Evict, 5)
+		c.settle()
+		c.successors(5)
+		if c.expect(groups, 1.10); strings.Contains(planner.Verdict(c.Snapshot, c.Now), "stand in") {
+			t.Errorf("groups of %d: nodes still stand in", size)
+		}
+	}
+}
+
+// A large cluster nearly always has an evicted node, which must not let all others fill their disks.
+func TestOnlyNodesThatStandInMayExceedTheTolerance(t *testing.T) {
+	c := start(t, scalesim.Options{Nodes: 32, Zones: 8})
+	all := c.fill(64 * 32)
+	c.health(directory.Down, 5)
+	c.health(directory.Evict, 5)
+	c.settle()
+	standsIn := func(id int) bool { return len(c.Nodes[id].Groups) > 4 }
+	grown := c.Groups[slices.IndexFunc(c.Groups, func(g *directory.Group) bool { return !slices.ContainsFunc(g.Seats.Nodes, standsIn) })]
+	for i := range all {
+		if grown.Ranges.Has(all[i].Position) {
+			all[i].Bytes *= 2
+		}
+	}
+	c.Store(all)
+	c.settle()
+	held, total := make([]int64, len(c.Nodes)), int64(0)
+	for _, k := range all {
+		owner := c.Groups[slices.IndexFunc(c.Groups, func(g *directory.Group) bool { return g.Ranges.Has(k.Position) })]
+		for _, id := range owner.Seats.Nodes {
+			held[id], total = held[id]+k.Bytes, total+k.Bytes
+		}
+	}
+	for id, bytes := range held {
+		if ratio := float64(bytes) * 31 / float64(total); ratio > 1.351 || ratio > 1.101 && !standsIn(id) {
+			t.Errorf("node %d has %.2f times the mean in %d groups", id, ratio, len(c.Nodes[id].Groups))
 		}
 	}
 }

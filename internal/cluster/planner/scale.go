@@ -36,7 +36,7 @@ type scale struct {
 	floor     [2]int64 // of the whole cluster
 	mean      [2]int64 // that one unit stands for
 	group     int64    // amount of a mean group
-	setting   int64    // goal.tolerance
+	setting   int64    // balance-tolerance, in percent
 	tolerance int64    // in force; see allowForDrift
 
 	perGroup   [2]int64 // the mean of the groups' bytes and load, without the floor; at least 1
@@ -74,13 +74,14 @@ func (c *cluster) readReports(loads directory.Loads) {
 // follows from its quota, unless it cannot have that many seats.
 func (c *cluster) weigh(p *directory.Policy) *scale {
 	floor, groups := p.Floor(), int64(c.goal.groups)
-	s := &scale{floor: [2]int64{floor.Bytes * groups, floor.Load * groups}, setting: c.goal.tolerance,
+	s := &scale{floor: [2]int64{floor.Bytes * groups, floor.Load * groups}, setting: p.Settings.Tolerance,
 		shardLimit: p.ShardLimit(), splitFloor: p.SplitFloor()}
 	total, shares := s.floor, int64(0)
 	for _, g := range c.groups {
 		total[0], total[1] = total[0]+g.usage.Bytes, total[1]+g.usage.Load
 	}
 	c.allowForDrift(s, total[0])
+	c.allowForStandIns()
 	for _, n := range c.nodes {
 		if n.share = int64(n.quota); len(n.seats) == 0 || len(n.seats) < n.quota && (!n.active() || !n.takesSeat(0)) {
 			n.share = int64(len(n.seats))
@@ -118,6 +119,20 @@ func (c *cluster) allowForDrift(s *scale, bytes int64) {
 	s.tolerance = max(s.setting, min(directory.Scale(drift, 100*driftFactor, max(bytes, 1)), maxDriftTolerance))
 }
 
+// allowForStandIns lets a node exceed the tolerance by the seats that it holds for absent nodes, up to one.
+// The others keep their upper bound, or one evicted node would leave every disk of a large cluster to fill up.
+// They may fall further below the mean, which has risen.
+func (c *cluster) allowForStandIns() {
+	if !c.goal.standingIn {
+		return
+	}
+	seats := int64(c.goal.groups * c.size)
+	for _, n := range c.nodes {
+		percent := 100 * int64(len(n.seats)) * c.goal.allQuotas / (seats * int64(n.quota)) // of its part with all nodes present
+		n.slackAbove, n.slackBelow = min(max(percent-100, 0), extraSeat), extraSeat
+	}
+}
+
 // relative returns a node's amounts over its share. It must have a seat.
 func (n *node) relative() amounts {
 	return amounts{n.amounts[0] * seatsPerNode / n.share, n.amounts[1] * seatsPerNode / n.share}
@@ -143,9 +158,9 @@ func judge(nodes []*node, above bool, tolerance int64, counted figures) (worst c
 			continue
 		}
 		for i, amount := range n.relative() {
-			x := complaint{directory.Reason{Node: n.ID, Percent: amount * 100 / unit}, unit*100/(100+2*tolerance) - amount}
+			x := complaint{directory.Reason{Node: n.ID, Percent: amount * 100 / unit}, unit*100/(100+2*(tolerance+n.slackBelow)) - amount}
 			if x.Finding = directory.TooFewBytes + directory.Finding(i); above {
-				x.Finding, x.excess = directory.TooManyBytes+directory.Finding(i), amount-unit*(100+tolerance)/100
+				x.Finding, x.excess = directory.TooManyBytes+directory.Finding(i), amount-unit*(100+tolerance+n.slackAbove)/100
 			}
 			if counted[i] {
 				worst = worst.worse(x)

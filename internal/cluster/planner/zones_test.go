@@ -175,6 +175,28 @@ func TestLostZoneIsRebuiltAndItsReturnRestoresTheSpread(t *testing.T) {
 	}
 }
 
+func TestNewNodesInALostZoneRestoreTheSpread(t *testing.T) {
+	for _, x := range []struct {
+		size, most int
+		zones      []int
+	}{{6, 2, []int{3, 3, 3}}, {6, 2, []int{3, 5, 6}}, {4, 1, []int{3, 3, 3, 3}}} {
+		t.Run(fmt.Sprint(x.size, x.zones), func(t *testing.T) {
+			c := inZones(t, x.size, x.zones...)
+			lost := c.inZone("zone-0")
+			for range 2 { // the successors fail too
+				c.health(directory.Down, lost...)
+				for _, id := range lost {
+					c.health(directory.Evict, id)
+					c.settle()
+				}
+				c.successors(lost...)
+				c.expectSpread(x.most)
+				lost = c.inZone("zone-0")[len(c.inZone("zone-0"))-len(lost):]
+			}
+		})
+	}
+}
+
 func TestOnlyOneZoneIsExemptFromTheLimitOnEvictions(t *testing.T) {
 	for name, x := range map[string]struct {
 		version, size int

@@ -23,6 +23,12 @@ import (
 // spread waits until exactly so many nodes hold data, and the planner has nothing left to do.
 func (c *operated) spread(nodes int) *directory.Snapshot {
 	c.t.Helper()
+	return c.spreadWithin(nodes, 1.101)
+}
+
+// spreadWithin is spread with a bound on the busiest node's load over the mean.
+func (c *operated) spreadWithin(nodes int, most float64) *directory.Snapshot {
+	c.t.Helper()
 	began, load := time.Now(), map[int]uint64{}
 	s := c.await(fmt.Sprint("data on ", nodes, " nodes"), func(s *directory.Snapshot) bool {
 		clear(load)
@@ -34,7 +40,7 @@ func (c *operated) spread(nodes int) *directory.Snapshot {
 		return len(load) == nodes && planner.Settled(s)
 	})
 	ratio := float64(slices.Max(slices.Collect(maps.Values(load)))) * float64(nodes) / (4 * directory.Space)
-	if ratio > 1.101 {
+	if ratio > most {
 		c.t.Errorf("the busiest node has %.3f times the mean load", ratio)
 	}
 	c.t.Logf("%d groups on %d nodes after %v and %d moves in all; max/mean load %.3f", len(s.LiveGroups()), nodes, time.Since(began).Round(time.Second), s.Head.Moves, ratio)
@@ -64,9 +70,10 @@ func TestScaleOutFromTheRelease(t *testing.T) {
 	c.growAndDrain(load)
 	victim := c.spread(10).Groups[0].Seats.Nodes[0]
 	c.Kill(victim)
-	c.await("the dead node's eviction", func(s *directory.Snapshot) bool {
-		return s.Nodes[victim].State == directory.Evicted && len(s.Nodes[victim].Groups) == 0
-	})
+	const standingIn = 1.101 + 0.25 // some nodes hold a fifth seat
+	if n := c.spreadWithin(9, standingIn).Nodes[victim]; n.State != directory.Evicted || len(n.Groups) > 0 {
+		t.Fatalf("the dead node is %s, in groups %v", n.State, n.Groups)
+	}
 	c.run("node", "remove", fmt.Sprint(victim), "--force")
 	c.spread(9)
 	load.progress("an eviction")

@@ -39,8 +39,9 @@ func TestLargeTableSpreadsBeforeANodeFails(t *testing.T) {
 				before := c.CopiedBytes
 				peak := replaceFailed(t, c, 5)
 				settle(t, c)
-				if repaired := float64(c.CopiedBytes-before) / float64(node.bytes); repaired > repair {
-					t.Errorf("the repair copied %.2f times the node's bytes, want at most %.1f", repaired, repair)
+				evicted, _ := c.Fullest()
+				if repaired := float64(c.CopiedBytes-before) / float64(node.bytes); repaired > repair || evicted > 1.3 {
+					t.Errorf("the repair copied %.2f times the node's bytes and left the fullest node at %.2f, want at most %.1f and 1.3", repaired, evicted, repair)
 				}
 				must(t, c.Run(&directory.SetNodeState{Nodes: []int{5}, State: directory.Leaving}))
 				settle(t, c)
