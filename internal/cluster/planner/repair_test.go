@@ -203,6 +203,16 @@ func TestRepairKeepsTheGroupsAtEveryThreshold(t *testing.T) {
 	}
 }
 
+func TestEvictedNodesAtMostDoubleTheSeatsOfTheOthers(t *testing.T) {
+	c := start(t, scalesim.Options{Nodes: 16})
+	for id := 5; id < 16; id++ {
+		c.health(directory.Down, id)
+		c.health(directory.Evict, id)
+		c.settle()
+	}
+	c.expect(10, 1.35)
+}
+
 func TestDrainingOneNodeCreatesNoGroupAndDissolvesAtMostOne(t *testing.T) {
 	for _, zones := range [][]int{{4, 4, 4, 4}, {4, 4, 4, 3}, {4, 5, 5, 5}, {3, 5, 5, 5}, {3, 3, 3, 3, 3}} {
 		c := inZones(t, 4, zones...)

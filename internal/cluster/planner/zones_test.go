@@ -146,6 +146,20 @@ func TestSeatsAreReorderedFromProtocolSix(t *testing.T) {
 	}
 }
 
+// The new epoch could start with a primary that is down.
+func TestSeatsAreNotReorderedWhileAMemberIsDown(t *testing.T) {
+	c := start(t, scalesim.Options{Nodes: 6, GroupSize: 6, ZoneOf: []string{"a", "a", "b", "b", "c", "c"}})
+	c.plan()
+	c.health(directory.Down, 3)
+	if c.settle(); c.Groups[0].Seats.Members.Epoch != 0 {
+		t.Errorf("the seats are in %v", c.zonesOf(c.Groups[0]))
+	}
+	c.health(directory.Up, 3)
+	if c.expectSpread(2); c.Groups[0].Seats.Members.Epoch != 1 {
+		t.Errorf("the group is in epoch %d", c.Groups[0].Seats.Members.Epoch)
+	}
+}
+
 func TestLostZoneIsRebuiltAndItsReturnRestoresTheSpread(t *testing.T) {
 	for _, zones := range [][]int{{3, 3, 3}, {4, 4, 4}, {5, 4, 4}, {3, 5, 6}, {8, 4, 3}, {22, 22, 22}} {
 		t.Run(fmt.Sprint(zones), func(t *testing.T) {
@@ -218,5 +232,14 @@ func TestOnlyOneZoneIsExemptFromTheLimitOnEvictions(t *testing.T) {
 		if c.health(directory.Evict, 0); c.Nodes[0].State != x.want || foreseen != (x.want == directory.Evicted) {
 			t.Errorf("%s: node 0 is %v, and a copy of the directory would evict it: %t", name, c.Nodes[0].State, foreseen)
 		}
+	}
+}
+
+func TestNodesWithoutAZoneAreNotExemptFromTheLimitOnEvictions(t *testing.T) {
+	c := start(t, scalesim.Options{Nodes: 6, GroupSize: 6})
+	c.must(c.Add(1))
+	c.health(directory.Down, 0, 1, 6) // the group keeps its quorum
+	if c.health(directory.Evict, 0); c.Nodes[0].State != directory.Active {
+		t.Errorf("with three of seven nodes down, node 0 is %v", c.Nodes[0].State)
 	}
 }
