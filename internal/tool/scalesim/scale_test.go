@@ -183,7 +183,7 @@ const together, single, repair = 1.0 * 1.2, 1.75 * 1.2, 1.5
 
 func TestScale(t *testing.T) {
 	testenv.FullTier(t)
-	const zone = 2.2 // some seats are then relayed, which copies them twice
+	const one, zone = 1.4, 1.8 // for removals; some seats of a zone are relayed, which copies them twice
 	eachSize(t, func(t *testing.T, nodes int) {
 		w := newWorld(t, nodes)
 		t.Logf("%-14s max/mean %.3f  directory %d kB", "founded", w.MaxOverMean(), w.download()/1000)
@@ -196,7 +196,7 @@ func TestScale(t *testing.T) {
 		})
 		w.event("join 4", together, balanced, func() error { return w.Add(4) })
 		w.event("drain 1", single, balanced, func() error { return w.Drain(nodes / 2) })
-		w.loseAndRemove("1", single, []int{nodes / 3})
+		w.loseAndRemove("1", one, []int{nodes / 3})
 		w.event("join 4%", together, balanced, func() error { return w.Add(nodes / 25) })
 		w.loseAndRemove("a zone", zone, w.zone("zone-1"))
 	})
