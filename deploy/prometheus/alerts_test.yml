@@ -18,6 +18,7 @@ tests:
   - name: a convicted node loses its replicas in one cluster and keeps them in another; a third has no convictions
     interval: 1m
     input_series:
+      - {series: 'up{job="tagma-shop",instance="a"}', values: '1+0x30'}
       - {series: 'tagma_convicted_nodes{job="tagma-shop",instance="a"}', values: '0+0x4 1+0x25'}
       - {series: 'tagma_convicted_replicas{job="tagma-shop",instance="a"}', values: '0+0x4 3+0x9 2+0x9 1+0x5'}
       - {series: 'tagma_convicted_nodes{job="tagma-bank",instance="b"}', values: '0+0x4 1+0x25'}
