@@ -24,6 +24,7 @@ import (
 //	Rehearsal bool                  // no client follows to the new cluster
 //	Nodes     []client.GenesisNode  // address, zone and organisation of each new node; nil keeps the old ones. An old address keeps its labels and restrictions
 //	Ineligible []string             // addresses of further new nodes that may not join group 0
+//	Eligible  []string              // addresses of old hosts that were kept out of group 0, and may now join it
 //	Pardoned  []string              // addresses of convicted hosts that may be nodes of the new cluster
 //	Revisions Revisions             // how far they jump; the same with Propose and with Proposals
 //	Anchor    *client.TrustAnchor   // unless nil, Restore refuses a backup that was not taken after it

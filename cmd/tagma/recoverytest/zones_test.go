@@ -3,8 +3,11 @@
 package recoverytest
 
 import (
+	"errors"
 	"fmt"
+	"net"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
@@ -28,18 +31,26 @@ func TestBackupWithoutAZoneRestoresThePlacement(t *testing.T) {
 	x := c.client("old")
 	c.tagma("node set 2 --capacity 2")
 	c.tagma("node drain 6")
+	var silence []net.Listener
 	c.stop("old/node-[14]")
+	for _, id := range []int{1, 4} { // a connection to this zone is never answered, and never refused
+		silent, err := net.Listen("tcp", c.nodes.Genesis.Nodes[id].Address)
+		c.check(err)
+		silence = append(silence, silent)
+	}
 	c.check(c.increment(x, inFirst))
 	c.check(c.increment(x, inSecond))
 	c.tagma("backup saved --dir old/operator")
 	old := c.follow("old")()
 	c.stop("old/node-[02356]")
+	c.check(errors.Join(silence[0].Close(), silence[1].Close()))
 
 	line := "restore saved --operator old/operator --dir new"
 	for _, n := range slices.Backward(old.Nodes) {
 		line += " --node " + n.Address
 	}
 	c.exits(1, "only 5 of the 7 nodes are eligible", line+" --ineligible "+old.Nodes[0].Address)
+	c.exits(0, "was kept out of group 0", strings.Replace(line, "--dir new", "--dir trusting --propose trusting.txt", 1)+" --ineligible "+old.Nodes[0].Address+" --eligible "+old.Nodes[6].Address)
 	c.exits(2, "does not give a new node an organisation", line+" --organisation elsewhere=ash")
 	c.exits(0, "numbered in another order", line)
 	c.start("new/node-*")

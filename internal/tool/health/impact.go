@@ -33,8 +33,12 @@ func (i *Impact) warn(format string, args ...any) {
 func (i *Impact) Rebuild(before *directory.Snapshot, x *directory.Rebuild) {
 	i.compareGroups(membersOf(before, before.LiveGroups()...), rebuiltMembers(x))
 	for _, n := range before.Nodes {
-		if before.Convicted(n.ID) && slices.ContainsFunc(x.Nodes, func(kept directory.Identity) bool { return kept.Address == n.Address }) {
+		id := slices.IndexFunc(x.Nodes, func(kept directory.Identity) bool { return kept.Address == n.Address })
+		if id >= 0 && before.Convicted(n.ID) {
 			i.warn("Node %d at %s is convicted of lying. The new cluster has a node at that address, which pardons it.", n.ID, n.Address)
+		}
+		if !n.Eligible && n.State != directory.Removed && slices.ContainsFunc(x.Groups, func(g directory.FoundingGroup) bool { return g.ID == 0 && slices.Contains(g.Nodes, id) }) {
+			i.warn("Node %d at %s was kept out of group 0. In the new cluster, the node at that address is a member of it.", n.ID, n.Address)
 		}
 	}
 	i.CompareOperators(before.Head, &directory.Head{Operators: x.Operators, Threshold: x.Threshold})

@@ -28,6 +28,9 @@ func (r *NewCluster) nameNodes(to *node.NewCluster) (err error) {
 		}
 		to.Nodes[at].Organisation = name
 	}
+	if to.Eligible, err = parseAddresses(r.eligible); err != nil {
+		return err
+	}
 	if to.Ineligible, err = parseAddresses(r.ineligible); err != nil {
 		return err
 	}

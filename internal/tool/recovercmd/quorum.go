@@ -43,7 +43,8 @@ type NewCluster struct {
 	given    []string // the flags of `recover quorum`, which the command after a dry run repeats
 
 	rehearsal, acceptOperators, acceptDamage bool
-	organisations, ineligible, pardoned      []string
+	organisations, pardoned                  []string
+	eligible, ineligible                     []string
 
 	Propose          string
 	Parts, Proposals []string
@@ -67,6 +68,7 @@ func (r *NewCluster) ApprovalFlags(cmd *cobra.Command) {
 	f.BoolVar(&r.rehearsal, "rehearsal", false, "make a cluster to which no client of the old one follows, for a test or a copy")
 	f.BoolVar(&r.acceptOperators, "accept-operators", false, "let a removed operator or a lower threshold return")
 	f.StringArrayVar(&r.organisations, "organisation", nil, "`HOST[:PORT]=NAME` gives a new node of --node its organisation; may be repeated")
+	f.StringArrayVar(&r.eligible, "eligible", nil, "`HOST[:PORT]` of an old node that was kept out of group 0, and may now join it; may be repeated")
 	f.StringArrayVar(&r.ineligible, "ineligible", nil, "`HOST[:PORT]` of a new node that may not join group 0; may be repeated")
 	f.StringArrayVar(&r.pardoned, "pardon", nil, "`HOST[:PORT]` of a convicted node that you have repaired or reinstalled, and that may hold data again; may be repeated")
 	f.StringVar(&r.Propose, "propose", "", "write the new cluster's unsigned proposal to this new `file`")

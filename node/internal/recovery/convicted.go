@@ -30,8 +30,13 @@ func (s firstState) convictedHosts() map[string]bool {
 	return convicted
 }
 
-func pardonAdvice(address string) string {
-	return "use another host in its place, or add `" + shell.Line("--pardon", address) + "` once you have repaired or reinstalled it"
+// pardonAdvice names all hosts at once, because each attempt reads the whole backup again.
+func pardonAdvice(addresses []string) string {
+	var flags []string
+	for _, address := range addresses {
+		flags = append(flags, "--pardon", address)
+	}
+	return "use other hosts, or repair or reinstall the convicted ones and add `" + shell.Line(flags...) + "`"
 }
 
 // excludeConvicted leaves out the convicted hosts, and refuses if the operator has named one.
@@ -42,20 +47,40 @@ func (l *layout) excludeConvicted(pardoned []string) error {
 			return advice.Usage("give the address that `tagma node ls` showed for a convicted node", "--pardon names %s, which is not convicted", address)
 		}
 	}
+	if err := l.editHosts("--pardon", pardoned, func(h *newHost) {
+		convicted[h.Address] = false
+		l.note("warning: %s was convicted of lying, and is pardoned; delete its old directory", h.Address)
+	}); err != nil {
+		return err
+	}
 	for _, h := range l.hosts {
-		switch {
-		case !convicted[h.Address]:
-		case slices.Contains(pardoned, h.Address):
-			l.note("warning: %s was convicted of lying, and is pardoned; delete its old directory", h.Address)
-		case l.named:
-			return advice.Refuse(pardonAdvice(h.Address), "%s is convicted of lying, so it cannot be a node of the new cluster", h.Address)
-		default:
+		if convicted[h.Address] {
 			l.convicted = append(l.convicted, h.Address)
 			l.note("left out %s, which is convicted of lying", h.Address)
 		}
 	}
+	if l.named && l.convicted != nil {
+		return advice.Refuse(pardonAdvice(l.convicted), "a host that is convicted of lying cannot be a node of the new cluster: %s", listAddresses(l.convicted))
+	}
 	l.hosts = slices.DeleteFunc(l.hosts, func(h newHost) bool { return slices.Contains(l.convicted, h.Address) })
 	return nil
+}
+
+// noteLaterConvictions warns of the records that only a later directory has. The new cluster cannot take them from
+// there: every host must arrive at the same first state, also one that has only the backup.
+func (l *layout) noteLaterConvictions() {
+	kept := l.state.Directory.Convictions()
+	var lost []string
+	for _, d := range l.state.laterDirectories() {
+		for _, x := range d.Convictions() {
+			if !slices.Contains(lost, x.Address) && !slices.ContainsFunc(kept, func(y *directory.Conviction) bool { return y.Proof == x.Proof }) {
+				lost = append(lost, x.Address)
+			}
+		}
+	}
+	if lost != nil {
+		l.note("warning: the new cluster has no record or proof of the later conviction of %s; run `tagma evidence export` if the old cluster still runs, or keep its nodes' directories or a later backup", listAddresses(lost))
+	}
 }
 
 // distrust marks the replicas of a group that a directory convicts, and reports whether any is new. Such a replica

@@ -23,7 +23,7 @@ import (
 //  1. The hosts are those that the operator names, or else the old cluster's.
 //  2. Each takes its zone, organisation and restrictions from the newest record of its address. A convicted one is left out.
 //  3. The planner deals out the seats.
-//  4. The members of group 0 get the first IDs, as a genesis requires.
+//  4. The members of group 0 get the first IDs, as a genesis requires. Without named nodes, a host keeps its ID where that allows.
 //
 // For example, the operator names A to E, and A was not eligible for group 0. That group gets B to E, which become
 // nodes 0 to 3. A becomes node 4, and joins only other groups.
@@ -34,7 +34,7 @@ const maxRestoredSeats = directory.MaxSeats - quorum.MaxN
 // newHost is a node of the new cluster.
 type newHost struct {
 	client.GenesisNode
-	former  int  // without named nodes, its ID in the state
+	former  int  // its place among the named nodes, or else its ID in the state
 	known   bool // an old node had its address
 	drained bool // it gets no seat
 }
@@ -61,8 +61,8 @@ func (s firstState) layOut(to NewCluster) (*layout, error) {
 		return nil, err
 	}
 	l := &layout{state: s, named: len(nodes) > 0}
-	for _, n := range nodes {
-		l.hosts = append(l.hosts, newHost{GenesisNode: n})
+	for at, n := range nodes {
+		l.hosts = append(l.hosts, newHost{GenesisNode: n, former: at})
 	}
 	if !l.named {
 		l.hosts = s.formerHosts()
@@ -75,6 +75,7 @@ func (s firstState) layOut(to NewCluster) (*layout, error) {
 	}
 	l.noteUnknownHosts()
 	l.noteUninherited()
+	l.noteLaterConvictions()
 	return l, nil
 }
 
@@ -93,12 +94,13 @@ func (s firstState) namedNodes(to NewCluster) ([]client.GenesisNode, error) {
 	return nodes, nil
 }
 
-// formerHosts returns the addresses of the old cluster's nodes, with those of group 0 first.
+// formerHosts returns the addresses of the old cluster's nodes, with those of group 0 first. A convicted node
+// counts even if it has lost its seats, so that it can be pardoned.
 func (s firstState) formerHosts() (hosts []newHost) {
 	first := s.Directory.Groups[0].Seats.Nodes
 	ids := slices.Clone(first)
 	for _, n := range s.Directory.Nodes {
-		if !slices.Contains(first, n.ID) && (n.State == directory.Active || len(n.Groups) > 0) {
+		if !slices.Contains(first, n.ID) && (n.State == directory.Active || len(n.Groups) > 0 || s.Directory.Convicted(n.ID)) {
 			ids = append(ids, n.ID)
 		}
 	}
@@ -161,12 +163,18 @@ func (l *layout) restrict(to NewCluster) error {
 		h.Ineligible = h.Ineligible || known && !old.Eligible
 		h.known, h.drained = known, old.Drained() && !(l.named && old.State == directory.Removed) // to name it is to add it again
 	}
-	for _, address := range to.Ineligible {
+	return cmp.Or(l.editHosts("--eligible", to.Eligible, func(h *newHost) { h.Ineligible = false }),
+		l.editHosts("--ineligible", to.Ineligible, func(h *newHost) { h.Ineligible = true }))
+}
+
+// editHosts changes the hosts that a flag names.
+func (l *layout) editHosts(flag string, addresses []string, edit func(*newHost)) error {
+	for _, address := range addresses {
 		at := slices.IndexFunc(l.hosts, func(h newHost) bool { return h.Address == address })
 		if at < 0 {
-			return advice.Usage("give the address of one of the new nodes", "--ineligible names %s, which is not in the new cluster", address)
+			return advice.Usage("give the address of one of the new nodes", "%s names %s, which is not in the new cluster", flag, address)
 		}
-		l.hosts[at].Ineligible = true
+		edit(&l.hosts[at])
 	}
 	return nil
 }
@@ -200,7 +208,7 @@ func (l *layout) arrange() error {
 	l.dropDrained(size, least)
 	next := "name more nodes, with --node or --part for every node of the new cluster"
 	if len(l.convicted) > 0 {
-		next += "; " + l.convicted[0] + " is convicted of lying and was left out, so " + pardonAdvice(l.convicted[0])
+		next += "; the hosts that are convicted of lying were left out, so " + pardonAdvice(l.convicted)
 	}
 	switch nodes, eligible := len(l.hosts), l.count(newHost.joinsGroupZero); {
 	case nodes < size:
@@ -208,6 +216,7 @@ func (l *layout) arrange() error {
 	case l.named && nodes < least:
 		return advice.Refuse(next, "the %d groups need at least %d nodes, and there are only %d", len(groups), least, nodes)
 	case eligible < size:
+		next += "; if you now trust a host that was not eligible, add --eligible HOST:PORT"
 		return advice.Refuse(next, "group 0 needs %d members, and only %d of the %d nodes are eligible for it", size, eligible, nodes)
 	}
 	if l.seats = l.deal(groups, size).Seats(); l.seats == nil {
@@ -266,8 +275,8 @@ func (l *layout) renumber() {
 			order = append(order, id)
 		}
 	}
-	if l.named && !slices.IsSorted(order) {
-		l.note("the nodes are numbered in another order than they were named, because the first %d form group 0; see the list for the address of each", len(l.seats[0]))
+	if !l.named {
+		order = l.keepIDs(order)
 	}
 	hosts, newID := make([]newHost, len(order)), make([]int, len(order))
 	for id, old := range order {
@@ -279,7 +288,27 @@ func (l *layout) renumber() {
 			members[seat] = newID[old]
 		}
 	}
+	slices.Sort(l.seats[0])
 	l.hosts = hosts
+	l.noteNewIDs()
+}
+
+// keepIDs rearranges an order that begins with group 0, so that it still does, and as many hosts as possible have their
+// old IDs. Scripts and the Helm chart match a directory to its host by that number.
+func (l *layout) keepIDs(order []int) []int {
+	size, kept := len(l.seats[0]), slices.Repeat([]int{-1}, len(order))
+	var others []int
+	for at, host := range order {
+		if id := l.hosts[host].former; id < len(order) && (id < size) == (at < size) {
+			kept[id] = host
+		} else {
+			others = append(others, host)
+		}
+	}
+	for _, host := range others {
+		kept[slices.Index(kept, -1)] = host
+	}
+	return kept
 }
 
 // write gives a genesis the nodes and the groups.

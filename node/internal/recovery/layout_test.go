@@ -46,6 +46,11 @@ func (s firstState) after(t *testing.T, commands ...directory.Command) firstStat
 	return firstState{State: &state}
 }
 
+// withSpare adds an ineligible node to four.
+func (s firstState) withSpare(t *testing.T) firstState {
+	return s.after(t, &directory.AddNodes{Nodes: []directory.Identity{{Node: placement.Node{Key: numberedKey("node", 4), Address: hostAddress(4)}}}})
+}
+
 func onHosts(numbers ...int) (to NewCluster) {
 	for _, number := range numbers {
 		to.Nodes = append(to.Nodes, client.GenesisNode{Address: hostAddress(number)})
@@ -119,6 +124,36 @@ func TestOldAddressesKeepTheirSeats(t *testing.T) {
 	l.requireNotes(t)
 }
 
+func TestOldAddressesKeepTheirIDsWherePossible(t *testing.T) {
+	for _, c := range []struct{ members, want []int }{
+		{[]int{3, 0, 2, 1}, []int{0, 1, 2, 3, 4, 5, 6, 7}},
+		{[]int{6, 0, 3, 2}, []int{0, 6, 2, 3, 4, 5, 1, 7}},
+	} {
+		s := zonedState(t, protocol.Newest, 8, 4, 8, 0)
+		s.Directory.Groups[0].Seats.Nodes = c.members
+		l := s.mustLayOut(t, NewCluster{})
+		if !slices.EqualFunc(l.hosts, c.want, func(h newHost, number int) bool { return h.Address == hostAddress(number) }) {
+			t.Errorf("with group 0 on %v, the hosts are %+v", c.members, l.hosts)
+		}
+		if slices.IsSorted(c.want) {
+			l.requireNotes(t)
+		} else {
+			l.requireNotes(t, ": host-6:7400 is node 1, host-1:7400 is node 6")
+		}
+	}
+}
+
+func TestOperatorsMayTrustAnIneligibleHost(t *testing.T) {
+	s, to := zonedState(t, protocol.Newest, 8, 4, 4, 2), onHosts(0, 1, 2, 6, 7)
+	if _, err := s.layOut(to); err == nil || !strings.Contains(err.Error(), "--eligible") {
+		t.Errorf("without a flag: %v", err)
+	}
+	to.Eligible = []string{hostAddress(7)}
+	if l := s.mustLayOut(t, to); l.hosts[3].Address != hostAddress(7) || !l.hosts[4].Ineligible {
+		t.Errorf("the hosts are %+v", l.hosts)
+	}
+}
+
 func TestUnknownHostsAreNamed(t *testing.T) {
 	s, to := zonedState(t, protocol.Newest, 8, 4, 4, 1), onHosts(0, 1, 2, 3, 4, 5, 6, 20)
 	s.mustLayOut(t, to).requireNotes(t, "zones, but none is known for host-20:7400", "organisations, but none is known for host-20:7400", "kept host-7:7400 out of group 0")
@@ -142,7 +177,7 @@ func TestLayoutRefusesWhatBreaksARestriction(t *testing.T) {
 
 func TestOneGroupKeepsItsSizeOnlyBesideSpares(t *testing.T) {
 	s := zonedState(t, protocol.Newest, 4, 4, 4, 0)
-	spare := s.after(t, &directory.AddNodes{Nodes: []directory.Identity{{Node: placement.Node{Key: numberedKey("node", 4), Address: hostAddress(4)}}}})
+	spare := s.withSpare(t)
 	for _, c := range []struct {
 		state firstState
 		to    NewCluster
@@ -214,4 +249,31 @@ func TestSettingsThatAnOldGenesisLosesAreNamed(t *testing.T) {
 			t.Errorf("under protocol %d: %q", version, notes)
 		}
 	}
+}
+
+func TestRestrictionsOfALaterClusterApply(t *testing.T) {
+	s := zonedState(t, protocol.Newest, 8, 4, 8, 0)
+	s.records = files.Records{{Genesis: &client.Genesis{Created: "2026-01-01T00:00:00Z"}, Copy: &directory.Copy{Snapshot: zonedState(t, protocol.Newest, 8, 4, 8, 1).Directory}}}
+	if l := s.mustLayOut(t, NewCluster{}); !l.hosts[7].Ineligible {
+		t.Errorf("the hosts are %+v", l.hosts)
+	}
+}
+
+func TestRemovedHostHoldsDataOnlyIfNamedOrAddedAgain(t *testing.T) {
+	removed := zonedState(t, protocol.Newest, 4, 4, 4, 0).withSpare(t).after(t, &directory.SetNodeState{Nodes: []int{4}, State: directory.Leaving})
+	if n := removed.Directory.Node(4); n.State != directory.Removed {
+		t.Fatalf("the node is %+v", n)
+	}
+	if l := removed.mustLayOut(t, onHosts(0, 1, 2, 3, 4)); l.hosts[4].drained {
+		t.Errorf("if named, it is %+v", l.hosts[4])
+	}
+	again := removed.after(t, &directory.AddNodes{Eligible: true, Nodes: []directory.Identity{{Node: placement.Node{Key: numberedKey("new", 4), Address: hostAddress(4)}}}})
+	if l := again.mustLayOut(t, NewCluster{}); len(l.hosts) != 5 || l.hosts[4].Ineligible {
+		t.Errorf("if added again, the hosts are %+v", l.hosts)
+	}
+}
+
+func TestDrainedHostFillsGroupZeroIfNoOtherMay(t *testing.T) {
+	s := zonedState(t, protocol.Newest, 8, 4, 8, 2).after(t, &directory.SetNodeState{Nodes: []int{3}, State: directory.Draining})
+	s.mustLayOut(t, onHosts(0, 1, 2, 3, 6, 7)).requireNotes(t, "host-3:7400 was drained or removed, and holds data again")
 }

@@ -40,6 +40,19 @@ func listAddresses(addresses []string) string {
 	return text
 }
 
+// noteNewIDs names the hosts that get another directory than the operator may expect.
+func (l *layout) noteNewIDs() {
+	var moved []string
+	for _, h := range l.hosts {
+		if h.ID != h.former {
+			moved = append(moved, fmt.Sprintf("%s is node %d", h.Address, h.ID))
+		}
+	}
+	if moved != nil {
+		l.note("the nodes are numbered in another order, because IDs have no gaps and the first %d form group 0; give each host the directory for its address: %s", len(l.seats[0]), listAddresses(moved))
+	}
+}
+
 // noteUnknownHosts warns of the restrictions that no address has carried over.
 func (l *layout) noteUnknownHosts() {
 	var zones, organisations bool

@@ -44,6 +44,8 @@ type NewCluster struct {
 	Nodes []client.GenesisNode
 	// Ineligible lists the addresses of further new nodes that may not join group 0.
 	Ineligible []string
+	// Eligible lists the addresses of old hosts that were kept out of group 0, and may now join it.
+	Eligible []string
 	// Pardoned lists the addresses of convicted hosts that may be nodes of the new cluster.
 	Pardoned []string
 	// Revisions says how far they jump. With Proposals, it must be what it was with Propose.
@@ -155,8 +157,8 @@ func (w *clusterWriter) create() (err error) {
 	case to.DryRun:
 		w.previewLayout()
 		return nil
-	case len(to.Proposals) > 0 && (to.Propose != "" || len(to.Parts)+len(to.Nodes)+len(to.Ineligible)+len(to.Pardoned) > 0):
-		return advice.Refuse("leave out --propose, --part, --ineligible, --pardon and --node", "a signed proposal already defines the new cluster")
+	case len(to.Proposals) > 0 && (to.Propose != "" || len(to.Parts)+len(to.Nodes)+len(to.Eligible)+len(to.Ineligible)+len(to.Pardoned) > 0):
+		return advice.Refuse("leave out --propose, --part, --eligible, --ineligible, --pardon and --node", "a signed proposal already defines the new cluster")
 	case len(to.Proposals) > 0:
 		return w.createApproved()
 	case len(to.Parts) > 0 && (to.Propose == "" || len(to.Nodes) > 0):
