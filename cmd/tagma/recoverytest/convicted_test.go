@@ -97,3 +97,20 @@ func TestGroupIsRepairedWithoutTrustingItsConvictedSurvivor(t *testing.T) {
 		t.Errorf("the new group is %+v, and the conviction %+v", g, s.Conviction(old.ID))
 	}
 }
+
+func TestGroupIsRefoundedWithoutTrustingItsConvictedSurvivor(t *testing.T) {
+	c, old := withConviction(t)
+	c.tagma("node add --address " + testport.Address(t))
+	c.start("old/node-6")
+	c.stop("old/node-[45]")
+	c.tagma("recover condemn 1")
+	c.requireFences()
+	const line = "recover group 1 --from old/node-2 --from old/node-3 --destroyed 4,5"
+	c.exits(1, "acknowledged writes may be lost", line)
+	c.exits(1, "node 3 is convicted of lying", line+" --accept-loss --members 0,1,2,3")
+	c.tagma(line + " --accept-loss")
+	s := c.requireRecord("old", old)
+	if g := s.LiveGroups()[1]; slices.Contains(g.Seats.Nodes, 3) || g.LostFrom != 1 {
+		t.Errorf("the new group is %+v", g)
+	}
+}
