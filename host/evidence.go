@@ -43,7 +43,10 @@ func (p *proven) of(e *pbft.Evidence) *quorum.Set {
 	return &p.other
 }
 
-func (p *proven) lacks(e *pbft.Evidence) bool { return e.Charge.Signed() && !p.of(e).Has(e.Culprit) }
+// lacks is false for an item that is too long to decode. Group 0 would take that for a false proof, and ignore its sender.
+func (p *proven) lacks(e *pbft.Evidence) bool {
+	return e.Charge.Signed() && !p.of(e).Has(e.Culprit) && len(e.Encode()) <= pbft.MaxEvidence
+}
 
 func (p *proven) add(e *pbft.Evidence) {
 	if e.Charge.Signed() {

@@ -25,3 +25,15 @@ func TestFullPoolHidesNoProof(t *testing.T) {
 		t.Errorf("%d items were recorded, want the first of this epoch", len(m.recorded))
 	}
 }
+
+// A liar could otherwise make each witness spend its one proof on an item that nobody can decode.
+func TestOversizedLieHidesNoProof(t *testing.T) {
+	m := newMember(t)
+	for _, size := range []int{pbft.MaxEvidence, 1} {
+		f := wire.EncodeSigned(m.header(pbft.KindCheckpoint, 2), make([]byte, size), m.signers[2].Sign)
+		m.host.accuse(&pbft.Evidence{Charge: pbft.ChargeInvalid, Culprit: 2, Frames: []*wire.Frame{f}})
+	}
+	if len(m.recorded) != 1 {
+		t.Errorf("%d items were recorded, want only the short one", len(m.recorded))
+	}
+}
