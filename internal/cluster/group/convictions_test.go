@@ -39,6 +39,19 @@ func TestRotationNeedsAQuorum(t *testing.T) {
 	}
 }
 
+// A liar could otherwise collect the statements while it is honest, and add its own once it has been caught.
+func TestStatementsOnARotationExpire(t *testing.T) {
+	h, old := founded(t, 0), directorytest.Signer(3)
+	h.submit(3, &control.Renew{Renewal: directory.NewRenewal(h.cluster, old, directorytest.Signer(strangerID))})
+	st := h.Rotations(h.e)[0]
+	h.say(st, 0, 1)
+	h.wait(opinionFor + 1)
+	h.say(st, 3)
+	h.expect(h.dir().Node(3).Key == old.Public(), "expired statements have allowed a rotation")
+	h.say(st, 0, 1)
+	h.expect(h.dir().Node(3).Key != old.Public(), "repeated statements have not allowed it")
+}
+
 func TestProofIsStatedByMembersAndReadByOperators(t *testing.T) {
 	h, liar := founded(t, 0), directorytest.Signer(3)
 	header := wire.Header{Kind: uint8(pbft.KindCheckpoint), Cluster: h.cluster, Author: 3}

@@ -97,7 +97,7 @@ func (s *State) lifetime(e *Env, t control.Topic) int64 {
 		return ReadyFor
 	case control.TopicCheckpoints:
 		return demandFor
-	case control.TopicHealth, control.TopicClock, control.TopicQuotas, control.TopicRemoval:
+	case control.TopicHealth, control.TopicClock, control.TopicQuotas, control.TopicRemoval, control.TopicRotation:
 		return opinionFor
 	case control.TopicPlan, control.TopicDisk, control.TopicActivate:
 		if protocol.Has(max(s.Policy.Protocol, s.Preparing(e)), protocol.FreshVotes) {
