@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -130,6 +131,9 @@ func TestProofMustNameTheRecordedEpoch(t *testing.T) {
 			t.Errorf("%s of epoch %d without a closing: %v", p.Evidence.Charge, p.Evidence.Frames[0].Epoch, err)
 		}
 	}
+	if f.judge(f.lie(pbft.ChargeInvalid, 1, 4), directory.EpochStart{Before: f.Group(1).Seats.Members}) == nil {
+		t.Error("an epoch passes for the one before it, and so needs no closing")
+	}
 	f.must(f.judge(equivocation, directory.EpochStart{}))
 }
 
@@ -243,4 +247,63 @@ func FuzzLieProof(f *testing.F) {
 			t.Fatalf("node %d is framed", o.Node)
 		}
 	})
+}
+
+func TestProofMustBeOfANodeOfThisCluster(t *testing.T) {
+	f := newCourt(t)
+	foreign, stranger := f.lie(pbft.ChargeEquivocation, 1, 4), f.lie(pbft.ChargeEquivocation, 1, 4)
+	foreign.Evidence.Frames[0].Cluster[0]++
+	stranger.Members[stranger.Evidence.Culprit] = key(20)
+	for name, p := range map[string]*directory.LieProof{"another cluster": foreign, "an unknown key": stranger} {
+		if _, err := f.source.Consider(p); err == nil {
+			t.Errorf("a proof of %s is considered", name)
+		}
+	}
+}
+
+func TestRemovalWaitsForAQuorumAndStopsWithItsSetting(t *testing.T) {
+	f := newCourt(t)
+	f.convict(pbft.ChargeInvalid, 1, 4)
+	f.StartRemoval(1)
+	f.SetHealth(2, directory.Down)
+	f.SetHealth(3, directory.Down)
+	f.requireRemovals(directory.RemovalNoSpare)
+	f.EnableRemovals(false)
+	if f.requireRemovals(directory.RemovalDisabled); f.source.Expelled(4, 1) {
+		t.Error("a removal goes on although the setting is off")
+	}
+}
+
+func TestPardonActivatesANodeThatHasAnsweredSinceItsEviction(t *testing.T) {
+	f := newCourt(t)
+	f.convict(pbft.ChargeEquivocation, 1, 4)
+	f.SetHealth(4, directory.Down)
+	f.advanceTo(now + f.Policy().Settings.EvictAfter)
+	f.SetHealth(4, directory.Evict)
+	f.SetHealth(4, directory.Up)
+	if state := f.Node(4).State; state != directory.Evicted {
+		t.Fatalf("after a probe, the node is %v", state)
+	}
+	f.must(f.Run(&directory.Pardon{ID: 4, Key: key(20), Cause: "bad memory"}))
+	if state := f.Node(4).State; state != directory.Active {
+		t.Errorf("after the pardon, the node is %v", state)
+	}
+}
+
+func TestConvictedNodeGetsNoRecordForASeatThatItHasLost(t *testing.T) {
+	f := newCourt(t)
+	late := f.lie(pbft.ChargeInvalid, 1, 1)
+	f.convict(pbft.ChargeInvalid, 0, 1)
+	f.reseat(1, 5, 2, 3, 4)
+	f.refuses("already convicted", func() error { return f.Convict(late) })
+}
+
+func TestOperatorsDirectChangeEndsAConviction(t *testing.T) {
+	f := newCourt(t)
+	f.convict(pbft.ChargeEquivocation, 0, 3)
+	f.must(f.Run(&directory.ChangeOperators{Threshold: 1}))
+	f.must(f.Change(&placement.Change{By: key(operatorA), Next: f.Group(0).Seats.Members.Replace(3, identity(20).Node)}))
+	if x := f.Conviction(1); x.Ending != directory.EndedByReplacement {
+		t.Errorf("the conviction is %v", x.Ending)
+	}
 }

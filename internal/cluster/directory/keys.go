@@ -103,7 +103,7 @@ func (d *Directory) rotate(r *Rotation) error {
 
 // OwnRotation returns the rotation that a placement.Change amounts to, if a node makes it and Change would accept it.
 func (d *Directory) OwnRotation(c *placement.Change) *Rotation {
-	if d.Head().IsOperator(c.By) || c.By == c.Owner || d.rehearse(func() error { return d.Change(c) }) != nil {
+	if d.Head().IsOperator(c.By) || d.rehearse(func() error { return d.Change(c) }) != nil {
 		return nil
 	}
 	return &Rotation{c.By, c.Owner, c.Next.Nodes[d.Group(0).Seats.Of(c.By)].Address}

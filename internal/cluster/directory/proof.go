@@ -126,13 +126,13 @@ func (p *LieProof) offence(r keyRegister) (Offence, error) {
 
 // Consider returns what a proof would be recorded as if it is valid, or why it would not be. It checks no signature.
 func (c *Copy) Consider(p *LieProof) (Offence, error) {
-	if !protocol.Has(c.Protocol(), protocol.Convictions) {
-		return Offence{}, errNoConvictions
-	}
 	if p.Cluster() != c.Epoch.Config.Cluster {
 		return Offence{}, errOtherCluster
 	}
-	o, err := p.offence(c)
+	o, err := p.offence(c) // first, so that proofs of retired keys do not pile up while they wait for an upgrade
+	if err == nil && !protocol.Has(c.Protocol(), protocol.Convictions) {
+		return Offence{}, errNoConvictions
+	}
 	if err != nil || o.TakesAllSeats() { // an equivocation is one under any members
 		return o, err
 	}
