@@ -60,6 +60,13 @@ func (a *accuser) take(r *Replica) {
 			continue
 		}
 		f, equivocation := e.Frames[0], e.Charge == pbft.ChargeEquivocation
+		start, known := directory.EpochStart{}, true
+		if !equivocation {
+			start, known = r.epochStart(f.Epoch)
+		}
+		if !known { // group 0 would take the proof for a false one, and ignore this node's others
+			continue
+		}
 		at := slices.IndexFunc(a.pending, func(old *accusation) bool {
 			x := old.proof.Evidence
 			return old.proof.Accused() == p.Accused() && x.Frames[0].Group == f.Group && (x.Charge == pbft.ChargeEquivocation) == equivocation
@@ -69,26 +76,22 @@ func (a *accuser) take(r *Replica) {
 		} else if at >= 0 {
 			a.pending = slices.Delete(a.pending, at, at+1)
 		}
-		next := &accusation{proof: p, message: control.Accuse{Proof: codec.Encode(p)}}
-		if !equivocation {
-			next.message.Start = r.epochStart(f.Epoch)
-		}
-		a.pending = append(a.pending, next)
+		a.pending = append(a.pending, &accusation{proof: p, message: control.Accuse{Proof: codec.Encode(p), Start: start}})
 	}
 	r.found = nil
 }
 
-// epochStart is zero for the first epoch, and for one whose closings the replica lacks.
-func (r *Replica) epochStart(epoch uint64) directory.EpochStart {
+// epochStart is zero for the first epoch. It is unknown for one whose closings the replica lacks.
+func (r *Replica) epochStart(epoch uint64) (_ directory.EpochStart, known bool) {
 	before, chain := r.joined.Origin.Members, r.Host.Closings()
 	count := epoch - before.Epoch
 	if count == 0 || count > uint64(len(chain)) {
-		return directory.EpochStart{}
+		return directory.EpochStart{}, count == 0
 	}
 	if count > 1 {
-		before, _ = placement.Decode(chain[count-2].Next) // if that fails, group 0 refuses the proof
+		before, _ = placement.Decode(chain[count-2].Next) // nil if that fails
 	}
-	return directory.EpochStart{Before: before, Closing: directory.Closings{First: epoch - 1, List: chain[count-1 : count]}}
+	return directory.EpochStart{Before: before, Closing: directory.Closings{First: epoch - 1, List: chain[count-1 : count]}}, before != nil
 }
 
 // step sends the proofs that can convict now, and drops those that never will.

@@ -118,8 +118,9 @@ func (x *examiner) prune(keeper *Replica) {
 	maps.DeleteFunc(x.paused, func(_ int, until pbft.Ticks) bool { return until <= x.clock.now })
 }
 
-// proofs sponsors the first of the queue, and returns the statements on all that are sponsored. Once one of
-// them is carried it returns only that, so that a long proof is ordered once.
+// proofs sponsors the first of the queue, and returns the statements on all that are sponsored. Once a long one
+// is carried it returns only that, so that it is ordered once. A short one must not hold up the others: a liar can
+// complete its votes without the value, and this member, which has voted, does not send that again.
 func (x *examiner) proofs(s *group.State, e *group.Env) (all []control.Statement) {
 	if len(x.queue) > 0 {
 		x.queue[0].send(x.env)
@@ -128,7 +129,7 @@ func (x *examiner) proofs(s *group.State, e *group.Env) (all []control.Statement
 		if v := x.sponsored[member]; v != nil {
 			st := v.statement
 			st.ID, st.Number = uint64(seat), x.dir.Removals.Convictions+1
-			if s.Standing(e, &st).Agreed {
+			if len(st.Value) > shortValue && s.Standing(e, &st).Agreed {
 				return []control.Statement{st}
 			}
 			all = append(all, st)

@@ -1,0 +1,168 @@
+package multihost
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// configOf returns the first epoch of a node's group, and its seat there.
+func (r *rig) configOf(node int) (*pbft.Config, int) {
+	return r.source.Group(uint64(node / 4)).Config(r.source.Epoch.Config), node % 4
+}
+
+// checkpointOf signs a body in the name of a node, with the key of signer.
+func (r *rig) checkpointOf(node, signer int, body []byte) *wire.Frame {
+	cfg, seat := r.configOf(node)
+	h := wire.Header{Kind: uint8(pbft.KindCheckpoint), Cluster: rigCluster, Group: cfg.Group, Author: uint16(seat)}
+	return wire.EncodeSigned(h, body, rigSigners[signer].Sign)
+}
+
+// equivocationOf returns two checkpoints of a node for a slot. They prove a lie if signer is that node.
+func (r *rig) equivocationOf(node, signer int, slot byte) *pbft.Evidence {
+	e := &pbft.Evidence{Charge: pbft.ChargeEquivocation, Culprit: node % 4}
+	for root := range byte(2) {
+		body := make([]byte, 80)
+		body[7], body[16] = slot, root
+		e.Frames = append(e.Frames, r.checkpointOf(node, signer, body))
+	}
+	slices.SortFunc(e.Frames, func(a, b *wire.Frame) int { x, y := a.Digest(), b.Digest(); return bytes.Compare(x[:], y[:]) })
+	return e
+}
+
+func (r *rig) invalidOf(node, size int) *pbft.Evidence {
+	return &pbft.Evidence{Charge: pbft.ChargeInvalid, Culprit: node % 4, Frames: []*wire.Frame{r.checkpointOf(node, node, make([]byte, size))}}
+}
+
+func (r *rig) accuse(from int, e *pbft.Evidence, sponsored bool) (worth bool) {
+	cfg, _ := r.configOf(4 * int(e.Frames[0].Group))
+	return r.tell(from, 0, &control.Accuse{Proof: codec.Encode(directory.NewLieProof(e, cfg)), Sponsored: sponsored})
+}
+
+func (r *rig) recordConviction(node int, charge pbft.Charge) {
+	r.edit.AddConviction(&directory.Conviction{Offence: directory.Offence{Node: node, Key: keyOf(node), Charge: charge, Group: uint64(node / 4)}})
+	r.announce()
+	r.settle()
+}
+
+func TestLiarCannotStallShortProofsWithItsVote(t *testing.T) {
+	for size, want := range map[int]int{3: 2, 2 * shortValue: 1} {
+		r := runningRig(t, 0)
+		r.accuse(3, r.invalidOf(3, size), true)
+		r.settle() // this member sponsors it too
+		e := &group.Env{Control: struct{ machine.Rows }{storage.NewMemRows()}, All: storage.NewMemRows(), Epoch: *r.keeper.Epoch,
+			Seq: 1, Time: 1e6, Protocol: protocol.Newest}
+		s := group.Load(e, r.founding)
+		s.Begin(e)
+		st := r.examiner.proofs(s, e)[1]
+		st.Value = nil
+		for _, id := range []int{0, 3} {
+			s.Execute(e, keyOf(id), control.EncodeOp(0, &control.Witness{Statements: []control.Statement{st}}))
+		}
+		r.expect(s.Standing(e, &st).Agreed, "the votes have not counted")
+		got := len(r.examiner.proofs(s, e))
+		r.expect(got == want, "with a lie of %d bytes, the member states %d proofs, want %d", size, got, want)
+	}
+}
+
+func TestExaminerLimitsWhatOthersCostIt(t *testing.T) {
+	r := runningRig(t, 0)
+	holds := func(queued, sponsors int, after string) {
+		t.Helper()
+		r.settle()
+		r.expect(len(r.examiner.queue) == queued && len(r.examiner.sponsored) == sponsors,
+			"after %s, it has %d proofs and %d sponsors", after, len(r.examiner.queue), len(r.examiner.sponsored))
+	}
+	r.expect(!r.accuse(clientID, r.equivocationOf(5, 5, 1), false), "a client's proof is worth its cost")
+	r.accuse(4, r.equivocationOf(5, 5, 1), true)
+	holds(0, 0, "proofs of a client, and of a sponsor that is no member")
+
+	r.expect(!r.tell(6, 0, &control.Accuse{Proof: []byte{1}}), "a malformed proof is worth its cost")
+	r.expect(!r.accuse(4, r.equivocationOf(5, 4, 1), false), "a forged proof is worth its cost")
+	r.accuse(4, r.equivocationOf(5, 5, 1), false)
+	holds(0, 0, "a forged proof, and a valid one of the same sender")
+
+	r.now += 2 * second
+	r.accuse(4, r.equivocationOf(5, 5, 1), false)
+	r.accuse(4, r.equivocationOf(5, 5, 2), false)
+	r.accuse(4, r.invalidOf(5, 3), false)
+	holds(1, 1, "three proofs against one node")
+	r.accuse(1, r.equivocationOf(5, 5, 2), true)
+	r.accuse(1, r.equivocationOf(6, 6, 1), true)
+	holds(1, 2, "two proofs of one sponsor")
+
+	r.recordConviction(5, pbft.ChargeEquivocation)
+	holds(0, 0, "the conviction")
+	r.must(r.edit.Run(&directory.ReplaceNode{ID: 4, With: directory.Identity{Node: placement.Node{Key: keyOf(strangerID)}}}))
+	r.announce()
+	r.accuse(4, r.equivocationOf(6, 6, 1), false)
+	holds(0, 0, "a proof from a retired key")
+
+	for node := range spareID {
+		r.accuse(7, r.invalidOf(node, 3), false)
+		r.accuse(7, r.equivocationOf(node, node, 1), false)
+	}
+	holds(maxQueuedProofs, 1, "two proofs against each node")
+}
+
+func TestProofWaitsForAnUpgradeOnlyWhileItsKeyIsCurrent(t *testing.T) {
+	f := rigFounding()
+	f.Policy = directory.FirstPolicy(protocol.V5)
+	r := foundedRig(t, 4, f)
+	r.restart(r.source.Export())
+	r.settle()
+	r.Replica(1).found = []*pbft.Evidence{r.equivocationOf(5, 5, 1), r.equivocationOf(5, 5, 2)}
+	r.clock.soon()
+	r.settle()
+	r.expect(len(r.accuser.pending) == 1 && len(sentTo[*control.Accuse](r, 0)) == 0, "%d proofs wait, or one was sent", len(r.accuser.pending))
+	r.must(r.edit.Run(&directory.ReplaceNode{ID: 5, With: directory.Identity{Node: placement.Node{Key: keyOf(strangerID)}}}))
+	r.announce()
+	r.settle()
+	r.expect(len(r.accuser.pending) == 0, "the proof of a retired key is kept")
+}
+
+func TestProofWithoutItsClosingIsNotSent(t *testing.T) {
+	r := runningRig(t, 4)
+	replica, e := r.Replica(1), r.invalidOf(5, 3)
+	later := *replica.Config
+	later.Epoch, e.Frames[0].Epoch = 1, 1
+	replica.Config, replica.found = &later, []*pbft.Evidence{e}
+	r.accuser.take(replica)
+	r.expect(len(r.accuser.pending) == 0, "a proof waits that group 0 cannot verify")
+}
+
+func TestAtMostFLiarsAreDeposed(t *testing.T) {
+	r := runningRig(t, 4)
+	r.recordConviction(5, pbft.ChargeInvalid)
+	r.expect(r.Replica(1).liars.Len() == 1 && r.Replica(1).liars.Has(1), "the seats %b must not lead", r.Replica(1).liars)
+	r.recordConviction(6, pbft.ChargeInvalid)
+	r.expect(r.Replica(1).liars == 0, "with more than f liars, the seats %b must not lead", r.Replica(1).liars)
+}
+
+func TestDivergedNodeLosesItsSeatOnlyAmongEqualBuilds(t *testing.T) {
+	r := runningRig(t, 0)
+	r.recordConviction(5, pbft.ChargeDiverged)
+	for _, step := range []struct {
+		node  int
+		build string
+		due   bool
+	}{{4, "a", false}, {6, "a", false}, {7, "a", false}, {5, "b", false}, {5, "a", true}, {8, "b", true}, {7, "b", false}, {7, "", false}} {
+		r.tell(step.node, 0, &control.Vitals{Build: step.build})
+		r.expect(len(r.remover.removals()) > 0 == step.due, "after node %d has named build %q, want the removal due: %t", step.node, step.build, step.due)
+	}
+	r.edit.SetHealth(7, directory.Down)
+	r.announce()
+	r.expect(len(r.remover.removals()) == 1, "a member that is down holds the removal up")
+	r.expect(r.remover.builds[keyOf(8)] == "", "the build of an outsider is kept")
+}
