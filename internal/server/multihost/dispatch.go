@@ -106,7 +106,7 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		if !m.Probe && n.roundTrips.answered(from, p.Nonce, n.clock.now) {
 			n.clock.soon()
 		}
-		n.prober.onHello(from)
+		n.prober.onHello(from, m)
 		n.onLinkAnswer(from, p.Nonce, m)
 		n.follower.onHello(from, p.Nonce, m)
 	case *control.DirectoryPage:

@@ -41,8 +41,9 @@ func (p *prober) heard(node *directory.Node) bool {
 }
 
 // onHello counts a Hello as a sign of life, unless it comes from a node's earlier key.
-func (p *prober) onHello(from auth.PublicKey) {
-	if node := p.dir.NodeOf(from); node != nil && node.Key == from && p.heard(node) {
+// A node's own probe is none either, because a node that hears nothing sends those too.
+func (p *prober) onHello(from auth.PublicKey, m *control.Hello) {
+	if node := p.dir.NodeOf(from); !m.Probe && node != nil && node.Key == from && p.heard(node) {
 		p.clock.soon()
 	}
 }

@@ -208,6 +208,15 @@ func TestFormerKeyIsNoSignOfLife(t *testing.T) {
 	}
 }
 
+func TestOwnProbeIsNoSignOfLife(t *testing.T) {
+	r := runningRig(t, 0)
+	r.announce()
+	for _, probe := range []bool{true, false} {
+		r.tell(spareID, 0, &control.Hello{Probe: probe})
+		r.expect(r.prober.nodes[spareID].heard != probe, "probe %v: wrong decision", probe)
+	}
+}
+
 func TestOnlyOperatorsSeeLostKeys(t *testing.T) {
 	r := runningRig(t, 4)
 	for id := range strangerID + 1 {

@@ -224,9 +224,6 @@ func (z *zoneRun) transfer() {
 
 // recordAbsence needs the word of every remaining member.
 func (z *zoneRun) recordAbsence() {
-	if z.outage.how == deaf { // its own probes count as signs of life
-		z.outage.how = silent
-	}
 	z.configure("probe-interval", "500ms")
 	z.disturb()
 	z.outage.awaitBeginning()
