@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/transport"
 )
 
@@ -19,14 +20,17 @@ type operatorWatch struct {
 	version  uint64 // of the newest directory whose policy is verified
 	polledAt time.Time
 	// asked has the version that each node has announced, or 0 once it has failed to prove it.
-	// It has at most f+1 entries, so that one is of a correct node.
+	// It has at most policySources entries.
 	asked map[*transport.Link]uint64
 }
+
+// policySources is how many nodes a client asks: one more than may stop or lie. f+1 could be a silent zone.
+func policySources(n quorum.Size) int { return n.Outages() + 1 }
 
 // noteVersion asks a node for the policy if it announces a newer directory.
 func (r *Router) noteVersion(link *transport.Link, version uint64) {
 	w, root := &r.operators, r.table.Group(0).Config
-	if _, asked := w.asked[link]; asked || version <= w.version || len(w.asked) >= root.Size().Weak() {
+	if _, asked := w.asked[link]; asked || version <= w.version || len(w.asked) >= policySources(root.Size()) {
 		return
 	}
 	w.asked[link] = version
@@ -62,7 +66,7 @@ func (r *Router) learnRoute(answer *control.Route) error {
 	return nil
 }
 
-// pollOperators asks f+1 nodes for their directory version. A new connection tells it unasked.
+// pollOperators asks some nodes for their directory version. A new connection tells it unasked.
 func (r *Router) pollOperators(now time.Time) {
 	r.routing.Lock()
 	defer r.routing.Unlock()
@@ -73,7 +77,7 @@ func (r *Router) pollOperators(now time.Time) {
 	w.polledAt = now
 	clear(w.asked)
 	up := r.pool.up()
-	for _, p := range up[:min(len(up), root.Size().Weak())] {
+	for _, p := range up[:min(len(up), policySources(root.Size()))] {
 		p.Send(control.Packet{Nonce: w.nonce, Body: &control.Hello{Probe: true}}.Frame(root.Cluster).Raw())
 	}
 }

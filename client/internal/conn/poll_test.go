@@ -23,14 +23,14 @@ type silentGroup struct {
 }
 
 func newSilentGroup(t *testing.T) *silentGroup {
-	g := dialSilentGroup(t, func(int) {})
+	g := dialSilentGroup(t, 4, func(int) {})
 	g.AwaitLinks(g.ctx)
 	return g
 }
 
 // dialSilentGroup does not wait for the links. A member greets the client once greet has returned.
-func dialSilentGroup(t *testing.T, greet func(seat int)) *silentGroup {
-	genesis, inbox := testGenesis(4), transport.NewInbox(0)
+func dialSilentGroup(t *testing.T, size int, greet func(seat int)) *silentGroup {
+	genesis, inbox := testGenesis(size), transport.NewInbox(0)
 	for id := range genesis.Nodes {
 		identity, err := transport.NewIdentity(testKey(id))
 		if err != nil {
@@ -169,7 +169,7 @@ func TestQueryGivesTheLastMemberOnlyTheGrace(t *testing.T) {
 func TestQueryWaitsForASlowHandshake(t *testing.T) {
 	slow, finish := context.WithCancel(t.Context())
 	defer finish()
-	g := dialSilentGroup(t, func(int) { <-slow.Done() })
+	g := dialSilentGroup(t, 4, func(int) { <-slow.Done() })
 	var got []Answer
 	wait := g.start(func() { got = g.Query(g.ctx, []byte("op"), time.Hour) })
 	g.Settle(g.ctx) // which gives up on the handshakes

@@ -121,14 +121,16 @@ func TestClientStaysUntilTheSuccessorAnswers(t *testing.T) {
 	}
 }
 
+// Two nodes of six may be a zone that has fallen silent.
 func TestRunningClientAsksForChangedOperators(t *testing.T) {
-	g := newSilentGroup(t)
+	g := dialSilentGroup(t, 6, func(int) {})
+	g.AwaitLinks(g.ctx)
 	r := g.Router
 	r.routing.Lock()
 	r.table.HasDirectory = true
 	r.routing.Unlock()
 	r.pollOperators(time.Now().Add(operatorsPoll))
-	for asked := 0; asked < 2; { // f+1
+	for asked := 0; asked < 3; {
 		select {
 		case <-g.inbox.Ready():
 		case <-g.ctx.Done():
