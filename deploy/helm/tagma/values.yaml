@@ -9,7 +9,7 @@ imagePullSecrets: []
 # The number of nodes. Node i needs the Secret RELEASE-node-i.
 # Changing this value does not change the cluster's membership.
 replicas: 4
-# The size of the smallest group, which sets the disruption budget. 0 means all nodes.
+# The size of the smallest group, which sets the disruption budget. 0 means all nodes, with a budget of f.
 groupSize: 0
 # Values of the hosts' label topology.kubernetes.io/zone, as for `tagma init --zones`; see values-three-zones.yaml.
 # Node i then runs only in zone i modulo their number. This value cannot change after the installation.

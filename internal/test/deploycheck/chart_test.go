@@ -24,13 +24,13 @@ const chart = root + "/deploy/helm/tagma"
 
 func TestChartLint(t *testing.T) {
 	run(t, "helm", "lint", "--strict", chart)
-	sizes := map[string]quorum.Size{"replicas=12,groupSize=4": 4, "replicas=12,groupSize=6": 6}
-	for n := range quorum.Size(10) {
-		sizes[fmt.Sprint("replicas=", n+1)] = n + 1
+	budgets := map[string]int{"replicas=3": 0, "replicas=4": 1, "replicas=6": 1, "replicas=7": 2}
+	for n := quorum.Size(1); n <= 10; n++ {
+		budgets[fmt.Sprint("replicas=12,groupSize=", n)] = n.Outages()
 	}
-	for values, n := range sizes {
-		if out := run(t, "helm", "template", chart, "--set", values); !strings.Contains(out, fmt.Sprintf("maxUnavailable: %d\n", n.Outages())) {
-			t.Errorf("%s: the disruption budget is not %d", values, n.Outages())
+	for values, want := range budgets {
+		if out := run(t, "helm", "template", chart, "--set", values); !strings.Contains(out, fmt.Sprintf("maxUnavailable: %d\n", want)) {
+			t.Errorf("%s: the disruption budget is not %d", values, want)
 		}
 	}
 	for _, values := range []string{"zones={a,a}", "zones={a,b,c,d,e}", "zones={a/b}", "replicas=0", "groupSize=7", "replica=4", "bootstrapUntil=soon", "caBundle=ca.pem", "gateway.enable=true", "restore.url=backups"} {
