@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
 func TestVictimsStayWithinWhatAGroupCanLose(t *testing.T) {
@@ -38,4 +40,14 @@ func TestPauseProbeReportsTheSlowestKeyspace(t *testing.T) {
 			t.Errorf("the pauses are %v and then %v, want 4s and 1s", whole, next)
 		}
 	})
+}
+
+func TestReportAllowsWhatItsWeakestGroupCanLose(t *testing.T) {
+	r := health.Report{Groups: []health.Group{{CanLose: 2}, {CanLose: 1}}, Zones: []health.Domain{{Name: "a", SurvivesOutage: true}, {Name: "b"}}}
+	if got := leastMargin(r); got != 1 {
+		t.Errorf("%d nodes may stop, want 1", got)
+	}
+	if !survives(r, "a") || survives(r, "b") || survives(r, "c") {
+		t.Error("only zone a may stop")
+	}
 }

@@ -52,7 +52,7 @@ func (t *turn) visitZone(ctx context.Context, zone string, how Outage) (time.Dur
 	var down time.Duration
 	var returned time.Time
 	if err := t.loseZone(ctx, nodes, how, func() error {
-		err := t.workWithout(ctx, nodes)
+		err := t.workWithout(ctx, nodes, keyspaces)
 		down, returned = probe.take(), time.Now()
 		return err
 	}); err != nil {
@@ -68,7 +68,8 @@ func (t *turn) visitZone(ctx context.Context, zone string, how Outage) (time.Dur
 }
 
 // workWithout requires that every group, application and kind of command works while some nodes are away.
-func (t *turn) workWithout(ctx context.Context, nodes []*node) error {
+// keyspaces has one of each group, because the applications need not use them all.
+func (t *turn) workWithout(ctx context.Context, nodes []*node, keyspaces []string) error {
 	before := t.counted()
 	t.linger(ctx) // the commands would take CPU time from the view changes
 	require := func(what string, try step) error {
@@ -76,6 +77,11 @@ func (t *turn) workWithout(ctx context.Context, nodes []*node) error {
 	}
 	if err := t.requireMargin(ctx, nodes); err != nil {
 		return err
+	}
+	for _, name := range keyspaces {
+		if err := require("a write to keyspace "+name, func(ctx context.Context) error { return t.putProbe(ctx, name) }); err != nil {
+			return err
+		}
 	}
 	for _, command := range []struct {
 		what string
@@ -149,6 +155,11 @@ func (t *turn) keyspacePerGroup(ctx context.Context) (names []string, _ error) {
 	return names, nil
 }
 
+func (t *turn) putProbe(ctx context.Context, keyspace string) error {
+	_, _, err := t.client.Keyspace(keyspace).Put(ctx, kv.Put{Key: []byte("probe")})
+	return err
+}
+
 // pauseProbe measures the time between the acknowledged puts of some keyspaces.
 type pauseProbe struct {
 	stop func()
@@ -165,7 +176,7 @@ func (t *turn) probePauses(ctx context.Context, keyspaces []string) *pauseProbe 
 	for i, name := range keyspaces {
 		writers.Go(func() {
 			for launch.Sleep(ctx, probePeriod) {
-				if _, _, err := t.client.Keyspace(name).Put(ctx, kv.Put{Key: []byte("probe")}); err == nil {
+				if t.putProbe(ctx, name) == nil {
 					p.acknowledge(i)
 				}
 			}
