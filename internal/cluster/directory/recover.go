@@ -196,19 +196,25 @@ func (x *Concessions) Gone(old *Group, n *Node) bool {
 	return (&Refound{Destroyed: x.Destroyed}).Gone(old, n)
 }
 
-// Basis identifies all in the directory that the rebuilt state depends on. forfeits is Snapshot.Forfeits: the log
-// of a convicted survivor does not show that no write is lost.
-func (r *Recovery) Basis(g *Group, policy *Policy, forfeits func(node int, group uint64) bool) wire.Digest {
+// Basis identifies all in the directory that the rebuilt state depends on, apart from convictions.
+func (r *Recovery) Basis(g *Group, policy *Policy) wire.Digest {
 	var w wire.Writer
 	w.U64(r.Attempt)
 	w.U64(policy.Number)
 	w.Bool(g.Orders.Move.Undecided())
+	return sha256.Sum256(codec.Append(w.B, &g.Ranges))
+}
+
+// BasisWith adds the convicted survivors to Basis, because their logs do not show that no write is lost.
+// forfeits is Snapshot.Forfeits.
+func (r *Recovery) BasisWith(g *Group, policy *Policy, forfeits func(node int, group uint64) bool) wire.Digest {
+	basis := r.Basis(g, policy)
 	for _, id := range r.Survivors {
 		if forfeits(id, g.ID) {
-			w.U64(uint64(id))
+			basis = sha256.Sum256(binary.BigEndian.AppendUint64(basis[:], uint64(id)))
 		}
 	}
-	return sha256.Sum256(codec.Append(w.B, &g.Ranges))
+	return basis
 }
 
 // Buildable reports whether it is settled what a condemned group's successor may own. The
@@ -308,7 +314,7 @@ func (d *Directory) Attest(member auth.PublicKey, a *Attestation, v auth.Verifie
 		return fmt.Errorf("group %d is not being recovered", a.Group)
 	case use.Role != NodeKey || use.Retired || !slices.Contains(r.Members, use.Node) || r.Gone(old, d.Node(use.Node)):
 		return fmt.Errorf("this key does not rebuild group %d", a.Group)
-	case a.Basis != r.Basis(old, d.Policy(), d.Forfeits):
+	case a.Basis != r.BasisWith(old, d.Policy(), d.Forfeits):
 		return errors.New("the state was built for an earlier directory")
 	}
 	x := &Refound{Group: old.ID, Successor: old.Successor, Nodes: r.Members, Base: a.Base, Ranges: a.Ranges, Empty: a.Empty,

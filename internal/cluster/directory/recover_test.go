@@ -35,7 +35,7 @@ func (f *fixture) attestation() *directory.Attestation {
 	f.publish()
 	s := f.source.Snapshot
 	g := s.Group(1)
-	a := &directory.Attestation{Group: 1, Basis: s.Recovery(1).Basis(g, s.Policy, s.Forfeits), Base: pbft.Checkpoint{Seq: 1}}
+	a := &directory.Attestation{Group: 1, Basis: s.Recovery(1).BasisWith(g, s.Policy, s.Forfeits), Base: pbft.Checkpoint{Seq: 1}}
 	for _, id := range s.Recovery(1).Survivors {
 		a.Fences = append(a.Fences, directory.Signature{Key: key(id), Bytes: signer(id).Sign(directory.FenceStatement(1, g.Successor, g.Origin))})
 	}

@@ -68,7 +68,7 @@ func (b *rebuilder) rebuildGroups() {
 	var current []*rebuild
 	for _, r := range b.dir.Recoveries {
 		if self.Key == b.key && slices.Contains(r.Members, self.ID) {
-			x, basis := b.rebuild(r.Group), r.Basis(b.dir.Group(r.Group), b.dir.Policy, b.dir.Forfeits)
+			x, basis := b.rebuild(r.Group), r.BasisWith(b.dir.Group(r.Group), b.dir.Policy, b.dir.Forfeits)
 			if x == nil || x.basis != basis {
 				x = &rebuild{group: r.Group, basis: basis, report: control.Rebuild{Attempt: r.Attempt}}
 			}

@@ -290,7 +290,7 @@ func (b *Builder) Finish(into Store) (*directory.Attestation, error) {
 		return nil, fmt.Errorf("%w: %s; give each survivor's directory to `tagma recover group %d` with --from", control.ErrUnproven, doubt, b.old.ID)
 	}
 	a := successor.Attestation()
-	a.Group, a.Basis, a.Fences = b.old.ID, b.terms.Basis(b.old, b.job.Directory.Policy, b.job.Directory.Forfeits), b.fences
+	a.Group, a.Basis, a.Fences = b.old.ID, b.terms.BasisWith(b.old, b.job.Directory.Policy, b.job.Directory.Forfeits), b.fences
 	err := b.terms.Allow(a)
 	if err == nil {
 		a.Base, err = b.fill(into, successor)
