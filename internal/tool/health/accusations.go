@@ -27,7 +27,7 @@ type accusation struct {
 	first     control.Accusation // the strongest item
 	witnesses []int              // ascending
 	proven    bool               // an item verifies, under keys that are all current
-	attested  bool               // f+1 members of one group say that they verified an item while the key was current
+	attested  bool               // f+1 members of one group, none of them convicted, say that they verified an item while the key was current
 	items     []Exhibit
 }
 
@@ -37,7 +37,7 @@ func askAccusations(ctx context.Context, conn *admin.Conn, s *directory.Snapshot
 	if s.Version == 0 {
 		return nil
 	}
-	listed := func(id int) bool { return s.Nodes[id].State != directory.Removed }
+	listed := func(id int) bool { return s.Nodes[id].State != directory.Removed && !s.Nodes[id].Destroyed() }
 	answers := askNodes[control.Accusations](ctx, conn, s, listed, timeout, &control.GetAccusations{})
 	histories := map[uint64]admin.History{}
 	ctx, cancel := sshagent.WithTimeout(ctx, 2*timeout)
@@ -62,11 +62,12 @@ func weigh(s *directory.Snapshot, answers map[int]control.Accusations, history f
 			if byAccused[a.Node] == nil {
 				byAccused[a.Node] = map[int]control.Accusation{}
 			}
+			a.Time = min(max(a.Time, 0), time.Now().UnixMilli()) // JSON cannot express every year
 			byAccused[a.Node][holder] = a
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(byAccused)) {
-		if x := weighOne(s, byAccused[id], history); x.attested || len(x.items) > 0 {
+		if x := weighOne(s, byAccused[id], history); len(x.items) > 0 {
 			all = append(all, x)
 		}
 	}
@@ -75,21 +76,24 @@ func weigh(s *directory.Snapshot, answers map[int]control.Accusations, history f
 
 func weighOne(s *directory.Snapshot, claims map[int]control.Accusation, history func(group uint64) admin.History) (x accusation) {
 	x.witnesses = slices.Sorted(maps.Keys(claims))
-	vouching := slices.DeleteFunc(slices.Clone(x.witnesses), func(id int) bool { return claims[id].Late })
+	vouching := slices.DeleteFunc(slices.Clone(x.witnesses), func(id int) bool { return claims[id].Late || s.Convicted(id) })
 	var unverified []Exhibit
+	several := false // more than f nodes vouch for an item of a group that no longer exists
 	for _, holder := range x.witnesses {
 		a := claims[holder]
 		seats := slices.Repeat([]int{-1}, a.Seat+1)
 		seats[a.Seat] = a.Node
 		item := Exhibit{Exhibit: client.Exhibit{EvidenceRef: pbft.EvidenceRef{ID: a.ID, Charge: a.Charge, Culprit: a.Seat}},
 			Roster: admin.NewRoster(&pbft.Config{Group: a.Group}, seats), Keepers: []int{holder}, Doubt: notShown}
-		witnesses, size := len(vouching), quorum.Size(s.Head.GroupSize)
-		if at := history(a.Group); at != nil {
+		if at := history(a.Group); at == nil {
+			several, x.attested = len(vouching) >= quorum.Size(s.Head.GroupSize).Weak(), x.attested || shareAGroup(s, vouching)
+		} else {
 			then, ok := at(a.Epoch)
 			if !ok || then.Node(a.Seat) != a.Node {
 				continue
 			}
-			witnesses, size = then.Count(vouching), then.Config.Size()
+			size := max(then.Config.Size(), s.Group(a.Group).Seats.Size()) // a group that has grown tolerates more liars than it did
+			x.attested = x.attested || then.Count(vouching) >= size.Weak()
 			if e, err := pbft.DecodeEvidence(a.Proof); err == nil && e.Ref() == item.EvidenceRef && e.Frames[0].Epoch == a.Epoch &&
 				pbft.NewOpener(then.Config, auth.Ed25519{}).Verify(e) == nil {
 				item.Item, item.Roster, item.Doubt = e, then, doubt(s, then, e)
@@ -98,17 +102,26 @@ func weighOne(s *directory.Snapshot, claims map[int]control.Accusation, history 
 		if len(x.items) == 0 || item.Proven() && !x.proven {
 			x.first = a
 		}
-		x.proven, x.attested = x.proven || item.Proven(), x.attested || witnesses >= size.Weak()
+		x.proven = x.proven || item.Proven()
 		if item.Item != nil {
 			x.items = merge(x.items, item)
 		} else {
 			unverified = merge(unverified, item)
 		}
 	}
-	if x.attested && len(x.items) == 0 {
+	if (x.attested || several) && len(x.items) == 0 {
 		x.items = unverified
 	}
 	return x
+}
+
+// shareAGroup reports whether f+1 of some nodes are members of one group, so that one of them is correct.
+// Their number alone says nothing, because every group may have its own liars.
+func shareAGroup(s *directory.Snapshot, ids []int) bool {
+	return slices.ContainsFunc(s.LiveGroups(), func(g *directory.Group) bool {
+		members := slices.DeleteFunc(slices.Clone(ids), func(id int) bool { return !slices.Contains(g.Seats.Nodes, id) })
+		return len(members) >= g.Seats.Size().Weak()
+	})
 }
 
 // doubt returns why an item whose signatures are valid is no proof, or "".

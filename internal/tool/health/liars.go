@@ -16,7 +16,7 @@ const (
 	Convicted = "convicted" // the directory records a proof
 	Proven    = "proven"    // this command has verified an item, under keys that are all current
 	Attested  = "attested"  // f+1 members of a group say that they verified one while the key was current
-	Alleged   = "alleged"   // fewer hold one that relies on a retired key, so either they or the accused are faulty
+	Alleged   = "alleged"   // others hold one that cannot be verified any more, so either they or the accused are faulty
 )
 
 // Liar is a node that is accused of lying, and that no operator has dealt with yet.
@@ -85,7 +85,7 @@ func liarsOf(s *directory.Snapshot, accusations []accusation) []Liar {
 		case x.attested:
 			l.Standing, l.Reason = Attested, fmt.Sprintf("%s, which nodes %v verified at the time", l.Kind, l.Witnesses)
 		default:
-			l.Standing, l.Reason = Alleged, fmt.Sprintf("%s according to nodes %v, but the item relies on a retired key", l.Kind, l.Witnesses)
+			l.Standing, l.Reason = Alleged, fmt.Sprintf("%s according to nodes %v, but the item relies on a key or a group that has been retired", l.Kind, l.Witnesses)
 			l.Advice = fmt.Sprintf("examine the hosts of node %d and of its accusers; `tagma evidence ls` lists the item", l.Node)
 		}
 		liars = append(liars, l)
