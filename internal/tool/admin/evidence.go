@@ -158,6 +158,9 @@ var ErrKeyRetired = errors.New("the key that it accuses has been retired since")
 var ErrSignerRetired = errors.New("a key that signed its certificate has been retired since, and whoever obtains retired keys can forge such a file; " +
 	"give --dir the public files that `tagma evidence export` saved with it")
 
+var errUnknownSigner = errors.New("a key that signed its certificate is not a node's in the history that this directory records: " +
+	"the file is forged with retired keys, or `tagma status` must update the directory")
+
 // CheckSigners returns ErrSignerRetired or nil for an item that verifies.
 func CheckSigners(known *directory.Copy, r Roster, e *pbft.Evidence) error {
 	then := r.Config.At(e.Frames[0].Epoch)
@@ -206,6 +209,11 @@ func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (
 	}
 	if use.Retired || !agrees(known, then, key, id) {
 		return nil, r, errors.New("the key that it accuses is not that node's in the history that this directory records: the file is forged with retired keys, or `tagma status` must update the directory")
+	}
+	for _, seat := range Signers(e) {
+		if seat < len(epoch.Config.Members) && !agrees(known, then, epoch.Config.Members[seat], r.Node(seat)) { // any other seat fails verification
+			return nil, r, errUnknownSigner
+		}
 	}
 	return e, r, nil
 }

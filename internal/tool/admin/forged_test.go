@@ -55,6 +55,20 @@ func TestEvidenceOutlastsANewOrderOfSeats(t *testing.T) {
 
 // Retired keys can certify a directory in which a node has a key of their choice, and then convict that key.
 func TestEvidenceCannotInventANodesKey(t *testing.T) {
+	testInventedKey(t, 2, pbft.Junk(2, wire.Encode(wire.Header{Kind: 1, Epoch: 1}, nil)))
+}
+
+// Invented keys could also certify a state from which a correct node's checkpoint differs.
+func TestEvidenceCannotInventASignersKey(t *testing.T) {
+	e := &pbft.Evidence{Charge: pbft.ChargeDiverged, Culprit: 2}
+	for _, author := range []uint16{2, 1, 9} {
+		e.Frames = append(e.Frames, wire.Encode(wire.Header{Kind: uint8(pbft.KindCheckpoint), Epoch: 1, Author: author}, nil))
+	}
+	testInventedKey(t, 1, e)
+}
+
+// testInventedKey opens an item against node 2 in a history that has given a seat to another key.
+func testInventedKey(t *testing.T, seat int, item *pbft.Evidence) {
 	g := genesisOfFour()
 	founding, err := files.Founding(g)
 	if err != nil {
@@ -67,7 +81,7 @@ func TestEvidenceCannotInventANodesKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		if group.Epoch = known.Epoch; key > 0 {
-			group.Replace(2, directorytest.Signer(key))
+			group.Replace(seat, directorytest.Signer(key))
 		}
 		known.Epoch = group.Epoch
 		return group, known
@@ -77,8 +91,8 @@ func TestEvidenceCannotInventANodesKey(t *testing.T) {
 	d.Found(founding, fork.Epoch, nil)
 	stamp, rows := d.Commit()
 	b := bundle{directory: directory.Update{Closings: directory.Closings{List: fork.Epoch.Chain}, Rows: rows, Certificate: fork.Certify(stamp)},
-		item: pbft.Junk(2, wire.Encode(wire.Header{Kind: 1, Epoch: 1}, nil)).Encode()}
-	for key, believed := range map[int]bool{0: true, 99: true, 50: false} { // that the reader knows to have replaced node 2's; 0: none
+		item: item.Encode()}
+	for key, believed := range map[int]bool{0: true, 99: true, 50: false} { // that the reader knows to have taken that seat; 0: none
 		_, known := history(key)
 		if _, r, err := OpenEvidence(g, known, append([]byte(bundleMagic), codec.Encode(&b)...)); (err == nil) != believed || r.Node(2) != 2 {
 			t.Errorf("a reader that knows key %d: node %d, %v", key, r.Node(2), err)
