@@ -2,6 +2,7 @@ package node
 
 import (
 	"log/slog"
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -109,5 +110,22 @@ func TestAccusationsAreBounded(t *testing.T) {
 	k = openAccusations(c.fsys, "node-0", s, slog.New(slog.DiscardHandler))
 	if k.close(); len(k.list) > 0 {
 		t.Errorf("a damaged file accuses: %+v", k.list)
+	}
+}
+
+func TestForeignEntryHidesNoAccusation(t *testing.T) {
+	dir, s, log := t.TempDir(), withNode(1, keyedRow(1, 0, 0)), slog.New(slog.DiscardHandler)
+	k := openAccusations(storage.Disk(), dir, s, log)
+	k.add(s, s.Node(2), s.Node(2).Key, &pbft.Evidence{Charge: pbft.ChargeBatch, Frames: []*wire.Frame{wire.Encode(wire.Header{}, nil)}}, 1)
+	k.close()
+	if err := os.Mkdir(filepath.Join(dir, dirAccusations, ".snapshot"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	k = openAccusations(storage.Disk(), dir, s, log)
+	if k.close(); len(k.list) != 1 {
+		t.Fatalf("the holder keeps %+v", k.list)
+	}
+	if k.report(false).List[0].Proof != nil || k.report(true).List[0].Proof == nil {
+		t.Error("only operators may get an invalid batch")
 	}
 }

@@ -51,23 +51,29 @@ func (f *Files) names() ([]string, error) {
 }
 
 // Each calls yield for every file by name, with at most limit bytes of each.
+// It goes on after an entry that it cannot read, and returns all errors.
 func (f *Files) Each(limit int64, yield func(name string, data []byte)) error {
 	names, err := f.names()
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		file, err := f.fsys.Open(f.fsys.PathJoin(f.dir, name))
-		if err != nil {
-			return fmt.Errorf("storage: %w", err)
+		if data, failure := f.read(name, limit); failure != nil {
+			err = errors.Join(err, fmt.Errorf("storage: %s: %w", name, failure))
+		} else {
+			yield(name, data)
 		}
-		data, err := io.ReadAll(io.LimitReader(file, limit))
-		if err := errors.Join(err, file.Close()); err != nil {
-			return fmt.Errorf("storage: %s: %w", name, err)
-		}
-		yield(name, data)
 	}
-	return nil
+	return err
+}
+
+func (f *Files) read(name string, limit int64) ([]byte, error) {
+	file, err := f.fsys.Open(f.fsys.PathJoin(f.dir, name))
+	if err != nil {
+		return nil, err
+	}
+	data, err := io.ReadAll(io.LimitReader(file, limit))
+	return data, errors.Join(err, file.Close())
 }
 
 // Write makes the file, or replaces it. It returns once the file is durable.
