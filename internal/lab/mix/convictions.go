@@ -14,10 +14,21 @@ import (
 // pardonAdvice matches a restore or a rebuild that has too few hosts without a convicted one.
 var pardonAdvice = regexp.MustCompile("add `--pardon ([0-9.:]+)`")
 
-// convicted returns the nodes that have a standing conviction.
+// convicted returns the nodes that have a standing conviction. It judges them at once, because the final
+// audit leaves out a cluster that the run has given up.
 func (t *turn) convicted(ctx context.Context) ([]health.Node, error) {
 	nodes, err := t.listNodes(ctx)
-	return slices.DeleteFunc(nodes, func(n health.Node) bool { return !n.Convicted || n.ID >= len(t.site.all()) }), err
+	nodes = slices.DeleteFunc(nodes, func(n health.Node) bool { return !n.Convicted || n.ID >= len(t.site.all()) })
+	for _, n := range nodes {
+		if !t.site.mayLie(n.ID) {
+			t.note("audit", model.Bystanders.Violated("the correct node %d is convicted", n.ID))
+		}
+	}
+	return nodes, err
+}
+
+func (s *site) mayLie(id int) bool {
+	return slices.ContainsFunc(s.all(), func(n *node) bool { return n.ID == id && (n.faulty() || n.flipped.Load()) })
 }
 
 // awaitRemovals gives the cluster time to take the seats of convicted nodes.
@@ -52,7 +63,7 @@ func (s *site) judgeConvictions(cluster string, items []health.ExhibitText) erro
 		if x.Conviction == nil || x.Conviction.Cluster != cluster {
 			continue
 		}
-		if !slices.ContainsFunc(s.all(), func(n *node) bool { return n.ID == x.Accused && (n.faulty() || n.flipped.Load()) }) {
+		if !s.mayLie(x.Accused) {
 			return model.Bystanders.Violated("the correct node %d was convicted of %s in group %d", x.Accused, x.Kind, x.Group)
 		}
 	}
