@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -37,5 +38,14 @@ func TestNoStepOnALiarsHost(t *testing.T) {
 				t.Errorf("%+v, which answers: %t\n%s", l, answers, got)
 			}
 		}
+	}
+}
+
+func TestExpelledNodeDoesNotAnswer(t *testing.T) {
+	f := healthyFacts()
+	f.Status.Nodes = append(f.Status.Nodes, health.Node{ID: 4, Convicted: true})
+	f.Status.Liars = []health.Liar{{Node: 4, Standing: health.Convicted, Removal: "done"}}
+	if got := fmt.Sprint(Diagnose(f, DefaultLimits(), "")); !strings.Contains(got, "4 of 5 nodes answer") {
+		t.Error(got)
 	}
 }

@@ -19,7 +19,13 @@ func (e *examination) reachability() string {
 		e.found(Problem, fmt.Sprintf("journalctl -u tagma-node -g peer  # on the hosts of %s; check their firewall, routes and DNS", health.NodeList(c.Nodes)),
 			"%s, although the nodes run; that counts as a fault of the groups that they share", c.Text)
 	}
-	return fmt.Sprintf("%d of %d nodes answer", len(e.Status.Nodes)-len(e.absent), len(e.Status.Nodes))
+	expelled := 0 // the check of replicas reports them
+	for _, n := range e.Status.Nodes {
+		if n.Convicted && len(n.Groups) == 0 {
+			expelled++
+		}
+	}
+	return fmt.Sprintf("%d of %d nodes answer", len(e.Status.Nodes)-len(e.absent)-expelled, len(e.Status.Nodes))
 }
 
 // take returns the matching replicas of the nodes that have no explanation yet, and the caller gives them one.
