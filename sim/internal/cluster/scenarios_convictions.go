@@ -375,8 +375,12 @@ func (t *prosecution) liesBeforeUpgrade() {
 	x := t.turn(t.pickLiar(), pick(t.world, "", lapse), twoCheckpoints)
 	t.sleep(second / 4)
 	t.startUpgrade()
+	t.await("a conviction, or the liar's halt", func() bool { return x.convicted() || x.gone })
+	if t.awaitUpgrade(); x.escaped() { // it halted without consenting to the upgrade, so the operators have replaced it
+		t.configure(directory.RemoveLiarsName, "on")
+		return
+	}
 	t.awaitConviction(x)
-	t.awaitUpgrade()
 	t.sleep(second / 2)
 	t.Coverage["lies before an upgrade"]++
 	t.configure(directory.RemoveLiarsName, "on")
