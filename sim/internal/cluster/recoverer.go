@@ -144,6 +144,11 @@ func (r *recoverer) Answered(survivor int, p control.Packet) {
 
 // Asked implements multihost.Recoverer.
 func (r *recoverer) Asked(g *directory.Group, member placement.Node, p control.Packet) {
+	if r.donors[g.ID] == nil && r.n.stores[g.ID] == nil {
+		// It has restarted with an older directory than the one that let it delete the store.
+		r.n.w.require(r.n.w.truth.dir.Recovery(g.ID) == nil, "recovery: survivor %d has lost the store of group %d", r.n.id, g.ID)
+		return
+	}
 	if r.donors[g.ID] == nil {
 		r.donors[g.ID] = r.newDonor(g)
 		r.n.w.rebuilds.reach("export asked", r.n)
