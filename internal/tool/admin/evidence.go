@@ -158,6 +158,9 @@ var ErrKeyRetired = errors.New("the key that it accuses has been retired since")
 var ErrSignerRetired = errors.New("a key that signed its certificate has been retired since, and whoever obtains retired keys can forge such a file; " +
 	"give --dir the public files that `tagma evidence export` saved with it")
 
+var errUnlistedKey = errors.New("its own directory gives the key that it accuses to no node: that key was retired before the cluster had a directory, " +
+	"or the file is forged with retired keys")
+
 var errUnknownSigner = errors.New("a key that signed its certificate is not a node's in the history that this directory records: " +
 	"the file is forged with retired keys, or `tagma status` must update the directory")
 
@@ -198,11 +201,13 @@ func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (
 		epoch = &directory.Epoch{Config: old}
 	}
 	r := newRoster(then, epoch)
-	id := r.Node(e.Culprit)
-	if id < 0 {
+	if e.Culprit >= len(epoch.Config.Members) { // it fails verification
 		return e, r, nil
 	}
-	key := epoch.Config.Members[e.Culprit]
+	id, key := r.Node(e.Culprit), epoch.Config.Members[e.Culprit]
+	if id < 0 {
+		return nil, r, errUnlistedKey
+	}
 	use := known.Key(key)
 	if use == (directory.KeyUse{Role: directory.NodeKey, Node: id, Retired: true}) {
 		return e, r, ErrKeyRetired

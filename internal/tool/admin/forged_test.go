@@ -67,35 +67,55 @@ func TestEvidenceCannotInventASignersKey(t *testing.T) {
 	testInventedKey(t, 1, e)
 }
 
+// A key that the file gives to no node would escape every comparison with the reader's directory.
+func TestEvidenceMustAccuseANode(t *testing.T) {
+	g := genesisOfFour()
+	_, known := historyWith(t, g, 2, 50)
+	for culprit, want := range map[int]error{1: nil, 2: errUnlistedKey, 4: nil} { // seat 4 fails verification
+		file := forgedBundle(t, g, 2, pbft.Junk(culprit, wire.Encode(wire.Header{Kind: 1}, nil)))
+		if _, _, err := OpenEvidence(g, known, file); !errors.Is(err, want) {
+			t.Errorf("seat %d of the first epoch: %v", culprit, err)
+		}
+	}
+}
+
 // testInventedKey opens an item against node 2 in a history that has given a seat to another key.
 func testInventedKey(t *testing.T, seat int, item *pbft.Evidence) {
 	g := genesisOfFour()
+	file := forgedBundle(t, g, seat, item)
+	for key, believed := range map[int]bool{0: true, 99: true, 50: false} { // that the reader knows to have taken that seat; 0: none
+		_, known := historyWith(t, g, seat, key)
+		if _, r, err := OpenEvidence(g, known, file); (err == nil) != believed || r.Node(2) != 2 {
+			t.Errorf("a reader that knows key %d: node %d, %v", key, r.Node(2), err)
+		}
+	}
+}
+
+// historyWith returns group 0 after it has given a seat to a key, unless that is 0.
+func historyWith(t *testing.T, g *client.Genesis, seat, key int) (*directorytest.Group, *directory.Copy) {
+	group := directorytest.NewGroup(g.ID(), 0)
+	known, err := files.FirstDirectory(g, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if group.Epoch = known.Epoch; key > 0 {
+		group.Replace(seat, directorytest.Signer(key))
+	}
+	known.Epoch = group.Epoch
+	return group, known
+}
+
+// forgedBundle returns a file whose directory was founded after key 99 had taken a seat.
+func forgedBundle(t *testing.T, g *client.Genesis, seat int, item *pbft.Evidence) []byte {
 	founding, err := files.Founding(g)
 	if err != nil {
 		t.Fatal(err)
 	}
-	history := func(key int) (*directorytest.Group, *directory.Copy) {
-		group := directorytest.NewGroup(g.ID(), 0)
-		known, err := files.FirstDirectory(g, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if group.Epoch = known.Epoch; key > 0 {
-			group.Replace(seat, directorytest.Signer(key))
-		}
-		known.Epoch = group.Epoch
-		return group, known
-	}
-	fork, _ := history(99)
+	fork, _ := historyWith(t, g, seat, 99)
 	d := directory.Edit(directory.Memory{}, 0)
 	d.Found(founding, fork.Epoch, nil)
 	stamp, rows := d.Commit()
 	b := bundle{directory: directory.Update{Closings: directory.Closings{List: fork.Epoch.Chain}, Rows: rows, Certificate: fork.Certify(stamp)},
 		item: item.Encode()}
-	for key, believed := range map[int]bool{0: true, 99: true, 50: false} { // that the reader knows to have taken that seat; 0: none
-		_, known := history(key)
-		if _, r, err := OpenEvidence(g, known, append([]byte(bundleMagic), codec.Encode(&b)...)); (err == nil) != believed || r.Node(2) != 2 {
-			t.Errorf("a reader that knows key %d: node %d, %v", key, r.Node(2), err)
-		}
-	}
+	return append([]byte(bundleMagic), codec.Encode(&b)...)
 }
