@@ -1,6 +1,10 @@
 package pbft
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/quorum"
+)
 
 func TestReplayNeedsTheClaimsOfTwoReplicas(t *testing.T) {
 	for claimants := 1; claimants <= 2; claimants++ {
@@ -11,6 +15,21 @@ func TestReplayNeedsTheClaimsOfTwoReplicas(t *testing.T) {
 		})
 		if replayed := r.exec.ordered > 0; replayed != (claimants == 2) {
 			t.Errorf("I1: on the word of %d replicas, %d slots were executed", claimants, r.exec.ordered)
+		}
+	}
+}
+
+// With a zone down, only q−1 peers can say that they no longer keep the slots [I9].
+func TestReplayIsGivenUpDuringAnOutage(t *testing.T) {
+	p := Defaults()
+	for n, needed := range map[quorum.Size]int{4: 2, 6: 3, 7: 4, 9: 5} {
+		c := newCatchUp(&p, n, 0, 1)
+		for from := 1; from <= needed; from++ {
+			c.observe(from, &Status{Executed: farBehind, Base: farBehind})
+			c.giveUpReplay(1, 0, farBehind)
+			if gaveUp := c.giveUpReplay(1+claimWait*p.StatusMin, 0, farBehind); gaveUp != (from == needed) {
+				t.Errorf("I9: after %d answers in a group of %d, it fetches the state: %t", from, n, gaveUp)
+			}
 		}
 	}
 }

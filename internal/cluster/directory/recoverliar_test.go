@@ -91,3 +91,15 @@ func TestSuccessorKeepsConvictionsAndBlamesNoNodeOfItsOwn(t *testing.T) {
 		t.Errorf("a lie in this cluster does not count: %v", err)
 	}
 }
+
+// A diverged checkpoint forfeits only the seat in its own group.
+func TestBasisCoversAConvictionInTheRecoveredGroup(t *testing.T) {
+	r, g, policy := &directory.Recovery{}, &directory.Group{ID: 1}, &directory.Policy{}
+	r.Survivors = []int{1, 2}
+	for lied := range uint64(3) {
+		basis := r.BasisWith(g, policy, func(node int, group uint64) bool { return node == 2 && group == lied })
+		if changed := basis != r.Basis(g, policy); changed != (lied == g.ID) {
+			t.Errorf("after a lie in group %d, the basis has changed: %t", lied, changed)
+		}
+	}
+}

@@ -217,6 +217,15 @@ func TestOwnProbeIsNoSignOfLife(t *testing.T) {
 	}
 }
 
+// Only its answers keep a node from being recorded as down.
+func TestProbeIsAnsweredWithASignOfLife(t *testing.T) {
+	r := runningRig(t, 0)
+	r.announce()
+	r.sent = nil
+	r.tell(spareID, 0, &control.Hello{Version: r.dir.Version, Probe: true})
+	r.expect(slices.ContainsFunc(sentTo[*control.Hello](r, spareID), func(m *control.Hello) bool { return !m.Probe }), "the probe has no answer")
+}
+
 func TestOnlyOperatorsSeeLostKeys(t *testing.T) {
 	r := runningRig(t, 4)
 	for id := range strangerID + 1 {

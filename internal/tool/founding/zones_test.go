@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
 func TestZoneAdvice(t *testing.T) {
@@ -47,5 +50,15 @@ func TestZoneAdvice(t *testing.T) {
 		if got := ZoneAdvice(g); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("zones %s with --group-size %d: got %q, want %q", c.zones, c.size, got, c.want)
 		}
+	}
+}
+
+func TestZoneAdviceCoversEveryGroup(t *testing.T) {
+	g := &client.Genesis{Groups: []files.GenesisGroup{{Nodes: []int{0, 1, 2, 3}}, {ID: 1, Nodes: []int{4, 1, 2, 0}}}}
+	for id, zone := range "abcda" {
+		g.Nodes = append(g.Nodes, client.GenesisNode{ID: id, Zone: string(zone)})
+	}
+	if got := ZoneAdvice(g); !strings.Contains(got, `zone "a" stops group 1`) {
+		t.Errorf("got %q", got)
 	}
 }
