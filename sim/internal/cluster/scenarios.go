@@ -31,6 +31,7 @@ var scenarios = map[string]func(*world){
 
 	"zones":         withVariation(zones),
 	"resize-to-six": resizeToSix,
+	"outdated-zone": outdatedZone,
 
 	"splits":        withVariation(withHostileClient(splits)),
 	"busy-split":    busySplit,

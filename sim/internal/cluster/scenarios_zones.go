@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -231,4 +233,37 @@ func (z *zoneRun) recordAbsence() {
 		return !slices.ContainsFunc(z.outage.victims, func(id int) bool { return z.truth.dir.Nodes[id].DownSince == 0 })
 	})
 	z.configure("probe-interval", "1h")
+}
+
+// outdatedZone: a zone stops hearing while its members, which are f+1, still wait for a transaction's decision.
+// They repeat their vote for ever, and that must not keep the coordinator from learning that the others have finished.
+func outdatedZone(w *world) {
+	members := []int{0, 1, 2, 3, 4, 5}
+	w.found(setup{nodes: len(members), groups: [][]int{members, members}, keyspaces: bankKeyspaces, settings: []string{"probe-interval", "1h"}})
+	b := w.newBank(nil)
+	t := b.tellers[0]
+	other := slices.IndexFunc(b.accounts, func(a account) bool { return a.home.owner != b.accounts[0].home.owner })
+	b.blockDecisions()
+	tx := t.between(0, other, 5*second)
+	t.commitHalf(tx)
+	o := &outage{w: w, victims: members[4:], how: deaf}
+	o.begin()
+	vote := twophase.Notice{Link: tx.parts[0].link(tx.parts[1]), Kind: twophase.VoteThen}
+	repetition := control.Packet{Group: tx.parts[0].k.owner.id, Body: &control.Notices{Sender: tx.parts[1].k.owner.id, Repeat: true, List: []twophase.Notice{vote}}}
+	var repeat func()
+	repeat = func() { // more often than they would, so that the outcome does not depend on the phases of the timers
+		for _, from := range o.victims {
+			for _, to := range members[:4] {
+				w.net.send(w.nodes[from].key, w.nodes[to].key, repetition.Frame(w.cluster()))
+			}
+		}
+		if b.open() {
+			w.after(second/100, repeat)
+		}
+	}
+	repeat()
+	w.net.drop = nil
+	w.within(5*second, "the end of the transaction", func() bool { return !b.open() })
+	b.audit()
+	o.end()
 }
