@@ -24,6 +24,15 @@ import (
 	"github.com/tagma-db/tagma/quorum"
 )
 
+const demoHelp = `Demo creates a cluster in --dir, or reuses the one there, starts one process per
+node, and prints "ready" once the cluster serves requests. To see it tolerate a
+fault, stop a node with kill -9, make one misbehave with --byzantine, or use the
+buttons of its web console.
+
+With --spare, the demo adds a node that holds no data, turns rebalancing off and
+keeps writing. It prints each step by which a liar is convicted and the spare takes
+its place.`
+
 func (a *app) demoCmd() *cobra.Command {
 	var dir, listen string
 	var count int
@@ -33,14 +42,7 @@ func (a *app) demoCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Run a local demo cluster until Ctrl-C",
-		Long: `Demo creates a cluster in --dir, or reuses the one there, starts one process per
-node, and prints "ready" once the cluster serves requests. To see it tolerate a
-fault, stop a node with kill -9, make one misbehave with --byzantine, or use the
-buttons of its web console.
-
-With --spare, the demo adds a node that holds no data, turns rebalancing off and
-keeps writing. It prints each step by which a liar is convicted and the spare takes
-its place.`,
+		Long:  demoHelp,
 		Example: `  tagma demo
   tagma demo --byzantine 2=lie
   tagma demo --byzantine 2=lie --spare --fresh

@@ -30,6 +30,12 @@ outage of one zone would stop a group.
 With --from, init creates no keys. It assembles genesis.json from public parts that
 their owners made with tagma keygen, so that no party ever holds another's key.`
 
+const initExamples = `  tagma init --dir shop --node a.example.org --node b.example.org@east --node c.example.org:7401 --node d.example.org
+  tagma init --dir test --nodes 4 --base-port 9000 --demo
+  tagma init --dir large --nodes 8 --group-size 4 --set view-timeout=1s
+  tagma init --dir region --nodes 6 --zones a,b,c --group-size 6
+  tagma init --dir shared --threshold 3 --from parts/*.txt`
+
 func (a *app) initCmd() *cobra.Command {
 	var dir, name string
 	var count, basePort, clients, version int
@@ -37,14 +43,10 @@ func (a *app) initCmd() *cobra.Command {
 	var demo, renewal bool
 	var layout foundingFlags
 	cmd := &cobra.Command{
-		Use:   "init --dir D (--nodes N | --node HOST[:PORT][@ZONE] ... | --from PART ...)",
-		Short: "Create the keys, genesis and directories of a new cluster",
-		Long:  initHelp,
-		Example: `  tagma init --dir shop --node a.example.org --node b.example.org@east --node c.example.org:7401 --node d.example.org
-  tagma init --dir test --nodes 4 --base-port 9000 --demo
-  tagma init --dir large --nodes 8 --group-size 4 --set view-timeout=1s
-  tagma init --dir region --nodes 6 --zones a,b,c --group-size 6
-  tagma init --dir shared --threshold 3 --from parts/*.txt`,
+		Use:     "init --dir D (--nodes N | --node HOST[:PORT][@ZONE] ... | --from PART ...)",
+		Short:   "Create the keys, genesis and directories of a new cluster",
+		Long:    initHelp,
+		Example: initExamples,
 		Args: func(cmd *cobra.Command, given []string) error {
 			if len(parts) > 0 {
 				return nil

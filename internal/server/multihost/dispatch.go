@@ -103,12 +103,7 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 	r := n.Replica(p.Group)
 	switch m := p.Body.(type) {
 	case *control.Hello:
-		if !m.Probe && n.roundTrips.answered(from, p.Nonce, n.clock.now) {
-			n.clock.soon()
-		}
-		n.prober.onHello(from, m)
-		n.onLinkAnswer(from, p.Nonce, m)
-		n.follower.onHello(from, p.Nonce, m)
+		n.onHello(from, p.Nonce, m)
 	case *control.DirectoryPage:
 		return n.follower.onDirectoryPage(from, p.Nonce, &m.Update)
 	case *control.Checkpoint:
@@ -163,6 +158,16 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		}
 	}
 	return true
+}
+
+// onHello takes a probe, or the answer to one.
+func (n *Node) onHello(from auth.PublicKey, nonce uint64, m *control.Hello) {
+	if !m.Probe && n.roundTrips.answered(from, nonce, n.clock.now) {
+		n.clock.soon()
+	}
+	n.prober.onHello(from, m)
+	n.onLinkAnswer(from, nonce, m)
+	n.follower.onHello(from, nonce, m)
 }
 
 // onRelay passes a relayed request to a replica, which may be nil.

@@ -161,7 +161,7 @@ func (l *layout) restrict(to NewCluster) error {
 		}
 		h.Zone, h.Organisation = cmp.Or(h.Zone, old.Zone), cmp.Or(h.Organisation, old.Organisation)
 		h.Ineligible = h.Ineligible || known && !old.Eligible
-		h.known, h.drained = known, old.Drained() && !(l.named && old.State == directory.Removed) // to name it is to add it again
+		h.known, h.drained = known, old.Drained() && (!l.named || old.State != directory.Removed) // to name it is to add it again
 	}
 	return cmp.Or(l.editHosts("--eligible", to.Eligible, func(h *newHost) { h.Ineligible = false }),
 		l.editHosts("--ineligible", to.Ineligible, func(h *newHost) { h.Ineligible = true }))

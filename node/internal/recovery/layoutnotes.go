@@ -93,7 +93,7 @@ func (l *layout) noteUninherited() {
 	inherits, kept := protocol.Has(l.state.Protocol, protocol.InheritedPlacement), l.state.keptAt()
 	for _, h := range l.hosts {
 		id, old := strconv.Itoa(h.ID), kept[h.Address]
-		if h.drained && !(inherits && old.drained) {
+		if h.drained && (!inherits || !old.drained) {
 			l.note("warning: %s was drained and starts without a seat, but the new cluster does not know that; once it runs, run `%s`", h.Address, shell.Line("tagma", "node", "drain", id))
 		}
 		if old.units > 1 && !inherits {
