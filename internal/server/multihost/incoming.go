@@ -174,7 +174,7 @@ func (ex *noticeExchange) onNotices(from auth.PublicKey, m *control.Notices) {
 		if notice.Kind == twophase.Ask {
 			continue
 		}
-		if e != nil && m.Repeat && e.kind != notice.Kind && l.Standing(notice, seat) == twophase.Useless {
+		if e != nil && m.Repeat && l.Standing(notice, seat) == twophase.Useless {
 			continue // f+1 members that are cut off may repeat an outdated notice for ever, and must not displace the next
 		}
 		if e == nil && in.admits(from, l.Standing(notice, seat), ex.clock.now) {

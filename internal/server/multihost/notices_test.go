@@ -143,6 +143,41 @@ func TestWordOfAFormerMemberDoesNotCount(t *testing.T) {
 	r.expect(r.locked(), "I20: a liar and its successor have aborted a transaction")
 }
 
+// A repetition is ignored only if the keyspace does not need it.
+func TestRepetitionsReplaceLostNotices(t *testing.T) {
+	for _, early := range []bool{false, true} {
+		r := newNoticeRig(t, here, there)
+		if !early {
+			r.prepare()
+		}
+		r.say(8, 2, twophase.VoteElse, true)
+		r.say(9, 2, twophase.VoteElse, true)
+		if early {
+			r.prepare()
+		}
+		r.expect(!r.locked() && slices.Contains(r.told(8, false), twophase.CommitElse), "I9: repeated votes have no effect; early: %t", early)
+	}
+}
+
+func TestOutdatedVotesDisplaceNoUnconfirmedNotice(t *testing.T) {
+	r := newNoticeRig(t, here, there)
+	r.prepare()
+	vote := func(repeat bool) {
+		r.say(10, 2, twophase.VoteThen, repeat)
+		r.say(11, 2, twophase.VoteThen, repeat)
+	}
+	vote(false)
+	r.say(8, 2, twophase.Finished, false)
+	vote(true)
+	r.say(9, 2, twophase.Finished, false)
+	vote(true)
+	open := func() bool { return r.Replica(1).Host.Plane().Ledger(here).Announcing(r.manifest.ID()) }
+	r.expect(open(), "the coordinator does not wait for the participant")
+	r.now += deferFor
+	r.settle()
+	r.expect(!open(), "I9: outdated votes keep the record open")
+}
+
 func TestEarlyVoteNeedsNoRepetition(t *testing.T) {
 	r := newNoticeRig(t, here, there)
 	r.say(8, 2, twophase.VoteThen, false)
