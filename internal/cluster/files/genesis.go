@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
@@ -174,11 +175,17 @@ func ReadGenesis(path string) (*Genesis, error) {
 	return c.genesis, err
 }
 
+// decoding lets at most one genesis for each CPU be decoded at a time. One with a thousand keys takes milliseconds, so
+// a process that opens many clients together would otherwise put seconds of work ahead of the lease renewals of those that are open.
+var decoding = make(chan struct{}, runtime.GOMAXPROCS(0))
+
 func readChecked(path string) (checkedGenesis, error) {
 	raw, err := ReadBounded(path, int64(sizeLimit(path, `"format": 1`, smallGenesis, directory.MaxGenesis)))
 	if err != nil {
 		return checkedGenesis{}, err
 	}
+	decoding <- struct{}{}
+	defer func() { <-decoding }()
 	c, err := decodeChecked(raw)
 	if err != nil {
 		return c, fmt.Errorf("%s: %w", path, err)
