@@ -10,8 +10,10 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 // TestFolderRefusals: what FORMAT says is checked before it is used, and every
@@ -123,6 +125,7 @@ func TestAdviceForARetiredKey(t *testing.T) {
 	for name, x := range map[string]struct {
 		state               directory.NodeState
 		destroyed, unlisted bool
+		convicted           bool
 		want                string
 	}{
 		"active":    {state: directory.Active, want: newer},
@@ -130,11 +133,15 @@ func TestAdviceForARetiredKey(t *testing.T) {
 		"evicted":   {state: directory.Evicted, want: newer},
 		"destroyed": {state: directory.Evicted, destroyed: true, want: "declared its key destroyed"},
 		"removed":   {state: directory.Removed, destroyed: true, want: ErrReplaced.Error()},
+		"convicted": {state: directory.Evicted, destroyed: true, convicted: true, want: "it is convicted of lying"},
 		"unlisted":  {unlisted: true, want: ErrReplaced.Error()},
 	} {
 		f, err := openFolder(c.dirs[1])
 		noError(t, err)
 		f.ID = -1 // as in a directory from `tagma keygen node`
+		if x.convicted {
+			f.Directory.Snapshot = directorytest.Convicted(f.Directory.Snapshot, 1, pbft.ChargeEquivocation, 0)
+		}
 		n := f.Directory.Node(1)
 		if n.State = x.state; x.destroyed {
 			n.Former = append(n.Former, n.Key)

@@ -307,3 +307,15 @@ func TestOperatorsDirectChangeEndsAConviction(t *testing.T) {
 		t.Errorf("the conviction is %v", x.Ending)
 	}
 }
+
+func TestProofWaitsForTheUpgrade(t *testing.T) {
+	f := newFixture(t)
+	f.refuses("has no convictions", func() error { return f.judge(f.lie(pbft.ChargeEquivocation, 1, 4), directory.EpochStart{}) })
+}
+
+// A request waits for its statements, and the node may have got another key by then.
+func TestRotationOfARetiredKeyIsRefused(t *testing.T) {
+	f := newCourt(t)
+	f.must(f.Rotate(&directory.Rotation{Old: key(5), New: key(20)}))
+	f.refuses("not the current key", func() error { return f.Rotate(&directory.Rotation{Old: key(5), New: key(21)}) })
+}
