@@ -6,15 +6,30 @@ import (
 	"testing"
 )
 
-// A turn that a refusal kept would block the readers after it for ever.
-func TestRefusedGenesisGivesUpItsTurn(t *testing.T) {
+func TestReaderOfAGenesisTakesATurnAndGivesItUp(t *testing.T) {
 	path := filepath.Join(t.TempDir(), GenesisFile)
 	if err := os.WriteFile(path, []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for range cap(decoding) + 1 {
-		if _, err := ReadGenesis(path); err == nil || len(decoding) > 0 {
-			t.Fatalf("the result is %v, and %d turns are taken", err, len(decoding))
-		}
+	shared := decoding
+	t.Cleanup(func() { decoding = shared })
+	decoding = make(chan struct{}) // the test sees the turn being taken and given up
+	result := make(chan error, 1)
+	go func() {
+		_, err := ReadGenesis(path)
+		result <- err
+	}()
+	select {
+	case <-decoding:
+	case <-result:
+		t.Fatal("the genesis was decoded without a turn")
+	}
+	select {
+	case decoding <- struct{}{}:
+	case <-result:
+		t.Fatal("the reader has kept its turn")
+	}
+	if <-result == nil {
+		t.Error("an empty genesis was accepted")
 	}
 }

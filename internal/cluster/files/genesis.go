@@ -175,8 +175,9 @@ func ReadGenesis(path string) (*Genesis, error) {
 	return c.genesis, err
 }
 
-// decoding lets at most one genesis for each CPU be decoded at a time. One with a thousand keys takes milliseconds, so
-// a process that opens many clients together would otherwise put seconds of work ahead of the lease renewals of those that are open.
+// decoding lets at most one genesis file for each CPU be decoded at a time. One with a thousand keys takes
+// milliseconds, so a process that opens many clients together would otherwise put seconds of work ahead of
+// the lease renewals of those that are open.
 var decoding = make(chan struct{}, runtime.GOMAXPROCS(0))
 
 func readChecked(path string) (checkedGenesis, error) {
