@@ -56,7 +56,7 @@ func TestConsole(t *testing.T) {
 	d.serve("demo") // must also start the added node and the replacement
 	url, _ = d.serve("console")
 	p.open(url)
-	p.see("#banner", "5 nodes in 5 groups. Each group tolerates 1")
+	p.see("#banner", "5 nodes in 4 groups. Each group tolerates 1")
 	p.see("#identity", "read-only")
 	if buttons := p.eval("document.querySelectorAll('button').length"); buttons != "0" {
 		t.Errorf("the read-only console has %s buttons", buttons)
@@ -184,7 +184,7 @@ func addANode(p *page) {
 	p.press("#add")
 	p.see("#moved", "Group 0")
 	p.await(`[...document.querySelectorAll('tr')].some(r => /^tagma-sample-\d\s+Group [1-4]/.test(r.innerText))`)
-	p.await("document.querySelector('h1').innerText === 'Healthy' && document.querySelector('#banner').innerText.includes('5 groups')")
+	p.await("document.querySelector('h1').innerText === 'Healthy' && document.querySelector('#banner').innerText.includes('4 groups')") // the new node shares a zone, so the other three are in every group
 	p.click("a[href*='keyspace=tagma-sample-']")
 	p.see("#key-list", "orders/")
 }
