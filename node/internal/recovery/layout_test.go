@@ -222,6 +222,13 @@ func (s firstState) withRecord(later firstState) firstState {
 	return s
 }
 
+// The new cluster inherits only the drains that the backup has.
+func TestDrainAfterABackupIsNamed(t *testing.T) {
+	s := zonedState(t, protocol.Newest, 8, 4, 8, 0)
+	s = s.withRecord(s.after(t, &directory.SetNodeState{Nodes: []int{7}, State: directory.Draining}))
+	s.mustLayOut(t, onHosts(0, 1, 2, 3, 4, 5, 6, 7)).requireNotes(t, "tagma node drain 7")
+}
+
 func TestRestrictionsAfterABackupApply(t *testing.T) {
 	s := zonedState(t, protocol.Newest, 8, 4, 8, 0)
 	s = s.withRecord(s.after(t, &directory.SetNodeState{Nodes: []int{1}, State: directory.Leaving},
