@@ -29,6 +29,12 @@ type Call struct {
 	// Cluster is the identity of the cluster's genesis, to which an Authenticator can bind a signature.
 	// A restored or recovered cluster has another. It is zero in a verified read, and before protocol version 5.
 	Cluster [32]byte
+	// MachineVersion is the version of the machine's logic that is in force, from 1; see Versioned.
+	// Read may depend on it too. A verified read sees that of its checkpoint.
+	MachineVersion int
+	// Operator says that Principal is the key of one of the cluster's current operators. Read and
+	// MayProve may depend on it too, but a verified read itself sees false, as does a receipt.
+	Operator bool
 }
 
 // Machine is a deterministic replicated service.
