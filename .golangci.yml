@@ -110,10 +110,10 @@ linters:
       - {linters: [revive], text: package comment should be of the form}
 
       # These tests are long because of their tables. A length may only shrink.
-      - {linters: [funlen], path: ^cmd/tagma/commands_test\.go$, text: 'TestCommands. is too long \(74 '}
-      - {linters: [funlen], path: ^cmd/tagma/evidence_test\.go$, text: 'TestVerifyNeedsNoCluster. is too long \(71 '}
-      - {linters: [funlen], path: ^cmd/tagma/refuse_test\.go$, text: 'TestStartRefuses. is too long \(70 '}
-      - {linters: [funlen], path: ^cmd/tagma/root_test\.go$, text: 'TestUsageErrors. is too long \(75 '}
+      - {linters: [funlen], path: ^internal/cli/commands_test\.go$, text: 'TestCommands. is too long \(74 '}
+      - {linters: [funlen], path: ^internal/cli/evidence_test\.go$, text: 'TestVerifyNeedsNoCluster. is too long \(71 '}
+      - {linters: [funlen], path: ^internal/cli/refuse_test\.go$, text: 'TestStartRefuses. is too long \(70 '}
+      - {linters: [funlen], path: ^internal/cli/root_test\.go$, text: 'TestUsageErrors. is too long \(75 '}
       - {linters: [funlen], path: ^internal/tool/health/verdict_test\.go$, text: 'TestJudge. is too long \(69 '}
       - {linters: [funlen], path: ^kv/access_test\.go$, text: 'TestAuthority. is too long \(86 '}
 
@@ -125,7 +125,7 @@ linters:
           auth/(auth|auth_test|doc)|\
           client/(client|client_test|doc|error|evidence|evidence_test|key_test|kv|kv_test|lock|login|pages|pages_test|survey|survey_test|watch|watch_test)|\
           client/internal/conn/(loop|loop_test|members|members_test|questions_test)|\
-          cmd/tagma/(access|access_linux_test|backup|backup_test|bench|bench_test|byzantine|check|cluster_test|commands_test|compaction|config|del|demo|dump|evidence|evidence_test|flags|formats_test|gateway|get|group|import|import_test|init|lease|load|load_test|lock|main|node|node_test|print|print_test|progress|put|recover|recover_test|refuse_test|root|root_test|sim|snapshot|start|status|txn|txn_test|version|watch)|\
+          cmd/tagma/(main)|\
           cmd/tagma-live/(main)|\
           examples/(examples_test)|\
           examples/counter/(main|main_test)|\
@@ -138,6 +138,7 @@ linters:
           host/internal/exec/(cost_test|due|execute|read|rows|session)|\
           internal/base/edverify/(verify|verify_test)|\
           internal/base/spool/(spool|spool_test)|\
+          internal/cli/(access|access_linux_test|backup|backup_test|bench|bench_test|byzantine|check|cluster_test|commands_test|compaction|config|del|demo|dump|evidence|evidence_test|flags|formats_test|gateway|get|group|import|import_test|init|lease|load|load_test|lock|node|node_test|print|print_test|progress|put|recover|recover_test|refuse_test|root|root_test|sim|snapshot|start|status|txn|txn_test|version|watch)|\
           internal/cluster/files/(genesis|genesis_test|key|recovered|recovered_test)|\
           internal/lab/live/(attackers|attacks|history|kills|ledger|live_test|load|plot|proc_linux|proc_other|profiles|soak)|\
           internal/lab/proxy/(proxy)|\

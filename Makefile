@@ -40,7 +40,7 @@ demo: build ## a cluster of four replicas on this machine
 	bin/tagma demo
 
 docs: ## regenerate docs/reference/cli.md from the commands' help
-	$(GO) test -count=1 ./cmd/tagma -run '^TestReference$$' -update-reference
+	$(GO) test -count=1 ./internal/cli -run '^TestReference$$' -update-reference
 
 release: ## archives, Debian packages, images, the chart and checksums in dist; publishes nothing (ARCHES)
 	scripts/release.sh $(ARCHES)
@@ -70,7 +70,7 @@ lint: ## golangci-lint on every module, and a test of its configuration (DIRS: o
 
 compat: ## check data, protocols 1 to 5, Go API, commands, routes and JSON against the releases
 	$(GO) test ./internal/test/compat/...
-	$(GO) test -run '^TestReleased' ./cmd/...
+	$(GO) test -run '^TestReleased' ./cmd/... ./internal/cli
 
 upgrade: ## a cluster of the newest release moves to this build, under load (TIER=long: of every release; UPGRADE_NODES, SKIP)
 	UPGRADE_NODES=$(or $(UPGRADE_NODES),12) $(GO) test -count=1 -timeout 30m -v -tags scaleout -parallel 1 -run 'Upgrade' -skip '^($(SKIP))$$' ./internal/test/compat
@@ -82,7 +82,7 @@ check-console: ## the web console of a demo, in a headless browser (needs chromi
 	$(BROWSERTEST)
 
 check-root: ## commands that root runs in other users' directories (needs root)
-	$(GO) test -count=1 -tags root -run '^TestRoot' ./internal/base/asowner ./node/internal/scratch ./internal/tool/health ./cmd/tagma
+	$(GO) test -count=1 -tags root -run '^TestRoot' ./internal/base/asowner ./node/internal/scratch ./internal/tool/health ./internal/cli
 
 ##@ Campaigns
 

@@ -81,7 +81,7 @@ bin/records.jsonl:
 
 load-formats: $(RECORDS) ## 50,000 real records in four formats into a demo with a liar; prints the client's memory (Linux)
 	mkdir -p bin && head -n 50000 $(RECORDS) >bin/50000.jsonl && test $$(wc -l <bin/50000.jsonl) -eq 50000
-	TIER=long LOAD_RECORDS=$(abspath bin/50000.jsonl) $(GO) test -count=1 -v -run TestLoadFormatsWithALiar ./cmd/tagma
+	TIER=long LOAD_RECORDS=$(abspath bin/50000.jsonl) $(GO) test -count=1 -v -run TestLoadFormatsWithALiar ./internal/cli
 
 table-lifecycle: build $(RECORDS) ## 50,000 real records through a table with a liar, a backup, a restore and a deletion; prints disk use
 	head -n 50000 $(RECORDS) >bin/50000.jsonl && test $$(wc -l <bin/50000.jsonl) -eq 50000
@@ -124,7 +124,7 @@ bench-backup: ## time and memory of encrypted backups to SeaweedFS and plain loc
 	$(SEAWEEDFS_TEST) -run TestOffsiteCosts $(ARGS)
 
 show-table: ## a million records through a table on eight nodes, with moves and a liar (TABLE_RECORDS)
-	TABLE_RECORDS=$(or $(TABLE_RECORDS),1000000) $(GO) test -count=1 -v -run TestTableSurvives ./cmd/tagma
+	TABLE_RECORDS=$(or $(TABLE_RECORDS),1000000) $(GO) test -count=1 -v -run TestTableSurvives ./internal/cli
 
 bin/fields.jsonl:
 	mkdir -p bin && scripts/records.sh fields >$@

@@ -46,7 +46,9 @@ record() {
   ((protocol < 2)) || cp cmd/tagma-live/released2_test.go "$work/cmd/tagma-live"
   ((protocol < 3)) || cp cmd/tagma-live/released3_test.go "$work/cmd/tagma-live"
   ((protocol < 4)) || cp cmd/tagma-live/released4_test.go "$work/cmd/tagma-live"
-  ((protocol < 5)) || cp cmd/tagma/released5_test.go "$work/cmd/tagma"
+  # The releases keep the commands in cmd/tagma.
+  sed 's/^package cli$/package main/' internal/cli/released_test.go >"$work/cmd/tagma/released_test.go"
+  ((protocol < 5)) || sed 's/^package cli$/package main/' internal/cli/released5_test.go >"$work/cmd/tagma/released5_test.go"
   touch "$work/started"
   TIER=full RECORD_RELEASE=$release go test -C "$work" -count=1 -vet=off -run '^Test(Golden|Released)' -skip "$skip" "$@"
   (cd "$work" && find internal/test/compat -name '*.txt' -newer started | tar -c -T -) | tar -x

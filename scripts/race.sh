@@ -41,7 +41,7 @@ fi
 sequential='internal/base/edverify|internal/tool/scalesim'
 # Drivers only read source or run other programs.
 drivers='examples|internal/tool/admin/clitest|internal/test/(arch|compat|modules)'
-separate='client|cmd/tagma|cmd/tagma/recoverytest|node'
+separate='client|internal/cli|cmd/tagma/recoverytest|node'
 packages=$(go list ./... | grep -Evx "$(go list -m)/(($pure|$sequential|$drivers)(/.*)?|$separate)")
 
 # The skipped tests of storage damage a log or manifest thousands of times, in one goroutine.
@@ -55,7 +55,7 @@ race -skip "$(named LogBitFlips LogCutCrash LogHistories LogTornTail ManifestBit
 race -skip "$(named Backup Commands Demo DemoNamesTheLiar EvidenceOutlivesARestart Formats FourCorruptWALsAreRepaired ImportFollows KillAll \
   LiarsAreNamed LoadFormatsWithALiar NodeRenewsItself NodesComeBack ReceiptCommands RecoverQuorum \
   RenewRunsTheInstalledBinary ReplaceKeepsTheQuorum RestartedDemoFollowsMembership StartRefuses \
-  Tables TableSurvivesMovesAndALiar TwoCorruptWALs Waiting ExitCode1MeansNoChangeInOtherCommands)" ./cmd/tagma
+  Tables TableSurvivesMovesAndALiar TwoCorruptWALs Waiting ExitCode1MeansNoChangeInOtherCommands)" ./internal/cli
 
 # The remaining packages have no seeded loops, so `make race` can afford their long tier.
 if [[ ${TIER:-quick} == full ]]; then export TIER=long; fi

@@ -28,6 +28,7 @@ var layers = [][]string{
 	{"internal/tool/console", "internal/tool/load", "internal/server/frontend", "internal/tool/founding", "internal/lab/testbed"},
 	{"internal/tool/demo", "internal/tool/governance", "internal/tool/campaign", "internal/lab/mix"},
 	{"internal/tool/recovercmd", "internal/lab/live"},
+	{"internal/cli"},
 	{"recovercli"},
 	{"cmd", "examples"},
 }

@@ -1,0 +1,152 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/governance"
+)
+
+func (a *app) clientCmd() *cobra.Command {
+	var revoke *cobra.Command
+	revoke = a.changeCmd(&cobra.Command{
+		Use:   "revoke NAME|KEY",
+		Short: "Revoke a client's key for good",
+		Long: `Revoke ends a client's access, also on open connections and watches. It prints
+"complete" once every group has confirmed the new policy. If that takes longer than
+--timeout, it exits with code 3, and tagma client ls shows when all have.
+
+After a restore, a name has several keys. Revoke ends them all; with --propose, name
+each key in a proposal of its own.`,
+		Example: "  tagma client revoke billing",
+		Args:    args(1, 1, "a name or a key"),
+	}, func(c *governance.Change, given []string) (directory.Command, error) {
+		return c.RevokeClient(revoke.Context(), given[0])
+	})
+	cmd := groupCmd("client", "Manage the keys and rights of applications")
+	cmd.AddCommand(a.clientAddCmd(), revoke, a.viewCmd(&cobra.Command{Use: "ls", Short: "List the clients and their rights", Example: "  tagma client ls"}, a.listClients))
+	return cmd
+}
+
+// clientFlags are those of client add.
+type clientFlags struct {
+	name, out         string
+	rights, keyspaces []string
+	readOnly          bool
+	count             int
+	many              bool // --count was given
+}
+
+func (a *app) clientAddCmd() *cobra.Command {
+	var o clientFlags
+	cmd := a.changeCmd(&cobra.Command{
+		Use:   "add (PART... | --out DIR [--count N])",
+		Short: "Add clients, or replace their rights",
+		Long: `Add registers the public parts that tagma keygen client wrote. With --out it creates
+the key and a complete client directory here instead. With --count it creates so many
+directories in DIR, named NAME-1, NAME-2 and so on.
+
+All keys of one command get the same rights under one signature, or none is added.
+
+Every client may read. The other rights are write, proofs (verified reads), backup
+(fetch all data) and delegate (vouch for user names). The default is write, plus
+proofs for a client that is not confined to keyspaces.`,
+		Example: `  tagma client add billing.txt --keyspaces 'billing,billing/*'
+  tagma client add --out reports --read-only
+  tagma client add --out hosts --count 1000 --keyspaces config
+  tagma client add parts/*.txt --propose hosts.proposal`,
+		Args:   args(0, directory.MaxClients, "public parts"),
+		PreRun: func(cmd *cobra.Command, _ []string) { o.many = cmd.Flags().Changed("count") },
+	}, o.command)
+	f := cmd.Flags()
+	f.StringVar(&o.name, "name", "", "`name` of the client (default: from its part or directory)")
+	f.StringVar(&o.out, "out", "", "new `directory` for the client")
+	f.IntVar(&o.count, "count", 0, "with --out, the `number` of clients to create in that directory")
+	f.Bool("force", false, "go beyond the 4,096 client keys with which programs of earlier releases work")
+	f.StringSliceVar(&o.rights, "rights", nil, "comma-separated `rights`")
+	f.StringSliceVar(&o.keyspaces, "keyspaces", nil, "confine the client to these comma-separated `names`; a final * matches any suffix")
+	f.BoolVar(&o.readOnly, "read-only", false, "withhold the write right")
+	return cmd
+}
+
+func (o *clientFlags) command(c *governance.Change, paths []string) (_ directory.Command, err error) {
+	x := directory.Client{Rights: directory.FounderRights, Keyspaces: o.keyspaces}
+	switch {
+	case (len(paths) == 0) == (o.out == ""):
+		return nil, usage("give one of them", "exactly one of a public part and --out is required")
+	case o.many && o.out == "":
+		return nil, usage("add --out, or leave it out", "--count does not apply to public parts")
+	case len(paths) > 1 && o.name != "":
+		return nil, usage("leave it out; each part has its own name", "--name cannot name %d clients", len(paths))
+	case o.keyspaces != nil && (len(o.keyspaces) == 0 || slices.Contains(o.keyspaces, "")):
+		return nil, usage("name the keyspaces, or omit the flag to allow all", "--keyspaces has an empty name")
+	case slices.ContainsFunc(o.keyspaces, func(name string) bool { return name != strings.TrimSpace(name) }):
+		return nil, usage("separate the names with commas alone", "--keyspaces has a name that begins or ends with a space: %q", o.keyspaces)
+	case o.rights != nil:
+		if x.Rights, err = directory.ParseRights(o.rights); err != nil {
+			return nil, usage("see `tagma client add --help`", "%v", err)
+		}
+	case o.keyspaces != nil:
+		x.Rights = directory.Write
+	}
+	if o.readOnly {
+		x.Rights &^= directory.Write
+	}
+	parts, err := o.parts(c, paths)
+	if err != nil {
+		return nil, err
+	} else if o.many {
+		return c.PutClients(parts, "", x), nil
+	}
+	return c.PutClients(parts, o.name, x), nil
+}
+
+// parts reads the public parts, or makes those of new keys.
+func (o *clientFlags) parts(c *governance.Change, paths []string) (parts []*files.Part, _ error) {
+	if o.many {
+		return c.NewFleet(o.out, o.name, o.count)
+	} else if o.out != "" {
+		return c.NewClient(o.out, cmp.Or(o.name, filepath.Base(o.out)))
+	}
+	for _, path := range paths {
+		part, err := files.ReadPartOf(directory.ClientKey, path)
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, part)
+	}
+	return parts, nil
+}
+
+type clientEntry struct {
+	namedKey
+	Rights    []string `json:"rights"`
+	Keyspaces []string `json:"keyspaces"` // empty: all
+}
+
+func (a *app) listClients(ctx context.Context, v clusterView, _ []string) error {
+	pending, err := governance.Remaining(v.conn.WithPolicies(ctx, v.Snapshot), &directory.RevokeClient{})
+	if err != nil {
+		return err
+	}
+	var text listing
+	text.line("policy %d: %s\nNAME\tRIGHTS\tKEYSPACES\tKEY", v.Policy.Number, cmp.Or(pending, "in force in all groups"))
+	list := []clientEntry{}
+	for _, x := range slices.SortedFunc(slices.Values(v.Policy.Clients), func(a, b directory.Client) int { return cmp.Compare(a.Name, b.Name) }) {
+		list = append(list, clientEntry{namedKey{x.Name, x.Key.String()}, x.Rights.Names(), append([]string{}, x.Keyspaces...)})
+		text.line("%s\t%s\t%s\t%s", x.Name, strings.Join(x.Rights.Names(), ","), displayName(cmp.Or(strings.Join(x.Keyspaces, ","), "*")), x.Key)
+	}
+	return a.printListing(&text, struct {
+		Format   int           `json:"format"`
+		Policy   uint64        `json:"policy"`
+		Complete bool          `json:"complete"` // all groups enforce it
+		Clients  []clientEntry `json:"clients"`
+	}{1, v.Policy.Number, pending == "", list})
+}

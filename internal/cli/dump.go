@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
+	"github.com/tagma-db/tagma/internal/tool/records"
+	"github.com/tagma-db/tagma/kv"
+)
+
+func (a *app) dumpCmd() *cobra.Command {
+	var prefix string
+	var revision int64
+	var consistent, printCursor bool
+	cmd := &cobra.Command{
+		Use:   "dump",
+		Short: "Export all key-value pairs as JSON lines",
+		Long: `Dump writes one {"key":...,"value":...} object per line, sorted by key, for tagma
+load. Data that is not UTF-8 is written in base64 as "key64" and "value64".
+All keys are read at one revision, so concurrent writes do not affect the output.
+With --table, that holds for each shard by itself, and with --consistent for the whole
+table: the output then has every transaction completely or not at all. To find such a
+moment in a busy table, dump holds off new transactions across shards until the running
+ones have ended, and then pauses all writes for up to 2 s. A read-only client key can
+do neither. Dump tries for 15 s, or for --timeout if that is longer.
+
+The keys are first copied to a temporary file, so that a compaction cannot interrupt
+the dump. With --rev, or if TMPDIR has no space, they are streamed without one.
+A consistent dump of a table does fail if a shard is compacted before it has been
+copied, so the cluster setting table-history must be longer than that takes.`,
+		Example: `  tagma dump > backup.jsonl
+  tagma dump --prefix users/ | wc -l
+  tagma dump --table accounts --consistent > accounts.jsonl
+  tagma dump | tagma load - --dir ./other`,
+		Args: args(0, 0, "no arguments"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			i, err := interval([]string{prefix}, true, false)
+			if err != nil {
+				return err
+			}
+			if revision < 0 {
+				return usage("give 0 or a positive number", "--rev must not be negative")
+			}
+			if printCursor && (a.table == "" || revision != 0) {
+				return usage("see `tagma dump --help`", "--print-cursor needs --table, and excludes --rev")
+			}
+			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
+				if t, ok := s.(*client.Table); ok && revision == 0 {
+					return a.dumpTable(cmd.Context(), c, t, i, consistent, printCursor)
+				}
+				return a.dump(cmd.Context(), c, s, kv.Range{Interval: i, Revision: revision})
+			})
+		},
+	}
+	a.clusterFlags(cmd, client.DefaultTimeout)
+	cmd.Flags().StringVar(&prefix, "prefix", "", "only keys with this `prefix`")
+	cmd.Flags().Int64Var(&revision, "rev", 0, "read at this `revision` (0: latest)")
+	cmd.Flags().BoolVar(&consistent, "consistent", false, "with --table, read all shards as of one moment")
+	cmd.Flags().BoolVar(&printCursor, "print-cursor", false, "with --table, print a cursor for tagma watch to standard error")
+	return cmd
+}
+
+// pageWriter returns a function that writes a page of keys as JSON lines.
+func pageWriter(out io.Writer) func(kv.RangeReply, int64) error {
+	var line []byte
+	return func(page kv.RangeReply, _ int64) error {
+		for i := range page.KVs {
+			line = records.AppendLine(line[:0], page.KVs[i].Key, page.KVs[i].Value)
+			if _, err := out.Write(line); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+func (a *app) dump(ctx context.Context, c *client.Client, s store, op kv.Range) error {
+	out := bufio.NewWriterSize(a.out, 1<<16)
+	write := pageWriter(out)
+	var err error
+	next := "dump a later revision, or omit --rev"
+	if op.Revision == 0 {
+		if t, ok := s.(*client.Table); ok {
+			err = etcdmigrate.Scratch{}.TablePages(ctx, c, t, string(a.table), a.user, op.Interval, write)
+		} else {
+			err = etcdmigrate.Scratch{}.Pages(ctx, []*client.Client{c}, op.Interval, write)
+		}
+		next = "set TMPDIR to a writable directory with space for the keys, and run dump again"
+	}
+	if op.Revision > 0 || errors.Is(err, etcdmigrate.ErrScratch) { // nothing is written yet
+		err = s.Pages(ctx, op, write)
+	}
+	if errors.Is(err, kv.CodeCompacted) {
+		return advice.Refuse(next, "the revision was compacted before all of it was read: the output is incomplete")
+	}
+	return errors.Join(err, out.Flush())
+}

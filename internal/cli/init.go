@@ -1,0 +1,136 @@
+package cli
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/internal/tool/founding"
+	"github.com/tagma-db/tagma/internal/tool/governance"
+)
+
+const initHelp = `Init creates --dir with these directories in it:
+
+  node-0, node-1, ...  one per node
+  client               for applications and commands; --clients adds client-1, ...
+  operator             for changes to the cluster, upgrades and recovery
+
+Move each node directory to its host, leaving no copy, and run tagma start there.
+Keep every key.pem secret: it is the credential of that node, client or operator.
+
+To survive the outage of one of three zones, give each zone at least two nodes, list
+the nodes so that the zones take turns, and use --group-size 6. Init warns if the
+outage of one zone would stop a group.
+
+With --from, init creates no keys. It assembles genesis.json from public parts that
+their owners made with tagma keygen, so that no party ever holds another's key.`
+
+const initExamples = `  tagma init --dir shop --node a.example.org --node b.example.org@east --node c.example.org:7401 --node d.example.org
+  tagma init --dir test --nodes 4 --base-port 9000 --demo
+  tagma init --dir large --nodes 8 --group-size 4 --set view-timeout=1s
+  tagma init --dir region --nodes 6 --zones a,b,c --group-size 6
+  tagma init --dir shared --threshold 3 --from parts/*.txt`
+
+func (a *app) initCmd() *cobra.Command {
+	var dir, name string
+	var count, basePort, clients, version int
+	var members, parts []string
+	var demo, renewal bool
+	var layout foundingFlags
+	cmd := &cobra.Command{
+		Use:     "init --dir D (--nodes N | --node HOST[:PORT][@ZONE] ... | --from PART ...)",
+		Short:   "Create the keys, genesis and directories of a new cluster",
+		Long:    initHelp,
+		Example: initExamples,
+		Args: func(cmd *cobra.Command, given []string) error {
+			if len(parts) > 0 {
+				return nil
+			}
+			return args(0, 0, "no arguments")(cmd, given)
+		},
+		RunE: func(cmd *cobra.Command, moreParts []string) error {
+			if dir == "" && len(parts) == 0 {
+				return usage("name the directory to create with --dir", "--dir is missing")
+			}
+			if (count > 0) == (len(members) > 0) && len(parts) == 0 {
+				return usage("give one of them", "exactly one of --nodes and --node is required")
+			}
+			if _, err := layout.Size(count); count > 0 && err != nil {
+				return err
+			}
+			for i := range count {
+				members = append(members, fmt.Sprintf("127.0.0.1:%d", basePort+i))
+			}
+			if path, err := filepath.Abs(dir); err == nil && name == "" {
+				name = filepath.Base(path)
+			}
+			g, err := founding.Plan(name, demo, members)
+			if err != nil {
+				return err
+			}
+			outcome.Watch(cmd.Context(), filepath.Clean(dir))
+			if g.Renewal, g.Protocol = renewal, version; len(parts) > 0 {
+				return a.initFromParts(cmd, filepath.Clean(dir), g, append(parts, moreParts...), &layout)
+			}
+			if err := layout.Apply(g); err != nil {
+				return err
+			}
+			if g.Clients = make([]string, max(1, min(clients, directory.MaxClients))); len(g.Clients) != clients {
+				return usage(fmt.Sprintf("give 1 to %d", directory.MaxClients), "--clients is %d", clients)
+			}
+			if err := founding.Create(dir, g); err != nil {
+				return err
+			}
+			return a.tellCluster(dir, g)
+		},
+	}
+	layout.register(cmd)
+	f := cmd.Flags()
+	f.StringVar(&dir, "dir", "", "`directory` to create")
+	f.StringVar(&name, "name", "", "display `name` of the cluster (default: the directory's name)")
+	f.IntVar(&count, "nodes", 0, "`number` of nodes, all on this computer")
+	f.IntVar(&basePort, "base-port", founding.DefaultPort, "with --nodes, node i listens on this `port` plus i")
+	f.StringArrayVar(&members, "node", nil, "`HOST[:PORT][@ZONE]` of a node; repeat for each")
+	f.StringArrayVar(&parts, "from", nil, "assemble a genesis from this public `part` and those that follow it")
+	f.BoolVar(&renewal, "renewal", true, "allow nodes to rotate their own keys, and so to rejoin after data loss")
+	f.IntVar(&clients, "clients", 1, "`number` of client directories, each with a key of its own")
+	f.IntVar(&version, "protocol", client.NewestProtocol(), "protocol `version` to start with, for older clients; see docs/reference/release-notes.md")
+	f.BoolVar(&demo, "demo", false, "allow nodes to be started with --byzantine")
+	return cmd
+}
+
+func (a *app) tellCluster(dir string, g *client.Genesis) error {
+	if a.format == "json" {
+		return writeJSON(a.out, reportInit(dir, g))
+	}
+	fmt.Fprintf(a.out, "created cluster %q (%s) in %s: %d nodes, %s\n", g.Name, g.ID(), dir, len(g.Nodes), founding.DescribeTolerance(g))
+	for _, member := range g.Nodes {
+		folder := filepath.Join(dir, founding.NodeDir(member.ID))
+		machine, err := machineid.Read(folder)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(a.out, "  node %d at %s: %s\n", member.ID, member.Address, governance.StartAdvice(machine, folder, member.Address))
+	}
+	if g.Recovered == nil { // after a restore or a recovery, applications keep their directories
+		fmt.Fprintf(a.out, "applications use %s; ", filepath.Join(dir, "client"))
+	}
+	fmt.Fprintf(a.out, "keep %s offline\n", filepath.Join(dir, "operator"))
+	a.warnLayout(g)
+	return nil
+}
+
+// warnLayout says loudly what a cluster does not survive.
+func (a *app) warnLayout(g *client.Genesis) {
+	if text := founding.ZoneAdvice(g); text != "" {
+		fmt.Fprintln(a.err, text)
+	}
+	if n := founding.GroupSize(g); n.F() == 0 {
+		fmt.Fprintf(a.err, "WARNING: a cluster of %d nodes tolerates no faults (f = 0). Use 4 or more to tolerate one.\n", n)
+	}
+}

@@ -1,0 +1,114 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/tool/records"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const loadHelp = `Load puts every key-value pair of a file. It detects these formats:
+
+  jsonl    {"key":...,"value":...} on each line, as dump writes it
+  json     the same objects, indented or in an array
+  csv      a header with the columns key and value; separated by , ; | or tab
+  etcdctl  the output of: etcdctl get "" --prefix -w json
+  consul   the output of: consul kv export
+
+Fields or columns named key64 and value64 hold base64. Any format may be
+compressed with gzip or bzip2, and be in UTF-8, UTF-16 or UTF-32; other encodings
+need --encoding. Input is streamed, and one record may have up to 8 MiB of text.
+
+If a key occurs twice, the last record wins. Load stops at an invalid record:
+all records before it are loaded and none after it. Whenever it stops early, it
+prints the command that resumes. --timeout applies to each put.`
+
+func (a *app) loadCmd() *cobra.Command {
+	var job records.Job
+	cmd := &cobra.Command{
+		Use:   "load FILE|-",
+		Short: "Load key-value pairs from JSON, CSV, or an etcdctl or Consul export",
+		Long:  loadHelp,
+		Example: `  tagma load backup.jsonl.gz
+  tagma load backup.jsonl --from-line 20001
+  tagma load prices.csv --key-column sku --value-column price --encoding windows-1252
+  etcdctl get "" --prefix -w json | tagma load -`,
+		Args: args(1, 1, "a file, or - for standard input"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if job.FromLine < 1 || job.FromRecord < 1 {
+				return usage("lines and records are counted from 1", "--from-line is %d and --from-record is %d", job.FromLine, job.FromRecord)
+			}
+			if err := job.Options.Validate(); err != nil {
+				return usage("see `tagma load --help`", "%v", err)
+			}
+			in, size := a.in, int64(0)
+			if args[0] != "-" {
+				f, err := asowner.Open(args[0])
+				if err != nil {
+					return advice.Wrap(err, "name a file, or - for standard input", "%v", err)
+				}
+				defer f.Close()
+				info, err := f.Stat()
+				if err != nil {
+					return err
+				}
+				if info.IsDir() {
+					return advice.Refuse("name a file", "%s is a directory", args[0])
+				}
+				in, size = f, info.Size()
+			} else {
+				in = a.input(cmd.Context())
+			}
+			job.Arguments = resumeArguments(args[0], cmd.Flags())
+			return a.withStore(cmd.Context(), func(_ *client.Client, s store) error { return a.load(cmd.Context(), &job, s, in, size) })
+		},
+	}
+	a.clusterFlags(cmd, records.PutTimeout)
+	f := cmd.Flags()
+	f.Int64Var(&job.FromLine, "from-line", 1, "start at line `N`, counted from 1")
+	f.Int64Var(&job.FromRecord, "from-record", 1, "start at record `N`, counted from 1")
+	f.BoolVar(&job.SkipInvalid, "skip-invalid", false, "report invalid records and continue")
+	f.StringVar((*string)(&job.Options.Format), "format", "", "input `format`: jsonl, json, csv, etcdctl or consul (default: detected)")
+	f.StringVar(&job.Options.Encoding, "encoding", "", "`name` of the text encoding, such as windows-1252 or shift_jis (default: Unicode)")
+	f.StringVar(&job.Options.Separator, "separator", "", "CSV: the `character` between columns, or tab (default: detected)")
+	f.StringVar(&job.Options.KeyColumn, "key-column", "", "CSV: `name` of the column with the keys (default: key or key64)")
+	f.StringVar(&job.Options.ValueColumn, "value-column", "", "CSV: `name` of the column with the values (default: value or value64)")
+	f.BoolVar(&job.Options.NoHeader, "no-header", false, "CSV: there is no header; each row is a key and a value")
+	return cmd
+}
+
+// load runs a job over an input of size bytes, 0 if that is unknown.
+func (a *app) load(ctx context.Context, job *records.Job, s store, in io.Reader, size int64) error {
+	bar := newProgress(a.err, "record", size)
+	job.Loader, job.Note, job.Progress = records.NewLoader(s.Put, a.timeout), bar.note, bar.add
+	if t, ok := s.(*client.Table); ok {
+		job.Loader = records.NewTableLoader(t.PutAll, t.ShardOf, a.timeout)
+	}
+	job.Options.Limits = func() (kv.Limits, error) { return s.Limits(ctx) }
+	result, err := job.Run(ctx, in)
+	bar.end()
+	if err != nil {
+		return err
+	}
+	return a.tell(result, "%s", result)
+}
+
+// resumeArguments repeats the command line without its starting position, so that
+// a resumed load reads the same way and writes to the same keyspace.
+func resumeArguments(file string, flags *pflag.FlagSet) []string {
+	words := []string{file}
+	flags.Visit(func(f *pflag.Flag) {
+		if !strings.HasPrefix(f.Name, "from-") {
+			words = append(words, "--"+f.Name+"="+strings.ReplaceAll(f.Value.String(), "\t", `\t`))
+		}
+	})
+	return words
+}

@@ -1,0 +1,46 @@
+package cli
+
+import (
+	"cmp"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/base/shell"
+)
+
+// clusterCommand matches a suggested command, in backquotes, whose --dir names the running
+// cluster. That of init, restore and recover quorum names a directory to create.
+var clusterCommand = regexp.MustCompile("^`tagma (recover( --yes)?|(status|doctor|events|upgrade|evidence (ls|show|export)|config (ls|set)|" +
+	"(node|group|keyspace|client|operator) [a-z]+)( [^`]*)?)`")
+
+// quotedText matches a name in double quotes, or a suggested command. Whichever begins first hides
+// what is inside it, so a name that looks like a command is not taken for one.
+var quotedText = regexp.MustCompile(`"(\\.|[^"\\])*"|` + "`[^`]*`")
+
+// dirFlag returns the --dir that another command needs to find this one's cluster, with a
+// leading space. It is empty if that command finds the cluster without the flag.
+func (a *app) dirFlag() string {
+	if a.dir == cmp.Or(os.Getenv("TAGMA_DIR"), defaultDir) {
+		return ""
+	}
+	return " --dir " + shell.Word(a.dir)
+}
+
+// forThisCluster adds this command's --dir and --via to the commands that a next step suggests,
+// so that they reach the same cluster when they are pasted. JSON output keeps the bare commands.
+func (a *app) forThisCluster(next string) string {
+	if a.format == "json" {
+		return next
+	}
+	flags := a.dirFlag()
+	if via := a.routing.via.String(); via != "" {
+		flags += " --via " + shell.Word(via)
+	}
+	return quotedText.ReplaceAllStringFunc(next, func(command string) string {
+		if !clusterCommand.MatchString(command) || strings.Contains(command, " --dir") || strings.Contains(command, " --via") {
+			return command
+		}
+		return strings.TrimSuffix(command, "`") + flags + "`"
+	})
+}

@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/tool/governance"
+)
+
+func (a *app) configSetCmd() *cobra.Command {
+	help, defaults := "Set changes one parameter on all nodes, without a restart. The parameters are:\n", directory.FirstPolicy(protocol.Newest)
+	for _, s := range slices.Concat(defaults.List(), defaults.LoginSettings(), []directory.Setting{directory.Removals{Enabled: true}.Setting()}) {
+		help += fmt.Sprintf("\n  %-18s %s (default %s)", s.Name, s.Help, cmp.Or(s.Value, "none"))
+	}
+	help += `
+
+The name quota:PATTERN limits what the matching keyspaces store together; 0 removes it.
+Patterns are those of client add --keyspaces. A table's is KEYSPACE/tables/NAME/*.`
+	return a.changeCmd(&cobra.Command{
+		Use: "set NAME VALUE", Short: "Change a parameter of the running cluster", Long: help,
+		Example: "  tagma config set view-timeout 2s\n  tagma config set copy-rate 5MiB\n  tagma config set keyspace-quota 8GiB --propose quota.txt\n  tagma config set 'quota:default/tables/orders/*' 100GiB",
+		Args: cobra.MatchAll(args(2, 2, "a name and a value"), func(_ *cobra.Command, given []string) error {
+			if _, ok, err := directory.ParseQuota(given[0], given[1]); ok {
+				return err
+			}
+			if given[0] == directory.LoginTTLName {
+				_, err := directory.ParseLoginTTL(given[1])
+				return withTimeUnits(err)
+			}
+			if given[0] == directory.LegacyLoginsName {
+				_, err := directory.ParseLegacyLogins(given[1])
+				return err
+			}
+			return withTimeUnits(defaults.Set(given[0], given[1]))
+		}),
+	}, func(c *governance.Change, given []string) (directory.Command, error) {
+		if directory.LaterSetting(given[0]) && !protocol.Has(c.Before.Protocol(), protocol.Balancing) {
+			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 3, which the cluster does not run yet", given[0])
+		}
+		if strings.HasPrefix(given[0], directory.QuotaSetting) && !protocol.Has(c.Before.Protocol(), protocol.SharedQuotas) ||
+			given[0] == directory.LoginTTLName && !protocol.Has(c.Before.Protocol(), protocol.LoginExpiry) {
+			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 4, which the cluster does not run yet", given[0])
+		}
+		if given[0] == directory.LegacyLoginsName && !protocol.Has(c.Before.Protocol(), protocol.SingleUseLogins) {
+			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 5, which the cluster does not run yet", given[0])
+		}
+		if given[0] == directory.RemoveLiarsName && !protocol.Has(c.Before.Protocol(), protocol.Convictions) {
+			return nil, advice.Refuse("run `tagma upgrade`", "%s needs protocol version 6, which the cluster does not run yet", given[0])
+		}
+		return &directory.Configure{Name: given[0], Value: given[1]}, nil
+	})
+}
+
+// withTimeUnits adds the units to the refusal of a duration.
+func withTimeUnits(err error) error {
+	if errors.As(err, new(directory.DurationError)) {
+		return fmt.Errorf("%w; use one unit of ms, s, m or h (7 days are 168h)", err)
+	}
+	return err
+}
+
+func (a *app) configLsCmd() *cobra.Command {
+	return a.viewCmd(&cobra.Command{Use: "ls", Short: "List the parameters that config set can change, with their current values", Example: "  tagma config ls"},
+		func(_ context.Context, v clusterView, _ []string) error {
+			var text listing
+			text.line("NAME\tVALUE\tMEANING")
+			values := map[string]string{}
+			settings := append(v.Policy.List(), v.Policy.LoginSettings()...)
+			if protocol.Has(v.Protocol(), protocol.Convictions) {
+				settings = append(settings, v.Removals.Setting())
+			}
+			for _, q := range v.Policy.Quotas {
+				settings = append(settings, q.Setting())
+			}
+			for _, s := range settings {
+				values[s.Name] = s.Value
+				text.line("%s\t%s\t%s", s.Name, cmp.Or(s.Value, "-"), s.Help)
+			}
+			return a.printListing(&text, struct {
+				Format   int               `json:"format"`
+				Policy   uint64            `json:"policy"`
+				Settings map[string]string `json:"settings"`
+			}{1, v.Policy.Number, values})
+		})
+}

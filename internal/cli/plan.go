@@ -1,0 +1,116 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/tool/scalesim"
+	"github.com/tagma-db/tagma/quorum"
+)
+
+const maxPlanNodes = 100_000
+
+type planFlags struct {
+	scalesim.Options
+	faulty, tolerance string
+}
+
+func (a *app) planCmd() *cobra.Command {
+	var p planFlags
+	cmd := &cobra.Command{
+		Use:   "plan --nodes S",
+		Short: "Estimate the balance, rebalancing traffic and risk of a cluster",
+		Long: `Plan runs the planner on a modelled cluster, and needs no running one. It shows how
+evenly data spreads, how much is copied when nodes join or leave, and how likely it
+is that some group has more faulty members than it tolerates. With --zones it says
+whether the cluster survives the outage of a zone, and its compromise.
+
+It assumes many keyspaces of similar size, and nodes that are faulty independently.`,
+		Example: `  tagma plan --nodes 12 --group-size 4
+  tagma plan --nodes 1000 --group-size 7 --faulty 0.1% --zones 5 -w json`,
+		Args: args(0, 0, "no arguments"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			faulty, err := p.check()
+			if err != nil {
+				return err
+			}
+			if p.Nodes >= 10_000 && a.format != "json" {
+				if err := printLine(a.err, "modelling %d nodes...", p.Nodes); err != nil {
+					return err
+				}
+			}
+			f, err := scalesim.NewForecast(cmd.Context(), p.Options, p.tolerance, faulty)
+			if err != nil {
+				return err
+			}
+			if a.format == "json" {
+				return writeJSON(a.out, f)
+			}
+			return printForecast(a.out, f, p.Zones)
+		},
+	}
+	f := cmd.Flags()
+	f.IntVar(&p.Nodes, "nodes", 0, "`number` of nodes (required)")
+	f.IntVar(&p.GroupSize, "group-size", 4, "`number` of replicas in each group")
+	f.IntVar(&p.Zones, "zones", 0, "`number` of equally large zones")
+	f.IntVar(&p.Organisations, "organisations", 0, "`number` of equally large organisations")
+	f.StringVar(&p.faulty, "faulty", "1%", "`probability` that a node is faulty, such as 0.001 or 0.1%")
+	f.StringVar(&p.tolerance, "balance-tolerance", "10%", "`percentage` above the mean load at which rebalancing starts")
+	return cmd
+}
+
+// check validates the flags and returns the probability of --faulty.
+func (p *planFlags) check() (float64, error) {
+	const next = "see `tagma plan --help`"
+	number, percent := strings.CutSuffix(p.faulty, "%")
+	faulty, err := strconv.ParseFloat(number, 64)
+	if percent {
+		faulty /= 100
+	}
+	switch probability := err == nil && faulty >= 0 && faulty <= 1; {
+	case !quorum.Size(p.GroupSize).Valid():
+		return 0, usage(next, "--group-size must be from 1 to %d, not %d", quorum.MaxN, p.GroupSize)
+	case p.Nodes < p.GroupSize || p.Nodes > maxPlanNodes:
+		return 0, usage(next, "--nodes must be from the group size, %d, to %d, not %d", p.GroupSize, maxPlanNodes, p.Nodes)
+	case min(p.Zones, p.Organisations) < 0 || max(p.Zones, p.Organisations) > p.Nodes:
+		return 0, usage(next, "--zones and --organisations must be from 0 to the number of nodes, %d", p.Nodes)
+	case !probability:
+		return 0, usage("use a value such as 0.001 or 0.1%", "--faulty must be a probability from 0 to 1, not %q", p.faulty)
+	}
+	if err := new(directory.Settings).Set("balance-tolerance", p.tolerance); err != nil {
+		return 0, usage(next, "--%v", err)
+	}
+	return faulty, nil
+}
+
+func printForecast(w io.Writer, f *scalesim.Forecast, zones int) error {
+	var text strings.Builder
+	fmt.Fprintf(&text, "Nodes:    %d\nGroups:   %d of size %d, each tolerating %d faulty", f.Nodes, f.Groups, f.GroupSize, f.Faults)
+	if f.Outages > f.Faults {
+		fmt.Fprintf(&text, " or %d stopped", f.Outages)
+	}
+	if f.DirectoryGroup {
+		text.WriteString(", and one more for the directory")
+	}
+	fmt.Fprintf(&text, "\nBalance:  the fullest node stores %.2f times the mean\n", f.MaxOverMean)
+	fmt.Fprintf(&text, "Planner:  %s\n", f.Planner)
+	fmt.Fprintf(&text, "Risk:     if each node is faulty with probability %.3g%%, the chance that some group has\n", 100*f.Faulty)
+	fmt.Fprintf(&text, "          more than %d faulty is at most %.3g%% (expected number of such groups: %.3g)\n", f.Faults, 100*f.ChanceBroken, f.ExpectedBroken)
+	if f.Outages > f.Faults {
+		fmt.Fprintf(&text, "          if they only stop, the chance that some group loses its quorum is at most %.3g%%\n", 100*f.ChanceStopped)
+	}
+	if zones > 0 {
+		survives := map[bool]string{true: "survives", false: "does not survive"}
+		fmt.Fprintf(&text, "Zones:    the cluster %s the outage of a zone, and %s an intruder who owns one\n", survives[f.ZoneOutage], survives[f.ZoneCompromise])
+	}
+	text.WriteString("\nNODES  STORED BYTES COPIED  OVER IDEAL  MAX/MEAN AFTER  REASONS")
+	for _, x := range f.Changes {
+		fmt.Fprintf(&text, "\n%+5d  %18.3g%%  %10.2f  %14.2f  %s", x.Added, 100*x.Copied, x.OverIdeal, x.MaxOverMean, strings.Join(x.Reasons, "; "))
+	}
+	return printLine(w, "%s", text.String())
+}

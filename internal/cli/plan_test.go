@@ -1,0 +1,47 @@
+package cli
+
+import (
+	"encoding/json"
+	"math"
+	"strings"
+	"testing"
+)
+
+func TestPlan(t *testing.T) {
+	for _, faulty := range []string{"0.1", "10%"} {
+		_, stdout, stderr := tagma(t, "", "plan", "--nodes", "12", "--group-size", "4", "--faulty", faulty, "-w", "json")
+		var got struct {
+			Groups  int     `json:"groups"`
+			Balance float64 `json:"max_over_mean"`
+			Broken  float64 `json:"expected_broken_groups"`
+		}
+		if err := json.Unmarshal([]byte(stdout), &got); err != nil || got.Groups != 12 || math.Abs(got.Balance-1) > 1e-6 || math.Abs(got.Broken-12*0.0523) > 1e-9 {
+			t.Errorf("--faulty %s: %v: %s%s", faulty, err, stdout, stderr)
+		}
+	}
+	for _, x := range []struct {
+		flags string
+		code  int
+		want  string
+	}{
+		{"--nodes 4", exitDone, "1.75"},
+		{"--nodes 1 --group-size 1 --faulty 0", exitDone, "at most 0%"},
+		{"--nodes 70 --group-size 7 --zones 5", exitDone, "40 of size 7, each tolerating 2 faulty, and one more"},
+		{"--nodes 6 --group-size 6 --zones 3", exitDone, "each tolerating 1 faulty or 2 stopped"},
+		{"--nodes 6 --group-size 6 --faulty 0.5", exitDone, "loses its quorum is at most 65.6%"},
+		{"--nodes 12 --group-size 6 --zones 3", exitDone, "survives the outage of a zone, and does not survive an intruder"},
+		{"--nodes 6 --zones 3", exitDone, "does not survive the outage"},
+		{"--nodes 8 --zones 4", exitDone, "survives the outage of a zone, and survives an intruder"},
+		{"", exitUsage, "--nodes"},
+		{"--nodes 100001", exitUsage, "--nodes"},
+		{"--nodes 8 --group-size 0", exitUsage, "--group-size"},
+		{"--nodes 8 --zones -1", exitUsage, "--zones"},
+		{"--nodes 8 --faulty NaN", exitUsage, "--faulty"},
+		{"--nodes 8 --faulty 5", exitUsage, "--faulty"},
+		{"--nodes 8 --balance-tolerance 0", exitUsage, "--balance-tolerance"},
+	} {
+		if code, stdout, stderr := tagma(t, "", strings.Fields("plan "+x.flags)...); code != x.code || !strings.Contains(stdout+stderr, x.want) {
+			t.Errorf("plan %s: exit %d: %s%s", x.flags, code, stdout, stderr)
+		}
+	}
+}

@@ -1,0 +1,149 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
+	"github.com/tagma-db/tagma/internal/tool/recovercmd"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node"
+)
+
+const (
+	importTimeout    = time.Minute
+	skipHistoryUsage = "import only the current keys, with their revisions, and no older versions"
+)
+
+func (a *app) snapshotCmd() *cobra.Command {
+	cmd := groupCmd("snapshot", "Save a keyspace in etcd's snapshot format")
+	cmd.AddCommand(a.leaf("save FILE", "Save the current keys and leases to a file for tagma restore or etcdutl", "shop.db", func(cmd *cobra.Command, c *client.Client, args []string) error {
+		if _, err := os.Stat(args[0]); err == nil {
+			return usage("name another file", "%s exists", args[0])
+		}
+		revision, err := etcdmigrate.Save(cmd.Context(), c, args[0])
+		if err != nil {
+			return err
+		}
+		return a.tell(&struct {
+			Header *jsonHeader `json:"header"`
+			File   string      `json:"file"`
+		}{a.header(c, revision), args[0]}, "Snapshot saved at %s, revision %d", args[0], revision)
+	}))
+	return cmd
+}
+
+func (a *app) restoreCmd() *cobra.Command {
+	var r recovercmd.NewCluster
+	var flags importFlags
+	var part node.KeyspaceRestore
+	cmd := &cobra.Command{
+		Use:   "restore FILE|BACKUP",
+		Short: "Restore a snapshot, a keyspace or table of a backup, or a whole backup",
+		Long: `Given a file, restore its keys, revisions, history and leases into an
+empty keyspace. The file comes from tagma snapshot save or etcdctl snapshot save, or is
+member/snap/db of a stopped etcd. It is checked before anything is written. If the
+restore is interrupted, run it again: it continues where it stopped.
+
+Given the directory or s3:// URL of a backup, create a new cluster in --dir from that state.
+The new cluster has new node keys and refuses the old one's nodes. This needs the
+old cluster's operator directory.
+
+` + keyspaceRestoreHelp + `
+
+` + recovercmd.BumpHelp + `
+A restore always counts as such a loss; tagma import etcd keeps the revision.
+
+` + recovercmd.ApprovalHelp,
+		Example: `  tagma restore shop.db
+  tagma restore shop.db --keyspace shop
+  tagma restore shop.db --bump-revision 1000000000 --mark-compacted
+  tagma restore backup-monday --dir shop2 --operator shop/operator
+  tagma restore backup-monday --keyspace billing --dir shop
+  tagma restore backups --table orders --as orders-monday --dir shop`,
+		Args: args(1, 1, "a file or a directory"),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if part.Anchor, err = givenAnchor(cmd); err != nil {
+				return err
+			}
+			if in, err := newInvocation(cmd, a.line, args); err == nil && restoresKeyspace(in) {
+				part.Backup, part.Propose, part.Proposals = args[0], r.Propose, r.Proposals
+				return a.restoreKeyspace(cmd.Context(), in, part)
+			}
+			if info, err := os.Stat(args[0]); node.IsBackupURL(args[0]) || err == nil && info.IsDir() {
+				r.From, r.Dir, a.createsDir = args, a.dir, true
+				return a.restoreBackup(cmd.Context(), &r, part.Anchor, part.Identities)
+			} else if errors.Is(err, fs.ErrNotExist) {
+				return advice.Wrap(err, "name a snapshot file or the directory of a backup", "%s does not exist", args[0])
+			}
+			revisions, err := r.Bump.Revisions()
+			if err != nil {
+				return err
+			}
+			flags.bump = revisions.Bump(true, time.Now())
+			return a.with(func(c *client.Client) error { return a.restore(cmd.Context(), c, args[0], flags) })
+		},
+	}
+	a.clusterFlags(cmd, importTimeout)
+	cmd.Flags().BoolVar(&flags.skipHistory, "skip-history", false, skipHistoryUsage+"; for a snapshot")
+	cmd.Flags().BoolVar(&flags.withAuth, "with-auth", false, withAuthUsage+"; for a snapshot")
+	cmd.Flags().BoolVar(&flags.finish, "finish", false, finishUsage+"; for a snapshot")
+	cmd.Flags().StringVar(&r.Operator, "operator", "operator", "`directory` with the operator's key, for a backup")
+	cmd.Flags().StringArrayVar(&r.Members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node, for a backup; repeat for each (default: the old addresses)")
+	cmd.Flags().String("anchor", "", backupAnchorUsage)
+	backupIdentityFlag(cmd, &part.Identities)
+	keyspaceRestoreFlags(cmd, &part)
+	r.ApprovalFlags(cmd)
+	return cmd
+}
+
+// restore imports a snapshot file.
+func (a *app) restore(ctx context.Context, c *client.Client, path string, flags importFlags) error {
+	im := etcdmigrate.NewImporter(c)
+	defer im.Close()
+	return a.fill(ctx, c, im, path, flags)
+}
+
+// fill runs an importer over a snapshot file, and prints its progress and result.
+func (a *app) fill(ctx context.Context, c *client.Client, im *etcdmigrate.Importer, path string, flags importFlags) error {
+	s, err := etcdmigrate.OpenSnapshot(path)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	began, bar := time.Now(), newProgress(a.err, "change", 0)
+	if a.format != "json" {
+		im.Progress = func() { bar.add(int64(im.Changes()), 0) }
+	}
+	im.Auth.Import, im.Finish = flags.withAuth, flags.finish
+	err = im.Restore(ctx, s, flags.skipHistory)
+	bar.end()
+	if a.format != "json" || err == nil && !flags.withAuth {
+		noteImportedAuth(bar, im.AuthReport())
+	}
+	revision, reported := s.Revision, true
+	if err == nil && flags.bump != (machine.Bump{}) {
+		revision, reported, err = im.Bump(ctx, flags.bump)
+	}
+	if err != nil {
+		return err
+	}
+	if revision != s.Revision {
+		if a.notice("revisions continue after %d", revision); !reported {
+			a.notice("%s", recovercmd.UnreportedGap)
+		}
+	}
+	return a.tell(&struct {
+		Header       *jsonHeader             `json:"header"`
+		Changes      int                     `json:"changes"`
+		Auth         *etcdmigrate.AuthReport `json:"auth,omitempty"`
+		NextRevision int64                   `json:"next_revision"`
+	}{a.header(c, s.Revision), im.Changes(), im.AuthReport(), revision + 1}, "%d changes up to revision %d restored in %.1f s", im.Changes(), s.Revision, time.Since(began).Seconds())
+}

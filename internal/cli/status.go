@@ -1,0 +1,260 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/tool/health"
+)
+
+// statusReport is what status prints with -w json.
+type statusReport = health.Report
+
+// statusRows bounds each list in the summary of several groups.
+const statusRows = 16
+
+func (a *app) statusCmd() *cobra.Command {
+	var all bool
+	var only uint64
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Show the health of each replica",
+		Long: `Status asks every replica to execute two operations and to report what it sees,
+compares all answers, and checks the evidence in the reports against the
+members' keys. It also has the members of each group probe each other. Exit
+code 4 means that a replica is not ok, that a link between two is missing, or that
+a node is down, even if its replicas have been rebuilt elsewhere. A node that has
+lied counts until an operator has removed, replaced or pardoned it.
+
+A group stays correct with up to f lying replicas. "Can lose" counts the further
+ones that may stop, which in a group of 6 or 9 is more than f. With several zones,
+status says whether the cluster survives one's outage, and one's compromise.
+
+Verdicts: ok; slow; silent (connected, not responding); down (no connection, or
+its WAL is corrupt); lying (with evidence); repairing (fetching the state from
+other replicas); unknown (the group as a whole does not answer, or only this host
+cannot reach the node).
+
+A group that is NOT HEALTHY still serves, unless it is also marked NO QUORUM or
+NOT ANSWERING. UNKNOWN and FROM THIS HOST mean that the trouble may be this host's
+or this key's. LIMITING CLIENTS means that a node has made clients wait, or refused
+them, in the last 30 s. It does not affect the exit code; see tagma doctor.
+
+With several groups, status prints a summary with the worst groups first. JSON
+output always has every group. Replicas are named by the IDs of their nodes.
+
+SUPPORTS is the newest protocol version of a node's binary; see tagma upgrade.`,
+		Example: `  tagma status
+  tagma status --group 3
+  tagma status -w json | jq '.groups[].replicas[] | select(.verdict != "ok")'`,
+	}
+	a.clusterFlags(cmd, client.DefaultTimeout)
+	cmd.Flags().BoolVar(&all, "all", false, "list every replica of every group")
+	cmd.Flags().Uint64Var(&only, "group", 0, "examine only the group with this `ID`")
+	return a.viewCmd(cmd, func(ctx context.Context, v clusterView, _ []string) error {
+		groups := v.LiveGroups()
+		if cmd.Flags().Changed("group") {
+			if groups = []*directory.Group{v.Group(only)}; groups[0] == nil {
+				return usage("see `tagma group ls`", "there is no group %d", only)
+			}
+		}
+		s := health.SurveyOf(ctx, v.conn, v.Snapshot, groups, a.timeout)
+		s.Restores, _ = health.UnfinishedRestores(ctx, v.conn, v.Snapshot, s.Groups, a.timeout) // the report shows the groups that do not answer
+		for i := range s.Groups {
+			s.Groups[i].Advice = a.forThisCluster(s.Groups[i].Advice)
+		}
+		for i := range s.Liars {
+			s.Liars[i].Advice = a.forThisCluster(s.Liars[i].Advice)
+		}
+		return judged(s.Healthy, a.printListing(statusText(v.conn.Genesis(), s, all), s))
+	})
+}
+
+func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
+	text := new(listing)
+	text.line("cluster %q %s, epoch %d", genesis.Name, genesis.ID(), s.Epoch)
+	text.abridged(s.Summary, "lines; use -w json")
+	if all || len(s.Groups) == 1 {
+		for _, g := range s.Groups {
+			describeGroup(text, g, s.Nodes)
+		}
+	} else {
+		summarizeGroups(text, s)
+	}
+	if len(s.Down) > 0 && !slices.ContainsFunc(s.Groups, func(g health.Group) bool { return !g.Healthy }) {
+		text.line("next: every group is healthy without %s; start what is down, or drain or remove it, adding other nodes first if necessary", health.NodeList(s.Down))
+	}
+	describeLiars(text, s.Liars)
+	var nodes, moves []string
+	for _, n := range s.Nodes {
+		if !n.Convicted && (n.State != directory.Active.String() || n.Down) {
+			nodes = append(nodes, fmt.Sprintf("node %d at %s is %s, with replicas in %d groups", n.ID, n.Address, n.Condition(time.Now()), len(n.Groups)))
+		}
+	}
+	for _, m := range s.Moves {
+		moves = append(moves, m.String())
+	}
+	if s.Staged != nil {
+		text.line("%s", s.Staged)
+	}
+	for _, r := range s.Restores {
+		text.line("%s; see `tagma doctor`", r)
+	}
+	text.abridged(nodes, "nodes; see `tagma node ls`")
+	text.abridged(limitLines(s), "nodes; see `tagma doctor`")
+	text.abridged(moves, "moves; see `tagma group ls`")
+	if len(s.Groups) > 0 && len(s.Nodes) > s.Groups[0].N { // otherwise the planner has no choice
+		text.line("planner: %s", s.Planner)
+	}
+	return text
+}
+
+// limitLines has a line for each node that limits its clients.
+func limitLines(s statusReport) (lines []string) {
+	for _, id := range slices.Sorted(maps.Keys(s.Clients)) {
+		if a := s.Clients[id]; len(a.Reached) > 0 {
+			lines = append(lines, fmt.Sprintf("node %d is LIMITING CLIENTS (%s); it has %d of %d connections, and %d wait",
+				id, strings.Join(a.Reached, ", "), a.Connections, a.MaxConnections, a.Waiting))
+		}
+	}
+	return lines
+}
+
+// abridged adds the first statusRows lines, and counts the rest.
+func (l *listing) abridged(lines []string, rest string) {
+	for _, line := range lines[:min(len(lines), statusRows)] {
+		l.line("%s", line)
+	}
+	if len(lines) > statusRows {
+		l.line("... and %d more %s", len(lines)-statusRows, rest)
+	}
+}
+
+func groupState(g health.Group) string {
+	switch {
+	case g.State == health.GroupEmpty:
+		return "empty"
+	case g.Healthy && g.LimitsClients:
+		return "healthy, but LIMITING CLIENTS"
+	case g.Healthy:
+		return "healthy"
+	case g.Full(), g.RefusesKey():
+		return "UNKNOWN: REFUSING THIS CLIENT"
+	case g.State == health.GroupUnknown:
+		return "UNKNOWN: NOT REACHABLE FROM THIS HOST"
+	case g.Unconfirmed:
+		return "NOT HEALTHY: NO QUORUM FROM THIS HOST"
+	case g.Serving():
+		return "NOT HEALTHY"
+	}
+	return "NOT HEALTHY: " + strings.ToUpper(g.State)
+}
+
+func primaryText(g health.Group) string {
+	if g.Primary < 0 {
+		return "none"
+	}
+	return strconv.Itoa(g.Primary)
+}
+
+// urgency puts the groups that do not serve first, and among them group 0, which the
+// recovery of the others needs.
+func urgency(g health.Group) int {
+	switch {
+	case g.Serving(), g.Healthy:
+		return 0
+	case g.Group != 0:
+		return 1
+	}
+	return 2
+}
+
+func faults(g health.Group) int {
+	if g.Healthy { // it may be empty, and have no replicas yet
+		return 0
+	}
+	return len(g.Faulty())
+}
+
+func describeGroup(text *listing, g health.Group, nodes []health.Node) {
+	liars := ""
+	if g.CanLose > g.CanLie {
+		liars = fmt.Sprintf(", of which %d may lie", g.CanLie)
+	}
+	text.line("group %d: %s; n %d, f %d, view %d, primary %s, stable %d, executed %d; can lose %d more%s; protocol %s",
+		g.Group, groupState(g), g.N, g.F, g.View, primaryText(g), g.Stable, g.Executed, g.CanLose, liars, versionText(g.Protocol))
+	text.line("REPLICA\tADDRESS\tROLE\tVERDICT\tLAG\tKEY SINCE\tSUPPORTS\tREASON")
+	for _, r := range g.Replicas {
+		text.line("%d\t%s\t%s\t%s\t%d\t%.10s\t%s\t%s", r.ID, r.Address, r.Role, r.Verdict, r.Lag, r.KeySince, versionText(r.Supported), r.Reason)
+	}
+	describeLinks(text, statusReport{Groups: []health.Group{g}, Nodes: nodes})
+	if len(g.Changes) > 0 {
+		text.line("under way: %s", changesText(g.Changes, g.Reason))
+	}
+	if g.Advice != "" {
+		text.line("next: %s", g.Advice)
+	}
+}
+
+func describeLinks(text *listing, s statusReport) {
+	var lines []string
+	for _, c := range s.Cuts() {
+		lines = append(lines, c.Text)
+	}
+	text.abridged(lines, "links; see `tagma doctor`")
+}
+
+// summarizeGroups prints a line for each group, and one for each node with a problem.
+func summarizeGroups(text *listing, s statusReport) {
+	groups := slices.SortedStableFunc(slices.Values(s.Groups), func(a, b health.Group) int {
+		return cmp.Or(urgency(b)-urgency(a), faults(b)-faults(a), len(b.MissingLinks)-len(a.MissingLinks), len(b.Changes)-len(a.Changes))
+	})
+	var rows, nodes []string
+	healthy, stopped, problems := 0, 0, map[int][]health.Replica{}
+	for _, g := range groups {
+		var ids []int
+		for _, r := range g.Replicas {
+			ids = append(ids, r.ID)
+		}
+		for _, r := range g.Faulty() {
+			if r.Verdict != health.Unknown || r.CutOff {
+				problems[r.ID] = append(problems[r.ID], r)
+			}
+		}
+		if g.Healthy {
+			healthy++
+		} else if g.Lost() {
+			stopped++
+		}
+		rows = append(rows, fmt.Sprintf("%d\t%s\t%s\t%s\t%d\t%.1f%%\t%s", g.Group, groupState(g), numbers(ids), primaryText(g), g.CanLose, 100*g.Share, changesText(g.Changes, g.Reason)))
+	}
+	for _, id := range slices.Sorted(maps.Keys(problems)) {
+		r := problems[id][max(0, slices.IndexFunc(problems[id], func(r health.Replica) bool { return r.Verdict == health.Lying }))]
+		nodes = append(nodes, fmt.Sprintf("node %d at %s is %s (%d groups affected): %s", id, r.Address, r.Verdict, len(problems[id]), r.Reason))
+	}
+	up := ""
+	if len(s.Down) > 0 {
+		up = fmt.Sprintf(", of which %d answer", len(s.Nodes)-len(s.Down))
+	}
+	text.line("%d nodes%s; %d of %d groups are healthy", len(s.Nodes), up, healthy, len(groups))
+	if stopped > 0 {
+		text.line("%d of %d groups DO NOT SERVE: reads and writes of their keyspaces fail", stopped, len(groups))
+	}
+	text.line("GROUP\tSTATE\tNODES\tPRIMARY\tCAN LOSE\tSHARE\tCHANGE")
+	text.abridged(rows, "groups; use --all or --group ID")
+	text.abridged(nodes, "nodes; use --all")
+	describeLinks(text, s)
+	if worst := groups[0]; worst.Advice != "" {
+		text.line("next, for group %d: %s", worst.Group, worst.Advice)
+	}
+}

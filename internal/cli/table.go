@@ -1,0 +1,116 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// tableReport is the JSON output of the table commands.
+type tableReport struct {
+	Format int    `json:"format"`
+	Name   string `json:"name"`
+	*client.TableLayout
+	Grows *bool `json:"grows,omitempty"`
+	*health.TableSize
+	Placement []shardEntry `json:"placement,omitempty"`
+
+	shards int // at present
+}
+
+func newTableReport(name string, t *client.Table) tableReport {
+	return tableReport{Format: 1, Name: name, TableLayout: new(t.Layout()), Grows: new(t.Grows())}
+}
+
+func (a *app) tableCmd() *cobra.Command {
+	var keep uint32
+	compact := a.leaf("compact NAME", "Compact the history of all shards", "orders --keep 1000", func(cmd *cobra.Command, c *client.Client, given []string) error {
+		t, err := c.Table(cmd.Context(), given[0])
+		if err == nil {
+			err = t.Compact(cmd.Context(), int64(keep))
+		}
+		if err != nil {
+			return err
+		}
+		return a.tell(tableReport{Format: 1, Name: given[0]}, "compacted table %s", given[0])
+	})
+	compact.Long = `Compact discards old revisions of each shard at once. A fixed table needs it periodically. A
+table that grows also compacts itself; see table-history in tagma config ls.`
+	compact.Flags().Uint32Var(&keep, "keep", 10000, "`number` of past revisions that each shard keeps")
+
+	var yes bool
+	remove := a.leaf("delete NAME", "Delete a table with its shards, history and users", "orders --yes", func(cmd *cobra.Command, c *client.Client, given []string) error {
+		if !yes {
+			return usage("add --yes to confirm", "deleting table %q cannot be undone", given[0])
+		}
+		if err := c.DeleteTable(cmd.Context(), given[0]); err != nil {
+			return err
+		}
+		return a.tell(tableReport{Format: 1, Name: given[0]}, "deleted table %s", given[0])
+	})
+	remove.Long = `Delete removes a table, and the nodes return its disk space in the background. It works
+at the quota and on a full disk. If it is interrupted, repeat it with any key that may
+delete the table. It also rolls back an interrupted tagma table create.`
+	remove.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
+
+	cmd := groupCmd("table", "Manage tables, whose keys are spread over the groups")
+	cmd.AddCommand(a.tableCreateCmd(), a.tableLsCmd(), a.tableDescribeCmd(), a.tableUpgradeCmd(), compact, remove)
+	return cmd
+}
+
+func (a *app) tableCreateCmd() *cobra.Command {
+	var o client.TableOptions
+	var protect bool
+	cmd := a.leaf("create NAME", "Create a table", "orders --route-separator /", func(cmd *cobra.Command, c *client.Client, given []string) (err error) {
+		if o.Shards == 0 && cmd.Flags().Changed("shards") {
+			return usage("choose another number", "a table has 1 to %d shards, not 0", client.MaxShards)
+		}
+		if protect {
+			if o.RootPassword, err = a.newPassword(cmd.Context(), kv.Root); err != nil {
+				return err
+			}
+		}
+		t, err := c.CreateTable(cmd.Context(), given[0], o)
+		if errors.Is(err, client.ErrTableArgument) {
+			return usage("", "%v", err)
+		} else if err != nil {
+			return err
+		}
+		return a.tell(newTableReport(given[0], t), "created table %s with %d shards", given[0], t.Layout().Shards)
+	})
+	cmd.Long = `Create makes a table, whose keys are hashed over several keyspaces, its shards. Use it
+with --table on put, get, del, txn, watch, load, dump and bench. Shards split by themselves as
+they grow, and the cluster spreads them over its groups.
+
+A key's route selects its shard, and a transaction is cheapest within one route. By
+default each key is its own route. With --route-separator /, the keys ann/cart and
+ann/total share the route ann/. Routes cannot be changed later.`
+	f := cmd.Flags()
+	f.IntVar(&o.Shards, "shards", 0, fmt.Sprintf("`number` of shards at the start, at most %d (default: enough for balance, up to %d; with --fixed, %[2]d)", client.MaxShards, client.DefaultShards))
+	f.BoolVar(&o.Fixed, "fixed", false, "never split the shards, so that programs built with an earlier release can open the table")
+	f.StringVar(&o.RouteSeparator, "route-separator", "", "`text` that ends a key's route")
+	f.IntVar(&o.RouteDepth, "route-depth", 0, "`number` of separators in a route (default 1)")
+	f.BoolVar(&protect, "auth", false, "enable authentication; root's password is read from standard input")
+	return cmd
+}
+
+func (a *app) tableUpgradeCmd() *cobra.Command {
+	cmd := a.leaf("upgrade NAME", "Let a fixed table grow", "orders", func(cmd *cobra.Command, c *client.Client, given []string) error {
+		t, err := c.UpgradeTable(cmd.Context(), given[0])
+		if err != nil {
+			return err
+		}
+		return a.tell(newTableReport(given[0], t), "table %s grows by itself", given[0])
+	})
+	cmd.Long = `Upgrade lets the shards of a fixed table split and compact themselves. It copies nothing,
+and the table stays in use. If it is interrupted, repeat it. It cannot be undone.
+
+Programs and gateways built with an earlier release cannot use the table afterwards, so
+replace them first. Their source code needs no change unless it relies on the number of shards.`
+	return cmd
+}

@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/testenv"
+)
+
+func TestExplainGivesTheRequestLimitOfTheManual(t *testing.T) {
+	manual, err := os.ReadFile("../../docs/reference/configuration-and-limits.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	row := regexp.MustCompile(`(?m)^\| Request \| ([\d.]+) MiB`).FindSubmatch(manual)
+	if row == nil {
+		t.Fatal("the manual has no row for the size of a request")
+	}
+	mebibytes, err := strconv.ParseFloat(string(row[1]), 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := input.Size(int(mebibytes * (1 << 20)))
+	if _, stdout, _ := tagma(t, "", "config", "explain"); !regexp.MustCompile(`(?m)^request +` + want + `,`).MatchString(stdout) {
+		t.Errorf("the manual allows a request %s, but config explain prints\n%s", want, stdout)
+	}
+	for founded := protocol.Oldest; founded <= protocol.Newest; founded++ {
+		s := requestSetting(founded)
+		namesOldLimit := strings.HasSuffix(s.Meaning, "2 MiB while the cluster runs protocol 1")
+		if !strings.HasPrefix(s.Value, want) || namesOldLimit != (founded == protocol.Oldest) {
+			t.Errorf("a cluster that was founded with protocol %d gets %+v", founded, s)
+		}
+	}
+}
+
+func TestExplainReadsTheFoundingProtocol(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "cluster")
+	if code, _, stderr := tagma(t, "", "init", "--dir", dir, "--nodes", "1", "--protocol", "1"); code != exitDone {
+		t.Fatal(stderr)
+	}
+	const want = "2 MiB while the cluster runs protocol 1"
+	if _, stdout, stderr := tagma(t, "", "config", "explain", "--dir", dir); !strings.Contains(stdout, want) {
+		t.Errorf("want %q, got\n%s%s", want, stdout, stderr)
+	}
+}
+
+func TestCampaignSimCoversEveryProtocol(t *testing.T) {
+	testenv.FullTier(t) // it needs make
+	recipe, err := exec.CommandContext(t.Context(), "make", "-n", "-C", "../..", "campaign-sim").CombinedOutput()
+	want := "for version in"
+	for version := protocol.Newest; version >= protocol.Oldest; version-- {
+		want += fmt.Sprint(" ", version)
+	}
+	if want += "; do bin/tagma sim --protocol $version "; err != nil || !strings.Contains(string(recipe), want) {
+		t.Errorf("the recipe lacks %q: %v\n%s", want, err, recipe)
+	}
+}
