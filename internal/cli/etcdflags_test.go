@@ -69,8 +69,8 @@ func TestEtcdManifests(t *testing.T) {
 	}
 }
 
-func TestMigrationGuideHasEtcdsFlags(t *testing.T) {
-	guide, commands := readText(t, "../../docs/guides/migrating.md"), leaves(new(app).root())
+func TestReferenceHasEtcdsFlags(t *testing.T) {
+	guide, commands := readText(t, "../../docs/reference/etcd-flags.md"), leaves(new(app).root())
 	var rows []string
 	for etcds, own := range etcdAliases {
 		rows = append(rows, fmt.Sprintf("| `--%s` | `--%s` |\n", etcds, own))

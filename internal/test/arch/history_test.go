@@ -14,7 +14,7 @@ const releaseNotes = "docs/reference/release-notes.md"
 var history = regexp.MustCompile(`(?i)\bprotocol(\s+versions?)?\s+\d|\bfirst[\s-]release|\bv0\.[12]\b`)
 
 // upgradePages are the pages that may name them.
-var upgradePages = []string{"docs/operating/upgrade.md", releaseNotes, "docs/adr/0012-protocol-versions.md"}
+var upgradePages = []string{"docs/operating/upgrade.md", releaseNotes, "docs/reference/older-releases.md", "docs/adr/0012-protocol-versions.md"}
 
 // TestManualDescribesThePresent keeps older protocol versions and releases on the pages about upgrades.
 func TestManualDescribesThePresent(t *testing.T) {
