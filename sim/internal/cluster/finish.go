@@ -5,7 +5,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/kv"
 )
 
 // silence is longer than any pause between repeated messages.
@@ -22,8 +21,7 @@ func (w *world) finish() {
 	}
 	w.settle()
 	for _, c := range w.clients[1:] {
-		c.begin(increment)
-		c.begin(readAll)
+		c.probe()
 	}
 	w.await("all operations and watches", func() bool {
 		return !slices.ContainsFunc(w.clients, func(c *client) bool { return !c.idle() || c.watching && c.seen < c.space.revision() })
@@ -33,7 +31,7 @@ func (w *world) finish() {
 	}
 	w.await("accepted writes to execute", w.truth.acceptedAreExecuted)
 	w.await("leases to expire", func() bool {
-		return !slices.ContainsFunc(w.truth.spaces, func(k *keyspace) bool { return kv.Machine{}.Due(k.rows) != 0 })
+		return !slices.ContainsFunc(w.truth.spaces, func(k *keyspace) bool { return k.due() != 0 })
 	})
 	caughtUp := w.caughtUp()
 	w.await("correct nodes to catch up", func() bool { return w.truth.settled && caughtUp() })

@@ -27,6 +27,7 @@ type setup struct {
 	skew      millis   // between clocks, at most
 	expiry    millis   // of sessions; 0: the default
 	interval  pbft.Seq // slots between checkpoints; 0: 16
+	custom    *custom  // nil: the key-value machine
 }
 
 // genesis is what all participants know from the start.
@@ -34,6 +35,7 @@ type genesis struct {
 	founding  *directory.Founding
 	first     *directory.Epoch // of group 0
 	version   int              // of the protocol
+	custom    *custom          // may be nil
 	sessions  host.SessionLimits
 	skew      millis
 	operators []auth.Signer // the founder, then those that may be added
@@ -45,7 +47,7 @@ const founderClients = 12
 
 func (w *world) found(s setup) {
 	w.events, w.net = eventQueue{}, newNetwork(w)
-	w.tenures, w.memory = tenures{}, newMemoryAudit()
+	w.tenures, w.memory, w.custom = tenures{}, newMemoryAudit(), s.custom
 	w.version, w.sessions, w.skew = cmp.Or(s.version, protocol.Newest), host.DefaultSessions(), s.skew
 	w.sessions.Expiry = cmp.Or(s.expiry, w.sessions.Expiry)
 	if s.legacy {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
-	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
@@ -69,7 +68,7 @@ func (t *truth) space(hash wire.Digest) *keyspace {
 	return t.spaces[at]
 }
 
-func (k *keyspace) revision() uint64 { return kv.Machine{}.Version(k.rows) }
+func (k *keyspace) revision() uint64 { return k.w.reference().Version(k.rows) }
 
 // deletion returns the operators' command that deletes the keyspace.
 func (k *keyspace) deletion() *directory.RunTask {
@@ -88,8 +87,10 @@ func (k *keyspace) repeat(l *ledger, before *group.State, x execution) {
 	w := k.w
 	w.require(k.owner == l, "I12: group %d executed on %s, which it does not serve", l.id, k.name)
 	w.require(x.Protocol >= k.rows.version, "I14: the protocol version of %s fell to %d", k.name, x.Protocol)
-	if k.rows.version, k.rows.history = x.Protocol, x.history; x.Op == nil {
-		kv.Machine{}.Expire(pinnedRows{k.rows, w.truth.commits.pinsIn(k)}, x.Time)
+	if k.rows.version, k.rows.history = x.Protocol, x.history; x.restored {
+		k.restored(l)
+	} else if x.Op == nil {
+		w.reference().(machine.Timed).Expire(pinnedRows{k.rows, w.truth.commits.pinsIn(k)}, x.Time)
 	} else if !w.truth.commits.repeat(k, x) {
 		o := w.truth.ops[string(x.Op)]
 		w.require(o != nil && (o.executed == nil || o.purged) && !o.refused, "I3: an operation on %s executed twice, or after it was refused", k.name)
@@ -97,7 +98,7 @@ func (k *keyspace) repeat(l *ledger, before *group.State, x execution) {
 		may := func(s *group.State) bool { return s.Policy.Client(x.Principal).May(k.name, o.needs) }
 		w.require(may(before) || may(l.state()), "policy: group %d executed an operation that it must deny", l.id)
 		k.advance(counters{x.Time, x.Time - x.LeaseLag, x.Seq, before.Policy.Number})
-		o.executed = kv.Machine{}.Execute(k.rows, x.Call)
+		o.executed = w.reference().Execute(k.rows, x.Call)
 		w.require(bytes.Equal(o.executed, x.result), "I8: a result on %s differs from that of the reference", k.name)
 	}
 	for _, o := range k.reads {
@@ -112,7 +113,7 @@ func (k *keyspace) observe(o *operation) {
 	if o.early {
 		return
 	}
-	result, _, _ := kv.Machine{}.Read(k.rows, machine.Call{Keyspace: k.name, Principal: o.by, Op: o.bytes, Protocol: k.rows.version})
+	result, _, _ := k.w.reference().Read(k.rows, machine.Call{Keyspace: k.name, Principal: o.by, Op: o.bytes, Protocol: k.rows.version, MachineVersion: 1})
 	o.possible = append(o.possible, string(result))
 }
 
@@ -140,7 +141,7 @@ func (k *keyspace) checkOwner(l *ledger, before *group.State) {
 
 // checkDue requires an entry in the due index that is early enough for the next expiry.
 func (k *keyspace) checkDue(l *ledger, clock group.Clock) {
-	if due := (kv.Machine{}).Due(k.rows); due != 0 {
+	if due := k.due(); due != 0 && (k.w.custom == nil || !k.hiddenIn(l)) { // the reference has its old rows during a restore
 		entry, ok := l.rows[k][string(slices.Concat(dueHash[:], []byte{partMachine, 0}, k.name))]
 		k.w.require(ok && int64(binary.BigEndian.Uint64([]byte(entry))) <= max(clock.When(due), k.pausedUntil), "lease: the due index misses an expiry in %s", k.name)
 	}

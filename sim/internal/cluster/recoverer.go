@@ -11,7 +11,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
-	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
@@ -59,7 +58,7 @@ func (n *node) newRecoverer() *recoverer {
 func (r *recoverer) options(g *directory.Group) host.Options {
 	w := r.n.w
 	first := g.Origin.Epoch(w.first.Config, g.ID)
-	return host.Options{Config: first.Config, First: first.Members, Machine: kv.Machine{}, Sessions: w.sessions, Founding: w.founding, Protocol: w.version, Verifier: idealsig.Verifier{}}
+	return host.Options{Config: first.Config, First: first.Members, Machine: w.reference(), Sessions: w.sessions, Founding: w.founding, Protocol: w.version, Verifier: idealsig.Verifier{}}
 }
 
 func (r *recoverer) send(to placement.Node, p control.Packet) {

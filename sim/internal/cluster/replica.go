@@ -49,6 +49,8 @@ type execution struct {
 	result  []byte
 	history int64 // see machine.HistoryOf
 	commit  bool  // it is CommitPart
+
+	restored bool // it is FinishRestore of a custom machine
 }
 
 // Options implements multihost.Resources.
@@ -57,9 +59,12 @@ func (r *replica) Options() host.Options {
 	founder := func(key auth.PublicKey) bool {
 		return w.founding.Policy.Client(key) != nil || key == w.founding.Operators[0].Key
 	}
-	o := host.Options{Store: r, Machine: recorder{slot: &r.slot, by: r}, Tentative: true, Sessions: w.sessions, Journal: 256 << 10, Archive: 32,
+	o := host.Options{Store: r, Machine: recorder{tap: tap{r}}, Tentative: true, Sessions: w.sessions, Journal: 256 << 10, Archive: 32,
 		Rules:   placement.Rules{Operators: []auth.PublicKey{w.founding.Operators[0].Key}, Renewal: true},
 		Allowed: founder, Beside: r.background, Event: r.event, Record: r.accused, Changes: kv.Machine{}.ChangeSource()}
+	if w.custom != nil {
+		o.Machine, o.Changes = w.custom.tapped(tap{r}), nil
+	}
 	w.variation.varyOptions(&o)
 	return o
 }
@@ -214,22 +219,12 @@ func (r *replica) Reached(seq uint64, record []byte, how engine.Transition) {
 // recorder is the key-value machine, with its calls recorded.
 type recorder struct {
 	kv.Machine
-	slot *slot
-	by   *replica
+	tap
 }
 
 // Execute implements machine.Machine.
 func (m recorder) Execute(rows machine.Rows, call machine.Call) []byte {
-	before := m.slot.rows
-	result := m.Machine.Execute(rows, call)
-	m.slot.direct += m.slot.rows - before
-	m.by.rehearsal.called(execution{Call: call, result: result}, isScratch(rows))
-	if isScratch(rows) {
-		m.by.n.w.truth.ledger(m.by.id).computeTentatively(execution{Call: call, result: result})
-		return result
-	}
-	m.slot.calls = append(m.slot.calls, execution{call, sha256.Sum256(call.Keyspace), result, machine.HistoryOf(rows), false})
-	return result
+	return m.execute(m.Machine, rows, call)
 }
 
 // CommitPart implements twophase.Machine.
@@ -240,14 +235,8 @@ func (m recorder) CommitPart(rows machine.Rows, call machine.Call) {
 		return
 	}
 	call.Op = slices.Clone(call.Op)
-	m.slot.calls = append(m.slot.calls, execution{Call: call, space: sha256.Sum256(call.Keyspace), history: machine.HistoryOf(rows), commit: true})
+	m.by.slot.calls = append(m.by.slot.calls, execution{Call: call, space: sha256.Sum256(call.Keyspace), history: machine.HistoryOf(rows), commit: true})
 }
 
-// Expire implements machine.Timed. Only its writes tell which keyspace it ran on.
-func (m recorder) Expire(rows machine.Rows, time int64) {
-	m.by.rehearsal.called(execution{Call: machine.Call{Time: time}}, isScratch(rows))
-	before := len(m.slot.writes.B)
-	if m.Machine.Expire(rows, time); len(m.slot.writes.B) > before {
-		m.slot.calls = append(m.slot.calls, execution{Call: machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)}, space: m.slot.last, history: machine.HistoryOf(rows)})
-	}
-}
+// Expire implements machine.Timed.
+func (m recorder) Expire(rows machine.Rows, time int64) { m.expire(m.Machine, rows, time) }

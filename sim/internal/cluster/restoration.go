@@ -1,23 +1,16 @@
 package cluster
 
 import (
-	"bytes"
-	"crypto/sha256"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
-	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
-	"github.com/tagma-db/tagma/merkle"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // Rows of a staged restore; see package host.
@@ -32,10 +25,8 @@ const (
 // writes them all, so the check of I21 also shows that nobody sees half of it.
 type restoration struct {
 	*bank
-	planned []*keyspace         // the table's home is the first
-	steps   [][]control.Restore // like planned: the beginning, and then the pages
-	surplus *keyspace           // a shard that the backup lacks
-	command directory.StageRestore
+	*uploader
+	surplus *keyspace // a shard that the backup lacks
 	event   *event
 	phase   directory.RestorePhase
 	old     []*keyspace // those that still have their old data after the decision
@@ -55,29 +46,19 @@ func (w *world) newRestoration(s setup) *restoration {
 	}
 	home := add(1, "bank/tables/%d-%d/")
 	shards := string(home.name) + strings.Repeat("a", shard.IDLength) + "-%d-%d"
-	r := &restoration{planned: []*keyspace{home, add(2, shards), add(0, shards), add(1, shards)}}
+	r := &restoration{uploader: &uploader{world: w, planned: []*keyspace{home, add(2, shards), add(0, shards), add(1, shards)}}}
 	add(2, "journal-%d-%d")
 	r.surplus = add(2, shards)
 	r.bank = w.newBank(nil)
 	r.tellers[0].send(r.surplus, kv.Put{Key: []byte("surplus")}, nil)
 	w.await("the surplus shard", r.idle)
 	r.event, w.truth.restore = r.history.begin("restore"), r
-	r.command.RestoreKeyspaces = directory.RestoreKeyspaces{Target: home.name, Table: true, Source: home.name}
-	var list merkle.List
-	for i, k := range r.planned {
-		r.steps = append(r.steps, stepsFor(k, r.savedRows(i)))
-		list = append(list, merkle.Item{Name: k.name, Digest: r.steps[i][0].Link})
-		r.command.Keyspaces = append(r.command.Keyspaces, directory.KeyOf(k.name))
-	}
-	for i := range r.steps {
-		r.steps[i][0].Proof = list.Prove(i)
-	}
-	r.command.Plan = list.Root()
+	r.plan(directory.RestoreKeyspaces{Target: home.name, Table: true, Source: home.name}, r.savedRows)
 	return r
 }
 
 // savedRows returns the backup of a planned keyspace. Only all four together have the right total.
-func (r *restoration) savedRows(i int) (all control.RestorePage) {
+func (r *restoration) savedRows(i int) control.RestorePage {
 	rows := storage.NewMemRows()
 	put := func(a account, balance int64) {
 		op := kv.Put{Key: a.key, Value: entry{balance, r.event.number, true}.encode()}
@@ -86,73 +67,7 @@ func (r *restoration) savedRows(i int) (all control.RestorePage) {
 	put(r.accounts[2*i], openingBalance+[...]int64{1000, 2000, 4000, -7000}[i])
 	put(r.accounts[2*i+1], openingBalance)
 	put(r.memos[i], 0)
-	rows.Scan(nil, nil, func(key, value []byte) bool {
-		all = append(all, control.RestoreRow{Key: bytes.Clone(key), Value: bytes.Clone(value)})
-		return true
-	})
-	return all
-}
-
-// stepsFor cuts rows into two pages.
-func stepsFor(k *keyspace, rows control.RestorePage) (steps []control.Restore) {
-	var link wire.Digest
-	for _, page := range []control.RestorePage{rows[len(rows)/2:], rows[:len(rows)/2]} {
-		steps = slices.Insert(steps, 0, control.Restore{Keyspace: k.name, Step: control.RestoreLoad, Link: link, Page: codec.Encode(&page)})
-		link = control.PageLink(sha256.Sum256(steps[0].Page), link)
-	}
-	return slices.Insert(steps, 0, control.Restore{Keyspace: k.name, Step: control.RestoreBegin, Link: link})
-}
-
-// stagedRows counts a keyspace's pages and the row of its progress.
-func (k *keyspace) stagedRows(l *ledger) (count int) {
-	for _, key := range slices.Sorted(maps.Keys(l.rows[k])) {
-		if key[keyHead-1] != partMachine && (key[keyHead] == rowStaging || key[keyHead] == rowStagedPage) {
-			count++
-		}
-	}
-	return count
-}
-
-// upload repeats one step for some planned keyspaces until their groups have executed it.
-func (r *restoration) upload(step int, spaces ...*keyspace) {
-	w, again := r.w, r.w.now
-	w.await("an upload", func() bool {
-		missing := slices.DeleteFunc(slices.Clone(spaces), func(k *keyspace) bool { return k.owner != nil && k.stagedRows(k.owner) > step })
-		if w.now >= again {
-			again = w.now + second/4
-			w.after(second/4, func() {})
-			for _, k := range missing {
-				r.send(w.truth.dir.Owner(k.name), r.steps[slices.Index(r.planned, k)][step])
-			}
-		}
-		return len(missing) == 0
-	})
-}
-
-func (r *restoration) send(g *directory.Group, op control.Restore) {
-	w, cfg := r.w, g.Config(r.w.first.Config)
-	op.ID = w.truth.dir.Restore.ID
-	q := pbft.NewRequest(cfg, w.requestKey(w.operators[0]), pbft.Request{Session: w.newSession(), Number: 1, Keyspace: pbft.ClusterKeyspace},
-		[][]byte{control.EncodeOp(g.ID, &control.Stage{Restore: op})})
-	for _, member := range cfg.Members {
-		w.net.send(q.Client, member, q.Frame())
-	}
-}
-
-func (r *restoration) uploadAll(spaces ...*keyspace) {
-	for step := range r.steps[0] {
-		r.upload(step, spaces...)
-	}
-}
-
-func (r *restoration) steer(action directory.RestoreAction) {
-	r.w.order(control.EncodeOp(0, &control.SteerRestore{ID: r.w.truth.dir.Restore.ID, Action: action}))
-}
-
-// stage begins the restore and uploads all its pages.
-func (r *restoration) stage() {
-	r.w.command(&r.command)
-	r.uploadAll(r.planned...)
+	return pageOf(rows)
 }
 
 // complete takes a staged restore to its end.
@@ -161,13 +76,10 @@ func (r *restoration) complete() {
 	r.awaitEnd()
 }
 
-// awaitEnd waits until the restore has ended and left no rows behind.
+// awaitEnd also requires that all shards agree on the outcome.
 func (r *restoration) awaitEnd() {
 	w := r.w
-	w.await("the end of the restore", func() bool {
-		return !w.truth.dir.Restore.Running() && w.truth.settled &&
-			!slices.ContainsFunc(w.truth.spaces, func(k *keyspace) bool { return k.owner == nil || k.stagedRows(k.owner) > 0 })
-	})
+	r.awaitCleanEnd()
 	finished := r.phase == directory.RestoreFinished
 	w.require(len(r.old) == 0 && finished == (len(r.surplus.pairs(kv.Key([]byte("surplus")))) == 0), "restore: it is %s, and some shards are not", r.phase)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/group"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/state/engine"
-	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
@@ -166,7 +165,7 @@ func (w *world) mergeLogs(g *directory.Group, seats []int) *host.Remains {
 		n := w.nodes[g.Seats.Nodes[seat]]
 		log, err := multihost.ReadLog(n.log.replay)
 		w.check(err)
-		survivors = append(survivors, w.openRemains(host.Options{Store: n.stores[g.ID].Crash(w.random.IntN), Machine: kv.Machine{}, Sessions: w.sessions}, g.Origin, g.ID, log[g.ID]))
+		survivors = append(survivors, w.openRemains(host.Options{Store: n.stores[g.ID].Crash(w.random.IntN), Machine: w.reference(), Sessions: w.sessions}, g.Origin, g.ID, log[g.ID]))
 	}
 	newest := slices.MaxFunc(survivors, func(a, b *host.Remains) int { return cmp.Compare(a.Executed(), b.Executed()) })
 	w.check(newest.Complete(survivors))
@@ -192,7 +191,7 @@ func (w *world) checkShare(share group.Share, rows iter.Seq2[[]byte, []byte], ow
 	for _, k := range w.truth.spaces {
 		if rows := copies[k]; rows != nil {
 			owners[k]++
-			w.require(kv.Machine{}.Version(rows) >= k.revision(), "I12: the recovered rows of %s lack a write", k.name)
+			w.require(w.reference().Version(rows) >= k.revision(), "I12: the recovered rows of %s lack a write", k.name)
 		}
 	}
 }

@@ -57,7 +57,7 @@ func (c *client) once(op kv.Op, unique int64) kv.Op {
 }
 
 func (c *client) begin(next workload) *operation {
-	op := next(c, int64(len(c.w.truth.ops)+1))
+	op := next(c, c.w.unique())
 	if kv.ReadOnly(op) {
 		return c.submit(op.Encode(), 0)
 	}
@@ -76,12 +76,17 @@ func (c *client) idle() bool { return len(c.open) == 0 }
 
 // run starts a closed loop of at most count operations, with pauses of up to think.
 func (c *client) run(next workload, count int, think millis) {
+	c.loop(func() *operation { return c.begin(next) }, count, think)
+}
+
+// loop is run for operations that are started by a function.
+func (c *client) loop(begin func() *operation, count int, think millis) {
 	load := c.load
 	c.w.after(c.w.between(0, think), func() {
 		if c.load == load && count > 0 {
-			c.begin(next).then = func() {
+			begin().then = func() {
 				if c.load == load {
-					c.run(next, count-1, think)
+					c.loop(begin, count-1, think)
 				}
 			}
 		}
