@@ -38,6 +38,8 @@ linters:
             - ${config-path}/internal/server/multihost/**
             - ${config-path}/internal/state/changes/**
             - ${config-path}/internal/state/engine/**
+            - ${config-path}/internal/state/eventrow/**
+            - ${config-path}/internal/state/events/**
             - ${config-path}/internal/state/keyscan/**
             - ${config-path}/internal/state/rowdigest/**
             - ${config-path}/internal/state/packed/**
