@@ -32,9 +32,6 @@ type Call struct {
 	// MachineVersion is the version of the machine's logic that is in force, from 1; see Versioned.
 	// Read may depend on it too. A verified read sees that of its checkpoint.
 	MachineVersion int
-	// Operator says that Principal is the key of one of the cluster's current operators. Read and
-	// MayProve may depend on it too, but a verified read itself sees false, as does a receipt.
-	Operator bool
 }
 
 // Machine is a deterministic replicated service.

@@ -17,8 +17,7 @@ package machine
 type Versioned interface {
 	Machine
 	// MachineVersions returns the range of versions that this build can execute, where
-	// 1 ≤ oldest ≤ newest ≤ MaxVersion. A new cluster starts with the oldest. A node refuses
-	// to start if its data needs a version outside the range.
+	// 1 ≤ oldest ≤ newest ≤ MaxVersion. A node refuses to start if its data needs another.
 	MachineVersions() (oldest, newest int)
 }
 

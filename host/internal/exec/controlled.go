@@ -3,7 +3,6 @@ package exec
 import (
 	"cmp"
 	"crypto/sha256"
-	"slices"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -75,7 +74,6 @@ func earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 func (c *controlled) newCall(keyspace []byte, client auth.PublicKey, version int) machine.Call {
 	call := machine.Call{Keyspace: keyspace, Principal: client, Protocol: version, MachineVersion: 1}
-	call.Operator = slices.Contains(c.state.Policy.Operators, client)
 	if s := c.state; protocol.Has(version, protocol.Directory) { // else this slot has upgraded the group
 		call.Limits, call.Delegate = s.Policy.Settings.Limits(), s.Policy.Client(client).Has(directory.Delegate)
 		call.Floor = s.Floor()
