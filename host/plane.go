@@ -101,6 +101,10 @@ func (p Plane) TakeTraffic() (total int64, byPosition map[uint64]int64) {
 // that of plain operations: scans, long results and proofs. It is called inside a round.
 func (p Plane) OnWork(charge func(client auth.PublicKey, units int)) { p.exec.OnWork(charge) }
 
+// OnStuckDeadline names the function that is told, inside a round, when the machine's Expire keeps
+// leaving a keyspace due without doing any work.
+func (p Plane) OnStuckDeadline(stuck func(keyspace []byte)) { p.exec.OnStuckDeadline(stuck) }
+
 // OnLimit names the function that is told, inside a round, whenever a client reaches a limit.
 func (p Plane) OnLimit(reached func(control.Limit, auth.PublicKey)) { p.exec.OnLimit(reached) }
 

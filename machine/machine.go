@@ -79,7 +79,8 @@ type Timed interface {
 	// follows from the rows of the keyspace alone.
 	Due(rows Rows) (time int64)
 	// Expire does what is due at an agreed time, or the first part of it if that is
-	// much: Due tells.
+	// much: Due tells. If it keeps leaving the keyspace due without doing any work,
+	// replicas log that, and call it only five times a second.
 	Expire(rows Rows, time int64)
 }
 

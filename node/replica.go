@@ -109,6 +109,7 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 		}
 		r.host.Plane().OnWork(n.scheduler.charge)
 		r.host.Plane().OnLimit(func(limit control.Limit, client auth.PublicKey) { n.monitor.limits.reached(r.log, limit, client) })
+		r.host.Plane().OnStuckDeadline(stuckDeadlineLogger(r.log))
 		r.host.Plane().SetSubscriberLinks(n.peers.subscriberLinked)
 		r.host.Plane().SetShares(n.countRequest)
 		r.host.Plane().SetContention(n.scheduler.contended)

@@ -44,6 +44,8 @@ func (x *Executor) Due() int64 {
 	due := x.nextDue()
 	if _, timed := x.Machine.(machine.Timed); !timed {
 		due = 0
+	} else if due != 0 {
+		due = max(due, x.state.derived.backoff.until)
 	}
 	return x.authority().wakeTime(due)
 }
@@ -101,15 +103,20 @@ func (x *Executor) expire(t *tracked, next int64) (due [][]byte) {
 
 // expireIn takes one step of what is due in each of some keyspaces.
 func (x *Executor) expireIn(t *tracked, m machine.Timed, due [][]byte) {
+	t.expiring = &x.state.derived.backoff.pass
 	for _, keyspace := range due {
 		if !t.spent() && !t.hidden(keyspace, t.control) && !(t.yields && t.purges(keyspace)) && !t.commits.paused(keyspace) {
 			t.running = keyspace
 			before := t.cost
 			m.Expire(t.metered(keyspace), x.authority().deadlineTime(keyspace))
+			t.expiring.stepped(keyspace, t.cost-before)
 			t.debts.billPayer(keyspace, t.cost-before)
+		} else {
+			t.expiring.deferred = true
 		}
 	}
 	t.continueDeletions(m, due)
+	t.expiring = nil
 }
 
 // noteDue looks at keyspaces that may have changed for when something falls due.

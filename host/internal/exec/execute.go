@@ -85,6 +85,7 @@ func (x *Executor) EndSlot() {
 	out.Replies, out.Postponed = out.Replies[:0], out.Postponed[:0]
 	x.state.Rows.EndSlot(x.state.Seq, x.state.Encode())
 	x.state.derived.index.EndSlot(x.state.Seq, x.inspect)
+	x.reviewDue()
 }
 
 // admitRequest returns the session of an ordered request, and answers one that is not to run.

@@ -61,6 +61,7 @@ type derived struct {
 	}
 
 	// These follow from the recent slots, and decide no result. The maps have at most one entry for each client key.
+	backoff     dueBackoff
 	allowances  map[auth.PublicKey][]byte // see slotClients
 	pacers      map[auth.PublicKey]*partPacer
 	debts       *debts
@@ -92,6 +93,7 @@ type Executor struct {
 	source      changes.Source // see IndexReads
 
 	onLimit   func(control.Limit, auth.PublicKey) // see OnLimit; may be nil
+	onStuck   func(keyspace []byte)               // see OnStuckDeadline; may be nil
 	onWork    func(auth.PublicKey, int)           // see OnWork; may be nil
 	contended func(auth.PublicKey) bool           // see SetContention; may be nil
 	reserved  map[auth.PublicKey]bool             // the listed clients that have had their readReserve in this round

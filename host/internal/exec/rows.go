@@ -60,6 +60,7 @@ type tracked struct {
 	tentative *tentativeRun // nil unless store is an overlay
 	trail     *trail.Slot   // nil unless an audit log wants the events
 	running   []byte        // the keyspace of the present request or expiry
+	expiring  *dueWork      // nil except in the steps of what is due
 
 	debts     *debts // nil outside a committed slot
 	uncharged int    // of cost, what the present request has spent on the parts of others
@@ -183,6 +184,9 @@ func (t *tracked) write(op engine.Op, key, value []byte) int {
 		t.control.Wrote(key[1:], value)
 	}
 	t.tellSubscribers(key, value)
+	if t.expiring != nil {
+		t.expiring.wrote(key)
+	}
 	if t.index != nil {
 		t.index.Wrote(wire.Digest(key[1:]))
 	}
