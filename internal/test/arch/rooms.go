@@ -11,7 +11,7 @@ import (
 // layers are the rows of ARCHITECTURE.md's package map, the lowest first. An
 // import must point to a strictly lower row; rooms of one row are strangers.
 var layers = [][]string{
-	{"internal/base/asowner"},
+	{"internal/base/asowner", "internal/test/testport"},
 	{"wire", "internal/state/trail", "internal/state/eventrow", "internal/base/failpoint", "internal/base/flow", "internal/base/input", "quorum", "internal/base/fdlimit", "internal/base/spool", "internal/base/sdnotify", "internal/base/sockets", "internal/base/shell", "internal/base/release", "internal/lab/netns", "internal/lab/launch", "internal/lab/locals3"},
 	{"machine", "internal/lab/proxy", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/state/rowdigest", "internal/base/memory", "internal/base/monitorhttp"},
 	{"internal/lab/inject", "internal/base/embedding", "auth", "merkle", "internal/state/split", "internal/state/changes", "internal/state/loss", "internal/state/keyscan", "internal/state/rowstore"},
@@ -27,21 +27,24 @@ var layers = [][]string{
 	{"internal/tool/doctor"},
 	{"internal/tool/console", "internal/tool/load", "internal/server/frontend", "internal/tool/founding", "internal/lab/testbed"},
 	{"internal/tool/demo", "internal/tool/governance", "internal/tool/campaign", "internal/lab/mix"},
-	{"internal/tool/recovercmd", "internal/lab/live"},
+	{"internal/tool/recovercmd", "internal/lab/live", "service/servicetest"},
 	{"internal/cli"},
 	{"recovercli"},
 	{"cmd", "examples"},
 }
 
 // free rooms stand outside the rows, and serve tests.
-var free = []string{"internal/test/allocs", "internal/test/arch", "internal/test/bubble", "internal/test/compat", "internal/test/deploycheck", "internal/test/modules", "internal/test/mutate", "internal/test/mutation", "internal/test/overlay", "internal/test/platform", "internal/test/testcluster", "internal/test/testenv", "internal/test/testport", "internal/test/wholesystem"}
+var free = []string{"internal/test/allocs", "internal/test/arch", "internal/test/bubble", "internal/test/compat", "internal/test/deploycheck", "internal/test/modules", "internal/test/mutate", "internal/test/mutation", "internal/test/overlay", "internal/test/platform", "internal/test/testcluster", "internal/test/testenv", "internal/test/wholesystem"}
 
 // Room names the room that a directory belongs to: its first element, or the
-// first three under internal.
+// first three under internal. The packages below service, which link a node, are rooms of their own.
 func Room(dir string) string {
 	parts := strings.Split(dir, "/")
 	if parts[0] == "internal" {
 		return path.Join(parts[:min(len(parts), 3)]...)
+	}
+	if parts[0] == "service" && len(parts) > 1 && parts[1] != "internal" {
+		return path.Join(parts[:2]...)
 	}
 	return parts[0]
 }
