@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
 )
 
 // ControlPlane gives Tagma's own tools access to a client's links and routes.
@@ -33,6 +34,24 @@ func (p ControlPlane) Read(ctx context.Context, op []byte) ([]byte, error) {
 func (p ControlPlane) Versions(ctx context.Context, grace time.Duration) Versions {
 	p.Client.conn.Settle(ctx)
 	return versionsOf(p.Client.conn.Query(ctx, []byte(protocol.Query), grace))
+}
+
+// Query puts a question about the process to every member, as Versions does, and returns the answer
+// that f+1 of them give. It waits until a quorum has answered, and returns nil if there is no such answer.
+func (p ControlPlane) Query(ctx context.Context, op []byte) []byte {
+	c, votes := p.Client.conn, map[string]int{}
+	c.Settle(ctx)
+	answers := c.Query(ctx, op, 0)
+	for _, a := range answers {
+		if a.Read == nil || len(a.Read.Items) != 1 {
+			continue
+		}
+		result := a.Read.Items[0].Result
+		if votes[string(result)]++; len(result) > 0 && votes[string(result)] >= quorum.Size(len(answers)).Weak() {
+			return result
+		}
+	}
+	return nil
 }
 
 // AwaitLinks waits until the first attempt to connect to each member has succeeded or failed,

@@ -118,8 +118,11 @@ func (v *versions) consent(cfg *pbft.Config, plane host.Plane, order []byte) ([]
 var buildName = sync.OnceValue(release.Running().String)
 
 func (r *replica) query(op []byte) []byte {
-	if string(op) == machineid.Query {
+	switch string(op) {
+	case machineid.Query:
 		return r.node.machine.answer
+	case machineid.ResetQuery:
+		return machineid.ResetAnswer(r.node.o.Machine)
 	}
 	return r.node.versions.answer(r.cfg, r.host, op)
 }

@@ -5,4 +5,4 @@ package main
 
 import "github.com/tagma-db/tagma/internal/cli"
 
-func main() { cli.Main() }
+func main() { cli.Main(nil) }

@@ -52,7 +52,7 @@ In every command, BACKUP-DIR may be s3://BUCKET/PREFIX. The endpoint, region and
 come from AWS's variables and files. Such a backup, or an encrypted one, needs space in TMPDIR.
 
 With two arguments it copies the newest stable checkpoint of a stopped node, in a cluster
-of one group. For a custom state machine, call node.WriteBackup from its program.`,
+of one group. That needs the program which runs the node.`,
 		Example: `  tagma backup backup-monday --dir shop
   tagma backup backups --incremental --dir shop
   tagma backup s3://backups/shop --incremental --encrypt-to age1... --dir shop
@@ -102,7 +102,7 @@ func (a *app) backupOnce(ctx context.Context, b node.BackupOptions, stopped []st
 	outcome.Watch(ctx, to)
 	var s *node.Salvaged
 	if len(stopped) > 0 {
-		s, err = node.WriteBackupWith(ctx, nil, stopped[0], to, b)
+		s, err = node.WriteBackupWith(ctx, a.machine, stopped[0], to, b)
 	} else {
 		s, err = a.backupCluster(ctx, b, to)
 	}
@@ -182,7 +182,7 @@ func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster, ancho
 		return err
 	}
 	to.Anchor, to.Identities = anchor, identities
-	s, err := node.RestoreContext(ctx, nil, r.From[0], to)
+	s, err := node.RestoreContext(ctx, a.machine, r.From[0], to)
 	if err != nil {
 		return founding.AsUsage(err)
 	}

@@ -78,7 +78,7 @@ func (a *app) viewCmd(cmd *cobra.Command, show func(ctx context.Context, v clust
 // notice prints a line for people on standard error.
 func (a *app) notice(format string, args ...any) {
 	if a.format != "json" {
-		_ = printLine(a.err, format, args...) // there is nowhere to report a failure
+		_ = printLine(a.err, "%s", a.fitAdvice(fmt.Sprintf(format, args...))) // there is nowhere to report a failure
 	}
 }
 
@@ -93,7 +93,7 @@ func (a *app) printListing(text *listing, value any) error {
 		return writeJSON(a.out, value)
 	}
 	w := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
-	if _, err := io.WriteString(w, escapeControls(text.String())); err != nil {
+	if _, err := io.WriteString(w, escapeControls(a.fitAdvice(text.String()))); err != nil {
 		return err
 	}
 	return w.Flush()

@@ -95,7 +95,7 @@ func (a *app) checkConsole(ctx context.Context, o *console.Options) error {
 		o.Client.Dir, o.NoData = a.keys("").ConnectionDir(), true
 		return a.withConn("", func(*admin.Conn) error { return nil })
 	}
-	return a.with(func(*client.Client) error { return o.CheckLogin(ctx) })
+	return a.withAnyMachine(func(*client.Client) error { return o.CheckLogin(ctx) })
 }
 
 func consoleFlag(cmd *cobra.Command, name string) {

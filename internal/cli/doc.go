@@ -1,4 +1,5 @@
-// Package cli is the command line of tagma.
+// Package cli is the command line of tagma, and of each program that uses package servicecli;
+// program.go says how those differ.
 //
 // Every subcommand is a file that reads flags, calls client, node or a package
 // under internal, and prints. root.go has what they share.

@@ -54,6 +54,11 @@ Exit code 4 means that it found a problem. Notes do not affect the exit code.`,
 			dir = ""
 		}
 		report := doctor.Diagnose(facts, limits, dir)
+		for _, check := range report.Checks {
+			for i, f := range check.Findings {
+				check.Findings[i].Fix = a.fitLine(f.Fix)
+			}
+		}
 		return judged(report.Problems == 0, a.printListing(doctorText(report), report))
 	})
 }

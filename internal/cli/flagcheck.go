@@ -49,7 +49,7 @@ type flagRule struct {
 }
 
 func (r flagRule) applies(in invocation) bool {
-	path := strings.TrimPrefix(in.cmd.CommandPath(), "tagma ")
+	path := strings.TrimPrefix(in.cmd.CommandPath(), in.cmd.Root().Name()+" ")
 	return (r.commands == "" || slices.Contains(strings.Split(r.commands, ", "), path)) && (r.when == nil || r.when(in))
 }
 

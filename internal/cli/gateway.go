@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -107,8 +108,10 @@ func (a *app) serveGateway(ctx context.Context, o frontend.Options, compaction a
 		return err
 	}
 	o.Gateway.Log = log
-	return a.with(func(c *client.Client) error {
+	return a.with(func(c *client.Client) (err error) {
 		defer flush()
+		ctx, refusal := a.whileStore(ctx, c)
+		defer func() { err = cmp.Or(refusal(), err) }()
 		s, err := frontend.Open(ctx, c, o)
 		if err != nil {
 			return err

@@ -65,7 +65,7 @@ func (a *app) changeOptions(cmd *cobra.Command, o governance.Options) governance
 	o.Force, _ = cmd.Flags().GetBool("force") // false where there is no such flag
 	o.Faulty, _ = cmd.Flags().GetIntSlice("faulty")
 	if a.format != "json" {
-		o.Announce = func(text string) { _ = printLine(a.out, "%s", text) } // a.record has a failure
+		o.Announce = func(text string) { _ = printLine(a.out, "%s", a.fitAdvice(text)) } // a.record has a failure
 		o.Notice = func(text string) { a.notice("%s", text) }
 	}
 	return o

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"reflect"
 	"strings"
 
@@ -54,7 +55,7 @@ func (a *app) tell(shape any, line string, args ...any) error {
 		writeFields(a.out, "", "", reflect.ValueOf(shape))
 		return nil
 	}
-	return printLine(a.out, line, args...)
+	return printLine(a.out, "%s", a.fitAdvice(fmt.Sprintf(line, args...)))
 }
 
 // list prints names, a line each, or a shape that has them.

@@ -115,7 +115,10 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(a.out, "  node %d at %s: %s\n", member.ID, member.Address, governance.StartAdvice(machine, folder, member.Address))
+		if a.machine != nil { // the advice for any machine is `tagma start`, which then gets this program's name
+			machine = machineid.ID{}
+		}
+		fmt.Fprintf(a.out, "  node %d at %s: %s\n", member.ID, member.Address, a.fitAdvice(governance.StartAdvice(machine, folder, member.Address)))
 	}
 	if g.Recovered == nil { // after a restore or a recovery, applications keep their directories
 		fmt.Fprintf(a.out, "applications use %s; ", filepath.Join(dir, "client"))

@@ -59,10 +59,11 @@ The keyspaces of a table share one line, under the name that they all begin with
 	reset := a.changeCmd(&cobra.Command{
 		Use: "reset-access NAME", Short: "Turn off the access rules of a keyspace whose root user is locked out", Example: "  tagma keyspace reset-access default",
 		Long: `Reset-access does what tagma auth disable does, without the root user. Data, users
-and roles stay. Set a new password for root, then run tagma auth enable.`,
+and roles stay. Set a new password for root, then run tagma auth enable.
+A custom state machine decides what it does, if it is a machine.AccessResetter.`,
 		Args: keyspaceArgs(1, "a keyspace"),
 	}, func(c *governance.Change, given []string) (directory.Command, error) {
-		return c.KeyspaceTask(directory.ResetAccess, given[0]), nil
+		return c.ResetAccess(a.cmd.Context(), given[0])
 	})
 	cmd := groupCmd("keyspace", "List, move and delete keyspaces")
 	cmd.AddCommand(ls, describe, move, remove, reset)

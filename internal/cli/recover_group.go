@@ -62,7 +62,7 @@ copy DIR/seeds into the node's directory, and then sign and submit the proposal.
 
 ` + recovercmd.BumpHelp + `
 
-For a cluster with a custom state machine, call node.RecoverGroup from its program.`,
+It needs the program which runs the nodes.`,
 		Example: `  tagma recover group 3 --from shop/node-1 --from shop/node-6 --destroyed 4,5 --wait
   tagma recover group 3 --backup monday --destroyed 4,5,6,7 --members 0,1,2,3 --seed shop/node-0 --accept-loss`,
 		Args: args(1, 1, "a group ID"),
@@ -102,7 +102,7 @@ func (a *app) recoverGroup(ctx context.Context, c *governance.Change, o client.O
 		outcome.Watch(ctx, filepath.Join(dir, "seeds"))
 	}
 	r.OnUnproven = func() { c.Note("%s", recovercmd.UnprovenWarning([]uint64{r.Group})) }
-	text, err := node.RecoverGroup(ctx, nil, o, r)
+	text, err := node.RecoverGroup(ctx, a.machine, o, r)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,8 @@ func (a *app) recoverGroup(ctx context.Context, c *governance.Change, o client.O
 		return nil, err
 	}
 	x := p.Command.(*directory.Refound)
-	if b := r.Revisions.Bump(x.Lossy, time.Now()); recovercmd.DescribeBump(b) != "" {
+	_, bumps := a.machine.(machine.Bumper)
+	if b := r.Revisions.Bump(x.Lossy, time.Now()); (bumps || a.machine == nil) && recovercmd.DescribeBump(b) != "" {
 		if c.Note("%s", recovercmd.DescribeBump(b)); !protocol.Has(c.Before.Protocol(), protocol.RevisionGaps) && !b.Compact {
 			c.Note("%s", recovercmd.UnreportedGap)
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -33,6 +34,14 @@ const (
 	exitBad     = outcome.ExitBad
 )
 
+const exitCodeHelp = `Exit codes:
+  0  success
+  1  the command failed and changed nothing
+  2  usage error
+  3  outcome unknown: the operation may still take effect, even after a later read;
+     or it took effect, wholly or in part, and then failed, if the error says so
+  4  a check ran and found a problem`
+
 const defaultDir = "./tagma-demo"
 
 // app is one run of the binary: its streams and the flags that commands share.
@@ -41,6 +50,10 @@ type app struct {
 	out, err io.Writer
 	line     []string // the arguments of the command line
 	record   outcome.Record
+	cmd      *cobra.Command // the one that runs
+
+	machine machine.Machine // of a program with its own; nil in tagma
+	invoked string          // the first word of that program's command line
 
 	dir      string
 	keyspace string
@@ -133,6 +146,7 @@ func (a *app) complain(cmd *cobra.Command, err error) int {
 			v.Cause = a.forThisCluster(v.Cause)
 		}
 	}
+	v.Cause, v.Next = a.fitAdvice(v.Cause), a.fitAdvice(v.Next)
 	return v.Report(a.err, cmd.CommandPath(), a.format == "json", oneLine)
 }
 
@@ -160,13 +174,7 @@ returns correct results even if f of them crash, corrupt data or are compromised
 
 Every flag has an environment variable, such as TAGMA_KEYSPACE for --keyspace.
 
-Exit codes:
-  0  success
-  1  the command failed and changed nothing
-  2  usage error
-  3  outcome unknown: the operation may still take effect, even after a later read;
-     or it took effect, wholly or in part, and then failed, if the error says so
-  4  a check ran and found a problem`,
+` + exitCodeHelp,
 		Example: `  tagma demo                     # four replicas on this computer
   tagma put greeting hello       # in another terminal, in the same directory
   tagma get greeting
@@ -193,7 +201,7 @@ Exit codes:
 			if !prints(cmd, a.format) {
 				return usage("choose another, such as json", "%s has no output format %s", cmd.CommandPath(), a.format)
 			}
-			a.running = true
+			a.running, a.cmd = true, cmd
 			for _, text := range ignoredVariables(cmd) {
 				a.warn(cmd, text)
 			}
@@ -206,7 +214,7 @@ Exit codes:
 	addSection(root, "Cluster", a.server(a.demoCmd()), a.planCmd(), a.initCmd(), a.server(a.explainEtcdFlags(a.startCmd())), a.server(a.explainEtcdFlags(a.gatewayCmd())), a.statusCmd(), a.nodeCmd(), a.groupsCmd(), a.keyspaceCmd(), a.moveCmd(), a.upgradeCmd(), a.configCmd(), a.evidenceCmd())
 	addSection(root, "Governance", a.keygenCmd(), a.adoptCmd(), a.proposalCmd(), a.operatorCmd(), a.clientCmd())
 	addSection(root, "Authentication", a.authCmd(), a.userCmd(), a.roleCmd())
-	addSection(root, "Backup and migration", a.loadCmd(), a.dumpCmd(), a.importCmd(), a.snapshotCmd(), a.backupCmd(), a.verifyCmd(), a.restoreCmd(), a.recoverCmd())
+	addSection(root, backupSection, a.loadCmd(), a.dumpCmd(), a.importCmd(), a.snapshotCmd(), a.backupCmd(), a.verifyCmd(), a.restoreCmd(), a.recoverCmd())
 	addSection(root, "Diagnosis", a.server(a.consoleCmd()), a.doctorCmd(), a.eventsCmd(), a.debugCmd())
 	addSection(root, "Testing", a.benchCmd(), a.checkCmd(), a.simCmd())
 	root.AddCommand(a.versionCmd())
@@ -215,6 +223,9 @@ Exit codes:
 		for _, sub := range cmd.Commands() {
 			sub.Example = strings.ReplaceAll(sub.Example, "tagma …", cmd.CommandPath()) // a leaf does not know its group
 		}
+	}
+	if a.machine != nil {
+		return a.programRoot(root)
 	}
 	return root
 }
@@ -230,14 +241,14 @@ func addSection(root *cobra.Command, title string, commands ...*cobra.Command) {
 
 // prints reports whether a command has an output format. All have simple and json.
 func prints(cmd *cobra.Command, format string) bool {
-	if format == "simple" || format == "json" {
+	if format == "simple" || format == "json" || !cmd.HasParent() {
 		return true
 	}
 	for cmd.HasParent() && cmd.Parent().HasParent() {
 		cmd = cmd.Parent()
 	}
 	switch cmd.Name() {
-	case "get", "put", "del", "txn", "tagma", "help", "completion": // the last three print no answer
+	case "get", "put", "del", "txn", "help", "completion": // the last two print no answer
 		return true
 	case "watch", "compaction", "lease", "lock", "elect", "auth", "user", "role", "snapshot", "restore", "import":
 		return format == "fields"
@@ -304,8 +315,18 @@ func (a *app) open() (*client.Client, error) {
 	return c.As(a.user), nil
 }
 
-// with runs f with a client, says who lied to it, and closes it.
+// with is withAnyMachine for a command that sends operations of the key-value store.
 func (a *app) with(f func(c *client.Client) error) error {
+	return a.withAnyMachine(func(c *client.Client) error {
+		if _, err := a.requireStore(a.cmd.Context(), c); err != nil {
+			return err
+		}
+		return f(c)
+	})
+}
+
+// withAnyMachine runs f with a client, says who lied to it, and closes it.
+func (a *app) withAnyMachine(f func(c *client.Client) error) error {
 	c, err := a.open()
 	if err != nil {
 		return err
@@ -313,7 +334,7 @@ func (a *app) with(f func(c *client.Client) error) error {
 	defer c.Close()
 	err = f(c)
 	if liars := c.Suspects(); len(liars) > 0 && a.format != "json" {
-		fmt.Fprintf(a.err, "warning: replicas %v contradicted f+1 others and were outvoted; see %s\n", liars, a.forThisCluster("`tagma status`"))
+		fmt.Fprintf(a.err, "warning: replicas %v contradicted f+1 others and were outvoted; see %s\n", liars, a.fitAdvice(a.forThisCluster("`tagma status`")))
 	}
 	return err
 }

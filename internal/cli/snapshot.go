@@ -40,6 +40,20 @@ func (a *app) snapshotCmd() *cobra.Command {
 	return cmd
 }
 
+const programRestoreHelp = `Restore creates a new cluster in --dir from the directory or s3:// URL of a backup.
+The new cluster has new node keys and refuses the old one's nodes. This needs the
+old cluster's operator directory. The versions of a machine.Bumper then jump far
+ahead, so that none is used twice.
+
+With --keyspace, it restores only that keyspace into the running cluster in --dir. This
+needs a machine.Restorer, the approval of the operators, and --yes if the target has data.
+If the upload is interrupted, run the command again within 10 minutes.
+
+` + recovercmd.ApprovalHelp
+
+const programRestoreExamples = `  tagma restore backup-monday --dir shop2 --operator shop/operator
+  tagma restore backup-monday --keyspace billing --dir shop`
+
 func (a *app) restoreCmd() *cobra.Command {
 	var r recovercmd.NewCluster
 	var flags importFlags
@@ -54,7 +68,7 @@ restore is interrupted, run it again: it continues where it stopped.
 
 Given the directory or s3:// URL of a backup, create a new cluster in --dir from that state.
 The new cluster has new node keys and refuses the old one's nodes. This needs the
-old cluster's operator directory.
+old cluster's operator directory, and the program which runs its nodes.
 
 ` + keyspaceRestoreHelp + `
 

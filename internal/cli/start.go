@@ -39,12 +39,12 @@ func (a *app) startCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "start NODE-DIR",
 		Short: "Run a node in the foreground",
-		Long: `Start runs a node of the key-value store and logs to standard error. It joins the
+		Long: `Start runs a node and logs to standard error. It joins the
 cluster if the directory is new, and repairs a lost WAL or corrupt data from the
 other nodes. SIGTERM and Ctrl-C stop it cleanly; a primary hands over first. While
 the node runs, the file "pid" in its directory holds its process ID.
 
-It refuses a copy of a running node, and a node of a cluster with a custom state
+It refuses a copy of a running node, and a node of a cluster with another state
 machine: start that one with its own program.`,
 		Example: `  tagma start shop/node-0
   tagma start shop/node-0 --monitor 127.0.0.1:9100     # /metrics /livez /readyz /debug/state /debug/pprof/
@@ -60,7 +60,7 @@ machine: start that one with its own program.`,
 			if len(args) == 1 {
 				s.options.Dir = args[0]
 			} else if s.options.Dir == "" {
-				return usage("give it as an argument or with --data-dir; see `tagma start --help`", "tagma start takes a node directory")
+				return usage("give it as an argument or with --data-dir; see `tagma start --help`", "%s takes a node directory", cmd.CommandPath())
 			}
 			return a.startNode(cmd.Context(), s)
 		},
@@ -93,7 +93,7 @@ func (a *app) startNode(ctx context.Context, s startFlags) error {
 	defer flush()
 	o := s.options
 	o.Dir, o.Log, o.Idle = filepath.Clean(o.Dir), log, debug.FreeOSMemory
-	o.Startup = sdnotify.Reporter(log)
+	o.Machine, o.Startup = a.machine, sdnotify.Reporter(log)
 	hangups := make(chan os.Signal, 1)
 	if o.AuditLog != "" {
 		o.AuditReopen = hangups

@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
+	"github.com/tagma-db/tagma/internal/server/machineid"
 )
 
 // AddOperators returns the command that adds the operators of public parts. A threshold of 0
@@ -103,6 +104,18 @@ func (c *Change) KeyspaceTask(kind directory.TaskKind, name string) directory.Co
 		c.Report.Warning = fmt.Sprintf("keyspace %q stored nothing; if the name is mistyped, see `tagma keyspace ls`", name)
 	}
 	return &directory.RunTask{Kind: kind, Keyspace: []byte(name)}
+}
+
+// ResetAccess returns the command of `tagma keyspace reset-access`. It refuses a machine for which
+// the nodes would complete the task without doing anything.
+func (c *Change) ResetAccess(ctx context.Context, name string) (directory.Command, error) {
+	ctx, cancel := sshagent.WithTimeout(ctx, c.options.Timeout)
+	defer cancel()
+	if machineid.CannotResetAccess(ctx, c.conn.Group(c.Before.Owner([]byte(name)).ID)) {
+		return nil, advice.Refuse("change its access rules with an operation of its own program",
+			"the cluster's state machine cannot reset access: it is no machine.AccessResetter")
+	}
+	return c.KeyspaceTask(directory.ResetAccess, name), nil
 }
 
 // storesNothing reports whether the owner says that a keyspace is empty. If it does not

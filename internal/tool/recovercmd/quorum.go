@@ -141,7 +141,7 @@ If some data is damaged at every replica of a group, give all nodes' directories
 
 ` + ApprovalHelp + `
 
-A cluster with a custom state machine needs this command from its own program; see package recovercli.`,
+It needs the program which runs the nodes.`,
 		Example: `  tagma recover quorum --from shop/node-1 --from shop/node-3                       # dry run
   tagma recover quorum --from shop/node-1 --from shop/node-3 --dir shop2 --yes     # create the cluster`,
 		Args: noArguments,

@@ -15,7 +15,7 @@ import (
 // ErrWrongMachine is wrapped by every refusal of a MachineCheck.
 var ErrWrongMachine = errors.New("wrong state machine")
 
-const useOwnProgram = "use the program that runs this cluster's machine (in Go: node.Run, node.WriteBackup, node.Recover, recovercli.Run)"
+const useOwnProgram = "use the program that runs this cluster's machine (in Go: servicecli.Main, or package node)"
 
 // MachineCheck decides whether a machine may execute on a directory. In turn it
 // consults the MACHINE file, the directory's contents and the signed state roots.

@@ -33,7 +33,7 @@ func (s firstState) userNotes() []string {
 		return []string{"all logins end, because the cluster has used login-ttl or legacy-logins"}
 	case s.HasAllSlots && !s.Complete && hasLogins:
 		return []string{"all logins end, because data is lost"}
-	case s.Complete:
+	case s.Complete && (s.keepsLogins() || s.machine() != nil):
 		return nil
 	case hasLogins:
 		return []string{"warning: all logins end, but users, passwords, roles and whether authentication is on return to this state; repeat their later changes before you let applications reach the new cluster"}

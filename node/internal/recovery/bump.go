@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
 )
 
@@ -40,11 +41,28 @@ func (r Revisions) Bump(lossy bool, now time.Time) machine.Bump {
 // machineOf returns the machine that can edit the stores' rows. A nil m is the key-value machine,
 // unless the rows are another's.
 func machineOf(m machine.Machine, stores ...*workcopy.Store) machine.Machine {
-	foreign := func(x *workcopy.Store) bool { return x.Check.Owner.Kind != machineid.KeyValue && !x.Check.Empty }
+	foreign := func(x *workcopy.Store) bool {
+		return isCustom(x) || x.Check.Owner.Kind != machineid.KeyValue && !x.Check.Empty
+	}
 	if m == nil && !slices.ContainsFunc(stores, foreign) {
 		return kv.Machine{}
 	}
 	return m
+}
+
+func isCustom(x *workcopy.Store) bool {
+	return x.Check.Owner.Kind == machineid.Custom || x.Check.Owner.Kind == machineid.Extended
+}
+
+// requireMachine refuses a jump of the revisions in the stores of a custom machine that the caller
+// has not named. Only that machine can tell whether it has any, and make them jump.
+func requireMachine(m machine.Machine, b machine.Bump, stores ...*workcopy.Store) error {
+	i := slices.IndexFunc(stores, isCustom)
+	if m != nil || b == (machine.Bump{}) || i < 0 {
+		return nil
+	}
+	return advice.Refuse("run the same command of that machine's program (in Go: servicecli.Main, or package node), or add --bump-revision 0 to accept that lost versions are used again",
+		"%w: the data belongs to %s, whose versions only its own program can make jump", datadir.ErrWrongMachine, stores[i].Check.Owner.Describe())
 }
 
 // bumper returns nil if m cannot bump, and then fails only when the caller has asked for more than the default.
@@ -80,8 +98,11 @@ func (s firstState) edit(change func(host.Plane) error) (err error) {
 // bump changes the state to the one that a new cluster created at a time starts from,
 // and returns what it did.
 func (s firstState) bump(r Revisions, created time.Time) (machine.Bump, error) {
-	m, err := r.bumper(s.machine())
 	b := r.Bump(!s.Complete, created)
+	if err := requireMachine(s.machine(), b, s.Parts[0].Store); err != nil {
+		return machine.Bump{}, err
+	}
+	m, err := r.bumper(s.machine())
 	if m == nil || b == (machine.Bump{}) {
 		return machine.Bump{}, err
 	}

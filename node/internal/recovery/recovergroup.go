@@ -226,10 +226,13 @@ func (r *refounding) build(work string) (err error) {
 	out := x.Output(r.directory, r.sources())
 	m := machineOf(r.machine, r.sources()...)
 	out.Logins, _ = m.(salvage.LoginEnder)
+	out.Bump = r.Revisions.Bump(r.successor.Lossy, time.Now())
+	if err := requireMachine(m, out.Bump, r.sources()...); err != nil {
+		return err
+	}
 	if out.Bumper, err = r.Revisions.bumper(m); err != nil {
 		return err
 	}
-	out.Bump = r.Revisions.Bump(r.successor.Lossy, time.Now())
 	r.command.Base, err = r.successor.Write(out)
 	return err
 }
