@@ -8,6 +8,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
@@ -196,6 +197,11 @@ func frames(r admin.Roster, e *pbft.Evidence) (out []FrameText) {
 	return out
 }
 
+// signedTime formats a message's time, given in Unix milliseconds, without losing precision.
+func signedTime(millis int64) string {
+	return time.UnixMilli(millis).UTC().Format("2006-01-02T15:04:05.000Z")
+}
+
 // says is what a message says, as far as it decodes.
 func says(cfg *pbft.Config, f *wire.Frame) string {
 	m, err := pbft.Decode(cfg, f)
@@ -209,10 +215,10 @@ func says(cfg *pbft.Config, f *wire.Frame) string {
 		return "batch " + hex.EncodeToString(v.Digest[:8])
 	}
 	if k, ok := m.Checkpoint(); ok {
-		return fmt.Sprintf("root %s, time %d", hex.EncodeToString(k.Root[:8]), k.Time)
+		return fmt.Sprintf("root %x, time %s", k.Root[:], signedTime(k.Time)) // whole, because a forged root may differ anywhere
 	}
 	if b, ok := m.Batch(); ok {
-		return fmt.Sprintf("%d requests, time %d", len(b.Requests), b.Time)
+		return fmt.Sprintf("%d requests, time %s", len(b.Requests), signedTime(b.Time))
 	}
 	if q, ok := m.Request(); ok {
 		return fmt.Sprintf("number %d of client %.16s", q.Number, q.Client.String())

@@ -8,6 +8,12 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
+func TestSignedTimeIsReadable(t *testing.T) {
+	if got, want := signedTime(1798763089595), "2027-01-01T00:24:49.595Z"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestPick(t *testing.T) {
 	found := make([]Exhibit, 2)
 	found[0].ID, found[1].ID = wire.Digest{0xab, 1}, wire.Digest{0xab, 2}

@@ -8,7 +8,7 @@ import {
 
 export function overview() {
   const last = state.samples.at(-1);
-  const percentiles = last?.latency ? `ms p99 · p90 ${number(last.p90)} · p50 ${number(last.p50)}` : "ms p99";
+  const percentiles = last?.latency ? `ms for the slowest 1%, median ${number(last.p50)} ms` : "ms for the slowest 1%";
   return [
     unavailableData(),
     h("div.charts", chart("Writes", "per second", state.samples, "writes"), chart("Reads", "per second", state.samples, "reads"),
@@ -113,12 +113,32 @@ const chargeBadge = (c) =>
     : c.status === "proven" ? badge("bad", "proven by its signature")
       : c.status === "convicted" ? badge("bad", "proof of the conviction") : badge("plain", `convicted, and since ${c.status}`);
 
+// claim splits a message's line into what precedes the signed claim, the claim, and the size and digest after it.
+const claim = (line) => line.match(/^([^:]*: )(.*)( \([^(]*\))$/)?.slice(1);
+
+// markedMessage marks where message i contradicts the other side. In these two kinds of
+// charge, the accused has signed the first message, and every other one contradicts that.
+function markedMessage({ kind, messages }, i) {
+  const [own, other] = [messages[i], messages[i === 0 ? 1 : 0] ?? ""].map(claim);
+  if (!own || !other || !["diverged checkpoint", "equivocation"].includes(kind)) return messages[i];
+  const theirs = other[1].split(" ");
+  return [own[0], own[1].split(" ").map((word, n) => [n > 0 && " ", markDifference(word, theirs[n] ?? "")]), own[2]];
+}
+
+// markDifference marks a word from its first to its last character that differs from the other word.
+function markDifference(word, other) {
+  const differing = [...word].flatMap((character, i) => (character === other[i] ? [] : [i]));
+  if (differing.length === 0) return word;
+  const [from, to] = [differing[0], differing.at(-1) + 1];
+  return [word.slice(0, from), h("mark", word.slice(from, to)), word.slice(to)];
+}
+
 const chargeCard = (c) =>
   h("section.card.charge",
     heading(`Node ${c.who}: ${c.kind === "junk" ? "invalid message" : c.kind}`, count(c.items, "item"), chargeBadge(c)),
     h("p", c.why.join(" ")),
     c.messages.length > 0 && [
       h("h3", "The messages", h("span.muted", ` · item ${c.id} of group ${c.group}`, c.held_by && `, held by nodes ${c.held_by.join(", ")}`)),
-      h("pre", c.messages.join("\n"))],
+      h("pre", c.messages.map((_, i) => [i > 0 && "\n", markedMessage(c, i)]))],
     c.status === "proven" && !convicted(c.node) && [h("h3", "What to do"), h("p", "Save the proof, which anyone can verify offline. Then replace the node and investigate its host."),
       h("pre", `tagma evidence export incident-node-${c.node}`)]);

@@ -1,7 +1,7 @@
 // The links between nodes, in the Cluster view. Two nodes need a link if they share a group.
 import { h } from "./dom.js";
 import { state } from "./state.js";
-import { badge, count, empty, heading, maxRows, number, omitted, table } from "./widgets.js";
+import { badge, empty, heading, maxRows, number, omitted, table } from "./widgets.js";
 
 // maxMatrixNodes bounds the clusters that get a matrix. Larger ones get only the list of missing links.
 const maxMatrixNodes = 12;
@@ -41,9 +41,10 @@ export function links() {
   const all = surveyedLinks(state.health.groups);
   const thatAre = (status) => [...all.values()].filter((l) => l.status === status);
   const [missing, untested] = [thatAre("missing"), thatAre("untested")];
+  const tally = Object.keys(cells).filter((status) => thatAre(status).length > 0).map((status) => `${number(thatAre(status).length)} ${cells[status][1]}`);
   const ids = state.activity.nodes.map((n) => n.id);
   return h("section.card", { id: "links" },
-    heading("Links between nodes", `${number(thatAre("up").length)} of ${count(all.size, "link")} up · only nodes that share a group need one`),
+    heading("Links between nodes", [tally.length > 0 && `${tally.join(", ")} · `, "only nodes that share a group need a link"]),
     ids.length <= maxMatrixNodes && matrix(ids, all),
     missing.slice(0, maxRows).map(({ ends: [a, b] }) =>
       h("p.advice.bad", `Nodes ${a} and ${b} cannot reach each other, which counts as a fault of the groups that they share. Check the firewall and DNS between their hosts.`)),

@@ -98,7 +98,7 @@ function takeActivity(now) {
     const total = (field) => (now.measured ? sum(now.groups, (g) => g[field]) : null);
     const slowest = (field) => Math.max(...now.groups.map((g) => g[field])) / 1000 || null;
     state.samples = state.samples.filter((s) => s.time > now.time - chartMillis);
-    state.samples.push({ time: now.time, writes: total("writes"), reads: total("reads"), latency: slowest("p99_us"), p90: slowest("p90_us"), p50: slowest("p50_us") });
+    state.samples.push({ time: now.time, writes: total("writes"), reads: total("reads"), latency: slowest("p99_us"), p50: slowest("p50_us") });
   }
   const known = new Map(before.nodes.map((n) => [n.id, n]));
   for (const n of now.nodes) {

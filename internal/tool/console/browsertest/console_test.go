@@ -42,6 +42,7 @@ func TestConsole(t *testing.T) {
 	for _, chart := range []string{"writes", "reads", "latency"} {
 		p.await("parseFloat(document.querySelector('#%s b').innerText) > 0", chart)
 	}
+	p.see("#latency", "ms for the slowest 1%, median")
 	p.click("#traffic")
 
 	browseKeys(d, p)
@@ -146,7 +147,7 @@ func cutALink(d *demo, p *page) {
 	p.view("cluster")
 	p.see("#link1-3", "missing")
 	p.see("#link3-1", "missing")
-	p.see("#links", "5 of 6 links up")
+	p.see("#links", "5 up, 1 missing")
 	p.see("#doctor", "The link between nodes 1 and 3 is missing")
 	for _, n := range nodes {
 		_ = n.Stop(syscall.SIGTERM) // the error reports the signal
@@ -164,12 +165,16 @@ func catchALiar(p *page) {
 	p.see("#toast", "No more nodes may lie")
 	p.view("evidence")
 	p.see("#view", "Only the holder of replica 2's private key can have signed this")
+	p.await(`/root [0-9a-f]{64}, time \d{4}-\d\d-\d\dT[\d:.]{12}Z/.test(document.querySelector('.charge pre').innerText)`)
+	// The liar changes only the first byte of its root.
+	p.await(`(marks => marks.length === 4 && marks.every(m => m.innerText.length <= 2) && new Set(marks.map(m => m.innerText)).size === 2)([...document.querySelector('.charge pre').querySelectorAll('mark')])`)
 	p.see("#conviction2", "no spare node can take them")
 	p.view("cluster")
 	p.see("#doctor", "Node 2 is convicted of lying")
 	p.see("#doctor", "tagma node add")
 	p.see("#link0-1", "up")
 	p.see("#link0-2", "not tested")
+	p.see("#links .heading", "3 up, 3 not tested")
 	p.await("document.querySelectorAll('#banner .primary').length === 1")
 	p.see("#banner .primary", "Replace node 2")
 	p.view("overview")
