@@ -33,7 +33,8 @@ type (
 // NewGenesisParams converts protocol parameters for a Genesis.
 func NewGenesisParams(p pbft.Params) GenesisParams { return files.NewGenesisParams(p) }
 
-// ReadGenesis reads and validates a genesis file of at most 1 MiB.
+// ReadGenesis reads and validates a genesis file of at most 1 GiB. Above 1 MiB, the
+// file must have the layout in which Tagma wrote it.
 func ReadGenesis(path string) (*Genesis, error) { return files.ReadGenesis(path) }
 
 // DecodeGenesis parses and validates the content of a genesis file.
