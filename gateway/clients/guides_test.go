@@ -25,7 +25,9 @@ var scenarios = map[string][]string{
 	"demo": {
 		"README.md", "docs/start.md", // which leaves a demo with a liar running
 		"docs/operating/evidence.md", "docs/guides/applications.md",
-		"docs/guides/migrating.md", "docs/guides/load-and-dump.md",
+		"docs/guides/migrating.md", "docs/guides/etcdctl.md",
+		"docs/guides/tables.md", "docs/guides/transactions.md", "docs/guides/load-and-dump.md",
+		"docs/guides/verified-reads.md", "docs/guides/data-centres.md",
 	},
 	"operating": {
 		"docs/operating/deploy.md", "docs/operating/troubleshoot.md", "docs/operating/upgrade.md",
@@ -33,10 +35,13 @@ var scenarios = map[string][]string{
 		"docs/operating/replace-and-rotate.md", "docs/operating/backup.md", "docs/operating/restore.md",
 	},
 	"governance": {"docs/operating/governance.md"},
-	"scaling":    {"docs/operating/deploy.md", "docs/reference/configuration-and-limits.md", "docs/operating/scaling.md"},
-	"recovery":   {"docs/operating/deploy.md", "docs/operating/disaster-recovery.md"},
-	"client":     {"docs/guides/go-client.md"},
-	"library":    {"docs/guides/own-state-machine.md"},
+	"scaling": {
+		"docs/operating/deploy.md", "docs/operating/monitor.md", "docs/operating/networks.md", "docs/operating/console.md",
+		"docs/operating/space.md", "docs/reference/configuration-and-limits.md", "docs/operating/scaling.md",
+	},
+	"recovery": {"docs/operating/deploy.md", "docs/operating/disaster-recovery.md"},
+	"client":   {"docs/guides/go-client.md"},
+	"library":  {"docs/guides/own-state-machine.md"},
 }
 
 // prelude stops the script at the first failure and its servers at the end, offers every
@@ -81,7 +86,7 @@ func TestManualIsCovered(t *testing.T) {
 	for _, page := range covered {
 		var unused []string // Go files that no command has run yet
 		for _, b := range codeBlocks(t, page) {
-			if strings.HasPrefix(b.Fence, "go") {
+			if strings.HasPrefix(b.Fence, "go file") {
 				unused = append(unused, b.Where)
 			} else if b.Fence == "sh" && runsGo.MatchString(b.Text) {
 				unused = nil
@@ -151,7 +156,7 @@ func shell(t *testing.T, b platform.Block) string {
 // onLoopback replaces the manual's hosts and ports with free loopback ports.
 func onLoopback(t *testing.T, script, etcd string) string {
 	addresses := []string{"a.example.org:7400", "b.example.org:7400", "c.example.org:7400", "d.example.org:7400",
-		"e.example.org:7400", "127.0.0.1:9100", "127.0.0.1:2379"}
+		"e.example.org:7400", "f.example.org:7400", "g.example.org:7400", "127.0.0.1:9100", "127.0.0.1:2379"}
 	base := testport.Range(t, len(addresses))
 	pairs := []string{"etcd.example.org:2379", etcd, "--base-port 7400", "--base-port " + strconv.Itoa(base)}
 	for i, address := range addresses {
