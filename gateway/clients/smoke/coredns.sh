@@ -3,14 +3,14 @@
 set -eu
 
 dir=$1 address=$2 guide=../../../docs/guides/applications.md
-go build -o "$dir/coredns" ./coredns
+coredns=$(../../../scripts/conda-tool.sh coredns coredns=1.8)
 go build -C .. -o "$dir/etcdctl" go.etcd.io/etcd/etcdctl/v3
 grep '^etcdctl put /skydns/' $guide | ETCDCTL_ENDPOINTS=$address PATH=$dir:$PATH sh -e
 
 port=$(node free.js)
 sed -n "/^example.org {/,/^}/{s/127.0.0.1:2379/$address/; s/^example.org/&:$port/; p}" $guide >"$dir/Corefile"
 mkfifo "$dir/answers"
-"$dir/coredns" -conf "$dir/Corefile" >"$dir/answers" &
+"$coredns" -conf "$dir/Corefile" >"$dir/answers" &
 trap "kill $!" EXIT
 exec 4<"$dir/answers"
 while read -r line <&4 && [ "${line#CoreDNS-}" = "$line" ]; do :; done

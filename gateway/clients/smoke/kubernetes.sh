@@ -5,7 +5,7 @@ set -eu
 
 dir=$1/kubernetes binary=$1/tagma
 if ! command -v kube-apiserver kube-controller-manager kubectl >/dev/null; then
-  micromamba create -q -y -p "$dir" -c conda-forge kubernetes-server=1.34 kubernetes-client=1.34
+  micromamba create -q -y -p "$dir" --override-channels -c conda-forge kubernetes-server=1.34 kubernetes-client=1.34
   PATH=$dir/bin:$PATH
 fi
 mkdir -p "$dir"

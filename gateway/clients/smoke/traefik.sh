@@ -5,7 +5,7 @@ set -eu
 dir=$1/traefik address=$2
 mkdir "$dir"
 if ! command -v traefik >/dev/null; then
-  micromamba create -q -y -p "$dir/installed" -c conda-forge traefik=3.7
+  micromamba create -q -y -p "$dir/installed" --override-channels -c conda-forge traefik=3.7
   PATH=$dir/installed/bin:$PATH
 fi
 go build -C .. -o "$dir/etcdctl" go.etcd.io/etcd/etcdctl/v3

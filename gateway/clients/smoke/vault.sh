@@ -5,7 +5,7 @@ set -eu
 tagma=$1/tagma demo=$1/demo dir=$1/vault guide=$PWD/../../../docs/guides/applications.md
 mkdir "$dir"
 if ! command -v vault >/dev/null; then
-  micromamba create -q -y -p "$dir/installed" -c conda-forge vault=2.0
+  micromamba create -q -y -p "$dir/installed" --override-channels -c conda-forge vault=2.0
   PATH=$dir/installed/bin:$PATH
 fi
 urls=() gateways=() server=
