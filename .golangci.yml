@@ -34,6 +34,7 @@ linters:
             - ${config-path}/internal/cluster/planner/**
             - ${config-path}/internal/cluster/protocol/**
             - ${config-path}/internal/cluster/route/**
+            - ${config-path}/internal/lab/bulletin/**
             - ${config-path}/internal/lab/wideops/**
             - ${config-path}/internal/server/multihost/**
             - ${config-path}/internal/state/changes/**

@@ -11,7 +11,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/subscription"
-	"github.com/tagma-db/tagma/kv"
 )
 
 const (
@@ -26,6 +25,21 @@ const (
 	farBehind = 16
 )
 
+// feed is what a follower knows of the machine: the key-value store, or a machine.Publisher.
+type feed interface {
+	// begin precedes the first subscription. It returns a revision that the keyspace has reached, or 0.
+	begin(ctx context.Context, from int64) (reached int64, err error)
+	// opening returns the operation and the ranges of a subscription.
+	opening(from int64) (op []byte, ranges []changes.Span)
+	// pushed takes the verified events of a subscription, which are all up to a revision.
+	pushed(list []changes.Event, upTo int64) (delivery, error)
+	// read reads some revisions from one on, and returns the first that it has left.
+	read(ctx context.Context, from, to int64) (d delivery, next int64, err error)
+}
+
+// delivery gives events to the follower's caller.
+type delivery func() error
+
 // follower delivers the changes of one keyspace, once and in order. It alternates between two ways to learn of them:
 //
 //   - A subscription, in which the replicas push the selected changes (package subscription).
@@ -38,6 +52,7 @@ const (
 // revision. The follower reads that revision in pages, and subscribes from the next one.
 type follower struct {
 	c         *Client
+	events    *eventFeed // nil for the key-value store
 	selection Selection
 	window    int           // of its subscriptions
 	turns     chan struct{} // it holds one from the start of each read until yield returns
@@ -52,6 +67,13 @@ type follower struct {
 	mustRead  bool   // even if no change is missing, because a refusal tells why a subscription has ended
 
 	pause time.Duration // for which it polls after the next subscription, once it has caught up
+}
+
+func (f *follower) feed() feed {
+	if f.events != nil {
+		return f.events
+	}
+	return keyFeed{f}
 }
 
 // run returns the error that ends the watch.
@@ -85,14 +107,12 @@ func (f *follower) run(ctx context.Context) error {
 // resume reads a long past. For a subscription, every replica would scan it within its consensus loop, and again
 // for each client that resumes the same keys.
 func (f *follower) resume(ctx context.Context) error {
-	if !f.resumes || f.from < 1 {
-		return nil
+	reached, err := f.feed().begin(ctx, f.from)
+	if err != nil || reached == 0 || reached-f.from < farBehind {
+		return err
 	}
-	if now, err := f.c.currentRevision(ctx); err == nil && now-f.from >= farBehind { // a lasting error comes again
-		f.reached = now
-		return f.catchUp(ctx)
-	}
-	return nil
+	f.reached = reached
+	return f.catchUp(ctx)
 }
 
 // subscribe delivers the changes of one subscription, and returns nil when that is over.
@@ -101,10 +121,9 @@ func (f *follower) subscribe(ctx context.Context) error {
 		f.reached = conn.EmptyRevision
 		return nil
 	}
-	ranges, hull := f.subscribedKeys()
 	from := min(f.from, subscription.MaxFrom) // the replicas would take a later one for junk, and slow down the connection
-	op := f.c.changesOp(kv.Changes{From: kv.Position{Revision: from}, To: from - 1, PrevKV: f.selection.PrevKV}, hull)
-	sub := f.c.conn.Subscribe(ctx, subscription.Options{Op: f.c.envelope(op).Encode(), Ranges: ranges, Window: f.window, From: from}, f.table)
+	op, ranges := f.feed().opening(from)
+	sub := f.c.conn.Subscribe(ctx, subscription.Options{Op: op, Ranges: ranges, Window: f.window, From: from}, f.table)
 	if sub == nil {
 		return ctx.Err()
 	}
@@ -127,24 +146,6 @@ func (f *follower) subscribe(ctx context.Context) error {
 		f.selection.opened()
 	}
 	return f.receive(ctx, sub)
-}
-
-// subscribedKeys returns the ranges of a subscription, and one interval that has them all. Their bounds
-// are short, because every replica keeps them.
-func (f *follower) subscribedKeys() (ranges []changes.Span, hull kv.Interval) {
-	boundBytes := subscription.MaxBoundBytes
-	if f.table {
-		boundBytes = shardBoundBytes
-	}
-	ranges, hull = changes.Widen(f.selection.spans(), subscription.MaxRanges, boundBytes), f.selection.hull()
-	if max(len(hull.Key), len(hull.End)) <= boundBytes {
-		return ranges, hull
-	}
-	if len(ranges) == 0 {
-		return nil, kv.Interval{}
-	}
-	hull.Key, hull.End = changes.Widen(ranges, 1, boundBytes)[0].Interval()
-	return ranges, hull
 }
 
 func (f *follower) receive(ctx context.Context, sub *conn.Subscription) error {
@@ -178,24 +179,25 @@ func (f *follower) deliver(revisions []subscription.Revision, upTo int64) error 
 	if upTo < f.from {
 		return nil
 	}
-	var page revisionList
+	var list []changes.Event
 	for _, r := range revisions {
 		for _, encoded := range r.Events {
 			e, err := encoded.Decode()
 			if err != nil {
 				return Refuse("use a client of the cluster's release", "the replicas agree on an event that this client cannot decode")
 			} else if r.Number >= f.from {
-				page.add(&f.selection, kv.Event{Deleted: e.Deleted, KV: kv.KV(e.Pair), Prev: (*kv.KV)(e.Previous)})
+				list = append(list, e)
 			}
 		}
 	}
-	if err := page.report(&f.selection); err != nil {
+	deliver, err := f.feed().pushed(list, upTo)
+	if err != nil {
 		return err
 	}
 	fresh := &f.c.conn.Fresh
 	fresh.Agreed(fresh.Mark(), uint64(upTo), false)
 	f.from, f.reached = upTo+1, max(f.reached, upTo)
-	return f.yield(page.list, upTo)
+	return deliver()
 }
 
 // poll reads the changes up to f.reached, and goes on with later ones until another context ends.
@@ -251,10 +253,9 @@ func (f *follower) read(ctx context.Context) (retry bool, _ error) {
 	case <-ctx.Done():
 		return false, ctx.Err()
 	}
-	list, next, err := f.c.RevisionsOf(ctx, f.from, f.reached, f.selection)
+	deliver, next, err := f.feed().read(ctx, f.from, f.reached)
 	if err = cmp.Or(f.c.conn.RolledBack(f.rollbacks), err); err != nil {
-		e, ok := err.(*Error)
-		return ok && e.Err == nil, err // no answer in time
+		return unanswered(err), err
 	}
 	if f.from > f.reached {
 		return false, nil
@@ -263,7 +264,13 @@ func (f *follower) read(ctx context.Context) (retry bool, _ error) {
 		return false, err
 	}
 	f.from = next
-	return false, f.yield(list, next-1)
+	return false, deliver()
+}
+
+// unanswered reports whether a read has failed only because no answer came in time.
+func unanswered(err error) bool {
+	e, ok := err.(*Error)
+	return ok && e.Err == nil
 }
 
 // WatchStats say how the watches of a client, in all its keyspaces, get their changes.

@@ -14,8 +14,12 @@ import (
 // Beyond waits until the keyspace's revision is above after, and returns one that it
 // has reached: f+1 replicas say so.
 //
-// Deprecated: Use [Client.Watch], which also says what has changed.
+// Deprecated: Use [Client.AwaitVersion]. [Client.Watch] and [Client.Events] also say what has changed.
 func (c *Client) Beyond(ctx context.Context, after int64) (revision int64, err error) {
+	return c.beyond(ctx, after)
+}
+
+func (c *Client) beyond(ctx context.Context, after int64) (revision int64, err error) {
 	if !c.part.isRoute() {
 		return c.conn.Beyond(ctx, after, c.conn.Rollbacks())
 	}

@@ -5,6 +5,7 @@ import (
 	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/state/changes"
+	"github.com/tagma-db/tagma/internal/state/events"
 	"github.com/tagma-db/tagma/internal/state/subscription"
 	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/pbft"
@@ -16,8 +17,8 @@ const (
 	minTailBytes         = 2 * subscription.MaxWindow
 )
 
-// subscriptions connects a subscription.Hub to its replica. Unless the host has Options.Changes, the
-// hub stays empty, and the machine answers a subscriber's requests as it does any malformed read.
+// subscriptions connects a subscription.Hub to its replica. Unless the host has Options.Changes or
+// a machine.Publisher, the hub stays empty, and the machine answers a subscriber's requests as it does any malformed read.
 type subscriptions struct {
 	exec.SubscriptionReads
 	at      *endpoint
@@ -31,6 +32,9 @@ type subscriptions struct {
 }
 
 func newSubscriptions(at *endpoint, state *localState, x *exec.Executor, source changes.Source) *subscriptions {
+	if source == nil {
+		source = events.SourceOf(x.Machine)
+	}
 	s := &subscriptions{SubscriptionReads: x.SubscriptionReads(source), at: at, state: state, exec: x, enabled: source != nil}
 	s.hub = subscription.NewHub(s, source)
 	x.Feed(s.hub)

@@ -9,7 +9,8 @@ import (
 )
 
 // Publisher is a Machine whose clients follow its events with Client.Events. Replicas serve them from
-// the machine's [EventLog]; Execute and Read never see those requests.
+// the machine's [EventLog]; Execute and Read never see those requests. They begin with the byte 0xff, so
+// a Publisher's own operations must not. Events need protocol version 6.
 //
 // Version, Bump and Tombstone must call the log's methods of the same names, as must RestoreRow and
 // FinishRestore of a [Restorer]. Otherwise a follower could take a replaced history for its own.
@@ -47,7 +48,12 @@ const (
 // A client that has read at version v then learns of every later event by following from v+1.
 //
 // Events stay until the machine calls [EventLog.Compact].
-type EventLog struct{ Prefix byte }
+type EventLog struct {
+	Prefix byte
+	// Since is needed only by a [Versioned] machine whose earlier release was no [Publisher]. It is the first version of
+	// its logic that uses the log. Before that is enabled, replicas serve no events, and so agree with that release.
+	Since int
+}
 
 // compactEvents bounds the events that one call of Compact deletes, and compactBytes their size.
 const (

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/events"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -75,7 +76,7 @@ func onlyReads(m machine.Machine, call machine.Call, q *pbft.Request) bool {
 	var rows noRows
 	q.Each(func(op []byte) {
 		if call.Op = op; reads && (logins == nil || !logins.IsLogin(op)) {
-			_, _, reads = reader.Read(&rows, call)
+			_, _, reads = events.Read(reader, &rows, call)
 		}
 	})
 	return reads && !rows.wrote

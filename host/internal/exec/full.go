@@ -5,6 +5,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/events"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -35,9 +36,16 @@ func (x *Executor) Growth(q *pbft.Request) Growth {
 	}
 	m, ok := x.Machine.(machine.Saver)
 	grows, tells := false, false
+	_, publishes := x.Machine.(machine.Publisher)
+	var call machine.Call
+	if publishes {
+		call = x.authority().newCall(q.Keyspace, q.Client, x.Protocol())
+	}
 	q.Each(func(op []byte) {
-		grows = grows || !ok || m.Grows(op)
-		tells = tells || ok && m.Tells(op)
+		call.Op = op
+		reads := publishes && events.Handles(x.Machine, call)
+		grows = grows || !reads && (!ok || m.Grows(op))
+		tells = tells || reads || ok && m.Tells(op)
 	})
 	many := clientOf(x.read(q), q).sessions > x.Sessions.Records // too many to scan for each request
 	if grows || tells && !many && x.hoards(q) {

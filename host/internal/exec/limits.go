@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/events"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -36,6 +37,10 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 			return nil, pbft.TooLarge
 		}
 	}
+	if events.Handles(m, call) {
+		result, _, _ := events.Read(m.(machine.Reader), unwritable{rows.t.scope(call.Keyspace, partMachine)}, call)
+		return result, pbft.Done
+	}
 	if !u.purging && u.blocked {
 		limits.QuotaBytes = 0 // from which loginAllowance counts
 	} else if limits.QuotaBytes == 0 || u.purging || u.bytes+rows.preparedBytes() < limits.QuotaBytes && int64(len(call.Op)) <= limits.QuotaBytes {
@@ -53,6 +58,13 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 	}
 	return m.Execute(rows, call), pbft.Done
 }
+
+// unwritable are rows for a Read that runs in the order. Its reads count towards the batch's cost.
+type unwritable struct{ *scoped }
+
+func (unwritable) Set(_, _ []byte) {}
+func (unwritable) Add(_, _ []byte) {}
+func (unwritable) Delete([]byte)   {}
 
 // known reports whether an operation exists in a protocol version. One that does not is
 // malformed, as it is for the replicas of that version's release.

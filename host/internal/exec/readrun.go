@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"github.com/tagma-db/tagma/internal/state/events"
 	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/internal/state/trail"
@@ -98,7 +99,7 @@ func (r *readRun) readOne() ([]byte, uint64, pbft.ReadKind) {
 		rows.scope.Learned, rows.scope.Found = nil, nil
 	}
 	alone := *left == r.whole
-	result, version, ok := r.reader.Read(rows, r.call)
+	result, version, ok := events.Read(r.reader, rows, r.call)
 	switch {
 	case rows.ledger.Waited():
 		return nil, 0, pbft.ReadRetry

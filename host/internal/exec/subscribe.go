@@ -15,7 +15,7 @@ import (
 // Subscribers are told what committed slots write. See subscription.Hub for the methods.
 type Subscribers interface {
 	Observer(keyspace wire.Digest) changes.Observer
-	Wrote(keyspace wire.Digest, key byte, value []byte)
+	Wrote(keyspace wire.Digest, key, value []byte)
 }
 
 // Feed has Execute tell subscribers of its writes. The scratch copy of a tentative execution has none.
@@ -24,11 +24,11 @@ func (x *Executor) Feed(s Subscribers) { x.subscribers = s }
 // machinePrefixBytes is the length of MachinePrefix.
 const machinePrefixBytes = 1 + len(wire.Digest{}) + 1
 
-// tellSubscribers passes on the writes to machine rows with a key of one byte. Every write of a slot comes
+// tellSubscribers passes on the writes to machine rows. Every write of a slot comes
 // through here, including those that bypass the machine, as a restore's and a deletion's do.
 func (t *tracked) tellSubscribers(key, value []byte) {
-	if t.subscribers != nil && len(key) == machinePrefixBytes+1 && key[0] == spacePartition && key[machinePrefixBytes-1] == partMachine {
-		t.subscribers.Wrote(wire.Digest(key[1:]), key[machinePrefixBytes], value)
+	if t.subscribers != nil && len(key) >= machinePrefixBytes && key[0] == spacePartition && key[machinePrefixBytes-1] == partMachine {
+		t.subscribers.Wrote(wire.Digest(key[1:]), key[machinePrefixBytes:], value)
 	}
 }
 

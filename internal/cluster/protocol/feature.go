@@ -88,6 +88,7 @@ const (
 	InheritedPlacement                                   // a recovered cluster keeps capacities, drains and the settings that its genesis cannot name
 	DurableRecovery                                      // a rebuilt group is founded once more members hold its state than may stop
 	Convictions                                          // the directory records proven liars and takes their seats, and group 0 has to allow a key rotation
+	Events                                               // replicas answer the reads of a custom machine's event log, also in the order
 	ZoneOutages                                          // the nodes of a large zone can be evicted, and a step reorders seats so that primaries alternate between zones
 )
 

@@ -68,6 +68,8 @@ type Grant struct {
 	Previous bool   // the subscriber wants previous values
 	From     int64  // the first revision that it asked for
 	Terms    Terms
+	// Consulted are the machine's rows on which a RowSource has based the grant. The list is merged and short.
+	Consulted []Span
 }
 
 // Terms are the conditions of a Grant. A subscription ends when they change.
@@ -91,6 +93,14 @@ type Source interface {
 	// History tells an observer of the changes from a revision on. It reports false if they are
 	// compacted or too many, or if previous values are wanted and may be compacted.
 	History(rows machine.Rows, call machine.Call, from int64, previous bool, o Observer) bool
+}
+
+// RowSource is a Source whose machine tells no Observer. Each of its revisions writes the head row, and
+// then at most one row that is a change. Its grants depend on their Consulted rows, and not on Rules.
+type RowSource interface {
+	Source
+	// DecodeChange reports whether a written row is a change. The event aliases the value.
+	DecodeChange(key, value []byte) (Event, bool)
 }
 
 // RowNamer is a Source that can tell an operator what a lost row held.

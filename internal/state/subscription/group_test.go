@@ -82,7 +82,7 @@ func (r *replica) Unmetered() machine.Rows    { return r.MemRows }
 
 func (r *replica) Set(key, value []byte) {
 	if r.MemRows.Set(key, value); len(key) == 1 {
-		r.hub.Wrote(keyspaceHash, key[0], value)
+		r.hub.Wrote(keyspaceHash, key, value)
 	}
 }
 

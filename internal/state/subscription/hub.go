@@ -52,6 +52,7 @@ type Replica interface {
 type Hub struct {
 	replica Replica
 	source  changes.Source
+	rows    changes.RowSource // the source, if it is one
 	limits  Limits
 	now     pbft.Ticks
 	sweptAt pbft.Ticks
@@ -76,7 +77,8 @@ type lazyStream struct {
 
 // NewHub returns a hub without subscriptions.
 func NewHub(r Replica, source changes.Source) *Hub {
-	return &Hub{replica: r, source: source, streams: map[streamID]*stream{}, topics: map[wire.Digest]*topic{},
+	rows, _ := source.(changes.RowSource)
+	return &Hub{replica: r, source: source, rows: rows, streams: map[streamID]*stream{}, topics: map[wire.Digest]*topic{},
 		accounts: accounts{byClient: map[auth.PublicKey]*account{}}}
 }
 
@@ -140,16 +142,23 @@ func (h *Hub) apply(s *stream, q *Request) {
 
 // Observer returns the observer of the keyspace with a hash for the running slot, or nil.
 func (h *Hub) Observer(keyspace wire.Digest) changes.Observer {
-	if t := h.topics[keyspace]; t != nil {
+	if t := h.topics[keyspace]; t != nil && h.rows == nil {
 		return h.captureOf(t)
 	}
 	return nil
 }
 
-// Wrote is told of every write to a row of the machine whose key is one byte long. The value of a
-// deletion is nil. The hub follows the head row in this way, and so need not read it.
-func (h *Hub) Wrote(keyspace wire.Digest, key byte, value []byte) {
-	if t := h.topics[keyspace]; t != nil && key == h.source.HeadKey()[0] {
+// Wrote is told of every write to a row of the machine. The value of a deletion is nil. The hub
+// follows the head row in this way, and so need not read it.
+func (h *Hub) Wrote(keyspace wire.Digest, key, value []byte) {
+	if h.rows == nil && len(key) != 1 {
+		return
+	}
+	switch t := h.topics[keyspace]; {
+	case t == nil:
+	case h.rows != nil:
+		h.captureOf(t).wroteRow(t, key, value)
+	case key[0] == h.source.HeadKey()[0]:
 		h.captureOf(t).head = h.source.DecodeHead(value)
 	}
 }
@@ -197,6 +206,7 @@ func (h *Hub) endSlotIn(t *topic, policyChanged bool) {
 			}
 		}
 	}
+	c.settleDoubts(t, first, recheck)
 	c.link(h.grown)
 	if c.head.Compacted != t.head.Compacted && !t.compacted {
 		t.compacted, h.compacted = true, append(h.compacted, t)
@@ -215,7 +225,7 @@ func (h *Hub) stillGranted(s *stream) bool {
 	g, _, work, ok := h.replica.Authorize(s.id.client, s.topic.keyspace, s.op, s.ranges, true)
 	h.chargeRead(s.account, work)
 	h.accounts.charge(s.account, s.weight/checkedBytesPerWork)
-	return ok && g.Terms == s.grant.Terms && digestOf(g) == s.digest
+	return ok && g.Terms == s.grant.Terms && digestOf(g) == s.digest && equalSpans(g.Consulted, s.grant.Consulted)
 }
 
 func (h *Hub) chargeRead(a *account, work int) {
@@ -314,6 +324,7 @@ func (h *Hub) forget(s *stream, cause Cause) {
 			t.index = t.index.remove(span, s)
 		}
 	}
+	t.unwatchRows(s)
 	s.acknowledge(maxRevision, &h.tail)
 	delete(h.streams, s.id)
 	if t.streams = without(t.streams, s); len(t.streams) == 0 {

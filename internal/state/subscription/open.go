@@ -62,7 +62,7 @@ func (h *Hub) authorize(s *stream, keyspace []byte, o *Opening) (changes.Head, b
 	}
 	s.weight = streamWeight + len(keyspace) + len(o.Op)
 	s.op, s.ranges = bytes.Clone(o.Op), s.keep(o.Ranges)
-	g.Spans = s.keep(g.Spans)
+	g.Spans, g.Consulted = s.keep(g.Spans), s.keep(g.Consulted)
 	s.grant, s.digest = g, digestOf(g)
 	return head, true
 }
@@ -132,6 +132,7 @@ func (h *Hub) add(s *stream, keyspace []byte, head changes.Head) {
 	for _, span := range s.grant.Spans {
 		t.index = t.index.insert(span, s)
 	}
+	t.watchRows(s)
 	a := s.account
 	s.topic, h.streams[s.id], t.streams = t, s, append(t.streams, s)
 	a.streams, a.weight, h.weight = append(a.streams, s), a.weight+s.weight, h.weight+s.weight

@@ -10,12 +10,13 @@ import (
 
 // topic is the subscriptions of one keyspace.
 type topic struct {
-	keyspace []byte
-	hash     wire.Digest
-	head     changes.Head // after the last slot that has ended
-	streams  []*stream    // in the order of opening; bounded by Limits.Subscriptions
-	index    *index       // of the streams that have not stopped
-	slot     *capture     // nil unless the running slot has written to the keyspace
+	keyspace  []byte
+	hash      wire.Digest
+	head      changes.Head // after the last slot that has ended
+	streams   []*stream    // in the order of opening; bounded by Limits.Subscriptions
+	index     *index       // of the streams that have not stopped
+	consulted *index       // the streams by the rows on which their grants depend, but for the slot's doubted ones
+	slot      *capture     // nil unless the running slot has written to the keyspace
 
 	compacted bool       // its subscribers have had no mark since the last compaction
 	markedAt  pbft.Ticks // when they last had one for that reason
@@ -42,6 +43,7 @@ type capture struct {
 	events  []captured
 	bytes   int
 	stopped []*stream
+	doubted []*stream       // the slot has written a row that their grants have consulted
 	logouts map[logout]bool // at most one for each operation of the slot
 }
 
