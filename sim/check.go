@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/sim/internal/contract"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -254,6 +255,9 @@ func (k *checker) completed(token int, done pbft.Completion) {
 	if ok && believed != (slotResult{at.seq, at.result}) || !ok && !k.early.accept(token, believed) {
 		k.w.violate(nil, "I8", "a client believes what no correct replica answered, operation "+strconv.Itoa(token))
 		return
+	}
+	if o.kind == opOwn {
+		k.w.o.service.answered(o.client, contract.Operation(o.op), done.Result)
 	}
 	if o.kind == opOwn || o.kind == opLease {
 		return

@@ -197,7 +197,7 @@ func (c *client) draw(token int) operation {
 		return w.o.load.operation(c, token)
 	}
 	if w.o.service != nil {
-		return operation{client: c.id, kind: opOwn, begun: w.now, op: w.o.service.operation(token, c.c)}
+		return operation{client: c.id, kind: opOwn, begun: w.now, op: w.o.service.operation(c, token)}
 	}
 	o := operation{client: c.id, kind: c.c.Choose(3), key: c.c.Choose(w.plan.keys), begun: w.now}
 	key := []byte("key " + strconv.Itoa(o.key))

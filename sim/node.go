@@ -128,7 +128,7 @@ func (n *node) start(create bool) {
 	n.boot++
 	n.up, n.working, n.ticking, n.syncing, n.want, n.inbox = true, false, false, -1, false, nil
 	n.at, n.nth = 0, 0
-	n.partial, n.machine = false, w.machine()
+	n.partial, n.machine = false, n.newMachine()
 	n.digest.Reset()
 	if w.plan.pebble && n.rows == nil {
 		n.reach(rowSteps)

@@ -22,7 +22,7 @@ type Options struct {
 	Byzantine  string            `json:"byzantine,omitempty"`  // kind of the Byzantine replicas, "none", or "": drawn
 	Primary    bool              `json:"primary,omitempty"`    // with Byzantine: f of them, the first primary among them
 	Calm       bool              `json:"calm,omitempty"`       // no fault but what Byzantine asks for
-	Crash      bool              `json:"crash,omitempty"`      // power losses of one and of all, nobody Byzantine (must-show 4)
+	Crash      bool              `json:"crash,omitempty"`      // only crashes and power losses, of one replica or of all, and nobody is Byzantine
 	Faults     []string          `json:"faults,omitempty"`     // only these, and often
 	Outage     *Outage           `json:"outage,omitempty"`     // nil: none that is planned
 	Periods    []int             `json:"periods,omitempty"`    // of the group's division, then it is healed (period)
@@ -149,6 +149,9 @@ func draw(s *source, o Options) plan {
 	p.drawVictims(s.of("victims"))
 	if o.load != nil {
 		o.load.shape(&p)
+	}
+	if o.service != nil { // a client sees each result before it draws its next operation
+		p.depth = 1
 	}
 	if o.Clients > 0 {
 		p.clients = o.Clients

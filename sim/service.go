@@ -1,14 +1,14 @@
 package sim
 
 import (
-	"encoding/binary"
+	"cmp"
 	"fmt"
-	"strconv"
 
 	"github.com/tagma-db/tagma/internal/base/embedding"
+	"github.com/tagma-db/tagma/internal/base/isolate"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
-	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/sim/internal/contract"
 )
 
 // Test is what Check needs of a *testing.T.
@@ -18,42 +18,136 @@ type Test interface {
 }
 
 // Runs of Check, and the messages of each before its faults are healed: all
-// together a second or two.
+// together a few seconds.
 const (
 	checkRuns     = 40
 	checkMessages = 2500
 )
 
-// Check tries a service of one's own: it replicates it in simulated groups with
-// crashes, power losses, partitions and Byzantine replicas, always the same
-// ones, and fails the test if replicas come to different results or states.
-// It tries every protocol version, and the newest most often.
-//
-// newMachine makes the service for one replica; it is asked again whenever a
-// replica starts, so what a service remembers outside its rows shows as a
-// difference. operation draws the next operation of a client: hostile ones too,
-// for whoever holds a client's key can send any bytes. A panic of the service
-// ends the test where it happens.
-//
-// Check also fails if the machine is a machine.Stateless only because it embeds one. Its own
-// effects outside the rows would then happen twice, which no comparison of replicas can show.
+// Check tests a state machine of your own. It is [CheckWith] with the options Machine and Operation
+// alone, for operations that do not depend on earlier results.
 func Check(t Test, newMachine func() machine.Machine, operation func(*Chooser) []byte) {
 	t.Helper()
-	m := newMachine()
+	CheckWith(t, CheckOptions{Machine: newMachine, Operation: func(c *Chooser, _ Exchange) []byte { return operation(c) }})
+}
+
+// CheckOptions describe a test of a state machine. Machine and Operation are required.
+type CheckOptions struct {
+	// Machine returns a new instance of the machine. It is called whenever a replica starts, so what
+	// the machine keeps outside its rows shows as a difference between replicas.
+	Machine func() machine.Machine
+
+	// Operation returns a client's next operation. last is that client's most recent answered one,
+	// so it can, for example, complete the job that it has just claimed. Include malformed
+	// operations, because a client can send any bytes. Use only c and last, so that a seed repeats.
+	Operation func(c *Chooser, last Exchange) []byte
+
+	// Invariant, if not nil, returns an error for rows that must never occur. It runs after each
+	// operation, timer, restore and version jump that has changed the rows. It cannot write them.
+	Invariant func(rows machine.Rows) error
+
+	// Previous, if not nil, returns an instance of the release that Machine is to replace. Each group
+	// then starts with it, restarts its replicas with Machine one at a time, and finally enables the
+	// new machine versions. Until then, both releases must answer every operation alike, also one
+	// that only the new release knows; see [machine.Versioned].
+	Previous func() machine.Machine
+
+	// Seed is the seed of the first run, and each further run takes the next. The default is 1.
+	Seed uint64
+
+	// Runs is the number of seeds. The default is 40, which takes a few seconds.
+	Runs int
+}
+
+// Exchange is an operation of a simulated client, and the result that the client has accepted.
+type Exchange struct {
+	// Client numbers the two to six clients of a run from 0. Each has its own key, and the calls of
+	// client 0 have [machine.Call.Delegate] set.
+	Client int
+	// Op and Result are nil until the client has had an answer.
+	Op, Result []byte
+}
+
+// CheckWith replicates a state machine of your own in simulated groups with crashes, power losses,
+// partitions and Byzantine replicas. It stops at the first fault, and fails the test with the kind of
+// fault, the operation, the first row that differs and the seed. It finds:
+//
+//   - Results or writes that depend on the wall clock, on map order, on randomness or on state
+//     outside the rows.
+//   - A panic, also one of a handler that package service turns into an error.
+//   - Misuse of [machine.Rows], such as a slice that is used after the next write, and a result that
+//     aliases the rows or the operation.
+//   - A broken contract of an optional interface. For example, Read must write nothing and agree with
+//     Execute, Version must rise when a read's result changes, Expire must get past its deadline, and
+//     a deletion, a restore or a recovery must not lower the version.
+//   - A change between two releases that no machine version gates, and a broken invariant.
+//   - A machine that is a [machine.Stateless] only because it embeds one. Its own effects outside the
+//     rows would happen twice, which no comparison of replicas can show.
+//
+// The runs cover every protocol version, and take a [machine.Versioned] through its versions.
+// Call.Time sometimes skips ahead, so timers of up to a year fire.
+//
+// To find uses of the wall clock, CheckWith repeats calls in a [testing/synctest] bubble. It leaves
+// that out if it runs in a bubble itself, or if the machine has started a goroutine that outlives a call.
+// The machine must not hand work to a goroutine that was started before CheckWith.
+func CheckWith(t Test, o CheckOptions) {
+	t.Helper()
+	if o.Machine == nil || o.Operation == nil || o.Runs < 0 {
+		t.Errorf("sim.CheckOptions needs a Machine and an Operation, and Runs must not be negative")
+		return
+	}
+	clock := isolate.NewClock(t)
+	m := o.Machine()
 	if from, inherits := embedding.InheritsStateless(m); inherits {
 		t.Errorf("%T inherits the marker of machine.Stateless from %s, so replicas may execute an operation twice.\n"+
 			"If it has no effect outside its rows, declare KeepsAllStateInRows on it. Otherwise embed an interface without that method, such as machine.Machine.", m, from)
 		return
 	}
-	for seed := uint64(1); seed <= checkRuns; seed++ {
-		for _, version := range protocolsOf(seed) {
-			r := Run(seed, Options{Protocol: version, Tier: "model", Messages: checkMessages, service: &service{newMachine, operation}})
-			if r.Violation != "" {
-				t.Errorf("run %d, under protocol %d, broke %s\nIs the service deterministic? Results and writes may follow from the rows and the call alone.", seed, r.Protocol, r.Violation)
+	var subject *contract.Subject
+	if fault := contract.Catch(func() { subject = o.subject(clock) }); fault != nil {
+		t.Errorf("sim.Check %v", fault)
+		return
+	}
+	for run := range cmp.Or(o.Runs, checkRuns) {
+		seed := cmp.Or(o.Seed, 1) + uint64(run)
+		versions := protocolsOf(seed)
+		if firstVersion(subject) > 1 { // older protocols have only machine version 1
+			versions = []int{protocol.Newest}
+		}
+		for _, version := range versions {
+			if failure := checkRun(seed, version, newService(subject, o.Operation)); failure != "" {
+				t.Errorf("sim.Check %s\nThis run, under protocol %[3]d, has the seed %[2]d. To repeat it alone, set Seed: %[2]d, Runs: 1 in sim.CheckOptions.", failure, seed, version)
 				return
 			}
 		}
 	}
+}
+
+func (o CheckOptions) subject(clock *isolate.Clock) *contract.Subject {
+	s := &contract.Subject{Current: contract.NewRelease(o.Machine), Invariant: o.Invariant, Freeze: clock.Freeze,
+		Stack: func() string { return isolate.PanicStack(contract.Package) }}
+	if o.Previous != nil {
+		s.Previous = contract.NewRelease(o.Previous)
+		s.Current.MustFollow(s.Previous)
+	}
+	return s
+}
+
+// checkRun makes one run, and describes what it has found.
+func checkRun(seed uint64, version int, s *service) (failure string) {
+	fault := contract.Catch(func() {
+		w := newWorld(seed, Options{Protocol: version, Tier: "model", Messages: checkMessages, service: s})
+		if r := w.run(); r.Violation != "" {
+			failure = fmt.Sprintf("found that the group broke %s\nIs the machine deterministic? Results and writes may follow from the rows and the call alone.", r.Violation)
+			return
+		}
+		s.goOn(w)
+		s.reference.Finish(seed%4 >= 2)
+	})
+	if fault != nil {
+		return fault.Error()
+	}
+	return failure
 }
 
 // protocolsOf gives odd seeds the newest version, and each older version every third even seed.
@@ -67,41 +161,4 @@ func protocolsOf(seed uint64) (versions []int) {
 		versions = append(versions, version)
 	}
 	return versions
-}
-
-// service is what Check replicates.
-type service struct {
-	make func() machine.Machine
-	draw func(*Chooser) []byte
-}
-
-// operation draws one. A number before it tells it from others like it.
-func (s *service) operation(token int, c *Chooser) []byte {
-	return append(binary.BigEndian.AppendUint64(nil, uint64(token)), s.draw(c)...)
-}
-
-// numbered is a service whose operations have their numbers before them.
-type numbered struct{ machine.Machine }
-
-// Execute implements machine.Machine.
-func (m numbered) Execute(rows machine.Rows, call machine.Call) []byte {
-	call.Op = call.Op[8:]
-	return m.Machine.Execute(rows, call)
-}
-
-// machine makes what a replica runs.
-func (w *World) machine() machine.Machine {
-	if w.o.service == nil {
-		return kv.Machine{}
-	}
-	return numbered{w.o.service.make()}
-}
-
-// name is how a violation calls an operation.
-func (k *checker) name(token int) string {
-	text := "operation " + strconv.Itoa(token)
-	if o := &k.history[token]; o.kind == opOwn {
-		text += fmt.Sprintf(" (%q)", o.op[8:])
-	}
-	return text
 }

@@ -44,7 +44,7 @@ func (f *failures) Errorf(format string, args ...any) { *f = append(*f, fmt.Spri
 func TestCheck(t *testing.T) {
 	testenv.FullTier(t)
 	letter := func(c *Chooser) []byte { return []byte{byte('a' + c.Choose(3))} }
-	for wrong, want := range map[string]string{"": "", "memory in the result": "has two results", "memory in the rows": "I4"} {
+	for wrong, want := range map[string]string{"": "", "memory in the result": "has two results", "memory in the rows": `The first row that differs is "calls"`} {
 		var f failures
 		Check(&f, func() machine.Machine { return &journal{wrong: wrong} }, letter)
 		if want == "" && len(f) > 0 || want != "" && (len(f) != 1 || !strings.Contains(f[0], want)) {

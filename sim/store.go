@@ -29,6 +29,9 @@ func (s store) Wrote(op engine.Op, key, value []byte, existed bool) {
 	if op == engine.Add && existed {
 		s.n.w.violate(s.n, "D4", "a row that was said to be new exists")
 	}
+	if s.n.w.o.service != nil { // Check compares the writes of each call, and lets two releases order them differently
+		return
+	}
 	s.n.digest.Write(key)
 	if op == engine.Delete {
 		s.n.digest.Write(isGone)

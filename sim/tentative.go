@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/sim/internal/contract"
 	"github.com/tagma-db/tagma/sim/internal/lonecert"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -39,9 +40,8 @@ func isScratch(rows machine.Rows) bool {
 
 // stateless reports whether the replicas may execute tentatively.
 func (n *node) stateless() bool {
-	own, custom := n.machine.(numbered)
-	_, declared := own.Machine.(machine.Stateless)
-	return !custom || declared
+	own, custom := n.machine.(*contract.Replica)
+	return !custom || own.Stateless()
 }
 
 // compute notes a tentative execution.

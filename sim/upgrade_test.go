@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/isolate"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
@@ -52,10 +53,10 @@ func TestUpgradeUnderFaults(t *testing.T) {
 	crossed := 0
 	for seed := uint64(1); seed <= runs; seed++ {
 		m := versionWriter{map[int]bool{}}
-		w := newWorld(seed, Options{Protocol: 1, Tier: "model", Messages: 4000, service: &service{
-			func() machine.Machine { return m },
-			func(c *Chooser) []byte { return []byte{byte(c.Choose(8))} },
-		}})
+		w := newWorld(seed, Options{Protocol: 1, Tier: "model", Messages: 4000, service: newService(
+			CheckOptions{Machine: func() machine.Machine { return m }}.subject(isolate.NewClock(t)),
+			func(c *Chooser, _ Exchange) []byte { return []byte{byte(c.Choose(8))} },
+		)})
 		w.call(micros(seed)*10*millisecond, func() { submitEnable(w) })
 		if r := w.run(); r.Violation != "" {
 			t.Fatalf("seed %d: %s", seed, r.Violation)

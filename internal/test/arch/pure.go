@@ -21,7 +21,8 @@ func CheckPure(t *Tree) []string {
 			dir, own := ownDir(importPath)
 			crashableDisk := room == "sim" && dir == "storage"
 			checksMachineType := f.Path == "sim/service.go" && dir == "internal/base/embedding" // before any run
-			if own && !t.pure(dir) && !crashableDisk && !checksMachineType {
+			examinesMachine := f.Path == "sim/service.go" && dir == "internal/base/isolate"     // after a run, or to end it
+			if own && !t.pure(dir) && !crashableDisk && !checksMachineType && !examinesMachine {
 				bad = append(bad, t.complain(spec.Pos(), "%s is pure and may not import %q; see the list in .golangci.yml", room, importPath))
 			}
 		}
