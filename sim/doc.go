@@ -4,8 +4,11 @@
 //
 // It is one of the seven packages for users: client, kv, node, gateway, machine, sim and recovercli.
 //
-// Call [Check] from a test to verify that the replicas of your own state machine
-// never diverge. Call [Run] to simulate the key-value store from a seed, as the
+// Call [Check] from a test to verify that your own state machine is deterministic and
+// keeps the contracts of package machine. [CheckWith] also takes an invariant, and tests
+// an upgrade from the machine's previous release.
+//
+// Call [Run] to simulate the key-value store from a seed, as the
 // command tagma sim does; [Options] restricts the cluster size and the faults, and
 // selects the protocol version, which is the newest by default.
 //

@@ -2,6 +2,7 @@ package sim_test
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/sim"
@@ -47,4 +48,56 @@ func ExampleCheck() {
 		func(*sim.Chooser) []byte { return []byte("increment") })
 	fmt.Println("replicas diverged:", t.failed)
 	// Output: replicas diverged: true
+}
+
+// stock sells tickets. Its second release adds a rule, but applies it under version 1 too.
+type stock struct{ release int }
+
+func (s stock) MachineVersions() (oldest, newest int) { return 1, s.release }
+
+func (s stock) Execute(rows machine.Rows, call machine.Call) []byte {
+	sold, _ := rows.Get([]byte("sold"))
+	limit := 3
+	if s.release >= 2 { // should be: call.MachineVersion >= 2
+		limit = 5
+	}
+	if string(call.Op) != "buy" || len(sold) >= limit {
+		return []byte("refused")
+	}
+	rows.Set([]byte("sold"), fmt.Appendf(nil, "%sx", sold))
+	return []byte("sold")
+}
+
+// printingT stands in for a *testing.T, and prints the first lines of a failure.
+type printingT struct{}
+
+func (printingT) Helper() {}
+func (printingT) Errorf(format string, args ...any) {
+	fmt.Println(strings.Join(strings.Split(fmt.Sprintf(format, args...), "\n")[:5], "\n"))
+}
+
+// CheckWith finds a change that would stop a rolling upgrade.
+func ExampleCheckWith() {
+	sim.CheckWith(printingT{}, sim.CheckOptions{
+		Machine:  func() machine.Machine { return stock{release: 2} },
+		Previous: func() machine.Machine { return stock{release: 1} },
+		Operation: func(c *sim.Chooser, last sim.Exchange) []byte {
+			if string(last.Result) == "sold" && c.Chance(1, 2) {
+				return []byte("not an operation")
+			}
+			return []byte("buy")
+		},
+		Invariant: func(rows machine.Rows) error {
+			if sold, _ := rows.Get([]byte("sold")); len(sold) > 5 {
+				return fmt.Errorf("%d tickets are sold", len(sold))
+			}
+			return nil
+		},
+	})
+	// Output:
+	// sim.Check found a change that no version gates
+	// Execute("buy") differs between the releases under machine version 1, which both of them run.
+	// The first row that differs is "sold":
+	//     previous release: not written
+	//     new release: "xxxx"
 }

@@ -283,9 +283,6 @@ func mustName(t *testing.T, o sim.CheckOptions, kind, evidence string) {
 		if len(found) != 1 || !strings.HasPrefix(found[0], "sim.Check found "+kind+"\n") || !strings.Contains(found[0], evidence) {
 			t.Fatalf("Seed %d: want one failure of the kind %q with %q, got:\n%s", o.Seed, kind, evidence, strings.Join(found, "\n"))
 		}
-		if o.Runs == 0 {
-			t.Log(found[0])
-		}
 		seed, err := strconv.ParseUint(seedOfFailure.FindStringSubmatch(found[0])[1], 10, 64)
 		if err != nil {
 			t.Fatal(err)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/sim/internal/contract"
@@ -16,9 +15,10 @@ const loneOperations = 100
 
 // service is a user's machine in one run of Check: its clients' operations, and its upgrade.
 type service struct {
-	reference *contract.Reference
-	draw      func(*Chooser, Exchange) []byte
-	last      map[int]Exchange // by client
+	reference    *contract.Reference
+	draw         func(*Chooser, Exchange) []byte
+	last         map[int]Exchange // by client
+	first, final int              // machine versions
 
 	c        *Chooser // nil until the first operation
 	skips    bool     // the machine's clock skips ahead in this run
@@ -27,16 +27,9 @@ type service struct {
 	nextStep int      // the operation with which the upgrade goes on
 }
 
-func newService(s *contract.Subject, draw func(*Chooser, Exchange) []byte) *service {
-	return &service{reference: contract.NewReference(s), draw: draw, last: map[int]Exchange{}, version: firstVersion(s)}
-}
-
-// firstVersion returns the oldest machine version that all releases have.
-func firstVersion(s *contract.Subject) int {
-	if s.Previous != nil {
-		return max(s.Previous.Oldest, s.Current.Oldest)
-	}
-	return s.Current.Oldest
+// newService returns one whose run goes from the machine version first to final.
+func newService(s *contract.Subject, draw func(*Chooser, Exchange) []byte, first, final int) *service {
+	return &service{reference: contract.NewReference(s), draw: draw, last: map[int]Exchange{}, first: first, final: final, version: first}
 }
 
 // operation draws the next one of a client of the group.
@@ -82,12 +75,12 @@ func (s *service) goOn(w *World) {
 // upgrade restarts one more node with the current release or, once all have it, enables a later machine
 // version. It returns the number of operations until its next step.
 func (s *service) upgrade(w *World) (pause int) {
-	switch newest := s.reference.Current.Newest; {
+	switch {
 	case s.reference.Previous != nil && s.upgraded < len(w.nodes) && w.phase < over:
 		w.call(0, func() { s.restartNext(w) })
 		return s.c.Between(1, 3)
-	case s.version < newest && w.plan.protocol >= protocol.V6:
-		s.version = s.c.Between(s.version+1, newest)
+	case s.version < s.final:
+		s.version = s.c.Between(s.version+1, s.final)
 	}
 	return s.c.Between(4, 24)
 }
@@ -111,7 +104,7 @@ func (n *node) newMachine() machine.Machine {
 	if s.reference.Previous != nil && n.slot >= s.upgraded {
 		release = s.reference.Previous
 	}
-	return s.reference.NewReplica(release, firstVersion(s.reference.Subject), n.correct())
+	return s.reference.NewReplica(release, s.first, n.correct())
 }
 
 // name is how a violation calls an operation.

@@ -110,12 +110,9 @@ func CheckWith(t Test, o CheckOptions) {
 	}
 	for run := range cmp.Or(o.Runs, checkRuns) {
 		seed := cmp.Or(o.Seed, 1) + uint64(run)
-		versions := protocolsOf(seed)
-		if firstVersion(subject) > 1 { // older protocols have only machine version 1
-			versions = []int{protocol.Newest}
-		}
-		for _, version := range versions {
-			if failure := checkRun(seed, version, newService(subject, o.Operation)); failure != "" {
+		protocols, first, last := versionsOf(seed, subject)
+		for _, version := range protocols {
+			if failure := checkRun(seed, version, newService(subject, o.Operation, first, last)); failure != "" {
 				t.Errorf("sim.Check %s\nThis run, under protocol %[3]d, has the seed %[2]d. To repeat it alone, set Seed: %[2]d, Runs: 1 in sim.CheckOptions.", failure, seed, version)
 				return
 			}
@@ -148,6 +145,22 @@ func checkRun(seed uint64, version int, s *service) (failure string) {
 		return fault.Error()
 	}
 	return failure
+}
+
+// versionsOf returns the protocol versions of a seed's runs, and the machine versions that they begin
+// and end with. Older protocols have only machine version 1, so a machine with more gets them less often.
+func versionsOf(seed uint64, s *contract.Subject) (protocols []int, first, last int) {
+	first, last = s.Current.Oldest, s.Current.Newest
+	if s.Previous != nil {
+		first = max(first, s.Previous.Oldest)
+	}
+	switch {
+	case last == 1 || first == 1 && seed%4 == 0:
+		return protocolsOf(seed), 1, 1
+	case s.Previous == nil && seed%4 == 3: // as in a new cluster
+		first = last
+	}
+	return []int{protocol.Newest}, first, last
 }
 
 // protocolsOf gives odd seeds the newest version, and each older version every third even seed.

@@ -55,7 +55,7 @@ func TestUpgradeUnderFaults(t *testing.T) {
 		m := versionWriter{map[int]bool{}}
 		w := newWorld(seed, Options{Protocol: 1, Tier: "model", Messages: 4000, service: newService(
 			CheckOptions{Machine: func() machine.Machine { return m }}.subject(isolate.NewClock(t)),
-			func(c *Chooser, _ Exchange) []byte { return []byte{byte(c.Choose(8))} },
+			func(c *Chooser, _ Exchange) []byte { return []byte{byte(c.Choose(8))} }, 1, 1,
 		)})
 		w.call(micros(seed)*10*millisecond, func() { submitEnable(w) })
 		if r := w.run(); r.Violation != "" {

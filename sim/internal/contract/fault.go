@@ -17,7 +17,8 @@ var (
 	chance    = kind{"state outside the rows, or randomness", "Look for a variable that all instances of the machine share, and for random numbers."}
 	memory    = kind{"state outside the rows", "A replica loses such state when it restarts or catches up. Keep it in the rows."}
 	ungated   = kind{"a change that no version gates",
-		"Keep the old behaviour, and use the new one only from a new Call.MachineVersion on; see machine.Versioned."}
+		"Keep the old behaviour, and use the new one only from a new Call.MachineVersion on; see machine.Versioned.\n" +
+			"Grows and IsLogin get no version, so every release must give the same answer for the same bytes."}
 	staleSlice = kind{"a slice of the rows used too late",
 		"Copy it. A slice from Get or First is valid until the next write, and one from a scan until yield returns."}
 	aliasing       = kind{"a result that aliases its input", "Return a copy."}

@@ -71,16 +71,14 @@ func (o outcome) equal(other outcome) bool {
 }
 
 // compatible is the comparison between two releases, which may write the same rows in any order.
-// The newer may add methods, and may classify operations that the older does not know.
+// The newer may add methods, and may change those that decide no replicated result.
 func (s *step) compatible(a, b outcome) bool {
 	switch {
 	case a.fault != nil || b.fault != nil:
 		return false
 	case !a.present || !b.present:
 		return true
-	case s.method == grows || s.method == tells || s.method == isLogin || s.method == mayProve || s.method == mayFollow:
-		return true
-	case s.method == read && a.ok != b.ok:
+	case s.method == tells || s.method == mayProve || s.method == mayFollow:
 		return true
 	}
 	return a.answer.equal(b.answer) && slices.EqualFunc(a.lastWrites(), b.lastWrites(), write.equal)
