@@ -31,7 +31,7 @@ var scenarios = map[string][]string{
 	},
 	"operating": {
 		"docs/operating/deploy.md", "docs/operating/troubleshoot.md", "docs/operating/upgrade.md",
-		"docs/operating/gateway.md", "docs/operating/access.md",
+		"docs/operating/gateway.md", "docs/operating/access.md", "docs/operating/users.md", "docs/operating/many-clients.md",
 		"docs/operating/replace-and-rotate.md", "docs/operating/backup.md", "docs/operating/restore.md",
 	},
 	"governance": {"docs/operating/governance.md"},
