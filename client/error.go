@@ -75,6 +75,9 @@ func refusedBy(code kv.Code) *Error {
 // outcome is [Unknown] only for a write that was sent before the client found out.
 var ErrDenied = conn.ErrDenied
 
+// ErrClosed is the Error of an operation that was not sent, because the client is closed.
+var ErrClosed error = conn.ErrClosed
+
 // ErrTrustExpired is within the Error of a client that has not confirmed the cluster's
 // membership within Options.TrustAge.
 var ErrTrustExpired = conn.ErrTrustExpired
