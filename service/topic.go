@@ -1,0 +1,74 @@
+package service
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"iter"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/machine"
+)
+
+// Topic is a stream of events that handlers emit and clients follow.
+type Topic[T any] struct{ values valueCodec[T] }
+
+// Event is one value of a [Topic].
+type Event[T any] struct {
+	// Position orders the events of all topics in a keyspace. Positions rise, and leave numbers out.
+	Position uint64 `json:"position"`
+	Value    T      `json:"value"`
+}
+
+// NewTopic declares a topic. Its name is part of the stored events, so it must never change.
+func NewTopic[T any](name string) Topic[T] { return Topic[T]{newValueCodec[T](name)} }
+
+// Allow says who may follow the topic, including its past events. By default nobody may. The rule must
+// be cheap. It is asked again when the state that it has read changes.
+func (t Topic[T]) Allow(s *Service, rule func(v View) bool) {
+	name := t.values.name
+	s.topics.register(s, name, &topicRule{accessRule{handler{name: name}, rule}, func(value []byte) (json.RawMessage, error) {
+		decoded, err := t.values.Decode(value)
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(decoded)
+	}})
+}
+
+type topicRule struct {
+	accessRule
+	toJSON func(value []byte) (json.RawMessage, error)
+}
+
+// Emit adds an event, which followers see if the handler succeeds. See also [Service.KeepEvents].
+func (t Topic[T]) Emit(tx *Tx, value T) {
+	tx.takePosition(event{t.values.name, t.values.encode(tx.state(), value, machine.MaxEventBytes)})
+}
+
+// Follow yields the topic's events in c's keyspace, from a position on, and then waits for more. No event
+// is false, missing, repeated or out of order, even while f replicas lie. Pass 1 for all events ever emitted,
+// 0 for only those from now on, and an event's Position+1 to resume after it.
+//
+// An error ends the sequence. It is [client.ErrFollowRefused] if [Topic.Allow] does not admit the client,
+// and a [*client.EventsLostError] if the events have expired or a restore has replaced them. Then read
+// the state again with [Query.CallWithPosition], and follow from there.
+func (t Topic[T]) Follow(ctx context.Context, c *client.Client, from uint64) iter.Seq2[Event[T], error] {
+	return follow(ctx, c, t.values.name, from, t.values.Decode)
+}
+
+func follow[T any](ctx context.Context, c *client.Client, topic string, from uint64, decode func([]byte) (T, error)) iter.Seq2[Event[T], error] {
+	return func(yield func(Event[T], error) bool) {
+		for e, err := range c.Events(ctx, client.EventOptions{Topics: []string{topic}, From: from}) {
+			var value T
+			if err == nil {
+				if value, err = decode(e.Value); err != nil {
+					err = fmt.Errorf("event %d of topic %q is not of the declared type: %w", e.Position, topic, err)
+				}
+			}
+			if !yield(Event[T]{e.Position, value}, err) || err != nil {
+				return
+			}
+		}
+	}
+}
