@@ -16,9 +16,9 @@
 // Probes, surveys, evidence, versions and the functions for genesis and key files serve
 // tools that operate a cluster.
 //
-// Five more packages are for users: node embeds a server, gateway serves etcd's API,
-// machine defines a state machine of your own, sim tests it, and recovercli recovers it.
-// The module's other packages are building blocks.
+// A few more packages are for users: node embeds a server, and gateway serves etcd's API.
+// With service and the packages below it, or with machine and recovercli, you write a
+// replicated service of your own, and sim tests it. The other packages are building blocks.
 //
 // # Connecting
 //

@@ -1,7 +1,7 @@
 // Package gateway speaks etcd's v3 API for a Tagma cluster, so that etcd's clients run
 // unchanged: gRPC and JSON on one port.
 //
-// It is one of the seven packages for users: client, kv, node, gateway, machine, sim and recovercli.
+// It is one of the packages for users, which ARCHITECTURE.md lists.
 // Import it to serve that API from your own program.
 //
 // It is not trusted by the cluster, which knows it as one client, and not to be trusted by

@@ -2,7 +2,7 @@
 // have versions, every writing operation makes one revision, reads may name a
 // revision, transactions compare and then act, and compaction forgets history.
 //
-// It is one of the seven packages for users: client, kv, node, gateway, machine, sim and recovercli.
+// It is one of the packages for users, which ARCHITECTURE.md lists.
 // Applications need the arguments and replies of package client's calls: [Put], [Range],
 // [DeleteRange], [Txn], [KV] and [Code]. [Key] and [Prefix] name the keys of an operation,
 // and [Absent], [ModIs] and [ValueIs] make the conditions of a transaction.

@@ -1,7 +1,8 @@
 // Package machine defines the interface of a replicated state machine. Implement
-// [Machine] to replicate your own service with Tagma.
+// [Machine] to replicate your own service with Tagma, or use package service, which
+// does that for handlers with Go types.
 //
-// It is one of the seven packages for users: client, kv, node, gateway, machine, sim and recovercli.
+// It is one of the packages for users, which ARCHITECTURE.md lists.
 //
 // Every replica calls Execute with the same operations in the same order. A [Call]
 // carries the operation, the client's authenticated public key and an agreed
@@ -30,6 +31,6 @@
 // # Testing and running
 //
 // Test a machine under faults with [github.com/tagma-db/tagma/sim.Check], and run it
-// with [github.com/tagma-db/tagma/node]. See docs/guides/own-state-machine.md for a
+// with [github.com/tagma-db/tagma/node]. See docs/guides/machine-interface.md for a
 // guide, and examples/counter and examples/ledger for complete programs.
 package machine

@@ -2,7 +2,7 @@
 // store or to replicate a [machine.Machine] of your own; `tagma start` is built on it.
 // Applications talk to the nodes through package client.
 //
-// It is one of the seven packages for users: client, kv, node, gateway, machine, sim and recovercli.
+// It is one of the packages for users, which ARCHITECTURE.md lists.
 //
 // # Running a cluster
 //

@@ -2,7 +2,7 @@
 // the nodes of one group in one goroutine, in virtual time, while injecting crashes,
 // power failures, network partitions, Byzantine replicas and a hostile client.
 //
-// It is one of the seven packages for users: client, kv, node, gateway, machine, sim and recovercli.
+// It is one of the packages for users, which ARCHITECTURE.md lists.
 //
 // Call [Check] from a test to verify that your own state machine is deterministic and
 // keeps the contracts of package machine. [CheckWith] also takes an invariant, and tests

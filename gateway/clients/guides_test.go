@@ -41,7 +41,8 @@ var scenarios = map[string][]string{
 	},
 	"recovery": {"docs/operating/deploy.md", "docs/operating/disaster-recovery.md"},
 	"client":   {"docs/guides/go-client.md"},
-	"library":  {"docs/guides/own-state-machine.md"},
+	"library":  {"docs/guides/machine-interface.md"},
+	"service":  {"docs/guides/own-state-machine.md"},
 }
 
 // prelude stops the script at the first failure and its servers at the end, offers every

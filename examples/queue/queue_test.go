@@ -1,0 +1,158 @@
+package queue
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/allocs"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/service"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// consistent requires that each job either waits, once, or is claimed under a token of its own.
+func consistent(rows machine.Rows) error {
+	v := service.ViewOf(rows)
+	var unclaimed []JobID
+	tokens := map[uint64]bool{}
+	for id, j := range jobs.All(v) {
+		if j.Token == 0 {
+			unclaimed = append(unclaimed, id)
+		} else {
+			tokens[j.Token] = true
+		}
+	}
+	if inLine := slices.Sorted(waiting.All(v)); !slices.Equal(inLine, unclaimed) {
+		return fmt.Errorf("the jobs %v are not claimed, but %v wait", unclaimed, inLine)
+	}
+	if n := claimed.Get(v); n != int64(len(tokens)) {
+		return fmt.Errorf("%d jobs count as claimed, under %d tokens", n, len(tokens))
+	}
+	return nil
+}
+
+func TestClaimsTimeOut(t *testing.T) {
+	for version, want := range map[int]Counts{1: {Waiting: 1}, 2: {Failed: 1}} {
+		s, rows := New(), versioned{storage.NewMemRows(), version}
+		execute := func(worker byte, op []byte) []byte {
+			return s.Execute(rows, machine.Call{Op: op, Principal: [32]byte{worker}, MachineVersion: version})
+		}
+		execute(1, Put.Encode(PutRequest{Payload: "a", MaxAttempts: 2 * (version - 1)}))
+		first, _ := Claim.Decode(execute(1, Claim.Encode(ClaimRequest{Seconds: 1})))
+		s.Expire(rows, 999)
+		if _, err := Claim.Decode(execute(2, Claim.Encode(ClaimRequest{Seconds: 1}))); err != ErrEmpty {
+			t.Errorf("version %d: a second claim: %v", version, err)
+		}
+		s.Expire(rows, 1000)
+		second, _ := Claim.Decode(execute(2, Claim.Encode(ClaimRequest{Seconds: 2})))
+		if second.ID != first.ID || second.Payload != "a" || second.Token <= first.Token {
+			t.Errorf("version %d: %+v follows %+v", version, second, first)
+		}
+		for worker, token := range map[byte]uint64{1: second.Token, 2: first.Token} {
+			if _, err := Finish.Decode(execute(worker, Finish.Encode(Ticket{first.ID, token}))); err != ErrNotHeld {
+				t.Errorf("version %d: worker %d finishes with token %d: %v", version, worker, token, err)
+			}
+		}
+		s.Expire(rows, 2000)
+		if got, err := Stats.Decode(execute(1, Stats.Encode(struct{}{}))); got != want || err != nil {
+			t.Errorf("version %d: %+v, %v", version, got, err)
+		}
+	}
+}
+
+// versioned tells timers the version in force.
+type versioned struct {
+	machine.Rows
+	version int
+}
+
+func (r versioned) MachineVersion() int { return r.version }
+
+func contents(rows machine.Rows) map[string]string {
+	all := map[string]string{}
+	rows.Scan(nil, nil, func(key, value []byte) bool { all[string(key)] = string(value); return true })
+	return all
+}
+
+// These are parts of an operation; see docs/adr/0028-service-formats.md.
+const (
+	callOnce, shrinking, settle = "\x03", "\x04", "\x05"
+
+	operationID = "\x00\x01" + "owner 01" + "number 1" + "\x00\x00\x00\x00\x00\x00\x10\x00"
+)
+
+// Two arbitrary operations meet a queue with a claimed and a waiting job.
+func FuzzOperations(f *testing.F) {
+	setup := [][]byte{Put.Encode(PutRequest{Payload: "a"}), Put.Encode(PutRequest{Payload: "b"}), Claim.Encode(ClaimRequest{Seconds: 9})}
+	for _, op := range append(slices.Clone(setup), Put.Encode(PutRequest{MaxAttempts: 1}), Claim.Encode(ClaimRequest{}),
+		Finish.Encode(Ticket{1, 5}), Release.Encode(Ticket{1, 5}), Finish.Encode(Ticket{3, 0}), Stats.Encode(struct{}{})) {
+		f.Add(op, op)
+		f.Add([]byte(settle+operationID), []byte(callOnce+operationID+string(op[1:])))
+		f.Add([]byte(shrinking+operationID+string(op[1:])), op[:len(op)-1])
+	}
+	releases := []*service.Service{FirstRelease(), New()}
+	f.Fuzz(func(t *testing.T, a, b []byte) {
+		allocs.Decoder(t, allocs.Default, b, func(op []byte) { releases[1].Execute(storage.NewMemRows(), machine.Call{Op: op}) })
+		run := func(s *service.Service, version int) (answers []byte, end map[string]string) {
+			rows := versioned{storage.NewMemRows(), version}
+			for _, op := range append(slices.Clone(setup), a, b) {
+				before := contents(rows)
+				answer := s.Execute(rows, machine.Call{Op: op, MachineVersion: version})
+				if err := errors.Join(checkAnswer(op, answer, before, contents(rows)), consistent(rows)); err != nil {
+					t.Fatalf("version %d, operation %q: %v", version, op, err)
+				}
+				answers = append(answers, answer...)
+			}
+			s.Expire(rows, 3600_000)
+			if n := claimed.Get(service.ViewOf(rows)); n != 0 {
+				t.Fatalf("version %d: %d claims have not timed out", version, n)
+			}
+			return answers, contents(rows)
+		}
+		oldAnswers, oldRows := run(releases[0], 1)
+		if answers, rows := run(releases[1], 1); !bytes.Equal(answers, oldAnswers) || !maps.Equal(rows, oldRows) {
+			t.Fatal("the releases differ at version 1")
+		}
+		run(releases[1], 2)
+	})
+}
+
+// checkAnswer requires that no handler has failed, and that a refused call has changed no row at all.
+// The operation that settles an earlier call runs no handler, and may change only the records of calls.
+func checkAnswer(op, answer []byte, before, after map[string]string) error {
+	if _, err := Stats.Decode(answer); errors.Is(err, service.ErrFailed) {
+		return err
+	}
+	if bytes.HasPrefix(op, []byte(settle)) {
+		isRecord := func(key, _ string) bool { return key[0] == 'l' || key[0] == 's' }
+		maps.DeleteFunc(before, isRecord)
+		maps.DeleteFunc(after, isRecord)
+	} else if answer[0] == 0 {
+		return nil
+	}
+	if !maps.Equal(before, after) {
+		return fmt.Errorf("the answer is %q, but the rows have changed", answer)
+	}
+	return nil
+}
+
+func TestGuideQuotesTheExample(t *testing.T) {
+	guide, guideErr := os.ReadFile("../../docs/guides/own-state-machine.md")
+	source, err := os.ReadFile("queue.go")
+	blocks := regexp.MustCompile("(?ms)^```go from=examples/queue/queue.go\n(.*?)^```$").FindAllSubmatch(guide, -1)
+	if err = errors.Join(guideErr, err); err != nil || len(blocks) == 0 {
+		t.Fatalf("%d excerpts, %v", len(blocks), err)
+	}
+	for _, block := range blocks {
+		if !strings.Contains(string(source), string(block[1])) {
+			t.Errorf("queue.go lacks\n%s", block[1])
+		}
+	}
+}
