@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -65,7 +66,8 @@ func (f *proofFetcher) fetch(ctx context.Context, a *proofAnswer) error {
 		cfg = f.keyspace.CatchUp(ctx, from, cfg)
 	}
 	var err error
-	if a.read, err = p.Verify(cfg, auth.Ed25519{}, f.machine, f.query); err != nil && !errors.Is(err, proof.ErrEpoch) {
+	a.read, err = p.Verify(cfg, auth.Ed25519{}, f.machine, f.query)
+	if outdated := errors.Is(err, proof.ErrEpoch) || errors.Is(err, protocol.ErrOtherVersion); err != nil && !outdated { // those prove no lie
 		return fmt.Errorf("%w: %v", errInvalidProof, err)
 	}
 	if err == nil && f.query.Receipt && f.known != (signers{true, cfg.Group, p.Certificate.Epoch}) {

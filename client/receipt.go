@@ -211,6 +211,7 @@ func replayReceipt(trusted *proof.Trust, e *proof.Receipt, m machine.Reader, sha
 	if !e.Paged {
 		read, err := next(e.Query.Op)
 		r.Call, r.Result = e.Query.Call(0), read.Result
+		r.Call.MachineVersion = read.MachineVersion
 		return r, err
 	}
 	decoded, err := kv.DecodeOp(e.Query.Op)

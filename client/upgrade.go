@@ -55,6 +55,21 @@ func (ControlPlane) CheckUpgrade(nodes map[int]MemberVersion, version int) (prot
 	return agreed, nil
 }
 
+// CheckMachineUpgrade is CheckUpgrade for a version of the machine, in a cluster that runs a protocol version.
+func (p ControlPlane) CheckMachineUpgrade(nodes map[int]MemberVersion, protocolVersion, version int) (protocol.Upgrade, error) {
+	u, err := p.CheckUpgrade(nodes, protocolVersion)
+	if err != nil {
+		return u, err
+	}
+	for _, id := range slices.Sorted(maps.Keys(nodes)) {
+		if has := (protocol.MachineRange{Oldest: nodes[id].OldestMachine, Newest: nodes[id].NewestMachine}); !has.Has(version) {
+			return protocol.Upgrade{}, Refuse(fmt.Sprintf("check the number, or restart the node with a program that has version %d", version), "node %d supports only machine %s", id, has)
+		}
+	}
+	u.Machine = version
+	return u, nil
+}
+
 // Upgrade enables a protocol version, and returns once it is in force in group 0. That
 // needs every node with a seat to support it, and a threshold of one operator. Afterwards
 // older builds refuse the nodes' data directories; this may also be so after an error.
@@ -183,7 +198,7 @@ func (p ControlPlane) collectConsents(ctx context.Context, upgrade protocol.Upgr
 			return consents, nil
 		}
 		if refused == nil || ctx.Err() == nil {
-			refused = answers.errNoConsent(missing, c.NodeIDs(), upgrade.Version)
+			refused = answers.errNoConsent(missing, c.NodeIDs(), upgrade)
 		}
 		if len(consents) == 0 || !c.conn.Router.Pause(ctx, pause) {
 			return nil, refused
@@ -204,13 +219,13 @@ func (v Versions) effectOfOrder() outcome.Effect {
 }
 
 // errNoConsent names the first of the seats that gave no consent.
-func (v Versions) errNoConsent(missing, ids []int, version int) error {
+func (v Versions) errNoConsent(missing, ids []int, upgrade protocol.Upgrade) error {
 	next := "remove the cause, or replace the node, and run the upgrade again"
 	if len(missing) == len(v) { // then the order is at fault
 		next = "remove the cause, and run the upgrade again"
 	}
-	return Refuse(next, "node %d did not consent to protocol version %d: %s",
-		v.nodeIDs(ids)[missing[0]], version, cmp.Or(v[missing[0]].refusal, "it sent no valid signature"))
+	return Refuse(next, "node %d did not consent to %s: %s",
+		v.nodeIDs(ids)[missing[0]], upgrade.Subject(), cmp.Or(v[missing[0]].refusal, "it sent no valid signature"))
 }
 
 // nodeIDs returns ids, the nodes by seat, if all are known. Otherwise seats stand in for

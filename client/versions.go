@@ -25,6 +25,10 @@ type MemberVersion struct {
 	// from 1. Builds that support only version 1 report none.
 	Fingerprints []wire.Digest
 
+	// ActiveMachine is like Active for the version of the machine's logic, and its program supports
+	// OldestMachine to NewestMachine. See machine.Versioned.
+	ActiveMachine, OldestMachine, NewestMachine int
+
 	consent     []byte
 	refusal     string
 	lastCommand wire.Digest
@@ -35,10 +39,17 @@ type Versions []MemberVersion
 
 // Active returns the highest version that f+1 members have reached, so at least
 // one correct one. It is 0 if fewer answered.
-func (v Versions) Active() int {
+func (v Versions) Active() int { return v.reached(func(m MemberVersion) int { return m.Active }) }
+
+// ActiveMachine is Active for the version of the machine's logic.
+func (v Versions) ActiveMachine() int {
+	return v.reached(func(m MemberVersion) int { return m.ActiveMachine })
+}
+
+func (v Versions) reached(version func(MemberVersion) int) int {
 	active := make([]int, len(v))
 	for id, m := range v {
-		active[id] = m.Active
+		active[id] = version(m)
 	}
 	slices.Sort(active)
 	return active[len(v)-quorum.Size(len(v)).Weak()]
@@ -88,12 +99,13 @@ func versionsOf(answers []conn.Answer) Versions {
 
 func memberVersion(a *pbft.ReadAnswer) MemberVersion {
 	if len(a.Items) == 0 || a.Items[0].Kind != pbft.ReadRows { // its build predates the query
-		return MemberVersion{Supported: protocol.Oldest, Active: protocol.Oldest}
+		return MemberVersion{Supported: protocol.Oldest, Active: protocol.Oldest, ActiveMachine: 1, OldestMachine: 1, NewestMachine: 1}
 	}
 	s, err := protocol.DecodeStatus(a.Items[0].Result)
 	if err != nil || a.Items[0].Digest != pbft.ResultDigest(a.Items[0].Result) {
 		return MemberVersion{}
 	}
 	return MemberVersion{Supported: len(s.Fingerprints), Active: s.Active, Build: s.Build,
+		ActiveMachine: max(1, s.ActiveMachine), OldestMachine: max(1, s.Machines.Oldest), NewestMachine: max(1, s.Machines.Newest),
 		Fingerprints: s.Fingerprints, consent: s.Consent, refusal: s.Refusal, lastCommand: s.LastCommand}
 }

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/tagma-db/tagma/auth"
@@ -114,6 +115,8 @@ type Host struct {
 	halt    pbft.Reason
 	full    bool // the disk is
 
+	unsupported error // see lacksMachine
+
 	emptyDrops  int // admitted since full changed; see maxEmptyDrops
 	withdrawals int // likewise; see maxWithdrawals
 	outcomes    outcomeLimiter
@@ -199,6 +202,9 @@ func Open(o Options, rec Recovery) (*Host, error) {
 	}
 	if err := h.repeat(logs, rec.Epochs); err != nil {
 		return nil, err
+	}
+	if h.lacksMachine() {
+		return h, h.Err()
 	}
 	if !h.begins(logs[len(logs)-1], rec.Clean) {
 		if len(h.epochs.known) == 1 {
@@ -371,7 +377,7 @@ func (h *Host) Halted() pbft.Reason { return h.halt }
 func (h *Host) Report() *pbft.Report { return h.report(&pbft.Probe{}) }
 
 // Err is the first error of the state; the driver ends the process.
-func (h *Host) Err() error { return h.state.Err() }
+func (h *Host) Err() error { return cmp.Or(h.state.Err(), h.unsupported, h.exec.CheckMachine()) }
 
 // Close lets go of the store. Nothing runs beside any more.
 func (h *Host) Close() {
@@ -385,7 +391,7 @@ func (h *Host) Stable() pbft.Seq { return h.state.checkpoints.stable }
 
 // step runs the core on one input and on all that follow from it here.
 func (h *Host) step(in pbft.Input) {
-	if h.replica == nil {
+	if h.replica == nil || h.unsupported != nil {
 		return
 	}
 	h.replica.Step(in, &h.eff)
@@ -397,7 +403,7 @@ func (h *Host) drain() {
 	if h.replica == nil {
 		h.inputs = nil
 	}
-	for len(h.inputs) > 0 {
+	for len(h.inputs) > 0 && h.unsupported == nil {
 		in := h.inputs[0]
 		h.inputs = h.inputs[1:]
 		h.replica.Step(in, &h.eff)
@@ -413,6 +419,10 @@ func (h *Host) apply() {
 	h.sendAll(h.barrier.persist(e))
 	for i := range e.Execute {
 		h.execute(&e.Execute[i])
+	}
+	if h.unsupported != nil { // the other effects assume that those slots were executed
+		e.Reset()
+		return
 	}
 	for range e.Roots {
 		h.sign(false)

@@ -74,6 +74,9 @@ func (m *Mending) Continue(e directory.Epoch, logs []*pbft.Restore) error {
 		return nil
 	}
 	pbft.Rest(logs, r.state.applied(), r.exec.Verifier, func(o *pbft.Ordered) bool {
+		if !r.mayExecute() {
+			return false
+		}
 		r.exec.Execute(o)
 		r.exec.EndSlot()
 		if _, size := r.state.Rows.Buffered(); size >= mendBytes {

@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -187,7 +188,17 @@ func (p Plane) Fill(base *group.Base, policy *directory.Policy, lossy bool) erro
 // group has ordered. The state will run under a protocol version, which an upgrade may not
 // have brought to this group yet. Equal states and arguments give an equal root.
 func (p Plane) Bump(m machine.Bumper, b machine.Bump, version int) error {
+	if err := protocol.MachineRangeOf(m).Check(p.exec.MachineVersion()); err != nil {
+		return err
+	}
 	p.exec.Bump(m, b, version, p.saveSlot)
+	return p.state.Err()
+}
+
+// RaiseMachineVersion is like Bump for the version of the machine's logic. A state that has it keeps
+// its slot and its root. protocolVersion must be at least 6.
+func (p Plane) RaiseMachineVersion(protocolVersion, machineVersion int) error {
+	p.exec.RaiseMachineVersion(protocolVersion, machineVersion, p.saveSlot)
 	return p.state.Err()
 }
 

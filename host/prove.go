@@ -166,7 +166,7 @@ func (p *prover) refusal(q *control.Query) *control.Proof {
 	switch {
 	case !reads:
 		return &control.Proof{Status: control.ProofUnsupported}
-	case !p.exec.Serves(q.Keyspace) || p.at.retired:
+	case !p.exec.Serves(q.Keyspace) || p.at.retired || p.exec.CheckMachine() != nil:
 		return &control.Proof{Status: control.ProofNotServed}
 	case s == nil || p.certified() == nil || p.exec.Deleting(q.Keyspace):
 		return &control.Proof{Status: control.ProofNoCheckpoint}

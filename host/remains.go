@@ -135,6 +135,9 @@ func (r *Remains) Epoch() (uint64, *placement.Configuration) {
 // Protocol returns the protocol version of the replica's state.
 func (r *Remains) Protocol() int { return r.exec.Protocol() }
 
+// MachineVersion returns the version of the machine's logic in the replica's state.
+func (r *Remains) MachineVersion() int { return r.exec.MachineVersion() }
+
 // Executed is the slot whose state the rows have, 0 if they are of no one slot.
 func (r *Remains) Executed() pbft.Seq {
 	if r.state.Partial {

@@ -58,7 +58,7 @@ func loadRemains(o Options, rec Recovery) (*Remains, error) {
 
 // execute replays one slot and compares its root. It does nothing after a mismatch.
 func (r *Remains) execute(o *pbft.Ordered) {
-	if r.err() != nil {
+	if !r.mayExecute() {
 		return
 	}
 	out := r.exec.Execute(o) // its clients were answered long ago
@@ -68,6 +68,14 @@ func (r *Remains) execute(o *pbft.Ordered) {
 	}
 	r.replayed++
 	r.compare()
+}
+
+// mayExecute reports whether no error has occurred. It is one if the machine lacks the next slot's version.
+func (r *Remains) mayExecute() bool {
+	if err := r.exec.CheckMachine(); err != nil {
+		r.state.jobs.fail(err)
+	}
+	return r.err() == nil
 }
 
 // compare checks the root of the current state, if one was signed for its slot.

@@ -27,8 +27,23 @@ func (h *Host) Due() int64 {
 	return h.exec.NextSlot()
 }
 
+// MachineVersion returns the version of the machine's logic under which the next slot executes.
+func (h *Host) MachineVersion() int { return h.exec.MachineVersion() }
+
+// lacksMachine reports whether the state has needed a version that the machine lacks. The
+// replica does nothing from then on, and Err tells its driver why.
+func (h *Host) lacksMachine() bool {
+	if h.unsupported == nil {
+		h.unsupported = h.exec.CheckMachine()
+	}
+	return h.unsupported != nil
+}
+
 // execute runs one committed batch, and carries out its outcome.
 func (h *Host) execute(o *pbft.Ordered) {
+	if h.lacksMachine() {
+		return
+	}
 	out := h.exec.Execute(o)
 	h.fast.executed(h.now, o)
 	for i := range out.Replies {

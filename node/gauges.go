@@ -32,7 +32,7 @@ type replicaSnapshot struct {
 	group                   uint64
 	report                  *pbft.Report
 	epoch, lag, rows        uint64
-	protocol                int
+	protocol, machine       int
 	size, quorum, reachable int
 	primary                 bool
 	move                    control.Progress
@@ -65,7 +65,7 @@ func (n *Node) snapshot() nodeSnapshot {
 func (r *replica) snapshot(wallMillis, correctionMillis int64) replicaSnapshot {
 	h := r.host
 	s := replicaSnapshot{group: uint64(r.cfg.Group), report: h.Report(), epoch: r.cfg.Epoch, lag: uint64(h.Lag()), rows: h.EstimateRows(),
-		protocol: h.Protocol(), size: len(r.cfg.Members), quorum: r.cfg.Size().Quorum(), accused: map[int]bool{}}
+		protocol: h.Protocol(), machine: h.MachineVersion(), size: len(r.cfg.Members), quorum: r.cfg.Size().Quorum(), accused: map[int]bool{}}
 	if state := h.Plane().State(); state != nil {
 		s.move = *state.Progress()
 		_, _, s.splitting = state.Split()
@@ -138,6 +138,7 @@ func (r replicaSnapshot) collect(s series) {
 	s.gauge("tagma_view", "Current view number.", float64(r.report.View))
 	s.gauge("tagma_epoch", "Version of the group's membership.", float64(r.epoch))
 	s.gauge("tagma_protocol_version", "Protocol version in force.", float64(r.protocol))
+	s.gauge("tagma_machine_version", "Version of the state machine's logic in force.", float64(r.machine))
 	s.flag("tagma_primary", "Whether this replica is the primary of its view.", r.primary)
 	s.flag("tagma_ready", "Whether this replica takes part in its view.", r.report.Active && r.report.State == "")
 	s.gauge("tagma_executed_slot", "Last executed sequence number.", float64(r.report.Executed))

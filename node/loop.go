@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
@@ -199,7 +200,7 @@ func (n *Node) round(ended *syncResult) error {
 		n.wake()
 	}
 	for r := range n.core.Replicas {
-		if err := n.versions.observe(r.Host.Protocol()); err != nil {
+		if err := n.versions.observe(r.Host.Protocol(), r.Host.MachineVersion()); err != nil {
 			return d.failed(err)
 		}
 	}
@@ -207,11 +208,16 @@ func (n *Node) round(ended *syncResult) error {
 		n.saved.save(&n.o, dir)
 		n.accusations.follow(dir.Snapshot)
 		n.relink()
+		if err := n.versions.follow(dir.Policy); err != nil {
+			return err
+		}
 	}
 	if !d.flushing {
 		n.startFlush()
 	}
-	if err := n.core.Err(); errors.Is(err, ErrOtherVersion) {
+	if err := n.core.Err(); errors.As(err, new(*protocol.MachineError)) {
+		return err
+	} else if errors.Is(err, ErrOtherVersion) {
 		return fmt.Errorf("%w; %s", err, datadir.UseClusterBuild)
 	} else if err != nil {
 		return d.failed(err)

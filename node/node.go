@@ -18,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/auditlog"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/kv"
@@ -263,6 +264,11 @@ func (n *Node) open() (err error) {
 	if n.machine, err = preflight(n.o, n.folder, n.peers.identity); err != nil {
 		return err
 	}
+	if n.machine.check.Refusal() == nil { // otherwise that is the cause
+		if err := checkMachine(n.o.Machine, n.folder); err != nil {
+			return err
+		}
+	}
 	if err := n.salvageStores(); err != nil {
 		return err
 	}
@@ -316,7 +322,8 @@ func (n *Node) recover() error {
 	o.MissedLinks, o.Accusations = n.warnOfMissedLinks, n.accusations.report
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: records.Replay, Clean: datadir.Clean(d.wal, records), Boot: d.wal.Boot(), Next: d.wal.Next()}}
 	rec.Epochs, rec.Member = f.chain(len(records) == 0), f.inFirstGroup()
-	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.Rules.Operators, log: n.o.Log, required: f.Requires}
+	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.Rules.Operators, log: n.o.Log, required: f.Requires,
+		machines: protocol.MachineRangeOf(n.o.Machine), directoryMachine: f.Directory.Policy.MachineVersion(), requiredMachine: f.RequiresMachine}
 	n.agent = recovery.NewAgent(recovery.AgentOptions{Dir: n.o.Dir, Genesis: f.Genesis, Machine: n.o.Machine, Log: n.o.Log, FS: d.fsys, Memory: d.memory,
 		InRound: func(do func(*multihost.Node)) { n.inRound(func() { do(n.core) }) }})
 	o.Require, o.Recoverer = n.versions.support, n.agent

@@ -9,12 +9,15 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/release"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/fingerprint"
 	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -35,39 +38,78 @@ type versions struct {
 	active    int    // version that was last logged
 	required  int    // version that FORMAT requires
 	refused   string // why it last failed to support an upgrade
+
+	machines         protocol.MachineRange // that the program supports
+	activeMachine    int                   // like active
+	directoryMachine int                   // in force, by the node's copy of the directory
+	requiredMachine  int                   // by FORMAT
 }
 
-// observe notes the version of the executed state. A new member learns of an
+// checkMachine refuses a program that lacks a version of its machine that the directory is marked for,
+// or that the cluster runs. Each replica finds out whether its log needs an older one.
+func checkMachine(m machine.Machine, f *folder) error {
+	supported := protocol.MachineRangeOf(m)
+	if !supported.Valid() {
+		return advice.Refuse(fmt.Sprintf("return 1 ≤ oldest ≤ newest ≤ %d from MachineVersions", machine.MaxVersion),
+			"the state machine claims versions %d to %d", supported.Oldest, supported.Newest)
+	}
+	if needed := max(f.RequiresMachine, f.Directory.Policy.MachineVersion()); needed > supported.Newest {
+		return fmt.Errorf("%s: %w", f.Path, supported.Check(needed))
+	}
+	return nil
+}
+
+// observe notes the versions of the executed state. A new member learns of an
 // earlier upgrade only this way.
-func (v *versions) observe(active int) error {
+func (v *versions) observe(active, activeMachine int) error {
 	if active > v.active {
 		v.active = active
 		v.log.Info("protocol version in force", "version", active)
 	}
-	return v.require(active)
+	if activeMachine > v.activeMachine {
+		if v.activeMachine = activeMachine; v.machines.Newest > 1 {
+			v.log.Info("machine version in force", "version", activeMachine)
+		}
+	}
+	return v.require(active, activeMachine)
 }
 
-func (v *versions) require(version int) error {
-	if version <= v.required {
-		return nil
+// follow fails once the directory shows a version of the machine that the program is too old for.
+func (v *versions) follow(p *directory.Policy) error {
+	if v.directoryMachine = p.MachineVersion(); v.directoryMachine > v.machines.Newest {
+		return v.machines.Check(v.directoryMachine)
 	}
-	if err := files.Require(v.dir, datadir.ThisBuild(version)); err != nil {
-		return fmt.Errorf("cannot record protocol version %d: %w", version, err)
-	}
-	v.required = version
-	v.log.Info("older builds can no longer open the data directory", "protocol", version)
 	return nil
 }
 
-// prepare marks the data directory for an upgrade that this build supports.
+func (v *versions) require(version, machineVersion int) error {
+	if version <= v.required && machineVersion <= v.requiredMachine {
+		return nil
+	}
+	u := datadir.ThisBuild(version)
+	if machineVersion > v.requiredMachine {
+		u.Machine = machineVersion
+	}
+	if err := files.Require(v.dir, u); err != nil {
+		return fmt.Errorf("cannot record %s: %w", u.Subject(), err)
+	}
+	v.required, v.requiredMachine = max(v.required, version), max(v.requiredMachine, machineVersion)
+	v.log.Info("older builds can no longer open the data directory", "protocol", v.required, "machine", v.requiredMachine)
+	return nil
+}
+
+// prepare marks the data directory for an upgrade that this build supports. The program must also
+// have the version of the machine that runs until then.
 func (v *versions) prepare(u protocol.Upgrade) error {
-	if u.Version <= protocol.Oldest || u.Version > protocol.Newest {
+	switch {
+	case u.Version <= protocol.Oldest || u.Version > protocol.Newest:
 		return fmt.Errorf("its build supports only protocol version %d", protocol.Newest)
-	}
-	if u != datadir.ThisBuild(u.Version) {
+	case u.Fingerprint != fingerprint.Of(u.Version):
 		return fmt.Errorf("its build computes different state roots for protocol version %d", u.Version)
+	case u.Machine != 0 && (!v.machines.Has(u.Machine) || !v.machines.Has(max(v.activeMachine, v.directoryMachine))):
+		return fmt.Errorf("its program supports only machine %s", v.machines)
 	}
-	return v.require(u.Version)
+	return v.require(u.Version, u.Machine)
 }
 
 // support is multihost.Options.Require. It logs each cause of failure once.
@@ -75,14 +117,14 @@ func (v *versions) support(u protocol.Upgrade) bool {
 	err := v.prepare(u)
 	if err != nil && err.Error() != v.refused {
 		v.refused = err.Error()
-		v.log.Error("this node cannot take part in the cluster's upgrade, and gets no new seats", "protocol", u.Version, "cause", err)
+		v.log.Error("this node cannot take part in the cluster's upgrade, and gets no new seats", "upgrade", u.Subject(), "cause", err)
 	}
 	return err == nil
 }
 
 // answer returns the node's status for a query or an order, and nil for anything else.
 func (v *versions) answer(cfg *pbft.Config, h *host.Host, op []byte) []byte {
-	status := protocol.Status{Active: h.Protocol(), Fingerprints: fingerprint.All(), Build: buildName()}
+	status := protocol.Status{Active: h.Protocol(), Fingerprints: fingerprint.All(), Build: buildName(), ActiveMachine: h.MachineVersion(), Machines: v.machines}
 	if s := h.Plane().State(); s != nil {
 		status.LastCommand = s.LastCommand(h.Plane().Env())
 	}

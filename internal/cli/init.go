@@ -38,7 +38,7 @@ const initExamples = `  tagma init --dir shop --node a.example.org --node b.exam
 
 func (a *app) initCmd() *cobra.Command {
 	var dir, name string
-	var count, basePort, clients, version int
+	var count, basePort, clients, version, machineVersion int
 	var members, parts []string
 	var demo, renewal bool
 	var layout foundingFlags
@@ -63,14 +63,15 @@ func (a *app) initCmd() *cobra.Command {
 			if _, err := layout.Size(count); count > 0 && err != nil {
 				return err
 			}
-			for i := range count {
-				members = append(members, fmt.Sprintf("127.0.0.1:%d", basePort+i))
-			}
+			members = append(members, localAddresses(count, basePort)...)
 			if path, err := filepath.Abs(dir); err == nil && name == "" {
 				name = filepath.Base(path)
 			}
 			g, err := founding.Plan(name, demo, members)
 			if err != nil {
+				return err
+			}
+			if g.MachineVersion, err = a.firstMachineVersion(cmd, machineVersion, version); err != nil {
 				return err
 			}
 			outcome.Watch(cmd.Context(), filepath.Clean(dir))
@@ -100,8 +101,16 @@ func (a *app) initCmd() *cobra.Command {
 	f.BoolVar(&renewal, "renewal", true, "allow nodes to rotate their own keys, and so to rejoin after data loss")
 	f.IntVar(&clients, "clients", 1, "`number` of client directories, each with a key of its own")
 	f.IntVar(&version, "protocol", client.NewestProtocol(), "protocol `version` to start with, for older clients; see docs/reference/release-notes.md")
+	f.IntVar(&machineVersion, "machine", 0, "`version` of a custom state machine to start with (default: this program's newest)")
 	f.BoolVar(&demo, "demo", false, "allow nodes to be started with --byzantine")
 	return cmd
+}
+
+func localAddresses(count, basePort int) (addresses []string) {
+	for i := range count {
+		addresses = append(addresses, fmt.Sprintf("127.0.0.1:%d", basePort+i))
+	}
+	return addresses
 }
 
 func (a *app) tellCluster(dir string, g *client.Genesis) error {

@@ -94,6 +94,7 @@ func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 	if len(s.Down) > 0 && !slices.ContainsFunc(s.Groups, func(g health.Group) bool { return !g.Healthy }) {
 		text.line("next: every group is healthy without %s; start what is down, or drain or remove it, adding other nodes first if necessary", health.NodeList(s.Down))
 	}
+	text.abridged(health.DescribeMachineVersions(s.Groups), "lines; see `tagma upgrade`")
 	describeLiars(text, s.Liars)
 	var nodes, moves []string
 	for _, n := range s.Nodes {

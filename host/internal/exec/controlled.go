@@ -73,7 +73,7 @@ func (c *controlled) wakeTime(due int64) int64 {
 func earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 func (c *controlled) newCall(keyspace []byte, client auth.PublicKey, version int) machine.Call {
-	call := machine.Call{Keyspace: keyspace, Principal: client, Protocol: version, MachineVersion: 1}
+	call := machine.Call{Keyspace: keyspace, Principal: client, Protocol: version, MachineVersion: c.x.MachineVersion()}
 	if s := c.state; protocol.Has(version, protocol.Directory) { // else this slot has upgraded the group
 		call.Limits, call.Delegate = s.Policy.Settings.Limits(), s.Policy.Client(client).Has(directory.Delegate)
 		call.Floor = s.Floor()
@@ -180,6 +180,7 @@ func (c *controlled) endSlot(t *tracked, mayEnd bool) (boundary bool) {
 	if out.Touched {
 		g.changes++
 		g.protocol, g.preparing = max(g.protocol, c.state.Policy.Protocol), c.state.Preparing(t.env)
+		g.machine = max(g.machine, c.state.Policy.MachineVersion())
 	}
 	if out.Next != nil {
 		t.env.Control.Set([]byte{rowConfiguration}, out.Next.Encode())

@@ -12,7 +12,7 @@ import (
 
 // Unknown returns the record of rows that are of no slot, under g's protocol version.
 func (g *Record) Unknown() Record {
-	return Record{Partial: true, protocol: g.protocol, preparing: g.preparing}
+	return Record{Partial: true, protocol: g.protocol, preparing: g.preparing, machine: g.machine}
 }
 
 // LocateRow returns the quoted name of a row's keyspace, or its hash if the name is lost too, and

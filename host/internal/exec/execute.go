@@ -14,7 +14,7 @@ import (
 // time-out that a view change has doubled. A busy group may defer that boundary.
 const intervalTime = 2000
 
-// Execute runs one committed batch, which must be that of the next slot. The caller
+// Execute runs one committed batch, which must be that of the next slot, after CheckMachine. The caller
 // takes the replies from the Outcome, and then calls EndSlot.
 func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 	g, out := &x.state.Record, &x.out
@@ -52,7 +52,7 @@ func (x *Executor) executeRequests(o *pbft.Ordered) (t *tracked, changed [][]byt
 	next, previous := x.nextDue(), g.Time
 	g.Seq, g.History = uint64(o.Seq), o.History
 	g.Time, g.Next = max(g.Time, o.Time), wire.Digest{}
-	g.protocol = x.Protocol()
+	g.protocol, g.machine = x.Protocol(), x.MachineVersion()
 	t = x.track()
 	t.subscribers, t.debts = x.subscribers, x.beginDebts()
 	if x.tentative == nil {

@@ -130,7 +130,7 @@ func (x *Executor) Operations() (ordered, reads uint64) { return x.orderedOps, x
 
 // track returns the executed state, with no cost counted yet.
 func (x *Executor) track() *tracked {
-	return &tracked{store: x.state.Rows, version: x.Protocol(), tentative: x.tentative}
+	return &tracked{store: x.state.Rows, version: x.Protocol(), machine: x.MachineVersion(), tentative: x.tentative}
 }
 
 // Outcome is what the execution of a batch leaves for the caller to do. Replies and

@@ -24,7 +24,7 @@ func (c *controlled) fenceRead(client auth.PublicKey, keyspace []byte) control.R
 	case !s.Policy.Client(client).May(keyspace, 0):
 		return control.Denied
 	default:
-		if _, served := s.Serves(keyspace); !served {
+		if _, served := s.Serves(keyspace); !served || !c.x.hasMachine() {
 			return control.NotServed
 		}
 	}
@@ -36,7 +36,7 @@ func (c *controlled) fence(q *pbft.Request) control.Reason {
 		if !c.x.Owns(q) {
 			return control.NotServed
 		}
-	} else if c.readOnlyClient(q.Client) && !onlyReads(c.x.Machine, c.newCall(q.Keyspace, q.Client, c.x.Protocol()), q) {
+	} else if c.readOnlyClient(q.Client) && c.x.hasMachine() && !onlyReads(c.x.Machine, c.newCall(q.Keyspace, q.Client, c.x.Protocol()), q) {
 		return control.Denied
 	}
 	return c.fenceRead(q.Client, q.Keyspace)

@@ -116,6 +116,7 @@ func (x *Executor) GuardProof(q *control.Query) (refusal *control.Proof, cost in
 	rows, left := &readOnly{scoped: x.track().scope(q.Keyspace, partMachine)}, MaxReadCost
 	rows.budget = &left
 	call := q.Call(x.Protocol())
+	call.MachineVersion = x.MachineVersion()
 	if s := x.Control(); s != nil {
 		call.Logins = s.Policy.Logins
 	}

@@ -24,6 +24,7 @@ type Record struct {
 	// preparing is group.State.Preparing. It is stored unless 0, so that an older build
 	// refuses the state instead of computing other roots from it.
 	preparing int
+	machine   int // version of the machine's logic for the next slot; stored from version 2 on
 }
 
 // Encode returns the record as it is stored and hashed.
@@ -43,8 +44,11 @@ func (g *Record) Encode() []byte {
 		w.Raw(codec.Encode(&g.summary))
 	}
 	w.Bool(g.Partial)
-	if g.preparing != 0 {
+	if g.preparing != 0 || g.machine > 1 {
 		w.U16(uint16(g.preparing))
+	}
+	if g.machine > 1 {
+		w.U16(uint16(g.machine))
 	}
 	return w.B
 }
@@ -63,8 +67,15 @@ func DecodeRecord(b []byte) (g Record, err error) {
 	}
 	g.Partial = r.Bool()
 	if r.Left() > 0 {
-		if g.preparing = int(r.U16()); g.preparing <= g.protocol || g.preparing > protocol.Newest {
+		g.preparing = int(r.U16())
+		hasMachine := r.Left() > 0
+		if (g.preparing != 0 || !hasMachine) && (g.preparing <= g.protocol || g.preparing > protocol.Newest) {
 			r.Fail()
+		}
+		if hasMachine {
+			if g.machine = int(r.U16()); g.machine <= 1 || !protocol.Has(g.protocol, protocol.MachineVersions) {
+				r.Fail()
+			}
 		}
 	}
 	if err := r.Done(); err != nil {

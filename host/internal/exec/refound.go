@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -19,6 +20,9 @@ func (x *Executor) Fill(base *group.Base, policy *directory.Policy, lossy bool, 
 	t := x.track()
 	e, g := x.env(t), x.state
 	g.Time, g.since, g.protocol = base.Time, base.Time, max(x.Protocol(), policy.Protocol)
+	if protocol.Has(g.protocol, protocol.MachineVersions) {
+		g.machine = max(x.MachineVersion(), policy.MachineVersion(), base.MachineVersion)
+	}
 	for key, value := range base.Rows {
 		if value = bytes.Clone(value); lossy && bytes.HasPrefix(key[sha256.Size:], []byte{partSessions, rowSession}) {
 			copy(value, make([]byte, 8)) // the time of its last use

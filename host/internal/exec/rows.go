@@ -50,6 +50,7 @@ const changeBytes = 128
 type tracked struct {
 	store    *engine.Engine
 	version  int         // the protocol version under which the batch executes
+	machine  int         // likewise the version of the machine's logic
 	present  int64       // time that the batch has, which agreed time may be ahead of
 	history  wire.Digest // of the order up to the batch
 	cost     int         // of what was read and written, in rows that a scan passes

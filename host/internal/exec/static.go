@@ -25,8 +25,8 @@ func (a static) deadlineTime([]byte) int64       { return a.x.state.Time }
 func (a static) indexTime() int64                { return a.x.state.Time }
 func (static) wakeTime(due int64) int64          { return due }
 
-func (static) newCall(keyspace []byte, client auth.PublicKey, version int) machine.Call {
-	return machine.Call{Keyspace: keyspace, Principal: client, Protocol: version, MachineVersion: 1}
+func (a static) newCall(keyspace []byte, client auth.PublicKey, version int) machine.Call {
+	return machine.Call{Keyspace: keyspace, Principal: client, Protocol: version, MachineVersion: a.x.MachineVersion()}
 }
 
 func (a static) orderedCall(t *tracked, q *pbft.Request) machine.Call {

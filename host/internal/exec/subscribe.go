@@ -42,7 +42,7 @@ func (s *scoped) Observer() changes.Observer {
 
 // Unmetered implements changes.ObservedRows.
 func (s *scoped) Unmetered() machine.Rows {
-	return &scoped{t: &tracked{store: s.store, version: s.t.version}, store: s.store, prefix: s.prefix}
+	return &scoped{t: &tracked{store: s.store, version: s.t.version, machine: s.t.machine}, store: s.store, prefix: s.prefix}
 }
 
 // SubscriptionReads are the reads that a subscription.Hub needs of the executed state.

@@ -21,7 +21,7 @@ type tentativeRun struct {
 // Departure: [PBFT99 §5.1] keeps the tentative state and rolls it back after a view change. Here the
 // batch runs on a scratch copy and again when it commits, so nothing can see an uncommitted write.
 func (x *Executor) Tentative(o *pbft.Ordered) []Reply {
-	if o.MayEnd || x.state.Partial || uint64(o.Seq) != x.state.Seq+1 {
+	if o.MayEnd || x.state.Partial || uint64(o.Seq) != x.state.Seq+1 || !x.hasMachine() {
 		return nil
 	}
 	scratch := x.scratch()

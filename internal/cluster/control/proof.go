@@ -36,9 +36,9 @@ func (q *Query) Code(c *codec.Coder) {
 	c.Bools(&q.Delegate, &q.Receipt)
 }
 
-// Call returns the call of the machine's Read.
+// Call returns the call of the machine's Read, without its MachineVersion.
 func (q *Query) Call(protocol int) machine.Call {
-	return machine.Call{Keyspace: q.Keyspace, Principal: q.Principal, Op: q.Op, Protocol: protocol, MachineVersion: 1, Limits: q.Limits, Delegate: q.Delegate}
+	return machine.Call{Keyspace: q.Keyspace, Principal: q.Principal, Op: q.Op, Protocol: protocol, Limits: q.Limits, Delegate: q.Delegate}
 }
 
 // GetProof asks a member for the Proof of a read at its stable checkpoint.

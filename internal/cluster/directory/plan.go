@@ -87,7 +87,7 @@ func (d *Directory) checkMembers(g *Group, ids []int) error {
 			return errConvicted(id, fmt.Sprintf("cannot join group %d", g.ID))
 		}
 		if !slices.Contains(g.Involved(), id) && !d.Supports(n) {
-			return fmt.Errorf("node %d cannot join group %d until it runs a build that supports protocol version %d", id, g.ID, d.Upgrade().Version)
+			return fmt.Errorf("node %d cannot join group %d until it runs a build that supports %s", id, g.ID, d.Upgrade().Subject())
 		}
 	}
 	return nil

@@ -130,7 +130,8 @@ type policyTail struct {
 	// Confirm is the number of the last policy that groups must confirm in their rows. See Policy.Quiet.
 	Confirm uint64
 	shardSettings
-	Spare codec.Spare // from protocol 4 on, see Policy.Staging
+	machine int         // see MachineVersion; 0 for the first
+	Spare   codec.Spare // from protocol 4 on, see Policy.Staging
 }
 
 func (t *policyTail) Code(c *codec.Coder) {
@@ -139,7 +140,7 @@ func (t *policyTail) Code(c *codec.Coder) {
 	codec.Numbers(c, &t.CopyRate, &t.BalanceFloor)
 	codec.Numbers(c, &t.Confirm)
 	t.codeShards(c)
-	t.Spare.Code(c)
+	codeWithMachine(c, t.Protocol, &t.machine, &t.Spare)
 	c.Require(protocol.Has(t.Protocol, protocol.ProposedUpgrades))
 	c.Require(t.BalanceFloor == 0 || t.BalanceFloor >= minFloorBytes && t.BalanceFloor <= maxFloorBytes)
 	c.Require(t.CopyRate == 0 || t.CopyRate >= minCopyRate && t.CopyRate <= maxCopyRate)

@@ -36,23 +36,42 @@ func (*Upgrade) Tag() uint8 { return 30 }
 func (u *Upgrade) Code(c *codec.Coder) {
 	codec.Numbers(c, &u.Version)
 	codec.Hash(&u.Fingerprint, c)
-	u.Spare.Code(c)
+	codeWithMachine(c, u.Version, &u.Machine, &u.Spare)
 }
 
 func (u *Upgrade) String() string {
+	if u.Machine != 0 {
+		return fmt.Sprintf("enable version %d of the state machine; programs that lack it can no longer run a node, and this cannot be undone", u.Machine)
+	}
 	return fmt.Sprintf("enable protocol version %d (fingerprint %.8x); older builds can no longer run a node, and this cannot be undone", u.Version, u.Fingerprint[:])
 }
 
 func (u *Upgrade) run(d *Directory) error {
-	if u.Version <= d.Protocol() {
+	switch {
+	case u.Machine != 0:
+		if err := d.CheckMachineUpgrade(u.Upgrade); err != nil {
+			return err
+		}
+	case u.Version <= d.Protocol():
 		return fmt.Errorf("protocol version %d is already in force", d.Protocol())
-	}
-	if last := d.Upgrade(); last != nil && last.Version > d.Protocol() {
-		return fmt.Errorf("the upgrade to protocol version %d is under way; `tagma upgrade` shows what it waits for", last.Version)
+	case d.Upgrading():
+		return errUnderWay(d.Upgrade())
 	}
 	d.put(upgradeRow, u)
 	return nil
 }
+
+func errUnderWay(last *Upgrade) error {
+	return fmt.Errorf("the upgrade to %s is under way; `tagma upgrade` shows what it waits for", last.Subject())
+}
+
+// exceeds reports whether the upgrade, which may be nil, enables more than some versions.
+func (u *Upgrade) exceeds(protocolVersion, machineVersion int) bool {
+	return u != nil && (u.Version > protocolVersion || u.Machine > machineVersion)
+}
+
+// Upgrading reports whether the last upgrade is not in force yet.
+func (d *Directory) Upgrading() bool { return d.Upgrade().exceeds(d.Protocol(), d.MachineVersion()) }
 
 // checkVersion refuses a command that the version in force does not have.
 func (d *Directory) checkVersion(c Command) error {
@@ -67,6 +86,7 @@ func (d *Directory) checkVersion(c Command) error {
 type Support struct {
 	Key     auth.PublicKey
 	Version int
+	Machine int // see protocol.Upgrade
 	Spare   codec.Spare
 }
 
@@ -74,12 +94,17 @@ type Support struct {
 func (s *Support) Code(c *codec.Coder) {
 	codec.Hash(&s.Key, c)
 	codec.Numbers(c, &s.Version)
-	s.Spare.Code(c)
+	codeWithMachine(c, s.Version, &s.Machine, &s.Spare)
+}
+
+// Number is that of the upgrade that the node supports.
+func (s *Support) Number() uint64 {
+	return protocol.Upgrade{Version: s.Version, Machine: s.Machine}.Number()
 }
 
 // covers reports whether a node's row, which may be nil, shows that a key can run the last upgrade.
 func (s *Support) covers(last *Upgrade, key auth.PublicKey) bool {
-	return last == nil || s != nil && s.Key == key && s.Version >= last.Version
+	return last == nil || s != nil && s.Key == key && s.Number() >= last.Number()
 }
 
 // Protocol returns the protocol version in force: 2 or higher.
@@ -102,17 +127,19 @@ func (d *Directory) Supports(n *Node) bool {
 
 // SetSupport records that a node supports the last upgrade.
 func (d *Directory) SetSupport(n *Node) {
-	d.put(supportRow(n.ID), &Support{Key: n.Key, Version: d.Upgrade().Version})
+	u := d.Upgrade()
+	d.put(supportRow(n.ID), &Support{Key: n.Key, Version: u.Version, Machine: u.Machine})
 	d.unsettle()
 }
 
 // Activate puts the version of the last upgrade in force. It raises the policy's number,
 // which a move's target must reach before it serves, so no keyspace sees the version fall [I14].
-func (d *Directory) Activate() { d.activate(d.Upgrade().Version) }
+func (d *Directory) Activate() { d.activate(d.Upgrade().Upgrade) }
 
-func (d *Directory) activate(version int) {
+func (d *Directory) activate(u protocol.Upgrade) {
 	p := d.Policy()
-	p.Number, p.Protocol = p.Number+1, version
+	p.Number, p.Protocol = p.Number+1, u.Version
+	p.RaiseMachineVersion(u.Machine)
 	p.Confirm = p.Number
 	d.putPolicy(p)
 }
@@ -122,12 +149,12 @@ func (d *Directory) activate(version int) {
 // the given one. An upgrade that was under way resumes. Such a genesis cannot name the
 // old copy rate either.
 func (d *Directory) InheritUpgrade(last *Upgrade, state int, copyRate int64) {
-	if last == nil || last.Version <= d.Protocol() {
+	if !last.exceeds(d.Protocol(), d.MachineVersion()) {
 		return
 	}
 	d.put(upgradeRow, last)
 	if reached := min(state, last.Version); reached > d.Protocol() { // perhaps by an earlier upgrade
-		d.activate(reached)
+		d.activate(protocol.Upgrade{Version: reached})
 		p := d.Policy()
 		p.CopyRate = copyRate
 		d.putPolicy(p)
@@ -138,7 +165,9 @@ func (d *Directory) InheritUpgrade(last *Upgrade, state int, copyRate int64) {
 func (s *Snapshot) Protocol() int { return max(protocol.Directory.Since(), s.Policy.Protocol) }
 
 // Upgrading reports whether the last upgrade is not in force yet.
-func (s *Snapshot) Upgrading() bool { return s.Upgrade != nil && s.Upgrade.Version > s.Protocol() }
+func (s *Snapshot) Upgrading() bool {
+	return s.Upgrade.exceeds(s.Protocol(), s.Policy.MachineVersion())
+}
 
 // Supports is Directory.Supports.
 func (s *Snapshot) Supports(n *Node) bool { return s.keySupports(n.ID, n.Key) }

@@ -30,13 +30,14 @@ type Format struct {
 	Cluster wire.Digest
 	Node    int
 	// Requires is the protocol version that a build must support, with its
-	// fingerprint. It is zero while version 1 suffices.
+	// fingerprint, and the version of the machine. It is zero while the first versions suffice.
 	Requires protocol.Upgrade
 }
 
 const (
 	formatHead     = "tagma %d\ncluster %x\nnode %d\n"
 	formatRequires = "protocol %d %x\n"
+	formatMachine  = "machine %d\n"
 )
 
 // Encode returns the file's content.
@@ -45,13 +46,16 @@ func (f Format) Encode() []byte {
 	if f.Requires.Version > protocol.Oldest {
 		text = fmt.Appendf(text, formatRequires, f.Requires.Version, f.Requires.Fingerprint[:])
 	}
+	if f.Requires.Machine > 1 {
+		text = fmt.Appendf(text, formatMachine, f.Requires.Machine)
+	}
 	return text
 }
 
 func decodeFormat(text []byte) (f Format, err error) {
 	var cluster, fingerprint []byte
-	// The last line is optional; comparing with Encode finds every parse error.
-	_, _ = fmt.Sscanf(string(text), formatHead+formatRequires, &f.Layout, &cluster, &f.Node, &f.Requires.Version, &fingerprint)
+	// The last two lines are optional; comparing with Encode finds every parse error.
+	_, _ = fmt.Sscanf(string(text), formatHead+formatRequires+formatMachine, &f.Layout, &cluster, &f.Node, &f.Requires.Version, &fingerprint, &f.Requires.Machine)
 	copy(f.Cluster[:], cluster)
 	copy(f.Requires.Fingerprint[:], fingerprint)
 	switch {
@@ -78,8 +82,11 @@ func ReadFormat(dir string) (Format, error) {
 // open it. It never lowers the requirement.
 func Require(dir string, u protocol.Upgrade) error {
 	f, err := ReadFormat(dir)
-	if err != nil || u.Version <= protocol.Oldest || u.Version < f.Requires.Version {
+	if err != nil || u.Version <= protocol.Oldest || u.Version < f.Requires.Version && u.Machine <= f.Requires.Machine {
 		return err
+	}
+	if u.Machine = max(u.Machine, f.Requires.Machine); u.Version < f.Requires.Version {
+		u.Version, u.Fingerprint = f.Requires.Version, f.Requires.Fingerprint
 	}
 	f.Layout, f.Requires = NewestLayout, u
 	return ReplaceFile(filepath.Join(dir, FormatFile), f.Encode(), 0o644)

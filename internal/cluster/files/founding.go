@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/placement"
 )
 
@@ -87,6 +88,13 @@ func Founding(g *Genesis) (*directory.Founding, error) {
 
 func (g *Genesis) policy() (directory.Policy, error) {
 	p := directory.FirstPolicy(g.Protocol)
+	switch v := g.MachineVersion; {
+	case v < 0 || v > machine.MaxVersion:
+		return p, fmt.Errorf("the machine version is %d, but must be from 1 to %d", v, machine.MaxVersion)
+	case v > 1 && !protocol.Has(g.Protocol, protocol.MachineVersions):
+		return p, fmt.Errorf("machine version %d needs protocol version %d", v, protocol.MachineVersions.Since())
+	}
+	p.RaiseMachineVersion(g.MachineVersion)
 	p.Settings.ViewTimeout = int64(g.Params.ViewTimeoutTicks) * TickMillis
 	if !protocol.Has(g.Protocol, protocol.Directory) {
 		p.Settings.Rebalance = 0 // its clients may be too old to follow a move

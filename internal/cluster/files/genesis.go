@@ -76,6 +76,10 @@ type Genesis struct {
 	Groups     []GenesisGroup             `json:"groups,omitempty"`     // empty: one group of all nodes
 	Settings   map[string]string          `json:"settings,omitempty"`   // as for `tagma config set`
 	Identities map[string]GenesisIdentity `json:"identities,omitempty"` // by key in Clients or Operators
+
+	// MachineVersion is the version of a machine.Versioned with which the cluster starts. 0 means 1,
+	// and a later one needs protocol version 6.
+	MachineVersion int `json:"machine_version,omitempty"`
 }
 
 // GenesisNode is one member.

@@ -68,6 +68,8 @@ type Base struct {
 	Missing directory.Ranges // those that no state has supplied yet
 	Time    int64            // the latest agreed time of those states
 
+	MachineVersion int // likewise
+
 	seq     uint64       // likewise Call.Seq
 	running int64        // likewise running time
 	skipped versionFloor // and the highest floor
@@ -108,7 +110,7 @@ func (b *Base) Take(s *State, e *Env) directory.Ranges {
 		if b.running = max(b.running, s.timeline.running); s.has(protocol.ClockRecovery) {
 			b.running = max(b.running, s.move.seal.running())
 		}
-		b.skipped = max(b.skipped, s.skipped)
+		b.skipped, b.MachineVersion = max(b.skipped, s.skipped), max(b.MachineVersion, e.MachineVersion)
 	}
 	return ranges
 }

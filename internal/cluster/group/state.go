@@ -48,6 +48,8 @@ type Env struct {
 	Present  int64 // the batch's own time, which agreed time may be ahead of; outside a slot, the local clock
 	Protocol int   // version under which the slot executes
 	Verifier auth.Verifier
+
+	MachineVersion int // like Protocol
 }
 
 // record is the part of the state that fits one small row.
@@ -171,11 +173,12 @@ func (s *State) found(e *Env) {
 		d := s.edit(e)
 		d.Found(s.founding, &e.Epoch, retired)
 		d.InheritUpgrade(upgrade, e.Protocol, copyRate)
+		raised := d.InheritMachineVersion(e.MachineVersion)
 		d.InheritRestore(restore)
 		d.InheritExtension(extension)
 		d.Inherit(inherited)
 		s.Summary.Directory, _ = d.Commit()
-		if upgrade != nil || extension.Extended() {
+		if upgrade != nil || raised || extension.Extended() {
 			s.setPolicy(e, codec.Encode(d.Policy()))
 		}
 		if restore != nil {

@@ -70,7 +70,11 @@ func (s *State) OpenOrder(e *Env, raw []byte, now int64) (protocol.Upgrade, erro
 	if !ok || s.Group != 0 {
 		return protocol.Upgrade{}, wire.ErrMalformed
 	}
-	return x.Upgrade().Upgrade, s.mayEnable(e, x, now)
+	u, err := x.Upgrade().Upgrade, s.mayEnable(e, x, now)
+	if err == nil && u.Machine != 0 && s.founding == nil { // a consent would shut out programs for nothing
+		err = directory.Edit(e.Control, e.Time).CheckMachineUpgrade(u)
+	}
+	return u, err
 }
 
 func (s *State) mayEnable(e *Env, x *control.Enable, now int64) error {
@@ -100,11 +104,11 @@ func (s *State) submit(e *Env, d *directory.Directory, p *directory.Proposal) er
 // upgradeOpen is State.open for the statements about an upgrade.
 func upgradeOpen(d *directory.Directory, st *control.Statement) bool {
 	u := d.Upgrade()
-	if u == nil || st.Number != uint64(u.Version) {
+	if u == nil || st.Number != u.Number() {
 		return false
 	}
 	if st.Topic == control.TopicActivate {
-		return st.ID == 0 && d.Protocol() < u.Version
+		return st.ID == 0 && d.Upgrading()
 	}
 	n := d.Node(int(min(st.ID, directory.MaxNodes)))
 	return n != nil && bytes.Equal(st.Value, n.Key[:]) && !d.Supports(n)

@@ -16,6 +16,7 @@
 //
 // A valid Enable therefore proves that no correct member can still run an older
 // build. Later versions use the same consents in group 0, and reach the other
-// groups through the directory; see directory.Upgrade.
+// groups through the directory; see directory.Upgrade. So do the versions of a
+// machine.Versioned, which are upgrades with an [Upgrade.Machine].
 // docs/adr/0012-protocol-versions.md gives the reasons for this design.
 package protocol

@@ -90,6 +90,7 @@ const (
 	Convictions                                          // the directory records proven liars and takes their seats, and group 0 has to allow a key rotation
 	Events                                               // replicas answer the reads of a custom machine's event log, also in the order
 	ZoneOutages                                          // the nodes of a large zone can be evicted, and a step reorders seats so that primaries alternate between zones
+	MachineVersions                                      // the policy and the record name a version of the machine's logic, which an upgrade raises
 )
 
 // Since returns the first version that has the feature.

@@ -28,6 +28,10 @@ type Status struct {
 	Refusal      string        // the answer to an order that was not
 	// LastCommand is what the next proposal must name, from a member of group 0 with a directory.
 	LastCommand wire.Digest
+
+	// These are zero if the member's program has only the first version of its machine.
+	ActiveMachine int          // like Active
+	Machines      MachineRange // that the member's program supports
 }
 
 // Encode returns the status in its wire form. Long texts are truncated.
@@ -42,6 +46,11 @@ func (s Status) Encode() []byte {
 	w.Bytes(s.Consent)
 	w.Bytes([]byte(s.Refusal[:min(len(s.Refusal), maxText)]))
 	w.Raw(s.LastCommand[:])
+	if s.Machines.Newest > 1 {
+		w.U16(uint16(s.ActiveMachine))
+		w.U16(uint16(s.Machines.Oldest))
+		w.U16(uint16(s.Machines.Newest))
+	}
 	return w.B
 }
 
@@ -58,6 +67,12 @@ func DecodeStatus(b []byte) (Status, error) {
 	s.Refusal = printable(r.Bytes(maxText))
 	if r.Left() >= len(s.LastCommand) { // builds of protocol 2 end before it
 		s.LastCommand = r.Digest()
+	}
+	if r.Left() >= 3*2 {
+		active, machines := int(r.U16()), MachineRange{int(r.U16()), int(r.U16())}
+		if machines.Valid() && machines.Newest > 1 {
+			s.ActiveMachine, s.Machines = active, machines
+		}
 	}
 	if s.Active < Oldest || s.Active > len(s.Fingerprints) {
 		r.Fail()

@@ -53,6 +53,24 @@ type Upgrade struct {
 	// Fingerprint identifies the results that a build computes at Version; see
 	// package fingerprint.
 	Fingerprint wire.Digest
+	// Machine is 0, or a version of the machine's logic above 1. That is then what the
+	// upgrade enables, and Version is already in force.
+	Machine int
+}
+
+// Subject names what the upgrade enables.
+func (u Upgrade) Subject() string {
+	if u.Machine != 0 {
+		return fmt.Sprintf("machine version %d", u.Machine)
+	}
+	return fmt.Sprintf("protocol version %d", u.Version)
+}
+
+// Number identifies an upgrade among those of a cluster, and rises with each. It is the
+// Version of those that came before machines had versions.
+func (u Upgrade) Number() uint64 {
+	first := MachineVersions.Since()
+	return uint64(min(u.Version, first)) + uint64(max(0, u.Version-first))<<16 + uint64(u.Machine)
 }
 
 func (g Group) header(kind uint8) wire.Header {
@@ -64,6 +82,9 @@ func (u Upgrade) body(signer auth.PublicKey) []byte {
 	w.U16(uint16(u.Version))
 	w.Raw(u.Fingerprint[:])
 	w.Raw(signer[:])
+	if u.Machine != 0 {
+		w.U16(uint16(u.Machine))
+	}
 	return w.B
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
@@ -62,6 +63,7 @@ func Of(m machine.Machine) (ID, error) {
 // key-value result. A machine that panics does not.
 func answersAsStore(m machine.Machine, call machine.Call) (ok bool) {
 	defer func() { ok = recover() == nil && ok }()
+	call.MachineVersion = protocol.MachineRangeOf(m).Oldest
 	r, err := kv.DecodeResult(m.Execute(storage.NewMemRows(), call))
 	return err == nil && r.Code == kv.CodeOK
 }

@@ -39,7 +39,7 @@ func (u *upgrader) onSupport(from auth.PublicKey, m *control.Support, keeper boo
 	if u.declared == nil {
 		u.declared = map[int]directory.Support{}
 	}
-	u.declared[node.ID] = directory.Support{Key: from, Version: m.Version}
+	u.declared[node.ID] = directory.Support{Key: from, Version: m.Version, Machine: m.Machine}
 	u.clock.soon()
 }
 
@@ -50,11 +50,11 @@ func (u *upgrader) upgradeFacts() (all []control.Statement) {
 		if x, node := declared[id], u.dir.Node(id); x.Key != node.Key || u.dir.Supports(node) {
 			delete(declared, id)
 		} else {
-			all = append(all, control.NewStatement(control.TopicSupport, uint64(id), uint64(x.Version), x.Key[:]))
+			all = append(all, control.NewStatement(control.TopicSupport, uint64(id), x.Number(), x.Key[:]))
 		}
 	}
 	if u.dir.Upgrading() && len(u.dir.UpgradeBlockers()) == 0 {
-		all = append(all, control.NewStatement(control.TopicActivate, 0, uint64(u.dir.Upgrade.Version), nil))
+		all = append(all, control.NewStatement(control.TopicActivate, 0, u.dir.Upgrade.Number(), nil))
 	}
 	return all
 }

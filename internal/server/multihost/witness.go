@@ -55,7 +55,8 @@ func (n *Node) knowledge(r *Replica, s *group.State, e *group.Env) (all []contro
 			all = append(all, policyStatement(s.Policy, p))
 		}
 		// A group that still ran an older version could refuse the last page of a sealed move.
-		if g.Orders.Number > s.Orders.Number && e.Protocol >= n.dir.Policy.Protocol {
+		// In a recovered cluster, the number of a source's policy does not show its version either.
+		if p := n.dir.Policy; g.Orders.Number > s.Orders.Number && e.Protocol >= p.Protocol && e.MachineVersion >= p.MachineVersion() {
 			all = append(all, control.NewStatement(control.TopicOrders, 0, g.Orders.Number, codec.Encode(&g.Orders)))
 		}
 	}

@@ -80,5 +80,16 @@ func (s *Span) code(c *codec.Coder) {
 // single reports whether the span has room for only one key.
 func (s *Span) single() bool { return bytes.Equal(s.Hi, successor(s.Lo)) }
 
-// protocolOf returns the protocol version in a group's record that has a Summary.
-func protocolOf(record []byte) int { return int(binary.BigEndian.Uint16(record[104:])) }
+// versions are those of the protocol and of the machine's logic under which a read runs.
+type versions struct{ protocol, machine int }
+
+// versionsOf returns those in a group's record that has a Summary.
+func versionsOf(record []byte) versions {
+	const protocolAt = 104
+	const machineAt = protocolAt + 2 + directory.SummarySize + 1 + 2 // absent for the first version
+	v := versions{int(binary.BigEndian.Uint16(record[protocolAt:])), 1}
+	if len(record) >= machineAt+2 {
+		v.machine = int(binary.BigEndian.Uint16(record[machineAt:]))
+	}
+	return v
+}

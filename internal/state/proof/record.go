@@ -35,7 +35,7 @@ func Record(m machine.Reader, v *engine.Version, x directory.Certificate, served
 	r := &Recording{prover: engine.Prover{Version: v}, prefix: prefixOf(q.Keyspace), proof: Proof{Certificate: x, Served: served}, loaded: map[string][]byte{}}
 	if !r.proof.serves(q.Keyspace) {
 		r.status = control.ProofNoCheckpoint
-	} else if _, _, err := run(m, r, q, protocolOf(x.Record)); err != nil {
+	} else if _, _, err := run(m, r, q, versionsOf(x.Record)); err != nil {
 		if r.status, _ = err.(control.ProofStatus); r.status == control.Proven {
 			r.status = control.ProofUnsupported
 		}

@@ -35,7 +35,7 @@ type source interface {
 }
 
 // run performs a query. The replica and the verifier share it, so they visit the same rows.
-func run(m machine.Reader, from source, q *control.Query, protocol int) (result []byte, version uint64, err error) {
+func run(m machine.Reader, from source, q *control.Query, under versions) (result []byte, version uint64, err error) {
 	defer func() {
 		switch cause := recover().(type) {
 		case nil:
@@ -48,7 +48,12 @@ func run(m machine.Reader, from source, q *control.Query, protocol int) (result 
 	if usage, _ := get(from, usageKey); bytes.HasSuffix(usage, []byte{1}) {
 		return nil, 0, control.ProofNoCheckpoint
 	}
-	result, version, ok := m.Read(rows{from, protocol, q.Receipt}, q.Call(protocol))
+	if err := protocol.MachineRangeOf(m).Check(under.machine); err != nil {
+		return nil, 0, err
+	}
+	call := q.Call(under.protocol)
+	call.MachineVersion = under.machine
+	result, version, ok := m.Read(rows{from, under, q.Receipt}, call)
 	if !ok {
 		return nil, 0, control.ProofUnsupported
 	}
@@ -65,15 +70,16 @@ func get(from source, key []byte) (value []byte, ok bool) {
 
 // rows presents the machine's part of a source as machine.ProvenRows.
 type rows struct {
-	from     source
-	protocol int
-	receipt  bool
+	from    source
+	under   versions
+	receipt bool
 }
 
 func machineKey(key []byte) []byte { return slices.Concat([]byte{machinePart}, key) }
 
 func (r rows) ForReceipt() bool              { return r.receipt }
-func (r rows) Protocol() int                 { return r.protocol }
+func (r rows) Protocol() int                 { return r.under.protocol }
+func (r rows) MachineVersion() int           { return r.under.machine }
 func (r rows) Get(key []byte) ([]byte, bool) { return get(r.from, machineKey(key)) }
 func (rows) Set(_, _ []byte)                 { panic(control.ProofUnsupported) }
 func (rows) Add(_, _ []byte)                 { panic(control.ProofUnsupported) }
@@ -115,6 +121,6 @@ func (r rows) scan(lo, hi []byte, back bool, yield visitor) {
 // operation alone, so it is asked about an empty keyspace.
 func IsRead(m machine.Reader, keyspace, op []byte) bool {
 	empty := &provenState{spans: []Span{{Hi: []byte{machinePart + 1}}}}
-	_, _, err := run(m, empty, &control.Query{Keyspace: keyspace, Op: op}, protocol.Newest)
+	_, _, err := run(m, empty, &control.Query{Keyspace: keyspace, Op: op}, versions{protocol.Newest, protocol.MachineRangeOf(m).Newest})
 	return err == nil
 }

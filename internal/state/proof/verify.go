@@ -30,6 +30,8 @@ type Read struct {
 	Result  []byte
 	Version uint64 // of the keyspace
 	Time    int64  // certified time of the checkpoint
+
+	MachineVersion int // under which the read ran
 }
 
 // Verify repeats a query on the proven rows. owner is the newest known epoch of the
@@ -49,8 +51,9 @@ func (p *Proof) Verify(owner *pbft.Config, v auth.Verifier, m machine.Reader, q 
 	if !ok {
 		return Read{}, ErrRows
 	}
-	result, version, err := run(m, state, q, protocolOf(p.Certificate.Record))
-	return Read{result, version, stable.Time}, err
+	under := versionsOf(p.Certificate.Record)
+	result, version, err := run(m, state, q, under)
+	return Read{result, version, stable.Time, under.machine}, err
 }
 
 func (p *Proof) serves(keyspace []byte) bool {

@@ -69,7 +69,7 @@ func (c *Conn) submitThroughMembers(ctx context.Context, members []route.Node, b
 		case err != nil:
 			cause, _ := advice.Split(err)
 			return undecided(err, cause+"; a node that has received the proposal can submit it until it expires")
-		case enables && after.Upgrade != nil && after.Upgrade.Version == upgrade.Version:
+		case enables && after.Upgrade != nil && after.Upgrade.Number() == upgrade.Number():
 			return nil
 		case after.Head.LastCommand == p.Digest():
 			return c.settle(ctx, before, p, directory.ErrSubmitted)

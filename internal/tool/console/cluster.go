@@ -94,7 +94,7 @@ func (c *connection) activity(*http.Request) (activity, error) {
 		if b := v.LastBackup; b != nil {
 			a.Backup = &lastBackup{b.Time, b.Bytes, b.Incremental, b.DamagedFiles()}
 		}
-		if v.Upgrading() {
+		if v.Upgrading() && v.Upgrade.Machine == 0 {
 			a.Upgrade, a.Blockers = v.Upgrade.Version, v.UpgradeBlockers()
 		}
 		a.Measured = len(previous.Vitals) > 0 && len(a.Vitals) > 0

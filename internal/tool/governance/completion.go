@@ -80,7 +80,7 @@ func upgraded(x *directory.Upgrade) completion {
 		return lacksPolicy(s, g) && !g.Condemned()
 	})
 	return func(s *directory.Snapshot) (string, error) {
-		if s.Protocol() < x.Version {
+		if s.Protocol() < x.Version || s.Policy.MachineVersion() < x.Machine {
 			return upgradeWaitsFor(s), nil
 		}
 		return behind(s)
@@ -106,7 +106,7 @@ func joined(x *directory.AddNodes) completion {
 			if n.DownSince != 0 && n.State != directory.Removed && slices.Contains(x.Nodes, n.Identity) {
 				return fmt.Sprintf("node %d is not running", n.ID), nil
 			} else if n.State == directory.Active && !s.Supports(n) && slices.Contains(x.Nodes, n.Identity) {
-				return fmt.Sprintf("node %d has not shown that it supports protocol version %d", n.ID, s.Upgrade.Version), nil
+				return fmt.Sprintf("node %d has not shown that it supports %s", n.ID, s.Upgrade.Subject()), nil
 			}
 		}
 		return settled(s)

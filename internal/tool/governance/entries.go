@@ -67,8 +67,7 @@ func entryOf(command directory.Command) entry {
 	case *directory.Configure:
 		return configure()
 	case *directory.Upgrade:
-		return entry{accepted: follow, remaining: upgraded(x), policy: true,
-			next: "run `tagma upgrade --yes` to keep waiting, or `tagma upgrade` to see what it waits for"}
+		return upgradeEntry(x)
 	case *directory.Condemn:
 		return condemn(x)
 	case *directory.Refound:
@@ -276,4 +275,13 @@ func impactOf(ctx context.Context, before *directory.Snapshot, command directory
 		i.LoseWrites(before, e.lossy)
 	}
 	return i, err
+}
+
+func upgradeEntry(x *directory.Upgrade) entry {
+	again := "--yes"
+	if x.Machine != 0 {
+		again = fmt.Sprintf("--machine %d", x.Machine)
+	}
+	return entry{accepted: follow, remaining: upgraded(x), policy: true,
+		next: "run `tagma upgrade " + again + "` to keep waiting, or `tagma upgrade` to see what it waits for"}
 }

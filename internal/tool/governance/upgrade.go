@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/machine"
 )
 
 // Upgrade is one run of `tagma upgrade`.
@@ -21,6 +22,8 @@ type Upgrade struct {
 	*Change
 	Enable bool // otherwise it only reports, or writes a proposal
 	To     int  // the version; 0 for the newest that all nodes support
+
+	Machine int // if not 0, the version of the machine to enable instead; it needs no Enable
 }
 
 // olderTools names what stops working with an upgrade: a binary cannot read a state of a version that it lacks.
@@ -53,6 +56,9 @@ type UpgradeReport struct {
 	Pending  int   `json:"pending"`
 	WaitsFor []int `json:"waits_for,omitempty"` // the nodes that hold it up
 
+	MachineVersion int `json:"machine_version"` // in force in all groups
+	PendingMachine int `json:"pending_machine"` // like Pending
+
 	Notes      []string `json:"notes,omitempty"` // what to replace for the upgrade
 	Conclusion string   `json:"-"`               // for people
 }
@@ -63,6 +69,8 @@ type UpgradeNode struct {
 	Address   string `json:"address"`
 	Supported int    `json:"supported"`
 	Build     string `json:"build"`
+
+	MachineVersions protocol.MachineRange `json:"machine_versions"`
 }
 
 // surveyVersions asks the members of all groups, and also returns their answers by node.
@@ -73,6 +81,7 @@ func surveyVersions(ctx context.Context, conn *admin.Conn, v *directory.Snapshot
 	for i, versions := range answers {
 		if active := versions.Active(); active != 0 {
 			report.Protocol = min(cmp.Or(report.Protocol, active), active)
+			report.MachineVersion = min(cmp.Or(report.MachineVersion, machine.MaxVersion), versions.ActiveMachine())
 		}
 		roster := conn.Roster(groups[i].ID)
 		for seat, m := range versions {
@@ -83,13 +92,15 @@ func surveyVersions(ctx context.Context, conn *admin.Conn, v *directory.Snapshot
 	}
 	for _, n := range health.Nodes(v) {
 		m, seated := byNode[n.ID]
-		report.Nodes = append(report.Nodes, UpgradeNode{n.ID, n.Address, m.Supported, m.Build})
+		report.Nodes = append(report.Nodes, UpgradeNode{n.ID, n.Address, m.Supported, m.Build, health.MachineRangeOf(m)})
 		if seated {
 			report.Supported = min(report.Supported, m.Supported)
 		}
 	}
 	if v.Upgrading() {
-		report.Pending, report.WaitsFor = v.Upgrade.Version, v.UpgradeBlockers()
+		if report.PendingMachine, report.WaitsFor = v.Upgrade.Machine, v.UpgradeBlockers(); report.PendingMachine == 0 {
+			report.Pending = v.Upgrade.Version
+		}
 	}
 	return report, byNode
 }
@@ -101,12 +112,15 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 	if report.Protocol == 0 {
 		return nil, advice.Refuse("start the nodes, or see `tagma status`", "too few nodes answer to tell the protocol version")
 	}
+	if u.Machine != 0 {
+		return u.runMachine(ctx, report, byNode)
+	}
 	last := u.Before.Upgrade
 	started := last != nil && report.Protocol < last.Version || u.Before.Upgrading()
 	target := cmp.Or(u.To, max(report.Supported, report.Protocol+1))
 	switch {
 	case u.Proposes() && started:
-		return nil, advice.Refuse("follow it with `tagma upgrade`", "the upgrade to version %d has already started, so no proposal was written", last.Version)
+		return nil, advice.Refuse("follow it with `tagma upgrade`", "the upgrade to %s has already started, so no proposal was written", shortSubject(last))
 	case u.Proposes() && (target > client.NewestProtocol() || target <= report.Protocol):
 		return nil, advice.Refuse("see `tagma upgrade`", "protocol version %d is already in force, so no proposal was written", report.Protocol)
 	case started:
@@ -159,14 +173,16 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 
 // resume reports on an upgrade that has started, and with --yes waits for it.
 func (u *Upgrade) resume(ctx context.Context, report *UpgradeReport, started *directory.Upgrade) (*UpgradeReport, error) {
-	if u.Enable {
+	if u.Enable && started.Machine != 0 {
+		return u.awaitMachine(ctx, report, started)
+	} else if u.Enable {
 		return u.await(ctx, report, started)
 	}
 	remaining, err := Remaining(u.conn.WithPolicies(ctx, u.Before), started)
 	if err != nil {
 		return nil, err
 	}
-	conclusion := fmt.Sprintf("the upgrade to version %d has started, and %s", started.Version, cmp.Or(remaining, "is about to finish"))
+	conclusion := fmt.Sprintf("the upgrade to %s has started, and %s", shortSubject(started), cmp.Or(remaining, "is about to finish"))
 	if len(report.WaitsFor) > 0 {
 		conclusion += "\nnext: start those nodes with this release, or replace or drain them"
 	}
@@ -192,3 +208,6 @@ func (r *UpgradeReport) concluding(text string) *UpgradeReport {
 	r.Conclusion = text
 	return r
 }
+
+// shortSubject leaves out the word that goes without saying in this command.
+func shortSubject(u *directory.Upgrade) string { return strings.TrimPrefix(u.Subject(), "protocol ") }

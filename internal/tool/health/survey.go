@@ -96,10 +96,11 @@ func surveyGroup(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, r
 	}
 	p := PlacementOf(s, row)
 	g.Protocol, g.Epoch, g.Share, g.Changes, g.Reason = versions.Active(), now.Config.Epoch, p.Share, p.Changes, p.Reason
+	g.MachineVersion = versions.ActiveMachine()
 	for seat := range g.Replicas {
 		r := &g.Replicas[seat]
 		if seat < len(versions) {
-			r.Supported, r.Build = versions[seat].Supported, versions[seat].Build
+			r.Supported, r.Build, r.MachineVersions = versions[seat].Supported, versions[seat].Build, MachineRangeOf(versions[seat])
 		}
 		r.Address, r.KeySince = now.Members.Nodes[seat].Address, keySince(conn, s.Node(r.ID)).UTC().Format(time.RFC3339)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -83,6 +84,8 @@ type Group struct {
 	Advice   string    `json:"advice"`   // the next step; empty if the group is healthy and limits no client
 	Protocol int       `json:"protocol"` // version in force; 0 if unknown
 
+	MachineVersion int `json:"machine_version"` // likewise, of the machine's logic
+
 	Epoch   uint64   `json:"epoch"`
 	Share   float64  `json:"share"`   // of the hash space, from 0 to 1
 	Changes []string `json:"changes"` // under way
@@ -131,6 +134,8 @@ type Replica struct {
 	Seat      int      `json:"seat"`
 	Address   string   `json:"address"`
 	Absent    bool     `json:"absent,omitempty"` // it answered nothing, which the verdict "lying" would hide
+
+	MachineVersions protocol.MachineRange `json:"machine_versions"` // that its program supports
 
 	afterConviction string // the next step, if its node is convicted
 

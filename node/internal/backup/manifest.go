@@ -117,7 +117,7 @@ func addSaved(s *workcopy.State, p workcopy.Part) error {
 	if p.Group == 0 {
 		return s.ReadDirectory(x.Remains)
 	}
-	s.Protocol = max(s.Protocol, x.Remains.Protocol()) // an upgrade may have come between two groups
+	s.NoteVersions(x.Remains)
 	return nil
 }
 

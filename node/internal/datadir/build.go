@@ -23,7 +23,7 @@ func checkBuild(dir string, requires protocol.Upgrade) error {
 	version, first := protocol.Oldest, fingerprint.Of(protocol.Oldest)
 	same := hex.EncodeToString(first[:]) == protocol.Fingerprint1
 	if same && requires.Version > version {
-		version, same = requires.Version, ThisBuild(requires.Version) == requires
+		version, same = requires.Version, fingerprint.Of(requires.Version) == requires.Fingerprint
 	}
 	if same {
 		return nil

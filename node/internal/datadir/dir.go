@@ -116,6 +116,8 @@ type Dir struct {
 	Founding  *directory.Founding
 	Rules     placement.Rules
 	Epochs    []*pbft.Closing // that led to the one in which its key became a member's; none: the genesis did
+
+	RequiresMachine int // like Requires, for the version of the machine
 }
 
 // ownFiles is what to do about a folder with files of another.
@@ -142,7 +144,7 @@ func Open(dir string) (*Dir, error) {
 	if err := checkBuild(dir, format.Requires); err != nil {
 		return nil, err
 	}
-	f := &Dir{Path: dir, ID: format.Node, Requires: max(protocol.Oldest, format.Requires.Version)}
+	f := &Dir{Path: dir, ID: format.Node, Requires: max(protocol.Oldest, format.Requires.Version), RequiresMachine: max(1, format.Requires.Machine)}
 	if f.Genesis, err = files.ReadGenesis(filepath.Join(dir, files.GenesisFile)); err != nil {
 		return nil, err
 	}

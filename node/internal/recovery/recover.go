@@ -146,6 +146,14 @@ type firstState struct {
 	records files.Records // of what has happened to its keys since
 }
 
+// prepare makes the changes to the state that depend on no option.
+func (s firstState) prepare() error {
+	if err := s.alignMachineVersions(); err != nil {
+		return err
+	}
+	return s.endLogins()
+}
+
 func (w *clusterWriter) create() (err error) {
 	w.result.AccessNotes = w.state.userNotes()
 	if !w.to.DryRun && len(w.to.Proposals) == 0 {
@@ -275,7 +283,7 @@ func (w *clusterWriter) createApproved() error {
 	if to.Rehearsal && !g.Recovered.Rehearsal {
 		return advice.Refuse("propose again with --rehearsal", "%s is not the proposal of a rehearsal, so clients would follow it", to.Proposals[0])
 	}
-	if err := s.endLogins(); err != nil {
+	if err := s.prepare(); err != nil {
 		return err
 	}
 	if !s.startsAs(x) { // a proposal that keeps the revisions needs no flag
@@ -300,7 +308,7 @@ func (w *clusterWriter) successor(keys string, operators []directory.Operator) (
 	if old := w.state.Genesis.CreatedAt(); !created.After(old) { // clients follow only to a later genesis
 		created = old.Truncate(time.Second).Add(time.Second)
 	}
-	if err := w.state.endLogins(); err != nil {
+	if err := w.state.prepare(); err != nil {
 		return nil, err
 	}
 	if w.result.Bump, err = w.state.bump(w.to.Revisions, created); err != nil {

@@ -182,7 +182,8 @@ func (c *stoppedCluster) mergeGroup(s *workcopy.State, g *directory.Group) error
 	if own.Usable() {
 		p := merged.Parts[0]
 		state := p.Store.Remains.Plane().State()
-		c.parts[g.ID], c.states, s.Protocol = p, append(c.states, state), max(s.Protocol, p.Store.Remains.Protocol())
+		c.parts[g.ID], c.states = p, append(c.states, state)
+		s.NoteVersions(p.Store.Remains)
 		s.Unproven = append(s.Unproven, merged.Unproven...)
 		s.LostData = append(s.LostData, merged.LostData...)
 	}

@@ -3,6 +3,7 @@ package restore
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"path/filepath"
 	"time"
 
@@ -44,6 +45,10 @@ func (x *keyspaceRestore) prepare(ctx context.Context, work string) (_ driver, e
 	defer func() { err = cmp.Or(p.saved.close(), err, asowner.RemoveAll(work)) }()
 	if err := p.makePlan(ctx, p.usualAccess()); err != nil {
 		return nil, err
+	}
+	if running := p.upload.directory.Policy.MachineVersion(); s.MachineVersion > running && !x.Cancel { // [I14]
+		return nil, advice.Refuse(fmt.Sprintf("run `tagma upgrade --machine %d` first, or use an earlier backup", s.MachineVersion),
+			"the backup has version %d of the state machine, and the cluster runs version %d", s.MachineVersion, running)
 	}
 	d, err := p.chooseProtocol(ctx)
 	if err != nil || x.Cancel {

@@ -33,6 +33,8 @@ type State struct {
 	Restoring []string         // see Salvaged
 	Complete  bool             // no write that the cluster has acknowledged is missing
 
+	MachineVersion int // the highest of the parts
+
 	// Where it came from, which only the result tells. See Salvaged.
 	Survivors []*Survivor
 	Newest    *Survivor
@@ -82,8 +84,13 @@ func (s *State) ReadDirectory(r *host.Remains) error {
 	} else {
 		s.Directory = first.Snapshot
 	}
-	s.Protocol = r.Protocol()
+	s.NoteVersions(r)
 	return nil
+}
+
+// NoteVersions adds those of one group's state. An upgrade may have reached only some groups.
+func (s *State) NoteVersions(r *host.Remains) {
+	s.Protocol, s.MachineVersion = max(s.Protocol, r.Protocol()), max(s.MachineVersion, r.MachineVersion())
 }
 
 // NoteRestores adds the unfinished restores of one group's state.

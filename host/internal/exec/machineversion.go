@@ -1,0 +1,59 @@
+package exec
+
+import (
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+)
+
+// MachineVersion returns the version of the machine's logic under which the next slot executes.
+// During a slot, it is that slot's.
+func (x *Executor) MachineVersion() int {
+	if x.Founding == nil {
+		return 1
+	}
+	return max(x.Founding.Policy.MachineVersion(), x.state.machine)
+}
+
+// MachineVersion serves machine.MachineVersionOf.
+func (s *scoped) MachineVersion() int { return max(1, s.t.machine) }
+
+// CheckMachine returns a *protocol.MachineError if the machine lacks the version that the state
+// needs. The replica must then execute nothing and stop, because it would be convicted for its results.
+//
+// A new group starts with the version of the genesis, which a program may have dropped long ago. That
+// does no harm, because the group gets the current version before it serves a keyspace.
+func (x *Executor) CheckMachine() error {
+	version, supported := x.MachineVersion(), protocol.MachineRangeOf(x.Machine)
+	if supported.Has(version) || x.state.Partial || x.state.Seq < uint64(x.epoch.Config.Base.Seq) { // the last two await a transfer
+		return nil
+	}
+	if version < supported.Oldest && x.servesNothing() {
+		return nil
+	}
+	return supported.Check(version)
+}
+
+func (x *Executor) servesNothing() bool {
+	if x.state.summary == (directory.Summary{}) { // it has no control state yet
+		return x.hasControl() && len(x.Founding.Ranges(x.epoch.Config.Group)) == 0
+	}
+	return x.state.summary.Served == directory.Ranges(nil).Digest()
+}
+
+// hasMachine reports whether the machine may be called with the version in force.
+func (x *Executor) hasMachine() bool {
+	return protocol.MachineRangeOf(x.Machine).Has(x.MachineVersion())
+}
+
+// RaiseMachineVersion brings an offline state to versions of the protocol and of the machine, in a
+// slot that no group has ordered. A state that has the machine's keeps its slot and its root.
+func (x *Executor) RaiseMachineVersion(protocolVersion, machineVersion int, save func()) {
+	g := x.state
+	if machineVersion <= max(1, g.machine) {
+		return
+	}
+	if g.machine = machineVersion; protocolVersion > g.protocol {
+		g.protocol, g.preparing = protocolVersion, 0
+	}
+	x.endOfflineSlot(x.track(), save)
+}

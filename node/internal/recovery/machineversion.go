@@ -1,0 +1,19 @@
+package recovery
+
+import (
+	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+)
+
+// alignMachineVersions gives all groups the highest version of the machine that any has. An upgrade may
+// have reached only some, and a keyspace that moves to another must not see its version fall [I14].
+// A state that is older than the program's oldest version gets that one, or no node could run it.
+func (s firstState) alignMachineVersions() error {
+	if check := s.MachineCheck(); !check.Implicit && protocol.Has(s.Protocol, protocol.MachineVersions) {
+		s.MachineVersion = max(s.MachineVersion, protocol.MachineRangeOf(check.Machine).Oldest)
+	}
+	if s.MachineVersion <= 1 {
+		return nil
+	}
+	return s.edit(func(p host.Plane) error { return p.RaiseMachineVersion(s.Protocol, s.MachineVersion) })
+}
