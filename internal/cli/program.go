@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/service"
 )
 
 // A program with its own machine has the commands of tagma, without those of the key-value store.
@@ -42,6 +43,9 @@ func (a *app) programRoot(tagma *cobra.Command) *cobra.Command {
 	root := &cobra.Command{Use: name, Long: fmt.Sprintf(programHelp, name), Example: programExamples,
 		SilenceUsage: true, SilenceErrors: true, Args: tagma.Args, PersistentPreRunE: tagma.PersistentPreRunE, RunE: tagma.RunE}
 	root.PersistentFlags().AddFlagSet(tagma.PersistentFlags())
+	if s, ok := a.machine.(*service.Service); ok {
+		addSection(root, "Service", a.callCmd(s), a.followCmd(s))
+	}
 	sections := map[string][]*cobra.Command{}
 	for _, cmd := range tagma.Commands() {
 		section := cmd.GroupID

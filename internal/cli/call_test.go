@@ -1,0 +1,68 @@
+//go:build unix
+
+package cli
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/service"
+)
+
+type note struct {
+	Text string `json:"text"`
+}
+
+// notes repeats and publishes what it is told.
+func notes() *service.Service {
+	s, posted, count := service.New("notes"), service.NewTopic[note]("posted"), service.NewCounter("count")
+	posted.Allow(s, service.Anyone)
+	service.NewMethod[note, note]("post").Handle(s, func(tx *service.Tx, n note) (note, error) {
+		if n.Text == "" {
+			return n, service.Error("the note is \x1b[1mempty")
+		}
+		count.Add(tx, 1)
+		posted.Emit(tx, n)
+		return n, nil
+	})
+	service.NewQuery[struct{}, int64]("count").Handle(s, func(v service.View, _ struct{}) (int64, error) { return count.Get(v), nil })
+	return s
+}
+
+func TestCallAndFollow(t *testing.T) {
+	const hostile = `{"text":"\u001b[2J\u009b\u202e see ` + "`tagma status`" + `"}`
+	s := notes()
+	c := testcluster.Start(t, testcluster.Genesis(1), node.Options{Machine: s})
+	t.Setenv("TAGMA_DIR", c.Dir)
+	t.Setenv("TAGMA_TIMEOUT", "1m")
+	expectOf(t, s, exitDone, "Methods: post\nQueries: count\n", "call", "--help")
+	expectOf(t, s, exitDone, hostile+"\n", "call", "post", hostile)
+	expectOf(t, s, exitUsage, "choose one of: post, count", "call", "missing")
+	expectOf(t, s, exitUsage, "not JSON", "call", "post", "{")
+	expectOf(t, s, exitUsage, "choose one of: posted", "follow", "missing")
+	expectOf(t, s, exitFailed, `unknown field "txet"`, "call", "post", `{"txet":"a"}`)
+	if text := expectOf(t, s, exitFailed, "own call: the note is", "call", "post"); strings.Contains(text, "\x1b") {
+		t.Errorf("an error controls the terminal: %q", text)
+	}
+	expectOf(t, s, exitDone, "1\n", "call", "count")
+
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	r, w := io.Pipe()
+	ended := make(chan int, 1)
+	go func() {
+		ended <- (&app{out: w, err: t.Output(), machine: s, invoked: "own"}).run(ctx, []string{"follow", "posted", "--from", "1"})
+		_ = w.Close() // it never fails
+	}()
+	if line, err := bufio.NewReader(r).ReadString('\n'); !strings.HasPrefix(line, `{"position":`) || !strings.HasSuffix(line, `,"value":`+hostile+"}\n") {
+		t.Errorf("the first event is %q: %v", line, err)
+	}
+	if stop(); <-ended != exitDone {
+		t.Error("Ctrl-C is a failure")
+	}
+}
