@@ -147,6 +147,15 @@ liars: build ## 16 nodes under load remove four liars by themselves, and keep to
 mix: build ## an hour of random applications, operator commands and faults together (ARGS)
 	$(LIVE) mix --for 1h $(ARGS)
 
+queue-programs: ## bin/queue and bin/queue-v1, the two releases of examples/queue
+	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./examples/queue/cmd/...
+
+mix-queue: queue-programs ## an hour of mix with a custom machine, and the upgrade of its logic (ARGS)
+	$(LIVE) mix --queue bin --for 1h $(ARGS)
+
+queue-upgrade: queue-programs ## the example queue goes from version 1 to 2 on eight nodes, under load, with kills and a liar (ARGS)
+	$(LIVE) queue-upgrade $(ARGS)
+
 three-zones: build ## on 6 and 12 nodes, each of three zones is killed, cut off silently and wiped under load; prints the pauses of writes (ARGS)
 	$(LIVE) zones $(ARGS)
 

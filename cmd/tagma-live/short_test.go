@@ -26,6 +26,7 @@ var shortRuns = map[string]string{
 	"kills":          "--single 1 --all 1 --period 50ms",
 	"liars":          "--nodes 8 --only removal --rate 50",
 	"mix":            "--seed 1 --time 5s --entries bank,watches,kill,pause,hoard,cut,firewall,liar,add",
+	"queue-upgrade":  "",
 	"scale balance":  "--nodes 8 --items 2000 --zipf 0.8 --readers 2 --time 1s --zipf-time 1s",
 	"scale grow":     "--nodes 8 --records 4000 --slow 30s --balance-floor 16KiB",
 	"scale nodes":    "--nodes 8 --time 1s",

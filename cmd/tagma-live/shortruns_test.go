@@ -25,7 +25,7 @@ func TestShortRuns(t *testing.T) {
 	dir := t.TempDir()
 	bin := filepath.Join(dir, "bin")
 	check(t, os.Mkdir(bin, 0o700))
-	check(t, testenv.Build("../..", bin, "./cmd/tagma", "./cmd/tagma-live"))
+	check(t, testenv.Build("../..", bin, "./cmd/tagma", "./cmd/tagma-live", "./examples/queue/cmd/..."))
 	check(t, os.WriteFile(filepath.Join(bin, "records.jsonl"), records(500), 0o600))
 	check(t, os.WriteFile(filepath.Join(bin, "fields.jsonl"), records(4000), 0o600))
 	for _, name := range slices.Sorted(maps.Keys(shortRuns)) {

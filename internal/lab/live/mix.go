@@ -27,6 +27,9 @@ processes in groups of four. Each seed enables half of each of those lists. With
 six or nine nodes form groups of six in three zones. The operator is naive, and runs the
 next steps that commands print. One model judges all runs; see docs/internals/testing.md.
 
+With --queue, the nodes run examples/queue, and the operator upgrades its logic. Such a run has the
+entries producers, workers, followers and machine-upgrade, and those that suit any machine.
+
 Exit code 4 means that the model was violated. Such a run keeps its logs and its list of
 operations. A seed does not fix the timing, so a violation may need several runs to recur.
 
@@ -34,6 +37,7 @@ The entries are:`
 
 func mixCmd() *cobra.Command {
 	c := &mix.Campaign{}
+	var queue string
 	cmd := &cobra.Command{
 		Use:   "mix",
 		Short: "Run random applications, operator commands and faults together",
@@ -43,10 +47,15 @@ func mixCmd() *cobra.Command {
   tagma-live mix --seed 7 --entries bank,restore-table,kill --binary old/tagma`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if queue != "" {
+				if err := useQueue(&c.Options, queue); err != nil {
+					return err
+				}
+			}
 			if err := checkMix(c); err != nil {
 				return err
 			}
-			if os.Getenv(isolatedVariable) == "" && !slices.Contains(c.Without, mix.FullDisk) && (c.Entries == nil || slices.Contains(c.Entries, mix.FullDisk)) {
+			if os.Getenv(isolatedVariable) == "" && queue == "" && !slices.Contains(c.Without, mix.FullDisk) && (c.Entries == nil || slices.Contains(c.Entries, mix.FullDisk)) {
 				return repeatIsolated(cmd.Context(), "add --without "+mix.FullDisk)
 			}
 			if !cmd.Flags().Changed("seed") {
@@ -60,6 +69,8 @@ func mixCmd() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&c.Binary, "binary", "bin/tagma", "the `file` to test, which may be a release with protocol 3 or later")
+	f.StringVar(&queue, "queue", "", "test a custom machine: the programs queue and queue-v1 in this `directory`")
+	cmd.MarkFlagsMutuallyExclusive("binary", "queue")
 	f.Uint64Var(&c.Seed, "seed", 0, "`number` of the first run (default: a random one)")
 	f.DurationVar(&c.Time, "time", 30*time.Second, "least `duration` of each run's commands and faults")
 	f.DurationVar(&c.For, "for", 0, "go on with later seeds for this `duration`, and print which entries overlapped")
@@ -84,9 +95,13 @@ func runCampaign(cmd *cobra.Command, c *mix.Campaign) error {
 }
 
 func checkMix(c *mix.Campaign) (err error) {
+	known := mix.Names()
+	if c.FirstRelease != "" {
+		known = mix.QueueNames()
+	}
 	for _, name := range slices.Concat(c.Entries, c.Without) {
-		if !slices.Contains(mix.Names(), name) {
-			return fmt.Errorf("there is no entry %q; see `tagma-live mix --help`", name)
+		if !slices.Contains(known, name) {
+			return fmt.Errorf("there is no entry %q; choose from %s", name, strings.Join(known, ","))
 		}
 	}
 	if c.Time <= 0 || c.Patience <= 0 || c.FleetSize <= 0 || c.For < 0 {

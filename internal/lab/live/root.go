@@ -8,6 +8,6 @@ import (
 func Command() *cobra.Command {
 	root := &cobra.Command{Use: "tagma-live", Short: "Test real clusters under faults and attacks",
 		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
-	root.AddCommand(killsCmd(), attacksCmd(), flipsCmd(), soakCmd(), showCmd(), hostsCmd(), scaleCmd(), bankCmd(), mixCmd(), liarsCmd(), zonesCmd(), attackerCmd(), workerCmd())
+	root.AddCommand(killsCmd(), attacksCmd(), flipsCmd(), soakCmd(), showCmd(), hostsCmd(), scaleCmd(), bankCmd(), mixCmd(), liarsCmd(), zonesCmd(), queueUpgradeCmd(), attackerCmd(), workerCmd())
 	return root
 }

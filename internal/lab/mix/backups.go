@@ -19,10 +19,11 @@ import (
 
 // backup is one that its command has reported as complete.
 type backup struct {
-	path     string
-	taken    model.Span
-	outdated bool   // it may have the previous protocol version
-	output   string // names the data that it cannot restore
+	path      string
+	taken     model.Span
+	outdated  bool   // it may have the previous protocol version
+	switching bool   // it may have version 2 of the queue
+	output    string // names the data that it cannot restore
 }
 
 // shelf holds a run's backups. The first is a full one, which nothing deletes.
@@ -101,6 +102,7 @@ func (t *turn) takeBackup(ctx context.Context, dir string, flags ...string) (bac
 	if err := cmp.Or(r.err(), json.Unmarshal([]byte(r.stdout), &printed)); err != nil {
 		return b, err
 	}
+	b.switching = t.ordered.Load()
 	b.path, b.taken, b.output = cmp.Or(printed.Backup, dir), model.Since(called), r.text()
 	return b, nil
 }

@@ -50,7 +50,7 @@ func (c *Campaign) Run(ctx context.Context) (failed []uint64, _ error) {
 			return failed, err
 		}
 	}
-	if c.For > 0 {
+	if c.For > 0 && c.FirstRelease == "" { // the table has only the entries of the key-value store
 		c.printf("%v", o.Reached)
 	}
 	return failed, nil
@@ -70,7 +70,9 @@ func (c *Campaign) record(reached, pairs Matrix) (Matrix, error) {
 
 func (c *Campaign) entries(seed uint64) []string {
 	names := slices.Clone(c.Entries)
-	if names == nil {
+	if names == nil && c.FirstRelease != "" {
+		names = drawForQueue(seed)
+	} else if names == nil {
 		names = Draw(seed)
 	}
 	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(c.Without, name) })

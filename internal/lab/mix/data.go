@@ -40,7 +40,9 @@ type dataset struct {
 }
 
 func (r *run) datasets() []*dataset {
-	if r.vault == nil {
+	if r.runsQueue() {
+		return nil
+	} else if r.vault == nil {
 		return []*dataset{r.bank, r.shop}
 	}
 	return []*dataset{r.bank, r.shop, r.vault}

@@ -6,6 +6,8 @@
 // goes deeper into each (swarm testing, Groce et al., 2012). The seed also fixes the choices
 // of each command and fault, but not their order and timing, so a failure may need several runs to recur.
 //
+// A run may test a custom machine in place of the key-value store; see queue.go.
+//
 // No entry may aim at a particular bug: the point is to draw the combinations that
 // nobody has thought of. All lies and disk damage hit one node, so every group stays within f liars.
 // Other faults stop as many nodes as a group can lose, which is two in a run with three zones.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/examples/queue"
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
@@ -95,17 +96,26 @@ func (t *turn) hold(ctx context.Context, affected ...*node) error {
 			if t.site.full.Load() || !t.mustServe(ctx, name, affected) {
 				continue
 			}
-			c := t.client.Keyspace(name)
-			if _, _, err := c.Put(ctx, put); err != nil {
+			if err := t.probe(ctx, name, string(put.Key)); err != nil {
 				return fmt.Errorf("a put to %s: %w", name, err)
 			}
-			parts = append(parts, c.Part(kv.Txn{Then: []kv.Op{put}}))
+			parts = append(parts, t.client.Keyspace(name).Part(kv.Txn{Then: []kv.Op{put}}))
 		}
-		if len(parts) > 1 {
+		if len(parts) > 1 && !t.runsQueue() {
 			_, err = t.client.Transact(ctx, parts...)
 		}
 		return err
 	})
+}
+
+// probe writes something that no checker follows.
+func (r *run) probe(ctx context.Context, keyspace, key string) (err error) {
+	if c := r.client.Keyspace(keyspace); r.runsQueue() {
+		_, err = queue.Put.Call(ctx, c, queue.PutRequest{Payload: key})
+	} else {
+		_, _, err = c.Put(ctx, kv.Put{Key: []byte(key)})
+	}
+	return err
 }
 
 // mustServe reports whether the faults leave a keyspace's group its quorum.

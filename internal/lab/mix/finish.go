@@ -38,6 +38,9 @@ func (t *turn) finish(ctx context.Context, apps *applications) error {
 	if err := require(model.WayBack, "following the doctor", t.consultDoctor); err != nil {
 		return err
 	}
+	if t.runsQueue() {
+		return t.finishQueues(ctx)
+	}
 	if err := require(model.WayBack, "writing after a clean doctor", t.resume); err != nil {
 		return err
 	}

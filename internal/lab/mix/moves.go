@@ -42,11 +42,7 @@ func (t *turn) moveEvents(ctx context.Context) (lines string, _ error) {
 
 // startMove asks for a part of some dataset to move to some group.
 func (t *turn) startMove(ctx context.Context) (name string, target uint64, _ result, _ error) {
-	d := pick(t.random, t.datasets()...)
-	if t.movesBank {
-		d = t.bank
-	}
-	names, err := d.shards(ctx)
+	names, err := t.movable(ctx)
 	if err != nil {
 		return "", 0, result{}, err
 	}
@@ -65,6 +61,18 @@ func (t *turn) startMove(ctx context.Context) (name string, target uint64, _ res
 	r := t.operate(ctx, "keyspace", "move", name, fmt.Sprint(target))
 	end(r.outcome)
 	return name, target, r, nil
+}
+
+// movable returns the keyspaces of some dataset, or that of some queue.
+func (t *turn) movable(ctx context.Context) ([]string, error) {
+	if t.runsQueue() {
+		return []string{t.anyQueue().name}, nil
+	}
+	d := pick(t.random, t.datasets()...)
+	if t.movesBank {
+		d = t.bank
+	}
+	return d.shards(ctx)
 }
 
 // otherGroups returns those to which the next move of preset.movesBank may take a keyspace.

@@ -87,7 +87,7 @@ func onlyLooks(step []string) bool {
 // point it to another cluster.
 func (r *run) program(args ...string) *exec.Cmd {
 	cmd := exec.Command(r.Binary, args...)
-	cmd.Dir = r.Dir
+	cmd.Dir, cmd.Args[0] = r.Dir, "tagma" // under that name, the queue's program prints the same steps
 	inject.Own(cmd)
 	cmd.Env = r.environment()
 	return cmd

@@ -9,15 +9,16 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/lab/model"
-	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/quorum"
 )
 
 // preset fits a run with fixed entries to one purpose. Runs whose seed draws the entries have the zero preset.
 type preset struct {
-	nodeCount, shardCount, accountCount int // 0: the default
+	nodeCount, shardCount, accountCount int         // 0: the default
+	members                             quorum.Size // of a group; likewise
 
 	steadyLiar bool          // the suspect lies until the faults end, and must be the only node that clients suspect
+	noFailures bool          // every call to the queue must succeed
 	onlyFlips  bool          // no other fault or command can excuse a node
 	movesBank  bool          // each move takes a shard of the bank to another group, every second one to the suspect's
 	slowLinks  bool          // each link has a latency, also those of clients
@@ -64,7 +65,7 @@ func (o *Options) groupSize() quorum.Size {
 	if o.zoned() {
 		return zonedGroupSize
 	}
-	return smallGroupSize
+	return cmp.Or(o.members, smallGroupSize)
 }
 
 // nodes returns the number of founders. In three zones, they form one group or several, by the seed.
@@ -127,7 +128,7 @@ func Zones(nodes int, outages []Outage) Options {
 // selected returns the run's entries of a list, as its preset paces them.
 func (o *Options) selected(l list) []entry {
 	list := selected(l, o.Entries)
-	for _, e := range []entry{restoreStepsEntry, zoneTourEntry} {
+	for _, e := range append([]entry{restoreStepsEntry, zoneTourEntry, upgradeTourEntry}, queueEntries...) {
 		if e.list == l && slices.Contains(o.Entries, e.name) {
 			list = append(list, e)
 		}
@@ -180,7 +181,7 @@ func (t *turn) unmaskLiar(ctx context.Context) error {
 	defer t.lying.Store(false)
 	return t.Patience.Require(ctx, model.Bystanders, "noticing the liar", func() (err error) {
 		for i := 0; i < bystanders && err == nil && len(t.client.Suspects()) == 0; i++ { // so far, it may have served none of the keyspaces
-			_, _, err = t.client.Keyspace(t.unique("probe")).Put(ctx, kv.Put{Key: []byte("probe")})
+			err = t.probe(ctx, t.unique("probe"), "probe")
 		}
 		suspects := t.client.Suspects()
 		if len(suspects) == 0 {

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/internal/tool/health"
-	"github.com/tagma-db/tagma/kv"
 )
 
 const acceptLoss = "--accept-loss"
@@ -46,8 +46,7 @@ func (b *rebuild) carryOut(ctx context.Context) (*site, error) {
 	}
 	t := b.run.turn(s, b.name, 0)
 	if err := t.Patience.Require(ctx, model.WayBack, "a call to the new cluster", func() error {
-		_, _, err := t.client.Put(ctx, kv.Put{Key: []byte("followed")})
-		return err
+		return t.probe(ctx, client.DefaultKeyspace, "followed")
 	}); err != nil {
 		s.close()
 		return nil, err

@@ -36,6 +36,10 @@ type Options struct {
 	FleetSize int       // agents of the entry "fleet"; 0: the default
 	Out       io.Writer // for results
 
+	// FirstRelease is the absolute path of the program of examples/queue that has only version 1.
+	// If it is set, the nodes start with it, and Binary is that program with version 2.
+	FirstRelease string
+
 	preset
 }
 
@@ -65,6 +69,7 @@ type run struct {
 	access            access
 	moves             model.Ledger // commands, by their text in the cluster's history
 	durations         durations
+	queueRun
 
 	current  atomic.Pointer[site]
 	lying    atomic.Bool // see preset.steadyLiar

@@ -86,7 +86,7 @@ func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
 	for id := range r.nodes() {
 		addresses = append(addresses, r.address(id))
 	}
-	if err := launch.Init(ctx, r.Binary, r.path(firstCluster), addresses, flags...); err != nil {
+	if err := launch.Init(ctx, cmp.Or(r.FirstRelease, r.Binary), r.path(firstCluster), addresses, flags...); err != nil {
 		return nil, err
 	}
 	if err := copyDir(r.path(appDir), r.path(firstCluster, "client")); err != nil {
@@ -109,6 +109,8 @@ func (t *turn) populate(ctx context.Context) (err error) {
 	defer cancel()
 	if t.client, err = t.open(appDir); err != nil {
 		return err
+	} else if t.runsQueue() {
+		return t.fillQueues(ctx)
 	}
 	t.shop, t.bank = &dataset{client: t.client, name: "shop"}, &dataset{client: t.client, name: "bank", isTable: true}
 	if _, _, err := t.shop.keyspace().Put(ctx, kv.Put{Key: []byte("ballast"), Value: make([]byte, quotaKiB<<10)}); err != nil {

@@ -60,6 +60,8 @@ type node struct {
 	flipped  atomic.Bool  // a bit of its files has been inverted, at which it may stop
 	upSince  atomic.Int64 // the model.Moment since which it runs undisturbed; 0 if it does not
 
+	firstRelease atomic.Bool // it runs Options.FirstRelease
+
 	mu sync.Mutex // held for as long as somebody keeps the node stopped
 }
 
@@ -73,6 +75,7 @@ func (r *run) openSite(dir string) (*site, error) {
 	s := &site{run: r, dir: dir, cluster: c}
 	for _, n := range c.Nodes {
 		s.nodes = append(s.nodes, &node{site: s, Node: n})
+		s.nodes[n.ID].firstRelease.Store(r.runsQueue() && dir == firstCluster)
 	}
 	s.suspect = pick(source(r.Seed, "suspect"), s.nodes...)
 	s.tainted.Store(r.lying.Load())
@@ -220,6 +223,10 @@ func (n *node) start(flags []string) error {
 	}
 	r.log.Printf("node %v starts %s", n, strings.Join(flags, " "))
 	n.Flags = slices.Concat(n.auditFlags(), n.clockFlags(), flags)
+	n.Binary = ""
+	if n.firstRelease.Load() {
+		n.Binary = r.FirstRelease
+	}
 	failed := n.Start()
 	n.upSince.Store(int64(model.Now()))
 	return failed

@@ -28,6 +28,7 @@ type Node struct {
 	ID      int
 	Address string // as registered
 	Dir     string
+	Binary  string       // that it runs in place of the cluster's, if not empty
 	Flags   []string     // further flags of tagma start
 	Host    *netns.Host  // nil: this machine
 	Web     *http.Client // reaches its monitor; nil: http.DefaultClient
@@ -40,7 +41,7 @@ type Node struct {
 // Start runs the node; under is a command that runs it, such as strace, or nothing.
 func (p *Node) Start(under ...string) error {
 	c := p.cluster
-	args := slices.Concat(under, []string{c.Binary, "start", p.Dir}, c.Flags, c.addressFlags(p.ID), p.Flags)
+	args := slices.Concat(under, []string{cmp.Or(p.Binary, c.Binary), "start", p.Dir}, c.Flags, c.addressFlags(p.ID), p.Flags)
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir, cmd.Env = c.WorkDir, c.Env
 	inject.Own(cmd)

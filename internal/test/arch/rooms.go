@@ -23,7 +23,7 @@ var layers = [][]string{
 	{"host", "client", "internal/tool/records", "internal/tool/txntext"},
 	{"service", "internal/server/plumbing", "internal/server/auditlog", "internal/lab/model", "internal/lab/tablecache"},
 	{"internal/server/multihost", "internal/tool/admin", "internal/server/fingerprint", "internal/server/machineid", "internal/tool/etcdmigrate"},
-	{"node", "gateway", "sim", "internal/tool/health"},
+	{"node", "gateway", "sim", "examples/queue", "internal/tool/health"},
 	{"internal/tool/doctor"},
 	{"internal/tool/console", "internal/tool/load", "internal/server/frontend", "internal/tool/founding", "internal/lab/testbed"},
 	{"internal/tool/demo", "internal/tool/governance", "internal/tool/campaign", "internal/lab/mix"},
@@ -45,6 +45,9 @@ func Room(dir string) string {
 	}
 	if parts[0] == "service" && len(parts) > 1 && parts[1] != "internal" {
 		return path.Join(parts[:2]...)
+	}
+	if dir == "examples/queue" { // package mix calls it
+		return dir
 	}
 	return parts[0]
 }
