@@ -1,9 +1,8 @@
 #!/bin/sh
-# Writes a manual page for each command to bin/man, or to the given directory. They come from the
-# CLI reference, which a test keeps equal to the commands' help.
+# Writes a manual page for each command to bin/man, or to the given directory.
 set -eu
 out=${1:-bin/man}
 mkdir -p "$out"
 rm -f "$out"/tagma*.1.gz
-awk -v out="$out" -v date="$(git log -1 --format=%cs)" -f scripts/man.awk docs/reference/cli.md
+SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) CGO_ENABLED=0 go run -trimpath ./cmd/tagma/manpages "$out"
 gzip -9n "$out"/tagma*.1

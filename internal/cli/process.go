@@ -6,6 +6,8 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/spf13/cobra"
+
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -21,3 +23,6 @@ func Main(m machine.Machine) {
 	}
 	os.Exit(a.run(ctx, os.Args[1:]))
 }
+
+// Commands returns the commands of tagma, for their help.
+func Commands() *cobra.Command { return new(app).root() }
