@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
@@ -28,13 +29,15 @@ type Cluster struct {
 	nodes [Nodes]*node.Node // nil while a node is stopped
 }
 
-// Start creates a cluster, and runs m on all its nodes. They share the value m, and call it concurrently.
+// Start creates a cluster with the newest version of m in force, and runs m on all its nodes.
+// They share the value m, and call it concurrently.
 func Start(t testing.TB, m machine.Machine) *Cluster {
 	t.Helper()
 	c := newCluster(t)
 	c.must("create the cluster", node.CreateCluster(c.dir, &client.Genesis{
 		Format: client.GenesisFormat, Name: "test", Created: time.Now().UTC().Format(time.RFC3339), Protocol: client.NewestProtocol(),
 		Nodes: reserveAddresses(t), Clients: make([]string, 1), Operators: make([]string, 1), Params: client.NewGenesisParams(pbft.Defaults()),
+		MachineVersion: protocol.MachineRangeOf(m).Newest,
 	}))
 	c.startAll(m)
 	return c

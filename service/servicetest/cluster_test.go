@@ -17,6 +17,8 @@ import (
 // counter counts its operations, and says whether the caller has the delegate right.
 type counter struct{}
 
+func (counter) MachineName() string { return "counter" }
+
 func (counter) Execute(rows machine.Rows, call machine.Call) []byte {
 	stored, _ := rows.Get([]byte("count"))
 	rows.Set([]byte("count"), append(bytes.Clone(stored), '+'))
@@ -46,6 +48,36 @@ func TestStopRestartAndRestore(t *testing.T) {
 	cluster.Stop(1) // so the next call needs the restarted node
 	do(t, c, "4 false")
 	do(t, cluster.Restore(backup, counter{}).Client(), "3 false")
+}
+
+// secondRelease answers with the version in force from version 2 on.
+type secondRelease struct{ counter }
+
+func (secondRelease) MachineVersions() (oldest, newest int) { return 1, 2 }
+
+func (m secondRelease) Execute(rows machine.Rows, call machine.Call) []byte {
+	if call.MachineVersion == 2 {
+		return append(m.counter.Execute(rows, call), " version 2"...)
+	}
+	return m.counter.Execute(rows, call)
+}
+
+func TestUpgrade(t *testing.T) {
+	t.Parallel()
+	cluster := servicetest.Start(t, counter{})
+	c := cluster.Client()
+	do(t, c, "1 false")
+	for id := range servicetest.Nodes {
+		cluster.Restart(id, secondRelease{})
+	}
+	do(t, c, "2 false")
+	cluster.Upgrade(2)
+	do(t, c, "3 false version 2")
+}
+
+func TestNewClusterHasTheNewestVersion(t *testing.T) {
+	t.Parallel()
+	do(t, servicetest.Start(t, secondRelease{}).Client(), "1 false version 2")
 }
 
 // forgetful is due from its first operation on, and never clears that deadline.

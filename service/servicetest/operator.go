@@ -33,6 +33,22 @@ func (c *Cluster) AddClient(rights ...string) *client.Client {
 	return c.open(dir)
 }
 
+// Upgrade puts a version of the machine in force, as `tagma upgrade --machine` does. Every node must be running
+// a release that has this version; see [Cluster.Restart].
+func (c *Cluster) Upgrade(version int) {
+	c.t.Helper()
+	c.must("upgrade the machine", c.govern(func(ctx context.Context, conn *admin.Conn, o governance.Options) error {
+		view, err := conn.Directory(ctx)
+		if err != nil {
+			return err
+		}
+		upgrade := governance.NewUpgrade(conn, view, o)
+		upgrade.Machine = version
+		_, err = upgrade.Run(ctx)
+		return err
+	}))
+}
+
 // govern runs a command of the operator, which waits until its change is complete.
 func (c *Cluster) govern(command func(context.Context, *admin.Conn, governance.Options) error) error {
 	conn, err := admin.Open(c.operator())
