@@ -142,12 +142,16 @@ func (b *booking) Version(rows machine.Rows) uint64 {
 
 func (*booking) Due(rows machine.Rows) int64 { return number(rows, "due") }
 
-func (b *booking) Expire(rows machine.Rows, _ int64) {
+func (b *booking) Expire(rows machine.Rows, now int64) {
 	switch b.mistake {
 	case "Expire does nothing":
 		return
 	case "Expire only counts":
 		setNumber(rows, "expired", number(rows, "expired")+1)
+		return
+	case "Expire is due again at once":
+		setNumber(rows, "due", now)
+		bookingLog.Advance(rows, machine.Call{})
 		return
 	case "Expire breaks the invariant":
 		setNumber(rows, "holds", -1)
@@ -246,6 +250,7 @@ var plantedFaults = []struct{ mistake, kind, evidence string }{
 	{"Expire breaks the invariant", "a broken invariant", "fewer than no holds"},
 	{"Expire does nothing", "an Expire that leaves its deadline", "changes no row"},
 	{"Expire only counts", "an Expire that leaves its deadline", "calls of Expire("},
+	{"Expire is due again at once", "an Expire that leaves its deadline", "calls of Expire("},
 	{"Read writes", "a Read that writes", `Read("get") writes the row "reads"`},
 	{"Read differs", "a Read that differs from Execute", `Execute: "refused"`},
 	{"Execute writes for a read", "a Read that differs from Execute", `writes the row "gets"`},

@@ -139,11 +139,10 @@ func (r *Reference) checkSaver(rec record) {
 	r.fail(brokenPromise, "%s returns false, but the operation adds more than %d bytes to the rows each time.", said.step, fewBytes)
 }
 
-// checkExpiry requires that further steps of Expire get past the deadline. They come a millisecond
-// later, which allows for a machine that waits until a deadline has passed.
+// checkExpiry requires that further steps of Expire get past the deadline. If one does nothing, the
+// others come a millisecond later, which allows for a machine that waits until a deadline has passed.
 func (r *Reference) checkExpiry(rec record) {
 	now, call := rec.step.call.Time, rec.step.call
-	call.Time++
 	deadline := int64(r.do(due, rec.before, bare(call)).number)
 	limit, rows := expirySteps+2*len(rec.before), rec.after
 	for steps, advances := 0, 0; advances < expiryAdvance; steps++ {
@@ -155,9 +154,12 @@ func (r *Reference) checkExpiry(rec record) {
 			deadline, steps, advances = at, 0, advances+1
 		}
 		next := r.do(expire, rows, call)
-		if !next.changed() {
+		switch {
+		case !next.changed() && call.Time == now:
+			call.Time++
+		case !next.changed():
 			r.fail(stuckDeadline, "%s changes no row, and Due still returns %d.", next.step, at)
-		} else if steps == limit {
+		case steps >= limit:
 			r.fail(stuckDeadline, "Due still returns %d after %d calls of %s.", at, limit, next.step)
 		}
 		rows = next.after
