@@ -29,9 +29,10 @@ func (h *handler) run(v *view, f func() error) (failure Error) {
 			failure = h.classify(v.aborted)
 		} else if cause != nil {
 			failure = ErrFailed
-			h.log(func() string { return fmt.Sprintf("panic: %v\n%s", cause, debug.Stack()) })
 			if simulated, ok := v.rows.(interface{ Recovered(cause any) }); ok {
-				simulated.Recovered(cause) // fails the test
+				simulated.Recovered(cause) // fails the test, and shows the stack
+			} else {
+				h.log(func() string { return fmt.Sprintf("panic: %v\n%s", cause, debug.Stack()) })
 			}
 		}
 	}()

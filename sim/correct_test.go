@@ -49,6 +49,22 @@ func TestCheckPassesEndlessTimers(t *testing.T) {
 	}
 }
 
+// scanner does more than a tentative run may, so the replica's rows end that run with a panic.
+type scanner struct{}
+
+func (scanner) KeepsAllStateInRows() {}
+
+func (scanner) Execute(rows machine.Rows, _ machine.Call) []byte {
+	for range 200 {
+		rows.Scan([]byte("a"), []byte("b"), func(_, _ []byte) bool { return true })
+	}
+	return nil
+}
+
+func TestCheckDoesNotBlameAMachineForAPanicOfItsRows(t *testing.T) {
+	sim.CheckWith(t, sim.CheckOptions{Runs: 1, Machine: func() machine.Machine { return scanner{} }, Operation: noOperation})
+}
+
 // delegator answers through a goroutine that outlives the call, which a bubble would not allow.
 type delegator struct{ work chan chan []byte }
 

@@ -211,7 +211,10 @@ func (b *booking) FinishRestore(rows machine.Rows, call machine.Call) {
 	bookingLog.FinishRestore(rows, call)
 }
 
-func (*booking) Grows(op []byte) bool                    { return string(op) == "hold" }
+func (b *booking) Grows(op []byte) bool {
+	return string(op) == "hold" || b.mistake == "Grows is ungated" && b.newest >= 2
+}
+
 func (*booking) Tells([]byte) bool                       { return false }
 func (*booking) EventLog() machine.EventLog              { return bookingLog }
 func (*booking) KeepsAllStateInRows()                    {}
@@ -247,6 +250,7 @@ var plantedFaults = []struct{ mistake, kind, evidence string }{
 	{"field", "state outside the rows", `differs is "calls"`},
 	{"ungated", "a change that no version gates", "\"holds\":\n    previous release: \"1\"\n    new release: \"2\""},
 	{"Expire is ungated", "a change that no version gates", `differs is "expired"`},
+	{"Grows is ungated", "a change that no version gates", "This method gets no version"},
 	{"Expire breaks the invariant", "a broken invariant", "fewer than no holds"},
 	{"Expire does nothing", "an Expire that leaves its deadline", "changes no row"},
 	{"Expire only counts", "an Expire that leaves its deadline", "calls of Expire("},

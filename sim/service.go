@@ -136,10 +136,11 @@ func checkRun(seed uint64, version int, s *service) (failure string) {
 		w := newWorld(seed, Options{Protocol: version, Tier: "model", Messages: checkMessages, service: s})
 		if r := w.run(); r.Violation != "" {
 			failure = fmt.Sprintf("found that the group broke %s\nIs the machine deterministic? Results and writes may follow from the rows and the call alone.", r.Violation)
-			return
+		} else {
+			s.goOn(w)
+			s.reference.Finish()
 		}
-		s.goOn(w)
-		s.reference.Finish(seed%4 >= 2)
+		s.reference.Repeat(seed%4 >= 2) // it may also name the cause of a violation
 	})
 	if fault != nil {
 		return fault.Error()

@@ -1,9 +1,6 @@
 package contract
 
-import (
-	"fmt"
-	"strconv"
-)
+import "fmt"
 
 // Package begins the name of each function here, and so marks where the stack of a machine ends.
 const Package = "github.com/tagma-db/tagma/sim/internal/contract."
@@ -17,9 +14,9 @@ var (
 	chance    = kind{"state outside the rows, or randomness", "Look for a variable that all instances of the machine share, and for random numbers."}
 	memory    = kind{"state outside the rows", "A replica loses such state when it restarts or catches up. Keep it in the rows."}
 	ungated   = kind{"a change that no version gates",
-		"Keep the old behaviour, and use the new one only from a new Call.MachineVersion on; see machine.Versioned.\n" +
-			"Grows and IsLogin get no version, so every release must give the same answer for the same bytes."}
-	staleSlice = kind{"a slice of the rows used too late",
+		"Keep the old behaviour, and use the new one only from a new Call.MachineVersion on; see machine.Versioned."}
+	reclassified = kind{ungated.name, "This method gets no version, so every release must give the same answer for the same bytes."}
+	staleSlice   = kind{"a slice of the rows used too late",
 		"Copy it. A slice from Get or First is valid until the next write, and one from a scan until yield returns."}
 	aliasing       = kind{"a result that aliases its input", "Return a copy."}
 	misuse         = kind{"misuse of the rows or the call", "See the documentation of machine.Rows."}
@@ -36,7 +33,7 @@ var (
 
 // writing is the kind of fault of a method that must not write.
 func writing(method string) kind {
-	return kind{"a " + method + " that writes", "Replicas call it at different times, so it must leave the rows alone."}
+	return kind{"a " + method + " that writes", "Only Execute, Expire and the methods that restore, bump or reset a keyspace may write."}
 }
 
 // Fault is something that is wrong with a machine.
@@ -78,12 +75,20 @@ const shownBytes = 160
 
 func quote(b []byte) string { return quoteFrom(b, 0) }
 
+// quoteFrom escapes byte by byte, since binary rows are no text in any encoding.
 func quoteFrom(b []byte, from int) string {
-	if from == 0 && len(b) <= shownBytes {
-		return strconv.QuoteToASCII(string(b))
+	to, text := min(len(b), from+shownBytes), []byte{'"'}
+	for _, c := range b[from:to] {
+		if c < ' ' || c > '~' || c == '"' || c == '\\' {
+			text = fmt.Appendf(text, `\x%02x`, c)
+		} else {
+			text = append(text, c)
+		}
 	}
-	to := min(len(b), from+shownBytes)
-	return fmt.Sprintf("%+q (bytes %d to %d of %d)", b[from:to], from, to, len(b))
+	if to-from < len(b) {
+		return fmt.Sprintf(`%s" (bytes %d to %d of %d)`, text, from, to, len(b))
+	}
+	return string(text) + `"`
 }
 
 // quoteBoth quotes two values so that their first difference shows.

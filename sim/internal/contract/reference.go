@@ -144,15 +144,18 @@ func (r *Reference) expire(call machine.Call) {
 	r.order(st)
 }
 
-// Finish lets the remaining timers fire, and repeats all calls in another year: the past or the future.
-func (r *Reference) Finish(future bool) {
+// Finish lets the remaining timers fire, and probes the last state.
+func (r *Reference) Finish() {
 	for i := 0; i < lastTimers && r.deadline() != 0; i++ {
 		call := r.lastStep().main.step.call
 		call.Time = max(call.Time, r.deadline())
 		r.expire(call)
 	}
 	r.probe()
+}
 
+// Repeat makes all calls again on a new instance, in another year: the past or the future.
+func (r *Reference) Repeat(future bool) {
 	m, differs := r.Current.New(), -1
 	var got outcome
 	r.Freeze(func(leap func()) {
