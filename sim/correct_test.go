@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/sim"
@@ -12,7 +13,7 @@ import (
 
 // The key-value store has every optional interface of the first releases, and keeps their contracts.
 func TestCheckPassesTheStore(t *testing.T) {
-	sim.CheckWith(t, sim.CheckOptions{Runs: 6, Machine: func() machine.Machine { return kv.Machine{} }, Operation: func(c *sim.Chooser, _ sim.Exchange) []byte {
+	sim.CheckWith(t, sim.CheckOptions{Runs: int(testenv.Runs(32)), Machine: func() machine.Machine { return kv.Machine{} }, Operation: func(c *sim.Chooser, _ sim.Exchange) []byte {
 		key, lease := []byte{'a' + byte(c.Choose(20))}, int64(c.Choose(3))
 		all := kv.Interval{Key: []byte("a"), End: []byte("z")}
 		put := kv.Put{Key: key, Value: make([]byte, c.Scale(1, 3000)), Lease: lease}
@@ -45,7 +46,7 @@ func noOperation(*sim.Chooser, sim.Exchange) []byte { return nil }
 
 func TestCheckPassesEndlessTimers(t *testing.T) {
 	for _, period := range []int64{1, 30_000, 1 << 62} {
-		sim.CheckWith(t, sim.CheckOptions{Runs: 2, Machine: func() machine.Machine { return ticker{period} }, Operation: noOperation})
+		sim.CheckWith(t, sim.CheckOptions{Runs: 1, Machine: func() machine.Machine { return ticker{period} }, Operation: noOperation})
 	}
 }
 

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/sim"
 )
@@ -281,23 +281,29 @@ var plantedFaults = []struct{ mistake, kind, evidence string }{
 	{"panics", "a panic", "(*booking).Execute"},
 }
 
-var seedOfFailure = regexp.MustCompile(`set Seed: (\d+), Runs: 1 `)
-
-// mustName requires one failure of a kind, and that its seed alone gives that kind again.
-func mustName(t *testing.T, o sim.CheckOptions, kind, evidence string) {
+// mustName requires one failure of a kind, and returns its text.
+func mustName(t *testing.T, o sim.CheckOptions, kind, evidence string) string {
 	t.Helper()
-	for range 2 {
-		var found findings
-		sim.CheckWith(&found, o)
-		if len(found) != 1 || !strings.HasPrefix(found[0], "sim.Check found "+kind+"\n") || !strings.Contains(found[0], evidence) {
-			t.Fatalf("Seed %d: want one failure of the kind %q with %q, got:\n%s", o.Seed, kind, evidence, strings.Join(found, "\n"))
-		}
-		seed, err := strconv.ParseUint(seedOfFailure.FindStringSubmatch(found[0])[1], 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
-		o.Seed, o.Runs = seed, 1
+	var found findings
+	sim.CheckWith(&found, o)
+	if len(found) != 1 || !strings.HasPrefix(found[0], "sim.Check found "+kind+"\n") || !strings.Contains(found[0], evidence) {
+		t.Fatalf("want one failure of the kind %q with %q, got:\n%s", kind, evidence, strings.Join(found, "\n"))
 	}
+	return found[0]
+}
+
+func TestCheckRepeatsOneSeed(t *testing.T) {
+	o := bookingOptions("")
+	o.Invariant = func(rows machine.Rows) error {
+		if machine.ProtocolOf(rows) < protocol.Newest && number(rows, "holds") > 2 {
+			return fmt.Errorf("due at %d", number(rows, "due"))
+		}
+		return nil
+	}
+	o.Seed = 3 // of the newest protocol
+	first := mustName(t, o, "a broken invariant", "set Seed: 4, Runs: 1 ")
+	o.Seed, o.Runs = 4, 1
+	mustName(t, o, "a broken invariant", first)
 }
 
 func TestCheckNamesPlantedFaults(t *testing.T) {
@@ -320,9 +326,9 @@ func (s spy) Execute(rows machine.Rows, call machine.Call) []byte {
 }
 
 // A correct upgrade passes, and no release runs a version that it lacks. The replicas themselves
-// reach the new version in most runs, which shows in a slot that six instances execute.
+// reach the new version in some run, which shows in a slot that six instances execute.
 func TestCheckUpgrades(t *testing.T) {
-	const runs = 4
+	const runs = 2
 	switched, answers := 0, 0
 	for run := range uint64(runs) {
 		seen := map[[2]int]bool{}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/service"
 	"github.com/tagma-db/tagma/sim"
@@ -115,6 +116,6 @@ func TestCheckNamesFaultsOfAService(t *testing.T) {
 		t.Run(f.mistake, func(t *testing.T) { mustName(t, libraryOptions(f.mistake), f.kind, f.evidence) })
 	}
 	o := libraryOptions("")
-	o.Runs = 4
+	o.Runs = int(testenv.Runs(32))
 	sim.CheckWith(t, o)
 }
