@@ -328,8 +328,8 @@ func (w *world) falseWitness(id, epoch uint64) *control.Witness {
 	}
 	state(control.TopicHealth, uint64(victim.ID), victim.Verdicts+1, []byte{byte(opinion)})
 	if dir.Upgrading() {
-		state(control.TopicSupport, uint64(victim.ID), uint64(dir.Upgrade.Version), victim.Key[:])
-		state(control.TopicActivate, 0, uint64(dir.Upgrade.Version), nil)
+		state(control.TopicSupport, uint64(victim.ID), dir.Upgrade.Number(), victim.Key[:])
+		state(control.TopicActivate, 0, dir.Upgrade.Number(), nil)
 	}
 	return x
 }

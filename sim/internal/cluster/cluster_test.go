@@ -24,8 +24,10 @@ func TestMain(m *testing.M) {
 // campaigns are the random scenarios, with the steps that they must crash at and what
 // else a long campaign must cover.
 var campaigns = map[string]struct{ steps, others []string }{
-	"governance":   {governanceSteps, []string{"upgrades", "keys rotated", "nodes wiped", "resizes 4-7-4", "cut links", "partitions", "silent endings"}},
-	"upgrades":     {upgradeSteps, []string{"upgrades from 2", "upgrades from 3", "upgrades from 4", "second upgrades", "operators removed", "keyspaces moved", "group created", "full disks"}},
+	"governance": {governanceSteps, []string{"upgrades", "keys rotated", "nodes wiped", "resizes 4-7-4", "cut links", "partitions", "silent endings"}},
+	"upgrades":   {upgradeSteps, []string{"upgrades from 2", "upgrades from 3", "upgrades from 4", "second upgrades", "operators removed", "keyspaces moved", "group created", "full disks"}},
+	"machines": {upgradeSteps, []string{"rollbacks", "reads during a switch", "keyspaces moved", "keyspaces restored", "old programs refused", "old programs refused after a transfer",
+		"logs that need a dropped version", "groups created without the first version", "recoveries beside an upgrade", "unscripted liars", "partitions", "full disks"}},
 	"recovery":     {nil, []string{"crashes after a recovery", "older directories", "silent endings"}},
 	"balance":      {balanceSteps, []string{"keyspaces moved", "false *control.Report"}},
 	"splits":       {splitSteps, []string{"shards split", "pointers followed", "changes watched", "forged headers", "slow links", "keyspaces moved", "partitions", "full disks", "false *control.Report"}},
@@ -165,7 +167,7 @@ func TestCampaign(t *testing.T) {
 	if name == "zones" {
 		required = append(required, zoneCoverage()...)
 	}
-	if _, random := campaigns[name]; random && name != "convictions" { // that has liars of its own
+	if _, random := campaigns[name]; random && name != "convictions" && name != "machines" { // those have no hostile client
 		required = append(required, "hostile requests executed", "tentative results accepted", "tentative executions compared", "times chosen by a primary")
 		if name != "only-lies" {
 			required = append(required, "view-change votes")

@@ -28,6 +28,8 @@ type setup struct {
 	expiry    millis   // of sessions; 0: the default
 	interval  pbft.Seq // slots between checkpoints; 0: 16
 	custom    *custom  // nil: the key-value machine
+
+	machineVersion int // in the genesis, and the only one that the first program has; 0: 1
 }
 
 // genesis is what all participants know from the start.
@@ -56,6 +58,8 @@ func (w *world) found(s setup) {
 	w.operators = []auth.Signer{w.newKey(), w.newKey(), w.newKey()}
 	f := &directory.Founding{Operators: []directory.Operator{{Key: w.operators[0].Public()}}, Threshold: 1, Renewal: true,
 		Policy: directory.FirstPolicy(w.version)}
+	f.Policy.RaiseMachineVersion(s.machineVersion)
+	w.build.program = programOf(f.Policy.MachineVersion(), f.Policy.MachineVersion())
 	for pair := range slices.Chunk(append([]string{"rebalance", "off", "move-page-bytes", "1KiB"}, s.settings...), 2) {
 		w.check(f.Policy.Set(pair[0], pair[1]))
 	}

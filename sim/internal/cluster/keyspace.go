@@ -42,6 +42,7 @@ type referenceRows struct {
 	*storage.MemRows
 	version int
 	history int64
+	machine int // version; 0: 1
 }
 
 // History serves machine.HistoryOf.
@@ -49,6 +50,9 @@ func (r referenceRows) History() int64 { return r.history }
 
 // Protocol serves machine.ProtocolOf.
 func (r referenceRows) Protocol() int { return r.version }
+
+// MachineVersion serves machine.MachineVersionOf.
+func (r referenceRows) MachineVersion() int { return max(1, r.machine) }
 
 // DeleteKeyspace serves kv.Drop. The reference starts again once its group has deleted the rows.
 func (referenceRows) DeleteKeyspace() {}
@@ -87,6 +91,7 @@ func (k *keyspace) repeat(l *ledger, before *group.State, x execution) {
 	w := k.w
 	w.require(k.owner == l, "I12: group %d executed on %s, which it does not serve", l.id, k.name)
 	w.require(x.Protocol >= k.rows.version, "I14: the protocol version of %s fell to %d", k.name, x.Protocol)
+	w.require(x.MachineVersion == k.rows.MachineVersion(), "I14: %s ran under machine version %d, and not %d", k.name, x.MachineVersion, k.rows.MachineVersion())
 	if k.rows.version, k.rows.history = x.Protocol, x.history; x.restored {
 		k.restored(l)
 	} else if x.Op == nil {
@@ -108,12 +113,26 @@ func (k *keyspace) repeat(l *ledger, before *group.State, x execution) {
 	w.truth.watching.executed(k, x)
 }
 
+// followVersion gives the reference the machine version of the group's next slot, if that group serves it.
+func (k *keyspace) followVersion(l *ledger) {
+	version := l.state().Policy.MachineVersion()
+	if k.owner != l || version == k.rows.MachineVersion() {
+		return
+	}
+	k.w.require(version > k.rows.MachineVersion(), "I14: the machine version of %s fell to %d", k.name, version)
+	k.rows.machine = version
+	for _, o := range k.reads {
+		k.observe(o)
+		k.w.Coverage["reads during a switch"]++
+	}
+}
+
 // observe notes the result that an unordered read may return as of now.
 func (k *keyspace) observe(o *operation) {
 	if o.early {
 		return
 	}
-	result, _, _ := k.w.reference().Read(k.rows, machine.Call{Keyspace: k.name, Principal: o.by, Op: o.bytes, Protocol: k.rows.version, MachineVersion: 1})
+	result, _, _ := k.w.reference().Read(k.rows, machine.Call{Keyspace: k.name, Principal: o.by, Op: o.bytes, Protocol: k.rows.version, MachineVersion: k.rows.MachineVersion()})
 	o.possible = append(o.possible, string(result))
 }
 
@@ -141,7 +160,7 @@ func (k *keyspace) checkOwner(l *ledger, before *group.State) {
 
 // checkDue requires an entry in the due index that is early enough for the next expiry.
 func (k *keyspace) checkDue(l *ledger, clock group.Clock) {
-	if due := k.due(); due != 0 && (k.w.custom == nil || !k.hiddenIn(l)) { // the reference has its old rows during a restore
+	if due := k.due(); due != 0 && (k.w.custom == nil || !k.w.truth.dir.Restore.Running()) { // the reference has its old rows during a restore
 		entry, ok := l.rows[k][string(slices.Concat(dueHash[:], []byte{partMachine, 0}, k.name))]
 		k.w.require(ok && int64(binary.BigEndian.Uint64([]byte(entry))) <= max(clock.When(due), k.pausedUntil), "lease: the due index misses an expiry in %s", k.name)
 	}

@@ -90,6 +90,7 @@ func (l *ledger) executed(n *node, seq uint64, record []byte, s *slot) {
 			l.checkWrite(k, before)
 		}
 		k.checkOwner(l, before)
+		k.followVersion(l)
 	}
 	w.truth.ranges.endSlot(n, l, s.calls)
 }
@@ -138,7 +139,7 @@ func (l *ledger) checkControl(n *node, before, s *group.State) {
 		t.verify("policy", 0, codec.Encode(s.Policy))
 		w.reach("policy applied", n, l.id)
 	}
-	if s.Policy.Protocol != before.Policy.Protocol {
+	if s.Policy.Protocol != before.Policy.Protocol || s.Policy.MachineVersion() != before.Policy.MachineVersion() {
 		w.reach("version applied", n, l.id)
 	}
 	if s.Summary.Served != before.Summary.Served {

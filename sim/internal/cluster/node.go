@@ -83,7 +83,7 @@ type process struct {
 }
 
 func (w *world) newNode(id int, s auth.Signer) *node {
-	n := &node{w: w, id: id, key: s.Public(), offset: w.between(0, w.skew), log: wal{clean: true}, logLimit: pick(w, 50, 200), stores: map[uint64]*storage.MemRows{},
+	n := &node{w: w, id: id, build: w.build, key: s.Public(), offset: w.between(0, w.skew), log: wal{clean: true}, logLimit: pick(w, 50, 200), stores: map[uint64]*storage.MemRows{},
 		seeds: map[uint64]*storage.MemRows{}, fetched: map[uint64]*storage.MemRows{}, built: map[wire.Digest]*storage.MemRows{}}
 	if w.net.endpoints[n.key] = n; id == len(w.nodes) {
 		w.nodes = append(w.nodes, nil)
@@ -114,7 +114,7 @@ func (n *node) lies() bool { return n != nil && n.liar != nil }
 
 func (n *node) start() {
 	w := n.w
-	if n.core != nil || n.held || n.gone || n.absent == stopped {
+	if n.core != nil || n.held || n.gone || n.refused || n.absent == stopped {
 		return
 	}
 	w.logf("node %d starts", n.id)
@@ -139,6 +139,10 @@ func (n *node) start() {
 			Corrections: n.corrections, SaveCorrections: n.correctionSaver()},
 		multihost.Recovery{Member: slices.Contains(known.Config.Members, n.key), Stored: slices.Sorted(maps.Keys(n.stores)),
 			Recovery: host.Recovery{Records: n.log.replay, Clean: n.log.clean, Boot: n.boots, Next: n.log.end() + 1, Epochs: known.Chain}})
+	if n.refuses(err) {
+		n.powerOff()
+		return
+	}
 	w.check(err)
 	n.core, n.log.clean = core, false
 	n.round()
@@ -146,9 +150,12 @@ func (n *node) start() {
 
 // crash cuts the power.
 func (n *node) crash() {
-	if n.core == nil {
-		return
+	if n.core != nil {
+		n.powerOff()
 	}
+}
+
+func (n *node) powerOff() {
 	n.w.logf("node %d goes down", n.id)
 	for _, r := range slices.Clone(n.open) {
 		r.Close(func() {})
@@ -240,7 +247,7 @@ func (n *node) round() {
 		n.inbox[i]()
 	}
 	n.inbox, n.roundAt = n.inbox[:0], 0
-	if n.core.End(); n.dying {
+	if n.core.End(); n.dying || n.refuses(n.core.Err()) {
 		n.crash()
 		return
 	}

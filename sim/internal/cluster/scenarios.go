@@ -19,6 +19,8 @@ var scenarios = map[string]func(*world){
 	"recovery":   withVariation(withHostileClient(withCrashesAfterRecovery(lostGroup))),
 	"upgrades":   withVariation(withHostileClient(upgrades)),
 
+	"machines": withVariation(machines),
+
 	"balance": withVariation(withHostileClient(unevenBytes)),
 
 	"lone-certificates": withVariation(withHostileClient(loneCertificates)),

@@ -52,8 +52,10 @@ func (w *world) moveToLossStep(k *keyspace, target uint64) {
 }
 
 // lostGroup recovers groups during a move. Two of four logs survive, so no write may be lost.
-func lostGroup(w *world) {
-	lost := w.loseDuringMove()
+func lostGroup(w *world) { w.refoundAll(w.loseDuringMove()) }
+
+// refoundAll replaces lost groups as the offline command does.
+func (w *world) refoundAll(lost []uint64) {
 	for _, id := range lost {
 		w.command(&directory.Condemn{Group: id})
 	}
@@ -89,8 +91,9 @@ var rebuildSteps = []string{"no step", "recovery approved", "export asked", "exp
 
 // rebuiltGroups is lostGroup with one command, after which the nodes do the rest. They crash at
 // one step of that. In some runs a survivor forges its state, and a new member its result.
-func rebuiltGroups(w *world) {
-	lost := w.loseDuringMove()
+func rebuiltGroups(w *world) { w.rebuildAll(w.loseDuringMove()) }
+
+func (w *world) rebuildAll(lost []uint64) {
 	x := &directory.Recover{}
 	for _, id := range slices.Sorted(slices.Values(lost)) {
 		terms := directory.Replacement{Group: id}
@@ -275,6 +278,7 @@ func (l *ledger) succeed(old *ledger, e *group.Env) {
 			l.w.require(k.owner == nil || k.owner == old, "I12: two groups serve %s", k.name)
 			l.w.require(maps.Equal(l.rows[k], old.rows[k]), "I12: the recovered rows of %s differ", k.name)
 			k.owner = l
+			k.followVersion(l)
 		}
 	}
 	clear(old.rows)

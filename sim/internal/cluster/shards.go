@@ -31,7 +31,7 @@ var (
 )
 
 func (t *truth) addNamed(name []byte, owner *ledger) *keyspace {
-	k := &keyspace{w: t.w, name: bytes.Clone(name), hash: sha256.Sum256(name), rows: referenceRows{MemRows: storage.NewMemRows(), version: t.w.version}, owner: owner}
+	k := &keyspace{w: t.w, name: bytes.Clone(name), hash: sha256.Sum256(name), rows: referenceRows{MemRows: storage.NewMemRows(), version: t.w.version, machine: t.dir.Policy.MachineVersion()}, owner: owner}
 	t.spaces = append(t.spaces, k)
 	return k
 }

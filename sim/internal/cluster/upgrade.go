@@ -28,6 +28,11 @@ type build struct {
 	name     string // empty: the one that all have at first
 	outdated bool   // it stands for a release that lacks the version of the upgrade
 	marked   int    // releases that lack this version refuse its data
+
+	program       protocol.MachineRange // of a custom machine
+	markedMachine int                   // like marked
+	mayRefuse     bool                  // the scenario has given it a program that may lack a version that it needs
+	refused       bool                  // it has stopped for that, and stays down until it gets another
 }
 
 // vitals is multihost.Options.Vitals.
@@ -35,14 +40,22 @@ func (n *node) vitals() *control.Vitals { return &control.Vitals{Build: cmp.Or(n
 
 // require is multihost.Options.Require.
 func (n *node) require(u protocol.Upgrade) bool {
-	if n.outdated || n.full || u != upgradeTo(u.Version) {
+	if n.outdated || n.full || u.Fingerprint != upgradeTo(u.Version).Fingerprint || u.Machine != 0 && !n.program.Has(u.Machine) {
 		return false
 	}
-	if n.marked < u.Version {
-		n.marked = u.Version
+	if !n.isMarked(u) {
+		n.mark(u)
 		n.w.reach("data marked", n, 0)
 	}
 	return true
+}
+
+func (b *build) isMarked(u protocol.Upgrade) bool {
+	return b.marked >= u.Version && b.markedMachine >= u.Machine
+}
+
+func (b *build) mark(u protocol.Upgrade) {
+	b.marked, b.markedMachine = max(b.marked, u.Version), max(b.markedMachine, u.Machine)
 }
 
 // upgrades takes several groups from protocol 2, 3 or 4 to the newest while keyspaces move, nodes
@@ -107,7 +120,7 @@ func (w *world) consented(p *directory.Proposal) *control.Enable {
 	x, seats := &control.Enable{Proposal: *p}, w.truth.dir.Groups[0].Seats
 	g := protocol.Group{Cluster: w.cluster(), Epoch: seats.Members.Epoch}
 	for _, id := range seats.Nodes {
-		w.nodes[id].marked = max(w.nodes[id].marked, x.Upgrade().Version)
+		w.nodes[id].mark(x.Upgrade().Upgrade)
 		x.Consents = append(x.Consents, g.Consent(x.Upgrade().Upgrade, w.nodes[id].signer()))
 	}
 	return x
@@ -129,11 +142,15 @@ func (w *world) startUpgradeTo(version int) {
 
 func (w *world) awaitUpgrade() { w.awaitVersion(protocol.Newest) }
 
-// awaitVersion replaces a liar that holds the upgrade up, as operators would.
 func (w *world) awaitVersion(version int) {
+	w.awaitPolicies(func(p *directory.Policy) bool { return p.Protocol == version })
+}
+
+// awaitPolicies replaces a liar that holds an upgrade up, as operators would.
+func (w *world) awaitPolicies(upgraded func(*directory.Policy) bool) {
 	done := func() bool {
 		return !slices.ContainsFunc(w.truth.dir.LiveGroups(), func(g *directory.Group) bool {
-			return w.truth.ledger(g.ID).state().Policy.Protocol != version
+			return !upgraded(w.truth.ledger(g.ID).state().Policy)
 		})
 	}
 	if !w.runUntil(5*second, done) {
@@ -152,7 +169,7 @@ func (t *truth) checkUpgrade(n *node, old *directory.Snapshot) {
 	if dir.Upgrade == nil {
 		return
 	}
-	started := old.Upgrade == nil || old.Upgrade.Version != dir.Upgrade.Version
+	started := old.Upgrade == nil || old.Upgrade.Upgrade != dir.Upgrade.Upgrade
 	if started {
 		w.reach("upgrade started", n, 0)
 	}
@@ -166,7 +183,7 @@ func (t *truth) checkUpgrade(n *node, old *directory.Snapshot) {
 			w.requireMarked(x.Identity, "got a new seat")
 		}
 	}
-	if dir.Protocol() > old.Protocol() {
+	if dir.Protocol() > old.Protocol() || dir.Policy.MachineVersion() > old.Policy.MachineVersion() {
 		for _, x := range dir.Nodes {
 			if len(x.Groups) > 0 {
 				w.requireMarked(x.Identity, "has a seat when the version takes effect")
@@ -185,5 +202,5 @@ func (t *truth) checkKind(n *node, f *wire.Frame) {
 
 func (w *world) requireMarked(x directory.Identity, what string) {
 	n, _ := w.net.endpoints[x.Key].(*node)
-	w.require(n != nil && (n.marked >= w.truth.dir.Upgrade.Version || n.liar != nil), "upgrade: %s %s, but could still run an older build", x.Address, what)
+	w.require(n != nil && (n.isMarked(w.truth.dir.Upgrade.Upgrade) || n.liar != nil), "upgrade: %s %s, but could still run an older build", x.Address, what)
 }

@@ -57,6 +57,8 @@ type world struct {
 	tenures  tenures
 	memory   *memoryAudit
 
+	build build // of new nodes
+
 	variation *variation // nil: all replicas are alike
 
 	unscripted  bool // the liars that a random scenario draws are improvisers
