@@ -48,7 +48,7 @@ type Machine interface {
 type Reader interface {
 	Machine
 	// Read runs such an operation and does not write. Its result follows from
-	// the rows, call.Keyspace, call.Principal, call.Protocol and call.Op alone, and so does version,
+	// the rows, call.Keyspace, call.Principal, call.Protocol, call.MachineVersion and call.Op alone, and so does version,
 	// a number that only grows as the keyspace changes; call.Seq and call.Time are 0.
 	// The result must not contain the version: replicas stand at different
 	// ones, and their results must be equal wherever what was asked for is. ok

@@ -13,7 +13,11 @@ package machine
 // Once every node runs that release, operators enable the version with
 // `tagma upgrade --machine 2`, which needs protocol version 6. A keyspace never sees its
 // version fall, but may see it skip some. Its rows are not converted, so each version must
-// read the rows of all earlier ones. See docs/operating/upgrade.md.
+// read the rows of all earlier ones. The switch alone does not touch a keyspace: its
+// Reader.Version stays, and Timed.Due is asked again only when it next changes.
+//
+// Saver.Grows and Authenticator.IsLogin get no version, and must give the same answer
+// for the same bytes in every release. See docs/operating/upgrade.md.
 type Versioned interface {
 	Machine
 	// MachineVersions returns the range of versions that this build can execute, where

@@ -180,7 +180,7 @@ func (c *controlled) endSlot(t *tracked, mayEnd bool) (boundary bool) {
 	if out.Touched {
 		g.changes++
 		g.protocol, g.preparing = max(g.protocol, c.state.Policy.Protocol), c.state.Preparing(t.env)
-		g.machine = max(g.machine, c.state.Policy.MachineVersion())
+		g.raiseMachine(c.state.Policy.MachineVersion())
 	}
 	if out.Next != nil {
 		t.env.Control.Set([]byte{rowConfiguration}, out.Next.Encode())

@@ -52,7 +52,8 @@ func (x *Executor) executeRequests(o *pbft.Ordered) (t *tracked, changed [][]byt
 	next, previous := x.nextDue(), g.Time
 	g.Seq, g.History = uint64(o.Seq), o.History
 	g.Time, g.Next = max(g.Time, o.Time), wire.Digest{}
-	g.protocol, g.machine = x.Protocol(), x.MachineVersion()
+	g.protocol = x.Protocol()
+	g.raiseMachine(x.MachineVersion())
 	t = x.track()
 	t.subscribers, t.debts = x.subscribers, x.beginDebts()
 	if x.tentative == nil {

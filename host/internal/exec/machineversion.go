@@ -49,10 +49,10 @@ func (x *Executor) hasMachine() bool {
 // slot that no group has ordered. A state that has the machine's keeps its slot and its root.
 func (x *Executor) RaiseMachineVersion(protocolVersion, machineVersion int, save func()) {
 	g := x.state
-	if machineVersion <= max(1, g.machine) {
+	if !g.raiseMachine(machineVersion) {
 		return
 	}
-	if g.machine = machineVersion; protocolVersion > g.protocol {
+	if protocolVersion > g.protocol {
 		g.protocol, g.preparing = protocolVersion, 0
 	}
 	x.endOfflineSlot(x.track(), save)

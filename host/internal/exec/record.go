@@ -24,7 +24,16 @@ type Record struct {
 	// preparing is group.State.Preparing. It is stored unless 0, so that an older build
 	// refuses the state instead of computing other roots from it.
 	preparing int
-	machine   int // version of the machine's logic for the next slot; stored from version 2 on
+	machine   int // version of the machine's logic for the next slot; 0 for the first, which is not stored
+}
+
+// raiseMachine sets the version of the machine's logic, and reports whether it was lower.
+func (g *Record) raiseMachine(version int) bool {
+	lower := max(1, g.machine) < version
+	if lower {
+		g.machine = version
+	}
+	return lower
 }
 
 // Encode returns the record as it is stored and hashed.
@@ -44,10 +53,10 @@ func (g *Record) Encode() []byte {
 		w.Raw(codec.Encode(&g.summary))
 	}
 	w.Bool(g.Partial)
-	if g.preparing != 0 || g.machine > 1 {
+	if g.preparing != 0 || g.machine != 0 {
 		w.U16(uint16(g.preparing))
 	}
-	if g.machine > 1 {
+	if g.machine != 0 {
 		w.U16(uint16(g.machine))
 	}
 	return w.B

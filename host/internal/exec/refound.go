@@ -21,7 +21,7 @@ func (x *Executor) Fill(base *group.Base, policy *directory.Policy, lossy bool, 
 	e, g := x.env(t), x.state
 	g.Time, g.since, g.protocol = base.Time, base.Time, max(x.Protocol(), policy.Protocol)
 	if protocol.Has(g.protocol, protocol.MachineVersions) {
-		g.machine = max(x.MachineVersion(), policy.MachineVersion(), base.MachineVersion)
+		g.raiseMachine(max(x.MachineVersion(), policy.MachineVersion(), base.MachineVersion))
 	}
 	for key, value := range base.Rows {
 		if value = bytes.Clone(value); lossy && bytes.HasPrefix(key[sha256.Size:], []byte{partSessions, rowSession}) {

@@ -118,9 +118,17 @@ func (d *Directory) noteRow(key string) {
 			d.noteBackup(now)
 		}
 	case policyTailRow[0]:
-		if old, now := rowChange[policyTail](d, key); now.Protocol != cmp.Or(old, &policyTail{}).Protocol {
-			d.Note(EventUpgrade, "Protocol version %d came into force.", now.Protocol)
-		}
+		old, now := rowChange[policyTail](d, key)
+		d.noteVersions(cmp.Or(old, &policyTail{}), now)
+	}
+}
+
+func (d *Directory) noteVersions(old, now *policyTail) {
+	if now.Protocol != old.Protocol {
+		d.Note(EventUpgrade, "Protocol version %d came into force.", now.Protocol)
+	}
+	if now.machine != old.machine {
+		d.Note(EventUpgrade, "Machine version %d came into force.", now.machine)
 	}
 }
 

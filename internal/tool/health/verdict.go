@@ -135,7 +135,7 @@ type Replica struct {
 	Address   string   `json:"address"`
 	Absent    bool     `json:"absent,omitempty"` // it answered nothing, which the verdict "lying" would hide
 
-	MachineVersions protocol.MachineRange `json:"machine_versions"` // that its program supports
+	MachineVersions protocol.MachineRange `json:"machine_versions,omitzero"` // that its program supports; zero if unknown
 
 	afterConviction string // the next step, if its node is convicted
 

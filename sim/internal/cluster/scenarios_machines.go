@@ -205,6 +205,9 @@ func upgradeBesideLoss(w *world) {
 	for _, seat := range w.random.Perm(4)[:2] {
 		w.destroy(4*int(lost) + seat)
 	}
+	w.await("the support of the new members", func() bool {
+		return w.truth.dir.Supports(w.truth.dir.Nodes[0]) && w.truth.dir.Supports(w.truth.dir.Nodes[1])
+	})
 	pick(w, w.refoundAll, w.rebuildAll)([]uint64{lost})
 	w.awaitMachineVersion(2)
 	w.Coverage["recoveries beside an upgrade"]++
