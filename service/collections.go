@@ -176,8 +176,12 @@ func newValueCodec[T any](name string) valueCodec[T] {
 }
 
 func (c valueCodec[T]) encode(v *view, value T, maxBytes int) []byte {
-	encoded, err := c.Encode(value, v.version)
-	if err != nil || len(encoded) > maxBytes {
+	return c.appendTo(nil, v, value, maxBytes)
+}
+
+func (c valueCodec[T]) appendTo(to []byte, v *view, value T, maxBytes int) []byte {
+	encoded, err := c.Append(to, value, v.version)
+	if err != nil || len(encoded)-len(to) > maxBytes {
 		v.abort(ErrTooLarge)
 	}
 	return encoded

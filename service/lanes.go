@@ -19,6 +19,7 @@ package service
 
 import (
 	"bytes"
+	"encoding/binary"
 
 	"github.com/tagma-db/tagma/machine"
 )
@@ -45,19 +46,20 @@ func decodeLaneRecord(row []byte) laneRecord {
 
 // lane is a slot as one operation finds it.
 type lane struct {
-	rows   machine.Rows
-	id     opID
-	now    int64
-	key    []byte
-	record laneRecord
-	stored bool // the slot has a row
-	live   bool // which has not expired
+	rows    machine.Rows
+	id      opID
+	now     int64
+	key     []byte
+	scratch []byte // for its next row
+	record  laneRecord
+	stored  bool // the slot has a row
+	live    bool // which has not expired
 }
 
-func openLane(rows machine.Rows, call machine.Call, id opID) lane {
-	key := append(append(make([]byte, 0, 1+32+2), rowLane), call.Principal[:]...)
-	l := lane{rows: rows, id: id, now: call.Time - call.LeaseLag, key: append(key, byte(id.slot>>8), byte(id.slot))}
-	row, stored := rows.Get(l.key)
+func (tx *Tx) openLane(id opID) lane {
+	key := binary.BigEndian.AppendUint16(append(append(tx.laneKey[:0], rowLane), tx.caller[:]...), id.slot)
+	l := lane{rows: tx.rows, id: id, now: tx.time - tx.lag, key: key, scratch: tx.laneRow[:0]}
+	row, stored := l.rows.Get(key)
 	l.record, l.stored = decodeLaneRecord(row), stored
 	l.live = stored && l.record.expiry >= l.now
 	return l
@@ -109,7 +111,7 @@ func (l *lane) store(result []byte) {
 
 func (l *lane) write() {
 	r := l.record
-	l.rows.Set(l.key, append(appendUint64(make([]byte, 0, 3*8+len(r.result)), r.owner, r.number, uint64(r.expiry)), r.result...))
+	l.rows.Set(l.key, append(appendUint64(l.scratch, r.owner, r.number, uint64(r.expiry)), r.result...))
 }
 
 // lanesDue returns the time of the next sweep, or 0 if there are no lanes.

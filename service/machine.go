@@ -23,23 +23,26 @@ const freeResultBytes = 64
 // Execute implements [machine.Machine]. A unit test can call it with the bytes of [Method.Encode].
 func (s *Service) Execute(rows machine.Rows, call machine.Call) []byte {
 	op, ok := decodeOperation(call.Op)
-	switch {
-	case !ok:
+	if !ok {
 		return refusal(ErrMalformed)
-	case op.kind == opQuery:
-		return s.serve(s.begin(rows, call), op)
-	case op.kind == opCall:
-		result, _ := s.apply(rows, call, op)
+	}
+	tx := s.begin(rows, call)
+	defer tx.end()
+	switch op.kind {
+	case opQuery:
+		return s.serve(tx, op)
+	case opCall:
+		result, _ := s.apply(tx, op)
 		return result
 	}
-	l := openLane(rows, call, op.id)
+	l := tx.openLane(op.id)
 	if op.kind == opSettle {
 		return l.settle()
 	}
 	if answer := l.answer(); answer != nil {
 		return answer
 	}
-	result, wrote := s.apply(rows, call, op)
+	result, wrote := s.apply(tx, op)
 	if wrote {
 		l.store(result)
 	}
@@ -47,8 +50,7 @@ func (s *Service) Execute(rows machine.Rows, call machine.Call) []byte {
 }
 
 // apply runs a method, and commits its writes if it succeeds.
-func (s *Service) apply(rows machine.Rows, call machine.Call, op operation) (result []byte, wrote bool) {
-	tx := s.begin(rows, call)
+func (s *Service) apply(tx *Tx, op operation) (result []byte, wrote bool) {
 	result = s.serve(tx, op)
 	if status(result[0]) != statusOK || tx.writes == 0 {
 		return result, false
@@ -74,7 +76,7 @@ func (s *Service) serve(tx *Tx, op operation) []byte {
 	if failure != "" {
 		return refusal(failure)
 	}
-	return statusOK.with(result)
+	return result
 }
 
 // Read implements [machine.Reader]. It answers queries.

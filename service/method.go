@@ -124,20 +124,21 @@ func (q Query[Req, Res]) Decode(answer []byte) (Res, error) { return q.answer(an
 
 // signature is what methods and queries have in common.
 type signature[Req, Res any] struct {
-	name    string
-	request valueCodec[Req]
-	result  valueCodec[Res]
+	name      string
+	nameBytes []byte
+	request   valueCodec[Req]
+	result    valueCodec[Res]
 }
 
 func newSignature[Req, Res any](name string) signature[Req, Res] {
-	return signature[Req, Res]{name, newValueCodec[Req](name), newValueCodec[Res](name)}
+	return signature[Req, Res]{name, []byte(name), newValueCodec[Req](name), newValueCodec[Res](name)}
 }
 
 // endpoint is a registered method or query without its types.
 type endpoint struct {
 	handler
 	query    bool
-	serve    func(tx *Tx, request []byte) (result []byte, err error)
+	serve    func(tx *Tx, request []byte) (answer []byte, err error)
 	callJSON func(ctx context.Context, c *client.Client, request []byte) (result []byte, err error)
 }
 
@@ -152,7 +153,7 @@ func (s signature[Req, Res]) endpoint(query bool, maxResultBytes int, f func(*Tx
 		if err != nil {
 			return nil, err
 		}
-		return s.result.encode(tx.state(), result, maxResultBytes), nil
+		return s.result.appendTo(append(make([]byte, 0, 16), byte(statusOK)), tx.state(), result, maxResultBytes), nil
 	}
 	return &endpoint{handler{name: s.name}, query, serve, withJSON(call)}
 }
@@ -162,7 +163,7 @@ func (s signature[Req, Res]) operation(kind opKind, request Req) (operation, err
 	if err != nil {
 		err = fmt.Errorf("%w: %v", ErrTooLarge, err)
 	}
-	return operation{kind: kind, name: []byte(s.name), request: encoded}, err
+	return operation{kind: kind, name: s.nameBytes, request: encoded}, err
 }
 
 // encode leaves out a request that it cannot encode, so that the service refuses the operation.

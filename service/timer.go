@@ -100,6 +100,7 @@ func (s *Service) fire(rows machine.Rows, due row, now int64) {
 		return tx
 	}
 	tx := begin()
+	defer tx.end()
 	name, key, _ := cutName(timer[1:])
 	h := s.timers.at(string(name), tx.version)
 	if h == nil { // a later release has dropped it
@@ -109,6 +110,7 @@ func (s *Service) fire(rows machine.Rows, due row, now int64) {
 	if failure := h.run(tx.state(), func() error { return h.fire(tx, key) }); failure != "" {
 		h.log(failure.Error)
 		tx = begin()
+		defer tx.end()
 		tx.setTimer(timer, min(int64(firstRetryMillis)<<failures, longestRetryMillis), min(failures+1, mostDoublings))
 	}
 	tx.commit()

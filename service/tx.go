@@ -3,6 +3,7 @@ package service
 import (
 	"bytes"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tagma-db/tagma/machine"
@@ -20,7 +21,13 @@ type Tx struct {
 	positions []event // what takes the keyspace's next versions, in order
 	writes    int
 	written   int // bytes
+
+	laneKey [1 + 32 + 2]byte
+	laneRow [64]byte // enough for a short result
 }
+
+// idleTxs spares most calls their allocations.
+var idleTxs = sync.Pool{New: func() any { return new(Tx) }}
 
 // event is a token if it has no topic.
 type event struct {
@@ -29,7 +36,18 @@ type event struct {
 }
 
 func (s *Service) begin(rows machine.Rows, call machine.Call) *Tx {
-	return &Tx{view: newView(rows, call), service: s, time: call.Time, lag: call.LeaseLag, floor: call.Floor}
+	tx := idleTxs.Get().(*Tx)
+	buffer := tx.buffer
+	*tx = Tx{view: newView(rows, call), service: s, time: call.Time, lag: call.LeaseLag, floor: call.Floor}
+	tx.buffer = buffer
+	return tx
+}
+
+// end discards what was not committed. tx must not be used again.
+func (tx *Tx) end() {
+	clear(tx.buffer.rows)
+	*tx = Tx{view: view{buffer: writeBuffer{tx.buffer.rows[:0], tx.buffer.order[:0]}}}
+	idleTxs.Put(tx)
 }
 
 // Now returns the time that the replicas have agreed on, in UTC and whole milliseconds. Use it instead of

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -26,7 +27,7 @@ var (
 	errRange        = fmt.Errorf("a slice or map has over %d elements, or a time is outside the years 0 to 9999", MaxElements)
 	errNotCanonical = errors.New("the encoding is not canonical, or has an unknown field")
 
-	encoding = must(cbor.CoreDetEncOptions().EncMode())
+	encoding = must(cbor.CoreDetEncOptions().UserBufferEncMode())
 	decoding = must(cbor.DecOptions{
 		MaxNestedLevels:   2 * maxDepth,
 		MaxArrayElements:  MaxElements,
@@ -47,41 +48,74 @@ func must[T any](value T, err error) T {
 }
 
 // Value encodes values of type T.
-type Value[T any] struct{ plain converter }
+type Value[T any] struct {
+	plain converter
+	jobs  *sync.Pool // of *job[T]
+}
+
+// job holds what reflection and the library would otherwise allocate for each value.
+type job[T any] struct {
+	conversion
+	value   T
+	encoded bytes.Buffer
+}
 
 // NewValue fails if T has no deterministic encoding.
 func NewValue[T any]() (Value[T], error) {
 	plain, err := converterOf(reflect.TypeFor[T](), 0)
-	return Value[T]{plain}, err
+	return Value[T]{plain, &sync.Pool{New: func() any { return new(job[T]) }}}, err
+}
+
+func (c Value[T]) begin() *job[T] { return c.jobs.Get().(*job[T]) }
+
+func (c Value[T]) end(j *job[T]) {
+	var zero T
+	j.value = zero
+	j.encoded.Reset()
+	c.jobs.Put(j)
+}
+
+func (c Value[T]) encode(j *job[T], version int) error {
+	j.conversion = conversion{version: version}
+	item, _ := c.plain(&j.conversion, reflect.ValueOf(&j.value).Elem())
+	if j.outOfRange {
+		return errRange
+	}
+	return encoding.MarshalToBuffer(item, &j.encoded)
 }
 
 // Encode leaves out the struct fields that are zero or belong to a later version.
-func (c Value[T]) Encode(value T, version int) ([]byte, error) {
-	run := conversion{version: version}
-	item, _ := c.plain(&run, reflect.ValueOf(&value).Elem())
-	if run.outOfRange {
-		return nil, errRange
+func (c Value[T]) Encode(value T, version int) ([]byte, error) { return c.Append(nil, value, version) }
+
+// Append appends what Encode returns.
+func (c Value[T]) Append(to []byte, value T, version int) ([]byte, error) {
+	j := c.begin()
+	defer c.end(j)
+	j.value = value
+	if err := c.encode(j, version); err != nil {
+		return nil, err
 	}
-	return encoding.Marshal(item)
+	return append(to, j.encoded.Bytes()...), nil
 }
 
 // Decode ignores unknown fields, which a later release may have added.
-func (Value[T]) Decode(encoded []byte) (value T, err error) {
-	err = decoding.Unmarshal(encoded, &value)
-	return value, err
+func (c Value[T]) Decode(encoded []byte) (T, error) {
+	j := c.begin()
+	defer c.end(j)
+	err := decoding.Unmarshal(encoded, &j.value)
+	return j.value, err
 }
 
 // DecodeExact accepts only what Encode returns at a version. That set of inputs depends neither
 // on the fields of later versions, nor on what the library tolerates.
-func (c Value[T]) DecodeExact(encoded []byte, version int) (value T, err error) {
-	if value, err = c.Decode(encoded); err != nil {
-		return value, err
-	}
-	again, err := c.Encode(value, version)
-	if err == nil && !bytes.Equal(again, encoded) {
+func (c Value[T]) DecodeExact(encoded []byte, version int) (T, error) {
+	j := c.begin()
+	defer c.end(j)
+	err := decoding.Unmarshal(encoded, &j.value)
+	if err == nil && (c.encode(j, version) != nil || !bytes.Equal(j.encoded.Bytes(), encoded)) {
 		err = errNotCanonical
 	}
-	return value, err
+	return j.value, err
 }
 
 // conversion is the state of one Encode.
