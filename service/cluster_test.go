@@ -87,6 +87,18 @@ func checkProofs(t *testing.T, s *service.Service, c *client.Client) {
 		t.Fatal(err)
 	}
 	shows(t, "m 5m <nil>")(total.FromReceipt(receipt))
+
+	// For this handler the proof is incomplete, which it tries to hide.
+	hiding := service.New("adder")
+	total.Handle(hiding, func(v service.View, unit string) (result string, _ error) {
+		defer func() { _ = recover() }()
+		result = fmt.Sprint(sum.Get(v), unit)
+		service.NewMap[int, int]("unproven").Get(v, 1)
+		return result, nil
+	})
+	if _, err := client.VerifyReceipt(c.Genesis(), v.Receipt, hiding); !errors.Is(err, client.ErrInvalidReceipt) {
+		t.Errorf("an incomplete proof: %v", err)
+	}
 	if _, _, err := secret.FromReceipt(receipt); !errors.Is(err, client.ErrInvalidReceipt) {
 		t.Errorf("the receipt of another query: %v", err)
 	}

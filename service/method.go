@@ -10,7 +10,9 @@ import (
 )
 
 // Method is an operation that may write. Use struct{} for a request or result without content.
-type Method[Req, Res any] struct{ signature[Req, Res] }
+type Method[Req, Res any] struct {
+	signature[Req, Res]
+}
 
 // NewMethod declares a method. Its name must differ from those of the service's other methods and queries.
 func NewMethod[Req, Res any](name string) Method[Req, Res] {
@@ -48,7 +50,9 @@ func (m Method[Req, Res]) Encode(request Req) []byte { return m.encode(opCall, r
 func (m Method[Req, Res]) Decode(answer []byte) (Res, error) { return m.answer(answer, nil) }
 
 // Query is an operation that only reads. It normally takes one round trip and no disk write.
-type Query[Req, Res any] struct{ signature[Req, Res] }
+type Query[Req, Res any] struct {
+	signature[Req, Res]
+}
 
 // NewQuery declares a query. Its name must differ from those of the service's other methods and queries.
 func NewQuery[Req, Res any](name string) Query[Req, Res] {
@@ -89,8 +93,8 @@ func (q Query[Req, Res]) CallWithPosition(ctx context.Context, c *client.Client,
 }
 
 // CallVerified reads from one replica with a proof, as [client.Client.ReadVerified] does, and can return
-// a receipt. The client runs the query's handler on the proven entries, so s must be the service that the
-// cluster runs. Without the right of [Query.AllowProofs], it reads by quorum unless o requires a proof.
+// a receipt. The client runs the query's handler on the proven entries, so s must be a release that has the
+// version in force. Without the right of [Query.AllowProofs], it reads by quorum unless o requires a proof.
 func (q Query[Req, Res]) CallVerified(ctx context.Context, c *client.Client, s *Service, request Req, o client.VerifyOptions) (result Res, v client.Verification, err error) {
 	op, err := q.operation(opQuery, request)
 	if err != nil {

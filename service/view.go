@@ -14,7 +14,7 @@ import (
 type View interface {
 	// Caller returns the public key of the client. It is zero in a timer's handler.
 	Caller() [32]byte
-	// Privileged reports whether the operators have added the caller's key with `client add --delegate`.
+	// Privileged reports whether the operators have added the caller's key with `client add --rights write,delegate`.
 	// Use it for administrative methods. The operators' own keys cannot call a service, because one of
 	// them could then bypass the signatures that their decisions need.
 	Privileged() bool
@@ -50,7 +50,7 @@ func newView(rows machine.Rows, call machine.Call) view {
 // Caller returns the public key of the client. It is zero in a timer's handler.
 func (v *view) Caller() [32]byte { return v.caller }
 
-// Privileged reports whether the operators have added the caller's key with `client add --delegate`.
+// Privileged reports whether the operators have added the caller's key with `client add --rights write,delegate`.
 func (v *view) Privileged() bool { return v.privileged }
 
 // Version returns the version of the service's logic that is in force, from 1.

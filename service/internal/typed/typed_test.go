@@ -108,7 +108,7 @@ func TestUnsupportedTypes(t *testing.T) {
 		"float64 has no":      valueErr[struct{ F []float64 }](),
 		"interface {} has no": valueErr[map[string]any](),
 		"recursive":           valueErr[tree](),
-		"would not be stored": valueErr[struct{ hidden int }](),
+		"would not be stored": valueErr[struct{ _ int }](),
 		"embedded":            valueErr[struct{ Embedded }](),
 		"own CBOR":            valueErr[cbor.RawMessage](),
 		"points to a pointer": valueErr[**int](),
