@@ -120,7 +120,7 @@ PROTOCOLS = $(shell sed -n 's/^[[:space:]]*Newest = V\([0-9]*\)$$/\1 -1 1/p' int
 campaign-sim: build ## RUNS simulated runs of at least MESSAGES messages at each protocol version, from SEED on
 	for version in $(PROTOCOLS); do bin/tagma sim --protocol $$version --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES) || exit; done
 
-cluster-sim: ## simulated clusters: 1,000 seeds each of governance, machines, restores, hostile-tenant and selective-lies, and 2,000 each of moves, splits, transactions, watches, ranges, clock-faults, zones and convictions, from SEED on
+cluster-sim: ## simulated clusters: 1,000 seeds each of governance, machines, restores, hostile-tenant and selective-lies, and 2,000 each of moves, splits, transactions, watches, events, ranges, clock-faults, zones and convictions, from SEED on
 	$(MAKE) cluster-campaign SCENARIO=governance RUNS=1000
 	$(MAKE) cluster-campaign SCENARIO=moves RUNS=2000
 	$(MAKE) cluster-campaign SCENARIO=splits RUNS=2000
@@ -129,6 +129,7 @@ cluster-sim: ## simulated clusters: 1,000 seeds each of governance, machines, re
 	$(MAKE) cluster-campaign SCENARIO=machines RUNS=1000
 	$(MAKE) cluster-campaign SCENARIO=transactions RUNS=2000
 	$(MAKE) cluster-campaign SCENARIO=watches RUNS=2000
+	$(MAKE) cluster-campaign SCENARIO=events RUNS=2000
 	$(MAKE) cluster-campaign SCENARIO=ranges RUNS=2000
 	$(MAKE) cluster-campaign SCENARIO=clock-faults RUNS=2000
 	$(MAKE) cluster-campaign SCENARIO=zones RUNS=2000

@@ -63,7 +63,9 @@
 // # Your own state machine
 //
 // [Client.Do] has the replicas order an operation and execute it at most once.
-// [Client.Read] skips the ordering for read-only operations of a machine.Reader.
+// [Client.Read] skips the ordering for read-only operations of a machine.Reader, and
+// [Client.AwaitVersion] waits until its keyspace has changed. For a machine.Publisher,
+// [Client.ReadVersioned] also returns the version of a read, and [Client.Events] what has happened since.
 //
 // # Errors and retries
 //

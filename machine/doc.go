@@ -25,7 +25,7 @@
 // A [Reader] serves read-only operations without ordering them. A [Timed] machine
 // expires state at an agreed time. A [Saver] identifies operations that remain
 // allowed when the disk or the quota is full. A Reader with access rules of its own
-// needs [ProofGuard]. See also [Leased], [Authenticator], [AccessResetter], [SizeLimiter]
+// needs [ProofGuard]. A [Publisher] has events that clients can follow. See also [Leased], [Authenticator], [AccessResetter], [SizeLimiter]
 // and [Splitter].
 //
 // # Testing and running

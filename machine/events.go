@@ -199,5 +199,6 @@ func (l EventLog) FinishRestore(rows Rows, call Call) {
 	row, _ := rows.Get(l.layout().SavedHeadKey())
 	saved := eventrow.DecodeHead(row).Version
 	rows.Delete(l.layout().SavedHeadKey())
-	l.setHead(rows, emptyAt(max(max(l.Version(rows), saved, call.Floor)+2, BumpTarget(call.Time))))
+	version := max(max(l.Version(rows), saved, call.Floor)+2, BumpTarget(call.Time))
+	l.setHead(rows, emptyAt(version))
 }

@@ -23,5 +23,5 @@
 //   - A page costs a bounded number of rows and bytes, however rare its topics are [I7].
 //   - No page or subscription continues from a version that a restore, a recovery or a deletion has replaced.
 //
-// The package is pure. docs/internals/protocol/watches.md describes the protocol.
+// The package is pure. docs/internals/protocol/events.md describes the protocol.
 package events

@@ -58,7 +58,8 @@ type operation struct {
 	result   []byte
 	then     func()
 
-	indexed *indexedRead // nil unless it is one
+	indexed       *indexedRead // nil unless it is one
+	besideMachine bool         // replicas answer it without Execute, so its caller must check an ordered result
 }
 
 func (w *world) newClient(k *keyspace, s auth.Signer) *client {
@@ -248,6 +249,8 @@ func (c *client) complete(done pbft.Completion) {
 		o.indexed.check(done)
 	case done.Read:
 		w.require(slices.Contains(o.possible, string(done.Result)) || isScanTicket(done.Result), "I8: a read of %s is not linearizable", k.name)
+	case o.besideMachine:
+		w.Coverage["reads of events ordered"]++
 	case w.truth.ledger(c.core.Config().Group).acceptEarly(c, o, done.Seq):
 	case c != w.admin && !w.truth.commits.answered(c, o):
 		w.require(o.executed != nil && bytes.Equal(o.executed, done.Result), "I8: a client of %s accepted a false result", k.name)

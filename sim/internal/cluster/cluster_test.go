@@ -34,6 +34,7 @@ var campaigns = map[string]struct{ steps, others []string }{
 	"transactions": {transactionSteps, transactionCoverage()},
 	"restores":     {restoreSteps, []string{"delegated requests", "restore cancelled", "restores with locks", "restores with fences", "parts that met their fence", "lock-free reads of missing keys", "keyspaces moved", "snapshots", "partitions", "full disks"}},
 	"watches":      {watchSteps, watchCoverage()},
+	"events":       {eventSteps, eventCoverage},
 	"ranges":       {rangeSteps, rangeCoverage()},
 	"churn":        {nil, []string{"keys rotated", "keyspaces moved", "step dropped", "group created", "full disks"}},
 	"only-lies": {nil, []string{"unscripted consensus messages", "unscripted *control.Witness", "unscripted *control.Notify", "unscripted *control.Notices",
@@ -167,7 +168,7 @@ func TestCampaign(t *testing.T) {
 	if name == "zones" {
 		required = append(required, zoneCoverage()...)
 	}
-	if _, random := campaigns[name]; random && name != "convictions" && name != "machines" { // those have no hostile client
+	if _, random := campaigns[name]; random && name != "convictions" && name != "machines" && name != "events" { // those have no hostile client
 		required = append(required, "hostile requests executed", "tentative results accepted", "tentative executions compared", "times chosen by a primary")
 		if name != "only-lies" {
 			required = append(required, "view-change votes")

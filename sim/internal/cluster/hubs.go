@@ -18,7 +18,7 @@ type hubAudit struct {
 }
 
 func newHubAudit() hubAudit {
-	a := hubAudit{found: new(*subscription.Hub), hubs: map[*host.Host]*subscription.Hub{}, sizer: heapwalk.New("host", "kv"),
+	a := hubAudit{found: new(*subscription.Hub), hubs: map[*host.Host]*subscription.Hub{}, sizer: heapwalk.New("host", "kv", "internal/state/events"),
 		finder: heapwalk.New("host/internal", "host.localState", "host.Options", "internal/cluster", "internal/server", "pbft", "sim", "wire")}
 	heapwalk.On(a.finder, func(h *subscription.Hub) bool {
 		*a.found = h

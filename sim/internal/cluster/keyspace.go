@@ -102,7 +102,11 @@ func (k *keyspace) repeat(l *ledger, before *group.State, x execution) {
 		o.purged = false
 		may := func(s *group.State) bool { return s.Policy.Client(x.Principal).May(k.name, o.needs) }
 		w.require(may(before) || may(l.state()), "policy: group %d executed an operation that it must deny", l.id)
-		k.advance(counters{x.Time, x.Time - x.LeaseLag, x.Seq, before.Policy.Number})
+		leaseClock := k.last.leaseClock
+		if _, leased := w.reference().(machine.Leased); leased { // no other machine is told of that clock
+			leaseClock = x.Time - x.LeaseLag
+		}
+		k.advance(counters{x.Time, leaseClock, x.Seq, before.Policy.Number})
 		o.executed = w.reference().Execute(k.rows, x.Call)
 		w.require(bytes.Equal(o.executed, x.result), "I8: a result on %s differs from that of the reference", k.name)
 	}

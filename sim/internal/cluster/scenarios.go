@@ -83,6 +83,8 @@ var scenarios = map[string]func(*world){
 	"stale-rights":      staleRights,
 	"unfinished-delete": unfinishedDelete,
 
+	"events": withVariation(followedEvents),
+
 	"ranges":             withVariation(withHostileClient(ranges)),
 	"counted-delete":     countedDelete,
 	"far-claims":         farClaims,

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
@@ -11,10 +12,18 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// subscriber drives the real subscription.Subscriber of a watcher.
+// subscribing is a watcher or an eventFollower.
+type subscribing interface {
+	fmt.Stringer
+	wake(delay millis)
+	carry(deliver func())
+}
+
+// subscriber drives the real subscription.Subscriber of one of those.
 type subscriber struct {
 	*subscription.Subscriber
-	x       *watcher
+	x       subscribing
+	c       *client
 	cfg     *pbft.Config
 	nonce   uint64
 	beganAt millis
@@ -26,8 +35,14 @@ type subscriber struct {
 }
 
 func (x *watcher) subscribe() *subscriber {
-	w, cfg := x.w, x.c.core.Config()
-	s := &subscriber{x: x, cfg: cfg, nonce: w.random.Uint64(), beganAt: w.now, taken: x.from - 1}
+	op := x.changesOp(kv.Position{Revision: x.from}, x.from-1, 0)
+	return openSubscriber(x, x.c, subscription.Options{Op: op.Encode(), Ranges: x.spans(), Window: x.window, From: x.from})
+}
+
+// openSubscriber fills in the Config, Nonce, Keyspace and Order of o.
+func openSubscriber(x subscribing, c *client, o subscription.Options) *subscriber {
+	w, cfg := c.w, c.core.Config()
+	s := &subscriber{x: x, c: c, cfg: cfg, nonce: w.random.Uint64(), beganAt: w.now, taken: o.From - 1}
 	order := w.random.Perm(len(cfg.Members))
 	if !w.oneIn(3) { // liars are the first senders and prompt witnesses
 		correct := func(seat int) bool { return !s.member(seat).lies() }
@@ -36,10 +51,9 @@ func (x *watcher) subscribe() *subscriber {
 	for seat := range cfg.Members {
 		s.boots = append(s.boots, s.member(seat).boots)
 	}
-	op := x.changesOp(kv.Position{Revision: x.from}, x.from-1, 0)
-	s.Subscriber = subscription.NewSubscriber(subscription.Options{Config: cfg, Nonce: s.nonce, Keyspace: x.c.space.name, Op: op.Encode(),
-		Ranges: x.spans(), Window: x.window, From: x.from, Order: order}, x.c.ticks())
-	w.logf("%v subscribes from revision %d in epoch %d of group %d, in the order %v", x, x.from, cfg.Epoch, cfg.Group, order)
+	o.Config, o.Nonce, o.Keyspace, o.Order = cfg, s.nonce, c.space.name, order
+	s.Subscriber = subscription.NewSubscriber(o, c.ticks())
+	w.logf("%v subscribes from revision %d in epoch %d of group %d, in the order %v", x, o.From, cfg.Epoch, cfg.Group, order)
 	s.step()
 	if s.nonce%4 == 0 {
 		w.after(millis(s.nonce/4%4), s.meetEarlierRelease)
@@ -51,12 +65,12 @@ func (x *watcher) subscribe() *subscriber {
 // opens again without them, while the updates of its first attempt are on their way.
 func (s *subscriber) meetEarlierRelease() {
 	if s.State() == subscription.Connecting {
-		s.x.w.Coverage["subscriptions without row digests"]++
+		s.c.w.Coverage["subscriptions without row digests"]++
 		s.receive(s.cfg.Members[0], (&pbft.ReadAnswer{Nonce: s.nonce, Items: make([]pbft.ReadItem, 2)}).Frame(s.cfg, 0))
 	}
 }
 
-func (s *subscriber) member(seat int) *node { return s.x.w.net.node(s.cfg.Members[seat]) }
+func (s *subscriber) member(seat int) *node { return s.c.w.net.node(s.cfg.Members[seat]) }
 
 // owns reports whether a frame answers a request of the subscription.
 func (s *subscriber) owns(f *wire.Frame) bool {
@@ -73,13 +87,13 @@ func (s *subscriber) receive(from auth.PublicKey, f *wire.Frame) {
 		s.Refused(seat)
 	default:
 		s.logUpdate(seat, f)
-		s.Receive(seat, f, s.x.c.ticks())
+		s.Receive(seat, f, s.c.ticks())
 	}
 	s.step()
 }
 
 func (s *subscriber) logUpdate(seat int, f *wire.Frame) {
-	if w := s.x.w; w.log != nil {
+	if w := s.c.w; w.log != nil {
 		if u, err := subscription.DecodeUpdate(f); err == nil {
 			w.logf("%v: seat %d has status %d at revision %d, link %d %x through %d, and %d revisions after %d",
 				s.x, seat, u.Status, u.Present, u.Mark.Link.Revision, u.Mark.Link.Chain[:2], u.Mark.Through, len(u.Revisions), u.After)
@@ -89,13 +103,13 @@ func (s *subscriber) logUpdate(seat int, f *wire.Frame) {
 
 // step runs the subscriber and carries out its effects.
 func (s *subscriber) step() {
-	x, w := s.x, s.x.w
-	if s.checkLinks(); x.c.core.Config() != s.cfg {
+	x, w := s.x, s.c.w
+	if s.checkLinks(); s.c.core.Config() != s.cfg {
 		s.Close()
 	}
-	s.Step(x.c.ticks())
+	s.Step(s.c.ticks())
 	for _, send := range s.Sends {
-		x.carry(func() { w.net.send(x.c.key, s.cfg.Members[send.To], send.Frame) })
+		x.carry(func() { w.net.send(s.c.key, s.cfg.Members[send.To], send.Frame) })
 	}
 	for _, seat := range s.Accused {
 		w.require(s.member(seat).lies(), "I6: %v accuses correct node %d of false events", x, s.member(seat).id)
@@ -112,7 +126,7 @@ func (s *subscriber) step() {
 }
 
 func (s *subscriber) setAlarm(at millis) {
-	w := s.x.w
+	w := s.c.w
 	if w.faults.active { // so that it notices links that go down or come back
 		at = min(at, w.now+second/4)
 	}
@@ -139,7 +153,7 @@ func (s *subscriber) checkLinks() {
 	}
 }
 
-// take returns what has been verified since the last call, or nil.
+// take returns, for a watcher, what has been verified since the last call, or nil.
 func (s *subscriber) take() *handover {
 	revisions, upTo, ok := s.Take()
 	if s.step(); !ok {
@@ -149,12 +163,12 @@ func (s *subscriber) take() *handover {
 	for _, r := range revisions {
 		for _, encoded := range r.Events {
 			e, err := encoded.Decode()
-			s.x.w.require(err == nil && e.Pair.Mod == r.Number, "watch: %v gets a malformed event in revision %d", s.x, r.Number)
+			s.c.w.require(err == nil && e.Pair.Mod == r.Number, "watch: %v gets a malformed event in revision %d", s.x, r.Number)
 			if e.Row != nil {
-				s.x.w.Coverage["values by row digests"]++
+				s.c.w.Coverage["values by row digests"]++
 			}
 			if e.PreviousRow != nil {
-				s.x.w.Coverage["previous values by row digests"]++
+				s.c.w.Coverage["previous values by row digests"]++
 			}
 			h.events = append(h.events, kv.Event{Deleted: e.Deleted, KV: kv.KV(e.Pair), Prev: (*kv.KV)(e.Previous)})
 		}

@@ -107,6 +107,14 @@ func (p prober) put(prefix []byte) int64 {
 		}
 	})
 	w.await("a write", func() bool { return o.executed != nil })
+	w.awaitMembers(k)
+	r, err := kv.DecodeResult(o.executed)
+	w.require(err == nil && r.Code == kv.CodeOK, "error: a write to %s has failed: %v", k.name, r.Code)
+	return r.Revision
+}
+
+// awaitMembers waits until the correct members of a keyspace's group have executed its newest slot.
+func (w *world) awaitMembers(k *keyspace) {
 	slot := len(k.owner.slots)
 	w.await("the correct members to execute it", func() bool {
 		return !slices.ContainsFunc(w.truth.dir.Groups[k.owner.id].Seats.Nodes, func(id int) bool {
@@ -114,9 +122,6 @@ func (p prober) put(prefix []byte) int64 {
 			return !w.nodes[id].lies() && w.nodes[id].absent == "" && (r == nil || r.Applied() < uint64(slot))
 		})
 	})
-	r, err := kv.DecodeResult(o.executed)
-	w.require(err == nil && r.Code == kv.CodeOK, "error: a write to %s has failed: %v", k.name, r.Code)
-	return r.Revision
 }
 
 func (s *watching) caughtUp(k *keyspace) bool {

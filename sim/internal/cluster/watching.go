@@ -11,11 +11,12 @@ import (
 type watching struct {
 	w          *world
 	chronicles map[*keyspace]*chronicle
-	watchers   []*watcher // those that have not stopped
-	table      *table     // nil unless they watch one
-	guard      *guard     // nil unless their keyspace has access rules
-	doomed     *keyspace  // it is about to be deleted; may be nil
-	hoarded    bool       // a hoarder has subscribed
+	watchers   []*watcher    // those that have not stopped
+	table      *table        // nil unless they watch one
+	guard      *guard        // nil unless their keyspace has access rules
+	doomed     *keyspace     // it is about to be deleted; may be nil
+	history    *eventHistory // nil unless the run has followers of events in place of watchers
+	hoarded    bool          // a hoarder has subscribed
 	hubs       hubAudit
 
 	lossRate int      // of the frames of subscriptions, besides the network's, while faults are active; 0: none
@@ -33,6 +34,9 @@ func (w *world) startWatching(spaces ...*keyspace) *watching {
 
 // executed follows a call that a reference has repeated.
 func (s *watching) executed(k *keyspace, x execution) {
+	if s != nil && s.history != nil {
+		s.steps = append(s.steps, s.history.executed(x)...)
+	}
 	if s == nil || s.chronicles[k] == nil {
 		return
 	}
@@ -63,6 +67,8 @@ func (s *watching) executed(k *keyspace, x execution) {
 func (s *watching) restarted(k *keyspace) {
 	switch {
 	case s == nil:
+	case s.history != nil:
+		s.history.restarted()
 	case s.chronicles[k] != nil:
 		s.chronicles[k].restart()
 	case s.table != nil:
