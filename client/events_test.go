@@ -6,6 +6,7 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"iter"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -334,4 +335,47 @@ func (g *bulletinGroup) misuseIsRefused() {
 	if count := g.do(bulletin.Op{Verb: bulletin.Count, Topic: "a"}); err == nil || count != 0 {
 		g.Errorf("a write as a versioned read ends with %v, and has posted %d events", err, count)
 	}
+}
+
+func TestTheKeyValueStorePublishesNoEvents(t *testing.T) {
+	t.Parallel()
+	c := open(t, startNodes(t, 1, nil), time.Minute)
+	var last error
+	for _, err := range c.Events(t.Context(), client.EventOptions{Topics: []string{"a"}, From: 1}) {
+		last = err
+	}
+	if !errors.Is(last, errors.ErrUnsupported) {
+		t.Errorf("got %v, want that events are unsupported", last)
+	}
+}
+
+func TestFollowersLearnWhatARestoreHasReplaced(t *testing.T) {
+	t.Parallel()
+	nodes := node.Options{Machine: bulletin.Machine{}}
+	g := &bulletinGroup{T: t, cluster: testcluster.Start(t, testcluster.Genesis(1), nodes)}
+	g.writer = testcluster.Connect(t, g.cluster.Options)
+	from := func(position uint64) *eventQueue {
+		return g.follow(g.writer, client.EventOptions{Topics: []string{"a"}, From: position})
+	}
+	operator, backup, restored := filepath.Join(g.cluster.Dir, "operator"), filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "new")
+	g.post("a", 2)
+	if _, err := node.BackupCluster(t.Context(), client.Options{Dir: operator, Timeout: time.Minute}, backup, nil); err != nil {
+		t.Fatal(err)
+	}
+	g.post("a", 1)
+	running := from(1)
+	seen := running.expect("a", 1, 3)
+	g.cluster.StopAll()
+	if _, err := node.RestoreContext(t.Context(), nodes.Machine, backup, node.NewCluster{Dir: restored, Operator: operator}); err != nil {
+		t.Fatal(err)
+	}
+	g.cluster.StartDir(filepath.Join(restored, "node-0"), nodes)
+	defer g.cluster.StopAll()
+	next := running.lost()
+	g.post("a", 2)
+	if resumed := from(seen + 1).lost(); resumed != next {
+		t.Errorf("a follower that resumes is to go on at %d, and one that was running at %d", resumed, next)
+	}
+	from(next).expect("a", 3, 4)
+	from(1).expect("a", 1, 4)
 }

@@ -75,8 +75,8 @@ func onlyReads(m machine.Machine, call machine.Call, q *pbft.Request) bool {
 	logins, _ := m.(machine.Authenticator)
 	var rows noRows
 	q.Each(func(op []byte) {
-		if call.Op = op; reads && (logins == nil || !logins.IsLogin(op)) {
-			_, _, reads = events.Read(reader, &rows, call)
+		if call.Op = op; reads && !events.Handles(m, call) && (logins == nil || !logins.IsLogin(op)) {
+			_, _, reads = reader.Read(&rows, call)
 		}
 	})
 	return reads && !rows.wrote

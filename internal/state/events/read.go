@@ -52,6 +52,7 @@ func layoutOf(p machine.Publisher) eventrow.Log { return eventrow.Log(p.EventLog
 // judge asks the machine about each topic. One refused topic refuses all, because leaving it out would hide events.
 func judge(p machine.Publisher, rows machine.Rows, call machine.Call, q Query) Answer {
 	call.Op = nil
+	machine.Pay(rows, len(q.Topics))
 	for _, topic := range q.Topics {
 		if !p.MayFollow(rows, call, topic) {
 			return Answer{Status: Refused, Result: []byte(topic)}
