@@ -14,13 +14,13 @@ func TestUpgradeErrorsNameNodesAndNotSeats(t *testing.T) {
 	versions := Versions{ready, {}, ready, ready}
 	for want, ids := range map[string][]int{"node 7 ": {0, 7, 2, 3}, "node 1 ": {0, -1, -1, 3}} {
 		_, silent := ControlPlane{}.CheckUpgrade(versions.byNode(ids), protocol.Newest)
-		for _, err := range []error{silent, versions.errNoConsent([]int{1}, ids, protocol.Newest)} {
+		for _, err := range []error{silent, versions.errNoConsent([]int{1}, ids, protocol.Upgrade{Version: protocol.Newest})} {
 			if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "replace") {
 				t.Errorf("nodes %v: got %v, want the advice to replace %s", ids, err, want)
 			}
 		}
 	}
-	if err := versions.errNoConsent([]int{0, 1, 2, 3}, nil, protocol.Newest); strings.Contains(err.Error(), "replace") {
+	if err := versions.errNoConsent([]int{0, 1, 2, 3}, nil, protocol.Upgrade{Version: protocol.Newest}); strings.Contains(err.Error(), "replace") {
 		t.Errorf("an order that all members refuse: %v", err)
 	}
 }
