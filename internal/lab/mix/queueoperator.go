@@ -3,6 +3,7 @@ package mix
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os/exec"
 	"slices"
@@ -16,10 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
-const (
-	entryUpgradeTour = "upgrade-tour"
-	eventKillDuring  = "kills during the switch"
-)
+const entryUpgradeTour = "upgrade-tour"
 
 var (
 	upgradeTourEntry = entry{name: entryUpgradeTour, list: action, do: (*turn).upgradeTour, most: 1, once: true}
@@ -31,7 +29,7 @@ var (
 func QueueUpgrade() Options {
 	return Options{Entries: []string{entryProducers, entryWorkers, entryFollowers, entryUpgradeTour},
 		preset: preset{nodeCount: 8, members: 7, steadyLiar: true, noFailures: true, timeout: time.Minute,
-			required: map[string]int{entryUpgradeTour: 1, eventKillDuring: 1, eventMoved: 2, eventReleased: 1}}}
+			required: map[string]int{entryUpgradeTour: 1, eventMoved: 2, eventReleased: 1}}}
 }
 
 // install restarts a node with the first release of the queue, or with the second.
@@ -176,45 +174,35 @@ func (t *turn) moveQueue(ctx context.Context) error {
 	return err
 }
 
-// switchBesideAKill kills a primary as soon as the cluster has accepted the upgrade. A proposal
-// tells that moment, because its submission does not wait for the groups.
+// These are what a node logs at the first and the last step of the switch.
+const (
+	switchBegins = " machine=2" // it has marked its directory
+	switchEnds   = `msg="machine version in force" version=2`
+)
+
+// switchBesideAKill kills a primary as soon as it has learnt of the upgrade, which must succeed nevertheless.
 func (t *turn) switchBesideAKill(ctx context.Context) error {
-	file := t.unique("proposal")
 	n, err := t.busiest(ctx)
-	t.ordered.Store(true)
-	for _, args := range [][]string{
-		append(slices.Clip(enableVersion2), "--propose", file),
-		{"proposal", "sign", file, "-w", "simple"},
-		{"proposal", "submit", file},
-	} {
-		if err == nil {
-			err = t.tagma(ctx, args...).err()
-		}
-	}
 	if err != nil {
 		return err
 	}
-	var killed time.Time
-	if err := n.restart(func() error {
-		killed = time.Now()
-		return t.hold(ctx, n)
-	}); err != nil {
-		return err
+	t.ordered.Store(true)
+	ended := make(chan error, 1)
+	go func() { ended <- t.tagma(ctx, append(enableVersion2, "--timeout", "3m")...).err() }()
+	for len(ended) == 0 && !strings.Contains(n.Log(), switchBegins) {
+		launch.Sleep(ctx, time.Millisecond) // the end of ctx ends the command
 	}
-	if err := cmp.Or(t.awaitHealth(ctx), t.tagma(ctx, enableVersion2...).err()); err != nil {
+	err = n.restart(func() error {
+		if !slices.ContainsFunc(t.site.others(t.random), func(x *node) bool { return x != n && !strings.Contains(x.Log(), switchEnds) }) {
+			return errors.New("it has ended before the kill")
+		}
+		return t.hold(ctx, n)
+	})
+	if err := cmp.Or(<-ended, err); err != nil {
 		return err
 	}
 	t.switched.Store(true)
-	return t.countKill(ctx, killed)
-}
-
-// countKill counts a kill if the cluster's history has the end of the upgrade after it.
-func (t *turn) countKill(ctx context.Context, killed time.Time) error {
-	history, err := query[health.History](ctx, t, "events", "--grep", "Machine version 2 came into force")
-	if err == nil && len(history.Events) == 1 && history.Events[0].Time.After(killed) {
-		t.count(eventKillDuring)
-	}
-	return err
+	return t.awaitHealth(ctx)
 }
 
 // startFirstRelease requires that a program without the version in force refuses to run a node, which then returns.
