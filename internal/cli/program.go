@@ -99,7 +99,12 @@ func rename(command *regexp.Regexp, text, name string) string {
 }
 
 // fitAdvice puts the running program into the commands that a text suggests.
-func (a *app) fitAdvice(text string) string { return a.fit(commandInAdvice, text) }
+func (a *app) fitAdvice(text string) string {
+	if a.machine != nil { // a demo cluster is of no use to it
+		text = strings.Replace(text, "run `tagma demo`, or ", "run `tagma init`, or ", 1)
+	}
+	return a.fit(commandInAdvice, text)
+}
 
 // fitLine does so for a text that is a command line.
 func (a *app) fitLine(line string) string { return a.fit(commandInLine, line) }

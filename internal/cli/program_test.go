@@ -3,8 +3,10 @@
 package cli
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/binary"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -108,6 +110,7 @@ func TestProgramHasTheOperatorsCommands(t *testing.T) {
 	}
 	expectOf(t, tokens{}, exitUsage, "own: unknown command \"put\"; see `bin/own --help`", "put")
 	expectOf(t, tokens{}, exitUsage, "own start takes a node directory; give it as an argument or with --data-dir; see `bin/own start --help`", "start")
+	expectOf(t, tokens{}, exitFailed, "run `bin/own init`, or name", "status", "--dir", t.TempDir())
 	expectOf(t, tokens{}, exitUsage, "--yes has no effect", "restore", t.TempDir(), "--yes")
 	expectOf(t, tokens{}, exitDone, "run `bin/own start ", "init", "--nodes", "4", "--dir", filepath.Join(t.TempDir(), "new"))
 }
@@ -144,6 +147,25 @@ func TestTagmaRefusesAnotherMachine(t *testing.T) {
 	}
 	if token := nextToken(t, c.Dir); token != 1 {
 		t.Errorf("the machine has executed %d operations of refused commands", token-1)
+	}
+}
+
+func TestGatewayStopsOnceItLearnsOfAnotherMachine(t *testing.T) {
+	c := testcluster.Create(t, testcluster.Genesis(1))
+	r, w := io.Pipe()
+	ended := make(chan int, 1)
+	go func() {
+		ended <- (&app{out: io.Discard, err: w}).run(t.Context(), []string{"gateway", "--dir", c.Dir, "--listen", "127.0.0.1:0"})
+		_ = w.Close() // it never fails
+	}()
+	var last string
+	for lines := bufio.NewScanner(r); lines.Scan(); {
+		if last = lines.Text(); strings.HasPrefix(last, "serving etcd's API") {
+			c.Start(0, node.Options{Machine: tokens{}})
+		}
+	}
+	if code := <-ended; code != exitFailed || !strings.Contains(last, `the cluster runs the state machine "tokens"`) {
+		t.Errorf("exit code %d: %s", code, last)
 	}
 }
 
@@ -206,5 +228,23 @@ func TestRestoreNeedsTheProgramsMachine(t *testing.T) {
 	c.Start(0, node.Options{Machine: tokens{}})
 	if token := nextToken(t, restored); token <= lost {
 		t.Errorf("token %d follows token %d", token, lost)
+	}
+}
+
+func TestRecoveryNeedsTheProgramsMachine(t *testing.T) {
+	c := testcluster.Start(t, testcluster.Genesis(4), node.Options{Machine: tokens{}})
+	lost := nextToken(t, c.Dir)
+	c.StopAll()
+	dryRun := []string{"recover", "quorum", "--from", c.NodeDir(1)}
+	c.Dir += "-recovered"
+	create := slices.Concat(dryRun, []string{"--dir", c.Dir, "--yes"})
+	expectOf(t, nil, exitFailed, `the state machine "tokens"`, create...)
+	expectOf(t, tokens{}, exitDone, "\n  bin/own recover quorum --from", dryRun...)
+	expectOf(t, tokens{}, exitDone, "revisions continue after", create...)
+	for id := range 4 {
+		c.Start(id, node.Options{Machine: tokens{}})
+	}
+	if token := nextToken(t, c.Dir); token <= lost+1 {
+		t.Errorf("token %d follows token %d, without a jump", token, lost)
 	}
 }
