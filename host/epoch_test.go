@@ -9,6 +9,8 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host/internal/exec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
@@ -40,6 +42,7 @@ type letter struct {
 type seat struct {
 	s       *squad
 	signer  auth.Signer
+	machine machine.Machine
 	log     memLog
 	rows    *storage.MemRows
 	host    *Host
@@ -70,7 +73,7 @@ func newSquadOf(t *testing.T, size int) *squad {
 }
 
 func (s *squad) add(key byte) *seat {
-	m := &seat{s: s, signer: seeded(key), rows: storage.NewMemRows(), results: map[uint64]map[string]bool{}}
+	m := &seat{s: s, machine: counter{}, signer: seeded(key), rows: storage.NewMemRows(), results: map[uint64]map[string]bool{}}
 	s.all = append(s.all, m)
 	return m
 }
@@ -79,7 +82,7 @@ func (m *seat) open(clean bool, chain []*pbft.Closing) (*Host, error) {
 	m.boot++
 	records := m.log.records
 	KeepClosings(m.s.cfg, m.rows, chain)
-	return Open(Options{Config: m.s.cfg, Signer: m.signer, Verifier: &m.s.checked, Machine: counter{}, Store: m.rows, Log: &m.log,
+	return Open(Options{Config: m.s.cfg, Signer: m.signer, Verifier: &m.s.checked, Machine: m.machine, Store: m.rows, Log: &m.log,
 		Outbox: m, Journal: m.journal, Sessions: DefaultSessions(), Rules: placement.Rules{Operators: []auth.PublicKey{m.s.client.Public()}, Renewal: m.s.renewal},
 		Allowed: func(k auth.PublicKey) bool { return k == m.s.client.Public() },
 		Epoch:   func(_ *pbft.Config, c *placement.Configuration) { m.conf = c },
@@ -110,6 +113,9 @@ func (m *seat) ToReplica(id int, f *wire.Frame) {
 // ToClient implements Outbox.
 func (m *seat) ToClient(key auth.PublicKey, f *wire.Frame) {
 	m.s.mail = append(m.s.mail, letter{m.signer.Public(), key, f}) // it may be a member's
+	if f.Kind == control.Kind {
+		return
+	}
 	d, err := pbft.Decode(m.host.cfg, f)
 	if err != nil {
 		m.s.t.Fatal(err)

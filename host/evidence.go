@@ -123,6 +123,8 @@ func (h *Host) report(p *pbft.Probe) *pbft.Report {
 	r := h.replica.Report(p.Nonce)
 	if h.state.damaged {
 		r.State = h.describeDamage(false)
+	} else if h.diverged() {
+		r.State = describeDivergence(h.divergence())
 	}
 	h.book.Answer(p, r)
 	return r

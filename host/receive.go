@@ -106,6 +106,7 @@ func (h *Host) fromClient(from Source, m *pbft.Message) (worth bool) {
 	}
 	if q, ok := m.Read(); ok {
 		h.refuseDamaged(from.Client, q.Keyspace)
+		h.refuseDiverged(from.Client, q.Keyspace)
 		return h.onRead(from.Client, q)
 	}
 	if f, ok := m.StateFetch(); ok && h.exec.Control() != nil {
@@ -121,6 +122,9 @@ func (h *Host) fromClient(from Source, m *pbft.Message) (worth bool) {
 		return false
 	}
 	h.refuseDamaged(from.Client, q.Keyspace)
+	if h.refuseDiverged(from.Client, q.Keyspace) {
+		return false
+	}
 	switch v, verdict := h.replica.AdmitMessage(pbft.FromClient, m, h.opener, h.answered); {
 	case verdict == pbft.VerdictDuplicate:
 	case verdict == pbft.VerdictThrottled:

@@ -21,7 +21,7 @@ func (h *Host) Judge(q *pbft.Request, now int64) pbft.Admission { return h.exec.
 // Due implements pbft.Judge: it is the time of the clocks at which something falls due
 // next, 0 if nothing does. Drivers begin a round then, though nobody asks for one.
 func (h *Host) Due() int64 {
-	if h.replica == nil {
+	if h.replica == nil || h.diverged() {
 		return 0
 	}
 	return h.exec.NextSlot()
@@ -98,6 +98,9 @@ func (h *Host) reply(q *pbft.Request, p pbft.Reply) {
 
 func (h *Host) send(r *exec.Reply) {
 	if h.state.Rows.Err() != nil || h.replica == nil { // made from rows that could not be read (D6), or long ago
+		return
+	}
+	if h.refuseDiverged(r.Request.Client, r.Request.Keyspace) {
 		return
 	}
 	h.refuse(r.Request.Client, 0, r.Request.Keyspace, r.Reason)

@@ -66,6 +66,9 @@ func (r *Replica) Carry(flushed Seq, out *Effects) bool {
 	if r.checkpoints.stable != nil {
 		r.wal.logStable(out, r.checkpoints.stable)
 	}
+	if r.divergence.proven() {
+		r.wal.logDivergence(out, r.divergence.verdict)
+	}
 	for i := len(r.checkpoints.votes[r.self]) - 1; i >= 0; i-- {
 		if m := r.checkpoints.votes[r.self][i]; message.CheckpointOf(m).Seq > r.checkpoints.stableSeq() {
 			r.wal.logCheckpoint(out, m)

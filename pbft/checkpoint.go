@@ -126,17 +126,22 @@ func (r *Replica) onRooted(k Checkpoint) {
 	if k.Seq > r.exec.ordered {
 		panic("pbft: root of a slot that was not executed")
 	}
-	if _, own := r.checkpoints.search(r.self, k.Seq); own != nil {
-		if *message.CheckpointOf(own) != k {
-			r.halt(ReasonDiverged, r.self, k.Seq) // execution is not deterministic
-		}
-		return
-	}
 	if k.Seq == r.checkpoints.stableSeq() && k != r.checkpoints.stable.Checkpoint {
 		r.halt(ReasonDiverged, r.self, k.Seq)
 		return
 	}
 	if r.checkpoints.covers(k.Seq) {
+		return
+	}
+	if signed, _ := r.checkpoints.newest(r.self); r.divergence.proven() && k.Seq <= signed {
+		r.divergence.replay(k) // a second signature could contradict the first [I6]
+		r.tally(k.Seq)
+		return
+	}
+	if _, own := r.checkpoints.search(r.self, k.Seq); own != nil {
+		if *message.CheckpointOf(own) != k {
+			r.halt(ReasonDiverged, r.self, k.Seq) // execution is not deterministic
+		}
 		return
 	}
 	m := message.New(r.signed(KindCheckpoint, message.Encode(k)), &k)
@@ -166,26 +171,31 @@ func (r *Replica) onCheckpoint(m *Message, k *Checkpoint) {
 	r.transfer()
 }
 
-// tally looks for q equal checkpoints of one slot, and for f+1 that
-// contradict one's own.
+// tally looks for q equal checkpoints of one slot, and for proof that states differ.
 func (r *Replica) tally(seq Seq) {
-	if seq == r.checkpoints.stableSeq() && r.checkpoints.covers(seq) {
+	if r.checkpoints.covers(seq) {
 		r.compare()
 		return
 	}
-	_, own := r.checkpoints.search(r.self, seq)
-	for _, m := range r.checkpoints.of(seq) {
+	_, signed := r.checkpoints.search(r.self, seq)
+	own, votes := r.divergence.stateAt(seq, signed), r.checkpoints.of(seq)
+	if r.divergence.examine(r.n, votes, own) {
+		r.wal.logDivergence(r.eff, r.divergence.verdict)
+		r.eff.Sync = true
+	}
+	for _, m := range votes {
 		k := message.CheckpointOf(m)
 		frames := r.checkpoints.matching(k)
-		if own != nil && *message.CheckpointOf(own) != *k && len(frames) >= r.n.Weak() {
+		if len(frames) < r.n.Quorum() {
+			continue
+		}
+		if own != nil && *own != *k {
 			r.halt(ReasonDiverged, m.Author(), seq)
 			return
 		}
-		if len(frames) >= r.n.Quorum() {
-			r.adopt(message.NewStable(*k, frames[:r.n.Quorum()]))
-			r.compare()
-			return
-		}
+		r.adopt(message.NewStable(*k, frames[:r.n.Quorum()]))
+		r.compare()
+		return
 	}
 }
 
@@ -193,6 +203,9 @@ func (r *Replica) tally(seq Seq) {
 func (r *Replica) compare() {
 	stable := r.checkpoints.stable
 	for _, m := range r.checkpoints.of(stable.Seq) {
+		if m.Author() == r.self {
+			continue // an earlier program may have signed it; see divergence
+		}
 		if *message.CheckpointOf(m) != stable.Checkpoint {
 			r.accuse(&Evidence{Charge: ChargeDiverged, Culprit: m.Author(), Frames: append([]*wire.Frame{m.Frame}, stable.Frames()...)})
 		}
@@ -226,6 +239,7 @@ func (r *Replica) adopt(s *Stable) {
 		return
 	}
 	r.checkpoints.stable = s
+	r.divergence.settle(s.Seq)
 	r.log.raise(s.Seq)
 	r.wal.logStable(r.eff, s)
 	r.eff.Stable = s

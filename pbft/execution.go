@@ -120,6 +120,7 @@ func (r *Replica) lookAhead(seq Seq) {
 // deliver makes seq the last executed slot.
 func (r *Replica) deliver(seq Seq, d wire.Digest, b *content.Batch) {
 	r.justifySlot(seq, b.Bodies)
+	r.divergence.probeAt = 0 // the checkpoint of any new slot compares the states
 	r.eff.Execute = append(r.eff.Execute, r.exec.advance(&r.p, seq, d, b, r.now))
 	r.catchUp.executed(seq, r.checkpoints.stableSeq())
 	r.store.Archive(seq, d, b)

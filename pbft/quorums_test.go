@@ -20,12 +20,16 @@ func TestOneFalseCheckpointHaltsNobody(t *testing.T) {
 	r.checkpoints.add(1, w.checkpointOf(t, 1, seq, 1).Message.Message)
 	var e Effects
 	r.Step(w.checkpointOf(t, 2, seq, 2), &e)
-	if e.Halt != ReasonNone {
-		t.Fatalf("one replica's checkpoint halts another for %v", e.Halt)
+	if e.Halt != ReasonNone || r.Divergence().Seq != 0 {
+		t.Fatalf("one replica's checkpoint halts another for %v, or gives it the verdict %+v", e.Halt, r.Divergence())
 	}
 	r.Step(w.checkpointOf(t, 3, seq, 2), &e)
+	if r.Divergence().Seq != seq {
+		t.Fatal("f+1 checkpoints contradict the replica's own, and it goes on serving")
+	}
+	r.Step(w.checkpointOf(t, 0, seq, 2), &e)
 	if e.Halt != ReasonDiverged {
-		t.Errorf("f+1 checkpoints contradict the replica's own, and it halts for %v", e.Halt)
+		t.Errorf("a quorum's checkpoints contradict the replica's own, and it halts for %v", e.Halt)
 	}
 }
 

@@ -73,7 +73,7 @@ func (q *readQueue) release(now Ticks, executed Seq, readable bool, out *Effects
 // round after a start is over (D6), nor while a state transfer is awaited, nor
 // once the epoch is over: the next may have written since.
 func (r *Replica) readable() bool {
-	return !r.catchUp.joining && !r.stopped && !r.catchUp.behind && !r.exec.over
+	return !r.catchUp.joining && !r.stopped && !r.catchUp.behind && !r.exec.over && !r.divergence.proven()
 }
 
 // onRead answers a read at once, lets it wait, or refuses it. Nothing is

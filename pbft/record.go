@@ -18,6 +18,7 @@ const (
 	recStable                      // stable certificate
 	recExecuted                    // slot executed, with its batch
 	recMark                        // D and the abstention, carried over what is dropped
+	recDivergence                  // verdict that states differ, until a recStable covers its slot
 	recEnd
 )
 
@@ -102,6 +103,14 @@ func (d *durability) logStable(out *Effects, s *Stable) {
 		d.awaits = d.awaits[:last] // the others go on while a sync here takes long
 	}
 	d.awaits = append(d.awaits, await{record: d.appended, seq: s.Seq, stable: true})
+}
+
+func (d *durability) logDivergence(out *Effects, v Divergence) {
+	w := d.record(recDivergence, 41)
+	w.U64(uint64(v.Seq))
+	w.Bool(v.NoQuorum)
+	w.Raw(v.Root[:])
+	d.emit(out, w)
 }
 
 func (d *durability) logExecuted(out *Effects, seq Seq, digest wire.Digest) {

@@ -42,6 +42,7 @@ func (w *world) records() [][]byte {
 	r.wal.logStable(r.eff, w.stable(4))
 	r.wal.logExecuted(r.eff, 5, wire.Digest{1})
 	r.wal.logMark(r.eff)
+	r.wal.logDivergence(r.eff, Divergence{Seq: 5, NoQuorum: true, Root: wire.Digest{2}})
 	return out.Records
 }
 

@@ -44,6 +44,7 @@ type Replica struct {
 	wal         durability
 	exec        execution
 	checkpoints checkpoints
+	divergence  divergence
 	reads       readQueue
 	monitor     primaryMonitor
 	views       viewChange
@@ -71,7 +72,7 @@ type Options struct {
 
 // newReplica makes a replica in the state of its genesis record.
 func newReplica(o Options) *Replica {
-	r := &Replica{cfg: o.Config, p: o.Config.Params, n: o.Config.Size(), self: o.Self, sign: o.Signer, judge: o.Judge, active: true}
+	r := &Replica{cfg: o.Config, p: o.Config.Params, n: o.Config.Size(), self: o.Self, sign: o.Signer, active: true}
 	if !r.n.Valid() || r.self < 0 || r.self >= int(r.n) || r.p.Log < 2*r.p.Interval || r.p.Window > r.p.Log {
 		panic("pbft: impossible configuration")
 	}
@@ -85,6 +86,8 @@ func newReplica(o Options) *Replica {
 	}
 	r.wal = durability{cfg: r.cfg, mark: r.cfg.Base.Seq}
 	r.checkpoints = newCheckpoints(r.cfg)
+	r.divergence = divergence{host: o.Judge, starts: make([]starts, r.n)}
+	r.judge = &r.divergence
 	r.reads = readQueue{quota: newQuota(&r.p)}
 	r.monitor = newPrimaryMonitor(&r.p, r.n)
 	r.views = newViewChange(&r.p, r.n, r.self)

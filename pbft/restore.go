@@ -32,6 +32,8 @@ type Restore struct {
 	executed  map[Seq]wire.Digest
 	last      Seq // highest executed
 	batches   map[wire.Digest]*content.Batch
+
+	divergence Divergence
 }
 
 // Record takes the next record. Records of other groups and epochs are not
@@ -93,6 +95,11 @@ func (s *Restore) take(kind uint8, r *wire.Reader) {
 			s.stable = c
 			s.mark = max(s.mark, c.Seq)
 		}
+		if message.SeqOf(s.stable) >= s.divergence.Seq {
+			s.divergence = Divergence{}
+		}
+	case recDivergence:
+		s.divergence = Divergence{Seq: Seq(r.U64()), NoQuorum: r.Bool(), Root: r.Digest()}
 	case recExecuted:
 		seq := Seq(r.U64())
 		if seq == 0 || seq > message.MaxSeq {
@@ -231,6 +238,7 @@ func (s *Restore) Replica(o Options, applied Applied, clean bool, out *Effects) 
 	if s.change != nil {
 		r.views.latest[r.self] = s.change
 	}
+	r.divergence.verdict = s.divergence
 	s.restoreBatches(r)
 	for _, m := range s.votes {
 		r.checkpoints.add(r.self, m)

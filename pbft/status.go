@@ -54,6 +54,7 @@ func (r *Replica) onStatus(from int, s *Status) {
 	}
 	if s.Ask && r.allowed(r.admission.status(r.now, from), from, KindStatus) {
 		r.answer(from, s)
+		r.divergence.started(from, s.Counter, r.wall)
 	}
 	before := r.exec.ordered
 	r.execute()
@@ -77,6 +78,7 @@ func (r *Replica) tryJoined() {
 	}
 	r.monitor.restart(r.now)
 	r.views.entered = r.now
+	r.divergence.started(r.self, r.catchUp.counter, r.wall)
 	r.event(Event{Kind: EventJoined, Peer: -1, View: r.view, Seq: r.exec.ordered})
 	if r.views.own != nil && !r.active {
 		r.send(ToAll, r.views.own.frame)

@@ -233,6 +233,9 @@ func (n *node) after() {
 		n.die()
 		return
 	}
+	if n.correct() && n.host != nil && n.host.Plane().Divergence().Seq != 0 {
+		n.w.violate(n, "halt", "a correct replica has stopped serving, because states differ")
+	}
 	n.extendDamage()
 	n.w.oversight.afterRound(n)
 	if n.rounds++; n.rounds%32 == 0 && n.correct() && n.host != nil {

@@ -103,8 +103,8 @@ func (l *loop) receiveSigned(a *control.SignedAnswer) {
 	if l.dirty = true; f.Kind == control.Kind {
 		p, err := control.Decode(l.m.Config.Cluster, f)
 		if refusal, ok := p.Body.(*control.Refusal); ok && err == nil {
-			if refusal.Reason == control.Damaged {
-				l.noteDamage(a.Member, p.Group)
+			if concernsState(refusal.Reason) {
+				l.noteState(a.Member, p.Group, refusal.Reason)
 			} else {
 				l.s.path.Refused(a.Member, p.Group, refusal)
 			}

@@ -139,8 +139,8 @@ func (r *Router) receiveControl(link *transport.Link, from auth.PublicKey, p con
 		r.noteVersion(link, m.Version)
 	case *control.Refusal:
 		for _, l := range r.loops {
-			if m.Reason == control.Damaged {
-				l.noteDamage(from, p.Group)
+			if concernsState(m.Reason) {
+				l.noteState(from, p.Group, m.Reason)
 			} else if len(m.Keyspace) == 0 || slices.Equal(m.Keyspace, l.s.Name) {
 				if l.s.path.Refused(from, p.Group, m); slices.Contains(l.m.Config.Members, from) {
 					l.obstacles.reasons[from] = m.Reason

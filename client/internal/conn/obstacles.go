@@ -28,10 +28,13 @@ func (o *obstacles) clear() {
 	clear(o.reasons)
 }
 
-// noteDamage takes a control.Damaged. Unlike the other refusals, it says nothing about the route.
-func (l *loop) noteDamage(from auth.PublicKey, group uint64) {
+// concernsState reports whether a refusal is about the replica's own state, and so says nothing about the route.
+func concernsState(why control.Reason) bool { return why == control.Damaged || why == control.Diverged }
+
+// noteState takes such a refusal.
+func (l *loop) noteState(from auth.PublicKey, group uint64, why control.Reason) {
 	if group == l.m.Config.Group && slices.Contains(l.m.Config.Members, from) {
-		l.obstacles.reasons[from] = control.Damaged
+		l.obstacles.reasons[from] = why
 	}
 }
 
@@ -70,6 +73,8 @@ func (o *obstacles) explainPlacement(e *Error, size quorum.Size) bool {
 	switch weak := size.Weak(); {
 	case countOf(o.reasons, control.Damaged) >= weak:
 		e.Cause += fmt.Sprintf("; the stores of %d replicas are damaged, and they execute nothing until they are repaired", countOf(o.reasons, control.Damaged))
+	case countOf(o.reasons, control.Diverged) >= weak:
+		e.Cause += "; the group has stopped serving, because " + control.StatesDiffer
 	case countOf(o.reasons, control.NotServed)+countOf(o.reasons, control.Throttled) >= weak:
 		e.Cause += "; the keyspace is moving to another group, or its group is changing members"
 	case countOf(o.reasons, control.Denied) >= weak:

@@ -23,12 +23,17 @@ func LocateRow(store engine.Stored, key []byte) (keyspace string, row []byte, ok
 		return "", nil, false
 	}
 	keyspace = fmt.Sprintf("with hash %.8x", key[1:])
-	r := wire.NewReader(store.Row(slices.Concat(key[:partAt], []byte{partSessions}, usageKey)))
-	if name := r.Bytes(pbft.MaxKeyspace); len(name) > 0 {
+	if name := KeyspaceName(store, wire.Digest(key[1:])); len(name) > 0 {
 		keyspace = fmt.Sprintf("%.48q", name)
 	}
 	if key[partAt] == partMachine {
 		row = key[partAt+1:]
 	}
 	return keyspace, row, true
+}
+
+// KeyspaceName returns the name of the keyspace with a hash, or nothing if the store lacks it.
+func KeyspaceName(store engine.Stored, hash wire.Digest) []byte {
+	r := wire.NewReader(store.Row(slices.Concat(prefixOf(hash, partSessions), usageKey)))
+	return r.Bytes(pbft.MaxKeyspace)
 }

@@ -7,3 +7,17 @@ const (
 	// ItemsLost says that every peer has answered without an item. A description of the items follows.
 	ItemsLost = StoreDamaged + ", and no peer has "
 )
+
+// The beginnings of the pbft.Report.State of a replica with a pbft.Divergence.
+const (
+	// StatesDiffer says that the signed roots of a slot rule out a quorum.
+	StatesDiffer = "the replicas' states differ"
+	// Outvoted says that f+1 replicas agree against this one.
+	Outvoted = "its state differs from what f+1 others have signed"
+)
+
+// DivergenceCauses completes a message about states that differ, and DivergenceSteps is where the manual goes on.
+const (
+	DivergenceCauses = "the nodes run different programs, or the state machine is not deterministic"
+	DivergenceSteps  = "docs/operating/troubleshoot.md#the-replicas-states-differ"
+)

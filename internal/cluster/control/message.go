@@ -142,6 +142,7 @@ const (
 	Denied           // by the group's copy of the policy
 	Throttled        // so that a move can finish
 	Damaged          // the replica is repairing its store; older releases drop this refusal
+	Diverged         // the replica has proof that states differ in its group; likewise
 	reasonEnd
 )
 

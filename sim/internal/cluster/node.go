@@ -256,6 +256,11 @@ func (n *node) round() {
 		n.halt(why)
 		return
 	}
+	for r := range n.core.Replicas {
+		if n.liar == nil && r.Host.Plane().Divergence().Seq != 0 {
+			n.w.fail("halt: correct node %d has stopped serving group %d, because states differ", n.id, r.Group)
+		}
+	}
 	n.noteClockSteps()
 	n.w.memory.afterRound(n)
 	n.w.truth.watching.checkLimits(n)

@@ -1,0 +1,187 @@
+package host
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/host/internal/exec"
+	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// noting is counter, except that the operation "note" also stores the machine's own text, if it has one.
+type noting string
+
+func (n noting) Execute(rows machine.Rows, call machine.Call) []byte {
+	if string(call.Op) == "note" && n != "" {
+		rows.Set([]byte("notes"), []byte(n))
+	}
+	return counter{}.Execute(rows, call)
+}
+
+// replaying returns the options with which a program executes a member's whole log.
+func (s *squad) replaying(program machine.Machine) Options {
+	o := s.offline(storage.NewMemRows())
+	o.Machine = program
+	return o
+}
+
+// restartWith kills a member, and starts it as a node does, with another program.
+func (m *seat) restartWith(program machine.Machine) {
+	m.s.t.Helper()
+	if _, err := Replay(m.s.replaying(program), recoveryOf(m.log.records...)); err != nil {
+		m.s.t.Fatalf("program %q does not start: %v", program, err)
+	}
+	m.machine = program
+	m.start(false, nil)
+}
+
+// until runs the group until a condition holds for all members that run.
+func (s *squad) until(what string, holds func(*Host) bool) {
+	s.t.Helper()
+	for range 600 {
+		if !slices.ContainsFunc(s.all, func(m *seat) bool { return m.host != nil && !holds(m.host) }) {
+			return
+		}
+		s.run(10)
+	}
+	s.t.Fatalf("not all replicas %s", what)
+}
+
+func (s *squad) wantInnocent() {
+	s.t.Helper()
+	for id, m := range s.all {
+		if held := m.host.Report().Held; len(held) > 0 || m.host.Halted() != pbft.ReasonNone {
+			s.t.Fatalf("replica %d holds the evidence %+v, and has halted for %v", id, held, m.host.Halted())
+		}
+	}
+}
+
+func hasNoQuorum(h *Host) bool { return h.divergence().NoQuorum }
+
+func serves(h *Host) bool { return h.Report().State == "" }
+
+// splitSquad has executed "a" and "note", with one program for each member.
+func splitSquad(t *testing.T, programs ...noting) *squad {
+	s := newSquadOf(t, len(programs))
+	s.put("a")
+	s.run(150)
+	for id, m := range s.all {
+		m.restartWith(programs[id])
+	}
+	s.put("note")
+	return s
+}
+
+// A seed chooses the size of the group, its programs, which messages are lost and who crashes.
+func TestGroupWhoseStatesDifferStopsAndResumes(t *testing.T) {
+	t.Parallel()
+	for seed := range testenv.Runs(200) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { simulateDivergence(t, seed) })
+	}
+}
+
+func simulateDivergence(t *testing.T, seed uint64) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	layouts := [][]noting{{"", "", "x", "x"}, {"w", "x", "y", "z"}, {"", "", "x", "y"}, {"", "", "", "x", "x", "x"}, {"", "", "", "", "x", "x", "y"}}
+	programs := layouts[seed%uint64(len(layouts))]
+	random.Shuffle(len(programs), func(i, j int) { programs[i], programs[j] = programs[j], programs[i] })
+	s := splitSquad(t, programs...)
+	s.lost = func(letter) bool { return random.IntN(20) == 0 }
+	s.until("know that no quorum can sign", hasNoQuorum)
+	s.lost = nil
+
+	crashed := s.all[random.IntN(len(s.all))]
+	if crashed.restartWith(crashed.machine); !hasNoQuorum(crashed.host) {
+		t.Fatal("a restart ends the verdict")
+	}
+	s.run(500) // the restart causes an empty slot
+	before := s.all[0].host.state.Seq
+	s.ask([]byte("space"), []byte("unheard"), s.client)
+	for id, m := range s.all {
+		if len(m.results) > 0 || !hasNoQuorum(m.host) || m.host.state.Seq > before {
+			t.Fatalf("replica %d says %q, has answered %d writes, and has gone from slot %d to %d", id, m.host.Report().State, len(m.results), before, m.host.state.Seq)
+		}
+	}
+	s.wantInnocent()
+
+	chosen := programs[random.IntN(len(programs))]
+	for _, m := range s.all {
+		m.host = nil
+	}
+	for _, id := range random.Perm(len(s.all)) {
+		s.all[id].restartWith(chosen)
+		s.run(random.IntN(150))
+	}
+	s.until("serve again", serves)
+	s.put("b")
+	s.until("have a stable state", func(h *Host) bool { return uint64(h.Stable()) == h.state.Seq && h.Stable() == s.all[0].host.Stable() })
+	s.wantInnocent()
+	for _, m := range s.all {
+		if row, _ := m.host.state.Rows.Get(append(exec.MachinePrefix([]byte("space")), "row"...)); string(row) != "anoteb" {
+			t.Fatalf("I5: the writes are %q", row)
+		}
+		if m.start(false, nil); m.host.diverged() {
+			t.Fatal("a restart brings the verdict back")
+		}
+	}
+}
+
+// With one member down, two others outvote the one with a new program, and need its signature.
+func TestOutvotedReplicaServesAgainWithTheOthersProgram(t *testing.T) {
+	t.Parallel()
+	s := splitSquad(t, "", "", "x", "")
+	s.all[3].host = nil
+	odd := s.all[2]
+	s.run(300)
+	if d := odd.host.divergence(); d.Seq == 0 || d.NoQuorum || !serves(s.all[0].host) {
+		t.Fatalf("the verdict is %+v, and replica 0 says %q", d, s.all[0].host.Report().State)
+	}
+	odd.restartWith(noting(""))
+	s.ask([]byte("space"), []byte("b"), s.client)
+	s.until("serve again", serves)
+	s.put("c")
+}
+
+// A slot that was ordered before the verdict, or by a faulty primary, still executes.
+func TestNoResultLeavesAfterTheVerdict(t *testing.T) {
+	t.Parallel()
+	s := splitSquad(t, "", "", "x", "x")
+	m, q := s.all[0], pbft.NewRequest(s.cfg, s.client, pbft.Request{Keyspace: []byte("space"), Number: 7}, [][]byte{{1}})
+	for _, sent := range []bool{true, false} {
+		clear(m.results)
+		if m.host.send(&exec.Reply{Request: q, Reply: pbft.Reply{Status: pbft.Done}}); (len(m.results) > 0) != sent {
+			t.Errorf("the replica says %q, and has sent %d results", m.host.Report().State, len(m.results))
+		}
+		s.until("know that no quorum can sign", hasNoQuorum)
+	}
+}
+
+func TestFirstDifference(t *testing.T) {
+	t.Parallel()
+	s := splitSquad(t, "", "", "x", "x")
+	open := func(program noting) *Remains {
+		r, err := OpenDiverged(s.replaying(program), recoveryOf(s.all[0].log.records...))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(r.Close)
+		return r
+	}
+	for _, pair := range [][2]noting{{"", "x"}, {"x", ""}, {"x", "yy"}, {"x", "x"}} {
+		d, err := open(pair[0]).FirstDifference(open(pair[1]))
+		if err != nil || (d == nil) != (pair[0] == pair[1]) {
+			t.Fatalf("programs %q differ in %+v: %v", pair, d, err)
+		}
+		for i := 0; d != nil && i < 2; i++ {
+			if string(d.Key) != "notes" || !bytes.Equal(d.Values[i], []byte(pair[i])) || (d.Values[i] == nil) != (pair[i] == "") {
+				t.Errorf("programs %q differ in %+v", pair, d)
+			}
+		}
+	}
+}

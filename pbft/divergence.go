@@ -1,0 +1,141 @@
+package pbft
+
+import (
+	"slices"
+
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// This file handles correct replicas whose states differ, because their machine is not deterministic or
+// they run different programs.
+//
+// Ordering does not depend on the state, so such a group would go on answering until its log is full, although no
+// checkpoint becomes stable. Instead:
+//
+//  1. A replica compares the checkpoints of each slot. If more than n-q of them differ from the most common one, no
+//     quorum can sign that slot. If f+1 agree against its own, it is outvoted. The correct replicas of a sound group
+//     sign the same, and f others are too few for either verdict.
+//  2. It logs the verdict, and from then on admits no request, lets no timer fall due, and answers no read. It
+//     still votes and signs checkpoints, so the others reach their verdict too.
+//  3. The rows on disk are those of the last stable checkpoint, so a restart executes the later slots again, perhaps
+//     with another program. The roots may now differ from those that the replica has signed. It never signs those
+//     slots again, which would be an equivocation. The group orders an empty slot instead, and signs that.
+//  4. A stable checkpoint at or above the verdict's slot ends the verdict.
+//
+// For example, replicas 0 and 1 sign root A for slot 12, and 2 and 3, which run a new program, sign B. All four stop
+// serving. The operator restarts 2 and 3 with the old program, and they now compute A. The primary proposes an
+// empty slot 13, all sign the same root for it, and the group serves again with every write that it has ordered.
+
+// Divergence is what signed checkpoints prove about correct replicas whose states differ.
+// The zero value says that they prove nothing.
+type Divergence struct {
+	Seq      Seq         // the newest slot that shows it
+	NoQuorum bool        // no quorum can sign that slot; otherwise f+1 replicas agree against this one
+	Root     wire.Digest // of this replica's state after that slot; zero if it has not computed that
+}
+
+// maxProbes bounds the empty slots that the restarts of one peer cause, because each takes a place in the log.
+const maxProbes = 16
+
+// divergence holds a replica's verdict. It is also the Judge that the replica consults, so
+// that no rule of ordering needs to know the verdict.
+type divergence struct {
+	host     Judge
+	verdict  Divergence
+	replayed []Checkpoint // states that were computed again and not signed, at most one for each unstable slot
+	probeAt  int64        // wall time since which an empty slot is wanted; 0: none is
+	starts   []starts     // by replica
+}
+
+// starts counts the restarts of a replica.
+type starts struct {
+	counter uint64 // see Options.Counter
+	probes  int
+}
+
+func (d *divergence) proven() bool { return d.verdict.Seq != 0 }
+
+// Judge implements Judge.
+func (d *divergence) Judge(q *Request, now int64) Admission {
+	a := d.host.Judge(q, now)
+	if a == Admissible && d.proven() {
+		return NotNow
+	}
+	return a
+}
+
+// Due implements Judge.
+func (d *divergence) Due() int64 {
+	if d.proven() {
+		return d.probeAt
+	}
+	return d.host.Due()
+}
+
+// Full implements Judge.
+func (d *divergence) Full() bool { return d.host.Full() }
+
+// replay notes a state that must not be signed.
+func (d *divergence) replay(k Checkpoint) {
+	if d.stateAt(k.Seq, nil) == nil {
+		d.replayed = append(d.replayed, k)
+	}
+}
+
+// stateAt returns this replica's state after a slot, or nil. signed is its checkpoint of that slot, or nil.
+func (d *divergence) stateAt(seq Seq, signed *Message) *Checkpoint {
+	if at := slices.IndexFunc(d.replayed, func(k Checkpoint) bool { return k.Seq == seq }); at >= 0 {
+		return &d.replayed[at]
+	}
+	if signed == nil {
+		return nil
+	}
+	return message.CheckpointOf(signed)
+}
+
+// examine compares the checkpoints of one slot, at most one of each replica, with each other and
+// with own, which may be nil. It reports whether the verdict has changed.
+func (d *divergence) examine(n quorum.Size, votes []*Message, own *Checkpoint) bool {
+	var found Divergence
+	counts, most, outvoted := map[Checkpoint]int{}, 0, false
+	for _, m := range votes {
+		k := *message.CheckpointOf(m)
+		counts[k]++
+		found.Seq, most = k.Seq, max(most, counts[k])
+		outvoted = outvoted || own != nil && k != *own && counts[k] >= n.Weak()
+	}
+	if found.NoQuorum = len(votes)-most > n.Outages(); own != nil {
+		found.Root = own.Root
+	}
+	stronger := found.NoQuorum && !d.verdict.NoQuorum
+	newer := found.NoQuorum == d.verdict.NoQuorum && found.Seq >= d.verdict.Seq && found != d.verdict
+	if !found.NoQuorum && !outvoted || !stronger && !newer {
+		return false
+	}
+	d.verdict = found
+	return true
+}
+
+// started notes that a replica has started, and so may have another state than it has signed.
+func (d *divergence) started(replica int, counter uint64, wall int64) {
+	if s := &d.starts[replica]; d.verdict.NoQuorum && counter != 0 && counter != s.counter && s.probes < maxProbes {
+		s.counter, s.probes, d.probeAt = counter, s.probes+1, wall
+	}
+}
+
+// settle forgets what a stable checkpoint has overtaken.
+func (d *divergence) settle(stable Seq) {
+	d.replayed = slices.DeleteFunc(d.replayed, func(k Checkpoint) bool { return k.Seq <= stable })
+	if stable >= d.verdict.Seq {
+		d.verdict, d.probeAt = Divergence{}, 0
+		clear(d.starts)
+	}
+}
+
+// Divergence returns the replica's verdict. While that is not zero, its host must answer no client.
+func (r *Replica) Divergence() Divergence { return r.divergence.verdict }
+
+// Divergence returns the verdict with which the log ends.
+func (s *Restore) Divergence() Divergence { return s.divergence }
