@@ -40,6 +40,7 @@ type replicaSnapshot struct {
 
 	groupCounts
 	splitting        bool
+	statesDiffer     bool
 	oldestLockMillis int64
 	correctionMillis int64
 }
@@ -72,7 +73,7 @@ func (r *replica) snapshot(wallMillis, correctionMillis int64) replicaSnapshot {
 	}
 	s.groupCounts = r.node.closed.groups[s.group].plus(h)
 	s.oldestLockMillis = h.Plane().OldestLock(wallMillis + correctionMillis)
-	s.correctionMillis = correctionMillis
+	s.correctionMillis, s.statesDiffer = correctionMillis, h.Plane().Divergence().NoQuorum
 	for seat, x := range r.members {
 		s.accused[x.id] = slices.ContainsFunc(s.report.Held, func(e pbft.EvidenceRef) bool { return e.Culprit == seat })
 		if !x.down() {
@@ -141,6 +142,7 @@ func (r replicaSnapshot) collect(s series) {
 	s.gauge("tagma_machine_version", "Version of the state machine's logic in force.", float64(r.machine))
 	s.flag("tagma_primary", "Whether this replica is the primary of its view.", r.primary)
 	s.flag("tagma_ready", "Whether this replica takes part in its view.", r.report.Active && r.report.State == "")
+	s.flag("tagma_states_differ", "Whether the signed state roots of a slot rule out a quorum, so that the group does not serve.", r.statesDiffer)
 	s.gauge("tagma_executed_slot", "Last executed sequence number.", float64(r.report.Executed))
 	s.gauge("tagma_stable_slot", "Sequence number of the last stable checkpoint.", float64(r.report.Stable))
 	s.emit("tagma_tentative_replies_total", "Requests that this replica has answered before they committed.", prometheus.CounterValue, float64(r.tentativeReplies))

@@ -233,6 +233,7 @@ func (n *Node) poll() {
 		}
 		r.reads.finish(n.scheduler)
 		r.logRepair()
+		r.logDivergence()
 	}
 	for ; len(n.queued) > 0; n.queued = n.queued[1:] {
 		n.queued[0]()

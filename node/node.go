@@ -322,7 +322,7 @@ func (n *Node) recover() error {
 	o.MissedLinks, o.Accusations = n.warnOfMissedLinks, n.accusations.report
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: records.Replay, Clean: datadir.Clean(d.wal, records), Boot: d.wal.Boot(), Next: d.wal.Next()}}
 	rec.Epochs, rec.Member = f.chain(len(records) == 0), f.inFirstGroup()
-	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.Rules.Operators, log: n.o.Log, required: f.Requires,
+	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.Rules.Operators, log: n.o.Log, required: f.Requires, build: buildOf(n.o.Machine),
 		machines: protocol.MachineRangeOf(n.o.Machine), directoryMachine: f.Directory.Policy.MachineVersion(), requiredMachine: f.RequiresMachine}
 	n.agent = recovery.NewAgent(recovery.AgentOptions{Dir: n.o.Dir, Genesis: f.Genesis, Machine: n.o.Machine, Log: n.o.Log, FS: d.fsys, Memory: d.memory,
 		InRound: func(do func(*multihost.Node)) { n.inRound(func() { do(n.core) }) }})

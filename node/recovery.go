@@ -31,6 +31,7 @@ import (
 //	Identities []string             // files with the age keys for an encrypted backup
 //	AcceptEmpty bool                // let Recover give up the keyspaces of which no survivor has a copy
 //	AcceptDamage bool               // let Recover give up what is damaged in every store, and keep the rest
+//	StateOf   []int                 // node IDs; Recover continues a group whose states differ from the first that is its member
 //	AcceptOperators bool            // without a proposal, let a removed operator or a lower threshold return
 //	Faulty    []int                 // old nodes that may still run during Recover, at most f of any group
 //	Propose   string                // proposal file to create; Dir then gets only the new keys
@@ -96,6 +97,7 @@ type Revisions = recovery.Revisions
 //	PlacementNotes []string // sentences about the nodes that it leaves out, and the labels and restrictions that it lacks
 //	LostItems   []string // sentences that name items which no store has intact, so that a newer state is lost
 //	LostData    []LostData // what NewCluster.AcceptDamage has given up
+//	Chosen      []struct{ Group uint64; Node int } // the groups to which NewCluster.StateOf has applied
 //
 //	Unrecorded error // why the cluster has no record of an online backup, which is complete all the same
 //	Encrypted  bool  // the backup is

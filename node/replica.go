@@ -31,17 +31,18 @@ type replica struct {
 	log    *slog.Logger
 
 	// A learner has none of these.
-	host      *host.Host
-	failure   error                    // of opening it
-	cfg       *pbft.Config             // of the current epoch
-	conf      *placement.Configuration // likewise
-	seat      int                      // likewise; -1 once it is replaced
-	members   []*peer                  // by seat
-	filer     *filer                   // nil: evidence is kept in memory only
-	truncated pbft.Seq                 // the stable checkpoint when the WAL was last truncated
-	damage    string                   // as it was logged last
-	save      lastSave
-	wal       countedLog
+	host       *host.Host
+	failure    error                    // of opening it
+	cfg        *pbft.Config             // of the current epoch
+	conf       *placement.Configuration // likewise
+	seat       int                      // likewise; -1 once it is replaced
+	members    []*peer                  // by seat
+	filer      *filer                   // nil: evidence is kept in memory only
+	truncated  pbft.Seq                 // the stable checkpoint when the WAL was last truncated
+	damage     string                   // as it was logged last
+	divergence pbft.Divergence          // likewise
+	save       lastSave
+	wal        countedLog
 }
 
 func (r *replica) Options() host.Options {
@@ -152,7 +153,8 @@ func (n *Node) halted(why pbft.Reason) error {
 		}
 		return n.folder.replaced(nil)
 	case pbft.ReasonDiverged:
-		return errors.New("this replica's state differs from what f+1 others signed; replace it with: tagma node replace")
+		return errors.New("this replica's state differs from the one that a quorum has signed: it runs another program than the others, the state machine is not deterministic, or its hardware is faulty; " +
+			"start it with the others' program, and if that fails or `tagma status` shows a conviction, replace it with `tagma node replace`; see " + control.DivergenceSteps)
 	default:
 		return fmt.Errorf("the replica stopped: %s; compare the replicas with: tagma status", why)
 	}

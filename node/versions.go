@@ -4,13 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/base/release"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -34,6 +32,7 @@ type versions struct {
 	dir       string
 	signer    auth.Signer
 	operators []auth.PublicKey
+	build     string // see buildOf
 	log       *slog.Logger
 	active    int    // version that was last logged
 	required  int    // version that FORMAT requires
@@ -124,7 +123,7 @@ func (v *versions) support(u protocol.Upgrade) bool {
 
 // answer returns the node's status for a query or an order, and nil for anything else.
 func (v *versions) answer(cfg *pbft.Config, h *host.Host, op []byte) []byte {
-	status := protocol.Status{Active: h.Protocol(), Fingerprints: fingerprint.All(), Build: buildName(), ActiveMachine: h.MachineVersion(), Machines: v.machines}
+	status := protocol.Status{Active: h.Protocol(), Fingerprints: fingerprint.All(), Build: v.build, ActiveMachine: h.MachineVersion(), Machines: v.machines}
 	if s := h.Plane().State(); s != nil {
 		status.LastCommand = s.LastCommand(h.Plane().Env())
 	}
@@ -155,9 +154,6 @@ func (v *versions) consent(cfg *pbft.Config, plane host.Plane, order []byte) ([]
 	}
 	return group.Consent(upgrade, v.signer), nil
 }
-
-// buildName is the release of Tagma in the running program, with that program's commit.
-var buildName = sync.OnceValue(release.Running().String)
 
 func (r *replica) query(op []byte) []byte {
 	switch string(op) {

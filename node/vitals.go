@@ -44,7 +44,7 @@ func (n *Node) reportVitals() *control.Vitals {
 		usage, _ := n.o.FS.GetDiskUsage(n.o.Dir) // zero means unknown
 		v.diskCheckedAt, v.report.DiskFreeBytes, v.report.DiskBytes = now, int64(usage.AvailBytes), int64(usage.TotalBytes)
 	}
-	r, build := v.report, buildName()
+	r, build := v.report, n.versions.build
 	_, keyValue := n.o.Machine.(kv.Machine)
 	r.Build, r.CustomMachine = build[:min(len(build), control.MaxBuildName)], !keyValue
 	_, r.ClockMillis = n.readClocks()

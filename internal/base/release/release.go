@@ -3,6 +3,7 @@ package release
 import (
 	"regexp"
 	"runtime/debug"
+	"strings"
 )
 
 // Version is the release that this source tree builds.
@@ -12,6 +13,8 @@ const Version = "v0.6.0"
 type Build struct {
 	Commit   string // empty if the Go toolchain has recorded none
 	Modified bool   // the working tree had uncommitted changes
+
+	Executable string // hexadecimal digest of the program, for one that its commit does not identify; may be empty
 }
 
 // Running returns what the Go toolchain has recorded about the program's main module.
@@ -44,12 +47,18 @@ func buildOf(recorded *debug.BuildInfo) (b Build) {
 // String returns Version with the commit as semantic versioning's build metadata, as in
 // v0.6.0+3039c3b5f1d2. Two builds of one release thus differ if their source does.
 func (b Build) String() string {
-	name := Version
+	var metadata []string
 	if b.Commit != "" {
-		name += "+" + b.Commit[:min(len(b.Commit), 12)]
+		metadata = append(metadata, b.Commit[:min(len(b.Commit), 12)])
 		if b.Modified {
-			name += ".dirty"
+			metadata = append(metadata, "dirty")
 		}
 	}
-	return name
+	if b.Executable != "" {
+		metadata = append(metadata, "exe-"+b.Executable[:min(len(b.Executable), 12)])
+	}
+	if metadata == nil {
+		return Version
+	}
+	return Version + "+" + strings.Join(metadata, ".")
 }

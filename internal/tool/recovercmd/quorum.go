@@ -39,6 +39,8 @@ type NewCluster struct {
 	yes      bool
 	empty    bool
 	faulty   []int
+	stateOf  []int
+	compare  bool
 	Bump     BumpFlags
 	given    []string // the flags of `recover quorum`, which the command after a dry run repeats
 
@@ -137,6 +139,9 @@ of any size; tagma recover repairs other groups within the running cluster.
 If some data is damaged at every replica of a group, give all nodes' directories and
 --accept-damage. The command then lists what is lost, and keeps everything else.
 
+If tagma status says that the replicas' states differ, --compare shows the first row in
+which two stopped nodes differ. --state-of builds the cluster from one node's state.
+
 ` + BumpHelp + `
 
 ` + ApprovalHelp + `
@@ -157,6 +162,8 @@ It needs the program which runs the nodes.`,
 	f.StringArrayVar(&r.Members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node; repeat for each (default: the old addresses)")
 	f.BoolVar(&r.empty, "accept-empty", false, "give up the keyspaces of which no survivor has a copy")
 	f.BoolVar(&r.acceptDamage, "accept-damage", false, "give up the keys that are damaged in every store, list them, and keep the rest")
+	f.BoolVar(&r.compare, "compare", false, "only print the first row in which the two nodes of --from differ, for each group")
+	f.IntSliceVar(&r.stateOf, "state-of", nil, "comma-separated node `IDs`; a group whose states differ continues from the first that is its member")
 	f.IntSliceVar(&r.faulty, "faulty", nil, FaultyHelp)
 	f.BoolVar(&r.yes, "yes", false, "make the new cluster; the old one must never run again")
 	r.ApprovalFlags(cmd)
@@ -167,11 +174,14 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 	if len(r.From) == 0 {
 		return advice.Usage("give the directory of each surviving node with --from", "--from is missing")
 	}
+	if r.compare {
+		return p.compare(r)
+	}
 	if r.Operator == "" {
 		r.Operator = filepath.Join(filepath.Dir(filepath.Clean(r.From[0])), "operator")
 	}
 	to := node.NewCluster{Dir: r.Dir, Operator: r.Operator, DryRun: true, Rehearsal: r.rehearsal}
-	if r.yes || r.Propose != "" || len(r.Parts)+len(r.Proposals) > 0 {
+	if r.creates() {
 		var err error
 		if to, err = r.Target(ctx); err != nil {
 			return err
@@ -179,7 +189,7 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 	} else if err := r.nameNodes(&to); err != nil {
 		return err
 	}
-	to.AcceptEmpty, to.AcceptDamage, to.Faulty = r.empty, r.acceptDamage, r.faulty
+	to.AcceptEmpty, to.AcceptDamage, to.Faulty, to.StateOf = r.empty, r.acceptDamage, r.faulty, r.stateOf
 	s, err := node.Recover(p.Machine, r.From, to)
 	if err != nil {
 		return founding.AsUsage(err)
@@ -189,6 +199,11 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 		p.Notice("%s", note)
 	}
 	return p.tellRecovery(r, s, s.Created)
+}
+
+// creates reports whether `recover quorum` is more than a dry run.
+func (r *NewCluster) creates() bool {
+	return r.yes || r.Propose != "" || len(r.Parts)+len(r.Proposals) > 0
 }
 
 // Target is the new cluster that the flags describe. It enters its files in the command's record.
@@ -249,6 +264,9 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 		if len(s.LostItems) > 0 {
 			answer["lost_items"] = s.LostItems
 		}
+		if len(s.Chosen) > 0 {
+			answer["chosen_states"] = s.Chosen
+		}
 		if r.acceptDamage {
 			answer["lost_data"] = lostEntries(s.LostData)
 		}
@@ -301,6 +319,7 @@ func (p *Program) tellLoss(s *node.Salvaged, rehearsal bool) error {
 			p.Notice("node %d is convicted of lying, so only signed data in %s is used, and its log does not count", x.Node, x.Dir)
 		}
 	}
+	p.tellChoices(s)
 	for _, sentence := range s.LostItems {
 		p.Notice("WARNING: %s", sentence)
 	}

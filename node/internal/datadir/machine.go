@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -106,6 +107,7 @@ func (c *MachineCheck) explain(err error) error {
 	if !errors.Is(err, host.ErrRootMismatch) {
 		return err
 	}
-	return advice.Refuse(useOwnProgram+" in the version that wrote the log; if this is that program, the machine is not deterministic or this node's state has diverged",
+	return advice.Refuse(useOwnProgram+" in the release that wrote the log, which needs no quorum; a new release must compute the same results until `tagma upgrade --machine` enables its change (see machine.Versioned); "+
+		"if this is that program, the machine is not deterministic or this node's state has diverged; see "+control.DivergenceSteps,
 		"%w", fmt.Errorf("%w for %s: with %s, %w", ErrWrongMachine, c.Dir, c.Own.Describe(), err))
 }

@@ -98,7 +98,7 @@ func (s firstState) edit(change func(host.Plane) error) (err error) {
 // bump changes the state to the one that a new cluster created at a time starts from,
 // and returns what it did.
 func (s firstState) bump(r Revisions, created time.Time) (machine.Bump, error) {
-	b := r.Bump(!s.Complete, created)
+	b := r.Bump(!s.Complete || len(s.Chosen) > 0, created) // other states may have handed out later revisions
 	if err := requireMachine(s.machine(), b, s.Parts[0].Store); err != nil {
 		return machine.Bump{}, err
 	}

@@ -75,12 +75,8 @@ func choose(newest *replica, replicas []*replica, logs *salvage.Logs) (_ *replic
 		r, from, err := certify(replicas, logs)
 		return r, err == nil && logs.Proves(from, r.store.Remains), err
 	}
-	var all []*host.Remains
-	for _, other := range replicas {
-		all = append(all, other.store.Remains)
-	}
 	state := r.store.Remains
-	err := r.execute(func() error { return state.Complete(all) })
+	err := r.complete(replicas)
 	_, signers := state.Epoch() // of the added slots, if the replica's own log is right about them
 	addedOnlyTrustedSlots := state.Executed() == r.report.Executed || logs.Trusts(signers)
 	return r, proven && addedOnlyTrustedSlots, err

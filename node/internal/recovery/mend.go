@@ -40,8 +40,12 @@ type damagedState struct {
 	proven  bool
 }
 
-// merge is the function merge, or mend if the operator accepts damage and that leads to a newer state.
+// merge is the function merge, or mend if the operator accepts damage and that leads to a newer state,
+// or mergeChosen if the replicas' states differ.
 func (c *stoppedCluster) merge(g *directory.Group, replicas []*replica) (*workcopy.State, error) {
+	if statesDiffer(g, replicas) {
+		return c.mergeChosen(g, replicas)
+	}
 	s, err := merge(g, replicas)
 	if !c.acceptDamage || err != nil && !errors.Is(err, host.ErrNoState) || len(losses(replicas, s)) == 0 {
 		return s, err

@@ -60,6 +60,8 @@ type NewCluster struct {
 	AcceptEmpty bool
 	// AcceptDamage lets Recover give up what is damaged in every store, and keep the rest.
 	AcceptDamage bool
+	// StateOf lists nodes by ID. Recover continues a group whose states differ from the first one that is its member.
+	StateOf []int
 	// AcceptOperators lets one operator bring back a removed operator or a lower threshold.
 	// A proposal warns of that instead.
 	AcceptOperators bool
@@ -87,12 +89,14 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*workcopy.Sa
 		operator = ""
 	}
 	return WriteCluster(func(work string) (*workcopy.State, error) {
-		s, err := survivorsOf(m, survivors, operator, to.AcceptDamage)(work)
+		s, err := survivorsOf(m, survivors, operator, to)(work)
 		if err != nil {
 			return nil, err
 		}
 		intact, n := s.Result().Intact(), quorum.Size(len(s.Members.Nodes))
-		switch hasQuorum := intact >= n.Quorum() && !s.Over && !s.OnlyDamaged; {
+		switch hasQuorum := intact >= n.Quorum() && !s.Over && !s.OnlyDamaged && len(s.Chosen) == 0; {
+		case len(to.StateOf) > 0 && len(s.Chosen) == 0:
+			return nil, advice.Refuse("leave out --state-of", "these directories show no group whose states differ")
 		case hasQuorum && len(s.Directory.LiveGroups()) > 1:
 			return nil, advice.Refuse("start them, and run `tagma recover` for the other groups",
 				"%d of group 0's %d members survive, which is a quorum: no new cluster is needed", intact, n)

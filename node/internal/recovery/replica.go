@@ -27,9 +27,12 @@ type replica struct {
 	records datadir.Records // of its group
 	damage  damage
 
+	unrepeatable bool // see stoppedCluster.diverged
+
 	// replay sets these.
 	closings []*pbft.Closing // unverified
 	root     wire.Digest     // of the executed state
+	disowned bool            // that differs from one which the replica has signed
 }
 
 // An opener brings a store to some slot of its log, as host.OpenRemains does.
@@ -65,6 +68,10 @@ func (r *replica) replayToEnd() error {
 		err = retry(false, func(o host.Options, rec host.Recovery) (*host.Remains, error) {
 			return host.OpenAt(o, rec, math.MaxInt64)
 		})
+	}
+	if errors.Is(err, host.ErrRootMismatch) && r.unrepeatable {
+		err = retry(false, host.OpenDiverged)
+		r.disowned = err == nil
 	}
 	if errors.Is(err, host.ErrRootMismatch) && r.store.Remains != nil {
 		if executed, _ := r.store.Remains.Replayed(); executed == 0 {
@@ -147,11 +154,8 @@ func merge(g *directory.Group, replicas []*replica) (*workcopy.State, error) {
 	if len(trusted) > 0 {
 		newest = slices.MaxFunc(trusted, func(a, b *replica) int { return cmp.Compare(a.report.Executed, b.report.Executed) })
 	}
-	from := newest.store.Remains
-	for _, r := range trusted {
-		if slot := r.store.Remains.Contradicts(from); slot != 0 {
-			return nil, advice.Refuse("find out which one, and leave it out", "%s and %s executed different things in slot %d: one of these nodes was faulty", r.report.Dir, newest.report.Dir, slot)
-		}
+	if err := refuseContradictions(newest, replicas); err != nil {
+		return nil, err
 	}
 	logs, err := readLogs(g, replicas)
 	if err != nil {
@@ -162,6 +166,16 @@ func merge(g *directory.Group, replicas []*replica) (*workcopy.State, error) {
 		return nil, err
 	}
 	return mergedState(g, newest, replicas, logs, proven)
+}
+
+// refuseContradictions fails if a replica that is not convicted has executed another batch than from.
+func refuseContradictions(from *replica, replicas []*replica) error {
+	for _, r := range replicas {
+		if slot := r.store.Remains.Contradicts(from.store.Remains); slot != 0 && !r.report.Convicted {
+			return advice.Refuse("find out which one, and leave it out", "%s and %s executed different things in slot %d: one of these nodes was faulty", r.report.Dir, from.report.Dir, slot)
+		}
+	}
+	return nil
 }
 
 // mergedState seals and describes the state that one of the replicas has been brought to.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strconv"
 	"syscall"
 
 	"github.com/tagma-db/tagma/auth"
@@ -30,38 +29,20 @@ var errNoSurvivors = advice.Refuse("give the directories of other nodes", "none 
 // Survivors yields the newest state that the stopped nodes of a cluster tell together. It
 // replays their logs with m. Unless operator is "", it is a directory that may know later members of group 0.
 func Survivors(m machine.Machine, dirs []string, operator string) workcopy.Source {
-	return survivorsOf(m, dirs, operator, false)
+	return survivorsOf(m, dirs, operator, NewCluster{})
 }
 
-// survivorsOf is Survivors that with acceptDamage gives up the items that are intact in no store.
-func survivorsOf(m machine.Machine, dirs []string, operator string, acceptDamage bool) workcopy.Source {
+// survivorsOf is Survivors with the concessions that a new cluster makes: AcceptDamage and StateOf.
+func survivorsOf(m machine.Machine, dirs []string, operator string, to NewCluster) workcopy.Source {
 	return func(work string) (*workcopy.State, error) {
 		if len(dirs) == 0 {
 			return nil, errNoSurvivors
 		}
-		var replicas []*replica
-		c := &stoppedCluster{machine: m, work: work, acceptDamage: acceptDamage}
-		for i, dir := range dirs {
-			d, err := datadir.Open(dir)
-			if d == nil { // ErrNewcomer comes with the directory: a member may have lost its file of epochs
-				return nil, err
-			}
-			if err := checkFellows(d, replicas); err != nil {
-				return nil, err
-			}
-			r, err := copyNode(m, d, filepath.Join(work, strconv.Itoa(i)), "stop all nodes first")
-			if err != nil {
-				return nil, err
-			}
-			defer r.store.Release()
-			logs, err := r.readWAL(d)
-			if err == nil {
-				err = c.add(d, r, logs)
-			}
-			if err != nil {
-				return nil, r.unusable(err, leaveOut)
-			}
-			replicas = append(replicas, r)
+		c := &stoppedCluster{machine: m, work: work, acceptDamage: to.AcceptDamage, chosen: to.StateOf, diverged: len(to.StateOf) > 0}
+		defer c.release()
+		replicas, err := c.read(dirs)
+		if err != nil {
+			return nil, err
 		}
 		if err := replayAll(replicas); err != nil {
 			return nil, err
@@ -78,7 +59,7 @@ func survivorsOf(m machine.Machine, dirs []string, operator string, acceptDamage
 			return nil, err
 		}
 		err = c.complete(s)
-		s.LostItems = append(s.LostItems, c.unusable...)
+		s.LostItems, s.Chosen = append(s.LostItems, c.unusable...), c.choices
 		s.HasAllSlots, s.Complete = s.Complete, s.Complete && len(s.LostData) == 0
 		return s, err
 	}

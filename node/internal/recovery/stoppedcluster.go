@@ -34,6 +34,10 @@ type stoppedCluster struct {
 	acceptDamage bool     // see NewCluster
 	unusable     []string // why it has not helped some groups
 
+	diverged bool              // the operator says that states differ, so a replica need not repeat the roots that only it has signed
+	chosen   []int             // see NewCluster.StateOf
+	choices  []workcopy.Choice // that were applied
+
 	parts    map[uint64]workcopy.Part // by group: its merged state, in a closed store
 	states   []*group.State           // of those
 	exposure exposure
@@ -44,6 +48,40 @@ type stoppedMember struct {
 	root   *replica // of group 0, which it need not be a member of
 	logs   map[uint64]multihost.History
 	epochs []*pbft.Closing // of group 0, which every node saves with its directory
+}
+
+// read copies the nodes' directories, and returns their replicas of group 0. The caller releases c.
+func (c *stoppedCluster) read(dirs []string) (roots []*replica, _ error) {
+	for i, dir := range dirs {
+		d, err := datadir.Open(dir)
+		if d == nil { // ErrNewcomer comes with the directory: a member may have lost its file of epochs
+			return nil, err
+		}
+		if err := checkFellows(d, roots); err != nil {
+			return nil, err
+		}
+		r, err := copyNode(c.machine, d, filepath.Join(c.work, strconv.Itoa(i)), "stop all nodes first")
+		if err != nil {
+			return nil, err
+		}
+		r.unrepeatable = c.diverged
+		logs, err := r.readWAL(d)
+		if err == nil {
+			err = c.add(d, r, logs)
+		}
+		if err != nil {
+			return nil, r.unusable(err, leaveOut)
+		}
+		roots = append(roots, r)
+	}
+	return roots, nil
+}
+
+// release closes the stores of group 0.
+func (c *stoppedCluster) release() {
+	for _, n := range c.nodes {
+		n.root.store.Release()
+	}
 }
 
 // add prepares a node's replica of group 0, and remembers its other logs.
@@ -136,9 +174,7 @@ func (c *stoppedCluster) complete(s *workcopy.State) error {
 	}
 	c.parts, c.states = map[uint64]workcopy.Part{0: root}, []*group.State{root.Store.Remains.Plane().State()}
 	c.exposure.add(known.Group(0), salvage.Recovered{Remains: root.Store.Remains, Complete: s.Complete}, !s.Complete)
-	for _, n := range c.nodes {
-		n.root.store.Release()
-	}
+	c.release()
 	for _, g := range known.LiveGroups()[1:] {
 		if err := c.mergeGroup(s, g); err != nil {
 			return err
@@ -206,7 +242,7 @@ func (c *stoppedCluster) replica(n stoppedMember, g *directory.Group) (_ *replic
 	if x.Check, err = datadir.NewMachineCheck(node.Origin, c.machine); err != nil {
 		return nil, err
 	}
-	r := &replica{store: x, key: n.root.key, records: log.Records, report: &workcopy.Survivor{Dir: x.Origin, Node: n.root.report.Node, Damaged: n.root.report.Damaged}}
+	r := &replica{store: x, key: n.root.key, records: log.Records, unrepeatable: c.diverged, report: &workcopy.Survivor{Dir: x.Origin, Node: n.root.report.Node, Damaged: n.root.report.Damaged}}
 	if joined {
 		r.closings = log.Joined.Closings.List
 	} else if err := x.Discard(); err != nil { // a learner's, or an earlier key's

@@ -60,6 +60,8 @@ type Salvaged struct {
 	LostItems []string
 	// LostData is what NewCluster.AcceptDamage has given up, by group and keyspace.
 	LostData []loss.Item
+	// Chosen lists the groups to which NewCluster.StateOf has applied, ascending.
+	Chosen []Choice
 
 	protocol int
 	state    *State // for Give
@@ -76,6 +78,12 @@ type Survivor struct {
 	Damaged  bool     // its log is, and may have told of more
 
 	Convicted bool // it has lied, so only what others have signed in its log counts
+}
+
+// Choice names the node from whose state a group continues, because its replicas' states differ.
+type Choice struct {
+	Group uint64 `json:"group"`
+	Node  int    `json:"node"`
 }
 
 // GroupState is the state of one group in a backup or a recovery.
@@ -98,7 +106,7 @@ func (s *State) Result() *Salvaged {
 	r := &Salvaged{Genesis: s.Genesis, Members: s.Members, Survivors: s.Survivors, Newest: s.Newest, State: cmp.Or(s.Merged, s.Parts[0].State),
 		Over: s.Over, PartialTransactions: s.Partial, Restoring: s.Restoring, Lossy: s.Lossy, Unproven: s.Unproven, Threshold: s.Directory.Head.Threshold, protocol: s.Protocol, state: s}
 	r.AtRisk, r.InDoubt, r.Encrypted, r.LostItems = s.AtRisk, s.InDoubt, s.Encrypted, s.LostItems
-	r.LostData = s.LostData
+	r.LostData, r.Chosen = s.LostData, s.Chosen
 	for _, p := range s.Parts {
 		r.Groups = append(r.Groups, p.GroupState)
 	}

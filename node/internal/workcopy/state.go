@@ -46,6 +46,7 @@ type State struct {
 	Unproven  []uint64
 	LostItems []string
 	LostData  []loss.Item
+	Chosen    []Choice
 	Empty     []uint64        // the groups in which ranges start without their data
 	Merged    pbft.Checkpoint // of group 0 before its part was rebuilt; zero if it was not
 
