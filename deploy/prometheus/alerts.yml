@@ -80,6 +80,12 @@ groups:
         annotations:
           summary: No scraped replica of group {{ $labels.group }} can reach a quorum.
           runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmaquorumlost
+      - alert: TagmaStatesDiffer
+        expr: count by (job, group) (tagma_states_differ == 1) > count by (job, group) (tagma_states_differ) / 2
+        labels: {severity: critical}
+        annotations:
+          summary: Group {{ $labels.group }} does not serve, because its nodes run different programs or its state machine is not deterministic.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmastatesdiffer
       - alert: TagmaClusterDown
         expr: max by (job) (tagma:node_up) == 0
         for: 1m

@@ -34,6 +34,24 @@ tests:
           - {labels: '{alertname="TagmaLiarNeedsOperator",job="tagma-bank"}', value: 1}
           - {labels: '{alertname="TagmaLiarNeedsOperator",job="tagma-old"}', value: 1}
           - {labels: '{alertname="TagmaLiarKeepsReplicas",job="tagma-bank"}', value: 1}
+  - name: the states of one group differ, and a liar claims that of another
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tagma",instance="a"}', values: '1+0x30'}
+      - {series: 'tagma_states_differ{job="tagma",instance="a",group="0"}', values: '0+0x4 1+0x25'}
+      - {series: 'tagma_states_differ{job="tagma",instance="b",group="0"}', values: '0+0x4 1+0x25'}
+      - {series: 'tagma_states_differ{job="tagma",instance="c",group="0"}', values: '0+0x4 1+0x25'}
+      - {series: 'tagma_states_differ{job="tagma",instance="d",group="0"}', values: '0+0x30'}
+      - {series: 'tagma_states_differ{job="tagma",instance="a",group="1"}', values: '0+0x30'}
+      - {series: 'tagma_states_differ{job="tagma",instance="b",group="1"}', values: '0+0x30'}
+      - {series: 'tagma_states_differ{job="tagma",instance="c",group="1"}', values: '0+0x30'}
+      - {series: 'tagma_states_differ{job="tagma",instance="d",group="1"}', values: '0+0x4 1+0x25'}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 4m, exp_samples: []}
+      - expr: sum by (alertname, group) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="TagmaStatesDiffer",group="0"}', value: 1}
   - name: a lost node leaves the quorum intact
     interval: 1m
     input_series:

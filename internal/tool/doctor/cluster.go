@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -33,7 +34,7 @@ func idsOf(replicas []health.Replica) (ids []int) {
 }
 
 func (e *examination) replicas() string {
-	healthy := 0
+	healthy, diverged := 0, []int{}
 	var degraded, unknown, unconfirmed, lost, stalled []health.Group
 	for _, g := range e.Status.Groups {
 		switch {
@@ -41,6 +42,10 @@ func (e *examination) replicas() string {
 			e.found(Problem, e.command("recover"), "group %d is condemned, and has not been replaced yet", g.Group)
 		case g.Healthy:
 			healthy++
+		case g.State == health.GroupDiverged:
+			diverged = append(diverged, idsOf(g.Replicas)...)
+			e.found(Problem, g.CompareCommand()+"  # once its nodes are stopped, this shows the first row that differs; then "+health.DivergenceRemedy,
+				"group %d does not serve, because %s; %s", g.Group, control.StatesDiffer, g.DivergenceCause())
 		case g.State == health.GroupUnknown:
 			unknown = append(unknown, g)
 		case g.Unconfirmed:
@@ -75,8 +80,8 @@ func (e *examination) replicas() string {
 	e.liars()
 	cutOff := e.cutOff()
 	for _, r := range e.nodesWhere(func(r health.Replica) bool {
-		explained := slices.Contains(cutOff, r.ID) || r.Damaged() || e.Vitals[r.ID] != nil && e.Vitals[r.ID].DiskFull
-		return (r.Verdict == health.Slow || r.Verdict == health.Repairing) && !explained
+		explained := slices.Contains(cutOff, r.ID) || r.Damaged() || r.Verdict == health.Diverged && slices.Contains(diverged, r.ID) || e.Vitals[r.ID] != nil && e.Vitals[r.ID].DiskFull
+		return (r.Verdict == health.Slow || r.Verdict == health.Repairing || r.Verdict == health.Diverged) && !explained
 	}) {
 		e.found(Note, e.command("status")+"  # to see whether it recovers", "node %d is %s: %s", r.ID, r.Verdict, r.Reason)
 	}

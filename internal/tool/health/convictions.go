@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/tool/admin"
@@ -83,6 +84,9 @@ func convictedLiar(s *directory.Snapshot, x *directory.Conviction) Liar {
 		l.Progress, l.Advice = waitingRemoval(s.Removal(x), x), fmt.Sprintf("run `tagma node remove %d`, or %s", l.Node, replace)
 	}
 	l.Advice = "isolate its host; " + l.Advice
+	if x.Charge == pbft.ChargeDiverged {
+		l.Advice += "; if it only ran another program than the others, see " + control.DivergenceSteps
+	}
 	return l
 }
 

@@ -61,7 +61,7 @@ func (g Group) RefusesKey() bool {
 
 // Lost reports whether a group does not serve, by more than this host's own view.
 func (g Group) Lost() bool {
-	return g.State == GroupStalled || g.State == GroupNoQuorum && !g.Unconfirmed
+	return g.State == GroupStalled || g.State == GroupDiverged || g.State == GroupNoQuorum && !g.Unconfirmed
 }
 
 // findCutOff returns the nodes that have no connection to this host, and answer through others.

@@ -23,6 +23,7 @@ const (
 	Down      = "down"      // no connection, or reports that it cannot start
 	Lying     = "lying"     // evidence, or an answer of its own, shows it
 	Repairing = "repairing" // says itself that it cannot take part yet
+	Diverged  = "diverged"  // says itself that its state differs from those of others
 	Unknown   = "unknown"   // the group as a whole does not answer, or only this host cannot reach it
 )
 
@@ -31,6 +32,7 @@ const (
 	GroupHealthy  = "healthy"
 	GroupDegraded = "degraded"      // it serves, and some replica is not ok or some link is missing
 	GroupStalled  = "not answering" // a quorum is reachable, and executes nothing
+	GroupDiverged = "states differ" // no quorum can sign a checkpoint, so it does not serve
 	GroupNoQuorum = "no quorum"
 	GroupUnknown  = "unknown" // enough of its members run, but this command cannot ask them
 	GroupEmpty    = "empty"   // it holds no data, and is starting or being retired
@@ -107,7 +109,7 @@ type Group struct {
 
 // Serving reports whether the group is seen to execute operations.
 func (g Group) Serving() bool {
-	return !slices.Contains([]string{GroupNoQuorum, GroupStalled, GroupUnknown, GroupEmpty}, g.State)
+	return !slices.Contains([]string{GroupNoQuorum, GroupStalled, GroupDiverged, GroupUnknown, GroupEmpty}, g.State)
 }
 
 // Available counts the replicas that could help to form a quorum.
@@ -208,6 +210,8 @@ func stateOf(g Group, alive bool) string {
 	switch {
 	case g.Healthy:
 		return GroupHealthy
+	case g.statesDiffer():
+		return GroupDiverged
 	case g.Available() < g.Quorum:
 		return GroupNoQuorum
 	case !alive:
@@ -239,6 +243,8 @@ func verdictOn(cfg *pbft.Config, id int, p client.Probe, answers [][]client.Answ
 		return Silent, "connected, but not responding"
 	case p.Report != nil && strings.HasPrefix(p.Report.State, downPrefix):
 		return Down, OneLine(strings.TrimPrefix(p.Report.State, downPrefix))
+	case p.Report != nil && isDivergence(p.Report.State):
+		return Diverged, OneLine(p.Report.State)
 	case full, p.Report != nil && p.Report.State == control.DiskFull:
 		return Slow, control.DiskFull
 	case p.Report != nil && p.Report.State != "":
@@ -376,6 +382,8 @@ func advise(g Group, s surroundings) string {
 		return ""
 	case lying > g.F:
 		return fmt.Sprintf("%d replicas are lying and the group stays correct with %d, so results may be wrong; stop all writes, keep every node's directory, and run `tagma evidence export incident`", lying, g.F)
+	case g.State == GroupDiverged:
+		return adviseOnDivergence(g)
 	case adviseOnVantage(g) != "":
 		return adviseOnVantage(g)
 	case available < g.Quorum:
@@ -391,6 +399,8 @@ func advise(g Group, s surroundings) string {
 		return adviseOnLinks(g.MissingLinks)
 	case lying > 0:
 		return adviseOnLiar(g)
+	case adviseOnDivergence(g) != "":
+		return adviseOnDivergence(g)
 	case rejoining >= 0 && !s.rootLost:
 		return fmt.Sprintf("results are still correct; unless node %d rejoins by itself within a minute, give it a new key with `tagma node replace %[1]d`", g.Replicas[rejoining].ID)
 	case slices.ContainsFunc(g.Replicas, Replica.Full):

@@ -33,7 +33,7 @@ function summary() {
   const outlook = lines.map((line) => ` ${sentence(line)}.`).join("");
   const links = [...new Set(groups.flatMap((g) => g.missing_links ?? []).map((ends) => ends.join(" and ")))];
   const cuts = links.length > 1 ? [`${links.length} links between nodes are missing`] : links.map((ends) => `the link between nodes ${ends} is missing`);
-  const named = ["lying", "down", "silent", "repairing", "slow"].flatMap(describeNodes).concat(cuts);
+  const named = ["lying", "down", "silent", "diverged", "repairing", "slow"].flatMap(describeNodes).concat(cuts);
   const faults = sentence(named.join(", ")) || "Not healthy";
   const lost = groups.filter(unavailable);
   if (lost.length) {

@@ -138,13 +138,13 @@ function noteTransfers(before, now) {
   }
 }
 
-export const severity = (replica) => ["unknown", "ok", "slow", "repairing", "silent", "down", "lying"].indexOf(replica?.verdict);
+export const severity = (replica) => ["unknown", "ok", "slow", "repairing", "diverged", "silent", "down", "lying"].indexOf(replica?.verdict);
 
 // unseen reports whether the console reaches too little of a group to judge it. The trouble may be its own.
 export const unseen = (g) => g.state === "unknown" || !!g.unconfirmed;
 
 // unavailable reports whether a group cannot order requests.
-export const unavailable = (g) => ["no quorum", "not answering"].includes(g.state) && !unseen(g);
+export const unavailable = (g) => ["no quorum", "not answering", "states differ"].includes(g.state) && !unseen(g);
 
 function takeHealth(now) {
   const verdicts = new Map();

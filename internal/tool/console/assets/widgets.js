@@ -20,7 +20,7 @@ export function bytes(n) {
 export const nodeList = (ids) =>
   ids.map((id, i) => (ids[i - 1] !== id - 1 ? `${i ? ", " : ""}${id}` : ids[i + 1] !== id + 1 ? `–${id}` : "")).join("");
 
-export const tone = (verdict) => ({ ok: "good", lying: "bad", down: "bad", silent: "bad", slow: "warn", repairing: "warn" })[verdict] ?? "plain";
+export const tone = (verdict) => ({ ok: "good", lying: "bad", down: "bad", silent: "bad", diverged: "bad", slow: "warn", repairing: "warn" })[verdict] ?? "plain";
 export const badge = (kind, text) => h(`span.badge.${kind}`, text);
 export const meter = (share) => h("div.meter", h("div", { style: `width: ${100 * share}%` }));
 export const groupName = (id) => h("span.group", h("i", { style: `background: ${groupColour(id)}` }), `Group ${id}`);
