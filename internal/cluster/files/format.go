@@ -17,6 +17,8 @@ const FormatFile = "FORMAT"
 const (
 	FirstLayout  = 1 // implies protocol version 1
 	NewestLayout = 2
+	// machineLayout is NewestLayout with a version of the machine, which earlier releases would call damage.
+	machineLayout = 3
 
 	maxFormat = 4096 // bytes
 )
@@ -59,8 +61,8 @@ func decodeFormat(text []byte) (f Format, err error) {
 	copy(f.Cluster[:], cluster)
 	copy(f.Requires.Fingerprint[:], fingerprint)
 	switch {
-	case f.Layout > NewestLayout:
-		return f, fmt.Errorf("%w: it has format %d, and this build knows formats up to %d", protocol.ErrOtherVersion, f.Layout, NewestLayout)
+	case f.Layout > machineLayout:
+		return f, fmt.Errorf("%w: it has format %d, and this build knows formats up to %d", protocol.ErrOtherVersion, f.Layout, machineLayout)
 	case f.Layout < FirstLayout || !bytes.Equal(text, f.Encode()):
 		return f, ErrFormatDamaged
 	case f.Requires.Version > protocol.Newest:
@@ -89,5 +91,8 @@ func Require(dir string, u protocol.Upgrade) error {
 		u.Version, u.Fingerprint = f.Requires.Version, f.Requires.Fingerprint
 	}
 	f.Layout, f.Requires = NewestLayout, u
+	if u.Machine > 1 {
+		f.Layout = machineLayout
+	}
 	return ReplaceFile(filepath.Join(dir, FormatFile), f.Encode(), 0o644)
 }

@@ -5,7 +5,7 @@ import "path/filepath"
 // RaiseLayout durably marks a node directory as having the newest layout.
 func RaiseLayout(dir string) error {
 	f, err := ReadFormat(dir)
-	if err != nil || f.Layout == NewestLayout {
+	if err != nil || f.Layout >= NewestLayout {
 		return err
 	}
 	f.Layout = NewestLayout

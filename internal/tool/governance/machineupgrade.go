@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
+	"github.com/tagma-db/tagma/machine"
 )
 
 // olderPrograms names what stops working with an upgrade of the machine.
@@ -68,6 +69,15 @@ func (u *Upgrade) awaitMachine(ctx context.Context, report *UpgradeReport, start
 	report.Notes = []string{olderPrograms}
 	report.MachineVersion, report.Upgraded, report.PendingMachine, report.WaitsFor = started.Machine, true, 0, nil
 	return report.concluding(conclusion), nil
+}
+
+// commonMachineVersion returns the newest version that all nodes support, or 0 if one has not answered.
+func commonMachineVersion(byNode map[int]client.MemberVersion) int {
+	newest := machine.MaxVersion
+	for _, m := range byNode {
+		newest = min(newest, m.NewestMachine)
+	}
+	return newest
 }
 
 // Versioned reports whether the cluster's machine is known to have more than its first version.

@@ -125,6 +125,8 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 		return nil, advice.Refuse("see `tagma upgrade`", "protocol version %d is already in force, so no proposal was written", report.Protocol)
 	case started:
 		return u.resume(ctx, report, last)
+	case target > client.NewestProtocol() && commonMachineVersion(byNode) > report.MachineVersion:
+		return report.concluding(fmt.Sprintf("next: enable machine version %d with `tagma upgrade --machine %[1]d`; this cannot be undone", commonMachineVersion(byNode))), nil
 	case target > client.NewestProtocol():
 		return report.concluding("this binary knows no newer version"), nil
 	case target <= report.Protocol:
