@@ -86,6 +86,7 @@ func TestStatusTextsAreSafeToPrint(t *testing.T) {
 
 func FuzzDecodeStatus(f *testing.F) {
 	f.Add(Status{Active: 1, Fingerprints: []wire.Digest{{1}, {2}}, Build: "v1", Consent: make([]byte, auth.SignatureSize)}.Encode())
+	f.Add(Status{Active: 1, Fingerprints: []wire.Digest{{1}}, ActiveMachine: 2, Machines: MachineRange{2, 3}}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		allocs.Decoder(t, allocs.Default, b, func(b []byte) { _, _ = DecodeStatus(b) })
 		s, err := DecodeStatus(b)
