@@ -317,7 +317,7 @@ func (n *Node) recover() error {
 	o := multihost.Options{Driver: driver{n}, Log: d.wal, Signer: auth.NewSigner(f.Key), Verifier: n.verifier, Protocol: f.Genesis.Protocol,
 		Founding: f.Founding, Directory: f.Directory, Plan: plan, Room: n.disk.reserve.Left, Vitals: n.reportVitals, Latency: n.reportLatency, Links: n.reportLinks, Background: n.background, Fenced: n.exportFenced}
 	o.Corrections, o.SaveCorrections = n.corrections.open(n.o.Dir, n.o.Log), n.corrections.save
-	o.Forwarded, o.Audit, o.Admission = n.forwarded, n.reportAudit, n.reportAdmission
+	o.Forwarded, o.Audit, o.Admission, o.Usage = n.forwarded, n.reportAudit, n.reportAdmission, n.reportUsage
 	n.accusations = openAccusations(n.o.FS, n.o.Dir, f.Directory.Snapshot, n.o.Log)
 	o.MissedLinks, o.Accusations = n.warnOfMissedLinks, n.accusations.report
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: records.Replay, Clean: datadir.Clean(d.wal, records), Boot: d.wal.Boot(), Next: d.wal.Next()}}

@@ -36,6 +36,7 @@ func sampleMessages() []Message {
 		&Latency{P50Micros: 1, P90Micros: 2, P99Micros: 3},
 		&GetUnreached{WithinMillis: 1}, &Unreached{Members: []auth.PublicKey{{1}, {2}}},
 		&Admission{Connections: 1, MaxConnections: 2, Waiting: 3, Reached: []string{ConnectionLimit}},
+		&Usage{UptimeMillis: 1, CPUMicros: 2, PeakMemoryBytes: 3, DiskWriteBytes: 4, ReceivedBytes: 5, SentBytes: 6},
 		&Recorded{Number: 1},
 		&Disk{Disk: directory.Disk{Level: directory.Full, Bytes: 2}},
 		&Sizes{Groups: []GroupSize{{1, directory.Usage{Bytes: 2, Load: 3}}}},

@@ -20,7 +20,7 @@ func messages() []Message {
 		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}, &GetProof{}, &Proof{}, &Support{},
 		&GetLineage{}, &Lineage{}, &GetUnreached{}, &Unreached{}, &Clock{},
 		&Report{}, &Recorded{}, &Disk{}, &GetSizes{}, &Sizes{}, &Notices{}, &GetLocks{}, &Locks{},
-		&GetAccusations{}, &Accusations{}, &Accuse{},
+		&GetAccusations{}, &Accusations{}, &Accuse{}, &GetUsage{}, &Usage{},
 		&GetUnfinished{}, &Unfinished{}, &SubmitFor{}}
 }
 

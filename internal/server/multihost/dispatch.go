@@ -206,6 +206,8 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 		return ownAccount(n.o.Audit)
 	case *control.GetAdmission:
 		return ownAccount(n.o.Admission)
+	case *control.GetUsage:
+		return ownAccount(n.o.Usage)
 	case *control.GetAccusations:
 		if n.o.Accusations != nil {
 			return n.o.Accusations(n.dir.Head.IsOperator(from))

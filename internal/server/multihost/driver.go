@@ -70,6 +70,8 @@ type Options struct {
 	Accusations func(operator bool) *control.Accusations
 	// Admission answers control.GetAdmission. It may be nil.
 	Admission func() *control.Admission
+	// Usage answers control.GetUsage. It may be nil.
+	Usage func() *control.Usage
 	// Latency answers control.GetLatency. It may be nil.
 	Latency func() *control.Latency
 	// Links answers control.GetLinks. It may be nil.
