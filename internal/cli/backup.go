@@ -47,6 +47,7 @@ With --incremental, BACKUP-DIR holds a series of backups that share unchanged da
 Commands that take a backup take BACKUP-DIR for the newest, or BACKUP-DIR/NAME.
 It reads back what it has written, and a share of the older files, so that any 24 backups
 check the whole series. Exit code 4 means that the new backup is intact, but the series is not.
+A cluster that was restored or rebuilt continues the series of the old one, with a full copy.
 
 In every command, BACKUP-DIR may be s3://BUCKET/PREFIX. The endpoint, region and credentials
 come from AWS's variables and files. Such a backup, or an encrypted one, needs space in TMPDIR.
@@ -216,7 +217,7 @@ With --anchor, node keys that were retired before the anchor cannot forge it eit
 Given a series of incremental backups, it checks the files of all of them, names those that
 are missing or damaged, and verifies the newest. Name BACKUP-DIR/NAME to verify another.
 It notes corrupt files in the series, so that the next backup does without them.
-A series that has backups of several clusters fails.
+A series that has a backup of an unrelated cluster fails.
 
 With --list it also prints the backup's keyspaces and tables, by the names that
 tagma restore takes with --keyspace and --table.`,

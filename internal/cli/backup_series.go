@@ -78,7 +78,7 @@ func (a *app) backupListCmd() *cobra.Command {
 		Long: `Ls lists the backups that tagma backup --incremental has written to DIR, oldest first.
 SIZE counts all files that a backup needs, and ADDED those that it has written.
 Exit code 4 means that a file is missing, has the wrong size or is known to be corrupt,
-or that the backups are of several clusters.
+or that the series has a backup of an unrelated cluster.
 
 With --check it reads every file now, which needs no decryption key. It notes the corrupt
 ones in the series, so that the next backup does without them.`,
@@ -123,6 +123,8 @@ func (a *app) listBackups(ctx context.Context, dir string, check bool) error {
 		}
 		if b.Mixed != nil && b.Groups > 0 {
 			report.Mixed, state, intact = b.Mixed.Error(), fmt.Sprintf("%s; of cluster %s", state, b.Cluster), false
+		} else if newest := backups[len(backups)-1]; b.Groups > 0 && newest.Groups > 0 && b.Cluster != newest.Cluster {
+			state += fmt.Sprintf("; of the earlier cluster %s", b.Cluster)
 		}
 		report.Backups = append(report.Backups, x)
 		text.line("%s\t%s\t%d\t%s\t%s\t%s", b.Name, when, b.Groups, health.Bytes(b.Bytes), health.Bytes(b.Written), state)
@@ -151,8 +153,8 @@ It deletes nothing while a backup is running in DIR, or if no backup would remai
 backups are known to be damaged, it deletes nothing unless you name them all or add --damaged.
 Nor does it delete a backup that may be intact while all newer ones are corrupt. To tell,
 it reads the files of the next backup that remains, except those that the two share.
-If the backups are of several clusters, it refuses --keep and --keep-daily until you name the
-foreign ones.
+If the series has backups of an unrelated cluster, it refuses --keep and --keep-daily until
+you name those.
 
 A versioned bucket keeps what is deleted, so only its lifecycle rules free the space.`,
 		Example: `  tagma backup prune backups --keep 24 --keep-daily 14

@@ -44,8 +44,8 @@ type bucket struct {
 	cancel       context.CancelCauseFunc
 	encryption   headers // of every new object
 
-	sawVersion  atomic.Bool // an object that was read has a version ID
-	lacksLedger atomic.Bool // as last listed
+	sawVersion atomic.Bool                     // an object that was read has a version ID
+	records    atomic.Pointer[map[string]bool] // the objects of series.IsRecord that exist, as last listed; nil before that
 
 	sizes atomic.Pointer[map[string]int64] // as last listed, which saves a request for each object
 }
@@ -102,7 +102,7 @@ func (b *bucket) List(prefix string) ([]string, error) {
 // listAll uses no delimiter, because some stores go on listing a prefix whose objects are gone.
 // The library's iterator would end silently on cancellation, and follow pages for ever.
 func (b *bucket) listAll() (map[string]int64, error) {
-	sizes, token, bytes, hasLedger := map[string]int64{}, "", 0, false
+	sizes, records, token, bytes := map[string]int64{}, map[string]bool{}, "", 0
 	for range maxPages {
 		var page minio.ListBucketV2Result
 		err := b.retry(b.ctx, func() (err error) {
@@ -118,12 +118,12 @@ func (b *bucket) listAll() (map[string]int64, error) {
 			bytes += len(o.Key) + 48
 			if name, ok := strings.CutPrefix(o.Key, b.prefix); ok && name != "" && name != lockObject && name[0] != '.' && !strings.HasSuffix(name, "/") {
 				sizes[name] = max(o.Size, 0)
-			} else if ok && series.IsLedger(name) { // its size can change
-				hasLedger = true
+			} else if ok && series.IsRecord(name) { // its size can change
+				records[name] = true
 			}
 		}
 		if !page.IsTruncated {
-			b.lacksLedger.Store(!hasLedger)
+			b.records.Store(&records)
 			return sizes, nil
 		} else if bytes > maxListBytes || page.NextContinuationToken == token {
 			break
@@ -137,7 +137,7 @@ func (b *bucket) Size(name string) (int64, error) {
 	size, listed := (*b.sizes.Load())[name]
 	if listed {
 		return size, nil
-	} else if series.IsLedger(name) && b.lacksLedger.Load() { // a store may answer "access denied" for a missing object
+	} else if records := b.records.Load(); series.IsRecord(name) && records != nil && !(*records)[name] { // a store may answer "access denied" for a missing object
 		return 0, fs.ErrNotExist
 	}
 	err := b.do("read", name, func() error {

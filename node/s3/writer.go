@@ -72,7 +72,7 @@ func (w *writer) Publish(prefix string, objects map[string]series.Staged) error 
 			return err
 		}
 		content := io.NewSectionReader(f, 0, size)
-		if series.IsPart(object) || series.IsLedger(object) {
+		if series.IsPart(object) || series.IsRecord(object) {
 			return w.upload(object, content)
 		}
 		if err := w.create(object, content); err != nil {

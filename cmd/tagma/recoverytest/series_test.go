@@ -118,7 +118,10 @@ func TestIncrementalBackups(t *testing.T) {
 	x = c.client("new")
 	c.requireValues(x.Keyspace(inSecond), values)
 	c.requireCounter(x, inFirst, 1, 1)
-	c.exits(1, "a series of its own", "backup series --incremental --dir new")
+	c.tagma("backup series --incremental --dir new")
+	c.exits(0, "of the earlier cluster", "backup ls series")
+	c.exits(0, "deleted 000002", "backup prune series --keep 2")
+	c.exits(0, x.Genesis().ID().String(), "verify series")
 }
 
 func TestStepsThatVerifyPrintsRepairASeries(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/remote"
@@ -47,6 +48,9 @@ func (b Options) Incremental(ctx context.Context, o client.Options, dir string) 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
+	if err := w.Admit(files.ReadLineage(c.Conn.Genesis(), o.Dir).Clusters()); err != nil {
+		return nil, explainFull(err, dir)
+	}
 	return c.extendSeries(ctx, w, b.CacheDir)
 }
 
@@ -125,13 +129,9 @@ func (x *increment) readPrevious() error {
 		} else if err != nil {
 			continue // the scrub has reported it
 		}
-		if id := x.cluster.Conn.Genesis().ID(); index.Cluster != id {
-			if err := x.series.RequireOneCluster(names); err != nil { // it names the foreign backup
-				return err
-			}
-			return advice.Refuse("name a new directory; a restored cluster starts a series of its own", "%s has backups of cluster %s, and this is %s", x.series, index.Cluster, id)
+		if index.Cluster == x.cluster.Conn.Genesis().ID() { // a successor begins with a full copy
+			x.previous = index.Chains
 		}
-		x.previous = index.Chains
 		break
 	}
 	return err

@@ -86,6 +86,8 @@ func (c *Cache) Recall() ([]Chain, error) {
 		return nil, err
 	} else if note.recipients != c.note.recipients {
 		return nil, errors.New("the recipients have changed")
+	} else if note.index.Cluster != c.series.cluster {
+		return nil, errors.New("the last backup from this host is of an earlier cluster")
 	}
 	// Parts that no index lists may be about to be deleted by a prune that has lost its lock.
 	if listed, err := c.series.Index(note.name); err != nil || !slices.Equal(listed.Parts(), note.index.Parts()) {

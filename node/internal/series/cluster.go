@@ -1,43 +1,128 @@
 package series
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/wire"
 )
 
-// maxClustersNamed bounds the length of an error.
-const maxClustersNamed = 4
+// A series belongs to one cluster at a time. Whoever copies a foreign backup into it chooses that backup's
+// number, so it could pass for the newest, and make a prune delete the real ones. But a restore or a rebuild
+// also gives a cluster a new ID, and its scheduled backups must go on without anybody's help:
+//
+//  1. The new cluster's first backup finds that the newest one is of a cluster from which it descends.
+//  2. It records both in the succession, a file that needs no decryption key, and copies everything.
+//  3. Readers accept backups of several clusters only in the order of that file.
+//
+// For example, cluster A has written backups 1 to 30, and is rebuilt as B. Backup 31 records "A, B". A prune then
+// lets A's backups expire as usual. If A ever ran again, it could not add backup 32.
 
-// RequireOneCluster fails if some of these backups are of different clusters, as after one was copied
-// into the series. Whoever copies a backup chooses its number, so only the operator can tell which
-// cluster the series belongs to. A backup whose index is damaged is of none.
-func (s Series) RequireOneCluster(names []string) error {
+const (
+	successionFile   = "clusters"
+	successionObject = recordsDir + "/" + successionFile
+	successionMagic  = "tagma backup clusters 1\n"
+
+	maxSuccession      = 1024 // clusters
+	maxSuccessionBytes = 2 * maxSuccession * sha256.Size
+
+	// maxClustersNamed bounds the length of an error.
+	maxClustersNamed = 4
+)
+
+// succession lists the clusters that have had a series, oldest first and each once.
+type succession []wire.Digest
+
+// Code implements codec.Value.
+func (l *succession) Code(c *codec.Coder) {
+	codec.List(c, l, maxSuccession, func(id *wire.Digest, c *codec.Coder) { codec.Hash(id, c) })
+}
+
+func (l succession) encode() []byte {
+	raw := codec.Append([]byte(successionMagic), &l)
+	sum := sha256.Sum256(raw)
+	return append(raw, sum[:]...)
+}
+
+// decodeSuccession returns nil for a damaged file, which the next backup replaces.
+func decodeSuccession(raw []byte) (l succession) {
+	content, err := withoutChecksum(raw)
+	body, isKnown := strings.CutPrefix(string(content), successionMagic)
+	if err != nil || !isKnown || codec.Decode([]byte(body), &l) != nil {
+		return nil
+	}
+	return l
+}
+
+// readSuccession fails only if the store is inaccessible.
+func (s Series) readSuccession() (succession, error) {
+	raw, err := readAll(s.openBounded(successionObject, maxSuccessionBytes))
+	if errors.Is(err, ErrInaccessible) {
+		return nil, err
+	}
+	return decodeSuccession(raw), nil
+}
+
+// allows reports whether these clusters can have written to the series in this order.
+func (l succession) allows(turns []wire.Digest) bool {
+	for _, id := range turns {
+		at := slices.Index(l, id)
+		if at < 0 {
+			return false
+		}
+		l = l[at+1:]
+	}
+	return true
+}
+
+// authors says which clusters some backups are of.
+type authors struct {
+	turns   []wire.Digest            // oldest first, with one entry for neighbours of the same cluster
+	backups map[wire.Digest][]string // oldest first
+}
+
+// readAuthors leaves out the backups whose index is damaged.
+func (s Series) readAuthors(names []string) (authors, error) {
 	s.identities = nil // an outline has the cluster, and older backups may have other recipients
-	var clusters []wire.Digest
-	backups := map[wire.Digest][]string{}
+	a := authors{backups: map[wire.Digest][]string{}}
 	for _, name := range names {
 		x, err := s.Index(name)
 		if errors.Is(err, ErrInaccessible) {
-			return err
-		} else if err != nil {
+			return a, err
+		} else if err == nil {
+			a.turns = append(a.turns, x.Cluster)
+			a.backups[x.Cluster] = append(a.backups[x.Cluster], name)
+		}
+	}
+	a.turns = slices.Compact(a.turns)
+	return a, nil
+}
+
+// RequireOneCluster fails if some of these backups are of different clusters, unless those have succeeded
+// each other. Only the operator can tell which cluster the series belongs to.
+func (s Series) RequireOneCluster(names []string) error {
+	a, err := s.readAuthors(names)
+	if err != nil || len(a.turns) < 2 {
+		return err
+	}
+	if recorded, err := s.readSuccession(); err != nil || recorded.allows(a.turns) {
+		return err
+	}
+	return s.refuseMixed(a)
+}
+
+func (s Series) refuseMixed(a authors) error {
+	var shares []string
+	for i, id := range a.turns {
+		if slices.Contains(a.turns[:i], id) || len(shares) == maxClustersNamed {
 			continue
 		}
-		if !slices.Contains(clusters, x.Cluster) {
-			clusters = append(clusters, x.Cluster)
-		}
-		backups[x.Cluster] = append(backups[x.Cluster], name)
-	}
-	if len(clusters) < 2 {
-		return nil
-	}
-	var shares []string
-	for _, id := range clusters[:min(len(clusters), maxClustersNamed)] {
-		own := backups[id]
+		own := a.backups[id]
 		share := fmt.Sprintf("%s is of cluster %s", own[0], id)
 		if len(own) > 1 {
 			share = fmt.Sprintf("%s and %d more are of cluster %s", own[0], len(own)-1, id)
@@ -45,5 +130,60 @@ func (s Series) RequireOneCluster(names []string) error {
 		shares = append(shares, share)
 	}
 	return advice.Refuse("compare the IDs in `tagma backup ls` with that of `tagma status`, and delete the foreign backups by name with `tagma backup prune`; to read one backup, add /NAME to the location",
-		"%s holds backups of %d clusters, but a series belongs to one: %s", s, len(clusters), strings.Join(shares, ", and "))
+		"%s holds backups of %d clusters, but a series belongs to one: %s", s, len(a.backups), strings.Join(shares, ", and "))
+}
+
+// Admit lets a cluster add backups, if it has written the newest one or succeeds those that have written the series.
+// lineage has its ID, followed by those of the clusters from which it was restored or rebuilt.
+func (w *Writer) Admit(lineage []wire.Digest) error {
+	w.cluster = lineage[0]
+	names, err := w.Names()
+	if err != nil {
+		return err
+	}
+	a, err := w.readAuthors(names)
+	if err != nil || len(a.turns) == 0 || slices.Equal(a.turns, lineage[:1]) {
+		return err
+	}
+	recorded, err := w.readSuccession()
+	if err != nil {
+		return err
+	}
+	newest, turns := a.turns[len(a.turns)-1], slices.Compact(append(slices.Clone(a.turns), w.cluster))
+	switch next, succeeds := recorded.extend(turns, lineage); {
+	case recorded.allows(turns):
+		return nil
+	case succeeds:
+		return w.saveSuccession(next)
+	case newest == w.cluster: // a foreign backup must not stop the cluster's own
+		return nil
+	case len(a.turns) > 1 && !recorded.allows(a.turns):
+		return w.refuseMixed(a)
+	}
+	return advice.Refuse("name a new directory; only a cluster that was restored or rebuilt from that one, and is no rehearsal, continues its series",
+		"%s has backups of cluster %s, and this is %s", w.Series, newest, w.cluster)
+}
+
+// extend returns a succession that allows turns, the last of which is the first cluster of lineage. That cluster must
+// descend from each of the others, or from one of their recorded family, as when the same backup is restored twice.
+func (l succession) extend(turns, lineage []wire.Digest) (_ succession, ok bool) {
+	own, earlier := lineage[0], turns[:len(turns)-1]
+	sharesAncestor := slices.ContainsFunc(lineage[1:], func(id wire.Digest) bool { return slices.Contains(l, id) })
+	for i, id := range earlier {
+		hasReplacedOwn := l.allows([]wire.Digest{own, id})
+		isRelated := slices.Contains(lineage, id) || sharesAncestor && slices.Contains(l, id)
+		if !isRelated || hasReplacedOwn || slices.Contains(turns[i+1:], id) {
+			return nil, false
+		}
+	}
+	next := append(slices.DeleteFunc(slices.Clone(l), func(id wire.Digest) bool { return slices.Contains(turns, id) }), turns...)
+	return next[max(0, len(next)-maxSuccession):], true
+}
+
+func (w *Writer) saveSuccession(l succession) error {
+	staged, err := w.locked.Stage(writeAll(l.encode()))
+	if err != nil {
+		return err
+	}
+	return w.locked.Publish(recordsDir, map[string]Staged{successionFile: staged})
 }

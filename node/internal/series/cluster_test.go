@@ -1,9 +1,13 @@
 package series
 
 import (
+	"crypto/sha256"
+	"errors"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -40,4 +44,87 @@ func TestForeignCheckNeedsNoIdentityOfOlderBackups(t *testing.T) {
 	if err := f.reader().RequireOneCluster(must(f.Names())); err != nil {
 		t.Errorf("after a change of recipients: %v", err)
 	}
+}
+
+// addAs takes a backup in the name of the first cluster of a lineage, which has one letter for each.
+func (f *fixture) addAs(lineage string) error {
+	var ids []wire.Digest
+	for _, letter := range []byte(lineage) {
+		ids = append(ids, wire.Digest{letter})
+	}
+	w := must(f.Create(Recipients{}))
+	defer func() { must(0, w.Close()) }()
+	if err := w.Admit(ids); err != nil {
+		return err
+	}
+	must(w.Commit(&Index{Cluster: ids[0], Genesis: must(w.Put([]byte(lineage)))}))
+	return nil
+}
+
+func TestSeriesPassesOnlyToSuccessors(t *testing.T) {
+	for story, lastIsAdmitted := range map[string]bool{
+		"A BA BA":      true,  // a rebuild
+		"A BA CBA":     true,  // two of them
+		"A CBA":        true,  // two, without a backup in between
+		"A BA CA":      true,  // the same backup is restored twice
+		"A B":          false, // a stranger, or a rehearsal
+		"A BA DC":      false,
+		"A BA A":       false, // the old cluster runs again
+		"A BA CA BA":   false,
+		"A BA CA - BA": false, // also once its backups have expired
+		"A BA - CA":    true,
+	} {
+		f, steps := newFixture(t, 1), strings.Fields(story)
+		for i, lineage := range steps {
+			if lineage == "-" {
+				must(prune(f.Series, Retention{Keep: 1}))
+			} else if err := f.addAs(lineage); (err == nil) != (lastIsAdmitted || i < len(steps)-1) {
+				t.Errorf("%s: step %d gives %v", story, i, err)
+			}
+		}
+		if err := f.RequireOneCluster(must(f.Names())); err != nil {
+			t.Errorf("%s: %v", story, err)
+		}
+	}
+}
+
+func TestSuccessionAllowsNoOlderClusterAtTheEnd(t *testing.T) {
+	f := newFixture(t, 1)
+	must(0, errors.Join(f.addAs("A"), f.addAs("BA")))
+	w := must(f.Lock())
+	copied := must(w.Commit(must(f.Index(must(f.Names())[0]))))
+	must(0, w.Close())
+	for _, err := range []error{f.RequireOneCluster(must(f.Names())), f.addAs("BA")} {
+		if err == nil || !strings.Contains(err.Error(), "holds backups of 2 clusters") {
+			t.Errorf("with %s, a copy of the old cluster's backup: %v", copied, err)
+		}
+	}
+}
+
+func TestNextBackupReplacesALostSuccession(t *testing.T) {
+	f := newFixture(t, 1)
+	must(0, errors.Join(f.addAs("A"), f.addAs("BA")))
+	w := must(f.Lock())
+	must(0, errors.Join(w.locked.Delete(successionObject), w.Close()))
+	if f.RequireOneCluster(must(f.Names())) == nil {
+		t.Error("nothing says that the clusters belong together, but the series is accepted")
+	}
+	if err := errors.Join(f.addAs("BA"), f.RequireOneCluster(must(f.Names()))); err != nil {
+		t.Error(err)
+	}
+}
+
+func FuzzSuccession(f *testing.F) {
+	raw := succession{{1}, {2}}.encode()
+	f.Add(raw[:len(raw)-sha256.Size])
+	f.Fuzz(func(t *testing.T, body []byte) {
+		var l succession
+		allocs.Decoder(t, allocs.Default, body, func(b []byte) {
+			sum := sha256.Sum256(b)
+			l = decodeSuccession(slices.Concat(b, sum[:]))
+		})
+		if again := decodeSuccession(l.encode()); !slices.Equal(again, l) {
+			t.Errorf("%v became %v", l, again)
+		}
+	})
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 )
 
-// The ledger's prefix is hidden, so releases that keep none do not see it.
+// The prefix of the ledger and the succession is hidden, so releases that keep neither do not see it.
 const (
-	ledgerDir    = ".checks"
+	recordsDir   = ".checks"
 	ledgerFile   = "ledger"
-	ledgerObject = ledgerDir + "/" + ledgerFile
+	ledgerObject = recordsDir + "/" + ledgerFile
 	ledgerMagic  = "tagma backup ledger 1\n"
 
 	maxLedgerParts = 1 << 20
@@ -133,7 +133,7 @@ func (w *Writer) saveLedger(l ledger) error {
 	if err != nil {
 		return err
 	}
-	return w.locked.Publish(ledgerDir, map[string]Staged{ledgerFile: staged})
+	return w.locked.Publish(recordsDir, map[string]Staged{ledgerFile: staged})
 }
 
 // KnownDamage returns a check that is Present, and also reads a part that was found corrupt before.

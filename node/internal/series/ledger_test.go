@@ -60,7 +60,7 @@ type unreplaceable struct {
 }
 
 func (u unreplaceable) Publish(prefix string, objects map[string]Staged) error {
-	if prefix == ledgerDir {
+	if prefix == recordsDir {
 		return ErrInaccessible
 	}
 	return u.Locked.Publish(prefix, objects)

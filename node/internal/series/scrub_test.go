@@ -139,7 +139,7 @@ func (f *fixture) rewrite(object string, change func([]byte) []byte) {
 func (s *schedule) survive(object string, harm, earlier int) (runs int) {
 	what := fmt.Sprintf("harm %d to %s after hour %d", harm, object, int(s.time/3_600_000)-earlier)
 	s.rewrite(object, func(raw []byte) []byte { return harms[harm](raw, s.random.IntN(len(raw))) })
-	vanished := object == ledgerObject && !slices.Contains(must(s.FS.List(s.Path(ledgerDir))), ledgerFile)
+	vanished := object == ledgerObject && !slices.Contains(must(s.FS.List(s.Path(recordsDir))), ledgerFile)
 	for runs = earlier + 1; ; runs++ {
 		if s.backUpHour(); s.damage != nil {
 			break

@@ -76,8 +76,8 @@ func (s Series) ID() (id [8]byte, err error) {
 	return [8]byte(sum[:]), err
 }
 
-// IsLedger reports whether an object's name is that of the ledger, which replaces its predecessor.
-func IsLedger(object string) bool { return object == ledgerObject }
+// IsRecord reports whether an object's name is that of the ledger or the succession, each of which replaces its predecessor.
+func IsRecord(object string) bool { return object == ledgerObject || object == successionObject }
 
 // String returns where the series is.
 func (s Series) String() string { return s.store.Path("") }

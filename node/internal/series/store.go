@@ -14,7 +14,7 @@ var (
 )
 
 // Store holds the objects of one series. Their names have the form PREFIX/NAME, and no object
-// but the ledger changes. The error for a missing object is fs.ErrNotExist. It is safe for concurrent use.
+// but the ledger and the succession changes. The error for a missing object is fs.ErrNotExist. It is safe for concurrent use.
 type Store interface {
 	// Path returns what users call an object, a prefix or, given "", the store.
 	Path(name string) string

@@ -23,7 +23,8 @@ type Writer struct {
 	Series
 	locked     Locked
 	recipients Recipients
-	scrub      *Scrub // nil before Scrub
+	scrub      *Scrub      // nil before Scrub
+	cluster    wire.Digest // whose backups it adds; zero before Admit
 
 	mu     sync.Mutex
 	staged map[Part]Staged
