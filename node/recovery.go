@@ -95,6 +95,7 @@ type Revisions = recovery.Revisions
 //
 //	AccessNotes []string // sentences about the keys that a new cluster leaves out, and those that may return
 //	PlacementNotes []string // sentences about the nodes that it leaves out, and the labels and restrictions that it lacks
+//	FormerAddresses []string // that nodes of the old cluster have had, ascending; set with Created
 //	LostItems   []string // sentences that name items which no store has intact, so that a newer state is lost
 //	LostData    []LostData // what NewCluster.AcceptDamage has given up
 //	Chosen      []struct{ Group uint64; Node int } // the groups to which NewCluster.StateOf has applied

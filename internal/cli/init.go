@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/governance"
@@ -120,19 +121,24 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 	fmt.Fprintf(a.out, "created cluster %q (%s) in %s: %d nodes, %s\n", g.Name, g.ID(), dir, len(g.Nodes), founding.DescribeTolerance(g))
 	for _, member := range g.Nodes {
 		folder := filepath.Join(dir, founding.NodeDir(member.ID))
-		machine, err := machineid.Read(folder)
-		if err != nil {
-			return err
+		next := folder
+		if g.Recovered == nil { // otherwise package recovercmd knows which hosts have an old node
+			machine, err := machineid.Read(folder)
+			if err != nil {
+				return err
+			}
+			if a.machine != nil { // the advice for any machine is `tagma start`, which then gets this program's name
+				machine = machineid.ID{}
+			}
+			next = a.fitAdvice(governance.StartAdvice(machine, folder, member.Address))
 		}
-		if a.machine != nil { // the advice for any machine is `tagma start`, which then gets this program's name
-			machine = machineid.ID{}
-		}
-		fmt.Fprintf(a.out, "  node %d at %s: %s\n", member.ID, member.Address, a.fitAdvice(governance.StartAdvice(machine, folder, member.Address)))
+		fmt.Fprintf(a.out, "  node %d at %s: %s\n", member.ID, member.Address, next)
 	}
-	if g.Recovered == nil { // after a restore or a recovery, applications keep their directories
-		fmt.Fprintf(a.out, "applications use %s; ", filepath.Join(dir, "client"))
+	if operator := filepath.Join(dir, "operator"); g.Recovered == nil {
+		fmt.Fprintf(a.out, "applications use %s; keep %s offline\n", filepath.Join(dir, "client"), operator)
+	} else if files.HasKey(operator) { // applications and operators keep their directories
+		fmt.Fprintf(a.out, "%s has the same key as the old operator directory; keep it offline, or delete it later\n", operator)
 	}
-	fmt.Fprintf(a.out, "keep %s offline\n", filepath.Join(dir, "operator"))
 	a.warnLayout(g)
 	return nil
 }

@@ -15,24 +15,29 @@ type clientLimit struct {
 }
 
 const (
-	moreMemory = "tagma start NODE-DIR --memory SIZE  # restart those nodes one at a time, with a larger budget"
-	moreKeys   = "tagma client add --out DIR --keyspaces NAMES  # spread the hosts over more keys"
-	busyNodes  = "top  # on those hosts; if this lasts, lower the load or give them more CPUs"
+	moreKeys  = "tagma client add --out DIR --keyspaces NAMES  # spread the hosts over more keys"
+	busyNodes = "top  # on those hosts; if this lasts, lower the load or give them more CPUs"
 )
 
-var clientLimits = map[string]clientLimit{
-	control.ConnectionLimit: {Problem, "have refused or closed connections of clients, for lack of memory or open files",
-		moreMemory + "; or raise their limit on open files"},
-	control.HandshakeLimit: {Problem, "have turned away new connections, which arrived faster than they could be authenticated",
-		"journalctl -u tagma-node --grep 'too many new connections'  # on those hosts, for the address of a flood or of clients that reconnect in a loop"},
-	control.CPULimit: {Problem, "have turned away new connections, to keep CPU time for the clients that they have", busyNodes},
-	control.LimitSessions.String(): {Problem, "have made new clients wait, because all sessions of their key are in use",
-		moreKeys + ", and keep clients open between calls"},
-	control.LimitSessionResults.String():  {Note, "have dropped cached results of a key early, so a repeated request may find none", moreKeys},
-	control.LimitPendingRequests.String(): {Note, "have made requests wait, because their queues were full", busyNodes},
-	control.LimitWaitingReads.String():    {Note, "have made reads wait, because their queues were full", busyNodes},
-	control.LimitSubscriptions.String():   {Problem, "have refused or ended subscriptions, so some watches poll", moreMemory + "; or watch fewer ranges"},
-	control.LimitPollingWatches.String():  {Problem, "have refused or dropped watches that poll", "tagma version  # on the clients' hosts; newer clients and gateways subscribe instead"},
+func (e *examination) moreMemory() string {
+	return e.setOption("memory", "LARGER-SIZE")
+}
+
+func (e *examination) clientLimits() map[string]clientLimit {
+	return map[string]clientLimit{
+		control.ConnectionLimit: {Problem, "have refused or closed connections of clients, for lack of memory or open files",
+			e.moreMemory() + "; or raise their limit on open files"},
+		control.HandshakeLimit: {Problem, "have turned away new connections, which arrived faster than they could be authenticated",
+			"journalctl -u tagma-node --grep 'too many new connections'  # on those hosts, for the address of a flood or of clients that reconnect in a loop"},
+		control.CPULimit: {Problem, "have turned away new connections, to keep CPU time for the clients that they have", busyNodes},
+		control.LimitSessions.String(): {Problem, "have made new clients wait, because all sessions of their key are in use",
+			moreKeys + ", and keep clients open between calls"},
+		control.LimitSessionResults.String():  {Note, "have dropped cached results of a key early, so a repeated request may find none", moreKeys},
+		control.LimitPendingRequests.String(): {Note, "have made requests wait, because their queues were full", busyNodes},
+		control.LimitWaitingReads.String():    {Note, "have made reads wait, because their queues were full", busyNodes},
+		control.LimitSubscriptions.String():   {Problem, "have refused or ended subscriptions, so some watches poll", e.moreMemory() + "; or watch fewer ranges"},
+		control.LimitPollingWatches.String():  {Problem, "have refused or dropped watches that poll", "tagma version  # on the clients' hosts; newer clients and gateways subscribe instead"},
+	}
 }
 
 // clients names the limits that have recently made clients wait, or refused or cut them off.
@@ -53,11 +58,11 @@ func (e *examination) clients() string {
 			fullest = a
 		}
 		if nearlyFull(a) && !slices.Contains(a.Reached, control.ConnectionLimit) {
-			e.found(Note, moreMemory, "node %d has %d of the %d connections that its memory budget allows", id, a.Connections, a.MaxConnections)
+			e.found(Note, e.moreMemory(), "node %d has %d of the %d connections that its memory budget allows", id, a.Connections, a.MaxConnections)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
-		limit, known := clientLimits[name]
+		limit, known := e.clientLimits()[name]
 		if !known {
 			limit = clientLimit{Note, "have reached a limit that this build does not know", "tagma version  # run the doctor of the nodes' release"}
 		}

@@ -10,7 +10,7 @@ import (
 
 func TestEveryLimitOfClientsIsExplained(t *testing.T) {
 	for limit := range control.NumberOfLimits {
-		if clientLimits[limit.String()].fix == "" {
+		if new(examination).clientLimits()[limit.String()].fix == "" {
 			t.Errorf("the limit %q has no finding", limit)
 		}
 	}

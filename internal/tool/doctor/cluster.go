@@ -66,7 +66,7 @@ func (e *examination) replicas() string {
 			"group %d has no quorum as seen from this host, which reaches too few of its nodes to be sure%s", unconfirmed[0].Group, likewise(unconfirmed))
 	}
 	if lost != nil {
-		e.found(Problem, startNode+"  # for each node that is down; if their data is lost, follow "+e.command("recover"),
+		e.found(Problem, e.startNode()+"  # for each node that is down; if their data is lost, follow "+e.command("recover"),
 			"group %d has no quorum: %d of %d replicas are available and %d are needed%s", lost[0].Group, lost[0].Available(), lost[0].N, lost[0].Quorum, likewise(lost))
 	}
 	if stalled != nil {
@@ -147,7 +147,7 @@ func (e *examination) keyAge() string {
 	if old != nil {
 		fix := e.command("node add --address HOST:PORT") + "  # keys cannot rotate here, so start a new node and then remove an old one, which first hands over its replicas"
 		if e.Renewal && e.Status.Groups[0].F > 0 {
-			fix = startNode + " --renew 168h  # restart those nodes one at a time"
+			fix = e.setOption("renew", "168h")
 		}
 		e.found(Problem, fix, "the key of %s is up to %.0f days old", health.NodeList(old), oldest.Hours()/24)
 	}

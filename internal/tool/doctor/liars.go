@@ -78,7 +78,7 @@ func (e *examination) saveEvidence(id int) string {
 
 // exceptLiars completes a fix that starts or restarts nodes without naming them.
 func (e *examination) exceptLiars(fix string) string {
-	if !strings.HasPrefix(fix, "tagma start ") && !strings.HasPrefix(fix, "systemctl restart ") || strings.Contains(fix, "on the host of node") {
+	if !startsNodes(fix) || strings.Contains(fix, "on the host of node") {
 		return fix
 	}
 	for _, n := range e.Status.Nodes {

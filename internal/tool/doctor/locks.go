@@ -93,7 +93,7 @@ func (e *examination) locks() string {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(blocked)) {
-		e.found(Problem, fmt.Sprintf("%s  # for each node of group %d that is down; if their data is lost, follow %s", startNode, id, e.command("status --group %d", id)),
+		e.found(Problem, fmt.Sprintf("%s  # for each node of group %d that is down; if their data is lost, follow %s", e.startNode(), id, e.command("status --group %d", id)),
 			"%s, and group %d has no quorum; the locks that wait for it (%d) end by themselves once it serves again or is recovered", blocked[id][0], id, len(blocked[id]))
 	}
 	summary := "no transaction holds a lock"

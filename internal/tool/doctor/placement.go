@@ -43,7 +43,7 @@ func (e *examination) spread(kind health.DomainKind, flag string) {
 	breaking, broken := health.Exposed(domains, func(d health.Domain) []uint64 { return d.Breaks })
 	severity, fix, cause := Problem, add, ""
 	if back := e.missedNodes(kind); back != nil { // the outage is the problem, and has its finding
-		severity, fix, cause = Note, startNode+"  # on their hosts; the replicas then spread again", fmt.Sprintf(", while the cluster lacks %s", health.NodeList(back))
+		severity, fix, cause = Note, e.startNode()+"  # on their hosts; the replicas then spread again", fmt.Sprintf(", while the cluster lacks %s", health.NodeList(back))
 	} else if n := e.Status.Groups[0].N; kind.Name == health.ByZone.Name && len(domains) == 3 && n%3 != 0 {
 		size := n + 3 - n%3
 		fix = e.command("group resize %d --wait", size) + fmt.Sprintf("  # once each zone has %d nodes; or add nodes in further zones", size/3)

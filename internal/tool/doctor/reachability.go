@@ -7,8 +7,6 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
-const startNode = "tagma start NODE-DIR"
-
 // reachability gives each node that does not work one explanation, and nodes that share one a single finding.
 func (e *examination) reachability() string {
 	e.absent = map[int]bool{}
@@ -81,7 +79,7 @@ func (e *examination) explainDown() {
 	for _, r := range unavailable {
 		down[r.ID], reasons[r.ID] = r.Absent || r.Verdict == health.Silent, fmt.Sprintf("is %s: %s", r.Verdict, r.Reason)
 	}
-	const startAll = startNode + "  # on each of their hosts; if they run, check the network"
+	startAll := e.startNode() + "  # on each of their hosts; if they run, check the network"
 	if nodes := e.Status.Nodes; len(nodes) > 1 && len(e.absent) == len(nodes) && len(reasons) > 1 && len(e.Vitals) == 0 && onlyAbsent(unavailable) {
 		e.found(Problem, startAll+" from this host", "none of the %d nodes serves this host; node %d %s", len(nodes), unavailable[0].ID, reasons[unavailable[0].ID])
 		return
@@ -95,7 +93,7 @@ func (e *examination) explainDown() {
 		}
 	}
 	for _, n := range e.Status.Nodes {
-		fix := onHost(n.ID, startNode) + "; if it runs, check its log and the firewall"
+		fix := onHost(n.ID, e.startNode()) + "; if it runs, check its log and the firewall"
 		if n.Drained {
 			fix = e.command("node remove %d", n.ID) + "  # it is drained; or start it, if it is to return"
 		}

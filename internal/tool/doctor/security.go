@@ -77,6 +77,6 @@ func (e *examination) auditLogs() {
 		}
 	}
 	if len(without) > 0 {
-		e.found(Note, "tagma start NODE_DIR --audit-log FILE  # restart one node at a time", "%d of the nodes keep no audit log, such as node %d", len(without), without[0])
+		e.found(Note, e.setOption("audit-log", "FILE"), "%d of the nodes keep no audit log, such as node %d", len(without), without[0])
 	}
 }

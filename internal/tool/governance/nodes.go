@@ -6,7 +6,6 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"slices"
 	"time"
@@ -23,6 +22,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/founding"
+	"github.com/tagma-db/tagma/internal/tool/hostcmd"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -50,10 +50,33 @@ func (c *Change) NewNode(dir string, id int, n directory.Identity) (directory.Id
 		if err := node.Create(dir, c.conn.Genesis(), id, key); err != nil {
 			return err
 		}
-		c.Note("to start the node at %s, %s", n.Address, StartAdvice(machine, dir, n.Address))
+		c.noteStart(machine, hostcmd.Node{Dir: dir, Address: n.Address, Displaces: c.reusesHost(id, n.Address)})
 		return errors.Join(c.conn.SaveHistory(dir), machine.Write(dir), requireActiveVersion(ctx, c.conn.Group(0), dir))
 	})
 	return n, nil
+}
+
+// reusesHost reports whether an address is on the host of the node with an ID, and no other node is there.
+func (c *Change) reusesHost(id int, address string) bool {
+	var there []int
+	for _, n := range c.Before.Nodes {
+		if n.State != directory.Removed && hostcmd.Host(n.Address) == hostcmd.Host(address) {
+			there = append(there, n.ID)
+		}
+	}
+	return slices.Equal(there, []int{id})
+}
+
+func (c *Change) noteStart(machine machineid.ID, n hostcmd.Node) {
+	when := ""
+	if c.Proposes() {
+		when = " once the proposal has been submitted"
+	}
+	if how, commands := StartCommands(machine, []hostcmd.Node{n}); commands != nil {
+		c.Note("to start the node at %s%s, %s:\n%s", n.Address, when, how, hostcmd.Script(commands...))
+	} else {
+		c.Note("to start the node at %s%s, %s", n.Address, when, StartAdvice(machine, n.Dir, n.Address))
+	}
 }
 
 // clusterMachine asks the nodes which state machine they run. It returns the zero
@@ -169,11 +192,22 @@ func (c *Change) awaitReplacement(ctx context.Context, x *directory.ReplaceNode)
 	return nil
 }
 
+// StartCommands returns the commands that start new nodes, and the words that introduce them.
+// If there are none, StartAdvice describes the step for each node.
+func StartCommands(id machineid.ID, nodes []hostcmd.Node) (how string, commands []string) {
+	switch {
+	case !id.Accepts(machineid.ID{Kind: machineid.KeyValue}): // the service runs no other machine
+		return "", nil
+	case hostcmd.IsLocal(nodes[0].Address):
+		return "run", hostcmd.Start(nodes)
+	}
+	return "install the package on each new host and run this (without the package, move the directory there and give it to `tagma start`)", hostcmd.Start(nodes)
+}
+
 // StartAdvice says how to start the node in dir, which is to listen at address. A node
 // with a loopback address runs on this host. Any other may belong under the package's service.
 func StartAdvice(id machineid.ID, dir, address string) string {
-	host, _, _ := net.SplitHostPort(address) // a malformed address names no host
-	local, standard := host == "localhost" || net.ParseIP(host).IsLoopback(), id.Accepts(machineid.ID{Kind: machineid.KeyValue})
+	local, standard := hostcmd.IsLocal(address), id.Accepts(machineid.ID{Kind: machineid.KeyValue})
 	here, there := shell.Path(dir), shell.Path(filepath.Base(dir))
 	switch {
 	case local && standard:

@@ -36,13 +36,13 @@ func (p *Program) afterDryRun(r *NewCluster, threshold int) string {
 	return text + "To create the new cluster, run:\n  " + shell.Line(words...)
 }
 
-// givenFlags returns the words of the flags that were set, apart from those that afterDryRun adds.
+// GivenFlags returns the words of the flags that were set, apart from some, for the command after a dry run.
 // A printed command that dropped one, such as --rehearsal, would build another cluster than was asked for.
-func givenFlags(cmd *cobra.Command) (words []string) {
+func GivenFlags(cmd *cobra.Command, except ...string) (words []string) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		list, isList := f.Value.(pflag.SliceValue)
 		switch {
-		case slices.Contains([]string{"operator", "dir", "yes", "propose"}, f.Name):
+		case slices.Contains(except, f.Name):
 		case isList:
 			for _, value := range list.GetSlice() {
 				words = append(words, "--"+f.Name, value)

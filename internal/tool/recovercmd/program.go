@@ -23,7 +23,7 @@ type Program struct {
 	// Notice prints a line on standard error, unless the output is JSON.
 	Notice func(format string, args ...any)
 
-	// TellCluster prints how to start the cluster that was created in a directory.
+	// TellCluster prints the nodes of the cluster that was created in a directory.
 	TellCluster func(dir string, g *client.Genesis) error
 	// ReportCluster returns the JSON value that says the same.
 	ReportCluster func(dir string, g *client.Genesis) any

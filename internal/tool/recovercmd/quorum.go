@@ -118,7 +118,11 @@ func (p *Program) TellSuccessor(r *NewCluster, s *node.Salvaged) error {
 	if err := p.TellCluster(r.Dir, s.Created); err != nil {
 		return err
 	}
-	return p.say(founding.DescribeSuccession(s))
+	steps, err := p.startSteps(r.Dir, s)
+	if err != nil {
+		return err
+	}
+	return p.say(founding.DescribeSuccession(s) + "\n" + steps)
 }
 
 func (p *Program) quorumCmd() *cobra.Command {
@@ -151,7 +155,7 @@ It needs the program which runs the nodes.`,
   tagma recover quorum --from shop/node-1 --from shop/node-3 --dir shop2 --yes     # create the cluster`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r.given = givenFlags(cmd)
+			r.given = GivenFlags(cmd, "operator", "dir", "yes", "propose") // afterDryRun adds those
 			return p.recoverQuorum(cmd.Context(), &r)
 		},
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/internal/tool/hostcmd"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -64,10 +65,41 @@ func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, a health.A
 		text += fmt.Sprintf("group %d has too few survivors (%s)\n%s", g.Group, nodeList(g.Nodes), g.rows(rootLossText))
 	}
 	return r.tell("root_lost", "%sThis counts the running nodes, and the directories in %s that have a log:\n%s"+
-		"Start the missing nodes if you can. Otherwise the whole cluster must be rebuilt, as disaster-recovery.md in the manual describes.\n"+
-		"Stop all nodes, bring every surviving node's directory to this host, and run this dry run. It says what can be lost,\n"+
-		"and prints the command that builds the new cluster, to which you add --node for other hosts:\n  %s",
-		text, home, nodeFates(s, home, left), shell.Line(dryRun...))
+		"Start the missing nodes if you can. Otherwise the whole cluster must be rebuilt, as disaster-recovery.md in the manual describes.\n%s",
+		text, home, nodeFates(s, home, left), r.fetchSteps(s, home, within(left, runningNodes(s, a.Presence)), shell.Line(dryRun...)))
+}
+
+func runningNodes(s *directory.Snapshot, present health.Presence) (ids []int) {
+	for _, n := range s.Nodes {
+		if present[n.Key] {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
+// fetchSteps says how to bring the directories of the running survivors to home, and ends with the dry run.
+// It never logs in to the host of a convicted node, which an intruder may control.
+func (r *repair) fetchSteps(s *directory.Snapshot, home string, running []int, dryRun string) string {
+	const purpose = "says what can be lost,\nand prints the command that builds the new cluster"
+	var nodes []hostcmd.Node
+	first := ""
+	for _, id := range running {
+		n := hostcmd.Node{Dir: filepath.Join(home, founding.NodeDir(id)), Address: s.Node(id).Address}
+		if s.Convicted(id) {
+			first += fmt.Sprintf("Node %d is convicted of lying, so do not log in to its host. First power it off, and copy the directory from its disk to %s.\n", id, n.Dir)
+			continue
+		}
+		if founding.CheckUnused(n.Dir) != nil {
+			first += fmt.Sprintf("First move %s aside, because node %d has run since that copy was made.\n", n.Dir, id)
+		}
+		nodes = append(nodes, n)
+	}
+	if commands := hostcmd.Fetch(nodes); commands != nil && r.Machine == nil {
+		return first + "If the nodes run under the package's service, these commands stop the survivors and copy their directories to this host.\n" +
+			"Otherwise do that by hand, and run only the last one. It is a dry run that " + purpose + ":\n" + hostcmd.Script(append(commands, dryRun)...)
+	}
+	return "Stop all nodes, bring every surviving node's directory to this host, and run this dry run. It " + purpose + ":\n" + hostcmd.Script(dryRun)
 }
 
 // nodeFates gives the address of each member of a group, and for a survivor the place where the

@@ -3,6 +3,7 @@ package recovery
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -47,6 +48,7 @@ func (w *clusterWriter) install(parent string, g *client.Genesis) error {
 		}
 	}
 	w.result.Created, w.result.KeptKeys = g, w.state.keptKeys(g)
+	w.result.FormerAddresses = slices.Sorted(maps.Keys(w.state.lastAt()))
 	if w.result.Installed == nil {
 		return advice.Refuse("name the directory from --propose, or a node's from `tagma keygen`", "%s has none of the new cluster's nodes", parent)
 	}

@@ -36,6 +36,8 @@ type Salvaged struct {
 	AccessNotes []string
 	// PlacementNotes are sentences about the nodes that it leaves out, and the labels and restrictions that it lacks.
 	PlacementNotes []string
+	// FormerAddresses are those that nodes of the old cluster have had, ascending. They are set with Created.
+	FormerAddresses []string
 
 	Unrecorded error // why the cluster has no record of this online backup, which is complete all the same
 	Encrypted  bool  // the backup is

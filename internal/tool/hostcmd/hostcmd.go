@@ -1,0 +1,125 @@
+package hostcmd
+
+import (
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/base/shell"
+)
+
+// What the package installs.
+const (
+	Settings = "/etc/tagma/node.yaml"
+	nodeDir  = "/var/lib/tagma/node"
+	service  = "tagma-node"
+)
+
+// StartService starts an installed node, on its own host.
+const StartService = "sudo systemctl start " + service
+
+// Node is a node's directory on the admin host, and the address at which that node runs.
+type Node struct {
+	Dir, Address string
+	// Displaces says that the host may have the directory of a node that this one succeeds.
+	// Without it, the commands fail rather than touch a directory that they find there.
+	Displaces bool
+}
+
+// Host returns that of an address, or nothing if the address is malformed.
+func Host(address string) string {
+	host, _, _ := net.SplitHostPort(address)
+	return strings.ToLower(host)
+}
+
+// IsLocal reports whether an address is a loopback one.
+func IsLocal(address string) bool {
+	host := Host(address)
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
+}
+
+// canUseService reports whether each node has another machine to itself, as the service needs.
+// It refuses a host that ssh or scp would take for an option or for a user's name.
+func canUseService(nodes []Node) bool {
+	taken := map[string]bool{"": true}
+	for _, n := range nodes {
+		host := Host(n.Address)
+		if IsLocal(n.Address) || taken[host] || strings.HasPrefix(host, "-") || strings.Contains(host, "@") {
+			return false
+		}
+		taken[host] = true
+	}
+	return true
+}
+
+// Start returns the commands that start new nodes, or nil if it knows none that suit them all.
+// A node's directory leaves the admin host before the node starts, because a second start
+// from that copy would vote without remembering its earlier votes.
+func Start(nodes []Node) (commands []string) {
+	if !slices.ContainsFunc(nodes, func(n Node) bool { return !IsLocal(n.Address) }) {
+		for _, n := range nodes {
+			commands = append(commands, "tagma start "+shell.Path(n.Dir)+" &")
+		}
+		return commands
+	}
+	if !canUseService(nodes) {
+		return nil
+	}
+	for _, n := range nodes {
+		move := "sudo mv -T "
+		if n.Displaces {
+			move = "sudo systemctl stop " + service + " && sudo mv -T --backup=numbered "
+		}
+		install := move + shell.Path(filepath.Base(n.Dir)) + " " + nodeDir + " && sudo systemctl enable --now --no-block " + service
+		commands = append(commands,
+			"scp -rp "+localPath(n.Dir)+" "+shell.Word(homeOn(Host(n.Address)))+" && rm -r "+shell.Path(n.Dir),
+			shell.Line("ssh", Host(n.Address), install))
+	}
+	return commands
+}
+
+// homeOn returns scp's name for the home directory on a host.
+func homeOn(host string) string {
+	if strings.Contains(host, ":") {
+		return "[" + host + "]:"
+	}
+	return host + ":"
+}
+
+// localPath quotes a path that scp must not take for HOST:PATH.
+func localPath(path string) string {
+	if strings.Contains(path, ":") && !filepath.IsAbs(path) {
+		path = "./" + path
+	}
+	return shell.Path(path)
+}
+
+// Fetch returns the commands that stop running nodes, and copy each one's directory to its Dir, which must
+// not exist. All nodes stop before the first copy, so that none misses a write. It returns nil if
+// they cannot all run under the service.
+func Fetch(nodes []Node) (commands []string) {
+	if !canUseService(nodes) {
+		return nil
+	}
+	for _, n := range nodes {
+		commands = append(commands, shell.Line("ssh", Host(n.Address), "sudo", "systemctl", "stop", service))
+	}
+	for _, n := range nodes {
+		pack := shell.Line("ssh", Host(n.Address), "sudo", "tar", "-C", nodeDir, "-cf", "-", ".")
+		commands = append(commands, "mkdir -m 700 "+shell.Path(n.Dir)+" && "+pack+" | tar -C "+shell.Path(n.Dir)+" -xpf -")
+	}
+	return commands
+}
+
+// Script indents commands, one on each line, and chains them so that none runs after a failure.
+func Script(commands ...string) string {
+	lines := make([]string, len(commands))
+	for i, command := range commands {
+		lines[i] = "  " + command
+		if isLast, inBackground := i == len(commands)-1, strings.HasSuffix(command, " &"); !isLast && !inBackground {
+			lines[i] += " &&"
+		}
+	}
+	return strings.Join(lines, "\n")
+}

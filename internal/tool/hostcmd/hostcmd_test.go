@@ -1,0 +1,44 @@
+package hostcmd
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestStart(t *testing.T) {
+	const enable = " /var/lib/tagma/node && sudo systemctl enable --now --no-block tagma-node'"
+	for want, nodes := range map[string][]Node{
+		"  tagma start './-a b/node-0' &\n  tagma start n &":                                                                   {{Dir: "-a b/node-0", Address: "127.0.0.1:1"}, {Dir: "n", Address: "localhost:2"}},
+		"  scp -rp shop/n db1: && rm -r shop/n &&\n  ssh db1 'sudo mv -T n" + enable:                                           {{Dir: "shop/n", Address: "db1:1"}},
+		"  scp -rp ./a:b/n '[fd00::1]:' && rm -r a:b/n &&\n  ssh fd00::1 'sudo mv -T n" + enable:                               {{Dir: "a:b/n", Address: "[fd00::1]:1"}},
+		"  scp -rp 'a;b' db1: && rm -r 'a;b' &&\n  ssh db1 'sudo mv -T '\\''a;b'\\''" + enable:                                 {{Dir: "a;b", Address: "db1:1"}},
+		"  scp -rp n db1: && rm -r n &&\n  ssh db1 'sudo systemctl stop tagma-node && sudo mv -T --backup=numbered n" + enable: {{Dir: "n", Address: "db1:1", Displaces: true}},
+	} {
+		if got := Script(Start(nodes)...); got != want {
+			t.Errorf("got\n%s\nwant\n%s", got, want)
+		}
+	}
+}
+
+func TestNoCommandsForHostsThatTheServiceDoesNotSuit(t *testing.T) {
+	for _, addresses := range []string{"db1:1 DB1:2", "db1:1 127.0.0.1:2", "-oOption:1", "root@db1:1", "db1"} {
+		var nodes []Node
+		for address := range strings.FieldsSeq(addresses) {
+			nodes = append(nodes, Node{Dir: "n", Address: address})
+		}
+		if start, fetch := Start(nodes), Fetch(nodes); start != nil || fetch != nil {
+			t.Errorf("%s: %q and %q", addresses, start, fetch)
+		}
+	}
+}
+
+func TestFetchStopsAllNodesFirst(t *testing.T) {
+	got := Script(Fetch([]Node{{Dir: "shop/node-1", Address: "b:1"}, {Dir: "shop/node-3", Address: "d:1"}})...)
+	want := `  ssh b sudo systemctl stop tagma-node &&
+  ssh d sudo systemctl stop tagma-node &&
+  mkdir -m 700 shop/node-1 && ssh b sudo tar -C /var/lib/tagma/node -cf - . | tar -C shop/node-1 -xpf - &&
+  mkdir -m 700 shop/node-3 && ssh d sudo tar -C /var/lib/tagma/node -cf - . | tar -C shop/node-3 -xpf -`
+	if got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}

@@ -1,0 +1,37 @@
+package recovercmd
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/internal/tool/founding"
+	"github.com/tagma-db/tagma/internal/tool/governance"
+	"github.com/tagma-db/tagma/internal/tool/hostcmd"
+	"github.com/tagma-db/tagma/node"
+)
+
+// startSteps says how to start the cluster that was created in dir. A host at an old address may still
+// have the old node, which makes way unless the new cluster is only a rehearsal.
+func (p *Program) startSteps(dir string, s *node.Salvaged) (string, error) {
+	var nodes []hostcmd.Node
+	for _, n := range s.Created.Nodes {
+		nodes = append(nodes, hostcmd.Node{Dir: filepath.Join(dir, founding.NodeDir(n.ID)), Address: n.Address,
+			Displaces: !s.Created.Recovered.Rehearsal && slices.Contains(s.FormerAddresses, n.Address)})
+	}
+	machine, err := machineid.Read(nodes[0].Dir)
+	if err != nil {
+		return "", err
+	}
+	if how, commands := governance.StartCommands(machine, nodes); commands != nil {
+		wait := "until " + shell.Line(p.Name, "status", "--dir", dir) + "; do sleep 1; done"
+		return "To start the new cluster, " + how + ":\n" + hostcmd.Script(append(commands, wait)...), nil
+	}
+	text := "To start the new cluster, move any old node's directory aside, and then:"
+	for _, n := range nodes {
+		text += fmt.Sprintf("\n  for the node at %s, %s", n.Address, governance.StartAdvice(machine, n.Dir, n.Address))
+	}
+	return text, nil
+}
