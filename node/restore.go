@@ -21,8 +21,26 @@ import (
 //	Cancel    bool                     // end an interrupted restore; unless it is staged, that leaves the target empty
 //	Propose   string                   // write a proposal to this new file, and change nothing
 //	Proposals []string                 // signed copies of that file
+//	DryRun    *RestoreDryRun           // unless nil, the target is only compared with the backup
 //	Progress  func(sent, total int64)  // is told of bytes; it may be nil
 type KeyspaceRestore = restore.KeyspaceRestore
+
+// RestoreDryRun makes [RestoreKeyspace] report what it would change, and change nothing. It needs the
+// key-value machine. Either field may be nil, and an error of one ends the run:
+//
+//	Key   func(effect RestoreEffect, key []byte) error // is told each key that would change
+//	Write func(key, value []byte) error                // is told the values put since the backup, those of one key oldest first
+type RestoreDryRun = restore.DryRun
+
+// RestoreEffect is what a restore does to one key.
+type RestoreEffect = restore.Effect
+
+// The values of [RestoreEffect].
+const (
+	RestoreDeletes    = restore.Deletes    // the backup lacks the key
+	RestoreOverwrites = restore.Overwrites // the backup has another value or lease
+	RestoreRecreates  = restore.Recreates  // only the backup has the key
+)
 
 // RestoredKeyspace is the result of [RestoreKeyspace]. The fields are:
 //
@@ -43,6 +61,8 @@ type KeyspaceRestore = restore.KeyspaceRestore
 //
 //	Foreign     wire.Digest // the cluster of the backup, if that is not the running one; otherwise zero
 //	LaterBackup int64       // Time of a later backup that the running cluster has recorded of itself; 0: none
+//
+//	HistoryCompacted bool // RestoreDryRun.Write may have missed values that were overwritten or deleted
 //
 //	Uncompared error // why the target's data could not be compared with the backup
 //	Unrecorded error // why the cluster's history may lack the end of the restore

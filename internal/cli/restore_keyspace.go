@@ -65,7 +65,7 @@ type keyspaceRestoreReport struct {
 	UnavailableMillis int64 `json:"unavailable_ms,omitempty"`
 }
 
-func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.KeyspaceRestore) error {
+func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.KeyspaceRestore, dryRun dryRunFlags) error {
 	operator := ""
 	if in.has("operator") {
 		operator = in.cmd.Flags().Lookup("operator").Value.String()
@@ -75,6 +75,8 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 	}
 	if (in.typed["as"] != nil && r.As == "") || (in.typed["propose"] != nil && r.Propose == "") {
 		return usage("give it a value, or leave it out", "--as or --propose is empty")
+	} else if in.has("save") && (!dryRun.enabled || dryRun.save == "") { // ignoring it would delete what was to be saved
+		return usage("add --dry-run, and name a new file", "--save needs a file and --dry-run")
 	}
 	// Connecting once explains a wrong --dir, and notices an upgrade that admits the operator.
 	if err := a.withConn(operator, func(conn *admin.Conn) error { _, err := conn.Latest(ctx); return err }); err != nil {
@@ -91,10 +93,17 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 		}
 	}
 	o.Dir, r.Reader = keys.OperatorDir(), keys.Dir
+	if dryRun.enabled {
+		return a.previewRestore(ctx, in.cmd, o, r, dryRun.save)
+	}
 	x, err := node.RestoreKeyspace(ctx, o, r)
 	if err != nil {
 		return err
 	}
+	return a.tellRestoredKeyspace(ctx, in.cmd, r, x)
+}
+
+func (a *app) tellRestoredKeyspace(ctx context.Context, cmd *cobra.Command, r node.KeyspaceRestore, x *node.RestoredKeyspace) error {
 	notes := restoreNotes(r, x)
 	a.notices(notes)
 	report := &keyspaceRestoreReport{1, governance.Complete, x.Command, r.Propose, x.Keyspaces, x.Bytes, x.Time, x.Resumed, x.Unchanged, x.Backup, x.Rights, notes, x.Unavailable.Milliseconds()}
@@ -114,7 +123,7 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 		report.State = "cancelled"
 		return a.tell(report, "cancelled the restore of %s, which is empty, because a restore deletes its target first; to fill it, repeat the command without --cancel, or restore another backup", what)
 	case r.Table != "":
-		a.listRestoredTable(ctx, in.cmd, cmp.Or(r.As, r.Table))
+		a.listRestoredTable(ctx, cmd, cmp.Or(r.As, r.Table))
 	}
 	taken := time.UnixMilli(x.Time).UTC().Format(time.RFC3339)
 	if x.Unchanged {

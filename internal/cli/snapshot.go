@@ -58,6 +58,7 @@ func (a *app) restoreCmd() *cobra.Command {
 	var r recovercmd.NewCluster
 	var flags importFlags
 	var part node.KeyspaceRestore
+	var dryRun dryRunFlags
 	cmd := &cobra.Command{
 		Use:   "restore FILE|BACKUP",
 		Short: "Restore a snapshot, a keyspace or table of a backup, or a whole backup",
@@ -72,6 +73,8 @@ old cluster's operator directory, and the program which runs its nodes.
 
 ` + keyspaceRestoreHelp + `
 
+` + dryRunHelp + `
+
 ` + recovercmd.BumpHelp + `
 A restore always counts as such a loss; tagma import etcd keeps the revision.
 
@@ -81,6 +84,7 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
   tagma restore shop.db --bump-revision 1000000000 --mark-compacted
   tagma restore backup-monday --dir shop2 --operator shop/operator
   tagma restore backup-monday --keyspace billing --dir shop
+  tagma restore backups --table orders --dry-run --save later.jsonl --dir shop
   tagma restore backups --table orders --as orders-monday --dir shop`,
 		Args: args(1, 1, "a file or a directory"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -89,7 +93,7 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 			}
 			if in, err := newInvocation(cmd, a.line, args); err == nil && restoresKeyspace(in) {
 				part.Backup, part.Propose, part.Proposals = args[0], r.Propose, r.Proposals
-				return a.restoreKeyspace(cmd.Context(), in, part)
+				return a.restoreKeyspace(cmd.Context(), in, part, dryRun)
 			}
 			if info, err := os.Stat(args[0]); node.IsBackupURL(args[0]) || err == nil && info.IsDir() {
 				r.From, r.Dir, a.createsDir = args, a.dir, true
@@ -114,6 +118,7 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 	cmd.Flags().String("anchor", "", backupAnchorUsage)
 	backupIdentityFlag(cmd, &part.Identities)
 	keyspaceRestoreFlags(cmd, &part)
+	dryRun.register(cmd)
 	r.ApprovalFlags(cmd)
 	return cmd
 }

@@ -172,7 +172,10 @@ type savedKeyspaces struct {
 // plane opens the state of a keyspace's group.
 func (s *savedKeyspaces) plane(name string) (host.Plane, error) {
 	at := slices.IndexFunc(s.state.Parts, func(p workcopy.Part) bool { return p.Ranges.Has(directory.Position([]byte(name))) })
-	x := s.state.Parts[at].Store // a backup covers every position
+	if at < 0 { // a backup covers every position, but a download of the target does not
+		return host.Plane{}, advice.Refuse("repeat the command", "keyspace %q has appeared in a group that was not downloaded", name)
+	}
+	x := s.state.Parts[at].Store
 	if !slices.Contains(s.open, x) {
 		s.open = append(s.open, x)
 		if err := x.Open(); err != nil {

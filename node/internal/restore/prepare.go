@@ -23,7 +23,7 @@ type preparation struct {
 }
 
 // prepare verifies the backup, makes the plan, chooses the protocol, and has its driver check the target.
-// The plan and the command are final when it returns.
+// The plan and the command are final when it returns. A dry run ends here, and has no driver.
 func (x *keyspaceRestore) prepare(ctx context.Context, work string) (_ driver, err error) {
 	copied, downloads := filepath.Join(work, "backup"), filepath.Join(work, "present")
 	if err := cmp.Or(asowner.MkdirAll(copied, 0o700), asowner.Mkdir(downloads, 0o700)); err != nil {
@@ -49,6 +49,10 @@ func (x *keyspaceRestore) prepare(ctx context.Context, work string) (_ driver, e
 	if running := p.upload.directory.Policy.MachineVersion(); s.MachineVersion > running && !x.Cancel { // [I14]
 		return nil, advice.Refuse(fmt.Sprintf("run `tagma upgrade --machine %d` first, or use an earlier backup", s.MachineVersion),
 			"the backup has version %d of the state machine, and the cluster runs version %d", s.MachineVersion, running)
+	}
+	if x.DryRun != nil {
+		x.noteOrigin(x.upload.directory)
+		return nil, p.dryRun(ctx)
 	}
 	d, err := p.chooseProtocol(ctx)
 	if err != nil || x.Cancel {

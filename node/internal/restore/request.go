@@ -34,6 +34,8 @@ type KeyspaceRestore struct {
 	Propose    string   // write a proposal to this new file, and change nothing
 	Proposals  []string // signed copies of that file
 
+	DryRun *DryRun // unless nil, the target is only compared with the backup
+
 	Progress func(sent, total int64) // is told of bytes; it may be nil
 }
 
@@ -56,6 +58,8 @@ type RestoredKeyspace struct {
 
 	Foreign     wire.Digest // the cluster of the backup, if that is not the running one; otherwise zero
 	LaterBackup int64       // Time of a later backup that the running cluster has recorded of itself; 0: none
+
+	HistoryCompacted bool // DryRun.Write may have missed values that were overwritten or deleted
 
 	Uncompared error // why the target's data could not be compared with the backup
 	Unrecorded error // why the cluster's history may lack the end of the restore
@@ -95,6 +99,9 @@ func (r *KeyspaceRestore) checkOptions(o client.Options) error {
 	proposes, submits := r.Propose != "", len(r.Proposals) > 0
 	if (proposes && submits) || (r.Cancel && (proposes || submits)) {
 		return advice.Usage("give only one of them", "--propose, --proposal and --cancel exclude each other")
+	}
+	if r.DryRun != nil && (proposes || submits || r.Cancel) {
+		return advice.Usage("give only one of them", "--dry-run excludes --propose, --proposal and --cancel")
 	}
 	if r.KeepAccess && o.Dir == "" {
 		return advice.Usage("set Options.Dir", "KeepAccess needs the operator's directory, to store the users until the restore has ended")

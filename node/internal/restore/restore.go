@@ -116,7 +116,11 @@ func (x *keyspaceRestore) restoreIn(ctx context.Context, work string) (err error
 	if err != nil {
 		return err
 	}
-	x.result.Threshold, x.result.Command = s.Head.Threshold, d.proposed().String()
+	x.result.Threshold = s.Head.Threshold
+	if x.DryRun != nil {
+		return nil
+	}
+	x.result.Command = d.proposed().String()
 	if err := x.checkSignable(); err != nil {
 		return err
 	}

@@ -83,11 +83,11 @@ func judgeSpace(group uint64, members []int, needs map[int]int64, vitals []*cont
 		"nothing was changed, because nodes %v of group %d lack the disk space to finish the restore, which needs %d MiB above their reserve", short, group, most>>20+1)
 }
 
-// checkDownload fails if the plan's groups do not fit into work. Their size alone is no reason
+// checkDownload fails if the target's groups do not fit into work. Their size alone is no reason
 // to do without the comparison, because the restore has already copied and verified the whole backup.
-func (p *restorePlan) checkDownload(ctx context.Context, c *remote.Cluster, s *directory.Snapshot, work string) error {
+func checkDownload(ctx context.Context, c *remote.Cluster, groups []*directory.Group, work string) error {
 	var bytes int64
-	for _, g := range p.groups(s) {
+	for _, g := range groups {
 		list, err := c.Conn.Keyspaces(ctx, g.ID, g.Ranges)
 		if err != nil {
 			return err

@@ -78,14 +78,20 @@ func unguarded(rows machine.Rows) machine.Rows {
 	return view
 }
 
-// ask runs a read of the key-value machine.
-func ask[R kv.Reply](rows machine.Rows, op kv.Op) (reply R, _ error) {
+// read runs a read of the key-value machine. A code other than kv.CodeOK is also its error.
+func read(rows machine.Rows, op kv.Op) (kv.Result, error) {
 	raw, _, _ := kv.Machine{}.Read(rows, machine.Call{Protocol: machine.ProtocolOf(rows), Op: op.Encode()})
 	result, err := kv.DecodeResult(raw)
 	if err == nil && result.Code != kv.CodeOK {
 		err = result.Code
 	}
-	reply, _ = result.Reply.(R)
+	return result, err
+}
+
+// ask returns the reply of a read.
+func ask[R kv.Reply](rows machine.Rows, op kv.Op) (R, error) {
+	result, err := read(rows, op)
+	reply, _ := result.Reply.(R)
 	return reply, err
 }
 

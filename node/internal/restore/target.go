@@ -62,7 +62,7 @@ func (p *preparation) compareTarget(ctx context.Context) (err error) {
 	readable := p.kind == machineid.KeyValue
 	halfLoaded := p.plan.keyspaces[0].state.Unfinished()
 	if readable && !p.wasEmpty && !halfLoaded {
-		err = p.orListAllRights(ctx, p.compareWithPresent(ctx, p.upload.directory, p.downloads))
+		err = p.orListAllRights(ctx, p.compareWithPresent(ctx, p.upload.directory))
 	} else if readable {
 		p.compared, err = p.plan.compare(ctx, nil)
 	}
@@ -102,8 +102,15 @@ func (p *preparation) orListAllRights(ctx context.Context, err error) error {
 	return err
 }
 
-// compareWithPresent downloads the target's groups, because an operator's key cannot read single keyspaces.
-func (p *preparation) compareWithPresent(ctx context.Context, s *directory.Snapshot, work string) error {
+func (p *preparation) compareWithPresent(ctx context.Context, s *directory.Snapshot) error {
+	return p.withPresent(ctx, s, p.plan.groups(s), func(present *savedKeyspaces) (err error) {
+		p.compared, err = p.plan.compare(ctx, present)
+		return err
+	})
+}
+
+// withPresent downloads whole groups, because an operator's key cannot read single keyspaces.
+func (p *preparation) withPresent(ctx context.Context, s *directory.Snapshot, groups []*directory.Group, use func(*savedKeyspaces) error) error {
 	reader, err := p.dialReader(s)
 	if err != nil {
 		return err
@@ -111,16 +118,16 @@ func (p *preparation) compareWithPresent(ctx context.Context, s *directory.Snaps
 		defer reader.Conn.Close()
 	}
 	if !p.KeepAccess {
-		if err := p.plan.checkDownload(ctx, p.cluster, s, work); err != nil {
+		if err := checkDownload(ctx, p.cluster, groups, p.downloads); err != nil {
 			return err
 		}
 	}
-	state, err := backup.Present(ctx, reader, s, p.plan.groups(s), work)
+	state, err := backup.Present(ctx, reader, s, groups, p.downloads)
 	if err != nil {
 		return err
 	}
 	present := &savedKeyspaces{state: state}
-	p.compared, err = p.plan.compare(ctx, present)
+	err = use(present)
 	return cmp.Or(present.close(), err)
 }
 

@@ -1,0 +1,154 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/tool/records"
+	"github.com/tagma-db/tagma/internal/tool/recovercmd"
+	"github.com/tagma-db/tagma/node"
+)
+
+const dryRunHelp = `With --dry-run, the restore of a keyspace or table only lists the keys that it would delete,
+overwrite or recreate. --save also writes the values that were put since the backup to a
+file for tagma load, oldest first, and as far as the history reaches. The file has no
+deletions and no leases.`
+
+// maxReportedKeys bounds the list in a dryRunReport. The text lists all keys.
+const maxReportedKeys = 10_000
+
+// dryRunFlags ask for a restore that changes nothing.
+type dryRunFlags struct {
+	enabled bool
+	save    string
+}
+
+func (d *dryRunFlags) register(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&d.enabled, "dry-run", false, "only list the keys of the keyspace or table that the restore would change")
+	cmd.Flags().StringVar(&d.save, "save", "", "with --dry-run, write the values that were put since the backup to this new `file`")
+}
+
+// dryRunReport is the JSON output of restore --dry-run.
+type dryRunReport struct {
+	Format    int    `json:"format"`
+	State     string `json:"state"` // dry_run
+	Backup    string `json:"backup"`
+	Time      int64  `json:"time_ms"`
+	Unchanged bool   `json:"unchanged"`
+
+	Counts map[node.RestoreEffect]int64 `json:"counts"`
+	Keys   []changedKey                 `json:"keys"` // the first maxReportedKeys
+	Saved  int64                        `json:"saved_values"`
+
+	Rights string   `json:"restored_rights,omitempty"`
+	Notes  []string `json:"notes,omitempty"`
+	Next   string   `json:"next,omitempty"` // the command that restores
+}
+
+type changedKey struct {
+	Effect node.RestoreEffect `json:"effect"`
+	Key    []byte             `json:"key"`
+}
+
+// previewRestore runs restore --dry-run.
+func (a *app) previewRestore(ctx context.Context, cmd *cobra.Command, o client.Options, r node.KeyspaceRestore, save string) error {
+	report := &dryRunReport{Format: 1, State: "dry_run", Keys: []changedKey{},
+		Counts: map[node.RestoreEffect]int64{node.RestoreDeletes: 0, node.RestoreOverwrites: 0, node.RestoreRecreates: 0}}
+	r.DryRun = &node.RestoreDryRun{Key: func(effect node.RestoreEffect, key []byte) error {
+		report.Counts[effect]++
+		if a.format != "json" {
+			return printLine(a.out, "%-9s %q", effect, key)
+		} else if len(report.Keys) < maxReportedKeys {
+			report.Keys = append(report.Keys, changedKey{effect, key})
+		}
+		return nil
+	}}
+	var x *node.RestoredKeyspace
+	run := func(write func(key, value []byte) error) (err error) {
+		r.DryRun.Write = write
+		x, err = node.RestoreKeyspace(ctx, o, r)
+		return err
+	}
+	var err error
+	if save == "" {
+		err = run(nil)
+	} else {
+		report.Saved, err = saveRecords(ctx, save, run)
+	}
+	if err != nil {
+		return err
+	}
+	report.Backup, report.Time, report.Unchanged, report.Rights, report.Notes = x.Backup, x.Time, x.Unchanged, x.Rights, restoreNotes(r, x)
+	if save != "" && x.HistoryCompacted {
+		report.Notes = append(report.Notes, "warning: some history since the backup is compacted, so "+save+" may lack values that were overwritten or deleted")
+	}
+	if !x.Unchanged {
+		report.Next = restoreCommand(cmd, x)
+	}
+	a.notices(report.Notes)
+	return a.tell(report, "%s", report.summary(save))
+}
+
+// saveRecords writes what fill produces to a new file for tagma load, and leaves no file after a failure.
+func saveRecords(ctx context.Context, path string, fill func(write func(key, value []byte) error) error) (count int64, err error) {
+	outcome.Watch(ctx, path)
+	f, err := asowner.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		return 0, usage("name a new file with --save", "%s exists", path)
+	} else if err != nil {
+		return 0, err
+	}
+	out := bufio.NewWriter(f)
+	err = fill(func(key, value []byte) error {
+		count++
+		_, err := out.Write(records.AppendLine(out.AvailableBuffer(), key, value))
+		return err
+	})
+	if err == nil {
+		err = errors.Join(out.Flush(), f.Sync())
+	}
+	if closed := f.Close(); err == nil {
+		err = closed
+	}
+	if err != nil {
+		_ = asowner.Remove(path) // the first error says more
+		return 0, err
+	}
+	outcome.Changed(ctx, path)
+	return count, nil
+}
+
+// restoreCommand returns the command that does what a dry run has described. It names the backup itself,
+// because its series may get a newer one.
+func restoreCommand(cmd *cobra.Command, x *node.RestoredKeyspace) string {
+	consent := []string{"--yes"}
+	if x.Threshold > 1 {
+		consent = []string{"--propose", "restore.txt"}
+	}
+	given := recovercmd.GivenFlags(cmd, "dry-run", "save", "yes", "write-out")
+	return shell.Line(cmd.Root().Name(), "restore") + " " + shell.Path(x.Backup) + " " + shell.Line(slices.Concat(given, consent)...)
+}
+
+func (r *dryRunReport) summary(save string) string {
+	text := fmt.Sprintf("backup %s is of %s; keys that its restore would delete: %d, overwrite: %d, recreate: %d\n", r.Backup,
+		time.UnixMilli(r.Time).UTC().Format(time.RFC3339), r.Counts[node.RestoreDeletes], r.Counts[node.RestoreOverwrites], r.Counts[node.RestoreRecreates])
+	if save != "" {
+		text += fmt.Sprintf("values that were put since the backup: %d, saved in %s\n", r.Saved, save)
+	}
+	if r.Unchanged {
+		return text + "This was a dry run. A restore would change nothing; to undo an earlier change, name an older backup."
+	}
+	return text + "This was a dry run, which has changed nothing in the cluster. To restore, run:\n  " + r.Next
+}

@@ -1,0 +1,105 @@
+package restore
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// rowsAfter runs steps such as "a=1", "-a" for a delete, and "@3" for a compaction.
+func rowsAfter(t *testing.T, steps string) machine.Rows {
+	rows := storage.NewMemRows()
+	for step := range strings.FieldsSeq(steps) {
+		key, value, _ := strings.Cut(step, "=")
+		var op kv.Op = kv.Put{Key: []byte(key), Value: []byte(value)}
+		switch step[0] {
+		case '-':
+			op = kv.DeleteRange{Interval: kv.Key([]byte(step[1:]))}
+		case '@':
+			op = kv.Compact{Revision: int64(step[1] - '0')}
+		}
+		raw := kv.Machine{}.Execute(rows, machine.Call{Protocol: machine.ProtocolOf(rows), Op: op.Encode()})
+		if result, err := kv.DecodeResult(raw); err != nil || result.Code != kv.CodeOK {
+			t.Fatalf("%s: %v, %v", step, result.Code, err)
+		}
+	}
+	return rows
+}
+
+func datasetOf(table shard.Table, leaves map[shard.Place]machine.Rows) *dataset {
+	d := &dataset{table: table, byPlace: map[shard.Place]*leaf{}}
+	for place, rows := range leaves {
+		d.addLeaf(place, rows)
+	}
+	return d
+}
+
+// describeDifference returns the effects in alphabetical order, and then the writes in theirs.
+func describeDifference(t *testing.T, saved, present *dataset) string {
+	var effects, writes []string
+	d := &difference{saved: saved, present: present, DryRun: DryRun{
+		Key: func(effect Effect, key []byte) error {
+			effects = append(effects, fmt.Sprintf("%s %s", effect, key))
+			return nil
+		},
+		Write: func(key, value []byte) error {
+			writes = append(writes, fmt.Sprintf("%s=%s", key, value))
+			return nil
+		},
+	}}
+	if err := d.report(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	slices.Sort(effects)
+	if d.historyCompacted {
+		writes = append(writes, "(compacted)")
+	}
+	return strings.Join(effects, ", ") + "; " + strings.Join(writes, " ")
+}
+
+func TestDryRunOfAKeyspace(t *testing.T) {
+	const backup = "a=1 b=1 " // revisions 2 and 3
+	for present, want := range map[string]string{
+		backup:                        "; ",
+		backup + "a=2 c=1 a=bad -b":   "delete c, overwrite a, recreate b; a=2 c=1 a=bad",
+		backup + "c=1 -c":             "; c=1",
+		backup + "a=2 a=1":            "; a=2 a=1",
+		backup + "@3 a=2":             "overwrite a; a=2",
+		backup + "c=1 a=2 a=3 a=4 @6": "delete c, overwrite a; c=1 a=3 a=4 (compacted)",
+		"c=1":                         "delete c, recreate a, recreate b; c=1", // another history
+		"":                            "recreate a, recreate b; ",
+	} {
+		keyspace := func(steps string) *dataset {
+			return datasetOf(shard.Table{}, map[shard.Place]machine.Rows{{}: rowsAfter(t, steps)})
+		}
+		if got := describeDifference(t, keyspace(backup), keyspace(present)); got != want {
+			t.Errorf("%s: got %q, want %q", present, got, want)
+		}
+	}
+}
+
+func TestDryRunOfATableThatHasSplit(t *testing.T) {
+	table := shard.Table{Home: "t/", ID: "aaaaaaaaaaaa", Roots: 1}
+	var keys [2]string // one for each half
+	for key := 'a'; keys[0] == "" || keys[1] == ""; key++ {
+		keys[table.Locate([]byte{byte(key)}).Bit(0)] = string(key)
+	}
+	left, right, root := keys[0], keys[1], shard.Place{}
+	saved := datasetOf(table, map[shard.Place]machine.Rows{root: rowsAfter(t, left+"=1 "+right+"=1")})
+	halves := map[shard.Place]machine.Rows{ // each continues from revision 3
+		root.Child(0): rowsAfter(t, left+"=0 "+left+"=1"),
+		root.Child(1): rowsAfter(t, right+"=0 "+right+"=1 "+right+"=2 "+right+"=3"),
+	}
+	if got, want := describeDifference(t, saved, datasetOf(table, halves)), fmt.Sprintf("overwrite %s; %[1]s=2 %[1]s=3", right); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got := describeDifference(t, saved, datasetOf(shard.Table{}, nil)); strings.Count(got, "recreate") != 2 {
+		t.Errorf("after the table's deletion: %q", got)
+	}
+}
