@@ -5,6 +5,7 @@ package cli
 import (
 	"encoding/json"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -88,6 +89,9 @@ func TestCommands(t *testing.T) {
 	var r load.PerfReport
 	if err := json.Unmarshal([]byte(perf.out), &r); err != nil || len(r.Checks) != 4 || r.Bench.Ops != 150 || r.Pass != (perf.code == exitDone) {
 		t.Errorf("check perf: %v, exit %d: %s%s", err, perf.code, perf.out, perf.errors)
+	}
+	if len(r.Nodes) == 0 || r.Nodes[0].ReceiveRate == 0 || r.Nodes[0].SendRate == 0 || runtime.GOOS == "linux" && (r.Nodes[0].Cores == 0 || r.Nodes[0].PeakMemoryBytes < 1<<20) {
+		t.Errorf("check perf says that the nodes have used %+v", r.Nodes)
 	}
 	if left := c.ok("", "get", "--prefix", load.PerfKeys); left != "" {
 		t.Errorf("check perf leaves %s", left)

@@ -35,9 +35,9 @@ var flagRules = []flagRule{
 	{commands: "restore", flags: "skip-history", when: namesDirectory, reason: "on a backup", instead: "leave it out"},
 	{commands: "restore", flags: "with-auth finish user", when: namesDirectory, reason: "on a backup, which is restored with all its users"},
 	{commands: "restore", flags: "via trust-age timeout", when: restoresCluster, reason: "on a backup that is restored offline, into a new cluster"},
-	{commands: "restore", flags: "as yes cancel keep-access", when: restoresCluster, reason: "on a backup that is restored whole, into a new cluster", instead: "add --keyspace or --table, or leave it out"},
+	{commands: "restore", flags: "as yes cancel keep-access dry-run save", when: restoresCluster, reason: "on a backup that is restored whole, into a new cluster", instead: "add --keyspace or --table, or leave it out"},
 	{commands: "restore", flags: "node organisation eligible ineligible pardon rehearsal accept-operators part bump-revision bump-to mark-compacted", when: restoresKeyspace, reason: "with --keyspace or --table, which restore into the running cluster", instead: "leave it out"},
-	{commands: "restore", flags: "table as yes cancel keep-access anchor identity", when: namesFile, reason: "on a snapshot file, which is restored into an empty keyspace", instead: "leave it out, or name a directory that `tagma backup` wrote"},
+	{commands: "restore", flags: "table as yes cancel keep-access dry-run save anchor identity", when: namesFile, reason: "on a snapshot file, which is restored into an empty keyspace", instead: "leave it out, or name a directory that `tagma backup` wrote"},
 	{commands: "restore", flags: "node organisation eligible ineligible pardon rehearsal accept-operators propose part proposal", when: namesFile, reason: "on a snapshot file, which is restored into the running cluster at once",
 		instead: "leave it out, or name a directory that `tagma backup` wrote"},
 	{commands: "restore", flags: "operator", when: namesFile, reason: "on a snapshot file, which is restored with the client key"},
@@ -63,6 +63,8 @@ var flagRules = []flagRule{
 	{commands: "del", flags: "range", when: withArgs(1), reason: "without a range end"},
 	{commands: "elect", flags: "ttl", when: withFlag("listen"), reason: "with --listen"},
 	{commands: "receipt verify", flags: "dir", when: withFlag("genesis"), reason: "with --genesis"},
+	{commands: "plan", flags: "keys key-size value-size history", when: withoutFlag(loadRates...), reason: "without --puts, --gets or --watch-events"},
+	{commands: "check perf", flags: "load", when: withFlag("puts"), reason: "with --puts"},
 	{commands: "sim", flags: "runs seed tier messages nodes byzantine crash", when: withFlag("replay"), reason: "with --replay, whose file describes the run"},
 }
 

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
+	"github.com/tagma-db/tagma/internal/tool/sizing"
 	"github.com/tagma-db/tagma/quorum"
 )
 
@@ -18,20 +20,24 @@ const maxPlanNodes = 100_000
 type planFlags struct {
 	scalesim.Options
 	faulty, tolerance string
+	load              sizing.Load
 }
 
 func (a *app) planCmd() *cobra.Command {
 	var p planFlags
 	cmd := &cobra.Command{
 		Use:   "plan --nodes S",
-		Short: "Estimate the balance, rebalancing traffic and risk of a cluster",
+		Short: "Estimate the hardware, balance, rebalancing traffic and risk of a cluster",
 		Long: `Plan runs the planner on a modelled cluster, and needs no running one. It shows how
 evenly data spreads, how much is copied when nodes join or leave, and how likely it
 is that some group has more faulty members than it tolerates. With --zones it says
 whether the cluster survives the outage of a zone, and its compromise.
 
-It assumes many keyspaces of similar size, and nodes that are faulty independently.`,
+It assumes many keyspaces of similar size, and nodes that are faulty independently.
+
+` + planLoadHelp,
 		Example: `  tagma plan --nodes 12 --group-size 4
+  tagma plan --nodes 4 --puts 5000 --keys 1000000 --value-size 128 --history 10m
   tagma plan --nodes 1000 --group-size 7 --faulty 0.1% --zones 5 -w json`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -48,10 +54,7 @@ It assumes many keyspaces of similar size, and nodes that are faulty independent
 			if err != nil {
 				return err
 			}
-			if a.format == "json" {
-				return writeJSON(a.out, f)
-			}
-			return printForecast(a.out, f, p.Zones)
+			return a.printPlan(f, &p, slices.ContainsFunc(loadRates, cmd.Flags().Changed))
 		},
 	}
 	f := cmd.Flags()
@@ -61,7 +64,26 @@ It assumes many keyspaces of similar size, and nodes that are faulty independent
 	f.IntVar(&p.Organisations, "organisations", 0, "`number` of equally large organisations")
 	f.StringVar(&p.faulty, "faulty", "1%", "`probability` that a node is faulty, such as 0.001 or 0.1%")
 	f.StringVar(&p.tolerance, "balance-tolerance", "10%", "`percentage` above the mean load at which rebalancing starts")
+	planLoadFlags(cmd, &p.load)
 	return cmd
+}
+
+func (a *app) printPlan(f *scalesim.Forecast, p *planFlags, hasLoad bool) error {
+	report := struct {
+		*scalesim.Forecast
+		Hardware *sizing.Estimate `json:"hardware,omitempty"`
+	}{Forecast: f}
+	cluster := sizing.Cluster{Nodes: f.Nodes, GroupSize: f.GroupSize, Groups: f.Groups}
+	if hasLoad {
+		report.Hardware = new(p.load.Estimate(cluster))
+	}
+	if a.format == "json" {
+		return writeJSON(a.out, report)
+	}
+	if err := printForecast(a.out, f, p.Zones); err != nil || !hasLoad {
+		return err
+	}
+	return a.printListing(describeEstimate(report.Hardware, cluster), report)
 }
 
 // check validates the flags and returns the probability of --faulty.
@@ -85,7 +107,7 @@ func (p *planFlags) check() (float64, error) {
 	if err := new(directory.Settings).Set("balance-tolerance", p.tolerance); err != nil {
 		return 0, usage(next, "--%v", err)
 	}
-	return faulty, nil
+	return faulty, checkPlanLoad(p.load)
 }
 
 func printForecast(w io.Writer, f *scalesim.Forecast, zones int) error {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -22,18 +23,37 @@ var perfLoads = map[string]perfLoad{"s": {50, 150}, "m": {200, 1000}, "l": {500,
 const PerfKeys = "tagma-check-perf/"
 
 const (
-	perfShare   = 0.9   // of the rate that must be reached
-	perfSlowest = 500.0 // ms that a put may take
-	perfSpread  = 100.0 // ms: the standard deviation of what puts take
+	maxPerfRate = 10_000_000 // puts a second
+	perfShare   = 0.9        // of the rate that must be reached
+	perfSlowest = 500.0      // ms that a put may take
+	perfSpread  = 100.0      // ms: the standard deviation of what puts take
 )
 
-// Perf returns the benchmark for a load of size s, m, l or xl.
-func Perf(size string, seconds float64) (*Bench, error) {
-	l, ok := perfLoads[size]
+// PerfOptions describe the load of check perf.
+type PerfOptions struct {
+	Size             string  // s, m, l or xl
+	Puts             float64 // per second; unless it is 0, it replaces Size
+	Keys, ValueBytes int
+	Seconds          float64
+}
+
+// Perf returns the benchmark for a load. A rate gets the callers of the smallest size that reaches it.
+func Perf(o PerfOptions) (*Bench, error) {
+	l, ok := perfLoads[o.Size]
 	if !ok {
-		return nil, advice.Usage("choose s, m, l or xl", "unknown load %q", size)
+		return nil, advice.Usage("choose s, m, l or xl", "unknown load %q", o.Size)
+	} else if !(o.Puts >= 0 && o.Puts <= maxPerfRate) { // it may be NaN
+		return nil, advice.Usage(fmt.Sprintf("give up to %d puts per second", maxPerfRate), "--puts is %v", o.Puts)
 	}
-	b := &Bench{Workload: "put", Value: 1024, Keys: 10_000, Prefix: PerfKeys, Callers: l.callers, Rate: l.rate, Seconds: seconds}
+	if o.Puts > 0 {
+		l = perfLoad{perfLoads["xl"].callers, o.Puts}
+		for _, size := range perfLoads {
+			if size.rate >= o.Puts {
+				l.callers = min(l.callers, size.callers)
+			}
+		}
+	}
+	b := &Bench{Workload: "put", Value: o.ValueBytes, Keys: o.Keys, Prefix: PerfKeys, Callers: l.callers, Rate: l.rate, Seconds: o.Seconds}
 	return b, b.Check()
 }
 
@@ -43,6 +63,8 @@ type PerfReport struct {
 	Pass   bool        `json:"pass"`
 	Checks []PerfCheck `json:"checks"`
 	Bench  *Report     `json:"bench"`
+
+	Nodes []health.NodeUsage `json:"nodes,omitempty"` // the caller of Judge asks them
 }
 
 // PerfCheck is one criterion of a PerfReport.

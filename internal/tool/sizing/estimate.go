@@ -1,0 +1,134 @@
+package sizing
+
+import (
+	"math"
+	"time"
+)
+
+// Load is what applications ask of a cluster. Its puts overwrite the keys evenly.
+type Load struct {
+	Puts, Gets           float64 // per second
+	Events               float64 // per second, counted once for each gateway that watches the key
+	Keys                 int64
+	KeyBytes, ValueBytes int
+	History              time.Duration // that compaction keeps
+}
+
+// Cluster is the layout that carries a load. Its groups share the load evenly.
+type Cluster struct {
+	Nodes, GroupSize, Groups int
+}
+
+// Host is the hardware to order, beside what the operating system and applications need.
+type Host struct {
+	Cores       int64 `json:"cores"`
+	MemoryBytes int64 `json:"memory_bytes"`
+	DiskBytes   int64 `json:"disk_bytes"`
+	DiskRate    int64 `json:"disk_write_bytes_per_s"`
+	NetworkRate int64 `json:"network_bits_per_s"` // in each direction
+}
+
+// Estimate is the hardware for a load.
+type Estimate struct {
+	Node     Host `json:"node"`     // each
+	Gateways Host `json:"gateways"` // all together, except that each needs the memory
+	Backup   Host `json:"backup_host"`
+
+	Versions      int64 `json:"versions"`                  // of keys that the cluster stores, with their history
+	DailyGrowth   int64 `json:"uncompacted_bytes_per_day"` // of each node's data, if nothing compacts it
+	SeriesBytes   int64 `json:"series_bytes"`              // the part of Backup.DiskBytes that can be in S3 instead
+	BackupSeconds int64 `json:"backup_s"`                  // of a full backup
+
+	// NeedsMoreNodes says that a node would have to use more cores than its main lock allows.
+	NeedsMoreNodes bool `json:"needs_more_nodes"`
+}
+
+const (
+	margin = 2
+
+	minNodeCores, maxUsefulCores = 2, 3
+
+	nodeBudget, gatewayMemory, backupMemory = 1 << 30, 512 << 20, 1 << 30 // bytes
+
+	// Bytes for each version of a key, beside its value and two copies of the key.
+	rowBytes       = 63
+	treeBytes      = 280 // for a key of up to treeKeyBytes; each further byte adds two
+	treeKeyBytes   = 35
+	pageCacheBytes = 100
+	cacheBytes     = 160 // on the backup host, during a backup
+
+	garbageBytes = 500 << 20 // for each group of a node
+	logBytes     = 512 << 20 // the WAL and the reserve file
+	defragShare  = 1.25      // of the data, as free space
+
+	// A put rewrites a leaf of the hash trees, and its value is logged, flushed and compacted.
+	leafBytes, valueWrites = 3000, 4
+
+	compactionDelay = 5 * time.Minute // at least; otherwise as long as the history
+
+	hourlyBackups, dailyBackups = 24, 14 // that the package's timer keeps
+	backupSecondsPerVersion     = 75e-6
+	backupTransferShare         = 1.2      // of a backup's size, which its host receives
+	leastIncrement              = 1.0 / 40 // of a full backup
+)
+
+// cost is the CPU time of one operation in seconds. Operations share batches and system calls
+// from sharedRate a second on.
+type cost struct{ alone, shared float64 }
+
+const sharedRate = 5000
+
+var (
+	nodePut, nodeGet, nodeEvent          = cost{700e-6, 90e-6}, cost{45e-6, 6e-6}, cost{20e-6, 20e-6}
+	gatewayPut, gatewayGet, gatewayEvent = cost{70e-6, 70e-6}, cost{300e-6, 45e-6}, cost{10e-6, 10e-6}
+)
+
+// Seconds of CPU time for each byte of a value that is put.
+const nodeByte, gatewayByte = 7e-9, 45e-9
+
+// cores returns how many a rate keeps busy. A lower rate never needs more than a higher one.
+func (c cost) cores(rate float64) float64 {
+	return min(rate*c.alone, max(rate, sharedRate)*c.shared)
+}
+
+// Estimate assumes that each put has its own request and batch, which is the worst case for the network.
+func (l Load) Estimate(c Cluster) Estimate {
+	share := float64(c.GroupSize) / float64(c.Nodes) // of the load, on each node
+	versions := float64(l.Keys) + l.Puts*(l.History+max(l.History, compactionDelay)).Seconds()
+	stored := l.backupBytes() + float64(treeBytes+2*max(0, l.KeyBytes-treeKeyBytes))
+	valueRate := l.Puts * float64(l.ValueBytes)
+	traffic := Operations{c.GroupSize, l.KeyBytes, l.ValueBytes, l.Puts, l.Puts, l.Puts, l.Gets, l.Events}.Traffic()
+
+	nodeBusy := nodePut.cores(share*l.Puts) + nodeGet.cores(share*l.Gets) + nodeEvent.cores(share*l.Events) + share*valueRate*nodeByte
+	gatewaysBusy := gatewayPut.cores(l.Puts) + gatewayGet.cores(l.Gets) + gatewayEvent.cores(l.Events) + valueRate*gatewayByte
+	full, backupSeconds := versions*l.backupBytes(), versions*backupSecondsPerVersion
+	series := full + (hourlyBackups-1)*l.increment(time.Hour, full) + dailyBackups*l.increment(24*time.Hour, full)
+	return Estimate{
+		Node: Host{
+			Cores:       max(minNodeCores, whole(margin*nodeBusy)),
+			MemoryBytes: whole(nodeBudget + share*versions*pageCacheBytes),
+			DiskBytes:   whole((1+defragShare)*share*versions*stored + math.Ceil(share*float64(c.Groups))*garbageBytes + logBytes),
+			DiskRate:    whole(margin * share * (l.Puts*leafBytes + valueWrites*valueRate)),
+			NetworkRate: bits(share * max(traffic.ReplicaIn, traffic.ReplicaOut)),
+		},
+		Gateways: Host{Cores: max(1, whole(margin*gatewaysBusy)), MemoryBytes: gatewayMemory, NetworkRate: bits(max(traffic.ClientsIn, traffic.ClientsOut))},
+		Backup: Host{Cores: 1, MemoryBytes: backupMemory, DiskBytes: whole(series + versions*(2*stored+cacheBytes)),
+			NetworkRate: bits(backupTransferShare * full / backupSeconds)},
+		Versions: whole(versions), DailyGrowth: whole(share * l.Puts * (24 * time.Hour).Seconds() * stored),
+		SeriesBytes: whole(series), BackupSeconds: whole(backupSeconds), NeedsMoreNodes: nodeBusy > maxUsefulCores,
+	}
+}
+
+// backupBytes returns the size of one version without the hash trees.
+func (l Load) backupBytes() float64 { return float64(l.ValueBytes + 2*l.KeyBytes + rowBytes) }
+
+// increment returns what a backup adds to its series after a period: the changes, and as much unchanged data.
+func (l Load) increment(period time.Duration, full float64) float64 {
+	return min(full, max(leastIncrement*full, 2*l.Puts*period.Seconds()*l.backupBytes()))
+}
+
+// bits returns the link speed for a rate in bytes.
+func bits(rate float64) int64 { return whole(margin * 8 * rate) }
+
+// whole rounds up, and saturates far above any real hardware.
+func whole(x float64) int64 { return int64(math.Ceil(min(x, 1<<62))) }
