@@ -29,10 +29,14 @@ func PreferOperator(operator, client string) bool {
 	if err == nil && followSibling(operator, client, g, other, own.Policy) {
 		g, own, err = ReadKnown(operator)
 	}
-	if err != nil || other.ID() != g.ID() {
+	if err != nil {
 		return false
 	}
-	if known.Version > own.Version || len(known.Epoch.Chain) > len(own.Epoch.Chain) {
+	if other.ID() != g.ID() {
+		if _, hasFollowedFirst := siblingSuccession(client, operator, other, g, known.Policy); !hasFollowedFirst {
+			return false
+		}
+	} else if known.Version > own.Version || len(known.Epoch.Chain) > len(own.Epoch.Chain) {
 		if own.Load(known.Export()) != nil || own.Version > 0 && WriteDirectory(operator, own.Export()) != nil || WriteEpochs(operator, own.Epoch.Chain) != nil {
 			return false
 		}
@@ -44,9 +48,15 @@ func PreferOperator(operator, client string) bool {
 // followSibling moves an operator's directory to the successor that the client's directory beside it
 // already belongs to. It would otherwise never connect again, and so would record no revocation.
 func followSibling(operator, client string, from, to *Genesis, policy *directory.Policy) bool {
-	if from.ID() == to.ID() || filepath.Dir(filepath.Clean(operator)) != filepath.Dir(filepath.Clean(client)) {
-		return false
+	l, ok := siblingSuccession(operator, client, from, to, policy)
+	return ok && Succeed(operator, from, l) == nil
+}
+
+// siblingSuccession reports whether a directory beside dir belongs to a cluster to which dir may follow.
+func siblingSuccession(dir, sibling string, from, to *Genesis, policy *directory.Policy) (_ Lineage, ok bool) {
+	if from.ID() == to.ID() || filepath.Dir(filepath.Clean(dir)) != filepath.Dir(filepath.Clean(sibling)) {
+		return nil, false
 	}
-	l := ReadLineage(to, client, operator)
-	return l.CheckSuccession(from, ReadLineage(from, operator).Clusters(), policy) == nil && Succeed(operator, from, l) == nil
+	l := ReadLineage(to, sibling, dir)
+	return l, l.CheckSuccession(from, ReadLineage(from, dir).Clusters(), policy) == nil
 }
