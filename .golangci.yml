@@ -113,7 +113,6 @@ linters:
       - {linters: [revive], text: package comment should be of the form}
 
       # These tests are long because of their tables. A length may only shrink.
-      - {linters: [funlen], path: ^internal/cli/commands_test\.go$, text: 'TestCommands. is too long \(74 '}
       - {linters: [funlen], path: ^internal/cli/evidence_test\.go$, text: 'TestVerifyNeedsNoCluster. is too long \(71 '}
       - {linters: [funlen], path: ^internal/cli/refuse_test\.go$, text: 'TestStartRefuses. is too long \(70 '}
       - {linters: [funlen], path: ^internal/cli/root_test\.go$, text: 'TestUsageErrors. is too long \(75 '}

@@ -85,6 +85,10 @@ func TestCommands(t *testing.T) {
 			t.Errorf("tagma %s\n%swant\n%s", step.line, got, step.want)
 		}
 	}
+	checkPerf(t, c)
+}
+
+func checkPerf(t *testing.T, c *cluster) {
 	perf := c.runWith(longTimeout, "", "check", "perf", "--seconds", "1", "-w", "json") // a busy machine may fail it
 	var r load.PerfReport
 	if err := json.Unmarshal([]byte(perf.out), &r); err != nil || len(r.Checks) != 4 || r.Bench.Ops != 150 || r.Pass != (perf.code == exitDone) {

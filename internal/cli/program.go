@@ -55,6 +55,7 @@ func (a *app) programRoot(tagma *cobra.Command) *cobra.Command {
 			cmd.AddCommand(a.receiptAnchorCmd())
 		case "restore":
 			cmd.Use, cmd.Short, cmd.Long, cmd.Example = "restore BACKUP", "Restore a whole backup, or one keyspace of it", programRestoreHelp, programRestoreExamples
+			cmd.Flag("dry-run").Hidden, cmd.Flag("save").Hidden = true, true // they list keys
 		}
 		if !slices.Contains(storeCommands, cmd.Name()) {
 			sections[section] = append(sections[section], cmd)

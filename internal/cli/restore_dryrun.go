@@ -138,7 +138,7 @@ func restoreCommand(cmd *cobra.Command, x *node.RestoredKeyspace) string {
 		consent = []string{"--propose", "restore.txt"}
 	}
 	given := recovercmd.GivenFlags(cmd, "dry-run", "save", "yes", "write-out")
-	return shell.Line(cmd.Root().Name(), "restore") + " " + shell.Path(x.Backup) + " " + shell.Line(slices.Concat(given, consent)...)
+	return "tagma restore " + shell.Path(x.Backup) + " " + shell.Line(slices.Concat(given, consent)...)
 }
 
 func (r *dryRunReport) summary(save string) string {

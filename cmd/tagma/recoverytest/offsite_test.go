@@ -64,6 +64,9 @@ func TestEncryptedSeriesInABucket(t *testing.T) {
 	o.tagma("restore " + seriesURL + " --dir new --operator old/operator --identity second.key")
 	o.start("new/node-*")
 	o.requireValues(o.client("new").Keyspace(inSecond), values)
+	o.tagma(o.addBackup()) // the old directory follows, and the new cluster continues the series
+	o.exits(0, o.genesis("new/client").ID().String(), "verify "+seriesURL+identity)
+	o.exits(0, "backups left: 2", "backup prune "+seriesURL+" --keep 2")
 }
 
 func TestFirstInterruptEndsAReadOfABucket(t *testing.T) {

@@ -21,7 +21,7 @@ var layers = [][]string{
 	{"internal/base/outcome", "internal/base/txnparts", "internal/cluster/files", "internal/cluster/control", "internal/cluster/planner"},
 	{"internal/cluster/group", "internal/tool/scalesim", "internal/cluster/route", "internal/state/proof"},
 	{"host", "client", "internal/tool/records", "internal/tool/txntext"},
-	{"service", "internal/server/plumbing", "internal/server/auditlog", "internal/lab/model", "internal/lab/tablecache"},
+	{"service", "internal/tool/hostcmd", "internal/tool/sizing", "internal/server/plumbing", "internal/server/auditlog", "internal/lab/model", "internal/lab/tablecache"},
 	{"internal/server/multihost", "internal/tool/admin", "internal/server/fingerprint", "internal/server/machineid", "internal/tool/etcdmigrate"},
 	{"node", "gateway", "sim", "examples/queue", "internal/tool/health"},
 	{"internal/tool/doctor"},

@@ -94,12 +94,12 @@ func TestPlantedFaultsAreNamed(t *testing.T) {
 		}
 		got := problems(Diagnose(facts, limits, "my shop"))
 		for _, want := range []string{
-			`reachability: node 3 at .* is down.* => sudo systemctl start tagma-node`,
+			`reachability: node 3 at .* is down.* => tagma start`,
 			`clock skew: the clock of node 0 is .* ahead of .* => timedatectl`,
 			`disk space: node 1 has 7.0 GiB \(7%\).* => tagma defrag`,
 			`sync time: node 2 takes .* => iostat .* node 2`,
 			`versions: the cluster runs protocol 1.* => tagma upgrade --dir 'my shop'`,
-			`key age: the key of nodes 0, 1, 2 and 3 is up to 365 days old => sudoedit /etc/tagma/node.yaml .*"renew: 168h"`,
+			`key age: the key of nodes 0, 1, 2 and 3 is up to 365 days old => .* --renew`,
 			`history: keyspace "default" has 7 uncompacted revisions => tagma compaction 10 --keyspace=default`,
 			`placement: zone "east" .* => tagma group resize 6`,
 			`placement: host "127.0.0.1"`,

@@ -97,11 +97,10 @@ func (d *dataset) get(key []byte) (*kv.KV, error) {
 
 // revisionAt returns the revision of the shard from which the one at a place of a later state descends, and whose
 // revisions that one continues. It returns 0 if there is none, as in a table that was created again.
-func (d *dataset) revisionAt(tableID string, place shard.Place) (int64, error) {
+func (d *dataset) revisionAt(tableID string, place shard.Place) int64 {
 	at := slices.IndexFunc(d.leaves, func(l *leaf) bool { return place.Within(l.place) })
 	if at < 0 || tableID != d.table.ID {
-		return 0, nil
+		return 0
 	}
-	_, revision, err := retainedAfter(d.leaves[at].rows, 0)
-	return revision, err
+	return revisionOf(d.leaves[at].rows)
 }

@@ -131,11 +131,8 @@ func (d *difference) report(ctx context.Context) error {
 
 // reportPresent reports the keys of a present shard that the restore would change, and the shard's later writes.
 func (d *difference) reportPresent(ctx context.Context, l *leaf) error {
-	since, err := d.saved.revisionAt(d.present.table.ID, l.place)
-	if err != nil {
-		return err
-	}
-	from, to, err := retainedAfter(l.rows, since)
+	since := d.saved.revisionAt(d.present.table.ID, l.place)
+	from, err := firstRetained(l.rows, since)
 	if err != nil {
 		return err
 	}
@@ -157,7 +154,7 @@ func (d *difference) reportPresent(ctx context.Context, l *leaf) error {
 	if err != nil || d.Write == nil {
 		return err
 	}
-	return eachPut(ctx, l.rows, from, to, d.Write)
+	return eachPut(ctx, l.rows, from, d.Write)
 }
 
 func (d *difference) tellKey(effect Effect, key []byte) error {
@@ -167,12 +164,14 @@ func (d *difference) tellKey(effect Effect, key []byte) error {
 	return d.Key(effect, key)
 }
 
-// retainedAfter returns the first and the last of the revisions after since whose changes can be read.
-func retainedAfter(rows machine.Rows, since int64) (from, to int64, err error) {
-	for from = since + 1; ; {
+func revisionOf(rows machine.Rows) int64 { return int64(kv.Machine{}.Version(rows)) }
+
+// firstRetained returns the first revision after since whose changes can be read.
+func firstRetained(rows machine.Rows, since int64) (int64, error) {
+	for from := since + 1; ; {
 		result, err := read(rows, kv.Changes{From: kv.Position{Revision: from}})
 		if result.Code != kv.CodeCompacted || result.Compacted <= from {
-			return from, result.Revision, err
+			return from, err
 		}
 		from = result.Compacted
 	}
@@ -188,8 +187,9 @@ func eachKey(ctx context.Context, rows machine.Rows, visit func(*kv.KV) error) e
 	return errors.Join(keys.err, ctx.Err())
 }
 
-// eachPut visits the puts of some revisions, oldest first.
-func eachPut(ctx context.Context, rows machine.Rows, from, to int64, visit func(key, value []byte) error) error {
+// eachPut visits the puts from a revision on, oldest first.
+func eachPut(ctx context.Context, rows machine.Rows, from int64, visit func(key, value []byte) error) error {
+	to := revisionOf(rows)
 	for at := (kv.Position{Revision: from}); at.Revision <= to && ctx.Err() == nil; {
 		page, err := ask[kv.ChangesReply](rows, kv.Changes{From: at, To: to})
 		if err != nil {
