@@ -226,7 +226,7 @@ check-kubernetes: ## the manual's installation, upgrade, backup and restore on a
 check-release: ## make release and go install in a clone of the last commit (needs dpkg, lintian, systemd-sysusers, perl; installs the rest)
 	$(DEPLOYCHECK) ^TestRelease
 
-check-systemd: ## the manual's installation, upgrade and backups on five systemd hosts (needs root; installs the rest)
+check-systemd: ## the manual's installation, upgrade, backups and recoveries on systemd hosts (needs root; installs the rest)
 	$(GO) test -tags deploy -count=1 -timeout 1h -v ./internal/test/platform/systemd
 
 check-sandbox: ## the sandbox of the tests on systemd and Kubernetes isolates them from this machine (needs root)

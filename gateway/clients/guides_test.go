@@ -33,13 +33,14 @@ var scenarios = map[string][]string{
 		"docs/operating/deploy.md", "docs/operating/troubleshoot.md", "docs/operating/upgrade.md",
 		"docs/operating/gateway.md", "docs/operating/access.md", "docs/operating/users.md", "docs/operating/many-clients.md",
 		"docs/operating/replace-and-rotate.md", "docs/operating/backup.md", "docs/operating/restore.md",
+		"docs/reference/restores.md",
 	},
 	"governance": {"docs/operating/governance.md"},
 	"scaling": {
 		"docs/operating/deploy.md", "docs/operating/monitor.md", "docs/operating/networks.md", "docs/operating/console.md",
 		"docs/operating/space.md", "docs/reference/configuration-and-limits.md", "docs/operating/scaling.md",
 	},
-	"recovery": {"docs/operating/deploy.md", "docs/operating/disaster-recovery.md"},
+	"recovery": {"docs/operating/deploy.md", "docs/operating/sizing.md", "docs/operating/disaster-recovery.md"},
 	"client":   {"docs/guides/go-client.md"},
 	"library":  {"docs/guides/machine-interface.md"},
 	"service":  {"docs/guides/own-state-machine.md"},
@@ -47,12 +48,23 @@ var scenarios = map[string][]string{
 
 // prelude stops the script at the first failure and its servers at the end, offers every
 // command a password on standard input, and gives etcdctl the scenario's default endpoint.
+// follow runs the commands that the last block has printed, then those that they print, and so on.
 const prelude = `set -e
 trap 'code=$?; kill $(jobs -p) 2>/dev/null || true; wait; exit $code' EXIT
 trap 'exec <<<secret' DEBUG
 etcdctl() {
 	[[ $1 == --endpoints ]] || set -- --endpoints 127.0.0.1:2379 "$@"
 	command etcdctl --command-timeout 1m --dial-timeout 1m "$@"
+}
+printed() { sed -nE 's/` + platform.PrintedCommand + `/\1/p' "$OUT"; }
+follow() {
+	local commands=$(printed)
+	[[ $commands ]] || { echo "the block has printed no command"; exit 1; }
+	while [[ $commands ]]; do
+		echo "== as printed: $commands"
+		rm -f "$OUT"; eval "$commands" >"$OUT"; cat "$OUT"
+		commands=$(printed)
+	done
 }
 `
 
@@ -125,8 +137,11 @@ func shell(t *testing.T, b platform.Block) string {
 	quoted := "'" + strings.ReplaceAll(b.Text, "'", `'\''`) + "'"
 	var code string
 	switch kind {
-	case "sh":
+	case "sh", "sh follow":
 		code = "rm -f \"$OUT\"; {\n" + b.Text + `} >"$OUT"; cat "$OUT"`
+		if kind == "sh follow" {
+			code += "; follow"
+		}
 	case "sh exit":
 		code = "code=0; {\n" + b.Text + `} || code=$?; echo "exit code $code"; test $code = ` + value
 	case "sh checkout":

@@ -32,6 +32,20 @@ func (b Block) NeedsPlatform() bool {
 
 func (b Block) markedFor(name Name) bool { return b.Fence == "sh "+string(name) }
 
+// PrintedCommand matches a line of output that Tagma means an operator to paste, and captures the command.
+// It suits both package regexp and sed -E.
+const PrintedCommand = `^  ((tagma|ssh|scp|mkdir|until) .*)$`
+
+var printedCommands = regexp.MustCompile("(?m)" + PrintedCommand)
+
+// PrintedCommands returns those of an output as a script.
+func PrintedCommands(output string) (script string) {
+	for _, m := range printedCommands.FindAllStringSubmatch(output, -1) {
+		script += m[1] + "\n"
+	}
+	return script
+}
+
 var fencedBlock = regexp.MustCompile("(?ms)^```([^\n]*)\n(.*?)^```$")
 
 // CodeBlocks returns the blocks of one page of a checkout, in their order on the page.

@@ -22,8 +22,8 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
-// hostNames are the manual's four hosts, and the one of the operator, the gateway and the backups.
-var hostNames = []string{"a", "b", "c", "d", "app"}
+// usualHosts are the manual's four hosts, and the one of the operator, the gateway and the backups.
+var usualHosts = []string{"a", "b", "c", "d", "app"}
 
 // rebootCode is the exit code with which systemd-nspawn asks to be started again.
 const rebootCode = 133
@@ -59,8 +59,8 @@ echo 'ops ALL=(ALL) NOPASSWD:ALL' >"$root/etc/sudoers.d/ops"
 
 func address(i int) string { return fmt.Sprintf("10.77.0.%d", 10+i) }
 
-// startHosts boots all hosts. With debianHostsFile, each resolves its own name to 127.0.1.1.
-func startHosts(t *testing.T, tree string) (hosts []*host) {
+// startHosts boots hosts. Each resolves its own name to 127.0.1.1.
+func startHosts(t *testing.T, tree string, hostNames []string) (hosts []*host) {
 	dir := t.TempDir()
 	run(t, exec.Command("ip", "link", "add", "lan", "up", "type", "bridge"))
 	t.Cleanup(func() { run(t, exec.Command("ip", "link", "delete", "lan")) })

@@ -39,7 +39,7 @@ func (c *cluster) checkDocumentation() {
 	c.app.expect("man tagma | grep tagma-backup >/dev/null; man tagma-backup-prune | grep -e --keep-daily >/dev/null", "")
 	c.app.expect("man --warnings -l /usr/share/man/man1/tagma{,-start,-gateway}.1.gz >/dev/null", "")
 	c.app.expect("test -s /usr/share/bash-completion/completions/tagma", "")
-	for _, unit := range []string{"tagma-node.service", "tagma-gateway.service", "tagma-backup.service", "tagma-backup.timer"} {
+	for _, unit := range []string{"tagma-node.service", "tagma-gateway.service", "tagma-backup.service", "tagma-backup.timer", "tagma-verify.service", "tagma-verify.timer"} {
 		c.app.expect("sudo systemd-analyze verify "+unit, "") // it also looks up the manual pages
 		c.app.expect(`test -s "$(systemctl show --property=Documentation `+unit+` | grep -o '/usr/[^" ]*')"`, "")
 	}

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,6 +22,8 @@ const (
 	deployPage  = "docs/operating/deploy.md"
 	upgradePage = "docs/operating/upgrade.md"
 	backupPage  = "docs/operating/backup.md"
+	restorePage = "docs/operating/disaster-recovery.md"
+	replacePage = "docs/operating/replace-and-rotate.md"
 	gatewayPage = "docs/operating/gateway.md"
 )
 
@@ -37,6 +40,13 @@ func TestSystemd(t *testing.T) {
 			c.checkTimerStartsBackup()
 			c.checkBackupReportsDamage()
 			c.checkRemoval()
+		})
+		t.Run("recover", func(t *testing.T) {
+			c := newCluster(t, dir, manual, "e")
+			c.install()
+			c.checkRebuild()
+			c.checkRestore()
+			c.checkReplacement()
 		})
 		t.Run("upgrade", func(t *testing.T) {
 			c := newCluster(t, dir, manual)
@@ -86,10 +96,10 @@ type cluster struct {
 	typed  int     // commands of the manual that have run
 }
 
-func newCluster(t *testing.T, dir string, manual *platform.Manual) *cluster {
+func newCluster(t *testing.T, dir string, manual *platform.Manual, moreHosts ...string) *cluster {
 	tree, err := filepath.EvalSymlinks(dir + "/tree")
 	check(t, err)
-	hosts := startHosts(t, tree)
+	hosts := startHosts(t, tree, slices.Concat(usualHosts, moreHosts))
 	return &cluster{t: t, dir: dir, manual: manual, hosts: hosts, nodes: hosts[:4], app: hosts[4]}
 }
 
