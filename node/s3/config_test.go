@@ -94,10 +94,15 @@ func TestSettingsChooseTheHost(t *testing.T) {
 		{"s3 =\n  use_accelerate_endpoint = true\n", "backups.s3-accelerate.amazonaws.com/x", ""},
 		{"use_fips_endpoint = true\n", "backups.s3-fips.us-east-1.amazonaws.com/x", ""},
 		{"endpoint_url = https://store.invalid\nignore_configured_endpoint_urls = true\n", "backups.s3.dualstack.us-east-1.amazonaws.com/x", ""},
+		{"region = cn-north-1\nuse_fips_endpoint = true\n", "backups.s3.dualstack.cn-north-1.amazonaws.com.cn/x", ""},
+		{"region = eu-west-1\nendpoint_url = https://s3.amazonaws.com\n", "backups.s3.dualstack.eu-west-1.amazonaws.com/x", ""},
+		{"endpoint_url = https://oss-cn-hangzhou.aliyuncs.com\n", "backups.oss-cn-hangzhou.aliyuncs.com/x", ""},
+		{"endpoint_url = https://storage.googleapis.com\n", "backups.storage.googleapis.com/x", ""},
+		{"region = my_region\nendpoint_url = https://store.invalid\n", "store.invalid/backups/x", ""},
 	} {
 		f := newFixture(t)
-		f.unset("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3")
-		writeFile("AWS_CONFIG_FILE", "[default]\n"+c.profile)
+		f.unset("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "AWS_REGION")
+		writeFile("AWS_CONFIG_FILE", "[default]\nregion = us-east-1\n"+c.profile) // without a region, the library would ask for it
 		if u := must(f.bucket().client.PresignedGetObject(t.Context(), locals3.Bucket, "x", time.Minute, nil)); u.Host+u.Path != c.want {
 			t.Errorf("%q gives %s, want %s", c.profile, u.Host+u.Path, c.want)
 		}
