@@ -59,6 +59,9 @@ func open(ctx context.Context, url string, t timing) (_ *bucket, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.checkRegion(ctx); err != nil {
+		return nil, err
+	}
 	transport, err := newTransport(c)
 	if err != nil {
 		return nil, err

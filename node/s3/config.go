@@ -11,9 +11,11 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
@@ -173,6 +175,23 @@ func (c *config) chooseEndpoint() error {
 }
 
 func (c config) isAWS() bool { return s3utils.IsAmazonEndpoint(*c.endpoint) }
+
+// checkRegion refuses a region of AWS that the S3 library does not know. It would send the requests to
+// us-east-1, which refuses them, and which may belong to another partition than the credentials.
+func (c config) checkRegion(ctx context.Context) error {
+	if !c.isAWS() || c.region == "" || c.region == defaultRegion || c.accelerate {
+		return nil
+	}
+	probe, err := minio.New(c.endpoint.Host, &minio.Options{Creds: credentials.NewStaticV4("id", "secret", ""), Region: c.region, Secure: true})
+	if err != nil {
+		return nil // open reports it
+	}
+	// With a region, presigning sends nothing.
+	if u, err := probe.PresignedGetObject(ctx, "bucket", "object", time.Minute, nil); err == nil && strings.HasSuffix(u.Host, ".s3.dualstack."+defaultRegion+".amazonaws.com") {
+		return inaccessible("check AWS_REGION, or use a newer build of Tagma", "the region %.60q is not among those of AWS that this build knows", c.region)
+	}
+	return nil
+}
 
 // caBundle returns the path of the trusted certificates, or "" for those of the system.
 func (c config) caBundle(ctx context.Context) string {

@@ -81,6 +81,18 @@ func TestCredentialsFromAFile(t *testing.T) {
 	requireError(t, f.list(), "malformed")
 }
 
+// Opening a bucket sends nothing.
+func TestUnknownRegionOfAWSIsRefused(t *testing.T) {
+	f := newFixture(t)
+	f.unset("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3")
+	for region, known := range map[string]bool{"us-east-1": true, "eu-west-1": true, "cn-north-1": true, "xx-north-9": false} {
+		t.Setenv("AWS_REGION", region)
+		if _, err := open(t.Context(), "s3://backups", defaultTiming); (err == nil) != known {
+			t.Errorf("%s: %v", region, err)
+		}
+	}
+}
+
 // It only signs URLs, and sends no request.
 func TestSettingsChooseTheHost(t *testing.T) {
 	for _, c := range []struct{ profile, want, warning string }{
