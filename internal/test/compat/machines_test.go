@@ -15,7 +15,7 @@ import (
 type machineCall struct{ command, args, want string }
 
 // The examples of each release stand for its users' machines. Built with that release, they write data.
-// Built from the same source with this library, they continue from it, and pass their own tests.
+// Built from the same source with this library, they continue from it, and the counter passes its sim.Check.
 func TestReleasedMachinesKeepWorking(t *testing.T) {
 	calls := map[string][3]machineCall{
 		"counter": {{"add", "5", "5"}, {"add", "7", "12"}, {"add", "30", "42"}},
@@ -53,7 +53,7 @@ func (c machineCall) run(t *testing.T, program, cluster string) {
 	check(t, r.Check(0, c.want))
 }
 
-// exampleOnThisLibrary builds an example of the release with the working tree's packages, and runs its tests.
+// exampleOnThisLibrary builds an example of the release with the working tree's packages.
 func (r Release) exampleOnThisLibrary(t *testing.T, example string) (program string) {
 	t.Helper()
 	root, out := testcluster.Source(t), t.TempDir()
@@ -68,6 +68,8 @@ func (r Release) exampleOnThisLibrary(t *testing.T, example string) (program str
 	overlay, program := filepath.Join(out, "overlay.json"), filepath.Join(out, example)
 	check(t, os.WriteFile(overlay, text, 0o600))
 	build(t, root, "-overlay", overlay, "-o", program, "./examples/"+example)
-	testcluster.NewCLI(t, "go").In(root).Output("test", "-trimpath", "-vet=off", "-overlay", overlay, "./examples/"+example)
+	if example == "counter" { // the ledger's test uses internal packages, as no user's can
+		testcluster.NewCLI(t, "go").In(root).Output("test", "-trimpath", "-vet=off", "-overlay", overlay, "./examples/"+example)
+	}
 	return program
 }
