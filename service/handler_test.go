@@ -229,3 +229,35 @@ func TestBadDeclarationsPanic(t *testing.T) {
 		}
 	}
 }
+
+// Otherwise a malformed request would tell the two releases apart.
+func TestRetiredHandlersCanBeOmitted(t *testing.T) {
+	var seen [2]string
+	for i := range seen {
+		k := newKeyspace(t)
+		k.do(func(tx *Tx) { alarms.Set(tx, "a", 0) })
+		if i == 0 {
+			run.Handle(k.s.Since(2), nil)
+			look.Handle(k.s.Since(2), nil)
+			alarms.Handle(k.s.Since(2), nil)
+		} else {
+			k.s = New("test").Since(2)
+		}
+		k.call.MachineVersion, k.rows = 2, rowsAtVersion{k.rows, 2}
+		for _, op := range [][]byte{run.Encode(struct{}{}), look.Encode(struct{}{}), NewMethod[int, int]("run").Encode(1)} {
+			seen[i] += string(k.execute(op))
+		}
+		k.pass(1)
+		seen[i] += k.dump() + fmt.Sprint(k.s.Names())
+	}
+	if seen[0] != seen[1] {
+		t.Errorf("the release that retires the handlers shows\n%s\nand the one without them\n%s", seen[0], seen[1])
+	}
+}
+
+type rowsAtVersion struct {
+	machine.Rows
+	version int
+}
+
+func (r rowsAtVersion) MachineVersion() int { return r.version }

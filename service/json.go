@@ -16,9 +16,9 @@ import (
 // Names returns the sorted names of the release's methods and queries, and of the topics that have a rule.
 func (s *Service) Names() (methods, queries, topics []string) {
 	for _, name := range slices.Sorted(maps.Keys(s.endpoints)) {
-		if s.endpoints.at(name, s.newest).query {
+		if e := s.endpoints.at(name, s.newest); e != nil && e.query {
 			queries = append(queries, name)
-		} else {
+		} else if e != nil {
 			methods = append(methods, name)
 		}
 	}

@@ -21,6 +21,7 @@ func NewMethod[Req, Res any](name string) Method[Req, Res] {
 
 // Handle registers the method's handler. Any client of the keyspace can send any request, so the handler
 // must check it. If it returns an error, its writes are discarded, and the caller gets the [Error].
+// A nil handler retires the method; see [Service.Since].
 func (m Method[Req, Res]) Handle(s *Service, f func(tx *Tx, request Req) (Res, error)) {
 	s.endpoints.register(s, m.name, m.endpoint(false, maxMethodResultBytes, f, m.Call))
 }
@@ -60,8 +61,12 @@ func NewQuery[Req, Res any](name string) Query[Req, Res] {
 }
 
 // Handle registers the query's handler, which may run on several goroutines at once.
+// A nil handler retires the query; see [Service.Since].
 func (q Query[Req, Res]) Handle(s *Service, f func(v View, request Req) (Res, error)) {
-	readOnly := func(tx *Tx, request Req) (Res, error) { return f(tx.state(), request) }
+	var readOnly func(*Tx, Req) (Res, error)
+	if f != nil {
+		readOnly = func(tx *Tx, request Req) (Res, error) { return f(tx.state(), request) }
+	}
 	s.endpoints.register(s, q.name, q.endpoint(true, maxQueryResultBytes, readOnly, q.Call))
 }
 
@@ -148,6 +153,9 @@ type endpoint struct {
 
 func (s signature[Req, Res]) endpoint(query bool, maxResultBytes int, f func(*Tx, Req) (Res, error),
 	call func(context.Context, *client.Client, Req) (Res, error)) *endpoint {
+	if f == nil {
+		return nil
+	}
 	serve := func(tx *Tx, encoded []byte) ([]byte, error) {
 		request, err := s.request.DecodeExact(encoded, tx.version)
 		if err != nil {

@@ -44,6 +44,7 @@ func New(name string) *Service {
 //	v2 := s.Since(2)
 //	Release.Handle(v2, release) // a new method
 //	Claim.Handle(v2, claimV2)   // replaces the handler of version 1
+//	Peek.Handle(v2, nil)        // retires a method, so that a release without version 1 can omit it
 //
 // Those registrations apply once the operators have enabled the version. Call Since even if a version only
 // adds fields, or if its handlers tell it by [View.Version]. The release supports every version from the

@@ -19,11 +19,13 @@ func NewTimer[K comparable](name string) Timer[K] { return Timer[K]{newKeyCodec[
 
 // Handle registers the function that runs when a timer fires. If it fails, its writes are discarded, the
 // nodes log the cause, and the timer fires again after a second. That delay doubles up to an hour.
-// Timers whose handler a later release has removed are dropped.
+// A nil handler retires the timers, which are then dropped when they fire; see [Service.Since].
 func (t Timer[K]) Handle(s *Service, f func(tx *Tx, key K) error) {
-	s.timers.register(s, t.keys.name, &timerHandler{handler{name: t.keys.name}, func(tx *Tx, key []byte) error {
-		return f(tx, t.keys.decode(tx.state(), key))
-	}})
+	var h *timerHandler
+	if f != nil {
+		h = &timerHandler{handler{name: t.keys.name}, func(tx *Tx, key []byte) error { return f(tx, t.keys.decode(tx.state(), key)) }}
+	}
+	s.timers.register(s, t.keys.name, h)
 }
 
 // Set makes the timer of a key fire once after a delay, of at least a millisecond. It replaces any earlier
@@ -103,7 +105,7 @@ func (s *Service) fire(rows machine.Rows, due row, now int64) {
 	defer tx.end()
 	name, key, _ := cutName(timer[1:])
 	h := s.timers.at(string(name), tx.version)
-	if h == nil { // a later release has dropped it
+	if h == nil { // a later version has retired it
 		tx.commit()
 		return
 	}
