@@ -23,6 +23,9 @@ const (
 	maxWrittenBytes      = 8 << 20
 )
 
+// stepCost ends a step of timers or of the sweep, in the unit of [machine.Pay]: 16,384 rows, or 1 MiB.
+const stepCost = 1 << 14
+
 // The first byte of a row's key.
 const (
 	rowCounter   = 'c' // name → value 8

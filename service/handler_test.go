@@ -261,3 +261,28 @@ type rowsAtVersion struct {
 }
 
 func (r rowsAtVersion) MachineVersion() int { return r.version }
+
+type payingRows struct {
+	machine.Rows
+	paid int
+}
+
+func (r *payingRows) Pay(rows int) { r.paid += rows }
+
+func TestWorkThatLeavesNoRowsIsBoundedAndCharged(t *testing.T) {
+	k, nested := newKeyspace(t), NewMethod[[][]struct{ A int }, int]("nested")
+	rows := &payingRows{Rows: k.rows}
+	k.rows = rows
+	nested.Handle(k.s, func(*Tx, [][]struct{ A int }) (int, error) { return 0, nil })
+	half := make([]struct{ A int }, 1<<15)
+	if _, err := nested.Decode(k.execute(nested.Encode([][]struct{ A int }{half, half[2:]}))); err != nil || rows.paid != 1<<16 {
+		t.Errorf("the largest request has cost %d: %v", rows.paid, err)
+	}
+	if _, err := nested.Decode(k.execute(nested.Encode([][]struct{ A int }{half, half[1:]}))); err != ErrTooLarge {
+		t.Errorf("one element more: %v", err)
+	}
+	rows.paid = 0
+	if k.refuses(errNo, func(tx *Tx) error { words.Set(tx, "", strings.Repeat("x", 6400)); return errNo }); rows.paid != 101 {
+		t.Errorf("a discarded write has cost %d", rows.paid)
+	}
+}

@@ -129,13 +129,14 @@ func sweepLanes(rows machine.Rows, now int64) {
 	}
 	var expired [][]byte
 	var next []byte
-	seen := 0
+	seen, size := 0, 0
 	rows.Scan(append([]byte{rowLane}, sweep[8:]...), hi, func(key, row []byte) bool {
-		if seen++; seen > lanesPerSweep {
+		if seen++; seen > lanesPerSweep || size/64 >= stepCost {
 			next = bytes.Clone(key[1:])
 		} else if decodeLaneRecord(row).expiry < now {
 			expired = append(expired, bytes.Clone(key))
 		}
+		size += len(row)
 		return next == nil
 	})
 	for _, key := range expired {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/service/internal/typed"
 )
 
 var _ interface {
@@ -68,12 +69,18 @@ func (s *Service) serve(tx *Tx, op operation) []byte {
 	if e == nil || e.query != (op.kind == opQuery) {
 		return refusal(ErrUnknownMethod)
 	}
+	elements := typed.Elements(op.request)
+	if elements > typed.MaxElements {
+		return refusal(ErrTooLarge)
+	}
+	machine.Pay(tx.rows, elements) // a byte of the request can be a whole struct
 	var result []byte
 	failure := e.run(tx.state(), func() (err error) {
 		result, err = e.serve(tx, op.request)
 		return err
 	})
 	if failure != "" {
+		machine.Pay(tx.rows, tx.cost()) // the rows never see these writes
 		return refusal(failure)
 	}
 	return result
@@ -160,7 +167,7 @@ func (*Service) KeepsAllStateInRows() {}
 func (*Service) Grows(op []byte) bool { return !isKind(op, opQuery, opShrinking, opSettle) }
 
 // Tells implements [machine.Saver].
-func (*Service) Tells(op []byte) bool { return isKind(op, opQuery, opSettle) }
+func (*Service) Tells(op []byte) bool { return isKind(op, opQuery, opShrinking, opSettle) }
 
 // Bump implements [machine.Bumper]: tokens and positions jump.
 func (*Service) Bump(rows machine.Rows, b machine.Bump) { eventLog.Bump(rows, b) }

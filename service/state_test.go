@@ -274,3 +274,30 @@ const frozen = `0300010000000000000002000000000000000300000000000f42400372756ea0
 a key, value, event, result or transaction is too large
 the handler failed; the nodes' logs have the cause
 `
+
+func TestStepsEndAfterAMebibyte(t *testing.T) {
+	captureLog(t)
+	k, long := newKeyspace(t), strings.Repeat("x", 1<<19)
+	for _, outcome := range []error{nil, errNo} {
+		k.alarm = func(tx *Tx, key string) error { words.Set(tx, key, long); return outcome }
+		k.do(func(tx *Tx) {
+			for i := range 6 {
+				alarms.Set(tx, fmt.Sprint(i), 0)
+			}
+		})
+		if steps := k.pass(1); steps != 3 {
+			t.Errorf("timers that write 3 MiB and return %v take %d steps", outcome, steps)
+		}
+	}
+	k = newKeyspace(t)
+	k.method = func(tx *Tx) (string, error) { count.Add(tx, 1); return long[:maxMethodResultBytes-8], nil }
+	for slot := range uint16(20) {
+		k.expect(statusOK, opCallOnce, opID{slot, 1, 1, k.call.Time})
+	}
+	if k.pass(laneGraceMillis + 1); k.count(rowLane) != 4 {
+		t.Errorf("a step of the sweep leaves %d of 20 long records", k.count(rowLane))
+	}
+	if !k.s.Tells(k.op(opShrinking, opID{})) {
+		t.Error("the copy of a call can fetch a long record, which a full disk must know")
+	}
+}

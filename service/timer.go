@@ -83,16 +83,17 @@ func firstTimer(rows machine.Rows) (at int64, due row) {
 
 // fireTimers looks for each timer anew, because a handler may cancel the next.
 func (s *Service) fireTimers(rows machine.Rows, now int64) {
-	for range timersPerStep {
+	for fired, cost := 0, 0; fired < timersPerStep && cost < stepCost; fired++ {
 		at, due := firstTimer(rows)
 		if at == 0 || at > now {
 			return
 		}
-		s.fire(rows, due, now)
+		cost += s.fire(rows, due, now)
 	}
 }
 
-func (s *Service) fire(rows machine.Rows, due row, now int64) {
+// fire returns the cost of the handler's writes, also if they are discarded.
+func (s *Service) fire(rows machine.Rows, due row, now int64) (cost int) {
 	lag, failures := int64(uint64At(due.value, 0)), due.value[8]
 	timer := slices.Concat([]byte{rowTimer}, due.key[1+8:])
 	begin := func() *Tx {
@@ -107,13 +108,16 @@ func (s *Service) fire(rows machine.Rows, due row, now int64) {
 	h := s.timers.at(string(name), tx.version)
 	if h == nil { // a later version has retired it
 		tx.commit()
-		return
+		return tx.cost()
 	}
-	if failure := h.run(tx.state(), func() error { return h.fire(tx, key) }); failure != "" {
+	failure := h.run(tx.state(), func() error { return h.fire(tx, key) })
+	if cost = tx.cost(); failure != "" {
+		machine.Pay(rows, cost)
 		h.log(failure.Error)
 		tx = begin()
 		defer tx.end()
 		tx.setTimer(timer, min(int64(firstRetryMillis)<<failures, longestRetryMillis), min(failures+1, mostDoublings))
 	}
 	tx.commit()
+	return cost
 }

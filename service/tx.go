@@ -91,6 +91,9 @@ func (tx *Tx) count(size int) {
 	}
 }
 
+// cost returns about what the writes cost, in the unit of [machine.Pay].
+func (tx *Tx) cost() int { return tx.writes + tx.written/64 }
+
 // growth returns by how many bytes commit would make the rows grow.
 func (tx *Tx) growth() (size int) {
 	const eventOverhead = 24

@@ -212,3 +212,43 @@ func FuzzKey(f *testing.F) {
 		}
 	})
 }
+
+func elementsOf(item any) (count int) {
+	switch item := item.(type) {
+	case []any:
+		for _, e := range item {
+			count += 1 + elementsOf(e)
+		}
+	case map[any]any:
+		for _, e := range item {
+			count += 1 + elementsOf(e)
+		}
+	}
+	return count
+}
+
+func FuzzElements(f *testing.F) {
+	c := codecOf[everything](f)
+	for _, seed := range []everything{sample, {Text: strings.Repeat("\x81", 300), Number: 0x8181818181, List: make([]inner, 300)}} {
+		encoded, _ := c.Encode(seed, 3)
+		f.Add(encoded)
+		f.Add(encoded[:len(encoded)-1])
+	}
+	f.Add([]byte("\x9b\xff\xff\xff\xff\xff\xff\xff\xff"))
+	f.Add([]byte("\x5b\xff\xff\xff\xff\xff\xff\xff\xff\x9f"))
+	lenient, _ := cbor.DecOptions{UTF8: cbor.UTF8DecodeInvalid}.DecMode()
+	f.Fuzz(func(t *testing.T, encoded []byte) {
+		allocs.Decoder(t, allocs.Default, encoded, func(b []byte) { typed.Elements(b) })
+		got := typed.Elements(encoded)
+		if got < 0 || got > typed.MaxElements+1 {
+			t.Fatalf("the count is %d", got)
+		}
+		if _, err := c.DecodeExact(encoded, 3); err != nil {
+			return
+		}
+		var item any
+		if err := lenient.Unmarshal(encoded, &item); err != nil || got != min(elementsOf(item), typed.MaxElements+1) {
+			t.Fatalf("the count is %d, and the library finds %d: %v", got, elementsOf(item), err)
+		}
+	})
+}

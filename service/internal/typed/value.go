@@ -234,6 +234,9 @@ type field struct {
 	convert converter
 }
 
+// noFields is never written. All zero structs share it, since a request has one for each byte at worst.
+var noFields = map[string]any{}
+
 func structConverter(t reflect.Type, depth int) (converter, error) {
 	fields, taken := make([]field, t.NumField()), map[string]bool{}
 	for i := range fields {
@@ -247,12 +250,15 @@ func structConverter(t reflect.Type, depth int) (converter, error) {
 		fields[i], taken[f.name] = f, true
 	}
 	return func(run *conversion, v reflect.Value) (any, bool) {
-		items := make(map[string]any, len(fields))
+		items := noFields
 		for i, f := range fields {
 			if f.since > run.version {
 				continue
 			}
 			if item, zero := f.convert(run, v.Field(i)); !zero {
+				if len(items) == 0 {
+					items = map[string]any{}
+				}
 				items[f.name] = item
 			}
 		}
