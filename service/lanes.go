@@ -48,7 +48,8 @@ func decodeLaneRecord(row []byte) laneRecord {
 type lane struct {
 	rows    machine.Rows
 	id      opID
-	now     int64
+	now     int64 // on the lease clock
+	lag     int64
 	key     []byte
 	scratch []byte // for its next row
 	record  laneRecord
@@ -58,7 +59,7 @@ type lane struct {
 
 func (tx *Tx) openLane(id opID) lane {
 	key := binary.BigEndian.AppendUint16(append(append(tx.laneKey[:0], rowLane), tx.caller[:]...), id.slot)
-	l := lane{rows: tx.rows, id: id, now: tx.time - tx.lag, key: key, scratch: tx.laneRow[:0]}
+	l := lane{rows: tx.rows, id: id, now: tx.time - tx.lag, lag: tx.lag, key: key, scratch: tx.laneRow[:0]}
 	row, stored := l.rows.Get(key)
 	l.record, l.stored = decodeLaneRecord(row), stored
 	l.live = stored && l.record.expiry >= l.now
@@ -67,14 +68,14 @@ func (tx *Tx) openLane(id opID) lane {
 
 func (l *lane) taken() bool { return l.live && l.record.owner != l.id.owner }
 
-// answer returns the result of an operation that must not run, or nil.
-func (l *lane) answer() []byte {
+// answer returns the result of an operation that must not run, or nil. Its deadline may be aheadMillis away.
+func (l *lane) answer(aheadMillis int64) []byte {
 	switch own := l.live && !l.taken(); {
 	case own && l.record.number == l.id.number:
 		return bytes.Clone(l.record.result)
 	case own && l.record.number > l.id.number:
 		return statusForgotten.with(nil)
-	case l.id.deadline < l.now || l.id.deadline > l.now+maxDeadlineMillis:
+	case l.id.deadline < l.now || l.id.deadline > l.now+aheadMillis:
 		return statusBadTime.with(appendUint64(nil, uint64(l.now)))
 	case l.taken():
 		return statusLaneTaken.with(nil)
@@ -84,7 +85,8 @@ func (l *lane) answer() []byte {
 
 // settle returns the result that an operation has had, or makes sure that it never runs.
 func (l *lane) settle() []byte {
-	answer, cancelled := l.answer(), statusCancelled.with(nil)
+	// A caller's first deadline is by its own clock, which is ahead of the lease clock by the lag.
+	answer, cancelled := l.answer(maxDeadlineMillis+max(l.lag, 0)), statusCancelled.with(nil)
 	switch {
 	case answer == nil:
 		l.store(cancelled)
@@ -105,7 +107,7 @@ func (l *lane) store(result []byte) {
 	l.record = laneRecord{l.id.owner, l.id.number, max(l.record.expiry, l.id.deadline+laneGraceMillis), result}
 	l.write()
 	if !l.stored && lanesDue(l.rows) == 0 {
-		l.rows.Set([]byte{rowLaneSweep}, appendUint64(nil, uint64(l.record.expiry+1)))
+		l.rows.Set([]byte{rowLaneSweep}, appendUint64(nil, uint64(min(l.record.expiry, l.now+maxDeadlineMillis)+1)))
 	}
 }
 

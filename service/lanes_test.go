@@ -238,3 +238,19 @@ func TestOnlyCallsThatFreeSpaceRunOnAFullDisk(t *testing.T) {
 		}
 	})
 }
+
+func TestFirstCallIsSettledAlthoughTheLeaseClockLags(t *testing.T) {
+	k := counting(t)
+	k.call.Time, k.call.LeaseLag = 10*3600_000, 3600_000
+	id := opID{slot: 1, owner: 2, number: 3, deadline: k.call.Time + 1000}
+	k.expect(statusBadTime, opCallOnce, id)
+	k.expect(statusCancelled, opSettle, id)
+	k.expect(statusForgotten, opSettle, opID{deadline: k.call.Time + maxDeadlineMillis + 1})
+	k.expect(statusOK, opCallOnce, opID{2, 2, 1, k.call.Time - k.call.LeaseLag})
+	if k.pass(maxDeadlineMillis + 1); k.count(rowLane) != 1 {
+		t.Errorf("the long record delays the sweep:\n%s", k.dump())
+	}
+	k.pass(k.call.LeaseLag - maxDeadlineMillis)
+	k.expect(statusCancelled, opCallOnce, id)
+	k.counted(1)
+}

@@ -40,7 +40,7 @@ func (s *Service) Execute(rows machine.Rows, call machine.Call) []byte {
 	if op.kind == opSettle {
 		return l.settle()
 	}
-	if answer := l.answer(); answer != nil {
+	if answer := l.answer(maxDeadlineMillis); answer != nil {
 		return answer
 	}
 	result, wrote := s.apply(tx, op)

@@ -29,9 +29,13 @@ func (m Method[Req, Res]) Handle(s *Service, f func(tx *Tx, request Req) (Res, e
 // Call runs the method in c's keyspace, at most once, and returns the result that f+1 replicas agree on.
 //
 // If a reply is lost, Call finds out whether the method has run, and returns its result or tries again.
-// It goes on for as long as ctx allows, or for a minute if ctx has no deadline. Only if the group stays
-// unreachable for that long does it return an error for which [client.Unknown] is true. Any other error,
-// apart from one about decoding the result, means that the call has had no effect and never will.
+// It goes on for as long as ctx allows, or for a minute if ctx has no deadline. [client.Unknown] is true of
+// the error if Call has not found out by then, or cannot: the client was closed or denied access, or its clock
+// is minutes away from the keyspace's. Any other error, apart from one about decoding the result, means that
+// the call has had no effect and never will.
+//
+// A restore or deletion of the keyspace discards the records of calls with their effects. A call from the
+// minute before it may then still run, once, on the new state.
 //
 // When the disk or the keyspace's quota is full, only a call that frees more space than it takes
 // succeeds. Others fail with [client.ErrNoSpace].

@@ -121,7 +121,7 @@ func (tx *Tx) commit() {
 			tx.rows.Set(w.key, w.value)
 		}
 	}
-	call := machine.Call{Time: tx.time, Floor: tx.floor}
+	call := machine.Call{Time: tx.time - tx.lag, Floor: tx.floor} // events expire by the lease clock
 	for _, e := range tx.positions {
 		if e.topic == "" {
 			eventLog.Advance(tx.rows, call)
