@@ -81,7 +81,7 @@ func callOnce(ctx context.Context, send sender, op operation) (answer []byte, er
 		case statusCancelled:
 			err = client.Refuse("try again", "the call timed out, and was cancelled before it ran")
 		case statusGrows:
-			return answer, noSpace
+			return answer, adviseOnSpace(noSpace)
 		default:
 			return answer, nil
 		}
@@ -89,6 +89,16 @@ func callOnce(ctx context.Context, send sender, op operation) (answer []byte, er
 			return nil, err
 		}
 	}
+}
+
+// adviseOnSpace replaces the client's advice, which is for the key-value store.
+func adviseOnSpace(err error) error {
+	cause, _ := advice.Split(err)
+	next := "free disk space; see `tagma status`"
+	if errors.Is(err, client.ErrQuota) {
+		next = "raise the quota with `tagma config set`; `tagma keyspace ls` shows it"
+	}
+	return advice.Wrap(err, "call a method that deletes data, or "+next, "%s", cause)
 }
 
 // attempt sends op under a new ID, and settles an unknown outcome.

@@ -34,6 +34,7 @@ const (
 	rowLane      = 'l' // client key 32, slot 2 → laneRecord
 	rowMap       = 'm' // name, key → value
 	rowQueue     = 'q' // name → first 8, next 8; and name, index 8 → value
+	rowReserve   = 'r' // → bytes 8; see space.go
 	rowLaneSweep = 's' // → time 8, the key at which to go on
 	rowTimer     = 't' // name, key → time 8
 )
@@ -47,7 +48,7 @@ const (
 	opQuery     opKind = 1 + iota // name, request
 	opCall                        // name, request
 	opCallOnce                    // opID, name, request
-	opShrinking                   // as opCallOnce, but refused unless it frees space
+	opShrinking                   // as opCallOnce, for when space has run out; see space.go
 	opSettle                      // opID
 )
 
@@ -61,7 +62,7 @@ const (
 	statusBadTime                 // the deadline is over or too far off; the keyspace's time follows
 	statusCancelled               // the operation has not run, and never will
 	statusForgotten               // the operation may have run
-	statusGrows                   // an opShrinking would not have freed space
+	statusGrows                   // an opShrinking would not have freed space, and gets none of the reserve
 )
 
 func (s status) with(body []byte) []byte {

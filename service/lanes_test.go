@@ -222,7 +222,7 @@ func TestOnlyCallsThatFreeSpaceRunOnAFullDisk(t *testing.T) {
 		k.do(func(tx *Tx) { words.Set(tx, "a", long); words.Set(tx, "b", long) })
 		full := func(_ context.Context, op []byte) ([]byte, error) {
 			if k.s.Grows(op) {
-				return nil, client.Refuse("", "%w", client.ErrQuota)
+				return nil, client.Refuse("compact", "%w", client.ErrQuota)
 			}
 			return k.send(op, 0), nil
 		}
@@ -232,7 +232,7 @@ func TestOnlyCallsThatFreeSpaceRunOnAFullDisk(t *testing.T) {
 		}{{long, "", client.ErrQuota}, {"", long + long, client.ErrQuota}, {"gone", "done", nil}, {"again", "", client.ErrQuota}} {
 			k.method = func(tx *Tx) (string, error) { words.Delete(tx, "a"); news.Emit(tx, c.event); return c.result, nil }
 			before := k.dump()
-			if _, err := k.callOnce(t.Context(), full); !errors.Is(err, c.want) || (err == nil) == (k.dump() == before) {
+			if _, err := k.callOnce(t.Context(), full); !errors.Is(err, c.want) || (err == nil) == (k.dump() == before) || strings.Contains(fmt.Sprint(err), "compact") {
 				t.Errorf("call %d: %v", i, err)
 			}
 		}
@@ -253,4 +253,28 @@ func TestFirstCallIsSettledAlthoughTheLeaseClockLags(t *testing.T) {
 	k.pass(k.call.LeaseLag - maxDeadlineMillis)
 	k.expect(statusCancelled, opCallOnce, id)
 	k.counted(1)
+}
+
+func TestReserveIsBounded(t *testing.T) {
+	k, number, long := newKeyspace(t), uint64(0), strings.Repeat("x", 1_000_000)
+	call := func(want status, kind opKind, f func(tx *Tx)) {
+		t.Helper()
+		number++
+		k.method = func(tx *Tx) (string, error) { f(tx); return "", nil }
+		k.expect(want, kind, opID{1, 1, number, k.call.Time})
+	}
+	grow := func(tx *Tx) { tx.UseReserve(); words.Set(tx, fmt.Sprint(number), long) }
+	for range 8 {
+		call(statusOK, opShrinking, grow)
+	}
+	call(statusGrows, opShrinking, grow)
+	call(statusGrows, opShrinking, func(tx *Tx) { count.Add(tx, 1) })
+	call(statusOK, opShrinking, func(tx *Tx) { words.Delete(tx, "1") })
+	call(statusOK, opShrinking, grow)
+	call(statusGrows, opShrinking, grow)
+	call(statusOK, opCallOnce, func(tx *Tx) { count.Add(tx, 1) })
+	call(statusOK, opShrinking, func(tx *Tx) { tx.UseReserve(); words.Set(tx, "a", "") })
+	if row, _ := k.rows.Get([]byte("r")); string(row) != "\x00\x00\x00\x00\x00\x00\x00\x0b" {
+		t.Errorf("after a call that found space, the count is %x", row)
+	}
 }

@@ -18,9 +18,6 @@ var _ interface {
 	machine.Stateless
 } = (*Service)(nil)
 
-// freeResultBytes is how much of a stored result does not count as growth on a full disk.
-const freeResultBytes = 64
-
 // Execute implements [machine.Machine]. A unit test can call it with the bytes of [Method.Encode].
 func (s *Service) Execute(rows machine.Rows, call machine.Call) []byte {
 	op, ok := decodeOperation(call.Op)
@@ -56,7 +53,7 @@ func (s *Service) apply(tx *Tx, op operation) (result []byte, wrote bool) {
 	if status(result[0]) != statusOK || tx.writes == 0 {
 		return result, false
 	}
-	if op.kind == opShrinking && tx.growth()+max(len(result)-freeResultBytes, 0) >= 0 {
+	if !tx.takeSpace(op.kind, result) {
 		return statusGrows.with(nil), false
 	}
 	tx.commit()
@@ -163,7 +160,7 @@ func (*Service) UsesLeaseClock() {}
 func (*Service) KeepsAllStateInRows() {}
 
 // Grows implements [machine.Saver]. When space runs out, [Method.Call] sends its request in a form
-// that runs only if it frees space.
+// that runs only if it frees space, or uses [Tx.UseReserve].
 func (*Service) Grows(op []byte) bool { return !isKind(op, opQuery, opShrinking, opSettle) }
 
 // Tells implements [machine.Saver].

@@ -37,8 +37,8 @@ func (m Method[Req, Res]) Handle(s *Service, f func(tx *Tx, request Req) (Res, e
 // A restore or deletion of the keyspace discards the records of calls with their effects. A call from the
 // minute before it may then still run, once, on the new state.
 //
-// When the disk or the keyspace's quota is full, only a call that frees more space than it takes
-// succeeds. Others fail with [client.ErrNoSpace].
+// When the disk or the keyspace's quota is full, only a call that frees more space than it takes succeeds,
+// or one whose handler calls [Tx.UseReserve]. Others fail with [client.ErrNoSpace].
 func (m Method[Req, Res]) Call(ctx context.Context, c *client.Client, request Req) (result Res, err error) {
 	op, err := m.operation(opCallOnce, request)
 	if err != nil {

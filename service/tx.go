@@ -18,9 +18,10 @@ type Tx struct {
 	lag     int64 // of the lease clock, on which timers run
 	floor   uint64
 
-	positions []event // what takes the keyspace's next versions, in order
-	writes    int
-	written   int // bytes
+	positions   []event // what takes the keyspace's next versions, in order
+	writes      int
+	written     int // bytes
+	usesReserve bool
 
 	laneKey [1 + 32 + 2]byte
 	laneRow [64]byte // enough for a short result
@@ -93,25 +94,6 @@ func (tx *Tx) count(size int) {
 
 // cost returns about what the writes cost, in the unit of [machine.Pay].
 func (tx *Tx) cost() int { return tx.writes + tx.written/64 }
-
-// growth returns by how many bytes commit would make the rows grow.
-func (tx *Tx) growth() (size int) {
-	const eventOverhead = 24
-	for _, w := range tx.buffer.rows {
-		if old, ok := tx.rows.Get(w.key); ok {
-			size -= len(w.key) + len(old)
-		}
-		if !w.deleted {
-			size += len(w.key) + len(w.value)
-		}
-	}
-	for _, e := range tx.positions {
-		if e.topic != "" {
-			size += eventOverhead + len(e.topic) + len(e.value)
-		}
-	}
-	return size
-}
 
 func (tx *Tx) commit() {
 	for _, w := range tx.buffer.rows {

@@ -124,6 +124,7 @@ func claim(tx *service.Tx, r ClaimRequest) (Claimed, error) {
 	if !ok {
 		return Claimed{}, ErrEmpty
 	}
+	tx.UseReserve() // so that workers can empty a queue that is full
 	j, _ := jobs.Get(tx, id)
 	j.Token, j.Worker = tx.NewToken(), tx.Caller()
 	j.Attempts++

@@ -156,3 +156,21 @@ func TestGuideQuotesTheExample(t *testing.T) {
 		}
 	}
 }
+
+func TestFullQueueCanBeEmptied(t *testing.T) {
+	s, rows, number := New(), storage.NewMemRows(), byte(0)
+	whileFull := func(op []byte) []byte {
+		id := []byte(operationID)
+		number++
+		id[len(id)-9] = number
+		return s.Execute(rows, machine.Call{Op: slices.Concat([]byte(shrinking), id, op[1:])})
+	}
+	s.Execute(rows, machine.Call{Op: Put.Encode(PutRequest{Payload: "a"})})
+	if _, err := Put.Decode(whileFull(Put.Encode(PutRequest{Payload: "b"}))); err == nil {
+		t.Error("a full queue has taken a job")
+	}
+	job, claimErr := Claim.Decode(whileFull(Claim.Encode(ClaimRequest{Seconds: 1})))
+	if _, err := Finish.Decode(whileFull(Finish.Encode(Ticket{job.ID, job.Token}))); claimErr != nil || err != nil {
+		t.Errorf("claim: %v; finish: %v", claimErr, err)
+	}
+}
