@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -23,6 +24,7 @@ var (
 	total  = service.NewQuery[string, string]("total")
 	secret = service.NewQuery[struct{}, int64]("secret")
 	sums   = service.NewTopic[int64]("sums")
+	silent = service.NewTopic[int64]("silent")
 	sum    = service.NewCounter("sum")
 )
 
@@ -40,6 +42,7 @@ func newAdder() *service.Service {
 	secret.Handle(s, func(v service.View, _ struct{}) (int64, error) { return sum.Get(v), nil })
 	total.AllowProofs(s, service.Anyone)
 	sums.Allow(s, service.Anyone)
+	silent.Allow(s, service.Anyone)
 	return s
 }
 
@@ -69,13 +72,30 @@ func TestOnRealNodes(t *testing.T) {
 	shows(t, "1 <nil>")(position, err)
 	checkProofs(t, s, c)
 	cluster.Stop(3)
+	fromNow := sums.Follow(ctx, c, 0)
 	checkJSON(t, s, c)
-	for e, err := range sums.Follow(ctx, c, position+1) {
-		shows(t, "{2 7} <nil>")(e, err)
-		break
+	shows(t, "8 <nil>")(add.Call(ctx, c, 1))
+	for _, events := range []iter.Seq2[service.Event[int64], error]{fromNow, sums.Follow(ctx, c, position+1)} {
+		for e, err := range events {
+			shows(t, "{2 7 false} <nil>")(e, err)
+			break
+		}
 	}
+	checkProgress(t, c)
 	for _, err := range service.NewTopic[int]("closed").Follow(ctx, c, 1) {
 		shows(t, "true")(errors.Is(err, client.ErrFollowRefused))
+	}
+}
+
+func checkProgress(t *testing.T, c *client.Client) {
+	for range 20 { // a follower that is far behind learns of its progress at once
+		if _, err := add.Call(t.Context(), c, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for e, err := range silent.FollowWithProgress(t.Context(), c, 1) {
+		shows(t, "true true <nil>")(e.Progress, e.Position > 0, err)
+		break
 	}
 }
 
@@ -108,7 +128,7 @@ func checkProofs(t *testing.T, s *service.Service, c *client.Client) {
 }
 
 func checkJSON(t *testing.T, s *service.Service, c *client.Client) {
-	shows(t, "[add reset] [secret total] [sums]")(s.Names())
+	shows(t, "[add reset] [secret total] [silent sums]")(s.Names())
 	for _, call := range []struct {
 		name, request, result string
 		err                   error
