@@ -190,6 +190,10 @@ func TestQueriesCannotWrite(t *testing.T) {
 	if _, _, ok := k.s.Read(k.rows, machine.Call{Op: run.Encode(struct{}{})}); ok {
 		t.Error("a method counts as a read")
 	}
+	look.AllowProofs(k.s, Anyone)
+	if _, ok := k.s.MayProve(k.rows, machine.Call{Op: NewMethod[struct{}, string]("look").Encode(struct{}{})}); ok {
+		t.Error("a method may be proven")
+	}
 }
 
 func TestHandlersFollowTheVersion(t *testing.T) {

@@ -278,3 +278,28 @@ func TestReserveIsBounded(t *testing.T) {
 		t.Errorf("after a call that found space, the count is %x", row)
 	}
 }
+
+func TestRecordOutlastsEveryDeadlineThatItCovers(t *testing.T) {
+	k := counting(t)
+	early := opID{slot: 1, owner: 2, number: 1, deadline: k.call.Time + maxDeadlineMillis}
+	k.expect(statusCancelled, opSettle, early)
+	k.expect(statusOK, opCallOnce, opID{1, 2, 2, k.call.Time})
+	k.pass(maxDeadlineMillis)
+	k.expect(statusForgotten, opCallOnce, early)
+	k.counted(1)
+}
+
+func TestUnsettledCallStaysUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var kinds []opKind
+		_, err := newKeyspace(t).callOnce(t.Context(), func(_ context.Context, op []byte) ([]byte, error) {
+			if kinds = append(kinds, opKind(op[0])); opKind(op[0]) == opSettle {
+				return statusForgotten.with(nil), nil
+			}
+			return nil, &client.Error{Outcome: pbft.OutcomeUnknown, Err: client.ErrNoSpace}
+		})
+		if !client.Unknown(err) || len(kinds) != 2 {
+			t.Errorf("%v after operations of the kinds %v", err, kinds)
+		}
+	})
+}

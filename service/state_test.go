@@ -302,3 +302,21 @@ func TestStepsEndAfterAMebibyte(t *testing.T) {
 		t.Error("the copy of a call can fetch a long record, which a full disk must know")
 	}
 }
+
+func TestExpireFollowsTheVersion(t *testing.T) {
+	k, fired := newKeyspace(t), 0
+	alarms.Handle(k.s.Since(2), func(tx *Tx, _ string) error { fired = tx.Version(); return nil })
+	k.s.Since(2).KeepEvents(time.Second)
+	k.do(func(tx *Tx) { alarms.Set(tx, "a", 0); news.Emit(tx, "a") })
+	k.rows = rowsAtVersion{k.rows, 2}
+	if k.pass(2000); fired != 2 || k.s.Due(k.rows) != 0 {
+		t.Errorf("the timer has fired at version %d, and left\n%s", fired, k.dump())
+	}
+}
+
+func TestOneWriteTakesAPosition(t *testing.T) {
+	k := newKeyspace(t)
+	if k.do(func(tx *Tx) { count.Add(tx, 1) }); k.s.Version(k.rows) != 1 {
+		t.Errorf("the position is %d", k.s.Version(k.rows))
+	}
+}
