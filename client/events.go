@@ -20,7 +20,7 @@ type EventOptions struct {
 	Topics []string // 1 to 128 exact names
 	From   uint64   // first position to report; 0 means the first after the call of Events
 	// Progress adds items whose Topic is empty. They say that the topics have no further event up to their
-	// Position, and come at least once a minute while other events do. A follower of a rare topic that
+	// Position, and come about once a minute while other events do. A follower of a rare topic that
 	// stores these positions too stays ahead of compaction.
 	Progress bool
 }

@@ -235,10 +235,12 @@ func (f *follower) poll(ctx, until context.Context) error {
 	}
 }
 
-// catchUp reads the changes up to f.reached. It reads once even if there are none.
+// catchUp reads the changes up to f.reached. It reads once even if there are none. It stops at a read that
+// gets no further, because a machine that has just become a Publisher may report a version that its log lacks.
 func (f *follower) catchUp(ctx context.Context) error {
-	for retry := true; retry || f.from <= f.reached; {
+	for retry, before := true, f.from; retry || before < f.from && f.from <= f.reached; {
 		var err error
+		before = f.from
 		if retry, err = f.read(ctx); err != nil && (!retry || ctx.Err() != nil || !f.c.conn.Router.Rest(ctx)) {
 			return err
 		}
@@ -257,7 +259,7 @@ func (f *follower) read(ctx context.Context) (retry bool, _ error) {
 	if err = cmp.Or(f.c.conn.RolledBack(f.rollbacks), err); err != nil {
 		return unanswered(err), err
 	}
-	if f.from > f.reached {
+	if f.from > f.reached || next == f.from {
 		return false, nil
 	}
 	if err := f.selection.confirm(ctx); err != nil {
