@@ -40,7 +40,7 @@ const File = "MACHINE"
 
 var syntax = regexp.MustCompile(`^(key-value|key-value-extended|custom)(?: ([!-~]{1,64}))?$`)
 
-// Of identifies m. It executes one operation on scratch rows.
+// Of identifies m, and refuses a machine that no node can run. It executes one operation on scratch rows.
 func Of(m machine.Machine) (ID, error) {
 	switch m.(type) {
 	case kv.Machine, *kv.Machine:
@@ -50,6 +50,12 @@ func Of(m machine.Machine) (ID, error) {
 	read := kv.Range{Interval: kv.Interval{Key: []byte("key")}}
 	if answersAsStore(m, machine.Call{Keyspace: []byte(client.DefaultKeyspace), Op: read.Encode()}) {
 		id.Kind = Extended
+	}
+	_, publishes := m.(machine.Publisher)
+	if _, splits := m.(machine.Splitter); publishes && (splits || id.Kind == Extended) {
+		// Its keyspaces would have two versions and one tombstone, and a split would leave their followers behind.
+		return ID{}, advice.Refuse("remove its EventLog method, and store events as keys that clients watch",
+			"a state machine that extends kv.Machine or splits its keyspaces cannot be a machine.Publisher")
 	}
 	if named, ok := m.(machine.Named); ok {
 		if id.Name = named.MachineName(); Parse(id.String()) != id {

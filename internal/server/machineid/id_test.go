@@ -105,3 +105,31 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+// publishing gives a machine the methods that it lacks for a machine.Publisher.
+type publishing struct{}
+
+func (publishing) EventLog() machine.EventLog                        { return machine.EventLog{Prefix: 0xee} }
+func (publishing) MayFollow(machine.Rows, machine.Call, string) bool { return true }
+
+// splittingEnvelope keeps the store's other methods, but does not answer as the store does.
+type splittingEnvelope struct{ kv.Machine }
+
+func (splittingEnvelope) Execute(machine.Rows, machine.Call) []byte { return nil }
+
+func TestAPublisherCannotExtendTheStore(t *testing.T) {
+	extended := struct {
+		kv.Machine
+		publishing
+	}{}
+	splitting := struct {
+		splittingEnvelope
+		publishing
+	}{}
+	for _, m := range []machine.Publisher{extended, struct{ machine.Publisher }{extended}, splitting} {
+		if _, err := Of(m); err == nil {
+			t.Errorf("%T is accepted", m)
+		}
+	}
+	mustOf(t, struct{ machine.Publisher }{splitting})
+}
