@@ -14,6 +14,7 @@ import (
 //
 // Version, Bump and Tombstone must call the log's methods of the same names, as must RestoreRow and
 // FinishRestore of a [Restorer]. Otherwise a follower could take a replaced history for its own.
+// A node refuses a Publisher that extends kv.Machine or is a [Splitter].
 type Publisher interface {
 	Reader
 	Bumper
@@ -23,6 +24,7 @@ type Publisher interface {
 	// MayFollow reports whether call.Principal may see the events of a topic, past ones included. Like
 	// Read, it does not write, and call.Seq and call.Time are 0; call.Op is empty. It must be cheap, and
 	// must not panic on any topic. Replicas ask again whenever a row that it has read changes.
+	// Its answer can be a replicated result, so a new topic or rule needs a new version; see [Versioned].
 	MayFollow(rows Rows, call Call, topic string) bool
 }
 
@@ -73,11 +75,19 @@ func (l EventLog) Version(rows Rows) uint64 { return l.layout().Head(rows).Versi
 func (l EventLog) Advance(rows Rows, call Call) (version uint64) {
 	h := l.layout().Head(rows)
 	if h.Version == 0 {
-		l.skip(rows, &h, call.Floor)
+		l.skip(rows, &h, max(call.Floor, floorOf(rows)))
 	}
 	h.Version++
 	l.setHead(rows, h)
 	return h.Version
+}
+
+// floorOf is Call.Floor for Expire, which has no call but may be the first to write to the log.
+func floorOf(rows Rows) uint64 {
+	if r, ok := rows.(interface{ VersionFloor() uint64 }); ok {
+		return r.VersionFloor()
+	}
+	return 0
 }
 
 // Append adds an event at the next version, and returns that position. It fails, and writes nothing, unless

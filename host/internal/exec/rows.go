@@ -206,6 +206,14 @@ func passCost(key []byte, length int) int { return 1 + len(key)/64 + length/64 }
 // Protocol serves machine.ProtocolOf.
 func (s *scoped) Protocol() int { return max(protocol.Oldest, s.t.version) }
 
+// VersionFloor serves machine.EventLog. It is machine.Call.Floor, and 0 outside a slot.
+func (s *scoped) VersionFloor() uint64 {
+	if s.t.control == nil {
+		return 0
+	}
+	return s.t.control.Floor()
+}
+
 // Pay implements machine.Payer.
 func (s *scoped) Pay(rows int) {
 	s.t.cost += rows
