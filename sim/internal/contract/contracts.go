@@ -95,9 +95,9 @@ func (r *Reference) checkChange(rec record) {
 	r.checkInvariant(rec)
 }
 
-// checkLog checks that a Publisher has the version of its event log.
+// checkLog checks that a Publisher has the version of its event log, once that is in force.
 func (r *Reference) checkLog(rec record) {
-	if m, ok := r.main.(machine.Publisher); ok {
+	if m, ok := r.main.(machine.Publisher); ok && r.do(eventLog, nil, bare(rec.step.call)).ok {
 		rows := &guard{store: &draft{table: rec.after}, step: rec.step}
 		if own, log := r.versionOf(rec.after, rec.step.call), m.EventLog().Version(rows); own != log {
 			r.fail(wrongVersion, "After %s, Version returns %d, but the Version of the EventLog returns %d.", rec.step, own, log)

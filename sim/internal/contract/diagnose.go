@@ -26,8 +26,11 @@ func (s *Subject) diagnose(r record, other outcome) *Fault {
 		previous, current := s.try(s.Previous.New(), r.before, r.step, false), s.try(s.Current.New(), r.before, r.step, false)
 		if !r.step.compatible(previous.outcome, current.outcome) {
 			k := ungated
-			if r.step.method == grows || r.step.method == isLogin {
+			switch r.step.method {
+			case grows, isLogin:
 				k = reclassified
+			case eventLog:
+				k = otherLog
 			}
 			return k.fault("%s differs between the releases under machine version %d, which both of them run.%s", r.step, r.step.call.MachineVersion,
 				r.step.difference(side{"previous release", previous.outcome}, side{"new release", current.outcome}))

@@ -16,6 +16,7 @@ var (
 	ungated   = kind{"a change that no version gates",
 		"Keep the old behaviour, and use the new one only from a new Call.MachineVersion on; see machine.Versioned."}
 	reclassified = kind{ungated.name, "This method gets no version, so every release must give the same answer for the same bytes."}
+	otherLog     = kind{ungated.name, "Set EventLog.Since to the first version that has the log, and never change its Prefix."}
 	staleSlice   = kind{"a slice of the rows used too late",
 		"Copy it. A slice from Get or First is valid until the next write, and one from a scan until yield returns."}
 	aliasing       = kind{"a result that aliases its input", "Return a copy."}

@@ -39,6 +39,12 @@ func on[M machine.Machine](f func(M, machine.Rows, machine.Call) answer) func(ma
 	}
 }
 
+// publisherAt returns a machine as a Publisher, if it is one under the call's version of its logic.
+func publisherAt(m machine.Machine, call machine.Call) (machine.Publisher, bool) {
+	p, ok := m.(machine.Publisher)
+	return p, ok && call.MachineVersion >= p.EventLog().Since
+}
+
 func showOK(a answer) string     { return strconv.FormatBool(a.ok) }
 func showNumber(a answer) string { return strconv.FormatUint(a.number, 10) }
 
@@ -85,6 +91,20 @@ var (
 		invoke: on(func(m machine.ProofGuard, rows machine.Rows, call machine.Call) answer {
 			refusal, ok := m.MayProve(rows, call)
 			return answer{result: refusal, ok: ok}
+		})}
+	// Replicas answer followers in the order too, so two releases must agree on whether there is a log, and where.
+	eventLog = &method{name: "EventLog",
+		show: func(a answer) string {
+			if !a.ok {
+				return "no log in force"
+			}
+			return "a log with the prefix " + quote(a.key)
+		},
+		invoke: on(func(m machine.Machine, _ machine.Rows, call machine.Call) answer {
+			if p, ok := publisherAt(m, call); ok {
+				return answer{key: []byte{p.EventLog().Prefix}, ok: true}
+			}
+			return answer{}
 		})}
 	// mayFollow takes the topic from Call.Op.
 	mayFollow = &method{name: "MayFollow", show: showOK,

@@ -1,10 +1,15 @@
 package contract
 
 import (
+	"slices"
+
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/eventrow"
 	"github.com/tagma-db/tagma/machine"
 )
+
+// probedEvents is how many of the newest events give their topics to a probe.
+const probedEvents = 64
 
 // probe calls the methods that operators and followers cause, on copies of the rows.
 func (r *Reference) probe() {
@@ -25,22 +30,42 @@ func (r *Reference) probe() {
 	r.probeRestore(r.probeDeletion(call), call)
 }
 
-// probeFollowers asks about the topics of the newest events, and about some that have none.
+// probeFollowers asks about the topics of the newest events, and about some that have none. It also asks in
+// the last state that both releases can run, because a client may follow a topic before its version is enabled.
 func (r *Reference) probeFollowers(call machine.Call) {
-	m, ok := r.main.(machine.Publisher)
-	if !ok {
+	topics := [][]byte{{}, {0xff, 0}, call.Op}
+	if m, ok := publisherAt(r.main, call); ok {
+		log, seen := eventrow.Log(m.EventLog().Prefix), 0
+		r.rows.ScanBack(log.EventKey(0), log.GapsKey(), func(key, row []byte) bool {
+			e, ok := log.DecodeEvent(key, row)
+			if ok && !slices.ContainsFunc(topics, func(t []byte) bool { return string(t) == e.Topic }) {
+				topics = append(topics, []byte(e.Topic))
+			}
+			seen++
+			return seen < probedEvents
+		})
+	}
+	r.follow(r.rows, call, topics)
+	if r.Previous == nil || r.Previous.supports(call.MachineVersion) {
 		return
 	}
-	topics := [][]byte{{}, {0xff, 0}, call.Op}
-	log := eventrow.Log(m.EventLog().Prefix)
-	r.rows.ScanBack(log.EventKey(0), log.GapsKey(), func(key, row []byte) bool {
-		if e, ok := log.DecodeEvent(key, row); ok {
-			topics = append(topics, []byte(e.Topic))
+	for _, o := range slices.Backward(r.ordered) {
+		if earlier := o.main.step.call; r.Previous.supports(earlier.MachineVersion) {
+			r.follow(o.main.after, earlier, topics)
+			return
 		}
-		return len(topics) < 8
-	})
+	}
+}
+
+// follow does what a replica does for a follower, with and without the right of a delegate.
+func (r *Reference) follow(rows table, call machine.Call, topics [][]byte) {
+	if !r.do(eventLog, nil, bare(call)).ok {
+		return
+	}
 	for _, call.Op = range topics {
-		r.do(mayFollow, r.rows, unordered(call))
+		for _, call.Delegate = range []bool{false, true} {
+			r.do(mayFollow, rows, unordered(call))
+		}
 	}
 }
 
@@ -69,6 +94,9 @@ func (r *Reference) probeFloor(call machine.Call) {
 	for _, o := range r.ordered {
 		if first := o.main; len(first.after) > 0 {
 			call := first.step.call
+			if m, inForce := publisherAt(r.main, call); m != nil && !inForce { // it must act as a release that may have been no Bumper
+				return
+			}
 			if call.Floor = 1_000_000; r.versionOf(first.after, call) > r.versionOf(nil, call) {
 				r.mustReach(call.Floor+1, r.do(first.step.method, nil, call), "Call.Floor in a keyspace that was never written")
 			}

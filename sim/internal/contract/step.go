@@ -78,7 +78,7 @@ func (s *step) compatible(a, b outcome) bool {
 		return false
 	case !a.present || !b.present:
 		return true
-	case s.method == tells || s.method == mayProve || s.method == mayFollow:
+	case s.method == tells || s.method == mayProve:
 		return true
 	}
 	return a.answer.equal(b.answer) && slices.EqualFunc(a.lastWrites(), b.lastWrites(), write.equal)
