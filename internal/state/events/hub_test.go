@@ -2,6 +2,7 @@ package events
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
@@ -18,6 +19,7 @@ type hubbedBoard struct {
 	hub            *subscription.Hub
 	now            pbft.Ticks
 	checks, frames int
+	overloaded     map[auth.PublicKey]bool
 }
 
 var keyspace = []byte("k")
@@ -33,17 +35,31 @@ func (r *hubbedBoard) Authorize(client auth.PublicKey, _, op []byte, ranges []ch
 	call.Principal = client
 	head, _ := r.Get(r.source.HeadKey())
 	g, _, ok := r.source.Authorize(r, call, ranges, false)
-	return g, r.source.DecodeHead(head), 1, ok
+	return g, r.source.DecodeHead(head), len(ranges), ok
 }
 
 func (r *hubbedBoard) History(_ auth.PublicKey, _ []byte, from int64, _ bool, o changes.Observer) (int, bool) {
-	return 1, r.source.History(r, r.call, from, false, o)
+	before := r.scanned
+	ok := r.source.History(r, r.call, from, false, o)
+	return r.scanned - before, ok
 }
 
 func (r *hubbedBoard) Send(auth.PublicKey, *subscription.Update) { r.frames++ }
 func (*hubbedBoard) Charge(auth.PublicKey, int)                  {}
 func (*hubbedBoard) Linked(auth.PublicKey, uint64) bool          { return true }
-func (r *hubbedBoard) Overloaded(auth.PublicKey)                 { r.Error("the hub is overloaded") }
+func (r *hubbedBoard) Overloaded(key auth.PublicKey)             { r.overloaded[key] = true }
+
+func newHubbedBoard(t *testing.T) *hubbedBoard {
+	r := &hubbedBoard{board: newBoard(t), source: SourceOf(bulletin.Machine{}), overloaded: map[auth.PublicKey]bool{}}
+	r.hub = subscription.NewHub(r, r.source)
+	r.advance()
+	return r
+}
+
+func (r *hubbedBoard) open(key auth.PublicKey, nonce int, q Query) {
+	r.hub.Open(key, uint64(nonce), keyspace, &subscription.Request{Serial: 1, Role: subscription.Sender, Verified: int64(q.From - 1),
+		Open: &subscription.Opening{Op: q.Encode(), Ranges: q.Spans(), Window: subscription.MaxWindow}})
+}
 
 func (r *hubbedBoard) advance() {
 	r.now += 100
@@ -67,13 +83,9 @@ func (r *hubbedBoard) slot(op bulletin.Op, times, checks, frames int) {
 
 func TestFollowersCostOnlyWhatConcernsThem(t *testing.T) {
 	const keys, each = 10, 100
-	r := &hubbedBoard{board: newBoard(t), source: SourceOf(bulletin.Machine{})}
-	r.hub = subscription.NewHub(r, r.source)
-	r.advance()
-	q := Query{From: 1, Topics: []string{"a"}}
+	r := newHubbedBoard(t)
 	for i := range keys * each {
-		r.hub.Open(auth.PublicKey{byte(i % keys)}, uint64(i), keyspace, &subscription.Request{Serial: 1, Role: subscription.Sender,
-			Open: &subscription.Opening{Op: q.Encode(), Ranges: q.Spans(), Window: subscription.MaxWindow}})
+		r.open(auth.PublicKey{byte(i % keys)}, i, Query{From: 1, Topics: []string{"a"}})
 	}
 	r.hub.Flush()
 	key := make([]byte, 32)
@@ -84,7 +96,58 @@ func TestFollowersCostOnlyWhatConcernsThem(t *testing.T) {
 	r.slot(bulletin.Op{Verb: bulletin.Unban, Topic: "a", Value: key}, 50, each, 0)
 	r.slot(bulletin.Op{Verb: bulletin.Ban, Topic: "a", Value: key}, 1, each, each)
 	r.slot(bulletin.Op{Verb: bulletin.Unban, Topic: "a", Value: key}, 1, 0, 0)
-	if s := r.hub.Stats(); s.EventsBuilt != 4 || s.Subscriptions != (keys-1)*each || s.Ended[subscription.RightsChanged] != each {
+	if s := r.hub.Stats(); s.EventsBuilt != 4 || s.Subscriptions != (keys-1)*each || s.Ended[subscription.RightsChanged] != each || len(r.overloaded) > 0 {
+		t.Errorf("got %+v", s)
+	}
+}
+
+// No time passes in this test, so the hostile key earns nothing back.
+func TestAHostileFollowerPaysForItsChecksAndScans(t *testing.T) {
+	const attempts = 1000
+	r, honest, hostile := newHubbedBoard(t), auth.PublicKey{1}, auth.PublicKey{2}
+	wide := Query{From: 1}
+	for i := range MaxTopics {
+		wide.Topics = append(wide.Topics, fmt.Sprintf("%03d", i))
+	}
+	r.open(honest, 0, Query{From: 1, Topics: []string{"a"}})
+	for i := range 50 {
+		r.open(hostile, i, wide)
+	}
+	r.checks = 0
+	for range attempts { // each slot writes a row on which all its grants depend
+		bulletin.Machine{}.Execute(r, r.with(bulletin.Op{Verb: bulletin.Unban, Topic: "000", Value: hostile[:]}.Encode()))
+		r.hub.EndSlot(false)
+	}
+	if s := r.hub.Stats(); r.checks > 2*attempts || s.Subscriptions != 1 {
+		t.Errorf("its writes have caused %d checks, and %d subscriptions are left", r.checks, s.Subscriptions)
+	}
+
+	r, wide.Topics = newHubbedBoard(t), wide.Topics[:1]
+	for range 20 {
+		r.post("other", 250, 0)
+	}
+	for i := range attempts { // each opening scans the whole log
+		r.open(hostile, i, wide)
+	}
+	scanned := r.scanned
+	if r.open(honest, 0, wide); scanned > 60*5000 || !r.overloaded[hostile] || r.overloaded[honest] {
+		t.Errorf("its openings have scanned %d events; overloaded: %v", scanned, r.overloaded)
+	}
+}
+
+// A replica undoes an operation of a machine that is no Saver if it passes the quota.
+func TestAnEventThatIsUndoneReachesNobody(t *testing.T) {
+	r, log := newHubbedBoard(t), layoutOf(bulletin.Machine{})
+	r.post("a", 1, 0)
+	r.open(auth.PublicKey{1}, 0, Query{From: 2, Topics: []string{"a"}})
+	head := log.Head(r)
+	bulletin.Machine{}.Execute(r, r.with(bulletin.Op{Verb: bulletin.Post, Topic: "a", N: 1}.Encode()))
+	r.Delete(log.EventKey(2))
+	r.Set(log.HeadKey(), head.Encode())
+	bulletin.Machine{}.Execute(r, r.with(bulletin.Op{Verb: bulletin.Touch}.Encode())) // takes the same position
+	r.hub.EndSlot(false)
+	r.hub.Flush()
+	if s := r.hub.Stats(); s.EventsSent != 0 || s.Ended[subscription.HistoryChanged] != 1 {
 		t.Errorf("got %+v", s)
 	}
 }
