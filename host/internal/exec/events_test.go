@@ -116,3 +116,21 @@ func TestAFollowerPaysForWhatItsOpeningReads(t *testing.T) {
 type unselective struct{ changes.Observer }
 
 func (unselective) Selects(int64, []byte) (selected, previous bool) { return false, false }
+
+// strict calls no unknown operation a read, as a service does.
+type strict struct{ bulletin.Machine }
+
+func (strict) Read(machine.Rows, machine.Call) ([]byte, uint64, bool) { return nil, 0, false }
+
+func TestAQueryOfEventsNeedsNeitherRoomNorTheRightToWrite(t *testing.T) {
+	l := newSolo(t, strict{})
+	post := string(bulletin.Op{Verb: bulletin.Post, Topic: "a", N: 1}.Encode())
+	query := string(events.Query{From: 1, Topics: []string{"a"}}.Encode())
+	l.ask(l.request(1, 1, post))
+	for reads, q := range map[bool]*pbft.Request{true: l.request(1, 2, query), false: l.request(1, 2, query, post)} {
+		call := l.authority().newCall(q.Keyspace, q.Client, protocol.Newest)
+		if allowed, growth := onlyReads(l.Machine, call, q), l.Growth(q); allowed != reads || (growth == NoGrowth) != reads {
+			t.Errorf("%d operations: a read-only key may send them: %t; growth: %d", q.Count, allowed, growth)
+		}
+	}
+}
