@@ -96,7 +96,7 @@ func adviseOnSpace(err error) error {
 	cause, _ := advice.Split(err)
 	next := "free disk space; see `tagma status`"
 	if errors.Is(err, client.ErrQuota) {
-		next = "raise the quota with `tagma config set`; `tagma keyspace ls` shows it"
+		next = "have the operators raise the quota that `tagma keyspace ls` shows"
 	}
 	return advice.Wrap(err, "call a method that deletes data, or "+next, "%s", cause)
 }
