@@ -151,7 +151,7 @@ queue-programs: ## bin/queue and bin/queue-v1, the two releases of examples/queu
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./examples/queue/cmd/...
 
 mix-queue: queue-programs ## an hour of mix with a custom machine, and the upgrade of its logic (ARGS)
-	$(LIVE) mix --queue bin --for 1h $(ARGS)
+	$(LIVE) mix --queue bin --time 2m --for 1h $(ARGS)
 
 queue-upgrade: queue-programs ## the example queue goes from version 1 to 2 on eight nodes, under load, with kills and a liar (ARGS)
 	$(LIVE) queue-upgrade $(ARGS)

@@ -8,11 +8,13 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/governance"
+	"github.com/tagma-db/tagma/internal/tool/hostcmd"
 )
 
 const initHelp = `Init creates --dir with these directories in it:
@@ -127,10 +129,7 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 			if err != nil {
 				return err
 			}
-			if a.machine != nil { // the advice for any machine is `tagma start`, which then gets this program's name
-				machine = machineid.ID{}
-			}
-			next = a.fitAdvice(governance.StartAdvice(machine, folder, member.Address))
+			next = a.startAdvice(machine, folder, member.Address)
 		}
 		fmt.Fprintf(a.out, "  node %d at %s: %s\n", member.ID, member.Address, next)
 	}
@@ -141,6 +140,17 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 	}
 	a.warnLayout(g)
 	return nil
+}
+
+// startAdvice does not send a program with its own machine to the package's unit, which runs tagma.
+func (a *app) startAdvice(id machineid.ID, dir, address string) string {
+	switch {
+	case a.machine == nil:
+		return governance.StartAdvice(id, dir, address)
+	case hostcmd.IsLocal(address):
+		return a.fitAdvice("run `tagma start " + shell.Path(dir) + "`")
+	}
+	return a.fitAdvice("copy " + shell.Path(dir) + " to its host and run `tagma start " + shell.Path(filepath.Base(dir)) + "`; for systemd, see docs/operating/own-program.md")
 }
 
 // warnLayout says loudly what a cluster does not survive.

@@ -111,6 +111,7 @@ func TestProgramHasTheOperatorsCommands(t *testing.T) {
 	expectOf(t, tokens{}, exitUsage, "own: unknown command \"put\"; see `bin/own --help`", "put")
 	expectOf(t, tokens{}, exitUsage, "own start takes a node directory; give it as an argument or with --data-dir; see `bin/own start --help`", "start")
 	expectOf(t, tokens{}, exitFailed, "run `bin/own init`, or name", "status", "--dir", t.TempDir())
+	expectOf(t, tokens{}, exitDone, "to its host and run `bin/own start node-0`", "init", "--node", "a.example.org", "--dir", filepath.Join(t.TempDir(), "remote"))
 	expectOf(t, tokens{}, exitUsage, "--yes has no effect", "restore", t.TempDir(), "--yes")
 	expectOf(t, tokens{}, exitDone, "run `bin/own start ", "init", "--nodes", "4", "--dir", filepath.Join(t.TempDir(), "new"))
 }

@@ -55,7 +55,9 @@ func (t *turn) awaitHealth(ctx context.Context) error {
 	if t.noFailures {
 		return t.Patience.Require(ctx, model.WayBack, "the return of a node", healthy)
 	}
-	t.note(t.name, t.await(ctx, "the return of a node", func() bool { return healthy() == nil }))
+	if err := t.await(ctx, "the return of a node", func() bool { return healthy() == nil }); err != nil {
+		t.log.Printf("%s: %v", t.name, err)
+	}
 	return ctx.Err()
 }
 
