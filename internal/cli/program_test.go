@@ -224,7 +224,7 @@ func TestRestoreNeedsTheProgramsMachine(t *testing.T) {
 	restore := []string{"restore", backup, "--operator", filepath.Join(c.Dir, "operator"), "--dir", restored}
 	expectOf(t, nil, exitFailed, `the state machine "tokens", whose versions only its own program`, restore...)
 	expectOf(t, tallyMarks{}, exitFailed, "wrong state machine", restore...)
-	expectOf(t, tokens{}, exitDone, "run `bin/own start ", restore...)
+	expectOf(t, tokens{}, exitDone, "bin/own start "+restored, restore...)
 	c.Dir = restored
 	c.Start(0, node.Options{Machine: tokens{}})
 	if token := nextToken(t, restored); token <= lost {
