@@ -128,17 +128,19 @@ type eventFeed struct {
 	topics   []string // see events.Query
 	progress bool
 	yield    func(machine.Event) error
+	next     uint64 // the first position that it has not delivered
 }
 
 // follow returns the error that ends the follower.
 func (e *eventFeed) follow(ctx context.Context, from uint64) error {
+	e.next = from
 	err := e.c.followOf(ctx, follower{from: int64(from), events: e})
 	if !errors.Is(err, ErrRolledBack) {
 		return err
 	}
 	// The operators may have chosen not to skip versions, and then the log cannot tell what was lost.
-	now, _, err := e.ask(ctx, events.Query{})
-	return cmp.Or(err, eventsLost(now.Through))
+	_, _, err = e.ask(ctx, events.Query{From: e.next})
+	return cmp.Or(err, eventsLost(e.next-1))
 }
 
 // ask waits through outages.
@@ -182,6 +184,7 @@ func (e *eventFeed) delivery(page []machine.Event, upTo uint64) delivery {
 		page = append(page, machine.Event{Position: upTo})
 	}
 	return func() error {
+		e.next = upTo + 1
 		for _, event := range page {
 			if err := e.yield(event); err != nil {
 				return err

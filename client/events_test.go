@@ -365,6 +365,11 @@ func TestFollowersLearnWhatARestoreHasReplaced(t *testing.T) {
 	g.post("a", 1)
 	running := from(1)
 	seen := running.expect("a", 1, 3)
+	asleep, stop := iter.Pull2(testcluster.Connect(t, g.cluster.Options).Events(t.Context(), client.EventOptions{Topics: []string{"a"}, From: seen}))
+	defer stop()
+	if e, err, _ := asleep(); err != nil || e.Position != seen {
+		t.Fatalf("got %+v, %v", e, err)
+	}
 	g.cluster.StopAll()
 	if _, err := node.RestoreContext(t.Context(), nodes.Machine, backup, node.NewCluster{Dir: restored, Operator: operator}); err != nil {
 		t.Fatal(err)
@@ -375,6 +380,10 @@ func TestFollowersLearnWhatARestoreHasReplaced(t *testing.T) {
 	g.post("a", 2)
 	if resumed := from(seen + 1).lost(); resumed != next {
 		t.Errorf("a follower that resumes is to go on at %d, and one that was running at %d", resumed, next)
+	}
+	_, err, _ := asleep()
+	if lost, ok := errors.AsType[*client.EventsLostError](err); !ok || lost.Next != next {
+		t.Errorf("a follower that wakes after later writes gets %v, and must go on at %d", err, next)
 	}
 	from(next).expect("a", 3, 4)
 	from(1).expect("a", 1, 4)
