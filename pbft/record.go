@@ -18,17 +18,29 @@ const (
 	recStable                      // stable certificate
 	recExecuted                    // slot executed, with its batch
 	recMark                        // D and the abstention, carried over what is dropped
-	recDivergence                  // verdict that states differ, until a recStable covers its slot
 	recEnd
 )
+
+// recDivergence is the verdict that states differ, until a recStable covers its slot. Releases up to v0.5 must
+// pass over it, so that a node can go back to them. It therefore has the complement of its epoch, which
+// their replicas take for another epoch, and a kind that their recovery takes for one of the host's.
+const recDivergence uint8 = 0xf0
 
 // record begins one; room is about how many bytes follow.
 func (d *durability) record(kind uint8, room int) *wire.Writer {
 	w := &wire.Writer{B: make([]byte, 0, 17+room)}
 	w.U8(kind)
 	w.U64(d.cfg.Group)
-	w.U64(d.cfg.Epoch)
+	w.U64(epochField(kind, d.cfg.Epoch))
 	return w
+}
+
+// epochField returns what a record of some kind holds for an epoch.
+func epochField(kind uint8, epoch uint64) uint64 {
+	if kind == recDivergence {
+		return ^epoch
+	}
+	return epoch
 }
 
 func (d *durability) emit(out *Effects, w *wire.Writer) {

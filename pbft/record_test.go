@@ -62,8 +62,8 @@ func TestRecordsAreRead(t *testing.T) {
 			t.Fatalf("a record of kind %d with a byte too many: %v", record[0], err)
 		}
 	}
-	if len(seen) != int(recEnd)-1 {
-		t.Fatalf("%d of %d kinds are tested", len(seen), recEnd-1)
+	if len(seen) != int(recEnd) { // those below recEnd, and recDivergence
+		t.Fatalf("%d of %d kinds are tested", len(seen), recEnd)
 	}
 	other := append([]byte(nil), w.records()[0]...)
 	other[8]++ // another group

@@ -45,10 +45,10 @@ func (s *Restore) Record(record []byte) error {
 	}
 	r := wire.NewReader(record)
 	kind := r.U8()
-	if group, epoch := r.U64(), r.U64(); group != s.Config.Group || epoch != s.Config.Epoch {
+	if group, epoch := r.U64(), r.U64(); group != s.Config.Group || epoch != epochField(kind, s.Config.Epoch) {
 		return nil
 	}
-	if kind == 0 || kind >= recEnd {
+	if kind == 0 || kind >= recEnd && kind != recDivergence {
 		return ErrRecord
 	}
 	s.take(kind, &r)
