@@ -133,7 +133,7 @@ func (r *Replica) onRooted(k Checkpoint) {
 	if r.checkpoints.covers(k.Seq) {
 		return
 	}
-	if signed, _ := r.checkpoints.newest(r.self); r.divergence.proven() && k.Seq <= signed {
+	if k.Seq <= r.divergence.disowned {
 		r.divergence.replay(k) // a second signature could contradict the first [I6]
 		r.tally(k.Seq)
 		return
@@ -177,9 +177,8 @@ func (r *Replica) tally(seq Seq) {
 		r.compare()
 		return
 	}
-	_, signed := r.checkpoints.search(r.self, seq)
-	own, votes := r.divergence.stateAt(seq, signed), r.checkpoints.of(seq)
-	if r.divergence.examine(r.n, votes, own) {
+	votes := r.checkpoints.of(seq)
+	if r.divergence.examine(r.n, votes, r.stateAt(seq)) {
 		r.wal.logDivergence(r.eff, r.divergence.verdict)
 		r.eff.Sync = true
 	}
@@ -189,14 +188,17 @@ func (r *Replica) tally(seq Seq) {
 		if len(frames) < r.n.Quorum() {
 			continue
 		}
-		if own != nil && *own != *k {
-			r.halt(ReasonDiverged, m.Author(), seq)
-			return
+		if r.adopt(message.NewStable(*k, frames[:r.n.Quorum()])); !r.halted {
+			r.compare()
 		}
-		r.adopt(message.NewStable(*k, frames[:r.n.Quorum()]))
-		r.compare()
 		return
 	}
+}
+
+// stateAt returns this replica's state after a slot, or nil if it has not computed that.
+func (r *Replica) stateAt(seq Seq) *Checkpoint {
+	_, signed := r.checkpoints.search(r.self, seq)
+	return r.divergence.stateAt(seq, signed)
 }
 
 // compare accuses whoever signed another state than the stable one.
@@ -233,9 +235,14 @@ func (r *Replica) SkipCheckpoint() {
 	clear(r.pool.busy)
 }
 
-// adopt makes a stable certificate one's own: the low watermark rises.
+// adopt makes a stable certificate one's own: the low watermark rises. If the
+// certificate contradicts this replica's state, the replica halts instead.
 func (r *Replica) adopt(s *Stable) {
 	if !message.IsNewer(s, r.checkpoints.stable) {
+		return
+	}
+	if own := r.stateAt(s.Seq); own != nil && *own != s.Checkpoint {
+		r.halt(ReasonDiverged, r.self, s.Seq)
 		return
 	}
 	r.checkpoints.stable = s

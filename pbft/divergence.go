@@ -44,6 +44,7 @@ const maxProbes = 16
 type divergence struct {
 	host     Judge
 	verdict  Divergence
+	disowned Seq          // up to this slot, an earlier program may have signed this replica's checkpoints
 	replayed []Checkpoint // states that were computed again and not signed, at most one for each unstable slot
 	probeAt  int64        // wall time since which an empty slot is wanted; 0: none is
 	starts   []starts     // by replica
@@ -77,6 +78,13 @@ func (d *divergence) Due() int64 {
 // Full implements Judge.
 func (d *divergence) Full() bool { return d.host.Full() }
 
+// restore takes the verdict with which the log ends, and the newest slot that the replica has signed.
+func (d *divergence) restore(verdict Divergence, signed Seq) {
+	if d.verdict = verdict; d.proven() {
+		d.disowned = signed
+	}
+}
+
 // replay notes a state that must not be signed.
 func (d *divergence) replay(k Checkpoint) {
 	if d.stateAt(k.Seq, nil) == nil {
@@ -84,12 +92,12 @@ func (d *divergence) replay(k Checkpoint) {
 	}
 }
 
-// stateAt returns this replica's state after a slot, or nil. signed is its checkpoint of that slot, or nil.
+// stateAt returns this replica's state after a slot, or nil if it has not computed that. signed is its checkpoint of that slot, or nil.
 func (d *divergence) stateAt(seq Seq, signed *Message) *Checkpoint {
 	if at := slices.IndexFunc(d.replayed, func(k Checkpoint) bool { return k.Seq == seq }); at >= 0 {
 		return &d.replayed[at]
 	}
-	if signed == nil {
+	if signed == nil || seq <= d.disowned {
 		return nil
 	}
 	return message.CheckpointOf(signed)

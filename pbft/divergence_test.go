@@ -1,6 +1,7 @@
 package pbft
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/pbft/internal/message"
@@ -82,5 +83,121 @@ func TestRestartsCannotFillTheLog(t *testing.T) {
 	}
 	if probes != maxProbes {
 		t.Errorf("a peer's restarts cause %d empty slots", probes)
+	}
+}
+
+// outvoted restarts replica 1 after slot 12. It has signed root 1 for slots 8 and 12, and was outvoted in the first.
+func (w *world) outvoted(t *testing.T) (*Replica, *Effects) {
+	return w.restarted(t, Applied{Seq: 12}, func(old *Replica) {
+		old.wal.logCheckpoint(old.eff, w.checkpointOf(t, 1, 8, 1).Message.Message)
+		old.wal.logCheckpoint(old.eff, w.checkpointOf(t, 1, 12, 1).Message.Message)
+		old.wal.logDivergence(old.eff, Divergence{Seq: 8})
+	})
+}
+
+// Roots are computed in the background, so the others' certificate may come first.
+func TestRestartedReplicaIsJudgedByTheStateThatItComputes(t *testing.T) {
+	w := newWorld(4)
+	for root, want := range map[byte]Reason{1: ReasonDiverged, 2: ReasonNone} {
+		for _, first := range []bool{true, false} {
+			r, e := w.outvoted(t)
+			inputs := []Input{w.checkpointOf(t, 0, 8, 2), w.checkpointOf(t, 2, 8, 2), w.checkpointOf(t, 3, 8, 2)}
+			at := map[bool]int{false: len(inputs)}[first]
+			for _, in := range slices.Insert(inputs, at, Input(Rooted{Checkpoint{Seq: 8, Time: 9, Root: wire.Digest{root}}})) {
+				r.Step(in, e)
+			}
+			if e.Halt != want || want == ReasonNone && r.Divergence().Seq != 0 {
+				t.Errorf("with root %d as input %d, the replica halts for %v, and has the verdict %+v", root, at, e.Halt, r.Divergence())
+			}
+		}
+	}
+}
+
+func TestNoSlotIsSignedAgainAfterTheVerdictHasEnded(t *testing.T) {
+	w := newWorld(4)
+	r, e := w.outvoted(t)
+	r.Step(Rooted{Checkpoint{Seq: 8, Time: 9, Root: wire.Digest{2}}}, e)
+	for _, id := range []int{0, 2, 3} {
+		r.Step(w.checkpointOf(t, id, 8, 2), e)
+	}
+	e.Reset()
+	r.Step(Rooted{Checkpoint{Seq: 12, Time: 9, Root: wire.Digest{2}}}, e)
+	if e.Halt != ReasonNone || len(e.Records) > 0 {
+		t.Errorf("I6: the replica halts for %v, and logs %d records", e.Halt, len(e.Records))
+	}
+}
+
+// A liar withholds its checkpoint from an outvoted replica, and sends the certificate in a view-change.
+func TestCertificateInAViewChangeHaltsADivergedReplica(t *testing.T) {
+	w := newWorld(4)
+	r, e := w.replica(3, nil), &Effects{}
+	r.checkpoints.add(3, w.checkpointOf(t, 3, 8, 1).Message.Message)
+	r.Step(w.checkpointOf(t, 0, 8, 8), e)
+	r.Step(w.checkpointOf(t, 1, 8, 8), e)
+	r.Step(Received{2, w.msg(t, w.signed(KindViewChange, 2, message.Encode(&ViewChange{View: 1, Stable: w.stable(8)})))}, e)
+	if e.Halt != ReasonDiverged || e.Stable != nil {
+		t.Errorf("the replica halts for %v, has the verdict %+v, and takes its state for stable: %t", e.Halt, r.Divergence(), e.Stable != nil)
+	}
+}
+
+// Their replicas pass over the records of other epochs, and their recovery over the kinds from 0xf0 on.
+func TestEarlierReleasesPassOverAVerdict(t *testing.T) {
+	w, out := newWorld(4), &Effects{}
+	w.replica(1, nil).wal.logDivergence(out, Divergence{Seq: 8})
+	r := wire.NewReader(out.Records[0])
+	if kind, group, epoch := r.U8(), r.U64(), r.U64(); kind < 0xf0 || group != w.cfg.Group || epoch < 1<<63 {
+		t.Errorf("the record has kind %d, group %d and epoch %d", kind, group, epoch)
+	}
+	next := *w.cfg
+	next.Epoch++
+	if s := (Restore{Config: &next}); s.Record(out.Records[0]) != nil || s.Divergence().Seq != 0 {
+		t.Error("the next epoch takes the verdict")
+	}
+}
+
+// A replica asks again until a quorum has answered it.
+func TestOneRestartCausesOneEmptySlot(t *testing.T) {
+	d := divergence{verdict: Divergence{Seq: 8, NoQuorum: true}, starts: make([]starts, 4)}
+	d.started(2, 5, 100)
+	if d.started(2, 5, 200); d.Due() != 100 || d.starts[2].probes != 1 {
+		t.Errorf("an empty slot is due at %d, and %d are counted", d.Due(), d.starts[2].probes)
+	}
+}
+
+// Only a group without a quorum orders empty slots, and the first votes of such a slot must not end that.
+func TestBeingOutvotedLaterDoesNotWeakenTheVerdict(t *testing.T) {
+	w := newWorld(4)
+	r := w.replica(1, nil)
+	w.split(t, r, 8)
+	r.checkpoints.add(1, w.checkpointOf(t, 1, 9, 1).Message.Message)
+	for _, id := range []int{2, 3} {
+		r.Step(w.checkpointOf(t, id, 9, 2), &Effects{})
+	}
+	if !r.Divergence().NoQuorum {
+		t.Errorf("the verdict is %+v", r.Divergence())
+	}
+}
+
+// Without the record, the right program would refuse the log after a crash.
+func TestVerdictIsSynced(t *testing.T) {
+	w := newWorld(4)
+	r, e := w.replica(1, nil), &Effects{}
+	for _, id := range []int{0, 2, 3} {
+		e.Reset()
+		r.Step(w.checkpointOf(t, id, 8, byte(id)), e)
+	}
+	if !r.Divergence().NoQuorum || len(e.Records) != 1 || !e.Sync {
+		t.Errorf("the verdict %+v has %d records, which are synced: %t", r.Divergence(), len(e.Records), e.Sync)
+	}
+}
+
+func TestCertificateOfItsSlotEndsALoggedVerdict(t *testing.T) {
+	w := newWorld(4)
+	r, _ := w.restarted(t, Applied{Seq: 8}, func(old *Replica) {
+		old.wal.logDivergence(old.eff, Divergence{Seq: 8})
+		old.wal.logStable(old.eff, w.stable(8))
+	})
+	if r.Divergence().Seq != 0 {
+		t.Errorf("a restart brings back the verdict %+v", r.Divergence())
 	}
 }

@@ -126,7 +126,9 @@ func (r *Replica) enter(m *Message, v *NewView, used []*change, stable *Stable) 
 	r.views.finish(m, used, r.now)
 	r.monitor.viewEntered(r.now)
 	r.pool.unpropose()
-	r.adopt(stable)
+	if r.adopt(stable); r.halted {
+		return
+	}
 	r.log.fixed = message.SeqOf(stable) + Seq(len(v.Proposals))
 	r.log.next = max(r.log.fixed, r.log.low, r.exec.ordered) + 1
 	r.event(Event{Kind: EventEntered, Peer: m.Author(), View: v.View, Seq: r.log.fixed})

@@ -238,12 +238,13 @@ func (s *Restore) Replica(o Options, applied Applied, clean bool, out *Effects) 
 	if s.change != nil {
 		r.views.latest[r.self] = s.change
 	}
-	r.divergence.verdict = s.divergence
 	s.restoreBatches(r)
 	for _, m := range s.votes {
 		r.checkpoints.add(r.self, m)
 		r.checkpoints.requestRoot(message.CheckpointOf(m).Seq)
 	}
+	signed, _ := r.checkpoints.newest(r.self)
+	r.divergence.restore(s.divergence, signed)
 	s.slots(r)
 	r.wal.abstainIn, r.wal.abstain = s.abstainIn, s.abstain
 	if !clean && r.active {

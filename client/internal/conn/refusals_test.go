@@ -55,6 +55,15 @@ func TestWriteThatLosesItsPermissionMayStillExecute(t *testing.T) {
 }
 
 func TestOnlyMembersCanReportDamagedStores(t *testing.T) {
+	checkStateRefusal(t, control.Damaged, "are damaged")
+}
+
+func TestOnlyMembersCanReportThatStatesDiffer(t *testing.T) {
+	checkStateRefusal(t, control.Diverged, control.StatesDiffer)
+}
+
+// checkStateRefusal checks that an error names a cause only if f+1 members have given it.
+func checkStateRefusal(t *testing.T, why control.Reason, cause string) {
 	for name, x := range map[string]struct {
 		keys  []int
 		group uint64
@@ -70,11 +79,11 @@ func TestOnlyMembersCanReportDamagedStores(t *testing.T) {
 		k := &Call{Op: []byte("op"), deadline: 1000, done: make(chan Outcome, 1)}
 		l.send(t, k)
 		for _, key := range x.keys {
-			refusal := control.Packet{Group: x.group, Body: &control.Refusal{Reason: control.Damaged, Keyspace: l.s.Name}}
+			refusal := control.Packet{Group: x.group, Body: &control.Refusal{Reason: why, Keyspace: l.s.Name}}
 			l.r.receive(nil, auth.NewSigner(testKey(key)).Public(), refusal.Frame(l.m.Config.Cluster))
 		}
 		l.step(l.core, k.deadline+1, nil)
-		if err := (<-k.done).Err; strings.Contains(err.Error(), "are damaged") != x.want {
+		if err := (<-k.done).Err; strings.Contains(err.Error(), cause) != x.want {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
