@@ -114,14 +114,28 @@ func (r *replica) complete(replicas []*replica) error {
 // statesDiffer reports whether more than f replicas, or all that were given, show that their group has
 // diverged. Fewer could be liars, who must not keep the operator from a state that the others vouch for.
 func statesDiffer(g *directory.Group, replicas []*replica) bool {
-	witnesses := 0
+	witnesses, n := 0, quorum.Size(len(g.Seats.Members.Nodes))
 	for _, r := range replicas {
-		contradicts := func(other *replica) bool { return other.report.Executed == r.report.Executed && other.root != r.root }
-		if !r.report.Convicted && (r.store.Remains.Divergence().NoQuorum || r.disowned || r.unrepeatable && slices.ContainsFunc(replicas, contradicts)) {
+		if !r.report.Convicted && (r.store.Remains.Divergence().NoQuorum || r.disowned || r.unrepeatable && r.disputed(replicas, n)) {
 			witnesses++
 		}
 	}
-	return witnesses >= min(len(replicas), quorum.Size(len(g.Seats.Members.Nodes)).Weak())
+	return witnesses >= min(len(replicas), n.Weak())
+}
+
+// disputed reports whether another replica has a different state after the same slot, and no quorum has this one's.
+func (r *replica) disputed(replicas []*replica, n quorum.Size) bool {
+	equal, different := 0, false
+	for _, other := range replicas {
+		switch {
+		case other.report.Executed != r.report.Executed:
+		case other.root == r.root:
+			equal++
+		default:
+			different = true
+		}
+	}
+	return different && equal < n.Quorum()
 }
 
 // mergeChosen is merge for a group whose states differ. It continues from the first of the chosen nodes that has a replica.
