@@ -2,6 +2,7 @@ package host
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -184,4 +185,34 @@ func TestFirstDifference(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The two others go on with the outvoted replica's votes until the log is full. Only the fourth can then sign a slot.
+func TestFullLogWaitsForTheReplicaThatIsDown(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	s := splitSquad(t, "", "", "x", "")
+	s.all[3].host = nil
+	first, odd := s.all[0], s.all[2]
+	high := uint64(first.host.Stable() + s.cfg.Params.Log)
+	for number := range 2 * uint64(s.cfg.Params.Log) {
+		q := pbft.Request{Keyspace: []byte("space"), Number: 1}
+		binary.BigEndian.PutUint64(q.Session[:], uint64(s.wall))
+		binary.BigEndian.PutUint64(q.Session[8:], 1<<32+number)
+		f := pbft.NewRequest(s.cfg, s.client, q, [][]byte{{'b'}}).Frame()
+		for _, m := range s.all[:3] {
+			m.round(func() { m.host.Receive(Source{Replica: pbft.FromClient, Client: s.client.Public()}, f) })
+		}
+		if s.run(3); first.host.state.Seq == high {
+			break
+		}
+	}
+	s.run(300) // it signs the last slot too
+	odd.restartWith(noting(""))
+	if s.run(500); first.host.state.Seq != high || !odd.host.diverged() {
+		t.Fatalf("the group is at slot %d of %d, and replica 2 says %q", first.host.state.Seq, high, odd.host.Report().State)
+	}
+	s.all[3].start(false, nil)
+	s.until("have a stable state", func(h *Host) bool { return uint64(h.Stable()) >= high && serves(h) })
+	s.put("c")
 }

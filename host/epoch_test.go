@@ -113,8 +113,8 @@ func (m *seat) ToReplica(id int, f *wire.Frame) {
 // ToClient implements Outbox.
 func (m *seat) ToClient(key auth.PublicKey, f *wire.Frame) {
 	m.s.mail = append(m.s.mail, letter{m.signer.Public(), key, f}) // it may be a member's
-	if f.Kind == control.Kind {
-		return
+	if f.Kind == control.Kind || m.host == nil {
+		return // no reply, or one that a replica repeats while it opens
 	}
 	d, err := pbft.Decode(m.host.cfg, f)
 	if err != nil {
