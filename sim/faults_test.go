@@ -40,6 +40,9 @@ func setNumber(rows machine.Rows, key string, n int64) {
 func (b *booking) Execute(rows machine.Rows, call machine.Call) []byte {
 	switch op := string(call.Op); {
 	case op == "hold" && b.Due(rows) == 0:
+		if b.mistake == "first write ignores the floor" {
+			call.Floor = 0
+		}
 		return b.hold(rows, call)
 	case op == "free" && b.Due(rows) != 0:
 		rows.Delete([]byte("due"))
@@ -55,6 +58,11 @@ func (b *booking) Execute(rows machine.Rows, call machine.Call) []byte {
 		return fmt.Appendf(nil, "%d holds", number(rows, "holds"))
 	case b.mistake == "returns Op":
 		return call.Op
+	case b.mistake == "changes Op":
+		call.Op[0]++
+	case b.mistake == "refusals pile up":
+		refusals, _ := rows.Get([]byte("refusals"))
+		rows.Set([]byte("refusals"), make([]byte, len(refusals)+100))
 	case b.mistake == "Tells is wrong":
 		return make([]byte, 2000)
 	case b.mistake == "panics":
@@ -129,6 +137,8 @@ func (b *booking) Read(rows machine.Rows, call machine.Call) ([]byte, uint64, bo
 	}
 	if b.mistake == "Read writes" {
 		setNumber(rows, "reads", 1)
+	} else if b.mistake == "Read has no version" {
+		return fmt.Appendf(nil, "%d holds", number(rows, "holds")), 0, true
 	}
 	return fmt.Appendf(nil, "%d holds", number(rows, "holds")), b.Version(rows), true
 }
@@ -207,6 +217,8 @@ func (b *booking) RestoreRow(rows machine.Rows, key, value []byte) {
 func (b *booking) FinishRestore(rows machine.Rows, call machine.Call) {
 	if b.mistake == "restore ignores the floor" {
 		call.Floor = 0
+	} else if b.mistake == "restore breaks the invariant" {
+		setNumber(rows, "holds", -1)
 	}
 	bookingLog.FinishRestore(rows, call)
 }
@@ -252,6 +264,7 @@ var plantedFaults = []struct{ mistake, kind, evidence string }{
 	{"Expire is ungated", "a change that no version gates", `differs is "expired"`},
 	{"Grows is ungated", "a change that no version gates", "This method gets no version"},
 	{"Expire breaks the invariant", "a broken invariant", "fewer than no holds"},
+	{"restore breaks the invariant", "a broken invariant", "After FinishRestore"},
 	{"Expire does nothing", "an Expire that leaves its deadline", "changes no row"},
 	{"Expire only counts", "an Expire that leaves its deadline", "calls of Expire("},
 	{"Expire is due again at once", "an Expire that leaves its deadline", "calls of Expire("},
@@ -264,17 +277,21 @@ var plantedFaults = []struct{ mistake, kind, evidence string }{
 	{"keeps its version", "a wrong Version", `changes the result of Read("get")`},
 	{"version falls", "a wrong Version", "lowers the version"},
 	{"version beside the log", "a wrong Version", "EventLog"},
+	{"Read has no version", "a wrong Version", "but Version returns"},
+	{"first write ignores the floor", "a wrong Version", "never written"},
 	{"no bump", "a wrong Version", "Bump.Next"},
 	{"empty tombstone", "a wrong Version", "a deleted keyspace"},
 	{"restore ignores the floor", "a wrong Version", "FinishRestore"},
 	{"Tombstone reads another row", "an unstable Tombstone", "depends on other rows"},
 	{"restores the version's row", "an unstable Tombstone", "RestoreRow changes"},
 	{"Grows is wrong", "a broken promise of Saver", `Grows("free")`},
+	{"refusals pile up", "a broken promise of Saver", "each time"},
 	{"Tells is wrong", "a broken promise of Saver", "2000 bytes"},
 	{"old slice", "a slice of the rows used too late", `differs is "previous"`},
 	{"returns Op", "a result that aliases its input", "Call.Op"},
 	{"returns a row", "a result that aliases its input", "from the rows"},
 	{"changes a row in place", "misuse of the rows or the call", "changes the slice"},
+	{"changes Op", "misuse of the rows or the call", `changes the slice "junk"`},
 	{"adds twice", "misuse of the rows or the call", "calls Add"},
 	{"writes in a scan", "misuse of the rows or the call", "during a scan"},
 	{"long key", "misuse of the rows or the call", "62464 bytes"},
