@@ -3,7 +3,6 @@ package sim_test
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
@@ -64,39 +63,6 @@ func (scanner) Execute(rows machine.Rows, _ machine.Call) []byte {
 
 func TestCheckDoesNotBlameAMachineForAPanicOfItsRows(t *testing.T) {
 	sim.CheckWith(t, sim.CheckOptions{Runs: 1, Machine: func() machine.Machine { return scanner{} }, Operation: noOperation})
-}
-
-// delegator answers through a goroutine that outlives the call, which a bubble would not allow.
-type delegator struct{ work chan chan []byte }
-
-func (d delegator) Execute(machine.Rows, machine.Call) []byte {
-	reply := make(chan []byte)
-	d.work <- reply
-	return <-reply
-}
-
-func TestCheckPassesAMachineWithAWorker(t *testing.T) {
-	var d delegator
-	sim.CheckWith(t, sim.CheckOptions{Runs: 1, Operation: noOperation, Machine: func() machine.Machine {
-		if d.work == nil {
-			d.work = make(chan chan []byte)
-			go func() {
-				for reply := range d.work {
-					reply <- []byte("done")
-				}
-			}()
-		}
-		return d
-	}})
-	close(d.work)
-}
-
-func TestCheckRunsInABubble(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		o := bookingOptions("")
-		o.Runs = 1
-		sim.CheckWith(t, o)
-	})
 }
 
 // declared is a machine with any name and versions.

@@ -66,6 +66,9 @@ func (s *service) answered(client int, op, result []byte) {
 // completes only a few dozen operations, and each costs as much as a hundred do here.
 func (s *service) goOn(w *World) {
 	for i := range loneOperations {
+		if i == loneOperations/2 {
+			s.version = s.final
+		}
 		c := w.clients[s.c.Choose(len(w.clients))]
 		h, op := s.next(c, len(w.check.history)+i)
 		s.answered(c.id, op, s.reference.Execute(h, c.key(), op))

@@ -24,11 +24,16 @@ const (
 	checkMessages = 2500
 )
 
-// Check tests a state machine of your own. It is [CheckWith] with the options Machine and Operation
-// alone, for operations that do not depend on earlier results.
+// checkLeaseLagMillis is Call.LeaseLag in some of the runs.
+const checkLeaseLagMillis = 90_500
+
+// Check tests a state machine of your own, as [CheckWith] does with the options Machine and Operation.
+// It fails only for what harms a running cluster: a machine that is not deterministic, panics or
+// corrupts its rows, a Read that writes or differs from Execute, a Version that falls, and an Expire
+// that leaves its deadline. Prefer CheckWith, which enforces the other rules of package machine too.
 func Check(t Test, newMachine func() machine.Machine, operation func(*Chooser) []byte) {
 	t.Helper()
-	CheckWith(t, CheckOptions{Machine: newMachine, Operation: func(c *Chooser, _ Exchange) []byte { return operation(c) }})
+	CheckWith(t, CheckOptions{Machine: newMachine, Operation: func(c *Chooser, _ Exchange) []byte { return operation(c) }, lenient: true})
 }
 
 // CheckOptions describe a test of a state machine. Machine and Operation are required.
@@ -57,6 +62,8 @@ type CheckOptions struct {
 
 	// Runs is the number of seeds. The default is 40, which takes a few seconds.
 	Runs int
+
+	lenient bool // for Check
 }
 
 // Exchange is an operation of a simulated client, and the result that the client has accepted.
@@ -87,9 +94,9 @@ type Exchange struct {
 // The runs cover every protocol version, and take a [machine.Versioned] through its versions.
 // Call.Time sometimes skips ahead, so timers of up to a year fire.
 //
-// To find uses of the wall clock, CheckWith repeats calls in a [testing/synctest] bubble. It leaves
-// that out if it runs in a bubble itself, or if the machine has started a goroutine that outlives a call.
-// The machine must not hand work to a goroutine that was started before CheckWith.
+// To find uses of the wall clock, CheckWith repeats calls in another year, in a [testing/synctest] bubble.
+// That is not safe inside another bubble, or beside goroutines other than tests, to which the machine might
+// hand work. CheckWith then repeats the calls a second later instead, and says so in the test's log.
 func CheckWith(t Test, o CheckOptions) {
 	t.Helper()
 	if o.Machine == nil || o.Operation == nil || o.Runs < 0 {
@@ -113,15 +120,21 @@ func CheckWith(t Test, o CheckOptions) {
 		protocols, first, last := versionsOf(seed, subject)
 		for _, version := range protocols {
 			if failure := checkRun(seed, version, newService(subject, o.Operation, first, last)); failure != "" {
+				if limit := clock.Limit(); limit != "" {
+					failure += "\nThe cause may also be the wall clock. " + limit
+				}
 				t.Errorf("sim.Check %s\nThis run, under protocol %[3]d, has the seed %[2]d. To repeat it alone, set Seed: %[2]d, Runs: 1 in sim.CheckOptions.", failure, seed, version)
 				return
 			}
 		}
 	}
+	if log, ok := t.(interface{ Log(args ...any) }); ok && clock.Limit() != "" {
+		log.Log("sim.Check has looked only for uses of the wall clock that change within a second. " + clock.Limit())
+	}
 }
 
 func (o CheckOptions) subject(clock *isolate.Clock) *contract.Subject {
-	s := &contract.Subject{Current: contract.NewRelease(o.Machine), Invariant: o.Invariant, Freeze: clock.Freeze,
+	s := &contract.Subject{Current: contract.NewRelease(o.Machine), Invariant: o.Invariant, Lenient: o.lenient, Freeze: clock.Freeze,
 		Stack: func() string { return isolate.PanicStack(contract.Package) }}
 	if o.Previous != nil {
 		s.Previous = contract.NewRelease(o.Previous)
@@ -132,6 +145,9 @@ func (o CheckOptions) subject(clock *isolate.Clock) *contract.Subject {
 
 // checkRun makes one run, and describes what it has found.
 func checkRun(seed uint64, version int, s *service) (failure string) {
+	if version == protocol.Newest && seed%3 == 0 {
+		s.reference.LeaseLag = checkLeaseLagMillis
+	}
 	fault := contract.Catch(func() {
 		w := newWorld(seed, Options{Protocol: version, Tier: "model", Messages: checkMessages, service: s})
 		if r := w.run(); r.Violation != "" {
@@ -158,6 +174,8 @@ func versionsOf(seed uint64, s *contract.Subject) (protocols []int, first, last 
 	switch {
 	case last == 1 || first == 1 && seed%4 == 0:
 		return protocolsOf(seed), 1, 1
+	case s.Previous != nil && seed%4 == 0: // the two releases are compared for a whole run
+		last = first
 	case s.Previous == nil && seed%4 == 3: // as in a new cluster
 		first = last
 	}

@@ -28,19 +28,22 @@ func (r *Reference) checkRead(executed record) {
 	if !rec.present {
 		return
 	}
-	if empty := r.do(read, nil, call); empty.ok != rec.ok {
+	if empty := r.do(read, nil, call); empty.ok != rec.ok && !r.Lenient {
 		r.fail(readUnsteady, "%s returns ok %t, but %t for an empty keyspace.", rec.step, rec.ok, empty.ok)
 	}
 	r.do(mayProve, executed.before, call)
 	if !rec.ok {
 		return
 	}
-	if executed.changed() {
+	if executed.changed() && !r.Lenient {
 		r.fail(readDiffers, "%s says that the operation only reads, but Execute writes the row %s.", rec.step, quote(executed.writes[0].key))
 	}
 	if !sameButForVersion(rec.result, executed.result, rec.number) {
 		x, y := quoteBoth(rec.result, executed.result)
 		r.fail(readDiffers, "%s has another result than Execute on the same rows:\n    Read: %s\n    Execute: %s", rec.step, x, y)
+	}
+	if r.Lenient {
+		return // and r.reads stays empty, so the version need not rise
 	}
 	if v := r.versionOf(executed.before, call); v != rec.number {
 		r.fail(wrongVersion, "%s returns the version %d, but Version returns %d.", rec.step, rec.number, v)
@@ -120,11 +123,11 @@ func (r *Reference) checkInvariant(rec record) {
 // checkSaver holds Grows and Tells against what an operation has done.
 func (r *Reference) checkSaver(rec record) {
 	call := rec.step.call
-	if said := r.do(tells, nil, unordered(call)); said.present && !said.ok && len(rec.result) > shortAnswer+len(call.Op) {
+	if said := r.do(tells, nil, unordered(call)); said.present && !said.ok && !r.Lenient && len(rec.result) > shortAnswer+len(call.Op) {
 		r.fail(brokenPromise, "%s returns false, but the result has %d bytes.", said.step, len(rec.result))
 	}
 	said := r.do(grows, nil, unordered(call))
-	if !said.present || said.ok || !rec.changed() {
+	if !said.present || said.ok || r.Lenient || !rec.changed() {
 		return
 	}
 	if growth := rec.after.size() - rec.before.size(); growth > bookkeeping+2*rec.readBytes {

@@ -2,6 +2,7 @@ package contract
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/tagma-db/tagma/machine"
 )
@@ -25,7 +26,10 @@ type write struct {
 }
 
 // loan is a slice that the machine has been given, and what it must still contain.
-type loan struct{ given, original []byte }
+type loan struct {
+	given, original []byte
+	row             []byte // the key, if it is the value of Get or First
+}
 
 // guard is the machine.Rows of one call. It records the writes and enforces the rules of that
 // interface. It notes a fault and does not panic, because the machine might recover.
@@ -34,6 +38,9 @@ type guard struct {
 	step   *step
 	stack  func() string
 	strict bool // a slice is overwritten as soon as it is no longer valid
+	// lenient allows what a replica's rows tolerate: to write during a scan, to keep a slice
+	// from Get or First, and to edit such a value in place before its row is written.
+	lenient bool
 
 	loans     []loan // from Get and First, since the last write
 	scans     int    // under way
@@ -50,7 +57,7 @@ func (g *guard) fail(k kind, format string, args ...any) {
 
 func (g *guard) lend(b []byte) loan {
 	g.readBytes += len(b)
-	return loan{bytes.Clone(b), b}
+	return loan{given: bytes.Clone(b), original: b}
 }
 
 // revoke ends the validity of slices.
@@ -71,6 +78,7 @@ func (g *guard) revoke(overwrite bool, loans ...loan) {
 func (g *guard) Get(key []byte) ([]byte, bool) {
 	value, ok := g.store.Get(key)
 	l := g.lend(value)
+	l.row = bytes.Clone(key)
 	g.loans = append(g.loans, l)
 	return l.given, ok
 }
@@ -79,6 +87,7 @@ func (g *guard) Get(key []byte) ([]byte, bool) {
 func (g *guard) First(prefix []byte, rest int) (key, value []byte, ok bool) {
 	key, value, ok = machine.FirstOf(g, prefix, rest)
 	k, v := g.lend(key), g.lend(value)
+	v.row = key
 	g.loans = append(g.loans, k, v)
 	return k.given, v.given, ok
 }
@@ -128,15 +137,20 @@ func (g *guard) write(w write) {
 	case !g.step.writes:
 		g.fail(writing(g.step.name), "writes the row %s.", quote(w.key))
 		return
-	case g.scans > 0:
+	case g.scans > 0 && !g.lenient:
 		g.fail(misuse, "writes the row %s during a scan.", quote(w.key))
 		return
 	case len(w.key) > maxKeyBytes && !w.deleted:
 		g.fail(misuse, "writes a key of %d bytes. More than %d stop every replica.", len(w.key), maxKeyBytes)
 		return
 	}
-	g.revoke(g.strict, g.loans...)
-	g.loans, g.writes = g.loans[:0], append(g.writes, w)
+	if g.lenient {
+		g.loans = slices.DeleteFunc(g.loans, func(l loan) bool { return bytes.Equal(l.given, l.original) || bytes.Equal(l.row, w.key) })
+	} else {
+		g.revoke(g.strict, g.loans...)
+		g.loans = g.loans[:0]
+	}
+	g.writes = append(g.writes, w)
 	if w.deleted {
 		g.store.Delete(w.key)
 	} else {

@@ -51,6 +51,10 @@ func showNumber(a answer) string { return strconv.FormatUint(a.number, 10) }
 var (
 	execute = &method{name: "Execute", writes: true, copies: true,
 		invoke: on(func(m machine.Machine, rows machine.Rows, call machine.Call) answer {
+			if _, leased := m.(machine.Leased); !leased {
+				call.LeaseLag = 0
+			}
+			call.Time += call.LeaseLag // the time of a step is that of Due and Expire
 			return answer{result: m.Execute(rows, call)}
 		})}
 	read = &method{name: "Read", copies: true,

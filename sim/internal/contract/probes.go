@@ -36,7 +36,7 @@ func (r *Reference) probeFollowers(call machine.Call) {
 	topics := [][]byte{{}, {0xff, 0}, call.Op}
 	if m, ok := publisherAt(r.main, call); ok {
 		log, seen := eventrow.Log(m.EventLog().Prefix), 0
-		r.rows.ScanBack(log.EventKey(0), log.GapsKey(), func(key, row []byte) bool {
+		(&draft{table: r.rows}).ScanBack(log.EventKey(0), log.GapsKey(), func(key, row []byte) bool {
 			e, ok := log.DecodeEvent(key, row)
 			if ok && !slices.ContainsFunc(topics, func(t []byte) bool { return string(t) == e.Topic }) {
 				topics = append(topics, []byte(e.Topic))
@@ -71,7 +71,7 @@ func (r *Reference) follow(rows table, call machine.Call, topics [][]byte) {
 
 // mustReach requires that a step leaves a Reader at a version or above it.
 func (r *Reference) mustReach(least uint64, rec record, reason string) {
-	if v := r.do(version, rec.after, bare(rec.step.call)); v.present && v.number < least {
+	if v := r.do(version, rec.after, bare(rec.step.call)); v.present && v.number < least && !r.Lenient {
 		r.fail(wrongVersion, "%s leaves the version at %d, but %s needs at least %d.", rec.step, v.number, reason, least)
 	}
 }
@@ -115,7 +115,7 @@ func (r *Reference) probeDeletion(call machine.Call) table {
 	if at, found := r.rows.find(rec.key); found {
 		alone = r.rows[at : at+1]
 	}
-	if again := r.do(tombstone, alone, bare(call)); !again.answer.equal(rec.answer) {
+	if again := r.do(tombstone, alone, bare(call)); !again.answer.equal(rec.answer) && !r.Lenient {
 		r.fail(badTombstone, "Tombstone depends on other rows than %s.%s", quote(rec.key),
 			rec.step.difference(side{"with them", rec.outcome}, side{"without them", again.outcome}))
 	}
@@ -137,7 +137,7 @@ func (r *Reference) probeRestore(deleted table, call machine.Call) {
 
 func (r *Reference) restore(backup, target table, call machine.Call) {
 	loaded := r.do(restoreRows(backup), target, bare(call))
-	if a, b := r.do(tombstone, target, bare(call)), r.do(tombstone, loaded.after, bare(call)); !a.answer.equal(b.answer) {
+	if a, b := r.do(tombstone, target, bare(call)), r.do(tombstone, loaded.after, bare(call)); !a.answer.equal(b.answer) && !r.Lenient {
 		r.fail(badTombstone, "RestoreRow changes what Tombstone returns.%s", a.step.difference(side{"before", a.outcome}, side{"after", b.outcome}))
 	}
 	finished := r.do(finishRestore, loaded.after, call)

@@ -17,6 +17,10 @@ const (
 // Reference runs the ordered steps of one run on rows in memory. Its size is bounded by the run's.
 type Reference struct {
 	*Subject
+	// LeaseLag is by how many milliseconds Call.Time is ahead of the lease clock of a
+	// machine.Leased, as it is in a keyspace that has moved.
+	LeaseLag int64
+
 	main    machine.Machine // of the current release
 	witness machine.Machine // repeats each of its calls
 	release *Release        // of the witness
@@ -174,7 +178,7 @@ func (r *Reference) Repeat(future bool) {
 
 // unordered returns a call as Read gets it.
 func unordered(call machine.Call) machine.Call {
-	call.Seq, call.Time = 0, 0
+	call.Seq, call.Time, call.LeaseLag = 0, 0, 0
 	return call
 }
 

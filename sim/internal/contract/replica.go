@@ -119,7 +119,8 @@ func (p *Replica) Execute(rows machine.Rows, call machine.Call) []byte {
 	if c.advance(call.Time); asleep {
 		p.expire(rows, &c)
 	}
-	call.Op, call.Delegate, call.Time, call.LeaseLag, call.MachineVersion = Operation(call.Op), h.Delegate, c.now(), 0, int(c.Version)
+	call.Op, call.Delegate, call.Time, call.MachineVersion = Operation(call.Op), h.Delegate, c.now(), int(c.Version)
+	call.LeaseLag = p.reference.LeaseLag
 	result := p.run(rows, &c, &step{execute, call})
 
 	c.LastOperation, c.Expiries, c.NextVersion = c.Agreed, 0, max(c.NextVersion, int64(h.Version))
@@ -158,7 +159,7 @@ func (p *Replica) run(rows machine.Rows, c *clock, st *step) []byte {
 	scratch, ok := rows.(interface{ Tentative() bool })
 	compared := p.correct && (!ok || !scratch.Tentative())
 	call := func(st *step, want record) outcome {
-		g := guard{store: rows, step: st, stack: p.reference.Stack}
+		g := guard{store: rows, step: st, stack: p.reference.Stack, lenient: p.reference.Lenient}
 		got := g.run(p.machine)
 		if compared {
 			p.reference.compare(want, got, p.release)

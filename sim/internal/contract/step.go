@@ -43,15 +43,16 @@ func (g *guard) run(m machine.Machine) (o outcome) {
 		o.writes, o.fault, o.readBytes = g.writes, g.fault, g.readBytes
 	}()
 	call := g.step.call
-	op := loan{bytes.Clone(call.Op), call.Op}
+	op := loan{given: bytes.Clone(call.Op), original: call.Op}
 	call.Op = op.given
 	o.answer, o.present = g.step.invoke(m, g, call)
 	returned := o.result
 	o.result = bytes.Clone(returned)
-	if g.revoke(g.step.copies, op); !bytes.Equal(returned, o.result) {
+	copies := g.step.copies && !g.lenient
+	if g.revoke(copies, op); !bytes.Equal(returned, o.result) {
 		g.fail(aliasing, "returns a part of Call.Op.")
 	}
-	if g.revoke(g.step.copies, g.loans...); !bytes.Equal(returned, o.result) {
+	if g.revoke(copies, g.loans...); !bytes.Equal(returned, o.result) {
 		g.fail(aliasing, "returns a slice that it got from the rows.")
 	}
 	return o

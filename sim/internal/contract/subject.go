@@ -52,6 +52,8 @@ type Subject struct {
 	Current   *Release
 	Previous  *Release                 // nil: there is none
 	Invariant func(machine.Rows) error // nil: there is none
+	// Lenient leaves out the rules that a machine can break and still work on today's replicas.
+	Lenient bool
 	// Freeze runs f while the computer's clock stands still, years in the past. Each call of leap
 	// moves it on by about a decade and an odd part of every smaller unit. f may leap 20 times.
 	Freeze func(f func(leap func()))
@@ -69,7 +71,7 @@ type record struct {
 
 func (s *Subject) try(m machine.Machine, before table, st *step, strict bool) record {
 	rows := &draft{table: before}
-	g := guard{store: rows, step: st, stack: s.Stack, strict: strict}
+	g := guard{store: rows, step: st, stack: s.Stack, strict: strict, lenient: s.Lenient}
 	o := g.run(m)
 	return record{st, before, rows.table, o}
 }

@@ -22,33 +22,6 @@ func (t table) Get(key []byte) ([]byte, bool) {
 	return nil, false
 }
 
-func (t table) between(lo, hi []byte) table {
-	if hi != nil {
-		to, _ := t.find(hi)
-		t = t[:to]
-	}
-	from, _ := t.find(lo)
-	return t[from:]
-}
-
-// Scan implements store.
-func (t table) Scan(lo, hi []byte, yield func(key, value []byte) bool) {
-	for _, r := range t.between(lo, hi) {
-		if !yield(r.key, r.value) {
-			return
-		}
-	}
-}
-
-// ScanBack implements store.
-func (t table) ScanBack(lo, hi []byte, yield func(key, value []byte) bool) {
-	for _, r := range slices.Backward(t.between(lo, hi)) {
-		if !yield(r.key, r.value) {
-			return
-		}
-	}
-}
-
 // size is the bytes of all keys and values.
 func (t table) size() (n int) {
 	for _, r := range t {
@@ -88,5 +61,34 @@ func (d *draft) Delete(key []byte) {
 	if at, found := d.find(key); found {
 		d.own()
 		d.table = slices.Delete(d.table, at, at+1)
+	}
+}
+
+// Scan implements store. It seeks each row anew, so that it goes on after a write as a replica's does.
+func (d *draft) Scan(lo, hi []byte, yield func(key, value []byte) bool) {
+	for at, _ := d.find(lo); at < len(d.table); {
+		r := d.table[at]
+		if hi != nil && bytes.Compare(r.key, hi) >= 0 || !yield(r.key, r.value) {
+			return
+		}
+		var found bool
+		if at, found = d.find(r.key); found {
+			at++
+		}
+	}
+}
+
+// ScanBack implements store.
+func (d *draft) ScanBack(lo, hi []byte, yield func(key, value []byte) bool) {
+	end := len(d.table)
+	if hi != nil {
+		end, _ = d.find(hi)
+	}
+	for end > 0 {
+		r := d.table[end-1]
+		if bytes.Compare(r.key, lo) < 0 || !yield(r.key, r.value) {
+			return
+		}
+		end, _ = d.find(r.key)
 	}
 }
