@@ -179,7 +179,7 @@ func (c config) isAWS() bool { return s3utils.IsAmazonEndpoint(*c.endpoint) }
 // checkRegion refuses a region of AWS that the S3 library does not know. It would send the requests to
 // us-east-1, which refuses them, and which may belong to another partition than the credentials.
 func (c config) checkRegion(ctx context.Context) error {
-	if !c.isAWS() || c.region == "" || c.region == defaultRegion || c.accelerate {
+	if !c.isAWS() || cmp.Or(c.region, defaultRegion) == defaultRegion || c.accelerate {
 		return nil
 	}
 	probe, err := minio.New(c.endpoint.Host, &minio.Options{Creds: credentials.NewStaticV4("id", "secret", ""), Region: c.region, Secure: true})
