@@ -10,6 +10,9 @@ package machine
 //		// the new rule
 //	}
 //
+// The old logic must also keep reading and writing the same rows, because that work decides where a
+// busy batch ends. So even an optimisation needs a new version. sim.CheckWith compares two releases.
+//
 // Once every node runs that release, operators enable the version with
 // `tagma upgrade --machine 2`, which needs protocol version 6. A keyspace never sees its
 // version fall, but may see it skip some. Its rows are not converted, so each version must

@@ -56,6 +56,9 @@ func library(release int, mistake string) *service.Service {
 	}
 	giveBack.Handle(s, func(tx *service.Tx, book string) (struct{}, error) {
 		if _, taken := loans.Get(tx, book); taken {
+			if release >= 2 && mistake == "another read" {
+				total.Get(tx)
+			}
 			loans.Delete(tx, book)
 			overdue.Cancel(tx, book)
 			total.Add(tx, -1)
@@ -110,6 +113,7 @@ func TestCheckNamesFaultsOfAService(t *testing.T) {
 		{"map", "map order", "loans"},
 		{"variable", "state outside the rows", "loans"},
 		{"ungated", "a change that no version gates", "overdue"},
+		{"another read", "a change that no version gates", "a different amount of work"},
 		{"miscount", "a broken invariant", "After Expire("},
 		{"panic", "a panic", "servicefaults_test.go"},
 	} {

@@ -2,6 +2,7 @@ package contract
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 
 	"github.com/tagma-db/tagma/machine"
@@ -31,6 +32,17 @@ type loan struct {
 	row             []byte // the key, if it is the value of Get or First
 }
 
+// work is what a replica charges a call for. That decides where a busy batch ends, so it is replicated too.
+type work struct {
+	gets, scans, scanned, writes int
+	bytes                        int // that were read or written
+	paid                         int // with machine.Pay
+}
+
+func (w work) String() string {
+	return fmt.Sprintf("%d gets, %d scans of %d rows and %d writes, with %d bytes; %d paid", w.gets, w.scans, w.scanned, w.writes, w.bytes, w.paid)
+}
+
 // guard is the machine.Rows of one call. It records the writes and enforces the rules of that
 // interface. It notes a fault and does not panic, because the machine might recover.
 type guard struct {
@@ -45,6 +57,7 @@ type guard struct {
 	loans     []loan // from Get and First, since the last write
 	scans     int    // under way
 	readBytes int
+	work      work
 	writes    []write // in order
 	fault     *Fault  // the first
 }
@@ -56,7 +69,7 @@ func (g *guard) fail(k kind, format string, args ...any) {
 }
 
 func (g *guard) lend(b []byte) loan {
-	g.readBytes += len(b)
+	g.readBytes, g.work.bytes = g.readBytes+len(b), g.work.bytes+len(b)
 	return loan{given: bytes.Clone(b), original: b}
 }
 
@@ -77,6 +90,7 @@ func (g *guard) revoke(overwrite bool, loans ...loan) {
 // Get implements machine.Rows.
 func (g *guard) Get(key []byte) ([]byte, bool) {
 	value, ok := g.store.Get(key)
+	g.work.gets++
 	l := g.lend(value)
 	l.row = bytes.Clone(key)
 	g.loans = append(g.loans, l)
@@ -103,11 +117,13 @@ func (g *guard) ScanBack(lo, hi []byte, yield func(key, value []byte) bool) {
 }
 
 func (g *guard) visitor(yield func(key, value []byte) bool) func(key, value []byte) bool {
+	g.work.scans++
 	return func(key, value []byte) bool {
 		if string(key) == clockKey {
 			return true
 		}
 		k, v := g.lend(key), g.lend(value)
+		g.work.scanned++
 		g.scans++
 		defer func() { g.scans-- }()
 		more := yield(k.given, v.given)
@@ -151,12 +167,16 @@ func (g *guard) write(w write) {
 		g.loans = g.loans[:0]
 	}
 	g.writes = append(g.writes, w)
+	g.work.writes, g.work.bytes = g.work.writes+1, g.work.bytes+len(w.key)+len(w.value)
 	if w.deleted {
 		g.store.Delete(w.key)
 	} else {
 		g.store.Set(w.key, w.value)
 	}
 }
+
+// Pay implements machine.Payer.
+func (g *guard) Pay(rows int) { g.work.paid += rows }
 
 // Protocol serves machine.ProtocolOf.
 func (g *guard) Protocol() int { return g.step.call.Protocol }

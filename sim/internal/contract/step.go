@@ -32,6 +32,7 @@ type outcome struct {
 	writes    []write // in order
 	fault     *Fault  // nil unless it has broken a rule
 	readBytes int
+	work      work // zero in a lenient check, and for a method that cannot write
 }
 
 // run makes the call through a guard.
@@ -41,6 +42,9 @@ func (g *guard) run(m machine.Machine) (o outcome) {
 			g.Recovered(v)
 		}
 		o.writes, o.fault, o.readBytes = g.writes, g.fault, g.readBytes
+		if g.step.writes && !g.lenient {
+			o.work = g.work
+		}
 	}()
 	call := g.step.call
 	op := loan{given: bytes.Clone(call.Op), original: call.Op}
@@ -68,7 +72,7 @@ func (w write) equal(other write) bool {
 
 // equal is the comparison within one release, where even the order of writes must not vary.
 func (o outcome) equal(other outcome) bool {
-	return (o.fault == nil) == (other.fault == nil) && o.answer.equal(other.answer) && slices.EqualFunc(o.writes, other.writes, write.equal)
+	return (o.fault == nil) == (other.fault == nil) && o.answer.equal(other.answer) && slices.EqualFunc(o.writes, other.writes, write.equal) && o.work == other.work
 }
 
 // compatible is the comparison between two releases, which may write the same rows in any order.
@@ -82,7 +86,7 @@ func (s *step) compatible(a, b outcome) bool {
 	case s.method == tells || s.method == mayProve:
 		return true
 	}
-	return a.answer.equal(b.answer) && slices.EqualFunc(a.lastWrites(), b.lastWrites(), write.equal)
+	return a.answer.equal(b.answer) && slices.EqualFunc(a.lastWrites(), b.lastWrites(), write.equal) && a.work == b.work
 }
 
 // lastWrites returns the last write of each row, by ascending key.
@@ -129,7 +133,9 @@ func (s *step) difference(a, b side) string {
 	} else if !a.answer.equal(b.answer) {
 		text += both("It has two results:", s.show(a.answer), s.show(b.answer))
 	}
-	if text == "" {
+	if text == "" && a.work != b.work {
+		return both("It does a different amount of work, so replicas would end a busy batch at different requests:", a.work.String(), b.work.String())
+	} else if text == "" {
 		return "\nIt writes the same rows in another order."
 	}
 	return text
