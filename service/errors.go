@@ -22,5 +22,6 @@ const (
 	ErrTooLarge = Error("a key, value, event, result or transaction is too large")
 	// ErrFailed means that the handler has panicked, or returned an error that is not an [Error].
 	// The nodes log the cause with [log/slog]'s default logger, at most once a minute for each handler.
+	// In sim.CheckWith, it fails the test.
 	ErrFailed = Error("the handler failed; the nodes' logs have the cause")
 )

@@ -26,7 +26,7 @@ func (h *handler) run(v *view, f func() error) (failure Error) {
 			panic(v.rowsPanic)
 		}
 		if v.aborted != nil {
-			failure = h.classify(v.aborted)
+			failure = h.classify(v, v.aborted)
 		} else if cause != nil {
 			failure = ErrFailed
 			if simulated, ok := v.rows.(interface{ Recovered(cause any) }); ok {
@@ -36,18 +36,24 @@ func (h *handler) run(v *view, f func() error) (failure Error) {
 			}
 		}
 	}()
-	return h.classify(f())
+	return h.classify(v, f())
 }
 
 // classify keeps the texts of other errors from the result, since they may change with Go or a library.
-func (h *handler) classify(err error) Error {
+func (h *handler) classify(v *view, err error) Error {
 	if err == nil {
 		return ""
 	}
 	if e, ok := errors.AsType[Error](err); ok && e != "" && len(e) <= maxErrorBytes {
 		return e
 	}
-	h.log(func() string { return fmt.Sprint(err) })
+	if simulated, ok := v.rows.(interface {
+		Failed(handler string, cause error)
+	}); ok {
+		simulated.Failed(h.name, err) // fails the test
+	} else {
+		h.log(func() string { return fmt.Sprint(err) })
+	}
 	return ErrFailed
 }
 

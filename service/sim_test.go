@@ -1,7 +1,9 @@
 package service
 
 import (
+	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -71,5 +73,33 @@ func TestKeepsTheContractsOfMachine(t *testing.T) {
 	})
 	if !recorded {
 		t.Error("no call with an ID has run")
+	}
+}
+
+// failedCheck keeps the message with which a check has failed.
+type failedCheck struct {
+	testing.TB
+	message string
+}
+
+func (s *failedCheck) Errorf(format string, args ...any) {
+	s.message = fmt.Sprintf(format, args...)
+}
+
+func TestCheckFindsAHandlerThatFails(t *testing.T) {
+	for want, handle := range map[string]func(*Tx, struct{}) (string, error){
+		"a text of Go":   func(*Tx, struct{}) (string, error) { return "", errors.New("a text of Go") },
+		"has no handler": func(tx *Tx, _ struct{}) (string, error) { alarms.Set(tx, "a", time.Second); return "", nil },
+	} {
+		s, check := New("test"), &failedCheck{TB: t}
+		run.Handle(s, handle)
+		sim.CheckWith(check, sim.CheckOptions{
+			Machine:   func() machine.Machine { return s },
+			Operation: func(*sim.Chooser, sim.Exchange) []byte { return run.Encode(struct{}{}) },
+			Runs:      1,
+		})
+		if !strings.Contains(check.message, `fails in the handler of "run"`) || !strings.Contains(check.message, want) {
+			t.Errorf("want a failure with %q, got %q", want, check.message)
+		}
 	}
 }

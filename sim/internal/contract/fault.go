@@ -9,12 +9,13 @@ const Package = "github.com/tagma-db/tagma/sim/internal/contract."
 type kind struct{ name, advice string }
 
 var (
-	wallClock = kind{"use of the wall clock", "Use Call.Time, or the time that Expire is given."}
+	wallClock = kind{"use of the wall clock", "Use Call.Time, or the time that Expire is given. In package service, use Tx.Now."}
 	mapOrder  = kind{"map order", "Sort the keys of a map before you range over it. Random numbers and goroutines have the same effect."}
 	chance    = kind{"state outside the rows, or randomness", "Look for a variable that all instances of the machine share, and for random numbers."}
 	memory    = kind{"state outside the rows", "A replica loses such state when it restarts or catches up. Keep it in the rows."}
 	ungated   = kind{"a change that no version gates",
-		"Keep the old behaviour, and use the new one only from a new Call.MachineVersion on; see machine.Versioned."}
+		"Keep the old behaviour, and use the new one only from a new Call.MachineVersion on; see machine.Versioned.\n" +
+			"In package service, register it on Since(N), test Tx.Version, or give a new field the tag `since:\"N\"`."}
 	reclassified = kind{ungated.name, "This method gets no version, so every release must give the same answer for the same bytes."}
 	otherLog     = kind{ungated.name, "Set EventLog.Since to the first version that has the log, and never change its Prefix."}
 	staleSlice   = kind{"a slice of the rows used too late",
@@ -22,6 +23,7 @@ var (
 	aliasing       = kind{"a result that aliases its input", "Return a copy."}
 	misuse         = kind{"misuse of the rows or the call", "See the documentation of machine.Rows."}
 	panicked       = kind{"a panic", "Any client can send any bytes. Refuse a bad operation in the result."}
+	failedHandler  = kind{"a handler that fails", "Its caller learns only service.ErrFailed. To refuse a request, return a service.Error of 1 to 256 bytes."}
 	readDiffers    = kind{"a Read that differs from Execute", "A read is ordered if the replicas disagree, so Execute must answer it in the same way."}
 	readUnsteady   = kind{"a Read whose ok depends on the rows", "Whether an operation only reads must follow from Call.Op alone."}
 	wrongVersion   = kind{"a wrong Version", "Clients compare versions to find the newest answer, so a version must rise with every change and never be used again."}

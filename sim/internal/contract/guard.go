@@ -186,3 +186,10 @@ func (g *guard) MachineVersion() int { return g.step.call.MachineVersion }
 
 // Recovered takes a panic of the machine. Package service calls it for one that it turns into an error.
 func (g *guard) Recovered(value any) { g.fail(panicked, "panics: %v\n%s", value, g.stack()) }
+
+// Failed takes an error that package service hides from the caller. It does not harm a cluster.
+func (g *guard) Failed(handler string, cause error) {
+	if !g.lenient {
+		g.fail(failedHandler, "fails in the handler of %q: %v", handler, cause)
+	}
+}
