@@ -19,7 +19,7 @@ var (
 	Reserved = service.NewQuery[struct{}, []string]("reserved")
 	Freed    = service.NewTopic[string]("freed")
 
-	owners = service.NewMap[string, [32]byte]("owners")
+	owners = service.NewMap[string, service.ClientKey]("owners")
 	expiry = service.NewTimer[string]("expiry")
 )
 

@@ -13,7 +13,7 @@ import (
 // the handler has returned.
 type View interface {
 	// Caller returns the public key of the client. It is zero in a timer's handler.
-	Caller() [32]byte
+	Caller() ClientKey
 	// Privileged reports whether the operators have added the caller's key with `client add --rights write,delegate`.
 	// Use it for administrative methods. The operators' own keys cannot call a service, because one of
 	// them could then bypass the signatures that their decisions need.
@@ -33,7 +33,7 @@ func ViewOf(rows machine.Rows) View {
 // view reads the rows through the writes that a transaction has buffered.
 type view struct {
 	rows       machine.Rows
-	caller     [32]byte
+	caller     ClientKey
 	privileged bool
 	version    int
 	buffer     writeBuffer
@@ -44,11 +44,11 @@ type view struct {
 }
 
 func newView(rows machine.Rows, call machine.Call) view {
-	return view{rows: rows, caller: call.Principal, privileged: call.Delegate, version: max(call.MachineVersion, 1)}
+	return view{rows: rows, caller: ClientKey(call.Principal), privileged: call.Delegate, version: max(call.MachineVersion, 1)}
 }
 
 // Caller returns the public key of the client. It is zero in a timer's handler.
-func (v *view) Caller() [32]byte { return v.caller }
+func (v *view) Caller() ClientKey { return v.caller }
 
 // Privileged reports whether the operators have added the caller's key with `client add --rights write,delegate`.
 func (v *view) Privileged() bool { return v.privileged }

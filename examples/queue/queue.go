@@ -67,7 +67,7 @@ type Change struct {
 type job struct {
 	Payload     string
 	Token       uint64 // 0 while the job waits
-	Worker      [32]byte
+	Worker      service.ClientKey
 	Attempts    int `since:"2"`
 	MaxAttempts int `since:"2"`
 }
@@ -110,7 +110,7 @@ func put(tx *service.Tx, r PutRequest) (JobID, error) {
 }
 
 func enqueue(tx *service.Tx, id JobID, j job) {
-	j.Token, j.Worker = 0, [32]byte{}
+	j.Token, j.Worker = 0, service.ClientKey{}
 	jobs.Set(tx, id, j)
 	waiting.Push(tx, id)
 	Changes.Emit(tx, Change{id, "waiting"})
