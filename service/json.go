@@ -40,6 +40,9 @@ func withJSON[Req, Res any](call func(context.Context, *client.Client, Req) (Res
 	return func(ctx context.Context, c *client.Client, text []byte) ([]byte, error) {
 		var request Req
 		if err := decodeJSON(bytes.TrimSpace(text), &request); err != nil {
+			if form, formErr := json.Marshal(new(Req)); formErr == nil {
+				err = fmt.Errorf("%v; a request has the form %s", err, form)
+			}
 			return nil, fmt.Errorf("%w: %v", ErrMalformed, err)
 		}
 		result, err := call(ctx, c, request)

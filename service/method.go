@@ -51,7 +51,8 @@ func (m Method[Req, Res]) Call(ctx context.Context, c *client.Client, request Re
 // Unlike those of Call, it has no ID.
 func (m Method[Req, Res]) Encode(request Req) []byte { return m.encode(opCall, request) }
 
-// Decode returns the result or the error in the answer to such an operation.
+// Decode returns the result or the error in the answer to such an operation. An answer does not name
+// its operation, so that of another one may decode too, with zero for the fields that it lacks.
 func (m Method[Req, Res]) Decode(answer []byte) (Res, error) { return m.answer(answer, nil) }
 
 // Query is an operation that only reads. It normally takes one round trip and no disk write.
@@ -132,7 +133,8 @@ func (q Query[Req, Res]) FromReceipt(r *client.Receipt) (request Req, result Res
 // Encode returns the operation of a request, for a simulation's generator or for [Service.Execute].
 func (q Query[Req, Res]) Encode(request Req) []byte { return q.encode(opQuery, request) }
 
-// Decode returns the result or the error in the answer to such an operation.
+// Decode returns the result or the error in the answer to such an operation. An answer does not name
+// its operation, so that of another one may decode too, with zero for the fields that it lacks.
 func (q Query[Req, Res]) Decode(answer []byte) (Res, error) { return q.answer(answer, nil) }
 
 // signature is what methods and queries have in common.

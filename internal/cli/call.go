@@ -25,6 +25,7 @@ func (a *app) callCmd(s *service.Service) *cobra.Command {
 		Short: "Call a method or a query of the service",
 		Long: `Call sends a request, which is given as JSON, and prints the result as JSON. A request that
 is left out has only zero values. If the service answers with an error, the exit code is 1.
+A time.Duration is a number of nanoseconds. If a request does not fit, the error shows its form.
 
 Methods: ` + nameList(methods) + `
 Queries: ` + nameList(queries),
@@ -72,7 +73,11 @@ func explainService(err error) error {
 	if _, own := errors.AsType[service.Error](err); !own || errors.As(err, new(*advice.Error)) {
 		return err
 	}
-	return advice.Wrap(err, "", "%v", err)
+	next := ""
+	if err == service.ErrUnknownMethod || err == service.ErrMalformed { // not wrapped, so this release accepts the request
+		next = "see `tagma upgrade` for whether this program's version is in force"
+	}
+	return advice.Wrap(err, next, "%v", err)
 }
 
 func (a *app) followCmd(s *service.Service) *cobra.Command {
@@ -99,7 +104,8 @@ Topics: ` + nameList(topics),
 						err = writeJSON(a.out, event)
 					}
 					if lost, ok := errors.AsType[*client.EventsLostError](err); ok {
-						return advice.Wrap(err, fmt.Sprintf("read the state again, or accept the gap with --from %d", lost.Next), "the events before position %d are gone", lost.Next)
+						return advice.Wrap(err, fmt.Sprintf("read the state again, or accept the gap with --from %d", lost.Next),
+							"events before position %d have expired, or a restore has replaced them", lost.Next)
 					} else if err != nil && ctx.Err() == nil {
 						return explainService(err)
 					}

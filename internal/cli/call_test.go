@@ -50,6 +50,10 @@ func TestCallAndFollow(t *testing.T) {
 		t.Errorf("an error controls the terminal: %q", text)
 	}
 	expectOf(t, s, exitDone, "1\n", "call", "count")
+	expectOf(t, s, exitFailed, `a request has the form {"text":""}`, "call", "post", "7")
+	newer := notes()
+	service.NewMethod[note, note]("pin").Handle(newer.Since(2), func(_ *service.Tx, n note) (note, error) { return n, nil })
+	expectOf(t, newer, exitFailed, "for whether this program's version is in force", "call", "pin")
 
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()

@@ -56,8 +56,9 @@ directories in DIR, named NAME-1, NAME-2 and so on.
 All keys of one command get the same rights under one signature, or none is added.
 
 Every client may read. The other rights are write, proofs (verified reads), backup
-(fetch all data) and delegate (vouch for user names). The default is write, plus
-proofs for a client that is not confined to keyspaces.`,
+(fetch all data) and delegate (vouch for user names, or be privileged in a service
+of your own). The default is write, plus proofs for a client that is not confined
+to keyspaces.`,
 		Example: `  tagma client add billing.txt --keyspaces 'billing,billing/*'
   tagma client add --out reports --read-only
   tagma client add --out hosts --count 1000 --keyspaces config

@@ -109,6 +109,7 @@ func TestProgramHasTheOperatorsCommands(t *testing.T) {
 		t.Errorf("the help has an empty section:\n%s", help)
 	}
 	expectOf(t, tokens{}, exitUsage, "own: unknown command \"put\"; see `bin/own --help`", "put")
+	expectOf(t, tokens{}, exitUsage, `unknown command "put"`, "put", "a", "b", "--dir", "shop")
 	expectOf(t, tokens{}, exitUsage, "own start takes a node directory; give it as an argument or with --data-dir; see `bin/own start --help`", "start")
 	expectOf(t, tokens{}, exitFailed, "run `bin/own init`, or name", "status", "--dir", t.TempDir())
 	expectOf(t, tokens{}, exitDone, "to its host and run `bin/own start node-0`", "init", "--node", "a.example.org", "--dir", filepath.Join(t.TempDir(), "remote"))

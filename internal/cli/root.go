@@ -263,6 +263,12 @@ func prints(cmd *cobra.Command, format string) bool {
 func unknownIsUsage(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if given := cmd.Flags().Args(); cmd == root && len(given) > 0 {
+			return root.ValidateArgs(given) // the flag is unknown because its command is
+		}
+		return err
+	})
 	for _, cmd := range root.Commands() {
 		switch cmd.Name() {
 		case "help":
