@@ -134,7 +134,6 @@ linters:
           examples/ledger/(main)|\
           gateway/(auth|cluster|convert|counts|doc|errors|forget|gateway|http|kv|lease|locks|maintenance|metrics|snapshot|splitter|users|v1|v1txn|watch|watch_test)|\
           gateway/clients/(authority_test|cluster_test|differences_test|doc|elsewhere_test|etcdctl_test|events_test|forget_test|full_test|generate_test|guides_test|histories_test|http_test|import_test|leases_test|locks_test|members_test|neighbours_test|pages_test|passwords_test|ranges_test|recipes_test|restarts_test|room_test|rules_test|speed_test|streams_test|watches_test)|\
-          gateway/clients/smoke/coredns/(main)|\
           gateway/clients/smoke/testserver/(test_server)|\
           host/(attacks_test|behind_test|bench_test|carry|certificates_test|checkpoint|checkpoint_test|diskerror_test|doc|epoch|epoch_test|evidence|evidence_test|flood_test|fuzz_test|handover_test|held|host|host_test|install|keys_test|late_test|read_test|receive|remains|remains_test|retire|serve|serve_test|starve_test|transfer|trees_test|wanted_test|watch)|\
           host/internal/exec/(cost_test|due|execute|read|rows|session)|\
@@ -176,5 +175,4 @@ linters:
       - linters: [govet]
         path: "^(\
           gateway/clients/(authority_test|cluster_test|differences_test|doc|elsewhere_test|etcdctl_test|events_test|forget_test|full_test|generate_test|guides_test|histories_test|http_test|import_test|leases_test|locks_test|members_test|neighbours_test|pages_test|passwords_test|ranges_test|recipes_test|restarts_test|room_test|rules_test|speed_test|streams_test|watches_test)|\
-          gateway/clients/smoke/coredns/(main)|\
           gateway/clients/smoke/testserver/(test_server))\\.go$"
