@@ -135,6 +135,9 @@ type eventFeed struct {
 func (e *eventFeed) follow(ctx context.Context, from uint64) error {
 	e.next = from
 	err := e.c.followOf(ctx, follower{from: int64(from), events: e})
+	for e.next == 1 && errors.Is(err, ErrRolledBack) { // it has seen nothing that could have been replaced
+		err = e.c.followOf(ctx, follower{from: 1, events: e})
+	}
 	if !errors.Is(err, ErrRolledBack) {
 		return err
 	}

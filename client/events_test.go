@@ -387,4 +387,10 @@ func TestFollowersLearnWhatARestoreHasReplaced(t *testing.T) {
 	}
 	from(next).expect("a", 3, 4)
 	from(1).expect("a", 1, 4)
+	unaware, err := client.Open(g.cluster.Options) // it learns of the restore only while it follows
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unaware.Close()
+	g.follow(unaware, client.EventOptions{Topics: []string{"a"}, From: 1}).expect("a", 1, 4)
 }
