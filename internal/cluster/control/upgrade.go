@@ -10,7 +10,7 @@ import (
 // Enable starts an upgrade from protocol 2 or later. Only group 0 executes it. Without
 // Consents, and sent to a member as an unordered read, it asks for that member's consent.
 type Enable struct {
-	Proposal directory.Proposal // of a directory.Upgrade
+	Proposal directory.Proposal // of a directory.Upgrade.Command
 	Consents [][]byte           // of every member, by seat
 	Spare    codec.Spare
 }
@@ -26,14 +26,11 @@ func (x *Enable) Code(c *codec.Coder) {
 	x.Proposal.Code(c)
 	codec.List(c, &x.Consents, quorum.MaxN, func(b *[]byte, c *codec.Coder) { c.Bytes(b, auth.SignatureSize) })
 	x.Spare.Code(c)
-	c.Require(x.Upgrade() != nil)
+	c.Require(x.Upgrade() != nil && x.Upgrade().Command().Tag() == x.Proposal.Command.Tag())
 }
 
 // Upgrade returns the proposal's command, which is never nil in a decoded Enable.
-func (x *Enable) Upgrade() *directory.Upgrade {
-	u, _ := x.Proposal.Command.(*directory.Upgrade)
-	return u
-}
+func (x *Enable) Upgrade() *directory.Upgrade { return directory.UpgradeOf(x.Proposal.Command) }
 
 // Support tells group 0 that the sender has marked its data directory for an upgrade.
 // A node repeats it until the directory records that.

@@ -23,6 +23,7 @@ func (*Recover) Feature() protocol.Feature          { return protocol.OnlineReco
 func (*RestoreKeyspaces) Feature() protocol.Feature { return protocol.Restores }
 func (*StageRestore) Feature() protocol.Feature     { return protocol.StagedRestores }
 func (*Upgrade) Feature() protocol.Feature          { return protocol.ProposedUpgrades }
+func (*MachineUpgrade) Feature() protocol.Feature   { return protocol.MachineVersions }
 func (*PutClients) Feature() protocol.Feature       { return protocol.ManyClients }
 func (*Pardon) Feature() protocol.Feature           { return protocol.Convictions }
 

@@ -20,7 +20,7 @@ func TestCommandsAreRefusedBeforeTheirVersion(t *testing.T) {
 			since = protocol.V3
 		case *StageRestore:
 			since = protocol.V4
-		case *PutClients, *Pardon:
+		case *PutClients, *Pardon, *MachineUpgrade:
 			since = protocol.V6
 		default:
 			t.Errorf("add the first version of %T to this test", c)

@@ -8,6 +8,30 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
+// MachineUpgrade is the command for an Upgrade with a Machine. It has a tag of its own, because
+// released builds skip that field, and would show an operator a protocol upgrade to sign.
+type MachineUpgrade struct{ Upgrade }
+
+// Tag implements Command.
+func (*MachineUpgrade) Tag() uint8 { return 31 }
+
+// Command returns the only command that may start the upgrade.
+func (u *Upgrade) Command() Command {
+	if u.Machine != 0 {
+		return &MachineUpgrade{*u}
+	}
+	return u
+}
+
+// UpgradeOf returns the upgrade in a command of either kind, and nil for any other command.
+func UpgradeOf(c Command) *Upgrade {
+	if x, ok := c.(*MachineUpgrade); ok {
+		return &x.Upgrade
+	}
+	u, _ := c.(*Upgrade)
+	return u
+}
+
 // codeWithMachine codes the spare field of a value that names a protocol version. From
 // protocol.MachineVersions on, a machine version above 1 takes its first two bytes, where released
 // clients skip it. machine is 0 otherwise. What else a policy keeps there begins with two zero bytes.

@@ -162,5 +162,5 @@ func Commands() []Command {
 	return []Command{&AddNodes{}, &ReplaceNode{}, &SetNodeState{}, &SetAddresses{}, &Resize{}, &MoveKeyspace{}, &RunTask{},
 		&PutClient{}, &RevokeClient{}, &ChangeOperators{}, &Configure{}, &Rebuild{}, &Condemn{}, &Refound{}, &Recover{},
 		&RestoreKeyspaces{}, &StageRestore{},
-		&Upgrade{}, &AbortMove{}, &SetCapacity{}, &PutClients{}, &Pardon{}}
+		&Upgrade{}, &AbortMove{}, &SetCapacity{}, &PutClients{}, &Pardon{}, &MachineUpgrade{}}
 }

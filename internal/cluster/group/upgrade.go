@@ -95,7 +95,7 @@ func (s *State) enable(e *Env, d *directory.Directory, x *control.Enable) error 
 }
 
 func (s *State) submit(e *Env, d *directory.Directory, p *directory.Proposal) error {
-	if _, upgrade := p.Command.(*directory.Upgrade); upgrade {
+	if directory.UpgradeOf(p.Command) != nil {
 		return errors.New("an upgrade needs the consent of every member of group 0; submit it with `tagma proposal submit`")
 	}
 	return d.Submit(s.cluster, p, e.Present, e.Verifier)

@@ -57,7 +57,8 @@ func (c *Conn) CheckSignable(length int) error {
 // submit the proposal under their own keys, and the directory shows the result. One correct member is enough.
 func (c *Conn) submitThroughMembers(ctx context.Context, members []route.Node, before *directory.Snapshot, p *directory.Proposal) (err error) {
 	var op control.Op = &control.Submit{Proposal: *p, Quiet: true}
-	upgrade, enables := p.Command.(*directory.Upgrade)
+	upgrade := directory.UpgradeOf(p.Command)
+	enables := upgrade != nil
 	if enables {
 		if op, err = c.plane.Consents(ctx, p); err != nil {
 			return err
@@ -81,7 +82,7 @@ func (c *Conn) submitThroughMembers(ctx context.Context, members []route.Node, b
 // submitters returns the members of group 0 that are to submit a proposal with control.SubmitFor.
 // It returns none if the connection's key must sign the request itself.
 func (c *Conn) submitters(ctx context.Context, s *directory.Snapshot, p *directory.Proposal) (members []route.Node, _ error) {
-	_, enables := p.Command.(*directory.Upgrade)
+	enables := directory.UpgradeOf(p.Command) != nil
 	showsResult := enables || protocol.Has(s.Protocol(), protocol.History)
 	if !c.AgentSignsRequests() || !showsResult {
 		return nil, nil

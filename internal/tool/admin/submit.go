@@ -58,7 +58,7 @@ func (c *Conn) Submit(ctx context.Context, p *directory.Proposal) error {
 	} else if len(members) > 0 {
 		return c.submitThroughMembers(ctx, members, before, p)
 	}
-	if _, upgrade := p.Command.(*directory.Upgrade); upgrade {
+	if directory.UpgradeOf(p.Command) != nil {
 		return c.settle(ctx, before, p, c.plane.Enable(ctx, p))
 	}
 	return outcome.Atomic(ctx, func(ctx context.Context) error {

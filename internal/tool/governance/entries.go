@@ -66,8 +66,8 @@ func entryOf(command directory.Command) entry {
 		return changeOperators(x)
 	case *directory.Configure:
 		return configure()
-	case *directory.Upgrade:
-		return upgradeEntry(x)
+	case *directory.Upgrade, *directory.MachineUpgrade:
+		return upgradeEntry(directory.UpgradeOf(x))
 	case *directory.Condemn:
 		return condemn(x)
 	case *directory.Refound:

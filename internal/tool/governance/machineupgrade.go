@@ -39,23 +39,23 @@ func (u *Upgrade) runMachine(ctx context.Context, report *UpgradeReport, byNode 
 	if err != nil {
 		return nil, err
 	}
-	command := &directory.Upgrade{Upgrade: order}
+	upgrade := &directory.Upgrade{Upgrade: order}
 	if u.Proposes() {
 		u.Report.Notes = []string{olderPrograms}
-		return nil, u.execute(ctx, command)
+		return nil, u.execute(ctx, upgrade.Command())
 	}
 	signer, err := u.soleOperator(u.Before.Head)
 	if err != nil {
 		return nil, err
 	}
-	p, err := u.conn.Approve(u.Before, command, signer)
+	p, err := u.conn.Approve(u.Before, upgrade.Command(), signer)
 	if err != nil {
 		return nil, err
 	}
 	if err := u.conn.Submit(ctx, p); err != nil {
 		return nil, err
 	}
-	return u.awaitMachine(ctx, report, command)
+	return u.awaitMachine(ctx, report, upgrade)
 }
 
 // awaitMachine waits, until the timeout, for every group to run the version.

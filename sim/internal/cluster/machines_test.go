@@ -22,6 +22,8 @@ func TestMachineUpgradeNeedsItsOwnConsentsAndEverySeat(t *testing.T) {
 			x.Proposal = *w.propose(w.machineUpgrade(2))
 			w.require(w.refusalOf(x) == wire.ErrMalformed.Error(), "consents to machine version %d have counted for version 2", other)
 		}
+		disguised := w.consented(w.propose(directory.UpgradeOf(w.machineUpgrade(2)))) // v0.5 shows it as a protocol upgrade
+		w.require(w.refusalOf(disguised) == wire.ErrMalformed.Error(), "the command for a protocol version has upgraded the machine")
 		w.nodes[4].install(programOf(1, 1))
 		w.startMachineUpgrade(2)
 		w.sleep(5 * second)

@@ -116,10 +116,10 @@ func (n *node) refuses(err error) bool {
 	return true
 }
 
-func (w *world) machineUpgrade(version int) *directory.Upgrade {
+func (w *world) machineUpgrade(version int) directory.Command {
 	u := newestBuild
 	u.Machine = version
-	return &directory.Upgrade{Upgrade: u}
+	return (&directory.Upgrade{Upgrade: u}).Command()
 }
 
 // startMachineUpgrade allows for a liar that has submitted the upgrade first.
