@@ -86,9 +86,13 @@ func (d *Directory) CheckMachineUpgrade(u protocol.Upgrade) error {
 // InheritMachineVersion gives the first directory of a recovered cluster the version of its state,
 // which the genesis does not name. It follows InheritUpgrade, and reports whether the policy has changed.
 func (d *Directory) InheritMachineVersion(state int) bool {
-	raise := state > d.MachineVersion() && protocol.Has(d.Protocol(), protocol.MachineVersions)
-	if raise {
-		d.activate(protocol.Upgrade{Version: d.Protocol(), Machine: state})
+	if state <= d.MachineVersion() || !protocol.Has(d.Protocol(), protocol.MachineVersions) {
+		return false
 	}
-	return raise
+	if last := d.Upgrade(); last != nil && last.Machine != 0 && last.Machine < state {
+		last.Machine = state // a program that has dropped the earlier version could not declare support, and would get no seats
+		d.put(upgradeRow, last)
+	}
+	d.activate(protocol.Upgrade{Version: d.Protocol(), Machine: state})
+	return true
 }

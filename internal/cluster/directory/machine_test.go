@@ -70,5 +70,8 @@ func TestRecoveredDirectoryResumesAMachineUpgrade(t *testing.T) {
 		if d.InheritMachineVersion(state); d.MachineVersion() != state || d.Upgrading() != pending {
 			t.Errorf("a state of version %d gives version %d, and upgrading is %v", state, d.MachineVersion(), d.Upgrading())
 		}
+		if got := d.Upgrade().Machine; got != max(3, state) {
+			t.Errorf("with a state of version %d, nodes must support version %d to get seats", state, got)
+		}
 	}
 }
