@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -67,5 +68,23 @@ func TestLogKeepsTheMachineVersionThatItHad(t *testing.T) {
 		w.await("the switch", func() bool { return n.core.Replica(1).Host.MachineVersion() == 2 })
 		n.crash()
 		w.runOutdated(n, programOf(2, 2))
+	})
+}
+
+// New nodes get a release that has dropped the version in force, and form a group.
+func TestGroupWithTooNewAProgramTakesNoKeyspace(t *testing.T) {
+	runScript(t, func(w *world) {
+		w.found(withTally(setup{nodes: 4, groups: [][]int{firstFour}, keyspaces: 2}, 1))
+		w.build = build{program: programOf(2, 2), mayRefuse: true}
+		w.addNodes(4)
+		w.configure("rebalance", "on")
+		added := w.nodes[4:]
+		w.await("a new node to stop", func() bool { return slices.ContainsFunc(added, func(n *node) bool { return n.refused }) })
+		w.require(slices.Min(w.truth.ledger(1).seats()) == added[0].id, "group 1 is not on the new nodes")
+		w.require(len(w.truth.ledger(1).state().Served()) == 0, "the group has taken keyspaces that it cannot serve")
+		w.build = build{program: programOf(1, 2)}
+		for _, n := range added {
+			n.install(w.build.program)
+		}
 	})
 }
