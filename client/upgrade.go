@@ -117,11 +117,16 @@ func (p ControlPlane) StartUpgrade(ctx context.Context, version int, operator au
 // consent of every member.
 func (p ControlPlane) Consents(ctx context.Context, order *directory.Proposal) (op *control.Enable, err error) {
 	c, op := p.Client, &control.Enable{Proposal: *order}
-	versions := c.Versions(ctx)
-	if _, err := p.CheckUpgrade(versions.byNode(c.NodeIDs()), op.Upgrade().Version); err != nil {
+	members, u := c.Versions(ctx).byNode(c.NodeIDs()), op.Upgrade().Upgrade
+	if u.Machine != 0 {
+		_, err = p.CheckMachineUpgrade(members, u.Version, u.Machine)
+	} else {
+		_, err = p.CheckUpgrade(members, u.Version)
+	}
+	if err != nil { // a member that consents can no longer go back
 		return nil, err
 	}
-	op.Consents, err = p.collectConsents(ctx, op.Upgrade().Upgrade, control.EncodeOp(0, op))
+	op.Consents, err = p.collectConsents(ctx, u, control.EncodeOp(0, op))
 	return op, err
 }
 

@@ -146,6 +146,10 @@ func TestRollingUpgradeOfAMachine(t *testing.T) {
 	proposal := filepath.Join(t.TempDir(), "upgrade.txt")
 	c.expect(exitDone, "enable version 3 of the state machine", "upgrade", "--machine", "3", "--propose", proposal)
 	expectOf(t, nil, exitDone, "", "proposal", "sign", proposal, "--dir", c.Dir)
+	c.install(digits{1, 2}, 0)
+	c.expect(exitFailed, "node 0 supports only machine versions 1 to 2", "proposal", "submit", proposal)
+	c.install(digits{1, 2}, 1) // the refusal has not shut that program out
+	c.install(digits{1, 3}, 0, 1)
 	c.expect(exitDone, "", "proposal", "submit", proposal)
 	c.expect(exitDone, "machine version 3 is in force", "upgrade", "--machine", "3")
 	c.write("1111223")
