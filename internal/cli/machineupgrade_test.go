@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -73,7 +74,7 @@ func (c digitsCluster) install(m digits, ids ...int) {
 
 func (c digitsCluster) client() *client.Client {
 	opened := testcluster.Connect(c.t, client.Options{Dir: c.Dir, Timeout: c.Options.Timeout})
-	testcluster.AwaitLinks(c.t, opened, len(c.Genesis.Nodes))
+	testcluster.AwaitLinks(c.t, opened, min(4, len(c.Genesis.Nodes))) // one group
 	return opened
 }
 
@@ -175,6 +176,42 @@ func TestBackupsAcrossAMachineUpgrade(t *testing.T) {
 	c.restore(digits{3, 3}, before)
 	c.write("13")
 	c.expect(exitDone, "there is nothing to enable", "upgrade", "--machine", "3")
+}
+
+// One survivor of each group is left, and only one of them has seen the switch.
+func TestRecoveryFromBothSidesOfAMachineUpgrade(t *testing.T) {
+	testenv.LongTier(t)
+	const half = directory.Space / 2
+	g := testcluster.Genesis(5)
+	g.Groups = []files.GenesisGroup{{Nodes: []int{0, 1, 2, 3}, Ranges: directory.Ranges{{Hi: half}}},
+		{ID: 1, Nodes: []int{1, 2, 3, 4}, Ranges: directory.Ranges{{Lo: half, Hi: directory.Space}}}}
+	c := startDigits(t, g, digits{1, 2})
+	c.write("1")
+	c.backUp() // it gives both groups a checkpoint
+	c.StopAll()
+	before := filepath.Join(t.TempDir(), "before")
+	if err := errors.Join(os.CopyFS(before, os.DirFS(c.Dir)), os.Chmod(filepath.Join(before, "node-0", "key.pem"), 0o600),
+		os.Chmod(filepath.Join(before, "node-4", "key.pem"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for id := range g.Nodes {
+		c.Start(id, node.Options{Machine: digits{1, 2}})
+	}
+	c.expect(exitDone, "", "upgrade", "--machine", "2")
+	c.backUp()
+	c.StopAll()
+	after := c.Dir
+	for _, from := range [][2]string{{before, after}, {after, before}} {
+		c.Dir = filepath.Join(t.TempDir(), "recovered")
+		expectOf(t, digits{1, 2}, exitDone, "", "recover", "quorum", "--from", filepath.Join(from[0], "node-0"), "--from", filepath.Join(from[1], "node-4"),
+			"--operator", filepath.Join(after, "operator"), "--dir", c.Dir, "--yes")
+		for id := range g.Nodes {
+			c.Start(id, node.Options{Machine: digits{2, 2}}) // it refuses a group at version 1
+		}
+		c.write("12")
+		c.expect(exitDone, "machine version 2 is in force", "upgrade", "--machine", "2")
+		c.StopAll()
+	}
 }
 
 func TestVerifiedReadRunsUnderTheVersionOfItsProof(t *testing.T) {
