@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/tool/health"
+	"github.com/tagma-db/tagma/machine"
 )
 
 // nodesWhere returns one matching replica of each node that has any, by ascending node ID.
@@ -101,8 +102,31 @@ func (e *examination) upgrade() string {
 	return e.command("upgrade") + "  # changes nothing; with --yes it upgrades, which cannot be undone"
 }
 
+const rollingRestart = "systemctl restart tagma-node  # on one host at a time, while tagma status says that every group can lose a node"
+
+// machineVersions finds nodes that hold up an upgrade of the machine, and a version that all have but that is not enabled.
+func (e *examination) machineVersions() {
+	lacking := e.nodesWhere(func(r health.Replica) bool {
+		return e.PendingMachine != 0 && r.MachineVersions.Valid() && !r.MachineVersions.Has(e.PendingMachine)
+	})
+	if len(lacking) > 0 {
+		e.found(Problem, rollingRestart+"; first install a program that has it", "the upgrade to machine version %d waits for a program with that version on %s",
+			e.PendingMachine, health.NodeList(idsOf(lacking)))
+	}
+	active, common := 0, machine.MaxVersion
+	for _, g := range e.Status.Groups {
+		active = max(active, g.MachineVersion)
+	}
+	for _, r := range e.nodesWhere(func(health.Replica) bool { return true }) {
+		common = min(common, r.MachineVersions.Newest)
+	}
+	if active > 0 && active < common && e.PendingMachine == 0 {
+		e.found(Problem, e.command("upgrade")+"  # changes nothing; with --machine it upgrades, which cannot be undone",
+			"the cluster runs machine version %d, and its nodes support version %d", active, common)
+	}
+}
+
 func (e *examination) versions() string {
-	const restart = "systemctl restart tagma-node  # on one host at a time, while tagma status says that every group can lose a node"
 	active, newest := 0, client.NewestProtocol()
 	for _, g := range e.Status.Groups {
 		active = max(active, g.Protocol)
@@ -110,12 +134,13 @@ func (e *examination) versions() string {
 	outdated := e.nodesWhere(func(r health.Replica) bool { return r.Supported > 0 && r.Supported < newest })
 	if len(outdated) > 0 {
 		oldest := slices.MinFunc(outdated, func(a, b health.Replica) int { return a.Supported - b.Supported })
-		e.found(Problem, restart+"; first install this release", "this release has protocol %d, which is not supported by %s; node %d supports only protocol %d",
+		e.found(Problem, rollingRestart+"; first install this release", "this release has protocol %d, which is not supported by %s; node %d supports only protocol %d",
 			newest, health.NodeList(idsOf(outdated)), oldest.ID, oldest.Supported)
 	}
 	if active > 0 && active < newest && len(outdated) == 0 {
 		e.found(Problem, e.upgrade(), "the cluster runs protocol %d, and its nodes support protocol %d", active, newest)
 	}
+	e.machineVersions()
 	byBuild := map[string][]int{}
 	for id, v := range e.eachVitals {
 		byBuild[v.Build] = append(byBuild[v.Build], id)
@@ -125,7 +150,7 @@ func (e *examination) versions() string {
 		builds = append(builds, fmt.Sprintf("%q on nodes %v", build, byBuild[build]))
 	}
 	if len(builds) > 1 && len(outdated) == 0 {
-		e.found(Problem, restart+"; first install the same release on all", "nodes run different builds: %s", strings.Join(builds, ", "))
+		e.found(Problem, rollingRestart+"; first install the same release on all", "nodes run different builds: %s", strings.Join(builds, ", "))
 	}
 	if active == 0 {
 		return notChecked

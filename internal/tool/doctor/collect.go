@@ -40,6 +40,8 @@ type Facts struct {
 
 	KeepsLiars bool `json:"keeps_liars"` // the cluster has convictions, and their removal is off
 
+	PendingMachine int `json:"pending_machine,omitempty"` // the machine version of an upgrade that is under way
+
 	Quotas []Quota `json:"quotas,omitempty"`
 
 	Security Security `json:"security"`
@@ -81,6 +83,9 @@ func Collect(ctx context.Context, src Source) Facts {
 		f.LastBackup, f.DamagedFiles = time.UnixMilli(s.LastBackup.Time), s.LastBackup.DamagedFiles()
 	}
 	f.KeepsLiars = protocol.Has(s.Protocol(), protocol.Convictions) && !s.Removals.Enabled
+	if s.Upgrading() {
+		f.PendingMachine = s.Upgrade.Machine
+	}
 	for _, q := range s.Policy.Quotas {
 		f.Quotas = append(f.Quotas, Quota(q))
 	}

@@ -124,11 +124,27 @@ func healthyFacts() Facts {
 	return f
 }
 
+// runMachine puts machine version 1 in force, and gives each node a program with versions up to its number.
+func (f *Facts) runMachine(newest ...int) {
+	g := &f.Status.Groups[0]
+	g.MachineVersion = 1
+	for id, version := range newest {
+		g.Replicas[id].MachineVersions.Oldest, g.Replicas[id].MachineVersions.Newest = 1, version
+	}
+}
+
 func TestOnlyTheFaultIsBlamed(t *testing.T) {
 	for want, plant := range map[string]func(f *Facts, replicas []health.Replica){
 		"": func(f *Facts, _ []health.Replica) { f.Vitals[1].Answered = f.Time.Add(time.Minute) },
 		"clock skew: the clock of node 1 is 1.999s behind.*\n": func(f *Facts, _ []health.Replica) { f.Vitals[1].ClockMillis -= 2000 },
 		"clock skew: the clock of node 2 .* ahead.*\n":         func(f *Facts, _ []health.Replica) { f.Vitals[2].ClockMillis = math.MaxInt64 },
+		"versions: the cluster runs machine version 1, and its nodes support version 2 => tagma upgrade  # .*\n": func(f *Facts, _ []health.Replica) {
+			f.runMachine(2, 2, 2, 3)
+		},
+		"versions: the upgrade to machine version 2 waits .* on node 3 => .*\n": func(f *Facts, _ []health.Replica) {
+			f.runMachine(2, 2, 2, 1)
+			f.PendingMachine = 2
+		},
 		"clock skew: the clock of this host is 2s behind.*\n": func(f *Facts, _ []health.Replica) {
 			for _, v := range f.Vitals {
 				v.ClockMillis += 2000
