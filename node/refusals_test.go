@@ -14,8 +14,11 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -142,6 +145,24 @@ func TestNodeSupportsOnlyTheUpgradesOfItsBuild(t *testing.T) {
 			t.Errorf("version %d: it is supported, or the directory is marked, or the reason is %q", u.Version, v.refused)
 		}
 	}
+}
+
+func TestNodeSupportsOnlyTheMachineVersionsOfItsProgram(t *testing.T) {
+	t.Parallel()
+	dir := newCluster(t, 1, func(g *client.Genesis) { g.Protocol = protocol.V6 }).dirs[0]
+	v := versions{dir: dir, log: slog.New(slog.DiscardHandler), machines: protocol.MachineRange{Oldest: 2, Newest: 3}}
+	policy, u := directory.FirstPolicy(protocol.V6), datadir.ThisBuild(protocol.V6)
+	for _, c := range []struct{ inForce, next, marked int }{{1, 2, 0}, {2, 4, 0}, {2, 3, 3}} {
+		policy.RaiseMachineVersion(c.inForce)
+		noError(t, v.follow(&policy))
+		u.Machine = c.next
+		supported := v.support(u)
+		if f, err := files.ReadFormat(dir); err != nil || supported != (c.marked != 0) || f.Requires.Machine != c.marked {
+			t.Errorf("%+v: support is %v, and FORMAT has %+v (%v)", c, supported, f, err)
+		}
+	}
+	policy.RaiseMachineVersion(4) // a node without seats learns of it only from the directory
+	wantError(t, "an old program", v.follow(&policy), "needs version 4")
 }
 
 func TestHaltOfAReplicaStopsTheNode(t *testing.T) {
