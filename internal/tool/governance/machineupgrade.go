@@ -18,7 +18,8 @@ const olderPrograms = "programs that lack the new machine version can no longer 
 
 // runMachine enables Upgrade.Machine, or writes the proposal for that. If that upgrade has started, it waits for it.
 func (u *Upgrade) runMachine(ctx context.Context, report *UpgradeReport, byNode map[int]client.MemberVersion) (*UpgradeReport, error) {
-	last, inForce := u.Before.Upgrade, u.Before.Policy.MachineVersion()
+	// Until a recovered cluster has its first checkpoint, the directory shows the versions of the genesis.
+	last, inForce := u.Before.Upgrade, max(u.Before.Policy.MachineVersion(), report.MachineVersion)
 	started := last != nil && last.Machine == u.Machine
 	switch {
 	case u.Machine < inForce:
@@ -35,7 +36,7 @@ func (u *Upgrade) runMachine(ctx context.Context, report *UpgradeReport, byNode 
 		return nil, advice.Refuse("run `tagma upgrade --yes` first",
 			"versions of the machine need protocol version %d, and the cluster runs version %d", protocol.MachineVersions.Since(), report.Protocol)
 	}
-	order, err := plumbing.ControlPlane{}.CheckMachineUpgrade(byNode, u.Before.Protocol(), u.Machine)
+	order, err := plumbing.ControlPlane{}.CheckMachineUpgrade(byNode, max(u.Before.Protocol(), report.Protocol), u.Machine)
 	if err != nil {
 		return nil, err
 	}
