@@ -4,5 +4,5 @@
 // A node with a loopback address runs on the admin host itself. Any other is assumed to run under the
 // Debian package's service, on a host that the operator reaches with ssh and sudo.
 //
-// The commands never delete a node's data, and pasting them twice never starts two copies of one key.
+// The commands never delete or overwrite a node's data, and pasting them twice never starts two copies of one key.
 package hostcmd

@@ -3,6 +3,7 @@ package hostcmd
 import (
 	"net"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -39,13 +40,17 @@ func IsLocal(address string) bool {
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
-// canUseService reports whether each node has another machine to itself, as the service needs.
-// It refuses a host that ssh or scp would take for an option or for a user's name.
+// hostName matches a name that ssh and scp take for neither an option nor a user, and that is
+// harmless in the shell which runs a ProxyCommand.
+var hostName = regexp.MustCompile(`^\w[\w.-]*$`)
+
+// canUseService reports whether each node has another machine to itself, as the service needs,
+// and whether it is safe to name that machine to ssh.
 func canUseService(nodes []Node) bool {
-	taken := map[string]bool{"": true}
+	taken := map[string]bool{}
 	for _, n := range nodes {
 		host := Host(n.Address)
-		if IsLocal(n.Address) || taken[host] || strings.HasPrefix(host, "-") || strings.Contains(host, "@") {
+		if IsLocal(n.Address) || taken[host] || !hostName.MatchString(host) && net.ParseIP(host) == nil {
 			return false
 		}
 		taken[host] = true
@@ -55,7 +60,7 @@ func canUseService(nodes []Node) bool {
 
 // Start returns the commands that start new nodes, or nil if it knows none that suit them all.
 // A node's directory leaves the admin host before the node starts, because a second start
-// from that copy would vote without remembering its earlier votes.
+// from that copy would vote without remembering its earlier votes. Each Dir must hold nothing else.
 func Start(nodes []Node) (commands []string) {
 	if !slices.ContainsFunc(nodes, func(n Node) bool { return !IsLocal(n.Address) }) {
 		for _, n := range nodes {
@@ -67,14 +72,15 @@ func Start(nodes []Node) (commands []string) {
 		return nil
 	}
 	for _, n := range nodes {
+		host, copied := Host(n.Address), shell.Path(filepath.Base(n.Dir))
 		move := "sudo mv -T "
-		if n.Displaces {
-			move = "sudo systemctl stop " + service + " && sudo mv -T --backup=numbered "
+		if n.Displaces { // a repetition must not stop the new node
+			move = "ls " + copied + "/key.pem && sudo systemctl stop " + service + " && sudo mv -T --backup=numbered "
 		}
-		install := move + shell.Path(filepath.Base(n.Dir)) + " " + nodeDir + " && sudo systemctl enable --now --no-block " + service
+		reserve := shell.Line("ssh", host, "mkdir -m 700 "+copied) // scp would write into a directory that exists
 		commands = append(commands,
-			"scp -rp "+localPath(n.Dir)+" "+shell.Word(homeOn(Host(n.Address)))+" && rm -r "+shell.Path(n.Dir),
-			shell.Line("ssh", Host(n.Address), install))
+			reserve+" && scp -rp "+localPath(n.Dir)+" "+shell.Word(homeOn(host))+" && rm -r "+shell.Path(n.Dir),
+			shell.Line("ssh", host, move+copied+" "+nodeDir+" && sudo systemctl enable --now --no-block "+service))
 	}
 	return commands
 }
@@ -107,7 +113,9 @@ func Fetch(nodes []Node) (commands []string) {
 	}
 	for _, n := range nodes {
 		pack := shell.Line("ssh", Host(n.Address), "sudo", "tar", "-C", nodeDir, "-cf", "-", ".")
-		commands = append(commands, "mkdir -m 700 "+shell.Path(n.Dir)+" && "+pack+" | tar -C "+shell.Path(n.Dir)+" -xpf -")
+		// The archive may be a liar's, and without pipefail one that lacks a file would pass for complete.
+		unpack := "tar -C " + shell.Path(n.Dir) + " --no-same-owner --no-same-permissions -xf -"
+		commands = append(commands, "mkdir -m 700 "+shell.Path(n.Dir)+" && (set -o pipefail; "+pack+" | "+unpack+")")
 	}
 	return commands
 }

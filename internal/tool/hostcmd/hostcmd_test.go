@@ -8,11 +8,11 @@ import (
 func TestStart(t *testing.T) {
 	const enable = " /var/lib/tagma/node && sudo systemctl enable --now --no-block tagma-node'"
 	for want, nodes := range map[string][]Node{
-		"  tagma start './-a b/node-0' &\n  tagma start n &":                                                                   {{Dir: "-a b/node-0", Address: "127.0.0.1:1"}, {Dir: "n", Address: "localhost:2"}},
-		"  scp -rp shop/n db1: && rm -r shop/n &&\n  ssh db1 'sudo mv -T n" + enable:                                           {{Dir: "shop/n", Address: "db1:1"}},
-		"  scp -rp ./a:b/n '[fd00::1]:' && rm -r a:b/n &&\n  ssh fd00::1 'sudo mv -T n" + enable:                               {{Dir: "a:b/n", Address: "[fd00::1]:1"}},
-		"  scp -rp 'a;b' db1: && rm -r 'a;b' &&\n  ssh db1 'sudo mv -T '\\''a;b'\\''" + enable:                                 {{Dir: "a;b", Address: "db1:1"}},
-		"  scp -rp n db1: && rm -r n &&\n  ssh db1 'sudo systemctl stop tagma-node && sudo mv -T --backup=numbered n" + enable: {{Dir: "n", Address: "db1:1", Displaces: true}},
+		"  tagma start './-a b/node-0' &\n  tagma start n &":                                                                                                               {{Dir: "-a b/node-0", Address: "127.0.0.1:1"}, {Dir: "n", Address: "localhost:2"}},
+		"  ssh db1 'mkdir -m 700 n' && scp -rp shop/n db1: && rm -r shop/n &&\n  ssh db1 'sudo mv -T n" + enable:                                                           {{Dir: "shop/n", Address: "db1:1"}},
+		"  ssh fd00::1 'mkdir -m 700 n' && scp -rp ./a:b/n '[fd00::1]:' && rm -r a:b/n &&\n  ssh fd00::1 'sudo mv -T n" + enable:                                           {{Dir: "a:b/n", Address: "[fd00::1]:1"}},
+		"  ssh db1 'mkdir -m 700 '\\''a;b'\\''' && scp -rp 'a;b' db1: && rm -r 'a;b' &&\n  ssh db1 'sudo mv -T '\\''a;b'\\''" + enable:                                     {{Dir: "a;b", Address: "db1:1"}},
+		"  ssh db1 'mkdir -m 700 n' && scp -rp n db1: && rm -r n &&\n  ssh db1 'ls n/key.pem && sudo systemctl stop tagma-node && sudo mv -T --backup=numbered n" + enable: {{Dir: "n", Address: "db1:1", Displaces: true}},
 	} {
 		if got := Script(Start(nodes)...); got != want {
 			t.Errorf("got\n%s\nwant\n%s", got, want)
@@ -21,7 +21,7 @@ func TestStart(t *testing.T) {
 }
 
 func TestNoCommandsForHostsThatTheServiceDoesNotSuit(t *testing.T) {
-	for _, addresses := range []string{"db1:1 DB1:2", "db1:1 127.0.0.1:2", "-oOption:1", "root@db1:1", "db1"} {
+	for _, addresses := range []string{"db1:1 DB1:2", "db1:1 127.0.0.1:2", "-oOption:1", "root@db1:1", "db1", "a$(b):1", "a;b:1", "[fe80::1%`b`]:1"} {
 		var nodes []Node
 		for address := range strings.FieldsSeq(addresses) {
 			nodes = append(nodes, Node{Dir: "n", Address: address})
@@ -36,8 +36,8 @@ func TestFetchStopsAllNodesFirst(t *testing.T) {
 	got := Script(Fetch([]Node{{Dir: "shop/node-1", Address: "b:1"}, {Dir: "shop/node-3", Address: "d:1"}})...)
 	want := `  ssh b sudo systemctl stop tagma-node &&
   ssh d sudo systemctl stop tagma-node &&
-  mkdir -m 700 shop/node-1 && ssh b sudo tar -C /var/lib/tagma/node -cf - . | tar -C shop/node-1 -xpf - &&
-  mkdir -m 700 shop/node-3 && ssh d sudo tar -C /var/lib/tagma/node -cf - . | tar -C shop/node-3 -xpf -`
+  mkdir -m 700 shop/node-1 && (set -o pipefail; ssh b sudo tar -C /var/lib/tagma/node -cf - . | tar -C shop/node-1 --no-same-owner --no-same-permissions -xf -) &&
+  mkdir -m 700 shop/node-3 && (set -o pipefail; ssh d sudo tar -C /var/lib/tagma/node -cf - . | tar -C shop/node-3 --no-same-owner --no-same-permissions -xf -)`
 	if got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
