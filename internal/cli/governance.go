@@ -61,7 +61,7 @@ func checkProposalFlags(cmd *cobra.Command, o *governance.Options) error {
 
 // changeOptions completes o with the shared flags and the output.
 func (a *app) changeOptions(cmd *cobra.Command, o governance.Options) governance.Options {
-	o.Keys.Dir, o.Timeout = a.dir, a.timeout
+	o.Keys.Dir, o.Timeout, o.OwnProgram = a.dir, a.timeout, a.machine != nil
 	o.Force, _ = cmd.Flags().GetBool("force") // false where there is no such flag
 	o.Faulty, _ = cmd.Flags().GetIntSlice("faulty")
 	if a.format != "json" {

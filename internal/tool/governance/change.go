@@ -36,6 +36,9 @@ type Options struct {
 	Force   bool          // skip the quorum and reachability checks
 	Faulty  []int         // nodes whose signs of life a recovery ignores
 
+	// OwnProgram says that the command is one of a program with its own machine, whose name takes the place of tagma in `tagma start`.
+	OwnProgram bool
+
 	// Announce is told what the cluster has accepted, and Notice of warnings and progress.
 	// Both may be nil. A failure to print does not stop the command.
 	Announce func(text string)

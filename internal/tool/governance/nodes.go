@@ -47,10 +47,11 @@ func (c *Change) NewNode(dir string, id int, n directory.Identity) (directory.Id
 		if err != nil {
 			return err
 		}
+		start := c.adviseOnStart(machine, id, dir, n.Address)
 		if err := node.Create(dir, c.conn.Genesis(), id, key); err != nil {
 			return err
 		}
-		c.noteStart(machine, hostcmd.Node{Dir: dir, Address: n.Address, Displaces: c.reusesHost(id, n.Address)})
+		c.Note("%s", start)
 		return errors.Join(c.conn.SaveHistory(dir), machine.Write(dir), requireActiveVersion(ctx, c.conn.Group(0), dir))
 	})
 	return n, nil
@@ -67,16 +68,20 @@ func (c *Change) reusesHost(id int, address string) bool {
 	return slices.Equal(there, []int{id})
 }
 
-func (c *Change) noteStart(machine machineid.ID, n hostcmd.Node) {
-	when := ""
+// adviseOnStart says how to start the node that is about to be created in dir.
+func (c *Change) adviseOnStart(machine machineid.ID, id int, dir, address string) string {
+	text := "to start the node at " + address
 	if c.Proposes() {
-		when = " once the proposal has been submitted"
+		text += " once the proposal has been submitted"
 	}
-	if how, commands := StartCommands(machine, []hostcmd.Node{n}); commands != nil {
-		c.Note("to start the node at %s%s, %s:\n%s", n.Address, when, how, hostcmd.Script(commands...))
-	} else {
-		c.Note("to start the node at %s%s, %s", n.Address, when, StartAdvice(machine, n.Dir, n.Address))
+	if founding.CheckUnused(dir) != nil && !hostcmd.IsLocal(address) { // the commands would send and delete them too
+		return text + ", first move the other files out of " + shell.Path(dir) + ", and then " + StartAdvice(machine, dir, address)
 	}
+	n := hostcmd.Node{Dir: dir, Address: address, Displaces: c.reusesHost(id, address)}
+	if how, commands := StartCommands(machine, c.options.OwnProgram, []hostcmd.Node{n}); commands != nil {
+		return text + ", " + how + ":\n" + hostcmd.Script(commands...)
+	}
+	return text + ", " + StartAdvice(machine, dir, address)
 }
 
 // clusterMachine asks the nodes which state machine they run. It returns the zero
@@ -193,13 +198,16 @@ func (c *Change) awaitReplacement(ctx context.Context, x *directory.ReplaceNode)
 }
 
 // StartCommands returns the commands that start new nodes, and the words that introduce them.
-// If there are none, StartAdvice describes the step for each node.
-func StartCommands(id machineid.ID, nodes []hostcmd.Node) (how string, commands []string) {
+// If there are none, StartAdvice describes the step for each node. ownProgram is as in Options.
+func StartCommands(id machineid.ID, ownProgram bool, nodes []hostcmd.Node) (how string, commands []string) {
+	local, standard := hostcmd.IsLocal(nodes[0].Address), id.Accepts(machineid.ID{Kind: machineid.KeyValue})
 	switch {
-	case !id.Accepts(machineid.ID{Kind: machineid.KeyValue}): // the service runs no other machine
-		return "", nil
-	case hostcmd.IsLocal(nodes[0].Address):
+	case local && (ownProgram || standard):
 		return "run", hostcmd.Start(nodes)
+	case local:
+		return "", nil
+	case ownProgram || !standard:
+		return "install the package on each new host, make its unit run the cluster's own program as docs/operating/own-program.md shows, and run this", hostcmd.Start(nodes)
 	}
 	return "install the package on each new host and run this (without the package, move the directory there and give it to `tagma start`)", hostcmd.Start(nodes)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/hostcmd"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
@@ -79,6 +80,44 @@ func TestStartAdviceQuotesTheDirectory(t *testing.T) {
 	} {
 		if got := StartAdvice(machineid.ID{Kind: machineid.KeyValue}, "-a b/-node 1", address); !strings.HasPrefix(got, want) {
 			t.Errorf("at %s: got %s, want %s", address, got, want)
+		}
+	}
+}
+
+func TestPrintedStartTouchesOnlyTheNewNode(t *testing.T) {
+	c := &Change{Before: &directory.Snapshot{Nodes: []*directory.Node{{}, {ID: 1}, {ID: 2}}}}
+	for id, address := range []string{"a:1", "b:1", "b:2"} {
+		c.Before.Nodes[id].Address = address
+	}
+	for _, x := range []struct {
+		id           int
+		dir, address string
+		part         string
+		want         bool
+	}{
+		{-1, "new", "c:1", "rm -r new", true},
+		{-1, ".", "c:1", "rm -r", false}, // it has other files
+		{0, "new", "a:1", "systemctl stop", true},
+		{-1, "new", "a:2", "systemctl stop", false},
+		{1, "new", "a:2", "systemctl stop", false},
+		{1, "new", "b:1", "systemctl stop", false},
+	} {
+		if text := c.adviseOnStart(machineid.ID{}, x.id, x.dir, x.address); strings.Contains(text, x.part) != x.want {
+			t.Errorf("%+v: %s", x, text)
+		}
+	}
+}
+
+func TestStartOfACustomMachineNamesItsProgram(t *testing.T) {
+	custom, remote, local := machineid.ID{Kind: machineid.Custom, Name: "queue"}, []hostcmd.Node{{Dir: "n", Address: "a:1"}}, []hostcmd.Node{{Dir: "n", Address: "localhost:1"}}
+	for id, ownProgram := range map[machineid.ID]bool{custom: false, {}: true} { // the nodes may not have said what they run
+		if how, commands := StartCommands(id, ownProgram, remote); commands == nil || !strings.Contains(how, "own-program.md") {
+			t.Errorf("%+v: %s: %q", id, how, commands)
+		}
+	}
+	for _, ownProgram := range []bool{false, true} {
+		if _, commands := StartCommands(custom, ownProgram, local); (commands != nil) != ownProgram {
+			t.Errorf("own program: %t: %q", ownProgram, commands)
 		}
 	}
 }

@@ -83,23 +83,33 @@ func runningNodes(s *directory.Snapshot, present health.Presence) (ids []int) {
 func (r *repair) fetchSteps(s *directory.Snapshot, home string, running []int, dryRun string) string {
 	const purpose = "says what can be lost,\nand prints the command that builds the new cluster"
 	var nodes []hostcmd.Node
-	first := ""
+	convicted, stale := "", ""
 	for _, id := range running {
 		n := hostcmd.Node{Dir: filepath.Join(home, founding.NodeDir(id)), Address: s.Node(id).Address}
 		if s.Convicted(id) {
-			first += fmt.Sprintf("Node %d is convicted of lying, so do not log in to its host. First power it off, and copy the directory from its disk to %s.\n", id, n.Dir)
+			convicted += fmt.Sprintf("Node %d is convicted of lying, so do not log in to its host. First power it off, and copy the directory from its disk to %s.\n", id, n.Dir)
 			continue
 		}
 		if founding.CheckUnused(n.Dir) != nil {
-			first += fmt.Sprintf("First move %s aside, because node %d has run since that copy was made.\n", n.Dir, id)
+			stale += fmt.Sprintf("First move %s aside, because node %d has run since that copy was made.\n", n.Dir, id)
 		}
 		nodes = append(nodes, n)
 	}
-	if commands := hostcmd.Fetch(nodes); commands != nil && r.Machine == nil {
-		return first + "If the nodes run under the package's service, these commands stop the survivors and copy their directories to this host.\n" +
+	if commands := hostcmd.Fetch(nodes); commands != nil && !sharesHost(s, running) {
+		return convicted + stale + "If the nodes run under the package's service, these commands stop the survivors and copy their directories to this host.\n" +
 			"Otherwise do that by hand, and run only the last one. It is a dry run that " + purpose + ":\n" + hostcmd.Script(append(commands, dryRun)...)
 	}
-	return "Stop all nodes, bring every surviving node's directory to this host, and run this dry run. It " + purpose + ":\n" + hostcmd.Script(dryRun)
+	return convicted + "Stop all nodes, bring every surviving node's directory to this host, and run this dry run. It " + purpose + ":\n" + hostcmd.Script(dryRun)
+}
+
+// sharesHost reports whether one of some nodes has another on its host. The service may then run either.
+func sharesHost(s *directory.Snapshot, ids []int) bool {
+	return slices.ContainsFunc(s.Nodes, func(other *directory.Node) bool {
+		isBeside := func(id int) bool {
+			return id != other.ID && hostcmd.Host(s.Node(id).Address) == hostcmd.Host(other.Address)
+		}
+		return other.State != directory.Removed && slices.ContainsFunc(ids, isBeside)
+	})
 }
 
 // nodeFates gives the address of each member of a group, and for a survivor the place where the

@@ -25,10 +25,7 @@ func (p *Program) startSteps(dir string, s *node.Salvaged) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if p.StartsNodes && p.Machine != nil && hostcmd.IsLocal(nodes[0].Address) {
-		machine = machineid.ID{} // any machine, as long as no service has to run it
-	}
-	if how, commands := governance.StartCommands(machine, nodes); commands != nil {
+	if how, commands := governance.StartCommands(machine, p.StartsNodes && p.Machine != nil, nodes); commands != nil {
 		wait := "until " + shell.Line(p.Name, "status", "--dir", dir) + "; do sleep 1; done"
 		return "To start the new cluster, " + how + ":\n" + hostcmd.Script(append(commands, wait)...), nil
 	}

@@ -29,6 +29,10 @@ func TestFetchLogsInToNoConvictedHostAndOverwritesNoCopy(t *testing.T) {
 			t.Errorf("the text should have %q: %t\n%s", part, want, text)
 		}
 	}
+	s.Nodes[2].Address = "host1:7401"
+	if text := (&repair{Program: new(Program)}).fetchSteps(s, "shop", []int{1, 2, 3}, "DRY RUN"); strings.Contains(text, "ssh ") || !strings.Contains(text, "Node 2 is convicted") {
+		t.Errorf("with a survivor on the host of the liar:\n%s", text)
+	}
 }
 
 func TestOnlyARealSuccessorDisplacesOldNodes(t *testing.T) {
