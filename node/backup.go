@@ -101,7 +101,7 @@ type BackupDataset = workcopy.Dataset
 // The fields are:
 //
 //	Keep      int       // the newest so many stay
-//	KeepDaily int       // so does the last backup of each of so many days in UTC that have one
+//	KeepDaily int       // so does the last backup of each of so many days in UTC that have one, for each cluster
 //	Delete    []string  // these go in any case
 //	Damaged   bool      // so do those that are known to be damaged
 type Retention = stored.Retention
@@ -119,7 +119,7 @@ type Pruned = stored.Pruned
 // PruneBackups deletes backups of a series, and every file that no remaining backup needs. It
 // deletes nothing while a backup is being added, if none would remain, if one is known to be damaged and
 // neither Delete nor Damaged selects it, or if a backup that goes may be intact while all newer ones that remain are corrupt.
-// Keep and KeepDaily are refused while the series has backups of several clusters.
+// Keep and KeepDaily are refused while the series has a backup of an unrelated cluster.
 func PruneBackups(dir string, r Retention, dryRun bool) (Pruned, error) {
 	return PruneBackupsContext(context.Background(), dir, r, dryRun)
 }

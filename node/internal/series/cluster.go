@@ -21,7 +21,7 @@ import (
 //  3. Readers accept backups of several clusters only in the order of that file.
 //
 // For example, cluster A has written backups 1 to 30, and is rebuilt as B. Backup 31 records "A, B". A prune then
-// lets A's backups expire as usual. If A ever ran again, it could not add backup 32.
+// lets A's backups expire, and keeps backup 30 like a daily one. If A ever ran again, it could not add backup 32.
 
 const (
 	successionFile   = "clusters"
@@ -106,14 +106,27 @@ func (s Series) readAuthors(names []string) (authors, error) {
 // RequireOneCluster fails if some of these backups are of different clusters, unless those have succeeded
 // each other. Only the operator can tell which cluster the series belongs to.
 func (s Series) RequireOneCluster(names []string) error {
+	_, err := s.finalBackups(names)
+	return err
+}
+
+// finalBackups returns the last backup of each cluster that another has succeeded, or fails like RequireOneCluster.
+func (s Series) finalBackups(names []string) (final []string, err error) {
 	a, err := s.readAuthors(names)
 	if err != nil || len(a.turns) < 2 {
-		return err
+		return nil, err
 	}
-	if recorded, err := s.readSuccession(); err != nil || recorded.allows(a.turns) {
-		return err
+	recorded, err := s.readSuccession()
+	if err != nil {
+		return nil, err
+	} else if !recorded.allows(a.turns) {
+		return nil, s.refuseMixed(a)
 	}
-	return s.refuseMixed(a)
+	for _, id := range a.turns[:len(a.turns)-1] {
+		own := a.backups[id]
+		final = append(final, own[len(own)-1])
+	}
+	return final, nil
 }
 
 func (s Series) refuseMixed(a authors) error {

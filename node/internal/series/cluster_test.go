@@ -114,6 +114,31 @@ func TestNextBackupReplacesALostSuccession(t *testing.T) {
 	}
 }
 
+func TestLastBackupOfAnEarlierClusterStaysLikeADailyOne(t *testing.T) {
+	f := newFixture(t, 1)
+	must(0, errors.Join(f.addAs("A"), f.addAs("A"), f.addAs("BA"), f.addAs("BA")))
+	last := must(f.Names())[1]
+	if p := must(prune(f.Series, Retention{Keep: 1, KeepDaily: 2})); slices.Contains(p.Deleted, last) || len(p.Deleted) == 0 {
+		t.Errorf("%s must stay: %+v", last, p)
+	}
+	names := []string{"1-0301T01", "2-0301T02", "3-0302T01"}
+	if expired := (Retention{KeepDaily: 1}).expired(names, names[0]); !slices.Equal(expired, names[:2]) {
+		t.Errorf("once its day has expired, %v go", expired)
+	}
+}
+
+func TestSuccessorBuildsOnNoCacheOfTheEarlierCluster(t *testing.T) {
+	f := newEncrypted(t, 1)
+	_, earlier, _ := f.add()
+	w := must(f.Create(f.recipients()))
+	must(0, w.Admit([]wire.Digest{{1}, earlier.Cluster}))
+	cache := must(w.OpenCache(f.cache))
+	if chains, err := cache.Recall(); err == nil {
+		t.Errorf("it recalls %d chains", len(chains))
+	}
+	must(0, errors.Join(cache.Close(), w.Close()))
+}
+
 func FuzzSuccession(f *testing.F) {
 	raw := succession{{1}, {2}}.encode()
 	f.Add(raw[:len(raw)-sha256.Size])

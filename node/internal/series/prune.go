@@ -10,19 +10,20 @@ import (
 // Retention selects the backups that a prune deletes. The zero value selects none.
 type Retention struct {
 	Keep      int      // the newest so many stay
-	KeepDaily int      // so does the last backup of each of so many days in UTC that have one
+	KeepDaily int      // so does the last backup of each of so many days in UTC that have one, for each cluster
 	Delete    []string // these go in any case
 	Damaged   bool     // so do those that are known to be damaged
 }
 
-// expired returns those of a series' names that go.
-func (r Retention) expired(names []string) (expired []string) {
+// expired returns those of a series' names that go. Those in final count as the last of their day,
+// because they may have writes that their cluster's successor lacks.
+func (r Retention) expired(names []string, final ...string) (expired []string) {
 	days := map[string]bool{}
 	kept := 0
 	for _, name := range slices.Backward(names) {
 		_, stamp, _ := strings.Cut(name, "-")
 		day, _, _ := strings.Cut(stamp, "T")
-		daily := !days[day] && len(days) < r.KeepDaily
+		daily := !days[day] && len(days) < r.KeepDaily || days[day] && slices.Contains(final, name)
 		if slices.Contains(r.Delete, name) || r.Keep+r.KeepDaily > 0 && kept >= r.Keep && !daily {
 			expired = append(expired, name)
 			continue
@@ -83,12 +84,13 @@ func (s Series) planPrune(r Retention) (Pruned, []string, error) {
 	if r.Delete, err = known.deletions(r); err != nil {
 		return Pruned{}, nil, err
 	}
+	var final []string
 	if r.Keep+r.KeepDaily > 0 { // a foreign backup must not count as one of those to keep
-		if err := s.RequireOneCluster(without(names, r.Delete)); err != nil {
+		if final, err = s.finalBackups(without(names, r.Delete)); err != nil {
 			return Pruned{}, nil, err
 		}
 	}
-	p := Pruned{Deleted: r.expired(names)}
+	p := Pruned{Deleted: r.expired(names, final...)}
 	for _, name := range s.lastCopies(without(names, r.Delete)) {
 		if slices.Contains(p.Deleted, name) {
 			p.Spared = append(p.Spared, name)
