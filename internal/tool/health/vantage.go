@@ -43,6 +43,12 @@ func (r Replica) RefusesKey() bool {
 // Unexamined reports whether the node is known to run, although this command could not ask it.
 func (r Replica) Unexamined() bool { return r.CutOff || r.Full() || r.RefusesKey() }
 
+// mayBeStarting reports whether nothing listened when this host called, although the node answered
+// others a moment later. A firewall that rejects connections looks the same.
+func (r Replica) mayBeStarting() bool {
+	return r.CutOff && strings.HasSuffix(r.Reason, "connection refused")
+}
+
 func (g Group) count(match func(Replica) bool) (n int) {
 	for _, r := range g.Replicas {
 		if match(r) {
@@ -173,7 +179,11 @@ func adviseOnVantage(g Group) string {
 		return adviceWhenFull
 	case g.State == GroupUnknown, cutOff && g.count(func(r Replica) bool { return r.Verdict == Lying || r.Verdict != OK && !r.CutOff }) == 0:
 		through := g.Replicas[max(0, slices.IndexFunc(g.Replicas, func(r Replica) bool { return !r.Unavailable() }))].ID
-		return fmt.Sprintf("some nodes run, but this host cannot reach them, so their health is unknown; check this host's firewall, routes and DNS, or run `tagma status --via %d`", through)
+		text := fmt.Sprintf("some nodes run, but this host cannot reach them, so their health is unknown; check this host's firewall, routes and DNS, or run `tagma status --via %d`", through)
+		if cutOff && g.count(Replica.mayBeStarting) == g.count(Replica.Unexamined) {
+			return "a node may just have started, so run `tagma status` again; if this lasts, " + text
+		}
+		return text
 	case g.Unconfirmed:
 		return fmt.Sprintf("%d of %d replicas answer this host, which cannot tell whether the others are down or serve without it; run `tagma status` on another host, "+
 			"start the nodes that are down and read their logs; if their data is lost, see %s%s", g.N-g.count(func(r Replica) bool { return r.Absent }), g.N, UnconfirmedSteps, adviseOnOnlyCopy(g))
