@@ -64,11 +64,14 @@ type changedKey struct {
 
 // previewRestore runs restore --dry-run.
 func (a *app) previewRestore(ctx context.Context, cmd *cobra.Command, o client.Options, r node.KeyspaceRestore, save string) error {
+	if err := noPassword(a.user, logInFirst); err != nil { // the printed command would repeat it
+		return err
+	}
 	report := &dryRunReport{Format: 1, State: "dry_run", Keys: []changedKey{},
 		Counts: map[node.RestoreEffect]int64{node.RestoreDeletes: 0, node.RestoreOverwrites: 0, node.RestoreRecreates: 0}}
 	r.DryRun = &node.RestoreDryRun{Key: func(effect node.RestoreEffect, key []byte) error {
 		report.Counts[effect]++
-		if a.format != "json" {
+		if a.format != "json" && a.format != "fields" {
 			return printLine(a.out, "%-9s %q", effect, key)
 		} else if len(report.Keys) < maxReportedKeys {
 			report.Keys = append(report.Keys, changedKey{effect, key})

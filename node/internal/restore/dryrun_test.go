@@ -84,6 +84,19 @@ func TestDryRunOfAKeyspace(t *testing.T) {
 	}
 }
 
+func TestDryRunListsAKeyThatHasOnlyGainedALease(t *testing.T) {
+	saved, present := rowsAfter(t, "a=1"), rowsAfter(t, "a=1")
+	for _, op := range []kv.Op{kv.Grant{ID: 7, TTL: 60}, kv.Put{Key: []byte("a"), Value: []byte("1"), Lease: 7}} {
+		kv.Machine{}.Execute(present, machine.Call{Protocol: machine.ProtocolOf(present), Op: op.Encode()})
+	}
+	keyspace := func(rows machine.Rows) *dataset {
+		return datasetOf(shard.Table{}, map[shard.Place]machine.Rows{{}: rows})
+	}
+	if got := describeDifference(t, keyspace(saved), keyspace(present)); got != "overwrite a; a=1" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestDryRunOfATableThatHasSplit(t *testing.T) {
 	table := shard.Table{Home: "t/", ID: "aaaaaaaaaaaa", Roots: 1}
 	var keys [2]string // one for each half
