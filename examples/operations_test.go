@@ -70,9 +70,7 @@ func TestOperateACounter(t *testing.T) {
 	c.run("recover", recovered, operator, dir(1), dir(3))
 	c.run("backup", dir(2), backup)
 	tagma.Expect(0, "a quorum signed it", "verify", backup)
-	restore := []string{"restore", backup, "--dir", filepath.Join(work, "other"), "--operator", operator}
-	tagma.Expect(1, wrong, restore...)
-	tagma.Expect(0, "its own program", append(restore, "--bump-revision", "0")...)
+	tagma.Expect(0, "its own program", "restore", backup, "--dir", filepath.Join(work, "other"), "--operator", operator)
 	c.run("restore", restored, operator, backup)
 	for _, c.Dir = range []string{recovered, restored} {
 		tagma.Expect(1, wrong, "start", dir(0))

@@ -37,6 +37,7 @@ func bystanderName(n int) string { return fmt.Sprint("bystander", n) }
 type victims struct {
 	mu    sync.Mutex
 	nodes []*node // one for each fault, so a node can occur twice
+	truce bool    // no fault begins
 }
 
 // claim returns the first of some nodes that keeps the victims within a limit, or nil.
@@ -48,7 +49,7 @@ func (v *victims) claim(nodes []*node, limit int) *node {
 		hit[n] = true
 	}
 	i := slices.IndexFunc(nodes, func(n *node) bool { return hit[n] || len(hit) < limit })
-	if i < 0 {
+	if i < 0 || v.truce {
 		return nil
 	}
 	v.nodes = append(v.nodes, nodes[i])
@@ -60,6 +61,14 @@ func (v *victims) release(n *node) {
 	defer v.mu.Unlock()
 	i := slices.Index(v.nodes, n)
 	v.nodes = slices.Delete(v.nodes, i, i+1)
+}
+
+// setTruce keeps further faults from beginning, or lets them, and reports whether no node has one.
+func (v *victims) setTruce(on bool) (calm bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.truce = on
+	return len(v.nodes) == 0
 }
 
 func (v *victims) has(n *node) bool {

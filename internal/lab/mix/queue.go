@@ -31,6 +31,7 @@ const (
 	entryMachineUpgrade = "machine-upgrade"
 
 	eventReleased = "calls of a method of version 2"
+	eventSwitched = "switches to version 2"
 )
 
 // queueEntries are in every run of the queue.
@@ -38,7 +39,7 @@ var queueEntries = []entry{
 	{name: entryProducers, caller: (*run).produce, callers: 2, period: 100 * time.Millisecond},
 	{name: entryWorkers, caller: (*run).work, callers: 4, period: 100 * time.Millisecond},
 	{name: entryFollowers, caller: (*run).follow, callers: queueCount, period: 100 * time.Millisecond},
-	{name: entryMachineUpgrade, list: action, do: (*turn).upgradeMachine, most: 4, once: true},
+	{name: entryMachineUpgrade, list: action, do: (*turn).upgradeMachine, most: 1, once: true},
 }
 
 // anyMachine are the entries that do not need the key-value store.

@@ -86,26 +86,46 @@ func (t *turn) rollBack(ctx context.Context) error {
 	return t.install(ctx, n, false)
 }
 
-// upgradeMachine takes the queue to version 2, as far as the faults allow.
+// upgradeMachine takes the queue to version 2 while the applications run, or fails the run.
 func (t *turn) upgradeMachine(ctx context.Context) error {
 	if t.switched.Load() {
 		return nil
 	}
-	err := t.rollOut(ctx)
-	if err == nil && !t.ordered.Load() && t.random.IntN(2) == 0 {
-		err = t.rollBack(ctx)
+	t.note(t.name, t.rollOut(ctx)) // enableInATruce makes up for a failure
+	if !t.ordered.Load() && t.random.IntN(2) == 0 {
+		t.note(t.name, t.rollBack(ctx))
 	}
-	if err != nil {
+	if err := t.Patience.Require(ctx, model.WayBack, "the upgrade of the machine", func() error { return t.enableInATruce(ctx) }); err != nil {
 		return err
 	}
-	t.ordered.Store(true)
-	r := t.operate(ctx, enableVersion2...)
-	// It is refused while any node is down, so one try would seldom succeed before the faults end.
-	for try := 1; try < 5 && r.code != 0 && launch.Sleep(ctx, time.Duration(try)*time.Second); try++ {
-		r = t.operate(ctx, enableVersion2...)
+	t.switched.Store(true)
+	t.count(eventSwitched)
+	return nil
+}
+
+// enableInATruce tries to enable version 2. That needs every node with a seat, so it waits for the
+// present faults to end. New ones may begin as soon as a node has learnt of the upgrade.
+func (t *turn) enableInATruce(ctx context.Context) error {
+	if err := t.rollOut(ctx); err != nil {
+		return err
 	}
-	t.switched.Store(r.code == 0)
-	return r.err()
+	defer t.site.victims.setTruce(false)
+	for !t.site.victims.setTruce(true) {
+		if !launch.Sleep(ctx, 100*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
+	for _, n := range t.site.stopped() {
+		t.log.Printf("%s: node %v is revived: %v", t.name, n, t.revive(ctx, n))
+	}
+	t.ordered.Store(true)
+	ended := make(chan error, 1)
+	go func() { ended <- t.operate(ctx, enableVersion2...).err() }()
+	for len(ended) == 0 && !slices.ContainsFunc(t.site.all(), func(n *node) bool { return strings.Contains(n.Log(), switchBegins) }) {
+		launch.Sleep(ctx, 50*time.Millisecond) // the end of ctx ends the command
+	}
+	t.site.victims.setTruce(false)
+	return <-ended
 }
 
 // upgradeTour takes the steps of QueueUpgrade, none of which may fail.
@@ -235,9 +255,6 @@ func (t *turn) startFirstRelease(ctx context.Context) error {
 // finishQueues is finish for the queue, once the cluster is healthy. It ends with a new cluster from
 // the newest backup of version 1.
 func (t *turn) finishQueues(ctx context.Context) error {
-	if t.has(entryMachineUpgrade) {
-		t.note(entryMachineUpgrade, t.Patience.Require(ctx, model.WayBack, "the upgrade of the machine", func() error { return t.upgradeMachine(ctx) }))
-	}
 	t.eachQueue(func(q *jobQueue) error {
 		err := t.auditQueue(ctx, q)
 		jobs, claims := q.Size()

@@ -115,6 +115,12 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
+	if slices.Contains(o.Entries, entryMachineUpgrade) { // the faults go on until workers use the new version
+		o.required = map[string]int{eventSwitched: 1}
+		if slices.Contains(o.Entries, entryProducers) && slices.Contains(o.Entries, entryWorkers) {
+			o.required[eventReleased] = 3
+		}
+	}
 	r := &run{Options: o, journal: newJournal(file, o.Reached), host: fmt.Sprintf("127.%d.%d.1", 1+rand.IntN(254), rand.IntN(256))}
 	r.log.Printf("seed %d, entries %s", o.Seed, strings.Join(o.Entries, ","))
 	err = r.execute(ctx)
