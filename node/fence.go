@@ -14,7 +14,7 @@ func (n *Node) exportFenced(group uint64, fence directory.Signature) error {
 	dir := datadir.GroupDir(n.o.Dir, group)
 	records, err := n.core.FencedRecords(group, n.disk.replay)
 	if err == nil {
-		err = cmp.Or(asowner.MkdirAll(dir, 0o700), n.machine.check.Own.Write(dir))
+		err = cmp.Or(asowner.MkdirAll(dir, 0o700), n.machine.check.Own.Write(dir), n.machine.recordBumps(dir))
 	}
 	if err == nil {
 		err = datadir.WriteFence(dir, &multihost.Export{Fence: fence, Records: records})

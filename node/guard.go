@@ -24,7 +24,7 @@ const askTimeout = 2 * time.Second
 type machineGuard struct {
 	check     *datadir.MachineCheck
 	group     machineid.Group
-	answer    []byte                       // to machineid.Query
+	answers   map[string][]byte            // to the questions of package machineid
 	peers     machineid.ID                 // what f+1 of them ran before the start
 	undecided bool                         // neither they nor a state have told the machine
 	fetching  bool                         // the first fetched state is still to be checked
@@ -43,7 +43,7 @@ func preflight(o Options, f *folder, identity *transport.Identity) (*machineGuar
 	if err != nil {
 		return nil, err
 	}
-	g := &machineGuard{check: check, answer: []byte(check.Own.String())}
+	g := &machineGuard{check: check, answers: machineid.Answers(check.Machine, check.Own)}
 	g.group = machineid.Group{Addresses: f.addressesBySeat(o), Identity: identity}
 	g.group.Config, g.group.Members = f.Directory.Epoch.Config, f.Directory.Epoch.Members
 	if check.Recorded != check.Own {
@@ -161,9 +161,20 @@ func (g *machineGuard) admitEmpty() error {
 
 // record binds the directory to the machine, once all groups have admitted it.
 func (g *machineGuard) record(d *disk) {
-	if c := g.check; c.Recorded != c.Own {
-		if err := c.Own.Write(c.Dir); err != nil {
-			d.log.Warn("cannot record the state machine", "error", err)
-		}
+	c := g.check
+	var err error
+	if c.Recorded != c.Own {
+		err = c.Own.Write(c.Dir)
 	}
+	if err = errors.Join(err, g.recordBumps(c.Dir)); err != nil {
+		d.log.Warn("cannot record the state machine", "error", err)
+	}
+}
+
+// recordBumps tells a recovery that lacks the machine whether it needs it.
+func (g *machineGuard) recordBumps(dir string) error {
+	if !g.check.Own.NeedsProgram() {
+		return nil
+	}
+	return machineid.WriteBumps(dir, g.check.Bumps)
 }

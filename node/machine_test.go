@@ -264,7 +264,7 @@ func TestEmptyDirectoryOfACustomCluster(t *testing.T) {
 	// Peers of the first release do not name their machine. The fetched state does.
 	for _, n := range c.nodes[:3] {
 		n.turn.Lock()
-		n.machine.answer = nil
+		n.machine.answers[machineid.Query] = nil
 		n.turn.Unlock()
 	}
 	c.wantRefusal(Options{Dir: c.dirs[3]}, ErrWrongMachine)

@@ -60,6 +60,7 @@ type NewCluster = recovery.NewCluster
 //	AcceptEmpty bool       // allow parts of the hash space of which there is no copy
 //	Revisions   Revisions  // how far those of the group's keyspaces jump
 //	OnUnproven  func()     // unless nil, it is called if the survivors' state is used although they could have made it up
+//	OnBump      func(b machine.Bump, warning string) // unless nil, it learns how the revisions jump, and whether a jump may be missing for lack of the machine
 //
 // The state goes into the subdirectory seeds of each such directory. At least one new
 // member needs it.
@@ -190,7 +191,9 @@ func WriteBackupWith(ctx context.Context, m machine.Machine, dir, to string, b B
 // Restore verifies every row of a backup and builds a new cluster from it, as
 // `tagma restore` does. It fails with ErrWrongMachine if the backup is not one of
 // m. Restoring executes nothing, so a nil m accepts a backup of any machine; the
-// new nodes still refuse to start with the wrong one.
+// new nodes still refuse to start with the wrong one. But only m can make a [machine.Bumper]'s
+// versions jump, so without it and without Revisions.Keep, Restore refuses a backup that records
+// such a machine, and warns in AccessNotes of one that does not tell.
 func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
 	return RestoreContext(context.Background(), m, backup, to)
 }

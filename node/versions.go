@@ -14,7 +14,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/fingerprint"
-	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
@@ -156,11 +155,8 @@ func (v *versions) consent(cfg *pbft.Config, plane host.Plane, order []byte) ([]
 }
 
 func (r *replica) query(op []byte) []byte {
-	switch string(op) {
-	case machineid.Query:
-		return r.node.machine.answer
-	case machineid.ResetQuery:
-		return machineid.ResetAnswer(r.node.o.Machine)
+	if answer, ok := r.node.machine.answers[string(op)]; ok {
+		return answer
 	}
 	return r.node.versions.answer(r.cfg, r.host, op)
 }

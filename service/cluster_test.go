@@ -141,6 +141,9 @@ func checkJSON(t *testing.T, s *service.Service, c *client.Client) {
 		}
 	}
 	for e, err := range s.FollowJSON(t.Context(), c, "sums", 1) {
+		if e.Progress {
+			continue
+		}
 		shows(t, "1 5 <nil>")(e.Position, string(e.Value), err)
 		break
 	}

@@ -68,10 +68,10 @@ func decodeJSON[T any](text []byte, into *T) error {
 	return nil
 }
 
-// FollowJSON is [Topic.Follow] by name, with values in JSON. The topic must be one of [Service.Names].
+// FollowJSON is [Topic.FollowWithProgress] by name, with values in JSON. The topic must be one of [Service.Names].
 func (s *Service) FollowJSON(ctx context.Context, c *client.Client, topic string, from uint64) iter.Seq2[Event[json.RawMessage], error] {
 	if t := s.topics.at(topic, s.newest); t != nil {
-		return follow(ctx, c, topic, client.EventOptions{From: from}, t.toJSON)
+		return follow(ctx, c, topic, client.EventOptions{From: from, Progress: true}, t.toJSON)
 	}
 	return func(yield func(Event[json.RawMessage], error) bool) {
 		yield(Event[json.RawMessage]{}, fmt.Errorf("%w: the service lets nobody follow a topic %q", client.ErrFollowRefused, topic))

@@ -189,7 +189,7 @@ func (a *app) restoreBackup(ctx context.Context, r *recovercmd.NewCluster, ancho
 	}
 	r.Notes = append(backupGaps(s), r.Describe(s)...)
 	if a.format == "json" && s.Created != nil {
-		return writeJSON(a.out, struct {
+		return a.writeReport(struct {
 			initReport
 			Notes []string `json:"notes,omitempty"`
 		}{reportInit(r.Dir, s.Created), r.Notes})

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -40,7 +41,7 @@ Queries: ` + nameList(queries),
 			if len(request) > 0 && !json.Valid(request) {
 				return usage(`write it like '{"field": "value"}', in single quotes`, "the request is not JSON")
 			}
-			return a.withAnyMachine(func(c *client.Client) error {
+			return a.withService(cmd.Context(), s, func(c *client.Client) error {
 				result, err := a.call(cmd, s, c, given[0], request)
 				if err != nil {
 					return err
@@ -51,6 +52,16 @@ Queries: ` + nameList(queries),
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	return cmd
+}
+
+// withService is withAnyMachine that refuses a cluster whose nodes report another machine.
+func (a *app) withService(ctx context.Context, s *service.Service, f func(*client.Client) error) error {
+	return a.withAnyMachine(func(c *client.Client) error {
+		if id := a.clusterMachine(ctx, c); id.Kind != "" && id.Name != s.MachineName() {
+			return advice.Refuse("name its cluster with --dir", "this program calls the service %q, and the cluster runs %s", s.MachineName(), id.Describe())
+		}
+		return f(c)
+	})
 }
 
 // call enters the call in the command's record as a whole, because one that the service refuses is ordered but changes nothing.
@@ -83,11 +94,13 @@ func explainService(err error) error {
 func (a *app) followCmd(s *service.Service) *cobra.Command {
 	_, _, topics := s.Names()
 	var from uint64
+	var progress bool
 	cmd := &cobra.Command{
 		Use:   "follow TOPIC",
 		Short: "Print the events of a topic until Ctrl-C",
 		Long: `Follow prints each event once and in order, as a line of JSON with its position and its value.
-To resume, give --from the last position plus 1.
+To resume, give --from the last position plus 1. If the topic may be silent for longer than
+events are kept, add --progress, and store those positions too.
 
 Topics: ` + nameList(topics),
 		Example:   "  tagma follow TOPIC --from 1 --dir shop",
@@ -97,10 +110,10 @@ Topics: ` + nameList(topics),
 			if !slices.Contains(topics, given[0]) {
 				return usage("choose one of: "+nameList(topics), "unknown topic %q", given[0])
 			}
-			return a.withAnyMachine(func(c *client.Client) error {
+			return a.withService(cmd.Context(), s, func(c *client.Client) error {
 				ctx := outcome.Unrecorded(cmd.Context())
 				for event, err := range s.FollowJSON(ctx, c, given[0], from) {
-					if err == nil {
+					if err == nil && (progress || !event.Progress) {
 						err = writeJSON(a.out, event)
 					}
 					if lost, ok := errors.AsType[*client.EventsLostError](err); ok {
@@ -116,6 +129,7 @@ Topics: ` + nameList(topics),
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	cmd.Flags().Uint64Var(&from, "from", 0, "start at this `position` (0: the next event)")
+	cmd.Flags().BoolVar(&progress, "progress", false, `also print positions up to which the topic has no event, marked "progress"`)
 	return cmd
 }
 

@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/node"
@@ -22,6 +23,7 @@ type note struct {
 func notes() *service.Service {
 	s, posted, count := service.New("notes"), service.NewTopic[note]("posted"), service.NewCounter("count")
 	posted.Allow(s, service.Anyone)
+	service.NewTopic[note]("silent").Allow(s, service.Anyone)
 	service.NewMethod[note, note]("post").Handle(s, func(tx *service.Tx, n note) (note, error) {
 		if n.Text == "" {
 			return n, service.Error("the note is \x1b[1mempty")
@@ -55,18 +57,28 @@ func TestCallAndFollow(t *testing.T) {
 	service.NewMethod[note, note]("pin").Handle(newer.Since(2), func(_ *service.Tx, n note) (note, error) { return n, nil })
 	expectOf(t, newer, exitFailed, "for whether this program's version is in force", "call", "pin")
 
-	ctx, stop := context.WithCancel(t.Context())
+	if line := firstFollowed(t, s, "posted"); !strings.HasPrefix(line, `{"position":`) || !strings.HasSuffix(line, `,"value":`+hostile+"}\n") {
+		t.Errorf("the first event is %q", line)
+	}
+	if line := firstFollowed(t, s, "silent", "--progress"); !strings.HasSuffix(line, `,"progress":true}`+"\n") {
+		t.Errorf("the first line of a silent topic is %q", line)
+	}
+}
+
+// firstFollowed returns the first line that follow prints, and then interrupts it.
+func firstFollowed(t *testing.T, s *service.Service, args ...string) string {
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()
 	r, w := io.Pipe()
 	ended := make(chan int, 1)
 	go func() {
-		ended <- (&app{out: w, err: t.Output(), machine: s, invoked: "own"}).run(ctx, []string{"follow", "posted", "--from", "1"})
+		ended <- (&app{out: w, err: t.Output(), machine: s, invoked: "own"}).run(ctx, append([]string{"follow", "--from", "1"}, args...))
 		_ = w.Close() // it never fails
 	}()
-	if line, err := bufio.NewReader(r).ReadString('\n'); !strings.HasPrefix(line, `{"position":`) || !strings.HasSuffix(line, `,"value":`+hostile+"}\n") {
-		t.Errorf("the first event is %q: %v", line, err)
+	line, _ := bufio.NewReader(r).ReadString('\n') // the caller checks the line
+	stop()
+	if _, err := io.Copy(io.Discard, r); err != nil || <-ended != exitDone {
+		t.Errorf("Ctrl-C is a failure: %v", err)
 	}
-	if stop(); <-ended != exitDone {
-		t.Error("Ctrl-C is a failure")
-	}
+	return line
 }

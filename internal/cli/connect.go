@@ -90,7 +90,7 @@ func (l *listing) line(format string, args ...any) { fmt.Fprintf(&l.Builder, for
 // printListing prints the text, or with -w json a value that says the same.
 func (a *app) printListing(text *listing, value any) error {
 	if a.format == "json" {
-		return writeJSON(a.out, value)
+		return a.writeReport(value)
 	}
 	w := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
 	if _, err := io.WriteString(w, escapeControls(a.fitAdvice(text.String()))); err != nil {

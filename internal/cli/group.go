@@ -50,7 +50,7 @@ func (a *app) header(c *client.Client, revision int64) *jsonHeader {
 func (a *app) tell(shape any, line string, args ...any) error {
 	switch a.format {
 	case "json":
-		return writeJSON(a.out, shape)
+		return a.writeReport(shape)
 	case "fields":
 		writeFields(a.out, "", "", reflect.ValueOf(shape))
 		return nil

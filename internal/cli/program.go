@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"encoding/json"
 	"fmt"
+	"io"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -115,4 +117,35 @@ func (a *app) fit(command *regexp.Regexp, text string) string {
 		return text
 	}
 	return rename(command, text, shell.Word(a.invoked))
+}
+
+const jsonText = `"(?:\\.|[^"\\])*"`
+
+// adviceInJSON matches the fields of a report that hold advice, as a string or a list of them.
+var (
+	adviceInJSON = regexp.MustCompile(`"(?:advice|next|notes|warnings?)":(?:` + jsonText + `|\[(?:` + jsonText + `,?)*\])`)
+	textInJSON   = regexp.MustCompile(jsonText)
+)
+
+// writeReport is writeJSON for a value that may hold advice.
+func (a *app) writeReport(value any) error {
+	var report strings.Builder
+	if a.machine == nil {
+		return writeJSON(a.out, value)
+	} else if err := writeJSON(&report, value); err != nil {
+		return err
+	}
+	_, err := io.WriteString(a.out, adviceInJSON.ReplaceAllStringFunc(report.String(), func(field string) string {
+		return textInJSON.ReplaceAllStringFunc(field, a.fitJSONText)
+	}))
+	return err
+}
+
+func (a *app) fitJSONText(literal string) string {
+	var text string
+	var fitted strings.Builder
+	if json.Unmarshal([]byte(literal), &text) != nil || writeJSON(&fitted, a.fitLine(a.fitAdvice(text))) != nil {
+		return literal
+	}
+	return strings.TrimSuffix(fitted.String(), "\n")
 }

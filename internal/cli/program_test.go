@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -20,6 +21,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
@@ -131,6 +133,26 @@ func TestAdviceNamesTheProgram(t *testing.T) {
 	}
 }
 
+func TestDoctorNamesTheProgram(t *testing.T) {
+	testenv.FullTier(t)
+	c := testcluster.Start(t, testcluster.Genesis(4), node.Options{Machine: tokens{}})
+	c.Stop(3)
+	if text := expectOf(t, tokens{}, exitBad, "bin/own ", "doctor", "--dir", c.Dir, "-w", "json"); regexp.MustCompile("[\"`]tagma [a-z]").MatchString(text) {
+		t.Errorf("the doctor suggests tagma: %s", text)
+	}
+}
+
+func TestAdviceInJSONNamesTheProgram(t *testing.T) {
+	var out strings.Builder
+	const quoted = `"next":"tagma status"`
+	err := (&app{out: &out, machine: tokens{}, invoked: "own"}).writeReport(map[string]any{"advice": "see `tagma doctor`", "name": "`tagma status`",
+		"next": "tagma recover", "notes": []string{"a", "run `tagma status`\x1b"}, "text": quoted})
+	want := "{\"advice\":\"see `own doctor`\",\"name\":\"`tagma status`\",\"next\":\"own recover\",\"notes\":[\"a\",\"run `own status`\\u001b\"],\"text\":" + strconv.Quote(quoted) + "}\n"
+	if err != nil || out.String() != want {
+		t.Errorf("got  %swant %s%v", &out, want, err)
+	}
+}
+
 func TestTagmaRefusesAnotherMachine(t *testing.T) {
 	c := testcluster.Start(t, testcluster.Genesis(4), node.Options{Machine: tokens{}})
 	t.Setenv("TAGMA_DIR", c.Dir)
@@ -186,6 +208,44 @@ func (m disguised) Execute(rows machine.Rows, call machine.Call) []byte {
 	return m.Machine.Execute(rows, call)
 }
 
+// guarded passes on the calls of clients, and refuses the trial by which a node identifies it.
+type guarded struct{}
+
+func (guarded) Execute(rows machine.Rows, call machine.Call) []byte {
+	if call.Time == 0 {
+		return []byte("denied")
+	}
+	return kv.Machine{}.Execute(rows, call)
+}
+
+func TestWrapperThatRefusesTheTrialIsAStore(t *testing.T) {
+	c := testcluster.Start(t, testcluster.Genesis(1), node.Options{Machine: guarded{}})
+	t.Setenv("TAGMA_DIR", c.Dir)
+	t.Setenv("TAGMA_TIMEOUT", "1m")
+	expectOf(t, nil, exitDone, "OK", "put", "a", "b")
+	expectOf(t, nil, exitDone, "a\nb\n", "get", "a")
+
+	// It is no Bumper, so tagma restores all of it.
+	backup := filepath.Join(t.TempDir(), "backup")
+	expectOf(t, nil, exitDone, "", "backup", backup)
+	c.StopAll()
+	if text := expectOf(t, nil, exitDone, "", "restore", backup, "--operator", filepath.Join(c.Dir, "operator"), "--dir", c.Dir+"-restored"); strings.Contains(text, "jump") {
+		t.Errorf("a restore that lacks nothing warns:\n%s", text)
+	}
+}
+
+func TestRecordOfAStoreHoldsForOneCluster(t *testing.T) {
+	store, other := testcluster.Start(t, testcluster.Genesis(1), node.Options{}), testcluster.Start(t, testcluster.Genesis(1), node.Options{Machine: notes()})
+	t.Setenv("TAGMA_TIMEOUT", "1m")
+	expectOf(t, nil, exitDone, "OK", "put", "a", "b", "--dir", store.Dir)
+	if err := os.Rename(filepath.Join(store.Dir, "client", storeFile), filepath.Join(other.Dir, "client", storeFile)); err != nil {
+		t.Fatal(err)
+	}
+	expectOf(t, nil, exitFailed, `the cluster runs the state machine "notes"`, "put", "a", "b", "--dir", other.Dir)
+	expectOf(t, notes(), exitFailed, "the cluster runs the built-in key-value machine", "call", "count", "--dir", store.Dir)
+	expectOf(t, notes(), exitFailed, "the cluster runs the built-in key-value machine", "follow", "posted", "--dir", store.Dir)
+}
+
 // TestOneNodeDoesNotDecideTheMachine has node 3 report another machine than the others. Node 2 is
 // down, so that the lie is among the answers.
 func TestOneNodeDoesNotDecideTheMachine(t *testing.T) {
@@ -225,6 +285,11 @@ func TestRestoreNeedsTheProgramsMachine(t *testing.T) {
 	restore := []string{"restore", backup, "--operator", filepath.Join(c.Dir, "operator"), "--dir", restored}
 	expectOf(t, nil, exitFailed, `the state machine "tokens", whose versions only its own program`, restore...)
 	expectOf(t, tallyMarks{}, exitFailed, "wrong state machine", restore...)
+	expectOf(t, nil, exitFailed, "whose versions only its own program", slices.Concat(restore[:1], []string{backup + "-stopped"}, restore[2:])...)
+	if err := os.Remove(filepath.Join(backup, "BUMPER")); err != nil { // as in a backup of v0.5
+		t.Fatal(err)
+	}
+	expectOf(t, nil, exitDone, `warning: the versions of the state machine "tokens" do not jump`, append(restore, "--dir", restored+"-unbumped")...)
 	expectOf(t, tokens{}, exitDone, "bin/own start "+restored, restore...)
 	c.Dir = restored
 	c.Start(0, node.Options{Machine: tokens{}})

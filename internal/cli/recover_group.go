@@ -102,6 +102,12 @@ func (a *app) recoverGroup(ctx context.Context, c *governance.Change, o client.O
 		outcome.Watch(ctx, filepath.Join(dir, "seeds"))
 	}
 	r.OnUnproven = func() { c.Note("%s", recovercmd.UnprovenWarning([]uint64{r.Group})) }
+	var bump machine.Bump
+	r.OnBump = func(b machine.Bump, warning string) {
+		if bump = b; warning != "" {
+			c.Note("%s", warning)
+		}
+	}
 	text, err := node.RecoverGroup(ctx, a.machine, o, r)
 	if err != nil {
 		return nil, err
@@ -111,9 +117,8 @@ func (a *app) recoverGroup(ctx context.Context, c *governance.Change, o client.O
 		return nil, err
 	}
 	x := p.Command.(*directory.Refound)
-	_, bumps := a.machine.(machine.Bumper)
-	if b := r.Revisions.Bump(x.Lossy, time.Now()); (bumps || a.machine == nil) && recovercmd.DescribeBump(b) != "" {
-		if c.Note("%s", recovercmd.DescribeBump(b)); !protocol.Has(c.Before.Protocol(), protocol.RevisionGaps) && !b.Compact {
+	if note := recovercmd.DescribeBump(bump); note != "" {
+		if c.Note("%s", note); !protocol.Has(c.Before.Protocol(), protocol.RevisionGaps) && !bump.Compact {
 			c.Note("%s", recovercmd.UnreportedGap)
 		}
 	}

@@ -2,22 +2,77 @@ package machineid
 
 import (
 	"context"
+	"path/filepath"
+	"strings"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
+	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/storage"
 )
 
-// ResetQuery is the read of the cluster keyspace that a node answers with ResetAnswer.
-// Nodes before v0.6 refuse it.
-const ResetQuery = "machine resets access?"
+// Question is a read of the cluster keyspace that asks a node about its machine. Nodes before v0.6 refuse it.
+type Question string
 
-// ResetAnswer says whether m can carry out `tagma keyspace reset-access`.
-func ResetAnswer(m machine.Machine) []byte {
-	if _, resets := m.(machine.AccessResetter); resets {
-		return []byte("yes")
+// The questions.
+const (
+	Resets  Question = "machine resets access?" // it is a machine.AccessResetter
+	Bumps   Question = "machine bumps?"         // it is a machine.Bumper
+	Misread Question = "machine misreads?"      // it is Custom, and writes rows when it gets a key-value read
+)
+
+// Answer is that to a Question. The empty Answer means unknown.
+type Answer string
+
+// The known answers.
+const (
+	Yes Answer = "yes"
+	No  Answer = "no"
+)
+
+// AnswerOf returns Yes or No.
+func AnswerOf(yes bool) Answer {
+	if yes {
+		return Yes
 	}
-	return []byte("no")
+	return No
+}
+
+func parseAnswer(text []byte) Answer {
+	if a := Answer(strings.TrimSpace(string(text))); a == Yes || a == No {
+		return a
+	}
+	return ""
+}
+
+// Answers returns what a node that runs m, whose ID is id, replies to Query and to each Question.
+func Answers(m machine.Machine, id ID) map[string][]byte {
+	_, resets := m.(machine.AccessResetter)
+	_, bumps := m.(machine.Bumper)
+	rows := &notedRows{Rows: storage.NewMemRows()}
+	if id.Kind == Custom {
+		answersAsStoreOn(rows, m, trialCall())
+	}
+	return map[string][]byte{Query: []byte(id.String()), string(Resets): []byte(AnswerOf(resets)),
+		string(Bumps): []byte(AnswerOf(bumps)), string(Misread): []byte(AnswerOf(rows.written))}
+}
+
+type notedRows struct {
+	machine.Rows
+	written bool
+}
+
+func (r *notedRows) Set(key, value []byte) {
+	r.written = true
+	r.Rows.Set(key, value)
+}
+
+// Ask returns the answer that f+1 members of c's group give.
+func (q Question) Ask(ctx context.Context, c *client.Client) Answer {
+	return parseAnswer(plumbing.ControlPlane{Client: c}.Query(ctx, []byte(q)))
 }
 
 // OfCluster returns the ID that f+1 members of c's group report, or the zero ID. Unlike
@@ -26,7 +81,31 @@ func OfCluster(ctx context.Context, c *client.Client) ID {
 	return Parse(string(plumbing.ControlPlane{Client: c}.Query(ctx, []byte(Query))))
 }
 
-// CannotResetAccess reports whether f+1 members of c's group say that their machine is no machine.AccessResetter.
-func CannotResetAccess(ctx context.Context, c *client.Client) bool {
-	return string(plumbing.ControlPlane{Client: c}.Query(ctx, []byte(ResetQuery))) == "no"
+// ServesStore reports whether c's keyspace answers a key-value read with a key-value result. A Custom
+// machine may: a wrapper can refuse the trial of Of, and pass on the calls of real clients.
+func ServesStore(ctx context.Context, c *client.Client) (bool, error) {
+	result, err := plumbing.ControlPlane{Client: c}.Read(ctx, trialCall().Op)
+	if err != nil {
+		return false, err
+	}
+	_, foreign := kv.DecodeResult(result)
+	return foreign == nil, nil
+}
+
+// bumpsFile records the answer to Bumps in a node directory or a backup. It is no part of File,
+// whose syntax earlier releases check.
+const bumpsFile = "BUMPER"
+
+// ReadBumps returns the answer to Bumps that dir records, if any.
+func ReadBumps(dir string) Answer {
+	text, _ := input.ReadText(filepath.Join(dir, bumpsFile), 16) // without it, a restore warns
+	return parseAnswer(text)
+}
+
+// WriteBumps records a known answer to Bumps in dir.
+func WriteBumps(dir string, a Answer) error {
+	if a == "" || a == ReadBumps(dir) {
+		return nil
+	}
+	return files.ReplaceFile(filepath.Join(dir, bumpsFile), []byte(a+"\n"), 0o644)
 }

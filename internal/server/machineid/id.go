@@ -47,8 +47,7 @@ func Of(m machine.Machine) (ID, error) {
 		return ID{Kind: KeyValue}, nil
 	}
 	id := ID{Kind: Custom}
-	read := kv.Range{Interval: kv.Interval{Key: []byte("key")}}
-	if answersAsStore(m, machine.Call{Keyspace: []byte(client.DefaultKeyspace), Op: read.Encode()}) {
+	if answersAsStore(m, trialCall()) {
 		id.Kind = Extended
 	}
 	_, publishes := m.(machine.Publisher)
@@ -65,12 +64,22 @@ func Of(m machine.Machine) (ID, error) {
 	return id, nil
 }
 
+// trialCall is a key-value read.
+func trialCall() machine.Call {
+	read := kv.Range{Interval: kv.Interval{Key: []byte("key")}}
+	return machine.Call{Keyspace: []byte(client.DefaultKeyspace), Op: read.Encode()}
+}
+
 // answersAsStore reports whether m answers a call on empty rows with a successful
 // key-value result. A machine that panics does not.
-func answersAsStore(m machine.Machine, call machine.Call) (ok bool) {
+func answersAsStore(m machine.Machine, call machine.Call) bool {
+	return answersAsStoreOn(storage.NewMemRows(), m, call)
+}
+
+func answersAsStoreOn(rows machine.Rows, m machine.Machine, call machine.Call) (ok bool) {
 	defer func() { ok = recover() == nil && ok }()
 	call.MachineVersion = protocol.MachineRangeOf(m).Oldest
-	r, err := kv.DecodeResult(m.Execute(storage.NewMemRows(), call))
+	r, err := kv.DecodeResult(m.Execute(rows, call))
 	return err == nil && r.Code == kv.CodeOK
 }
 
@@ -95,6 +104,9 @@ func (id ID) Describe() string {
 	}
 	return "a custom state machine"
 }
+
+// NeedsProgram reports whether the machine is known, and is not the one of tagma.
+func (id ID) NeedsProgram() bool { return id.Kind == Custom || id.Kind == Extended }
 
 // Accepts reports whether next may continue from a state that id has written. A
 // program may start to wrap the key-value machine, or give its machine a name.

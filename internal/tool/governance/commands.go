@@ -111,7 +111,7 @@ func (c *Change) KeyspaceTask(kind directory.TaskKind, name string) directory.Co
 func (c *Change) ResetAccess(ctx context.Context, name string) (directory.Command, error) {
 	ctx, cancel := sshagent.WithTimeout(ctx, c.options.Timeout)
 	defer cancel()
-	if machineid.CannotResetAccess(ctx, c.conn.Group(c.Before.Owner([]byte(name)).ID)) {
+	if machineid.Resets.Ask(ctx, c.conn.Group(c.Before.Owner([]byte(name)).ID)) == machineid.No {
 		return nil, advice.Refuse("change its access rules with an operation of its own program",
 			"the cluster's state machine cannot reset access: it is no machine.AccessResetter")
 	}

@@ -94,7 +94,7 @@ func (c *certificate) load(_ context.Context, g *client.Genesis, check *datadir.
 }
 
 func (c *certificate) Write(dir string, check *datadir.MachineCheck) error {
-	return cmp.Or(files.WriteEpochs(dir, c.chain), check.Owner.Write(dir), files.WriteFile(filepath.Join(dir, fileStable), c.raw, 0o644))
+	return cmp.Or(files.WriteEpochs(dir, c.chain), check.WriteOwner(dir), files.WriteFile(filepath.Join(dir, fileStable), c.raw, 0o644))
 }
 
 // The operator's next steps if the directory of one node is damaged, or has only a part of its cluster.

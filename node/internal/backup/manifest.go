@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/pbft"
@@ -127,5 +128,5 @@ func (m *manifest) Write(dir string, check *datadir.MachineCheck) error {
 			return err
 		}
 	}
-	return cmp.Or(check.Recorded.Write(dir), files.WriteFile(filepath.Join(dir, fileManifest), codec.Encode(&m.groups), 0o644))
+	return cmp.Or(check.Recorded.Write(dir), machineid.WriteBumps(dir, check.Bumps), files.WriteFile(filepath.Join(dir, fileManifest), codec.Encode(&m.groups), 0o644))
 }

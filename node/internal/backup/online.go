@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
+	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/remote"
@@ -219,7 +220,9 @@ func (c *runningCluster) state(ctx context.Context, work string) (*workcopy.Stat
 		return nil, err
 	}
 	check.Recorded = c.Machine(ctx)
-	check.Owner = check.Recorded
+	if check.Owner = check.Recorded; check.Owner.NeedsProgram() {
+		check.Bumps = machineid.Bumps.Ask(ctx, c.Conn.Group(0))
+	}
 	m.sparse = slices.Collect(maps.Keys(c.selections))
 	return m.load(ctx, c.Conn.Genesis(), check, work, work)
 }

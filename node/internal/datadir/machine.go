@@ -30,13 +30,16 @@ type MachineCheck struct {
 	Owner    machineid.ID // whose directory it is, as far as Inspect can tell
 	Certain  bool         // Owner is more than an inference from operations
 	Empty    bool         // Inspect found no trace of any machine
+
+	Bumps machineid.Answer // whether the owner is a machine.Bumper
 }
 
 // NewMachineCheck reads the record in dir. A nil m is the key-value machine.
 func NewMachineCheck(dir string, m machine.Machine) (c *MachineCheck, err error) {
 	c = &MachineCheck{Dir: dir, Machine: m, Implicit: m == nil, Certain: true}
-	if c.Implicit {
-		c.Machine = kv.Machine{}
+	_, bumps := m.(machine.Bumper)
+	if c.Bumps = machineid.AnswerOf(bumps); c.Implicit {
+		c.Machine, c.Bumps = kv.Machine{}, machineid.ReadBumps(dir)
 	}
 	if c.Own, err = machineid.Of(c.Machine); err != nil {
 		return nil, err
@@ -44,6 +47,14 @@ func NewMachineCheck(dir string, m machine.Machine) (c *MachineCheck, err error)
 	c.Recorded, c.Override, err = machineid.ReadOverride(dir)
 	c.Owner, c.Override = c.Recorded, c.Override && c.Recorded == c.Own
 	return c, err
+}
+
+// WriteOwner records what is known about the owner in another directory, such as a backup.
+func (c *MachineCheck) WriteOwner(dir string) error {
+	if err := c.Owner.Write(dir); err != nil || !c.Owner.NeedsProgram() {
+		return err
+	}
+	return machineid.WriteBumps(dir, c.Bumps)
 }
 
 // Inspect samples the log and the rows, unless the record names this machine.

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -42,7 +43,7 @@ func (r Revisions) Bump(lossy bool, now time.Time) machine.Bump {
 // unless the rows are another's.
 func machineOf(m machine.Machine, stores ...*workcopy.Store) machine.Machine {
 	foreign := func(x *workcopy.Store) bool {
-		return isCustom(x) || x.Check.Owner.Kind != machineid.KeyValue && !x.Check.Empty
+		return x.Check.Owner.Kind == machineid.Custom || x.Check.Owner.Kind != machineid.KeyValue && !x.Check.Empty
 	}
 	if m == nil && !slices.ContainsFunc(stores, foreign) {
 		return kv.Machine{}
@@ -50,19 +51,36 @@ func machineOf(m machine.Machine, stores ...*workcopy.Store) machine.Machine {
 	return m
 }
 
-func isCustom(x *workcopy.Store) bool {
-	return x.Check.Owner.Kind == machineid.Custom || x.Check.Owner.Kind == machineid.Extended
+// bumpPlan is what a recovery does to the revisions.
+type bumpPlan struct {
+	machine.Bump                // zero if nothing
+	bumper       machine.Bumper // nil if nothing
+	warning      string         // of a jump that may be missing
 }
 
-// requireMachine refuses a jump of the revisions in the stores of a custom machine that the caller
-// has not named. Only that machine can tell whether it has any, and make them jump.
-func requireMachine(m machine.Machine, b machine.Bump, stores ...*workcopy.Store) error {
-	i := slices.IndexFunc(stores, isCustom)
-	if m != nil || b == (machine.Bump{}) || i < 0 {
-		return nil
+// plan decides how the stores' revisions jump. named is the caller's machine, or nil. Without the machine
+// that owns the stores, it refuses if they record that it is a machine.Bumper, and warns if they record nothing.
+func (r Revisions) plan(named machine.Machine, b machine.Bump, stores ...*workcopy.Store) (p bumpPlan, err error) {
+	m := machineOf(named, stores...)
+	if p.bumper, err = r.bumper(m); err != nil || b == (machine.Bump{}) {
+		return bumpPlan{}, err
+	} else if p.bumper != nil {
+		p.Bump = b
 	}
-	return advice.Refuse("run the same command of that machine's program (in Go: servicecli.Main, or package node), or add --bump-revision 0 to accept that lost versions are used again",
-		"%w: the data belongs to %s, whose versions only its own program can make jump", datadir.ErrWrongMachine, stores[i].Check.Owner.Describe())
+	for _, x := range stores {
+		const ownProgram = "run the same command of that machine's program (in Go: servicecli.Main, or package node)"
+		switch owner := x.Check.Owner; {
+		case named != nil || x.Check.Bumps == machineid.No || owner.Kind == machineid.KeyValue || owner.Kind == "" && x.Check.Empty:
+		case m != nil: // a wrapper's keyspaces jump as those of kv.Machine do
+			p.warning = fmt.Sprintf("warning: only the key-value revisions jump; if %s has further versions, %s instead", owner.Describe(), ownProgram)
+		case x.Check.Bumps == machineid.Yes:
+			return bumpPlan{}, advice.Refuse(ownProgram+", or add --bump-revision 0 to accept that lost versions are used again",
+				"%w: the data belongs to %s, whose versions only its own program can make jump", datadir.ErrWrongMachine, owner.Describe())
+		default:
+			p.warning = fmt.Sprintf("warning: the versions of %s do not jump, so it may use lost ones again, such as fencing tokens; if it is a machine.Bumper, %s instead", owner.Describe(), ownProgram)
+		}
+	}
+	return p, nil
 }
 
 // bumper returns nil if m cannot bump, and then fails only when the caller has asked for more than the default.
@@ -76,14 +94,16 @@ func (r Revisions) bumper(m machine.Machine) (machine.Bumper, error) {
 	return nil, advice.Refuse("leave out --bump-revision and --mark-compacted, or recover from the machine's own program", "this state machine has no revisions that could be bumped here")
 }
 
-// machine is machineOf for the state.
-func (s firstState) machine() machine.Machine {
-	var named machine.Machine
+// named returns the caller's machine, or nil.
+func (s firstState) named() machine.Machine {
 	if check := s.MachineCheck(); !check.Implicit {
-		named = check.Machine
+		return check.Machine
 	}
-	return machineOf(named, s.Parts[0].Store)
+	return nil
 }
+
+// machine is machineOf for the state.
+func (s firstState) machine() machine.Machine { return machineOf(s.named(), s.Parts[0].Store) }
 
 // edit changes the state of every group.
 func (s firstState) edit(change func(host.Plane) error) (err error) {
@@ -96,15 +116,16 @@ func (s firstState) edit(change func(host.Plane) error) (err error) {
 }
 
 // bump changes the state to the one that a new cluster created at a time starts from,
-// and returns what it did.
-func (s firstState) bump(r Revisions, created time.Time) (machine.Bump, error) {
-	b := r.Bump(!s.Complete || len(s.Chosen) > 0, created) // other states may have handed out later revisions
-	if err := requireMachine(s.machine(), b, s.Parts[0].Store); err != nil {
-		return machine.Bump{}, err
+// and enters what it did in the result.
+func (w *clusterWriter) bump(created time.Time) error {
+	s, r := w.state, w.to.Revisions
+	lossy := !s.Complete || len(s.Chosen) > 0 // other states may have handed out later revisions
+	plan, err := r.plan(s.named(), r.Bump(lossy, created), s.Parts[0].Store)
+	if plan.warning != "" {
+		w.result.AccessNotes = append(w.result.AccessNotes, plan.warning)
 	}
-	m, err := r.bumper(s.machine())
-	if m == nil || b == (machine.Bump{}) {
-		return machine.Bump{}, err
+	if w.result.Bump = plan.Bump; plan.bumper == nil {
+		return err
 	}
-	return b, s.edit(func(p host.Plane) error { return p.Bump(m, b, s.Protocol) })
+	return s.edit(func(p host.Plane) error { return p.Bump(plan.bumper, plan.Bump, s.Protocol) })
 }

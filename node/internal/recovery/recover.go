@@ -292,7 +292,7 @@ func (w *clusterWriter) createApproved() error {
 	}
 	if !s.startsAs(x) { // a proposal that keeps the revisions needs no flag
 		created, _ := time.Parse(time.RFC3339, g.Created) // checked with the genesis
-		if w.result.Bump, err = s.bump(to.Revisions, created); err != nil {
+		if err := w.bump(created); err != nil {
 			return err
 		}
 	}
@@ -315,7 +315,7 @@ func (w *clusterWriter) successor(keys string, operators []directory.Operator) (
 	if err := w.state.prepare(); err != nil {
 		return nil, err
 	}
-	if w.result.Bump, err = w.state.bump(w.to.Revisions, created); err != nil {
+	if err := w.bump(created); err != nil {
 		return nil, err
 	}
 	w.result.AccessNotes = append(w.result.AccessNotes, w.state.keyNotes(operators)...)

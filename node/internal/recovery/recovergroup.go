@@ -52,6 +52,8 @@ type GroupRecovery struct {
 	Revisions Revisions
 	// OnUnproven, unless it is nil, is called if the survivors' state is used although they could have made it up.
 	OnUnproven func()
+	// OnBump, unless it is nil, learns how the revisions jump. The warning is empty unless a jump may be missing for lack of the machine.
+	OnBump func(b machine.Bump, warning string)
 }
 
 // RecoverGroup writes the first state of a condemned group's replacement as seeds, and
@@ -224,15 +226,14 @@ func (r *refounding) build(work string) (err error) {
 		return err
 	}
 	out := x.Output(r.directory, r.sources())
-	m := machineOf(r.machine, r.sources()...)
-	out.Logins, _ = m.(salvage.LoginEnder)
-	out.Bump = r.Revisions.Bump(r.successor.Lossy, time.Now())
-	if err := requireMachine(m, out.Bump, r.sources()...); err != nil {
+	out.Logins, _ = machineOf(r.machine, r.sources()...).(salvage.LoginEnder)
+	plan, err := r.Revisions.plan(r.machine, r.Revisions.Bump(r.successor.Lossy, time.Now()), r.sources()...)
+	if err != nil {
 		return err
+	} else if r.OnBump != nil {
+		r.OnBump(plan.Bump, plan.warning)
 	}
-	if out.Bumper, err = r.Revisions.bumper(m); err != nil {
-		return err
-	}
+	out.Bump, out.Bumper = plan.Bump, plan.bumper
 	r.command.Base, err = r.successor.Write(out)
 	return err
 }

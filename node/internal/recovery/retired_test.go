@@ -1,6 +1,7 @@
 package recovery_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/recovery"
@@ -215,11 +217,41 @@ func TestRecoverGroupTellsOfAnUnprovenState(t *testing.T) {
 	c.Stop(2)
 	newForger(t, liar, 1, nil).stateAfter(100)
 	for _, survivors := range [][]string{{liar}, {liar, correct}} {
-		told := false
+		told, jumps := false, false
 		_, err := node.RecoverGroup(t.Context(), nil, operator, node.GroupRecovery{Group: 1, Survivors: survivors, Destroyed: []int{4, 5},
-			Nodes: []int{0, 1, 2, 3}, AcceptLoss: true, AcceptEmpty: true, OnUnproven: func() { told = true }})
+			Nodes: []int{0, 1, 2, 3}, AcceptLoss: true, AcceptEmpty: true, OnUnproven: func() { told = true },
+			OnBump: func(b machine.Bump, warning string) { jumps = b.To != 0 && warning == "" }})
+		if len(survivors) == 1 && !jumps {
+			t.Error("the revisions of a lossy recovery do not jump")
+		}
 		if err != nil || told != (len(survivors) == 1) {
 			t.Errorf("with %d survivors, the state is reported as unproven: %t, %v", len(survivors), told, err)
 		}
+	}
+}
+
+// bumper is a machine.Bumper that tagma lacks.
+type bumper struct{}
+
+func (bumper) Execute(machine.Rows, machine.Call) []byte { return nil }
+func (bumper) Bump(machine.Rows, machine.Bump)           {}
+
+// The group is idle, so it has no session or call that would tell its machine.
+func TestLossyRecoveryOfAGroupNeedsItsBumper(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	c := testcluster.Start(t, twoGroups(2, 3, 4, 5), node.Options{Machine: bumper{}})
+	operator := c.Options
+	operator.Key = c.Key("operator")
+	c.Submit(testcluster.Admin(t, operator), &directory.Condemn{Group: 1})
+	testcluster.Until(t, "the fence", func() bool { return files.Exists(datadir.GroupDir(c.NodeDir(2), 1), datadir.FenceFile) })
+	var jump machine.Bump
+	r := node.GroupRecovery{Group: 1, Survivors: []string{c.NodeDir(2)}, Destroyed: []int{4, 5}, Nodes: []int{0, 1, 2, 3},
+		AcceptLoss: true, AcceptEmpty: true, OnBump: func(b machine.Bump, _ string) { jump = b }}
+	if _, err := node.RecoverGroup(t.Context(), nil, operator, r); !errors.Is(err, node.ErrWrongMachine) || !strings.Contains(err.Error(), "make jump") {
+		t.Errorf("without the machine: %v", err)
+	}
+	if _, err := node.RecoverGroup(t.Context(), bumper{}, operator, r); err != nil || jump.To == 0 {
+		t.Errorf("with the machine, the jump is %+v: %v", jump, err)
 	}
 }

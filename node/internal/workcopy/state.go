@@ -130,7 +130,7 @@ func (s *State) Stamp(dir string) error {
 	if err := files.RaiseLayout(dir); err != nil {
 		return err
 	}
-	return errors.Join(s.MachineCheck().Owner.Write(dir), files.Require(dir, datadir.ThisBuild(s.Protocol)))
+	return errors.Join(s.MachineCheck().WriteOwner(dir), files.Require(dir, datadir.ThisBuild(s.Protocol)))
 }
 
 // MachineCheck tells which machine the state belongs to, and which one the caller has named.
