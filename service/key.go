@@ -6,7 +6,8 @@ import (
 )
 
 // ClientKey is the public key of a client. It can be stored, and be the key of a [Map]. As text and in JSON
-// it has the 64 hexadecimal digits that `client ls` prints.
+// it has the 64 hexadecimal digits that `client ls` prints. A program finds its own by passing the key file in
+// its client directory to client.ReadKey, and converting the public half of that key.
 type ClientKey [32]byte
 
 var errClientKey = errors.New("a client key has 64 hexadecimal digits")

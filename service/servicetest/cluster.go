@@ -27,6 +27,7 @@ type Cluster struct {
 	t     testing.TB
 	dir   string
 	nodes [Nodes]*node.Node // nil while a node is stopped
+	level slog.LevelVar     // of the nodes' logs; it leaves out the warnings about peers while all start or stop
 }
 
 // Start creates a cluster with the newest version of m in force, and runs m on all its nodes.
@@ -57,9 +58,11 @@ func reserveAddresses(t testing.TB) (nodes []client.GenesisNode) {
 func (c *Cluster) startAll(m machine.Machine) {
 	c.t.Helper()
 	c.t.Cleanup(c.stopAll)
+	c.level.Set(slog.LevelError)
 	for id := range Nodes {
 		c.Restart(id, m)
 	}
+	c.level.Set(slog.LevelWarn)
 }
 
 // Dir returns the cluster's directory, which is laid out as by `tagma init`. Commands take it as --dir.
@@ -97,6 +100,7 @@ func (c *Cluster) Stop(id int) {
 }
 
 func (c *Cluster) stopAll() {
+	c.level.Set(slog.LevelError)
 	var stopping sync.WaitGroup
 	for id := range Nodes {
 		stopping.Go(func() { c.Stop(id) })
@@ -108,7 +112,7 @@ func (c *Cluster) stopAll() {
 func (c *Cluster) Restart(id int, m machine.Machine) {
 	c.t.Helper()
 	c.Stop(id)
-	log := slog.New(slog.NewTextHandler(c.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
+	log := slog.New(slog.NewTextHandler(c.t.Output(), &slog.HandlerOptions{Level: &c.level}))
 	n, err := node.Start(node.Options{Dir: filepath.Join(c.dir, "node-"+strconv.Itoa(id)), Machine: m, Log: log})
 	c.must("start node "+strconv.Itoa(id), err)
 	c.nodes[id] = n

@@ -38,5 +38,5 @@ func notDone(next, cause string) *Error {
 // Denied returns an Error around ErrDenied. cause is a format.
 func Denied(cause string, args ...any) *Error {
 	return &Error{Outcome: pbft.OutcomeNotDone, Err: ErrDenied, Cause: "permission denied: " + fmt.Sprintf(cause, args...),
-		Next: "ask the cluster's operators for access; see `tagma client ls` and `tagma client add`"}
+		Next: "ask the cluster's operators for access; see `tagma client ls` and `tagma help client add`"}
 }
