@@ -135,9 +135,10 @@ func (b *booking) Read(rows machine.Rows, call machine.Call) ([]byte, uint64, bo
 	if string(call.Op) != "get" || b.mistake == "ok depends on rows" && b.Due(rows) != 0 {
 		return nil, 0, false
 	}
-	if b.mistake == "Read writes" {
+	switch b.mistake {
+	case "Read writes":
 		setNumber(rows, "reads", 1)
-	} else if b.mistake == "Read has no version" {
+	case "Read has no version":
 		return fmt.Appendf(nil, "%d holds", number(rows, "holds")), 0, true
 	}
 	return fmt.Appendf(nil, "%d holds", number(rows, "holds")), b.Version(rows), true
@@ -215,9 +216,10 @@ func (b *booking) RestoreRow(rows machine.Rows, key, value []byte) {
 }
 
 func (b *booking) FinishRestore(rows machine.Rows, call machine.Call) {
-	if b.mistake == "restore ignores the floor" {
+	switch b.mistake {
+	case "restore ignores the floor":
 		call.Floor = 0
-	} else if b.mistake == "restore breaks the invariant" {
+	case "restore breaks the invariant":
 		setNumber(rows, "holds", -1)
 	}
 	bookingLog.FinishRestore(rows, call)
