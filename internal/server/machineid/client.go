@@ -109,3 +109,24 @@ func WriteBumps(dir string, a Answer) error {
 	}
 	return files.ReplaceFile(filepath.Join(dir, bumpsFile), []byte(a+"\n"), 0o644)
 }
+
+// bumpsSuffix ends a label. Earlier releases refuse any other field in the index of a backup,
+// and any other text after an ID, but their Parse ignores spaces.
+var bumpsSuffix = map[Answer]string{Yes: " ", No: "  "}
+
+// Label returns an ID and the answer to Bumps as one line, for the index of an incremental backup.
+func Label(id ID, bumps Answer) string { return id.String() + bumpsSuffix[bumps] }
+
+// WriteLabel records in dir what a Label says.
+func WriteLabel(dir, label string) error {
+	id := Parse(label)
+	if err := id.Write(dir); err != nil {
+		return err
+	}
+	for bumps := range bumpsSuffix {
+		if label == Label(id, bumps) {
+			return WriteBumps(dir, bumps)
+		}
+	}
+	return nil
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/remote"
@@ -173,8 +174,8 @@ func (x *increment) run(ctx context.Context, work string) error {
 		return err
 	}
 	m := s.Proof.(*manifest)
-	index := newIndex(s)
-	index.Machine, index.Manifest = s.MachineCheck().Recorded.String(), codec.Encode(&m.groups)
+	index, check := newIndex(s), s.MachineCheck()
+	index.Machine, index.Manifest = machineid.Label(check.Recorded, check.Bumps), codec.Encode(&m.groups)
 	index.Partial, index.Chains = m.partial, make([]series.Chain, len(s.Parts))
 	if index.Genesis, err = x.series.Put(s.Genesis.Encode()); err != nil {
 		return explainFull(err, x.series.String())

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/remote"
@@ -74,6 +76,28 @@ func TestDamageInThePreviousBackupCostsOnlyItsGroup(t *testing.T) {
 					}
 				}
 			})
+		}
+	}
+}
+
+func TestIndexRecordsWhetherTheMachineBumps(t *testing.T) {
+	w, _ := emptyBackup(t, 1)
+	genesis, err := w.Put([]byte("genesis"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, id := range []machineid.ID{{Kind: machineid.Custom}, {Kind: machineid.Custom, Name: "queue"}} {
+		for _, bumps := range []machineid.Answer{machineid.Yes, machineid.No, ""} {
+			raw, index, dir := codec.Encode(&series.Index{Machine: machineid.Label(id, bumps), Genesis: genesis}), &series.Index{}, t.TempDir()
+			if err := codec.Decode(raw, index); err != nil || machineid.Parse(index.Machine) != id {
+				t.Fatalf("earlier releases take %q for another machine: %v", index.Machine, err)
+			}
+			if err := unpackAll(t.Context(), w.Series, index, dir); err != nil {
+				t.Fatal(err)
+			}
+			if check, err := datadir.NewMachineCheck(dir, nil); err != nil || check.Owner != id || check.Bumps != bumps {
+				t.Errorf("%v and %q have become %+v: %v", id, bumps, check, err)
+			}
 		}
 	}
 }

@@ -150,13 +150,13 @@ func newIndex(s *workcopy.State) *series.Index {
 	return index
 }
 
-// unpackAll writes the genesis, the machine's name and the stores of a backup.
+// unpackAll writes the genesis, the records of the machine and the stores of a backup.
 func unpackAll(ctx context.Context, s series.Series, index *series.Index, to string) error {
 	genesis, err := s.Content(index.Genesis, maxGenesisBytes)
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(asowner.MkdirAll(to, 0o700), files.WriteFile(filepath.Join(to, files.GenesisFile), genesis, 0o644), machineid.Parse(index.Machine).Write(to)); err != nil {
+	if err := cmp.Or(asowner.MkdirAll(to, 0o700), files.WriteFile(filepath.Join(to, files.GenesisFile), genesis, 0o644), machineid.WriteLabel(to, index.Machine)); err != nil {
 		return err
 	}
 	return remote.InParallel(ctx, len(index.Chains), func(ctx context.Context, i int) error {

@@ -24,7 +24,7 @@ type Index struct {
 	Cluster  wire.Digest
 	Time     int64  // of the oldest group's state, in milliseconds since 1970
 	Written  int64  // bytes of the parts that this backup has added
-	Machine  string // a machineid.ID
+	Machine  string // a machineid.Label
 	Genesis  Part
 	Manifest []byte      // an encoded directory.Manifest
 	Chains   []Chain     // ascending by group
