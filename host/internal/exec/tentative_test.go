@@ -65,6 +65,29 @@ func TestTentativeOnlyForOrdinaryOperations(t *testing.T) {
 	}
 }
 
+// overdue is a counter with a deadline that has passed.
+type overdue struct {
+	counter
+	expiries *int
+}
+
+func (overdue) Due(machine.Rows) int64       { return 1 }
+func (m overdue) Expire(machine.Rows, int64) { *m.expiries++ }
+
+// The fence keeps requests from such a machine, but not timers.
+func TestTentativeCallsNoMachineThatLacksTheVersion(t *testing.T) {
+	for version, want := range map[int]bool{1: true, 2: false} {
+		expiries := 0
+		l := newSolo(t, overdue{expiries: &expiries})
+		l.done(l.request(1, 1, "a"), "a")
+		l.state.raiseMachine(version)
+		l.wall, expiries = l.wall+1000, 0
+		if replies := l.tentative(l.request(1, 2, "b")); (len(replies) > 0) != want || (expiries > 0) != want {
+			t.Errorf("version %d has %d tentative replies and %d calls of Expire", version, len(replies), expiries)
+		}
+	}
+}
+
 // spender repeats one kind of work, and hides any panic.
 type spender struct{ steps *int }
 

@@ -26,6 +26,21 @@ func TestOrdersWaitForTheVersionInForce(t *testing.T) {
 	}
 }
 
+func TestOrdersWaitForTheMachineVersionInForce(t *testing.T) {
+	r := runningRig(t, 4)
+	r.edit.InheritMachineVersion(2)
+	r.seat(1, false, 4, 5, 6, spareID)
+	r.announce()
+	replica := r.Replica(1)
+	for version, want := range map[int]bool{1: false, 2: true} {
+		e := replica.Host.Plane().Env()
+		e.MachineVersion = version
+		known := r.knowledge(replica, replica.Host.Plane().State(), e)
+		got := slices.ContainsFunc(known, func(st control.Statement) bool { return st.Topic == control.TopicOrders })
+		r.expect(got == want, "a member at machine version %d states the orders: %t", version, got)
+	}
+}
+
 // The files of such a client never name the new version.
 func TestClientFromBeforeAnUpgradeLearnsToNameItsPolicy(t *testing.T) {
 	f := rigFounding()
