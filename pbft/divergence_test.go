@@ -113,6 +113,17 @@ func TestRestartedReplicaIsJudgedByTheStateThatItComputes(t *testing.T) {
 	}
 }
 
+// Only a verdict excuses another root, because only then may the program have been replaced.
+func TestRestartWithoutAVerdictInsistsOnTheSignedRoot(t *testing.T) {
+	w := newWorld(4)
+	r, e := w.restarted(t, Applied{Seq: 8}, func(old *Replica) {
+		old.wal.logCheckpoint(old.eff, w.checkpointOf(t, 1, 8, 1).Message.Message)
+	})
+	if r.Step(Rooted{Checkpoint{Seq: 8, Time: 9, Root: wire.Digest{2}}}, e); e.Halt != ReasonDiverged {
+		t.Errorf("the replica halts for %v", e.Halt)
+	}
+}
+
 func TestNoSlotIsSignedAgainAfterTheVerdictHasEnded(t *testing.T) {
 	w := newWorld(4)
 	r, e := w.outvoted(t)

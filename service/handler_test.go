@@ -289,4 +289,11 @@ func TestWorkThatLeavesNoRowsIsBoundedAndCharged(t *testing.T) {
 	if k.refuses(errNo, func(tx *Tx) error { words.Set(tx, "", strings.Repeat("x", 6400)); return errNo }); rows.paid != 101 {
 		t.Errorf("a discarded write has cost %d", rows.paid)
 	}
+	captureLog(t)
+	k.alarm = func(tx *Tx, _ string) error { words.Set(tx, "", strings.Repeat("x", 6400)); return errNo }
+	k.do(func(tx *Tx) { alarms.Set(tx, "", 0) })
+	rows.paid = 0
+	if k.pass(1); rows.paid < 101 {
+		t.Errorf("the discarded write of a timer has cost %d", rows.paid)
+	}
 }

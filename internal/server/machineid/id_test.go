@@ -133,3 +133,19 @@ func TestAPublisherCannotExtendTheStore(t *testing.T) {
 	}
 	mustOf(t, struct{ machine.Publisher }{splitting})
 }
+
+// scribbler stores any bytes that it gets.
+type scribbler struct{}
+
+func (scribbler) Execute(rows machine.Rows, call machine.Call) []byte {
+	rows.Set(call.Op, nil)
+	return nil
+}
+
+func TestOnlyAMachineThatWritesMisreads(t *testing.T) {
+	for m, want := range map[machine.Machine]Answer{scribbler{}: Yes, silent{}: No, envelope{}: No, wrapper{}: No} {
+		if got := Answer(Answers(m, mustOf(t, m))[string(Misread)]); got != want {
+			t.Errorf("%T answers %q", m, got)
+		}
+	}
+}
