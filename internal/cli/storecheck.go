@@ -21,7 +21,7 @@ import (
 // A node knows its machine only from a trial on scratch rows, which a wrapper of kv.Machine may
 // refuse, for example because it admits only certain keys. So the name alone refuses nothing: the
 // command then sends one real read, and goes on if that gets a key-value result. A machine that
-// has written rows for that read in the trial is spared it.
+// has written rows for that read in the trial is spared it in the default keyspace, where the trial ran.
 //
 // A key-value store never becomes another machine, so storeFile records that answer, and later
 // commands do not ask. Without an answer the command goes on: the group has no quorum, or is of

@@ -71,6 +71,7 @@ type Point struct {
 const recentEpochs = 4
 
 // hostRecords is the lowest first byte of a host's own records, apart from its flush mark, 0.
+// A replica's verdict on divergence is in that range too, and proves nothing here.
 const hostRecords = 0xf0
 
 // Logs is the logs of several replicas, read under the epochs that signatures prove.
