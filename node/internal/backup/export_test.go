@@ -14,5 +14,5 @@ func (b Options) AddTo(ctx context.Context, o client.Options, w *series.Writer) 
 		return nil, err
 	}
 	defer c.Conn.Close()
-	return c.extendSeries(ctx, w, b.CacheDir)
+	return c.extendSeries(ctx, w, o.Dir, b.CacheDir)
 }

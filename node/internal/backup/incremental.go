@@ -49,13 +49,13 @@ func (b Options) Incremental(ctx context.Context, o client.Options, dir string) 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
-	if err := w.Admit(files.ReadLineage(c.Conn.Genesis(), o.Dir).Clusters()); err != nil {
-		return nil, explainFull(err, dir)
-	}
-	return c.extendSeries(ctx, w, b.CacheDir)
+	return c.extendSeries(ctx, w, o.Dir, b.CacheDir)
 }
 
-func (c *runningCluster) extendSeries(ctx context.Context, w *series.Writer, cacheDir string) (_ *Increment, err error) {
+func (c *runningCluster) extendSeries(ctx context.Context, w *series.Writer, clientDir, cacheDir string) (_ *Increment, err error) {
+	if err := w.Admit(files.ReadLineage(c.Conn.Genesis(), clientDir).Clusters()); err != nil {
+		return nil, explainFull(err, w.Path(""))
+	}
 	near := w.Path("copy")
 	if w.Offsite() {
 		near = temporary()
