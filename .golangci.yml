@@ -104,6 +104,8 @@ linters:
       - {linters: [depguard], path: ^internal/state/rowstore/, text: "import '(hash/crc32|sync)'"}
 
       - {linters: [forbidigo], path-except: _test\.go$, text: tests do not sleep}
+      # A machine under test there has a goroutine that outlives its call.
+      - {linters: [forbidigo], path: ^sim/unusual_test\.go$, text: tests do not sleep}
       # testenv.FullTier and testenv.LongTier leave a test to a slower tier.
       - {linters: [forbidigo], path: ^internal/test/testenv/tier\.go$, text: tests do not skip}
 

@@ -31,7 +31,7 @@ type Publisher interface {
 // Event is one entry of an [EventLog].
 type Event struct {
 	Position uint64 // the keyspace's version that the event took; positions rise, and may leave numbers out
-	Time     int64  // Call.Time of the operation that appended it
+	Time     int64  // Call.Time as it was given to Append; package service gives its lease clock
 	Topic    string
 	Value    []byte
 }

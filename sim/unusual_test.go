@@ -80,7 +80,7 @@ func TestCheckPassesHarmlessEffects(t *testing.T) {
 		channels.Put(channels.New()) // as if the pool had been empty
 		go func() {
 			answer <- square()
-			time.Sleep(time.Millisecond) //nolint:forbidigo // the machine under test has a goroutine that outlives its call
+			time.Sleep(time.Millisecond)
 			log.Info("executed", "took", time.Since(began))
 		}()
 		setNumber(rows, "sum", number(rows, "sum")+<-answer)
