@@ -104,6 +104,7 @@ func (w *world) rollOut(program protocol.MachineRange) {
 }
 
 // refuses reports whether an error says that the node's program lacks a version of its machine, which must be true.
+// A liar may have declared support that it lacks.
 func (n *node) refuses(err error) bool {
 	var lack *protocol.MachineError
 	if !errors.As(err, &lack) {
@@ -111,7 +112,7 @@ func (n *node) refuses(err error) bool {
 	}
 	w := n.w
 	w.logf("node %d stops: %v", n.id, err)
-	w.require(!n.program.Has(lack.Needed) && n.mayRefuse, "upgrade: node %d with machine %s has stopped: %v", n.id, n.program, err)
+	w.require(!n.program.Has(lack.Needed) && (n.mayRefuse || n.lies()), "upgrade: node %d with machine %s has stopped: %v", n.id, n.program, err)
 	n.refused = true
 	return true
 }
