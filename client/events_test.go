@@ -228,6 +228,12 @@ func (g *bulletinGroup) readsFitTheirEvents() {
 	for _, check := range checks {
 		check()
 	}
+	for e, err := range direct.Events(g.Context(), client.EventOptions{Topics: []string{"a"}, From: 1}) {
+		if e.Position != 1 || err != nil {
+			g.Errorf("the first event is at %d: %v", e.Position, err)
+		}
+		break // a further item would panic
+	}
 }
 
 func (g *bulletinGroup) aRefusalEndsAFollower() {

@@ -24,3 +24,15 @@ func TestUpgradeErrorsNameNodesAndNotSeats(t *testing.T) {
 		t.Errorf("an order that all members refuse: %v", err)
 	}
 }
+
+func TestMachineUpgradeNeedsEveryProgram(t *testing.T) {
+	program := func(newest int) MemberVersion {
+		return MemberVersion{Supported: protocol.Newest, Fingerprints: make([]wire.Digest, protocol.Newest), OldestMachine: 1, NewestMachine: newest}
+	}
+	for want, other := range map[string]MemberVersion{"node 7 does not answer": {}, "node 7 supports only machine version 1": program(1), "": program(3)} {
+		u, err := ControlPlane{}.CheckMachineUpgrade(map[int]MemberVersion{0: program(2), 7: other}, protocol.Newest, 2)
+		if want == "" && (err != nil || u.Machine != 2) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+			t.Errorf("got %+v and %v, want %q", u, err, want)
+		}
+	}
+}

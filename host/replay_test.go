@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
@@ -57,5 +58,29 @@ func TestReplayComparesSignedRoots(t *testing.T) {
 		if err := SampleCalls(o, rec, func(c machine.Call) { ops += string(c.Op) }); err != nil || ops != "abc" || results == 0 {
 			t.Errorf("sampled operations %q and %d results: %v", ops, results, err)
 		}
+	}
+}
+
+// laterCounter has dropped the version under which the squad executes.
+type laterCounter struct{ counter }
+
+func (laterCounter) MachineVersions() (oldest, newest int) { return 2, 3 }
+func (laterCounter) Bump(machine.Rows, machine.Bump)       {}
+
+func TestOfflineWorkNeedsTheVersionOfTheState(t *testing.T) {
+	s := newSquad(t)
+	s.put("a")
+	records := s.all[0].log.records
+	o := Options{Config: s.cfg, Verifier: auth.Ed25519{}, Machine: laterCounter{}, Store: storage.NewMemRows(), Sessions: DefaultSessions(),
+		Allowed: func(auth.PublicKey) bool { return true }}
+	_, replay := OpenRemains(o, Recovery{Boot: 1, Next: 1, Records: func(yield func([]byte) error) (err error) {
+		for _, record := range records {
+			err = errors.Join(err, yield(record))
+		}
+		return err
+	}})
+	bump := s.all[0].remains(len(records)).Plane().Bump(laterCounter{}, machine.Bump{By: 1}, protocol.Oldest)
+	if !errors.Is(replay, protocol.ErrOtherVersion) || !errors.Is(bump, protocol.ErrOtherVersion) {
+		t.Errorf("the replay returns %v, and the jump %v", replay, bump)
 	}
 }

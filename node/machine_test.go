@@ -291,3 +291,22 @@ func TestTentativeNeedsADeclaration(t *testing.T) {
 		}
 	}
 }
+
+type versionedAppender struct {
+	appender
+	oldest, newest int
+}
+
+func (a versionedAppender) MachineVersions() (oldest, newest int) { return a.oldest, a.newest }
+
+func TestStartChecksTheVersionsOfTheMachine(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1, func(g *client.Genesis) { g.MachineVersion = 2 })
+	for want, m := range map[string]versionedAppender{"claims versions 3 to 2": {oldest: 3, newest: 2}, "needs version 2": {oldest: 1, newest: 1}} {
+		if _, err := Start(Options{Dir: c.dirs[0], Machine: m}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	c.startMachine(versionedAppender{oldest: 1, newest: 2}, 0)
+	c.wantResult("a", "a")
+}
