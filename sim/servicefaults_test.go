@@ -79,7 +79,12 @@ func library(release int, mistake string) *service.Service {
 		}
 		return total.Get(v), nil
 	})
-	recalled.Allow(s, service.Anyone)
+	recalled.Allow(s, func(v service.View) bool {
+		if release >= 2 && mistake == "another read in a rule" {
+			total.Get(v)
+		}
+		return true
+	})
 	return s
 }
 
@@ -114,6 +119,7 @@ func TestCheckNamesFaultsOfAService(t *testing.T) {
 		{"variable", "state outside the rows", "loans"},
 		{"ungated", "a change that no version gates", "overdue"},
 		{"another read", "a change that no version gates", "a different amount of work"},
+		{"another read in a rule", "a change that no version gates", "a different amount of work"},
 		{"miscount", "a broken invariant", "After Expire("},
 		{"panic", "a panic", "servicefaults_test.go"},
 	} {

@@ -25,6 +25,12 @@ func (s *step) String() string {
 	return s.name
 }
 
+// charged reports whether the call can run in a batch. The reads of a Publisher's followers can.
+func (s *step) charged(m machine.Machine) bool {
+	_, publishes := m.(machine.Publisher)
+	return s.writes || publishes && (s.method == read || s.method == mayFollow)
+}
+
 // outcome is all that a step has done.
 type outcome struct {
 	answer
@@ -32,7 +38,7 @@ type outcome struct {
 	writes    []write // in order
 	fault     *Fault  // nil unless it has broken a rule
 	readBytes int
-	work      work // zero in a lenient check, and for a method that cannot write
+	work      *work // nil in a lenient check, and for a method that never runs in a batch
 }
 
 // run makes the call through a guard.
@@ -42,8 +48,8 @@ func (g *guard) run(m machine.Machine) (o outcome) {
 			g.Recovered(v)
 		}
 		o.writes, o.fault, o.readBytes = g.writes, g.fault, g.readBytes
-		if g.step.writes && !g.lenient {
-			o.work = g.work
+		if g.step.charged(m) && !g.lenient {
+			o.work = &g.work
 		}
 	}()
 	call := g.step.call
@@ -70,9 +76,13 @@ func (w write) equal(other write) bool {
 	return w.deleted == other.deleted && bytes.Equal(w.key, other.key) && bytes.Equal(w.value, other.value)
 }
 
+func (o outcome) sameWork(other outcome) bool {
+	return o.work == nil || other.work == nil || *o.work == *other.work
+}
+
 // equal is the comparison within one release, where even the order of writes must not vary.
 func (o outcome) equal(other outcome) bool {
-	return (o.fault == nil) == (other.fault == nil) && o.answer.equal(other.answer) && slices.EqualFunc(o.writes, other.writes, write.equal) && o.work == other.work
+	return (o.fault == nil) == (other.fault == nil) && o.answer.equal(other.answer) && slices.EqualFunc(o.writes, other.writes, write.equal) && o.sameWork(other)
 }
 
 // compatible is the comparison between two releases, which may write the same rows in any order.
@@ -86,7 +96,7 @@ func (s *step) compatible(a, b outcome) bool {
 	case s.method == tells || s.method == mayProve:
 		return true
 	}
-	return a.answer.equal(b.answer) && slices.EqualFunc(a.lastWrites(), b.lastWrites(), write.equal) && a.work == b.work
+	return a.answer.equal(b.answer) && slices.EqualFunc(a.lastWrites(), b.lastWrites(), write.equal) && a.sameWork(b)
 }
 
 // lastWrites returns the last write of each row, by ascending key.
@@ -133,7 +143,7 @@ func (s *step) difference(a, b side) string {
 	} else if !a.answer.equal(b.answer) {
 		text += both("It has two results:", s.show(a.answer), s.show(b.answer))
 	}
-	if text == "" && a.work != b.work {
+	if text == "" && !a.sameWork(b.outcome) {
 		return both("It does a different amount of work, so replicas would end a busy batch at different requests:", a.work.String(), b.work.String())
 	} else if text == "" {
 		return "\nIt writes the same rows in another order."
