@@ -2,15 +2,19 @@ package servicetest_test
 
 import (
 	"bytes"
+	"errors"
 	"io"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/service/servicetest"
 )
 
@@ -78,6 +82,26 @@ func TestUpgrade(t *testing.T) {
 func TestNewClusterHasTheNewestVersion(t *testing.T) {
 	t.Parallel()
 	do(t, servicetest.Start(t, secondRelease{}).Client(), "1 false version 2")
+}
+
+// bumping is a machine.Bumper, whose restore therefore needs its program.
+type bumping struct{ counter }
+
+func (bumping) Bump(machine.Rows, machine.Bump) {}
+
+func TestEveryKindOfBackupRecordsABumper(t *testing.T) {
+	t.Parallel()
+	cluster := servicetest.Start(t, bumping{})
+	do(t, cluster.Client(), "1 false")
+	operator, series := filepath.Join(cluster.Dir(), "operator"), filepath.Join(t.TempDir(), "series")
+	if _, err := (node.BackupOptions{CacheDir: t.TempDir()}).Incremental(t.Context(), client.Options{Dir: operator, Timeout: time.Minute}, series); err != nil {
+		t.Fatal(err)
+	}
+	for _, backup := range []string{cluster.Backup(), series} {
+		if _, err := node.Restore(nil, backup, node.NewCluster{Dir: filepath.Join(t.TempDir(), "restored"), Operator: operator}); !errors.Is(err, node.ErrWrongMachine) {
+			t.Errorf("restoring %s without the machine: %v", backup, err)
+		}
+	}
 }
 
 // forgetful is due from its first operation on, and never clears that deadline.
