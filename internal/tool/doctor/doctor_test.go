@@ -145,6 +145,12 @@ func TestOnlyTheFaultIsBlamed(t *testing.T) {
 			f.runMachine(2, 2, 2, 1)
 			f.PendingMachine = 2
 		},
+		"disk space: node 1 .* rejects writes => tagma keyspace ls .*\n": func(f *Facts, _ []health.Replica) {
+			for _, v := range f.Vitals {
+				v.CustomMachine = true
+			}
+			f.Vitals[1].DiskBytes, f.Vitals[1].DiskFull = 1<<30, true
+		},
 		"clock skew: the clock of this host is 2s behind.*\n": func(f *Facts, _ []health.Replica) {
 			for _, v := range f.Vitals {
 				v.ClockMillis += 2000

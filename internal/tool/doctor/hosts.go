@@ -92,6 +92,10 @@ func (e *examination) clocks() string {
 }
 
 func (e *examination) diskSpace() string {
+	fix := e.command("defrag --keyspace NAME") + "  # after a compaction; or enlarge the volume"
+	if e.Vitals.CustomMachine() {
+		fix = e.command("keyspace ls") + "  # delete data through the service; or enlarge the volume"
+	}
 	var percents []float64
 	for id, v := range e.eachVitals {
 		if v.DiskBytes <= 0 {
@@ -104,8 +108,7 @@ func (e *examination) diskSpace() string {
 			consequence = "rejects writes"
 		}
 		if v.DiskFull || percent < float64(e.limits.FreePercent) {
-			e.found(Problem, e.command("defrag --keyspace NAME")+"  # after a compaction; or enlarge the volume",
-				"node %d has %s (%.0f%%) of its disk free, and %s", id, health.Bytes(v.DiskFreeBytes), percent, consequence)
+			e.found(Problem, fix, "node %d has %s (%.0f%%) of its disk free, and %s", id, health.Bytes(v.DiskFreeBytes), percent, consequence)
 		}
 	}
 	if percents == nil {
