@@ -27,7 +27,7 @@ func (s *step) String() string {
 
 // charged reports whether the call can run in a batch. The reads of a Publisher's followers can.
 func (s *step) charged(m machine.Machine) bool {
-	_, publishes := m.(machine.Publisher)
+	_, publishes := publisherAt(m, s.call)
 	return s.writes || publishes && (s.method == read || s.method == mayFollow)
 }
 
