@@ -109,7 +109,7 @@ func TestUsageErrors(t *testing.T) {
 		{"start x --byzantine rude", "unknown behaviour"},
 		{"bench --workload pray", "unknown workload"},
 		{"bench --callers 0", "--callers is 0"},
-		{"bench --callers 100000 --value 100000", "--callers is 100000 and --value 100000"},
+		{"bench --callers 100000 --value 100000", "--callers is 100000 and a value has 100000 bytes"},
 		{"sim --byzantine bogus", `unknown behaviour "bogus"; choose one of mute, lie, equivocate, corrupt, delay, flood, twins, mutate, replay, stale, decay, unscripted, selective or none`},
 		{"sim --nodes 65", "--nodes is 65; give 1 to 64"},
 		{"sim --nodes -1", "--nodes is -1"},

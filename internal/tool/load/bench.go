@@ -81,9 +81,9 @@ func (b *Bench) Check() error {
 	case b.Callers < 1 || b.Callers > 100_000:
 		return advice.Usage("give 1 to 100000", "--callers is %d", b.Callers)
 	case b.Keys < 1 || b.Value < 0 || b.Value > 1<<20:
-		return advice.Usage("give at least one key, and values of up to 1 MiB", "--keys is %d and --value %d", b.Keys, b.Value)
+		return advice.Usage("give at least one key, and values of up to 1 MiB", "--keys is %d and a value has %d bytes", b.Keys, b.Value)
 	case b.Callers*b.Value > maxBenchBytes:
-		return advice.Usage("give fewer callers or smaller values, together at most 1 GiB", "--callers is %d and --value %d", b.Callers, b.Value)
+		return advice.Usage("give fewer callers or smaller values, together at most 1 GiB", "--callers is %d and a value has %d bytes", b.Callers, b.Value)
 	case b.Seconds <= 0 || b.Rate < 0:
 		return advice.Usage("give a positive time, and a rate that is not negative", "--seconds is %v and --rate %v", b.Seconds, b.Rate)
 	}
