@@ -42,13 +42,14 @@ status says whether the cluster survives one's outage, and one's compromise.
 
 Verdicts: ok; slow; silent (connected, not responding); down (no connection, or
 its WAL is corrupt); lying (with evidence); repairing (fetching the state from
-other replicas); unknown (the group as a whole does not answer, or only this host
-cannot reach the node).
+other replicas); diverged (its state differs from the others'); unknown (the
+group as a whole does not answer, or only this host cannot reach the node).
 
-A group that is NOT HEALTHY still serves, unless it is also marked NO QUORUM or
-NOT ANSWERING. UNKNOWN and FROM THIS HOST mean that the trouble may be this host's
-or this key's. LIMITING CLIENTS means that a node has made clients wait, or refused
-them, in the last 30 s. It does not affect the exit code; see tagma doctor.
+A group that is NOT HEALTHY still serves, unless it is also marked NO QUORUM,
+NOT ANSWERING or STATES DIFFER. UNKNOWN and FROM THIS HOST mean that the trouble may
+be this host's or this key's. LIMITING CLIENTS means that a node has made clients
+wait, or refused them, in the last 30 s. It does not affect the exit code; see
+tagma doctor.
 
 With several groups, status prints a summary with the worst groups first. JSON
 output always has every group. Replicas are named by the IDs of their nodes.
