@@ -13,7 +13,6 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/governance"
@@ -123,7 +122,7 @@ func (a *app) recoverGroup(ctx context.Context, c *governance.Change, o client.O
 		}
 	}
 	for _, dir := range r.Seeds {
-		if f, err := files.ReadFormat(dir); err != nil || f.Cluster != p.Cluster || !slices.Contains(x.Nodes, f.Node) {
+		if !slices.Contains(x.Nodes, recovercmd.NodeIn(dir, p.Cluster)) {
 			c.Note("copy %s into the directory of one of nodes %v: the new group serves only once a member has it; restart that node if the command is submitted first",
 				filepath.Join(dir, "seeds"), x.Nodes)
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +16,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
@@ -213,7 +211,7 @@ func (r *repair) repairGroups(ctx context.Context, s *directory.Snapshot, a heal
 	}
 	switch {
 	case !protocol.Has(s.Protocol(), protocol.OnlineRecovery) && len(broken) > 0:
-		return r.byHand(p.groups[0], broken[0], p.needs.Destroyed)
+		return r.byHand(s, p.groups[0], broken[0], p.needs.Destroyed)
 	case r.acts():
 		return r.carryOut(ctx, p, change, next)
 	case len(change.Groups) == 0:
@@ -309,10 +307,11 @@ func (r *repair) carryOut(ctx context.Context, p *plan, change *directory.Recove
 }
 
 // byHand names the commands for a cluster whose protocol version lets no node rebuild a group.
-func (r *repair) byHand(x groupPlan, g *directory.Group, destroyed []int) error {
+func (r *repair) byHand(s *directory.Snapshot, x groupPlan, g *directory.Group, destroyed []int) error {
+	dirs := r.findSurvivors(s)
 	rebuild := []string{"tagma", "recover", "group", fmt.Sprint(x.Group)}
 	for _, id := range x.Survivors {
-		rebuild = append(rebuild, "--from", filepath.Join(r.options.Keys.Dir, founding.NodeDir(id)))
+		rebuild = append(rebuild, "--from", dirs.of(id))
 	}
 	if len(destroyed) > 0 {
 		rebuild = append(rebuild, "--destroyed", commas(destroyed))

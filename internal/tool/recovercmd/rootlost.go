@@ -3,9 +3,7 @@ package recovercmd
 import (
 	"context"
 	"fmt"
-	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -16,19 +14,15 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/internal/tool/hostcmd"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // rootLost says what a new cluster would lose, and names the command that builds it.
 func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, a health.Attendance) error {
-	root, home := s.Group(0), filepath.Clean(r.options.Keys.Dir)
-	if files.HasKey(home) { // that of one identity
-		home = filepath.Dir(home)
-	}
+	root, dirs := s.Group(0), r.findSurvivors(s)
+	home := dirs.home
 	var left []int
 	for _, n := range s.Nodes {
-		if len(n.Groups) > 0 && !n.Destroyed() && !slices.Contains(slices.Concat(r.given.Destroyed, r.without, r.options.Faulty), n.ID) &&
-			(a.Presence[n.Key] || hasLog(filepath.Join(home, founding.NodeDir(n.ID)), r.conn.Genesis().ID(), n.ID)) {
+		if len(n.Groups) > 0 && !n.Destroyed() && !slices.Contains(r.excluded(), n.ID) && (a.Presence[n.Key] || dirs.byNode[n.ID] != "") {
 			left = append(left, n.ID)
 		}
 	}
@@ -45,14 +39,14 @@ func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, a health.A
 		r.report.Groups = r.surveyStopped(ctx, s, a.Presence, left)
 		if len(up) > 0 {
 			start += "\nOnce all nodes are stopped, this changes nothing and says what a new cluster without those would lose:\n  " +
-				shell.Line(append(r.quorumFrom(home, without(left, stopped)), r.faultyFlag()...)...)
+				shell.Line(append(r.quorumFrom(dirs, without(left, stopped)), r.faultyFlag()...)...)
 		}
 		return r.tell("root_lost", "%s\n%s", cause, start)
 	}
 	r.report.Groups = r.surveyStopped(ctx, s, a.Presence, left)
 	x := r.report.Groups[0]
 	// A person is shown the dry run, because only they know whether the new cluster needs other addresses.
-	dryRun, operator := r.dryRun(home, left), r.options.Keys.OperatorDir()
+	dryRun, operator := r.dryRun(dirs, left), r.options.Keys.OperatorDir()
 	r.report.Next = shell.Line(slices.Concat(dryRun, creationFlags(operator, recoveredDir(home, operator), s.Head.Threshold, r.options.Propose))...)
 	if filepath.Clean(operator) != filepath.Join(home, "operator") { // the dry run passes it on to the command that it prints
 		dryRun = append(dryRun, "--operator", operator)
@@ -66,7 +60,21 @@ func (r *repair) rootLost(ctx context.Context, s *directory.Snapshot, a health.A
 	}
 	return r.tell("root_lost", "%sThis counts the running nodes, and the directories in %s that have a log:\n%s"+
 		"Start the missing nodes if you can. Otherwise the whole cluster must be rebuilt, as disaster-recovery.md in the manual describes.\n%s",
-		text, home, nodeFates(s, home, left), r.fetchSteps(s, home, within(left, runningNodes(s, a.Presence)), shell.Line(dryRun...)))
+		text, home, nodeFates(s, dirs, left), r.fetchSteps(s, dirs, within(left, runningNodes(s, a.Presence)), shell.Line(dryRun...)))
+}
+
+// excluded returns the nodes that the flags keep from counting as survivors.
+func (r *repair) excluded() []int {
+	return slices.Concat(r.given.Destroyed, r.without, r.options.Faulty)
+}
+
+// findSurvivors searches the directory of the cluster.
+func (r *repair) findSurvivors(s *directory.Snapshot) survivorDirs {
+	home := filepath.Clean(r.options.Keys.Dir)
+	if files.HasKey(home) { // that of one identity
+		home = filepath.Dir(home)
+	}
+	return findSurvivors(home, r.conn.Genesis(), s, r.excluded())
 }
 
 func runningNodes(s *directory.Snapshot, present health.Presence) (ids []int) {
@@ -78,14 +86,14 @@ func runningNodes(s *directory.Snapshot, present health.Presence) (ids []int) {
 	return ids
 }
 
-// fetchSteps says how to bring the directories of the running survivors to home, and ends with the dry run.
+// fetchSteps says how to bring the directories of the running survivors here, and ends with the dry run.
 // It never logs in to the host of a convicted node, which an intruder may control.
-func (r *repair) fetchSteps(s *directory.Snapshot, home string, running []int, dryRun string) string {
+func (r *repair) fetchSteps(s *directory.Snapshot, dirs survivorDirs, running []int, dryRun string) string {
 	const purpose = "says what can be lost,\nand prints the command that builds the new cluster"
 	var nodes []hostcmd.Node
 	convicted, stale := "", ""
 	for _, id := range running {
-		n := hostcmd.Node{Dir: filepath.Join(home, founding.NodeDir(id)), Address: s.Node(id).Address}
+		n := hostcmd.Node{Dir: dirs.of(id), Address: s.Node(id).Address}
 		if s.Convicted(id) {
 			convicted += fmt.Sprintf("Node %d is convicted of lying, so do not log in to its host. First power it off, and copy the directory from its disk to %s.\n", id, n.Dir)
 			continue
@@ -113,16 +121,16 @@ func sharesHost(s *directory.Snapshot, ids []int) bool {
 }
 
 // nodeFates gives the address of each member of a group, and for a survivor the place where the
-// printed command expects its directory.
-func nodeFates(s *directory.Snapshot, home string, left []int) (text string) {
+// printed command expects its directory. It also says why any other directory does not count.
+func nodeFates(s *directory.Snapshot, dirs survivorDirs, left []int) (text string) {
 	for _, n := range s.Nodes {
 		if slices.Contains(left, n.ID) {
-			text += fmt.Sprintf("  node %d at %s survives; its directory belongs in %s\n", n.ID, n.Address, filepath.Join(home, founding.NodeDir(n.ID)))
+			text += fmt.Sprintf("  node %d at %s survives; its directory belongs in %s\n", n.ID, n.Address, dirs.of(n.ID))
 		} else if len(n.Groups) > 0 {
 			text += fmt.Sprintf("  node %d at %s counts as lost\n", n.ID, n.Address)
 		}
 	}
-	return text
+	return text + dirs.remarks()
 }
 
 // unreplaced returns the members that still have the key of their seat. A node that was given
@@ -134,13 +142,6 @@ func unreplaced(s *directory.Snapshot, g *directory.Group, present health.Presen
 		}
 	}
 	return ids
-}
-
-// hasLog reports whether a directory is that of a node, and still has its key and a segment of its WAL.
-func hasLog(dir string, cluster wire.Digest, id int) bool {
-	format, err := files.ReadFormat(dir)
-	segments, _ := fs.Glob(os.DirFS(dir), "log/*.segment") // the pattern is valid
-	return err == nil && format.Cluster == cluster && format.Node == id && files.Exists(dir, files.KeyFile) && len(segments) > 0
 }
 
 // surveyStopped describes group 0 and, unless that is lost entirely, each other group that can lose
@@ -159,19 +160,22 @@ func (r *repair) surveyStopped(ctx context.Context, s *directory.Snapshot, prese
 	return plans
 }
 
-// quorumFrom returns the words of a dry run on the directories of some nodes in home.
-func (r *repair) quorumFrom(home string, nodes []int) []string {
+// quorumFrom returns the words of a dry run on the directories of some nodes, and of those that joined later.
+func (r *repair) quorumFrom(dirs survivorDirs, nodes []int) []string {
 	words := []string{r.Name, "recover", "quorum"}
 	for _, id := range nodes {
-		words = append(words, "--from", filepath.Join(home, founding.NodeDir(id)))
+		words = append(words, "--from", dirs.of(id))
+	}
+	for _, dir := range dirs.later {
+		words = append(words, "--from", dir)
 	}
 	return words
 }
 
-// dryRun returns the words of the command that says what a new cluster from the directories in home would lose.
-func (r *repair) dryRun(home string, left []int) []string {
-	words := r.quorumFrom(home, left)
-	if at := slices.IndexFunc(r.report.Groups, func(g groupPlan) bool { return g.Loss == lossAll }); at == 0 {
+// dryRun returns the words of the command that says what a new cluster from these directories would lose.
+func (r *repair) dryRun(dirs survivorDirs, left []int) []string {
+	words := r.quorumFrom(dirs, left)
+	if at := slices.IndexFunc(r.report.Groups, func(g groupPlan) bool { return g.Loss == lossAll }); at == 0 && len(dirs.later) == 0 {
 		words = append(words, "--from", "NODE-DIR")
 	} else if at > 0 {
 		words = append(words, "--accept-empty")

@@ -22,7 +22,7 @@ func TestFetchLogsInToNoConvictedHostAndOverwritesNoCopy(t *testing.T) {
 	for _, n := range s.Nodes {
 		n.Address = fmt.Sprintf("host%d:7400", n.ID)
 	}
-	text := (&repair{Program: new(Program)}).fetchSteps(s, "shop", []int{1, 2, 3}, "DRY RUN")
+	text := (&repair{Program: new(Program)}).fetchSteps(s, survivorDirs{home: "shop"}, []int{1, 2, 3}, "DRY RUN")
 	for part, want := range map[string]bool{"ssh host1 ": true, "ssh host2 ": false, "ssh host3 ": true, "Node 2 is convicted": true,
 		"move shop/node-1 aside": false, "move shop/node-3 aside": true, " &&\n  DRY RUN": true} {
 		if strings.Contains(text, part) != want {
@@ -30,7 +30,7 @@ func TestFetchLogsInToNoConvictedHostAndOverwritesNoCopy(t *testing.T) {
 		}
 	}
 	s.Nodes[2].Address = "host1:7401"
-	if text := (&repair{Program: new(Program)}).fetchSteps(s, "shop", []int{1, 2, 3}, "DRY RUN"); strings.Contains(text, "ssh ") || !strings.Contains(text, "Node 2 is convicted") {
+	if text := (&repair{Program: new(Program)}).fetchSteps(s, survivorDirs{home: "shop"}, []int{1, 2, 3}, "DRY RUN"); strings.Contains(text, "ssh ") || !strings.Contains(text, "Node 2 is convicted") {
 		t.Errorf("with a survivor on the host of the liar:\n%s", text)
 	}
 }
