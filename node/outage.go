@@ -38,7 +38,7 @@ func reportLostWAL(o Options, cause error, refusal *atomic.Pointer[keyRefusal]) 
 	if errors.As(cause, &corrupt) {
 		problem, path = "corrupt", filepath.Join(dirLog, filepath.Base(corrupt.File))
 	}
-	const next = "rejoining needs a quorum of other nodes; without one, run `tagma recover quorum`"
+	const next = "rejoining needs a quorum of other nodes; without one, run `tagma recover`"
 	o.Log.Error("the WAL is "+problem+"; "+next, "file", filepath.Join(o.Dir, path))
 	state := func() string {
 		obstacle := next

@@ -64,7 +64,7 @@ func TestTwoCorruptWALs(t *testing.T) {
 	for id, n := range nodes {
 		_ = n.Stop(syscall.SIGTERM) // a node that could not rejoin exits with 1
 		for _, text := range []string{status.out, n.Log()} {
-			if file, corrupt := files[id]; corrupt && (!strings.Contains(text, file) || !strings.Contains(text, "tagma recover quorum")) {
+			if file, corrupt := files[id]; corrupt && (!strings.Contains(text, file) || !strings.Contains(text, "`tagma recover`")) {
 				t.Errorf("node %d: %s or the next step is missing from:\n%s", id, file, text)
 			}
 		}

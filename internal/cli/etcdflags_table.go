@@ -74,7 +74,7 @@ var otherEtcdFlags = []etcdAdvice{
 	{"enable-v2* v2-deprecation proxy*",
 		"none exists, because Tagma serves only the v3 API"},
 	{"force-new-cluster",
-		"use `tagma recover quorum`"},
+		"run `tagma recover`, which prints the `tagma recover quorum` command for the surviving nodes"},
 	{"unsafe-no-fsync",
 		"none exists, because nodes always sync their WAL"},
 }

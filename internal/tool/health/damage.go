@@ -35,8 +35,11 @@ func (g Group) Loss() (loss string) {
 }
 
 // ListLossCommand returns the dry run that lists what the group's members have lost. It is safe to paste.
-func (g Group) ListLossCommand() string {
-	words := []string{"tagma", "recover", "quorum", "--accept-damage"}
+func (g Group) ListLossCommand() string { return g.rebuildCommand("--accept-damage") }
+
+// rebuildCommand returns the dry run of a rebuild from the directories of the group's members.
+func (g Group) rebuildCommand(flags ...string) string {
+	words := append([]string{"tagma", "recover", "quorum"}, flags...)
 	for _, r := range g.Replicas {
 		words = append(words, "--from", fmt.Sprintf("node-%d", r.ID))
 	}
@@ -81,7 +84,8 @@ func adviseOnDamage(g Group) string {
 	}
 	if unavailable != nil { // no replica reports a loss until all its peers have answered
 		return fmt.Sprintf("the stores of nodes %v are damaged, and nodes %v, which are unavailable, may have the only intact copies; start those, and delete nothing; "+
-			"if they cannot run and the repair does not end, stop all nodes and give every directory to `tagma recover quorum`", nodes, unavailable)
+			"if they cannot run and the repair does not end, stop all nodes, copy each one's directory to this host as node-ID, "+
+			"and there run `%s` with a --from for every directory that is left", nodes, unavailable, g.rebuildCommand())
 	}
 	return fmt.Sprintf("the stores of nodes %v are damaged, and are being repaired from their peers; keep all nodes running, delete nothing, and check those disks", nodes)
 }

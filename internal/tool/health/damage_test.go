@@ -54,7 +54,7 @@ func TestStoppedRepairAsksForTheNodeThatIsDown(t *testing.T) {
 	}
 	g.Replicas = append(g.Replicas, Replica{ID: 3, Verdict: Down})
 	got := advise(g, surroundings{})
-	for _, want := range []string{"nodes [0 1 2] are damaged", "nodes [3], which are unavailable", "start those", "tagma recover quorum"} {
+	for _, want := range []string{"nodes [0 1 2] are damaged", "nodes [3], which are unavailable", "start those", "`tagma recover quorum --from node-0 --from node-1 --from node-2 --from node-3`"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is missing in: %s", want, got)
 		}

@@ -62,7 +62,7 @@ func TestAdviceNamesCommandsThatWork(t *testing.T) {
 			}
 		}
 	}
-	check(model(t, scalesim.Options{Nodes: 4, GroupSize: 4}).Snapshot, []Group{root}, "stop all nodes and run `tagma recover quorum`")
+	check(model(t, scalesim.Options{Nodes: 4, GroupSize: 4}).Snapshot, []Group{root}, "leave the other nodes running and run `tagma recover`,")
 	check(several.Snapshot, []Group{root, other}, "leave the other nodes running", "bring back group 0 first")
 	check(several.Snapshot, []Group{other}, "run `tagma recover`")
 	if err := several.Run(&directory.Condemn{Group: 1}); err != nil {

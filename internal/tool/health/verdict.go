@@ -356,7 +356,7 @@ func (s surroundings) recovery(group uint64) string {
 	case group == 0 && s.severalGroups:
 		return "`tagma recover` names the command that rebuilds the cluster from the surviving nodes; until then leave the other nodes running, because groups with a quorum still serve"
 	case group == 0:
-		return "stop all nodes and run `tagma recover quorum` or `tagma restore`"
+		return "leave the other nodes running and run `tagma recover`, which changes nothing, says what can be lost, and prints the next commands"
 	case s.rootLost:
 		return "bring back group 0 first: recovering this group needs its quorum"
 	}

@@ -219,7 +219,7 @@ func TestAdvice(t *testing.T) {
 	for _, report := range []*pbft.Report{nil, {State: "down: corrupt WAL"}} {
 		g.probes[3].Report = report
 		advice := g.judge().Advice
-		if !strings.Contains(advice, "2 of 4 replicas are available and 3 are needed") || !strings.Contains(advice, "tagma recover quorum") {
+		if !strings.Contains(advice, "2 of 4 replicas are available and 3 are needed") || !strings.Contains(advice, "run `tagma recover`") {
 			t.Errorf("two replicas lost: %s", advice)
 		}
 	}
