@@ -44,11 +44,27 @@ func (a *app) withConn(operator string, use func(*admin.Conn) error) error {
 // clusterView is a connection with the newest directory that it could get.
 type clusterView struct {
 	*directory.Snapshot
-	conn *admin.Conn
+	conn    *admin.Conn
+	warning string // see admin.Conn.View
+}
+
+func viewOf(ctx context.Context, conn *admin.Conn) (clusterView, error) {
+	s, warning, err := conn.View(ctx)
+	return clusterView{s, conn, warning}, err
 }
 
 // viewCmd completes cmd as a command that only reads. It works without group 0.
 func (a *app) viewCmd(cmd *cobra.Command, show func(ctx context.Context, v clusterView, args []string) error) *cobra.Command {
+	return a.quietViewCmd(cmd, func(ctx context.Context, v clusterView, args []string) error {
+		if v.warning != "" {
+			a.notice("%s", v.warning)
+		}
+		return show(ctx, v, args)
+	})
+}
+
+// quietViewCmd is viewCmd for a command that prints the view's warning itself.
+func (a *app) quietViewCmd(cmd *cobra.Command, show func(ctx context.Context, v clusterView, args []string) error) *cobra.Command {
 	a.adminFlags(cmd, client.DefaultTimeout)
 	if cmd.Args == nil {
 		cmd.Args = args(0, 0, "no arguments")
@@ -58,14 +74,11 @@ func (a *app) viewCmd(cmd *cobra.Command, show func(ctx context.Context, v clust
 	}
 	cmd.RunE = func(cmd *cobra.Command, given []string) error {
 		return a.withConn("", func(conn *admin.Conn) error {
-			s, warning, err := conn.View(cmd.Context())
+			v, err := viewOf(cmd.Context(), conn)
 			if err != nil {
 				return err
 			}
-			if warning != "" {
-				a.notice("%s", warning)
-			}
-			run := func() error { return show(cmd.Context(), clusterView{s, conn}, given) }
+			run := func() error { return show(cmd.Context(), v, given) }
 			if changes, _ := cmd.Flags().GetBool("yes"); changes { // false where there is no such flag
 				return blameInterruption(cmd.Context(), run())
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -62,15 +63,24 @@ SUPPORTS is the newest protocol version of a node's binary; see tagma upgrade.`,
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	cmd.Flags().BoolVar(&all, "all", false, "list every replica of every group")
 	cmd.Flags().Uint64Var(&only, "group", 0, "examine only the group with this `ID`")
-	return a.viewCmd(cmd, func(ctx context.Context, v clusterView, _ []string) error {
-		groups := v.LiveGroups()
-		if cmd.Flags().Changed("group") {
-			if groups = []*directory.Group{v.Group(only)}; groups[0] == nil {
-				return usage("see `tagma group ls`", "there is no group %d", only)
+	return a.quietViewCmd(cmd, func(ctx context.Context, v clusterView, _ []string) error {
+		s, warning, err := surveyInStep(v, func() (clusterView, error) { return viewOf(ctx, v.conn) }, func(v clusterView) (statusReport, error) {
+			groups := v.LiveGroups()
+			if cmd.Flags().Changed("group") {
+				if groups = []*directory.Group{v.Group(only)}; groups[0] == nil {
+					return statusReport{}, usage("see `tagma group ls`", "there is no group %d", only)
+				}
 			}
+			s := health.SurveyOf(ctx, v.conn, v.Snapshot, groups, a.timeout)
+			s.Restores, _ = health.UnfinishedRestores(ctx, v.conn, v.Snapshot, s.Groups, a.timeout) // the report shows the groups that do not answer
+			return s, nil
+		})
+		if warning != "" {
+			a.notice("%s", warning)
 		}
-		s := health.SurveyOf(ctx, v.conn, v.Snapshot, groups, a.timeout)
-		s.Restores, _ = health.UnfinishedRestores(ctx, v.conn, v.Snapshot, s.Groups, a.timeout) // the report shows the groups that do not answer
+		if err != nil {
+			return err
+		}
 		for i := range s.Groups {
 			s.Groups[i].Advice = a.forThisCluster(s.Groups[i].Advice)
 		}
@@ -78,6 +88,29 @@ SUPPORTS is the newest protocol version of a node's binary; see tagma upgrade.`,
 			s.Liars[i].Advice = a.forThisCluster(s.Liars[i].Advice)
 		}
 		return judged(s.Healthy, a.printListing(statusText(v.conn.Genesis(), s, all), s))
+	})
+}
+
+// surveyInStep returns a report with a warning that agrees with it. If the nodes have begun to answer
+// since the view was taken, as just after their start, it takes the view and the survey again.
+func surveyInStep(v clusterView, view func() (clusterView, error), survey func(clusterView) (statusReport, error)) (_ statusReport, warning string, _ error) {
+	s, err := survey(v)
+	if err == nil && contradicts(s, v.warning) {
+		if v, err = view(); err == nil {
+			s, err = survey(v)
+		}
+	}
+	if contradicts(s, v.warning) {
+		return s, "the nodes have not confirmed the list of members in time, so it may be outdated", err
+	}
+	return s, v.warning, err
+}
+
+// contradicts reports whether a survey has had the answers that the warning of a view denies.
+func contradicts(s statusReport, warning string) bool {
+	return slices.ContainsFunc(s.Groups, func(g health.Group) bool {
+		return warning == admin.WarningNoQuorum && g.Group == 0 && g.Serving() ||
+			warning == admin.WarningNoAnswer && slices.ContainsFunc(g.Replicas, func(r health.Replica) bool { return !r.Absent })
 	})
 }
 

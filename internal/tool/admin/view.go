@@ -12,6 +12,12 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 )
 
+// The warnings of View.
+const (
+	WarningNoAnswer = "no node answers: these are the members last recorded in this client directory"
+	WarningNoQuorum = "no quorum of group 0 answers this host: this is the newest directory that a node has, and it may be outdated"
+)
+
 // View returns the best directory available: the current one, else the newest that a
 // node has, else the one on disk. The warning is empty only in the first case. Under
 // protocol 1 the view has the current members. It fails only if the key is refused or
@@ -21,9 +27,9 @@ func (c *Conn) View(ctx context.Context) (_ *directory.Snapshot, warning string,
 	case errors.Is(err, client.ErrDenied):
 		return nil, "", err
 	case err != nil:
-		warning = "no node answers: these are the members last recorded in this client directory"
+		warning = WarningNoAnswer
 	case !c.confirm(ctx):
-		warning = "no quorum of group 0 answers this host: this is the newest directory that a node has, and it may be outdated"
+		warning = WarningNoQuorum
 	}
 	if err := Interrupted(ctx); err != nil {
 		return nil, "", err
