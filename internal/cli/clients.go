@@ -3,12 +3,14 @@ package cli
 import (
 	"cmp"
 	"context"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/governance"
@@ -24,7 +26,7 @@ func (a *app) clientCmd() *cobra.Command {
 --timeout, it exits with code 3, and tagma client ls shows when all have.
 
 After a restore, a name has several keys. Revoke ends them all; with --propose, name
-each key in a proposal of its own.`,
+each key in a proposal of its own. NAME:spare means only the spare key.`,
 		Example: "  tagma client revoke billing",
 		Args:    args(1, 1, "a name or a key"),
 	}, func(c *governance.Change, given []string) (directory.Command, error) {
@@ -129,7 +131,8 @@ func (o *clientFlags) parts(c *governance.Change, paths []string) (parts []*file
 type clientEntry struct {
 	namedKey
 	Rights    []string `json:"rights"`
-	Keyspaces []string `json:"keyspaces"` // empty: all
+	Keyspaces []string `json:"keyspaces"`       // empty: all
+	Spare     bool     `json:"spare,omitempty"` // see governance.Spares
 }
 
 func (a *app) listClients(ctx context.Context, v clusterView, _ []string) error {
@@ -139,10 +142,19 @@ func (a *app) listClients(ctx context.Context, v clusterView, _ []string) error 
 	}
 	var text listing
 	text.line("policy %d: %s\nNAME\tRIGHTS\tKEYSPACES\tKEY", v.Policy.Number, cmp.Or(pending, "in force in all groups"))
-	list := []clientEntry{}
-	for _, x := range slices.SortedFunc(slices.Values(v.Policy.Clients), func(a, b directory.Client) int { return cmp.Compare(a.Name, b.Name) }) {
-		list = append(list, clientEntry{namedKey{x.Name, x.Key.String()}, x.Rights.Names(), append([]string{}, x.Keyspaces...)})
-		text.line("%s\t%s\t%s\t%s", x.Name, strings.Join(x.Rights.Names(), ","), displayName(cmp.Or(strings.Join(x.Keyspaces, ","), "*")), x.Key)
+	list, spares := []clientEntry{}, governance.Spares(v.conn.Genesis(), v.Policy, a.keys(""))
+	byName := func(a, b directory.Client) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(spares[a.Key], spares[b.Key]))
+	}
+	for _, x := range slices.SortedFunc(slices.Values(v.Policy.Clients), byName) {
+		list = append(list, clientEntry{namedKey{x.Name, x.Key.String()}, x.Rights.Names(), append([]string{}, x.Keyspaces...), spares[x.Key] != ""})
+		text.line("%s\t%s\t%s\t%s", cmp.Or(spares[x.Key], x.Name), strings.Join(x.Rights.Names(), ","), displayName(cmp.Or(strings.Join(x.Keyspaces, ","), "*")), x.Key)
+	}
+	if len(spares) > 0 {
+		text.line("A restore or a rebuild has made the spare keys. If an application has taken its spare, revoke its old key by KEY. Revoke the other spares with:")
+	}
+	for _, name := range slices.Sorted(maps.Values(spares)) {
+		text.line("  %s", a.fitLine("tagma client revoke "+shell.Word(name)+a.dirFlag()))
 	}
 	return a.printListing(&text, struct {
 		Format   int           `json:"format"`

@@ -54,6 +54,15 @@ func TestPrintedStepsRebuildTheCluster(t *testing.T) {
 		t.Fatalf("the output does not tell the kept key from the new one:\n%s", output)
 	}
 	c.start("old-recovered/node-*")
-	c.tagma("client revoke " + spare[1] + " --dir old-recovered")
+	listed := c.exits(0, "billing:spare", "client ls --dir old-recovered")
+	if !regexp.MustCompile(`(?m)^billing:spare .* ` + spare[1]).MatchString(listed) {
+		t.Fatalf("another key than %s is listed as the spare:\n%s", spare[1], listed)
+	}
+	c.exits(1, spare[1][:16], "client revoke billing --propose both.txt --dir old-recovered")
+	c.tagma(c.printedCommand(listed))
+	if listed = c.exits(0, "billing", "client ls --dir old-recovered"); strings.Contains(listed, spare[1]) {
+		t.Errorf("the first printed command has not revoked the spare of billing:\n%s", listed)
+	}
 	c.exits(0, "hello", "get greeting --dir billing")
+	c.exits(0, "was revoked too", "client revoke client") // with the old operator directory, which follows first
 }

@@ -117,7 +117,7 @@ func DescribeSuccession(s *node.Salvaged) string {
 	}
 	text := fmt.Sprintf("applications with the %d kept client keys follow to the new cluster; revoke any of those keys that should no longer have access\n", s.KeptKeys)
 	if len(s.Created.Clients) > s.KeptKeys {
-		text += "the new client keys are spares, for applications that have lost their directories; delete the directories of those that you do not need\n"
+		text += "the new client keys are spares, for applications that have lost their directories; once the cluster runs, `tagma client ls` prints the commands that revoke those which you do not need\n"
 	}
 	return text + "if this is only a test or a copy, delete it and repeat the command with --rehearsal, or it may capture applications during an outage"
 }

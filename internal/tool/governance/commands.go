@@ -48,7 +48,12 @@ func (c *Change) RemoveOperator(text string, threshold int) (directory.Command, 
 // RevokeClient returns the command that revokes the client with a name or key. A restore
 // gives one name to several keys, so it first revokes all but the last of those.
 func (c *Change) RevokeClient(ctx context.Context, text string) (directory.Command, error) {
-	own := c.conn.Key().Public()
+	own, spares := c.conn.Key().Public(), Spares(c.conn.Genesis(), c.Before.Policy, c.options.Keys)
+	for _, x := range c.Before.Policy.Clients {
+		if name, isSpare := spares[x.Key]; isSpare && name == text {
+			return &directory.RevokeClient{Key: x.Key, Name: x.Name}, nil
+		}
+	}
 	for c.legacy == nil && c.conn.Genesis().Recovered != nil && !c.Proposes() {
 		named := slices.DeleteFunc(slices.Clone(c.Before.Policy.Clients), func(x directory.Client) bool { return x.Name != text })
 		if len(named) < 2 || text == "" {
@@ -74,17 +79,19 @@ func partName(p *files.Part) string {
 
 // findIdentity selects by whole key, or else by name or at least 8 digits of the key.
 func findIdentity[T directory.Operator | directory.Client](role, text string, all []T, identify func(T) (string, auth.PublicKey)) (found T, err error) {
-	matches := 0
+	var matches []string
 	for _, x := range all {
 		switch name, key := identify(x); {
 		case key.String() == text:
 			return x, nil
 		case name == text, len(text) >= 8 && strings.HasPrefix(key.String(), text):
-			found, matches = x, matches+1
+			found, matches = x, append(matches, fmt.Sprintf("%.16s", key))
 		}
 	}
-	if matches != 1 {
-		err = advice.Refuse("give a name or key from `tagma "+shell.Word(role)+" ls`", "%d %ss match %q", matches, role, text)
+	if next := "give a name or key from `tagma " + shell.Word(role) + " ls`"; len(matches) == 0 {
+		err = advice.Refuse(next, "0 %ss match %q", role, text)
+	} else if len(matches) > 1 {
+		err = advice.Refuse("repeat the command for each key that you mean: "+strings.Join(matches, ", "), "%d %ss match %q", len(matches), role, text)
 	}
 	return found, err
 }

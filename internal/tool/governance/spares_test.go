@@ -1,0 +1,40 @@
+package governance
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+)
+
+func TestOnlyNewKeysBesideKeptOnesAreSpares(t *testing.T) {
+	key := func(i int) auth.PublicKey { return directorytest.Signer(i).Public() }
+	for _, c := range []struct {
+		names            string
+		revoked, earlier int // positions, or -1
+		want             map[auth.PublicKey]string
+	}{
+		{"a web a web", -1, -1, map[auth.PublicKey]string{key(0): "a:spare", key(1): "web:spare"}},
+		{"web web web", -1, 1, map[auth.PublicKey]string{key(0): "web:spare"}}, // after a second restore
+		{"a web a web", 0, -1, map[auth.PublicKey]string{key(1): "web:spare"}},
+		{"a web a web", 2, -1, map[auth.PublicKey]string{key(1): "web:spare"}}, // the application has taken its spare
+		{"a web", -1, -1, nil},
+		{"a a web web", -1, -1, nil},
+		{"web web", -1, 0, nil},
+		{"a a:spare a a:spare", 1, -1, nil},
+	} {
+		var listed []directory.Client
+		for i, name := range strings.Fields(c.names) {
+			listed = append(listed, directory.Client{Key: key(i), Name: name})
+		}
+		now := slices.DeleteFunc(slices.Clone(listed), func(x directory.Client) bool { return c.revoked >= 0 && x.Key == key(c.revoked) })
+		wasKept := func(k auth.PublicKey) bool { return c.earlier >= 0 && k == key(c.earlier) }
+		if got := sparesAmong(listed, now, wasKept); !maps.Equal(got, c.want) {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
