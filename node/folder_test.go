@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -152,6 +153,11 @@ func TestAdviceForARetiredKey(t *testing.T) {
 		}
 		if err := f.whyRetired(); !errors.Is(err, ErrReplaced) || !strings.Contains(err.Error(), x.want) {
 			t.Errorf("%s: %v, want %q", name, err, x.want)
+		}
+		var log strings.Builder
+		f.logStop(slog.New(slog.NewTextHandler(&log, nil)), f.whyRetired())
+		if strings.Contains(log.String(), "level=ERROR") == (x.state == directory.Removed) {
+			t.Errorf("%s: %s", name, &log)
 		}
 	}
 }

@@ -414,9 +414,7 @@ func (n *Node) flushed(result flushResult) error {
 
 // fail ends the node without another vote or sync.
 func (n *Node) fail(err error) {
-	if !errors.Is(err, ErrRenewed) {
-		n.o.Log.Error("stopped", "error", err)
-	}
+	n.folder.logStop(n.o.Log, err)
 	close(n.closing)
 	n.disk.drain()
 	n.close()

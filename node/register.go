@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/ed25519"
+	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -157,10 +159,26 @@ func (f *folder) retired(ctx context.Context, next auth.PublicKey, o Options) bo
 	return f.Directory.Key(identity.Key()).Retired && f.Directory.NodeOf(next) == nil
 }
 
+// logStop says why a node ends. A key rotation and a removal are planned, so they are no errors.
+func (f *folder) logStop(log *slog.Logger, err error) {
+	switch n := f.ownRecord(); {
+	case errors.Is(err, ErrRenewed):
+	case errors.Is(err, ErrReplaced) && n != nil && n.State == directory.Removed:
+		log.Info("stopped", "error", err)
+	default:
+		log.Error("stopped", "error", err)
+	}
+}
+
+// ownRecord returns what the directory says of this node, or nil.
+func (f *folder) ownRecord() *directory.Node {
+	return cmp.Or(f.Directory.NodeOf(auth.NewSigner(f.Key).Public()), f.Directory.Node(f.ID)) // protocol 1 lists only the founders' keys
+}
+
 // whyRetired returns ErrReplaced, with another next step if the node is still registered. Nobody may
 // have its present key: a directory that is rolled back to before a key rotation has lost it.
 func (f *folder) whyRetired() error {
-	n := cmp.Or(f.Directory.NodeOf(auth.NewSigner(f.Key).Public()), f.Directory.Node(f.ID)) // protocol 1 lists only the founders' keys
+	n := f.ownRecord()
 	switch {
 	case n == nil || n.State == directory.Removed:
 		return ErrReplaced
