@@ -200,7 +200,9 @@ func (c *Change) prepare(ctx context.Context, command directory.Command) error {
 		c.Note("%s gets the node ID %d", n.Address, n.ID)
 	}
 	if c.Report.Nodes != nil && after.Policy.Settings.Rebalance == 0 {
-		c.Note("rebalancing is off: new nodes stay spares until `tagma group resize` or `tagma config set rebalance on`")
+		c.Note("rebalancing is off: new nodes get replicas only for repairs, until `tagma group resize` or `tagma config set rebalance on`")
+	} else if c.Report.Nodes != nil {
+		c.Note("rebalancing is on: the cluster moves replicas to new nodes once they run, and may form more groups")
 	}
 	c.Report.Command = command.String()
 	outcome.Watch(ctx, c.Report.Dirs...)

@@ -123,4 +123,6 @@ func testProtocol1(c *cluster) {
 	spares := fmt.Sprintf("node add --dir next --address %s --address %s --address %s", testport.Address(c.t), testport.Address(c.t), testport.Address(c.t))
 	c.expect(0, "fault tolerance: A group tolerates 0 faulty of 1 replicas", spares)
 	c.expect(0, "tagma receipt anchor", "group resize 4 --dir next --propose grow")
+	c.expect(0, "complete", "config set rebalance on --dir next")
+	c.expect(0, "the cluster moves replicas to new nodes", "node add --dir next --propose more --address "+testport.Address(c.t))
 }
