@@ -180,3 +180,13 @@ func TestControlCharactersAreEscaped(t *testing.T) {
 		t.Errorf("JSON %q, %v", &text, err)
 	}
 }
+
+func TestStatusGivesTheRemedyForAZoneOnce(t *testing.T) {
+	const step = "replace node 1"
+	for _, liars := range [][]health.Liar{nil, {{Node: 1, Advice: "isolate its host; " + step}}} {
+		s := statusReport{Groups: []health.Group{{Healthy: true}}, Liars: liars, ZoneAdvice: step}
+		if text := statusText(&client.Genesis{}, s, false).String(); strings.Count(text, step) != 1 {
+			t.Error(text)
+		}
+	}
+}

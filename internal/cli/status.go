@@ -87,6 +87,7 @@ SUPPORTS is the newest protocol version of a node's binary; see tagma upgrade.`,
 		for i := range s.Liars {
 			s.Liars[i].Advice = a.forThisCluster(s.Liars[i].Advice)
 		}
+		s.ZoneAdvice = a.forThisCluster(s.ZoneAdvice)
 		return judged(s.Healthy, a.printListing(statusText(v.conn.Genesis(), s, all), s))
 	})
 }
@@ -130,6 +131,9 @@ func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 	}
 	text.abridged(health.DescribeMachineVersions(s.Groups), "lines; see `tagma upgrade`")
 	describeLiars(text, s.Liars)
+	if s.ZoneAdvice != "" && !strings.Contains(text.String(), s.ZoneAdvice) { // else it is the step for a liar
+		text.line("next, to survive a zone's outage: %s", s.ZoneAdvice)
+	}
 	var nodes, moves []string
 	for _, n := range s.Nodes {
 		if !n.Convicted && (n.State != directory.Active.String() || n.Down) {

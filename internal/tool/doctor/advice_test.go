@@ -19,6 +19,7 @@ func zonedFacts(n quorum.Size, zones string) Facts {
 	f := healthyFacts()
 	node, replica, vitals := f.Status.Nodes[0], f.Status.Groups[0].Replicas[0], *f.Vitals[0]
 	f.Status.Nodes, f.Status.Groups, f.Rebalance = nil, nil, true
+	node.State, node.Eligible = directory.Active.String(), true
 	for id, zone := range zones {
 		own := vitals
 		node.ID, node.Zone, node.Address, node.Organisation, f.Vitals[id] = id, string(zone), fmt.Sprintf("host%d:7400", id), "", &own
@@ -80,6 +81,7 @@ func TestOneCauseIsOneFindingWithAHarmlessFix(t *testing.T) {
 		"six in three zones":  {zonedFacts(6, "abcabc"), func(*Facts) {}, ""},
 		"four in three zones": {zonedFacts(4, "abca"), func(*Facts) {}, `placement: zone "a" is a single .* => tagma group resize 6 .*\n`},
 		"four in two zones":   {zonedFacts(4, "abab"), func(*Facts) {}, `placement: zone "a" or "b" is a single .* => tagma node add .*\n`},
+		"a short zone":        {zonedFacts(6, "abcacc"), func(*Facts) {}, `placement: zone "c" is a single .* => tagma node add --address HOST:PORT --zone b .*\n`},
 		"two of six in an organisation": {zonedFacts(6, "abcabc"), func(f *Facts) { f.Status.Nodes[0].Organisation, f.Status.Nodes[1].Organisation = "x", "x" },
 			`placement: organisation "x" .* => tagma node add .*\n`},
 		"a zone is down":      {zonedFacts(6, "abcabc"), func(f *Facts) { f.stop(health.GroupDegraded, 2, 5) }, `reachability: zone "c" does not answer \(nodes 2 and 5\).*\n`},

@@ -59,6 +59,9 @@ func leaveOff(unavailable bool) string {
 // afterConviction returns the fix for a convicted node.
 func (e *examination) afterConviction(l health.Liar) string {
 	const page = ": docs/operating/evidence.md"
+	if r, needed := e.Status.Successor(l.Node); needed && l.Removal != directory.RemovalAtLimit.String() {
+		return e.remedy(r) + "; keep the old host isolated" + page
+	}
 	switch l.Removal {
 	case directory.RemovalNoSpare.String():
 		return e.command("node add --address HOST:PORT") + "  # or replace the node; keep its host isolated" + page

@@ -49,3 +49,13 @@ func TestExpelledNodeDoesNotAnswer(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestALiarThatItsZoneNeedsIsReplaced(t *testing.T) {
+	f := zonedFacts(6, "abcaccb")
+	f.Status.Nodes[6].Convicted = true
+	f.Status.Liars = []health.Liar{{Node: 6, Standing: health.Convicted, Removal: "done"}}
+	got := problems(Diagnose(f, DefaultLimits(), ""))
+	if !strings.Contains(got, "convicted") || strings.Count(got, "=> tagma node replace 6 --address HOST:PORT") != strings.Count(got, "=> ") {
+		t.Error(got)
+	}
+}

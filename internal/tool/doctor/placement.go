@@ -8,7 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
-// placement judges where the replicas are, whether or not they work now. Its fixes only add nodes or replicas.
+// placement judges where the replicas are, whether or not they work now. Its fixes take no working node away.
 func (e *examination) placement() string {
 	if g := e.Status.Groups[0]; g.F == 0 {
 		severity := Problem
@@ -44,9 +44,8 @@ func (e *examination) spread(kind health.DomainKind, flag string) {
 	severity, fix, cause := Problem, add, ""
 	if back := e.missedNodes(kind); back != nil { // the outage is the problem, and has its finding
 		severity, fix, cause = Note, e.startNode()+"  # on their hosts; the replicas then spread again", fmt.Sprintf(", while the cluster lacks %s", health.NodeList(back))
-	} else if n := e.Status.Groups[0].N; kind.Name == health.ByZone.Name && len(domains) == 3 && n%3 != 0 {
-		size := n + 3 - n%3
-		fix = e.command("group resize %d --wait", size) + fmt.Sprintf("  # once each zone has %d nodes; or add nodes in further zones", size/3)
+	} else if kind.Name == health.ByZone.Name && stopped > 0 {
+		fix = e.remedy(e.Status.ZoneRemedy(e.Rebalance))
 	}
 	switch {
 	case kind.Adversarial() && broken > 0:
@@ -59,6 +58,10 @@ func (e *examination) spread(kind health.DomainKind, flag string) {
 	case broken > 0:
 		e.found(Note, fix, "the cluster survives the outage of any one %[1]s, but not an intruder who owns all of %[1]s %s%s", kind.Name, breaking, cause)
 	}
+}
+
+func (e *examination) remedy(r health.Remedy) string {
+	return e.command("%s", r.Command) + "  # " + r.Step //quoted: Command is
 }
 
 // missedNodes returns the evicted nodes of the domains that have no replica left, whose seats have gone to the others.

@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
 )
 
 // Conviction is a record of the directory.
@@ -82,6 +83,9 @@ func convictedLiar(s *directory.Snapshot, x *directory.Conviction) Liar {
 		l.Progress, l.Advice = "it keeps its replicas, because no spare node can take them", "add a node with `tagma node add`, or "+replace
 	default:
 		l.Progress, l.Advice = waitingRemoval(s.Removal(x), x), fmt.Sprintf("run `tagma node remove %d`, or %s", l.Node, replace)
+	}
+	if step, needed := (zoneSupply{Nodes(s), quorum.Size(s.Head.GroupSize)}).successor(l.Node); needed && s.Removal(x) != directory.RemovalAtLimit {
+		l.Advice = step.String()
 	}
 	l.Advice = "isolate its host; " + l.Advice
 	if x.Charge == pbft.ChargeDiverged {

@@ -80,7 +80,12 @@ func (i *Impact) Forecast(ctx context.Context, before, after *directory.Snapshot
 	if _, err := model.Settle(ctx); err != nil {
 		i.warn("The final placement could not be forecast (%s); check it with `tagma doctor` afterwards.", OneLine(err.Error()))
 	}
-	i.compareGroups(membersOf(before, before.LiveGroups()...), membersOf(model.Snapshot, model.LiveGroups()...))
+	final, warnings, report := membersOf(model.Snapshot, model.LiveGroups()...), len(i.Warnings), i.effect
+	i.compareGroups(membersOf(before, before.LiveGroups()...), final)
+	if len(i.Warnings) > warnings {
+		report = i.warn
+	}
+	remedyZones(before, after, final, report)
 	stuck := slices.DeleteFunc(model.LiveGroups(), func(g *directory.Group) bool { return len(g.Seats.Nodes) == model.Head.GroupSize })
 	if len(stuck) > 0 {
 		i.effect("%d groups cannot reach %d replicas while nodes are down (first: group %d).", len(stuck), model.Head.GroupSize, stuck[0].ID)

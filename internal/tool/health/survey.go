@@ -45,6 +45,7 @@ func SurveyOf(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, grou
 	adviseAll(s, r.Groups)
 	if r.Down, r.Zones, r.Summary = []int{}, []Domain{}, []string{}; len(groups) == len(s.LiveGroups()) {
 		r.summarize()
+		r.ZoneAdvice = r.adviseOnZones(s.Policy.Settings.Rebalance != 0)
 	}
 	return r
 }

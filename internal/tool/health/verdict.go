@@ -62,6 +62,8 @@ type Report struct {
 	Zones   []Domain `json:"zones"`
 	Summary []string `json:"summary"` // what is down, and what the cluster survives, for people
 
+	ZoneAdvice string `json:"zone_advice,omitempty"` // the next step, if the summary says that a zone's outage is not survived
+
 	Liars []Liar `json:"liars"` // by ascending node
 
 	Restores []Restore      `json:"unfinished_restores,omitempty"` // from UnfinishedRestores; Survey leaves it empty

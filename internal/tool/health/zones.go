@@ -153,9 +153,14 @@ func (r *Report) summarize() {
 	if len(rest) > 0 {
 		r.Summary = append(r.Summary, fmt.Sprintf("%s %s %s", NodeList(rest), plural(len(rest), "is", "are"), verb))
 	}
-	if len(r.Zones) > 1 && !slices.ContainsFunc(r.Groups, func(g Group) bool { return !g.Serving() && g.State != GroupEmpty }) {
+	if r.judgesZones() {
 		r.Summary = append(r.Summary, r.describeOutage(), r.describeCompromise())
 	}
+}
+
+// judgesZones reports whether the cluster has several zones, and serves.
+func (r Report) judgesZones() bool {
+	return len(r.Zones) > 1 && !slices.ContainsFunc(r.Groups, func(g Group) bool { return !g.Serving() && g.State != GroupEmpty })
 }
 
 func (r Report) describeOutage() string {

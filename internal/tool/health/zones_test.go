@@ -14,7 +14,7 @@ import (
 func zoned(n quorum.Size, zones string) *Report {
 	r := &Report{Healthy: true, Groups: []Group{groupWithout(n)}}
 	for id, zone := range zones {
-		r.Nodes = append(r.Nodes, Node{ID: id, Zone: string(zone), State: directory.Active.String()})
+		r.Nodes = append(r.Nodes, Node{ID: id, Zone: string(zone), State: directory.Active.String(), Eligible: true})
 	}
 	return r
 }

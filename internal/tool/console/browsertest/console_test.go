@@ -171,7 +171,7 @@ func catchALiar(p *page) {
 	p.see("#conviction2", "no spare node can take them")
 	p.view("cluster")
 	p.see("#doctor", "Node 2 is convicted of lying")
-	p.see("#doctor", "tagma node add")
+	p.see("#doctor", "tagma node replace 2 --address HOST:PORT")
 	p.see("#link0-1", "up")
 	p.see("#link0-2", "not tested")
 	p.see("#links .heading", "3 up, 3 not tested")
