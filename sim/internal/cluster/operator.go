@@ -146,6 +146,7 @@ func (n *node) askForRotation() {
 // replaceDirectly replaces a founder in the first epoch, with a change in protocol 1's form.
 func (w *world) replaceDirectly(id int) {
 	key := w.newKey()
+	w.truth.verdicts.released[id] = true
 	w.check(placement.ParseResult(w.order(placement.Sign(w.cluster(), w.first.Members.Replace(id, identity(id, key.Key).Node), w.operators[0], nil))))
 	var chain []*pbft.Closing
 	w.await("the next epoch", func() bool {

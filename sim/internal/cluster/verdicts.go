@@ -45,6 +45,10 @@ func (v *verdicts) signed(c directory.Command) {
 		v.released[c.ID] = true
 	case *directory.Pardon:
 		v.released[c.ID] = true
+	case *directory.Resize:
+		for _, id := range c.Remove {
+			v.released[id] = true
+		}
 	case *directory.SetNodeState:
 		for _, id := range c.Nodes {
 			v.released[id] = v.released[id] || c.State == directory.Leaving
