@@ -26,3 +26,17 @@ func TestWhatIsRepeatedIsSynced(t *testing.T) {
 		t.Fatal("the frame still waits")
 	}
 }
+
+func TestStalledDiskHoldsBackBoundedSends(t *testing.T) {
+	b, released := syncBarrier{log: &memLog{}}, 0
+	b.appendOwn([]byte("a record"))
+	for range 2 * mostGates {
+		if sends := b.persist(&pbft.Effects{Sends: []pbft.Send{{To: pbft.ToAll}}}); sends != nil {
+			t.Fatal("a frame leaves before the record is durable")
+		}
+	}
+	b.synced = b.last
+	if b.release(func(sends []pbft.Send) { released += len(sends) }); released != mostGates {
+		t.Errorf("I7: %d frames have waited, want %d", released, mostGates)
+	}
+}

@@ -16,13 +16,17 @@ func numberedRow(i int) []byte { return fmt.Appendf([]byte{engine.SpaceRows}, "%
 
 // storeOfRows returns a store of 600 rows with one value, and its root. The rows in wrong then get another value.
 func storeOfRows(t *testing.T, value string, wrong ...int) (Store, wire.Digest) {
+	return storeOfSize(t, 600, value, wrong...)
+}
+
+func storeOfSize(t *testing.T, rows int, value string, wrong ...int) (Store, wire.Digest) {
 	o := Options{Config: &pbft.Config{}, Store: storage.NewMemRows()}
 	s := newLocalState(&o)
 	if err := s.open(&o, 0); err != nil {
 		t.Fatal(err)
 	}
 	defer s.close()
-	for i := range 600 {
+	for i := range rows {
 		s.Rows.Write(engine.Set, numberedRow(i), []byte(value))
 	}
 	s.Replace(exec.Record{Seq: 7})
@@ -77,5 +81,18 @@ func TestCombinerGivesUpOnlyWhenAllHaveAnswered(t *testing.T) {
 	}
 	if c, done, err := combineFrom(t, root, first, nil); done || err != nil || c.Awaits(0) || !c.Awaits(1) {
 		t.Errorf("beside a silent source: done %t, %v; it awaits the first: %t, the second: %t", done, err, c.Awaits(0), c.Awaits(1))
+	}
+}
+
+// The search pauses once a window of rows is missing, and never goes on if no source has them.
+func TestCombinerGivesUpInMidSearch(t *testing.T) {
+	all := make([]int, rowWindow+100)
+	for i := range all {
+		all[i] = i
+	}
+	source, root := storeOfSize(t, len(all), "true", all...)
+	_, _, err := combineFrom(t, root, source)
+	if lost, ok := errors.AsType[*LostError](err); !ok || lost.Items != fmt.Sprintf("at least %d of its rows", rowWindow) {
+		t.Errorf("got %v, want the loss of a window of rows", err)
 	}
 }

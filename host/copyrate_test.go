@@ -53,3 +53,19 @@ func TestCopyRateHoldsBackEveryFetcher(t *testing.T) {
 		}
 	}
 }
+
+func TestAnswersCountAgainstTheCopyRate(t *testing.T) {
+	const bytesPerSecond, seconds = 1000, 10
+	m, node := newMember(t), new(flow.Copies)
+	h, out := m.host, &counted{member: m}
+	h.outbox = out
+	h.Plane().ShareCopies(node)
+	for h.now = 1000; h.now < 1000+100*seconds; h.now++ {
+		node.Advance(uint64(h.now), bytesPerSecond)
+		h.serving.queueFetch(fetch{from: 2, in: h.cfg, StateFetch: &pbft.StateFetch{Seq: 7, Part: pbft.StateHead}})
+		h.serving.serve()
+	}
+	if out.bytes < bytesPerSecond*(seconds-1) || out.bytes > bytesPerSecond*(seconds+1) {
+		t.Errorf("it has sent %d bytes in %d s, at a limit of %d a second", out.bytes, seconds, bytesPerSecond)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -136,5 +137,32 @@ func TestDamagedReplicaTellsClientsWhyTheyWait(t *testing.T) {
 		if !slices.Equal(m.refusals, x.want) || m.host.Plane().Damage() == "" || m.host.Err() != nil {
 			t.Errorf("%s is refused with %v; the replica reports %q, %v", name, m.refusals, m.host.Plane().Damage(), m.host.Err())
 		}
+	}
+}
+
+// Peers repair their stores from what this one has saved, and a replica that is behind reaches no checkpoint.
+func TestEmptiedStoreIsSavedAgainAtTheStart(t *testing.T) {
+	const recStable = 8
+	s := newSquad(t)
+	m := s.all[3]
+	s.put("a")
+	log, executed := slices.Clone(m.log.records), m.host.state.Seq
+	for s.put("b"); uint64(m.host.Stable()) <= executed && s.now < 10_000; {
+		s.run(50)
+	}
+	for _, record := range m.log.records[len(log):] {
+		if record[0] == recStable {
+			log = append(log, record)
+		}
+	}
+	m.log.records, m.rows = log, storage.NewMemRows()
+	m.rows.Set([]byte(rowstore.DamageKey), nil)
+	m.rows.Commit(0)
+	h, err := m.open(false, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if saved := m.rows.Applied(); saved != executed || h.state.Seq != executed {
+		t.Errorf("it has executed %d of %d slots again, and saved %d", h.state.Seq, executed, saved)
 	}
 }

@@ -1,9 +1,12 @@
 package host
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/packed"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
 )
 
 // A source stops at the first key of a fetch that does not come after the one before.
@@ -17,5 +20,39 @@ func TestRowsOfAFailedFetchAreAskedForInKeyOrder(t *testing.T) {
 	}
 	if order != "abcd" {
 		t.Errorf("the rows are asked for in the order %q", order)
+	}
+}
+
+// One source adds an item to its correct answers. The transfer must survive that, and finish without it.
+func TestSourceThatSendsMoreThanWasAskedForLies(t *testing.T) {
+	for _, part := range []pbft.StatePart{pbft.StateHead, pbft.StateNodes, pbft.StateRows} {
+		s := certifiedSquad(t, "a")
+		m, padded := s.all[3], false
+		s.lost = func(x letter) bool {
+			fetching := m.host.stateSync.transfer
+			if padded || fetching == nil || x.to != m.signer.Public() || pbft.Kind(x.frame.Kind) != pbft.KindStateBlob {
+				return false
+			}
+			message, err := pbft.Decode(s.cfg, x.frame)
+			if err != nil {
+				t.Fatal(err)
+			}
+			blob, _ := message.StateBlob()
+			if padded = len(blob.Items) > 0 && slices.ContainsFunc(fetching.asks, func(a *ask) bool { return a.id == blob.ID && a.part == part }); !padded {
+				return false
+			}
+			from := m.source(x.from)
+			blob.Items = append(blob.Items, blob.Items[0])
+			if m.round(func() { m.host.Receive(from, blob.Frame(s.cfg, from.Replica)) }); !fetching.sources[from.Replica].lied {
+				t.Errorf("part %d: the source is still trusted", part)
+			}
+			return true
+		}
+		m.log.records, m.rows = m.host.Carry(m.rows.Applied()), storage.NewMemRows()
+		m.start(false, nil)
+		if s.run(150); !padded || m.host.Transfers().Installed != 1 {
+			t.Fatalf("part %d: an answer was padded: %t; %+v", part, padded, m.host.Transfers())
+		}
+		s.same(s.all...)
 	}
 }

@@ -31,6 +31,15 @@ func TestProofQueueIsBoundedAndFair(t *testing.T) {
 	}
 }
 
+func TestClientsBelowTheirOwnLimitShareTheProofQueue(t *testing.T) {
+	var q proofQueue
+	for nonce := range 2 * proofsWaiting {
+		if got := q.push(proofRequest{&control.Query{Principal: [32]byte{byte(nonce % 16)}}, uint64(nonce)}); got != (nonce < proofsWaiting) {
+			t.Fatalf("request %d waits: %t", nonce, got)
+		}
+	}
+}
+
 // The node's directory may learn of a revocation before the group does.
 func TestNewerPolicyOfTheNodeRevokesTheRightToProofs(t *testing.T) {
 	const admitted = control.ProofUnsupported // the next refusal, because a counter has no reads

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
@@ -211,5 +212,26 @@ func TestOperationsAreCounted(t *testing.T) {
 	l.peek("get", "get", "refuse")
 	if ordered, reads := l.host.Operations(); ordered != 3 || reads != 2 {
 		t.Errorf("%d ordered operations and %d reads, want 3 and 2", ordered, reads)
+	}
+}
+
+// verbose is a peeker whose results have as many bytes as the operation says.
+type verbose struct{ peeker }
+
+func (verbose) Read(_ machine.Rows, call machine.Call) ([]byte, uint64, bool) {
+	size, err := strconv.Atoi(string(call.Op))
+	return make([]byte, size), 0, err == nil
+}
+
+// A read must not vouch for a result that no ordered request could return.
+func TestOverlongResultIsLeftToTheOrder(t *testing.T) {
+	l := newLone(t)
+	l.machine = verbose{}
+	l.open(false)
+	const longest = pbft.MaxResult - 4 // a reply also has the length
+	for size, want := range map[int]pbft.ReadKind{longest: pbft.ReadRows, longest + 1: pbft.ReadRefused} {
+		if got := l.peek(strconv.Itoa(size))[0].Kind; got != want {
+			t.Errorf("a result of %d bytes: got %v, want %v", size, got, want)
+		}
 	}
 }

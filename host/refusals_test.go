@@ -160,3 +160,12 @@ func TestReplacedMemberVotesAgainWhenItHasASeat(t *testing.T) {
 		t.Errorf("in epoch %d it is retired: %t, and halted: %v", m.host.cfg.Epoch, m.host.Plane().Retired(), m.host.Halted())
 	}
 }
+
+func TestUnknownRecordIsNotTakenForAFlushMark(t *testing.T) {
+	l := newLone(t)
+	record := flushedMark(1000) // as a mark, it would say that the store has lost slots
+	record[0] = 0xf1
+	l.log.Append(record)
+	l.open(true)
+	l.done(l.request(1, 1, 0, "a"), "a")
+}

@@ -2,6 +2,7 @@ package host
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
@@ -67,6 +68,10 @@ type laterCounter struct{ counter }
 func (laterCounter) MachineVersions() (oldest, newest int) { return 2, 3 }
 func (laterCounter) Bump(machine.Rows, machine.Bump)       {}
 
+func (laterCounter) Execute(machine.Rows, machine.Call) []byte {
+	panic("the machine is called under a version that it lacks")
+}
+
 func TestOfflineWorkNeedsTheVersionOfTheState(t *testing.T) {
 	s := newSquad(t)
 	s.put("a")
@@ -82,5 +87,29 @@ func TestOfflineWorkNeedsTheVersionOfTheState(t *testing.T) {
 	bump := s.all[0].remains(len(records)).Plane().Bump(laterCounter{}, machine.Bump{By: 1}, protocol.Oldest)
 	if !errors.Is(replay, protocol.ErrOtherVersion) || !errors.Is(bump, protocol.ErrOtherVersion) {
 		t.Errorf("the replay returns %v, and the jump %v", replay, bump)
+	}
+}
+
+// recorded notes the operations that a machine executes.
+type recorded struct {
+	machine.Machine
+	ops string
+}
+
+func (r *recorded) Execute(rows machine.Rows, call machine.Call) []byte {
+	r.ops += string(call.Op)
+	return r.Machine.Execute(rows, call)
+}
+
+// Later slots would run on a wrong state, and their mismatches would hide the first.
+func TestReplayStopsAtTheFirstMismatch(t *testing.T) {
+	s := certifiedSquad(t, "a")
+	s.put("b")
+	log := slices.DeleteFunc(s.all[0].log.records, func(record []byte) bool { _, ok := flushMark(record); return ok })
+	o, m := s.offline(storage.NewMemRows()), &recorded{Machine: differsAt("a")}
+	o.Machine = m
+	r, err := OpenRemains(o, recoveryOf(log...))
+	if r.Close(); !errors.Is(err, ErrRootMismatch) || m.ops != "a" {
+		t.Errorf("it has executed %q, and returns %v", m.ops, err)
 	}
 }

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/pbft"
@@ -31,5 +32,19 @@ func TestFarewellEndsDuringAnOutage(t *testing.T) {
 		if got, present := farewellWitnesses(n), n.Quorum()-1; got < n.Weak() || got > present {
 			t.Errorf("n=%d: it waits for %d members, and only %d besides the newcomer need be up", n, got, present)
 		}
+	}
+}
+
+func TestReplacedMemberSaysWhyItLeaves(t *testing.T) {
+	s := newSquad(t)
+	var events []pbft.EventKind
+	s.all[1].host.onEvent = func(e pbft.Event) {
+		if e.Reason == pbft.ReasonReplaced {
+			events = append(events, e.Kind)
+		}
+	}
+	s.replace(1, 11, s.client)
+	if s.run(50); !slices.Equal(events, []pbft.EventKind{pbft.EventLeft, pbft.EventHalted}) {
+		t.Errorf("its log would have %v", events)
 	}
 }

@@ -44,8 +44,12 @@ func TestOnlyADueWatchCostsASlotAPass(t *testing.T) {
 	put(2, "a", 5)
 	put(3, "a", 100)
 	put(3, "b", 5) // a repetition may differ
+	put(4, "a", 6)
 	if got := told("a", 6); !slices.Equal(got, []uint64{2}) {
 		t.Errorf("version 6 is news to %v", got)
+	}
+	if got := told("a", 7); !slices.Equal(got, []uint64{4}) {
+		t.Errorf("version 7 is news to %v", got)
 	}
 	list := l.list
 	l.list = []*watcher{nil} // a pass would panic

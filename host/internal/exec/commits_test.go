@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -349,4 +350,15 @@ func TestPausesAndPartsFollowClocksThatWereSetBack(t *testing.T) {
 	x.expect(kv.CodeOK, left, kv.Pause{Token: 1})
 	x.wall += twophase.MaxPause
 	x.expect(kv.CodeOK, left, puts("k", "v"))
+}
+
+// During an upgrade, notices can reach a group that can neither answer nor order them yet.
+func TestNoLedgerBeforeTransactions(t *testing.T) {
+	for version, want := range map[int]bool{protocol.V2: false, protocol.V3: true} {
+		l := newSoloAt(t, counter{}, version)
+		l.done(l.request(1, 1, "a"), "a")
+		if got := l.Ledger([]byte("space")) != nil; got != want {
+			t.Errorf("protocol %d has a ledger: %t", version, got)
+		}
+	}
 }

@@ -342,6 +342,24 @@ func TestLossOfASessionRunsNoRequestTwice(t *testing.T) {
 	}
 }
 
+// The session's record survives, and nothing says which of its results are gone.
+func TestHiddenLossOfAResultRunsNoRequestTwice(t *testing.T) {
+	x := newTable(t, 0, 0)
+	first := x.next(left, 2, puts("k", "first").Encode())
+	x.ask(first)
+	rows := x.track().scope(left, partSessions)
+	rows.Delete(resultKey(first, first.Number))
+	lo := slices.Concat(rows.prefix, []byte{rowResult})
+	m, err := x.Mend(loss.Damage{Spans: []loss.Span{{Lo: lo, Hi: after(lo)}}}, kv.Machine{}.Mender(), nil, func() {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	requireLost(t, m)
+	if p := x.ask(first); p.Status != pbft.Expired || x.Version(left) != 2 {
+		t.Errorf("I3: the repetition gets %v, and one put has led to revision %d", p.Status, x.Version(left))
+	}
+}
+
 func TestLossOfUnknownKeyspacesInAMoveIsRefused(t *testing.T) {
 	x := newTable(t, 0, 0)
 	x.moveAway(left)

@@ -120,3 +120,33 @@ func TestAckedIsNoLoop(t *testing.T) {
 	(&session{limits: &l.Sessions, top: 1}).save(rows, pbft.NewRequest(l.epoch.Config, l.client, *q, nil), &pbft.Reply{}, l.wall, l.wall)
 	l.done(l.sign(pbft.Request{Session: sessionAt(l.wall, 1), Number: 1<<60 + 1, Acked: 1 << 60}, "b"), "ab")
 }
+
+// Before protocol 6, the records that a new session displaces are part of a released state root.
+func TestRecordGoesOnlyAfterBothOfItsExpiries(t *testing.T) {
+	const used, records = 1_000_000_000, 4
+	l := newSoloAt(t, counter{}, protocol.V5)
+	l.Sessions.Records = records
+	expiry := l.Sessions.Expiry
+	for name, x := range map[string]struct {
+		opened, now int64
+		want        int // records afterwards
+	}{
+		"at the expiry of its opening":    {used + 5, used + 5 + expiry, records},
+		"after the expiry of its opening": {used + 5, used + 6 + expiry, 1},
+		"at the expiry of its use":        {used - 5, used + expiry, records},
+		"after the expiry of its use":     {used - 5, used + 1 + expiry, 1},
+	} {
+		rows := (&tracked{store: newEngine(t), version: protocol.V5}).scope([]byte("space"), partSessions)
+		open := func(id pbft.SessionID, now int64) int {
+			q := l.sign(pbft.Request{Session: id, Number: 1})
+			(&session{limits: &l.Sessions, fresh: true}).save(rows, q, &pbft.Reply{}, now, now)
+			return clientOf(rows, q).sessions
+		}
+		for i := range byte(records) {
+			open(sessionAt(x.opened, i), used)
+		}
+		if got := open(sessionAt(x.now, 0), x.now); got != x.want {
+			t.Errorf("%s: %d records are left, want %d", name, got, x.want)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
 )
 
 func (x *table) splitting() bool {
@@ -117,4 +118,35 @@ func TestAbandonedSplitYieldsToItsShard(t *testing.T) {
 	if keys := x.expect(kv.CodeOK, x.root, countAll).Reply.(kv.RangeReply).Count; keys != 200 || x.keyspaces() != before {
 		t.Errorf("a slot with requests has deleted %d copies, and left %d keys", before-x.keyspaces(), keys)
 	}
+}
+
+// shardless is a machine that has stopped to regard its keyspaces as shards.
+type shardless struct{ kv.Machine }
+
+func (shardless) Shard(machine.Rows) (machine.Shard, bool) { return nil, false }
+
+func TestSplitEndsWhenItsKeyspaceIsNoShardAnyMore(t *testing.T) {
+	x, _ := midSplit(t)
+	x.Machine = shardless{}
+	if x.finish(); x.splitting() || x.keyspaces() != 1 || x.Splits().Abandoned != 1 {
+		t.Errorf("%d keyspaces are left after %+v", x.keyspaces(), x.Splits())
+	}
+}
+
+func TestOfflineEditOfCopiedRowsReachesTheLeaves(t *testing.T) {
+	x, _ := midSplit(t)
+	slot, key := x.state.Seq, []byte("key0")
+	if x.EditKeyspaces(func(machine.Rows) {}, func() {}); x.state.Seq != slot || x.progress().stage != stageCopying {
+		t.Fatal("an edit that writes nothing has changed the state")
+	}
+	x.EditKeyspaces(func(rows machine.Rows) {
+		if rows.(*scoped).usage.hash == sha256.Sum256(x.root) {
+			x.Machine.Execute(rows, machine.Call{Op: kv.Put{Key: key, Value: []byte("edited")}.Encode(), Protocol: x.Protocol()})
+		}
+	}, func() {})
+	x.requireValue(x.root, string(key), "edited")
+	if x.finish(); x.keyspaces() != 3 {
+		t.Fatalf("the split has left %d keyspaces", x.keyspaces())
+	}
+	x.requireValue(x.leaves(x.root)[x.header.Side(key)], string(key), "edited")
 }

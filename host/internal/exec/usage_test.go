@@ -254,3 +254,21 @@ func TestProtocol2LeavesADeletionToRequests(t *testing.T) {
 		t.Error("the last step asks for a defragmentation, which moves a checkpoint")
 	}
 }
+
+// Offline work saves several times with one tracker, and ends its slots by what it has written.
+func TestUsageIsSavedOnceForEachChange(t *testing.T) {
+	h := newSolo(t, counter{})
+	h.inSlot(protocol.Newest, func(x *tracked) { x.metered(tenant).Set([]byte("kept"), nil) })
+	h.inSlot(protocol.Newest, func(x *tracked) {
+		x.metered(tenant).Set([]byte("passing"), nil)
+		h.saveUsage(x)
+		written := x.written()
+		if h.saveUsage(x); x.written() != written {
+			t.Errorf("a save without changes writes %d bytes", x.written()-written)
+		}
+		x.metered(tenant).Delete([]byte("passing"))
+	})
+	if u, size := h.tenantBytes(); u.bytes != size {
+		t.Errorf("the usage is %d, and the rows have %d bytes", u.bytes, size)
+	}
+}
