@@ -2,9 +2,11 @@ package kv_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/kv"
@@ -190,6 +192,24 @@ func TestKeyPassLeavesLaterHistoryToTheSweep(t *testing.T) {
 		}
 		v.do(t, kv.Compact{Revision: v.do(t, kv.DeleteRange{Interval: kv.Key(numbered(0))}).Revision})
 	})
+}
+
+// A pass may run out of credit before, at or after the last version of a deleted key. The key
+// would exist again if the pass and the sweep left that version to each other.
+func TestKeyPassMayEndWithinAKey(t *testing.T) {
+	for credit := range uint64(3) {
+		sweptAlike(t, func(v *versioned) {
+			first := []byte("a")
+			v.do(t, kv.Put{Key: first})
+			for i := range 1100 {
+				v.do(t, kv.Put{Key: numbered(i % 10)})
+			}
+			v.do(t, kv.Compact{Revision: v.do(t, kv.DeleteRange{Interval: kv.Key(first)}).Revision})
+			if pass, ok := v.Get([]byte{tagKeyPass}); ok { // cheaper than the thousands of rows that would use it up
+				v.Set([]byte{tagKeyPass}, slices.Concat(pass[:8], binary.BigEndian.AppendUint64(nil, credit), pass[16:]))
+			}
+		})
+	}
 }
 
 // A step ends after 16,384 rows even if it finds nothing to delete.

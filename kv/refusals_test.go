@@ -55,6 +55,16 @@ func TestResultLargerThanAReplyIsMalformed(t *testing.T) {
 	}
 }
 
+// A client would panic when it compares shards with a reach that has more bits than a hash.
+func TestLeaseReachesNoDeeperThanAShard(t *testing.T) {
+	for depth, want := range map[uint8]error{0: nil, 64: nil, 65: wire.ErrMalformed, 255: wire.ErrMalformed} {
+		raw := kv.Result{Reply: kv.TableLeaseReply{Depth: depth}}.Encode()
+		if _, err := kv.DecodeResult(raw); !errors.Is(err, want) {
+			t.Errorf("depth %d: got %v, want %v", depth, err, want)
+		}
+	}
+}
+
 // A subscription is authorized as a read of changes. The right to do anything else must not stand in for that.
 func TestSubscriptionNeedsAReadOfChanges(t *testing.T) {
 	rows, read := newestRows{&memRows{}}, kv.Changes{From: kv.Position{Revision: 1}}.Encode()

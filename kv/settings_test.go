@@ -16,10 +16,13 @@ var highestLimits = machine.Limits{TxnOps: 1 << 30, OperationBytes: 1 << 30}
 func TestSettableLimits(t *testing.T) {
 	many := func(n int, op kv.Op) kv.Txn { return kv.Txn{Then: slices.Repeat([]kv.Op{op}, n)} }
 	put := func(size int) kv.Put { return kv.Put{Key: []byte("k"), Value: make([]byte, size-11)} }
-	get, deep := kv.Range{Interval: everything}, kv.Txn{}
-	for range 200 {
-		deep = many(1, deep)
+	nested := func(levels int) (txn kv.Txn) {
+		for range levels {
+			txn = many(1, txn)
+		}
+		return txn
 	}
+	get := kv.Range{Interval: everything}
 	const ok, large, ops, malformed = kv.CodeOK, kv.CodeTooLarge, kv.CodeTooManyOps, kv.CodeMalformed
 	for i, c := range []struct {
 		op   kv.Op
@@ -35,7 +38,9 @@ func TestSettableLimits(t *testing.T) {
 		{many(129, get), [4]kv.Code{ops, ops, ok, ops}},
 		{many(kv.TxnOpsCeiling, get), [4]kv.Code{ops, ops, ok, ops}},
 		{many(kv.TxnOpsCeiling+1, get), [4]kv.Code{ops, ops, ops, ops}},
-		{deep, [4]kv.Code{ops, ops, ops, ops}},
+		{nested(128), [4]kv.Code{ok, ok, ok, ok}},
+		{nested(129), [4]kv.Code{ops, ops, ops, ops}},
+		{nested(200), [4]kv.Code{ops, ops, ops, ops}},
 		{kv.GetLimits{}, [4]kv.Code{malformed, ok, ok, ok}},
 		{kv.LeaseKeys{ID: 1}, [4]kv.Code{malformed, ok, ok, ok}},
 		{kv.KeyChanges{}, [4]kv.Code{malformed, kv.CodeEmptyKey, kv.CodeEmptyKey, kv.CodeEmptyKey}},
