@@ -94,6 +94,29 @@ func TestWithheldBodyDelaysNobodyElse(t *testing.T) {
 	g.expect("once the backups have fetched it", 0, 3, 21, 21, 21, 21)
 }
 
+// On slow links the copies of a request of a few KiB also arrive far apart, even if the bytes ahead of them are another client's.
+func TestMediumRequestDelaysNobodyOnSlowLinks(t *testing.T) {
+	g := newAnnouncing(t)
+	congested := func(ticks int) {
+		for range ticks {
+			for id := range g.all {
+				g.step(id, Arriving{FromClient, auth.PublicKey{9}, g.now})
+			}
+			g.run(1)
+		}
+	}
+	q := NewRequest(g.w.cfg, g.w.client, Request{Keyspace: []byte("k"), Session: SessionID{7: 2}, Number: 1}, [][]byte{make([]byte, 8<<10)})
+	congested(10)
+	g.deliver(q, 0)
+	g.ask(1)
+	congested(1)
+	g.expect("while only the primary has it", 0, 0, 1, 1, 1, 1)
+	congested(30)
+	g.deliver(q, 1, 2, 3)
+	congested(5)
+	g.expect("after the last copy", 0, 0, 2, 2, 2, 2)
+}
+
 func TestLargeRequestOfOneBackupIsOrdered(t *testing.T) {
 	g := newAnnouncing(t)
 	g.deliver(g.long(), 2)

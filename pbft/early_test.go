@@ -43,3 +43,26 @@ func TestBatchesAheadOfPrePrepares(t *testing.T) {
 		t.Fatalf("%d of 3 W early batches were refused, not W", ignored)
 	}
 }
+
+// A primary gains no room for early batches by proposing one of them in many slots [I7].
+func TestEarlyBatchFreesItsPlaceOnce(t *testing.T) {
+	w := newUnverifiedWorld(4)
+	r, room := w.replica(1, nil), 2*int(w.cfg.Params.Window)
+	var out Effects
+	r.Step(Clock{Now: 1, Wall: 10}, &out)
+	send := func(time int64) wire.Digest {
+		f := w.plain(KindBatch, wire.NoAuthor, message.Encode(&Batch{Time: time}))
+		r.Step(Received{0, w.msg(t, f)}, &out)
+		return f.Digest()
+	}
+	repeated := send(10)
+	for seq := range Seq(8) {
+		r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(Vote{Seq: seq + 1, Digest: repeated})))}, &out)
+	}
+	for i := range 2 * room {
+		send(int64(11 + i))
+	}
+	if early := r.store.Usage().Batches - 1; early != room {
+		t.Errorf("I7: %d batches without a pre-prepare are held, want %d", early, room)
+	}
+}

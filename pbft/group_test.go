@@ -46,6 +46,12 @@ func (g *group) step(id int, in Input) {
 	}
 	var e Effects
 	r.Step(in, &e)
+	g.apply(id, &e)
+}
+
+// apply does what a replica has asked of its host.
+func (g *group) apply(id int, e *Effects) {
+	r := g.all[id]
 	for _, s := range append(append([]Send(nil), e.Eager...), e.Sends...) {
 		for to := range g.all {
 			if to != id && (s.To == ToAll || s.To == to) && g.all[to] != nil && !g.drop(id, to, Kind(s.Frame.Kind)) {

@@ -164,3 +164,59 @@ func TestSlowPrimaryGainsNothingFromFairOrdering(t *testing.T) {
 		}
 	}
 }
+
+// While batches are rationed, a correct primary begins them in the order that its backups check. A request
+// that only follows in a batch, and is postponed, does not cost its client the turn [I9].
+func TestClientsBeginRationedBatchesInTurn(t *testing.T) {
+	const clients = 4
+	w := newUnverifiedWorld(4)
+	pool := newRequestPool(&w.cfg.Params, 4)
+	submit := func(client byte, now Ticks) {
+		w.client = hashSigner{3, client}
+		pool.add(w.request(uint64(now), 1), now, FromClient)
+	}
+	for client := range byte(clients) {
+		submit(client, Ticks(client+1))
+	}
+	for i := range byte(3 * clients) {
+		seq, now := Seq(i+1), Ticks(clients+i+1)
+		picked := pool.pick(2, 1<<20, turn{seq: seq, rationing: true}, func(*entry) bool { return true })
+		head, postponed := picked[0].request, picked[1].request
+		if head.Client != (hashSigner{3, i % clients}).Public() {
+			t.Fatalf("I9: client %d does not begin slot %d", i%clients, seq)
+		}
+		pool.executed(seq, []*Request{head, postponed}, func(*Request) Admission { return Admissible }, func(auth.PublicKey) {})
+		pool.requeue(postponed, now)
+		submit(i%clients, now)
+	}
+}
+
+// The slots that were in flight when the rationing began cannot keep to its order. A backup holds the
+// postponements in those against nobody, and the later ones against the primary [I9].
+func TestPostponementsCountOnceTheWindowHasDrained(t *testing.T) {
+	for _, ownClient := range []bool{false, true} {
+		w := newUnverifiedWorld(4)
+		r, victim := w.replica(1, nil), w.request(1, 1)
+		r.EnableFairOrdering()
+		r.Step(Received{FromClient, w.msg(t, victim.Frame())}, &Effects{})
+		r.pool.find(victim).due = r.dueSlot() // it has been handed over
+		r.CostLimitReached(1)
+		if !ownClient {
+			w.client = hashSigner{3}
+		}
+		postpone := func(seq Seq) *entry {
+			batch := []*Request{w.request(uint64(seq), 1), victim}
+			r.justifySlot(seq, batch)
+			r.pool.executed(seq, batch, r.judgeNow, r.monitor.requestExecuted)
+			return r.pool.requeue(victim, 1)
+		}
+		for seq := Seq(2); seq <= 1+r.p.Window; seq++ {
+			if e := postpone(seq); !e.fair || e.yields > 0 {
+				t.Fatalf("I9: own client %t, slot %d: fair %t, after %d yields", ownClient, seq, e.fair, e.yields)
+			}
+		}
+		if e := postpone(2 + r.p.Window); e.fair != ownClient {
+			t.Errorf("I9: own client %t: the first postponement after the window is fair: %t", ownClient, e.fair)
+		}
+	}
+}

@@ -137,3 +137,28 @@ func TestOwnCheckpointIsRemembered(t *testing.T) {
 		t.Fatalf("I6: halted for a vote that its log holds: %v", e.Halt)
 	}
 }
+
+// An idle group says nothing unasked, so a replica whose rows are repaired must ask what it has missed.
+func TestResumedReplicaCatchesUpWithAnIdleGroup(t *testing.T) {
+	g := newGroup(t, nil, 1000)
+	log := &Restore{Config: g.w.cfg}
+	var started, resumed Effects
+	r := log.Replica(Options{Config: g.w.cfg, Self: 3, Signer: g.w.signers[3], Judge: anyone{}, Counter: 1}, Applied{Partial: true}, true, &started)
+	g.all[3] = r
+	g.apply(3, &started)
+	g.run(10)
+	g.all[3] = nil
+	g.ask(1)
+	g.run(1000)
+	g.all[3] = r
+	g.run(10)
+	if r.catchUp.joining || g.done[0] != 1 || g.done[3] != 0 {
+		t.Fatalf("setup: joining %t, executed %v", r.catchUp.joining, g.done)
+	}
+	log.Resume(r, Applied{}, &resumed)
+	g.apply(3, &resumed)
+	g.run(1000)
+	if g.done[3] != 1 {
+		t.Errorf("I9: executed %v", g.done)
+	}
+}

@@ -75,6 +75,33 @@ func TestStateFetchFitsItsPart(t *testing.T) {
 	}
 }
 
+// A client checks a result against its digest only if it is marked as full.
+func TestResultComesOnlyWhereItIsAnnounced(t *testing.T) {
+	w, result := newWorld(4), []byte("result")
+	reply := func(p Reply) *wire.Frame { return p.Frame(w.cfg, 3) }
+	answer := func(x ReadItem) *wire.Frame {
+		return (&ReadAnswer{Items: []ReadItem{x}}).Frame(w.cfg, 3)
+	}
+	for name, x := range map[string]struct {
+		frame *wire.Frame
+		want  error
+	}{
+		"a full reply":               {reply(Reply{Status: Done, Full: true, Result: result}), nil},
+		"a reply with only a digest": {reply(Reply{Status: Done}), nil},
+		"a reply with a stray one":   {reply(Reply{Status: Done, Result: result}), wire.ErrMalformed},
+		"an unknown status":          {reply(Reply{Status: replyEnd}), wire.ErrMalformed},
+		"a full read":                {answer(ReadItem{Kind: ReadRows, Full: true, Result: result}), nil},
+		"a read with only a digest":  {answer(ReadItem{Kind: ReadRows}), nil},
+		"a read with a stray one":    {answer(ReadItem{Kind: ReadRows, Result: result}), wire.ErrMalformed},
+		"a full read without rows":   {answer(ReadItem{Kind: ReadRetry, Full: true}), wire.ErrMalformed},
+		"an unknown kind of read":    {answer(ReadItem{Kind: readEnd}), wire.ErrMalformed},
+	} {
+		if _, err := Decode(w.cfg, x.frame); !errors.Is(err, x.want) {
+			t.Errorf("%s: got %v, want %v", name, err, x.want)
+		}
+	}
+}
+
 func TestEverySeatStaysUnlessItsKeyChanges(t *testing.T) {
 	old, next := newWorld(4).cfg, newWorld(4)
 	next.cfg.Members[2] = next.client.Public()
