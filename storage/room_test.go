@@ -2,6 +2,8 @@ package storage
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -50,6 +52,23 @@ func TestRoom(t *testing.T) {
 			if full != step.full || r.held != step.held || !errors.Is(err, step.err) {
 				t.Fatalf("%d MiB of %d free: full %v, reserve %v, %v", step.free/mib, total/mib, full, r.held, err)
 			}
+		}
+	}
+}
+
+// A crash can leave a part of the reserve, and a copied folder a sparse file. A full disk gets their space back.
+func TestIncompleteReserveIsGivenUp(t *testing.T) {
+	for _, length := range []int64{BlockSize, reserveBytes} {
+		dir := t.TempDir()
+		name := filepath.Join(dir, "reserve")
+		must(t, errors.Join(os.WriteFile(name, make([]byte, BlockSize), 0o600), os.Truncate(name, length)))
+		r, err := NewRoom(&smallDisk{FS: Disk(), total: 1 << 30, free: lastBytes - 1}, dir)
+		must(t, err)
+		if _, err := r.Look(); !errors.Is(err, ErrFull) {
+			t.Errorf("a file of %d bytes counts as the reserve: %v", length, err)
+		}
+		if _, err := os.Stat(name); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("a file of %d bytes stays: %v", length, err)
 		}
 	}
 }

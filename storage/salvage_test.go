@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -116,6 +118,49 @@ func TestSalvageGoesOnWithoutAMissingTable(t *testing.T) {
 		}
 		checkSalvage(t, "without "+path, damaged, rows, nodes, len(rows))
 	}
+}
+
+// A salvage needs no space for an intact table, and never shares a damaged one with the new store.
+func TestSalvageLinksOnlyIntactTables(t *testing.T) {
+	const kib = 256 // of each table
+	from, to := t.TempDir(), filepath.Join(t.TempDir(), "salvaged")
+	r, err := OpenPebble(Disk(), from, PebbleOptions{})
+	must(t, err)
+	for _, space := range []string{"a", "b"} {
+		batch := r.Backend(r, 1).(backend).NewSortedBatch(1 << 20)
+		setRandom(batch, space, kib)
+		batch.Commit()
+	}
+	must(t, r.Close())
+	largeTables := func(dir string) (tables []os.FileInfo) {
+		paths, err := filepath.Glob(filepath.Join(dir, "*.sst"))
+		must(t, err)
+		for _, path := range paths {
+			info, err := os.Stat(path)
+			if must(t, err); info.Size() > kib<<10/2 {
+				tables = append(tables, info)
+			}
+		}
+		return tables
+	}
+	old := largeTables(from)
+	damaged, err := os.OpenFile(filepath.Join(from, old[1].Name()), os.O_WRONLY, 0)
+	must(t, err)
+	_, err = damaged.WriteAt(make([]byte, 64), 100)
+	must(t, errors.Join(err, damaged.Close()))
+
+	must(t, Salvage(Disk(), from, to, PebbleOptions{}))
+	if now := largeTables(to); len(now) != 2 || !os.SameFile(now[0], old[0]) || os.SameFile(now[1], old[1]) {
+		t.Errorf("the %d new tables are not a link to the intact one and a copy of the other", len(now))
+	}
+	r, err = OpenPebble(Disk(), to, PebbleOptions{})
+	must(t, err)
+	for key, want := range map[string]bool{"a00000": true, "a00255": true, "b00000": false, "b00255": true} {
+		if _, found := r.Peek([]byte(key)); found != want {
+			t.Errorf("row %s is found: %t", key, found)
+		}
+	}
+	must(t, errors.Join(scrubAll(r), r.Close()))
 }
 
 const rowsPerBlock = 45 // of a layeredStore, at most
