@@ -97,6 +97,24 @@ func TestPackets(t *testing.T) {
 	}
 }
 
+// A donor offers up to MaxExport bytes. A builder that dropped its chunks would wait for ever.
+func TestLastChunkOfTheLargestExportDecodes(t *testing.T) {
+	m := &Export{Size: MaxExport, Offset: MaxExport - ExportChunk, Bytes: make([]byte, ExportChunk)}
+	if _, err := Decode(cluster, Packet{Body: m}.Frame(cluster)); err != nil {
+		t.Error(err)
+	}
+}
+
+// A client ends a proven read with an error unless some replica's status is temporary.
+func TestProvenReadIsRetriedWhileAReplicaMayCatchUp(t *testing.T) {
+	passing := []ProofStatus{ProofBusy, ProofNoCheckpoint, ProofNotServed, ProofOtherPolicy}
+	for s := range proofStatusEnd {
+		if s.Temporary() != slices.Contains(passing, s) {
+			t.Errorf("%q is temporary: %t", s.Error(), s.Temporary())
+		}
+	}
+}
+
 func TestOpsAreBoundToOneGroup(t *testing.T) {
 	for _, want := range sampleOps() {
 		raw := EncodeOp(7, want)

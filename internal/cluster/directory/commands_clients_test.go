@@ -66,6 +66,17 @@ func TestManyClientsAreAddedWholeOrNotAtAll(t *testing.T) {
 	f.refuses("1 MiB", func() error { return f.Run(x) })
 }
 
+// A command has its patterns once, and the policy has them for each key.
+func TestPatternsOfManyClientsAreRefusedBeforeTheyAreCopied(t *testing.T) {
+	f, x := newestFixture(t), hosts(0, 1000)
+	x.Keyspaces = slices.Repeat([]string{strings.Repeat("k", 200)}, directory.MaxPatterns)
+	var err error
+	allocs.Check(t, len(codec.Encode(x)), allocs.Default, func() { err = f.Run(x) })
+	if err == nil || !strings.Contains(err.Error(), "1 MiB") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestOnlyBytesLimitTheClientsOfTheNewestVersion(t *testing.T) {
 	f := newestFixture(t)
 	f.must(f.Run(hosts(0, 10_000)))

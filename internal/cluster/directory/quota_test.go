@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
@@ -48,4 +49,21 @@ func TestQuotaSettings(t *testing.T) {
 	expect(all...)
 	f.refuses("at most 1024", func() error { return set("more", "1") })
 	f.must(set("0007", "2"))
+}
+
+// Readers search the list, and add up its entries.
+func TestQuotaUseDecodesOnlyAscendingAndWithoutRepeats(t *testing.T) {
+	var use directory.QuotaUse
+	use.Add(directory.Quotas{{Pattern: "*"}, {Pattern: "a"}}, []byte("a"), 5)
+	var back directory.QuotaUse
+	if err := codec.Decode(codec.Encode(&use), &back); err != nil || len(back) != 2 || !slices.Equal(back, use) {
+		t.Fatalf("%v decodes as %v: %v", use, back, err)
+	}
+	for name, x := range map[string]directory.QuotaUse{
+		"descending": {use[1], use[0]}, "repeated": {use[0], use[0]}, "empty": {}, "unused": make(directory.QuotaUse, 1),
+	} {
+		if codec.Decode(codec.Encode(&x), new(directory.QuotaUse)) == nil {
+			t.Errorf("a list that is %s decodes", name)
+		}
+	}
 }

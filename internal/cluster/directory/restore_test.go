@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/wire"
@@ -52,7 +53,48 @@ func TestSpentGrantLeavesThePolicy(t *testing.T) {
 	requireGrant("during a restore", id)
 	c.must(c.EndRestore(c.founding.Operators[0].Key, id, false))
 	requireGrant("after a restore", wire.Digest{})
-	c.approveRestore("shop", false)
+	id = c.approveRestore("shop", false)
+	c.Directory = directory.Edit(c.rows, c.Policy().Restore.Expires)
+	requireGrant("in its last millisecond", id)
 	c.Directory = directory.Edit(c.rows, c.Policy().Restore.Expires+1)
 	requireGrant("after an hour", wire.Digest{})
+}
+
+// Replicas ask this when they execute the start of a restore, so even the last millisecond is a replicated result.
+func TestGrantCoversItsTargetUntilItExpires(t *testing.T) {
+	for _, x := range []struct {
+		target, keyspace string
+		table            bool
+		late             int64
+		want             bool
+	}{
+		{target: "shop", keyspace: "shop", want: true},
+		{target: "shop", keyspace: "shop", late: 1},
+		{target: "shop", keyspace: "shop2"},
+		{target: "t/", keyspace: "t/1", table: true, want: true},
+		{target: "t/", keyspace: "t/1", table: true, late: 1},
+		{target: "t/", keyspace: "u/1", table: true},
+		{keyspace: "shop", table: true},
+	} {
+		g := directory.RestoreGrant{Target: x.target, Table: x.table, Expires: now}
+		if g.Covers([]byte(x.keyspace), now+x.late) != x.want {
+			t.Errorf("%+v: got %t", x, !x.want)
+		}
+	}
+}
+
+// A restore travels as a reset of access. An operator's reset must stay one, whatever the keyspace is called.
+func TestResetOfAKeyspaceIsNoRestore(t *testing.T) {
+	restore := directory.RestoreTask{ID: wire.Digest{'a'}, Phase: directory.RestoreSwitching}
+	task := restore.Task(1)
+	if got, ok := task.Restore(); !ok || got != restore {
+		t.Fatalf("the task stands for %+v", got)
+	}
+	deletion := task
+	deletion.Kind, task.Keyspace = directory.DeleteKeyspace, codec.Encode(&restore)
+	for _, other := range []directory.Task{task, deletion} {
+		if got, ok := other.Restore(); ok {
+			t.Errorf("%+v counts as %+v", other, got)
+		}
+	}
 }
