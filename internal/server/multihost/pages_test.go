@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -100,22 +101,43 @@ func TestHolderThatTricklesInTimeIsAvoided(t *testing.T) {
 	}
 }
 
-// Seat 0 states each of its pages and never submits it. Seat 1 waits for it less and less often.
-func TestMemberThatWithholdsPagesIsSkipped(t *testing.T) {
-	p := pageScheduler{env: &env{}, groupSeat: &groupSeat{}, speaker: &speaker{}, copies: &flow.Copies{}}
+// secondSeat returns the scheduler of seat 1 in a group of four.
+func secondSeat() *pageScheduler {
+	p := &pageScheduler{env: &env{}, groupSeat: &groupSeat{}, speaker: &speaker{}, copies: &flow.Copies{}}
 	p.key, p.Config = auth.PublicKey{1}, &pbft.Config{Members: []auth.PublicKey{{0}, {1}, {2}, {3}}}
 	p.dir = &directory.Copy{Snapshot: &directory.Snapshot{Policy: &directory.Policy{}}}
+	return p
+}
+
+// awaitTurn returns how long the member waits before it submits the page that its group needs.
+func (p *pageScheduler) awaitTurn(page uint64, authors quorum.Set) pbft.Ticks {
+	p.cache.turns.next, p.cache.turns.nextAt = page, p.clock.now
+	for !p.hasTurn(&control.Statement{Number: page}, authors, 64<<10) {
+		p.clock.now++
+	}
+	return p.clock.now - p.cache.turns.nextAt
+}
+
+// Seat 0 states each of its pages and never submits it. Seat 1 waits for it less and less often.
+func TestMemberThatWithholdsPagesIsSkipped(t *testing.T) {
+	p := secondSeat()
 	var awaited []uint64
 	for page := uint64(4); page < 800; page += 4 {
-		p.cache.turns.next, p.cache.turns.nextAt = page, p.clock.now
-		for !p.hasTurn(&control.Statement{Number: page}, 0b1111, 64<<10) {
-			p.clock.now++
-		}
-		if p.clock.now > p.cache.turns.nextAt {
+		if p.awaitTurn(page, 0b1111) > 0 {
 			awaited = append(awaited, page)
 		}
 	}
 	if want := []uint64{4, 8, 44, 112, 244, 504, 764}; !slices.Equal(awaited, want) {
 		t.Errorf("it waited for the pages %d, want %d", awaited, want)
+	}
+}
+
+// Seat 0 is down. Seat 1 waits for it once, and not for each of its pages.
+func TestMemberThatIsDownDelaysOnePage(t *testing.T) {
+	p := secondSeat()
+	for page := uint64(4); page <= 16; page += 4 {
+		if waited := p.awaitTurn(page, 0b1110); (waited > 0) != (page == 4) {
+			t.Errorf("page %d waits for %d ticks", page, waited)
+		}
 	}
 }

@@ -6,7 +6,11 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
 )
 
 func TestNodeCannotKeepGroupZeroBusyWithItsDisk(t *testing.T) {
@@ -86,4 +90,24 @@ func TestNodeOfASingleGroupDeclaresItsDiskForSplits(t *testing.T) {
 	r.disks.declareDisk(r.storedBytes())
 	sent := sentTo[*control.Disk](r, 1)
 	r.expect(len(sent) == 1 && sent[0].Disk.Level == directory.Full && sent[0].Disk.Bytes > 0, "the node declares %+v, want a full disk and its size", sent)
+}
+
+// The registrar goes through all that it holds whenever the control plane runs.
+func TestKeeperHoldsAReportOnlyUntilItIsRecorded(t *testing.T) {
+	r := runningRig(t, 0)
+	e := &group.Env{Control: struct{ machine.Rows }{storage.NewMemRows()}, All: storage.NewMemRows(), Epoch: *r.keeper.Epoch,
+		Seq: 1, Time: 1e6, Protocol: protocol.Newest}
+	s := group.Load(e, r.founding)
+	s.Begin(e)
+	for i, from := range []int{4, 5} {
+		r.tell(from, 1, &control.Report{LoadReport: directory.LoadReport{Number: 1}})
+		r.stall()
+		r.expect(len(r.registrar.reports(e)) == i, "with %d claims, it states %v", i+1, r.registrar.reports(e))
+	}
+	witness := control.EncodeOp(0, &control.Witness{Statements: r.registrar.reports(e)})
+	for id := range 2 {
+		s.Execute(e, keyOf(id), witness)
+	}
+	r.expect(group.Recorded(e, 1) == 1 && len(r.registrar.reports(e)) == 0, "the report is not recorded, or is stated again")
+	r.expect(len(r.registrar.claimed)+len(r.registrar.batch) == 0, "it still holds %v and %v", r.registrar.claimed, r.registrar.batch)
 }

@@ -1,6 +1,7 @@
 package multihost
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -34,22 +35,27 @@ func (r *rig) answerPolls(behind int64, from ...int) {
 	r.sent = nil
 	r.Replica(1).time.Suspect()
 	for range 3 * second {
-		sent := r.sent
-		r.sent = nil
-		r.round(func() {
-			for _, x := range sent {
-				p, _ := control.Decode(rigCluster, x.Frame)
-				_, unknown := p.Body.(*control.Clock)
-				r.expect(!unknown, "an earlier release is sent a message that it does not know")
-				if _, asks := p.Body.(*control.GetVitals); asks {
-					p.Body = &control.Vitals{ClockMillis: r.timekeeper.host - behind}
-					for _, id := range from {
-						r.Receive(keyOf(id), p.Frame(rigCluster))
-					}
+		r.answerPollsOnce(behind, from...)
+	}
+}
+
+// answerPollsOnce is one round of answerPolls.
+func (r *rig) answerPollsOnce(behind int64, from ...int) {
+	sent := r.sent
+	r.sent = nil
+	r.round(func() {
+		for _, x := range sent {
+			p, _ := control.Decode(rigCluster, x.Frame)
+			_, unknown := p.Body.(*control.Clock)
+			r.expect(!unknown, "an earlier release is sent a message that it does not know")
+			if _, asks := p.Body.(*control.GetVitals); asks {
+				p.Body = &control.Vitals{ClockMillis: r.timekeeper.host - behind}
+				for _, id := range from {
+					r.Receive(keyOf(id), p.Frame(rigCluster))
 				}
 			}
-		})
-	}
+		}
+	})
 }
 
 func TestClockFollowsMembersOfAnEarlierRelease(t *testing.T) {
@@ -70,4 +76,19 @@ func TestLyingGroupCannotMisdateTheNodesOtherWork(t *testing.T) {
 		r.expect(r.clock.wall == r.timekeeper.host, "sessions with other groups are dated %d ms ahead", r.clock.wall-r.timekeeper.host)
 		r.expect(r.timekeeper.newClock(2).Correction() == 0, "a replica of another group inherits the false time")
 	}
+}
+
+// Leases stand still until the group has heard this from a quorum, and nothing else need wake an idle member.
+func TestMemberStatesAtOnceThatItsClockWasSetBack(t *testing.T) {
+	g := newNoticeGroup(t)
+	g.put()
+	g.run(second / 2)
+	r := g.members[slices.IndexFunc(g.members, func(m *noticeRig) bool { return m.id == 4 })]
+	replica := r.Replica(1)
+	stated := func() bool { return replica.speaker.said[replica.Host.Plane().State().ClockStatement().Subject] != nil }
+	replica.time.Suspect()
+	for end := r.now + 3*second; replica.Correction() == 0 && r.now < end; r.answerPollsOnce(3600_000, 5, 6, 7) {
+		r.expect(!stated(), "the member states it before its clock has moved")
+	}
+	r.expect(stated(), "the member is silent after a correction of %d ms", replica.Correction())
 }

@@ -62,6 +62,18 @@ func TestSlotsOfRetiredKeysCannotOutrunTheirClosing(t *testing.T) {
 	}
 }
 
+func TestDonorWithOnlyALogIgnoresARequestForState(t *testing.T) {
+	fetch := wire.Encode(wire.Header{Kind: uint8(pbft.KindStateFetch)}, nil).Raw()
+	if _, err := wire.Decode(fetch); err != nil {
+		t.Fatal(err)
+	}
+	for _, raw := range [][]byte{fetch, fetch[:1]} {
+		if m := longDonor(t, 1).Answer(control.Packet{Body: &control.GetState{Fetch: raw}}); m != nil {
+			t.Errorf("it answers %+v", m)
+		}
+	}
+}
+
 // A builder would drop every chunk of such an offer as malformed, and never learn why.
 func TestDonorRefusesALogAboveTheLimit(t *testing.T) {
 	offer := Offer{Export: multihost.Export{Records: [][]byte{make([]byte, 1000)}}}
