@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -217,6 +218,28 @@ func TestOnlyItsOwnKeyClosesASubscription(t *testing.T) {
 	w.Close()
 	if g.exchange(); g.ended(Closed) != 4 || len(g.replicas[0].hub.topics) != 0 {
 		t.Errorf("%d replicas have closed it", g.ended(Closed))
+	}
+}
+
+func TestOpeningAgainReplacesASubscription(t *testing.T) {
+	g := newGroup(t, 1)
+	r := g.replicas[0]
+	open := func(serial uint64, key string) Stats {
+		q := Request{Serial: serial, Role: Sender, Verified: g.revision(), Open: &Opening{Op: kv.Changes{}.Encode(),
+			Ranges: []changes.Span{changes.SpanOf([]byte(key), nil)}, Window: MaxWindow}}
+		r.request(alice, q.Read(1, keyspace))
+		g.toClient = nil
+		return r.hub.Stats()
+	}
+	first, second := open(1, "a"), open(2, "b")
+	if second.Opened != 2 || second.Ended[Closed] != 1 || second.SubscriptionBytes != first.SubscriptionBytes {
+		t.Errorf("after one opening: %+v\nafter two: %+v", first, second)
+	}
+	if late := open(1, "a"); late.Opened != 2 {
+		t.Error("a delayed opening has replaced a newer one")
+	}
+	if g.slot(put("a", 1)); r.hub.Stats().EventsBuilt != 0 {
+		t.Error("the replaced subscription still selects events")
 	}
 }
 

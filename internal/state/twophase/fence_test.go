@@ -227,3 +227,16 @@ func TestUrgeCountsAsItsVote(t *testing.T) {
 		}
 	}
 }
+
+// While the clocks are far behind, agreed time stands at the deadline and no fence can be stored. The
+// part is accepted once they have caught up, so Cancel must not have called the transaction aborted.
+func TestCancelAtTheDeadlinePromisesNothingWithoutAFence(t *testing.T) {
+	k, m := newKeyspace(t, "a"), manifest(1, "a", "b")
+	k.at(m.Deadline)
+	k.at(m.Deadline - Window - 1)
+	if o, allowed := k.Cancel(m, alice); o != Unknown || !allowed {
+		t.Errorf("Cancel gives outcome %d", o)
+	}
+	k.at(m.Deadline)
+	k.prepare(Accepted, m, true)
+}

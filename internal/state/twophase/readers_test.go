@@ -125,6 +125,28 @@ func TestReservationEndsWithItsRead(t *testing.T) {
 	k.prepare(Accepted, manifest(2, "a", "b"), true, writes("l"))
 }
 
+// A read that has waited for its turn leaves its reservation to equal reads, but only while the turn runs.
+func TestReadThatRunsAsItsTurnEndsLeavesNoReservation(t *testing.T) {
+	const opens, ends = start + 400, start + 400 + readReservedFor
+	scan, key := Claim{Lo: []byte("a")}, []byte("k")
+	runAt := func(now int64) *readers {
+		r := &readers{}
+		r.add(scan, start)
+		r.remove(scan, start+100) // the debt of this turn delays the next
+		r.add(scan, opens-100)
+		r.add(scan, opens)
+		r.remove(scan, now)
+		return r
+	}
+	if !runAt(ends-1).covers(key, ends-1) {
+		t.Error("during the turn, an equal read has lost the reservation")
+	}
+	r, next := runAt(ends), int64(opens+readerShare*readReservedFor)
+	if r.add(scan, next); !r.covers(key, next) || r.covers(key, next+readReservedFor) {
+		t.Errorf("the next read holds writers up for %d ms, want %d", r.reads.until-next, readReservedFor)
+	}
+}
+
 func TestAbandonedGetMakesTheNextOnesTakeTurns(t *testing.T) {
 	k, get := newKeyspace(t, "a"), []Claim{{Lo: []byte("k"), Hi: []byte("k\x00")}}
 	for i, reserved := range []int64{reservedFor, readReservedFor, 0, 0} {
