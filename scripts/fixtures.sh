@@ -3,9 +3,9 @@
 #
 #   scripts/fixtures.sh RELEASED-BINARY internal/test/compat/testdata [BASE-PORT]
 #
-# The binaries of 64d84da, 357cff8, ac287e0, e8da1be and 6e5939f write one set each.
-# All but the first need jq and zstd, the last three also curl, Go and the git history, and the
-# last OpenSSH. Never replace the fixtures with a later build's: they stand for data that users already have, so the
+# The binaries of 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f and 311c8a9 write one set each.
+# All but the first need jq and zstd, the last four also curl, Go and the git history, and
+# 6e5939f OpenSSH. Never replace the fixtures with a later build's: they stand for data that users already have, so the
 # script keeps those that exist. The keys in them are test keys.
 # internal/test/compat/fixture.go lists the fixtures, and the tests beside it state what they contain.
 set -euo pipefail
@@ -430,13 +430,59 @@ fifth_release() {
   build_with 6e5939f leftovers
   single_node protocol5-clean TERM
   single_node protocol5-killed KILL
-  port=$((port - 15)) # the fixed ports end at 21600
+  port=$((port - 15))
   accused
   port=$((port - 10))
   repairing
 }
 
+# convicted has node 2 of a demo cluster convicted of lying. It also adds client keys with one command, and checks a series of backups.
+convicted() {
+  export TAGMA_DIR=convicted
+  t init --nodes $nodes --demo --base-port "$port"
+  for i in 0 1 3; do start $i node-$i; done
+  start 2 node-2 --byzantine equivocate
+  listed() { t put provoke votes && [[ $("$tagma" node ls) == *convicted* ]]; }
+  await listed
+  t evidence export convicted/export
+  t client add --out convicted/hosts --count 2 --name web --keyspaces config
+  for value in one two; do
+    t put motd $value --keyspace config --dir convicted/hosts/web-2
+    t backup convicted/series --incremental --cache-dir cache
+  done
+  [[ -f convicted/series/.checks/ledger ]]
+  t put last acknowledged
+  stop KILL
+  pack convicted
+  port=$((port + 10))
+}
+
+# queue_service runs examples/queue on one node, and raises its machine version between two jobs.
+queue_service() {
+  local tagma=$work/queue
+  export TAGMA_DIR=queue-service
+  t init --nodes 1 --base-port "$port" --machine 1
+  start 0 node-0
+  t call put '{"payload":"first"}'
+  t call claim '{"seconds":1}' # its timer gives the job back
+  t upgrade --machine 2 --yes
+  returned() { [[ $("$tagma" call stats | jq .claimed) == 0 ]]; }
+  await returned
+  t call put '{"payload":"second","max_attempts":1}'
+  stop KILL
+  pack queue-service
+}
+
+sixth_release() {
+  nodes=4 compress='zstd -19 --long=24' suffix=zst port=${base:-21610}
+  build_with 311c8a9
+  go build -C source -trimpath -ldflags=-w -o "$work" ./examples/queue/cmd/queue
+  convicted
+  queue_service
+}
+
 case $("$tagma" version -w json) in
+*'"protocol":6'*) sixth_release ;;
 *'"protocol":5'*) fifth_release ;;
 *'"protocol":4'*) fourth_release ;;
 *'"protocol":3'*) third_release ;;

@@ -17,7 +17,8 @@ record() {
   ac287e0) protocol=3 skip='/protocol[45]' ;;
   e8da1be) protocol=4 skip=/protocol5 ;;
   6e5939f) protocol=5 ;;
-  *) echo "golden: $release is not a release; name 64d84da, 357cff8, ac287e0, e8da1be or 6e5939f" >&2 && exit 2 ;;
+  311c8a9) protocol=6 && set -- ./internal/test/compat/protocol6 ;; # it froze the protocol of v0.6, but not its API
+  *) echo "golden: $release is not a release; name 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f or 311c8a9" >&2 && exit 2 ;;
   esac
   if (($# == 0)); then
     # This test reads the release's packages, and so need not be compiled with them.
@@ -30,7 +31,7 @@ record() {
   mkdir -p "$work"
   git archive "$release" | tar -x -C "$work" --exclude=internal/test/compat
   tar -c internal/test/{compat,testcluster,testenv,testport} cmd/*/released_test.go | tar -x -C "$work"
-  ((protocol >= 6)) || rm -f "$work"/internal/test/compat/governed/v6*.go
+  ((protocol >= 6)) || rm "$work"/internal/test/compat/governed/v6*.go
   ((protocol >= 5)) || rm "$work"/internal/test/compat/governed/v5*.go
   ((protocol >= 4)) || rm "$work"/internal/test/compat/governed/v4*.go
   if ((protocol < 3)); then
@@ -62,4 +63,5 @@ else
   record ac287e0
   record e8da1be
   record 6e5939f
+  record 311c8a9
 fi

@@ -80,6 +80,15 @@ const Accused Fixture = "accused"
 // after it had salvaged its store, while it waited for its peers.
 const Repairing Fixture = "repairing"
 
+// Fixtures of protocol version 6, from the commit that froze it. Both were stopped with kill -9.
+const (
+	// Convicted is a demo cluster with four nodes, of which node 2 is convicted of equivocation. It also holds the directories
+	// export (of the evidence), hosts (two clients that one command added) and series (two backups, and the ledger of their checks).
+	Convicted Fixture = "convicted"
+	// QueueService is one node of examples/queue, upgraded from machine version 1 to 2. It has two waiting jobs.
+	QueueService Fixture = "queue-service"
+)
+
 // OpenTransaction is a cluster of protocol version 3 from shortly before Release3. It has two nodes
 // with groups of one, and its table "bank" has split. Both nodes have accepted their parts of a
 // transfer, and no vote has arrived. It also holds the file receipt.json.
