@@ -80,7 +80,7 @@ const (
 	DelegatedRequests                                   // a temporary key signs the requests of an operator
 )
 
-// The features of version 6.
+// The features of version 6. It is frozen like the earlier ones, so the next feature opens version 7.
 const (
 	ManySessions       Feature = V6<<versionShift + iota // the sessions of a key are bounded by bytes, and only idle ones are evicted
 	AdmissionReports                                     // nodes say which limits their clients have reached
