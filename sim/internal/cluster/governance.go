@@ -108,7 +108,7 @@ func (w *world) changeOperators() {
 	case 1:
 		p.Sign(w.newKey())
 	case 2:
-		p.Expires = startWall - 1
+		p.Expires = startWall - w.first.Config.Params.TimeBound - 1 // a primary may date its batch back by the bound
 		p.Sign(w.operators[0])
 		p.Sign(w.operators[1])
 	}
