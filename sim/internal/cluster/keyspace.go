@@ -166,7 +166,9 @@ func (k *keyspace) checkOwner(l *ledger, before *group.State) {
 func (k *keyspace) checkDue(l *ledger, clock group.Clock) {
 	if due := k.due(); due != 0 && (k.w.custom == nil || !k.w.truth.dir.Restore.Running()) { // the reference has its old rows during a restore
 		entry, ok := l.rows[k][string(slices.Concat(dueHash[:], []byte{partMachine, 0}, k.name))]
-		k.w.require(ok && int64(binary.BigEndian.Uint64([]byte(entry))) <= max(clock.When(due), k.pausedUntil), "lease: the due index misses an expiry in %s", k.name)
+		// The index adds the rest of a pause, which is measured from the batch's time, to the agreed time.
+		pauseEnd := k.pausedUntil + k.w.variation.setBack()
+		k.w.require(ok && int64(binary.BigEndian.Uint64([]byte(entry))) <= max(clock.When(due), pauseEnd), "lease: the due index misses an expiry in %s", k.name)
 	}
 }
 

@@ -31,6 +31,9 @@ type variation struct {
 	intervalBytes int  // pbft.Params.IntervalSize
 	leastJournal  int  // bytes; one replica that is short of memory keeps its whole group from deferring checkpoints
 	freeTime      bool // primaries choose the time
+
+	latest   int64  // of the times that primaries have chosen
+	mostBack millis // by which a chosen time was before an earlier choice
 }
 
 // withVariation adds a variation to the seeds of a random scenario from scriptedSeeds on.
@@ -82,10 +85,20 @@ func (v *variation) chooseTimes(n *node) {
 		}
 		if earliest, latest := n.w.acceptedTimes(r.Config); earliest <= latest {
 			between := earliest + v.dice.Int64N(latest-earliest+1)
-			r.Host.Plane().SetWall(fields.Pick(v.dice, []int64{earliest, latest, between, r.Now()}))
+			chosen := fields.Pick(v.dice, []int64{earliest, latest, between, r.Now()})
+			v.latest, v.mostBack = max(v.latest, chosen), max(v.mostBack, v.latest-chosen)
+			r.Host.Plane().SetWall(chosen)
 			n.w.Coverage["times chosen by a primary"]++
 		}
 	}
+}
+
+// setBack returns by how much the choices so far can have put a batch's time behind the agreed time.
+func (v *variation) setBack() millis {
+	if v == nil {
+		return 0
+	}
+	return v.mostBack
 }
 
 // acceptedTimes returns the range of batch times for which every member of a group votes. It is
