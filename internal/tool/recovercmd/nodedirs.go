@@ -19,6 +19,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/founding"
+	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -39,42 +40,72 @@ func NodeIn(dir string, cluster wire.Digest) int {
 	if err != nil || g.ID() != cluster {
 		return -1
 	}
-	return inspect(dir, g).id
+	d := inspect(dir, g)
+	if d.flaw == neverRan { // a new member may get its seed before its first start
+		d.identify(g)
+	}
+	return d.id
 }
+
+// nextKeyFile has the key that takes the place of a node's own during a key rotation.
+const nextKeyFile = "next.pem"
+
+const neverRan = "no node has ever run from it"
 
 func inspect(dir string, g *client.Genesis) nodeDir {
 	d := nodeDir{path: dir, id: -1}
+	for _, name := range []string{files.FormatFile, files.KeyFile, nextKeyFile, files.EpochsFile, files.DirectoryFile, files.DirectoryLogFile} {
+		if info, err := os.Stat(filepath.Join(dir, name)); err == nil && !info.Mode().IsRegular() { // reading a FIFO would never end
+			d.flaw = fmt.Sprintf("its %s is not a regular file", name)
+			return d
+		}
+	}
 	format, err := files.ReadFormat(dir)
-	if err != nil {
-		d.flaw = fmt.Sprintf("its %s file is unreadable (%v)", files.FormatFile, err)
+	switch segments, _ := fs.Glob(os.DirFS(dir), "log/*.segment"); { // the pattern is valid
+	case err != nil:
+		d.flaw = fmt.Sprintf("its %s file is unreadable (%s)", files.FormatFile, health.OneLine(err.Error()))
 		return d
-	} else if format.Cluster != g.ID() {
+	case format.Cluster != g.ID():
 		d.flaw = "it belongs to another cluster"
 		return d
-	}
-	d.id = format.Node
-	for _, name := range []string{files.KeyFile, "next.pem"} {
-		if key, err := files.ReadKey(filepath.Join(dir, name)); err == nil { // the dry run explains a key that it cannot read
-			d.keys = append(d.keys, auth.NewSigner(key).Public())
-		}
-	}
-	isFounder := true
-	if known, err := files.ReadDirectory(dir, g); err == nil && len(d.keys) > 0 {
-		if n := known.NodeOf(d.keys[0]); n != nil {
-			d.id, d.version, d.idle = n.ID, known.Version, len(n.Groups) == 0
-		}
-		_, listed := files.Listed(g, d.keys[0].String())
-		isFounder = listed >= 0
-	}
-	switch segments, _ := fs.Glob(os.DirFS(dir), "log/*.segment"); { // the pattern is valid
 	case !files.Exists(dir, files.KeyFile):
 		d.flaw = "it has no " + files.KeyFile
 	case len(segments) == 0:
 		d.flaw = "it has no WAL"
-	case !isFounder && !files.Exists(dir, "LOCK") && !files.Exists(dir, "rows") && !files.Exists(dir, "groups"):
-		d.flaw = "no node has ever run from it" // it was left behind when the new node was installed elsewhere
+	case !hasRun(dir):
+		d.flaw = neverRan
+	}
+	if d.id = format.Node; d.flaw == "" {
+		d.identify(g)
 	}
 	return d
+}
+
+// hasRun reports whether a node has ever started from a directory. One that was left behind when its
+// node was installed elsewhere has an empty WAL, which would pass for the log of a node that never voted.
+// LOCK proves nothing, because a dry run creates it too.
+func hasRun(dir string) bool {
+	return slices.ContainsFunc([]string{"rows", "groups", "evidence", "reserve", "pid"}, func(name string) bool { return files.Exists(dir, name) })
+}
+
+// identify reads the keys, and what the recorded directory says of them.
+func (d *nodeDir) identify(g *client.Genesis) {
+	key, err := files.ReadKey(filepath.Join(d.path, files.KeyFile))
+	if err != nil {
+		if d.id < 0 { // otherwise it counts, and the dry run explains the error
+			d.flaw = fmt.Sprintf("its key is unreadable (%s)", health.OneLine(err.Error()))
+		}
+		return
+	}
+	d.keys = []auth.PublicKey{auth.NewSigner(key).Public()}
+	if next, err := files.ReadKey(filepath.Join(d.path, nextKeyFile)); err == nil {
+		d.keys = append(d.keys, auth.NewSigner(next).Public())
+	}
+	if known, err := files.ReadDirectory(d.path, g); err == nil {
+		if n := known.NodeOf(d.keys[0]); n != nil {
+			d.id, d.version, d.idle = n.ID, known.Version, len(n.Groups) == 0
+		}
+	}
 }
 
 // inspectAll describes the directories in home that look like a node's, in the order of their names.
@@ -174,6 +205,17 @@ func (x survivorDirs) remarks() string {
 		text.WriteString("  " + sentence + "\n")
 	}
 	return text.String()
+}
+
+// neverRanWarnings names the directories of a rebuild whose empty logs may hide a loss.
+func neverRanWarnings(s *node.Salvaged) (warnings []string) {
+	for _, x := range s.Survivors {
+		if !hasRun(x.Dir) {
+			warnings = append(warnings, fmt.Sprintf("WARNING: no node has ever run from %s. If node %d ran from a copy of it, acknowledged writes may be lost whatever the lines above say; "+
+				"give the directory from that node's host instead, or leave this one out", shell.Path(x.Dir), x.Node))
+		}
+	}
+	return warnings
 }
 
 // leftOutWarnings names the members' directories that lie beside those of a rebuild which may lose writes.

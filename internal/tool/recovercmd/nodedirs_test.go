@@ -10,21 +10,27 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/placement"
 )
 
-// foundShop creates the directories of four nodes in shop, below a new working directory.
+// foundShop creates the directories of four nodes that have run in shop, below a new working directory.
 func foundShop(t *testing.T) *client.Genesis {
 	t.Chdir(t.TempDir())
 	g, err := founding.Plan("shop", false, []string{"a", "b", "c", "d"})
 	if err == nil {
 		err = founding.Create("shop", g)
+	}
+	for id := range 4 {
+		err = errors.Join(err, os.Mkdir(filepath.Join("shop", founding.NodeDir(id), "rows"), 0o700))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -41,7 +47,7 @@ func TestSurvivorsIncludeAddedAndReplacedNodes(t *testing.T) {
 	create := func(name string, id int, hasRun bool) auth.PublicKey {
 		_, key, err := ed25519.GenerateKey(nil)
 		if err = errors.Join(err, node.Create(filepath.Join("shop", name), g, id, key)); hasRun {
-			err = errors.Join(err, os.WriteFile(filepath.Join("shop", name, "LOCK"), nil, 0o600))
+			err = errors.Join(err, os.Mkdir(filepath.Join("shop", name, "rows"), 0o700))
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -90,5 +96,101 @@ func TestRebuildThatMayLoseWritesNamesDirectoriesLeftOut(t *testing.T) {
 	r.faulty, s.Survivors = nil, append(s.Survivors, &node.Survivor{Dir: "shop/node-3", Node: 3})
 	if got := r.leftOutWarnings(s); got != nil {
 		t.Errorf("with enough logs: %q", got)
+	}
+}
+
+// members returns the first directory of a cluster from foundShop, with a list of nodes that the test may change.
+func members(t *testing.T, g *client.Genesis) *directory.Snapshot {
+	known, err := files.ReadDirectory("shop/client", g)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := *known.Snapshot
+	s.Nodes = slices.Clone(s.Nodes)
+	return &s
+}
+
+func TestDirectoryThatInitLeftBehindIsNoSurvivor(t *testing.T) {
+	g := foundShop(t)
+	if err := errors.Join(os.Remove("shop/node-0/rows"), os.WriteFile("shop/node-0/LOCK", nil, 0o600)); err != nil { // as after a dry run
+		t.Fatal(err)
+	}
+	if dirs := findSurvivors("shop", g, members(t, g), nil); len(dirs.byNode) != 3 || !strings.Contains(dirs.remarks(), "shop/node-0 does not count, because no node has ever run") {
+		t.Errorf("found %v:\n%s", dirs.byNode, dirs.remarks())
+	}
+	s := &node.Salvaged{Survivors: []*node.Survivor{{Dir: "shop/node-0"}, {Dir: "shop/node-3", Node: 3}}}
+	if got := neverRanWarnings(s); len(got) != 1 || !strings.HasPrefix(got[0], "WARNING: no node has ever run from shop/node-0.") {
+		t.Errorf("a rebuild warns %q", got)
+	}
+}
+
+func TestJunkIsNoSurvivor(t *testing.T) {
+	g := foundShop(t)
+	const odd = "shop/a\n  tagma b"
+	_, key, err := ed25519.GenerateKey(nil)
+	if err = errors.Join(err, os.Mkdir(odd, 0o700), os.WriteFile(odd+"/FORMAT", make([]byte, 1<<16), 0o600), os.Symlink(os.DevNull, "shop/node-0/next.pem"),
+		node.Create("shop/node-4", g, -1, key), os.Mkdir("shop/node-4/rows", 0o700), os.Chmod("shop/node-4/key.pem", 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	text := findSurvivors("shop", g, members(t, g), nil).remarks()
+	if strings.Count(text, "\n") != 3 || !strings.Contains(text, "its next.pem is not a regular file") || !strings.Contains(text, "others may read this private key") {
+		t.Error(text)
+	}
+}
+
+func TestObjectionsToADirectory(t *testing.T) {
+	g := foundShop(t)
+	s, dirs := members(t, g), survivorDirs{}
+	retired, rotated := auth.PublicKey{1}, *s.Nodes[1]
+	rotated.Former, rotated.Key, s.Nodes[1] = []auth.PublicKey{retired, rotated.Key}, auth.PublicKey{2}, &rotated
+	for name, c := range map[string]struct {
+		d    nodeDir
+		want string
+	}{
+		"joined later":             {nodeDir{id: 4, version: s.Version + 1}, ""},
+		"registered later":         {nodeDir{id: 4, version: s.Version + 1, idle: true}, "its key is not that of a known node"},
+		"unknown":                  {nodeDir{id: 4, version: s.Version}, "its key is not that of a known node"},
+		"a later liar":             {nodeDir{id: 5, version: s.Version + 1}, "a flag leaves node 5 out"},
+		"a former key":             {nodeDir{id: 1, keys: rotated.Former[:1]}, "node 1 has had a new key since"},
+		"a former key with a seat": {nodeDir{id: 1, keys: rotated.Former[1:]}, ""},
+	} {
+		c.d.path = "shop/node-9"
+		if got := dirs.objection(c.d, s, []int{5}); got != c.want {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+	r := &repair{Program: &Program{Name: "tagma"}, report: repairReport{Groups: []groupPlan{{Loss: lossAll}}}}
+	if got := strings.Join(r.dryRun(survivorDirs{later: []string{"shop/node-4"}}, nil), " "); got != "tagma recover quorum --from shop/node-4" {
+		t.Errorf("with only a node that joined later, the dry run is %s", got)
+	}
+}
+
+func TestNodeInKnowsANodeByItsKey(t *testing.T) {
+	g := foundShop(t)
+	format, err := files.ReadFormat("shop/node-2")
+	format.Node = -1 // as for a node that was added later
+	if err = errors.Join(err, os.WriteFile("shop/node-2/FORMAT", format.Encode(), 0o644), os.Remove("shop/node-2/rows")); err != nil {
+		t.Fatal(err)
+	}
+	if own, foreign := NodeIn("shop/node-2", g.ID()), NodeIn("shop/node-2", [32]byte{1}); own != 2 || foreign != -1 {
+		t.Errorf("it is node %d of its own cluster, and node %d of another", own, foreign)
+	}
+}
+
+func TestPrintedCommandsUseTheDirectoriesThatCount(t *testing.T) {
+	g := foundShop(t)
+	conn, err := admin.Open(client.Options{Dir: "shop/client"})
+	if err = errors.Join(err, os.Rename("shop/node-2", "shop/node-2-5")); err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	s, r := members(t, g), &repair{Program: new(Program), cmd: new(cobra.Command), conn: conn, yes: true}
+	r.options.Keys.Dir = "shop/client"
+	if err := r.byHand(s, groupPlan{Survivors: []int{2, 3}}, s.Group(0), nil); err == nil || !strings.Contains(r.report.Next, "--from shop/node-2-5 --from shop/node-3") {
+		t.Errorf("the next command is %q: %v", r.report.Next, err)
+	}
+	r.given.Destroyed, r.without, r.options.Faulty = []int{0}, []int{1}, []int{3}
+	if got := r.findSurvivors(s).byNode; len(got) != 1 || got[2] == "" {
+		t.Errorf("with three nodes named in flags, the survivors are %v", got)
 	}
 }
