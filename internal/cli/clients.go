@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -135,6 +137,26 @@ type clientEntry struct {
 	Spare     bool     `json:"spare,omitempty"` // see governance.Spares
 }
 
+// adviseOnSpares prints the commands that revoke the spare keys, except that of the client in --dir.
+// After the loss of the old directories, the user may have no other.
+func (a *app) adviseOnSpares(text *listing, spares map[auth.PublicKey]string) {
+	var own auth.PublicKey
+	dir, _ := client.FindFolder(a.dir) // without a client, there is no key to keep
+	if key, err := files.ReadKey(filepath.Join(dir, files.KeyFile)); err == nil {
+		own = auth.NewSigner(key).Public()
+	}
+	names := slices.DeleteFunc(slices.Sorted(maps.Values(spares)), func(name string) bool { return name == spares[own] })
+	if spares[own] != "" {
+		text.line("%s is the key in %s. Revoke it only if you no longer use that directory.", spares[own], shell.Path(dir))
+	}
+	if len(names) > 0 {
+		text.line("A restore or a rebuild has made the spare keys. If an application has taken its spare, revoke its old key by KEY. Revoke the other spares with:")
+	}
+	for _, name := range names {
+		text.line("  %s", a.fitLine("tagma client revoke "+shell.Word(name)+a.reachFlags()))
+	}
+}
+
 func (a *app) listClients(ctx context.Context, v clusterView, _ []string) error {
 	pending, err := governance.Remaining(v.conn.WithPolicies(ctx, v.Snapshot), &directory.RevokeClient{})
 	if err != nil {
@@ -150,12 +172,7 @@ func (a *app) listClients(ctx context.Context, v clusterView, _ []string) error 
 		list = append(list, clientEntry{namedKey{x.Name, x.Key.String()}, x.Rights.Names(), append([]string{}, x.Keyspaces...), spares[x.Key] != ""})
 		text.line("%s\t%s\t%s\t%s", cmp.Or(spares[x.Key], x.Name), strings.Join(x.Rights.Names(), ","), displayName(cmp.Or(strings.Join(x.Keyspaces, ","), "*")), x.Key)
 	}
-	if len(spares) > 0 {
-		text.line("A restore or a rebuild has made the spare keys. If an application has taken its spare, revoke its old key by KEY. Revoke the other spares with:")
-	}
-	for _, name := range slices.Sorted(maps.Values(spares)) {
-		text.line("  %s", a.fitLine("tagma client revoke "+shell.Word(name)+a.dirFlag()))
-	}
+	a.adviseOnSpares(&text, spares)
 	return a.printListing(&text, struct {
 		Format   int           `json:"format"`
 		Policy   uint64        `json:"policy"`

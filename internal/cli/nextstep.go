@@ -27,16 +27,21 @@ func (a *app) dirFlag() string {
 	return " --dir " + shell.Word(a.dir)
 }
 
+// reachFlags is dirFlag with this command's --via.
+func (a *app) reachFlags() string {
+	if via := a.routing.via.String(); via != "" {
+		return a.dirFlag() + " --via " + shell.Word(via)
+	}
+	return a.dirFlag()
+}
+
 // forThisCluster adds this command's --dir and --via to the commands that a next step suggests,
 // so that they reach the same cluster when they are pasted. JSON output keeps the bare commands.
 func (a *app) forThisCluster(next string) string {
 	if a.format == "json" {
 		return next
 	}
-	flags := a.dirFlag()
-	if via := a.routing.via.String(); via != "" {
-		flags += " --via " + shell.Word(via)
-	}
+	flags := a.reachFlags()
 	return quotedText.ReplaceAllStringFunc(next, func(command string) string {
 		if !clusterCommand.MatchString(command) || strings.Contains(command, " --dir") || strings.Contains(command, " --via") {
 			return command

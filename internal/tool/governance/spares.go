@@ -30,6 +30,9 @@ func Spares(g *client.Genesis, now *directory.Policy, k admin.Keys) map[auth.Pub
 		}
 	}
 	earlier := files.ReadLineage(g, k.Dir, k.OperatorDir(), filepath.Join(k.Dir, "client"))[1:]
+	if len(earlier) == 0 && !slices.ContainsFunc(listed, func(x directory.Client) bool { return x.Name != listed[0].Name }) {
+		return nil // with only one name, the order cannot tell a new key and a kept one from two kept ones
+	}
 	return sparesAmong(listed, now.Clients, func(key auth.PublicKey) bool {
 		return slices.ContainsFunc(earlier, func(old *files.Genesis) bool { return slices.Contains(old.Clients, key.String()) })
 	})

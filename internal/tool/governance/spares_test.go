@@ -2,6 +2,7 @@ package governance
 
 import (
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +10,10 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/founding"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestOnlyNewKeysBesideKeptOnesAreSpares(t *testing.T) {
@@ -24,6 +29,7 @@ func TestOnlyNewKeysBesideKeptOnesAreSpares(t *testing.T) {
 		{"a web a web", 2, -1, map[auth.PublicKey]string{key(1): "web:spare"}}, // the application has taken its spare
 		{"a web", -1, -1, nil},
 		{"a a web web", -1, -1, nil},
+		{"a web web", -1, -1, nil},
 		{"web web", -1, 0, nil},
 		{"a a:spare a a:spare", 1, -1, nil},
 	} {
@@ -36,5 +42,30 @@ func TestOnlyNewKeysBesideKeptOnesAreSpares(t *testing.T) {
 		if got := sparesAmong(listed, now, wasKept); !maps.Equal(got, c.want) {
 			t.Errorf("%+v: got %v", c, got)
 		}
+	}
+}
+
+func TestTwoKeysOfTheOnlyClientNeedTheOldGenesis(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "shop")
+	old, err := founding.Plan("shop", false, []string{"a"})
+	if err == nil {
+		err = founding.Create(dir, old)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	g, spare := *old, directorytest.Signer(1).Public()
+	g.Clients = []string{spare.String(), old.Clients[0]}
+	g.Identities = map[string]files.GenesisIdentity{g.Clients[0]: {Name: "web"}, g.Clients[1]: {Name: "web"}}
+	g.Recover(old.ID(), pbft.Checkpoint{Seq: 1})
+	f, err := files.Founding(&g)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := Spares(&g, &f.Policy, admin.Keys{Dir: dir}); len(got) != 1 || got[spare] != "web:spare" {
+		t.Errorf("with the old genesis: %v", got)
+	}
+	if got := Spares(&g, &f.Policy, admin.Keys{Dir: t.TempDir()}); got != nil {
+		t.Errorf("without it, both keys may be kept ones, but the spares are %v", got)
 	}
 }
