@@ -20,6 +20,7 @@ func TestStatusDoesNotContradictItsWarning(t *testing.T) {
 		{"", "", up, "", 1},
 		{admin.WarningNoAnswer, "", down, admin.WarningNoAnswer, 1},
 		{admin.WarningNoQuorum, "", down, admin.WarningNoQuorum, 1},
+		{admin.WarningNoQuorum, "", health.Group{Group: 1, State: health.GroupHealthy}, admin.WarningNoQuorum, 1},
 		{admin.WarningNoAnswer, "", up, "", 2},
 		{admin.WarningNoQuorum, "", up, "", 2},
 		{admin.WarningNoAnswer, admin.WarningNoAnswer, up, "the nodes have not confirmed", 2},

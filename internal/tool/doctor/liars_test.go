@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -57,5 +58,9 @@ func TestALiarThatItsZoneNeedsIsReplaced(t *testing.T) {
 	got := problems(Diagnose(f, DefaultLimits(), ""))
 	if !strings.Contains(got, "convicted") || strings.Count(got, "=> tagma node replace 6 --address HOST:PORT") != strings.Count(got, "=> ") {
 		t.Error(got)
+	}
+	f.Status.Liars[0].Removal = directory.RemovalAtLimit.String()
+	if got := problems(Diagnose(f, DefaultLimits(), "")); !strings.Contains(got, "look for a common cause") {
+		t.Errorf("at the limit of removals: %s", got)
 	}
 }

@@ -106,8 +106,10 @@ func addNodes(x *directory.AddNodes) entry {
 
 func replaceNode(x *directory.ReplaceNode) entry {
 	return entry{
-		check:  func(ctx context.Context, p health.Preview) error { return p.CheckQuorum(ctx, []int{x.ID}, x.ID) },
-		impact: func(_ context.Context, i *health.Impact, p health.Preview) { i.ReplaceNode(p.Before, p.After, x) },
+		check: func(ctx context.Context, p health.Preview) error { return p.CheckQuorum(ctx, []int{x.ID}, x.ID) },
+		impact: func(ctx context.Context, i *health.Impact, p health.Preview) {
+			i.ReplaceNode(ctx, p.Before, p.After, x)
+		},
 		accepted: func(ctx context.Context, c *Change, _ directory.Command) (directory.Command, error) {
 			switch err := c.awaitReplacement(ctx, x); {
 			case err != nil || c.options.Wait:
@@ -135,8 +137,8 @@ func pardon(x *directory.Pardon) entry {
 		return &directory.ReplaceNode{ID: x.ID, With: with}
 	}
 	e := replaceNode(&directory.ReplaceNode{ID: x.ID})
-	e.impact = func(_ context.Context, i *health.Impact, p health.Preview) {
-		i.ReplaceNode(p.Before, p.After, replacement(p.Before))
+	e.impact = func(ctx context.Context, i *health.Impact, p health.Preview) {
+		i.ReplaceNode(ctx, p.Before, p.After, replacement(p.Before))
 		i.Warnings = append(i.Warnings, "The same host is trusted again. The cluster cannot verify the cause: if an intruder controls that host, replace the node instead.")
 	}
 	e.accepted = func(ctx context.Context, c *Change, _ directory.Command) (directory.Command, error) {

@@ -93,9 +93,16 @@ func (i *Impact) Forecast(ctx context.Context, before, after *directory.Snapshot
 }
 
 // ReplaceNode describes the replacement of a node.
-func (i *Impact) ReplaceNode(before, after *directory.Snapshot, x *directory.ReplaceNode) {
-	i.compareGroups(membersOf(before, before.LiveGroups()...), membersOf(after, after.LiveGroups()...))
+func (i *Impact) ReplaceNode(ctx context.Context, before, after *directory.Snapshot, x *directory.ReplaceNode) {
 	old := before.Node(x.ID)
+	if len(old.Groups) == 0 && before.Convicted(x.ID) { // the successor inherits no seat, but the planner may give it some
+		started := scalesim.From(after, time.Now().UnixMilli())
+		started.Edit(func(d *directory.Directory) { d.SetHealth(x.ID, directory.Up) })
+		i.effect("The new node gets replicas only once it runs. The other figures are for that time.")
+		i.Forecast(ctx, before, started.Snapshot)
+	} else {
+		i.compareGroups(membersOf(before, before.LiveGroups()...), membersOf(after, after.LiveGroups()...))
+	}
 	if old.Organisation != x.With.Organisation {
 		i.effect("Node %d passes from organisation %q to %q. The cluster cannot verify that name: check who holds the new key.", x.ID, old.Organisation, x.With.Organisation)
 	}

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -58,6 +59,11 @@ func TestALiarIsReplacedIfItsZoneNeedsIt(t *testing.T) {
 		if got := liarsOf(before, nil)[0].Advice; !strings.Contains(got, want.advice) {
 			t.Errorf("with a spare in zone %s: %q, want %q", spare, got, want.advice)
 		}
+		limited := *before
+		limited.Removals.Nodes = before.RemovalLimit()
+		if got := liarsOf(&limited, nil)[0].Advice; !strings.Contains(got, "look for a common cause") {
+			t.Errorf("with a spare in zone %s, at the limit of removals: %q", spare, got)
+		}
 		after, err := before.Preview(&directory.SetNodeState{Nodes: []int{1}, State: directory.Leaving}, c.Now)
 		if err != nil {
 			t.Fatal(err)
@@ -67,5 +73,29 @@ func TestALiarIsReplacedIfItsZoneNeedsIt(t *testing.T) {
 		if got := strings.Join(i.Warnings, "\n"); !strings.Contains(got, want.warning) || (got == "") != (want.warning == "") {
 			t.Errorf("with a spare in zone %s, the removal warns %q, want %q", spare, got, want.warning)
 		}
+	}
+}
+
+func TestReplacementOfALiarWithoutSeatsForecastsTheirReturn(t *testing.T) {
+	c := model(t, scalesim.Options{Nodes: 7, GroupSize: 6, ZoneOf: strings.Split("abcabcc", "")})
+	err := c.Run(&directory.SetNodeState{Nodes: []int{1}, State: directory.Draining})
+	if err == nil {
+		_, err = c.Settle(t.Context())
+	}
+	if err = errors.Join(err, c.Run(&directory.SetNodeState{Nodes: []int{1}, State: directory.Active})); err != nil || len(c.Node(1).Groups) > 0 {
+		t.Fatalf("the liar is in groups %v: %v", c.Node(1).Groups, err)
+	}
+	c.Edit(func(d *directory.Directory) { d.SetHealth(1, directory.Down) })
+	before := directorytest.Convicted(c.Snapshot, 1, pbft.ChargeEquivocation, 0)
+	x := &directory.ReplaceNode{ID: 1, With: c.Node(1).Identity}
+	x.With.Key, x.With.Address = directorytest.Signer(999).Public(), "new:7400"
+	after, err := before.Preview(x, c.Now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var i Impact
+	i.ReplaceNode(t.Context(), before, after, x)
+	if got := strings.Join(i.Effects, "\n"); len(i.Warnings) > 0 || strings.Contains(got, "still has") || !strings.Contains(got, "survives the outage of any one zone") {
+		t.Errorf("%s\nwarnings: %q", got, i.Warnings)
 	}
 }
