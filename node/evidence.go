@@ -5,7 +5,9 @@ import (
 	"errors"
 	"log/slog"
 	"path/filepath"
+	"slices"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -42,7 +44,7 @@ func newFiler(files *storage.Files, log *slog.Logger) *filer {
 
 // openFiler opens the folder and returns what is in it and holds, at most what a
 // Book takes. It removes the rest.
-func openFiler(fsys storage.FS, dir string, opener *pbft.Opener, cfg *pbft.Config, log *slog.Logger) (*filer, []*pbft.Evidence, error) {
+func openFiler(fsys storage.FS, dir string, opener *pbft.Opener, cfg *pbft.Config, s *directory.Snapshot, log *slog.Logger) (*filer, []*pbft.Evidence, error) {
 	files, err := storage.OpenFiles(fsys, filepath.Join(dir, dirEvidence))
 	if err != nil {
 		return nil, nil, err
@@ -58,7 +60,7 @@ func openFiler(fsys storage.FS, dir string, opener *pbft.Opener, cfg *pbft.Confi
 			err = errors.New("the accused member was replaced")
 		}
 		if err != nil || fileName(e.ID()) != name || !book.Wants(e) {
-			log.Warn("removed an invalid evidence file", "file", name, "error", err)
+			logRemoval(log, name, data, err, cfg, s)
 			f.remove(name)
 			return
 		}
@@ -72,6 +74,32 @@ func openFiler(fsys storage.FS, dir string, opener *pbft.Opener, cfg *pbft.Confi
 	}
 	go f.run()
 	return f, known, nil
+}
+
+// logRemoval says why a file is of no use to the group. It warns unless a conviction has made the file needless.
+func logRemoval(log *slog.Logger, name string, data []byte, cause error, cfg *pbft.Config, s *directory.Snapshot) {
+	key, sound := formerAccused(name, data, cfg)
+	switch {
+	case !sound:
+		log.Warn("removed an invalid evidence file", "file", name, "error", cause)
+	case slices.ContainsFunc(s.Convictions(), func(x *directory.Conviction) bool { return x.Key == key }):
+		log.Info("removed evidence against a former member; the cluster keeps the proof that convicted it", "file", name, "key", key.String())
+	default:
+		log.Warn("removed evidence against a former member, of which this node knows no conviction", "file", name, "key", key.String())
+	}
+}
+
+// formerAccused returns the key that a file accuses, if the file's only fault is that this key has lost its seat.
+func formerAccused(name string, data []byte, cfg *pbft.Config) (key auth.PublicKey, sound bool) {
+	e, err := pbft.DecodeEvidence(data)
+	if err != nil || fileName(e.ID()) != name || stays(cfg, e) {
+		return key, false
+	}
+	old := cfg.At(e.Frames[0].Epoch)
+	if old == nil || e.Culprit < 0 || e.Culprit >= len(old.Members) {
+		return key, false
+	}
+	return old.Members[e.Culprit], !e.Charge.Signed() || pbft.NewOpener(old, auth.Ed25519{}).Verify(e) == nil
 }
 
 // stays reports whether whom an item accuses is the member that it was when this node saw it.

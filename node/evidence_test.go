@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim"
 	"github.com/tagma-db/tagma/storage"
@@ -104,7 +105,7 @@ func (c *court) twice(culprit, signer int, seq uint64) *pbft.Evidence {
 
 func (c *court) open(t *testing.T) (*filer, []*pbft.Evidence) {
 	t.Helper()
-	f, known, err := openFiler(c.fsys, "node-0", pbft.NewOpener(c.cfg, auth.Ed25519{}), c.cfg, slog.New(slog.DiscardHandler))
+	f, known, err := openFiler(c.fsys, "node-0", pbft.NewOpener(c.cfg, auth.Ed25519{}), c.cfg, &directory.Snapshot{}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

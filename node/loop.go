@@ -207,6 +207,7 @@ func (n *Node) round(ended *syncResult) error {
 	if dir := n.folder.Directory; dir.Version != n.saved.version {
 		n.saved.save(&n.o, dir)
 		n.accusations.follow(dir.Snapshot)
+		n.convictions.follow(dir.Snapshot, n.o.Log)
 		n.relink()
 		if err := n.versions.follow(dir.Policy); err != nil {
 			return err

@@ -114,6 +114,7 @@ type Node struct {
 
 	corrections correctionsFile
 	accusations *accusations // nil until the WAL is open
+	convictions convictionLog
 
 	releaseFiles func() // ends the reservation of ownFiles
 
@@ -319,6 +320,7 @@ func (n *Node) recover() error {
 	o.Corrections, o.SaveCorrections = n.corrections.open(n.o.Dir, n.o.Log), n.corrections.save
 	o.Forwarded, o.Audit, o.Admission, o.Usage = n.forwarded, n.reportAudit, n.reportAdmission, n.reportUsage
 	n.accusations = openAccusations(n.o.FS, n.o.Dir, f.Directory.Snapshot, n.o.Log)
+	n.convictions.skip(f.Directory.Snapshot)
 	o.MissedLinks, o.Accusations = n.warnOfMissedLinks, n.accusations.report
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: records.Replay, Clean: datadir.Clean(d.wal, records), Boot: d.wal.Boot(), Next: d.wal.Next()}}
 	rec.Epochs, rec.Member = f.chain(len(records) == 0), f.inFirstGroup()

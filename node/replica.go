@@ -86,7 +86,7 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 		return nil, err
 	}
 	newest := host.Newest(r.first, o.Store, records)
-	if r.filer, o.Evidence, err = openFiler(n.o.FS, datadir.GroupDir(n.o.Dir, r.first.Group), pbft.NewOpener(newest, auth.Ed25519{}), newest, r.log); err != nil {
+	if r.filer, o.Evidence, err = openFiler(n.o.FS, datadir.GroupDir(n.o.Dir, r.first.Group), pbft.NewOpener(newest, auth.Ed25519{}), newest, n.folder.Directory.Snapshot, r.log); err != nil {
 		r.log.Warn("evidence is kept in memory only", "error", err)
 	}
 	r.wal.Log, o.Log = o.Log, &r.wal
