@@ -24,7 +24,7 @@ const (
 var errSpaceAlarm = advice.Refuse(seeDoctor, "a quota is reached, or the disks of too many replicas are full")
 
 // watchOutages logs, until the gateway stops, one line when the cluster stops serving some calls, and one when
-// it serves them again.
+// it serves them again. It also logs when another cluster has taken its place.
 func (g *Gateway) watchOutages() {
 	ctx, log, c := g.running, g.process.log, g.o.Client
 	if g.keyspace != "" {
@@ -33,6 +33,7 @@ func (g *Gateway) watchOutages() {
 	go g.writes.run(ctx, log, func(ctx context.Context) error { return orderNothing(ctx, c) }, g.quorum.lost)
 	go g.noSpace.run(ctx, log, g.vitals.outOfSpace)
 	go logQuorum(ctx, log, g.quorum, func() string { return explainNoQuorum(ctx, c) })
+	go logSuccessions(ctx, log, c.Genesis)
 }
 
 // noteFailure takes the error of a call, which may be nil.
@@ -59,6 +60,17 @@ func logQuorum(ctx context.Context, log *slog.Logger, m *quorumMonitor, explain 
 			}
 		}
 		log.Info("the quorum answers again", lasted(began))
+	}
+}
+
+// logSuccessions logs each restore or rebuild that the client follows, which it may do without an outage.
+func logSuccessions(ctx context.Context, log *slog.Logger, genesis func() *client.Genesis) {
+	for old := genesis(); sleep(ctx, quorumInterval); {
+		now := genesis()
+		if now != old && now.ID() != old.ID() {
+			log.Info("followed a restore or a rebuild to a new cluster", "old_cluster", old.ID().String(), "new_cluster", now.ID().String())
+		}
+		old = now
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
@@ -101,6 +102,22 @@ func TestEachOutageIsLoggedOnce(t *testing.T) {
 		}
 		const want = `^(.*WARN.*cause=.*reason.*\n.*INFO.*after=5m.*\n){2}$`
 		if err := errors.Join(writeLog.match(want), roomLog.match(want), quorumLog.match(want)); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestANewClusterIsLoggedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log recordedLog
+		var genesis atomic.Pointer[client.Genesis]
+		old, rebuilt := &client.Genesis{Protocol: 5}, &client.Genesis{Protocol: 6}
+		genesis.Store(old)
+		go logSuccessions(t.Context(), log.logger(), genesis.Load)
+		<-time.After(time.Minute)
+		genesis.Store(rebuilt)
+		<-time.After(time.Minute)
+		if err := log.match(`^.*new cluster.* old_cluster=` + old.ID().String() + ` new_cluster=` + rebuilt.ID().String() + `\n$`); err != nil {
 			t.Error(err)
 		}
 	})
