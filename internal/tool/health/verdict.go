@@ -62,7 +62,7 @@ type Report struct {
 	Zones   []Domain `json:"zones"`
 	Summary []string `json:"summary"` // what is down, and what the cluster survives, for people
 
-	ZoneAdvice string `json:"zone_advice,omitempty"` // the next step, if the summary says that a zone's outage is not survived
+	ZoneAdvice string `json:"zone_advice,omitempty"` // the next step, if the summary says that a zone's outage is not survived, unless only liars cause that
 
 	Liars []Liar `json:"liars"` // by ascending node
 

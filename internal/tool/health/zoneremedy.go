@@ -142,6 +142,8 @@ func (r Report) adviseOnZones(rebalance bool) string {
 		return ""
 	case slices.ContainsFunc(r.Faultless().Domains(ByZone), exposed):
 		return r.ZoneRemedy(rebalance).String()
+	case !slices.ContainsFunc(r.Groups, Group.hasFaultBesidesLiars):
+		return "" // a liar has its own next step
 	}
 	return "repair the faulty replicas and links; the placement needs no change"
 }

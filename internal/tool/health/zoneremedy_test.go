@@ -36,6 +36,8 @@ func TestZoneAdviceNamesWhatIsMissing(t *testing.T) {
 		"groups of two":    {zoned(2, "ab"), true, "`tagma group resize 4"},
 		"no rebalancing":   {zoned(6, "abcaccb"), false, "`tagma config set rebalance on`"},
 		"not yet spread":   {zoned(6, "abcaccb"), true, "`tagma group ls`"},
+		"a node lies":      {zoned(6, "abcabc").set(Lying, 0), true, ""},
+		"lying and down":   {zoned(9, "abcabcabc").set(Lying, 0).set(Down, 1), true, "the placement needs no change"},
 		"a node is down":   {zoned(6, "abcabc").set(Down, 0), true, "the placement needs no change"},
 	} {
 		c.r.summarize()

@@ -122,6 +122,12 @@ func (g Group) exposures(domains map[int]string) []planner.Exposure {
 	return all
 }
 
+// hasFaultBesidesLiars reports whether a replica that does not lie is faulty, or cut off from the others.
+func (g Group) hasFaultBesidesLiars() bool {
+	working := g.connected(Replica.dependable)
+	return g.State != GroupEmpty && slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Verdict != Lying && !slices.Contains(working, r.ID) })
+}
+
 // Faultless returns the report as it would be if all replicas and links worked, which shows what
 // the placement alone survives.
 func (r Report) Faultless() Report {
