@@ -59,7 +59,7 @@ func TestPrintedStepsRebuildTheCluster(t *testing.T) {
 		t.Fatalf("another key than %s is listed as the spare:\n%s", spare[1], listed)
 	}
 	c.exits(1, spare[1][:16], "client revoke billing --propose both.txt --dir old-recovered")
-	c.tagma(c.printedCommand(listed))
+	c.exits(0, "its other key stays valid", c.printedCommand(listed))
 	if listed = c.exits(0, "billing", "client ls --dir old-recovered"); strings.Contains(listed, spare[1]) {
 		t.Errorf("the first printed command has not revoked the spare of billing:\n%s", listed)
 	}

@@ -51,6 +51,7 @@ func (c *Change) RevokeClient(ctx context.Context, text string) (directory.Comma
 	own, spares := c.conn.Key().Public(), Spares(c.conn.Genesis(), c.Before.Policy, c.options.Keys)
 	for _, x := range c.Before.Policy.Clients {
 		if name, isSpare := spares[x.Key]; isSpare && name == text {
+			c.Note("this is only the spare key of client %q; its other key stays valid", x.Name)
 			return &directory.RevokeClient{Key: x.Key, Name: x.Name}, nil
 		}
 	}
