@@ -116,7 +116,7 @@ type Revisions = recovery.Revisions
 // Its methods are:
 //
 //	Complete() bool         // the survivors had every acknowledged write, unless one was faulty
-//	Intact() int            // survivors that are still members, are not convicted, and have an undamaged WAL
+//	Intact() int            // survivors that are still members, are not convicted, and have a WAL that is neither damaged nor empty
 //	Known() pbft.Seq        // highest slot that a survivor knows of; those above State are lost
 //	Protocol() int          // protocol version of the state
 //	Give(dir string) error  // copies a state from Salvage or OpenBackup into a directory from Create
@@ -142,6 +142,7 @@ type LostData = loss.Item
 //	Replaced bool      // another node has its place in Salvaged.Members
 //	Damaged  bool      // its WAL is corrupt, and may have had more
 //	Convicted bool     // it has lied, so only what others have signed in its WAL counts
+//	EmptyLog  bool     // its WAL has no record, as in a copy from before the node's first start
 type Survivor = workcopy.Survivor
 
 // GroupState is the state of one group in a backup or a recovery. Its fields are the

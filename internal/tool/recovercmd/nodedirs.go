@@ -207,12 +207,11 @@ func (x survivorDirs) remarks() string {
 	return text.String()
 }
 
-// neverRanWarnings names the directories of a rebuild whose empty logs may hide a loss.
-func neverRanWarnings(s *node.Salvaged) (warnings []string) {
+// emptyLogWarnings names the directories of a rebuild that do not count, because their logs are empty.
+func emptyLogWarnings(s *node.Salvaged) (warnings []string) {
 	for _, x := range s.Survivors {
-		if !hasRun(x.Dir) {
-			warnings = append(warnings, fmt.Sprintf("WARNING: no node has ever run from %s. If node %d ran from a copy of it, acknowledged writes may be lost whatever the lines above say; "+
-				"give the directory from that node's host instead, or leave this one out", shell.Path(x.Dir), x.Node))
+		if x.EmptyLog {
+			warnings = append(warnings, fmt.Sprintf("WARNING: the log in %s is empty, and does not count; if node %d ran from a copy of it, give the directory from that node's host instead", shell.Path(x.Dir), x.Node))
 		}
 	}
 	return warnings

@@ -198,7 +198,7 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 	if err != nil {
 		return founding.AsUsage(err)
 	}
-	r.Notes = slices.Concat(r.Describe(s), neverRanWarnings(s), r.leftOutWarnings(s))
+	r.Notes = slices.Concat(r.Describe(s), emptyLogWarnings(s), r.leftOutWarnings(s))
 	for _, note := range r.Notes {
 		p.Notice("%s", note)
 	}

@@ -161,5 +161,7 @@ func (r *replica) readWAL(d *datadir.Dir) (map[uint64]multihost.History, error) 
 	if err := asowner.RemoveAll(filepath.Join(copied.Path, datadir.WALDir)); err != nil {
 		return nil, err
 	}
-	return multihost.ReadLog(records.Replay)
+	logs, err := multihost.ReadLog(records.Replay)
+	r.report.EmptyLog = len(logs) == 0 && !r.report.Damaged
+	return logs, err
 }

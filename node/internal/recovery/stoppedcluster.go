@@ -242,7 +242,8 @@ func (c *stoppedCluster) replica(n stoppedMember, g *directory.Group) (_ *replic
 	if x.Check, err = datadir.NewMachineCheck(node.Origin, c.machine); err != nil {
 		return nil, err
 	}
-	r := &replica{store: x, key: n.root.key, records: log.Records, unrepeatable: c.diverged, report: &workcopy.Survivor{Dir: x.Origin, Node: n.root.report.Node, Damaged: n.root.report.Damaged}}
+	report := &workcopy.Survivor{Dir: x.Origin, Node: n.root.report.Node, Damaged: n.root.report.Damaged, EmptyLog: n.root.report.EmptyLog}
+	r := &replica{store: x, key: n.root.key, records: log.Records, unrepeatable: c.diverged, report: report}
 	if joined {
 		r.closings = log.Joined.Closings.List
 	} else if err := x.Discard(); err != nil { // a learner's, or an earlier key's

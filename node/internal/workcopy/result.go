@@ -80,6 +80,7 @@ type Survivor struct {
 	Damaged  bool     // its log is, and may have told of more
 
 	Convicted bool // it has lied, so only what others have signed in its log counts
+	EmptyLog  bool // it may be a copy from before the node's first start, and so rules out no vote
 }
 
 // Choice names the node from whose state a group continues, because its replicas' states differ.
@@ -128,11 +129,11 @@ func (s *Salvaged) Known() (known pbft.Seq) {
 	return known
 }
 
-// Intact counts the survivors that are still members, are not convicted, and have an undamaged log.
+// Intact counts the survivors that are still members, are not convicted, and have a log that is neither damaged nor empty.
 // Only they can know the last acknowledged writes.
 func (s *Salvaged) Intact() (count int) {
 	for _, x := range s.Survivors {
-		if !x.Replaced && !x.Damaged && !x.Convicted {
+		if !x.Replaced && !x.Damaged && !x.Convicted && !x.EmptyLog {
 			count++
 		}
 	}
