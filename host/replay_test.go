@@ -63,7 +63,7 @@ func TestReplayComparesSignedRoots(t *testing.T) {
 }
 
 // laterCounter has dropped the version under which the squad executes.
-type laterCounter struct{ counter }
+type laterCounter struct{}
 
 func (laterCounter) MachineVersions() (oldest, newest int) { return 2, 3 }
 func (laterCounter) Bump(machine.Rows, machine.Bump)       {}
