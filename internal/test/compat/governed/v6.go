@@ -18,6 +18,7 @@ var addedIn6 = []w.Workload{
 	{Name: "MachineVersions", Run: machineVersions},
 
 	{Name: "SessionResults", Run: sessionResults},
+	{Name: "LesserLies", Run: lesserLies},
 	{Name: "AllowedRotations", Run: allowedRotations},
 	{Name: "ServiceCalls", Run: serviceCalls},
 	{Name: "UpgradeFrom5", Run: func(t *w.Transcript) { upgradeFrom(t, withPolicy(protocol.V5)) }},

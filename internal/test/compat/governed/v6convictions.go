@@ -71,6 +71,28 @@ func convictions(t *w.Transcript) {
 	c.noteMessages(&control.Accuse{Proof: []byte("proof"), Sponsored: true})
 }
 
+// lesserLies convicts a node that is about to join a group, and one that is evicted and answers again before its pardon.
+func lesserLies(t *w.Transcript) {
+	c := start(t, 4, 2)
+	c.run("add", &directory.AddNodes{Nodes: []directory.Identity{identity(11), identity(12)}})
+	c.plan("node 3 is to join", &directory.SetMembers{Group: 1, Nodes: []int{4, 5, 6, 3}})
+	c.Note("group 1 wants %v", c.directory().Group(1).Want)
+	c.accuse("a false new-view", c.replicas, 3, pbft.ChargeNewView)
+	c.Note("group 1 wants %v", c.directory().Group(1).Want)
+
+	c.accuse("an invalid message", c.groups[1], 1, pbft.ChargeInvalid)
+	c.witness("start the removal", control.TopicRemoval, 0, c.directory().Removals.Started+1, binary.BigEndian.AppendUint64(nil, 2))
+	c.set("evict-after", "100s")
+	c.opinion("the liar is down", 5, directory.Down)
+	c.wait(100_001)
+	c.opinion("evict it", 5, directory.Evict)
+	c.opinion("it answers", 5, directory.Up)
+	c.Note("it is %v", c.directory().Node(5).State)
+	c.run("pardon", &directory.Pardon{ID: 5, Key: w.Node(31).Key, Cause: "bad memory"})
+	c.Note("it is %v", c.directory().Node(5).State)
+	c.noteConvictions()
+}
+
 // allowedRotations has a quorum allow a node's new key too slowly, and then in time.
 func allowedRotations(t *w.Transcript) {
 	c := start(t, 4, 2)
