@@ -61,6 +61,18 @@ func TestEachLiarIsLoggedOnce(t *testing.T) {
 	}
 }
 
+func TestConvictionThatHasEndedIsNotLogged(t *testing.T) {
+	s := foundedDirectory(t)
+	d := directory.Edit(s.Store(), 1)
+	d.AddConviction(&directory.Conviction{Offence: directory.Offence{Node: 1, Charge: pbft.ChargeInvalid}, Ending: directory.EndedByPardon})
+	_, rows := d.Commit()
+	var l convictionLog
+	var out strings.Builder
+	if l.follow(s.With(s.Version+1, rows), slog.New(slog.NewTextHandler(&out, nil))); l.seen != 1 || out.Len() > 0 {
+		t.Errorf("after %d convictions:\n%s", l.seen, &out)
+	}
+}
+
 func TestRemovedEvidenceWarnsUnlessAConvictionKeepsAProof(t *testing.T) {
 	c, innocent := newCourt(), foundedDirectory(t)
 	convicted := withConvictions(innocent, directory.Offence{Node: 2, Key: c.cfg.Members[2], Charge: pbft.ChargeEquivocation})

@@ -2,6 +2,7 @@ package recovery_test
 
 import (
 	"bytes"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -145,7 +146,10 @@ func TestConvictedLiarVouchesForNothing(t *testing.T) {
 	g.Demo = true
 	c := testcluster.Create(t, g)
 	c.Start(3, node.Options{Behave: testcluster.Equivocate})
-	for id := range 3 {
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	check(t, err)
+	c.Start(2, node.Options{Log: slog.New(slog.NewTextHandler(log, nil))})
+	for id := range 2 {
 		c.Start(id, node.Options{})
 	}
 	x := testcluster.Connect(t, c.Options)
@@ -158,6 +162,10 @@ func TestConvictedLiarVouchesForNothing(t *testing.T) {
 		})
 	})
 	c.StopAll()
+	check(t, log.Close())
+	if text, err := os.ReadFile(log.Name()); err != nil || bytes.Count(text, []byte(`msg="a node was convicted of lying" convicted=3`)) != 1 {
+		t.Errorf("node 2 has not logged the conviction once (%v):\n%s", err, text)
+	}
 	if s, err := node.Salvage(t.TempDir(), []string{c.NodeDir(2), c.NodeDir(3)}); err != nil || s.Complete() || s.Intact() != 1 || len(s.Unproven) > 0 {
 		t.Errorf("beside a correct node: %+v, %v", s, err)
 	}
