@@ -207,8 +207,11 @@ func (x survivorDirs) remarks() string {
 	return text.String()
 }
 
-// emptyLogWarnings names the directories of a rebuild that do not count, because their logs are empty.
+// emptyLogWarnings names the directories with empty logs in a rebuild that may lose writes.
 func emptyLogWarnings(s *node.Salvaged) (warnings []string) {
+	if s.Complete() { // a spare node's log is empty too
+		return nil
+	}
 	for _, x := range s.Survivors {
 		if x.EmptyLog {
 			warnings = append(warnings, fmt.Sprintf("WARNING: the log in %s is empty, and does not count; if node %d ran from a copy of it, give the directory from that node's host instead", shell.Path(x.Dir), x.Node))

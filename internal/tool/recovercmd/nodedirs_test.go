@@ -118,9 +118,13 @@ func TestDirectoryThatInitLeftBehindIsNoSurvivor(t *testing.T) {
 	if dirs := findSurvivors("shop", g, members(t, g), nil); len(dirs.byNode) != 3 || !strings.Contains(dirs.remarks(), "shop/node-0 does not count, because no node has ever run") {
 		t.Errorf("found %v:\n%s", dirs.byNode, dirs.remarks())
 	}
-	s := &node.Salvaged{Survivors: []*node.Survivor{{Dir: "shop/node-0", EmptyLog: true}, {Dir: "shop/node-3", Node: 3}}}
+	s := &node.Salvaged{Members: members(t, g).Group(0).Seats.Members, Survivors: []*node.Survivor{{Dir: "shop/node-0", EmptyLog: true}, {Dir: "shop/node-3", Node: 3}}}
 	if got := emptyLogWarnings(s); len(got) != 1 || !strings.HasPrefix(got[0], "WARNING: the log in shop/node-0 is empty") {
 		t.Errorf("a rebuild warns %q", got)
+	}
+	s.Survivors = append(s.Survivors, &node.Survivor{Node: 2})
+	if got := emptyLogWarnings(s); got != nil {
+		t.Errorf("a rebuild that has every write warns %q", got)
 	}
 }
 
