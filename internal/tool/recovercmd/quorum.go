@@ -198,7 +198,7 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 	if err != nil {
 		return founding.AsUsage(err)
 	}
-	r.Notes = slices.Concat(r.Describe(s), emptyLogWarnings(s), r.leftOutWarnings(s))
+	r.Notes = append(r.Describe(s), slices.Concat(emptyLogWarnings(s), r.leftOutWarnings(s))...) // never null in JSON
 	for _, note := range r.Notes {
 		p.Notice("%s", note)
 	}
