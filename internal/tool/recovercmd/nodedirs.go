@@ -3,6 +3,13 @@ package recovercmd
 // A rebuild loses writes if it overlooks a survivor, so these functions find the nodes' directories
 // by their keys. Neither the name nor the FORMAT file is enough: `node replace 2` creates node-2-5
 // beside an outdated node-2, and the FORMAT of a node that was added later has no ID.
+//
+//  1. inspectAll reads each directory's keys, and notes a flaw such as a missing WAL.
+//  2. findSurvivors matches those keys with the members. Directories with a current key go first.
+//  3. objection says why any other directory does not count, and the command prints that.
+//
+// For example, node-2-5 has node 2's current key, so it counts, and node-2 is then passed over.
+// This reads no WAL, and so gives only an estimate. The dry run of `recover quorum` decides what is lost.
 
 import (
 	"fmt"
