@@ -85,7 +85,7 @@ func (r *noticeRig) told(to int, repeat bool) (kinds []twophase.Kind) {
 	return kinds
 }
 
-// flood has a node send notices about transactions that the keyspace here has not seen.
+// flood has a node send notices about transactions that the keyspace here has not seen. It speaks for its own group.
 func (r *noticeRig) flood(from, count int) {
 	var all []twophase.Notice
 	for i := range count {
@@ -93,7 +93,7 @@ func (r *noticeRig) flood(from, count int) {
 		all = append(all, twophase.Notice{Link: twophase.Link{ID: id, From: there, To: here}, Kind: twophase.Abort})
 	}
 	for list := range slices.Chunk(all, control.MaxNotices) {
-		r.tell(from, 1, &control.Notices{Sender: 2, List: list})
+		r.tell(from, 1, &control.Notices{Sender: uint64(from / 4), List: list})
 	}
 }
 
@@ -211,6 +211,18 @@ func TestEarlyNoticesAreBoundedAndDelayNoTransaction(t *testing.T) {
 		r.say(8, 2, twophase.Ask, false)
 	}
 	r.expect(len(in.young)+len(in.old) == 0, "%d notices are never forgotten", len(in.young)+len(in.old))
+}
+
+// The four members of one group reach the total just as each reaches its own limit, so this takes more senders.
+func TestEarlyNoticesOfAllSendersAreBoundedTogether(t *testing.T) {
+	r := newNoticeRig(t, here, there)
+	r.must(r.edit.Apply(directory.Plan{&directory.StartMove{Source: 2, Target: 0, Ranges: upperHalf}}))
+	r.announce()
+	for _, from := range []int{0, 8, 9, 10, 11} {
+		r.flood(from, maxEarlyOfSender-1)
+	}
+	kept := len(r.Replica(1).notices.incoming.young)
+	r.expect(kept == maxEarly, "%d notices of five senders are kept, want %d", kept, maxEarly)
 }
 
 func TestRepetitionsBackOffAndSurviveARestart(t *testing.T) {

@@ -2,10 +2,12 @@ package multihost
 
 import (
 	"encoding/binary"
+	"fmt"
 	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 )
 
@@ -70,6 +72,43 @@ func TestFinishedAfterACommitWaitsForAnotherNotice(t *testing.T) {
 	g.notify(twophase.Finished, false, 2, 3)
 	g.run(generationLength)
 	g.expect(!g.open(), "I22: the members that stand by never state Finished")
+}
+
+// A longer Notify would be malformed, and all its notices would be lost.
+func TestDeferredNoticesBeyondOneNotifyGoIntoTheNext(t *testing.T) {
+	r := newNoticeRig(t, here, there)
+	r.manifest.Parts = r.manifest.Parts[:1]
+	for i := 0; len(r.manifest.Parts) < twophase.MaxParts; i++ {
+		if name := fmt.Append(nil, "k", i); upperHalf.Has(directory.Position(name)) {
+			r.manifest.Parts = append(r.manifest.Parts, twophase.Member{Keyspace: string(name)})
+		}
+	}
+	notices := func(kind twophase.Kind) (all []twophase.Notice) {
+		for _, p := range r.manifest.Parts[1:] {
+			all = append(all, twophase.Notice{Link: twophase.Link{ID: r.manifest.ID(), From: p.Keyspace, To: here}, Kind: kind})
+		}
+		return all
+	}
+	confirm := func(all []twophase.Notice) {
+		for list := range slices.Chunk(all, control.MaxNotices) {
+			r.tell(8, 1, &control.Notices{Sender: 2, List: list})
+			r.tell(9, 1, &control.Notices{Sender: 2, List: list})
+		}
+		r.settle()
+	}
+	var finished []twophase.Notice
+	for len(finished) <= control.MaxNotices {
+		r.manifest.Deadline = r.clock.wall + 9000
+		r.prepare()
+		confirm(notices(twophase.VoteThen))
+		finished = append(finished, notices(twophase.Finished)...)
+	}
+	confirm(finished)
+	deferred := len(r.Replica(1).notices.stating.deferred)
+	r.expect(deferred == len(finished), "%d of %d notices are deferred", deferred, len(finished))
+	r.now += deferFor
+	r.settle()
+	r.expect(!r.Replica(1).Host.Plane().Ledger(here).Agenda().Open, "I22: a record is open after %d deferred notices", deferred)
 }
 
 func TestFinishedThatEndsALockIsNotDeferred(t *testing.T) {
