@@ -54,6 +54,30 @@ func TestRequestHasAsManyOperationsAsItSays(t *testing.T) {
 	}
 }
 
+func TestRequestFieldsAreWithinTheirBounds(t *testing.T) {
+	const lengthPrefix = 4 // of each operation, in bytes
+	w, keyspace := newWorld(4), []byte("k")
+	for name, x := range map[string]struct {
+		header Request
+		size   int // of its only operation
+		want   error
+	}{
+		"the first number":            {Request{Keyspace: keyspace, Number: 1}, 1, nil},
+		"no keyspace":                 {Request{Number: 1}, 1, wire.ErrMalformed},
+		"number 0":                    {Request{Keyspace: keyspace}, 1, wire.ErrMalformed},
+		"acknowledges the one before": {Request{Keyspace: keyspace, Number: 5, Acked: 4}, 1, nil},
+		"acknowledges itself":         {Request{Keyspace: keyspace, Number: 5, Acked: 5}, 1, wire.ErrMalformed},
+		"acknowledges a later one":    {Request{Keyspace: keyspace, Number: 5, Acked: 6}, 1, wire.ErrMalformed},
+		"the largest":                 {Request{Keyspace: keyspace, Number: 1}, RequestCeiling - lengthPrefix, nil},
+		"a byte too large":            {Request{Keyspace: keyspace, Number: 1}, RequestCeiling - lengthPrefix + 1, wire.ErrMalformed},
+	} {
+		q := NewRequest(w.cfg, w.client, x.header, [][]byte{make([]byte, x.size)})
+		if _, err := Decode(w.cfg, q.Frame()); !errors.Is(err, x.want) {
+			t.Errorf("%s: got %v, want %v", name, err, x.want)
+		}
+	}
+}
+
 func TestStateFetchFitsItsPart(t *testing.T) {
 	w, items := newWorld(4), []StateItem{{Key: []byte("a")}}
 	for name, x := range map[string]struct {
