@@ -1,6 +1,10 @@
 package pbft
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/pbft/internal/message"
+)
 
 // inDebt makes the hostile client exceed its share at some replicas. It returns a function that counts
 // that client's executed requests.
@@ -109,4 +113,25 @@ func TestRequestWithoutVouchersIsNotCensored(t *testing.T) {
 	}
 	g.run(1, excessPatience/100+2)
 	g.expectView(1)
+}
+
+// Rule 4 serves every backup. Replica 0 is one only after a view change [I9].
+func TestEachBackupGetsARequestOrderedWithoutVouchers(t *testing.T) {
+	for _, backup := range []int{0, 2, 3} {
+		c := newCongested(t)
+		c.r.EnableFairOrdering()
+		c.r.SetShares(func(_ *Request, force bool) bool { return force })
+		for _, id := range []int{0, 2} {
+			c.give(id, c.signed(KindViewChange, id, message.Encode(&ViewChange{View: 1})))
+		}
+		c.r.monitor.timeout = excessPatience // nobody votes for its heartbeats
+		q := c.request(1, 1)
+		c.give(backup, q.Frame())
+		if c.wait(excessTicks - 1); !c.r.isPrimary() || c.r.pool.find(q).proposed {
+			t.Fatalf("the request of backup %d does not wait at the primary of view 1", backup)
+		}
+		if c.wait(1); !c.r.pool.find(q).proposed {
+			t.Errorf("I9: the request of backup %d is not proposed after %d ticks", backup, excessTicks)
+		}
+	}
 }
