@@ -2,10 +2,12 @@ package transport
 
 import (
 	"bytes"
+	"context"
 	"crypto/ed25519"
 	"errors"
 	"io"
 	"net"
+	"net/netip"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
+	"github.com/tagma-db/tagma/internal/base/sockets"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/wire"
@@ -123,6 +126,40 @@ func TestReachableServerNeedsNoTunnel(t *testing.T) {
 	client, target := newParty(t, 1), newParty(t, 3)
 	client.dialThrough(target.serve(client).Addr().String(), target.id.Key(), hidden)
 	next(t, client.up)
+}
+
+// pipeNetwork has listeners in memory, by address. A dial waits until its listener accepts it.
+type pipeNetwork map[string]*pipes
+
+func (n pipeNetwork) Listen(address string) (net.Listener, error) { return n[address], nil }
+
+func (n pipeNetwork) Dial(ctx context.Context, _ [32]byte, address string) (net.Conn, error) {
+	return n[address].dial(ctx, address)
+}
+
+// A firewall that drops packets lets the direct attempt hang until its deadline.
+func TestOpenTunnelEndsTheDirectAttempt(t *testing.T) {
+	const jumpAddress, silent, behindJump = "127.201.0.1:7400", "127.201.0.2:7400", "127.201.0.3:7400"
+	bubble(t, func(t *testing.T, client, jump *party, listener *pipes) {
+		target, network := newParty(t, 3), pipeNetwork{jumpAddress: listener, silent: newPipes(), behindJump: newPipes()}
+		defer sockets.Mount(netip.MustParsePrefix("127.201.0.0/24"), network)()
+		o := jump.serverOptions(client)
+		o.Tunnel = func(address string) (string, bool) { return behindJump, address == silent }
+		for _, s := range []*Server{serve(o, listener), serve(target.serverOptions(client), network[behindJump])} {
+			t.Cleanup(func() { _ = s.Close() })
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), handshakeTimeout)
+		defer cancel()
+		began := time.Now()
+		conn, err := client.id.Through(jumpAddress).connect(ctx, silent)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = conn.Close() }()
+		if took := time.Since(began); took != directHeadStart {
+			t.Errorf("the connection took %v, want %v", took, directHeadStart)
+		}
+	})
 }
 
 func TestTunnelRefusals(t *testing.T) {
