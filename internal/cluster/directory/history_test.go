@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -208,4 +209,20 @@ func TestHistoryStartsWithTheUpgrade(t *testing.T) {
 	c.shows("command: " + upgrade.String())
 	c.Activate()
 	c.shows("upgrade: Protocol version 3 came into force.")
+}
+
+func TestHistorySaysWhichReplicasARemovalTakes(t *testing.T) {
+	for charge, want := range map[pbft.Charge]string{
+		pbft.ChargeEquivocation: "conviction: Other nodes started to take over the replicas of convicted node 3.",
+		pbft.ChargeDiverged:     "conviction: Another node started to take over the replica of convicted node 3 in group 1.",
+		pbft.ChargeInvalid:      "conviction: Another node started to take over the replica of convicted node 3 in group 1.",
+	} {
+		c := newChronicle(t, protocol.V6)
+		c.EnableRemovals(true)
+		c.must(c.Convict(c.lie(charge, 1, 3)))
+		earlier, _ := c.events(0)
+		c.seen = uint64(len(earlier))
+		c.StartRemoval(1)
+		c.shows(want)
+	}
 }
