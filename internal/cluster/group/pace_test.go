@@ -70,3 +70,25 @@ func TestSourceWaitsLongerForASlowTarget(t *testing.T) {
 	h.runSlot(func() {})
 	h.expect(h.Status.Phase == directory.Aborted, "a stalled move is %s", h.Status.Phase)
 }
+
+// Writes that are never held back, such as expiry, keep the backlog from shrinking. The limit is a replicated result.
+func TestCopyThatGainsNothingEndsTheMove(t *testing.T) {
+	for excess, want := range []directory.Phase{directory.Sending, directory.Aborted} {
+		h := founded(t, 1)
+		h.put(rowIn(outgoing), 1)
+		h.startSending()
+		h.put(rowIn(outgoing, 0), int(2*h.allowance()))
+		limit, page := 128*h.Policy.Settings.PageBytes, uint64(1)
+		for ; h.Status.Phase == directory.Sending && h.copiedInVain()+h.move.pages[0].size <= limit; page++ {
+			h.put(rowIn(outgoing, byte(page)), 512)
+			h.agree(ackFact(page))
+		}
+		if h.Status.Phase != directory.Sending {
+			t.Fatalf("after %d bytes without progress the group is %s", h.copiedInVain(), h.Status.Phase)
+		}
+		// Pages differ in size, so the count is adjusted for the next one to end at the boundary.
+		h.pace.lowestAt = h.move.bytes + uint64(h.move.pages[0].size) - uint64(limit) - uint64(excess)
+		h.agree(ackFact(page))
+		h.expect(h.Status.Phase == want, "%d bytes beyond 128 pages without progress, the group is %s, want %s", excess, h.Status.Phase, want)
+	}
+}
