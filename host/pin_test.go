@@ -10,6 +10,7 @@ import (
 // pinned returns a group of one whose first checkpoint is outdated, and is being fetched.
 func pinned(t *testing.T) (l *lone, first pbft.Seq) {
 	l = newLone(t)
+	l.journal = 32 << 10 // for segments of 1 KiB
 	l.cfg.Params.Interval, l.cfg.Params.Log, l.cfg.Params.Window = 1, 2, 1
 	l.open(true)
 	l.done(l.request(1, 1, 0, "a"), "a")
@@ -27,6 +28,29 @@ func TestPinsEndOnAFullDisk(t *testing.T) {
 	l.host.DiskFull(true)
 	if l.round(); l.host.Holds(first) || !l.host.Holds(l.host.state.checkpoints.stable) {
 		t.Fatalf("a full disk holds %d checkpoints, want only the stable one", len(l.host.state.checkpoints.points))
+	}
+}
+
+// A replica that rejects writes may never save again, so the release itself must free the space.
+func TestFullDiskFreesTheTreesOfAPin(t *testing.T) {
+	l, first := pinned(t)
+	for i := range uint64(100) { // until only the pinned checkpoint needs the first segment
+		l.ask(l.request(1, i+3, i+2, "c"))
+	}
+	treeBytes := func() (size int) {
+		l.rows.Scan([]byte{9}, []byte{10}, func(_, node []byte) bool {
+			size += len(node)
+			return true
+		})
+		return size
+	}
+	if l.round(); !l.host.Holds(first) {
+		t.Fatal("the pin ended before the disk was full")
+	}
+	held := treeBytes()
+	l.host.DiskFull(true)
+	if l.round(); treeBytes() >= held {
+		t.Errorf("the trees take %d bytes after the release, and took %d before", treeBytes(), held)
 	}
 }
 

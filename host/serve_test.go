@@ -46,6 +46,24 @@ func TestFetchStormIsBounded(t *testing.T) {
 	}
 }
 
+// Roots and saves share the background worker with fetches, and wait behind at most one of them.
+func TestFetchesAreReadOneAtATime(t *testing.T) {
+	l, first := pinned(t)
+	h := l.host
+	var jobs []func()
+	h.state.jobs.start = func(work func()) { jobs = append(jobs, work) }
+	for range servePerPeer {
+		h.serving.queueFetch(fetch{in: l.cfg, StateFetch: &pbft.StateFetch{Seq: first, Part: pbft.StateHead}})
+	}
+	for done := range servePerPeer {
+		if len(jobs) != done+1 {
+			t.Fatalf("%d reads have started when %d are done", len(jobs), done)
+		}
+		jobs[done]()
+		h.Ran()
+	}
+}
+
 // TestStateIsServedAsFastAsItGrows: while clients write more than a state is served at else,
 // three others together send one and a half times as much, or who fetches it would be behind
 // for ever [I9].
