@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -92,5 +93,17 @@ func TestLargeRowsCountInABatch(t *testing.T) {
 	l.batch(writes...)
 	if *g.gets > 200 || *g.writes > 9<<16 {
 		t.Fatalf("I7: in one batch %d rows of a megabyte were got, in one %d rows written", *g.gets, *g.writes)
+	}
+}
+
+// Written sets the rate at which a state is served, so that a transfer keeps up with large values [I9].
+func TestWrittenBytesIncludeValues(t *testing.T) {
+	const size, overhead = 100_000, 4 << 10
+	l := newSolo(t, kv.Machine{})
+	for i, key := range []string{"new", "new", "other"} {
+		l.ask(l.request(1, uint64(i+1), string(kv.Put{Key: []byte(key), Value: make([]byte, size)}.Encode())))
+		if got := l.out.Written; got < size || got > size+overhead {
+			t.Errorf("put %d of %d bytes counts as %d", i, size, got)
+		}
 	}
 }

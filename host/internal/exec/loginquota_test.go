@@ -26,3 +26,17 @@ func TestLoginsAreSharedOverTheQuota(t *testing.T) {
 		})
 	}
 }
+
+func TestLoginAllowanceCountsFromZeroAtASharedQuota(t *testing.T) {
+	h, share := newSolo(t, nil), kv.As{User: kv.Root, Op: kv.ShareLogin{}}
+	for used, want := range map[int64]pbft.ReplyStatus{loginAllowance - 1: pbft.Done, loginAllowance: pbft.OverQuota} {
+		h.inSlot(2, func(x *tracked) {
+			rows := x.metered(tenant)
+			rows.usage.bytes, rows.usage.blocked = used, true
+			call := machine.Call{Protocol: 2, Op: share.Encode(), Limits: machine.Limits{QuotaBytes: 1 << 30}}
+			if _, got := executeLimited(kv.Machine{}, rows, call); got != want {
+				t.Errorf("a login with %d bytes in use: %v, want %v", used, got, want)
+			}
+		})
+	}
+}
