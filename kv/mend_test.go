@@ -174,6 +174,26 @@ func requireUsable(t *testing.T, seed uint64, r mendRows, now int64) {
 	})
 }
 
+func TestMendedLeaseExpiresWithItsKeys(t *testing.T) {
+	const granted, end = 1000, 6000
+	r := newMendRows()
+	for id, key := range []string{"k1", "k2"} {
+		r.do(kv.Grant{ID: int64(id + 1), TTL: 5}, granted)
+		r.do(kv.Put{Key: []byte(key), Lease: int64(id + 1)}, granted)
+	}
+	rest, m := r.without(nil, granted, func(key []byte) bool { return key[0] == 3 }) // only history
+	m.Finish(rest)
+	if due, keys := (kv.Machine{}).Due(rest), len(rest.pairs(granted)); due == 0 || due > end || keys != 2 {
+		t.Errorf("it has %d keys, and is due at %d for leases that end at %d", keys, due, end)
+	}
+	for now := int64(granted); now <= end; now += 100 {
+		kv.Machine{}.Expire(rest, now)
+	}
+	if left := rest.pairs(end); len(left) != 0 {
+		t.Errorf("%d keys outlive their leases", len(left))
+	}
+}
+
 // withReader returns a keyspace with authentication, in which alice may read k through a role, and admin is a second root.
 func withReader(t *testing.T) mendRows {
 	r := newMendRows()

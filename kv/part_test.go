@@ -2,8 +2,11 @@ package kv_test
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
 	"github.com/tagma-db/tagma/kv"
@@ -44,6 +47,32 @@ func TestShardRefusesAPartWithAForeignKey(t *testing.T) {
 	put := kv.Prepare{Part: kv.Txn{Else: []kv.Op{kv.Put{Key: foreign}}}}
 	compare := kv.Prepare{Part: kv.Txn{Compares: []kv.Compare{kv.Absent(foreign)}}}
 	k.answers(kv.CodeForeignKey, append(inShard(put, compare), put)...)
+}
+
+// ledgerRows is a keyspace that can take part in transactions.
+type ledgerRows struct {
+	mendRows
+	ledger *twophase.Ledger
+}
+
+func (r ledgerRows) Ledger(bool) *twophase.Ledger { return r.ledger }
+
+// A part may read as much as an ordinary transaction, and no more [I7].
+func TestPartPassesBoundedRows(t *testing.T) {
+	const now = 1000
+	key := []byte("k")
+	compare := kv.Compare{Interval: kv.Key(key), Target: kv.TargetValue, Relation: kv.Greater}
+	for compares, want := range map[int]kv.Code{kv.MaxTxnOps - 1: kv.CodeOK, kv.MaxTxnOps: kv.CodeTooManyRows} {
+		r := ledgerRows{newMendRows(), twophase.Open(twophase.Env{Rows: newMendRows(), Keyspace: "a", Time: now, Present: now,
+			Counts: new(twophase.Counts), Send: func(twophase.Notice) {}})}
+		r.do(kv.Put{Key: key, Value: make([]byte, 1<<20)}, now) // each read counts as 1/128 of the bound, and a little more
+		part := kv.Txn{Compares: slices.Repeat([]kv.Compare{compare}, compares), Then: []kv.Op{kv.Put{Key: key}}}
+		m := twophase.Manifest{Deadline: now + twophase.Window, Parts: []twophase.Member{{Keyspace: "a", Digest: sha256.Sum256(part.Encode())}, {Keyspace: "b"}}}
+		got, err := kv.DecodeResult(kv.Machine{}.Execute(r, mendCall(kv.Prepare{Manifest: m.Encode(), Part: part}, now)))
+		if prepared := r.ledger.Bytes() > 0; err != nil || got.Code != want || prepared != (want == kv.CodeOK) {
+			t.Errorf("%d compares of 1 MiB give %v, %v, want %v; prepared: %t", compares, got.Code, err, want, prepared)
+		}
+	}
 }
 
 func tableLeaseOps() []kv.Op {
