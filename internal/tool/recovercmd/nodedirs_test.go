@@ -198,3 +198,41 @@ func TestPrintedCommandsUseTheDirectoriesThatCount(t *testing.T) {
 		t.Errorf("with three nodes named in flags, the survivors are %v", got)
 	}
 }
+
+// A node that stops during a key rotation may have its seat under the key in next.pem.
+func TestSurvivorIsKnownByItsNextKey(t *testing.T) {
+	g := foundShop(t)
+	next, err := files.ReadKey("shop/node-0/key.pem")
+	if err = errors.Join(err, os.Rename("shop/node-0/key.pem", "shop/node-1/next.pem"), os.RemoveAll("shop/node-0")); err != nil {
+		t.Fatal(err)
+	}
+	if got := inspect("shop/node-1", g).keys; len(got) != 2 || got[1] != auth.NewSigner(next).Public() {
+		t.Errorf("the directory has the keys %v", got)
+	}
+}
+
+func TestNodeOfAnotherClusterIsNoSurvivor(t *testing.T) {
+	g := foundShop(t)
+	format, err := files.ReadFormat("shop/node-2")
+	format.Cluster[0]++
+	if err = errors.Join(err, os.WriteFile("shop/node-2/FORMAT", format.Encode(), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	dirs := findSurvivors("shop", g, members(t, g), nil)
+	if want := "  shop/node-2 does not count, because it belongs to another cluster\n"; len(dirs.byNode) != 3 || dirs.remarks() != want {
+		t.Errorf("found %v:\n%s", dirs.byNode, dirs.remarks())
+	}
+}
+
+func TestReplacedDirectoryDoesNotStandForItsSuccessor(t *testing.T) {
+	g := foundShop(t)
+	if err := errors.Join(os.RemoveAll("shop/node-0"), os.RemoveAll("shop/node-3"), os.Rename("shop/node-2", "shop/node-2-5")); err != nil {
+		t.Fatal(err)
+	}
+	r := &NewCluster{From: []string{"shop/node-1", "shop/node-2"}}
+	s := &node.Salvaged{Genesis: g, Members: members(t, g).Group(0).Seats.Members,
+		Survivors: []*node.Survivor{{Dir: r.From[0], Node: 1}, {Dir: r.From[1], Node: 2, Replaced: true}}}
+	if got := r.leftOutWarnings(s); len(got) != 1 || !strings.HasSuffix(got[0], "add --from shop/node-2-5") {
+		t.Errorf("the rebuild warns %q", got)
+	}
+}
