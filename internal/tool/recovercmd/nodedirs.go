@@ -79,7 +79,7 @@ func inspect(dir string, g *client.Genesis) nodeDir {
 		d.flaw = "it has no " + files.KeyFile
 	case len(segments) == 0:
 		d.flaw = "it has no WAL"
-	case !hasRun(dir):
+	case !hasRun(dir, g):
 		d.flaw = neverRan
 	}
 	if d.id = format.Node; d.flaw == "" {
@@ -91,8 +91,15 @@ func inspect(dir string, g *client.Genesis) nodeDir {
 // hasRun reports whether a node has ever started from a directory. One that was left behind when its
 // node was installed elsewhere has an empty WAL, which would pass for the log of a node that never voted.
 // LOCK proves nothing, because a dry run creates it too.
-func hasRun(dir string) bool {
-	return slices.ContainsFunc([]string{"rows", "groups", "evidence", "reserve", "pid"}, func(name string) bool { return files.Exists(dir, name) })
+func hasRun(dir string, g *client.Genesis) bool {
+	traces := []string{"evidence", "groups/*/evidence", "accusations", "reserve", "pid"}
+	if g.Recovered == nil { // a restore or a rebuild creates the stores before the first start
+		traces = append(traces, "rows", "groups")
+	}
+	return slices.ContainsFunc(traces, func(pattern string) bool {
+		found, _ := fs.Glob(os.DirFS(dir), pattern) // the patterns are valid
+		return len(found) > 0
+	})
 }
 
 // identify reads the keys, and what the recorded directory says of them.
