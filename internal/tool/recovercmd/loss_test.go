@@ -57,7 +57,7 @@ func TestLossIsToldForEverySetOfSurvivors(t *testing.T) {
 				t.Fatal(err)
 			}
 			if text := told.String(); s.Complete() == lossy || strings.Contains(text, "every acknowledged write is in it") == lossy ||
-				strings.Contains(text, fmt.Sprintf("LOST; with %d directories none would be", needed)) != lossy {
+				strings.Contains(text, fmt.Sprintf("only %d of the %d members, so the last acknowledged writes may be LOST; with %d intact logs none would be", len(ids), n, needed)) != lossy {
 				t.Fatalf("with nodes %v of %d, the command says: %s", ids, n, text)
 			}
 		}
