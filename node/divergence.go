@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"io"
@@ -31,8 +32,8 @@ type Difference = recovery.Difference
 //
 // A node that has stopped cleanly has its state on disk. After a crash, m executes the slots above
 // its last stable checkpoint again, which need not give the values that the node had. A nil m is the key-value machine.
-func Compare(m machine.Machine, first, second string) (differences []Difference, groups []uint64, err error) {
-	return recovery.Compare(m, [2]string{first, second})
+func Compare(ctx context.Context, m machine.Machine, first, second string) (differences []Difference, groups []uint64, err error) {
+	return recovery.Compare(ctx, m, [2]string{first, second})
 }
 
 // logDivergence logs each change in what the replica knows about states that differ.

@@ -201,7 +201,7 @@ func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error)
 
 // RestoreContext is [Restore], but creates nothing if ctx ends before the backup is verified.
 func RestoreContext(ctx context.Context, m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
-	return recovery.WriteCluster(backups.OpenAfter(ctx, to.Anchor, m, backup, to.Identities...), backups.WorkNear(backup), to)
+	return recovery.WriteCluster(ctx, backups.OpenAfter(ctx, to.Anchor, m, backup, to.Identities...), backups.WorkNear(backup), to)
 }
 
 // Recover builds a new cluster from the directories of the surviving nodes after
@@ -211,7 +211,13 @@ func RestoreContext(ctx context.Context, m machine.Machine, backup string, to Ne
 // Unless it makes a rehearsal, it dials the old addresses and fails while an old node answers.
 // Check Complete on the result: acknowledged writes may be lost.
 func Recover(m machine.Machine, survivors []string, to NewCluster) (*Salvaged, error) {
-	return recovery.Recover(m, survivors, to)
+	return RecoverContext(context.Background(), m, survivors, to)
+}
+
+// RecoverContext is [Recover], but stops when ctx ends, once the store that it is copying or replaying
+// is done. It then creates nothing, unless it has begun to write a proposal or to install a signed one.
+func RecoverContext(ctx context.Context, m machine.Machine, survivors []string, to NewCluster) (*Salvaged, error) {
+	return recovery.Recover(ctx, m, survivors, to)
 }
 
 // RecoverGroup builds the first state of a condemned group's replacement, as

@@ -1,6 +1,7 @@
 package recovercmd
 
 import (
+	"context"
 	"encoding/hex"
 	"fmt"
 	"strings"
@@ -62,14 +63,14 @@ func entryOf(d node.Difference) differenceEntry {
 }
 
 // compare prints the first row in which two nodes differ.
-func (p *Program) compare(r *NewCluster) error {
+func (p *Program) compare(ctx context.Context, r *NewCluster) error {
 	if len(r.From) != 2 {
 		return advice.Usage("give the directories of two stopped nodes with --from", "--compare needs two directories, not %d", len(r.From))
 	}
 	if r.creates() || len(r.stateOf) > 0 {
 		return advice.Usage("leave out --compare, or the flags that build a cluster", "--compare only compares two nodes")
 	}
-	found, groups, err := node.Compare(p.Machine, r.From[0], r.From[1])
+	found, groups, err := node.Compare(ctx, p.Machine, r.From[0], r.From[1])
 	if err != nil {
 		return err
 	}

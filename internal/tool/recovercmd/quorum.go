@@ -179,7 +179,7 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 		return advice.Usage("give the directory of each surviving node with --from", "--from is missing")
 	}
 	if r.compare {
-		return p.compare(r)
+		return p.compare(ctx, r)
 	}
 	if r.Operator == "" {
 		r.Operator = filepath.Join(filepath.Dir(filepath.Clean(r.From[0])), "operator")
@@ -194,7 +194,7 @@ func (p *Program) recoverQuorum(ctx context.Context, r *NewCluster) error {
 		return err
 	}
 	to.AcceptEmpty, to.AcceptDamage, to.Faulty, to.StateOf = r.empty, r.acceptDamage, r.faulty, r.stateOf
-	s, err := node.Recover(p.Machine, r.From, to)
+	s, err := node.RecoverContext(ctx, p.Machine, r.From, to)
 	if err != nil {
 		return founding.AsUsage(err)
 	}

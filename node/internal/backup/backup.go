@@ -102,7 +102,9 @@ func Write(ctx context.Context, from workcopy.Source, to string, encryptTo []str
 		return writeArchive(ctx, from, to, encryptTo)
 	}
 	err = scratch.CreateDir(to, func(work string) (err error) {
-		result, err = Fill(from, work)
+		if result, err = Fill(from, work); err == nil && ctx.Err() != nil {
+			return errInterrupted(ctx)
+		}
 		return err
 	})
 	if err != nil {

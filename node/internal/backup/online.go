@@ -125,7 +125,7 @@ func (c *runningCluster) attempt(ctx context.Context, backUp func() error) (err 
 		}
 	}
 	if err != nil && !advice.Unknown(err) && errors.Is(ctx.Err(), context.Canceled) {
-		err = advice.Refuse("", "interrupted; no backup was written (%w)", ctx.Err())
+		err = errInterrupted(ctx)
 	}
 	return err
 }
@@ -285,4 +285,9 @@ func (c *runningCluster) copyGroup(ctx context.Context, id uint64, dir string, p
 	}
 	saved, err = d.run(ctx, filepath.Join(dir, datadir.RowsDir))
 	return saved, d.held, err
+}
+
+// errInterrupted is the error of a backup whose context has ended.
+func errInterrupted(ctx context.Context) error {
+	return advice.Refuse("", "interrupted; no backup was written (%w)", ctx.Err())
 }

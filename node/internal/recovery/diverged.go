@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 
@@ -36,16 +37,19 @@ type Difference struct {
 }
 
 // Compare returns the differences of two stopped nodes, and the groups that it has compared, both ascending.
-func Compare(m machine.Machine, dirs [2]string) (found []Difference, groups []uint64, err error) {
+func Compare(ctx context.Context, m machine.Machine, dirs [2]string) (found []Difference, groups []uint64, err error) {
 	err = scratch.With(dirs[0], func(work string) error {
 		c := &stoppedCluster{machine: m, work: work, diverged: true}
 		defer c.release()
-		if _, err := c.read(dirs[:]); err != nil {
+		if _, err := c.read(ctx, dirs[:]); err != nil {
 			return err
 		}
 		for _, g := range c.newest.LiveGroups() {
 			if slices.ContainsFunc(c.nodes, func(n stoppedMember) bool { return g.Seats.Of(n.root.key) < 0 && len(n.logs[g.ID].Records) == 0 }) {
 				continue
+			}
+			if err := interrupted(ctx); err != nil {
+				return err
 			}
 			d, err := c.compare(g)
 			if err != nil {

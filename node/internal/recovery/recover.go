@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io/fs"
 	"path/filepath"
@@ -80,7 +81,7 @@ type NewCluster struct {
 }
 
 // Recover builds a new cluster from survivors that are too few to continue the old one.
-func Recover(m machine.Machine, survivors []string, to NewCluster) (*workcopy.Salvaged, error) {
+func Recover(ctx context.Context, m machine.Machine, survivors []string, to NewCluster) (*workcopy.Salvaged, error) {
 	if len(survivors) == 0 {
 		return nil, errNoSurvivors
 	}
@@ -88,8 +89,8 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*workcopy.Sa
 	if to.Propose != "" || len(to.Proposals) > 0 { // hosts without that directory must arrive at the same state
 		operator = ""
 	}
-	return WriteCluster(func(work string) (*workcopy.State, error) {
-		s, err := survivorsOf(m, survivors, operator, to)(work)
+	return WriteCluster(ctx, func(work string) (*workcopy.State, error) {
+		s, err := survivorsOf(ctx, m, survivors, operator, to)(work)
 		if err != nil {
 			return nil, err
 		}
@@ -110,7 +111,7 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*workcopy.Sa
 			return nil, advice.Refuse("give the directories of their members, or give those keyspaces up with --accept-empty and restore them from a backup afterwards",
 				"none of these nodes has a copy of all that groups %v own%s", s.Empty, because(s.LostItems))
 		case !rehearses(to):
-			return s, requireStopped(s, to)
+			return s, requireStopped(ctx, s, to)
 		}
 		return s, nil
 	}, survivors[0], to)
@@ -118,7 +119,8 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*workcopy.Sa
 
 // WriteCluster takes the step towards a new cluster that to asks for. The working copies
 // are kept next to to.Dir, or without one next to the path near.
-func WriteCluster(from workcopy.Source, near string, to NewCluster) (*workcopy.Salvaged, error) {
+func WriteCluster(ctx context.Context, from workcopy.Source, near string, to NewCluster) (*workcopy.Salvaged, error) {
+	scratch.RemoveAbandoned(filepath.Dir(filepath.Clean(near))) // a killed dry run has worked there, and not next to to.Dir
 	w := &clusterWriter{to: to}
 	err := scratch.With(cmp.Or(to.Dir, near), func(work string) (err error) {
 		if w.state.State, err = from(work); err != nil {
@@ -129,12 +131,23 @@ func WriteCluster(from workcopy.Source, near string, to NewCluster) (*workcopy.S
 				return err
 			}
 		}
-		return w.create()
+		if err := interrupted(ctx); err != nil {
+			return err
+		}
+		return w.create(ctx)
 	})
 	if err != nil {
 		return nil, err
 	}
 	return w.result, nil
+}
+
+// interrupted returns an error once ctx has ended. It is called between the steps that copy or replay a store.
+func interrupted(ctx context.Context) error {
+	if ctx.Err() == nil {
+		return nil
+	}
+	return advice.Wrap(ctx.Err(), "repeat the command", "interrupted; nothing was created")
 }
 
 // clusterWriter is one run of WriteCluster.
@@ -158,7 +171,7 @@ func (s firstState) prepare() error {
 	return s.endLogins()
 }
 
-func (w *clusterWriter) create() (err error) {
+func (w *clusterWriter) create(ctx context.Context) (err error) {
 	w.result.AccessNotes = w.state.userNotes()
 	if !w.to.DryRun && len(w.to.Proposals) == 0 {
 		if w.state.records, err = w.state.readRecords(w.to.Operator); err != nil {
@@ -183,7 +196,7 @@ func (w *clusterWriter) create() (err error) {
 		return advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE"+w.state.withoutOperators(),
 			"a new cluster needs the signatures of %d operators", w.result.Threshold)
 	}
-	return w.createAlone()
+	return w.createAlone(ctx)
 }
 
 // previewLayout says where the groups of survivors would go. A dry run reports the state even if they fit nowhere.
@@ -208,7 +221,7 @@ func (s firstState) withoutOperators() string {
 }
 
 // createAlone creates the whole cluster with one operator's key.
-func (w *clusterWriter) createAlone() error {
+func (w *clusterWriter) createAlone(ctx context.Context) error {
 	s, to := w.state, w.to
 	next := "name the old cluster's operator directory (--operator)" + s.withoutOperators()
 	signer, err := files.OpenKey(to.Operator)
@@ -244,7 +257,8 @@ func (w *clusterWriter) createAlone() error {
 			return datadir.InvalidGenesis(err)
 		}
 		operator := filepath.Join(work, "operator")
-		return cmp.Or(w.install(work, g), datadir.WriteIdentity(operator, g, signer, new(files.Siblings)), files.WritePredecessors(operator, w.lineage(g)), s.records.Write(operator))
+		return cmp.Or(w.install(work, g), datadir.WriteIdentity(operator, g, signer, new(files.Siblings)), files.WritePredecessors(operator, w.lineage(g)),
+			s.records.Write(operator), interrupted(ctx))
 	})
 }
 

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -29,18 +30,18 @@ var errNoSurvivors = advice.Refuse("give the directories of other nodes", "none 
 // Survivors yields the newest state that the stopped nodes of a cluster tell together. It
 // replays their logs with m. Unless operator is "", it is a directory that may know later members of group 0.
 func Survivors(m machine.Machine, dirs []string, operator string) workcopy.Source {
-	return survivorsOf(m, dirs, operator, NewCluster{})
+	return survivorsOf(context.Background(), m, dirs, operator, NewCluster{})
 }
 
 // survivorsOf is Survivors with the concessions that a new cluster makes: AcceptDamage and StateOf.
-func survivorsOf(m machine.Machine, dirs []string, operator string, to NewCluster) workcopy.Source {
+func survivorsOf(ctx context.Context, m machine.Machine, dirs []string, operator string, to NewCluster) workcopy.Source {
 	return func(work string) (*workcopy.State, error) {
 		if len(dirs) == 0 {
 			return nil, errNoSurvivors
 		}
 		c := &stoppedCluster{machine: m, work: work, acceptDamage: to.AcceptDamage, chosen: to.StateOf, diverged: len(to.StateOf) > 0}
 		defer c.release()
-		replicas, err := c.read(dirs)
+		replicas, err := c.read(ctx, dirs)
 		if err != nil {
 			return nil, err
 		}
@@ -58,7 +59,7 @@ func survivorsOf(m machine.Machine, dirs []string, operator string, to NewCluste
 		} else if err != nil {
 			return nil, err
 		}
-		err = c.complete(s)
+		err = c.complete(ctx, s)
 		s.LostItems, s.Chosen = append(s.LostItems, c.unusable...), c.choices
 		s.HasAllSlots, s.Complete = s.Complete, s.Complete && len(s.LostData) == 0
 		return s, err

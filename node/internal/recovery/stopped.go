@@ -26,7 +26,7 @@ const (
 
 // requireStopped refuses while a node of the survivors' cluster answers at an address that they know.
 // Their locks cannot show that: a copy of a directory holds none, and other nodes may run.
-func requireStopped(s *workcopy.State, to NewCluster) error {
+func requireStopped(ctx context.Context, s *workcopy.State, to NewCluster) error {
 	newest, nodes := s.Directory, admin.NodeKeys(s.Directory)
 	for _, x := range s.Survivors {
 		if d, _ := datadir.Open(x.Dir); d != nil && d.Directory.Version > newest.Version { // Survivors has reported its errors
@@ -44,7 +44,10 @@ func requireStopped(s *workcopy.State, to NewCluster) error {
 	if err := admin.CheckFaulty(newest, to.Faulty); err != nil {
 		return err
 	}
-	running, err := runningNodes(slices.DeleteFunc(nodes, func(n route.Node) bool { return slices.Contains(to.Faulty, n.ID) }), approvedGenesis(to))
+	running, err := runningNodes(ctx, slices.DeleteFunc(nodes, func(n route.Node) bool { return slices.Contains(to.Faulty, n.ID) }), approvedGenesis(to))
+	if err := interrupted(ctx); err != nil { // a probe that was cut short says nothing about its node
+		return err
+	}
 	if len(running) > 0 {
 		return advice.Refuse("stop all nodes, and only then copy their directories; name a node that you cannot stop with --faulty, or make a test copy with --rehearsal",
 			"nodes %v of the old cluster are still running, or nodes with other keys have their addresses, so these directories may be outdated, and two clusters could take writes", running)
@@ -54,7 +57,7 @@ func requireStopped(s *workcopy.State, to NewCluster) error {
 
 // runningNodes returns the IDs of those at whose addresses a node answers, ascending. Any key counts,
 // because outdated directories miss rotations, except those of the successor, which may be nil.
-func runningNodes(nodes []route.Node, successor *client.Genesis) (ids []int, _ error) {
+func runningNodes(ctx context.Context, nodes []route.Node, successor *client.Genesis) (ids []int, _ error) {
 	_, key, err := ed25519.GenerateKey(nil) // a survivor's key would disturb its own node's links
 	if err != nil {
 		return nil, err
@@ -64,7 +67,7 @@ func runningNodes(nodes []route.Node, successor *client.Genesis) (ids []int, _ e
 		return nil, err
 	}
 	running := make([]bool, len(nodes))
-	err = remote.Limited(context.Background(), probesAtOnce, len(nodes), func(ctx context.Context, i int) error {
+	err = remote.Limited(ctx, probesAtOnce, len(nodes), func(ctx context.Context, i int) error {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
 		found := admin.Probe(ctx, identity, nodes[i].Node)

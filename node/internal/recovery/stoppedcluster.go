@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"path/filepath"
 	"slices"
@@ -51,7 +52,7 @@ type stoppedMember struct {
 }
 
 // read copies the nodes' directories, and returns their replicas of group 0. The caller releases c.
-func (c *stoppedCluster) read(dirs []string) (roots []*replica, _ error) {
+func (c *stoppedCluster) read(ctx context.Context, dirs []string) (roots []*replica, _ error) {
 	for i, dir := range dirs {
 		d, err := datadir.Open(dir)
 		if d == nil { // ErrNewcomer comes with the directory: a member may have lost its file of epochs
@@ -71,6 +72,9 @@ func (c *stoppedCluster) read(dirs []string) (roots []*replica, _ error) {
 		}
 		if err != nil {
 			return nil, r.unusable(err, leaveOut)
+		}
+		if err := interrupted(ctx); err != nil {
+			return nil, err
 		}
 		roots = append(roots, r)
 	}
@@ -150,7 +154,7 @@ func (c *stoppedCluster) forgeableDirectory() bool {
 }
 
 // complete adds the other groups to a state that has only group 0, whose store is open.
-func (c *stoppedCluster) complete(s *workcopy.State) error {
+func (c *stoppedCluster) complete(ctx context.Context, s *workcopy.State) error {
 	root := s.Parts[0]
 	if err := s.ReadDirectory(root.Store.Remains); err != nil {
 		return err
@@ -176,13 +180,13 @@ func (c *stoppedCluster) complete(s *workcopy.State) error {
 	c.exposure.add(known.Group(0), salvage.Recovered{Remains: root.Store.Remains, Complete: s.Complete}, !s.Complete)
 	c.release()
 	for _, g := range known.LiveGroups()[1:] {
-		if err := c.mergeGroup(s, g); err != nil {
+		if err := cmp.Or(c.mergeGroup(s, g), interrupted(ctx)); err != nil {
 			return err
 		}
 	}
 	s.Parts = nil
 	for _, share := range group.Divide(s.Directory, c.states) {
-		if err := c.take(s, share); err != nil {
+		if err := cmp.Or(c.take(s, share), interrupted(ctx)); err != nil {
 			return err
 		}
 	}
