@@ -139,7 +139,9 @@ func (c *notebooks) wantVerdict() {
 }
 
 // quorum returns all that `recover quorum` prints. DIR stands for the cluster's directory.
-func (c *notebooks) quorum(flags string) string {
+func (c *notebooks) quorum(flags string) string { return c.quorumUntil(c.t.Context(), flags) }
+
+func (c *notebooks) quorumUntil(ctx context.Context, flags string) string {
 	var text strings.Builder
 	flags, asJSON := strings.CutSuffix(flags, " -w json")
 	say := func(format string, args ...any) { text.WriteString(fmt.Sprintf(format, args...) + "\n") }
@@ -154,7 +156,7 @@ func (c *notebooks) quorum(flags string) string {
 		TellCluster: func(string, *client.Genesis) error { return nil }, ClusterFlags: func(*cobra.Command, time.Duration) {}})
 	cmd.SetArgs(strings.Fields("quorum " + strings.ReplaceAll(flags, "DIR", c.Dir)))
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
-	if err := cmd.ExecuteContext(c.t.Context()); err != nil {
+	if err := cmd.ExecuteContext(ctx); err != nil {
 		say("error: %v", err)
 	}
 	return strings.ReplaceAll(text.String(), c.Dir, "DIR")
