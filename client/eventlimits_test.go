@@ -71,8 +71,17 @@ func (g *bulletinGroup) aVersionAheadOfTheLogCausesNoReads() {
 	if agreed, ordered := c.Reads(); agreed+ordered > 15 { // one for each attempt to subscribe
 		g.Errorf("the follower of an idle keyspace has read %d times", agreed+ordered)
 	}
+	if len(q.events) > 0 {
+		g.Errorf("the follower of an empty log has reported %+v", <-q.events)
+	}
 	g.post("a", 1)
-	q.expect("a", 1, 1)
+	e := <-q.events
+	if e.Topic == "" && e.Position == 5 { // a read up to the old version has run just after the write
+		e = <-q.events
+	}
+	if e.Topic != "a" || e.Position != 6 || bulletin.Number(e.Value) != 1 {
+		g.Errorf("got %+v, want the first event at position 6", e)
+	}
 }
 
 func (g *bulletinGroup) theLargestEventsAndQueriesPass() {
