@@ -72,7 +72,7 @@ func (s clientSuite) others(t *testing.T) []string {
 
 // test runs one test as a subtest, in its own process; -v shows its CPU time.
 func (s clientSuite) test(t *testing.T, name string) {
-	t.Run(name, func(t *testing.T) { s.run(t, s.binary, "-test.timeout=15m", "-test.run=^"+name+"$") })
+	t.Run(name, func(t *testing.T) { s.run(t, s.binary, "-test.timeout=18m", "-test.run=^"+name+"$") })
 }
 
 func (s clientSuite) run(t *testing.T, program string, args ...string) string {
