@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -15,7 +16,7 @@ type badSectors struct {
 	*CrashFS
 	file    *crashNode
 	offsets []int64
-	failed  int // reads
+	failed  atomic.Int64 // reads; Pebble also reads in the background
 }
 
 func withBadSectors(t *testing.T, fsys *CrashFS, name string, offsets ...int64) *badSectors {
@@ -48,7 +49,7 @@ func coveredBy(p []byte, start int64) func(int64) bool {
 
 func (f badSectorFile) ReadAt(p []byte, at int64) (int, error) {
 	if slices.ContainsFunc(f.disk.offsets, coveredBy(p, at)) {
-		f.disk.failed++
+		f.disk.failed.Add(1)
 		return 0, syscall.EIO
 	}
 	return f.File.ReadAt(p, at)
@@ -189,9 +190,9 @@ func TestRepairInARunningLogGivesUpOnADeadDisk(t *testing.T) {
 	for block := range int64(2 * maxUnreadable) {
 		disk.offsets = append(disk.offsets, block*BlockSize)
 	}
-	disk.failed = 0
-	if err := l.Replay(replay); !errors.Is(err, syscall.EIO) || disk.failed > maxUnreadable+2 {
-		t.Errorf("%v after %d failed reads", err, disk.failed)
+	disk.failed.Store(0)
+	if err := l.Replay(replay); !errors.Is(err, syscall.EIO) || disk.failed.Load() > maxUnreadable+2 {
+		t.Errorf("%v after %d failed reads", err, disk.failed.Load())
 	}
 }
 
