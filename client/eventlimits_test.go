@@ -79,7 +79,7 @@ func (g *bulletinGroup) aVersionAheadOfTheLogCausesNoReads() {
 	if e.Topic == "" && e.Position == 5 { // a read up to the old version has run just after the write
 		e = <-q.events
 	}
-	if e.Topic != "a" || e.Position != 6 || bulletin.Number(e.Value) != 1 {
+	if e.Topic != "a" || e.Position != 6 || bulletin.Number(e.Value) != 1 || string(e.Value[8:]) != "true" || e.Time == 0 {
 		g.Errorf("got %+v, want the first event at position 6", e)
 	}
 }
