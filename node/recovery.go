@@ -214,8 +214,9 @@ func Recover(m machine.Machine, survivors []string, to NewCluster) (*Salvaged, e
 	return RecoverContext(context.Background(), m, survivors, to)
 }
 
-// RecoverContext is [Recover], but stops when ctx ends, once the store that it is copying or replaying
-// is done. It then creates nothing, unless it has begun to write a proposal or to install a signed one.
+// RecoverContext is [Recover], but stops after its present step when ctx ends. A step is the copy of one
+// survivor, the replay of one group, or the writing of all new nodes. It then creates nothing, unless
+// it has begun to write a proposal or to install a signed one.
 func RecoverContext(ctx context.Context, m machine.Machine, survivors []string, to NewCluster) (*Salvaged, error) {
 	return recovery.Recover(ctx, m, survivors, to)
 }
