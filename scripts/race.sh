@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests of the concurrent packages under the race detector, in the tier that TIER names.
 # CI races the quick tier, and `make race` the full one. It needs a C compiler.
+# With arguments for `go test`, it runs only those tests: scripts/race.sh -run Inbox ./transport
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -16,6 +17,12 @@ for arithmetic in crypto/internal/fips140/{edwards25519/...,mlkem} filippo.io/ed
   compiler+=("-gcflags=$arithmetic=-dwarf=false -race=false")
 done
 
+# Without this overlay, a test in virtual time can crash the detector.
+overlay=$(mktemp -d)
+trap 'rm -rf "$overlay"' EXIT
+scripts/race-overlay.sh "$overlay"
+compiler+=("-overlay=$overlay/overlay.json")
+
 # race FLAGS_AND_PACKAGES…: the detector drops a race whose earlier access has left its history.
 # With the default size, a race between accesses that are seconds apart is reported only by chance.
 race() {
@@ -23,6 +30,13 @@ race() {
   CGO_ENABLED=1 GOGC=400 GORACE=history_size=7 go test -race -short -vet=off -timeout 20m "${compiler[@]}" "${runner[@]}" "$@"
   printf '%5d s  race up to %s\n' $((SECONDS - began)) "${*: -1}"
 }
+
+if (($#)); then
+  race "$@"
+  exit
+fi
+
+race ./internal/test/bubble/testdata/racetimers
 
 # named WORD…: a pattern for exactly the tests TestWORD.
 named() {
