@@ -16,8 +16,8 @@
 #     this lock while it holds another, so it cannot deadlock.
 #  3. It releases the lock when the timer has fired.
 #
-# The detector does not see the runtime's locks, so the new one hides no race. GOMAXPROCS=1 would also
-# prevent the crash, but would hide races such as a write just after an Unlock.
+# The detector does not see the runtime's locks, so the new one adds no happens-before edge. GOMAXPROCS=1
+# would also prevent the crash, but would hide races such as a write just after an Unlock.
 set -euo pipefail
 
 directory=$(cd "${1:?usage: scripts/race-overlay.sh DIRECTORY}" && pwd)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests of the concurrent packages under the race detector, in the tier that TIER names.
 # CI races the quick tier, and `make race` the full one. It needs a C compiler.
-# With arguments for `go test`, it runs only those tests: scripts/race.sh -run Inbox ./transport
+# With arguments for `go test`, it runs only those tests: scripts/race.sh -run Batch ./transport
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
