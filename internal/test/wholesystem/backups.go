@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"path/filepath"
+	"strings"
 
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/node"
@@ -34,10 +35,24 @@ func (o *operator) backUpAndRestore(ctx context.Context, dice *rand.Rand) error 
 			return err
 		}
 	}
-	// A rehearsal verifies every row, and lays out a cluster that no client follows to.
-	_, err := node.RestoreContext(ctx, nil, backup, node.NewCluster{Dir: filepath.Join(work, "rehearsal"), Rehearsal: true, ListContents: true,
-		Operator: filepath.Join(o.cluster.Dir, "operator")})
-	return err
+	return o.rehearse(ctx, backup, filepath.Join(work, "rehearsal"))
+}
+
+// rehearse verifies every row of a backup, and lays out a cluster that no client follows to. A convicted liar
+// is left out of it. If that leaves too few nodes, the refusal must advise a pardon, and the pardon must work.
+func (o *operator) rehearse(ctx context.Context, backup, dir string) error {
+	to := node.NewCluster{Dir: dir, Rehearsal: true, ListContents: true, Operator: filepath.Join(o.cluster.Dir, "operator")}
+	_, err := node.RestoreContext(ctx, nil, backup, to)
+	if err == nil || o.liar < 0 || o.nodes > o.size || o.has("add-and-drain") {
+		return err
+	}
+	liar := o.cluster.Genesis.Nodes[o.liar].Address
+	if !strings.Contains(err.Error(), "replicas each, and there are only") || !strings.Contains(err.Error(), "add `--pardon "+liar+"`") {
+		return err
+	}
+	o.history.Info("the rehearsal pardons the liar", "refusal", err)
+	to.Pardoned = []string{liar}
+	return errorOf(node.RestoreContext(ctx, nil, backup, to))
 }
 
 func (o *operator) backUp(ctx context.Context, work string, incremental bool) (path string, _ error) {
