@@ -165,9 +165,7 @@ func catchALiar(p *page) {
 	p.see("#toast", "No more nodes may lie")
 	p.view("evidence")
 	p.see("#view", "Only the holder of replica 2's private key can have signed this")
-	p.await(`/root [0-9a-f]{64}, time \d{4}-\d\d-\d\dT[\d:.]{12}Z/.test(document.querySelector('.charge pre').innerText)`)
-	// The liar changes only the first byte of its root.
-	p.await(`(marks => marks.length === 4 && marks.every(m => m.innerText.length <= 2) && new Set(marks.map(m => m.innerText)).size === 2)([...document.querySelector('.charge pre').querySelectorAll('mark')])`)
+	p.seeForgedRoots()
 	p.see("#conviction2", "no spare node can take them")
 	p.view("cluster")
 	p.see("#doctor", "Node 2 is convicted of lying")
