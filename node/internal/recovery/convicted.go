@@ -40,16 +40,20 @@ func pardonAdvice(addresses []string) string {
 }
 
 // excludeConvicted leaves out the convicted hosts, and refuses if the operator has named one.
-func (l *layout) excludeConvicted(pardoned []string) error {
+func (l *layout) excludeConvicted(to NewCluster) error {
 	convicted := l.state.convictedHosts()
-	for _, address := range pardoned {
+	for _, address := range to.Pardoned {
 		if !convicted[address] {
 			return advice.Usage("give the address that `tagma node ls` showed for a convicted node", "--pardon names %s, which is not convicted", address)
 		}
 	}
-	if err := l.editHosts("--pardon", pardoned, func(h *newHost) {
+	next := "delete its old directory"
+	if rehearses(to) {
+		next = "keep its old directory, which belongs to the real cluster"
+	}
+	if err := l.editHosts("--pardon", to.Pardoned, func(h *newHost) {
 		convicted[h.Address] = false
-		l.note("warning: %s was convicted of lying, and is pardoned; delete its old directory", h.Address)
+		l.note("warning: %s was convicted of lying, and is pardoned; %s", h.Address, next)
 	}); err != nil {
 		return err
 	}

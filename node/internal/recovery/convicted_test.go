@@ -69,6 +69,13 @@ func TestRefusalNamesEveryConvictedHost(t *testing.T) {
 	}
 }
 
+func TestPardonInARehearsalKeepsTheOldDirectory(t *testing.T) {
+	s := zonedState(t, protocol.Newest, 4, 4, 4, 0).convicting(1)
+	for rehearsal, want := range map[bool]string{false: "is pardoned; delete its old directory", true: "is pardoned; keep its old directory"} {
+		s.mustLayOut(t, NewCluster{Pardoned: []string{hostAddress(1)}, Rehearsal: rehearsal}).requireNotes(t, want)
+	}
+}
+
 func TestHostThatHasLostItsSeatsCanBePardoned(t *testing.T) {
 	s := zonedState(t, protocol.Newest, 4, 4, 4, 0).withSpare(t).convicting(4)
 	if n := s.Directory.Node(4); n.State != directory.Evicted {

@@ -67,7 +67,7 @@ func (s firstState) layOut(to NewCluster) (*layout, error) {
 	if !l.named {
 		l.hosts = s.formerHosts()
 	}
-	if err := cmp.Or(l.excludeConvicted(to.Pardoned), l.restrict(to)); err != nil {
+	if err := cmp.Or(l.excludeConvicted(to), l.restrict(to)); err != nil {
 		return nil, err
 	}
 	if err := l.arrange(); err != nil {
