@@ -31,27 +31,30 @@ func (s firstState) convictedHosts() map[string]bool {
 }
 
 // pardonAdvice names all hosts at once, because each attempt reads the whole backup again.
-func pardonAdvice(addresses []string) string {
+func (l *layout) pardonAdvice() string {
 	var flags []string
-	for _, address := range addresses {
+	for _, address := range l.convicted {
 		flags = append(flags, "--pardon", address)
+	}
+	if l.rehearsal {
+		return "use other hosts, or add `" + shell.Line(flags...) + "` if you will not start the rehearsal's nodes"
 	}
 	return "use other hosts, or repair or reinstall the convicted ones and add `" + shell.Line(flags...) + "`"
 }
 
 // excludeConvicted leaves out the convicted hosts, and refuses if the operator has named one.
-func (l *layout) excludeConvicted(to NewCluster) error {
+func (l *layout) excludeConvicted(pardoned []string) error {
 	convicted := l.state.convictedHosts()
-	for _, address := range to.Pardoned {
+	for _, address := range pardoned {
 		if !convicted[address] {
 			return advice.Usage("give the address that `tagma node ls` showed for a convicted node", "--pardon names %s, which is not convicted", address)
 		}
 	}
 	next := "delete its old directory"
-	if rehearses(to) {
+	if l.rehearsal {
 		next = "keep its old directory, which belongs to the real cluster"
 	}
-	if err := l.editHosts("--pardon", to.Pardoned, func(h *newHost) {
+	if err := l.editHosts("--pardon", pardoned, func(h *newHost) {
 		convicted[h.Address] = false
 		l.note("warning: %s was convicted of lying, and is pardoned; %s", h.Address, next)
 	}); err != nil {
@@ -64,7 +67,7 @@ func (l *layout) excludeConvicted(to NewCluster) error {
 		}
 	}
 	if l.named && l.convicted != nil {
-		return advice.Refuse(pardonAdvice(l.convicted), "a host that is convicted of lying cannot be a node of the new cluster: %s", listAddresses(l.convicted))
+		return advice.Refuse(l.pardonAdvice(), "a host that is convicted of lying cannot be a node of the new cluster: %s", listAddresses(l.convicted))
 	}
 	l.hosts = slices.DeleteFunc(l.hosts, func(h newHost) bool { return slices.Contains(l.convicted, h.Address) })
 	return nil

@@ -69,10 +69,16 @@ func TestRefusalNamesEveryConvictedHost(t *testing.T) {
 	}
 }
 
-func TestPardonInARehearsalKeepsTheOldDirectory(t *testing.T) {
+func TestRehearsalLeavesAConvictedHostAsItIs(t *testing.T) {
 	s := zonedState(t, protocol.Newest, 4, 4, 4, 0).convicting(1)
 	for rehearsal, want := range map[bool]string{false: "is pardoned; delete its old directory", true: "is pardoned; keep its old directory"} {
 		s.mustLayOut(t, NewCluster{Pardoned: []string{hostAddress(1)}, Rehearsal: rehearsal}).requireNotes(t, want)
+		for _, to := range []NewCluster{{}, onHosts(0, 1, 2, 3)} {
+			to.Rehearsal = rehearsal
+			if _, err := s.layOut(to); err == nil || !strings.Contains(err.Error(), "add `--pardon host-1:7400`") || strings.Contains(err.Error(), "reinstall") == rehearsal {
+				t.Errorf("rehearsal: %t; on %v: %v", rehearsal, to.Nodes, err)
+			}
+		}
 	}
 }
 

@@ -48,6 +48,7 @@ type layout struct {
 	notes []string
 
 	convicted []string // the addresses that were left out for that
+	rehearsal bool     // the old cluster keeps running on its hosts
 }
 
 func (l *layout) note(format string, args ...any) {
@@ -60,14 +61,14 @@ func (s firstState) layOut(to NewCluster) (*layout, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &layout{state: s, named: len(nodes) > 0}
+	l := &layout{state: s, named: len(nodes) > 0, rehearsal: to.Rehearsal}
 	for at, n := range nodes {
 		l.hosts = append(l.hosts, newHost{GenesisNode: n, former: at})
 	}
 	if !l.named {
 		l.hosts = s.formerHosts()
 	}
-	if err := cmp.Or(l.excludeConvicted(to), l.restrict(to)); err != nil {
+	if err := cmp.Or(l.excludeConvicted(to.Pardoned), l.restrict(to)); err != nil {
 		return nil, err
 	}
 	if err := l.arrange(); err != nil {
@@ -208,7 +209,7 @@ func (l *layout) arrange() error {
 	l.dropDrained(size, least)
 	next := "name more nodes, with --node or --part for every node of the new cluster"
 	if len(l.convicted) > 0 {
-		next += "; the hosts that are convicted of lying were left out, so " + pardonAdvice(l.convicted)
+		next += "; the hosts that are convicted of lying were left out, so " + l.pardonAdvice()
 	}
 	switch nodes, eligible := len(l.hosts), l.count(newHost.joinsGroupZero); {
 	case nodes < size:
