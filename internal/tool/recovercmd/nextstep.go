@@ -25,7 +25,7 @@ const addressAdvice = "The new nodes get the old addresses, including those of t
 // afterDryRun names the command that builds the cluster which a dry run has described.
 func (p *Program) afterDryRun(r *NewCluster, threshold int) string {
 	text := "This was a dry run, which has changed nothing.\n"
-	if len(r.Members) == 0 {
+	if len(r.Members) == 0 && !r.rehearsal { // a rehearsal's notes advise against all old addresses
 		text += addressAdvice
 	}
 	dir := r.Dir

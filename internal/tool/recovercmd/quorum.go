@@ -169,7 +169,7 @@ It needs the program which runs the nodes.`,
 	f.BoolVar(&r.compare, "compare", false, "only print the first row in which the two nodes of --from differ, for each group")
 	f.IntSliceVar(&r.stateOf, "state-of", nil, "comma-separated node `IDs`; a group whose states differ continues from the first that is its member")
 	f.IntSliceVar(&r.faulty, "faulty", nil, FaultyHelp)
-	f.BoolVar(&r.yes, "yes", false, "make the new cluster; the old one must never run again")
+	f.BoolVar(&r.yes, "yes", false, "make the new cluster; without --rehearsal, the old one must never run again")
 	r.ApprovalFlags(cmd)
 	return cmd
 }
@@ -298,7 +298,8 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 		&text, subject, s.State.Seq, time.UnixMilli(s.State.Time).UTC().Format(time.RFC3339), s.Newest.Dir); err != nil {
 		return err
 	}
-	if err := cmp.Or(p.tellLoss(s, r.rehearsal), p.tellLostData(s), p.tellDoubts(s)); err != nil {
+	rehearsal := r.rehearsal || made != nil && made.Recovered.Rehearsal // a signed proposal needs no flag
+	if err := cmp.Or(p.tellLoss(s, rehearsal), p.tellLostData(s), p.tellDoubts(s)); err != nil {
 		return err
 	}
 	if r.Propose != "" {
@@ -307,8 +308,10 @@ func (p *Program) tellRecovery(r *NewCluster, s *node.Salvaged, made *client.Gen
 	if made == nil {
 		return p.say(p.afterDryRun(r, s.Threshold))
 	}
-	if err := p.say("never start the old nodes again"); err != nil {
-		return err
+	if !rehearsal {
+		if err := p.say("never start the old nodes again"); err != nil {
+			return err
+		}
 	}
 	return p.TellSuccessor(r, s)
 }

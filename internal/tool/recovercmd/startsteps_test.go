@@ -46,32 +46,9 @@ func TestOnlyARealSuccessorDisplacesOldNodes(t *testing.T) {
 		if err != nil || strings.Count(text, "scp ") != 4 || strings.Count(text, "systemctl stop") != want || strings.Count(text, "--backup") != want {
 			t.Errorf("rehearsal: %t; %v\n%s", rehearsal, err, text)
 		}
-	}
-}
-
-func TestRehearsalLeavesTheRealNodesAlone(t *testing.T) {
-	ownHosts, oneHost := []string{"a:1", "b:1", "c:1", "d:1"}, []string{"a:1", "a:2", "a:3", "a:4"}
-	for _, c := range []struct {
-		addresses               []string
-		former                  string
-		rehearsal, warns, moves bool
-	}{
-		{addresses: ownHosts, former: "b:1", rehearsal: true, warns: true},
-		{addresses: ownHosts, former: "e:1", rehearsal: true},
-		{addresses: ownHosts, former: "b:1", moves: true},
-		{addresses: oneHost, former: "a:2", rehearsal: true, warns: true},
-		{addresses: oneHost, former: "e:1", rehearsal: true},
-		{addresses: oneHost, former: "a:2", moves: true},
-	} {
-		g, err := founding.Plan("shop", false, c.addresses)
-		if err != nil {
-			t.Fatal(err)
-		}
-		g.Recovered = &files.Recovered{Rehearsal: c.rehearsal}
-		text, err := new(Program).startSteps(t.TempDir(), &node.Salvaged{Created: g, FormerAddresses: []string{c.former}})
-		moves := strings.Contains(text, "aside") || strings.Contains(text, "--backup")
-		if err != nil || strings.Contains(text, "addresses of the real cluster") != c.warns || moves != c.moves {
-			t.Errorf("%+v: %v\n%s", c, err, text)
+		g.Nodes[1].Address = "a:7401" // with two nodes on a host, the steps are only described
+		if text, err := new(Program).startSteps(t.TempDir(), &node.Salvaged{Created: g}); err != nil || strings.Contains(text, "aside") == rehearsal {
+			t.Errorf("rehearsal: %t; %v\n%s", rehearsal, err, text)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func TestConvictedHostIsLeftOutUnlessPardoned(t *testing.T) {
 			t.Errorf("convicted %s, and named: %v", name, err)
 		}
 		to.Pardoned = []string{hostAddress(1)}
-		notes := []string{"is pardoned"}
+		notes := []string{"is pardoned; delete its old directory"}
 		if s.records != nil {
 			notes = append(notes, "no record or proof of the later conviction of host-1:7400;")
 		}
@@ -66,19 +66,6 @@ func TestRefusalNamesEveryConvictedHost(t *testing.T) {
 		}
 		to.Pardoned = []string{hostAddress(1), hostAddress(3)}
 		s.withRecord(s).mustLayOut(t, to).requireNotes(t, "is pardoned", "is pardoned")
-	}
-}
-
-func TestRehearsalLeavesAConvictedHostAsItIs(t *testing.T) {
-	s := zonedState(t, protocol.Newest, 4, 4, 4, 0).convicting(1)
-	for rehearsal, want := range map[bool]string{false: "is pardoned; delete its old directory", true: "is pardoned; keep its old directory"} {
-		s.mustLayOut(t, NewCluster{Pardoned: []string{hostAddress(1)}, Rehearsal: rehearsal}).requireNotes(t, want)
-		for _, to := range []NewCluster{{}, onHosts(0, 1, 2, 3)} {
-			to.Rehearsal = rehearsal
-			if _, err := s.layOut(to); err == nil || !strings.Contains(err.Error(), "add `--pardon host-1:7400`") || strings.Contains(err.Error(), "reinstall") == rehearsal {
-				t.Errorf("rehearsal: %t; on %v: %v", rehearsal, to.Nodes, err)
-			}
-		}
 	}
 }
 

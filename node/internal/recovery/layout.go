@@ -77,6 +77,7 @@ func (s firstState) layOut(to NewCluster) (*layout, error) {
 	l.noteUnknownHosts()
 	l.noteUninherited()
 	l.noteLaterConvictions()
+	l.noteRealAddresses()
 	return l, nil
 }
 

@@ -226,7 +226,8 @@ func (s firstState) withRecord(later firstState) firstState {
 func TestDrainAfterABackupIsNamed(t *testing.T) {
 	s := zonedState(t, protocol.Newest, 8, 4, 8, 0)
 	s = s.withRecord(s.after(t, &directory.SetNodeState{Nodes: []int{7}, State: directory.Draining}))
-	s.mustLayOut(t, onHosts(0, 1, 2, 3, 4, 5, 6, 7)).requireNotes(t, "tagma node drain 7")
+	s.mustLayOut(t, onHosts(0, 1, 2, 3, 4, 5, 6, 7)).requireNotes(t, "`tagma node drain 7`")
+	s.mustLayOut(t, rehearsalOn(0, 1, 2, 3, 4, 5, 6, 7)).requireNotes(t, "`tagma node drain 7 --dir REHEARSAL-DIR`", "real cluster's addresses")
 }
 
 func TestRestrictionsAfterABackupApply(t *testing.T) {
@@ -252,7 +253,7 @@ func TestSettingsThatAnOldGenesisLosesAreNamed(t *testing.T) {
 		for id := range g.Nodes {
 			g.Nodes[id].Key = numberedKey("new", id).String()
 		}
-		if notes := s.lostSettings(g); len(notes) != want || want > 0 && !strings.Contains(notes[0], "tagma config set table-history 0") {
+		if notes := (&layout{state: s}).lostSettings(g); len(notes) != want || want > 0 && !strings.Contains(notes[0], "tagma config set table-history 0") {
 			t.Errorf("under protocol %d: %q", version, notes)
 		}
 	}

@@ -88,22 +88,49 @@ func (l *layout) noteUnknownHosts() {
 	}
 }
 
+// noteRealAddresses warns of a rehearsal's nodes that would compete with real ones for their ports.
+func (l *layout) noteRealAddresses() {
+	if !l.rehearsal {
+		return
+	}
+	var shared []string
+	last := l.state.lastAt()
+	for _, h := range l.hosts {
+		if _, known := last[h.Address]; known {
+			shared = append(shared, h.Address)
+		}
+	}
+	if shared != nil {
+		l.note("warning: this rehearsal has the real cluster's addresses %s; do not start it on the real hosts, but create it for other hosts with --node HOST:PORT for each node", listAddresses(shared))
+	}
+}
+
+// command returns a command for the new cluster. In a rehearsal, the default directory is still the real cluster's.
+func (l *layout) command(words ...string) string {
+	line := "tagma " + shell.Line(words...)
+	if l.rehearsal {
+		line += " --dir REHEARSAL-DIR"
+	}
+	return line
+}
+
 // noteUninherited names the commands that repeat what the new cluster's first directory will lack.
 func (l *layout) noteUninherited() {
 	inherits, kept := protocol.Has(l.state.Protocol, protocol.InheritedPlacement), l.state.keptAt()
 	for _, h := range l.hosts {
 		id, old := strconv.Itoa(h.ID), kept[h.Address]
 		if h.drained && (!inherits || !old.drained) {
-			l.note("warning: %s was drained and starts without a seat, but the new cluster does not know that; once it runs, run `%s`", h.Address, shell.Line("tagma", "node", "drain", id))
+			l.note("warning: %s was drained and starts without a seat, but the new cluster does not know that; once it runs, run `%s`", h.Address, l.command("node", "drain", id))
 		}
 		if old.units > 1 && !inherits {
-			l.note("warning: the capacity of %s returns to 1; once the new cluster runs, run `%s`", h.Address, shell.Line("tagma", "node", "set", id, "--capacity", strconv.Itoa(old.units)))
+			l.note("warning: the capacity of %s returns to 1; once the new cluster runs, run `%s`", h.Address, l.command("node", "set", id, "--capacity", strconv.Itoa(old.units)))
 		}
 	}
 }
 
 // lostSettings warns of the settings that neither a genesis nor the state's protocol version passes on.
-func (s firstState) lostSettings(g *client.Genesis) (notes []string) {
+func (l *layout) lostSettings(g *client.Genesis) (notes []string) {
+	s := l.state
 	f, err := files.Founding(g)
 	if err != nil || protocol.Has(s.Protocol, protocol.InheritedPlacement) { // the caller reports an invalid genesis
 		return nil
@@ -112,7 +139,7 @@ func (s firstState) lostSettings(g *client.Genesis) (notes []string) {
 	known, unchanged := len(f.Policy.List()), defaults.List()
 	for i, x := range s.Directory.Policy.List() {
 		if i >= known && x != unchanged[i] && x.Name != directory.CopyRateName {
-			notes = append(notes, fmt.Sprintf("warning: %s returns to %s; as soon as the new cluster runs, run `%s`", x.Name, unchanged[i].Value, shell.Line("tagma", "config", "set", x.Name, x.Value)))
+			notes = append(notes, fmt.Sprintf("warning: %s returns to %s; as soon as the new cluster runs, run `%s`", x.Name, unchanged[i].Value, l.command("config", "set", x.Name, x.Value)))
 		}
 	}
 	return notes

@@ -98,6 +98,9 @@ func Recover(ctx context.Context, m machine.Machine, survivors []string, to NewC
 		switch hasQuorum := intact >= n.Quorum() && !s.Over && !s.OnlyDamaged && len(s.Chosen) == 0; {
 		case len(to.StateOf) > 0 && len(s.Chosen) == 0:
 			return nil, advice.Refuse("leave out --state-of", "these directories show no group whose states differ")
+		case hasQuorum && rehearses(to):
+			return nil, advice.Refuse("give fewer directories, or copy the cluster from a backup with `tagma restore --rehearsal`",
+				"these are %d of group 0's %d members, which is a quorum: there is no loss to rehearse", intact, n)
 		case hasQuorum && len(s.Directory.LiveGroups()) > 1:
 			return nil, advice.Refuse("start them, and run `tagma recover` for the other groups",
 				"%d of group 0's %d members survive, which is a quorum: no new cluster is needed", intact, n)
@@ -336,6 +339,6 @@ func (w *clusterWriter) successor(keys string, operators []directory.Operator) (
 	if g, err = w.state.successor(w.to, l, keys, operators, created); err != nil {
 		return nil, err
 	}
-	w.result.PlacementNotes = append(l.notes, w.state.lostSettings(g)...)
+	w.result.PlacementNotes = append(l.notes, l.lostSettings(g)...)
 	return g, nil
 }

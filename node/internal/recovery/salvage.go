@@ -39,7 +39,7 @@ func survivorsOf(ctx context.Context, m machine.Machine, dirs []string, operator
 		if len(dirs) == 0 {
 			return nil, errNoSurvivors
 		}
-		c := &stoppedCluster{machine: m, work: work, acceptDamage: to.AcceptDamage, chosen: to.StateOf, diverged: len(to.StateOf) > 0}
+		c := &stoppedCluster{machine: m, work: work, acceptDamage: to.AcceptDamage, rehearsal: rehearses(to), chosen: to.StateOf, diverged: len(to.StateOf) > 0}
 		defer c.release()
 		replicas, err := c.read(ctx, dirs)
 		if err != nil {

@@ -33,6 +33,7 @@ type stoppedCluster struct {
 	records []*directory.Snapshot // that may know of convictions: newest, the operator's, and the recovered one
 
 	acceptDamage bool     // see NewCluster
+	rehearsal    bool     // the directories are copies from a cluster that keeps running
 	unusable     []string // why it has not helped some groups
 
 	diverged bool              // the operator says that states differ, so a replica need not repeat the roots that only it has signed
@@ -53,6 +54,10 @@ type stoppedMember struct {
 
 // read copies the nodes' directories, and returns their replicas of group 0. The caller releases c.
 func (c *stoppedCluster) read(ctx context.Context, dirs []string) (roots []*replica, _ error) {
+	ifRunning := "stop all nodes first"
+	if c.rehearsal {
+		ifRunning = "give copies of the directories, taken with one node stopped at a time"
+	}
 	for i, dir := range dirs {
 		d, err := datadir.Open(dir)
 		if d == nil { // ErrNewcomer comes with the directory: a member may have lost its file of epochs
@@ -61,7 +66,7 @@ func (c *stoppedCluster) read(ctx context.Context, dirs []string) (roots []*repl
 		if err := checkFellows(d, roots); err != nil {
 			return nil, err
 		}
-		r, err := copyNode(c.machine, d, filepath.Join(c.work, strconv.Itoa(i)), "stop all nodes first")
+		r, err := copyNode(c.machine, d, filepath.Join(c.work, strconv.Itoa(i)), ifRunning)
 		if err != nil {
 			return nil, err
 		}
