@@ -105,7 +105,7 @@ func TestRecoverQuorumChecksItsSurvivors(t *testing.T) {
 	if made := c.glob("new*"); len(made) > 0 {
 		t.Errorf("refused commands have left %v", made)
 	}
-	c.exits(0, "before these directories were copied", copies+"--rehearsal")
+	c.exits(0, "before the first of these nodes was stopped", copies+"--rehearsal")
 	c.stop("old/node-[13]")
 	if plan := c.exits(0, "needs no recovery: start nodes", "recover --timeout 1s"); strings.Contains(plan, "--yes") || strings.Contains(plan, "--accept") {
 		t.Errorf("the plan gives up intact members:\n%s", plan)

@@ -17,7 +17,9 @@ func TestRehearsedRebuildAdvisesNothingAgainstTheRealCluster(t *testing.T) {
 	c.tagma("put greeting hello")
 	const rebuild = "recover quorum --from old/node-1 --from old/node-3 "
 	c.exits(1, "one node stopped at a time", rebuild+"--rehearsal")
+	c.exits(1, "stop all nodes first", rebuild)
 	c.stop("old/node-*")
+	c.exits(1, "start them, and replace", rebuild+"--from old/node-0")
 	c.exits(1, "give fewer directories", rebuild+"--from old/node-0 --rehearsal")
 
 	var output strings.Builder
@@ -25,7 +27,7 @@ func TestRehearsedRebuildAdvisesNothingAgainstTheRealCluster(t *testing.T) {
 		output.WriteString(c.exits(0, "real cluster's addresses", rebuild+"--rehearsal "+flags))
 	}
 	c.tagma("proposal sign rehearsal.txt --dir old/operator")
-	output.WriteString(c.exits(0, "this is a rehearsal", rebuild+"--dir approved --proposal rehearsal.txt"))
+	output.WriteString(c.exits(0, "real cluster's addresses", rebuild+"--dir approved --proposal rehearsal.txt"))
 	for _, advice := range []string{"never start the old", "surviving hosts", "every acknowledged write"} {
 		if strings.Contains(output.String(), advice) {
 			t.Errorf("a rehearsal says %q:\n%s", advice, &output)

@@ -345,7 +345,7 @@ func (p *Program) tellLoss(s *node.Salvaged, rehearsal bool) error {
 	if given, enough := s.Intact(), salvage.LogsNeeded(quorum.Size(len(s.Members.Nodes))); given < enough {
 		p.Notice("WARNING: these directories have intact logs of only %d of the %d members, so the last acknowledged writes may be LOST; with %d intact logs none would be", given, len(s.Members.Nodes), enough)
 	} else if s.Complete() && rehearsal {
-		return p.say("it has every write that was acknowledged before these directories were copied, unless one of the nodes was faulty")
+		return p.say("it has every write that was acknowledged before the first of these nodes was stopped, unless one of the nodes was faulty")
 	} else if s.Complete() {
 		return p.say("every acknowledged write is in it, unless one of the nodes was faulty while it ran")
 	}

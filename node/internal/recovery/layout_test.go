@@ -253,6 +253,9 @@ func TestSettingsThatAnOldGenesisLosesAreNamed(t *testing.T) {
 		for id := range g.Nodes {
 			g.Nodes[id].Key = numberedKey("new", id).String()
 		}
+		if notes := (&layout{state: s, rehearsal: true}).lostSettings(g); len(notes) != want || want > 0 && !strings.HasSuffix(notes[0], " --dir REHEARSAL-DIR`") {
+			t.Errorf("a rehearsal has the notes %q", notes)
+		}
 		if notes := (&layout{state: s}).lostSettings(g); len(notes) != want || want > 0 && !strings.Contains(notes[0], "tagma config set table-history 0") {
 			t.Errorf("under protocol %d: %q", version, notes)
 		}

@@ -101,8 +101,18 @@ func (l *layout) noteRealAddresses() {
 		}
 	}
 	if shared != nil {
-		l.note("warning: this rehearsal has the real cluster's addresses %s; do not start it on the real hosts, but create it for other hosts with --node HOST:PORT for each node", listAddresses(shared))
+		l.note("warning: this rehearsal has the real cluster's addresses %s; do not start it on the real hosts, but create or propose one for other hosts, with --node HOST:PORT for each node", listAddresses(shared))
 	}
+}
+
+// approvedNotes repeats that warning for whoever installs a proposal, who may not have written it.
+func (s firstState) approvedNotes(g *client.Genesis) []string {
+	l := &layout{state: s, rehearsal: g.Recovered.Rehearsal}
+	for _, n := range g.Nodes {
+		l.hosts = append(l.hosts, newHost{GenesisNode: n})
+	}
+	l.noteRealAddresses()
+	return l.notes
 }
 
 // command returns a command for the new cluster. In a rehearsal, the default directory is still the real cluster's.

@@ -99,8 +99,8 @@ func Recover(ctx context.Context, m machine.Machine, survivors []string, to NewC
 		case len(to.StateOf) > 0 && len(s.Chosen) == 0:
 			return nil, advice.Refuse("leave out --state-of", "these directories show no group whose states differ")
 		case hasQuorum && rehearses(to):
-			return nil, advice.Refuse("give fewer directories, or copy the cluster from a backup with `tagma restore --rehearsal`",
-				"these are %d of group 0's %d members, which is a quorum: there is no loss to rehearse", intact, n)
+			return nil, advice.Refuse("copy the cluster from a backup with `tagma restore --rehearsal`, or give fewer directories than a quorum",
+				"these are %d of group 0's %d members, so there is no loss of quorum to rehearse", intact, n)
 		case hasQuorum && len(s.Directory.LiveGroups()) > 1:
 			return nil, advice.Refuse("start them, and run `tagma recover` for the other groups",
 				"%d of group 0's %d members survive, which is a quorum: no new cluster is needed", intact, n)
@@ -316,6 +316,7 @@ func (w *clusterWriter) createApproved() error {
 	if !s.startsAs(x) || g.Params != s.Genesis.Params || g.Demo != s.Genesis.Demo || g.Renewal != s.Genesis.Renewal || g.Recovered.Complete && !s.Complete {
 		return advice.Refuse("name the same backup or survivors and the same --bump flags as with --propose, or propose again", "%s was written for another state", to.Proposals[0])
 	}
+	w.result.PlacementNotes = s.approvedNotes(g)
 	return w.install(to.Dir, g)
 }
 
