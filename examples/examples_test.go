@@ -36,17 +36,17 @@ func newCluster(t *testing.T, example string) *cluster {
 
 func (c *cluster) start(id int) { c.StartCommand(id, c.example.Command("node", c.NodeDir(id))) }
 
-// run runs the example's own client, again while the nodes are not there yet.
+// run runs the example's own client once.
 func (c *cluster) run(args ...string) string {
 	c.t.Helper()
-	var r testcluster.Result
-	testcluster.Await(c.t, func() error {
-		if r = c.example.Run(args...); r.Code != 0 && !strings.Contains(r.Stderr, "not sent") {
-			c.t.Fatal(r)
-		}
-		return r.Err()
-	})
-	return strings.TrimSpace(r.Stdout)
+	return strings.TrimSpace(c.example.Output(args...))
+}
+
+// awaitService waits until the nodes answer a call that changes nothing. A start or a view change can
+// outlast the client's timeout, and a write that has timed out cannot be repeated.
+func (c *cluster) awaitService(args ...string) {
+	c.t.Helper()
+	testcluster.Await(c.t, func() error { return c.example.Run(args...).Err() })
 }
 
 func TestCounter(t *testing.T) {
@@ -58,8 +58,10 @@ func TestCounter(t *testing.T) {
 			t.Fatalf("after adding %s it is %s, want %s", amount, got, sum)
 		}
 	}
+	c.awaitService("add", c.Dir, "0")
 	add("5", "5")
 	c.Kill(0) // the primary
+	c.awaitService("add", c.Dir, "0")
 	add("7", "12")
 	add("0", "12")
 }
@@ -90,6 +92,7 @@ func TestLedger(t *testing.T) {
 	t.Parallel()
 	const customers, payments, money = 4, 25, 100
 	c := newCluster(t, "ledger")
+	c.awaitService("do", c.Dir, "balances")
 	for i := range customers {
 		c.run("do", c.Dir, "pay", "bank", fmt.Sprint("customer", i), fmt.Sprint(money))
 	}

@@ -39,6 +39,7 @@ func TestOperateACounter(t *testing.T) {
 	old, work := c.Dir, t.TempDir()
 	tagma, dir := testcluster.NewCLI(t, testcluster.Tagma(t)), c.NodeDir
 	c.awaitCheckpoint()
+	c.awaitService("add", c.Dir, "0")
 	c.run("add", c.Dir, "5")
 
 	c.Kill(2)
@@ -57,6 +58,7 @@ func TestOperateACounter(t *testing.T) {
 	tagma.Expect(1, wrong, "start", dir(2))
 	c.start(2)
 	c.awaitCheckpoint()
+	c.awaitService("add", c.Dir, "0")
 	c.run("add", c.Dir, "7")
 	c.awaitCheckpoint()
 
@@ -78,6 +80,7 @@ func TestOperateACounter(t *testing.T) {
 			c.start(id)
 		}
 		c.awaitCheckpoint()
+		c.awaitService("add", c.Dir, "0")
 		if got := c.run("add", c.Dir, "0"); got != "12" {
 			t.Errorf("the counter in %s is %s, want 12", c.Dir, got)
 		}

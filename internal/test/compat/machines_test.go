@@ -21,6 +21,8 @@ func TestReleasedMachinesKeepWorking(t *testing.T) {
 		"counter": {{"add", "5", "5"}, {"add", "7", "12"}, {"add", "30", "42"}},
 		"ledger":  {{"do", "pay bank ann 50", ""}, {"do", "pay ann bob 8", ""}, {"do", "balances", "ann 42"}},
 	}
+	// These change nothing, so they can be repeated until the nodes have started.
+	probes := map[string]machineCall{"counter": {"add", "0", ""}, "ledger": {"do", "balances", ""}}
 	for _, r := range Releases() {
 		for example, calls := range calls {
 			t.Run(r.String()+"/"+example, func(t *testing.T) {
@@ -34,7 +36,8 @@ func TestReleasedMachinesKeepWorking(t *testing.T) {
 					for id, program := range programs {
 						nodes.StartCommand(id, testcluster.NewCLI(t, program).Command("node", nodes.NodeDir(id)))
 					}
-					calls[i].run(t, programs[0], nodes.Dir)
+					testcluster.Await(t, func() error { return probes[example].run(t, programs[0], nodes.Dir) })
+					check(t, calls[i].run(t, programs[0], nodes.Dir))
 					nodes.Kill(0, 1, 2, 3)
 				}
 			})
@@ -42,15 +45,8 @@ func TestReleasedMachinesKeepWorking(t *testing.T) {
 	}
 }
 
-// run repeats the call only while the nodes are not there yet.
-func (c machineCall) run(t *testing.T, program, cluster string) {
-	t.Helper()
-	var r testcluster.Result
-	testcluster.Until(t, "the nodes", func() bool {
-		r = testcluster.NewCLI(t, program).Run(append([]string{c.command, cluster}, strings.Fields(c.args)...)...)
-		return !strings.Contains(r.Stderr, "not sent")
-	})
-	check(t, r.Check(0, c.want))
+func (c machineCall) run(t *testing.T, program, cluster string) error {
+	return testcluster.NewCLI(t, program).Run(append([]string{c.command, cluster}, strings.Fields(c.args)...)...).Check(0, c.want)
 }
 
 // exampleOnThisLibrary builds an example of the release with the working tree's packages.
