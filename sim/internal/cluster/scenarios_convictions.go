@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -104,6 +105,30 @@ func (t *prosecution) disturb() {
 }
 
 func (t *prosecution) awaitConviction(x *turncoat) { t.await("a conviction", x.convicted) }
+
+// awaitLastLie waits until a convicted node signs true roots again, and the others have passed the slots of its false
+// ones. A second false root for one slot would be more than f faults, and correct replicas would rightly halt.
+func (t *prosecution) awaitLastLie(x *turncoat) {
+	t.await("the liar to stop", func() bool { return x.falseGroup == nil })
+	var last pbft.Seq
+	for _, n := range t.running() {
+		if r := n.core.Replica(x.group); r != nil {
+			last = max(last, r.Host.Report().Executed+1) // an invented checkpoint can be one slot ahead
+		}
+	}
+	behind := func(id int) bool {
+		n := t.nodes[id]
+		return !n.gone && (n.core == nil || n.core.Replica(x.group) == nil || n.core.Replica(x.group).Host.Report().Stable <= last)
+	}
+	var nudgeAt millis
+	t.await("a stable checkpoint after the false roots", func() bool {
+		if t.now >= nudgeAt {
+			nudgeAt = t.now + second/2
+			t.nudge(x.group)
+		}
+		return !slices.ContainsFunc(t.truth.dir.Groups[x.group].Seats.Nodes, behind)
+	})
+}
 
 // awaitRemovals waits until convicted nodes have lost all the seats that they should.
 func (t *prosecution) awaitRemovals() {
@@ -313,6 +338,7 @@ func (t *prosecution) runsBadBuild() {
 		n.name = fmt.Sprint("bad build ", i)
 		all = append(all, t.turn(n, lapse, pick(t.world, falseRoot, falseRoot, twoCheckpoints)))
 		t.awaitConviction(all[i])
+		t.awaitLastLie(all[i])
 	}
 	t.sleep(second)
 	if slices.ContainsFunc(all, func(x *turncoat) bool { return !t.truth.verdicts.guilty[x.id].lostSeat }) {
