@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
@@ -33,6 +35,22 @@ func TestRehearsalWarnsOfRealAddresses(t *testing.T) {
 	}
 	for _, to := range []NewCluster{rehearsalOn(10, 11, 12, 13), onHosts(0, 1, 2, 3)} {
 		if got := notes(to); strings.Contains(got, "real cluster") {
+			t.Errorf("rehearsal: %t; on %v: %s", to.Rehearsal, to.Nodes, got)
+		}
+	}
+}
+
+func TestInstalledProposalWarnsOnlyOfARehearsalsRealAddresses(t *testing.T) {
+	s := zonedState(t, protocol.Newest, 4, 4, 4, 0)
+	notes := func(to NewCluster) string {
+		g := &client.Genesis{Nodes: to.Nodes, Recovered: &files.Recovered{Rehearsal: to.Rehearsal}}
+		return strings.Join(s.approvedNotes(g), "\n")
+	}
+	if got := notes(rehearsalOn(10, 1, 12, 3)); !strings.Contains(got, "real cluster's addresses host-1:7400, host-3:7400;") {
+		t.Errorf("with two real addresses: %s", got)
+	}
+	for _, to := range []NewCluster{rehearsalOn(10, 11, 12, 13), onHosts(0, 1, 2, 3)} {
+		if got := notes(to); got != "" {
 			t.Errorf("rehearsal: %t; on %v: %s", to.Rehearsal, to.Nodes, got)
 		}
 	}
