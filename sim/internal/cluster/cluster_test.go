@@ -203,7 +203,7 @@ func TestNewClientAtAReplicaBeforeTheUpgrade(t *testing.T) {
 // In these seeds, two members of one group get a bad build in quick succession.
 func TestBadBuildsLieAboutDifferentSlots(t *testing.T) {
 	testenv.FullTier(t)
-	for _, seed := range []uint64{941003, 941163} {
+	for _, seed := range []uint64{941003, 941082, 941163} {
 		if run(t, "convictions", seed, nil).Coverage["node convicted"] == 0 {
 			t.Errorf("seed %d has convicted no node", seed)
 		}
