@@ -41,14 +41,20 @@ func (x *remover) removals() []control.Statement {
 }
 
 // review finds the removals that are due, and forgets the builds that none of them depends on.
+// When another removal becomes due, it asks for all builds again.
 func (x *remover) review() {
-	known := x.builds
+	known, earlier := x.builds, x.due
 	x.version, x.due, x.builds = x.dir.Version, nil, map[auth.PublicKey]string{}
 	for _, allSeats := range []bool{true, false} {
 		for _, c := range x.dir.Convictions() {
 			if c.TakesAllSeats() == allSeats && x.dir.Removal(c) == directory.RemovalDue {
 				x.due = append(x.due, c)
 			}
+		}
+	}
+	for _, c := range x.due {
+		if !slices.ContainsFunc(earlier, func(e *directory.Conviction) bool { return e.ID == c.ID }) {
+			known = nil // a node may have got another build since it answered, and diverged because of that
 		}
 	}
 	for _, c := range x.due {

@@ -209,3 +209,11 @@ func TestBadBuildsLieAboutDifferentSlots(t *testing.T) {
 		}
 	}
 }
+
+// In this seed, a node reports its build for another's conviction, gets a bad build, and is convicted before the next poll.
+func TestBuildReportedBeforeAConvictionTakesNoSeat(t *testing.T) {
+	testenv.FullTier(t)
+	if run(t, "convictions", 943318, nil).Coverage["seats kept while builds differ"] == 0 {
+		t.Error("no node with a bad build has kept its seat")
+	}
+}
