@@ -119,7 +119,9 @@ func TestRecoverQuorumDuringAMove(t *testing.T) {
 	}
 	c.stop("old/node-*")
 	c.exits(1, "run `tagma recover` for the other groups", "recover quorum --from old/node-0 --from old/node-1 --from old/node-2")
-	c.exits(1, "--accept-empty", "recover quorum --from old/node-0 --from old/node-1")
+	c.exits(1, "--accept-empty and restore them", "recover quorum --from old/node-0 --from old/node-1")
+	c.exits(1, "while no data moves", "recover quorum --from old/node-0 --from old/node-1 --rehearsal")
+	c.exits(0, "revisions continue after", "recover quorum --from old/node-0 --from old/node-1 --rehearsal --accept-empty --dir trial --yes")
 	c.exits(0, "groups [1]", "recover quorum --from old/node-1 --from old/node-2")
 	c.exits(0, "revisions continue after", "recover quorum --from old/node-0 --from old/node-1 --accept-empty --dir half --yes")
 	c.check(errors.Join(os.RemoveAll(c.path("old/node-2")), os.RemoveAll(c.path("old/node-3"))))

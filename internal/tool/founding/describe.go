@@ -110,6 +110,8 @@ func describe(g *client.Genesis, note func(auth.PublicKey) string) (string, erro
 // DescribeSuccession says what a restored or recovered cluster means for applications.
 func DescribeSuccession(s *node.Salvaged) string {
 	switch {
+	case s.Created.Recovered.Rehearsal && s.KeptKeys > 0:
+		return "this is a rehearsal, so no client of the old cluster follows to it, but it admits their keys; to use it, put a copy of a client's key.pem and the new genesis.json in a new directory"
 	case s.Created.Recovered.Rehearsal:
 		return "this is a rehearsal, so no client of the old cluster follows to it; use the new client directories"
 	case s.KeptKeys == 0:

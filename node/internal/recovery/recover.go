@@ -110,6 +110,9 @@ func Recover(ctx context.Context, m machine.Machine, survivors []string, to NewC
 		case len(s.Empty) > 0 && len(s.LostItems) > 0 && !to.AcceptEmpty && !to.AcceptDamage:
 			return nil, advice.Refuse("give the directories of more of their members, or "+acceptDamage,
 				"none of these nodes has a copy of all that groups %v own%s", s.Empty, because(s.LostItems))
+		case len(s.Empty) > 0 && !to.AcceptEmpty && rehearses(to):
+			return nil, advice.Refuse("give copies of their members too, all taken while no data moves between groups, or rehearse without those keyspaces with --accept-empty",
+				"none of these nodes has a copy of all that groups %v own%s", s.Empty, because(s.LostItems))
 		case len(s.Empty) > 0 && !to.AcceptEmpty:
 			return nil, advice.Refuse("give the directories of their members, or give those keyspaces up with --accept-empty and restore them from a backup afterwards",
 				"none of these nodes has a copy of all that groups %v own%s", s.Empty, because(s.LostItems))
