@@ -164,21 +164,5 @@ func TestDivergedNodeLosesItsSeatOnlyAmongEqualBuilds(t *testing.T) {
 	r.edit.SetHealth(7, directory.Down)
 	r.announce()
 	r.expect(len(r.remover.removals()) == 1, "a member that is down holds the removal up")
-	r.expect(r.remover.builds[keyOf(8)] == "", "the build of an outsider is kept")
-}
-
-func TestAnotherConvictionNeedsNewReportsOfBuilds(t *testing.T) {
-	r := runningRig(t, 0)
-	report := func(build string, nodes ...int) {
-		for _, node := range nodes {
-			r.tell(node, 0, &control.Vitals{Build: build})
-		}
-	}
-	r.recordConviction(5, pbft.ChargeDiverged)
-	report("a", 4, 6, 7)
-	r.recordConviction(6, pbft.ChargeDiverged)
-	report("a", 4, 5, 7)
-	r.expect(len(r.remover.removals()) == 0, "node 6 is judged by the build that it had before its conviction")
-	report("a", 6)
-	r.expect(len(r.remover.removals()) == 1, "no removal starts after all members have reported again")
+	r.expect(r.remover.builds[1][keyOf(8)] == "", "the build of an outsider is kept")
 }

@@ -14,11 +14,15 @@ import (
 type remover struct {
 	*env
 
-	version uint64                    // of the directory
-	due     []*directory.Conviction   // in that version: equivocations first, and then the oldest
-	builds  map[auth.PublicKey]string // that the members of their groups have reported; empty: no answer yet
+	version uint64                  // of the directory
+	due     []*directory.Conviction // in that version: equivocations first, and then the oldest
+	builds  map[uint64]buildReports // for each diverged checkpoint among them, by the conviction's ID
 	poll    backoff
 }
+
+// buildReports are the builds that a group's members have named since a removal became due; empty: no answer yet.
+// Earlier answers do not count, because a node may have got another build since, and diverged because of that.
+type buildReports map[auth.PublicKey]string
 
 // removals returns the statement that starts the next removal, if one may start.
 func (x *remover) removals() []control.Statement {
@@ -41,10 +45,9 @@ func (x *remover) removals() []control.Statement {
 }
 
 // review finds the removals that are due, and forgets the builds that none of them depends on.
-// When another removal becomes due, it asks for all builds again.
 func (x *remover) review() {
-	known, earlier := x.builds, x.due
-	x.version, x.due, x.builds = x.dir.Version, nil, map[auth.PublicKey]string{}
+	known := x.builds
+	x.version, x.due, x.builds = x.dir.Version, nil, map[uint64]buildReports{}
 	for _, allSeats := range []bool{true, false} {
 		for _, c := range x.dir.Convictions() {
 			if c.TakesAllSeats() == allSeats && x.dir.Removal(c) == directory.RemovalDue {
@@ -53,35 +56,35 @@ func (x *remover) review() {
 		}
 	}
 	for _, c := range x.due {
-		if !slices.ContainsFunc(earlier, func(e *directory.Conviction) bool { return e.ID == c.ID }) {
-			known = nil // a node may have got another build since it answered, and diverged because of that
-		}
-	}
-	for _, c := range x.due {
 		if c.Charge != pbft.ChargeDiverged {
 			continue
 		}
+		reports := buildReports{}
 		for _, key := range x.dir.Group(c.Group).Seats.Members.Keys() {
-			if x.builds[key] = known[key]; known[key] == "" {
+			if reports[key] = known[c.ID][key]; reports[key] == "" {
 				x.poll = backoff{}
 			}
 		}
+		x.builds[c.ID] = reports
 	}
 }
 
 func (x *remover) onVitals(from auth.PublicKey, m *control.Vitals) {
-	if old, asked := x.builds[from]; asked && old != m.Build {
-		x.builds[from] = m.Build
-		x.clock.soon()
+	for _, c := range x.due {
+		if old, asked := x.builds[c.ID][from]; asked && old != m.Build {
+			x.builds[c.ID][from] = m.Build
+			x.clock.soon()
+		}
 	}
 }
 
 // sameBuilds reports whether the convicted node, and every member of the group that is up, has named the same
 // build. Otherwise the fault may lie in a build, and the next node to run that would diverge as well.
 func (x *remover) sameBuilds(c *directory.Conviction) bool {
-	build := x.builds[x.dir.Nodes[c.Node].Key]
+	reports := x.builds[c.ID]
+	build := reports[x.dir.Nodes[c.Node].Key]
 	return build != "" && !slices.ContainsFunc(x.dir.Group(c.Group).Seats.Nodes, func(id int) bool {
 		n := x.dir.Nodes[id]
-		return x.builds[n.Key] != build && (n.DownSince == 0 || x.builds[n.Key] != "")
+		return reports[n.Key] != build && (n.DownSince == 0 || reports[n.Key] != "")
 	})
 }

@@ -1,6 +1,7 @@
 package multihost
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -24,10 +25,37 @@ func TestAnotherConvictionPollsEveryMemberAtOnce(t *testing.T) {
 	r.reportBuild("a", 4, 6, 7)
 	r.recordConviction(6, pbft.ChargeDiverged)
 	r.expect(len(sentTo[*control.GetVitals](r, 7)) > 0, "node 7 is not asked for its build again")
-	r.reportBuild("a", 4, 5, 6)
-	r.expect(len(r.remover.removals()) == 0, "the build that node 7 had before the conviction still counts")
-	r.reportBuild("a", 7)
-	r.expect(len(r.remover.removals()) == 1, "no removal starts after all members have reported again")
+}
+
+func TestAnotherConvictionNeedsNewReportsOfBuilds(t *testing.T) {
+	for _, last := range []int{6, 7} {
+		r := runningRig(t, 0)
+		r.edit.SetHealth(5, directory.Down) // so its own removal waits
+		r.recordConviction(5, pbft.ChargeDiverged)
+		r.reportBuild("a", 4, 6, 7)
+		r.recordConviction(6, pbft.ChargeDiverged)
+		r.reportBuild("a", slices.DeleteFunc([]int{4, 6, 7}, func(node int) bool { return node == last })...)
+		r.expect(len(r.remover.removals()) == 0, "the build that node %d had before the conviction still counts", last)
+		r.reportBuild("a", last)
+		r.expect(len(r.remover.removals()) == 1, "no removal starts after node %d has reported again", last)
+	}
+}
+
+func TestWaitingRemovalRemembersTheBuildOfAMemberThatIsDown(t *testing.T) {
+	for _, c := range []struct {
+		down     int
+		up       []int
+		removals int
+	}{{7, []int{4, 5, 6}, 0}, {5, []int{4, 6, 7}, 1}} {
+		r := runningRig(t, 0)
+		r.recordConviction(5, pbft.ChargeDiverged)
+		r.reportBuild("b", 7)
+		r.reportBuild("a", 4, 5, 6)
+		r.edit.SetHealth(c.down, directory.Down)
+		r.recordConviction(9, pbft.ChargeDiverged)
+		r.reportBuild("a", c.up...)
+		r.expect(len(r.remover.removals()) == c.removals, "with node %d down and a conviction in another group, want %d removals", c.down, c.removals)
+	}
 }
 
 func TestConvictionInASecondGroupNeedsANewReportOfTheBuild(t *testing.T) {
