@@ -217,3 +217,11 @@ func TestBuildReportedBeforeAConvictionTakesNoSeat(t *testing.T) {
 		t.Error("no node with a bad build has kept its seat")
 	}
 }
+
+// In this seed, removals are at their limit, and a learner is convicted just after its group has admitted it.
+func TestSeatOfAConvictedLearnerIsTakenBack(t *testing.T) {
+	testenv.FullTier(t)
+	if run(t, "convictions", 952478, nil).Coverage["seats taken back from a convicted learner"] == 0 {
+		t.Error("no convicted learner has lost its new seat")
+	}
+}

@@ -32,6 +32,7 @@ type guilt struct {
 	all      bool                   // an equivocation
 	seats    map[uint64]pbft.Charge // otherwise, by group
 	lostSeat bool                   // or is about to
+	joining  []uint64               // the groups in which it had no seat yet at its first conviction
 }
 
 func newVerdicts() verdicts {
@@ -90,7 +91,8 @@ func (t *truth) checkNewConviction(n *node, old *directory.Snapshot, x *director
 	v.records = append(v.records, *x)
 	if x.Ending == directory.Standing {
 		if v.guilty[x.Node] == nil {
-			v.guilty[x.Node] = &guilt{key: x.Key, seats: map[uint64]pbft.Charge{}}
+			seated := func(id uint64) bool { return slices.Contains(t.dir.Groups[id].Seats.Nodes, x.Node) }
+			v.guilty[x.Node] = &guilt{key: x.Key, seats: map[uint64]pbft.Charge{}, joining: slices.DeleteFunc(slices.Clone(t.dir.Nodes[x.Node].Groups), seated)}
 		}
 		g := v.guilty[x.Node]
 		g.all, g.seats[x.Group] = g.all || x.Charge == pbft.ChargeEquivocation, x.Charge
@@ -136,10 +138,15 @@ func (t *truth) checkRemovals(n *node, old *directory.Snapshot) {
 			if guilt == nil || g.Want == nil || slices.Contains(g.Want, id) || t.dir.Nodes[id].State != directory.Active {
 				continue
 			}
-			leaving[id] = true
 			if step := g.Orders.Step; step.Pending() && !slices.Contains(step.Next.Nodes, id) {
 				w.require(!step.Urgent, "removal: group %d drops node %d before its successor is ready", g.ID, id)
 			}
+			// The conviction cancelled this seat, but the group had already admitted the node. Taking it back is no removal.
+			if slices.Contains(guilt.joining, g.ID) && !t.dir.Expelled(id, g.ID) {
+				w.Coverage["seats taken back from a convicted learner"]++
+				continue
+			}
+			leaving[id] = true
 			if was.Want == nil || slices.Contains(was.Want, id) {
 				t.checkTaking(g, id, guilt)
 				w.reach("seat forfeited", n, 0)
