@@ -102,7 +102,7 @@ func TestRecoverAsksBeforeItLosesWrites(t *testing.T) {
 
 // TestRecoverQuorumDuringAMove loses two members of both groups while group 0 sends a keyspace.
 func TestRecoverQuorumDuringAMove(t *testing.T) {
-	testenv.LongTier(t)
+	testenv.FullTier(t)
 	c := newCluster(t, 6, func(g *client.Genesis) {
 		twoGroups(g)
 		g.Settings["probe-interval"] = "1h"
