@@ -70,3 +70,29 @@ func TestConvictionInASecondGroupNeedsANewReportOfTheBuild(t *testing.T) {
 	r.reportBuild("a", 8)
 	r.expect(len(r.remover.removals()) == 1, "no removal starts after node 8 has reported again")
 }
+
+func TestReportOfABuildCountsForEveryDueRemoval(t *testing.T) {
+	r := runningRig(t, 0)
+	r.recordConviction(5, pbft.ChargeDiverged)
+	r.recordConviction(6, pbft.ChargeDiverged)
+	for range 2 { // each removal polls the group
+		r.reportBuild("a", 4, 5, 6, 7)
+	}
+	r.expect(len(r.remover.removals()) == 1, "no removal starts among equal builds")
+	r.reportBuild("b", 7)
+	r.expect(len(r.remover.removals()) == 0, "a removal starts although node 7 has named another build")
+}
+
+func TestRemovalThatIsDueAgainNeedsNewReportsOfBuilds(t *testing.T) {
+	r := runningRig(t, 0)
+	r.recordConviction(5, pbft.ChargeDiverged)
+	r.reportBuild("a", 4, 5, 6, 7)
+	for _, enabled := range []bool{false, true} {
+		r.edit.EnableRemovals(enabled)
+		r.announce()
+		r.settle()
+	}
+	r.expect(len(r.remover.removals()) == 0, "the builds from before removals were turned off still count")
+	r.reportBuild("a", 4, 5, 6, 7)
+	r.expect(len(r.remover.removals()) == 1, "no removal starts after all members have reported again")
+}
