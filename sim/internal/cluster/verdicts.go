@@ -32,7 +32,8 @@ type guilt struct {
 	all      bool                   // an equivocation
 	seats    map[uint64]pbft.Charge // otherwise, by group
 	lostSeat bool                   // or is about to
-	joining  []uint64               // the groups in which it had no seat yet at its first conviction
+	// joining has the groups that it was about to join, each with Head.Plans of the last directory that showed it so.
+	joining map[uint64]uint64
 }
 
 func newVerdicts() verdicts {
@@ -91,8 +92,7 @@ func (t *truth) checkNewConviction(n *node, old *directory.Snapshot, x *director
 	v.records = append(v.records, *x)
 	if x.Ending == directory.Standing {
 		if v.guilty[x.Node] == nil {
-			seated := func(id uint64) bool { return slices.Contains(t.dir.Groups[id].Seats.Nodes, x.Node) }
-			v.guilty[x.Node] = &guilt{key: x.Key, seats: map[uint64]pbft.Charge{}, joining: slices.DeleteFunc(slices.Clone(t.dir.Nodes[x.Node].Groups), seated)}
+			v.guilty[x.Node] = &guilt{key: x.Key, seats: map[uint64]pbft.Charge{}, joining: map[uint64]uint64{}}
 		}
 		g := v.guilty[x.Node]
 		g.all, g.seats[x.Group] = g.all || x.Charge == pbft.ChargeEquivocation, x.Charge
@@ -133,6 +133,7 @@ func (t *truth) checkRemovals(n *node, old *directory.Snapshot) {
 	w, v := t.w, &t.verdicts
 	leaving := map[int]bool{}
 	for _, g := range t.dir.LiveGroups() {
+		t.trackJoiners(old, g)
 		for _, id := range g.Seats.Nodes {
 			guilt, was := v.guilty[id], old.Group(g.ID)
 			if guilt == nil || g.Want == nil || slices.Contains(g.Want, id) || t.dir.Nodes[id].State != directory.Active {
@@ -141,8 +142,7 @@ func (t *truth) checkRemovals(n *node, old *directory.Snapshot) {
 			if step := g.Orders.Step; step.Pending() && !slices.Contains(step.Next.Nodes, id) {
 				w.require(!step.Urgent, "removal: group %d drops node %d before its successor is ready", g.ID, id)
 			}
-			// The conviction cancelled this seat, but the group had already admitted the node. Taking it back is no removal.
-			if slices.Contains(guilt.joining, g.ID) && !t.dir.Expelled(id, g.ID) {
+			if _, cancelled := guilt.joining[g.ID]; cancelled {
 				w.Coverage["seats taken back from a convicted learner"]++
 				continue
 			}
@@ -154,6 +154,24 @@ func (t *truth) checkRemovals(n *node, old *directory.Snapshot) {
 		}
 	}
 	w.require(len(leaving) <= 1, "removal: %d run at once", len(leaving))
+}
+
+// trackJoiners follows the convicted learners of a group. The group may already have admitted one, and a plan
+// from before group 0 learned of that then takes the seat back. That is no removal, but no later plan may do it.
+func (t *truth) trackJoiners(old *directory.Snapshot, g *directory.Group) {
+	for _, id := range g.Involved() {
+		x := t.verdicts.guilty[id]
+		if x == nil {
+			continue
+		}
+		if !slices.Contains(g.Seats.Nodes, id) {
+			x.joining[g.ID] = t.dir.Head.Plans
+		} else if plans, joined := x.joining[g.ID]; joined && old.Head.Plans > plans {
+			if want := old.Group(g.ID).Want; want == nil || slices.Contains(want, id) {
+				delete(x.joining, g.ID)
+			}
+		}
+	}
 }
 
 // checkTaking judges the plan that takes a seat from a convicted node.
