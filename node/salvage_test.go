@@ -111,7 +111,7 @@ func (d runningDir) ReadDir(name string) ([]fs.DirEntry, error) {
 	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return name == "." && temporaryName.MatchString(e.Name()) }), err
 }
 
-var temporaryName = regexp.MustCompile(`\.\d+$`)
+var temporaryName = regexp.MustCompile(`\.[A-Z2-7]{16}$`)
 
 // requireBumpAfterLoss takes two survivors of four, which have every write only together.
 func requireBumpAfterLoss(t *testing.T, dirs []string, operator string) {
