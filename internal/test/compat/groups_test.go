@@ -52,7 +52,7 @@ func TestGroupFixtures(t *testing.T) {
 // attachAtOwnPorts unpacks a cluster, and returns it with the directory that its client has saved.
 //
 // Changing the nodes' addresses would take operator commands, which alter the state under test.
-// So the nodes keep their ports, which lie outside testport's range and the ephemeral one,
+// So the nodes keep their ports, which lie outside the ranges of testport, of demos and of ephemeral ports,
 // and concurrent runs of one fixture take turns by binding the first port for UDP.
 func attachAtOwnPorts(t *testing.T, f Fixture) (*testcluster.Processes, *directory.Copy) {
 	return attachDirAtOwnPorts(t, Unpack(t, f))

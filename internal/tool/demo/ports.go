@@ -9,6 +9,9 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 )
 
+// A demo's ports lie above those of the released clusters in internal/test/compat, which cannot change theirs.
+const lowestPort, portSpan = 22_000, 10_000
+
 // portReservations keeps other demos from choosing a TCP port before its node listens
 // on it, or while that node is down. It holds the UDP port of the same number as a lock.
 type portReservations struct{ locks []net.PacketConn }
@@ -17,7 +20,7 @@ type portReservations struct{ locks []net.PacketConn }
 // than those in taken.
 func (r *portReservations) freeAddresses(count int, taken ...string) ([]string, error) {
 	for range 100 {
-		base := 20000 + rand.IntN(12000-count)
+		base := lowestPort + rand.IntN(portSpan-count)
 		var addresses []string
 		for i := range count {
 			address := net.JoinHostPort("127.0.0.1", strconv.Itoa(base+i))

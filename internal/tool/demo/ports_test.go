@@ -1,6 +1,9 @@
 package demo
 
-import "testing"
+import (
+	"net/netip"
+	"testing"
+)
 
 func TestDemosDoNotSharePorts(t *testing.T) {
 	var first, second portReservations
@@ -13,6 +16,20 @@ func TestDemosDoNotSharePorts(t *testing.T) {
 	for _, address := range addresses {
 		if second.reserve(address) {
 			t.Errorf("%s was reserved twice", address)
+		}
+	}
+}
+
+func TestDemosAvoidFixedAndEphemeralPorts(t *testing.T) {
+	const lastOfFixtures, firstEphemeral = 21_999, 32_768
+	for range 100 {
+		var r portReservations
+		addresses, err := r.freeAddresses(1)
+		if r.release(); err != nil {
+			t.Fatal(err)
+		}
+		if port := netip.MustParseAddrPort(addresses[0]).Port(); port <= lastOfFixtures || port >= firstEphemeral {
+			t.Fatalf("a demo has chosen port %d", port)
 		}
 	}
 }
