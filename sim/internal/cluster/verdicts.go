@@ -158,7 +158,7 @@ func (t *truth) checkRemovals(n *node, old *directory.Snapshot) {
 
 // trackJoiners follows the convicted learners of a group. The group may already have admitted one, and a plan
 // from before group 0 learned of that then takes the seat back. That is no removal. Only the next plan can be
-// that old, so it is exempt whenever it was computed, and later ones are judged as usual.
+// that old, so it is exempt no matter when it was computed, and later ones are judged as usual.
 func (t *truth) trackJoiners(old *directory.Snapshot, g *directory.Group) {
 	for _, id := range g.Involved() {
 		x := t.verdicts.guilty[id]
