@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"net"
 	"net/netip"
 	"testing"
 )
@@ -31,5 +32,30 @@ func TestDemosAvoidFixedAndEphemeralPorts(t *testing.T) {
 		if port := netip.MustParseAddrPort(addresses[0]).Port(); port <= lastOfFixtures || port >= firstEphemeral {
 			t.Fatalf("a demo has chosen port %d", port)
 		}
+	}
+}
+
+func TestSecondDemoFindsFreePorts(t *testing.T) {
+	for range 2 {
+		var r portReservations
+		t.Cleanup(r.release)
+		if _, err := r.freeAddresses(4); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestDemosAvoidPortsOfOtherPrograms(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var r portReservations
+	defer r.release()
+	if r.reserve(listener.Addr().String()) {
+		t.Errorf("a demo has reserved %s, on which another program listens", listener.Addr())
+	}
+	if err := listener.Close(); err != nil {
+		t.Error(err)
 	}
 }
