@@ -2,8 +2,11 @@ package cli
 
 import (
 	"bytes"
+	"errors"
+	"net"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
@@ -31,8 +34,30 @@ func TestRestartedDemoFollowsMembership(t *testing.T) {
 	}
 	c.ok("", "node", "remove", "4", "--wait", "--force")
 	restart()
-	if file, err := demo.ReadFile(c.dir); err != nil || len(file.Nodes) != 4 {
+	file, err := demo.ReadFile(c.dir)
+	if err != nil || len(file.Nodes) != 4 {
 		t.Fatalf("after a removal the demo starts %+v: %v", file.Nodes, err)
+	}
+	for _, n := range file.Nodes {
+		lock, err := net.ListenPacket("udp", n.Address)
+		if err == nil {
+			err = lock.Close()
+		}
+		if !errors.Is(err, syscall.EADDRINUSE) {
+			t.Errorf("the restarted demo has not reserved the port of node %d: %v", n.ID, err)
+		}
+	}
+}
+
+// A convicted node has no process, and `kill -9 0` would kill the user's own process group.
+func TestDemoOffersOnlyRunningNodesToKill(t *testing.T) {
+	var out bytes.Buffer
+	file := &demo.File{Nodes: []demo.Node{{Address: "a:1", Dir: "node-0"}, {ID: 1, Address: "a:2", PID: 71, Dir: "node-1"}, {ID: 2, Address: "a:3", PID: 72, Dir: "node-2"}}}
+	(&app{out: &out}).tellDemo("d", &client.Genesis{}, demo.Options{Liars: map[int]string{0: "lie"}}, file)
+	for _, want := range []string{"node 0  a:1  not running\n  node 1  a:2  process 71\n", "kill -9 $(cat d/node-1/pid)"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("no %q in:\n%s", want, &out)
+		}
 	}
 }
 

@@ -141,6 +141,7 @@ func (d *Demo) startAll(exits chan<- *child) (*File, error) {
 	var members []string
 	for _, member := range file.Nodes {
 		members = append(members, member.Address)
+		d.ports.reserve(member.Address) // Create may have done so; if the port is in use, its node reports that
 	}
 	monitors, err := d.ports.freeAddresses(len(members), members...)
 	if err != nil {
