@@ -161,13 +161,15 @@ func (a *app) registerNode(ctx context.Context, dir string, replaces int, n dire
 // tellDemo prints what to type next.
 func (a *app) tellDemo(dir string, g *client.Genesis, o demo.Options, file *demo.File) {
 	fmt.Fprintf(a.out, "%d nodes in %s, %s:\n", len(file.Nodes), dir, founding.DescribeTolerance(g))
-	firstRunning := ""
+	toKill := ""
 	for _, node := range file.Nodes {
 		if node.PID == 0 {
 			fmt.Fprintf(a.out, "  node %d  %s  not running\n", node.ID, node.Address)
 			continue
 		}
-		firstRunning = cmp.Or(firstRunning, node.Dir)
+		if !o.Spare || o.Liars[node.ID] == "" { // a liar stops once the spare has its seat
+			toKill = cmp.Or(toKill, node.Dir)
+		}
 		fmt.Fprintf(a.out, "  node %d  %s  process %d", node.ID, node.Address, node.PID)
 		if name := o.Liars[node.ID]; name != "" {
 			fmt.Fprintf(a.out, "  byzantine: %s", name)
@@ -184,6 +186,6 @@ func (a *app) tellDemo(dir string, g *client.Genesis, o demo.Options, file *demo
 		fmt.Fprintf(a.out, "%s is in use: without --endpoints %s, etcdctl connects to another server\n", o.Listen, shell.Word(file.Gateway))
 	}
 	fmt.Fprintf(a.out, "console: %s\n", file.Console)
-	fmt.Fprintf(a.out, "try: kill -9 $(cat %s), then get and status again; Ctrl-C here stops all\n", shell.Path(filepath.Join(dir, firstRunning, "pid")))
+	fmt.Fprintf(a.out, "try: kill -9 $(cat %s), then get and status again; Ctrl-C here stops all\n", shell.Path(filepath.Join(dir, toKill, "pid")))
 	fmt.Fprintln(a.out, "ready")
 }

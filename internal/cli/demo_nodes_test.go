@@ -51,12 +51,22 @@ func TestRestartedDemoFollowsMembership(t *testing.T) {
 
 // A convicted node has no process, and `kill -9 0` would kill the user's own process group.
 func TestDemoOffersOnlyRunningNodesToKill(t *testing.T) {
-	var out bytes.Buffer
-	file := &demo.File{Nodes: []demo.Node{{Address: "a:1", Dir: "node-0"}, {ID: 1, Address: "a:2", PID: 71, Dir: "node-1"}, {ID: 2, Address: "a:3", PID: 72, Dir: "node-2"}}}
-	(&app{out: &out}).tellDemo("d", &client.Genesis{}, demo.Options{Liars: map[int]string{0: "lie"}}, file)
-	for _, want := range []string{"node 0  a:1  not running\n  node 1  a:2  process 71\n", "kill -9 $(cat d/node-1/pid)"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("no %q in:\n%s", want, &out)
+	file := &demo.File{Nodes: []demo.Node{
+		{ID: 0, Address: "a:1", Dir: "node-0"},
+		{ID: 1, Address: "a:2", Dir: "node-1", PID: 71},
+		{ID: 2, Address: "a:3", Dir: "node-2", PID: 72},
+		{ID: 3, Address: "a:4", Dir: "node-3"},
+	}}
+	const list = `  node 0  a:1  not running
+  node 1  a:2  process 71  byzantine: lie
+  node 2  a:3  process 72
+  node 3  a:4  not running
+`
+	for spare, hint := range map[bool]string{false: "kill -9 $(cat d/node-1/pid)", true: "kill -9 $(cat d/node-2/pid)"} {
+		var out bytes.Buffer
+		(&app{out: &out}).tellDemo("d", &client.Genesis{}, demo.Options{Liars: map[int]string{0: "lie", 1: "lie"}, Spare: spare}, file)
+		if !strings.Contains(out.String(), list) || !strings.Contains(out.String(), hint) {
+			t.Errorf("spare %t: want %q and\n%sbut got:\n%s", spare, hint, list, &out)
 		}
 	}
 }
