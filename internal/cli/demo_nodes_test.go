@@ -69,6 +69,11 @@ func TestDemoOffersOnlyRunningNodesToKill(t *testing.T) {
 			t.Errorf("spare %t: want %q and\n%sbut got:\n%s", spare, hint, list, &out)
 		}
 	}
+	var out bytes.Buffer
+	(&app{out: &out}).tellDemo("d", &client.Genesis{}, demo.Options{Liars: map[int]string{2: "lie"}, Spare: true}, file)
+	if !strings.Contains(out.String(), "kill -9 $(cat d/node-1/pid)") {
+		t.Errorf("with a spare, the first correct node is not offered:\n%s", &out)
+	}
 }
 
 // TestDemoElsewhere: who types etcdctl without an address is told where it would go.
