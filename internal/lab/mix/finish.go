@@ -26,6 +26,9 @@ func (r *run) nodeBound() model.Usage {
 // speedChecks are those of `tagma doctor` whose findings depend on the machine.
 var speedChecks = []string{"clock skew", "sync time", "links", "cpu"}
 
+// dryRunRemark follows a step that cannot be undone, such as an upgrade. The doctor prints only its dry run.
+const dryRunRemark = "# changes nothing; with --yes "
+
 // finish runs after all faults. It requires a way back to a healthy cluster, and audits that.
 func (t *turn) finish(ctx context.Context, apps *applications) error {
 	require := func(rule model.Rule, what string, try step) error {
@@ -128,7 +131,10 @@ func (t *turn) applyFix(ctx context.Context, f doctor.Finding) error {
 		}
 		return t.replace(ctx, n)
 	}
-	return t.tagma(ctx, step...).err()
+	if err := t.tagma(ctx, step...).err(); err != nil || !strings.Contains(f.Fix, dryRunRemark) {
+		return err
+	}
+	return t.tagma(ctx, append(step, "--yes")...).err()
 }
 
 // nodeToReplace returns the ID of the node that a fix of the doctor leads to replacing, or "".

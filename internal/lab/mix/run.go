@@ -79,6 +79,10 @@ type run struct {
 	skewable bool        // its clock can be made wrong
 }
 
+func newRun(o Options, operations io.Writer) *run {
+	return &run{Options: o, journal: newJournal(operations, o.Reached), host: fmt.Sprintf("127.%d.%d.1", 1+rand.IntN(254), rand.IntN(256))}
+}
+
 // turn is one execution of an action or a fault, on one cluster.
 type turn struct {
 	*run
@@ -121,7 +125,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 			o.required[eventReleased] = 3
 		}
 	}
-	r := &run{Options: o, journal: newJournal(file, o.Reached), host: fmt.Sprintf("127.%d.%d.1", 1+rand.IntN(254), rand.IntN(256))}
+	r := newRun(o, file)
 	r.log.Printf("seed %d, entries %s", o.Seed, strings.Join(o.Entries, ","))
 	err = r.execute(ctx)
 	if _, violated := errors.AsType[*model.Violation](err); violated {
