@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -32,7 +33,22 @@ func (e *examination) placement() string {
 	if idle != nil {
 		e.found(Note, e.command("config set rebalance on"), "rebalancing is off, so no data moves to %s", health.NodeList(idle))
 	}
+	e.heldBackNodes()
 	return fmt.Sprintf("%d nodes in groups of %d", len(e.Status.Nodes), e.Status.Groups[0].N)
+}
+
+// heldBackNodes reports them in one finding, with the remedy for the first.
+func (e *examination) heldBackNodes() {
+	var ids []int
+	var fix string
+	for _, n := range e.Status.Nodes {
+		if n.HeldBack {
+			ids, fix = append(ids, n.ID), cmp.Or(fix, e.remedy(n.Release()))
+		}
+	}
+	if ids != nil {
+		e.found(Note, fix, "an earlier full disk still keeps further replicas off %s, which can delay repairs", health.NodeList(ids))
+	}
 }
 
 // spread reports, in one finding, the domains of a kind that have too many members of a group.
