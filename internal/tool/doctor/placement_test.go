@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -16,5 +17,17 @@ func TestNodesThatAreHeldBackGetOneNote(t *testing.T) {
 		Fix: "tagma node set 4 --capacity 2  # let node 4 take replicas again, now that its disk is no longer full"}
 	if len(got) != 1 || got[0] != want {
 		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestOneNodeThatIsHeldBackGetsANoteWithOrWithoutRebalancing(t *testing.T) {
+	for _, rebalance := range []bool{true, false} {
+		f := zonedFacts(4, "abcde")
+		f.Rebalance, f.Status.Nodes[4].HeldBack = rebalance, true
+		report := Diagnose(f, DefaultLimits(), "")
+		got := report.Checks[slices.IndexFunc(report.Checks, func(c Check) bool { return c.Name == "placement" })].Findings
+		if !slices.ContainsFunc(got, func(x Finding) bool { return strings.HasPrefix(x.Fix, "tagma node set 4 ") }) {
+			t.Errorf("with rebalance %v: %+v", rebalance, got)
+		}
 	}
 }

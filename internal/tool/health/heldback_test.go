@@ -1,6 +1,7 @@
 package health
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -33,6 +34,8 @@ func TestHeldBackOnlyWhileTheLimitAloneDeniesASeat(t *testing.T) {
 		"fair":            {levels: []directory.DiskLevel{directory.Full, directory.Fair}, want: true},
 		"roomy":           {levels: wasFull, want: true},
 		"below its limit": {levels: wasFull, edit: func(n *directory.Node) { n.Groups = n.Groups[1:] }},
+		"above its limit": {levels: []directory.DiskLevel{directory.Full, directory.Full, directory.Roomy}, want: true},
+		"evicted":         {levels: wasFull, edit: func(n *directory.Node) { n.State = directory.Evicted }},
 		"down":            {levels: wasFull, edit: func(n *directory.Node) { n.DownSince = 1 }},
 		"draining":        {levels: wasFull, edit: func(n *directory.Node) { n.State = directory.Draining }},
 	} {
@@ -65,6 +68,7 @@ func TestZoneRemedyReleasesOnlyANodeThatHelps(t *testing.T) {
 		"in no zone":                {zones: "  accc b", held: 6, want: sixth},
 		"a member":                  {zones: "abcaccbb", held: 1, want: none},
 		"in the crowded zone":       {zones: "abcacccb", held: 6, want: none},
+		"in that zone, in capitals": {zones: "abcaccCb", held: 6, want: none},
 		"in a zone at the limit":    {zones: "abcaccab", held: 6, want: none},
 		"no zone is crowded":        {zones: "abcabcdb", held: 6, want: none},
 		"ineligible, for group 0":   {zones: "abcaccbb", held: 6, ineligible: true, want: none},
@@ -85,6 +89,39 @@ func TestZoneRemedyReleasesOnlyANodeThatHelps(t *testing.T) {
 		if got := z.remedy(false).Command; got != "config set rebalance on" {
 			t.Errorf("%s, without rebalancing: %q", name, got)
 		}
+	}
+}
+
+// crowdedGroups returns groups 1 and 2 with three members in zone a. Zone c has node 5, and node 6, which is held back.
+func crowdedGroups(groupOf5, groupOf6 uint64) zoneSupply {
+	z := zoneSupply{size: 6}
+	for id, zone := range "aaabbcc" {
+		z.nodes = append(z.nodes, Node{ID: id, Zone: string(zone), State: directory.Active.String(), Eligible: true, Capacity: 1, Groups: []uint64{1, 2}})
+	}
+	z.nodes[5].Groups = []uint64{groupOf5}
+	z.nodes[6].Groups, z.nodes[6].HeldBack = []uint64{groupOf6}, true
+	return z
+}
+
+func TestZoneRemedyConsidersEveryCrowdedGroup(t *testing.T) {
+	for _, z := range []zoneSupply{crowdedGroups(1, 2), crowdedGroups(2, 1)} {
+		if got := z.remedy(true); got != z.nodes[6].Release() {
+			t.Errorf("with node 6 in groups %v, the remedy is to %v", z.nodes[6].Groups, got)
+		}
+	}
+}
+
+func TestZoneRemedyStartsMissingNodesBeforeItReleasesOne(t *testing.T) {
+	z := crowdedGroups(1, 2)
+	z.nodes[3].Down = true
+	if got := z.remedy(true); got.Command != "node ls" {
+		t.Errorf("the remedy is to %v", got)
+	}
+}
+
+func TestHeldBackHasItsDocumentedNameInJSON(t *testing.T) {
+	if got, err := json.Marshal(Node{HeldBack: true}); err != nil || !strings.Contains(string(got), `"held_back":true`) {
+		t.Errorf("got %s, %v", got, err)
 	}
 }
 
