@@ -37,7 +37,7 @@ func (e *examination) placement() string {
 	return fmt.Sprintf("%d nodes in groups of %d", len(e.Status.Nodes), e.Status.Groups[0].N)
 }
 
-// heldBackNodes reports them in one finding, with the remedy for the first.
+// heldBackNodes reports the nodes that are held back, unless the remedy for zones has named the only one.
 func (e *examination) heldBackNodes() {
 	var ids []int
 	var fix string
@@ -46,7 +46,10 @@ func (e *examination) heldBackNodes() {
 			ids, fix = append(ids, n.ID), cmp.Or(fix, e.remedy(n.Release()))
 		}
 	}
-	if ids != nil {
+	if len(ids) > 1 {
+		fix += "; likewise for the others"
+	}
+	if ids != nil && !slices.ContainsFunc(e.findings, func(f Finding) bool { return f.Fix == fix }) {
 		e.found(Note, fix, "an earlier full disk still keeps further replicas off %s, which can delay repairs", health.NodeList(ids))
 	}
 }

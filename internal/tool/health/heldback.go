@@ -8,7 +8,7 @@ import (
 )
 
 // heldBack reports whether a node gets no further seat only because its disk was full earlier.
-// Such a node regains at most one seat per evict-after, so a repair that needs it can wait for hours.
+// Such a node regains one seat per evict-after if its disk is roomy, and none otherwise, even if a repair needs it.
 func heldBack(s *directory.Snapshot, n *directory.Node) bool {
 	x := s.Capacity(n.ID)
 	usable := n.State == directory.Active && n.DownSince == 0 && !s.Convicted(n.ID)
@@ -40,11 +40,16 @@ func (z zoneSupply) heldBackSpare() (Node, bool) {
 			}
 		}
 	}
+	open := map[string][]uint64{} // by zone, the crowded groups that can take another of its nodes
 	for _, n := range z.nodes {
+		if !n.HeldBack {
+			continue
+		}
 		zone := ByZone.nameOf(n.identity())
-		if n.HeldBack && slices.ContainsFunc(crowded, func(group uint64) bool {
-			return members[group][zone] < z.size.Outages() && !slices.Contains(n.Groups, group) && (n.Eligible || group != 0)
-		}) {
+		if _, known := open[zone]; !known {
+			open[zone] = slices.DeleteFunc(slices.Clone(crowded), func(group uint64) bool { return members[group][zone] >= z.size.Outages() })
+		}
+		if slices.ContainsFunc(open[zone], func(group uint64) bool { return !slices.Contains(n.Groups, group) && (n.Eligible || group != 0) }) {
 			return n, true
 		}
 	}

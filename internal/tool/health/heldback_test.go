@@ -164,3 +164,18 @@ func TestFollowingTheZoneRemedySpreadsGroupsAfterFullDisks(t *testing.T) {
 		apply(&command)
 	}
 }
+
+// No group has too many members in a zone until the planner has carried out the drain.
+func TestForecastOfADrainNamesTheNodeThatIsHeldBack(t *testing.T) {
+	c := model(t, scalesim.Options{Nodes: 9, GroupSize: 6, ZoneOf: strings.Split("abcabcabc", "")})
+	reportDisk(c, 5, directory.Full, directory.Roomy)
+	after, err := c.Preview(&directory.SetNodeState{Nodes: []int{8}, State: directory.Draining}, c.Now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var i Impact
+	i.Forecast(t.Context(), c.Snapshot, after)
+	if got := strings.Join(i.Warnings, "\n"); !strings.Contains(got, "`tagma node set 5 --capacity 1`") {
+		t.Errorf("the warnings are %q", got)
+	}
+}

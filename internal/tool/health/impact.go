@@ -85,7 +85,7 @@ func (i *Impact) Forecast(ctx context.Context, before, after *directory.Snapshot
 	if len(i.Warnings) > warnings {
 		report = i.warn
 	}
-	remedyZones(before, after, final, report)
+	remedyZones(before, model.Snapshot, final, report)
 	stuck := slices.DeleteFunc(model.LiveGroups(), func(g *directory.Group) bool { return len(g.Seats.Nodes) == model.Head.GroupSize })
 	if len(stuck) > 0 {
 		i.effect("%d groups cannot reach %d replicas while nodes are down (first: group %d).", len(stuck), model.Head.GroupSize, stuck[0].ID)

@@ -152,10 +152,11 @@ func (r Report) adviseOnZones(rebalance bool) string {
 }
 
 // remedyZones adds the remedy if a command leaves groups that the outage of a zone would stop.
+// after is the directory once the planner has finished.
 func remedyZones(before, after *directory.Snapshot, groups []seating, report func(string, ...any)) {
 	z := zoneSupply{Nodes(after), quorum.Size(after.Head.GroupSize)}
 	for _, n := range Nodes(before) {
-		if after.Node(n.ID).State == directory.Removed { // at once, since it had no seat
+		if after.Node(n.ID).State == directory.Removed {
 			z.nodes = append(z.nodes, Node{ID: n.ID, Zone: n.Zone})
 		}
 	}
