@@ -45,3 +45,11 @@ func TestTheNodeThatAZoneNeedsIsNamedOnce(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestAProblemWithAnotherFixDoesNotHideANodeThatIsHeldBack(t *testing.T) {
+	f := zonedFacts(6, "abcaccc")
+	f.Status.Nodes[6].HeldBack = true
+	if got := placementFindings(f); len(got) != 2 || got[0].Severity != Problem || !strings.HasPrefix(got[1].Fix, "tagma node set 6 ") {
+		t.Errorf("got %+v", got)
+	}
+}
