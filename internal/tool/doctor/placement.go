@@ -47,7 +47,7 @@ func (e *examination) heldBackNodes() {
 		}
 	}
 	if len(ids) > 1 {
-		fix += "; likewise for the others"
+		fix += "; then run the doctor again for the next node"
 	}
 	if ids != nil && !slices.ContainsFunc(e.findings, func(f Finding) bool { return f.Fix == fix }) {
 		e.found(Note, fix, "an earlier full disk still keeps further replicas off %s, which can delay repairs", health.NodeList(ids))

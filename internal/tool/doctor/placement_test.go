@@ -18,7 +18,7 @@ func TestNodesThatAreHeldBackGetOneNote(t *testing.T) {
 	}
 	got := placementFindings(f)
 	want := Finding{Severity: Note, Text: "an earlier full disk still keeps further replicas off nodes 4 and 5, which can delay repairs",
-		Fix: "tagma node set 4 --capacity 2  # let node 4 take replicas again, now that its disk is no longer full; likewise for the others"}
+		Fix: "tagma node set 4 --capacity 2  # let node 4 take replicas again, now that its disk is no longer full; then run the doctor again for the next node"}
 	if len(got) != 1 || got[0] != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

@@ -152,7 +152,7 @@ func (r Report) adviseOnZones(rebalance bool) string {
 }
 
 // remedyZones adds the remedy if a command leaves groups that the outage of a zone would stop.
-// after is the directory once the planner has finished.
+// after is the directory at the end of the forecast.
 func remedyZones(before, after *directory.Snapshot, groups []seating, report func(string, ...any)) {
 	z := zoneSupply{Nodes(after), quorum.Size(after.Head.GroupSize)}
 	for _, n := range Nodes(before) {
