@@ -182,7 +182,7 @@ func TestForecastOfADrainNamesTheNodeThatIsHeldBack(t *testing.T) {
 
 func TestZoneRemedyLooksBeyondANodeOfTheCrowdedZone(t *testing.T) {
 	z := crowdedGroups(1, 2)
-	z.nodes[0].HeldBack, z.nodes[6].Eligible = true, false
+	z.nodes[0].HeldBack, z.nodes[6].Eligible = true, false // eligibility matters only for group 0
 	if got, found := z.heldBackSpare(); !found || got.ID != 6 {
 		t.Errorf("got node %d, %v", got.ID, found)
 	}
