@@ -43,8 +43,8 @@ func TestReleasesGoByName(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows := releaseRow.FindAllStringSubmatch(tree.texts[releaseNotes], -1)
-	if len(rows) < 5 {
-		t.Fatalf("%s lists the commits of %d releases, want at least v0.1 to v0.5", releaseNotes, len(rows))
+	if len(rows) < 6 {
+		t.Fatalf("%s lists the commits of %d releases, want at least v0.1 to v0.6", releaseNotes, len(rows))
 	}
 	for _, page := range tree.Markdown {
 		for _, row := range rows {

@@ -23,22 +23,25 @@ const (
 	Release3 Release = "ac287e0f09f561062d55352d3d9e85a5e70a428f"
 	Release4 Release = "e8da1be878414f75eaa68063bb7493180825d194"
 	Release5 Release = "6e5939f563ed058b192ca0c1191b890b68d41c6a"
+	Release6 Release = "936e6015dabedf966696b72133ff76c4ae3b90fe"
 
-	// NewestRelease is the only one that the full tier compiles.
-	NewestRelease = Release5
+	// NewestRelease is the one from which most users upgrade.
+	NewestRelease = Release6
 	// NewestVersion is its tag. It differs from the version of this build, which is how tests of packages and images tell them apart.
-	NewestVersion = "v0.5.0"
+	NewestVersion = "v0.6.0"
 )
 
 // Releases returns all releases, oldest first.
-func Releases() []Release { return []Release{Release1, Release2, Release3, Release4, Release5} }
+func Releases() []Release {
+	return []Release{Release1, Release2, Release3, Release4, Release5, Release6}
+}
 
 // String returns the abbreviated commit, which names the release in subtests and recorded files.
 func (r Release) String() string { return string(r[:7]) }
 
 // Protocol returns the newest protocol version that the release knows. Releases may share a version.
 func (r Release) Protocol() int {
-	return map[Release]int{Release1: 1, Release2: 2, Release3: 3, Release4: 4, Release5: 5}[r]
+	return map[Release]int{Release1: 1, Release2: 2, Release3: 3, Release4: 4, Release5: 5, Release6: 6}[r]
 }
 
 // Binary returns the path of the release's tagma, built from its Source.
@@ -71,13 +74,13 @@ func build(t testing.TB, source string, args ...string) {
 
 // Source returns a directory with the release's source, which must not be modified.
 //
-// It needs the git history, and so puts the test into the full tier. Compiling an older release
-// than the newest takes a minute, so those put it into the long tier. Call it, like Binary and
+// It needs the git history, and so puts the test into the full tier. Compiling a release takes
+// a minute, so the older ones put it into the long tier. Call it, like Binary and
 // Program, at the start of a test or subtest, because it leaves out the rest.
 func (r Release) Source(t testing.TB) string {
 	t.Helper()
 	testenv.FullTier(t)
-	if r != NewestRelease {
+	if !r.inFullTier() {
 		testenv.LongTier(t)
 	}
 	root := testcluster.Source(t)
@@ -91,6 +94,12 @@ func (r Release) Source(t testing.TB) string {
 		check(t, extract(strings.NewReader(testcluster.NewCLI(t, "git").In(root).Output("archive", string(r))), path))
 	})
 	return source
+}
+
+// inFullTier holds for the newest release, and for the newest one that has a protocol version to enable
+// after its upgrade. ONLY_NEWEST=1 leaves out the latter, to save time.
+func (r Release) inFullTier() bool {
+	return r == NewestRelease || (r == Release5 && os.Getenv("ONLY_NEWEST") == "")
 }
 
 // cached creates path unless it exists. It appears atomically, because the tests of

@@ -22,22 +22,28 @@ import (
 
 const watcherProgram = "internal/test/compat/testdata/watcher"
 
-// TestWatchesAcrossBuilds watches a group of four with the Go client and the gateway of both the newest release
+// TestWatchesAcrossBuilds watches a group of four with the Go client and the gateway of both a release since v0.5
 // and this build. The group goes from the release to this build one node at a time, and then back.
 //
 // Four watchers run throughout, so they meet restarts of every node beside writes. In each mixture of
 // builds, four more start in new processes, read some history and then follow new writes. Each
 // watcher must report every event once and in order, with its previous value. In each mixture, the gateway and
-// the command of both builds also list long values, for which only this build's nodes send row digests.
+// the command of both builds also list long values, for which the nodes of v0.5 send no row digests.
 func TestWatchesAcrossBuilds(t *testing.T) {
 	t.Parallel()
-	released := watchingBuild{name: NewestRelease.String(), tagma: NewestRelease.Binary(t), watcher: NewestRelease.Program(t, watcherProgram)}
+	for _, release := range Releases()[4:] {
+		t.Run(release.String(), func(t *testing.T) { watchAcrossBuilds(t, release) })
+	}
+}
+
+func watchAcrossBuilds(t *testing.T, release Release) {
+	released := watchingBuild{name: release.String(), tagma: release.Binary(t), watcher: release.Program(t, watcherProgram)}
 	current := watchingBuild{name: "this build", tagma: testcluster.Tagma(t), watcher: testcluster.Program(t, watcherProgram)}
 	nodes := testcluster.NewCLI(t, released.tagma).Init(filepath.Join(t.TempDir(), "cluster"), 4, "--clients", "2")
 	nodes.StartAll(released.tagma)
 	released.dir, current.dir = filepath.Join(nodes.Dir, "client-1"), filepath.Join(nodes.Dir, "client")
 	c, writes := operate(t, nodes), newWatchedWrites(t, nodes.Dir)
-	c.awaitHealth(NewestRelease.Protocol())
+	c.awaitHealth(release.Protocol())
 	listed := writes.fillListed(t)
 	gateways := []*lister{released.lister(t), current.lister(t)}
 	lasting := append(released.watch(t, 1), current.watch(t, 1)...)
@@ -69,7 +75,7 @@ func TestWatchesAcrossBuilds(t *testing.T) {
 		writes.requireSeenBy(t, lasting) // from three nodes
 		c.Start(id, tagma)
 		check(t, writes.round())
-		c.awaitHealth(NewestRelease.Protocol())
+		c.awaitHealth(release.Protocol())
 	}
 	checkMixture("0 of 4 new")
 	for id := range 4 {

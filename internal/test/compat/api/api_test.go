@@ -108,6 +108,27 @@ func TestMovedTypes(t *testing.T) {
 	}
 }
 
+// TestGenericTypes checks that the comparison sees type parameters and type arguments.
+func TestGenericTypes(t *testing.T) {
+	const declarations = `type Map[K comparable, V any] struct{ Last V }; func (Map[K, V]) Get(K) (v V) { return }
+		func New[K comparable, V any]() *Map[K, V] { return nil }; type Tag[T any] struct{}; func Count(Tag[int]) {}`
+	before := []*types.Package{sources{}.add(t, "a", declarations)}
+	for _, c := range []struct{ from, to, want string }{
+		{"", "", ""},
+		{"V", "Value", ""},
+		{"Last V", "Last K", "Last: changed"},
+		{"Get(K)", "Get(V)", "Get: changed"},
+		{"Tag[T any]", "Tag[T comparable]", "a.Tag: changed"},
+		{"Tag[int]", "Tag[uint]", "a.Count: changed"},
+	} {
+		after := []*types.Package{sources{}.add(t, "a", strings.ReplaceAll(declarations, c.from, c.to))}
+		got := strings.Join(incompatible(before, after), "\n")
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%q -> %q: got %q, want %q", c.from, c.to, got, c.want)
+		}
+	}
+}
+
 // sources are type-checked packages by import path.
 type sources map[string]*types.Package
 

@@ -105,6 +105,9 @@ func (d declarations) print(o types.Object) []string {
 	case *types.Var:
 		return []string{fmt.Sprintf("var %s %s", o.Name(), d.printType(o.Type()))}
 	case *types.Func:
+		if o.Signature().TypeParams().Len() > 0 { // a generic function must have a body
+			return []string{"func " + d.printFunc(o) + " {}"}
+		}
 		return []string{"func " + d.printFunc(o)}
 	}
 	named, ok := o.Type().(*types.Named)

@@ -11,11 +11,12 @@ import (
 type flattener struct {
 	flat   *types.Package
 	copies map[*types.Named]*types.Named
+	params map[*types.TypeParam]*types.TypeParam
 }
 
 // flatten names each exported object of packages as "Tagma/pbft.Config".
 func flatten(packages []*types.Package) *types.Package {
-	f := flattener{types.NewPackage(module, "tagma"), map[*types.Named]*types.Named{}}
+	f := flattener{types.NewPackage(module, "tagma"), map[*types.Named]*types.Named{}, map[*types.TypeParam]*types.TypeParam{}}
 	for _, p := range packages {
 		for _, name := range p.Scope().Names() {
 			if o := p.Scope().Lookup(name); o.Exported() {
@@ -54,7 +55,12 @@ func (f flattener) object(o types.Object) types.Object {
 func (f flattener) copy(t types.Type) types.Type {
 	switch t := types.Unalias(t).(type) {
 	case *types.Named:
+		if t.TypeArgs().Len() > 0 {
+			return f.instance(t)
+		}
 		return f.named(t)
+	case *types.TypeParam:
+		return f.param(t)
 	case *types.Pointer:
 		return types.NewPointer(f.copy(t.Elem()))
 	case *types.Slice:
@@ -93,12 +99,38 @@ func (f flattener) named(t *types.Named) *types.Named {
 	}
 	c := types.NewNamed(types.NewTypeName(0, f.flat, flatName(t.Obj()), nil), nil, nil)
 	f.copies[t] = c
+	c.SetTypeParams(f.paramList(t.TypeParams()))
 	c.SetUnderlying(f.copy(t.Underlying()))
 	for m := range t.Methods() {
 		receiver := types.NewParam(0, f.flat, "", f.copy(m.Signature().Recv().Type()))
 		c.AddMethod(types.NewFunc(0, f.flat, m.Name(), f.signature(receiver, m.Signature())))
 	}
 	return c
+}
+
+// instance copies a generic type with its arguments, which may be of this module even if the type is not.
+func (f flattener) instance(t *types.Named) types.Type {
+	var args []types.Type
+	for arg := range t.TypeArgs().Types() {
+		args = append(args, f.copy(arg))
+	}
+	c, _ := types.Instantiate(nil, f.named(t.Origin()), args, false) // only validation returns errors
+	return c
+}
+
+func (f flattener) param(p *types.TypeParam) *types.TypeParam {
+	if f.params[p] == nil {
+		f.params[p] = types.NewTypeParam(types.NewTypeName(0, f.flat, p.Obj().Name(), nil), nil)
+		f.params[p].SetConstraint(f.copy(p.Constraint()))
+	}
+	return f.params[p]
+}
+
+func (f flattener) paramList(list *types.TypeParamList) (copies []*types.TypeParam) {
+	for p := range list.TypeParams() {
+		copies = append(copies, f.param(p))
+	}
+	return copies
 }
 
 func (f flattener) signature(receiver *types.Var, s *types.Signature) *types.Signature {
@@ -109,5 +141,5 @@ func (f flattener) signature(receiver *types.Var, s *types.Signature) *types.Sig
 		}
 		return types.NewTuple(vars...)
 	}
-	return types.NewSignatureType(receiver, nil, nil, tuple(s.Params()), tuple(s.Results()), s.Variadic())
+	return types.NewSignatureType(receiver, f.paramList(s.RecvTypeParams()), f.paramList(s.TypeParams()), tuple(s.Params()), tuple(s.Results()), s.Variadic())
 }

@@ -1,5 +1,5 @@
 // Package protocol6 pins protocol version 6: the replies and state roots of fixed workloads, and
-// the fingerprint, must equal those of commit 311c8a9. It contains only tests.
+// the fingerprint, must equal those of commit 936e601. It contains only tests.
 //
 // The golden files are written by running the tests against that commit's source (make golden).
 // A difference means that this build would diverge from nodes of v0.6 in a mixed group: gate the
