@@ -9,21 +9,21 @@ export GOFLAGS="${GOFLAGS:-} -trimpath" # unchanged packages then share the buil
 
 # record RELEASE [PACKAGE...]
 record() {
-  local release=$1 protocol skip=
+  local release=$1 protocol skip='' commands=cmd/tagma
   shift
   case $release in
-  64d84da) protocol=1 skip='/(groups|operations|protocol[45])' ;;
-  357cff8) protocol=2 skip='/(operations|protocol[45])' ;;
-  ac287e0) protocol=3 skip='/protocol[45]' ;;
-  e8da1be) protocol=4 skip=/protocol5 ;;
-  6e5939f) protocol=5 ;;
-  311c8a9) protocol=6 && set -- ./internal/test/compat/protocol6 ;; # it froze the protocol of v0.6, but not its API
-  *) echo "golden: $release is not a release; name 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f or 311c8a9" >&2 && exit 2 ;;
+  64d84da) protocol=1 skip='/(groups|operations|protocol[456])' ;;
+  357cff8) protocol=2 skip='/(operations|protocol[456])' ;;
+  ac287e0) protocol=3 skip='/protocol[456]' ;;
+  e8da1be) protocol=4 skip='/protocol[56]' ;;
+  6e5939f) protocol=5 skip=/protocol6 ;;
+  936e601) protocol=6 commands=internal/cli ;;
+  *) echo "golden: $release is not a release; name 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f or 936e601" >&2 && exit 2 ;;
   esac
   if (($# == 0)); then
     # This test reads the release's packages, and so need not be compiled with them.
     TIER=long RECORD_RELEASE=$release go test -count=1 -run "^TestRecordedAPI$/$release" ./internal/test/compat/api
-    set -- ./internal/test/compat/protocol$protocol ./internal/test/compat/surface ./cmd/tagma ./cmd/tagma-live
+    set -- ./internal/test/compat/protocol$protocol ./internal/test/compat/surface "./$commands" ./cmd/tagma-live
   fi
 
   local work=${XDG_CACHE_HOME:-$HOME/.cache}/tagma-compat/golden-$release
@@ -47,9 +47,13 @@ record() {
   ((protocol < 2)) || cp cmd/tagma-live/released2_test.go "$work/cmd/tagma-live"
   ((protocol < 3)) || cp cmd/tagma-live/released3_test.go "$work/cmd/tagma-live"
   ((protocol < 4)) || cp cmd/tagma-live/released4_test.go "$work/cmd/tagma-live"
-  # The releases keep the commands in cmd/tagma.
-  sed 's/^package cli$/package main/' internal/cli/released_test.go >"$work/cmd/tagma/released_test.go"
-  ((protocol < 5)) || sed 's/^package cli$/package main/' internal/cli/released5_test.go >"$work/cmd/tagma/released5_test.go"
+  ((protocol < 6)) || cp cmd/tagma-live/released6_test.go "$work/cmd/tagma-live"
+  if [[ $commands == internal/cli ]]; then
+    cp internal/cli/released*_test.go "$work/internal/cli"
+  else
+    sed 's/^package cli$/package main/' internal/cli/released_test.go >"$work/cmd/tagma/released_test.go"
+    ((protocol < 5)) || sed 's/^package cli$/package main/' internal/cli/released5_test.go >"$work/cmd/tagma/released5_test.go"
+  fi
   touch "$work/started"
   TIER=full RECORD_RELEASE=$release go test -C "$work" -count=1 -vet=off -run '^Test(Golden|Released)' -skip "$skip" "$@"
   (cd "$work" && find internal/test/compat -name '*.txt' -newer started | tar -c -T -) | tar -x
@@ -63,5 +67,5 @@ else
   record ac287e0
   record e8da1be
   record 6e5939f
-  record 311c8a9
+  record 936e601
 fi

@@ -35,6 +35,8 @@ func TestReleasedSurface(t *testing.T) {
 	t.Run("operations", func(t *testing.T) { observeOperations(t, tagma) })
 	t.Run("protocol4", func(t *testing.T) { observeProtocol4(t, tagma) })
 	t.Run("protocol5", func(t *testing.T) { observeProtocol5(t, tagma) })
+	t.Run("protocol6", func(t *testing.T) { observeProtocol6(t, tagma) })
+	t.Run("protocol6-service", observeService)
 }
 
 // observeFixture covers what all releases have, on a cluster of the first.
@@ -91,6 +93,9 @@ func (o *observer) walk(path string, value any) {
 	switch value := value.(type) {
 	case map[string]any:
 		for name, field := range value {
+			if path == "status: .clients" { // its keys are the nodes that have answered in time
+				name = "ID"
+			}
 			if name != "unavailable_ms" { // it is left out if a restore takes no measurable time; TestReleasedJSONTags has it
 				o.walk(path+"."+name, field)
 			}
