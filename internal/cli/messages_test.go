@@ -52,7 +52,7 @@ func TestStatusSaysWhoseTroubleItIs(t *testing.T) {
 	}
 }
 
-// Exit code 4 needs a next step, also where every group is healthy.
+// A node that is down needs a next step, also where every group is healthy.
 func TestStatusAdvisesOnASpareThatIsDown(t *testing.T) {
 	for groups := 1; groups <= 2; groups++ {
 		s := statusReport{Down: []int{4}, Groups: slices.Repeat([]health.Group{{Healthy: true}}, groups)}

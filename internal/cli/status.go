@@ -34,7 +34,7 @@ func (a *app) statusCmd() *cobra.Command {
 compares all answers, and checks the evidence in the reports against the
 members' keys. It also has the members of each group probe each other. Exit
 code 4 means that a replica is not ok, that a link between two is missing, or that
-a node is down, even if its replicas have been rebuilt elsewhere. A node that has
+the groups need an evicted node to survive the failure of a zone. A node that has
 lied counts until an operator has removed, replaced or pardoned it.
 
 A group stays correct with up to f lying replicas. "Can lose" counts the further

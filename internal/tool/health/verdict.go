@@ -50,7 +50,7 @@ type Report struct {
 	Epoch   uint64  `json:"epoch"`
 	Groups  []Group `json:"groups"`
 
-	Healthy   bool   `json:"healthy"`   // every group is, and no node is down
+	Healthy   bool   `json:"healthy"`   // every group is, and evictions have not weakened the spread over zones
 	Settled   bool   `json:"settled"`   // no change is under way or planned
 	Directory uint64 `json:"directory"` // its version
 	Nodes     []Node `json:"nodes"`

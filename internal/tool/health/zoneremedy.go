@@ -38,10 +38,15 @@ func (n Node) stays() bool {
 
 // count returns how many nodes of each zone satisfy a condition, and how many seats of a group then lack a node.
 func (z zoneSupply) count(counts func(Node) bool) (byZone map[string]int, missing int) {
+	return z.countUpTo(z.size.Outages(), counts)
+}
+
+// countUpTo is count for groups that have at most perZone members in a zone.
+func (z zoneSupply) countUpTo(perZone int, counts func(Node) bool) (byZone map[string]int, missing int) {
 	byZone, missing = map[string]int{}, int(z.size)
 	for _, n := range z.nodes {
 		name, seats := ByZone.nameOf(n.identity()), 0
-		if counts(n) && (name == "" || byZone[name] < z.size.Outages()) {
+		if counts(n) && (name == "" || byZone[name] < perZone) {
 			seats = 1
 		}
 		if missing -= seats; name != "" {
@@ -135,6 +140,24 @@ func (z zoneSupply) successor(id int) (Remedy, bool) {
 		return Remedy{}, false
 	}
 	return successorOf(z.nodes[at]), true
+}
+
+// weakenedByEvictions reports whether the groups no longer survive a zone's outage, or its compromise, because
+// evicted nodes are down. The earlier placement is not recorded, so it asks whether the zones have enough nodes
+// with those, and too few without them.
+func (r Report) weakenedByEvictions() bool {
+	needsEvicted := func(perZone func(quorum.Size) int) bool {
+		z := zoneSupply{r.Nodes, quorum.Size(r.Groups[0].N)}
+		_, with := z.countUpTo(perZone(z.size), Node.stays)
+		_, without := z.countUpTo(perZone(z.size), func(n Node) bool {
+			gone := n.State == directory.Evicted.String() && slices.Contains(r.Down, n.ID)
+			return n.stays() && !gone
+		})
+		return with == 0 && without > 0
+	}
+	stops := slices.ContainsFunc(r.Zones, func(d Domain) bool { return len(d.Stops) > 0 })
+	breaks := slices.ContainsFunc(r.Zones, func(d Domain) bool { return len(d.Breaks) > 0 })
+	return (stops && needsEvicted(quorum.Size.Outages)) || (breaks && needsEvicted(quorum.Size.F))
 }
 
 // adviseOnZones returns Report.ZoneAdvice.

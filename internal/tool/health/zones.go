@@ -145,7 +145,7 @@ func (r Report) Faultless() Report {
 // summarize says what is down in the whole cluster, and what it survives.
 func (r *Report) summarize() {
 	r.Down, r.Zones = r.DownNodes(), r.Domains(ByZone)
-	r.Healthy = r.Healthy && len(r.Down) == 0
+	r.Healthy = r.Healthy && !r.weakenedByEvictions()
 	verb, rest := "down", r.Down
 	if slices.ContainsFunc(r.Groups, func(g Group) bool { return g.Unconfirmed || g.State == GroupUnknown }) {
 		verb = "not answering this host"

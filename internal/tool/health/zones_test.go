@@ -137,3 +137,23 @@ func TestMissingLinksWithOneCauseAreOneCut(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeWithoutReplicasCountsOnlyIfTheZonesNeedIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		r       *Report
+		healthy bool
+	}{
+		"one zone":                      {zoned(4, "aaaaa").seatless(directory.Evicted, 4), true},
+		"a spare":                       {zoned(4, "abcad").seatless(directory.Active, 4), true},
+		"its zone had a spare":          {zoned(6, "abcabcc").seatless(directory.Evicted, 6), true},
+		"a fifth zone":                  {zoned(4, "abcde").seatless(directory.Evicted, 4), true},
+		"no outage was survived before": {zoned(4, "aabbc").seatless(directory.Evicted, 4), true},
+		"running nodes would suffice":   {zoned(4, "abcadd").seatless(directory.Evicted, 5), true},
+		"an outage was survived":        {zoned(6, "abcabac").seatless(directory.Evicted, 6), false},
+		"a compromise was survived":     {zoned(6, "abcdeaf").seatless(directory.Evicted, 6), false},
+	} {
+		if c.r.summarize(); c.r.Healthy != c.healthy || len(c.r.Down) != 1 || !strings.Contains(c.r.Summary[0], "is down") {
+			t.Errorf("%s: healthy %t, with %v down: %q", name, c.r.Healthy, c.r.Down, c.r.Summary)
+		}
+	}
+}
