@@ -108,6 +108,7 @@ func (p *peers) serve(o Options, f *folder) (err error) {
 	p.delay.connections = p.connections
 	options := p.serverOptions()
 	options.MaxLinks = int(memory.Budget(o.Memory).Connections() / transport.LinkBytes)
+	options.ExtraLinks = int(o.Memory/transport.LinkBytes) - options.MaxLinks // an idle link needs only a third of what it counts for
 	p.server, err = listen(o, f, options)
 	return err
 }

@@ -201,7 +201,7 @@ fleet: $(FLEET_NEEDS) ## 1,000 hosts join, with and without shared keys and addr
 	$(FLEET) -agents 1000 -phases primary,replace,liar,restart $(ARGS)
 
 fleet-overload: $(FLEET_NEEDS) ## three times the hosts that the nodes' memory allows, and then their CPU time: those that are in stay, and the others know why they wait (TAGMA, ARGS)
-	$(FLEET) -agents 300 -newcomers 1200 -memory 128MiB -phases overload -variants own,shared-both $(ARGS)
+	$(FLEET) -agents 300 -newcomers 1200 -memory 128MiB -phases overload -variants shared-key,shared-both $(ARGS)
 	$(FLEET) -agents 100 -newcomers 900 -cpus 0.2 -phases overload -variants own,shared-both $(ARGS)
 
 fleet-released: $(FLEET_NEEDS) ## the same faults, with hosts that use the Go client of v0.5 (TAGMA, ARGS)

@@ -187,8 +187,11 @@ func (s *Server) seat(c *conn, key Key) (answer byte) {
 	}
 	most := max(s.options.MaxLinks, s.links.count)
 	s.links.add(c, origin{key, c.wire.from})
-	if s.links.keys[key].count <= protectedPerKey && s.options.Protected(key) {
-		most = s.options.MaxLinks + protectedSpare
+	own, ceiling := s.links.keys[key], s.options.MaxLinks+max(s.options.ExtraLinks, 0)
+	if own.count <= protectedPerKey && s.options.Protected(key) {
+		most = ceiling + protectedSpare
+	} else if own.count <= minKeyShare && !own.retired {
+		most = max(most, ceiling)
 	}
 	out := s.surplusLinks(c, most)
 	at := slices.IndexFunc(out, func(e eviction) bool { return e.conn == c })

@@ -152,3 +152,20 @@ func TestDisplacementComesToAnEnd(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyKeysWithFewLinksGetExtraOnes(t *testing.T) {
+	const room, extra = 70, minKeyShare + 2
+	withSite(t, room, func(t *testing.T, s *site) {
+		s.mu.Lock()
+		s.options.ExtraLinks = extra
+		s.mu.Unlock()
+		s.attempts(1, 1, room+1, room)
+		s.attempts(retiredSeed, 2, 1, 0)
+		s.attempts(2, 3, minKeyShare+1, minKeyShare)
+		s.attempts(3, 4, 3, 3) // the third finds no extra link, and displaces one
+		s.attempts(operatorSeed, 5, 1, 1)
+		if got := s.Load(); got.Links != room+extra+1 || got.Displaced != 1 {
+			t.Errorf("%+v", got)
+		}
+	})
+}

@@ -42,6 +42,9 @@ type ServerOptions struct {
 
 	// MaxLinks bounds the links, each of which counts for LinkBytes of memory. Protected keys may have 16 more. 0 means 4,096.
 	MaxLinks int
+	// ExtraLinks is by how many links the keys that have at most 64 each may exceed MaxLinks together.
+	// One key can thus add little memory, while many keys with a few links each all get in.
+	ExtraLinks int
 
 	// Delay, if set, returns by how much a lack of CPU time delays the answers to the present links. While that
 	// is long, the server admits new links slowly or not at all. It is called often, and must not call the server.
@@ -67,7 +70,7 @@ type ServerOptions struct {
 // always be 256. For a further one the server closes one of the address that has the most, so
 // that who holds many pays for them, and not who comes from elsewhere.
 //
-// It has at most MaxLinks links, and leaves the process the file descriptors that its stores and dialed
+// It has at most MaxLinks+ExtraLinks links, and leaves the process the file descriptors that its stores and dialed
 // links need. At either limit a new connection is refused as AtCapacity, unless it is within the share
 // that its key or its address is guaranteed. It then replaces the newest link of one that has more.
 type Server struct {

@@ -58,7 +58,7 @@ func (e *examination) clients() string {
 			fullest = a
 		}
 		if nearlyFull(a) && !slices.Contains(a.Reached, control.ConnectionLimit) {
-			e.found(Note, e.moreMemory(), "node %d has %d of the %d connections that its memory budget allows", id, a.Connections, a.MaxConnections)
+			e.found(Note, e.moreMemory(), "node %d has %d connections, and its memory budget is sized for %d", id, a.Connections, a.MaxConnections)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {

@@ -29,7 +29,7 @@ func TestLimitsOfClientsAreNamed(t *testing.T) {
 		got += string(f.Severity) + ": " + f.Text + "\n"
 	}
 	const want = `^the busiest node has 100 of 100 connections, and at most 7 wait at a node
-note: node 2 has 91 of the 100 connections .*
+note: node 2 has 91 connections, and its memory budget is sized for 100
 problem: nodes \[0 3\] have refused or closed connections .*
 note: nodes \[1\] have reached a limit that this build does not know \(limit "novel"\)
 $`
