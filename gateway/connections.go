@@ -37,6 +37,7 @@ type connectionTable struct {
 	// fruitless is the last search that found no victim, unless a connection has entered since. Clients that keep
 	// coming back to a full gateway thus cost it one search in a tick.
 	fruitless victimSearch
+	overdraft int64 // bytes of connections that the budget does not count; see hasRoom
 
 	descriptors *fdlimit.Account // of the clients' connections
 	refusing    chan struct{}    // holds a token for each connection that is being told of the limit
@@ -62,6 +63,9 @@ func (t *connectionTable) enter(raw net.Conn, host string) *connection {
 	case t.hostLimit > 0 && t.byHost[host] >= t.hostLimit, !t.hasRoom() && !t.displace(host):
 		return nil
 	}
+	if host != inProcess && !t.hasMemory() && t.overdraft < t.budget.limit/4 {
+		t.overdraw(connectionBytes)
+	}
 	c := &connection{Conn: raw, rest: raw, table: t, host: host, memory: reservation{parent: t.budget}}
 	c.header.parent, c.header.conn = &c.memory, c
 	c.memory.add(connectionBytes)
@@ -73,12 +77,31 @@ func (t *connectionTable) enter(raw net.Conn, host string) *connection {
 }
 
 // hasRoom reports whether the limits allow one more connection, and then has taken its descriptor.
-// As long as each connection's equal share of the memory suffices for a watch, nobody's use of it keeps a
-// connection out. Beyond that number, new ones leave room for the calls of those that are open.
+//
+// Some connections are promised even without hasMemory: all up to an explicit limit, or else up to usualConnections
+// while they fit into half of the budget. If the budget counted them, it would be overloaded, and everybody's calls
+// would be refused. So they are an overdraft, of at most a quarter of the budget, which the next connections to close repay.
+// With 256 MiB and a limit of 4,096, for example, the budget counts 3,072 connections, and the overdraft is 32 MiB.
 func (t *connectionTable) hasRoom() bool {
 	n, b := t.clients()+1, t.budget
-	hasMemory := int64(n) <= max(b.limit/2/watchingBytes, reservedConnections) || b.used.Load() < b.limit/8*3
-	return hasMemory && (t.limit == 0 || n <= t.limit) && t.descriptors.Use(n)
+	if t.limit > 0 {
+		return n <= t.limit && t.descriptors.Use(n)
+	}
+	promised := n <= usualConnections && b.used.Load()+t.overdraft+connectionBytes <= b.limit/2
+	return (promised || t.hasMemory()) && t.descriptors.Use(n)
+}
+
+// hasMemory reports whether the budget can count one more connection.
+// As long as each connection's equal share of the memory suffices for a watch, nobody's use of it keeps a
+// connection out. Beyond that number, new ones leave room for the calls of those that are open.
+func (t *connectionTable) hasMemory() bool {
+	n, b := t.clients()+1, t.budget
+	return int64(n) <= max(b.limit/2/watchingBytes, reservedConnections) || b.used.Load() < b.limit/8*3
+}
+
+func (t *connectionTable) overdraw(bytes int64) {
+	t.overdraft += bytes
+	t.budget.add(-bytes)
 }
 
 // countDescriptors reports whether the process can spare the descriptors of the open connections.
@@ -163,6 +186,7 @@ func (t *connectionTable) remove(c *connection) {
 		delete(t.byHost, c.host)
 	}
 	c.memory.release()
+	t.overdraw(-min(t.overdraft, connectionBytes))
 	t.countDescriptors()
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
@@ -133,5 +134,48 @@ func TestConnectionsAndWatchesStopShortOfAnOverload(t *testing.T) {
 			}
 			table.shed(0)
 		}
+	}
+}
+
+func TestSmallBudgetServesThePromisedConnections(t *testing.T) {
+	for name, c := range map[string]struct {
+		o     Options
+		watch int64
+		want  int
+	}{
+		"an explicit limit":        {Options{MaxMemory: 256 << 20, MaxConnections: 4096}, 2 << 10, 4096},
+		"half of the budget":       {Options{MaxMemory: 64 << 20}, 0, 1024},
+		"half of it, with watches": {Options{MaxMemory: 96 << 20}, streamBytes, 1024},
+	} {
+		table := newConnectionTable(c.o)
+		table.descriptors = fdlimit.NewBudget(func() int { return 1 << 16 }).Account(nil)
+		var served []*connection
+		for range c.want + 10 {
+			if x := enterPipe(table, "a"); x != nil && x.admitWatch(c.watch) == nil {
+				x.memory.add(c.watch)
+				served = append(served, x)
+			}
+		}
+		if len(served) != c.want {
+			t.Errorf("%s: %d connections are served, want %d", name, len(served), c.want)
+		}
+		if served[0].memory.add(4 << 20); table.budget.overloaded() {
+			t.Errorf("%s: the connections leave no room for a call", name)
+		}
+		if table.shed(0); table.connections() != 0 || table.budget.used.Load() != 0 {
+			t.Errorf("%s: %d connections and %d bytes remain", name, table.connections(), table.budget.used.Load())
+		}
+	}
+}
+
+func TestHugeConnectionLimitLeavesMemoryBounded(t *testing.T) {
+	const memory = 16 << 20
+	table := newConnectionTable(Options{MaxMemory: memory, MaxConnections: 1 << 20})
+	defer table.shed(0)
+	for range memory/4*3/connectionBytes + 1 {
+		enterPipe(table, "a")
+	}
+	if !table.budget.overloaded() {
+		t.Errorf("%d connections count as %d bytes", table.connections(), table.budget.used.Load())
 	}
 }

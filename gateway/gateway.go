@@ -58,8 +58,8 @@ type Options struct {
 	// connections that hold the most are refused. The default is 8 times the Go memory limit, or 4 GiB without one,
 	// but at most half of the memory limit of the process's cgroup.
 	MaxMemory int64
-	// MaxConnections limits the open connections, unless it is 0. MaxMemory and the process's limit on
-	// open files always do. At a limit, IP addresses with few connections displace those with many.
+	// MaxConnections limits the open connections, or MaxMemory does if it is 0. The process's limit on
+	// open files always does. At a limit, IP addresses with few connections displace those with many.
 	MaxConnections int
 	// MaxClientConnections limits the connections from one IP address, unless it is 0.
 	MaxClientConnections int

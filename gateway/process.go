@@ -12,7 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 )
 
-// usualConnections is how many the limit on open files should allow, unless Options.MaxConnections says otherwise.
+// usualConnections is how many a gateway tries to have memory and open files for, unless Options.MaxConnections says otherwise.
 const usualConnections = 4096
 
 // process is what the gateways of a Set share: the limits on their clients, and the links
@@ -42,6 +42,10 @@ func newProcess(o Options) (*process, error) {
 	log := table.log
 	if wanted := cmp.Or(table.limit, usualConnections); fdlimit.Process.Unreserved() < wanted {
 		log.Warn("the limit on open files allows fewer connections than a gateway may need", "limit", fdlimit.Process.Limit(), "max_connections", wanted, "next", fdlimit.Advice)
+	}
+	if fit := table.budget.limit / 2 / connectionBytes; int64(table.limit) > fit {
+		log.Warn("the connection limit is more than the memory budget can hold, so a full gateway may refuse calls and close connections",
+			"max_connections", table.limit, "fit", fit, "next", "raise --max-memory, or lower --max-connections")
 	}
 	return &process{client: o.Client, log: log, table: table, admission: newAdmission(table), logins: newFairQueue(loginsAtOnce, maxWaitingLogins),
 		reads: newReadQuota(table.budget), scrapes: make(scrapeLimit, scrapesAtOnce),
