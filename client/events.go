@@ -20,7 +20,7 @@ type EventOptions struct {
 	Topics []string // 1 to 128 exact names
 	From   uint64   // first position to report; 0 means the first after the call of Events
 	// Progress adds items whose Topic is empty. They say that the topics have no further event up to their
-	// Position, and come about once a minute while other events do. A follower of a rare topic that
+	// Position, and come about every five seconds while other events do. A follower of a rare topic that
 	// stores these positions too stays ahead of compaction.
 	Progress bool
 }
@@ -134,9 +134,9 @@ type eventFeed struct {
 // follow returns the error that ends the follower.
 func (e *eventFeed) follow(ctx context.Context, from uint64) error {
 	e.next = from
-	err := e.c.followOf(ctx, follower{from: int64(from), events: e})
+	err := e.c.followOf(ctx, follower{from: int64(from), events: e, periodic: e.progress})
 	for e.next == 1 && errors.Is(err, ErrRolledBack) { // it has seen nothing that could have been replaced
-		err = e.c.followOf(ctx, follower{from: 1, events: e})
+		err = e.c.followOf(ctx, follower{from: 1, events: e, periodic: e.progress})
 	}
 	if !errors.Is(err, ErrRolledBack) {
 		return err

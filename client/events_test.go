@@ -69,6 +69,7 @@ func TestEvents(t *testing.T) {
 			{"pushed", g.eventsArePushedAndNotRead}, {"polled", g.aFollowerBehindACoordinatorPolls}, {"versioned", g.readsFitTheirEvents},
 			{"refused", g.aRefusalEndsAFollower}, {"compacted", g.compactionEndsOnlyWhoIsBehind}, {"deleted", g.aDeletionEndsAFollower},
 			{"rights", g.rightsOfKeysApply}, {"awaited", g.aNewerVersionIsAwaited}, {"misused", g.misuseIsRefused},
+			{"quiet", g.aQuietFollowerReportsProgress},
 		} {
 			t.Log(step.name)
 			g.writer = writer.Keyspace(step.name)

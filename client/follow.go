@@ -59,6 +59,7 @@ type follower struct {
 	yield     func(list []Revision, upTo int64) error
 	table     bool // it follows one shard for a table watch
 	everyRise bool // yield is also to learn soon of revisions that change only other keys
+	periodic  bool // yield is to learn of those every five seconds
 	resumes   bool // its first revision may be far in the past
 
 	from      int64  // the next revision to deliver
@@ -123,7 +124,7 @@ func (f *follower) subscribe(ctx context.Context) error {
 	}
 	from := min(f.from, subscription.MaxFrom) // the replicas would take a later one for junk, and slow down the connection
 	op, ranges := f.feed().opening(from)
-	sub := f.c.conn.Subscribe(ctx, subscription.Options{Op: op, Ranges: ranges, Window: f.window, From: from}, f.table)
+	sub := f.c.conn.Subscribe(ctx, subscription.Options{Op: op, Ranges: ranges, Window: f.window, From: from, Progress: f.periodic}, f.table)
 	if sub == nil {
 		return ctx.Err()
 	}

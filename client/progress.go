@@ -10,7 +10,7 @@ import (
 
 // Progress lets the caller of [Client.FollowOf] ask how far the keyspace has come. Replicas send
 // nothing for a write that a watch does not select, so without a request a quiet watch learns of
-// later revisions only once a minute and after a compaction.
+// later revisions only every five seconds and after a compaction.
 //
 // The zero value is ready for concurrent use. It serves one call of FollowOf at a time.
 type Progress struct {

@@ -56,10 +56,10 @@ func (c *Client) Follow(ctx context.Context, from int64, prev bool, yield func(l
 }
 
 // FollowOf is [Client.Follow] for a selection. It reports revisions that change only other keys up
-// to ten times a second. With a [Selection].Progress it reports them only when asked and at least
-// once a minute, and such changes then cost nothing.
+// to ten times a second. With a [Selection].Progress it reports them only when asked and
+// every five seconds, and such changes then cost nothing.
 func (c *Client) FollowOf(ctx context.Context, from int64, s Selection, yield func(list []Revision, upTo int64) error) error {
-	return c.followOf(ctx, follower{from: from, selection: s, everyRise: s.Progress == nil, resumes: s.Opened == nil, yield: yield})
+	return c.followOf(ctx, follower{from: from, selection: s, everyRise: s.Progress == nil, periodic: s.Progress != nil, resumes: s.Opened == nil, yield: yield})
 }
 
 // followOf runs a follower of which only the caller's wishes are set.

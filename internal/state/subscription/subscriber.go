@@ -19,6 +19,7 @@ type Options struct {
 	Window   int            // from MinWindow to MaxWindow
 	From     int64          // the first revision to deliver, from 1 to MaxFrom
 	Order    []int          // all seats, best sender first
+	Progress bool           // the caller wants to learn the revision at every renewal, even while nothing happens
 }
 
 // State is the state of a Subscriber.
@@ -376,7 +377,7 @@ func (s *Subscriber) verify() {
 
 // beginRenewal returns the members to renew. Each that has the subscription must have answered its last renewal.
 func (s *Subscriber) beginRenewal() (renewed quorum.Set) {
-	rests := s.timers.rests(s.state == Open && s.unacked == 0 && !s.stuck(), s.now)
+	rests := s.timers.rests(!s.o.Progress && s.state == Open && s.unacked == 0 && !s.stuck(), s.now)
 	for id := range s.seats {
 		x := &s.seats[id]
 		if x.state == serving && !x.heard && s.state == Open {

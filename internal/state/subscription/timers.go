@@ -8,7 +8,7 @@ import (
 
 const (
 	renewTicks     = 500  // between renewals, each of which also brings progress
-	quietTicks     = 6000 // likewise, at a member that keeps the subscription with its link, while nothing happens
+	quietTicks     = 6000 // likewise, at a member that keeps the subscription with its link, while nothing happens; see Options.Progress
 	firstOpenRetry = 50
 	openTicks      = 500 // after which an opening has failed
 	rejoinTicks    = 100 // for which an open subscription waits for a quorum
