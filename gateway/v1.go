@@ -49,6 +49,8 @@ func (g *Gateway) newV1() http.Handler {
 		"/v1/":                     {(*v1).none, ""},
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			// A cache would serve stale values, and would add If-None-Match, which changes the form of the ETag.
+			w.Header().Set("Cache-Control", "no-store")
 			if token := r.Header.Get("Authorization"); token != "" {
 				r = r.WithContext(metadata.NewIncomingContext(r.Context(), metadata.Pairs("authorization", token)))
 			}
@@ -147,19 +149,25 @@ func (x *v1) keys() (kv.Interval, error) {
 	return i, nil
 }
 
+// read gets one key at a revision, or its present value for 0, and counts that against the memory budget.
+func (x *v1) read(key []byte, revision int64) (reply kv.RangeReply, at int64, err error) {
+	reply, at, err = x.store.Range(x.r.Context(), kv.Range{Interval: kv.Key(key), Revision: revision})
+	if err == nil {
+		err = reserve(x.r.Context(), pairsBytes(reply.KVs, 0))
+	}
+	return reply, at, err
+}
+
 func (x *v1) get() error {
 	revision, err := x.number("rev")
 	if err != nil {
 		return err
 	}
-	match, err := ifMatch(x.r.Header)
+	reply, at, err := x.read([]byte(x.r.PathValue("key")), revision)
 	if err != nil {
 		return err
 	}
-	reply, at, err := x.store.Range(x.r.Context(), kv.Range{Interval: kv.Interval{Key: []byte(x.r.PathValue("key"))}, Revision: revision})
-	if err == nil {
-		err = reserve(x.r.Context(), pairsBytes(reply.KVs, 0))
-	}
+	match, err := ifMatch(x.r.Header, currentTag(x.r.Header, reply))
 	if err != nil {
 		return err
 	}
@@ -188,7 +196,8 @@ func (x *v1) put() error {
 	if err != nil {
 		return &refusal{http.StatusRequestEntityTooLarge, "the value is larger than 1.5 MiB, or than max-request-bytes if that is set"}
 	}
-	allowed, err := writePrecondition(x.r.Header)
+	key := []byte(x.r.PathValue("key"))
+	allowed, err := x.precondition(key)
 	if err != nil {
 		return err
 	}
@@ -196,7 +205,7 @@ func (x *v1) put() error {
 	if err != nil {
 		return err
 	}
-	revision, err := x.write(x.r.Context(), kv.Put{Key: []byte(x.r.PathValue("key")), Value: value}, allowed, ttl)
+	revision, err := x.write(x.r.Context(), kv.Put{Key: key, Value: value}, allowed, ttl)
 	if err != nil {
 		return err
 	}
@@ -206,11 +215,11 @@ func (x *v1) put() error {
 }
 
 func (x *v1) del() error {
-	allowed, err := writePrecondition(x.r.Header)
+	key := []byte(x.r.PathValue("key"))
+	allowed, err := x.precondition(key)
 	if err != nil {
 		return err
 	}
-	key := []byte(x.r.PathValue("key"))
 	return x.deleted(x.change(x.r.Context(), key, kv.DeleteRange{Interval: kv.Key(key)}, allowed))
 }
 
@@ -295,7 +304,6 @@ func (x *v1) beginStream() {
 	x.streaming = true
 	x.w.Header().Set("Content-Type", "text/event-stream")
 	disableProxyBuffering(x.w)
-	x.w.Header().Set("Cache-Control", "no-store")
 }
 
 // endStream sends an error as the last event, or returns it if the stream has not begun.

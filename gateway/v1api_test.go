@@ -23,7 +23,7 @@ type api struct {
 	header  http.Header
 }
 
-type apiAnswer struct{ body, tag string }
+type apiAnswer struct{ body, tag, caching string }
 
 func serveAPI(t *testing.T, c *client.Client) api {
 	m := serveMeteredWith(t, Options{Client: c, MaxMemory: 1 << 30})
@@ -56,7 +56,7 @@ func (a api) expect(request, body string, status int, want ...string) apiAnswer 
 			a.Errorf("%s with %.100s: %.300s lacks %s", request, body, text, part)
 		}
 	}
-	return apiAnswer{string(text), response.Header.Get("ETag")}
+	return apiAnswer{string(text), response.Header.Get("ETag"), response.Header.Get("Cache-Control")}
 }
 
 // as logs in to the gateway's keyspace.
@@ -90,7 +90,7 @@ func checkAPI(t *testing.T, genesis *client.Genesis) *client.Client {
 	served := serveAPI(t, c)
 	for name, check := range map[string]func(api){
 		"conditions": api.conditions, "batches": api.batches, "invalid": api.invalidBatches, "expiry": api.expiry, "revoked": api.revokedLease,
-		"shared": api.sharedLeases,
+		"shared": api.sharedLeases, "empty tag": api.emptyIfMatch, "digests": api.digests, "caching": api.caching,
 	} {
 		for _, table := range []string{"", "wide"} {
 			t.Run(name+" "+cmp.Or(table, "keyspace"), func(t *testing.T) {

@@ -23,7 +23,9 @@ import (
 //
 // A revision does not identify a value, because revisions repeat after a table or keyspace is created
 // again, and after a restore. A read with If-None-Match therefore gets a tag that also has the value's
-// digest, and only such a tag leads to status 304. Other conditions use just its revision.
+// digest, and only such a tag leads to status 304. In If-Match, such a tag stands for its revision only if a read
+// finds that the key has this tag. The transaction does not compare the value again, because two values may not
+// fit into one request. A write's If-None-Match uses just the revision, and so errs towards refusing.
 
 var errPrecondition = &refusal{http.StatusPreconditionFailed, "precondition failed: the key does not satisfy If-Match or If-None-Match"}
 
@@ -74,6 +76,22 @@ func (s revisionSet) guard(key []byte, op kv.Op) kv.Txn {
 
 func entityTag(revision int64) string { return `"` + strconv.FormatInt(revision, 10) + `"` }
 
+func digestTag(revision int64, value []byte) string {
+	digest := sha256.Sum256(value)
+	return fmt.Sprintf(`"%d-%x"`, revision, digest[:16])
+}
+
+// matchesDigest reports whether If-Match may have a tag with a digest.
+func matchesDigest(h http.Header) bool { return strings.Contains(tagField(h, "If-Match"), "-") }
+
+// currentTag returns the digestTag of the key that a read has found, if there is one and If-Match needs it.
+func currentTag(h http.Header, found kv.RangeReply) string {
+	if len(found.KVs) == 0 || !matchesDigest(h) {
+		return ""
+	}
+	return digestTag(found.KVs[0].Mod, found.KVs[0].Value)
+}
+
 // revalidate returns the tag of a key for a read, and whether If-None-Match shows that the caller has its value.
 // Without that header the tag is the plain revision, which callers may parse.
 func revalidate(h http.Header, mod int64, value []byte) (tag string, cached bool) {
@@ -81,14 +99,13 @@ func revalidate(h http.Header, mod int64, value []byte) (tag string, cached bool
 	if field == "" {
 		return entityTag(mod), false
 	}
-	digest := sha256.Sum256(value)
-	tag = fmt.Sprintf(`"%d-%x"`, mod, digest[:16])
+	tag = digestTag(mod, value)
 	return tag, field == "*" || strings.Contains(field, tag)
 }
 
-// parseTags returns the revisions that "*" or a list of entity tags matches. A weak tag matches
-// only in a weak comparison, and a tag that the gateway never sends matches nothing.
-func parseTags(field string, weakComparison bool) (s revisionSet, ok bool) {
+// parseTags returns the revisions that "*" or a list of entity tags matches. A weak tag, or one with a digest
+// that is not the current tag, matches only in a weak comparison. A tag that the gateway never sends matches nothing.
+func parseTags(field, current string, weakComparison bool) (s revisionSet, ok bool) {
 	if field == "*" {
 		return revisionSet{listed: []int64{0}, except: true}, true
 	}
@@ -104,11 +121,12 @@ func parseTags(field string, weakComparison bool) (s revisionSet, ok bool) {
 		if !opened || !closed || field != "" && field[0] != ',' || strings.ContainsFunc(tag, func(r rune) bool { return r <= ' ' || r == 0x7f }) {
 			return revisionSet{}, false
 		}
-		tag, _, _ = strings.Cut(tag, "-") // see revalidate
-		if tag == "" || tag[0] < '1' || tag[0] > '9' || weak && !weakComparison {
+		number, _, hasDigest := strings.Cut(tag, "-")
+		inexact := weak || (hasDigest && tag != strings.Trim(current, `"`))
+		if number == "" || number[0] < '1' || number[0] > '9' || (inexact && !weakComparison) {
 			continue
 		}
-		if revision, err := strconv.ParseInt(tag, 10, 64); err == nil {
+		if revision, err := strconv.ParseInt(number, 10, 64); err == nil {
 			s.listed = append(s.listed, revision)
 		}
 	}
@@ -117,8 +135,8 @@ func parseTags(field string, weakComparison bool) (s revisionSet, ok bool) {
 // tagField joins the lines of a header, which together are one list.
 func tagField(h http.Header, name string) string { return strings.Join(h.Values(name), ",") }
 
-// ifMatch returns the revisions that If-Match allows.
-func ifMatch(h http.Header) (revisionSet, error) {
+// ifMatch returns the revisions that If-Match allows a read to find. current comes from currentTag.
+func ifMatch(h http.Header, current string) (revisionSet, error) {
 	field := tagField(h, "If-Match")
 	if field == "" {
 		return anyRevision, nil
@@ -127,7 +145,7 @@ func ifMatch(h http.Header) (revisionSet, error) {
 	if revision, err := strconv.ParseInt(strings.Trim(field, `"`), 10, 64); err == nil && revision > 0 {
 		return revisionSet{listed: []int64{revision}}, nil
 	}
-	s, ok := parseTags(field, false)
+	s, ok := parseTags(field, current, false)
 	if !ok {
 		return s, bad("If-Match must be * or the ETags of responses, with their quotes, not %.80s", field)
 	}
@@ -137,7 +155,7 @@ func ifMatch(h http.Header) (revisionSet, error) {
 // ifNoneMatch returns the revisions that If-None-Match allows a write to find.
 func ifNoneMatch(h http.Header) (revisionSet, error) {
 	field := tagField(h, "If-None-Match")
-	s, ok := parseTags(field, true)
+	s, ok := parseTags(field, "", true)
 	if !ok {
 		return s, bad("If-None-Match must be * or the ETags of responses, with their quotes, not %.80s", field)
 	}
@@ -145,18 +163,32 @@ func ifNoneMatch(h http.Header) (revisionSet, error) {
 }
 
 // writePrecondition returns the revisions that a key may have for a request to change it.
-func writePrecondition(h http.Header) (revisionSet, error) {
-	match, err := ifMatch(h)
+func writePrecondition(h http.Header, current string) (revisionSet, error) {
+	match, err := ifMatch(h, current)
 	if err != nil {
 		return match, err
+	}
+	if slices.Equal(h.Values("If-Match"), []string{""}) { // the caller wants a condition, and has lost its tag
+		match = revisionSet{}
 	}
 	noneMatch, err := ifNoneMatch(h)
 	return match.intersect(noneMatch), err
 }
 
+// precondition is writePrecondition for this request. It reads the key only to check a digest.
+func (x *v1) precondition(key []byte) (_ revisionSet, err error) {
+	var found kv.RangeReply
+	if matchesDigest(x.r.Header) {
+		if found, _, err = x.read(key, 0); err != nil {
+			return revisionSet{}, err
+		}
+	}
+	return writePrecondition(x.r.Header, currentTag(x.r.Header, found))
+}
+
 // unconditional refuses If-Match and If-None-Match on a write that has no single key to check.
 func (x *v1) unconditional() error {
-	if tagField(x.r.Header, "If-Match") != "" || tagField(x.r.Header, "If-None-Match") != "" {
+	if len(x.r.Header.Values("If-Match")) > 0 || tagField(x.r.Header, "If-None-Match") != "" {
 		return bad("If-Match and If-None-Match apply only to /v1/keys; use the conditions of /v1/txn")
 	}
 	return nil

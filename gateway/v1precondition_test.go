@@ -12,6 +12,8 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
+const presentTag = `"3-ab"`
+
 // preconditionCases lists the revisions among 0 (no key), 3, 7 and 9 that a write may find.
 var preconditionCases = []struct {
 	match, noneMatch string // a newline separates lines of the header
@@ -25,6 +27,8 @@ var preconditionCases = []struct {
 	{"\"3\"\n\"7\"", "", []int64{3, 7}},
 	{`W/"3", "7"`, "", []int64{7}},
 	{`"3-ab", "-7"`, "", []int64{3}},
+	{`"3-cd", "3-", "7-ab", W/"3-ab"`, "", nil},
+	{"", `"3-cd"`, []int64{0, 7, 9}},
 	{`"0"`, "", nil},
 	{`"a,3", "", "03", "+3", "-3", "*", "99999999999999999999"`, "", nil},
 	{`,`, "", nil},
@@ -48,7 +52,8 @@ func runs(txn kv.Txn, revision int64) bool {
 
 func TestPreconditionsOfWrites(t *testing.T) {
 	for _, c := range preconditionCases {
-		s, err := writePrecondition(http.Header{"If-Match": strings.Split(c.match, "\n"), "If-None-Match": strings.Split(c.noneMatch, "\n")})
+		lines := func(field string) []string { return strings.FieldsFunc(field, func(r rune) bool { return r == '\n' }) }
+		s, err := writePrecondition(http.Header{"If-Match": lines(c.match), "If-None-Match": lines(c.noneMatch)}, presentTag)
 		must(t, err)
 		for _, revision := range []int64{0, 3, 7, 9} {
 			if want := slices.Contains(c.allowed, revision); s.has(revision) != want || runs(s.guard([]byte("k"), kv.Put{}), revision) != want {
@@ -58,7 +63,7 @@ func TestPreconditionsOfWrites(t *testing.T) {
 	}
 	for _, field := range []string{`x`, `0`, `3, 7`, `"3" "7"`, `"3, "7`, `*, "3"`, `w/"3"`, `W/*`, `"a b"`, `"3"x`} {
 		for _, name := range []string{"If-Match", "If-None-Match"} {
-			if s, err := writePrecondition(http.Header{name: {field}}); err == nil {
+			if s, err := writePrecondition(http.Header{name: {field}}, presentTag); err == nil {
 				t.Errorf("%s: %s is taken for %+v", name, field, s)
 			}
 		}
@@ -74,8 +79,8 @@ func FuzzEntityTags(f *testing.F) {
 		f.Add(c.match, false)
 	}
 	f.Fuzz(func(t *testing.T, field string, weak bool) {
-		allocs.Decoder(t, allocs.Text, field, func(field string) { parseTags(field, weak) })
-		s, ok := parseTags(field, weak)
+		allocs.Decoder(t, allocs.Text, field, func(field string) { parseTags(field, presentTag, weak) })
+		s, ok := parseTags(field, presentTag, weak)
 		if ok != (field == "*" || list.MatchString(field)) {
 			t.Fatalf("%q is valid: %t", field, ok)
 		} else if !ok || field == "*" {
@@ -83,7 +88,7 @@ func FuzzEntityTags(f *testing.F) {
 		}
 		var sent []string
 		for _, m := range tags.FindAllStringSubmatch(field, -1) {
-			if weak || m[1] == "" {
+			if weak || m[0] == presentTag || (m[1] == "" && !strings.Contains(m[2], "-")) {
 				sent = append(sent, `"`+strings.Split(m[2], "-")[0]+`"`)
 			}
 		}
@@ -137,6 +142,51 @@ func (a api) conditions() {
 	send("DELETE", "If-Match", old+`, "other"`, 412)
 	a.with("If-Match", old+", "+now).expect("DELETE "+key, "", 200, `"deleted":1`)
 	a.with("If-Match", "*").expect("POST /v1/batch", "{}", 400, "only to /v1/keys")
+}
+
+func (a api) emptyIfMatch() {
+	const key = "/v1/keys/untagged"
+	empty := a.with("If-Match", "")
+	empty.expect("PUT "+key, "lost", 412)
+	a.expect("PUT "+key, "kept", 200)
+	empty.expect("PUT "+key+"?ttl=60", "lost", 412)
+	empty.expect("DELETE "+key, "", 412)
+	for _, request := range []string{"DELETE /v1/range?prefix=untagged", "POST /v1/txn", "POST /v1/batch"} {
+		empty.expect(request, "{}", 400, "only to /v1/keys")
+	}
+	empty.expect("GET "+key, "", 200, "kept")
+}
+
+func (a api) digests() {
+	const key = "/v1/keys/digested"
+	large := strings.Repeat("v", 1<<20) // two of these exceed a request
+	plain := a.expect("PUT "+key, large, 200).tag
+	right := a.with("If-None-Match", plain).expect("HEAD "+key, "", 200).tag
+	wrong := strings.TrimSuffix(plain, `"`) + "-" + strings.Repeat("0", 32) + `"`
+	for _, tags := range []string{wrong, wrong + ", W/" + right} {
+		for _, request := range []string{"PUT " + key, "PUT " + key + "?ttl=60", "DELETE " + key, "GET " + key} {
+			a.with("If-Match", tags).expect(request, "", 412)
+		}
+	}
+	a.with("If-Match", right).expect("PUT "+key+"-missing", "", 412)
+	plain = a.with("If-Match", wrong+", "+right).expect("PUT "+key, large, 200).tag
+	a.with("If-Match", right).expect("DELETE "+key, "", 412)
+	a.with("If-Match", wrong+", "+plain).expect("DELETE "+key, "", 200)
+}
+
+func (a api) caching() {
+	a.expect("PUT /v1/keys/cached", "value", 200)
+	for i, got := range []apiAnswer{
+		a.expect("GET /v1/keys/cached", "", 200),
+		a.expect("HEAD /v1/keys/cached", "", 200),
+		a.with("If-None-Match", "*").expect("GET /v1/keys/cached", "", 304),
+		a.expect("GET /v1/keys/cached-missing", "", 404),
+		a.expect("GET /v1/range?prefix=cached", "", 200),
+	} {
+		if got.caching != "no-store" {
+			a.Errorf("answer %d may be cached: %+v", i, got)
+		}
+	}
 }
 
 func (a api) repeatedRevision() {
