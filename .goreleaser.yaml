@@ -35,7 +35,7 @@ nfpms:
     homepage: https://github.com/tagma-db/tagma
     maintainer: The Tagma project <maintainers@users.noreply.tagma.example>
     section: database
-    dependencies: [ca-certificates] # for backups to S3
+    recommends: [ca-certificates] # for backups to S3; a dependency would make dpkg -i fail without it
     deb:
       lintian_overrides:
         - statically-linked-binary [usr/bin/tagma] # one binary serves all distributions and the image

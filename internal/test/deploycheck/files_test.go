@@ -67,3 +67,12 @@ func TestPackageConfiguresNeedrestart(t *testing.T) {
 		t.Errorf("the package lacks %+v", want)
 	}
 }
+
+// The manual installs the package with dpkg -i, which fails on a host that lacks a dependency.
+func TestPackageInstallsOnABareHost(t *testing.T) {
+	type relations struct{ Dependencies, Recommends []string }
+	deb := parseYAML[struct{ Nfpms []relations }](t, ".goreleaser.yaml").Nfpms[0]
+	if len(deb.Dependencies) > 0 || !slices.Contains(deb.Recommends, "ca-certificates") {
+		t.Errorf("the package has the relations %+v", deb)
+	}
+}

@@ -110,8 +110,8 @@ func TestReleasePackages(t *testing.T) {
 // checkDebianPackage installs a package in an empty root directory, and purges it.
 func checkDebianPackage(t *testing.T, deb string) {
 	run(t, "lintian", "--fail-on=error,warning", deb)
-	if depends := run(t, "dpkg-deb", "--field", deb, "Depends"); depends != "ca-certificates" {
-		t.Errorf("the package depends on %q", depends)
+	if relations := run(t, "dpkg-deb", "--field", deb, "Depends", "Recommends"); relations != "Recommends: ca-certificates" {
+		t.Errorf("the package has the relations %q", relations)
 	}
 	system := t.TempDir()
 	check(t, os.MkdirAll(system+"/var/lib/dpkg/updates", 0o755))
