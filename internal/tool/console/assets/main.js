@@ -28,7 +28,8 @@ function describeNodes(verdict) {
 function summary() {
   if (state.failure) return ["bad", "Not connected", state.failure];
   if (!state.health) return ["plain", "Checking the replicas…", "Each replica runs the same operations, and the console compares their answers."];
-  const { nodes, healthy, settled, summary: lines } = state.health;
+  const { nodes, settled, summary: lines } = state.health;
+  const healthy = state.health.healthy && !state.health.down_nodes?.length; // the banner also warns of a node that no group needs
   const groups = state.health.groups.filter((g) => g.state !== "empty");
   const outlook = lines.map((line) => ` ${sentence(line)}.`).join("");
   const links = [...new Set(groups.flatMap((g) => g.missing_links ?? []).map((ends) => ends.join(" and ")))];
