@@ -65,7 +65,7 @@ func plant(m *module, dir string, sites []*site) (*build, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.env = append(os.Environ(), "TIER=quick", "GOFLAGS="+strings.TrimSpace(string(flags))+" "+flag)
+	b.env = append(os.Environ(), "TIER=quick", "SLOW=1", "GOFLAGS="+strings.TrimSpace(string(flags))+" "+flag)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		b.digest = shortHash(b.digest, name, files[name])
 	}

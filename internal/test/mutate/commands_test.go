@@ -156,6 +156,17 @@ func TestUnreliable(t *testing.T) {
 	m.expect("critical", false, "round 3: .* after [1-9] runs")
 }
 
+func TestSampleForcesConditionsInAnyPackage(t *testing.T) {
+	m := newToy(t)
+	m.write("tool/tool.go", "package tool\nfunc Digit(n int) bool { return n >= 0 && n < 10 }\n")
+	m.write("tool/tool_test.go", `package tool
+import "testing"
+func TestDigit(t *testing.T) { if Digit(10) { t.Fatal() } }
+`)
+	m.packages, m.only = "tool", "always"
+	m.expect("sample", true, "killed.*always\tn < 10", "1 killed .* 1 survived")
+}
+
 func TestSampleResumes(t *testing.T) {
 	m := newToy(t)
 	m.out, m.seed = new(strings.Builder), 7

@@ -7,11 +7,12 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // selection returns the filter for mutants that the option "only" describes.
 func (o options) selection() (func(*site) bool, error) {
-	if op := operator(o.only); slices.Contains([]operator{opGuard, opBound, opQuorum, opDrop, opSync}, op) {
+	if op := operator(o.only); slices.Contains([]operator{opGuard, opBound, opQuorum, opDrop, opSync, opNever, opAlways}, op) {
 		return func(x *site) bool { return x.operator == op }, nil
 	}
 	pattern, err := regexp.Compile(o.only)
@@ -36,6 +37,7 @@ func judgeSample(ctx context.Context, o options, whole scope) error {
 	if err != nil {
 		return err
 	}
+	whole = slices.Concat(whole, scope(strings.Fields(o.packages))) // a sample can be drawn from any package
 	m, _, sites, err := loadSites(o, whole)
 	if err != nil {
 		return err

@@ -77,5 +77,7 @@ func loadSites(o options, whole scope) (m *module, dirs []string, sites []*site,
 		return nil, nil, nil, err
 	}
 	files, err := m.parse(dirs)
-	return m, dirs, findSites(files), err
+	// Forced conditions would outnumber the other mutants, so a run has them only on request.
+	unwanted := func(x *site) bool { return x.operator.forces() && x.operator != operator(o.only) }
+	return m, dirs, slices.DeleteFunc(findSites(files), unwanted), err
 }

@@ -24,6 +24,8 @@ const (
 	opQuorum operator = "quorum" // Quorum, Weak or F is one less
 	opDrop   operator = "drop"   // a call, an assignment or a step that returns only an error is left out
 	opSync   operator = "sync"   // a sync succeeds without running, also within an expression
+	opNever  operator = "never"  // a condition, or one operand of ||, is false
+	opAlways operator = "always" // a condition, or one operand of &&, is true
 )
 
 // site is a check or a mutant.
@@ -197,10 +199,31 @@ func (f *finder) branch(conditions []ast.Expr, text string, opening token.Pos, b
 		}
 	}
 	for _, x := range conditions {
+		f.force(opNever, x)
+		f.force(opAlways, x)
 		f.walk(x)
 	}
 	f.statements(body)
 }
+
+// force adds the mutant that gives a condition a fixed value. A chain of && or || gets those of its operands instead.
+func (f *finder) force(op operator, x ast.Expr) {
+	chain, after := token.LOR, ") && !probe_.On(@))"
+	if op == opAlways {
+		chain, after = token.LAND, ") || probe_.On(@))"
+	}
+	if binary, ok := ast.Unparen(x).(*ast.BinaryExpr); ok && binary.Op == chain {
+		return
+	}
+	if f.types.Types[x].Value == nil {
+		f.add(op, x.Pos(), f.quote(x), f.around(x, "((", after))
+	}
+}
+
+// forces reports whether an operator applies to every condition, whatever that decides.
+func (op operator) forces() bool { return op == opNever || op == opAlways }
+
+var operandMutants = map[token.Token]operator{token.LOR: opNever, token.LAND: opAlways}
 
 var boundProbes = map[token.Token]string{token.LSS: "Less", token.LEQ: "AtMost", token.GTR: "Greater", token.GEQ: "AtLeast"}
 
@@ -212,6 +235,10 @@ func (f *finder) leaf(n ast.Node) {
 			f.origin = cmp.Or(function, f.origin)
 		}
 	case *ast.BinaryExpr:
+		if op := operandMutants[n.Op]; op != "" {
+			f.force(op, n.X)
+			f.force(op, n.Y)
+		}
 		if n.Op.Precedence() == token.EQL.Precedence() {
 			f.comparison = n
 		}

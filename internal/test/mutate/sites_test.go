@@ -17,8 +17,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// sitesIn returns the operator and the label of each site in a function's body.
-func sitesIn(t *testing.T, body string) (found []string) {
+// sitesIn returns the operator and the label of each site in a function's body, either of the forced conditions or of the others.
+func sitesIn(t *testing.T, body string, forced bool) (found []string) {
 	t.Helper()
 	f := &sourceFile{name: "p/p.go", types: &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}}
 	f.text = `package quorum
@@ -38,7 +38,9 @@ func f(n int, x float64) (bool, error) {` + body + "\nreturn true, nil }"
 	_, err = new(types.Config).Check("quorum", positions, []*ast.File{syntax}, f.types)
 	check(t, err)
 	for _, s := range findSites([]*sourceFile{f}) {
-		found = append(found, string(s.operator)+" "+s.label())
+		if s.operator.forces() == forced {
+			found = append(found, string(s.operator)+" "+s.label())
+		}
 	}
 	return found
 }
@@ -58,7 +60,19 @@ func TestSites(t *testing.T) {
 		"if n >= Weak() { n++; n++ }":                                                                               "bound n >= Weak(); quorum n >= Weak(); drop n++; drop n++ #2",
 		"syncClock(); if n == 1 { return true, Sync() }":                                                            "drop syncClock(); sync Sync()",
 	} {
-		if got := strings.Join(sitesIn(t, body), "; "); got != want {
+		if got := strings.Join(sitesIn(t, body, false), "; "); got != want {
+			t.Errorf("%s\n got %s\nwant %s", body, got, want)
+		}
+	}
+}
+
+func TestForcedConditions(t *testing.T) {
+	for body, want := range map[string]string{
+		"if n == 1 { x = 1 }":                    "never n == 1; always n == 1",
+		"if n == 1 || n == 2 { x = 1 }":          "always n == 1 || n == 2; never n == 1; never n == 2",
+		"return n != 1 && (n != 2 && true), nil": "always n != 1; always n != 2",
+	} {
+		if got := strings.Join(sitesIn(t, body, true), "; "); got != want {
 			t.Errorf("%s\n got %s\nwant %s", body, got, want)
 		}
 	}
