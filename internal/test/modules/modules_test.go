@@ -1,6 +1,7 @@
 package modules
 
 import (
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,7 +20,7 @@ var (
 	// longTests mostly wait for timers. They start first, so that none is left to run alone.
 	longTests = []string{"TestManual", "TestLeases", "TestBehindNginx", "TestProgressIsTold", "TestConnections", "TestCrowdOfHalfRequests", "TestKeepAliveOnce"}
 	// overloadTests saturate the CPU or take gigabytes of memory, so they belong to the long tier.
-	// TestUnreadAnswers is one of their kind, and stays in CI.
+	// TestUnreadAnswers is one of their kind, and stays in the full tier.
 	overloadTests = []string{"TestResidentMemory", "TestGuesses", "TestNeighbours", "TestLongRanges", "TestHalfRequests", "TestHalfRequestsInJSON", "TestLongLists",
 		"TestRecipesThroughRestarts"}
 )
@@ -29,7 +30,18 @@ var (
 func TestClients(t *testing.T) {
 	testenv.FullTier(t)
 	suite := buildClients(t)
+	dependOnManual(t)
 	forEach(slices.Concat(longTests, suite.others(t)), 4, func(name string) { suite.test(t, name) })
+}
+
+// dependOnManual ties the cached result to the pages that TestManual reads in another process.
+func dependOnManual(t *testing.T) {
+	root := os.DirFS(testcluster.Source(t))
+	for _, name := range []string{"README.md", "docs"} {
+		if err := fs.WalkDir(root, name, func(_ string, _ fs.DirEntry, err error) error { return err }); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // TestOverload runs the overload tests, one at a time.

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -55,7 +56,7 @@ func Program(t T, dir string) string {
 }
 
 // Source returns the root of the working tree, and makes the package's cached test result
-// depend on every file in it.
+// depend on every file in it apart from the manual. A page counts only if the test itself reads it.
 func Source(t T) string {
 	t.Helper()
 	root, err := source()
@@ -71,11 +72,27 @@ var source = sync.OnceValues(func() (string, error) {
 		return "", fmt.Errorf("%s: %w", list, err)
 	}
 	root := string(bytes.TrimSpace(out))
-	// go test reuses a cached result unless the test itself has looked at what changed.
-	return root, filepath.WalkDir(root, func(_ string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() && d.Name() == ".git" {
-			return fs.SkipDir
-		}
-		return nil // other tests may create and delete files meanwhile
-	})
+	// Errors are ignored, because other tests may create and delete files meanwhile.
+	return root, WalkCode(root, func(string, fs.DirEntry, error) error { return nil })
 })
+
+// WalkCode is filepath.WalkDir without docs, and without the root's pages and hidden files.
+//
+// go test reuses a cached result unless the test itself has looked at what changed, and to open a
+// directory is to look at all its entries. So another process lists the root, which has README.md.
+func WalkCode(root string, visit fs.WalkDirFunc) error {
+	names, err := exec.Command("ls", root).Output()
+	if err != nil {
+		return fmt.Errorf("listing %s: %w", root, err)
+	}
+	for line := range strings.Lines(string(names)) {
+		name := strings.TrimSuffix(line, "\n")
+		if name == "docs" || path.Ext(name) == ".md" {
+			continue
+		}
+		if err := filepath.WalkDir(filepath.Join(root, name), visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -43,8 +43,7 @@ func ReduceGC() {
 // each package of tests.
 func Build(dir, output string, packages ...string) error {
 	for _, name := range packages {
-		cmd := exec.Command("go", "run", "-buildvcs=false", "-exec", `sh -c 'cp "$0" "$OUTPUT"'`, name)
-		cmd.Dir = dir
+		cmd := exec.Command("go", "run", "-C", dir, "-buildvcs=false", "-exec", `sh -c 'cp "$0" "$OUTPUT"'`, name)
 		cmd.Env = append(cmd.Environ(), "OUTPUT="+output)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("%s: %w\n%s", cmd, err, out)
