@@ -12,8 +12,6 @@ released=$(scripts/released-files.sh)
 version=2.12.2
 prefix=${XDG_CACHE_HOME:-$HOME/.cache}/tagma-tools/golangci-lint-$version
 lint=$prefix/bin/golangci-lint
-# Cached findings keep the paths of the checkout that they came from, which no exclusion would match.
-export GOLANGCI_LINT_CACHE=${GOLANGCI_LINT_CACHE:-$prefix-cache/$(pwd | cksum | cut -d' ' -f1)}
 
 # The linter cannot analyse a newer standard library than the one it was built with.
 usable() { [[ -x $lint && $("$lint" version) == *"built with $(go env GOVERSION | cut -d. -f1,2)"* ]]; }
@@ -22,6 +20,19 @@ if ! usable && command -v micromamba >/dev/null; then
     echo "lint: no prebuilt golangci-lint; building it" >&2
 fi
 usable || GOBIN=$prefix/bin go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$version"
+
+# Cached findings keep the paths of the checkout that they came from, which no exclusion would match.
+# So each path has its own cache, and all checkouts take turns to lint a copy at one path.
+tree=$PWD
+if (($# == 0)) && command -v flock >/dev/null; then
+  tree=$prefix-tree
+  exec 9>"$tree.lock"
+  flock 9
+  rm -rf "$tree"
+  mkdir "$tree"
+  git ls-files -zco --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -x -C "$tree"
+fi
+export GOLANGCI_LINT_CACHE=${GOLANGCI_LINT_CACHE:-$prefix-cache/$(cksum <<<"$tree" | cut -d' ' -f1)}
 
 status=0 dirs=("$@")
 if (($# == 0)); then
@@ -33,6 +44,6 @@ if (($# == 0)); then
 fi
 for dir in "${dirs[@]}"; do
   echo "lint: $dir"
-  (cd "$dir" && "$lint" run) || status=1
+  (cd "$tree" && cd "$dir" && "$lint" run) || status=1
 done
 exit $status
