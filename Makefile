@@ -4,6 +4,7 @@ GO          ?= go
 FUZZTIME    ?= 30s
 MUTATED     ?= 3000000
 RUNS        ?= 200
+GIVEN_SEED  := $(SEED)
 SEED        ?= 1
 MESSAGES    ?= 30000
 ARCHES      ?= amd64 arm64
@@ -50,8 +51,11 @@ clean: ## remove bin and dist (a demo cluster's folder is data and stays)
 
 ##@ Tests and linters
 
-test: ## the quick tier of tests; .ci/run has the full tier
+test: ## the quick tier of tests
 	TIER=quick $(GO) test ./...
+
+check-all: ## what CI runs, and the full tier, the models, the console and the released manuals (STEPS: only those steps of .ci/run)
+	.ci/run $(or $(STEPS),all)
 
 # The overload tests must finish their bursts in time, so nothing runs beside them.
 test-full: ## all of go test, with the long tier's tests and every seed of the seeded tests
@@ -72,8 +76,8 @@ compat: ## check data, protocols 1 to 6, Go API, commands, routes and JSON again
 	$(GO) test ./internal/test/compat/...
 	$(GO) test -run '^TestReleased' ./cmd/... ./internal/cli
 
-upgrade: ## a cluster of the newest release moves to this build, under load (TIER=long: of every release; UPGRADE_NODES, SKIP)
-	UPGRADE_NODES=$(or $(UPGRADE_NODES),12) $(GO) test -count=1 -timeout 30m -v -tags scaleout -parallel 1 -run 'Upgrade' -skip '^($(SKIP))$$' ./internal/test/compat
+upgrade: ## a cluster of the newest release moves to this build, under load (TIER=long: of every release; UPGRADE_NODES, ONLY, SKIP)
+	UPGRADE_NODES=$(or $(UPGRADE_NODES),12) $(GO) test -count=1 -timeout 30m -v -tags scaleout -parallel 1 -run '$(or $(ONLY),Upgrade)' -skip '^($(SKIP))$$' ./internal/test/compat
 
 model: ## check the models of ordering and of the commit protocol, and their planted bugs (needs spin and a C compiler; ONLY: pattern)
 	scripts/model.sh '$(ONLY)'
@@ -81,10 +85,19 @@ model: ## check the models of ordering and of the commit protocol, and their pla
 check-console: ## the web console of a demo, in a headless browser (needs chromium)
 	$(BROWSERTEST)
 
-check-root: ## commands that root runs in other users' directories (needs root)
-	$(GO) test -count=1 -tags root -run '^TestRoot' ./internal/base/asowner ./node/internal/scratch ./internal/tool/health ./internal/cli
-
 ##@ Campaigns
+
+DESCRIPTION := \#\#
+# ROW is the description of the campaign NAME. Only a campaign whose description mentions SEED takes one.
+ROW = $(if $(filter $(NAME),$(SCENARIOS)),SEED,$(shell sed -n 's/^$(NAME):.*$(DESCRIPTION)//p' scripts/campaigns.mk))
+campaign: ## run the campaign NAME, from SEED on if it has seeds
+	$(if $(ROW),,$(error there is no campaign '$(NAME)'; set NAME to one that `make campaigns` lists))
+	$(if $(GIVEN_SEED),$(if $(findstring SEED,$(ROW)),,$(error the campaign $(NAME) takes no seed; leave out SEED)))
+	$(MAKE) $(if $(filter $(NAME),$(SCENARIOS)),cluster-campaign SCENARIO=)$(NAME)
+
+campaigns: ## list the campaigns, with their variables and the programs that they need
+	@$(LIST) scripts/campaigns.mk
+	@printf '\nScenarios of the cluster simulation (RUNS, SEED)\n  %s\n' '$(SCENARIOS)'
 
 # A test fails if these targets leave out a test of any module; see internal/test/arch/tiers.go.
 LONG := test-full race lint fuzz mutants guards critical-mutants upgrade campaign-sim crashes crashpoints corruption store-repair divisions \
@@ -93,8 +106,8 @@ LONG := test-full race lint fuzz mutants guards critical-mutants upgrade campaig
 	load-formats show-records show-faults show-steady show-table show-sync show-full \
 	check-root check-hosts hosts-overload hosts-copies hosts-soak fleet fleet-overload fleet-released exhaustion \
 	check-console console-screenshots check-monitoring check-chart check-release check-sandbox check-systemd check-kubernetes
-long: ## the long tier: .ci/run, every seed, mutants and campaigns (hours; needs root, strace and the deployment tools; LONG: only those targets)
-	.ci/run
+long: ## the long tier: check-all, every seed, mutants and campaigns (hours; needs root, strace and the deployment tools; LONG: only those targets)
+	.ci/run all
 	$(MAKE) --keep-going --jobs=1 TIER=long $(LONG)
 
 fuzz: ## every fuzz target for FUZZTIME (FUZZ=pattern: only those)
@@ -110,49 +123,6 @@ guards: ## every check of the replicas and the client must refuse in a test, or 
 
 critical-mutants: ## every mutant of a quorum size or a sync must be killed, or be listed (Linux; PACKAGES, SINCE, ONLY)
 	$(GO) run -exec scripts/sandbox.sh $(MUTATE) critical
-
-mutation-sample: ## judge SIZE generated mutants of the replicas, drawn uniformly by SEED (Linux; ONLY)
-	$(GO) run -exec scripts/sandbox.sh $(MUTATE) -seed $(SEED) -size $(or $(SIZE),200) sample
-
-# The protocol versions from the newest down to 1. They come from the source, so that `make -n` builds nothing.
-PROTOCOLS = $(shell sed -n 's/^[[:space:]]*Newest = V\([0-9]*\)$$/\1 -1 1/p' internal/cluster/protocol/upgrade.go | xargs seq)
-
-campaign-sim: build ## RUNS simulated runs of at least MESSAGES messages at each protocol version, from SEED on
-	for version in $(PROTOCOLS); do bin/tagma sim --protocol $$version --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES) || exit; done
-
-cluster-sim: ## simulated clusters: 1,000 seeds each of governance, machines, restores, hostile-tenant and selective-lies, and 2,000 each of moves, splits, transactions, watches, events, ranges, clock-faults, zones and convictions, from SEED on
-	$(MAKE) cluster-campaign SCENARIO=governance RUNS=1000
-	$(MAKE) cluster-campaign SCENARIO=moves RUNS=2000
-	$(MAKE) cluster-campaign SCENARIO=splits RUNS=2000
-	$(MAKE) cluster-campaign SCENARIO=convictions RUNS=2000
-	$(MAKE) cluster-campaign SCENARIO=restores RUNS=1000
-	$(MAKE) cluster-campaign SCENARIO=machines RUNS=1000
-	$(MAKE) cluster-campaign SCENARIO=transactions RUNS=2000
-	$(MAKE) cluster-campaign SCENARIO=watches RUNS=2000
-	$(MAKE) cluster-campaign SCENARIO=events RUNS=2000
-	$(MAKE) cluster-campaign SCENARIO=ranges RUNS=2000
-	$(MAKE) cluster-campaign SCENARIO=clock-faults RUNS=2000
-	$(MAKE) cluster-campaign SCENARIO=zones RUNS=2000
-	$(MAKE) cluster-campaign SCENARIO=hostile-tenant RUNS=1000
-	$(MAKE) cluster-campaign SCENARIO=selective-lies RUNS=1000
-
-whole-system: ## RUNS runs of real nodes, clients and gateways in virtual time, with power losses, bad links and a liar, from SEED on
-	WHOLE_SEED=$(SEED) WHOLE_RUNS=$(RUNS) $(GO) test -count=1 -timeout $$((10 + $(RUNS)))m -v ./internal/test/wholesystem
-
-clients: ## etcd's clients at length: random requests, events, leases, histories, its robustness suite, a liar, kills
-	for seed in 1 2 3 4; do SEED=$$seed OPS=50000 $(ETCD) 'Differences|Rules' || exit 1; done
-	EVENTS=10000000 LEASES=1000 HISTORIES=100 $(ETCD) 'Events$$|Leases$$|Histories'
-	ROBUSTNESS=10 $(ETCD) Robustness
-	AWAIT_ETCD_COMPACTOR=1 $(ETCD) CompactionByRevision
-	TROUBLE=liar $(ETCD) .
-	TROUBLE=kills $(ETCD) .
-
-CAMPAIGN ?= kills --single $(or $(SINGLE),40) --all $(or $(ALL),10) --limit $(or $(LIMIT),1h)
-live: build ## a CAMPAIGN on real processes, with flags in ARGS (default: kills; CAMPAIGN=help lists all)
-	$(LIVE) $(CAMPAIGN) $(ARGS)
-
-campaigns: ## list the specialised campaigns, checks and measurements
-	@$(LIST) scripts/campaigns.mk
 
 ##@ Benchmarks
 

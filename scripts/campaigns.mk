@@ -1,4 +1,5 @@
-# The specialised targets, which the Makefile includes and `make campaigns` lists.
+# The table of campaigns. Each rule with a description is one row: `make campaigns` lists it, and
+# `make campaign NAME=… SEED=…` runs it, as does its own name. A row passes SEED on in the form that its program reads.
 
 ##@ Tests and linters
 
@@ -8,6 +9,12 @@ staticcheck: ## staticcheck (downloads it on first use)
 campaign-fuzz: ## like fuzz, after MUTATED mutations of each target's seed corpus
 	FUZZ="$(FUZZ)" MUTATED=$(MUTATED) FUZZTIME=$(FUZZTIME) scripts/fuzz.sh
 
+mutation-sample: ## judge SIZE generated mutants of the replicas, drawn uniformly by SEED (Linux; PACKAGES, ONLY)
+	$(GO) run -exec scripts/sandbox.sh $(MUTATE) -seed $(SEED) -size $(or $(SIZE),200) sample
+
+check-root: ## commands that root runs in other users' directories (needs root)
+	$(GO) test -count=1 -tags root -run '^TestRoot' ./internal/base/asowner ./node/internal/scratch ./internal/tool/health ./internal/cli
+
 ##@ Compatibility with the releases
 
 golden: ## record the golden files of those checks from the source of the releases
@@ -15,41 +22,66 @@ golden: ## record the golden files of those checks from the source of the releas
 
 ##@ Simulation of one group
 
-crashes: ## 500 simulated runs of power losses on the crashable file system
-	SIM_RUNS=500 SIM_SEED=1 SIM_CRASH=1 $(GO) test -count=1 -timeout 30m -run 'Campaign$$' -v ./sim
+# The protocol versions from the newest down to 1. They come from the source, so that `make -n` builds nothing.
+PROTOCOLS = $(shell sed -n 's/^[[:space:]]*Newest = V\([0-9]*\)$$/\1 -1 1/p' internal/cluster/protocol/upgrade.go | xargs seq)
+
+campaign-sim: build ## RUNS simulated runs of at least MESSAGES messages at each protocol version, from SEED on
+	for version in $(PROTOCOLS); do bin/tagma sim --protocol $$version --runs $(RUNS) --seed $(SEED) --messages $(MESSAGES) || exit; done
+
+crashes: ## 500 simulated runs of power losses on the crashable file system, from SEED on
+	SIM_RUNS=500 SIM_SEED=$(SEED) SIM_CRASH=1 $(GO) test -count=1 -timeout 30m -run 'Campaign$$' -v ./sim
 
 crashpoints: ## power loss at POINTS points of simulated runs, from round SEED on
 	SIM_ROUND=$(SEED) SIM_POINTS=$(or $(POINTS),10000) $(GO) test -count=1 -timeout 5h -run 'Outages$$' -v ./sim
 
-corruption: ## 2,000 simulated runs with a liar and a corrupt WAL at every replica, and as many with damaged stores
+corruption: ## 2,000 simulated runs with a liar and a corrupt WAL at every replica, and as many with damaged stores, from SEED on
 	SIM_RUNS=2000 SIM_SEED=$(SEED) $(GO) test -count=1 -timeout 1h -run 'CorruptLogs$$|DamagedStores$$' -v ./sim
 
 store-repair: ## 200,000 real records with damage on every replica, and one bad block in a store of 1 GB (needs apt-cache and 12 GB of disk)
 	TIER=long $(GO) test -count=1 -timeout 1h -v ./cmd/tagma/repairtest
 
-divisions: ## every run of a small group that is divided three times
-	TIER=long SIM_PERIODS=3 $(GO) test -count=1 -timeout 2h -run 'Divisions$$' -v ./sim
+divisions: ## every run of a small group that is divided three times (SEED)
+	TIER=long SIM_PERIODS=3 SIM_SEED=$(SEED) $(GO) test -count=1 -timeout 2h -run 'Divisions$$' -v ./sim
 
 ##@ Simulation of a cluster
 
 SCENARIO    ?= moves
 CLUSTER_SIM  = CLUSTER_SCENARIO=$(SCENARIO) CLUSTER_SEED=$(SEED) $(GO) test -count=1 -timeout 5h -v ./sim/internal/cluster
-cluster-large: ## one simulated cluster of 1,000 nodes (NODES) with a liar, writes, a new client, a join and a failure
+SCENARIOS_1000 := governance restores machines hostile-tenant selective-lies
+SCENARIOS_2000 := moves splits convictions transactions watches events ranges clock-faults zones
+SCENARIOS      := $(SCENARIOS_1000) $(SCENARIOS_2000)
+
+cluster-sim: ## 1,000 or 2,000 seeds of each scenario below, from SEED on
+	for name in $(SCENARIOS_1000); do $(MAKE) cluster-campaign SCENARIO=$$name RUNS=1000 || exit; done
+	for name in $(SCENARIOS_2000); do $(MAKE) cluster-campaign SCENARIO=$$name RUNS=2000 || exit; done
+
+cluster-large: ## one simulated cluster of 1,000 nodes (NODES) with a liar, writes, a new client, a join and a failure (SEED)
 	CLUSTER_NODES=$(or $(NODES),1000) $(CLUSTER_SIM) -tags scaleout -run TestLargeCluster
 
 cluster-interruptions: ## every interruption at every step of moves, splits, seat changes and keyspace changes
 	CLUSTER_ALL=1 $(CLUSTER_SIM) -run TestInterruptionAtEveryStep
 
-cluster-campaign: ## RUNS seeds of one SCENARIO of that simulation
+cluster-campaign: ## RUNS seeds of one SCENARIO of that simulation, from SEED on
 	CLUSTER_RUNS=$(RUNS) $(CLUSTER_SIM) -run Campaign
 
 cluster-replay: ## print the events of one SEED of a SCENARIO
 	$(CLUSTER_SIM) -run Replay
 
+whole-system: ## RUNS runs of real nodes, clients and gateways in virtual time, with power losses, bad links and a liar, from SEED on
+	WHOLE_SEED=$(SEED) WHOLE_RUNS=$(RUNS) $(GO) test -count=1 -timeout $$((10 + $(RUNS)))m -v ./internal/test/wholesystem
+
 scale: ## the planner, directory and dissemination with modelled groups (SCALE: numbers of nodes)
 	GOGC=400 SCALE_MEASURED="100 1000" SCALE="$(or $(SCALE),100 1000 10000 50000)" $(GO) test -count=1 -timeout 1h -v -run 'Scale|Dynamo|JoinsCopyLittle|UnequalKeyspaces|LargeTableSpreads' ./internal/tool/scalesim
 
 ##@ etcd's clients
+
+clients: ## etcd's clients at length: random requests, events, leases, histories, its robustness suite, a liar, kills
+	for seed in 1 2 3 4; do SEED=$$seed OPS=50000 $(ETCD) 'Differences|Rules' || exit 1; done
+	EVENTS=10000000 LEASES=1000 HISTORIES=100 $(ETCD) 'Events$$|Leases$$|Histories'
+	ROBUSTNESS=10 $(ETCD) Robustness
+	AWAIT_ETCD_COMPACTOR=1 $(ETCD) CompactionByRevision
+	TROUBLE=liar $(ETCD) .
+	TROUBLE=kills $(ETCD) .
 
 heavy-etcd: ## large workloads against etcd, Tagma, and Tagma with a liar, timed (HEAVY: size in percent; ONLY: name after TestHeavy)
 	HEAVY=$(or $(HEAVY),100) $(ETCD) '^TestHeavy$(ONLY)'
@@ -64,6 +96,13 @@ smoke: ## programs that use etcd against a demo cluster (installs them): CLIENTS
 	gateway/clients/smoke/run.sh $(CLIENTS)
 
 ##@ Real processes
+
+# Without SEED, these programs choose their own.
+LIVE_SEED = $(if $(GIVEN_SEED),--seed $(SEED))
+
+CAMPAIGN ?= kills --single $(or $(SINGLE),40) --all $(or $(ALL),10) --limit $(or $(LIMIT),1h)
+live: build ## a CAMPAIGN on real processes, with flags in ARGS (default: kills; CAMPAIGN=help lists all)
+	$(LIVE) $(CAMPAIGN) $(ARGS)
 
 live-short: host-tools ## one short run of each command of tagma-live (needs root and strace; ONLY: pattern, such as bank-run)
 	$(GO) test -count=1 -timeout 2h -v -tags hosts -run 'ShortRuns/$(ONLY)' ./cmd/tagma-live
@@ -144,14 +183,14 @@ scale-nodes: build ## 128 node processes: a join, writes, a new client, and idle
 liars: build ## 16 nodes under load remove four liars by themselves, and keep to the limit when a bad build is rolled out (ARGS)
 	$(LIVE) liars $(ARGS)
 
-mix: build ## an hour of random applications, operator commands and faults together (ARGS)
-	$(LIVE) mix --for 1h $(ARGS)
+mix: build ## an hour of random applications, operator commands and faults together (SEED, ARGS)
+	$(LIVE) mix --for 1h $(LIVE_SEED) $(ARGS)
 
 queue-programs: ## bin/queue and bin/queue-v1, the two releases of examples/queue
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./examples/queue/cmd/...
 
-mix-queue: queue-programs ## an hour of mix with a custom machine, and the upgrade of its logic (ARGS)
-	$(LIVE) mix --queue bin --time 2m --for 1h $(ARGS)
+mix-queue: queue-programs ## an hour of mix with a custom machine, and the upgrade of its logic (SEED, ARGS)
+	$(LIVE) mix --queue bin --time 2m --for 1h $(LIVE_SEED) $(ARGS)
 
 queue-upgrade: queue-programs ## the example queue goes from version 1 to 2 on eight nodes, under load, with kills and a liar (ARGS)
 	$(LIVE) queue-upgrade $(ARGS)
@@ -185,8 +224,8 @@ hosts-overload: build host-tools ## link rates, value sizes and up to ten times 
 hosts-copies: build host-tools ## a move, a backup, a state transfer and a drain on slow links and busy CPUs (ARGS)
 	$(LIVE) hosts copies $(ARGS)
 
-hosts-soak: build host-tools ## twelve hosts with changing bandwidth, loss, cuts, kills, moves and a liar (DURATION, ARGS)
-	$(LIVE) hosts soak --time $(or $(DURATION),30m) $(ARGS)
+hosts-soak: build host-tools ## twelve hosts with changing bandwidth, loss, cuts, kills, moves and a liar (DURATION, SEED, ARGS)
+	$(LIVE) hosts soak --time $(or $(DURATION),30m) $(LIVE_SEED) $(ARGS)
 
 bench-links: host-tools ## etcd and Tagma on the same limited links, from one and four client hosts (ARGS)
 	$(GO) run -C bench . -workloads links $(ARGS)

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests of the concurrent packages under the race detector, in the tier that TIER names.
-# CI races the quick tier, and `make race` the full one. It needs a C compiler.
+# The quick tier has only the packages whose own code starts goroutines. SLOW=1, or a higher tier, adds
+# the slow tests and the packages that only use goroutines of others. It needs a C compiler.
 # With arguments for `go test`, it runs only those tests: scripts/race.sh -run Batch ./transport
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -25,15 +26,16 @@ compiler+=("-overlay=$overlay/overlay.json")
 
 # race FLAGS_AND_PACKAGES…: the detector drops a race whose earlier access has left its history.
 # With the default size, a race between accesses that are seconds apart is reported only by chance.
+status=0
 race() {
   local began=$SECONDS
-  CGO_ENABLED=1 GOGC=400 GORACE=history_size=7 go test -race -short -vet=off -timeout 20m "${compiler[@]}" "${runner[@]}" "$@"
+  CGO_ENABLED=1 GOGC=400 GORACE=history_size=7 go test -race -short -vet=off -timeout 20m "${compiler[@]}" "${runner[@]}" "$@" || status=1
   printf '%5d s  race up to %s\n' $((SECONDS - began)) "${*: -1}"
 }
 
 if (($#)); then
   race "$@"
-  exit
+  exit $status
 fi
 
 race ./internal/test/bubble/testdata/racetimers
@@ -57,6 +59,12 @@ sequential='internal/base/edverify|internal/tool/scalesim'
 drivers='examples|internal/tool/admin/clitest|internal/test/(arch|compat|modules)'
 separate='client|internal/cli|cmd/tagma/recoverytest|node'
 packages=$(go list ./... | grep -Evx "$(go list -m)/(($pure|$sequential|$drivers)(/.*)?|$separate)")
+clusters=(./cmd/tagma/recoverytest ./internal/state/proof/live ./internal/cluster/route ./node)
+if [[ ${TIER:-quick} == quick && -z ${SLOW:-} ]]; then
+  concurrent=$(git grep --untracked -lE '^[[:space:]]*go [[:alpha:]]|\.(Go|AfterFunc)\(' -- '*.go' ':!*_test.go' | sed "s,/[^/]*\$,,; s,^,$(go list -m)/,")
+  packages=$(grep -xF "$concurrent" <<<"$packages")
+  clusters=(./node)
+fi
 
 # The skipped tests of storage damage a log or manifest thousands of times, in one goroutine.
 # rowstore is pure apart from one lock. TestMix runs the tagma binary, which is built without the detector.
@@ -79,5 +87,6 @@ if [[ ${TIER:-quick} == full ]]; then export TIER=long; fi
 # The first skipped test runs no cluster, and the others repeat moves, joins, backups and restores that are raced beside them.
 race -p 1 -skip "$(named LargestClusterCanBeRestored ReturnAmongStrangers SleepersFindTheirDataWithoutGroupZero \
   RestoreOfAKeyspaceWithUsers RestoreOfATableLeavesNoHalfTransaction StagedRestoreOfATableBesideTransfers \
-  VerifyAndRestoreOnOtherNodes)" ./cmd/tagma/recoverytest ./internal/state/proof/live ./internal/cluster/route ./node
+  VerifyAndRestoreOnOtherNodes)" "${clusters[@]}"
 race ./client
+exit $status

@@ -15,6 +15,9 @@ import (
 	"time"
 )
 
+// maxMutants limits the rows that an edit of the source can break.
+const maxMutants = 500
+
 func check(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -51,6 +54,9 @@ func TestMutants(t *testing.T) {
 	check(t, err)
 	all, pattern := locateAll(t, root), os.Getenv("MUTANTS")
 	t.Logf("%d mutants apply", len(all))
+	if len(all) > maxMutants {
+		t.Errorf("there are %d mutants, want at most %d; delete rows that `make mutation-sample` can generate", len(all), maxMutants)
+	}
 	if pattern == "" {
 		return
 	}

@@ -17,24 +17,24 @@ import (
 var drivers = regexp.MustCompile(`^(examples|internal/tool/admin/clitest|internal/test/(compat|modules|deploycheck))(/|$)`)
 
 // TestConcurrentPackagesAreRaced requires that scripts/race.sh runs the tests of each package that
-// starts goroutines, or whose tests start a cluster.
+// starts goroutines. With SLOW=1 it must also run those whose tests start a cluster.
 func TestConcurrentPackagesAreRaced(t *testing.T) {
 	testenv.FullTier(t)
 	tree, err := Load(os.DirFS("../../.."))
 	if err != nil {
 		t.Fatal(err)
 	}
-	tested, concurrent := map[string]bool{}, map[string]string{}
+	tested := map[string]bool{}
 	for _, f := range tree.Files {
 		tested[f.Dir] = tested[f.Dir] || f.Test
-		if isConcurrent(f) {
-			concurrent[f.Dir] = f.Path
-		}
 	}
-	raced := racedPackages(t)
-	for dir, file := range concurrent {
-		if tested[dir] && !drivers.MatchString(dir) && !slices.Contains(raced, dir) {
-			t.Errorf("%s starts goroutines or a cluster, but scripts/race.sh leaves its package out", file)
+	for _, slow := range []string{"", "1"} {
+		raced := racedPackages(t, slow)
+		for _, f := range tree.Files {
+			counts := !f.Test || slow != ""
+			if counts && tested[f.Dir] && !drivers.MatchString(f.Dir) && !slices.Contains(raced, f.Dir) && isConcurrent(f) {
+				t.Errorf("%s starts goroutines or a cluster, but scripts/race.sh leaves its package out with SLOW=%s", f.Path, slow)
+			}
 		}
 	}
 }
@@ -55,7 +55,7 @@ func isConcurrent(f *File) bool {
 }
 
 // racedPackages runs scripts/race.sh with a go command that prints `go test -race` instead of running it.
-func racedPackages(t *testing.T) (dirs []string) {
+func racedPackages(t *testing.T, slow string) (dirs []string) {
 	const script, printer = "../../../scripts/race.sh", `#!/bin/sh
 if [ "$1 $2" = "test -race" ]; then echo "$@"; else PATH=${PATH#*:} exec go "$@"; fi`
 	bin := t.TempDir()
@@ -66,7 +66,7 @@ if [ "$1 $2" = "test -race" ]; then echo "$@"; else PATH=${PATH#*:} exec go "$@"
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), "bash", script)
-	cmd.Env, cmd.Stderr = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH")), t.Output()
+	cmd.Env, cmd.Stderr = append(os.Environ(), "TIER=quick", "SLOW="+slow, "PATH="+bin+":"+os.Getenv("PATH")), t.Output()
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)

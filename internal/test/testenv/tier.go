@@ -13,7 +13,7 @@ type Tier int
 // The tiers, which the environment variable TIER selects by their names in lower case.
 const (
 	Quick Tier = iota // the default, which needs only Go
-	Full              // what CI runs; it also needs the git history and the nested modules
+	Full              // what `make check-all` runs; it also needs the git history and the nested modules
 	Long              // what `make long` runs: the slowest tests, and every seed of the seeded ones
 )
 
@@ -52,7 +52,16 @@ func FullTier(t testing.TB) {
 	}
 }
 
-// LongTier leaves a test out of CI, to `make long`.
+// Slow is FullTier for a test that needs only Go. With SLOW=1 the quick tier runs it too, which is
+// how the generated mutants and the race detector of `make check-all` get it.
+func Slow(t testing.TB) {
+	t.Helper()
+	if os.Getenv("SLOW") == "" {
+		FullTier(t)
+	}
+}
+
+// LongTier leaves a test to `make long`.
 func LongTier(t testing.TB) {
 	t.Helper()
 	if CurrentTier() < Long {
