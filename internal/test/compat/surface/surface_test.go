@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -61,7 +60,7 @@ func observeFixture(t *testing.T, tagma string) {
 func TestReleasedJSONTags(t *testing.T) {
 	var names []string
 	tag := regexp.MustCompile(`json:"\w+`)
-	check(t, filepath.WalkDir(testcluster.Source(t), func(path string, _ fs.DirEntry, _ error) error {
+	check(t, testcluster.WalkCode(testcluster.Source(t), func(path string, _ fs.DirEntry, _ error) error {
 		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return nil
 		}
