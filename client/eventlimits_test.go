@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/lab/bulletin"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
 )
@@ -36,6 +37,7 @@ func (m extremeBulletin) Execute(rows machine.Rows, call machine.Call) []byte {
 }
 
 func TestEventsAtTheirLimits(t *testing.T) {
+	testenv.Slow(t)
 	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
 		g := &bulletinGroup{T: t}
 		var hosts []*bubble.Host

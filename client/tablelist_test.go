@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -144,6 +145,7 @@ func (m *model) longTable(layout TableLayout) (table *Table, keys []string) {
 }
 
 func TestLimitedReadsInBothDirections(t *testing.T) {
+	testenv.Slow(t)
 	for _, layout := range []TableLayout{{Shards: 1, RouteSeparator: "/"}, {Shards: 1}, {Shards: 2}} {
 		m, passed := newModel(t, protocol.V3), 0
 		table, keys := m.longTable(layout)

@@ -77,6 +77,7 @@ func TestTransactionsOnTwoGroups(t *testing.T) {
 
 // These calls must beat the product's own deadlines, which a slow machine would miss in real time.
 func TestTransactionsOnTwoGroupsInVirtualTime(t *testing.T) {
+	testenv.Slow(t)
 	for name, test := range map[string]func(*twoGroups){
 		"HotKeyServesEveryCaller":          (*twoGroups).hotKeyServesEveryCaller,
 		"KeyRecoversFromAbandonedParts":    (*twoGroups).keyRecoversFromAbandonedParts,

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/state/twophase"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -81,6 +82,7 @@ func (b *besieged) harass(keyspace string, step uint64, locks map[uint64]*twopha
 }
 
 func TestHostileReaderStarvesNeitherWideWritersNorReaders(t *testing.T) {
+	testenv.Slow(t)
 	for _, x := range []struct{ keyspaces, writers int }{{2, 12}, {16, 1}, {8, 8}} {
 		scripted(t, func(s *script) {
 			b, end := &besieged{ledgers: map[string]*twophase.Ledger{}}, time.Now().Add(10*time.Second)

@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
 // TestPreviousPairsAreComplete: one revision deletes much more than an answer holds.
 func TestPreviousPairsAreComplete(t *testing.T) {
+	testenv.Slow(t)
 	c := open(t, startNodes(t, 1, nil), time.Minute)
 	const count, size = 20, 1 << 20 // each in an answer of its own
 	for i := range count {

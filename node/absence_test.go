@@ -154,6 +154,7 @@ func wantEnd(t *testing.T, n *Node, want error) {
 }
 
 func TestNodeTrustAge(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for _, version := range []int{client.ProtocolVersion, client.NewestProtocol()} {
 		t.Run(fmt.Sprint("protocol ", version), func(t *testing.T) {
@@ -236,6 +237,7 @@ func TestStoreIsDeletedInTheBackground(t *testing.T) {
 }
 
 func TestLibraryMachineInSeveralGroups(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := newTwoGroups(t)
 	c.startMachine(appender{}, 0, 1, 2, 3, 4)

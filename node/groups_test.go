@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node/internal/datadir"
@@ -112,6 +113,7 @@ func (c *twoGroups) count(app *client.Client, want int64) {
 }
 
 func TestNodeInTwoGroupsIsWipedRotatedAndDrained(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := newTwoGroups(t)
 	for id := range 5 {
@@ -153,6 +155,7 @@ func TestNodeInTwoGroupsIsWipedRotatedAndDrained(t *testing.T) {
 }
 
 func TestTruncationKeepsTheRecordsOfAllGroups(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := newTwoGroups(t)
 	c.start(0, 1, 2, 3, 4)

@@ -89,6 +89,7 @@ func (c *cluster) settled(id int, as ...int) {
 // A node that lost its log comes back by itself as a newcomer, with a fresh key,
 // and its vote counts: without it there is no quorum.
 func TestReturnOfAnAmnesiac(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for _, version := range []int{client.ProtocolVersion, client.NewestProtocol()} {
 		t.Run(fmt.Sprint("protocol ", version), func(t *testing.T) {

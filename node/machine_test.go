@@ -96,6 +96,7 @@ func (c *cluster) refusesMachine(m machine.Machine, dir string) {
 }
 
 func TestWrongMachineIsRefused(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for _, x := range []struct {
 		right, wrong machine.Machine
@@ -160,6 +161,7 @@ type wrapper struct{ kv.Machine }
 // `tagma backup` and `tagma recover quorum` pass no machine. They work wherever the
 // key-value machine provably reaches the right state, as they did in the first release.
 func TestOfflineToolsWithoutTheMachine(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for _, x := range []struct {
 		m          machine.Machine

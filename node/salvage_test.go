@@ -53,6 +53,7 @@ func TestSalvageRefusesAStrangerAndADuplicate(t *testing.T) {
 // TestSalvageOfDamagedRows: the log of a node whose rows are damaged proves a write that
 // another node, whose state is sound, has missed.
 func TestSalvageOfDamagedRows(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2, 3)
@@ -82,6 +83,7 @@ func TestSalvageOfDamagedRows(t *testing.T) {
 // TestSalvageOfAYoungCluster: all lose their power before the first checkpoint, and only the
 // logs tell of a write.
 func TestSalvageOfAYoungCluster(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	operator, key := t.TempDir(), newKey(t)
 	noError(t, client.WriteKey(filepath.Join(operator, fileKey), key))

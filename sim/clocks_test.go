@@ -10,6 +10,7 @@ import (
 
 // The clocks stay up to a minute apart after the healing. All requests complete [I9], and the group falls silent [I10].
 func TestWrongClocks(t *testing.T) {
+	testenv.Slow(t)
 	o := Options{Protocol: protocol.Newest, Tier: "model", Messages: 3000, Faults: []string{wrongClocks, wrongClocks, "kill", "all crash", "broken link", "pause"}}
 	s := campaign(uint64(env("SIM_SEED", 1)), env("SIM_RUNS", 6), env("SIM_WORKERS", min(2, runtime.NumCPU())), o)
 	for _, r := range s.first {

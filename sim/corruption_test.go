@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
 // All four replicas repeatedly lose power and have their logs damaged, beside a liar. No correct
 // replica loses a write [I5], contradicts a vote [I6] or stops serving [I9]. `make corruption` runs 2,000 seeds.
 func TestCorruptLogs(t *testing.T) {
+	testenv.Slow(t)
 	liars := []string{"equivocate", "lie", "twins", kindUnscripted, "decay"}
 	first, each := env("SIM_SEED", 1), (env("SIM_RUNS", 10)+len(liars)-1)/len(liars)
 	reached := map[string]int{}

@@ -10,6 +10,7 @@ import (
 // The rows, trees and logs of all four replicas are damaged again and again, also beside a liar. No
 // write is lost [I5], no replica diverges [I4], and the group serves again [I9]. `make corruption` runs 2,000 seeds.
 func TestDamagedStores(t *testing.T) {
+	testenv.Slow(t)
 	liars := []string{"none", "mute", "corrupt", kindUnscripted}
 	first, each := env("SIM_SEED", 1), (env("SIM_RUNS", 12)+len(liars)-1)/len(liars)
 	reached := map[string]int{}

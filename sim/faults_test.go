@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/sim"
 )
@@ -312,6 +313,7 @@ func mustName(t *testing.T, o sim.CheckOptions, kind, evidence string) string {
 }
 
 func TestCheckRepeatsOneSeed(t *testing.T) {
+	testenv.Slow(t)
 	o := bookingOptions("")
 	o.Invariant = func(rows machine.Rows) error {
 		if machine.ProtocolOf(rows) < protocol.Newest && number(rows, "holds") > 2 {
@@ -326,6 +328,7 @@ func TestCheckRepeatsOneSeed(t *testing.T) {
 }
 
 func TestCheckNamesPlantedFaults(t *testing.T) {
+	testenv.Slow(t)
 	for _, f := range plantedFaults {
 		t.Run(f.mistake, func(t *testing.T) { mustName(t, bookingOptions(f.mistake), f.kind, f.evidence) })
 	}

@@ -84,6 +84,7 @@ func TestCheckCoversEveryProtocol(t *testing.T) {
 
 // A hostile client gains nothing, and the correct clients finish [I2] [I3] [I9].
 func TestHostileClient(t *testing.T) {
+	testenv.Slow(t)
 	for version := protocol.Oldest; version <= protocol.Newest; version++ {
 		var marks []string
 		for seed := uint64(1); seed <= 3; seed++ {

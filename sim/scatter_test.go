@@ -10,6 +10,7 @@ import (
 
 // A client that keeps giving each replica other requests makes none of them leave the primary [I9].
 func TestScatteredRequestsChangeNoView(t *testing.T) {
+	testenv.Slow(t)
 	for seed := range testenv.Runs(32) {
 		w := newWorld(seed+1, Options{Hostile: true, N: 4, Tier: "model", Calm: true, Clients: 1, Messages: 1 << 30, Horizon: 4000})
 		w.plan.lag = min(w.plan.lag, 5000) // slower checkpoints stall a short log at this rate, also if all get each request

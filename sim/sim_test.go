@@ -125,6 +125,7 @@ func TestDeterminism(t *testing.T) {
 
 // So are runs on Pebble, whose goroutines have no say [a tenth of the seeds].
 func TestDeterminismOfMany(t *testing.T) {
+	testenv.Slow(t)
 	o := Options{Messages: 2000}
 	for seed := uint64(201); seed <= 200+testenv.Runs(25); seed++ {
 		if a, b := Run(seed, o), Run(seed, o); a.Trace != b.Trace {

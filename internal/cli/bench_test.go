@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/campaign"
 	"github.com/tagma-db/tagma/internal/tool/load"
 )
@@ -27,6 +28,7 @@ func TestReportsAsJSON(t *testing.T) {
 
 // TestSim: the same seeds give the same trace, and a story can be told.
 func TestSim(t *testing.T) {
+	testenv.Slow(t)
 	story := filepath.Join(t.TempDir(), "story")
 	var traces []string
 	for range 2 {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/demo"
 )
 
@@ -20,6 +21,7 @@ import (
 // as an etcd does: leases without keys too, made before and during the import, and though
 // the first connection breaks.
 func TestImportFollows(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := startDemo(t)
 	text, err := os.ReadFile(filepath.Join(c.dir, "demo.json"))

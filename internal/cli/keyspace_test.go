@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
 func TestKeyspaceDeleteEndsWatches(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c, key := startDemo(t), []byte("k")
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)

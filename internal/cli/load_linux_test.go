@@ -111,6 +111,7 @@ func (c *cluster) loadPeakKiB(file []byte, keyspace string) (peak int) {
 // TestLoadStreams compares the live heap early in an input and ten times as far
 // into it. Unlike resident memory, that shows growth on a small input.
 func TestLoadStreams(t *testing.T) {
+	testenv.Slow(t)
 	for format, file := range inEveryFormat(t, generatedRecords(5000)) {
 		discard := func(context.Context, kv.Put) (kv.PutReply, int64, error) { return kv.PutReply{}, 0, nil }
 		job := records.Job{Loader: records.NewLoader(discard, time.Minute), Note: t.Logf, Progress: func(int64, int) {}}

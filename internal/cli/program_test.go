@@ -299,6 +299,7 @@ func TestRestoreNeedsTheProgramsMachine(t *testing.T) {
 }
 
 func TestRecoveryNeedsTheProgramsMachine(t *testing.T) {
+	testenv.Slow(t)
 	c := testcluster.Start(t, testcluster.Genesis(4), node.Options{Machine: tokens{}})
 	lost := nextToken(t, c.Dir)
 	c.StopAll()

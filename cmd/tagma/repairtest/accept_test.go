@@ -167,6 +167,7 @@ func loseOneBlock(t *testing.T, nodes, count int) {
 }
 
 func TestOneLostBlockCostsOnlyItsKeys(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for _, nodes := range []int{1, replicas} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {

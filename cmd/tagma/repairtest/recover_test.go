@@ -48,6 +48,7 @@ func (c *cluster) requireDump(want string, command ...string) {
 var unrecoverableKeys = regexp.MustCompile(`no store has an intact copy of \d+ of its rows, from key "([^"]+)" of keyspace "default", up to key "([^"]+)"`)
 
 func TestRecoverCombinesDamagedStores(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c, want := damagedEverywhere(t)
 	for id := range replicas {

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -118,6 +119,7 @@ func TestFailedMovesBackOff(t *testing.T) {
 
 // During an upgrade one group of a move may have the new policy long before the other.
 func TestMoveBetweenVersions(t *testing.T) {
+	testenv.Slow(t)
 	for name, late := range map[string][]int{"old source": {4, 5, 6, 7}, "old target": {8, 9, 10, 11}} {
 		t.Run(name, func(t *testing.T) {
 			runScript(t, func(w *world) {

@@ -137,6 +137,7 @@ func TestDeferralLetsALoneReplicaAnswer(t *testing.T) {
 }
 
 func TestDeferralKeepsBuffersWithinTheirBudget(t *testing.T) {
+	testenv.Slow(t)
 	const budget = 320 << 10 // four seconds of values
 	runBusy(t, protocol.Newest, func(b *busyGroup) {
 		b.sleep(5 * second)

@@ -6,6 +6,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -65,6 +66,7 @@ func TestLeasesExpireAfterAClockJump(t *testing.T) {
 
 // Whichever group was ahead, no clock of a keyspace goes back and no lease is cut short or kept.
 func TestMovesAfterAClockJump(t *testing.T) {
+	testenv.Slow(t)
 	for name, ahead := range map[string][]int{"source": {1}, "target": {2}, "both": {1, 2}} {
 		t.Run(name, func(t *testing.T) {
 			runScript(t, func(w *world) {
@@ -145,6 +147,7 @@ func TestHoldsRotationsAndProposalsAfterAClockJump(t *testing.T) {
 
 // The jump outlasts every session, also those in which members make their statements.
 func TestNewSessionsAfterAClockJumpOfAYear(t *testing.T) {
+	testenv.Slow(t)
 	runScript(t, func(w *world) {
 		w.found(oneGroup("probe-interval", "100ms"))
 		down := func() bool { return w.truth.dir.Nodes[4].DownSince != 0 }

@@ -89,6 +89,7 @@ func run(t *testing.T, scenario string, seed uint64, log func(string)) (r Result
 
 // TestCrashAtEveryStep runs the seeds that aim at a step until one has reached it.
 func TestCrashAtEveryStep(t *testing.T) {
+	testenv.Slow(t)
 	for name, c := range campaigns {
 		for i, step := range c.steps {
 			t.Run(name+"/"+step, func(t *testing.T) {

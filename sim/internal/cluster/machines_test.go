@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -73,6 +74,7 @@ func TestLogKeepsTheMachineVersionThatItHad(t *testing.T) {
 
 // New nodes get a release that has dropped the version in force, and form a group.
 func TestGroupWithTooNewAProgramTakesNoKeyspace(t *testing.T) {
+	testenv.Slow(t)
 	runScript(t, func(w *world) {
 		w.found(withTally(setup{nodes: 4, groups: [][]int{firstFour}, keyspaces: 2}, 1))
 		w.build = build{program: programOf(2, 2), mayRefuse: true}

@@ -1,6 +1,10 @@
 package cluster
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/test/testenv"
+)
 
 func rangeCoverage() []string {
 	all := []string{"ranges", "ranges ordered", "later pages", "read-only transactions", "answers of workers", "answers from a past revision",
@@ -23,6 +27,7 @@ func TestRanges(t *testing.T) {
 
 // TestFarClaimsGetFewRangesOrdered requires that the scenario, which checks the share itself, is a hard one.
 func TestFarClaimsGetFewRangesOrdered(t *testing.T) {
+	testenv.Slow(t)
 	c := run(t, "far-claims", 2, nil).Coverage
 	t.Logf("%d of %d ranges were ordered beside %d slots; %d answers came from workers, and %d from a past revision",
 		c["ranges ordered"], c["ranges"], c["slots"], c["answers of workers"], c["answers from a past revision"])

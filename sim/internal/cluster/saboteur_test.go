@@ -36,6 +36,7 @@ func requireDeeds(t *testing.T, script func(*world), own, forged []unscripted.Ki
 
 // Every kind in the product's tables reaches a correct node from a liar, even if only tools send it.
 func TestLiarsTouchEveryKind(t *testing.T) {
+	testenv.Slow(t)
 	own := []unscripted.Kind{"prepare", "reply", "*control.GetVitals", "*control.Clock", "link probe", "answer to a link probe"}
 	requireDeeds(t, selectiveLies, own, unscripted.Kinds())
 }

@@ -83,6 +83,7 @@ func TestReadOnlyKeyDelaysNeitherWritersNorTheMove(t *testing.T) {
 }
 
 func TestCompactionDuringAMoveDelaysNoWriter(t *testing.T) {
+	testenv.Slow(t)
 	runScript(t, func(w *world) {
 		a, b := w.neighbours()
 		writer, compactor := w.user(a), w.user(b)
@@ -161,6 +162,7 @@ func (w *world) readInOneSession(k *keyspace) {
 }
 
 func TestSlowMoveIsNotCancelled(t *testing.T) {
+	testenv.Slow(t)
 	runScript(t, func(w *world) {
 		k, c := w.startBlockedMove()
 		c.fill(numbered, 1, 40<<10) // the writer is throttled from now on, so the limit is 30 s

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/state/subscription"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/sim/internal/unscripted"
 )
 
@@ -25,6 +26,7 @@ func watchCoverage() []string {
 
 // TestWatches runs one seed for each thing that can happen to a watched keyspace.
 func TestWatches(t *testing.T) {
+	testenv.Slow(t)
 	for seed := range uint64(len(watchSteps)) {
 		if r := run(t, "watches", seed, nil); r.Violation == "" && r.Coverage["events pushed"] == 0 {
 			t.Errorf("in seed %d, no subscription has delivered an event", seed)
