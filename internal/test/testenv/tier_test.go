@@ -51,3 +51,18 @@ func TestUnknownTierFails(t *testing.T) {
 		t.Errorf("got %v: %s", err, out)
 	}
 }
+
+func TestSlowSkipsOnlyInThePlainQuickTier(t *testing.T) {
+	for _, c := range []struct {
+		tier, slow string
+		skipped    bool
+	}{{"quick", "", true}, {"quick", "1", false}, {"full", "", false}} {
+		t.Setenv("TIER", c.tier)
+		t.Setenv("SLOW", c.slow)
+		r := &skipRecorder{TB: t}
+		Slow(r)
+		if r.skipped != c.skipped {
+			t.Errorf("skipped is %v, want %+v", r.skipped, c)
+		}
+	}
+}
