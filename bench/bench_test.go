@@ -32,6 +32,10 @@ func TestWorkloads(t *testing.T) {
 			"overwrite.svg": "Tagma disk",
 		})
 	})
+	t.Run("volume", func(t *testing.T) {
+		testenv.LongTier(t)
+		checkVolume(t, tagma)
+	})
 	o.workloads, o.only = []string{"sustained", "scale", "restart", "smallbank"}, regexp.MustCompile("^(mixed|scale|restart|skewed-report)/")
 	o.sustain, o.compact, o.nodes, o.profile = 200*time.Millisecond, 100*time.Millisecond, []int{4, 8}, true
 	o.puts, o.allGroups = 2, true

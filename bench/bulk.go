@@ -32,8 +32,8 @@ func (l *lab) startSingleNodes(ctx context.Context, o options) ([]*bulkWriter, e
 	return writers, err
 }
 
-// step does the next count writes, and returns the CPU microseconds that each took.
-func (w *bulkWriter) step(ctx context.Context, count int, nth func(int) pair, r *report) (float64, error) {
+// step does the next count writes.
+func (w *bulkWriter) step(ctx context.Context, count int, nth func(int) pair, r *report) error {
 	start, end := time.Now(), w.written+count
 	if err := parallel(bulkCallers, func(caller int) (err error) {
 		for first := w.written + caller*txnSize; first < end && err == nil; first += bulkCallers * txnSize {
@@ -45,12 +45,12 @@ func (w *bulkWriter) step(ctx context.Context, count int, nth func(int) pair, r 
 		}
 		return err
 	}); err != nil {
-		return 0, fmt.Errorf("%s: %w", w.name, err)
+		return fmt.Errorf("%s: %w", w.name, err)
 	}
 	rate := float64(count) / time.Since(start).Seconds()
 	now, err := w.usage()
 	cost := 1e6 * (now.cpuSeconds - w.last.cpuSeconds) / float64(count)
 	w.written, w.last = end, now
 	r.row([]string{fmt.Sprint(end), w.name}, rate, cost, now.residentMiB, now.diskMiB)
-	return cost, err
+	return err
 }

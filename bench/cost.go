@@ -7,7 +7,7 @@ import (
 )
 
 // cost is what a process has used so far, and the memory that it has now.
-type cost struct{ cpuSeconds, writtenMiB, residentMiB float64 }
+type cost struct{ cpuSeconds, writtenMiB, readMiB, residentMiB float64 }
 
 func costOf(pid int) (cost, error) {
 	process, err := procfs.NewProc(pid)
@@ -16,7 +16,7 @@ func costOf(pid int) (cost, error) {
 	}
 	stat, statErr := process.Stat()
 	disk, err := process.IO()
-	return cost{stat.CPUTime(), float64(disk.WriteBytes) / (1 << 20), float64(stat.ResidentMemory()) / (1 << 20)}, errors.Join(statErr, err)
+	return cost{stat.CPUTime(), float64(disk.WriteBytes) / (1 << 20), float64(disk.ReadBytes) / (1 << 20), float64(stat.ResidentMemory()) / (1 << 20)}, errors.Join(statErr, err)
 }
 
 // work is what the servers of a system have done in one or more turns. All of them share this machine's

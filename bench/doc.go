@@ -5,7 +5,7 @@
 // and SVG plots for docs/performance.md. Values are random and do not compress.
 //
 //	go run -C bench .
-//	go run -C bench . -workloads growth -max-keys 10000000
+//	go run -C bench . -workloads volume -keys 4000000
 //	go run -C bench . -workloads hot -baseline /usr/local/bin/tagma
 //	go run -C bench . -workloads sustained,scale,restart -turns 1
 //	go run -C bench . -workloads smallbank -turns 2

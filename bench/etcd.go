@@ -21,7 +21,7 @@ func (l *lab) startEtcd(ctx context.Context, members int) (*system, error) {
 	return s, l.connectLeader(ctx, s, endpoints)
 }
 
-func (l *lab) launchEtcd(s *system, members int) (endpoints []string, err error) {
+func (l *lab) launchEtcd(s *system, members int, flags ...string) (endpoints []string, err error) {
 	if endpoints, err = l.addresses(members); err != nil {
 		return nil, err
 	}
@@ -35,9 +35,9 @@ func (l *lab) launchEtcd(s *system, members int) (endpoints []string, err error)
 	}
 	for i := range members {
 		name, endpoint, peer := fmt.Sprint("m", i), "http://"+endpoints[i], "http://"+peers[i]
-		if err := l.start(s, l.etcdBinary, "--name", name, "--data-dir", filepath.Join(s.dir, name),
+		if err := l.start(s, append([]string{l.etcdBinary, "--name", name, "--data-dir", filepath.Join(s.dir, name),
 			"--listen-client-urls", endpoint, "--advertise-client-urls", endpoint, "--listen-peer-urls", peer,
-			"--initial-advertise-peer-urls", peer, "--initial-cluster", strings.Join(cluster, ",")); err != nil {
+			"--initial-advertise-peer-urls", peer, "--initial-cluster", strings.Join(cluster, ",")}, flags...)...); err != nil {
 			return nil, err
 		}
 	}
@@ -118,5 +118,10 @@ func (e *etcdStore) compact(ctx context.Context) error {
 	if err == nil {
 		_, err = e[0].Compact(ctx, reply.Header.Revision)
 	}
+	return err
+}
+
+func (e *etcdStore) deleteAll(ctx context.Context) error {
+	_, err := e[0].Delete(ctx, keyPrefix, clientv3.WithPrefix())
 	return err
 }

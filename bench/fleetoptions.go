@@ -61,19 +61,22 @@ func (o *fleetOptions) register(f *flag.FlagSet) {
 	o.agents, o.variants, o.phases, o.systems = words{"250", "1000"}, fleetVariants, defaultPhases, fleetSystems
 	f.Var(&o.agents, "agents", "fleet: `list` of numbers of hosts")
 	f.Var(&o.variants, "variants", "fleet: `list` of what the hosts share; etcd runs only the first; own and shared-key need root")
-	f.Var(&o.phases, "phases", "fleet: `list` of phases; there is also overload; all but requests follow a join")
-	f.Var(&o.systems, "systems", "fleet: `list` of systems")
+	f.Var(&o.phases, "phases", "fleet: `list` of phases; there is also overload; all but requests follow a join\n"+
+		"volume: any sequence of fill, insert, overwrite, put, get, cold, idle and delete, each with an optional duration as in insert=15m,\n"+
+		"and of restart, count and verify; without the flag, insert,overwrite,restart,get,cold,delete")
+	f.Var(&o.systems, "systems", "fleet: `list` of systems; volume has pebble, etcd and tagma")
 	f.IntVar(&o.requesters, "requesters", 256, "fleet: hosts of the requests phase")
 	f.IntVar(&o.newcomers, "newcomers", 2000, "fleet: hosts that arrive in the overload phase")
 	f.DurationVar(&o.idle, "idle", 15*time.Second, "fleet: duration of the idle phase")
 	f.DurationVar(&o.wait, "wait", 100*time.Second, "fleet: longest wait for the hosts to join or to see a change")
 	f.IntVar(&o.nice, "nice", 10, "fleet: niceness of the hosts' processes")
 	f.IntVar(&o.processes, "processes", 1, "fleet: processes over which the hosts are spread, except in the requests phase")
-	f.StringVar(&o.memory, "memory", "", "fleet: memory budget of each Tagma node, a `size` such as 256MiB (default: the node's)")
+	f.StringVar(&o.memory, "memory", "", "fleet, volume: memory budget of each Tagma node, a `size` such as 256MiB (default: the node's)")
 	f.IntVar(&o.protocol, "protocol", 0, "fleet: protocol `version` of the Tagma cluster (default: the newest)")
 	f.BoolVar(&o.upgrade, "upgrade", false, "fleet: upgrade the Tagma cluster from -protocol to the newest version before the hosts start")
 	f.StringVar(&o.client, "client", "", "fleet: build the hosts with the Go client of this `commit`; an older one needs -protocol")
-	f.BoolVar(&o.check, "check", false, "fleet: fail if a host of Tagma does not join, loses a lease, a watch or an event, or waits without a reason")
+	f.BoolVar(&o.check, "check", false, "fleet: fail if a host of Tagma does not join, loses a lease, a watch or an event, or waits without a reason\n"+
+		"volume: fail on a view change, a failed call, a lost lease, a WAL of 512 MiB, memory over the budget, or if delete returns under 90% of the space")
 	f.BoolVar(&o.leasesMayEnd, "leases-may-end", false, "fleet: with -check, let a quarter of the hosts lose a lease in each phase, if they take new ones")
 }
 

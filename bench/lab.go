@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -52,6 +53,13 @@ func (l *lab) addresses(n int) (addresses []string, err error) {
 		}
 	}
 	return addresses, nil
+}
+
+// reserve keeps addresses from handing out the port of a server that has not started yet.
+func (l *lab) reserve(address string) error {
+	parsed, err := netip.ParseAddrPort(address)
+	l.ports = max(l.ports, int(parsed.Port())+1-firstPort)
+	return err
 }
 
 // listenAddress returns where a server with an address listens. In a namespace of its own, that is every address.

@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -44,6 +47,22 @@ func (m monitor) get(ctx context.Context, path string) ([]byte, error) {
 func (m monitor) ready(ctx context.Context) error {
 	_, err := m.get(ctx, "/readyz")
 	return err
+}
+
+var viewGauge = regexp.MustCompile(`(?m)^tagma_view(?:\{.*\})? (\S+)$`)
+
+// views returns the sum of the view numbers of the node's groups.
+func (m monitor) views(ctx context.Context) (sum float64, _ error) {
+	page, err := m.get(ctx, "/metrics")
+	gauges := viewGauge.FindAllSubmatch(page, -1)
+	if err == nil && len(gauges) == 0 {
+		err = fmt.Errorf("the node at %s does not report tagma_view", m.address)
+	}
+	for _, gauge := range gauges {
+		view, failure := strconv.ParseFloat(string(gauge[1]), 64)
+		sum, err = sum+view, errors.Join(err, failure)
+	}
+	return sum, err
 }
 
 // awaitSlot waits until the node has executed a slot, and returns the last one that it has executed.

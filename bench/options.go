@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,7 +27,7 @@ type options struct {
 	allGroups bool          // likewise
 	profile   bool
 	step      int     // keys written between two samples
-	keys      int     // loaded into every system by the growth workload
+	keys      int     // loaded into every system by the volume workload
 	maxKeys   int     // loaded into Tagma
 	rounds    int     // of the overwrite workload
 	mbit      int     // of each link in the links workload
@@ -36,6 +37,8 @@ type options struct {
 	plane     planeOptions
 	tool      toolOptions
 	fleet     fleetOptions
+	volume    volumeOptions
+	etcd      string
 	tagma     string
 	baselines []string
 	audit     bool
@@ -56,27 +59,29 @@ func (o options) variants() []variant {
 
 func parseOptions(args []string) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ExitOnError)
-	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads; there are also sustained, scale, restart, smallbank, control-plane, etcd-benchmark, fleet, and links, which needs root")
+	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads; there are also volume, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, fleet, and links, which needs root")
 	only := f.String("only", "", "run only the rows that match this `pattern`, such as put/256/Tagma, scale/16/Tagma, restart/Tagma, skewed-report/etcd, plane/etcd, quiet/users/, txn-mixed/Tagma, or links/4/ for four client hosts")
-	f.DurationVar(&o.turn, "turn", minTurn, "hot, smallbank, links, fleet: duration of one turn")
-	f.IntVar(&o.turns, "turns", 3, "turns per row, except in growth, overwrite and fleet; control-plane and etcd-benchmark have 1 unless this is set")
-	f.DurationVar(&o.sustain, "sustain", time.Minute, "sustained, restart: duration of one turn")
-	f.DurationVar(&o.compact, "compact", 10*time.Second, "sustained, restart, control-plane: interval between compactions; the first two also warm up for that long")
-	sizes := f.String("nodes", "4,8,16,32", "scale: comma-separated `list` of cluster sizes")
+	f.DurationVar(&o.turn, "turn", minTurn, "hot, smallbank, links, fleet: duration of one turn; volume: of put, get, cold and idle")
+	f.IntVar(&o.turns, "turns", 3, "turns per row, except in volume, growth, overwrite and fleet; control-plane and etcd-benchmark have 1 unless this is set")
+	f.DurationVar(&o.sustain, "sustain", time.Minute, "sustained, restart: duration of one turn; volume: time after which the disk use counts as steady")
+	f.DurationVar(&o.compact, "compact", 10*time.Second, "sustained, restart, control-plane, volume: interval between compactions; the first two also warm up for that long")
+	sizes := f.String("nodes", "4,8,16,32", "scale: comma-separated `list` of cluster sizes; volume: 1, its default, or 4")
 	f.IntVar(&o.puts, "puts", 64, "scale: puts for each caller")
 	f.BoolVar(&o.allGroups, "all-groups", false, "scale: put a shard into every group, as in a table that has grown; a new table uses as few groups as cover the nodes")
-	f.BoolVar(&o.profile, "profile", false, "sustained, scale, control-plane, etcd-benchmark, fleet: save each Tagma node's CPU profile of the last turn in -out; fleet also saves heap profiles, metrics and logs")
-	f.IntVar(&o.step, "step", 200_000, "growth, overwrite: writes between two samples")
-	f.IntVar(&o.keys, "keys", 1_600_000, "growth: keys to load into every system")
-	f.IntVar(&o.maxKeys, "max-keys", 0, "growth: keep loading Tagma alone up to this many keys")
+	f.BoolVar(&o.profile, "profile", false, "sustained, scale, control-plane, etcd-benchmark, fleet: save each Tagma node's CPU profile of the last turn in -out; fleet also saves heap profiles, metrics and logs; volume: of each phase")
+	f.IntVar(&o.step, "step", 200_000, "volume, growth, overwrite: writes between two samples")
+	f.IntVar(&o.keys, "keys", 1_600_000, "volume, growth: keys to load into every system")
+	f.IntVar(&o.maxKeys, "max-keys", 0, "volume, growth: keep loading Tagma alone up to this many keys")
 	f.IntVar(&o.rounds, "rounds", 15, "overwrite: number of compactions")
 	f.IntVar(&o.mbit, "mbit", 100, "links: rate of each host's link in Mbit/s")
-	f.IntVar(&o.value, "value", 64<<10, "links: value size in bytes")
-	f.IntVar(&o.callers, "callers", 64, "smallbank, links: callers, on all client hosts together")
+	f.IntVar(&o.value, "value", 64<<10, "links: value size in bytes; also of volume, where the default is 128")
+	f.IntVar(&o.callers, "callers", 64, "smallbank, links: callers, on all client hosts together; volume: callers of put, get and cold")
 	f.Float64Var(&o.cpus, "cpus", 0, "links: CPUs of each server host; fleet: of all servers together; such as 0.5; needs cgroups (0: no limit)")
 	o.plane.register(f)
 	o.tool.register(f)
 	o.fleet.register(f)
+	o.volume.register(f)
+	f.StringVar(&o.etcd, "etcd", "", "etcd `binary` to measure (default: build the version in go.mod)")
 	f.StringVar(&o.tagma, "tagma", "", "tagma `binary` to measure (default: build this checkout as make does)")
 	f.Func("baseline", "another tagma `binary` to measure in the same run; may be repeated", func(path string) error {
 		o.baselines = append(o.baselines, path)
@@ -95,7 +100,12 @@ func parseOptions(args []string) (o options, err error) {
 	o.workloads = strings.Split(*names, ",")
 	for _, name := range o.workloads {
 		if workloads[name] == nil {
-			return o, fmt.Errorf("unknown workload %q; choose hot, growth, overwrite, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, fleet or links", name)
+			return o, fmt.Errorf("unknown workload %q; choose hot, volume, growth, overwrite, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, fleet or links", name)
+		}
+	}
+	if slices.Contains(o.workloads, "volume") {
+		if err := o.volume.adopt(f, o.workloads); err != nil {
+			return o, err
 		}
 	}
 	for size := range strings.SplitSeq(*sizes, ",") {
@@ -118,8 +128,6 @@ func parseOptions(args []string) (o options, err error) {
 		return o, fmt.Errorf("-mbit must be positive, -value from 1 to %d, and -cpus not negative", maxLinkValue)
 	case o.callers < clientHosts || o.callers%clientHosts != 0:
 		return o, fmt.Errorf("-callers must be a positive multiple of %d, the number of client hosts", clientHosts)
-	case o.keys%o.step != 0 || o.maxKeys%o.step != 0:
-		return o, errors.New("-keys and -max-keys must be multiples of -step")
 	}
 	o.only, err = regexp.Compile(*only)
 	return o, cmp.Or(err, o.plane.check(), o.tool.check(), o.fleet.validate())

@@ -13,7 +13,7 @@ func overwrite(ctx context.Context, o options, l *lab) (*report, error) {
 	r.table(bulkColumns...)
 	for range o.rounds {
 		for _, w := range writers {
-			if _, err := w.step(ctx, o.step, func(i int) pair { return pairOf(i%hotKeys, uint64(i)) }, r); err != nil {
+			if err := w.step(ctx, o.step, func(i int) pair { return pairOf(i%hotKeys, uint64(i)) }, r); err != nil {
 				return nil, err
 			}
 			r.point(w.name+" disk", float64(w.written)/1e6, w.last.diskMiB)

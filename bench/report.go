@@ -8,7 +8,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"gonum.org/v1/plot"
 	"gonum.org/v1/plot/plotter"
@@ -49,16 +48,6 @@ func (r *report) row(cells []string, numbers ...float64) {
 		}
 	}
 	r.line("| " + strings.Join(cells, " | ") + " |")
-}
-
-// timed adds a row with the seconds that do takes.
-func (r *report) timed(name string, do func() error) error {
-	start := time.Now()
-	if err := do(); err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	r.row([]string{name}, time.Since(start).Seconds())
-	return nil
 }
 
 func (r *report) point(series string, x, y float64) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,7 +15,7 @@ import (
 )
 
 var workloads = map[string]func(context.Context, options, *lab) (*report, error){
-	"hot": hot, "growth": growth, "overwrite": overwrite, "links": links,
+	"hot": hot, "volume": volume, "growth": growth, "overwrite": overwrite, "links": links,
 	"sustained": sustained, "scale": scale, "restart": restart, "smallbank": smallBank,
 	"control-plane": controlPlane, "etcd-benchmark": etcdBenchmark, "fleet": runFleet,
 }
@@ -22,6 +23,9 @@ var workloads = map[string]func(context.Context, options, *lab) (*report, error)
 func (o options) needsEtcd(workload string) bool {
 	if workload == "fleet" {
 		return slices.ContainsFunc(o.fleet.systems, func(name string) bool { return name != "tagma" })
+	}
+	if workload == "volume" {
+		return slices.Contains(o.volume.systems, "etcd")
 	}
 	return workload != "scale" && workload != "restart"
 }
@@ -39,9 +43,9 @@ func run(ctx context.Context, o options) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	log.Print("building the servers")
-	etcd, raft, tool := filepath.Join(dir, "etcd"), filepath.Join(dir, "raftkv"), filepath.Join(dir, "benchmark")
+	etcd, raft, tool := cmp.Or(o.etcd, filepath.Join(dir, "etcd")), filepath.Join(dir, "raftkv"), filepath.Join(dir, "benchmark")
 	err = os.MkdirAll(o.out, 0o755)
-	if err == nil && slices.ContainsFunc(o.workloads, o.needsEtcd) {
+	if err == nil && o.etcd == "" && slices.ContainsFunc(o.workloads, o.needsEtcd) {
 		err = launch.Run(ctx, "go", "build", "-o", etcd, "go.etcd.io/etcd/server/v3")
 	}
 	if err == nil && slices.Contains(o.workloads, "hot") {

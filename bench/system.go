@@ -2,11 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
-	"io/fs"
-	"path/filepath"
 	"slices"
-	"syscall"
 
 	"github.com/tagma-db/tagma/internal/lab/launch"
 )
@@ -23,6 +19,7 @@ type store interface {
 type bulkStore interface {
 	putAll(ctx context.Context, pairs []pair) error
 	count(ctx context.Context) (int, error)
+	deleteAll(ctx context.Context) error
 }
 
 // history is the client of a system that keeps old revisions.
@@ -39,7 +36,7 @@ type system struct {
 	endpoint  string   // of the etcd API, if store uses it
 	store     store
 	bulk      bulkStore // nil for hashicorp/raft and for a table
-	history   history   // nil for hashicorp/raft
+	history   history   // nil for hashicorp/raft and Pebble
 	accounts  bankStore // nil for hashicorp/raft and for a keyspace
 	monitors  []monitor // of Tagma's nodes on loopback, by node
 }
@@ -68,16 +65,9 @@ func (s *system) usage() (usage, error) {
 	if err != nil {
 		return u, err
 	}
-	err = filepath.WalkDir(s.dir, func(path string, _ fs.DirEntry, err error) error {
-		var stat syscall.Stat_t
-		if err == nil {
-			err = syscall.Stat(path, &stat)
-		}
-		u.diskMiB += float64(stat.Blocks) * 512 / (1 << 20)
-		if errors.Is(err, fs.ErrNotExist) { // the server has just deleted it
-			return nil
-		}
-		return err
+	err = eachFile(s.dir, func(f dataFile) error {
+		u.diskMiB += float64(f.diskBytes) / mib
+		return nil
 	})
 	return u, err
 }

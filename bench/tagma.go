@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -49,25 +50,34 @@ func (l *lab) startTagma(ctx context.Context, v variant, nodes int) (*system, er
 	return s, l.connectTagma(ctx, s, s.dir)
 }
 
+// initTagma creates a cluster unless its directory has one, and notes the nodes' addresses.
+func (l *lab) initTagma(ctx context.Context, s *system, v variant, nodes int, flags []string) error {
+	g, err := client.ReadGenesis(filepath.Join(s.dir, "client", client.GenesisFile))
+	if err == nil {
+		s.addresses = nil
+		for _, member := range g.Nodes {
+			s.addresses, err = append(s.addresses, member.Address), errors.Join(err, l.reserve(member.Address))
+		}
+		return err
+	}
+	if s.addresses, err = l.addresses(nodes); err != nil {
+		return err
+	}
+	if err := launch.Init(ctx, v.binary, s.dir, s.addresses, flags...); err != nil || v.moreClients == 0 {
+		return err
+	}
+	return recreateWithClients(s.dir, 1+v.moreClients)
+}
+
 // launchTagma starts the nodes. Flags are more of tagma init.
 func (l *lab) launchTagma(ctx context.Context, s *system, v variant, nodes int, flags ...string) error {
-	addresses, err := l.addresses(nodes)
-	if err != nil {
+	if err := l.initTagma(ctx, s, v, nodes, flags); err != nil {
 		return err
-	}
-	s.addresses = addresses
-	if err := launch.Init(ctx, v.binary, s.dir, addresses, flags...); err != nil {
-		return err
-	}
-	if v.moreClients > 0 {
-		if err := recreateWithClients(s.dir, 1+v.moreClients); err != nil {
-			return err
-		}
 	}
 	for id := range nodes {
 		args := append([]string{v.binary, "start", launch.NodeDir(s.dir, id)}, v.startFlags...)
 		if l.loopback != nil {
-			args = append(args, "--listen", l.listenAddress(addresses[id]))
+			args = append(args, "--listen", l.listenAddress(s.addresses[id]))
 		}
 		if v.audited {
 			args = append(args, "--audit-log", launch.NodeDir(s.dir, id)+"-audit.log")
@@ -188,4 +198,9 @@ func (t tagmaStore) compact(ctx context.Context) error {
 		return err
 	}
 	return t.Compact(ctx, revision)
+}
+
+func (t tagmaStore) deleteAll(ctx context.Context) error {
+	_, _, err := t.Delete(ctx, kv.DeleteRange{Interval: kv.Prefix([]byte(keyPrefix))})
+	return err
 }
