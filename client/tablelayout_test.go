@@ -65,16 +65,6 @@ func TestTableWriteIsIncompleteOnlyIfEveryShardHasTakenIt(t *testing.T) {
 	}
 }
 
-func TestTablePageEndsBeforeOmittedKeys(t *testing.T) {
-	cut := kv.RangeReply{KVs: []kv.KV{{Key: []byte("a")}}, More: true, Next: []byte("c"), Count: 2}
-	whole := kv.RangeReply{KVs: []kv.KV{{Key: []byte("b")}, {Key: []byte("d")}}, Count: 2}
-	for _, page := range []kv.RangeReply{mergePages(cut, whole, 10, false), mergePages(whole, cut, 10, false)} {
-		if len(page.KVs) != 2 || !page.More || string(page.Next) != "c" || page.Count != 4 {
-			t.Errorf("page %+v", page)
-		}
-	}
-}
-
 func FuzzTableDescriptor(f *testing.F) {
 	f.Add([]byte(`{"format":1,"id":"abcdefghijkl","shards":2,"route_separator":"/","route_depth":1}`), "abcdefghijkl.7.0")
 	f.Add([]byte(`{"format":2,"id":"abcdefghijkl","shards":2,"route_separator":"","route_depth":0}`), "abcdefghijkl.--7.8.-0.3.9")

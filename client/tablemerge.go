@@ -1,9 +1,11 @@
 package client
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,30 +24,71 @@ type shardScan struct {
 	pager    pager
 	revision int64
 	rest     *kv.Interval  // the keys that are not in pairs or merged; nil: there are none
+	restKey  []byte        // the first key of rest; nil: it is not known to have one
 	pairs    []kv.KV       // received and not yet merged
-	more     bool          // rest is known to have a key
-	next     chan scanPage // the first page of rest
+	next     chan scanPage // the first page of rest; nil: it is not requested
+
+	pages, receivedBytes int
+	received             int64 // pairs
+}
+
+// firstKey returns the first key that is not merged, or nil if none is known.
+func (s *shardScan) firstKey() []byte {
+	if len(s.pairs) > 0 {
+		return s.pairs[0].Key
+	}
+	return s.restKey
 }
 
 type scanPage struct {
-	pairs []kv.KV
-	rest  *kv.Interval
-	more  bool // rest is known to have a key
-	err   error
+	pairs   []kv.KV
+	rest    *kv.Interval
+	restKey []byte
+	err     error
 }
 
 // tableMerge reads an interval from several shards in key order, each at a fixed revision. If
 // a shard splits meanwhile, its children have that revision too, and take its place.
+//
+// Any one shard may have all keys up to a limit, but to ask each for that many would multiply the
+// cost by the number of shards. So the merge asks each for a little more than its share. It asks a shard again
+// only when that has the very next key, and then for twice what it has sent so far. For example, for 1,000
+// keys each of 64 shards sends 24. A shard that has them all goes on with 48, 144, 432 and the last 352.
 type tableMerge struct {
 	table *Table
 	op    kv.Range
-	scans []*shardScan // that have pairs, by their first key
+	scans []*shardScan // by their first key; only the first may not know its own
+	// onePage ends the merge at the size of an answer. It reads no Parts, so every scan knows its first key.
+	onePage bool
+	shards  int // that are merged; 0: all that are known of the table, which become more as the merge finds splits
 
-	received  int64        // pairs
-	pageBytes int          // of one shard
-	pairBytes atomic.Int64 // the mean in a recent page
-	turns     chan struct{}
-	reads     sync.WaitGroup // they use the caller's keys, so they must end before the call does
+	received, sent int64        // pairs
+	sentBytes      int          // of keys and values
+	pairBytes      atomic.Int64 // the mean in a recent page
+	turns          chan struct{}
+	reads          sync.WaitGroup // they use the caller's keys, so they must end before the call does
+}
+
+func (m *tableMerge) shardCount() int { return cmp.Or(m.shards, m.table.tree.Load().size()) }
+
+// share is the pairs for which a shard is first asked, or 0 without a limit. It is two standard
+// deviations above the mean, so that few shards have more if the keys are spread at random.
+func (m *tableMerge) share() int64 {
+	limit := max(m.op.Limit, 0)
+	mean := float64(limit) / float64(m.shardCount())
+	if share := math.Ceil(mean + 2*math.Sqrt(mean)); share < float64(limit) {
+		return int64(share)
+	}
+	return limit
+}
+
+// shardBytes is the memory for a page of one shard.
+func (m *tableMerge) shardBytes() int {
+	total := scanBytes
+	if m.onePage {
+		total = tablePageBytes
+	}
+	return min(max(total/m.shardCount(), 1), kv.MaxPayload)
 }
 
 // scanRevisions returns the revisions at which to read across routes: a cursor's, or if that is nil, the present ones.
@@ -82,15 +125,17 @@ func (c *Client) settledRevision(ctx context.Context, keys kv.Interval) (int64, 
 }
 
 func (t *Table) mergeScans(ctx context.Context, op kv.Range, scans []*shardScan, yield func(kv.RangeReply) error) error {
-	m := tableMerge{table: t, op: op, scans: scans, pageBytes: min(max(scanBytes/len(scans), 1), kv.MaxPayload)}
-	m.turns = make(chan struct{}, min(shardReads*kv.MaxPayload/m.pageBytes, shardsAtOnce))
+	m := tableMerge{table: t, op: op, scans: scans, shards: len(scans)}
+	m.turns = make(chan struct{}, min(shardReads*kv.MaxPayload/m.shardBytes(), shardsAtOnce))
 	defer m.reads.Wait()
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
-	var sent int64
 	if !op.CountOnly {
-		var err error
-		if sent, err = m.yieldPairs(reading, yield); err != nil {
+		err := m.refill(reading, len(scans))
+		if err == nil {
+			err = m.yieldPairs(reading, yield)
+		}
+		if err != nil {
 			return cmp.Or(ctx.Err(), err)
 		}
 	}
@@ -107,60 +152,73 @@ func (t *Table) mergeScans(ctx context.Context, op kv.Range, scans []*shardScan,
 		return err
 	}
 	count := m.received + unread
-	return yield(kv.RangeReply{Count: count, More: !op.CountOnly && count > sent})
+	return yield(kv.RangeReply{Count: count, More: !op.CountOnly && count > m.sent})
 }
 
 // yieldPairs ends at the limit, or with the last key.
-func (m *tableMerge) yieldPairs(ctx context.Context, yield func(kv.RangeReply) error) (sent int64, err error) {
-	empty := m.scans
-	m.scans = nil
-	for _, s := range empty {
-		m.request(ctx, s)
-	}
-	for {
-		if err := m.refill(ctx, empty); err != nil || len(m.scans) == 0 {
-			return sent, err
-		}
-		var pairs []kv.KV
-		for empty = nil; empty == nil && (m.op.Limit <= 0 || sent < m.op.Limit); sent++ {
-			s := m.scans[0]
-			if pairs, s.pairs = append(pairs, s.pairs[0]), s.pairs[1:]; len(s.pairs) > 0 {
-				m.moveBack()
-			} else {
-				empty, m.scans = []*shardScan{s}, m.scans[1:]
-			}
-		}
-		if err := yield(kv.RangeReply{KVs: pairs}); err != nil {
-			return sent, err
-		}
-		if sent == m.op.Limit {
-			m.scans = append(m.scans, empty...)
-			return sent, nil
+func (m *tableMerge) yieldPairs(ctx context.Context, yield func(kv.RangeReply) error) (err error) {
+	for err == nil && m.wantsMore() {
+		if len(m.scans[0].pairs) == 0 {
+			err = m.refill(ctx, 1)
+		} else {
+			err = yield(kv.RangeReply{KVs: m.takePairs()})
 		}
 	}
+	return err
+}
+
+func (m *tableMerge) wantsMore() bool {
+	if len(m.scans) == 0 || m.op.Limit > 0 && m.sent == m.op.Limit {
+		return false
+	}
+	next := m.scans[0].pairs
+	return !m.onePage || m.sent == 0 || len(next) == 0 || m.sentBytes+len(next[0].Key)+len(next[0].Value) <= kv.MaxPayload
+}
+
+// takePairs merges the received pairs until it needs another page of a shard, or a shard has ended.
+func (m *tableMerge) takePairs() (pairs []kv.KV) {
+	for m.wantsMore() && len(m.scans[0].pairs) > 0 {
+		s := m.scans[0]
+		m.sent, m.sentBytes = m.sent+1, m.sentBytes+len(s.pairs[0].Key)+len(s.pairs[0].Value)
+		if pairs, s.pairs = append(pairs, s.pairs[0]), s.pairs[1:]; s.firstKey() != nil {
+			m.moveBack()
+		} else if s.rest == nil {
+			m.scans = m.scans[1:]
+			break
+		}
+	}
+	return pairs
 }
 
 // hasMore reports whether a key follows those that were yielded.
 func (m *tableMerge) hasMore(ctx context.Context) (bool, error) {
-	if slices.ContainsFunc(m.scans, func(s *shardScan) bool { return len(s.pairs) > 0 || s.more }) {
+	if slices.ContainsFunc(m.scans, func(s *shardScan) bool { return s.firstKey() != nil }) {
 		return true, nil
 	}
-	empty := m.scans // their rest may have only deleted keys
-	m.scans = nil
-	err := m.refill(ctx, empty)
+	err := m.refill(ctx, len(m.scans)) // their rest may have only deleted keys
 	return len(m.scans) > 0, err
 }
 
 // moveBack puts the first scan where it belongs among the others.
 func (m *tableMerge) moveBack() {
 	s, order := m.scans[0], keyOrder(m.op.Descending)
-	i, _ := slices.BinarySearchFunc(m.scans[1:], s, func(a, b *shardScan) int { return order.compare(a.pairs[0].Key, b.pairs[0].Key) })
+	i, _ := slices.BinarySearchFunc(m.scans[1:], s, func(a, b *shardScan) int { return order.compare(a.firstKey(), b.firstKey()) })
 	copy(m.scans, m.scans[1:i+1])
 	m.scans[i] = s
 }
 
-// refill waits until each of the scans has pairs again, or has ended.
-func (m *tableMerge) refill(ctx context.Context, empty []*shardScan) error {
+func (m *tableMerge) insert(s *shardScan) {
+	m.scans = slices.Insert(m.scans, 0, s)
+	m.moveBack()
+}
+
+// refill waits until each of the first n scans has pairs again, or has ended.
+func (m *tableMerge) refill(ctx context.Context, n int) error {
+	empty := slices.Clone(m.scans[:n])
+	m.scans = m.scans[n:]
+	for _, s := range empty {
+		m.request(ctx, s)
+	}
 	for len(empty) > 0 {
 		s := empty[0]
 		if empty = empty[1:]; s.rest == nil {
@@ -176,66 +234,102 @@ func (m *tableMerge) refill(ctx context.Context, empty []*shardScan) error {
 		case page.err != nil:
 			return page.err
 		default:
-			s.pairs, s.rest, s.more, m.received = page.pairs, page.rest, page.more, m.received+int64(len(page.pairs))
-			if m.op.Limit <= 0 || int64(len(s.pairs)) < m.op.Limit || !s.more { // otherwise these pairs suffice
+			if m.accept(s, page); m.readsAhead(s) {
 				m.request(ctx, s)
 			}
 			if len(s.pairs) == 0 {
 				empty = append(empty, s)
 			} else {
-				m.scans = slices.Insert(m.scans, 0, s)
-				m.moveBack()
+				m.insert(s)
 			}
 		}
 	}
 	return nil
 }
 
-// request starts to read a scan's next page, if it has one.
+func (m *tableMerge) accept(s *shardScan, page scanPage) {
+	s.pairs, s.rest, s.restKey, s.next = page.pairs, page.rest, page.restKey, nil
+	s.pages, s.received, s.receivedBytes = s.pages+1, s.received+int64(len(s.pairs)), s.receivedBytes+pairsSize(s.pairs)
+	m.received += int64(len(s.pairs))
+}
+
+// readsAhead reports whether a scan's next page is likely to be needed.
+func (m *tableMerge) readsAhead(s *shardScan) bool {
+	return len(s.pairs) == 0 || !m.onePage && (m.op.Limit <= 0 || s.received < m.share())
+}
+
+// request starts to read a scan's next page, if it has one that is not requested yet.
 func (m *tableMerge) request(ctx context.Context, s *shardScan) {
-	if s.rest == nil {
+	if s.rest == nil || s.next != nil {
 		return
 	}
-	op := kv.Range{Interval: *s.rest, Revision: s.revision, Limit: m.op.Limit, KeysOnly: m.op.KeysOnly, Part: true,
-		Descending: m.op.Descending, NoCount: m.op.NoCount || m.op.Descending}
-	later, next := s.next != nil, make(chan scanPage, 1)
+	op := kv.Range{Interval: *s.rest, Revision: s.revision, KeysOnly: m.op.KeysOnly, Part: !m.onePage,
+		Descending: m.op.Descending, NoCount: m.op.NoCount || m.op.Descending || m.onePage}
+	if m.op.Limit > 0 {
+		op.Limit = max(min(max(m.share(), 2*s.received), m.op.Limit-m.sent), 1)
+	}
+	room, later, next := m.shardBytes(), s.pages > 0, make(chan scanPage, 1)
+	if m.onePage { // all that the scan has received is in the page, whose size therefore bounds the sum
+		room = max(room, 2*s.receivedBytes)
+	}
 	s.next = next
 	m.reads.Go(func() {
 		select {
 		case m.turns <- struct{}{}:
 			defer func() { <-m.turns }()
-			next <- m.read(ctx, &s.pager, op, later)
+			next <- m.read(ctx, &s.pager, op, room, later)
 		case <-ctx.Done():
 			next <- scanPage{err: errReadsPending}
 		}
 	})
 }
 
-// read returns a page of at most pageBytes, or of one pair.
-func (m *tableMerge) read(ctx context.Context, p *pager, op kv.Range, later bool) scanPage {
-	small := m.pageBytes < kv.MaxPayload
-	if fit := 1 + int64(m.pageBytes)/max(m.pairBytes.Load(), int64(pairSize(&kv.KV{}))); small && (op.Limit <= 0 || fit < op.Limit) {
-		op.Limit = fit
+// read returns a page of about room bytes at most, or of one pair.
+func (m *tableMerge) read(ctx context.Context, p *pager, op kv.Range, room int, later bool) scanPage {
+	var reply kv.RangeReply
+	var err error
+	if op.Limit = m.fitting(op.Limit, room); op.Part {
+		reply, _, err = p.readRange(ctx, op, false, later && room >= kv.MaxPayload)
+	} else {
+		reply, err = p.readOrCount(ctx, op)
 	}
-	reply, _, err := p.readRange(ctx, op, false, later && !small)
-	from := func(key []byte) *kv.Interval { return new(keyOrder(op.Descending).from(op.Interval, key)) }
-	page := scanPage{pairs: reply.KVs, more: reply.More, err: err}
+	if err != nil {
+		return scanPage{err: err}
+	}
+	return m.trim(op.Interval, reply, room)
+}
+
+// fitting lowers a limit to the pairs that are likely to fill room bytes.
+func (m *tableMerge) fitting(limit int64, room int) int64 {
+	if fit := 1 + int64(room)/max(m.pairBytes.Load(), int64(pairSize(&kv.KV{}))); room < kv.MaxPayload && (limit <= 0 || fit < limit) {
+		return fit
+	}
+	return limit
+}
+
+// trim ends a shard's answer for some keys with the pair that fills room bytes.
+func (m *tableMerge) trim(keys kv.Interval, reply kv.RangeReply, room int) scanPage {
+	if room < kv.MaxPayload && len(reply.KVs) > 0 {
+		size, kept := 0, 0
+		for ; kept < len(reply.KVs) && size < room; kept++ {
+			size += pairSize(&reply.KVs[kept])
+		}
+		if m.pairBytes.Store(int64(size / kept)); kept < len(reply.KVs) {
+			return m.cut(keys, reply.KVs, kept)
+		}
+	}
+	page, order := scanPage{pairs: reply.KVs}, keyOrder(m.op.Descending)
 	if reply.More {
-		page.rest = from(reply.Next)
+		page.rest, page.restKey = new(order.from(keys, reply.Next)), reply.Next
 	} else if len(reply.Rest) > 0 {
-		page.rest = from(reply.Rest)
-	}
-	if !small || len(page.pairs) == 0 {
-		return page
-	}
-	size, kept := 0, 0
-	for ; kept < len(page.pairs) && size < m.pageBytes; kept++ {
-		size += pairSize(&page.pairs[kept])
-	}
-	if m.pairBytes.Store(int64(size / kept)); kept < len(page.pairs) {
-		page.pairs, page.rest, page.more = detach(page.pairs[:kept]), from(page.pairs[kept].Key), true
+		page.rest = new(order.from(keys, reply.Rest))
 	}
 	return page
+}
+
+// cut returns a page of the first n pairs, which does not keep the others in memory.
+func (m *tableMerge) cut(keys kv.Interval, pairs []kv.KV, n int) scanPage {
+	return scanPage{pairs: detach(pairs[:n]), rest: new(keyOrder(m.op.Descending).from(keys, pairs[n].Key)), restKey: bytes.Clone(pairs[n].Key)}
 }
 
 // countRest counts the keys that the scans have not received.
