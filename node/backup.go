@@ -19,7 +19,7 @@ import (
 type BackupOptions = backups.Options
 
 // ErrBackupInaccessible is within an error that says nothing about a backup's integrity: its
-// bucket cannot be used, it is encrypted and no identity matches, or the context has ended.
+// bucket cannot be used or does not return a file, it is encrypted and no identity matches, or the context has ended.
 var ErrBackupInaccessible = stored.ErrInaccessible
 
 // IsBackupURL reports whether a backup's location is a URL, or a mistyped one such as s3:/bucket,
@@ -37,6 +37,8 @@ func IsBackupURL(location string) bool { return stored.IsURL(location) }
 //
 //	Path     string // of the backup, as Restore takes it
 //	Uncached error  // why the cache has made this backup copy or read everything, or may make the next one
+//
+//	Unchecked []error // why the series was not fully checked, such as an archived file; that is no damage
 type Increment = backups.Increment
 
 // BackupIncremental is [BackupCluster] for a series of backups that share unchanged data, as

@@ -153,8 +153,8 @@ backup-transactions: ## full and incremental backups of five groups under transf
 	$(GO) test -count=1 -v -tags scaleout -run TestBackupsHoldWholeTransactions ./node/internal/restore
 
 SEAWEEDFS_TEST = weed=$$(scripts/seaweedfs.sh) && $(GO) test -count=1 -v -timeout 1h -tags seaweedfs ./cmd/tagma/recoverytest -weed "$$weed"
-backup-offsite: bin/fields.jsonl ## encrypted backups of 200,000 real records in SeaweedFS, with kills, failing requests and damage (needs micromamba or weed)
-	$(SEAWEEDFS_TEST) -run TestRealRecordsThroughSeaweedFS -records $(abspath bin/fields.jsonl)
+backup-offsite: bin/fields.jsonl ## encrypted backups of 200,000 real records in SeaweedFS, with kills, failing requests, damage and a corrupt disk (needs micromamba or weed)
+	$(SEAWEEDFS_TEST) -run 'TestRealRecordsThroughSeaweedFS|TestCorruptDiskOfSeaweedFS' -records $(abspath bin/fields.jsonl)
 
 backup-traffic: ## bytes that an incremental backup fetches after 1% of 1 GB has changed (needs 8 GB of disk and of memory; ARGS: -megabytes 1000)
 	TIER=long $(GO) test -count=1 -timeout 1h -v -run TestIncrementalBackupTraffic ./node/internal/backup -megabytes 1000 $(ARGS)

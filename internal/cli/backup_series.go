@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -30,6 +31,9 @@ func (a *app) backupIncremental(ctx context.Context, b node.BackupOptions, dir s
 	outcome.Changed(ctx, dir)
 	if x.Uncached != nil {
 		a.notice("warning: %s", oneLine(x.Uncached.Error()))
+	}
+	for _, reason := range x.Unchecked {
+		a.notice("warning: %s", oneLine(reason.Error()))
 	}
 	a.noteUnrecorded(x.Salvaged)
 	a.notices(backupGaps(x.Salvaged))
@@ -233,6 +237,8 @@ func checkSeries(ctx context.Context, dir string, verified ...string) (newest st
 			continue
 		} else if errors.Is(b.Damage, fs.ErrPermission) {
 			return "", b.Damage
+		} else if errors.Is(b.Damage, node.ErrBackupInaccessible) {
+			return "", advice.Refuse("check the store, or name that backup to `tagma backup prune`", "backup %s cannot be checked: %w", b.Name, b.Damage)
 		}
 		names = append(names, b.Name)
 		each := []error{b.Damage}

@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"encoding/xml"
 	"errors"
@@ -47,7 +48,8 @@ type bucket struct {
 	sawVersion atomic.Bool                     // an object that was read has a version ID
 	records    atomic.Pointer[map[string]bool] // the objects of series.IsRecord that exist, as last listed; nil before that
 
-	sizes atomic.Pointer[map[string]int64] // as last listed, which saves a request for each object
+	sizes    atomic.Pointer[map[string]int64] // as last listed, which saves a request for each object
+	archived atomic.Pointer[map[string]bool]  // the objects that were last listed with an archive class
 }
 
 func open(ctx context.Context, url string, t timing) (_ *bucket, err error) {
@@ -67,6 +69,7 @@ func open(ctx context.Context, url string, t timing) (_ *bucket, err error) {
 		return nil, err
 	}
 	b.sizes.Store(&map[string]int64{})
+	b.archived.Store(&map[string]bool{})
 	b.ctx, b.cancel = context.WithCancelCause(ctx)
 	b.client, err = minio.NewCore(c.endpoint.Host, &minio.Options{Creds: credentials.New(c.credentials), BucketLookup: c.addressing,
 		Secure: c.endpoint.Scheme == "https", Region: c.region, Transport: guard{transport, b.ctx, t.stall}, MaxRetries: 1})
@@ -106,6 +109,7 @@ func (b *bucket) List(prefix string) ([]string, error) {
 // The library's iterator would end silently on cancellation, and follow pages for ever.
 func (b *bucket) listAll() (map[string]int64, error) {
 	sizes, records, token, bytes := map[string]int64{}, map[string]bool{}, "", 0
+	archived := map[string]bool{}
 	for range maxPages {
 		var page minio.ListBucketV2Result
 		err := b.retry(b.ctx, func() (err error) {
@@ -121,12 +125,16 @@ func (b *bucket) listAll() (map[string]int64, error) {
 			bytes += len(o.Key) + 48
 			if name, ok := strings.CutPrefix(o.Key, b.prefix); ok && name != "" && name != lockObject && name[0] != '.' && !strings.HasSuffix(name, "/") {
 				sizes[name] = max(o.Size, 0)
+				if o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE" {
+					archived[name] = true
+				}
 			} else if ok && series.IsRecord(name) { // its size can change
 				records[name] = true
 			}
 		}
 		if !page.IsTruncated {
 			b.records.Store(&records)
+			b.archived.Store(&archived)
 			return sizes, nil
 		} else if bytes > maxListBytes || page.NextContinuationToken == token {
 			break
@@ -139,16 +147,32 @@ func (b *bucket) listAll() (map[string]int64, error) {
 func (b *bucket) Size(name string) (int64, error) {
 	size, listed := (*b.sizes.Load())[name]
 	if listed {
-		return size, nil
+		return size, b.checkRetrieved(name, size)
 	} else if records := b.records.Load(); series.IsRecord(name) && records != nil && !(*records)[name] { // a store may answer "access denied" for a missing object
 		return 0, fs.ErrNotExist
 	}
-	err := b.do("read", name, func() error {
+	stat := func() error {
 		info, err := b.client.StatObject(b.ctx, b.name, b.prefix+name, minio.StatObjectOptions{})
 		size = max(info.Size, 0)
 		return err
-	})
+	}
+	var err error
+	if series.IsRecord(name) {
+		err = b.fetch(name, stat)
+	} else {
+		err = b.do("read", name, stat)
+	}
 	return size, err
+}
+
+// checkRetrieved reads one byte of an object in an archive class, since a listing does not show whether it has been retrieved.
+func (b *bucket) checkRetrieved(name string, size int64) error {
+	if !(*b.archived.Load())[name] {
+		return nil
+	}
+	first := &download{bucket: b, object: name, size: min(size, 1), stopsEarly: true}
+	_, err := io.Copy(io.Discard, first)
+	return cmp.Or(err, first.Close())
 }
 
 // KeepsDeleted reports whether the bucket is versioned. Asking for that takes a permission of its own,
@@ -187,23 +211,26 @@ type download struct {
 	offset, size int64
 	stopsEarly   bool          // the object goes on after size, and the store must not send that
 	body         io.ReadCloser // nil between connections
+	failure      error         // ends the download, so that its retries are not repeated
 }
 
 func (d *download) Read(b []byte) (n int, err error) {
-	if d.offset == d.size {
+	if d.failure != nil {
+		return 0, d.failure
+	} else if d.offset == d.size {
 		return 0, io.EOF
 	}
 	b = b[:min(int64(len(b)), d.size-d.offset)]
 	if d.body != nil && d.fill(b, &n) == nil {
 		return n, nil
 	}
-	err = d.do("read", d.object, func() error {
+	d.failure = d.fetch(d.object, func() error {
 		if err := d.connect(); err != nil {
 			return err
 		}
 		return d.fill(b, &n)
 	})
-	return n, err
+	return n, d.failure
 }
 
 // fill reads into b from *n on. An object that is shorter than it was listed ends early.
@@ -234,7 +261,7 @@ func (d *download) connect() error {
 	}
 	d.noteVersion(info)
 	if d.body = body; d.offset > 0 && !strings.HasPrefix(header.Get("Content-Range"), fmt.Sprintf("bytes %d-", d.offset)) {
-		return errors.Join(errors.New("the store ignores the requested range"), d.Close())
+		return errors.Join(errRangeIgnored, d.Close())
 	}
 	return nil
 }

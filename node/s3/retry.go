@@ -36,6 +36,8 @@ const (
 // errConflict answers a conditional put whose condition does not hold.
 var errConflict = errors.New("the object has changed")
 
+var errRangeIgnored = errors.New("the store ignores the requested range")
+
 // errNoConditions is within the error for a conditional put that the store does not implement.
 var errNoConditions = fmt.Errorf("no conditional puts: %w", series.ErrInaccessible)
 
@@ -53,13 +55,56 @@ func unknown(err error, what string) error {
 // fs.ErrNotExist and errConflict ends the use of the bucket, so that nothing is decided
 // on the assumption that an unreadable object is damaged.
 func (b *bucket) do(verb, name string, request func() error) error {
-	err := b.retry(b.ctx, request)
+	return b.conclude(verb, name, b.retry(b.ctx, request))
+}
+
+// conclude turns the error of a request's last attempt into that of do.
+func (b *bucket) conclude(verb, name string, err error) error {
 	if err == nil || errors.Is(err, errConflict) {
 		return err
 	} else if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
 		return fs.ErrNotExist
 	}
 	return b.fail(b.explain(verb+" "+b.Path(name), err))
+}
+
+// fetch is do for a read of an object that exists. One such object must not end the use of the bucket,
+// but stores have no common answer for it: one that finds a wrong checksum may send status 500, or break off
+// the response. So if a read has failed for good, fetch asks for a listing and then reads once more.
+// If only the read fails, the fault is the object's, and the result is a series.ReadError.
+func (b *bucket) fetch(name string, request func() error) error {
+	err := b.retry(b.ctx, request)
+	if minio.ToErrorResponse(err).Code == "InvalidObjectState" {
+		return &series.ReadError{Reason: "is archived (InvalidObjectState)", Withheld: true}
+	}
+	if b.blameObject(err) != nil && b.answers() {
+		err = request()
+		if unreadable := b.blameObject(err); unreadable != nil {
+			return unreadable
+		}
+	}
+	return b.conclude("read", name, err)
+}
+
+func (b *bucket) answers() bool {
+	page, err := b.client.ListObjectsV2(b.name, b.prefix, "", "", "", 1)
+	return err == nil && page.Name != ""
+}
+
+// blameObject describes a failed read as the fault of its object. It returns nil if the cause lies elsewhere.
+func (b *bucket) blameObject(err error) *series.ReadError {
+	r := minio.ToErrorResponse(err)
+	throttled := r.Code == "SlowDown" || r.StatusCode == http.StatusTooManyRequests
+	switch {
+	case err == nil, b.ctx.Err() != nil, throttled, r.Code == minio.NoSuchKey, errors.Is(err, errRangeIgnored), errors.As(err, new(*credentialError)):
+		return nil
+	case r.Code != "":
+		return &series.ReadError{Reason: fmt.Sprintf("cannot be read (the store answers %.60q, HTTP %d)", r.Code, r.StatusCode), Withheld: !transient(err)}
+	}
+	if request, ok := errors.AsType[*url.Error](err); ok {
+		err = request.Err
+	}
+	return &series.ReadError{Reason: fmt.Sprintf("cannot be read (%.300v)", err)}
 }
 
 // fail ends the use of the bucket, and returns the first reason for that.

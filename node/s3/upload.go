@@ -77,6 +77,25 @@ func (b *bucket) put(ctx context.Context, name string, content *io.SectionReader
 	return err
 }
 
+// overwrite is put for an object that may exist. A bucket's policy may allow that only with a condition,
+// as it must for the lock.
+func (b *bucket) overwrite(name string, content *io.SectionReader) error {
+	refusal := b.put(b.ctx, name, content, nil)
+	if minio.ToErrorResponse(refusal).Code != minio.AccessDenied {
+		return refusal
+	}
+	old, err := b.client.StatObject(b.ctx, b.name, b.prefix+name, minio.StatObjectOptions{})
+	if err == nil {
+		err = b.put(b.ctx, name, content, ifMatch(`"`+old.ETag+`"`))
+	}
+	if err == nil {
+		warn(b.ctx, "allow backups to overwrite that file", "the bucket refuses to overwrite %s, so it was replaced with a conditional put", b.Path(name))
+	} else if !transient(err) {
+		return refusal
+	}
+	return err
+}
+
 // refusedCondition explains the answer of a store that does not implement a conditional put.
 func (b *bucket) refusedCondition(name string, condition headers) error {
 	header, next := "If-None-Match", "use a store that does, or back up to a directory and copy that"
@@ -104,7 +123,7 @@ func (b *bucket) compare(name string, content *io.SectionReader) error {
 // upload writes a part of any size.
 func (b *bucket) upload(name string, content *io.SectionReader) error {
 	if content.Size() <= chunkBytes {
-		return b.do("write", name, func() error { return b.put(b.ctx, name, content, nil) })
+		return b.do("write", name, func() error { return b.overwrite(name, content) })
 	}
 	var id string
 	begun := 0

@@ -3,6 +3,7 @@
 package recoverytest
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/json"
 	"flag"
@@ -13,6 +14,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
+	"path"
 	"slices"
 	"strings"
 	"syscall"
@@ -36,9 +38,10 @@ var (
 	rounds      = flag.Int("rounds", 3, "of TestOffsiteCosts on the small state")
 )
 
-// withSeaweedFS also returns the server's own address.
+// withSeaweedFS also returns the server's own address. Its files are in the directory seaweedfs.
 func (c *cluster) withSeaweedFS() (_ *offsite, endpoint *url.URL) {
-	dir := c.TempDir()
+	dir := c.path("seaweedfs")
+	c.check(os.Mkdir(dir, 0o700))
 	c.check(os.WriteFile(dir+"/s3.json", fmt.Appendf(nil, `{"identities": [{"name": "test", "credentials": [{"accessKey": %q, "secretKey": %q}],
 		"actions": ["Admin", "Read", "Write", "List"]}]}`, locals3.AccessKey, locals3.SecretKey), 0o600))
 	args := strings.Fields("server -dir=. -master.telemetry=false -master.peers=none -master.volumeSizeLimitMB=1024 -volume.max=100 -volume.preStopSeconds=0 " +
@@ -141,6 +144,48 @@ func TestRealRecordsThroughSeaweedFS(t *testing.T) {
 	o.start("new/node-*")
 	if o.cli.Output("dump", "--keyspace", "packages", "--dir", "new") != strings.Join(lines, "") {
 		t.Error("the dump differs from the records")
+	}
+}
+
+// SeaweedFS keeps a checksum of what it stores, so it fails a download instead of returning changed bytes.
+func TestCorruptDiskOfSeaweedFS(t *testing.T) {
+	o, endpoint := newCluster(t, 1, func(*client.Genesis) {}).withSeaweedFS()
+	o.cli = o.cli.Env(locals3.Environment(endpoint.String(), o.path("home"))...)
+	o.write(o.client("old"), "default")
+	o.putNoise(o.client("old"), 0, 125, 1)
+	o.tagma(o.addBackup())
+	index, part := o.anIndexAndPart()
+	content := o.get(part)
+	o.put(part, content) // the server has not cached this copy
+	o.corruptVolumes(content[len(content)/2:][:64])
+	o.check(o.direct.RemoveObject(t.Context(), locals3.Bucket, ledgerKey, minio.RemoveObjectOptions{})) // so that the next backup reads everything
+
+	t.Log(o.exits(4, part+" cannot be read", o.addBackup()))
+	o.tagma("restore " + seriesURL + " --keyspace default --as copy" + identity)
+	o.requireCounter(o.client("old"), "copy", 1, 1)
+	o.tagma("backup prune " + seriesURL + " " + path.Dir(index))
+	o.tagma(o.addBackup())
+	o.tagma("verify " + seriesURL + identity)
+}
+
+// corruptVolumes overwrites some bytes wherever the running server has stored them.
+func (o *offsite) corruptVolumes(stored []byte) {
+	found := false
+	for _, volume := range o.glob("seaweedfs/*.dat") {
+		raw, err := os.ReadFile(volume)
+		o.check(err)
+		if !bytes.Contains(raw, stored) {
+			continue
+		}
+		found = true
+		f, err := os.OpenFile(volume, os.O_WRONLY, 0)
+		o.check(err)
+		_, err = f.Write(bytes.ReplaceAll(raw, stored, make([]byte, len(stored))))
+		o.check(err)
+		o.check(f.Close())
+	}
+	if !found {
+		o.Fatal("no volume has the bytes")
 	}
 }
 

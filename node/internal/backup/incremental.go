@@ -35,6 +35,8 @@ type Increment struct {
 
 	Path     string // of the backup, as commands take it
 	Uncached error  // why the cache has made this backup copy or read everything, or may make the next one
+
+	Unchecked []error // why the series was not fully checked, such as an archived file; that is no damage
 }
 
 // Incremental adds a backup of a running cluster to the series in a directory or at a URL.
@@ -86,7 +88,7 @@ func (c *runningCluster) extendSeries(ctx context.Context, w *series.Writer, cli
 		}
 		return nil, err
 	}
-	x.result.Damage = scrub.Damage()
+	x.result.Damage, x.result.Unchecked = scrub.Damage(), scrub.Unchecked()
 	x.result.Unrecorded = c.record(ctx, x.saved, directory.BackupRecord{Bytes: x.result.Written, Incremental: true},
 		directory.SeriesDamage{Series: binary.BigEndian.Uint64(id[:]), Files: len(x.result.Damage)})
 	return &x.result, nil
@@ -125,7 +127,7 @@ func (x *increment) readPrevious() error {
 	names, err := x.series.Names()
 	for _, name := range slices.Backward(names) {
 		index, err := x.series.Index(name)
-		if errors.Is(err, series.ErrInaccessible) {
+		if series.StoreFailed(err) {
 			return err
 		} else if err != nil {
 			continue // the scrub has reported it

@@ -26,6 +26,7 @@ import (
 const (
 	maxGenesisBytes = 64 << 20
 	repairSeries    = "copy the files back, or use another backup of `tagma backup ls`"
+	makeReadable    = "check the store and its permissions, retrieve any archived files, or name another backup"
 )
 
 // loadSeries yields the state of one backup of a series, or of the newest if name is empty.
@@ -83,8 +84,10 @@ func note(s series.Series, damage error) error {
 
 // damaged explains an error in reading a backup's files, which may be nil.
 func damaged(path string, err error) error {
-	if err == nil || errors.Is(err, series.ErrInaccessible) {
+	if err == nil || series.StoreFailed(err) {
 		return err
+	} else if errors.Is(err, series.ErrInaccessible) {
+		return advice.Refuse(makeReadable, "backup %s cannot be read: %w", path, err)
 	}
 	return advice.Refuse(repairSeries, "backup %s is damaged: %w", path, err)
 }
@@ -175,7 +178,7 @@ func checkParts(s series.Series, parts []series.Part) error {
 func eachPart(parts []series.Part, check func(series.Part) error) error {
 	var errs []any
 	for _, p := range parts {
-		if err := check(p); errors.Is(err, series.ErrInaccessible) {
+		if err := check(p); series.StoreFailed(err) {
 			return err
 		} else if err != nil {
 			errs = append(errs, err)
@@ -232,7 +235,7 @@ func List(ctx context.Context, dir string, checksums bool, verified ...string) (
 		return nil, err
 	}
 	check, err := s.KnownDamage()
-	if errors.Is(err, series.ErrInaccessible) { // a damaged ledger harms no backup, and the next one reports it
+	if series.StoreFailed(err) { // a damaged ledger harms no backup, and the next one reports it
 		return nil, err
 	}
 	checked := map[series.Part]error{}
@@ -263,10 +266,12 @@ func List(ctx context.Context, dir string, checksums bool, verified ...string) (
 		})
 		list = append(list, b)
 	}
-	var damage error
+	var damage, withheld error
 	for _, b := range list {
-		if errors.Is(b.Damage, series.ErrInaccessible) {
+		if series.StoreFailed(b.Damage) {
 			return nil, b.Damage
+		} else if series.Withheld(b.Damage) { // the damage of the others is noted all the same
+			withheld = cmp.Or(withheld, damaged(s.Path(b.Name), b.Damage))
 		}
 		damage = errors.Join(damage, b.Damage)
 	}
@@ -275,6 +280,9 @@ func List(ctx context.Context, dir string, checksums bool, verified ...string) (
 		for i := range list {
 			list[i].Unnoted = unnoted
 		}
+	}
+	if withheld != nil {
+		return nil, withheld
 	}
 	return list, err
 }

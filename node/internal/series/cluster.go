@@ -59,11 +59,11 @@ func decodeSuccession(raw []byte) (l succession) {
 	return l
 }
 
-// readSuccession fails only if the store is inaccessible.
+// readSuccession fails only if the store does not return the file.
 func (s Series) readSuccession() (succession, error) {
 	raw, err := readAll(s.openBounded(successionObject, maxSuccessionBytes))
 	if errors.Is(err, ErrInaccessible) {
-		return nil, err
+		return nil, s.fileError(successionObject, err)
 	}
 	return decodeSuccession(raw), nil
 }
@@ -86,13 +86,13 @@ type authors struct {
 	backups map[wire.Digest][]string // oldest first
 }
 
-// readAuthors leaves out the backups whose index is damaged.
+// readAuthors leaves out the backups whose index is damaged or unreadable.
 func (s Series) readAuthors(names []string) (authors, error) {
 	s.identities = nil // an outline has the cluster, and older backups may have other recipients
 	a := authors{backups: map[wire.Digest][]string{}}
 	for _, name := range names {
 		x, err := s.Index(name)
-		if errors.Is(err, ErrInaccessible) {
+		if StoreFailed(err) {
 			return a, err
 		} else if err == nil {
 			a.turns = append(a.turns, x.Cluster)
@@ -159,7 +159,7 @@ func (w *Writer) Admit(lineage []wire.Digest) error {
 		return err
 	}
 	recorded, err := w.readSuccession()
-	if err != nil {
+	if StoreFailed(err) { // an unreadable file counts as lost
 		return err
 	}
 	newest, turns := a.turns[len(a.turns)-1], slices.Compact(append(slices.Clone(a.turns), w.cluster))

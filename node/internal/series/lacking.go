@@ -60,12 +60,25 @@ func (s Series) lastCopies(names []string) (needed []string) {
 			missing = x.marks()
 		case x.lacking == hiddenMarks: // it may have any of them
 			needed = append(needed, name)
-		case slices.ContainsFunc(missing, x.has) && !slices.ContainsFunc(x.Parts(), func(p Part) bool { return s.Check(p) != nil }):
-			needed, missing = append(needed, name), slices.DeleteFunc(missing, x.has)
+		case slices.ContainsFunc(missing, x.has):
+			if damage := s.firstDamage(x); damage == nil {
+				needed, missing = append(needed, name), slices.DeleteFunc(missing, x.has)
+			} else if !provesLoss(damage) { // it may be intact, as in an archive class
+				needed = append(needed, name)
+			}
 		}
 		if len(missing) == 0 {
 			break
 		}
 	}
 	return needed
+}
+
+func (s Series) firstDamage(x *Index) error {
+	for _, p := range x.Parts() {
+		if err := s.Check(p); err != nil {
+			return err
+		}
+	}
+	return nil
 }

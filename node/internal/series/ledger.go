@@ -137,14 +137,18 @@ func (w *Writer) saveLedger(l ledger) error {
 }
 
 // KnownDamage returns a check that is Present, and also reads a part that was found corrupt before.
-// After an error about the ledger, the check is only Present.
+// After an error about the ledger, the check is only Present. A part that the store withholds passes.
 func (s Series) KnownDamage() (check func(Part) error, _ error) {
 	l, err := s.ledger()
 	return func(p Part) error {
-		if err := s.Present(p); err != nil || !l.suspect(p) {
-			return err
+		err := s.Present(p)
+		if err == nil && l.suspect(p) {
+			err = s.Check(p)
 		}
-		return s.Check(p)
+		if Withheld(err) {
+			return nil
+		}
+		return err
 	}, err
 }
 
@@ -154,7 +158,7 @@ func (s Series) NoteDamage(damage error) error {
 	if len(causes(damage)) == 0 {
 		return nil
 	}
-	if l, err := s.ledger(); errors.Is(err, ErrInaccessible) {
+	if l, err := s.ledger(); StoreFailed(err) {
 		return err
 	} else if err != nil || !l.blame(damage) { // without a ledger, the next backup reads everything
 		return nil

@@ -72,7 +72,7 @@ func TestLedgerThatCannotBeReplacedIsReportedAndCostsNoBackup(t *testing.T) {
 	w.locked = unreplaceable{w.locked}
 	scrub := must(w.Scrub(t.Context()))
 	must(w.Commit(&Index{Genesis: must(w.Put([]byte("genesis")))}))
-	if must(0, w.Close()); len(must(f.Names())) != 1 || !strings.Contains(fmt.Sprint(scrub.Damage()), ledgerObject+" was not replaced") {
+	if must(0, w.Close()); len(must(f.Names())) != 1 || scrub.Damage() != nil || !strings.Contains(fmt.Sprint(scrub.Unchecked()), ledgerObject+" was not replaced") {
 		t.Errorf("the backups are %v, and the damage is %v", must(f.Names()), scrub.Damage())
 	}
 }

@@ -17,7 +17,7 @@ func (p Part) name() string { return hex.EncodeToString(p.Digest[:]) }
 
 func (s Series) object(p Part) string { return s.parts() + "/" + p.name() }
 
-// Present returns a FileError unless a part exists and has its size.
+// Present returns a FileError unless a part exists, has its size, and is not known to be archived.
 func (s Series) Present(p Part) error {
 	size, err := s.store.Size(s.object(p))
 	if err == nil && size != p.Size {

@@ -108,7 +108,7 @@ func (s Series) planPrune(r Retention) (Pruned, []string, error) {
 		return Pruned{}, nil, err
 	}
 	for _, object := range unused {
-		if size, err := s.store.Size(object); err == nil {
+		if size, err := s.store.Size(object); err == nil || Withheld(err) {
 			p.Freed += size
 		}
 	}

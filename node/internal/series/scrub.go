@@ -9,6 +9,9 @@ package series
 //  3. If a slice differs, the part is read in full. If it is corrupt, the ledger marks it as suspect.
 //  4. A suspect part is read in full by every backup, until it is repaired or no backup needs it.
 //
+// A file that the store withholds, such as an archived one, is suspect too, so no backup builds on it.
+// It causes a warning, and does not count as damage.
+//
 // For example, a part of 240 MB has 24 slices of 10 MB, and each backup reads one. A part of 100 KB has one
 // slice, which every 24th backup reads. A running hash of the part would need no checksums, but would
 // find a bit that flips just behind it only after two periods.
@@ -97,7 +100,8 @@ type Scrub struct {
 	mu      sync.Mutex
 	ledger  ledger
 	damaged map[Part]error
-	damage  map[string]error // by their text
+	damage  map[string]error // by their text, with the withheld files
+	unsaved error            // why the ledger was not replaced
 }
 
 // Scrub reads every index and the slices that are due. The next Commit stores the result.
@@ -158,9 +162,9 @@ func (x *Scrub) set(p Part, r reading, damage error) {
 	x.ledger[p], x.damaged[p] = r, damage
 }
 
-// Note adds damage that the backup has met, which may be nil. It returns an error that is no damage.
+// Note adds damage that the backup has met, which may be nil. It returns a failure of the whole store.
 func (x *Scrub) Note(err error) error {
-	if err == nil || errors.Is(err, ErrInaccessible) {
+	if err == nil || StoreFailed(err) {
 		return err
 	}
 	x.mu.Lock()
@@ -184,7 +188,22 @@ func (x *Scrub) Check(p Part) error {
 }
 
 // Damage returns an error for each damaged file, in a fixed order.
-func (x *Scrub) Damage() (damage []error) {
+func (x *Scrub) Damage() []error { return slices.DeleteFunc(x.findings(), Withheld) }
+
+// Unchecked returns what has kept the scrub from checking the series, and is no damage.
+func (x *Scrub) Unchecked() (reasons []error) {
+	for _, err := range x.findings() {
+		if Withheld(err) {
+			reasons = append(reasons, fmt.Errorf("%w, so it was not checked, and the new backup does not depend on it", err))
+		}
+	}
+	if x.unsaved != nil {
+		reasons = append(reasons, x.unsaved)
+	}
+	return reasons
+}
+
+func (x *Scrub) findings() (damage []error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, text := range slices.Sorted(maps.Keys(x.damage)) {
@@ -196,15 +215,16 @@ func (x *Scrub) Damage() (damage []error) {
 // SaveDamage records what the Scrub has found, after a backup that has failed.
 func (w *Writer) SaveDamage() error { return w.noteDamage(errors.Join(w.scrub.Damage()...)) }
 
-// saveScrub stores the ledger after a complete backup. A failure must not cost that backup, but it
-// counts as damage, because the next one would read the same slices again.
+// saveScrub stores the ledger after a complete backup. A failure must not cost that backup. It only
+// makes the next one read the same slices again.
 func (w *Writer) saveScrub() {
 	if w.scrub == nil {
 		return
 	}
 	if err := w.saveLedger(w.scrub.ledger); err != nil {
 		cause, _ := advice.Split(err)
-		_ = w.scrub.Note(fmt.Errorf("%s was not replaced, so the check of the series does not advance (%s); allow backups to overwrite it", w.Path(ledgerObject), cause)) // it wraps no error
+		w.scrub.unsaved = advice.Wrap(err, "allow backups to overwrite it, or schedule `tagma backup ls --check`",
+			"%s was not replaced, so the check of the series does not advance (%s)", w.Path(ledgerObject), cause)
 	}
 }
 

@@ -116,7 +116,7 @@ type FileError struct {
 
 // fileError blames an object for err, unless that is nil or no fault of the object.
 func (s Series) fileError(name string, err error) error {
-	if err == nil || errors.Is(err, ErrInaccessible) {
+	if err == nil || StoreFailed(err) {
 		return err
 	}
 	return &FileError{Path: s.store.Path(name), Err: err}

@@ -7,11 +7,33 @@ import (
 
 var (
 	// ErrInaccessible is within an error that says nothing about a backup's integrity: its store cannot
-	// be reached, or a credential or identity is wrong. A Store that has returned it goes on doing so.
+	// be reached, or a credential or identity is wrong. A Store that has returned it goes on doing so,
+	// unless it was within a ReadError.
 	ErrInaccessible = errors.New("the backup is inaccessible")
 	// ErrLockLost is within the error of a Locked whose lock has expired or been removed.
 	ErrLockLost = errors.New("the lock was lost")
 )
+
+// ReadError says that a Store which otherwise works does not return one object. The object may be intact,
+// so this is an ErrInaccessible. Callers that can do without the object tell the two apart with StoreFailed.
+type ReadError struct {
+	Reason   string // follows the object's path in a sentence
+	Withheld bool   // the store refuses on purpose, as for an archived object, which is no damage
+}
+
+func (e *ReadError) Error() string { return e.Reason }
+func (e *ReadError) Unwrap() error { return ErrInaccessible }
+
+// StoreFailed reports whether an error concerns the whole store, so that no command can go on.
+func StoreFailed(err error) bool {
+	return errors.Is(err, ErrInaccessible) && !errors.As(err, new(*ReadError))
+}
+
+// Withheld reports whether the error of one object is a ReadError that is no damage.
+func Withheld(err error) bool {
+	read, ok := errors.AsType[*ReadError](err)
+	return ok && read.Withheld
+}
 
 // Store holds the objects of one series. Their names have the form PREFIX/NAME, and no object
 // but the ledger and the succession changes. The error for a missing object is fs.ErrNotExist. It is safe for concurrent use.
@@ -21,7 +43,7 @@ type Store interface {
 	// List returns the names within a prefix or, given "", the prefixes and any foreign objects.
 	// It leaves out those that start with a dot.
 	List(prefix string) ([]string, error)
-	// Size returns that of an object in bytes.
+	// Size returns that of an object in bytes. For one that is known to be archived, it also returns a ReadError.
 	Size(name string) (int64, error)
 	// Open reads an object from one offset up to another, which is at most what Size has returned.
 	Open(name string, from, to int64) (io.ReadCloser, error)

@@ -2,7 +2,6 @@ package series
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
@@ -53,7 +52,7 @@ func (x *successors) findFor(deleted string, candidates []string) (refusal error
 	}
 	for _, name := range candidates {
 		err := x.checkExcept(name, shared)
-		if err == nil || errors.Is(err, ErrInaccessible) {
+		if err == nil || StoreFailed(err) {
 			return err
 		}
 		refusal = cmp.Or(refusal, refusePrune(name, err))
@@ -81,5 +80,8 @@ func (x *successors) checkExcept(name string, shared map[Part]bool) error {
 }
 
 func refusePrune(name string, damage error) error {
+	if !provesLoss(damage) {
+		return advice.Refuse("repeat the command when this user and this build can read the file, delete the file if it is lost, or name the backup to delete it", "nothing was deleted, because backup %s cannot be checked: %w", name, damage)
+	}
 	return advice.Refuse("copy the file back, or delete the backups that `tagma backup ls` shows as damaged with --damaged", "nothing was deleted, because backup %s is damaged: %w", name, damage)
 }

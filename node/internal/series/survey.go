@@ -20,7 +20,7 @@ type surveyed struct {
 
 func (s Series) survey(names []string) (all survey, _ error) {
 	check, err := s.KnownDamage()
-	if errors.Is(err, ErrInaccessible) {
+	if StoreFailed(err) {
 		return nil, err
 	} else if err != nil {
 		return nil, advice.Refuse("take a backup, which replaces that file, or delete it and run `tagma backup ls --check`", "nothing was deleted, because the record of damaged files is lost: %w", err)
@@ -36,9 +36,12 @@ func (s Series) survey(names []string) (all survey, _ error) {
 			if _, ok := checked[p]; !ok {
 				checked[p] = check(p)
 			}
+			if StoreFailed(checked[p]) {
+				return nil, checked[p]
+			}
 			b.damage = cmp.Or(b.damage, checked[p])
 		}
-		if errors.Is(b.damage, ErrInaccessible) {
+		if StoreFailed(b.damage) {
 			return nil, b.damage
 		}
 		all = append(all, b)
@@ -53,9 +56,7 @@ func (all survey) deletions(r Retention) ([]string, error) {
 	for _, b := range slices.Backward(all) {
 		switch {
 		case b.damage == nil || slices.Contains(r.Delete, b.name):
-		case !provesLoss(b.damage):
-			return nil, advice.Refuse("repeat the command with a user and a build that can read it, delete the file if it is lost, or name the backup to delete it", "nothing was deleted, because backup %s cannot be checked: %w", b.name, b.damage)
-		case r.Damaged:
+		case r.Damaged && provesLoss(b.damage):
 			names = append(names, b.name)
 		default:
 			return nil, refusePrune(b.name, b.damage)

@@ -175,7 +175,7 @@ func (w *Writer) Commit(x *Index) (name string, err error) {
 
 // explainReadBack explains an error in reading a part that has just been written.
 func explainReadBack(err error) error {
-	if errors.Is(err, ErrInaccessible) {
+	if StoreFailed(err) {
 		return err
 	}
 	return advice.Refuse("check the disk or the store, and repeat the command", "no backup was added, because a new file does not read back: %w", err)
