@@ -121,7 +121,8 @@ type Pruned = stored.Pruned
 // PruneBackups deletes backups of a series, and every file that no remaining backup needs. It
 // deletes nothing while a backup is being added, if none would remain, if one is known to be damaged and
 // neither Delete nor Damaged selects it, or if a backup that goes may be intact while all newer ones that remain are corrupt.
-// Keep and KeepDaily are refused while the series has a backup of an unrelated cluster.
+// Keep and KeepDaily are refused while the series has a backup of an unrelated cluster. After a restore,
+// they leave the old cluster's newest backups for 32 days.
 func PruneBackups(dir string, r Retention, dryRun bool) (Pruned, error) {
 	return PruneBackupsContext(context.Background(), dir, r, dryRun)
 }

@@ -47,7 +47,8 @@ With --incremental, BACKUP-DIR holds a series of backups that share unchanged da
 Commands that take a backup take BACKUP-DIR for the newest, or BACKUP-DIR/NAME.
 It reads back what it has written, and a share of the older files, so that any 24 backups
 check the whole series. Exit code 4 means that the new backup is intact, but the series is not.
-A cluster that was restored or rebuilt continues the series of the old one, with a full copy.
+A cluster that was restored or rebuilt continues the series of the old one, with a full copy,
+unless the old one has taken a backup since.
 
 In every command, BACKUP-DIR may be s3://BUCKET/PREFIX. The endpoint, region and credentials
 come from AWS's variables and files. Such a backup, or an encrypted one, needs space in TMPDIR.

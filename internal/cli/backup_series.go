@@ -158,7 +158,7 @@ backups are known to be damaged, it deletes nothing unless you name them all or 
 Nor does it delete a backup that may be intact while all newer ones are corrupt. To tell,
 it reads the files of the next backup that remains, except those that the two share.
 If the series has backups of an unrelated cluster, it refuses --keep and --keep-daily until
-you name those.
+you name those. After a restore, the old cluster's newest backups stay for 32 days.
 
 A versioned bucket keeps what is deleted, so only its lifecycle rules free the space.`,
 		Example: `  tagma backup prune backups --keep 24 --keep-daily 14

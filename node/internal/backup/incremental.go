@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
@@ -55,7 +56,7 @@ func (b Options) Incremental(ctx context.Context, o client.Options, dir string) 
 }
 
 func (c *runningCluster) extendSeries(ctx context.Context, w *series.Writer, clientDir, cacheDir string) (_ *Increment, err error) {
-	if err := w.Admit(files.ReadLineage(c.Conn.Genesis(), clientDir).Clusters()); err != nil {
+	if err := w.Admit(files.ReadLineage(c.Conn.Genesis(), clientDir).Clusters(), foundedBy(c.Conn.Genesis())); err != nil {
 		return nil, explainFull(err, w.Path(""))
 	}
 	near := w.Path("copy")
@@ -92,6 +93,16 @@ func (c *runningCluster) extendSeries(ctx context.Context, w *series.Writer, cli
 	x.result.Unrecorded = c.record(ctx, x.saved, directory.BackupRecord{Bytes: x.result.Written, Incremental: true},
 		directory.SeriesDamage{Series: binary.BigEndian.Uint64(id[:]), Files: len(x.result.Damage)})
 	return &x.result, nil
+}
+
+// foundedBy returns a time by which a cluster existed. A genesis has only whole seconds, and the clock of the host
+// that has restored it may lag behind the time of the restored state.
+func foundedBy(g *client.Genesis) time.Time {
+	millis := g.CreatedAt().Add(time.Second).UnixMilli()
+	if g.Recovered != nil {
+		millis = max(millis, g.Recovered.TimeMillis)
+	}
+	return time.UnixMilli(millis)
 }
 
 // increment is one attempt of Options.Incremental. To fetch only what has changed, it

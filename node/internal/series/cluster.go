@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/codec"
@@ -20,8 +21,14 @@ import (
 //  2. It records both in the succession, a file that needs no decryption key, and copies everything.
 //  3. Readers accept backups of several clusters only in the order of that file.
 //
-// For example, cluster A has written backups 1 to 30, and is rebuilt as B. Backup 31 records "A, B". A prune then
-// lets A's backups expire, and keeps backup 30 like a daily one. If A ever ran again, it could not add backup 32.
+// A restored cluster may also be a copy whose original still runs, and only a later backup of the original shows that:
+//
+//  4. No cluster takes the series from one that has taken a backup since the restore.
+//  5. A cluster may take the series back from those that came after it. Rule 4 then keeps them out.
+//  6. A prune keeps the newest backups of each cluster for returnPeriod, in case it does.
+//
+// For example, cluster A has written backups 1 to 30, and is restored as B. Backup 31 records "A, B". If A is gone,
+// its backups expire. If A still runs, it adds backup 32 and records "A, B, A", and B cannot add backup 33.
 
 const (
 	successionFile   = "clusters"
@@ -31,11 +38,14 @@ const (
 	maxSuccession      = 1024 // clusters
 	maxSuccessionBytes = 2 * maxSuccession * sha256.Size
 
+	// returnPeriod outlasts the interval of a monthly schedule.
+	returnPeriod = 32 * 24 * time.Hour
+
 	// maxClustersNamed bounds the length of an error.
 	maxClustersNamed = 4
 )
 
-// succession lists the clusters that have had a series, oldest first and each once.
+// succession lists the clusters that have had a series, oldest first. One that has taken it back appears again.
 type succession []wire.Digest
 
 // Code implements codec.Value.
@@ -80,16 +90,23 @@ func (l succession) allows(turns []wire.Digest) bool {
 	return true
 }
 
+// precedes reports whether a cluster had the series before another first had it.
+func (l succession) precedes(id, other wire.Digest) bool {
+	at := slices.Index(l, id)
+	return at >= 0 && at < slices.Index(l, other)
+}
+
 // authors says which clusters some backups are of.
 type authors struct {
-	turns   []wire.Digest            // oldest first, with one entry for neighbours of the same cluster
-	backups map[wire.Digest][]string // oldest first
+	turns   []wire.Digest             // oldest first, with one entry for neighbours of the same cluster
+	backups map[wire.Digest][]string  // oldest first
+	last    map[wire.Digest]time.Time // of the state in each cluster's newest backup
 }
 
 // readAuthors leaves out the backups whose index is damaged or unreadable.
 func (s Series) readAuthors(names []string) (authors, error) {
 	s.identities = nil // an outline has the cluster, and older backups may have other recipients
-	a := authors{backups: map[wire.Digest][]string{}}
+	a := authors{backups: map[wire.Digest][]string{}, last: map[wire.Digest]time.Time{}}
 	for _, name := range names {
 		x, err := s.Index(name)
 		if StoreFailed(err) {
@@ -97,6 +114,7 @@ func (s Series) readAuthors(names []string) (authors, error) {
 		} else if err == nil {
 			a.turns = append(a.turns, x.Cluster)
 			a.backups[x.Cluster] = append(a.backups[x.Cluster], name)
+			a.last[x.Cluster] = time.UnixMilli(x.Time)
 		}
 	}
 	a.turns = slices.Compact(a.turns)
@@ -106,27 +124,40 @@ func (s Series) readAuthors(names []string) (authors, error) {
 // RequireOneCluster fails if some of these backups are of different clusters, unless those have succeeded
 // each other. Only the operator can tell which cluster the series belongs to.
 func (s Series) RequireOneCluster(names []string) error {
-	_, err := s.finalBackups(names)
+	_, err := s.relatedAuthors(names)
 	return err
 }
 
-// finalBackups returns the last backup of each cluster that another has succeeded, or fails like RequireOneCluster.
-func (s Series) finalBackups(names []string) (final []string, err error) {
+// relatedAuthors is readAuthors, but fails like RequireOneCluster.
+func (s Series) relatedAuthors(names []string) (authors, error) {
 	a, err := s.readAuthors(names)
 	if err != nil || len(a.turns) < 2 {
-		return nil, err
+		return a, err
 	}
 	recorded, err := s.readSuccession()
-	if err != nil {
-		return nil, err
-	} else if !recorded.allows(a.turns) {
-		return nil, s.refuseMixed(a)
+	if err == nil && !recorded.allows(a.turns) {
+		err = s.refuseMixed(a)
 	}
-	for _, id := range a.turns[:len(a.turns)-1] {
-		own := a.backups[id]
+	return a, err
+}
+
+// finalBackups returns the last backup of each cluster.
+func (a authors) finalBackups() (final []string) {
+	for _, own := range a.backups {
 		final = append(final, own[len(own)-1])
 	}
-	return final, nil
+	return final
+}
+
+// reserved returns the newest backups of each cluster that may still be running. Those of all other clusters
+// together count as one of the number to keep, and never displace its last.
+func (a authors) reserved(keep int) (names []string) {
+	for id, own := range a.backups {
+		if now := a.last[a.turns[len(a.turns)-1]]; now.Sub(a.last[id]) < returnPeriod {
+			names = append(names, own[max(0, len(own)-max(1, keep-1)):]...)
+		}
+	}
+	return names
 }
 
 func (s Series) refuseMixed(a authors) error {
@@ -146,9 +177,10 @@ func (s Series) refuseMixed(a authors) error {
 		"%s holds backups of %d clusters, but a series belongs to one: %s", s, len(a.backups), strings.Join(shares, ", and "))
 }
 
-// Admit lets a cluster add backups, if it has written the newest one or succeeds those that have written the series.
-// lineage has its ID, followed by those of the clusters from which it was restored or rebuilt.
-func (w *Writer) Admit(lineage []wire.Digest) error {
+// Admit lets a cluster add backups, if it has written the newest one, takes the series back, or succeeds those that have written it.
+// lineage has its ID, followed by those of the clusters from which it was restored or rebuilt. A backup with a later time
+// than founded was taken while the cluster existed.
+func (w *Writer) Admit(lineage []wire.Digest, founded time.Time) error {
 	w.cluster = lineage[0]
 	names, err := w.Names()
 	if err != nil {
@@ -163,7 +195,14 @@ func (w *Writer) Admit(lineage []wire.Digest) error {
 		return err
 	}
 	newest, turns := a.turns[len(a.turns)-1], slices.Compact(append(slices.Clone(a.turns), w.cluster))
-	switch next, succeeds := recorded.extend(turns, lineage); {
+	next, succeeds := recorded.extend(turns, lineage)
+	running := slices.IndexFunc(a.turns, func(id wire.Digest) bool {
+		return id != w.cluster && a.last[id].After(founded) && !recorded.precedes(w.cluster, id)
+	})
+	switch {
+	case succeeds && newest != w.cluster && running >= 0:
+		return advice.Refuse("name a new directory; if that cluster is gone for good, you can instead delete those backups by name with `tagma backup prune`",
+			"%s belongs to cluster %s, which has taken backups since this cluster was restored at %s", w.Series, a.turns[running], founded.UTC().Format(time.RFC3339))
 	case recorded.allows(turns):
 		return nil
 	case succeeds:
@@ -178,10 +217,13 @@ func (w *Writer) Admit(lineage []wire.Digest) error {
 }
 
 // extend returns a succession that allows turns, the last of which is the first cluster of lineage. That cluster must
-// descend from each of the others, or from one of their recorded family, as when the same backup is restored twice.
+// be recorded, descend from each of the others, or descend from one of their recorded family, as when the same backup is restored twice.
 func (l succession) extend(turns, lineage []wire.Digest) (_ succession, ok bool) {
 	own, earlier := lineage[0], turns[:len(turns)-1]
 	sharesAncestor := slices.ContainsFunc(lineage[1:], func(id wire.Digest) bool { return slices.Contains(l, id) })
+	if l.allows(earlier) && (sharesAncestor || slices.Contains(l, own)) {
+		return append(slices.Clone(l[max(0, len(l)+1-maxSuccession):]), own), true
+	}
 	for i, id := range earlier {
 		hasReplacedOwn := l.allows([]wire.Digest{own, id})
 		isRelated := slices.Contains(lineage, id) || sharesAncestor && slices.Contains(l, id)

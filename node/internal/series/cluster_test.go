@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/wire"
@@ -46,7 +47,7 @@ func TestForeignCheckNeedsNoIdentityOfOlderBackups(t *testing.T) {
 	}
 }
 
-// addAs takes a backup in the name of the first cluster of a lineage, which has one letter for each.
+// addAs takes a backup in the name of the first cluster of a lineage, which has one letter for each. All were founded at time 0.
 func (f *fixture) addAs(lineage string) error {
 	var ids []wire.Digest
 	for _, letter := range []byte(lineage) {
@@ -54,30 +55,40 @@ func (f *fixture) addAs(lineage string) error {
 	}
 	w := must(f.Create(Recipients{}))
 	defer func() { must(0, w.Close()) }()
-	if err := w.Admit(ids); err != nil {
+	if err := w.Admit(ids, time.UnixMilli(0)); err != nil {
 		return err
 	}
-	must(w.Commit(&Index{Cluster: ids[0], Genesis: must(w.Put([]byte(lineage)))}))
+	must(w.Commit(&Index{Cluster: ids[0], Time: f.time, Genesis: must(w.Put([]byte(lineage)))}))
 	return nil
 }
 
+// In a story, the backups after "+" are later than all restores, and "-" deletes all but the newest.
 func TestSeriesPassesOnlyToSuccessors(t *testing.T) {
 	for story, lastIsAdmitted := range map[string]bool{
-		"A BA BA":      true,  // a rebuild
-		"A BA CBA":     true,  // two of them
-		"A CBA":        true,  // two, without a backup in between
-		"A BA CA":      true,  // the same backup is restored twice
-		"A B":          false, // a stranger, or a rehearsal
-		"A BA DC":      false,
-		"A BA A":       false, // the old cluster runs again
-		"A BA CA BA":   false,
-		"A BA CA - BA": false, // also once its backups have expired
-		"A BA - CA":    true,
+		"A BA BA":         true,  // a rebuild
+		"A BA CBA":        true,  // two of them
+		"A CBA":           true,  // two, without a backup in between
+		"A BA CA":         true,  // the same backup is restored twice
+		"A B":             false, // a stranger, or a rehearsal
+		"A BA DC":         false,
+		"A BA - CA":       true,
+		"A + BA BA":       true,
+		"A + A BA":        false, // the original has outlived the restore
+		"A + BA A":        true,  // it comes second
+		"A + BA - A":      true,  // also once its backups are gone
+		"A + BA A BA":     false,
+		"A + BA A - BA":   false,
+		"A BA A CA":       true, // it is restored again later
+		"A BA + CA BA":    true,
+		"A BA + CA BA CA": false,
 	} {
 		f, steps := newFixture(t, 1), strings.Fields(story)
 		for i, lineage := range steps {
 			if lineage == "-" {
-				must(prune(f.Series, Retention{Keep: 1}))
+				names := must(f.Names())
+				must(prune(f.Series, Retention{Delete: names[:len(names)-1]}))
+			} else if lineage == "+" {
+				f.time++
 			} else if err := f.addAs(lineage); (err == nil) != (lastIsAdmitted || i < len(steps)-1) {
 				t.Errorf("%s: step %d gives %v", story, i, err)
 			}
@@ -127,11 +138,27 @@ func TestLastBackupOfAnEarlierClusterStaysLikeADailyOne(t *testing.T) {
 	}
 }
 
+func TestNewestBackupsOfAClusterStayWhileItMayReturn(t *testing.T) {
+	f := newFixture(t, 1)
+	for lineage := range strings.FieldsSeq("A A A BA BA BA") {
+		must(0, f.addAs(lineage))
+	}
+	names := must(f.Names())
+	if p := must(prune(f.Series, Retention{Keep: 3})); !slices.Equal(p.Deleted, names[:1]) {
+		t.Errorf("at first, %v go", p.Deleted)
+	}
+	f.time += returnPeriod.Milliseconds()
+	must(0, f.addAs("BA"))
+	if p := must(prune(f.Series, Retention{Keep: 3})); !slices.Equal(p.Deleted, names[1:4]) {
+		t.Errorf("in the end, %v go", p.Deleted)
+	}
+}
+
 func TestSuccessorBuildsOnNoCacheOfTheEarlierCluster(t *testing.T) {
 	f := newEncrypted(t, 1)
 	_, earlier, _ := f.add()
 	w := must(f.Create(f.recipients()))
-	must(0, w.Admit([]wire.Digest{{1}, earlier.Cluster}))
+	must(0, w.Admit([]wire.Digest{{1}, earlier.Cluster}, time.UnixMilli(earlier.Time)))
 	cache := must(w.OpenCache(f.cache))
 	if chains, err := cache.Recall(); err == nil {
 		t.Errorf("it recalls %d chains", len(chains))

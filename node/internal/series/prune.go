@@ -84,13 +84,13 @@ func (s Series) planPrune(r Retention) (Pruned, []string, error) {
 	if r.Delete, err = known.deletions(r); err != nil {
 		return Pruned{}, nil, err
 	}
-	var final []string
+	var a authors
 	if r.Keep+r.KeepDaily > 0 { // a foreign backup must not count as one of those to keep
-		if final, err = s.finalBackups(without(names, r.Delete)); err != nil {
+		if a, err = s.relatedAuthors(without(names, r.Delete)); err != nil {
 			return Pruned{}, nil, err
 		}
 	}
-	p := Pruned{Deleted: r.expired(names, final...)}
+	p := Pruned{Deleted: without(r.expired(names, a.finalBackups()...), a.reserved(r.Keep))}
 	for _, name := range s.lastCopies(without(names, r.Delete)) {
 		if slices.Contains(p.Deleted, name) {
 			p.Spared = append(p.Spared, name)
