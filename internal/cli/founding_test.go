@@ -58,7 +58,7 @@ func TestInitInThreeZones(t *testing.T) {
 		t.Fatal(err)
 	}
 	for id, n := range g.Nodes {
-		if want := "abcabc"[id : id+1]; n.Zone != want {
+		if want := "aabbcc"[id : id+1]; n.Zone != want {
 			t.Errorf("node %d is in zone %q, want %q", id, n.Zone, want)
 		}
 	}

@@ -65,3 +65,28 @@ func TestBackupWithoutAZoneRestoresThePlacement(t *testing.T) {
 		}
 	}
 }
+
+func TestNodesKeepTheGivenOrder(t *testing.T) {
+	c := newCluster(t, 6, twoGroups)
+	c.tagma("backup saved")
+	c.stop("old/node-*")
+	c.tagma("keygen operator owner --name owner")
+	c.tagma("keygen client app --name app")
+	address := func(id int) string { return fmt.Sprint("127.0.0.", id+1, ":7400") }
+	restore, assemble := "restore saved --dir new --operator old/operator", "init --dir assembled --group-size 4 --from owner/public.txt app/public.txt"
+	for id, zone := range "aabbccdd" {
+		c.tagma(fmt.Sprintf("keygen node part-%d --address %s --zone %c", id, address(id), zone))
+		restore += fmt.Sprintf(" --node %s@%c", address(id), zone)
+		assemble += fmt.Sprintf(" part-%d/public.txt", id)
+	}
+	for dir, line := range map[string]string{"new/client": restore, "assembled": assemble} {
+		if text := c.exits(0, "", line+" -w json"); !strings.Contains(strings.ToLower(text), "warning") || !strings.Contains(text, "zone") {
+			t.Errorf("%s does not warn of the zones of group 0: %s", line, text)
+		}
+		for id, n := range c.genesis(dir).Nodes {
+			if n.Address != address(id) {
+				t.Errorf("in %s, node %d has the address %s", dir, id, n.Address)
+			}
+		}
+	}
+}

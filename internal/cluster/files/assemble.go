@@ -1,7 +1,6 @@
 package files
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
@@ -10,9 +9,10 @@ import (
 )
 
 // Assemble makes the owners of public parts the nodes, clients and operators of a
-// genesis. Organisations and zones take turns for node IDs, because the first nodes form group 0.
+// genesis. Organisations take turns for node IDs, because the first nodes form group 0.
 func Assemble(g *Genesis, parts []*Part) error {
 	g.Nodes, g.Clients, g.Operators, g.Identities = nil, nil, nil, map[string]GenesisIdentity{}
+	turns := map[string]int{}
 	for i, p := range parts {
 		if slices.ContainsFunc(parts[:i], func(q *Part) bool { return q.Key == p.Key || p.Name != "" && q.Role == p.Role && q.Name == p.Name }) {
 			return advice.Refuse("give each part once, and choose distinct names with `tagma keygen --name`", "part %d repeats the key or name of an earlier %s", i+1, RoleNames[p.Role])
@@ -20,7 +20,8 @@ func Assemble(g *Genesis, parts []*Part) error {
 		key := p.Key.String()
 		switch p.Role {
 		case directory.NodeKey:
-			g.Nodes = append(g.Nodes, GenesisNode{Key: key, Address: p.Address, Zone: p.Zone, Organisation: p.Organisation})
+			g.Nodes = append(g.Nodes, GenesisNode{ID: turns[p.Organisation], Key: key, Address: p.Address, Zone: p.Zone, Organisation: p.Organisation})
+			turns[p.Organisation]++
 		case directory.ClientKey:
 			g.Clients = append(g.Clients, key)
 		case directory.OperatorKey:
@@ -30,28 +31,14 @@ func Assemble(g *Genesis, parts []*Part) error {
 			g.Identities[key] = GenesisIdentity{Name: p.Name}
 		}
 	}
-	g.Nodes = numberInTurn(g.Nodes)
+	slices.SortStableFunc(g.Nodes, func(a, b GenesisNode) int { return a.ID - b.ID })
+	for id := range g.Nodes {
+		g.Nodes[id].ID = id
+	}
 	if len(g.Nodes) == 0 || len(g.Operators) == 0 {
 		return advice.Refuse("create them with `tagma keygen node` and `tagma keygen operator`", "a cluster needs nodes and operators, and the parts name %d and %d", len(g.Nodes), len(g.Operators))
 	}
 	return nil
-}
-
-// numberInTurn gives each ID to the first node whose organisation has had the fewest, and among
-// those to one whose zone has waited longest.
-func numberInTurn(rest []GenesisNode) (nodes []GenesisNode) {
-	turns, lastTurn := map[string]int{}, map[string]int{} // by organisation, and by zone
-	for len(rest) > 0 {
-		next := slices.MinFunc(rest, func(a, b GenesisNode) int {
-			return cmp.Or(turns[a.Organisation]-turns[b.Organisation], lastTurn[a.Zone]-lastTurn[b.Zone])
-		})
-		rest = slices.DeleteFunc(rest, func(n GenesisNode) bool { return n.Key == next.Key })
-		next.ID = len(nodes)
-		nodes = append(nodes, next)
-		turns[next.Organisation]++
-		lastTurn[next.Zone] = len(nodes)
-	}
-	return nodes
 }
 
 // Listed returns what a genesis says about a key, as an unsigned part, and the ID of

@@ -13,7 +13,8 @@ type Deal struct {
 	Size          int
 	PreferredZone string
 	// Wanted has, for group 0 and each other group, the nodes that it takes first if the rules allow. A list may be
-	// empty or longer than Size.
+	// empty or longer than Size. If group 0 admits the first Size, it takes them whatever their zones and organisations,
+	// because its members get the first node IDs, on which scripts rely. The planner spreads it once the cluster runs.
 	Wanted [][]int
 }
 
@@ -30,7 +31,13 @@ func (d Deal) Seats() [][]int {
 		c.groups = append(c.groups, &group{counted: true, available: true, flexible: len(wanted) == 0})
 	}
 	for i, g := range c.groups { // first, so that the vacant seats go to the nodes that remain emptiest
-		c.setMembers(g, c.takeWanted(g, nil, c.lookup(d.Wanted[i]), 0))
+		wanted := c.lookup(d.Wanted[i])
+		leading := wanted[:min(len(wanted), c.size)]
+		if g.first && !slices.ContainsFunc(leading, func(n *node) bool { return !g.admits(n) }) {
+			c.setMembers(g, leading)
+		} else {
+			c.setMembers(g, c.takeWanted(g, nil, wanted, 0))
+		}
 	}
 	for i, g := range c.groups {
 		members := slices.Clone(g.members)

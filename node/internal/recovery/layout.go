@@ -18,11 +18,11 @@ import (
 //
 // The new nodes have new keys and IDs, so only an address says that one is a host of the old cluster. Whatever
 // operators had decided about that host must still hold, or a recovery would put an untrusted host into group 0,
-// or a whole group into one zone:
+// or leave a whole group in one zone:
 //
 //  1. The hosts are those that the operator names, or else the old cluster's.
 //  2. Each takes its zone, organisation and restrictions from the newest record of its address. A convicted one is left out.
-//  3. The planner deals out the seats.
+//  3. The planner deals out the seats. Group 0 gets the first hosts if all of those are eligible, so that named nodes keep their order.
 //  4. The members of group 0 get the first IDs, as a genesis requires. Without named nodes, a host keeps its ID where that allows.
 //
 // For example, the operator names A to E, and A was not eligible for group 0. That group gets B to E, which become
@@ -229,12 +229,16 @@ func (l *layout) arrange() error {
 }
 
 // dropDrained leaves out the drained hosts that the operator has not named, unless the others are too few.
+// One that is named among the first joins group 0, because it could not keep its ID otherwise.
 func (l *layout) dropDrained(size, least int) {
 	for i := range l.hosts {
 		h := &l.hosts[i]
 		if h.drained && (l.count(newHost.takesSeats) < max(size, least) || !h.Ineligible && l.count(newHost.joinsGroupZero) < size) {
 			h.drained = false
 			l.note("warning: %s was drained or removed, and holds data again because the other nodes are too few", h.Address)
+		} else if h.drained && l.named && i < size && !h.Ineligible {
+			h.drained = false
+			l.note("warning: %s was drained, and holds data again because the first %d nodes form group 0; name it later, or drain it again", h.Address, size)
 		} else if h.drained && !l.named {
 			l.note("left out %s, which was drained or removed", h.Address)
 		}

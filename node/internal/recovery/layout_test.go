@@ -98,17 +98,43 @@ func TestRestrictionsSurviveAnyOrderOfNodes(t *testing.T) {
 					t.Fatalf("%+v: %+v has become %+v", c, old, h)
 				}
 			}
-			for _, members := range l.seats {
+			keepsOrder := !slices.ContainsFunc(l.hosts, func(h newHost) bool { return h.ID != h.former })
+			surplus := 0 // seats of group 0 that the order has forced on zones, beyond their share
+			for group, members := range l.seats {
 				inZone := map[string]int{}
 				for _, id := range members {
-					if inZone[l.hosts[id].Zone]++; len(members) != c.size || inZone[l.hosts[id].Zone] > quorum.Size(c.size).Outages() {
+					inZone[l.hosts[id].Zone]++
+					crowded := inZone[l.hosts[id].Zone] > quorum.Size(c.size).Outages()
+					if crowded && group == 0 && keepsOrder {
+						surplus++
+					} else if crowded || len(members) != c.size {
 						t.Fatalf("%+v: a group has nodes %v of %+v", c, members, l.hosts)
 					}
 				}
 			}
-			if slices.Max(seats) > slices.Min(seats)+1 || strings.Contains(strings.Join(l.notes, ""), "warning") {
+			if slices.Max(seats) > slices.Min(seats)+1+min(surplus, 1) || strings.Contains(strings.Join(l.notes, ""), "warning") {
 				t.Fatalf("%+v: the nodes have %v seats: %q", c, seats, l.notes)
 			}
+		}
+	}
+}
+
+func TestOnlyAnIneligibleHostChangesTheOrder(t *testing.T) {
+	s := zonedState(t, protocol.Newest, 9, 4, 4, 1)
+	drained := s.after(t, &directory.SetNodeState{Nodes: []int{1}, State: directory.Draining})
+	for _, c := range []struct {
+		state       firstState
+		named, want []int
+		notes       []string
+	}{
+		{s, []int{0, 4, 1, 5, 2, 6, 3, 7, 8}, []int{0, 4, 1, 5, 2, 6, 3, 7, 8}, nil},
+		{drained, []int{0, 1, 2, 3, 4, 5}, []int{0, 1, 2, 3, 4, 5}, []string{"drain it again"}},
+		{s, []int{0, 8, 1, 2, 3}, []int{0, 1, 2, 3, 8}, []string{"another order"}},
+	} {
+		l := c.state.mustLayOut(t, onHosts(c.named...))
+		l.requireNotes(t, c.notes...)
+		if !slices.EqualFunc(l.hosts, c.want, func(h newHost, number int) bool { return h.Address == hostAddress(number) }) {
+			t.Errorf("%v have become %+v", c.named, l.hosts)
 		}
 	}
 }
