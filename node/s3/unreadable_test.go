@@ -19,13 +19,13 @@ func refusal(status int, code string) locals3.Hook {
 func TestUnreadableObjectStopsNoBackupAndDeletesNone(t *testing.T) {
 	for kind, c := range map[string]struct {
 		answer  locals3.Hook
-		damaged int
+		damaged bool
 	}{
-		"archived":     {refusal(http.StatusForbidden, "InvalidObjectState"), 0},
-		"denied":       {refusal(http.StatusForbidden, "AccessDenied"), 0},
-		"disabled key": {refusal(http.StatusBadRequest, "KMS.DisabledException"), 0},
-		"corrupt":      {refusal(http.StatusInternalServerError, "InternalError"), 1},
-		"broken off":   {locals3.Faults[1], 1},
+		"archived":     {refusal(http.StatusForbidden, "InvalidObjectState"), false},
+		"denied":       {refusal(http.StatusForbidden, "AccessDenied"), false},
+		"disabled key": {refusal(http.StatusBadRequest, "KMS.DisabledException"), false},
+		"corrupt":      {refusal(http.StatusInternalServerError, "InternalError"), true},
+		"broken off":   {locals3.Faults[1], true},
 	} {
 		for _, file := range []string{"part", "index"} {
 			t.Run(kind+" "+file, func(t *testing.T) {
@@ -49,7 +49,7 @@ func TestUnreadableObjectStopsNoBackupAndDeletesNone(t *testing.T) {
 					t.Fatal(err)
 				}
 				must(w.Commit(&series.Index{Genesis: must(w.Put([]byte("genesis")))}))
-				if len(scrub.Damage()) != c.damaged || (scrub.Check(part) != nil) != (file == "part") {
+				if (scrub.Damage() != nil) != c.damaged || (scrub.Check(part) != nil) != (file == "part") {
 					t.Errorf("the damage is %v, and that of the part %v", scrub.Damage(), scrub.Check(part))
 				}
 				requireError(t, errors.Join(append(scrub.Damage(), scrub.Unchecked()...)...), object)

@@ -162,7 +162,7 @@ func TestCorruptDiskOfSeaweedFS(t *testing.T) {
 
 	t.Log(o.exits(4, part+" cannot be read", o.addBackup()))
 	o.tagma("restore " + seriesURL + " --keyspace default --as copy" + identity)
-	o.requireCounter(o.client("old"), "copy", 1, 1)
+	o.exits(0, `"version":1`, "get counter -w json --keyspace copy")
 	o.tagma("backup prune " + seriesURL + " " + path.Dir(index))
 	o.tagma(o.addBackup())
 	o.tagma("verify " + seriesURL + identity)

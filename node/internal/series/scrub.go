@@ -187,8 +187,15 @@ func (x *Scrub) Check(p Part) error {
 	return x.damaged[p]
 }
 
-// Damage returns an error for each damaged file, in a fixed order.
-func (x *Scrub) Damage() []error { return slices.DeleteFunc(x.findings(), Withheld) }
+// Damage returns an error for each damaged file, in a fixed order, or nil.
+func (x *Scrub) Damage() (damage []error) {
+	for _, err := range x.findings() {
+		if !Withheld(err) {
+			damage = append(damage, err)
+		}
+	}
+	return damage
+}
 
 // Unchecked returns what has kept the scrub from checking the series, and is no damage.
 func (x *Scrub) Unchecked() (reasons []error) {
