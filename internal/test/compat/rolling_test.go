@@ -18,12 +18,13 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/test/platform"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 // TestRollingUpgradeOfGroups follows docs/operating/upgrade.md on a cluster of each release
 // with two operators, while that release's clients keep writing, reading and watching.
-// `make upgrade` runs it, below the long tier only from the newest release.
+// `make upgrade` runs it, below the long tier only from the two newest releases.
 func TestRollingUpgradeOfGroups(t *testing.T) {
 	for _, release := range Releases()[1:] {
 		t.Run(release.String(), func(t *testing.T) { rollFrom(t, release.Binary(t), release.Protocol()) })
@@ -95,6 +96,34 @@ func rollFrom(t *testing.T, binary string, version int) {
 	verifyWatcher()
 	verifyTransactions()
 	checkWithBothTools(t, c, &released)
+
+	if version < 6 {
+		c.govern("config", "set", "remove-liars", "on") // as the release notes advise
+	}
+	c.followREADME(released.tagma)
+	gateway.stopAndVerify(t)
+	commands.stopAndVerify(t)
+	verifyTransactions()
+}
+
+// followREADME runs the README's commands with this cluster in the place of the demo. As there, node 2 lies
+// while a client keeps writing, and the commands end once the cluster has removed it.
+func (c *operated) followREADME(released string) {
+	blocks, err := platform.CodeBlocks(os.DirFS(testcluster.Source(c.t)), "README.md")
+	check(c.t, err)
+	var script string
+	for _, b := range blocks {
+		if b.Fence == "sh" {
+			script += b.Text
+		}
+	}
+	c.Stop(2)
+	c.Start(2, c.tagma, "--byzantine", "lie")
+	c.run("table", "create", "demo", "--shards", "12") // so that the liar's groups have writes
+	writes := startGateway(c.t, released, filepath.Join(c.Dir, "client-1"), "demo")
+	shell := testcluster.NewCLI(c.t, "timeout", "TAGMA_DIR="+c.Dir, "TAGMA_TIMEOUT=1m", "PATH="+filepath.Dir(c.tagma)+":"+os.Getenv("PATH"))
+	shell.Expect(0, "OK\ngreeting\nhello\nnode 2 is convicted of lying", "4m", "bash", "-ec", script)
+	writes.stopAndVerify(c.t)
 }
 
 func (c *operated) rollBackAndForward(released string, version int, load *keyLoad) {
@@ -166,14 +195,16 @@ func startTransactions(t *testing.T, tagma, dir string) (verify func()) {
 		return strings.TrimSpace(value), err
 	})
 	return func() {
-		l.stopAndVerify(t)
-		l.flags = []string{"--dir", dir, "--keyspace", "journal"}
-		l.stopAndVerify(t)
+		l.stop()
+		for _, place := range []string{"--table=entries", "--keyspace=journal"} {
+			l.flags = []string{"--dir", dir, place}
+			l.stopAndVerify(t)
+		}
 	}
 }
 
 func foundReleased(t *testing.T, tagma string, nodes int) *operated {
-	c := testcluster.NewCLI(t, tagma).Init(filepath.Join(t.TempDir(), "cluster"), nodes, "--group-size", "4", "--operators", "2", "--threshold", "2", "--clients", "2")
+	c := testcluster.NewCLI(t, tagma).Init(filepath.Join(t.TempDir(), "cluster"), nodes, "--group-size", "4", "--operators", "2", "--threshold", "2", "--clients", "2", "--demo")
 	c.StartAll(tagma)
 	return operate(t, c)
 }
