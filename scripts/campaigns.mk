@@ -20,6 +20,9 @@ check-root: ## commands that root runs in other users' directories (needs root)
 golden: ## record the golden files of those checks from the source of the releases
 	scripts/golden.sh
 
+released-manuals: ## the commands in the manuals of the releases since v0.5 give the same exit codes with this build (ONLY: COMMIT/SCENARIO)
+	TIER=long $(GO) test -C gateway/clients -count=1 -timeout 1h -parallel 4 -run '^TestReleasedManuals$$/$(ONLY)'
+
 ##@ Simulation of one group
 
 # The protocol versions from the newest down to 1. They come from the source, so that `make -n` builds nothing.

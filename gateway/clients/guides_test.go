@@ -70,24 +70,35 @@ follow() {
 
 // TestManual runs the code blocks of the README and the manual as a reader would.
 func TestManual(t *testing.T) {
+	etcd := prepareManual(t)
+	for name, pages := range scenarios {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			runScenario(t, pages, etcd, codeBlocks)
+		})
+	}
+}
+
+// prepareManual builds etcd's tools, and returns the address of the etcd from which the guides migrate.
+func prepareManual(t *testing.T) string {
 	etcdTool(t, "etcdctl")
 	etcdTool(t, "etcdutl")
 	etcd := startEtcd(t)
 	_, err := open(t, etcd).Put(t.Context(), "key", "value")
 	check(t, err)
-	for name, pages := range scenarios {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			script := prelude
-			for _, page := range pages {
-				script += "cd \"$WORK\"\n"
-				for _, b := range codeBlocks(t, page) {
-					script += shell(t, b)
-				}
-			}
-			runScript(t, onLoopback(t, script, etcd))
-		})
+	return etcd
+}
+
+// runScenario runs the blocks of some pages in one shell.
+func runScenario(t *testing.T, pages []string, etcd string, blocks func(t *testing.T, page string) []platform.Block) {
+	script := prelude
+	for _, page := range pages {
+		script += "cd \"$WORK\"\n"
+		for _, b := range blocks(t, page) {
+			script += shell(t, b)
+		}
 	}
+	runScript(t, onLoopback(t, script, etcd))
 }
 
 // TestManualIsCovered fails for commands that no scenario runs, and for Go code that its page does not run.
