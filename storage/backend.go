@@ -51,6 +51,7 @@ type rowBatch struct {
 	sink    sink
 	key     []byte
 	applied *uint64
+	deletes int64
 }
 
 func (b *rowBatch) rowKey(key []byte) []byte {
@@ -62,7 +63,10 @@ func (b *rowBatch) rowKey(key []byte) []byte {
 func (b *rowBatch) Set(key, value []byte) { b.r.check(b.sink.Set(b.rowKey(key), value, nil)) }
 
 // Delete implements rowstore.SortedBatch.
-func (b *rowBatch) Delete(key []byte) { b.r.check(b.sink.Delete(b.rowKey(key), nil)) }
+func (b *rowBatch) Delete(key []byte) {
+	b.deletes++
+	b.r.check(b.sink.Delete(b.rowKey(key), nil))
+}
 
 // SetApplied implements rowstore.SortedBatch. Its keys ascend, and sort before all rows.
 func (b *rowBatch) SetApplied(seq uint64, drop []uint32) {
@@ -77,6 +81,7 @@ func (b *rowBatch) Commit() {
 	r := b.r
 	if r.Err() == nil {
 		r.check(b.sink.Commit(pebble.NoSync))
+		r.garbage.deleted(b.deletes)
 	}
 	if r.check(b.sink.Close()); b.applied == nil || r.Err() != nil {
 		return

@@ -3,6 +3,8 @@ package storage
 import (
 	"errors"
 	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // One call of Scrub cannot be interrupted, so it must not read all tree files that are left
@@ -47,4 +49,31 @@ func TestScrubFilesFindsDamagedTreeFile(t *testing.T) {
 	if err := r.Close(); !errors.Is(err, ErrDamaged) {
 		t.Errorf("one pass found: %v", err)
 	}
+}
+
+func TestScrubFilesResumesAfterEachStep(t *testing.T) {
+	const files, size = 4, 64 << 10
+	disk := vfs.NewMem()
+	b := tableSet{files, size >> 10}.create(t, disk)
+	for range files {
+		_, err := b.Append(make([]byte, size), false)
+		must(t, err)
+	}
+	batch := b.NewSortedBatch(1 << 30)
+	batch.SetApplied(1, nil)
+	batch.Commit()
+	if got := b.FileBytes(); got/size != 2*files {
+		t.Errorf("the files have %d bytes", got)
+	}
+	for step := 1; step <= files; step++ {
+		before := b.ScrubPosition()
+		must(t, b.Close())
+		b = openBackend(t, disk)
+		b.ResumeScrub(before)
+		over := b.ScrubFiles(size * 3 / 2)
+		if after := b.ScrubPosition(); over != (step == files) || (!over && after.Trees.Last <= before.Trees.Last) {
+			t.Fatalf("step %d went from %+v to %+v, and ended the pass: %t", step, before, after, over)
+		}
+	}
+	must(t, b.Close())
 }

@@ -7,9 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 )
 
@@ -77,33 +74,15 @@ func (b backend) Compact(spans ...rowstore.Span) {
 }
 
 func (b backend) compactSpan(ctx context.Context, span rowstore.Span) error {
-	// Pebble rewrites a table of the last level only if newer keys overlap it.
+	if _, err := b.Flush(); err != nil { // it frees tree files, even if no merge fits
+		return err
+	}
 	lo, hi := b.spanBounds(span.Prefix)
-	if err := errors.Join(b.db.Delete(lo, pebble.NoSync), b.db.Delete(hi, pebble.NoSync)); err != nil {
+	m := rangeMerge{r: b.PebbleRows, from: lo, to: hi, liveBytes: span.LiveBytes, margin: lastBytes, thorough: true}
+	if err := m.run(ctx); !errors.Is(err, errNoRoom) {
 		return err
 	}
-	if _, err := b.Flush(); err != nil {
-		return err
-	}
-	disk, err := b.PebbleRows.fsys.GetDiskUsage(b.PebbleRows.dir)
-	if err != nil && !errors.Is(err, vfs.ErrUnsupported) {
-		return err
-	}
-	// One compaction is the most thorough, but needs room for a second copy of the live rows.
-	need := min(span.LiveBytes, b.DiskBytes(span.Prefix))
-	leaves := int64(disk.AvailBytes) - need - need/4
-	if disk.TotalBytes > 0 && leaves < lastBytes {
-		b.guard.skipped.Add(1)
-		return nil
-	}
-	fitting, abandon := context.WithCancel(ctx)
-	defer abandon()
-	b.guard.setDefragmentation(uint64(max(leaves, lastBytes)), abandon)
-	defer b.guard.setDefragmentation(compactionMargin, nil)
-	if err := b.db.Compact(fitting, lo, hi, false); !errors.Is(err, context.Canceled) {
-		return err
-	}
-	return ctx.Err()
+	return nil
 }
 
 // Shrink makes the next Cut start a small segment and delete the spare ones. The log

@@ -33,7 +33,8 @@ type compactionGuard struct {
 	skipped   atomic.Uint64 // see rowstore.Upkeep.SkippedMerges
 	starved   atomic.Bool   // merges are behind for lack of space
 	flushes   atomic.Uint64
-	unchecked atomic.Int64 // bytes that compactions have written since the last check of the free space
+	unchecked atomic.Int64  // bytes that compactions have written since the last check of the free space
+	rangeSlot chan struct{} // holds a value during a step of a rangeMerge, which owns margin and abandon
 
 	mu      sync.Mutex
 	pause   time.Duration // after the last cancellation for lack of space
@@ -45,7 +46,8 @@ type compactionGuard struct {
 
 func newCompactionGuard() *compactionGuard {
 	closing := make(chan struct{})
-	return &compactionGuard{closing: closing, close: sync.OnceFunc(func() { close(closing) }), margin: compactionMargin}
+	return &compactionGuard{closing: closing, close: sync.OnceFunc(func() { close(closing) }), margin: compactionMargin,
+		rangeSlot: make(chan struct{}, 1)}
 }
 
 // awaitMerges holds a flush back while merges are far behind, in Pebble's place. If they lack space

@@ -37,6 +37,7 @@ func (r *PebbleRows) buffered(bytes int) {
 func (r *PebbleRows) startFlush() (done <-chan struct{}, err error) {
 	r.awaitMerges()
 	r.growth.buffered.Store(0)
+	r.garbage.unflushed.Store(0)
 	r.measure()
 	return r.db.AsyncFlush()
 }

@@ -1,8 +1,10 @@
 package storage
 
 import (
+	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -16,22 +18,44 @@ const (
 	maxMergeRest       = 30 * time.Second
 	ampleDiskBytes     = 4 << 30       // with less free space, no merge waits
 	ampleShare         = fullShare / 2 // nor with less than one part of so many, well before a Room is full
+
+	coresPerExtraMerge = 4
+	maxStoreMerges     = 4  // storeFiles has descriptors for their output
+	backlogSublevels   = 32 // unmerged flushes for each extra merge
 )
 
-// mergePacer is a pebble.CompactionScheduler that runs one merge at a time, and spaces out the optional
-// ones, which only free disk space. Pebble would start one after each batch of deletes, and
-// mostly rewrite rows that the next batch deletes.
+// extraMerges counts the merges of the process beyond the first of each store.
+var extraMerges atomic.Int64
+
+// maxExtraMerges is at least 1, so that flushes can be merged during a long merge on any host.
+func maxExtraMerges() int { return max(1, runtime.GOMAXPROCS(0)/coresPerExtraMerge) }
+
+// scheduleMerges sets the options that decide when merges run.
+func (r *PebbleRows) scheduleMerges(options *pebble.Options) {
+	options.CompactionConcurrencyRange = func() (lower, upper int) { return 1, min(1+maxExtraMerges(), maxStoreMerges) }
+	options.Experimental.L0CompactionConcurrency = backlogSublevels
+	options.Experimental.CompactionScheduler = newMergePacer(r.needsSpace, func() bool { return r.guard.starved.Load() })
+}
+
+// mergePacer is a pebble.CompactionScheduler. It runs one merge at a time, and more if Pebble has a
+// backlog and the process has cores to spare. It spaces out the optional merges, which only free disk
+// space. Pebble would start one after each batch of deletes, and mostly rewrite rows that the next batch deletes.
 type mergePacer struct {
 	urgent  func() bool // reports whether disk space must be freed now
+	starved func() bool // reports whether merges lack disk space, for which two would compete
 	db      pebble.DBForCompaction
 	stopped chan struct{}
+	ended   chan struct{} // holds a value if a merge has ended since awaitMerge last looked
 
 	granting sync.Mutex // held by the goroutine that calls db
+
+	mu       sync.Mutex
+	running  int // all but one of them count in extraMerges
 	restedAt time.Time
 }
 
-func newMergePacer(urgent func() bool) *mergePacer {
-	return &mergePacer{urgent: urgent, stopped: make(chan struct{})}
+func newMergePacer(urgent, starved func() bool) *mergePacer {
+	return &mergePacer{urgent: urgent, starved: starved, stopped: make(chan struct{}), ended: make(chan struct{}, 1)}
 }
 
 // Register implements pebble.CompactionScheduler.
@@ -55,21 +79,15 @@ func (p *mergePacer) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	return false, nil
 }
 
-// grantAll runs merges until none is waiting.
+// grantAll starts merges until none is waiting.
 func (p *mergePacer) grantAll() {
 	p.granting.Lock()
 	defer p.granting.Unlock()
 	for p.db != nil && p.awaitMerge() {
-		began, done := time.Now(), make(mergeGrant)
-		if !p.start(done) {
+		if !p.start(mergeGrant{p, time.Now()}) {
+			p.release()
 			return
 		}
-		select {
-		case <-done:
-		case <-p.stopped:
-			return
-		}
-		p.restedAt = time.Now().Add(min(mergeRestFactor*time.Since(began), maxMergeRest))
 	}
 }
 
@@ -90,28 +108,75 @@ func (p *mergePacer) start(grant mergeGrant) (started bool) {
 	return p.db.Schedule(grant)
 }
 
-// awaitMerge returns true once a merge may start, and false if there is none.
+// awaitMerge returns true once it has admitted a merge, and false if there is none.
 func (p *mergePacer) awaitMerge() bool {
-	for waited := false; ; waited = true {
+	for waited := false; ; {
 		waiting, merge := p.db.GetWaitingCompaction()
-		if !waiting || !merge.Optional || waited && !time.Now().Before(p.restedAt) || p.urgent() {
+		if !waiting || p.admit(merge.Optional, waited) {
 			return waiting
 		}
 		select {
+		case <-p.ended:
 		case <-time.After(mergeCheckInterval):
+			waited = true
 		case <-p.stopped:
 			return false
 		}
 	}
 }
 
-// mergeGrant is a pebble.CompactionGrantHandle that is closed when its merge ends.
-type mergeGrant chan struct{}
+// admit counts a merge as running, if it may start now.
+func (p *mergePacer) admit(optional, waited bool) bool {
+	paced, allowed := optional && !p.urgent(), p.db.GetAllowedWithoutPermission()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if paced && (!waited || time.Now().Before(p.restedAt)) {
+		return false
+	}
+	if p.running > 0 {
+		if optional || p.running >= allowed || p.starved() {
+			return false
+		}
+		if extraMerges.Add(1) > int64(maxExtraMerges()) {
+			extraMerges.Add(-1)
+			return false
+		}
+	}
+	p.running++
+	return true
+}
+
+// release undoes admit.
+func (p *mergePacer) release() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.running--
+	if p.running > 0 {
+		extraMerges.Add(-1)
+	}
+	select {
+	case p.ended <- struct{}{}:
+	default:
+	}
+}
+
+// mergeGrant is the pebble.CompactionGrantHandle of one merge.
+type mergeGrant struct {
+	pacer *mergePacer
+	began time.Time
+}
 
 func (mergeGrant) Started()                                          {}
 func (mergeGrant) MeasureCPU(pebble.CompactionGoroutineKind)         {}
 func (mergeGrant) CumulativeStats(pebble.CompactionGrantHandleStats) {}
-func (g mergeGrant) Done()                                           { close(g) }
+
+func (g mergeGrant) Done() {
+	p := g.pacer
+	p.mu.Lock()
+	p.restedAt = time.Now().Add(min(mergeRestFactor*time.Since(g.began), maxMergeRest))
+	p.mu.Unlock()
+	p.release()
+}
 
 // needsSpace reports whether the disk is getting full or a defragmentation is running, whose
 // merges would queue behind an optional one.

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
@@ -16,6 +17,7 @@ import (
 // mergeQueue is a pebble.DBForCompaction whose merges all take the same time.
 type mergeQueue struct {
 	optional bool
+	backlog  int // merges that it asks for beyond one
 	duration time.Duration
 	began    time.Time
 
@@ -24,7 +26,7 @@ type mergeQueue struct {
 	starts []time.Duration // after began
 }
 
-func (*mergeQueue) GetAllowedWithoutPermission() int { return 1 }
+func (q *mergeQueue) GetAllowedWithoutPermission() int { return 1 + q.backlog }
 
 func (q *mergeQueue) GetWaitingCompaction() (bool, pebble.WaitingCompaction) {
 	q.mu.Lock()
@@ -57,7 +59,7 @@ func TestOptionalMergesArePaced(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				q := &mergeQueue{optional: c.optional, duration: c.duration, began: time.Now(), left: 2}
-				p := newMergePacer(func() bool { return time.Since(q.began) >= c.urgentAt })
+				p := newMergePacer(func() bool { return time.Since(q.began) >= c.urgentAt }, func() bool { return false })
 				p.Register(1, q)
 				p.TrySchedule()
 				<-time.After(c.closeAt)
@@ -122,5 +124,41 @@ func TestNoMergeWaitsWhileSpaceIsNeeded(t *testing.T) {
 		if r.needsSpace() != c.want {
 			t.Errorf("%T with %d GiB free, defragmenting %t: merges are urgent: %t", c.fsys, c.freeGiB, c.abandon != nil, !c.want)
 		}
+	}
+}
+
+func TestStoresShareTheCoresForExtraMerges(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	for _, c := range []struct {
+		cores, backlog    int
+		optional, starved bool
+		want              int // merges of two stores at a time
+	}{
+		{cores: 1, backlog: 3, want: 3},
+		{cores: 16, backlog: 3, want: 6},
+		{cores: 16, backlog: 1, want: 4},
+		{cores: 16, want: 2},
+		{cores: 16, backlog: 3, optional: true, want: 2},
+		{cores: 16, backlog: 3, starved: true, want: 2},
+	} {
+		runtime.GOMAXPROCS(c.cores)
+		synctest.Test(t, func(t *testing.T) {
+			started := 0
+			for range 2 {
+				q := &mergeQueue{optional: c.optional, backlog: c.backlog, duration: time.Second, left: 8}
+				p := newMergePacer(func() bool { return true }, func() bool { return c.starved })
+				p.Register(1, q)
+				defer p.Unregister()
+				p.TrySchedule()
+				synctest.Wait()
+				q.mu.Lock()
+				started += len(q.starts)
+				q.mu.Unlock()
+			}
+			<-time.After(time.Minute)
+			if started != c.want || extraMerges.Load() != 0 {
+				t.Errorf("%+v: %d merges started at once, and %d still count after their end", c, started, extraMerges.Load())
+			}
+		})
 	}
 }

@@ -61,6 +61,9 @@ const (
 // Larger blocks slow down the reads of a store whose indexes exceed the cache.
 const indexBlockBytes = 64 << 10
 
+// baseLevelBytes is large, for fewer levels: each rewrites random keys several times.
+const baseLevelBytes = 512 << 20
+
 // Keys of Pebble begin with a byte that says whose they are.
 const (
 	ownPrefix = 0x00 // ours
@@ -93,6 +96,7 @@ type PebbleRows struct {
 	scrubbedTables, scrubbedTrees fileScrub
 
 	compaction   compaction
+	garbage      garbageCollector
 	guard        *compactionGuard
 	backpressure backpressure
 
@@ -104,7 +108,7 @@ type PebbleRows struct {
 }
 
 // OpenPebble opens the rows in dir, or makes an empty store there. On the way
-// it syncs every file of dir and drops it from the page cache, so that the
+// it syncs every file of dir and drops the manifest from the page cache, so that the
 // store shows what the disk has. The errors are those of the disk, and a
 // store of another format.
 func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
@@ -164,6 +168,7 @@ func OpenPebble(fsys FS, dir string, o PebbleOptions) (*PebbleRows, error) {
 	r.growth.limit.Store(int64(o.MemTableBytes))
 	r.measure()
 	r.needs.ended.Go(func() { r.needs.run(r, o.Cache) })
+	r.garbage.start(r)
 	return r, nil
 }
 
@@ -205,7 +210,9 @@ func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 		L0StopWritesThreshold:       neverStall, // see awaitMerges
 		L0CompactionThreshold:       32,         // a flush spans all keys, and so does what it is merged into
 		MemTableStopWritesThreshold: neverStall,
-		LBaseMaxBytes:               512 << 20, // fewer levels: each rewrites random keys several times
+		LBaseMaxBytes:               baseLevelBytes,
+		MaxOpenFiles:                max(fdlimit.Process.Tables(), 1000), // readers of tables; filePool bounds their descriptors
+		MaxManifestFileSize:         4 << 20,                             // a start replays it; Pebble allows more in proportion to the tables
 		Logger:                      rowsLogger{r},
 		EventListener: &pebble.EventListener{
 			// Pebble would try again: after a failed sync nobody may.
@@ -223,7 +230,7 @@ func (r *PebbleRows) options(fsys FS, o PebbleOptions) *pebble.Options {
 	// Pebble merges a table at once if this share of it is tombstones. The default of a tenth is for
 	// scans, which use the trees here, and short-lived rows such as locks reach it in every flush.
 	options.Experimental.TombstoneDenseCompactionThreshold = 0.5
-	options.Experimental.CompactionScheduler = newMergePacer(r.needsSpace)
+	r.scheduleMerges(options)
 	options.EnsureDefaults()
 	return options
 }
@@ -414,6 +421,7 @@ func (r *PebbleRows) Close() error {
 	defer r.descriptors.Reserve(0)
 	r.guard.close()
 	r.compaction.stop()
+	r.garbage.stop()
 	r.needs.ended.Wait()
 	r.trees.cache.grow(-1, -r.growth.stored.Swap(0))
 	failed := r.Err()

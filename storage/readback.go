@@ -31,7 +31,7 @@ func readBack(fsys FS, dir string) error {
 		}
 		if info.IsDir() {
 			err = readBack(fsys, path)
-		} else if strings.HasSuffix(name, treeSuffix) {
+		} else if strings.HasSuffix(name, treeSuffix) || strings.HasSuffix(name, ".sst") {
 			err = syncFile(fsys, path)
 		} else {
 			err = readBackFile(fsys, path)
@@ -43,8 +43,9 @@ func readBack(fsys FS, dir string) error {
 	return SyncDir(fsys, dir)
 }
 
-// syncFile syncs a tree file, which may be a fresh copy. It can stay in the page cache:
-// only bytes whose sync has succeeded are ever referred to.
+// syncFile syncs a tree file or a table, which may be a fresh copy. It can stay in the page cache:
+// only bytes whose sync has succeeded are ever referred to. Dropping them would take time
+// in proportion to the store, and every read after the start would wait for the disk.
 func syncFile(fsys FS, path string) error {
 	f, err := fsys.Open(path)
 	if err != nil {

@@ -12,6 +12,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
+
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 )
 
 // Scrub reads rows from a key on, about as many bytes as said but one row at least,
@@ -55,15 +57,20 @@ func (b backend) ScrubFiles(size int) (over bool) {
 	r, s := b.PebbleRows, &b.scrubbedTables
 	s.Lock()
 	defer s.Unlock()
+	s.earn(size)
+	if s.credit < s.awaited { // a large store has too many tables to list them in every call
+		return r.scrubTrees(size, false)
+	}
+	s.awaited = 0
 	tables := r.tables()
 	slices.SortFunc(tables, func(x, y pebble.SSTableInfo) int { return cmp.Compare(x.BackingSSTNum, y.BackingSSTNum) })
 	if len(tables) > 0 {
 		s.end = cmp.Or(s.end, uint64(tables[len(tables)-1].BackingSSTNum))
 	}
-	s.earn(size)
 	for _, t := range tables {
 		if number := uint64(t.BackingSSTNum); number > s.last && number <= s.end {
 			if !s.spend(number, int64(t.Size)) {
+				s.awaited = int64(t.Size)
 				return r.scrubTrees(size, false)
 			}
 			r.scrubTable(t)
@@ -77,12 +84,42 @@ func (b backend) ScrubFiles(size int) (over bool) {
 	return true
 }
 
+// ScrubPosition implements rowstore.Upkeep.
+func (b backend) ScrubPosition() rowstore.ScrubPosition {
+	return rowstore.ScrubPosition{Tables: b.scrubbedTables.position(), Trees: b.scrubbedTrees.position()}
+}
+
+// ResumeScrub implements rowstore.Upkeep.
+func (b backend) ResumeScrub(at rowstore.ScrubPosition) {
+	b.scrubbedTables.resume(at.Tables)
+	b.scrubbedTrees.resume(at.Trees)
+}
+
+// FileBytes implements rowstore.Upkeep.
+func (b backend) FileBytes() int64 {
+	trees, _ := b.trees.sizes()
+	return b.growth.stored.Load() + trees
+}
+
 // fileScrub is the position of a scrub among numbered files.
 type fileScrub struct {
 	sync.Mutex
-	last   uint64 // number of the file verified last
-	end    uint64 // number of the last file of this pass; 0 until that is known
-	credit int64  // bytes
+	last    uint64 // number of the file verified last
+	end     uint64 // number of the last file of this pass; 0 until that is known
+	credit  int64  // bytes
+	awaited int64  // bytes of the table that the credit did not cover
+}
+
+func (s *fileScrub) position() rowstore.FilePosition {
+	s.Lock()
+	defer s.Unlock()
+	return rowstore.FilePosition{Last: s.last, End: s.end}
+}
+
+func (s *fileScrub) resume(at rowstore.FilePosition) {
+	s.Lock()
+	defer s.Unlock()
+	s.last, s.end = at.Last, at.End
 }
 
 func (s *fileScrub) earn(size int) { s.credit += min(int64(size), math.MaxInt64-s.credit) }

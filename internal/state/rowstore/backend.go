@@ -169,9 +169,27 @@ type Upkeep interface {
 	// ScrubFiles verifies the store's files on disk, size bytes of tables per call on average,
 	// and reports whether that ended a pass.
 	ScrubFiles(size int) (over bool)
+	// ScrubPosition returns how far that pass has come.
+	ScrubPosition() ScrubPosition
+	// ResumeScrub continues a pass that began before the store was opened.
+	ResumeScrub(ScrubPosition)
+	// FileBytes returns the size of the files that a pass verifies.
+	FileBytes() int64
 	// SkippedMerges counts the merges of sstables, including those of a defragmentation, that
 	// were cancelled or left out for lack of disk space.
 	SkippedMerges() uint64
+}
+
+// ScrubPosition is the progress of a pass over one store. The zero value is its start.
+type ScrubPosition struct {
+	Tables FilePosition `json:"tables"`
+	Trees  FilePosition `json:"trees"`
+}
+
+// FilePosition is the progress of a pass over numbered files.
+type FilePosition struct {
+	Last uint64 `json:"last"` // the file that was verified last
+	End  uint64 `json:"end"`  // the last file of the pass; 0 until that is known
 }
 
 // UpkeepOf returns the Upkeep of a *storage.PebbleRows. It panics for any other store.
