@@ -1,6 +1,8 @@
 package multihost
 
 import (
+	"errors"
+
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -10,6 +12,10 @@ import (
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"
 )
+
+// ErrStoreBusy is what Open and Remove of a Driver return while it works on a group's closed store.
+// The Node keeps that group's records, runs its other groups, and tries again after StoreFreed at the latest.
+var ErrStoreBusy = errors.New("the group's store is being salvaged")
 
 // Driver does a Node's I/O. Neither Send nor Reply blocks, and both may drop.
 type Driver interface {

@@ -3,6 +3,7 @@ package multihost
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
@@ -105,7 +106,9 @@ func (n *Node) learn(j *joiner, step uint64) {
 }
 
 func (n *Node) openLearner(j *joiner) (err error) {
-	if j.resources, err = n.o.Driver.Open(j.epoch.Config.At(0)); err != nil {
+	if j.resources, err = n.o.Driver.Open(j.epoch.Config.At(0)); errors.Is(err, ErrStoreBusy) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	o := j.resources.Options()

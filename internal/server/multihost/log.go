@@ -223,7 +223,7 @@ func (n *Node) Synced(position uint64) {
 	for _, r := range n.replicas {
 		if r.Host != nil {
 			r.Host.Synced(position)
-		} else {
+		} else if !r.recovering() {
 			n.clock.soon()
 		}
 	}

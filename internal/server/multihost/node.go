@@ -84,6 +84,10 @@ func Open(o Options, rec Recovery) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	startup := afterCrash
+	if rec.Clean {
+		startup = afterCleanStop
+	}
 	first := log[0]
 	implicit := first.Joined == nil && first.Floor == 0 && rec.Member
 	if implicit {
@@ -97,7 +101,8 @@ func Open(o Options, rec Recovery) (*Node, error) {
 		}
 		if h.Joined != nil {
 			if r := n.addReplica(id, h); !r.fenced() {
-				err = n.start(r, rec.Clean)
+				r.startup = startup
+				err = n.start(r)
 			}
 		} else if len(h.Records) > 0 {
 			err = host.ErrNotMember

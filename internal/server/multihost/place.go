@@ -2,6 +2,7 @@ package multihost
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 
@@ -14,7 +15,7 @@ import (
 func (n *Node) placeReplicas() {
 	for _, r := range n.replicas {
 		if r.Host == nil && !r.fenced() && n.synced >= r.joinedAt && n.err == nil {
-			if n.err = n.start(r, true); n.err == nil {
+			if n.err = n.start(r); r.Host != nil {
 				n.readClocks(n.timekeeper.readAt, n.timekeeper.host)
 				r.Host.Begin(n.clock.now, r.Now())
 			}
@@ -50,8 +51,10 @@ func (n *Node) leaveGroups(self *directory.Node) {
 	n.replicas = slices.DeleteFunc(n.replicas, func(r *Replica) bool { return r.Host != nil && n.dismissed(r) && n.leave(r) })
 	for _, id := range slices.Sorted(maps.Keys(n.unused)) {
 		if at := n.unused[id]; at != 0 && n.synced >= at || at == 0 && n.abandoned(self, id) {
-			n.err = cmp.Or(n.err, n.o.Driver.Remove(id))
-			delete(n.unused, id)
+			if err := n.o.Driver.Remove(id); !errors.Is(err, ErrStoreBusy) {
+				n.err = cmp.Or(n.err, err)
+				delete(n.unused, id)
+			}
 		}
 	}
 }

@@ -2,6 +2,7 @@ package multihost
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
@@ -33,6 +34,7 @@ type Replica struct {
 	joined    *Joined
 	joinedAt  uint64  // log position that must be durable before the host starts
 	history   History // while there is no host
+	startup   startup
 	onlyInLog bool    // the host has stopped, and history has at most what a truncation would keep
 	flushed   uint64  // slot up to which the store is durable
 	carried   bool    // by the last Carry
@@ -60,6 +62,15 @@ type Replica struct {
 	probes linkProbes // see links
 }
 
+// startup says what a replica's host will start from.
+type startup uint8
+
+const (
+	afterJoin      startup = iota // the node has taken the seat since it started
+	afterCleanStop                // the log has all that the key has signed
+	afterCrash                    // it may lack the last votes, so the host must abstain [D3]
+)
+
 // outbox sends for one epoch of a group.
 type outbox struct {
 	driver  Driver
@@ -79,10 +90,12 @@ func (n *Node) addReplica(group uint64, h History) *Replica {
 	return r
 }
 
-// start opens the host of a joined group.
-func (n *Node) start(r *Replica, clean bool) (err error) {
+// start opens the host of a joined group, unless its store is busy.
+func (n *Node) start(r *Replica) (err error) {
 	first, chain := r.joined.Origin.Epoch(n.cluster, r.Group), r.joined.Closings.List
-	if r.resources, err = n.o.Driver.Open(first.Config); err != nil {
+	if r.resources, err = n.o.Driver.Open(first.Config); errors.Is(err, ErrStoreBusy) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	o := r.resources.Options()
@@ -99,7 +112,7 @@ func (n *Node) start(r *Replica, clean bool) (err error) {
 	}
 	r.store = o.Store
 	host.KeepClosings(first.Config, o.Store, chain)
-	h, err := r.resources.Start(o, host.Recovery{Records: r.history.Replay, Clean: clean, Boot: n.boot, Next: n.synced + 1, Epochs: chain})
+	h, err := r.resources.Start(o, host.Recovery{Records: r.history.Replay, Clean: r.startup != afterCrash, Boot: n.boot, Next: n.synced + 1, Epochs: chain})
 	if err != nil {
 		r.resources.Close(func() {
 			if h != nil {
@@ -112,6 +125,23 @@ func (n *Node) start(r *Replica, clean bool) (err error) {
 	h.Plane().ShareCopies(&n.copies)
 	h.Plane().NameLossesTo(n.seesLostKeys)
 	return nil
+}
+
+// StoreFreed says, inside a round, that a store is no longer busy. See ErrStoreBusy.
+func (n *Node) StoreFreed() { n.clock.soon() }
+
+// recovering reports whether the replica has a seat from before the node's start, and still waits for its store.
+func (r *Replica) recovering() bool { return r.Host == nil && !r.fenced() && r.startup != afterJoin }
+
+// Recovering reports whether the node had joined a group before its start, and has yet to start its host.
+func (n *Node) Recovering(group uint64) bool {
+	return slices.ContainsFunc(n.replicas, func(r *Replica) bool { return r.Group == group && r.recovering() })
+}
+
+// LogComplete reports whether the driver may mark the log as closed cleanly, after Stop and a sync.
+// A host that has not started since a crash has not recorded where it must abstain.
+func (n *Node) LogComplete() bool {
+	return !slices.ContainsFunc(n.replicas, func(r *Replica) bool { return r.recovering() && r.startup == afterCrash })
 }
 
 // seesLostKeys reports whether a key is an operator's. Even a client of all keyspaces may be

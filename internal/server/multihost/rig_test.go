@@ -49,14 +49,17 @@ type rig struct {
 	keeper   *directorytest.Group
 	source   *directory.Copy // the newest certified directory
 
-	member bool // Recovery.Member
-	now    pbft.Ticks
-	boots  uint64
-	log    [][]byte
-	stores map[uint64]*storage.MemRows
-	open   map[uint64]bool
-	fences []uint64
-	sent   []sentFrame
+	member  bool // Recovery.Member
+	crashed bool // before the next start
+	now     pbft.Ticks
+	boots   uint64
+	log     [][]byte
+	stores  map[uint64]*storage.MemRows
+	open    map[uint64]bool
+	fences  []uint64
+	busy    []uint64        // groups whose stores are
+	starts  []host.Recovery // of all hosts so far
+	sent    []sentFrame
 }
 
 type sentFrame struct {
@@ -132,7 +135,7 @@ func (r *rig) reopen(saved *directory.Update) (err error) {
 		Founding: r.founding, Directory: dir, Plan: func(*directory.Snapshot, int64) (directory.Plan, bool) { return nil, true },
 		Fenced: func(group uint64, _ directory.Signature) error { r.fences = append(r.fences, group); return nil }},
 		Recovery{Member: r.member, Stored: slices.Sorted(maps.Keys(r.stores)),
-			Recovery: host.Recovery{Records: History{Records: r.log}.Replay, Clean: true, Boot: r.boots, Next: uint64(len(r.log)) + 1}})
+			Recovery: host.Recovery{Records: History{Records: r.log}.Replay, Clean: !r.crashed, Boot: r.boots, Next: uint64(len(r.log)) + 1}})
 	return err
 }
 
@@ -228,6 +231,9 @@ func (d rigDriver) Append(record []byte) uint64 {
 }
 
 func (d rigDriver) Open(first *pbft.Config) (Resources, error) {
+	if slices.Contains(d.r.busy, first.Group) {
+		return nil, ErrStoreBusy
+	}
 	if d.r.open[first.Group] = true; d.r.stores[first.Group] == nil {
 		d.r.stores[first.Group] = storage.NewMemRows()
 	}
@@ -235,6 +241,9 @@ func (d rigDriver) Open(first *pbft.Config) (Resources, error) {
 }
 
 func (d rigDriver) Remove(group uint64) error {
+	if slices.Contains(d.r.busy, group) {
+		return ErrStoreBusy
+	}
 	delete(d.r.stores, group)
 	return nil
 }
@@ -249,7 +258,8 @@ func (s rigStore) Options() host.Options {
 		Allowed: func(auth.PublicKey) bool { return false }}
 }
 
-func (rigStore) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
+func (s rigStore) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
+	s.r.starts = append(s.r.starts, rec)
 	return host.Open(o, rec)
 }
 

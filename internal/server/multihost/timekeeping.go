@@ -119,10 +119,13 @@ func (k *timekeeper) save(replicas []*Replica) {
 	if k.o.SaveCorrections == nil || !slices.ContainsFunc(replicas, k.unsaved) {
 		return
 	}
+	before := k.saved
 	k.saved = Corrections{}
 	for _, r := range replicas {
 		if r.Host != nil && r.Correction() != 0 {
 			k.saved[r.Group] = r.Correction()
+		} else if r.recovering() && before[r.Group] != 0 {
+			k.saved[r.Group] = before[r.Group]
 		}
 	}
 	k.o.SaveCorrections(maps.Clone(k.saved))
