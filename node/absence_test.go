@@ -227,8 +227,13 @@ func (s slowDeletion) RemoveAll(dir string) error {
 func TestStoreIsDeletedInTheBackground(t *testing.T) {
 	fsys := slowDeletion{storage.Disk(), make(chan struct{})}
 	d := &disk{fsys: fsys, dir: t.TempDir(), log: slog.New(slog.DiscardHandler)}
-	noError(t, os.MkdirAll(datadir.GroupDir(d.dir, 1), 0o700))
-	noError(t, d.removeStore(1))
+	noError(t, os.MkdirAll(filepath.Join(d.dir, dirRemoved, dirRows), 0o700)) // left by a crash
+	_, err := d.storedGroups()
+	noError(t, err)
+	for range 2 {
+		noError(t, os.MkdirAll(datadir.GroupDir(d.dir, 1), 0o700))
+		noError(t, d.removeStore(1))
+	}
 	close(fsys.proceed)
 	noError(t, d.close())
 	if _, err := os.Stat(filepath.Join(d.dir, dirRemoved)); !os.IsNotExist(err) {

@@ -33,7 +33,7 @@ func (r *replica) beginAudit(o *host.Options) {
 	if log == nil {
 		return
 	}
-	if r.node.core != nil {
+	if r.node.core != nil && !r.node.core.Recovering(r.first.Group) {
 		why = auditlog.Joined
 	}
 	log.Skip(r.first.Group, uint64(r.first.Base.Seq), auditlog.Recovery)

@@ -44,7 +44,8 @@ type disk struct {
 	cache  *storage.Cache // for all stores
 
 	lock     io.Closer
-	removing sync.WaitGroup // the deletion of dirRemoved
+	removing sync.WaitGroup // the deletions in dirRemoved
+	trash    sync.Mutex     // held to add to dirRemoved, or to remove it
 	wal      *storage.Log
 	opened   atomic.Pointer[[]*store] // replaced as a whole
 	closeErr error                    // the first from closing a store

@@ -39,11 +39,14 @@ func (n driver) Open(first *pbft.Config) (multihost.Resources, error) {
 	if g := dir.Group(first.Group); g != nil {
 		size = g.Seats.Size()
 	}
+	if n.salvages.includes(first.Group) {
+		return nil, multihost.ErrStoreBusy
+	}
 	err := datadir.AdoptSeed(n.o.Dir, first.Group, first.Base)
 	if err != nil {
 		return nil, err
 	}
-	if r.store, err = n.disk.openStore(first.Group, r.shares, size > 1); err != nil {
+	if r.store, err = n.openOrSalvage(first.Group, r.shares, size > 1); err != nil {
 		return nil, err
 	}
 	r.reads = newReadWorkers(n.disk, n.wake)
@@ -51,7 +54,12 @@ func (n driver) Open(first *pbft.Config) (multihost.Resources, error) {
 	return r, nil
 }
 
-func (n driver) Remove(group uint64) error { return n.disk.removeStore(group) }
+func (n driver) Remove(group uint64) error {
+	if n.salvages.includes(group) {
+		return multihost.ErrStoreBusy
+	}
+	return n.disk.removeStore(group)
+}
 
 // peer returns the link to a node, which it opens if there is none.
 func (n *Node) peer(to placement.Node) *peer {

@@ -11,6 +11,9 @@ import (
 
 // exportFenced writes that file. A failure leaves the node's other groups running.
 func (n *Node) exportFenced(group uint64, fence directory.Signature) error {
+	if n.salvages.includes(group) {
+		return multihost.ErrStoreBusy
+	}
 	dir := datadir.GroupDir(n.o.Dir, group)
 	records, err := n.core.FencedRecords(group, n.disk.replay)
 	if err == nil {

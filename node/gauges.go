@@ -20,6 +20,7 @@ type nodeSnapshot struct {
 	diskFull   bool
 	connected  map[int]bool // by ID of the other nodes
 	replicas   []replicaSnapshot
+	salvaging  []uint64 // groups
 	directory  *directory.Snapshot
 	links      *control.Links
 	accused    int // nodes
@@ -49,6 +50,7 @@ type replicaSnapshot struct {
 func (n *Node) snapshot() nodeSnapshot {
 	s := nodeSnapshot{walBytes: n.disk.wal.Size(), walRepairs: n.disk.walRepairs, diskFull: n.disk.full, connected: map[int]bool{}, directory: n.folder.Directory.Snapshot}
 	s.subscriptions.Counts = n.closed.subscriptions
+	s.salvaging = slices.Clone(n.salvages.pending)
 	_, wall := n.readClocks()
 	for r := range n.core.Replicas {
 		s.replicas = append(s.replicas, n.replica(r.Group).snapshot(wall, r.Correction()))
@@ -133,6 +135,13 @@ func (g gauges) Collect(out chan<- prometheus.Metric) {
 	for _, r := range s.replicas {
 		r.collect(all.with("group", strconv.FormatUint(r.group, 10)))
 	}
+	for _, group := range s.salvaging {
+		collectReady(all.with("group", strconv.FormatUint(group, 10)), false)
+	}
+}
+
+func collectReady(s series, ready bool) {
+	s.flag("tagma_ready", "Whether this replica takes part in its view.", ready)
 }
 
 func (r replicaSnapshot) collect(s series) {
@@ -141,7 +150,7 @@ func (r replicaSnapshot) collect(s series) {
 	s.gauge("tagma_protocol_version", "Protocol version in force.", float64(r.protocol))
 	s.gauge("tagma_machine_version", "Version of the state machine's logic in force.", float64(r.machine))
 	s.flag("tagma_primary", "Whether this replica is the primary of its view.", r.primary)
-	s.flag("tagma_ready", "Whether this replica takes part in its view.", r.report.Active && r.report.State == "")
+	collectReady(s, r.report.Active && r.report.State == "")
 	s.flag("tagma_states_differ", "Whether the signed state roots of a slot rule out a quorum, so that the group does not serve.", r.statesDiffer)
 	s.gauge("tagma_executed_slot", "Last executed sequence number.", float64(r.report.Executed))
 	s.gauge("tagma_stable_slot", "Sequence number of the last stable checkpoint.", float64(r.report.Stable))

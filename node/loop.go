@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -172,7 +173,7 @@ func (n *Node) round(ended *syncResult) error {
 	if err := n.machine.err(); err != nil {
 		return err
 	}
-	if err := d.checkSpace(); err != nil {
+	if err := cmp.Or(n.salvages.err, d.checkSpace()); err != nil {
 		return d.failed(err)
 	}
 	n.scheduler.beginRound()
@@ -272,6 +273,10 @@ func (n *Node) deliver(r transport.Received, f *wire.Frame) bool {
 	if f.Cluster == control.AnyCluster {
 		n.answerLineage(r.From, f)
 		return false // the answer may be long, so a connection that keeps asking is slowed down
+	}
+	if pbft.Kind(f.Kind) == pbft.KindProbe && n.salvages.includes(f.Group) {
+		answerProbe(r, *n.folder.Directory.Epoch.Config, n.folder, salvaging)
+		return true
 	}
 	if r := n.replica(f.Group); n.o.Behave != nil && r != nil && r.host != nil && int(f.Author) == r.seat {
 		return true // a replica that lies on purpose does not stop for its own lies
@@ -443,7 +448,7 @@ func (n *Node) cleanStop() error {
 		err = flushStores(d.stores()).err
 	}
 	if err == nil {
-		err = d.closeWAL(true)
+		err = d.closeWAL(h.LogComplete())
 	}
 	if err != nil {
 		_ = n.close() // a store that has failed would repeat its error

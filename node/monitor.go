@@ -3,23 +3,14 @@ package node
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"log/slog"
-	"net"
-	"net/http"
-	"net/http/pprof"
 	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/base/monitorhttp"
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
@@ -42,7 +33,6 @@ type monitor struct {
 	etcd     etcdMetrics
 	limits   *clientLimits
 	requests prometheus.Histogram
-	stops    []func() // one for each listener
 }
 
 func newMonitor(state func(context.Context) (state, bool)) *monitor {
@@ -157,6 +147,11 @@ func (s state) whyUnready() string {
 func (n *Node) state(ctx context.Context) (state, bool) {
 	var s state
 	call := func() {
+		if groups := n.salvages.pending; len(groups) > 0 {
+			id := n.folder.Genesis.ID()
+			s = state{Cluster: fmt.Sprintf("%x", id[:]), Node: n.folder.ID, Group: groups[0], State: salvaging, LogBytes: n.disk.wal.Size(), Accused: []int{}}
+			return
+		}
 		x := n.leastReady()
 		if x == nil {
 			id := n.folder.Genesis.ID()
@@ -223,75 +218,4 @@ func (n *Node) inLoop(ctx context.Context, call func()) bool {
 	case <-ctx.Done():
 	}
 	return false
-}
-
-// listen starts the listeners that the options ask for.
-func (m *monitor) listen(o Options) error {
-	if o.Metrics != "" {
-		listener, err := net.Listen("tcp", o.Metrics)
-		if err != nil {
-			return advice.Refuse(advice.ForListen(err, "--metrics"), "cannot listen for metrics: %w", err)
-		}
-		m.stops = append(m.stops, monitorhttp.ServeTLS(listener, o.MetricsTLS, m.publicRoutes(), o.Log))
-	}
-	if o.Monitor != "" {
-		return m.serve(o.Monitor, o.Log)
-	}
-	return nil
-}
-
-// publicRoutes are those that other hosts may see.
-func (m *monitor) publicRoutes() *http.ServeMux {
-	mux := http.NewServeMux()
-	mux.Handle("/metrics", promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 8}))
-	mux.HandleFunc("/livez", func(w http.ResponseWriter, r *http.Request) { m.health(w, r, func(state) string { return "" }) })
-	mux.HandleFunc("/readyz", func(w http.ResponseWriter, r *http.Request) { m.health(w, r, state.whyUnready) })
-	return mux
-}
-
-// serve listens on a loopback address.
-func (m *monitor) serve(address string, log *slog.Logger) error {
-	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		return advice.Refuse(advice.ForListen(err, "--monitor"), "cannot listen for monitoring: %w", err)
-	}
-	if tcp, ok := listener.Addr().(*net.TCPAddr); !ok || !tcp.IP.IsLoopback() {
-		return errors.Join(fmt.Errorf("monitoring listens on loopback only, not on %s: it has no authentication; use --metrics for remote scraping", address), listener.Close())
-	}
-	mux := m.publicRoutes()
-	mux.HandleFunc("/debug/state", func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), time.Second)
-		defer cancel()
-		s, ok := m.state(ctx)
-		if !ok {
-			http.Error(w, "the node is not responding", http.StatusServiceUnavailable)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		json.NewEncoder(w).Encode(s)
-	})
-	mux.HandleFunc("/debug/pprof/", pprof.Index)
-	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
-	m.stops = append(m.stops, monitorhttp.Serve(listener, mux, log))
-	return nil
-}
-
-func (m *monitor) health(w http.ResponseWriter, r *http.Request, problem func(state) string) {
-	ctx, cancel := context.WithTimeout(r.Context(), time.Second)
-	defer cancel()
-	s, ok := m.state(ctx)
-	switch {
-	case !ok:
-		http.Error(w, "the node is not responding", http.StatusServiceUnavailable)
-	case problem(s) != "":
-		http.Error(w, "not ready: "+problem(s), http.StatusServiceUnavailable)
-	default:
-		fmt.Fprintln(w, "ok")
-	}
-}
-
-func (m *monitor) close() {
-	for _, stop := range m.stops {
-		stop()
-	}
 }

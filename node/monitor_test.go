@@ -9,7 +9,7 @@ import (
 // Nothing authenticates who looks at metrics and profiles: only this machine may.
 func TestMonitorIsForThisMachine(t *testing.T) {
 	for _, address := range []string{"0.0.0.0:0", ":0"} {
-		if err := newMonitor(nil).serve(address, nil); err == nil || !strings.Contains(err.Error(), "loopback") {
+		if err := new(endpoints).serve(address, nil); err == nil || !strings.Contains(err.Error(), "loopback") {
 			t.Errorf("%s: %v", address, err)
 		}
 	}

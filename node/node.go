@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -89,6 +90,8 @@ type Options struct {
 	AuditReads bool
 	// AuditReopen makes the node reopen AuditLog for each signal; see signal.Notify. It must not be closed.
 	AuditReopen <-chan os.Signal
+
+	endpoints *endpoints // of Run; nil: the node has its own
 }
 
 // Node is a running node. Start returns one; Run manages one.
@@ -104,6 +107,8 @@ type Node struct {
 	verifier  *signatures
 	versions  *versions
 	monitor   *monitor
+	endpoints *endpoints
+	salvages  salvages
 	vitals    vitals
 	audit     *auditlog.Log // nil without Options.AuditLog
 
@@ -214,6 +219,7 @@ func Start(o Options) (*Node, error) {
 		n.spawnStartupReport()
 	}
 	n.spawn(n.rediscover)
+	n.spawn(n.salvager)
 	go n.machine.awaitPeers(n.closing, n.wake)
 	n.disk.start(n.closing, n.wake)
 	go n.run()
@@ -236,8 +242,9 @@ func newNode(o Options, f *folder) (*Node, error) {
 	o.Memory = int64(budget)
 	n := &Node{o: o, folder: f, began: time.Now(), over: true, disk: newDisk(o),
 		poke: make(chan struct{}, 1), calls: make(chan func()), stop: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{})}
+	n.salvages.next = make(chan uint64, 1)
 	n.lineage, n.registered = f.lineage(), make(chan string, 1)
-	n.monitor = newMonitor(n.state)
+	n.monitor, n.endpoints = newMonitor(n.state), cmp.Or(o.endpoints, new(endpoints))
 	n.monitor.registry.MustRegister(gauges{n})
 	if n.peers, err = newPeers(o, f, n.monitor, n.wake); err != nil {
 		return nil, err
@@ -288,7 +295,7 @@ func (n *Node) open() (err error) {
 	if n.o.Monitor != "" || n.o.Metrics != "" || n.o.Startup != nil { // otherwise nobody can ask whether it is ready
 		n.core.AwaitLinks()
 	}
-	if err := n.monitor.listen(n.o); err != nil {
+	if err := n.endpoints.show(n.monitor, n.o); err != nil {
 		return err
 	}
 	if err := checkFileLimit(len(n.peers.nodes)); err != nil {
@@ -372,11 +379,15 @@ func (n *Node) Wait() error {
 // close releases whatever open got.
 func (n *Node) close() error {
 	defer n.releaseFiles()
+	if n.o.endpoints == nil {
+		n.endpoints.close()
+	} else {
+		n.endpoints.showRestart(n.folder.ID)
+	}
 	n.tasks.Wait()
 	if n.agent != nil {
 		n.agent.Close()
 	}
-	n.monitor.close()
 	err := n.peers.close()
 	if n.core != nil {
 		n.core.Close()

@@ -78,6 +78,10 @@ func (n *Node) renewer(ctx context.Context) {
 			n.o.Log.Warn("key rotation postponed", "reason", err)
 			continue
 		}
+		if groups := damagedGroups(n.o); len(groups) > 0 { // a new key would discard the WAL, which their repair needs
+			n.o.Log.Warn("key rotation postponed", "reason", fmt.Sprintf("the stores of groups %v are being salvaged", groups))
+			continue
+		}
 		key, err := n.folder.nextKey()
 		if err != nil {
 			n.o.Log.Error("cannot create the next key", "error", err)

@@ -42,6 +42,8 @@ func Run(ctx context.Context, o Options) error {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
+	o.endpoints = new(endpoints)
+	defer o.endpoints.close()
 	var repaired time.Time
 	var pause time.Duration
 	for ctx.Err() == nil {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"io/fs"
 	"path/filepath"
@@ -55,17 +56,12 @@ func (d *disk) openStore(group uint64, shares int, replicated bool) (_ *store, e
 	s, parent := &store{group: group, replicated: replicated}, datadir.GroupDir(d.dir, group)
 	if group != 0 {
 		if err := errors.Join(d.fsys.MkdirAll(parent, 0o700), storage.SyncDir(d.fsys, filepath.Dir(parent)), storage.SyncDir(d.fsys, d.dir)); err != nil {
-			return nil, d.failed(err)
+			return nil, err
 		}
 	}
 	dir, o := filepath.Join(parent, dirRows), storage.PebbleOptions{Cache: d.cache, ShareDescriptors: true, MemTableBytes: uint64(d.memTable(shares))}
-	if s.rows, err = storage.OpenPebble(d.fsys, dir, o); d.markDamaged(s, err) {
-		if err = d.salvage(group); err == nil {
-			s.rows, err = storage.OpenPebble(d.fsys, dir, o)
-		}
-	}
-	if err != nil {
-		return nil, d.failed(err)
+	if s.rows, err = storage.OpenPebble(d.fsys, dir, o); err != nil {
+		return nil, err
 	}
 	s.upkeep = rowstore.UpkeepOf(s.rows)
 	d.opened.Store(new(append(slices.Clone(d.stores()), s)))
@@ -79,7 +75,9 @@ func (d *disk) closeStore(s *store, cause error) {
 	defer s.mu.Unlock()
 	cause, s.closed = errors.Join(cause, s.rows.Err()), true
 	d.closeErr = cmp.Or(d.closeErr, s.rows.Close())
-	d.markDamaged(s, cause)
+	if s.replicated {
+		d.markDamaged(s.group, cause)
+	}
 }
 
 // removeStore deletes a closed store. It is renamed first, so that a crash leaves all of it or nothing.
@@ -88,25 +86,47 @@ func (d *disk) removeStore(group uint64) error {
 	if group == 0 {
 		dir = filepath.Join(dir, dirRows)
 	}
-	d.removing.Wait()
-	if err := d.fsys.Rename(dir, trash); errors.Is(err, fs.ErrNotExist) {
+	d.trash.Lock()
+	defer d.trash.Unlock()
+	if err := d.fsys.MkdirAll(trash, 0o700); err != nil {
+		return err
+	}
+	name := rand.Text() // an earlier store of the same group may still be there
+	if err := d.fsys.Rename(dir, filepath.Join(trash, name)); errors.Is(err, fs.ErrNotExist) {
+		d.deleteLater()
 		return nil
 	} else if err = cmp.Or(err, storage.SyncDir(d.fsys, filepath.Dir(dir))); err != nil {
 		return err
 	}
 	d.log.Info("deleting the replica of a group", "group", group)
-	d.removing.Go(func() { // a large store would stall the other groups
-		if err := d.fsys.RemoveAll(trash); err != nil {
-			d.log.Warn("cannot delete the replica", "group", group, "error", err)
-		}
-	})
+	d.deleteLater(name)
 	return nil
 }
 
-// storedGroups returns the groups that may have a store, and finishes an interrupted removal.
+// deleteLater deletes entries of dirRemoved in the background, because a large store would stall the
+// node's groups. The directory goes with its last entry.
+func (d *disk) deleteLater(names ...string) {
+	trash := filepath.Join(d.dir, dirRemoved)
+	d.removing.Go(func() {
+		for _, name := range names {
+			if err := d.fsys.RemoveAll(filepath.Join(trash, name)); err != nil {
+				d.log.Warn("cannot delete the replica", "dir", trash, "error", err)
+			}
+		}
+		d.trash.Lock()
+		defer d.trash.Unlock()
+		_ = d.fsys.Remove(trash) // it fails while another deletion runs
+	})
+}
+
+// storedGroups returns the groups that may have a store, and resumes an interrupted removal.
 func (d *disk) storedGroups() ([]uint64, error) {
-	groups, err := listGroups(d.fsys, d.dir)
-	return groups, cmp.Or(err, d.fsys.RemoveAll(filepath.Join(d.dir, dirRemoved)))
+	if names, err := d.fsys.List(filepath.Join(d.dir, dirRemoved)); err == nil {
+		d.deleteLater(names...)
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return listGroups(d.fsys, d.dir)
 }
 
 func listGroups(fsys storage.FS, dir string) ([]uint64, error) {

@@ -34,7 +34,7 @@ func TestStoreRepairSurvivesAPowerLoss(t *testing.T) {
 	if !has(fsys.Lose(storage.LossAll), fileNeedsSalvage) {
 		t.Fatal("the mark of a damaged store is lost")
 	}
-	if err := d.salvage(group); err != nil {
+	if err := d.salvage(t.Context(), group); err != nil {
 		t.Fatal(err)
 	}
 	for range 32 {
