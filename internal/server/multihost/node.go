@@ -238,7 +238,9 @@ func (n *Node) runControl() {
 			r.notices.rescan() // a restart, a transfer or a move may have brought open transactions
 		}
 	}
-	n.disks.declareDisk(n.storedBytes())
+	if !slices.ContainsFunc(n.replicas, (*Replica).recovering) { // its data would not count, and the disk would seem smaller
+		n.disks.declareDisk(n.storedBytes())
+	}
 	n.claims.prune(n.dir.Snapshot, n.Replica(0) != nil)
 }
 
