@@ -24,7 +24,7 @@ import (
 // A restored cluster may also be a copy whose original still runs, and only a later backup of the original shows that:
 //
 //  4. No cluster takes the series from one that has taken a backup since the restore.
-//  5. A cluster may take the series back from those that came after it. Rule 4 then keeps them out.
+//  5. A cluster may take the series back from those that came after it. They lose that right, and rule 4 keeps them out.
 //  6. A prune keeps the newest backups of each cluster for returnPeriod, in case it does.
 //
 // For example, cluster A has written backups 1 to 30, and is restored as B. Backup 31 records "A, B". If A is gone,
@@ -96,6 +96,18 @@ func (l succession) precedes(id, other wire.Digest) bool {
 	return at >= 0 && at < slices.Index(l, other)
 }
 
+// mayTakeBack reports whether a cluster precedes another, and no earlier one has taken the series back since its last turn.
+func (l succession) mayTakeBack(id, from wire.Digest) bool {
+	for _, later := range slices.Backward(l) {
+		if later == id {
+			return l.precedes(id, from)
+		} else if l.precedes(later, id) {
+			break
+		}
+	}
+	return false
+}
+
 // authors says which clusters some backups are of.
 type authors struct {
 	turns   []wire.Digest             // oldest first, with one entry for neighbours of the same cluster
@@ -149,8 +161,8 @@ func (a authors) finalBackups() (final []string) {
 	return final
 }
 
-// reserved returns the newest backups of each cluster that may still be running. Those of all other clusters
-// together count as one of the number to keep, and never displace its last.
+// reserved returns the newest backups of each cluster that may still be running. They are those that its own prune would keep
+// beside its next backup, and at least its last.
 func (a authors) reserved(keep int) (names []string) {
 	for id, own := range a.backups {
 		if now := a.last[a.turns[len(a.turns)-1]]; now.Sub(a.last[id]) < returnPeriod {
@@ -197,7 +209,7 @@ func (w *Writer) Admit(lineage []wire.Digest, founded time.Time) error {
 	newest, turns := a.turns[len(a.turns)-1], slices.Compact(append(slices.Clone(a.turns), w.cluster))
 	next, succeeds := recorded.extend(turns, lineage)
 	running := slices.IndexFunc(a.turns, func(id wire.Digest) bool {
-		return id != w.cluster && a.last[id].After(founded) && !recorded.precedes(w.cluster, id)
+		return id != w.cluster && a.last[id].After(founded) && !recorded.mayTakeBack(w.cluster, id)
 	})
 	switch {
 	case succeeds && newest != w.cluster && running >= 0:
@@ -222,7 +234,9 @@ func (l succession) extend(turns, lineage []wire.Digest) (_ succession, ok bool)
 	own, earlier := lineage[0], turns[:len(turns)-1]
 	sharesAncestor := slices.ContainsFunc(lineage[1:], func(id wire.Digest) bool { return slices.Contains(l, id) })
 	if l.allows(earlier) && (sharesAncestor || slices.Contains(l, own)) {
-		return append(slices.Clone(l[max(0, len(l)+1-maxSuccession):]), own), true
+		// The previous turn is not the last in l if an operator has deleted the backups that followed it.
+		next := slices.Compact(slices.Concat(l, turns[max(0, len(turns)-2):]))
+		return next[max(0, len(next)-maxSuccession):], true
 	}
 	for i, id := range earlier {
 		hasReplacedOwn := l.allows([]wire.Digest{own, id})

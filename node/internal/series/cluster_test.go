@@ -62,7 +62,7 @@ func (f *fixture) addAs(lineage string) error {
 	return nil
 }
 
-// In a story, the backups after "+" are later than all restores, and "-" deletes all but the newest.
+// In a story, the backups after "+" are later than all restores, "-" deletes all but the newest, and "<" deletes the newest.
 func TestSeriesPassesOnlyToSuccessors(t *testing.T) {
 	for story, lastIsAdmitted := range map[string]bool{
 		"A BA BA":         true,  // a rebuild
@@ -81,16 +81,26 @@ func TestSeriesPassesOnlyToSuccessors(t *testing.T) {
 		"A BA A CA":       true, // it is restored again later
 		"A BA + CA BA":    true,
 		"A BA + CA BA CA": false,
+
+		"A BA A + CA - BA":       false, // a copy that has lost the series does not get it from the original's successor
+		"A BA A < BA + CBA BA":   true,  // unless the operator has given it back
+		"A BA A < - BA + CBA BA": true,
 	} {
 		f, steps := newFixture(t, 1), strings.Fields(story)
 		for i, lineage := range steps {
-			if lineage == "-" {
+			switch lineage {
+			case "-":
 				names := must(f.Names())
 				must(prune(f.Series, Retention{Delete: names[:len(names)-1]}))
-			} else if lineage == "+" {
+			case "<":
+				names := must(f.Names())
+				must(prune(f.Series, Retention{Delete: names[len(names)-1:]}))
+			case "+":
 				f.time++
-			} else if err := f.addAs(lineage); (err == nil) != (lastIsAdmitted || i < len(steps)-1) {
-				t.Errorf("%s: step %d gives %v", story, i, err)
+			default:
+				if err := f.addAs(lineage); (err == nil) != (lastIsAdmitted || i < len(steps)-1) {
+					t.Errorf("%s: step %d gives %v", story, i, err)
+				}
 			}
 		}
 		if err := f.RequireOneCluster(must(f.Names())); err != nil {
@@ -151,6 +161,32 @@ func TestNewestBackupsOfAClusterStayWhileItMayReturn(t *testing.T) {
 	must(0, f.addAs("BA"))
 	if p := must(prune(f.Series, Retention{Keep: 3})); !slices.Equal(p.Deleted, names[1:4]) {
 		t.Errorf("in the end, %v go", p.Deleted)
+	}
+}
+
+func TestNoRetentionDeletesTheLastBackupOfAClusterThatMayReturn(t *testing.T) {
+	f := newFixture(t, 1)
+	must(0, f.addAs("A"))
+	f.time += (48 * time.Hour).Milliseconds()
+	must(0, f.addAs("BA"))
+	for _, r := range []Retention{{Keep: 1}, {KeepDaily: 1}} {
+		if p := must(prune(f.Series, r)); len(p.Deleted) > 0 {
+			t.Errorf("with %+v, %v go", r, p.Deleted)
+		}
+	}
+}
+
+// v0.6 admitted a successor although the old cluster had taken a backup since the restore.
+func TestClusterKeepsASeriesThatItHasTaken(t *testing.T) {
+	f := newFixture(t, 1)
+	f.time++
+	must(0, f.addAs("A"))
+	w := must(f.Create(Recipients{}))
+	must(0, w.saveSuccession(succession{{'A'}, {'B'}}))
+	must(w.Commit(&Index{Cluster: wire.Digest{'B'}, Time: f.time, Genesis: must(w.Put([]byte("BA")))}))
+	must(0, w.Close())
+	if err := f.addAs("BA"); err != nil {
+		t.Error(err)
 	}
 }
 
