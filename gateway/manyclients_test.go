@@ -153,7 +153,7 @@ func TestSharedWatchesOfATableFollowItsSplits(t *testing.T) {
 	}
 }
 
-// A quiet subscription alone would learn of the other key only after a minute.
+// A feed asks for progress itself, so that a heartbeat does not wait for the renewal of its subscription.
 func TestHeartbeatsFollowTheChangesOfOtherKeys(t *testing.T) {
 	testenv.FullTier(t)
 	w := startWatched(t, Options{})

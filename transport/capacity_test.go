@@ -162,6 +162,9 @@ func TestOnlyKeysWithFewLinksGetExtraOnes(t *testing.T) {
 		s.attempts(1, 1, room+1, room)
 		s.attempts(retiredSeed, 2, 1, 0)
 		s.attempts(2, 3, minKeyShare+1, minKeyShare)
+		if got := s.Load(); got.Displaced != 0 {
+			t.Errorf("a key has displaced links within its share: %+v", got)
+		}
 		s.attempts(3, 4, 3, 3) // the third finds no extra link, and displaces one
 		s.attempts(operatorSeed, 5, 1, 1)
 		if got := s.Load(); got.Links != room+extra+1 || got.Displaced != 1 {

@@ -73,6 +73,24 @@ func TestOutageIsNotBlamedOnAnObject(t *testing.T) {
 	}
 }
 
+func TestThrottlingIsNotBlamedOnAnObject(t *testing.T) {
+	for status, code := range map[int]string{http.StatusServiceUnavailable: "SlowDown", http.StatusTooManyRequests: "TooManyRequests"} {
+		f := newFixture(t)
+		name := must(f.backUp(random(100)))
+		s := f.series()
+		f.Intercept(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+			if r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/index") {
+				locals3.Refuse(w, status, code)
+				return
+			}
+			store.ServeHTTP(w, r)
+		})
+		if _, err := s.Index(name); !series.StoreFailed(err) {
+			t.Errorf("%s gives %v", code, err)
+		}
+	}
+}
+
 func TestArchivedLastCopyOfARestoresTargetStays(t *testing.T) {
 	f := newFixture(t)
 	old := must(f.backUp(random(100)))

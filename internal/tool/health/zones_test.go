@@ -157,3 +157,12 @@ func TestNodeWithoutReplicasCountsOnlyIfTheZonesNeedIt(t *testing.T) {
 		}
 	}
 }
+
+// The planner will use such a node again, so nobody has to act.
+func TestEvictedNodeThatHasReturnedDoesNotCount(t *testing.T) {
+	r := zoned(6, "abcabac").seatless(directory.Evicted, 6)
+	r.Nodes[6].Down = false
+	if r.summarize(); !r.Healthy {
+		t.Errorf("the cluster is not healthy: %q", r.Summary)
+	}
+}
