@@ -76,7 +76,7 @@ compat: ## check data, protocols 1 to 6, Go API, commands, routes and JSON again
 	$(GO) test ./internal/test/compat/...
 	$(GO) test -run '^TestReleased' ./cmd/... ./internal/cli
 
-upgrade: ## a cluster of the newest release moves to this build, under load (TIER=long: of every release; UPGRADE_NODES, ONLY, SKIP)
+upgrade: ## clusters of v0.5 and v0.6 move to this build, under load (TIER=long: of every release; UPGRADE_NODES, ONLY, SKIP)
 	UPGRADE_NODES=$(or $(UPGRADE_NODES),12) $(GO) test -count=1 -timeout 30m -v -tags scaleout -parallel 1 -run '$(or $(ONLY),Upgrade)' -skip '^($(SKIP))$$' ./internal/test/compat
 
 model: ## check the models of ordering and of the commit protocol, and their planted bugs (needs spin and a C compiler; ONLY: pattern)
