@@ -249,7 +249,7 @@ func (h *Host) begins(restore *pbft.Restore, clean bool) bool {
 	}
 	g := h.state
 	applied := pbft.Applied{Seq: pbft.Seq(g.Seq), Time: g.Time, History: g.History, Partial: g.Partial, Over: h.exec.Over()}
-	core := pbft.Options{Config: h.cfg, Self: h.self, Signer: h.o.Signer, Judge: h, Counter: h.boot, Archive: h.o.Archive, VoteHistory: h.o.Founding != nil}
+	core := pbft.Options{Config: h.cfg, Self: h.self, Signer: h.o.Signer, Judge: pacedJudge{h, &h.backlog}, Counter: h.boot, Archive: h.o.Archive, VoteHistory: h.o.Founding != nil}
 	h.replica = restore.Replica(core, applied, clean, &h.eff)
 	h.limitArchive()
 	h.apply()

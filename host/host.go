@@ -139,6 +139,7 @@ type Host struct {
 	defrag    defragmenter
 	deferral  deferral
 	fast      fastPath
+	backlog   backlog
 
 	subscriptions *subscriptions
 	reads         indexedReads
@@ -256,6 +257,7 @@ func newHost(o Options, rec Recovery, disk *onDisk) *Host {
 	h.stateSync = stateSync{at: &h.endpoint, state: h.state, boot: rec.Boot, preempt: h.enter, basic: o.Founding == nil}
 	h.serving = serving{at: &h.endpoint, state: h.state, sync: &h.stateSync, copies: new(flow.Copies)}
 	h.prover = prover{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec, deferral: &h.deferral}
+	h.backlog = backlog{at: &h.endpoint, state: h.state}
 	h.watchers = watchers{at: &h.endpoint, state: h.state, exec: h.exec}
 	h.subscriptions = newSubscriptions(&h.endpoint, h.state, h.exec, o.Changes)
 	h.reads = indexedReads{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec, workers: 1}
@@ -267,6 +269,7 @@ func newHost(o Options, rec Recovery, disk *onDisk) *Host {
 func (h *Host) Begin(now pbft.Ticks, wall int64) {
 	h.now, h.wall = now, wall
 	h.exec.BeginRound()
+	h.backlog.beginRound()
 	h.subscriptions.beginRound(h.stateSync.wanted != nil)
 	if s := h.exec.Control(); s != nil && h.replica != nil {
 		h.replica.SetViewTimeout(max(pbft.Ticks(s.Policy.Settings.ViewTimeout/10), h.minViewTimeout))

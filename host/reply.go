@@ -46,6 +46,7 @@ func (h *Host) execute(o *pbft.Ordered) {
 	}
 	out := h.exec.Execute(o)
 	h.fast.executed(h.now, o)
+	h.backlog.executed(o, out)
 	for i := range out.Replies {
 		r := &out.Replies[i]
 		if q := r.Request; len(r.Result) > pbft.ShortResult && pbft.Designated(q.Session, q.Number, len(h.cfg.Members)) != h.self {

@@ -6,9 +6,6 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// maxCarryFailures bounds how often the archive's limit doubles.
-const maxCarryFailures = 4
-
 // defaultArchiveLimit applies until LimitArchive is called.
 const defaultArchiveLimit = 128 << 20
 
@@ -21,20 +18,26 @@ func (r *Replica) LimitArchive(bytes int) { r.archiveLimit = max(bytes, content.
 // the archive grow to its bounds.
 //
 // If a flush takes longer than the archive lasts, the log could never be truncated.
-// So the limit doubles with each Carry that fails, until one succeeds.
+// So after a Carry has failed, all slots that it needed stay, within twice the limit, until one succeeds.
+// After further failures, a small limit counts as one checkpoint interval. That suffices,
+// because backpressure bounds what is executed and not saved.
 func (r *Replica) trimArchive() {
 	var needless Seq
-	if r.offers.enabled && r.wal.carryFailures == 0 { // the frozen versions, which lack offers, keep all
+	if r.offers.enabled && r.wal.carryFrom == 0 { // the frozen versions, which lack offers, keep all
 		needless = r.catchUp.slowest(r.log.low)
 	}
-	r.store.Trim(r.log.low, needless, int64(r.archiveLimit)<<r.wal.carryFailures)
+	limit := int64(r.archiveLimit)
+	if r.wal.carryMisses {
+		limit = max(limit, int64(r.p.IntervalSize))
+	}
+	r.store.Trim(r.log.low, needless, r.wal.carryFrom, limit)
 }
 
 // PrepareCarry reports whether Carry would succeed now. If not, the replica keeps more
 // executed slots from here on, so that a later attempt does.
 func (r *Replica) PrepareCarry(flushed Seq) bool {
 	if r.exec.ordered > flushed && r.store.Executed(flushed+1) == nil || r.exec.ordered > r.log.low && r.store.Executed(r.log.low+1) == nil {
-		r.wal.carryFailures = min(r.wal.carryFailures+1, maxCarryFailures)
+		r.wal.carryFrom, r.wal.carryMisses = flushed+1, r.wal.carryFrom != 0
 		return false
 	}
 	return true
@@ -51,7 +54,7 @@ func (r *Replica) Carry(flushed Seq, out *Effects) bool {
 	if !r.PrepareCarry(flushed) {
 		return false
 	}
-	r.wal.carryFailures = 0
+	r.wal.carryFrom, r.wal.carryMisses = 0, false
 	r.wal.carryMark(out)
 	if r.view > 0 {
 		var f *wire.Frame

@@ -20,7 +20,8 @@ type durability struct {
 	abstainIn View // in this view,
 	abstain   Seq  // up to this slot, only votes found in the log may be sent
 
-	carryFailures int // how often in a row Carry lacked executed slots that the rows did not have yet
+	carryFrom   Seq  // the first executed slot that the last Carry needed, if it failed; else 0
+	carryMisses bool // the one before it failed too
 }
 
 // await is what becomes true once a record is durable.

@@ -71,7 +71,7 @@ func (r *Replica) execute() {
 	for !r.catchUp.behind && !r.exec.paused() && r.exec.ordered < r.reach() { // behind: the rows are being replaced
 		seq := r.exec.ordered + 1
 		d, source, ok := r.decided(seq)
-		if !ok {
+		if !ok || r.stopsExecution() {
 			return
 		}
 		b := r.content(d, source)

@@ -118,7 +118,7 @@ func (r *Replica) propose() {
 		for _, e := range stale {
 			r.pool.discard(e)
 		}
-		if len(picked) == 0 && (r.log.next > r.exec.ordered+1 || !r.isDue() && !r.owesHeartbeat()) {
+		if len(picked) == 0 && !r.needsEmptySlot() {
 			return
 		}
 		b := &Batch{Time: r.wall} // agreed time stands still where clocks were set back
@@ -127,6 +127,14 @@ func (r *Replica) propose() {
 		}
 		r.proposeBatch(b)
 	}
+}
+
+// needsEmptySlot reports whether the primary should propose a batch without requests.
+func (r *Replica) needsEmptySlot() bool {
+	if r.log.next > r.exec.ordered+1 {
+		return false
+	}
+	return (r.isDue() && !r.delaysDueSlot()) || r.owesHeartbeat()
 }
 
 func (r *Replica) proposeBatch(b *Batch) {

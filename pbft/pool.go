@@ -39,7 +39,8 @@ type entry struct {
 	held    bool // the primary may let it wait for others (see holds)
 
 	waiting bool // for a quorum to hold it: it is neither proposed nor timed (see offers)
-	excess  bool // it is waiting because it exceeds its client's share (see sharing)
+	excess  bool // it is waiting because it exceeds its client's share (see sharing), or for backpressure
+	counted bool // it counts towards that share
 	sought  bool // this replica needs to know who vouches for it
 
 	postponed bool  // it was ordered, but the requests before it used up the batch's cost limit

@@ -55,6 +55,8 @@ type Replica struct {
 	sharing     sharing
 	overload    overload
 	holds       holds
+
+	backpressure backpressure
 }
 
 // Options of a new Replica.
@@ -88,6 +90,7 @@ func newReplica(o Options) *Replica {
 	r.checkpoints = newCheckpoints(r.cfg)
 	r.divergence = divergence{host: o.Judge, starts: make([]starts, r.n)}
 	r.judge = &r.divergence
+	r.backpressure.store, _ = o.Judge.(pacedStore)
 	r.reads = readQueue{quota: newQuota(&r.p)}
 	r.monitor = newPrimaryMonitor(&r.p, r.n)
 	r.views = newViewChange(&r.p, r.n, r.self)
@@ -147,7 +150,7 @@ func (r *Replica) Step(in Input, out *Effects) {
 	case Flush:
 		r.runDeferred()
 		r.reviewLoans()
-		r.reviewExcess()
+		r.reviewPaced()
 		r.forwardVouched()
 		r.flushOffers()
 		r.shareCertificate()

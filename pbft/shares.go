@@ -62,7 +62,9 @@ func (r *Replica) vouchers(e *entry) int {
 // fitsShare applies rule 2, unless the request is to count in any case.
 func (r *Replica) fitsShare(e *entry, force bool) bool {
 	s := &r.sharing
-	return s.shares == nil || s.shares(e.request, force || !s.enabled || r.vouchers(e) >= r.n.Weak())
+	force = force || !s.enabled || r.vouchers(e) >= r.n.Weak()
+	e.counted = e.counted || s.shares == nil || s.shares(e.request, force)
+	return e.counted && r.fitsPace(e, force)
 }
 
 // holdExcess applies rule 1. The primary asks who vouches for the request, in case it has missed that.
@@ -84,8 +86,11 @@ func (r *Replica) reviewExcess() {
 			return true
 		}
 		force := !e.excess || r.vouchers(e) >= r.n.Weak() || r.passes(e)
-		if !force && refused[e.request.Client] || !r.fitsShare(e, force) {
-			refused[e.request.Client] = true
+		behindOlder := !force && !e.counted && refused[e.request.Client]
+		if behindOlder || !r.fitsShare(e, force) {
+			if !e.counted {
+				refused[e.request.Client] = true
+			}
 			return false
 		}
 		e.excess = false

@@ -36,6 +36,7 @@ func (r *Replica) clock(c Clock) {
 	}
 	r.monitor.discount(r.now, elapsed, age, inGrace)
 	r.act(r.monitor.checkDue(r.now, r.wall, r.judge.Due()), ReasonNone)
+	r.backpressureTimer()
 	r.requestTimer()
 	r.latencyTimer()
 	r.viewTimer()

@@ -146,6 +146,9 @@ func (e *Engine) startBuffer(seq uint64) {
 // all buffers that are not saved.
 func (e *Engine) Buffered() (rows, size int) { return e.active.rows, e.active.size + e.frozenSize }
 
+// HasFrozen reports whether a version has yet to be saved.
+func (e *Engine) HasFrozen() bool { return len(e.unsaved) > 0 }
+
 // Local starts a batch for rows that are not replicated. The caller commits it at once.
 func (e *Engine) Local() rowstore.Batch { return e.backend.NewBatch(0) }
 

@@ -48,11 +48,15 @@ func (t *Store) Archive(seq message.Seq, digest wire.Digest, b *Batch) {
 
 // Trim drops the oldest slots beyond the bounds, but none above low, whose bodies the log
 // must carry. It drops those up to needless even within the bounds. The 2 W slots below low
-// stay for a peer that is a little late, unless the archive then exceeds limit bytes.
-func (t *Store) Trim(low, needless message.Seq, limit int64) {
+// stay for a peer that is a little late, unless the archive then exceeds limit bytes. Unless
+// unflushed is 0, the slots from there on stay up to twice that limit.
+func (t *Store) Trim(low, needless, unflushed message.Seq, limit int64) {
 	a := &t.archive
 	for len(a.slots) > 0 && a.slots[0].seq <= low {
 		oldest := a.slots[0].seq
+		if unflushed != 0 && oldest >= unflushed && int64(a.size) <= 2*limit && message.Seq(len(a.slots)) <= t.kept {
+			return
+		}
 		surplus := oldest <= needless || message.Seq(len(a.slots)) > t.kept || a.size > ArchiveSize
 		if int64(a.size) <= limit && (oldest+2*t.p.Window > low || !surplus) {
 			return

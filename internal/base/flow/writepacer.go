@@ -1,0 +1,180 @@
+package flow
+
+// WritePacer admits requests at the rate at which a replica's checkpoints are saved.
+//
+// A write executes in memory. Its real cost comes later, when a checkpoint hashes and saves it, and
+// in a large store that is several times slower. Without a limit, checkpoints would queue up until the
+// log is full, and all writes would stop for seconds. The pacer measures work in bytes of requests and
+// of written rows, and takes these steps in each round:
+//
+//  1. It estimates the capacity: the work of recent checkpoints, over the time that each was the oldest
+//     unsaved one. A checkpoint is saved only when a quorum has signed it, so that includes the quorum's speed.
+//  2. It estimates the backlog: all unsaved work, less what the oldest checkpoint should have finished by now.
+//  3. It fills a token bucket at capacity × target / backlog, where the target is the work of targetTicks.
+//     While checkpoints are quick, it limits nothing.
+//
+// For example, checkpoints of 20 MB take 2 s each, so the capacity is 10 MB/s and the target is 18 MB.
+// With a backlog of 36 MB the pacer admits 5 MB/s, and the rate rises smoothly as the backlog shrinks.
+//
+// Small and large requests wait in separate queues, each in order of arrival. Each queue has a reserved
+// part of the rate, so light writers pass a bulk load, and neither can be starved by work that was ordered anyway.
+type WritePacer struct {
+	// MaxTarget bounds the target in bytes, and so the memory and the WAL that a fast store needs.
+	MaxTarget int64
+
+	now     uint64
+	active  int64     // work since the last checkpoint
+	unsaved []unsaved // oldest first; the log bounds them
+	elapsed int64     // ticks for which the first of them has been worked on
+
+	work, ticks int64 // of a recent checkpoint, as moving averages
+
+	rate   int64 // bytes a tick; 0: there is no limit
+	tokens int64
+	queues [2]writeQueue // of small requests, and of large ones
+}
+
+type unsaved struct {
+	seq  uint64
+	work int64
+}
+
+type writeQueue struct {
+	reserved int64 // tokens, for which only the bytes of this queue's requests count
+	blocked  bool  // a request has been refused since the last Rewind
+}
+
+const (
+	// targetTicks is a little less than the time between two checkpoints of a busy group. The
+	// worker then has some idle time, in which the slowest replica catches up.
+	targetTicks = 180
+	// slowTicks is the time of a checkpoint from which writes are paced. Quicker ones cannot queue up for long.
+	slowTicks = 50
+	// longestSample keeps one checkpoint that has waited through an outage from outweighing many later ones.
+	longestSample = 400
+	// checkpointWork stands for the syncs and round trips that even an empty checkpoint takes.
+	checkpointWork = 256 << 10
+	// minWriteRate, in bytes a tick, lets a request of the largest size be paid off within half a minute.
+	minWriteRate = 1 << 10
+
+	// smallRequest is the size up to which clients, too, let a request pass larger ones.
+	smallRequest = 4 << 10
+	// A queue's reserved rate is one part in reservedShare. The smallest puts cause about 20 times their size in work.
+	reservedShare = 32
+	// burstTicks lets a replica make up for a round that has lasted several ticks.
+	burstTicks = 5
+	// maxDebtTicks bounds the wait after work that the pacer had no say in.
+	maxDebtTicks = 100
+)
+
+// Executed adds a slot to the backlog. Its requests were charged when they were admitted.
+func (p *WritePacer) Executed(requestBytes, writtenBytes int) {
+	p.active += int64(requestBytes + writtenBytes)
+	p.tokens -= int64(writtenBytes)
+}
+
+// Checkpoint says that the work up to a slot is being hashed.
+func (p *WritePacer) Checkpoint(seq uint64) {
+	p.unsaved, p.active = append(p.unsaved, unsaved{seq, p.active}), 0
+}
+
+// Newest returns the slot of the newest unsaved checkpoint, or 0.
+func (p *WritePacer) Newest() uint64 {
+	if len(p.unsaved) == 0 {
+		return 0
+	}
+	return p.unsaved[len(p.unsaved)-1].seq
+}
+
+// Advance moves the clock. saved is the last slot in the store. working says that since the last
+// call the replica has been hashing, saving or waiting for a quorum of checkpoints.
+func (p *WritePacer) Advance(now, saved uint64, working bool) {
+	if p.now == 0 { // the time before the first round is not that of a checkpoint
+		p.now = now
+	}
+	passed := int64(max(now, p.now) - p.now)
+	p.now += uint64(passed)
+	if working && len(p.unsaved) > 0 {
+		p.elapsed += passed
+	}
+	p.noteSaved(saved)
+	p.rate = p.allowedRate()
+	passed = min(passed, longestSample)
+	p.tokens = min(max(p.tokens, -maxDebtTicks*p.rate)+passed*p.rate, burstTicks*p.rate)
+	for i := range p.queues {
+		q, rate := &p.queues[i], p.rate/reservedShare
+		q.reserved = min(q.reserved+passed*rate, burstTicks*rate)
+		if p.rate == 0 {
+			q.reserved = 0
+		}
+	}
+}
+
+// noteSaved learns from the checkpoints up to a slot.
+func (p *WritePacer) noteSaved(saved uint64) {
+	for ; len(p.unsaved) > 0 && p.unsaved[0].seq <= saved; p.unsaved = p.unsaved[1:] {
+		work, ticks := p.unsaved[0].work+checkpointWork, max(p.elapsed, 1)
+		if ticks > longestSample {
+			work, ticks = work*longestSample/ticks, longestSample
+		}
+		p.work, p.ticks, p.elapsed = (p.work+work)/2, (p.ticks+ticks+1)/2, 0
+	}
+}
+
+// Backlog returns the work that is executed and not saved, in bytes.
+func (p *WritePacer) Backlog() int64 {
+	sum := p.active
+	for _, c := range p.unsaved {
+		sum += c.work
+	}
+	return sum
+}
+
+func (p *WritePacer) allowedRate() int64 {
+	backlog := p.Backlog()
+	if max(p.ticks, p.elapsed) < slowTicks && backlog < 2*p.MaxTarget {
+		return 0
+	}
+	var oldest int64
+	if len(p.unsaved) > 0 {
+		oldest = p.unsaved[0].work
+	}
+	// A checkpoint that is overdue lowers the estimate at once.
+	capacity := (p.work + oldest + checkpointWork) / max(p.ticks+p.elapsed, 1)
+	if p.ticks > 0 {
+		capacity = min(capacity, p.work/p.ticks)
+	}
+	backlog -= min(capacity*p.elapsed, oldest)
+	if backlog < checkpointWork {
+		return 0
+	}
+	return max(capacity*min(capacity*targetTicks, p.MaxTarget)/backlog, minWriteRate)
+}
+
+// Open reports whether the bucket has a token.
+func (p *WritePacer) Open() bool { return p.rate == 0 || p.tokens > 0 }
+
+// Admit reports whether a request of some bytes may begin, and charges it if so. A request
+// that is forced always may. After a refusal, the same queue admits nothing until Rewind.
+func (p *WritePacer) Admit(size int, force bool) bool {
+	q := &p.queues[0]
+	if size > smallRequest {
+		q = &p.queues[1]
+	}
+	switch {
+	case force:
+	case q.blocked:
+		return false
+	case p.Open():
+	case q.reserved > 0:
+		q.reserved -= int64(size)
+	default:
+		q.blocked = true
+		return false
+	}
+	p.tokens -= int64(size)
+	return true
+}
+
+// Rewind precedes a pass in which the caller offers all waiting requests again, oldest first.
+func (p *WritePacer) Rewind() { p.queues[0].blocked, p.queues[1].blocked = false, false }

@@ -1,0 +1,116 @@
+package pbft
+
+import "github.com/tagma-db/tagma/internal/base/flow"
+
+// backpressure slows a group down while its checkpoints are behind, without costing the primary its view [I9].
+//
+// A primary whose log is full must stop, and backups would take that for a fault. So requests wait before
+// they are admitted, as excess ones (see sharing). Such a request is neither proposed nor timed, f+1 backups
+// can overrule a replica that holds it, and the primary is answerable for it once 2f+1 backups have admitted it.
+// Every replica goes by its own measurements, so a slow or lying one neither brakes the group nor has an excuse.
+//
+//  1. The host's flow.WritePacer limits the bytes of requests. Renewals of leases are exempt.
+//  2. Small requests can use up the log's slots too. In the last quarter of the log, requests are admitted only
+//     together, after pauses that grow as the room shrinks.
+//  3. The primary delays a slot without requests, such as a step of a compaction, by the same two rules, but for
+//     less than half of the view timeout.
+//  4. A replica that is slower than the quorum stops executing when its write buffers are full, and catches up
+//     later. If it is the primary, it abdicates before it would hold up the others.
+//
+// For example, a checkpoint takes 8 s while a client writes in a loop. With 128 of 512 slots left, a write waits
+// for 10 ms, and with 64 left for 130 ms. About 60 are still free when the checkpoint becomes stable.
+type backpressure struct {
+	store pacedStore // nil: no rule applies
+
+	admittedAt Ticks // when rule 2 last let requests in
+	reviewing  bool  // the excess requests are being offered again, and the pause of rule 2 is over
+	stopped    bool  // rule 4 has kept a slot from executing
+}
+
+// pacedStore is a Judge that knows how far its checkpoints are behind.
+type pacedStore interface {
+	Pacer() *flow.WritePacer
+	// Delayed is told whenever a request has to wait.
+	Delayed()
+	// Overrun reports whether the write buffers are full, and the quorum is more than a checkpoint ahead of them.
+	Overrun() bool
+}
+
+// maxSlotPause, in ticks, still lets clients renew short leases. The default log then outlasts a checkpoint of 45 s.
+const maxSlotPause = 100
+
+func (r *Replica) hasBackpressure() bool { return r.backpressure.store != nil && r.sharing.enabled }
+
+// slotPause returns the pause of rule 2. A backup counts only executed slots, because a faulty primary can propose any.
+func (r *Replica) slotPause() Ticks {
+	used := r.exec.ordered
+	if r.isPrimary() {
+		used = max(used, r.log.next-1)
+	}
+	room, half := max(r.log.high(), used+1)-used, r.p.Log/2
+	if room > half/2 {
+		return 0
+	}
+	return min(Ticks(half*half/(room*room))-3, maxSlotPause)
+}
+
+// fitsPace applies rules 1 and 2 to a request, unless that is to be admitted in any case.
+func (r *Replica) fitsPace(e *entry, force bool) bool {
+	if !r.hasBackpressure() {
+		return true
+	}
+	b := &r.backpressure
+	hasSlot := force || b.reviewing || r.slotPause() == 0
+	if !hasSlot || !b.store.Pacer().Admit(len(e.request.Frame().Raw()), force || e.renewal) {
+		b.store.Delayed()
+		return false
+	}
+	if !force { // else a faulty primary could prolong the pause for ever
+		b.admittedAt = r.now
+	}
+	return true
+}
+
+// reviewPaced is reviewExcess, with a new chance for the requests that wait for rules 1 and 2.
+func (r *Replica) reviewPaced() {
+	b := &r.backpressure
+	if r.hasBackpressure() {
+		b.store.Pacer().Rewind()
+		b.reviewing = r.now >= b.admittedAt+r.slotPause()
+	}
+	r.reviewExcess()
+	b.reviewing = false
+}
+
+// delaysDueSlot applies rule 3.
+func (r *Replica) delaysDueSlot() bool {
+	idle := r.now - r.exec.progress
+	if !r.hasBackpressure() || idle >= r.cfg.Params.ViewTimeout/3 {
+		return false
+	}
+	return idle < r.slotPause() || !r.backpressure.store.Pacer().Open()
+}
+
+// stopsExecution applies rule 4 before a slot executes.
+func (r *Replica) stopsExecution() bool {
+	b := &r.backpressure
+	b.stopped = r.hasBackpressure() && b.store.Overrun()
+	return b.stopped
+}
+
+// backpressureTimer applies the rest of rule 4, once a tick.
+func (r *Replica) backpressureTimer() {
+	if !r.hasBackpressure() {
+		return
+	}
+	if r.backpressure.stopped {
+		r.backpressure.stopped = false
+		r.execute()
+	}
+	rooted := r.checkpoints.rooted
+	awaitsOwnRoot := rooted < r.log.low && r.exec.ordered >= rooted+r.p.Log // see reach
+	holdsUpGroup := r.backpressure.stopped || awaitsOwnRoot
+	if holdsUpGroup && r.isPrimary() && r.canVote() {
+		r.abdicate(ReasonDisk)
+	}
+}
