@@ -52,6 +52,9 @@ func (d *defragmenter) start(now pbft.Ticks, s *localState, x *exec.Executor) {
 // advance takes the next step, if there is one.
 func (d *defragmenter) advance(now pbft.Ticks, s *localState, x *exec.Executor) {
 	if d.start(now, s, x); d.running == nil || s.Partial {
+		if s.cleansIdly() {
+			s.checkpoints.retake(s.Seq)
+		}
 		return
 	}
 	switch d.running.Step() {
@@ -62,10 +65,18 @@ func (d *defragmenter) advance(now pbft.Ticks, s *localState, x *exec.Executor) 
 	}
 }
 
+// cleansIdly reports whether the trees are being cleaned, and no new checkpoint is in sight that would continue that.
+func (s *localState) cleansIdly() bool { return s.Rows.Cleaning() && s.checkpoints.isOnly(s.Seq) }
+
+// isOnly reports whether the only checkpoint is that of a slot, and may be saved.
+func (k *checkpointer) isOnly(seq uint64) bool {
+	return len(k.points) == 1 && k.points[0].seq == seq && uint64(k.settled) >= seq
+}
+
 // retake replaces the only checkpoint of an idle replica by a new version of the same
 // state, which releases the files that the old version holds on to.
 func (k *checkpointer) retake(seq uint64) {
-	if len(k.points) != 1 || k.points[0].seq != seq || uint64(k.settled) < seq || len(k.jobs.pending) > 0 || k.retaken != nil {
+	if !k.isOnly(seq) || len(k.jobs.pending) > 0 || k.retaken != nil {
 		return
 	}
 	old := k.points[0]

@@ -143,6 +143,7 @@ type Host struct {
 
 	subscriptions *subscriptions
 	reads         indexedReads
+	coldReads     []pbft.Reading // see beginRead; in order of arrival, at most maxColdReads
 
 	shown   map[auth.PublicKey]int // bytes of reports since shownAt, by client
 	shownAt pbft.Ticks
@@ -300,6 +301,7 @@ func (h *Host) Begin(now pbft.Ticks, wall int64) {
 
 // End closes a round: what came in it is proposed.
 func (h *Host) End() {
+	h.releaseColdReads()
 	h.step(pbft.Flush{})
 	h.replyTentatively()
 	h.reads.serve()
@@ -320,7 +322,7 @@ func (h *Host) BeginDue() pbft.Ticks {
 }
 
 func (h *Host) needsTicks() bool {
-	return h.retired || h.stateSync.repair != nil || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.prover.queue.waiting > 0 || h.defrag.busy() || h.subscriptions.hub.Wakes() || !h.reads.queue.empty()
+	return h.retired || h.stateSync.repair != nil || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.prover.queue.waiting > 0 || h.defrag.busy() || h.state.cleansIdly() || h.subscriptions.hub.Wakes() || !h.reads.queue.empty()
 }
 
 // LinkUp says that a link to another replica was made or has drained.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/keyscan"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 )
@@ -66,5 +67,6 @@ func load(o Options, rec Recovery, restore func(*pbft.Restore, []byte) error) (*
 func (d *onDisk) executor(o *Options) *exec.Executor {
 	options := exec.Options{Machine: o.Machine, Verifier: o.Verifier, Sessions: exec.SessionLimits(o.Sessions),
 		Founded: o.Protocol, Founding: o.Founding, Allowed: o.Allowed, Membership: o.Rules, Audit: o.Audit}
+	options.Hinter, _ = o.Changes.(keyscan.Hinter)
 	return exec.New(options, &d.state.State, d.epochs.known[0].forExecution())
 }

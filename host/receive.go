@@ -149,7 +149,7 @@ func (h *Host) onRead(client auth.PublicKey, q *pbft.Read) (worth bool) {
 		}
 	}
 	if (h.awaitsCommit() && isUsageQuery(q)) || !h.answerQuery(client, q) {
-		h.step(pbft.Reading{Client: client, Read: q})
+		h.beginRead(pbft.Reading{Client: client, Read: q})
 	}
 	return true
 }

@@ -64,6 +64,7 @@ func (s *store) sweep(n int) {
 		return
 	}
 	changes, all := s.unswept(n)
+	s.announceSweep(changes, &pass)
 	removed := 0
 	for i, c := range changes {
 		if removed += s.sweepOne(c, &pass); removed > sweepBytes {

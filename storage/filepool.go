@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"io/fs"
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -23,6 +24,7 @@ type filePool struct {
 	mu    sync.Mutex
 	limit func() int
 	open  list.List // of *pooledFile, least recently used first; only pinned files exceed the limit
+	meter readMeter
 }
 
 // pooledFile is a file whose name stays valid until Close.
@@ -164,6 +166,7 @@ func (f *pooledFile) Read(p []byte) (int, error) {
 
 // ReadAt implements vfs.File.
 func (f *pooledFile) ReadAt(p []byte, offset int64) (int, error) {
+	defer f.pool.meter.observe(time.Now())
 	n, err := withDescriptor(f, func(file vfs.File) (int, error) { return file.ReadAt(p, offset) })
 	if badSector(err) {
 		err = unreadable(err)

@@ -33,15 +33,14 @@ type treeFiles struct {
 	cache *Cache
 	pool  *filePool
 
-	syncDue atomic.Bool // the pool needs the descriptors of the files before tail
+	syncDue atomic.Bool // the pool needs the descriptors of the closed files
 
 	// syncing is held while files are synced or closed. Locks are taken in this order.
 	syncing sync.Mutex
 
 	writing    sync.Mutex
-	tail       *treeFile // nil until the first append: an earlier run's file is never extended
-	limit      uint32    // of tail
-	unwritten  []byte    // the end of tail
+	tails      [rowstore.Streams]*treeFile // each nil until its first append: an earlier run's file is never extended
+	large      bool                        // the store is worth a file for each stream
 	minSegment int
 	generation uint64
 	dropped    []*treeFile // not yet unlinked, oldest first
@@ -56,6 +55,8 @@ type treeFile struct {
 	size, crc uint32        // of all bytes appended
 	written   atomic.Uint32 // bytes handed to the operating system
 	synced    uint32
+	limit     uint32 // the size at which it is closed
+	unwritten []byte // the end of a tail
 	pinned    bool   // in the pool, until all its bytes are synced
 	droppedAt uint64 // generation of the first table without it
 }
@@ -138,13 +139,13 @@ func (t *treeFiles) open(table []byte) error {
 // Append implements rowstore.Released.
 func (t *treeFiles) Append(raw []byte, cache bool) (rowstore.Address, error) {
 	if cache {
-		return t.AppendCached(raw, bytes.Clone(raw))
+		return t.AppendCached(rowstore.InnerNodes, raw, bytes.Clone(raw))
 	}
-	return t.AppendCached(raw, nil)
+	return t.AppendCached(rowstore.Leaves, raw, nil)
 }
 
 // AppendCached implements rowstore.Nodes.
-func (t *treeFiles) AppendCached(raw, cached []byte) (a rowstore.Address, err error) {
+func (t *treeFiles) AppendCached(to rowstore.Stream, raw, cached []byte) (a rowstore.Address, err error) {
 	if t.syncDue.Load() {
 		if err := t.sync(); err != nil {
 			return a, err
@@ -152,26 +153,49 @@ func (t *treeFiles) AppendCached(raw, cached []byte) (a rowstore.Address, err er
 	}
 	t.writing.Lock()
 	defer t.writing.Unlock()
-	if t.tail == nil || t.tail.size >= t.limit {
-		err = t.roll()
-	} else if len(t.unwritten) >= treeWriteSize {
-		err = t.write()
+	if !t.large {
+		to = rowstore.Leaves
+	}
+	if tail := t.tails[to]; tail == nil || tail.size >= tail.limit {
+		err = t.rollStream(to)
+	} else if len(tail.unwritten) >= treeWriteSize {
+		err = tail.write()
 	}
 	if err != nil {
 		return a, err
 	}
-	f := t.tail
+	f := t.tails[to]
 	a = rowstore.Address{Segment: f.number, Offset: f.size, Size: uint32(len(raw)), CRC: rowstore.Checksum(raw)}
 	f.size, f.crc = f.size+a.Size, crc32.Update(f.crc, castagnoli, raw)
-	if t.unwritten = append(t.unwritten, raw...); cached != nil {
+	if f.unwritten = append(f.unwritten, raw...); cached != nil {
 		t.cache.addNode(nodeKey{t, a}, cached)
 	}
 	return a, nil
 }
 
-// roll starts the next file.
-func (t *treeFiles) roll() (err error) {
-	if err := t.write(); err != nil {
+// roll closes the files of all streams, and starts one that is empty.
+func (t *treeFiles) roll() error {
+	for stream := range rowstore.Streams {
+		if err := t.closeTail(stream); err != nil {
+			return err
+		}
+	}
+	return t.rollStream(rowstore.Leaves)
+}
+
+func (t *treeFiles) closeTail(stream rowstore.Stream) error {
+	if f := t.tails[stream]; f != nil {
+		if err := f.write(); err != nil {
+			return err
+		}
+		f.unwritten, t.tails[stream] = nil, nil
+	}
+	return nil
+}
+
+// rollStream starts the next file of a stream.
+func (t *treeFiles) rollStream(stream rowstore.Stream) (err error) {
+	if err := t.closeTail(stream); err != nil {
 		return err
 	}
 	f, files := &treeFile{number: 1, pinned: true}, t.files()
@@ -184,7 +208,8 @@ func (t *treeFiles) roll() (err error) {
 	}
 	f.pooledFile = t.pool.adopt(file, t.fsys, t.path(f.number))
 	t.syncDue.Store(t.pool.full())
-	t.tail, t.limit, t.newNames = f, rowstore.SegmentLimit(totalSize(files), t.minSegment), true
+	t.tails[stream], f.limit, t.newNames = f, rowstore.SegmentLimit(totalSize(files), t.minSegment), true
+	t.large = int(f.limit) > t.minSegment
 	t.live.Store(new(append(slices.Clip(files), f)))
 	return nil
 }
@@ -198,16 +223,16 @@ func totalSize(files []*treeFile) (size int64) {
 
 // write empties the write buffer and starts the writeback, so that a later sync does not
 // flood the disk on which the WAL waits.
-func (t *treeFiles) write() error {
-	if len(t.unwritten) == 0 {
+func (f *treeFile) write() error {
+	if len(f.unwritten) == 0 {
 		return nil
 	}
-	if _, err := t.tail.Write(t.unwritten); err != nil {
+	if _, err := f.Write(f.unwritten); err != nil {
 		return err
 	}
-	t.unwritten = t.unwritten[:0]
-	t.tail.written.Store(t.tail.size)
-	_, err := t.tail.SyncTo(int64(t.tail.size))
+	f.unwritten = f.unwritten[:0]
+	f.written.Store(f.size)
+	_, err := f.SyncTo(int64(f.size))
 	return err
 }
 
@@ -240,7 +265,7 @@ func (t *treeFiles) readAt(f *treeFile, raw []byte, offset uint32) (int, error) 
 		t.writing.Lock()
 		defer t.writing.Unlock()
 		if written := f.written.Load(); written <= offset && offset < f.size {
-			return copy(raw, t.unwritten[offset-written:]), nil
+			return copy(raw, f.unwritten[offset-written:]), nil
 		}
 	}
 	return f.ReadAt(raw, int64(offset))
@@ -253,8 +278,9 @@ func (t *treeFiles) Evict(nodes []rowstore.Address) { t.cache.evictNodes(t, node
 func (t *treeFiles) Segments() (segments []rowstore.Segment) {
 	t.writing.Lock()
 	defer t.writing.Unlock()
-	for _, f := range t.files() {
-		segments = append(segments, rowstore.Segment{Number: f.number, Size: f.size})
+	for i, f := range t.files() {
+		open := i == len(t.files())-1 || slices.Contains(t.tails[:], f)
+		segments = append(segments, rowstore.Segment{Number: f.number, Size: f.size, Open: open})
 	}
 	return segments
 }
@@ -278,7 +304,13 @@ func (t *treeFiles) nextTable(drop []uint32) ([]byte, error) {
 		w.U32(f.crc)
 	}
 	t.live.Store(&live)
-	return w.B, t.write()
+	var err error
+	for _, f := range t.tails {
+		if f != nil {
+			err = errors.Join(err, f.write())
+		}
+	}
+	return w.B, err
 }
 
 // sync makes every byte durable that any table so far lists.
@@ -286,7 +318,7 @@ func (t *treeFiles) sync() error {
 	t.syncing.Lock()
 	defer t.syncing.Unlock()
 	t.writing.Lock()
-	files, tail, newNames := slices.Concat(t.dropped, t.files()), t.tail, t.newNames
+	files, tails, newNames := slices.Concat(t.dropped, t.files()), t.tails, t.newNames
 	t.newNames = false
 	t.syncDue.Store(false)
 	t.writing.Unlock()
@@ -297,7 +329,7 @@ func (t *treeFiles) sync() error {
 			}
 			f.synced = written
 		}
-		if f.pinned && f != tail {
+		if f.pinned && !slices.Contains(tails[:], f) {
 			f.pinned = false
 			f.unpin()
 		}

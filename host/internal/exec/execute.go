@@ -48,6 +48,7 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 
 // executeRequests is the part of a slot that decides its replies. It returns the keyspaces that may have changed.
 func (x *Executor) executeRequests(o *pbft.Ordered) (t *tracked, changed [][]byte) {
+	x.readAheadOfBatch(o.Requests)
 	g := &x.state.Record
 	next, previous := x.nextDue(), g.Time
 	g.Seq, g.History = uint64(o.Seq), o.History

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/keyscan"
 	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/internal/state/trail"
 	"github.com/tagma-db/tagma/internal/state/twophase"
@@ -30,7 +31,8 @@ type Options struct {
 	Allowed    func(auth.PublicKey) bool // the clients of a group without a control state
 	Membership placement.Rules           // for changes of members in such a group
 
-	Audit trail.Sink // may be nil; it decides nothing, so replicas may differ in it
+	Audit  trail.Sink     // may be nil; it decides nothing, so replicas may differ in it
+	Hinter keyscan.Hinter // likewise
 }
 
 // State is a group's replicated state at one replica. Whoever owns the Executor opens,

@@ -34,16 +34,17 @@ func (e *Engine) DiskBytes(keyspace wire.Digest) int64 {
 	return e.backend.DiskBytes(keyspacePrefix(keyspace))
 }
 
-// Defragment starts on a keyspace that stores about live bytes. The next version gets cleaned
+// Defragment starts on a keyspace that stores about live bytes. The next versions clean the
 // trees. The caller calls Step until it is done.
 func (e *Engine) Defragment(keyspace wire.Digest, live int64) *Defrag {
-	e.o.Run(e.builder.forceClean, func() {})
+	e.o.Run(e.builder.cleaner.force, func() {})
 	return &Defrag{e: e, prefix: keyspacePrefix(keyspace), live: live, awaited: e.garbage.newest + 1}
 }
 
 // Step does what is possible without waiting.
 func (d *Defrag) Step() DefragState {
 	e := d.e
+	d.awaited = max(d.awaited, e.uncleaned+1)
 	if !d.cleaned && e.garbage.oldest() >= d.awaited {
 		// The deletions are saved. A version frozen before that pins the deleted rows in its
 		// snapshot, until it is saved itself.
@@ -61,10 +62,4 @@ func (d *Defrag) Step() DefragState {
 		e.backend.Compact(rowstore.Span{Prefix: groupKey(spaceSpill, e.o.Group)}, rowstore.Span{Prefix: d.prefix, LiveBytes: d.live})
 	}
 	return DefragCompacting
-}
-
-// forceClean makes the next cleaning run, and lets it cover the newest segment.
-func (b *builder) forceClean() {
-	b.cleanAfter = -1
-	b.backend.StartSegment()
 }

@@ -81,9 +81,11 @@ type Engine struct {
 	values    *rowstore.Values
 	gaps      gaps
 
-	saveUpTo uint64
-	garbage  reclaimer
-	fetched  map[wire.Digest]packed.Ref // subtrees that abandoned transfers completed
+	saveUpTo  uint64
+	garbage   reclaimer
+	cleaning  bool                       // see Cleaning
+	uncleaned uint64                     // the newest version that was hashed before the cleaning of a defragmentation had ended
+	fetched   map[wire.Digest]packed.Ref // subtrees that abandoned transfers completed
 }
 
 // Open opens the state in a store, and migrates it if it has the first layout.
@@ -118,7 +120,7 @@ func Open(o Options) (*Engine, error) {
 		}
 		e.backend, e.native = rowstore.Emulate(o.Store, groupKey(spaceNodes, o.Group), minSegment), false
 	}
-	e.builder = builder{trees: e.saved, backend: e.backend, editor: packed.Editor{Nodes: e.backend}, minSegment: minSegment, maxMoved: maxMovedBytes}
+	e.builder = newBuilder(e.saved, e.backend, int64(minSegment))
 	if old {
 		check(e.backend, e.migrate(progress))
 	}
@@ -148,6 +150,10 @@ func (e *Engine) Buffered() (rows, size int) { return e.active.rows, e.active.si
 
 // HasFrozen reports whether a version has yet to be saved.
 func (e *Engine) HasFrozen() bool { return len(e.unsaved) > 0 }
+
+// Cleaning reports whether the trees' segments are being cleaned. Each new version takes a step of
+// that, so an idle replica should freeze and hash its state again.
+func (e *Engine) Cleaning() bool { return e.cleaning && !e.partial }
 
 // Local starts a batch for rows that are not replicated. The caller commits it at once.
 func (e *Engine) Local() rowstore.Batch { return e.backend.NewBatch(0) }

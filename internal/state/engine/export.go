@@ -166,7 +166,7 @@ func (e *Engine) Load(seq uint64, record []byte, entries iter.Seq[Entry]) (wire.
 	if editor.Err != nil {
 		return wire.Digest{}, editor.Err
 	}
-	e.builder.trees = t
+	e.builder.replace(t)
 	e.reset(seq, record, Installed)
 	return (&Head{record, t.changes.Root(), t.partitions}).Root(), e.Err()
 }

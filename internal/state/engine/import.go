@@ -112,7 +112,8 @@ func (im *Import) BeginRows(seq uint64, record []byte) {
 		from = new(e.builder.trees)
 	}
 	im.search = newSearch(e.backend, from, im.target)
-	e.builder.trees, e.fetched, e.suspect = im.target, nil, false
+	e.builder.replace(im.target)
+	e.fetched, e.suspect = nil, false
 	e.reset(seq, record, Invalidated)
 }
 

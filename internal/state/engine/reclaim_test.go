@@ -93,16 +93,17 @@ func TestCleaningABacklogIsPaced(t *testing.T) {
 		r.Write(Set, testKey(i), nil)
 	}
 	live := checkpoint(0)
-	r.builder.cleanAfter = math.MaxInt64
+	c := &r.builder.cleaner
+	c.due = math.MaxInt64
 	for r.treeBytes() < 2*live {
 		checkpoint(20)
 	}
-	r.builder.cleanAfter, r.builder.backend = 0, fullBackend{r.backend}
+	c.due, c.backend = 0, boundedBackend{r.backend, 0}
 	if written := checkpoint(1); written > live/16 {
 		t.Fatalf("a checkpoint wrote %d bytes to a full disk, for %d live ones", written, live)
 	}
-	r.builder.backend = r.backend
-	r.builder.cleanAfter, r.builder.maxMoved = 0, int64(live/16)
+	c.restart()
+	c.backend, c.minStep = boundedBackend{r.backend, int64(live)}, int64(live/16)
 	for range 16 {
 		if written := checkpoint(1); written > live/4 {
 			t.Fatalf("one checkpoint wrote %d bytes for %d live ones", written, live)
@@ -113,7 +114,10 @@ func TestCleaningABacklogIsPaced(t *testing.T) {
 	}
 }
 
-// fullBackend has no space for copies.
-type fullBackend struct{ rowstore.Backend }
+// boundedBackend has space for so many bytes of copies.
+type boundedBackend struct {
+	rowstore.Backend
+	spare int64
+}
 
-func (fullBackend) SpareBytes() (bytes int64, known bool) { return 0, true }
+func (b boundedBackend) SpareBytes() (bytes int64, known bool) { return b.spare, true }

@@ -37,7 +37,8 @@ func SurvivingHead(store machine.Rows, group uint64) (h *Head, certain bool) {
 
 // Clear turns a Damaged store into the state before the first slot.
 func (e *Engine) Clear() {
-	e.builder.trees, e.saved, e.partial, e.suspect, e.damaged = trees{}, trees{}, false, false, false
+	e.builder.replace(trees{})
+	e.saved, e.partial, e.suspect, e.damaged = trees{}, false, false, false
 	batch := e.backend.NewBatch(0)
 	batch.SetApplied(0, nil)
 	batch.DeleteRange(RecordKey(e.o.Group), rowEnd)
@@ -52,7 +53,8 @@ func (e *Engine) Clear() {
 func (im *Import) BeginRepair() {
 	e := im.e
 	im.search = newSearch(e.backend, nil, im.target)
-	e.builder.trees, e.saved, e.suspect = im.target, im.target, false
+	e.builder.replace(im.target)
+	e.saved, e.suspect = im.target, false
 }
 
 const (

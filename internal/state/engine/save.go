@@ -25,16 +25,18 @@ func (e *Engine) Freeze(seq uint64, record []byte) *Version {
 // Hash computes v's trees in the background and calls done with the state root, unless
 // the engine fails. stagger, if not nil, wraps the work.
 //
-// The same job cleans the segments, so that v needs none of those that it empties.
+// The same job takes a step of cleaning, so that v needs none of the segments that this empties.
 func (e *Engine) Hash(v *Version, boundary bool, stagger func(func()) func(), done func(root wire.Digest)) {
 	b, values := &e.builder, e.values
 	v.boundary = boundary
 	var root wire.Digest
 	var lastSegment uint32
 	var unused []uint32
+	var cleaning, defragmenting bool
 	work := func() {
 		b.apply(v.own.changes(values), boundary)
-		unused = b.clean()
+		unused = b.cleaner.step(&b.trees, &b.editor)
+		cleaning, defragmenting = b.cleaner.wantsStep(), b.cleaner.thorough
 		check(e.backend, b.editor.Err)
 		v.trees, v.replaced = b.trees, b.editor.Finish()
 		root, lastSegment = v.Head().Root(), b.lastSegment()
@@ -46,6 +48,10 @@ func (e *Engine) Hash(v *Version, boundary bool, stagger func(func()) func(), do
 		if v.hashed = e.Err() == nil; v.hashed {
 			e.garbage.update(v.number, func(p *pin) { p.lastSegment = lastSegment })
 			e.garbage.unusedAfter(v.number-1, unused)
+			e.cleaning = cleaning
+			if defragmenting {
+				e.uncleaned = v.number
+			}
 			done(root)
 			e.SaveUpTo(0)
 			if e.observer != nil {

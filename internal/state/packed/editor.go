@@ -16,6 +16,8 @@ type Editor struct {
 	Err   error
 	// Churn counts the bytes of all nodes written or replaced. The caller resets it.
 	Churn int64
+	// Reaching, unless it is nil, is told the key of a change before a node is read for it.
+	Reaching func(key []byte)
 
 	replaced []rowstore.Address // inner nodes, since the last Finish
 	packer   packer
@@ -26,7 +28,7 @@ type Editor struct {
 // Finish ends a series of edits and returns the inner nodes that they replaced. It frees
 // the workspaces, which are as large as the largest edit and refer to its keys.
 func (e *Editor) Finish() (replaced []rowstore.Address) {
-	replaced, e.replaced, e.levels = e.replaced, nil, nil
+	replaced, e.replaced, e.levels, e.Reaching = e.replaced, nil, nil, nil
 	return replaced
 }
 
@@ -36,12 +38,16 @@ type workspace struct {
 	edited []entry
 }
 
-// open unpacks a node into its level's workspace. It returns nil after an error.
-func (e *Editor) open(at entry) *workspace {
-	for len(e.levels) <= int(at.Level) {
+func (e *Editor) workspace(level uint8) *workspace {
+	for len(e.levels) <= int(level) {
 		e.levels = append(e.levels, &workspace{})
 	}
-	if w := e.levels[at.Level]; e.read(&w.old, at) {
+	return e.levels[level]
+}
+
+// open unpacks a node into its level's workspace. It returns nil after an error.
+func (e *Editor) open(at entry) *workspace {
+	if w := e.workspace(at.Level); e.read(&w.old, at) {
 		return w
 	}
 	return nil
@@ -56,12 +62,17 @@ func (e *Editor) read(u *unpacked, at entry) bool {
 
 // store appends a node. An inner one is cached, followed by its children's filters.
 func (e *Editor) store(r Ref, raw, filters []byte) Ref {
+	return e.storeAs(rowstore.Leaves, r, raw, filters)
+}
+
+// storeAs is store that appends a leaf to the given stream.
+func (e *Editor) storeAs(stream rowstore.Stream, r Ref, raw, filters []byte) Ref {
 	if e.Err == nil {
 		var cached []byte
 		if r.Level > 0 {
-			cached = slices.Concat(raw, filters)
+			cached, stream = slices.Concat(raw, filters), rowstore.InnerNodes
 		}
-		r.Address, e.Err = e.Nodes.AppendCached(raw, cached)
+		r.Address, e.Err = e.Nodes.AppendCached(stream, raw, cached)
 		e.Churn += int64(len(raw))
 	}
 	return r
@@ -121,6 +132,9 @@ func (e *Editor) crown(tops []entry) Ref {
 
 // apply appends to out the nodes that replace at, or at itself if nothing changes.
 func (e *Editor) apply(out []entry, at entry, changes []Row) (_ []entry, changed bool) {
+	if e.Reaching != nil && len(changes) > 0 {
+		e.Reaching(changes[0].Key)
+	}
 	w := e.open(at)
 	switch {
 	case w == nil:
@@ -234,42 +248,4 @@ func (e *Editor) split(out []entry, level uint8, lo []byte, entries []entry, gro
 		out, from = append(out, made), end
 	}
 	return out
-}
-
-// Walk yields the address of every node of a tree. It reads only inner nodes.
-func (e *Editor) Walk(root Ref, yield func(rowstore.Address)) {
-	e.Relocate(root, func(a rowstore.Address) bool { yield(a); return false })
-}
-
-// Relocate returns the same tree with new copies of the nodes that move selects, and of
-// their ancestors.
-func (e *Editor) Relocate(r Ref, move func(rowstore.Address) bool) Ref {
-	if r.Rows == 0 || e.Err != nil {
-		return r
-	}
-	moves := move(r.Address)
-	if r.Level == 0 && !moves {
-		return r
-	}
-	var n node
-	if e.Err = n.load(e.Nodes, r, &e.packer.raw); e.Err != nil {
-		return r
-	}
-	for i, copied := 0, false; r.Level > 0 && i < n.count; i++ {
-		child := n.child(i)
-		to := e.Relocate(child, move).Address
-		if to == child.Address {
-			continue
-		}
-		if !copied {
-			n.parse(bytes.Clone(n.raw), r.Level)
-			copied, moves = true, true
-		}
-		to.Append(n.addresses[:rowstore.AddressSize*i]) // overwrites the child's address
-	}
-	if !moves {
-		return r
-	}
-	e.replace(r)
-	return e.store(r, n.raw, n.filters)
 }

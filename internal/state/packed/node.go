@@ -66,9 +66,15 @@ type node struct {
 
 // load reads the node of r. A leaf may be read into scratch; inner nodes are cached.
 func (n *node) load(nodes rowstore.Nodes, r Ref, scratch *[]byte) error {
-	if n.ref = (Ref{}); r.Level > 0 {
+	if r.Level > 0 {
 		scratch = nil
 	}
+	return n.loadInto(nodes, r, scratch)
+}
+
+// loadInto is load that goes through the cache only if scratch is nil.
+func (n *node) loadInto(nodes rowstore.Nodes, r Ref, scratch *[]byte) error {
+	n.ref = Ref{}
 	if r.Address.Size > maxNode || r.Level > shape.MaxLevel {
 		return malformed(r)
 	}

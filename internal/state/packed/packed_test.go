@@ -78,7 +78,7 @@ func TestSameTreesAsMerkle(t *testing.T) {
 		for step := range 40 {
 			w.change()
 			if step%5 == 0 {
-				w.tree = w.Relocate(w.tree, func(a rowstore.Address) bool { return a.Segment%2 == 0 })
+				w.tree = w.Relocate(w.tree, &Relocation{Empties: func(segment uint32) bool { return segment%2 == 0 }, Budget: 1 << 40})
 				w.Err = cmp.Or(w.Err, Verify(w.Nodes, w.tree))
 			}
 			if w.Err != nil || w.tree.Root() != w.model.Root() || w.tree.Rows != w.model.Len() {

@@ -45,7 +45,23 @@ func (a Address) Verify(raw []byte) error {
 }
 
 // Segment is a run of nodes that is deleted as a whole.
-type Segment struct{ Number, Size uint32 }
+type Segment struct {
+	Number, Size uint32
+	// Open says that it may still grow, or has the highest number. It may be dropped only after a StartSegment.
+	Open bool
+}
+
+// Stream is a kind of node. A large store gives each its own segments, because nodes that are replaced
+// at about the same time leave segments that can be dropped with little copying.
+type Stream uint8
+
+// The streams.
+const (
+	Leaves     Stream = iota
+	InnerNodes        // any write below one replaces it
+	Relocated         // leaves that have outlived a segment
+	Streams           // their number
+)
 
 // SegmentLimit returns the size at which a segment is closed, given the size of all
 // segments. It grows with the store, which keeps both garbage and file count in proportion.
@@ -58,7 +74,7 @@ type Nodes interface {
 	nodeReader
 	// AppendCached stores a copy of raw. Unless cached is nil, the cache may keep that in the
 	// node's place. It begins with raw, and is not modified afterwards.
-	AppendCached(raw, cached []byte) (Address, error)
+	AppendCached(to Stream, raw, cached []byte) (Address, error)
 }
 
 type nodeReader interface {
@@ -105,7 +121,7 @@ type Released interface {
 type backendBase interface {
 	nodeReader
 	Compactor
-	// Segments lists the segments in ascending order. The last one may still grow.
+	// Segments lists the segments in ascending order.
 	Segments() []Segment
 	// Peek returns a committed row. The value stays valid.
 	Peek(key []byte) (value []byte, ok bool)

@@ -4,7 +4,7 @@ package rowstore
 type Compactor interface {
 	// DiskBytes estimates the disk space of the rows under a Span's prefix; 0 if unknown.
 	DiskBytes(prefix []byte) int64
-	// StartSegment closes the newest segment. It is called by the goroutine that appends.
+	// StartSegment closes the open segments. It is called by the goroutine that appends.
 	StartSegment()
 	// Compact rewrites spans without their deleted rows, in the background. It must not
 	// be called while Compacting.
@@ -25,7 +25,7 @@ func (*emulated) DiskBytes([]byte) int64 { return 0 }
 func (e *emulated) StartSegment() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.limit = 0
+	e.roll()
 }
 
 // Compact implements Compactor. A plain Store manages its own space.

@@ -33,7 +33,7 @@ type emulated struct {
 func Emulate(store Store, prefix []byte, minSegment int) Backend {
 	e := &emulated{Store: store, prefix: slices.Clip(prefix), minSegment: minSegment, pending: map[string][]byte{}}
 	for table, _ := store.Peek(prefix); len(table) >= 8; table = table[8:] {
-		e.segments = append(e.segments, Segment{binary.BigEndian.Uint32(table), binary.BigEndian.Uint32(table[4:])})
+		e.segments = append(e.segments, Segment{Number: binary.BigEndian.Uint32(table), Size: binary.BigEndian.Uint32(table[4:])})
 	}
 	return e
 }
@@ -43,21 +43,26 @@ func (e *emulated) key(segment, offset uint32) []byte {
 }
 
 // AppendCached implements Nodes.
-func (e *emulated) AppendCached(raw, _ []byte) (Address, error) {
+func (e *emulated) AppendCached(_ Stream, raw, _ []byte) (Address, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if n := len(e.segments); n == 0 || e.segments[n-1].Size >= e.limit {
-		total, last := int64(0), uint32(0)
-		for _, s := range e.segments {
-			total, last = total+int64(s.Size), s.Number
-		}
-		e.segments, e.limit = append(e.segments, Segment{Number: last + 1}), SegmentLimit(total, e.minSegment)
+		e.roll()
 	}
 	tail := &e.segments[len(e.segments)-1]
 	a := Address{tail.Number, tail.Size, uint32(len(raw)), Checksum(raw)}
 	tail.Size += a.Size
 	e.pending[string(e.key(a.Segment, a.Offset))] = bytes.Clone(raw)
 	return a, e.err
+}
+
+// roll starts the next segment. The caller holds e.mu.
+func (e *emulated) roll() {
+	total, last := int64(0), uint32(0)
+	for _, s := range e.segments {
+		total, last = total+int64(s.Size), s.Number
+	}
+	e.segments, e.limit = append(e.segments, Segment{Number: last + 1}), SegmentLimit(total, e.minSegment)
 }
 
 // Read implements Nodes.
@@ -79,7 +84,11 @@ func (e *emulated) Evict([]Address) {}
 func (e *emulated) Segments() []Segment {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return slices.Clone(e.segments)
+	segments := slices.Clone(e.segments)
+	if len(segments) > 0 {
+		segments[len(segments)-1].Open = true
+	}
+	return segments
 }
 
 // Fail implements Backend.

@@ -1,0 +1,84 @@
+package engine
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/state/keyscan"
+	"github.com/tagma-db/tagma/internal/state/packed"
+	"github.com/tagma-db/tagma/internal/state/rowstore"
+)
+
+// Execution and hashing read one row after the other. If each read takes a disk 1 ms, that allows a few hundred
+// operations a second, although the disk could serve dozens at once. So whoever knows its next keys first
+// reads their leaves and values concurrently, and throws the results away. Its own reads then find them cached.
+// For example, a batch of 64 overwrites waits for the disk four times instead of 128 times.
+
+const (
+	// maxValueAhead is the longest value that is read ahead. A longer one is limited by bandwidth, not by latency.
+	maxValueAhead = 32 << 10
+	// changesAhead is for how many changes a checkpoint reads ahead at a time, which a small cache can hold.
+	changesAhead = 512
+	// changesPerReader lets neighbouring changes share the read of their leaf.
+	changesPerReader = 8
+)
+
+// Hint is a keyscan.Hint for the rows under a prefix.
+type Hint struct {
+	Scope []byte
+	keyscan.Hint
+}
+
+// ReadsAreSlow reports whether ReadAhead would do anything.
+func (e *Engine) ReadsAreSlow() bool { return !e.partial && rowstore.SlowDisk(e.backend) != nil }
+
+// ReadAhead warms the caches for some lookups. It changes no result.
+func (e *Engine) ReadAhead(hints []Hint) {
+	if disk := rowstore.SlowDisk(e.backend); disk != nil && !e.partial && len(hints) > 1 {
+		disk.ReadAhead(len(hints), func(i int) { e.Stored().follow(hints[i]) })
+	}
+}
+
+// follow makes the lookups of one hint. It leaves errors to the read that needs the row.
+func (s Stored) follow(h Hint) {
+	c := packed.Cursor{Nodes: s.backend}
+	find := func(prefix []byte, rest int) bool {
+		prefix = slices.Concat(h.Scope, prefix)
+		tree := s.trees.tree(partitionOf(prefix))
+		if rest > 0 && c.Lacks(tree, prefix, rest) {
+			return false
+		}
+		c.Seek(tree, prefix, false)
+		found := len(c.Key()) == len(prefix)+rest && bytes.HasPrefix(c.Key(), prefix)
+		if found && h.Value && c.Length() <= maxValueAhead {
+			s.backend.Peek(c.Key())
+		}
+		return found
+	}
+	if find(h.Prefix, h.Rest) && h.Then != nil {
+		if next := h.Then(c.Key()[len(h.Scope):]); next != nil {
+			find(next, 0)
+		}
+	}
+}
+
+// leavesAhead returns a packed.Editor.Reaching that reads the leaves of ascending changes before they are edited.
+func leavesAhead(backend rowstore.Backend, old trees, rows []packed.Row) func(key []byte) {
+	return func(key []byte) {
+		for len(rows) > 0 && bytes.Compare(rows[0].Key, key) <= 0 {
+			next := rows[:min(len(rows), changesAhead)]
+			rows = rows[len(next):]
+			disk := rowstore.SlowDisk(backend)
+			if disk == nil {
+				continue
+			}
+			parts := slices.Collect(slices.Chunk(next, changesPerReader))
+			disk.ReadAhead(len(parts), func(i int) {
+				c := packed.Cursor{Nodes: backend}
+				for _, row := range parts[i] {
+					c.Seek(old.tree(partitionOf(row.Key)), row.Key, false)
+				}
+			})
+		}
+	}
+}
