@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -14,11 +15,10 @@ import (
 type backlog struct {
 	at    *endpoint
 	state *localState
+	exec  *exec.Executor
 	pacer flow.WritePacer
 
-	delayed   bool       // a request has had to wait since the last round began
-	lastRound pbft.Ticks // when that was
-	paced     pbft.Ticks // for how long requests have waited since the start
+	delayedAt pbft.Ticks // when a request last had to wait
 }
 
 // pacedJudge is what the core knows of its host.
@@ -32,7 +32,13 @@ const minOverrunBytes = 16 << 20
 
 func (b *backlog) Pacer() *flow.WritePacer { return &b.pacer }
 
-func (b *backlog) Delayed() { b.delayed = true }
+// Delayed reports the limit at most once a tick, so that its count measures time.
+func (b *backlog) Delayed(q *pbft.Request) {
+	if b.delayedAt != b.at.now {
+		b.delayedAt = b.at.now
+		b.exec.Reached(control.LimitWriteRate, q.Client)
+	}
+}
 
 // Overrun holds only while a checkpoint is being hashed or saved, so it ends without help from others.
 func (b *backlog) Overrun() bool {
@@ -58,19 +64,9 @@ func (b *backlog) executed(o *pbft.Ordered, out *exec.Outcome) {
 }
 
 func (b *backlog) beginRound() {
-	if b.delayed {
-		b.paced += b.at.now - b.lastRound
-	}
-	b.delayed, b.lastRound = false, b.at.now
 	// A value counts twice as work: in its request, and in its row.
 	b.pacer.MaxTarget = 2 * int64(max(b.at.cfg.Params.IntervalSize, minOverrunBytes))
 	// A stable checkpoint without a job only waits for the next write to sync its certificate.
 	working := len(b.state.jobs.pending) > 0 || b.pacer.Newest() > uint64(b.state.checkpoints.stable)
 	b.pacer.Advance(uint64(b.at.now), b.state.store.Applied(), working)
-}
-
-// WriteBacklog returns the bytes of requests and rows that are executed and not yet saved, and for
-// how long this replica has delayed requests because of that since it started.
-func (h *Host) WriteBacklog() (bytes int64, paced pbft.Ticks) {
-	return h.backlog.pacer.Backlog(), h.backlog.paced
 }

@@ -258,7 +258,7 @@ func newHost(o Options, rec Recovery, disk *onDisk) *Host {
 	h.stateSync = stateSync{at: &h.endpoint, state: h.state, boot: rec.Boot, preempt: h.enter, basic: o.Founding == nil}
 	h.serving = serving{at: &h.endpoint, state: h.state, sync: &h.stateSync, copies: new(flow.Copies)}
 	h.prover = prover{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec, deferral: &h.deferral}
-	h.backlog = backlog{at: &h.endpoint, state: h.state}
+	h.backlog = backlog{at: &h.endpoint, state: h.state, exec: h.exec}
 	h.watchers = watchers{at: &h.endpoint, state: h.state, exec: h.exec}
 	h.subscriptions = newSubscriptions(&h.endpoint, h.state, h.exec, o.Changes)
 	h.reads = indexedReads{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec, workers: 1}

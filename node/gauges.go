@@ -32,7 +32,7 @@ type nodeSnapshot struct {
 type replicaSnapshot struct {
 	group                   uint64
 	report                  *pbft.Report
-	epoch, lag, rows        uint64
+	epoch, lag, rows, saved uint64
 	protocol, machine       int
 	size, quorum, reachable int
 	primary                 bool
@@ -73,6 +73,7 @@ func (r *replica) snapshot(wallMillis, correctionMillis int64) replicaSnapshot {
 		s.move = *state.Progress()
 		_, _, s.splitting = state.Split()
 	}
+	s.saved = r.store.rows.Applied()
 	s.groupCounts = r.node.closed.groups[s.group].plus(h)
 	s.oldestLockMillis = h.Plane().OldestLock(wallMillis + correctionMillis)
 	s.correctionMillis, s.statesDiffer = correctionMillis, h.Plane().Divergence().NoQuorum
@@ -154,6 +155,7 @@ func (r replicaSnapshot) collect(s series) {
 	s.flag("tagma_states_differ", "Whether the signed state roots of a slot rule out a quorum, so that the group does not serve.", r.statesDiffer)
 	s.gauge("tagma_executed_slot", "Last executed sequence number.", float64(r.report.Executed))
 	s.gauge("tagma_stable_slot", "Sequence number of the last stable checkpoint.", float64(r.report.Stable))
+	s.gauge("tagma_saved_slot", "Sequence number of the last checkpoint that is saved in the store.", float64(r.saved))
 	s.emit("tagma_tentative_replies_total", "Requests that this replica has answered before they committed.", prometheus.CounterValue, float64(r.tentativeReplies))
 	s.gauge("tagma_lag_slots", "Slots that f+1 peers have executed and this replica has not.", float64(r.lag))
 	s.gauge("tagma_group_replicas", "Members of the group.", float64(r.size))

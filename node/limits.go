@@ -20,6 +20,7 @@ var limitAdvice = [control.NumberOfLimits]string{
 	control.LimitWaitingReads:    "clients retry by themselves; if this lasts, lower the load or add capacity",
 	control.LimitSubscriptions:   "the watches poll meanwhile; raise --memory, or watch fewer or narrower ranges",
 	control.LimitPollingWatches:  "upgrade the clients and gateways, whose watches then subscribe",
+	control.LimitWriteRate:       "writes are slowed to the rate at which the store saves them; if this outlasts a bulk load, add CPU, faster disks or nodes",
 }
 
 // clientLimits counts and logs the limits that clients reach in the node's replicas. The loop lock guards it.

@@ -31,7 +31,7 @@ type backpressure struct {
 type pacedStore interface {
 	Pacer() *flow.WritePacer
 	// Delayed is told whenever a request has to wait.
-	Delayed()
+	Delayed(*Request)
 	// Overrun reports whether the write buffers are full, and the quorum is more than a checkpoint ahead of them.
 	Overrun() bool
 }
@@ -62,7 +62,7 @@ func (r *Replica) fitsPace(e *entry, force bool) bool {
 	b := &r.backpressure
 	hasSlot := force || b.reviewing || r.slotPause() == 0
 	if !hasSlot || !b.store.Pacer().Admit(len(e.request.Frame().Raw()), force || e.renewal) {
-		b.store.Delayed()
+		b.store.Delayed(e.request)
 		return false
 	}
 	if !force { // else a faulty primary could prolong the pause for ever

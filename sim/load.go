@@ -15,9 +15,10 @@ import (
 type load struct {
 	mbit       int
 	valueBytes int
-	callers    int        // of each client, which do not pause
-	timeout    pbft.Ticks // of a call
-	fleet      *fleet     // nil: the callers put
+	callers    int         // of each client, which do not pause
+	timeout    pbft.Ticks  // of a call
+	fleet      *fleet      // nil: the callers put
+	stores     *slowStores // nil: checkpoints are quick
 
 	usefulBytes int64 // of the operations that were done
 }
@@ -45,6 +46,9 @@ const (
 func (l *load) shape(p *plan) {
 	p.params, p.depth, p.think, p.skew = pbft.Defaults(), l.callers, 0, 0
 	p.room, p.segment, p.journal = 64<<20, 16<<20, 64<<20
+	if l.stores != nil {
+		l.stores.shape(p)
+	}
 	if l.fleet != nil {
 		p.think, p.sessions.Bytes = int(l.fleet.pause), l.fleet.sessionBytes
 	}
@@ -56,6 +60,9 @@ func (l *load) operation(c *client, token int) operation {
 		return operation{client: c.id, kind: opLease, begun: c.w.now, op: kv.KeepAlive{ID: int64(token) + 1}.Encode()}
 	}
 	value := make([]byte, l.valueBytes)
+	if l.stores != nil && c.id == 0 {
+		value = value[:lightBytes]
+	}
 	copy(value, strconv.Itoa(token))
 	return operation{client: c.id, kind: opLease, begun: c.w.now, op: kv.Put{Key: []byte("load"), Value: value}.Encode()}
 }
@@ -78,6 +85,7 @@ func (w *World) checkLoad() {
 	}
 	switch {
 	case w.result.Byzantine > 0, !w.plan.calm:
+	case l.stores != nil: // its primary may be slow or faulty, so its test judges the views
 	case len(w.check.views) > 0:
 		w.violate(nil, "overload", fmt.Sprintf("a correct primary was replaced %d times", len(w.check.views)))
 	case sent > allowed:

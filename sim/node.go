@@ -76,7 +76,7 @@ type node struct {
 	sum       [32]byte // scratch for it
 	partial   bool     // a state is being installed
 	installed pbft.Seq // slot of the last that was
-	queue     []func() // what its host wants done beside it
+	queue     []job    // what its host wants done beside it
 }
 
 // arrival is a frame that waits to be looked at.
@@ -162,7 +162,7 @@ func (n *node) hostOptions() host.Options {
 	p := &n.w.plan
 	return host.Options{Machine: n, Store: store{n.rows, n}, Allowed: n.w.allowed, Event: n.event, Sessions: p.sessions,
 		Rules:  placement.Rules{Operators: []auth.PublicKey{n.w.operator.Public()}},
-		Beside: n.beside, Journal: p.journal, Archive: p.archive, Evidence: n.book, Record: n.recorded, Tentative: n.stateless()}
+		Beside: n.beside, InTurn: n.hashing, Journal: p.journal, Archive: p.archive, Evidence: n.book, Record: n.recorded, Tentative: n.stateless()}
 }
 
 // keeps checks that a start has the states that must not be lost (D4).
@@ -292,14 +292,14 @@ func (n *node) bounded(what string, have, most int) {
 
 // beside runs work of the host after a while, one thing after the other.
 func (n *node) beside(work func()) {
-	if n.queue = append(n.queue, work); len(n.queue) == 1 {
+	if n.queue = append(n.queue, job{work, n.w.slowStores().jobTime(n)}); len(n.queue) == 1 {
 		n.besideLater()
 	}
 }
 
 func (n *node) besideLater() {
-	n.call(micros(n.c.Scale(1, n.w.plan.lag)), func() {
-		n.queue[0]()
+	n.call(micros(n.c.Scale(1, n.w.plan.lag))+n.queue[0].extra, func() {
+		n.queue[0].work()
 		if n.queue = n.queue[1:]; len(n.queue) > 0 {
 			n.besideLater()
 		}

@@ -8,6 +8,9 @@ const debtSpan = 700 * millisecond
 // fitsShare implements pbft.Shares. The hostile client exceeds its share for two thirds of the time,
 // and the nodes disagree on when.
 func (n *node) fitsShare(q *pbft.Request, force bool) bool {
+	if n.w.slowStores().censors(n, q) {
+		return false
+	}
 	h := n.w.hostile
 	if force || h == nil || q.Client != h.confined[0].Public() || (int(n.w.now/debtSpan)+n.slot)%3 == 0 {
 		return true

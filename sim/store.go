@@ -29,6 +29,7 @@ func (s store) Wrote(op engine.Op, key, value []byte, existed bool) {
 	if op == engine.Add && existed {
 		s.n.w.violate(s.n, "D4", "a row that was said to be new exists")
 	}
+	s.n.w.slowStores().wrote(s.n, len(key)+len(value))
 	if s.n.w.o.service != nil { // Check compares the writes of each call, and lets two releases order them differently
 		return
 	}

@@ -137,6 +137,13 @@ groups:
         annotations:
           summary: WAL syncs on node {{ $labels.instance }} take over 250 ms at the 99th percentile.
           runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmaslowdisk
+      - alert: TagmaWritesThrottled
+        expr: group by (job, instance) (rate(tagma_client_limit_reached_total{limit="write_rate"}[5m]) > 25)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The store of node {{ $labels.instance }} has slowed down writers for over a quarter of the time.
+          runbook_url: https://github.com/tagma-db/tagma/blob/main/docs/operating/alerts.md#tagmawritesthrottled
       - alert: TagmaLinkSaturated
         expr: >-
           group by (job, instance) (
@@ -197,7 +204,7 @@ groups:
           group by (job, instance) (
           tagma_connections_waiting > 0
           or increase(tagma_connections_refused_total{reason=~"handshake-rate|overloaded"}[2m]) > 0
-          or increase(tagma_client_limit_reached_total[2m]) > 0)
+          or increase(tagma_client_limit_reached_total{limit!="write_rate"}[2m]) > 0)
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -332,7 +332,13 @@ tests:
       - {series: 'tagma_connections_waiting{job="tagma",instance="e"}', values: '9+0x15'}
       - {series: 'tagma_connections_refused_total{job="tagma",instance="f",reason="handshake-rate"}', values: '0+0x9 500+0x5'}
       - {series: 'tagma_connections_refused_total{job="tagma",instance="g",reason="overloaded"}', values: '0+9x15'}
+      - {series: 'tagma_client_limit_reached_total{job="tagma",instance="h",limit="write_rate"}', values: '0+6000x15'}
+      - {series: 'tagma_client_limit_reached_total{job="tagma",instance="i",limit="write_rate"}', values: '0+600x15'}
     promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertname="TagmaWritesThrottled",alertstate="firing"})
+        eval_time: 14m
+        exp_samples:
+          - {labels: '{alertname="TagmaWritesThrottled",instance="h"}', value: 1}
       - expr: sum by (alertname, instance) (ALERTS{alertname=~"TagmaClients.*",alertstate="firing"})
         eval_time: 14m
         exp_samples:

@@ -11,10 +11,11 @@ const (
 	LimitWaitingReads                 // a read found no room to wait in, and must come again
 	LimitSubscriptions                // a subscription was refused or ended for lack of memory or time
 	LimitPollingWatches               // a watch that polls was refused or dropped
+	LimitWriteRate                    // requests wait, because checkpoints are behind
 	NumberOfLimits
 )
 
-var limitNames = [NumberOfLimits]string{"sessions", "session_results", "pending_requests", "waiting_reads", "subscriptions", "polling_watches"}
+var limitNames = [NumberOfLimits]string{"sessions", "session_results", "pending_requests", "waiting_reads", "subscriptions", "polling_watches", "write_rate"}
 
 // String returns the limit as a metric's label.
 func (l Limit) String() string { return limitNames[l] }

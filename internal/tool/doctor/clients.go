@@ -35,6 +35,7 @@ func (e *examination) clientLimits() map[string]clientLimit {
 		control.LimitSessionResults.String():  {Note, "have dropped cached results of a key early, so a repeated request may find none", moreKeys},
 		control.LimitPendingRequests.String(): {Note, "have made requests wait, because their queues were full", busyNodes},
 		control.LimitWaitingReads.String():    {Note, "have made reads wait, because their queues were full", busyNodes},
+		control.LimitWriteRate.String():       {Note, "have slowed down writers, because their stores could not hash and save the writes any faster", busyNodes},
 		control.LimitSubscriptions.String():   {Problem, "have refused or ended subscriptions, so some watches poll", e.moreMemory() + "; or watch fewer ranges"},
 		control.LimitPollingWatches.String():  {Problem, "have refused or dropped watches that poll", "tagma version  # on the clients' hosts; newer clients and gateways subscribe instead"},
 	}

@@ -1,0 +1,95 @@
+package flow
+
+import "testing"
+
+// pacedStore is a store that saves a fixed amount of work in a tick, and takes a checkpoint every 2 s.
+type pacedStore struct {
+	WritePacer
+	capacity, done int64
+	tick, saved    uint64
+}
+
+func newPacedStore(capacity int64) *pacedStore {
+	return &pacedStore{WritePacer: WritePacer{MaxTarget: 128 << 20}, capacity: capacity}
+}
+
+// bulkBytes is the size of a large request, which causes bulkWork.
+const bulkBytes, bulkWork = 10_000, 40_000
+
+// run offers so many large requests in each tick, and returns how many were admitted and their longest pause.
+func (s *pacedStore) run(ticks, offered int, each func()) (admitted, pause int) {
+	last := 0
+	for i := range ticks {
+		s.tick++
+		if s.tick%200 == 0 {
+			s.Checkpoint(s.tick)
+		}
+		if len(s.unsaved) > 0 {
+			s.done += s.capacity
+			if s.done >= s.unsaved[0].work {
+				s.done, s.saved = 0, s.unsaved[0].seq
+			}
+		}
+		s.Advance(s.tick, s.saved, true)
+		s.Rewind()
+		for range offered {
+			if s.Admit(bulkBytes, false) {
+				s.Executed(bulkBytes, bulkWork-bulkBytes)
+				admitted, last = admitted+1, i
+			}
+		}
+		pause = max(pause, i-last)
+		each()
+	}
+	return admitted, pause
+}
+
+func TestWritePacerFollowsTheStoreSmoothly(t *testing.T) {
+	s := newPacedStore(0)
+	for _, capacity := range []int64{100_000, 20_000, 200_000} {
+		s.capacity = capacity
+		s.run(6000, 10, func() {})
+		var backlog int64
+		admitted, pause := s.run(6000, 10, func() { backlog = max(backlog, s.Backlog()) })
+		if percent := int64(admitted) * bulkWork * 100 / (6000 * capacity); percent < 85 || percent > 101 || pause > 5 || backlog > 500*capacity {
+			t.Errorf("capacity %d: %d%% are used, with pauses of %d ticks and a backlog of %d", capacity, percent, pause, backlog/capacity)
+		}
+	}
+}
+
+func TestWritePacerLeavesAQuickStoreAlone(t *testing.T) {
+	s := newPacedStore(50 * bulkWork)
+	s.run(1000, 0, func() {})
+	if admitted, _ := s.run(3000, 10, func() {}); admitted != 30_000 {
+		t.Errorf("%d of 30000 requests were admitted", admitted)
+	}
+}
+
+func TestWritePacerLetsLightWritersPass(t *testing.T) {
+	s := newPacedStore(100_000)
+	s.run(6000, 10, func() {
+		if s.tick%5 == 0 && !s.Admit(300, false) {
+			t.Fatalf("a small request waits at tick %d", s.tick)
+		}
+	})
+}
+
+// A compaction, or a faulty primary, can order as much work as the store takes.
+func TestWritePacerStarvesNobody(t *testing.T) {
+	s := newPacedStore(100_000)
+	if _, pause := s.run(6000, 1, func() { s.Executed(0, 100_000) }); pause > 100 {
+		t.Errorf("a request has waited for %d ticks", pause)
+	}
+}
+
+func TestWritePacerKeepsTheOrderOfArrival(t *testing.T) {
+	s := newPacedStore(100_000)
+	s.run(6000, 10, func() {})
+	s.Advance(s.tick+10, s.saved, true)
+	if s.Admit(bulkBytes, false) {
+		t.Error("a new request has passed those that wait")
+	}
+	if s.Rewind(); !s.Admit(bulkBytes, false) {
+		t.Error("the oldest request still waits")
+	}
+}
