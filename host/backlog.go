@@ -43,7 +43,7 @@ func (b *backlog) Delayed(q *pbft.Request) {
 // Overrun holds only while a checkpoint is being hashed or saved, so it ends without help from others.
 func (b *backlog) Overrun() bool {
 	s, stable := b.state, uint64(b.state.checkpoints.stable)
-	if _, buffered := s.Rows.Buffered(); buffered < max(cmp.Or(s.journal, engine.DefaultBufferBytes)/4*3, minOverrunBytes) {
+	if b.pacer.Backlog() < int64(max(cmp.Or(s.journal, engine.DefaultBufferBytes), minOverrunBytes)) {
 		return false
 	}
 	if s.Seq < stable {

@@ -248,6 +248,9 @@ func (w *World) replay(c *Chooser) {
 
 // ask sends a client's frame to the nodes of one identity, or to all.
 func (w *World) ask(c *client, to int, f *wire.Frame) {
+	if hashed, err := wire.Decode(f.Raw()); err == nil {
+		f = hashed // a client's own frame would be hashed again at each use
+	}
 	w.check.court.noted(f)
 	w.overhear(f)
 	if w.hostile != nil && pbft.Kind(f.Kind) == pbft.KindRequest {

@@ -9,7 +9,7 @@ type slowStores struct {
 	syncing int   // microseconds that a sync takes at least
 	// censored, unless it is nil, reports whether a node holds a client's requests back whoever vouches for them.
 	censored func(node, client int) bool
-	liar     func(*plan) // makes a backup Byzantine; may be nil
+	adjust   func(*plan) // may be nil
 
 	written []int    // by node: bytes since its last checkpoint
 	owed    []micros // by node: the time of the job that it is about to queue
@@ -36,8 +36,8 @@ func (w *World) slowStores() *slowStores {
 func (s *slowStores) shape(p *plan) {
 	p.params.Window, p.params.Interval, p.params.Log = 16, 64, 128
 	p.disk, p.lag = s.syncing, int(millisecond)
-	if s.liar != nil {
-		s.liar(p)
+	if s.adjust != nil {
+		s.adjust(p)
 	}
 	s.written, s.owed = make([]int, p.n), make([]micros, p.n)
 }

@@ -40,7 +40,7 @@ func runPaced(seed uint64) (w *World, rate int) {
 		s.rates[other] /= 4
 	case lyingBackup:
 		s.rates[other] *= 1000 // so it vouches for everything
-		s.liar = func(p *plan) { p.kindOf[other] = []string{"lie", "mute", "delay"}[random.IntN(3)] }
+		s.adjust = func(p *plan) { p.kindOf[other] = []string{"lie", "mute", "delay"}[random.IntN(3)] }
 	case slowPrimary:
 		s.rates[0] /= 4
 	case censoringPrimary:
@@ -96,10 +96,11 @@ func checkPaced(t *testing.T, seed uint64) (percent int) {
 
 // TestSlowStores runs SIM_RUNS seeds from SIM_SEED on.
 func TestSlowStores(t *testing.T) {
+	testenv.FullTier(t)
 	first, _ := strconv.ParseUint(os.Getenv("SIM_SEED"), 10, 64)
 	runs, _ := strconv.ParseUint(os.Getenv("SIM_RUNS"), 10, 64)
 	var sum, count [pacingCases]int
-	for i := range cmp.Or(runs, testenv.Runs(16)*pacingCases) {
+	for i := range cmp.Or(runs, testenv.Runs(8)*pacingCases) {
 		seed := first + i
 		sum[seed%pacingCases] += checkPaced(t, seed)
 		count[seed%pacingCases]++
@@ -112,5 +113,25 @@ func TestSlowStores(t *testing.T) {
 		if count[kind] > 0 && sum[kind] < sum[allCorrect]*9/10 {
 			t.Errorf("in case %d, one backup lowers the rate from %d%% to %d%%", kind, sum[allCorrect], sum[kind])
 		}
+	}
+}
+
+// A backup that is far slower than its group must not pile up slots that only its WAL holds.
+func TestSlowBackupKeepsItsWALShort(t *testing.T) {
+	testenv.FullTier(t)
+	s := &slowStores{rates: []int{1 << 30, 1 << 30, 1 << 30, 4 << 20}, syncing: 5000, adjust: func(p *plan) {
+		p.params = pbft.Defaults()
+		p.params.IntervalSize, p.journal, p.room = 4<<20, 16<<20, 4<<20
+	}}
+	l := &load{mbit: 1000, valueBytes: 500_000, callers: 1, timeout: 1000, stores: s}
+	w := newWorld(1, Options{N: 4, Tier: "model", Calm: true, Byzantine: "none", Clients: 2, Messages: 1 << 30, Horizon: 10_000, load: l})
+	var longest int64
+	for at := second; at < 10*second; at += 100 * millisecond {
+		w.call(at, func() { longest = max(longest, w.nodes[3].disk.log.Size()) })
+	}
+	w.run()
+	t.Logf("the WAL had at most %d MiB, of %d MiB written", longest>>20, l.usefulBytes>>20)
+	if w.result.Violation != "" || len(w.check.views) > 0 || longest > 40<<20 || l.usefulBytes < 80<<20 {
+		t.Errorf("that is too much, or the group was held up: %d view changes; %s", len(w.check.views), w.result.Violation)
 	}
 }

@@ -122,15 +122,16 @@ func (b *memTableBatch) Commit() {
 // bypasses the memtable.
 func (b backend) NewSortedBatch(size int) rowstore.SortedBatch {
 	if int64(size) < b.growth.flushBytes()/2 {
-		return reclaimingBatch{b.NewBatch(size), b.PebbleRows}
+		return reclaimingBatch{b.NewBatch(size), b.PebbleRows, size}
 	}
-	return reclaimingBatch{&rowBatch{r: b.PebbleRows, sink: newIngestion(b.PebbleRows)}, b.PebbleRows}
+	return reclaimingBatch{&rowBatch{r: b.PebbleRows, sink: newIngestion(b.PebbleRows)}, b.PebbleRows, size}
 }
 
 // reclaimingBatch is a batch whose caller can wait for the disk.
 type reclaimingBatch struct {
 	rowstore.SortedBatch
-	r *PebbleRows
+	r    *PebbleRows
+	size int // bytes
 }
 
 // Dropped tree files may wait for the next flush while they are below both of these.
@@ -141,6 +142,7 @@ const (
 
 // Commit implements rowstore.SortedBatch. It flushes if that frees much space.
 func (b reclaimingBatch) Commit() {
+	b.r.yieldToMerges(b.size)
 	b.SortedBatch.Commit()
 	if live, dropped := b.r.trees.sizes(); dropped > max(live/droppedShare, minDroppedBytes) {
 		_, err := b.r.Flush()
