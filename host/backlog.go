@@ -32,6 +32,8 @@ const minOverrunBytes = 16 << 20
 
 func (b *backlog) Pacer() *flow.WritePacer { return &b.pacer }
 
+func (b *backlog) Saved() pbft.Seq { return pbft.Seq(b.state.store.Applied()) }
+
 // Delayed reports the limit at most once a tick, so that its count measures time.
 func (b *backlog) Delayed(q *pbft.Request) {
 	if b.delayedAt != b.at.now {

@@ -15,7 +15,8 @@ import "github.com/tagma-db/tagma/internal/base/flow"
 //  3. The primary delays a slot without requests, such as a step of a compaction, by the same two rules, but for
 //     less than half of the view timeout.
 //  4. A replica that is slower than the quorum stops executing when its write buffers are full, and catches up
-//     later. If it is the primary, it abdicates before it would hold up the others.
+//     later. Meanwhile it does not judge the primary. If it is the primary, it abdicates
+//     once it has proposed nothing for half of the view timeout.
 //
 // For example, a checkpoint takes 8 s while a client writes in a loop. With 128 of 512 slots left, a write waits
 // for 10 ms, and with 64 left for 130 ms. About 60 are still free when the checkpoint becomes stable.
@@ -23,6 +24,7 @@ type backpressure struct {
 	store pacedStore // nil: no rule applies
 
 	admittedAt Ticks // when rule 2 last let requests in
+	proposedAt Ticks // when this replica last proposed a slot
 	reviewing  bool  // the excess requests are being offered again, and the pause of rule 2 is over
 	stopped    bool  // rule 4 has kept a slot from executing
 }
@@ -32,6 +34,8 @@ type pacedStore interface {
 	Pacer() *flow.WritePacer
 	// Delayed is told whenever a request has to wait.
 	Delayed(*Request)
+	// Saved returns the last slot whose writes are in the store.
+	Saved() Seq
 	// Overrun reports whether the write buffers are full, and the quorum is more than a checkpoint ahead of them.
 	Overrun() bool
 }
@@ -107,10 +111,15 @@ func (r *Replica) backpressureTimer() {
 		r.backpressure.stopped = false
 		r.execute()
 	}
-	rooted := r.checkpoints.rooted
-	awaitsOwnRoot := rooted < r.log.low && r.exec.ordered >= rooted+r.p.Log // see reach
-	holdsUpGroup := r.backpressure.stopped || awaitsOwnRoot
-	if holdsUpGroup && r.isPrimary() && r.canVote() {
+	stalled := r.working() && r.now >= max(r.exec.progress, r.backpressure.proposedAt)+r.p.ViewTimeout/2
+	if stalled && r.awaitsOwnStore() && r.isPrimary() && r.canVote() {
 		r.abdicate(ReasonDisk)
 	}
+}
+
+// awaitsOwnStore reports whether execution waits for a checkpoint that a quorum has finished without this replica.
+func (r *Replica) awaitsOwnStore() bool {
+	rooted := r.checkpoints.rooted
+	awaitsRoot := rooted < r.log.low && r.exec.ordered >= rooted+r.p.Log // see reach
+	return r.hasBackpressure() && (r.backpressure.stopped || awaitsRoot)
 }

@@ -17,8 +17,8 @@ func (r *Replica) LimitArchive(bytes int) { r.archiveLimit = max(bytes, content.
 // or while Carry needs them. A peer that lies about its progress can at worst make
 // the archive grow to its bounds.
 //
-// If a flush takes longer than the archive lasts, the log could never be truncated.
-// So after a Carry has failed, all slots that it needed stay, within twice the limit, until one succeeds.
+// The log can be truncated only while the archive has all slots that are not flushed. So those that
+// are not even saved stay within twice the limit, and after a Carry has failed, all that it needed.
 // After further failures, a small limit counts as one checkpoint interval. That suffices,
 // because backpressure bounds what is executed and not saved.
 func (r *Replica) trimArchive() {
@@ -30,7 +30,11 @@ func (r *Replica) trimArchive() {
 	if r.wal.carryMisses {
 		limit = max(limit, int64(r.p.IntervalSize))
 	}
-	r.store.Trim(r.log.low, needless, r.wal.carryFrom, limit)
+	unflushed := r.wal.carryFrom
+	if unflushed == 0 && r.hasBackpressure() {
+		unflushed = r.backpressure.store.Saved() + 1
+	}
+	r.store.Trim(r.log.low, needless, unflushed, limit)
 }
 
 // PrepareCarry reports whether Carry would succeed now. If not, the replica keeps more

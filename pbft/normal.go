@@ -144,6 +144,7 @@ func (r *Replica) proposeBatch(b *Batch) {
 	v := Vote{View: r.view, Seq: r.log.next, Digest: f.Digest()}
 	m := message.New(r.signed(KindPrePrepare, message.Encode(v)), &v)
 	r.log.next++
+	r.backpressure.proposedAt = r.now
 	s := r.log.accept(m, r.now)
 	s.voted, s.own = true, m
 	r.eager(ToAll, f)

@@ -119,14 +119,14 @@ func TestSlowStores(t *testing.T) {
 // A backup that is far slower than its group must not pile up slots that only its WAL holds.
 func TestSlowBackupKeepsItsWALShort(t *testing.T) {
 	testenv.FullTier(t)
-	s := &slowStores{rates: []int{1 << 30, 1 << 30, 1 << 30, 4 << 20}, syncing: 5000, adjust: func(p *plan) {
-		p.params = pbft.Defaults()
+	s := &slowStores{rates: []int{1 << 30, 1 << 30, 1 << 30, 2 << 20}, syncing: 5000, adjust: func(p *plan) {
+		p.params, p.archive = pbft.Defaults(), 0
 		p.params.IntervalSize, p.journal, p.room = 4<<20, 16<<20, 4<<20
 	}}
 	l := &load{mbit: 1000, valueBytes: 500_000, callers: 1, timeout: 1000, stores: s}
-	w := newWorld(1, Options{N: 4, Tier: "model", Calm: true, Byzantine: "none", Clients: 2, Messages: 1 << 30, Horizon: 10_000, load: l})
+	w := newWorld(1, Options{N: 4, Tier: "model", Calm: true, Byzantine: "none", Clients: 2, Messages: 1 << 30, Horizon: 6000, load: l})
 	var longest int64
-	for at := second; at < 10*second; at += 100 * millisecond {
+	for at := second; at < 6*second; at += 100 * millisecond {
 		w.call(at, func() { longest = max(longest, w.nodes[3].disk.log.Size()) })
 	}
 	w.run()
