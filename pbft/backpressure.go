@@ -11,7 +11,7 @@ import "github.com/tagma-db/tagma/internal/base/flow"
 //
 //  1. The host's flow.WritePacer limits the bytes of requests. Renewals of leases are exempt.
 //  2. Small requests can use up the log's slots too. In the last quarter of the log, requests are admitted only
-//     together, after pauses that grow as the room shrinks.
+//     together, after pauses that grow as the room shrinks. If the log fills up all the same, the timers stand still.
 //  3. The primary delays a slot without requests, such as a step of a compaction, by the same two rules, but for
 //     less than half of the view timeout.
 //  4. A replica that is slower than the quorum stops executing when its write buffers are full, and catches up
@@ -122,4 +122,11 @@ func (r *Replica) awaitsOwnStore() bool {
 	rooted := r.checkpoints.rooted
 	awaitsRoot := rooted < r.log.low && r.exec.ordered >= rooted+r.p.Log // see reach
 	return r.hasBackpressure() && (r.backpressure.stopped || awaitsRoot)
+}
+
+// awaitsCheckpoint reports whether nothing can execute here before a checkpoint is done, whoever the primary is.
+// A full log counts only for the longest view timeout, in case the others need a view change to reach that checkpoint.
+func (r *Replica) awaitsCheckpoint() bool {
+	logFull := r.hasBackpressure() && r.exec.ordered >= r.log.high() && r.now < r.exec.progress+r.p.ViewMax
+	return logFull || r.awaitsOwnStore()
 }

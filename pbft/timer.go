@@ -61,9 +61,9 @@ func (r *Replica) act(do action, why Reason) {
 	}
 }
 
-// inGrace reports whether this replica is catching up, and so cannot judge the primary.
+// inGrace reports whether this replica is catching up or awaits a checkpoint, and so cannot judge the primary.
 func (r *Replica) inGrace() bool {
-	return r.monitor.inGrace(r.now, r.exec.progress, r.lag()) || r.outpaced() || r.awaitsOwnStore()
+	return r.monitor.inGrace(r.now, r.exec.progress, r.lag()) || r.outpaced() || r.awaitsCheckpoint()
 }
 
 // isDue reports whether agreed time is wanted to pass though nobody asks for anything.

@@ -29,9 +29,10 @@ type WritePacer struct {
 
 	work, ticks int64 // of a recent checkpoint, as moving averages
 
-	rate   int64 // bytes a tick; 0: there is no limit
-	tokens int64
-	queues [2]writeQueue // of small requests, and of large ones
+	rate         int64 // bytes a tick; 0: there is no limit
+	tokens       int64
+	limitedUntil uint64        // see holdTicks
+	queues       [2]writeQueue // of small requests, and of large ones
 }
 
 type unsaved struct {
@@ -50,10 +51,12 @@ const (
 	targetTicks = 180
 	// slowTicks is the time of a checkpoint from which writes are paced. Quicker ones cannot queue up for long.
 	slowTicks = 50
+	// holdTicks is how long pacing goes on after a refusal. Checkpoints may be quick only because of it.
+	holdTicks = 1000
 	// longestSample keeps one checkpoint that has waited through an outage from outweighing many later ones.
 	longestSample = 400
 	// checkpointWork stands for the syncs and round trips that even an empty checkpoint takes.
-	checkpointWork = 256 << 10
+	checkpointWork = 64 << 10
 	// minWriteRate, in bytes a tick, lets a request of the largest size be paid off within half a minute.
 	minWriteRate = 1 << 10
 
@@ -132,7 +135,8 @@ func (p *WritePacer) Backlog() int64 {
 
 func (p *WritePacer) allowedRate() int64 {
 	backlog := p.Backlog()
-	if max(p.ticks, p.elapsed) < slowTicks && backlog < 2*p.MaxTarget {
+	quick := max(p.ticks, p.elapsed) < slowTicks && backlog < 2*p.MaxTarget
+	if quick && p.now >= p.limitedUntil {
 		return 0
 	}
 	var oldest int64
@@ -169,7 +173,7 @@ func (p *WritePacer) Admit(size int, force bool) bool {
 	case q.reserved > 0:
 		q.reserved -= int64(size)
 	default:
-		q.blocked = true
+		q.blocked, p.limitedUntil = true, p.now+holdTicks
 		return false
 	}
 	p.tokens -= int64(size)
