@@ -66,17 +66,14 @@ func (d *defragmenter) advance(now pbft.Ticks, s *localState, x *exec.Executor) 
 }
 
 // cleansIdly reports whether the trees are being cleaned, and no new checkpoint is in sight that would continue that.
-func (s *localState) cleansIdly() bool { return s.Rows.Cleaning() && s.checkpoints.isOnly(s.Seq) }
-
-// isOnly reports whether the only checkpoint is that of a slot, and may be saved.
-func (k *checkpointer) isOnly(seq uint64) bool {
-	return len(k.points) == 1 && k.points[0].seq == seq && uint64(k.settled) >= seq
+func (s *localState) cleansIdly() bool {
+	return s.Rows.Cleaning() && uint64(s.checkpoints.settled) == s.Seq && s.checkpoints.at(s.Seq) != nil
 }
 
 // retake replaces the only checkpoint of an idle replica by a new version of the same
 // state, which releases the files that the old version holds on to.
 func (k *checkpointer) retake(seq uint64) {
-	if !k.isOnly(seq) || len(k.jobs.pending) > 0 || k.retaken != nil {
+	if len(k.points) != 1 || k.points[0].seq != seq || uint64(k.settled) < seq || len(k.jobs.pending) > 0 || k.retaken != nil {
 		return
 	}
 	old := k.points[0]

@@ -287,7 +287,7 @@ func (h *Host) Begin(now pbft.Ticks, wall int64) {
 	h.step(pbft.Clock{Now: now, Wall: wall})
 	h.tellAll()
 	if h.serving.refill() {
-		h.state.checkpoints.endPins(now, h.full, h.defrag.busy())
+		h.state.checkpoints.endPins(now, h.full, h.defrag.busy() || h.state.cleansIdly())
 	}
 	h.serving.serve()
 	h.prover.serve()

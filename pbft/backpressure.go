@@ -40,7 +40,8 @@ type pacedStore interface {
 	Overrun() bool
 }
 
-// maxSlotPause, in ticks, still lets clients renew short leases. The default log then outlasts a checkpoint of 45 s.
+// maxSlotPause, in ticks, still lets clients renew short leases. The default log then outlasts a checkpoint of
+// up to 45 s, or of 10 s if slots without requests are needed all the time.
 const maxSlotPause = 100
 
 func (r *Replica) hasBackpressure() bool { return r.backpressure.store != nil && r.sharing.enabled }
@@ -89,7 +90,7 @@ func (r *Replica) reviewPaced() {
 // delaysDueSlot applies rule 3.
 func (r *Replica) delaysDueSlot() bool {
 	idle := r.now - r.exec.progress
-	if !r.hasBackpressure() || idle >= r.cfg.Params.ViewTimeout/3 {
+	if !r.hasBackpressure() || idle >= min(r.cfg.Params.ViewTimeout, r.p.ViewTimeout)/3 {
 		return false
 	}
 	return idle < r.slotPause() || !r.backpressure.store.Pacer().Open()

@@ -6,6 +6,9 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
+// unpacedArchive is how much further the archive may grow in a group whose protocol version has no backpressure.
+const unpacedArchive = 8
+
 // defaultArchiveLimit applies until LimitArchive is called.
 const defaultArchiveLimit = 128 << 20
 
@@ -29,6 +32,9 @@ func (r *Replica) trimArchive() {
 	limit := int64(r.archiveLimit)
 	if r.wal.carryMisses {
 		limit = max(limit, int64(r.p.IntervalSize))
+		if !r.hasBackpressure() {
+			limit = max(limit, unpacedArchive*int64(r.archiveLimit))
+		}
 	}
 	unflushed := r.wal.carryFrom
 	if unflushed == 0 && r.hasBackpressure() {

@@ -110,9 +110,13 @@ func (g *garbageCollector) collect(ctx context.Context, r *PebbleRows) (done boo
 		garbage += int64(t.TableStats.PointDeletionsBytesEstimate + t.TableStats.RangeDeletionsBytesEstimate)
 		done = done && t.TableStats.NumEntries > 0
 	}
-	garbage += g.unflushed.Load() * (size / max(entries, 1))
-	if !done || min(garbage, size) < max(size/garbageShare, minGarbageBytes) {
+	worth := func(bytes int64) bool { return min(bytes, size) >= max(size/garbageShare, minGarbageBytes) }
+	if !done || !worth(garbage+g.unflushed.Load()*(size/max(entries, 1))) {
 		return done, nil
+	}
+	if !worth(garbage) { // the unflushed deletes may be of small rows, which only their table's statistics tell
+		_, err = r.Flush()
+		return false, err
 	}
 	m := rangeMerge{r: r, from: []byte{ownPrefix}, to: []byte{endPrefix}, liveBytes: max(size-garbage, 0), margin: compactionMargin}
 	err = m.run(ctx)

@@ -101,7 +101,11 @@ func (p *WritePacer) Advance(now, saved uint64, working bool) {
 		p.elapsed += passed
 	}
 	p.noteSaved(saved)
+	unlimited := p.rate == 0
 	p.rate = p.allowedRate()
+	if unlimited { // a limit begins with a full bucket
+		p.tokens = burstTicks * p.rate
+	}
 	passed = min(passed, longestSample)
 	p.tokens = min(max(p.tokens, -maxDebtTicks*p.rate)+passed*p.rate, burstTicks*p.rate)
 	for i := range p.queues {

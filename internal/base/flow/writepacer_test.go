@@ -93,3 +93,13 @@ func TestWritePacerKeepsTheOrderOfArrival(t *testing.T) {
 		t.Error("the oldest request still waits")
 	}
 }
+
+func TestWritePacerBeginsWithAFullBucket(t *testing.T) {
+	p := WritePacer{MaxTarget: 128 << 20, work: 1 << 20, ticks: 1, limitedUntil: 100}
+	p.Advance(1, 0, false)
+	p.Executed(0, 1<<20)
+	p.Advance(1, 0, false)
+	if p.rate == 0 || !p.Admit(bulkBytes, false) {
+		t.Errorf("at a rate of %d, a quick store makes a request wait", p.rate)
+	}
+}

@@ -22,7 +22,7 @@ import (
 //  4. It reports the victims as unused. All later trees derive from these, so none uses them again.
 //
 // For example, trees of 3 GB have 100 MB of inner nodes, and a checkpoint replaces 80 MB. Counting then takes
-// one checkpoint, and copying 150 MB out of 1 GB of victims takes two more.
+// two checkpoints, and copying 150 MB out of 1 GB of victims takes three more.
 //
 // No part of a cycle is stored, so there are no counters to keep right across crashes and releases.
 // A restart begins a new cycle, which need not copy again what the last one had copied.
@@ -33,6 +33,7 @@ type cleaner struct {
 
 	due      int64           // bytes of churn until the next cycle
 	thorough bool            // a defragmentation waits for the end of a cycle
+	tight    bool            // the last count found the disk short of room, so there is more to copy
 	reported map[uint32]bool // unused segments that may still exist
 	cycle    *cycle          // nil between cycles
 }
@@ -78,7 +79,10 @@ func (c *cleaner) force() {
 
 // step follows the edits of a checkpoint. It returns the segments that the trees have stopped using.
 func (c *cleaner) step(t *trees, editor *packed.Editor) (unused []uint32) {
-	budget := max(editor.Churn, c.minStep)
+	budget := max(editor.Churn/2, c.minStep) // churn counts a node when it is written and when it is replaced
+	if c.tight {
+		budget = max(budget, editor.Churn)
+	}
 	if c.thorough {
 		budget = max(budget, thoroughSteps*c.minStep)
 	}
@@ -138,7 +142,8 @@ func (c *cleaner) choose() (unused []uint32) {
 		return cmp.Compare(live(x)*int64(max(y.Size, 1)), live(y)*int64(max(x.Size, 1)))
 	})
 	tolerated, interval := total, total/cycleShare
-	if c.thorough || spare/roomFactor < total {
+	c.tight = spare/roomFactor < total
+	if c.thorough || c.tight {
 		tolerated, interval = total/tightShare, min(interval/2, spare)
 	}
 	c.due += max(interval, 2*c.minSegment)
