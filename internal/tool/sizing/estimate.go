@@ -52,17 +52,17 @@ const (
 
 	// Bytes for each version of a key, beside its value and two copies of the key.
 	rowBytes       = 63
-	treeBytes      = 280 // for a key of up to treeKeyBytes; each further byte adds two
+	treeBytes      = 330 // with garbage, for a key of up to treeKeyBytes; each further byte adds two
 	treeKeyBytes   = 35
 	pageCacheBytes = 100
 	cacheBytes     = 160 // on the backup host, during a backup
 
 	garbageBytes = 500 << 20 // for each group of a node
 	logBytes     = 512 << 20 // the WAL and the reserve file
-	defragShare  = 1.25      // of the data, as free space
+	freeShare    = 1         // of the data, without which cleaning copies several times as much
 
-	// A put rewrites a leaf of the hash trees, and its value is logged, flushed and compacted.
-	leafBytes, valueWrites = 3000, 4
+	// A put rewrites a leaf of the hash trees and its share of the tables, and its value is logged, flushed and compacted.
+	putWriteBytes, valueWrites = 4400, 4
 
 	compactionDelay = 5 * time.Minute // at least; otherwise as long as the history
 
@@ -107,8 +107,8 @@ func (l Load) Estimate(c Cluster) Estimate {
 		Node: Host{
 			Cores:       max(minNodeCores, whole(margin*nodeBusy)),
 			MemoryBytes: whole(nodeBudget + share*versions*pageCacheBytes),
-			DiskBytes:   whole((1+defragShare)*share*versions*stored + math.Ceil(share*float64(c.Groups))*garbageBytes + logBytes),
-			DiskRate:    whole(margin * share * (l.Puts*leafBytes + valueWrites*valueRate)),
+			DiskBytes:   whole((1+freeShare)*share*versions*stored + math.Ceil(share*float64(c.Groups))*garbageBytes + logBytes),
+			DiskRate:    whole(margin * share * (l.Puts*putWriteBytes + valueWrites*valueRate)),
 			NetworkRate: bits(share * max(traffic.ReplicaIn, traffic.ReplicaOut)),
 		},
 		Gateways: Host{Cores: max(1, whole(margin*gatewaysBusy)), MemoryBytes: gatewayMemory, NetworkRate: bits(max(traffic.ClientsIn, traffic.ClientsOut))},

@@ -21,14 +21,14 @@ func TestEstimateEqualsACalculationByHand(t *testing.T) {
 		"versions":        {e.Versions, versions},
 		"cores":           {e.Node.Cores, 2},
 		"memory":          {e.Node.MemoryBytes, 1<<30 + 100*versions},
-		"disk":            {e.Node.DiskBytes, 2.25*541*versions + 1012<<20},
-		"disk writes":     {e.Node.DiskRate, 2 * 5000 * 3512},
+		"disk":            {e.Node.DiskBytes, 2*591*versions + 1012<<20},
+		"disk writes":     {e.Node.DiskRate, 2 * 5000 * 4912},
 		"network":         {e.Node.NetworkRate, 2 * 8 * (1935e3 + 6030e3)},
-		"growth":          {e.DailyGrowth, 541 * 5000 * 86400},
+		"growth":          {e.DailyGrowth, 591 * 5000 * 86400},
 		"gateway cores":   {e.Gateways.Cores, 1},
 		"gateway network": {e.Gateways.NetworkRate, 2 * 8 * 4 * 1935e3},
 		"series":          {e.SeriesBytes, 38 * 261 * versions},
-		"backup disk":     {e.Backup.DiskBytes, (38*261 + 2*541 + 160) * versions},
+		"backup disk":     {e.Backup.DiskBytes, (38*261 + 2*591 + 160) * versions},
 		"backup time":     {e.BackupSeconds, 7 * 75},
 	} {
 		if math.Abs(float64(c.got)-c.want) > c.want/100 {
