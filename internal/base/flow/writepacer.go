@@ -124,7 +124,7 @@ func (p *WritePacer) noteSaved(saved uint64) {
 		if ticks > longestSample {
 			work, ticks = work*longestSample/ticks, longestSample
 		}
-		p.work, p.ticks, p.elapsed = (p.work+work)/2, (p.ticks+ticks+1)/2, 0
+		p.work, p.ticks, p.elapsed = (3*p.work+work)/4, max((3*p.ticks+ticks)/4, 1), 0
 	}
 }
 
