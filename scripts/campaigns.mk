@@ -40,6 +40,9 @@ crashpoints: ## power loss at POINTS points of simulated runs, from round SEED o
 corruption: ## 2,000 simulated runs with a liar and a corrupt WAL at every replica, and as many with damaged stores, from SEED on
 	SIM_RUNS=2000 SIM_SEED=$(SEED) $(GO) test -count=1 -timeout 1h -run 'CorruptLogs$$|DamagedStores$$' -v ./sim
 
+slow-stores: ## 1,000 simulated bulk loads with slow hashing and disks, beside a slow or faulty replica, from SEED on
+	SIM_RUNS=1000 SIM_SEED=$(SEED) $(GO) test -count=1 -timeout 2h -run 'SlowStores$$' -v ./sim
+
 store-repair: ## 200,000 real records with damage on every replica, and one bad block in a store of 1 GB (needs apt-cache and 12 GB of disk)
 	TIER=long $(GO) test -count=1 -timeout 1h -v ./cmd/tagma/repairtest
 
