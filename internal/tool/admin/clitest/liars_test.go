@@ -66,6 +66,7 @@ func testConvictions(c *cluster) {
 
 	c.eventually(0, "is replaced", "node replace 3 --pardon memory --out c/node-5")
 	c.Start(5, c.binary)
+	c.Node(5).Stderr.Find("msg=running") // the cluster is healthy without this node, which has no seat
 	c.eventually(0, "healthy", "status")
 	c.expect(0, "pardoned", "evidence ls --dir app")
 	c.expect(0, "that needs an operator's directory", "evidence export nothing --dir app")
