@@ -206,6 +206,15 @@ func Start(o Options) (*Node, error) {
 		n.close()
 		return nil, err
 	}
+	n.spawnTasks(o, f, confirmed)
+	go n.machine.awaitPeers(n.closing, n.wake)
+	n.disk.start(n.closing, n.wake)
+	go n.run()
+	return n, nil
+}
+
+// spawnTasks starts the background tasks of a node that has opened.
+func (n *Node) spawnTasks(o Options, f *folder, confirmed time.Time) {
 	if o.Renew > 0 {
 		n.spawn(n.renewer)
 	}
@@ -220,10 +229,6 @@ func Start(o Options) (*Node, error) {
 	}
 	n.spawn(n.rediscover)
 	n.spawn(n.salvager)
-	go n.machine.awaitPeers(n.closing, n.wake)
-	n.disk.start(n.closing, n.wake)
-	go n.run()
-	return n, nil
 }
 
 // newNode connects the parts of a node. It opens no file and no socket.

@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/state/packed"
@@ -200,5 +199,5 @@ func (c *cleaner) spareBytes() int64 {
 			return spare
 		}
 	}
-	return math.MaxInt64
+	return 1<<63 - 1
 }

@@ -97,10 +97,7 @@ func rollFrom(t *testing.T, binary string, version int) {
 	verifyTransactions()
 	checkWithBothTools(t, c, &released)
 
-	if version < 6 {
-		c.govern("config", "set", "remove-liars", "on") // as the release notes advise
-	}
-	c.followREADME(released.tagma)
+	c.followREADME(released.tagma, version)
 	gateway.stopAndVerify(t)
 	commands.stopAndVerify(t)
 	verifyTransactions()
@@ -108,7 +105,10 @@ func rollFrom(t *testing.T, binary string, version int) {
 
 // followREADME runs the README's commands with this cluster in the place of the demo. As there, node 2 lies
 // while a client keeps writing, and the commands end once the cluster has removed it.
-func (c *operated) followREADME(released string) {
+func (c *operated) followREADME(released string, version int) {
+	if version < 6 {
+		c.govern("config", "set", "remove-liars", "on") // as the release notes advise
+	}
 	blocks, err := platform.CodeBlocks(os.DirFS(testcluster.Source(c.t)), "README.md")
 	check(c.t, err)
 	var script string
