@@ -37,9 +37,9 @@ func (b backend) spanBounds(prefix []byte) (lo, hi []byte) {
 
 // DiskBytes implements rowstore.Compactor.
 func (b backend) DiskBytes(prefix []byte) int64 {
-	size, err := b.db.EstimateDiskUsage(b.spanBounds(prefix))
+	size, err := b.bytesBetween(b.spanBounds(prefix))
 	b.check(err)
-	return int64(size)
+	return size
 }
 
 // StartSegment implements rowstore.Compactor.

@@ -1,6 +1,10 @@
 package storage
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+)
 
 // growth makes a store's memory follow its size. Pebble doubles a memtable whenever it
 // fills, up to a limit that is fixed when the store opens, and never shrinks it. So a small
@@ -44,9 +48,21 @@ func (r *PebbleRows) startFlush() (done <-chan struct{}, err error) {
 
 // measure notes the size of the store's tables.
 func (r *PebbleRows) measure() {
-	size, err := r.db.EstimateDiskUsage([]byte{ownPrefix}, []byte{endPrefix})
+	size, err := r.bytesBetween([]byte{ownPrefix}, []byte{endPrefix})
 	r.check(err)
-	r.setStored(int64(size))
+	r.setStored(size)
+}
+
+// bytesBetween estimates the bytes that the tables have from lo up to hi. Pebble's own EstimateDiskUsage
+// caches its sums without a lock, and so has a data race with its metrics and its choice of merges.
+func (r *PebbleRows) bytesBetween(lo, hi []byte) (size int64, err error) {
+	levels, err := r.db.SSTables(pebble.WithKeyRangeFilter(lo, hi), pebble.WithApproximateSpanBytes())
+	for _, level := range levels {
+		for i := range level {
+			size += int64(level[i].ApproximateSpanBytes)
+		}
+	}
+	return size, err
 }
 
 func (r *PebbleRows) setStored(size int64) { r.trees.cache.grow(0, size-r.growth.stored.Swap(size)) }

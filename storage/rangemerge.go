@@ -109,8 +109,8 @@ func (m *rangeMerge) fitRange(ctx context.Context) (end []byte, leaves int64, er
 		if err != nil {
 			return nil, 0, err
 		}
-		size, err := m.r.db.EstimateDiskUsage(m.from, end)
-		need := min(m.liveBytes, int64(size))
+		size, err := m.r.bytesBetween(m.from, end)
+		need := min(m.liveBytes, size)
 		if leaves := free - need - need/4; err != nil || leaves >= m.margin {
 			return end, leaves, err
 		}
