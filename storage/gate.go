@@ -69,6 +69,14 @@ func (g gate) orderMarker(name string) error {
 
 // Create implements vfs.FS.
 func (g gate) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	f, err := g.create(name, c)
+	if isManifestOrMarker(g.PathBase(name)) {
+		return manifestFile{f}, nil
+	}
+	return f, err
+}
+
+func (g gate) create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if err := g.orderMarker(name); err != nil {
 		return nil, err
 	}

@@ -183,7 +183,10 @@ func (r *PebbleRows) create(fsys FS, dir string, o PebbleOptions) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(db.Close(), dropNeedless(fsys, dir))
+	if err := cmp.Or(db.Close(), r.Err()); err != nil {
+		return err
+	}
+	return dropNeedless(fsys, dir)
 }
 
 // unreadable classifies a failure to read Pebble's files: unless the operating system
