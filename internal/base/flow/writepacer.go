@@ -57,7 +57,7 @@ const (
 	longestSample = 400
 	// checkpointWork stands for the syncs and round trips that even an empty checkpoint takes.
 	checkpointWork = 64 << 10
-	// minWriteRate, in bytes a tick, lets a request of the largest size be paid off within half a minute.
+	// minWriteRate, in bytes a tick, keeps writes going however slow the last checkpoints were.
 	minWriteRate = 1 << 10
 
 	// smallRequest is the size up to which clients, too, let a request pass larger ones.
@@ -66,7 +66,7 @@ const (
 	reservedShare = 32
 	// burstTicks lets a replica make up for a round that has lasted several ticks.
 	burstTicks = 5
-	// maxDebtTicks bounds the wait after work that the pacer had no say in.
+	// maxDebtTicks bounds the wait after work that the pacer had no say in, or after a very large request.
 	maxDebtTicks = 100
 )
 
@@ -110,10 +110,7 @@ func (p *WritePacer) Advance(now, saved uint64, working bool) {
 	p.tokens = min(max(p.tokens, -maxDebtTicks*p.rate)+passed*p.rate, burstTicks*p.rate)
 	for i := range p.queues {
 		q, rate := &p.queues[i], p.rate/reservedShare
-		q.reserved = min(q.reserved+passed*rate, burstTicks*rate)
-		if p.rate == 0 {
-			q.reserved = 0
-		}
+		q.reserved = min(max(q.reserved, -maxDebtTicks*rate)+passed*rate, burstTicks*rate)
 	}
 }
 

@@ -103,3 +103,16 @@ func TestWritePacerBeginsWithAFullBucket(t *testing.T) {
 		t.Errorf("at a rate of %d, a quick store makes a request wait", p.rate)
 	}
 }
+
+func TestOneHugeRequestDoesNotStarveItsQueue(t *testing.T) {
+	s := newPacedStore(20_000)
+	compact := func() { s.Executed(0, int(s.capacity)) }
+	s.run(6000, 1, compact)
+	s.run(200, 0, compact)
+	if s.Open() || !s.Admit(1<<20, false) {
+		t.Fatal("the request has not used the reserved rate")
+	}
+	if _, pause := s.run(6000, 1, compact); pause > 2*maxDebtTicks {
+		t.Errorf("the next request has waited for %d ticks", pause)
+	}
+}
