@@ -143,7 +143,7 @@ type Host struct {
 
 	subscriptions *subscriptions
 	reads         indexedReads
-	coldReads     []pbft.Reading // see beginRead; in order of arrival, at most maxColdReads
+	cold          coldReads
 
 	shown   map[auth.PublicKey]int // bytes of reports since shownAt, by client
 	shownAt pbft.Ticks

@@ -37,11 +37,11 @@ func (l *hintList) add(client auth.PublicKey, keyspace, op []byte) {
 	}
 }
 
-// ReadsAhead reports whether calls gain by running together, because the disk is slow and their lookups are known.
-func (x *Executor) ReadsAhead() bool { return x.Hinter != nil && x.state.Rows.ReadsAreSlow() }
+// readsAhead reports whether calls gain by running together, because the disk is slow and their lookups are known.
+func (x *Executor) readsAhead() bool { return x.Hinter != nil && x.state.Rows.ReadsAreSlow() }
 
 func (x *Executor) readAhead(collect func(*hintList)) {
-	if x.ReadsAhead() {
+	if x.readsAhead() {
 		l := hintList{x: x, byClient: map[auth.PublicKey]int{}}
 		collect(&l)
 		x.state.Rows.ReadAhead(l.hints)
@@ -54,6 +54,19 @@ func (x *Executor) readAheadOfBatch(requests []*pbft.Request) {
 			q.Each(func(op []byte) { l.add(q.Client, q.Keyspace, op) })
 		}
 	})
+}
+
+// LookupsAhead counts the lookups of a read that are worth making ahead now, and reports whether each operation has some.
+func (x *Executor) LookupsAhead(q *pbft.Read) (count int, complete bool) {
+	if !x.readsAhead() {
+		return 0, false
+	}
+	complete = true
+	for _, op := range q.Ops {
+		n := len(x.Hinter.Hints(nil, op))
+		count, complete = count+n, complete && n > 0
+	}
+	return count, complete
 }
 
 // ReadAheadOf warms the caches for some unordered reads.
