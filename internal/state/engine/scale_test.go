@@ -265,3 +265,19 @@ func TestSlowDiskIsReadAhead(t *testing.T) {
 	s.save(0)
 	expect("cleaning", 0)
 }
+
+// A transfer may bring trees with nodes that the cycle has counted as garbage, or that its pass has left behind.
+func TestReplacedTreesAreCountedAgain(t *testing.T) {
+	s := newSized(t, 30_000)
+	first, c := s.saved, &s.builder.cleaner
+	c.due, c.minStep = math.MaxInt64, 1
+	s.save(s.rows)
+	c.restart()
+	s.save(0)
+	if c.cycle == nil || c.cycle.victims != nil {
+		t.Fatal("the cleaner is not counting")
+	}
+	s.builder.replace(first)
+	s.finishCleaning()
+	s.verifyTrees()
+}

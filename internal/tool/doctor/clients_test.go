@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -35,5 +36,15 @@ note: nodes \[1\] have reached a limit that this build does not know \(limit "no
 $`
 	if !regexp.MustCompile(want).MatchString(got) {
 		t.Error(got)
+	}
+}
+
+// Every bulk load reaches this limit, so it must not fail the examination.
+func TestSlowedWritersAreOnlyNoted(t *testing.T) {
+	slowed := control.Admission{Connections: 1, MaxConnections: 100, Reached: []string{"write_rate"}}
+	e := &examination{Facts: Facts{Status: health.Report{Clients: map[int]control.Admission{0: slowed, 2: slowed}}}}
+	e.clients()
+	if len(e.findings) != 1 || e.findings[0].Severity != Note || !strings.HasPrefix(e.findings[0].Text, "nodes [0 2] have slowed down writers") {
+		t.Errorf("the findings are %+v", e.findings)
 	}
 }

@@ -1,0 +1,70 @@
+package pbft
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/base/flow"
+)
+
+// laggingStore is a pacedStore that admits nothing more.
+type laggingStore struct{ pacer flow.WritePacer }
+
+func (s *laggingStore) Pacer() *flow.WritePacer { return &s.pacer }
+func (*laggingStore) Delayed(*Request)          {}
+func (*laggingStore) Saved() Seq                { return 0 }
+func (*laggingStore) Overrun() bool             { return false }
+
+func newLaggingStore() *laggingStore {
+	s := &laggingStore{}
+	s.pacer.Executed(0, 1<<30)
+	s.pacer.Advance(1, 0, true)
+	s.pacer.Executed(0, 1<<30)
+	return s
+}
+
+func TestOnlyRenewalsPassAClosedPacer(t *testing.T) {
+	g := newCrowded(t)
+	executed := g.inDebt()
+	for _, r := range g.all {
+		r.backpressure.store = newLaggingStore()
+		r.SetRenewals(func(q *Request) bool { return string(q.Keyspace) == "renewal" })
+	}
+	for want, keyspace := range []string{"write", "renewal"} {
+		g.send(g.next(keyspace, byte(want)), 1, everyone...)
+		g.run(0, 1)
+		if got := executed(); got != want {
+			t.Errorf("after a %s, %d requests are executed", keyspace, got)
+		}
+	}
+	g.expectView(0)
+}
+
+func pacedReplica(id int) *Replica {
+	r := newWorld(4).replica(id, nil)
+	r.EnableFairOrdering()
+	r.backpressure.store = newLaggingStore()
+	return r
+}
+
+// Backups time a slot that is due, whatever the primary's pacer says [I9].
+func TestDueSlotIsDelayedOnlyBriefly(t *testing.T) {
+	r := pacedReplica(0)
+	for idle, want := range map[Ticks]bool{1: true, r.p.ViewTimeout / 2: false} {
+		r.now = r.exec.progress + idle
+		if got := r.delaysDueSlot(); got != want {
+			t.Errorf("I9: after %d idle ticks, the slot is delayed: %t", idle, got)
+		}
+	}
+}
+
+// The other backups may need a view change to reach the checkpoint that frees the log [I9].
+func TestFullLogExcusesThePrimaryOnlyForAWhile(t *testing.T) {
+	r := pacedReplica(1)
+	r.exec.ordered = r.log.high()
+	for idle, want := range map[Ticks]bool{r.p.ViewMax - 1: true, r.p.ViewMax: false} {
+		r.now = r.exec.progress + idle
+		if got := r.inGrace(); got != want {
+			t.Errorf("I9: after %d idle ticks, the primary is excused: %t", idle, got)
+		}
+	}
+}
