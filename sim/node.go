@@ -300,6 +300,9 @@ func (n *node) beside(work func()) {
 func (n *node) besideLater() {
 	n.call(micros(n.c.Scale(1, n.w.plan.lag))+n.queue[0].extra, func() {
 		n.queue[0].work()
+		if n.queue[0].extra > 0 && n.w.phase == quiet {
+			n.w.healedAt = n.w.now // a group is idle only once its slow stores have caught up
+		}
 		if n.queue = n.queue[1:]; len(n.queue) > 0 {
 			n.besideLater()
 		}
