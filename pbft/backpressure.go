@@ -11,7 +11,8 @@ import "github.com/tagma-db/tagma/internal/base/flow"
 //
 //  1. The host's flow.WritePacer limits the bytes of requests. Renewals of leases are exempt.
 //  2. Small requests can use up the log's slots too. In the last quarter of the log, requests are admitted only
-//     together, after pauses that grow as the room shrinks. If the log fills up all the same, the timers stand still.
+//     together, after pauses that grow as the room shrinks. The pauses begin earlier during a slow checkpoint, so that the
+//     room would last if that took as long again. If the log fills up all the same, the timers stand still.
 //  3. The primary delays a slot without requests, such as a step of a compaction, by the same two rules, but for
 //     less than half of the view timeout.
 //  4. A replica that is slower than the quorum stops executing when its write buffers are full, and catches up
@@ -19,7 +20,7 @@ import "github.com/tagma-db/tagma/internal/base/flow"
 //     once it has proposed nothing for half of the view timeout.
 //
 // For example, a checkpoint takes 8 s while a client writes in a loop. With 128 of 512 slots left, a write waits
-// for 10 ms, and with 64 left for 130 ms. About 60 are still free when the checkpoint becomes stable.
+// for 10 ms, and with 64 left for 130 ms. At least 60 are still free when the checkpoint becomes stable.
 type backpressure struct {
 	store pacedStore // nil: no rule applies
 
@@ -53,10 +54,11 @@ func (r *Replica) slotPause() Ticks {
 		used = max(used, r.log.next-1)
 	}
 	room, half := max(r.log.high(), used+1)-used, r.p.Log/2
-	if room > half/2 {
-		return 0
+	pause := Ticks(r.backpressure.store.Pacer().Waited()) / Ticks(room)
+	if room <= half/2 {
+		pause = max(pause, Ticks(half*half/(room*room))-3)
 	}
-	return min(Ticks(half*half/(room*room))-3, maxSlotPause)
+	return min(pause, maxSlotPause)
 }
 
 // fitsPace applies rules 1 and 2 to a request, unless that is to be admitted in any case.

@@ -156,6 +156,14 @@ func (p *WritePacer) allowedRate() int64 {
 	return max(capacity*min(capacity*targetTicks, p.MaxTarget)/backlog, minWriteRate)
 }
 
+// Waited returns for how many ticks the oldest unsaved checkpoint has been worked on, or 0 while nothing is limited.
+func (p *WritePacer) Waited() int64 {
+	if p.rate == 0 {
+		return 0
+	}
+	return p.elapsed
+}
+
 // Open reports whether the bucket has a token.
 func (p *WritePacer) Open() bool { return p.rate == 0 || p.tokens > 0 }
 
