@@ -14,7 +14,7 @@ import "github.com/tagma-db/tagma/internal/base/flow"
 //     together, after pauses that grow as the room shrinks. The pauses begin earlier during a slow checkpoint, so that the
 //     room would last if that took as long again. If the log fills up all the same, the timers stand still.
 //  3. The primary delays a slot without requests, such as a step of a compaction, by the same two rules, but for
-//     less than half of the view timeout.
+//     less than half of the view timeout. Every slot takes such a step, so requests pause likewise and share slots.
 //  4. A replica that is slower than the quorum stops executing when its write buffers are full, and catches up
 //     later. Meanwhile it does not judge the primary. If it is the primary, it abdicates
 //     once it has proposed nothing for half of the view timeout.
@@ -47,7 +47,7 @@ const maxSlotPause = 100
 
 func (r *Replica) hasBackpressure() bool { return r.backpressure.store != nil && r.sharing.enabled }
 
-// slotPause returns the pause of rule 2. A backup counts only executed slots, because a faulty primary can propose any.
+// slotPause returns the pause of rules 2 and 3. A backup counts only executed slots, because a faulty primary can propose any.
 func (r *Replica) slotPause() Ticks {
 	used := r.exec.ordered
 	if r.isPrimary() {
@@ -58,8 +58,13 @@ func (r *Replica) slotPause() Ticks {
 	if room <= half/2 {
 		pause = max(pause, Ticks(half*half/(room*room))-3)
 	}
+	if r.isDue() && !r.backpressure.store.Pacer().Open() {
+		pause = max(pause, r.maxDueDelay())
+	}
 	return min(pause, maxSlotPause)
 }
+
+func (r *Replica) maxDueDelay() Ticks { return min(r.cfg.Params.ViewTimeout, r.p.ViewTimeout) / 3 }
 
 // fitsPace applies rules 1 and 2 to a request, unless that is to be admitted in any case.
 func (r *Replica) fitsPace(e *entry, force bool) bool {
@@ -91,11 +96,7 @@ func (r *Replica) reviewPaced() {
 
 // delaysDueSlot applies rule 3.
 func (r *Replica) delaysDueSlot() bool {
-	idle := r.now - r.exec.progress
-	if !r.hasBackpressure() || idle >= min(r.cfg.Params.ViewTimeout, r.p.ViewTimeout)/3 {
-		return false
-	}
-	return idle < r.slotPause() || !r.backpressure.store.Pacer().Open()
+	return r.hasBackpressure() && r.now-r.exec.progress < min(r.slotPause(), r.maxDueDelay())
 }
 
 // stopsExecution applies rule 4 before a slot executes.

@@ -46,9 +46,38 @@ func pacedReplica(id int) *Replica {
 	return r
 }
 
+// compacting is a Judge that always wants another slot.
+type compacting struct{ innerJudge }
+
+// innerJudge keeps the field from hiding the method Judge.
+type innerJudge = Judge
+
+func (compacting) Due() int64 { return 1 }
+
+func TestRequestsShareTheSlotsOfAPacedCompaction(t *testing.T) {
+	r := pacedReplica(0)
+	without := r.slotPause()
+	r.judge, r.wall = compacting{r.judge}, 1
+	if got := r.slotPause(); without != 0 || got != r.p.ViewTimeout/3 {
+		t.Errorf("requests pause for %d ticks beside a compaction, and for %d without", got, without)
+	}
+}
+
+func TestFreeSlotsAreSpreadOverASlowCheckpoint(t *testing.T) {
+	r := pacedReplica(1)
+	pacer := r.backpressure.store.Pacer()
+	pacer.Checkpoint(1)
+	pacer.Executed(0, 1<<30)
+	pacer.Advance(1+3*uint64(r.p.Log), 0, true)
+	if got := r.slotPause(); got != 3 {
+		t.Errorf("after 3 ticks for each free slot, requests pause for %d", got)
+	}
+}
+
 // Backups time a slot that is due, whatever the primary's pacer says [I9].
 func TestDueSlotIsDelayedOnlyBriefly(t *testing.T) {
 	r := pacedReplica(0)
+	r.judge, r.wall = compacting{r.judge}, 1
 	for idle, want := range map[Ticks]bool{1: true, r.p.ViewTimeout / 2: false} {
 		r.now = r.exec.progress + idle
 		if got := r.delaysDueSlot(); got != want {

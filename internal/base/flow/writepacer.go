@@ -62,8 +62,9 @@ const (
 
 	// smallRequest is the size up to which clients, too, let a request pass larger ones.
 	smallRequest = 4 << 10
-	// A queue's reserved rate is one part in reservedShare. The smallest puts cause about 20 times their size in work.
-	reservedShare = 32
+	// A queue's reserved rate is one part in so many, which comes to about half of the work: the smallest puts
+	// cause 20 times their size, and bulk writes two to four times.
+	smallShare, largeShare = 32, 8
 	// burstTicks lets a replica make up for a round that has lasted several ticks.
 	burstTicks = 5
 	// maxDebtTicks bounds the wait after work that the pacer had no say in, or after a very large request.
@@ -108,8 +109,8 @@ func (p *WritePacer) Advance(now, saved uint64, working bool) {
 	}
 	passed = min(passed, longestSample)
 	p.tokens = min(max(p.tokens, -maxDebtTicks*p.rate)+passed*p.rate, burstTicks*p.rate)
-	for i := range p.queues {
-		q, rate := &p.queues[i], p.rate/reservedShare
+	for i, share := range [...]int64{smallShare, largeShare} {
+		q, rate := &p.queues[i], p.rate/share
 		q.reserved = min(max(q.reserved, -maxDebtTicks*rate)+passed*rate, burstTicks*rate)
 	}
 }

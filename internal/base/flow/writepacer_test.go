@@ -116,3 +116,13 @@ func TestOneHugeRequestDoesNotStarveItsQueue(t *testing.T) {
 		t.Errorf("the next request has waited for %d ticks", pause)
 	}
 }
+
+func TestBulkWritesKeepAShareBesideACompaction(t *testing.T) {
+	const ticks = 500
+	s := newPacedStore(20_000)
+	s.run(6000, 1, func() {})
+	admitted, _ := s.run(ticks, 1, func() { s.Executed(0, int(s.capacity)) })
+	if percent := int64(admitted) * bulkWork * 100 / (ticks * s.capacity); percent < 20 {
+		t.Errorf("bulk writes get %d%% of the capacity", percent)
+	}
+}
