@@ -73,13 +73,6 @@ func (h *Host) rooted(c *checkpoint) {
 	h.inputs = append(h.inputs, pbft.Rooted{Checkpoint: k})
 }
 
-// A checkpoint below the stable one is kept while a replica fetches it, one for each,
-// unless the disk is full.
-const (
-	askedFor  = 500    // ticks since the last question
-	keptAtAll = 30_000 // ticks since a newer one was stable
-)
-
 // checkpointer keeps the states that this replica must be able to sign or serve, and
 // tracks which checkpoint is stable. A state is released once a newer one is stable and
 // no replica is fetching it (D4).
@@ -94,6 +87,8 @@ type checkpointer struct {
 	repeated int           // of them those that the log repeated at the start
 	leaving  []*checkpoint // to be closed once nobody reads them
 	full     bool          // the disk is, so the space of a released state is freed at once
+
+	retainable func() int64 // see engine.Engine.RetainableBytes
 
 	certificate *pbft.Stable    // the newest that a quorum has signed
 	retaken     *engine.Version // replaces a checkpoint's version once it is hashed
@@ -115,15 +110,6 @@ func (k *checkpointer) settle(synced uint64) bool {
 	}
 	k.settled = k.stable
 	return true
-}
-
-// pin keeps c for a replica that fetches it, in place of the one that it fetched before.
-func (k *checkpointer) pin(c *checkpoint, replica int, now pbft.Ticks) {
-	for _, other := range k.points {
-		other.by.Remove(replica)
-	}
-	c.by.Add(replica)
-	c.asked = now
 }
 
 // certified returns the checkpoint of the newest certificate, or nil if it is not here.
@@ -152,7 +138,7 @@ func (k *checkpointer) retire(now pbft.Ticks) {
 		if old && c.retired == 0 {
 			c.retired = now
 		}
-		if !old || !k.full && c.by != 0 && now-c.asked < askedFor && now-c.retired < keptAtAll {
+		if !old || k.pinned(c, now) {
 			return false
 		}
 		k.release(c)

@@ -11,13 +11,13 @@ func (h *Host) Held(tell func(what string, have, most int)) {
 	if h.replica != nil { // else this replica was replaced
 		h.replica.Held(tell)
 	}
-	guests := 0
+	guests, guestPins := 0, 0
 	if h.o.Founding != nil {
-		guests = quorum.MaxN - backupSeat
+		guests, guestPins = quorum.MaxN-backupSeat, 1+backupPins
 	}
 	tell("steps whose messages wait for a sync", len(h.barrier.gates), mostGates)
 	// L slots above the last root; after a start all that the log repeated.
-	tell("checkpoints", len(h.state.checkpoints.points), int(h.cfg.Params.Log)+len(h.cfg.Members)+guests+2+h.state.checkpoints.repeated)
+	tell("checkpoints", len(h.state.checkpoints.points), int(h.cfg.Params.Log)+len(h.cfg.Members)+guestPins+2+h.state.checkpoints.repeated)
 	tell("watchers", len(h.watchers.list), maxWatchers)
 	h.subscriptions.hub.Held(tell)
 	tell("bytes of waiting indexed reads", h.reads.queue.bytes, readQueueBytes)

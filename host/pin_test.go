@@ -69,3 +69,38 @@ func TestPinDoesNotBlockDefragmentation(t *testing.T) {
 		}
 	}
 }
+
+func TestPinLastsWithTheSizeOfTheStore(t *testing.T) {
+	const second, minute, hour = 100, 6000, 360_000
+	for _, c := range []struct {
+		retainable   int64
+		age, silence pbft.Ticks
+		kept         bool
+	}{
+		{0, 4 * minute, 4 * second, true}, {0, 6 * minute, 0, false}, {0, minute, 6 * second, false},
+		{1 << 30, 35 * minute, minute, true}, {1 << 30, 45 * minute, 0, false}, {1 << 30, 3 * minute, 2 * minute, false},
+		{1 << 40, 500 * hour, 4 * minute, true}, {1 << 40, 600 * hour, 0, false}, {1 << 40, hour, 6 * minute, false},
+	} {
+		l, first := pinned(t)
+		k := &l.host.state.checkpoints
+		k.retainable = func() int64 { return c.retainable }
+		k.pin(k.at(uint64(first)), 0, l.now+c.age-c.silence)
+		if k.retire(l.now + c.age); l.host.Holds(first) != c.kept {
+			t.Errorf("%+v: the checkpoint is kept: %t", c, !c.kept)
+		}
+	}
+}
+
+func TestSecondBackupLeavesTheFirstItsPin(t *testing.T) {
+	for seat, want := range map[int][3]bool{0: {2: true}, learnerSeat: {2: true}, backupSeat: {true, false, true}} {
+		k := checkpointer{points: []*checkpoint{{}, {}, {}}}
+		for now, i := range []int{0, 1, 0, 2} {
+			k.pin(k.points[i], seat, pbft.Ticks(now))
+		}
+		for i, c := range k.points {
+			if c.by.Has(seat) != want[i] {
+				t.Errorf("seat %d pins checkpoint %d: %t", seat, i, !want[i])
+			}
+		}
+	}
+}

@@ -62,6 +62,7 @@ func (s *localState) open(o *Options, stable pbft.Seq) error {
 		return err
 	}
 	s.Rows, s.checkpoints.rows = rows, rows
+	s.checkpoints.retainable = rows.RetainableBytes
 	return s.loadRecord()
 }
 

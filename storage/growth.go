@@ -29,6 +29,16 @@ func (g *growth) flushBytes() int64 {
 // LimitMemTable implements rowstore.Upkeep.
 func (b backend) LimitMemTable(bytes int64) { b.growth.limit.Store(bytes) }
 
+// RetainableBytes implements rowstore.Retainer. It asks for a quarter of the disk, so that old
+// versions are released before the directory counts the disk as tight.
+func (b backend) RetainableBytes() int64 {
+	disk, err := b.PebbleRows.fsys.GetDiskUsage(b.PebbleRows.dir)
+	if err != nil || disk.AvailBytes <= (disk.UsedBytes+disk.AvailBytes)/4 {
+		return 0
+	}
+	return b.growth.stored.Load()
+}
+
 // buffered counts a batch that went into the memtable, and starts a flush if one is due.
 func (r *PebbleRows) buffered(bytes int) {
 	if g := &r.growth; g.buffered.Add(int64(bytes)) >= g.flushBytes() && r.Err() == nil {

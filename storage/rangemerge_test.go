@@ -38,7 +38,8 @@ func newSizedDisk(fsys FS) *sizedDisk {
 }
 
 func (d *sizedDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
-	return vfs.DiskUsage{TotalBytes: uint64(d.capacity.Load()), AvailBytes: uint64(d.capacity.Load() - tableBytes(d.FS))}, nil
+	total, used := uint64(d.capacity.Load()), uint64(tableBytes(d.FS))
+	return vfs.DiskUsage{TotalBytes: total, UsedBytes: used, AvailBytes: total - used}, nil
 }
 
 func (d *sizedDisk) Remove(name string) error {

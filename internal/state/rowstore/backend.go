@@ -110,6 +110,12 @@ type Bounded interface {
 	SpareBytes() (bytes int64, known bool)
 }
 
+// Retainer is a Backend that knows whether its disk can afford old versions.
+type Retainer interface {
+	// RetainableBytes returns the size of the rows on disk, or 0 if the disk is short of room.
+	RetainableBytes() int64
+}
+
 // Released is a Backend as package storage exports it. Its methods are part of the released
 // API and must not change; new ones go into Backend.
 type Released interface {
