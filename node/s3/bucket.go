@@ -39,6 +39,8 @@ func init() {
 // bucket is the series.Store of the objects with one prefix. It serves one command.
 type bucket struct {
 	timing
+	backingUp atomic.Pointer[lock] // that of a backup which has work to lose; see persist
+
 	client       *minio.Core
 	name, prefix string
 	ctx          context.Context

@@ -229,8 +229,16 @@ func (l *lock) noteRenewal(failure error) {
 
 func (l *lock) Confirm() error {
 	now, err := l.current()
-	if err != nil || now.Token == l.self.Token {
+	if err != nil {
 		return err
+	}
+	return l.checkHolder(now)
+}
+
+// checkHolder fails unless a version of the lock is this command's.
+func (l *lock) checkHolder(now lockState) error {
+	if now.Token == l.self.Token {
+		return nil
 	}
 	why := ""
 	if failure := l.unrenewed.Load(); failure != nil {

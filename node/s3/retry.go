@@ -24,9 +24,11 @@ type timing struct {
 	pause time.Duration // before the first retry
 	stall time.Duration // without progress, after which a request is given up
 	lease time.Duration // without a renewal, after which a lock expires
+
+	outage time.Duration // for which a begun backup waits for a store that does not answer
 }
 
-var defaultTiming = timing{pause: 50 * time.Millisecond, stall: 20 * time.Second, lease: 20 * time.Second}
+var defaultTiming = timing{pause: 50 * time.Millisecond, stall: 20 * time.Second, lease: 20 * time.Second, outage: 10 * time.Minute}
 
 const (
 	attempts  = 10 // of a request, with 13 s of pauses in all
@@ -55,12 +57,12 @@ func unknown(err error, what string) error {
 // fs.ErrNotExist and errConflict ends the use of the bucket, so that nothing is decided
 // on the assumption that an unreadable object is damaged.
 func (b *bucket) do(verb, name string, request func() error) error {
-	return b.conclude(verb, name, b.retry(b.ctx, request))
+	return b.conclude(verb, name, b.persist(request))
 }
 
 // conclude turns the error of a request's last attempt into that of do.
 func (b *bucket) conclude(verb, name string, err error) error {
-	if err == nil || errors.Is(err, errConflict) {
+	if err == nil || errors.Is(err, errConflict) || errors.Is(err, series.ErrLockLost) {
 		return err
 	} else if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
 		return fs.ErrNotExist
@@ -73,7 +75,7 @@ func (b *bucket) conclude(verb, name string, err error) error {
 // the response. So if a read has failed for good, fetch asks for a listing and then reads once more.
 // If only the read fails, the fault is the object's, and the result is a series.ReadError.
 func (b *bucket) fetch(name string, request func() error) error {
-	err := b.retry(b.ctx, request)
+	err := b.persist(request)
 	if minio.ToErrorResponse(err).Code == "InvalidObjectState" {
 		return &series.ReadError{Reason: "is archived (InvalidObjectState)", Withheld: true}
 	}
@@ -96,7 +98,7 @@ func (b *bucket) blameObject(err error) *series.ReadError {
 	r := minio.ToErrorResponse(err)
 	throttled := r.Code == "SlowDown" || r.StatusCode == http.StatusTooManyRequests
 	switch {
-	case err == nil, b.ctx.Err() != nil, throttled, r.Code == minio.NoSuchKey, errors.Is(err, errRangeIgnored), errors.As(err, new(*credentialError)):
+	case err == nil, b.ctx.Err() != nil, errors.Is(err, series.ErrLockLost), throttled, r.Code == minio.NoSuchKey, errors.Is(err, errRangeIgnored), errors.As(err, new(*credentialError)):
 		return nil
 	case r.Code != "":
 		return &series.ReadError{Reason: fmt.Sprintf("cannot be read (the store answers %.60q, HTTP %d)", r.Code, r.StatusCode), Withheld: !transient(err)}

@@ -49,6 +49,7 @@ func (b *bucket) Lock(...string) (series.Locked, error) {
 }
 
 func (w *writer) Stage(fill func(io.Writer) error) (series.Staged, error) {
+	w.backingUp.Store(w.lock)
 	f, err := os.CreateTemp("", "tagma-upload-")
 	if err != nil {
 		return "", err
@@ -167,6 +168,7 @@ func (b *bucket) remove(ctx context.Context, name string) error {
 }
 
 func (w *writer) Close() error {
+	w.backingUp.Store(nil)
 	w.release()
 	for _, f := range w.staged {
 		_, _ = f.Close(), asowner.Remove(f.Name()) // its content is no longer needed
