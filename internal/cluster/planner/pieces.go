@@ -53,7 +53,7 @@ type transfer struct {
 	givers, takers []*node // the members of only one of the two
 	slope          amounts
 	curvature      int64 // in 256ths
-	forSpace       bool  // the target lacks hash space, and takes unused pieces whatever the score
+	forSpace       bool  // the target lacks hash space, and takes unused pieces whatever the score, but no others
 	relays         bool  // the source fans out, and keeps little hash space
 	reason         directory.Reason
 
@@ -103,11 +103,14 @@ func (t *transfer) shift(a amounts, positions, bytes, sign int64) {
 // allows reports whether a piece may join the transfer. After the first, pieces must leave
 // the target near a mean group, or it would have to pass them on.
 func (c *cluster) allows(t *transfer, p *piece, s *scale) bool {
+	if t.forSpace && p.usage != (directory.Usage{}) {
+		return false
+	}
 	main := 0
 	if p.amounts[1] > p.amounts[0] {
 		main = 1
 	}
-	if t.ranges != nil && (!t.forSpace || p.usage != directory.Usage{}) && t.target.amounts[main]+p.amounts[main] > s.group*(100+s.tolerance)/100 {
+	if t.ranges != nil && !t.forSpace && t.target.amounts[main]+p.amounts[main] > s.group*(100+s.tolerance)/100 {
 		return false
 	}
 	keeps := c.goal.weight / minSpace
@@ -139,7 +142,7 @@ func (c *cluster) fillTransfer(t *transfer, s *scale, needed func(tolerance int6
 		at, best := -1, int64(0)
 		for i := range left {
 			gain := t.benefit(&left[i], s)
-			if t.forSpace && left[i].usage == (directory.Usage{}) && t.source.weight > c.goal.weight/2 {
+			if t.forSpace && t.source.weight > c.goal.weight/2 {
 				gain = max(gain, int64(left[i].ranges.Size())*emptyParts/c.goal.weight+1)
 			}
 			if gain > best && c.allows(t, &left[i], s) {

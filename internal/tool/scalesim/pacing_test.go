@@ -89,6 +89,34 @@ func TestEveryMoveHelpsTheNodeThatItNames(t *testing.T) {
 	}
 }
 
+// Any other move of a keyspace helps a node; see TestEveryMoveHelpsTheNodeThatItNames.
+func TestNoDataMovesOnlyToFillTheHashSpace(t *testing.T) {
+	var checked int
+	for seed := range 40 {
+		c := filled(t, 4+seed%3, keyspaces(seed, 1+seed%5, func(rank int64) directory.Usage {
+			return directory.Usage{Bytes: 258 << 20 / (rank * rank), Load: zipfLoad(rank).Load}
+		}))
+		watchMoves(c, func(m directory.Move) {
+			forSpace := func(r directory.Reason) bool { return r.Source == m.Source && r.Finding == directory.TooFewRanges }
+			if c.Balance == nil || !slices.ContainsFunc(c.Balance.Moves, forSpace) {
+				return
+			}
+			checked++
+			if copied := c.usage(m.Ranges).Bytes; copied > 0 {
+				t.Errorf("seed %d: %d bytes move from %v to %v", seed, copied, c.Groups[m.Source].Seats.Nodes, c.Groups[m.Target].Seats.Nodes)
+			}
+		})
+		settle(t, c)
+		if err := c.Add(4); err != nil {
+			t.Fatal(err)
+		}
+		settle(t, c)
+	}
+	if checked == 0 {
+		t.Error("no group has lacked hash space")
+	}
+}
+
 func TestPlacedKeyspaceIsNotJoinedByItsNeighbour(t *testing.T) {
 	name := []byte("placed")
 	at := directory.Position(name)
