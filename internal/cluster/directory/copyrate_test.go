@@ -72,3 +72,15 @@ func TestRecoveryAfterAnUpgradeKeepsTheCopyRate(t *testing.T) {
 		t.Errorf("the recovered cluster has %+v", f.Policy())
 	}
 }
+
+func TestLearnerDeadlineGrowsWithTheGroup(t *testing.T) {
+	f, _ := movingFixture(t)
+	f.must(f.Apply(directory.Plan{&directory.SetMembers{Group: 1, Nodes: []int{1, 2, 3, 5}}}))
+	f.publish()
+	for bytes, want := range map[int64]int64{1e6: f.Policy().Settings.EvictAfter, 16e9: 1e7, 16e11: 1e9} {
+		f.source.Loads = directory.Loads{1: {Total: directory.Usage{Bytes: bytes}}}
+		if got := f.source.LearnerDeadline(f.Group(1)) - now; got != want {
+			t.Errorf("a learner of %d bytes has %d ms, want %d", bytes, got, want)
+		}
+	}
+}

@@ -14,6 +14,9 @@ const (
 	maxMovePause   = 3_600_000
 	minLearnerTime = 30_000
 	maxDoublings   = 10
+
+	// learnerRate, in bytes a millisecond, is half of what one busy replica serves, because trees are copied too.
+	learnerRate = 1600
 )
 
 // retryPrefix begins the keys of Retry rows, which exist from protocol 3 on.
@@ -110,13 +113,18 @@ func (g *Group) Learner() (id int, ok bool) {
 }
 
 // LearnerDeadline returns when a group's learner is overdue, or 0 if it has no deadline.
+// The time grows with the size that the group has reported, on which the learner has no influence.
 // A step from before protocol 3 is overdue at once, and LateLearner then starts its time.
 func (s *Snapshot) LearnerDeadline(g *Group) int64 {
 	if _, waiting := g.Learner(); !waiting || !protocol.Has(s.Protocol(), protocol.StepRetries) {
 		return 0
 	}
 	r := s.Retry(GroupStep, g.ID)
-	return min(r.Since, 1)*r.learnerTime(s.Policy) + max(r.Since, 1)
+	allowed := r.learnerTime(s.Policy)
+	if report := s.Loads[g.ID]; report != nil {
+		allowed = max(allowed, r.doubled(max(report.Total.Bytes/learnerRate, s.Policy.CopyTime(report.Total.Bytes))))
+	}
+	return min(r.Since, 1)*allowed + max(r.Since, 1)
 }
 
 // LateLearner records that the learner of a step has missed its deadline. The planner
