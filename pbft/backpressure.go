@@ -17,7 +17,7 @@ import "github.com/tagma-db/tagma/internal/base/flow"
 //     less than half of the view timeout. Every slot takes such a step, so requests pause likewise and share slots.
 //  4. A replica that is slower than the quorum stops executing when its write buffers are full, and catches up
 //     later. Meanwhile it does not judge the primary. If it is the primary, it abdicates
-//     once it has proposed nothing for a quarter of the view timeout, which is before backups find it slow.
+//     once it has proposed nothing for half of the view timeout, or for a quarter if its checkpoint is slow.
 //
 // For example, a checkpoint takes 8 s while a client writes in a loop. With 128 of 512 slots left, a write waits
 // for 10 ms, and with 64 left for 130 ms. At least 60 are still free when the checkpoint becomes stable.
@@ -115,7 +115,11 @@ func (r *Replica) backpressureTimer() {
 		r.backpressure.stopped = false
 		r.execute()
 	}
-	stalled := r.working() && r.now >= max(r.exec.progress, r.backpressure.proposedAt)+r.p.ViewTimeout/4
+	patience := r.p.ViewTimeout / 2
+	if r.backpressure.store.Pacer().Waited() > 0 { // it is unlikely to end before backups find this primary slow
+		patience /= 2
+	}
+	stalled := r.working() && r.now >= max(r.exec.progress, r.backpressure.proposedAt)+patience
 	if stalled && r.awaitsOwnStore() && r.isPrimary() && r.canVote() {
 		r.abdicate(ReasonDisk)
 	}
