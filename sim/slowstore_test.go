@@ -67,12 +67,7 @@ func checkPaced(t *testing.T, seed uint64) (percent int) {
 	w, rate := runPaced(seed)
 	_, early := w.outcomes(settledAfter)
 	_, all := w.outcomes(pacedMillis * millisecond)
-	capacity := rate * int(pacedMillis*millisecond-settledAfter) / int(second)
-	percent = (all - early) * 100 / capacity
-	busy := percent
-	if seed%pacingCases == allCorrect { // its stores may still work on the first burst; a faulty replica gets no such excuse
-		busy += max(early-rate*int(settledAfter/second), 0) * 100 / capacity
-	}
+	percent = (all - early) * 100 / (rate * int(pacedMillis*millisecond-settledAfter) / int(second))
 	light, bulk := w.latencies(0), w.latencies(1)
 	longest := max(slices.Max(light), slices.Max(bulk))
 	left := func(why pbft.Reason) bool { return w.check.marks["left: "+why.String()] > 0 }
@@ -93,7 +88,7 @@ func checkPaced(t *testing.T, seed uint64) (percent int) {
 		fail("I9: a correct primary was suspected")
 	case kind != slowPrimary && len(w.check.views) > 0:
 		fail("I9: the view has changed")
-	case busy < 50 || percent > 130:
+	case percent < 50 || percent > 130:
 		fail("the writes do not follow the stores")
 	}
 	return percent
