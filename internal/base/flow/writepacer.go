@@ -145,8 +145,10 @@ func (p *WritePacer) allowedRate() int64 {
 	if len(p.unsaved) > 0 {
 		oldest = p.unsaved[0].work
 	}
-	// A checkpoint that is overdue lowers the estimate at once.
-	capacity := (p.work + oldest + checkpointWork) / max(p.ticks+p.elapsed, 1)
+	// A checkpoint that is overdue lowers the estimate at once. It is taken to be late by as much
+	// again, because assuming that it is about to end would admit too much at the start of a load.
+	overdue := max(p.elapsed-p.ticks, 0)
+	capacity := (p.work + oldest + checkpointWork) / max(p.ticks+p.elapsed+overdue, 1)
 	if p.ticks > 0 {
 		capacity = min(capacity, p.work/p.ticks)
 	}
