@@ -30,6 +30,9 @@ type Options struct {
 	Run func(work, done func())
 	// Partial says that the stored rows are not the state of any slot.
 	Partial bool
+	// Owner lets an Import continue the work of one that the same owner began before the store was opened. It
+	// is a node's key, because a new key trusts nothing that an intruder may have left. Zero: imports start over.
+	Owner wire.Digest
 	// Repairing says that the store is Damaged, but that its readable tree nodes can be trusted.
 	Repairing bool
 	// Stable is the slot to which rows in the first layout are rolled back.
@@ -83,9 +86,12 @@ type Engine struct {
 
 	saveUpTo  uint64
 	garbage   reclaimer
-	cleaning  bool                       // see Cleaning
-	uncleaned uint64                     // the newest version that was hashed before the cleaning of a defragmentation had ended
-	fetched   map[wire.Digest]packed.Ref // subtrees that abandoned transfers completed
+	cleaning  bool   // see Cleaning
+	uncleaned uint64 // the newest version that was hashed before the cleaning of a defragmentation had ended
+
+	importing    *Import      // the newest, until it is installed
+	resume       *resumePoint // nil unless only imports have changed the state since it began
+	resumeStored bool         // its row exists
 }
 
 // Open opens the state in a store, and migrates it if it has the first layout.
@@ -125,6 +131,7 @@ func Open(o Options) (*Engine, error) {
 		check(e.backend, e.migrate(progress))
 	}
 	e.recoverSpilled()
+	e.loadResumePoint()
 	e.startBuffer(o.Store.Applied())
 	return e, e.Err()
 }
@@ -183,6 +190,7 @@ func (e *Engine) reset(seq uint64, record []byte, how Transition) {
 		e.damaged = false
 		batch.Delete([]byte(rowstore.DamageKey))
 	}
+	e.storeResumePoint(batch)
 	e.commit(batch, &Version{seq: seq, record: record, own: &buffer{}, trees: e.saved}, nil)
 	if e.startBuffer(seq); e.observer != nil {
 		e.observer.Reached(seq, record, how)
@@ -200,7 +208,7 @@ func (e *Engine) VerifyExcept(omit Omit) (err error) {
 			return err
 		}
 	}
-	rows, s := e.backend.Snapshot(), newSearch(e.backend, nil, e.saved)
+	rows, s := e.backend.Snapshot(), newSearch(e.backend, unknownRows(), e.saved)
 	for s.omit = omit; !s.over && err == nil; {
 		if f := s.step(rows); len(f.Missing)+len(f.extra) > 0 {
 			err = ErrMismatch

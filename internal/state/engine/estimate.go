@@ -24,3 +24,11 @@ func (e *Engine) EstimateRows() (rows uint64) {
 	}
 	return rows
 }
+
+// FileBytes returns the size of the store's files, or 0 if it has none.
+func (e *Engine) FileBytes() int64 {
+	if files, ok := e.backend.(rowstore.Upkeep); ok {
+		return files.FileBytes()
+	}
+	return 0
+}

@@ -167,8 +167,9 @@ func (e *Engine) Load(seq uint64, record []byte, entries iter.Seq[Entry]) (wire.
 		return wire.Digest{}, editor.Err
 	}
 	e.builder.replace(t)
+	e.resume = &resumePoint{bases: unknownRows()} // the trees were hashed here, but rows may be absent
 	e.reset(seq, record, Installed)
-	return (&Head{record, t.changes.Root(), t.partitions}).Root(), e.Err()
+	return t.head(record).Root(), e.Err()
 }
 
 // loader is the inverse of exporter.

@@ -1,10 +1,13 @@
 package engine
 
 import (
+	"bytes"
 	"crypto/sha256"
+	"maps"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/state/packed"
+	"github.com/tagma-db/tagma/internal/state/shape"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -16,26 +19,113 @@ const nodeWindow = 512
 // trees, finds and replaces the rows that differ, and installs the record. Rows are
 // replaced in place, so during the second phase the state is partial.
 //
-// An Import may be abandoned for a newer one, which reuses its nodes and rows. A crash
-// loses the nodes of an unfinished first phase and nothing else.
+// An Import may be abandoned for a newer one, or end in a crash. The next one then costs
+// about the difference between their targets; see resumePoint.
 type Import struct {
 	e       *Engine
 	target  trees
 	pending []*packed.Ref // the roots of target that have only a digest yet
-	fetch   *packed.Fetch // of the first of them
+	tree    uint16        // the name of the first of them
+	fetch   *packed.Fetch // likewise
 	budget  int           // what is left of that of Wanted
 	search  *search
 	rows    machine.Snapshot // of the running search step
+
+	searched []byte              // the key before which Search has reported all rows
+	missing  map[string]struct{} // those of them that are still to come; nil in a repair and in a sparse copy
+	highest  []byte              // key of those that have come
+
+	unsavedBytes int // of work since the resumePoint was stored
+	needsFlush   bool
 }
 
 // Import starts one. Everything must be saved, and no job may be running.
 func (e *Engine) Import(h *Head) *Import {
-	if e.fetched == nil {
-		e.fetched = map[wire.Digest]packed.Ref{}
+	if e.importing != nil {
+		e.importing.noteProgress()
 	}
 	im := &Import{e: e, target: trees{packed.Ref{Digest: h.changes}, slices.Clone(h.partitions)}}
-	im.pending = im.target.roots()
+	im.pending, e.importing = im.target.roots(), im
 	return im
+}
+
+// noteProgress brings the engine's resumePoint up to date.
+func (im *Import) noteProgress() {
+	p := im.e.resumePoint()
+	if im.fetch != nil {
+		p.draft.set(im.tree, im.fetch.SaveDraft())
+		check(im.e.backend, im.fetch.Editor.Err)
+	}
+	if im.missing == nil {
+		return
+	}
+	settled, owed := string(im.searched), [][]byte(nil)
+	for _, key := range slices.Sorted(maps.Keys(im.missing)) {
+		if key > string(im.highest) {
+			settled = key
+			break
+		}
+		owed = append(owed, []byte(key))
+	}
+	p.settle([]byte(settled), owed)
+}
+
+// A crash loses the work of one part in resumeShare of the copy so far or of the write buffers, and of maxUnsavedBytes at most.
+const (
+	resumeShare     = 16
+	maxUnsavedBytes = 1 << 30
+)
+
+// worked counts bytes that were fetched, and others that were compared. Now and then it stores the
+// resumePoint, and reports whether it has.
+func (im *Import) worked(fetched, compared int) (stored bool) {
+	e := im.e
+	if e.importing != im {
+		return false
+	}
+	p := e.resumePoint()
+	p.fetchedBytes += uint64(fetched)
+	im.unsavedBytes += fetched + compared
+	if !e.resumes() || uint64(im.unsavedBytes) < min(max(p.fetchedBytes, uint64(e.o.BufferBytes))/resumeShare, maxUnsavedBytes) {
+		return false
+	}
+	im.unsavedBytes = 0
+	im.noteProgress()
+	batch := e.backend.NewBatch(0)
+	batch.SetApplied(e.o.Store.Applied(), nil)
+	e.storeResumePoint(batch)
+	batch.Commit()
+	return true
+}
+
+// NeedsFlush reports whether the store should be flushed to keep the progress, and forgets it.
+// While rows arrive, the store flushes by itself.
+func (im *Import) NeedsFlush() (need bool) {
+	need, im.needsFlush = im.needsFlush, false
+	return need
+}
+
+// rowOverhead is what Progress counts for a row besides the machine's key and value.
+const rowOverhead = shape.EntrySize + 2 + sha256.Size
+
+// Progress returns the bytes of keys, digests and values that imports have stored since the last complete
+// state. Given the bytes of the machine's rows, it also estimates their total. That is 0 if only differences are needed.
+func (im *Import) Progress(stateBytes uint64) (fetched, total uint64) {
+	p := im.e.resume
+	if p == nil {
+		return 0, 0
+	}
+	if !p.fromEmpty || stateBytes == 0 {
+		return p.fetchedBytes, 0
+	}
+	var rows uint64
+	for _, root := range im.target.roots() {
+		rows += root.Rows
+	}
+	if im.fetch != nil {
+		rows += im.fetch.Rows
+	}
+	return p.fetchedBytes, stateBytes + rows*rowOverhead
 }
 
 // Wanted returns the nodes to request next and their tree, or that the trees are complete.
@@ -48,11 +138,15 @@ func (im *Import) Wanted(budget int) (tree uint16, nodes []packed.Want, complete
 			tree = im.target.partitions[i].number
 		}
 		if im.fetch == nil {
-			im.fetch = im.newFetch(tree)
+			im.tree, im.fetch = tree, im.newFetch(tree)
 			im.fetch.Start(im.pending[0].Digest)
 		}
 		filled := im.fetch.Fill(&im.budget)
 		check(im.e.backend, im.fetch.Editor.Err)
+		if im.worked(im.fetch.LeafBytes, 0) {
+			im.needsFlush = true
+		}
+		im.fetch.LeafBytes = 0
 		if im.e.releaseNodes(); !filled || im.e.Err() != nil {
 			return tree, nil, false
 		}
@@ -60,6 +154,7 @@ func (im *Import) Wanted(budget int) (tree uint16, nodes []packed.Want, complete
 			return tree, im.fetch.Wanted, false
 		}
 		*im.pending[0] = im.fetch.Tree
+		im.e.resumePoint().draft.set(tree, im.fetch.Tree)
 	}
 	return 0, nil, true
 }
@@ -75,7 +170,7 @@ func (e *Engine) releaseNodes() {
 // its previous key, is verified and copied node by node as if it came from a peer.
 func (im *Import) newFetch(tree uint16) *packed.Fetch {
 	e := im.e
-	f, local := &packed.Fetch{Editor: &e.builder.editor, Window: nodeWindow, Stored: e.fetched}, e.builder.tree(tree)
+	f, local := &packed.Fetch{Editor: &e.builder.editor, Window: nodeWindow, Draft: e.resumePoint().draft.tree(tree)}, e.builder.tree(tree)
 	if !e.suspect {
 		f.Local = local
 		return f
@@ -106,14 +201,12 @@ func (im *Import) Wants(digest wire.Digest) bool {
 // BeginRows starts the second phase: it saves the new trees with a record that marks the
 // state as partial.
 func (im *Import) BeginRows(seq uint64, record []byte) {
-	e := im.e
-	var from *trees
-	if !e.partial {
-		from = new(e.builder.trees)
-	}
-	im.search = newSearch(e.backend, from, im.target)
+	e, p := im.e, im.e.resumePoint()
+	im.search, im.searched, im.missing = newSearch(e.backend, p.bases, im.target), rowStart, map[string]struct{}{}
+	im.search.owed = p.owed
+	p.addBase(im.target)
 	e.builder.replace(im.target)
-	e.fetched, e.suspect = nil, false
+	p.draft, e.suspect = trees{}, false
 	e.reset(seq, record, Invalidated)
 }
 
@@ -121,8 +214,9 @@ func (im *Import) BeginRows(seq uint64, record []byte) {
 // that omit accepts. It follows BeginRows, and no Search may be running. The result is no
 // complete state, so a replica never calls it.
 func (im *Import) SearchExcept(omit Omit) {
-	im.search = newSearch(im.e.backend, nil, im.target)
-	im.search.omit = omit
+	im.search = newSearch(im.e.backend, unknownRows(), im.target)
+	im.search.omit, im.missing = omit, nil
+	im.e.resumePoint().bases = unknownRows()
 }
 
 // Search looks for more rows that differ, in the background, and deletes those that the
@@ -136,7 +230,17 @@ func (im *Import) Search(done func(Found)) {
 		for _, key := range f.extra {
 			batch.Delete(key)
 		}
-		if batch.Commit(); im.e.Err() == nil {
+		batch.Commit()
+		im.searched = im.search.next
+		if im.missing != nil {
+			for _, row := range f.Missing {
+				im.missing[string(row.Key)] = struct{}{}
+			}
+		}
+		if im.worked(0, f.Cost) && len(f.Missing) < searchRows/2 {
+			im.needsFlush = true
+		}
+		if im.e.Err() == nil {
 			done(f)
 		}
 	})
@@ -144,16 +248,29 @@ func (im *Import) Search(done func(Found)) {
 
 // TakeRows stores values until one does not match its row, and returns how many it stored.
 func (im *Import) TakeRows(rows []packed.Row, values [][]byte) (n int) {
-	batch := im.e.backend.NewBatch(0)
-	for ; n < min(len(rows), len(values)) && uint64(len(values[n])) == rows[n].Length && sha256.Sum256(values[n]) == rows[n].Value; n++ {
+	batch, size := im.e.backend.NewBatch(0), 0
+	for ; n < min(len(rows), len(values)) && matches(rows[n], values[n]); n++ {
 		batch.Set(rows[n].Key, values[n])
+		delete(im.missing, string(rows[n].Key))
+		size += len(values[n])
 	}
 	batch.Commit()
+	if n > 0 && bytes.Compare(rows[n-1].Key, im.highest) > 0 {
+		im.highest = rows[n-1].Key
+	}
+	im.worked(size, 0)
 	return n
 }
 
 // Install ends the import once every missing row is stored.
-func (im *Import) Install(seq uint64, record []byte) { im.e.reset(seq, record, Installed) }
+func (im *Import) Install(seq uint64, record []byte) {
+	e := im.e
+	e.importing, e.resume = nil, &resumePoint{bases: unknownRows()}
+	if im.search.omit == nil {
+		e.resume.bases[0].trees = &im.target
+	}
+	e.reset(seq, record, Installed)
+}
 
 // Close releases what an unfinished Search holds. Its job must not be running.
 func (im *Import) Close() {

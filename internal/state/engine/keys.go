@@ -15,6 +15,7 @@ const (
 	spaceNodes  = 9  // group 8 | ...: tree nodes, if the store has no segment files
 	spaceParked = 10 // group 8 | slot 8 | key: unsaved writes at a clean stop
 	// 11 is rowstore.DamageKey.
+	spaceResume = 12 // group 8: see resumePoint
 
 	// Spaces of the first layout, which migration empties.
 	spaceOldNodes   = 2 // group 8 | digest 32

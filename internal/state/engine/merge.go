@@ -144,3 +144,11 @@ func (m *merger) length() uint64 { return m.tiers[m.top].length() }
 
 // row returns the current row of a merger whose tiers are trees.
 func (m *merger) row() packed.Row { return m.tiers[m.top].(*forestCursor).Row() }
+
+// lookup is find and row. An absent row has the length packed.Deleted.
+func (m *merger) lookup(key []byte) packed.Row {
+	if !m.find(key, 0) {
+		return packed.Row{Key: key, Length: packed.Deleted}
+	}
+	return packed.Row{Key: key, Value: m.tiers[m.top].(*forestCursor).Digest(), Length: m.length()}
+}

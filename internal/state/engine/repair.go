@@ -32,11 +32,12 @@ func SurvivingHead(store machine.Rows, group uint64) (h *Head, certain bool) {
 		return nil, false
 	}
 	doubts, _ := store.Get([]byte(rowstore.DamageKey))
-	return &Head{bytes.Clone(record), t.changes.Root(), t.partitions}, !slices.Contains(doubts, spaceRecord) && !slices.Contains(doubts, spaceTrees)
+	return t.head(bytes.Clone(record)), !slices.Contains(doubts, spaceRecord) && !slices.Contains(doubts, spaceTrees)
 }
 
 // Clear turns a Damaged store into the state before the first slot.
 func (e *Engine) Clear() {
+	e.dropResumePoint()
 	e.builder.replace(trees{})
 	e.saved, e.partial, e.suspect, e.damaged = trees{}, false, false, false
 	batch := e.backend.NewBatch(0)
@@ -52,7 +53,7 @@ func (e *Engine) Clear() {
 // crash the store still names its state.
 func (im *Import) BeginRepair() {
 	e := im.e
-	im.search = newSearch(e.backend, nil, im.target)
+	im.search = newSearch(e.backend, unknownRows(), im.target)
 	e.builder.replace(im.target)
 	e.saved, e.suspect = im.target, false
 }

@@ -17,7 +17,7 @@ func (e *Engine) Freeze(seq uint64, record []byte) *Version {
 		v.buffers = append(v.buffers, older.own)
 	}
 	e.unsaved, e.frozenSize = append(e.unsaved, v), e.frozenSize+e.active.size
-	e.fetched = nil // cleaning would not see these
+	e.dropResumePoint() // cleaning would not see its nodes
 	e.startBuffer(seq)
 	return v
 }

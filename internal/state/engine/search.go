@@ -15,19 +15,19 @@ const (
 	searchRows  = 4096    // found
 )
 
-// search finds the stored rows that differ from those of target trees, in bounded steps.
-// If the stored rows have trees too, it compares only the trees; otherwise it hashes every row.
+// search finds the stored rows that differ from those of target trees, in ascending order and in bounded steps.
+// Where all bases of the rows have trees, it compares only the trees. Beyond that it hashes every row.
 type search struct {
-	backend    rowstore.Backend
-	from       *trees // of the stored rows, or nil
-	to         trees
-	have, want merger         // over from and to
-	changed    merger         // over both trees of changes
-	partition  uint16         // the next one to compare
-	differ     *packed.Differ // of the previous one
-	next       []byte         // where the pass over changed, or over all rows, continues
-	over       bool
-	omit       Omit // may be nil; needs a nil from
+	backend     rowstore.Backend
+	to          trees
+	want        merger // over to
+	bases       []base // until the first step
+	differences []*difference
+	owed        [][]byte // see resumePoint; from next on
+	unknown     []byte   // the first key that a base without trees covers, or rowEnd
+	next        []byte   // all lower keys have been compared
+	over        bool
+	omit        Omit // may be nil; needs unknownRows
 }
 
 // Omit reports whether a store may go without a row that it lacks, which it is given as an
@@ -55,63 +55,84 @@ func (f *Found) add(row packed.Row) {
 	}
 }
 
-func newSearch(backend rowstore.Backend, from *trees, to trees) *search {
-	s := &search{backend: backend, from: from, to: to, want: newMerger(to.cursors(backend)), next: rowStart}
-	if from != nil {
-		before, after := trees{changes: from.changes}, trees{changes: to.changes}
-		s.have = newMerger(from.cursors(backend))
-		s.changed = newMerger(append(before.cursors(backend), after.cursors(backend)...))
+func newSearch(backend rowstore.Backend, bases []base, to trees) *search {
+	s := &search{backend: backend, bases: bases, to: to, want: newMerger(to.cursors(backend)), unknown: rowEnd, next: rowStart}
+	if bases[0].trees == nil {
+		s.unknown, s.bases = bases[0].from, bases[1:]
 	}
 	return s
 }
 
 func (s *search) step(rows machine.Snapshot) (f Found) {
-	if s.from == nil {
-		s.compareRows(rows, &f)
-	} else if s.next != nil {
-		s.compareChanged(&f)
+	if bytes.Compare(s.next, s.unknown) < 0 {
+		s.compareTrees(rows, &f)
 	}
-	for s.next == nil && !s.over && !f.full() {
-		s.comparePartitions(&f)
+	s.over = bytes.Equal(s.next, rowEnd)
+	if !s.over && !f.full() {
+		s.compareRows(rows, &f)
 	}
 	f.Over = s.over
 	return f
 }
 
-// compareChanged compares the rows that either state has written since its boundary.
-func (s *search) compareChanged(f *Found) {
-	lookup := func(m *merger) packed.Row {
-		if m.find(s.changed.key, 0) {
-			return m.row()
-		}
-		return packed.Row{Key: bytes.Clone(s.changed.key), Length: packed.Deleted}
+// compareTrees handles the next differences between the bases and the target.
+func (s *search) compareTrees(rows machine.Snapshot, f *Found) {
+	for _, b := range s.bases {
+		s.differences = append(s.differences, newDifference(s.backend, b, s.to))
 	}
-	for s.changed.seek(s.next, false); s.changed.key != nil && !f.full(); s.changed.step() {
-		if have, want := lookup(&s.have), lookup(&s.want); have.Value != want.Value || have.Length != want.Length {
-			f.add(want)
+	s.bases = nil
+	for {
+		key := s.unknown
+		if len(s.owed) > 0 && bytes.Compare(s.owed[0], key) < 0 {
+			key = s.owed[0]
 		}
-		f.Looked, f.Cost = f.Looked+1, f.Cost+256
-	}
-	s.next = bytes.Clone(s.changed.key)
-}
-
-// comparePartitions handles the next difference between the partitions' trees.
-func (s *search) comparePartitions(f *Found) {
-	for ; s.differ == nil; s.partition++ {
-		if s.over = s.partition == 1<<partitionBits; s.over {
+		for _, d := range s.differences {
+			key = d.lower(key)
+		}
+		s.next = bytes.Clone(key)
+		if f.full() || bytes.Equal(key, s.unknown) {
 			return
 		}
-		if from, to := s.from.tree(s.partition), s.to.tree(s.partition); from.Digest != to.Digest {
-			s.differ = packed.NewDiffer(s.backend, from, to)
+		s.compareKey(s.next, rows, f)
+	}
+}
+
+// compareKey reads the stored row only if it may be right, and may be wrong.
+func (s *search) compareKey(key []byte, rows machine.Snapshot, f *Found) {
+	want := s.want.lookup(key)
+	var right, wrong bool
+	if len(s.owed) > 0 && bytes.Equal(s.owed[0], key) {
+		s.owed, right, wrong = s.owed[1:], true, true
+	}
+	for _, d := range s.differences {
+		if bytes.Compare(d.from, key) <= 0 {
+			have := d.rows.lookup(key)
+			same := have.Value == want.Value && have.Length == want.Length
+			right, wrong = right || same, wrong || !same
+			f.Cost += 256
+			d.pass(key)
 		}
 	}
-	row, ok, err := s.differ.Next()
-	check(s.backend, err)
-	if f.Cost += 256; !ok {
-		s.differ = nil
-	} else if s.changed.seek(row.Key, false); !bytes.Equal(s.changed.key, row.Key) {
-		f.add(row)
+	if !wrong {
+		f.Looked++
 	}
+	if right && wrong {
+		value, stored := rows.Get(key)
+		f.Cost += len(value)
+		if stored {
+			f.Looked++
+			wrong = !matches(want, value)
+		} else {
+			wrong = want.Length != packed.Deleted
+		}
+	}
+	if wrong {
+		f.add(want)
+	}
+}
+
+func matches(row packed.Row, value []byte) bool {
+	return row.Length == uint64(len(value)) && row.Value == sha256.Sum256(value)
 }
 
 // omits reports whether the target's current row may stay absent.
@@ -153,11 +174,13 @@ func (s *search) compareRows(rows machine.Snapshot, f *Found) {
 			f.extra = append(f.extra, bytes.Clone(key))
 			return true
 		}
-		if row := want.row(); row.Length != uint64(len(value)) || row.Value != sha256.Sum256(value) {
+		if row := want.row(); !matches(row, value) {
 			f.add(row)
 		}
 		want.step()
 		return true
 	})
-	s.over = more && reach(rowEnd)
+	if more && reach(rowEnd) {
+		s.over, s.next = true, rowEnd
+	}
 }

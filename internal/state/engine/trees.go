@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
+	"slices"
 	"sort"
 
 	"github.com/tagma-db/tagma/internal/state/packed"
@@ -45,6 +46,21 @@ func (t *trees) tree(name uint16) packed.Ref {
 	}
 	return packed.Ref{}
 }
+
+// set replaces a tree, unless the new one is empty. Nothing may share the partitions.
+func (t *trees) set(name uint16, root packed.Ref) {
+	switch i, found := t.partitions.search(name); {
+	case root.Rows == 0:
+	case name == ChangesTree:
+		t.changes = root
+	case found:
+		t.partitions[i].tree = root
+	default:
+		t.partitions = slices.Insert(t.partitions, i, partition{name, root})
+	}
+}
+
+func (t *trees) head(record []byte) *Head { return &Head{record, t.changes.Root(), t.partitions} }
 
 // roots returns pointers to all roots, that of the changes first.
 func (t *trees) roots() []*packed.Ref {

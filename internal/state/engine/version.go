@@ -27,7 +27,7 @@ type Version struct {
 }
 
 // Head returns what the version's root is computed from.
-func (v *Version) Head() *Head { return &Head{v.record, v.trees.changes.Root(), v.trees.partitions} }
+func (v *Version) Head() *Head { return v.trees.head(v.record) }
 
 // Node returns the wire encoding of the node at a position in a tree, or nil.
 func (v *Version) Node(tree uint16, level uint8, key []byte) []byte {

@@ -129,6 +129,8 @@ func (c *Cursor) Row() Row {
 // Differ yields the changes that turn one tree into another, in key order. It skips the
 // subtrees that both share.
 type Differ struct {
+	From []byte // if it is set before the first Next, lower keys are left out
+
 	nodes    rowstore.Nodes
 	old, new frontier
 }
@@ -149,7 +151,7 @@ func NewDiffer(nodes rowstore.Nodes, from, to Ref) *Differ {
 		}
 		return frontier{{entry{Ref: r}, int(r.Level) + 1}}
 	}
-	return &Differ{nodes, start(from), start(to)}
+	return &Differ{nodes: nodes, old: start(from), new: start(to)}
 }
 
 func (f *frontier) pop() item {
@@ -176,7 +178,13 @@ func (d *Differ) Next() (change Row, ok bool, err error) {
 			return Row{}, false, err
 		}
 		for _, e := range slices.Backward(u.entries) {
-			*side = append(*side, item{e, top.height - 1})
+			below := bytes.Compare(e.key, d.From) < 0
+			if !below || top.height > 1 { // a subtree that begins below may reach beyond
+				*side = append(*side, item{e, top.height - 1})
+			}
+			if below {
+				break
+			}
 		}
 	}
 	return Row{}, false, nil

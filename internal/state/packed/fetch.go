@@ -15,7 +15,7 @@ const TopLevel = shape.MaxLevel + 1
 // Locate returns the subtree at a level whose range contains key.
 func Locate(nodes rowstore.Nodes, r Ref, level uint8, key []byte) (Ref, error) {
 	var n node
-	for r.Level > level {
+	for r.Level > level && r.Rows > 0 {
 		if err := n.load(nodes, r, nil); err != nil {
 			return Ref{}, err
 		}
@@ -107,8 +107,10 @@ func (w *Want) fits(r Ref, entries []entry) bool {
 // incomplete is a verified inner node that waits for the addresses of its children.
 type incomplete struct {
 	Want
-	entries []entry
-	missing int
+	entries  []entry
+	children []*incomplete // like entries; nil unless the child is one too
+	missing  int
+	advanced bool // a node below it has been stored
 }
 
 // Fetch rebuilds the tree of a trusted root from wire encodings that are not trusted.
@@ -121,8 +123,8 @@ type Fetch struct {
 	Local Ref
 	// Damaged is like Local, but some of its nodes may be unreadable.
 	Damaged Ref
-	// Stored remembers completed subtrees for a later Fetch of a newer root. It may be nil.
-	Stored map[wire.Digest]Ref
+	// Draft is like Local, but comes from SaveDraft.
+	Draft Ref
 	// Source is tried for a node's encoding before the node is requested. It may be nil.
 	Source func(Want) []byte
 	// Rebuild is tried after Source. It may be nil.
@@ -132,7 +134,12 @@ type Fetch struct {
 	// finished, Tree is the result.
 	Wanted []Want
 	Tree   Ref
+	// Rows is the number of rows in the tree, once its root is known.
+	Rows uint64
+	// LeafBytes counts the keys, digests and lengths of the leaves that were stored. The caller may reset it.
+	LeafBytes int
 
+	root   *incomplete
 	queued [TopLevel + 1][]Want // by level, the next one last
 }
 
@@ -144,15 +151,20 @@ func (f *Fetch) Start(root wire.Digest) {
 }
 
 func (f *Fetch) need(w Want) {
-	r, ok := f.Stored[w.Digest]
-	if e := f.Editor; !ok && e.Err == nil {
-		r, e.Err = Locate(e.Nodes, f.Local, w.Level, w.Lo)
+	for _, tree := range [...]Ref{f.Draft, f.Local} {
+		if r := f.locate(tree, w.Level, w.Lo); r.Rows > 0 && r.Digest == w.Digest && !r.Digest.IsZero() {
+			f.resolve(w, r)
+			return
+		}
 	}
-	if r.Rows > 0 && r.Digest == w.Digest {
-		f.resolve(w, r)
-	} else {
-		f.queued[w.Level] = append(f.queued[w.Level], w)
+	f.queued[w.Level] = append(f.queued[w.Level], w)
+}
+
+func (f *Fetch) locate(tree Ref, level uint8, key []byte) (r Ref) {
+	if e := f.Editor; e.Err == nil {
+		r, e.Err = Locate(e.Nodes, tree, level, key)
 	}
+	return r
 }
 
 // Fill refills Wanted and reports whether it finished. Each node that it considers takes
@@ -194,11 +206,17 @@ func (f *Fetch) accept(w Want, raw []byte) bool {
 		return false
 	}
 	if level == 0 {
+		f.LeafBytes += weight(0, entries)
 		f.store(w, r)
 		return true
 	}
 	w.Level, entries[0].key = level, w.Lo
-	parent, hi := &incomplete{w, entries, len(entries)}, w.hi
+	parent, hi := &incomplete{Want: w, entries: entries, children: make([]*incomplete, len(entries)), missing: len(entries)}, w.hi
+	if w.parent == nil {
+		f.root, f.Rows = parent, r.Rows
+	} else {
+		w.parent.children[w.index] = parent
+	}
 	for i, e := range slices.Backward(entries) {
 		f.need(Want{e.Digest, level - 1, e.key, hi, parent, i})
 		hi = e.key
@@ -208,19 +226,19 @@ func (f *Fetch) accept(w Want, raw []byte) bool {
 
 // store appends the node that was packed last.
 func (f *Fetch) store(w Want, r Ref) {
-	if r = f.Editor.store(r, f.Editor.packer.raw, nil); f.Stored != nil {
-		f.Stored[r.Digest] = r
+	for p := w.parent; p != nil && !p.advanced; p = p.parent {
+		p.advanced = true
 	}
-	f.resolve(w, r)
+	f.resolve(w, f.Editor.store(r, f.Editor.packer.raw, nil))
 }
 
 func (f *Fetch) resolve(w Want, r Ref) {
 	p := w.parent
 	if p == nil {
-		f.Tree = r
+		f.Tree, f.Rows = r, r.Rows
 		return
 	}
-	p.entries[w.index].Address = r.Address
+	p.entries[w.index].Address, p.children[w.index] = r.Address, nil
 	if p.missing--; p.missing == 0 {
 		f.store(p.Want, f.Editor.packer.pack(p.Level, p.entries, nil))
 	}
