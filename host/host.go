@@ -255,8 +255,11 @@ func newHost(o Options, rec Recovery, disk *onDisk) *Host {
 		endpoint: endpoint{cfg: o.Config, outbox: o.Outbox, onEvent: o.Event},
 		barrier:  syncBarrier{log: o.Log, synced: rec.Next - 1, last: rec.Next - 1}}
 	h.state.hashed, h.renews = h.hashed, h.exec.Renews
-	h.stateSync = stateSync{at: &h.endpoint, state: h.state, boot: rec.Boot, preempt: h.enter, basic: o.Founding == nil}
-	h.serving = serving{at: &h.endpoint, state: h.state, sync: &h.stateSync, copies: new(flow.Copies)}
+	h.stateSync = stateSync{at: &h.endpoint, state: h.state, boot: rec.Boot, preempt: h.enter, basic: o.Founding == nil, copies: new(flow.Copies)}
+	if !h.stateSync.basic {
+		h.state.owner = o.Signer.Public()
+	}
+	h.serving = serving{at: &h.endpoint, state: h.state, sync: &h.stateSync, copies: h.stateSync.copies}
 	h.prover = prover{at: &h.endpoint, state: h.state, sync: &h.stateSync, exec: h.exec, deferral: &h.deferral}
 	h.backlog = backlog{at: &h.endpoint, state: h.state, exec: h.exec}
 	h.watchers = watchers{at: &h.endpoint, state: h.state, exec: h.exec}

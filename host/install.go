@@ -35,10 +35,13 @@ func (s *stateSync) fetchRows(t *transfer) {
 	}
 }
 
-// takeFlush reports whether an installed state waits for a flush, and forgets it.
+// takeFlush reports whether an installed state, or the progress towards one, waits for a flush, and forgets it.
 func (s *stateSync) takeFlush() bool {
 	need := s.needFlush
 	s.needFlush = false
+	if t := s.transfer; t != nil && t.into != nil && t.into.NeedsFlush() {
+		return true
+	}
 	return need
 }
 

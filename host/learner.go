@@ -1,6 +1,8 @@
 package host
 
 import (
+	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -17,10 +19,14 @@ type Learner struct {
 }
 
 // OpenLearner starts one in the epoch of o.Config. It needs no Log, Signer or Machine.
-// Rows that the store already has are verified and reused.
+// Rows that the store already has are verified and reused. With a Signer, what an earlier
+// learner of the same key has copied is not verified again.
 func OpenLearner(o Options, boot uint64) (*Learner, error) {
 	l := &Learner{at: &endpoint{cfg: o.Config, self: -1, outbox: o.Outbox, onEvent: o.Event}, state: newLocalState(&o)}
-	l.sync = &stateSync{at: l.at, state: l.state, boot: boot}
+	l.sync = &stateSync{at: l.at, state: l.state, boot: boot, copies: new(flow.Copies)}
+	if o.Signer != nil {
+		l.state.owner = o.Signer.Public()
+	}
 	l.state.checkpoints.settled = everySlot
 	if _, used := o.Store.Get(engine.RecordKey(o.Config.Group)); used || engine.Damaged(o.Store) {
 		l.state.lost()
@@ -35,6 +41,12 @@ func OpenLearner(o Options, boot uint64) (*Learner, error) {
 // Select makes the learner fetch only some of the bulk rows. It precedes Fetch, and the learner
 // must have been opened without Options.Beside. No replica can run on the result.
 func (l *Learner) Select(s Selection) { l.sync.selection = s }
+
+// ShareCopies is like Plane.ShareCopies.
+func (l *Learner) ShareCopies(c *flow.Copies) { l.sync.copies = c }
+
+// Copy is like Plane.Copy.
+func (l *Learner) Copy(stateBytes uint64) control.Copy { return l.sync.progress(stateBytes) }
 
 // Fetch names a verified stable checkpoint to copy. A transfer that is under way goes
 // on for as long as members hold its state.

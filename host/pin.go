@@ -20,7 +20,7 @@ const (
 	askedFor  = 500    // ticks since the last question, for an empty store
 	keptAtAll = 30_000 // ticks since a newer checkpoint was stable, likewise
 
-	// slowCopyRate, in bytes a tick, is a sixth of what a busy replica serves. That allows for the trees, for compressed rows and for other fetchers.
+	// slowCopyRate, in bytes a tick, is a sixth of what a busy replica serves at least. That allows for the trees, for compressed rows and for other fetchers.
 	slowCopyRate = 5 << 10
 	// A fetcher may be silent for one part in silenceShare of a slow copy, and for keptAtAll at most, because every finished copy falls silent.
 	silenceShare = 32

@@ -15,7 +15,7 @@ import (
 const (
 	servePerPeer = 4         // fetches of one replica that wait
 	serveBytes   = 256 << 10 // of an answer, or one item
-	serveRate    = 256 << 10 // bytes a tick, to all together
+	serveRate    = 256 << 10 // bytes a tick, to all together; timeShare allows more
 	serveShare   = 8         // of that rate one part is left while clients are served,
 	serveAfter   = 50        // and for so many ticks after the last slot
 	serveBurst   = 1 << 20
@@ -33,6 +33,7 @@ type serving struct {
 	sync   *stateSync
 	copies *flow.Copies // the node's limit; a host that runs alone has its own
 
+	share  timeShare
 	queue  []fetch          // at most servePerPeer of each replica
 	sent   [quorum.MaxN]int // bytes by replica: who has had least is next
 	busy   bool             // one is being answered
@@ -114,7 +115,7 @@ func (s *serving) next(ready func(fetch) bool) (at int) {
 }
 
 // ShareCopies makes the host one of those that share a node's limit on background copies.
-func (p Plane) ShareCopies(c *flow.Copies) { p.h.serving.copies = c }
+func (p Plane) ShareCopies(c *flow.Copies) { p.h.serving.copies, p.h.stateSync.copies = c, c }
 
 func (s *serving) copyTo(seat int) flow.Copy {
 	return flow.Copy{Group: s.at.cfg.Group, Kind: flow.State, To: seat}
@@ -142,6 +143,7 @@ func (s *serving) refill() bool {
 	if s.exempt = min(s.exempt+s.made/2, serveBurst); s.at.now >= s.wanted {
 		s.exempt = 0
 	}
+	s.share.forgive(s.at.now - s.filled)
 	s.filled, s.made = s.at.now, 0
 	return true
 }
@@ -149,11 +151,14 @@ func (s *serving) refill() bool {
 // serve answers the next fetch if the rates allow, reading beside the host.
 func (s *serving) serve() {
 	s.refill()
-	if s.busy || s.tokens <= 0 || len(s.queue) == 0 {
+	if s.busy || len(s.queue) == 0 {
 		return
 	}
 	at := s.next(func(q fetch) bool {
 		if q.forRepair() && s.sync.awaitsJobs() { // else a peer could keep the worker busy for ever
+			return false
+		}
+		if s.tokens <= 0 && !s.hasTimeFor(q) {
 			return false
 		}
 		return s.exempt >= serveBytes || s.copies.Wait(s.copyTo(q.from), 0) == 0
@@ -163,16 +168,34 @@ func (s *serving) serve() {
 	}
 	q := s.queue[at]
 	s.queue = slices.Delete(s.queue, at, at+1)
-	blob := &pbft.StateBlob{ID: q.ID}
-	skipped := 0
+	s.answer(q)
+}
+
+// answer reads what a fetch asks for, sends it, and goes on with the next.
+func (s *serving) answer(q fetch) {
+	blob, extra, copies := &pbft.StateBlob{ID: q.ID}, s.tokens <= 0, s.copies
+	var skipped int
+	var readMicros int64
+	timed := func(read func() ([][]byte, int)) func() {
+		return func() {
+			began := copies.Micros()
+			blob.Items, skipped = read()
+			readMicros = copies.Micros() - began
+		}
+	}
 	send := func() {
 		if s.at.retired {
 			return // it speaks for no member any more
 		}
 		if q.in == s.at.cfg { // else whoever has the place now would take the answer for one to a question of its own
+			began := copies.Micros()
 			f := blob.Frame(s.at.cfg, s.at.self)
 			cost := max(len(f.Raw()), serveLeast) + skipped
-			s.tokens -= cost
+			if extra {
+				s.share.seats[q.from].extraBytes += int64(cost)
+			} else {
+				s.tokens -= cost
+			}
 			s.sent[q.from] += cost
 			free := min(s.exempt, len(f.Raw()))
 			s.exempt -= free
@@ -182,6 +205,7 @@ func (s *serving) serve() {
 			} else {
 				s.at.outbox.ToReplica(q.from, f)
 			}
+			s.chargeTime(q, readMicros+copies.Micros()-began)
 		}
 		s.busy = false
 		s.serve()
@@ -190,7 +214,7 @@ func (s *serving) serve() {
 	if q.forRepair() {
 		store := s.state.Rows.Stored()
 		blob.Held = true
-		s.state.jobs.run(func() { blob.Items, skipped = storedItems(store, q.StateFetch) }, func() {
+		s.state.jobs.run(timed(func() ([][]byte, int) { return storedItems(store, q.StateFetch) }), func() {
 			if s.state.Err() == nil { // a failed store finds nothing, but has most of it again after its salvage
 				send()
 			}
@@ -203,7 +227,7 @@ func (s *serving) serve() {
 		return
 	}
 	blob.Held = true
-	s.state.jobs.run(func() { blob.Items, skipped = c.items(q.StateFetch) }, send)
+	s.state.jobs.run(timed(func() ([][]byte, int) { return c.items(q.StateFetch) }), send)
 }
 
 // pin keeps the state that a fetch names, and returns it. It returns nil if that cannot be served.

@@ -3,6 +3,7 @@ package host
 import (
 	"errors"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/pbft"
@@ -15,7 +16,8 @@ type localState struct {
 	exec.State
 	store       Store
 	group       uint64
-	journal     int // see Options.Journal
+	journal     int            // see Options.Journal
+	owner       auth.PublicKey // see engine.Options.Owner
 	jobs        background
 	checkpoints checkpointer
 	damaged     bool // the store was salvaged, and has no complete state yet
@@ -56,7 +58,7 @@ func (s *localState) lost() {
 // open opens the engine. A migration undoes the slots above stable. Jobs run at once until
 // runBeside is called.
 func (s *localState) open(o *Options, stable pbft.Seq) error {
-	rows, err := engine.Open(engine.Options{Store: s.store, Group: s.group, BufferBytes: s.journal, Run: s.jobs.run,
+	rows, err := engine.Open(engine.Options{Store: s.store, Group: s.group, Owner: wire.Digest(s.owner), BufferBytes: s.journal, Run: s.jobs.run,
 		Partial: s.Partial, Repairing: s.repairing, Stable: uint64(stable), Migrate: o.Migrate})
 	if err != nil {
 		return err

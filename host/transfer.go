@@ -29,9 +29,10 @@ const (
 // stateSync follows a replica that is behind, from the core's request for a newer state
 // through one or more transfers until the installed state is durable.
 type stateSync struct {
-	at    *endpoint
-	state *localState
-	boot  uint64 // see Recovery.Boot
+	at     *endpoint
+	state  *localState
+	boot   uint64       // see Recovery.Boot
+	copies *flow.Copies // see serving
 	// preempt is called after each step of the search for rows, which cannot be abandoned,
 	// and reports whether it has ended the transfer. It may be nil.
 	preempt func() bool
@@ -46,8 +47,13 @@ type stateSync struct {
 	repair      *repair       // nil: none is under way
 	repaired    TransferStats // by a repair
 	fetched     TransferStats // by transfers that are over
+	meter       copyMeter
 	needFlush   bool
 	installedAt uint64 // log position that makes an installed state durable, 0: none
+}
+
+func (s *stateSync) copy() flow.Copy {
+	return flow.Copy{Group: s.at.cfg.Group, Kind: flow.FetchedState}
 }
 
 // busy reports whether the transfer is in a step that cannot be abandoned.
@@ -73,7 +79,7 @@ func (s *stateSync) stop() {
 // end forgets that a state was wanted.
 func (s *stateSync) end() {
 	s.stop()
-	s.wanted, s.installedAt = nil, 0
+	s.wanted, s.installedAt, s.meter = nil, 0, copyMeter{}
 }
 
 // close lets go of what the transfer holds of the store.
@@ -106,6 +112,7 @@ type transfer struct {
 	lastID  uint64
 	basic   bool       // see stateSync
 	asked   pbft.Ticks // when a question was last sent
+	resting bool       // it has had its share of the time of a node that serves clients
 	lacking quorum.Set // sources whose last answer was "not held"
 
 	record    exec.Record
@@ -184,7 +191,8 @@ func (s *stateSync) advance() {
 	if t == nil || t.done {
 		return
 	}
-	t.now = s.at.now
+	t.now, t.resting = s.at.now, s.copies.Yielding() && s.copies.OwesTime(s.copy())
+	s.meter.follow(t.into, t.now)
 	t.expire()
 	if t.lacking.Len() > s.at.cfg.Size().F() && s.wanted.Seq > t.target.Seq && !t.searching {
 		s.begin() // nobody correct need have the old one: what is equal stays
@@ -238,6 +246,9 @@ func (t *transfer) send(to int, f *pbft.StateFetch) {
 // pick is the source to ask next, −1 if none may be: the least asked, signers
 // of the certificate first. A slow source is asked only if there is no other to wait for.
 func (t *transfer) pick() int {
+	if t.resting {
+		return -1
+	}
 	var usable, slow quorum.Set
 	for id := range t.sources {
 		if s := &t.sources[id]; id != t.self && !s.lied && s.avoid <= t.now {
@@ -339,11 +350,13 @@ func (s *stateSync) receive(from int, f *wire.Frame, b *pbft.StateBlob, accuse f
 	if len(b.Items) > 0 {
 		t.paces[from].Delivered(uint64(t.now), len(f.Raw()), uint64(t.now-a.sent))
 	}
+	began := s.copies.Micros()
 	if source := &t.sources[from]; !source.lied || t.basic {
 		if t.take(a, b); source.lied {
 			accuse(pbft.Junk(from, f))
 		}
 	}
+	s.copies.ChargeTime(s.copy(), s.copies.Micros()-began, true)
 	t.release(a)
 	s.state.jobs.fail(t.err)
 	s.advance()

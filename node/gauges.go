@@ -20,7 +20,8 @@ type nodeSnapshot struct {
 	diskFull   bool
 	connected  map[int]bool // by ID of the other nodes
 	replicas   []replicaSnapshot
-	salvaging  []uint64 // groups
+	salvaging  []uint64                // groups
+	copies     map[uint64]control.Copy // by group, also of learners
 	directory  *directory.Snapshot
 	links      *control.Links
 	accused    int // nodes
@@ -55,6 +56,10 @@ func (n *Node) snapshot() nodeSnapshot {
 	for r := range n.core.Replicas {
 		s.replicas = append(s.replicas, n.replica(r.Group).snapshot(wall, r.Correction()))
 		s.subscriptions.add(n.replica(r.Group).host.Plane().Subscriptions())
+	}
+	s.copies = map[uint64]control.Copy{}
+	for _, r := range n.replicas {
+		s.copies[r.first.Group] = n.core.Copy(r.first.Group)
 	}
 	s.links, s.accused = n.reportLinks(), n.accusations.count()
 	for _, x := range n.peers.current() {
@@ -135,6 +140,9 @@ func (g gauges) Collect(out chan<- prometheus.Metric) {
 	}
 	for _, r := range s.replicas {
 		r.collect(all.with("group", strconv.FormatUint(r.group, 10)))
+	}
+	for group, c := range s.copies {
+		collectCopy(all.with("group", strconv.FormatUint(group, 10)), c)
 	}
 	for _, group := range s.salvaging {
 		collectReady(all.with("group", strconv.FormatUint(group, 10)), false)

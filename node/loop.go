@@ -235,6 +235,7 @@ func (n *Node) poll() {
 		}
 		r.reads.finish(n.scheduler)
 		r.logRepair()
+		r.logCopy(n.scheduler.chargedAt)
 		r.logDivergence()
 	}
 	for ; len(n.queued) > 0; n.queued = n.queued[1:] {

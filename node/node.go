@@ -333,7 +333,7 @@ func (n *Node) recover() error {
 	o.Forwarded, o.Audit, o.Admission, o.Usage = n.forwarded, n.reportAudit, n.reportAdmission, n.reportUsage
 	n.accusations = openAccusations(n.o.FS, n.o.Dir, f.Directory.Snapshot, n.o.Log)
 	n.convictions.skip(f.Directory.Snapshot)
-	o.MissedLinks, o.Accusations = n.warnOfMissedLinks, n.accusations.report
+	o.MissedLinks, o.Accusations, o.Meter = n.warnOfMissedLinks, n.accusations.report, copyMeter{n}
 	rec := multihost.Recovery{Stored: stored, Recovery: host.Recovery{Records: records.Replay, Clean: datadir.Clean(d.wal, records), Boot: d.wal.Boot(), Next: d.wal.Next()}}
 	rec.Epochs, rec.Member = f.chain(len(records) == 0), f.inFirstGroup()
 	n.versions = &versions{dir: n.o.Dir, signer: o.Signer, operators: f.Rules.Operators, log: n.o.Log, required: f.Requires, build: buildOf(n.o.Machine),

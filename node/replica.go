@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
@@ -29,6 +30,8 @@ type replica struct {
 	worker *worker
 	reads  *readWorkers
 	log    *slog.Logger
+
+	copyLoggedAt time.Time
 
 	// A learner has none of these.
 	host       *host.Host

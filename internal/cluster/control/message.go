@@ -21,7 +21,7 @@ func messages() []Message {
 		&GetLineage{}, &Lineage{}, &GetUnreached{}, &Unreached{}, &Clock{},
 		&Report{}, &Recorded{}, &Disk{}, &GetSizes{}, &Sizes{}, &Notices{}, &GetLocks{}, &Locks{},
 		&GetAccusations{}, &Accusations{}, &Accuse{}, &GetUsage{}, &Usage{},
-		&GetUnfinished{}, &Unfinished{}, &SubmitFor{}}
+		&GetUnfinished{}, &Unfinished{}, &SubmitFor{}, &GetCopy{}, &Copy{}}
 }
 
 // Messages returns a zero value of every type of Message.

@@ -15,7 +15,7 @@ const (
 	minLearnerTime = 30_000
 	maxDoublings   = 10
 
-	// learnerRate, in bytes a millisecond, is half of what one busy replica serves, because trees are copied too.
+	// learnerRate, in bytes a millisecond, is half of what one busy replica serves at least, because trees are copied too.
 	learnerRate = 1600
 )
 

@@ -212,6 +212,8 @@ func (n *Node) answer(from auth.PublicKey, p *control.Packet) control.Message {
 		if n.o.Accusations != nil {
 			return n.o.Accusations(n.dir.Head.IsOperator(from))
 		}
+	case *control.GetCopy:
+		return new(n.Copy(p.Group))
 	case *control.GetSizes:
 		return n.sizes()
 	case *control.GetRebuild:

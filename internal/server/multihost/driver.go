@@ -5,6 +5,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -82,6 +83,8 @@ type Options struct {
 	Latency func() *control.Latency
 	// Links answers control.GetLinks. It may be nil.
 	Links func() *control.Links
+	// Meter lets copies use a share of the time. If it is nil, they keep to fixed rates.
+	Meter flow.Meter
 	// Background runs work on another goroutine, then done in a round. Nil runs both at once.
 	Background func(work, done func())
 	// Fenced is told, once per start, of each condemned group that the node has durably

@@ -113,10 +113,28 @@ func (n *Node) openLearner(j *joiner) (err error) {
 	}
 	o := j.resources.Options()
 	o.Config, o.Outbox, j.learning = j.epoch.Config, outbox{n.o.Driver, j.epoch.Members.Nodes}, j.epoch
+	o.Signer = n.o.Signer
 	if j.learner, err = host.OpenLearner(o, n.boot); err != nil {
 		j.resources.Close(func() {})
+		return err
 	}
-	return err
+	j.learner.ShareCopies(&n.copies)
+	return nil
+}
+
+// Copy returns how far the node has come in copying a group's state, as a learner or as a member.
+func (n *Node) Copy(group uint64) control.Copy {
+	var stateBytes uint64
+	if report := n.dir.Loads[group]; report != nil {
+		stateBytes = uint64(report.Total.Bytes)
+	}
+	if r := n.Replica(group); r != nil {
+		return r.Host.Plane().Copy(stateBytes)
+	}
+	if j := n.joiner(group); j != nil && j.learner != nil {
+		return j.learner.Copy(stateBytes)
+	}
+	return control.Copy{}
 }
 
 // take reads a member's answer and reports whether it had news.

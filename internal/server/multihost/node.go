@@ -61,6 +61,7 @@ func newNode(o Options, rec Recovery) *Node {
 		floors: map[uint64]uint64{}, unused: map[uint64]uint64{}, claims: claims{}, roundTrips: roundTrips{}}
 	n.forwarder, n.o.Driver = forwarder{Driver: o.Driver, node: n}, &n.forwarder
 	n.out = messenger{driver: n.o.Driver, signer: o.Signer, key: n.key, cluster: n.cluster, boot: n.boot, clock: &n.clock, loopback: n.loopback}
+	n.copies.Meter = o.Meter
 	n.follower = follower{env: &n.env}
 	n.rebuilder = rebuilder{env: &n.env}
 	n.upgrader = upgrader{env: &n.env}

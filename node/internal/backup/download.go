@@ -97,7 +97,7 @@ func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Ce
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
 	cfg, received := d.epoch.Config, uint64(0)
-	learner, err := host.OpenLearner(host.Options{Config: cfg, Store: rows, Outbox: d}, 1+rand.Uint64N(1<<20)) // it numbers the questions, and backups may share a key
+	learner, err := host.OpenLearner(host.Options{Config: cfg, Store: rows, Outbox: d, Signer: d.cluster.owner}, 1+rand.Uint64N(1<<20)) // it numbers the questions, and backups may share a key
 	if err != nil {
 		return held, err
 	}

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"crypto/ed25519"
 	"errors"
 	"io/fs"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
@@ -87,7 +89,8 @@ func bytesIn(dir string) (size int64) {
 // runningCluster is the source that downloads from a cluster's members.
 type runningCluster struct {
 	*remote.Cluster
-	partial bool // see Options
+	partial bool        // see Options
+	owner   auth.Signer // of the working copies, so that each pass trusts what the one before has verified; it signs nothing
 
 	// selections has the groups of which an incremental backup fetches only some rows.
 	selections map[uint64]*series.Selection
@@ -114,7 +117,8 @@ func connect(ctx context.Context, o client.Options, b Options) (*runningCluster,
 		c.Conn.Close()
 		return nil, err
 	}
-	return &runningCluster{Cluster: c, seeded: map[uint64]int{}, tell: b.Progress, partial: b.AllowPartialTransactions}, nil
+	_, owner, _ := ed25519.GenerateKey(nil) // the default source cannot fail
+	return &runningCluster{Cluster: c, owner: auth.NewSigner(owner), seeded: map[uint64]int{}, tell: b.Progress, partial: b.AllowPartialTransactions}, nil
 }
 
 // attempt repeats a backup that a move has spoilt.

@@ -1,0 +1,38 @@
+package control
+
+import "github.com/tagma-db/tagma/internal/base/codec"
+
+// GetCopy asks any node for its Copy of the packet's group. Builds up to v0.6 drop it.
+type GetCopy struct{}
+
+// Tag implements Message.
+func (*GetCopy) Tag() uint8 { return 98 }
+
+// Code implements codec.Value.
+func (*GetCopy) Code(*codec.Coder) {}
+
+// Copy is a node's own, unverifiable account of its state transfer. It is zero if there is none.
+type Copy struct {
+	Bytes          uint64 // of keys, values and their digests, also from before a restart
+	TotalBytes     uint64 // an estimate; 0 if it is unknown, as when only differences are fetched
+	BytesPerSecond uint64 // the mean since this process began the transfer
+	Spare          codec.Spare
+}
+
+// Tag implements Message.
+func (*Copy) Tag() uint8 { return 99 }
+
+// Code implements codec.Value.
+func (m *Copy) Code(c *codec.Coder) {
+	codec.Numbers(c, &m.Bytes, &m.TotalBytes, &m.BytesPerSecond)
+	m.Spare.Code(c)
+}
+
+// SecondsLeft returns an estimate, or -1 if there is none.
+func (m Copy) SecondsLeft() int64 {
+	const year = 365 * 24 * 3600
+	if m.TotalBytes <= m.Bytes || m.BytesPerSecond == 0 {
+		return -1
+	}
+	return 1 + int64(min((m.TotalBytes-m.Bytes)/m.BytesPerSecond, year))
+}
