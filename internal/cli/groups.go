@@ -42,7 +42,8 @@ type groupList struct {
 	Settled bool               `json:"settled"` // no change is under way or planned
 	Groups  []health.Placement `json:"groups"`
 	Moves   []health.Move      `json:"moves"`
-	Planner string             `json:"planner"` // what it is doing, or why it does nothing
+	Copies  []health.Copy      `json:"copies,omitempty"` // by the nodes that are about to join
+	Planner string             `json:"planner"`          // what it is doing, or why it does nothing
 }
 
 func (a *app) listGroups(ctx context.Context, v clusterView, _ []string) error {
@@ -58,6 +59,10 @@ func (a *app) listGroups(ctx context.Context, v clusterView, _ []string) error {
 	}
 	for _, m := range list.Moves {
 		text.line("%s", m)
+	}
+	list.Copies = health.Copies(ctx, v.conn, v.Snapshot, nil)
+	for _, c := range list.Copies {
+		text.line("%s", c)
 	}
 	text.line("planner: %s", list.Planner)
 	return a.printListing(&text, list)

@@ -134,7 +134,7 @@ func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 	if s.ZoneAdvice != "" && !strings.Contains(text.String(), s.ZoneAdvice) { // else it is the step for a liar
 		text.line("next, to survive a zone's outage: %s", s.ZoneAdvice)
 	}
-	var nodes, moves []string
+	var nodes, moves, copies []string
 	for _, n := range s.Nodes {
 		if !n.Convicted && (n.State != directory.Active.String() || n.Down) {
 			nodes = append(nodes, fmt.Sprintf("node %d at %s is %s, with replicas in %d groups", n.ID, n.Address, n.Condition(time.Now()), len(n.Groups)))
@@ -142,6 +142,9 @@ func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 	}
 	for _, m := range s.Moves {
 		moves = append(moves, m.String())
+	}
+	for _, c := range s.Copies {
+		copies = append(copies, c.String())
 	}
 	if s.Staged != nil {
 		text.line("%s", s.Staged)
@@ -152,6 +155,7 @@ func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 	text.abridged(nodes, "nodes; see `tagma node ls`")
 	text.abridged(limitLines(s), "nodes; see `tagma doctor`")
 	text.abridged(moves, "moves; see `tagma group ls`")
+	text.abridged(copies, "copies; see `tagma status -w json`")
 	if len(s.Groups) > 0 && len(s.Nodes) > s.Groups[0].N { // otherwise the planner has no choice
 		text.line("planner: %s", s.Planner)
 	}

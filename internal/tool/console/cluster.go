@@ -63,6 +63,7 @@ type activity struct {
 	Measured     bool                `json:"measured"` // the groups have a load
 	MovesStarted uint64              `json:"moves_started"`
 	Moves        []health.Move       `json:"moves"`
+	Copies       []health.Copy       `json:"copies,omitempty"`
 	Planner      string              `json:"planner"` // what it is doing, or why it does nothing
 }
 
@@ -90,6 +91,7 @@ func (c *connection) activity(*http.Request) (activity, error) {
 		sizes := health.AskSizes(c.ctx, c.admin, v.Snapshot, timeout)
 		a.Nodes, a.Planner = sizes.Nodes(v.Snapshot), planner.Verdict(v.Snapshot, a.Time)
 		a.Vitals, a.Moves = health.AskVitals(c.ctx, c.admin, v.Snapshot, timeout), health.Moves(c.ctx, c.admin, v.Snapshot, timeout)
+		a.Copies = health.Copies(c.ctx, c.admin, v.Snapshot, nil)
 		a.Latencies = health.AskLatencies(c.ctx, c.admin, v.Snapshot, a.Vitals, timeout)
 		if b := v.LastBackup; b != nil {
 			a.Backup = &lastBackup{b.Time, b.Bytes, b.Incremental, b.DamagedFiles()}

@@ -137,23 +137,20 @@ func Moves(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, timeout
 }
 
 // estimate assumes that the move keeps its average rate. Rows that are written
-// meanwhile are copied again, so more may be copied than is stored.
+// meanwhile are copied again, so more may be copied than is stored, and the time left is then unknown.
 func (m *Move) estimate(stored int64, elapsed time.Duration) {
-	if m.TotalBytes = max(stored, m.CopiedBytes); m.CopiedBytes > 0 && elapsed > 0 {
+	m.TotalBytes = max(stored, m.CopiedBytes)
+	if m.CopiedBytes > 0 && m.CopiedBytes < stored && elapsed > 0 {
 		m.SecondsLeft = int64(elapsed.Seconds() * float64(m.TotalBytes-m.CopiedBytes) / float64(m.CopiedBytes))
 	}
 }
 
 func (m Move) String() string {
 	text := fmt.Sprintf("move %d from group %d to group %d: %s", m.Move, m.Source, m.Target, m.Stage)
-	if m.TotalBytes >= 0 {
-		text += fmt.Sprintf(", %s of %s", Bytes(m.CopiedBytes), Bytes(m.TotalBytes))
-	} else if m.CopiedBytes > 0 {
-		text += ", " + Bytes(m.CopiedBytes) + " so far"
+	if m.TotalBytes >= 0 || m.CopiedBytes > 0 {
+		text += ", " + describeProgress(m.CopiedBytes, m.TotalBytes)
 	}
-	if m.SecondsLeft >= 0 {
-		text += fmt.Sprintf(", about %v left", time.Duration(m.SecondsLeft)*time.Second)
-	}
+	text += describeTimeLeft(m.SecondsLeft)
 	if m.Reason != "" {
 		text += " (" + m.Reason + ")"
 	}

@@ -37,6 +37,7 @@ func SurveyOf(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, grou
 	r.Groups = EachGroup(groups, func(g *directory.Group) Group { return surveyGroup(ctx, conn, s, g, timeout) })
 	reconsider(ctx, conn, s, r.Groups, timeout)
 	r.Epoch, r.Moves = conn.Group(0).Config().Epoch, Moves(ctx, conn, s, min(timeout, client.DefaultTimeout))
+	r.Copies = Copies(ctx, conn, s, r.Groups)
 	r.markLiars(liars())
 	r.Healthy = !slices.ContainsFunc(r.Groups, func(g Group) bool { return !g.Healthy }) && !slices.ContainsFunc(r.Liars, Liar.Certain)
 	r.Nodes = (<-sizes).Nodes(s)

@@ -55,6 +55,7 @@ type Report struct {
 	Directory uint64 `json:"directory"` // its version
 	Nodes     []Node `json:"nodes"`
 	Moves     []Move `json:"moves"`
+	Copies    []Copy `json:"copies,omitempty"`
 	Planner   string `json:"planner"` // what it is doing, or why it does nothing
 
 	// A survey of one group among several leaves these empty.

@@ -74,6 +74,8 @@ export function moves() {
     card("Under way", `${count(a.moves_started, "move")} started since the cluster was created`,
       a.moves.length > 0 && table(["Move", "From", "To", "Hash space", "Stage", "Copied", "Reason"],
         a.moves.map((m) => [m.move, groupName(m.source), groupName(m.target), percent(m.share), badge("warn", m.stage), progress(m) || "–", m.reason])),
+      a.copies?.length > 0 && table(["New replica", "Group", "Copied", "Rate"],
+        a.copies.slice(0, maxRows).map((c) => [`Node ${c.node}`, groupName(c.group), progress(c) || bytes(c.copied_bytes), `${bytes(c.bytes_per_second)}/s`])),
       changing.length + a.moves.length ? changing.map((g) => h("p.muted", `Group ${g.group} is ${g.changes.join(" and ")}${g.reason && `, because ${g.reason}`}.`))
         : empty("Nothing is moving", "Data moves when you add or drain a node, or run ", h("code", "tagma keyspace move"), "."),
       h("p.muted", `Planner: ${a.planner}.`)),
