@@ -55,7 +55,7 @@ var viewGauge = regexp.MustCompile(`(?m)^tagma_view(?:\{.*\})? (\S+)$`)
 func (m monitor) views(ctx context.Context) (sum float64, _ error) {
 	page, err := m.get(ctx, "/metrics")
 	gauges := viewGauge.FindAllSubmatch(page, -1)
-	if err == nil && len(gauges) == 0 {
+	if err == nil && len(gauges) == 0 && !bytes.Contains(page, []byte("\ntagma_hosted_groups 0\n")) {
 		err = fmt.Errorf("the node at %s does not report tagma_view", m.address)
 	}
 	for _, gauge := range gauges {

@@ -70,6 +70,7 @@ type volumeRun struct {
 	maxDiskBytes float64
 	data         dataset
 	bystander    bystander
+	build        variant // of Tagma; zero for the other systems
 }
 
 // volumeRuns returns a copy of base for each chosen system.
@@ -117,6 +118,7 @@ func (v *volumeRun) launchTagma(ctx context.Context, build variant) error {
 	if v.o.volume.memory > 0 {
 		build.startFlags = []string{"--memory", v.o.fleet.memory}
 	}
+	v.build = build
 	if err := v.lab.launchTagma(ctx, v.system, build, v.o.volume.nodes); err != nil {
 		return err
 	}
@@ -140,6 +142,9 @@ func (v *volumeRun) launchTagma(ctx context.Context, build variant) error {
 		return err
 	}
 	v.bystander = bystander{tagmaKeys{other}, other}
+	if v.o.volume.shards > 0 {
+		return v.connectTable(ctx)
+	}
 	return v.lab.connectTagma(ctx, v.system, v.dir)
 }
 

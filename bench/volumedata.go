@@ -17,6 +17,7 @@ const versionBytes = 8
 // dataset says which keys a store has. It is saved beside the store, for the next run.
 type dataset struct {
 	Nodes, ValueBytes int
+	Shards            int
 	Keys              int  // the keys with lower numbers exist
 	Sorted            int  // the keys with lower numbers ascend
 	Interrupted       bool // inserts were interrupted, so keys with higher numbers may exist too
@@ -24,15 +25,15 @@ type dataset struct {
 
 // loadDataset returns an empty dataset if the file does not exist.
 func loadDataset(path string, o volumeOptions) (dataset, error) {
-	d := dataset{Nodes: o.nodes, ValueBytes: o.value}
+	d := dataset{Nodes: o.nodes, ValueBytes: o.value, Shards: o.shards}
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return d, nil
 	} else if err == nil {
 		err = json.Unmarshal(text, &d)
 	}
-	if err == nil && (d.Nodes != o.nodes || d.ValueBytes != o.value) {
-		err = fmt.Errorf("%s describes a store of -nodes %d -value %d; pass those, or another -dir", path, d.Nodes, d.ValueBytes)
+	if err == nil && (d.Nodes != o.nodes || d.ValueBytes != o.value || d.Shards != o.shards) {
+		err = fmt.Errorf("%s describes a store of -nodes %d -value %d -shards %d; pass those, or another -dir", path, d.Nodes, d.ValueBytes, d.Shards)
 	}
 	return d, err
 }

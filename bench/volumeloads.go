@@ -240,7 +240,7 @@ func (l *volumeLoad) deleteAll(ctx context.Context) error {
 		if err := l.bulk.deleteAll(ctx); err != nil {
 			return err
 		}
-		l.data = dataset{Nodes: l.data.Nodes, ValueBytes: l.data.ValueBytes}
+		l.data = dataset{Nodes: l.data.Nodes, ValueBytes: l.data.ValueBytes, Shards: l.data.Shards}
 		if l.stored.Store(0); l.history == nil {
 			return nil
 		}

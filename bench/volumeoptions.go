@@ -20,6 +20,8 @@ type volumeOptions struct {
 	systems      words
 	phases       []volumePhase // in the order in which they run
 	nodes, value int
+	shards       int   // of the table; 0: the keys are in a keyspace
+	writes       int   // a second, beside a copy
 	memory       int64 // budget of each node in bytes; 0: the default
 	maxDiskGB    float64
 	dir          string
@@ -36,6 +38,8 @@ func (o *volumeOptions) register(f *flag.FlagSet) {
 	o.systems, o.nodes, o.value = volumeSystems, 1, valueSize
 	o.phases = untimedPhases("insert", "overwrite", "restart", "get", "cold", "delete")
 	f.StringVar(&o.dir, "dir", "", "volume: `directory` that keeps the stores between runs (default: a temporary one)")
+	f.IntVar(&o.shards, "shards", 0, "volume: keep Tagma's keys in a table that starts with so many shards (0: in a keyspace)")
+	f.IntVar(&o.writes, "writes", 100, "volume: overwrites a second in the paced phase and beside copies")
 	f.Float64Var(&o.maxDiskGB, "max-disk", 30, "volume: `GB` of all nodes together at which inserts end; timed ones continue as overwrites")
 }
 
@@ -61,12 +65,24 @@ func (o *volumeOptions) adopt(f *flag.FlagSet, workloads []string) (err error) {
 		return err
 	case o.value < versionBytes:
 		return fmt.Errorf("-value must be at least %d", versionBytes)
+	case o.shards < 0 || o.writes < 1:
+		return errors.New("-writes must be positive, and -shards not negative")
+	case o.has("spread") && (o.nodes != groupSize || o.dir != ""):
+		return errors.New("spread in -phases needs -nodes 4, and its cluster cannot be kept with -dir")
+	case o.has("move") && (!o.has("spread") || o.shards > 0):
+		return errors.New("move in -phases needs an earlier spread, and no -shards")
+	case o.has("split") && o.shards == 0:
+		return errors.New("split in -phases needs -shards")
 	case !(o.maxDiskGB > 0):
 		return errors.New("-max-disk must be positive")
 	case o.check && !slices.Contains(o.systems, "tagma"):
 		return errors.New("-check needs tagma in -systems")
 	}
 	return o.systems.within("-systems", volumeSystems)
+}
+
+func (o *volumeOptions) has(phase string) bool {
+	return slices.ContainsFunc(o.phases, func(p volumePhase) bool { return p.name == phase })
 }
 
 func (o *volumeOptions) set(name, text string) (err error) {

@@ -16,11 +16,12 @@ const (
 	footprintInterval = 500 * time.Millisecond
 )
 
-// phaseKind is an action, a measured load, or the one after the other.
+// phaseKind is an action, a measured load, the one after the other, or a copy.
 type phaseKind struct {
 	action    func(*volumeRun, context.Context) error
 	load      func(*volumeLoad, context.Context) error
 	bystander bool // runs beside the load
+	copying   copyKind
 }
 
 var phaseKinds = map[string]phaseKind{
@@ -35,15 +36,33 @@ var phaseKinds = map[string]phaseKind{
 	"restart":   {action: (*volumeRun).crash},
 	"count":     {action: (*volumeRun).count},
 	"verify":    {action: (*volumeRun).verify},
+	"paced":     {load: (*volumeLoad).paced},
+	"change":    {load: (*volumeLoad).change},
+
+	"rebuild":        {copying: copyKind{tagma: (*volumeRun).rebuild, etcd: (*volumeRun).addEtcdMember}},
+	"killed-rebuild": {copying: copyKind{tagma: (*volumeRun).killedRebuild}},
+	"spread":         {copying: copyKind{tagma: (*volumeRun).spread}},
+	"move":           {copying: copyKind{tagma: (*volumeRun).move}},
+	"split":          {copying: copyKind{tagma: (*volumeRun).split}},
+	"backup":         {copying: copyKind{tagma: (*volumeRun).backUp, etcd: (*volumeRun).saveEtcdSnapshot}},
+	"restore":        {copying: copyKind{tagma: (*volumeRun).restore, etcd: (*volumeRun).restoreEtcdSnapshot}},
 }
 
 func (v *volumeRun) runPhase(ctx context.Context, number int, phase volumePhase) error {
 	kind := phaseKinds[phase.name]
+	if kind.copying.tagma != nil {
+		return v.runCopy(ctx, number, phase, kind.copying)
+	}
 	if kind.action != nil {
 		if err := kind.action(v, ctx); err != nil || kind.load == nil {
 			return err
 		}
 	}
+	return v.measure(ctx, number, phase, kind)
+}
+
+// measure runs the load of a phase, and adds its row.
+func (v *volumeRun) measure(ctx context.Context, number int, phase volumePhase, kind phaseKind) error {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	load := &volumeLoad{volumeRun: v, phase: phase, meter: &volumeMeter{of: v.system}, began: time.Now()}

@@ -1,0 +1,90 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// addEtcdMember measures until a new learner has applied what the leader had at its start, and then removes it.
+func (v *volumeRun) addEtcdMember(ctx context.Context, c *copyRun) error {
+	addresses, err := v.lab.addresses(2)
+	if err != nil {
+		return err
+	}
+	leader, dir, endpoint, peer := v.store.(*etcdStore)[0], v.lab.newDir(), "http://"+addresses[0], "http://"+addresses[1]
+	var id uint64
+	cluster := []string{"new=" + peer}
+	if err := await(ctx, func(ctx context.Context) error { // etcd refuses while its members have been connected only briefly
+		added, err := leader.MemberAddAsLearner(ctx, []string{peer})
+		if err != nil {
+			return err
+		}
+		id = added.Member.ID
+		for _, m := range added.Members {
+			if m.ID != id {
+				cluster = append(cluster, m.Name+"="+m.PeerURLs[0])
+			}
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	goal, err := leader.Status(ctx, v.endpoint)
+	if err != nil {
+		return err
+	}
+	member, err := v.lab.startOn(nil, []string{v.lab.etcdBinary, "--name", "new", "--data-dir", dir, "--listen-client-urls", endpoint,
+		"--advertise-client-urls", endpoint, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+		"--initial-cluster", strings.Join(cluster, ","), "--initial-cluster-state", "existing", "--quota-backend-bytes", fmt.Sprint(etcdQuotaBytes)})
+	if err != nil {
+		return err
+	}
+	err = c.measure(ctx, func(ctx context.Context) error {
+		err := poll(ctx, footprintInterval, func() (bool, error) {
+			asking, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			status, err := leader.Status(asking, endpoint)
+			return member.Exited() || (err == nil && status.Header.Revision >= goal.Header.Revision), nil
+		})
+		used, costErr := costOf(member.Pid())
+		c.others = append(c.others, used)
+		return errors.Join(err, costErr)
+	})
+	member.Kill()
+	_, removeErr := leader.MemberRemove(ctx, id)
+	return errors.Join(err, removeErr, os.RemoveAll(dir))
+}
+
+// backupPath is outside the system's directory, whose files count as its disk use.
+func (v *volumeRun) backupPath() string { return filepath.Join(v.lab.dir, "backup") }
+
+func (v *volumeRun) saveEtcdSnapshot(ctx context.Context, c *copyRun) error {
+	file, err := os.Create(v.backupPath())
+	if err != nil {
+		return err
+	}
+	return errors.Join(c.measure(ctx, func(ctx context.Context) error {
+		stream, err := v.store.(*etcdStore)[0].SnapshotWithVersion(ctx)
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(file, stream.Snapshot)
+		return errors.Join(err, stream.Snapshot.Close(), file.Sync())
+	}), file.Close())
+}
+
+func (v *volumeRun) restoreEtcdSnapshot(ctx context.Context, c *copyRun) error {
+	tool, err := exec.CommandContext(ctx, "go", "tool", "-n", "etcdutl").Output()
+	if err != nil {
+		return fmt.Errorf("building etcdutl: %w", err)
+	}
+	dir := v.lab.newDir()
+	return errors.Join(c.measureCommand(ctx, strings.TrimSpace(string(tool)), "snapshot", "restore", v.backupPath(), "--data-dir", dir), os.RemoveAll(dir))
+}
