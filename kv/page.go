@@ -149,7 +149,7 @@ func (p *page) addOutline(pair *KV, r row) {
 }
 
 // reserve makes room for more bytes. The buffer grows in steps of 8 that end at a full page,
-// so that little of a long one is copied twice.
+// so that little of a long one is copied twice, or at what the limit is likely to need.
 func (p *page) reserve(bytes int) {
 	used := p.encoded.B
 	need := pageHead + p.written() + bytes + pageTail
@@ -161,6 +161,9 @@ func (p *page) reserve(bytes int) {
 		size = max(need, pageHead+p.store.room+pageTail+4+2*MaxKey)
 		for size/8 >= need {
 			size /= 8
+		}
+		if left := p.op.Limit - int64(p.pairs); left > 0 && left < int64(size/bytes) {
+			size = min(size, max(need+int(left)*bytes, 2*cap(used)))
 		}
 	}
 	p.encoded.B = make([]byte, pageHead+p.written(), size)

@@ -10,7 +10,8 @@ import (
 
 const (
 	maxSteps      = 8  // over rows and tombstones, in one Get
-	seeksUntilTry = 32 // before the first steps, and after steps that did not reach their row
+	firstSeeks    = 4  // before the first steps
+	seeksUntilTry = 32 // after steps that did not reach their row
 )
 
 // seeker reads rows that are known to exist. A seek visits every level of the store and a step
@@ -30,7 +31,7 @@ func (b backend) NewReader() rowstore.Reader { return b.FixRows() }
 
 // FixRows implements rowstore.Backend. An iterator of Pebble sees no later commit.
 func (b backend) FixRows() rowstore.FixedRows {
-	s := &seeker{r: b.PebbleRows, seeks: seeksUntilTry}
+	s := &seeker{r: b.PebbleRows, seeks: firstSeeks}
 	var err error
 	s.it, err = b.db.NewIter(&pebble.IterOptions{SkipPoint: s.countStep})
 	b.check(err)
@@ -39,7 +40,7 @@ func (b backend) FixRows() rowstore.FixedRows {
 
 // NewReader implements rowstore.FixedRows.
 func (s *seeker) NewReader() rowstore.Reader {
-	clone := &seeker{r: s.r, seeks: seeksUntilTry}
+	clone := &seeker{r: s.r, seeks: firstSeeks}
 	if s.it != nil {
 		var err error
 		clone.it, err = s.it.Clone(pebble.CloneOptions{IterOptions: &pebble.IterOptions{SkipPoint: clone.countStep}})

@@ -1,9 +1,6 @@
 package exec
 
-import (
-	"crypto/sha256"
-	"encoding/binary"
-)
+import "github.com/tagma-db/tagma/internal/state/rowstore"
 
 // A machine whose Expire does not clear its deadline is due again at once, so an idle group would order
 // slots without pause. Work that takes many steps looks the same from outside, and must not be slowed.
@@ -34,9 +31,10 @@ type dueWork struct {
 	goesOn   bool   // the next slot continues the pass
 }
 
+// wrote squares the key's checksum, which is linear, so that neighbouring keys do not cancel out.
 func (w *dueWork) wrote(key []byte) {
-	sum := sha256.Sum256(key)
-	w.written += binary.BigEndian.Uint64(sum[:])
+	sum := uint64(rowstore.Checksum(key))
+	w.written += sum*sum + 1
 }
 
 func (w *dueWork) stepped(keyspace []byte, cost int) {

@@ -19,7 +19,7 @@ const (
 	maxValueAhead = 32 << 10
 	// changesAhead is for how many changes a checkpoint reads ahead at a time, which a small cache can hold.
 	changesAhead = 512
-	// changesPerReader lets neighbouring changes share the read of their leaf.
+	// changesPerReader is how many leaves one reader waits for in turn, at most.
 	changesPerReader = 8
 )
 
@@ -72,13 +72,27 @@ func leavesAhead(backend rowstore.Backend, old trees, rows []packed.Row) func(ke
 			if disk == nil {
 				continue
 			}
-			parts := slices.Collect(slices.Chunk(next, changesPerReader))
-			disk.ReadAhead(len(parts), func(i int) {
-				c := packed.Cursor{Nodes: backend}
-				for _, row := range parts[i] {
-					c.Seek(old.tree(partitionOf(row.Key)), row.Key, false)
-				}
-			})
+			disk.ReadAhead((len(next)+changesPerReader-1)/changesPerReader, func(i int) { readLeaves(backend, old, next, i*changesPerReader) })
+		}
+	}
+}
+
+// readLeaves reads the leaves of changesPerReader rows from an index on, except that of the row before them.
+// Changes often come in runs, as when a compaction deletes history, and then most readers have nothing to do.
+func readLeaves(backend rowstore.Backend, old trees, rows []packed.Row, first int) {
+	leafOf := func(i int) rowstore.Address {
+		leaf, _ := packed.Locate(backend, old.tree(partitionOf(rows[i].Key)), 0, rows[i].Key)
+		return leaf.Address
+	}
+	var previous rowstore.Address
+	if first > 0 {
+		previous = leafOf(first - 1)
+	}
+	var scratch []byte
+	for i, last := first, leafOf(min(first+changesPerReader, len(rows))-1); previous != last && i < len(rows); i++ {
+		if leaf := leafOf(i); leaf != previous {
+			_, _ = backend.Read(leaf, &scratch) // the edit meets any error too
+			previous = leaf
 		}
 	}
 }
