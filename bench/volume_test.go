@@ -19,7 +19,7 @@ func TestVolumeOptions(t *testing.T) {
 		t.Errorf("%+v, %v", v, err)
 	}
 	for _, args := range []string{"-nodes 8", "-value 7", "-phases join", "-phases restart=1s", "-phases get=0s", "-systems etcd-tls",
-		"-check -systems pebble", "-max-disk 0", "-memory much"} {
+		"-check -systems pebble", "-max-disk 0", "-memory much", "-writes 0", "-phases spread", "-phases move", "-phases split"} {
 		flag, _, _ := strings.Cut(args, " ")
 		if _, err := parseOptions(strings.Fields("-workloads volume " + args)); err == nil || !strings.Contains(err.Error(), flag) {
 			t.Errorf("%s: %v", args, err)
@@ -85,6 +85,7 @@ func checkVolume(t *testing.T, tagma string) {
 	checkReports(t, with("-keys 1000 -phases fill,overwrite,put,get,cold,idle"), map[string]string{"volume.md": "| etcd | cold | 1000 |"})
 	checkReports(t, with("-keys 1550 -phases insert,restart,count,verify"), map[string]string{"volume.md": "read and check all 1550 keys"})
 	checkReports(t, with("-systems tagma -max-disk 0.001 -phases insert=1s"), map[string]string{"volume.md": "gave way to overwrites"})
+	checkReports(t, with("-systems etcd,tagma -phases paced,rebuild,backup,change,backup,restore,count"), map[string]string{"volume.md": "Tagma: phase 6, restore: most CPU"})
 	// Most of so small a store is the node's reserve, which never returns.
 	for _, c := range [][2]string{{"-value 4096", "-value 128"}, {"-check -phases delete=1ms,count", "of the space returned"}} {
 		if err := run(t.Context(), with("-systems tagma "+c[0])); err == nil || !strings.Contains(err.Error(), c[1]) {

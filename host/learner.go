@@ -46,7 +46,7 @@ func (l *Learner) Select(s Selection) { l.sync.selection = s }
 func (l *Learner) ShareCopies(c *flow.Copies) { l.sync.copies = c }
 
 // Copy is like Plane.Copy.
-func (l *Learner) Copy(stateBytes uint64) control.Copy { return l.sync.progress(stateBytes) }
+func (l *Learner) Copy() control.Copy { return l.sync.progress() }
 
 // Fetch names a verified stable checkpoint to copy. A transfer that is under way goes
 // on for as long as members hold its state.

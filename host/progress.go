@@ -19,21 +19,21 @@ func (m *copyMeter) follow(into *engine.Import, now pbft.Ticks) {
 	}
 	if m.into == nil {
 		m.began = now
-		m.firstBytes, _ = into.Progress(0)
+		m.firstBytes, _ = into.Progress()
 	}
 	m.into = into
 }
 
-// Copy returns the progress of the state transfer, given the bytes that the group has reported to store.
-func (p Plane) Copy(stateBytes uint64) control.Copy { return p.h.stateSync.progress(stateBytes) }
+// Copy returns the progress of the state transfer.
+func (p Plane) Copy() control.Copy { return p.h.stateSync.progress() }
 
-func (s *stateSync) progress(stateBytes uint64) (c control.Copy) {
+func (s *stateSync) progress() (c control.Copy) {
 	const second = 100 // ticks
 	m := &s.meter
 	if m.into == nil {
 		return c
 	}
-	c.Bytes, c.TotalBytes = m.into.Progress(stateBytes)
+	c.Bytes, c.TotalBytes = m.into.Progress()
 	if took := s.at.now - m.began; took >= second && c.Bytes > m.firstBytes {
 		c.BytesPerSecond = (c.Bytes - m.firstBytes) * second / uint64(took)
 	}

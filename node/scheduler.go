@@ -133,10 +133,19 @@ func (s *scheduler) slice(rank transport.Rank, batch int, limit time.Duration, t
 	}
 }
 
+// longFrame is the size in bytes above which hashing a frame costs far more than decoding it twice.
+const longFrame = 4 << 10
+
 // decoded returns a received frame, which its link may have decoded already.
 func decoded(r transport.Received) (*wire.Frame, error) {
 	if r.Decoded != nil {
 		return r.Decoded, nil
+	}
+	if len(r.Frame) > longFrame {
+		f, err := wire.DecodeUnhashed(r.Frame)
+		if err != nil || f.Kind == control.Kind || pbft.Kind(f.Kind) == pbft.KindStateFetch || pbft.Kind(f.Kind) == pbft.KindStateBlob {
+			return f, err // their digests are rarely needed
+		}
 	}
 	return wire.Decode(r.Frame)
 }

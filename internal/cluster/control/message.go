@@ -42,7 +42,8 @@ func (p *Packet) Code(c *codec.Coder) {
 
 // Frame encodes the packet.
 func (p Packet) Frame(cluster wire.Digest) *wire.Frame {
-	return wire.Encode(wire.Header{Kind: Kind, Cluster: cluster, Group: p.Group, Author: wire.NoAuthor}, codec.Encode(&p))
+	body := codec.Encode(&p)
+	return wire.EncodeUnhashed(wire.Header{Kind: Kind, Cluster: cluster, Group: p.Group, Author: wire.NoAuthor}, len(body), func(w *wire.Writer) { w.Raw(body) })
 }
 
 // Decode reads a packet of a cluster.

@@ -124,15 +124,11 @@ func (n *Node) openLearner(j *joiner) (err error) {
 
 // Copy returns how far the node has come in copying a group's state, as a learner or as a member.
 func (n *Node) Copy(group uint64) control.Copy {
-	var stateBytes uint64
-	if report := n.dir.Loads[group]; report != nil {
-		stateBytes = uint64(report.Total.Bytes)
-	}
 	if r := n.Replica(group); r != nil {
-		return r.Host.Plane().Copy(stateBytes)
+		return r.Host.Plane().Copy()
 	}
 	if j := n.joiner(group); j != nil && j.learner != nil {
-		return j.learner.Copy(stateBytes)
+		return j.learner.Copy()
 	}
 	return control.Copy{}
 }

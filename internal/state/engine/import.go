@@ -2,12 +2,10 @@ package engine
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"maps"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/state/packed"
-	"github.com/tagma-db/tagma/internal/state/shape"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -76,17 +74,15 @@ const (
 	maxUnsavedBytes = 1 << 30
 )
 
-// worked counts bytes that were fetched, and others that were compared. Now and then it stores the
+// worked counts bytes that were fetched or compared. Now and then it stores the
 // resumePoint, and reports whether it has.
-func (im *Import) worked(fetched, compared int) (stored bool) {
+func (im *Import) worked(size int) (stored bool) {
 	e := im.e
 	if e.importing != im {
 		return false
 	}
-	p := e.resumePoint()
-	p.fetchedBytes += uint64(fetched)
-	im.unsavedBytes += fetched + compared
-	if !e.resumes() || uint64(im.unsavedBytes) < min(max(p.fetchedBytes, uint64(e.o.BufferBytes))/resumeShare, maxUnsavedBytes) {
+	im.unsavedBytes += size
+	if !e.resumes() || uint64(im.unsavedBytes) < min(max(e.resumePoint().copied.bytes(), uint64(e.o.BufferBytes))/resumeShare, maxUnsavedBytes) {
 		return false
 	}
 	im.unsavedBytes = 0
@@ -105,29 +101,6 @@ func (im *Import) NeedsFlush() (need bool) {
 	return need
 }
 
-// rowOverhead is what Progress counts for a row besides the machine's key and value.
-const rowOverhead = shape.EntrySize + 2 + sha256.Size
-
-// Progress returns the bytes of keys, digests and values that imports have stored since the last complete
-// state. Given the bytes of the machine's rows, it also estimates their total. That is 0 if only differences are needed.
-func (im *Import) Progress(stateBytes uint64) (fetched, total uint64) {
-	p := im.e.resume
-	if p == nil {
-		return 0, 0
-	}
-	if !p.fromEmpty || stateBytes == 0 {
-		return p.fetchedBytes, 0
-	}
-	var rows uint64
-	for _, root := range im.target.roots() {
-		rows += root.Rows
-	}
-	if im.fetch != nil {
-		rows += im.fetch.Rows
-	}
-	return p.fetchedBytes, stateBytes + rows*rowOverhead
-}
-
 // Wanted returns the nodes to request next and their tree, or that the trees are complete.
 // It considers at most budget nodes, and returns none if that was not enough.
 func (im *Import) Wanted(budget int) (tree uint16, nodes []packed.Want, complete bool) {
@@ -143,10 +116,11 @@ func (im *Import) Wanted(budget int) (tree uint16, nodes []packed.Want, complete
 		}
 		filled := im.fetch.Fill(&im.budget)
 		check(im.e.backend, im.fetch.Editor.Err)
-		if im.worked(im.fetch.LeafBytes, 0) {
+		im.e.resumePoint().copied.addLeaves(im.fetch.Leaves)
+		if im.worked(int(im.fetch.Leaves.Bytes)) {
 			im.needsFlush = true
 		}
-		im.fetch.LeafBytes = 0
+		im.fetch.Leaves = packed.Tally{}
 		if im.e.releaseNodes(); !filled || im.e.Err() != nil {
 			return tree, nil, false
 		}
@@ -237,7 +211,7 @@ func (im *Import) Search(done func(Found)) {
 				im.missing[string(row.Key)] = struct{}{}
 			}
 		}
-		if im.worked(0, f.Cost) && len(f.Missing) < searchRows/2 {
+		if im.worked(f.Cost) && len(f.Missing) < searchRows/2 {
 			im.needsFlush = true
 		}
 		if im.e.Err() == nil {
@@ -258,7 +232,8 @@ func (im *Import) TakeRows(rows []packed.Row, values [][]byte) (n int) {
 	if n > 0 && bytes.Compare(rows[n-1].Key, im.highest) > 0 {
 		im.highest = rows[n-1].Key
 	}
-	im.worked(size, 0)
+	im.e.resumePoint().copied.valueBytes += uint64(size)
+	im.worked(size)
 	return n
 }
 

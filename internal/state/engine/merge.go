@@ -40,6 +40,16 @@ func (c *forestCursor) seek(key []byte, back bool) []byte {
 	return c.cross(back)
 }
 
+// find is seek that may return nil unless the key itself exists.
+func (c *forestCursor) find(key []byte) []byte {
+	c.at, _ = c.forest[:len(c.forest)-1].search(partitionOf(key))
+	if !c.Find(c.forest[c.at].tree, key) {
+		check(c.backend, c.Err)
+		return nil
+	}
+	return c.Key()
+}
+
 // lacks is packed.Cursor.Lacks for the tree that would hold the key.
 func (c *forestCursor) lacks(prefix []byte, rest int) bool {
 	at, _ := c.forest[:len(c.forest)-1].search(partitionOf(prefix))
@@ -118,7 +128,12 @@ func (m *merger) choose() {
 // one. It consults no more tiers than necessary, so step must not follow.
 func (m *merger) find(key []byte, from int) bool {
 	for m.top = from; m.top < len(m.tiers); m.top++ {
-		if m.key = m.tiers[m.top].seek(key, false); bytes.Equal(m.key, key) {
+		if trees, ok := m.tiers[m.top].(*forestCursor); ok {
+			m.key = trees.find(key)
+		} else {
+			m.key = m.tiers[m.top].seek(key, false)
+		}
+		if bytes.Equal(m.key, key) {
 			return m.length() != packed.Deleted
 		}
 	}

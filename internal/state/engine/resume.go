@@ -32,8 +32,7 @@ type resumePoint struct {
 	bases []base   // oldest first, so their first keys descend; at most maxBases
 	owed  [][]byte // keys, ascending; at most maxOwedBytes
 
-	fetchedBytes uint64 // see Progress
-	fromEmpty    bool
+	copied copied
 }
 
 // base is a state from which stored rows may stem.
@@ -94,7 +93,7 @@ func (p *resumePoint) settle(key []byte, except [][]byte) {
 func (e *Engine) resumePoint() *resumePoint {
 	if e.resume == nil {
 		empty := e.builder.changes.Rows == 0 && len(e.builder.partitions) == 0
-		e.resume = &resumePoint{bases: unknownRows(), fromEmpty: empty}
+		e.resume = &resumePoint{bases: unknownRows(), copied: copied{fromEmpty: empty}}
 		if !e.partial && !empty {
 			e.resume.bases[0].trees = new(e.builder.trees)
 		}
@@ -158,8 +157,7 @@ func (p *storedResumePoint) encode() []byte {
 	w.Raw(p.identity[:])
 	w.U32(p.lastSegment)
 	w.Bool(p.suspect)
-	w.Bool(p.fromEmpty)
-	w.U64(p.fetchedBytes)
+	p.copied.encode(&w)
 	w.Bytes(p.draft.encode(false))
 	w.U16(uint16(len(p.bases)))
 	for _, b := range p.bases {
@@ -184,7 +182,7 @@ func decodeResumePoint(raw []byte) (p storedResumePoint, _ error) {
 		}
 		return &t
 	}
-	p.identity, p.lastSegment, p.suspect, p.fromEmpty, p.fetchedBytes = r.Digest(), r.U32(), r.Bool(), r.Bool(), r.U64()
+	p.identity, p.lastSegment, p.suspect, p.copied = r.Digest(), r.U32(), r.Bool(), decodeCopied(&r)
 	p.draft, p.bases = *readTrees(), make([]base, r.Count(maxBases, 1))
 	last := rowEnd
 	for i := range p.bases {

@@ -281,3 +281,17 @@ func TestReplacedTreesAreCountedAgain(t *testing.T) {
 	s.finishCleaning()
 	s.verifyTrees()
 }
+
+// The target of a move appends rows to a tree that others follow.
+func TestAppendedRowsReadOneLeaf(t *testing.T) {
+	s := newSized(t, 3000)
+	s.Write(Add, []byte{SpaceRows, 0xff, 0}, nil)
+	s.save(0)
+	s.nodeReads.Store(0)
+	for i := range 1000 {
+		s.Write(Set, numberedKey(s.rows+i), nil)
+	}
+	if reads := s.nodeReads.Load(); reads > 3 {
+		t.Errorf("they have read %d nodes, which is more than one path", reads)
+	}
+}

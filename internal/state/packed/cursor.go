@@ -55,6 +55,20 @@ func (c *Cursor) Seek(r Ref, key []byte, back bool) {
 	}
 }
 
+// Find moves to the row of a key, and reports whether there is one. Unlike Seek, it reads no
+// second leaf for a key that follows the last row of its own.
+func (c *Cursor) Find(r Ref, key []byte) bool {
+	if !c.searchLeaf(r, key) && !c.descend(r, key) {
+		return false
+	}
+	f := &c.path[0]
+	c.valid = f.at < f.count
+	if c.valid {
+		c.key = f.appendKey(c.key[:0], f.at)
+	}
+	return c.valid && bytes.Equal(c.key, key)
+}
+
 // searchLeaf is descend for a key between two rows of the current leaf, and fails for any other.
 func (c *Cursor) searchLeaf(r Ref, key []byte) bool {
 	if !c.valid || c.path[c.top].ref != r {

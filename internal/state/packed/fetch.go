@@ -136,11 +136,27 @@ type Fetch struct {
 	Tree   Ref
 	// Rows is the number of rows in the tree, once its root is known.
 	Rows uint64
-	// LeafBytes counts the keys, digests and lengths of the leaves that were stored. The caller may reset it.
-	LeafBytes int
+	// Leaves counts those that were stored. The caller may reset it.
+	Leaves Tally
 
 	root   *incomplete
 	queued [TopLevel + 1][]Want // by level, the next one last
+}
+
+// Tally is the size of some leaves.
+type Tally struct {
+	Rows       uint64
+	Bytes      uint64 // of their keys, digests and lengths
+	ValueBytes uint64 // of the values for which those stand
+}
+
+func (t *Tally) count(rows []entry) {
+	t.Rows, t.Bytes = t.Rows+uint64(len(rows)), t.Bytes+uint64(weight(0, rows))
+	for i := range rows {
+		if rows[i].Rows != Deleted {
+			t.ValueBytes += rows[i].Rows
+		}
+	}
 }
 
 // Start sets the root to fetch.
@@ -206,7 +222,7 @@ func (f *Fetch) accept(w Want, raw []byte) bool {
 		return false
 	}
 	if level == 0 {
-		f.LeafBytes += weight(0, entries)
+		f.Leaves.count(entries)
 		f.store(w, r)
 		return true
 	}

@@ -11,7 +11,7 @@ func TestMoveEstimate(t *testing.T) {
 	for copied, want := range map[int64]string{
 		0:         "0 B of 200.0 MiB",
 		50 << 20:  "50.0 MiB of 200.0 MiB, about 1m30s left",
-		210 << 20: "210.0 MiB of 210.0 MiB, about 0s left",
+		210 << 20: "210.0 MiB of 210.0 MiB",
 	} {
 		m := Move{Move: 7, Source: 1, Target: 2, Stage: "copying", CopiedBytes: copied, SecondsLeft: -1}
 		if m.estimate(200<<20, 30*time.Second); m.String() != "move 7 from group 1 to group 2: copying, "+want {

@@ -40,17 +40,21 @@ type StateItem struct {
 
 // Frame encodes the fetch as replica author.
 func (s *StateFetch) Frame(c *Config, author int) *wire.Frame {
-	var w wire.Writer
-	w.U64(s.ID)
-	w.U64(uint64(s.Seq))
-	w.U8(uint8(s.Part))
-	w.U16(s.Tree)
-	w.U16(uint16(len(s.Items)))
+	size := 8 + 8 + 1 + 2 + 2
 	for _, item := range s.Items {
-		w.U8(item.Level)
-		w.Bytes(item.Key)
+		size += 1 + 4 + len(item.Key)
 	}
-	return wire.Encode(Header(c, KindStateFetch, author), w.B)
+	return wire.EncodeUnhashed(Header(c, KindStateFetch, author), size, func(w *wire.Writer) {
+		w.U64(s.ID)
+		w.U64(uint64(s.Seq))
+		w.U8(uint8(s.Part))
+		w.U16(s.Tree)
+		w.U16(uint16(len(s.Items)))
+		for _, item := range s.Items {
+			w.U8(item.Level)
+			w.Bytes(item.Key)
+		}
+	})
 }
 
 func decodeStateFetch(r *wire.Reader) *StateFetch {
@@ -81,18 +85,18 @@ type StateBlob struct {
 
 // Frame encodes the blob as replica author.
 func (s *StateBlob) Frame(c *Config, author int) *wire.Frame {
-	size := 16
+	size := 8 + 1 + 2
 	for _, item := range s.Items {
 		size += 4 + len(item)
 	}
-	w := wire.Writer{B: make([]byte, 0, size)}
-	w.U64(s.ID)
-	w.Bool(s.Held)
-	w.U16(uint16(len(s.Items)))
-	for _, item := range s.Items {
-		w.Bytes(item)
-	}
-	return wire.Encode(Header(c, KindStateBlob, author), w.B)
+	return wire.EncodeUnhashed(Header(c, KindStateBlob, author), size, func(w *wire.Writer) {
+		w.U64(s.ID)
+		w.Bool(s.Held)
+		w.U16(uint16(len(s.Items)))
+		for _, item := range s.Items {
+			w.Bytes(item)
+		}
+	})
 }
 
 func decodeStateBlob(r *wire.Reader) *StateBlob {
