@@ -202,12 +202,17 @@ func (e *Engine) reset(seq uint64, record []byte, how Transition) {
 func (e *Engine) Verify() error { return e.VerifyExcept(nil) }
 
 // VerifyExcept is Verify for a store that may lack the rows that omit accepts.
-func (e *Engine) VerifyExcept(omit Omit) (err error) {
+func (e *Engine) VerifyExcept(omit Omit) error {
 	for _, root := range e.saved.roots() {
 		if err := packed.Verify(e.backend, *root); err != nil {
 			return err
 		}
 	}
+	return e.VerifyRows(omit)
+}
+
+// VerifyRows is VerifyExcept for trees that this process has hashed already.
+func (e *Engine) VerifyRows(omit Omit) (err error) {
 	rows, s := e.backend.Snapshot(), newSearch(e.backend, unknownRows(), e.saved)
 	for s.omit = omit; !s.over && err == nil; {
 		if f := s.step(rows); len(f.Missing)+len(f.extra) > 0 {

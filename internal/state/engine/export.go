@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/tagma-db/tagma/internal/state/packed"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
@@ -81,60 +82,56 @@ func (x *Entry) treeRow() packed.Row {
 // store lacks. An entry is valid until the next. Nothing may be buffered, and the caller checks
 // Err afterwards.
 func (e *Engine) Export(yield func(Entry) bool) {
-	x := &exporter{backend: e.backend, values: e.backend.NewReader(), changes: packed.Cursor{Nodes: e.backend}, yield: yield}
-	defer x.values.Close()
-	x.changes.Seek(e.saved.changes, nil, false)
-	for _, p := range e.saved.partitions {
-		more, err := packed.Outline(e.backend, p.tree, x.treeRow, x.separator)
-		if check(e.backend, err); !more {
+	c := e.CompareWith(Trees{})
+	defer c.Close()
+	for c.Next() {
+		if !c.ReadValue() || !yield(*c.New) {
 			return
 		}
 	}
-	x.changesBefore(rowEnd)
-	check(e.backend, x.changes.Err)
 }
 
-// exporter merges the tree of changes into the outlines of the partitions.
-type exporter struct {
-	backend rowstore.Backend
-	values  rowstore.Reader
-	changes packed.Cursor
-	yield   func(Entry) bool
+// Trees names the trees of a state. The zero value is the empty state.
+type Trees struct{ trees trees }
+
+// DecodeTrees is the inverse of Trees.Encode.
+func DecodeTrees(raw []byte) (Trees, error) {
+	t, _, err := decodeTrees(raw)
+	return Trees{t}, err
 }
 
-func (x *exporter) separator(key []byte, level uint8) bool {
-	return x.changesBefore(key) && x.yield(Entry{key, EntrySeparator, []byte{level}})
-}
+// Encode returns the digests and addresses of the roots.
+func (t Trees) Encode() []byte { return t.trees.encode(true) }
 
-func (x *exporter) treeRow(r packed.Row) bool {
-	if !x.changesBefore(r.Key) {
-		return false
+// Rows returns the number of rows in all the trees.
+func (t Trees) Rows() (rows uint64) {
+	for _, root := range t.trees.roots() {
+		rows += root.Rows
 	}
-	if bytes.Equal(x.changes.Key(), r.Key) {
-		return x.change(digestEntry(r).Value)
-	}
-	return x.row(r)
+	return rows
 }
 
-func (x *exporter) changesBefore(key []byte) (more bool) {
-	for more = true; more && x.changes.Key() != nil && bytes.Compare(x.changes.Key(), key) < 0; {
-		more = x.change(nil)
+// Trees returns the saved ones. They stay readable until the store's segments are cleaned.
+func (e *Engine) Trees() Trees { return Trees{e.saved} }
+
+// CopyTrees returns a copy of the saved trees.
+func (e *Engine) CopyTrees(to *packed.Copier) (_ Trees, err error) {
+	t := trees{e.saved.changes, slices.Clone(e.saved.partitions)}
+	for _, root := range t.roots() {
+		if *root, err = to.Copy(e.backend, *root); err != nil {
+			return Trees{}, err
+		}
 	}
-	return more
+	return Trees{t}, nil
 }
 
-func (x *exporter) change(replaced []byte) bool {
-	key := x.changes.Key()
-	more := x.yield(Entry{key, EntryChanged, replaced}) && (x.changes.Length() == packed.Deleted || x.row(x.changes.Row()))
-	x.changes.Step(false)
-	return more
-}
-
-func (x *exporter) row(r packed.Row) bool {
-	if value, ok := x.values.Get(r.Key); ok {
-		return x.yield(Entry{r.Key, EntryRow, value})
-	}
-	return x.yield(digestEntry(r))
+// Adopt makes trees that the store can read those of the state after a slot, and returns its root.
+// They must have been hashed before, because an Import of the same Owner trusts them. Rows may be absent.
+func (e *Engine) Adopt(seq uint64, record []byte, t Trees) wire.Digest {
+	e.builder.replace(t.trees)
+	e.resume = &resumePoint{bases: unknownRows()}
+	e.reset(seq, record, Installed)
+	return t.trees.head(record).Root()
 }
 
 const (
@@ -148,7 +145,7 @@ var errEntries = fmt.Errorf("%w: the entries are no exported state", rowstore.Er
 
 // Load fills an empty store with exported entries, as the state after a slot, and returns its
 // root. The entries need not be trusted: the caller compares the root with a certificate.
-// An EntryDigest enters only the trees, so it takes Verify to show that no row is missing.
+// An EntryDigest enters only the trees. Without any, that comparison proves as much as Verify does.
 func (e *Engine) Load(seq uint64, record []byte, entries iter.Seq[Entry]) (wire.Digest, error) {
 	l := &loader{backend: e.backend, tree: packed.Assembler{Editor: &e.builder.editor}, batch: e.backend.NewBatch(0)}
 	editor := l.tree.Editor
@@ -166,13 +163,10 @@ func (e *Engine) Load(seq uint64, record []byte, entries iter.Seq[Entry]) (wire.
 	if editor.Err != nil {
 		return wire.Digest{}, editor.Err
 	}
-	e.builder.replace(t)
-	e.resume = &resumePoint{bases: unknownRows()} // the trees were hashed here, but rows may be absent
-	e.reset(seq, record, Installed)
-	return t.head(record).Root(), e.Err()
+	return e.Adopt(seq, record, Trees{t}), e.Err()
 }
 
-// loader is the inverse of exporter.
+// loader is the inverse of Export.
 type loader struct {
 	backend      rowstore.Backend
 	last         Entry // without its value

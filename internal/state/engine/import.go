@@ -186,10 +186,10 @@ func (im *Import) BeginRows(seq uint64, record []byte) {
 
 // SearchExcept starts the search for rows from the first key, and has it pass over the absent rows
 // that omit accepts. It follows BeginRows, and no Search may be running. The result is no
-// complete state, so a replica never calls it.
-func (im *Import) SearchExcept(omit Omit) {
+// complete state, so a replica never calls it. skip may be nil.
+func (im *Import) SearchExcept(omit Omit, skip Skip) {
 	im.search = newSearch(im.e.backend, unknownRows(), im.target)
-	im.search.omit, im.missing = omit, nil
+	im.search.omit, im.search.skip, im.missing = omit, skip, nil
 	im.e.resumePoint().bases = unknownRows()
 }
 

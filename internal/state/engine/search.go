@@ -28,11 +28,15 @@ type search struct {
 	next        []byte   // all lower keys have been compared
 	over        bool
 	omit        Omit // may be nil; needs unknownRows
+	skip        Skip // likewise
 }
 
 // Omit reports whether a store may go without a row that it lacks, which it is given as an
 // EntryDigest. A search calls it in ascending order. A row that is present must always be right.
 type Omit func(row *Entry) bool
+
+// Skip is told the key of an omitted row, and returns a higher key below which all absent rows are omitted too.
+type Skip func(omitted []byte) []byte
 
 // Found is the result of one step of a search.
 type Found struct {
@@ -145,19 +149,31 @@ func (s *search) omits(f *Found) bool {
 	return s.omit(&row)
 }
 
+// passAbsent moves past the target's current row, which is not stored, and at most to the key of the next stored one.
+func (s *search) passAbsent(stored []byte, f *Found) {
+	switch {
+	case s.want.length() == packed.Deleted:
+	case !s.omits(f):
+		f.add(s.want.row())
+	case s.skip != nil:
+		s.want.seek(lowerKey(s.skip(s.want.key), stored), false)
+		return
+	}
+	s.want.step()
+}
+
 // compareRows compares the next stored rows with the target.
 func (s *search) compareRows(rows machine.Snapshot, f *Found) {
 	want := &s.want
 	// reach reports the target's rows before key as missing, unless the step ends first.
 	reach := func(key []byte) bool {
-		for ; want.key != nil && bytes.Compare(want.key, key) < 0; want.step() {
+		for want.key != nil && bytes.Compare(want.key, key) < 0 {
 			if f.full() {
 				key = want.key
 				break
 			}
-			if f.Cost += 64; want.length() != packed.Deleted && !s.omits(f) {
-				f.add(want.row())
-			}
+			f.Cost += 64
+			s.passAbsent(key, f)
 		}
 		if f.full() {
 			s.next = bytes.Clone(key)

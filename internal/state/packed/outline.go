@@ -3,40 +3,85 @@ package packed
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/internal/state/shape"
 )
 
-// Outline visits the rows of a tree and the separators between its leaves in key order,
-// until a visitor returns false. level is that of the node that holds the separator.
+// Outline walks the rows of some trees and the separators between their leaves in key order. It
+// reads only the subtrees that the caller opens.
 //
 // A tree's shape depends on its history. The separators describe it without any digest, so
 // a changed row leaves them alone, and an Assembler rebuilds the tree from both.
-func Outline(nodes rowstore.Nodes, r Ref, row func(Row) bool, separator func(key []byte, level uint8) bool) (more bool, err error) {
-	if r.Rows == 0 {
-		return true, nil
+type Outline struct {
+	nodes rowstore.Nodes
+	ahead []Element                    // the next one last
+	open  [shape.MaxLevel + 1]unpacked // by level; they hold the keys of ahead
+}
+
+// Element is a part of an Outline. Its key is valid until the first Open after it has been passed.
+type Element struct {
+	Ref
+	Key  []byte
+	Kind ElementKind
+}
+
+// ElementKind says what the fields of an Element mean.
+type ElementKind uint8
+
+// The kinds of elements.
+const (
+	ElementEnd       ElementKind = iota // follows all trees, and must not be passed
+	ElementSeparator                    // Level is that of the node that holds it
+	ElementSubtree                      // Key is a lower bound of its rows
+	ElementRow                          // Digest and Rows are the digest and the length of its value
+)
+
+// NewOutline returns an empty one. end is above all keys.
+func NewOutline(nodes rowstore.Nodes, end []byte) *Outline {
+	return &Outline{nodes: nodes, ahead: []Element{{Key: end}}}
+}
+
+// Prepend adds a tree that is not empty. Its keys lie between lo and those of the earlier trees.
+func (o *Outline) Prepend(root Ref, lo []byte) {
+	o.ahead = append(o.ahead, Element{root, lo, ElementSubtree})
+}
+
+// Current returns the next element.
+func (o *Outline) Current() *Element { return &o.ahead[len(o.ahead)-1] }
+
+// Limit returns a key above all those of the current subtree.
+func (o *Outline) Limit() []byte { return o.ahead[len(o.ahead)-2].Key }
+
+// Pass drops the current element.
+func (o *Outline) Pass() { o.ahead = o.ahead[:len(o.ahead)-1] }
+
+// Open replaces the current subtree with the elements of its root.
+func (o *Outline) Open() error {
+	top := *o.Current()
+	u := &o.open[min(top.Level, shape.MaxLevel)] // read refuses a higher level
+	if err := u.read(o.nodes, top.Ref, top.Key); err != nil {
+		return err
 	}
-	var u unpacked
-	if err := u.read(nodes, r, nil); err != nil {
-		return false, err
-	}
-	for i, e := range u.entries {
-		if r.Level == 0 {
-			more = row(Row{e.key, e.Digest, e.Rows})
-		} else if more = i == 0 || separator(e.key, r.Level); more {
-			more, err = Outline(nodes, e.Ref, row, separator)
+	o.Pass()
+	for i := range slices.Backward(u.entries) {
+		e := &u.entries[i]
+		if top.Level == 0 {
+			o.ahead = append(o.ahead, Element{e.Ref, e.key, ElementRow})
+			continue
 		}
-		if !more {
-			return false, err
+		o.Prepend(e.Ref, e.key)
+		if i > 0 {
+			o.ahead = append(o.ahead, Element{Ref{Level: top.Level}, e.key, ElementSeparator})
 		}
 	}
-	return true, nil
+	return nil
 }
 
 var errOutline = fmt.Errorf("%w: the rows and separators form no tree", rowstore.ErrCorrupt)
 
-// Assembler builds a tree from what Outline has visited, which need not be trusted. The keys
+// Assembler builds a tree from the rows and separators of an Outline, which need not be trusted. The keys
 // of rows must strictly ascend, as must those of separators. Errors go to the Editor.
 type Assembler struct {
 	Editor *Editor

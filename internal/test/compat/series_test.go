@@ -34,7 +34,12 @@ func shareSeriesWith(t *testing.T, release Release) {
 	for i, tagma := range writers {
 		run(released, "put", "backup", fmt.Sprint(i))
 		text := run(tagma, "backup", filepath.Join(dir, "series"), "--incremental")
-		if lacksCache := strings.Contains(text, "does not know"); lacksCache != (i == 1 && release == Release4) {
+		// Release4 keeps no cache of such a series, and the later ones cannot read this build's.
+		uncached := 3
+		if release == Release4 {
+			uncached = 1
+		}
+		if strings.Contains(text, "does not know") != (i == uncached) || (i != uncached && strings.Contains(text, "because")) {
 			t.Errorf("backup %d prints %s", i, text)
 		}
 	}

@@ -97,13 +97,14 @@ func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Ce
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
 	cfg, received := d.epoch.Config, uint64(0)
-	learner, err := host.OpenLearner(host.Options{Config: cfg, Store: rows, Outbox: d, Signer: d.cluster.owner}, 1+rand.Uint64N(1<<20)) // it numbers the questions, and backups may share a key
+	selection := d.cluster.selections[d.group.ID]
+	learner, err := host.OpenLearner(host.Options{Config: cfg, Store: selection.Store(rows), Outbox: d, Signer: d.cluster.owner}, 1+rand.Uint64N(1<<20)) // it numbers the questions, and backups may share a key
 	if err != nil {
 		return held, err
 	}
 	defer learner.Close()
-	if s := d.cluster.selections[d.group.ID]; s != nil {
-		learner.Select(s)
+	if selection != nil {
+		learner.Select(selection)
 	}
 	d.certificates, d.askedAt = map[pbft.Seq]directory.Certificate{}, time.Time{}
 	if d.offer(d.pinned, learner); learner.Fetching() {

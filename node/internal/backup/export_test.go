@@ -8,11 +8,13 @@ import (
 )
 
 // AddTo is Incremental for a series that a test has opened, for example to count its reads.
-func (b Options) AddTo(ctx context.Context, o client.Options, w *series.Writer) (*Increment, error) {
+// It also returns the bytes that it has read of group 0's cached trees.
+func (b Options) AddTo(ctx context.Context, o client.Options, w *series.Writer) (*Increment, int64, error) {
 	c, err := connect(ctx, o, b)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	defer c.Conn.Close()
-	return c.extendSeries(ctx, w, o.Dir, b.CacheDir)
+	x, err := c.extendSeries(ctx, w, o.Dir, b.CacheDir)
+	return x, c.selections[0].CacheBytesRead(), err
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
@@ -25,6 +26,7 @@ import (
 	"github.com/tagma-db/tagma/node/internal/series"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/storage"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // Increment is the result of Options.Incremental.
@@ -76,12 +78,12 @@ func (c *runningCluster) extendSeries(ctx context.Context, w *series.Writer, cli
 			}
 		}
 		x = &increment{cluster: c, series: w, scrub: scrub}
-		defer x.close()
-		if err := x.readPrevious(); err != nil {
-			return err
+		if err = x.take(ctx, near, cacheDir); err != nil && x.cacheDamage != nil {
+			w.Unstage()
+			x = &increment{cluster: c, series: w, scrub: scrub, cacheDamage: x.cacheDamage}
+			err = x.take(ctx, near, cacheDir)
 		}
-		x.recall(cacheDir)
-		return scratch.With(near, func(work string) error { return x.run(ctx, work) })
+		return err
 	})
 	if err != nil {
 		if scrub != nil {
@@ -107,10 +109,10 @@ func foundedBy(g *client.Genesis) time.Time {
 
 // increment is one attempt of Options.Incremental. To fetch only what has changed, it
 //
-//  1. builds the previous state's trees from the digests in the cache, and compares their root with that backup's;
+//  1. takes the previous state's trees from the cache, and compares their root with that backup's;
 //  2. has a learner fetch the tree nodes that differ, and the rows that a series.Selection chooses;
-//  3. compares the new trees with the certificate, and every fetched row with the trees;
-//  4. writes the rows whose digests differ from the cache's as a new layer.
+//  3. compares the new root with the certificate, and every fetched node and row with its parent;
+//  4. writes the entries in which the trees differ as a new layer, and adds the new nodes to the cache.
 //
 // The previous chain adds up to the cache's state, so with that layer it adds up to the certified one.
 // Without a cache, a plain series in a directory is unpacked instead, and any other gets a full copy.
@@ -123,15 +125,21 @@ type increment struct {
 	previous []series.Chain // of the backup to build on, without the damaged ones
 	saved    *workcopy.State
 	result   Increment
+
+	cacheDamage error // that this attempt or the one before has met
 }
 
-func (x *increment) close() {
-	for _, s := range x.cluster.selections {
-		s.Close()
+func (x *increment) take(ctx context.Context, near, cacheDir string) error {
+	if err := x.readPrevious(); err != nil {
+		return err
 	}
+	x.recall(cacheDir)
+	err := scratch.With(near, func(work string) error { return x.run(ctx, work) })
 	if x.cache != nil {
+		x.cacheDamage = x.cache.Damage()
 		_ = x.cache.Close() // the next backup checks it
 	}
+	return err
 }
 
 func (x *increment) readPrevious() error {
@@ -171,6 +179,8 @@ func (x *increment) recall(dir string) {
 	if err != nil {
 		cause, _ := advice.Split(err)
 		x.result.Uncached = advice.Wrap(err, "name a writable directory with --cache-dir", "%s, because there is no cache: %s", cost, cause)
+	} else if x.cacheDamage != nil {
+		x.result.Uncached = fmt.Errorf("%s, because %w", cost, x.cacheDamage)
 	} else if chains, err := x.cache.Recall(); err == nil {
 		x.previous, x.recalled = chains, true
 	} else if !first {
@@ -182,7 +192,7 @@ func (x *increment) run(ctx context.Context, work string) error {
 	if err := x.seed(ctx, work); err != nil {
 		return err
 	}
-	s, err := x.cluster.state(ctx, work)
+	s, err := x.cluster.state(ctx, work, workcopy.Intact)
 	if err != nil {
 		return err
 	}
@@ -199,6 +209,9 @@ func (x *increment) run(ctx context.Context, work string) error {
 		index.Chains[i].Layers, err = x.extend(ctx, p)
 		return err
 	})
+	if err == nil && x.cache != nil {
+		err = x.cache.Damage() // copying the trees may have met it, and would do so in every later backup
+	}
 	if err != nil {
 		return err
 	}
@@ -224,7 +237,7 @@ func (x *increment) seed(ctx context.Context, work string) error {
 		s := x.seedGroup(ctx, &x.previous[i], dir)
 		seeds[i] = s
 		err := cmp.Or(s.damage, s.uncached)
-		if _, unreadable := errors.AsType[*series.FileError](err); !unreadable && !errors.Is(err, errLayers) {
+		if _, unreadable := errors.AsType[*series.FileError](err); !unreadable && !errors.Is(err, series.ErrLayers) {
 			return err
 		}
 		return asowner.RemoveAll(filepath.Join(dir, datadir.RowsDir))
@@ -244,9 +257,7 @@ func (x *increment) seed(ctx context.Context, work string) error {
 			x.result.Uncached = fmt.Errorf("this backup has a full copy of group %d, because %w", c.Group, s.uncached)
 		default:
 			intact, x.cluster.seeded[c.Group] = append(intact, c), s.entries
-			if s.sparse {
-				x.cluster.selections[c.Group] = x.cache.Select(&c)
-			}
+			x.cluster.selections[c.Group] = s.selection
 		}
 	}
 	x.previous = intact
@@ -255,25 +266,34 @@ func (x *increment) seed(ctx context.Context, work string) error {
 
 // seeded is the result of seedGroup.
 type seeded struct {
-	entries  int
-	sparse   bool  // the working copy has trees without rows
-	damage   error // from reading the series
-	uncached error // from reading the cache
+	entries   int
+	selection *series.Selection // nil unless the working copy has trees without rows
+	damage    error             // from reading the series
+	uncached  error             // from reading the cache
 }
 
 func (x *increment) seedGroup(ctx context.Context, c *series.Chain, dir string) (s seeded) {
 	if s.damage = eachPart(c.Parts(), x.scrub.Check); s.damage != nil {
 		return s
 	}
+	store := groupStore{dir: dir, group: c.Group, owner: x.cluster.owner}
 	if !x.recalled {
 		if s.damage = checkParts(x.series.Series, c.Parts()); s.damage == nil {
-			s.entries, s.damage = unpack(ctx, x.series.String(), x.series.Entries(c), c, dir)
+			s.damage = store.with(func(e *engine.Engine) (err error) {
+				s.entries, err = x.series.Load(ctx, c, e)
+				return err
+			})
 		}
 		return s
 	}
-	if digests := x.cache.Digests(c); digests != nil {
-		s.sparse = true
-		s.entries, s.uncached = unpack(ctx, "the cache", digests, c, dir)
+	s.selection = x.cache.Select(*c)
+	if s.selection != nil {
+		store.selection = s.selection
+		s.uncached = store.with(func(e *engine.Engine) error {
+			err := s.selection.Seed(ctx, e)
+			s.entries = int(e.Trees().Rows())
+			return err
+		})
 	}
 	return s
 }
@@ -283,32 +303,41 @@ func (x *increment) extend(ctx context.Context, p workcopy.Part) (layers []serie
 	if at := slices.IndexFunc(x.previous, func(c series.Chain) bool { return c.Group == p.Group }); at >= 0 {
 		layers = x.previous[at].Layers
 	}
-	err = withEngine(p.Store.Dir, p.Group, func(e *engine.Engine) (err error) {
-		state := func(yield func(engine.Entry) bool) error {
-			e.Export(func(x engine.Entry) bool { return ctx.Err() == nil && yield(x) })
-			return cmp.Or(ctx.Err(), e.Err())
-		}
+	store := groupStore{dir: p.Store.Dir, group: p.Group, selection: x.cluster.selections[p.Group]}
+	err = store.with(func(e *engine.Engine) (err error) {
 		if x.cache != nil {
-			layers, err = x.cache.Extend(p.Group, layers, state)
+			layers, err = x.cache.Extend(ctx, p.Group, layers, e, store.selection)
 		} else {
-			layers, err = x.series.Extend(layers, state)
+			layers, err = x.series.Extend(layers, series.ExportOf(ctx, e))
 		}
 		return explainFull(err, x.series.String())
 	})
 	return layers, err
 }
 
-// withEngine opens the store of a group in dir, and flushes it afterwards.
-func withEngine(dir string, group uint64, use func(*engine.Engine) error) (err error) {
-	if err := asowner.MkdirAll(dir, 0o700); err != nil {
+// groupStore is the closed working copy of a group.
+type groupStore struct {
+	dir       string
+	group     uint64
+	selection *series.Selection // may be nil
+	owner     auth.Signer       // whose learner trusts the trees that are loaded; may be nil
+}
+
+// with opens the store, and flushes it afterwards.
+func (s groupStore) with(use func(*engine.Engine) error) (err error) {
+	if err := asowner.MkdirAll(s.dir, 0o700); err != nil {
 		return err
 	}
-	rows, err := storage.OpenPebble(storage.Disk(), filepath.Join(dir, datadir.RowsDir), workcopy.RowsMemory)
+	rows, err := storage.OpenPebble(storage.Disk(), filepath.Join(s.dir, datadir.RowsDir), workcopy.RowsMemory)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
-	e, err := engine.Open(engine.Options{Store: rows, Group: group})
+	o := engine.Options{Store: s.selection.Store(rows), Group: s.group}
+	if s.owner != nil {
+		o.Owner = wire.Digest(s.owner.Public())
+	}
+	e, err := engine.Open(o)
 	if err != nil {
 		return err
 	}
@@ -317,28 +346,4 @@ func withEngine(dir string, group uint64, use func(*engine.Engine) error) (err e
 	}
 	_, err = rows.Flush()
 	return err
-}
-
-var errLayers = errors.New("the layers do not add up to the state root")
-
-// unpack creates the store of a chain's group in dir from its entries, and returns their number.
-// Errors call their source origin.
-func unpack(ctx context.Context, origin string, state series.Export, c *series.Chain, dir string) (entries int, err error) {
-	err = withEngine(dir, c.Group, func(e *engine.Engine) error {
-		var errRead error
-		root, err := e.Load(c.Seq, c.Record, func(yield func(engine.Entry) bool) {
-			errRead = state(func(x engine.Entry) bool {
-				entries++
-				return ctx.Err() == nil && yield(x)
-			})
-		})
-		if failed := cmp.Or(ctx.Err(), errRead, e.Err()); failed != nil {
-			return failed
-		}
-		if err != nil || root != c.Root {
-			return errors.Join(fmt.Errorf("%s, group %d: %w", origin, c.Group, errLayers), err)
-		}
-		return nil
-	})
-	return entries, err
 }

@@ -30,7 +30,7 @@ func emptyBackup(t *testing.T, groups uint64) (*series.Writer, []series.Chain) {
 	index := &series.Index{}
 	for group := range groups {
 		c := series.Chain{Group: group, Seq: 1}
-		errRoot := withEngine(t.TempDir(), group, func(e *engine.Engine) (err error) {
+		errRoot := groupStore{dir: t.TempDir(), group: group}.with(func(e *engine.Engine) (err error) {
 			c.Root, err = e.Load(c.Seq, nil, slices.Values([]engine.Entry{}))
 			return err
 		})

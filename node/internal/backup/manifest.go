@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
-	"slices"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
@@ -15,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/node/internal/datadir"
+	"github.com/tagma-db/tagma/node/internal/series"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -30,7 +30,10 @@ type manifest struct {
 	groups  directory.Manifest
 	partial bool       // see filePartial
 	slots   []pbft.Seq // like groups; only a backup that is being written has them
-	sparse  []uint64   // likewise: the groups that were copied with a selection, in any order
+
+	// Of the stores that this process has written.
+	trust      workcopy.Trust
+	selections map[uint64]*series.Selection // by group
 }
 
 func readManifest(dir string) (*manifest, error) {
@@ -63,7 +66,7 @@ func (m *manifest) load(ctx context.Context, g *client.Genesis, check *datadir.M
 			return nil, advice.Wrap(ctx.Err(), "repeat the command", "interrupted while verifying the backup")
 		}
 		x := &workcopy.Store{Origin: datadir.GroupDir(dir, saved.Group), Dir: datadir.GroupDir(work, saved.Group), Genesis: g, Group: s.Directory.Group(saved.Group), Check: check}
-		x.Sparse = slices.Contains(m.sparse, saved.Group)
+		x.Trust, x.Wrap = m.trust, m.selections[saved.Group].Store
 		var stable *pbft.Stable
 		if err = directory.ErrUnproven; x.Group != nil && endsAtSigners(saved) {
 			stable, err = saved.Verify(first.Epoch.Config, x.Group, auth.Ed25519{})

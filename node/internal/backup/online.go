@@ -6,9 +6,7 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"io/fs"
-	"maps"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -20,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/remote"
@@ -63,8 +62,10 @@ func (b Options) Full(ctx context.Context, o client.Options, to string) (s *work
 	var size int64
 	err = c.attempt(ctx, func() (err error) {
 		s, size, err = Write(ctx, func(work string) (_ *workcopy.State, err error) {
-			saved, err = c.state(ctx, work)
-			return saved, err
+			if saved, err = c.state(ctx, work, workcopy.Hashed); err != nil {
+				return nil, err
+			}
+			return saved, verifyRows(ctx, saved)
 		}, to, b.EncryptTo)
 		return err
 	})
@@ -73,6 +74,19 @@ func (b Options) Full(ctx context.Context, o client.Options, to string) (s *work
 	}
 	s.Unrecorded = c.record(ctx, saved, directory.BackupRecord{Bytes: size})
 	return s, nil
+}
+
+// verifyRows shows that the passes of a download have left no row of another checkpoint, and missed none.
+func verifyRows(ctx context.Context, s *workcopy.State) error {
+	return remote.InParallel(ctx, len(s.Parts), func(_ context.Context, i int) error {
+		p := s.Parts[i]
+		return groupStore{dir: p.Store.Dir, group: p.Group}.with(func(e *engine.Engine) error {
+			if err := e.VerifyRows(nil); err != nil {
+				return advice.Refuse(workcopy.TakeAnotherBackup, "the rows of %s are damaged: %w", p.Store.Dir, err)
+			}
+			return nil
+		})
+	})
 }
 
 // bytesIn returns the size of the files that it can find in a directory.
@@ -92,7 +106,7 @@ type runningCluster struct {
 	partial bool        // see Options
 	owner   auth.Signer // of the working copies, so that each pass trusts what the one before has verified; it signs nothing
 
-	// selections has the groups of which an incremental backup fetches only some rows.
+	// selections is not nil for the groups of which an incremental backup fetches only some rows.
 	selections map[uint64]*series.Selection
 
 	mu       sync.Mutex     // while groups are copied
@@ -213,8 +227,9 @@ func (c *runningCluster) keepHolding(ctx context.Context) (release func()) {
 	}
 }
 
-// state yields a state that has every write acknowledged before the call.
-func (c *runningCluster) state(ctx context.Context, work string) (*workcopy.State, error) {
+// state yields a state that has every write acknowledged before the call. The learners have compared
+// each tree node and row with a certificate as it arrived.
+func (c *runningCluster) state(ctx context.Context, work string, trust workcopy.Trust) (*workcopy.State, error) {
 	m, err := c.copyAll(ctx, work)
 	if err != nil {
 		return nil, err
@@ -227,7 +242,7 @@ func (c *runningCluster) state(ctx context.Context, work string) (*workcopy.Stat
 	if check.Owner = check.Recorded; check.Owner.NeedsProgram() {
 		check.Bumps = machineid.Bumps.Ask(ctx, c.Conn.Group(0))
 	}
-	m.sparse = slices.Collect(maps.Keys(c.selections))
+	m.trust, m.selections = trust, c.selections
 	return m.load(ctx, c.Conn.Genesis(), check, work, work)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/remote"
@@ -94,7 +95,7 @@ func damaged(path string, err error) error {
 
 // loadChains yields the state of an incremental backup.
 func loadChains(ctx context.Context, m machine.Machine, s series.Series, index *series.Index, path, work string) (*workcopy.State, error) {
-	proof := &manifest{partial: index.Partial}
+	proof := &manifest{partial: index.Partial, trust: workcopy.Hashed} // by unpackAll
 	if err := codec.Decode(index.Manifest, &proof.groups); err != nil {
 		return nil, invalidManifest(path, err)
 	}
@@ -164,8 +165,10 @@ func unpackAll(ctx context.Context, s series.Series, index *series.Index, to str
 	}
 	return remote.InParallel(ctx, len(index.Chains), func(ctx context.Context, i int) error {
 		c := &index.Chains[i]
-		_, err := unpack(ctx, s.String(), s.Entries(c), c, datadir.GroupDir(to, c.Group))
-		return err
+		return groupStore{dir: datadir.GroupDir(to, c.Group), group: c.Group}.with(func(e *engine.Engine) error {
+			_, err := s.Load(ctx, c, e)
+			return err
+		})
 	})
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/lab/locals3"
+	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
@@ -202,6 +203,7 @@ type target struct {
 	*site
 	location, cache string
 	encryptTo       []string
+	fromCache       int64 // bytes of trees that the last backup has read
 }
 
 func (s *site) target(name string, inBucket, encrypted bool) *target {
@@ -230,7 +232,8 @@ func (x *target) write(use func(*series.Writer)) {
 
 func (x *target) backUp() (result *backup.Increment) {
 	x.write(func(w *series.Writer) {
-		result = must(backup.Options{CacheDir: x.cache}.AddTo(x.Context(), x.operator, w))
+		b, read, err := backup.Options{CacheDir: x.cache}.AddTo(x.Context(), x.operator, w)
+		result, x.fromCache = must(b, err), read
 	})
 	return result
 }
@@ -277,7 +280,7 @@ func TestIncrementalBackupTraffic(t *testing.T) {
 		took, nodes, store := time.Since(began), s.percent(s.fromNodes.Load()), s.percent(s.fromStore.Load())
 		x.write(func(w *series.Writer) { must(w.Prune(series.Retention{Keep: 1})) })
 		t.Logf("%s: the second fetches %.1f%% from the node and %.1f%% from the store, and writes %.1f%%, in %.1f s; deleting the first reads %.1f%%; the cache has %.1f%%",
-			name, nodes, store, s.percent(b.Written), took.Seconds(), s.fetchedPercent(), s.percent(bytesOf(x.cache+"/*/parts/*")))
+			name, nodes, store, s.percent(b.Written), took.Seconds(), s.fetchedPercent(), s.percent(bytesOf(x.cache+"/*/trees/*")))
 		if nodes+store+s.fetchedPercent() > 15 || b.Uncached != nil {
 			t.Errorf("%s fetches more than 15%%; cache: %v", name, b.Uncached)
 		}
@@ -376,6 +379,9 @@ func TestBackupWithABadCacheVerifies(t *testing.T) {
 					flipLastByte(path)
 				}
 			}},
+			{"corrupt root in its", "checksum", func() { flipLastByte(x.treeFile()) }},
+			{"truncated", "wrong size", func() { must(0, os.Truncate(x.treeFile(), 100)) }},
+			{"partly lost", "is missing", func() { must(0, os.Remove(x.treeFile())) }},
 			{"stale and pruned", "is gone", func() {
 				x.write(func(w *series.Writer) { must(w.Prune(series.Retention{Keep: 1})) })
 				replace(x, stale)
@@ -409,7 +415,9 @@ func TestCacheWithOtherDigestsCostsAFullCopy(t *testing.T) {
 	index, newer := must(s.Index(first.Name)), must(of.Index(must(of.Names())[0]))
 	x.write(func(w *series.Writer) {
 		cache := must(w.OpenCache(x.cache))
-		must(cache.Extend(0, nil, of.Entries(&newer.Chains[0])))
+		e := must(engine.Open(engine.Options{Store: storage.NewMemRows()}))
+		must(of.Load(t.Context(), &newer.Chains[0], e))
+		must(cache.Extend(t.Context(), 0, nil, e, nil))
 		must(0, cache.Save(first.Name, index))
 		must(0, cache.Close())
 	})

@@ -2,15 +2,17 @@ package series
 
 import (
 	"cmp"
+	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
 	"slices"
 	"sync"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -20,25 +22,31 @@ import (
 )
 
 // Cache remembers the last backup that this host has added to a series, so that the next one can
-// tell what has changed without reading or decrypting it. It is a local series of one backup, which
-// has the digests of rows in place of their values, and a cacheNote for a genesis. The digests give
-// the state's trees, so the nodes need to send only what differs from them.
+// tell what has changed without reading or decrypting it. It has a treeFile for each group, with the
+// keys and the digests of their values, so the nodes need to send only what differs from those trees.
+// The rest is a local series of one backup, which has a cacheNote for a genesis.
 type Cache struct {
 	local, series *Writer
+	dir           dir
 	note          cacheNote
-	legacyKey     []byte // nil unless the recalled cache is a legacyNote's
+	generation    uint64 // of new tree files, so that each replaces what a failed backup has left
 
-	mu     sync.Mutex
-	groups map[uint64][]Layer // one layer of digests each: as recalled, until Extend replaces a group's
-	failed error              // why the digests of some group were not written
+	// By group, as recalled.
+	files     map[uint64]*treeFile
+	layers    map[uint64][]Layer // in place of files, if an earlier release has written the cache
+	legacyKey []byte             // nil unless that has left a legacyNote
+
+	mu      sync.Mutex
+	written map[uint64]cachedTrees // by Extend
+	failed  error                  // why the trees of some group were not written
 }
 
-const cacheMagic = "tagma backup cache 2"
+const cacheMagic = "tagma backup cache 3"
 
 type cacheNote struct {
 	name       string
 	recipients wire.Digest
-	scrubbed   []scrubPosition // like the chains of index
+	trees      []cachedTrees // like the chains of index
 	index      Index
 }
 
@@ -47,28 +55,53 @@ func (n *cacheNote) Code(c *codec.Coder) {
 	magic := cacheMagic
 	c.Text(&magic, &n.name)
 	codec.Hash(&n.recipients, c)
-	codec.List(c, &n.scrubbed, directory.MaxNodes, (*scrubPosition).code)
+	codec.List(c, &n.trees, directory.MaxNodes, (*cachedTrees).code)
 	n.index.Code(c)
-	c.Require(magic == cacheMagic && len(n.scrubbed) == len(n.index.Chains))
+	c.Require(magic == cacheMagic && len(n.trees) == len(n.index.Chains))
 }
 
 // OpenCache locks the series' subdirectory of dir, which only its owner can read.
 func (w *Writer) OpenCache(dir string) (*Cache, error) { return w.openCache(storage.Disk(), dir) }
 
-func (w *Writer) openCache(disk storage.FS, dir string) (_ *Cache, err error) {
+func (w *Writer) openCache(disk storage.FS, parent string) (_ *Cache, err error) {
 	id, err := w.ID()
 	if err != nil {
 		return nil, err
 	}
-	local, err := InDir(disk, filepath.Join(dir, "backup-"+hex.EncodeToString(id[:]))).lock(partsDir)
-	if err != nil {
+	c := &Cache{series: w, dir: dir{disk, filepath.Join(parent, "backup-"+hex.EncodeToString(id[:]))},
+		note: cacheNote{recipients: sha256.Sum256([]byte(w.recipients.text))}, files: map[uint64]*treeFile{}, written: map[uint64]cachedTrees{}}
+	if c.local, err = (Series{store: c.dir}).lock(partsDir, treesDir); err != nil {
 		return nil, err
 	}
-	return &Cache{local: local, series: w, note: cacheNote{recipients: sha256.Sum256([]byte(w.recipients.text))}, groups: map[uint64][]Layer{}}, nil
+	names, err := c.local.Names()
+	if err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	c.generation = nextNumber(names)
+	return c, nil
 }
 
 // Close releases the lock.
-func (c *Cache) Close() error { return c.local.Close() }
+func (c *Cache) Close() error {
+	c.closeFiles()
+	return c.local.Close()
+}
+
+func (c *Cache) closeFiles() {
+	for _, f := range c.files {
+		_ = f.file.Close() // it was only read
+	}
+	clear(c.files)
+}
+
+// Damage returns why a tree node could not be read. That shows only when the node is needed, and the
+// backup must then start over without Recall. No working copy may be open.
+func (c *Cache) Damage() (err error) {
+	for _, f := range c.files {
+		err = cmp.Or(err, f.damage)
+	}
+	return err
+}
 
 // Recall returns the chains on which the next backup can build, or the reason why there are none.
 // The caller checks their parts with a Scrub.
@@ -100,7 +133,15 @@ func (c *Cache) Recall() ([]Chain, error) {
 		}
 		groups[chain.Group] = chain.Layers
 	}
-	c.groups, c.legacyKey = groups, legacyKey
+	for i, trees := range note.trees {
+		group := note.index.Chains[i].Group
+		f, err := openTreeFile(c.dir, group, trees)
+		if err != nil {
+			return nil, err
+		}
+		c.files[group] = f
+	}
+	c.layers, c.legacyKey = groups, legacyKey
 	return note.index.Chains, nil
 }
 
@@ -109,7 +150,11 @@ func (c *Cache) readNote(cached *Index) (note cacheNote, legacyKey []byte, _ err
 	if err != nil {
 		return note, nil, err
 	}
-	if err = codec.Decode(raw, &note); err != nil {
+	if codec.Decode(raw, &note) == nil {
+		return note, nil, nil
+	}
+	note = cacheNote{}
+	if err = codec.Decode(raw, digestsNote{&note}); err != nil {
 		note, legacyKey = cacheNote{}, make([]byte, 32)
 		err = codec.Decode(raw, legacyNote{&note, (*[32]byte)(legacyKey)})
 	}
@@ -119,73 +164,76 @@ func (c *Cache) readNote(cached *Index) (note cacheNote, legacyKey []byte, _ err
 	return note, legacyKey, nil
 }
 
-func (c *Cache) group(id uint64) []Layer {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.groups[id]
-}
-
-func (c *Cache) setGroup(id uint64, digests []Layer, failed error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.groups[id], c.failed = digests, cmp.Or(c.failed, failed)
-}
-
-// Digests returns a recalled chain's state without its values. It returns nil if the next backup
-// needs every value: the chain must start again, or the cache is that of an earlier release.
-// The caller compares the root of these entries with the chain's before it uses Select.
-func (c *Cache) Digests(chain *Chain) Export {
+// Select returns the choice of rows for the next layer of a recalled chain. It returns nil if the backup
+// needs every value: the chain must start again, or the cache is a legacyNote's.
+func (c *Cache) Select(chain Chain) *Selection {
 	if c.legacyKey != nil || len(chain.Layers) >= maxLayers {
 		return nil
 	}
-	return c.local.Entries(&Chain{Layers: c.group(chain.Group)})
+	from := chain.Layers[len(chain.Layers)-1].To
+	chain.Layers = c.layers[chain.Group]
+	return &Selection{cache: c.local.Series, chain: chain, file: c.files[chain.Group], from: from}
 }
 
-// Select returns the choice of rows for the next layer of a chain that has Digests. The caller closes it.
-func (c *Cache) Select(chain *Chain) *Selection {
-	return &Selection{base: baseline{Series: c.local.Series, layers: c.group(chain.Group)}, from: chain.Layers[len(chain.Layers)-1].To}
-}
-
-// Extend is Writer.Extend, but does not read layers that came from Recall. It is called once for each
-// group, and remembers its state. A failure to write the cache is left for Save to report.
-func (c *Cache) Extend(group uint64, layers []Layer, state Export) ([]Layer, error) {
-	digests, base := c.group(group), baseline{Series: c.series.Series, layers: layers}
-	if digests != nil && len(layers) > 0 {
-		base = baseline{Series: c.local.Series, layers: digests}
+// Extend is Writer.Extend for a state that was copied with a selection, which may be nil. It does not
+// read layers that came from Recall. It is called once for each group, and remembers its trees. A
+// failure to write the cache is left for Save to report.
+func (c *Cache) Extend(ctx context.Context, group uint64, layers []Layer, e *engine.Engine, s *Selection) (_ []Layer, err error) {
+	trees := cachedTrees{generation: c.generation}
+	switch {
+	case s == nil:
+		base := baseline{Series: c.series.Series, layers: layers}
 		if c.legacyKey != nil {
-			base.legacy = hmac.New(sha256.New, c.legacyKey)
+			base = baseline{c.local.Series, c.layers[group], hmac.New(sha256.New, c.legacyKey)}
 		}
+		layers, trees.stateBytes, err = c.series.extend(layers, base, ExportOf(ctx, e))
+	case s.whole:
+		layers, trees.stateBytes, err = c.series.extend(nil, baseline{}, ExportOf(ctx, e))
+	default:
+		if s.file != nil && !s.file.wasteful(e.Trees().Rows()) {
+			trees = s.file.cachedTrees
+		}
+		trees.stateBytes = s.churn.total
+		layers, err = c.series.addLayer(layers, s.churn.repeats(), func(out *layerBuilder) error { return s.fill(ctx, e, out) })
 	}
-	extended, err := c.series.extend(layers, base, state)
 	if err != nil {
 		return nil, err
 	}
-	part, failed := c.local.stage(func(to io.Writer) error { return writeDigests(to, state) })
-	c.setGroup(group, []Layer{{Part: part}}, failed)
-	return extended, nil
+	failed := c.writeTrees(ctx, group, &trees, e)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.written[group], c.failed = trees, cmp.Or(c.failed, failed)
+	return layers, ctx.Err()
 }
 
-func writeDigests(to io.Writer, state Export) error {
-	out, err := newLayerWriter(to)
-	if err != nil {
-		return err
+func (c *Cache) writeTrees(ctx context.Context, group uint64, trees *cachedTrees, e *engine.Engine) (err error) {
+	var f vfs.File
+	path, isNew := c.dir.Path(trees.object(group)), trees.generation == c.generation
+	if isNew {
+		f, err = c.dir.fs.Create(path, "backup")
+	} else {
+		f, err = c.dir.fs.OpenReadWrite(path, "backup")
 	}
-	err = state(func(x engine.Entry) bool {
-		x = x.WithoutValue()
-		return out.add(&x, false)
-	})
-	return cmp.Or(out.close(), err)
+	if err == nil {
+		err = trees.write(ctx, f, e)
+	}
+	if err != nil && isNew {
+		_ = c.dir.fs.Remove(path) // it may have filled the disk; otherwise the next backup deletes it
+	}
+	return err
 }
 
 // Save replaces what the cache remembers with a backup that has been committed.
 func (c *Cache) Save(name string, x *Index) (err error) {
-	if c.failed != nil {
-		return c.failed
+	c.closeFiles() // some systems cannot remove an open file
+	if err := cmp.Or(c.failed, storage.SyncDir(c.dir.fs, c.dir.Path(treesDir))); err != nil {
+		return err
 	}
-	c.note.name, c.note.index, c.note.scrubbed = name, *x, make([]scrubPosition, len(x.Chains))
-	cached := &Index{Time: x.Time}
+	c.note.name, c.note.index = name, *x
+	cached, used := &Index{Time: x.Time}, map[string]bool{}
 	for _, chain := range x.Chains {
-		cached.Chains = append(cached.Chains, Chain{Group: chain.Group, Layers: c.groups[chain.Group]})
+		trees := c.written[chain.Group]
+		c.note.trees, used[trees.object(chain.Group)] = append(c.note.trees, trees), true
 	}
 	if cached.Genesis, err = c.local.Put(codec.Encode(&c.note)); err != nil {
 		return err
@@ -197,6 +245,14 @@ func (c *Cache) Save(name string, x *Index) (err error) {
 	if _, err := c.local.Commit(cached); err != nil {
 		return err
 	}
-	_, err = c.local.Prune(Retention{Delete: earlier}) // by name, since they may be damaged
+	if _, err := c.local.Prune(Retention{Delete: earlier}); err != nil { // by name, since they may be damaged
+		return err
+	}
+	files, err := c.dir.List(treesDir)
+	for _, file := range files {
+		if object := treesDir + "/" + file; !used[object] {
+			err = cmp.Or(err, c.dir.fs.Remove(c.dir.Path(object)))
+		}
+	}
 	return err
 }

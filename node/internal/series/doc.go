@@ -12,7 +12,7 @@
 // the unchanged entries. Once the newer layers have repeated everything, an older one leaves
 // the chain. Chains therefore stay short, and a steady workload never needs a full copy.
 //
-// A [Cache] on the backup host has the digests of the last backup's rows. From those, a [Selection]
+// A [Cache] on the backup host has the trees of the last backup's state. From those, a [Selection]
 // chooses the rows that the next layer needs, and the chain is extended without being read.
 //
 // An index is written after its parts are durable, and deleted before them. A [Writer] holds

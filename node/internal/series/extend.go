@@ -21,8 +21,7 @@ const (
 	everything = 1 << 62
 )
 
-// An Export yields the entries of a state in ascending order, each time that it is called. It may
-// have digests in place of rows that have not changed.
+// An Export yields the entries of a state in ascending order, each time that it is called.
 type Export func(yield func(engine.Entry) bool) error
 
 var errUnfetched = errors.New("the value of a changed row was not fetched")
@@ -30,7 +29,8 @@ var errUnfetched = errors.New("the value of a changed row was not fetched")
 // Extend stages a layer with what a state has changed since the chain of an earlier backup,
 // which may be empty, and returns the state's chain. It is safe for concurrent use.
 func (w *Writer) Extend(layers []Layer, state Export) ([]Layer, error) {
-	return w.extend(layers, baseline{Series: w.Series, layers: layers}, state)
+	layers, _, err := w.extend(layers, baseline{Series: w.Series, layers: layers}, state)
+	return layers, err
 }
 
 // churn has the size of a state and that of its changes, in bytes.
@@ -45,6 +45,17 @@ func (c *churn) count(x *engine.Entry, d difference) {
 	}
 }
 
+// replace counts a change of a state whose total is known. One of the entries may be nil.
+func (c *churn) replace(before, x *engine.Entry) {
+	if before != nil {
+		c.total -= size(before)
+	}
+	if x != nil {
+		c.total += size(x)
+	}
+	c.changed += size(cmp.Or(x, before))
+}
+
 // repeats returns how many bytes a layer repeats. That is at least as much as has changed, so that
 // the outdated entries of a chain stay in proportion to the state.
 func (c churn) repeats() int64 { return max(c.total/rewriteShare, c.changed, 1) }
@@ -52,59 +63,73 @@ func (c churn) repeats() int64 { return max(c.total/rewriteShare, c.changed, 1) 
 // restarts reports whether a full copy costs no more than a layer would.
 func (c churn) restarts() bool { return 2*c.changed >= c.total }
 
-func (w *Writer) extend(layers []Layer, base baseline, state Export) ([]Layer, error) {
+// extend also returns the size of the state.
+func (w *Writer) extend(layers []Layer, base baseline, state Export) (_ []Layer, total int64, err error) {
 	var c churn
-	sparse := false
-	if len(layers) > 0 {
+	if len(layers) > 0 && len(layers) < maxLayers {
 		err := base.compare(state, func(x *engine.Entry, d difference) bool {
 			c.count(x, d)
-			sparse = sparse || (d != removed && x.Kind == engine.EntryDigest)
 			return true
 		})
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 	}
-	l, budget := Layer{}, c.repeats()
-	if len(layers) >= maxLayers || (c.restarts() && !sparse) {
+	budget := c.repeats()
+	if len(layers) >= maxLayers || c.restarts() {
 		layers, base.layers, budget = nil, nil, everything
-	} else {
-		l.From = layers[len(layers)-1].To
 	}
-	var err error
-	l.Part, err = w.stageUnique(func(to io.Writer) (err error) {
-		l.To, err = writeLayer(to, base, state, l.From, budget)
-		return err
+	c = churn{}
+	layers, err = w.addLayer(layers, budget, func(out *layerBuilder) error {
+		return base.compare(state, func(x *engine.Entry, d difference) bool {
+			c.count(x, d)
+			return out.take(x, d)
+		})
 	})
-	return needed(append(slices.Clip(layers), l)), err
+	return layers, c.total, err
 }
 
-// writeLayer writes the changes, and about budget bytes of the state from a key on. Those also end at
-// a row whose value is not at hand. It returns the key at which they end, or nil at the end of the state.
-func writeLayer(to io.Writer, base baseline, state Export, from []byte, budget int64) (end []byte, err error) {
-	out, err := newLayerWriter(to)
-	if err != nil {
-		return nil, err
+// addLayer stages a layer that repeats about budget bytes, and returns the new chain.
+func (w *Writer) addLayer(layers []Layer, budget int64, fill func(*layerBuilder) error) ([]Layer, error) {
+	b := &layerBuilder{budget: budget}
+	if len(layers) > 0 {
+		b.from = layers[len(layers)-1].To
 	}
-	var unfetched error
-	err = base.compare(state, func(x *engine.Entry, d difference) bool {
-		absent := d != removed && x.Kind == engine.EntryDigest
-		if absent && d == written {
-			unfetched = errUnfetched
-			return false
+	part, err := w.stageUnique(func(to io.Writer) (err error) {
+		if b.out, err = newLayerWriter(to); err != nil {
+			return err
 		}
-		spent := budget <= 0 && !bytes.Equal(x.Key, out.last)
-		cannotRepeat := absent && bytes.Compare(x.Key, from) >= 0
-		if end == nil && (spent || cannotRepeat) {
-			end = bytes.Clone(x.Key)
-		}
-		repeats := end == nil && bytes.Compare(x.Key, from) >= 0
-		if repeats && d != removed {
-			budget -= size(x)
-		}
-		return !repeats && d == unchanged || out.add(x, d == removed)
+		err = fill(b)
+		return cmp.Or(b.out.close(), err, b.err)
 	})
-	return end, cmp.Or(out.close(), err, unfetched)
+	return needed(append(slices.Clip(layers), Layer{part, b.from, b.end})), err
+}
+
+// layerBuilder writes the changes, and about budget bytes of the state from a key on. Those also end at
+// a row whose value is not at hand.
+type layerBuilder struct {
+	out       *layerWriter
+	from, end []byte // end is nil until it is known, and at the end of the state
+	budget    int64
+	err       error
+}
+
+// take is given, in ascending order, at least the changes and all entries between from and end. It reports whether to go on.
+func (b *layerBuilder) take(x *engine.Entry, d difference) bool {
+	absent := d != removed && x.Kind == engine.EntryDigest
+	if absent && d == written {
+		b.err = errUnfetched
+		return false
+	}
+	repeats := b.end == nil && bytes.Compare(x.Key, b.from) >= 0
+	spent := b.budget <= 0 && !bytes.Equal(x.Key, b.out.last)
+	if repeats && (spent || absent) {
+		b.end, repeats = bytes.Clone(x.Key), false
+	}
+	if repeats && d != removed {
+		b.budget -= size(x)
+	}
+	return (!repeats && d == unchanged) || b.out.add(x, d == removed)
 }
 
 // needed returns the newest layers that together have repeated every key.
@@ -127,7 +152,7 @@ const (
 )
 
 // baseline is the earlier state with which a new one is compared. Its layers are those of the
-// series, or those of a cache.
+// series, or those of a legacyNote's cache.
 type baseline struct {
 	Series
 	layers []Layer
@@ -141,8 +166,6 @@ func (b baseline) same(before, x *engine.Entry) bool {
 		return false
 	case b.legacy != nil:
 		return bytes.Equal(before.Value, fingerprint(b.legacy, x))
-	case before.Kind == engine.EntryDigest:
-		return bytes.Equal(before.Value, x.WithoutValue().Value)
 	}
 	return before.Kind == x.Kind && bytes.Equal(before.Value, x.Value)
 }
@@ -151,7 +174,9 @@ func (b baseline) same(before, x *engine.Entry) bool {
 func (b baseline) compare(state Export, visit func(*engine.Entry, difference) bool) error {
 	m := b.merge(b.layers)
 	old, more := m.next(), true
-	err := state(func(x engine.Entry) bool {
+	var x engine.Entry // it escapes, so all entries share it
+	err := state(func(next engine.Entry) bool {
+		x = next
 		for ; more && old != nil && old.Compare(&x) < 0; old = m.next() {
 			more = visit(old, removed)
 		}

@@ -5,6 +5,7 @@ import (
 	"hash"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/state/engine"
 )
 
@@ -32,8 +33,22 @@ func fingerprint(mac hash.Hash, x *engine.Entry) []byte {
 	return binary.AppendUvarint(mac.Sum(nil)[:macBytes], uint64(len(x.Value)))
 }
 
-// scrubPosition says how far release 6e5939f has read a chain's files. This build writes zeros, so
-// that both can use one cache.
+// digestsNote is a cacheNote as releases 6e5939f and 936e6015 wrote it. That cache has a layer for each group,
+// with a digest in place of every value. The next backup builds the trees from those.
+type digestsNote struct{ *cacheNote }
+
+// Code implements codec.Value.
+func (n digestsNote) Code(c *codec.Coder) {
+	const digestsMagic = "tagma backup cache 2"
+	magic, scrubbed := digestsMagic, make([]scrubPosition, len(n.index.Chains))
+	c.Text(&magic, &n.name)
+	codec.Hash(&n.recipients, c)
+	codec.List(c, &scrubbed, directory.MaxNodes, (*scrubPosition).code)
+	n.index.Code(c)
+	c.Require(magic == digestsMagic && len(scrubbed) == len(n.index.Chains))
+}
+
+// scrubPosition says how far release 6e5939f has read a chain's files.
 type scrubPosition struct {
 	layer, offset int64
 	hash          []byte

@@ -102,8 +102,3 @@ func (s Series) Read(c *Chain, yield func(engine.Entry) bool) error {
 	}
 	return m.close()
 }
-
-// Entries returns Read as an Export.
-func (s Series) Entries(c *Chain) Export {
-	return func(yield func(engine.Entry) bool) error { return s.Read(c, yield) }
-}

@@ -14,6 +14,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
@@ -47,7 +48,8 @@ func (f *encryptedFixture) add() (name string, x *Index, uncached error) {
 	previous, uncached := cache.Recall()
 	f.time += 1000
 	x = &Index{Time: f.time, Machine: "the machine", Manifest: []byte("the manifest"), Genesis: must(w.Put([]byte("the genesis"))),
-		Chains: []Chain{{Root: sha256.Sum256(nil), Record: []byte("the record"), Layers: must(cache.Extend(0, append(previous, Chain{})[0].Layers, f.state.export()))}}}
+		Chains: append(previous, Chain{Record: []byte("the record")})[:1]}
+	must(f.extendCached(cache, &x.Chains[0]))
 	x.SetLacking(f.lacking)
 	name = must(w.Commit(x))
 	must(0, errors.Join(cache.Save(name, x), cache.Close(), w.Close()))
@@ -86,12 +88,10 @@ func TestUnusableCacheCostsOneFullBackup(t *testing.T) {
 		"recipients have changed": func(f *encryptedFixture, _ string) { f.identity = classicIdentity() },
 		"is gone":                 func(f *encryptedFixture, last string) { must(0, f.FS.RemoveAll(f.Path(last))) },
 		"checksum": func(f *encryptedFixture, _ string) {
-			f.put(0) // so that the next cache does not replace the file
-			for _, path := range must(filepath.Glob(f.cache + "/*/parts/*")) {
-				if bytes.HasPrefix(must(os.ReadFile(path)), []byte(layerMagic)) {
-					must(0, os.Truncate(path, 30))
-				}
-			}
+			must(0, os.Truncate(must(filepath.Glob(f.cache + "/*/parts/*"))[0], 30))
+		},
+		"wrong size": func(f *encryptedFixture, _ string) {
+			must(0, os.Truncate(must(filepath.Glob(f.cache + "/*/trees/*"))[0], 30))
 		},
 	} {
 		f := newEncrypted(t, 100)
@@ -194,9 +194,14 @@ func TestKeysAreCheckedAndNeverPrinted(t *testing.T) {
 }
 
 func FuzzCacheNote(f *testing.F) {
-	f.Add(codec.Encode(&cacheNote{name: "name", index: Index{Chains: []Chain{{Layers: []Layer{{To: []byte("k")}}}}}}))
+	note := &cacheNote{name: "name", trees: []cachedTrees{{roots: engine.Trees{}.Encode()}}, index: Index{Chains: []Chain{{Layers: []Layer{{To: []byte("k")}}}}}}
+	f.Add(codec.Encode(note))
+	f.Add(codec.Encode(digestsNote{note}))
+	f.Add(note.trees[0].roots)
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { _ = codec.Decode(b, &cacheNote{}) })
+		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { _ = codec.Decode(b, digestsNote{&cacheNote{}}) })
+		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { _, _ = engine.DecodeTrees(b) })
 		if n := new(cacheNote); codec.Decode(raw, n) == nil && !bytes.Equal(codec.Encode(n), raw) {
 			t.Errorf("%+v has another encoding", n)
 		}

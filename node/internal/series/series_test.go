@@ -7,7 +7,9 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"maps"
+	"math/bits"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -28,15 +30,17 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-// state has a row for each key, and for some also a separator.
+// state has a row for each key, and for some also a separator, so that an engine can load it.
 type state map[string]string
 
 func (s state) export() Export {
 	keys := slices.Sorted(maps.Keys(s))
 	return func(yield func(engine.Entry) bool) error {
-		for _, key := range keys {
-			if s[key][0]%4 == 0 && !yield(engine.Entry{Key: []byte(key), Value: []byte{1}}) ||
-				!yield(engine.Entry{Key: []byte(key), Kind: engine.EntryRow, Value: []byte(s[key])}) {
+		for i, key := range keys {
+			stored := append([]byte{engine.SpaceRows}, "..."+key...) // all in one partition
+			level := bits.TrailingZeros32(crc32.ChecksumIEEE([]byte(s[key]))) / 2
+			if i > 0 && level > 0 && !yield(engine.Entry{Key: stored, Value: []byte{byte(level)}}) ||
+				!yield(engine.Entry{Key: stored, Kind: engine.EntryRow, Value: []byte(s[key])}) {
 				break
 			}
 		}
@@ -66,6 +70,8 @@ type fixture struct {
 
 	to     Recipients // of backUpSparse
 	damage []error    // that its last call has found
+
+	fetchesNothing bool // in extendCached
 }
 
 func newFixture(t *testing.T, keys int) *fixture {

@@ -1,6 +1,8 @@
 package series
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -12,29 +14,50 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/storage"
 )
 
-// fetch returns a state with only the values that a selection wants, as a learner would, and their size.
-func fetch(s *Selection, state Export) (_ Export, fetched int64) {
-	defer s.Close()
-	has := map[string]bool{}
-	for more := true; more; more = s.Widen() {
-		s.Rewind()
-		must(0, state(func(x engine.Entry) bool {
-			if row := x.WithoutValue(); x.Kind == engine.EntryRow && !has[string(x.Key)] && s.Wants(&row) {
-				has[string(x.Key)], fetched = true, fetched+size(&x)
-			}
-			return true
-		}))
+// extendCached takes a chain to the fixture's state. It gives the working copy only the values that a
+// selection wants, as a learner would, and returns their size.
+func (f *fixture) extendCached(cache *Cache, c *Chain) (fetched int64, err error) {
+	var s *Selection
+	if len(c.Layers) > 0 {
+		s = cache.Select(*c)
 	}
-	return func(yield func(engine.Entry) bool) error {
-		return state(func(x engine.Entry) bool {
-			if !has[string(x.Key)] {
+	rows := must(storage.OpenPebble(vfs.NewMem(), "/rows", storage.PebbleOptions{MemTableBytes: 1 << 20, CacheBytes: 1 << 20}))
+	defer func() { err = cmp.Or(err, rows.Close()) }()
+	e, state := must(engine.Open(engine.Options{Store: s.Store(rows)})), f.state.export()
+	if s != nil {
+		must(0, s.Seed(f.t.Context(), e))
+	}
+	c.Root = must(e.Load(c.Seq, c.Record, func(yield func(engine.Entry) bool) {
+		must(0, state(func(x engine.Entry) bool {
+			if s != nil {
 				x = x.WithoutValue()
 			}
 			return yield(x)
-		})
-	}, fetched
+		}))
+	}))
+	has, batch := map[string]bool{}, e.Local()
+	for more := s != nil; more; more = s.Widen() {
+		s.Inspect(e)
+		s.Rewind()
+		next := []byte{}
+		must(0, state(func(x engine.Entry) bool {
+			switch row := x.WithoutValue(); {
+			case f.fetchesNothing || x.Kind != engine.EntryRow || has[string(x.Key)] || bytes.Compare(x.Key, next) < 0:
+			case s.Wants(&row):
+				has[string(x.Key)], fetched = true, fetched+size(&x)
+				batch.Set(x.Key, x.Value)
+			default:
+				next = bytes.Clone(s.NextWanted(x.Key))
+			}
+			return next != nil
+		}))
+	}
+	batch.Commit()
+	c.Layers, err = cache.Extend(f.t.Context(), c.Group, c.Layers, e, s)
+	return fetched, err
 }
 
 // backUpSparse takes the steps of a backup with a cache on disk. It returns the bytes of rows that it has fetched.
@@ -55,16 +78,15 @@ func (f *fixture) backUpSparse(disk vfs.FS) (x *Index, fetched int64, err error)
 	}
 	f.damage = scrub.Damage()
 	x = &Index{Time: f.time, Chains: make([]Chain, 1)}
-	c, state := &x.Chains[0], f.state.export()
+	c := &x.Chains[0]
 	isDamaged := func(p Part) bool { return scrub.Check(p) != nil }
 	if previous, _ := cache.Recall(); previous != nil && !slices.ContainsFunc(previous[0].Parts(), isDamaged) { // otherwise this is a full copy
 		*c = previous[0]
-		state, fetched = fetch(cache.Select(c), state)
 	}
 	if x.Genesis, err = w.Put([]byte("genesis")); err != nil {
 		return nil, 0, err
 	}
-	if c.Layers, err = cache.Extend(0, c.Layers, state); err != nil {
+	if fetched, err = f.extendCached(cache, c); err != nil {
 		return nil, 0, err
 	}
 	name, err := w.Commit(x)
@@ -109,13 +131,10 @@ func TestChainOfTheGreatestLengthFetchesEveryRow(t *testing.T) {
 	f.mustBackUpSparse()
 	w := must(f.Lock())
 	cache := must(w.openCache(f.FS, "/"))
-	c, state := must(cache.Recall())[0], f.state.export()
+	c := must(cache.Recall())[0]
 	c.Layers = append(c.Layers, slices.Repeat(c.Layers[1:], maxLayers-2)...)
-	if cache.Digests(&c) != nil {
-		state, _ = fetch(cache.Select(&c), state)
-	}
-	if layers, err := cache.Extend(0, c.Layers, state); err != nil || len(layers) != 1 {
-		t.Errorf("the chain has %d layers: %v", len(layers), err)
+	if _, err := f.extendCached(cache, &c); err != nil || len(c.Layers) != 1 {
+		t.Errorf("the chain has %d layers: %v", len(c.Layers), err)
 	}
 	must(0, errors.Join(cache.Close(), w.Close()))
 }
@@ -126,9 +145,8 @@ func TestLayerNeedsEveryChangedRow(t *testing.T) {
 	f.put(99)
 	w := must(f.Lock())
 	cache := must(w.openCache(f.FS, "/"))
-	_, err := cache.Extend(0, must(cache.Recall())[0].Layers, func(yield func(engine.Entry) bool) error {
-		return f.state.export()(func(x engine.Entry) bool { return yield(x.WithoutValue()) })
-	})
+	f.fetchesNothing = true
+	_, err := f.extendCached(cache, &must(cache.Recall())[0])
 	if must(0, errors.Join(cache.Close(), w.Close())); !errors.Is(err, errUnfetched) {
 		t.Errorf("a layer without a changed value gives %v", err)
 	}
@@ -136,9 +154,16 @@ func TestLayerNeedsEveryChangedRow(t *testing.T) {
 
 // The series and the cache share a disk, which fails from each write on, and then loses its power.
 func TestCrashAtEveryWriteLeavesAUsableCache(t *testing.T) {
+	t.Run("appending to the trees", func(t *testing.T) { crashAtEveryWrite(t, 1) })
+	t.Run("rewriting the trees", func(t *testing.T) { crashAtEveryWrite(t, 2) })
+}
+
+func crashAtEveryWrite(t *testing.T, earlierBackups int) {
 	for limit, done := 0, false; !done; limit++ {
 		f := newFixture(t, 40)
-		f.mustBackUpSparse()
+		for range earlierBackups {
+			f.mustBackUpSparse()
+		}
 		before := f.state["key000030"]
 		f.put(30)
 		disk, left := f.FS.(*vfs.MemFS), limit
@@ -156,7 +181,7 @@ func TestCrashAtEveryWriteLeavesAUsableCache(t *testing.T) {
 		interrupted := must(digestOf(f.state.export()))
 		f.state["key000030"] = before // a cache that does not match its backup would miss this change
 		for _, percent := range []int{0, 50, 100} {
-			f.want["000002-19700101T000000Z"] = interrupted
+			f.want[fmt.Sprintf("%06d-19700101T000000Z", earlierBackups+1)] = interrupted
 			f.mount(disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: f.random}))
 			if x, _ := f.mustBackUpSparse(); len(x.Chains[0].Layers) == 1 {
 				t.Fatalf("a crash after %d writes costs a full copy", limit)

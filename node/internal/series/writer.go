@@ -124,6 +124,17 @@ func (c *byteCount) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
+// nextNumber returns that of the backup which follows those of Names.
+func nextNumber(names []string) uint64 {
+	if len(names) == 0 {
+		return 1
+	}
+	return numberOf(names[len(names)-1]) + 1
+}
+
+// Unstage keeps the parts that have been staged so far out of the next Commit.
+func (w *Writer) Unstage() { clear(w.staged) }
+
 // Commit adds a backup to the series, atomically and durably, and returns its name. It sets x.Written.
 // It succeeds only after it has read back what it has written.
 func (w *Writer) Commit(x *Index) (name string, err error) {
@@ -131,11 +142,7 @@ func (w *Writer) Commit(x *Index) (name string, err error) {
 	if err != nil {
 		return "", err
 	}
-	number := uint64(1)
-	if len(names) > 0 {
-		number += numberOf(names[len(names)-1])
-	}
-	name = fmt.Sprintf("%06d-%s%s", number, x.stamp(), w.suffix())
+	name = fmt.Sprintf("%06d-%s%s", nextNumber(names), x.stamp(), w.suffix())
 	parts := map[string]Staged{}
 	for p, staged := range w.staged {
 		parts[p.name()] = staged

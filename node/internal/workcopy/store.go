@@ -15,6 +15,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/multihost"
 	"github.com/tagma-db/tagma/internal/server/multihost/salvage"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/state/rowstore"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/storage"
@@ -27,6 +28,19 @@ var RowsMemory = storage.PebbleOptions{MemTableBytes: 16 << 20, CacheBytes: 64 <
 // TakeAnotherBackup is the next step after an error in a backup.
 const TakeAnotherBackup = "take another backup"
 
+// Trust says what this process has verified while it wrote a working copy. Reads still compare checksums.
+type Trust uint8
+
+// The levels of trust.
+const (
+	// Untrusted files were copied from elsewhere.
+	Untrusted Trust = iota
+	// Hashed rows and trees are known to match the store's root. Opening the store still reads its files back from the disk.
+	Hashed
+	// Intact is Hashed for files that have been read back, or that become no part of a result.
+	Intact
+)
+
 // Store is the working copy of one group's rows.
 type Store struct {
 	Origin  string // the directory that it was copied from, which errors name
@@ -36,7 +50,8 @@ type Store struct {
 	Check   *datadir.MachineCheck
 	Memory  *storage.PebbleOptions // nil: RowsMemory
 	Founded int                    // if not 0, the protocol version of an empty store
-	Sparse  bool                   // it was copied with a host.Selection, and may lack bulk rows
+	Trust   Trust
+	Wrap    func(*storage.PebbleRows) rowstore.Store // if not nil, gives the store as its engine must open it
 
 	// These are set while it is open.
 	Rows    *storage.PebbleRows
@@ -63,12 +78,15 @@ func (x *Store) openRows() (err error) {
 	if err != nil {
 		return err
 	}
-	for from := []byte{}; from != nil; {
+	for from := []byte{}; from != nil && x.Trust != Intact; {
 		from = rows.Scrub(from, 1<<20)
 	}
 	if err := rows.Err(); err != nil {
 		_ = rows.Close() // it fails for the same reason
 		return err
+	}
+	if x.Trust == Hashed {
+		x.Trust = Intact
 	}
 	x.Rows = rows
 	x.Options, err = x.HostOptions()
@@ -79,6 +97,9 @@ func (x *Store) openRows() (err error) {
 func (x *Store) HostOptions() (o host.Options, err error) {
 	g := x.Genesis
 	o = host.Options{Verifier: auth.Ed25519{}, Machine: x.Check.Machine, Protocol: g.Protocol, Store: x.Rows, Migrate: x.migrate, Sessions: host.DefaultSessions()}
+	if x.Wrap != nil {
+		o.Store = x.Wrap(x.Rows)
+	}
 	if o.Config, err = g.Config(); err != nil {
 		return o, err
 	}
@@ -143,9 +164,7 @@ func (x *Store) SealCertified(want pbft.Checkpoint, next string) error {
 	if err == nil && (state.Seq != want.Seq || state.Time != want.Time || state.Root != want.Root) {
 		err = pbft.ErrUncertified
 	}
-	if err == nil && x.Sparse {
-		err = x.Remains.CheckSparse()
-	} else if err == nil {
+	if err == nil && x.Trust == Untrusted {
 		err = x.Remains.Check()
 	}
 	if err != nil {
