@@ -1,10 +1,13 @@
 package s3
 
 import (
+	"errors"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/node/internal/remote"
+	"github.com/tagma-db/tagma/node/internal/series"
 )
 
 // persist is retry that lets a begun backup outlast an outage of the whole store.
@@ -30,7 +33,8 @@ func (b *bucket) persist(request func() error) error {
 			break
 		}
 		if err := l.checkHolder(now); err != nil {
-			return err
+			cause, next := advice.Split(err)
+			return b.fail(advice.Wrap(errors.Join(series.ErrLockLost, series.ErrInaccessible), next, "%s", cause))
 		}
 		return b.retry(b.ctx, request)
 	}

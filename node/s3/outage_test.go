@@ -58,3 +58,13 @@ func TestWaitForAnOutageEnds(t *testing.T) {
 	_, err := f.backUp(random(10))
 	requireError(t, err, "ServiceUnavailable")
 }
+
+func TestLostLockIsNotTakenForADamagedPart(t *testing.T) {
+	f := newFixture(t)
+	f.timing.outage = time.Hour
+	f.outageAt("GET part", 20*attempts, f.removeLock)
+	_, err := f.backUp(random(10))
+	if !errors.Is(err, series.ErrLockLost) || !series.StoreFailed(err) || errors.As(err, new(*series.FileError)) {
+		t.Errorf("got %v, want a lost lock that blames no file", err)
+	}
+}

@@ -62,7 +62,7 @@ func (b *bucket) do(verb, name string, request func() error) error {
 
 // conclude turns the error of a request's last attempt into that of do.
 func (b *bucket) conclude(verb, name string, err error) error {
-	if err == nil || errors.Is(err, errConflict) || errors.Is(err, series.ErrLockLost) {
+	if err == nil || errors.Is(err, errConflict) {
 		return err
 	} else if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
 		return fs.ErrNotExist
@@ -98,7 +98,7 @@ func (b *bucket) blameObject(err error) *series.ReadError {
 	r := minio.ToErrorResponse(err)
 	throttled := r.Code == "SlowDown" || r.StatusCode == http.StatusTooManyRequests
 	switch {
-	case err == nil, b.ctx.Err() != nil, errors.Is(err, series.ErrLockLost), throttled, r.Code == minio.NoSuchKey, errors.Is(err, errRangeIgnored), errors.As(err, new(*credentialError)):
+	case err == nil, b.ctx.Err() != nil, throttled, r.Code == minio.NoSuchKey, errors.Is(err, errRangeIgnored), errors.As(err, new(*credentialError)):
 		return nil
 	case r.Code != "":
 		return &series.ReadError{Reason: fmt.Sprintf("cannot be read (the store answers %.60q, HTTP %d)", r.Code, r.StatusCode), Withheld: !transient(err)}
