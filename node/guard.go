@@ -93,8 +93,9 @@ func (g *machineGuard) admit(o host.Options, rec host.Recovery) error {
 }
 
 // fetched checks rows that a state transfer has filled, before anything executes on them.
-func (g *machineGuard) fetched(rows machine.Rows) error {
-	if !g.fetching {
+// A first transfer also flushes its progress, but with no slot applied.
+func (g *machineGuard) fetched(rows machine.Rows, applied uint64) error {
+	if !g.fetching || applied == 0 {
 		return nil
 	}
 	var history machineid.History

@@ -389,7 +389,7 @@ func (n *Node) flushed(result flushResult) error {
 		if s.closed {
 			continue
 		}
-		if err := n.machine.fetched(s.rows); err != nil {
+		if err := n.machine.fetched(s.rows, result.applied[i]); err != nil {
 			return err
 		}
 		n.core.Flushed(s.group, result.applied[i])
