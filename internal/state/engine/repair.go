@@ -53,6 +53,7 @@ func (e *Engine) Clear() {
 // crash the store still names its state.
 func (im *Import) BeginRepair() {
 	e := im.e
+	e.deleteResumeRow() // it would not cover the rows that the repair writes
 	im.search = newSearch(e.backend, unknownRows(), im.target)
 	e.builder.replace(im.target)
 	e.saved, e.suspect = im.target, false

@@ -104,10 +104,15 @@ func (e *Engine) resumePoint() *resumePoint {
 // dropResumePoint precedes any other change of the state than an Import's.
 func (e *Engine) dropResumePoint() {
 	e.resume, e.importing = nil, nil
+	e.deleteResumeRow()
+}
+
+func (e *Engine) deleteResumeRow() {
 	if e.resumeStored {
 		batch := e.backend.NewBatch(0)
-		e.storeResumePoint(batch)
+		batch.Delete(groupKey(spaceResume, e.o.Group))
 		batch.Commit()
+		e.resumeStored = false
 	}
 }
 

@@ -2,8 +2,12 @@ package engine
 
 import (
 	"bytes"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/tagma-db/tagma/internal/state/packed"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
@@ -102,6 +106,86 @@ func TestProgressOutlastsRestartsAndEndsAtItsTotal(t *testing.T) {
 	if done < want*3/4 || done > want || total < want*95/100 || total > want {
 		t.Errorf("near the end it had %d of %d bytes, and the state has %d", done, total, want)
 	}
+}
+
+// halfCopied returns a replica that has given up on the last state of a history after some requests.
+func halfCopied(t *testing.T, store rowstore.Store, requests int) (*replica, *Version) {
+	slots := history(1, 8, 8000)
+	versions := servedVersions(t, slots)
+	r, v := reopen(t, slots, store, 1), versions[len(versions)-1]
+	r.fetch(v, requests)
+	if r.importing == nil || !r.resumeStored {
+		t.Fatal("there is nothing to resume")
+	}
+	return r, v
+}
+
+// The requests after which halfCopied is in each phase.
+const amongTrees, amongRows = 30, 1000
+
+func TestDraftSurvivesAPowerLoss(t *testing.T) {
+	disk := vfs.NewCrashableMem()
+	store := must(openPebble(disk))
+	r, v := halfCopied(t, store, amongTrees)
+	must(store.Flush())
+	crashed := must(openPebble(disk.CrashClone(vfs.CrashCloneCfg{})))
+	closeStore(t, store)
+	r = reopen(t, r.slots, crashed, 1)
+	if r.resume == nil {
+		t.Error("the import starts over")
+	}
+	r.fetch(v, -1)
+	r.whole()
+	r.stop()
+	closeStore(t, crashed)
+}
+
+// An earlier release may clean the segments without changing the saved trees.
+func TestDraftInADroppedSegmentIsIgnored(t *testing.T) {
+	store := storage.NewMemRows()
+	r, v := halfCopied(t, store, amongTrees)
+	batch := r.backend.NewBatch(0)
+	batch.SetApplied(0, []uint32{r.backend.Segments()[0].Number})
+	batch.Commit()
+	r = reopen(t, r.slots, store, 1)
+	r.fetch(v, -1)
+	r.whole()
+}
+
+func TestInheritedTreesStaySuspectAfterARestart(t *testing.T) {
+	store := storage.NewMemRows()
+	r, v := halfCopied(t, store, amongRows)
+	reopen(t, r.slots, store, 2).fetch(v, 3)
+	r = reopen(t, r.slots, store, 2)
+	if r.resume == nil || !r.suspect {
+		t.Errorf("the new key resumes: %t; it trusts the trees of the old one: %t", r.resume != nil, !r.suspect)
+	}
+}
+
+func TestOvertakenRowsAreFetchedByTheNextImport(t *testing.T) {
+	r, v := halfCopied(t, storage.NewMemRows(), amongRows)
+	im := r.importing
+	last := slices.Max(slices.Collect(maps.Keys(im.missing)))
+	if im.TakeRows([]packed.Row{im.search.want.lookup([]byte(last))}, [][]byte{r.slots[v.seq].rows[last]}) != 1 {
+		t.Fatal("the right value was refused")
+	}
+	r.fetch(v, -1)
+	r.whole()
+}
+
+// A repair changes rows without saving any trees, and a host.Combiner may run one on any store.
+func TestUnfinishedRepairEndsAResumePoint(t *testing.T) {
+	store := storage.NewMemRows()
+	r, v := halfCopied(t, store, amongRows)
+	other := reopen(t, r.slots, store, 0)
+	im := other.Import(new(trees).head(nil))
+	im.Wanted(1)
+	im.BeginRepair()
+	im.Search(func(Found) {})
+	other.work(-1)
+	r = reopen(t, r.slots, store, 1)
+	r.fetch(v, -1)
+	r.whole()
 }
 
 func TestResumePointIsBounded(t *testing.T) {
