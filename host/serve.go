@@ -192,7 +192,7 @@ func (s *serving) answer(q fetch) {
 			f := blob.Frame(s.at.cfg, s.at.self)
 			cost := max(len(f.Raw()), serveLeast) + skipped
 			if extra {
-				s.share.seats[q.from].extraBytes += int64(cost)
+				s.share.extraBytes[q.from] += int64(cost)
 			} else {
 				s.tokens -= cost
 			}

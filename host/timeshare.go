@@ -19,17 +19,14 @@ import (
 // For example, an answer of 256 KiB takes 1 ms to read, and 2 ms on a link of 1 Gbit/s. A new member
 // then gets 40 MiB/s from each busy replica. On a link of 10 Mbit/s, the minimum rate alone applies.
 type timeShare struct {
-	seats [quorum.MaxN]struct {
-		extraBytes int64 // sent beyond the minimum rate, and not yet regained
-		linkMicros int64 // at the last answer
-	}
+	extraBytes [quorum.MaxN]int64 // by seat: sent beyond the minimum rate, and not yet regained
 }
 
 const memberCopies = 3
 
 func (t *timeShare) forgive(ticks pbft.Ticks) {
-	for i := range t.seats {
-		t.seats[i].extraBytes = max(t.seats[i].extraBytes-int64(ticks)*(serveRate/serveShare), 0)
+	for i := range t.extraBytes {
+		t.extraBytes[i] = max(t.extraBytes[i]-int64(ticks)*(serveRate/serveShare), 0)
 	}
 }
 
@@ -38,7 +35,7 @@ func (s *serving) hasTimeFor(q fetch) bool {
 	if s.copies.Meter == nil || s.copies.OwesTime(s.copyTo(q.from)) {
 		return false
 	}
-	return q.guest != nil || s.share.seats[q.from].extraBytes+serveBurst <= memberCopies*s.state.Rows.FileBytes()
+	return q.guest != nil || s.share.extraBytes[q.from]+serveBurst <= memberCopies*s.state.Rows.FileBytes()
 }
 
 // chargeTime follows an answer that has taken some time to make.
@@ -50,7 +47,5 @@ func (s *serving) chargeTime(q fetch, micros int64) {
 	if key == nil {
 		key = &q.in.Members[q.from]
 	}
-	seat, waited := &s.share.seats[q.from], s.copies.Meter.LinkMicros(*key)
-	s.copies.ChargeTime(s.copyTo(q.from), micros+max(waited-seat.linkMicros, 0), q.from != backupSeat)
-	seat.linkMicros = waited
+	s.copies.ChargeTime(s.copyTo(q.from), micros+s.copies.TakeLinkMicros(*key), q.from != backupSeat)
 }

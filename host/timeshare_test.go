@@ -1,12 +1,17 @@
 package host
 
 import (
+	"cmp"
 	"sync/atomic"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -22,7 +27,7 @@ func (c *fixedCosts) Micros() int64                        { return c.answers.Lo
 func (c *fixedCosts) LinkMicros([32]byte) int64            { return c.answers.Load() * c.linkMicros }
 
 func TestStateIsServedWithAShareOfTheTime(t *testing.T) {
-	const ticks, minimum = 200, serveRate / serveShare / serveLeast
+	const minimum = serveRate / serveShare / serveLeast
 	for name, c := range map[string]struct {
 		seat      int
 		cpu, link int64
@@ -36,26 +41,63 @@ func TestStateIsServedWithAShareOfTheTime(t *testing.T) {
 		"slow link":               {learnerSeat, 100, 10_000, false, minimum},
 		"member of a small store": {2, 100, 0, false, minimum},
 	} {
-		h, costs := newMember(t).host, &fixedCosts{cpuMicros: c.cpu, linkMicros: c.link}
-		node := &flow.Copies{Meter: costs}
+		if got := answersPerTick(c.seat, &fixedCosts{cpuMicros: c.cpu, linkMicros: c.link}, c.idle, newMember(t).host); got != c.perTick {
+			t.Errorf("%s: %d answers a tick, want %d", name, got, c.perTick)
+		}
+	}
+}
+
+// answersPerTick has one fetcher ask the hosts of a node in turn, as fast as they answer.
+func answersPerTick(seat int, costs *fixedCosts, idle bool, hosts ...*Host) int64 {
+	const ticks = 200
+	node := &flow.Copies{Meter: costs}
+	for _, h := range hosts {
 		h.outbox, h.serving.tokens = costs, 0
 		h.Plane().ShareCopies(node)
-		q := fetch{from: c.seat, in: h.cfg, StateFetch: &pbft.StateFetch{Seq: 7, Part: pbft.StateHead}}
-		if c.seat >= backupSeat {
-			q.guest = &auth.PublicKey{1}
+	}
+	q := fetch{from: seat, StateFetch: &pbft.StateFetch{Seq: 7, Part: pbft.StateHead}}
+	if seat >= backupSeat {
+		q.guest = &auth.PublicKey{1}
+	}
+	for now := pbft.Ticks(2); now < 2+ticks; now++ {
+		if !idle {
+			node.ClientServed()
 		}
-		for h.now = 2; h.now < 2+ticks; h.now++ {
-			if !c.idle {
-				node.ClientServed()
-			}
-			node.Advance(uint64(h.now), 0)
+		node.Advance(uint64(now), 0)
+		for i := range 1000 {
+			h := hosts[i%len(hosts)]
+			h.now, q.in = now, h.cfg
 			h.serving.serve()
-			for i := 0; i < 1000 && len(h.serving.queue) == 0; i++ {
+			if len(h.serving.queue) == 0 {
 				h.serving.queueFetch(q)
 			}
 		}
-		if got := costs.answers.Load() / ticks; got != c.perTick {
-			t.Errorf("%s: %d answers a tick, want %d", name, got, c.perTick)
-		}
+	}
+	return costs.answers.Load() / ticks
+}
+
+func TestGroupsPayOnceForTheirCommonLink(t *testing.T) {
+	if got := answersPerTick(learnerSeat, &fixedCosts{linkMicros: 100}, false, newMember(t).host, newMember(t).host); got != 50 {
+		t.Errorf("two groups send %d answers a tick, and one alone sends 50", got)
+	}
+}
+
+func TestMemberGetsOnlyAFewCopiesQuickly(t *testing.T) {
+	rows, err := storage.OpenPebble(vfs.NewMem(), "rows", storage.PebbleOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	h := newMember(t).host
+	h.state.Rows, err = engine.Open(engine.Options{Store: rows})
+	_, appendErr := rows.Backend(rows, 0).Append(make([]byte, 1<<20), false)
+	if err := cmp.Or(err, appendErr); err != nil {
+		t.Fatal(err)
+	}
+	// The minimum rate gives 8, regaining as many, and the allowance for 1 MiB the rest. The time would allow 50.
+	if got := answersPerTick(2, &fixedCosts{cpuMicros: 100}, false, h); got != 18 {
+		t.Errorf("%d answers a tick, want 18", got)
+	}
+	if err := rows.Close(); err != nil {
+		t.Error(err)
 	}
 }

@@ -31,6 +31,12 @@ type Copies struct {
 	bytes, micros debts
 	now           uint64
 	yieldUntil    uint64
+	links         []linkReading // at most maxLinkReadings, oldest first
+}
+
+type linkReading struct {
+	key    [32]byte
+	micros int64
 }
 
 // Meter is how a driver lets pure code measure its work. No replicated result may depend on it.
@@ -47,6 +53,8 @@ const (
 	busyShare = 4
 	// maxDebtMicros keeps a stall, or work that was done whatever the debt, from stopping a copy for long.
 	maxDebtMicros = 250_000
+	// maxLinkReadings is far more than the fetchers of one node. Any others pay for the same wait again.
+	maxLinkReadings = 256
 )
 
 // Advance pays debts up to now, and sets the limit from then on; 0 means none.
@@ -76,6 +84,20 @@ func (c *Copies) Micros() int64 {
 		return 0
 	}
 	return c.Meter.Micros()
+}
+
+// TakeLinkMicros returns for how long the links to a key have waited since the last call for that key. All groups
+// share those links, so only one copy pays for each wait. It needs a Meter.
+func (c *Copies) TakeLinkMicros(key [32]byte) int64 {
+	before, now := int64(0), c.Meter.LinkMicros(key)
+	if at := slices.IndexFunc(c.links, func(l linkReading) bool { return l.key == key }); at >= 0 {
+		before = c.links[at].micros
+		c.links = slices.Delete(c.links, at, at+1)
+	} else if len(c.links) == maxLinkReadings {
+		c.links = c.links[1:]
+	}
+	c.links = append(c.links, linkReading{key, now})
+	return max(now-before, 0)
 }
 
 // ChargeTime counts time that a copy has taken. One that a group needs for its fault tolerance pays half.
