@@ -97,3 +97,27 @@ func TestFullLogExcusesThePrimaryOnlyForAWhile(t *testing.T) {
 		}
 	}
 }
+
+// overrunStore is a pacedStore whose write buffers are full.
+type overrunStore struct{ laggingStore }
+
+func (*overrunStore) Overrun() bool { return true }
+
+func TestStalledPrimaryAbdicatesEarlyOnlyDuringASlowCheckpoint(t *testing.T) {
+	for slow, want := range map[bool]View{false: 0, true: 1} {
+		g, store := newCrowded(t), &overrunStore{}
+		if slow {
+			store.pacer.Executed(0, 1<<30)
+			store.pacer.Checkpoint(1)
+			store.pacer.Advance(1, 0, true)
+			store.pacer.Advance(2, 0, true)
+		}
+		primary := g.all[0]
+		primary.backpressure.store, primary.p.ViewTimeout = store, 300
+		g.send(g.next("write", 0), 1, everyone...)
+		g.run(0, 1)
+		if primary.view != want {
+			t.Errorf("slow %t: after a third of the timeout, the primary is in view %d", slow, primary.view)
+		}
+	}
+}

@@ -34,3 +34,20 @@ func TestSeekFromAnyPosition(t *testing.T) {
 		}
 	}
 }
+
+func TestFindFromAnyPosition(t *testing.T) {
+	const keys = 600
+	key := func(i int) []byte { return binary.BigEndian.AppendUint16([]byte{1}, uint16(i)) }
+	e, random := newEditor(), rand.New(rand.NewPCG(1, 2))
+	var rows [2][]Row
+	for i := range keys {
+		rows[i%2] = append(rows[i%2], Row{Key: key(i), Length: uint64(i)})
+	}
+	trees, c := []Ref{e.Build(rows[0]), e.Build(rows[1]), {}}, Cursor{Nodes: e.Nodes}
+	for i := range 20 * keys {
+		n, sought := i/7%len(trees), (i+random.IntN(5))%keys
+		if found := c.Find(trees[n], key(sought)); found != (sought%2 == n) || (found && c.Length() != uint64(sought)) {
+			t.Fatalf("key %d is found in tree %d: %t, at %x", sought, n, found, c.Key())
+		}
+	}
+}
