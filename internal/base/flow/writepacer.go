@@ -57,6 +57,8 @@ const (
 	longestSample = 400
 	// checkpointWork stands for the syncs and round trips that even an empty checkpoint takes.
 	checkpointWork = 64 << 10
+	// sampleFactor is how much larger a checkpoint may be than the recent ones, for those to predict its time.
+	sampleFactor = 8
 	// minWriteRate, in bytes a tick, keeps writes going however slow the last checkpoints were.
 	minWriteRate = 1 << 10
 
@@ -149,7 +151,8 @@ func (p *WritePacer) allowedRate() int64 {
 	// again, because assuming that it is about to end would admit too much at the start of a load.
 	overdue := max(p.elapsed-p.ticks, 0)
 	capacity := (p.work + oldest + checkpointWork) / max(p.ticks+p.elapsed+overdue, 1)
-	if p.ticks > 0 {
+	// Checkpoints that were quick and far smaller took the time of their syncs, which says nothing about this one.
+	if p.ticks >= slowTicks || (p.ticks > 0 && oldest <= sampleFactor*p.work) {
 		capacity = min(capacity, p.work/p.ticks)
 	}
 	backlog -= min(capacity*p.elapsed, oldest)

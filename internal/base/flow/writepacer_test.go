@@ -138,3 +138,12 @@ func TestOverdueCheckpointIsNotTakenToBeAlmostDone(t *testing.T) {
 		t.Errorf("the rate is %d, although the store has not managed %d", s.rate, work/ticks)
 	}
 }
+
+// The store is twice as fast as the load, but has only saved empty checkpoints so far.
+func TestWritePacerDoesNotStallTheStartOfALoad(t *testing.T) {
+	s := newPacedStore(20 * bulkWork)
+	s.run(1000, 0, func() {})
+	if admitted, pause := s.run(600, 10, func() {}); admitted < 5500 || pause > 0 {
+		t.Errorf("%d of 6000 requests were admitted, with a pause of %d ticks", admitted, pause)
+	}
+}

@@ -158,7 +158,7 @@ func (d *download) receive(ctx context.Context, learner *host.Learner) error {
 	}
 	epoch := d.epoch
 	for _, r := range d.inbox.Drain(nil, 64) {
-		f, err := wire.Decode(r.Frame)
+		f, err := wire.DecodeUnhashed(r.Frame)
 		if err != nil || d.epoch != epoch {
 			continue
 		}
