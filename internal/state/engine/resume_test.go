@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/state/packed"
 	"github.com/tagma-db/tagma/internal/state/rowstore"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
@@ -206,6 +207,7 @@ func TestResumePointIsBounded(t *testing.T) {
 func FuzzResumePoint(f *testing.F) {
 	f.Add((&storedResumePoint{resumePoint: resumePoint{bases: []base{{from: testKey(1)}, {&trees{}, rowStart}}, owed: [][]byte{testKey(0)}}}).encode())
 	f.Fuzz(func(t *testing.T, raw []byte) {
+		allocs.Decoder(t, allocs.Default, raw, func(b []byte) { _, _ = decodeResumePoint(b) })
 		if p, err := decodeResumePoint(raw); err == nil && (len(p.bases) == 0 || !bytes.Equal(p.encode(), raw)) {
 			t.Errorf("%x decodes to %+v", raw, p)
 		}
