@@ -1,6 +1,7 @@
 package host
 
 import (
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -19,7 +20,8 @@ import (
 // For example, an answer of 256 KiB takes 1 ms to read, and 2 ms on a link of 1 Gbit/s. A new member
 // then gets 40 MiB/s from each busy replica. On a link of 10 Mbit/s, the minimum rate alone applies.
 type timeShare struct {
-	extraBytes [quorum.MaxN]int64 // by seat: sent beyond the minimum rate, and not yet regained
+	extraBytes [quorum.MaxN]int64          // by seat: sent beyond the minimum rate, and not yet regained
+	holders    [quorum.MaxN]auth.PublicKey // who has had those bytes
 }
 
 const memberCopies = 3
@@ -46,6 +48,9 @@ func (s *serving) chargeTime(q fetch, micros int64) {
 	key := q.guest
 	if key == nil {
 		key = &q.in.Members[q.from]
+	}
+	if s.share.holders[q.from] != *key { // or a faulty member could slow down its own replacement
+		s.share.holders[q.from], s.share.extraBytes[q.from] = *key, 0
 	}
 	s.copies.ChargeTime(s.copyTo(q.from), micros+s.copies.TakeLinkMicros(*key), q.from != backupSeat)
 }

@@ -97,6 +97,10 @@ func TestMemberGetsOnlyAFewCopiesQuickly(t *testing.T) {
 	if got := answersPerTick(2, &fixedCosts{cpuMicros: 100}, false, h); got != 18 {
 		t.Errorf("%d answers a tick, want 18", got)
 	}
+	q := fetch{from: 2, in: &pbft.Config{Members: []auth.PublicKey{2: {9}}}}
+	if h.serving.chargeTime(q, 0); h.serving.share.extraBytes[2] != 0 {
+		t.Error("its replacement has inherited what it has used")
+	}
 	if err := rows.Close(); err != nil {
 		t.Error(err)
 	}
