@@ -76,9 +76,11 @@ func describeEstimate(e *sizing.Estimate, c sizing.Cluster) *listing {
 }
 
 func estimateNotes(e *sizing.Estimate, c sizing.Cluster) []string {
-	backupTime := time.Duration(min(e.BackupSeconds, math.MaxInt32)) * time.Second
+	duration := func(seconds int64) time.Duration { return time.Duration(min(seconds, math.MaxInt32)) * time.Second }
+	backupTime, rebuildTime := duration(e.BackupSeconds), duration(e.RebuildSeconds)
 	notes := []string{"The gateways share those cores and that bandwidth. Each needs that memory, with max-memory: 256MiB.",
-		fmt.Sprintf("A full backup takes about %v. The series takes %s of its host's disk, unless it is in S3.", backupTime, health.Bytes(e.SeriesBytes))}
+		fmt.Sprintf("A full backup takes about %v. The series takes %s of its host's disk, unless it is in S3.", backupTime, health.Bytes(e.SeriesBytes)),
+		fmt.Sprintf("A restore takes about %v, and replacing a node %v, or longer under heavy writes.", duration(e.RestoreSeconds), rebuildTime)}
 	if e.DailyGrowth > 0 {
 		notes = append(notes, fmt.Sprintf("Nothing compacts a keyspace by default, and each node then grows by %s a day.", health.Bytes(e.DailyGrowth)))
 	}
@@ -88,8 +90,11 @@ func estimateNotes(e *sizing.Estimate, c sizing.Cluster) []string {
 	if e.NeedsMoreNodes {
 		notes = append(notes, "WARNING: a node cannot keep that many cores busy. Add nodes, and spread the load over many keyspaces or a table.")
 	}
+	if rebuildTime > time.Hour {
+		notes = append(notes, "WARNING: a lost node leaves its groups short of a replica for over an hour. Spread the data over more nodes, or use larger groups.")
+	}
 	if backupTime > time.Hour {
-		notes = append(notes, "WARNING: that is too long for hourly backups. Keep less history, or take them less often.")
+		notes = append(notes, "WARNING: a full backup takes too long for hourly backups. Keep less history, or take them less often.")
 	}
 	return notes
 }

@@ -36,6 +36,7 @@ func TestPlan(t *testing.T) {
 		{"--nodes 4 --puts 5000 -w json", exitDone, `"versions":7000000`},
 		{"--nodes 4 --puts 100000", exitDone, "WARNING: a node cannot"},
 		{"--nodes 8 --puts 1e9 --history 80000h --value-size 16000000", exitDone, "too long for hourly backups"},
+		{"--nodes 4 --puts 10 --keys 1000000000", exitDone, "short of a replica for over an hour"},
 		{"--nodes 4 --gets NaN", exitUsage, "--gets"},
 		{"--nodes 4 --puts 1 --keys 0", exitUsage, "--keys"},
 		{"--nodes 4 --puts 1 --history -1s", exitUsage, "--history"},

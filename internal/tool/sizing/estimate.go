@@ -34,10 +34,12 @@ type Estimate struct {
 	Gateways Host `json:"gateways"` // all together, except that each needs the memory
 	Backup   Host `json:"backup_host"`
 
-	Versions      int64 `json:"versions"`                  // of keys that the cluster stores, with their history
-	DailyGrowth   int64 `json:"uncompacted_bytes_per_day"` // of each node's data, if nothing compacts it
-	SeriesBytes   int64 `json:"series_bytes"`              // the part of Backup.DiskBytes that can be in S3 instead
-	BackupSeconds int64 `json:"backup_s"`                  // of a full backup
+	Versions       int64 `json:"versions"`                  // of keys that the cluster stores, with their history
+	DailyGrowth    int64 `json:"uncompacted_bytes_per_day"` // of each node's data, if nothing compacts it
+	SeriesBytes    int64 `json:"series_bytes"`              // the part of Backup.DiskBytes that can be in S3 instead
+	BackupSeconds  int64 `json:"backup_s"`                  // of a full backup
+	RestoreSeconds int64 `json:"restore_s"`                 // of that backup, into a new cluster
+	RebuildSeconds int64 `json:"rebuild_s"`                 // of all replicas of one node
 
 	// NeedsMoreNodes says that a node would have to use more cores than its main lock allows.
 	NeedsMoreNodes bool `json:"needs_more_nodes"`
@@ -55,7 +57,7 @@ const (
 	treeBytes      = 330 // with garbage, for a key of up to treeKeyBytes; each further byte adds two
 	treeKeyBytes   = 35
 	pageCacheBytes = 100
-	cacheBytes     = 160 // on the backup host, during a backup
+	cacheBytes     = 400 // on the backup host, while the cache is rewritten
 
 	garbageBytes = 500 << 20 // for each group of a node
 	logBytes     = 512 << 20 // the WAL and the reserve file
@@ -66,10 +68,11 @@ const (
 
 	compactionDelay = 5 * time.Minute // at least; otherwise as long as the history
 
-	hourlyBackups, dailyBackups = 24, 14 // that the package's timer keeps
-	backupSecondsPerVersion     = 75e-6
-	backupTransferShare         = 1.2      // of a backup's size, which its host receives
-	leastIncrement              = 1.0 / 40 // of a full backup
+	hourlyBackups, dailyBackups                   = 24, 14 // that the package's timer keeps
+	backupSecondsPerVersion, backupSecondsPerByte = 30e-6, 40e-9
+	restoreShare, rebuildShare                    = 0.5, 0.75 // of the time that a backup of the same data takes
+	backupTransferShare                           = 1.2       // of a backup's size, which its host receives
+	leastIncrement                                = 1.0 / 40  // of a full backup
 )
 
 // cost is the CPU time of one operation in seconds. Operations share batches and system calls
@@ -101,7 +104,7 @@ func (l Load) Estimate(c Cluster) Estimate {
 
 	nodeBusy := nodePut.cores(share*l.Puts) + nodeGet.cores(share*l.Gets) + nodeEvent.cores(share*l.Events) + share*valueRate*nodeByte
 	gatewaysBusy := gatewayPut.cores(l.Puts) + gatewayGet.cores(l.Gets) + gatewayEvent.cores(l.Events) + valueRate*gatewayByte
-	full, backupSeconds := versions*l.backupBytes(), versions*backupSecondsPerVersion
+	full, backupSeconds := versions*l.backupBytes(), versions*(backupSecondsPerVersion+l.backupBytes()*backupSecondsPerByte)
 	series := full + (hourlyBackups-1)*l.increment(time.Hour, full) + dailyBackups*l.increment(24*time.Hour, full)
 	return Estimate{
 		Node: Host{
@@ -116,6 +119,7 @@ func (l Load) Estimate(c Cluster) Estimate {
 			NetworkRate: bits(backupTransferShare * full / backupSeconds)},
 		Versions: whole(versions), DailyGrowth: whole(share * l.Puts * (24 * time.Hour).Seconds() * stored),
 		SeriesBytes: whole(series), BackupSeconds: whole(backupSeconds), NeedsMoreNodes: nodeBusy > maxUsefulCores,
+		RestoreSeconds: whole(restoreShare * backupSeconds), RebuildSeconds: whole(rebuildShare * share * backupSeconds),
 	}
 }
 

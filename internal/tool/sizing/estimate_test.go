@@ -28,8 +28,10 @@ func TestEstimateEqualsACalculationByHand(t *testing.T) {
 		"gateway cores":   {e.Gateways.Cores, 1},
 		"gateway network": {e.Gateways.NetworkRate, 2 * 8 * 4 * 1935e3},
 		"series":          {e.SeriesBytes, 38 * 261 * versions},
-		"backup disk":     {e.Backup.DiskBytes, (38*261 + 2*591 + 160) * versions},
-		"backup time":     {e.BackupSeconds, 7 * 75},
+		"backup disk":     {e.Backup.DiskBytes, (38*261 + 2*591 + 400) * versions},
+		"backup time":     {e.BackupSeconds, 7 * 40.4},
+		"restore time":    {e.RestoreSeconds, 7 * 20.2},
+		"rebuild time":    {e.RebuildSeconds, 7 * 30.3},
 	} {
 		if math.Abs(float64(c.got)-c.want) > c.want/100 {
 			t.Errorf("%s: got %d, want %.0f", name, c.got, c.want)
