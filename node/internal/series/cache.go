@@ -37,7 +37,7 @@ type Cache struct {
 	legacyKey []byte             // nil unless that has left a legacyNote
 
 	mu      sync.Mutex
-	written map[uint64]cachedTrees // by Extend
+	written map[uint64]cachedTrees // by Extend, until a note may list them
 	failed  error                  // why the trees of some group were not written
 }
 
@@ -81,9 +81,14 @@ func (w *Writer) openCache(disk storage.FS, parent string) (_ *Cache, err error)
 	return c, nil
 }
 
-// Close releases the lock.
+// Close deletes the new files that were not saved, and releases the lock.
 func (c *Cache) Close() error {
 	c.closeFiles()
+	for group, trees := range c.written {
+		if trees.generation == c.generation {
+			_ = c.dir.fs.Remove(c.dir.Path(trees.object(group))) // otherwise the next backup deletes it
+		}
+	}
 	return c.local.Close()
 }
 
@@ -225,7 +230,11 @@ func (c *Cache) writeTrees(ctx context.Context, group uint64, trees *cachedTrees
 
 // Save replaces what the cache remembers with a backup that has been committed.
 func (c *Cache) Save(name string, x *Index) (err error) {
+	recalled := c.layers != nil
 	c.closeFiles() // some systems cannot remove an open file
+	if c.failed != nil && !recalled {
+		_ = c.removeTreesExcept(nil) // useless files must not take the room of their successors for ever
+	}
 	if err := cmp.Or(c.failed, storage.SyncDir(c.dir.fs, c.dir.Path(treesDir))); err != nil {
 		return err
 	}
@@ -242,12 +251,17 @@ func (c *Cache) Save(name string, x *Index) (err error) {
 	if err != nil {
 		return err
 	}
+	clear(c.written)
 	if _, err := c.local.Commit(cached); err != nil {
 		return err
 	}
 	if _, err := c.local.Prune(Retention{Delete: earlier}); err != nil { // by name, since they may be damaged
 		return err
 	}
+	return c.removeTreesExcept(used)
+}
+
+func (c *Cache) removeTreesExcept(used map[string]bool) error {
 	files, err := c.dir.List(treesDir)
 	for _, file := range files {
 		if object := treesDir + "/" + file; !used[object] {
