@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -95,7 +96,11 @@ func damaged(path string, err error) error {
 
 // loadChains yields the state of an incremental backup.
 func loadChains(ctx context.Context, m machine.Machine, s series.Series, index *series.Index, path, work string) (*workcopy.State, error) {
-	proof := &manifest{partial: index.Partial, trust: workcopy.Hashed} // by unpackAll
+	proof := &manifest{partial: index.Partial}
+	// unpackAll hashes what it writes, but not the rows that an earlier use of work has left.
+	if left, err := os.ReadDir(work); len(left) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist)) {
+		proof.trust = workcopy.Hashed
+	}
 	if err := codec.Decode(index.Manifest, &proof.groups); err != nil {
 		return nil, invalidManifest(path, err)
 	}
