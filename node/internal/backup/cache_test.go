@@ -143,3 +143,17 @@ func TestFullBackupKeepsNoResumePoint(t *testing.T) {
 		t.Errorf("record: %t; resume point: %t; %v", hasRecord, hasPoint, err)
 	}
 }
+
+func TestSecondPassOfASparseCopyFetchesTheLaterChanges(t *testing.T) {
+	x := newSite(t, 1, 1000).target("series", false, true)
+	b := x.backUp()
+	x.put([]int{500, 600})
+	x.write(func(w *series.Writer) {
+		b = must(backup.Options{CacheDir: x.cache}.AddInTwoPasses(t.Context(), x.operator, w, t.TempDir(), func() { x.put([]int{0, 500, 900, 1000}) }))
+	})
+	if share := x.percent(x.fromNodes.Load()); b.Uncached != nil || share > 50 {
+		t.Errorf("it has fetched %.1f%%; cache: %v", share, b.Uncached)
+	}
+	x.verify(b)
+	x.requireIncremental()
+}

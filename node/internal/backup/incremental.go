@@ -192,6 +192,10 @@ func (x *increment) run(ctx context.Context, work string) error {
 	if err := x.seed(ctx, work); err != nil {
 		return err
 	}
+	return x.fetchAndCommit(ctx, work)
+}
+
+func (x *increment) fetchAndCommit(ctx context.Context, work string) error {
 	s, err := x.cluster.state(ctx, work, workcopy.Intact)
 	if err != nil {
 		return err
