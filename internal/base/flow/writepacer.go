@@ -147,10 +147,10 @@ func (p *WritePacer) allowedRate() int64 {
 	if len(p.unsaved) > 0 {
 		oldest = p.unsaved[0].work
 	}
-	// A checkpoint that is overdue lowers the estimate at once. It is taken to be late by as much
-	// again, because assuming that it is about to end would admit too much at the start of a load.
+	// A checkpoint that is overdue lowers the estimate at once. It is taken to need twice its delay
+	// more, because assuming that it is about to end would admit too much at the start of a load.
 	overdue := max(p.elapsed-p.ticks, 0)
-	capacity := (p.work + oldest + checkpointWork) / max(p.ticks+p.elapsed+overdue, 1)
+	capacity := (p.work + oldest + checkpointWork) / max(p.ticks+p.elapsed+2*overdue, 1)
 	// Checkpoints that were quick and far smaller took the time of their syncs, which says nothing about this one.
 	if p.ticks >= slowTicks || (p.ticks > 0 && oldest <= sampleFactor*p.work) {
 		capacity = min(capacity, p.work/p.ticks)
