@@ -26,6 +26,7 @@ type backpressure struct {
 
 	admittedAt Ticks // when rule 2 last let requests in
 	proposedAt Ticks // when this replica last proposed a slot
+	blockedAt  Ticks // when execution last waited for a checkpoint
 	reviewing  bool  // the excess requests are being offered again, and the pause of rule 2 is over
 	stopped    bool  // rule 4 has kept a slot from executing
 }
@@ -106,10 +107,17 @@ func (r *Replica) stopsExecution() bool {
 	return b.stopped
 }
 
+// idleSince returns since when the primary is answerable for the lack of executed slots. A request may be older
+// than the timeout when the log fills up, and the primary then needs time for a slot once the log has room again.
+func (r *Replica) idleSince() Ticks { return max(r.exec.progress, r.backpressure.blockedAt) }
+
 // backpressureTimer applies the rest of rule 4, once a tick.
 func (r *Replica) backpressureTimer() {
 	if !r.hasBackpressure() {
 		return
+	}
+	if r.awaitsCheckpoint() {
+		r.backpressure.blockedAt = r.now
 	}
 	if r.backpressure.stopped {
 		r.backpressure.stopped = false

@@ -98,6 +98,28 @@ func TestFullLogExcusesThePrimaryOnlyForAWhile(t *testing.T) {
 	}
 }
 
+// A request can be older than the timeout when the log fills up, because a long queue is no fault [I9].
+func TestPrimaryHasAWholeTimeoutAfterAFullLog(t *testing.T) {
+	c := newCongested(t)
+	c.r.backpressure.store = &laggingStore{}
+	c.r.EnableFairOrdering()
+	c.give(FromClient, c.request(1, 1).Frame())
+	timeout := c.r.p.ViewTimeout
+	for range 2 * timeout { // other requests execute
+		c.r.exec.progress = c.now
+		c.wait(1)
+	}
+	c.r.exec.ordered = c.r.log.high()
+	c.wait(2 * timeout)
+	c.r.exec.ordered = 0
+	if c.wait(timeout - 1); c.r.view != 0 {
+		t.Fatal("I9: the primary is suspected although it has had no time for a slot")
+	}
+	if c.wait(2); c.r.view != 1 {
+		t.Error("I9: a primary that stays silent is not suspected")
+	}
+}
+
 // overrunStore is a pacedStore whose write buffers are full.
 type overrunStore struct{ laggingStore }
 

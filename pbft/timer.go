@@ -95,7 +95,7 @@ func (r *Replica) unsettled() bool { return !r.checkpoints.covers(r.exec.ordered
 // wait too long (docs/internals/protocol/view-change.md#primary-monitoring).
 func (r *Replica) requestTimer() {
 	if r.canVote() && r.working() {
-		b := backlog{oldest: r.oldestAdmissible(), open: r.openSlot(), progress: r.exec.progress, work: r.offers.work() + r.executionWork()}
+		b := backlog{oldest: r.oldestAdmissible(), open: r.openSlot(), progress: r.idleSince(), work: r.offers.work() + r.executionWork()}
 		if e := b.oldest; e != nil && e.relayed != 0 && !r.seekVouchers(e) && r.now < e.relayed+excessPatience {
 			e.yielded, e.due = r.now, r.dueSlot()
 		}
