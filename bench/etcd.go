@@ -121,7 +121,7 @@ func (e *etcdStore) compact(ctx context.Context) error {
 	return err
 }
 
-func (e *etcdStore) deleteAll(ctx context.Context) error {
-	_, err := e[0].Delete(ctx, keyPrefix, clientv3.WithPrefix())
+func (e *etcdStore) deletePrefix(ctx context.Context, prefix string) error {
+	_, err := e[0].Delete(ctx, prefix, clientv3.WithPrefix())
 	return err
 }

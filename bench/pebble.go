@@ -63,8 +63,8 @@ func (s pebbleStore) count(context.Context) (count int, _ error) {
 	return count, rows.Close()
 }
 
-// deleteAll flushes, because Pebble drops no table for a deletion that is only in memory.
-func (s pebbleStore) deleteAll(context.Context) error {
-	all := kv.Prefix([]byte(keyPrefix))
+// deletePrefix flushes, because Pebble drops no table for a deletion that is only in memory.
+func (s pebbleStore) deletePrefix(_ context.Context, prefix string) error {
+	all := kv.Prefix([]byte(prefix))
 	return errors.Join(s.db.DeleteRange(all.Key, all.End, pebble.Sync), s.db.Flush())
 }

@@ -19,7 +19,7 @@ type store interface {
 type bulkStore interface {
 	putAll(ctx context.Context, pairs []pair) error
 	count(ctx context.Context) (int, error)
-	deleteAll(ctx context.Context) error
+	deletePrefix(ctx context.Context, prefix string) error
 }
 
 // history is the client of a system that keeps old revisions.

@@ -200,7 +200,7 @@ func (t tagmaStore) compact(ctx context.Context) error {
 	return t.Compact(ctx, revision)
 }
 
-func (t tagmaStore) deleteAll(ctx context.Context) error {
-	_, _, err := t.Delete(ctx, kv.DeleteRange{Interval: kv.Prefix([]byte(keyPrefix))})
+func (t tagmaStore) deletePrefix(ctx context.Context, prefix string) error {
+	_, _, err := t.Delete(ctx, kv.DeleteRange{Interval: kv.Prefix([]byte(prefix))})
 	return err
 }

@@ -232,13 +232,28 @@ func (l *volumeLoad) coldGet(ctx context.Context) error {
 	return nil
 }
 
-// deleteAll deletes and compacts all keys, and then sends nothing until enough space has returned.
-// It gives up after the phase's duration, or else once the disk use has not changed for -sustain.
 func (l *volumeLoad) deleteAll(ctx context.Context) error {
+	return l.deleteAndCompact(ctx, []string{keyPrefix})
+}
+
+// deleteRanges deletes all keys in 256 ranges, as the manual advises for millions of keys.
+func (l *volumeLoad) deleteRanges(ctx context.Context) error {
+	prefixes := make([]string, 256)
+	for i := range prefixes {
+		prefixes[i] = fmt.Sprintf("%s%02x", keyPrefix, i)
+	}
+	return l.deleteAndCompact(ctx, prefixes)
+}
+
+// deleteAndCompact compacts at the revision of the last delete, and then sends nothing until enough space has returned.
+// It gives up after the phase's duration, or else once the disk use has not changed for -sustain.
+func (l *volumeLoad) deleteAndCompact(ctx context.Context, prefixes []string) error {
 	before := l.meter.diskBytes()
 	if err := l.timed(fmt.Sprintf("delete and compact %d keys", l.data.Keys), func() error {
-		if err := l.bulk.deleteAll(ctx); err != nil {
-			return err
+		for _, prefix := range prefixes {
+			if err := l.bulk.deletePrefix(ctx, prefix); err != nil {
+				return err
+			}
 		}
 		l.data = dataset{Nodes: l.data.Nodes, ValueBytes: l.data.ValueBytes, Shards: l.data.Shards}
 		if l.stored.Store(0); l.history == nil {

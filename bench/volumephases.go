@@ -39,6 +39,8 @@ var phaseKinds = map[string]phaseKind{
 	"paced":     {load: (*volumeLoad).paced},
 	"change":    {load: (*volumeLoad).change},
 
+	"delete-ranges": {load: (*volumeLoad).deleteRanges},
+
 	"rebuild":        {copying: copyKind{tagma: (*volumeRun).rebuild, etcd: (*volumeRun).addEtcdMember}},
 	"killed-rebuild": {copying: copyKind{tagma: (*volumeRun).killedRebuild}},
 	"spread":         {copying: copyKind{tagma: (*volumeRun).spread}},

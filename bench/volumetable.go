@@ -43,7 +43,7 @@ func (t tableStore) count(ctx context.Context) (int, error) {
 	return int(reply.Count), err
 }
 
-func (t tableStore) deleteAll(ctx context.Context) error {
-	_, _, err := t.Delete(ctx, kv.DeleteRange{Interval: kv.Prefix([]byte(keyPrefix))})
+func (t tableStore) deletePrefix(ctx context.Context, prefix string) error {
+	_, _, err := t.Delete(ctx, kv.DeleteRange{Interval: kv.Prefix([]byte(prefix))})
 	return err
 }
