@@ -48,9 +48,10 @@ func (x gauge) complaint(g *group, s *scale) complaint {
 // heavy reports whether a group overloads its nodes with enough for several groups, and that
 // consists of shards or of unused hash space. A bulky group with shards is heavy too.
 func (x gauge) heavy(g *group, s *scale) bool {
-	amount := x.group(g)
-	return (amount >= 2*x.mean || x.spreads(g, s)) && g.available && g.counted && (g.hasShards() || figure(g.usage, x.figure) < amount/2) && x.complaint(g, s).excess > 0
+	return (x.group(g) >= 2*x.mean || x.spreads(g, s)) && g.available && g.counted && (g.hasShards() || x.mostlyHashSpace(g)) && x.complaint(g, s).excess > 0
 }
+
+func (x gauge) mostlyHashSpace(g *group) bool { return figure(g.usage, x.figure) < x.group(g)/2 }
 
 // fanOut lets each heavy group give up to half to an almost empty one, which passes that on in turn.
 // A table then reaches G groups in log G rounds instead of G. Such an imbalance shows in the reports
@@ -109,8 +110,20 @@ func (x gauge) relayed(source *group) int64 {
 
 // fillShare gives a transfer the highest positions of its source, with about what it should hand over
 // and a matching part of its hash space. It reports whether that lowers the score or relieves a bulky group.
+//
+// A source that is heavy because of its hash space keeps its keyspaces if the unused space is enough.
+// Otherwise they go along, but never to the same nodes.
 func (c *cluster) fillShare(t *transfer, s *scale, x gauge) bool {
-	t.relays = true
+	pieces := slices.SortedFunc(slices.Values(c.pieces(t.source, s)), func(a, b piece) int { return cmp.Compare(b.ranges[0].Lo, a.ranges[0].Lo) })
+	if !x.mostlyHashSpace(t.source) {
+		return c.fillShareFrom(pieces, t, s, x)
+	}
+	unused := slices.DeleteFunc(slices.Clone(pieces), func(p piece) bool { return p.usage != directory.Usage{} })
+	return c.fillShareFrom(unused, t, s, x) || (len(t.takers) > 0 && c.fillShareFrom(pieces, t, s, x))
+}
+
+func (c *cluster) fillShareFrom(pieces []piece, t *transfer, s *scale, x gauge) bool {
+	t.relays, t.ranges = true, nil
 	want := x.relayed(t.source)
 	space := directory.Scale(t.source.weight, want, x.group(t.source))
 	amount := func(p piece) int64 { return x.of(p.usage, int64(p.ranges.Size())) }
@@ -119,7 +132,7 @@ func (c *cluster) fillShare(t *transfer, s *scale, x gauge) bool {
 		return []int64{max(off, -off) / (x.mean/16 + 1), max(offSpace, -offSpace)}
 	}
 	var taken, best piece
-	for _, p := range slices.SortedFunc(slices.Values(c.pieces(t.source, s)), func(a, b piece) int { return cmp.Compare(b.ranges[0].Lo, a.ranges[0].Lo) }) {
+	for _, p := range pieces {
 		taken = piece{taken.ranges.Union(p.ranges), taken.usage.Plus(p.usage), taken.amounts.plus(p.amounts, 1)}
 		if amount(taken) > want+want/2 || !c.allows(t, &taken, s) {
 			break
