@@ -185,7 +185,7 @@ func (a *ask) long() bool { return a.size > flow.MinWindow }
 // advance takes the transfer as far as it goes without an answer.
 func (s *stateSync) advance() {
 	if s.due() && s.state.quiesce() {
-		s.begin()
+		s.cleanOrBegin()
 	}
 	t := s.transfer
 	if t == nil || t.done {
@@ -215,6 +215,16 @@ func (s *stateSync) advance() {
 	if t.hasTrees {
 		s.fetchRows(t)
 	}
+}
+
+// cleanOrBegin begins a transfer, unless the garbage of earlier ones has to go first. The next tick then tries again.
+func (s *stateSync) cleanOrBegin() {
+	if s.basic || !s.state.Rows.NeedsCleaningBetweenImports() {
+		s.begin()
+		return
+	}
+	s.state.checkpoints.releaseAll()
+	s.state.Rows.CleanBetweenImports()
 }
 
 func (s *stateSync) begin() {

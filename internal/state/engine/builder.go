@@ -25,6 +25,7 @@ func newBuilder(saved trees, backend rowstore.Backend, minSegment int64) builder
 
 // replace takes trees that do not derive from the builder's own.
 func (b *builder) replace(t trees) {
+	b.cleaner.imported += b.editor.Churn
 	b.trees, b.editor.Churn = t, 0
 	b.cleaner.restart()
 }

@@ -31,6 +31,8 @@ type cleaner struct {
 	minStep    int64 // bytes that a step may read and copy after the smallest checkpoint
 
 	due      int64           // bytes of churn until the next cycle
+	imported int64           // bytes that imports have appended since the last cycle ended
+	awaited  bool            // the next import waits for the end of a cycle
 	thorough bool            // a defragmentation waits for the end of a cycle
 	tight    bool            // the last count found the disk short of room, so there is more to copy
 	reported map[uint32]bool // unused segments that may still exist
@@ -105,7 +107,7 @@ func (c *cleaner) step(t *trees, editor *packed.Editor) (unused []uint32) {
 		c.restart() // something else is filling the disk, so the victims may no longer fit
 	} else if len(cy.victims) == 0 || cy.copyOut(t, editor, budget) {
 		unused = append(unused, slices.Sorted(maps.Keys(cy.victims))...)
-		c.cycle, c.thorough = nil, false
+		c.cycle, c.thorough, c.imported, c.awaited = nil, false, 0, false
 	}
 	for _, number := range unused {
 		c.reported[number] = true

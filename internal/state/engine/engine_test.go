@@ -102,6 +102,10 @@ func (r *replica) compareVersion(v *Version) {
 
 // fetch imports v, or gives up after some requests, and returns the rows that it compared.
 func (r *replica) fetch(v *Version, requests int) (looked uint64) {
+	for r.NeedsCleaningBetweenImports() {
+		r.CleanBetweenImports()
+		r.work(-1)
+	}
 	im := r.Import(must(DecodeHead(v.Head().Encode())))
 	for tree, wanted, complete := im.Wanted(5); !complete; tree, wanted, complete = im.Wanted(5) {
 		if requests--; requests == 0 {

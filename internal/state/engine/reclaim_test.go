@@ -12,12 +12,7 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-func (r *replica) treeBytes() (size int) {
-	for _, s := range r.backend.Segments() {
-		size += int(s.Size)
-	}
-	return size
-}
+func (r *replica) treeBytes() int { return int(r.segmentBytes()) }
 
 // A version that a peer keeps fetching holds on to its own segments, and to no later one.
 func TestPinnedVersionKeepsOnlyItsOwnSegments(t *testing.T) {

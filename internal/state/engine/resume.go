@@ -26,7 +26,7 @@ import (
 // only the trees of A and B below m, and the stored rows from there on.
 //
 // The point is stored in one row, which earlier releases ignore. A crash loses only a suffix of the batches,
-// so the stored point is never ahead of the rows. No segment is cleaned while there is one.
+// so the stored point is never ahead of the rows. Only CleanBetweenImports cleans segments while there is one.
 type resumePoint struct {
 	draft trees
 	bases []base   // oldest first, so their first keys descend; at most maxBases
@@ -136,6 +136,7 @@ func (e *Engine) loadResumePoint() {
 	raw, e.resumeStored = e.backend.Peek(groupKey(spaceResume, e.o.Group))
 	if p, err := decodeResumePoint(raw); err == nil && e.resumes() && p.identity == e.identity(p.lastSegment) {
 		e.resume, e.suspect = &p.resumePoint, p.suspect
+		e.builder.cleaner.imported = e.segmentBytes() // as far as this process knows
 	}
 }
 
