@@ -14,6 +14,10 @@ import (
 // one more copy of the store. So a pin's time follows from the size of the store and never from claimed progress,
 // and it has that time only while the disk has room. A full disk ends all pins.
 //
+// A backup pins all groups at one moment, and then copies a few at a time. How long a group waits for its turn has
+// nothing to do with its own size, so such a pin has no age limit while the disk has room. That gives the backup
+// right little that it lacks, because it can hold off moves and transactions too.
+//
 // For example, a store of 10 GiB keeps a pin for almost six hours, and through five minutes of silence.
 // Once its disk is three quarters full, those limits fall to five minutes and five seconds.
 const (
@@ -50,6 +54,9 @@ func (k *checkpointer) pinned(c *checkpoint, now pbft.Ticks) bool {
 	if k.full || c.by == 0 {
 		return false
 	}
-	copyTicks := pbft.Ticks(k.retainable() / slowCopyRate)
-	return now-c.asked < min(askedFor+copyTicks/silenceShare, keptAtAll) && now-c.retired < keptAtAll+copyTicks
+	bytes := k.retainable()
+	copyTicks := pbft.Ticks(bytes / slowCopyRate)
+	wanted := now-c.asked < min(askedFor+copyTicks/silenceShare, keptAtAll)
+	ageless := bytes > 0 && c.by.Has(backupSeat)
+	return wanted && (ageless || now-c.retired < keptAtAll+copyTicks)
 }

@@ -91,6 +91,24 @@ func TestPinLastsWithTheSizeOfTheStore(t *testing.T) {
 	}
 }
 
+// A small group may wait for hours while a backup copies larger ones.
+func TestBackupKeepsItsPinWhileItAsksAndTheDiskHasRoom(t *testing.T) {
+	const second, day = 100, 8_640_000
+	for _, c := range []struct {
+		retainable int64
+		silence    pbft.Ticks
+		kept       bool
+	}{{1 << 20, second, true}, {1 << 20, 6 * second, false}, {0, second, false}} {
+		l, first := pinned(t)
+		k := &l.host.state.checkpoints
+		k.retainable = func() int64 { return c.retainable }
+		k.pin(k.at(uint64(first)), backupSeat, l.now+day-c.silence)
+		if k.retire(l.now + day); l.host.Holds(first) != c.kept {
+			t.Errorf("%+v: the checkpoint is kept: %t", c, !c.kept)
+		}
+	}
+}
+
 func TestSecondBackupLeavesTheFirstItsPin(t *testing.T) {
 	for seat, want := range map[int][3]bool{0: {2: true}, learnerSeat: {2: true}, backupSeat: {true, false, true}} {
 		k := checkpointer{points: []*checkpoint{{}, {}, {}}}
