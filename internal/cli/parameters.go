@@ -13,11 +13,13 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 )
 
 func (a *app) configSetCmd() *cobra.Command {
 	help, defaults := "Set changes one parameter on all nodes, without a restart. The parameters are:\n", directory.FirstPolicy(protocol.Newest)
+	_ = defaults.Set(directory.ShardBytesName, founding.ShardBytes) // a valid constant
 	for _, s := range slices.Concat(defaults.List(), defaults.LoginSettings(), []directory.Setting{directory.Removals{Enabled: true}.Setting()}) {
 		help += fmt.Sprintf("\n  %-18s %s (default %s)", s.Name, s.Help, cmp.Or(s.Value, "none"))
 	}

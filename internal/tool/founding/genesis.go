@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
@@ -26,6 +28,11 @@ const (
 	DefaultPort  = 7400
 	MaxOperators = 64   // that are added at once
 	maxFounders  = 1000 // nodes of a genesis, so that its file stays readable by nodes
+
+	// ShardBytes is small enough for a shard to move in minutes. It has to be part of the
+	// genesis, because the larger default of existing clusters decides replicated results.
+	ShardBytes   = "1GiB"
+	shardSetting = directory.ShardBytesName + "=" + ShardBytes
 )
 
 // Options lay out a new cluster.
@@ -71,6 +78,13 @@ func (o *Options) Size(nodes int) (quorum.Size, error) {
 
 // Apply writes the options into a genesis that has its nodes.
 func (o *Options) Apply(g *client.Genesis) error {
+	if !protocol.Has(g.Protocol, protocol.Balancing) {
+		return o.apply(g, o.Settings)
+	}
+	return o.apply(g, slices.Concat([]string{shardSetting}, o.Settings))
+}
+
+func (o *Options) apply(g *client.Genesis, settings []string) error {
 	if o.Operators < 1 || o.Operators > MaxOperators {
 		return advice.Usage(fmt.Sprintf("give 1 to %d", MaxOperators), "--operators is %d", o.Operators)
 	}
@@ -81,7 +95,7 @@ func (o *Options) Apply(g *client.Genesis) error {
 	case k > 1:
 		g.Threshold = k
 	}
-	for _, text := range o.Settings {
+	for _, text := range settings {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok {
 			return advice.Usage("write NAME=VALUE, such as view-timeout=2s", "--set %q has no value", text)
@@ -134,7 +148,11 @@ func (o *Options) Matches(have *client.Genesis) (bool, error) {
 	for _, n := range have.Nodes {
 		want.Nodes = append(want.Nodes, client.GenesisNode{ID: n.ID, Key: n.Key, Address: n.Address})
 	}
-	if err := o.Apply(&want); err != nil {
+	settings := o.Settings
+	if have.Settings[directory.ShardBytesName] == ShardBytes { // earlier releases did not write it
+		settings = slices.Concat([]string{shardSetting}, settings)
+	}
+	if err := o.apply(&want, settings); err != nil {
 		return false, err
 	}
 	copy(want.Operators, have.Operators)
