@@ -147,3 +147,31 @@ func TestWritePacerDoesNotStallTheStartOfALoad(t *testing.T) {
 		t.Errorf("%d of 6000 requests were admitted, with a pause of %d ticks", admitted, pause)
 	}
 }
+
+// The store has not managed the checkpoint's work in its time, and nothing is known about how much less it manages.
+func TestOverdueFirstCheckpointLeavesAQuarterOfItsRate(t *testing.T) {
+	const work, ticks = 20_000_000, 200
+	s := newPacedStore(0)
+	s.Advance(1, 0, true)
+	s.Executed(0, work)
+	s.Checkpoint(1)
+	s.Advance(1+ticks, 0, true)
+	if s.rate == 0 || s.rate > work/ticks/4 {
+		t.Errorf("the rate is %d, although the store has not managed %d", s.rate, work/ticks)
+	}
+}
+
+func TestLargerCheckpointDoesNotRaiseAMeasuredCapacity(t *testing.T) {
+	const capacity = 100_000
+	for name, c := range map[string]struct{ ticks, factor int64 }{
+		"slow and far smaller": {slowTicks, 4 * sampleFactor},
+		"quick and comparable": {slowTicks - 1, sampleFactor},
+	} {
+		p := WritePacer{MaxTarget: 128 << 20, work: capacity * c.ticks, ticks: c.ticks, limitedUntil: holdTicks}
+		p.Executed(0, int(c.factor*p.work))
+		p.Checkpoint(1)
+		if p.Advance(1, 0, true); p.rate == 0 || p.rate > capacity {
+			t.Errorf("after checkpoints that were %s, the rate is %d at a capacity of %d", name, p.rate, capacity)
+		}
+	}
+}
