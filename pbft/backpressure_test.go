@@ -120,6 +120,44 @@ func TestPrimaryHasAWholeTimeoutAfterAFullLog(t *testing.T) {
 	}
 }
 
+// The timeout after a full log must begin even if the log never has room again [I9].
+func TestLogThatStaysFullEndsTheView(t *testing.T) {
+	c := newCongested(t)
+	c.r.backpressure.store = &laggingStore{}
+	c.r.EnableFairOrdering()
+	c.give(FromClient, c.request(1, 1).Frame())
+	timeout := c.r.p.ViewTimeout
+	c.r.p.ViewMax = 4 * timeout
+	c.r.exec.ordered, c.r.exec.progress = c.r.log.high(), c.now
+	if c.wait(c.r.p.ViewMax); c.r.view != 0 {
+		t.Fatal("I9: the primary is suspected while a full log excuses it")
+	}
+	if c.wait(timeout + 1); c.r.view != 1 {
+		t.Error("I9: a full log excuses the primary for ever")
+	}
+}
+
+// A faulty primary can propose a request in every tick, and backups must admit those [I9].
+func TestForcedRequestsDoNotProlongAPause(t *testing.T) {
+	c := newCongested(t)
+	r := c.r
+	r.backpressure.store = &laggingStore{}
+	r.EnableFairOrdering()
+	r.exec.ordered = r.log.high() - 1
+	c.give(FromClient, c.request(1, 1).Frame())
+	if len(r.sharing.excess) != 1 {
+		t.Fatal("the request does not wait, although the log is almost full")
+	}
+	forced := &entry{request: c.request(2, 1)}
+	for range maxSlotPause {
+		r.fitsPace(forced, true)
+		c.wait(1)
+	}
+	if len(r.sharing.excess) != 0 {
+		t.Error("I9: the request still waits after the longest pause")
+	}
+}
+
 // overrunStore is a pacedStore whose write buffers are full.
 type overrunStore struct{ laggingStore }
 
