@@ -11,7 +11,7 @@ package flow
 //     unsaved one. A checkpoint is saved only when a quorum has signed it, so that includes the quorum's speed.
 //  2. It estimates the backlog: all unsaved work, less what the oldest checkpoint should have finished by now.
 //  3. It fills a token bucket at capacity × target / backlog, where the target is the work of targetTicks.
-//     While checkpoints are quick, it limits nothing.
+//     It limits nothing while checkpoints are quick, the backlog is below twice MaxTarget, and nobody was refused lately.
 //
 // For example, checkpoints of 20 MB take 2 s each, so the capacity is 10 MB/s and the target is 18 MB.
 // With a backlog of 36 MB the pacer admits 5 MB/s, and the rate rises smoothly as the backlog shrinks.
@@ -27,7 +27,8 @@ type WritePacer struct {
 	unsaved []unsaved // oldest first; the log bounds them
 	elapsed int64     // ticks for which the first of them has been worked on
 
-	work, ticks int64 // of a recent checkpoint, as moving averages
+	work, ticks int64  // of a recent checkpoint, as moving averages
+	busyAt      uint64 // when a slot last executed, or a checkpoint was worked on
 
 	rate         int64 // bytes a tick; 0: there is no limit
 	tokens       int64
@@ -53,6 +54,8 @@ const (
 	slowTicks = 50
 	// holdTicks is how long pacing goes on after a refusal. Checkpoints may be quick only because of it.
 	holdTicks = 1000
+	// forgetTicks is the idle time after which the estimate is dropped. Under a light load, newer checkpoints replace it about as soon.
+	forgetTicks = 1000
 	// longestSample keeps one checkpoint that has waited through an outage from outweighing many later ones.
 	longestSample = 400
 	// checkpointWork stands for the syncs and round trips that even an empty checkpoint takes.
@@ -77,6 +80,7 @@ const (
 func (p *WritePacer) Executed(requestBytes, writtenBytes int) {
 	p.active += int64(requestBytes + writtenBytes)
 	p.tokens -= int64(writtenBytes)
+	p.busyAt = p.now
 }
 
 // Checkpoint says that the work up to a slot is being hashed.
@@ -101,7 +105,9 @@ func (p *WritePacer) Advance(now, saved uint64, working bool) {
 	passed := int64(max(now, p.now) - p.now)
 	p.now += uint64(passed)
 	if working && len(p.unsaved) > 0 {
-		p.elapsed += passed
+		p.elapsed, p.busyAt = p.elapsed+passed, p.now
+	} else if p.now > p.busyAt+forgetTicks {
+		p.work, p.ticks, p.elapsed = 0, 0, 0
 	}
 	p.noteSaved(saved)
 	unlimited := p.rate == 0
@@ -121,6 +127,9 @@ func (p *WritePacer) Advance(now, saved uint64, working bool) {
 func (p *WritePacer) noteSaved(saved uint64) {
 	for ; len(p.unsaved) > 0 && p.unsaved[0].seq <= saved; p.unsaved = p.unsaved[1:] {
 		work, ticks := p.unsaved[0].work+checkpointWork, max(p.elapsed, 1)
+		if p.unsaved[0].work < checkpointWork { // it has waited for syncs or through an outage, and not for the store
+			ticks = min(ticks, slowTicks-1)
+		}
 		if ticks > longestSample {
 			work, ticks = work*longestSample/ticks, longestSample
 		}

@@ -175,3 +175,26 @@ func TestLargerCheckpointDoesNotRaiseAMeasuredCapacity(t *testing.T) {
 		}
 	}
 }
+
+// A checkpoint waits 3 s for its quorum. That says nothing about the store, which is quick.
+func TestOutageDoesNotThrottleALaterLoad(t *testing.T) {
+	for name, c := range map[string]struct {
+		bytes int
+		idle  uint64
+	}{"a nearly empty checkpoint": {1000, 1}, "a larger one, long ago": {200_000, forgetTicks + 1}} {
+		p := WritePacer{MaxTarget: 64 << 20}
+		p.Advance(1, 0, false)
+		p.Executed(0, c.bytes)
+		p.Checkpoint(1)
+		p.Advance(301, 0, true)
+		p.Advance(301+c.idle, 1, false)
+		for i := range 1000 {
+			if !p.Admit(8000, false) {
+				t.Errorf("after %s, only %d requests are admitted", name, i)
+				break
+			}
+			p.Executed(8000, 8000)
+			p.Advance(302+c.idle+uint64(i/10), 1, false)
+		}
+	}
+}
