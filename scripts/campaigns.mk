@@ -158,6 +158,9 @@ table-splits: ## a shard splits twice on four nodes in one process, under writer
 backup-transactions: ## full and incremental backups of five groups under transfers, and the restore of one that has a lock
 	$(GO) test -count=1 -v -tags scaleout -run TestBackupsHoldWholeTransactions ./node/internal/restore
 
+backup-long: ## a backup of 15 minutes beside transfers, through an outage of its S3 server, and its restore (needs 15 GB of disk)
+	$(GO) test -count=1 -timeout 1h -v -tags scaleout -run TestLongBackup ./node/internal/restore
+
 SEAWEEDFS_TEST = weed=$$(scripts/seaweedfs.sh) && $(GO) test -count=1 -v -timeout 1h -tags seaweedfs ./cmd/tagma/recoverytest -weed "$$weed"
 backup-offsite: bin/fields.jsonl ## encrypted backups of 200,000 real records in SeaweedFS, with kills, failing requests, damage and a corrupt disk (needs micromamba or weed)
 	$(SEAWEEDFS_TEST) -run 'TestRealRecordsThroughSeaweedFS|TestCorruptDiskOfSeaweedFS' -records $(abspath bin/fields.jsonl)
