@@ -62,6 +62,8 @@ const (
 	checkpointWork = 64 << 10
 	// sampleFactor is how much larger a checkpoint may be than the recent ones, for those to predict its time.
 	sampleFactor = 8
+	// leastShare is the part of a measured capacity that writers keep. Stopping them would shrink a backlog only a third faster.
+	leastShare = 4
 	// minWriteRate, in bytes a tick, keeps writes going however slow the last checkpoints were.
 	minWriteRate = 1 << 10
 
@@ -156,19 +158,26 @@ func (p *WritePacer) allowedRate() int64 {
 	if len(p.unsaved) > 0 {
 		oldest = p.unsaved[0].work
 	}
-	// A checkpoint that is overdue lowers the estimate at once. It is taken to need twice its delay
-	// more, because assuming that it is about to end would admit too much at the start of a load.
-	overdue := max(p.elapsed-p.ticks, 0)
-	capacity := (p.work + oldest + checkpointWork) / max(p.ticks+p.elapsed+2*overdue, 1)
+	// A checkpoint that is overdue lowers the estimate at once. At the start of a load nothing says when it will end,
+	// so it is taken to need twice its delay more. Later that would stall writers at every step of cleaning.
+	expected, measured := p.elapsed, p.ticks >= slowTicks
+	if !measured {
+		expected += 2 * max(p.elapsed-p.ticks, 0)
+	}
+	capacity := (p.work + oldest + checkpointWork) / max(p.ticks+expected, 1)
 	// Checkpoints that were quick and far smaller took the time of their syncs, which says nothing about this one.
-	if p.ticks >= slowTicks || (p.ticks > 0 && oldest <= sampleFactor*p.work) {
+	if measured || (p.ticks > 0 && oldest <= sampleFactor*p.work) {
 		capacity = min(capacity, p.work/p.ticks)
 	}
 	backlog -= min(capacity*p.elapsed, oldest)
 	if backlog < checkpointWork {
 		return 0
 	}
-	return max(capacity*min(capacity*targetTicks, p.MaxTarget)/backlog, minWriteRate)
+	rate := capacity * min(capacity*targetTicks, p.MaxTarget) / backlog
+	if measured {
+		rate = max(rate, capacity/leastShare)
+	}
+	return max(rate, minWriteRate)
 }
 
 // Waited returns for how many ticks the oldest unsaved checkpoint has been worked on, or 0 while nothing is limited.

@@ -1,6 +1,9 @@
 package flow
 
-import "testing"
+import (
+	"cmp"
+	"testing"
+)
 
 // pacedStore is a store that saves a fixed amount of work in a tick, and takes a checkpoint every 2 s.
 type pacedStore struct {
@@ -196,5 +199,21 @@ func TestOutageDoesNotThrottleALaterLoad(t *testing.T) {
 			p.Executed(8000, 8000)
 			p.Advance(302+c.idle+uint64(i/10), 1, false)
 		}
+	}
+}
+
+// A step of cleaning or a merge makes some checkpoints take several times as long as the others.
+func TestOneSlowCheckpointDoesNotStallALoad(t *testing.T) {
+	const capacity = 4 * bulkWork
+	s := newPacedStore(capacity)
+	s.run(3000, 10, func() {})
+	lowest := s.rate
+	note := func() { lowest = min(lowest, cmp.Or(s.rate, lowest)) }
+	s.capacity /= 5
+	s.run(1000, 10, note)
+	s.capacity = capacity
+	s.run(1000, 10, note)
+	if lowest < capacity/14 {
+		t.Errorf("the rate has fallen to %d, although the store always managed %d", lowest, capacity/5)
 	}
 }
