@@ -25,6 +25,8 @@ func (a *app) configSetCmd() *cobra.Command {
 	}
 	help += `
 
+A cluster that was created before v0.7 has a shard-bytes of 8GiB.
+
 The name quota:PATTERN limits what the matching keyspaces store together; 0 removes it.
 Patterns are those of client add --keyspaces. A table's is KEYSPACE/tables/NAME/*.`
 	return a.changeCmd(&cobra.Command{

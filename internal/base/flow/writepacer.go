@@ -11,6 +11,7 @@ package flow
 //     unsaved one. A checkpoint is saved only when a quorum has signed it, so that includes the quorum's speed.
 //  2. It estimates the backlog: all unsaved work, less what the oldest checkpoint should have finished by now.
 //  3. It fills a token bucket at capacity × target / backlog, where the target is the work of targetTicks.
+//     If checkpoints are slow on average, the rate is at least a quarter of the capacity.
 //     It limits nothing while checkpoints are quick, the backlog is below twice MaxTarget, and nobody was refused lately.
 //
 // For example, checkpoints of 20 MB take 2 s each, so the capacity is 10 MB/s and the target is 18 MB.
@@ -158,8 +159,8 @@ func (p *WritePacer) allowedRate() int64 {
 	if len(p.unsaved) > 0 {
 		oldest = p.unsaved[0].work
 	}
-	// A checkpoint that is overdue lowers the estimate at once. At the start of a load nothing says when it will end,
-	// so it is taken to need twice its delay more. Later that would stall writers at every step of cleaning.
+	// A checkpoint that is overdue lowers the estimate at once. After quick ones, as at the start of a load, nothing says when it will
+	// end, so it is taken to need twice its delay more. After slow ones, that would stall writers at every step of cleaning.
 	expected, measured := p.elapsed, p.ticks >= slowTicks
 	if !measured {
 		expected += 2 * max(p.elapsed-p.ticks, 0)
