@@ -20,6 +20,8 @@ type checkpoint struct {
 	asked   pbft.Ticks // when it was last asked for
 	by      quorum.Set // replicas that asked for no other since
 	retired pbft.Ticks // when a newer one was stable, 0: none is
+
+	backupAsked pbft.Ticks // when a backup last asked for it; 0: none has
 }
 
 // Ran says that what was first given to Options.Beside has run.

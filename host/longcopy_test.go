@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
@@ -149,8 +150,9 @@ func (c *longCopy) ToClient(_ auth.PublicKey, f *wire.Frame) {
 	c.answers = append(c.answers, f)
 }
 
-func (c *longCopy) step() {
-	for room := longCopyLink; room > 0 && len(c.answers) > 0; { // one round trip
+// deliver passes about so many bytes of answers to the learner.
+func (c *longCopy) deliver(room int) {
+	for room > 0 && len(c.answers) > 0 { // one round trip
 		answers := c.answers
 		c.answers = nil
 		for _, f := range answers {
@@ -163,6 +165,10 @@ func (c *longCopy) step() {
 		c.check(err)
 		c.learner.Flushed(seq)
 	}
+}
+
+func (c *longCopy) step() {
+	c.deliver(longCopyLink)
 	c.now += longCopyStep
 	for _, s := range c.sources {
 		s.at.now = c.now
@@ -204,6 +210,43 @@ func (c *longCopy) run() {
 		c.t.Error("the learner has another state than the certified one")
 	}
 	c.stopLearner()
+}
+
+// Each round of writes dirties most leaves, so the learner fetches the trees again and again.
+func TestLearnerThatNeverCatchesUpFillsNoDisk(t *testing.T) {
+	c := newLongCopy(t, 1)
+	var first, last int64
+	for range 16 {
+		for range 300 {
+			c.state.Rows.Write(engine.Set, longCopyKey(c.random.IntN(longCopyRows)), binary.BigEndian.AppendUint64(nil, c.random.Uint64()))
+		}
+		c.certify(true)
+		for c.learner.Fetch(c.stable); c.learner.Fetching(); {
+			c.now++
+			for _, s := range c.sources {
+				s.at.now = c.now
+			}
+			c.learner.Tick(c.now)
+			c.deliver(1 << 30)
+		}
+		last = c.treeBytes()
+		first = cmp.Or(first, last)
+	}
+	if last > 5*first {
+		t.Errorf("the trees of one state take %d bytes, and the learner keeps %d", first, last)
+	}
+	c.stopLearner()
+}
+
+func (c *longCopy) treeBytes() (size int64) {
+	names, err := c.disk.List("rows")
+	c.check(err)
+	for _, name := range names {
+		if file, err := c.disk.Stat("rows/" + name); err == nil && strings.HasSuffix(name, ".tree") {
+			size += file.Size()
+		}
+	}
+	return size
 }
 
 // TestLongCopy runs SIM_RUNS seeds from SIM_SEED on.

@@ -15,8 +15,8 @@ import (
 // and it has that time only while the disk has room. A full disk ends all pins.
 //
 // A backup pins all groups at one moment, and then copies a few at a time. How long a group waits for its turn has
-// nothing to do with its own size, so such a pin has no age limit while the disk has room. That gives the backup
-// right little that it lacks, because it can hold off moves and transactions too.
+// nothing to do with its own size, so such a pin has no age limit while the disk has room. A backup key can
+// thus hold off a defragmentation, as it can hold off moves and transactions.
 //
 // For example, a store of 10 GiB keeps a pin for almost six hours, and through five minutes of silence.
 // Once its disk is three quarters full, those limits fall to five minutes and five seconds.
@@ -35,6 +35,9 @@ const (
 // pin keeps c for a seat. If the seat then has too many pins, it loses the one that was asked for least recently.
 func (k *checkpointer) pin(c *checkpoint, seat int, now pbft.Ticks) {
 	c.asked = now
+	if seat == backupSeat {
+		c.backupAsked = now
+	}
 	if c.by.Has(seat) {
 		return
 	}
@@ -56,7 +59,7 @@ func (k *checkpointer) pinned(c *checkpoint, now pbft.Ticks) bool {
 	}
 	bytes := k.retainable()
 	copyTicks := pbft.Ticks(bytes / slowCopyRate)
-	wanted := now-c.asked < min(askedFor+copyTicks/silenceShare, keptAtAll)
-	ageless := bytes > 0 && c.by.Has(backupSeat)
-	return wanted && (ageless || now-c.retired < keptAtAll+copyTicks)
+	silence := min(askedFor+copyTicks/silenceShare, keptAtAll)
+	backingUp := bytes > 0 && c.by.Has(backupSeat) && now-c.backupAsked < silence
+	return backingUp || (now-c.asked < silence && now-c.retired < keptAtAll+copyTicks)
 }

@@ -103,6 +103,7 @@ func TestBackupKeepsItsPinWhileItAsksAndTheDiskHasRoom(t *testing.T) {
 		k := &l.host.state.checkpoints
 		k.retainable = func() int64 { return c.retainable }
 		k.pin(k.at(uint64(first)), backupSeat, l.now+day-c.silence)
+		k.pin(k.at(uint64(first)), 0, l.now+day) // a replica does not inherit that pin
 		if k.retire(l.now + day); l.host.Holds(first) != c.kept {
 			t.Errorf("%+v: the checkpoint is kept: %t", c, !c.kept)
 		}

@@ -218,8 +218,9 @@ func (s *stateSync) advance() {
 }
 
 // cleanOrBegin begins a transfer, unless the garbage of earlier ones has to go first. The next tick then tries again.
+// The first one never waits, because it may be a backup's second pass, during which transactions are held back.
 func (s *stateSync) cleanOrBegin() {
-	if s.basic || !s.state.Rows.NeedsCleaningBetweenImports() {
+	if s.basic || s.fetched.Started == 0 || !s.state.Rows.NeedsCleaningBetweenImports() {
 		s.begin()
 		return
 	}

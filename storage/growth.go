@@ -36,7 +36,7 @@ func (b backend) RetainableBytes() int64 {
 	if err != nil || disk.AvailBytes <= (disk.UsedBytes+disk.AvailBytes)/4 {
 		return 0
 	}
-	return b.growth.stored.Load()
+	return max(b.growth.stored.Load(), 1) // a young store has no table yet
 }
 
 // buffered counts a batch that went into the memtable, and starts a flush if one is due.

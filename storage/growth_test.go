@@ -8,6 +8,16 @@ import (
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 )
 
+func TestStoreWithoutTablesHasRoomForOldVersions(t *testing.T) {
+	disk := newSizedDisk(vfs.NewMem())
+	disk.capacity.Store(1 << 40)
+	b := tableSet{}.create(t, disk)
+	if rowstore.Retainer(b).RetainableBytes() == 0 {
+		t.Error("an empty store is taken to be short of room")
+	}
+	must(t, b.Close())
+}
+
 func TestOldVersionsNeedAQuarterOfTheDisk(t *testing.T) {
 	disk := newSizedDisk(vfs.NewMem())
 	b := tableSet{2, 64}.create(t, disk)
