@@ -217,3 +217,52 @@ func TestOneSlowCheckpointDoesNotStallALoad(t *testing.T) {
 		t.Errorf("the rate has fallen to %d, although the store always managed %d", lowest, capacity/5)
 	}
 }
+
+func TestEstimateIsForgottenOnlyAfterIdleTime(t *testing.T) {
+	for name, beBusy := range map[string]func(*WritePacer){
+		"a slot has executed": func(p *WritePacer) {
+			p.Advance(forgetTicks, 0, false)
+			p.Executed(0, 1)
+		},
+		"a checkpoint was worked on": func(p *WritePacer) {
+			p.Checkpoint(1)
+			p.Advance(forgetTicks, 0, true)
+		},
+	} {
+		p := WritePacer{MaxTarget: 128 << 20, work: 20_000_000, ticks: 200}
+		p.Advance(1, 0, false)
+		p.Executed(0, 1<<20)
+		beBusy(&p)
+		if p.Advance(2*forgetTicks, 0, false); p.ticks == 0 {
+			t.Errorf("the estimate is dropped, although %s lately", name)
+		}
+		if p.Advance(2*forgetTicks+1, 0, false); p.ticks != 0 {
+			t.Errorf("the estimate is kept long after %s", name)
+		}
+	}
+}
+
+func TestNearlyEmptyCheckpointsEndPacingHoweverLongTheyWait(t *testing.T) {
+	const checkpoints, ticks = 30, 300
+	p := WritePacer{MaxTarget: 128 << 20, work: 20_000_000, ticks: 200}
+	for seq := uint64(1); seq <= checkpoints; seq++ {
+		p.Checkpoint(seq)
+		p.Advance(seq*ticks, seq, true)
+	}
+	p.Executed(0, 1<<20)
+	if p.Advance(checkpoints*ticks+1, checkpoints, false); p.rate != 0 {
+		t.Errorf("the next load is limited to %d bytes a tick", p.rate)
+	}
+}
+
+// The backlog is 20 times the target. Quick checkpoints may overstate the capacity, so no part of that is promised.
+func TestWritersKeepAQuarterOfAMeasuredCapacity(t *testing.T) {
+	const capacity = 100_000
+	for ticks, want := range map[int64]int64{slowTicks: capacity / 4, slowTicks - 1: capacity / 20} {
+		p := WritePacer{MaxTarget: 128 << 20, work: capacity * ticks, ticks: ticks}
+		p.Executed(0, 20*capacity*targetTicks)
+		if p.Advance(1, 0, false); p.rate != want {
+			t.Errorf("after checkpoints of %d ticks, the rate is %d instead of %d", ticks, p.rate, want)
+		}
+	}
+}
