@@ -39,6 +39,12 @@ func (v *Version) Node(tree uint16, level uint8, key []byte) []byte {
 const (
 	maxSkipRows  = 16      // between two wanted rows, beyond which a seek is cheaper
 	maxSkipBytes = 1 << 20 // in one call of Values
+
+	// A scan reads a block from each level of the store, also from the largest. The rows in which two states differ are
+	// far apart and recently written, so a lookup finds them in a small level. Values therefore looks up
+	// the next lookupRun keys one by one after a scan that has found fewer than minScanRun.
+	minScanRun = 8
+	lookupRun  = 64
 )
 
 // Values yields the values of keys, which come from another replica. It stops at a key that
@@ -51,14 +57,19 @@ func (v *Version) Values(keys [][]byte, yield func(value []byte) bool) (skipped 
 			break
 		}
 	}
-	rows := v.view.Rows()
+	rows, lookups := v.view.Rows(), 0
 	for more := true; more && len(keys) > 0 && skipped <= maxSkipBytes; {
 		if b, c := v.buffered(keys[0]); c != nil {
 			value, ok := b.value(c, rows.Get)
 			more, keys = ok && yield(value), keys[1:]
 			continue
 		}
-		passed := 0
+		if lookups > 0 {
+			value, ok := rows.Get(keys[0])
+			more, keys, lookups = ok && yield(value), keys[1:], lookups-1
+			continue
+		}
+		passed, wanted := 0, len(keys)
 		more = false
 		rows.Scan(keys[0], rowEnd, func(key, value []byte) bool {
 			if order := bytes.Compare(key, keys[0]); order != 0 {
@@ -71,6 +82,9 @@ func (v *Version) Values(keys [][]byte, yield func(value []byte) bool) (skipped 
 			_, c := v.buffered(keys[0])
 			return c == nil
 		})
+		if passed == maxSkipRows && wanted-len(keys) < minScanRun {
+			lookups = lookupRun
+		}
 	}
 	return skipped
 }
