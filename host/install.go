@@ -35,11 +35,16 @@ func (s *stateSync) fetchRows(t *transfer) {
 	}
 }
 
+// progressFlushTime is the least number of ticks between two flushes that only keep a transfer's progress.
+// Each adds a table to the store, and so more work for its merges.
+const progressFlushTime = 1000
+
 // takeFlush reports whether an installed state, or the progress towards one, waits for a flush, and forgets it.
 func (s *stateSync) takeFlush() bool {
 	need := s.needFlush
 	s.needFlush = false
-	if t := s.transfer; t != nil && t.into != nil && t.into.NeedsFlush() {
+	if t := s.transfer; t != nil && t.into != nil && s.at.now >= s.nextFlush && t.into.NeedsFlush() {
+		s.nextFlush = s.at.now + progressFlushTime
 		return true
 	}
 	return need

@@ -49,7 +49,8 @@ type stateSync struct {
 	fetched     TransferStats // by transfers that are over
 	meter       copyMeter
 	needFlush   bool
-	installedAt uint64 // log position that makes an installed state durable, 0: none
+	nextFlush   pbft.Ticks // see progressFlushTime
+	installedAt uint64     // log position that makes an installed state durable, 0: none
 }
 
 func (s *stateSync) copy() flow.Copy {
@@ -79,7 +80,8 @@ func (s *stateSync) stop() {
 // end forgets that a state was wanted.
 func (s *stateSync) end() {
 	s.stop()
-	s.wanted, s.installedAt, s.meter = nil, 0, copyMeter{}
+	s.wanted, s.installedAt = nil, 0
+	s.meter.end(s.at.now)
 }
 
 // close lets go of what the transfer holds of the store.
@@ -192,7 +194,7 @@ func (s *stateSync) advance() {
 		return
 	}
 	t.now, t.resting = s.at.now, s.copies.Yielding() && s.copies.OwesTime(s.copy())
-	s.meter.follow(t.into, t.now)
+	s.meter.follow(t.into, t.now, max(s.wanted.Seq, t.target.Seq)-t.target.Seq)
 	t.expire()
 	if t.lacking.Len() > s.at.cfg.Size().F() && s.wanted.Seq > t.target.Seq && !t.searching {
 		s.begin() // nobody correct need have the old one: what is equal stays

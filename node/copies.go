@@ -38,13 +38,16 @@ func (r *replica) logCopy(now time.Time) {
 		return
 	}
 	log := r.log.With("bytes", c.Bytes, "bytes_per_second", c.BytesPerSecond)
-	if left := c.SecondsLeft(); left >= 0 {
-		log = log.With("total_bytes", c.TotalBytes, "time_left", time.Duration(left)*time.Second)
+	if c.TotalBytes > c.Bytes {
+		log = log.With("total_bytes", c.TotalBytes)
+	}
+	if c.SecondsLeft > 0 {
+		log = log.With("time_left", time.Duration(c.SecondsLeft)*time.Second)
 	}
 	log.Info("copying the group's state")
 }
 
 func collectCopy(s series, c control.Copy) {
 	s.gauge("tagma_copy_bytes", "Bytes that the current state transfer has copied; 0 if there is none.", float64(c.Bytes))
-	s.gauge("tagma_copy_remaining_seconds", "Estimated time until that transfer ends; 0 if it is unknown.", float64(max(c.SecondsLeft(), 0)))
+	s.gauge("tagma_copy_remaining_seconds", "Estimated time until that transfer ends; 0 if it is unknown.", float64(c.SecondsLeft))
 }

@@ -15,7 +15,8 @@ func (*GetCopy) Code(*codec.Coder) {}
 type Copy struct {
 	Bytes          uint64 // of keys, values and their digests, also from before a restart
 	TotalBytes     uint64 // an estimate; 0 if it is unknown, as when only differences are fetched
-	BytesPerSecond uint64 // the mean since this process began the transfer
+	BytesPerSecond uint64 // of late
+	SecondsLeft    uint64 // an estimate, with the time to catch up with later writes; 0 if it is unknown
 	Spare          codec.Spare
 }
 
@@ -24,15 +25,6 @@ func (*Copy) Tag() uint8 { return 99 }
 
 // Code implements codec.Value.
 func (m *Copy) Code(c *codec.Coder) {
-	codec.Numbers(c, &m.Bytes, &m.TotalBytes, &m.BytesPerSecond)
+	codec.Numbers(c, &m.Bytes, &m.TotalBytes, &m.BytesPerSecond, &m.SecondsLeft)
 	m.Spare.Code(c)
-}
-
-// SecondsLeft returns an estimate, or -1 if there is none.
-func (m Copy) SecondsLeft() int64 {
-	const year = 365 * 24 * 3600
-	if m.TotalBytes <= m.Bytes || m.BytesPerSecond == 0 {
-		return -1
-	}
-	return 1 + int64(min((m.TotalBytes-m.Bytes)/m.BytesPerSecond, year))
 }

@@ -74,28 +74,25 @@ const (
 	maxUnsavedBytes = 1 << 30
 )
 
-// worked counts bytes that were fetched or compared. Now and then it stores the
-// resumePoint, and reports whether it has.
-func (im *Import) worked(size int) (stored bool) {
+// worked counts bytes that were fetched or compared. Now and then it stores the resumePoint.
+func (im *Import) worked(size int) {
 	e := im.e
 	if e.importing != im {
-		return false
+		return
 	}
 	im.unsavedBytes += size
 	if !e.resumes() || uint64(im.unsavedBytes) < min(max(e.resumePoint().copied.bytes(), uint64(e.o.BufferBytes))/resumeShare, maxUnsavedBytes) {
-		return false
+		return
 	}
-	im.unsavedBytes = 0
+	im.unsavedBytes, im.needsFlush = 0, true
 	im.noteProgress()
 	batch := e.backend.NewBatch(0)
 	batch.SetApplied(e.o.Store.Applied(), nil)
 	e.storeResumePoint(batch)
 	batch.Commit()
-	return true
 }
 
 // NeedsFlush reports whether the store should be flushed to keep the progress, and forgets it.
-// While rows arrive, the store flushes by itself.
 func (im *Import) NeedsFlush() (need bool) {
 	need, im.needsFlush = im.needsFlush, false
 	return need
@@ -117,9 +114,7 @@ func (im *Import) Wanted(budget int) (tree uint16, nodes []packed.Want, complete
 		filled := im.fetch.Fill(&im.budget)
 		check(im.e.backend, im.fetch.Editor.Err)
 		im.e.resumePoint().copied.addLeaves(im.fetch.Leaves)
-		if im.worked(int(im.fetch.Leaves.Bytes)) {
-			im.needsFlush = true
-		}
+		im.worked(int(im.fetch.Leaves.Bytes))
 		im.fetch.Leaves = packed.Tally{}
 		if im.e.releaseNodes(); !filled || im.e.Err() != nil {
 			return tree, nil, false
@@ -211,9 +206,7 @@ func (im *Import) Search(done func(Found)) {
 				im.missing[string(row.Key)] = struct{}{}
 			}
 		}
-		if im.worked(f.Cost) && len(f.Missing) < searchRows/2 {
-			im.needsFlush = true
-		}
+		im.worked(f.Cost)
 		if im.e.Err() == nil {
 			done(f)
 		}
@@ -233,7 +226,7 @@ func (im *Import) TakeRows(rows []packed.Row, values [][]byte) (n int) {
 		im.highest = rows[n-1].Key
 	}
 	im.e.resumePoint().copied.valueBytes += uint64(size)
-	im.worked(size)
+	im.worked(size + n*rowCost)
 	return n
 }
 

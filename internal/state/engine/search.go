@@ -13,6 +13,7 @@ import (
 const (
 	searchBytes = 4 << 20 // of values hashed, or equivalent work
 	searchRows  = 4096    // found
+	rowCost     = 64      // the work for a row, in addition to its value
 )
 
 // search finds the stored rows that differ from those of target trees, in ascending order and in bounded steps.
@@ -172,7 +173,7 @@ func (s *search) compareRows(rows machine.Snapshot, f *Found) {
 				key = want.key
 				break
 			}
-			f.Cost += 64
+			f.Cost += rowCost
 			s.passAbsent(key, f)
 		}
 		if f.full() {
@@ -186,7 +187,7 @@ func (s *search) compareRows(rows machine.Snapshot, f *Found) {
 		if more = reach(key); !more {
 			return false
 		}
-		if f.Looked, f.Cost = f.Looked+1, f.Cost+len(value)+64; !bytes.Equal(want.key, key) {
+		if f.Looked, f.Cost = f.Looked+1, f.Cost+len(value)+rowCost; !bytes.Equal(want.key, key) {
 			f.extra = append(f.extra, bytes.Clone(key))
 			return true
 		}

@@ -51,8 +51,12 @@ func Copies(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, survey
 }
 
 func (c *Copy) take(claim control.Copy) {
+	const year = 365 * 24 * 3600
 	signed := func(n uint64) int64 { return int64(min(n, math.MaxInt64)) }
-	c.CopiedBytes, c.TotalBytes, c.BytesPerSecond, c.SecondsLeft = signed(claim.Bytes), -1, signed(claim.BytesPerSecond), claim.SecondsLeft()
+	c.CopiedBytes, c.TotalBytes, c.BytesPerSecond, c.SecondsLeft = signed(claim.Bytes), -1, signed(claim.BytesPerSecond), -1
+	if claim.SecondsLeft > 0 {
+		c.SecondsLeft = int64(min(claim.SecondsLeft, year))
+	}
 	if claim.TotalBytes > claim.Bytes {
 		c.TotalBytes = signed(claim.TotalBytes)
 	}
