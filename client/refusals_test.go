@@ -154,6 +154,16 @@ func TestPartThatWasNotSentInTimeAbortsOnlyTheAttempt(t *testing.T) {
 	}
 }
 
+func TestStalePartIsNotTakenForALateOne(t *testing.T) {
+	for _, refusal := range []kv.RefusalReply{{Stale: true}, {Late: true}} {
+		p := attemptPart{share: &share{c: answering(t, kv.Result{Reply: refusal}.Encode())}, raw: kv.Prepare{}.Encode()}
+		_, err := p.send(t.Context())
+		if !errors.Is(err, kv.CodeConflict) || errors.Is(err, errStale) != refusal.Stale || p.c.txns.slow.has(p.keyspace()) != refusal.Late {
+			t.Errorf("%+v: %v", refusal, err)
+		}
+	}
+}
+
 func TestOneMemberCannotReportTheUsage(t *testing.T) {
 	for reporting, want := range map[int]string{1: "too few replicas", 4: ""} {
 		g := newScriptedGroup(t)

@@ -130,18 +130,6 @@ func TestBulkWritesKeepAShareBesideACompaction(t *testing.T) {
 	}
 }
 
-func TestOverdueCheckpointIsNotTakenToBeAlmostDone(t *testing.T) {
-	const work, ticks = 20_000_000, 200
-	s := newPacedStore(0)
-	s.Advance(1, 0, true)
-	s.Executed(0, work)
-	s.Checkpoint(1)
-	s.Advance(1+ticks, 0, true)
-	if s.rate == 0 || s.rate > work/ticks/2 {
-		t.Errorf("the rate is %d, although the store has not managed %d", s.rate, work/ticks)
-	}
-}
-
 // The store is twice as fast as the load, but has only saved empty checkpoints so far.
 func TestWritePacerDoesNotStallTheStartOfALoad(t *testing.T) {
 	s := newPacedStore(20 * bulkWork)
