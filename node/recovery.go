@@ -201,7 +201,8 @@ func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error)
 
 // RestoreContext is [Restore], but creates nothing if ctx ends before the backup is verified.
 func RestoreContext(ctx context.Context, m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
-	return recovery.WriteCluster(ctx, backups.OpenAfter(ctx, to.Anchor, m, backup, to.Identities...), backups.WorkNear(backup), to)
+	r := backups.Reader{Machine: m, Identities: to.Identities, Anchor: to.Anchor, FewCopies: to.DryRun}
+	return recovery.WriteCluster(ctx, r.Open(ctx, backup), backups.WorkNear(backup), to)
 }
 
 // Recover builds a new cluster from the directories of the surviving nodes after

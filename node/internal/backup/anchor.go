@@ -8,17 +8,18 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	proofs "github.com/tagma-db/tagma/internal/state/proof"
-	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/series"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
 )
 
-// OpenAfter is Open for a backup that must have been taken after a trust anchor, unless that is nil.
-// Keys that were retired before the anchor cannot forge such a backup: group 0's signers descend
-// from the anchor's members, and its directory names the members of the other groups.
-func OpenAfter(ctx context.Context, anchor *client.TrustAnchor, m machine.Machine, dir string, identities ...string) workcopy.Source {
+// Open yields the state in a backup, or in the newest of a series.
+//
+// Keys that were retired before the anchor cannot forge a backup that was taken after it: group 0's signers
+// descend from the anchor's members, and its directory names the members of the other groups.
+func (r Reader) Open(ctx context.Context, dir string) workcopy.Source {
+	anchor := r.Anchor
 	return func(work string) (*workcopy.State, error) {
-		s, err := Open(ctx, m, dir, identities...)(work)
+		s, err := r.load(ctx, dir, work)
 		if ctx.Err() != nil { // whatever has failed then is no fault of the backup
 			return nil, series.Interrupted(ctx, dir)
 		}

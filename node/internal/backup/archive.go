@@ -8,7 +8,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/outcome"
-	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/node/internal/series"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
@@ -48,12 +47,13 @@ func writeArchive(ctx context.Context, from workcopy.Source, to string, encryptT
 }
 
 // loadArchive yields the state of a backup from writeArchive.
-func loadArchive(ctx context.Context, m machine.Machine, s series.Series, index *series.Index, work string) (*workcopy.State, error) {
+func (r Reader) loadArchive(ctx context.Context, s series.Series, index *series.Index, work string) (*workcopy.State, error) {
 	dir := filepath.Join(work, "archive")
 	if err := s.Unpack(index.Archive, dir); err != nil {
 		return nil, err
 	}
-	state, err := loadDir(ctx, m, dir, work)
+	r.FewCopies = false // dir is deleted, so no copy could be made again
+	state, err := r.loadDir(ctx, dir, work)
 	if err != nil {
 		return nil, err
 	}

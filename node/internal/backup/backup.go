@@ -22,30 +22,44 @@ type proof interface {
 	workcopy.Proof
 }
 
-func readProof(dir string, g *client.Genesis) (proof, error) {
+func (r Reader) readProof(dir string, g *client.Genesis) (proof, error) {
 	if _, err := os.Stat(filepath.Join(dir, fileManifest)); err == nil {
-		return readManifest(dir)
+		return readManifest(dir, r.FewCopies)
 	}
 	return readCertificate(dir, g)
 }
 
-// Open yields the state in a backup, or in the newest of a series. It executes nothing, so a
-// nil m accepts any machine's. An encrypted backup needs the file of an identity.
+// Reader verifies backups.
+type Reader struct {
+	Machine    machine.Machine     // nil accepts any machine's backup, because nothing is executed
+	Identities []string            // files, of which an encrypted backup needs one
+	Anchor     *client.TrustAnchor // if not nil, the backup must have been taken after it
+
+	// FewCopies is for a caller that needs few of the groups, and gets them only through Store.Open. The working
+	// copies of all but the first keptGroups are then dropped as soon as they are verified.
+	FewCopies bool
+}
+
+// Open is Reader.Open without an anchor.
 func Open(ctx context.Context, m machine.Machine, location string, identities ...string) workcopy.Source {
 	return func(work string) (*workcopy.State, error) {
-		within, name := series.Split(location)
-		if within == "" || files.Exists(location, files.GenesisFile) {
-			return loadDir(ctx, m, location, work)
-		}
-		s, err := openSeries(ctx, within)
-		if err == nil {
-			s, err = s.WithIdentities(identities)
-		}
-		if err != nil {
-			return nil, err
-		}
-		return loadSeries(ctx, m, s, name, work)
+		return Reader{Machine: m, Identities: identities}.load(ctx, location, work)
 	}
+}
+
+func (r Reader) load(ctx context.Context, location, work string) (*workcopy.State, error) {
+	within, name := series.Split(location)
+	if within == "" || files.Exists(location, files.GenesisFile) {
+		return r.loadDir(ctx, location, work)
+	}
+	s, err := openSeries(ctx, within)
+	if err == nil {
+		s, err = s.WithIdentities(r.Identities)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r.loadSeries(ctx, s, name, work)
 }
 
 // openSeries also removes the unencrypted copies that killed commands have left of an offsite series.
@@ -72,16 +86,16 @@ func WorkNear(location string) string {
 // temporary returns a path for scratch.With in the system's temporary directory.
 func temporary() string { return filepath.Join(os.TempDir(), "tagma-backup") }
 
-func loadDir(ctx context.Context, m machine.Machine, dir, work string) (*workcopy.State, error) {
+func (r Reader) loadDir(ctx context.Context, dir, work string) (*workcopy.State, error) {
 	g, err := files.ReadGenesis(filepath.Join(dir, files.GenesisFile))
 	if err != nil {
 		return nil, err
 	}
-	p, err := readProof(dir, g)
+	p, err := r.readProof(dir, g)
 	if err != nil {
 		return nil, err
 	}
-	check, err := datadir.NewMachineCheck(dir, m)
+	check, err := datadir.NewMachineCheck(dir, r.Machine)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +103,7 @@ func loadDir(ctx context.Context, m machine.Machine, dir, work string) (*workcop
 	if err == nil {
 		err = checkFiles(dir)
 	}
-	if err == nil && m != nil {
+	if err == nil && r.Machine != nil {
 		err = check.Refusal()
 	}
 	return s, err
@@ -138,7 +152,7 @@ func fillProven(from workcopy.Source, dir string) (*workcopy.State, error) {
 	if err := s.Proof.Write(dir, s.MachineCheck()); err != nil {
 		return nil, err
 	}
-	if _, err := readProof(dir, s.Genesis); err != nil { // it may exceed what a restore reads
+	if _, err := (Reader{}).readProof(dir, s.Genesis); err != nil { // it may exceed what a restore reads
 		return nil, err
 	}
 	return s, nil

@@ -92,7 +92,7 @@ func TestIndexRecordsWhetherTheMachineBumps(t *testing.T) {
 			if err := codec.Decode(raw, index); err != nil || machineid.Parse(index.Machine) != id {
 				t.Fatalf("earlier releases take %q for another machine: %v", index.Machine, err)
 			}
-			if err := unpackAll(t.Context(), w.Series, index, dir); err != nil {
+			if err := unpackRecords(w.Series, index, dir); err != nil {
 				t.Fatal(err)
 			}
 			if check, err := datadir.NewMachineCheck(dir, nil); err != nil || check.Owner != id || check.Bumps != bumps {

@@ -8,15 +8,16 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/state/engine"
-	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
 	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/scratch"
@@ -32,7 +33,7 @@ const (
 )
 
 // loadSeries yields the state of one backup of a series, or of the newest if name is empty.
-func loadSeries(ctx context.Context, m machine.Machine, s series.Series, name, work string) (*workcopy.State, error) {
+func (r Reader) loadSeries(ctx context.Context, s series.Series, name, work string) (*workcopy.State, error) {
 	if name == "" {
 		names, err := s.Names()
 		if err != nil {
@@ -56,9 +57,9 @@ func loadSeries(ctx context.Context, m machine.Machine, s series.Series, name, w
 	switch err = eachPart(index.Parts(), s.Present); {
 	case err != nil:
 	case index.Archive.Groups > 0:
-		state, err = loadArchive(ctx, m, s, index, work)
+		state, err = r.loadArchive(ctx, s, index, work)
 	default:
-		state, err = loadChains(ctx, m, s, index, path, work)
+		state, err = r.loadChains(ctx, s, index, path, work)
 	}
 	if err != nil { // a damaged part can cause any error before its end shows the damage
 		damage := checkParts(s, index.Parts())
@@ -95,32 +96,37 @@ func damaged(path string, err error) error {
 }
 
 // loadChains yields the state of an incremental backup.
-func loadChains(ctx context.Context, m machine.Machine, s series.Series, index *series.Index, path, work string) (*workcopy.State, error) {
-	proof := &manifest{partial: index.Partial}
-	// unpackAll hashes what it writes, but not the rows that an earlier use of work has left.
+func (r Reader) loadChains(ctx context.Context, s series.Series, index *series.Index, path, work string) (*workcopy.State, error) {
+	proof := &manifest{partial: index.Partial, fewCopies: r.FewCopies}
+	// unpackChain hashes what it writes, but not the rows that an earlier use of work has left.
 	if left, err := os.ReadDir(work); len(left) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist)) {
 		proof.trust = workcopy.Hashed
 	}
 	if err := codec.Decode(index.Manifest, &proof.groups); err != nil {
 		return nil, invalidManifest(path, err)
 	}
-	if err := unpackAll(ctx, s, index, work); err != nil {
+	if err := unpackRecords(s, index, work); err != nil {
 		return nil, err
+	}
+	var unreadable error // is no fault of the manifest
+	proof.unpack = func(ctx context.Context, groups directory.Manifest) error {
+		unreadable = remote.InParallel(ctx, len(groups), func(ctx context.Context, i int) error { return unpackChain(ctx, s, index, groups[i].Group, work) })
+		return unreadable
 	}
 	g, err := files.ReadGenesis(filepath.Join(work, files.GenesisFile))
 	if err != nil {
 		return nil, err
 	}
-	check, err := datadir.NewMachineCheck(work, m)
+	check, err := datadir.NewMachineCheck(work, r.Machine)
 	if err != nil {
 		return nil, err
 	}
 	check.Dir = path
 	state, err := proof.load(ctx, g, check, work, work)
 	if err != nil {
-		return nil, advice.Wrap(err, workcopy.TakeAnotherBackup, "backup %s is invalid: %v", path, err)
+		return nil, cmp.Or(unreadable, advice.Wrap(err, workcopy.TakeAnotherBackup, "backup %s is invalid: %v", path, err))
 	}
-	if m != nil {
+	if r.Machine != nil {
 		err = check.Refusal()
 	}
 	return state, err
@@ -159,21 +165,24 @@ func newIndex(s *workcopy.State) *series.Index {
 	return index
 }
 
-// unpackAll writes the genesis, the records of the machine and the stores of a backup.
-func unpackAll(ctx context.Context, s series.Series, index *series.Index, to string) error {
+// unpackRecords writes the genesis and the records of the machine.
+func unpackRecords(s series.Series, index *series.Index, to string) error {
 	genesis, err := s.Content(index.Genesis, maxGenesisBytes)
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(asowner.MkdirAll(to, 0o700), files.WriteFile(filepath.Join(to, files.GenesisFile), genesis, 0o644), machineid.WriteLabel(to, index.Machine)); err != nil {
-		return err
+	return cmp.Or(asowner.MkdirAll(to, 0o700), files.WriteFile(filepath.Join(to, files.GenesisFile), genesis, 0o644), machineid.WriteLabel(to, index.Machine))
+}
+
+// unpackChain writes the store of a group.
+func unpackChain(ctx context.Context, s series.Series, index *series.Index, group uint64, to string) error {
+	at := slices.IndexFunc(index.Chains, func(c series.Chain) bool { return c.Group == group })
+	if at < 0 {
+		return advice.Refuse(workcopy.TakeAnotherBackup, "the backup is invalid: its index lacks group %d", group)
 	}
-	return remote.InParallel(ctx, len(index.Chains), func(ctx context.Context, i int) error {
-		c := &index.Chains[i]
-		return groupStore{dir: datadir.GroupDir(to, c.Group), group: c.Group}.with(func(e *engine.Engine) error {
-			_, err := s.Load(ctx, c, e)
-			return err
-		})
+	return groupStore{dir: datadir.GroupDir(to, group), group: group}.with(func(e *engine.Engine) error {
+		_, err := s.Load(ctx, &index.Chains[at], e)
+		return err
 	})
 }
 

@@ -190,7 +190,8 @@ func (r *refounding) collect(ctx context.Context, work string) error {
 	}
 	saved := &workcopy.State{}
 	if r.Backup != "" {
-		if saved, err = backup.OpenAfter(ctx, r.Anchor, r.machine, r.Backup, r.Identities...)(work); err != nil {
+		reader := backup.Reader{Machine: r.machine, Identities: r.Identities, Anchor: r.Anchor, FewCopies: true}
+		if saved, err = reader.Open(ctx, r.Backup)(work); err != nil {
 			return err
 		} else if saved.Genesis.ID() != r.genesis.ID() || !protocol.Has(saved.Protocol, protocol.Directory) {
 			return advice.Refuse("name a later backup of this cluster", "%s is of another cluster, or from before its upgrade", r.Backup)

@@ -29,7 +29,7 @@ func (x *keyspaceRestore) prepare(ctx context.Context, work string) (_ driver, e
 	if err := cmp.Or(asowner.MkdirAll(copied, 0o700), asowner.Mkdir(downloads, 0o700)); err != nil {
 		return nil, err
 	}
-	s, err := backup.OpenAfter(ctx, x.Anchor, nil, x.Backup, x.Identities...)(copied)
+	s, err := backup.Reader{Identities: x.Identities, Anchor: x.Anchor, FewCopies: true}.Open(ctx, x.Backup)(copied)
 	if err != nil {
 		return nil, err
 	}

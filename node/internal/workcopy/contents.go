@@ -53,6 +53,9 @@ func (s *State) Contents() (*Contents, error) {
 }
 
 func (x *Store) keyspaces() ([]control.KeyspaceUsage, error) {
+	if x.dropped != nil {
+		return x.dropped.keyspaces, nil
+	}
 	defer x.Release()
 	if err := x.Open(); err != nil {
 		return nil, err

@@ -61,6 +61,8 @@ type Store struct {
 	damaged   bool   // OpenOrReset has emptied it
 	discarded bool   // see Discard
 	repaired  string // if not empty, the directory that replaces the rows of Origin
+
+	dropped *dropped // nil unless the working copy is
 }
 
 // Path returns the directory of the rows.
@@ -133,6 +135,9 @@ func ReplayOf(records datadir.Records) host.Recovery {
 
 // Open opens a store that needs no log. The caller closes it, also after an error.
 func (x *Store) Open() (err error) {
+	if x.dropped != nil {
+		return x.openDropped()
+	}
 	if err := x.openRows(); err != nil {
 		return advice.Refuse(TakeAnotherBackup, "%s: %w", x.Origin, err)
 	}
