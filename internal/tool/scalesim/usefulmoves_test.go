@@ -113,3 +113,26 @@ func TestNoMoveCopiesDataForNothing(t *testing.T) {
 		t.Errorf("the seeds cover only these moves: %v", uses)
 	}
 }
+
+// Groups of the old nodes start first, because the new nodes take a few seconds more.
+func TestTableWaitsForTheGroupsOfNewNodes(t *testing.T) {
+	const bytes = 2 << 30
+	c := oneTable(t, 4, directory.Usage{Bytes: bytes}, directory.Usage{}, directory.ShardBytesName, "200MiB")
+	watchMoves(c, func(m directory.Move) {
+		if moved, nodes := c.usage(m.Ranges), plannedMembers(c.Groups[m.Target]); moved.Bytes > 0 && sameNodes(plannedMembers(c.Groups[m.Source]), nodes) {
+			t.Errorf("%d bytes move to another group of the nodes %v", moved.Bytes, nodes)
+		}
+	})
+	must(t, c.Add(4))
+	for range 4 {
+		_, err := c.Plan()
+		must(t, err)
+		for changed := true; changed; {
+			changed = c.Answer(slices.DeleteFunc(c.LiveGroups(), func(g *directory.Group) bool { return slices.Max(plannedMembers(g)) >= 4 })...)
+		}
+	}
+	settle(t, c)
+	if fullest, _ := c.Fullest(); fullest > 1.2 {
+		t.Errorf("the fullest node has %.2f of the mean", fullest)
+	}
+}
