@@ -53,11 +53,26 @@ func (p *pageScheduler) pageTime(size int) pbft.Ticks {
 // pagesOffered returns how many pages a member of the source announces. It is asked only for
 // those, and the members serve in turn. So while they have clients, half of them are at rest;
 // and if only some have, the others do the work.
+//
+// That shares links, but every replica of both groups hashes and stores every page. So a node whose CPU
+// or disk is the limit announces one page at a time, and then rests for as long as that has taken.
 func (p *pageScheduler) pagesOffered(s *group.State) int {
-	if p.copies.Yielding() && protocol.Has(s.Policy.Protocol, protocol.PacedMoves) && s.Status.Phase == directory.Sending && s.Policy.Settings.PageBytes > flow.MinWindow {
+	size := int(s.Policy.Settings.PageBytes)
+	switch yields := p.copies.Yielding() && protocol.Has(s.Policy.Protocol, protocol.PacedMoves) && s.Status.Phase == directory.Sending && size > flow.MinWindow; {
+	case !yields:
+		return control.Window
+	case p.load.bound(&p.clock) == 0:
 		return max(1, len(p.Config.Members)/2)
 	}
-	return control.Window
+	rest := &p.offerRest
+	rest.advance(p.clock.now, s.NextPage(), size)
+	if !p.clock.reached(rest.until) {
+		return 0
+	}
+	if rest.number == 0 {
+		rest.number, rest.sentAt = s.NextPage(), p.clock.now
+	}
+	return 1
 }
 
 // mayServe reports whether the copy rate lets a member of the source send a page to a node,

@@ -28,7 +28,8 @@ type pageScheduler struct {
 	claims  claims       // of the node
 	copies  *flow.Copies // of the node
 
-	cache pageCache
+	cache     pageCache
+	offerRest pageRest // see pagesOffered
 }
 
 // onPage takes a page that a member of the source has sent.
