@@ -219,13 +219,13 @@ func (im *Import) TakeRows(rows []packed.Row, values [][]byte) (n int) {
 	for ; n < min(len(rows), len(values)) && matches(rows[n], values[n]); n++ {
 		batch.Set(rows[n].Key, values[n])
 		delete(im.missing, string(rows[n].Key))
-		size += len(values[n])
+		size += len(rows[n].Key) + len(values[n])
 	}
 	batch.Commit()
 	if n > 0 && bytes.Compare(rows[n-1].Key, im.highest) > 0 {
 		im.highest = rows[n-1].Key
 	}
-	im.e.resumePoint().copied.valueBytes += uint64(size)
+	im.e.resumePoint().copied.rowBytes += uint64(size)
 	im.worked(size + n*rowCost)
 	return n
 }

@@ -4,14 +4,15 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/state/packed"
+	"github.com/tagma-db/tagma/internal/state/shape"
 	"github.com/tagma-db/tagma/wire"
 )
 
 // copied counts what imports have stored since the last complete state. It is only for display.
 type copied struct {
-	fromEmpty  bool // so they need all of the target
-	leaves     packed.Tally
-	valueBytes uint64
+	fromEmpty bool // so they need all of the target
+	leaves    packed.Tally
+	rowBytes  uint64 // of keys and values
 }
 
 func (c *copied) addLeaves(t packed.Tally) {
@@ -20,11 +21,11 @@ func (c *copied) addLeaves(t packed.Tally) {
 	c.leaves.ValueBytes += t.ValueBytes
 }
 
-func (c *copied) bytes() uint64 { return c.leaves.Bytes + c.valueBytes }
+func (c *copied) bytes() uint64 { return c.leaves.Bytes + c.rowBytes }
 
 func (c *copied) encode(w *wire.Writer) {
 	w.Bool(c.fromEmpty)
-	for _, n := range [...]uint64{c.leaves.Rows, c.leaves.Bytes, c.leaves.ValueBytes, c.valueBytes} {
+	for _, n := range [...]uint64{c.leaves.Rows, c.leaves.Bytes, c.leaves.ValueBytes, c.rowBytes} {
 		w.U64(n)
 	}
 }
@@ -33,7 +34,7 @@ func decodeCopied(r *wire.Reader) copied {
 	return copied{r.Bool(), packed.Tally{Rows: r.U64(), Bytes: r.U64(), ValueBytes: r.U64()}, r.U64()}
 }
 
-// Progress returns the bytes of keys, digests and values that imports have stored since the last complete state.
+// Progress returns the bytes of leaves and rows that imports have stored since the last complete state. A key counts in both.
 // It estimates their total from the rows whose leaves have come. The total is 0 if only differences are needed.
 func (im *Import) Progress() (done, total uint64) {
 	if im.e.resume == nil {
@@ -43,8 +44,8 @@ func (im *Import) Progress() (done, total uint64) {
 	if !c.fromEmpty || c.leaves.Rows == 0 {
 		return c.bytes(), 0
 	}
-	rows := im.estimateRows()
-	return c.bytes(), max(c.leaves.Bytes, rows*(c.leaves.Bytes/c.leaves.Rows)) + rows*(c.leaves.ValueBytes/c.leaves.Rows)
+	rows, rowBytes := im.estimateRows(), c.leaves.Bytes-c.leaves.Rows*shape.EntrySize+c.leaves.ValueBytes
+	return c.bytes(), max(c.leaves.Bytes, rows*(c.leaves.Bytes/c.leaves.Rows)) + rows*(rowBytes/c.leaves.Rows)
 }
 
 // estimateRows takes a tree whose root is still to come to be as large as it was in an earlier

@@ -93,7 +93,7 @@ func TestProgressOutlastsRestartsAndEndsAtItsTotal(t *testing.T) {
 	v, store := versions[len(versions)-1], storage.NewMemRows()
 	var want, done, total uint64
 	for key, value := range slots[v.seq].rows {
-		want += uint64(44 + len(key) + len(value))
+		want += uint64(44 + 2*len(key) + len(value))
 	}
 	for requests := 40; ; requests = min(2*requests, 1500) {
 		r, before := reopen(t, slots, store, 1), done
