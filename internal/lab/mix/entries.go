@@ -107,6 +107,7 @@ var entries = []entry{
 	{name: "add", list: action, do: (*turn).addNode, most: 1, once: true},
 	{name: "drain", list: action, do: (*turn).drain, most: 1},
 	{name: "replace", list: action, do: (*turn).replaceSuspect, most: 1},
+	{name: "killed-copy", list: action, do: (*turn).killCopy, most: 1},
 	{name: "rotate", list: action, do: (*turn).rotate, most: 1},
 	{name: "resize", list: action, do: (*turn).resize, most: 1},
 	{name: "clients", list: action, do: (*turn).changeClients},
