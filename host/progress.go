@@ -23,7 +23,7 @@ type copyMeter struct {
 
 	last    pbft.Ticks // the time of the pass before; 0: there was none
 	endedAt pbft.Ticks // of that pass
-	share   float64    // of its predecessor's time; 0: it had none
+	share   pbft.Ticks // in thousandths of its predecessor's time; 0: it had none
 }
 
 type copySample struct {
@@ -39,9 +39,10 @@ const (
 	// maxPassGap is the longest pause after which a pass still continues the one before.
 	maxPassGap = 30 * meterSecond
 
-	guessedShare = 0.3 // for a group that orders at least busySlots a second
+	wholeShare   = 1000
+	guessedShare = 300 // for a group that orders at least busySlots a second
 	busySlots    = 50
-	maxShare     = 0.9 // beyond which the passes may never end
+	maxShare     = 900 // beyond which the passes may never end
 )
 
 // follow notes the state of a transfer, whose import may be nil.
@@ -75,29 +76,29 @@ func (m *copyMeter) end(now pbft.Ticks) {
 	}
 	next := copyMeter{last: now - m.began, endedAt: now}
 	if m.last > 0 {
-		next.share = float64(next.last) / float64(m.last)
+		next.share = next.last * wholeShare / m.last
 	}
 	*m = next
 }
 
 // ticksLeft returns 0 if there is no estimate.
-func (m *copyMeter) ticksLeft(c control.Copy, now pbft.Ticks) float64 {
-	took := float64(max(now-m.began, 1))
-	share, pass := m.share, 0.0
+func (m *copyMeter) ticksLeft(c control.Copy, now pbft.Ticks) pbft.Ticks {
+	took := max(now-m.began, 1)
+	share, pass := m.share, pbft.Ticks(0)
 	if share == 0 {
-		share = guessedShare * min(float64(m.behind)*meterSecond/took/busySlots, 1)
+		share = min(guessedShare*pbft.Ticks(m.behind)*meterSecond/took/busySlots, guessedShare)
 	}
 	switch {
 	case c.TotalBytes > 0 && c.BytesPerSecond > 0:
-		pass = took + float64(c.TotalBytes-min(c.Bytes, c.TotalBytes))*meterSecond/float64(c.BytesPerSecond)
+		pass = took + pbft.Ticks((c.TotalBytes-min(c.Bytes, c.TotalBytes))/c.BytesPerSecond)*meterSecond
 	case m.last > 0:
-		share = max(share, took/float64(m.last))
-		pass = share * float64(m.last)
+		share = max(share, took*wholeShare/m.last)
+		pass = max(share*m.last/wholeShare, took)
 	}
 	if pass == 0 || share > maxShare {
 		return 0
 	}
-	return max(pass/(1-share)-took, 1)
+	return max(pass*wholeShare/(wholeShare-share)-took, 1)
 }
 
 // Copy returns the progress of the state transfer.

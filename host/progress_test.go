@@ -1,7 +1,6 @@
 package host
 
 import (
-	"math"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -14,18 +13,18 @@ func TestTimeLeftIncludesCatchingUp(t *testing.T) {
 	for name, c := range map[string]struct {
 		meter   copyMeter
 		copied  control.Copy
-		seconds float64
+		seconds pbft.Ticks
 	}{
 		"an idle group":           {copyMeter{}, first, 100},
 		"a busy group":            {copyMeter{behind: 300 * 2 * busySlots}, first, 271},
-		"a half busy group":       {copyMeter{behind: 300 * busySlots / 2}, first, 171},
+		"a half busy group":       {copyMeter{behind: 300 * busySlots / 2}, first, 170},
 		"no rate yet":             {copyMeter{}, control.Copy{Bytes: 300, TotalBytes: 400}, 0},
 		"differences alone":       {copyMeter{behind: 1e6}, control.Copy{Bytes: 300, BytesPerSecond: 1}, 0},
-		"a later pass":            {copyMeter{last: 4 * now, share: 0.5}, control.Copy{}, 900},
-		"one that takes longer":   {copyMeter{last: 2 * now, share: 0.1}, control.Copy{}, 300},
-		"one that gains too late": {copyMeter{last: now, share: 0.1}, control.Copy{}, 0},
+		"a later pass":            {copyMeter{last: 4 * now, share: 500}, control.Copy{}, 900},
+		"one that takes longer":   {copyMeter{last: 2 * now, share: 100}, control.Copy{}, 300},
+		"one that gains too late": {copyMeter{last: now, share: 100}, control.Copy{}, 0},
 	} {
-		if got := math.Round(c.meter.ticksLeft(c.copied, now) / meterSecond); got != c.seconds {
+		if got := c.meter.ticksLeft(c.copied, now) / meterSecond; got != c.seconds {
 			t.Errorf("%s: %v s are left, not %v", name, got, c.seconds)
 		}
 	}
