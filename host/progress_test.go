@@ -1,6 +1,7 @@
 package host
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -72,12 +73,12 @@ func TestCopyForetellsItsEndAndFlushesSeldom(t *testing.T) {
 		t.Errorf("a finished copy shows %+v", left)
 	}
 
-	for pause, known := range map[pbft.Ticks]bool{meterSecond: true, 2 * maxPassGap: false} {
+	for _, pause := range []pbft.Ticks{meterSecond, 2 * maxPassGap} {
 		c.write()
 		c.now, forecasts = c.now+pause, nil
 		c.learner.sync.meter.last = 1000 * meterSecond
 		c.pass(1, note)
-		if got := forecasts[len(forecasts)/2] > 0; got != known {
+		if known := slices.Max(forecasts) > 0; known != (pause < maxPassGap) {
 			t.Errorf("a pass after a pause of %d ticks shows %v", pause, forecasts)
 		}
 	}
