@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+
+	"filippo.io/age"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -60,6 +63,12 @@ func TestReaderKeepsFewCopies(t *testing.T) {
 	if all := must(backup.Reader{}.Open(t.Context(), series)(t.TempDir())); countCopies(all) != groups {
 		t.Errorf("a restore of the whole cluster has %d copies", countCopies(all))
 	}
+	key, archive, identity := must(age.GenerateX25519Identity()), filepath.Join(t.TempDir(), "archive"), filepath.Join(t.TempDir(), "identity")
+	must(0, os.WriteFile(identity, []byte(key.String()), 0o600))
+	must(backup.Options{EncryptTo: []string{key.Recipient().String()}}.Full(t.Context(), operator, archive))
+	if all := must(backup.Reader{Identities: []string{identity}, FewCopies: true}.Open(t.Context(), archive)(t.TempDir())); countCopies(all) != groups {
+		t.Errorf("only %d copies are kept of an archive, which cannot be read by groups", countCopies(all))
+	}
 	for _, location := range []string{series, full} {
 		s := must(backup.Reader{FewCopies: true}.Open(t.Context(), location)(t.TempDir()))
 		if listed := must(s.Contents()).Datasets; len(listed) != groups || countCopies(s) != kept {
@@ -71,7 +80,11 @@ func TestReaderKeepsFewCopies(t *testing.T) {
 			t.Errorf("%s: the group that was copied again is empty", location)
 		}
 		must(0, x.Close())
-		if location != full {
+		if location == series {
+			must(0, os.RemoveAll(filepath.Join(series, "parts")))
+			if err := s.Part(groups - 1).Store.Open(); err == nil || !strings.Contains(err.Error(), "is damaged") {
+				t.Errorf("a group whose files have been deleted opens with %v", err)
+			}
 			continue
 		}
 

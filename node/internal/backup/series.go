@@ -61,9 +61,8 @@ func (r Reader) loadSeries(ctx context.Context, s series.Series, name, work stri
 	default:
 		state, err = r.loadChains(ctx, s, index, path, work)
 	}
-	if err != nil { // a damaged part can cause any error before its end shows the damage
-		damage := checkParts(s, index.Parts())
-		return nil, cmp.Or(damaged(path, note(s, damage)), err)
+	if err != nil {
+		return nil, explainUnreadable(s, index, path, err)
 	}
 	if index.Cluster != state.Genesis.ID() || index.Time != state.Oldest() || index.Groups() != len(state.Parts) {
 		return nil, advice.Refuse(workcopy.TakeAnotherBackup, "backup %s is invalid: its index describes another state than the certified one", path)
@@ -73,6 +72,12 @@ func (r Reader) loadSeries(ctx context.Context, s series.Series, name, work stri
 	}
 	state.Encrypted = s.Encrypted()
 	return state, nil
+}
+
+// explainUnreadable replaces an error with the backup's damage, if it has any. A damaged part can
+// cause any error before its end shows the damage.
+func explainUnreadable(s series.Series, index *series.Index, path string, err error) error {
+	return cmp.Or(damaged(path, note(s, checkParts(s, index.Parts()))), err)
 }
 
 // note tells the series' next backup and prune of damage, which may be nil. It returns the damage,
@@ -125,6 +130,13 @@ func (r Reader) loadChains(ctx context.Context, s series.Series, index *series.I
 	state, err := proof.load(ctx, g, check, work, work)
 	if err != nil {
 		return nil, cmp.Or(unreadable, advice.Wrap(err, workcopy.TakeAnotherBackup, "backup %s is invalid: %v", path, err))
+	}
+	unpack := proof.unpack
+	proof.unpack = func(ctx context.Context, groups directory.Manifest) error { // for copies that were dropped
+		if err := unpack(ctx, groups); err != nil {
+			return explainUnreadable(s, index, path, err)
+		}
+		return nil
 	}
 	if r.Machine != nil {
 		err = check.Refusal()
