@@ -112,12 +112,11 @@ func (x gauge) relayed(source *group) int64 {
 // and a matching part of its hash space. It reports whether that lowers the score or relieves a bulky group.
 //
 // A source that is heavy because of its hash space keeps its keyspaces if the unused space is enough.
-// Otherwise they go along, but never to the same nodes. Those get shards only to pass them on, or to relieve a bulky group.
+// Otherwise they go along, but never to the same nodes. Those get shards only to relieve a bulky group.
 func (c *cluster) fillShare(t *transfer, s *scale, x gauge) bool {
 	pieces := slices.SortedFunc(slices.Values(c.pieces(t.source, s)), func(a, b piece) int { return cmp.Compare(b.ranges[0].Lo, a.ranges[0].Lo) })
 	if !x.mostlyHashSpace(t.source) {
-		useful := len(t.takers) > 0 || x.relayed(t.source) >= x.mean*3/2 || x.spreads(t.source, s)
-		return useful && c.fillShareFrom(pieces, t, s, x)
+		return (len(t.takers) > 0 || x.spreads(t.source, s)) && c.fillShareFrom(pieces, t, s, x)
 	}
 	unused := slices.DeleteFunc(slices.Clone(pieces), func(p piece) bool { return p.usage != directory.Usage{} })
 	return c.fillShareFrom(unused, t, s, x) || (len(t.takers) > 0 && c.fillShareFrom(pieces, t, s, x))
