@@ -89,8 +89,8 @@ func (m *copyMeter) ticksLeft(c control.Copy, now pbft.Ticks) pbft.Ticks {
 		share = min(guessedShare*pbft.Ticks(m.behind)*meterSecond/took/busySlots, guessedShare)
 	}
 	switch {
-	case c.TotalBytes > 0 && c.BytesPerSecond > 0:
-		pass = took + pbft.Ticks((c.TotalBytes-min(c.Bytes, c.TotalBytes))/c.BytesPerSecond)*meterSecond
+	case c.TotalBytes > c.Bytes && c.BytesPerSecond > 0:
+		pass = took + pbft.Ticks((c.TotalBytes-c.Bytes)/c.BytesPerSecond)*meterSecond
 	case m.last > 0:
 		share = max(share, took*wholeShare/m.last)
 		pass = max(share*m.last/wholeShare, took)

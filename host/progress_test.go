@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -20,6 +21,7 @@ func TestTimeLeftIncludesCatchingUp(t *testing.T) {
 		"a busy group":            {copyMeter{behind: 300 * 2 * busySlots}, first, 271},
 		"a half busy group":       {copyMeter{behind: 300 * busySlots / 2}, first, 170},
 		"no rate yet":             {copyMeter{}, control.Copy{Bytes: 300, TotalBytes: 400}, 0},
+		"more than the estimate":  {copyMeter{}, control.Copy{Bytes: 400, TotalBytes: 400, BytesPerSecond: 1}, 0},
 		"differences alone":       {copyMeter{behind: 1e6}, control.Copy{Bytes: 300, BytesPerSecond: 1}, 0},
 		"a later pass":            {copyMeter{last: 4 * now, share: 500}, control.Copy{}, 900},
 		"one that takes longer":   {copyMeter{last: 2 * now, share: 100}, control.Copy{}, 300},
@@ -28,6 +30,16 @@ func TestTimeLeftIncludesCatchingUp(t *testing.T) {
 		if got := c.meter.ticksLeft(c.copied, now) / meterSecond; got != c.seconds {
 			t.Errorf("%s: %v s are left, not %v", name, got, c.seconds)
 		}
+	}
+}
+
+func TestMeterLearnsTheShareOfAPass(t *testing.T) {
+	m := copyMeter{into: new(engine.Import), began: 100}
+	m.end(500)
+	m.into, m.began = new(engine.Import), 500
+	m.end(600)
+	if want := (copyMeter{last: 100, endedAt: 600, share: wholeShare / 4}); m != want {
+		t.Errorf("after passes of 400 and 100 ticks, the meter is %+v", m)
 	}
 }
 

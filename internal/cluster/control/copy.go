@@ -13,9 +13,9 @@ func (*GetCopy) Code(*codec.Coder) {}
 
 // Copy is a node's own, unverifiable account of its state transfer. It is zero if there is none.
 type Copy struct {
-	Bytes          uint64 // of keys, values and their digests, also from before a restart
+	Bytes          uint64 // of the trees' leaves and of rows, also from before a restart
 	TotalBytes     uint64 // an estimate; 0 if it is unknown, as when only differences are fetched
-	BytesPerSecond uint64 // of late
+	BytesPerSecond uint64 // the recent rate
 	SecondsLeft    uint64 // an estimate, with the time to catch up with later writes; 0 if it is unknown
 	Spare          codec.Spare
 }

@@ -54,8 +54,8 @@ func (p *pageScheduler) pageTime(size int) pbft.Ticks {
 // those, and the members serve in turn. So while they have clients, half of them are at rest;
 // and if only some have, the others do the work.
 //
-// That shares links, but every replica of both groups hashes and stores every page. So a node whose CPU
-// or disk is the limit announces one page at a time, and then rests for as long as that has taken.
+// That shares links, but every replica of both groups hashes and stores every page. So a node that has lately
+// had long steps or waited for the CPU announces one page at a time, and rests after each; see pageRest.advance.
 func (p *pageScheduler) pagesOffered(s *group.State) int {
 	size := int(s.Policy.Settings.PageBytes)
 	switch yields := p.copies.Yielding() && protocol.Has(s.Policy.Protocol, protocol.PacedMoves) && s.Status.Phase == directory.Sending && size > flow.MinWindow; {
