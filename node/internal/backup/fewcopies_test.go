@@ -63,7 +63,7 @@ func TestReaderKeepsFewCopies(t *testing.T) {
 	if all := must(backup.Reader{}.Open(t.Context(), series)(t.TempDir())); countCopies(all) != groups {
 		t.Errorf("a restore of the whole cluster has %d copies", countCopies(all))
 	}
-	key, archive, identity := must(age.GenerateX25519Identity()), filepath.Join(t.TempDir(), "archive"), filepath.Join(t.TempDir(), "identity")
+	key, archive, identity := must(age.GenerateHybridIdentity()), filepath.Join(t.TempDir(), "archive"), filepath.Join(t.TempDir(), "identity")
 	must(0, os.WriteFile(identity, []byte(key.String()), 0o600))
 	must(backup.Options{EncryptTo: []string{key.Recipient().String()}}.Full(t.Context(), operator, archive))
 	if all := must(backup.Reader{Identities: []string{identity}, FewCopies: true}.Open(t.Context(), archive)(t.TempDir())); countCopies(all) != groups {
