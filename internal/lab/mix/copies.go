@@ -47,7 +47,7 @@ func (t *turn) killCopy(ctx context.Context) error {
 }
 
 func (t *turn) addBallast(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ballastKeyspaces*callTimeout)
 	defer cancel()
 	for i := range ballastKeyspaces * ballastValues {
 		put := kv.Put{Key: fmt.Append(nil, i), Value: make([]byte, ballastValueBytes)}
