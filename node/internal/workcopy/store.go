@@ -62,7 +62,7 @@ type Store struct {
 	discarded bool   // see Discard
 	repaired  string // if not empty, the directory that replaces the rows of Origin
 
-	dropped *dropped // nil unless the working copy is
+	dropped *dropped // nil while the working copy exists; see Drop
 }
 
 // Path returns the directory of the rows.
