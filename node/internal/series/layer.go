@@ -2,6 +2,7 @@ package series
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -35,10 +36,12 @@ type change struct {
 // size is roughly the bytes that an entry takes before compression.
 func size(x *engine.Entry) int64 { return int64(4+len(x.Key)) + int64(min(x.Length(), maxValue)) }
 
-// layerWriter encodes a layer. close returns its first error.
+// layerWriter encodes a layer. Compressing and writing it take as long as reading its rows, so another
+// goroutine does that. The caller must call close, which ends the goroutine and returns the first error.
 type layerWriter struct {
-	deflate   *flate.Writer
-	out       *bufio.Writer
+	out       *bufio.Writer // into pipe
+	pipe      *io.PipeWriter
+	result    chan error // of the goroutine
 	last, buf []byte
 }
 
@@ -46,11 +49,29 @@ func newLayerWriter(to io.Writer) (*layerWriter, error) {
 	if _, err := io.WriteString(to, layerMagic); err != nil {
 		return nil, err
 	}
-	deflate, err := flate.NewWriter(to, flate.BestSpeed)
-	return &layerWriter{deflate: deflate, out: bufio.NewWriterSize(deflate, bufferBytes)}, err
+	plain, pipe := io.Pipe()
+	w := &layerWriter{out: bufio.NewWriterSize(pipe, bufferBytes), pipe: pipe, result: make(chan error, 1)}
+	go func() {
+		err := compress(to, plain)
+		plain.CloseWithError(err)
+		w.result <- err
+	}()
+	return w, nil
 }
 
-// add reports whether all writes so far have succeeded.
+// compress may miss a failure of its last write, because flate drops that. Writer.stage notices it when it flushes.
+func compress(to io.Writer, plain io.Reader) error {
+	deflate, err := flate.NewWriter(to, flate.BestSpeed)
+	if err != nil {
+		return err
+	}
+	if _, err := io.CopyBuffer(deflate, plain, make([]byte, bufferBytes)); err != nil {
+		return err
+	}
+	return deflate.Close()
+}
+
+// add returns false once it has learned of a failed write.
 func (w *layerWriter) add(x *engine.Entry, removed bool) bool {
 	shared, kind, value := shape.Shared(w.last, x.Key), byte(x.Kind), x.Value
 	if removed {
@@ -66,10 +87,8 @@ func (w *layerWriter) add(x *engine.Entry, removed bool) bool {
 }
 
 func (w *layerWriter) close() error {
-	if err := w.out.Flush(); err != nil {
-		return err
-	}
-	return w.deflate.Close()
+	flushed := cmp.Or(w.out.Flush(), w.pipe.Close())
+	return cmp.Or(<-w.result, flushed)
 }
 
 var errLayer = errors.New("is not a valid layer")

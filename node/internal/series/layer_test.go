@@ -1,0 +1,57 @@
+package series
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"math/rand/v2"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/tagma-db/tagma/internal/state/engine"
+)
+
+// smallDisk takes so many bytes.
+type smallDisk struct {
+	bytes.Buffer
+	free int
+}
+
+func (d *smallDisk) Write(b []byte) (int, error) {
+	if d.free -= len(b); d.free < 0 {
+		return 0, syscall.ENOSPC
+	}
+	return d.Buffer.Write(b)
+}
+
+// The bubble also fails the test if the goroutine that compresses is left behind.
+func TestLayerWriterReportsAFullDisk(t *testing.T) {
+	const rows = 2000
+	write := func(disk *smallDisk) (added int, _ error) {
+		w, random := must(newLayerWriter(disk)), rand.NewChaCha8([32]byte{})
+		for value := make([]byte, 1000); added < rows; added++ {
+			must(random.Read(value))
+			if !w.add(&engine.Entry{Key: binary.BigEndian.AppendUint32(nil, uint32(added)), Kind: engine.EntryRow, Value: value}, false) {
+				break
+			}
+		}
+		return added, w.close()
+	}
+	synctest.Test(t, func(t *testing.T) {
+		whole := &smallDisk{free: 1 << 30}
+		must(write(whole))
+		if changes, err := readLayer(whole.Bytes()); err != nil || len(changes) != rows {
+			t.Fatalf("the layer has %d of %d rows: %v", len(changes), rows, err)
+		}
+		for _, free := range []int{len(layerMagic), whole.Len() / 2, whole.Len() - 100} {
+			added, err := write(&smallDisk{free: free})
+			if !errors.Is(err, syscall.ENOSPC) {
+				t.Errorf("with %d bytes free, got %v", free, err)
+			}
+			if free <= whole.Len()/2 && added == rows {
+				t.Errorf("with %d bytes free, the writer took all rows", free)
+			}
+		}
+	})
+}
