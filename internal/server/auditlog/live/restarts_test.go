@@ -66,6 +66,20 @@ func (p *processes) underLoad(do func()) {
 	do()
 }
 
+// truncateWALs runs a command that ends in a defragmentation, and waits until that has truncated the nodes' WALs.
+// Until then, a node that restarts still has all its slots, and a peer can replay them.
+func (p *processes) truncateWALs(command func(), ids ...int) {
+	truncations := func(id int) int { return strings.Count(p.nodes.Node(id).Log(), "WAL truncated") }
+	before := map[int]int{}
+	for _, id := range ids {
+		before[id] = truncations(id)
+	}
+	command()
+	for _, id := range ids {
+		testcluster.Until(p.t, fmt.Sprint("a truncation of the WAL at node ", id), func() bool { return truncations(id) > before[id] })
+	}
+}
+
 func TestLogsAgreeAcrossRestarts(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
@@ -90,7 +104,7 @@ func TestLogsAgreeAcrossRestarts(t *testing.T) {
 	p.nodes.Start(2, testcluster.Tagma(t)) // without a log
 	p.put()
 	p.cli.Output("backup", "copy", "--timeout=2m")
-	p.cli.Output("restore", "copy", "--keyspace=default", "--as=restored", "--timeout=2m")
+	p.truncateWALs(func() { p.cli.Output("restore", "copy", "--keyspace=default", "--as=restored", "--timeout=2m") }, 0, 1, 2)
 	p.cli.Output("backup", "second", "--timeout=2m")
 	p.nodes.Stop(0, 1, 2) // they forget the slots that node 3 lacks
 	p.start(0, 1, 2, 3)
