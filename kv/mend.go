@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
@@ -18,8 +19,8 @@ import (
 //
 //  1. restores the head, with authentication on unless it cannot have been;
 //  2. removes lost users and roles from the access rules;
-//  3. keeps of each key only the newest version, and only if that is certain, and drops the history;
-//  4. builds the leases' indexes again from the keys that remain.
+//  3. keeps of each key only the newest version, unless that is lost, and drops the history;
+//  4. builds the leases' indexes again from the keys that remain, and lists those of a lost lease, which no longer expire.
 //
 // For example, key a has versions at revisions 9 and 5, and b at 8 and 3. The rows of 9 and 3 are lost.
 // Then a is deleted and listed, b keeps its value, and the keyspace is compacted at its revision.
@@ -48,7 +49,7 @@ func (mender) Guess(rows machine.Rows, yield func([]byte)) {
 // Mend implements loss.Mender.
 func (mender) Mend(k *loss.Keyspace) loss.Mended {
 	m := &mending{Keyspace: k, mended: newMended()}
-	call := machine.Call{Protocol: machine.ProtocolOf(k.Rows)}
+	call := machine.Call{Time: k.Time, Protocol: machine.ProtocolOf(k.Rows)}
 	halfRestored := k.Restoring && (valueLength(k.Rows, restoredHeadKey) > 0 || len(k.Damage.Between(tagged(tagRestoredHead))) > 0)
 	if k.Void = k.Void || halfRestored; k.Void || !k.Damage.Empty() {
 		m.s = newStore(k.Rows, m.restoreHead(), call)
@@ -57,7 +58,7 @@ func (mender) Mend(k *loss.Keyspace) loss.Mended {
 			m.loseRules(&m.s, halfRestored) // the backup may have had authentication
 		}
 		if halfRestored {
-			m.ranges = []Interval{{End: []byte{0}}} // the rest of its backup
+			m.obsolete, m.ranges = true, []Interval{{End: []byte{0}}} // the rest of its backup
 		}
 		m.mendHeader()
 		m.mendAccess()
@@ -65,6 +66,7 @@ func (mender) Mend(k *loss.Keyspace) loss.Mended {
 			m.s.rules = lockedRules
 		}
 		k.Rows.Set(headKey, m.s.appendTo(nil))
+		m.detachOrphans(call)
 	}
 	return m.mended
 }
@@ -75,7 +77,9 @@ type mending struct {
 	*mended
 	s store
 
-	staleBelow int64 // a version below this revision may have been deleted
+	staleBelow int64    // a version below this revision may have been deleted
+	obsolete   bool     // the keys have been replaced elsewhere, or are part of a backup
+	orphans    [][]byte // keys whose lease is lost
 }
 
 // tagged returns the bounds of the rows that begin with a tag.
@@ -85,7 +89,7 @@ const plainHead = 3*8 + 4 // bytes of a head without rules
 
 func (m *mending) restoreHead() head {
 	h := readHead(m.Rows)
-	if !m.Damage.Lacks(headKey) {
+	if !m.Damage.Lacks(headKey) && !m.Void {
 		return h
 	}
 	empty := !m.Damage.Touches(tagged(tagVersion))
@@ -99,7 +103,7 @@ func (m *mending) restoreHead() head {
 		note(r.Key, nil)
 	}
 	m.exactUpTo = h.revision
-	if lost := m.Damage.Between(tagged(tagHead)); len(lost) > 0 && lost[0].Length == plainHead {
+	if lost := m.Damage.Between(tagged(tagHead)); !m.Damage.Lacks(headKey) || len(lost) > 0 && lost[0].Length == plainHead {
 		return h
 	}
 	value, _ := m.Rows.Get(headerKey)
@@ -112,7 +116,7 @@ func (m *mending) restoreHead() head {
 	h.rules = m.Time // above the true count, so that gateways read the rules again
 	// An empty keyspace may be one that a Drop has locked.
 	if h.enabled = hasRoot || m.Damage.Lacks(rulesKey(rulesUser, Root)) || empty && h.shard == notAShard; h.enabled {
-		m.accessLost = true
+		m.accessLost, m.authStateLost = true, true
 		m.note(lostAuthState)
 	}
 	return h
@@ -120,7 +124,7 @@ func (m *mending) restoreHead() head {
 
 func (m *mending) mendHeader() {
 	if m.s.shard != notAShard && m.Damage.Lacks(headerKey) {
-		m.Void = m.Void || m.s.shard == splitShard // its children have the data
+		m.obsolete = m.obsolete || m.s.shard == splitShard // its children have the data
 		m.s.shard = notAShard
 		m.note("its place in its table, which cannot reach this shard or those that were split from it; their keyspaces can still be read")
 	}
@@ -159,16 +163,22 @@ func (m *mending) mendData() {
 	for _, r := range m.Damage.Between(tagged(tagPending)) {
 		m.staleBelow = max(m.staleBelow, int64(binary.BigEndian.Uint64(r.Key[1:]))+1)
 	}
-	if m.Void || m.s.shard == splitShard || m.Busy && m.Damage.Hides(tagged(tagPending)) {
+	m.obsolete = m.obsolete || m.s.shard == splitShard
+	if m.Void || m.Busy && m.Damage.Hides(tagged(tagPending)) {
 		m.staleBelow = maxRevision
 	}
 	m.s.pending() // it stays in memory for keepCurrent
 	for _, tag := range []byte{tagDue, tagHeld, tagPending, tagSweep, tagVacancy, tagGaps, tagKeyPass, tagPurge} {
 		m.Clear(tagged(tag))
 	}
-	m.resetLeases()
+	weights := m.resetLeases()
 	m.listLostVersions()
 	m.keepCurrent()
+	for _, id := range slices.Sorted(maps.Keys(weights)) {
+		if l, _ := readLease(m.Rows, id); l.weight != weights[id] {
+			m.leases.keysOf[id] = true
+		}
+	}
 	m.Each([]byte{tagChange}, []byte{tagChange + 1}, func(row, value []byte) {
 		revision, sub := splitChangeKey(row)
 		if kind, _, key, _ := splitChange(value); !isFar(kind) || valueLength(m.Rows, versionKey(stem(key), revision, sub, kind)) == 0 {
@@ -183,10 +193,10 @@ func (m *mending) mendData() {
 	m.s.compacted, m.s.swept, m.edited = m.s.revision, position{m.s.revision, sweptAll}, true
 }
 
-// resetLeases leaves each lease without keys.
-func (m *mending) resetLeases() {
-	if m.Damage.Touches(tagged(tagLease)) || m.Damage.Touches(tagged(tagChecks)) {
-		m.leasesLost = true
+// resetLeases leaves each lease without keys, and returns the weights that they had.
+func (m *mending) resetLeases() (weights map[int64]uint32) {
+	m.leases.damage, m.checksLost, weights = m.Damage, m.Damage.Touches(tagged(tagChecks)) || m.Damage.Touches(tagged(tagReach)), map[int64]uint32{}
+	if m.Damage.Touches(tagged(tagLease)) || m.checksLost {
 		m.shift(m.s.revision) // leases may end at other times
 	}
 	for _, r := range m.Damage.Between(tagged(tagLease)) {
@@ -195,9 +205,10 @@ func (m *mending) resetLeases() {
 	}
 	m.Each([]byte{tagLease}, []byte{tagLease + 1}, func(row, value []byte) {
 		l := decodeLease(int64(binary.BigEndian.Uint64(row[1:])), value)
-		l.weight = 0
+		weights[l.id], l.weight = l.weight, 0
 		l.write(m.Rows, nil)
 	})
+	return weights
 }
 
 // listLostVersions lists the keys whose newest version row is lost. If the change row has the value, it writes that row anew.
@@ -232,22 +243,44 @@ func (m *mending) loseKey(stem []byte, kind byte) {
 	}
 }
 
-// keepCurrent deletes all versions but those that are certain to be current.
+// keepCurrent deletes all versions but the newest of each key, and that too if it is incomplete.
 func (m *mending) keepCurrent() {
 	var last []byte
 	m.Each([]byte{tagVersion}, []byte{tagVersion + 1}, func(key, value []byte) {
 		stem, mod, sub, kind := splitVersion(key)
 		r, newest := row{stem: stem, mod: mod, sub: sub, kind: kind, stored: value}, !bytes.Equal(stem, last)
 		if last = stem; newest && kind != kindTombstone && !m.Damage.Touches(stem, key) && m.s.pending().covering(r) == nil {
-			_, hasLease := readLease(m.Rows, r.lease())
-			if mod >= m.staleBelow && (hasLease || !isLeased(kind)) && (!isFar(kind) || valueLength(m.Rows, changeKey(mod, sub)) > 0) {
-				m.s.move(keyOf(stem), 0, r.lease())
+			if !m.obsolete && (!isFar(kind) || valueLength(m.Rows, changeKey(mod, sub)) > 0) {
+				m.keep(keyOf(stem), r)
 				return
 			}
 			m.loseKey(stem, kind)
 		}
 		m.Rows.Delete(key)
 	})
+}
+
+func (m *mending) keep(key []byte, r row) {
+	_, hasLease := readLease(m.Rows, r.lease())
+	orphan := isLeased(r.kind) && !hasLease
+	if orphan {
+		m.orphans = append(m.orphans, key)
+	}
+	if orphan || r.mod < m.staleBelow {
+		m.doubtKey(&m.s, key, r.lease())
+	}
+	m.s.move(key, 0, r.lease())
+}
+
+// detachOrphans follows all else, because it writes new versions.
+func (m *mending) detachOrphans(call machine.Call) {
+	for _, key := range m.orphans {
+		before := readHead(m.Rows)
+		s := newStore(m.Rows, before, call)
+		s.detach(key)
+		s.commit(before)
+		m.Pause()
+	}
 }
 
 // keysOf returns the keys whose newest version may lie in a span that overlaps the version rows.

@@ -69,12 +69,12 @@ func listsKey(items []loss.Item, key string) bool {
 	})
 }
 
-// randomWrite returns an operation whose compares often hold in r.
-func randomWrite(rng *rand.Rand, r mendRows, now int64) kv.Op {
+// randomWrite returns an operation whose compares often hold for these pairs.
+func randomWrite(rng *rand.Rand, pairs map[string]kv.KV, now int64) kv.Op {
 	key := func() []byte { return []byte("k" + []string{"", "\x00"}[rng.IntN(2)] + fmt.Sprint(rng.IntN(12))) }
 	put := kv.Put{Key: key(), Value: bytes.Repeat(fmt.Append(nil, now), 1+rng.IntN(2)*200), Lease: int64(rng.IntN(3) * rng.IntN(2))}
 	seen := key()
-	pair := r.pairs(now)[string(seen)]
+	pair := pairs[string(seen)]
 	switch rng.IntN(14) {
 	case 0:
 		return kv.DeleteRange{Interval: kv.Key(key())}
@@ -118,7 +118,7 @@ func TestMendedKeyIsRightOrListed(t *testing.T) {
 	for seed := range uint64(400) {
 		rng, whole, now := rand.New(rand.NewPCG(seed, 1)), newMendRows(), int64(1e6)
 		for ; now < 1e6+60; now++ {
-			whole.do(randomWrite(rng, whole, now), now)
+			whole.do(randomWrite(rng, whole.pairs(now), now), now)
 		}
 		var spans []loss.Span
 		if seed%3 == 0 {
@@ -126,28 +126,19 @@ func TestMendedKeyIsRightOrListed(t *testing.T) {
 		}
 		rest, m := whole.without(spans, now, func([]byte) bool { return rng.IntN(12) == 0 })
 		for end := now + int64(seed%4*10); now < end; now++ {
-			op := randomWrite(rng, whole, now)
+			op := randomWrite(rng, whole.pairs(now), now)
 			whole.do(op, now)
 			rest.repeat(m, op, now)
 		}
 		items := m.Finish(rest)
 		kv.Machine{}.ResetAccess(rest) // an empty keyspace without a head is locked
 		want, got := whole.pairs(now), rest.pairs(now)
-		for key, pair := range got {
-			if kept++; !bytes.Equal(pair.Value, want[key].Value) || pair.Lease != want[key].Lease {
-				t.Fatalf("seed %d: %q has %.20q with lease %d, want %.20q with %d", seed, key, pair.Value, pair.Lease, want[key].Value, want[key].Lease)
-			}
-		}
+		requireRightOrListed(t, seed, want, got, items)
 		for key := range want {
-			if _, has := got[key]; !has {
-				if listed++; !listsKey(items, key) {
-					t.Fatalf("seed %d: %q is missing, and not among %+v", seed, key, items)
-				}
-			}
-		}
-		for _, x := range items {
-			if _, has := got[string(x.Key)]; has && x.Kind == loss.Key {
-				t.Fatalf("seed %d: %q is listed, and exists", seed, x.Key)
+			if listsKey(items, key) {
+				listed++
+			} else {
+				kept++
 			}
 		}
 		requireUsable(t, seed, rest, now)
@@ -249,7 +240,7 @@ func TestLostRowsGiveNoRights(t *testing.T) {
 	}
 }
 
-func TestLostPendingDeleteBringsNoKeyBack(t *testing.T) {
+func TestLostPendingDeleteListsTheOlderKeys(t *testing.T) {
 	r := newMendRows()
 	for i := range 2100 {
 		r.do(kv.Put{Key: fmt.Appendf(nil, "k%04d", i)}, 1)
@@ -262,8 +253,9 @@ func TestLostPendingDeleteBringsNoKeyBack(t *testing.T) {
 			pending = pending || key[0] == 12
 			return key[0] == row
 		})
-		if m.Finish(rest); !pending || len(rest.pairs(2)) != 1 {
-			t.Errorf("without the rows of tag %d there are %d keys; a delete was pending: %t", row, len(rest.pairs(2)), pending)
+		outdated := requireRightOrListed(t, 0, r.pairs(2), rest.pairs(2), m.Finish(rest))
+		if !pending || (outdated > 0) != (row == 12) {
+			t.Errorf("without the rows of tag %d, %d keys are back; a delete was pending: %t", row, outdated, pending)
 		}
 	}
 }

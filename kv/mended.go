@@ -13,23 +13,27 @@ import (
 // mended repeats on a keyspace that has lost rows the operations that the logs have after its saved state.
 //
 // Those may have been acknowledged before the damage, so leaving them out would bring old values back.
-// But one that reads something lost may now take another course. Such an operation does not run, and
-// everything that it may have written is deleted and counts as lost too. A plain write ends a key's loss.
+// But one that reads something lost may now take another course, and the log does not say whether it was refused.
+// Such an operation does not run. The keys that it may have written or deleted keep their values, and are in doubt
+// like the lost ones. The users and roles that it may have changed are deleted. A plain write ends a key's doubt.
 //
-// For example, a and b are lost. "put a" runs, and a is no longer lost. "If b is 1, put c" does not
-// run, and c is lost. That may have made a revision, so later revisions are uncertain, and "if d was
-// changed at such a revision, put d" loses d.
+// For example, a and b are lost. "put a" runs, and a is certain again. "If b is 1, put c" does not
+// run, and c is in doubt. That may have made a revision, so later revisions are uncertain, and "if d was
+// changed at such a revision, put d" puts d in doubt. The list has b as lost, and c and d as kept.
 type mended struct {
-	keys, users, roles map[string]bool // lost
-	recounted          map[string]bool // keys that have lost only their version and their creation revision
-	ranges             []Interval      // of lost keys whose names are unknown, ascending
-	items              []loss.Item     // the other losses
+	keys         map[string]bool // lost or in doubt
+	users, roles map[string]bool // lost
+	recounted    map[string]bool // keys that have lost only their version and their creation revision
+	ranges       []Interval      // of lost keys whose names are unknown, ascending
+	items        []loss.Item     // the other losses
+	leases       leaseDoubts
 
-	exactUpTo   int64 // later revisions may differ from those that clients have seen
-	leasesLost  bool
-	accessLost  bool // an operation may be refused that was allowed
-	rulesHidden bool // users or roles are lost without their names
-	edited      bool // its history no longer tells how its keys came about
+	exactUpTo     int64 // later revisions may differ from those that clients have seen
+	checksLost    bool  // a lease may lack its extension after an outage
+	accessLost    bool  // an operation may be refused that was allowed
+	authStateLost bool  // even one without a user
+	rulesHidden   bool  // users or roles are lost without their names
+	edited        bool  // its history no longer tells how its keys came about
 }
 
 const (
@@ -38,7 +42,8 @@ const (
 )
 
 func newMended() *mended {
-	return &mended{keys: map[string]bool{}, users: map[string]bool{}, roles: map[string]bool{}, recounted: map[string]bool{}, exactUpTo: maxRevision}
+	return &mended{keys: map[string]bool{}, users: map[string]bool{}, roles: map[string]bool{}, recounted: map[string]bool{},
+		leases: leaseDoubts{ids: map[int64]bool{}, keysOf: map[int64]bool{}}, exactUpTo: maxRevision}
 }
 
 func (m *mended) note(what string) {
@@ -64,18 +69,22 @@ func (m *mended) touches(i Interval) bool {
 }
 
 // depends reports whether the effect of an operation may differ from what it was.
-func (m *mended) depends(op Op) bool {
-	switch op := op.(type) {
+func (m *mended) depends(op Op, h head) bool {
+	switch op := withoutTable(op).(type) {
 	case Put:
-		return (op.IgnoreValue || op.IgnoreLease) && m.touches(Key(op.Key))
+		return (op.IgnoreValue || op.IgnoreLease) && m.touches(Key(op.Key)) || m.leases.has(op.Lease) || m.leases.mayForbid(op.Lease, h)
+	case Revoke:
+		return m.leases.mayForbid(op.ID, h)
+	case KeepAlive:
+		return m.leases.mayForbid(op.ID, h)
 	case Prepare:
-		return m.depends(op.Part)
+		return m.depends(op.Part, h)
 	case Drop:
 		return op.Revision != 0 && m.exactUpTo < maxRevision
 	case Access: // a refused UserAdd must not set a password now
 		return op.Do == UserAdd && (m.users[op.User] || m.rulesHidden)
 	case Txn:
-		return slices.ContainsFunc(op.Compares, m.uncertain) || slices.ContainsFunc(op.Then, m.depends) || slices.ContainsFunc(op.Else, m.depends)
+		return slices.ContainsFunc(op.Compares, m.uncertain) || slices.ContainsFunc(slices.Concat(op.Then, op.Else), func(inner Op) bool { return m.depends(inner, h) })
 	}
 	return false
 }
@@ -93,8 +102,10 @@ func (m *mended) caused(code Code) bool {
 	case CodeOldRevision:
 		return m.exactUpTo < maxRevision
 	case CodeLeaseNotFound:
-		return m.leasesLost
-	case CodeNoUser, CodeNotLoggedIn, CodeDenied, CodeNoRoot:
+		return m.checksLost
+	case CodeNoUser:
+		return m.authStateLost
+	case CodeNotLoggedIn, CodeDenied, CodeNoRoot:
 		return m.accessLost
 	}
 	return false
@@ -108,16 +119,16 @@ func decodeBare(b []byte) Op {
 
 // Repeat implements loss.Mended.
 func (m *mended) Repeat(rows machine.Rows, call machine.Call, execute func() []byte) (certain bool) {
-	op, before := decodeBare(call.Op), readHead(rows).revision
-	if m.depends(op) {
+	op, before := decodeBare(call.Op), readHead(rows)
+	if m.depends(op, before) {
 		m.giveUp(rows, call, op)
 		return false
 	}
 	raw := execute()
 	if raw == nil { // a prepared part, which has only writes
-		m.settle(op, TxnReply{Succeeded: true}, before)
+		m.settle(op, TxnReply{Succeeded: true}, before.revision)
 	} else if result, err := DecodeResult(raw); err == nil && result.Code == CodeOK {
-		m.settle(op, result.Reply, before)
+		m.settle(op, result.Reply, before.revision)
 	} else if m.caused(result.Code) {
 		m.giveUp(rows, call, op)
 		return false
@@ -125,7 +136,7 @@ func (m *mended) Repeat(rows machine.Rows, call machine.Call, execute func() []b
 	return true
 }
 
-// settle ends the loss of the keys that an operation has written or deleted after a revision.
+// settle ends the doubt about the keys that an operation has written or deleted after a revision.
 func (m *mended) settle(op Op, reply Reply, revision int64) {
 	switch op := op.(type) {
 	case Put:
@@ -166,80 +177,83 @@ func (m *mended) settle(op Op, reply Reply, revision int64) {
 
 // Doubt implements loss.Mended.
 func (m *mended) Doubt(rows machine.Rows, call machine.Call) {
+	m.accessLost = true // it may have been a login
 	m.giveUp(rows, call, decodeBare(call.Op))
 }
 
-// giveUp deletes and lists whatever an operation may have changed.
+// giveUp lists whatever an operation may have changed.
 func (m *mended) giveUp(rows machine.Rows, call machine.Call, op Op) {
 	before := readHead(rows)
 	s := newStore(rows, before, call)
-	m.discard(&s, op)
+	m.doubt(&s, op)
 	s.commit(before)
 }
 
-func (m *mended) discard(s *store, op Op) {
+func (m *mended) doubt(s *store, op Op) {
 	if s.shard == splitShard && !worksOnPointer(op) {
 		return // it was refused, and sent on to a child
 	}
 	switch op := withoutTable(op).(type) {
 	case Put:
-		m.discardKeys(s, Key(op.Key), 0)
-		m.keys[string(op.Key)] = true
+		m.doubtPut(s, op)
 	case DeleteRange:
-		m.discardKeys(s, op.Interval, 0)
+		m.doubtKeys(s, op.Interval)
 	case Drop:
-		m.discardKeys(s, allKeys, 0)
+		m.leases.all = true
+		m.doubtKeys(s, allKeys)
 		m.loseRules(s, op.Lock)
 	case Revoke:
-		m.discardKeys(s, allKeys, op.ID)
+		m.doubtLease(s, op.ID)
 	case Grant:
-		m.leasesLost = true
-	case KeepAlive: // its keys would otherwise expire without being listed
-		m.leasesLost = true
-		m.discardKeys(s, allKeys, op.ID)
+		m.doubtLease(s, op.ID)
+	case KeepAlive:
+		m.doubtLease(s, op.ID)
+		s.keepAlive(op) // it counts as done, or the lease might end early
 	case Replay:
 		for _, e := range op.Events {
-			m.discard(s, Put{Key: e.KV.Key})
+			m.doubtPut(s, Put{Key: e.KV.Key, Lease: e.KV.Lease})
 		}
 	case Prepare:
-		m.discard(s, op.Part)
+		m.doubt(s, op.Part)
 	case Txn:
 		for _, inner := range slices.Concat(op.Then, op.Else) {
-			m.discard(s, inner)
+			m.doubt(s, inner)
 		}
 	case Access:
 		m.discardAccess(s, op)
 	}
 }
 
-// discardKeys deletes the keys of an interval. Unless lease is 0, it deletes only those of that lease.
-func (m *mended) discardKeys(s *store, i Interval, lease int64) {
+func (m *mended) doubtKey(s *store, key []byte, lease int64) {
+	m.shift(s.revision)
+	m.edited, m.keys[string(key)], m.leases.keysOf[lease] = true, true, true
+}
+
+func (m *mended) doubtPut(s *store, op Put) {
+	m.doubtKey(s, op.Key, op.Lease)
+	if lease := s.before(op.Key).lease; lease != 0 && lease != op.Lease && !op.IgnoreLease {
+		m.leases.keysOf[lease] = true
+		s.detach(op.Key) // or the end of its old lease would delete it
+	}
+}
+
+// doubtKeys follows a delete.
+func (m *mended) doubtKeys(s *store, i Interval) {
 	m.shift(s.revision)
 	m.edited = true
 	if s.shard == splitShard {
 		return // its children have the keys
 	}
-	var keys [][]byte
-	if lease != 0 {
-		keys = s.held(lease)
-	} else {
-		s.visit(i, s.present(), func(r row) bool {
-			keys = append(keys, keyOf(r.stem))
-			return true
-		})
-	}
-	for _, key := range keys {
-		if r, ok := s.newest(key); ok {
-			s.remove(key, r.before())
-			m.keys[string(key)] = true
-		}
-	}
+	s.visit(i, s.present(), func(r row) bool {
+		m.doubtKey(s, keyOf(r.stem), r.lease())
+		return true
+	})
 }
 
 func (m *mended) discardAccess(s *store, op Access) {
 	switch op.Do {
-	case AccessEnable:
-		s.enabled = true
+	case AccessEnable, AccessDisable:
+		s.enabled, m.authStateLost = s.enabled || op.Do == AccessEnable, true
 	case UserAdd, UserDelete, UserKey, UserGrant, UserRevoke:
 		m.loseUser(s, op.User)
 	case RoleAdd, RoleDelete, RoleGrant, RoleRevoke:
@@ -265,7 +279,7 @@ func (m *mended) loseRules(s *store, lock bool) {
 		s.enabled = true
 		m.note(lostAuthState)
 	}
-	m.accessLost, s.rules = true, s.rules+1
+	m.accessLost, m.authStateLost, s.rules = true, true, s.rules+1
 }
 
 func (m *mended) loseUser(s *store, name string) {
@@ -282,8 +296,10 @@ func (m *mended) Finish(rows machine.Rows) (items []loss.Item) {
 			m.note(lostHistory)
 		}
 	}
+	s := newStore(rows, readHead(rows), machine.Call{Protocol: machine.ProtocolOf(rows)})
 	for _, key := range slices.Sorted(maps.Keys(m.keys)) {
-		items = append(items, loss.Item{Kind: loss.Key, Key: []byte(key)})
+		_, kept := s.newest([]byte(key))
+		items = append(items, loss.Item{Kind: loss.Key, Key: []byte(key), Kept: kept})
 	}
 	for _, r := range m.ranges {
 		x := loss.Item{Kind: loss.Range, Key: r.Key}

@@ -130,6 +130,7 @@ type Salvaged = workcopy.Salvaged
 //	Kind     string    // "key", "range", "lease", "user", "role" or "other"
 //	Key, End []byte    // the key, or the bounds of the range; an empty End is no bound
 //	Name     string    // of the user or role, the lease's ID in hexadecimal, or a description
+//	Kept     bool      // the key exists, but may have been changed or deleted since, or has lost its lease
 type LostData = loss.Item
 
 // Survivor describes what the directory of a stopped node holds. The fields are:

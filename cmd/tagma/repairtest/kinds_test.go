@@ -78,9 +78,17 @@ func (c *cluster) damagedCopy(id int, lose func(key []byte, at int) bool) (dir s
 	return dir, rows, len(keys)
 }
 
-type lostEntry struct{ Keyspace, Kind, Key, End, Name string }
+type lostEntry struct {
+	Keyspace, Kind, Key, End, Name string
+	Kept                           bool
+}
 
-func (x lostEntry) String() string { return x.Kind + " " + x.Key + x.Name }
+func (x lostEntry) String() string {
+	if x.Kept {
+		return "kept " + x.Key
+	}
+	return x.Kind + " " + x.Key + x.Name
+}
 
 // recoverAndCheck recovers a damaged node, requires that only what is listed is missing, and returns the list.
 func (c *varied) recoverAndCheck(from string) []lostEntry {
@@ -99,7 +107,7 @@ func (c *varied) recoverAndCheck(from string) []lostEntry {
 		for _, x := range report.Lost {
 			maps.DeleteFunc(want, func(key, _ string) bool {
 				_, kept := got[key]
-				return (x.Keyspace != "default") == inTable && (x.Kind == "key" && x.Key == key && (!inTable || !kept) || x.Kind == "range" && !kept && key >= x.Key && (x.End == "" || key < x.End))
+				return (x.Keyspace != "default") == inTable && (x.Kind == "key" && x.Key == key && !x.Kept && (!inTable || !kept) || x.Kind == "range" && !kept && key >= x.Key && (x.End == "" || key < x.End))
 			})
 		}
 		if !maps.Equal(got, want) {
@@ -119,7 +127,7 @@ func (c *varied) recoverAndCheck(from string) []lostEntry {
 		t.Errorf("a revoked client is back:\n%s", list)
 	}
 	c.cli.Output("put", "twice", "again", "--dir", dir)
-	if c.cli.Run("lease", "revoke", c.lease, "--dir", dir); c.cli.Output("get", "leased", "--dir", dir) != "" {
+	if c.cli.Run("lease", "revoke", c.lease, "--dir", dir); c.cli.Output("get", "leased", "--dir", dir) != "" && !mentions(c.lease) {
 		t.Error("a key outlives its lease")
 	}
 	return report.Lost
@@ -158,7 +166,7 @@ func TestEachKindOfLostRow(t *testing.T) {
 		{"all changes", rowsOf("default", "\x01\x03"), []string{"key large", history}},
 		{"a key that is written again", rowsOf("default", "\x01\x02rewritten"), []string{history, "other the version"}},
 		{"a key that a later write compares", rowsOf("default", "\x01\x02guard"), []string{"key guard", "key guarded", history}},
-		{"a lease", rowsOf("default", "\x01\x04"), []string{"key leased", "lease " + c.lease, history}},
+		{"a lease", rowsOf("default", "\x01\x04"), []string{"kept leased", "lease " + c.lease, history}},
 		{"a user", rowsOf("locked", "\x01\x08\x01ann"), []string{"user ann", history}},
 		{"a role", rowsOf("locked", "\x01\x08\x02"), []string{"role root", history}},
 		{"a head", rowsOf("locked", "\x01\x01"), []string{"other whether authentication", history}},

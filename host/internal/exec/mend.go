@@ -244,13 +244,13 @@ func (m *Mending) mendKeyspace(t *tracked, hash wire.Digest, pause func()) *mend
 	}
 
 	if u.unborn { // its split is held, and then begins again
-		k.machine = untouched{}
+		k.machine = &untouched{}
 	} else if m.mender != nil {
 		k.machine = m.mender.Mend(data)
-	} else if k.altered = k.altered || k.sessions.hidden; k.altered {
+	} else if k.altered {
 		data.Clear(nil, nil)
 	} else {
-		k.machine = untouched{}
+		k.machine = &untouched{}
 	}
 	k.altered = k.altered || data.Void
 	return k
@@ -295,15 +295,21 @@ func recount(t *tracked, u *usage) {
 const defaultKeyspace = "default"
 
 // untouched is the loss.Mended of a keyspace whose machine has lost nothing that it needs.
-type untouched struct{}
+type untouched struct{ doubted bool }
 
-func (untouched) Repeat(_ machine.Rows, _ machine.Call, execute func() []byte) bool {
+func (*untouched) Repeat(_ machine.Rows, _ machine.Call, execute func() []byte) bool {
 	execute()
 	return true
 }
 
-func (untouched) Doubt(machine.Rows, machine.Call) {}
-func (untouched) Finish(machine.Rows) []loss.Item  { return nil }
+func (u *untouched) Doubt(machine.Rows, machine.Call) { u.doubted = true }
+
+func (u *untouched) Finish(machine.Rows) []loss.Item {
+	if !u.doubted {
+		return nil
+	}
+	return []loss.Item{{Kind: loss.Other, Name: "some recent calls, which may have run; it keeps its data, which may be outdated"}}
+}
 
 // mendDueIndex enters the mended keyspaces in the due index again, or all if it is damaged itself.
 func (m *Mending) mendDueIndex(t *tracked) {

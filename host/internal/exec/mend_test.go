@@ -399,3 +399,18 @@ func TestGivingUpRecountsUsage(t *testing.T) {
 		t.Errorf("usage %d, want %d", got, u.bytes)
 	}
 }
+
+func TestCustomMachineKeepsItsDataIfOnlySessionsAreHidden(t *testing.T) {
+	x := newTable(t, 0, 0)
+	x.ask(x.next(left, 2, puts("k", "first").Encode()))
+	lo := slices.Concat(x.track().scope(left, partSessions).prefix, []byte{rowResult})
+	m, err := x.Mend(loss.Damage{Spans: []loss.Span{{Lo: lo, Hi: after(lo)}}}, nil, nil, func() {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.keyspaces[sha256.Sum256(left)].machine.Doubt(nil, machine.Call{})
+	items := m.Finish()
+	if x.Version(left) != 2 || !slices.ContainsFunc(items, func(x loss.Item) bool { return strings.Contains(x.Name, "may be outdated") }) {
+		t.Errorf("the keyspace has revision %d, and the list is %+v", x.Version(left), items)
+	}
+}

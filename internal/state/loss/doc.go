@@ -5,6 +5,6 @@
 // Package engine reports the [Damage], package host passes each keyspace's share to a [Mender],
 // and the operator gets the [Item] list.
 //
-// The one rule: whatever is not certain to be current is deleted and listed. A loss never
-// gives a right back or exposes an older value. Where it could, the recovery fails with [ErrUnlistable].
+// The one rule: whatever is not certain to be current is listed. Doubt deletes users and roles, so that a loss
+// never gives a right back, but it deletes no key. If the keys in doubt cannot be named, the recovery fails with [ErrUnlistable].
 package loss

@@ -32,6 +32,7 @@ type Item struct {
 	Kind     Kind
 	Key, End []byte // an empty End is no bound
 	Name     string
+	Kept     bool // the Key exists, but may have been changed or deleted since, or has lost its lease
 }
 
 // Keyspace is the machine's rows of one keyspace, without the lost ones.
@@ -89,9 +90,9 @@ type Mender interface {
 // Mended is a keyspace on which the operations that the logs have after the damaged state are repeated.
 type Mended interface {
 	// Repeat calls execute, which returns the result, unless the effect of the operation depends on
-	// something lost. Then it gives up whatever the operation may have changed, and reports false.
+	// something lost. Then it lists whatever the operation may have changed, and reports false.
 	Repeat(rows machine.Rows, call machine.Call, execute func() []byte) (certain bool)
-	// Doubt gives that up for an operation that may or may not have run.
+	// Doubt lists that for an operation that may or may not have run.
 	Doubt(rows machine.Rows, call machine.Call)
 	// Finish follows the last operation. The caller names the items' group and keyspace.
 	Finish(rows machine.Rows) []Item

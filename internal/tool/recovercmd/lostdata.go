@@ -23,6 +23,7 @@ type lostEntry struct {
 	End      string    `json:"end,omitempty"`
 	End64    []byte    `json:"end64,omitempty"`
 	Name     string    `json:"name,omitempty"`
+	Kept     bool      `json:"kept,omitempty"`
 }
 
 func lostEntries(items []node.LostData) []lostEntry {
@@ -35,7 +36,7 @@ func lostEntries(items []node.LostData) []lostEntry {
 	entries := make([]lostEntry, len(items))
 	for i, x := range items {
 		e := &entries[i]
-		*e = lostEntry{Group: x.Group, Keyspace: x.Keyspace, Kind: x.Kind, Name: x.Name}
+		*e = lostEntry{Group: x.Group, Keyspace: x.Keyspace, Kind: x.Kind, Name: x.Name, Kept: x.Kept}
 		e.Key, e.Key64 = textOr64(x.Key)
 		e.End, e.End64 = textOr64(x.End)
 		if x.Hash != (wire.Digest{}) {
@@ -52,6 +53,9 @@ func describeLost(x node.LostData) string {
 		owner = fmt.Sprintf("group %d", x.Group)
 	} else if x.Keyspace == "" {
 		owner = fmt.Sprintf("the keyspace with hash %x", x.Hash[:8])
+	}
+	if x.Kept {
+		return fmt.Sprintf("%s keeps key %q, which may be outdated", owner, x.Key)
 	}
 	what := x.Name
 	switch x.Kind {
@@ -75,12 +79,19 @@ func (p *Program) tellLostData(s *node.Salvaged) error {
 		return nil
 	}
 	var lines []string
-	count := map[loss.Kind]int{}
+	count, kept := map[loss.Kind]int{}, 0
 	for _, x := range s.LostData {
 		lines = append(lines, "  "+describeLost(x))
-		count[x.Kind]++
+		if x.Kept {
+			kept++
+		} else {
+			count[x.Kind]++
+		}
 	}
 	p.Notice("WARNING: damaged data is LOST: %d keys, %d key ranges, %d leases, %d users and %d roles",
 		count[loss.Key], count[loss.Range], count[loss.Lease], count[loss.User], count[loss.Role])
+	if kept > 0 {
+		p.Notice("WARNING: %d more keys are kept, but may be OUTDATED; check them before applications use the cluster", kept)
+	}
 	return p.say("because of the damage:\n" + strings.Join(lines, "\n"))
 }
