@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
@@ -59,7 +60,7 @@ func (item *batchItem) reads() bool {
 // decodeBatch reads the body of /v1/batch.
 func decodeBatch(body io.Reader) ([]*batchItem, error) {
 	var ops v1Ops
-	d := json.NewDecoder(body)
+	d := json.NewDecoder(input.JSON(body))
 	err := decodeFields(d, []string{"ops"}, func(int) error { return ops.decode(d, "ops is a list", maxBatchOps) })
 	if err == nil {
 		err = decodeEnd(d, "unexpected data after the batch; send one JSON object per request")
@@ -70,7 +71,7 @@ func decodeBatch(body io.Reader) ([]*batchItem, error) {
 	case errors.Is(err, kv.CodeTooManyOps):
 		return nil, bad("the batch has more than %d operations; split it", maxBatchOps)
 	case err != nil:
-		return nil, bad("the batch cannot be read: %.200v", err)
+		return nil, unreadable("batch", err)
 	}
 	items := make([]*batchItem, len(ops))
 	for i, o := range ops {

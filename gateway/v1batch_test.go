@@ -114,7 +114,10 @@ var invalidBatches = map[string]string{
 	`{"ops":[PUT`:            "cannot be read",
 	`{"ops":[PUT]} {}`:       "data after the batch",
 	`{"ops":[PUT],"OPS":[]}`: "more than once",
-	`{"then":[PUT]}`:         "unknown field",
+
+	`{"ops":[PUT,{"key":"\ud800","value":""}]}`: "half a character; send binary data in base64",
+	"{\"ops\":[PUT,{\"key\":\"\xff\"}]}":        "not UTF-8; send binary data in base64",
+	`{"then":[PUT]}`:                            "unknown field",
 
 	`{"ops":[PUT,{"key":"a","key":"b"}]}`:                "more than once",
 	`{"ops":[PUT,{"key":"a","value":"","delete":true}]}`: "one of",

@@ -10,13 +10,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/kv"
 )
 
 // decodeTxn reads the body of /v1/txn. Unlike json.Unmarshal it refuses a repeated field, of
 // which the last would win: a second "if" would drop the conditions of the first.
 func decodeTxn(body io.Reader) (in v1Txn, _ error) {
-	d := json.NewDecoder(body)
+	d := json.NewDecoder(input.JSON(body))
 	lists := []*v1Ops{&in.If, &in.Then, &in.Else}
 	err := decodeFields(d, []string{"if", "then", "else", "tokens"}, func(field int) error {
 		if field < len(lists) {
@@ -25,9 +26,17 @@ func decodeTxn(body io.Reader) (in v1Txn, _ error) {
 		return d.Decode(&in.Tokens)
 	})
 	if err != nil {
-		return in, bad("the transaction cannot be read: %.200v", err)
+		return in, unreadable("transaction", err)
 	}
 	return in, decodeEnd(d, "unexpected data after the transaction; send one JSON object per request")
+}
+
+// unreadable explains an error in a body.
+func unreadable(what string, err error) error {
+	if errors.Is(err, input.ErrNotUTF8) || errors.Is(err, input.ErrHalfCharacter) {
+		return bad("the %s cannot be read: %.200v; send binary data in base64, as key64 or value64", what, err)
+	}
+	return bad("the %s cannot be read: %.200v", what, err)
 }
 
 // decodeEnd refuses anything but white space after the body's object.
@@ -69,6 +78,9 @@ func (l *v1Ops) decode(d *json.Decoder, otherwise string, most int) error {
 func (t *v1Tokens) UnmarshalJSON(text []byte) error {
 	if len(text) > maxHeader {
 		return errors.New("tokens is longer than 64 KiB")
+	}
+	if err := input.CheckJSON(text); err != nil {
+		return err
 	}
 	*t = v1Tokens{}
 	d := json.NewDecoder(bytes.NewReader(text))

@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"reflect"
 	"slices"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/input"
 )
 
 // Names returns the sorted names of the release's methods and queries, and of the topics that have a rule.
@@ -28,6 +30,7 @@ func (s *Service) Names() (methods, queries, topics []string) {
 // CallJSON calls a method or query by name, for a command line or an HTTP front end. The request and the
 // result are in JSON, and an empty request stands for the zero value. It fails with [ErrUnknownMethod] or
 // [ErrMalformed], and sends nothing, if this release lacks the name or the request does not fit its type.
+// If a method has run and its result has no JSON form, [client.Unknown] is true of the error.
 func (s *Service) CallJSON(ctx context.Context, c *client.Client, name string, request []byte) (result []byte, err error) {
 	e := s.endpoints.at(name, s.newest)
 	if e == nil {
@@ -36,7 +39,7 @@ func (s *Service) CallJSON(ctx context.Context, c *client.Client, name string, r
 	return e.callJSON(ctx, c, request)
 }
 
-func withJSON[Req, Res any](call func(context.Context, *client.Client, Req) (Res, error)) func(context.Context, *client.Client, []byte) ([]byte, error) {
+func withJSON[Req, Res any](query bool, call func(context.Context, *client.Client, Req) (Res, error)) func(context.Context, *client.Client, []byte) ([]byte, error) {
 	return func(ctx context.Context, c *client.Client, text []byte) ([]byte, error) {
 		var request Req
 		if err := decodeJSON(bytes.TrimSpace(text), &request); err != nil {
@@ -49,13 +52,19 @@ func withJSON[Req, Res any](call func(context.Context, *client.Client, Req) (Res
 		if err != nil {
 			return nil, err
 		}
-		return json.Marshal(result)
+		if text, err = json.Marshal(result); err != nil && !query {
+			err = tookEffect(fmt.Errorf("the call took effect, but its result has no JSON form: %w", err))
+		}
+		return text, err
 	}
 }
 
 func decodeJSON[T any](text []byte, into *T) error {
 	if len(text) == 0 {
 		return nil
+	}
+	if err := input.CheckJSON(text); err != nil {
+		return err
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
@@ -65,7 +74,7 @@ func decodeJSON[T any](text []byte, into *T) error {
 	if d.InputOffset() < int64(len(text)) {
 		return errors.New("text follows the JSON value")
 	}
-	return nil
+	return checkNothingDropped(json.NewDecoder(bytes.NewReader(text)), reflect.TypeFor[T]())
 }
 
 // FollowJSON is [Topic.FollowWithProgress] by name, with values in JSON. The topic must be one of [Service.Names].

@@ -6,6 +6,9 @@ import (
 	"fmt"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/service/internal/typed"
 )
 
@@ -31,8 +34,8 @@ func (m Method[Req, Res]) Handle(s *Service, f func(tx *Tx, request Req) (Res, e
 // If a reply is lost, Call finds out whether the method has run, and returns its result or tries again.
 // It goes on for as long as ctx allows, or for a minute if ctx has no deadline. [client.Unknown] is true of
 // the error if Call has not found out by then, or cannot: the client was closed or denied access, or its clock
-// is minutes away from the keyspace's. Any other error, apart from one about decoding the result, means that
-// the call has had no effect and never will.
+// is minutes away from the keyspace's. It is also true if the method has run, and its result cannot be decoded.
+// Any other error means that the call has had no effect and never will.
 //
 // A restore or deletion of the keyspace discards the records of calls with their effects. A call from the
 // minute before it may then still run, once, on the new state.
@@ -44,7 +47,17 @@ func (m Method[Req, Res]) Call(ctx context.Context, c *client.Client, request Re
 	if err != nil {
 		return result, err
 	}
-	return m.answer(callOnce(ctx, c.Do, op))
+	answer, err := callOnce(ctx, c.Do, op)
+	ran := err == nil && len(answer) > 0 && status(answer[0]) == statusOK
+	if result, err = m.answer(answer, err); err != nil && ran {
+		err = tookEffect(err)
+	}
+	return result, err
+}
+
+// tookEffect marks an error about the result of a method that has run, so that no caller takes it for a refusal.
+func tookEffect(err error) error {
+	return &advice.Error{Outcome: pbft.OutcomeUnknown, Cause: err.Error(), Next: "do not repeat the call", Err: errors.Join(err, outcome.ErrIncomplete)}
 }
 
 // Encode returns the operation of a request, for a simulation's generator or for [Service.Execute].
@@ -173,7 +186,7 @@ func (s signature[Req, Res]) endpoint(query bool, maxResultBytes int, f func(*Tx
 		}
 		return s.result.appendTo(append(make([]byte, 0, 16), byte(statusOK)), tx.state(), result, maxResultBytes), nil
 	}
-	return &endpoint{handler{name: s.name}, query, serve, withJSON(call)}
+	return &endpoint{handler{name: s.name}, query, serve, withJSON(query, call)}
 }
 
 func (s signature[Req, Res]) operation(kind opKind, request Req) (operation, error) {

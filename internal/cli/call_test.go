@@ -5,11 +5,13 @@ package cli
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"io"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/service"
@@ -34,6 +36,21 @@ func notes() *service.Service {
 	})
 	service.NewQuery[struct{}, int64]("count").Handle(s, func(v service.View, _ struct{}) (int64, error) { return count.Get(v), nil })
 	return s
+}
+
+func TestCallThatTookEffectIsNeverNotDone(t *testing.T) {
+	s, other, count := service.New("notes"), service.New("notes"), service.NewCounter("count")
+	service.NewQuery[struct{}, int64]("count").Handle(s, func(v service.View, _ struct{}) (int64, error) { return count.Get(v), nil })
+	service.NewMethod[struct{}, json.RawMessage]("add").Handle(s, func(tx *service.Tx, _ struct{}) (json.RawMessage, error) {
+		count.Add(tx, 1)
+		return json.RawMessage("{"), nil
+	})
+	service.NewMethod[struct{}, bool]("add").Handle(other, func(*service.Tx, struct{}) (bool, error) { return true, nil })
+	t.Setenv("TAGMA_DIR", testcluster.Start(t, testcluster.Genesis(1), node.Options{Machine: s}).Dir)
+	t.Setenv("TAGMA_TIMEOUT", "1m")
+	expectOf(t, s, outcome.ExitUnknown, "took effect, but its result has no JSON form", "call", "add")
+	expectOf(t, other, outcome.ExitUnknown, "has run, but its result is not of type bool", "call", "add")
+	expectOf(t, s, exitDone, "2\n", "call", "count")
 }
 
 func TestCallAndFollow(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/base/monitorhttp"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -195,7 +196,7 @@ func (g *gate) confirm(s *session) error {
 // of a failed login, because people type passwords into the wrong field.
 func (g *gate) logIn(w http.ResponseWriter, r *http.Request) {
 	var form struct{ User, Password string }
-	if json.NewDecoder(http.MaxBytesReader(w, r.Body, maxLoginBytes)).Decode(&form) != nil || form.User == "" || len(form.User) > kv.MaxName {
+	if json.NewDecoder(input.JSON(http.MaxBytesReader(w, r.Body, maxLoginBytes))).Decode(&form) != nil || form.User == "" || len(form.User) > kv.MaxName {
 		fail(w, badRequest("enter a user name and a password"))
 		return
 	}
