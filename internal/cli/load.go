@@ -3,7 +3,10 @@ package cli
 import (
 	"context"
 	"io"
+	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -27,9 +30,11 @@ Fields or columns named key64 and value64 hold base64. Any format may be
 compressed with gzip or bzip2, and be in UTF-8, UTF-16 or UTF-32; other encodings
 need --encoding. Input is streamed, and one record may have up to 8 MiB of text.
 
+With --key-field, load stores each JSON object or CSV row whole, as a JSON object.
+
 If a key occurs twice, the last record wins. Load stops at an invalid record:
-all records before it are loaded and none after it. Whenever it stops early, it
-prints the command that resumes. --timeout applies to each put.`
+all records before it are loaded and none after it. Whenever it stops early in a
+file, it prints the command that resumes. --timeout applies to each put.`
 
 func (a *app) loadCmd() *cobra.Command {
 	var job records.Job
@@ -40,6 +45,7 @@ func (a *app) loadCmd() *cobra.Command {
 		Example: `  tagma load backup.jsonl.gz
   tagma load backup.jsonl --from-line 20001
   tagma load prices.csv --key-column sku --value-column price --encoding windows-1252
+  tagma load people.csv --key-field id
   etcdctl get "" --prefix -w json | tagma load -`,
 		Args: args(1, 1, "a file, or - for standard input"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,6 +54,11 @@ func (a *app) loadCmd() *cobra.Command {
 			}
 			if err := job.Options.Validate(); err != nil {
 				return usage("see `tagma load --help`", "%v", err)
+			}
+			if !signal.Ignored(syscall.SIGHUP) { // a load that loses its terminal says how far it has come too
+				ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGHUP)
+				defer stop()
+				cmd.SetContext(ctx)
 			}
 			in, size := a.in, int64(0)
 			if args[0] != "-" {
@@ -63,9 +74,9 @@ func (a *app) loadCmd() *cobra.Command {
 				if info.IsDir() {
 					return advice.Refuse("name a file", "%s is a directory", args[0])
 				}
-				in, size = f, info.Size()
+				in, size, job.Piped = f, info.Size(), isPipe(f)
 			} else {
-				in = a.input(cmd.Context())
+				in, job.Piped = a.input(cmd.Context()), isPipe(a.in)
 			}
 			job.Arguments = resumeArguments(args[0], cmd.Flags())
 			return a.withStore(cmd.Context(), func(_ *client.Client, s store) error { return a.load(cmd.Context(), &job, s, in, size) })
@@ -78,11 +89,22 @@ func (a *app) loadCmd() *cobra.Command {
 	f.BoolVar(&job.SkipInvalid, "skip-invalid", false, "report invalid records and continue")
 	f.StringVar((*string)(&job.Options.Format), "format", "", "input `format`: jsonl, json, csv, etcdctl or consul (default: detected)")
 	f.StringVar(&job.Options.Encoding, "encoding", "", "`name` of the text encoding, such as windows-1252 or shift_jis (default: Unicode)")
+	f.StringVar(&job.Options.KeyField, "key-field", "", "store each whole record under its field or column of this `name`")
 	f.StringVar(&job.Options.Separator, "separator", "", "CSV: the `character` between columns, or tab (default: detected)")
 	f.StringVar(&job.Options.KeyColumn, "key-column", "", "CSV: `name` of the column with the keys (default: key or key64)")
 	f.StringVar(&job.Options.ValueColumn, "value-column", "", "CSV: `name` of the column with the values (default: value or value64)")
 	f.BoolVar(&job.Options.NoHeader, "no-header", false, "CSV: there is no header; each row is a key and a value")
 	return cmd
+}
+
+// isPipe reports whether an input is no regular file.
+func isPipe(in io.Reader) bool {
+	f, ok := in.(*os.File)
+	if !ok {
+		return true
+	}
+	info, err := f.Stat()
+	return err != nil || !info.Mode().IsRegular()
 }
 
 // load runs a job over an input of size bytes, 0 if that is unknown.

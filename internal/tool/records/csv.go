@@ -28,6 +28,7 @@ type csvLayout struct {
 	spaced     bool     // a space follows each separator
 	header     []string // up to the last named column; nil if there is no header
 	key, value csvColumn
+	whole      bool // the value is the whole row; see Options.KeyField
 }
 
 type csvColumn struct {
@@ -72,6 +73,9 @@ func findLayout(line headLine, o Options) (layout csvLayout, found bool, err err
 			continue
 		}
 		keys, values := findColumns(cells, keyName, o.KeyColumn == ""), findColumns(cells, valueName, o.ValueColumn == "")
+		if layout.whole = o.KeyField != ""; layout.whole {
+			keys, values = findColumns(cells, o.KeyField, false), make([]csvColumn, 1)
+		}
 		if len(keys) == 0 || len(values) == 0 {
 			continue
 		}
@@ -79,7 +83,10 @@ func findLayout(line headLine, o Options) (layout csvLayout, found bool, err err
 			return layout, false, fmt.Errorf("the header on line %d has more than one column for the key or the value: rename one", line.number)
 		}
 		layout.header, layout.key, layout.value = trimBlankCells(cells), keys[0], values[0]
-		return layout, true, nil
+		if layout.whole {
+			err = checkFieldNames(layout.header, line.number)
+		}
+		return layout, true, err
 	}
 	return layout, false, nil
 }
@@ -130,7 +137,7 @@ func newCSVParser(text *bufio.Reader, layout csvLayout, warn func(string)) (*csv
 	if layout.first.number > 1 {
 		warn(fmt.Sprintf("the header is on line %d; the lines above it are not loaded", layout.first.number))
 	}
-	if len(layout.header) > 2 {
+	if len(layout.header) > 2 && !layout.whole {
 		warn(fmt.Sprintf("of %d columns, only the key and the value are loaded", len(layout.header)))
 	}
 	_, _, err := p.row()
@@ -179,6 +186,10 @@ func (p *csvParser) parse(cells []string) (kv.Put, error) {
 	if err != nil {
 		return kv.Put{}, err
 	}
+	if p.layout.whole {
+		value, err := wholeRow(p.layout.header, cells)
+		return kv.Put{Key: key, Value: value}, err
+	}
 	value, err := p.layout.value.read(cells, "value")
 	if err != nil {
 		return kv.Put{}, err
@@ -191,7 +202,7 @@ func (c csvColumn) read(cells []string, name string) ([]byte, error) {
 	case c.index >= len(cells):
 		return nil, fmt.Errorf("the row has no cell for the %s", name)
 	case !utf8.ValidString(cells[c.index]):
-		return nil, errNotUTF8
+		return nil, input.ErrNotUTF8
 	}
 	return fieldBytes(name, cells[c.index], c.base64)
 }

@@ -41,7 +41,7 @@ func detect(text *bufio.Reader, o Options) (Format, csvLayout, error) {
 				return JSONLines, csvLayout{}, nil
 			}
 			if first && (trimmed[0] == '{' || trimmed[0] == '[') {
-				if format := detectJSON(text); format != "" {
+				if format := detectJSON(text, o.KeyField == ""); format != "" {
 					return format, csvLayout{}, nil
 				}
 			}
@@ -51,23 +51,26 @@ func detect(text *bufio.Reader, o Options) (Format, csvLayout, error) {
 		}
 		first = false
 	}
-	if !o.wantsCSV() || first {
+	if !o.wantsCSV() && o.KeyField == "" || first {
 		return "", csvLayout{}, nil
 	}
 	if _, err := text.Peek(maxHead); err != nil && err != io.EOF {
 		return "", csvLayout{}, err
 	}
+	if o.KeyField != "" {
+		return "", csvLayout{}, fmt.Errorf("no JSON object, and no CSV header with the column %q in the first %d KiB: check --key-field, --separator and --encoding", o.KeyField, maxHead>>10)
+	}
 	key, value := o.columnNames()
 	return "", csvLayout{}, fmt.Errorf("no CSV header with the columns %q and %q in the first %d KiB: check --key-column, --value-column, --separator and --encoding, or use --no-header", key, value, maxHead>>10)
 }
 
-// detectJSON tells the JSON formats apart.
-func detectJSON(text *bufio.Reader) Format {
+// detectJSON tells the JSON formats apart, and with exports also those of etcdctl and Consul.
+func detectJSON(text *bufio.Reader, exports bool) Format {
 	head, _ := text.Peek(maxHead) // the next read repeats the error
 	switch {
-	case etcdctlStart.Match(head):
+	case exports && etcdctlStart.Match(head):
 		return Etcdctl
-	case consulStart.Match(head):
+	case exports && consulStart.Match(head):
 		return Consul
 	case arrayStart.Match(head), objectsStart.Match(head):
 		return JSON

@@ -18,6 +18,7 @@ type Job struct {
 	FromLine, FromRecord int64   // where to start, from 1
 	SkipInvalid          bool
 	Arguments            []string // of the `tagma load` command that resumes
+	Piped                bool     // the input may differ the next time, so that no position in it is safe to resume at
 
 	Note     func(format string, args ...any) // is told of warnings and skipped records
 	Progress func(records int64, bytes int)   // is told the records so far, and the bytes since the last call
@@ -26,6 +27,10 @@ type Job struct {
 	position int64  // the first that was not handed to the loader
 	records  int64  // read so far
 	skipped  int64
+
+	keys        duplicateFinder
+	repeats     int64  // records whose key it has seen before
+	firstRepeat string // the position of the first
 }
 
 // Result is the outcome of a Job that has reached the end of its input.
@@ -66,6 +71,9 @@ func (j *Job) Run(ctx context.Context, in io.Reader) (Result, error) {
 	case done == 0 && j.skipped > 0:
 		return Result{}, advice.Refuse("check --format and --encoding; see `tagma load --help`", "nothing was loaded: all %d %ss are invalid", j.skipped, j.unit)
 	}
+	if j.repeats > 0 {
+		j.Note("warning: at least %d records repeat an earlier key, first on %s; the last record of each key wins", j.repeats, j.firstRepeat)
+	}
 	return Result{done, j.skipped, r.Format, j.unit}, nil
 }
 
@@ -95,6 +103,10 @@ func (j *Job) feed(ctx context.Context, r *Reader) error {
 			j.skipped++
 		case !j.Loader.Begin(ctx, j.position, record.Put):
 			return nil
+		case j.keys.repeats(record.Put.Key):
+			if j.repeats++; j.repeats == 1 {
+				j.firstRepeat = j.where(record)
+			}
 		}
 		started = started || !early
 		j.records = record.Number
@@ -110,6 +122,9 @@ func (j *Job) where(r Record) string {
 }
 
 func (j *Job) resume(position int64) string {
+	if j.Piped {
+		return "the whole command again, which loads the input from its start"
+	}
 	return fmt.Sprintf("`tagma load %s %s %d`", shell.Line(j.Arguments...), shell.Word("--from-"+j.unit), position)
 }
 

@@ -21,11 +21,12 @@ type jsonParser struct {
 	decoder *json.Decoder
 	raw     json.RawMessage
 
+	keyField            string // see Options
 	inEnvelope, inArray bool
 }
 
-func newJSONParser(text io.Reader, format Format, warn func(string)) *jsonParser {
-	p := &jsonParser{format: format, warn: warn}
+func newJSONParser(text io.Reader, format Format, keyField string, warn func(string)) *jsonParser {
+	p := &jsonParser{format: format, keyField: keyField, warn: warn}
 	p.limiter = input.Limit(io.TeeReader(text, &p.lines), MaxRecord)
 	p.decoder = json.NewDecoder(shortReads{p.limiter})
 	return p
@@ -41,10 +42,17 @@ func (p *jsonParser) next() (kv.Put, int64, error) {
 		case err != nil:
 			return kv.Put{}, p.line(), plain(err)
 		case found:
-			put, err := parseObject(p.raw, p.format, p.warn)
+			put, err := p.parse()
 			return put, p.line() - int64(bytes.Count(p.raw, []byte("\n"))), invalid(err)
 		}
 	}
+}
+
+func (p *jsonParser) parse() (kv.Put, error) {
+	if p.keyField != "" {
+		return parseWholeObject(p.raw, p.keyField)
+	}
+	return parseObject(p.raw, p.format, p.warn)
 }
 
 // advance reads a record into p.raw, or takes one step through what surrounds them.

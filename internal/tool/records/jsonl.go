@@ -36,8 +36,13 @@ func appendField(b []byte, name string, value []byte) []byte {
 		b = base64.StdEncoding.AppendEncode(b, value)
 		return append(b, '"')
 	}
-	b = append(b, `":"`...)
-	for _, c := range string(value) {
+	return appendString(append(b, `":`...), string(value))
+}
+
+// appendString appends valid UTF-8 as a JSON string.
+func appendString(b []byte, text string) []byte {
+	b = append(b, '"')
+	for _, c := range text {
 		switch {
 		case c == '"' || c == '\\':
 			b = append(b, '\\', byte(c))
@@ -67,6 +72,8 @@ type lineParser struct {
 	lines   *input.Lines
 	line    int64
 	guessed bool // detection recognized no format
+
+	keyField string // see Options
 }
 
 func (p *lineParser) next() (kv.Put, int64, error) {
@@ -82,6 +89,10 @@ func (p *lineParser) next() (kv.Put, int64, error) {
 		text = bytes.TrimPrefix(text, []byte("\ufeff")) // concatenated files keep their byte order marks
 		if len(bytes.TrimSpace(text)) == 0 {
 			continue
+		}
+		if p.keyField != "" {
+			put, err := parseWholeObject(text, p.keyField)
+			return put, p.line, invalid(err)
 		}
 		put, err := parseLine(text)
 		if p.guessed && err == errNoObject {
@@ -129,7 +140,7 @@ func parseObject(text []byte, format Format, warn func(string)) (kv.Put, error) 
 		case "flags":
 			return errors.New(`unknown field "flags" (for a Consul export, use --format consul)`)
 		default:
-			return fmt.Errorf(`unknown field %.40q (a record has "key" and "value")`, name)
+			return fmt.Errorf(`unknown field %.40q (a record has "key" and "value"; to load any object, use --key-field)`, name)
 		}
 		text, ok := content.(string)
 		if !ok {
@@ -152,10 +163,7 @@ func parseObject(text []byte, format Format, warn func(string)) (kv.Put, error) 
 
 // eachField visits the fields of an object. visit must refuse nested values.
 func eachField(text []byte, visit func(name string, content json.Token) error) error {
-	if !utf8.Valid(text) {
-		return errNotUTF8
-	}
-	if err := checkEscapes(text); err != nil {
+	if err := input.CheckJSON(text); err != nil {
 		return err
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
@@ -202,34 +210,4 @@ func plain(err error) error {
 		return errors.New("the JSON is cut off")
 	}
 	return err
-}
-
-// checkEscapes refuses escapes that name half a character: the JSON reader
-// would silently replace them.
-func checkEscapes(line []byte) error {
-	for i := 0; i < len(line); i++ {
-		if line[i] != '\\' {
-			continue
-		}
-		i++
-		code, ok := escape(line, i)
-		if !ok || code < 0xd800 || code > 0xdfff {
-			continue
-		}
-		low, ok := escape(line, i+6)
-		if code >= 0xdc00 || !ok || line[i+5] != '\\' || low < 0xdc00 || low > 0xdfff {
-			return errors.New(`an escape \u of half a character`)
-		}
-		i += 10
-	}
-	return nil
-}
-
-// escape reads uXXXX at i.
-func escape(line []byte, i int) (uint64, bool) {
-	if i+5 > len(line) || line[i] != 'u' {
-		return 0, false
-	}
-	code, err := strconv.ParseUint(string(line[i+1:i+5]), 16, 16)
-	return code, err == nil
 }

@@ -37,6 +37,9 @@ type Options struct {
 	Format   Format
 	Encoding string // a name of the WHATWG Encoding Standard, such as windows-1252
 
+	// KeyField names the field or column with the key. The value is then the whole record, as a JSON object.
+	KeyField string
+
 	// Any of these implies CSV.
 	Separator              string // one character, or "tab"
 	KeyColumn, ValueColumn string // names in the header
@@ -60,6 +63,8 @@ func (o Options) Validate() error {
 		return fmt.Errorf("--separator %q is not one character that can separate columns", o.Separator)
 	case o.wantsCSV() && o.Format != "" && o.Format != CSV:
 		return fmt.Errorf("the flags for CSV do not apply to --format %s", o.Format)
+	case o.KeyField != "" && (o.NoHeader || o.KeyColumn+o.ValueColumn != "" || o.Format == Etcdctl || o.Format == Consul):
+		return errors.New("--key-field needs JSON objects or a CSV header, and excludes --key-column and --value-column")
 	case o.NoHeader && o.KeyColumn+o.ValueColumn != "":
 		return errors.New("--key-column and --value-column need a header, which --no-header rules out")
 	}
@@ -96,8 +101,6 @@ func invalid(err error) error {
 	}
 	return InvalidError{err}
 }
-
-var errNotUTF8 = fmt.Errorf("%w UTF-8", input.ErrEncoding)
 
 // ErrUnknownFormat is the cause for records of a file whose format was not detected.
 var ErrUnknownFormat = errors.New(`not a JSON object, and there is no CSV header with the columns "key" and "value"`)
@@ -138,12 +141,12 @@ func Open(r io.Reader, o Options) (*Reader, error) {
 	}
 	switch format {
 	case "", JSONLines:
-		return &Reader{Format: JSONLines, limits: o.Limits, parser: &lineParser{lines: input.NewLines(text, MaxRecord), guessed: format == ""}}, nil
+		return &Reader{Format: JSONLines, limits: o.Limits, parser: &lineParser{lines: input.NewLines(text, MaxRecord), guessed: format == "", keyField: o.KeyField}}, nil
 	case CSV:
 		p, err := newCSVParser(text, layout, warn)
 		return &Reader{Format: CSV, limits: o.Limits, parser: p}, err
 	}
-	return &Reader{Format: format, limits: o.Limits, parser: newJSONParser(text, format, warn)}, nil
+	return &Reader{Format: format, limits: o.Limits, parser: newJSONParser(text, format, o.KeyField, warn)}, nil
 }
 
 // Next returns the next record, which is within the store's limits, or io.EOF.
