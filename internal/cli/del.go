@@ -12,7 +12,7 @@ func (a *app) delCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "del KEY [END]",
 		Short: "Delete a key or a range of keys",
-		Long:  "Del atomically deletes a key, the range [KEY, END) or all keys with a prefix,\nand prints the number of deleted keys.",
+		Long:  "Del atomically deletes a key, the range [KEY, END) or all keys with a prefix,\nand prints the number of deleted keys. With --table it also reports a cursor from\njust before the delete, at which get and dump can still read those keys.",
 		Example: `  tagma del greeting
   tagma del --prefix users/
   tagma del a m --prev-kv`,
@@ -22,7 +22,12 @@ func (a *app) delCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.execute(cmd, op)
+			if a.table == "" {
+				return a.execute(cmd, op)
+			}
+			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
+				return a.deleteInTable(cmd.Context(), s.(*client.Table), op, a.printer(c.Config().Cluster))
+			})
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -16,7 +17,7 @@ import (
 )
 
 func (a *app) dumpCmd() *cobra.Command {
-	var prefix string
+	var prefix, cursor string
 	var revision int64
 	var consistent, printCursor bool
 	cmd := &cobra.Command{
@@ -51,8 +52,13 @@ copied, so the cluster setting table-history must be longer than that takes.`,
 			if printCursor && (a.table == "" || revision != 0) {
 				return usage("see `tagma dump --help`", "--print-cursor needs --table, and excludes --rev")
 			}
+			if cursor != "" && (a.table == "" || revision != 0 || consistent || printCursor) {
+				return usage("see `tagma dump --help`", "--cursor needs --table, and excludes --rev, --consistent and --print-cursor")
+			}
 			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
-				if t, ok := s.(*client.Table); ok && revision == 0 {
+				if t, ok := s.(*client.Table); ok && cursor != "" {
+					return a.dumpAtCursor(cmd.Context(), t, i, cursor)
+				} else if ok && revision == 0 {
 					return a.dumpTable(cmd.Context(), c, t, i, consistent, printCursor)
 				}
 				return a.dump(cmd.Context(), c, s, kv.Range{Interval: i, Revision: revision})
@@ -62,16 +68,23 @@ copied, so the cluster setting table-history must be longer than that takes.`,
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	cmd.Flags().StringVar(&prefix, "prefix", "", "only keys with this `prefix`")
 	cmd.Flags().Int64Var(&revision, "rev", 0, "read at this `revision` (0: latest)")
+	cmd.Flags().StringVar(&cursor, "cursor", "", cursorFlagHelp)
 	cmd.Flags().BoolVar(&consistent, "consistent", false, "with --table, read all shards as of one moment")
 	cmd.Flags().BoolVar(&printCursor, "print-cursor", false, "with --table, print a cursor for tagma watch to standard error")
 	return cmd
 }
 
 // pageWriter returns a function that writes a page of keys as JSON lines.
-func pageWriter(out io.Writer) func(kv.RangeReply, int64) error {
+func (a *app) pageWriter(out io.Writer) func(kv.RangeReply, int64) error {
 	var line []byte
+	warn := sync.OnceFunc(func() {
+		a.notice("warning: some keys have a lease or a TTL, which a dump does not record; they will not expire where it is loaded")
+	})
 	return func(page kv.RangeReply, _ int64) error {
 		for i := range page.KVs {
+			if page.KVs[i].Lease != 0 {
+				warn()
+			}
 			line = records.AppendLine(line[:0], page.KVs[i].Key, page.KVs[i].Value)
 			if _, err := out.Write(line); err != nil {
 				return err
@@ -83,7 +96,7 @@ func pageWriter(out io.Writer) func(kv.RangeReply, int64) error {
 
 func (a *app) dump(ctx context.Context, c *client.Client, s store, op kv.Range) error {
 	out := bufio.NewWriterSize(a.out, 1<<16)
-	write := pageWriter(out)
+	write := a.pageWriter(out)
 	var err error
 	next := "dump a later revision, or omit --rev"
 	if op.Revision == 0 {

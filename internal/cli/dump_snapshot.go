@@ -45,6 +45,18 @@ func (a *app) dumpTable(ctx context.Context, c *client.Client, t *client.Table, 
 	return printLine(a.err, "cursor: %s", cursor)
 }
 
+// dumpAtCursor writes some keys of a table as they were at a cursor.
+func (a *app) dumpAtCursor(ctx context.Context, t *client.Table, keys kv.Interval, cursor string) error {
+	return a.dumpSnapshot(ctx, func(ctx context.Context, op kv.Range, yield func(kv.RangeReply, int64) error) error {
+		_, err := t.List(ctx, op, cursor, yield)
+		if errors.Is(err, client.ErrStaleCursor) { // another attempt would not help
+			cause, _ := advice.Split(err)
+			return advice.Refuse(afterStaleCursor, "%s", cause)
+		}
+		return err
+	}, keys)
+}
+
 // dumpSnapshot reads the snapshot as fast as it can, because the replicas keep no revision for a reader.
 func (a *app) dumpSnapshot(ctx context.Context, pages pagesFunc, keys kv.Interval) error {
 	const longer = "raise the setting table-history, do not compact the table meanwhile, and run dump again"
@@ -55,7 +67,7 @@ func (a *app) dumpSnapshot(ctx context.Context, pages pagesFunc, keys kv.Interva
 	copyTo := func(w io.Writer) error {
 		out, bar, count := bufio.NewWriterSize(w, 1<<16), newProgress(progressOut, "key", 0), 0
 		defer bar.end()
-		write := pageWriter(out)
+		write := a.pageWriter(out)
 		err := pages(ctx, kv.Range{Interval: keys, NoCount: true}, func(page kv.RangeReply, revision int64) error {
 			count += len(page.KVs)
 			bar.add(int64(count), 0)

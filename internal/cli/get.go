@@ -13,6 +13,7 @@ func (a *app) getCmd() *cobra.Command {
 	var flags getFlags
 	var proofs verifiedFlags
 	var hex, noCount bool
+	var cursor string
 	cmd := &cobra.Command{
 		Use:   "get KEY [END]",
 		Short: "Read a key or a range of keys",
@@ -45,6 +46,9 @@ also reveals neighbouring keys and the hashes of their values.`,
 			if noCount && (a.format != "json" || op.CountOnly || proofs.verified) {
 				return usage("see `tagma get --help`", "--no-count needs -w json, and excludes --count-only and --verified")
 			}
+			if cursor != "" && (a.table == "" || proofs.verified) {
+				return usage("see `tagma get --help`", "--cursor needs --table, and excludes --verified")
+			}
 			return a.with(func(c *client.Client) error {
 				p := a.printer(c.Config().Cluster)
 				p.valueOnly, p.countOnly, p.hex = flags.valueOnly, flags.countOnly, hex
@@ -53,17 +57,23 @@ also reveals neighbouring keys and the hashes of their values.`,
 				}
 				unprinted := a.format == "simple" && len(op.End) > 0
 				op.NoCount = !op.CountOnly && (noCount || unprinted)
-				return a.getPages(cmd.Context(), c, op, p)
+				return a.getPages(cmd.Context(), c, op, cursor, p)
 			})
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	flags.bind(cmd.Flags())
 	proofs.bind(cmd.Flags())
+	cmd.Flags().StringVar(&cursor, "cursor", "", cursorFlagHelp)
 	cmd.Flags().BoolVar(&hex, "hex", false, "print keys and values as hexadecimal escapes (with -w simple)")
 	cmd.Flags().BoolVar(&noCount, "no-count", false, "with -w json, leave out the count, for which all keys beyond --limit are scanned")
 	return cmd
 }
+
+const (
+	cursorFlagHelp   = "with --table, read the keys as they were at this `cursor`"
+	afterStaleCursor = "name the keys for which the cursor was reported; if their history is gone, restore them from a backup"
+)
 
 // jsonTableRange is the answer of a table.
 type jsonTableRange struct {
@@ -72,7 +82,7 @@ type jsonTableRange struct {
 }
 
 // getPages reads a range from a quorum, and prints it.
-func (a *app) getPages(ctx context.Context, c *client.Client, op kv.Range, p *printer) error {
+func (a *app) getPages(ctx context.Context, c *client.Client, op kv.Range, at string, p *printer) error {
 	s, err := a.openStore(ctx, c)
 	if err != nil {
 		return err
@@ -80,11 +90,13 @@ func (a *app) getPages(ctx context.Context, c *client.Client, op kv.Range, p *pr
 	var whole wholeRange
 	var cursor string
 	if t, ok := s.(*client.Table); ok {
-		cursor, err = t.List(ctx, op, "", whole.add)
+		cursor, err = t.List(ctx, op, at, whole.add)
 	} else {
 		err = s.Pages(ctx, op, whole.add)
 	}
-	if err != nil {
+	if err != nil && at != "" {
+		return explainCursor(err, afterStaleCursor)
+	} else if err != nil {
 		return explainCursor(err, "run get again; if it takes longer than the setting table-history, raise that")
 	}
 	r := whole.reply

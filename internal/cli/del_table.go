@@ -1,0 +1,31 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// jsonTableDelete is the answer of a table to a delete.
+type jsonTableDelete struct {
+	jsonDelete
+	Before string `json:"cursor_before,omitempty"`
+}
+
+// deleteInTable also reports a cursor at which the deleted keys can still be read, because a table has no one revision for that.
+func (a *app) deleteInTable(ctx context.Context, t *client.Table, op kv.DeleteRange, p *printer) error {
+	before, _ := t.Page(ctx, kv.Range{Interval: op.Interval, Limit: 1, KeysOnly: true, NoCount: true}, "") // a user may delete what it cannot read
+	result, err := t.ExecuteAll(ctx, op, nil)
+	reply, _ := result.Reply.(kv.DeleteReply)
+	if err == nil && p.format == "json" {
+		return writeJSON(p.out, jsonTableDelete{jsonDelete{&jsonHeader{p.cluster, result.Revision}, reply.Deleted, jsonPairs(reply.Prev)}, before.Cursor})
+	}
+	if before.Cursor != "" && p.format != "json" && (reply.Deleted > 0 || client.Unknown(err)) {
+		a.notice("to read the deleted keys, give get or dump --cursor %s", before.Cursor)
+	}
+	if err != nil {
+		return err
+	}
+	return p.answer(reply, result.Revision)
+}
