@@ -178,6 +178,9 @@ func (m *mending) mendData() {
 		if l, _ := readLease(m.Rows, id); l.weight != weights[id] {
 			m.leases.keysOf[id] = true
 		}
+		if m.Damage.Touches(tagged(tagChecks)) { // it may end without its extension after an outage
+			m.doubtLease(&m.s, id)
+		}
 	}
 	m.Each([]byte{tagChange}, []byte{tagChange + 1}, func(row, value []byte) {
 		revision, sub := splitChangeKey(row)

@@ -81,8 +81,10 @@ func (m *mended) depends(op Op, h head) bool {
 		return m.depends(op.Part, h)
 	case Drop:
 		return op.Revision != 0 && m.exactUpTo < maxRevision
-	case Access: // a refused UserAdd must not set a password now
-		return op.Do == UserAdd && (m.users[op.User] || m.rulesHidden)
+	case Replay:
+		return slices.ContainsFunc(op.Events, func(e Event) bool { return m.leases.has(e.KV.Lease) })
+	case Access: // a refused UserAdd must not set a password now, and users have the role root even without its row
+		return op.Do == UserAdd && (m.users[op.User] || m.rulesHidden) || op.Do == RoleDelete && op.Role == Root && (m.roles[Root] || m.rulesHidden)
 	case Txn:
 		return slices.ContainsFunc(op.Compares, m.uncertain) || slices.ContainsFunc(slices.Concat(op.Then, op.Else), func(inner Op) bool { return m.depends(inner, h) })
 	}
@@ -103,7 +105,9 @@ func (m *mended) caused(code Code) bool {
 		return m.exactUpTo < maxRevision
 	case CodeLeaseNotFound:
 		return m.checksLost
-	case CodeNoUser:
+	case CodeAnswerTooLarge, CodeTooManyKeys, CodeTooManyRows, CodeLeaseFull: // the old group may have deleted the kept keys
+		return len(m.keys) > 0
+	case CodeNoUser, CodeNeedsRoot:
 		return m.authStateLost
 	case CodeNotLoggedIn, CodeDenied, CodeNoRoot:
 		return m.accessLost
@@ -260,6 +264,9 @@ func (m *mended) discardAccess(s *store, op Access) {
 		m.roles[op.Role] = true
 		s.rows.Delete(rulesKey(rulesRole, op.Role))
 		s.revokeMissingRoles()
+		if op.Do == RoleDelete && op.Role == Root && (!s.enabled || m.authStateLost) { // otherwise it was refused
+			m.loseRoots(s)
+		}
 	default:
 		return
 	}
@@ -280,6 +287,15 @@ func (m *mended) loseRules(s *store, lock bool) {
 		m.note(lostAuthState)
 	}
 	m.accessLost, m.authStateLost, s.rules = true, true, s.rules+1
+}
+
+// loseRoots deletes the users that have the role root.
+func (m *mended) loseRoots(s *store) {
+	for _, name := range s.names(rulesUser) {
+		if u, _ := readUser(s.rows, name); u.has(Root) {
+			m.loseUser(s, name)
+		}
+	}
 }
 
 func (m *mended) loseUser(s *store, name string) {

@@ -5,7 +5,8 @@ import (
 )
 
 // leaseDoubts are the leases of a mended keyspace that may differ from those of the old group.
-// No key joins such a lease. Its keys are in doubt too, and it deletes them no earlier than it did there.
+// No key joins such a lease. Its keys are in doubt too, and it deletes them no earlier than it did there,
+// unless the record of an outage is lost.
 type leaseDoubts struct {
 	damage loss.Damage    // of the saved state, which tells the lost leases
 	ids    map[int64]bool // may have been granted, renewed or revoked
