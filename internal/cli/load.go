@@ -55,11 +55,6 @@ func (a *app) loadCmd() *cobra.Command {
 			if err := job.Options.Validate(); err != nil {
 				return usage("see `tagma load --help`", "%v", err)
 			}
-			if !signal.Ignored(syscall.SIGHUP) { // a load that loses its terminal says how far it has come too
-				ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGHUP)
-				defer stop()
-				cmd.SetContext(ctx)
-			}
 			in, size := a.in, int64(0)
 			if args[0] != "-" {
 				f, err := asowner.Open(args[0])
@@ -74,9 +69,16 @@ func (a *app) loadCmd() *cobra.Command {
 				if info.IsDir() {
 					return advice.Refuse("name a file", "%s is a directory", args[0])
 				}
-				in, size, job.Piped = f, info.Size(), isPipe(f)
-			} else {
-				in, job.Piped = a.input(cmd.Context()), isPipe(a.in)
+				in, size = f, info.Size()
+			}
+			// A load that loses its terminal says how far it has come too. This follows Open, which waits for a named pipe's writer.
+			if !signal.Ignored(syscall.SIGHUP) {
+				ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGHUP)
+				defer stop()
+				cmd.SetContext(ctx)
+			}
+			if job.Piped = isPipe(in); job.Piped || args[0] == "-" {
+				in = interruptible(cmd.Context(), in)
 			}
 			job.Arguments = resumeArguments(args[0], cmd.Flags())
 			return a.withStore(cmd.Context(), func(_ *client.Client, s store) error { return a.load(cmd.Context(), &job, s, in, size) })

@@ -69,11 +69,14 @@ type app struct {
 
 // input is standard input until ctx ends: a signal ends the command also while it
 // waits for what nobody types.
-func (a *app) input(ctx context.Context) io.Reader {
+func (a *app) input(ctx context.Context) io.Reader { return interruptible(ctx, a.in) }
+
+// interruptible returns a reader that fails when ctx ends, even if a read of in is blocked.
+func interruptible(ctx context.Context, in io.Reader) io.Reader {
 	r, w := io.Pipe()
 	context.AfterFunc(ctx, func() { w.CloseWithError(interrupted(ctx)) })
 	go func() {
-		_, err := io.Copy(w, a.in)
+		_, err := io.Copy(w, in)
 		w.CloseWithError(err)
 	}()
 	return r
