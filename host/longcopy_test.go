@@ -238,6 +238,25 @@ func TestLearnerThatNeverCatchesUpFillsNoDisk(t *testing.T) {
 	c.stopLearner()
 }
 
+// A backup's second pass opens its working copy again, and holds transactions back until it has fetched the differences.
+func TestFirstTransferDoesNotWaitForCleaning(t *testing.T) {
+	c := newLongCopy(t, 1)
+	defer c.stopLearner()
+	c.liar = -1
+	c.pass(1, func() {})
+	c.stopLearner()
+	c.startLearner()
+	if !c.learner.state.Rows.NeedsCleaningBetweenImports() {
+		t.Fatal("the copy needs no cleaning")
+	}
+	c.write()
+	c.learner.Fetch(c.stable)
+	c.learner.Tick(c.now)
+	if started := c.learner.Transfers().Started; started != 1 || !c.learner.state.Rows.NeedsCleaningBetweenImports() {
+		t.Errorf("the learner has cleaned its trees first, and started %d transfers", started)
+	}
+}
+
 func (c *longCopy) treeBytes() (size int64) {
 	names, err := c.disk.List("rows")
 	c.check(err)

@@ -72,3 +72,19 @@ func TestUnfinishedImportIsNotCleaned(t *testing.T) {
 		}
 	}
 }
+
+// The rows are still those of the first import, so only the draft refers to the new nodes.
+func TestDraftOfALaterImportIsNotCleaned(t *testing.T) {
+	slots, store := history(1, 8, 8000), storage.NewMemRows()
+	versions := servedVersions(t, slots)
+	r := reopen(t, slots, store, 1)
+	r.fetch(versions[len(versions)/2], -1)
+	r.fetch(versions[len(versions)-1], amongTrees)
+	r = reopen(t, slots, store, 1)
+	if r.resume == nil || len(r.resume.bases) != 1 || len(r.resume.draft.roots()) == 0 {
+		t.Fatalf("the import has not stopped among the trees: %+v", r.resume)
+	}
+	if r.NeedsCleaningBetweenImports() {
+		t.Error("cleaning would drop the nodes of the draft")
+	}
+}
