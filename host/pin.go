@@ -41,13 +41,13 @@ func (k *checkpointer) pin(c *checkpoint, seat int, now pbft.Ticks) {
 	if c.by.Has(seat) {
 		return
 	}
-	limit := 1
+	limit := 1 // so only a backup has pins to choose from
 	if seat == backupSeat {
 		limit = backupPins
 	}
 	held := slices.DeleteFunc(slices.Clone(k.points), func(other *checkpoint) bool { return !other.by.Has(seat) })
 	if len(held) >= limit {
-		slices.MinFunc(held, func(a, b *checkpoint) int { return cmp.Compare(a.asked, b.asked) }).by.Remove(seat)
+		slices.MinFunc(held, func(a, b *checkpoint) int { return cmp.Compare(a.backupAsked, b.backupAsked) }).by.Remove(seat)
 	}
 	c.by.Add(seat)
 }

@@ -114,7 +114,8 @@ func TestSecondBackupLeavesTheFirstItsPin(t *testing.T) {
 	for seat, want := range map[int][3]bool{0: {2: true}, learnerSeat: {2: true}, backupSeat: {true, false, true}} {
 		k := checkpointer{points: []*checkpoint{{}, {}, {}}}
 		for now, i := range []int{0, 1, 0, 2} {
-			k.pin(k.points[i], seat, pbft.Ticks(now))
+			k.pin(k.points[1], 1, pbft.Ticks(2*now)) // another replica's questions do not count
+			k.pin(k.points[i], seat, pbft.Ticks(2*now+1))
 		}
 		for i, c := range k.points {
 			if c.by.Has(seat) != want[i] {

@@ -20,11 +20,15 @@ func checkNothingDropped(d *json.Decoder, t reflect.Type) error {
 		return d.Decode(new(json.RawMessage))
 	}
 	open, err := d.Token()
-	switch open {
-	case json.Delim('['):
+	switch isList := t.Kind() == reflect.Array || t.Kind() == reflect.Slice; {
+	case open == json.Delim('[') && isList:
 		err = checkElements(d, t)
-	case json.Delim('{'):
+	case open == json.Delim('{') && !isList:
 		err = checkMembers(d, t)
+	case open == json.Delim('['): // member has taken a field that the decoder ignores
+		err = checkElements(d, reflect.TypeFor[[]json.RawMessage]())
+	case open == json.Delim('{'):
+		err = checkMembers(d, reflect.TypeFor[map[string]json.RawMessage]())
 	default: // null, or a string for bytes or text
 		return err
 	}
@@ -71,19 +75,18 @@ func member(t reflect.Type, given string) (name string, _ reflect.Type) {
 	if t.Kind() == reflect.Map {
 		return given, t.Elem()
 	}
-	var best *reflect.StructField
+	var matches []reflect.StructField // under their JSON names
 	for _, field := range reflect.VisibleFields(t) {
 		tag, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		own := cmp.Or(tag, field.Name)
-		if !field.IsExported() || !strings.EqualFold(own, given) {
-			continue
-		}
-		if best == nil || (own == given && (name != given || len(field.Index) < len(best.Index))) {
-			name, best = own, &field
+		if field.Name = cmp.Or(tag, field.Name); field.IsExported() && strings.EqualFold(field.Name, given) {
+			matches = append(matches, field)
 		}
 	}
-	if best == nil {
+	if exact := slices.DeleteFunc(slices.Clone(matches), func(f reflect.StructField) bool { return f.Name != given }); len(exact) > 0 {
+		matches = exact
+	}
+	if len(matches) != 1 { // only the decoder knows which one it has chosen
 		return given, reflect.TypeFor[json.RawMessage]()
 	}
-	return name, best.Type
+	return matches[0].Name, matches[0].Type
 }

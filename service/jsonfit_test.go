@@ -12,28 +12,34 @@ import (
 
 type jsonBase struct{ ID int }
 
+// JSONNested is embedded with a name, so that JSON does not promote its field.
+type JSONNested struct{ Inner struct{} }
+
 type jsonRequest struct {
 	jsonBase
-	Text   string `json:"text,omitempty"`
-	Upper  string `json:"TEXT"`
-	Pairs  []*[2]int
-	Counts map[string][1]int
-	Bytes  []byte
-	Raw    json.RawMessage
-	At     time.Time
+	JSONNested `json:"base"`
+	INNER      []int
+	Text       string `json:"text,omitempty"`
+	Upper      string `json:"TEXT"`
+	Pairs      []*[2]int
+	Counts     map[string][1]int
+	Bytes      []byte
+	Raw        json.RawMessage
+	At         time.Time
 }
 
 var jsonRequests = map[string]string{
 	`{"id":1,"text":"a","TEXT":"b","Pairs":[[1,2],[3],null],"Counts":{"a":[1],"A":[2]},"Bytes":"AA==","At":"2027-01-01T00:00:00Z"}`: "",
 	`{"Raw":{"a":1,"a":[1,2,3]},"Bytes":[1,2]}`: "",
-	`null`:                         "",
-	`{"Pairs":[[1,2],[1,2,3]]}`:    "more than 2 elements",
-	`{"Counts":{"a":[1,2]}}`:       "more than 1 elements",
-	`{"Counts":{"a":[1],"a":[2]}}`: `"a" is given more than once`,
-	`{"ID":1,"id":2}`:              `"ID" is given more than once`,
-	`{"text":"a","Text":"b"}`:      `"text" is given more than once`,
-	`{"Counts":{"\ud800":[1]}}`:    "half a character",
-	"{\"text\":\"\xff\"}":          "not UTF-8",
+	`null`:                                "",
+	`{"Pairs":[[1,2],[1,2,3]]}`:           "more than 2 elements",
+	`{"Counts":{"a":[1,2]}}`:              "more than 1 elements",
+	`{"Counts":{"a":[1],"a":[2]}}`:        `"a" is given more than once`,
+	`{"ID":1,"id":2}`:                     `"ID" is given more than once`,
+	`{"inner":[1,2],"base":{"Inner":{}}}`: "",
+	`{"text":"a","text":"b"}`:             `"text" is given more than once`,
+	`{"Counts":{"\ud800":[1]}}`:           "half a character",
+	"{\"text\":\"\xff\"}":                 "not UTF-8",
 }
 
 func TestRequestInJSONLosesNothing(t *testing.T) {

@@ -122,7 +122,9 @@ func (j *Job) where(r Record) string {
 }
 
 func (j *Job) resume(position int64) string {
-	if j.Piped {
+	if j.Piped && max(j.FromLine, j.FromRecord) > 1 {
+		return "the whole command again, which loads the input from the same position"
+	} else if j.Piped {
 		return "the whole command again, which loads the input from its start"
 	}
 	return fmt.Sprintf("`tagma load %s %s %d`", shell.Line(j.Arguments...), shell.Word("--from-"+j.unit), position)
