@@ -212,7 +212,8 @@ func (m *mended) doubt(s *store, op Op) {
 		m.doubtLease(s, op.ID)
 	case KeepAlive:
 		m.doubtLease(s, op.ID)
-		s.keepAlive(op) // it counts as done, or the lease might end early
+		// It counts as done, or the lease might end early. A missing lease is in doubt already.
+		_, _ = s.keepAlive(op)
 	case Replay:
 		for _, e := range op.Events {
 			m.doubtPut(s, Put{Key: e.KV.Key, Lease: e.KV.Lease})

@@ -24,7 +24,7 @@ func TestSignalEndsALoadFromASilentNamedPipe(t *testing.T) {
 	}
 	writer, err := os.OpenFile(fifo, os.O_RDWR, 0) // unlike O_WRONLY, this waits for no reader
 	if err == nil {
-		defer writer.Close()
+		defer func() { _ = writer.Close() }()
 		_, err = writer.WriteString(`{"key":"k","value":"v"}` + "\n")
 	}
 	if err != nil {
