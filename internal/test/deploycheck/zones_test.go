@@ -101,7 +101,7 @@ func TestChartRunsEachNodeInItsZone(t *testing.T) {
 				t.Errorf("node %d of %d runs at %q, want %q", n.ID, nodes, got, want)
 			}
 		}
-		if out := run(t, "helm", "template", chart, threeZones, replicas); !strings.Contains(out, "maxUnavailable: 2\n") {
+		if out := run(t, "helm", "template", chart, threeZones, replicas); !strings.Contains(out, fmt.Sprintf("minAvailable: %d\n", nodes-2)) {
 			t.Errorf("%d nodes in groups of six do not have a disruption budget of 2", nodes)
 		}
 	}

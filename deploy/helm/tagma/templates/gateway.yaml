@@ -72,6 +72,11 @@ spec:
     spec:
       {{- include "tagma.pod" . | nindent 6 }}
       topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: {{ .Values.zoneSpread }}
+          labelSelector:
+            matchLabels: {{- include "tagma.gatewayLabels" . | nindent 14 }}
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway

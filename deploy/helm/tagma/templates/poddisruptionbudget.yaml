@@ -2,17 +2,20 @@
 {{- if gt $size (int .Values.replicas) }}
 {{- fail "groupSize must not exceed replicas" }}
 {{- end }}
+{{- /*
+A group serves while it has a quorum: 3 of 4 replicas, 4 of 5, 4 of 6, 5 of 7 or 6 of 9. Without groupSize the budget
+is f of 3f+1, because six nodes may have grown from four, and still run groups of four.
+*/}}
+{{- $budget := div (.Values.groupSize | default (sub $size 1)) 3 }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {{- include "tagma.metadata" . | nindent 2 }}
 spec:
-  {{- if .Values.groupSize }}
-  # A group serves while it has a quorum: 3 of 4 replicas, 4 of 5, 4 of 6, 5 of 7 or 6 of 9.
-  maxUnavailable: {{ div $size 3 }}
+  {{- if .Values.zones }}
+  # With maxUnavailable, Kubernetes would not count a StatefulSet that has no pod left.
+  minAvailable: {{ sub .Values.replicas $budget }}
   {{- else }}
-  {{- /* Six nodes may have grown from four, and still run groups of four. */}}
-  # A group of 3f+1 replicas tolerates f faults.
-  maxUnavailable: {{ div (sub $size 1) 3 }}
+  maxUnavailable: {{ $budget }}
   {{- end }}
   selector:
     matchLabels: {{- include "tagma.labels" . | nindent 6 }}
