@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/pbft"
@@ -81,7 +82,7 @@ func (f *fixture) requireRemovals(want ...directory.RemovalState) {
 	f.publish()
 	var got []directory.RemovalState
 	for _, x := range f.source.Convictions() {
-		got = append(got, f.source.Removal(x))
+		got = append(got, planner.RemovalsOf(f.source.Snapshot).State(x))
 	}
 	if !slices.Equal(got, want) {
 		f.t.Errorf("the removals are %v, want %v", got, want)

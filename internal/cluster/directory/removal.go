@@ -81,7 +81,7 @@ func removalStarted(standing []*Conviction) bool {
 	return slices.ContainsFunc(standing, func(x *Conviction) bool { return x.RemovalSince != 0 })
 }
 
-// RemovalState says what has become of the seats that a conviction takes.
+// RemovalState says what has become of the seats that a conviction takes. The planner works it out.
 type RemovalState uint8
 
 // States of a removal.
@@ -92,9 +92,7 @@ const (
 	RemovalAtLimit                      // Snapshot.RemovalLimit nodes wait for the operators already
 	RemovalNoSpare                      // no node can take any of them, or their groups have no quorum
 	RemovalQueued                       // another removal is running
-	// RemovalDue starts at once, except for a diverged checkpoint: that waits until the node, and the
-	// other members of the group that answer, report the same build.
-	RemovalDue
+	RemovalDue                          // it starts at once
 )
 
 func (r RemovalState) String() string {
@@ -112,6 +110,11 @@ func (s *Snapshot) RemovalLimit() int {
 	return max(1, listed/4)
 }
 
+// RemovalAllowed reports whether the limit lets a node lose seats. One that has begun to is counted already.
+func (s *Snapshot) RemovalAllowed(node int) bool {
+	return removalStarted(s.StandingConvictions(node)) || s.Removals.Nodes < s.RemovalLimit()
+}
+
 // ForfeitedSeats returns the groups in which a conviction takes a seat that the node still has, ascending.
 func (s *Snapshot) ForfeitedSeats(x *Conviction) (groups []*Group) {
 	if !x.Stands() {
@@ -123,36 +126,6 @@ func (s *Snapshot) ForfeitedSeats(x *Conviction) (groups []*Group) {
 		}
 	}
 	return groups
-}
-
-// Removal returns where the removal for a conviction stands.
-func (s *Snapshot) Removal(x *Conviction) RemovalState {
-	switch r := s.Removals; {
-	case len(s.ForfeitedSeats(x)) == 0:
-		return RemovalDone
-	case !r.Enabled:
-		return RemovalDisabled
-	case !removalStarted(s.StandingConvictions(x.Node)) && r.Nodes >= s.RemovalLimit():
-		return RemovalAtLimit
-	case !s.canRemove(x):
-		return RemovalNoSpare
-	case r.Current == x.ID:
-		return RemovalRunning
-	case s.canRemove(s.Conviction(r.Current)):
-		return RemovalQueued
-	}
-	return RemovalDue
-}
-
-// canRemove reports whether a removal can make progress. One that cannot does not hold up the next. x may be nil.
-func (s *Snapshot) canRemove(x *Conviction) bool {
-	return slices.ContainsFunc(s.ForfeitedSeats(x), func(g *Group) bool {
-		up := slices.DeleteFunc(slices.Clone(g.Seats.Nodes), func(id int) bool { return s.Nodes[id].DownSince != 0 })
-		return g.Replaces(x.Node) || !g.Condemned() && len(up) >= g.Seats.Size().Quorum() && slices.ContainsFunc(s.Nodes, func(n *Node) bool {
-			return n.State == Active && n.DownSince == 0 && (n.Eligible || g.ID != 0) &&
-				!slices.Contains(g.Seats.Nodes, n.ID) && !s.Convicted(n.ID) && s.Supports(n)
-		})
-	})
 }
 
 // Replaces reports whether the group is on its way to members among which a node is not.

@@ -2,8 +2,8 @@ package planner
 
 import "github.com/tagma-db/tagma/internal/cluster/directory"
 
-// record ranks nodes by their deadlines as learners. The zero value is what a group accepts
-// for a change that it does not need.
+// record ranks nodes by their deadlines as learners, and one that is HeldBack comes last too.
+// The zero value is what a group accepts for a change that it does not need.
 type record int
 
 const (
@@ -17,6 +17,8 @@ const (
 func (c *cluster) backOff(s *directory.Snapshot, now int64) {
 	for _, n := range c.nodes {
 		switch r := s.Retry(directory.NodeLearns, uint64(n.ID)); {
+		case HeldBack(s, n.ID, now):
+			n.record, n.heldBack = recentlyLate, true
 		case r.Failures == 0:
 			n.record = neverLate
 		case now < r.After:

@@ -54,9 +54,26 @@ func (n *node) bytes() (sum int64) {
 
 func (g *group) bytes() int64 { return g.usage.Bytes + g.copies }
 
-// takesSeat reports whether a node's disk allows it another group of some size.
-func (n *node) takesSeat(bytes int64) bool {
-	return n.hasRoom(bytes) && (!n.capacity.Limited || len(n.seats) < n.capacity.Limit)
+// HeldBack reports whether a node, whose disk has room again after being full, gets only seats that a group needs
+// and no other node can take. That lasts until its account of the disk has stood for a while.
+//
+// A node that alternated its accounts would otherwise start a copy every minute. The wait is the square of the number
+// of changes in seconds, so it is short for a correct node. At evict-after, such a lie achieves no more than silence.
+func HeldBack(s *directory.Snapshot, id int, now int64) bool {
+	x := s.Capacity(id)
+	changes := int64(min(x.Changes, 1<<20))
+	return x.Limited && x.Disk.Level < directory.Tight && !elapsed(x.DiskAt, min(changes*changes*1000, s.Policy.Settings.EvictAfter), now)
+}
+
+// elapsed is also true if the agreed time has been set back.
+func elapsed(since, pause, now int64) bool { return now < since || now-since >= pause }
+
+// shedsSeat reports whether a node should give up a seat now, because its disk has been full for evict-after.
+// The directory lowers the limit at that pace, but an earlier full disk may have left it below the node's seats.
+func (n *node) shedsSeat(s *directory.Snapshot, now int64) bool {
+	x := n.capacity
+	return n.full() && x.Limited && len(n.seats) > x.Limit && (x.LimitAt > x.DiskAt || elapsed(x.LimitAt, s.Policy.Settings.EvictAfter, now)) &&
+		!slices.ContainsFunc(n.Groups, func(id uint64) bool { return s.Groups[id].Replaces(n.ID) })
 }
 
 // vouches reports whether f+1 members match, of whom one is correct.
@@ -70,8 +87,8 @@ func (g *group) hasRoom(bytes int64) bool {
 }
 
 // relieveDisks replaces the full members of groups that are about to refuse writes, and takes
-// from other nodes the seats above their limits.
-func (c *cluster) relieveDisks() {
+// one seat at a time from other full nodes.
+func (c *cluster) relieveDisks(s *directory.Snapshot, now int64) {
 	for _, g := range c.groups {
 		if !g.available || g.row.Resizing() || g.row.Status.Number == 0 || !g.counted && !g.first || !g.vouches((*node).full) {
 			continue
@@ -86,7 +103,7 @@ func (c *cluster) relieveDisks() {
 		}
 	}
 	for _, n := range c.nodes {
-		if n.capacity.Limited && len(n.seats) > n.capacity.Limit && c.mayStart(1) {
+		if n.shedsSeat(s, now) && c.mayStart(1) {
 			c.transferSeat(n, len(c.pool.bySeats))
 		}
 	}

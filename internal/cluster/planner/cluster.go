@@ -20,8 +20,9 @@ type node struct {
 	convicted bool // it gets no new seat
 
 	capacity directory.Capacity
-	quota    int // seats that it should have
-	handicap int // see level
+	quota    int  // seats that it should have
+	handicap int  // see level
+	heldBack bool // see HeldBack
 
 	// Only with reports.
 	outgoing  int64   // bytes that it still stores for group 0, if that is not counted
@@ -90,7 +91,12 @@ func (g *group) ownsShare() bool { return g.row == nil || g.weight > int64(len(g
 
 // admits reports whether a node may become a member.
 func (g *group) admits(n *node) bool {
-	return !n.unfit() && n.record <= g.limit && (n.Eligible || !g.first) && len(n.Groups)+n.joined < directory.MaxSeats && n.takesSeat(g.usage.Bytes)
+	return g.suits(n) && n.record <= g.limit && n.hasRoom(g.usage.Bytes)
+}
+
+// suits is admits without regard to the node's disk and record.
+func (g *group) suits(n *node) bool {
+	return !n.unfit() && (n.Eligible || !g.first) && len(n.Groups)+n.joined < directory.MaxSeats
 }
 
 // cluster is the projected cluster, with the plan that has been applied to it so far.
@@ -151,6 +157,12 @@ func (c *cluster) projectGroup(row *directory.Group) group {
 // hasQuorum is always true of group 0, without which no plan takes effect.
 func (c *cluster) hasQuorum(row *directory.Group) bool {
 	return row.ID == 0 || !row.Condemned() && count(row.Seats.Nodes, func(id int) bool { return c.nodes[id].up() }) >= row.Seats.Size().Quorum()
+}
+
+// group returns a live group, as long as the plan has neither created nor retired any.
+func (c *cluster) group(id uint64) *group {
+	at, _ := slices.BinarySearchFunc(c.groups, id, func(g *group, id uint64) int { return cmp.Compare(g.row.ID, id) })
+	return c.groups[at]
 }
 
 func (c *cluster) lookup(list []int) []*node {

@@ -92,4 +92,4 @@ func (r Rules) Conflict(id int, members []int) int {
 func (r Rules) Level(id int) int { return r.c.nodes[id].level() }
 
 // HasRoom reports whether a node's disk allows it another seat.
-func (r Rules) HasRoom(id int) bool { return r.c.nodes[id].takesSeat(0) }
+func (r Rules) HasRoom(id int) bool { return r.c.nodes[id].hasRoom(0) }

@@ -14,8 +14,7 @@ func (c *cluster) cancelMoves() {
 		if m.Number == 0 || m.Source != g.row.ID {
 			continue
 		}
-		at, _ := slices.BinarySearchFunc(c.groups, m.Target, func(g *group, id uint64) int { return cmp.Compare(g.row.ID, id) })
-		if g.available && c.groups[at].available {
+		if g.available && c.group(m.Target).available {
 			c.running++
 		} else if m.Stage == directory.Copying && c.fits(1) {
 			c.plan = append(c.plan, &directory.CancelMove{Group: m.Source, Number: m.Number})

@@ -28,7 +28,7 @@ func Next(s *directory.Snapshot, now int64) directory.Plan {
 	}
 	c.repairGroups()
 	if c.rebalance {
-		c.relieveDisks()
+		c.relieveDisks(s, now)
 		c.createGroups()
 		c.spreadGroups()
 		c.balanceSeats()

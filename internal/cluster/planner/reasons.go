@@ -97,7 +97,7 @@ func WhyMembers(s *directory.Snapshot, g *directory.Group) string {
 	for _, id := range leavers {
 		if n := s.Node(id); n.State != directory.Active {
 			return fmt.Sprintf("node %d is %s", id, n.State)
-		} else if x := s.Capacity(id); x.Disk.Level == directory.Full || x.Limited && len(n.Groups) > x.Limit {
+		} else if s.Capacity(id).Disk.Level == directory.Full {
 			return fmt.Sprintf("the disk of node %d is almost full", id)
 		}
 	}

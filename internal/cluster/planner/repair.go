@@ -24,14 +24,18 @@ func (c *cluster) repairGroups() {
 		if !g.edited && (!c.fits(1) || !g.row.Resizing() && !c.mayStart(1)) {
 			continue
 		}
-		members := c.choose(g, c.size)
-		if len(members) < c.size {
-			members = c.choose(g, len(g.row.Seats.Nodes))
-		}
-		if len(members) != len(g.members) || len(without(members, g.members...)) > 0 {
+		if members := c.repaired(g); len(members) != len(g.members) || len(without(members, g.members...)) > 0 {
 			c.setMembers(g, members)
 		}
 	}
+}
+
+// repaired returns the members that a group should have. It keeps its size if too few nodes allow it to grow.
+func (c *cluster) repaired(g *group) []*node {
+	if members := c.choose(g, c.size); len(members) >= c.size {
+		return members
+	}
+	return c.choose(g, len(g.row.Seats.Nodes))
 }
 
 // mustLose reports whether a wanted member has to be replaced. A learner with a full disk fetches nothing.

@@ -83,7 +83,7 @@ func (c *cluster) weigh(p *directory.Policy) *scale {
 	c.allowForDrift(s, total[0])
 	c.allowForStandIns()
 	for _, n := range c.nodes {
-		if n.share = int64(n.quota); len(n.seats) == 0 || len(n.seats) < n.quota && (!n.active() || !n.takesSeat(0)) {
+		if n.share = int64(n.quota); len(n.seats) == 0 || len(n.seats) < n.quota && (!n.active() || !n.hasRoom(0) || n.heldBack) {
 			n.share = int64(len(n.seats))
 		}
 		shares += n.share

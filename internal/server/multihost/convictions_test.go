@@ -150,19 +150,9 @@ func TestAtMostFLiarsAreDeposed(t *testing.T) {
 	r.expect(r.Replica(1).liars == 0, "with more than f liars, the seats %b must not lead", r.Replica(1).liars)
 }
 
-func TestDivergedNodeLosesItsSeatOnlyAmongEqualBuilds(t *testing.T) {
+func TestDivergedNodeLosesItsSeatWhicheverBuildItNames(t *testing.T) {
 	r := runningRig(t, 0)
+	r.tell(5, 0, &control.Vitals{Build: "another"})
 	r.recordConviction(5, pbft.ChargeDiverged)
-	for _, step := range []struct {
-		node  int
-		build string
-		due   bool
-	}{{4, "a", false}, {6, "a", false}, {7, "a", false}, {5, "b", false}, {5, "a", true}, {8, "b", true}, {7, "b", false}, {7, "", false}} {
-		r.tell(step.node, 0, &control.Vitals{Build: step.build})
-		r.expect(len(r.remover.removals()) > 0 == step.due, "after node %d has named build %q, want the removal due: %t", step.node, step.build, step.due)
-	}
-	r.edit.SetHealth(7, directory.Down)
-	r.announce()
-	r.expect(len(r.remover.removals()) == 1, "a member that is down holds the removal up")
-	r.expect(r.remover.builds[1][keyOf(8)] == "", "the build of an outsider is kept")
+	r.expect(len(r.planning.result) == 1 && r.planning.result[0].Topic == control.TopicRemoval, "the member states %v", r.planning.result)
 }

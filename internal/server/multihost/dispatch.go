@@ -128,8 +128,6 @@ func (n *Node) onPacket(from auth.PublicKey, p control.Packet) (worth bool) {
 		return n.onSubmitFor(from, m)
 	case *control.Accuse:
 		return n.examiner.onAccuse(from, m, n.Replica(0))
-	case *control.Vitals:
-		n.remover.onVitals(from, m)
 	case *control.Progress:
 		if n.claims.add(n.dir.Group(p.Group), from, m) {
 			n.clock.soon()

@@ -8,7 +8,7 @@
 // until that shows its effect. Execution never consults the node's copy.
 //
 // The Node itself keeps the log and the set of replicas, and calls the types that own the other
-// duties: follower, rebuilder, upgrader, disks, timekeeper, prober, registrar, accuser, examiner and remover,
+// duties: follower, rebuilder, upgrader, disks, timekeeper, prober, registrar, accuser and examiner,
 // and for each replica a pageScheduler and a noticeExchange. Those see the node only through env.
 //
 // Invariant:

@@ -46,7 +46,6 @@ type Node struct {
 	quotas    quotaJudge
 	planning  planning
 	examiner  examiner
-	remover   remover
 	submitter proposalSubmitter
 
 	// All replicas share these.
@@ -71,7 +70,6 @@ func newNode(o Options, rec Recovery) *Node {
 	n.registrar = registrar{env: &n.env}
 	n.accuser = accuser{env: &n.env}
 	n.examiner = examiner{env: &n.env, sponsored: map[auth.PublicKey]*verifiedProof{}, paused: map[int]pbft.Ticks{}}
-	n.remover = remover{env: &n.env}
 	return n
 }
 

@@ -1,6 +1,7 @@
 package multihost
 
 import (
+	"encoding/binary"
 	"maps"
 	"slices"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -49,7 +51,7 @@ func (n *Node) witness(r *Replica, s *group.State) {
 func (n *Node) knowledge(r *Replica, s *group.State, e *group.Env) (all []control.Statement) {
 	if g := n.dir.Group(r.Group); r.Group == 0 {
 		all = slices.Concat(n.statuses(), n.prober.opinions(), n.upgrader.upgradeFacts(), n.disks.diskFacts(), n.registrar.reports(e), n.quotaVerdict(s, e), n.plan(s, e),
-			n.examiner.proofs(s, e), n.examiner.rotations(s, e), n.remover.removals())
+			n.examiner.proofs(s, e), n.examiner.rotations(s, e))
 	} else if g != nil {
 		if p := n.dir.Policy; p.Number > s.Policy.Number {
 			all = append(all, policyStatement(s.Policy, p))
@@ -98,7 +100,7 @@ type planning struct {
 	result     []control.Statement
 }
 
-// plan returns the plan for the newest directory and reports, and has it computed if need be.
+// plan returns the plan and the next removal for the newest directory and reports, and has them computed if need be.
 func (n *Node) plan(s *group.State, e *group.Env) []control.Statement {
 	p, snapshot, wall := &n.planning, n.dir.Snapshot, n.clock.wall
 	if snapshot.Version == 0 {
@@ -108,13 +110,20 @@ func (n *Node) plan(s *group.State, e *group.Env) []control.Statement {
 		snapshot, recordings := n.registrar.withLoads(snapshot, s, e), s.Recordings()
 		var plan directory.Plan
 		var settled bool
-		work := func() { plan, settled = n.o.Plan(snapshot, wall) }
+		var removal *directory.Conviction
+		work := func() {
+			plan, settled = n.o.Plan(snapshot, wall)
+			removal = planner.RemovalsOf(snapshot).Next()
+		}
 		done := func() {
 			if *p = (planning{version: snapshot.Version, recordings: recordings, again: n.clock.now + 2*second}); settled {
 				p.again = never
 			}
 			if len(plan) > 0 {
 				p.result = append(p.result, control.NewStatement(control.TopicPlan, 0, snapshot.Head.Plans+1, codec.Encode(&plan)))
+			}
+			if removal != nil {
+				p.result = append(p.result, control.NewStatement(control.TopicRemoval, 0, snapshot.Removals.Started+1, binary.BigEndian.AppendUint64(nil, removal.ID)))
 			}
 			n.clock.soon()
 		}

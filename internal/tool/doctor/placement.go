@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -33,25 +32,7 @@ func (e *examination) placement() string {
 	if idle != nil {
 		e.found(Note, e.command("config set rebalance on"), "rebalancing is off, so no data moves to %s", health.NodeList(idle))
 	}
-	e.heldBackNodes()
 	return fmt.Sprintf("%d nodes in groups of %d", len(e.Status.Nodes), e.Status.Groups[0].N)
-}
-
-// heldBackNodes reports the nodes that are held back, unless the remedy for zones has named the only one.
-func (e *examination) heldBackNodes() {
-	var ids []int
-	var fix string
-	for _, n := range e.Status.Nodes {
-		if n.HeldBack {
-			ids, fix = append(ids, n.ID), cmp.Or(fix, e.remedy(n.Release()))
-		}
-	}
-	if len(ids) > 1 {
-		fix += "; then run the doctor again for the next node"
-	}
-	if ids != nil && !slices.ContainsFunc(e.findings, func(f Finding) bool { return f.Fix == fix }) {
-		e.found(Note, fix, "an earlier full disk still keeps further replicas off %s, which can delay repairs", health.NodeList(ids))
-	}
 }
 
 // spread reports, in one finding, the domains of a kind that have too many members of a group.

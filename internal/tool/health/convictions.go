@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
+	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
@@ -36,13 +37,13 @@ func describeConviction(x *directory.Conviction) *Conviction {
 }
 
 // mainConviction returns the standing conviction that says most about a node's seats, or nil.
-func mainConviction(s *directory.Snapshot, id int) *directory.Conviction {
+func mainConviction(s *directory.Snapshot, removals *planner.Removals, id int) *directory.Conviction {
 	standing := s.StandingConvictions(id)
 	if len(standing) == 0 {
 		return nil
 	}
 	urgency := func(x *directory.Conviction) int {
-		switch state := s.Removal(x); state {
+		switch removals.State(x) {
 		case directory.RemovalDone:
 			return 0
 		case directory.RemovalRunning:
@@ -56,21 +57,23 @@ func mainConviction(s *directory.Snapshot, id int) *directory.Conviction {
 }
 
 // removalOf returns Node.Removal.
-func removalOf(s *directory.Snapshot, id int) string {
-	if x := mainConviction(s, id); x != nil {
-		return s.Removal(x).String()
+func removalOf(s *directory.Snapshot, removals *planner.Removals, id int) string {
+	if x := mainConviction(s, removals, id); x != nil {
+		return removals.State(x).String()
 	}
 	return ""
 }
 
 // convictedLiar describes a node that has a standing conviction.
-func convictedLiar(s *directory.Snapshot, x *directory.Conviction) Liar {
+func convictedLiar(s *directory.Snapshot, removals *planner.Removals, x *directory.Conviction) Liar {
+	state := removals.State(x)
 	l := Liar{Node: x.Node, Standing: Convicted, Kind: x.Charge.String(), Group: x.Group, Since: time.UnixMilli(x.Time).UTC(), Witnesses: []int{},
-		Seats: len(s.Node(x.Node).Groups), Removal: s.Removal(x).String(), Reason: "convicted of " + x.Charge.String()}
+		Seats: len(s.Node(x.Node).Groups), Removal: state.String(), Reason: "convicted of " + x.Charge.String()}
 	replace := fmt.Sprintf("replace it with `tagma node replace %d`", l.Node)
-	switch s.Removal(x) {
+	l.Advice = fmt.Sprintf("run `tagma node remove %d`, or %s", l.Node, replace)
+	switch state {
 	case directory.RemovalDone:
-		l.Progress, l.Advice = "it has no replica left, and its key is retired", fmt.Sprintf("run `tagma node remove %d`, or %s", l.Node, replace)
+		l.Progress = "it has no replica left, and its key is retired"
 		if l.Seats > 0 {
 			l.Progress = fmt.Sprintf("it has lost its replica there, and keeps those of %d groups in which no lie is proven", l.Seats)
 		}
@@ -80,11 +83,14 @@ func convictedLiar(s *directory.Snapshot, x *directory.Conviction) Liar {
 		l.Progress = fmt.Sprintf("it keeps its replicas, because the limit of %d automatic removals is reached", s.RemovalLimit())
 		l.Advice = "look for a common cause, such as a new build; then remove, replace or pardon the convicted nodes that `tagma node ls` lists"
 	case directory.RemovalNoSpare:
-		l.Progress, l.Advice = "it keeps its replicas, because no spare node can take them", "add a node with `tagma node add`, or "+replace
-	default:
-		l.Progress, l.Advice = waitingRemoval(s.Removal(x), x), fmt.Sprintf("run `tagma node remove %d`, or %s", l.Node, replace)
+		cause, remedy := explainObstacle(removals.Obstacle(x))
+		l.Progress, l.Advice = "it keeps its replicas, because "+cause, remedy+replace
+	case directory.RemovalQueued:
+		l.Progress = "its removal waits for that of another node"
+	case directory.RemovalRunning, directory.RemovalDue:
+		l.Progress = "other nodes are taking over its replicas"
 	}
-	if step, needed := (zoneSupply{Nodes(s), quorum.Size(s.Head.GroupSize)}).successor(l.Node); needed && s.Removal(x) != directory.RemovalAtLimit {
+	if step, needed := (zoneSupply{Nodes(s), quorum.Size(s.Head.GroupSize)}).successor(l.Node); needed && state != directory.RemovalAtLimit {
 		l.Advice = step.String()
 	}
 	l.Advice = "isolate its host; " + l.Advice
@@ -94,14 +100,16 @@ func convictedLiar(s *directory.Snapshot, x *directory.Conviction) Liar {
 	return l
 }
 
-func waitingRemoval(state directory.RemovalState, x *directory.Conviction) string {
-	switch {
-	case state == directory.RemovalQueued:
-		return "its removal waits for that of another node"
-	case state == directory.RemovalDue && x.Charge == pbft.ChargeDiverged:
-		return "its removal starts once all members of that group report the same build"
+// explainObstacle returns a cause, and the start of a sentence that ends with the replacement of the node.
+func explainObstacle(o planner.Obstacle) (cause, remedy string) {
+	switch o {
+	case planner.NoQuorum:
+		return "their groups have no quorum", "start the members that are down, and then "
+	case planner.NoRoom:
+		return "the disks of the other nodes have no room for them", "free or enlarge a disk, add a node with `tagma node add`, or "
+	case planner.NoNode:
 	}
-	return "other nodes are taking over its replicas"
+	return "no spare node can take them", "add a node with `tagma node add`, or "
 }
 
 // addConvictions adds an item for every conviction that the directory records. Only an operator gets

@@ -72,16 +72,17 @@ type Node struct {
 	Convicted bool   `json:"convicted"`         // of lying, and no operator has ended that
 	Removal   string `json:"removal,omitempty"` // of the seats that this costs it: done, running, queued, due, no spare, at limit or disabled
 
-	HeldBack bool `json:"held_back,omitempty"` // its disk has room again after being full, but it gets no further seat yet
+	HeldBack bool `json:"held_back,omitempty"` // its disk has room again after being full, but for a short while it gets only seats that a repair needs
 }
 
 // Nodes lists the nodes that are not removed, by ascending ID.
 func Nodes(s *directory.Snapshot) (nodes []Node) {
+	removals, now := planner.RemovalsOf(s), time.Now().UnixMilli()
 	for _, n := range s.Nodes {
 		x := Node{n.ID, n.Address, n.Zone, n.Key.String(), n.Organisation, n.State.String(), n.DownSince != 0, n.Eligible, append([]uint64{}, n.Groups...), 0,
 			n.State == directory.Draining && len(n.Groups) == 0, evictionOf(s, n),
 			s.Capacity(n.ID).Seats() / directory.SeatsPerUnit, s.Capacity(n.ID).Disk.Level.String(), unknownSize, n.Destroyed() && !s.Convicted(n.ID),
-			s.Convicted(n.ID), removalOf(s, n.ID), heldBack(s, n)}
+			s.Convicted(n.ID), removalOf(s, removals, n.ID), planner.HeldBack(s, n.ID, now)}
 		for _, id := range n.Groups {
 			x.Share += share(s.Groups[id].Ranges)
 		}

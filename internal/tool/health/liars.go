@@ -1,14 +1,13 @@
 package health
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/cluster/planner"
 )
 
 // How firmly a node is known to have lied.
@@ -57,18 +56,12 @@ func (r Report) Lied(id int) bool {
 	return slices.ContainsFunc(r.Liars, func(l Liar) bool { return l.Node == id && l.Certain() }) || slices.ContainsFunc(r.Groups, lying)
 }
 
-// findLiars starts the queries, and returns a function that waits for their result, by ascending node.
-func findLiars(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, timeout time.Duration) func() []Liar {
-	found := make(chan []Liar, 1)
-	go func() { found <- liarsOf(s, askAccusations(ctx, conn, s, awaitLinks(ctx, conn.Group(0), timeout))) }()
-	return func() []Liar { return <-found }
-}
-
+// liarsOf returns the convicted and the accused, by ascending node.
 func liarsOf(s *directory.Snapshot, accusations []accusation) []Liar {
-	liars := []Liar{}
+	liars, removals := []Liar{}, planner.RemovalsOf(s)
 	for _, n := range s.Nodes {
-		if x := mainConviction(s, n.ID); x != nil {
-			liars = append(liars, convictedLiar(s, x))
+		if x := mainConviction(s, removals, n.ID); x != nil {
+			liars = append(liars, convictedLiar(s, removals, x))
 		}
 	}
 	for _, x := range accusations {

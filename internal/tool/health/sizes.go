@@ -81,9 +81,19 @@ func (all Sizes) Of(groups ...uint64) Size {
 	return Size{sum.Bytes, float64(sum.Load) / directory.OpsPerSecond}
 }
 
+// asReports returns the directory with these sizes in place of the reports that only group 0 has, so that
+// a removal is judged as the planner judges it.
+func (all Sizes) asReports(s *directory.Snapshot) *directory.Snapshot {
+	loads := directory.Loads{}
+	for id, usage := range all {
+		loads[id] = &directory.LoadReport{Total: usage}
+	}
+	return s.WithLoads(loads)
+}
+
 // Nodes is the function of that name, with sizes.
 func (all Sizes) Nodes(s *directory.Snapshot) []Node {
-	nodes := Nodes(s)
+	nodes := Nodes(all.asReports(s))
 	for i := range nodes {
 		nodes[i].Size = all.Of(nodes[i].Groups...)
 	}

@@ -112,9 +112,6 @@ func (z zoneSupply) remedy(rebalance bool) Remedy {
 	case !rebalance:
 		return Remedy{"let the replicas spread, since the zones have enough nodes", "config set rebalance on"}
 	}
-	if n, found := z.heldBackSpare(); found {
-		return n.Release()
-	}
 	return Remedy{"see what the planner does or waits for, since the zones have enough nodes", "group ls"}
 }
 

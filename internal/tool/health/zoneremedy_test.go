@@ -101,3 +101,17 @@ func TestReplacementOfALiarWithoutSeatsForecastsTheirReturn(t *testing.T) {
 		t.Errorf("%s\nwarnings: %q", got, i.Warnings)
 	}
 }
+
+// Once the planner has finished, no node is left to name zone d.
+func TestForecastOfARemovalNamesTheZoneThatItEmpties(t *testing.T) {
+	c := model(t, scalesim.Options{Nodes: 5, GroupSize: 4, ZoneOf: strings.Split("abcda", "")})
+	after, err := c.Preview(&directory.SetNodeState{Nodes: []int{3}, State: directory.Leaving}, c.Now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var i Impact
+	i.Forecast(t.Context(), c.Snapshot, after)
+	if got := strings.Join(i.Warnings, "\n"); !strings.Contains(got, "--zone d`") {
+		t.Errorf("the warnings are %q", got)
+	}
+}

@@ -40,6 +40,7 @@ var campaigns = map[string]struct{ steps, others []string }{
 	"only-lies": {nil, []string{"unscripted consensus messages", "unscripted *control.Witness", "unscripted *control.Notify", "unscripted *control.Notices",
 		"unscripted *control.Progress", "unscripted *control.DirectoryPage", "timely votes beside an unscripted liar"}},
 	"convictions":       {convictionSteps, convictionCoverage()},
+	"removals":          {nil, removalCoverage},
 	"lone-certificates": {nil, []string{"tentative results dropped"}},
 	"moves": {moveSteps, []string{"hostile page fetches", "older directories", "liar at source sealed", "liar at target open", "liar at directory moved", "partitions", "silent endings",
 		"false *control.Witness", "false *control.Progress", "false *control.Page", "false *control.Hello", "false *control.DirectoryPage", "false *control.Route"}},
@@ -66,7 +67,7 @@ func convictionCoverage() []string {
 		"liars with " + privateProofs, "rotations asked for after a conviction", "rotations that came before the proof", "rotations withheld",
 		"liars that wiped their disks", "evicted liars that answered again", "liars drained", "liars that waited for a spare",
 		"proofs by a node's own retired key", "proofs by a quorum of retired keys", "false proofs stated in group 0", "nodes framed by their whole group",
-		"seats kept while builds differ", "removals held at the limit", "seat forfeited", "last seat taken", "convicted primaries deposed",
+		"seats taken from a node with another build", "removals held at the limit", "seat forfeited", "last seat taken", "convicted primaries deposed",
 		"liars replaced", "liars removed", "liars pardoned", "old proofs replayed", "lies beside a move", "lies beside a split", "lies before an upgrade",
 		"groups rebuilt beside a conviction", "convictions restored", "partitions", "full disks"}
 	for _, x := range slanders {
@@ -169,7 +170,7 @@ func TestCampaign(t *testing.T) {
 	if name == "zones" {
 		required = append(required, zoneCoverage()...)
 	}
-	if _, random := campaigns[name]; random && name != "convictions" && name != "machines" && name != "events" { // those have no hostile client
+	if _, random := campaigns[name]; random && name != "convictions" && name != "removals" && name != "machines" && name != "events" { // those have no hostile client
 		required = append(required, "hostile requests executed", "tentative results accepted", "tentative executions compared", "times chosen by a primary")
 		if name != "only-lies" {
 			required = append(required, "view-change votes")
@@ -208,14 +209,6 @@ func TestBadBuildsLieAboutDifferentSlots(t *testing.T) {
 		if run(t, "convictions", seed, nil).Coverage["node convicted"] == 0 {
 			t.Errorf("seed %d has convicted no node", seed)
 		}
-	}
-}
-
-// In this seed, a node reports its build for another's conviction, gets a bad build, and is convicted before the next poll.
-func TestBuildReportedBeforeAConvictionTakesNoSeat(t *testing.T) {
-	testenv.FullTier(t)
-	if run(t, "convictions", 943318, nil).Coverage["seats kept while builds differ"] == 0 {
-		t.Error("no node with a bad build has kept its seat")
 	}
 }
 

@@ -57,6 +57,7 @@ type node struct {
 	logLimit    int     // new records after which it truncates
 	full        bool    // its disk
 	disk        int64   // bytes of keyspaces that it can hold; 0: any
+	usedPercent int64   // of its disk, whatever it stores; 0: see disk
 	peers       []*node // that it has sent to
 	build
 	process

@@ -84,6 +84,9 @@ func (l *ledger) bytesOf(k *keyspace) (sum int64) {
 
 // room is multihost.Options.Room. A node with a limited disk is full when its groups have used that up.
 func (n *node) room() (bytes int64, known bool) {
+	if n.usedPercent != 0 {
+		return directory.Scale(64<<20, 100-n.usedPercent, n.usedPercent), true
+	}
 	if n.disk == 0 {
 		return 0, n.liar != nil && n.liar.behaviour == alwaysFull
 	}

@@ -26,6 +26,7 @@ var scenarios = map[string]func(*world){
 	"lone-certificates": withVariation(withHostileClient(loneCertificates)),
 
 	"convictions": withVariation(convictions),
+	"removals":    withVariation(removalsBesideFullDisks),
 
 	"only-lies": withVariation(withHostileClient(onlyLies)),
 

@@ -329,7 +329,7 @@ func (t *prosecution) isFramed() {
 	}
 }
 
-// runsBadBuild: node after node gets a build that diverges. That takes no seat, until the builds are equal again.
+// runsBadBuild: node after node gets a build that diverges. They lose seats up to the limit.
 func (t *prosecution) runsBadBuild() {
 	t.addNodes(2)
 	var all []*turncoat
@@ -339,13 +339,6 @@ func (t *prosecution) runsBadBuild() {
 		all = append(all, t.turn(n, lapse, pick(t.world, falseRoot, falseRoot, twoCheckpoints)))
 		t.awaitConviction(all[i])
 		t.awaitLastLie(all[i])
-	}
-	t.sleep(second)
-	if slices.ContainsFunc(all, func(x *turncoat) bool { return !t.truth.verdicts.guilty[x.id].lostSeat }) {
-		t.Coverage["seats kept while builds differ"]++
-	}
-	for _, x := range all {
-		x.name = ""
 	}
 	t.awaitRemovals()
 	t.sleep(second)

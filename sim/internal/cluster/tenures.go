@@ -65,6 +65,12 @@ func (t tenures) voted(w *world, cfg *pbft.Config, f *wire.Frame) {
 	}
 }
 
+// lacksFirstState reports whether a new member still has to fetch the state with which its epoch begins.
+func (n *node) lacksFirstState(r *replica) bool {
+	own := n.core.Replica(r.id)
+	return own != nil && own.Host.Report().Executed < r.cfg.Base.Seq
+}
+
 // event is told of each event of a replica.
 func (t tenures) event(r *replica, e pbft.Event) {
 	if r.n.liar == nil && r.cfg != nil && e.Kind == pbft.EventCommitted {
@@ -75,6 +81,9 @@ func (t tenures) event(r *replica, e pbft.Event) {
 	}
 	w := r.n.w
 	x := t.of(w, r.cfg)
+	if e.Kind == pbft.EventEntered && x.members[r.cfg.Primary(e.View)] == r.n && r.n.lacksFirstState(r) {
+		r.n.trouble() // it leads because the epoch's first primary is convicted, and cannot execute yet
+	}
 	if !x.timely(w) {
 		x.Disturb()
 	}

@@ -180,7 +180,9 @@ func (t *truth) checkTaking(g *directory.Group, id int, x *guilt) {
 	w := t.w
 	w.require(t.dir.Removals.Enabled, "removal: node %d loses a seat although the setting is off", id)
 	w.require(x.all || x.seats[g.ID] != 0, "removal: node %d loses its seat in group %d on the word of another group", id, g.ID)
-	w.require(x.all || x.seats[g.ID] != pbft.ChargeDiverged || w.nodes[id].name == "", "removal: node %d loses its seat in group %d, whose builds differ", id, g.ID)
+	if w.nodes[id].name != "" {
+		w.Coverage["seats taken from a node with another build"]++
+	}
 	x.lostSeat = true
 	w.require(t.removedNodes() <= max(1, len(t.dir.Nodes)/4), "removal: %d of %d nodes have lost seats", t.removedNodes(), len(t.dir.Nodes))
 }
@@ -208,26 +210,17 @@ func (t *truth) overdueSeat() string {
 		}
 	}
 	for _, g := range s.LiveGroups() {
-		spare := slices.ContainsFunc(s.Nodes, func(x *directory.Node) bool { return fit(s, x) && !slices.Contains(g.Seats.Nodes, x.ID) })
+		spare := slices.ContainsFunc(s.Nodes, func(x *directory.Node) bool {
+			return fit(s, x) && s.Capacity(x.ID).Disk.Level < directory.Tight && !slices.Contains(g.Seats.Nodes, x.ID)
+		})
 		for _, id := range g.Seats.Nodes {
 			x := t.verdicts.guilty[id]
-			if x != nil && s.Removals.Enabled && spare && (started[id] || len(started) < max(1, listed/4)) && t.loses(g, id, x) {
+			if x != nil && s.Removals.Enabled && spare && (started[id] || len(started) < max(1, listed/4)) && (x.all || x.seats[g.ID] != 0) {
 				return fmt.Sprintf("node %d in group %d", id, g.ID)
 			}
 		}
 	}
 	return ""
-}
-
-// loses reports whether nothing about the lie or the builds lets a node keep a seat.
-func (t *truth) loses(g *directory.Group, id int, x *guilt) bool {
-	if x.all || x.seats[g.ID] != pbft.ChargeDiverged {
-		return x.all || x.seats[g.ID] != 0
-	}
-	return !slices.ContainsFunc(g.Seats.Nodes, func(member int) bool {
-		n := t.w.nodes[member]
-		return n.name != "" || member == id && (n.held || n.gone)
-	})
 }
 
 // plainRows hides the Peek of a store, which sees only committed rows.
