@@ -105,13 +105,12 @@ func (h *Host) onProbe(key auth.PublicKey, p *pbft.Probe) bool {
 }
 
 // visibleEvidence removes the items that could show a key the data of keyspaces that it
-// may not read: unsigned ones are whatever a replica has sent. A signed item is shown even if it has
-// the requests of an invalid batch, because no client could prove that fault without them.
+// may not read: unsigned ones are whatever a replica has sent, and an invalid batch has clients' requests.
 func visibleEvidence(x *exec.Executor, key auth.PublicKey, items []*pbft.Evidence) []*pbft.Evidence {
 	if x.SeesAllData(key) {
 		return items
 	}
-	return slices.DeleteFunc(items, func(e *pbft.Evidence) bool { return !e.Charge.Signed() })
+	return slices.DeleteFunc(items, func(e *pbft.Evidence) bool { return !e.Charge.Signed() || e.Charge == pbft.ChargeBatch })
 }
 
 // report is where the replica stands and what evidence it holds. p is what was

@@ -183,9 +183,9 @@ func TestOrdinaryClientsSeeOnlySignedEvidence(t *testing.T) {
 	l.host.exec.Control().Policy = &directory.Policy{Operators: []auth.PublicKey{{operator}},
 		Clients: []directory.Client{{Key: auth.PublicKey{free}, Rights: directory.FounderRights},
 			{Key: auth.PublicKey{confined}, Keyspaces: []string{"a"}}, {Key: auth.PublicKey{archiver}, Rights: directory.Backup}}}
-	for key, want := range map[byte]int{free: 1, confined: 1, operator: 2, member: 2, retired: 1, archiver: 2} {
-		got := visibleEvidence(l.host.exec, auth.PublicKey{key}, []*pbft.Evidence{{Charge: pbft.ChargeEquivocation}, {Charge: pbft.ChargeJunk}})
-		if len(got) != want || !got[0].Charge.Signed() {
+	for key, want := range map[byte]int{free: 1, confined: 1, operator: 3, member: 3, retired: 1, archiver: 3} {
+		got := visibleEvidence(l.host.exec, auth.PublicKey{key}, []*pbft.Evidence{{Charge: pbft.ChargeEquivocation}, {Charge: pbft.ChargeJunk}, {Charge: pbft.ChargeBatch}})
+		if len(got) != want || got[0].Charge != pbft.ChargeEquivocation {
 			t.Errorf("key %d sees %v", key, got)
 		}
 	}

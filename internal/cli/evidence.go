@@ -113,9 +113,9 @@ ends in .unproven relies on a key that has been retired.`,
 			return err
 		}
 		none := "against any replica"
-		if slices.ContainsFunc(found, func(x health.Exhibit) bool { return x.Conviction != nil && x.Item == nil }) {
+		if slices.ContainsFunc(found, func(x health.Exhibit) bool { return x.Charge.Signed() && x.Item == nil }) {
 			none = "that this key may read"
-			a.notice("warning: leaving out the proofs of convictions that this key could not read; that needs an operator's directory, and a quorum of group 0")
+			a.notice("warning: leaving out the proofs that this key could not read; that needs an operator's directory, and for convictions a quorum of group 0")
 		}
 		signed := slices.DeleteFunc(found, func(x health.Exhibit) bool { return !x.Exhibit.Proven() })
 		if len(signed) == 0 {

@@ -220,6 +220,9 @@ func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (
 			return nil, r, errUnknownSigner
 		}
 	}
+	if restsOnMembers(e) && !provenEpoch(known, then, epoch.Config) {
+		return e, r, errForgeableEpoch
+	}
 	return e, r, nil
 }
 
@@ -255,6 +258,11 @@ func agrees(known, other *directory.Copy, key auth.PublicKey, id int) bool {
 	if n := known.NodeOf(key); n != nil {
 		return n.ID == id
 	}
+	return extends(known, other)
+}
+
+// extends reports whether another directory is later than the known one, and has its history of group 0.
+func extends(known, other *directory.Copy) bool {
 	last := known.Epoch.Config.Epoch
 	return other.Version > known.Version && other.Certificate.Epoch >= last &&
 		(last == 0 || bytes.Equal(other.Epoch.Chain[last-1].Next, known.Epoch.Chain[last-1].Next))

@@ -83,11 +83,15 @@ func groupEvidence(ctx context.Context, conn *admin.Conn, g *directory.Group, ti
 }
 
 // add keeps a witnessed item even without its content, which would prove no more than its listing does.
+// It also keeps an invalid batch, which replicas show only to the keys that may read all data.
 func (e *Evidence) add(exhibits []client.Exhibit, roster admin.Roster) {
 	for _, x := range exhibits {
-		if x.Item == nil && x.Charge.Signed() {
+		switch {
+		case x.Item == nil && x.Charge == pbft.ChargeBatch:
+			e.Items = append(e.Items, Exhibit{Exhibit: x, Roster: roster, Doubt: notShown})
+		case x.Item == nil && x.Charge.Signed():
 			e.Withheld++
-		} else {
+		default:
 			e.Items = append(e.Items, Exhibit{Exhibit: x, Roster: roster})
 		}
 	}
