@@ -75,6 +75,7 @@ func (s *authServer) AuthDisable(ctx context.Context, _ *pb.AuthDisableRequest) 
 	_, header, err := s.do(ctx, kv.Access{Do: kv.AccessDisable})
 	if err == nil {
 		s.g.users.tokens.endAll()
+		s.g.quorum.sawAuth(false)
 	}
 	return answer(&pb.AuthDisableResponse{Header: header}, err)
 }

@@ -171,6 +171,8 @@ func (x *v1) describe(err error) (int, v1Error) {
 		return http.StatusServiceUnavailable, v1Error{Error: memoryLimit.String(), Outcome: "not done", Next: "try again"}
 	} else if errors.Is(err, errExcessive) {
 		err = bad("%s", status.Convert(err).Message())
+	} else if errors.Is(err, errAuthDisabled) {
+		err = &refusal{http.StatusForbidden, authDisabledText}
 	}
 	var own *refusal
 	if errors.As(err, &own) {

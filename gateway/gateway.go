@@ -48,6 +48,9 @@ type Options struct {
 	Others    []string       // and where others that serve the keyspace; any number
 	TLS       *tls.Config    // who may call from elsewhere; nil: only this computer, in clear
 
+	// RequireAuth refuses all calls while the keyspace has authentication disabled, which the gateway
+	// notices within about a second. It is for a gateway that other hosts reach without a certificate.
+	RequireAuth bool
 	// ClientCertAuth makes the common name of a verified client certificate the user
 	// of calls without a token. Client's key needs the delegate right.
 	ClientCertAuth bool
@@ -147,8 +150,8 @@ func (p *process) newGateway(o Options, keyspace string) (*Gateway, error) {
 		grpc.MaxRecvMsgSize(maxRequest), grpc.MaxSendMsgSize(1<<31-1), grpc.MaxConcurrentStreams(streamLimit(p.table.budget)), grpc.MaxHeaderListSize(maxHeader),
 		grpc.ConnectionTimeout(5*time.Second), grpc.InTapHandle(g.admission.admitStream), grpc.ReadBufferSize(0), // see useHTTP2
 		grpc.ForceServerCodecV2(countedCodec{newMeteredCodec(), &g.rpcs}),
-		grpc.ChainUnaryInterceptor(handleLongRange, g.quorum.guardUnary),
-		grpc.ChainStreamInterceptor(g.rpcs.countStream, meterStream, g.endAtShutdown, g.quorum.guardStream),
+		grpc.ChainUnaryInterceptor(handleLongRange, g.quorum.guardUnary, g.requireAuthUnary),
+		grpc.ChainStreamInterceptor(g.rpcs.countStream, meterStream, g.endAtShutdown, g.quorum.guardStream, g.requireAuthStream),
 		grpc.NumStreamWorkers(workers), grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(64*window),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second}), // clients ask every 10 s
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 2 * time.Hour, Timeout: 20 * time.Second, MaxConnectionIdle: maxIdle}),

@@ -34,6 +34,7 @@ type quorumMonitor struct {
 	lastAnswer  time.Time
 	revision    int64 // the highest seen
 	authEnabled bool  // as last seen
+	authKnown   bool
 }
 
 // shownRevision is the highest revision that a response has had in its header, or that a poll has found.
@@ -70,13 +71,14 @@ func (m *quorumMonitor) poll(ctx context.Context, c *client.Client) {
 	for {
 		shown := m.shown.Load()
 		result, err := c.Execute(ctx, kv.Access{Do: kv.AccessStatus})
-		if m.rules.observe(result, err); err == nil {
+		if err == nil {
 			rules, _ := result.Reply.(kv.AccessReply)
 			m.terms.observe(rules.LoginPolicy())
 			m.sawAuth(rules.Enabled)
 			m.answered(result.Revision)
 			m.shown.CompareAndSwap(shown, result.Revision) // it is lower if the keyspace was deleted
 		}
+		m.rules.observe(result, err) // last, because the streams that it wakes read the rest
 		select {
 		case <-ctx.Done():
 			return
@@ -109,7 +111,13 @@ func (m *quorumMonitor) answered(revision int64) {
 func (m *quorumMonitor) sawAuth(enabled bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.authEnabled = enabled
+	m.authEnabled, m.authKnown = enabled, true
+}
+
+func (m *quorumMonitor) sawAuthDisabled() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.authKnown && !m.authEnabled
 }
 
 func (m *quorumMonitor) lastKnown() (revision int64, authEnabled bool) {

@@ -15,7 +15,7 @@ import (
 
 // refused reports whether an error is the cluster's verdict, and not a failure to get one.
 func refused(err error) bool {
-	return errors.As(err, new(kv.Code)) || errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrNoTable)
+	return errors.As(err, new(kv.Code)) || errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrNoTable) || errors.Is(err, errAuthDisabled)
 }
 
 // rulesMonitor tells streams when to check their rights again.

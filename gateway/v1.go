@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"encoding/base64"
@@ -57,7 +58,7 @@ func (g *Gateway) newV1() http.Handler {
 			x := &v1{g: g, w: w, r: r.WithContext(plumbing.Soon(r.Context(), g.o.Client))}
 			x.who, x.told = g.identify(r.Context())
 			x.c = x.who.as(g.o.Client)
-			err := x.known(call.parameters)
+			err := cmp.Or(g.checkAuth(r.Context()), x.known(call.parameters))
 			if err == nil && r.Method != http.MethodGet {
 				err = g.requireUser(r.Context(), x.who)
 			}
@@ -276,7 +277,7 @@ func (x *v1) watch() error {
 	ctx := x.r.Context()
 	feed, release := x.g.users.feed(ctx, x.who)
 	defer release()
-	return x.endStream(x.g.untilShutdown(ctx, func(ctx context.Context) error {
+	return x.endStream(x.g.whileOpen(ctx, func(ctx context.Context) error {
 		return x.g.users.untilLoginsEnd(ctx, x.who, func(ctx context.Context) error {
 			return x.g.whileReadable(ctx, x.c, keys, func(ctx context.Context) error { return x.watchFeed(ctx, feed, keys, next) })
 		})

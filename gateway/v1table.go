@@ -71,7 +71,7 @@ func (x *v1) stillVouched(ctx context.Context) error {
 // whileServed runs a table's watch until the gateway shuts down or the caller's token expires. It cannot outlive
 // its login, because the shards know nothing of that, and so would not end its subscriptions at a logout.
 func (x *v1) whileServed(ctx context.Context, call func(context.Context) error) error {
-	return x.g.untilShutdown(ctx, func(ctx context.Context) error { return x.g.users.whileValid(ctx, x.who, call) })
+	return x.g.whileOpen(ctx, func(ctx context.Context) error { return x.g.users.whileValid(ctx, x.who, call) })
 }
 
 // watchTable is watch with the table's cursor as the ID of events.

@@ -29,10 +29,15 @@ type Options struct {
 	Gateway           gateway.Options  // Open sets its client, TLS and URLs
 }
 
+// needsAuth reports whether other hosts reach a keyspace without a certificate.
+func (o *Options) needsAuth(s site) bool {
+	return !allLocal(s.endpoints) && o.CACert == "" && o.Cert != "" && o.Key != ""
+}
+
 // checkAccess refuses to serve other hosts that need neither a certificate nor a password. With
 // Serve it also refuses a keyspace that the key may not use, unless the cluster does not answer.
 func (o *Options) checkAccess(ctx context.Context, c *client.Client, s site) error {
-	needsAuth := !allLocal(s.endpoints) && o.CACert == "" && o.Cert != "" && o.Key != ""
+	needsAuth := o.needsAuth(s)
 	if len(o.Serve) > 0 {
 		c = c.Keyspace(s.keyspace)
 	} else if !needsAuth {
