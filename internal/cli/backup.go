@@ -276,7 +276,12 @@ func (a *app) verifyBackup(ctx context.Context, dir string, dry node.NewCluster)
 	} else if _, err := os.Stat(dir); err != nil {
 		return err
 	}
-	dir, s, err := prove(ctx, dir, dry)
+	given := dir
+	dir, s, err := prove(ctx, given, dry)
+	if errors.Is(err, fs.ErrNotExist) && node.IsBackupSeries(given) { // the series lacks no file, so a prune has deleted that backup
+		a.notice("the backup was deleted meanwhile; starting again")
+		dir, s, err = prove(ctx, given, dry)
+	}
 	if errors.Is(err, storage.ErrFull) || errors.Is(err, node.ErrBackupInaccessible) || errors.As(err, new(*advice.UsageError)) {
 		return err
 	} else if errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) {

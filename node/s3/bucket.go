@@ -63,7 +63,8 @@ func open(ctx context.Context, url string, t timing) (_ *bucket, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.checkRegion(ctx); err != nil {
+	host, err := c.fixedHost(ctx, b.name)
+	if err != nil {
 		return nil, err
 	}
 	transport, err := newTransport(c)
@@ -80,9 +81,7 @@ func open(ctx context.Context, url string, t timing) (_ *bucket, err error) {
 	}
 	b.encryption = c.encryption
 	b.client.SetS3EnableDualstack(c.s3DualStack)
-	if c.accelerate && !strings.Contains(b.name, ".") { // like the setting above, it applies only to AWS, which has it for no name with a dot
-		b.client.SetS3TransferAccelerate("s3-accelerate.amazonaws.com")
-	}
+	b.client.SetS3TransferAccelerate(host) // like the setting above, it applies only to AWS
 	return b, nil
 }
 

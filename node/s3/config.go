@@ -17,6 +17,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
 const (
@@ -176,21 +178,34 @@ func (c *config) chooseEndpoint() error {
 
 func (c config) isAWS() bool { return s3utils.IsAmazonEndpoint(*c.endpoint) }
 
-// checkRegion refuses a region of AWS that the S3 library does not know. It would send the requests to
-// us-east-1, which refuses them, and which may belong to another partition than the credentials.
-func (c config) checkRegion(ctx context.Context) error {
-	if !c.isAWS() || cmp.Or(c.region, defaultRegion) == defaultRegion || c.accelerate {
-		return nil
+// fixedHost returns the host of AWS that gets all requests, or "" if the S3 library finds it by the region.
+// The library's only way to fix a host is that for acceleration, which allows no bucket with a dot in its name.
+//
+// For a region that it does not know, the library would replace even a given endpoint with that of us-east-1.
+// That refuses the requests, and may belong to another partition than the credentials.
+func (c config) fixedHost(ctx context.Context, bucket string) (string, error) {
+	dotted := strings.Contains(bucket, ".")
+	switch {
+	case c.accelerate && !dotted:
+		return "s3-accelerate.amazonaws.com", nil
+	case !c.isAWS() || c.knowsRegion(ctx):
+		return "", nil
+	case s3utils.GetRegionFromURL(*c.endpoint) != c.region:
+		return "", inaccessible("check AWS_REGION, or also set AWS_ENDPOINT_URL to that region's endpoint", "the region %.60q is not among those of AWS that this build knows", c.region)
+	case dotted:
+		return "", inaccessible("use another bucket, or a newer build of Tagma", "in the region %.60q, this build can use only buckets without a dot in their name", c.region)
 	}
+	return c.endpoint.Host, nil
+}
+
+// knowsRegion reports whether the S3 library sends the requests to the configured region of AWS.
+func (c config) knowsRegion(ctx context.Context) bool {
 	probe, err := minio.New(c.endpoint.Host, &minio.Options{Creds: credentials.NewStaticV4("id", "secret", ""), Region: c.region, Secure: true})
-	if err != nil {
-		return nil // open reports it
+	if err != nil || cmp.Or(c.region, defaultRegion) == defaultRegion {
+		return true // open reports the error
 	}
-	// With a region, presigning sends nothing.
-	if u, err := probe.PresignedGetObject(ctx, "bucket", "object", time.Minute, nil); err == nil && strings.HasSuffix(u.Host, ".s3.dualstack."+defaultRegion+".amazonaws.com") {
-		return inaccessible("check AWS_REGION, or use a newer build of Tagma", "the region %.60q is not among those of AWS that this build knows", c.region)
-	}
-	return nil
+	u, err := probe.PresignedGetObject(ctx, "bucket", "object", time.Minute, nil) // with a region, this sends nothing
+	return err != nil || !strings.HasSuffix(u.Host, ".s3.dualstack."+defaultRegion+".amazonaws.com")
 }
 
 // caBundle returns the path of the trusted certificates, or "" for those of the system.
@@ -220,11 +235,13 @@ func readAuthorities(path string) (*x509.CertPool, error) {
 		return nil, nil
 	}
 	const next = "correct AWS_CA_BUNDLE, or the profile's ca_bundle"
-	pool := x509.NewCertPool()
-	if text, err := readInput(path); err != nil {
-		return pool, inaccessible(next, "cannot read the certificate authorities: %.500v", err)
-	} else if !pool.AppendCertsFromPEM(text) {
-		return pool, inaccessible(next, "%s is not a file with PEM certificates", path)
+	text, err := readInput(path)
+	if err != nil {
+		return x509.NewCertPool(), inaccessible(next, "cannot read the certificate authorities: %.500v", err)
+	}
+	pool, _, err := files.ParseAuthority(path, text)
+	if err != nil {
+		return x509.NewCertPool(), inaccessible(next, "%s is not a file with PEM certificates", path)
 	}
 	return pool, nil
 }

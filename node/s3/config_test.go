@@ -108,6 +108,8 @@ func TestSettingsChooseTheHost(t *testing.T) {
 		{"endpoint_url = https://store.invalid\nignore_configured_endpoint_urls = true\n", "backups.s3.dualstack.us-east-1.amazonaws.com/x", ""},
 		{"region = cn-north-1\nuse_fips_endpoint = true\n", "backups.s3.dualstack.cn-north-1.amazonaws.com.cn/x", ""},
 		{"region = eu-west-1\nendpoint_url = https://s3.amazonaws.com\n", "backups.s3.dualstack.eu-west-1.amazonaws.com/x", ""},
+		{"region = xx-north-9\nendpoint_url = https://s3.xx-north-9.amazonaws.com\n", "backups.s3.xx-north-9.amazonaws.com/x", ""},
+		{"region = cn-north-9\n", "backups.s3.cn-north-9.amazonaws.com.cn/x", ""},
 		{"endpoint_url = https://oss-cn-hangzhou.aliyuncs.com\n", "backups.oss-cn-hangzhou.aliyuncs.com/x", ""},
 		{"endpoint_url = https://storage.googleapis.com\n", "backups.storage.googleapis.com/x", ""},
 		{"region = my_region\nendpoint_url = https://store.invalid\n", "store.invalid/backups/x", ""},

@@ -31,7 +31,7 @@ func ReadAuthority(path string) (*x509.CertPool, error) {
 	if err != nil {
 		return nil, err
 	}
-	pool, _, err := parseAuthority(path, pem)
+	pool, _, err := ParseAuthority(path, pem)
 	return pool, err
 }
 
@@ -39,11 +39,15 @@ func ReadAuthority(path string) (*x509.CertPool, error) {
 // byte order mark or lack their last newline. Package pem would silently skip their certificates.
 var bundleLines = strings.NewReplacer("\ufeff", "\n", "\r\n", "\n", "\r", "\n", "CERTIFICATE----------BEGIN", "CERTIFICATE-----\n-----BEGIN")
 
-// parseAuthority skips corrupt certificates and counts them. It fails if no other is left.
-func parseAuthority(path string, pem []byte) (pool *x509.CertPool, corrupt int, _ error) {
+// ParseAuthority skips corrupt certificates and counts them. It fails if no other is left.
+func ParseAuthority(path string, pem []byte) (pool *x509.CertPool, corrupt int, _ error) {
 	const begin = "\n-----BEGIN CERTIFICATE-----"
 	pool = x509.NewCertPool()
-	blocks := strings.Split("\n"+bundleLines.Replace(string(pem)), begin)[1:]
+	var text strings.Builder
+	for line := range strings.Lines(bundleLines.Replace(string(pem))) {
+		text.WriteString("\n" + strings.TrimSpace(line)) // as when it was pasted from YAML
+	}
+	blocks := strings.Split(text.String(), begin)[1:]
 	for _, block := range blocks {
 		if !pool.AppendCertsFromPEM([]byte(begin + block)) {
 			corrupt++

@@ -56,7 +56,7 @@ func (s *ServerTLS) authorities() (*x509.CertPool, error) {
 	if err != nil || s.cas != nil && bytes.Equal(text, s.caText) {
 		return s.cas, err
 	}
-	pool, corrupt, err := parseAuthority(s.caFile, text)
+	pool, corrupt, err := ParseAuthority(s.caFile, text)
 	if err == nil {
 		s.caText, s.cas, s.corrupt = text, pool, corrupt
 	}

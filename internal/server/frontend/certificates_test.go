@@ -208,6 +208,7 @@ func TestJoinedCAFiles(t *testing.T) {
 		"byte order marks": {"\ufeff" + text(0) + "\ufeff" + text(1), 2, false},
 		"no last newline":  {strings.TrimSpace(text(0)) + strings.TrimSpace(text(1)), 2, false},
 		"other line ends":  {strings.ReplaceAll(text(0), "\n", "\r\n") + strings.ReplaceAll(text(1), "\n", "\r"), 2, false},
+		"indented":         {text(0) + "  " + strings.ReplaceAll(text(1), "\n", "\n\t "), 2, false},
 		"commented out":    {text(0) + "#" + text(1), 1, false},
 		"truncated":        {text(0) + text(1)[:200], 1, true},
 	} {

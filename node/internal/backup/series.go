@@ -263,6 +263,10 @@ func List(ctx context.Context, dir string, checksums bool, verified ...string) (
 	if err != nil {
 		return nil, err
 	}
+	return listSeries(s, checksums, verified)
+}
+
+func listSeries(s series.Series, checksums bool, verified []string) (list []Listed, err error) {
 	check, err := s.KnownDamage()
 	if series.StoreFailed(err) { // a damaged ledger harms no backup, and the next one reports it
 		return nil, err
@@ -295,6 +299,9 @@ func List(ctx context.Context, dir string, checksums bool, verified ...string) (
 		})
 		list = append(list, b)
 	}
+	if err == nil {
+		list, names, err = withoutPruned(s, list, names)
+	}
 	var damage, withheld error
 	for _, b := range list {
 		if series.StoreFailed(b.Damage) {
@@ -314,6 +321,20 @@ func List(ctx context.Context, dir string, checksums bool, verified ...string) (
 		return nil, withheld
 	}
 	return list, err
+}
+
+// withoutPruned drops the backups that a prune has deleted while they were checked. A reader takes no lock.
+// A prune deletes a backup before its files, so one that lacks a file and is still there is damaged.
+func withoutPruned(s series.Series, list []Listed, names []string) ([]Listed, []string, error) {
+	if !slices.ContainsFunc(list, func(b Listed) bool { return b.Damage != nil }) {
+		return list, names, nil
+	}
+	left, err := s.Names()
+	if err != nil {
+		return list, names, err
+	}
+	pruned := func(name string) bool { return !slices.Contains(left, name) }
+	return slices.DeleteFunc(list, func(b Listed) bool { return pruned(b.Name) }), slices.DeleteFunc(names, pruned), nil
 }
 
 // markMixed sets Listed.Mixed. It reads the indexes again only if their clusters differ.
