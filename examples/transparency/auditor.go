@@ -13,6 +13,9 @@ import (
 // ErrForked says that the log does not extend the tree that an Auditor has seen, for example after a restore that lost records.
 var ErrForked = errors.New("the log's history has forked")
 
+// maxSize bounds a claimed tree, because tlog's checks never return for a larger one.
+const maxSize = 1 << 62
+
 // Auditor checks a log with tlog's own functions, and so relies on no node, nor on Tagma.
 // It is not safe for concurrent use.
 type Auditor struct {
@@ -25,6 +28,9 @@ func (a *Auditor) Update(ctx context.Context) error {
 	current, err := Head.Call(ctx, a.Client, struct{}{})
 	if err != nil {
 		return err
+	}
+	if current.N > maxSize {
+		return fmt.Errorf("the log claims %d records, and a tree has at most %d", current.N, int64(maxSize))
 	}
 	if current.N < a.Seen.N {
 		return fmt.Errorf("%w: it has %d records, and had %d", ErrForked, current.N, a.Seen.N)

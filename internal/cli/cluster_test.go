@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -31,7 +32,8 @@ func startDemo(t *testing.T, flags ...string) *cluster {
 	c.start(flags...)
 	folders, _ := filepath.Glob(filepath.Join(c.dir, "node-*"))
 	for _, folder := range folders {
-		if demo.NodePID(folder) == 0 {
+		removed := slices.Contains(flags, "--spare") && slices.Contains(flags, strings.TrimPrefix(filepath.Base(folder), "node-")+"=lie") // it may be by now
+		if demo.NodePID(folder) == 0 && !removed {
 			t.Fatalf("the demo is ready, but %s is not running", folder)
 		}
 	}

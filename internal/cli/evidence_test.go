@@ -205,4 +205,22 @@ func TestDemoReplacesALiarByItsSpare(t *testing.T) {
 	c.becomes("ok ok ok ok", exitBad)
 	c.ok("", "node", "remove", "2")
 	c.becomes("ok ok ok ok", exitDone)
+
+	if err := c.stop(); err != nil {
+		t.Fatal(err)
+	}
+	if c.start("--byzantine", "2=lie", "--spare"); !strings.Contains(c.demo.Stderr.String(), "node 2 has been removed, so it cannot lie; add --fresh") {
+		t.Errorf("the same command does not say why no node lies: %s", c.demo.Stderr.String())
+	}
+}
+
+func TestDemoDoesNotAdviseStartingAReplacedNode(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	c := startDemo(t)
+	c.ok("", "node", "replace", "3", "--wait=false")
+	testcluster.Until(t, "the demo reports the exit", func() bool { return strings.Contains(c.demo.Stderr.String(), "node-3 again") })
+	if text := c.demo.Stderr.String(); strings.Contains(text, "start it again") {
+		t.Errorf("the demo prints %s", text)
+	}
 }

@@ -2,6 +2,7 @@ package directory
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -23,14 +24,17 @@ func (d *Directory) existingNode(id int) (*Node, error) {
 	return nil, fmt.Errorf("there is no node %d; see `tagma node ls`", id)
 }
 
+// ErrTooFewNodes refuses a command that would leave fewer nodes than a group has members.
+var ErrTooFewNodes = errors.New("too few nodes")
+
 // checkCapacity refuses a directory whose groups could not be filled.
 func (d *Directory) checkCapacity() error {
 	const next = "add nodes with `tagma node add`, or choose a smaller size with `tagma group resize`"
 	switch h := d.Head(); {
 	case h.Census.Active < h.GroupSize:
-		return fmt.Errorf("too few nodes: %d would be active, and a group needs %d; %s", h.Census.Active, h.GroupSize, next)
+		return fmt.Errorf("%w: %d would be active, and a group needs %d; %s", ErrTooFewNodes, h.Census.Active, h.GroupSize, next)
 	case h.Census.Eligible < h.GroupSize:
-		return fmt.Errorf("too few nodes: %d would be eligible for group 0, which needs %d; %s", h.Census.Eligible, h.GroupSize, next)
+		return fmt.Errorf("%w: %d would be eligible for group 0, which needs %d; %s", ErrTooFewNodes, h.Census.Eligible, h.GroupSize, next)
 	}
 	return nil
 }

@@ -147,10 +147,15 @@ func (d *Demo) startAll(exits chan<- *child) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, id := range slices.Sorted(maps.Keys(d.liars)) {
+		if !slices.ContainsFunc(file.Nodes, func(n Node) bool { return n.ID == id }) {
+			d.options.Notice("node %d has been removed, so it cannot lie; add --fresh to start again with a new cluster", id)
+		}
+	}
 	for i := range file.Nodes {
 		file.Nodes[i].Monitor = monitors[i]
 		if id := file.Nodes[i].ID; d.expelled(id) {
-			d.options.Notice("node %d is convicted of lying, so it does not start", id)
+			d.options.Notice("node %d is convicted of lying, so it does not start; add --fresh to start again with a new cluster", id)
 			delete(d.liars, id)
 		} else if err := d.launch(file, i, exits); err != nil {
 			return nil, err
@@ -275,6 +280,11 @@ func (d *Demo) report(dead *child) {
 	if d.expelled(dead.id) {
 		delete(d.liars, dead.id)
 		d.options.Log("node %d has stopped, because it is convicted of lying; `tagma node remove %[1]d --dir %s` ends the incident", dead.id, shell.Path(d.dir))
+		return
+	}
+	if d.keyRetired(dead.dir) {
+		delete(d.liars, dead.id)
+		d.options.Log("node %d has stopped, because it was removed, replaced or pardoned; never start %s again", dead.id, shell.Path(dead.dir))
 		return
 	}
 	text := fmt.Sprintf("node %d exited: %s", dead.id, dead.status)

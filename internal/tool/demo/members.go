@@ -65,6 +65,19 @@ func (d *Demo) updateMembers(nodes []Node) []Node {
 	})
 }
 
+// keyRetired reports whether the cluster has retired every key in a node's directory.
+func (d *Demo) keyRetired(dir string) (retired bool) {
+	known := d.newestDirectory()
+	for _, file := range []string{files.KeyFile, "next.pem"} {
+		if key, err := files.ReadKey(filepath.Join(dir, file)); err == nil && known != nil {
+			if retired = known.Key(auth.NewSigner(key).Public()).Retired; !retired {
+				break
+			}
+		}
+	}
+	return retired
+}
+
 // currentMember returns the node that now has a key. The id is -1 if there is none.
 func currentMember(known *directory.Copy, key auth.PublicKey) (id int, address string) {
 	n, members := known.NodeOf(key), known.Epoch.Members

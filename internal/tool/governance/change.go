@@ -165,6 +165,9 @@ func (e PreviewError) Unwrap() error { return e.error }
 // otherwise creates the command's local directories.
 func (c *Change) prepare(ctx context.Context, command directory.Command) error {
 	after, err := c.Before.Preview(command, time.Now().UnixMilli())
+	if x, ok := command.(*directory.SetNodeState); ok && errors.Is(err, directory.ErrTooFewNodes) && x.State == directory.Leaving {
+		err = fmt.Errorf("%w; to put another host in its place, use `tagma node replace %d`", err, x.Nodes[0]) // the directory's own text is replicated
+	}
 	if err != nil {
 		return PreviewError{err}
 	}

@@ -14,7 +14,8 @@ import (
 )
 
 // olderPrograms names what stops working with an upgrade of the machine.
-const olderPrograms = "programs that lack the new machine version can no longer run a node, verify a read, or recover the cluster"
+const olderPrograms = "programs that lack the new machine version can no longer run a node, verify a read, or recover the cluster; " +
+	"clients built with Tagma v0.5 or earlier would verify reads with their old logic, so update those"
 
 // runMachine enables Upgrade.Machine, or writes the proposal for that. If that upgrade has started, it waits for it.
 func (u *Upgrade) runMachine(ctx context.Context, report *UpgradeReport, byNode map[int]client.MemberVersion) (*UpgradeReport, error) {

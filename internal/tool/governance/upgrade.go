@@ -128,7 +128,7 @@ func (u *Upgrade) Run(ctx context.Context) (*UpgradeReport, error) {
 	case target > client.NewestProtocol() && commonMachineVersion(byNode) > report.MachineVersion:
 		return report.concluding(fmt.Sprintf("next: enable machine version %d with `tagma upgrade --machine %[1]d`; this cannot be undone", commonMachineVersion(byNode))), nil
 	case target > client.NewestProtocol():
-		return report.concluding("this binary knows no newer version"), nil
+		return report.concluding("this binary knows no newer version" + u.removalStep(report.Protocol)), nil
 	case target <= report.Protocol:
 		return report.concluding("there is nothing to enable"), nil
 	}
@@ -201,9 +201,17 @@ func (u *Upgrade) await(ctx context.Context, report *UpgradeReport, started *dir
 		}
 	}
 	report.Notes = upgradeNotes(report.Protocol, started.Version)
-	conclusion := fmt.Sprintf("upgraded from version %d\n%s", report.Protocol, strings.Join(report.Notes, "\n"))
+	conclusion := fmt.Sprintf("upgraded from version %d\n%s", report.Protocol, strings.Join(report.Notes, "\n")) + u.removalStep(started.Version)
 	report.Protocol, report.Upgraded, report.Pending, report.WaitsFor = started.Version, true, 0, nil
 	return report.concluding(conclusion), nil
+}
+
+// removalStep returns a last line for a cluster whose version could remove liars, and whose setting is off, as an upgrade leaves it.
+func (u *Upgrade) removalStep(version int) string {
+	if !protocol.Has(version, protocol.Convictions) || u.Before.Removals.Enabled {
+		return ""
+	}
+	return "\nnext: let the cluster remove lying nodes with `tagma config set remove-liars on`; that needs one more node than a group has members"
 }
 
 func (r *UpgradeReport) concluding(text string) *UpgradeReport {

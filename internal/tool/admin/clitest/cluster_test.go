@@ -90,6 +90,7 @@ func testProtocol1(c *cluster) {
 	}
 	c.eventually(0, "protocol 1", "status")
 	c.expect(0, "upgraded from version 1", "upgrade --yes")
+	c.expect(0, "`tagma config set remove-liars on`", "upgrade")
 	c.expect(0, "complete", "config set view-timeout 2s")
 	c.expect(0, `"view-timeout":"2s"`, "config ls -w json --dir c/operator")
 	c.expect(0, "(hash ", "keyspace ls")

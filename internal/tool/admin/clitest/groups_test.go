@@ -43,6 +43,7 @@ func testGroups(c *cluster) {
 	c.expect(1, "no proposal was written", "upgrade --propose upgrade.txt")
 	c.eventually(1, "node 4 is lying", "node replace 0")
 	c.expect(1, "too few nodes", "node drain 3 4 --force")
+	c.expect(1, "use `tagma node replace 3`", "node remove 3 4 --force")
 	c.Stop(4)
 	c.eventually(0, "is replaced", "node replace 4 --out c/node-5")
 	c.Start(5, c.binary)
