@@ -134,7 +134,7 @@ func (c *cluster) fillShareFrom(pieces []piece, t *transfer, s *scale, x gauge) 
 	var taken, best piece
 	for _, p := range pieces {
 		taken = piece{taken.ranges.Union(p.ranges), taken.usage.Plus(p.usage), taken.amounts.plus(p.amounts, 1)}
-		if amount(taken) > want+want/2 || !c.allows(t, &taken, s) {
+		if amount(taken) > want+want/2 || !c.allows(t, &taken, s) || !t.source.hasShards() && !t.worthCopying(&taken) { // shards are passed on
 			break
 		}
 		if slices.Compare(misfit(taken), misfit(best)) < 0 {

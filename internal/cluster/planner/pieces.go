@@ -127,6 +127,23 @@ func (c *cluster) allows(t *transfer, p *piece, s *scale) bool {
 	return count <= directory.MaxMoveRanges && max(len(t.source.row.Ranges), len(t.target.row.Ranges))+count <= directory.MaxRanges
 }
 
+// worthCopying reports whether a piece leaves some taker with clearly less data or load than some giver has now.
+//
+// The score counts hash space as bytes. By that alone, nodes with one large keyspace and much unused hash space
+// would rather copy the keyspace to new nodes, which are then just as full, than hand over that space for free.
+func (t *transfer) worthCopying(p *piece) bool {
+	if p.usage.Bytes == 0 {
+		return true
+	}
+	bytes, load := p.usage.Bytes+p.usage.Bytes/8, p.amounts[1]+p.amounts[1]/8
+	return slices.ContainsFunc(t.givers, func(giver *node) bool {
+		return slices.ContainsFunc(t.takers, func(taker *node) bool {
+			return (taker.bytes()+bytes)/taker.share < giver.bytes()/giver.share ||
+				load > 0 && (taker.amounts[1]+load)*giver.share < giver.amounts[1]*taker.share
+		})
+	})
+}
+
 // touchesPlaced reports whether ranges border on a keyspace that an operator has placed among
 // others. They would become one range, and the planner could then move that keyspace away.
 func touchesPlaced(ranges, others directory.Ranges) bool {
@@ -145,7 +162,7 @@ func (c *cluster) fillTransfer(t *transfer, s *scale, needed func(tolerance int6
 			if t.forSpace && t.source.weight > c.goal.weight/2 {
 				gain = max(gain, int64(left[i].ranges.Size())*emptyParts/c.goal.weight+1)
 			}
-			if gain > best && c.allows(t, &left[i], s) {
+			if gain > best && c.allows(t, &left[i], s) && t.worthCopying(&left[i]) {
 				at, best = i, gain
 			}
 		}

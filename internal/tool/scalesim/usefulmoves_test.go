@@ -25,9 +25,7 @@ func randomData(t *testing.T, random *rand.Rand, seed int) *Cluster {
 }
 
 // heldBy returns what a node will have once its groups have their new members, and the moves before a number have ended.
-// Its hash space counts as bytes, as the setting balance-floor says, because new keyspaces will arrive there.
 func (c *Cluster) heldBy(id int, before uint64) (held directory.Usage) {
-	floor := c.Policy.Floor().Bytes * int64(len(c.LiveGroups()))
 	for _, g := range c.LiveGroups() {
 		ranges := g.Ranges
 		switch m := g.Orders.Move; {
@@ -38,7 +36,7 @@ func (c *Cluster) heldBy(id int, before uint64) (held directory.Usage) {
 			ranges = ranges.Union(m.Ranges)
 		}
 		if slices.Contains(plannedMembers(g), id) {
-			held = held.Plus(c.usage(ranges)).Plus(directory.Usage{Bytes: directory.Scale(floor, int64(ranges.Size()), directory.Space)})
+			held = held.Plus(c.usage(ranges))
 		}
 	}
 	return held
@@ -76,9 +74,9 @@ func (c *Cluster) useOf(m directory.Move) string {
 	}
 	for _, giver := range from {
 		for _, taker := range to {
-			has, lacks := c.heldBy(giver, m.Number), c.heldBy(taker, m.Number)
-			if !slices.Contains(to, giver) && !slices.Contains(from, taker) && (has.Bytes > lacks.Bytes || (moved.Load > 0 && has.Load > lacks.Load)) {
-				return "a node hands data to one that has less"
+			had, gets := c.heldBy(giver, m.Number), c.heldBy(taker, m.Number).Plus(moved)
+			if !slices.Contains(to, giver) && !slices.Contains(from, taker) && (had.Bytes > gets.Bytes || (moved.Load > 0 && had.Load > gets.Load)) {
+				return "a node hands data to one that still has less afterwards"
 			}
 		}
 	}
@@ -123,8 +121,17 @@ func TestTableWaitsForTheGroupsOfNewNodes(t *testing.T) {
 			t.Errorf("%d bytes move to another group of the nodes %v", moved.Bytes, nodes)
 		}
 	})
+	addFourSlowNodes(t, c, 4)
+	if fullest, _ := c.Fullest(); fullest > 1.2 {
+		t.Errorf("the fullest node has %.2f of the mean", fullest)
+	}
+}
+
+// addFourSlowNodes doubles a cluster, and lets only the groups of the old nodes answer the first plans.
+func addFourSlowNodes(t *testing.T, c *Cluster, plans int) {
+	t.Helper()
 	must(t, c.Add(4))
-	for range 4 {
+	for range plans {
 		_, err := c.Plan()
 		must(t, err)
 		for changed := true; changed; {
@@ -132,7 +139,24 @@ func TestTableWaitsForTheGroupsOfNewNodes(t *testing.T) {
 		}
 	}
 	settle(t, c)
-	if fullest, _ := c.Fullest(); fullest > 1.2 {
-		t.Errorf("the fullest node has %.2f of the mean", fullest)
+}
+
+// Its new nodes would only be as full as its old ones are now, wherever the hash space is.
+func TestOnlyLargeKeyspaceStaysWhenNodesJoin(t *testing.T) {
+	for seed := range 60 {
+		large := directory.Usage{Bytes: 64 << 20 << (seed % 5), Load: 100 * directory.OpsPerSecond}
+		c := filled(t, 4, keyspaces(seed, 3, func(rank int64) directory.Usage {
+			if rank == 1 {
+				return large
+			}
+			return directory.Usage{Bytes: 1000}
+		}))
+		settle(t, c)
+		watchMoves(c, func(m directory.Move) {
+			if moved := c.usage(m.Ranges); moved.Bytes >= large.Bytes {
+				t.Errorf("seed %d: %d bytes move from %v to %v", seed, moved.Bytes, plannedMembers(c.Groups[m.Source]), plannedMembers(c.Groups[m.Target]))
+			}
+		})
+		addFourSlowNodes(t, c, seed%4)
 	}
 }
