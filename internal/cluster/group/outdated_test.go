@@ -79,7 +79,7 @@ func TestVotesThatCanBecomeUntrueExpire(t *testing.T) {
 			d := h.dir()
 			h.expect(d.Run(&directory.Upgrade{Upgrade: protocol.Upgrade{Version: version}}) == nil, "the upgrade was refused")
 			d.Commit()
-			return h, control.NewStatement(control.TopicActivate, 0, uint64(version), nil)
+			return h, control.NewStatement(control.TopicActivate, 0, protocol.Upgrade{Version: version}.Number(), nil)
 		},
 	} {
 		for _, x := range []struct {

@@ -80,7 +80,7 @@ const (
 	DelegatedRequests                                   // a temporary key signs the requests of an operator
 )
 
-// The features of version 6. It is frozen like the earlier ones, so the next feature opens version 7.
+// The features of version 6.
 const (
 	ManySessions       Feature = V6<<versionShift + iota // the sessions of a key are bounded by bytes, and only idle ones are evicted
 	AdmissionReports                                     // nodes say which limits their clients have reached
@@ -91,6 +91,14 @@ const (
 	Events                                               // replicas answer the reads of a custom machine's event log, also in the order
 	ZoneOutages                                          // the nodes of a large zone can be evicted, and a step reorders seats so that primaries alternate between zones
 	MachineVersions                                      // the policy and the record name a version of the machine's logic, which an upgrade raises
+)
+
+// The features of version 7, which may change until it is released.
+const (
+	BoundedExtensions Feature = V7<<versionShift + iota // an outage extends a lease to a grace period after its end, and not by its TTL
+	RestoredTimers                                      // a restore converts a service's timers to the target's clock
+	FreedSpace                                          // at its quota, a machine first deletes what it can do without
+	DecodedSizes                                        // a service refuses a request that would take too much memory
 )
 
 // Since returns the first version that has the feature.

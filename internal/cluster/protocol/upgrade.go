@@ -17,7 +17,8 @@ const (
 	V4     = 4
 	V5     = 5
 	V6     = 6
-	Newest = V6
+	V7     = 7
+	Newest = V7
 )
 
 // Fingerprint1 is the fingerprint of version 1 in hexadecimal, as commit 64d84da
