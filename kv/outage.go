@@ -10,13 +10,20 @@ import (
 
 // From protocol 2, leases survive an outage. A group with a quorum calls Expire
 // when it is due, so a call that comes much too late shows that holders could
-// not renew either. Each lease then starts its TTL again, but only once per
+// not renew either. Each lease is then extended, but only once per
 // keep-alive, so that a primary cannot keep it for ever by stalling.
+//
+// From protocol 7, a lease ends no sooner than a grace period after the outage. That is its TTL, up to
+// fleetGrace, and after a long outage always fleetGrace. So a key on day 29 of 30 still ends on day 30.
+// Before that version, and after a restore or a recovery, every lease starts its TTL again.
 //
 // Times are milliseconds of the lease clock.
 const (
 	outageDelay = 4000 // lateness that counts as an outage; grace.go covers shorter ones
 	outageGrace = 2000 // added to the TTL, for holders to reconnect
+
+	longOutage = 10_000 // lateness after which holders have backed off, and all reconnect at once
+	fleetGrace = 60_000 // for thousands of them to do so
 
 	// Expire is also due every checkInterval during the last checkWindow of a
 	// lease, which detects an outage that ends just before the lease would.
@@ -31,8 +38,9 @@ const (
 // the next outage begins. From protocol 3, the earlier outage then moves to a row of its
 // own, under the start of the next, until no lease ends by that time.
 //
-//	checks   7              → last 8, outage start 8, outage end 8, from protocol 5 also grace start 8, grace end 8
-//	earlier  7 next start 8 → outage start 8, outage end 8
+//	checks   7              → last 8, outage start 8, outage end 8, from protocol 5 also grace start 8, grace end 8,
+//	                          and from protocol 7 restart 8, long 8, unbroken 1
+//	earlier  7 next start 8 → outage start 8, outage end 8, and from protocol 7 restart 8, long 8
 type leaseChecks struct {
 	last    int64 // when the last check ran
 	latest  outage
@@ -40,13 +48,43 @@ type leaseChecks struct {
 
 	grace    grace
 	hasGrace bool // the row was written under protocol 5 or later
+	unbroken bool // it was written under protocol 7 or later, and no restore or recovery has followed
 }
 
 // horizon returns the time after which the living leases end, as of the last check.
 func (c leaseChecks) horizon() int64 { return c.grace.horizon(c.last) }
 
 // outage is a time in which the group executed no check. The zero value extends no lease.
-type outage struct{ start, end int64 }
+type outage struct {
+	start, end int64
+
+	// The ends of the last outages, this one included, that restarted every TTL and that were long.
+	// What those have promised a lease outlasts a later outage.
+	restart, long int64
+}
+
+// readOutage reads the part that every protocol version writes.
+func readOutage(r *wire.Reader) outage {
+	start, end := r.I64(), r.I64()
+	return outage{start: start, end: end, restart: end}
+}
+
+// extend returns the end of a lease that has had no extension since its last keep-alive.
+func (o outage) extend(l lease) int64 {
+	ttl := 1000 * l.ttl
+	renewed := l.end - ttl
+	if renewed >= o.end || l.end <= o.start {
+		return l.end
+	}
+	end := max(l.end, o.end+min(ttl+outageGrace, fleetGrace))
+	if renewed < o.restart {
+		end = max(end, o.restart+ttl+outageGrace)
+	}
+	if o.long != 0 && renewed < o.long {
+		end = max(end, o.long+fleetGrace)
+	}
+	return end
+}
 
 func earlierKey(nextStart int64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{tagChecks}, uint64(nextStart))
@@ -63,9 +101,12 @@ func readLeaseChecks(rows machine.Rows, version int) leaseChecks {
 		return leaseChecks{}
 	}
 	r := wire.NewReader(value)
-	c := leaseChecks{last: r.I64(), latest: outage{r.I64(), r.I64()}}
+	c := leaseChecks{last: r.I64(), latest: readOutage(&r)}
 	if r.Left() > 0 {
 		c.grace, c.hasGrace = grace{r.I64(), r.I64()}, true
+	}
+	if r.Left() > 0 {
+		c.latest.restart, c.latest.long, c.unbroken = r.I64(), r.I64(), r.Bool()
 	}
 	if r.Done() != nil {
 		panic("kv: the row of lease checks is corrupt")
@@ -115,7 +156,10 @@ func (c leaseChecks) outageBefore(end int64) (o outage) {
 	}
 	c.earlier.Scan(earlierKey(end), []byte{tagChecks + 1}, func(_, value []byte) bool {
 		r := wire.NewReader(value)
-		if o = (outage{r.I64(), r.I64()}); r.Done() != nil {
+		if o = readOutage(&r); r.Left() > 0 {
+			o.restart, o.long = r.I64(), r.I64()
+		}
+		if r.Done() != nil {
 			panic("kv: the row of an earlier outage is corrupt")
 		}
 		return false
@@ -128,10 +172,7 @@ func (c leaseChecks) deadline(l lease) int64 {
 	if l.extended {
 		return l.end
 	}
-	if o, renewed := c.outageBefore(l.end), l.end-1000*l.ttl; renewed < o.end && l.end > o.start {
-		return o.end + 1000*l.ttl + outageGrace
-	}
-	return l.end
+	return c.outageBefore(l.end).extend(l)
 }
 
 // alive judges by the last check, because a lease that is merely overdue may yet
@@ -153,22 +194,53 @@ func (s *store) checkLeases() {
 		return
 	}
 	s.dropEarlierOutage()
-	graceful := protocol.Has(s.protocol, protocol.ShortOutages)
 	if c.late(s.rows, s.now, outageDelay, outageDelay) {
-		c.keepLatest()
-		c.latest = outage{c.horizon(), s.now}
-	} else if graceful && c.late(s.rows, s.now, 2*finalCheckInterval, finalCheckInterval) {
+		c.keepLatest(s.protocol)
+		c.latest = c.nextOutage(s.rows, s.now)
+	} else if protocol.Has(s.protocol, protocol.ShortOutages) && c.late(s.rows, s.now, 2*finalCheckInterval, finalCheckInterval) {
 		c.grace = c.grace.afterOutage(c.last, s.now)
 	}
+	c.last, c.unbroken = s.now, true
+	c.write(s.rows, s.protocol)
+}
+
+// nextOutage returns the outage that ends with a late check.
+func (c leaseChecks) nextOutage(rows machine.Rows, now int64) outage {
+	o := c.latest
+	o.start, o.end = c.horizon(), now
+	if !c.unbroken {
+		o.restart = now
+	} else if now-c.due(rows) >= longOutage {
+		o.long = now
+	}
+	return o
+}
+
+func (c leaseChecks) write(rows machine.Rows, version int) {
 	var w wire.Writer
-	w.I64(s.now)
+	w.I64(c.last)
 	w.I64(c.latest.start)
 	w.I64(c.latest.end)
-	if graceful {
+	if protocol.Has(version, protocol.ShortOutages) {
 		w.I64(c.grace.start)
 		w.I64(c.grace.end)
 	}
-	s.rows.Set(leaseChecksKey, w.B)
+	if protocol.Has(version, protocol.BoundedExtensions) {
+		w.I64(c.latest.restart)
+		w.I64(c.latest.long)
+		w.Bool(c.unbroken)
+	}
+	rows.Set(leaseChecksKey, w.B)
+}
+
+// RestartLeases makes the outage that ends with a restore or a recovery restart every TTL. The state
+// may lack keep-alives, and holders may first have to find the new cluster.
+func (Machine) RestartLeases(rows machine.Rows) {
+	version := machine.ProtocolOf(rows)
+	if c := readLeaseChecks(rows, version); c.unbroken {
+		c.unbroken = false
+		c.write(rows, version)
+	}
 }
 
 // late reports whether the last check was more than gap ago, and the next is overdue by more than delay.
@@ -189,13 +261,17 @@ func (s *store) expiryHorizon() int64 {
 }
 
 // keepLatest saves the latest outage before the next one replaces it, if an overdue lease needs it.
-func (c leaseChecks) keepLatest() {
+func (c leaseChecks) keepLatest(version int) {
 	if c.earlier == nil || c.latest.end == 0 || earliestEnd(c.earlier) > c.horizon() {
 		return
 	}
 	var w wire.Writer
 	w.I64(c.latest.start)
 	w.I64(c.latest.end)
+	if protocol.Has(version, protocol.BoundedExtensions) {
+		w.I64(c.latest.restart)
+		w.I64(c.latest.long)
+	}
 	c.earlier.Set(earlierKey(c.horizon()), w.B)
 }
 

@@ -133,7 +133,7 @@ func TestStagedCancellationKeepsLeasesAndLeavesNoPages(t *testing.T) {
 	l.phases(directory.RestoreCancelled)
 	l.grantStaging(directory.RestoreGrant{})
 	l.require("held", "newer")
-	for range 9 {
+	for range 62 { // the grace period after a long outage
 		l.wall += 1000
 		l.require("key", "newer")
 	}

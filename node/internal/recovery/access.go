@@ -26,6 +26,15 @@ func (s firstState) endLogins() error {
 	return s.edit(func(p host.Plane) error { return p.EditKeyspaces(m.EndLogins) })
 }
 
+// restartLeases lets every lease that the recovery has outlasted start its TTL again.
+func (s firstState) restartLeases() error {
+	m, hasLeases := s.machine().(salvage.LeaseRestarter)
+	if !hasLeases {
+		return nil
+	}
+	return s.edit(func(p host.Plane) error { return p.EditKeyspaces(m.RestartLeases) })
+}
+
 // userNotes warns of the rights within keyspaces, of which nothing outside the lost cluster has a record.
 func (s firstState) userNotes() []string {
 	switch _, hasLogins := s.machine().(salvage.LoginEnder); {

@@ -174,6 +174,9 @@ func (s firstState) prepare() error {
 	if err := s.alignMachineVersions(); err != nil {
 		return err
 	}
+	if err := s.restartLeases(); err != nil {
+		return err
+	}
 	return s.endLogins()
 }
 

@@ -227,7 +227,9 @@ func (r *refounding) build(work string) (err error) {
 		return err
 	}
 	out := x.Output(r.directory, r.sources())
-	out.Logins, _ = machineOf(r.machine, r.sources()...).(salvage.LoginEnder)
+	m := machineOf(r.machine, r.sources()...)
+	out.Logins, _ = m.(salvage.LoginEnder)
+	out.Leases, _ = m.(salvage.LeaseRestarter)
 	plan, err := r.Revisions.plan(r.machine, r.Revisions.Bump(r.successor.Lossy, time.Now()), r.sources()...)
 	if err != nil {
 		return err

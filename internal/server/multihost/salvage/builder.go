@@ -364,5 +364,6 @@ func (b *Builder) fill(into Store, successor *Successor) (state pbft.Checkpoint,
 	if protocol.Has(s.Protocol(), protocol.EndedLogins) {
 		out.Logins, _ = o.Machine.(LoginEnder)
 	}
+	out.Leases, _ = o.Machine.(LeaseRestarter)
 	return successor.Write(out)
 }

@@ -47,6 +47,9 @@ func (s *Successor) Attestation() *directory.Attestation {
 // writes may also lack the end of any login, so all of them end.
 type LoginEnder interface{ EndLogins(machine.Rows) }
 
+// LeaseRestarter is a machine with leases, such as the key-value machine. They start their TTL again after a recovery.
+type LeaseRestarter interface{ RestartLeases(machine.Rows) }
+
 // Output says where and how a Successor is written.
 type Output struct {
 	Directory *directory.Snapshot
@@ -55,6 +58,7 @@ type Output struct {
 	Sources   []host.Store  // under the states that were taken
 
 	Logins LoginEnder     // nil keeps them even after a loss
+	Leases LeaseRestarter // nil if there are none
 	Bumper machine.Bumper // nil keeps the revisions
 	Bump   machine.Bump
 }
@@ -67,6 +71,9 @@ func (s *Successor) Write(o Output) (state pbft.Checkpoint, err error) {
 	}
 	if err == nil && s.Lossy && o.Logins != nil {
 		err = o.Remains.Plane().EditKeyspaces(o.Logins.EndLogins)
+	}
+	if err == nil && o.Leases != nil {
+		err = o.Remains.Plane().EditKeyspaces(o.Leases.RestartLeases)
 	}
 	if err == nil && o.Bumper != nil && o.Bump != (machine.Bump{}) {
 		err = o.Remains.Plane().Bump(o.Bumper, o.Bump, o.Directory.Protocol())
