@@ -28,15 +28,16 @@ const stepCost = 1 << 14
 
 // The first byte of a row's key.
 const (
-	rowCounter   = 'c' // name → value 8
-	rowDue       = 'd' // time 8, name, key → lease lag 8, failures 1
-	rowEvents    = 'e' // the machine.EventLog
-	rowLane      = 'l' // client key 32, slot 2 → laneRecord
-	rowMap       = 'm' // name, key → value
-	rowQueue     = 'q' // name → first 8, next 8; and name, index 8 → value
-	rowReserve   = 'r' // → bytes 8; see space.go
-	rowLaneSweep = 's' // → time 8, the key at which to go on
-	rowTimer     = 't' // name, key → time 8
+	rowCounter     = 'c' // name → value 8
+	rowDue         = 'd' // time 8, name, key → lease lag 8, failures 1
+	rowEvents      = 'e' // the machine.EventLog
+	rowLane        = 'l' // client key 32, slot 2 → laneRecord
+	rowMap         = 'm' // name, key → value
+	rowTimerOffset = 'o' // → milliseconds 8; see timerrestore.go
+	rowQueue       = 'q' // name → first 8, next 8; and name, index 8 → value
+	rowReserve     = 'r' // → bytes 8; see space.go
+	rowLaneSweep   = 's' // → time 8, the key at which to go on
+	rowTimer       = 't' // name, key → time 8
 )
 
 var eventLog = machine.EventLog{Prefix: rowEvents}

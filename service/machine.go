@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/service/internal/typed"
 )
@@ -71,6 +72,15 @@ func (s *Service) serve(tx *Tx, op operation) []byte {
 		return refusal(ErrTooLarge)
 	}
 	machine.Pay(tx.rows, elements) // a byte of the request can be a whole struct
+	if protocol.Has(tx.protocol, protocol.DecodedSizes) {
+		size, ok := e.decodedSize(op.request, tx.version)
+		if !ok {
+			return refusal(ErrMalformed)
+		} else if size > typed.MaxDecodedBytes {
+			return refusal(ErrTooLarge)
+		}
+		machine.Pay(tx.rows, size/256) // and that struct can have a large array
+	}
 	var result []byte
 	failure := e.run(tx.state(), func() (err error) {
 		result, err = e.serve(tx, op.request)
@@ -166,6 +176,11 @@ func (*Service) Grows(op []byte) bool { return !isKind(op, opQuery, opShrinking,
 // Tells implements [machine.Saver].
 func (*Service) Tells(op []byte) bool { return isKind(op, opQuery, opShrinking, opSettle) }
 
+// FreeSpace drops some of the oldest events. Replicas call it before they refuse a call at a quota.
+func (*Service) FreeSpace(rows machine.Rows) {
+	eventLog.Compact(rows, func(machine.Event) bool { return true })
+}
+
 // Bump implements [machine.Bumper]: tokens and positions jump.
 func (*Service) Bump(rows machine.Rows, b machine.Bump) { eventLog.Bump(rows, b) }
 
@@ -174,10 +189,13 @@ func (*Service) Tombstone(rows machine.Rows) (key, value []byte) { return eventL
 
 // RestoreRow implements [machine.Restorer].
 func (*Service) RestoreRow(rows machine.Rows, key, value []byte) {
-	eventLog.RestoreRow(rows, key, value)
+	if !restoreTimerRow(rows, key, value) {
+		eventLog.RestoreRow(rows, key, value)
+	}
 }
 
 // FinishRestore implements [machine.Restorer].
 func (*Service) FinishRestore(rows machine.Rows, call machine.Call) {
+	finishTimerRestore(rows, call)
 	eventLog.FinishRestore(rows, call)
 }

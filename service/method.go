@@ -168,6 +168,8 @@ type endpoint struct {
 	query    bool
 	serve    func(tx *Tx, request []byte) (answer []byte, err error)
 	callJSON func(ctx context.Context, c *client.Client, request []byte) (result []byte, err error)
+
+	decodedSize func(request []byte, version int) (bytes int, ok bool)
 }
 
 func (s signature[Req, Res]) endpoint(query bool, maxResultBytes int, f func(*Tx, Req) (Res, error),
@@ -186,7 +188,7 @@ func (s signature[Req, Res]) endpoint(query bool, maxResultBytes int, f func(*Tx
 		}
 		return s.result.appendTo(append(make([]byte, 0, 16), byte(statusOK)), tx.state(), result, maxResultBytes), nil
 	}
-	return &endpoint{handler{name: s.name}, query, serve, withJSON(query, call)}
+	return &endpoint{handler{name: s.name}, query, serve, withJSON(query, call), s.request.DecodedSize}
 }
 
 func (s signature[Req, Res]) operation(kind opKind, request Req) (operation, error) {

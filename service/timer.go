@@ -60,9 +60,10 @@ func dueKey(at uint64, timer []byte) []byte {
 }
 
 func (tx *Tx) setTimer(timer []byte, afterMillis int64, failures byte) {
-	at := uint64(max(tx.time-tx.lag+afterMillis, 1))
+	lag := tx.lag - timerOffset(tx.rows)
+	at := uint64(max(tx.time-lag+afterMillis, 1))
 	tx.set(timer, appendUint64(nil, at))
-	tx.set(dueKey(at, timer), append(appendUint64(nil, uint64(tx.lag)), failures))
+	tx.set(dueKey(at, timer), append(appendUint64(nil, uint64(lag)), failures))
 }
 
 func (tx *Tx) cancelTimer(timer []byte) {
@@ -72,12 +73,15 @@ func (tx *Tx) cancelTimer(timer []byte) {
 	}
 }
 
-// firstTimer returns the first row of the index by time. at is 0 if there is none.
+// firstTimer returns the first row of the index by time, and that time on the lease clock. at is 0 if there is none.
 func firstTimer(rows machine.Rows) (at int64, due row) {
 	rows.Scan([]byte{rowDue}, []byte{rowDue + 1}, func(key, value []byte) bool {
 		at, due = int64(uint64At(key[1:], 0)), row{key: bytes.Clone(key), value: bytes.Clone(value)}
 		return false
 	})
+	if at != 0 {
+		at = max(at-timerOffset(rows), 1)
+	}
 	return at, due
 }
 
@@ -94,7 +98,7 @@ func (s *Service) fireTimers(rows machine.Rows, now int64) {
 
 // fire returns the cost of the handler's writes, also if they are discarded.
 func (s *Service) fire(rows machine.Rows, due row, now int64) (cost int) {
-	lag, failures := int64(uint64At(due.value, 0)), due.value[8]
+	lag, failures := int64(uint64At(due.value, 0))+timerOffset(rows), due.value[8]
 	timer := slices.Concat([]byte{rowTimer}, due.key[1+8:])
 	begin := func() *Tx {
 		tx := s.begin(rows, machine.Call{Time: now + lag, LeaseLag: lag, MachineVersion: machine.MachineVersionOf(rows)})

@@ -18,6 +18,8 @@ type Tx struct {
 	lag     int64 // of the lease clock, on which timers run
 	floor   uint64
 
+	protocol int // of the call
+
 	positions   []event // what takes the keyspace's next versions, in order
 	writes      int
 	written     int // bytes
@@ -39,7 +41,7 @@ type event struct {
 func (s *Service) begin(rows machine.Rows, call machine.Call) *Tx {
 	tx := idleTxs.Get().(*Tx)
 	buffer := tx.buffer
-	*tx = Tx{view: newView(rows, call), service: s, time: call.Time, lag: call.LeaseLag, floor: call.Floor}
+	*tx = Tx{view: newView(rows, call), service: s, time: call.Time, lag: call.LeaseLag, floor: call.Floor, protocol: call.Protocol}
 	tx.buffer = buffer
 	return tx
 }

@@ -41,6 +41,9 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 		result, _, _ := events.Read(m.(machine.Reader), unwritable{rows.t.scope(call.Keyspace, partMachine)}, call)
 		return result, pbft.Done
 	}
+	if f, ok := m.(spaceFreer); ok && rows.t.has(protocol.FreedSpace) && !u.purging && (u.blocked || limits.QuotaBytes > 0 && u.bytes >= limits.QuotaBytes) && f.Grows(call.Op) {
+		f.FreeSpace(rows)
+	}
 	if !u.purging && u.blocked {
 		limits.QuotaBytes = 0 // from which loginAllowance counts
 	} else if limits.QuotaBytes == 0 || u.purging || u.bytes+rows.preparedBytes() < limits.QuotaBytes && int64(len(call.Op)) <= limits.QuotaBytes {
@@ -57,6 +60,13 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 		return nil, pbft.OverQuota
 	}
 	return m.Execute(rows, call), pbft.Done
+}
+
+// spaceFreer is a machine with rows that it can do without, such as a service's old events.
+type spaceFreer interface {
+	machine.Saver
+	// FreeSpace deletes a bounded number of them. That stands even if the operation is then refused.
+	FreeSpace(machine.Rows)
 }
 
 // unwritable are rows for a Read that runs in the order. Its reads count towards the batch's cost.

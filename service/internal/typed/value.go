@@ -51,6 +51,7 @@ func must[T any](value T, err error) T {
 type Value[T any] struct {
 	plain converter
 	jobs  *sync.Pool // of *job[T]
+	shape *shape
 }
 
 // job holds what reflection and the library would otherwise allocate for each value.
@@ -63,7 +64,11 @@ type job[T any] struct {
 // NewValue fails if T has no deterministic encoding.
 func NewValue[T any]() (Value[T], error) {
 	plain, err := converterOf(reflect.TypeFor[T](), 0)
-	return Value[T]{plain, &sync.Pool{New: func() any { return new(job[T]) }}}, err
+	c := Value[T]{plain: plain, jobs: &sync.Pool{New: func() any { return new(job[T]) }}}
+	if err == nil {
+		c.shape = shapeOf(reflect.TypeFor[T]())
+	}
+	return c, err
 }
 
 func (c Value[T]) begin() *job[T] { return c.jobs.Get().(*job[T]) }

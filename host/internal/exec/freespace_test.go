@@ -1,0 +1,47 @@
+package exec
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// sparing is the key-value machine with a row that it can do without.
+type sparing struct{ kv.Machine }
+
+var spareRow = []byte{0xfe}
+
+func (sparing) FreeSpace(rows machine.Rows) { rows.Delete(spareRow) }
+
+func TestMachineFreesSpaceOnlyBeforeARefusalAtItsQuota(t *testing.T) {
+	const quota = 1 << 20
+	put, get := kv.Put{Key: []byte("k")}, kv.Range{Interval: kv.Key([]byte("k"))}
+	for name, c := range map[string]struct {
+		version int
+		op      kv.Op
+		used    int64
+		shared  bool // a shared quota is reached
+		want    pbft.ReplyStatus
+		freed   bool
+	}{
+		"below the quota":   {protocol.Newest, put, quota - 1, false, pbft.Done, false},
+		"at it":             {protocol.Newest, put, quota, false, pbft.Done, true},
+		"far above it":      {protocol.Newest, put, 2 * quota, false, pbft.OverQuota, true},
+		"at a shared quota": {protocol.Newest, put, quota / 2, true, pbft.OverQuota, true},
+		"a read":            {protocol.Newest, get, quota, false, pbft.Done, false},
+		"under version 6":   {protocol.V6, put, quota, false, pbft.OverQuota, false},
+	} {
+		newSolo(t, nil).inSlot(c.version, func(x *tracked) {
+			rows := x.metered(tenant)
+			rows.Set(spareRow, make([]byte, 100))
+			rows.usage.bytes, rows.usage.blocked = c.used, c.shared
+			_, got := executeLimited(sparing{}, rows, machine.Call{Protocol: c.version, Op: c.op.Encode(), Limits: machine.Limits{QuotaBytes: quota}})
+			if _, kept := rows.Get(spareRow); got != c.want || kept == c.freed {
+				t.Errorf("%s: the status is %v, and the row is kept: %t", name, got, kept)
+			}
+		})
+	}
+}

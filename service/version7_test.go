@@ -1,0 +1,113 @@
+package service
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/machine"
+)
+
+const hour = 3600 * 1000
+
+// versionedRows tell the protocol version to the methods that get no call.
+type versionedRows struct {
+	machine.Rows
+	version int
+}
+
+func (r versionedRows) Protocol() int { return r.version }
+
+// keyspaceAt returns a keyspace whose lease clock has a lag.
+func keyspaceAt(t *testing.T, version int, lag int64) *keyspace {
+	k := newKeyspace(t)
+	k.rows, k.call.Protocol, k.call.Time, k.call.LeaseLag = versionedRows{k.rows, version}, version, 1_800_000_000_000, lag
+	return k
+}
+
+func (k *keyspace) restoredTo(lag int64) *keyspace {
+	to := keyspaceAt(k.T, protocol.Newest, lag)
+	k.rows.Scan(nil, nil, func(key, value []byte) bool {
+		to.s.RestoreRow(to.rows, bytes.Clone(key), bytes.Clone(value))
+		return true
+	})
+	to.s.FinishRestore(to.rows, to.call)
+	return to
+}
+
+func TestRestoredTimersKeepTheirTimes(t *testing.T) {
+	lags := []int64{0, 6 * hour, -720 * hour}
+	for _, version := range []int{protocol.V6, protocol.Newest} {
+		for i := range 27 {
+			first, second, third := lags[i%3], lags[i/3%3], lags[i/9]
+			k := keyspaceAt(t, version, first)
+			k.do(func(tx *Tx) {
+				alarms.Set(tx, "saved twice", 24*time.Hour)
+				alarms.Set(tx, "cancelled", time.Hour)
+			})
+			k = k.restoredTo(second)
+			k.do(func(tx *Tx) { alarms.Set(tx, "saved once", 12*time.Hour) })
+			k = k.restoredTo(third)
+			k.do(func(tx *Tx) {
+				alarms.Set(tx, "new", 2*time.Hour)
+				alarms.Cancel(tx, "cancelled")
+			})
+			start, want := k.call.Time, map[string]int64{"new": 2, "saved once": 12, "saved twice": 24, "set by a timer": 5}
+			k.alarm = func(tx *Tx, key string) error {
+				if hours := (k.call.Time - start) / hour; hours != want[key] || tx.Now().UnixMilli() != k.call.Time {
+					t.Errorf("with the lags %v, %q fires after %d hours, and sees %v", []int64{first, second, third}, key, hours, tx.Now())
+				}
+				if delete(want, key); key == "new" {
+					alarms.Set(tx, "set by a timer", 3*time.Hour)
+				}
+				return nil
+			}
+			for range 24 {
+				k.pass(hour)
+			}
+			if len(want) > 0 || k.count(rowDue)+k.count(rowTimer) > 0 {
+				t.Errorf("with the lags %v, these have not fired: %v", []int64{first, second, third}, want)
+			}
+		}
+	}
+}
+
+func TestRequestThatWouldTakeMuchMemoryIsRefusedUnread(t *testing.T) {
+	type page struct{ Bytes [4096]byte }
+	k, store := keyspaceAt(t, protocol.Newest, 0), NewMethod[[]page, int]("store")
+	store.Handle(k.s, func(_ *Tx, pages []page) (int, error) { return len(pages), nil })
+	request := func(count int) []byte {
+		op := store.Encode(nil)
+		return append(append(op[:len(op)-1], 0x99, byte(count>>8), byte(count)), bytes.Repeat([]byte{0xa0}, count)...)
+	}
+	if got, err := store.Decode(k.execute(request(300))); got != 300 || err != nil {
+		t.Errorf("300 pages give %d, %v", got, err)
+	}
+	many := request(0xffff)
+	allocations := testing.AllocsPerRun(1, func() {
+		if _, err := store.Decode(k.execute(many)); !errors.Is(err, ErrTooLarge) {
+			t.Errorf("65,535 pages give %v", err)
+		}
+	})
+	if allocations > 100 {
+		t.Errorf("the refusal takes %v allocations", allocations)
+	}
+	k.call.Protocol = protocol.V6
+	if got, err := store.Decode(k.execute(request(4097))); got != 4097 || err != nil {
+		t.Errorf("under version 6, 4,097 pages give %d, %v", got, err)
+	}
+}
+
+func TestFreeSpaceDropsTheOldestEventsFirst(t *testing.T) {
+	k := keyspaceAt(t, protocol.Newest, 0)
+	news.Allow(k.s, Anyone)
+	for range 300 {
+		k.do(func(tx *Tx) { news.Emit(tx, "event") })
+	}
+	k.s.FreeSpace(k.rows)
+	if oldest, ok := eventLog.Oldest(k.rows); !ok || oldest.Position != 257 {
+		t.Errorf("the oldest event is %+v, %t", oldest, ok)
+	}
+}
