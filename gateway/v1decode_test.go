@@ -11,7 +11,7 @@ import (
 func TestTransactionsDecodeAsByPackageJSON(t *testing.T) {
 	bodies := []string{``, `null`, ` {} `, `[]`, `7`, `{`, `{"then":[]`, `{"then":[{}`, `{"then":[],}`, `{"then":[{},]}`, `{"then":[{}{}]}`,
 		`{"then" []}`, `{"then":[] "else":[]}`, `{"then":[}}`, `{1:2}`, `{"then":[{"key":"a","mod":1},{"key":"b"}]}`}
-	for _, value := range []string{`null`, `true`, `0`, `-3`, `1.5`, `9223372036854775807`, `"aw=="`, `"\u00e9\ud800"`, `[]`, `[107]`, `[null]`, `[{}]`, `{}`, `{"a":"t","A":null}`} {
+	for _, value := range []string{`null`, `true`, `0`, `-3`, `1.5`, `9223372036854775807`, `"aw=="`, `"\u00e9\ud83d\ude00"`, `[]`, `[107]`, `[null]`, `[{}]`, `{}`, `{"a":"t","A":null}`} {
 		for _, name := range strings.Fields(`if then else tokens key key64 value value64 mod delete keyspace table other`) {
 			for _, spelled := range []string{name, strings.ToUpper(name), fmt.Sprintf(`\u%04x%s`, name[0], name[1:])} {
 				object := fmt.Sprintf("{\r\n\t\"%s\" : %s }", spelled, value)

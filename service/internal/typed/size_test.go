@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"testing"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 type page struct {
@@ -44,6 +46,7 @@ func FuzzDecodedSize(f *testing.F) {
 	f.Add(must(c.Encode(book{Title: "t", Pages: make([]page, 2), Notes: map[int][]*page{1: {{}}}, Pair: [2]*page{nil, {}}}, 2)))
 	f.Add([]byte{0xa1, 0x78, 0xff})
 	f.Fuzz(func(t *testing.T, encoded []byte) {
+		allocs.Decoder(t, allocs.Default, encoded, func(b []byte) { c.DecodedSize(b, 2) })
 		size, ok := c.DecodedSize(encoded, 2)
 		if size > 1<<20 || len(encoded) > 1<<10 {
 			return
