@@ -1,6 +1,7 @@
 package service
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/proof"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -147,6 +149,31 @@ func TestPanicsOfTheRowsPassThrough(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// unreadableRow fails the reads of one row.
+type unreadableRow struct {
+	versionedRows
+	key   []byte
+	cause error
+}
+
+func (r *unreadableRow) Get(key []byte) ([]byte, bool) {
+	if bytes.Equal(key, r.key) {
+		panic(r.cause)
+	}
+	return r.Rows.Get(key)
+}
+
+// If it became the handler's failure, one replica would refuse a call that the others execute.
+func TestFailedReadOfTheTimerOffsetPassesThrough(t *testing.T) {
+	k := keyspaceAt(t, protocol.Newest, 0)
+	rows := &unreadableRow{versionedRows{k.rows, protocol.Newest}, offsetKey, errors.New("input/output error")}
+	k.rows, k.method = rows, func(tx *Tx) (string, error) { alarms.Set(tx, "a", time.Hour); return "", nil }
+	var result []byte
+	if got := panicOf(func() { result = k.execute(run.Encode(struct{}{})) }); got != rows.cause {
+		t.Errorf("the panic is %v, and the result is %q", got, result)
 	}
 }
 

@@ -60,7 +60,7 @@ func dueKey(at uint64, timer []byte) []byte {
 }
 
 func (tx *Tx) setTimer(timer []byte, afterMillis int64, failures byte) {
-	lag := tx.lag - timerOffset(tx.rows)
+	lag := tx.lag - tx.timerOffset()
 	at := uint64(max(tx.time-lag+afterMillis, 1))
 	tx.set(timer, appendUint64(nil, at))
 	tx.set(dueKey(at, timer), append(appendUint64(nil, uint64(lag)), failures))

@@ -31,6 +31,12 @@ func timerOffset(rows machine.Rows) int64 {
 	return int64(uint64At(stored, 0))
 }
 
+// timerOffset reads the offset within a handler, which must not take a panic of the rows for its own.
+func (tx *Tx) timerOffset() int64 {
+	defer tx.notePanic()
+	return timerOffset(tx.rows)
+}
+
 // restoreTimerRow takes step 1, and reports whether it has dealt with a row of the backup.
 func restoreTimerRow(rows machine.Rows, key, value []byte) bool {
 	switch {
