@@ -106,3 +106,21 @@ func TestNoLeaseEndsBeforeATimeThatWasReported(t *testing.T) {
 		}
 	}
 }
+
+// The second outage begins before Expire has extended the lease, so the first moves to a row of its own.
+func TestSecondOutageDoesNotLengthenAnExtensionThatIsOwed(t *testing.T) {
+	const leases = 10 // more than two grants extend
+	g := &guarded{T: t, rows: &memRows{}, now: day, protocol: protocol.Newest}
+	for id := range int64(leases) {
+		g.must("", kv.Grant{ID: 1 + id, TTL: 3600})
+	}
+	g.runUntil(g.now + 3_598_000)
+	want := g.now + 6000 + 60_000
+	for outage := range int64(2) {
+		g.now += 6000
+		g.must("", kv.Grant{ID: 100 + outage, TTL: 5})
+		if got := g.leaseEnd(leases); got != want {
+			t.Errorf("after outage %d, the lease ends %d ms late", 1+outage, got-want)
+		}
+	}
+}
