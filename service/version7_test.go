@@ -111,3 +111,53 @@ func TestFreeSpaceDropsTheOldestEventsFirst(t *testing.T) {
 		t.Errorf("the oldest event is %+v, %t", oldest, ok)
 	}
 }
+
+func TestRestoredTimerKeepsItsRetryDelay(t *testing.T) {
+	captureLog(t)
+	k, fired := keyspaceAt(t, protocol.Newest, 0), 0
+	fail := func(*Tx, string) error { fired++; return errNo }
+	k.do(func(tx *Tx) { alarms.Set(tx, "failing", 0) })
+	k.alarm = fail
+	for _, millis := range []int64{1, 1000, 2000} {
+		k.pass(millis)
+	}
+	now := k.call.Time
+	k = k.restoredTo(hour)
+	k.alarm, k.call.Time = fail, now
+	k.pass(4000)
+	if k.pass(7999); fired != 4 {
+		t.Errorf("the timer has fired %d times before its delay of 8 s has passed, want 4", fired)
+	}
+	if k.pass(1); fired != 5 {
+		t.Errorf("the timer has fired %d times after that delay, want 5", fired)
+	}
+}
+
+func TestVersion6RestoresTimersAsTheyAre(t *testing.T) {
+	from, to := keyspaceAt(t, protocol.V6, 6*hour), keyspaceAt(t, protocol.V6, hour)
+	from.do(func(tx *Tx) { alarms.Set(tx, "saved", 24*time.Hour) })
+	from.rows.Scan(nil, nil, func(key, value []byte) bool {
+		to.s.RestoreRow(to.rows, bytes.Clone(key), bytes.Clone(value))
+		return true
+	})
+	to.s.FinishRestore(to.rows, to.call)
+	from.rows.Delete([]byte{rowEvents}) // the head of the log, whose version has jumped
+	to.rows.Delete([]byte{rowEvents})
+	if got, want := to.dump(), from.dump(); got != want {
+		t.Errorf("the restored rows are\n%swant\n%s", got, want)
+	}
+}
+
+func TestDecodedSizeIsChargedFromVersion7(t *testing.T) {
+	type page struct{ Bytes [4096]byte }
+	const pages = 100
+	for version, want := range map[int]int{protocol.V6: pages, protocol.V7: pages + pages*4096/256} {
+		k, store := keyspaceAt(t, version, 0), NewMethod[[]page, int]("store")
+		rows := &payingRows{Rows: k.rows}
+		k.rows = rows
+		store.Handle(k.s, func(*Tx, []page) (int, error) { return 0, nil })
+		if _, err := store.Decode(k.execute(store.Encode(make([]page, pages)))); err != nil || rows.paid != want {
+			t.Errorf("under version %d the request costs %d, want %d: %v", version, rows.paid, want, err)
+		}
+	}
+}
