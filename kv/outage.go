@@ -15,7 +15,7 @@ import (
 //
 // From protocol 7, a lease ends no sooner than a grace period after the outage. That is its TTL, up to
 // fleetGrace, and after a long outage always fleetGrace. So a key on day 29 of 30 still ends on day 30.
-// Before that version, and after a restore or a recovery, every lease starts its TTL again.
+// An outage before that version, or one that ends with a restore or a recovery, lets every lease start its TTL again.
 //
 // Times are milliseconds of the lease clock.
 const (

@@ -62,7 +62,7 @@
 //	A result of a method               64 KiB
 //	A result of a query                1 MiB
 //	A slice or map, other than bytes   65,536 elements
-//	A request                          65,536 elements and fields in all, and about 16 MiB when decoded
+//	A request                          65,536 elements and fields in all, and about 16 MiB when decoded, without fields of later versions
 //	The writes of one handler          16,384 rows, events and tokens, and 8 MiB
 //
 // A request may be as long as the cluster's max-request-bytes. One client key can have 16,384 callers in a

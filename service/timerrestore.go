@@ -42,22 +42,37 @@ func restoreTimerRow(rows machine.Rows, key, value []byte) bool {
 	switch {
 	case len(key) == 0 || !convertsTimers(rows):
 		return false
-	case key[0] == rowDue && len(key) > 1+8 && len(value) == 8+1:
+	case key[0] == rowDue && len(key) > 1+8 && len(value) == 8+1 && beginConversion(rows):
 		at := uint64(max(int64(uint64At(key[1:], 0))+int64(uint64At(value, 0)), 1))
 		timer := slices.Concat([]byte{rowTimer}, key[1+8:])
 		rows.Set(timer, appendUint64(nil, at))
 		rows.Set(dueKey(at, timer), append(appendUint64(nil, 0), value[8]))
 		return true
-	case key[0] == rowTimer: // it is missing only if the restore began before the upgrade
+	case key[0] == rowTimer: // the index comes first, and has written it unless the restore began before the upgrade
 		_, converted := rows.Get(key)
 		return converted
 	}
 	return key[0] == rowTimerOffset
 }
 
+// beginConversion reports whether this restore converts timers, which an offset of zero records. One that
+// has stored a timer before the upgrade converts none, because one offset cannot fit both kinds.
+func beginConversion(rows machine.Rows) bool {
+	if _, begun := rows.Get(offsetKey); begun {
+		return true
+	} else if at, _ := firstTimer(rows); at != 0 {
+		return false
+	}
+	rows.Set(offsetKey, appendUint64(nil, 0))
+	return true
+}
+
 // finishTimerRestore takes step 2.
 func finishTimerRestore(rows machine.Rows, call machine.Call) {
-	if convertsTimers(rows) && call.LeaseLag != 0 {
+	if !convertsTimers(rows) {
+		return
+	}
+	if _, converted := rows.Get(offsetKey); converted {
 		rows.Set(offsetKey, appendUint64(nil, uint64(call.LeaseLag)))
 	}
 }

@@ -161,3 +161,29 @@ func TestDecodedSizeIsChargedFromVersion7(t *testing.T) {
 		}
 	}
 }
+
+func TestUpgradeDuringARestoreLetsNoTimerFireEarly(t *testing.T) {
+	from := keyspaceAt(t, protocol.V6, 6*hour)
+	from.do(func(tx *Tx) {
+		alarms.Set(tx, "a", 24*time.Hour)
+		alarms.Set(tx, "b", 24*time.Hour)
+	})
+	for before := range 6 { // rows that are stored under version 6
+		to, stored, fired := keyspaceAt(t, protocol.Newest, 6*hour), 0, 0
+		from.rows.Scan(nil, nil, func(key, value []byte) bool {
+			rows := to.rows
+			if stored++; stored <= before {
+				rows = versionedRows{rows, protocol.V6}
+			}
+			to.s.RestoreRow(rows, bytes.Clone(key), bytes.Clone(value))
+			return true
+		})
+		to.s.FinishRestore(to.rows, to.call)
+		to.alarm = func(*Tx, string) error { fired++; return nil }
+		to.pass(24*hour - 1)
+		early := fired
+		if to.pass(1); early != 0 || fired != 2 || to.count(rowTimer) != 0 {
+			t.Errorf("with %d rows before the upgrade, %d timers fire early and %d in all", before, early, fired)
+		}
+	}
+}

@@ -15,7 +15,7 @@ import (
 const loginAllowance = 8 << 20
 
 // executeLimited runs one operation of the machine on metered rows, within call.Limits.
-// Unless the status is Done, the operation had no effect; see pbft.EncodeRejected.
+// Unless the status is Done, the operation had no effect, although a spaceFreer may have deleted rows; see pbft.EncodeRejected.
 //
 // The write that reaches the quota is accepted, and none after it. A keyspace thus
 // refuses either all growth or none, which is what etcd's NOSPACE alarm reports.

@@ -71,7 +71,7 @@ func (s *shape) zeroSize(version int) (size int64) {
 	case s.element == nil:
 		size = int64(s.length)
 	default:
-		size = int64(min(s.length, MaxDecodedBytes+1)) * s.element.zeroSize(version)
+		size = int64(min(s.length, MaxDecodedBytes+1)) * max(s.element.zeroSize(version), wordBytes) // even an empty one is visited
 	}
 	return min(size, MaxDecodedBytes+1)
 }

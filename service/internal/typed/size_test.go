@@ -34,6 +34,12 @@ func TestDecodedSizeCountsWhatListsMapsAndPointersHold(t *testing.T) {
 	if _, ok := c.DecodedSize(must(c.Encode(b, 2)), 1); ok {
 		t.Error("a field of a later version is measured")
 	}
+	type later struct {
+		X int `since:"2"`
+	}
+	if got, _ := must(NewValue[[]struct{ A [10]later }]()).DecodedSize([]byte{0x81, 0xa0}, 1); got != 10*wordBytes {
+		t.Errorf("an array of elements without fields has a size of %d", got)
+	}
 	pages := append([]byte{0x99, 0xff, 0xff}, bytes.Repeat([]byte{0xa0}, 0xffff)...)
 	if got, _ := must(NewValue[[]page]()).DecodedSize(pages, 1); got != MaxDecodedBytes+1 {
 		t.Errorf("65,535 pages have a size of %d", got)
