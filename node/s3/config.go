@@ -185,6 +185,7 @@ func (c config) isAWS() bool { return s3utils.IsAmazonEndpoint(*c.endpoint) }
 // That refuses the requests, and may belong to another partition than the credentials.
 func (c config) fixedHost(ctx context.Context, bucket string) (string, error) {
 	dotted := strings.Contains(bucket, ".")
+	c.region = cmp.Or(c.region, s3utils.GetRegionFromURL(*c.endpoint)) // as the library does
 	switch {
 	case c.accelerate && !dotted:
 		return "s3-accelerate.amazonaws.com", nil

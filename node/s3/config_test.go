@@ -94,6 +94,22 @@ func TestUnknownRegionOfAWSIsRefused(t *testing.T) {
 }
 
 // It only signs URLs, and sends no request.
+func TestEndpointOfAnUnknownRegionIsUsedOrRefused(t *testing.T) {
+	const host = "s3.xx-north-9.amazonaws.com"
+	for _, region := range []string{"xx-north-9", ""} { // the library also reads it from the endpoint
+		f := newFixture(t)
+		f.unset("AWS_ENDPOINT_URL_S3")
+		t.Setenv("AWS_ENDPOINT_URL", "https://"+host)
+		t.Setenv("AWS_REGION", region)
+		if u := must(f.bucket().client.PresignedGetObject(t.Context(), locals3.Bucket, "x", time.Minute, nil)); u.Host != locals3.Bucket+"."+host {
+			t.Errorf("with the region %q, requests go to %s", region, u.Host)
+		}
+		_, err := open(t.Context(), "s3://backups.example", defaultTiming)
+		requireError(t, err, "without a dot")
+	}
+}
+
+// It only signs URLs, and sends no request.
 func TestSettingsChooseTheHost(t *testing.T) {
 	for _, c := range []struct{ profile, want, warning string }{
 		{"endpoint_url = https://store.invalid\n", "store.invalid/backups/x", ""},
