@@ -74,3 +74,19 @@ func TestEpochOfAnotherGroupIsProvenUnlessRetiredKeysCouldCloseAnEarlierOne(t *t
 		}
 	}
 }
+
+// The keys of the last step are all current, but retired keys could have signed the step before it.
+func TestEpochThatTheDirectoryDoesNotRecordNeedsItsWholeHistory(t *testing.T) {
+	known := withSecondGroup(t, 2)
+	first := known.Group(1).Origin.Epoch(known.Epoch.Config, 1).Config
+	second := *first
+	second.Epoch, second.Before, second.Members = 1, first, nil
+	for _, n := range known.Nodes {
+		second.Members = append(second.Members, n.Key)
+	}
+	third := second
+	third.Epoch, third.Before = 2, &second
+	if couldBeClosedByForgers(known, &second) || provenEpoch(known, known, &third) {
+		t.Error("only epoch 0 has retired keys, and it must make every later epoch doubtful")
+	}
+}

@@ -26,3 +26,15 @@ func TestWitnessedItemIsListedWithoutItsContent(t *testing.T) {
 		t.Errorf("saving it ends with %v", err)
 	}
 }
+
+// Replicas show an invalid batch only to the keys that may read all data, so its absence is no fault of theirs.
+func TestInvalidBatchIsListedAsUnprovenWithoutItsContent(t *testing.T) {
+	var e Evidence
+	e.add([]client.Exhibit{{EvidenceRef: pbft.EvidenceRef{Charge: pbft.ChargeBatch}, Seen: []int{1, 2}}}, admin.Roster{Epoch: &directory.Epoch{Config: &pbft.Config{}}})
+	if e.Withheld != 0 || len(e.Items) != 1 {
+		t.Fatalf("%d items are withheld, and %d are listed", e.Withheld, len(e.Items))
+	}
+	if got := e.Items[0].Explain(); got.Proven || !strings.Contains(strings.Join(got.Why, " "), "operator's key") {
+		t.Errorf("it is explained as %+v", got)
+	}
+}
