@@ -10,6 +10,7 @@ const (
 	neverLate record = iota - 1
 	wasLate
 	recentlyLate
+	alternating // its disk's account has changed so often that even a repair waits
 )
 
 // backOff marks the groups and nodes whose last change has failed, and reports the
@@ -17,6 +18,8 @@ const (
 func (c *cluster) backOff(s *directory.Snapshot, now int64) {
 	for _, n := range c.nodes {
 		switch r := s.Retry(directory.NodeLearns, uint64(n.ID)); {
+		case waitsAfterFullDisk(s, n.ID, now, ordinaryChanges):
+			n.record, n.heldBack = alternating, true
 		case HeldBack(s, n.ID, now):
 			n.record, n.heldBack = recentlyLate, true
 		case r.Failures == 0:

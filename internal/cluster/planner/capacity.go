@@ -60,8 +60,15 @@ func (g *group) bytes() int64 { return g.usage.Bytes + g.copies }
 // A node that alternated its accounts would otherwise start a copy every minute. The wait is the square of the number
 // of changes in seconds, so it is short for a correct node. At evict-after, such a lie achieves no more than silence.
 func HeldBack(s *directory.Snapshot, id int, now int64) bool {
+	return waitsAfterFullDisk(s, id, now, 0)
+}
+
+// ordinaryChanges is more changes than a disk causes by filling up and emptying twice. Only further ones make a repair wait too.
+const ordinaryChanges = 32
+
+func waitsAfterFullDisk(s *directory.Snapshot, id int, now, excused int64) bool {
 	x := s.Capacity(id)
-	changes := int64(min(x.Changes, 1<<20))
+	changes := max(int64(min(x.Changes, 1<<20))-excused, 0)
 	return x.Limited && x.Disk.Level < directory.Tight && !elapsed(x.DiskAt, min(changes*changes*1000, s.Policy.Settings.EvictAfter), now)
 }
 

@@ -103,3 +103,20 @@ func TestAlternatingAccountsCauseNoEndlessCopies(t *testing.T) {
 		}
 	}
 }
+
+// The only node that could take the seat says that it is full whenever its copy has begun.
+func TestAlternatingAccountsDoNotRestartARepairForEver(t *testing.T) {
+	c := emptied(t, 5)
+	c.run(&directory.SetNodeState{Nodes: []int{1}, State: directory.Draining})
+	for cycle := range 100 {
+		c.disk(0, directory.Fair)
+		if c.plan(); len(c.Nodes[0].Groups) > 0 && cycle > 20 {
+			t.Fatalf("cycle %d starts a copy", cycle)
+		}
+		c.disk(0, directory.Full)
+		c.settle()
+	}
+	if c.keepDisk(0, directory.Fair, 31); len(c.Nodes[1].Groups) > 0 {
+		t.Errorf("after the accounts have stood for evict-after, the drained node is still in groups %v", c.Nodes[1].Groups)
+	}
+}
