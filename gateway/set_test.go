@@ -25,7 +25,7 @@ func TestSetRefusesConfusedKeyspaces(t *testing.T) {
 		"both advertise http://": {{Name: "a", Advertise: "http://h:1"}, {Name: "b", Advertise: "http://h:2", Others: []string{"http://h:1"}}},
 	} {
 		if _, err := NewSet(Options{}, keyspaces...); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, want %s", keyspaces, err, want)
+			t.Errorf("%+v: %v, want %s", keyspaces, err, want)
 		}
 	}
 	if _, err := NewSet(Options{TxnKeyspaces: []string{"a", "b"}}, Keyspace{Name: "a"}); err == nil || !strings.Contains(err.Error(), `"b" is listed for transactions`) {
