@@ -55,13 +55,13 @@ func (p *pageScheduler) pageTime(size int) pbft.Ticks {
 // and if only some have, the others do the work.
 //
 // That shares links, but every replica of both groups hashes and stores every page. So a node that has lately
-// had long steps or waited for the CPU announces one page at a time, and rests after each; see pageRest.advance.
+// been slow enough to risk a view change announces one page at a time, and rests after each; see pageRest.advance.
 func (p *pageScheduler) pagesOffered(s *group.State) int {
 	size := int(s.Policy.Settings.PageBytes)
 	switch yields := p.copies.Yielding() && protocol.Has(s.Policy.Protocol, protocol.PacedMoves) && s.Status.Phase == directory.Sending && size > flow.MinWindow; {
 	case !yields:
 		return control.Window
-	case p.load.bound(&p.clock) == 0:
+	case p.load.bound(&p.clock) < maxLoadTimeout:
 		return max(1, len(p.Config.Members)/2)
 	}
 	rest := &p.offerRest

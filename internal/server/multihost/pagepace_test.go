@@ -29,6 +29,8 @@ func TestSlowSourceRestsBetweenPagesForItsClients(t *testing.T) {
 	p.load.observe(0, second/10)
 	expect("without clients", 1, &s, control.Window)
 	p.copies.ClientServed()
+	expect("on a node that is only a little slow", 1, &s, 2)
+	p.load.observe(0, second/5)
 	expect("beside clients", 10, &s, 1)
 	expect("before the acknowledgement", 30, &s, 1)
 	s.Status.Move++ // which raises the number of the next page, as an acknowledgement does
