@@ -31,8 +31,6 @@ record() {
   mkdir -p "$work"
   git archive "$release" | tar -x -C "$work" --exclude=internal/test/compat
   tar -c internal/test/{compat,testcluster,testenv,testport} cmd/*/released_test.go | tar -x -C "$work"
-  # In v0.6 the directory itself works out the state of a removal.
-  sed -i.bak 's/planner.RemovalsOf(d).State(x)/d.Removal(x)/; /cluster\/planner"/d' "$work"/internal/test/compat/governed/v6convictions.go
   ((protocol >= 6)) || rm "$work"/internal/test/compat/governed/v6*.go
   ((protocol >= 5)) || rm "$work"/internal/test/compat/governed/v5*.go
   ((protocol >= 4)) || rm "$work"/internal/test/compat/governed/v4*.go

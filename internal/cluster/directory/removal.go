@@ -110,11 +110,6 @@ func (s *Snapshot) RemovalLimit() int {
 	return max(1, listed/4)
 }
 
-// RemovalAllowed reports whether the limit lets a node lose seats. One that has begun to is counted already.
-func (s *Snapshot) RemovalAllowed(node int) bool {
-	return removalStarted(s.StandingConvictions(node)) || s.Removals.Nodes < s.RemovalLimit()
-}
-
 // ForfeitedSeats returns the groups in which a conviction takes a seat that the node still has, ascending.
 func (s *Snapshot) ForfeitedSeats(x *Conviction) (groups []*Group) {
 	if !x.Stands() {
@@ -126,6 +121,40 @@ func (s *Snapshot) ForfeitedSeats(x *Conviction) (groups []*Group) {
 		}
 	}
 	return groups
+}
+
+// RemovalIf returns where the removal for a conviction stands, given which removals can make progress.
+// One that cannot does not hold up the next. canProgress must accept nil.
+func (s *Snapshot) RemovalIf(x *Conviction, canProgress func(*Conviction) bool) RemovalState {
+	switch r := s.Removals; {
+	case len(s.ForfeitedSeats(x)) == 0:
+		return RemovalDone
+	case !r.Enabled:
+		return RemovalDisabled
+	case !removalStarted(s.StandingConvictions(x.Node)) && r.Nodes >= s.RemovalLimit():
+		return RemovalAtLimit
+	case !canProgress(x):
+		return RemovalNoSpare
+	case r.Current == x.ID:
+		return RemovalRunning
+	case canProgress(s.Conviction(r.Current)):
+		return RemovalQueued
+	}
+	return RemovalDue
+}
+
+// Removal is the estimate of v0.6, which programs can reach through exported types. It ignores disks,
+// so the product asks planner.Removals instead.
+func (s *Snapshot) Removal(x *Conviction) RemovalState {
+	return s.RemovalIf(x, func(x *Conviction) bool {
+		return slices.ContainsFunc(s.ForfeitedSeats(x), func(g *Group) bool {
+			up := slices.DeleteFunc(slices.Clone(g.Seats.Nodes), func(id int) bool { return s.Nodes[id].DownSince != 0 })
+			return g.Replaces(x.Node) || !g.Condemned() && len(up) >= g.Seats.Size().Quorum() && slices.ContainsFunc(s.Nodes, func(n *Node) bool {
+				return n.State == Active && n.DownSince == 0 && (n.Eligible || g.ID != 0) &&
+					!slices.Contains(g.Seats.Nodes, n.ID) && !s.Convicted(n.ID) && s.Supports(n)
+			})
+		})
+	})
 }
 
 // Replaces reports whether the group is on its way to members among which a node is not.

@@ -27,21 +27,7 @@ func (r *Removals) projected() *cluster {
 
 // State returns where the removal for a conviction stands.
 func (r *Removals) State(x *directory.Conviction) directory.RemovalState {
-	switch row := r.s.Removals; {
-	case len(r.s.ForfeitedSeats(x)) == 0:
-		return directory.RemovalDone
-	case !row.Enabled:
-		return directory.RemovalDisabled
-	case !r.s.RemovalAllowed(x.Node):
-		return directory.RemovalAtLimit
-	case !r.canProgress(x):
-		return directory.RemovalNoSpare
-	case row.Current == x.ID:
-		return directory.RemovalRunning
-	case r.canProgress(r.s.Conviction(row.Current)):
-		return directory.RemovalQueued
-	}
-	return directory.RemovalDue
+	return r.s.RemovalIf(x, r.canProgress)
 }
 
 // Next returns the conviction whose removal should start now, or nil. Equivocations come first, and then the oldest.
@@ -56,7 +42,7 @@ func (r *Removals) Next() *directory.Conviction {
 	return nil
 }
 
-// canProgress reports whether a removal can take a seat. One that cannot does not hold up the next. x may be nil.
+// canProgress reports whether a removal can take a seat. x may be nil.
 //
 // A replacement that has begun always counts, because the directory starts no other removal beside it.
 func (r *Removals) canProgress(x *directory.Conviction) bool {

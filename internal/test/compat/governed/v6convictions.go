@@ -6,7 +6,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/internal/cluster/planner"
 	w "github.com/tagma-db/tagma/internal/test/compat/workload"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -27,7 +26,7 @@ func (c *cluster) accuse(name string, g *replicas, seat int, charge pbft.Charge)
 func (c *cluster) noteConvictions() {
 	d := c.directory()
 	for _, x := range d.Convictions() {
-		c.Note("conviction %d of node %d is %v, and its removal %v", x.ID, x.Node, x.Ending, planner.RemovalsOf(d).State(x))
+		c.Note("conviction %d of node %d is %v, and its removal %v", x.ID, x.Node, x.Ending, d.Removal(x))
 	}
 }
 
