@@ -49,7 +49,8 @@ func setVariablesOf(cmd *cobra.Command, flag string) []string {
 func fromEnvironment(cmd *cobra.Command) error {
 	for _, name := range flagNames(cmd) {
 		set := setVariablesOf(cmd, name)
-		if len(set) == 0 || cmd.Flags().Changed(name) {
+		inherited := name == "cursor" && cmd.Name() != "watch" // a command that a watch runs would read old values
+		if len(set) == 0 || cmd.Flags().Changed(name) || inherited {
 			continue
 		}
 		if err := cmd.Flags().Set(name, os.Getenv(set[0])); err != nil {
