@@ -41,7 +41,9 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 		result, _, _ := events.Read(m.(machine.Reader), unwritable{rows.t.scope(call.Keyspace, partMachine)}, call)
 		return result, pbft.Done
 	}
-	if f, ok := m.(spaceFreer); ok && rows.t.has(protocol.FreedSpace) && !u.purging && (u.blocked || limits.QuotaBytes > 0 && u.bytes >= limits.QuotaBytes) && f.Grows(call.Op) {
+	atOwnQuota := limits.QuotaBytes > 0 && u.bytes >= limits.QuotaBytes
+	lacksSpace := !u.purging && (u.blocked || atOwnQuota)
+	if f, ok := m.(spaceFreer); ok && lacksSpace && rows.t.has(protocol.FreedSpace) && f.Grows(call.Op) {
 		f.FreeSpace(rows)
 	}
 	if !u.purging && u.blocked {
