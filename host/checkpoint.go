@@ -72,6 +72,7 @@ func (h *Host) rooted(c *checkpoint) {
 	if k.Seq != h.cfg.Base.Seq { // else it is the state with which the new epoch begins
 		k.Mark = c.next
 	}
+	h.guardResults(k.Seq)
 	h.inputs = append(h.inputs, pbft.Rooted{Checkpoint: k})
 }
 

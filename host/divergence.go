@@ -14,6 +14,55 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
+// When the states of correct replicas differ, f+1 of them can acknowledge results that the group does not keep. A
+// restart with one program executes the last slots again, so it may refuse an acknowledged write, and give its
+// revision or token to another. Clients must not go on as if nothing had happened. From protocol 7 on:
+//
+//  1. A member that knows of such results states a rollback. It knows of them if no quorum can sign a slot, or if
+//     f+1 members have signed against a quorum. A group that has stopped serving still orders these statements.
+//  2. In the slot of a quorum's last statement, the versions of all keyspaces jump, and their history is compacted,
+//     which gives every watcher an error. Earlier requests that are repeated get an unknown outcome.
+//  3. That slot is in the log, so it is executed again with whichever program the members are restarted. A restarted
+//     member signs no earlier state, and so the group cannot serve without the jump.
+//
+// For example, slot 10 is stable. Two members give token 5 to a write in slot 11, which the other two refuse. The
+// group stops at slot 12, and rolls back in slot 13. After a restart with the old program, that write is refused
+// everywhere. The next token is about 10^12, and a follower that has seen the write's event must read again.
+//
+// An older protocol, or a machine that is no machine.Bumper, cannot jump. Its restarted members sign only
+// with Options.AcceptRollback.
+
+// OwesRollback reports whether this member should state a rollback.
+func (p Plane) OwesRollback() bool {
+	if p.Retired() {
+		return false
+	}
+	h := p.h
+	suspect := h.replica.Disputed() // a rollback must come after this slot
+	if h.divergence().NoQuorum {
+		suspect = max(h.Stable(), 1)
+	}
+	return suspect != 0 && h.exec.LastRollback() <= suspect && h.exec.CanRollBack()
+}
+
+// Disputed is pbft.Replica.Disputed, or 0 if the replica is Retired.
+func (p Plane) Disputed() pbft.Seq {
+	if p.Retired() {
+		return 0
+	}
+	return p.h.replica.Disputed()
+}
+
+// guardResults withholds a restarted replica's checkpoint of a slot, unless a rollback lies between the stable one and it.
+func (h *Host) guardResults(seq pbft.Seq) {
+	if !h.diverged() || h.o.AcceptRollback {
+		return
+	}
+	if last := h.exec.LastRollback(); last <= h.Stable() || last > seq {
+		h.replica.Withhold(seq)
+	}
+}
+
 // Divergence returns what a running replica knows about states that differ in its group.
 func (p Plane) Divergence() pbft.Divergence { return p.h.divergence() }
 
@@ -37,13 +86,17 @@ func (h *Host) refuseDiverged(client auth.PublicKey, keyspace []byte) bool {
 }
 
 // describeDivergence returns the pbft.Report.State of a replica with a verdict. Equal roots show an operator which replicas agree.
-func describeDivergence(d pbft.Divergence) string {
+func (h *Host) describeDivergence() string {
+	d := h.divergence()
 	text := fmt.Sprintf("%s for slot %d", control.Outvoted, d.Seq)
 	if d.NoQuorum {
 		text = fmt.Sprintf("%s after slot %d", control.StatesDiffer, d.Seq)
 	}
 	if !d.Root.IsZero() {
 		text += fmt.Sprintf("; its root is %x", d.Root[:4])
+	}
+	if d.NoQuorum && !h.exec.CanRollBack() && !h.o.AcceptRollback {
+		text += "; " + control.NeedsConsent
 	}
 	return text
 }

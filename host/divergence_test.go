@@ -112,12 +112,18 @@ func simulateDivergence(t *testing.T, seed uint64) {
 	s.wantInnocent()
 
 	chosen := programs[random.IntN(len(programs))]
-	for _, m := range s.all {
-		m.host = nil
-	}
-	for _, id := range random.Perm(len(s.all)) {
-		s.all[id].restartWith(chosen)
-		s.run(random.IntN(150))
+	for _, s.acceptRollback = range []bool{false, true} {
+		if slices.ContainsFunc(s.all, func(m *seat) bool { return !hasNoQuorum(m.host) }) {
+			t.Fatal("the group serves again without consent, although its versions have not jumped")
+		}
+		for _, m := range s.all {
+			m.host = nil
+		}
+		for _, id := range random.Perm(len(s.all)) {
+			s.all[id].restartWith(chosen)
+			s.run(random.IntN(150))
+		}
+		s.run(500)
 	}
 	s.until("serve again", serves)
 	s.put("b")

@@ -29,6 +29,9 @@ type squad struct {
 	now     pbft.Ticks
 	number  uint64
 	renewal bool
+
+	acceptRollback bool
+
 	lost    func(letter) bool // nil: none is
 	checked sharedVerifier
 }
@@ -84,8 +87,8 @@ func (m *seat) open(clean bool, chain []*pbft.Closing) (*Host, error) {
 	KeepClosings(m.s.cfg, m.rows, chain)
 	return Open(Options{Config: m.s.cfg, Signer: m.signer, Verifier: &m.s.checked, Machine: m.machine, Store: m.rows, Log: &m.log,
 		Outbox: m, Journal: m.journal, Sessions: DefaultSessions(), Rules: placement.Rules{Operators: []auth.PublicKey{m.s.client.Public()}, Renewal: m.s.renewal},
-		Allowed: func(k auth.PublicKey) bool { return k == m.s.client.Public() },
-		Epoch:   func(_ *pbft.Config, c *placement.Configuration) { m.conf = c },
+		Allowed: func(k auth.PublicKey) bool { return k == m.s.client.Public() }, AcceptRollback: m.s.acceptRollback,
+		Epoch: func(_ *pbft.Config, c *placement.Configuration) { m.conf = c },
 	}, Recovery{Clean: clean, Boot: m.boot, Next: uint64(len(records) + 1), Epochs: chain, Records: func(yield func([]byte) error) error {
 		for _, r := range records {
 			if err := yield(r); err != nil {

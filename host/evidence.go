@@ -123,7 +123,7 @@ func (h *Host) report(p *pbft.Probe) *pbft.Report {
 	if h.state.damaged {
 		r.State = h.describeDamage(false)
 	} else if h.diverged() {
-		r.State = describeDivergence(h.divergence())
+		r.State = h.describeDivergence()
 	}
 	h.book.Answer(p, r)
 	return r

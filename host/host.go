@@ -100,6 +100,8 @@ type Options struct {
 	Audit trail.Sink
 	// Changes lets clients subscribe to the changes of kv.Machine, and make indexed reads of it. Package node sets it; it may be nil.
 	Changes changes.Source
+	// AcceptRollback lets a replica help a group whose states differ to serve again although its versions have not jumped.
+	AcceptRollback bool
 }
 
 // Host is one replica of one group. It is not safe for concurrent use.

@@ -16,7 +16,13 @@ import (
 func (h *Host) Protocol() int { return h.exec.Protocol() }
 
 // Judge implements pbft.Judge from the executed state.
-func (h *Host) Judge(q *pbft.Request, now int64) pbft.Admission { return h.exec.Judge(q, now) }
+func (h *Host) Judge(q *pbft.Request, now int64) pbft.Admission {
+	a := h.exec.Judge(q, now)
+	if a == pbft.Admissible && h.diverged() && !h.exec.StatesRollback(q) {
+		return pbft.NotNow
+	}
+	return a
+}
 
 // Due implements pbft.Judge: it is the time of the clocks at which something falls due
 // next, 0 if nothing does. Drivers begin a round then, though nobody asks for one.

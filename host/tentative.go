@@ -43,7 +43,7 @@ func (p *fastPath) admits(now pbft.Ticks, s *pbft.TentativeSlot) bool {
 // replyTentatively answers the requests of the next slot, if that only waits for Commits. The final
 // replies follow in any case, so no client waits for a retransmission because of these.
 func (h *Host) replyTentatively() {
-	if !h.o.Tentative || h.replica == nil || !h.exec.Has(protocol.TentativeReplies) {
+	if !h.o.Tentative || h.replica == nil || h.diverged() || !h.exec.Has(protocol.TentativeReplies) {
 		return
 	}
 	s, ok := h.replica.TakeTentative()

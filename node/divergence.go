@@ -41,11 +41,18 @@ func (r *replica) logDivergence() {
 	if r.host == nil {
 		return
 	}
+	if seq := r.host.Plane().Disputed(); seq > r.disputed {
+		r.disputed = seq
+		r.log.Error("f+1 replicas have signed another state than the quorum, so "+control.RollbackLoses+"; see `tagma status`", "slot", uint64(seq))
+	}
 	d, before := r.host.Plane().Divergence(), r.divergence
 	if r.divergence = d; d == before {
 		return
 	}
-	if d.Seq == 0 {
+	if d.Seq == 0 && before.NoQuorum {
+		r.log.Warn("a quorum has signed the same state again, and the group serves; " + control.RollbackLoses)
+		return
+	} else if d.Seq == 0 {
 		r.log.Info("a quorum has signed the same state again; the replica serves")
 		return
 	}

@@ -90,6 +90,9 @@ type Options struct {
 	AuditReads bool
 	// AuditReopen makes the node reopen AuditLog for each signal; see signal.Notify. It must not be closed.
 	AuditReopen <-chan os.Signal
+	// AcceptRollback lets a group whose states differ serve again although its versions cannot jump, because it runs
+	// protocol 6 or older, or a machine that is no machine.Bumper. Acknowledged writes may then be lost unnoticed.
+	AcceptRollback bool
 
 	endpoints *endpoints // of Run; nil: the node has its own
 }

@@ -44,6 +44,7 @@ type replica struct {
 	truncated  pbft.Seq                 // the stable checkpoint when the WAL was last truncated
 	damage     string                   // as it was logged last
 	divergence pbft.Divergence          // likewise
+	disputed   pbft.Seq                 // likewise
 	save       lastSave
 	wal        countedLog
 }
@@ -53,7 +54,7 @@ func (r *replica) Options() host.Options {
 	founder := func(key auth.PublicKey) bool { return n.folder.Founding.Policy.Client(key) != nil }
 	return host.Options{Rules: n.folder.Rules, Allowed: founder, Machine: n.o.Machine, Sessions: host.DefaultSessions(), Query: r.query,
 		Store: r.store.rows, Journal: n.disk.memory.WriteBuffers(r.shares), Migrate: n.o.migrate, Event: r.event, Record: r.record, Beside: r.worker.do,
-		Tentative: isStateless(n.o.Machine), Changes: changeSource(n.o.Machine),
+		Tentative: isStateless(n.o.Machine), Changes: changeSource(n.o.Machine), AcceptRollback: n.o.AcceptRollback,
 		InTurn: func(work func()) func() { return r.worker.inTurn(work, max(r.seat, 0), cmp.Or(r.cfg, r.first).Size()) }}
 }
 

@@ -203,14 +203,18 @@ func (r *Replica) stateAt(seq Seq) *Checkpoint {
 
 // compare accuses whoever signed another state than the stable one.
 func (r *Replica) compare() {
-	stable := r.checkpoints.stable
+	stable, dissenters := r.checkpoints.stable, 0
 	for _, m := range r.checkpoints.of(stable.Seq) {
 		if m.Author() == r.self {
 			continue // an earlier program may have signed it; see divergence
 		}
 		if *message.CheckpointOf(m) != stable.Checkpoint {
 			r.accuse(&Evidence{Charge: ChargeDiverged, Culprit: m.Author(), Frames: append([]*wire.Frame{m.Frame}, stable.Frames()...)})
+			dissenters++
 		}
+	}
+	if dissenters >= r.n.Weak() {
+		r.divergence.disputed = stable.Seq
 	}
 }
 

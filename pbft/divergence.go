@@ -1,6 +1,7 @@
 package pbft
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/tagma-db/tagma/pbft/internal/message"
@@ -18,7 +19,8 @@ import (
 //     quorum can sign that slot. If f+1 agree against its own, it is outvoted. The correct replicas of a sound group
 //     sign the same, and f others are too few for either verdict.
 //  2. It logs the verdict, and from then on admits no request, lets no timer fall due, and answers no read. It
-//     still votes and signs checkpoints, so the others reach their verdict too.
+//     still votes and signs checkpoints, so the others reach their verdict too. The host alone judges the
+//     requests of ClusterKeyspace, because it needs some to protect its clients; see Replica.Withhold.
 //  3. The rows on disk are those of the last stable checkpoint, so a restart executes the later slots again, perhaps
 //     with another program. The roots may now differ from those that the replica has signed. It never signs those
 //     slots again, which would be an equivocation. The group orders an empty slot instead, and signs that.
@@ -26,7 +28,7 @@ import (
 //
 // For example, replicas 0 and 1 sign root A for slot 12, and 2 and 3, which run a new program, sign B. All four stop
 // serving. The operator restarts 2 and 3 with the old program, and they now compute A. The primary proposes an
-// empty slot 13, all sign the same root for it, and the group serves again with every write that it has ordered.
+// empty slot 13, all sign the same root for it, and the group serves again. The last writes now have the results of the old program.
 
 // Divergence is what signed checkpoints prove about correct replicas whose states differ.
 // The zero value says that they prove nothing.
@@ -44,7 +46,9 @@ const maxProbes = 16
 type divergence struct {
 	host     Judge
 	verdict  Divergence
-	disowned Seq          // up to this slot, an earlier program may have signed this replica's checkpoints
+	disowned Seq          // this replica signs no checkpoint up to this slot, because an earlier program may have, or for Withhold
+	restored bool         // the verdict is from before this start
+	disputed Seq          // see Disputed
 	replayed []Checkpoint // states that were computed again and not signed, at most one for each unstable slot
 	probeAt  int64        // wall time since which an empty slot is wanted; 0: none is
 	starts   []starts     // by replica
@@ -61,7 +65,7 @@ func (d *divergence) proven() bool { return d.verdict.Seq != 0 }
 // Judge implements Judge.
 func (d *divergence) Judge(q *Request, now int64) Admission {
 	a := d.host.Judge(q, now)
-	if a == Admissible && d.proven() {
+	if a == Admissible && d.proven() && !bytes.Equal(q.Keyspace, ClusterKeyspace) {
 		return NotNow
 	}
 	return a
@@ -81,7 +85,7 @@ func (d *divergence) Full() bool { return d.host.Full() }
 // restore takes the verdict with which the log ends, and the newest slot that the replica has signed.
 func (d *divergence) restore(verdict Divergence, signed Seq) {
 	if d.verdict = verdict; d.proven() {
-		d.disowned = signed
+		d.disowned, d.restored = signed, true
 	}
 }
 
@@ -137,13 +141,26 @@ func (d *divergence) started(replica int, counter uint64, wall int64) {
 func (d *divergence) settle(stable Seq) {
 	d.replayed = slices.DeleteFunc(d.replayed, func(k Checkpoint) bool { return k.Seq <= stable })
 	if stable >= d.verdict.Seq {
-		d.verdict, d.probeAt = Divergence{}, 0
+		d.verdict, d.probeAt, d.restored = Divergence{}, 0, false
 		clear(d.starts)
 	}
 }
 
 // Divergence returns the replica's verdict. While that is not zero, its host must answer no client.
 func (r *Replica) Divergence() Divergence { return r.divergence.verdict }
+
+// Withhold keeps a replica from signing the checkpoints up to a slot, if it has restarted in a group without a quorum.
+// Such a signature could make a state stable that lacks results which clients have. The host calls it before
+// Rooted, for as long as it has not dealt with that.
+func (r *Replica) Withhold(seq Seq) {
+	if d := &r.divergence; d.restored && d.verdict.NoQuorum {
+		d.disowned = max(d.disowned, seq)
+	}
+}
+
+// Disputed returns the newest stable slot since the start for which f+1 other replicas have signed another state, or 0.
+// The group goes on, but those were enough to acknowledge results that its state lacks.
+func (r *Replica) Disputed() Seq { return r.divergence.disputed }
 
 // Divergence returns the verdict with which the log ends.
 func (s *Restore) Divergence() Divergence { return s.divergence }

@@ -73,6 +73,7 @@ machine: start that one with its own program.`,
 	s.metricsTLS.bind(cmd.Flags(), "metrics-", "--metrics")
 	cmd.Flags().StringVar(&s.options.AuditLog, "audit-log", "", "append a JSON line for each write, login and refusal to this `file`; SIGHUP reopens it")
 	cmd.Flags().BoolVar(&s.options.AuditReads, "audit-reads", false, "also record reads and watches in the audit log")
+	cmd.Flags().BoolVar(&s.options.AcceptRollback, "accept-rollback", false, "if status asks for it: serve again after states have differed, although revisions and tokens may be reused")
 	cmd.Flags().StringVar(&s.byzantine, "byzantine", "", "misbehave: "+behaviourList())
 	cmd.Flags().StringVar(&s.clockErrorFile, "clock-error-file", "", "add the duration in this `file` to the clock; demo clusters only")
 	cmd.Flags().StringArrayVar(&s.addresses, "address", nil, "override a node's registered address with `ID=HOST:PORT`; for this node, listen there; may be repeated")

@@ -43,19 +43,26 @@ func (x *Executor) EditKeyspaces(edit func(machine.Rows), save func()) {
 
 // eachOffline visits the users' keyspaces, and ends a slot whenever enough is written.
 func (x *Executor) eachOffline(t *tracked, save func(), visit func(hash wire.Digest)) {
+	t.eachKeyspace(func(hash wire.Digest) {
+		visit(hash)
+		if t.written() >= fillBytes {
+			x.endOfflineSlot(t, save)
+		}
+	})
+}
+
+// eachKeyspace visits the users' keyspaces.
+func (t *tracked) eachKeyspace(visit func(hash wire.Digest)) {
 	for hash, found := t.nextKeyspace([]byte{spacePartition}); found; {
 		if !isInternal(hash) {
 			visit(hash)
-		}
-		if t.written() >= fillBytes {
-			x.endOfflineSlot(t, save)
 		}
 		_, after := t.scopeOf(hash, partMachine).bounds(nil, nil)
 		hash, found = t.nextKeyspace(after)
 	}
 }
 
-// dropSplit makes a split begin again, because its copies have missed an offline change.
+// dropSplit makes a split begin again, because its copies have missed a change.
 func (x *Executor) dropSplit(t *tracked) {
 	if control := x.env(t).Control; t.has(protocol.Splits) {
 		if _, splitting := control.Get(splitKey); splitting {

@@ -28,6 +28,7 @@ func (x *Executor) Execute(o *pbft.Ordered) *Outcome {
 	changed = append(changed, t.alsoChanged...)
 	changed = append(changed, x.authority().runTask(t)...)
 	out.Defragment = x.saveUsage(t)
+	changed = append(changed, x.rollBack(t)...)
 	x.noteDue(t, changed)
 	x.sweepSessions(t, len(o.Requests) > 0)
 	out.Published = x.authority().endSlot(t, o.MayEnd)

@@ -448,6 +448,9 @@ func (x *Executor) Answer(q *pbft.Request) (p pbft.Reply, ok bool) {
 	s := x.look(q)
 	switch s.verdict {
 	case verdictDone:
+		if s.cache.Status == pbft.Done && s.cache.Seq <= x.LastRollback() {
+			return pbft.Reply{Status: pbft.TooOld}, true // another client may have been given the same token
+		}
 		p = *s.cache
 		p.Full = p.Status == pbft.Done
 		return p, true

@@ -16,6 +16,12 @@ const (
 	Outvoted = "its state differs from what f+1 others have signed"
 )
 
+// NeedsConsent ends such a state if the group cannot make its versions jump.
+const NeedsConsent = "a restart needs --accept-rollback, and may reuse revisions and tokens"
+
+// RollbackLoses says what it means for clients that the states of f+1 replicas are given up.
+const RollbackLoses = "the last acknowledged writes may be lost or have other results, also those that revoke rights"
+
 // DivergenceCauses completes a message about states that differ, and DivergenceSteps is where the manual goes on.
 const (
 	DivergenceCauses = "the nodes run different programs, or the state machine is not deterministic"

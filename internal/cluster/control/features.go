@@ -59,6 +59,7 @@ var topicFeatures = [topicEnd]protocol.Feature{
 	TopicProof:        protocol.Convictions,
 	TopicRemoval:      protocol.Convictions,
 	TopicRotation:     protocol.Convictions,
+	TopicRollback:     protocol.Rollbacks,
 }
 
 // Since returns the first protocol version that has the operation. Released programs can call it

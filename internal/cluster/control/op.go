@@ -154,6 +154,8 @@ const (
 	TopicProof    // group 0. ID: the seat of its sponsor; Number: Removals.Convictions+1; Value: a directory.LieProof
 	TopicRemoval  // group 0. Number: Removals.Started+1; Value: the ID of a conviction whose removal is due
 	TopicRotation // group 0. ID: a node; Number: the slot of its request. The author holds no proof against it
+
+	TopicRollback // Number: the rollbacks so far, plus 1. Clients may hold results that the state will not keep
 	topicEnd
 )
 

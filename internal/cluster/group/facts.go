@@ -35,9 +35,9 @@ import (
 // A states the real one. Each has one vote, so nothing happens. When B states the same as A, every replica
 // adopts the real policy 8 in that slot. C's statement then comes too late to be open, and is ignored.
 //
-// Six topics are counted differently. A node's health, that no proof stands against its key rotation, and that
+// Seven topics are counted differently. A node's health, that no proof stands against its key rotation, and that
 // the group's time is ahead of the clocks, need a quorum, because a correct member can be wrong about them.
-// A change of members needs a quorum of the next
+// So does a rollback; see RollbackStatement. A change of members needs a quorum of the next
 // members to state that they hold a recent state. For acknowledgements of pages, the highest number that f+1
 // members have reached counts. And each member measures the group's traffic by itself, so those statements
 // differ, and survey.go combines them.
@@ -97,7 +97,7 @@ func (s *State) lifetime(e *Env, t control.Topic) int64 {
 		return ReadyFor
 	case control.TopicCheckpoints:
 		return demandFor
-	case control.TopicHealth, control.TopicClock, control.TopicQuotas, control.TopicRemoval, control.TopicRotation:
+	case control.TopicHealth, control.TopicClock, control.TopicQuotas, control.TopicRemoval, control.TopicRotation, control.TopicRollback:
 		return opinionFor
 	case control.TopicPlan, control.TopicDisk, control.TopicActivate:
 		if protocol.Has(max(s.Policy.Protocol, s.Preparing(e)), protocol.FreshVotes) {
@@ -167,6 +167,8 @@ func (s *State) open(e *Env, d *directory.Directory, st *control.Statement) bool
 		return keeper && upgradeOpen(d, st)
 	case control.TopicCheckpoints:
 		return st.ID == 0 && st.Number == 0
+	case control.TopicRollback:
+		return s.has(protocol.Rollbacks) && st.ID == 0 && st.Number == s.rollbacks.count+1
 	case control.TopicTraffic:
 		return s.has(protocol.Balancing) && st.ID == 0 && st.Number == s.Report.Number+1 && !s.survey.scanning
 	case control.TopicReport:
@@ -238,7 +240,7 @@ func (s *State) carried(e *Env, st *control.Statement, authors []auth.PublicKey)
 	switch cfg := e.Epoch.Config; st.Topic {
 	case control.TopicReady:
 		return len(authors) >= s.Orders.Step.Next.Size().Quorum() && s.LearnerAmong(cfg, authors)
-	case control.TopicHealth, control.TopicClock, control.TopicRotation: // an opinion: f liars and one member with a bad link must not be enough
+	case control.TopicHealth, control.TopicClock, control.TopicRotation, control.TopicRollback: // an opinion: f liars and one member with a bad link must not be enough
 		return len(authors) >= cfg.Size().Quorum()
 	default:
 		return len(authors) >= cfg.Size().Weak()
@@ -297,6 +299,8 @@ func (s *State) apply(e *Env, d *directory.Directory, st *control.Statement) {
 		d.StartRemoval(binary.BigEndian.Uint64(st.Value))
 	case control.TopicRotation:
 		s.allowRotation(e, d, st.ID)
+	case control.TopicRollback:
+		s.rollBack(e)
 	case control.TopicPlan:
 		var p directory.Plan
 		codec.MustDecode(st.Value, &p)

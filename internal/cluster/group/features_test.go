@@ -58,7 +58,7 @@ func TestTopicsAreMalformedBeforeTheirVersion(t *testing.T) {
 		return &control.Witness{Statements: []control.Statement{old, control.NewStatement(topic, 0, 1, nil), old}}
 	}
 	var topic control.Topic
-	for i, last := range []control.Topic{control.TopicPlan, control.TopicPolicyChange, control.TopicCheckpoints, control.TopicCheckpoints, control.TopicRotation} {
+	for i, last := range []control.Topic{control.TopicPlan, control.TopicPolicyChange, control.TopicCheckpoints, control.TopicCheckpoints, control.TopicRotation, control.TopicRollback} {
 		for ; topic <= last; topic++ {
 			requireSince(t, witness(topic), protocol.V2+i)
 		}

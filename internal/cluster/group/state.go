@@ -86,6 +86,7 @@ type State struct {
 	recordings counter
 	lastPart   counter
 	holds      holds
+	rollbacks  rollbacks
 	restoreBy  int64 // in group 0: directory.Directory.RestoreDeadline
 
 	spans    spans
@@ -126,6 +127,7 @@ func Load(e *Env, f *directory.Founding) *State {
 		read(e, rowRecorded, &s.recordings)
 		read(e, rowLastPart, &s.lastPart)
 		read(e, rowHolds, &s.holds)
+		read(e, rowRollback, &s.rollbacks)
 		s.findEarlyPages(e)
 		s.restoreBy = s.edit(e).RestoreDeadline()
 		return s

@@ -99,6 +99,7 @@ const (
 	RestoredTimers                                      // a restore converts a service's timers to the target's clock
 	FreedSpace                                          // at its quota, a machine first deletes what it can do without
 	DecodedSizes                                        // a service refuses a request that would take too much memory
+	Rollbacks                                           // a group whose states have differed makes its versions jump
 )
 
 // Since returns the first version that has the feature.

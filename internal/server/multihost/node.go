@@ -196,7 +196,8 @@ func (n *Node) End() {
 func (n *Node) controlDue() bool {
 	due := n.clock.now >= n.clock.alarm
 	for r := range n.Replicas {
-		due = due || r.seen != r.Host.Plane().Changes() || r.leads != r.Host.Plane().Leads() || r.demands != r.Host.Plane().WantsCheckpoints() || r.followsLiar()
+		due = due || r.seen != r.Host.Plane().Changes() || r.leads != r.Host.Plane().Leads() || r.demands != r.Host.Plane().WantsCheckpoints() || r.followsLiar() ||
+			r.rollsBack != r.Host.Plane().OwesRollback()
 	}
 	return due && !n.stopped
 }
@@ -206,7 +207,7 @@ func (n *Node) runControl() {
 	n.clock.alarm = never
 	for r := range n.Replicas {
 		r.seen, r.leads = r.Host.Plane().Changes(), r.Host.Plane().Leads()
-		r.demands = r.Host.Plane().WantsCheckpoints()
+		r.demands, r.rollsBack = r.Host.Plane().WantsCheckpoints(), r.Host.Plane().OwesRollback()
 		n.accuser.take(r)
 		n.deposeLiar(r)
 	}

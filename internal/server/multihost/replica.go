@@ -41,20 +41,21 @@ type Replica struct {
 	exported  bool    // its fence and records, since the node started
 	export    backoff // between attempts
 
-	seen     uint64 // Plane.Changes when the control plane last ran
-	leads    bool   // Plane.Leads, likewise
-	demands  bool   // Plane.WantsCheckpoints, likewise
-	served   uint64 // operations of clients, at the end of the last round
-	catchUp  backoff
-	report   reporter
-	speaker  speaker
-	policy   policyTurn
-	pages    pageScheduler
-	meter    meter
-	census   census
-	courier  courier
-	handover handover
-	notices  noticeExchange
+	seen      uint64 // Plane.Changes when the control plane last ran
+	leads     bool   // Plane.Leads, likewise
+	demands   bool   // Plane.WantsCheckpoints, likewise
+	rollsBack bool   // Plane.OwesRollback, likewise
+	served    uint64 // operations of clients, at the end of the last round
+	catchUp   backoff
+	report    reporter
+	speaker   speaker
+	policy    policyTurn
+	pages     pageScheduler
+	meter     meter
+	census    census
+	courier   courier
+	handover  handover
+	notices   noticeExchange
 
 	found []*pbft.Evidence // since the control plane last ran; the host's pool bounds it
 	liars quorum.Set       // the seats that must not be the primary

@@ -35,7 +35,11 @@ func (n *Node) witness(r *Replica, s *group.State) {
 				long = append(long, st)
 			}
 		case !slices.Contains(standing.Authors, n.key) && r.speaker.statementDue(&n.clock, r.Host, &own):
-			short = append(short, own)
+			if st.Topic == control.TopicRollback { // a group whose states differ admits nothing else
+				n.out.submit(&r.speaker, &e.Epoch, own)
+			} else {
+				short = append(short, own)
+			}
 		}
 	}
 	long = append(long, r.pages.deliverablePages(s, e, turn)...)
@@ -74,6 +78,9 @@ func (n *Node) knowledge(r *Replica, s *group.State, e *group.Env) (all []contro
 	}
 	if r.demands {
 		all = append(all, group.CheckpointDemand())
+	}
+	if r.rollsBack {
+		all = append(all, s.RollbackStatement())
 	}
 	all = append(all, n.trafficStatement(r, s, e)...)
 	return append(append(all, s.ClockStatement()), r.pages.knownPages(s)...)

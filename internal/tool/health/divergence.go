@@ -52,7 +52,8 @@ func (g Group) CompareCommand() string {
 }
 
 // DivergenceRemedy is the way on for a group whose states differ. It needs no quorum.
-const DivergenceRemedy = "start all its nodes with one deterministic program, which executes the last writes again, or keep the state of one node; see " + control.DivergenceSteps
+const DivergenceRemedy = "start all its nodes with one deterministic program, after which " + control.RollbackLoses +
+	"; or keep the state of one node with `tagma recover quorum --state-of`; see " + control.DivergenceSteps
 
 // adviseOnDivergence returns the next step for a group in which a replica says that states differ, or "".
 func adviseOnDivergence(g Group) string {

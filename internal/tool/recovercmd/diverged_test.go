@@ -50,6 +50,7 @@ type notebooks struct {
 	t        *testing.T
 	group    uint64
 	keyspace string
+	consent  bool // see node.Options.AcceptRollback
 
 	mu  sync.Mutex
 	log strings.Builder
@@ -68,7 +69,7 @@ func (c *notebooks) logged() string {
 }
 
 func (c *notebooks) options(program notebook) node.Options {
-	return node.Options{Machine: program, Memory: 128 << 20, Log: slog.New(slog.NewTextHandler(c, nil))}
+	return node.Options{Machine: program, Memory: 128 << 20, AcceptRollback: c.consent, Log: slog.New(slog.NewTextHandler(c, nil))}
 }
 
 func newNotebooks(t *testing.T, n *bubble.Network, group uint64) *notebooks {
@@ -198,8 +199,17 @@ func TestRollbackEndsTwoAgainstTwo(t *testing.T) {
 		c.wantVerdict()
 
 		c.StopAll()
+		c.start("old", "old", "old", "old") // the notebook has no versions that could jump
+		<-time.After(10 * time.Second)
+		c.wantVerdict()
+		g := c.examine().Status.Groups[0]
+		c.want(g.Replicas[0].Reason+g.Advice, "a restart needs --accept-rollback", "may be lost", "recover quorum --state-of")
+
+		c.StopAll()
+		c.consent = true
 		c.start("old", "old", "old", "old")
 		c.want(c.do("next"), "3 old")
+		c.want(c.logged(), "the group serves; the last acknowledged writes may be lost")
 		if status := c.examine().Status; !status.Healthy || len(status.Liars) > 0 {
 			t.Fatalf("the status is %+v", status)
 		}

@@ -1,0 +1,65 @@
+package exec
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+// CanRollBack reports whether the group can make its versions jump while it runs.
+func (x *Executor) CanRollBack() bool {
+	_, bumps := x.Machine.(machine.Bumper)
+	return bumps && x.Has(protocol.Rollbacks) && x.Control() != nil
+}
+
+// LastRollback is group.State.LastRollback, or 0 without a control state.
+func (x *Executor) LastRollback() pbft.Seq {
+	if s := x.Control(); s != nil {
+		return pbft.Seq(s.LastRollback())
+	}
+	return 0
+}
+
+// StatesRollback reports whether a request is a member's statement of the next rollback, and nothing else.
+func (x *Executor) StatesRollback(q *pbft.Request) (states bool) {
+	cfg := x.epoch.Config
+	if !x.CanRollBack() || q.Count != 1 || !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
+		return false
+	}
+	want := control.EncodeOp(cfg.Group, &control.Witness{Epoch: cfg.Epoch, Statements: []control.Statement{x.Control().RollbackStatement()}})
+	q.Each(func(op []byte) { states = bytes.Equal(op, want) })
+	return states && slices.Contains(cfg.Members, q.Client)
+}
+
+// rollBack ends a slot that has decided on a rollback, and returns the keyspaces whose versions have jumped.
+//
+// It visits all keyspaces in this one slot, because a group whose states differ has no stable checkpoints, and so
+// few slots left. Keyspaces that are not served are copies in a move, which must stay equal to their originals.
+func (x *Executor) rollBack(t *tracked) (changed [][]byte) {
+	m, bumps := x.Machine.(machine.Bumper)
+	if !bumps || t.control == nil {
+		return nil
+	}
+	b, decided := t.control.RollbackBump(t.env)
+	if !decided {
+		return nil
+	}
+	t.eachKeyspace(func(hash wire.Digest) {
+		if !t.control.ServesPosition(uint64(binary.BigEndian.Uint32(hash[:]))) {
+			return
+		}
+		t.bump(m, hash, b)
+		if name := t.usageOf(hash).name; len(name) > 0 {
+			changed = append(changed, bytes.Clone(name))
+		}
+		x.saveUsage(t)
+	})
+	x.dropSplit(t)
+	return changed
+}

@@ -1,0 +1,125 @@
+package exec
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// rollback returns a signer's request with statements, which are by default that of the next rollback.
+func (x *table) rollback(signer int, statements ...control.Statement) *pbft.Request {
+	if statements == nil {
+		statements = []control.Statement{x.Control().RollbackStatement()}
+	}
+	return x.next(pbft.ClusterKeyspace, signer, control.EncodeOp(1, &control.Witness{Epoch: 1, Statements: statements}))
+}
+
+func TestRollbackMakesEveryKeyspaceJump(t *testing.T) {
+	x, put := newTable(t, 1, 1), kv.Put{Key: []byte("key")}
+	x.expect(kv.CodeOK, []byte("old"), put)
+	repeated := x.next([]byte("old"), 2, put.Encode())
+	x.batch(repeated)
+
+	// The second rollback has the same agreed time. It must not double the versions, which a later restore could not exceed.
+	least := int64(machine.BumpTarget(x.wall))
+	for range 2 {
+		x.batch(x.rollback(1))
+		if !x.out.Boundary || !slices.ContainsFunc(x.out.Changed, func(name []byte) bool { return string(name) == "old" }) {
+			t.Errorf("the slot is a boundary: %t, and has changed %q", x.out.Boundary, x.out.Changed)
+		}
+		x.expect(kv.CodeCompacted, []byte("old"), kv.Range{Interval: kv.Key(put.Key), Revision: 2})
+		highest := least
+		for _, keyspace := range [][]byte{[]byte("old"), x.root, {'n', byte(x.state.Seq)}} {
+			revision := x.expect(kv.CodeOK, keyspace, put).Revision
+			if highest = max(highest, revision); revision <= least || revision > least+200_000 {
+				t.Errorf("%q goes on at revision %d, after %d", keyspace, revision, least)
+			}
+		}
+		least = highest
+	}
+	x.state.Replace(x.state.Record) // as a restart does
+	if reply, _ := x.Answer(repeated); reply.Status != pbft.TooOld {
+		t.Errorf("a request from before the rollback gets %+v", reply)
+	}
+	later := x.next([]byte("old"), 2, put.Encode())
+	x.batch(later)
+	if reply, _ := x.Answer(later); reply.Status != pbft.Done {
+		t.Errorf("a later request gets %+v", reply)
+	}
+}
+
+func TestRollbackNeedsAQuorum(t *testing.T) {
+	x := &table{solo: newSolo(t, kv.Machine{}), numbers: map[string]uint64{}}
+	x.epoch.Config.Members = []auth.PublicKey{}
+	for _, signer := range []int{1, 11, 12, 13} {
+		x.epoch.Config.Members = append(x.epoch.Config.Members, directorytest.Signer(signer).Public())
+	}
+	x.batch()
+	first := x.Control().RollbackStatement()
+	for _, signer := range []int{1, 1, 11, 2} {
+		if x.batch(x.rollback(signer)); x.LastRollback() != 0 {
+			t.Fatalf("the statement of signer %d rolls back", signer)
+		}
+	}
+	x.batch(x.rollback(12))
+	decided := pbft.Seq(x.state.Seq)
+	if x.batch(x.rollback(13, first)); x.LastRollback() != decided {
+		t.Errorf("the last rollback is in slot %d, and not in %d", x.LastRollback(), decided)
+	}
+}
+
+func TestOnlyAMembersNextRollbackCountsAsItsStatement(t *testing.T) {
+	x := newTable(t, 1, 1)
+	next := x.Control().RollbackStatement()
+	for name, q := range map[string]*pbft.Request{
+		"a client's":       x.rollback(2),
+		"a later one":      x.rollback(1, control.NewStatement(control.TopicRollback, 0, 2, nil)),
+		"with another one": x.rollback(1, next, control.NewStatement(control.TopicCheckpoints, 0, 0, nil)),
+		"as a second op":   x.next(pbft.ClusterKeyspace, 1, []byte("other"), control.EncodeOp(1, &control.Witness{Epoch: 1, Statements: []control.Statement{next}})),
+	} {
+		if x.StatesRollback(q) {
+			t.Errorf("%s counts", name)
+		}
+	}
+	if !x.StatesRollback(x.rollback(1)) {
+		t.Error("the true statement does not count")
+	}
+	if newSoloAt(t, kv.Machine{}, protocol.V6).CanRollBack() || newSolo(t, counter{}).CanRollBack() {
+		t.Error("protocol 6, or a machine without versions, can roll back")
+	}
+}
+
+func TestSplitSurvivesARollbackInAnySlot(t *testing.T) {
+	const keys = 40
+	for slots := 0; ; slots++ {
+		x := newTable(t, keys, 1000)
+		x.order(directory.SplitShard{Levels: 1})
+		for range slots {
+			x.batch()
+		}
+		_, _, splitting := x.Control().Split()
+		x.batch(x.rollback(1))
+		x.finish()
+		total := int64(0)
+		for _, child := range (kv.Machine{}).Children(x.track().scope(x.root, partMachine)) {
+			r := x.expect(kv.CodeOK, child, countAll)
+			if total += r.Reply.(kv.RangeReply).Count; r.Revision < int64(machine.BumpTarget(x.wall)) {
+				t.Errorf("after %d slots, %s has revision %d", slots, child, r.Revision)
+			}
+		}
+		if total != keys {
+			t.Fatalf("after a rollback in slot %d of a split, the children have %d keys", slots, total)
+		}
+		if !splitting {
+			return
+		}
+	}
+}

@@ -1,0 +1,42 @@
+package group
+
+import (
+	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/machine"
+)
+
+// This file records the rollbacks of a group whose members' states have differed. host/divergence.go describes the problem.
+
+// rowRollback exists only from protocol 7 on, and only after a rollback.
+const rowRollback = 0x32
+
+// minRollbackJump separates the versions of two rollbacks at the same agreed time. See machine.BumpTarget.
+const minRollbackJump = 100_000
+
+// rollbacks is how many the group has had, and the slot of the last.
+type rollbacks struct{ count, slot uint64 }
+
+func (r *rollbacks) Code(c *codec.Coder) { codec.Numbers(c, &r.count, &r.slot) }
+
+// RollbackStatement returns a member's word that clients may hold results which the group's state will not keep.
+// A quorum must state it. Too few members are then left to acknowledge a later slot under the wrong program.
+func (s *State) RollbackStatement() control.Statement {
+	return control.NewStatement(control.TopicRollback, 0, s.rollbacks.count+1, nil)
+}
+
+// LastRollback returns the slot at whose end all versions last jumped, or 0. The group repeats no result up to that slot.
+func (s *State) LastRollback() uint64 { return s.rollbacks.slot }
+
+// RollbackBump returns the jump that the present slot must give every keyspace, if it has decided on a rollback.
+// It compacts the history, because a watcher may have seen other events at the same versions.
+func (s *State) RollbackBump(e *Env) (b machine.Bump, decided bool) {
+	return machine.Bump{To: s.Floor(), Compact: true}, s.rollbacks.slot == e.Seq
+}
+
+func (s *State) rollBack(e *Env) {
+	s.rollbacks = rollbacks{s.rollbacks.count + 1, e.Seq}
+	e.Control.Set([]byte{rowRollback}, codec.Encode(&s.rollbacks))
+	s.raiseFloor(e, versionFloor(min(max(machine.BumpTarget(e.Time), s.Floor()+minRollbackJump), machine.MaxBump)))
+	s.publish()
+}
