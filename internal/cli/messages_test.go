@@ -41,7 +41,7 @@ func TestStatusSetsGroupsWithoutAQuorumApart(t *testing.T) {
 func TestStatusSaysWhoseTroubleItIs(t *testing.T) {
 	for want, g := range map[string]health.Group{
 		"group 0: UNKNOWN: NOT REACHABLE FROM THIS HOST;": {State: health.GroupUnknown},
-		"group 0: UNKNOWN: REFUSING THIS CLIENT;":         {State: health.GroupUnknown, Replicas: []health.Replica{{Verdict: health.Down, Absent: true, Reason: "unwelcome"}}},
+		"group 0: UNKNOWN: REFUSING THIS CLIENT;":         {State: health.GroupUnknown, Replicas: []health.Replica{{Verdict: health.Down, Absent: true, Cause: health.KeyRefused}}},
 		"group 0: NOT HEALTHY: NO QUORUM FROM THIS HOST;": {State: health.GroupNoQuorum, Unconfirmed: true},
 		"can lose 2 more, of which 1 may lie;":            {Healthy: true, CanLose: 2, CanLie: 1},
 		"can lose 1 more;":                                {Healthy: true, CanLose: 1, CanLie: 1},

@@ -95,7 +95,7 @@ func TestOneCauseIsOneFindingWithAHarmlessFix(t *testing.T) {
 		}, `reachability: none of the 4 nodes .*\nreplicas: group 0 has no quorum as seen from this host.* 2 more of the groups => tagma doctor .*troubleshoot.md.*\n`},
 		"the key is refused": {zonedFacts(4, "abcd"), func(f *Facts) {
 			f.stop(health.GroupUnknown, all...)
-			f.change(health.GroupUnknown, func(r *health.Replica) { r.Reason = "unwelcome" }, all...)
+			f.change(health.GroupUnknown, func(r *health.Replica) { r.Cause = health.KeyRefused }, all...)
 		}, `reachability: this command's key is refused by nodes 0, 1, 2 and 3 .*\n`},
 		"old keys that cannot rotate": {zonedFacts(4, "abcd"), func(f *Facts) { f.Time = f.Time.Add(100 * 24 * time.Hour) },
 			`key age: the key of nodes 0, 1, 2 and 3 is up to 100 days old => tagma node add .*\n`},

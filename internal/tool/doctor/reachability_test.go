@@ -111,7 +111,7 @@ func TestNodeWithoutRotationsLeftIsToBeReplaced(t *testing.T) {
 func TestLostWALWithoutAQuorumNeedsARecovery(t *testing.T) {
 	f := healthyFacts()
 	g := &f.Status.Groups[0]
-	g.Replicas[3].Verdict, g.Replicas[3].Reason = health.Down, "its WAL is corrupt"
+	g.Replicas[3].Verdict, g.Replicas[3].Cause, g.Replicas[3].Reason = health.Down, health.WALLost, "its WAL is corrupt"
 	for state, want := range map[string]string{health.GroupDegraded: "node replace 3", health.GroupNoQuorum: "recover"} {
 		g.State = state
 		if got := problems(Diagnose(f, DefaultLimits(), "")); !regexp.MustCompile(`^reachability: node 3 .* => tagma ` + want).MatchString(got) {

@@ -3,14 +3,12 @@ package health
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/transport"
 )
 
 // askAdmissions queries the nodes whose replicas have just answered, if their builds know the question.
@@ -33,12 +31,7 @@ func (r *Report) noteLimits() {
 }
 
 // Full reports whether the node runs, but has refused the connection of this command for lack of room.
-func (r Replica) Full() bool {
-	return r.Verdict == Down && r.Absent &&
-		slices.ContainsFunc([]transport.Kind{transport.AtCapacity, transport.Overloaded, transport.TooManyConnections}, func(k transport.Kind) bool {
-			return strings.HasPrefix(r.Reason, k.String())
-		})
-}
+func (r Replica) Full() bool { return r.Cause == NoRoom }
 
 // Full reports whether a group seems to have no quorum only because such nodes could not be examined.
 func (g Group) Full() bool {

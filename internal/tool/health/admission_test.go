@@ -9,7 +9,7 @@ import (
 // An operator who reads "no quorum" may begin a recovery.
 func TestFullNodesAreNotTakenForALostQuorum(t *testing.T) {
 	ok, down := Replica{Verdict: OK}, Replica{Verdict: Down, Absent: true, Reason: "no connection"}
-	full := Replica{Verdict: Down, Absent: true, Reason: transport.AtCapacity.String() + ": no memory"}
+	full := unreached(3, transport.AtCapacity.String()+": no memory")
 	for _, c := range []struct {
 		replicas        []Replica
 		unknown, advice bool

@@ -3,7 +3,6 @@ package health
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -25,13 +24,7 @@ func (o Offset) Skew(other Offset) time.Duration {
 	return max(0, o.Least-other.Most) - max(0, other.Least-o.Most)
 }
 
-// offClock begins the state of a replica that withholds its vote because of a batch's
-// timestamp. The replica cannot tell a wrong clock from a batch that a slow link has delayed.
-const offClock = "does not vote: its clock"
-
-func (r Replica) blamesClock() bool {
-	return r.Verdict == Repairing && strings.HasPrefix(r.Reason, offClock)
-}
+func (r Replica) blamesClock() bool { return r.Cause == OffClock }
 
 // clearClocks corrects the verdict on replicas that blame their clocks, unless the nodes'
 // clocks show a skew of over half the bound: against the primary, or against f+1 members.
@@ -48,7 +41,7 @@ func clearClocks(g *Group, vitals VitalsByNode, bound time.Duration) {
 			}
 		}
 		if len(apart) <= g.F && !slices.Contains(apart, g.Primary) {
-			g.Replicas[i].Verdict = Slow
+			g.Replicas[i].Verdict, g.Replicas[i].Cause = Slow, OtherCause
 			g.Replicas[i].Reason = fmt.Sprintf("does not vote: it reports that batches reach it over %v late, as on a saturated link; no clock skew is measurable", bound)
 		}
 	}

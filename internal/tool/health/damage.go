@@ -10,9 +10,7 @@ import (
 )
 
 // Damaged reports whether the replica says that its store is damaged.
-func (r Replica) Damaged() bool {
-	return r.Verdict == Repairing && strings.HasPrefix(r.Reason, control.StoreDamaged)
-}
+func (r Replica) Damaged() bool { return r.Cause == StoreDamaged || r.Cause == ItemsLost }
 
 // Loss describes the items that are damaged at every replica, or returns "". A replica also lacks an
 // item that its peers have only overwritten, so its word counts only if the group has stopped and
@@ -20,7 +18,8 @@ func (r Replica) Damaged() bool {
 func (g Group) Loss() (loss string) {
 	reports, total := map[string]int{}, 0
 	for _, r := range g.Replicas {
-		if items, lost := strings.CutPrefix(r.Reason, control.ItemsLost); lost && r.Damaged() {
+		if r.Cause == ItemsLost {
+			items := strings.TrimPrefix(r.Reason, control.ItemsLost)
 			total++
 			reports[items]++
 			if reports[items] > reports[loss] {

@@ -23,7 +23,7 @@ func TestOnlyAQuorumOfAStoppedGroupReportsALoss(t *testing.T) {
 	} {
 		g := Group{N: 4, F: 1, Quorum: 3, State: c.state}
 		for id, reason := range c.reasons {
-			g.Replicas = append(g.Replicas, Replica{ID: id, Verdict: Repairing, Reason: reason})
+			g.Replicas = append(g.Replicas, reporting(id, reason))
 		}
 		if got := advise(g, surroundings{}); !strings.Contains(got, c.advice) {
 			t.Errorf("%+v: %s", c, got)
@@ -35,7 +35,7 @@ func TestHideKeysKeepsTheCountOfLostItems(t *testing.T) {
 	for _, items := range []string{"3 of its rows", "12 of its tree nodes"} {
 		g := Group{N: 4, F: 1, Quorum: 3, State: GroupStalled}
 		for id := range 4 {
-			g.Replicas = append(g.Replicas, Replica{ID: id, Verdict: Repairing, Reason: control.ItemsLost + items + `, from key "secret" of keyspace shop`})
+			g.Replicas = append(g.Replicas, reporting(id, control.ItemsLost+items+`, from key "secret" of keyspace shop`))
 		}
 		g.Advice = advise(g, surroundings{})
 		r := Report{Groups: []Group{g}}
@@ -50,7 +50,7 @@ func TestHideKeysKeepsTheCountOfLostItems(t *testing.T) {
 func TestStoppedRepairAsksForTheNodeThatIsDown(t *testing.T) {
 	g := Group{N: 4, F: 1, Quorum: 3, State: GroupStalled}
 	for id := range 3 {
-		g.Replicas = append(g.Replicas, Replica{ID: id, Verdict: Repairing, Reason: control.StoreDamaged})
+		g.Replicas = append(g.Replicas, reporting(id, control.StoreDamaged))
 	}
 	g.Replicas = append(g.Replicas, Replica{ID: 3, Verdict: Down})
 	got := advise(g, surroundings{})
@@ -63,7 +63,7 @@ func TestStoppedRepairAsksForTheNodeThatIsDown(t *testing.T) {
 
 func TestFullDiskIsNotWaitedOut(t *testing.T) {
 	g := Group{N: 4, F: 1, Quorum: 3, State: GroupDegraded,
-		Replicas: []Replica{{Verdict: OK}, {ID: 1, Verdict: OK}, {ID: 2, Verdict: OK}, {ID: 7, Verdict: Slow, Reason: control.DiskFull}}}
+		Replicas: []Replica{{Verdict: OK}, {ID: 1, Verdict: OK}, {ID: 2, Verdict: OK}, reporting(7, control.DiskFull)}}
 	if got := advise(g, surroundings{}); !strings.Contains(got, "free some disk space on node 7") {
 		t.Error(got)
 	}

@@ -9,16 +9,9 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 )
 
-// isDivergence reports whether a pbft.Report.State is that of a replica with a pbft.Divergence.
-func isDivergence(state string) bool {
-	return strings.HasPrefix(state, control.StatesDiffer) || strings.HasPrefix(state, control.Outvoted)
-}
-
 // statesDiffer reports whether f+1 replicas, and so a correct one, say that no quorum can sign a slot.
 func (g Group) statesDiffer() bool {
-	return g.count(func(r Replica) bool {
-		return r.Verdict == Diverged && strings.HasPrefix(r.Reason, control.StatesDiffer)
-	}) > g.F
+	return g.count(func(r Replica) bool { return r.Cause == StatesDiffer }) > g.F
 }
 
 // DivergenceCause says why the states of a group may differ. Equal builds do not rule out different

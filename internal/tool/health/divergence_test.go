@@ -21,9 +21,9 @@ func TestOnlyMoreThanFReplicasShowThatStatesDiffer(t *testing.T) {
 	} {
 		g := Group{N: 4, F: 1, Quorum: 3}
 		for id, reason := range c.reasons {
-			r := Replica{ID: id, Verdict: OK, Reason: reason, Build: c.builds[id]}
-			if isDivergence(reason) {
-				r.Verdict = Diverged
+			r := Replica{ID: id, Verdict: OK, Build: c.builds[id]}
+			if reason != "" {
+				r.Verdict, r.Cause, r.Reason = readState(reason)
 			}
 			g.Replicas = append(g.Replicas, r)
 		}

@@ -3,7 +3,6 @@ package health
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -102,7 +101,7 @@ func (r *Report) markLiars(liars []Liar) {
 				continue
 			}
 			x.Absent = x.Unavailable()
-			x.Verdict, x.Reason, x.Evidence = Lying, liars[at].Reason, append(x.Evidence, liars[at].Reason)
+			x.Verdict, x.Cause, x.Reason, x.Evidence = Lying, OtherCause, liars[at].Reason, append(x.Evidence, liars[at].Reason)
 			if g.Healthy {
 				g.Healthy, g.State = false, GroupDegraded
 			}
@@ -127,7 +126,7 @@ func adviseOnLiar(g Group) string {
 // exceptLiars completes advice to start nodes.
 func (g Group) exceptLiars(next string) string {
 	for _, r := range g.Replicas {
-		if r.Verdict == Lying && r.Unavailable() && strings.Contains(next, "start ") {
+		if r.Verdict == Lying && r.Unavailable() {
 			next += fmt.Sprintf("; leave node %d off, because it has lied", r.ID)
 		}
 	}

@@ -76,7 +76,7 @@ func adviseAll(s *directory.Snapshot, groups []Group) {
 		row := s.Group(g.Group)
 		around.destroyed = slices.DeleteFunc(slices.Clone(row.Seats.Nodes), func(id int) bool { return !s.Node(id).Destroyed() })
 		groups[i].Condemned = row.Condemned()
-		groups[i].Advice = g.exceptLiars(advise(groups[i], around))
+		groups[i].Advice = advise(groups[i], around)
 	}
 }
 

@@ -18,14 +18,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/admin"
-	"github.com/tagma-db/tagma/transport"
 )
 
 // relayTime is how long the other nodes get to reach one that this host misses. Every survey waits
@@ -36,18 +34,14 @@ const relayTime = 1500 * time.Millisecond
 const UnconfirmedSteps = "docs/operating/troubleshoot.md#no-quorum-from-this-host"
 
 // RefusesKey reports whether the node has proven its own key, and has not accepted that of this command.
-func (r Replica) RefusesKey() bool {
-	return r.Verdict == Down && r.Absent && strings.HasPrefix(r.Reason, transport.Unwelcome.String())
-}
+func (r Replica) RefusesKey() bool { return r.Cause == KeyRefused }
 
 // Unexamined reports whether the node is known to run, although this command could not ask it.
 func (r Replica) Unexamined() bool { return r.CutOff || r.Full() || r.RefusesKey() }
 
 // mayBeStarting reports whether nothing listened when this host called, although the node answered
 // others a moment later. A firewall that rejects connections looks the same.
-func (r Replica) mayBeStarting() bool {
-	return r.CutOff && strings.HasSuffix(r.Reason, "connection refused")
-}
+func (r Replica) mayBeStarting() bool { return r.CutOff && r.Cause == NotListening }
 
 func (g Group) count(match func(Replica) bool) (n int) {
 	for _, r := range g.Replicas {
@@ -162,7 +156,7 @@ func excuseEmpty(newest *directory.Snapshot, groups []Group) {
 		g.State, g.Healthy, g.CanLose, g.MissingLinks = GroupEmpty, true, g.Outages, nil
 		for seat, r := range g.Replicas {
 			if r.Verdict != OK {
-				r.Verdict, r.Reason, r.Absent = Unknown, "the group holds no data, and is starting or being retired", false
+				r.Verdict, r.Cause, r.Reason, r.Absent = Unknown, OtherCause, "the group holds no data, and is starting or being retired", false
 				g.Replicas[seat] = r
 			}
 		}
@@ -185,8 +179,8 @@ func adviseOnVantage(g Group) string {
 		}
 		return text
 	case g.Unconfirmed:
-		return fmt.Sprintf("%d of %d replicas answer this host, which cannot tell whether the others are down or serve without it; run `tagma status` on another host, "+
-			"start the nodes that are down and read their logs; if their data is lost, see %s%s", g.N-g.count(func(r Replica) bool { return r.Absent }), g.N, UnconfirmedSteps, adviseOnOnlyCopy(g))
+		return g.exceptLiars(fmt.Sprintf("%d of %d replicas answer this host, which cannot tell whether the others are down or serve without it; run `tagma status` on another host, "+
+			"start the nodes that are down and read their logs; if their data is lost, see %s%s", g.N-g.count(func(r Replica) bool { return r.Absent }), g.N, UnconfirmedSteps, adviseOnOnlyCopy(g)))
 	}
 	return ""
 }

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -37,9 +38,6 @@ const (
 	GroupUnknown  = "unknown" // enough of its members run, but this command cannot ask them
 	GroupEmpty    = "empty"   // it holds no data, and is starting or being retired
 )
-
-// downPrefix begins the state reported by a node that runs but cannot start its replica.
-const downPrefix = "down: "
 
 const slowAfter = 500 * time.Millisecond // behind f+1 others, a replica is slow
 
@@ -142,6 +140,8 @@ type Replica struct {
 
 	MachineVersions protocol.MachineRange `json:"machine_versions,omitzero"` // that its program supports; zero if unknown
 
+	Cause Cause `json:"-"` // of the verdict
+
 	afterConviction string // the next step, if its node is convicted
 
 	CutOff bool `json:"cut_off,omitempty"` // from this host, while it answers other nodes
@@ -156,9 +156,7 @@ func (r Replica) dependable() bool { return r.Verdict == OK && !r.retiring }
 func (r Replica) Unavailable() bool { return r.Absent || r.Verdict == Down || r.Verdict == Silent }
 
 // LostWAL reports whether the node runs, and says that it needs a new key because its WAL is lost.
-func (r Replica) LostWAL() bool {
-	return r.Verdict == Down && !r.Absent && strings.HasPrefix(r.Reason, "its WAL is ")
-}
+func (r Replica) LostWAL() bool { return r.Cause == WALLost }
 
 // judge makes verdicts from what was asked of all replicas: two operations
 // that each had to answer, a report, and the evidence that they hold. Nothing
@@ -196,7 +194,7 @@ func judge(cfg *pbft.Config, node func(seat int) int, answers [][]client.Answer,
 		if p.Report != nil && uint64(p.Report.Executed) < g.Executed {
 			r.Lag = g.Executed - uint64(p.Report.Executed)
 		}
-		r.Verdict, r.Reason = verdictOn(cfg, id, p, answers, alive, &r)
+		r.Verdict, r.Cause, r.Reason = verdictOn(cfg, id, p, answers, alive, &r)
 		g.Replicas = append(g.Replicas, r)
 	}
 	g.Healthy = len(g.Faulty()) == 0
@@ -224,7 +222,7 @@ func stateOf(g Group, alive bool) string {
 }
 
 // verdictOn is the verdict on one replica, and why.
-func verdictOn(cfg *pbft.Config, id int, p client.Probe, answers [][]client.Answer, alive bool, r *Replica) (verdict, reason string) {
+func verdictOn(cfg *pbft.Config, id int, p client.Probe, answers [][]client.Answer, alive bool, r *Replica) (verdict string, _ Cause, reason string) {
 	replied, late, full := 0, false, false
 	for _, round := range answers {
 		if a := round[id]; a.Reply != nil {
@@ -234,36 +232,33 @@ func verdictOn(cfg *pbft.Config, id int, p client.Probe, answers [][]client.Answ
 		}
 	}
 	r.Absent = p.Report == nil && replied == 0
+	var cause Cause
+	if p.Report != nil && p.Report.State != "" {
+		verdict, cause, reason = readState(p.Report.State)
+	}
 	switch {
 	case len(r.Evidence) > 0:
-		return Lying, strings.Join(r.Evidence, "; ")
-	case !p.Connected && p.Report == nil && replied == 0:
-		if p.Failure == "" {
-			return Down, "no connection"
-		}
-		return Down, OneLine(p.Failure)
+		return Lying, OtherCause, strings.Join(r.Evidence, "; ")
+	case r.Absent && !p.Connected:
+		return Down, causeOfFailure(p.Failure), cmp.Or(OneLine(p.Failure), "no connection")
 	case r.Absent:
-		return Silent, "connected, but not responding"
-	case p.Report != nil && strings.HasPrefix(p.Report.State, downPrefix):
-		return Down, OneLine(strings.TrimPrefix(p.Report.State, downPrefix))
-	case p.Report != nil && isDivergence(p.Report.State):
-		return Diverged, OneLine(p.Report.State)
-	case full, p.Report != nil && p.Report.State == control.DiskFull:
-		return Slow, control.DiskFull
-	case p.Report != nil && p.Report.State != "":
-		return Repairing, OneLine(p.Report.State)
+		return Silent, OtherCause, "connected, but not responding"
+	case full && verdict != Down && verdict != Diverged:
+		return Slow, DiskFull, control.DiskFull
+	case verdict != "":
+		return verdict, cause, reason
 	case !alive:
-		return Unknown, "the group does not answer operations"
+		return Unknown, OtherCause, "the group does not answer operations"
 	case replied < len(answers):
-		return Slow, fmt.Sprintf("answered %d of %d operations in time", replied, len(answers))
+		return Slow, OtherCause, fmt.Sprintf("answered %d of %d operations in time", replied, len(answers))
 	case p.Report == nil:
-		return Slow, "answered operations, but not the status probe"
+		return Slow, OtherCause, "answered operations, but not the status probe"
 	case late:
-		return Slow, fmt.Sprintf("answered more than %v after f+1 others", slowAfter)
+		return Slow, OtherCause, fmt.Sprintf("answered more than %v after f+1 others", slowAfter)
 	case r.Lag > uint64(cfg.Params.Window):
-		return Slow, fmt.Sprintf("%d slots behind", r.Lag)
+		return Slow, OtherCause, fmt.Sprintf("%d slots behind", r.Lag)
 	}
-	return OK, ""
+	return OK, OtherCause, ""
 }
 
 // decidedAfter is when weak replicas had answered.
@@ -375,7 +370,7 @@ func advise(g Group, s surroundings) string {
 	available := g.Available()
 	lost, lying := count[Down]+count[Silent], count[Lying]
 	rejoining := slices.IndexFunc(g.Replicas, Replica.LostWAL)
-	full := slices.IndexFunc(g.Replicas, func(r Replica) bool { return r.Reason == control.DiskFull })
+	full := slices.IndexFunc(g.Replicas, func(r Replica) bool { return r.Cause == DiskFull })
 	switch {
 	case g.Condemned:
 		return "the group is condemned and never serves again; `tagma recover` replaces it, or shows how far that is"
@@ -386,20 +381,20 @@ func advise(g Group, s surroundings) string {
 	case lying > g.F:
 		return fmt.Sprintf("%d replicas are lying and the group stays correct with %d, so results may be wrong; stop all writes, keep every node's directory, and run `tagma evidence export incident`", lying, g.F)
 	case g.State == GroupDiverged:
-		return adviseOnDivergence(g)
+		return g.exceptLiars(adviseOnDivergence(g))
 	case adviseOnVantage(g) != "":
 		return adviseOnVantage(g)
 	case available < g.Quorum:
-		return fmt.Sprintf("no quorum: %d of %d replicas are available and %d are needed; start the nodes that are down and read their logs; "+
-			"if their data is lost or corrupt, %s%s", available, g.N, g.Quorum, s.recovery(g.Group), adviseOnOnlyCopy(g))
+		return g.exceptLiars(fmt.Sprintf("no quorum: %d of %d replicas are available and %d are needed; start the nodes that are down and read their logs; "+
+			"if their data is lost or corrupt, %s%s", available, g.N, g.Quorum, s.recovery(g.Group), adviseOnOnlyCopy(g)))
 	case len(s.destroyed) > 0:
 		return fmt.Sprintf("the key of node %d was declared destroyed; give it a new one with `tagma node replace %[1]d`", s.destroyed[0])
 	case lost+lying > g.N-g.Quorum:
-		return fmt.Sprintf("%d of %d replicas are unavailable or lying, and %d correct ones are needed; first start any node that is down", lost+lying, g.N, g.Quorum)
+		return g.exceptLiars(fmt.Sprintf("%d of %d replicas are unavailable or lying, and %d correct ones are needed; first start any node that is down", lost+lying, g.N, g.Quorum))
 	case adviseOnDamage(g) != "" && (lost+lying == 0 || !g.Serving()):
-		return adviseOnDamage(g)
+		return g.exceptLiars(adviseOnDamage(g))
 	case len(g.MissingLinks) > 0:
-		return adviseOnLinks(g.MissingLinks)
+		return g.exceptLiars(adviseOnLinks(g.MissingLinks))
 	case lying > 0:
 		return adviseOnLiar(g)
 	case adviseOnDivergence(g) != "":
