@@ -14,13 +14,23 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/service/servicecli"
 	"github.com/tagma-db/tagma/storage"
 )
 
 const patience = 5 * time.Minute
 
-func TestMain(m *testing.M) { testcluster.Main(m) }
+// programVariable makes the test binary the program of one of the customMachines.
+const programVariable = "RECOVERYTEST_PROGRAM"
+
+func TestMain(m *testing.M) {
+	if build := customMachines[os.Getenv(programVariable)]; build != nil {
+		servicecli.Main(build(false))
+	}
+	testcluster.Main(m)
+}
 
 // cluster is a working directory, in which the cluster "old" is created, and its running nodes.
 type cluster struct {
@@ -28,20 +38,33 @@ type cluster struct {
 	nodes *testcluster.Cluster
 	cli   testcluster.CLI
 	disk  *nodeDisk
+
+	machine machine.Machine // of the nodes that start; nil is the key-value store
 }
 
 var environment = []string{"TAGMA_DIR=old", "TAGMA_TIMEOUT=4m"}
 
 func newCluster(t *testing.T, nodes int, edit func(*client.Genesis)) *cluster {
 	t.Parallel()
+	c := createCluster(t, nodes, edit)
+	c.start("old/node-*")
+	return c
+}
+
+// createCluster starts no node.
+func createCluster(t *testing.T, nodes int, edit func(*client.Genesis)) *cluster {
 	g := testcluster.Genesis(nodes)
 	g.Clients = make([]string, 3)
 	edit(g)
 	c := &cluster{T: t, nodes: testcluster.Create(t, g), disk: &nodeDisk{FS: storage.Disk()}}
 	c.check(os.Rename(c.nodes.Dir, c.path("old")))
-	c.nodes.Dir, c.cli = c.path("old"), testcluster.NewCLI(t, testcluster.Tagma(t), environment...).Env("XDG_CACHE_HOME="+c.path("cache")).In(c.path(""))
-	c.start("old/node-*")
+	c.nodes.Dir = c.path("old")
+	c.cli = c.program(testcluster.Tagma(t))
 	return c
+}
+
+func (c *cluster) program(binary string) testcluster.CLI {
+	return testcluster.NewCLI(c.T, binary, environment...).Env("XDG_CACHE_HOME=" + c.path("cache")).In(c.path(""))
 }
 
 func (c *cluster) check(err error) {
@@ -61,7 +84,7 @@ func (c *cluster) glob(pattern string) []string {
 
 func (c *cluster) start(pattern string) {
 	for _, dir := range c.glob(pattern) {
-		c.nodes.StartDir(dir, node.Options{FS: c.disk})
+		c.nodes.StartDir(dir, node.Options{FS: c.disk, Machine: c.machine})
 	}
 }
 
