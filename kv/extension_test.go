@@ -58,19 +58,39 @@ func TestOutageExtendsALeaseOnlyToAGracePeriod(t *testing.T) {
 }
 
 func TestRecoveryRestartsEveryTTLOnce(t *testing.T) {
-	g := &guarded{T: t, rows: &memRows{}, now: day, protocol: protocol.Newest}
-	g.must("", kv.Grant{ID: 1, TTL: 3600})
-	kv.Machine{}.RestartLeases(protocolRows{g.rows, g.protocol})
-	g.runUntil(g.now)
-	g.now += day
-	if g.runUntil(g.now); g.leaseEnd(1) != g.now+3_602_000 {
-		t.Errorf("after a recovery, the lease has %d ms", g.leaseEnd(1)-g.now)
-	}
-	g.must("", kv.KeepAlive{ID: 1})
-	want := g.leaseEnd(1)
-	g.runUntil(g.now + 1000)
-	if g.stopFor(6000); g.leaseEnd(1) != want {
-		t.Errorf("a later outage has moved its end by %d ms", g.leaseEnd(1)-want)
+	for name, c := range map[string]struct {
+		before   func(*guarded)
+		recovery int64 // milliseconds
+	}{
+		"a long recovery":              {func(*guarded) {}, day},
+		"one that ends before a check": {func(*guarded) {}, 1000},
+		"an extended lease": {func(g *guarded) {
+			g.runUntil(g.now + 3_598_000)
+			g.stopFor(6000)
+		}, 1000},
+		"a lease that is owed its extension": {func(g *guarded) {
+			for id := range int64(4) { // the grant below extends only two of these
+				g.must("", kv.Grant{ID: 2 + id, TTL: 3599})
+			}
+			g.runUntil(g.now + 3_598_000)
+			g.now += 6000
+			g.must("", kv.Grant{ID: 100, TTL: 60})
+		}, 1000},
+	} {
+		g := &guarded{T: t, rows: &memRows{}, now: day, protocol: protocol.Newest}
+		g.must("", kv.Grant{ID: 1, TTL: 3600})
+		c.before(g)
+		kv.Machine{}.RestartLeases(protocolRows{g.rows, g.protocol})
+		g.now += c.recovery
+		if g.runUntil(g.now); g.leaseEnd(1) != g.now+3_602_000 {
+			t.Errorf("%s: after a recovery, the lease has %d ms", name, g.leaseEnd(1)-g.now)
+		}
+		g.must("", kv.KeepAlive{ID: 1})
+		want := g.leaseEnd(1)
+		g.runUntil(g.now + 1000)
+		if g.stopFor(6000); g.leaseEnd(1) != want {
+			t.Errorf("%s: a later outage has moved its end by %d ms", name, g.leaseEnd(1)-want)
+		}
 	}
 }
 

@@ -49,6 +49,7 @@ type leaseChecks struct {
 	grace    grace
 	hasGrace bool // the row was written under protocol 5 or later
 	unbroken bool // it was written under protocol 7 or later, and no restore or recovery has followed
+	restarts bool // one has followed, so the next check ends an outage however soon it comes
 }
 
 // horizon returns the time after which the living leases end, as of the last check.
@@ -107,6 +108,7 @@ func readLeaseChecks(rows machine.Rows, version int) leaseChecks {
 	}
 	if r.Left() > 0 {
 		c.latest.restart, c.latest.long, c.unbroken = r.I64(), r.I64(), r.Bool()
+		c.restarts = !c.unbroken
 	}
 	if r.Done() != nil {
 		panic("kv: the row of lease checks is corrupt")
@@ -141,6 +143,9 @@ func (c leaseChecks) due(rows machine.Rows) int64 {
 		return firstEnd(rows, true)
 	}
 	end := earliestEnd(rows)
+	if c.restarts && end != 0 {
+		return c.last + 1
+	}
 	// Rounding lets the keyspaces of a group share slots.
 	next := min(end, (max(c.last, end-checkWindow)/checkInterval+1)*checkInterval)
 	if c.hasGrace {
@@ -194,7 +199,7 @@ func (s *store) checkLeases() {
 		return
 	}
 	s.dropEarlierOutage()
-	if c.late(s.rows, s.now, outageDelay, outageDelay) {
+	if c.restarts || c.late(s.rows, s.now, outageDelay, outageDelay) {
 		c.keepLatest(s.protocol)
 		c.latest = c.nextOutage(s.rows, s.now)
 	} else if protocol.Has(s.protocol, protocol.ShortOutages) && c.late(s.rows, s.now, 2*finalCheckInterval, finalCheckInterval) {
@@ -233,14 +238,29 @@ func (c leaseChecks) write(rows machine.Rows, version int) {
 	rows.Set(leaseChecksKey, w.B)
 }
 
-// RestartLeases makes the outage that ends with a restore or a recovery restart every TTL. The state
+// RestartLeases makes the first check after a restore or a recovery restart every TTL. The state
 // may lack keep-alives, and holders may first have to find the new cluster.
 func (Machine) RestartLeases(rows machine.Rows) {
 	version := machine.ProtocolOf(rows)
-	if c := readLeaseChecks(rows, version); c.unbroken {
-		c.unbroken = false
-		c.write(rows, version)
+	c := readLeaseChecks(rows, version)
+	if c.last == 0 || !protocol.Has(version, protocol.BoundedExtensions) {
+		return
 	}
+	var passedOver []lease // they live, but the next outage would not extend them
+	rows.Scan([]byte{tagLease}, []byte{tagLease + 1}, func(row, value []byte) bool {
+		l := decodeLease(int64(binary.BigEndian.Uint64(row[1:])), value)
+		if (l.extended || l.end <= c.horizon()) && c.alive(l, c.last) {
+			passedOver = append(passedOver, l)
+		}
+		return true
+	})
+	for _, old := range passedOver {
+		l := old
+		l.end, l.extended = c.deadline(old), false
+		l.write(rows, &old)
+	}
+	c.unbroken = false
+	c.write(rows, version)
 }
 
 // late reports whether the last check was more than gap ago, and the next is overdue by more than delay.
