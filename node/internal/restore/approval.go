@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -68,8 +69,8 @@ func (x *keyspaceRestore) requireConsent(deletesWhen string) error {
 	cluster := x.cluster.Conn.Genesis().ID()
 	destroysData := !x.wasEmpty
 	isForeign := x.command.Cluster != cluster
-	// A copy under another name gives nobody access to the original.
-	returnsRights := x.result.Rights != "" && bytes.Equal(x.command.Source, x.command.Target)
+	// A copy under another name gives nobody access to the original, and a custom machine may have no rights.
+	returnsRights := x.result.Rights != "" && x.plan.kind == machineid.KeyValue && bytes.Equal(x.command.Source, x.command.Target)
 	switch {
 	case x.Replace:
 		return nil

@@ -65,6 +65,8 @@ func (p *preparation) compareTarget(ctx context.Context) (err error) {
 		err = p.orListAllRights(ctx, p.compareWithPresent(ctx, p.upload.directory))
 	} else if readable {
 		p.compared, err = p.plan.compare(ctx, nil)
+	} else {
+		p.result.Rights = "any users and rights that the custom state machine keeps there"
 	}
 	const instead = "leave it out, and repeat the later changes of users afterwards"
 	switch {
