@@ -179,7 +179,7 @@ func TestOperatorChoosesAmongStatesThatAllDiffer(t *testing.T) {
 		c.want(c.quorum("--compare "+all), "error: --compare needs two directories")
 		c.want(c.quorum(all), "error: in group 1, the replicas' states differ", "--state-of")
 		c.want(c.quorum(all+" --state-of 9"), "error: in group 1")
-		c.want(c.quorum(all+" --state-of 2 --dir DIR-new --yes"), "continues from that of node 2", "every acknowledged write is in it")
+		c.want(c.quorum(all+" --state-of 2 --dir DIR-new --yes"), "continues from that of node 2", "is LOST")
 		for id := range 4 {
 			c.StartDir(filepath.Join(c.Dir+"-new", fmt.Sprint("node-", id)), c.options("fixed"))
 		}
@@ -256,7 +256,7 @@ func TestChosenStateNeedNotRepeatItsOwnRoots(t *testing.T) {
 		c.StopAll()
 		const two = "--from DIR-crashed/node-0 --from DIR-crashed/node-1"
 		c.want(c.quorum(two), "error: wrong state machine", "not deterministic")
-		c.want(c.quorum(two+" --state-of 1"), "continues from that of node 1", "every acknowledged write is in it", "--state-of 1 --operator")
+		c.want(c.quorum(two+" --state-of 1"), "continues from that of node 1", "is LOST", "--state-of 1 --operator")
 	})
 }
 

@@ -23,7 +23,7 @@ func (s firstState) endLogins() error {
 	if s.keepsLogins() || !hasLogins {
 		return nil
 	}
-	return s.edit(func(p host.Plane) error { return p.EditKeyspaces(m.EndLogins) })
+	return s.edit(func(p host.Plane, _ uint64) error { return p.EditKeyspaces(m.EndLogins) })
 }
 
 // restartLeases lets every lease that the recovery has outlasted start its TTL again.
@@ -32,7 +32,7 @@ func (s firstState) restartLeases() error {
 	if !hasLeases {
 		return nil
 	}
-	return s.edit(func(p host.Plane) error { return p.EditKeyspaces(m.RestartLeases) })
+	return s.edit(func(p host.Plane, _ uint64) error { return p.EditKeyspaces(m.RestartLeases) })
 }
 
 // userNotes warns of the rights within keyspaces, of which nothing outside the lost cluster has a record.

@@ -106,9 +106,9 @@ func (s firstState) named() machine.Machine {
 func (s firstState) machine() machine.Machine { return machineOf(s.named(), s.Parts[0].Store) }
 
 // edit changes the state of every group.
-func (s firstState) edit(change func(host.Plane) error) (err error) {
+func (s firstState) edit(change func(p host.Plane, group uint64) error) (err error) {
 	for i, p := range s.Parts {
-		if s.Parts[i].State, err = p.Store.Edit(change); err != nil {
+		if s.Parts[i].State, err = p.Store.Edit(func(plane host.Plane) error { return change(plane, p.Group) }); err != nil {
 			return err
 		}
 	}
@@ -119,13 +119,17 @@ func (s firstState) edit(change func(host.Plane) error) (err error) {
 // and enters what it did in the result.
 func (w *clusterWriter) bump(created time.Time) error {
 	s, r := w.state, w.to.Revisions
-	lossy := !s.Complete || len(s.Chosen) > 0 // other states may have handed out later revisions
-	plan, err := r.plan(s.named(), r.Bump(lossy, created), s.Parts[0].Store)
+	plan, err := r.plan(s.named(), r.Bump(!s.Complete, created), s.Parts[0].Store)
 	if plan.warning != "" {
 		w.result.AccessNotes = append(w.result.AccessNotes, plan.warning)
 	}
 	if w.result.Bump = plan.Bump; plan.bumper == nil {
 		return err
 	}
-	return s.edit(func(p host.Plane) error { return p.Bump(plan.bumper, plan.Bump, s.Protocol) })
+	return s.edit(func(p host.Plane, group uint64) error {
+		b := plan.Bump
+		// A gap covers only later revisions, and watchers of states that differ may have seen other changes at the same ones.
+		b.Compact = b.Compact || slices.ContainsFunc(s.Chosen, func(c workcopy.Choice) bool { return c.Group == group })
+		return p.Bump(plan.bumper, b, s.Protocol)
+	})
 }

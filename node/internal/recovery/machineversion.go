@@ -15,5 +15,5 @@ func (s firstState) alignMachineVersions() error {
 	if s.MachineVersion <= 1 {
 		return nil
 	}
-	return s.edit(func(p host.Plane) error { return p.RaiseMachineVersion(s.Protocol, s.MachineVersion) })
+	return s.edit(func(p host.Plane, _ uint64) error { return p.RaiseMachineVersion(s.Protocol, s.MachineVersion) })
 }

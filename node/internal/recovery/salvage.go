@@ -61,7 +61,8 @@ func survivorsOf(ctx context.Context, m machine.Machine, dirs []string, operator
 		}
 		err = c.complete(ctx, s)
 		s.LostItems, s.Chosen = append(s.LostItems, c.unusable...), c.choices
-		s.HasAllSlots, s.Complete = s.Complete, s.Complete && len(s.LostData) == 0
+		s.HasAllSlots = s.Complete && len(s.Chosen) == 0 // other states may have given a slot other results
+		s.Complete = s.HasAllSlots && len(s.LostData) == 0
 		return s, err
 	}
 }

@@ -144,7 +144,7 @@ func (s *Salvaged) Intact() (count int) {
 // acknowledged write, provided that no survivor was faulty.
 func (s *Salvaged) Complete() bool {
 	covered := salvage.Coverage{Members: quorum.Size(len(s.Members.Nodes)), Intact: s.Intact(), Known: s.Known(), Executed: s.State.Seq, Outdated: s.Over}
-	return covered.Complete() && len(s.Lossy) == 0 && len(s.LostData) == 0
+	return covered.Complete() && len(s.Lossy) == 0 && len(s.LostData) == 0 && len(s.Chosen) == 0
 }
 
 // Give puts the state into the folder of a node of the new cluster, made by
