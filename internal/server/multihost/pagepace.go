@@ -58,13 +58,15 @@ func (p *pageScheduler) pageTime(size int) pbft.Ticks {
 // been slow enough to risk a view change announces one page at a time, and rests after each; see pageRest.advance.
 func (p *pageScheduler) pagesOffered(s *group.State) int {
 	size := int(s.Policy.Settings.PageBytes)
-	switch yields := p.copies.Yielding() && protocol.Has(s.Policy.Protocol, protocol.PacedMoves) && s.Status.Phase == directory.Sending && size > flow.MinWindow; {
-	case !yields:
-		return control.Window
-	case p.load.bound(&p.clock) < maxLoadTimeout:
-		return max(1, len(p.Config.Members)/2)
-	}
+	yields := p.copies.Yielding() && protocol.Has(s.Policy.Protocol, protocol.PacedMoves) && s.Status.Phase == directory.Sending && size > flow.MinWindow
 	rest := &p.offerRest
+	if !yields || p.load.bound(&p.clock) < maxLoadTimeout {
+		*rest = pageRest{} // or all the time until the next rest would count as that of one page
+		if yields {
+			return max(1, len(p.Config.Members)/2)
+		}
+		return control.Window
+	}
 	rest.advance(p.clock.now, s.NextPage(), size)
 	if !p.clock.reached(rest.until) {
 		return 0
