@@ -144,19 +144,30 @@ func addFourSlowNodes(t *testing.T, c *Cluster, plans int) {
 // Its new nodes would only be as full as its old ones are now, wherever the hash space is.
 func TestOnlyLargeKeyspaceStaysWhenNodesJoin(t *testing.T) {
 	for seed := range 60 {
-		large := directory.Usage{Bytes: 64 << 20 << (seed % 5), Load: 100 * directory.OpsPerSecond}
-		c := filled(t, 4, keyspaces(seed, 3, func(rank int64) directory.Usage {
-			if rank == 1 {
-				return large
-			}
-			return directory.Usage{Bytes: 1000}
-		}))
-		settle(t, c)
-		watchMoves(c, func(m directory.Move) {
-			if moved := c.usage(m.Ranges); moved.Bytes >= large.Bytes {
-				t.Errorf("seed %d: %d bytes move from %v to %v", seed, moved.Bytes, plannedMembers(c.Groups[m.Source]), plannedMembers(c.Groups[m.Target]))
-			}
-		})
-		addFourSlowNodes(t, c, seed%4)
+		expectLargeKeyspaceToStay(t, seed, 3, directory.Usage{Bytes: 64 << 20 << (seed % 5), Load: 100 * directory.OpsPerSecond})
 	}
+}
+
+// Small keyspaces leave too little unused hash space, so some of them go along when that fans out.
+func TestLargeKeyspaceStaysWhenHashSpaceFansOut(t *testing.T) {
+	for seed := range 8 {
+		expectLargeKeyspaceToStay(t, seed, 400, directory.Usage{Bytes: 16 << 20 << (seed % 3)})
+	}
+}
+
+// expectLargeKeyspaceToStay doubles a cluster in which all keyspaces but one are tiny.
+func expectLargeKeyspaceToStay(t *testing.T, seed, count int, large directory.Usage) {
+	c := filled(t, 4, keyspaces(seed, count, func(rank int64) directory.Usage {
+		if rank == 1 {
+			return large
+		}
+		return directory.Usage{Bytes: 1000}
+	}))
+	settle(t, c)
+	watchMoves(c, func(m directory.Move) {
+		if moved := c.usage(m.Ranges); moved.Bytes >= large.Bytes {
+			t.Errorf("seed %d: %d bytes move from %v to %v", seed, moved.Bytes, plannedMembers(c.Groups[m.Source]), plannedMembers(c.Groups[m.Target]))
+		}
+	})
+	addFourSlowNodes(t, c, seed%4)
 }
