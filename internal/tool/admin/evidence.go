@@ -71,7 +71,8 @@ func (c *Conn) History(ctx context.Context, group uint64) History {
 		if then == nil || then.Epoch != epoch {
 			return Roster{}, false
 		}
-		return c.rosterOf(&directory.Epoch{Config: then, Chain: now.Chain[:min(epoch, uint64(len(now.Chain)))]}), true
+		// An export needs the later closings too, because they lead to the members that the directory records.
+		return c.rosterOf(&directory.Epoch{Config: then, Chain: now.Chain}), true
 	}
 }
 
@@ -197,6 +198,7 @@ func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (
 	if g := then.Group(e.Frames[0].Group); g.ID != 0 {
 		epoch = g.Origin.Epoch(epoch.Config, g.ID).Follow(b.closings, auth.Ed25519{})
 	}
+	history := epoch
 	if old := epoch.Config.At(e.Frames[0].Epoch); old != nil && old != epoch.Config { // the signers may have left their seats
 		epoch = &directory.Epoch{Config: old}
 	}
@@ -220,7 +222,7 @@ func OpenEvidence(genesis *client.Genesis, known *directory.Copy, file []byte) (
 			return nil, r, errUnknownSigner
 		}
 	}
-	if restsOnMembers(e) && !provenEpoch(known, then, epoch.Config) {
+	if restsOnMembers(e) && !provenEpoch(known, then, history, e) {
 		return e, r, errForgeableEpoch
 	}
 	return e, r, nil

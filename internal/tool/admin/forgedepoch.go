@@ -1,17 +1,22 @@
 package admin
 
 import (
+	"crypto/sha256"
 	"errors"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // A signature does not cover the members of its epoch. Under other members, another primary or another first
 // state, a correct node's message is invalid. An evidence file brings its own history of the group, and
 // whoever obtains retired keys can sign such a history. For example, the keys that a group had a year ago
 // close its epoch 0 with the members in another order, and a true pre-prepare of epoch 1 then seems to come from a backup.
+//
+// Each list of members has the digest of the one before, and the primaries follow from these lists. So the list
+// that the reader's directory records vouches for all earlier ones, but not for the first state of an epoch.
 
 var errForgeableEpoch = errors.New("the message is invalid only under the history of the group that the file gives, and retired keys could have forged that history; " +
 	"give --dir the public files that `tagma evidence export` saved with it")
@@ -21,27 +26,50 @@ func restsOnMembers(e *pbft.Evidence) bool {
 	return e.Charge == pbft.ChargeInvalid || e.Charge == pbft.ChargeNewView || e.Charge == pbft.ChargeBatch
 }
 
-// provenEpoch reports whether retired keys cannot have forged an epoch, which follows from the directory of a file.
-func provenEpoch(known, file *directory.Copy, epoch *pbft.Config) bool {
+// restsOnFirstState reports whether an item has a view-change without a stable certificate,
+// which stands for the first state of its epoch.
+func restsOnFirstState(e *pbft.Evidence) bool {
+	return slices.ContainsFunc(e.Frames, func(f *wire.Frame) bool {
+		r := wire.NewReader(f.Body)
+		_, signatures := r.U64(), r.U16() // read by hand, because the rest may not decode
+		return pbft.Kind(f.Kind) == pbft.KindViewChange && signatures == 0
+	})
+}
+
+// provenEpoch reports whether retired keys cannot have forged what an item needs of its epoch. file is
+// the directory that came with the item, and history is that of the item's group according to the same file.
+func provenEpoch(known, file *directory.Copy, history *directory.Epoch, e *pbft.Evidence) bool {
 	if extends(known, file) {
 		known = file
 	}
+	epoch := history.Config.At(e.Frames[0].Epoch)
 	if epoch.Group == 0 { // the reader has all of its history
 		return sameEpoch(known.Epoch.Config.At(epoch.Epoch), epoch)
 	}
 	g := known.Group(epoch.Group)
-	if g == nil {
+	if g == nil || !sameEpoch(g.Origin.Epoch(known.Epoch.Config, g.ID).Config, epoch.At(0)) {
 		return false
 	}
-	recorded := g.Seats.Members.Epoch == epoch.Epoch && g.Offset == epoch.Offset && slices.Equal(g.Seats.Members.Keys(), epoch.Members)
-	for ; epoch.Before != nil; epoch = epoch.Before {
+	if restsOnFirstState(e) && epoch.Before != nil && couldBeClosedByForgers(known, epoch.Before) {
+		return false
+	}
+	for recorded := lastRecordedEpoch(g, history.Chain); epoch.Epoch > recorded; epoch = epoch.Before {
 		if couldBeClosedByForgers(known, epoch.Before) {
 			return false
-		} else if recorded { // only its first state was in question
-			return true
 		}
 	}
-	return sameEpoch(g.Origin.Epoch(known.Epoch.Config, g.ID).Config, epoch)
+	return true
+}
+
+// lastRecordedEpoch returns the last epoch of a chain whose members have a digest that the directory records, or 0.
+func lastRecordedEpoch(g *directory.Group, chain []*pbft.Closing) uint64 {
+	now := g.Seats.Members
+	for age, digest := range []wire.Digest{now.Digest(), now.Previous} {
+		if epoch := now.Epoch - uint64(age); 0 < epoch && epoch <= uint64(len(chain)) && sha256.Sum256(chain[epoch-1].Next) == digest {
+			return epoch
+		}
+	}
+	return 0
 }
 
 func sameEpoch(a, b *pbft.Config) bool {

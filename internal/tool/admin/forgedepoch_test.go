@@ -2,9 +2,9 @@ package admin
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
@@ -56,37 +56,68 @@ func withSecondGroup(t *testing.T, replaced int) *directory.Copy {
 	return known
 }
 
-func TestEpochOfAnotherGroupIsProvenUnlessRetiredKeysCouldCloseAnEarlierOne(t *testing.T) {
-	for replaced, closable := range []bool{false, false, true} {
-		known := withSecondGroup(t, replaced)
-		first := known.Group(1).Origin.Epoch(known.Epoch.Config, 1).Config
-		second, reordered, unknown := *first, *first, *first
-		second.Epoch, second.Before = 1, first
-		reordered.Members = []auth.PublicKey{first.Members[1], first.Members[0], first.Members[2], first.Members[3]}
-		unknown.Group = 2
-		for name, x := range map[string]struct {
-			epoch *pbft.Config
-			want  bool
-		}{"the first epoch": {first, true}, "the second": {&second, !closable}, "a false first one": {&reordered, false}, "another group": {&unknown, false}} {
-			if got := provenEpoch(known, known, x.epoch); got != x.want {
-				t.Errorf("with %d retired keys, %s is proven: %t", replaced, name, got)
-			}
+// secondGroupAfter returns the history of group 1 after the keys with these numbers have taken seats 0, 1, 2, 0 and so on.
+func secondGroupAfter(known *directory.Copy, keys ...int) *directorytest.Group {
+	group := directorytest.NewGroup(known.Epoch.Config.Cluster, 0)
+	group.Epoch = known.Group(1).Origin.Epoch(known.Epoch.Config, 1)
+	for i, key := range keys {
+		group.Replace(i%3, directorytest.Signer(key))
+	}
+	return group
+}
+
+// Keys 0, 1 and 2 are retired, and nodes 0, 1 and 2 have keys 50, 51 and 52. Node 3 is accused.
+func TestInvalidMessageInAnotherGroupIsProvenUnlessItsEpochCouldBeForged(t *testing.T) {
+	truth := []int{50, 51, 52}
+	const vote, viewChange = pbft.KindPrepare, pbft.KindViewChange
+	for name, c := range map[string]struct {
+		retired, recorded int   // keys; the epoch in the reader's directory
+		history           []int // in the file
+		epoch             uint64
+		kind              pbft.Kind
+		signatures        uint16 // of a view-change's stable certificate
+		want              error
+	}{
+		"the first epoch":                         {3, 3, nil, 0, vote, 0, nil},
+		"the recorded epoch":                      {3, 3, truth, 3, vote, 0, nil},
+		"an epoch that leads to it":               {3, 3, truth, 1, vote, 0, nil},
+		"a history that ends just before it":      {3, 3, truth[:2], 1, vote, 0, nil},
+		"a history that ends earlier":             {3, 3, truth[:1], 1, vote, 0, errForgeableEpoch},
+		"other members in the recorded epoch":     {3, 3, []int{50, 60, 52}, 3, vote, 0, errForgeableEpoch},
+		"the recorded keys after false ones":      {3, 3, []int{60, 51, 52, 50}, 1, vote, 0, errForgeableEpoch},
+		"a step by current keys after the record": {3, 2, truth, 3, vote, 0, nil},
+		"the same after a step by retired ones":   {3, 0, truth, 3, vote, 0, errForgeableEpoch},
+		"no record, and f retired keys":           {1, 0, truth[:1], 1, vote, 0, nil},
+		"no record, and f+1 retired keys":         {2, 0, truth[:1], 1, vote, 0, errForgeableEpoch},
+		"a view-change with a certificate":        {3, 3, truth, 1, viewChange, 3, nil},
+		"one that needs a forgeable first state":  {3, 3, truth, 1, viewChange, 0, errForgeableEpoch},
+		"one whose first state is certain":        {3, 3, truth, 3, viewChange, 0, nil},
+	} {
+		known := withSecondGroup(t, c.retired)
+		known.Group(1).Seats.Members = secondGroupAfter(known, truth[:c.recorded]...).Epoch.Members
+		var body wire.Writer
+		body.U64(1)
+		body.U16(c.signatures)
+		frame := wire.Encode(wire.Header{Kind: uint8(c.kind), Group: 1, Epoch: c.epoch, Author: 3}, body.B)
+		item := &pbft.Evidence{Charge: pbft.ChargeInvalid, Culprit: 3, Frames: []*wire.Frame{frame}}
+		file := codec.Encode(&bundle{*known.Export(), directory.Closings{List: secondGroupAfter(known, c.history...).Epoch.Chain}, item.Encode()})
+		if _, r, err := OpenEvidence(genesisOfFour(), known, append([]byte(bundleMagic), file...)); !errors.Is(err, c.want) || r.Config.Epoch != c.epoch {
+			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}
 }
 
-// The keys of the last step are all current, but retired keys could have signed the step before it.
-func TestEpochThatTheDirectoryDoesNotRecordNeedsItsWholeHistory(t *testing.T) {
-	known := withSecondGroup(t, 2)
-	first := known.Group(1).Origin.Epoch(known.Epoch.Config, 1).Config
-	second := *first
-	second.Epoch, second.Before, second.Members = 1, first, nil
-	for _, n := range known.Nodes {
-		second.Members = append(second.Members, n.Key)
-	}
-	third := second
-	third.Epoch, third.Before = 2, &second
-	if couldBeClosedByForgers(known, &second) || provenEpoch(known, known, &third) {
-		t.Error("only epoch 0 has retired keys, and it must make every later epoch doubtful")
+func TestEpochNeedsTheOriginThatTheReaderKnows(t *testing.T) {
+	known := withSecondGroup(t, 0)
+	item := &pbft.Evidence{Frames: []*wire.Frame{{}}}
+	for name, change := range map[string]func(*pbft.Config){
+		"other seats":   func(c *pbft.Config) { slices.Reverse(c.Members) },
+		"another state": func(c *pbft.Config) { c.Base.Seq++ },
+		"another group": func(c *pbft.Config) { c.Group++ },
+	} {
+		history := secondGroupAfter(known).Epoch
+		if change(history.Config); provenEpoch(known, known, history, item) {
+			t.Errorf("a first epoch with %s is proven", name)
+		}
 	}
 }

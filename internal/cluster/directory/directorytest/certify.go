@@ -21,7 +21,7 @@ func Signer(number int) auth.Signer {
 	return auth.NewSigner(ed25519.NewKeyFromSeed(seed[:]))
 }
 
-// Group signs as the members of group 0.
+// Group signs as the members of group 0, or of the group whose Epoch it is given.
 type Group struct {
 	Epoch   *directory.Epoch
 	signers []auth.Signer // by seat
@@ -48,7 +48,7 @@ func (g *Group) stable(root, mark wire.Digest) []byte {
 	body.Raw(mark[:])
 	votes.U16(uint16(cfg.Size().Quorum()))
 	for seat, s := range g.signers[:cfg.Size().Quorum()] {
-		header := wire.Header{Kind: uint8(pbft.KindCheckpoint), Cluster: cfg.Cluster, Epoch: cfg.Epoch, Author: uint16(seat)}
+		header := wire.Header{Kind: uint8(pbft.KindCheckpoint), Cluster: cfg.Cluster, Group: cfg.Group, Epoch: cfg.Epoch, Author: uint16(seat)}
 		votes.Bytes(wire.EncodeSigned(header, body.B, s.Sign).Raw())
 	}
 	return votes.B
