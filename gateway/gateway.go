@@ -48,9 +48,6 @@ type Options struct {
 	Others    []string       // and where others that serve the keyspace; any number
 	TLS       *tls.Config    // who may call from elsewhere; nil: only this computer, in clear
 
-	// RequireAuth refuses all calls while the keyspace has authentication disabled, which the gateway
-	// notices within about a second. It is for a gateway that other hosts reach without a certificate.
-	RequireAuth bool
 	// ClientCertAuth makes the common name of a verified client certificate the user
 	// of calls without a token. Client's key needs the delegate right.
 	ClientCertAuth bool
@@ -117,6 +114,8 @@ type Gateway struct {
 	stop    context.CancelFunc
 
 	watching sync.Once // starts watchOutages
+
+	requireAuth bool // see RequireAuth
 }
 
 // New makes a gateway. Serve runs it.

@@ -95,6 +95,9 @@ func (g *Gateway) health(ctx context.Context, serializable, withAlarms bool) err
 	if g.running.Err() != nil {
 		return rpctypes.ErrStopped
 	}
+	if g.checkAuth(ctx) != nil {
+		return errors.New(authDisabledText)
+	}
 	check := func(ctx context.Context) error {
 		_, err := g.vitals.access.get(ctx, sharedInterval)
 		if err == nil && withAlarms {

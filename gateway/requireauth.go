@@ -12,9 +12,13 @@ const authDisabledText = "tagma: authentication is disabled, so this gateway ref
 
 var errAuthDisabled = status.Error(codes.PermissionDenied, authDisabledText)
 
-// checkAuth applies Options.RequireAuth.
+// RequireAuth makes the gateway refuse all calls, and fail its readiness checks, while the keyspace has authentication disabled,
+// which it notices within about a second. It is for a gateway that other hosts reach without a certificate. Call it before Serve.
+func (g *Gateway) RequireAuth() { g.requireAuth = true }
+
+// checkAuth applies RequireAuth.
 func (g *Gateway) checkAuth(context.Context) error {
-	if g.o.RequireAuth && g.quorum.sawAuthDisabled() {
+	if g.requireAuth && g.quorum.sawAuthDisabled() {
 		return errAuthDisabled
 	}
 	return nil
@@ -22,7 +26,7 @@ func (g *Gateway) checkAuth(context.Context) error {
 
 // whileAuthEnabled runs a stream for as long as checkAuth allows.
 func (g *Gateway) whileAuthEnabled(ctx context.Context, call func(context.Context) error) error {
-	if !g.o.RequireAuth {
+	if !g.requireAuth {
 		return call(ctx)
 	}
 	return g.quorum.rules.while(ctx, g.checkAuth, func(ctx context.Context) error {

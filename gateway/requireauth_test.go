@@ -17,7 +17,7 @@ import (
 )
 
 func TestGatewayThatRequiresAuthenticationRefusesCallsWithoutIt(t *testing.T) {
-	w := startWatched(t, Options{RequireAuth: true})
+	w := startWatched(t, Options{}, (*Gateway).RequireAuth)
 	change := func(op kv.Access) {
 		_, err := w.direct.As(kv.Root).Execute(w.ctx, op)
 		must(t, err)
@@ -71,8 +71,13 @@ func TestGatewayThatRequiresAuthenticationRefusesCallsWithoutIt(t *testing.T) {
 	if got := get("/v1/keys/k", "")(); !strings.HasPrefix(got, "403 ") || !strings.Contains(got, "tagma auth enable") {
 		t.Errorf("a read of the HTTP API gets %s", got)
 	}
+	for path, want := range map[string]string{"/readyz": "503 ", "/health": "503 ", "/health?serializable=true": "503 ", "/livez": "200 "} {
+		if got := get(path, "")(); !strings.HasPrefix(got, want) || strings.Contains(got, "tagma auth enable") != (want == "503 ") {
+			t.Errorf("%s answers %s", path, got)
+		}
+	}
 
 	change(kv.Access{Do: kv.AccessEnable})
-	testcluster.Until(t, "the gateway to serve again", func() bool { return w.g.checkAuth(w.ctx) == nil })
+	testcluster.Until(t, "the gateway to be ready again", func() bool { return Set{w.g}.Ready(w.ctx) == nil })
 	w.as(kv.Root, func(ctx context.Context, _ string) error { return put(ctx) })
 }

@@ -19,8 +19,6 @@ type Keyspace struct {
 	Name      string
 	Advertise string   // as in Options
 	Others    []string // as in Options
-
-	RequireAuth bool // as in Options, which sets it for all keyspaces
 }
 
 // Set is the gateways of one process, one for each keyspace, in the order given to NewSet.
@@ -50,7 +48,6 @@ func NewSet(o Options, keyspaces ...Keyspace) (Set, error) {
 	for _, k := range keyspaces {
 		own := o
 		own.Client, own.Advertise, own.Others = o.Client.Keyspace(k.Name), k.Advertise, k.Others
-		own.RequireAuth = o.RequireAuth || k.RequireAuth
 		g, err := p.newGateway(own, k.Name)
 		if err != nil {
 			set.Close()

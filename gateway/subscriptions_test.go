@@ -40,7 +40,7 @@ type watched struct {
 	conn    *grpc.ClientConn
 }
 
-func startWatched(t *testing.T, o Options) *watched {
+func startWatched(t *testing.T, o Options, beforeServe ...func(*Gateway)) *watched {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testenv.Patience())
 	t.Cleanup(cancel)
@@ -55,6 +55,9 @@ func startWatched(t *testing.T, o Options) *watched {
 	var err error
 	w.g, err = New(o)
 	must(t, err)
+	for _, prepare := range beforeServe {
+		prepare(w.g)
+	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	var serving sync.WaitGroup

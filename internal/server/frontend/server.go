@@ -70,7 +70,7 @@ func (s *Server) bind(o *Options, g gateway.Options, certificateName string) (er
 		if site.listeners, err = listenAll(site.flag, site.endpoints, o.hasCertificate()); err != nil {
 			return err
 		}
-		k := gateway.Keyspace{Name: site.keyspace, Advertise: site.listeners.advertised(certificateName), RequireAuth: o.needsAuth(*site)}
+		k := gateway.Keyspace{Name: site.keyspace, Advertise: site.listeners.advertised(certificateName)}
 		if len(site.advertise) > 0 {
 			k.Advertise, k.Others = site.advertise[0], site.advertise[1:]
 		}
@@ -84,12 +84,17 @@ func (s *Server) bind(o *Options, g gateway.Options, certificateName string) (er
 	} else if len(g.TxnKeyspaces) > 0 {
 		return advice.Usage("serve each of those keyspaces with --serve", "--txn-keyspaces has no effect without --serve")
 	} else { // its metrics have no keyspace label
-		g.Advertise, g.Others, g.RequireAuth = keyspaces[0].Advertise, keyspaces[0].Others, keyspaces[0].RequireAuth
+		g.Advertise, g.Others = keyspaces[0].Advertise, keyspaces[0].Others
 		only, err := gateway.New(g)
 		if err != nil {
 			return err
 		}
 		s.gateways = gateway.Set{only}
+	}
+	for i, site := range s.sites {
+		if o.needsAuth(site) {
+			s.gateways[i].RequireAuth()
+		}
 	}
 	s.monitors, err = o.listenForMetrics()
 	return err
