@@ -82,7 +82,7 @@ func (f *fixture) requireRemovals(want ...directory.RemovalState) {
 	f.publish()
 	var got []directory.RemovalState
 	for _, x := range f.source.Convictions() {
-		got = append(got, planner.RemovalsOf(f.source.Snapshot).State(x))
+		got = append(got, planner.RemovalsOf(f.source.Snapshot, 0).State(x))
 	}
 	if !slices.Equal(got, want) {
 		f.t.Errorf("the removals are %v, want %v", got, want)

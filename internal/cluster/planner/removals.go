@@ -9,17 +9,20 @@ import (
 // Removals says where the removals of convicted nodes stand. It applies the rules of a repair, so a removal
 // counts as running only while the planner can carry it out. It is not safe for concurrent use.
 type Removals struct {
-	s *directory.Snapshot
-	c *cluster // nil until it is needed, which it never is without a conviction
+	s   *directory.Snapshot
+	now int64
+	c   *cluster // nil until it is needed, which it never is without a conviction
 }
 
-// RemovalsOf returns the removals of a directory. Without reports, a disk below directory.Tight has room for any group.
-func RemovalsOf(s *directory.Snapshot) *Removals { return &Removals{s: s} }
+// RemovalsOf returns the removals of a directory at a time, as for Next.
+// Without reports, a disk below directory.Tight has room for any group.
+func RemovalsOf(s *directory.Snapshot, now int64) *Removals { return &Removals{s: s, now: now} }
 
 func (r *Removals) projected() *cluster {
 	if r.c == nil {
 		r.c = project(r.s, false)
 		r.c.readReports(r.s.Loads)
+		r.c.backOff(r.s, r.now)
 		r.c.survey(&r.s.Policy.Settings)
 	}
 	return r.c
@@ -42,6 +45,9 @@ func (r *Removals) Next() *directory.Conviction {
 	return nil
 }
 
+// Pending reports whether a removal would be due if every pause were over.
+func (r *Removals) Pending() bool { return RemovalsOf(r.s, never).Next() != nil }
+
 // canProgress reports whether a removal can take a seat. x may be nil.
 //
 // A replacement that has begun always counts, because the directory starts no other removal beside it.
@@ -50,7 +56,8 @@ func (r *Removals) canProgress(x *directory.Conviction) bool {
 		c := r.projected()
 		g, liar := *c.group(row.ID), c.nodes[x.Node]
 		g.expelled = liar
-		return row.Replaces(x.Node) || g.available && !slices.Contains(c.repaired(&g), liar)
+		hasSuccessor := g.available && !slices.Contains(c.repaired(&g), liar)
+		return row.Replaces(x.Node) || hasSuccessor
 	})
 }
 
@@ -59,9 +66,10 @@ type Obstacle uint8
 
 // Obstacles, from the one that is hardest to remove.
 const (
-	NoQuorum Obstacle = iota // in any of the groups whose seat the node has forfeited
-	NoNode                   // outside those groups that may join one
-	NoRoom                   // on the disks of the nodes that may
+	NoQuorum    Obstacle = iota // in any of the groups whose seat the node has forfeited
+	NoNode                      // outside those groups that may join one
+	NoRoom                      // on the disks of the nodes that may
+	Alternating                 // the disk reports of those that have room, so they have to wait
 )
 
 // Obstacle says why no node takes any of the seats that a conviction has forfeited.
@@ -72,10 +80,16 @@ func (r *Removals) Obstacle(x *directory.Conviction) (least Obstacle) {
 		if !g.available {
 			continue
 		}
-		if slices.ContainsFunc(c.nodes, func(n *node) bool { return g.suits(n) && !slices.Contains(g.members, n) && !n.hasRoom(g.usage.Bytes) }) {
-			return NoRoom
+		least = max(least, NoNode)
+		for _, n := range c.nodes {
+			switch {
+			case !g.suits(n) || slices.Contains(g.members, n):
+			case !n.hasRoom(g.usage.Bytes):
+				least = max(least, NoRoom)
+			case n.record == alternating:
+				return Alternating
+			}
 		}
-		least = NoNode
 	}
 	return least
 }

@@ -22,7 +22,7 @@ func (c cluster) convict(id int, charge pbft.Charge) {
 func (c cluster) removeLiars() {
 	c.settle()
 	for range len(c.Convictions()) + 1 {
-		x := planner.RemovalsOf(c.Snapshot).Next()
+		x := planner.RemovalsOf(c.Snapshot, c.Now).Next()
 		if x == nil {
 			return
 		}
@@ -34,7 +34,7 @@ func (c cluster) removeLiars() {
 
 func (c cluster) expectRemoval(conviction uint64, want directory.RemovalState) {
 	c.Helper()
-	if got := planner.RemovalsOf(c.Snapshot).State(c.Conviction(conviction)); got != want {
+	if got := planner.RemovalsOf(c.Snapshot, c.Now).State(c.Conviction(conviction)); got != want {
 		c.Errorf("removal %d is %q, want %q", conviction, got, want)
 	}
 }
@@ -46,12 +46,37 @@ func TestRemovalWaitsForRoom(t *testing.T) {
 	c.convict(1, pbft.ChargeEquivocation)
 	c.removeLiars()
 	c.expectRemoval(1, directory.RemovalNoSpare)
-	if got := planner.RemovalsOf(c.Snapshot).Obstacle(c.Conviction(1)); got != planner.NoRoom || len(c.Nodes[1].Groups) != 1 {
+	if got := planner.RemovalsOf(c.Snapshot, c.Now).Obstacle(c.Conviction(1)); got != planner.NoRoom || len(c.Nodes[1].Groups) != 1 {
 		t.Errorf("the liar is in groups %v, for reason %d", c.Nodes[1].Groups, got)
 	}
 	c.disk(4, directory.Full)
 	c.disk(4, directory.Fair)
 	c.removeLiars()
+	c.expectRemoval(1, directory.RemovalDone)
+}
+
+func TestRemovalWaitsForASuccessorWhoseAccountsAlternate(t *testing.T) {
+	c := start(t, scalesim.Options{Nodes: 5})
+	c.settle()
+	for range 40 {
+		for id := range c.Nodes {
+			c.disk(id, directory.Full)
+			c.disk(id, directory.Fair)
+		}
+	}
+	c.convict(1, pbft.ChargeEquivocation)
+	if r := planner.RemovalsOf(c.Snapshot, c.Now); r.Next() != nil || !r.Pending() {
+		t.Errorf("the next removal is %+v, and one is pending: %t", r.Next(), r.Pending())
+	}
+	c.Edit(func(d *directory.Directory) { d.StartRemoval(1) })
+	c.plan()
+	c.expectRemoval(1, directory.RemovalNoSpare)
+	if got := planner.RemovalsOf(c.Snapshot, c.Now).Obstacle(c.Conviction(1)); got != planner.Alternating || len(c.Nodes[1].Groups) != 4 {
+		t.Errorf("the liar is in groups %v, for reason %d", c.Nodes[1].Groups, got)
+	}
+	c.Now += c.Policy.Settings.EvictAfter
+	c.expectRemoval(1, directory.RemovalRunning)
+	c.settle()
 	c.expectRemoval(1, directory.RemovalDone)
 }
 
@@ -77,7 +102,7 @@ func TestEquivocationIsRemovedBeforeAnOlderLie(t *testing.T) {
 	c.convict(1, pbft.ChargeDiverged)
 	c.convict(2, pbft.ChargeEquivocation)
 	c.convict(3, pbft.ChargeEquivocation)
-	if x := planner.RemovalsOf(c.Snapshot).Next(); x == nil || x.Node != 2 {
+	if x := planner.RemovalsOf(c.Snapshot, c.Now).Next(); x == nil || x.Node != 2 {
 		t.Errorf("the next removal is %+v", x)
 	}
 }
@@ -85,7 +110,7 @@ func TestEquivocationIsRemovedBeforeAnOlderLie(t *testing.T) {
 func TestObstaclesOtherThanRoom(t *testing.T) {
 	c := start(t, scalesim.Options{Nodes: 4})
 	c.convict(1, pbft.ChargeEquivocation)
-	if got := planner.RemovalsOf(c.Snapshot).Obstacle(c.Conviction(1)); got != planner.NoNode {
+	if got := planner.RemovalsOf(c.Snapshot, c.Now).Obstacle(c.Conviction(1)); got != planner.NoNode {
 		t.Errorf("without a fifth node, the reason is %d", got)
 	}
 	c = start(t, scalesim.Options{Nodes: 12})
@@ -93,7 +118,7 @@ func TestObstaclesOtherThanRoom(t *testing.T) {
 	c.convict(liar, pbft.ChargeDiverged)
 	c.health(directory.Down, c.Groups[c.Conviction(1).Group].Seats.Nodes[:2]...)
 	c.expectRemoval(1, directory.RemovalNoSpare)
-	if got := planner.RemovalsOf(c.Snapshot).Obstacle(c.Conviction(1)); got != planner.NoQuorum {
+	if got := planner.RemovalsOf(c.Snapshot, c.Now).Obstacle(c.Conviction(1)); got != planner.NoQuorum {
 		t.Errorf("with two members down, the reason is %d", got)
 	}
 }

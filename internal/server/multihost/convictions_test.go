@@ -156,3 +156,21 @@ func TestDivergedNodeLosesItsSeatWhicheverBuildItNames(t *testing.T) {
 	r.recordConviction(5, pbft.ChargeDiverged)
 	r.expect(len(r.planning.result) == 1 && r.planning.result[0].Topic == control.TopicRemoval, "the member states %v", r.planning.result)
 }
+
+// No row changes when the wait ends, so only the clock can make the member look again.
+func TestRemovalIsProposedOnceItsSuccessorHasWaited(t *testing.T) {
+	r := runningRig(t, 0)
+	const minute, changes = 60_000, 34 // the last two cost a wait of 4 s
+	for i := range int64(changes) {
+		r.edit = directory.Edit(r.rows, 1e12+tickMillis*int64(r.now)-(changes-1-i)*minute)
+		for id := range spareID + 1 {
+			r.edit.SetDisk(id, directory.Disk{Level: []directory.DiskLevel{directory.Full, directory.Fair}[i%2]})
+		}
+		r.certify()
+	}
+	r.recordConviction(5, pbft.ChargeDiverged)
+	r.expect(len(r.planning.result) == 0, "during the wait, the member states %v", r.planning.result)
+	r.now += 5 * second
+	r.settle()
+	r.expect(len(r.planning.result) == 1 && r.planning.result[0].Topic == control.TopicRemoval, "afterwards it states %v", r.planning.result)
+}

@@ -45,6 +45,7 @@ type rig struct {
 	id int
 
 	founding *directory.Founding
+	rows     directory.Memory // that edit changes
 	edit     *directory.Directory
 	keeper   *directorytest.Group
 	source   *directory.Copy // the newest certified directory
@@ -87,8 +88,9 @@ func rigFounding(groupOne ...int) *directory.Founding {
 }
 
 func foundedRig(t *testing.T, id int, f *directory.Founding) *rig {
-	r := &rig{t: t, id: id, member: id < 4, founding: f, edit: directory.Edit(directory.Memory{}, 1), keeper: directorytest.NewGroup(rigCluster, 0),
+	r := &rig{t: t, id: id, member: id < 4, founding: f, rows: directory.Memory{}, keeper: directorytest.NewGroup(rigCluster, 0),
 		stores: map[uint64]*storage.MemRows{}, open: map[uint64]bool{}}
+	r.edit = directory.Edit(r.rows, 1)
 	r.edit.Found(f, f.FirstEpoch(), nil)
 	r.source = r.genesis()
 	r.certify()

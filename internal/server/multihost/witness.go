@@ -120,7 +120,10 @@ func (n *Node) plan(s *group.State, e *group.Env) []control.Statement {
 		var removal *directory.Conviction
 		work := func() {
 			plan, settled = n.o.Plan(snapshot, wall)
-			removal = planner.RemovalsOf(snapshot).Next()
+			removals := planner.RemovalsOf(snapshot, wall)
+			if removal = removals.Next(); removal == nil && settled {
+				settled = !removals.Pending() // the end of a pause changes no row
+			}
 		}
 		done := func() {
 			if *p = (planning{version: snapshot.Version, recordings: recordings, again: n.clock.now + 2*second}); settled {

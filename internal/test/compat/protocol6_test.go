@@ -23,7 +23,7 @@ func TestConvictedFixture(t *testing.T) {
 	c := startUnfinished(t, Convicted)
 	equal(t, pairs(t, connect(t, c.Dir, "default"), kv.Range{Interval: kv.Prefix([]byte("last"))}), "last=acknowledged")
 	s := must(c.conn.Directory(t.Context()))
-	if x := s.StandingConvictions(2); s.Protocol() != 6 || len(x) == 0 || x[0].Charge != pbft.ChargeEquivocation || planner.RemovalsOf(s).State(x[0]) != directory.RemovalNoSpare {
+	if x := s.StandingConvictions(2); s.Protocol() != 6 || len(x) == 0 || x[0].Charge != pbft.ChargeEquivocation || planner.RemovalsOf(s, 0).State(x[0]) != directory.RemovalNoSpare {
 		t.Errorf("the fixture has protocol %d and the convictions %+v", s.Protocol(), s.Convictions())
 	}
 

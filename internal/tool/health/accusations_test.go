@@ -85,7 +85,7 @@ func TestWhoIsBelieved(t *testing.T) {
 			c.change(s.Nodes[2])
 		}
 		got := ""
-		for _, l := range liarsOf(s, weigh(s, answers, history)) {
+		for _, l := range liarsOf(s, removalsNow(s), weigh(s, answers, history)) {
 			got += l.Standing
 		}
 		if got != c.want {
@@ -119,7 +119,7 @@ func TestLiarsCannotAttest(t *testing.T) {
 		for _, id := range c.holders {
 			answers[id] = control.Accusations{List: []control.Accusation{{Node: 2, Seat: 2, Group: c.group, Charge: pbft.ChargeEquivocation, Time: math.MaxInt64, Version: math.MaxUint64}}}
 		}
-		liars, got := liarsOf(s, weigh(s, answers, func(uint64) admin.History {
+		liars, got := liarsOf(s, removalsNow(s), weigh(s, answers, func(uint64) admin.History {
 			if c.then == nil {
 				return nil
 			}

@@ -15,7 +15,6 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/planner"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/quorum"
 )
 
 // Conviction is a record of the directory.
@@ -34,6 +33,11 @@ func describeConviction(x *directory.Conviction) *Conviction {
 		return nil
 	}
 	return &Conviction{x.ID, hex.EncodeToString(x.Cluster[:]), printable(x.Address), x.Key.String(), time.UnixMilli(x.Time).UTC(), x.Ending.String(), printable(x.Cause)}
+}
+
+// removalsNow returns the removals as they stand. Share the result, because its first use projects the whole cluster.
+func removalsNow(s *directory.Snapshot) *planner.Removals {
+	return planner.RemovalsOf(s, time.Now().UnixMilli())
 }
 
 // mainConviction returns the standing conviction that says most about a node's seats, or nil.
@@ -65,7 +69,7 @@ func removalOf(s *directory.Snapshot, removals *planner.Removals, id int) string
 }
 
 // convictedLiar describes a node that has a standing conviction.
-func convictedLiar(s *directory.Snapshot, removals *planner.Removals, x *directory.Conviction) Liar {
+func convictedLiar(s *directory.Snapshot, removals *planner.Removals, zones zoneSupply, x *directory.Conviction) Liar {
 	state := removals.State(x)
 	l := Liar{Node: x.Node, Standing: Convicted, Kind: x.Charge.String(), Group: x.Group, Since: time.UnixMilli(x.Time).UTC(), Witnesses: []int{},
 		Seats: len(s.Node(x.Node).Groups), Removal: state.String(), Reason: "convicted of " + x.Charge.String()}
@@ -90,7 +94,7 @@ func convictedLiar(s *directory.Snapshot, removals *planner.Removals, x *directo
 	case directory.RemovalRunning, directory.RemovalDue:
 		l.Progress = "other nodes are taking over its replicas"
 	}
-	if step, needed := (zoneSupply{Nodes(s), quorum.Size(s.Head.GroupSize)}).successor(l.Node); needed && state != directory.RemovalAtLimit {
+	if step, needed := zones.successor(l.Node); needed && state != directory.RemovalAtLimit {
 		l.Advice = step.String()
 	}
 	l.Advice = "isolate its host; " + l.Advice
@@ -107,6 +111,8 @@ func explainObstacle(o planner.Obstacle) (cause, remedy string) {
 		return "their groups have no quorum", "start the members that are down, and then "
 	case planner.NoRoom:
 		return "the disks of the other nodes have no room for them", "free or enlarge a disk, add a node with `tagma node add`, or "
+	case planner.Alternating:
+		return "the nodes that could take them keep changing their disk reports, and must wait for up to evict-after", "check their disks, add a node with `tagma node add`, or "
 	case planner.NoNode:
 	}
 	return "no spare node can take them", "add a node with `tagma node add`, or "

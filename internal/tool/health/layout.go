@@ -76,8 +76,10 @@ type Node struct {
 }
 
 // Nodes lists the nodes that are not removed, by ascending ID.
-func Nodes(s *directory.Snapshot) (nodes []Node) {
-	removals, now := planner.RemovalsOf(s), time.Now().UnixMilli()
+func Nodes(s *directory.Snapshot) []Node { return listNodes(s, removalsNow(s)) }
+
+func listNodes(s *directory.Snapshot, removals *planner.Removals) (nodes []Node) {
+	now := time.Now().UnixMilli()
 	for _, n := range s.Nodes {
 		x := Node{n.ID, n.Address, n.Zone, n.Key.String(), n.Organisation, n.State.String(), n.DownSince != 0, n.Eligible, append([]uint64{}, n.Groups...), 0,
 			n.State == directory.Draining && len(n.Groups) == 0, evictionOf(s, n),

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/quorum"
 )
 
 // How firmly a node is known to have lied.
@@ -56,11 +57,11 @@ func (r Report) Lied(id int) bool {
 }
 
 // liarsOf returns the convicted and the accused, by ascending node.
-func liarsOf(s *directory.Snapshot, accusations []accusation) []Liar {
-	liars, removals := []Liar{}, planner.RemovalsOf(s)
+func liarsOf(s *directory.Snapshot, removals *planner.Removals, accusations []accusation) []Liar {
+	liars, zones := []Liar{}, zoneSupply{listNodes(s, removals), quorum.Size(s.Head.GroupSize)}
 	for _, n := range s.Nodes {
 		if x := mainConviction(s, removals, n.ID); x != nil {
-			liars = append(liars, convictedLiar(s, removals, x))
+			liars = append(liars, convictedLiar(s, removals, zones, x))
 		}
 	}
 	for _, x := range accusations {

@@ -92,8 +92,9 @@ func (all Sizes) asReports(s *directory.Snapshot) *directory.Snapshot {
 }
 
 // Nodes is the function of that name, with sizes.
-func (all Sizes) Nodes(s *directory.Snapshot) []Node {
-	nodes := Nodes(all.asReports(s))
+func (all Sizes) Nodes(s *directory.Snapshot) []Node { return all.addTo(Nodes(all.asReports(s))) }
+
+func (all Sizes) addTo(nodes []Node) []Node {
 	for i := range nodes {
 		nodes[i].Size = all.Of(nodes[i].Groups...)
 	}

@@ -39,9 +39,10 @@ func SurveyOf(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, grou
 	r.Epoch, r.Moves = conn.Group(0).Config().Epoch, Moves(ctx, conn, s, min(timeout, client.DefaultTimeout))
 	r.Copies = Copies(ctx, conn, s, r.Groups)
 	sizes := <-measured
-	r.markLiars(liarsOf(sizes.asReports(s), <-accusations))
+	removals := removalsNow(sizes.asReports(s))
+	r.markLiars(liarsOf(s, removals, <-accusations))
 	r.Healthy = !slices.ContainsFunc(r.Groups, func(g Group) bool { return !g.Healthy }) && !slices.ContainsFunc(r.Liars, Liar.Certain)
-	r.Nodes = sizes.Nodes(s)
+	r.Nodes = sizes.addTo(listNodes(s, removals))
 	r.Clients = askAdmissions(ctx, conn, s, r.Groups, min(timeout, client.DefaultTimeout))
 	r.noteLimits()
 	adviseAll(s, r.Groups)

@@ -58,12 +58,12 @@ func TestALiarIsReplacedIfItsZoneNeedsIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := directorytest.Convicted(c.Snapshot, 1, pbft.ChargeEquivocation, 0)
-		if got := liarsOf(before, nil)[0].Advice; !strings.Contains(got, want.advice) {
+		if got := liarsOf(before, removalsNow(before), nil)[0].Advice; !strings.Contains(got, want.advice) {
 			t.Errorf("with a spare in zone %s: %q, want %q", spare, got, want.advice)
 		}
 		limited := *before
 		limited.Removals.Nodes = before.RemovalLimit()
-		if got := liarsOf(&limited, nil)[0].Advice; !strings.Contains(got, "look for a common cause") {
+		if got := liarsOf(&limited, removalsNow(&limited), nil)[0].Advice; !strings.Contains(got, "look for a common cause") {
 			t.Errorf("with a spare in zone %s, at the limit of removals: %q", spare, got)
 		}
 		after, err := before.Preview(&directory.SetNodeState{Nodes: []int{1}, State: directory.Leaving}, c.Now)

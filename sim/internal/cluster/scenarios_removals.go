@@ -65,7 +65,7 @@ func (t *prosecution) lieUnderAnotherBuild() {
 // checkReasons judges what `status` says of the liars that still have forfeited seats. It returns those that wait for room and have lost none.
 func (t *prosecution) checkReasons() (waiting []int) {
 	s := t.truth.dir
-	removals := planner.RemovalsOf(s)
+	removals := planner.RemovalsOf(s, startWall+t.now)
 	for _, x := range s.Convictions() {
 		seats := s.ForfeitedSeats(x)
 		if len(seats) == 0 {
