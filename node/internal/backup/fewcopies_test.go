@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/state/engine"
+	"github.com/tagma-db/tagma/internal/test/syncs"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
@@ -51,6 +52,14 @@ func countCopies(s *workcopy.State) (copies int) {
 		}
 	}
 	return copies
+}
+
+func TestGroupsOfAFullBackupAreDurable(t *testing.T) {
+	operator, _ := startManyGroups(t, 3)
+	w := syncs.TempDir(t)
+	full := filepath.Join(w.Dir, "full")
+	must(backup.Options{}.Full(t.Context(), operator, full))
+	w.RequireDurable(full, filepath.Join(full, datadir.GroupsDir))
 }
 
 func TestReaderKeepsFewCopies(t *testing.T) {
