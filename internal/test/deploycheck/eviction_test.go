@@ -29,17 +29,23 @@ func TestChartAllowsNoMoreEvictionsThanAGroupCanLose(t *testing.T) {
 		"three-zones": {threeZones, 6, 2},
 		"four-zones":  {"--set=zones={a,b,c,d}", 4, 1},
 		"nine":        {"--set=zones={a,b,c},replicas=9,groupSize=9", 9, 3},
+		"scaled":      {"--set=zones={a,b,c,d}", 5, 1},
 		"twelve":      {"--set=zones={a,b,c},replicas=12,groupSize=6", 12, 2},
 	} {
 		run(t, "kubectl", "create", "priorityclass", release, "--value=1")
 		run(t, "helm", "install", release, chart, layout.values, "--set=priorityClassName="+release)
+		unlisted := 0
+		if release == "scaled" { // the chart does not know the pod that this adds
+			run(t, "kubectl", "scale", "statefulset", "scaled-a", "--replicas=2")
+			unlisted = 1
+		}
 		pods := awaitPods(t, release, layout.nodes)
 		run(t, "kubectl", append([]string{"patch", "pod", "--subresource=status", "--type=merge", // in place of a kubelet
 			`--patch={"status":{"phase":"Running","conditions":[{"type":"Ready","status":"True"}]}}`}, pods...)...)
 		run(t, "kubectl", "delete", "priorityclass", release)
 		evicted := 0
 		for _, pod := range pods { // zone by zone
-			awaitBudget(t, release, layout.nodes-evicted)
+			awaitBudget(t, release, layout.nodes-unlisted-evicted)
 			if evict(t, pod) {
 				evicted++
 			}
