@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"os"
 	"path/filepath"
@@ -22,6 +23,9 @@ func TestNewWALIsDurable(t *testing.T) {
 	segments, err := filepath.Glob(filepath.Join(w.Dir, WALDir, "*"))
 	if err != nil || len(segments) == 0 {
 		t.Fatalf("the WAL has the files %v: %v", segments, err)
+	}
+	if content, err := os.ReadFile(segments[0]); err != nil || !bytes.Contains(content, genesisRecord(wire.Digest{1}, someKey)) {
+		t.Errorf("the WAL lacks its first record: %v", err)
 	}
 	w.RequireDurable(append(segments, filepath.Join(w.Dir, WALDir), w.Dir)...)
 }
