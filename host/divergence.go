@@ -18,7 +18,7 @@ import (
 // restart with one program executes the last slots again, so it may refuse an acknowledged write, and give its
 // revision or token to another. Clients must not go on as if nothing had happened. From protocol 7 on:
 //
-//  1. A member that knows of such results states a rollback. It knows of them if no quorum can sign a slot, or if
+//  1. A member that knows of such results states a rollback. It knows of them from the verdict NoQuorum, or if
 //     f+1 members have signed against a quorum. A group that has stopped serving still orders these statements.
 //  2. In the slot of a quorum's last statement, the versions of all keyspaces jump, and their history is compacted,
 //     which gives every watcher an error. Earlier requests that are repeated get an unknown outcome.
@@ -55,12 +55,18 @@ func (p Plane) Disputed() pbft.Seq {
 
 // guardResults withholds a restarted replica's checkpoint of a slot, unless a rollback lies between the stable one and it.
 func (h *Host) guardResults(seq pbft.Seq) {
-	if !h.diverged() || h.o.AcceptRollback {
+	if !h.diverged() || (h.o.AcceptRollback && !h.exec.CanRollBack()) {
 		return
 	}
 	if last := h.exec.LastRollback(); last <= h.Stable() || last > seq {
 		h.replica.Withhold(seq)
 	}
+}
+
+// ordersWhileDiverged reports whether a request is a statement of the one rollback that the group
+// needs. Its log does not shrink, so a faulty member must not fill it with statements of further ones.
+func (h *Host) ordersWhileDiverged(q *pbft.Request) bool {
+	return h.exec.LastRollback() <= h.Stable() && h.exec.StatesRollback(q)
 }
 
 // Divergence returns what a running replica knows about states that differ in its group.

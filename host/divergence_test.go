@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/host/internal/exec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -136,6 +138,61 @@ func simulateDivergence(t *testing.T, seed uint64) {
 		if m.start(false, nil); m.host.diverged() {
 			t.Fatal("a restart brings the verdict back")
 		}
+	}
+}
+
+// bumping is noting for a group that can roll back.
+type bumping struct{ noting }
+
+func (bumping) Bump(machine.Rows, machine.Bump) {}
+
+// stateRollback has members state the next rollback, as their nodes would.
+func (s *squad) stateRollback(members ...*seat) {
+	for _, author := range members {
+		s.number++
+		q := pbft.Request{Keyspace: pbft.ClusterKeyspace, Number: 1}
+		binary.BigEndian.PutUint64(q.Session[:], uint64(s.wall))
+		binary.BigEndian.PutUint64(q.Session[8:], s.number)
+		op := &control.Witness{Statements: []control.Statement{author.host.exec.Control().RollbackStatement()}}
+		f := pbft.NewRequest(s.cfg, author.signer, q, [][]byte{control.EncodeOp(s.cfg.Group, op)}).Frame()
+		for _, m := range s.all {
+			m.round(func() { m.host.Receive(Source{Replica: pbft.FromClient, Client: author.signer.Public()}, f) })
+		}
+		s.run(20)
+	}
+}
+
+// The second round shows that an earlier rollback, which is stable, does not count.
+func TestRestartedGroupWaitsForOneRollback(t *testing.T) {
+	t.Parallel()
+	s := newSquadAt(t, 4, protocol.Newest)
+	s.acceptRollback = true // it is only for a group that cannot roll back
+	restart := func(programs ...noting) {
+		for id, m := range s.all {
+			m.machine = bumping{programs[id]}
+			m.start(false, nil)
+		}
+		s.run(500)
+	}
+	for range 2 {
+		s.put("a")
+		s.run(300)
+		restart("", "", "x", "x")
+		s.put("note")
+		s.until("know that no quorum can sign", hasNoQuorum)
+		restart("", "", "", "")
+		s.until("wait for a rollback", func(h *Host) bool { return hasNoQuorum(h) && h.Plane().OwesRollback() })
+
+		restart("", "", "x", "x")
+		s.stateRollback(s.all[:3]...)
+		first := s.all[0].host
+		decided := first.state.Seq
+		s.stateRollback(s.all[3])
+		if first.Plane().OwesRollback() || first.state.Seq != decided {
+			t.Fatalf("after the rollback in slot %d, the group is at slot %d, and owes another: %t", decided, first.state.Seq, first.Plane().OwesRollback())
+		}
+		restart("", "", "", "")
+		s.until("serve again", serves)
 	}
 }
 

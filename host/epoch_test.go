@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
@@ -31,6 +32,7 @@ type squad struct {
 	renewal bool
 
 	acceptRollback bool
+	version        int // of the protocol, with a Founding; 0: the group has none
 
 	lost    func(letter) bool // nil: none is
 	checked sharedVerifier
@@ -62,8 +64,10 @@ func seeded(b byte) auth.Signer {
 
 func newSquad(t *testing.T) *squad { return newSquadOf(t, 4) }
 
-func newSquadOf(t *testing.T, size int) *squad {
-	s := &squad{t: t, client: seeded(100), wall: 1_000_000_000}
+func newSquadOf(t *testing.T, size int) *squad { return newSquadAt(t, size, 0) }
+
+func newSquadAt(t *testing.T, size, version int) *squad {
+	s := &squad{t: t, version: version, client: seeded(100), wall: 1_000_000_000}
 	s.cfg = &pbft.Config{Cluster: wire.Digest{1}, Group: 1, Params: pbft.Defaults()}
 	for i := range size {
 		s.cfg.Members = append(s.cfg.Members, seeded(byte(i+1)).Public())
@@ -85,7 +89,11 @@ func (m *seat) open(clean bool, chain []*pbft.Closing) (*Host, error) {
 	m.boot++
 	records := m.log.records
 	KeepClosings(m.s.cfg, m.rows, chain)
-	return Open(Options{Config: m.s.cfg, Signer: m.signer, Verifier: &m.s.checked, Machine: m.machine, Store: m.rows, Log: &m.log,
+	var founding *directory.Founding
+	if m.s.version != 0 {
+		founding = soleGroup(m.s.cfg, m.s.version, m.s.client.Public())
+	}
+	return Open(Options{Config: m.s.cfg, Protocol: m.s.version, Founding: founding, Signer: m.signer, Verifier: &m.s.checked, Machine: m.machine, Store: m.rows, Log: &m.log,
 		Outbox: m, Journal: m.journal, Sessions: DefaultSessions(), Rules: placement.Rules{Operators: []auth.PublicKey{m.s.client.Public()}, Renewal: m.s.renewal},
 		Allowed: func(k auth.PublicKey) bool { return k == m.s.client.Public() }, AcceptRollback: m.s.acceptRollback,
 		Epoch: func(_ *pbft.Config, c *placement.Configuration) { m.conf = c },

@@ -100,7 +100,7 @@ type Options struct {
 	Audit trail.Sink
 	// Changes lets clients subscribe to the changes of kv.Machine, and make indexed reads of it. Package node sets it; it may be nil.
 	Changes changes.Source
-	// AcceptRollback lets a replica help a group whose states differ to serve again although its versions have not jumped.
+	// AcceptRollback lets a replica help a group whose states differ to serve again although its versions cannot jump.
 	AcceptRollback bool
 }
 
@@ -381,7 +381,12 @@ func (h *Host) Synced(position uint64) {
 }
 
 // Halted is the reason for which the replica stopped for good, or ReasonNone.
-func (h *Host) Halted() pbft.Reason { return h.halt }
+func (h *Host) Halted() pbft.Reason {
+	if h.halt == pbft.ReasonDiverged && len(h.barrier.gates) > 0 {
+		return pbft.ReasonNone // its checkpoint waits for a sync, and the others need it for a rollback
+	}
+	return h.halt
+}
 
 // Report is where the replica stands and what evidence it holds.
 func (h *Host) Report() *pbft.Report { return h.report(&pbft.Probe{}) }

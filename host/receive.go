@@ -122,7 +122,7 @@ func (h *Host) fromClient(from Source, m *pbft.Message) (worth bool) {
 		return false
 	}
 	h.refuseDamaged(from.Client, q.Keyspace)
-	if h.refuseDiverged(from.Client, q.Keyspace) && !h.exec.StatesRollback(q) {
+	if h.refuseDiverged(from.Client, q.Keyspace) && !h.ordersWhileDiverged(q) {
 		return false
 	}
 	switch v, verdict := h.replica.AdmitMessage(pbft.FromClient, m, h.opener, h.answered); {

@@ -18,7 +18,7 @@ func (h *Host) Protocol() int { return h.exec.Protocol() }
 // Judge implements pbft.Judge from the executed state.
 func (h *Host) Judge(q *pbft.Request, now int64) pbft.Admission {
 	a := h.exec.Judge(q, now)
-	if a == pbft.Admissible && h.diverged() && !h.exec.StatesRollback(q) {
+	if a == pbft.Admissible && h.diverged() && !h.ordersWhileDiverged(q) {
 		return pbft.NotNow
 	}
 	return a

@@ -127,6 +127,7 @@ func (r *Replica) onRooted(k Checkpoint) {
 		panic("pbft: root of a slot that was not executed")
 	}
 	if k.Seq == r.checkpoints.stableSeq() && k != r.checkpoints.stable.Checkpoint {
+		r.dissent(k)
 		r.halt(ReasonDiverged, r.self, k.Seq)
 		return
 	}
@@ -144,12 +145,16 @@ func (r *Replica) onRooted(k Checkpoint) {
 		}
 		return
 	}
+	r.signCheckpoint(k)
+	r.tally(k.Seq)
+}
+
+func (r *Replica) signCheckpoint(k Checkpoint) {
 	m := message.New(r.signed(KindCheckpoint, message.Encode(k)), &k)
 	r.wal.logCheckpoint(r.eff, m)
 	r.eff.Sync = true
 	r.send(ToAll, m.Frame)
 	r.checkpoints.add(r.self, m)
-	r.tally(k.Seq)
 }
 
 func (r *Replica) onCheckpoint(m *Message, k *Checkpoint) {

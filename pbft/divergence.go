@@ -16,7 +16,8 @@ import (
 // checkpoint becomes stable. Instead:
 //
 //  1. A replica compares the checkpoints of each slot. If more than n-q of them differ from the most common one, no
-//     quorum can sign that slot. If f+1 agree against its own, it is outvoted. The correct replicas of a sound group
+//     quorum can sign that slot. Two roots with f+1 signatures each count as the same, because clients may have
+//     results of both. If f+1 agree against its own, it is outvoted. The correct replicas of a sound group
 //     sign the same, and f others are too few for either verdict.
 //  2. It logs the verdict, and from then on admits no request, lets no timer fall due, and answers no read. It
 //     still votes and signs checkpoints, so the others reach their verdict too. The host alone judges the
@@ -34,7 +35,7 @@ import (
 // The zero value says that they prove nothing.
 type Divergence struct {
 	Seq      Seq         // the newest slot that shows it
-	NoQuorum bool        // no quorum can sign that slot; otherwise f+1 replicas agree against this one
+	NoQuorum bool        // no quorum can sign that slot, or two roots have f+1 signatures each; otherwise f+1 replicas agree against this one
 	Root     wire.Digest // of this replica's state after that slot; zero if it has not computed that
 }
 
@@ -111,14 +112,18 @@ func (d *divergence) stateAt(seq Seq, signed *Message) *Checkpoint {
 // with own, which may be nil. It reports whether the verdict has changed.
 func (d *divergence) examine(n quorum.Size, votes []*Message, own *Checkpoint) bool {
 	var found Divergence
-	counts, most, outvoted := map[Checkpoint]int{}, 0, false
+	counts, most, vouched, outvoted := map[Checkpoint]int{}, 0, 0, false
 	for _, m := range votes {
 		k := *message.CheckpointOf(m)
 		counts[k]++
+		if counts[k] == n.Weak() {
+			vouched++
+		}
 		found.Seq, most = k.Seq, max(most, counts[k])
 		outvoted = outvoted || own != nil && k != *own && counts[k] >= n.Weak()
 	}
-	if found.NoQuorum = len(votes)-most > n.Outages(); own != nil {
+	found.NoQuorum = len(votes)-most > n.Outages() || vouched > 1
+	if own != nil {
 		found.Root = own.Root
 	}
 	stronger := found.NoQuorum && !d.verdict.NoQuorum
@@ -155,6 +160,15 @@ func (r *Replica) Divergence() Divergence { return r.divergence.verdict }
 func (r *Replica) Withhold(seq Seq) {
 	if d := &r.divergence; d.restored && d.verdict.NoQuorum {
 		d.disowned = max(d.disowned, seq)
+	}
+}
+
+// dissent signs a state although the stable certificate contradicts it. Where f+1 replicas can be outside a
+// quorum, they may have acknowledged results, and only their signatures tell the others; see Disputed.
+func (r *Replica) dissent(k Checkpoint) {
+	_, signed := r.checkpoints.search(r.self, k.Seq)
+	if r.n.Outages() >= r.n.Weak() && signed == nil && k.Seq > r.divergence.disowned {
+		r.signCheckpoint(k)
 	}
 }
 

@@ -27,6 +27,9 @@ func TestVerdictNeedsMoreThanFDissenters(t *testing.T) {
 				t.Fatalf("%d liars of %d give a correct replica the verdict %+v", dissenters, n, d.verdict)
 			}
 			ruledOut, outvoted := max(counts[1], counts[2], counts[3])+counts[0] < n.Quorum(), max(counts[2], counts[3]) > n.F()
+			if second := slices.Sorted(slices.Values(counts[1:]))[1]; second > n.F() {
+				ruledOut = true // clients may have results of two states
+			}
 			if d.verdict.NoQuorum != ruledOut || d.proven() != (ruledOut || outvoted) {
 				t.Fatalf("%v replicas are silent and sign each root, and the verdict is %+v", counts, d.verdict)
 			}
@@ -210,5 +213,44 @@ func TestCertificateOfItsSlotEndsALoggedVerdict(t *testing.T) {
 	})
 	if r.Divergence().Seq != 0 {
 		t.Errorf("a restart brings back the verdict %+v", r.Divergence())
+	}
+}
+
+// Four of six replicas are a quorum, and the other two can acknowledge a write.
+func TestLateReplicaSignsAgainstTheCertificateOnce(t *testing.T) {
+	for name, test := range map[string]struct {
+		members   int
+		restarted bool // since the certificate
+		signs     bool
+	}{
+		"one of six":      {members: 6, signs: true},
+		"one of four":     {members: 4},
+		"after a restart": {members: 6, restarted: true},
+	} {
+		w := newWorld(test.members)
+		r, e := w.restarted(t, Applied{Seq: 8}, func(old *Replica) {
+			if test.restarted {
+				old.wal.logStable(old.eff, w.stable(8))
+			}
+		})
+		r.eff = e
+		r.adopt(w.stable(8))
+		e.Reset()
+		r.Step(Rooted{Checkpoint{Seq: 8, Time: 9, Root: wire.Digest{2}}}, e)
+		if signs := len(e.Sends) > 0 && e.Sync; e.Halt != ReasonDiverged || signs != test.signs {
+			t.Errorf("%s halts for %v, and signs: %t", name, e.Halt, signs)
+		}
+	}
+}
+
+func TestDisputeNeedsMoreThanFDissenters(t *testing.T) {
+	w := newWorld(6)
+	r := w.replica(1, nil)
+	r.checkpoints.add(1, w.checkpointOf(t, 1, 8, 1).Message.Message)
+	for _, id := range []int{0, 2, 3, 4, 5} {
+		r.Step(w.checkpointOf(t, id, 8, byte(max(1, id-2))), &Effects{})
+		if (r.Disputed() == 8) != (id == 5) {
+			t.Errorf("after the checkpoint of replica %d, slot %d is disputed", id, r.Disputed())
+		}
 	}
 }

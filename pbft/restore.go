@@ -245,6 +245,9 @@ func (s *Restore) Replica(o Options, applied Applied, clean bool, out *Effects) 
 	}
 	signed, _ := r.checkpoints.newest(r.self)
 	r.divergence.restore(s.divergence, signed)
+	if stable := s.Stable(); stable != nil { // the log need not hold its vote for that slot any more
+		r.divergence.disowned = max(r.divergence.disowned, stable.Seq)
+	}
 	s.slots(r)
 	r.wal.abstainIn, r.wal.abstain = s.abstainIn, s.abstain
 	if !clean && r.active {

@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -121,5 +122,72 @@ func TestSplitSurvivesARollbackInAnySlot(t *testing.T) {
 		if !splitting {
 			return
 		}
+	}
+}
+
+func TestPreparedPartCommitsAfterARollback(t *testing.T) {
+	x := newTable(t, 1, 1)
+	commit := x.lock(x.root, puts("key0", "prepared"))
+	x.batch(x.rollback(1))
+	commit()
+	x.batch()
+	pair := x.expect(kv.CodeOK, x.root, get("key0")).Reply.(kv.RangeReply).KVs[0]
+	if string(pair.Value) != "prepared" || pair.Mod <= int64(machine.BumpTarget(x.wall)) {
+		t.Errorf("the key is %+v", pair)
+	}
+}
+
+func TestRollbackLeavesTheCopiesOfAMoveAlone(t *testing.T) {
+	x := &table{solo: newSolo(t, kv.Machine{}), numbers: map[string]uint64{}}
+	copied := []byte("copied")
+	x.Founding.Groups[0].Ranges = directory.Ranges{{Hi: directory.Position(copied)}}
+	x.batch()
+	rows := x.track().scope(copied, partMachine)
+	x.Machine.Execute(rows, machine.Call{Op: kv.Put{Key: []byte("key")}.Encode(), Protocol: protocol.Newest})
+	x.batch(x.rollback(1))
+	r, err := kv.DecodeResult(x.Machine.Execute(rows, machine.Call{Op: get("key").Encode(), Protocol: protocol.Newest}))
+	if err != nil || r.Revision != 2 || x.LastRollback() == 0 {
+		t.Errorf("after the rollback in slot %d, the copy has revision %d: %v", x.LastRollback(), r.Revision, err)
+	}
+}
+
+func TestStagedSwitchSurvivesARollbackInEverySlot(t *testing.T) {
+	l := newUploaded(t)
+	for i := range 100 {
+		var txn kv.Txn
+		for j := range 100 {
+			txn.Then = append(txn.Then, kv.Put{Key: fmt.Append(nil, i, j), Value: []byte("newer")})
+		}
+		l.kv(txn)
+	}
+	rollBack := func() {
+		l.sessions++
+		op := control.EncodeOp(1, &control.Witness{Epoch: 1, Statements: []control.Statement{l.Control().RollbackStatement()}})
+		l.batch(pbft.NewRequest(l.epoch.Config, directorytest.Signer(1), pbft.Request{Session: sessionAt(l.wall, l.sessions), Number: 1, Keyspace: pbft.ClusterKeyspace}, [][]byte{op}))
+	}
+	l.phases(directory.RestoreChecking, directory.RestoreClosing)
+	rollBack()
+	if l.phases(directory.RestoreSwitching) {
+		t.Fatal("the switch takes one slot")
+	}
+	for pending := true; pending; _, pending = l.Control().Restore() {
+		rollBack()
+	}
+	l.require("key", "saved")
+	l.require("99 99", "")
+	if r, _ := l.kv(kv.Put{Key: []byte("key")}); r.Revision <= int64(l.Control().Floor()) || l.LastRollback() == 0 {
+		t.Errorf("the keyspace goes on at revision %d, and the floor is %d", r.Revision, l.Control().Floor())
+	}
+	l.wall += 11_000
+	for l.Due() != 0 && l.Due() <= l.wall {
+		l.batch()
+	}
+	rows, usage := l.Keyspace([]byte("space"))
+	rows.Scan(nil, nil, func(key, value []byte) bool {
+		usage.Bytes -= int64(len(key) + len(value))
+		return true
+	})
+	if usage.Bytes != 0 {
+		t.Errorf("the size is wrong by %d bytes", usage.Bytes)
 	}
 }

@@ -20,7 +20,7 @@ type rollbacks struct{ count, slot uint64 }
 func (r *rollbacks) Code(c *codec.Coder) { codec.Numbers(c, &r.count, &r.slot) }
 
 // RollbackStatement returns a member's word that clients may hold results which the group's state will not keep.
-// A quorum must state it. Too few members are then left to acknowledge a later slot under the wrong program.
+// A quorum must state it. The members that have not are then too few to order a later write.
 func (s *State) RollbackStatement() control.Statement {
 	return control.NewStatement(control.TopicRollback, 0, s.rollbacks.count+1, nil)
 }

@@ -3,6 +3,7 @@ package recovercmd
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/node"
@@ -44,12 +46,15 @@ type halfUpgraded struct {
 	t             *testing.T
 	conn          *client.Client
 	muted, stalls atomic.Bool
+	lags          atomic.Bool // the upgraded nodes execute a while after the others
+	consent       bool        // see node.Options.AcceptRollback
 }
 
 type lossyOutbox struct {
 	host.Outbox
 	c        *halfUpgraded
 	upgraded bool
+	after    func(pbft.Ticks, func())
 }
 
 func (o lossyOutbox) ToClient(key auth.PublicKey, f *wire.Frame) {
@@ -59,15 +64,19 @@ func (o lossyOutbox) ToClient(key auth.PublicKey, f *wire.Frame) {
 }
 
 func (o lossyOutbox) ToReplica(seat int, f *wire.Frame) {
-	if pbft.Kind(f.Kind) != pbft.KindPrePrepare || !o.c.stalls.Load() {
+	switch kind := pbft.Kind(f.Kind); {
+	case kind == pbft.KindPrePrepare && o.c.stalls.Load():
+	case kind == pbft.KindCommit && o.c.lags.Load() && seat < 2:
+		o.after(10, func() { o.Outbox.ToReplica(seat, f) })
+	default:
 		o.Outbox.ToReplica(seat, f)
 	}
 }
 
 func (c *halfUpgraded) options(longest int) node.Options {
-	return node.Options{Machine: jobs(longest), Memory: 128 << 20,
-		Behave: func(_ *pbft.Config, _ int, _ auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
-			return lossyOutbox{next, c, longest > 10}, nil
+	return node.Options{Machine: jobs(longest), Memory: 128 << 20, AcceptRollback: c.consent,
+		Behave: func(_ *pbft.Config, _ int, _ auth.Signer, next host.Outbox, after func(pbft.Ticks, func())) (host.Outbox, error) {
+			return lossyOutbox{next, c, longest > 10, after}, nil
 		}}
 }
 
@@ -95,17 +104,22 @@ func (c *halfUpgraded) follow(from uint64) <-chan error {
 	return ended
 }
 
-// startHalfUpgraded returns a token that only the upgraded nodes have handed out, and a follower that has seen its event.
-func startHalfUpgraded(t *testing.T, n *bubble.Network, nodes int) (c *halfUpgraded, lost uint64, follower <-chan error) {
+func newHalfUpgraded(t *testing.T, n *bubble.Network, nodes, version int) *halfUpgraded {
 	g := testcluster.Genesis(nodes)
-	g.Demo, g.Settings = true, map[string]string{"remove-liars": "off"}
-	c = &halfUpgraded{t: t}
+	g.Demo, g.Protocol, g.Settings = true, version, map[string]string{"remove-liars": "off"}
+	c := &halfUpgraded{t: t}
 	c.Cluster, _ = bubble.Create(t, n, g)
 	c.Options.Timeout = 30 * time.Second
-	for id := range nodes {
+	return c
+}
+
+// split starts the first nodes. It returns a token that only the upgraded ones have handed out, and a follower that has seen its event.
+func (c *halfUpgraded) split(running int) (lost uint64, follower <-chan error) {
+	t := c.t
+	for id := range running {
 		if id >= 2 {
 			c.Start(id, c.options(10))
-		} else if o := c.options(100); nodes == 4 {
+		} else if o := c.options(100); running < 6 {
 			c.Start(id, o)
 		} else { // it exits when it is outvoted
 			o.Dir = c.NodeDir(id)
@@ -122,7 +136,16 @@ func startHalfUpgraded(t *testing.T, n *bubble.Network, nodes int) (c *halfUpgra
 	c.muted.Store(true)
 	lost = c.add("a name that is too long")
 	c.muted.Store(false)
-	return c, lost, follower
+	return lost, follower
+}
+
+// restart stops nodes, and then starts them with the old release.
+func (c *halfUpgraded) restart(ids ...int) {
+	c.Stop(ids...)
+	c.stalls.Store(false)
+	for _, id := range ids {
+		c.Start(id, c.options(10))
+	}
 }
 
 func (c *halfUpgraded) wantJump(lost uint64, follower <-chan error) {
@@ -143,22 +166,21 @@ func TestRestartAfterStatesDifferMakesTokensJump(t *testing.T) {
 	for name, test := range map[string]struct {
 		restarted []int
 		stalls    bool // nothing is ordered between the last write and the restart
+		down      int  // of six members, if any
 	}{
 		"all restart":           {restarted: []int{0, 1, 2, 3}},
 		"only the new restart":  {restarted: []int{0, 1}},
 		"before any statement":  {restarted: []int{0, 1, 2, 3}, stalls: true},
 		"some never restarting": {restarted: []int{0, 1}, stalls: true},
+		"a sixth is down":       {restarted: []int{0, 1, 2, 3, 4}, down: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Run(t, func(t *testing.T, n *bubble.Network) {
-				c, lost, follower := startHalfUpgraded(t, n, 4)
+				c := newHalfUpgraded(t, n, 4+2*test.down, protocol.Newest)
+				lost, follower := c.split(4 + test.down)
 				c.stalls.Store(test.stalls)
 				<-time.After(10 * time.Second)
-				c.Stop(test.restarted...)
-				c.stalls.Store(false)
-				for _, id := range test.restarted {
-					c.Start(id, c.options(10))
-				}
+				c.restart(test.restarted...)
 				c.wantJump(lost, follower)
 			})
 		})
@@ -167,9 +189,32 @@ func TestRestartAfterStatesDifferMakesTokensJump(t *testing.T) {
 
 // One zone of three has two of six nodes. The other four are a quorum, but two replies acknowledge a write.
 func TestOutvotedZoneMakesTokensJump(t *testing.T) {
+	for name, lags := range map[string]bool{"it signs first": false, "the certificate comes first": true} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Run(t, func(t *testing.T, n *bubble.Network) {
+				c := newHalfUpgraded(t, n, 6, protocol.Newest)
+				c.lags.Store(lags)
+				lost, follower := c.split(6)
+				<-time.After(30 * time.Second)
+				c.wantJump(lost, follower)
+			})
+		})
+	}
+}
+
+func TestProtocol6ServesAgainOnlyWithConsent(t *testing.T) {
 	bubble.Run(t, func(t *testing.T, n *bubble.Network) {
-		c, lost, follower := startHalfUpgraded(t, n, 6)
-		<-time.After(30 * time.Second)
-		c.wantJump(lost, follower)
+		c := newHalfUpgraded(t, n, 4, protocol.V6)
+		lost, _ := c.split(4)
+		<-time.After(10 * time.Second)
+		c.restart(0, 1)
+		if _, err := addJob.Call(t.Context(), c.conn, "early"); err == nil || !strings.Contains(err.Error(), "states differ") {
+			t.Fatalf("without consent, a call ends with: %v", err)
+		}
+		c.consent = true
+		c.restart(0, 1, 2, 3)
+		if token := c.add("next"); token > lost+1 {
+			t.Errorf("token %d follows %d, which changes a result of protocol 6", token, lost)
+		}
 	})
 }
