@@ -1,23 +1,28 @@
 package kv
 
 import (
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
 
 // A shard compacts itself, because no client knows all shards of a table as they split. It notes
 // its revision when it changes, and compacts to that one period later (machine.HistoryOf). History
-// thus lasts for one to two periods, and a shard that does not change does no work.
+// thus lasts for one to two periods, and a shard without history does no work.
 //
 //	note  65 → revision 8, time 8, due 8
 const tagNote = 65
+
+// recheckPeriod is how often, in milliseconds, an idle shard with a note looks for a shorter period.
+// Replicas call Due only after a request or an Expire, and not when a setting changes.
+const recheckPeriod = 60_000
 
 var noteKey = []byte{tagNote}
 
 // note is a revision that was the present one at a time of the lease clock.
 type note struct {
 	revision, time int64
-	due            int64 // by the period in force when it was written; Due cannot see a later one
+	due            int64 // see scheduled
 }
 
 func readNote(rows machine.Rows) (n note, ok bool) {
@@ -40,36 +45,65 @@ func (n note) write(rows machine.Rows) {
 	rows.Set(noteKey, w.B)
 }
 
+// scheduled returns the note with the time at which the shard looks at it next.
+func (n note) scheduled(rows machine.Rows, period, now int64) note {
+	n.due = n.time + period
+	if protocol.Has(machine.ProtocolOf(rows), protocol.PromptHistory) {
+		n.due = min(n.due, now-now%recheckPeriod+recheckPeriod) // aligned, so that shards share a slot
+	}
+	return n
+}
+
 // noteRevision follows a change of a shard.
 func (s *store) noteRevision() {
 	period := machine.HistoryOf(s.rows)
 	if period == 0 {
 		return
 	}
-	if n, ok := readNote(s.rows); !ok {
-		note{s.revision, s.now, s.now + period}.write(s.rows)
-	} else if n.due != n.time+period {
-		note{n.revision, n.time, n.time + period}.write(s.rows)
+	n, ok := readNote(s.rows)
+	if !ok {
+		n = note{revision: s.revision, time: s.now}
+	}
+	if next := n.scheduled(s.rows, period, s.now); next != n {
+		next.write(s.rows)
 	}
 }
 
-// orCompactionDue returns the earlier of a due time and that of a shard's compaction; 0 is never.
-func orCompactionDue(rows machine.Rows, due int64) int64 {
-	if n, ok := readNote(rows); ok && (due == 0 || n.due < due) {
+// compactionDue returns when compactHistory has work; 0 is never.
+func compactionDue(rows machine.Rows, h head) int64 {
+	n, noted := readNote(rows)
+	period := machine.HistoryOf(rows)
+	switch {
+	case period == 0 || !protocol.Has(machine.ProtocolOf(rows), protocol.PromptHistory):
 		return n.due
+	case noted: // a full shard refuses the change that would reschedule it
+		return min(n.due, n.time+period)
+	case h.revision > max(h.compacted, 1): // it was written while history was kept for ever, or restored
+		return 1 // at once
+	}
+	return 0
+}
+
+// orCompactionDue returns the earlier of a due time and that of a shard's compaction; 0 is never.
+func orCompactionDue(rows machine.Rows, h head, due int64) int64 {
+	if at := compactionDue(rows, h); at != 0 && (due == 0 || at < due) {
+		return at
 	}
 	return due
 }
 
 // compactHistory compacts a shard if that is due.
-func compactHistory(rows machine.Rows, time int64) {
-	n, ok := readNote(rows)
-	if !ok || time < n.due {
+func compactHistory(rows machine.Rows, h head, time int64) {
+	if due := compactionDue(rows, h); due == 0 || time < due {
 		return
+	}
+	n, ok := readNote(rows)
+	if !ok {
+		n = note{revision: h.revision, time: time}
 	}
 	period := machine.HistoryOf(rows)
 	if time < n.time+period {
-		note{n.revision, n.time, n.time + period}.write(rows)
+		n.scheduled(rows, period, time).write(rows)
 		return
 	}
 	if rows.Delete(noteKey); period == 0 {

@@ -322,7 +322,7 @@ func (Machine) Due(rows machine.Rows) (time int64) {
 	time = orSweepDue(rows, readLeaseChecks(rows, machine.ProtocolOf(rows)).due(rows))
 	time = orLoginDue(rows, h, time)
 	if h.shard == servingShard {
-		return orCompactionDue(rows, time)
+		return orCompactionDue(rows, h, time)
 	}
 	return time
 }
@@ -337,7 +337,7 @@ func (Machine) Expire(rows machine.Rows, time int64) {
 		continuePurge(rows)
 		return
 	case servingShard:
-		compactHistory(rows, time)
+		compactHistory(rows, h, time)
 	}
 	continueSweep(rows, time)
 	keys := 0

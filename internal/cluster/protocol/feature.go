@@ -100,6 +100,7 @@ const (
 	FreedSpace                                          // at its quota, a machine first deletes what it can do without
 	DecodedSizes                                        // a service refuses a request that would take too much memory
 	Rollbacks                                           // a group whose states have differed makes its versions jump
+	PromptHistory                                       // a shard follows a change of table-history without a write
 )
 
 // Since returns the first version that has the feature.
