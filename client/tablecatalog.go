@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/kv"
@@ -113,7 +114,13 @@ func (c *Client) Tables(ctx context.Context) (names []string, err error) {
 
 // explain replaces a refusal with ErrNoTable if the descriptor is gone. It covers the shards
 // that an earlier release has locked, which Client.explainRefusal does not recognize.
+// At a quota, it says how to compact a table.
 func (t *Table) explain(ctx context.Context, err error) error {
+	if errors.Is(err, ErrQuota) && !Unknown(err) {
+		cause, next := advice.Split(err)
+		return tableError(ErrQuota, "old revisions count too, so delete them with `"+
+			catalog.CompactCommand(string(t.home.conn.Name))+"`; otherwise "+next, "%s", cause)
+	}
 	if !needsUser(err) || Unknown(err) {
 		return err
 	}

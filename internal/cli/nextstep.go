@@ -11,7 +11,7 @@ import (
 
 // clusterCommand matches a suggested command, in backquotes, whose --dir names the running
 // cluster. That of init, restore and recover quorum names a directory to create.
-var clusterCommand = regexp.MustCompile("^`tagma (recover( --yes)?|(status|doctor|events|upgrade|evidence (ls|show|export)|config (ls|set)|" +
+var clusterCommand = regexp.MustCompile("^`tagma (recover( --yes)?|(status|doctor|events|upgrade|evidence (ls|show|export)|config (ls|set)|table compact|" +
 	"(node|group|keyspace|client|operator) [a-z]+)( [^`]*)?)`")
 
 // quotedText matches a name in double quotes, or a suggested command. Whichever begins first hides

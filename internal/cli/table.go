@@ -37,6 +37,9 @@ func (a *app) tableCmd() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if !cmd.Flags().Changed("keep") {
+			a.notice("each shard keeps its last %d revisions; to free their space too, add --keep 0", keep)
+		}
 		return a.tell(tableReport{Format: 1, Name: given[0]}, "compacted table %s", given[0])
 	})
 	compact.Long = `Compact discards old revisions of each shard at once. A fixed table needs it periodically. A

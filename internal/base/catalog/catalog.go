@@ -4,9 +4,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -42,6 +44,13 @@ func Home(keyspace, table string) (string, *BadName) {
 		return "", &BadName{fmt.Sprintf("the names of the keyspace and the table are %d bytes too long", excess), "shorten one of them"}
 	}
 	return home, nil
+}
+
+// CompactCommand returns the command line that deletes all history of the table with a home.
+func CompactCommand(home string) string {
+	home = strings.TrimSuffix(home, "/")
+	at := strings.LastIndexByte(home, '/')
+	return fmt.Sprintf("tagma table compact %s --keep 0 --keyspace=%s", shell.Word(home[at+1:]), shell.Word(strings.TrimSuffix(home[:at], IndexSuffix)))
 }
 
 // Descriptor is the stored description of a table.

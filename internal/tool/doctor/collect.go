@@ -42,7 +42,8 @@ type Facts struct {
 
 	PendingMachine int `json:"pending_machine,omitempty"` // the machine version of an upgrade that is under way
 
-	Quotas []Quota `json:"quotas,omitempty"`
+	Quotas        []Quota `json:"quotas,omitempty"`
+	KeyspaceQuota int64   `json:"keyspace_quota_bytes,omitempty"`
 
 	Security Security `json:"security"`
 
@@ -58,6 +59,7 @@ type History struct {
 	Compacted int64  `json:"compacted"`
 	Skipped   int64  `json:"skipped,omitempty"`   // revisions in between that restores have jumped over
 	Automatic bool   `json:"automatic,omitempty"` // it is a shard that compacts itself
+	Blocked   bool   `json:"blocked,omitempty"`   // a quota that it shares is reached
 	Error     string `json:"error,omitempty"`
 }
 
@@ -86,6 +88,7 @@ func Collect(ctx context.Context, src Source) Facts {
 	if s.Upgrading() {
 		f.PendingMachine = s.Upgrade.Machine
 	}
+	f.KeyspaceQuota = s.Policy.Settings.QuotaBytes
 	for _, q := range s.Policy.Quotas {
 		f.Quotas = append(f.Quotas, Quota(q))
 	}
@@ -119,6 +122,7 @@ func Collect(ctx context.Context, src Source) Facts {
 			return History{Keyspace: k, Error: health.OneLine(err.Error())}
 		}
 		h.Keyspace, h.Automatic = k, src.compactsItself(ctx, k.Name)
+		h.Blocked = s.Policy.Quotas.Blocking([]byte(k.Name)) != nil
 		return h
 	})
 	return f

@@ -3,6 +3,8 @@ package doctor
 import (
 	"fmt"
 
+	"github.com/tagma-db/tagma/internal/base/catalog"
+	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -24,5 +26,32 @@ func (e *examination) quotas() string {
 				"the keyspaces %q have reached their quota of %s, and refuse to grow; delete keys and compact, or raise it", q.Pattern, health.Bytes(q.Bytes))
 		}
 	}
-	return fmt.Sprintf("%d of %d shared quotas are reached", len(e.findings), len(e.Quotas))
+	summary := fmt.Sprintf("%d of %d shared quotas are reached", len(e.findings), len(e.Quotas))
+	if e.KeyspaceQuota > 0 {
+		summary += "; the quota of each keyspace is " + health.Bytes(e.KeyspaceQuota)
+	}
+	e.fullKeyspaces()
+	return summary
+}
+
+// fullKeyspaces names the keyspaces at their own quota, and each table whose history counts against a reached quota.
+func (e *examination) fullKeyspaces() {
+	named := map[string]bool{} // by the home of a table
+	for _, h := range e.Histories {
+		full := e.KeyspaceQuota > 0 && h.Bytes >= e.KeyspaceQuota && h.Revision > 0 // a shard that has split has no revision
+		home, inTable := shard.HomeOf(h.Name)
+		switch hasHistory := inTable && home != h.Name && h.retained() > 0; {
+		case hasHistory && (full || h.Blocked) && !named[home]:
+			named[home] = true
+			severity := Note
+			if full { // a shard should split or be compacted long before, so no operator has intended this
+				severity = Problem
+			}
+			e.found(severity, catalog.CompactCommand(home)+e.flags+"  # deletes older revisions",
+				"the table in %q refuses writes at a quota, against which its history counts; a table that grows keeps as much as the setting table-history says", home)
+		case full && !hasHistory:
+			e.found(Note, e.command("config set keyspace-quota SIZE"),
+				"keyspace %q has reached its quota of %s, and refuses to grow; delete keys and compact, or raise it", h.Name, health.Bytes(e.KeyspaceQuota))
+		}
+	}
 }
