@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -21,8 +22,12 @@ func (a *app) deleteInTable(ctx context.Context, t *client.Table, op kv.DeleteRa
 	if err == nil && p.format == "json" {
 		return writeJSON(p.out, jsonTableDelete{jsonDelete{&jsonHeader{p.cluster, result.Revision}, reply.Deleted, jsonPairs(reply.Prev)}, before.Cursor})
 	}
-	if before.Cursor != "" && p.format != "json" && (reply.Deleted > 0 || client.Unknown(err)) {
-		a.notice("to read the deleted keys, give get or dump --cursor %s", before.Cursor)
+	undo := "to read the deleted keys, give get or dump --cursor " + before.Cursor
+	if before.Cursor != "" && client.Unknown(err) { // in the error, because JSON output has no notices
+		cause, next := advice.Split(err)
+		return advice.Wrap(err, advice.Join(undo, next), "%s", cause)
+	} else if before.Cursor != "" && reply.Deleted > 0 {
+		a.notice("%s", undo)
 	}
 	if err != nil {
 		return err
