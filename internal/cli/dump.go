@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -19,12 +20,13 @@ import (
 func (a *app) dumpCmd() *cobra.Command {
 	var prefix, cursor string
 	var revision int64
-	var consistent, printCursor bool
+	var consistent, printCursor, expiry bool
 	cmd := &cobra.Command{
 		Use:   "dump",
 		Short: "Export all key-value pairs as JSON lines",
 		Long: `Dump writes one {"key":...,"value":...} object per line, sorted by key, for tagma
 load. Data that is not UTF-8 is written in base64 as "key64" and "value64".
+With --expiry, a key that has a lease or a TTL also gets "expires", which load restores.
 All keys are read at one revision, so concurrent writes do not affect the output.
 With --table, that holds for each shard by itself, and with --consistent for the whole
 table: the output then has every transaction completely or not at all. To find such a
@@ -56,12 +58,16 @@ copied, so the cluster setting table-history must be longer than that takes.`,
 				return usage("see `tagma dump --help`", "--cursor needs --table, and excludes --rev, --consistent and --print-cursor")
 			}
 			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
-				if t, ok := s.(*client.Table); ok && cursor != "" {
-					return a.dumpAtCursor(cmd.Context(), t, i, cursor)
-				} else if ok && revision == 0 {
-					return a.dumpTable(cmd.Context(), c, t, i, consistent, printCursor)
+				d := dumper{app: a}
+				if expiry {
+					d.expiries = expiriesOf(s)
 				}
-				return a.dump(cmd.Context(), c, s, kv.Range{Interval: i, Revision: revision})
+				if t, ok := s.(*client.Table); ok && cursor != "" {
+					return d.dumpAtCursor(cmd.Context(), t, i, cursor)
+				} else if ok && revision == 0 {
+					return d.dumpTable(cmd.Context(), c, t, i, consistent, printCursor)
+				}
+				return d.dump(cmd.Context(), c, s, kv.Range{Interval: i, Revision: revision})
 			})
 		},
 	}
@@ -70,22 +76,54 @@ copied, so the cluster setting table-history must be longer than that takes.`,
 	cmd.Flags().Int64Var(&revision, "rev", 0, "read at this `revision` (0: latest)")
 	cmd.Flags().StringVar(&cursor, "cursor", "", cursorFlagHelp)
 	cmd.Flags().BoolVar(&consistent, "consistent", false, "with --table, read all shards as of one moment")
+	cmd.Flags().BoolVar(&expiry, "expiry", false, "record when each key with a lease or a TTL expires")
 	cmd.Flags().BoolVar(&printCursor, "print-cursor", false, "with --table, print a cursor for tagma watch to standard error")
 	return cmd
 }
 
+// dumper runs one dump.
+type dumper struct {
+	*app
+	expiries *records.Expiries // nil without --expiry
+}
+
+func expiriesOf(s store) *records.Expiries {
+	e := &records.Expiries{ShardOf: func([]byte) int { return 0 }}
+	if t, ok := s.(*client.Table); ok {
+		e.ShardOf = t.ShardOf
+	}
+	e.TimeToLive = func(ctx context.Context, key []byte, id int64) (time.Duration, error) {
+		c, err := leaseHolder(s, key)
+		if err != nil {
+			return 0, err
+		}
+		reply, _, err := replied[kv.LeaseReply](c.Execute(ctx, kv.TimeToLive{ID: id}))
+		return time.Duration(reply.Left) * time.Millisecond, err
+	}
+	return e
+}
+
 // pageWriter returns a function that writes a page of keys as JSON lines.
-func (a *app) pageWriter(out io.Writer) func(kv.RangeReply, int64) error {
+func (a dumper) pageWriter(ctx context.Context, out io.Writer) func(kv.RangeReply, int64) error {
 	var line []byte
 	warn := sync.OnceFunc(func() {
-		a.notice("warning: some keys have a lease or a TTL, which a dump does not record; they will not expire where it is loaded")
+		a.notice("warning: some keys have a lease or a TTL, and will not expire where this dump is loaded; to record their expiry, add --expiry")
 	})
-	return func(page kv.RangeReply, _ int64) error {
-		for i := range page.KVs {
-			if page.KVs[i].Lease != 0 {
+	return func(page kv.RangeReply, _ int64) (err error) {
+		var times []time.Time
+		if a.expiries != nil {
+			if times, err = a.expiries.Of(ctx, page.KVs); err != nil {
+				return err
+			}
+		}
+		for i, pair := range page.KVs {
+			var expires time.Time
+			if a.expiries != nil {
+				expires = times[i]
+			} else if pair.Lease != 0 {
 				warn()
 			}
-			line = records.AppendLine(line[:0], page.KVs[i].Key, page.KVs[i].Value)
+			line = records.AppendExpiring(line[:0], pair.Key, pair.Value, expires)
 			if _, err := out.Write(line); err != nil {
 				return err
 			}
@@ -94,9 +132,9 @@ func (a *app) pageWriter(out io.Writer) func(kv.RangeReply, int64) error {
 	}
 }
 
-func (a *app) dump(ctx context.Context, c *client.Client, s store, op kv.Range) error {
+func (a dumper) dump(ctx context.Context, c *client.Client, s store, op kv.Range) error {
 	out := bufio.NewWriterSize(a.out, 1<<16)
-	write := a.pageWriter(out)
+	write := a.pageWriter(ctx, out)
 	var err error
 	next := "dump a later revision, or omit --rev"
 	if op.Revision == 0 {

@@ -22,7 +22,7 @@ const minSnapshotTimeout = 15 * time.Second
 type pagesFunc func(ctx context.Context, op kv.Range, yield func(kv.RangeReply, int64) error) error
 
 // dumpTable writes some keys of a table, as of one moment if consistent is set.
-func (a *app) dumpTable(ctx context.Context, c *client.Client, t *client.Table, keys kv.Interval, consistent, printCursor bool) error {
+func (a dumper) dumpTable(ctx context.Context, c *client.Client, t *client.Table, keys kv.Interval, consistent, printCursor bool) error {
 	var cursor string
 	pages := func(ctx context.Context, op kv.Range, yield func(kv.RangeReply, int64) error) (err error) {
 		cursor, err = t.List(ctx, op, "", yield)
@@ -46,7 +46,7 @@ func (a *app) dumpTable(ctx context.Context, c *client.Client, t *client.Table, 
 }
 
 // dumpAtCursor writes some keys of a table as they were at a cursor.
-func (a *app) dumpAtCursor(ctx context.Context, t *client.Table, keys kv.Interval, cursor string) error {
+func (a dumper) dumpAtCursor(ctx context.Context, t *client.Table, keys kv.Interval, cursor string) error {
 	return a.dumpSnapshot(ctx, func(ctx context.Context, op kv.Range, yield func(kv.RangeReply, int64) error) error {
 		_, err := t.List(ctx, op, cursor, yield)
 		if errors.Is(err, client.ErrStaleCursor) { // another attempt would not help
@@ -58,7 +58,7 @@ func (a *app) dumpAtCursor(ctx context.Context, t *client.Table, keys kv.Interva
 }
 
 // dumpSnapshot reads the snapshot as fast as it can, because the replicas keep no revision for a reader.
-func (a *app) dumpSnapshot(ctx context.Context, pages pagesFunc, keys kv.Interval) error {
+func (a dumper) dumpSnapshot(ctx context.Context, pages pagesFunc, keys kv.Interval) error {
 	const longer = "raise the setting table-history, do not compact the table meanwhile, and run dump again"
 	progressOut := a.err
 	if a.format == "json" {
@@ -67,7 +67,7 @@ func (a *app) dumpSnapshot(ctx context.Context, pages pagesFunc, keys kv.Interva
 	copyTo := func(w io.Writer) error {
 		out, bar, count := bufio.NewWriterSize(w, 1<<16), newProgress(progressOut, "key", 0), 0
 		defer bar.end()
-		write := a.pageWriter(out)
+		write := a.pageWriter(ctx, out)
 		err := pages(ctx, kv.Range{Interval: keys, NoCount: true}, func(page kv.RangeReply, revision int64) error {
 			count += len(page.KVs)
 			bar.add(int64(count), 0)

@@ -25,7 +25,7 @@ func TestDumpOfASnapshot(t *testing.T) {
 	} {
 		t.Setenv("TMPDIR", x.tmp)
 		var out, stderr strings.Builder
-		err := (&app{out: &out, err: &stderr}).dumpSnapshot(t.Context(), func(_ context.Context, _ kv.Range, yield func(kv.RangeReply, int64) error) error {
+		err := dumper{app: &app{out: &out, err: &stderr}}.dumpSnapshot(t.Context(), func(_ context.Context, _ kv.Range, yield func(kv.RangeReply, int64) error) error {
 			if err := yield(kv.RangeReply{KVs: []kv.KV{{Key: []byte("k"), Value: []byte("v")}}}, 0); err != nil {
 				return err
 			}
@@ -41,7 +41,7 @@ func TestDumpOfASnapshotSaysThatItWasInterrupted(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	var out strings.Builder
-	err := (&app{out: &out, err: &out}).dumpSnapshot(ctx, func(context.Context, kv.Range, func(kv.RangeReply, int64) error) error {
+	err := dumper{app: &app{out: &out, err: &out}}.dumpSnapshot(ctx, func(context.Context, kv.Range, func(kv.RangeReply, int64) error) error {
 		interrupt()
 		return ctx.Err()
 	}, kv.Interval{})

@@ -31,6 +31,7 @@ compressed with gzip or bzip2, and be in UTF-8, UTF-16 or UTF-32; other encoding
 need --encoding. Input is streamed, and one record may have up to 8 MiB of text.
 
 With --key-field, load stores each JSON object or CSV row whole, as a JSON object.
+Otherwise a JSON record may have "expires", as dump --expiry writes it.
 
 If a key occurs twice, the last record wins. Load stops at an invalid record:
 all records before it are loaded and none after it. Whenever it stops early in a
@@ -115,6 +116,14 @@ func (a *app) load(ctx context.Context, job *records.Job, s store, in io.Reader,
 	job.Loader, job.Note, job.Progress = records.NewLoader(s.Put, a.timeout), bar.note, bar.add
 	if t, ok := s.(*client.Table); ok {
 		job.Loader = records.NewTableLoader(t.PutAll, t.ShardOf, a.timeout)
+	}
+	job.Loader.Grant = func(ctx context.Context, key []byte, ttlSeconds int64) (int64, error) {
+		c, err := leaseHolder(s, key)
+		if err != nil {
+			return 0, err
+		}
+		lease, err := c.Grant(ctx, ttlSeconds)
+		return lease.ID, err
 	}
 	job.Options.Limits = func() (kv.Limits, error) { return s.Limits(ctx) }
 	result, err := job.Run(ctx, in)

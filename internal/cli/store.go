@@ -65,6 +65,14 @@ func openStore(ctx context.Context, c *client.Client, table string) (store, erro
 	return c.Table(ctx, table)
 }
 
+// leaseHolder returns the client of the keyspace or shard that holds a key and its lease.
+func leaseHolder(s store, key []byte) (*client.Client, error) {
+	if t, ok := s.(*client.Table); ok {
+		return t.Route(kv.Key(key))
+	}
+	return s.(*client.Client), nil
+}
+
 // withStore is with for commands that take --table.
 func (a *app) withStore(ctx context.Context, use func(*client.Client, store) error) error {
 	return a.with(func(c *client.Client) error {

@@ -3,12 +3,16 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/tool/records"
 )
 
 func TestDeleteInATableCanBeUndone(t *testing.T) {
@@ -37,6 +41,18 @@ func TestDeleteInATableCanBeUndone(t *testing.T) {
 		t.Fatalf("del: %+v", one)
 	}
 	c.expect("", "get other --table t "+hint, exitDone, `other {"id":"other","town":"Rome"}`)
+	for _, format := range []string{"simple", "json"} {
+		c.ok("", "put", "lost", format, "--table", "t")
+		var stderr strings.Builder
+		fault := &stepFault{kind: lostReply, n: 1, steps: map[stepKind]int{}}
+		a := &app{in: strings.NewReader(""), out: fault, err: &stderr}
+		code := a.run(context.WithValue(t.Context(), faultKey{}, fault), []string{"del", "lost", "--table", "t", "-w", format, "--dir", c.dir, "--timeout=1m"})
+		cursor := regexp.MustCompile(`--cursor [^\s;"]+`).FindString(stderr.String())
+		if code != exitUnknown || cursor == "" {
+			t.Fatalf("with a lost reply, del exits with %d: %s", code, &stderr)
+		}
+		c.expect("", "get lost --table t "+cursor, exitDone, "lost "+format)
+	}
 	c.expect("", "dump "+hint, exitUsage, "needs --table")
 	c.ok("", "table", "compact", "t", "--keep", "0")
 	c.expect("", "dump --table t --cursor "+deleted.Cursor, exitFailed, "restore them from a backup")
@@ -55,5 +71,40 @@ func TestDumpWarnsOfKeysThatExpire(t *testing.T) {
 	c.ok("", "put", "b", "1", "--lease", lease)
 	if a := c.runWith(longTimeout, "", "dump"); a.code != exitDone || strings.Count(a.errors, "will not expire") != 1 {
 		t.Errorf("with a lease: %+v", a)
+	}
+}
+
+func TestCopyOfATableKeepsExpiry(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	c := startTableCluster(t)
+	c.ok("", "table", "create", "old", "--shards", "3")
+	c.ok("", "table", "create", "new", "--shards", "2", "--route-separator", "/")
+	now, want := time.Now(), map[string]time.Time{"permanent": {}}
+	for i := range 40 {
+		want[fmt.Sprint(i, "/cart")] = now.Add(time.Duration(150+i%4*10) * time.Second)
+	}
+	text := records.AppendExpiring(nil, []byte("expired"), nil, now)
+	for key, expires := range want {
+		text = records.AppendExpiring(text, []byte(key), nil, expires)
+	}
+	c.expect(string(text), "load - --table old", exitDone, "loaded 41 pairs, left out 1 that have expired")
+	c.ok(c.ok("", "dump", "--table", "old", "--expiry"), "load", "-", "--table", "new")
+	c.ok(c.ok("", "dump", "--table", "new", "--expiry", "--consistent"), "load", "-")
+
+	copied := c.runWith(longTimeout, "", "dump", "--expiry")
+	if copied.errors != "" || strings.Count(copied.out, "\n") != len(want) {
+		t.Fatalf("%+v", copied)
+	}
+	slack := 3*2*time.Second + time.Since(now) // each load rounds up twice
+	for line := range strings.Lines(copied.out) {
+		var got struct {
+			Key     string
+			Expires time.Time
+		}
+		c.must(json.Unmarshal([]byte(line), &got))
+		if late := got.Expires.Sub(want[got.Key]); late < 0 || late > slack {
+			t.Errorf("%s expires at %v, want %v", got.Key, got.Expires, want[got.Key])
+		}
 	}
 }

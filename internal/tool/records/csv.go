@@ -144,15 +144,15 @@ func newCSVParser(text *bufio.Reader, layout csvLayout, warn func(string)) (*csv
 	return p, err
 }
 
-func (p *csvParser) next() (kv.Put, int64, error) {
+func (p *csvParser) next() (Pair, int64, error) {
 	for {
 		cells, line, err := p.row()
 		if err != nil {
-			return kv.Put{}, line, err
+			return Pair{}, line, err
 		}
 		if len(trimBlankCells(cells)) > 0 {
 			put, err := p.parse(cells)
-			return put, line, invalid(err)
+			return Pair{Put: put}, line, invalid(err)
 		}
 	}
 }

@@ -8,5 +8,8 @@
 // A [Job] feeds the records of one input to a [Loader], which puts many at once. Whenever
 // it stops early, its error names the position from which the load can resume.
 //
+// Leases belong to one keyspace or shard, so a dump records the time at which each key expires
+// ([Expiries]), and a Loader grants new leases, which keys with nearly the same time share.
+//
 // [Stage] holds the output of a dump back until it is complete.
 package records

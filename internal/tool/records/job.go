@@ -37,16 +37,21 @@ type Job struct {
 type Result struct {
 	Loaded  int64  `json:"loaded"`
 	Skipped int64  `json:"skipped"`
+	Expired int64  `json:"expired,omitempty"` // records that were left out, because their time had passed
 	Format  Format `json:"input_format"`
 	unit    string
 }
 
 // String is the result in one line.
 func (r Result) String() string {
-	if r.Skipped > 0 {
-		return fmt.Sprintf("loaded %d pairs, skipped %d invalid %ss", r.Loaded, r.Skipped, r.unit)
+	text := fmt.Sprintf("loaded %d pairs", r.Loaded)
+	if r.Expired > 0 {
+		text += fmt.Sprintf(", left out %d that have expired", r.Expired)
 	}
-	return fmt.Sprintf("loaded %d pairs", r.Loaded)
+	if r.Skipped > 0 {
+		text += fmt.Sprintf(", skipped %d invalid %ss", r.Skipped, r.unit)
+	}
+	return text
 }
 
 // Run loads everything that in has.
@@ -74,7 +79,7 @@ func (j *Job) Run(ctx context.Context, in io.Reader) (Result, error) {
 	if j.repeats > 0 {
 		j.Note("warning: at least %d records repeat an earlier key, first on %s; the last record of each key wins", j.repeats, j.firstRepeat)
 	}
-	return Result{done, j.skipped, r.Format, j.unit}, nil
+	return Result{done - j.Loader.expired, j.skipped, j.Loader.expired, r.Format, j.unit}, nil
 }
 
 // feed hands out records until the input ends, is invalid, or the loader fails.
@@ -101,7 +106,7 @@ func (j *Job) feed(ctx context.Context, r *Reader) error {
 		case err != nil:
 			j.Note("%s is invalid and skipped: %v", j.where(record), err)
 			j.skipped++
-		case !j.Loader.Begin(ctx, j.position, record.Put):
+		case !j.Loader.begin(ctx, j.position, record.Pair):
 			return nil
 		case j.keys.repeats(record.Put.Key):
 			if j.repeats++; j.repeats == 1 {
@@ -149,11 +154,14 @@ func (j *Job) unreadable(r Record, err error, skippable bool) error {
 
 // stopped says up to which position everything is loaded, and how to resume.
 func (j *Job) stopped(err error, position int64) error {
-	cause, _ := advice.Split(err)
+	cause, cure := advice.Split(err)
+	next := "to resume, run " + j.resume(position)
 	if errors.Is(err, context.Canceled) {
 		cause = "interrupted"
+	} else if cure != "" && !advice.Unknown(err) { // a refusal, as at a quota, would only be repeated
+		next = advice.Join(cure, next)
 	}
-	return advice.Wrap(err, "to resume, run "+j.resume(position), "%s; all %ss before %[2]s %d are acknowledged", cause, j.unit, position)
+	return advice.Wrap(err, next, "%s; all %ss before %[2]s %d are acknowledged", cause, j.unit, position)
 }
 
 // bytesRead reports the bytes that are written to it as a job's progress.

@@ -8,7 +8,6 @@ import (
 	"io"
 
 	"github.com/tagma-db/tagma/internal/base/input"
-	"github.com/tagma-db/tagma/kv"
 )
 
 // jsonParser reads JSON with any layout. It walks the arrays and etcdctl's
@@ -32,23 +31,23 @@ func newJSONParser(text io.Reader, format Format, keyField string, warn func(str
 	return p
 }
 
-func (p *jsonParser) next() (kv.Put, int64, error) {
+func (p *jsonParser) next() (Pair, int64, error) {
 	for {
 		p.limiter.Restart(p.decoder.InputOffset())
 		found, err := p.advance()
 		switch {
 		case err == io.EOF && !p.inEnvelope && !p.inArray:
-			return kv.Put{}, p.line(), io.EOF
+			return Pair{}, p.line(), io.EOF
 		case err != nil:
-			return kv.Put{}, p.line(), plain(err)
+			return Pair{}, p.line(), plain(err)
 		case found:
-			put, err := p.parse()
-			return put, p.line() - int64(bytes.Count(p.raw, []byte("\n"))), invalid(err)
+			pair, err := p.parse()
+			return pair, p.line() - int64(bytes.Count(p.raw, []byte("\n"))), invalid(err)
 		}
 	}
 }
 
-func (p *jsonParser) parse() (kv.Put, error) {
+func (p *jsonParser) parse() (Pair, error) {
 	if p.keyField != "" {
 		return parseWholeObject(p.raw, p.keyField)
 	}

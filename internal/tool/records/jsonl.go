@@ -9,6 +9,8 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -18,14 +20,21 @@ import (
 
 // A line of load and dump is one JSON object: {"key":"…","value":"…"} where
 // both are UTF-8, and with "key64" or "value64" in base64 for what is not.
+// A key that expires may also have "expires", a time of RFC 3339.
 // One pair has one line: dumps of equal stores are equal bytes.
 
 const hexDigits = "0123456789abcdef"
 
 // AppendLine appends the line of a pair, newline included.
-func AppendLine(b, key, value []byte) []byte {
+func AppendLine(b, key, value []byte) []byte { return AppendExpiring(b, key, value, time.Time{}) }
+
+// AppendExpiring is AppendLine for a pair that expires, unless the time is zero. It rounds up to a millisecond.
+func AppendExpiring(b, key, value []byte, expires time.Time) []byte {
 	b = appendField(append(b, '{'), "key", key)
 	b = appendField(append(b, ','), "value", value)
+	if !expires.IsZero() {
+		b = expires.Add(time.Millisecond-1).UTC().AppendFormat(append(b, `,"expires":`...), `"2006-01-02T15:04:05.000Z"`)
+	}
 	return append(b, '}', '\n')
 }
 
@@ -76,7 +85,7 @@ type lineParser struct {
 	keyField string // see Options
 }
 
-func (p *lineParser) next() (kv.Put, int64, error) {
+func (p *lineParser) next() (Pair, int64, error) {
 	for {
 		text, err := p.lines.Next()
 		p.line++
@@ -84,7 +93,7 @@ func (p *lineParser) next() (kv.Put, int64, error) {
 			err = invalid(err)
 		}
 		if err != nil {
-			return kv.Put{}, p.line, err
+			return Pair{}, p.line, err
 		}
 		text = bytes.TrimPrefix(text, []byte("\ufeff")) // concatenated files keep their byte order marks
 		if len(bytes.TrimSpace(text)) == 0 {
@@ -104,7 +113,7 @@ func (p *lineParser) next() (kv.Put, int64, error) {
 
 var errNoObject = errors.New("not a JSON object")
 
-func parseLine(line []byte) (kv.Put, error) { return parseObject(line, JSONLines, nil) }
+func parseLine(line []byte) (Pair, error) { return parseObject(line, JSONLines, nil) }
 
 // metadata lists the numeric fields that exports have beside key and value.
 var metadata = map[Format][]string{
@@ -119,8 +128,9 @@ var dropped = map[string]string{
 }
 
 // parseObject reads one record of a JSON format.
-func parseObject(text []byte, format Format, warn func(string)) (kv.Put, error) {
+func parseObject(text []byte, format Format, warn func(string)) (Pair, error) {
 	var key, value []byte
+	var expires time.Time
 	err := eachField(text, func(name string, content json.Token) (err error) {
 		if slices.Contains(metadata[format], name) {
 			number, err := strconv.ParseFloat(fmt.Sprint(content), 64) // etcd's HTTP API quotes its numbers
@@ -131,6 +141,13 @@ func parseObject(text []byte, format Format, warn func(string)) (kv.Put, error) 
 				warn(dropped[name])
 			}
 			return nil
+		}
+		if name == "expires" {
+			if !expires.IsZero() {
+				return fmt.Errorf("%q is given twice", name)
+			}
+			expires, err = parseExpiry(content)
+			return err
 		}
 		field, encoded := &key, name == "key64" || name == "value64" || format == Etcdctl
 		switch name {
@@ -153,12 +170,23 @@ func parseObject(text []byte, format Format, warn func(string)) (kv.Put, error) 
 		return err
 	})
 	if err != nil {
-		return kv.Put{}, err
+		return Pair{}, err
 	}
 	if key == nil || value == nil && format != Etcdctl { // etcdctl omits empty values
-		return kv.Put{}, errors.New(`"key" or "value" is missing`)
+		return Pair{}, errors.New(`"key" or "value" is missing`)
 	}
-	return kv.Put{Key: key, Value: value}, nil
+	return Pair{kv.Put{Key: key, Value: value}, expires}, nil
+}
+
+// parseExpiry requires a time zone, because a guess could be wrong by hours.
+func parseExpiry(content json.Token) (time.Time, error) {
+	text, _ := content.(string)
+	for _, zone := range []string{"Z07:00", "Z0700", "Z07"} { // as RFC 3339, strftime and SQL write it
+		if expires, err := time.Parse("2006-01-02T15:04:05"+zone, strings.Replace(text, " ", "T", 1)); err == nil {
+			return expires, nil
+		}
+	}
+	return time.Time{}, fmt.Errorf(`"expires" is %.40q, and not a time with its zone, such as "2030-01-31T12:00:00Z" (omit it for a key that does not expire)`, fmt.Sprint(content))
 }
 
 // eachField visits the fields of an object. visit must refuse nested values.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
@@ -27,6 +28,24 @@ func TestLines(t *testing.T) {
 		op, err := parseLine(line)
 		if err != nil || string(op.Key) != c.key || string(op.Value) != c.value {
 			t.Errorf("%s: read as %q, %q, %v", line, op.Key, op.Value, err)
+		}
+	}
+}
+
+func TestLineOfAKeyThatExpires(t *testing.T) {
+	at := time.Date(2030, 1, 31, 13, 0, 0, 1, time.FixedZone("", 3600))
+	const want = `{"key":"k","value":"v","expires":"2030-01-31T12:00:00.001Z"}` + "\n"
+	if line := AppendExpiring(nil, []byte("k"), []byte("v"), at); string(line) != want {
+		t.Errorf("got %s", line)
+	}
+	for _, text := range []string{"2030-01-31T13:00:00.000000001+01:00", "2030-01-31T11:00:00.000000001-0100", "2030-01-31 12:00:00.000000001+00"} {
+		if pair, err := parseLine([]byte(`{"expires":"` + text + `","key":"k","value":"v"}`)); err != nil || !pair.Expires.Equal(at) {
+			t.Errorf("%s: got %v, %v", text, pair.Expires, err)
+		}
+	}
+	for _, expires := range []string{`1896091200`, `null`, `{}`, `""`, `"2030-01-31T12:00:00"`, `"2030-01-31T12:00:00Z","expires":"2031-01-31T12:00:00Z"`} {
+		if _, err := parseLine([]byte(`{"key":"k","value":"v","expires":` + expires + `}`)); err == nil || !strings.HasPrefix(err.Error(), `"expires" is`) {
+			t.Errorf("%s: %v", expires, err)
 		}
 	}
 }
@@ -107,6 +126,7 @@ func FuzzLine(f *testing.F) {
 // same.
 func FuzzParseLine(f *testing.F) {
 	f.Add([]byte(`{"key":"a","value64":"/w=="}`))
+	f.Add([]byte(`{"key":"a","value":"","expires":"2030-01-31T12:00:00.5+01:00"}`))
 	f.Add([]byte(`{"key":"\ud83d\ude00","value":"\u0000"}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		allocs.Decoder(t, allocs.Text, text, func(b []byte) { _, _ = parseLine(b) })

@@ -2,6 +2,7 @@ package records
 
 import (
 	"context"
+	"errors"
 	"math"
 	"sync"
 	"time"
@@ -33,6 +34,9 @@ type PutAllFunc func(context.Context, []kv.Put) []error
 // Loader puts lines, many at once. Lines of one key are put one after the
 // other, so that the last one counts.
 type Loader struct {
+	Grant GrantFunc // must be set before a Job loads keys that expire
+
+	leases      leasePool
 	putAll      PutAllFunc
 	timeout     time.Duration
 	bufferBytes int
@@ -45,7 +49,8 @@ type Loader struct {
 	buffered int              // bytes, at most bufferBytes or one line
 	full     bool             // Begin has found the buffer full since the last linger ended
 	linger   *time.Timer      // nil unless it runs
-	done     int64            // puts acknowledged
+	done     int64            // puts acknowledged or expired
+	expired  int64            // lines whose time had passed before they were put
 	failed   int64            // the lowest number of a put that has failed
 	err      error            // the first failure
 }
@@ -54,14 +59,18 @@ type Loader struct {
 type line struct {
 	ctx    context.Context
 	number int64
-	op     kv.Put
-	queue  *shardQueue // nil while an earlier line of its key is not acknowledged
-	cost   int         // in its queue
-	err    error       // of its last attempt
-	next   *line       // of the same key
+	op     Pair
+	lease  *sharedLease // of its last attempt; nil if it does not expire, or has expired
+	queue  *shardQueue  // nil while an earlier line of its key is not acknowledged
+	cost   int          // in its queue
+	err    error        // of its last attempt
+	next   *line        // of the same key
 }
 
 func (x *line) bytes() int { return 2*len(x.op.Key) + len(x.op.Value) + lineOverhead }
+
+// expired reports whether the last attempt has left the line out.
+func (x *line) expired() bool { return !x.op.Expires.IsZero() && x.lease == nil }
 
 // NewLoader returns a Loader for a keyspace that gives each put the time timeout.
 func NewLoader(put PutFunc, timeout time.Duration) *Loader {
@@ -100,6 +109,10 @@ func (l *Loader) Wait() (done, unacknowledged int64, err error) {
 // Begin accepts a put as soon as the buffer has room, and returns false after a failure. The
 // numbers must ascend.
 func (l *Loader) Begin(ctx context.Context, number int64, op kv.Put) bool {
+	return l.begin(ctx, number, Pair{Put: op})
+}
+
+func (l *Loader) begin(ctx context.Context, number int64, op Pair) bool {
 	x := &line{ctx: ctx, number: number, op: op}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -159,20 +172,54 @@ func (l *Loader) try(batch []*line) {
 	ctx, cancel := context.WithTimeout(batch[0].ctx, l.timeout)
 	defer cancel()
 	for len(batch) > 0 {
-		ops := make([]kv.Put, len(batch))
-		for i, x := range batch {
-			ops[i] = x.op
-		}
-		var unknown []*line
-		for i, err := range l.putAll(ctx, ops) {
-			if batch[i].err = err; advice.Unknown(err) && ctx.Err() == nil {
-				unknown = append(unknown, batch[i])
-			} else if err != nil {
-				l.fail(err)
+		if ready, ops := l.attachLeases(ctx, batch); len(ops) > 0 {
+			for i, err := range l.putAll(ctx, ops) {
+				ready[i].err = err
 			}
 		}
-		batch = unknown
+		var again []*line
+		for _, x := range batch {
+			lostLease := x.lease != nil && errors.Is(x.err, kv.CodeLeaseNotFound) // it has ended, or a split has left it in another shard
+			if x.err != nil && x.lease != nil {
+				l.leases.discard(x.lease)
+			}
+			if (advice.Unknown(x.err) || lostLease) && ctx.Err() == nil {
+				again = append(again, x)
+			} else if x.err != nil {
+				l.fail(x.err)
+			}
+		}
+		batch = again
 	}
+}
+
+// attachLeases returns the lines that can be put, with their puts. The others have expired, or have the error of their grant.
+func (l *Loader) attachLeases(ctx context.Context, batch []*line) (ready []*line, ops []kv.Put) {
+	var grants sync.WaitGroup
+	now := time.Now()
+	for _, x := range batch {
+		x.lease, x.err = nil, nil
+		if !x.op.Expires.After(now) {
+			continue
+		}
+		lease, isNew := l.leases.take(leaseScope{l.queues.shardOf(x.op.Key), leaseEnd(x.op.Expires, now)},
+			func(ttlSeconds int64) (int64, error) { return l.Grant(ctx, x.op.Key, ttlSeconds) })
+		x.lease = lease
+		if isNew {
+			grants.Go(func() { _, _ = lease.id() }) // concurrent grants share requests; the result is read below
+		}
+	}
+	grants.Wait()
+	ready, ops = make([]*line, 0, len(batch)), make([]kv.Put, 0, len(batch))
+	for _, x := range batch {
+		if x.lease != nil {
+			x.op.Lease, x.err = x.lease.id()
+		}
+		if x.err == nil && !x.expired() {
+			ready, ops = append(ready, x), append(ops, x.op.Put)
+		}
+	}
+	return ready, ops
 }
 
 func (l *Loader) end(batch []*line, sent departure) {
@@ -184,6 +231,9 @@ func (l *Loader) end(batch []*line, sent departure) {
 		if x.err != nil {
 			l.failed = min(l.failed, x.number)
 			continue
+		}
+		if x.expired() {
+			l.expired++
 		}
 		if l.done++; x.next != nil {
 			l.queues.add(x.next, true) // a linger for each line of one key would add up

@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
@@ -82,9 +83,15 @@ func (o Options) encoding() (encoding.Encoding, error) {
 	return htmlindex.Get(o.Encoding)
 }
 
+// Pair is a key with its value.
+type Pair struct {
+	kv.Put
+	Expires time.Time // zero: never
+}
+
 // Record is a key-value pair and its position in the input.
 type Record struct {
-	Put    kv.Put
+	Pair
 	Line   int64 // on which it starts, from 1
 	Number int64 // from 1; invalid records count too
 }
@@ -107,7 +114,7 @@ var ErrUnknownFormat = errors.New(`not a JSON object, and there is no CSV header
 
 // parser is the format layer. It returns a line number with errors too.
 type parser interface {
-	next() (put kv.Put, line int64, err error)
+	next() (_ Pair, line int64, err error)
 }
 
 // Reader streams the records of one input.
@@ -153,28 +160,32 @@ func Open(r io.Reader, o Options) (*Reader, error) {
 // With any other error the record holds only the position. Next may be called
 // again only after an InvalidError.
 func (r *Reader) Next() (Record, error) {
-	put, line, err := r.parser.next()
+	pair, line, err := r.parser.next()
 	if r.number++; err == nil {
-		put, err = r.checked(put)
+		pair, err = r.checked(pair)
 	}
-	return Record{Put: put, Line: line, Number: r.number}, err
+	return Record{Pair: pair, Line: line, Number: r.number}, err
 }
 
 // checked applies the store's limits.
-func (r *Reader) checked(put kv.Put) (kv.Put, error) {
+func (r *Reader) checked(pair Pair) (Pair, error) {
+	put := pair.Put
+	if !pair.Expires.IsZero() {
+		put.Lease = 1 // its ID counts too
+	}
 	raw := put.Encode()
 	_, err := kv.DecodeOp(raw)
 	if errors.Is(err, kv.CodeTooLarge) && r.limits != nil {
 		var limits kv.Limits
 		if limits, err = r.limits(); err != nil {
-			return kv.Put{}, err
+			return Pair{}, err
 		}
 		_, err = limits.DecodeOp(raw)
 	}
 	if err != nil {
-		return kv.Put{}, invalid(err)
+		return Pair{}, invalid(err)
 	}
-	return put, nil
+	return pair, nil
 }
 
 // stickyReader repeats its first error, so that looking ahead cannot swallow it.

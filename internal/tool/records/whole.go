@@ -10,13 +10,12 @@ import (
 	"unicode/utf8"
 
 	"github.com/tagma-db/tagma/internal/base/input"
-	"github.com/tagma-db/tagma/kv"
 )
 
 // With Options.KeyField, one field of a record is the key, and the whole record is the value, as a JSON object.
 
 // parseWholeObject reads such a record in a JSON format. The value is its text without white space.
-func parseWholeObject(text []byte, keyField string) (put kv.Put, _ error) {
+func parseWholeObject(text []byte, keyField string) (put Pair, _ error) {
 	if err := input.CheckJSON(text); err != nil {
 		return put, err
 	}
