@@ -118,8 +118,8 @@ func (c *Client) Tables(ctx context.Context) (names []string, err error) {
 func (t *Table) explain(ctx context.Context, err error) error {
 	if errors.Is(err, ErrQuota) && !Unknown(err) {
 		cause, next := advice.Split(err)
-		return tableError(ErrQuota, "old revisions count too, so delete them with `"+
-			catalog.CompactCommand(string(t.home.conn.Name))+"`; otherwise "+next, "%s", cause)
+		compact := catalog.CompactCommand(string(t.home.conn.Name))
+		return tableError(ErrQuota, "old revisions count too, so delete them with `"+compact+"`; otherwise "+next, "%s", cause) //quoted: by CompactCommand
 	}
 	if !needsUser(err) || Unknown(err) {
 		return err
