@@ -64,6 +64,7 @@ func TestRecoveryRestartsEveryTTLOnce(t *testing.T) {
 	}{
 		"a long recovery":              {func(*guarded) {}, day},
 		"one that ends before a check": {func(*guarded) {}, 1000},
+		"the record of checks is lost": {func(g *guarded) { g.rows.Delete([]byte{7}) }, day},
 		"an extended lease": {func(g *guarded) {
 			g.runUntil(g.now + 3_598_000)
 			g.stopFor(6000)

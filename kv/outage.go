@@ -242,10 +242,11 @@ func (c leaseChecks) write(rows machine.Rows, version int) {
 // may lack keep-alives, and holders may first have to find the new cluster.
 func (Machine) RestartLeases(rows machine.Rows) {
 	version := machine.ProtocolOf(rows)
-	c := readLeaseChecks(rows, version)
-	if c.last == 0 || !protocol.Has(version, protocol.BoundedExtensions) {
+	if !protocol.Has(version, protocol.BoundedExtensions) || earliestEnd(rows) == 0 {
 		return
 	}
+	c := readLeaseChecks(rows, version)
+	c.last = max(c.last, 1) // the row may have been lost to damage
 	var passedOver []lease // they live, but the next outage would not extend them
 	rows.Scan([]byte{tagLease}, []byte{tagLease + 1}, func(row, value []byte) bool {
 		l := decodeLease(int64(binary.BigEndian.Uint64(row[1:])), value)
