@@ -279,3 +279,19 @@ func TestFullLogWaitsForTheReplicaThatIsDown(t *testing.T) {
 	s.until("have a stable state", func(h *Host) bool { return uint64(h.Stable()) >= high && serves(h) })
 	s.put("c")
 }
+
+// A node exits as soon as a replica has halted, and sends nothing that still waits for the log.
+func TestDivergedReplicaHaltsOnceItsCheckpointHasLeft(t *testing.T) {
+	t.Parallel()
+	s := newSquad(t)
+	m := s.all[0]
+	s.mail = nil
+	m.host.eff = pbft.Effects{Records: [][]byte{{0}}, Sends: []pbft.Send{{To: 1}}, Sync: true, Halt: pbft.ReasonDiverged}
+	m.host.apply()
+	before := m.host.Halted()
+	m.host.barrier.synced = uint64(len(m.log.records))
+	m.host.barrier.release(m.host.sendAll)
+	if before != pbft.ReasonNone || m.host.Halted() != pbft.ReasonDiverged || len(s.mail) != 1 {
+		t.Errorf("the replica has halted for %v before the sync and for %v after it, and has sent %d frames", before, m.host.Halted(), len(s.mail))
+	}
+}
