@@ -25,6 +25,7 @@ linters:
             - "!$test"
             - ${config-path}/auth/**
             - ${config-path}/host/**
+            - ${config-path}/internal/base/admission/**
             - ${config-path}/internal/base/codec/**
             - ${config-path}/internal/base/flow/**
             - ${config-path}/internal/base/shard/**
@@ -63,9 +64,9 @@ linters:
             - ${config-path}/sim/**
             - ${config-path}/wire/**
           # No clock, lock, randomness or I/O. A trailing $ leaves out the packages below a path.
-          # internal/test/arch limits the imports within this module to pure packages.
+          # internal/test/arch limits the imports within this module to pure packages, and package time to its types and units.
           allow: [bytes$, cmp$, container/heap$, crypto/ed25519$, crypto/sha256$, crypto/sha512$, encoding/binary$,
-            encoding/hex$, errors$, fmt$, iter$, maps$, math/bits$, slices$, sort$, strconv$, strings$, unicode/utf8$,
+            encoding/hex$, errors$, fmt$, iter$, maps$, math/bits$, slices$, sort$, strconv$, strings$, time$, unicode/utf8$,
             github.com/tagma-db/tagma/]
     forbidigo:
       analyze-types: true
@@ -140,6 +141,7 @@ linters:
           host/(attacks_test|behind_test|bench_test|carry|certificates_test|checkpoint|checkpoint_test|diskerror_test|doc|epoch|epoch_test|evidence|evidence_test|flood_test|fuzz_test|handover_test|held|host|host_test|install|keys_test|late_test|read_test|receive|remains|remains_test|retire|serve|serve_test|starve_test|transfer|trees_test|wanted_test|watch)|\
           host/internal/exec/(cost_test|due|execute|read|rows|session)|\
           internal/base/edverify/(verify|verify_test)|\
+          internal/base/flow/(fifo)|\
           internal/base/spool/(spool|spool_test)|\
           internal/cli/(access|access_linux_test|backup|backup_test|bench|bench_test|byzantine|check|cluster_test|commands_test|compaction|config|del|demo|dump|evidence|evidence_test|flags|formats_test|gateway|get|group|import|import_test|init|lease|load|load_test|lock|node|node_test|print|print_test|progress|put|recover|recover_test|refuse_test|root|root_test|sim|snapshot|start|status|txn|txn_test|version|watch)|\
           internal/cluster/files/(genesis|genesis_test|key|recovered|recovered_test)|\
@@ -172,7 +174,7 @@ linters:
           sim/(access_test|ambush|behaviour|burden|campaign_test|check|chooser|client|court|decay|decay_test|disk|divide|divide_test|doc|epoch|fault|ideal|lease_test|leave|linear|marks|mutate|network|node|outage|outage_test|plan|queue|reads|reads_test|run|script|script_test|service|service_test|sim_test|store|watch_test|world)|\
           sim/mutants/(doc|mutants_test|table)|\
           storage/(bench_test|crashfile|crashfs|direct|direct_linux|direct_other|doc|files|files_test|flip_test|fs|gate|log|log_test|logcrash_test|memrows|open|pebblerows|readback|readback_linux|readback_other|record|room|room_test|rows|rows_test|scrub|segment)|\
-          transport/(bench_test|conn|dial|direct|direct_test|doc|event|fifo|frame|frame_test|gate|gate_test|identity|inbox|inbox_test|link|link_test|queue|refuse_test|server|socket|socket_linux|socket_other|time_test|world_test)|\
+          transport/(bench_test|conn|dial|direct|direct_test|doc|event|frame|frame_test|gate|gate_test|identity|inbox|inbox_test|link|link_test|queue|refuse_test|server|socket|socket_linux|socket_other|time_test|world_test)|\
           wire/(codec|doc|frame|wire_test))\\.go$"
       - linters: [govet]
         path: "^(\

@@ -48,19 +48,19 @@ func (x *nodeIndex) find(key auth.PublicKey) *directory.Node {
 	return nil
 }
 
-// admission says whom a directory lets connect. The zero value lists nobody.
-type admission struct {
+// allowList says whom a directory lets connect. The zero value lists nobody.
+type allowList struct {
 	dir   *directory.Snapshot
 	nodes nodeIndex
 }
 
-func (a *admission) set(dir *directory.Snapshot) {
+func (a *allowList) set(dir *directory.Snapshot) {
 	a.dir = dir
 	a.nodes.set(dir.Nodes)
 }
 
 // runsCluster reports whether a key is an operator's, or the current key of a node that was not removed.
-func (a *admission) runsCluster(key auth.PublicKey) bool {
+func (a *allowList) runsCluster(key auth.PublicKey) bool {
 	if node := a.nodes.find(key); node != nil {
 		return node.Key == key && node.State != directory.Removed && !node.Destroyed()
 	}
@@ -68,7 +68,7 @@ func (a *admission) runsCluster(key auth.PublicKey) bool {
 }
 
 // retired reports whether a key may connect only because a node once had it. The caller has excluded the members.
-func (a *admission) retired(key auth.PublicKey) bool {
+func (a *allowList) retired(key auth.PublicKey) bool {
 	if a.dir == nil || a.runsCluster(key) {
 		return false
 	}
@@ -76,12 +76,12 @@ func (a *admission) retired(key auth.PublicKey) bool {
 }
 
 // seated reports whether a key of a node is a member of one of that node's groups.
-func (a *admission) seated(node *directory.Node, key auth.PublicKey) bool {
+func (a *allowList) seated(node *directory.Node, key auth.PublicKey) bool {
 	return slices.ContainsFunc(node.Groups, func(id uint64) bool { return a.dir.Groups[id].Seats.Of(key) >= 0 })
 }
 
 // check reports whether a key may connect, and whether the directory decides that.
-func (a *admission) check(key auth.PublicKey) (allowed, listed bool) {
+func (a *allowList) check(key auth.PublicKey) (allowed, listed bool) {
 	if a.dir == nil {
 		return false, false
 	}

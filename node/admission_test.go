@@ -11,7 +11,7 @@ import (
 
 func TestAdmissionFollowsTheDirectory(t *testing.T) {
 	first, second, third, client := auth.PublicKey{1}, auth.PublicKey{2}, auth.PublicKey{3}, auth.PublicKey{4}
-	var a admission
+	var a allowList
 	if allowed, _ := a.check(first); allowed {
 		t.Error("a key may connect before there is a directory")
 	}

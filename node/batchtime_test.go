@@ -43,7 +43,7 @@ func checkGrantDuringStall(t *testing.T, arrange func(n *Node, s *session, stall
 	stalled := make(chan time.Time, 1)
 	arrange(n, s, func() {
 		stalled <- time.Now()
-		for poll := time.Tick(time.Millisecond); !n.scheduler.ready() && t.Context().Err() == nil; {
+		for poll := time.Tick(time.Millisecond); !n.scheduler.Ready() && t.Context().Err() == nil; {
 			<-poll
 		}
 	})

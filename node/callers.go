@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/transport"
 )
 
@@ -14,8 +14,6 @@ const (
 	// callerReads is the same for the reads that have not been answered.
 	callerReads = 32
 	callerSweep = 10 * time.Second
-	// exemptEvery is below the interval at which the shortest lease is renewed.
-	exemptEvery = 500 * time.Millisecond
 	// maxBroadcast is the most connections of a key that all get a frame whose own connection is unknown.
 	maxBroadcast = 64
 )
@@ -31,10 +29,9 @@ type callers struct {
 
 // caller is what is known of one connection.
 type caller struct {
-	sessions []asker     // oldest first; at most callerSessions
-	reads    []asker     // likewise; at most callerReads
-	exemptAt time.Time   // when it last had a renewal exempted from its key's share
-	repeats  flow.Bucket // of its useless requests, in seconds
+	sessions  []asker // oldest first; at most callerSessions
+	reads     []asker // likewise; at most callerReads
+	admission admission.Connection
 }
 
 func (c *callers) of(l *transport.Link) *caller {
@@ -92,21 +89,6 @@ func (c *callers) find(who asker) *transport.Link {
 
 // connections counts those of a key.
 func (p *peers) connections(key transport.Key) int { return len(p.acceptedFrom(key)) }
-
-// exempts reports whether a connection's renewal need not wait for the share of its key.
-func (c *callers) exempts(l *transport.Link, now time.Time) bool {
-	x := c.of(l)
-	if now.Sub(x.exemptAt) < exemptEvery {
-		return false
-	}
-	x.exemptAt = now
-	return true
-}
-
-// forgives reports whether a connection's useless requests are as rare as a correct client's retransmissions.
-func (c *callers) forgives(l *transport.Link, now time.Time) bool {
-	return c.of(l).repeats.Take(uint64(now.Unix()), flow.Limit{Burst: 8, Rate: 1}, 1)
-}
 
 // sweep forgets the connections that have closed, now and then.
 func (c *callers) sweep(now time.Time) {

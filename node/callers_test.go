@@ -61,14 +61,6 @@ func TestFrameWithoutARouteIsNotSentToAFleet(t *testing.T) {
 	}
 }
 
-func TestConnectionHasFewRenewalsExempted(t *testing.T) {
-	var c callers
-	a, b, now := new(transport.Link), new(transport.Link), time.Now()
-	if !c.exempts(a, now) || c.exempts(a, now.Add(exemptEvery/2)) || !c.exempts(b, now) || !c.exempts(a, now.Add(exemptEvery)) {
-		t.Error("want one renewal of each connection in each period")
-	}
-}
-
 func TestSubscriberIsToldOfDroppedUpdates(t *testing.T) {
 	_, key, connections := connectionsOfOneKey(t, 1)
 	var s subscriberLinks
@@ -81,25 +73,6 @@ func TestSubscriberIsToldOfDroppedUpdates(t *testing.T) {
 	}
 	if offers != 2 || len(s.lost) > 0 {
 		t.Errorf("the notice was offered %d times, want once more after the queue was still full", offers)
-	}
-}
-
-func TestRetransmissionsAreForgivenAndAFloodIsNot(t *testing.T) {
-	var c callers
-	patient, flooding, now, forgiven := new(transport.Link), new(transport.Link), time.Now(), 0
-	for range 60 {
-		now = now.Add(time.Second)
-		if !c.forgives(patient, now) {
-			t.Fatal("a client that repeats a request every second counts as wasteful")
-		}
-		for range 100 {
-			if c.forgives(flooding, now) {
-				forgiven++
-			}
-		}
-	}
-	if forgiven > 70 {
-		t.Errorf("%d requests of a flood were forgiven in a minute", forgiven)
 	}
 }
 

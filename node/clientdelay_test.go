@@ -5,205 +5,34 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
 	"github.com/tagma-db/tagma/wire"
 )
 
-// delayTrial drives a clientDelay in virtual time.
-type delayTrial struct {
-	clientDelay
-	keys  byte // used so far
-	count map[transport.Key]int
-}
-
-// ask has so many new connections send a request, each with a key of its own.
-func (d *delayTrial) ask(count int) (links []*transport.Link) {
-	for range count {
-		d.keys++
-		links = append(links, d.askAs(transport.Key{d.keys}, 1)...)
-	}
-	return links
-}
-
-// askAs is ask for connections of one key.
-func (d *delayTrial) askAs(key transport.Key, count int) (links []*transport.Link) {
-	if d.count == nil {
-		d.count = map[transport.Key]int{}
-		d.connections = func(key transport.Key) int { return d.count[key] }
-	}
-	d.count[key] += count
-	for range count {
-		links = append(links, new(transport.Link))
-		d.asked(links[len(links)-1], key, time.Now())
-	}
-	return links
-}
-
-func (d *delayTrial) answer(links []*transport.Link) {
-	for _, l := range links {
-		d.answered(l, time.Now())
-	}
-}
-
-// after lets time pass, and returns the delay then.
-func (d *delayTrial) after(pause time.Duration, busy bool) time.Duration {
-	<-time.After(pause)
-	d.measure(time.Now(), busy)
-	return d.current()
-}
-
-// delayCase is a run, and the delay that it must return.
-type delayCase struct {
-	run  func(*delayTrial) time.Duration
-	want time.Duration
-}
-
-func checkDelays(t *testing.T, cases map[string]delayCase) {
-	for name, x := range cases {
-		synctest.Test(t, func(t *testing.T) {
-			if got := x.run(new(delayTrial)); got != x.want {
-				t.Errorf("when %s, the delay is %v, want %v", name, got, x.want)
-			}
-		})
-	}
-}
-
-func TestClientDelay(t *testing.T) {
-	const wait = 300 * time.Millisecond
-	checkDelays(t, map[string]delayCase{
-		"many wait":               {func(d *delayTrial) time.Duration { d.ask(leastWaiters); return d.after(wait, true) }, wait},
-		"a few wait":              {func(d *delayTrial) time.Duration { d.ask(leastWaiters - 1); return d.after(wait, true) }, 0},
-		"the CPU is not at fault": {func(d *delayTrial) time.Duration { d.ask(leastWaiters); return d.after(wait, false) }, 0},
-		"one key with many connections waits, and others do not": {func(d *delayTrial) time.Duration {
-			d.askAs(transport.Key{}, 200)
-			d.answer(d.ask(leastWaiters))
-			return d.after(wait, true)
-		}, 0},
-		"it waits alone, and has most of the links": {func(d *delayTrial) time.Duration {
-			d.links.Store(2*leastWaiters - 1)
-			d.askAs(transport.Key{}, leastWaiters)
-			return d.after(wait, true)
-		}, wait},
-		"it waits alone, and has half of them": {func(d *delayTrial) time.Duration {
-			d.links.Store(2 * leastWaiters)
-			d.askAs(transport.Key{}, leastWaiters)
-			return d.after(wait, true)
-		}, 0},
-		"most are served": {func(d *delayTrial) time.Duration {
-			d.ask(leastWaiters)
-			d.answer(d.ask(leastWaiters + 1))
-			return d.after(wait, true)
-		}, 0},
-	})
-}
-
-func TestClientDelayOfAFleetWithOneKey(t *testing.T) {
-	const wait, fleet = 300 * time.Millisecond, 40
-	run := func(served int, others func(*delayTrial)) func(*delayTrial) time.Duration {
-		return func(d *delayTrial) time.Duration {
-			d.links.Store(fleet + 2)
-			d.answer(d.askAs(transport.Key{}, fleet)[:served])
-			others(d)
-			return d.after(wait, true)
-		}
-	}
-	checkDelays(t, map[string]delayCase{
-		"it is served, and two small keys wait": {run(fleet, func(d *delayTrial) { d.ask(2) }), 0},
-		"it waits, and a small key is served":   {run(0, func(d *delayTrial) { d.answer(d.ask(1)) }), wait},
-		"most of it is served":                  {run(fleet/2+1, func(*delayTrial) {}), 0},
-		"half of it and two small keys wait": {func(d *delayTrial) time.Duration {
-			d.links.Store(fleet + 2)
-			d.askAs(transport.Key{}, fleet/2)
-			d.ask(2)
-			return d.after(wait, true)
-		}, wait},
-		"most of it waits": {run(fleet/2-1, func(*delayTrial) {}), wait},
-	})
-}
-
+// The key has most of the node's links, so its wait is the delay.
 func TestRequestCountsForTheKeyOfItsConnection(t *testing.T) {
-	p, key, connections := connectionsOfOneKey(t, 1)
-	l := connections[0].accepted
-	if p.asked(l, &wire.Frame{Header: wire.Header{Kind: uint8(pbft.KindRequest)}}); p.delay.waiters[l].key != key {
-		t.Errorf("it counts for %v", p.delay.waiters[l].key)
+	const links = 16
+	p, _, connections := connectionsOfOneKey(t, links)
+	for _, c := range connections {
+		p.asked(c.accepted, &wire.Frame{Header: wire.Header{Kind: uint8(pbft.KindRequest)}})
+	}
+	p.delay.measure(time.Now().Add(time.Second), true, p.connections)
+	if delay := p.delay.current(); delay < time.Second {
+		t.Errorf("the delay is %v", delay)
 	}
 }
 
-func TestClientDelayOverTime(t *testing.T) {
-	const wait = 300 * time.Millisecond
-	checkDelays(t, map[string]delayCase{
-		"late copies are answered at once": {func(d *delayTrial) time.Duration {
-			links := d.ask(leastWaiters)
-			<-time.After(wait)
-			d.answer(links)
-			for _, l := range links {
-				d.asked(l, d.waiters[l].key, time.Now())
-			}
-			d.answer(links)
-			return d.after(0, true)
-		}, wait},
-		"the requests are abandoned": {func(d *delayTrial) time.Duration { d.ask(leastWaiters); return d.after(abandonedAfter+1, true) }, 0},
-		"the node falls idle": {func(d *delayTrial) time.Duration {
-			d.ask(leastWaiters)
-			d.after(wait, true)
-			<-time.After(waitMemory + 1)
-			return d.current()
-		}, 0},
-		"an outage has come before": {func(d *delayTrial) time.Duration {
-			links := d.ask(leastWaiters)
-			for range 300 {
-				for _, l := range links {
-					d.asked(l, d.waiters[l].key, time.Now())
-				}
-				d.after(delayPeriod, false)
-			}
-			d.answer(links)
-			d.after(2*waitMemory, false)
-			d.ask(leastWaiters)
-			return d.after(maxUsualWait+wait, true).Round(time.Millisecond)
-		}, wait},
-		"the links are long": {func(d *delayTrial) time.Duration {
-			for range 200 {
-				links := d.ask(leastWaiters)
-				<-time.After(wait)
-				d.answer(links)
-				d.after(0, false)
-			}
-			return d.after(delayPeriod, true).Round(time.Millisecond)
-		}, 0},
-	})
-}
-
-func TestConnectionsAreForgottenOnceTheyAreQuiet(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var d delayTrial
-		d.answer(d.ask(manyWaiters))
-		if d.after(delayPeriod, false); !d.manyCallers() {
-			t.Errorf("%d callers are not many", manyWaiters)
-		}
-		if d.after(waitMemory, false); d.manyCallers() || len(d.waiters) > 0 {
-			t.Errorf("%d connections are remembered", len(d.waiters))
-		}
-	})
-}
-
-func TestWaitForTheCPUDelaysOnlyANodeWithManyLinks(t *testing.T) {
+func TestRunQueueProbeOutlastsAPauseAndStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d clientDelay
+		d.links.Store(1000)
 		d.queue.sampling, d.queue.askedAt = true, time.Now()
-		if d.queue.note(time.Hour); d.queue.wait()*requestSteps >= 250*time.Millisecond {
-			t.Errorf("one pause of the process has made the mean wait %v", d.queue.wait())
+		d.queue.note(time.Hour)
+		if delay := d.current(); delay == 0 || delay >= 250*time.Millisecond {
+			t.Errorf("one pause of the process has made the delay %v", delay)
 		}
-		d.links.Store(leastLinks - 1)
-		if got := d.current(); got != 0 {
-			t.Errorf("with few links the delay is %v", got)
-		}
-		d.links.Add(1)
-		if got := d.current(); got == 0 || got != requestSteps*d.queue.wait() {
-			t.Errorf("the delay is %v, and the mean wait %v", got, d.queue.wait())
-		}
-		<-time.After(2 * waitMemory)
+		<-time.After(2 * admission.WaitMemory)
 		d.queue.mu.Lock()
 		defer d.queue.mu.Unlock()
 		if d.queue.sampling || d.queue.mean != 0 {

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/admission"
 )
 
 // cpuProbe measures how long the process waits for a CPU, by how late a timer of one tick
@@ -70,7 +72,7 @@ func (p *runQueueProbe) note(wait time.Duration) {
 	const memory = 500 * time.Millisecond
 	wait = min(wait, memory/4) // a single pause of the process is no overload
 	p.mean += (wait - p.mean) * ((tick + wait) / time.Millisecond) / (memory / time.Millisecond)
-	if p.sampling = time.Since(p.askedAt) < waitMemory; p.sampling {
+	if p.sampling = time.Since(p.askedAt) < admission.WaitMemory; p.sampling {
 		p.sample()
 	} else {
 		p.mean = 0

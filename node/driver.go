@@ -25,7 +25,7 @@ type driver struct{ *Node }
 func (n driver) Send(to placement.Node, f *wire.Frame) { n.peers.toPeer(n.peer(to), f) }
 
 func (n driver) Reply(to auth.PublicKey, f *wire.Frame) {
-	n.scheduler.toClient(transport.Key(to), f)
+	n.endCall(to, f)
 	n.peers.toClient(transport.Key(to), f)
 }
 

@@ -2,12 +2,12 @@ package node
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/node/internal/datadir"
@@ -75,7 +75,7 @@ func (n *Node) run() {
 			n.fail(broken)
 			return
 		}
-		if n.scheduler.ready() {
+		if n.scheduler.Ready() {
 			n.wake()
 		}
 	}
@@ -99,7 +99,7 @@ func (n *Node) act(do func() error, ended *bool) error {
 // after a few rounds the loop goes on, so that the link is read again.
 func (n *Node) arrived() {
 	for range 4 {
-		if !n.scheduler.ready() || !n.turn.TryLock() {
+		if !n.scheduler.Ready() || !n.turn.TryLock() {
 			return // whoever has the turn looks again afterwards
 		}
 		n.take(func() error { return n.round(nil) })
@@ -131,13 +131,13 @@ func (n *Node) take(do func() error) {
 		return
 	}
 	took := time.Since(began)
-	n.load.worked(took)
+	n.load.Worked(took)
 	n.core.Took(pbft.Ticks(took / tick))
 	after, needed := n.core.Wake()
 	wakes := needed && after <= 1
 	if needed && after == 0 {
 		n.wake()
-	} else if wait, ok := n.scheduler.deferred(); ok {
+	} else if wait, ok := n.scheduler.Deferred(); ok {
 		n.arm(wait)
 	} else if needed || n.peers.transient {
 		n.arm(time.Duration(min(after, pbft.Ticks(linkIdle/tick))) * tick)
@@ -176,28 +176,28 @@ func (n *Node) round(ended *syncResult) error {
 	if err := cmp.Or(n.salvages.err, d.checkSpace()); err != nil {
 		return d.failed(err)
 	}
-	n.scheduler.beginRound()
+	n.roundAt = n.scheduler.BeginRound()
 	now, wall := n.readClocks()
 	n.core.Begin(now, wall, d.full)
 	if late, ok := n.cpu.result(); ok {
 		n.core.Waited(pbft.Ticks(late / tick))
-		n.load.waited(late)
+		n.load.Waited(late)
 	}
 	began := time.Now()
-	busy := n.load.busy(began)
-	n.peers.delay.measure(began, busy)
-	n.core.SetBusy(busy, n.peers.delay.manyCallers())
+	busy := n.load.Busy(began)
+	n.peers.delay.measure(began, busy, n.peers.connections)
+	n.core.SetBusy(busy, n.peers.delay.ManyCallers())
 	if ended != nil {
 		n.synced(*ended)
 	}
 	n.poll()
-	handled := n.scheduler.serve(n)
+	handled := n.scheduler.Serve()
 	n.core.AdvanceWall(n.readClocks())
 	n.core.End()
 	if err := n.startSync(handled); err != nil {
 		return err
 	}
-	if n.scheduler.due() {
+	if n.scheduler.Due() {
 		n.wake()
 	}
 	for r := range n.core.Replicas {
@@ -235,7 +235,7 @@ func (n *Node) poll() {
 		}
 		r.reads.finish(n.scheduler)
 		r.logRepair()
-		r.logCopy(n.scheduler.chargedAt)
+		r.logCopy(n.roundAt)
 		r.logDivergence()
 	}
 	for ; len(n.queued) > 0; n.queued = n.queued[1:] {
@@ -261,7 +261,8 @@ func (n *Node) startFlush() {
 }
 
 // deliver hands one frame to the replica, and reports whether it was worth its cost.
-func (n *Node) deliver(r transport.Received, f *wire.Frame) bool {
+func (n *Node) deliver(r transport.Received, c admission.Call) bool {
+	f := c.Frame
 	if f == nil {
 		n.monitor.junk()
 		return false
@@ -288,59 +289,13 @@ func (n *Node) deliver(r transport.Received, f *wire.Frame) bool {
 	if x == nil {
 		n.peers.asking = r.From
 		defer func() { n.peers.asking = nil }()
-		return n.scheduler.fromClient(key, f, n.core)
+		return n.fromClient(c)
 	}
 	if f.Author != wire.NoAuthor {
 		n.peers.hear(x, r.From)
 	}
 	n.monitor.etcd.received.Add(float64(len(r.Frame)))
 	return n.core.Receive(auth.PublicKey(key), f)
-}
-
-// forwarded implements multihost.Options.Forwarded.
-func (n *Node) forwarded(client auth.PublicKey, f *wire.Frame) {
-	n.scheduler.forwarded(transport.Key(client), f, n)
-}
-
-// deliverForwarded implements receiver.
-func (n *Node) deliverForwarded(client transport.Key, f *wire.Frame) {
-	n.scheduler.fromClient(client, f, n.core)
-}
-
-// countRequest implements pbft.Shares. The requests of nodes have no share.
-func (n *Node) countRequest(q *pbft.Request, force bool) bool {
-	key := transport.Key(q.Client)
-	return n.folder.Directory.NodeOf(q.Client) != nil || n.scheduler.count(key, q.Frame(), force)
-}
-
-// tellHeld tells a client that its read waits for its share, so that the client does not order it.
-func (n *Node) tellHeld(to *transport.Link, read *wire.Frame) {
-	if r := n.replica(read.Group); r != nil && r.cfg != nil && r.seat >= 0 {
-		thread := pbft.ThreadOf(read)
-		notice := pbft.ReadAnswer{Nonce: binary.BigEndian.Uint64(thread[:])}
-		notice.MarkHeld()
-		n.peers.sends.Offer(to, notice.Frame(r.cfg, r.seat).Raw())
-	}
-}
-
-// exempts implements scheduler.exempts.
-func (n *Node) exempts(l *transport.Link, f *wire.Frame) bool {
-	for r := range n.core.Replicas {
-		if r.Host.Plane().Renews(f) {
-			return n.peers.callers.exempts(l, time.Now())
-		}
-	}
-	return false
-}
-
-// misses implements receiver.
-func (n *Node) misses(request *wire.Frame) bool {
-	for r := range n.core.Replicas {
-		if r.Host.Plane().Misses(request.Digest()) {
-			return true
-		}
-	}
-	return false
 }
 
 // startSync starts a sync if one is needed and none is in progress. If the disk is fast

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/base/memory"
@@ -152,7 +153,8 @@ type Node struct {
 	idle     *time.Timer // calls Options.Idle
 	lastSync time.Duration
 	cpu      cpuProbe
-	load     saturation
+	load     admission.Saturation
+	roundAt  time.Time // when the present round began
 }
 
 // Start opens the folder, recovers and listens. Errors name cause and next step.
@@ -264,10 +266,7 @@ func newNode(o Options, f *folder) (*Node, error) {
 	n.monitor.registry.MustRegister(n.verifier)
 	n.peers.inbox.OnRead(n.verifier.checkAhead)
 	n.peers.inbox.OnArrival(n.arrived)
-	n.scheduler = newScheduler(n.peers.inbox)
-	n.scheduler.answered, n.scheduler.exempts = n.answered, n.exempts
-	n.scheduler.forgives, n.scheduler.holds = n.peers.callers.forgives, n.tellHeld
-	n.scheduler.backlogs.connections = n.peers.connections
+	n.scheduler = admission.NewScheduler(n.peers.inbox, scheduled{n})
 	return n, nil
 }
 

@@ -52,7 +52,7 @@ type peers struct {
 	mu       sync.Mutex
 	accepted map[transport.Key][]*transport.Link // oldest first; the server bounds them
 	known    map[int][]transport.Key             // by seat of group 0: at most formerKeys, oldest first
-	listed   admission                           // by the directory, which overrides known
+	listed   allowList                           // by the directory, which overrides known
 
 	// The loop lock guards these.
 	sends   transport.Batch
@@ -105,7 +105,6 @@ func newPeers(o Options, f *folder, m *monitor, wake func()) (*peers, error) {
 
 // serve starts accepting connections.
 func (p *peers) serve(o Options, f *folder) (err error) {
-	p.delay.connections = p.connections
 	options := p.serverOptions()
 	options.MaxLinks = int(memory.Budget(o.Memory).Connections() / transport.LinkBytes)
 	options.ExtraLinks = int(o.Memory/transport.LinkBytes) - options.MaxLinks // an idle link needs only a third of what it counts for
@@ -300,7 +299,7 @@ func (p *peers) asked(l *transport.Link, f *wire.Frame) {
 		p.callers.note(who, l, kind == pbft.KindRead)
 	}
 	if pbft.Kind(f.Kind) == pbft.KindRequest {
-		p.delay.asked(l, l.Key(), time.Now())
+		p.delay.Asked(l, l.Key(), time.Now())
 	}
 }
 
@@ -325,7 +324,7 @@ func (p *peers) toClient(key transport.Key, f *wire.Frame) {
 	unasked := f.Kind == control.Kind && who.thread == pbft.Thread{} && p.nodes[key] == nil
 	if l := p.route(who); l != nil && !unasked {
 		if pbft.Kind(f.Kind) == pbft.KindReply {
-			p.delay.answered(l, time.Now())
+			p.delay.Answered(l, time.Now())
 		}
 		p.sends.Offer(l, f.Raw())
 		return

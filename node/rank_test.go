@@ -5,15 +5,12 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/testport"
-	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/transport"
@@ -56,7 +53,7 @@ func (c *cluster) expectRank(link *transport.Link, from, to int, want transport.
 		for _, rank := range []transport.Rank{transport.Preferred, transport.Ordinary} {
 			for _, r := range n.peers.inbox.Take(rank, nil, 1<<20) {
 				if string(r.Frame) != "marker" {
-					n.queued = append(n.queued, func() { f, _ := wire.Decode(r.Frame); n.deliver(r, f) })
+					n.queued = append(n.queued, func() { n.deliver(r, scheduled{n}.Describe(r)) })
 					continue
 				}
 				found = true
@@ -103,49 +100,4 @@ func TestRankFollowsTheMembers(t *testing.T) {
 	}
 	early.Close()
 	c.write(c.app(client.DefaultKeyspace), "k", "v")
-}
-
-// staller finds every frame useless, and takes a given time for each.
-type staller struct {
-	recorder
-	each time.Duration
-}
-
-func (s *staller) deliver(r transport.Received, f *wire.Frame) bool {
-	<-time.After(s.each)
-	return !s.recorder.deliver(r, f)
-}
-
-func TestStallDelaysWastefulConnectionsForASecond(t *testing.T) {
-	identity, err := transport.NewIdentity(newKey(t))
-	noError(t, err)
-	s := newScheduler(transport.NewInbox(0))
-	server, err := transport.Serve(transport.ServerOptions{Listen: "127.0.0.1:0", Identity: identity, Inbox: s.inbox, Allow: func(transport.Key) bool { return true }})
-	noError(t, err)
-	defer func() { _ = server.Close() }()
-	link := transport.Dial(transport.DialOptions{Address: server.Addr().String(), Want: identity.Key(), Identity: identity, Inbox: transport.NewInbox(0)})
-	defer link.Close()
-	// serve runs a round at a virtual time, with a wasteful frame waiting.
-	serve := func(at, stall time.Duration) (served bool, ended time.Duration) {
-		pollUntil(t, "a wasteful frame", func() bool {
-			for _, r := range s.inbox.Take(transport.Ordinary, nil, 100) {
-				s.inbox.Judge(r, false)
-			}
-			link.Send((&pbft.Probe{}).Frame(&pbft.Config{}).Raw())
-			return s.inbox.Waiting(transport.Wasteful)
-		})
-		synctest.Test(t, func(*testing.T) {
-			began, to := time.Now(), &staller{each: stall}
-			<-time.After(at)
-			s.serve(to)
-			served, ended = len(to.numbers) > 0, time.Since(began)
-		})
-		return served, ended
-	}
-	stalled, ended := serve(0, 3*time.Second)
-	early, _ := serve(ended+900*time.Millisecond, 0)
-	late, _ := serve(ended+1100*time.Millisecond, 0)
-	if !stalled || early || !late {
-		t.Errorf("served at first: %t, 0.9 s after the stall: %t, 1.1 s after it: %t", stalled, early, late)
-	}
 }

@@ -48,7 +48,7 @@ func (w *readWorkers) start(work, done func()) {
 func (w *readWorkers) finish(s *scheduler) {
 	for range len(w.finished) {
 		r := <-w.finished
-		s.chargeFor(r.took, r.done)
+		s.ChargeFor(r.took, r.done)
 	}
 }
 

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -101,14 +101,14 @@ func TestWorkersReadBesideCheckpointsDefragmentationAndTransfer(t *testing.T) {
 }
 
 func TestAClientPaysForItsWorkersTime(t *testing.T) {
-	const took = maxDebt / 2
-	s, w := newScheduler(nil), &readWorkers{finished: make(chan finishedRead, 1)}
-	reader := s.shares.visit(transport.Key{1})
-	s.beginRound()
-	w.finished <- finishedRead{func() { s.charge(auth.PublicKey{1}, int(took/maxUnitTime)) }, took}
-	before := time.Now()
+	const took = 500 * time.Millisecond
+	reader := admission.Call{Client: transport.Key{1}, Kind: admission.Read}
+	s, w := admission.NewScheduler(transport.NewInbox(0), scheduled{}), &readWorkers{finished: make(chan finishedRead, 1)}
+	s.FromClient(reader, func() bool { return true })
+	before := s.BeginRound()
+	w.finished <- finishedRead{func() { s.Charge(reader.Client, 100_000) }, took} // so many units can take that long
 	w.finish(s)
-	if debt := reader.paidAt.Sub(before); debt < took {
+	if debt := s.PaidAt(reader.Client).Sub(before); debt < took {
 		t.Errorf("a read of %v leaves a debt of %v", took, debt)
 	}
 }

@@ -112,12 +112,12 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 				o.Record(e, nil)
 			}
 		}
-		r.host.Plane().OnWork(n.scheduler.charge)
+		r.host.Plane().OnWork(func(client auth.PublicKey, units int) { n.scheduler.Charge(client, units) })
 		r.host.Plane().OnLimit(func(limit control.Limit, client auth.PublicKey) { n.monitor.limits.reached(r.log, limit, client) })
 		r.host.Plane().OnStuckDeadline(stuckDeadlineLogger(r.log))
 		r.host.Plane().SetSubscriberLinks(n.peers.subscriberLinked)
 		r.host.Plane().SetShares(n.countRequest)
-		r.host.Plane().SetContention(n.scheduler.contended)
+		r.host.Plane().SetContention(func(client auth.PublicKey) bool { return n.scheduler.Contended(client) })
 		r.host.Plane().SetReadWorkers(cap(r.reads.slots), r.reads.start)
 	}
 	return r.host, r.failure

@@ -30,7 +30,7 @@ func (n *Node) checkSpaceWhileIdle() {
 		}
 		return nil
 	}, nil)
-	if n.scheduler.ready() { // a frame has arrived meanwhile
+	if n.scheduler.Ready() { // a frame has arrived meanwhile
 		n.wake()
 	}
 }

@@ -47,11 +47,11 @@ func (q *queue) offer(frame []byte) bool {
 		q.refuse(1)
 		return false
 	case len(frame) <= pieceBytes || q.cost+cost <= chunkBytes:
-		q.frames.push(frame)
-		q.waits.short.push(q.waits.now())
+		q.frames.Push(frame)
+		q.waits.short.Push(q.waits.now())
 	default:
 		q.bulk.frames = append(q.bulk.frames, frame)
-		q.waits.bulk.push(q.waits.now())
+		q.waits.bulk.Push(q.waits.now())
 	}
 	q.charge(cost)
 	return true

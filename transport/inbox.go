@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -20,25 +21,13 @@ type Received struct {
 }
 
 // Rank is how soon the frames of a connection are taken.
-type Rank uint8
+type Rank = admission.Rank
 
 // Ranks.
 const (
-	Preferred Rank = iota // of a key that Prefer names
-	Ordinary              // of any other key
-	Wasteful              // most of what came was worth nothing (Judge)
-	ranks
-)
-
-// A connection is wasteful while its worthless frames are more than its others by
-// wasteLimit, where one of the others counts for wasteEach unless it is Preferred:
-// who waits for long asks again a few times. What it did long ago counts for no more
-// than wasteKept. A wasteful connection may have no more than wasteLimit frames
-// waiting: reading them costs time too.
-const (
-	wasteEach  = 4
-	wasteLimit = 16
-	wasteKept  = 64
+	Preferred = admission.Preferred // of a key that Prefer names
+	Ordinary  = admission.Ordinary  // of any other key
+	Wasteful  = admission.Wasteful  // most of what came was worth nothing (Judge)
 )
 
 // Inbox is where the frames of all links arrive. Keys have their turn one after
@@ -58,20 +47,14 @@ type Inbox struct {
 
 	mu      sync.Mutex
 	closed  bool
-	prefer  func(Key) bool       // nil: none
-	sources map[Key]*source      // those with a connection or a frame: at most one a key
-	turns   [ranks]fifo[*source] // those with a frame of that rank, each once, in order of their turn
+	queue   *admission.Queue[Received]
+	sources map[Key]*source // those with a connection or a frame: at most one a key
 }
 
-// source is what waits of one key. It is guarded by its inbox's mutex.
+// source is the connections of one key. It is guarded by its inbox's mutex.
 type source struct {
 	key   Key
-	base  Rank
-	turns [ranks]fifo[*feed] // connections with a frame, each once in all, in order of their turn
-	cost  int                // of all its frames, bounded by Inbox.bound
 	feeds map[*feed]struct{} // connections that feed it
-	held  bool
-	due   [ranks]bool // in Inbox.turns
 
 	reading [frameSizes]places
 	blocked map[*feed]struct{} // connections that wait until cost falls
@@ -92,7 +75,8 @@ func NewInbox(bytesPerKey int) *Inbox {
 	if bytesPerKey <= 0 {
 		bytesPerKey = defaultInboxBytes
 	}
-	return &Inbox{bound: bytesPerKey, ready: make(chan struct{}, 1), sources: map[Key]*source{}}
+	return &Inbox{bound: bytesPerKey, ready: make(chan struct{}, 1), sources: map[Key]*source{},
+		queue: admission.NewQueue(func(r Received) int { return frameCost(r.Frame) })}
 }
 
 // OnArrival takes the place of Ready: every frame that finds nothing of its
@@ -106,46 +90,11 @@ func (in *Inbox) OnArrival(f func()) { in.arrive = f }
 func (in *Inbox) Prefer(f func(Key) bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.prefer = f
+	in.queue.Prefer(f)
 	for key, s := range in.sources {
-		if rank := in.rankOf(key); rank != s.base {
-			in.rerank(s, rank)
+		if f != nil && f(key) {
+			s.wake() // it is no longer wasteful
 		}
-	}
-}
-
-func (in *Inbox) rankOf(key Key) Rank {
-	if in.prefer != nil && in.prefer(key) {
-		return Preferred
-	}
-	return Ordinary
-}
-
-// rerank moves a key to another rank. One that becomes Preferred is no longer held or wasteful:
-// its votes were worthless only because the receiver did not know it as a member.
-func (in *Inbox) rerank(s *source, base Rank) {
-	s.base = base
-	if base == Preferred {
-		s.held = false
-		for f := range s.feeds {
-			f.waste = 0
-		}
-		s.wake()
-	}
-	var waiting []*feed
-	for rank := range ranks {
-		for s.turns[rank].n > 0 {
-			waiting = append(waiting, s.turns[rank].pop())
-		}
-		for range in.turns[rank].n {
-			if other := in.turns[rank].pop(); other != s {
-				in.turns[rank].push(other)
-			}
-		}
-		s.due[rank] = false
-	}
-	for _, f := range waiting {
-		in.enlist(f)
 	}
 }
 
@@ -153,7 +102,7 @@ func (in *Inbox) rerank(s *source, base Rank) {
 func (in *Inbox) Waiting(rank Rank) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return in.turns[rank].n > 0
+	return in.queue.Waiting(rank)
 }
 
 // Ready returns a channel of capacity 1 that holds a value whenever frames are
@@ -165,12 +114,12 @@ func (in *Inbox) Ready() <-chan struct{} { return in.ready }
 func (in *Inbox) Drain(into []Received, max int) []Received {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	end, left := len(into)+max, 0
-	for rank := range ranks {
+	end, left := len(into)+max, false
+	for rank := range admission.Ranks {
 		into = in.take(rank, into, end-len(into))
-		left += in.turns[rank].n
+		left = left || in.queue.Waiting(rank)
 	}
-	if left > 0 {
+	if left {
 		in.signal()
 	}
 	return into
@@ -186,50 +135,26 @@ func (in *Inbox) Take(rank Rank, into []Received, max int) []Received {
 }
 
 func (in *Inbox) take(rank Rank, into []Received, max int) []Received {
-	for max > 0 && in.turns[rank].n > 0 {
-		s := in.turns[rank].pop()
-		if s.due[rank] = false; s.held {
-			continue
+	for ; max > 0; max-- {
+		r, ok := in.queue.Pop(rank)
+		if !ok {
+			break
 		}
-		max--
-		f := s.turns[rank].pop()
-		r := f.frames.pop()
-		s.cost -= frameCost(r.Frame)
-		if f.frames.n == 0 || !f.wasteful() && s.cost <= in.bound/2 {
+		f, s := r.line, r.line.source
+		room := f.frames.KeyBytes() <= in.bound/2 // else all its connections wake for one frame's room
+		if f.frames.Len() == 0 || !f.wasteful() && room {
 			f.room.Signal()
 		}
-		if s.cost <= in.bound/2 { // else all its connections wake for one frame's room
+		if room {
 			for other := range s.blocked {
 				other.room.Signal()
 			}
 			s.blocked = nil
 		}
-		in.list(s, rank)
-		if f.frames.n > 0 {
-			in.enlist(f)
-		}
-		in.forget(s)
+		in.forget(f)
 		into = append(into, r)
 	}
 	return into
-}
-
-// enlist gives a connection with a frame its turn.
-func (in *Inbox) enlist(f *feed) {
-	s, rank := f.source, f.source.base
-	if f.wasteful() {
-		rank = Wasteful
-	}
-	s.turns[rank].push(f)
-	in.list(s, rank)
-}
-
-// list gives a key its turn if it has frames of a rank and is not held.
-func (in *Inbox) list(s *source, rank Rank) {
-	if s.turns[rank].n > 0 && !s.due[rank] && !s.held {
-		s.due[rank] = true
-		in.turns[rank].push(s)
-	}
 }
 
 // Hold keeps back the frames of a key, or lets them go. It is forgotten with the
@@ -237,12 +162,7 @@ func (in *Inbox) list(s *source, rank Rank) {
 func (in *Inbox) Hold(key Key, held bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if s := in.sources[key]; s != nil {
-		s.held = held
-		for rank := range ranks {
-			in.list(s, rank)
-		}
-	}
+	in.queue.Hold(key, held)
 }
 
 // Judge tells what a frame that was taken was worth to its receiver. It decides
@@ -250,14 +170,7 @@ func (in *Inbox) Hold(key Key, held bool) {
 func (in *Inbox) Judge(r Received, worth bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	switch {
-	case !worth:
-		r.line.waste = min(r.line.waste+1, wasteKept)
-	case r.line.source.base == Preferred:
-		r.line.waste = max(r.line.waste-1, 0)
-	default:
-		r.line.waste = max(r.line.waste-wasteEach, 0)
-	}
+	r.line.frames.Judge(worth)
 }
 
 // Close makes the inbox take no more frames: connections that deliver to it are
@@ -280,8 +193,8 @@ func (in *Inbox) signal() {
 }
 
 // forget drops a source that nobody needs any more.
-func (in *Inbox) forget(s *source) {
-	if len(s.feeds) == 0 && s.cost == 0 {
+func (in *Inbox) forget(f *feed) {
+	if s := f.source; len(s.feeds) == 0 && f.frames.KeyBytes() == 0 {
 		delete(in.sources, s.key)
 	}
 }
@@ -290,9 +203,8 @@ func (in *Inbox) forget(s *source) {
 // by the inbox's mutex.
 type feed struct {
 	inbox  *Inbox
-	source *source        // nil until begin
-	frames fifo[Received] // oldest first
-	waste  int            // 0 to wasteKept
+	source *source                   // nil until begin
+	frames *admission.Line[Received] // likewise
 	ended  bool
 	fed    bool      // it has brought a frame
 	room   sync.Cond // wakes its reader, so that a key's thousand others can sleep on
@@ -300,7 +212,7 @@ type feed struct {
 	unannounced bool // an arrival is still to be announced; only the reader uses it
 }
 
-func (f *feed) wasteful() bool { return f.waste > wasteLimit }
+func (f *feed) wasteful() bool { return f.frames.Rank() == Wasteful }
 
 // begin names the key to which the feed belongs. Every begin needs a leave.
 func (f *feed) begin(key Key) {
@@ -309,11 +221,11 @@ func (f *feed) begin(key Key) {
 	defer in.mu.Unlock()
 	s := in.sources[key]
 	if s == nil {
-		s = &source{key: key, base: in.rankOf(key), feeds: map[*feed]struct{}{}}
+		s = &source{key: key, feeds: map[*feed]struct{}{}}
 		in.sources[key] = s
 	}
 	s.feeds[f] = struct{}{}
-	f.source, f.room.L = s, &in.mu
+	f.source, f.frames, f.room.L = s, in.queue.Open(key), &in.mu
 }
 
 // put appends a frame to the queue and blocks while there is no room. It returns
@@ -337,7 +249,7 @@ func (f *feed) putInBurst(r Received, more bool) bool {
 func (f *feed) preferred() bool {
 	f.inbox.mu.Lock()
 	defer f.inbox.mu.Unlock()
-	return f.source.base == Preferred
+	return f.frames.Preferred()
 }
 
 func (f *feed) announce() {
@@ -352,8 +264,8 @@ func (f *feed) append(r Received, block bool) (ok, first bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for !f.ended && !in.closed { // T3
-		full := exceeds(in.bound, s.cost, cost, f.frames.n == 0)
-		if !full && (!f.wasteful() || f.frames.n < wasteLimit) {
+		full := exceeds(in.bound, f.frames.KeyBytes(), cost, f.frames.Len() == 0)
+		if !full && !f.frames.Full() {
 			break
 		} else if !block {
 			return false, false
@@ -371,13 +283,9 @@ func (f *feed) append(r Received, block bool) (ok, first bool) {
 		return false, false
 	}
 	r.line, f.fed = f, true
-	f.frames.push(r)
-	s.cost += cost
-	if first = f.frames.n == 1; first {
-		in.enlist(f)
-		if in.arrive == nil {
-			in.signal()
-		}
+	in.queue.Push(f.frames, r)
+	if first = f.frames.Len() == 1; first && in.arrive == nil {
+		in.signal()
 	}
 	return true, first
 }
@@ -471,5 +379,6 @@ func (f *feed) leave() {
 	f.inbox.mu.Lock()
 	defer f.inbox.mu.Unlock()
 	delete(f.source.feeds, f)
-	f.inbox.forget(f.source)
+	f.inbox.queue.Close(f.frames)
+	f.inbox.forget(f)
 }

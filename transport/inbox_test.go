@@ -1,9 +1,10 @@
 package transport
 
 import (
-	"math/rand/v2"
 	"testing"
 	"testing/synctest"
+
+	"github.com/tagma-db/tagma/internal/base/admission"
 )
 
 func (in *Inbox) feedFor(key byte) *feed {
@@ -79,8 +80,8 @@ func TestFullSourceBlocksOnlyItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const frames = 10
 		in := NewInbox(frames * frameCost(make([]byte, 100)))
-		for range 2 {
-			flood := in.feedFor(1)
+		firstFlood := in.feedFor(1)
+		for _, flood := range []*feed{firstFlood, in.feedFor(1)} {
 			go func() {
 				for flood.put(Received{Frame: make([]byte, 100)}) {
 				}
@@ -90,7 +91,7 @@ func TestFullSourceBlocksOnlyItself(t *testing.T) {
 		full := func() {
 			t.Helper()
 			synctest.Wait()
-			if n := in.sources[Key{1}].cost / frameCost(make([]byte, 100)); n < frames/2 || n > frames+1 {
+			if n := firstFlood.frames.KeyBytes() / frameCost(make([]byte, 100)); n < frames/2 || n > frames+1 {
 				t.Fatalf("%d frames wait, want half of %d at least", n, frames)
 			}
 		}
@@ -207,7 +208,9 @@ func TestWasteIsNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := NewInbox(0)
 		flood := in.feedFor(1)
-		flood.waste = wasteKept
+		for range wasteKept {
+			flood.frames.Judge(false)
+		}
 		go func() {
 			for flood.put(Received{Frame: []byte("flood")}) {
 			}
@@ -255,41 +258,6 @@ func TestEndedFeedStopsAndIsForgotten(t *testing.T) {
 			t.Fatal("a feed that ended before it began put a frame")
 		}
 	})
-}
-
-// The fifo against a slice.
-func TestFIFO(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	var f fifo[int]
-	var model []int
-	for i := range 100_000 {
-		burst := i/5000%2 == 0 // phases of growth and of shrinking
-		if random.IntN(10) < 3 != burst {
-			f.push(i)
-			model = append(model, i)
-		} else if len(model) > 0 {
-			if got := f.pop(); got != model[0] {
-				t.Fatalf("popped %d, want %d", got, model[0])
-			}
-			model = model[1:]
-		}
-		if f.n != len(model) {
-			t.Fatalf("%d in it, want %d", f.n, len(model))
-		}
-	}
-	for f.n > 0 {
-		f.pop()
-	}
-	f.push(1)
-	f.pop()
-	for _, v := range f.ring {
-		if v != 0 {
-			t.Fatal("an empty fifo keeps what was popped")
-		}
-	}
-	if len(f.ring) > keptRing {
-		t.Fatal("an empty fifo keeps a large ring")
-	}
 }
 
 // Over real links: while one client floods, another's frames come through.
@@ -348,3 +316,5 @@ func TestLargeFramesOfOneKey(t *testing.T) {
 		t.Error("a connection that has ended may read on")
 	}
 }
+
+const wasteLimit, wasteKept = admission.WasteLimit, admission.MaxWaste

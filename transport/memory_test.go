@@ -7,7 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 	"unsafe"
+
+	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
 // A key may have thousands of connections, so none of them may hold much by itself.
@@ -118,9 +121,8 @@ func twice(c tls.Certificate) tls.Certificate {
 }
 
 func TestRingsOfAnIdleConnectionAreSmall(t *testing.T) {
-	var c conn
-	place := unsafe.Sizeof(c.feed.frames.ring[0]) + unsafe.Sizeof(c.queue.frames.ring[0]) + 2*unsafe.Sizeof(c.queue.waits.short.ring[0])
-	if kept := keptRing * place; kept > LinkBytes/4 {
+	place := unsafe.Sizeof(Received{}) + unsafe.Sizeof([]byte{}) + 2*unsafe.Sizeof(time.Duration(0)) // the inbox, the send queue and its waits
+	if kept := flow.KeptRing * place; kept > LinkBytes/4 {
 		t.Errorf("after a burst they keep %d bytes", kept)
 	}
 }

@@ -20,5 +20,5 @@ func (f *feed) prepare(from *Link, frame []byte) Received {
 func (f *feed) throttled() bool {
 	f.inbox.mu.Lock()
 	defer f.inbox.mu.Unlock()
-	return f.wasteful() || f.source.held
+	return f.wasteful() || f.frames.Held()
 }

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
 const (
@@ -21,7 +23,7 @@ const (
 type queue struct {
 	mu      sync.Mutex
 	more    sync.Cond
-	frames  fifo[[]byte]
+	frames  flow.FIFO[[]byte]
 	bulk    bulkLane
 	cost    int  // of the frames waiting and of the batch being written
 	batch   int  // the part of cost that is being written
@@ -63,7 +65,7 @@ func (q *queue) full(cost int) bool {
 }
 
 // idle reports whether no frame waits. The caller holds q.mu.
-func (q *queue) idle() bool { return q.frames.n == 0 && len(q.bulk.frames) == 0 }
+func (q *queue) idle() bool { return q.frames.Len() == 0 && len(q.bulk.frames) == 0 }
 
 func (q *queue) init() { q.more.L, q.waits.born = &q.mu, time.Now() }
 
@@ -91,8 +93,8 @@ func (q *queue) push(frames [][]byte) bool {
 	}
 	now := q.waits.now()
 	for _, frame := range frames {
-		q.frames.push(frame)
-		q.waits.short.push(now)
+		q.frames.Push(frame)
+		q.waits.short.Push(now)
 	}
 	q.charge(cost)
 	return true
@@ -129,8 +131,8 @@ func (q *queue) takeFew(into [][]byte) [][]byte {
 
 func (q *queue) pop(into [][]byte, enough int) [][]byte {
 	q.release()
-	for n := 0; n < batchFrames && q.batch < enough && q.frames.n > 0; n++ {
-		frame := q.frames.pop()
+	for n := 0; n < batchFrames && q.batch < enough && q.frames.Len() > 0; n++ {
+		frame := q.frames.Pop()
 		q.waits.take(&q.waits.short)
 		q.batch += frameCost(frame)
 		into = append(into, frame)
@@ -174,7 +176,7 @@ func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	q.frames, q.bulk, q.waits = fifo[[]byte]{}, bulkLane{}, waits{born: q.waits.born}
+	q.frames, q.bulk, q.waits = flow.FIFO[[]byte]{}, bulkLane{}, waits{born: q.waits.born}
 	q.charge(-q.cost)
 	q.batch = 0
 	q.more.Broadcast()

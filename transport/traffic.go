@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
 // Traffic is what a link has carried on all its connections, and what waits in it now.
@@ -90,17 +92,17 @@ func (p *peak) note(now, took time.Duration) time.Duration {
 // waits times the frames of a queue, whose mutex guards it.
 type waits struct {
 	born        time.Time
-	short, bulk fifo[time.Duration] // when each frame of a lane was queued
-	taken       bool                // frames are being written,
-	oldest      time.Duration       // of which the oldest was queued then
+	short, bulk flow.FIFO[time.Duration] // when each frame of a lane was queued
+	taken       bool                     // frames are being written,
+	oldest      time.Duration            // of which the oldest was queued then
 	longest     peak
 }
 
 func (w *waits) now() time.Duration { return time.Since(w.born) }
 
 // take moves the first frame of a lane to those that are being written.
-func (w *waits) take(lane *fifo[time.Duration]) {
-	if at := lane.pop(); !w.taken || at < w.oldest {
+func (w *waits) take(lane *flow.FIFO[time.Duration]) {
+	if at := lane.Pop(); !w.taken || at < w.oldest {
 		w.taken, w.oldest = true, at
 	}
 }
@@ -121,9 +123,9 @@ func (w *waits) peak() time.Duration {
 	if w.taken {
 		oldest = w.oldest
 	}
-	for _, lane := range []*fifo[time.Duration]{&w.short, &w.bulk} {
-		if lane.n > 0 {
-			oldest = min(oldest, lane.ring[lane.head])
+	for _, lane := range []*flow.FIFO[time.Duration]{&w.short, &w.bulk} {
+		if lane.Len() > 0 {
+			oldest = min(oldest, lane.Oldest())
 		}
 	}
 	return w.longest.note(now, now-oldest)

@@ -3,6 +3,7 @@ package arch
 import (
 	"go/ast"
 	"go/token"
+	"slices"
 	"strconv"
 )
 
@@ -36,6 +37,9 @@ func CheckPure(t *Tree) []string {
 	return bad
 }
 
+// timeValues are the names of package time that read no clock.
+var timeValues = []string{"Time", "Unix", "Duration", "Nanosecond", "Microsecond", "Millisecond", "Second", "Minute", "Hour"}
+
 // impure names the construct that n is, if it is one that pure rooms do without.
 func impure(n ast.Node) string {
 	switch n := n.(type) {
@@ -50,6 +54,10 @@ func impure(n ast.Node) string {
 	case *ast.UnaryExpr:
 		if n.Op == token.ARROW {
 			return "a channel receive"
+		}
+	case *ast.SelectorExpr:
+		if pkg, ok := n.X.(*ast.Ident); ok && pkg.Name == "time" && pkg.Obj == nil && !slices.Contains(timeValues, n.Sel.Name) {
+			return "time." + n.Sel.Name
 		}
 	case *ast.Ident:
 		switch n.Name {

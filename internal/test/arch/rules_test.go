@@ -98,6 +98,7 @@ func f(x int) float64 {
 	c <- 1
 	return float64(<-c)
 }
+var d time.Duration = time.Since(time.Unix(0, 0))
 `,
 		"pbft/pbft_test.go", "package pbft\nimport \"time\"\nvar c2 chan float64\n",
 		"sim/sim.go", "package sim\nimport \"math/rand/v2\"\nimport _ \""+Module+"/storage\"\n",
@@ -111,6 +112,7 @@ func f(x int) float64 {
 		"pbft/pbft.go:13: pbft is pure and may not use a channel send",
 		"pbft/pbft.go:14: pbft is pure and may not use float64",
 		"pbft/pbft.go:14: pbft is pure and may not use a channel receive",
+		"pbft/pbft.go:16: pbft is pure and may not use time.Since",
 	)
 }
 

@@ -1,13 +1,10 @@
-package node
+package admission
 
 import (
 	"bytes"
 	"cmp"
 	"slices"
-	"sync/atomic"
 	"time"
-
-	"github.com/tagma-db/tagma/transport"
 )
 
 // A node that admits more clients than its CPUs can serve slows all of them down, until their leases expire.
@@ -34,66 +31,72 @@ const (
 	leastLinks = 64
 	// requestSteps is how often a request waits for a replica: as itself, and in each of the three phases.
 	requestSteps = 4
-	// waitMemory is for how long a wait counts after it has ended, and a delay after it was measured.
-	waitMemory = time.Second
+	// WaitMemory is for how long a wait counts after it has ended, and a delay after it was measured.
+	WaitMemory = time.Second
 	// abandonedAfter exceeds a client's longest pause between two copies of a request.
 	abandonedAfter = 3 * time.Second
 	// maxUsualWait keeps an outage from passing for the usual wait.
 	maxUsualWait = 500 * time.Millisecond
 )
 
-// clientDelay measures by how much a lack of CPU time delays the node's clients. The loop lock guards it, except for current and links.
-type clientDelay struct {
-	waiters    map[*transport.Link]waiter // that have sent a request within abandonedAfter, or had a reply within waitMemory
+// Delay measures by how much a lack of CPU time delays the node's clients, whose connections have type C.
+type Delay[C comparable] struct {
+	waiters    map[C]waiter // that have sent a request within abandonedAfter, or had a reply within WaitMemory
+	order      []C          // the keys of waiters, oldest first
 	usual      time.Duration
 	measuredAt time.Time
 	waits      []keyWait // of the last measurement, one for each waiter
-
-	connections func(transport.Key) int
-
-	latest atomic.Pointer[measuredDelay] // nil: there is none
-	links  atomic.Int64                  // accepted ones
-	queue  runQueueProbe
 }
 
 // waiter is what is known of the requests of one connection.
 type waiter struct {
-	key     transport.Key
+	key     Key
 	since   time.Time     // of the first request after its last reply; zero if there is none
 	askedAt time.Time     // of its last request
-	longest time.Duration // of the waits that have ended within waitMemory
+	longest time.Duration // of the waits that have ended within WaitMemory
 	endedAt time.Time     // of that wait
 }
 
 type keyWait struct {
-	key    transport.Key
+	key    Key
 	length time.Duration
 }
 
-type measuredDelay struct {
+// Measurement is a delay, and when it was measured.
+type Measurement struct {
 	length time.Duration
 	at     time.Time
 }
 
-// asked notes a connection's request.
-func (d *clientDelay) asked(l *transport.Link, key transport.Key, now time.Time) {
+// Load is what a node knows of itself when it measures the delay.
+type Load struct {
+	Busy        bool          // see Saturation
+	Links       int           // accepted connections
+	Connections func(Key) int // of them, those of one key
+}
+
+// Asked notes a connection's request.
+func (d *Delay[C]) Asked(l C, key Key, now time.Time) {
 	if d.waiters == nil {
-		d.waiters = map[*transport.Link]waiter{}
+		d.waiters = map[C]waiter{}
 	}
-	w := d.waiters[l]
+	w, known := d.waiters[l]
+	if !known {
+		d.order = append(d.order, l)
+	}
 	if w.key, w.askedAt = key, now; w.since.IsZero() {
 		w.since = now
 	}
 	d.waiters[l] = w
 }
 
-// answered notes a reply. The immediate one to a late copy of a request does not replace the wait for the request.
-func (d *clientDelay) answered(l *transport.Link, now time.Time) {
+// Answered notes a reply. The immediate one to a late copy of a request does not replace the wait for the request.
+func (d *Delay[C]) Answered(l C, now time.Time) {
 	w := d.waiters[l]
 	if w.since.IsZero() {
 		return
 	}
-	if wait := now.Sub(w.since); wait >= w.longest || now.Sub(w.endedAt) > waitMemory {
+	if wait := now.Sub(w.since); wait >= w.longest || now.Sub(w.endedAt) > WaitMemory {
 		w.longest, w.endedAt = wait, now
 	}
 	w.since = time.Time{}
@@ -102,7 +105,7 @@ func (d *clientDelay) answered(l *transport.Link, now time.Time) {
 
 // wait returns how long the connection is waiting or has lately waited, and false if neither.
 func (w waiter) wait(now time.Time) (length time.Duration, ok bool) {
-	if now.Sub(w.endedAt) <= waitMemory {
+	if now.Sub(w.endedAt) <= WaitMemory {
 		length, ok = w.longest, true
 	}
 	if !w.since.IsZero() && now.Sub(w.askedAt) <= abandonedAfter {
@@ -111,30 +114,32 @@ func (w waiter) wait(now time.Time) (length time.Duration, ok bool) {
 	return length, ok
 }
 
-// measure applies rules 2 to 4, if that is due. busy says that CPU time limits the node.
-func (d *clientDelay) measure(now time.Time, busy bool) {
+// Measure applies rules 2 to 4, if that is due.
+func (d *Delay[C]) Measure(now time.Time, load Load) (m Measurement, due bool) {
 	if now.Sub(d.measuredAt) < delayPeriod {
-		return
+		return m, false
 	}
 	d.measuredAt, d.waits = now, d.waits[:0]
-	for l, w := range d.waiters {
-		if length, ok := w.wait(now); ok {
+	d.order = slices.DeleteFunc(d.order, func(l C) bool {
+		w := d.waiters[l]
+		length, ok := w.wait(now)
+		if ok {
 			d.waits = append(d.waits, keyWait{w.key, length})
 		} else {
 			delete(d.waiters, l)
 		}
-	}
-	var delay *measuredDelay
-	if median, ok := d.median(); ok && busy {
-		delay = &measuredDelay{max(median-d.usual, 0), now}
+		return !ok
+	})
+	if median, ok := d.median(load); ok && load.Busy {
+		m = Measurement{max(median-d.usual, 0), now}
 	} else if ok {
 		d.usual += (min(median, maxUsualWait) - d.usual) / 16
 	}
-	d.latest.Store(delay)
+	return m, true
 }
 
 // median applies rule 2 to the waits.
-func (d *clientDelay) median() (_ time.Duration, ok bool) {
+func (d *Delay[C]) median(load Load) (_ time.Duration, ok bool) {
 	if len(d.waits) < leastWaiters {
 		return 0, false
 	}
@@ -154,23 +159,24 @@ func (d *clientDelay) median() (_ time.Duration, ok bool) {
 	}
 	links := 0
 	for _, m := range medians {
-		if links += d.connections(m.key); 2*int64(links) > d.links.Load() {
+		if links += load.Connections(m.key); 2*links > load.Links {
 			return m.length, true
 		}
 	}
 	return 0, false
 }
 
-// manyCallers reports whether a slot for each request would take much of the node's CPU time.
-func (d *clientDelay) manyCallers() bool { return len(d.waits) >= manyWaiters }
+// ManyCallers reports whether a slot for each request would take much of the node's CPU time.
+func (d *Delay[C]) ManyCallers() bool { return len(d.waits) >= manyWaiters }
 
-// current implements transport.ServerOptions.Delay. An idle node has no rounds, so an old measurement counts as none.
-func (d *clientDelay) current() (delay time.Duration) {
-	if m := d.latest.Load(); m != nil && time.Since(m.at) <= waitMemory {
+// Current returns the delay of a node with so many links, by rule 5. An idle node has no rounds, so an old measurement
+// counts as none. It asks for the mean wait of a goroutine only if that matters.
+func (m Measurement) Current(now time.Time, links int, goroutineWait func() time.Duration) (delay time.Duration) {
+	if now.Sub(m.at) <= WaitMemory {
 		delay = m.length
 	}
-	if d.links.Load() >= leastLinks {
-		delay = max(delay, requestSteps*d.queue.wait())
+	if links >= leastLinks {
+		delay = max(delay, requestSteps*goroutineWait())
 	}
 	return delay
 }

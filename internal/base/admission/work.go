@@ -1,10 +1,8 @@
-package node
+package admission
 
 import (
 	"slices"
 	"time"
-
-	"github.com/tagma-db/tagma/transport"
 )
 
 const (
@@ -56,7 +54,7 @@ func (x *account) yieldsTo(y *account, now time.Time) bool {
 }
 
 // admitsWork reports whether a client's next call may begin, as far as its work decides.
-func (s *shares) admitsWork(client transport.Key, now time.Time) bool {
+func (s *shares) admitsWork(client Key, now time.Time) bool {
 	x := s.accounts[client]
 	if x == nil {
 		return true
@@ -79,7 +77,7 @@ func (s *shares) hasRival(x *account, now time.Time) bool {
 
 // charge counts work that has just ended, and that took at most elapsed. The client owes that time.
 // Beside a client without debt it owes more, so that all debtors together leave half of the time free.
-func (s *shares) charge(client transport.Key, units int, elapsed time.Duration, now time.Time) {
+func (s *shares) charge(client Key, units int, elapsed time.Duration, now time.Time) {
 	x := s.accounts[client]
 	if x == nil {
 		return

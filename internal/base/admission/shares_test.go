@@ -1,49 +1,45 @@
-package node
+package admission
 
 import (
 	"slices"
 	"testing"
 	"time"
 
-	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
 	"github.com/tagma-db/tagma/wire"
 )
 
 // A client that is alone may have as much under way as it likes; beside another it is
 // over its quota soon, until that is answered.
 func TestClientsShare(t *testing.T) {
-	s, now := &newScheduler(nil).shares, time.Now()
-	heavy, light := transport.Key{1}, transport.Key{2}
+	s, now := newShares(), time.Now()
 	over := func(want bool, why string) {
 		t.Helper()
 		if got := !s.admits(heavy, 1, now); got != want || !s.admits(light, 1, now) {
 			t.Fatalf("over: %v, %v, %s", got, !s.admits(light, 1, now), why)
 		}
 	}
-	if !s.begin(heavy, requestID{number: 1}, quotaCost, now) || s.begin(heavy, requestID{number: 1}, quotaCost, now) {
+	if !s.begin(heavy, RequestID{Number: 1}, quotaCost, now) || s.begin(heavy, RequestID{Number: 1}, quotaCost, now) {
 		t.Fatal("a request counts never, or twice")
 	}
 	over(false, "alone")
-	s.begin(light, requestID{number: 1}, 1, now)
+	s.begin(light, RequestID{Number: 1}, 1, now)
 	over(true, "beside another")
-	s.begin(heavy, requestID{number: 2}, 1, now)
-	s.end(heavy, requestID{number: 3}, true, now)
+	s.begin(heavy, RequestID{Number: 2}, 1, now)
+	s.end(heavy, RequestID{Number: 3}, true, now)
 	over(true, "after an answer to nothing")
-	s.end(heavy, requestID{number: 1}, true, now.Add(time.Millisecond))
+	s.end(heavy, RequestID{Number: 1}, true, now.Add(time.Millisecond))
 	over(false, "after an answer")
-	s.begin(heavy, requestID{number: 4}, quotaCost, now)
+	s.begin(heavy, RequestID{Number: 4}, quotaCost, now)
 	s.latency = 2 * quotaLatency
 	over(false, "where answers take long")
 	s.latency = 0
 	now = now.Add(competeFor)
 	over(true, "beside another of late")
-	s.begin(light, requestID{number: 2}, 1, now.Add(2*quotaExpiry))
+	s.begin(light, RequestID{Number: 2}, 1, now.Add(2*quotaExpiry))
 	now = now.Add(2 * quotaExpiry)
 	over(false, "after long without an answer")
 	for number := range uint64(3 * maxInFlight) {
-		s.begin(heavy, requestID{number: number}, 1, now)
+		s.begin(heavy, RequestID{Number: number}, 1, now)
 	}
 	if x := s.accounts[heavy]; len(x.requests) > maxInFlight || x.inFlight != len(x.requests) {
 		t.Fatalf("%d requests are told apart, of cost %d", len(x.requests), x.inFlight)
@@ -63,25 +59,25 @@ func modelRates(step, delay time.Duration, clients ...modelClient) []float64 {
 	warmUp, duration := 8000*step, 24_000*step
 	type call struct {
 		client   int
-		id       requestID
+		id       RequestID
 		admitted bool
 		due      time.Duration // of its arrival or, once admitted, of its reply
 	}
 	var calls []*call
 	for i, c := range clients {
 		for range c.requests {
-			calls = append(calls, &call{client: i, id: requestID{thread: pbft.Thread{byte(len(calls))}}})
+			calls = append(calls, &call{client: i, id: RequestID{Thread: [16]byte{byte(len(calls))}}})
 			if i == 0 {
 				calls[len(calls)-1].due = warmUp
 			}
 		}
 	}
-	s, rates, freeAt := &newScheduler(nil).shares, make([]float64, len(clients)), time.Duration(0)
+	s, rates, freeAt := newShares(), make([]float64, len(clients)), time.Duration(0)
 	for at := time.Duration(0); at < warmUp+duration; at += step {
 		now := time.Unix(1, 0).Add(at)
 		s.settle(now)
 		for _, x := range calls {
-			c, key := clients[x.client], transport.Key{byte(x.client)}
+			c, key := clients[x.client], Key{byte(x.client)}
 			switch cost := requestCost + c.puts*(operationCost+160); {
 			case x.due > at:
 			case x.admitted:
@@ -131,42 +127,42 @@ func TestClientsShareByCost(t *testing.T) {
 	}
 }
 
-func TestCostCountsOperationsAndBytes(t *testing.T) {
-	q := pbft.NewRequest(&pbft.Config{}, auth.NewSigner(make([]byte, 64)), pbft.Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{1}, {2}, {3}})
-	if got := costOf(q.Frame()); got != requestCost+3*operationCost+len(q.Frame().Raw()) {
-		t.Errorf("three operations cost %d", got)
-	}
-	if cut := wire.Encode(q.Frame().Header, q.Frame().Body[:40]); costOf(cut) != requestCost+len(cut.Raw()) {
-		t.Errorf("a truncated request costs %d", costOf(cut))
-	}
-}
-
 func TestBacklogsTakeTurnsAndYieldWhatIsMissed(t *testing.T) {
-	b := &newScheduler(nil).backlogs
-	for _, name := range []string{"a1", "a2", "a3", "b1", "c1", "b2"} {
-		b.add(transport.Key{name[0]}, parked{frame: wire.Encode(wire.Header{}, []byte(name))})
+	b, one := &backlogs[int]{byClient: map[Key]*backlog[int]{}}, func(Key) int { return 1 }
+	frame := func(client byte, body []byte) parked[int] {
+		return parked[int]{Call: Call{Client: Key{client}, Frame: wire.Encode(wire.Header{}, body)}}
 	}
-	_, missed, _ := b.find(func(f *wire.Frame) bool { return string(f.Body) == "a2" })
-	order := []string{string(missed.frame.Body)}
+	for _, name := range []string{"a1", "a2", "a3", "b1", "c1", "b2"} {
+		b.add(frame(name[0], []byte(name)), one)
+	}
+	missed, _ := b.find(func(c Call) bool { return string(c.Frame.Body) == "a2" })
+	order := []string{string(missed.Frame.Body)}
 	for {
-		_, p, ok := b.next(func(client transport.Key, _ *wire.Frame) bool { return client[0] != 'c' })
+		p, ok := b.next(func(c Call) bool { return c.Client[0] != 'c' })
 		if !ok {
 			break
 		}
-		order = append(order, string(p.frame.Body))
+		order = append(order, string(p.Frame.Body))
 	}
 	if !slices.Equal(order, []string{"a2", "b1", "a1", "b2", "a3"}) || len(b.byClient) != 1 {
 		t.Errorf("served %v; %d clients are left", order, len(b.byClient))
 	}
 	for count := 1; count <= backlogCount; count++ {
-		if b.add(transport.Key{1}, missed) != (count == backlogCount) {
+		if b.add(frame(1, nil), one) != (count == backlogCount) {
 			t.Fatalf("wrong verdict on a backlog of %d requests", count)
 		}
 	}
-	if !b.add(transport.Key{1}, missed) || len(b.byClient[transport.Key{1}].requests) != backlogCount {
+	if !b.add(frame(1, nil), one) || len(b.byClient[Key{1}].requests) != backlogCount {
 		t.Error("I7: a full backlog grows")
 	}
-	if !b.add(transport.Key{2}, parked{frame: wire.Encode(wire.Header{}, make([]byte, backlogBytes))}) {
+	if !b.add(frame(2, make([]byte, backlogBytes)), one) {
 		t.Error("a large request does not fill a backlog")
+	}
+}
+
+func TestCostCountsOperationsAndBytes(t *testing.T) {
+	c := newCall(heavy, Request, 1)
+	if c.Operations = 3; c.cost() != requestCost+3*operationCost+len(c.Frame.Raw()) {
+		t.Errorf("three operations cost %d", c.cost())
 	}
 }

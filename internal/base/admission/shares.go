@@ -1,13 +1,9 @@
-package node
+package admission
 
 import (
 	"cmp"
 	"slices"
 	"time"
-
-	"github.com/tagma-db/tagma/pbft"
-	"github.com/tagma-db/tagma/transport"
-	"github.com/tagma-db/tagma/wire"
 )
 
 // A request costs its bytes, and as many again as these say.
@@ -16,9 +12,7 @@ const (
 	operationCost = 1 << 10
 )
 
-func costOf(request *wire.Frame) int {
-	return requestCost + operationCost*pbft.OperationsOf(request) + len(request.Raw())
-}
+func (c Call) cost() int { return requestCost + operationCost*c.Operations + len(c.Frame.Raw()) }
 
 // A client that competes with another may have quotaCost in flight, and as much again
 // for each quotaLatency of the best recent latency: enough to keep the group busy.
@@ -56,10 +50,10 @@ const (
 // little if it is nearly idle or distant. Others also wait for at most twice the time that it has
 // lost in queues, which is little if the group has capacity to spare.
 type shares struct {
-	accounts map[transport.Key]*account // at most one for each allowed key
-	recent   []*account                 // that made calls, newest first; at most maxRivals
-	latency  time.Duration              // the best of recent requests
-	virtual  int64                      // the highest start of an answered request
+	accounts map[Key]*account // at most one for each allowed key
+	recent   []*account       // that made calls, newest first; at most maxRivals
+	latency  time.Duration    // the best of recent requests
+	virtual  int64            // the highest start of an answered request
 
 	// The group's pace: it has lately answered requests of cost paid while it was busy for so long.
 	busy       time.Duration
@@ -75,8 +69,9 @@ type shares struct {
 // account is what shares knows of one client.
 type account struct {
 	work
+	repeats repeats
 
-	requests map[requestID]request // unanswered; at most maxInFlight
+	requests map[RequestID]request // unanswered; at most maxInFlight
 	inFlight int                   // their cost
 	served   int64                 // the cost of all its requests, on the scale of shares.virtual
 	at       time.Time             // of the last request or reply
@@ -88,11 +83,6 @@ type account struct {
 	think    time.Duration // the usual time from its last reply to its next request
 }
 
-type requestID struct {
-	thread pbft.Thread
-	number uint64
-}
-
 type request struct {
 	cost  int
 	start int64 // account.served before it
@@ -100,11 +90,13 @@ type request struct {
 	first bool // its client had nothing else in flight
 }
 
+func newShares() *shares { return &shares{accounts: map[Key]*account{}} }
+
 func (s *shares) quota() int { return quotaCost * int(1+s.latency/quotaLatency) }
 
 // admits reports whether a request of this cost may begin now. After a refusal the caller
 // calls settle and asks again, at the latest after retryIn.
-func (s *shares) admits(client transport.Key, cost int, now time.Time) bool {
+func (s *shares) admits(client Key, cost int, now time.Time) bool {
 	x := s.accounts[client]
 	if x == nil || now.Sub(x.at) > quotaExpiry {
 		return true
@@ -170,13 +162,13 @@ func (s *shares) retryIn(now time.Time) time.Duration {
 }
 
 // begin counts a request as in flight, and reports whether it is new.
-func (s *shares) begin(client transport.Key, id requestID, cost int, now time.Time) bool {
+func (s *shares) begin(client Key, id RequestID, cost int, now time.Time) bool {
 	x := s.visit(client)
 	if x.inFlight == 0 {
 		x.think += (min(now.Sub(x.at), 2*x.patience) - x.think) / 4
 	}
 	if x.requests == nil || now.Sub(x.at) > quotaExpiry || len(x.requests) == maxInFlight {
-		x.requests, x.inFlight = map[requestID]request{}, 0
+		x.requests, x.inFlight = map[RequestID]request{}, 0
 	}
 	x.at = now
 	if _, known := x.requests[id]; known {
@@ -189,7 +181,7 @@ func (s *shares) begin(client transport.Key, id requestID, cost int, now time.Ti
 }
 
 // visit returns a client's account, which becomes the most recent.
-func (s *shares) visit(client transport.Key) *account {
+func (s *shares) visit(client Key) *account {
 	x := s.accounts[client]
 	if x == nil {
 		x = &account{}
@@ -207,7 +199,7 @@ func (s *shares) visit(client transport.Key) *account {
 
 // end stops counting a request. One that was not ordered, such as a duplicate, costs nothing.
 // If it was in flight and ordered, end returns its latency.
-func (s *shares) end(client transport.Key, id requestID, ordered bool, now time.Time) (latency time.Duration, ok bool) {
+func (s *shares) end(client Key, id RequestID, ordered bool, now time.Time) (latency time.Duration, ok bool) {
 	x := s.accounts[client]
 	if x == nil {
 		return 0, false

@@ -1,4 +1,4 @@
-package node
+package admission
 
 import (
 	"testing"
@@ -17,14 +17,14 @@ func TestSaturation(t *testing.T) {
 		"a busy loop":     {20, 0, tick * 3 / 4, true},
 	} {
 		now := time.Unix(1, 0)
-		s, busy := saturation{began: now}, false
+		s, busy := Saturation{began: now}, false
 		for range c.ticks {
 			now = now.Add(tick)
-			s.waited(c.wait)
-			s.worked(c.work)
-			busy = s.busy(now)
+			s.Waited(c.wait)
+			s.Worked(c.work)
+			busy = s.Busy(now)
 		}
-		if later := s.busy(now.Add(2 * idleTime)); busy != c.want || later {
+		if later := s.Busy(now.Add(2 * idleTime)); busy != c.want || later {
 			t.Errorf("%s: busy is %t, and %t after a rest", name, busy, later)
 		}
 	}
