@@ -161,6 +161,13 @@ func (c *Client) Read(ctx context.Context, op []byte) ([]byte, error) {
 	return out.Result, out.Err
 }
 
+// ReadQuery is [Client.Read] for a query of package service. If the query reads many entries,
+// replicas run it in the background, where it delays no write.
+func (c *Client) ReadQuery(ctx context.Context, op []byte) ([]byte, error) {
+	out := c.current().conn.Do(ctx, &conn.Call{Op: op, Read: true, MayWrite: true, Query: true})
+	return out.Result, out.Err
+}
+
 // Reads counts the operations that wrote nothing: those that a quorum answered alike, and
 // those that had to be ordered because it did not.
 func (c *Client) Reads() (agreed, ordered uint64) { return c.current().conn.Reads() }

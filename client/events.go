@@ -55,7 +55,7 @@ func (c *Client) Events(ctx context.Context, o EventOptions) iter.Seq2[machine.E
 			events.MaxTopics, machine.MaxTopicBytes)
 	} else if o.From == 0 {
 		var now events.Answer
-		now, _, startErr = c.askPublisher(c.Soon(ctx), events.Query{Topics: topics}.Encode(), false)
+		now, _, startErr = c.askPublisher(c.Soon(ctx), &conn.Call{Op: events.Query{Topics: topics}.Encode()})
 		o.From = now.Through + 1
 	}
 	return func(yield func(machine.Event, error) bool) {
@@ -83,7 +83,7 @@ func (c *Client) Events(ctx context.Context, o EventOptions) iter.Seq2[machine.E
 //
 // Any write to the keyspace changes the answer, so under load this read is ordered more often than Read is.
 func (c *Client) ReadVersioned(ctx context.Context, op []byte) (result []byte, version uint64, err error) {
-	a, _, err := c.askPublisher(ctx, events.VersionedRead(op), false)
+	a, _, err := c.askPublisher(ctx, &conn.Call{Op: events.VersionedRead(op), Query: true})
 	return a.Result, a.Through, err
 }
 
@@ -96,8 +96,9 @@ func (c *Client) AwaitVersion(ctx context.Context, after uint64) (version uint64
 }
 
 // askPublisher runs an operation of package events. reached is a version that the keyspace has reached, or 0.
-func (c *Client) askPublisher(ctx context.Context, op []byte, page bool) (_ events.Answer, reached uint64, _ error) {
-	out := c.current().conn.Do(ctx, &conn.Call{Op: op, Read: true, Page: page})
+func (c *Client) askPublisher(ctx context.Context, k *conn.Call) (_ events.Answer, reached uint64, _ error) {
+	k.Read = true
+	out := c.current().conn.Do(ctx, k)
 	if out.Err != nil {
 		return events.Answer{}, 0, out.Err
 	}
@@ -150,7 +151,7 @@ func (e *eventFeed) follow(ctx context.Context, from uint64) error {
 func (e *eventFeed) ask(ctx context.Context, q events.Query) (a events.Answer, reached uint64, err error) {
 	q.Topics = e.topics
 	for {
-		a, reached, err = e.c.askPublisher(e.c.Soon(ctx), q.Encode(), false)
+		a, reached, err = e.c.askPublisher(e.c.Soon(ctx), &conn.Call{Op: q.Encode()})
 		if !unanswered(err) || !e.c.conn.Router.Rest(ctx) {
 			return a, reached, err
 		}
@@ -178,7 +179,7 @@ func (e *eventFeed) pushed(list []changes.Event, upTo int64) (delivery, error) {
 
 func (e *eventFeed) read(ctx context.Context, from, to int64) (_ delivery, next int64, _ error) {
 	q := events.Query{From: uint64(from), To: uint64(to), Topics: e.topics}
-	a, _, err := e.c.askPublisher(e.c.Soon(ctx), q.Encode(), to-from >= farBehind)
+	a, _, err := e.c.askPublisher(e.c.Soon(ctx), &conn.Call{Op: q.Encode(), Page: to-from >= farBehind})
 	return e.delivery(a.Events, a.Through), int64(a.Through) + 1, err
 }
 

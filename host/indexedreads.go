@@ -42,7 +42,7 @@ type runningRead struct {
 	queuedRead
 }
 
-// SetReadWorkers lets long reads of the key-value store run outside the consensus loop, at most so many at a time.
+// SetReadWorkers lets long reads of the key-value store or a service run outside the consensus loop, at most so many at a time.
 // start runs work on another goroutine, and afterwards done in a round. No work may be running when the Host
 // is closed, and no done may follow that.
 func (p Plane) SetReadWorkers(workers int, start func(work, done func())) {

@@ -138,7 +138,7 @@ func (h *Host) answerRead(d *pbft.DueRead) {
 	}
 	if read, point, ok := d.Read.CutPoint(); ok {
 		d = &pbft.DueRead{Reading: pbft.Reading{Client: d.Client, Read: read}, Late: d.Late}
-		if h.o.Changes != nil && !d.Late { // another machine answers it as a plain read
+		if h.exec.IndexesReads() && !d.Late { // another machine answers it as a plain read
 			h.reads.add(d.Reading, point)
 			return
 		}

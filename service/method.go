@@ -78,7 +78,7 @@ func NewQuery[Req, Res any](name string) Query[Req, Res] {
 	return Query[Req, Res]{newSignature[Req, Res](name)}
 }
 
-// Handle registers the query's handler, which may run on several goroutines at once.
+// Handle registers the query's handler, which may run on several goroutines at once, and beside other handlers.
 // A nil handler retires the query; see [Service.Since].
 func (q Query[Req, Res]) Handle(s *Service, f func(v View, request Req) (Res, error)) {
 	var readOnly func(*Tx, Req) (Res, error)
@@ -100,7 +100,7 @@ func (q Query[Req, Res]) Call(ctx context.Context, c *client.Client, request Req
 	if err != nil {
 		return result, err
 	}
-	return q.answer(c.Read(ctx, op.encode()))
+	return q.answer(c.ReadQuery(ctx, op.encode()))
 }
 
 // CallWithPosition is Call that also returns the keyspace's position. The result reflects exactly the

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -81,8 +82,17 @@ func (v *view) get(key []byte) (value []byte, ok bool) {
 		w := v.buffer.at(i)
 		return w.value, !w.deleted
 	}
+	v.endIfSpent()
 	defer v.notePanic()
 	return v.rows.Get(key)
+}
+
+// endIfSpent ends a query that is too long for the replica's loop. The replica discards the answer, and the
+// client asks for a worker. A handler must not go on, because it would take a scan that was cut for complete.
+func (v *view) endIfSpent() {
+	if s := readindex.ScopeOf(v.rows); s != nil && s.Spent() {
+		v.abort(ErrTooLarge)
+	}
 }
 
 // scan yields the rows with a prefix, from the key lo on. The loop may write: it sees the writes
@@ -138,6 +148,7 @@ func (p *pager) first(from []byte) (row, bool) {
 			return row{}, false
 		default:
 			p.read()
+			p.view.endIfSpent()
 		}
 	}
 	return p.page[0], true

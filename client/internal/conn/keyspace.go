@@ -66,6 +66,7 @@ type Call struct {
 	Short    bool // of a read: its result is known to be short
 	Exact    bool // of a read: at one version
 	Indexed  bool // of a read: see pbft.Client.IndexLastRead
+	Query    bool // of a read: see pbft.Client.IndexLastQuery
 	Checked  bool // against the limits of the store
 
 	// Horizon, unless zero, makes a Page continue the read that gave it. A call that is done

@@ -244,6 +244,8 @@ func (l *loop) read(k *Call) {
 	}
 	if k.Indexed {
 		l.core.IndexLastRead()
+	} else if k.Query {
+		l.core.IndexLastQuery()
 	}
 }
 

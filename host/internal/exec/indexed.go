@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/internal/state/trail"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -16,10 +17,18 @@ const (
 	shortReadCost = 1 << 11
 	// longReadCost is what a read may cost in a worker. It bounds how long a view lasts.
 	longReadCost = 1 << 20
+	// longQueryCost is practically no limit. A query has no pages, so one that a worker refused would run in the loop.
+	longQueryCost = 1 << 30
 )
 
-// IndexReads enables indexed reads, for a machine that is the key-value store.
+// IndexReads lets indexed reads see the past, for a machine that is the key-value store.
 func (x *Executor) IndexReads(source changes.Source) { x.source = source }
+
+// IndexesReads reports whether BeginIndexed may be called: the machine is the key-value store or a service.
+func (x *Executor) IndexesReads() bool {
+	m, ok := x.Machine.(interface{ ReadsConcurrently(machine.Machine) bool })
+	return x.source != nil || (ok && m.ReadsConcurrently(x.Machine))
+}
 
 // IndexedRead is a read with a pbft.ReadPoint. Its owner calls Run and then Finish, or only Abandon.
 type IndexedRead struct {
@@ -47,7 +56,11 @@ func (x *Executor) BeginIndexed(d pbft.Reading, point pbft.ReadPoint, self int) 
 	}
 	run, slot := r.run, r.Answer.Seq
 	run.rows.scope = &readindex.Scope{Spent: func() bool { return !run.rows.charge(0) }}
-	run.history = x.state.derived.index.Use(d.Read.Keyspace, wire.Digest(run.rows.prefix[1:]), x.state.Seq, x.inspect)
+	longCost := longQueryCost
+	if x.source != nil {
+		longCost = longReadCost
+		run.history = x.state.derived.index.Use(d.Read.Keyspace, wire.Digest(run.rows.prefix[1:]), x.state.Seq, x.inspect)
+	}
 	if run.history != nil {
 		run.rows.scope.Known, run.rows.scope.Changes = run.history.Counts(), run.history.Changes()
 		if revision, ok := run.history.RevisionAfter(uint64(point.Slot)); ok && point.Slot != 0 && point.Slot < slot {
@@ -55,7 +68,7 @@ func (x *Executor) BeginIndexed(d pbft.Reading, point pbft.ReadPoint, self int) 
 		}
 	}
 	if point.Long {
-		run.whole, run.rows.budget = longReadCost, new(longReadCost)
+		run.whole, run.rows.budget = longCost, new(longCost)
 		run.observe = func(e trail.Event) { r.read = append(r.read, e) }
 	} else {
 		x.reserveReads(d.Client)

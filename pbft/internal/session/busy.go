@@ -61,7 +61,7 @@ func (c *Client) foundBusy(d *reading, v indexedVotes) bool {
 // retryIndexed is askAgain for an indexed read.
 func (c *Client) retryIndexed(d *reading) {
 	switch v := c.countIndexed(d); {
-	case c.lacksOnlyResult(d):
+	case c.lacksOnlyResult(d) && !d.indexing.query: // whose next result may be another
 		if d.teller != message.FullFromAll {
 			c.senders[d.teller].avoid = max(c.senders[d.teller].avoid, c.now+tardyTicks)
 		}

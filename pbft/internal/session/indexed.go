@@ -23,6 +23,9 @@ import (
 //
 // Replicas refuse a long read in step 1. Step 3 then goes to f+1 of them, which run it in their workers.
 // busy.go has the rules for replicas that have no time for a read.
+//
+// A service keeps no past, so a replica answers its query from the state that it has then. Under writes, step 3
+// therefore goes to all replicas at once, and is repeated until f+1 have read alike or half of the time is used.
 
 const (
 	maxRounds = 6 // questions after which an indexed read is ordered
@@ -47,6 +50,9 @@ type indexing struct {
 
 	rounds, misses int
 	backoff
+
+	query   bool          // see IndexLastQuery
+	orderAt message.Ticks // of a query: the rest of its time is kept for ordering it
 }
 
 // IndexLastRead makes the read that was queued last an indexed one (docs/internals/protocol/reads.md).
@@ -55,6 +61,14 @@ func (c *Client) IndexLastRead() {
 	d := c.unread[len(c.unread)-1]
 	if len(d.op) <= message.MaxIndexedBytes && !d.tooCostly {
 		d.indexing = indexing{on: true, long: d.continues, point: message.ReadPoint{Long: d.continues}}
+	}
+}
+
+// IndexLastQuery is IndexLastRead for a machine that can read only its present state.
+func (c *Client) IndexLastQuery() {
+	c.IndexLastRead()
+	if d := c.unread[len(c.unread)-1]; d.indexing.on {
+		d.indexing.query, d.indexing.orderAt = true, c.now+(d.deadline-c.now)/2
 	}
 }
 
@@ -138,7 +152,7 @@ func (c *Client) countIndexed(d *reading) (v indexedVotes) {
 			v.plain++
 		case a.Kind == message.ReadRefused:
 			v.refused++
-		case asked == 0 || a.slotRead <= asked:
+		case asked == 0 || a.slotRead <= asked || d.indexing.query:
 		case a.slotRead-asked > pastSlots:
 			v.busy++
 		default:
@@ -165,6 +179,9 @@ func (c *Client) continueIndexed(d *reading) bool {
 		c.retryIndexed(d)
 	default: // the others may be down or mute
 		d.retryAt = min(d.retryAt, c.now+1+(c.now-d.asked)+c.p.Retry*message.Ticks(x.rounds)+d.allowance(c.now))
+		if x.query {
+			d.retryAt = min(d.retryAt, x.orderAt)
+		}
 	}
 	return true
 }
@@ -181,7 +198,10 @@ func (c *Client) nextRound(d *reading) {
 		c.orderRead(d)
 		return
 	case v.refused >= c.cfg.Size().Weak() && !x.point.Long:
-		x.point.Long, x.long, d.page, d.long, d.again = true, true, true, true, false
+		x.point.Long, x.long, d.page, d.long, d.again = true, true, true, true, x.query
+	case x.query && c.now+(c.now-d.asked) > x.orderAt: // the next question would take as long as this one
+		c.orderRead(d)
+		return
 	default:
 		d.again = x.point.Long || x.rounds > 1
 	}

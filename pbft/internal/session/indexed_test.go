@@ -56,6 +56,11 @@ func readIndexed(t *testing.T, replicas []answerer) (result string, frames int) 
 	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
 	c.Read(1, []byte("op"), true, 10_000)
 	c.IndexLastRead()
+	return finishRead(t, c, replicas)
+}
+
+// finishRead is readIndexed for a read that is queued.
+func finishRead(t *testing.T, c *Client, replicas []answerer) (result string, frames int) {
 	var out ClientEffects
 	for len(out.Done) == 0 {
 		c.Clock(c.now+1, &out)
@@ -106,6 +111,50 @@ func TestIndexedReadsEndAtTheHorizon(t *testing.T) {
 		"a far liar while one is down": {[]answerer{stuckAt(9000), nil, busyAt(41), busyAt(43)}, "ordered", 3 * maxRounds},
 	} {
 		if got, frames := readIndexed(t, c.replicas); got != c.want || frames != c.frames {
+			t.Errorf("%s: %q with %d frames, want %q with %d", name, got, frames, c.want, c.frames)
+		}
+	}
+}
+
+// presentAt knows no past. It has executed the next of some slots at each question, and stays at the last.
+func presentAt(slots ...message.Seq) answerer {
+	return func(nonce uint64, _ message.ReadPoint) *message.ReadAnswer {
+		slot := slots[0]
+		slots = slots[min(1, len(slots)-1):]
+		return stateAfter(nonce, slot, slot)
+	}
+}
+
+// withoutResult sends only the digest.
+func withoutResult(next answerer) answerer {
+	return func(nonce uint64, point message.ReadPoint) *message.ReadAnswer {
+		a := next(nonce, point)
+		a.Items[0].Full, a.Items[0].Result = false, nil
+		return a
+	}
+}
+
+func TestQueriesAreRepeatedBeforeTheyAreOrdered(t *testing.T) {
+	long := func(slots ...message.Seq) answerer { return onlyInWorker(presentAt(slots...)) }
+	mute := func(slot message.Seq) answerer { return withoutResult(long(slot)) }
+	for name, c := range map[string]struct {
+		replicas []answerer
+		deadline message.Ticks
+		want     string
+		frames   int
+	}{
+		"all run a long one":           {[]answerer{long(40), long(40), long(40), long(40)}, 1000, "after 40", 8},
+		"two agree at the third run":   {[]answerer{long(40, 50, 60, 70), long(40, 51, 61, 71), long(40, 52, 62, 71), long(40, 53, 63, 73)}, 1000, "after 71", 16},
+		"all are far ahead and differ": {[]answerer{long(40, 5000), long(40, 6000), long(40, 7000), long(40, 8000)}, 1000, "ordered", 4 * maxRounds},
+		"the result is withheld":       {[]answerer{mute(40), mute(40), mute(40), mute(40)}, 10_000, "ordered", 4 * maxRounds},
+		"one is down, time is short":   {[]answerer{long(40, 50), long(40, 51), long(40, 52), nil}, 10, "ordered", 6},
+		"all of an earlier release":    {[]answerer{releasedAt(40), releasedAt(40), releasedAt(40), releasedAt(40)}, 1000, "after 40", 4},
+	} {
+		w := newWorld(len(c.replicas))
+		client := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
+		client.Read(1, []byte("op"), false, c.deadline)
+		client.IndexLastQuery()
+		if got, frames := finishRead(t, client, c.replicas); got != c.want || frames != c.frames {
 			t.Errorf("%s: %q with %d frames, want %q with %d", name, got, frames, c.want, c.frames)
 		}
 	}
