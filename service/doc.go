@@ -47,6 +47,8 @@
 //   - For a small change within a handler, test [View.Version].
 //   - Give a new field the tag `since:"N"`. Before version N, a request that sets it fails with
 //     [ErrMalformed], and it is left out of stored values, results and events. Older values have it zero.
+//     Add a large array to a request as a pointer or slice: until version N it takes memory that no limit
+//     can count, because the earlier release must accept the same requests.
 //   - Reading more or fewer entries is a change too, even if the results stay the same.
 //   - Never remove or rename a field, or change its type.
 //
