@@ -29,7 +29,7 @@ const stepCost = 1 << 14
 // The first byte of a row's key.
 const (
 	rowCounter     = 'c' // name → value 8
-	rowDue         = 'd' // time 8, name, key → lease lag 8, failures 1
+	rowDue         = 'd' // time 8, name, key → lease lag 8, failures 1; from protocol version 7, also delay 8
 	rowEvents      = 'e' // the machine.EventLog
 	rowLane        = 'l' // client key 32, slot 2 → laneRecord
 	rowMap         = 'm' // name, key → value

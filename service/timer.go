@@ -63,7 +63,11 @@ func (tx *Tx) setTimer(timer []byte, afterMillis int64, failures byte) {
 	lag := tx.lag - tx.timerOffset()
 	at := uint64(max(tx.time-lag+afterMillis, 1))
 	tx.set(timer, appendUint64(nil, at))
-	tx.set(dueKey(at, timer), append(appendUint64(nil, uint64(lag)), failures))
+	due := append(appendUint64(nil, uint64(lag)), failures)
+	if convertsTimers(tx.rows) {
+		due = appendUint64(due, uint64(afterMillis))
+	}
+	tx.set(dueKey(at, timer), due)
 }
 
 func (tx *Tx) cancelTimer(timer []byte) {

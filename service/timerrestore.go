@@ -10,7 +10,8 @@ import (
 // Timers run on their keyspace's lease clock, which lags behind the agreed time, and the target of a restore has
 // another lag than the backup. No single step may rewrite all timers, and the target's lag is known only at the end:
 //
-//  1. RestoreRow adds to each timer the lag that it was set with, which gives its agreed time.
+//  1. RestoreRow adds to each timer the lag that it was set with, which gives its agreed time. That is too late if
+//     the clocks were ahead then, so a timer gets at most its whole delay from now, as a lease gets its TTL.
 //  2. FinishRestore stores the target's lag as an offset. From then on, timers run on the lease clock plus that.
 //
 // For example, a timer of 24 hours is set at 12:00, when the lag is 6 hours, and is stored as 6:00 of the next day.
@@ -42,17 +43,26 @@ func restoreTimerRow(rows machine.Rows, key, value []byte) bool {
 	switch {
 	case len(key) == 0 || !convertsTimers(rows):
 		return false
-	case key[0] == rowDue && len(key) > 1+8 && len(value) == 8+1 && beginConversion(rows):
-		at := uint64(max(int64(uint64At(key[1:], 0))+int64(uint64At(value, 0)), 1))
+	case key[0] == rowDue && len(key) > 1+8 && len(value) >= 8+1 && beginConversion(rows):
+		at := uint64(max(restoredTime(rows, key, value), 1))
 		timer := slices.Concat([]byte{rowTimer}, key[1+8:])
 		rows.Set(timer, appendUint64(nil, at))
-		rows.Set(dueKey(at, timer), append(appendUint64(nil, 0), value[8]))
+		rows.Set(dueKey(at, timer), append(appendUint64(nil, 0), value[8:]...))
 		return true
 	case key[0] == rowTimer: // the index comes first, and has written it unless the restore began before the upgrade
 		_, converted := rows.Get(key)
 		return converted
 	}
 	return key[0] == rowTimerOffset
+}
+
+// restoredTime returns the agreed time for a row of the index. A row from before protocol version 7 has no delay.
+func restoredTime(rows machine.Rows, key, value []byte) int64 {
+	at, delay := int64(uint64At(key[1:], 0))+int64(uint64At(value, 0)), int64(uint64At(value[8+1:], 0))
+	if clock, ok := rows.(interface{ RestoreTime() int64 }); ok && delay != 0 {
+		return min(at, clock.RestoreTime()+delay)
+	}
+	return at
 }
 
 // beginConversion reports whether this restore converts timers, which an offset of zero records. One that

@@ -20,6 +20,14 @@ type versionedRows struct {
 
 func (r versionedRows) Protocol() int { return r.version }
 
+// restoringRows are those of RestoreRow.
+type restoringRows struct {
+	versionedRows
+	time int64
+}
+
+func (r restoringRows) RestoreTime() int64 { return r.time }
+
 // keyspaceAt returns a keyspace whose lease clock has a lag.
 func keyspaceAt(t *testing.T, version int, lag int64) *keyspace {
 	k := newKeyspace(t)
@@ -30,7 +38,7 @@ func keyspaceAt(t *testing.T, version int, lag int64) *keyspace {
 func (k *keyspace) restoredTo(lag int64) *keyspace {
 	to := keyspaceAt(k.T, protocol.Newest, lag)
 	k.rows.Scan(nil, nil, func(key, value []byte) bool {
-		to.s.RestoreRow(to.rows, bytes.Clone(key), bytes.Clone(value))
+		to.s.RestoreRow(restoringRows{versionedRows{to.rows, protocol.Newest}, to.call.Time}, bytes.Clone(key), bytes.Clone(value))
 		return true
 	})
 	to.s.FinishRestore(to.rows, to.call)
@@ -70,6 +78,21 @@ func TestRestoredTimersKeepTheirTimes(t *testing.T) {
 			if len(want) > 0 || k.count(rowDue)+k.count(rowTimer) > 0 {
 				t.Errorf("with the lags %v, these have not fired: %v", []int64{first, second, third}, want)
 			}
+		}
+	}
+}
+
+func TestRestoredTimerWaitsAtMostItsDelay(t *testing.T) {
+	for set, want := range map[int64]int64{-10: 14, 0: 24, 720: 24} { // hours from the restore
+		k, fired := keyspaceAt(t, protocol.Newest, 0), false
+		k.call.Time += set * hour
+		k.do(func(tx *Tx) { alarms.Set(tx, "saved", 24*time.Hour) })
+		k = k.restoredTo(hour).restoredTo(-hour)
+		k.alarm = func(*Tx, string) error { fired = true; return nil }
+		k.pass(want*hour - 1)
+		early := fired
+		if k.pass(1); early || !fired {
+			t.Errorf("a timer that was set at hour %d does not fire at hour %d; it is early: %t", set, want, early)
 		}
 	}
 }
@@ -121,9 +144,8 @@ func TestRestoredTimerKeepsItsRetryDelay(t *testing.T) {
 	for _, millis := range []int64{1, 1000, 2000} {
 		k.pass(millis)
 	}
-	now := k.call.Time
 	k = k.restoredTo(hour)
-	k.alarm, k.call.Time = fail, now
+	k.alarm = fail
 	k.pass(4000)
 	if k.pass(7999); fired != 4 {
 		t.Errorf("the timer has fired %d times before its delay of 8 s has passed, want 4", fired)

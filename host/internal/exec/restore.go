@@ -202,6 +202,9 @@ func (t *tracked) restorePage(m machine.Restorer, keyspace []byte, page control.
 	}
 }
 
+// RestoreTime serves the RestoreRow of a service, which gets no call. It is what machine.Call.Time would be.
+func (s *scoped) RestoreTime() int64 { return s.t.control.CallTime(s.usage.name, s.t.env.Time) }
+
 func (r restoreStep) finish(m machine.Restorer, s control.RestoreState) error {
 	if !s.Link.IsZero() {
 		return errors.New("pages of the restore are missing")
