@@ -103,6 +103,8 @@ var rollbacks = []rollback{
 	{name: "choice among states that differ", apps: []appKind{wrapperApp, serviceApp}, nodes: 4,
 		boundary: upgradeHalf, disaster: stopWhenStatesDiffer, rebuilds: true,
 		commands: []string{"recover quorum " + allFour + " --state-of UNSEEN --dir new --yes"}},
+	{name: "restart after states differ", apps: []appKind{wrapperApp, serviceApp}, nodes: 4,
+		boundary: upgradeHalf, disaster: restartWithUnseenProgram},
 }
 
 // TestEveryRollback requires the same of every path that can take back an acknowledged write.
@@ -174,6 +176,7 @@ type trial struct {
 	kind appKind
 	app  application
 
+	advice  string        // of status, when the states differed
 	highest uint64        // of the revisions or tokens that were acknowledged
 	seen    change        // the last of the lost part, as the watcher got it
 	watcher <-chan change // has run since the lost part
@@ -238,6 +241,9 @@ func (r *trial) rollBack() (told string) {
 	}
 	for _, line := range r.row.commands {
 		told += r.exits(0, "", strings.Replace(line, "UNSEEN", unseen, 1))
+	}
+	if r.row.commands == nil {
+		told = r.advice
 	}
 	if r.row.rebuilds {
 		r.start("new/node-*")
@@ -379,6 +385,17 @@ func upgradeHalf(r *trial) {
 }
 
 func stopWhenStatesDiffer(r *trial) {
-	testcluster.Await(r, func() error { return r.cli.Run("status", "--timeout", "2s").Check(4, "states differ") })
+	testcluster.Await(r, func() error {
+		status := r.cli.Run("status", "--timeout", "2s")
+		r.advice = status.Text()
+		return status.Check(4, "STATES DIFFER")
+	})
 	r.stop("old/node-*")
+}
+
+// restartWithUnseenProgram starts all nodes with the program whose last write the watcher has not seen.
+func restartWithUnseenProgram(r *trial) {
+	stopWhenStatesDiffer(r)
+	r.machine = customMachines[string(r.kind)](bytes.Equal(r.seen.value, lastValue))
+	r.start("old/node-*")
 }

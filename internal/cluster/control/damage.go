@@ -20,7 +20,7 @@ const (
 const NeedsConsent = "a restart needs --accept-rollback, and may reuse revisions and tokens"
 
 // RollbackLoses says what it means for clients that the states of f+1 replicas are given up.
-const RollbackLoses = "the last acknowledged writes may be lost or have other results, also those that revoke rights"
+const RollbackLoses = "the last acknowledged writes may be lost or have other results, and users or rights that they revoked may return"
 
 // DivergenceCauses completes a message about states that differ, and DivergenceSteps is where the manual goes on.
 const (
