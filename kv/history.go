@@ -69,9 +69,9 @@ func (s *store) noteRevision() {
 	}
 }
 
-// compactionDue returns when compactHistory has work; 0 is never.
-func compactionDue(rows machine.Rows, h head) int64 {
-	n, noted := readNote(rows)
+// compactionDue returns when compactHistory has work; 0 is never. It takes what readNote
+// has returned, because another read would change what Expire costs in released versions.
+func compactionDue(rows machine.Rows, h head, n note, noted bool) int64 {
 	period := machine.HistoryOf(rows)
 	switch {
 	case period == 0 || !protocol.Has(machine.ProtocolOf(rows), protocol.PromptHistory):
@@ -86,7 +86,8 @@ func compactionDue(rows machine.Rows, h head) int64 {
 
 // orCompactionDue returns the earlier of a due time and that of a shard's compaction; 0 is never.
 func orCompactionDue(rows machine.Rows, h head, due int64) int64 {
-	if at := compactionDue(rows, h); at != 0 && (due == 0 || at < due) {
+	n, noted := readNote(rows)
+	if at := compactionDue(rows, h, n, noted); at != 0 && (due == 0 || at < due) {
 		return at
 	}
 	return due
@@ -94,11 +95,11 @@ func orCompactionDue(rows machine.Rows, h head, due int64) int64 {
 
 // compactHistory compacts a shard if that is due.
 func compactHistory(rows machine.Rows, h head, time int64) {
-	if due := compactionDue(rows, h); due == 0 || time < due {
+	n, noted := readNote(rows)
+	if due := compactionDue(rows, h, n, noted); due == 0 || time < due {
 		return
 	}
-	n, ok := readNote(rows)
-	if !ok {
+	if !noted {
 		n = note{revision: h.revision, time: time}
 	}
 	period := machine.HistoryOf(rows)

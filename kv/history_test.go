@@ -74,3 +74,32 @@ func TestShardFollowsAChangedHistoryWithoutAWrite(t *testing.T) {
 		}
 	}
 }
+
+// noteReads counts the reads of a shard's note.
+type noteReads struct {
+	historyRows
+	count int
+}
+
+func (r *noteReads) Get(key []byte) ([]byte, bool) {
+	if string(key) == "\x41" {
+		r.count++
+	}
+	return r.historyRows.Get(key)
+}
+
+// A read has a cost, which decides where a batch ends, so replicas of all releases must make the same ones.
+func TestCompactionOfAShardCostsWhatItDidInVersion6(t *testing.T) {
+	const start, period = 1000, 2000
+	m, rows := kv.Machine{}, &noteReads{historyRows: historyRows{versioned{protocol: protocol.V6}, period}}
+	header := shard.Header{Table: shard.Table{Home: "k/tables/t/", ID: "abcdefghijkl", Roots: 1}}
+	for _, op := range []kv.Op{kv.InitShard{Header: header.Encode()}, kv.Put{Key: []byte("k")}, kv.Put{Key: []byte("k")}} {
+		m.Execute(rows, machine.Call{Keyspace: []byte(header.RootNames()[0]), Op: op.Encode(), Time: start, Protocol: protocol.V6})
+	}
+	for periods, want := range []int{1, 2, 1, 1} { // the first compaction leaves history, and so takes a new note
+		rows.count = 0
+		if m.Expire(rows, start+int64(periods)*period); rows.count != want {
+			t.Errorf("after %d periods, Expire reads the note %d times, want %d", periods, rows.count, want)
+		}
+	}
+}
