@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -40,7 +41,35 @@ func (r *rebuilds) founded(w *world, old uint64, g *directory.Group) {
 	w.require(rows != nil, "I13: group %d starts from a state that no correct node has built", g.ID)
 	w.require(g.LostFrom == 0, "I12: group %d counts as lossy, although enough logs survive", g.ID)
 	state := w.openRemains(host.Options{Store: rows}, g.Origin, g.ID, multihost.History{})
-	w.truth.ledger(g.ID).succeed(w.truth.ledger(old), state.Plane().Env())
+	m, hasLeases := w.reference().(salvage.LeaseRestarter)
+	if hasLeases {
+		w.truth.ledger(old).restartLeases(m)
+	}
+	l := w.truth.ledger(g.ID)
+	l.succeed(w.truth.ledger(old), state.Plane().Env())
+	for _, k := range w.truth.spaces {
+		if hasLeases && k.owner == l {
+			m.RestartLeases(referenceRows{MemRows: k.rows.MemRows, version: w.version})
+		}
+	}
+}
+
+// restartLeases makes the one change that a recovery without a loss must make to the machine's rows.
+func (l *ledger) restartLeases(m salvage.LeaseRestarter) {
+	for _, k := range l.w.truth.spaces {
+		rows, prefix := storage.NewMemRows(), string(slices.Concat(k.hash[:], []byte{partMachine}))
+		for _, key := range slices.Sorted(maps.Keys(l.rows[k])) {
+			if rest, own := strings.CutPrefix(key, prefix); own {
+				rows.Set([]byte(rest), []byte(l.rows[k][key]))
+				delete(l.rows[k], key)
+			}
+		}
+		m.RestartLeases(referenceRows{MemRows: rows, version: l.w.version})
+		rows.Scan(nil, nil, func(key, value []byte) bool {
+			l.rows[k][prefix+string(key)] = string(value)
+			return true
+		})
+	}
 }
 
 // recoverer is a process's multihost.Recoverer.
