@@ -22,14 +22,14 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// service is a program, and how to write to its machine and to read what is there.
-type service struct {
+// machineProgram is a program, and how to write to its machine and to read what is there.
+type machineProgram struct {
 	name, dir, start string
 	write            func(ctx context.Context, x *client.Client, name string) error
 	read             func(ctx context.Context, x *client.Client) (names []string, err error)
 }
 
-var services = []service{
+var services = []machineProgram{
 	{"store", "cmd/tagma", "start",
 		func(ctx context.Context, x *client.Client, name string) error {
 			_, _, err := x.Put(ctx, kv.Put{Key: []byte(name), Value: []byte(name)})
@@ -106,7 +106,7 @@ func TestEveryKindOfPair(t *testing.T) {
 type loss struct {
 	*testing.T
 	*testcluster.Processes
-	service service
+	service machineProgram
 	cli     testcluster.CLI
 
 	mu           sync.Mutex
