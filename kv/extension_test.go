@@ -95,6 +95,24 @@ func TestRecoveryRestartsEveryTTLOnce(t *testing.T) {
 	}
 }
 
+// The lease has had its one extension, and ends in a second outage. Expire has not removed it yet.
+func TestRecoveryRevivesNoLeaseThatWasReportedAsExpired(t *testing.T) {
+	g := &guarded{T: t, rows: &memRows{}, now: day, protocol: protocol.Newest}
+	g.must("", kv.Grant{ID: 1, TTL: 10})
+	g.must("", kv.Put{Key: []byte("lock"), Lease: 1})
+	g.runUntil(g.now + 8000)
+	g.stopFor(6000)
+	g.now += 30_000
+	g.must("", kv.Grant{ID: 2, TTL: 60}) // it records the outage
+	if end := g.leaseEnd(1); end != 0 {
+		t.Fatalf("before the recovery, the lease ends at %d", end)
+	}
+	kv.Machine{}.RestartLeases(protocolRows{g.rows, g.protocol})
+	if g.runUntil(g.now + 1000); g.leaseEnd(1) != 0 {
+		t.Error("the lease has come back")
+	}
+}
+
 // Outages of any length, the upgrade and recoveries follow each other, and Expire often has no time to extend all leases between them.
 func TestNoLeaseEndsBeforeATimeThatWasReported(t *testing.T) {
 	for seed := range uint64(60) {

@@ -50,7 +50,7 @@ const (
 )
 
 // HistoryOf returns for how many milliseconds the operators want shards to keep their history.
-// It is 0 if they are to keep all of it, and outside Execute and Expire.
+// It is 0 if they are to keep all of it, and outside Execute, Due and Expire.
 func HistoryOf(rows Rows) int64 {
 	if r, ok := rows.(interface{ History() int64 }); ok {
 		return r.History()
