@@ -247,7 +247,7 @@ func (Machine) RestartLeases(rows machine.Rows) {
 	}
 	c := readLeaseChecks(rows, version)
 	c.last = max(c.last, 1) // the row may have been lost to damage
-	var passedOver []lease // they live, but the next outage would not extend them
+	var passedOver []lease  // they live, but the next outage would not extend them
 	rows.Scan([]byte{tagLease}, []byte{tagLease + 1}, func(row, value []byte) bool {
 		l := decodeLease(int64(binary.BigEndian.Uint64(row[1:])), value)
 		if (l.extended || l.end <= c.horizon()) && c.alive(l, c.last) {
