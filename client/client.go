@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/base/queryctx"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -157,14 +158,7 @@ func (c *Client) Do(ctx context.Context, op []byte) ([]byte, error) {
 // the read, the operation is ordered as by [Client.Do]. The machine's Execute
 // must therefore answer it as its Read does. Deadlines and errors are those of Do.
 func (c *Client) Read(ctx context.Context, op []byte) ([]byte, error) {
-	out := c.current().conn.Do(ctx, &conn.Call{Op: op, Read: true, MayWrite: true})
-	return out.Result, out.Err
-}
-
-// ReadQuery is [Client.Read] for a query of package service. If the query reads many entries,
-// replicas run it in the background, where it delays no write.
-func (c *Client) ReadQuery(ctx context.Context, op []byte) ([]byte, error) {
-	out := c.current().conn.Do(ctx, &conn.Call{Op: op, Read: true, MayWrite: true, Query: true})
+	out := c.current().conn.Do(ctx, &conn.Call{Op: op, Read: true, MayWrite: true, Query: queryctx.Has(ctx)})
 	return out.Result, out.Err
 }
 

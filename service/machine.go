@@ -101,10 +101,6 @@ func (s *Service) Read(rows machine.Rows, call machine.Call) (result []byte, ver
 	return s.Execute(rows, call), eventLog.Version(rows), true
 }
 
-// ReadsConcurrently tells a replica whether it may call the Read of its machine in the background. That is
-// false for a machine that embeds s, whose own Read may not be safe for concurrent use.
-func (s *Service) ReadsConcurrently(outer machine.Machine) bool { return outer == machine.Machine(s) }
-
 // Version implements [machine.Reader]. It returns the keyspace's latest position, not a version of the logic.
 func (*Service) Version(rows machine.Rows) uint64 { return eventLog.Version(rows) }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -21,8 +22,13 @@ type Service struct {
 	since int // the version from which new registrations apply
 }
 
+// concurrent is an alias, so that the field which embeds it is not exported.
+type concurrent = readindex.Concurrent[*Service]
+
 // release is what all results of Since share.
 type release struct {
+	concurrent
+
 	name           string
 	oldest, newest int // oldest is 0 until something is registered
 	endpoints      table[*endpoint]

@@ -7,7 +7,6 @@ import (
 	"github.com/tagma-db/tagma/internal/state/readindex"
 	"github.com/tagma-db/tagma/internal/state/rowdigest"
 	"github.com/tagma-db/tagma/internal/state/trail"
-	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -25,10 +24,7 @@ const (
 func (x *Executor) IndexReads(source changes.Source) { x.source = source }
 
 // IndexesReads reports whether BeginIndexed may be called: the machine is the key-value store or a service.
-func (x *Executor) IndexesReads() bool {
-	m, ok := x.Machine.(interface{ ReadsConcurrently(machine.Machine) bool })
-	return x.source != nil || (ok && m.ReadsConcurrently(x.Machine))
-}
+func (x *Executor) IndexesReads() bool { return x.source != nil || readindex.IsConcurrent(x.Machine) }
 
 // IndexedRead is a read with a pbft.ReadPoint. Its owner calls Run and then Finish, or only Abandon.
 type IndexedRead struct {

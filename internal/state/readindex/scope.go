@@ -54,3 +54,18 @@ func (s *Scope) RecallChanges(key, end []byte) *ChangeRows {
 	}
 	return nil
 }
+
+// Concurrent is embedded by a machine of type M whose Read may run in a worker. It does not
+// apply to a machine that embeds an M, whose own Read may not be safe for concurrent use.
+type Concurrent[M machine.Machine] struct{}
+
+func (Concurrent[M]) marks(m machine.Machine) bool {
+	_, ok := m.(M)
+	return ok
+}
+
+// IsConcurrent reports whether the type of m has marked itself with Concurrent.
+func IsConcurrent(m machine.Machine) bool {
+	c, ok := m.(interface{ marks(machine.Machine) bool })
+	return ok && c.marks(m)
+}
