@@ -291,3 +291,31 @@ func TestIndexedAndPlainReadsAreAllAsked(t *testing.T) {
 		t.Errorf("the questions are %v, want %v", asked, want)
 	}
 }
+
+func TestQueryTakesNoResultFromBeforeItsHorizon(t *testing.T) {
+	w := newWorld(4)
+	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
+	c.Read(1, []byte("op"), false, 1000)
+	c.IndexLastQuery()
+	// A liar confirms the state of a replica that is behind.
+	if got, _ := finishRead(t, c, []answerer{stuckAt(40), stuckAt(40), presentAt(41, 43), presentAt(42, 43)}); got != "after 43" {
+		t.Errorf("got %q, want the state after slot 43", got)
+	}
+}
+
+func TestSlowQueryIsOrderedWhileHalfOfItsTimeIsLeft(t *testing.T) {
+	w := newWorld(4)
+	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
+	c.Read(1, []byte("op"), false, 1000)
+	c.IndexLastQuery()
+	slow := func(nonce uint64, point message.ReadPoint) *message.ReadAnswer {
+		if point.Long {
+			c.now += 200
+		}
+		return onlyInWorker(stuckAt(40))(nonce, point)
+	}
+	got, _ := finishRead(t, c, []answerer{slow, onlyInWorker(stuckAt(41)), onlyInWorker(stuckAt(42)), onlyInWorker(stuckAt(43))})
+	if got != "ordered" || c.now/200 != 2 {
+		t.Errorf("%q at tick %d, want it ordered after two runs of 200 ticks", got, c.now)
+	}
+}
