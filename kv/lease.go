@@ -288,14 +288,19 @@ func (s *store) expire(l lease) {
 	}
 }
 
+// dueLeases returns the first n leases, or all if n is 0, that end by some time, either with keys or without.
+func (s *store) dueLeases(held bool, by int64, n int) (due []int64) {
+	s.rows.Scan(dueKey(held, 0, 0), dueKey(held, by+1, 0), func(row, _ []byte) bool {
+		due = append(due, int64(binary.BigEndian.Uint64(row[10:])))
+		return len(due) != n
+	})
+	return due
+}
+
 // endDue ends at most n leases that have come to their end, the longest ended
 // first, either those with keys or those without.
 func (s *store) endDue(held bool, n int) (ended int) {
-	var due []int64
-	s.rows.Scan(dueKey(held, 0, 0), dueKey(held, s.expiryHorizon()+1, 0), func(row, _ []byte) bool {
-		due = append(due, int64(binary.BigEndian.Uint64(row[10:])))
-		return len(due) < n
-	})
+	due := s.dueLeases(held, s.expiryHorizon(), n)
 	for _, id := range due {
 		if l, ok := readLease(s.rows, id); ok && !s.extend(l) && !s.postponeExpiry(l) {
 			s.expire(l)

@@ -198,8 +198,9 @@ func (m *mending) mendData() {
 
 // resetLeases leaves each lease without keys, and returns the weights that they had.
 func (m *mending) resetLeases() (weights map[int64]uint32) {
-	m.leases.damage, m.checksLost, weights = m.Damage, m.Damage.Touches(tagged(tagChecks)) || m.Damage.Touches(tagged(tagReach)), map[int64]uint32{}
-	if m.Damage.Touches(tagged(tagLease)) || m.checksLost {
+	m.leases.damage, weights = m.Damage, map[int64]uint32{}
+	m.checksLost = m.Damage.Touches(tagged(tagLease)) || m.Damage.Touches(tagged(tagChecks)) || m.Damage.Touches(tagged(tagReach))
+	if m.checksLost {
 		m.shift(m.s.revision) // leases may end at other times
 	}
 	for _, r := range m.Damage.Between(tagged(tagLease)) {

@@ -52,6 +52,19 @@ func TestKeyWhoseLeaseHasLostItsExtensionIsListed(t *testing.T) {
 	requireRightOrListed(t, 0, h.truth(), h.rest.pairs(h.now), items)
 }
 
+// Only the short lease has made the old group notice the outage.
+func TestLostLeaseEndsNoOtherEarly(t *testing.T) {
+	h := newDamagedHistory(1)
+	h.run(kv.Grant{ID: 1, TTL: 30}, kv.Grant{ID: 2, TTL: 5}, kv.Put{Key: []byte("k1"), Lease: 1})
+	h.damage([]byte{4, 0, 0, 0, 0, 0, 0, 0, 2})
+	h.now += 12_000
+	h.wait(20_000)
+	h.run(kv.KeepAlive{ID: 1})
+	if h.check(t, 0); !h.mustExist["k1"] {
+		t.Error("the outage has not extended the lease")
+	}
+}
+
 // While authentication is disabled, the role root can be deleted or taken from the user root.
 func TestRevokedRootRoleDoesNotReturn(t *testing.T) {
 	as := func(user string, op kv.Op) kv.Op { return kv.As{User: user, Op: op} }

@@ -1,12 +1,14 @@
 package kv
 
 import (
+	"slices"
+
 	"github.com/tagma-db/tagma/internal/state/loss"
+	"github.com/tagma-db/tagma/machine"
 )
 
 // leaseDoubts are the leases of a mended keyspace that may differ from those of the old group.
-// No key joins such a lease. Its keys are in doubt too, and it deletes them no earlier than it did there,
-// unless the record of an outage is lost.
+// No key joins such a lease. Its keys are in doubt too, and it deletes them no earlier than it did there.
 type leaseDoubts struct {
 	damage loss.Damage    // of the saved state, which tells the lost leases
 	ids    map[int64]bool // may have been granted, renewed or revoked
@@ -34,6 +36,25 @@ func (m *mended) doubtLease(s *store, id int64) {
 	for _, key := range s.held(id) {
 		m.doubtKey(s, key, id)
 	}
+}
+
+// BeforeExpire implements loss.Mended. The lease that ends first decides when outages are noticed, so once
+// any is lost or in doubt, the old group may have extended all the others. None expires then: it is renewed, and is in doubt.
+func (m *mended) BeforeExpire(rows machine.Rows, time int64) {
+	if !m.checksLost && len(m.leases.ids) == 0 {
+		return
+	}
+	before := readHead(rows)
+	s := newStore(rows, before, machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)})
+	for _, id := range slices.Concat(s.dueLeases(true, time, 0), s.dueLeases(false, time, 0)) {
+		if old, _ := readLease(rows, id); s.leaseChecks().deadline(old) <= time {
+			m.doubtLease(&s, id)
+			l := old
+			l.end, l.extended = time+1000*l.ttl, false
+			l.write(rows, &old)
+		}
+	}
+	s.commit(before)
 }
 
 // detach takes a key from its lease.

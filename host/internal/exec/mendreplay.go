@@ -95,6 +95,16 @@ func (k *mendedKeyspace) repeat(m machine.Machine, rows *scoped, call machine.Ca
 	return result, status
 }
 
+// expire is machine.Timed.Expire in a keyspace that may be damaged. k may be nil.
+func (k *mendedKeyspace) expire(m machine.Timed, rows *scoped, time int64) {
+	if k != nil && k.machine != nil {
+		cost := rows.t.cost
+		k.machine.BeforeExpire(rows, time)
+		rows.t.cost = cost
+	}
+	m.Expire(rows, time)
+}
+
 // gaveUp follows an operation whose effect is unknown. If it has met a lock, it has also kept parts of transactions out.
 func (k *mendedKeyspace) gaveUp(rows *scoped, call machine.Call) {
 	k.altered = true
