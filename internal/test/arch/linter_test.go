@@ -40,7 +40,7 @@ func check(tb testing.TB) { tb.SkipNow() }
 func Example() { time.Sleep(1) }
 `,
 	"node/doc.go", "// Package node.\npackage node\nimport (\"testing\"; \"time\")\nfunc f() { time.Sleep(1) }\nfunc helper(t testing.TB) { t.Skip() }\n",
-	"pbft/doc.go", "// Package pbft.\npackage pbft\nimport (\n_ \"bytes\"\n_ \"math/rand/v2\"\n_ \"time\"\n_ \"unsafe\"\n_ \"example.org/m\"\n_ \"sync\"\n)\n",
+	"pbft/doc.go", "// Package pbft.\npackage pbft\nimport (\n_ \"bytes\"\n_ \"math/rand/v2\"\n_ \"os\"\n_ \"unsafe\"\n_ \"example.org/m\"\n_ \"sync\"\n)\n",
 	"pbft/new_test.go", "package pbft\nimport _ \"time\"\n",
 	"sim/doc.go", "// Package sim.\npackage sim\nimport _ \"math/rand/v2\"\n",
 	"sim/internal/new/doc.go", "// Package new.\npackage new\nimport _ \"math/rand\"\n",
@@ -74,7 +74,7 @@ func TestLinter(t *testing.T) {
 		"kv/execute_test.go:7: use of `t.Skip` forbidden",
 		"node/doc.go:5: use of `t.Skip` forbidden",
 		"pbft/doc.go:5: import 'math/rand/v2' is not allowed",
-		"pbft/doc.go:6: import 'time' is not allowed",
+		"pbft/doc.go:6: import 'os' is not allowed",
 		"pbft/doc.go:7: import 'unsafe' is not allowed",
 		"pbft/doc.go:8: import 'example.org/m' is not allowed",
 		"pbft/doc.go:9: import 'sync' is not allowed",
