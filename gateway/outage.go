@@ -95,7 +95,7 @@ func (g *Gateway) health(ctx context.Context, serializable, withAlarms bool) err
 	if g.running.Err() != nil {
 		return rpctypes.ErrStopped
 	}
-	if g.checkAuth(ctx) != nil {
+	if !serializable && g.checkAuth(ctx) != nil {
 		return errors.New(authDisabledText)
 	}
 	check := func(ctx context.Context) error {

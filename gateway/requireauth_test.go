@@ -71,7 +71,7 @@ func TestGatewayThatRequiresAuthenticationRefusesCallsWithoutIt(t *testing.T) {
 	if got := get("/v1/keys/k", "")(); !strings.HasPrefix(got, "403 ") || !strings.Contains(got, "tagma auth enable") {
 		t.Errorf("a read of the HTTP API gets %s", got)
 	}
-	for path, want := range map[string]string{"/readyz": "503 ", "/health": "503 ", "/health?serializable=true": "503 ", "/livez": "200 "} {
+	for path, want := range map[string]string{"/readyz": "503 ", "/health": "503 ", "/health?serializable=true": "200 ", "/livez": "200 "} {
 		if got := get(path, "")(); !strings.HasPrefix(got, want) || strings.Contains(got, "tagma auth enable") != (want == "503 ") {
 			t.Errorf("%s answers %s", path, got)
 		}
