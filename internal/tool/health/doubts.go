@@ -84,9 +84,9 @@ func (d *Doubts) String() string {
 // ReturningUsers says what a loss of writes in a group does to access.
 func ReturningUsers(s *directory.Snapshot) string {
 	if !protocol.Has(s.Protocol(), protocol.EndedLogins) {
-		return "deleted users, earlier passwords and roles, and ended logins may return"
+		return "deleted users, earlier passwords and roles, and ended logins may return, and authentication may be disabled again"
 	}
-	return "all logins end, and deleted users, earlier passwords and roles may return"
+	return "all logins end, and deleted users, earlier passwords and roles may return, and authentication may be disabled again"
 }
 
 // LoseWrites warns of what a loss of writes in some groups does to transactions and to access.

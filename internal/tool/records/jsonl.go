@@ -182,7 +182,7 @@ func parseObject(text []byte, format Format, warn func(string)) (Pair, error) {
 func parseExpiry(content json.Token) (time.Time, error) {
 	text, _ := content.(string)
 	for _, zone := range []string{"Z07:00", "Z0700", "Z07"} { // as RFC 3339, strftime and SQL write it
-		if expires, err := time.Parse("2006-01-02T15:04:05"+zone, strings.Replace(text, " ", "T", 1)); err == nil {
+		if expires, err := time.Parse("2006-01-02T15:04:05"+zone, strings.Replace(text, " ", "T", 1)); err == nil && !expires.IsZero() {
 			return expires, nil
 		}
 	}
