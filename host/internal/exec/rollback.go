@@ -37,7 +37,7 @@ func (x *Executor) StatesRollback(q *pbft.Request) (states bool) {
 	return states && slices.Contains(cfg.Members, q.Client)
 }
 
-// rollBack ends a slot that has decided on a rollback, and returns the keyspaces whose versions have jumped.
+// rollBack ends a slot that has decided on a group.Jump, and returns the keyspaces whose versions have jumped.
 //
 // It visits all keyspaces in this one slot, because a group whose states differ has no stable checkpoints, and so
 // few slots left. Keyspaces that are not served are copies in a move, which must stay equal to their originals.
@@ -46,15 +46,16 @@ func (x *Executor) rollBack(t *tracked) (changed [][]byte) {
 	if !bumps || t.control == nil {
 		return nil
 	}
-	b, decided := t.control.RollbackBump(t.env)
-	if !decided {
+	jump := t.control.Jump()
+	if len(jump.Ranges) == 0 {
 		return nil
 	}
 	t.eachKeyspace(func(hash wire.Digest) {
-		if !t.control.ServesPosition(uint64(binary.BigEndian.Uint32(hash[:]))) {
+		position := uint64(binary.BigEndian.Uint32(hash[:]))
+		if !jump.Ranges.Has(position) || !t.control.ServesPosition(position) {
 			return
 		}
-		t.bump(m, hash, b)
+		t.bump(m, hash, jump.Bump)
 		if name := t.usageOf(hash).name; len(name) > 0 {
 			changed = append(changed, bytes.Clone(name))
 		}

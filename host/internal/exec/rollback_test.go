@@ -191,3 +191,31 @@ func TestStagedSwitchSurvivesARollbackInEverySlot(t *testing.T) {
 		t.Errorf("the size is wrong by %d bytes", usage.Bytes)
 	}
 }
+
+// The target of a sealed move is lost. It may have served, and given revisions that the source's copy lacks.
+func TestSourceThatServesAgainJumpsIfItsTargetLostWrites(t *testing.T) {
+	moved, stayed, put := []byte("moved"), []byte("stayed"), kv.Put{Key: []byte("key")}
+	for _, lossy := range []bool{false, true} {
+		x := newTable(t, 1, 1)
+		x.expect(kv.CodeOK, moved, put)
+		x.expect(kv.CodeOK, stayed, put)
+		at := directory.Position(moved)
+		orders := directory.Orders{Number: 1, Move: directory.Move{Number: 1, Source: 1, Target: 2, Ranges: directory.Ranges{{Lo: at, Hi: at + 1}}}}
+		x.witness(control.TopicOrders, orders.Number, &orders)
+		for page := uint64(1); x.Control().Status.Phase != directory.Sealed; page++ {
+			if x.batch(x.rollback(1, control.NewStatement(control.TopicAck, 0, control.PageNumber(1, page), nil))); page > 100 {
+				t.Fatalf("the source is still %s", x.Control().Status.Phase)
+			}
+		}
+		orders.Number, orders.Move.Stage, orders.Move.SourceLost = 2, directory.Cancelled, lossy
+		x.witness(control.TopicOrders, orders.Number, &orders)
+
+		if jumped := x.expect(kv.CodeOK, moved, put).Revision > 3; jumped != lossy || x.expect(kv.CodeOK, stayed, put).Revision != 3 {
+			t.Errorf("writes were lost: %t; the moved keyspace has jumped: %t; or the other one has", lossy, jumped)
+		}
+		x.expect(kv.CodeOK, moved, kv.Range{Interval: kv.Key(put.Key), Revision: 2})
+		if lossy {
+			x.expect(kv.CodeCompacted, moved, kv.Range{Interval: kv.Key(put.Key), Revision: 3})
+		}
+	}
+}

@@ -256,3 +256,20 @@ func TestRefoundWaitsForThePartnerOfAMove(t *testing.T) {
 		}
 	}
 }
+
+func TestSealedSourceLearnsThatItsTargetLostWrites(t *testing.T) {
+	for _, c := range []struct {
+		version     int
+		lossy, told bool
+	}{{protocol.Newest, false, false}, {protocol.Newest, true, true}, {protocol.V6, true, false}} {
+		f := fixtureOfProtocol(t, c.version)
+		f.plans(&directory.StartMove{Target: 1, Ranges: firstPositions})
+		f.reaches(0, 1, directory.Sealed)
+		x := f.condemnGroupOne()
+		x.Lossy = c.lossy
+		f.must(f.Run(x))
+		if m := f.Group(0).Orders.Move; m.Stage != directory.Cancelled || m.SourceLost != c.told {
+			t.Errorf("%+v: the source's move is %+v", c, m)
+		}
+	}
+}

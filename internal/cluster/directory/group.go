@@ -148,7 +148,9 @@ type Move struct {
 	Ranges         Ranges
 	Stage          Stage
 	Started        int64 // agreed time of group 0
-	SourceLost     bool  // the source is condemned, so the target cancels unless it has the last page
+	// SourceLost says that the source is condemned, so the target cancels unless it has the last page. To a sealed
+	// source whose move is cancelled, it says that its copy may be outdated, so the versions in it must jump.
+	SourceLost bool
 }
 
 // Code implements codec.Value.

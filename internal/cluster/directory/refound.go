@@ -233,6 +233,7 @@ func (x *Refound) settleMove(d *Directory, m Move, g *Group) error {
 		m.Stage, partner.Ranges, g.Ranges = Moved, partner.Ranges.Without(m.Ranges), g.Ranges.Union(m.Ranges)
 	default:
 		m.Stage = Cancelled
+		m.SourceLost = m.SourceLost || (x.Lossy && protocol.Has(d.Protocol(), protocol.Rollbacks))
 	}
 	if m.Source == x.Group {
 		m.Source = g.ID

@@ -127,7 +127,10 @@ func (s *State) followMove(e *Env) {
 		s.setPhase(directory.Aborted)
 	case m.Stage == directory.Cancelled || m.Stage == directory.Moved:
 		if m.Stage == directory.Cancelled && phase == directory.Sealed {
-			s.openRanges(e) // only a Refound cancels a sealed move, once the target is fenced
+			s.openRanges(e)                                // only a Refound cancels a sealed move, once the target is fenced
+			if m.SourceLost && s.has(protocol.Rollbacks) { // the target may have served, and lost its writes
+				s.jump(e, m.Ranges)
+			}
 		}
 		s.move = transfer{scanned: source == (m.Stage == directory.Cancelled), bytes: s.move.bytes}
 		s.setPhase(directory.Cleaning)

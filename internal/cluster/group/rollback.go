@@ -3,6 +3,7 @@ package group
 import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -28,15 +29,25 @@ func (s *State) RollbackStatement() control.Statement {
 // LastRollback returns the slot at whose end all versions last jumped, or 0. The group repeats no result up to that slot.
 func (s *State) LastRollback() uint64 { return s.rollbacks.slot }
 
-// RollbackBump returns the jump that the present slot must give every keyspace, if it has decided on a rollback.
-// It compacts the history, because a watcher may have seen other events at the same versions.
-func (s *State) RollbackBump(e *Env) (b machine.Bump, decided bool) {
-	return machine.Bump{To: s.Floor(), Compact: true}, s.rollbacks.slot == e.Seq
+// Jump is what the present slot must do to the versions of some keyspaces.
+type Jump struct {
+	machine.Bump
+	Ranges directory.Ranges // none if it has decided on no jump
 }
 
+// Jump returns that of the present slot.
+func (s *State) Jump() Jump { return s.slot.jump }
+
+// rollBack also compacts the history, because a watcher may have seen other events at the same versions.
 func (s *State) rollBack(e *Env) {
 	s.rollbacks = rollbacks{s.rollbacks.count + 1, e.Seq}
 	e.Control.Set([]byte{rowRollback}, codec.Encode(&s.rollbacks))
+	s.slot.jump.Compact = true
+	s.jump(e, s.Served())
+}
+
+func (s *State) jump(e *Env, ranges directory.Ranges) {
 	s.raiseFloor(e, versionFloor(min(max(machine.BumpTarget(e.Time), s.Floor()+minRollbackJump), machine.MaxBump)))
+	s.slot.jump.To, s.slot.jump.Ranges = s.Floor(), s.slot.jump.Ranges.Union(ranges)
 	s.publish()
 }

@@ -101,6 +101,7 @@ type State struct {
 // slot is what the current slot has done.
 type slot struct {
 	Outcome
+	jump   Jump
 	acked  bool
 	writes []write // to moving rows
 	payer  []byte  // the key of the debt that writes are billed to now, or nil
