@@ -202,7 +202,7 @@ func (r *refounding) collect(ctx context.Context, work string) error {
 	} else if r.survivors.unproven && r.OnUnproven != nil {
 		r.OnUnproven()
 	}
-	s := salvage.NewSuccessor(g, own)
+	s := salvage.NewSuccessor(r.directory, g, own)
 	for _, p := range saved.Parts {
 		if !s.Lacks(p.Ranges) {
 			continue

@@ -285,7 +285,7 @@ func (b *Builder) Finish(into Store) (*directory.Attestation, error) {
 		}
 		own = Recovered{Remains: r, Complete: b.coverage(r.Executed(), r.Plane().NextMembers()).Complete()}
 	}
-	successor := NewSuccessor(b.old, own)
+	successor := NewSuccessor(b.job.Directory, b.old, own)
 	if doubt := b.doubt(own, successor); doubt != "" {
 		return nil, fmt.Errorf("%w: %s; give each survivor's directory to `tagma recover group %d` with --from", control.ErrUnproven, doubt, b.old.ID)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -20,12 +21,22 @@ type Successor struct {
 }
 
 // NewSuccessor takes what the lost group's own state has.
-func NewSuccessor(lost *directory.Group, own Recovered) *Successor {
-	base := group.NewBase(lost, nil, nil)
+func NewSuccessor(d *directory.Snapshot, lost *directory.Group, own Recovered) *Successor {
+	base, outdated := group.NewBase(lost, nil, nil), false
 	if own.Usable() {
-		base = group.NewBase(lost, own.Remains.Plane().State(), own.Remains.Plane().Env())
+		s := own.Remains.Plane().State()
+		base, outdated = group.NewBase(lost, s, own.Remains.Plane().Env()), s != nil && outdatedByTarget(d, lost, s.Status)
 	}
-	return &Successor{Base: base, Lossy: own.Lossy(lost) || len(base.Missing) > 0}
+	return &Successor{Base: base, Lossy: own.Lossy(lost) || len(base.Missing) > 0 || outdated}
+}
+
+// outdatedByTarget reports whether a group had sealed a move whose target may have served, and has been rebuilt without
+// those writes. It needs protocol 7, because the builds of a cluster must attest the same root.
+func outdatedByTarget(d *directory.Snapshot, source *directory.Group, status directory.Status) bool {
+	m := source.Orders.Move
+	sealed := status.Move == m.Number && status.Phase == directory.Sealed
+	target := d.Group(m.Target)
+	return protocol.Has(d.Protocol(), protocol.Rollbacks) && sealed && m.Stage == directory.Cancelled && target != nil && target.LostFrom != 0
 }
 
 // Lacks reports whether any of these ranges is still missing.
