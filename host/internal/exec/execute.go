@@ -97,8 +97,8 @@ func (x *Executor) admitRequest(space *scoped, q *pbft.Request) *session {
 	s := x.openSession(space, q, t.present)
 	switch {
 	case s.verdict != verdictRun:
-	case t.spent():
-		s.verdict = verdictLater // this batch has cost enough
+	case t.spent() || t.awaitsJump(q.Keyspace):
+		s.verdict = verdictLater // it runs in a later batch
 		x.out.Postponed = append(x.out.Postponed, q)
 	case s.fresh && t.has(protocol.ManySessions) && !x.addRecord(space, q):
 		s.verdict = verdictLater

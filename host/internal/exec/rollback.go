@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -35,6 +36,15 @@ func (x *Executor) StatesRollback(q *pbft.Request) (states bool) {
 	want := control.EncodeOp(cfg.Group, &control.Witness{Epoch: cfg.Epoch, Statements: []control.Statement{x.Control().RollbackStatement()}})
 	q.Each(func(op []byte) { states = bytes.Equal(op, want) })
 	return states && slices.Contains(cfg.Members, q.Client)
+}
+
+// awaitsJump reports whether this slot has reopened an outdated copy of a keyspace, whose next versions a lost target may have given.
+func (t *tracked) awaitsJump(keyspace []byte) bool {
+	if t.control == nil {
+		return false
+	}
+	jump := t.control.Jump()
+	return len(jump.Ranges) > 0 && !jump.Compact && jump.Ranges.Has(directory.Position(keyspace))
 }
 
 // rollBack ends a slot that has decided on a group.Jump, and returns the keyspaces whose versions have jumped.

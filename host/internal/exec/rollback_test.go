@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
@@ -192,6 +193,19 @@ func TestStagedSwitchSurvivesARollbackInEverySlot(t *testing.T) {
 	}
 }
 
+// seal takes the move of a keyspace as far as the hand-over, and returns the orders that cancel it.
+func (x *table) seal(moved []byte, lossy bool) *directory.Orders {
+	x.moveAway(moved)
+	for page := uint64(1); x.Control().Status.Phase != directory.Sealed; page++ {
+		if x.batch(x.rollback(1, control.NewStatement(control.TopicAck, 0, control.PageNumber(1, page), nil))); page > 100 {
+			x.t.Fatalf("the source is still %s", x.Control().Status.Phase)
+		}
+	}
+	orders := x.Control().Orders
+	orders.Number, orders.Move.Stage, orders.Move.SourceLost = orders.Number+1, directory.Cancelled, lossy
+	return &orders
+}
+
 // The target of a sealed move is lost. It may have served, and given revisions that the source's copy lacks.
 func TestSourceThatServesAgainJumpsIfItsTargetLostWrites(t *testing.T) {
 	moved, stayed, put := []byte("moved"), []byte("stayed"), kv.Put{Key: []byte("key")}
@@ -199,16 +213,8 @@ func TestSourceThatServesAgainJumpsIfItsTargetLostWrites(t *testing.T) {
 		x := newTable(t, 1, 1)
 		x.expect(kv.CodeOK, moved, put)
 		x.expect(kv.CodeOK, stayed, put)
-		at := directory.Position(moved)
-		orders := directory.Orders{Number: 1, Move: directory.Move{Number: 1, Source: 1, Target: 2, Ranges: directory.Ranges{{Lo: at, Hi: at + 1}}}}
-		x.witness(control.TopicOrders, orders.Number, &orders)
-		for page := uint64(1); x.Control().Status.Phase != directory.Sealed; page++ {
-			if x.batch(x.rollback(1, control.NewStatement(control.TopicAck, 0, control.PageNumber(1, page), nil))); page > 100 {
-				t.Fatalf("the source is still %s", x.Control().Status.Phase)
-			}
-		}
-		orders.Number, orders.Move.Stage, orders.Move.SourceLost = 2, directory.Cancelled, lossy
-		x.witness(control.TopicOrders, orders.Number, &orders)
+		orders := x.seal(moved, lossy)
+		x.witness(control.TopicOrders, orders.Number, orders)
 
 		if jumped := x.expect(kv.CodeOK, moved, put).Revision > 3; jumped != lossy || x.expect(kv.CodeOK, stayed, put).Revision != 3 {
 			t.Errorf("writes were lost: %t; the moved keyspace has jumped: %t; or the other one has", lossy, jumped)
@@ -217,5 +223,20 @@ func TestSourceThatServesAgainJumpsIfItsTargetLostWrites(t *testing.T) {
 		if lossy {
 			x.expect(kv.CodeCompacted, moved, kv.Range{Interval: kv.Key(put.Key), Revision: 3})
 		}
+	}
+}
+
+func TestSourceServesNoWriteBeforeItsJump(t *testing.T) {
+	x, moved, stayed, put := newTable(t, 1, 1), []byte("moved"), []byte("stayed"), kv.Put{Key: []byte("key")}
+	x.expect(kv.CodeOK, moved, put)
+	orders := x.seal(moved, true)
+	cancel := x.rollback(1, control.NewStatement(control.TopicOrders, 0, orders.Number, codec.Encode(orders)))
+	write := x.next(moved, 2, put.Encode())
+	replies := x.batch(cancel, write, x.next(stayed, 2, put.Encode()))
+	if len(replies) != 2 || replies[0].Status != pbft.Refused || replies[1].Status != pbft.Done {
+		t.Fatalf("in the slot of the jump, the moved keyspace and the other answer %+v", replies)
+	}
+	if p := x.ask(write); p.Status != pbft.Done || x.Version(moved) <= machine.BumpTarget(x.wall) {
+		t.Errorf("in the next slot, the write gets %v at revision %d", p.Status, x.Version(moved))
 	}
 }
