@@ -319,6 +319,22 @@ func TestGivingUpPostponesNoRequest(t *testing.T) {
 	}
 }
 
+func TestReplayExpiresNoLeaseAfterAnotherIsLost(t *testing.T) {
+	x := newTable(t, 0, 0)
+	x.expect(kv.CodeOK, left, kv.Grant{ID: 1, TTL: 10})
+	x.expect(kv.CodeOK, left, kv.Grant{ID: 2, TTL: 5})
+	x.expect(kv.CodeOK, left, kv.Put{Key: []byte("k"), Value: []byte("v"), Lease: 1})
+	m := x.lose(left, partMachine, "\x04\x00\x00\x00\x00\x00\x00\x00\x02")
+	for range 300 {
+		x.wall += 100
+		x.batch()
+	}
+	x.requireValue(left, "k", "v")
+	if !slices.ContainsFunc(m.Finish(), func(x loss.Item) bool { return string(x.Key) == "k" }) {
+		t.Error("the key is not listed")
+	}
+}
+
 func TestLossDuringADeletionKeepsItsLock(t *testing.T) {
 	x := newTable(t, 0, 0)
 	x.expect(kv.CodeOK, left, kv.Access{Do: kv.UserAdd, User: "ann"})
