@@ -65,6 +65,29 @@ func TestLostLeaseEndsNoOtherEarly(t *testing.T) {
 	}
 }
 
+// A short lease that may have been granted decides whether the old group has noticed the outage, and extended the other.
+func TestLeaseInDoubtPutsOverdueOnesInDoubt(t *testing.T) {
+	short, put := kv.Grant{ID: 2, TTL: 5}, kv.Put{Key: []byte("k1"), Lease: 1}
+	for _, c := range []struct{ granted, hasKey bool }{{true, true}, {true, false}, {false, true}} {
+		h := newDamagedHistory(1)
+		if h.run(kv.Grant{ID: 1, TTL: 30}); c.hasKey {
+			h.run(put)
+		}
+		h.damage()
+		if h.mended.Doubt(h.rest, mendCall(short, h.now)); c.granted {
+			h.whole.do(short, h.now)
+		}
+		h.now += 12_000
+		if h.wait(20_000); !c.hasKey {
+			h.run(put)
+		}
+		if _, lives := h.truth()["k1"]; lives != c.granted {
+			t.Fatalf("%+v: the old group has the key: %t", c, lives)
+		}
+		h.check(t, 0)
+	}
+}
+
 // While authentication is disabled, the role root can be deleted or taken from the user root.
 func TestRevokedRootRoleDoesNotReturn(t *testing.T) {
 	as := func(user string, op kv.Op) kv.Op { return kv.As{User: user, Op: op} }

@@ -43,6 +43,15 @@ func TestPhaseFollowsTheOrders(t *testing.T) {
 	}
 }
 
+func TestSealedSourceJumpsOnlyFromProtocol7(t *testing.T) {
+	for version, want := range map[int]bool{protocol.V6: false, protocol.Newest: true} {
+		h, _ := inPhase(t, directory.Sealed)
+		h.Policy.Protocol = version
+		h.order(func(o *directory.Orders) { o.Move.Stage, o.Move.SourceLost = directory.Cancelled, true })
+		h.expect(h.Floor() > 0 == want, "under protocol %d, the floor of versions is %d", version, h.Floor())
+	}
+}
+
 func TestTargetNeverOpensACancelledMove(t *testing.T) {
 	h, _ := inPhase(t, directory.Receiving)
 	h.move.seal = lastChunk(seal{}).seal
