@@ -1,6 +1,9 @@
 package transport
 
-import "testing"
+import (
+	"testing"
+	"testing/synctest"
+)
 
 func TestRankFollowsPrefer(t *testing.T) {
 	in := NewInbox(0)
@@ -50,4 +53,25 @@ func TestRankFollowsPrefer(t *testing.T) {
 	in.Prefer(member)
 	put(changing, "g")
 	expect("after junk from a member", Wasteful, "g")
+}
+
+func TestPreferWakesTheReaderOfAWastefulConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in, read := NewInbox(0), 0
+		defer in.Close()
+		early := in.feedFor(1)
+		for range wasteKept {
+			early.frames.Judge(false)
+		}
+		go func() {
+			for read < 2*wasteLimit && early.put(Received{Frame: []byte("vote")}) {
+				read++
+			}
+		}()
+		synctest.Wait()
+		in.Prefer(func(Key) bool { return true })
+		if synctest.Wait(); read != 2*wasteLimit {
+			t.Errorf("only %d frames of a new member were read", read)
+		}
+	})
 }

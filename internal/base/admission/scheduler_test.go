@@ -20,6 +20,7 @@ type testNode struct {
 	numbers []uint64
 
 	missed  uint64
+	renewal uint64
 	useless bool
 	takes   time.Duration // for each frame
 }
@@ -37,7 +38,7 @@ func (n *testNode) Now() time.Time            { return n.now }
 func (n *testNode) Describe(c Call) Call      { return c }
 func (n *testNode) DeliverForwarded(c Call)   { n.Deliver(c, c) }
 func (n *testNode) Misses(c Call) bool        { return c.Identified && c.ID.Number == n.missed }
-func (n *testNode) Renews(Call) bool          { return false }
+func (n *testNode) Renews(c Call) bool        { return c.ID.Number == n.renewal }
 func (n *testNode) Parked(Call, Call)         {}
 func (n *testNode) Connections(Key) int       { return 1 }
 
@@ -202,6 +203,50 @@ func TestConnectionHasFewRenewalsExempted(t *testing.T) {
 	now := time.Unix(1, 0)
 	if !c.exempts(now) || c.exempts(now.Add(exemptEvery/2)) || !c.exempts(now.Add(exemptEvery)) {
 		t.Error("want one renewal in each period")
+	}
+}
+
+func TestOnlyTheRenewalIsExempt(t *testing.T) {
+	n := overQuota(t, 2)
+	n.renewal = 2
+	n.expect("over the quota", 2, 0)
+	n.FromClient(newCall(light, Request, 3), func() bool { return true })
+	if _, counted := n.Replied(light, RequestID{Number: 3}); !counted {
+		t.Error("a later request counts towards no share")
+	}
+}
+
+// A client that reconnects sends its request again, and needs the answer on the new connection.
+func TestCopyFromAnotherConnectionIsParkedToo(t *testing.T) {
+	n := overQuota(t, 1)
+	n.conns[heavy] = &Connection{}
+	n.send(newCall(heavy, Request, 1))
+	n.expect("over the quota", 0)
+	n.Replied(heavy, RequestID{})
+	n.expect("after the reply", 1, 1)
+}
+
+func TestUselessReadsAreNoRepeats(t *testing.T) {
+	n := newTestNode(t)
+	n.order(100)
+	n.useless = true
+	for range WasteLimit + 1 {
+		n.send(newCall(heavy, Read, 1))
+		n.Serve()
+	}
+	if n.lines[heavy].Rank() != Wasteful {
+		t.Error("useless reads go unnoticed")
+	}
+}
+
+func TestQueueForgetsAKeyWithItsLastLineAndFrame(t *testing.T) {
+	q := NewQueue(func(int) int { return 1 })
+	idle, busy := q.Open(light), q.Open(heavy)
+	q.Push(busy, 1)
+	q.Close(idle)
+	q.Close(busy)
+	if _, ok := q.Pop(Ordinary); !ok || len(q.sources) != 0 {
+		t.Errorf("the frame has stayed: %t; %d keys are left", ok, len(q.sources))
 	}
 }
 
