@@ -14,8 +14,8 @@ const exemptEvery = 500 * time.Millisecond
 // So each request that a replica takes earns its key some repeats. They are the key's, because a backup may fetch a
 // request before it has read the client's own copy (overload.TestCorrectClientsOfAnyShape).
 const (
-	// repeatsEach covers a wait of 9 s, which is beyond a client's default timeout. A repeat costs about a tenth
-	// of a request, so a hostile client can at most double its cost.
+	// repeatsEach covers a wait of 9 s, which is beyond a client's default timeout. A hostile key may spend
+	// them on false signatures, but still gets only its turn, and no more than its share of valid requests.
 	repeatsEach = 8
 	// maxRepeats covers the 4,096 requests that a replica can hold. It bounds the burst that a key can save up for.
 	maxRepeats = repeatsEach * 4096
