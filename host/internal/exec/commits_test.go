@@ -212,6 +212,7 @@ func TestDeletedKeyspaceGetsNoWriteOfAnEarlierPart(t *testing.T) {
 func TestSplitWaitsForLocks(t *testing.T) {
 	for _, late := range []bool{false, true} {
 		x := newTable(t, 20, 10)
+		x.wall = x.Due() // the shard then looks at its history only after the wait
 		m, parts := x.transaction(x.root, right, puts("key3", "new"), kv.Txn{})
 		x.expect(kv.CodeOK, x.root, parts[0])
 		x.order(directory.SplitShard{Levels: 1})

@@ -158,9 +158,10 @@ var deferredWork = map[string]func(*table){
 	"history of a shard": func(x *table) {
 		x.Sessions.Expiry *= 100 // the history lasts for hours
 		x.putMany(x.root, 32, 0)
-		x.wall = x.Due()
+		const period = 3_600_000 // the default of table-history
+		x.wall += period
 		x.batch()
-		x.wall = x.Due()
+		x.wall += period
 	},
 	"defragmentation": func(x *table) { x.expect(kv.CodeOK, x.root, kv.Sweep{Defragment: true}) },
 	"drop":            func(x *table) { x.expect(kv.CodeOK, x.root, kv.Drop{}) },
