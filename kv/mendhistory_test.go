@@ -75,7 +75,7 @@ func (h *damagedHistory) wait(millis int64) {
 		for _, r := range []mendRows{h.whole, h.rest} {
 			if r.Rows != nil && (kv.Machine{}).Due(r) != 0 && (kv.Machine{}).Due(r) <= h.now {
 				if r == h.rest {
-					h.mended.BeforeExpire(r, h.now)
+					h.mended.(loss.ExpiryGuard).BeforeExpire(r, h.now)
 				}
 				kv.Machine{}.Expire(r, h.now)
 			}

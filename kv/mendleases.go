@@ -38,7 +38,7 @@ func (m *mended) doubtLease(s *store, id int64) {
 	}
 }
 
-// BeforeExpire implements loss.Mended. The lease that ends first decides when outages are noticed, so once
+// BeforeExpire implements loss.ExpiryGuard. The lease that ends first decides when outages are noticed, so once
 // any is lost or in doubt, the old group may have extended all the others. None expires then: it is renewed, and is in doubt.
 func (m *mended) BeforeExpire(rows machine.Rows, time int64) {
 	if !m.checksLost && len(m.leases.ids) == 0 {

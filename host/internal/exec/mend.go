@@ -304,8 +304,6 @@ func (*untouched) Repeat(_ machine.Rows, _ machine.Call, execute func() []byte) 
 
 func (u *untouched) Doubt(machine.Rows, machine.Call) { u.doubted = true }
 
-func (*untouched) BeforeExpire(machine.Rows, int64) {}
-
 func (u *untouched) Finish(machine.Rows) []loss.Item {
 	if !u.doubted {
 		return nil

@@ -97,9 +97,13 @@ func (k *mendedKeyspace) repeat(m machine.Machine, rows *scoped, call machine.Ca
 
 // expire is machine.Timed.Expire in a keyspace that may be damaged. k may be nil.
 func (k *mendedKeyspace) expire(m machine.Timed, rows *scoped, time int64) {
-	if k != nil && k.machine != nil {
+	var guard loss.ExpiryGuard
+	if k != nil {
+		guard, _ = k.machine.(loss.ExpiryGuard)
+	}
+	if guard != nil {
 		cost := rows.t.cost
-		k.machine.BeforeExpire(rows, time)
+		guard.BeforeExpire(rows, time)
 		rows.t.cost = cost
 	}
 	m.Expire(rows, time)

@@ -94,8 +94,12 @@ type Mended interface {
 	Repeat(rows machine.Rows, call machine.Call, execute func() []byte) (certain bool)
 	// Doubt lists that for an operation that may or may not have run.
 	Doubt(rows machine.Rows, call machine.Call)
-	// BeforeExpire precedes machine.Timed.Expire, and keeps it from deleting what may not have been due.
-	BeforeExpire(rows machine.Rows, time int64)
 	// Finish follows the last operation. The caller names the items' group and keyspace.
 	Finish(rows machine.Rows) []Item
+}
+
+// ExpiryGuard is a Mended of a machine.Timed. It is separate because released programs can implement Mended.
+type ExpiryGuard interface {
+	// BeforeExpire precedes machine.Timed.Expire, and keeps it from deleting what may not have been due.
+	BeforeExpire(rows machine.Rows, time int64)
 }
