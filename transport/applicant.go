@@ -2,89 +2,44 @@ package transport
 
 import (
 	"crypto/tls"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/admission"
+)
+
+// This file connects an admission.Acceptor to a server's sockets, goroutines and clock.
+
+// LinkBytes is the memory that a server counts for each connection. An idle one needs a third of that.
+const LinkBytes = 64 << 10
+
+const (
+	defaultMaxLinks = 4096
+
+	// A server reserves file descriptors for so many connections, and borrows those of further ones.
+	reservedUnproven = 16
+	reservedLinks    = 32
 )
 
 // protectedClaim is an ALPN name that is never negotiated. With it a dialer claims a protected key,
 // and may wait in a second set of queues if that is sooner. An older server ignores it.
 const protectedClaim = "tagma/1+protected"
 
-// phase is how far an accepted connection has come. One of an earlier phase has cost the server less.
-type phase uint8
-
-const (
-	silent  phase = iota // its hello has not arrived
-	waiting              // for its turn
-	begun                // its handshake
+var (
+	errCrowd      = errors.New("handshake rate limit exceeded")
+	errAtCapacity = errors.New("the node has no memory or file descriptors left for more connections")
+	errOverloaded = errors.New("the node has no CPU time left for more clients")
 )
 
-// applicant is an accepted connection until it has proven its key.
+// applicant is an accepted connection.
 type applicant struct {
 	*conn
-	neighbours *int // the applicants of its network, including itself
-
-	// The server's mutex guards these, and only the connection's goroutine writes them.
-	phase  phase
-	queues *handshakes // nil while it is silent
-	turn   *turn       // likewise
-
-	overloaded bool // it got no turn while the server paused between handshakes
-}
-
-// applicants are the unproven connections of a server. The server's mutex guards them.
-type applicants struct {
-	list      []*applicant // oldest first
-	bySocket  map[*socket]*applicant
-	byNetwork map[netip.Prefix]*int // how many there are of each network that has some
-}
-
-func (as *applicants) add(c *conn) *applicant {
-	if as.bySocket == nil {
-		as.bySocket, as.byNetwork = map[*socket]*applicant{}, map[netip.Prefix]*int{}
-	}
-	if as.byNetwork[c.wire.from] == nil {
-		as.byNetwork[c.wire.from] = new(int)
-	}
-	a := &applicant{conn: c, neighbours: as.byNetwork[c.wire.from]}
-	*a.neighbours++
-	as.list, as.bySocket[c.wire] = append(as.list, a), a
-	return a
-}
-
-// remove forgets a connection, if it is there.
-func (as *applicants) remove(c *conn) {
-	a := as.bySocket[c.wire]
-	if a == nil {
-		return
-	}
-	delete(as.bySocket, c.wire)
-	at := slices.Index(as.list, a)
-	as.list = slices.Delete(as.list, at, at+1)
-	if *a.neighbours--; *a.neighbours == 0 {
-		delete(as.byNetwork, c.wire.from)
-	}
-}
-
-// crowding returns the applicant that loses its place, which is of the network that has the most.
-// That is its oldest silent one, or else its newest that waits, so that work which has begun is
-// finished. The newest spare applicants had no time to say anything, and are left out unless they have.
-func (as *applicants) crowding(spare int) *applicant {
-	worst := as.list[0]
-	for i, a := range as.list {
-		switch {
-		case a.phase == silent && i >= len(as.list)-spare:
-		case *a.neighbours != *worst.neighbours:
-			if *a.neighbours > *worst.neighbours {
-				worst = a
-			}
-		case a.phase < worst.phase || a.phase == waiting && worst.phase == waiting:
-			worst = a
-		}
-	}
-	return worst
+	admitted   *admission.Conn[*applicant] // the server's mutex guards its contents
+	decided    chan struct{}               // closed when it stops waiting for its turn
+	overloaded bool                        // it got no turn while the server paused between handshakes
 }
 
 // networkOf is what one party can have of addresses: one of IPv4, 2^64 of IPv6.
@@ -98,6 +53,26 @@ func networkOf(a net.Addr) netip.Prefix {
 	return p
 }
 
+// unlock sets the timer for the next handshake that waits, and releases s.mu.
+func (s *Server) unlock() {
+	defer s.mu.Unlock()
+	at, waiting := s.acceptor.NextTurn()
+	switch {
+	case waiting && s.nextTurn == nil:
+		s.nextTurn = time.AfterFunc(time.Until(at), s.dispatch)
+	case waiting:
+		s.nextTurn.Reset(time.Until(at))
+	case s.nextTurn != nil:
+		s.nextTurn.Stop()
+	}
+}
+
+func (s *Server) dispatch() {
+	s.mu.Lock()
+	defer s.unlock()
+	s.acceptor.Dispatch(time.Now())
+}
+
 // greet is called when a client's hello is here, and nothing has been paid for it. It returns when
 // the handshake may begin. For an error TLS sends an alert, which tells the dialer that the server is busy.
 func (s *Server) greet(hello *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -105,20 +80,19 @@ func (s *Server) greet(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		_, _ = hello.Conn.Write(otherKeyAlert) // it is closed in any case
 		return nil, errWantsOtherKey
 	}
-	a := s.enqueue(hello.Conn.(*socket), slices.Contains(hello.SupportedProtos, protectedClaim))
-	if a == nil {
-		return nil, errCrowd
+	s.mu.Lock()
+	a := s.conns[hello.Conn.(*socket)]
+	verdict := s.acceptor.Hello(a.admitted, slices.Contains(hello.SupportedProtos, protectedClaim), time.Now())
+	waits := !a.isDecided()
+	s.unlock()
+	if verdict == admission.Admitted {
+		left := waits && a.awaitTurn()
+		s.mu.Lock()
+		verdict = s.acceptor.Begin(a.admitted, left, time.Now())
+		s.unlock()
 	}
-	if a.turn.waited {
-		patience := time.NewTimer(greetWait)
-		select {
-		case <-a.turn.decided:
-		case <-a.wire.gone:
-		case <-patience.C:
-		}
-		patience.Stop()
-	}
-	if !s.begin(a) {
+	if verdict != admission.Admitted {
+		a.overloaded = verdict == admission.Overloaded
 		return nil, errCrowd
 	}
 	if err := a.wire.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil { // the wait does not count
@@ -130,56 +104,88 @@ func (s *Server) greet(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	return nil, nil
 }
 
-// enqueue has a connection wait for its turn. It returns nil if the connection has lost its place, or gets none.
-func (s *Server) enqueue(wire *socket, claimsProtection bool) *applicant {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	a := s.unproven.bySocket[wire]
-	if a == nil {
-		return nil
-	}
-	if a.queues = s.handshakes; claimsProtection && s.reserve.delay(wire.from) < s.handshakes.delay(wire.from) {
-		a.queues = s.reserve
-	}
-	if a.overloaded = a.queues.hopeless(wire.from); a.overloaded {
-		s.load.Overloaded++
-		return nil
-	}
-	a.phase, a.turn = waiting, a.queues.join(wire.from)
-	return a
-}
-
-// begin ends the wait of a connection, and reports whether its handshake may begin.
-func (s *Server) begin(a *applicant) bool {
-	// A client that gave up waiting gets no handshake, and is not charged. Its debt would
-	// make the next ones give up too, for as long as they keep coming.
-	left := a.turn.waited && a.wire.raw != nil && a.wire.raw.peerLeft()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	granted := a.queues.withdraw(a.turn)
-	if granted && !left && s.unproven.bySocket[a.wire] != nil {
-		a.phase = begun
+func (a *applicant) isDecided() bool {
+	select {
+	case <-a.decided:
 		return true
+	default:
+		return false
 	}
-	if granted {
-		a.queues.settle(a.turn, true)
-	}
-	if a.overloaded = s.handshakePause() > 0; a.overloaded {
-		s.load.Overloaded++
-	} else {
-		s.load.TurnedAway++
-	}
-	return false
 }
 
-// settle ends the turn of a connection whose handshake has begun, and reports whether it was
-// refunded. linked says that the connection has become a link of that key.
-func (s *Server) settle(a *applicant, key Key, linked bool) (refunded bool) {
-	if linked && !s.options.Retired(key) {
-		s.mu.Lock()
-		refunded = s.allowances.take(origin{key, a.wire.from}, time.Now())
-		s.mu.Unlock()
+// awaitTurn returns when the connection has waited long enough, and reports whether its dialer has given up.
+func (a *applicant) awaitTurn() (left bool) {
+	patience := time.NewTimer(admission.HandshakeWait)
+	defer patience.Stop()
+	select {
+	case <-a.decided:
+	case <-a.wire.gone:
+	case <-patience.C:
 	}
-	a.queues.settle(a.turn, refunded)
-	return refunded
+	return a.wire.raw != nil && a.wire.raw.peerLeft()
+}
+
+// seat counts a connection that has proven its key, and closes another if that makes too many.
+// It returns greeting, or a refusal if the connection itself is the one too many.
+func (s *Server) seat(a *applicant, key Key) (answer byte) {
+	s.mu.Lock()
+	verdict, evicted := s.acceptor.Seat(a.admitted, key, time.Now())
+	if verdict == admission.Admitted {
+		if s.rooms[key] == nil {
+			s.rooms[key] = new(room)
+		}
+		a.queue.share(s.rooms[key])
+	}
+	s.unlockAndEvict(evicted)
+	return [...]byte{admission.Admitted: greeting, admission.AtCapacity: refusal, admission.Overloaded: overloadRefusal}[verdict]
+}
+
+// unlockAndEvict closes connections that the acceptor no longer counts, once it has released s.mu.
+func (s *Server) unlockAndEvict(evicted []*admission.Conn[*applicant]) {
+	events := make([]Event, len(evicted))
+	for i, c := range evicted {
+		kind, reason := TooManyConnections, "too many unauthenticated connections; closing one from the busiest address"
+		if c.Phase() == admission.Proven {
+			kind, reason = AtCapacity, "short of memory or file descriptors; closing a connection of a key that has more than its share"
+		} else if c.Phase() == admission.Silent {
+			c.Socket.wire.sayBusy()
+		}
+		events[i] = newEvent(kind, c.Key(), c.Socket.wire.RemoteAddr().String(), reason)
+	}
+	s.unlock()
+	for i, c := range evicted {
+		c.Socket.shut()
+		s.options.Event(events[i])
+	}
+}
+
+// shed gives back the descriptors that the process needs for something else.
+func (s *Server) shed() {
+	s.mu.Lock()
+	if s.closing.Err() != nil {
+		s.mu.Unlock()
+		return
+	}
+	s.running.Add(1) // Close waits for the events (T6)
+	defer s.running.Done()
+	s.unlockAndEvict(s.acceptor.Shed(time.Now()))
+}
+
+// Load is how full a server is, and whom it has turned away since it started.
+type Load struct {
+	Links    int // connections that have proven an allowed key
+	MaxLinks int // ServerOptions.MaxLinks; the limit on open files may allow fewer
+	Waiting  int // connections whose handshake has not begun because of the rate limit, or of ServerOptions.Delay
+
+	Refused    uint64 // connections of allowed keys for which there was no room
+	Overloaded uint64 // connections that were refused, or got no handshake, because of ServerOptions.Delay
+	Displaced  uint64 // links that were closed to make room
+	TurnedAway uint64 // connections that waited for a handshake and got none; their keys are unknown
+}
+
+// Load returns the server's counters. Any goroutine may call it, except from Protected and Retired.
+func (s *Server) Load() Load {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return Load(s.acceptor.Occupancy())
 }

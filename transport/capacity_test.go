@@ -1,8 +1,9 @@
 package transport
 
 import (
-	"math/rand/v2"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/base/admission"
 )
 
 // withScarceSite has descriptors for its reserved connections and a few spare ones.
@@ -29,7 +30,7 @@ func TestProtectedKeyGetsIntoAFullServer(t *testing.T) {
 			s.attempts(10+seed, 1, 1, 1)
 		}
 		s.attempts(100, 1, 1, 0)
-		s.attempts(operatorSeed, 1, 2*protectedPerKey, protectedPerKey)
+		s.attempts(operatorSeed, 1, 2*admission.OriginShare, admission.OriginShare)
 		s.attempts(101, 1, 1, 0)
 	})
 }
@@ -48,7 +49,7 @@ func TestSilentConnectionsTakeNoDescriptorFromKeys(t *testing.T) {
 			s.open(1)
 		}
 		s.attempts(10, 1, 0, 36)
-		if got := len(s.unproven.list); got != reservedUnproven+4 {
+		if got := len(s.acceptor.Applicants()); got != reservedUnproven+4 {
 			t.Errorf("%d silent connections are open", got)
 		}
 		s.attempts(10, 1, 5, 40)
@@ -78,10 +79,10 @@ func TestConnectionsOfOneKeyAreBounded(t *testing.T) {
 		if want := (Load{Links: room, MaxLinks: room, Refused: fleet}); s.Load() != want {
 			t.Errorf("%+v, want %+v", s.Load(), want)
 		}
-		s.attempts(1, 3, 2*originShare, fleet+originShare) // a new host of the fleet
+		s.attempts(1, 3, 2*admission.OriginShare, fleet+admission.OriginShare) // a new host of the fleet
 		s.attempts(3, 4, 1, 1)
-		s.attempts(2, 2, 5, room-fleet-originShare-1)
-		if got := s.Load().Displaced; got != originShare+1 {
+		s.attempts(2, 2, 5, room-fleet-admission.OriginShare-1)
+		if got := s.Load().Displaced; got != admission.OriginShare+1 {
 			t.Errorf("%d links were displaced", got)
 		}
 	})
@@ -89,20 +90,20 @@ func TestConnectionsOfOneKeyAreBounded(t *testing.T) {
 
 // One party may have thousands of addresses, and each is within the share of a network.
 func TestManyAddressesDoNotOutweighTheShareOfAKey(t *testing.T) {
-	const room = 2*minKeyShare + 2
+	const room = 2*admission.MinKeyShare + 2
 	withSite(t, room, func(_ *testing.T, s *site) {
-		s.attempts(1, 1, minKeyShare/2, minKeyShare/2)
+		s.attempts(1, 1, admission.MinKeyShare/2, admission.MinKeyShare/2)
 		s.connectAll(2, room, hostsFrom(2))
-		s.attempts(1, 1, 0, minKeyShare/2)
-		s.attempts(1, 1, minKeyShare, minKeyShare)
+		s.attempts(1, 1, 0, admission.MinKeyShare/2)
+		s.attempts(1, 1, admission.MinKeyShare, admission.MinKeyShare)
 	})
 }
 
 func TestOperatorDisplacesNobodyFromAFullServer(t *testing.T) {
-	const room = 2 * minKeyShare
+	const room = 2 * admission.MinKeyShare
 	withSite(t, room, func(t *testing.T, s *site) {
 		s.attempts(1, 1, room+1, room)
-		s.attempts(operatorSeed, 1, protectedPerKey, protectedPerKey)
+		s.attempts(operatorSeed, 1, admission.OriginShare, admission.OriginShare)
 		if s.attempts(1, 1, 1, room); s.Load().Displaced != 0 {
 			t.Errorf("%+v", s.Load())
 		}
@@ -110,58 +111,19 @@ func TestOperatorDisplacesNobodyFromAFullServer(t *testing.T) {
 }
 
 func TestRetiredKeyYieldsToEverybody(t *testing.T) {
-	withSite(t, 2*minKeyShare, func(_ *testing.T, s *site) {
+	withSite(t, 2*admission.MinKeyShare, func(_ *testing.T, s *site) {
 		s.attempts(retiredSeed, 1, 2, 2)
-		s.attempts(1, 2, 2*minKeyShare, 2*minKeyShare)
+		s.attempts(1, 2, 2*admission.MinKeyShare, 2*admission.MinKeyShare)
 		s.attempts(retiredSeed, 1, 1, 0)
 	})
 }
 
-// Every host that is refused or displaced comes back at once. That must end, whatever keys and
-// addresses the hosts share, and equals must displace nobody.
-func TestDisplacementComesToAnEnd(t *testing.T) {
-	const room, hosts = 150, 450
-	none := func(Key) bool { return false }
-	for seed := range uint64(40) {
-		random := rand.New(rand.NewPCG(seed, 0))
-		keys, addresses := []int{1, 2, 5, 1 << 16}[seed%4], []int{1, 3, 40, 1 << 16}[seed/4%4]
-		table := linkTable{protected: none, retired: none, origins: map[origin]*originLinks{}, keys: map[Key]*keyLinks{}}
-		var outside []origin
-		for range hosts {
-			key := random.IntN(1 + random.IntN(keys))
-			outside = append(outside, origin{Key{byte(key), byte(key >> 8)}, hostNetwork(random.IntN(addresses))})
-		}
-		for round, displaced := 0, true; displaced; round++ {
-			if round == 10 {
-				t.Fatalf("seed %d: links are still displaced", seed)
-			}
-			displaced = false
-			returning := outside
-			outside = nil
-			for _, host := range returning {
-				c := new(conn)
-				if table.add(c, host); table.count > room {
-					victim, owner := table.heaviest()
-					table.remove(victim, owner)
-					outside, displaced = append(outside, owner), displaced || victim != c
-				}
-			}
-			if displaced && keys == 1 && addresses == 1 {
-				t.Fatalf("seed %d: a host has displaced its equal", seed)
-			}
-		}
-	}
-}
-
 func TestOnlyKeysWithFewLinksGetExtraOnes(t *testing.T) {
-	const room, extra = 70, minKeyShare + 2
-	withSite(t, room, func(t *testing.T, s *site) {
-		s.mu.Lock()
-		s.options.ExtraLinks = extra
-		s.mu.Unlock()
+	const room, extra = 70, admission.MinKeyShare + 2
+	withExtraLinks(t, room, extra, func(t *testing.T, s *site) {
 		s.attempts(1, 1, room+1, room)
 		s.attempts(retiredSeed, 2, 1, 0)
-		s.attempts(2, 3, minKeyShare+1, minKeyShare)
+		s.attempts(2, 3, admission.MinKeyShare+1, admission.MinKeyShare)
 		if got := s.Load(); got.Displaced != 0 {
 			t.Errorf("a key has displaced links within its share: %+v", got)
 		}

@@ -10,24 +10,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
-	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
-// The pause between two attempts to connect: doubled from minPause to maxPause,
-// and begun anew after a connection that held for maxPause. Half of each pause
-// is random, lest all links of a cluster return at once.
-const (
-	minPause = 50 * time.Millisecond
-	maxPause = 5 * time.Second
-
-	// These take their places while a server turns a client away. Each attempt costs
-	// that server CPU time which its established clients need.
-	minBusyPause = 4 * time.Second
-	maxBusyPause = 4 * minBusyPause
-	// busyMemory is for how long after a refusal a server that completes no handshake counts as busy, and not as broken.
-	busyMemory = 4 * maxBusyPause
-)
+// busyMemory is for how long after a refusal a server that completes no handshake counts as busy, and not as broken.
+const busyMemory = 4 * admission.MaxBusyRedial
 
 // DialOptions say what to connect to. Up, Down and Event may be nil.
 type DialOptions struct {
@@ -145,34 +133,20 @@ func (l *Link) address() string {
 func (d *dialer) run() {
 	defer close(d.done)
 	defer fdlimit.Process.Hold(1)()
-	var pause, busyPeriod time.Duration
+	redial := admission.Redial{Beat: d.beat}
 	for {
-		began := time.Now()
-		if d.attempt() && time.Since(began) >= maxPause {
-			pause, busyPeriod = 0, 0
+		began, held := time.Now(), time.Duration(0)
+		if d.attempt() {
+			held = time.Since(began)
 		}
-		pause = flow.Backoff(pause, minPause, maxPause)
-		wait := untilBeat(d.beat, pause/2, pause/2)
-		if d.turnedAway() && !d.urgent {
-			busyPeriod = flow.Backoff(busyPeriod, minBusyPause, maxBusyPause)
-			wait = untilBeat(d.beat, busyPeriod, busyPeriod/4)
-		}
-		if !sleep(d.ctx.Done(), wait) {
+		if !sleep(d.ctx.Done(), redial.Next(time.Now(), held, d.turnedAway() && !d.urgent)) {
 			return
 		}
 	}
 }
 
 // newBeat returns a random time in the recent past.
-func newBeat() time.Time { return time.Now().Add(-rand.N(maxBusyPause)) }
-
-// untilBeat returns the time until a multiple of period has passed since beat, but more than least.
-//
-// All links of an identity have one beat, so they try again together, and a client gets a quorum of them or none.
-// Otherwise each full server would give the room that a client has left to another newcomer.
-func untilBeat(beat time.Time, period, least time.Duration) time.Duration {
-	return least + period - (time.Since(beat)+least)%period
-}
+func newBeat() time.Time { return time.Now().Add(-rand.N(admission.MaxBusyRedial)) }
 
 // turnedAway reports whether the server has said that it is busy.
 func (d *dialer) turnedAway() bool {

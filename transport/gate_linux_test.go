@@ -6,6 +6,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/admission"
 )
 
 // Otherwise one burst would lock a network's short-lived clients out for good.
@@ -34,13 +36,15 @@ func TestClientThatLeavesTheGateIsNotCharged(t *testing.T) {
 			_, _ = io.ReadAll(far) // it returns once the end or the reset has arrived
 		}
 		withSite(t, 0, func(t *testing.T, s *site) {
-			c := &conn{wire: newSocket(far)}
-			s.unproven.add(c)
-			defer s.unproven.remove(c)
-			q := s.handshakes.queueOf(c.wire.from, time.Now())
-			q.gate.next = time.Now().Add(greetGap)
-			_, err := s.greet(&tls.ClientHelloInfo{Conn: c.wire})
-			if refunded := q.gate.open(time.Now()); (err != nil) != leaves || refunded != leaves {
+			a := &applicant{conn: &conn{wire: newSocket(far)}, decided: make(chan struct{})}
+			a.admitted, _ = s.acceptor.Accept(a, a.wire.from, time.Now())
+			s.conns[a.wire] = a
+			defer delete(s.conns, a.wire)
+			defer s.acceptor.Close(a.admitted, false, time.Now())
+			limiter, _ := s.standing(a.wire.from)
+			setDebt(limiter, admission.NetworkGap)
+			_, err := s.greet(&tls.ClientHelloInfo{Conn: a.wire})
+			if refunded := limiter.Open(time.Now()); (err != nil) != leaves || refunded != leaves {
 				t.Errorf("the client %s: error %v, and is refunded: %t", client, err, refunded)
 			}
 		})

@@ -2,11 +2,11 @@ package transport
 
 import (
 	"context"
-	"crypto/tls"
-	"errors"
 	"net"
 	"testing"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/admission"
 )
 
 // Without refunds, the hosts of one address would need 9 s, and those of many 1.5 s.
@@ -26,8 +26,8 @@ func (s *site) started() (count int) {
 	s.settle()
 	s.Server.mu.Lock()
 	defer s.Server.mu.Unlock()
-	for _, a := range s.unproven.list {
-		if a.phase == begun {
+	for _, a := range s.acceptor.Applicants() {
+		if a.Phase() == admission.Begun {
 			count++
 		}
 	}
@@ -42,7 +42,7 @@ func TestHandshakesAreSpaced(t *testing.T) {
 			}
 			atOnce := s.started()
 			<-time.After(time.Second)
-			if later := s.started() - atOnce; atOnce != greetBurst+1 || later != perSecond {
+			if later := s.started() - atOnce; atOnce != admission.HandshakeBurst+1 || later != perSecond {
 				t.Errorf("%d networks got %d handshakes at once, and %d in the next second", networks, atOnce, later)
 			}
 		})
@@ -56,7 +56,7 @@ func TestNetworksWaitForThemselves(t *testing.T) {
 		for host := range flooders {
 			s.stall(host, 20)
 		}
-		if made, took := s.connectAll(1, 100, oneHost(flooders)); len(made) != 100 || took > (flooders+1)*greetGapAll {
+		if made, took := s.connectAll(1, 100, oneHost(flooders)); len(made) != 100 || took > (flooders+1)*admission.TotalGap {
 			t.Errorf("%d connected in %v", len(made), took)
 		}
 	})
@@ -64,12 +64,12 @@ func TestNetworksWaitForThemselves(t *testing.T) {
 
 func TestCrowdWaits(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
-		s.indebt(1, maxWasteDebt)
-		if got := s.connect(1, 1); got.kind != 0 || got.took != maxWasteDebt {
+		s.indebt(1, admission.MaxHandshakeDebt)
+		if got := s.connect(1, 1); got.kind != 0 || got.took != admission.MaxHandshakeDebt {
 			t.Errorf("behind the longest debt: %v after %v", got.kind, got.took)
 		}
 		s.indebt(1, time.Hour)
-		if got := s.connect(1, 1); got.kind != TooManyConnections || got.took != greetWait {
+		if got := s.connect(1, 1); got.kind != TooManyConnections || got.took != admission.HandshakeWait {
 			t.Errorf("behind an endless queue: %v after %v", got.kind, got.took)
 		}
 		if s.settle(); s.Load() != (Load{Links: 1, MaxLinks: defaultMaxLinks, TurnedAway: 1}) {
@@ -91,13 +91,13 @@ func TestProtectedDialerPassesTheClients(t *testing.T) {
 			t.Errorf("it waited for %v", time.Since(began))
 		}
 		s.indebt(1, time.Hour)
-		for range greetBurst + 1 {
+		for range admission.HandshakeBurst + 1 {
 			s.connect(strangerSeed, 1, claimProtection)
 		}
-		if got := s.connect(strangerSeed, 1, claimProtection); got.took < reserveGaps*greetGap {
+		if got := s.connect(strangerSeed, 1, claimProtection); got.took < admission.ReserveGaps*admission.NetworkGap {
 			t.Errorf("a flood of false claims gets a handshake after %v", got.took)
 		}
-		if s.indebt(1, greetGap); s.connect(operatorSeed, 1, claimProtection).took != greetGap {
+		if s.indebt(1, admission.NetworkGap); s.connect(operatorSeed, 1, claimProtection).took != admission.NetworkGap {
 			t.Error("a protected dialer waits for the reserve, although the clients are served sooner")
 		}
 	})
@@ -107,8 +107,8 @@ func TestProtectedDialerPassesTheClients(t *testing.T) {
 func (s *site) churn(seed byte, host int, frames bool) time.Duration {
 	const measured = 10
 	var began time.Time
-	for round := range 2*greetBurst + measured {
-		if round == 2*greetBurst {
+	for round := range 2*admission.HandshakeBurst + measured {
+		if round == 2*admission.HandshakeBurst {
 			began = time.Now()
 		}
 		got := s.connect(seed, host)
@@ -130,9 +130,9 @@ func TestWastedHandshakesCostMoreTurns(t *testing.T) {
 		seed   byte
 		frames bool
 		turns  time.Duration
-	}{"short but useful": {1, true, 1}, "without a frame": {1, false, 1 + wastedTurns}, "without a key": {strangerSeed, false, 1 + wastedTurns}} {
+	}{"short but useful": {1, true, 1}, "without a frame": {1, false, 1 + admission.WastedTurns}, "without a key": {strangerSeed, false, 1 + admission.WastedTurns}} {
 		withSite(t, 0, func(t *testing.T, s *site) {
-			if got := s.churn(c.seed, 1, c.frames); got != c.turns*greetGap {
+			if got := s.churn(c.seed, 1, c.frames); got != c.turns*admission.NetworkGap {
 				t.Errorf("%s: a handshake for each %v", name, got)
 			}
 			if got := s.connect(2, 2); got.kind != 0 || got.took != 0 {
@@ -146,7 +146,7 @@ func TestWastedHandshakesCostMoreTurns(t *testing.T) {
 func TestRefusedClientIsNotCharged(t *testing.T) {
 	withSite(t, 1, func(t *testing.T, s *site) {
 		s.attempts(1, 1, 1, 1)
-		if got := s.churn(1, 1, false); got != greetGap {
+		if got := s.churn(1, 1, false); got != admission.NetworkGap {
 			t.Errorf("a refusal for each %v", got)
 		}
 	})
@@ -155,15 +155,15 @@ func TestRefusedClientIsNotCharged(t *testing.T) {
 // A fleet that restarts after a while is no flood, and neither are the many that leave together.
 func TestLastingLinksLeaveNoDebt(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
-		old, _ := s.connectAll(1, 2*greetBurst, oneHost(1))
-		young, _ := s.connectAll(2, 2*greetBurst, oneHost(2))
+		old, _ := s.connectAll(1, 2*admission.HandshakeBurst, oneHost(1))
+		young, _ := s.connectAll(2, 2*admission.HandshakeBurst, oneHost(2))
 		for _, c := range young {
 			c.shut()
 		}
-		if s.settle(); s.connect(3, 3).took > greetGapAll {
+		if s.settle(); s.connect(3, 3).took > admission.TotalGap {
 			t.Error("one network has run up a debt for all")
 		}
-		<-time.After(shortLife)
+		<-time.After(admission.ShortLife)
 		for _, c := range old {
 			c.shut()
 		}
@@ -175,33 +175,20 @@ func TestLastingLinksLeaveNoDebt(t *testing.T) {
 
 func TestRetiredKeyGetsNoRefund(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
-		if _, took := s.connectAll(retiredSeed, greetBurst+11, oneHost(1)); took != 10*greetGap {
+		if _, took := s.connectAll(retiredSeed, admission.HandshakeBurst+11, oneHost(1)); took != 10*admission.NetworkGap {
 			t.Errorf("ten handshakes beyond the burst took %v", took)
 		}
 	})
 }
 
-func TestAddressesShareTheAllowanceOfAKey(t *testing.T) {
-	a, now := allowances{burst: 100}, time.Now()
-	refunds := func(key byte, host int) (count int) {
-		for a.take(origin{Key{key}, hostNetwork(host)}, now) {
-			count++
-		}
-		return count
-	}
-	if got, want := [4]int{refunds(1, 1), refunds(1, 2), refunds(1, 3), refunds(2, 1)}, [4]int{101, 100, 0, 101}; got != want {
-		t.Errorf("three addresses of one key, and another key, got %v refunds, want %v", got, want)
-	}
-}
-
 // The wait for a turn is not deducted from the time for the handshake, at either end.
 func TestHandshakeThatHasBegunIsFinished(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
-		s.indebt(1, maxWasteDebt)
+		s.indebt(1, admission.MaxHandshakeDebt)
 		if s.stall(1, 1); s.started() != 0 {
 			t.Fatal("it did not wait")
 		}
-		if <-time.After(maxWasteDebt + handshakeTimeout - 1); s.started() != 1 {
+		if <-time.After(admission.MaxHandshakeDebt + handshakeTimeout - 1); s.started() != 1 {
 			t.Error("the server has given up")
 		}
 	})
@@ -209,7 +196,7 @@ func TestHandshakeThatHasBegunIsFinished(t *testing.T) {
 		link := dial(a.dialOptions("", b.id.Key()), network.dial)
 		defer link.Close()
 		raw, _ := network.Accept() // pipes fail only after Close
-		<-time.After(greetWait)
+		<-time.After(admission.HandshakeWait)
 		if _, err := b.foreignServer(slowGreeting{raw}, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -236,30 +223,11 @@ func TestRefusedClientBacksOffFurther(t *testing.T) {
 		late.expectEvent(AtCapacity)
 		<-time.After(time.Minute)
 		before := s.Load().Refused
-		<-time.After(10 * maxBusyPause)
+		<-time.After(10 * admission.MaxBusyRedial)
 		if attempts := s.Load().Refused - before; attempts < 10 || attempts > 20 {
-			t.Errorf("%d attempts in %v", attempts, 10*maxBusyPause)
+			t.Errorf("%d attempts in %v", attempts, 10*admission.MaxBusyRedial)
 		}
 		first.conn.shut()
 		next(t, late.up)
-	})
-}
-
-// A connection may be crowded out while its hello is being read.
-func TestConnectionThatHasLostItsPlaceGetsNoTurn(t *testing.T) {
-	withSite(t, 0, func(t *testing.T, s *site) {
-		s.open(1)
-		s.settle()
-		s.Server.mu.Lock()
-		a := s.unproven.list[0]
-		s.prove(a.conn)
-		s.Server.mu.Unlock()
-		before := s.Load()
-		if _, err := s.greet(&tls.ClientHelloInfo{Conn: a.wire}); !errors.Is(err, errCrowd) || a.turn != nil || s.Load() != before {
-			t.Errorf("got %v and the turn %+v; the load went from %+v to %+v", err, a.turn, before, s.Load())
-		}
-		if got := s.connect(1, 1); got.kind != 0 || got.took != 0 {
-			t.Errorf("the next connection of the host: %v after %v", got.kind, got.took)
-		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
 )
 
@@ -19,12 +20,12 @@ const (
 
 	// tunnelGap spaces the tunnels to one target, after a burst. The target charges their
 	// handshakes to the jump server's address, whose own links need the rest of that allowance.
-	tunnelGap = 4 * greetGap
+	tunnelGap = 4 * admission.NetworkGap
 
 	// tunnelGapPerKey spaces one key's tunnels to one target, which leaves turns for the other keys.
 	// It is longer than what the target charges for a wasted handshake. Otherwise one key could keep
 	// the jump server's address in debt there, and delay every link that the server makes itself.
-	tunnelGapPerKey = (1 + wastedTurns + 2) * greetGap
+	tunnelGapPerKey = (1 + admission.WastedTurns + 2) * admission.NetworkGap
 
 	// tunnelWait is how long a tunnel may wait for its turn.
 	tunnelWait = time.Second
@@ -134,8 +135,8 @@ type tunnels struct {
 	files *fdlimit.Account // two for each tunnel, all borrowed
 
 	mu             sync.Mutex
-	open           []*tunnel          // oldest first, at most 2*maxTunnels
-	perKey, shared gates[tunnelQueue] // those used lately; the server's rate of handshakes bounds their number
+	open           []*tunnel                       // oldest first, at most 2*maxTunnels
+	perKey, shared admission.Limiters[tunnelQueue] // those used lately; the server's rate of handshakes bounds their number
 }
 
 // add counts a tunnel, unless that would pass a limit.
@@ -180,11 +181,11 @@ func (ts *tunnels) shed() {
 func (ts *tunnels) enter(now time.Time, t *tunnel, target string) (wait time.Duration, ok bool) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	perKey, inAll := rate{tunnelGapPerKey, greetBurst}, rate{tunnelGap, greetBurst}
-	own, ok := ts.perKey.of(tunnelQueue{target, t.protected, t.key}, now, perKey).enter(now, perKey, tunnelWait)
+	perKey, inAll := admission.Rate{Gap: tunnelGapPerKey, Burst: admission.HandshakeBurst}, admission.Rate{Gap: tunnelGap, Burst: admission.HandshakeBurst}
+	own, ok := ts.perKey.Of(tunnelQueue{target, t.protected, t.key}, now, perKey).Enter(now, perKey, tunnelWait)
 	if !ok {
 		return 0, false
 	}
-	shared, ok := ts.shared.of(tunnelQueue{target: target, protected: t.protected}, now, inAll).enter(now, inAll, tunnelWait)
+	shared, ok := ts.shared.Of(tunnelQueue{target: target, protected: t.protected}, now, inAll).Enter(now, inAll, tunnelWait)
 	return max(own, shared), ok
 }

@@ -8,11 +8,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/admission"
 )
 
 func TestDelayPacesHandshakes(t *testing.T) {
 	const hosts = 11
-	for delay, pause := range map[time.Duration]time.Duration{toleratedDelay: 0, toleratedDelay + 30*time.Millisecond: 30 * time.Millisecond} {
+	for delay, pause := range map[time.Duration]time.Duration{admission.ToleratedDelay: 0, admission.ToleratedDelay + 30*time.Millisecond: 30 * time.Millisecond} {
 		for name, hostOf := range map[string]func(int) int{"one address": oneHost(1), "an address each": hostsFrom(1)} {
 			withSite(t, 0, func(t *testing.T, s *site) {
 				s.delay.Store(int64(delay))
@@ -26,7 +28,7 @@ func TestDelayPacesHandshakes(t *testing.T) {
 
 func TestHopelessConnectionIsTurnedAwayAtOnce(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
-		s.delay.Store(int64(overloadDelay - time.Millisecond))
+		s.delay.Store(int64(admission.OverloadDelay - time.Millisecond))
 		s.stall(1, 30)
 		if got := s.connect(1, 1); got.kind != TooManyConnections || got.took != 0 {
 			t.Errorf("behind a long queue: %v after %v", got.kind, got.took)
@@ -37,7 +39,7 @@ func TestHopelessConnectionIsTurnedAwayAtOnce(t *testing.T) {
 		if got := s.connect(operatorSeed, 1, claimProtection); got.kind != 0 || got.took != 0 {
 			t.Errorf("an operator at that address: %v after %v", got.kind, got.took)
 		}
-		if got := s.connect(1, 2); got.kind != 0 || got.took > 2*overloadDelay {
+		if got := s.connect(1, 2); got.kind != 0 || got.took > 2*admission.OverloadDelay {
 			t.Errorf("another address: %v after %v", got.kind, got.took)
 		}
 	})
@@ -51,10 +53,10 @@ func TestFloodFromManyNetworksDoesNotTakeAllTurnsOfAnOverloadedServer(t *testing
 		}
 		s.connect(retiredSeed, 0)
 		s.connect(1, newcomer)
-		<-time.After(suspectTime / 2) // their debts are paid
-		s.delay.Store(int64(overloadDelay - time.Millisecond))
+		<-time.After(admission.SuspectTime / 2) // their debts are paid
+		s.delay.Store(int64(admission.OverloadDelay - time.Millisecond))
 		for host := range 4 * networks { // as many new ones make the server forget what it can
-			s.handshakes.delay(hostNetwork(1000 + host))
+			s.standing(hostNetwork(1000 + host))
 		}
 		for host := range networks {
 			s.stall((host+1)%networks, 1)
@@ -63,7 +65,7 @@ func TestFloodFromManyNetworksDoesNotTakeAllTurnsOfAnOverloadedServer(t *testing
 			t.Errorf("an address of the flood: %v after %v", got.kind, got.took)
 		}
 		for _, host := range []int{newcomer, newcomer + 1} {
-			if got := s.connect(1, host); got.kind != 0 || got.took > overloadDelay {
+			if got := s.connect(1, host); got.kind != 0 || got.took > admission.OverloadDelay {
 				t.Errorf("host %d: %v after %v", host, got.kind, got.took)
 			}
 		}
@@ -74,19 +76,18 @@ func TestNetworkIsSuspectOnlyWithoutAKeyAndForAWhile(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		suspect := func(host int) bool {
 			s.settle()
-			s.handshakes.mu.Lock()
-			defer s.handshakes.mu.Unlock()
-			return s.handshakes.queueOf(hostNetwork(host), time.Now()).suspect(time.Now())
+			_, suspect := s.standing(hostNetwork(host))
+			return suspect
 		}
 		s.connect(1, 1)
-		s.delay.Store(int64(overloadDelay))
+		s.delay.Store(int64(admission.OverloadDelay))
 		if got := s.connect(1, 2); got.kind != Overloaded || suspect(2) {
 			t.Errorf("a host with a key got %v, and suspect is %t", got.kind, suspect(2))
 		}
 		if s.connect(strangerSeed, 3); !suspect(3) {
 			t.Error("a host without a key is not suspect")
 		}
-		if <-time.After(suspectTime); suspect(3) {
+		if <-time.After(admission.SuspectTime); suspect(3) {
 			t.Error("it stays suspect")
 		}
 	})
@@ -103,9 +104,9 @@ func TestOverloadedServerKeepsItsLinksAndAdmitsOnlyLightKeys(t *testing.T) {
 		for seed := range byte(8) {
 			expect(seed+1, 0)
 		}
-		s.delay.Store(int64(overloadDelay))
+		s.delay.Store(int64(admission.OverloadDelay))
 		expect(9, Overloaded) // all keys are equal
-		for range protectedPerKey {
+		for range admission.OriginShare {
 			expect(operatorSeed, 0, claimProtection)
 		}
 		expect(operatorSeed, Overloaded, claimProtection)
@@ -116,7 +117,7 @@ func TestOverloadedServerKeepsItsLinksAndAdmitsOnlyLightKeys(t *testing.T) {
 		expect(1, Overloaded)
 		expect(9, 0) // key 1 must not keep it out
 		expect(9, Overloaded)
-		if load := s.Load(); load.Links != 8+protectedPerKey+20+1 || load.Displaced != 0 || load.Overloaded != 4 {
+		if load := s.Load(); load.Links != 8+admission.OriginShare+20+1 || load.Displaced != 0 || load.Overloaded != 4 {
 			t.Errorf("the load is %+v", load)
 		}
 	})
@@ -153,21 +154,6 @@ func TestDialerForgetsAnOldRefusal(t *testing.T) {
 	})
 }
 
-func TestLinksThatWereTurnedAwayReturnTogether(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		beat := newBeat()
-		for period := minBusyPause; period <= maxBusyPause; period *= 2 {
-			for range 40 {
-				<-time.After(period / 7)
-				wait := untilBeat(beat, period, period/4)
-				if wait < period/4 || wait > period+period/4 || (time.Since(beat)+wait)%period != 0 {
-					t.Fatalf("%v after the beat, the pause for a period of %v is %v", time.Since(beat), period, wait)
-				}
-			}
-		}
-	})
-}
-
 func TestSlowDialerLearnsWhyItLostItsPlace(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -177,7 +163,7 @@ func TestSlowDialerLearnsWhyItLostItsPlace(t *testing.T) {
 	s := serve(ServerOptions{Identity: b.id, Inbox: b.inbox, MaxLinks: 1, Allow: func(Key) bool { return true }}, listener)
 	defer func() { _ = s.Close() }()
 	var silent []net.Conn
-	for range minUnproven + 1 {
+	for range admission.MinUnproven + 1 {
 		c, err := net.Dial("tcp", s.Addr().String())
 		if err != nil {
 			t.Fatal(err)

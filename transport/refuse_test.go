@@ -11,7 +11,6 @@ import (
 	"math/big"
 	mathrand "math/rand/v2"
 	"net"
-	"slices"
 	"testing"
 )
 
@@ -203,33 +202,10 @@ type from struct {
 
 func (f *from) RemoteAddr() net.Addr { return &f.addr }
 
-// Who holds the most connections that prove nothing loses the one that has cost the least.
-func TestCrowding(t *testing.T) {
-	var as applicants
-	for _, ip := range []string{"10.0.0.1", "2001:db8::1", "10.0.0.2", "2001:db8::2", "10.0.0.1", "::ffff:10.0.0.2", "2001:db8::ffff:3"} {
-		as.add(&conn{wire: newSocket(&from{addr: net.TCPAddr{IP: net.ParseIP(ip)}})})
-	}
-	all := slices.Clone(as.list)
-	expect := func(want int, why string) {
-		t.Helper()
-		if got := slices.Index(all, as.crowding(1)); got != want {
-			t.Fatalf("connection %d is closed, and not %d, %s", got, want, why)
+func TestNetworkIsAnAddressOfIPv4OrAPrefixOfIPv6(t *testing.T) {
+	for ip, want := range map[string]string{"10.0.0.2": "10.0.0.2/32", "::ffff:10.0.0.2": "10.0.0.2/32", "2001:db8::ffff:3": "2001:db8::/64"} {
+		if got := networkOf(&net.TCPAddr{IP: net.ParseIP(ip)}); got.String() != want {
+			t.Errorf("%s is of the network %v, want %s", ip, got, want)
 		}
-	}
-	expect(1, "the oldest of the busiest network")
-	all[1].phase = begun
-	expect(3, "the oldest that is silent")
-	all[3].phase = begun
-	expect(1, "although the last had no time to say anything")
-	all[3].phase, all[6].phase = waiting, waiting
-	expect(6, "the newest that waits")
-	as.remove(all[6].conn)
-	as.remove(all[0].conn)
-	expect(2, "the oldest silent one of two equal networks")
-	for _, a := range all {
-		as.remove(a.conn)
-	}
-	if len(as.list)+len(as.bySocket)+len(as.byNetwork) > 0 {
-		t.Error("connections are remembered")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/base/sockets"
 	"github.com/tagma-db/tagma/wire"
@@ -74,24 +75,21 @@ type ServerOptions struct {
 // links need. At either limit a new connection is refused as AtCapacity, unless it is within the share
 // that its key or its address is guaranteed. It then replaces the newest link of one that has more.
 type Server struct {
-	options    ServerOptions
-	listener   net.Listener
-	tls        *tls.Config
-	delegated  *tls.Config // for dialers that offer a delegation; nil without MayDelegate
-	handshakes *handshakes
-	reserve    *handshakes // for dialers that claim a protected key
-	flood      flood
-	tunnels    tunnels
-	closing    context.Context
-	cancel     context.CancelFunc
-	running    sync.WaitGroup // the accepting goroutine and one for each connection
+	options   ServerOptions
+	listener  net.Listener
+	tls       *tls.Config
+	delegated *tls.Config // for dialers that offer a delegation; nil without MayDelegate
+	flood     flood
+	tunnels   tunnels
+	closing   context.Context
+	cancel    context.CancelFunc
+	running   sync.WaitGroup // the accepting goroutine and one for each connection
 
-	mu         sync.Mutex
-	conns      map[*conn]struct{}
-	unproven   applicants
-	links      linkTable
-	allowances allowances
-	load       Load // only its counters
+	mu       sync.Mutex
+	conns    map[*socket]*applicant
+	rooms    map[Key]*room // of the send queues of each key that has a link
+	acceptor *admission.Acceptor[*applicant]
+	nextTurn *time.Timer // calls dispatch; nil until a connection has waited
 
 	unprovenFiles, linkFiles *fdlimit.Account
 }
@@ -118,18 +116,16 @@ func serveWithin(budget *fdlimit.Budget, options ServerOptions, listener net.Lis
 	options.Protected, options.Retired = orNone(options.Protected), orNone(options.Retired)
 	options.MaxLinks = cmp.Or(max(options.MaxLinks, 0), defaultMaxLinks)
 	if options.Delay == nil {
-		options.Delay = noPause
+		options.Delay = func() time.Duration { return 0 }
 	}
-	s := &Server{
-		options:    options,
-		tls:        options.Identity.serverConfig(),
-		handshakes: newHandshakes(1),
-		reserve:    newHandshakes(reserveGaps),
-		conns:      map[*conn]struct{}{},
-		links:      linkTable{protected: options.Protected, retired: options.Retired, origins: map[origin]*originLinks{}, keys: map[Key]*keyLinks{}},
-		allowances: allowances{burst: options.MaxLinks},
-	}
-	s.handshakes.pause = s.handshakePause
+	s := &Server{options: options, tls: options.Identity.serverConfig(), conns: map[*socket]*applicant{}, rooms: map[Key]*room{}}
+	s.acceptor = admission.NewAcceptor(admission.AcceptorOptions[*applicant]{
+		MaxLinks: options.MaxLinks, ExtraLinks: max(options.ExtraLinks, 0),
+		Protected: options.Protected, Retired: options.Retired, Delay: options.Delay,
+		UnprovenFiles: func(count int) bool { return s.unprovenFiles.Use(count) },
+		LinkFiles:     func(count int) bool { return s.linkFiles.Use(count) },
+		Decided:       func(a *applicant) { close(a.decided) },
+	})
 	s.listener = screened(listener, &s.flood)
 	s.unprovenFiles, s.linkFiles = budget.Account(s.shed), budget.Account(s.shed)
 	s.unprovenFiles.Reserve(reservedUnproven)
@@ -170,8 +166,8 @@ func (s *Server) Close() error {
 		s.cancel()
 		err = s.listener.Close()
 	}
-	for c := range s.conns {
-		c.shut()
+	for _, a := range s.conns {
+		a.shut()
 	}
 	s.mu.Unlock()
 	s.running.Wait()
@@ -191,13 +187,15 @@ func (s *Server) accept() {
 			return
 		case errors.Is(err, errStalled):
 			s.options.Event(newEvent(TooManyConnections, Key{}, s.flood.from.String(), err.Error()))
-			pause = s.flood.pause(floodBatch)
+			s.mu.Lock()
+			pause = s.acceptor.Screened()
+			s.mu.Unlock()
 		case errors.Is(err, errReset):
 			s.options.Event(newEvent(BadHandshake, Key{}, "", err.Error()))
 		default:
 			// Out of file descriptors, most likely: let some be given back.
 			s.options.Event(newEvent(AcceptFailed, Key{}, s.Addr().String(), err.Error()))
-			pause = minPause
+			pause = admission.MinRedial
 		}
 		if pause > 0 && !sleep(s.closing.Done(), pause) {
 			return
@@ -216,53 +214,35 @@ func (s *Server) admit(raw net.Conn) (pause time.Duration) {
 		c.shut()
 		return 0
 	}
-	s.conns[c] = struct{}{}
-	a := s.unproven.add(c)
-	out, crowded := s.surplusUnproven()
-	batch := s.batchSize()
+	a := &applicant{conn: c, decided: make(chan struct{})}
+	admitted, crowding := s.acceptor.Accept(a, c.wire.from, time.Now())
+	a.admitted, s.conns[c.wire] = admitted, a
 	s.running.Go(func() { s.attend(a) })
-	s.mu.Unlock()
-	if crowded == nil {
-		return 0
+	s.unlockAndEvict(crowding.Evicted)
+	if crowding.Network.IsValid() {
+		s.flood.from = crowding.Network
 	}
-	s.evict(out...)
-	s.flood.from = crowded.wire.from
-	return s.flood.pause(batch)
-}
-
-// prove takes a connection from the unproven ones, if it is there. The caller
-// holds s.mu.
-func (s *Server) prove(c *conn) {
-	s.unproven.remove(c)
-	s.unprovenFiles.Use(len(s.unproven.list))
+	return crowding.Pause
 }
 
 // attend is the life of one connection.
 func (s *Server) attend(a *applicant) {
 	c := a.conn
-	key, kind, err := s.authenticate(c)
-	defer s.forget(c, key)
+	key, kind, err := s.authenticate(a)
+	defer s.forget(a, key)
 	if a.overloaded {
 		kind = Overloaded
 	}
-	tunnel := err == nil && c.wantsTunnel()
-	if (err == nil || kind == AtCapacity || kind == Overloaded) && a.phase == begun && !s.options.Retired(key) {
-		a.queues.proven(a.turn)
-	}
-	refunded := a.phase == begun && s.settle(a, key, err == nil && !tunnel)
-	if tunnel {
+	switch {
+	case err == nil && c.wantsTunnel():
+		s.mu.Lock()
+		s.acceptor.Pass(a.admitted, key, time.Now())
+		s.unlock()
 		s.serveTunnel(c, key)
-		return
-	}
-	linkedAt := time.Now()
-	if err == nil {
+	case err == nil:
 		s.runLink(c, key)
-	} else if !c.feed.hasEnded() { // else we broke the handshake off ourselves
+	case !c.feed.hasEnded(): // else we broke the handshake off ourselves
 		s.options.Event(newEvent(kind, key, c.wire.RemoteAddr().String(), err.Error()))
-	}
-	if a.phase == begun && time.Since(linkedAt) < shortLife {
-		wasted := a.turn.inDebt && !c.feed.hasFed() && kind != AtCapacity && kind != Overloaded // a refused client could send nothing
-		a.queues.charge(c.wire.from, refunded, wasted)
 	}
 }
 
@@ -290,12 +270,8 @@ var (
 
 // authenticate does the handshake, asks Allow and greets. With an error comes
 // the kind of event it is, and the key if it was proven.
-func (s *Server) authenticate(c *conn) (Key, Kind, error) {
-	defer func() {
-		s.mu.Lock()
-		s.prove(c)
-		s.mu.Unlock()
-	}()
+func (s *Server) authenticate(a *applicant) (Key, Kind, error) {
+	c := a.conn
 	if err := c.wire.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return Key{}, BadHandshake, err
 	}
@@ -318,7 +294,7 @@ func (s *Server) authenticate(c *conn) (Key, Kind, error) {
 		}
 		return key, 0, nil
 	}
-	if answer := s.seat(c, key); answer != greeting {
+	if answer := s.seat(a, key); answer != greeting {
 		_, _ = c.tls.Write([]byte{answer}) // it is closed in any case
 		kind, err := refusalOf(answer)
 		return key, kind, err
@@ -330,11 +306,14 @@ func (s *Server) authenticate(c *conn) (Key, Kind, error) {
 }
 
 // forget is the end of a connection, whether or not it was ever proven.
-func (s *Server) forget(c *conn, key Key) {
-	c.shut()
+func (s *Server) forget(a *applicant, key Key) {
+	used := a.feed.hasFed()
+	a.shut()
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.conns, c)
-	s.links.remove(c, origin{key, c.wire.from})
-	s.linkFiles.Use(s.links.count)
+	defer s.unlock()
+	delete(s.conns, a.wire)
+	s.acceptor.Close(a.admitted, used, time.Now())
+	if s.acceptor.LinksOf(key) == 0 {
+		delete(s.rooms, key)
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
 )
 
@@ -37,6 +38,10 @@ type site struct {
 }
 
 func withSite(t *testing.T, maxLinks int, test func(*testing.T, *site)) {
+	withExtraLinks(t, maxLinks, 0, test)
+}
+
+func withExtraLinks(t *testing.T, maxLinks, extra int, test func(*testing.T, *site)) {
 	bubble(t, func(t *testing.T, _, b *party, network *pipes) {
 		s := &site{t: t, key: b.id.Key(), network: network, clients: map[byte]*party{}, budget: fdlimit.NewBudget(func() int { return 1 << 16 })}
 		is := func(seed byte) func(Key) bool {
@@ -44,7 +49,7 @@ func withSite(t *testing.T, maxLinks int, test func(*testing.T, *site)) {
 			return func(other Key) bool { return other == key }
 		}
 		stranger, all := is(strangerSeed), s.budget.Unreserved()
-		s.Server = serveWithin(s.budget, ServerOptions{Identity: b.id, Inbox: b.inbox, MaxLinks: maxLinks,
+		s.Server = serveWithin(s.budget, ServerOptions{Identity: b.id, Inbox: b.inbox, MaxLinks: maxLinks, ExtraLinks: extra,
 			Delay: func() time.Duration { return time.Duration(s.delay.Load()) },
 			Allow: func(key Key) bool { return !stranger(key) }, Protected: is(operatorSeed), Retired: is(retiredSeed)}, network)
 		defer func() {
@@ -55,7 +60,7 @@ func withSite(t *testing.T, maxLinks int, test func(*testing.T, *site)) {
 			if err != nil || !s.budget.Account(nil).Use(all) {
 				t.Errorf("the closed server keeps descriptors: %v", err)
 			}
-			if len(s.conns)+len(s.links.origins)+len(s.links.keys)+len(s.unproven.list)+s.Load().Waiting > 0 {
+			if len(s.conns)+len(s.rooms)+s.Load().Links+len(s.acceptor.Applicants())+s.Load().Waiting > 0 {
 				t.Error("the closed server remembers connections")
 			}
 		}()
@@ -96,9 +101,21 @@ func (s *site) open(host int) net.Conn {
 
 // indebt closes the gate of a host's network for so long.
 func (s *site) indebt(host int, debt time.Duration) {
-	s.handshakes.mu.Lock()
-	defer s.handshakes.mu.Unlock()
-	s.handshakes.queueOf(hostNetwork(host), time.Now()).gate.next = time.Now().Add(debt)
+	limiter, _ := s.standing(hostNetwork(host))
+	s.Server.mu.Lock()
+	defer s.Server.mu.Unlock()
+	setDebt(limiter, debt)
+}
+
+func setDebt(l *admission.Limiter, debt time.Duration) {
+	*l = admission.Limiter{}
+	l.Charge(time.Now(), admission.Rate{Gap: debt}, 1, debt)
+}
+
+func (s *site) standing(network netip.Prefix) (_ *admission.Limiter, suspect bool) {
+	s.Server.mu.Lock()
+	defer s.Server.mu.Unlock()
+	return s.acceptor.Standing(network, time.Now())
 }
 
 // stall makes connections that send a hello, and then read and write nothing more.
@@ -176,13 +193,10 @@ func (s *site) linksOf(seed byte) int {
 	s.settle()
 	s.Server.mu.Lock()
 	defer s.Server.mu.Unlock()
-	if len(s.conns) != s.links.count+len(s.unproven.list) {
-		s.t.Fatalf("%d connections are open, and %d counted", len(s.conns), s.links.count+len(s.unproven.list))
+	if len(s.conns) != s.acceptor.Occupancy().Links+len(s.acceptor.Applicants()) {
+		s.t.Fatalf("%d connections are open, and %d counted", len(s.conns), s.acceptor.Occupancy().Links+len(s.acceptor.Applicants()))
 	}
-	if own := s.links.keys[key]; own != nil {
-		return own.count
-	}
-	return 0
+	return s.acceptor.LinksOf(key)
 }
 
 // attempts makes so many attempts in a row with a key, which must then have want links.

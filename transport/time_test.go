@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/admission"
 )
 
 // The tests of this file run in bubbles: time passes only when all goroutines
@@ -61,10 +63,10 @@ func fill(t *testing.T, link *Link) {
 func TestSilentClientsAreBoundedAndTimeOut(t *testing.T) {
 	bubble(t, func(t *testing.T, a, b *party, network *pipes) {
 		options := b.serverOptions(a)
-		options.MaxLinks = minUnproven
+		options.MaxLinks = admission.MinUnproven
 		server := serve(options, network)
 		first := mustDial(t, network)
-		for range minUnproven {
+		for range admission.MinUnproven {
 			mustDial(t, network)
 		}
 		began := time.Now()
@@ -75,7 +77,7 @@ func TestSilentClientsAreBoundedAndTimeOut(t *testing.T) {
 		if time.Since(began) != 0 {
 			t.Fatal("not closed at once")
 		}
-		for range minUnproven {
+		for range admission.MinUnproven {
 			b.expectEvent(HandshakeTimeout)
 		}
 		if time.Since(began) != handshakeTimeout {
@@ -297,7 +299,7 @@ func TestUnreachableIsToldOnce(t *testing.T) {
 		if e := a.expectEvent(Unreachable); e.Addr != "there" || e.Key != b.id.Key() {
 			t.Fatalf("event %+v", e)
 		}
-		<-time.After(10 * maxPause)
+		<-time.After(10 * admission.MaxRedial)
 		link.Close()
 		if len(a.events)+len(a.up)+len(a.down) != 0 {
 			t.Fatal("another event, or a callback")
@@ -312,13 +314,13 @@ func TestPausesBetweenAttempts(t *testing.T) {
 			attempts <- time.Now()
 			return nil, errors.New("refused")
 		})
-		last, pause := next(t, attempts), minPause
+		last, pause := next(t, attempts), admission.MinRedial
 		for range 12 {
 			now := next(t, attempts)
 			if d := now.Sub(last); d < pause/2 || d > pause {
 				t.Fatalf("paused for %v, want %v to %v", d, pause/2, pause)
 			}
-			last, pause = now, min(2*pause, maxPause)
+			last, pause = now, min(2*pause, admission.MaxRedial)
 		}
 		link.Close()
 	})

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/base/sockets"
 	"github.com/tagma-db/tagma/internal/test/allocs"
@@ -215,7 +216,7 @@ func TestClientsCannotTakeAnOperatorsTunnels(t *testing.T) {
 			break
 		}
 	}
-	if wait, ok := ts.enter(now, &tunnel{key: Key{9}, protected: true}, "a"); opened > greetBurst+10 || wait > 0 || !ok {
+	if wait, ok := ts.enter(now, &tunnel{key: Key{9}, protected: true}, "a"); opened > admission.HandshakeBurst+10 || wait > 0 || !ok {
 		t.Errorf("clients opened %d tunnels at once, and the operator waits %v, %v", opened, wait, ok)
 	}
 	limit = 1024
@@ -227,15 +228,16 @@ func TestClientsCannotTakeAnOperatorsTunnels(t *testing.T) {
 
 // One key asks for tunnels as fast as it can, and wastes the handshake in each.
 func TestOneKeysTunnelsDelayNobodyElseForLong(t *testing.T) {
-	now, perNetwork := time.Now(), rate{greetGap, greetBurst}
-	ts, atTarget := new(tunnels), gate{next: now.Add(maxWasteDebt)}
+	now, perNetwork := time.Now(), admission.Rate{Gap: admission.NetworkGap, Burst: admission.HandshakeBurst}
+	ts, atTarget := new(tunnels), new(admission.Limiter)
+	setDebt(atTarget, admission.MaxHandshakeDebt)
 	for end := now.Add(time.Minute); now.Before(end); now = now.Add(10 * time.Millisecond) {
 		if _, ok := ts.enter(now, &tunnel{key: Key{1}}, "a"); ok {
-			atTarget.charge(now, perNetwork, 1+wastedTurns, maxWasteDebt)
+			atTarget.Charge(now, perNetwork, 1+admission.WastedTurns, admission.MaxHandshakeDebt)
 		}
 	}
-	if !atTarget.open(now) {
-		t.Errorf("the jump server's own link waits for %v", atTarget.next.Sub(now))
+	if !atTarget.Open(now) {
+		t.Error("the jump server's own link must wait")
 	}
 	if wait, ok := ts.enter(now, &tunnel{key: Key{2}}, "a"); wait > 0 || !ok {
 		t.Errorf("another client's tunnel waits %v, %v", wait, ok)
@@ -243,7 +245,7 @@ func TestOneKeysTunnelsDelayNobodyElseForLong(t *testing.T) {
 	for i := range 200 {
 		ts.enter(now.Add(time.Duration(i)*time.Minute), &tunnel{key: Key{byte(i)}}, "b")
 	}
-	if kept := len(ts.perKey.entries); kept > 4 {
+	if kept := ts.perKey.Len(); kept > 4 {
 		t.Errorf("%d gates are kept for one key at a time", kept)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"github.com/tagma-db/tagma/internal/base/admission"
 )
 
 // offering makes an attempt offer the ALPN names of a dialer.
@@ -17,7 +19,7 @@ func offering(o DialOptions) func(*tls.Config) {
 func TestClientsThatWantAnotherKeyCostNoTurn(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
 		client, previous := s.client(1).id, s.client(strangerSeed).id.Key()
-		for range 3 * greetBurst {
+		for range 3 * admission.HandshakeBurst {
 			if got := s.connect(1, 1, offering(DialOptions{Identity: client, Want: previous})); got.kind != RefusedKey || got.took != 0 {
 				t.Fatalf("a client that wants the previous key gets %v after %v", got.kind, got.took)
 			}

@@ -1,0 +1,91 @@
+package admission
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+)
+
+const (
+	// MinUnproven is how many connections that have proven no key a server may always have: 16 MiB.
+	MinUnproven = 256
+	// maxUnproven is how many it may have while its links leave room. It can greet them within HandshakeWait.
+	maxUnproven = 2048
+
+	// CrowdPause is what a server waits for each connection that it accepts while so many have
+	// proven nothing that each costs another its place. The others wait in the system's
+	// queue, where they cost nothing: 2500 of them for no longer than a dialer does.
+	CrowdPause = 2 * time.Millisecond
+	// FloodBatch is how many connections a flooded server accepts between two pauses. Waking up
+	// for each would cost more than the connection, and late timers would slow down the queue.
+	FloodBatch = 32
+)
+
+// applicants are the connections of a server that have not proven a key.
+type applicants[S any] struct {
+	list      []*Conn[S]            // oldest first
+	byNetwork map[netip.Prefix]*int // how many there are of each network that has some
+	closed    int                   // for a lack of room, since the last pause
+}
+
+func (as *applicants[S]) add(c *Conn[S]) {
+	if as.byNetwork == nil {
+		as.byNetwork = map[netip.Prefix]*int{}
+	}
+	if as.byNetwork[c.from] == nil {
+		as.byNetwork[c.from] = new(int)
+	}
+	c.neighbours = as.byNetwork[c.from]
+	*c.neighbours++
+	as.list = append(as.list, c)
+}
+
+// has reports whether a connection is among them.
+func (as *applicants[S]) has(c *Conn[S]) bool { return c.neighbours != nil }
+
+// remove forgets a connection, if it is there.
+func (as *applicants[S]) remove(c *Conn[S]) {
+	if !as.has(c) {
+		return
+	}
+	at := slices.Index(as.list, c)
+	as.list = slices.Delete(as.list, at, at+1)
+	*c.neighbours--
+	if *c.neighbours == 0 {
+		delete(as.byNetwork, c.from)
+	}
+	c.neighbours = nil
+}
+
+// crowding returns the applicant that loses its place, which is of the network that has the most.
+// That is its oldest silent one, or else its newest that waits, so that work which has begun is
+// finished. The newest spare applicants had no time to say anything, and are left out unless they have.
+func (as *applicants[S]) crowding(spare int) *Conn[S] {
+	worst := as.list[0]
+	for i, a := range as.list {
+		switch {
+		case a.phase == Silent && i >= len(as.list)-spare:
+		case *a.neighbours != *worst.neighbours:
+			if *a.neighbours > *worst.neighbours {
+				worst = a
+			}
+		case a.phase < worst.phase, a.phase == Waiting && worst.phase == Waiting:
+			worst = a
+		}
+	}
+	return worst
+}
+
+// batch scales FloodBatch to the applicants that there are descriptors for.
+func (as *applicants[S]) batch() int {
+	return max(1, min(len(as.list), MinUnproven)*FloodBatch/MinUnproven)
+}
+
+// pause counts a closed connection, and returns how long to wait if that completes a batch.
+func (as *applicants[S]) pause(batch int) (pause time.Duration) {
+	as.closed++
+	if as.closed >= batch {
+		pause, as.closed = time.Duration(as.closed)*CrowdPause, 0
+	}
+	return pause
+}
