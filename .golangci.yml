@@ -66,7 +66,7 @@ linters:
           # No clock, lock, randomness or I/O. A trailing $ leaves out the packages below a path.
           # internal/test/arch limits the imports within this module to pure packages, and package time to its types and units.
           allow: [bytes$, cmp$, container/heap$, crypto/ed25519$, crypto/sha256$, crypto/sha512$, encoding/binary$,
-            encoding/hex$, errors$, fmt$, iter$, maps$, math/bits$, slices$, sort$, strconv$, strings$, time$, unicode/utf8$,
+            encoding/hex$, errors$, fmt$, iter$, maps$, math/bits$, net/netip$, slices$, sort$, strconv$, strings$, time$, unicode/utf8$,
             github.com/tagma-db/tagma/]
     forbidigo:
       analyze-types: true
