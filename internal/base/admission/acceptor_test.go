@@ -134,7 +134,7 @@ func TestClosedConnectionsLeaveNothing(t *testing.T) {
 		for _, c := range open {
 			advance(c, true)
 		}
-		left := len(a.applicants.list) + len(a.links.origins) + len(a.links.keys) + a.links.count + a.Occupancy().Waiting
+		left := len(a.applicants.list) + len(a.links.origins) + len(a.links.list) + len(a.links.keys) + a.links.count + a.Occupancy().Waiting
 		for host := range 3 {
 			left += a.ordinary.queueOf(network(host), now).running + a.reserve.queueOf(network(host), now).running
 		}

@@ -42,6 +42,7 @@ type linkTable[S any] struct {
 
 	origins map[origin]*originLinks[S] // those with a link
 	keys    map[Key]*keyLinks          // likewise
+	list    []*originLinks[S]          // the values of origins, in no order
 	count   int
 	added   uint64 // links, ever
 }
@@ -54,6 +55,7 @@ type keyLinks struct {
 type originLinks[S any] struct {
 	ofKey *keyLinks
 	links []*Conn[S] // oldest first
+	at    int        // in linkTable.list
 }
 
 func newLinkTable[S any](protected, retired func(Key) bool) linkTable[S] {
@@ -65,7 +67,8 @@ func (t *linkTable[S]) add(c *Conn[S]) {
 		t.keys[c.key] = new(keyLinks)
 	}
 	if t.origins[c.origin] == nil {
-		t.origins[c.origin] = &originLinks[S]{ofKey: t.keys[c.key]}
+		t.origins[c.origin] = &originLinks[S]{ofKey: t.keys[c.key], at: len(t.list)}
+		t.list = append(t.list, t.origins[c.origin])
 	}
 	own := t.origins[c.origin]
 	t.count, t.added = t.count+1, t.added+1
@@ -89,6 +92,9 @@ func (t *linkTable[S]) remove(c *Conn[S]) {
 	own.ofKey.count--
 	own.links = slices.Delete(own.links, at, at+1)
 	if len(own.links) == 0 {
+		last := len(t.list) - 1
+		t.list[own.at], t.list[last].at = t.list[last], own.at
+		t.list = slices.Delete(t.list, last, last+1)
 		delete(t.origins, c.origin)
 	}
 	if own.ofKey.count == 0 {
@@ -126,10 +132,10 @@ func (t *linkTable[S]) keyWeight(own *keyLinks) int {
 // heaviest returns the link that goes first. The table must not be empty.
 func (t *linkTable[S]) heaviest() (link *Conn[S]) {
 	var highest weight
-	for p, own := range t.origins { //order-free: finds the maximum, and no two links have one number
+	for _, own := range t.list {
 		newest := own.links[len(own.links)-1]
 		w := weight{t.keyWeight(own.ofKey), min(len(own.links), OriginShare+1), newest.number}
-		if w.above(highest) && own.ofKey.count <= OriginShare && t.protected(p.key) { // asked last, because it takes a lock
+		if w.above(highest) && own.ofKey.count <= OriginShare && t.protected(newest.key) { // asked last, because it takes a lock
 			w.key = own.ofKey.count
 		}
 		if w.above(highest) {
@@ -145,9 +151,9 @@ func (t *linkTable[S]) leftover(key Key) (link *Conn[S]) {
 	if t.of(key) <= OriginShare || !t.protected(key) {
 		return nil
 	}
-	for p, own := range t.origins { //order-free: finds the minimum, and no two links have one number
-		if p.key == key && (link == nil || own.links[0].number < link.number) {
-			link = own.links[0]
+	for _, own := range t.list {
+		if oldest := own.links[0]; oldest.key == key && (link == nil || oldest.number < link.number) {
+			link = oldest
 		}
 	}
 	return link
