@@ -81,8 +81,12 @@ func (l *loop) transmit(s pbft.Send) {
 		l.forward(l.via, s.Frame)
 	} else if len(l.r.coordinators) == 0 {
 		for seat, link := range l.m.links {
-			if s.To == pbft.ToAll || s.To == seat {
-				l.r.sends.Offer(link, s.Frame.Raw())
+			if s.To != pbft.ToAll && s.To != seat {
+				continue
+			}
+			queued := l.r.sends.Offer(link, s.Frame.Raw())
+			if !queued && link.Connected() { // its queue is full; noteReconnects covers the other case
+				l.noteLoss(seat)
 			}
 		}
 	}

@@ -142,10 +142,7 @@ func (r *Router) receiveControl(link *transport.Link, from auth.PublicKey, p con
 			if concernsState(m.Reason) {
 				l.noteState(from, p.Group, m.Reason)
 			} else if len(m.Keyspace) == 0 || slices.Equal(m.Keyspace, l.s.Name) {
-				if l.s.path.Refused(from, p.Group, m); slices.Contains(l.m.Config.Members, from) {
-					l.obstacles.reasons[from] = m.Reason
-				}
-				l.dirty = true
+				l.noteRefusal(from, p.Group, m)
 			}
 		}
 	case *control.SignedAnswer:

@@ -93,18 +93,29 @@ func (l *loop) steer(now pbft.Ticks) bool {
 	return a.Wake
 }
 
+// connection identifies one connection to a member. A member that moves gets another Peer.
+type connection struct {
+	peer   *Peer
+	number uint64 // see Peer.connects
+}
+
 // noteReconnects tells the sessions of the members that may have missed frames.
 func (l *loop) noteReconnects() {
 	if len(l.connects) != len(l.m.Peers) {
-		l.connects = make([]uint64, len(l.m.Peers))
+		l.connects = make([]connection, len(l.m.Peers))
 	}
 	for seat, p := range l.m.Peers {
-		if now := p.connects.Load(); now != l.connects[seat] {
+		if now := (connection{p, p.connects.Load()}); now != l.connects[seat] && now.number > 0 {
 			l.connects[seat] = now
-			for _, core := range append(l.over, l.core) {
-				core.Reconnected(seat)
-			}
+			l.noteLoss(seat)
 		}
+	}
+}
+
+// noteLoss has the sessions repeat their requests to a member.
+func (l *loop) noteLoss(seat int) {
+	for _, core := range append(l.over, l.core) {
+		core.Reconnected(seat)
 	}
 }
 

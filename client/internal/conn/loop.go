@@ -40,7 +40,7 @@ type loop struct {
 	policy    *directory.Policy // against which calls was last checked
 	losses    uint64            // Router.losses as last seen
 	joining   bool              // m is new, and its links may not be made yet
-	connects  []uint64          // by seat: peer.connects as last seen
+	connects  []connection      // by seat: as last seen
 	missed    bool              // frames were sent while they were not
 
 	coordinator *route.Coordinator
@@ -77,6 +77,9 @@ func (l *loop) session() *pbft.Client {
 	core.AcceptTentative()
 	if l.s.bulk {
 		core.Bulk()
+	}
+	if !l.s.keepAlives { // a short lease would not outlast the slow back-off
+		core.RepeatOnLoss()
 	}
 	return core
 }

@@ -38,6 +38,20 @@ func (l *loop) noteState(from auth.PublicKey, group uint64, why control.Reason) 
 	}
 }
 
+// noteRefusal takes any other refusal.
+func (l *loop) noteRefusal(from auth.PublicKey, group uint64, m *control.Refusal) {
+	l.s.path.Refused(from, group, m)
+	l.dirty = true
+	seat := slices.Index(l.m.Config.Members, from)
+	if seat < 0 {
+		return
+	}
+	l.obstacles.reasons[from] = m.Reason
+	if m.Reason == control.NotServed && group == l.m.Config.Group { // a node without the replica sends no reply
+		l.noteLoss(seat)
+	}
+}
+
 func countOf[K, V comparable](m map[K]V, value V) (count int) {
 	for _, v := range m {
 		if v == value {

@@ -66,7 +66,9 @@ type Client struct {
 
 	paused      []pausedOperation // bounded by their callers
 	timing      *Timing
-	fixedTimers bool // see DisableBackoff
+	fixedTimers bool          // see DisableBackoff
+	reportsLoss bool          // see RepeatOnLoss
+	enteredAt   message.Ticks // by then the members should all be in the epoch that it last followed them to
 
 	// Unordered reads (reading.go).
 	suspect []bool        // by replica: it contradicted f+1 others
@@ -115,7 +117,8 @@ type flight struct {
 	lacking quorum.Set    // replicas that have refused it, or may have lost it, since they were sent it
 	blindAt message.Ticks // from then on it is sent to all again
 
-	tentative []*message.Reply // by replica; nil until one arrives
+	answeredAt message.Ticks    // when the first definite reply came; 0: none has
+	tentative  []*message.Reply // by replica; nil until one arrives
 }
 
 type decided struct {
@@ -315,6 +318,8 @@ func (c *Client) Receive(from int, p *message.Reply, out *ClientEffects) {
 	}
 	if !p.Status.Definite() {
 		f.lacking.Add(from)
+	} else if f.answeredAt == 0 {
+		f.answeredAt = c.now
 	}
 	if have := f.replies[from]; have != nil && (!p.Status.Definite() || have.Status == message.Done && p.Status != message.Done) {
 		if p.Status == message.TooOld {
@@ -481,13 +486,14 @@ func (c *Client) Follow(next *message.Config) {
 	c.suspect, c.heard, c.tardy = make([]bool, n), make([]uint64, n), make([]message.Ticks, n)
 	c.senders, c.timing = make([]sender, n), newTiming(next)
 	c.least = 0 // the new members may be further away
+	c.enteredAt = c.now + 10*c.p.Retry
 	c.downloads.dropStray(func(strayAnswer) bool { return true })
 	for id := range c.heard {
 		c.heard[id] = c.asked
 	}
 	for _, f := range c.flight {
 		f.replies, f.results, f.forgot, f.urged = make([]*message.Reply, n), make([][]byte, n), 0, false
-		f.tentative = nil
+		f.tentative, f.answeredAt = nil, 0
 		f.retryAt, f.blindAt, f.gap, f.source = c.now, c.now, c.p.Retry, Designated(c.session, f.request.Number, n)
 	}
 	for _, d := range c.reads {

@@ -12,7 +12,7 @@ const (
 	// spreadOver is how many operations a request has at least before others are left
 	// for the next: one huge request at a time would keep replicas idle, and others waiting.
 	spreadOver = 256
-	// smallBytes is the size up to which a request is repeated on a short timer, and may
+	// smallBytes is the size up to which a request is cheap to repeat, and may
 	// pass large operations that wait for the window.
 	smallBytes = 4 << 10
 	// bulkWindow is the least window of a bulk session, in bytes.
@@ -146,7 +146,7 @@ func (c *Client) launch(operations []operation, out *ClientEffects) *flight {
 func (c *Client) noteLatency(f *flight) {
 	c.usual = max(c.now-f.began, c.usual-c.usual/4)
 	c.least = min(c.now-f.began+1, cmp.Or(c.least, c.now-f.began+1))
-	c.timing.noteExecuted(f)
+	c.timing.noteExecuted(f, c.now)
 	if !f.passing {
 		c.window.Delivered(f.sample, uint64(c.now-f.began))
 		c.notePace(f)
@@ -160,67 +160,3 @@ func (c *Client) Latency() (usual, least message.Ticks) { return c.usual, cmp.Or
 
 // QueueFull reports whether the queued writes would gain nothing by waiting for more.
 func (c *Client) QueueFull() bool { return len(c.queue) >= spreadOver || c.queueHolds(flow.MinWindow) }
-
-// transmit sends a request to all replicas.
-func (c *Client) transmit(f *flight, out *ClientEffects) {
-	f.sent++
-	c.rearm(f)
-	f.lacking, f.blindAt = 0, c.now+c.blindPause(f)
-	q := f.request
-	if f.without != nil && f.sent%2 == f.odd {
-		q = f.without
-	}
-	out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: q.Frame()})
-}
-
-func (c *Client) rearm(f *flight) {
-	jitter := message.Ticks(f.request.Number*7919%5) * f.gap / 16
-	f.retryAt = c.now + f.gap + jitter
-	if f.urged {
-		f.retryAt = max(f.retryAt, c.now+c.replyDelay(f))
-	}
-	f.gap = flow.Backoff(f.gap, c.p.Retry, c.p.RetryMax)
-}
-
-// blindPause is how long a large request waits before it is repeated without a sign of loss.
-func (c *Client) blindPause(f *flight) message.Ticks {
-	return max(10*c.p.Retry, 4*c.usual, c.now-f.began) + c.transit()
-}
-
-// retransmit repeats a request whose timer has run out. A live connection delivers what it
-// has accepted, so a large one goes only to replicas that are known to lack it, or to
-// one that has executed it if only the result is missing.
-func (c *Client) retransmit(f *flight, out *ClientEffects) {
-	longResult := f.urged && (c.downloads.long() || c.senders[f.source].inflow.Slow(uint64(c.now)))
-	if !longResult && (len(f.request.Frame().Raw()) <= smallBytes || c.now >= f.blindAt) || f.without != nil {
-		c.transmit(f, out)
-		return
-	}
-	for i := range f.replies {
-		if id := (f.sent + i) % len(f.replies); f.urged && f.replies[id] != nil && f.replies[id].Status == message.Done {
-			f.lacking.Add(id)
-			f.source, f.owedAt = id, c.now
-			break
-		}
-	}
-	for id := range f.replies {
-		if f.lacking.Has(id) {
-			out.Sends = append(out.Sends, message.Send{To: id, Frame: f.request.Frame()})
-		}
-	}
-	if f.lacking != 0 {
-		f.sent, f.lacking = f.sent+1, 0
-		c.rearm(f)
-	} else {
-		f.retryAt = c.now + c.p.Retry
-	}
-}
-
-// Reconnected says that frames to a replica may have been lost. It gets the requests in
-// flight again when their timers run out.
-func (c *Client) Reconnected(replica int) {
-	c.senders[replica].stopwatch = stopwatch{} // an outage is no latency
-	for _, f := range c.flight {
-		f.lacking.Add(replica)
-	}
-}

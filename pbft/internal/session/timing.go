@@ -27,6 +27,11 @@ type Timing struct {
 	silentAt message.Ticks // of the first question since the group last answered; 0: there is none
 	repeatAt message.Ticks // until then that silence allows no further retransmission without a sign of loss
 	probeAt  message.Ticks // until then a read that was ordered on trial is awaited
+
+	// See checkSilence.
+	repliedAt  message.Ticks // when a request was last answered
+	checkedAt  message.Ticks
+	checkPause message.Ticks // from checkedAt to the next check
 }
 
 type replicaTiming struct {
@@ -61,7 +66,8 @@ func (c *Client) ShareTiming(t *Timing) {
 func (c *Client) DisableBackoff() { c.fixedTimers = true }
 
 // noteExecuted learns from a request that has just been answered.
-func (t *Timing) noteExecuted(f *flight) {
+func (t *Timing) noteExecuted(f *flight, now message.Ticks) {
+	t.repliedAt, t.checkPause = now, 0
 	t.executed, t.probeAt = max(t.executed, f.began), 0
 	t.endSilence()
 }
