@@ -14,6 +14,7 @@ type (
 	Completion    = session.Completion    // the end of one operation
 	Horizon       = session.Horizon       // how recent a state must be to continue a read
 	Timing        = session.Timing        // how quickly a group answers, which its sessions may share
+	SharedWindow  = session.SharedWindow  // limits the requests in flight of all sessions with a group
 	Outcome       = session.Outcome       // done, not done, or unknown
 	Accusation    = session.Accusation    // names a replica that contradicted f+1 others
 )

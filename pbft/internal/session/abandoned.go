@@ -21,7 +21,7 @@ func (c *Client) abandon(f *flight) {
 	if until := f.began + max(10*c.p.Retry, 4*c.usual) + c.transit(); until > c.now {
 		c.abandoned = append(c.abandoned, &abandoned{flight: f, until: until})
 	} else {
-		c.window.Ended(f.sample)
+		c.release(f)
 	}
 }
 
@@ -44,7 +44,7 @@ func (c *Client) forgetAbandoned(over func(*abandoned) bool) {
 		if !over(a) {
 			return false
 		}
-		c.window.Ended(a.sample)
+		c.release(a.flight)
 		c.backlog.blocked = false
 		return true
 	})

@@ -53,6 +53,8 @@ type Client struct {
 	queue   []operation     // not sent yet; bounded by its callers
 	flight  []*flight       // ascending by number, at most InFlight and one that is passing
 	window  flow.Window     // of their bytes
+	shared  *SharedWindow   // nil: see ShareWindow
+	wanted  int             // the place that it waits for in line there; 0: it is not in line
 	backlog backlog
 	recent  []decided       // the last answers, to judge late replies; at most 64
 	usual   message.Ticks   // that an answer has taken of late
@@ -113,6 +115,7 @@ type flight struct {
 	source  int           // the replica that owes the result
 	owedAt  message.Ticks // since when
 	sample  flow.Sample
+	place   *flow.Sample  // in the shared window; nil: it has none
 	passing bool          // it went ahead of larger operations, outside the window
 	lacking quorum.Set    // replicas that have refused it, or may have lost it, since they were sent it
 	blindAt message.Ticks // from then on it is sent to all again
@@ -198,7 +201,11 @@ func (c *Client) Pending() int {
 func (c *Client) FlushReads(out *ClientEffects) {
 	c.startReads(out)
 	c.askNews(out)
-	out.Wake = len(c.queue) > 0 || len(c.flight) > 0 || len(c.unread) > 0 || len(c.reads) > 0 || len(c.paused) > 0 || c.watch.token != 0
+	if len(c.queue) == 0 {
+		c.leaveLine()
+	}
+	holdsPlace := slices.ContainsFunc(c.abandoned, func(a *abandoned) bool { return a.place != nil })
+	out.Wake = len(c.queue) > 0 || len(c.flight) > 0 || len(c.unread) > 0 || len(c.reads) > 0 || len(c.paused) > 0 || c.watch.token != 0 || holdsPlace
 	out.Ended = c.ended
 }
 
@@ -254,6 +261,9 @@ func (c *Client) Clock(now message.Ticks, out *ClientEffects) {
 				alive++
 			}
 		}
+		if f.place != nil && c.isRefused(f) {
+			c.vacate(f)
+		}
 		if alive == 0 {
 			c.abandon(f)
 		} else if now >= f.retryAt {
@@ -279,6 +289,12 @@ func (c *Client) finish(f *flight) {
 	}
 	c.backlog.blocked = false
 	c.end(f.request.Number)
+}
+
+// release takes a request out of the windows.
+func (c *Client) release(f *flight) {
+	c.window.Ended(f.sample)
+	c.vacate(f)
 }
 
 // end acknowledges a number.
@@ -394,8 +410,8 @@ func matches(a, b *message.Reply) bool {
 // complete ends a decided request and names who contradicted the decision.
 func (c *Client) complete(f *flight, p *message.Reply, result []byte, out *ClientEffects) {
 	c.finish(f)
-	c.window.Ended(f.sample)
 	c.noteLatency(f)
+	c.release(f)
 	if p.Status != message.Done {
 		outcome := OutcomeNotDone
 		if f.sent > 1 || p.Status == message.TooOld {
@@ -481,6 +497,7 @@ func (c *Client) DecodeReply(from int, f *wire.Frame) *message.Reply {
 // Follow goes on in a later epoch: what is under way is asked anew of its
 // members, whose answers alone count.
 func (c *Client) Follow(next *message.Config) {
+	c.leaveWindow()
 	c.cfg = next
 	n := len(next.Members)
 	c.suspect, c.heard, c.tardy = make([]bool, n), make([]uint64, n), make([]message.Ticks, n)

@@ -14,6 +14,7 @@ func (c *Client) Owns(nonce uint64) bool { return (nonce-c.nonces())%message.Hel
 func (c *Client) Resend() {
 	for _, f := range c.flight {
 		f.retryAt, f.blindAt, f.gap = c.now, c.now, c.p.Retry
+		c.vacate(f) // the group may not serve the keyspace for a long time
 	}
 	c.watch.askAt = c.now
 }

@@ -65,10 +65,7 @@ func (c *Client) Flush(out *ClientEffects) {
 		return
 	}
 	for len(c.queue) > 0 && c.mayNumber() && c.mayFly() {
-		first := c.backlog.next(c.queue, c.now, c.usual)
-		if first < 0 && c.window.InFlight() == 0 { // nothing else would show that a stall is over
-			first = c.backlog.next(c.queue, c.now, c.quick)
-		}
+		first := c.nextOperation()
 		if first < 0 {
 			break
 		}
@@ -77,9 +74,14 @@ func (c *Client) Flush(out *ClientEffects) {
 			c.backlog.block()
 			break
 		}
-		c.launch(c.queue[first:end], out)
+		if !c.takeTurn(size) {
+			c.backlog.block()
+			return
+		}
+		c.occupy(c.launch(c.queue[first:end], out))
 		c.queue = slices.Delete(c.queue, first, end)
 	}
+	c.leaveLine() // it has nothing to send now
 	switch {
 	case len(c.queue) == 0:
 		c.backlog = backlog{}
@@ -147,6 +149,9 @@ func (c *Client) noteLatency(f *flight) {
 	c.usual = max(c.now-f.began, c.usual-c.usual/4)
 	c.least = min(c.now-f.began+1, cmp.Or(c.least, c.now-f.began+1))
 	c.timing.noteExecuted(f, c.now)
+	if f.place != nil {
+		c.shared.window.Delivered(*f.place, uint64(c.now-f.began))
+	}
 	if !f.passing {
 		c.window.Delivered(f.sample, uint64(c.now-f.began))
 		c.notePace(f)
