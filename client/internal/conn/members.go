@@ -36,6 +36,7 @@ type Members struct {
 	askAt    time.Duration // from when on it may be asked for later epochs again, by Router.elapsed
 	askPause time.Duration // the last pause between two such questions
 	timing   pbft.Timing   // shared by the sessions, each of which may have few samples
+	window   pbft.SharedWindow
 }
 
 // membersOf returns a group's members, and dials those that have no link yet.
