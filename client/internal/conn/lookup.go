@@ -36,7 +36,7 @@ func newLookup() lookup {
 func (l *loop) follow() {
 	old := l.m
 	if l.m = l.s.resolve(); l.m.Config == old.Config {
-		l.core.ShareTiming(&l.m.timing)
+		l.share(l.core)
 		return
 	}
 	if l.m.Config.Cluster != old.Config.Cluster {
@@ -46,7 +46,7 @@ func (l *loop) follow() {
 	}
 	for _, core := range append(l.over, l.core) {
 		core.Follow(l.m.Config)
-		core.ShareTiming(&l.m.timing)
+		l.share(core)
 	}
 	l.replies, l.answers, l.news, l.dirty, l.joining = nil, nil, nil, true, true
 	clear(l.obstacles.replies)

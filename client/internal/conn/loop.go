@@ -72,7 +72,7 @@ func (l *loop) session() *pbft.Client {
 	}
 	core := pbft.NewClient(l.m.Config, params, l.r.Signer, l.s.Name, id)
 	core.Relay(l.via != nil)
-	core.ShareTiming(&l.m.timing)
+	l.share(core)
 	core.ShareResults()
 	core.AcceptTentative()
 	if l.s.bulk {
@@ -82,6 +82,15 @@ func (l *loop) session() *pbft.Client {
 		core.RepeatOnLoss()
 	}
 	return core
+}
+
+// share gives a session what it has in common with the others of its group. A renewal must not wait behind
+// their writes, and sendShards keeps shards to fewer requests than the window would.
+func (l *loop) share(core *pbft.Client) {
+	core.ShareTiming(&l.m.timing)
+	if !l.s.keepAlives && !l.s.IsShard {
+		core.ShareWindow(&l.m.window)
+	}
 }
 
 func newSession() (id pbft.SessionID) {
