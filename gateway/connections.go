@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
+	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
 const (
@@ -33,11 +34,11 @@ type connectionTable struct {
 
 	mu     sync.Mutex
 	open   map[*connection]struct{}
-	byHost map[string]int // open connections; no zero entries
-	// fruitless is the last search that found no victim, unless a connection has entered since. Clients that keep
+	byHost flow.Table[string] // open connections, apart from those of inProcess
+	// nextSearch is the tick after the last search that found no idle connection. Clients that keep
 	// coming back to a full gateway thus cost it one search in a tick.
-	fruitless victimSearch
-	overdraft int64 // bytes of connections that the budget does not count; see hasRoom
+	nextSearch int64
+	overdraft  int64 // bytes of connections that the budget does not count; see hasRoom
 
 	descriptors *fdlimit.Account // of the clients' connections
 	refusing    chan struct{}    // holds a token for each connection that is being told of the limit
@@ -48,7 +49,7 @@ const inProcess = "in-process"
 
 func newConnectionTable(o Options) *connectionTable {
 	t := &connectionTable{limitLog: newLimitLog(o.Log), budget: newBudget(o.MaxMemory), limit: o.MaxConnections, hostLimit: o.MaxClientConnections,
-		open: map[*connection]struct{}{}, byHost: map[string]int{}, refusing: make(chan struct{}, fdlimit.Process.Portion(maxRefusing))}
+		open: map[*connection]struct{}{}, refusing: make(chan struct{}, fdlimit.Process.Portion(maxRefusing))}
 	t.descriptors = fdlimit.Process.Account(t.returnDescriptors)
 	return t
 }
@@ -60,7 +61,7 @@ func (t *connectionTable) enter(raw net.Conn, host string) *connection {
 	defer t.countDescriptors()
 	switch {
 	case host == inProcess:
-	case t.hostLimit > 0 && t.byHost[host] >= t.hostLimit, !t.hasRoom() && !t.displace(host):
+	case t.hostLimit > 0 && t.byHost.Of(host) >= t.hostLimit, !t.hasRoom() && !t.displace(host):
 		return nil
 	}
 	if host != inProcess && !t.hasMemory() && t.overdraft < t.budget.limit/4 {
@@ -71,8 +72,7 @@ func (t *connectionTable) enter(raw net.Conn, host string) *connection {
 	c.memory.add(connectionBytes)
 	c.lastRead.Store(t.ticks.Load())
 	t.open[c] = struct{}{}
-	t.byHost[host]++
-	t.fruitless = victimSearch{}
+	t.count(c, 1)
 	return c
 }
 
@@ -112,37 +112,32 @@ func (t *connectionTable) returnDescriptors() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for !t.countDescriptors() {
-		t.drop(t.victim(0), connectionLimit)
+		t.drop(t.victim(true), connectionLimit)
 	}
 }
 
 // displace closes one connection for the sake of a host: an idle one, or else one of the host that has the most.
-// That host keeps at least as many as the newcomer's, and so cannot take the connection back.
 func (t *connectionTable) displace(host string) bool {
-	search := victimSearch{t.ticks.Load(), t.byHost[host] + 1}
-	if search.tick == t.fruitless.tick && t.fruitless.share != 0 && search.share >= t.fruitless.share {
+	_, orBusy := t.byHost.Victim(host, 1)
+	tick := t.ticks.Load()
+	if !orBusy && tick < t.nextSearch {
 		return false
 	}
-	victim := t.victim(search.share)
+	victim := t.victim(orBusy)
 	if victim == nil {
-		t.fruitless = search
+		t.nextSearch = tick + 1
 	}
 	return t.drop(victim, connectionLimit)
 }
 
-type victimSearch struct {
-	tick  int64
-	share int
-}
-
-// victim chooses among the idle connections and those of hosts with more than share. It may return nil.
-func (t *connectionTable) victim(share int) (victim *connection) {
+// victim chooses among the idle connections, or else among the busy ones if it may. It may return nil.
+func (t *connectionTable) victim(orBusy bool) (victim *connection) {
 	var best [4]int64
 	for c := range t.open { //order-free: finds the maximum
-		rank := [4]int64{0, int64(t.byHost[c.host]), -int64(c.calls.Load()), -c.lastRead.Load()}
+		rank := [4]int64{0, int64(t.byHost.Of(c.host)), -int64(c.calls.Load()), -c.lastRead.Load()}
 		if c.idle() {
 			rank[0] = 1
-		} else if t.byHost[c.host] <= share {
+		} else if !orBusy {
 			continue
 		}
 		if c.host != inProcess && (victim == nil || slices.Compare(rank[:], best[:]) > 0) {
@@ -182,15 +177,19 @@ func (t *connectionTable) remove(c *connection) {
 		return
 	}
 	delete(t.open, c)
-	if t.byHost[c.host]--; t.byHost[c.host] == 0 {
-		delete(t.byHost, c.host)
-	}
+	t.count(c, -1)
 	c.memory.release()
 	t.overdraw(-min(t.overdraft, connectionBytes))
 	t.countDescriptors()
 }
 
-func (t *connectionTable) clients() int { return len(t.open) - t.byHost[inProcess] }
+func (t *connectionTable) count(c *connection, change int) {
+	if c.host != inProcess {
+		t.byHost.Add(c.host, change)
+	}
+}
+
+func (t *connectionTable) clients() int { return t.byHost.Total() }
 
 func (t *connectionTable) connections() int {
 	t.mu.Lock()

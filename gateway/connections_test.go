@@ -54,6 +54,14 @@ func TestOverloadClosesConnectionsOnlyAfterTheTimeoutOfCalls(t *testing.T) {
 	}
 }
 
+func countsByHost(table *connectionTable) map[string]int {
+	counts := map[string]int{}
+	for c := range table.open {
+		counts[c.host] = table.byHost.Of(c.host)
+	}
+	return counts
+}
+
 func TestHostsShareConnections(t *testing.T) {
 	for hostLimit, each := range map[int]int{0: 4, 3: 3} {
 		table := newConnectionTable(Options{MaxConnections: 12, MaxClientConnections: hostLimit})
@@ -62,8 +70,8 @@ func TestHostsShareConnections(t *testing.T) {
 				enterPipe(table, host)
 			}
 		}
-		if want := map[string]int{"a": each, "b": each, "c": each}; !maps.Equal(table.byHost, want) {
-			t.Errorf("limit %d per host: got %v, want %v", hostLimit, table.byHost, want)
+		if want := map[string]int{"a": each, "b": each, "c": each}; !maps.Equal(countsByHost(table), want) {
+			t.Errorf("limit %d per host: got %v, want %v", hostLimit, countsByHost(table), want)
 		}
 	}
 }
@@ -94,14 +102,14 @@ func TestAnIdleConnectionMakesRoomBeforeAnyOther(t *testing.T) {
 		enterPipe(table, "large").beginCall()
 	}
 	table.ticks.Add(idleTicks)
-	if enterPipe(table, "new").beginCall(); !idle.memory.ended() || table.byHost["large"] != 3 {
-		t.Errorf("after the first newcomer, the hosts have %v", table.byHost)
+	if enterPipe(table, "new").beginCall(); !idle.memory.ended() || table.byHost.Of("large") != 3 {
+		t.Errorf("after the first newcomer, the hosts have %v", countsByHost(table))
 	}
 	enterPipe(table, "small").beginCall()
 	table.ticks.Add(idleTicks)
 	for _, host := range []string{"large", "small", "new"} { // whoever has lost a connection cannot take it back
 		if enterPipe(table, host) != nil {
-			t.Errorf("%s displaces a busy connection: %v", host, table.byHost)
+			t.Errorf("%s displaces a busy connection: %v", host, countsByHost(table))
 		}
 	}
 	if refused, evicted := table.refused[connectionLimit].Load(), table.evicted[connectionLimit].Load(); refused != 0 || evicted != 2 {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"sync"
+
+	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
 var errQueueFull = errors.New("the queue is full")
@@ -16,17 +18,22 @@ type fairQueue struct {
 	capacity int
 
 	mu      sync.Mutex
-	free    int // places to run
-	waiting lane
+	free    int               // places to run
+	waiting lanes[*hostLanes] // by address, with one entry for each call
 }
 
-// lane is the waiting calls of everybody, of an address or of a user, or one call.
-type lane struct {
-	name    string
-	parent  *lane
-	lanes   []*lane    // in the order of their turns; none is empty
-	calls   int        // within it
-	verdict chan error // of a call; capacity 1
+// hostLanes are the waiting calls of one address, by user.
+type hostLanes = lanes[*queuedCall]
+
+// lanes has the order in which owners are served, and counts their calls.
+type lanes[T any] struct {
+	turns flow.Turns[string, T]
+	calls flow.Table[string]
+}
+
+type queuedCall struct {
+	host, user string
+	verdict    chan error // capacity 1
 }
 
 func newFairQueue(atOnce, capacity int) *fairQueue {
@@ -35,84 +42,83 @@ func newFairQueue(atOnce, capacity int) *fairQueue {
 
 // enter waits for a place, which leave gives up. The error is errQueueFull or that of ctx.
 func (q *fairQueue) enter(ctx context.Context, host, user string) (leave func(), err error) {
-	call := q.add(host, user)
+	call := &queuedCall{host, user, make(chan error, 1)}
+	q.add(call)
 	select {
 	case err := <-call.verdict:
 		return q.leave, err
 	case <-ctx.Done():
 	}
 	q.mu.Lock()
-	if call.calls > 0 {
-		call.end(ctx.Err())
-	}
+	q.drop(call, ctx.Err())
 	q.mu.Unlock()
 	return q.leave, <-call.verdict
 }
 
-func (q *fairQueue) add(host, user string) *lane {
+func (q *fairQueue) add(call *queuedCall) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	call := &lane{parent: q.waiting.named(host).named(user), verdict: make(chan error, 1)}
-	call.parent.lanes = append(call.parent.lanes, call)
-	for l := call; l != nil; l = l.parent {
-		l.calls++
-	}
-	if q.free > 0 {
+	switch {
+	case q.free > 0:
 		q.free--
-		call.end(nil)
-	} else if q.waiting.calls > q.capacity {
-		q.waiting.newestOfLargest().end(errQueueFull)
+		call.verdict <- nil
+	case q.waiting.turns.Len() >= q.capacity && !q.displace(call):
+		call.verdict <- errQueueFull
+	default:
+		users := q.usersOf(call.host)
+		users.turns.Push(call.user, call)
+		q.waiting.turns.Push(call.host, users)
+		q.count(call, users, 1)
 	}
-	return call
 }
 
 func (q *fairQueue) leave() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.waiting.calls == 0 {
+	if q.waiting.turns.Len() == 0 {
 		q.free++
-	} else {
-		q.waiting.next().end(nil)
+		return
+	}
+	users := q.waiting.turns.Pop()
+	call := users.turns.Pop()
+	q.count(call, users, -1)
+	call.verdict <- nil
+}
+
+// displace makes room for a call at the expense of another address, or else of another user at its own.
+func (q *fairQueue) displace(call *queuedCall) bool {
+	host, ok := q.waiting.calls.Victim(call.host, 1)
+	if !ok {
+		host = call.host
+		_, ok = q.usersOf(host).calls.Victim(call.user, 1)
+	}
+	if ok {
+		users := q.usersOf(host)
+		calls := users.turns.Of(users.calls.Heaviest())
+		q.drop(calls[len(calls)-1], errQueueFull)
+	}
+	return ok
+}
+
+// drop ends a call without a turn, unless it has ended already.
+func (q *fairQueue) drop(call *queuedCall, verdict error) {
+	users := q.usersOf(call.host)
+	if at := slices.Index(users.turns.Of(call.user), call); at >= 0 {
+		users.turns.Remove(call.user, at)
+		q.waiting.turns.Remove(call.host, 0)
+		q.count(call, users, -1)
+		call.verdict <- verdict
 	}
 }
 
-func (l *lane) named(name string) *lane {
-	at := slices.IndexFunc(l.lanes, func(x *lane) bool { return x.name == name })
-	if at < 0 {
-		at, l.lanes = len(l.lanes), append(l.lanes, &lane{name: name, parent: l})
+func (q *fairQueue) usersOf(host string) *hostLanes {
+	if entries := q.waiting.turns.Of(host); len(entries) > 0 {
+		return entries[0]
 	}
-	return l.lanes[at]
+	return new(hostLanes)
 }
 
-// next returns the call whose turn it is, and moves its lanes to the back.
-func (l *lane) next() *lane {
-	for l.verdict == nil {
-		first := l.lanes[0]
-		l.lanes = append(slices.Delete(l.lanes, 0, 1), first)
-		l = first
-	}
-	return l
-}
-
-func (l *lane) newestOfLargest() *lane {
-	for l.verdict == nil {
-		largest := l.lanes[0]
-		for _, x := range l.lanes {
-			if x.calls >= largest.calls {
-				largest = x
-			}
-		}
-		l = largest
-	}
-	return l
-}
-
-// end takes a call out of the queue.
-func (l *lane) end(verdict error) {
-	l.verdict <- verdict
-	for ; l != nil; l = l.parent {
-		if l.calls--; l.calls == 0 && l.parent != nil {
-			l.parent.lanes = slices.DeleteFunc(l.parent.lanes, func(x *lane) bool { return x == l })
-		}
-	}
+func (q *fairQueue) count(call *queuedCall, users *hostLanes, calls int) {
+	q.waiting.calls.Add(call.host, calls)
+	users.calls.Add(call.user, calls)
 }

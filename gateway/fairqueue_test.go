@@ -34,7 +34,7 @@ func TestQueueTakesTurnsAndDropsFromTheLargest(t *testing.T) {
 			got = append(got, e)
 		}
 		want := []string{"a1 0", "refused 7", "refused 6", "refused 5", "refused 4", "a1 1", "b1 9", "a2 8", "b1 10", "a1 2", "a1 3"}
-		if !slices.Equal(got, want) || q.free != 1 || len(q.waiting.lanes) != 0 {
+		if !slices.Equal(got, want) || q.free != 1 || q.waiting.turns.Owners()+q.waiting.calls.Owners() != 0 {
 			t.Errorf("got %q, want %q; %d places are free", got, want, q.free)
 		}
 	})
@@ -49,8 +49,8 @@ func TestCallerLeavesTheQueueAtItsDeadline(t *testing.T) {
 		if _, err := q.enter(ctx, "a", "1"); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("it ends with %v", err)
 		}
-		if leave(); q.free != 1 || q.waiting.calls != 0 {
-			t.Errorf("%d places are free, and %d calls wait", q.free, q.waiting.calls)
+		if leave(); q.free != 1 || q.waiting.calls.Total() != 0 {
+			t.Errorf("%d places are free, and %d calls wait", q.free, q.waiting.calls.Total())
 		}
 	})
 }

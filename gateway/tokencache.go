@@ -4,6 +4,8 @@ import (
 	"container/list"
 	"sync"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
 const (
@@ -22,6 +24,7 @@ type tokenCache struct {
 	mu     sync.Mutex
 	all    map[string]*list.Element // at most limit
 	byUser map[string]*list.List    // of *cachedToken, the most recently used last; none is empty
+	counts flow.Table[string]
 }
 
 type cachedToken struct {
@@ -49,6 +52,7 @@ func (c *tokenCache) add(token string, s session) {
 		c.byUser[s.user] = list.New()
 	}
 	c.all[token] = c.byUser[s.user].PushBack(&cachedToken{s, token, time.Now()})
+	c.counts.Add(s.user, 1)
 }
 
 // use returns what a token stands for, and keeps it for another tokenIdle.
@@ -86,29 +90,20 @@ func (c *tokenCache) expire() {
 	}
 }
 
-// displace drops a token of the user who has the most, unless that user would then have fewer than the given one.
+// displace makes room for a user's token, if another user must give way.
 func (c *tokenCache) displace(user string) bool {
-	var victim *list.List
-	most := 1
-	if own := c.byUser[user]; own != nil {
-		most += own.Len()
+	victim, ok := c.counts.Victim(user, 1)
+	if ok {
+		c.remove(c.byUser[victim].Front())
+		c.log.evict(tokenLimit)
 	}
-	for _, tokens := range c.byUser {
-		if tokens.Len() > most {
-			victim, most = tokens, tokens.Len()
-		}
-	}
-	if victim == nil {
-		return false
-	}
-	c.remove(victim.Front())
-	c.log.evict(tokenLimit)
-	return true
+	return ok
 }
 
 func (c *tokenCache) remove(e *list.Element) {
 	t := e.Value.(*cachedToken)
 	delete(c.all, t.text)
+	c.counts.Add(t.user, -1)
 	tokens := c.byUser[t.user]
 	if tokens.Remove(e); tokens.Len() == 0 {
 		delete(c.byUser, t.user)
