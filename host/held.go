@@ -20,7 +20,7 @@ func (h *Host) Held(tell func(what string, have, most int)) {
 	tell("checkpoints", len(h.state.checkpoints.points), int(h.cfg.Params.Log)+len(h.cfg.Members)+guestPins+2+h.state.checkpoints.repeated)
 	tell("watchers", len(h.watchers.list), maxWatchers)
 	h.subscriptions.hub.Held(tell)
-	tell("bytes of waiting indexed reads", h.reads.queue.bytes, readQueueBytes)
+	tell("bytes of waiting indexed reads", h.reads.queue.bytes.Total(), readQueueBytes)
 	tell("views of long reads", len(h.reads.running), h.reads.workers)
 	tell("bytes of the read index", h.exec.IndexBytes(), readindex.MaxBytes)
 	tell("questions for a state", len(h.serving.queue), servePerPeer*(len(h.cfg.Members)+guests))

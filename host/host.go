@@ -327,7 +327,7 @@ func (h *Host) BeginDue() pbft.Ticks {
 }
 
 func (h *Host) needsTicks() bool {
-	return h.retired || h.stateSync.repair != nil || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.prover.queue.waiting > 0 || h.defrag.busy() || h.state.cleansIdly() || h.subscriptions.hub.Wakes() || !h.reads.queue.empty()
+	return h.retired || h.stateSync.repair != nil || h.stateSync.wanted != nil || len(h.serving.queue) > 0 || h.prover.queue.waiting.Len() > 0 || h.defrag.busy() || h.state.cleansIdly() || h.subscriptions.hub.Wakes() || !h.reads.queue.empty()
 }
 
 // LinkUp says that a link to another replica was made or has drained.

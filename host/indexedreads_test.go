@@ -198,8 +198,8 @@ func TestLongReadsHoldNoWriteAndFewViews(t *testing.T) {
 			turnedAway++
 		}
 	}
-	if len(jobs) != 2 || turnedAway == 0 || r.host.reads.queue.bytes > loneReadBytes {
-		t.Fatalf("%d reads run, %d were turned away, and %d bytes wait", len(jobs), turnedAway, r.host.reads.queue.bytes)
+	if len(jobs) != 2 || turnedAway == 0 || r.host.reads.queue.bytes.Total() > loneReadBytes {
+		t.Fatalf("%d reads run, %d were turned away, and %d bytes wait", len(jobs), turnedAway, r.host.reads.queue.bytes.Total())
 	}
 	r.run(kv.DeleteRange{Interval: numberedKeys})
 	for range workerWait {
@@ -208,8 +208,8 @@ func TestLongReadsHoldNoWriteAndFewViews(t *testing.T) {
 	r.reads = nil
 	jobs[1]()
 	jobs[0]()
-	if len(jobs) != 2 || len(r.reads) != 2 || len(r.host.reads.running) != 0 || r.host.reads.queue.bytes != 0 {
-		t.Fatalf("%d reads have run, %d are answered, and %d bytes wait", len(jobs), len(r.reads), r.host.reads.queue.bytes)
+	if len(jobs) != 2 || len(r.reads) != 2 || len(r.host.reads.running) != 0 || r.host.reads.queue.bytes.Total() != 0 {
+		t.Fatalf("%d reads have run, %d are answered, and %d bytes wait", len(jobs), len(r.reads), r.host.reads.queue.bytes.Total())
 	}
 	if got := len(r.rangeIn(r.reads[0]).KVs); got != 100 {
 		t.Errorf("a read that began before the delete sees %d keys", got)
@@ -285,7 +285,7 @@ func TestAWaitingReadGetsNoViewDuringAStateTransfer(t *testing.T) {
 		begin(r.host)
 		jobs[0]()
 		if len(jobs) != 1 || !r.host.reads.queue.empty() {
-			t.Errorf("%s: %d reads have started, and %d bytes wait", name, len(jobs), r.host.reads.queue.bytes)
+			t.Errorf("%s: %d reads have started, and %d bytes wait", name, len(jobs), r.host.reads.queue.bytes.Total())
 		}
 	}
 }

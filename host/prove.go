@@ -5,6 +5,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host/internal/exec"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
@@ -26,8 +27,7 @@ const (
 // proofQueue holds the verified reads that wait. Clients take turns, and one read runs at
 // a time, so a checkpoint waits for at most one proof.
 type proofQueue struct {
-	clients [][]proofRequest // in turn; each by arrival and not empty
-	waiting int
+	waiting flow.Turns[auth.PublicKey, proofRequest]
 	running bool
 	debt    int // cost that proofRate has not paid off yet
 	paidAt  pbft.Ticks
@@ -40,33 +40,26 @@ type proofRequest struct {
 
 // push reports whether the request now waits. A client's first one always finds room.
 func (q *proofQueue) push(r proofRequest) bool {
-	switch at := slices.IndexFunc(q.clients, func(own []proofRequest) bool { return own[0].Principal == r.Principal }); {
-	case at < 0:
-		q.clients = append(q.clients, []proofRequest{r})
-	case slices.ContainsFunc(q.clients[at], func(x proofRequest) bool { return x.nonce == r.nonce }):
+	own := q.waiting.Of(r.Principal)
+	if slices.ContainsFunc(own, func(x proofRequest) bool { return x.nonce == r.nonce }) {
 		return true
-	case len(q.clients[at]) >= proofsPerClient || q.waiting >= proofsWaiting:
-		return false
-	default:
-		q.clients[at] = append(q.clients[at], r)
 	}
-	q.waiting++
+	if len(own) >= proofsPerClient || (len(own) > 0 && q.waiting.Len() >= proofsWaiting) {
+		return false
+	}
+	q.waiting.Push(r.Principal, r)
 	return true
 }
 
 // pop returns the next request, if one may start now.
 func (q *proofQueue) pop(now pbft.Ticks) (r proofRequest, ok bool) {
 	q.debt, q.paidAt = max(q.debt-int(min(now-q.paidAt, 1000))*proofRate, 0), now
-	if q.running || q.waiting == 0 || q.debt >= proofBurst {
+	if q.running || q.waiting.Len() == 0 || q.debt >= proofBurst {
 		return r, false
 	}
-	own := q.clients[0]
-	if q.clients = q.clients[1:]; len(own) > 1 {
-		q.clients = append(q.clients, own[1:])
-	}
-	q.waiting--
-	q.debt += proofMinCost + len(own[0].Op)
-	return own[0], true
+	r = q.waiting.Pop()
+	q.debt += proofMinCost + len(r.Op)
+	return r, true
 }
 
 // Prove answers a verified read, now or later. known is the policy in the node's
@@ -135,7 +128,7 @@ func (p *prover) serve() {
 		return
 	}
 	_, concurrent := p.exec.Machine.(machine.ProofGuard)
-	for p.queue.waiting > 0 && (concurrent || len(p.state.jobs.pending) == 0) {
+	for p.queue.waiting.Len() > 0 && (concurrent || len(p.state.jobs.pending) == 0) {
 		if c := p.state.checkpoints.at(uint64(p.state.checkpoints.stable)); c != nil && c.root.IsZero() {
 			return // the others have hashed it first
 		}

@@ -14,8 +14,8 @@ func TestProofQueueIsBoundedAndFair(t *testing.T) {
 			q.push(proofRequest{&control.Query{Principal: [32]byte{byte(client)}}, uint64(nonce / 2)})
 		}
 	}
-	if q.waiting != proofsWaiting+1 {
-		t.Errorf("%d requests wait", q.waiting)
+	if q.waiting.Len() != proofsWaiting+1 {
+		t.Errorf("%d requests wait", q.waiting.Len())
 	}
 	for turn := range 9 {
 		if r, ok := q.pop(0); !ok || int(r.Principal[0]) != turn%5 || r.nonce != uint64(turn/5) {
@@ -63,8 +63,8 @@ func TestNewerPolicyOfTheNodeRevokesTheRightToProofs(t *testing.T) {
 		if len(l.proofs) != 1 {
 			t.Fatalf("%s: %d answers", name, len(l.proofs))
 		}
-		if got := l.proofs[0]; got.Status != x.want || len(got.Body) > 0 || l.host.prover.queue.waiting > 0 {
-			t.Errorf("%s: got %+v, and %d reads wait", name, got, l.host.prover.queue.waiting)
+		if got := l.proofs[0]; got.Status != x.want || len(got.Body) > 0 || l.host.prover.queue.waiting.Len() > 0 {
+			t.Errorf("%s: got %+v, and %d reads wait", name, got, l.host.prover.queue.waiting.Len())
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -17,10 +18,8 @@ const (
 
 // readQueue holds the indexed reads that wait for a slot or a worker. The zero value is empty.
 type readQueue struct {
-	reads   []queuedRead // by arrival
-	clients map[auth.PublicKey]*queuedClient
-	bytes   int
-	turns   uint64 // reads that next has returned
+	reads flow.Turns[auth.PublicKey, queuedRead]
+	bytes flow.Table[auth.PublicKey]
 }
 
 type queuedRead struct {
@@ -28,13 +27,6 @@ type queuedRead struct {
 	point   pbft.ReadPoint
 	cfg     *pbft.Config // of the epoch in which it passed the read barrier
 	arrived pbft.Ticks
-	client  *queuedClient
-}
-
-// queuedClient exists while its client has a read in the queue.
-type queuedClient struct {
-	bytes int
-	turn  uint64 // readQueue.turns when it was last served, or came
 }
 
 func (q *queuedRead) size() int {
@@ -49,68 +41,49 @@ func (q *queuedRead) repeats(d pbft.Reading) bool {
 	return q.Read.Nonce == d.Read.Nonce && q.Client == d.Client
 }
 
-func (s *readQueue) empty() bool { return len(s.reads) == 0 }
+func (s *readQueue) empty() bool { return s.reads.Len() == 0 }
 
 // add reports whether the read is in the queue afterwards.
 func (s *readQueue) add(q queuedRead) bool {
-	client, size, limit := s.clients[q.Client], q.size(), readQueueBytes/2
-	if client == nil {
-		client, limit = &queuedClient{turn: s.turns}, readQueueBytes
-	} else if slices.ContainsFunc(s.reads, func(other queuedRead) bool { return other.repeats(q.Reading) }) {
+	if slices.ContainsFunc(s.reads.Of(q.Client), func(other queuedRead) bool { return other.repeats(q.Reading) }) {
 		return true
 	}
-	own := clientReadBytes
-	if client.bytes == s.bytes {
-		own = loneReadBytes
+	own, size := s.bytes.Of(q.Client), q.size()
+	limit, ownLimit := readQueueBytes/2, clientReadBytes
+	if own == 0 {
+		limit = readQueueBytes
 	}
-	if s.bytes+size > limit || client.bytes+size > own {
+	if own == s.bytes.Total() {
+		ownLimit = loneReadBytes
+	}
+	if s.bytes.Total()+size > limit || own+size > ownLimit {
 		return false
 	}
-	if s.clients == nil {
-		s.clients = map[auth.PublicKey]*queuedClient{}
-	}
-	q.client, s.clients[q.Client] = client, client
-	s.reads, s.bytes, client.bytes = append(s.reads, q), s.bytes+size, client.bytes+size
+	s.reads.Push(q.Client, q)
+	s.bytes.Add(q.Client, size)
 	return true
 }
 
 // removeFunc removes the reads for which done reports true.
 func (s *readQueue) removeFunc(done func(*queuedRead) bool) {
-	kept := s.reads[:0]
-	for i := range s.reads {
-		if q := &s.reads[i]; done(q) {
-			s.release(q)
-		} else {
-			kept = append(kept, *q)
+	s.reads.RemoveFunc(func(q *queuedRead) bool {
+		gone := done(q)
+		if gone {
+			s.bytes.Add(q.Client, -q.size())
 		}
-	}
-	clear(s.reads[len(kept):])
-	s.reads = kept
+		return gone
+	})
 }
 
-// next removes the oldest ready read of the client whose last turn is longest ago.
+// next removes the oldest ready read of the first client in turn that has one.
 func (s *readQueue) next(ready func(*queuedRead) bool) (q queuedRead, ok bool) {
-	best := -1
-	for i := range s.reads {
-		if r := &s.reads[i]; ready(r) && (best < 0 || r.client.turn < s.reads[best].client.turn) {
-			best = i
+	for client, reads := range s.reads.All() {
+		for at := range reads {
+			if ready(&reads[at]) {
+				s.bytes.Add(client, -reads[at].size())
+				return s.reads.Serve(client, at), true
+			}
 		}
 	}
-	if best < 0 {
-		return q, false
-	}
-	q = s.reads[best]
-	s.reads = slices.Delete(s.reads, best, best+1)
-	s.turns++
-	q.client.turn = s.turns
-	s.release(&q)
-	return q, true
-}
-
-func (s *readQueue) release(q *queuedRead) {
-	size := q.size()
-	s.bytes, q.client.bytes = s.bytes-size, q.client.bytes-size
-	if q.client.bytes == 0 {
-		delete(s.clients, q.Client)
-	}
+	return q, false
 }

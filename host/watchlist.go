@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -36,7 +37,7 @@ func (w *watcher) id() watcherID { return watcherID{w.client, w.Nonce} }
 type watchList struct {
 	list    []*watcher // by first arrival; at most maxWatchers
 	byID    map[watcherID]*watcher
-	counts  map[auth.PublicKey]int
+	counts  flow.Table[auth.PublicKey]
 	sweptAt pbft.Ticks
 
 	byKeyspace map[string]waiting // spares most slots the pass over a long list
@@ -73,10 +74,10 @@ func (l *watchList) put(w *watcher) (loser auth.PublicKey, full bool) {
 // index is the opposite of forget.
 func (l *watchList) index(w *watcher) {
 	if l.byID == nil {
-		l.byID, l.counts, l.byKeyspace = map[watcherID]*watcher{}, map[auth.PublicKey]int{}, map[string]waiting{}
+		l.byID, l.byKeyspace = map[watcherID]*watcher{}, map[string]waiting{}
 	}
 	l.byID[w.id()] = w
-	l.counts[w.client]++
+	l.counts.Add(w.client, 1)
 	k := l.byKeyspace[string(w.Keyspace)]
 	if k.count++; k.count == 1 || w.After < k.after {
 		k.after = w.After
@@ -105,21 +106,20 @@ func (l *watchList) removeDue(keyspace []byte, version uint64, tell func(*watche
 	}
 }
 
-// takeFromHeavier removes the newest watch of a key that has more than its equal part, if the client has
-// less. It returns that key, or else the client.
+// takeFromHeavier removes the newest watch of the key that must give way to a client. It returns that key, or else the client.
 func (l *watchList) takeFromHeavier(client auth.PublicKey) auth.PublicKey {
-	part := maxWatchers / len(l.counts)
-	if l.counts[client]+1 >= part {
+	victim, ok := l.counts.Victim(client, 1)
+	if !ok {
 		return client
 	}
 	for at, w := range slices.Backward(l.list) {
-		if l.counts[w.client] >= part {
+		if w.client == victim {
 			l.list = slices.Delete(l.list, at, at+1)
 			l.forget(w)
-			return w.client
+			break
 		}
 	}
-	return client
+	return victim
 }
 
 func (l *watchList) removeFunc(gone func(*watcher) bool) {
@@ -134,9 +134,7 @@ func (l *watchList) removeFunc(gone func(*watcher) bool) {
 
 func (l *watchList) forget(w *watcher) {
 	delete(l.byID, w.id())
-	if l.counts[w.client]--; l.counts[w.client] == 0 {
-		delete(l.counts, w.client)
-	}
+	l.counts.Add(w.client, -1)
 	if k := l.byKeyspace[string(w.Keyspace)]; k.count > 1 {
 		l.byKeyspace[string(w.Keyspace)] = waiting{k.count - 1, k.after}
 	} else {

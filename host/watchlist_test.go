@@ -57,7 +57,7 @@ func TestOnlyADueWatchCostsASlotAPass(t *testing.T) {
 		t.Error("a watch was told too early")
 	}
 	l.list = list
-	if got := append(told("a", 101), told("b", 6)...); !slices.Equal(got, []uint64{1, 3}) || len(l.byKeyspace)+len(l.byID)+len(l.counts) > 0 {
+	if got := append(told("a", 101), told("b", 6)...); !slices.Equal(got, []uint64{1, 3}) || len(l.byKeyspace)+len(l.byID)+l.counts.Owners() > 0 {
 		t.Errorf("%v were told, and %v remain", got, l.byKeyspace)
 	}
 }

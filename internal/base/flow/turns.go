@@ -55,6 +55,24 @@ func (q *Turns[O, T]) Serve(owner O, at int) T { return q.serve(q.byOwner[owner]
 // Remove is like Serve, but the owner keeps its place if it has more items.
 func (q *Turns[O, T]) Remove(owner O, at int) T { return q.remove(q.byOwner[owner], at) }
 
+// RemoveFunc removes the items for which gone reports true, and uses up no turn. gone must not change the queue.
+func (q *Turns[O, T]) RemoveFunc(gone func(*T) bool) {
+	l := q.front
+	for range len(q.byOwner) {
+		next, kept := l.next, 0
+		for at := range l.items {
+			if !gone(&l.items[at]) {
+				l.items[kept] = l.items[at]
+				kept++
+			}
+		}
+		for len(l.items) > kept {
+			q.remove(l, len(l.items)-1)
+		}
+		l = next
+	}
+}
+
 // Of returns the items of an owner, oldest first. The slice is valid until the queue changes.
 func (q *Turns[O, T]) Of(owner O) []T {
 	if l := q.byOwner[owner]; l != nil {

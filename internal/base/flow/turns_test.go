@@ -45,6 +45,13 @@ func TestTurnsAgreeWithAListOfOwners(t *testing.T) {
 				q.Push(owner, step)
 				m.push(owner, step)
 			case own == 0:
+			case step%50 == 0:
+				gone := func(item int) bool { return item%3 == owner%3 }
+				q.RemoveFunc(func(item *int) bool { return gone(*item) })
+				for o := range owners {
+					m.items[o] = slices.DeleteFunc(m.items[o], gone)
+				}
+				m.order = slices.DeleteFunc(m.order, func(o int) bool { return len(m.items[o]) == 0 })
 			case step%3 == 0:
 				got, want = q.Pop(), m.remove(m.order[0], 0, true)
 			case step%3 == 1:
