@@ -37,20 +37,19 @@ const (
 // connections of one key, so that a flood delays only its sender (T4).
 type Queue[T any] struct {
 	size    func(T) int
-	prefer  func(Key) bool     // nil: none
-	sources map[Key]*source[T] // those with an open line or a frame
-	turns   [Ranks]flow.FIFO[*source[T]]
+	prefer  func(Key) bool                          // nil: none
+	sources map[Key]*source[T]                      // those with an open line or a frame
+	turns   [Ranks]flow.Turns[*source[T], *Line[T]] // lines with a frame, each once in all, unless their key is held
 }
 
 // source is what waits of one key.
 type source[T any] struct {
-	key    Key
-	base   Rank
-	turns  [Ranks]flow.FIFO[*Line[T]] // lines with a frame, each once in all
-	listed [Ranks]bool                // in Queue.turns
-	bytes  int                        // of all its frames; the driver bounds it
-	lines  []*Line[T]                 // that are open
-	held   bool
+	key   Key
+	base  Rank
+	bytes int        // of all its frames; the driver bounds it
+	lines []*Line[T] // that are open
+	held  bool
+	kept  []*Line[T] // those with a frame, while it is held
 }
 
 // Line is the frames of one connection, oldest first.
@@ -103,47 +102,33 @@ func (q *Queue[T]) Waiting(rank Rank) bool { return q.turns[rank].Len() > 0 }
 
 // Pop removes the next frame of a rank.
 func (q *Queue[T]) Pop(rank Rank) (frame T, ok bool) {
-	for q.Waiting(rank) {
-		s := q.turns[rank].Pop()
-		s.listed[rank] = false
-		if s.held {
-			continue
-		}
-		l := s.turns[rank].Pop()
-		frame = l.frames.Pop()
-		s.bytes -= q.size(frame)
-		q.list(s, rank)
-		if l.Len() > 0 {
-			q.enlist(l)
-		}
-		q.forget(s)
-		return frame, true
+	if !q.Waiting(rank) {
+		return frame, false
 	}
-	return frame, false
+	l := q.turns[rank].Pop()
+	frame = l.frames.Pop()
+	l.source.bytes -= q.size(frame)
+	if l.Len() > 0 {
+		q.enlist(l)
+	}
+	q.forget(l.source)
+	return frame, true
 }
 
-// enlist gives a line with a frame its turn.
+// enlist gives a line with a frame its turn, unless its key is held.
 func (q *Queue[T]) enlist(l *Line[T]) {
-	s, rank := l.source, l.Rank()
-	s.turns[rank].Push(l)
-	q.list(s, rank)
-}
-
-// list gives a key its turn if it has frames of a rank and is not held.
-func (q *Queue[T]) list(s *source[T], rank Rank) {
-	if s.turns[rank].Len() > 0 && !s.listed[rank] && !s.held {
-		s.listed[rank] = true
-		q.turns[rank].Push(s)
+	if s := l.source; s.held {
+		s.kept = append(s.kept, l)
+	} else {
+		q.turns[l.Rank()].Push(s, l)
 	}
 }
 
 // Hold keeps back the frames of a key, or lets them go. It is forgotten with the key's last line and frame.
 func (q *Queue[T]) Hold(key Key, held bool) {
-	if s := q.sources[key]; s != nil {
+	if s := q.sources[key]; s != nil && s.held != held {
 		s.held = held
-		for rank := range Ranks {
-			q.list(s, rank)
-		}
+		q.relist(s)
 	}
 }
 
@@ -176,17 +161,12 @@ func (q *Queue[T]) rankOf(key Key) Rank {
 
 // relist gives the lines of a key new turns, in their present ranks.
 func (q *Queue[T]) relist(s *source[T]) {
-	var waiting []*Line[T]
+	waiting := s.kept
+	s.kept = nil
 	for rank := range Ranks {
-		for s.turns[rank].Len() > 0 {
-			waiting = append(waiting, s.turns[rank].Pop())
+		for range len(q.turns[rank].Of(s)) {
+			waiting = append(waiting, q.turns[rank].Remove(s, 0))
 		}
-		for range q.turns[rank].Len() {
-			if other := q.turns[rank].Pop(); other != s {
-				q.turns[rank].Push(other)
-			}
-		}
-		s.listed[rank] = false
 	}
 	for _, l := range waiting {
 		q.enlist(l)
