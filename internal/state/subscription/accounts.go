@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -41,7 +42,6 @@ const (
 type account struct {
 	client  auth.PublicKey
 	streams []*stream // in the order of opening; bounded by Limits.Subscriptions
-	weight  int       // of those
 	due     []*stream // that have something to send; may include closed ones until the next flush
 
 	debt       int // work that its bucket has not earned back yet
@@ -62,8 +62,9 @@ func (a *account) backlog() (cost int) {
 // accounts are those of the keys that have subscriptions or debt. Closing a subscription forgives nothing.
 type accounts struct {
 	byClient map[auth.PublicKey]*account
-	all      []*account // the same, oldest first
-	debtors  []*account // those with debt
+	all      []*account           // the same, oldest first
+	debtors  []*account           // those with debt
+	weights  flow.Table[*account] // of their streams
 	paidAt   pbft.Ticks
 }
 

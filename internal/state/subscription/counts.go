@@ -45,7 +45,7 @@ type Stats struct {
 
 // Stats takes time in proportion to the number of subscriptions.
 func (h *Hub) Stats() Stats {
-	stats := Stats{Counts: h.counts, Subscriptions: len(h.streams), SubscriptionBytes: h.weight, TailBytes: h.tail.bytes}
+	stats := Stats{Counts: h.counts, Subscriptions: len(h.streams), SubscriptionBytes: h.accounts.weights.Total(), TailBytes: h.tail.bytes}
 	for _, a := range h.accounts.all {
 		for _, s := range a.streams {
 			if a.paused() || !s.sendable() {
@@ -58,6 +58,6 @@ func (h *Hub) Stats() Stats {
 
 // Held reports the size and the limit of each buffer that remote input can grow [I7].
 func (h *Hub) Held(tell func(what string, have, most int)) {
-	tell("bytes of subscriptions", h.weight, h.limits.Subscriptions)
+	tell("bytes of subscriptions", h.accounts.weights.Total(), h.limits.Subscriptions)
 	tell("bytes of unacknowledged events", h.tail.bytes, h.limits.Tail)
 }

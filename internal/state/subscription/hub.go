@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -60,7 +61,6 @@ type Hub struct {
 	streams  map[streamID]*stream
 	topics   map[wire.Digest]*topic // by the keyspace's hash; none is empty
 	accounts accounts
-	weight   int // of all streams
 	tail     tail
 
 	written   []*topic     // by the running slot
@@ -97,8 +97,8 @@ func (h *Hub) Advance(now pbft.Ticks, limits Limits) {
 		h.endEach(Expired, h.expired)
 		h.accounts.dropIdle()
 	}
-	for h.weight > limits.Subscriptions {
-		h.evictSubscription(h.heaviest())
+	for h.accounts.weights.Total() > limits.Subscriptions {
+		h.evictSubscription(h.accounts.weights.Heaviest())
 	}
 	h.trimTail()
 }
@@ -330,7 +330,8 @@ func (h *Hub) forget(s *stream, cause Cause) {
 	if t.streams = without(t.streams, s); len(t.streams) == 0 {
 		delete(h.topics, t.hash)
 	}
-	a.streams, a.weight, h.weight = without(a.streams, s), a.weight-s.weight, h.weight-s.weight
+	a.streams = without(a.streams, s)
+	h.accounts.weights.Add(a, -s.weight)
 	h.counts.Ended[cause]++
 	if cause == Overloaded {
 		h.replica.Overloaded(a.client)
@@ -363,20 +364,17 @@ func (h *Hub) trimTail() {
 	if h.tail.bytes <= h.limits.Tail {
 		return
 	}
-	// A stream's rank is the backlog that its key still has when the stream's turn comes.
-	type candidate struct {
-		*stream
-		rank int
-	}
-	var candidates []candidate
+	var backlogs flow.Table[*account]
+	slowest := map[*account][]*stream{}
 	for _, a := range h.accounts.all {
-		left := a.backlog()
-		for _, s := range slices.SortedStableFunc(slices.Values(a.streams), func(x, y *stream) int { return cmp.Compare(y.cost, x.cost) }) {
-			candidates, left = append(candidates, candidate{s, left}), left-s.cost
-		}
+		backlogs.Add(a, a.backlog())
+		slowest[a] = slices.SortedStableFunc(slices.Values(a.streams), func(x, y *stream) int { return cmp.Compare(y.cost, x.cost) })
 	}
-	slices.SortStableFunc(candidates, func(x, y candidate) int { return cmp.Compare(y.rank, x.rank) })
-	for ; h.tail.bytes > h.limits.Tail/4*3; candidates = candidates[1:] {
-		h.end(candidates[0].stream, Overloaded)
+	for h.tail.bytes > h.limits.Tail/4*3 {
+		a := backlogs.Heaviest()
+		s := slowest[a][0]
+		slowest[a] = slowest[a][1:]
+		backlogs.Add(a, -s.cost)
+		h.end(s, Overloaded)
 	}
 }

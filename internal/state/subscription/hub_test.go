@@ -280,8 +280,8 @@ func TestEndlessSubscriptionsShutNobodyOut(t *testing.T) {
 	early.check(2)
 	late.check(2)
 	for _, a := range r.hub.accounts.all {
-		if a.weight > g.limits.Subscriptions/2 {
-			t.Errorf("one of four keys has %d bytes of subscriptions", a.weight)
+		if r.hub.accounts.weights.Of(a) > g.limits.Subscriptions/2 {
+			t.Errorf("one of four keys has %d bytes of subscriptions", r.hub.accounts.weights.Of(a))
 		}
 	}
 	if g.wait(expiryTicks + 2*sweepTicks); len(r.hub.streams) != 2 || len(r.hub.accounts.all) != 2 {

@@ -2,9 +2,7 @@ package subscription
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
-	"slices"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/state/changes"
@@ -87,20 +85,15 @@ func digestOf(g changes.Grant) wire.Digest {
 // makeRoom reports whether a new stream fits. One key may fill the hub. In a full hub, a stream takes the
 // place of the newest subscriptions of a key that has clearly more, so that no keys can shut the others out.
 func (h *Hub) makeRoom(s *stream) bool {
-	own := s.account.weight + s.weight
-	for h.weight+s.weight > h.limits.Subscriptions {
-		other := h.heaviest()
-		if other.weight < own+s.weight { // or its evicted subscriber would come back, and evict the next
+	for h.accounts.weights.Total()+s.weight > h.limits.Subscriptions {
+		other, ok := h.accounts.weights.Victim(s.account, s.weight)
+		if !ok {
 			h.replica.Overloaded(s.id.client)
 			return false
 		}
 		h.evictSubscription(other)
 	}
 	return true
-}
-
-func (h *Hub) heaviest() *account {
-	return slices.MaxFunc(h.accounts.all, func(a, b *account) int { return cmp.Compare(a.weight, b.weight) })
 }
 
 func (h *Hub) evictSubscription(a *account) { h.end(a.streams[len(a.streams)-1], Overloaded) }
@@ -135,6 +128,7 @@ func (h *Hub) add(s *stream, keyspace []byte, head changes.Head) {
 	t.watchRows(s)
 	a := s.account
 	s.topic, h.streams[s.id], t.streams = t, s, append(t.streams, s)
-	a.streams, a.weight, h.weight = append(a.streams, s), a.weight+s.weight, h.weight+s.weight
+	a.streams = append(a.streams, s)
+	h.accounts.weights.Add(a, s.weight)
 	h.counts.Opened++
 }
