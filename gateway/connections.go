@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	fair "github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
-	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
 const (
@@ -34,7 +34,7 @@ type connectionTable struct {
 
 	mu     sync.Mutex
 	open   map[*connection]struct{}
-	byHost flow.Table[string] // open connections, apart from those of inProcess
+	byHost fair.Table[string] // open connections, apart from those of inProcess
 	// nextSearch is the tick after the last search that found no idle connection. Clients that keep
 	// coming back to a full gateway thus cost it one search in a tick.
 	nextSearch int64

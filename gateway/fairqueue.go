@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tagma-db/tagma/internal/base/flow"
+	fair "github.com/tagma-db/tagma/internal/base/admission"
 )
 
 var errQueueFull = errors.New("the queue is full")
@@ -27,8 +27,8 @@ type hostLanes = lanes[*queuedCall]
 
 // lanes has the order in which owners are served, and counts their calls.
 type lanes[T any] struct {
-	turns flow.Turns[string, T]
-	calls flow.Table[string]
+	turns fair.Turns[string, T]
+	calls fair.Table[string]
 }
 
 type queuedCall struct {

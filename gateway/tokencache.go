@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/base/flow"
+	fair "github.com/tagma-db/tagma/internal/base/admission"
 )
 
 const (
@@ -24,7 +24,7 @@ type tokenCache struct {
 	mu     sync.Mutex
 	all    map[string]*list.Element // at most limit
 	byUser map[string]*list.List    // of *cachedToken, the most recently used last; none is empty
-	counts flow.Table[string]
+	counts fair.Table[string]
 }
 
 type cachedToken struct {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host/internal/exec"
-	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
@@ -27,7 +27,7 @@ const (
 // proofQueue holds the verified reads that wait. Clients take turns, and one read runs at
 // a time, so a checkpoint waits for at most one proof.
 type proofQueue struct {
-	waiting flow.Turns[auth.PublicKey, proofRequest]
+	waiting admission.Turns[auth.PublicKey, proofRequest]
 	running bool
 	debt    int // cost that proofRate has not paid off yet
 	paidAt  pbft.Ticks

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -18,8 +18,8 @@ const (
 
 // readQueue holds the indexed reads that wait for a slot or a worker. The zero value is empty.
 type readQueue struct {
-	reads flow.Turns[auth.PublicKey, queuedRead]
-	bytes flow.Table[auth.PublicKey]
+	reads admission.Turns[auth.PublicKey, queuedRead]
+	bytes admission.Table[auth.PublicKey]
 }
 
 type queuedRead struct {

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -37,7 +37,7 @@ func (w *watcher) id() watcherID { return watcherID{w.client, w.Nonce} }
 type watchList struct {
 	list    []*watcher // by first arrival; at most maxWatchers
 	byID    map[watcherID]*watcher
-	counts  flow.Table[auth.PublicKey]
+	counts  admission.Table[auth.PublicKey]
 	sweptAt pbft.Ticks
 
 	byKeyspace map[string]waiting // spares most slots the pass over a long list

@@ -37,9 +37,9 @@ const (
 // connections of one key, so that a flood delays only its sender (T4).
 type Queue[T any] struct {
 	size    func(T) int
-	prefer  func(Key) bool                          // nil: none
-	sources map[Key]*source[T]                      // those with an open line or a frame
-	turns   [Ranks]flow.Turns[*source[T], *Line[T]] // lines with a frame, each once in all, unless their key is held
+	prefer  func(Key) bool                     // nil: none
+	sources map[Key]*source[T]                 // those with an open line or a frame
+	turns   [Ranks]Turns[*source[T], *Line[T]] // lines with a frame, each once in all, unless their key is held
 }
 
 // source is what waits of one key.

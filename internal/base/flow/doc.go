@@ -2,8 +2,6 @@
 // limits ([Bucket]), retries ([Backoff]) and load shedding ([NextInTime]). It is pure: callers
 // give it sizes in bytes and times in ticks of 10 ms. The three rules take any unit of time.
 //
-// Where parties share a resource, [Turns] decides who is served next, and [Table] who gives way at its limit.
-//
 // A fixed window is too small for a distant link and floods a slow one, and a fixed timer
 // repeats what is still on its way. Both then make an overloaded path slower still.
 //

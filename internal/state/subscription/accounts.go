@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -62,9 +62,9 @@ func (a *account) backlog() (cost int) {
 // accounts are those of the keys that have subscriptions or debt. Closing a subscription forgives nothing.
 type accounts struct {
 	byClient map[auth.PublicKey]*account
-	all      []*account           // the same, oldest first
-	debtors  []*account           // those with debt
-	weights  flow.Table[*account] // of their streams
+	all      []*account                // the same, oldest first
+	debtors  []*account                // those with debt
+	weights  admission.Table[*account] // of their streams
 	paidAt   pbft.Ticks
 }
 

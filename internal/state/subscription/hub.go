@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
-	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -364,7 +364,7 @@ func (h *Hub) trimTail() {
 	if h.tail.bytes <= h.limits.Tail {
 		return
 	}
-	var backlogs flow.Table[*account]
+	var backlogs admission.Table[*account]
 	slowest := map[*account][]*stream{}
 	for _, a := range h.accounts.all {
 		backlogs.Add(a, a.backlog())

@@ -1,4 +1,4 @@
-package flow
+package admission
 
 import "container/heap"
 
@@ -43,7 +43,7 @@ func (t *Table[O]) Add(owner O, amount int) {
 	t.total += amount
 	switch {
 	case h.amount < 0:
-		panic("flow: an owner has released more than it held")
+		panic("admission: an owner has released more than it held")
 	case h.amount == 0:
 		heap.Remove(&t.heaviest, h.at)
 		delete(t.byOwner, owner)
