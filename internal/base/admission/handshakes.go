@@ -67,16 +67,15 @@ type handshakes struct {
 	all      Limiter
 	resumeAt time.Time                          // the end of the last pause
 	networks sparse[netip.Prefix, networkQueue] // those with a debt, with a turn that is not settled, or that are suspect
-	rotation []*networkQueue                    // those in which somebody waits, in the order of their turns
-	waiting  int                                // in all queues
+	rotation Turns[*networkQueue, *turn]        // the limit on unproven connections bounds them
+	waiting  int                                // the length of rotation
 	wakeAt   time.Time                          // when time alone may let one of them begin
 }
 
 // networkQueue is what handshakes knows of one network.
 type networkQueue struct {
 	limiter Limiter
-	waiting []*turn // oldest first; the server's limit on unproven connections bounds them
-	running int     // turns that were granted and are not settled
+	running int // turns that were granted and are not settled
 
 	unprovenAt time.Time // when its last handshake began; zero once one has proven a current key
 }
@@ -98,7 +97,7 @@ func (h *handshakes) open(now time.Time) bool { return h.all.Open(now) && !h.res
 
 func (h *handshakes) queueOf(from netip.Prefix, now time.Time) *networkQueue {
 	return h.networks.get(from, func(q *networkQueue) bool {
-		return len(q.waiting) == 0 && q.running == 0 && !q.suspect(now) && !q.limiter.next.After(h.perNetwork.saved(now))
+		return len(h.rotation.Of(q)) == 0 && q.running == 0 && !q.suspect(now) && !q.limiter.next.After(h.perNetwork.saved(now))
 	})
 }
 
@@ -110,13 +109,14 @@ func (h *handshakes) delay(from netip.Prefix, now time.Time) time.Duration {
 	behind := func(l Limiter, others int, r Rate) time.Duration {
 		return max(l.next.Sub(now), 0) + time.Duration(others)*r.Gap
 	}
-	paused := time.Duration((len(q.waiting)+1)*h.rivals(q, now)) * h.pause() // each network may have as many
-	return max(behind(q.limiter, len(q.waiting), h.perNetwork), behind(h.all, len(h.rotation), h.inAll), paused)
+	own := len(h.rotation.Of(q))
+	paused := time.Duration((own+1)*h.rivals(q, now)) * h.pause() // each network may have as many
+	return max(behind(q.limiter, own, h.perNetwork), behind(h.all, h.rotation.Owners(), h.inAll), paused)
 }
 
 // rivals counts the waiting networks with which one takes turns during pauses.
 func (h *handshakes) rivals(q *networkQueue, now time.Time) (count int) {
-	for _, other := range h.rotation {
+	for other := range h.rotation.All() {
 		if q.suspect(now) || !other.suspect(now) {
 			count++
 		}
@@ -132,18 +132,15 @@ func (h *handshakes) hopeless(from netip.Prefix, now time.Time) bool {
 // join queues a turn. If that is granted, settle must follow.
 func (h *handshakes) join(t *turn, from netip.Prefix, now time.Time) {
 	t.queue = h.queueOf(from, now)
-	t.queue.waiting = append(t.queue.waiting, t)
-	if len(t.queue.waiting) == 1 {
-		h.rotation = append(h.rotation, t.queue)
-	}
+	h.rotation.Push(t.queue, t)
 	h.waiting++
 	h.dispatch(now)
 }
 
 // withdraw ends the wait of a turn, unless it is decided already.
 func (h *handshakes) withdraw(t *turn, now time.Time) {
-	if at := slices.Index(t.queue.waiting, t); at >= 0 {
-		h.decide(t.queue, at)
+	if at := slices.Index(h.rotation.Of(t.queue), t); at >= 0 {
+		h.decide(h.rotation.Remove(t.queue, at))
 		h.dispatch(now)
 	}
 }
@@ -158,8 +155,8 @@ func (h *handshakes) settle(t *turn, refund bool, now time.Time) {
 	q.limiter.refund(h.perNetwork)
 	h.all.refund(h.inAll)
 	// The refund stays with this network. Otherwise a flood from other networks would use it up.
-	if len(q.waiting) > 0 && q.limiter.Open(now) && h.open(now) {
-		h.grant(q, now)
+	if len(h.rotation.Of(q)) > 0 && q.limiter.Open(now) && h.open(now) {
+		h.grant(h.rotation.Remove(q, 0), now)
 	}
 	h.dispatch(now)
 }
@@ -180,36 +177,42 @@ func (h *handshakes) charge(from netip.Prefix, refunded, wasted bool, now time.T
 // dispatch grants the turns that the limiters allow, and notes when the next may be due.
 func (h *handshakes) dispatch(now time.Time) {
 	for h.open(now) {
-		at := h.nextNetwork(now)
-		if at < 0 {
+		q := h.nextNetwork(now)
+		if q == nil {
 			break
 		}
-		q := h.rotation[at]
-		h.rotation = append(slices.Delete(h.rotation, at, at+1), q)
-		h.grant(q, now)
+		h.grant(h.rotation.Serve(q, 0), now)
 	}
-	switch {
-	case len(h.rotation) == 0:
-	case !h.open(now):
+	if !h.open(now) {
 		h.wakeAt = later(h.resumeAt, h.all.next)
-	default:
-		h.wakeAt = slices.MinFunc(h.rotation, func(a, b *networkQueue) int { return a.limiter.next.Compare(b.limiter.next) }).limiter.next
+		return
 	}
-}
-
-// nextNetwork returns the place in the rotation of the network whose turn it is, or -1.
-func (h *handshakes) nextNetwork(now time.Time) int {
-	if h.pause() > 0 {
-		if at := slices.IndexFunc(h.rotation, func(q *networkQueue) bool { return q.limiter.Open(now) && !q.suspect(now) }); at >= 0 {
-			return at
+	h.wakeAt = time.Time{}
+	for q := range h.rotation.All() {
+		if h.wakeAt.IsZero() || q.limiter.next.Before(h.wakeAt) {
+			h.wakeAt = q.limiter.next
 		}
 	}
-	return slices.IndexFunc(h.rotation, func(q *networkQueue) bool { return q.limiter.Open(now) })
 }
 
-// grant lets the oldest connection of a queue begin.
-func (h *handshakes) grant(q *networkQueue, now time.Time) {
-	t := q.waiting[0]
+// nextNetwork returns the network whose turn it is, or nil.
+func (h *handshakes) nextNetwork(now time.Time) (firstSuspect *networkQueue) {
+	pausing := h.pause() > 0
+	for q := range h.rotation.All() {
+		switch {
+		case !q.limiter.Open(now):
+		case !pausing || !q.suspect(now):
+			return q
+		case firstSuspect == nil:
+			firstSuspect = q
+		}
+	}
+	return firstSuspect
+}
+
+// grant lets a connection begin, whose turn has left the rotation.
+func (h *handshakes) grant(t *turn, now time.Time) {
+	q := t.queue
 	debt := q.limiter.next.Add(-time.Duration(q.running) * h.perNetwork.Gap) // without the turns that may be refunded
 	t.granted, t.inDebt = true, debt.After(now.Add(-HandshakeBurst/2*h.perNetwork.Gap))
 	q.running++
@@ -217,17 +220,13 @@ func (h *handshakes) grant(q *networkQueue, now time.Time) {
 	q.limiter.take(now, h.perNetwork)
 	h.all.take(now, h.inAll)
 	h.resumeAt = now.Add(h.pause())
-	h.decide(q, 0)
+	h.decide(t)
 }
 
-// decide takes a turn out of its queue, and wakes its connection.
-func (h *handshakes) decide(q *networkQueue, at int) {
-	q.waiting[at].decided()
+// decide wakes the connection of a turn that has left the rotation.
+func (h *handshakes) decide(t *turn) {
+	t.decided()
 	h.waiting--
-	q.waiting = slices.Delete(q.waiting, at, at+1)
-	if len(q.waiting) == 0 {
-		h.rotation = slices.DeleteFunc(h.rotation, func(other *networkQueue) bool { return other == q })
-	}
 }
 
 // allowances bound the refunds that one key can get, because a key may be in hostile hands. A key
