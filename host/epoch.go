@@ -206,7 +206,7 @@ func (h *Host) enter() bool {
 		return false
 	}
 	h.epochs.enterAt, h.epochs.closing, h.inputs = 0, nil, nil
-	h.subscriptions.hub.EndAll()
+	h.subscriptions.endEpoch(h.epochs.present().cfg)
 	h.barrier.reset()
 	h.stateSync.end()
 	restore := &pbft.Restore{Config: h.epochs.present().cfg}

@@ -1,6 +1,8 @@
 package host
 
 import (
+	"slices"
+
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host/internal/exec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -108,14 +110,21 @@ func (s *subscriptions) open(d *pbft.DueRead) {
 	s.hub.Open(d.Client, d.Read.Nonce, d.Read.Keyspace, q)
 }
 
-// executed follows a slot. After the last of an epoch, other members may execute what follows.
+// executed follows a slot.
 func (s *subscriptions) executed(out *exec.Outcome) {
 	before := s.policy
 	if state := s.exec.Control(); state != nil {
 		s.policy = state.Policy.Number
 	}
 	s.hub.EndSlot(out.Published || s.policy != before) // a group does not publish every change of the client keys
-	if s.exec.Over() {
+}
+
+// endEpoch precedes a later epoch. Subscriptions go on if that is the very next one, and this replica stays a member.
+func (s *subscriptions) endEpoch(next *pbft.Config) {
+	last := s.at.cfg
+	if next.Epoch == last.Epoch+1 && s.at.self >= 0 && slices.Contains(next.Members, last.Members[s.at.self]) {
+		s.hub.EndEpoch()
+	} else {
 		s.hub.EndAll()
 	}
 }

@@ -21,7 +21,8 @@ import (
 // It holds Router.routing only briefly, so a quiet subscription causes no rounds.
 type Subscription struct {
 	s     *Keyspace
-	m     *Members
+	m     *Members // of the core's epoch; written with both Router.routing and mu held
+	group uint64
 	nonce uint64
 	table bool          // it counts towards MaxTableSubscriptions
 	news  chan struct{} // capacity 1; see News
@@ -36,6 +37,7 @@ type Subscription struct {
 	alarm    pbft.Ticks // for which timer is set; 0: it is not
 	connects []uint64   // by seat: Peer.connects as last seen
 	accused  []int      // seats, until check records them
+	behind   bool       // the next check asks for later epochs
 }
 
 // WatchCounts are what the watches of all keyspaces of a client have done.
@@ -71,8 +73,9 @@ func (s *Keyspace) Subscribe(ctx context.Context, o subscription.Options, table 
 	}
 	r.routing.Lock()
 	defer r.routing.Unlock()
-	x := &Subscription{s: s, m: s.resolve(), nonce: rand.Uint64(), table: table, news: make(chan struct{}, 1)}
-	if table && r.subscriptions.ofTables(x.m.Config.Group) >= MaxTableSubscriptions {
+	m := s.resolve()
+	x := &Subscription{s: s, m: m, group: m.Config.Group, nonce: rand.Uint64(), table: table, news: make(chan struct{}, 1)}
+	if table && r.subscriptions.ofTables(x.group) >= MaxTableSubscriptions {
 		return nil
 	}
 	o.Config, o.Nonce, o.Keyspace, o.Order = x.m.Config, x.nonce, s.Name, r.senders(x.m)
@@ -175,12 +178,19 @@ func (x *Subscription) check() {
 	for _, seat := range x.accused {
 		r.suspects[x.m.Config.Members[seat]] = true
 	}
-	x.accused = nil
+	behind := x.behind
+	x.accused, x.behind = nil, false
 	if x.core.State() == subscription.Over {
 		return
 	}
 	m := x.s.resolve()
-	if m.used = time.Now(); m.Config != x.m.Config || !slices.Equal(m.Peers, x.m.Peers) || r.trust.check() != nil {
+	m.used = time.Now()
+	if behind && m.Config == x.m.Config {
+		r.askEpochs(m)
+		r.sends.Flush()
+	}
+	x.follow(m)
+	if r.trust.check() != nil {
 		x.core.Close()
 	}
 	r.inbox.Arriving(r.arriving) // an idle router has no rounds
@@ -198,6 +208,21 @@ func (x *Subscription) check() {
 		}
 	}
 	x.step()
+}
+
+// follow moves the subscription to the present members and their links, unless its core cannot go there.
+func (x *Subscription) follow(m *Members) {
+	x.core.Follow(m.Config)
+	if m == x.m || x.core.Config() != m.Config {
+		return
+	}
+	connects := make([]uint64, len(m.Peers)) // another link counts as reconnected once it is up
+	for seat, p := range m.Peers {
+		if old := slices.Index(x.m.Peers, p); old >= 0 {
+			connects[seat] = x.connects[old]
+		}
+	}
+	x.m, x.connects = m, connects
 }
 
 // receive takes a frame with the subscription's nonce. The caller holds Router.routing.
@@ -224,7 +249,7 @@ func (x *Subscription) step() {
 		x.m.links[send.To].Send(send.Frame.Raw())
 	}
 	r.Watches.SenderChanges.Add(uint64(core.SenderChanges))
-	x.accused = append(x.accused, core.Accused...)
+	x.accused, x.behind = append(x.accused, core.Accused...), x.behind || core.AskEpochs
 	clear(core.Sends)
 	core.Effects = subscription.Effects{Sends: core.Sends[:0]}
 	if core.State() != subscription.Connecting {
@@ -234,7 +259,7 @@ func (x *Subscription) step() {
 		tell(x.news)
 	}
 	switch due := core.Due(); {
-	case len(x.accused) > 0:
+	case len(x.accused) > 0 || x.behind:
 		x.timer.Reset(0)
 	case due == 0:
 		x.timer.Stop()
@@ -264,7 +289,7 @@ func (ss *subscriptions) add(x *Subscription) {
 		ss.byNonce, ss.tables = map[uint64]*Subscription{}, map[uint64]int{}
 	}
 	if ss.byNonce[x.nonce] = x; x.table {
-		ss.tables[x.m.Config.Group]++
+		ss.tables[x.group]++
 	}
 }
 
@@ -272,7 +297,7 @@ func (ss *subscriptions) remove(x *Subscription) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	if delete(ss.byNonce, x.nonce); x.table {
-		ss.tables[x.m.Config.Group]--
+		ss.tables[x.group]--
 	}
 }
 

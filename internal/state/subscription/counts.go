@@ -11,7 +11,7 @@ const (
 	LargeRevision               // a revision exceeded its window, or was a large delete
 	RightsChanged               // or the login ended, or the group no longer serves the keyspace
 	HistoryChanged              // by a restore, a split, a gap, or the deletion of the keyspace
-	ReplicaChanged              // by a state transfer or a change of members
+	ReplicaChanged              // by a state transfer, or a change of members that it could not outlast
 	Overloaded                  // its client key, or the replica, ran out of work or memory for subscriptions
 	NumberOfCauses
 )

@@ -34,6 +34,8 @@
 // It gives no reason. Once fewer than q replicas are left, the caller reads the changes with an ordinary
 // read, which either catches up or returns the error that applies, and then subscribes again.
 //
+// A change of members ends it only at the replicas that leave; see [Subscriber.Follow].
+//
 // # Invariants
 //
 //   - Only committed batches feed a hub, and a hub affects no result, row or cost [I4].

@@ -21,7 +21,7 @@ func readOf(body []byte) *pbft.Read {
 func FuzzRequest(f *testing.F) {
 	opening := &Opening{Op: kv.KeyChanges{Keys: kv.Prefix([]byte("k"))}.Encode(), Window: MinWindow, Link: Link{Revision: 1},
 		Ranges: []changes.Span{{Lo: []byte("a"), Hi: []byte("b")}, {Lo: []byte("k")}}}
-	for _, q := range []Request{{Close: true}, {Serial: 2, Role: Sender, Turn: 1, Verified: 3, Acked: 2, WantMark: true}, {Serial: 1, Verified: 1, Open: opening}} {
+	for _, q := range []Request{{Close: true}, {Serial: 2, Role: Sender, Turn: 1, Verified: 3, Acked: 2, WantMark: true, KnowsEpoch: true}, {Serial: 1, Verified: 1, Open: opening}} {
 		f.Add(q.Read(7, keyspace).Ops[0][len(requestPrefix):])
 	}
 	f.Fuzz(func(t *testing.T, seed []byte) {

@@ -35,10 +35,13 @@ type group struct {
 	replicas []*replica
 	watchers map[uint64]*watcher // by nonce
 	toClient []letter
+
+	byKey map[auth.PublicKey]*replica // also the removed ones
+	slots [][]kv.Op                   // for newcomers
 }
 
 type letter struct {
-	from  int
+	from  int // the seat in the frame's epoch
 	frame *wire.Frame
 	nonce uint64
 }
@@ -47,6 +50,7 @@ type letter struct {
 type replica struct {
 	*storage.MemRows
 	g       *group
+	cfg     *pbft.Config // of the epoch that it is in
 	seat    int
 	hub     *Hub
 	charged map[auth.PublicKey]int
@@ -62,13 +66,22 @@ type replica struct {
 
 func newGroup(t *testing.T, n int) *group {
 	g := &group{T: t, now: 1, watchers: map[uint64]*watcher{}, limits: Limits{Subscriptions: 2 << 20, Tail: 32 << 20},
-		cfg: &pbft.Config{Cluster: wire.Digest{1}, Group: 1, Epoch: 1, Members: make([]auth.PublicKey, n), Params: pbft.Defaults()}}
-	for seat := range n {
-		r := &replica{MemRows: storage.NewMemRows(), g: g, seat: seat, charged: map[auth.PublicKey]int{}}
-		r.restart()
-		g.replicas = append(g.replicas, r)
+		cfg: &pbft.Config{Cluster: wire.Digest{1}, Group: 1, Epoch: 1, Params: pbft.Defaults()}, byKey: map[auth.PublicKey]*replica{}}
+	for range n {
+		g.join()
 	}
 	return g
+}
+
+// join gives the next seat to a new replica, which has executed all slots.
+func (g *group) join() {
+	r := &replica{MemRows: storage.NewMemRows(), g: g, cfg: g.cfg, seat: len(g.replicas), charged: map[auth.PublicKey]int{}}
+	r.restart()
+	for _, ops := range g.slots {
+		r.execute(ops)
+	}
+	key := auth.PublicKey{0xff, byte(len(g.byKey))}
+	g.replicas, g.cfg.Members, g.byKey[key] = append(g.replicas, r), append(g.cfg.Members, key), r
 }
 
 func (r *replica) restart() {
@@ -111,7 +124,7 @@ func (r *replica) Send(_ auth.PublicKey, u *Update) {
 		updates = r.tamper(u)
 	}
 	for _, u := range updates {
-		r.g.toClient = append(r.g.toClient, letter{r.seat, u.Frame(Header(r.g.cfg, r.seat)), nonce})
+		r.g.toClient = append(r.g.toClient, letter{r.seat, u.Frame(Header(r.cfg, r.seat)), nonce})
 	}
 }
 
@@ -153,6 +166,7 @@ func (r *replica) execute(ops []kv.Op) {
 
 // slot executes operations in one slot, and delivers all frames.
 func (g *group) slot(ops ...kv.Op) {
+	g.slots = append(g.slots, ops)
 	for _, r := range g.replicas {
 		r.execute(ops)
 	}
@@ -178,10 +192,17 @@ func (g *group) exchange() {
 		g.toClient = nil
 		for _, x := range letters {
 			if w := g.watchers[x.nonce]; w != nil {
-				w.Receive(x.from, x.frame, g.now)
-				w.step()
+				w.receive(x)
 			}
 		}
+	}
+}
+
+func (w *watcher) receive(x letter) {
+	from := w.g.cfg.At(x.frame.Epoch).Members[x.from]
+	if seat := slices.Index(w.Config().Members, from); seat >= 0 {
+		w.Receive(seat, x.frame, w.g.now)
+		w.step()
 	}
 }
 
@@ -290,12 +311,16 @@ func (w *watcher) step() {
 	sends := w.Sends
 	w.Sends, w.due = nil, w.Due()
 	for _, send := range sends {
-		m, err := pbft.Decode(w.g.cfg, send.Frame)
+		to := w.g.byKey[w.Config().Members[send.To]]
+		if send.Frame.Epoch != to.cfg.Epoch {
+			continue
+		}
+		m, err := pbft.Decode(to.cfg, send.Frame)
 		if err != nil {
 			w.g.Fatal(err)
 		}
 		read, _ := m.Read()
-		w.g.replicas[send.To].request(w.client, read)
+		to.request(w.client, read)
 	}
 }
 

@@ -149,18 +149,23 @@ func (l *ledger) vouchedBy(seat int) (revision int64) {
 
 // reachedByWeakQuorum returns the (f+1)-th highest of the replicas' revisions, which a correct one has reached.
 func reachedByWeakQuorum(size quorum.Size, revisionOf func(seat int) int64) int64 {
+	return reachedBy(size.Weak(), size, revisionOf)
+}
+
+// reachedBy returns the highest revision that so many replicas have reached.
+func reachedBy(count int, size quorum.Size, revisionOf func(seat int) int64) int64 {
 	var buffer [quorum.MaxN]int64
 	revisions := buffer[:size]
 	for seat := range revisions {
 		revisions[seat] = revisionOf(seat)
 	}
 	slices.Sort(revisions)
-	return revisions[len(revisions)-size.Weak()]
+	return revisions[len(revisions)-count]
 }
 
-// verify makes the events ready for which f+1 replicas vouch.
-func (l *ledger) verify() {
-	revision := reachedByWeakQuorum(l.size, l.vouchedBy)
+// verify makes the events ready for which so many replicas vouch, at least f+1.
+func (l *ledger) verify(vouchers int) {
+	revision := reachedBy(vouchers, l.size, l.vouchedBy)
 	if revision <= l.verified {
 		return
 	}

@@ -53,7 +53,14 @@ type Request struct {
 	Verified int64  // the subscriber has verified all revisions up to this one
 	Acked    int64  // and its caller has taken those up to this one
 	Open     *Opening
+
+	// KnowsEpoch says that the subscriber has verified the epoch of this request, and can follow into the next.
+	KnowsEpoch bool
 }
+
+// knowsEpochBit carries Request.KnowsEpoch in the turn, which earlier releases only compare with the last one.
+// Their subscribers never set it.
+const knowsEpochBit = 1 << 63
 
 // Opening defines a subscription, which starts after Request.Verified. A replica that has lost a
 // subscription rejoins it in the same way, and continues the chain that the subscriber has verified.
@@ -88,7 +95,11 @@ func (q *Request) Read(nonce uint64, keyspace []byte) *pbft.Read {
 	w.Bool(q.Close)
 	w.Bool(q.WantMark)
 	w.U8(uint8(q.Role))
-	w.U64(q.Turn)
+	turn := q.Turn
+	if q.KnowsEpoch {
+		turn |= knowsEpochBit
+	}
+	w.U64(turn)
 	w.I64(q.Verified)
 	w.I64(q.Acked)
 	w.Bool(q.Open != nil)
@@ -120,6 +131,7 @@ const maxRevision = 1<<63 - 1<<32
 func DecodeRequest(read *pbft.Read) (*Request, error) {
 	r := wire.NewReader(read.Ops[0][len(requestPrefix):])
 	q := &Request{Serial: r.U64(), Close: r.Bool(), WantMark: r.Bool(), Role: Role(r.U8()), Turn: r.U64(), Verified: r.I64(), Acked: r.I64()}
+	q.Turn, q.KnowsEpoch = q.Turn&^knowsEpochBit, q.Turn&knowsEpochBit != 0
 	if q.Role >= roleEnd || q.Acked < 0 || q.Acked > q.Verified || q.Verified > maxRevision {
 		r.Fail()
 	}

@@ -49,6 +49,8 @@ type stream struct {
 	renewedAt pbft.Ticks
 	lasts     bool // see Update.Lasts
 
+	knowsEpoch bool // a request of the present epoch has said so; see Request
+
 	base     Link    // the link before the backlog
 	backlog  []entry // ascending; they cost at most backlogWindows windows
 	cost     int     // of the backlog

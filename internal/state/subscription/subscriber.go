@@ -9,10 +9,10 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// Options define a subscription in one epoch of one group.
+// Options define a subscription in one group.
 type Options struct {
-	Config   *pbft.Config
-	Nonce    uint64 // never used before by the client's key
+	Config   *pbft.Config // the epoch in which it opens
+	Nonce    uint64       // never used before by the client's key
 	Keyspace []byte
 	Op       []byte         // see Opening
 	Ranges   []changes.Span // likewise
@@ -37,11 +37,12 @@ type Effects struct {
 	Sends         []pbft.Send
 	Accused       []int // seats of senders whose events f+1 equal marks have contradicted
 	SenderChanges int
+	AskEpochs     bool // the members have entered an epoch that the caller is to verify, and to pass to Follow
 }
 
-// Subscriber is the client's half of one subscription. Its caller passes it what the members of one
-// epoch send, and calls Step after each call of another method and when Due says so. It must call
-// Close when the members change.
+// Subscriber is the client's half of one subscription. Its caller passes it what the members
+// send, and calls Step after each call of another method and when Due says so. It must call
+// Follow when the members change.
 type Subscriber struct {
 	Effects
 	o      Options
@@ -74,6 +75,8 @@ type seat struct {
 	lasts    bool        // see Update.Lasts
 	role     Role        // as it was last told
 	turn     uint64      // likewise
+	epoch    uint64      // the latest in which it has sent an update
+	outdated bool        // it or the subscriber has entered another epoch since its last request, which it may have ignored
 }
 
 type seatState uint8
@@ -133,17 +136,20 @@ func (s *Subscriber) Receive(from int, f *wire.Frame, now pbft.Ticks) {
 		return
 	}
 	u, err := DecodeUpdate(f)
-	if err != nil || f.Header != Header(s.o.Config, from) || u.Nonce != s.o.Nonce || u.Serial < x.openedAs {
+	if err != nil || !s.inScope(from, f.Header) || u.Nonce != s.o.Nonce || u.Serial < x.openedAs {
 		return
 	}
 	x.heard, x.present = true, max(x.present, u.Present)
+	if f.Epoch > x.epoch {
+		x.epoch, x.outdated = f.Epoch, x.outdated || x.subscribed()
+	}
 	switch u.Status {
 	case Live, Ended:
 		s.receiveUpdate(from, u)
 	case Refused:
 		s.lose(from, ended)
 	case Forgotten:
-		if x.state == serving || x.state == silent {
+		if x.subscribed() {
 			s.lose(from, s.timers.rejoin(from))
 		}
 	}
@@ -244,7 +250,7 @@ func (s *Subscriber) Disconnected(seat int) {
 func (s *Subscriber) Reconnected(seat int) {
 	switch x := &s.seats[seat]; {
 	case s.state == Over:
-	case x.state == serving || x.state == silent:
+	case x.subscribed():
 		x.state = silent // so another becomes the sender, and sends what was lost
 		s.timers.askNow()
 	default:
@@ -260,7 +266,7 @@ func (s *Subscriber) Close() {
 	s.state = Over
 	s.ledger.dropUnverified()
 	for seat, x := range s.seats {
-		if x.state == asked || x.state == serving || x.state == silent {
+		if x.state == asked || x.subscribed() {
 			s.send(seat, &Request{Close: true})
 		}
 	}
@@ -292,6 +298,9 @@ func (s *Subscriber) Step(now pbft.Ticks) {
 		s.SenderChanges++
 	}
 	s.request(renewed)
+	if s.timers.epochsDue(s.behind(), now) {
+		s.AskEpochs = true
+	}
 }
 
 // Due returns when Step is needed next, unless something comes before. It is 0 once the subscription is over.
@@ -343,7 +352,8 @@ func (s *Subscriber) seatsWhere(is func(seat) bool) (set quorum.Set) {
 	return set
 }
 
-func (x seat) answers() bool { return x.state == serving }
+func (x seat) answers() bool    { return x.state == serving }
+func (x seat) subscribed() bool { return x.state == serving || x.state == silent }
 func (x seat) mayAnswer() bool {
 	return x.state == unasked || x.state == asked || x.state == serving
 }
@@ -356,20 +366,21 @@ func (s *Subscriber) hopeless() bool {
 	}
 	_, agreeing := s.commonGrant()
 	undecided := s.seatsWhere(func(x seat) bool { return !x.granted && x.mayAnswer() }).Len()
-	return agreeing+undecided < s.size.Quorum() || s.timers.openingFailed(s.now)
+	return agreeing+undecided < s.size.Quorum() || s.timers.openingFailed(s.now) || s.behind()
 }
 
 func (s *Subscriber) verify() {
 	l := &s.ledger
 	base := l.base
-	if l.verify(); l.base != base { // mere progress does not end the back-off, or a liar's mark could keep it short
+	if l.verify(s.vouchers()); l.base != base { // mere progress does not end the back-off, or a liar's mark could keep it short
 		s.timers.progressed()
 	}
 	refuted, alike := l.refutes()
 	if !refuted {
 		return
 	}
-	if l.dropUnverified(); alike {
+	l.dropUnverified()
+	if alike && !s.behind() { // or else f+1 witnesses may all lie
 		s.Accused = append(s.Accused, l.origin)
 	}
 	s.roles.demote(l.origin)
@@ -423,8 +434,8 @@ func (s *Subscriber) request(renewed quorum.Set) {
 		switch x := &s.seats[id]; {
 		case x.state == unasked, renewed.Has(id) && (x.state == asked || (x.state == ended && s.state == Open)):
 			s.open(id)
-		case x.state != serving && x.state != silent:
-		case acking || wantMark || x.role != s.roles.of(id) || (x.role == Sender && x.turn != s.roles.turn):
+		case !x.subscribed():
+		case acking || wantMark || x.outdated || x.role != s.roles.of(id) || (x.role == Sender && x.turn != s.roles.turn):
 			s.send(id, &Request{WantMark: wantMark})
 		}
 	}
@@ -443,7 +454,7 @@ func (s *Subscriber) open(seat int) {
 func (s *Subscriber) send(seat int, q *Request) {
 	x := &s.seats[seat]
 	s.serial++
-	x.role, x.turn = s.roles.of(seat), s.roles.turn
+	x.role, x.turn, x.outdated = s.roles.of(seat), s.roles.turn, false
 	q.Serial, q.Role, q.Turn, q.Verified, q.Acked = s.serial, x.role, x.turn, s.ledger.verified, s.acked
-	s.Sends = append(s.Sends, pbft.Send{To: seat, Frame: q.Read(s.o.Nonce, s.o.Keyspace).Frame(s.o.Config)})
+	s.Sends = append(s.Sends, pbft.Send{To: seat, Frame: s.frameFor(x, q)})
 }

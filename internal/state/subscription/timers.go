@@ -35,6 +35,9 @@ type timers struct {
 	askAt      pbft.Ticks
 	askGap     pbft.Ticks
 	ackAt      pbft.Ticks
+
+	epochsAt  pbft.Ticks // when to ask for the next epoch again
+	epochsGap pbft.Ticks
 }
 
 func newTimers(now pbft.Ticks) timers {
@@ -114,6 +117,19 @@ func (t *timers) askDue(stuck bool, now pbft.Ticks) bool {
 	return due
 }
 
+// epochsDue reports whether to ask for the next epoch. While the subscriber is behind, it asks with back-off.
+func (t *timers) epochsDue(behind bool, now pbft.Ticks) bool {
+	if !behind {
+		t.epochsAt, t.epochsGap = 0, 0
+	}
+	if !behind || now < t.epochsAt {
+		return false
+	}
+	t.epochsGap = flow.Backoff(t.epochsGap, firstAskTicks+t.roundTrip, renewTicks)
+	t.epochsAt = now + t.epochsGap
+	return true
+}
+
 // ackDue reports whether to acknowledge events of some cost.
 func (t *timers) ackDue(cost, window int, now pbft.Ticks) bool {
 	if cost >= window/ackShare || (t.ackAt != 0 && now >= t.ackAt) {
@@ -129,7 +145,7 @@ func (t *timers) ackDue(cost, window int, now pbft.Ticks) bool {
 // next returns the earliest time that is set.
 func (t *timers) next() pbft.Ticks {
 	next := t.renewAt
-	for _, at := range [...]pbft.Ticks{t.giveUpAt, t.askAt, t.ackAt} {
+	for _, at := range [...]pbft.Ticks{t.giveUpAt, t.askAt, t.ackAt, t.epochsAt} {
 		if at != 0 {
 			next = min(next, at)
 		}

@@ -104,12 +104,17 @@ func (s *subscriber) logUpdate(seat int, f *wire.Frame) {
 // step runs the subscriber and carries out its effects.
 func (s *subscriber) step() {
 	x, w := s.x, s.c.w
-	if s.checkLinks(); s.c.core.Config() != s.cfg {
-		s.Close()
-	}
+	s.follow()
+	s.checkLinks()
 	s.Step(s.c.ticks())
 	for _, send := range s.Sends {
-		x.carry(func() { w.net.send(s.c.key, s.cfg.Members[send.To], send.Frame) })
+		to := s.cfg.Members[send.To]
+		x.carry(func() { w.net.send(s.c.key, to, send.Frame) })
+	}
+	if s.AskEpochs {
+		for _, member := range s.cfg.Members {
+			w.net.send(s.c.key, member, (&pbft.Probe{}).Frame(s.cfg))
+		}
 	}
 	for _, seat := range s.Accused {
 		w.require(s.member(seat).lies(), "I6: %v accuses correct node %d of false events", x, s.member(seat).id)
@@ -122,6 +127,24 @@ func (s *subscriber) step() {
 	}
 	if due := s.Due(); due != 0 {
 		s.setAlarm(millis(due-1) * tick)
+	}
+}
+
+// follow tells the subscriber of the members that its client knows.
+func (s *subscriber) follow() {
+	s.Follow(s.c.core.Config())
+	last := s.cfg
+	if s.cfg = s.Config(); s.cfg == last {
+		return
+	}
+	boots := make([]uint64, len(s.cfg.Members))
+	for seat, key := range s.cfg.Members {
+		if old := slices.Index(last.Members, key); old >= 0 {
+			boots[seat] = s.boots[old]
+		}
+	}
+	if s.boots = boots; s.State() == subscription.Open {
+		s.c.w.Coverage["subscriptions carried into an epoch"]++
 	}
 }
 
