@@ -87,6 +87,9 @@ func (c *client) start() {
 	if !protocol.Has(c.w.plan.protocol, protocol.FlowControl) {
 		c.core.DisableBackoff()
 	}
+	if protocol.Has(c.w.plan.protocol, protocol.BoundedExtensions) && c.id%4 == 1 { // the same release brought both
+		c.core.RepeatOnLoss() // it is told of no loss, so the slow back-off has to do
+	}
 	if protocol.Has(c.w.plan.protocol, protocol.TentativeReplies) && c.id%4 != 2 { // the others are of an earlier release
 		c.core.AcceptTentative()
 	}

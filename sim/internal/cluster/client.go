@@ -73,6 +73,9 @@ func (w *world) newClient(k *keyspace, s auth.Signer) *client {
 	}
 	if !w.oldTools || len(w.clients)%2 == 0 { // the others are of an earlier release
 		c.core.AcceptTentative()
+		if protocol.Has(w.version, protocol.BoundedExtensions) { // the same release brought both
+			c.core.RepeatOnLoss() // it is told of no loss, so the slow back-off has to do
+		}
 	}
 	w.net.endpoints[c.key], w.clients = c, append(w.clients, c)
 	return c
