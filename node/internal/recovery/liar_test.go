@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
@@ -56,6 +57,12 @@ func withStableWrite(t *testing.T) *testcluster.Cluster {
 	check(t, err)
 	_, _, err = x.Get(t.Context(), []byte("k")) // the put may return before any replica has executed it
 	check(t, err)
+	awaitStable(t, x)
+	return c
+}
+
+// awaitStable waits until all members of a client's group have executed the same slots, and the last one is stable.
+func awaitStable(t *testing.T, x *client.Client) {
 	testcluster.Until(t, "a stable checkpoint of the write", func() bool {
 		probes := x.Probe(t.Context())
 		for _, p := range probes {
@@ -65,7 +72,6 @@ func withStableWrite(t *testing.T) *testcluster.Cluster {
 		}
 		return true
 	})
-	return c
 }
 
 func TestLiarIsNeverPreferredToACertificate(t *testing.T) {

@@ -47,6 +47,9 @@ func newRotated(t *testing.T) *rotated {
 	c := &rotated{Cluster: testcluster.Start(t, g, node.Options{})}
 	writeToBoth(t, c.Cluster, 1)
 	c.awaitEpoch(t, 0)
+	inGroup0 := c.Options
+	inGroup0.Keyspace = "b"
+	awaitStable(t, testcluster.Connect(t, inGroup0)) // a node can save the directory before it has executed the write
 	c.StopAll()
 	c.lagging, c.old = copyOf(t, c.NodeDir(2)), copyOf(t, c.NodeDir(3))
 	for id := range 4 {
