@@ -108,7 +108,7 @@ func (j *Job) feed(ctx context.Context, r *Reader) error {
 			j.skipped++
 		case !j.Loader.begin(ctx, j.position, record.Pair):
 			return nil
-		case j.keys.repeats(record.Put.Key):
+		case j.keys.repeats(record.Key):
 			if j.repeats++; j.repeats == 1 {
 				j.firstRepeat = j.where(record)
 			}

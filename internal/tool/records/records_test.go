@@ -65,7 +65,7 @@ func readAll(in io.Reader, o Options) (got []string, err error) {
 		case err != nil:
 			return got, fmt.Errorf("stop at line %d: %w", record.Line, err)
 		default:
-			got = append(got, fmt.Sprintf("%s=%s", record.Put.Key, record.Put.Value))
+			got = append(got, fmt.Sprintf("%s=%s", record.Key, record.Value))
 		}
 	}
 	return nil, err
@@ -213,7 +213,7 @@ func TestSlowProducerIsNotHeldBack(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if record, err := r.Next(); err != nil || string(record.Put.Key) != "a" {
+		if record, err := r.Next(); err != nil || string(record.Key) != "a" {
 			t.Errorf("%q: %+v, %v", text, record, err)
 		}
 	}
@@ -242,8 +242,8 @@ func FuzzReader(f *testing.F) {
 				} else if err != nil {
 					return
 				}
-				again, err := parseLine(AppendLine(nil, record.Put.Key, record.Put.Value))
-				if err != nil || record.Line < line || !bytes.Equal(again.Encode(), record.Put.Encode()) {
+				again, err := parseLine(AppendLine(nil, record.Key, record.Value))
+				if err != nil || record.Line < line || !bytes.Equal(again.Encode(), record.Encode()) {
 					t.Fatalf("%q: %+v after line %d, %v", file, record, line, err)
 				}
 				line = record.Line
