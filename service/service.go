@@ -23,11 +23,11 @@ type Service struct {
 }
 
 // concurrent is an alias, so that the field which embeds it is not exported.
-type concurrent = readindex.Concurrent[*Service]
+type concurrent = readindex.Concurrent[*Service] //nolint:unused // release embeds it.
 
 // release is what all results of Since share.
 type release struct {
-	concurrent
+	concurrent //nolint:unused // readindex.IsConcurrent finds its method by a type assertion.
 
 	name           string
 	oldest, newest int // oldest is 0 until something is registered
