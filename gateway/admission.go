@@ -171,18 +171,22 @@ func (g guarded) RegisterService(given *grpc.ServiceDesc, implementation any) {
 
 // upload receives the request of a unary call.
 func (a *admission) upload(ctx context.Context, decode func(any) error, request any) error {
+	call := memory.MeterOf(ctx).(*reservation)
+	select {
+	case a.direct <- struct{}{}: // saves a goroutine
+		defer func() { <-a.direct }()
+		call.direct = true
+	default:
+	}
 	c := connectionOf(ctx)
-	if c.overLimit() {
+	if c.overLimit() && !call.spare(0) {
 		return c.refuse()
 	} else if err := refuseCompression(ctx); err != nil {
 		return err
 	}
 	in := newInbound(ctx, request)
-	select {
-	case a.direct <- struct{}{}: // saves a goroutine
-		defer func() { <-a.direct }()
+	if call.direct {
 		return in.receive(decode)
-	default:
 	}
 	result := make(chan error, 2)
 	defer c.uploads.remove(c.uploads.add(result))

@@ -87,6 +87,37 @@ func TestBurstOfLargeRequestsIsRefusedDefinitely(t *testing.T) {
 	}
 }
 
+// On a busy machine, the requests of a burst fill the budget before any of their refusals is written.
+func TestOneRequestIsServedWhileTheRestOfItsBurstFillsTheBudget(t *testing.T) {
+	outcomes := make(chan error, 4)
+	s, address := serveStuck(t, Options{MaxMemory: 32 << 20}, outcomes)
+	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	put := func() error {
+		go func() {
+			_, err := pb.NewKVClient(conn).Put(t.Context(), &pb.PutRequest{Value: make([]byte, 1<<20)})
+			outcomes <- err
+		}()
+		return <-outcomes
+	}
+	rest := enterPipe(s.connectionTable, "a")
+	rest.useHTTP2()
+	rest.streams.open[1] = streamCharge{}
+	rest.streams.charge(1, streamCharge{data: 24 << 20})
+	if err := put(); err != nil {
+		t.Fatalf("no request is served: %v", err)
+	}
+	if err := put(); !errors.Is(err, rpctypes.ErrGRPCRequestTooManyRequests) {
+		t.Errorf("a second request beyond the limit: %v", err)
+	}
+	if err := rest.Close(); err != nil || s.budget.buffered.Load() >= 24<<20 {
+		t.Errorf("%d bytes count as buffered after their connection has closed: %v", s.budget.buffered.Load(), err)
+	}
+}
+
 func TestSmallConnectionsAreServedBesideALargeOne(t *testing.T) {
 	table := newConnectionTable(Options{MaxMemory: 100 << 20})
 	large, small := enterPipe(table, "a"), enterPipe(table, "a")

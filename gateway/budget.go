@@ -21,9 +21,17 @@ const (
 type budget struct {
 	limit    int64
 	used     atomic.Int64
+	buffered byteCount     // the part of used that is requests in gRPC's buffers
 	feeds    atomic.Int64  // that are running
 	exceeded chan struct{} // capacity 1; signalled when used passes limit
+
+	spared atomic.Pointer[reservation] // see reservation.spare; nil: no call is
 }
+
+// byteCount is a parent of reservations that has no limit.
+type byteCount struct{ atomic.Int64 }
+
+func (c *byteCount) add(bytes int64) { c.Add(bytes) }
 
 func newBudget(limit int64) *budget {
 	if limit == 0 {
@@ -77,6 +85,7 @@ func (b *budget) add(bytes int64) {
 type reservation struct {
 	parent interface{ add(bytes int64) }
 	conn   *connection // set if Reserve is used
+	direct bool        // it is of a call whose upload cannot be aborted; set before Reserve is used
 
 	mu       sync.Mutex
 	bytes    int64
@@ -103,6 +112,9 @@ func (r *reservation) release() {
 	defer r.mu.Unlock()
 	r.parent.add(-r.bytes)
 	r.bytes, r.released = 0, true
+	if r.direct {
+		r.conn.table.budget.spared.CompareAndSwap(r, nil)
+	}
 }
 
 // Reserve implements memory.Meter for a call. The error is errNoMemory, or
@@ -115,12 +127,27 @@ func (r *reservation) Reserve(bytes int) error {
 		t := r.conn.table
 		t.reserving.Lock()
 		defer t.reserving.Unlock()
-		if !r.conn.fits(int64(bytes)) {
+		if !r.conn.fits(int64(bytes)) && !r.spare(int64(bytes)) {
 			return r.conn.refuse()
 		}
 	}
 	r.add(int64(bytes))
 	return nil
+}
+
+// spare reports whether a call that would be refused may take bytes after all. The requests of a burst stay in gRPC's
+// buffers until their refusals have been written, so each could be refused because of the others, and none served.
+// If only those buffers are in the way, one call at a time may therefore go on. It leaves a sixteenth of the budget
+// for what still arrives, because connections are closed at the limit.
+func (r *reservation) spare(bytes int64) bool {
+	b := r.conn.table.budget
+	used := b.used.Load() + bytes
+	if !r.direct || used > b.limit/16*15 || used-b.buffered.Load() > b.limit/2 {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.released && (b.spared.Load() == r || b.spared.CompareAndSwap(nil, r))
 }
 
 func (r *reservation) ended() bool {

@@ -25,6 +25,7 @@ type connection struct {
 	table    *connectionTable
 	host     string
 	memory   reservation
+	buffered reservation  // its part of budget.buffered
 	streams  *streamMeter // nil for HTTP/1
 	inHeader atomic.Bool  // what HTTP/1 reads next belongs to a header
 	header   reservation  // of the present HTTP/1 request
@@ -79,7 +80,7 @@ func meterHeaders(conn net.Conn, state http.ConnState) {
 // useHTTP2 prepares the connection for gRPC. It buffers the reads in gRPC's place, so that
 // the streamMeter sees each frame just when gRPC handles it.
 func (c *connection) useHTTP2() {
-	c.streams, c.rest = newStreamMeter(&c.memory), bufio.NewReaderSize(pacedReader{c, c.rest}, 32<<10)
+	c.streams, c.rest = newStreamMeter(&c.memory, &c.buffered), bufio.NewReaderSize(pacedReader{c, c.rest}, 32<<10)
 }
 
 // pacedReader applies backpressure to an HTTP/2 connection that is over its limit.

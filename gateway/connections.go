@@ -67,7 +67,7 @@ func (t *connectionTable) enter(raw net.Conn, host string) *connection {
 	if host != inProcess && !t.hasMemory() && t.overdraft < t.budget.limit/4 {
 		t.overdraw(connectionBytes)
 	}
-	c := &connection{Conn: raw, rest: raw, table: t, host: host, memory: reservation{parent: t.budget}}
+	c := &connection{Conn: raw, rest: raw, table: t, host: host, memory: reservation{parent: t.budget}, buffered: reservation{parent: &t.budget.buffered}}
 	c.header.parent, c.header.conn = &c.memory, c
 	c.memory.add(connectionBytes)
 	c.lastRead.Store(t.ticks.Load())
@@ -179,6 +179,7 @@ func (t *connectionTable) remove(c *connection) {
 	delete(t.open, c)
 	t.count(c, -1)
 	c.memory.release()
+	c.buffered.release()
 	t.overdraw(-min(t.overdraft, connectionBytes))
 	t.countDescriptors()
 }

@@ -82,7 +82,7 @@ func FuzzStreamMeter(f *testing.F) {
 	f.Fuzz(func(t *testing.T, frames []byte, step uint8) {
 		input := append(make([]byte, clientPrefaceSize), frames...)
 		reserved := func(size int) int64 {
-			m := newStreamMeter(&reservation{parent: newBudget(1)})
+			m := newStreamMeter(&reservation{parent: newBudget(1)}, &reservation{parent: new(byteCount)})
 			for part := range slices.Chunk(input, size) {
 				m.received(part)
 			}

@@ -229,7 +229,7 @@ func (m metered) answers() {
 
 func TestStreamGetsBackOnlyWhatItWasCharged(t *testing.T) {
 	b := newBudget(1 << 20)
-	m := newStreamMeter(&reservation{parent: b})
+	m := newStreamMeter(&reservation{parent: b}, &reservation{parent: &b.buffered})
 	m.received(append(make([]byte, clientPrefaceSize), "\x00\x00\x00\x01\x04\x00\x00\x00\x01\x00\x00\x02\x00\x00\x00\x00\x00\x01ab"...))
 	m.consumed(1, 1<<20)
 	open := b.used.Load()

@@ -24,7 +24,8 @@ const (
 // or the stream closes. gRPC buffers incomplete messages without telling the application, so
 // the meter reads the frame headers that pass on the connection.
 type streamMeter struct {
-	memory *reservation
+	memory   *reservation
+	buffered *reservation // counts the data and its overhead once more, for budget.buffered
 
 	mu      sync.Mutex
 	in, out frameScanner
@@ -54,8 +55,8 @@ func frameOverhead(length int) int64 {
 	return int64(record + max(16<<10-length, 0))
 }
 
-func newStreamMeter(memory *reservation) *streamMeter {
-	return &streamMeter{memory: memory, in: frameScanner{skip: clientPrefaceSize}, open: map[uint32]streamCharge{}}
+func newStreamMeter(memory, buffered *reservation) *streamMeter {
+	return &streamMeter{memory: memory, buffered: buffered, in: frameScanner{skip: clientPrefaceSize}, open: map[uint32]streamCharge{}}
 }
 
 func (m *streamMeter) received(p []byte) {
@@ -109,11 +110,14 @@ func (m *streamMeter) charge(stream uint32, more streamCharge) {
 	if c, ok := m.open[stream]; ok {
 		m.open[stream] = streamCharge{c.fixed + more.fixed, c.data + more.data, c.overhead + more.overhead}
 		m.memory.add(more.total())
+		m.buffered.add(more.data + more.overhead)
 	}
 }
 
 func (m *streamMeter) closeStream(stream uint32) {
-	m.memory.add(-m.open[stream].total())
+	c := m.open[stream]
+	m.memory.add(-c.total())
+	m.buffered.add(-c.data - c.overhead)
 	delete(m.open, stream)
 }
 
