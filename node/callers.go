@@ -1,44 +1,100 @@
 package node
 
 import (
-	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/admission"
+	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/transport"
+	"github.com/tagma-db/tagma/wire"
 )
 
 const (
-	// callerSessions is how many sessions and polling watches of one connection are certain to be remembered.
-	callerSessions = 8
-	// callerReads is the same for the reads that have not been answered.
-	callerReads = 32
-	callerSweep = 10 * time.Second
+	ownRoutes      = 40               // pending routes that a connection always keeps; they are part of transport.LinkBytes
+	sharedRoutes   = 8192             // further ones of all connections: four full windows (pbft.SharedWindow)
+	answeredRoutes = sharedRoutes / 2 // stay after their answer, for a second one or the session's next request
+	callerSweep    = 10 * time.Second
 	// maxBroadcast is the most connections of a key that all get a frame whose own connection is unknown.
 	maxBroadcast = 64
 )
 
-// callers remembers the latest sessions and open reads of each connection. askers alone would not do, because its room
-// is shared: thousands of processes, or one flood of reads, make it forget a request or a long read that is still pending.
+// callers routes each answer to the connection that has asked for it, since many may share a key. When the shared
+// routes run out, the key that has the most gives up the oldest route of its connection that has the most.
 // The loop lock guards it.
 type callers struct {
-	byAsker map[asker]*transport.Link
-	byLink  map[*transport.Link]*caller // connections that have closed stay for callerSweep
-	sweptAt time.Time
+	byAsker   map[asker]*replyRoute
+	byLink    map[*transport.Link]*caller // connections that have closed stay for callerSweep
+	answered  routeQueue
+	borrowed  admission.Table[*admission.Table[*caller]]  // the shared routes, by key and then by connection
+	borrowers map[transport.Key]*admission.Table[*caller] // the owners of borrowed
+	sweptAt   time.Time
+	age       time.Duration // callerSweep for each sweep so far, which saves reading the clock
+}
+
+type asker struct {
+	client transport.Key // a session's name is no secret, so it must be the client's own
+	thread pbft.Thread
 }
 
 // caller is what is known of one connection.
 type caller struct {
-	sessions  []asker // oldest first; at most callerSessions
-	reads     []asker // likewise; at most callerReads
+	pending   routeQueue
 	admission admission.Connection
+}
+
+type replyRoute struct {
+	who          asker
+	link         *transport.Link
+	caller       *caller       // whose queue it is in; nil: in callers.answered
+	questions    uint64        // the unanswered ones; see questionOf
+	askedAt      time.Duration // callers.age at the last of them
+	older, newer *replyRoute
+}
+
+// routeQueue links its routes directly, because container/list would allocate for each request.
+type routeQueue struct {
+	oldest, newest *replyRoute
+	count          int
+}
+
+func (q *routeQueue) push(r *replyRoute) {
+	r.older, r.newer = q.newest, nil
+	if q.newest == nil {
+		q.oldest = r
+	} else {
+		q.newest.newer = r
+	}
+	q.newest = r
+	q.count++
+}
+
+func (q *routeQueue) remove(r *replyRoute) {
+	if r.older == nil {
+		q.oldest = r.newer
+	} else {
+		r.older.newer = r.newer
+	}
+	if r.newer == nil {
+		q.newest = r.older
+	} else {
+		r.newer.older = r.older
+	}
+	q.count--
+}
+
+// questionOf returns whose frame it is, and a bit that tells the requests in flight of a session apart.
+func questionOf(client transport.Key, f *wire.Frame) (who asker, question uint64) {
+	if thread, number, ok := pbft.RequestOf(f); ok {
+		return asker{client, thread}, 1 << (number % 64)
+	}
+	return asker{client, pbft.ThreadOf(f)}, 1
 }
 
 func (c *callers) of(l *transport.Link) *caller {
 	x := c.byLink[l]
 	if x == nil {
 		if c.byLink == nil {
-			c.byAsker, c.byLink = map[asker]*transport.Link{}, map[*transport.Link]*caller{}
+			c.byAsker, c.byLink, c.borrowers = map[asker]*replyRoute{}, map[*transport.Link]*caller{}, map[transport.Key]*admission.Table[*caller]{}
 		}
 		x = &caller{}
 		c.byLink[l] = x
@@ -46,61 +102,89 @@ func (c *callers) of(l *transport.Link) *caller {
 	return x
 }
 
-// note learns that a connection has used a session, or has sent a read.
-func (c *callers) note(who asker, l *transport.Link, read bool) {
-	if c.byAsker[who] == l {
-		return
+// note learns that a connection has asked a question.
+func (c *callers) note(who asker, l *transport.Link, question uint64) {
+	x, r := c.of(l), c.byAsker[who]
+	if r == nil {
+		r = &replyRoute{who: who}
+		c.byAsker[who] = r
+	} else {
+		c.dequeue(r)
 	}
-	x := c.of(l)
-	list, most := &x.sessions, callerSessions
-	if read {
-		list, most = &x.reads, callerReads
+	r.link, r.caller, r.questions, r.askedAt = l, x, r.questions|question, c.age
+	x.pending.push(r)
+	if x.pending.count > ownRoutes {
+		c.borrow(r, 1)
 	}
-	if len(*list) == most {
-		c.forget((*list)[0], l)
-		*list = slices.Delete(*list, 0, 1)
+	if c.borrowed.Total() > sharedRoutes {
+		c.forget(c.borrowed.Heaviest().Heaviest().pending.oldest)
 	}
-	*list, c.byAsker[who] = append(*list, who), l
 }
 
-// answered forgets a read, so that a connection's short reads do not displace its long ones.
-func (c *callers) answered(who asker) {
-	if x := c.byLink[c.byAsker[who]]; x != nil {
-		if at := slices.Index(x.reads, who); at >= 0 {
-			x.reads = slices.Delete(x.reads, at, at+1)
-			delete(c.byAsker, who)
+// answer ends a question, and returns the connection that has asked last, or nil if it is gone or forgotten.
+func (c *callers) answer(who asker, question uint64) *transport.Link {
+	r := c.byAsker[who]
+	if r == nil || !r.link.Connected() {
+		return nil
+	}
+	r.questions &^= question
+	if r.questions == 0 && r.caller != nil {
+		c.dequeue(r)
+		c.answered.push(r)
+		if c.answered.count > answeredRoutes {
+			c.forget(c.answered.oldest)
 		}
 	}
+	return r.link
 }
 
-func (c *callers) forget(who asker, l *transport.Link) {
-	if c.byAsker[who] == l {
-		delete(c.byAsker, who)
+func (c *callers) find(who asker) *transport.Link { return c.answer(who, 0) }
+
+func (c *callers) borrow(r *replyRoute, amount int) {
+	links := c.borrowers[r.who.client]
+	if links == nil {
+		links = new(admission.Table[*caller])
+		c.borrowers[r.who.client] = links
+	}
+	links.Add(r.caller, amount)
+	c.borrowed.Add(links, amount)
+	if links.Total() == 0 {
+		delete(c.borrowers, r.who.client)
 	}
 }
 
-// find returns the connection that has used a session last, or nil if it is gone or forgotten.
-func (c *callers) find(who asker) *transport.Link {
-	if l := c.byAsker[who]; l != nil && l.Connected() {
-		return l
+func (c *callers) dequeue(r *replyRoute) {
+	if r.caller == nil {
+		c.answered.remove(r)
+		return
 	}
-	return nil
+	if r.caller.pending.count > ownRoutes {
+		c.borrow(r, -1)
+	}
+	r.caller.pending.remove(r)
+	r.caller = nil
+}
+
+func (c *callers) forget(r *replyRoute) {
+	c.dequeue(r)
+	delete(c.byAsker, r.who)
 }
 
 // connections counts those of a key.
 func (p *peers) connections(key transport.Key) int { return len(p.acceptedFrom(key)) }
 
-// sweep forgets the connections that have closed, now and then.
+// sweep forgets the connections that have closed, and the questions that no replica remembers any more, now and then.
 func (c *callers) sweep(now time.Time) {
 	if now.Sub(c.sweptAt) < callerSweep {
 		return
 	}
-	c.sweptAt = now
+	c.sweptAt, c.age = now, c.age+callerSweep
 	for l, x := range c.byLink {
-		if !l.Connected() {
-			for _, who := range slices.Concat(x.sessions, x.reads) {
-				c.forget(who, l)
-			}
+		closed := !l.Connected()
+		for x.pending.count > 0 && (closed || c.age-x.pending.oldest.askedAt > subscriberIdle) {
+			c.forget(x.pending.oldest)
+		}
+		if closed {
 			delete(c.byLink, l)
 		}
 	}

@@ -18,15 +18,52 @@ func TestFloodDoesNotHideAnotherConnectionsSession(t *testing.T) {
 	}
 	quiet, who := connections[0].accepted, asker{key, pbft.ThreadOf(watch(1))}
 	p.asked(quiet, watch(1))
-	for nonce := range uint64(2 * maxAskers) {
+	for nonce := range uint64(2 * sharedRoutes) {
 		p.asked(connections[1].accepted, watch(2+nonce))
 	}
-	if p.callers.find(who) != quiet || len(p.callers.byAsker) != 1+callerSessions {
+	if p.callers.find(who) != quiet || len(p.callers.byAsker) != 1+ownRoutes+sharedRoutes {
 		t.Errorf("the session is forgotten, or %d are remembered", len(p.callers.byAsker))
 	}
 	p.asked(new(transport.Link), watch(1))
-	if p.callers.sweep(time.Now()); len(p.callers.byLink) != 2 || len(p.callers.byAsker) != 1+callerSessions {
+	if p.callers.sweep(time.Now()); len(p.callers.byLink) != 2 || len(p.callers.byAsker) != 1+ownRoutes+sharedRoutes {
 		t.Error("a closed connection is remembered")
+	}
+}
+
+func TestFullWindowOfRequestsKeepsItsRoutes(t *testing.T) {
+	const window = 2048
+	_, key, connections := connectionsOfOneKey(t, 2)
+	var c callers
+	session := func(key transport.Key, n int) (who asker) {
+		who.client = key
+		binary.BigEndian.PutUint64(who.thread[:], uint64(n))
+		return who
+	}
+	correct, others := connections[0].accepted, make([]transport.Link, 100) // the latter are of another key
+	for n := range window {
+		c.note(session(key, n), correct, 1<<1)
+		c.note(session(key, n), correct, 1<<2)
+		c.answer(session(key, n), 1<<2) // the session's first request is still pending
+	}
+	for n := window; n < 4*sharedRoutes; n++ {
+		c.note(session(key, n), connections[1].accepted, 1)
+		c.note(session(transport.Key{}, n), &others[n%len(others)], 1)
+		c.note(session(key, -n), correct, 1)
+		c.answer(session(key, -n), 1)
+	}
+	if most := (2+len(others))*ownRoutes + sharedRoutes + answeredRoutes; len(c.byAsker) > most {
+		t.Errorf("%d routes are remembered, want at most %d", len(c.byAsker), most)
+	}
+	for n := range window {
+		if c.answer(session(key, n), 1<<1) != correct {
+			t.Fatalf("the reply to session %d has no route", n)
+		}
+	}
+	for range subscriberIdle/callerSweep + 1 {
+		c.sweep(c.sweptAt.Add(callerSweep))
+	}
+	if c.borrowed.Total() != 0 || len(c.borrowers) != 0 {
+		t.Errorf("closed connections and old questions still hold %d shared routes", c.borrowed.Total())
 	}
 }
 
@@ -61,6 +98,22 @@ func TestFrameWithoutARouteIsNotSentToAFleet(t *testing.T) {
 	}
 }
 
+// Otherwise each short frame of an old epoch would cost up to maxBroadcast answers.
+func TestProofOfAnEpochGoesOnlyToTheConnectionThatIsServed(t *testing.T) {
+	p, key, connections := connectionsOfOneKey(t, 2)
+	p.asking = connections[1].accepted
+	p.toClient(key, (&pbft.Epochs{}).Frame(&pbft.Config{}))
+	p.sends.Flush()
+	for i, want := range []pbft.Kind{pbft.KindProbe, pbft.KindEpochs} {
+		c := connections[i]
+		c.accepted.Send((&pbft.Probe{}).Frame(&pbft.Config{}).Raw()) // it arrives after the proof
+		<-c.inbox.Ready()
+		if f, err := wire.Decode(c.inbox.Drain(nil, 1)[0].Frame); err != nil || pbft.Kind(f.Kind) != want {
+			t.Errorf("connection %d first gets %v, want kind %v: %v", i, f, want, err)
+		}
+	}
+}
+
 func TestSubscriberIsToldOfDroppedUpdates(t *testing.T) {
 	_, key, connections := connectionsOfOneKey(t, 1)
 	var s subscriberLinks
@@ -85,18 +138,18 @@ func TestLongReadKeepsItsRouteOnABusyNode(t *testing.T) {
 	answer := func(nonce uint64) { p.toClient(key, (&pbft.ReadAnswer{Nonce: nonce}).Frame(&pbft.Config{}, 0)) }
 	patient, who := connections[0].accepted, asker{key, pbft.ThreadOf(read(1))}
 	p.asked(patient, read(1))
-	for nonce := range uint64(2 * callerReads) {
+	for nonce := range uint64(2 * sharedRoutes) {
 		p.asked(patient, read(2+nonce))
 		answer(2 + nonce)
 	}
-	for nonce := range uint64(2 * maxAskers) {
-		p.asked(connections[1].accepted, read(1000+nonce))
+	for nonce := range uint64(2 * sharedRoutes) {
+		p.asked(connections[1].accepted, read(1<<20+nonce))
 	}
-	if p.route(who) != patient {
+	if p.callers.find(who) != patient {
 		t.Error("the read is forgotten")
 	}
-	if answer(1); len(p.callers.byAsker) != callerReads {
-		t.Errorf("%d reads are remembered, want the last unanswered ones of the flood", len(p.callers.byAsker))
+	if answer(1); len(p.callers.byAsker) != ownRoutes+sharedRoutes+answeredRoutes {
+		t.Errorf("%d reads are remembered, want the last answered ones and the last of the flood", len(p.callers.byAsker))
 	}
 }
 
@@ -104,7 +157,7 @@ func TestUpdateThatFindsTheQueueFullIsNotForgotten(t *testing.T) {
 	p, key, connections := connectionsOfOneKey(t, 1)
 	update := (&subscription.Update{Nonce: 7}).Frame(subscription.Header(&pbft.Config{}, 0))
 	l, who := connections[0].accepted, asker{key, pbft.ThreadOf(update)}
-	p.askers.note(who, l)
+	p.callers.note(who, l, 1)
 	long := wire.Encode(update.Header, append(update.Body, make([]byte, 15<<10)...))
 	for sent := 0; sent < 1<<30 && len(p.subscribers.lost) == 0; sent += len(long.Raw()) { // the client reads nothing
 		p.toClient(key, long)

@@ -56,7 +56,6 @@ type peers struct {
 
 	// The loop lock guards these.
 	sends   transport.Batch
-	askers  askers
 	callers callers
 	delay   clientDelay
 	asking  *transport.Link // whose frame is being delivered; nil: none
@@ -293,36 +292,31 @@ func (p *peers) linkUp(x *peer) {
 
 // asked learns on which connection the answers to a frame belong.
 func (p *peers) asked(l *transport.Link, f *wire.Frame) {
-	who := asker{l.Key(), pbft.ThreadOf(f)}
-	p.askers.note(who, l)
-	if kind := pbft.Kind(f.Kind); kind == pbft.KindRequest || kind == pbft.KindWatch || kind == pbft.KindRead {
-		p.callers.note(who, l, kind == pbft.KindRead)
-	}
+	who, question := questionOf(l.Key(), f)
+	p.callers.note(who, l, question)
 	if pbft.Kind(f.Kind) == pbft.KindRequest {
 		p.delay.Asked(l, l.Key(), time.Now())
 	}
-}
-
-// route returns the connection that has asked last, or nil.
-func (p *peers) route(who asker) *transport.Link {
-	if l := p.askers.find(who); l != nil {
-		return l
-	}
-	return p.callers.find(who)
 }
 
 // toClient sends a frame on the connection that asked for it. If that is unknown, it uses all of the
 // client's connections, whose sessions pick out their own replies. If those are many, the frame goes only to
 // the one that is being served: any other session asks again, and is then answered at once.
 func (p *peers) toClient(key transport.Key, f *wire.Frame) {
-	who := asker{key, pbft.ThreadOf(f)}
-	defer p.callers.answered(who)
+	who, question := questionOf(key, f)
+	if pbft.IsTentative(f) { // the final reply follows
+		question = 0
+	}
+	asked := p.callers.answer(who, question)
 	if f.Kind == subscription.Kind {
-		p.toSubscriber(who, f)
+		p.toSubscriber(who, asked, f)
 		return
 	}
 	unasked := f.Kind == control.Kind && who.thread == pbft.Thread{} && p.nodes[key] == nil
-	if l := p.route(who); l != nil && !unasked {
+	if l := p.asking; pbft.Kind(f.Kind) == pbft.KindEpochs && l != nil && l.Key() == key {
+		asked = l // it names no thread, and each connection that needs it gets its own
+	}
+	if l := asked; l != nil && !unasked {
 		if pbft.Kind(f.Kind) == pbft.KindReply {
 			p.delay.Answered(l, time.Now())
 		}

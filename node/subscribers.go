@@ -19,8 +19,8 @@ const (
 	maxLostUpdates = 8192
 )
 
-// subscriberLinks remembers the connection of each subscription. askers alone would not do, because
-// a few thousand reads make it forget a question, and a subscription is answered for much longer.
+// subscriberLinks remembers the connection of each subscription. callers alone would not do, because
+// a few thousand reads make it forget an answered question, and a subscription is answered for much longer.
 // Its updates must also never go to the other connections of its key, which may be of an earlier
 // release. It belongs to whoever holds the loop lock.
 type subscriberLinks struct {
@@ -86,9 +86,9 @@ func (s *subscriberLinks) tellLosses(offer func(*transport.Link, []byte) bool, n
 }
 
 // toSubscriber sends an update on the connection of its subscription.
-func (p *peers) toSubscriber(who asker, f *wire.Frame) {
+func (p *peers) toSubscriber(who asker, asked *transport.Link, f *wire.Frame) {
 	now := time.Now()
-	if l := p.subscribers.find(who, p.route(who), subscription.IsLast(f), now); l != nil && !p.sends.Offer(l, f.Raw()) {
+	if l := p.subscribers.find(who, asked, subscription.IsLast(f), now); l != nil && !p.sends.Offer(l, f.Raw()) {
 		p.subscribers.dropped(who, l, f, now)
 	}
 }
@@ -98,5 +98,5 @@ func (p *peers) subscriberLinked(client auth.PublicKey, nonce uint64) bool {
 	who := asker{client: transport.Key(client)}
 	binary.BigEndian.PutUint64(who.thread[:], nonce)
 	l := p.subscribers.byAsker[who].link
-	return l != nil && l.Connected() || p.route(who) != nil
+	return l != nil && l.Connected() || p.callers.find(who) != nil
 }

@@ -72,10 +72,11 @@ func TestUpdatesGoOnlyToTheSubscribersConnection(t *testing.T) {
 		p.sends.Flush()
 	}
 	otherReads := func() {
-		for i := range uint64(2 * maxAskers) {
+		for i := range uint64(2 * sharedRoutes) {
 			other := asker{client: key}
 			binary.BigEndian.PutUint64(other.thread[:], 1000+i)
-			p.askers.note(other, connections[1].accepted)
+			p.callers.note(other, connections[1].accepted, 1)
+			p.callers.answer(other, 1)
 		}
 	}
 	expect := func(when string, first, second []uint64) {
@@ -88,13 +89,13 @@ func TestUpdatesGoOnlyToTheSubscribersConnection(t *testing.T) {
 	update(1, subscription.Live)
 	expect("before any request", nil, nil)
 
-	p.askers.note(request, connections[0].accepted)
+	p.callers.note(request, connections[0].accepted, 1)
 	update(2, subscription.Live)
 	otherReads()
 	update(3, subscription.Live)
 	expect("beside thousands of other reads", []uint64{2, 3}, nil)
 
-	p.askers.note(request, connections[1].accepted)
+	p.callers.note(request, connections[1].accepted, 1)
 	update(4, subscription.Live)
 	otherReads()
 	update(5, subscription.Ended)
