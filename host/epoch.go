@@ -291,7 +291,9 @@ func (h *Host) elsewhere(from Source, f *wire.Frame) {
 	if len(m.Closings) == 0 {
 		return
 	}
-	h.tell(from, m.Frame(h.cfg))
+	answer := m.Frame(h.cfg)
+	h.notices.charge(from, len(answer.Raw()))
+	h.tell(from, answer)
 }
 
 // closings are what ended the epochs from one on: at most so many, and none

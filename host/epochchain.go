@@ -1,8 +1,11 @@
 package host
 
 import (
+	"maps"
+
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/host/internal/exec"
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 )
@@ -64,22 +67,40 @@ func (c *epochChain) relink(s *localState) {
 	}
 }
 
-// noticeLimiter rate-limits the answers to senders that are in another epoch: one per
-// tick to each client, and one per tellEvery ticks to each replica.
+// noticeLimiter rate-limits the answers to senders that are in another epoch: by clientNotices
+// for each client key, and to one per tellEvery ticks for each replica.
 type noticeLimiter struct {
-	tick     pbft.Ticks
-	clients  map[auth.PublicKey]bool // answered during tick
-	replicas [quorum.MaxN]pbft.Ticks // when each was last answered
+	sweptAt  pbft.Ticks
+	clients  map[auth.PublicKey]*flow.Bucket // those that were not full at sweptAt, or have been used since
+	replicas [quorum.MaxN]pbft.Ticks         // when each was last answered
+}
+
+// noticeCost is what an answer to a client costs beside its closings, in bytes. It stands for the CPU time.
+const noticeCost = 2 << 10
+
+// clientNotices is in bytes and ticks. Its burst answers a thousand hosts that share a key and ask at once.
+var clientNotices = flow.Limit{Burst: 64 * tellClient, Rate: tellClient}
+
+// charge counts the bytes of an answer that allow has just allowed.
+func (l *noticeLimiter) charge(from Source, bytes int) {
+	if from.Replica == pbft.FromClient {
+		l.clients[from.Client].Charge(int64(bytes))
+	}
 }
 
 func (l *noticeLimiter) allow(from Source, now pbft.Ticks) bool {
 	if from.Replica == pbft.FromClient {
-		if l.tick != now || l.clients == nil {
-			l.tick, l.clients = now, map[auth.PublicKey]bool{}
+		if l.sweptAt != now {
+			l.sweptAt = now
+			maps.DeleteFunc(l.clients, func(_ auth.PublicKey, b *flow.Bucket) bool { return b.Refill(uint64(now), clientNotices.Rate) == 0 })
 		}
-		answered := l.clients[from.Client]
-		l.clients[from.Client] = true
-		return !answered
+		if l.clients == nil {
+			l.clients = map[auth.PublicKey]*flow.Bucket{}
+		}
+		if l.clients[from.Client] == nil {
+			l.clients[from.Client] = new(flow.Bucket)
+		}
+		return l.clients[from.Client].Take(uint64(now), clientNotices, noticeCost)
 	}
 	if at := l.replicas[from.Replica]; at != 0 && now < at+tellEvery {
 		return false

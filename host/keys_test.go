@@ -114,3 +114,40 @@ func TestOldEpochsAreNoLever(t *testing.T) {
 		t.Fatalf("%d MB were sent in a second for %d bytes", out.bytes/1_000_000, 100*len(old.Raw()))
 	}
 }
+
+// A fleet that shares a key hears of a new epoch at once, and a key that goes on asking gets only its rate [I9].
+func TestFleetWithOneKeyIsToldOfAnEpoch(t *testing.T) {
+	s := renewing(t)
+	s.all[2].cut = true
+	if !s.renew(2, seeded(30).Public(), seeded(3), seeded(30)) {
+		t.Fatal("no new epoch")
+	}
+	fleet, late := Source{Replica: pbft.FromClient, Client: seeded(101).Public()}, (&pbft.Probe{}).Frame(s.cfg)
+	told, cost := 0, 0
+	s.lost = func(x letter) bool {
+		if x.to == fleet.Client && pbft.Kind(x.frame.Kind) == pbft.KindEpochs {
+			told, cost = told+1, cost+noticeCost+len(x.frame.Raw())
+		}
+		return false
+	}
+	m := s.all[0]
+	askAll := func() {
+		m.round(func() {
+			for range 1000 {
+				m.host.Receive(fleet, late)
+			}
+		})
+		s.run(1)
+	}
+	began := m.host.now
+	askAll()
+	if told != 1000 {
+		t.Errorf("%d of 1000 hosts are told", told)
+	}
+	for range 10 {
+		askAll()
+	}
+	if most := clientNotices.Burst + int64(m.host.now-began+1)*clientNotices.Rate; int64(cost) > most {
+		t.Errorf("%d answers have cost %d bytes, want at most %d", told, cost, most)
+	}
+}
