@@ -78,9 +78,7 @@ func (l *loop) session() *pbft.Client {
 	if l.s.bulk {
 		core.Bulk()
 	}
-	if !l.s.keepAlives { // a short lease would not outlast the slow back-off
-		core.RepeatOnLoss()
-	}
+	core.RepeatOnLoss()
 	return core
 }
 

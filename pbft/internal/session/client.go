@@ -116,6 +116,7 @@ type flight struct {
 	owedAt  message.Ticks // since when
 	sample  flow.Sample
 	place   *flow.Sample  // in the shared window; nil: it has none
+	ahead   int           // what was in that window once it had its place
 	passing bool          // it went ahead of larger operations, outside the window
 	lacking quorum.Set    // replicas that have refused it, or may have lost it, since they were sent it
 	blindAt message.Ticks // from then on it is sent to all again
@@ -264,6 +265,7 @@ func (c *Client) Clock(now message.Ticks, out *ClientEffects) {
 		if f.place != nil && c.isRefused(f) {
 			c.vacate(f)
 		}
+		c.lowerCeiling(f)
 		if alive == 0 {
 			c.abandon(f)
 		} else if now >= f.retryAt {

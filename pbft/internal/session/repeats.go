@@ -17,7 +17,7 @@ import (
 // Unless the driver has called RepeatOnLoss, it needs no sign at all.
 
 // RepeatOnLoss makes the session repeat a small request promptly only after a sign of loss, and otherwise
-// after 1 s or more. The driver must call Reconnected whenever a frame to a replica may have been lost.
+// after 1 s or more, or a quarter of its timeout. The driver must call Reconnected whenever a frame to a replica may have been lost.
 func (c *Client) RepeatOnLoss() { c.reportsLoss = true }
 
 func (f *flight) isSmall() bool { return len(f.request.Frame().Raw()) <= smallBytes }
@@ -69,6 +69,11 @@ func (c *Client) blindPause(f *flight) message.Ticks {
 	pause := max(10*c.p.Retry, 4*c.usual, c.now-f.began)
 	if c.reportsLoss && f.isSmall() {
 		pause = min(pause, 2*c.p.RetryMax)
+		for i := range f.ops { // the renewal of a short lease must get several chances
+			if o := &f.ops[i]; o.token != 0 {
+				pause = min(pause, max((o.deadline-min(o.queued, o.deadline))/4, c.p.Retry))
+			}
+		}
 	}
 	return pause + c.transit()
 }
@@ -111,5 +116,8 @@ func (c *Client) Reconnected(replica int) {
 	c.senders[replica].stopwatch = stopwatch{} // an outage is no latency
 	for _, f := range c.flight {
 		f.lacking.Add(replica)
+		if c.reportsLoss { // it may have backed off during the outage
+			f.retryAt = min(f.retryAt, c.now+c.p.Retry)
+		}
 	}
 }

@@ -75,6 +75,26 @@ func TestSilentLossIsRepairedWithASlowBackoff(t *testing.T) {
 	}
 }
 
+func TestReconnectEndsTheBackoff(t *testing.T) {
+	c := newWaiting(&Timing{})
+	c.waitInBusyGroup(830) // its fourth repeat has just gone
+	c.Reconnected(1)
+	if got := c.waitInBusyGroup(c.p.Retry); !slices.Equal(got, []int{1}) {
+		t.Errorf("within 100 ms the request went to %v", got)
+	}
+}
+
+func TestRequestWithAShortTimeoutIsRepeatedInTime(t *testing.T) {
+	c := newDriven()
+	c.RepeatOnLoss()
+	c.wait(1)
+	c.Submit(1, []byte("renew"), 130)
+	c.wait(0)
+	if got := c.waitInBusyGroup(100); len(got) < 2 {
+		t.Errorf("the request went to %v", got)
+	}
+}
+
 // Only a repeat makes a replica say that the epoch has ended.
 func TestSessionsCheckASilentGroupTogether(t *testing.T) {
 	var timing Timing

@@ -150,13 +150,18 @@ func (c *Client) noteLatency(f *flight) {
 	c.least = min(c.now-f.began+1, cmp.Or(c.least, c.now-f.began+1))
 	c.timing.noteExecuted(f, c.now)
 	if f.place != nil {
-		c.shared.window.Delivered(*f.place, uint64(c.now-f.began))
+		c.shared.learn(f, c.now)
 	}
 	if !f.passing {
 		c.window.Delivered(f.sample, uint64(c.now-f.began))
 		c.notePace(f)
-		c.quick = min(c.now-f.began, cmp.Or(c.quick+c.quick/4, c.now-f.began)) + 1
+		c.quick = quickest(c.quick, c.now-f.began)
 	}
+}
+
+// quickest follows the lowest of the recent latencies: it falls at once, and rises by a quarter.
+func quickest(before, took message.Ticks) message.Ticks {
+	return min(took, cmp.Or(before+before/4, took)) + 1
 }
 
 // Latency returns how long requests have lately taken, and the least that any has with these members, rounded up.

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/flow"
@@ -13,6 +14,9 @@ import (
 //  1. That window follows the latency like a session's own, so it is large on a long path.
 //  2. Sessions that find it full wait in line. After each request, a session goes to the end of the line.
 //  3. A request that the replicas refuse gives its place up, so that a keyspace that moves holds no others up.
+//  4. Many clients together can overload the group even with their smallest windows, until every request times out.
+//     So the window also has a ceiling: what the group has lately answered this client within its
+//     least latency plus maxQueueing.
 //
 // For example, 2,000 sessions each get a write at once. 256 send it, and the others follow as answers come.
 // If none come, the writes that still wait fail definitely at their deadline.
@@ -29,12 +33,20 @@ const (
 	minSharedWindow = 256 * minPlace
 )
 
+// maxQueueing is a fifth of the default timeout, in ticks.
+const maxQueueing = 100
+
 // SharedWindow limits the requests that the sessions of one client have in flight to one group. The zero
 // value is ready for use. Sessions may share it if they share a clock and are not used concurrently.
 type SharedWindow struct {
 	window flow.Window
 	line   []*Client     // the sessions that wait, longest first; each at most once
 	usual  message.Ticks // for which a request has lately kept its place
+	quick  message.Ticks // like Client.quick
+
+	ceiling  int           // by rule 4, in bytes; 0: there is none
+	answered message.Ticks // when the newest request that was answered had been sent
+	stay     message.Ticks // the least latency plus maxQueueing; 0: unknown
 }
 
 // ShareWindow makes the session's requests wait for room in w. That lasts until Follow. Others wait for this
@@ -66,7 +78,7 @@ func (c *Client) takeTurn(size int) bool {
 	if w == nil {
 		return true
 	}
-	room := min(w.window.Size(), c.p.InFlightSize) - w.window.InFlight()
+	room := min(w.window.Size(), c.p.InFlightSize, cmp.Or(w.ceiling, c.p.InFlightSize)) - w.window.InFlight()
 	for _, ahead := range w.line {
 		if ahead == c || room <= 0 {
 			break
@@ -95,7 +107,31 @@ func (c *Client) leaveLine() {
 func (c *Client) occupy(f *flight) {
 	if c.shared != nil {
 		place := c.shared.window.Sent(placeFor(len(f.request.Frame().Raw())), false)
-		f.place = &place
+		f.place, f.ahead = &place, c.shared.window.InFlight()
+	}
+}
+
+// lowerCeiling applies rule 4 to a request that is not answered yet. It says nothing about the
+// group if it is long, or if a later one has been answered.
+func (c *Client) lowerCeiling(f *flight) {
+	w := c.shared
+	if f.place == nil || w.stay == 0 || w.answered > f.began || len(f.request.Frame().Raw()) > flow.MinWindow {
+		return
+	}
+	if age := c.now - f.began; age > w.stay {
+		fits := max(f.ahead*int(w.stay)/int(age), minPlace)
+		w.ceiling = min(cmp.Or(w.ceiling, fits), fits)
+	}
+}
+
+// learn adjusts the window to a request that has just been answered.
+func (w *SharedWindow) learn(f *flight, now message.Ticks) {
+	took := now - f.began
+	w.window.Delivered(*f.place, uint64(took))
+	w.answered, w.quick = max(w.answered, f.began), quickest(w.quick, took)
+	w.stay = min(cmp.Or(w.stay, took+maxQueueing), took+maxQueueing)
+	if w.ceiling > 0 && took <= w.stay {
+		w.ceiling = max(w.ceiling, f.ahead*int(w.stay)/int(max(took, w.stay/2)))
 	}
 }
 
@@ -124,13 +160,13 @@ func (c *Client) isRefused(f *flight) bool {
 
 // nextOperation returns the operation of the queue to send next, or -1.
 func (c *Client) nextOperation() int {
-	usual, inFlight := c.usual, c.window.InFlight()
+	usual, quick, inFlight := c.usual, c.quick, c.window.InFlight()
 	if w := c.shared; w != nil { // the session may have no samples of its own
-		usual, inFlight = max(usual, w.usual), inFlight+w.window.InFlight()
+		usual, quick, inFlight = max(usual, w.usual), w.quick, inFlight+w.window.InFlight()
 	}
 	first := c.backlog.next(c.queue, c.now, usual)
 	if first < 0 && inFlight == 0 { // nothing else would show that a stall is over
-		return c.backlog.next(c.queue, c.now, c.quick)
+		return c.backlog.next(c.queue, c.now, quick)
 	}
 	return first
 }

@@ -166,3 +166,25 @@ func TestWriteAboutToTimeOutGetsNoPlace(t *testing.T) {
 		t.Errorf("the write that waited ends with %+v", done)
 	}
 }
+
+func TestCeilingFallsWhileTheGroupAnswersLateAndThenRises(t *testing.T) {
+	s := newSharing(2*leastPlaces, 100_000)
+	latency := message.Ticks(1)
+	serve := func(c *driven, f *flight) {
+		if c.now >= f.began+latency {
+			c.answer(f)
+			c.Submit(1, []byte("put"), 100_000)
+		}
+	}
+	s.run(10, serve)
+	latency = 4 * maxQueueing
+	s.run(5*4*maxQueueing, serve)
+	if places := s.window.window.InFlight() / minPlace; places < 1 || places > leastPlaces/8 {
+		t.Errorf("%d requests are in flight to an overloaded group", places)
+	}
+	latency = 1
+	s.run(20, serve)
+	if ceiling := s.window.ceiling / minPlace; ceiling < leastPlaces {
+		t.Errorf("the ceiling is still %d requests", ceiling)
+	}
+}
