@@ -35,7 +35,7 @@ func TestRunQueueProbeOutlastsAPauseAndStops(t *testing.T) {
 		<-time.After(2 * admission.WaitMemory)
 		d.queue.mu.Lock()
 		defer d.queue.mu.Unlock()
-		if d.queue.sampling || d.queue.mean != 0 {
+		if d.queue.sampling || d.queue.mean != (admission.RunQueue{}) {
 			t.Error("the probe goes on although nobody asks")
 		}
 	})

@@ -40,14 +40,16 @@ func (p *cpuProbe) result() (late time.Duration, ok bool) {
 // runQueueProbe measures how long the reader of a connection waits for a CPU. Unlike a timer's goroutine, that
 // also waits behind all others that can run. It takes samples only while somebody asks, and is safe for concurrent use.
 type runQueueProbe struct {
+	requestsWait atomic.Bool // admission.Delay.Waiting, as of the last round
+
 	mu       sync.Mutex
 	sampling bool
 	askedAt  time.Time
-	mean     time.Duration // a moving average; 0 while it takes no samples
+	mean     admission.RunQueue // zero while it takes no samples
 }
 
 // wait returns the mean of the recent samples, and has more taken for the next second.
-func (p *runQueueProbe) wait() time.Duration {
+func (p *runQueueProbe) wait() admission.RunQueue {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.askedAt = time.Now(); !p.sampling {
@@ -65,16 +67,13 @@ func (p *runQueueProbe) sample() {
 	})
 }
 
-// note weighs a sample by the time that it covers. Otherwise the many short ones between two long waits would hide those.
 func (p *runQueueProbe) note(wait time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	const memory = 500 * time.Millisecond
-	wait = min(wait, memory/4) // a single pause of the process is no overload
-	p.mean += (wait - p.mean) * ((tick + wait) / time.Millisecond) / (memory / time.Millisecond)
+	p.mean.Note(wait, p.requestsWait.Load())
 	if p.sampling = time.Since(p.askedAt) < admission.WaitMemory; p.sampling {
 		p.sample()
 	} else {
-		p.mean = 0
+		p.mean = admission.RunQueue{}
 	}
 }

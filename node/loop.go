@@ -194,6 +194,7 @@ func (n *Node) round(ended *syncResult) error {
 	handled := n.scheduler.Serve()
 	n.core.AdvanceWall(n.readClocks())
 	n.core.End()
+	n.peers.delay.queue.requestsWait.Store(n.peers.delay.Waiting())
 	if err := n.startSync(handled); err != nil {
 		return err
 	}

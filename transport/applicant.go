@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"runtime"
 	"slices"
 	"time"
 
@@ -24,9 +25,21 @@ const (
 	reservedLinks    = 32
 )
 
-// protectedClaim is an ALPN name that is never negotiated. With it a dialer claims a protected key,
-// and may wait in a second set of queues if that is sooner. An older server ignores it.
-const protectedClaim = "tagma/1+protected"
+// A dialer makes an admission.Claim with one of these ALPN names. They are never negotiated, so an older server ignores them.
+const (
+	protectedClaim = "tagma/1+protected"
+	returningClaim = "tagma/1+returning"
+)
+
+func claimOf(hello *tls.ClientHelloInfo) admission.Claim {
+	switch {
+	case slices.Contains(hello.SupportedProtos, protectedClaim):
+		return admission.Protected
+	case slices.Contains(hello.SupportedProtos, returningClaim):
+		return admission.Returning
+	}
+	return admission.Newcomer
+}
 
 var (
 	errCrowd      = errors.New("handshake rate limit exceeded")
@@ -82,15 +95,17 @@ func (s *Server) greet(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	}
 	s.mu.Lock()
 	a := s.conns[hello.Conn.(*socket)]
-	verdict := s.acceptor.Hello(a.admitted, slices.Contains(hello.SupportedProtos, protectedClaim), time.Now())
+	queued := s.acceptor.Hello(a.admitted, claimOf(hello), time.Now())
 	waits := !a.isDecided()
 	s.unlock()
-	if verdict == admission.Admitted {
-		left := waits && a.awaitTurn()
-		s.mu.Lock()
-		verdict = s.acceptor.Begin(a.admitted, left, time.Now())
-		s.unlock()
+	if !queued {
+		return nil, errCrowd
 	}
+	left := waits && a.awaitTurn()
+	runtime.Gosched() // the next newcomer's turn comes only when this one has waited for the CPU like any link
+	s.mu.Lock()
+	verdict := s.acceptor.Begin(a.admitted, left, time.Now())
+	s.unlock()
 	if verdict != admission.Admitted {
 		a.overloaded = verdict == admission.Overloaded
 		return nil, errCrowd

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -44,8 +45,7 @@ type DialOptions struct {
 type dialer struct {
 	link    *Link
 	want    Key
-	urgent  bool      // see Identity.Protected
-	beat    time.Time // of the identity
+	urgent  bool // see Identity.Protected
 	inbox   *Inbox
 	tls     *tls.Config
 	connect func(ctx context.Context, address string) (net.Conn, error)
@@ -58,6 +58,7 @@ type dialer struct {
 	held *conn // what close must shut; nil between connections
 
 	// Only run uses these.
+	redial admission.Redial
 	told   Kind      // the kind of failure last reported in this outage
 	toldAt time.Time // when that last happened
 }
@@ -97,7 +98,7 @@ func dial(options DialOptions, connect func(context.Context, string) (net.Conn, 
 	}
 	d := &dialer{
 		urgent:  options.Identity.protected,
-		beat:    options.Identity.beat,
+		redial:  admission.Redial{Beat: options.Identity.beat},
 		want:    options.Want,
 		inbox:   options.Inbox,
 		tls:     options.tlsConfig(),
@@ -133,13 +134,12 @@ func (l *Link) address() string {
 func (d *dialer) run() {
 	defer close(d.done)
 	defer fdlimit.Process.Hold(1)()
-	redial := admission.Redial{Beat: d.beat}
 	for {
 		began, held := time.Now(), time.Duration(0)
 		if d.attempt() {
 			held = time.Since(began)
 		}
-		if !sleep(d.ctx.Done(), redial.Next(time.Now(), held, d.turnedAway() && !d.urgent)) {
+		if !sleep(d.ctx.Done(), d.redial.Next(time.Now(), held, d.turnedAway() && !d.urgent)) {
 			return
 		}
 	}
@@ -162,7 +162,12 @@ func (d *dialer) attempt() (wasUp bool) {
 		d.failed(Unreachable, err)
 		return false
 	}
-	c := newConn(raw, tls.Client, d.tls, d.inbox)
+	config := d.tls
+	if d.redial.Claim(time.Now()) == admission.Returning {
+		config = config.Clone()
+		config.NextProtos = append(slices.Clip(config.NextProtos), returningClaim)
+	}
+	c := newConn(raw, tls.Client, config, d.inbox)
 	defer c.shut()
 	if !d.hold(c) {
 		return false
@@ -255,6 +260,9 @@ func (d *dialer) failed(kind Kind, err error) {
 		d.link.unwelcome.Add(1)
 	} else {
 		d.link.unwelcome.Store(0)
+	}
+	if kind == AtCapacity || kind == Overloaded || kind == Unwelcome || kind == RefusedKey {
+		d.redial.Refused()
 	}
 	stillBusy := d.turnedAway() && (kind == HandshakeTimeout || kind == BadHandshake) && time.Since(d.toldAt) < busyMemory
 	if d.ctx.Err() != nil || stillBusy {

@@ -2,9 +2,11 @@ package transport
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"io"
 	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,21 +28,60 @@ func TestDelayPacesHandshakes(t *testing.T) {
 	}
 }
 
-func TestHopelessConnectionIsTurnedAwayAtOnce(t *testing.T) {
+func claimReturn(c *tls.Config) { c.NextProtos = append(c.NextProtos, returningClaim) }
+
+func TestOnlyNewcomersWaitForAnOverloadedServer(t *testing.T) {
 	withSite(t, 0, func(t *testing.T, s *site) {
-		s.delay.Store(int64(admission.OverloadDelay - time.Millisecond))
+		s.delay.Store(int64(admission.OverloadDelay))
 		s.stall(1, 30)
-		if got := s.connect(1, 1); got.kind != TooManyConnections || got.took != 0 {
-			t.Errorf("behind a long queue: %v after %v", got.kind, got.took)
-		}
-		if load := s.Load(); load.Overloaded == 0 || load.TurnedAway != 0 || load.Waiting > 16 {
-			t.Errorf("the load is %+v", load)
-		}
 		if got := s.connect(operatorSeed, 1, claimProtection); got.kind != 0 || got.took != 0 {
 			t.Errorf("an operator at that address: %v after %v", got.kind, got.took)
 		}
-		if got := s.connect(1, 2); got.kind != 0 || got.took > 2*admission.OverloadDelay {
+		for range 2 * admission.HandshakeBurst {
+			if got := s.connect(1, 1, claimReturn); got.kind != 0 || got.took != 0 {
+				t.Fatalf("a returning host at that address: %v after %v", got.kind, got.took)
+			}
+		}
+		if got := s.connect(2, 2); got.kind != 0 || got.took > 2*admission.OverloadDelay {
 			t.Errorf("another address: %v after %v", got.kind, got.took)
+		}
+		s.stall(1, 30)
+		if got := s.connect(1, 1); got.kind != TooManyConnections || got.took != admission.HandshakeWait {
+			t.Errorf("behind a long queue: %v after %v", got.kind, got.took)
+		}
+		if load := s.Load(); load.Overloaded == 0 || load.TurnedAway != 0 {
+			t.Errorf("the load is %+v", load)
+		}
+	})
+}
+
+func TestDialerClaimsToReturnUntilItIsRefused(t *testing.T) {
+	withSite(t, 1, func(t *testing.T, s *site) {
+		host := s.client(1)
+		var last atomic.Pointer[net.Conn]
+		link := dial(host.dialOptions("", s.key), func(context.Context, string) (net.Conn, error) {
+			last.Store(new(s.open(1)))
+			return *last.Load(), nil
+		})
+		defer link.Close()
+		breakLink := func() {
+			<-time.After(admission.MaxRedial)
+			_ = (*last.Load()).Close() // the dialer sees that
+			next(t, host.down)
+			s.settle()
+		}
+		next(t, host.up)
+		s.delay.Store(int64(admission.OverloadDelay))
+		breakLink()
+		if next(t, host.up); s.Load().Overloaded != 0 {
+			t.Errorf("the load is %+v", s.Load())
+		}
+
+		breakLink()
+		s.connect(2, 2, claimReturn) // it takes the only place
+		<-time.After(admission.ReturnTime / 2)
+		if load := s.Load(); load.Refused != 1 || load.Overloaded > 6 {
+			t.Errorf("the dialer has not backed off as a newcomer: %+v", load)
 		}
 	})
 }
@@ -58,11 +99,14 @@ func TestFloodFromManyNetworksDoesNotTakeAllTurnsOfAnOverloadedServer(t *testing
 		for host := range 4 * networks { // as many new ones make the server forget what it can
 			s.standing(hostNetwork(1000 + host))
 		}
-		for host := range networks {
-			s.stall((host+1)%networks, 1)
+		for host := 1; host < networks; host++ {
+			s.stall(host, 2)
 		}
-		if got := s.connect(retiredSeed, 0); got.kind != TooManyConnections || got.took != 0 {
+		if got := s.connect(retiredSeed, 0); got.kind != TooManyConnections {
 			t.Errorf("an address of the flood: %v after %v", got.kind, got.took)
+		}
+		for host := range networks {
+			s.stall(host, 1)
 		}
 		for _, host := range []int{newcomer, newcomer + 1} {
 			if got := s.connect(1, host); got.kind != 0 || got.took > admission.OverloadDelay {

@@ -67,7 +67,7 @@ type ServerOptions struct {
 
 // Server accepts connections and makes a Link of each that proves an allowed key.
 //
-// Connections that have proven nothing may use the room that links leave, up to 2,048, and can
+// Connections that have proven nothing may use the room that links leave, and can
 // always be 256. For a further one the server closes one of the address that has the most, so
 // that who holds many pays for them, and not who comes from elsewhere.
 //
@@ -307,12 +307,11 @@ func (s *Server) authenticate(a *applicant) (Key, Kind, error) {
 
 // forget is the end of a connection, whether or not it was ever proven.
 func (s *Server) forget(a *applicant, key Key) {
-	used := a.feed.hasFed()
 	a.shut()
 	s.mu.Lock()
 	defer s.unlock()
 	delete(s.conns, a.wire)
-	s.acceptor.Close(a.admitted, used, time.Now())
+	s.acceptor.Close(a.admitted, time.Now())
 	if s.acceptor.LinksOf(key) == 0 {
 		delete(s.rooms, key)
 	}

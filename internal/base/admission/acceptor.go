@@ -13,8 +13,7 @@ const (
 	Silent  Phase = iota // its hello has not arrived
 	Waiting              // for its turn
 	Begun                // its handshake
-	Proven               // its key; it is a link, or has been refused
-	Passed               // it has proven its key for a tunnel, which has limits of its own
+	Proven               // its key
 )
 
 // Verdict is the answer to a connection.
@@ -26,6 +25,16 @@ const (
 	Crowded            // too many connections wait for a handshake
 	AtCapacity         // there is no memory or file descriptor for another link
 	Overloaded         // a lack of CPU time delays the present links
+)
+
+// Claim is what a dialer says of itself in its hello, before it has proven anything.
+type Claim uint8
+
+// Claims.
+const (
+	Newcomer  Claim = iota
+	Returning       // it has had this link within ReturnTime
+	Protected       // it is a node or an operator
 )
 
 // Conn is an accepted connection. Its socket has type S, and belongs to the driver.
@@ -119,7 +128,7 @@ func (a *Acceptor[S]) Screened() time.Duration { return a.applicants.pause(Flood
 // surplusApplicants removes the unproven connections that are too many, and also returns the last of them.
 // It spares the newest batch, whose hellos may not have been read yet.
 func (a *Acceptor[S]) surplusApplicants(now time.Time) (evicted []*Conn[S], last *Conn[S]) {
-	limit := min(max(a.o.MaxLinks-a.links.count, MinUnproven), maxUnproven)
+	limit := max(a.o.MaxLinks-a.links.count, MinUnproven)
 	for len(a.applicants.list) > limit || !a.o.UnprovenFiles(len(a.applicants.list)) {
 		last = a.applicants.crowding(a.applicants.batch())
 		a.dismiss(last)
@@ -138,29 +147,28 @@ func (a *Acceptor[S]) dismiss(c *Conn[S]) {
 	a.o.UnprovenFiles(len(a.applicants.list))
 }
 
-// Hello queues a connection for its handshake. If that is Admitted, Begin must follow: once Decided has been
-// told, which may be at once, or after HandshakeWait, or when the dialer has left.
-func (a *Acceptor[S]) Hello(c *Conn[S], claimsProtection bool, now time.Time) Verdict {
+// Hello queues a connection for its handshake, and reports false if it has lost its place. Otherwise Begin must follow:
+// once Decided has been told, which may be at once, or after HandshakeWait, or when the dialer has left.
+func (a *Acceptor[S]) Hello(c *Conn[S], claim Claim, now time.Time) (queued bool) {
 	if !a.applicants.has(c) {
-		return Crowded
+		return false
 	}
 	c.queues = a.ordinary
-	if claimsProtection && a.reserve.delay(c.from, now) < a.ordinary.delay(c.from, now) {
+	if claim == Protected && a.reserve.delay(c.from, now) < a.ordinary.delay(c.from, now) {
 		c.queues = a.reserve
 	}
-	if c.queues.hopeless(c.from, now) {
-		a.counts.Overloaded++
-		return Overloaded
-	}
-	c.phase, c.turn.decided = Waiting, func() { a.o.Decided(c.Socket) }
+	c.phase, c.turn = Waiting, turn{returning: claim == Returning, decided: func() { a.o.Decided(c.Socket) }}
 	c.queues.join(&c.turn, c.from, now)
-	return Admitted
+	return true
 }
 
 // Begin ends the wait of a connection, and says whether its handshake may begin. A dialer that has left gets none,
 // and is not charged. Its debt would make the next ones give up too, for as long as they keep coming.
 func (a *Acceptor[S]) Begin(c *Conn[S], left bool, now time.Time) Verdict {
 	c.queues.withdraw(&c.turn, now)
+	if c.turn.granted {
+		c.queues.started(&c.turn, now)
+	}
 	if c.turn.granted && !left && a.applicants.has(c) {
 		c.phase = Begun
 		return Admitted
@@ -178,8 +186,8 @@ func (a *Acceptor[S]) Begin(c *Conn[S], left bool, now time.Time) Verdict {
 
 // Seat says whether a connection that has proven an allowed key becomes a link. Another may have to go for it.
 func (a *Acceptor[S]) Seat(c *Conn[S], key Key, now time.Time) (_ Verdict, evicted []*Conn[S]) {
-	current := a.prove(c, key, Proven, now)
-	if a.refusesForDelay(key) {
+	current := a.prove(c, key, now)
+	if !c.turn.returning && a.refusesForDelay(key) {
 		a.counts.Overloaded++
 		c.verdict = Overloaded
 	} else {
@@ -190,16 +198,16 @@ func (a *Acceptor[S]) Seat(c *Conn[S], key Key, now time.Time) (_ Verdict, evict
 	return c.verdict, evicted
 }
 
-// Pass takes the place of Seat for a tunnel.
+// Pass takes the place of Seat for a tunnel, which has limits of its own.
 func (a *Acceptor[S]) Pass(c *Conn[S], key Key, now time.Time) {
-	a.prove(c, key, Passed, now)
+	a.prove(c, key, now)
 	c.queues.settle(&c.turn, false, now)
 }
 
 // prove ends a handshake, and reports whether its key is current.
-func (a *Acceptor[S]) prove(c *Conn[S], key Key, phase Phase, now time.Time) (current bool) {
+func (a *Acceptor[S]) prove(c *Conn[S], key Key, now time.Time) (current bool) {
 	a.dismiss(c)
-	c.key, c.phase, c.provenAt = key, phase, now
+	c.key, c.phase, c.provenAt = key, Proven, now
 	if a.o.Retired(key) {
 		return false
 	}
@@ -259,25 +267,23 @@ func (a *Acceptor[S]) Shed(now time.Time) (evicted []*Conn[S]) {
 	return append(evicted, links...)
 }
 
-// Close forgets a connection that has ended. used says that it has brought a frame.
-func (a *Acceptor[S]) Close(c *Conn[S], used bool, now time.Time) {
+// Close forgets a connection that has ended.
+func (a *Acceptor[S]) Close(c *Conn[S], now time.Time) {
 	a.dismiss(c)
 	a.links.remove(c)
 	a.o.LinkFiles(a.links.count)
 	if c.phase == Begun {
 		c.queues.settle(&c.turn, false, now)
 	}
-	shortLived := c.phase == Proven && now.Sub(c.provenAt) < ShortLife
-	if c.phase == Begun || shortLived {
-		wasted := c.turn.inDebt && !used && c.verdict == Admitted // a refused client could send nothing
-		c.queues.charge(c.from, c.refunded, wasted, now)
+	if c.refunded && now.Sub(c.provenAt) < ShortLife {
+		c.queues.charge(c.from, now)
 	}
 }
 
 // NextTurn returns when Dispatch is due, if a connection waits. Every other call may change that.
 func (a *Acceptor[S]) NextTurn() (at time.Time, ok bool) {
 	for _, h := range [...]*handshakes{a.ordinary, a.reserve} {
-		if h.waiting > 0 && (!ok || h.wakeAt.Before(at)) {
+		if h.rotation.Len() > 0 && (!ok || h.wakeAt.Before(at)) {
 			at, ok = h.wakeAt, true
 		}
 	}
@@ -293,7 +299,7 @@ func (a *Acceptor[S]) Dispatch(now time.Time) {
 // Occupancy returns the counts.
 func (a *Acceptor[S]) Occupancy() Occupancy {
 	o := a.counts
-	o.Links, o.MaxLinks, o.Waiting = a.links.count, a.o.MaxLinks, a.ordinary.waiting+a.reserve.waiting
+	o.Links, o.MaxLinks, o.Waiting = a.links.count, a.o.MaxLinks, a.ordinary.rotation.Len()+a.reserve.rotation.Len()
 	return o
 }
 

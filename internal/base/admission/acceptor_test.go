@@ -108,7 +108,7 @@ func TestClosedConnectionsLeaveNothing(t *testing.T) {
 				open = a.Begin(c, end, now) == Admitted
 			case end:
 			case c.phase == Silent:
-				if open = a.Hello(c, random.IntN(4) == 0, now) == Admitted; open && !placed {
+				if open = a.Hello(c, Claim(random.IntN(3)), now); open && !placed {
 					t.Fatalf("seed %d: a connection that has lost its place gets a turn", seed)
 				}
 			case c.phase == Begun && random.IntN(4) == 0:
@@ -120,7 +120,7 @@ func TestClosedConnectionsLeaveNothing(t *testing.T) {
 				open = true
 			}
 			if !open {
-				a.Close(c, end, now)
+				a.Close(c, now)
 			}
 			return open
 		}
@@ -134,7 +134,7 @@ func TestClosedConnectionsLeaveNothing(t *testing.T) {
 		for _, c := range open {
 			advance(c, true)
 		}
-		left := len(a.applicants.list) + len(a.links.origins) + len(a.links.list) + len(a.links.keys) + a.links.count + a.Occupancy().Waiting
+		left := len(a.applicants.list) + len(a.links.origins) + len(a.links.list) + len(a.links.keys) + a.links.count + a.Occupancy().Waiting + a.ordinary.returning
 		for host := range 3 {
 			left += a.ordinary.queueOf(network(host), now).running + a.reserve.queueOf(network(host), now).running
 		}
@@ -147,6 +147,9 @@ func TestClosedConnectionsLeaveNothing(t *testing.T) {
 func TestLinksThatWereTurnedAwayReturnTogether(t *testing.T) {
 	now := time.Now()
 	r := Redial{Beat: now.Add(-time.Second)}
+	if wait := r.Next(now, 0, true); wait > MinRedial {
+		t.Errorf("the pause after the first attempt is %v", wait)
+	}
 	for period := minBusyRedial; period <= MaxBusyRedial; period *= 2 {
 		for range 40 {
 			now = now.Add(period / 7)

@@ -7,10 +7,8 @@ import (
 )
 
 const (
-	// MinUnproven is how many connections that have proven no key a server may always have: 16 MiB.
+	// MinUnproven is how many connections that have proven no key a server may have even if its links leave no room: 16 MiB.
 	MinUnproven = 256
-	// maxUnproven is how many it may have while its links leave room. It can greet them within HandshakeWait.
-	maxUnproven = 2048
 
 	// CrowdPause is what a server waits for each connection that it accepts while so many have
 	// proven nothing that each costs another its place. The others wait in the system's

@@ -16,16 +16,14 @@ const (
 // backlogs holds the requests and reads that wait for their client's share. They wait here and not in the
 // inbox, because the primary may order one earlier: its slot must then find the body at once.
 type backlogs[R any] struct {
-	byClient map[Key]*backlog[R] // none is empty
-	turns    []*backlog[R]       // the same, next to be served first
+	calls    Turns[Key, parked[R]]
+	byClient map[Key]*backlog // those with a call
 }
 
-type backlog[R any] struct {
-	client   Key
-	requests []parked[R] // oldest first
-	size     int         // their bytes
-	extra    int         // places beyond backlogCount
-	held     bool        // the inbox keeps the client's frames until this is empty
+type backlog struct {
+	size  int  // the bytes of its calls
+	extra int  // places beyond backlogCount
+	held  bool // the inbox keeps the client's frames until this is empty
 }
 
 type parked[R any] struct {
@@ -34,31 +32,26 @@ type parked[R any] struct {
 	copies   int // that have come while it waited
 }
 
-func (q *backlog[R]) full() bool {
-	return len(q.requests) >= backlogCount+q.extra || q.size >= backlogBytes
-}
-
 func (p parked[R]) isRequest() bool { return p.Kind == Request }
 
 // original returns the parked call that is the same frame from the same connection, or nil.
 func (b *backlogs[R]) original(p parked[R]) *parked[R] {
-	if q := b.byClient[p.Client]; q != nil {
-		for i := range q.requests {
-			if other := &q.requests[i]; p.Connection == other.Connection && bytes.Equal(p.Frame.Raw(), other.Frame.Raw()) {
-				return other
-			}
+	calls := b.calls.Of(p.Client)
+	for i := range calls {
+		if other := &calls[i]; p.Connection == other.Connection && bytes.Equal(p.Frame.Raw(), other.Frame.Raw()) {
+			return other
 		}
 	}
 	return nil
 }
 
-// admitted returns the position of the call that may begin, or -1. That is the oldest, except that
+// admitted returns the position of the call in a backlog that may begin, or -1. That is the oldest, except that
 // reads pass the requests that wait for the in-flight quota.
-func (q *backlog[R]) admitted(admits func(Call) bool) int {
-	if admits(q.requests[0].Call) {
+func admitted[R any](calls []parked[R], admits func(Call) bool) int {
+	if admits(calls[0].Call) {
 		return 0
 	}
-	if at := slices.IndexFunc(q.requests, func(p parked[R]) bool { return !p.isRequest() }); at > 0 && admits(q.requests[at].Call) {
+	if at := slices.IndexFunc(calls, func(p parked[R]) bool { return !p.isRequest() }); at > 0 && admits(calls[at].Call) {
 		return at
 	}
 	return -1
@@ -68,24 +61,28 @@ func (q *backlog[R]) admitted(admits func(Call) bool) int {
 // full already drops the request: the inbox forgets its hold on a client that disconnects, which
 // could otherwise add a request with each new connection.
 func (b *backlogs[R]) add(p parked[R], connections func(Key) int) (full bool) {
-	client := p.Client
-	q := b.byClient[client]
+	q := b.byClient[p.Client]
 	if q == nil {
-		q = &backlog[R]{client: client}
-		q.extra = min(max(connections(client)-1, 0), backlogExtra)
-		b.byClient[client], b.turns = q, append(b.turns, q)
+		q = &backlog{extra: min(max(connections(p.Client)-1, 0), backlogExtra)}
+		b.byClient[p.Client] = q
 	}
-	if !q.full() {
-		q.requests, q.size = append(q.requests, p), q.size+len(p.Frame.Raw())
+	if !b.full(p.Client) {
+		b.calls.Push(p.Client, p)
+		q.size += len(p.Frame.Raw())
 	}
-	return q.full()
+	return b.full(p.Client)
+}
+
+func (b *backlogs[R]) full(client Key) bool {
+	q := b.byClient[client]
+	return len(b.calls.Of(client)) >= backlogCount+q.extra || q.size >= backlogBytes
 }
 
 // next removes the admitted call of the first client in turn that has one.
 func (b *backlogs[R]) next(admits func(Call) bool) (p parked[R], ok bool) {
-	for turn, q := range b.turns {
-		if at := q.admitted(admits); at >= 0 {
-			return b.remove(turn, at), true
+	for client, calls := range b.calls.All() {
+		if at := admitted(calls, admits); at >= 0 {
+			return b.serve(client, at), true
 		}
 	}
 	return p, false
@@ -93,23 +90,19 @@ func (b *backlogs[R]) next(admits func(Call) bool) (p parked[R], ok bool) {
 
 // find removes the first request that is wanted, wherever it stands.
 func (b *backlogs[R]) find(wanted func(Call) bool) (p parked[R], ok bool) {
-	for turn, q := range b.turns {
-		if at := slices.IndexFunc(q.requests, func(p parked[R]) bool { return wanted(p.Call) }); at >= 0 {
-			return b.remove(turn, at), true
+	for client, calls := range b.calls.All() {
+		if at := slices.IndexFunc(calls, func(p parked[R]) bool { return wanted(p.Call) }); at >= 0 {
+			return b.serve(client, at), true
 		}
 	}
 	return p, false
 }
 
-// remove takes a request out of a backlog, whose turn then comes last.
-func (b *backlogs[R]) remove(turn, at int) parked[R] {
-	q := b.turns[turn]
-	p := q.requests[at]
-	q.requests, q.size = slices.Delete(q.requests, at, at+1), q.size-len(p.Frame.Raw())
-	if b.turns = slices.Delete(b.turns, turn, turn+1); len(q.requests) > 0 {
-		b.turns = append(b.turns, q)
-	} else {
-		delete(b.byClient, q.client)
+func (b *backlogs[R]) serve(client Key, at int) parked[R] {
+	p := b.calls.Serve(client, at)
+	b.byClient[client].size -= len(p.Frame.Raw())
+	if len(b.calls.Of(client)) == 0 {
+		delete(b.byClient, client)
 	}
 	return p
 }

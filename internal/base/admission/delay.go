@@ -18,6 +18,7 @@ import (
 //  4. While it has none, the rest is the delay. The server then admits newcomers slowly, or not at all.
 //  5. A frame that waits for the CPU has not been read, so a sudden overload shows late in that median. A node with many
 //     connections therefore also samples how long a goroutine waits for the CPU. A request waits as long at each of its steps.
+//  6. Both figures lag by up to a second. A node that has nothing at all to do therefore has no delay, whatever they say.
 //
 // For example, 900 hosts arrive at a node that has CPU time for 300. Its clients' usual 20 ms become 200 ms, so it
 // begins eight handshakes a second. It admits nobody from the number of hosts on that it can just serve.
@@ -43,6 +44,7 @@ const (
 type Delay[C comparable] struct {
 	waiters    map[C]waiter // that have sent a request within abandonedAfter, or had a reply within WaitMemory
 	order      []C          // the keys of waiters, oldest first
+	waiting    int          // of them, those whose since is set
 	usual      time.Duration
 	measuredAt time.Time
 	waits      []keyWait // of the last measurement, one for each waiter
@@ -86,6 +88,7 @@ func (d *Delay[C]) Asked(l C, key Key, now time.Time) {
 	}
 	if w.key, w.askedAt = key, now; w.since.IsZero() {
 		w.since = now
+		d.waiting++
 	}
 	d.waiters[l] = w
 }
@@ -100,6 +103,7 @@ func (d *Delay[C]) Answered(l C, now time.Time) {
 		w.longest, w.endedAt = wait, now
 	}
 	w.since = time.Time{}
+	d.waiting--
 	d.waiters[l] = w
 }
 
@@ -125,10 +129,13 @@ func (d *Delay[C]) Measure(now time.Time, load Load) (m Measurement, due bool) {
 		length, ok := w.wait(now)
 		if ok {
 			d.waits = append(d.waits, keyWait{w.key, length})
-		} else {
-			delete(d.waiters, l)
+			return false
 		}
-		return !ok
+		if !w.since.IsZero() {
+			d.waiting--
+		}
+		delete(d.waiters, l)
+		return true
 	})
 	if median, ok := d.median(load); ok && load.Busy {
 		m = Measurement{max(median-d.usual, 0), now}
@@ -169,14 +176,23 @@ func (d *Delay[C]) median(load Load) (_ time.Duration, ok bool) {
 // ManyCallers reports whether a slot for each request would take much of the node's CPU time.
 func (d *Delay[C]) ManyCallers() bool { return len(d.waits) >= manyWaiters }
 
-// Current returns the delay of a node with so many links, by rule 5. An idle node has no rounds, so an old measurement
-// counts as none. It asks for the mean wait of a goroutine only if that matters.
-func (m Measurement) Current(now time.Time, links int, goroutineWait func() time.Duration) (delay time.Duration) {
+// Waiting reports whether some connection waits for a reply.
+func (d *Delay[C]) Waiting() bool { return d.waiting > 0 }
+
+// Current returns the delay of a node with so many links, by rules 5 and 6. It asks for the run queue only if that matters.
+func (m Measurement) Current(now time.Time, links int, runQueue func() RunQueue) (delay time.Duration) {
 	if now.Sub(m.at) <= WaitMemory {
 		delay = m.length
 	}
+	if delay == 0 && links < leastLinks {
+		return 0
+	}
+	q := runQueue()
+	if q.idle {
+		return 0
+	}
 	if links >= leastLinks {
-		delay = max(delay, requestSteps*goroutineWait())
+		delay = max(delay, requestSteps*q.mean)
 	}
 	return delay
 }

@@ -53,7 +53,7 @@ func (d *delayTrial) after(pause time.Duration, busy bool) time.Duration {
 }
 
 func (d *delayTrial) current() time.Duration {
-	return d.latest.Current(time.Now(), d.links, func() time.Duration { return 0 })
+	return d.latest.Current(time.Now(), d.links, func() RunQueue { return RunQueue{} })
 }
 
 // delayCase is a run, and the delay that it must return.
@@ -184,7 +184,7 @@ func TestConnectionsAreForgottenOnceTheyAreQuiet(t *testing.T) {
 }
 
 func TestWaitForTheCPUDelaysOnlyANodeWithManyLinks(t *testing.T) {
-	wait := func() time.Duration { return time.Second }
+	wait := func() RunQueue { return RunQueue{mean: time.Second} }
 	few, many := Measurement{}.Current(time.Unix(1, 0), leastLinks-1, wait), Measurement{}.Current(time.Unix(1, 0), leastLinks, wait)
 	if few != 0 || many != requestSteps*time.Second {
 		t.Errorf("the delay is %v with few links, and %v with many", few, many)

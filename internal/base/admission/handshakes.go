@@ -13,11 +13,11 @@ import (
 //
 //  1. A connection whose hello has arrived waits in the queue of its network.
 //  2. A handshake begins when it can take a turn from two token buckets: that of its network,
-//     and that of all networks. The networks that wait are served in rotation.
+//     and that of all networks. The networks that wait are served in rotation. One whose last handshake has
+//     proven no current key is suspect for SuspectTime, and waits behind all that are not.
 //  3. If it proves a current key and becomes a link, both turns are refunded, as far as the key's
 //     allowance goes (see allowances). The next connection of that network begins at once.
-//  4. If that link ends within ShortLife, the turns are charged again. A network that has run
-//     up a debt pays WastedTurns more for a connection that brought no frame.
+//  4. If that link ends within ShortLife, the turns are charged again.
 //
 // For example, 1,000 hosts behind one address connect at once. The first 65 begin, each that
 // finishes lets another begin, and all are in as soon as the CPU allows. A flood without a key
@@ -27,9 +27,8 @@ import (
 //
 //  5. Beyond ToleratedDelay, it pauses between two handshakes for the excess. No refund shortens that.
 //     So hosts that arrive together join at the rate at which the earlier ones are served.
-//  6. A connection that could not get its turn within HandshakeWait is turned away at once, which costs the least.
-//  7. The pauses leave so few turns that a flood from 16 networks could take them all. So a network whose last
-//     handshake has proven no current key is suspect for SuspectTime, and waits behind all that are not.
+//  6. A dialer that has just lost its link is no newcomer: the group has been serving it, and its leases are running
+//     out. It says so in its hello, and no pause applies to it. A false claim gains a flood only what rule 2 allows.
 const (
 	// NetworkGap gives the wasted handshakes of one network a sixtieth of a core.
 	NetworkGap = 30 * time.Millisecond
@@ -41,8 +40,6 @@ const (
 	// Anybody can make that claim, so these queues must add little to a flood.
 	ReserveGaps = 8
 
-	// WastedTurns leaves a network that only wastes four handshakes a second.
-	WastedTurns = 7
 	// MaxHandshakeDebt lets a debt end soon after a flood.
 	MaxHandshakeDebt = 2 * time.Second
 	// ShortLife is the age from which a link has been worth its handshake, so that a fleet may restart.
@@ -64,36 +61,53 @@ type handshakes struct {
 	perNetwork, inAll Rate
 	pause             func() time.Duration // after each handshake that begins
 
-	all      Limiter
-	resumeAt time.Time                          // the end of the last pause
-	networks sparse[netip.Prefix, networkQueue] // those with a debt, with a turn that is not settled, or that are suspect
-	rotation Turns[*networkQueue, *turn]        // the limit on unproven connections bounds them
-	waiting  int                                // the length of rotation
-	wakeAt   time.Time                          // when time alone may let one of them begin
+	all       Limiter
+	pausedAt  time.Time                          // when the last newcomer's handshake began
+	starting  bool                               // a newcomer has its turn, and waits for the CPU
+	resumeAt  time.Time                          // the end of the pause after it, as of the last dispatch
+	networks  sparse[netip.Prefix, networkQueue] // those with a debt, with a turn that is not settled, or that are suspect
+	rotation  Turns[*networkQueue, *turn]        // the limit on unproven connections bounds them
+	returning int                                // of them
+	wakeAt    time.Time                          // when time alone may let one of them begin
 }
 
 // networkQueue is what handshakes knows of one network.
 type networkQueue struct {
-	limiter Limiter
-	running int // turns that were granted and are not settled
+	limiter   Limiter
+	returning int // of its waiting turns
+	running   int // turns that were granted and are not settled
 
 	unprovenAt time.Time // when its last handshake began; zero once one has proven a current key
 }
 
 // turn is one connection's claim to a handshake.
 type turn struct {
-	queue   *networkQueue
-	decided func() // is called when it stops waiting
-	granted bool
-	inDebt  bool // when it was granted, its network had wasted half of its burst
+	queue     *networkQueue
+	decided   func() // is called when it stops waiting
+	returning bool   // see Returning
+	granted   bool
 }
 
 func newHandshakes(gaps time.Duration, pause func() time.Duration) *handshakes {
 	return &handshakes{perNetwork: Rate{gaps * NetworkGap, HandshakeBurst}, inAll: Rate{gaps * TotalGap, HandshakeBurst}, pause: pause}
 }
 
-// open reports whether a handshake of some network may begin.
-func (h *handshakes) open(now time.Time) bool { return h.all.Open(now) && !h.resumeAt.After(now) }
+// dueAt returns when a handshake of a network may begin, if so many of its connections are returning.
+func (h *handshakes) dueAt(q *networkQueue, returning int) time.Time {
+	at := later(h.all.next, q.limiter.next)
+	if returning == 0 {
+		at = later(at, h.resumeAt)
+	}
+	return at
+}
+
+// first returns the position of a network's next turn.
+func (h *handshakes) first(q *networkQueue) int {
+	if q.returning == 0 {
+		return 0
+	}
+	return slices.IndexFunc(h.rotation.Of(q), func(t *turn) bool { return t.returning })
+}
 
 func (h *handshakes) queueOf(from netip.Prefix, now time.Time) *networkQueue {
 	return h.networks.get(from, func(q *networkQueue) bool {
@@ -103,44 +117,39 @@ func (h *handshakes) queueOf(from netip.Prefix, now time.Time) *networkQueue {
 
 func (q *networkQueue) suspect(now time.Time) bool { return now.Sub(q.unprovenAt) < SuspectTime }
 
-// delay estimates how long a connection of a network would wait, if nothing were refunded.
+// delay estimates how long a newcomer of a network would wait, if nothing were refunded.
 func (h *handshakes) delay(from netip.Prefix, now time.Time) time.Duration {
 	q := h.queueOf(from, now)
 	behind := func(l Limiter, others int, r Rate) time.Duration {
 		return max(l.next.Sub(now), 0) + time.Duration(others)*r.Gap
 	}
-	own := len(h.rotation.Of(q))
-	paused := time.Duration((own+1)*h.rivals(q, now)) * h.pause() // each network may have as many
-	return max(behind(q.limiter, own, h.perNetwork), behind(h.all, h.rotation.Owners(), h.inAll), paused)
-}
-
-// rivals counts the waiting networks with which one takes turns during pauses.
-func (h *handshakes) rivals(q *networkQueue, now time.Time) (count int) {
-	for other := range h.rotation.All() {
-		if q.suspect(now) || !other.suspect(now) {
-			count++
-		}
-	}
-	return count
-}
-
-// hopeless applies rule 6 to a connection of a network.
-func (h *handshakes) hopeless(from netip.Prefix, now time.Time) bool {
-	return h.pause() > 0 && h.delay(from, now) > HandshakeWait
+	return h.pause() + max(behind(q.limiter, len(h.rotation.Of(q)), h.perNetwork), behind(h.all, h.rotation.Owners(), h.inAll))
 }
 
 // join queues a turn. If that is granted, settle must follow.
 func (h *handshakes) join(t *turn, from netip.Prefix, now time.Time) {
 	t.queue = h.queueOf(from, now)
 	h.rotation.Push(t.queue, t)
-	h.waiting++
+	h.count(t, 1)
 	h.dispatch(now)
+}
+
+// count notes that a turn has entered or left the rotation.
+func (h *handshakes) count(t *turn, change int) {
+	if t.returning {
+		h.returning += change
+		t.queue.returning += change
+	}
 }
 
 // withdraw ends the wait of a turn, unless it is decided already.
 func (h *handshakes) withdraw(t *turn, now time.Time) {
+	if t.granted {
+		return
+	}
 	if at := slices.Index(h.rotation.Of(t.queue), t); at >= 0 {
-		h.decide(h.rotation.Remove(t.queue, at))
+		h.count(h.rotation.Remove(t.queue, at), -1)
+		t.decided()
 		h.dispatch(now)
 	}
 }
@@ -155,78 +164,83 @@ func (h *handshakes) settle(t *turn, refund bool, now time.Time) {
 	q.limiter.refund(h.perNetwork)
 	h.all.refund(h.inAll)
 	// The refund stays with this network. Otherwise a flood from other networks would use it up.
-	if len(h.rotation.Of(q)) > 0 && q.limiter.Open(now) && h.open(now) {
-		h.grant(h.rotation.Remove(q, 0), now)
+	h.updatePause(now)
+	if len(h.rotation.Of(q)) > 0 && !h.dueAt(q, q.returning).After(now) {
+		h.grant(h.rotation.Remove(q, h.first(q)), now)
 	}
 	h.dispatch(now)
 }
 
-// charge bills a network for a connection that has ended: refunded says that its turn is taken
-// again, and wasted that it costs WastedTurns more. Only that network goes into debt.
-func (h *handshakes) charge(from netip.Prefix, refunded, wasted bool, now time.Time) {
-	q := h.queueOf(from, now)
-	if refunded {
-		q.limiter.Charge(now, h.perNetwork, 1, MaxHandshakeDebt)
-		h.all.Charge(now, h.inAll, 1, h.inAll.Gap)
-	}
-	if wasted {
-		q.limiter.Charge(now, h.perNetwork, WastedTurns, MaxHandshakeDebt)
+// charge takes a refund back. Only that network goes into debt.
+func (h *handshakes) charge(from netip.Prefix, now time.Time) {
+	h.queueOf(from, now).limiter.Charge(now, h.perNetwork, MaxHandshakeDebt)
+	h.all.Charge(now, h.inAll, h.inAll.Gap)
+}
+
+func (h *handshakes) updatePause(now time.Time) {
+	h.resumeAt = h.pausedAt.Add(h.pause())
+	if h.starting {
+		h.resumeAt = later(h.resumeAt, now.Add(tick))
 	}
 }
 
-// dispatch grants the turns that the limiters allow, and notes when the next may be due.
+// started notes that the goroutine of a granted turn has got the CPU.
+func (h *handshakes) started(t *turn, now time.Time) {
+	if !t.returning {
+		h.starting = false
+		h.dispatch(now)
+	}
+}
+
+// dispatch grants the turns that are due, and notes when the next may be.
 func (h *handshakes) dispatch(now time.Time) {
-	for h.open(now) {
-		q := h.nextNetwork(now)
+	for h.rotation.Len() > 0 {
+		h.updatePause(now)
+		q, at := h.nextNetwork(now)
 		if q == nil {
-			break
+			h.wakeAt = at
+			if soon := now.Add(tick); h.resumeAt.After(soon) && at.After(soon) { // the pause may end early
+				h.wakeAt = soon
+			}
+			return
 		}
-		h.grant(h.rotation.Serve(q, 0), now)
-	}
-	if !h.open(now) {
-		h.wakeAt = later(h.resumeAt, h.all.next)
-		return
-	}
-	h.wakeAt = time.Time{}
-	for q := range h.rotation.All() {
-		if h.wakeAt.IsZero() || q.limiter.next.Before(h.wakeAt) {
-			h.wakeAt = q.limiter.next
-		}
+		h.grant(h.rotation.Serve(q, h.first(q)), now)
 	}
 }
 
-// nextNetwork returns the network whose turn it is, or nil.
-func (h *handshakes) nextNetwork(now time.Time) (firstSuspect *networkQueue) {
-	pausing := h.pause() > 0
+// nextNetwork returns the network whose turn it is, or else when to look again.
+func (h *handshakes) nextNetwork(now time.Time) (firstSuspect *networkQueue, soonest time.Time) {
+	if at := h.dueAt(&networkQueue{}, h.returning); at.After(now) { // no network can be due
+		return nil, at
+	}
 	for q := range h.rotation.All() {
-		switch {
-		case !q.limiter.Open(now):
-		case !pausing || !q.suspect(now):
-			return q
+		switch at := h.dueAt(q, q.returning); {
+		case at.After(now):
+			if soonest.IsZero() || at.Before(soonest) {
+				soonest = at
+			}
+		case !q.suspect(now):
+			return q, now
 		case firstSuspect == nil:
 			firstSuspect = q
 		}
 	}
-	return firstSuspect
+	return firstSuspect, soonest
 }
 
 // grant lets a connection begin, whose turn has left the rotation.
 func (h *handshakes) grant(t *turn, now time.Time) {
 	q := t.queue
-	debt := q.limiter.next.Add(-time.Duration(q.running) * h.perNetwork.Gap) // without the turns that may be refunded
-	t.granted, t.inDebt = true, debt.After(now.Add(-HandshakeBurst/2*h.perNetwork.Gap))
+	t.granted = true
 	q.running++
 	q.unprovenAt = now
 	q.limiter.take(now, h.perNetwork)
 	h.all.take(now, h.inAll)
-	h.resumeAt = now.Add(h.pause())
-	h.decide(t)
-}
-
-// decide wakes the connection of a turn that has left the rotation.
-func (h *handshakes) decide(t *turn) {
+	if !t.returning {
+		h.pausedAt, h.starting = now, true
+	}
+	h.count(t, -1)
 	t.decided()
-	h.waiting--
 }
 
 // allowances bound the refunds that one key can get, because a key may be in hostile hands. A key

@@ -36,3 +36,20 @@ func (s *Saturation) Busy(now time.Time) bool {
 	}
 	return s.loopBusy || s.wait >= saturatedWait
 }
+
+// RunQueue is the mean time for which a goroutine has lately waited for a CPU, behind all others that can run.
+type RunQueue struct {
+	mean time.Duration
+	idle bool // at the last sample the node had nothing to do, not even a request that waited for others
+}
+
+// Note adds a sample, which was begun a tick after the last had ended. It weighs the sample by the time
+// that it covers. Otherwise the many short ones between two long waits would hide those.
+func (q *RunQueue) Note(wait time.Duration, requestsWait bool) {
+	if q.idle = wait < saturatedWait && !requestsWait; q.idle {
+		q.mean = 0
+	}
+	const memory = 500 * time.Millisecond // the default view timeout
+	wait = min(wait, memory/4)            // a single pause of the process is no overload
+	q.mean += (wait - q.mean) * ((tick + wait) / time.Millisecond) / (memory / time.Millisecond)
+}

@@ -1,7 +1,6 @@
 package admission
 
 import (
-	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/wire"
@@ -100,7 +99,7 @@ type Scheduler[R any] struct {
 
 // NewScheduler returns a Scheduler that knows of no client.
 func NewScheduler[R any](inbox Inbox[R], driver Driver[R]) *Scheduler[R] {
-	return &Scheduler[R]{inbox: inbox, driver: driver, shares: newShares(), backlogs: backlogs[R]{byClient: map[Key]*backlog[R]{}}}
+	return &Scheduler[R]{inbox: inbox, driver: driver, shares: newShares(), backlogs: backlogs[R]{byClient: map[Key]*backlog{}}}
 }
 
 // Ready reports whether a round would handle a frame at once. It uses only the Inbox.
@@ -108,7 +107,7 @@ func (s *Scheduler[R]) Ready() bool { return s.inbox.Waiting(Preferred) || s.inb
 
 // Deferred reports whether frames may become ready as time passes, and when to look again.
 func (s *Scheduler[R]) Deferred() (after time.Duration, ok bool) {
-	if len(s.backlogs.turns) > 0 {
+	if s.backlogs.calls.Len() > 0 {
 		return s.shares.retryIn(s.driver.Now()), true
 	}
 	return tick, s.inbox.Waiting(Wasteful)
@@ -116,12 +115,17 @@ func (s *Scheduler[R]) Deferred() (after time.Duration, ok bool) {
 
 // Due reports, at the end of a round, whether the next would release a call from a backlog.
 func (s *Scheduler[R]) Due() bool {
-	if len(s.backlogs.turns) == 0 && s.shares.creditor == nil {
+	if s.backlogs.calls.Len() == 0 && s.shares.creditor == nil {
 		return false
 	}
 	now := s.driver.Now()
 	s.shares.settle(now)
-	return slices.ContainsFunc(s.backlogs.turns, func(q *backlog[R]) bool { return q.admitted(s.admitsAt(now)) >= 0 })
+	for _, calls := range s.backlogs.calls.All() {
+		if admitted(calls, s.admitsAt(now)) >= 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // BeginRound starts the clock for the work of a round, and returns that time.
@@ -133,7 +137,7 @@ func (s *Scheduler[R]) BeginRound() time.Time {
 // Serve delivers the frames of one round, and counts those of connections that are not wasteful.
 func (s *Scheduler[R]) Serve() (count int) {
 	count = s.slice(Preferred, replicaBatch, replicaTime)
-	if len(s.backlogs.turns) > 0 {
+	if s.backlogs.calls.Len() > 0 {
 		count += s.release(count > 0)
 	}
 	count += s.slice(Ordinary, 1, clientTime)
@@ -220,8 +224,8 @@ func (s *Scheduler[R]) mustWait(c Call) bool {
 	if c.Kind == Other {
 		return false
 	}
-	q, admits := s.backlogs.byClient[c.Client], s.admitsAt(s.driver.Now())
-	behind := q != nil && (c.Kind == Request || q.admitted(admits) >= 0)
+	calls, admits := s.backlogs.calls.Of(c.Client), s.admitsAt(s.driver.Now())
+	behind := len(calls) > 0 && (c.Kind == Request || admitted(calls, admits) >= 0)
 	return (behind || !admits(c)) && !s.driver.Misses(c)
 }
 

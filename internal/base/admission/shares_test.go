@@ -128,7 +128,7 @@ func TestClientsShareByCost(t *testing.T) {
 }
 
 func TestBacklogsTakeTurnsAndYieldWhatIsMissed(t *testing.T) {
-	b, one := &backlogs[int]{byClient: map[Key]*backlog[int]{}}, func(Key) int { return 1 }
+	b, one := &backlogs[int]{byClient: map[Key]*backlog{}}, func(Key) int { return 1 }
 	frame := func(client byte, body []byte) parked[int] {
 		return parked[int]{Call: Call{Client: Key{client}, Frame: wire.Encode(wire.Header{}, body)}}
 	}
@@ -152,7 +152,7 @@ func TestBacklogsTakeTurnsAndYieldWhatIsMissed(t *testing.T) {
 			t.Fatalf("wrong verdict on a backlog of %d requests", count)
 		}
 	}
-	if !b.add(frame(1, nil), one) || len(b.byClient[Key{1}].requests) != backlogCount {
+	if !b.add(frame(1, nil), one) || len(b.calls.Of(Key{1})) != backlogCount {
 		t.Error("I7: a full backlog grows")
 	}
 	if !b.add(frame(2, make([]byte, backlogBytes)), one) {
