@@ -1,14 +1,15 @@
 package overload
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/admission"
-	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim/internal/idealsig"
 	"github.com/tagma-db/tagma/wire"
@@ -16,148 +17,260 @@ import (
 
 const (
 	replicaKey = 0xff // the first byte of a replica's key; a client's is its fleet
-	// inboxBytes and socketFrames are what a node queues of one key, and a host for one connection.
-	inboxBytes   = 8 << 20
-	socketFrames = 1 << 16
+	// timeout is the default of package client.
+	timeout = 5 * time.Second
+	// linger is for how long a host collects the callers that have returned.
+	linger = 300 * time.Microsecond
 )
 
-var put = make([]byte, 160)
+// query stands for the bytes of any read.
+var query = wire.Encode(wire.Header{Kind: uint8(pbft.KindRead)}, make([]byte, 64))
 
 // host is a process with one client. Like package client, it has a session for each keyspace.
 type host struct {
-	Fleet
-	w           *world
-	id          int
-	key         auth.PublicKey
-	connections [groupSize]connection
-	sessions    []*session // by keyspace; nil until it is used
-	active      []*session // those that want the clock
-	timing      pbft.Timing
-	calls       int // under way
-	begun       uint64
-	last        *wire.Frame // the request that a flood repeats
+	*Fleet
+	result  *FleetResult
+	w       *world
+	id      int
+	key     auth.PublicKey
+	network netip.Prefix
+	beat    time.Time
+	links   [groupSize]*link
+	joined  bool
+	awake   bool
+	stepAt  time.Duration // of a step that is planned
+
+	sessions map[uint32]*session // by keyspace
+	active   []*session          // those that want the clock
+	timing   pbft.Timing
+	window   pbft.SharedWindow
+	value    []byte
+	calls    map[uint64]func(done bool) // under way, by token
+	tokens   uint64
+	writes   int // that it has begun
+	owed     int // of Rate, in hundredths of a write
+	lease    lease
+	last     *wire.Frame // its newest request
 }
 
 type session struct {
 	*pbft.Client
-	active bool
-}
-
-// connection carries a host's frames to one node.
-type connection struct {
-	host      *host
-	node      *node
-	socket    flow.FIFO[*wire.Frame] // arrived, and not yet read
-	line      *admission.Line[frame]
-	admission admission.Connection
-	wasteful  bool // it has had that rank
+	active, wakes bool
 }
 
 func newHost(w *world, fleet, id int) *host {
-	h := &host{Fleet: w.Fleets[fleet], w: w, id: len(w.hosts), key: auth.PublicKey{0: byte(fleet)}}
-	binary.BigEndian.PutUint32(h.key[1:], uint32(id%h.Keys))
-	h.sessions = make([]*session, h.Keyspaces)
-	for i, n := range w.nodes {
-		h.connections[i] = connection{host: h, node: n, line: n.queue.Open(h.key)}
-		n.connections[h.key]++
+	f := &w.Fleets[fleet]
+	h := &host{Fleet: f, result: &w.result.Fleets[fleet], w: w, id: len(w.hosts),
+		sessions: map[uint32]*session{}, calls: map[uint64]func(bool){}, value: make([]byte, cmp.Or(f.Bytes, 160)), owed: w.random.IntN(100)}
+	if f.AmongFirst {
+		fleet = 0
 	}
-	w.at(time.Duration(id)*tick/time.Duration(h.Hosts), h.tick)
+	h.key[0] = byte(fleet)
+	binary.BigEndian.PutUint32(h.key[1:], uint32(id%cmp.Or(f.Keys, f.Hosts)))
+	if f.Attack == Junk || f.Operator {
+		h.key = auth.PublicKey{0: replicaKey, 2: 1}
+	}
+	address := id % cmp.Or(f.Networks, f.Hosts)
+	h.network = netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(fleet), byte(address >> 8), byte(address)}), 32)
+	h.beat = timeAt(-w.upTo(admission.MaxBusyRedial))
+	w.at(f.StartAt+w.upTo(tick), h.start)
 	return h
+}
+
+func (h *host) start() {
+	for seat := range h.links {
+		h.open(seat)
+	}
+	for range h.Callers {
+		h.w.at(h.LoadFrom, h.call)
+	}
+	if h.Lease > 0 {
+		h.grant(minRetry)
+	}
+	h.wake()
+}
+
+func (h *host) open(seat int) {
+	h.links[seat] = &link{host: h, seat: seat, epoch: h.w.epoch, redial: admission.Redial{Beat: h.beat}}
+	h.links[seat].dial()
+}
+
+func (h *host) connected(seat int) {
+	for _, s := range h.active {
+		s.Reconnected(seat)
+	}
+	if h.lease.held {
+		h.links[seat].send(frame{kind: read, content: query}) // its watch subscribes again
+	}
+	if h.Lease == 0 && h.hasQuorum() {
+		h.join()
+	}
+	h.wake()
+}
+
+func (h *host) join() {
+	if !h.joined {
+		h.joined = true
+		h.result.Joined++
+		h.result.LastJoin = h.w.now - h.StartAt
+	}
+}
+
+func (h *host) hasQuorum() bool {
+	up := 0
+	for _, l := range h.links {
+		if l.up {
+			up++
+		}
+	}
+	return up >= h.w.cfg.Size().Quorum()
 }
 
 func (h *host) ticks() pbft.Ticks { return 1 + pbft.Ticks(h.w.now/tick) }
 
-// tick gives the sessions the time, and lets the callers that have returned call again.
-func (h *host) tick() {
-	for h.calls < h.Callers && h.w.now < h.w.Duration {
-		h.call()
+// wake plans a step, and asks for ticks.
+func (h *host) wake() {
+	w := h.w
+	if h.stepAt > w.now {
+		return
 	}
-	h.active = slices.DeleteFunc(h.active, func(s *session) bool {
-		var out pbft.ClientEffects
-		s.Clock(h.ticks(), &out)
-		s.Flush(&out)
-		h.apply(&out)
-		s.active = out.Wake
-		return !s.active
+	h.stepAt = w.now + linger
+	w.at(h.stepAt, func() {
+		h.step()
+		if !h.awake {
+			h.awake, w.awake[h.id%phases] = true, append(w.awake[h.id%phases], h)
+		}
 	})
-	for i := 0; i < h.Flood && h.last != nil; i++ {
-		h.send(pbft.Send{To: pbft.ToAll, Frame: h.last})
-	}
-	h.w.at(h.w.now+tick, h.tick)
 }
 
+// tick reports whether the host wants another.
+func (h *host) tick() bool {
+	if h.w.now >= h.LoadFrom && h.w.now < h.w.Duration {
+		h.owed += h.Rate
+	}
+	for ; h.owed >= 100; h.owed -= 100 {
+		h.write(func() {})
+	}
+	h.attack()
+	if h.hasQuorum() || h.ticks()%10 == 0 { // otherwise only deadlines matter, and precision would slow the run
+		h.step()
+	}
+	return len(h.active) > 0 || h.Rate > 0 || h.Attack.floods()
+}
+
+// step gives the sessions the time, and lets them send. Without a quorum of links, new calls wait.
+func (h *host) step() {
+	flush := h.hasQuorum()
+	for _, s := range h.active { // calls that end may add some
+		var out pbft.ClientEffects
+		s.Clock(h.ticks(), &out)
+		if flush {
+			s.Flush(&out)
+		} else {
+			s.FlushReads(&out)
+		}
+		s.wakes = out.Wake
+		h.apply(&out)
+	}
+	h.active = slices.DeleteFunc(h.active, func(s *session) bool {
+		s.active = s.wakes || s.Pending() > 0
+		return !s.active
+	})
+}
+
+// call is the loop of one caller.
 func (h *host) call() {
-	keyspace := int(h.begun % uint64(h.Keyspaces))
+	if h.w.now < h.w.Duration {
+		h.write(func() { h.w.after(h.Think, h.call) })
+	}
+}
+
+func (h *host) write(then func()) {
+	w, began := h.w, h.w.now
+	h.writes++
+	h.submit(uint32(h.writes%max(h.Keyspaces, 1)), h.value, began+timeout, func(done bool) {
+		if !done {
+			h.result.Failed++
+		} else if h.result.Done++; w.now >= w.WarmUp && w.now < w.Duration {
+			h.result.Served++
+			h.result.Slowest = max(h.result.Slowest, w.now-began)
+		}
+		then()
+	})
+}
+
+func sessionID(host int, keyspace uint32) (id pbft.SessionID) {
+	binary.BigEndian.PutUint32(id[8:], uint32(host))
+	binary.BigEndian.PutUint32(id[12:], keyspace)
+	return id
+}
+
+func (h *host) submit(keyspace uint32, op []byte, deadline time.Duration, then func(done bool)) {
 	s := h.sessions[keyspace]
 	if s == nil {
-		var id pbft.SessionID
-		binary.BigEndian.PutUint32(id[8:], uint32(h.id))
-		binary.BigEndian.PutUint32(id[12:], uint32(keyspace))
-		s = &session{Client: pbft.NewClient(h.w.cfg, pbft.ClientDefaults(), idealsig.Signer{Key: h.key}, fmt.Append(nil, "k", keyspace), id)}
+		params := pbft.ClientDefaults()
+		if keyspace == leaseKeyspace {
+			params.Retry = renewalRetry
+		}
+		s = &session{Client: pbft.NewClient(h.w.cfg, params, idealsig.Signer{Key: h.key}, fmt.Append(nil, "k", keyspace), sessionID(h.id, keyspace))}
 		s.ShareTiming(&h.timing)
+		if !h.Released {
+			s.RepeatOnLoss()
+		}
+		if !h.Released && keyspace != leaseKeyspace {
+			s.ShareWindow(&h.window)
+		}
 		h.sessions[keyspace] = s
 	}
 	if !s.active {
 		s.Clock(h.ticks(), &pbft.ClientEffects{})
 		s.active, h.active = true, append(h.active, s)
 	}
-	h.calls, h.begun = h.calls+1, h.begun+1
-	s.Submit(h.begun, put, h.ticks()+pbft.Ticks(h.Timeout/tick))
+	h.tokens++
+	h.calls[h.tokens] = then
+	if h.Attack == None {
+		h.w.calls++
+	}
+	s.Submit(h.tokens, op, 1+pbft.Ticks(deadline/tick))
+	h.wake()
 }
 
-func (h *host) receive(from int, p *pbft.Reply) {
-	var out pbft.ClientEffects
-	h.sessions[binary.BigEndian.Uint32(p.Session[12:])].Receive(from, p, &out)
-	h.apply(&out)
+// receive takes a reply. One of a new epoch makes the host read the directory, and dial the new member.
+func (h *host) receive(from, epoch int, p *pbft.Reply) {
+	if old := h.links[replaced]; old.epoch < epoch {
+		old.current = nil
+		h.sendToAll(frame{kind: read, content: query})
+		h.open(replaced)
+	}
+	if s := h.sessions[binary.BigEndian.Uint32(p.Session[12:])]; s != nil {
+		var out pbft.ClientEffects
+		s.Receive(from, p, &out)
+		h.apply(&out)
+	}
 }
 
 func (h *host) apply(out *pbft.ClientEffects) {
 	for _, s := range out.Sends {
 		h.last = s.Frame
-		h.send(s)
+		if s.To == pbft.ToAll {
+			h.sendToAll(frame{content: s.Frame})
+		} else {
+			h.links[s.To].send(frame{content: s.Frame})
+		}
 	}
 	for _, d := range out.Done {
-		h.calls--
-		switch {
-		case h.Flood > 0:
-		case d.Outcome == pbft.OutcomeDone:
-			h.w.result.Done++
-		default:
-			h.w.result.Failed++
+		then := h.calls[d.Token]
+		delete(h.calls, d.Token)
+		if h.Attack == None {
+			h.w.calls--
 		}
+		then(d.Outcome == pbft.OutcomeDone)
+		h.wake()
 	}
 }
 
-func (h *host) send(s pbft.Send) {
-	h.w.at(h.w.now+h.w.Delay, func() {
-		for id := range h.connections {
-			c := &h.connections[id]
-			if addressed := s.To == pbft.ToAll || s.To == id; addressed && c.socket.Len() < socketFrames {
-				c.socket.Push(s.Frame)
-				c.read()
-			}
-		}
-	})
-}
-
-// read moves frames from the socket into the node's queue, as far as that has room.
-func (c *connection) read() {
-	for c.socket.Len() > 0 && !c.line.Full() && (c.line.Len() == 0 || c.line.KeyBytes() < inboxBytes) {
-		c.node.queue.Push(c.line, frame{from: c, request: c.socket.Pop()})
-		if c.host.Flood == 0 {
-			c.node.waiting++
-		}
-		c.node.wake(0)
-	}
-}
-
-func (h *host) report(r *Result) {
-	for i := range h.connections {
-		c := &h.connections[i]
-		if h.Flood == 0 && c.wasteful {
-			r.Wasteful++
-		} else if h.Flood > 0 && c.line.Rank() == admission.Wasteful {
-			r.Flooders++
-		}
+func (h *host) sendToAll(f frame) {
+	for _, l := range h.links {
+		l.send(f)
 	}
 }

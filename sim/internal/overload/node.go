@@ -1,6 +1,7 @@
 package overload
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/admission"
@@ -8,87 +9,100 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// The CPU time of a node's work. Together they give about 4,000 requests a second if each has one write.
+// frameKind is what a frame asks of a node.
+type frameKind uint8
+
 const (
-	frameTime     = 20 * time.Microsecond  // to read, hash and decode a request, and to look up its session
-	signatureTime = 60 * time.Microsecond  // to verify a new one
-	voteTime      = 150 * time.Microsecond // for a peer's proposal or vote
-	requestTime   = 150 * time.Microsecond // to execute a request, apart from its operations
-	operationTime = 20 * time.Microsecond
-	replyTime     = 10 * time.Microsecond
+	request frameKind = iota
+	forged            // a request with a false signature
+	read
+	scan
+	junk    // a vote with a false signature
+	message // of a correct replica
 )
 
-const syncTime = 2 * time.Millisecond
-
-// frame is a request of a host, or a message of a replica.
 type frame struct {
-	from    *connection
-	request *wire.Frame
-	message func() // nil for a request
+	kind    frameKind
+	from    *connection // nil for a message
+	content *wire.Frame // only that of a request means something
+	handle  func()      // of a message
 }
 
-// node is the driver of a real scheduler, in front of a model of a replica.
+// node is one process, from its start until it is killed. It drives a real scheduler, in front of a model of a replica.
 type node struct {
+	cpu
 	replica
-	w           *world
-	queue       *admission.Queue[frame]
-	scheduler   *admission.Scheduler[frame]
-	peers       *admission.Line[frame]
-	connections map[admission.Key]int
-	waiting     int // frames of correct hosts in the queue
+	server    server
+	queue     *admission.Queue[frame]
+	scheduler *admission.Scheduler[frame]
+	peers     *admission.Line[frame]
+	delay     admission.Delay[*connection]
+	measured  admission.Measurement
 
-	clock   time.Duration // runs ahead of the world's during a round
 	roundAt time.Duration // of the next round; 0: none is planned
 }
 
 func newNode(w *world, id int) *node {
-	n := &node{w: w, connections: map[admission.Key]int{}}
-	n.replica = replica{node: n, id: id, pool: map[admission.RequestID]admission.Call{}, executed: map[admission.RequestID]*pbft.Reply{}, missing: map[admission.RequestID]bool{}, pending: map[admission.Key]int{}}
+	n := &node{cpu: cpu{w: w, clock: w.now}}
+	n.replica = newReplica(n, id)
+	n.server.start(n)
 	n.queue = admission.NewQueue(func(f frame) int {
-		if f.request == nil {
+		if f.content == nil {
 			return 1
 		}
-		return len(f.request.Raw())
+		return len(f.content.Raw())
 	})
-	n.queue.Prefer(func(key admission.Key) bool { return key[0] == replicaKey })
+	n.queue.Prefer(isReplica)
 	n.peers, n.scheduler = n.queue.Open(admission.Key{replicaKey}), admission.NewScheduler(n, n)
+	n.probe(n.delay.Waiting)
 	return n
 }
 
-// spend takes CPU time.
-func (n *node) spend(d time.Duration) { n.clock += d * time.Duration(n.w.Slowdown) }
+func isReplica(key admission.Key) bool { return key[0] == replicaKey }
 
-// wake plans a round after a pause, or for when the CPU is free.
+func (n *node) kill() {
+	n.dead = true
+	n.server.reset()
+}
+
+// wake plans a round after a pause.
 func (n *node) wake(after time.Duration) {
-	at := max(n.w.now+after, n.clock, 1)
+	at := max(n.w.now+after, 1)
 	if n.roundAt != 0 && n.roundAt <= at {
 		return
 	}
 	n.roundAt = at
 	n.w.at(at, func() {
 		if n.roundAt == at {
-			n.round()
+			n.roundAt = 1 // until it has run, no other is needed
+			n.run(n.round)
 		}
 	})
 }
 
 func (n *node) round() {
-	n.clock = n.w.now
-	n.scheduler.BeginRound()
+	began := n.scheduler.BeginRound()
+	load := admission.Load{Busy: n.saturation.Busy(began), Links: n.server.acceptor.Occupancy().Links, Connections: n.Connections}
+	if m, due := n.delay.Measure(began, load); due {
+		n.measured = m
+	}
 	n.scheduler.Serve()
-	n.propose()
+	held := n.propose()
+	n.saturation.Worked(n.Now().Sub(began))
 	n.roundAt = 0
-	if n.scheduler.Ready() || n.scheduler.Due() {
-		n.wake(0)
-	} else if after, ok := n.scheduler.Deferred(); ok {
-		n.wake(max(after, time.Millisecond))
+	after, deferred := n.scheduler.Deferred()
+	switch spent := n.clock - n.w.now; {
+	case n.scheduler.Ready() || n.scheduler.Due():
+		n.wake(spent)
+	case held > 0 || deferred:
+		n.wake(spent + max(min(after, cmp.Or(held, after)), time.Millisecond))
 	}
 }
 
 // post has the node handle a message of a replica, once that has arrived.
-func (n *node) post(at time.Duration, message func()) {
+func (n *node) post(at time.Duration, handle func()) {
 	n.w.at(at, func() {
-		n.queue.Push(n.peers, frame{message: message})
+		n.queue.Push(n.peers, frame{kind: message, handle: handle})
 		n.wake(0)
 	})
 }
@@ -104,10 +118,8 @@ func (n *node) Take(rank admission.Rank, into []frame, most int) []frame {
 		if !ok {
 			break
 		}
-		if into = append(into, f); f.from != nil {
-			if f.from.host.Flood == 0 {
-				n.waiting--
-			}
+		into = append(into, f)
+		if f.from != nil {
 			f.from.read()
 		}
 	}
@@ -115,36 +127,61 @@ func (n *node) Take(rank admission.Rank, into []frame, most int) []frame {
 }
 
 func (n *node) Judge(f frame, useful bool) {
-	if c := f.from; c != nil {
-		c.line.Judge(useful)
-		c.wasteful = c.wasteful || c.line.Rank() == admission.Wasteful
+	c := f.from
+	if c == nil {
+		return
+	}
+	c.line.Judge(useful)
+	if c.line.Rank() == admission.Wasteful && !c.wasteful {
+		c.wasteful = true
+		c.host.result.Wasteful++
 	}
 }
 
 // These methods implement admission.Driver.
 
-func (n *node) Now() time.Time                    { return time.Unix(1<<30, 0).Add(n.clock) }
 func (n *node) DeliverForwarded(admission.Call)   {}
 func (n *node) Misses(c admission.Call) bool      { return n.missing[c.ID] }
-func (n *node) Renews(admission.Call) bool        { return false }
+func (n *node) Renews(c admission.Call) bool      { return isRenewal(c.ID) }
 func (n *node) Parked(frame, admission.Call)      {}
-func (n *node) Connections(key admission.Key) int { return n.connections[key] }
+func (n *node) Connections(key admission.Key) int { return n.server.acceptor.LinksOf(key) }
 
 func (n *node) Describe(f frame) admission.Call {
-	if f.request == nil {
+	if f.kind == message {
 		return admission.Call{}
 	}
 	n.spend(frameTime)
-	c := admission.Call{Frame: f.request, Client: f.from.host.key, Kind: admission.Request, Connection: &f.from.admission, Operations: pbft.OperationsOf(f.request)}
-	c.ID.Thread, c.ID.Number, c.Identified = pbft.RequestOf(f.request)
+	c := admission.Call{Frame: f.content, Client: f.from.host.key}
+	switch f.kind {
+	case request, forged:
+		c.Kind, c.Connection, c.Operations = admission.Request, &f.from.admission, pbft.OperationsOf(f.content)
+		c.ID.Thread, c.ID.Number, c.Identified = pbft.RequestOf(f.content)
+	case read, scan:
+		c.Kind, c.Connection = admission.Read, &f.from.admission
+	case junk, message:
+	}
 	return c
 }
 
 func (n *node) Deliver(f frame, c admission.Call) bool {
-	if f.request == nil {
+	switch f.kind {
+	case message:
 		n.spend(voteTime)
-		f.message()
+		f.handle()
 		return true
+	case request:
+		n.delay.Asked(f.from, c.Client, n.Now())
+		return n.scheduler.FromClient(c, func() bool { return n.admit(c) })
+	case read, scan:
+		return n.scheduler.FromClient(c, func() bool { return n.answer(c, f.kind == scan) })
+	case forged:
+		return n.scheduler.FromClient(c, n.reject)
+	default:
+		return n.reject()
 	}
-	return n.scheduler.FromClient(c, func() bool { return n.admit(c) })
+}
+
+func (n *node) reject() (useful bool) {
+	n.spend(signatureTime)
+	return false
 }

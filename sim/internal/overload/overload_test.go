@@ -8,20 +8,28 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
-const (
-	timeout = 5 * time.Second // the default of package client
-	// allowedIdle is for how long a client's quota stays in force after another's last reply, and a tick to notice its end.
-	allowedIdle = 100*time.Millisecond + 2*tick
-)
+const lan = 200 * time.Microsecond
 
-func (r Result) harmless() bool {
-	return r.Failed == 0 && r.Wasteful == 0 && r.LongestIdle <= allowedIdle
+// allowedIdle is what is not due to admission: a round trip, and a tick each for batching and for the sample.
+func (s Scenario) allowedIdle() time.Duration { return 2*s.Delay + 2*tick }
+
+// expectNoHarm runs a scenario, in which no correct host may fail, be taken for hostile, or wait for idle nodes.
+func expectNoHarm(t *testing.T, s Scenario) Result {
+	t.Helper()
+	r := Run(s)
+	harmed := r.LongestIdle > s.allowedIdle()
+	for i, f := range r.Fleets {
+		harmed = harmed || s.Fleets[i].Attack == None && f.Failed+f.Wasteful+f.Displaced+f.LostLeases > 0
+	}
+	if harmed {
+		t.Errorf("%+v\ngives %+v", s, r)
+	}
+	return r
 }
 
 func TestClientWithManyKeyspacesIsNoFlood(t *testing.T) {
-	s := Scenario{Fleets: []Fleet{{Hosts: 1, Keys: 1, Callers: 512, Keyspaces: 2000, Timeout: timeout}}, Slowdown: 2, Delay: 200 * time.Microsecond, Duration: 3 * time.Second}
-	if r := Run(s); !r.harmless() {
-		t.Errorf("the result is %+v", r)
+	for _, released := range []bool{false, true} {
+		expectNoHarm(t, Scenario{Fleets: []Fleet{{Hosts: 1, Callers: 512, Keyspaces: 2000, Released: released}}, Slowdown: 2, Delay: lan, Duration: 3 * time.Second})
 	}
 }
 
@@ -34,37 +42,62 @@ func correctShape(seed uint64) Scenario {
 		}
 		return 1 + random.IntN(most)
 	}
-	s := Scenario{Slowdown: upTo(4), Delay: time.Duration(upTo(200)) * 100 * time.Microsecond, Duration: 2 * time.Second}
+	s := Scenario{Seed: seed, Slowdown: upTo(4), Delay: time.Duration(upTo(200)) * 100 * time.Microsecond, Duration: 2 * time.Second}
 	if random.IntN(3) == 0 {
 		s.StallAt, s.Stall = time.Second, time.Duration(upTo(1500))*time.Millisecond
 	}
 	fleets := 1 + random.IntN(3)
 	calls := 2400 / s.Slowdown / fleets
 	for range fleets {
-		f := Fleet{Hosts: upTo(upTo(calls)), Keyspaces: upTo(2000), Timeout: timeout}
-		f.Keys, f.Callers = upTo(f.Hosts), upTo(calls/f.Hosts)
+		f := Fleet{Hosts: upTo(upTo(calls)), Keyspaces: upTo(2000), Released: random.IntN(3) == 0}
+		f.Keys, f.Networks, f.Callers = upTo(f.Hosts), upTo(f.Hosts), upTo(calls/f.Hosts)
 		s.Fleets = append(s.Fleets, f)
 	}
 	return s
 }
 
 func TestCorrectClientsOfAnyShape(t *testing.T) {
-	for run := range testenv.Runs(128) {
-		seed := 19 + run // the first in which backups fetch most requests of a host
-		s := correctShape(seed)
-		if r := Run(s); !r.harmless() {
-			t.Errorf("seed %d: %+v gives %+v", seed, s, r)
-		}
+	seeds := testenv.Runs(128)
+	if testenv.CurrentTier() == testenv.Long {
+		seeds = 1000
+	}
+	for seed := range seeds {
+		expectNoHarm(t, correctShape(seed))
 	}
 }
 
-// The flood's hosts also send valid requests, with which they earn repeats.
-func TestFloodOfRepeatsCostsOthersLittle(t *testing.T) {
-	correct := Fleet{Hosts: 8, Keys: 8, Callers: 4, Keyspaces: 4, Timeout: timeout}
-	s := Scenario{Fleets: []Fleet{correct, correct}, Slowdown: 2, Delay: 200 * time.Microsecond, Duration: 2 * time.Second}
-	fair := Run(s).Done / 2
-	s.Fleets[1].Flood = 100
-	if r := Run(s); !r.harmless() || r.Done < fair || r.Flooders == 0 {
-		t.Errorf("beside a flood the result is %+v, and a fair share is %d writes", r, fair)
+func TestThreeTimesTheCapacity(t *testing.T) {
+	const seconds = 10
+	for name, f := range map[string]Fleet{
+		"one client":           {Hosts: 1},
+		"many keyspaces":       {Hosts: 1, Keyspaces: 2000},
+		"a key for each host":  {Hosts: 200},
+		"one key":              {Hosts: 200, Keys: 1},
+		"released hosts":       {Hosts: 200, Released: true},
+		"gateways with shards": {Hosts: 20, Keys: 4, Keyspaces: 256},
+		"hosts with shards":    {Hosts: 200, Keyspaces: 256},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if f.Hosts != 20 {
+				testenv.FullTier(t)
+			}
+			f.LoadFrom, f.Callers = 2*time.Second, 1000/f.Hosts
+			s := Scenario{Fleets: []Fleet{f}, Slowdown: 4, Delay: lan, WarmUp: 3 * time.Second, Duration: 5 * time.Second}
+			capacity := expectNoHarm(t, s).Fleets[0].Served / 2
+			for { // fuller requests are cheaper, so the capacity is the most that any load gets served
+				f.Callers, f.Rate = 0, 3*capacity/f.Hosts+1
+				s.Fleets[0], s.Duration = f, s.WarmUp+seconds*time.Second
+				r := Run(s).Fleets[0]
+				served := r.Served / seconds
+				t.Logf("%d of %d writes a second are served", served, f.Rate*f.Hosts)
+				if 10*served < 8*capacity || r.Wasteful > 0 {
+					t.Errorf("the capacity is %d, and the result %+v", capacity, r)
+				}
+				if 10*served <= 11*capacity {
+					return
+				}
+				capacity = served
+			}
+		})
 	}
 }

@@ -3,109 +3,124 @@ package overload
 import (
 	"cmp"
 	"container/heap"
+	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/admission"
 	"github.com/tagma-db/tagma/pbft"
 )
 
 const (
 	groupSize = 4
 	tick      = 10 * time.Millisecond
+	// phases spreads the hosts' ticks over the time of one.
+	phases = 10
 )
-
-// Scenario is a load, and the machines that serve it.
-type Scenario struct {
-	Fleets   []Fleet
-	Slowdown int           // multiplies all CPU times; 1 is a core of 2 GHz
-	Delay    time.Duration // of a frame, in one direction
-	Duration time.Duration // for which the hosts begin calls
-
-	// The disks take no writes for Stall, from StallAt on.
-	StallAt, Stall time.Duration
-}
-
-// Fleet is some equal hosts. Each has one connection to each node.
-type Fleet struct {
-	Hosts, Keys int // the hosts share the keys
-	Callers     int // of each host. A caller makes one write at a time.
-	Keyspaces   int // to which a host's writes go in turn
-	Timeout     time.Duration
-
-	// Flood makes the hosts hostile. They send so many copies of their last request in each tick.
-	Flood int
-}
-
-// Result is what happened to the correct hosts.
-type Result struct {
-	Done, Failed int           // writes
-	Wasteful     int           // connections that a node has ranked so at any time
-	LongestIdle  time.Duration // for which the primary had nothing to do, although it held a request back
-	Flooders     int           // hostile connections that were wasteful in the end
-}
 
 // world is one run.
 type world struct {
 	Scenario
 	result Result
 	cfg    *pbft.Config
+	random *rand.Rand
 	now    time.Duration
 	events events
-	nodes  []*node
+	nodes  [groupSize]*node
 	hosts  []*host
+	awake  [phases][]*host // those that want ticks
+	calls  int             // under way, of correct hosts
+	worked bool            // a node has spent CPU time in this tick
+
+	replies map[admission.RequestID]*pbft.Reply // of all requests that some node has executed
+	lastSeq pbft.Seq                            // that was proposed
+	epoch   int                                 // counts the replaced members
 }
 
-// Run simulates a scenario until all its calls have ended.
+// Run simulates a scenario until the calls of its correct hosts have ended.
 func Run(s Scenario) Result {
-	w := &world{Scenario: s, cfg: &pbft.Config{Params: pbft.Defaults()}}
+	w := &world{Scenario: s, cfg: &pbft.Config{Params: pbft.Defaults()}, random: rand.New(rand.NewPCG(s.Seed, 0)), replies: map[admission.RequestID]*pbft.Reply{}}
+	w.result.Fleets = make([]FleetResult, len(s.Fleets))
 	for id := range groupSize {
 		w.cfg.Members = append(w.cfg.Members, auth.PublicKey{0: replicaKey, 1: byte(id)})
-	}
-	for id := range groupSize {
-		w.nodes = append(w.nodes, newNode(w, id))
+		w.nodes[id] = newNode(w, id)
 	}
 	for i := range s.Fleets {
+		w.result.Fleets[i].LeastLeft = s.Fleets[i].Lease
 		for id := range s.Fleets[i].Hosts {
 			w.hosts = append(w.hosts, newHost(w, i, id))
 		}
 	}
+	if s.ReplaceAt > 0 {
+		w.at(s.ReplaceAt, func() { w.restart(1, replaced) })
+	}
+	if s.RestartAt > 0 {
+		w.at(s.RestartAt, func() { w.restart(0, 0, 1, 2, 3) })
+	}
+	w.tickHosts(0)
 	w.watchIdling(0)
-	for len(w.events.list) > 0 && !w.finished() {
+	for w.now < w.Duration || w.calls > 0 {
 		e := heap.Pop(&w.events).(event)
 		w.now = e.at
 		e.do()
 	}
 	for _, h := range w.hosts {
-		h.report(&w.result)
+		if h.lease.held {
+			h.result.Holding++
+		}
 	}
 	return w.result
 }
 
-func (w *world) finished() bool {
-	if w.now < w.Duration {
-		return false
+// replaced is the seat whose member ReplaceAt changes.
+const replaced = 2
+
+// restart kills nodes, and starts them again after the outage. By then so many more members are new.
+func (w *world) restart(epochs int, seats ...int) {
+	for _, id := range seats {
+		w.nodes[id].kill()
 	}
-	for _, h := range w.hosts {
-		if h.Flood == 0 && h.calls > 0 {
-			return false
+	w.after(w.Outage, func() {
+		w.epoch += epochs
+		for _, id := range seats {
+			w.nodes[id] = newNode(w, id)
 		}
-	}
-	return true
+	})
 }
 
-// watchIdling samples, in each tick, whether the primary has nothing to do while a correct host's frame waits in its queue.
+func (w *world) tickHosts(phase int) {
+	w.awake[phase] = slices.DeleteFunc(w.awake[phase], func(h *host) bool {
+		h.awake = h.tick()
+		return !h.awake
+	})
+	w.after(tick/phases, func() { w.tickHosts((phase + 1) % phases) })
+}
+
+// watchIdling samples, in each tick, whether the nodes do nothing while a call is under way.
 func (w *world) watchIdling(idle time.Duration) {
 	idle += tick
-	if n := w.nodes[primary]; len(n.pool) > 0 || n.waiting == 0 || n.clock > w.now {
+	occupied := slices.ContainsFunc(w.nodes[:], func(n *node) bool { return n.dead || len(n.pool) > 0 || n.clock > w.now })
+	if occupied || w.worked || w.calls == 0 {
 		idle = 0
 	}
-	w.result.LongestIdle = max(w.result.LongestIdle, idle)
-	w.at(w.now+tick, func() { w.watchIdling(idle) })
+	w.result.LongestIdle, w.worked = max(w.result.LongestIdle, idle), false
+	w.after(tick, func() { w.watchIdling(idle) })
 }
+
+// timeAt returns what the clocks show at a time of the run.
+func timeAt(d time.Duration) time.Time { return time.Unix(1<<30, 0).Add(d) }
+
+// upTo returns a random time below a bound.
+func (w *world) upTo(bound time.Duration) time.Duration {
+	return time.Duration(w.random.Int64N(int64(bound)))
+}
+
+func (w *world) after(d time.Duration, do func()) { w.at(w.now+d, do) }
 
 func (w *world) at(when time.Duration, do func()) {
 	w.events.count++
-	heap.Push(&w.events, event{when, w.events.count, do})
+	heap.Push(&w.events, event{max(when, w.now), w.events.count, do})
 }
 
 type event struct {
