@@ -34,7 +34,7 @@ type fleetStep struct {
 	name    string
 	run     func(*fleetRun, context.Context, *fleetPhase) error
 	kills   bool // servers, which therefore have no CPU profile
-	mayLose bool // leases and watches, but no event of a watch that goes on
+	mayLose bool // leases and watches, but no event of a watch that goes on; only with a released client
 }
 
 var fleetSteps = []fleetStep{
@@ -53,6 +53,9 @@ func (f *fleetRun) runPhases(ctx context.Context) error {
 	steps := slices.DeleteFunc(slices.Clone(fleetSteps), func(s fleetStep) bool {
 		return s.name != "join" && !f.o.fleet.has(s.name) || s.name == "liar" && f.tagma == nil
 	})
+	for i := range steps {
+		steps[i].mayLose = steps[i].mayLose && f.o.fleet.client != ""
+	}
 	for i, step := range steps {
 		// A lease that is no longer renewed ends only after its TTL. A later phase notices that,
 		// unless there is none or it excuses the loss.
