@@ -89,13 +89,14 @@ func newClient(keyspace *conn.Keyspace) *Client {
 
 // load reads the client directory, unless the options have a genesis and a key, and fills in the defaults.
 func (o Options) load() (settings conn.Options, err error) {
-	var dir, stamp string
+	var dir string
+	var stamp files.Stamp
 	var known *directory.Copy
 	key := files.PrivateKey(o.Key)
 	if o.Genesis != nil && o.Key != nil {
 		known, err = files.FirstDirectory(o.Genesis, o.Epochs)
 	} else if dir, err = files.FindClient(o.Dir); err == nil {
-		stamp = files.Stamp(dir)
+		stamp = files.StampOf(dir)
 		if o.Genesis, known, err = files.ReadKnown(dir); err == nil {
 			key, err = files.OpenKey(dir)
 		}

@@ -17,8 +17,8 @@ import (
 
 // Options say which cluster a Router talks to, and as whom. They have no defaults.
 type Options struct {
-	Dir     string // where epochs, routes and confirmations are kept; empty: nowhere
-	Stamp   string // the files.Stamp of Dir from before it was read; empty: unknown
+	Dir     string      // where epochs, routes and confirmations are kept; empty: nowhere
+	Stamp   files.Stamp // of Dir from before it was read; zero: unknown
 	Genesis *files.Genesis
 	Known   *directory.Copy // what is already verified of the directory
 	Key     files.Key

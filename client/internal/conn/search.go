@@ -33,7 +33,7 @@ type search struct {
 	refusal  string // why the last successor that was found is not followed
 
 	// These belong to the running attempt.
-	stamp  string        // of the files when they were last read
+	stamp  files.Stamp   // of the files when they were last read
 	copied files.Lineage // from the client directory, if that has another cluster's genesis
 
 	attempts sync.WaitGroup
@@ -70,8 +70,10 @@ func (r *Router) searchDirectory() bool {
 	if dir == "" {
 		return false
 	}
-	if stamp := files.Stamp(dir); stamp != s.stamp {
-		s.stamp, s.copied = stamp, nil
+	earlier := s.stamp
+	s.stamp = files.StampOf(dir)
+	if s.stamp.HasNews(dir, earlier, len(r.Closings())) {
+		s.copied = nil
 		if g, known, err := files.ReadKnown(dir); err == nil && g.ID() != r.Genesis().ID() {
 			s.copied = files.ReadLineage(g, dir)
 		} else if err == nil {

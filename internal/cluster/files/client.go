@@ -50,12 +50,27 @@ func FirstDirectory(g *Genesis, closings []*pbft.Closing) (*directory.Copy, erro
 	return c.firstDirectory(closings)
 }
 
-// Stamp returns a text that changes whenever the files that ReadKnown reads are replaced.
-func Stamp(dir string) (stamp string) {
-	for _, name := range []string{GenesisFile, EpochsFile, DirectoryFile} {
-		if info, err := os.Stat(filepath.Join(dir, name)); err == nil {
-			stamp += fmt.Sprintln(name, info.Size(), info.ModTime().UnixNano())
+// Stamp changes whenever the files that ReadKnown reads are replaced.
+type Stamp struct{ epochs, others string }
+
+// StampOf returns the present Stamp of a directory.
+func StampOf(dir string) Stamp {
+	of := func(name string) string {
+		info, err := os.Stat(filepath.Join(dir, name))
+		if err != nil {
+			return ""
 		}
+		return fmt.Sprintln(name, info.Size(), info.ModTime().UnixNano())
 	}
-	return stamp
+	return Stamp{of(EpochsFile), of(GenesisFile) + of(DirectoryFile)}
+}
+
+// HasNews reports whether ReadKnown may tell a client with so many epochs more than it did at an earlier stamp.
+// A client records epochs itself, and reading a large genesis again would cost it more than all its handshakes.
+func (s Stamp) HasNews(dir string, earlier Stamp, epochs int) bool {
+	if s.others != earlier.others || s.epochs == earlier.epochs {
+		return s != earlier
+	}
+	chain, err := readEpochs(dir)
+	return err != nil || len(chain) > epochs
 }
