@@ -53,6 +53,7 @@ type applicant struct {
 	admitted   *admission.Conn[*applicant] // the server's mutex guards its contents
 	decided    chan struct{}               // closed when it stops waiting for its turn
 	overloaded bool                        // it got no turn while the server paused between handshakes
+	tunnel     bool
 }
 
 // networkOf is what one party can have of addresses: one of IPv4, 2^64 of IPv6.

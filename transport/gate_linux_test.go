@@ -40,7 +40,7 @@ func TestClientThatLeavesTheGateIsNotCharged(t *testing.T) {
 			a.admitted, _ = s.acceptor.Accept(a, a.wire.from, time.Now())
 			s.conns[a.wire] = a
 			defer delete(s.conns, a.wire)
-			defer s.acceptor.Close(a.admitted, time.Now())
+			defer s.acceptor.Close(a.admitted, false, time.Now())
 			limiter, _ := s.standing(a.wire.from)
 			setDebt(limiter, admission.NetworkGap)
 			_, err := s.greet(&tls.ClientHelloInfo{Conn: a.wire})

@@ -105,7 +105,7 @@ func TestProtectedDialerPassesTheClients(t *testing.T) {
 }
 
 // churn connects and leaves in a loop, and returns the time that one round takes in the end.
-func (s *site) churn(seed byte, host int) time.Duration {
+func (s *site) churn(seed byte, host int, frames bool) time.Duration {
 	const measured = 10
 	var began time.Time
 	for round := range 2*admission.HandshakeBurst + measured {
@@ -113,6 +113,11 @@ func (s *site) churn(seed byte, host int) time.Duration {
 			began = time.Now()
 		}
 		got := s.connect(seed, host)
+		if frames && got.kind == 0 {
+			if _, err := got.conn.tls.Write([]byte{0, 0, 0, 1, 'x'}); err != nil {
+				s.t.Fatal(err)
+			}
+		}
 		s.settle()
 		got.conn.shut()
 		s.settle()
@@ -120,11 +125,15 @@ func (s *site) churn(seed byte, host int) time.Duration {
 	return time.Since(began) / measured
 }
 
-// A key buys no handshakes for connections that do not last.
-func TestWastedHandshakesAreNotRefunded(t *testing.T) {
-	for name, seed := range map[string]byte{"with a key": 1, "without a key": strangerSeed} {
+// A key buys no handshakes for connections that do not last, and still fewer if they bring nothing.
+func TestWastedHandshakesCostMoreTurns(t *testing.T) {
+	for name, c := range map[string]struct {
+		seed   byte
+		frames bool
+		turns  time.Duration
+	}{"short but useful": {1, true, 1}, "without a frame": {1, false, 1 + admission.WastedTurns}, "without a key": {strangerSeed, false, 1 + admission.WastedTurns}} {
 		withSite(t, 0, func(t *testing.T, s *site) {
-			if got := s.churn(seed, 1); got != admission.NetworkGap {
+			if got := s.churn(c.seed, 1, c.frames); got != c.turns*admission.NetworkGap {
 				t.Errorf("%s: a handshake for each %v", name, got)
 			}
 			if got := s.connect(2, 2); got.kind != 0 || got.took != 0 {
@@ -138,7 +147,7 @@ func TestWastedHandshakesAreNotRefunded(t *testing.T) {
 func TestRefusedClientIsNotCharged(t *testing.T) {
 	withSite(t, 1, func(t *testing.T, s *site) {
 		s.attempts(1, 1, 1, 1)
-		if got := s.churn(1, 1); got != admission.NetworkGap {
+		if got := s.churn(1, 1, false); got != admission.NetworkGap {
 			t.Errorf("a refusal for each %v", got)
 		}
 	})

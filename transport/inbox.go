@@ -206,6 +206,7 @@ type feed struct {
 	source *source                   // nil until begin
 	frames *admission.Line[Received] // likewise
 	ended  bool
+	fed    bool      // it has brought a frame
 	room   sync.Cond // wakes its reader, so that a key's thousand others can sleep on
 
 	unannounced bool // an arrival is still to be announced; only the reader uses it
@@ -281,7 +282,7 @@ func (f *feed) append(r Received, block bool) (ok, first bool) {
 	if f.ended || in.closed {
 		return false, false
 	}
-	r.line = f
+	r.line, f.fed = f, true
 	in.queue.Push(f.frames, r)
 	if first = f.frames.Len() == 1; first && in.arrive == nil {
 		in.signal()
@@ -365,6 +366,12 @@ func (f *feed) hasEnded() bool {
 	f.inbox.mu.Lock()
 	defer f.inbox.mu.Unlock()
 	return f.ended
+}
+
+func (f *feed) hasFed() bool {
+	f.inbox.mu.Lock()
+	defer f.inbox.mu.Unlock()
+	return f.fed
 }
 
 // leave undoes begin; frames already in the queue stay.

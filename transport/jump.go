@@ -23,7 +23,9 @@ const (
 	tunnelGap = 4 * admission.NetworkGap
 
 	// tunnelGapPerKey spaces one key's tunnels to one target, which leaves turns for the other keys.
-	tunnelGapPerKey = 10 * admission.NetworkGap
+	// It is longer than what the target charges for a wasted handshake. Otherwise one key could keep
+	// the jump server's address in debt there, and delay every link that the server makes itself.
+	tunnelGapPerKey = (1 + admission.WastedTurns + 2) * admission.NetworkGap
 
 	// tunnelWait is how long a tunnel may wait for its turn.
 	tunnelWait = time.Second

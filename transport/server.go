@@ -235,6 +235,7 @@ func (s *Server) attend(a *applicant) {
 	}
 	switch {
 	case err == nil && c.wantsTunnel():
+		a.tunnel = true
 		s.mu.Lock()
 		s.acceptor.Pass(a.admitted, key, time.Now())
 		s.unlock()
@@ -307,11 +308,12 @@ func (s *Server) authenticate(a *applicant) (Key, Kind, error) {
 
 // forget is the end of a connection, whether or not it was ever proven.
 func (s *Server) forget(a *applicant, key Key) {
+	used := a.feed.hasFed() || a.tunnel
 	a.shut()
 	s.mu.Lock()
 	defer s.unlock()
 	delete(s.conns, a.wire)
-	s.acceptor.Close(a.admitted, time.Now())
+	s.acceptor.Close(a.admitted, used, time.Now())
 	if s.acceptor.LinksOf(key) == 0 {
 		delete(s.rooms, key)
 	}

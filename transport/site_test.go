@@ -109,7 +109,7 @@ func (s *site) indebt(host int, debt time.Duration) {
 
 func setDebt(l *admission.Limiter, debt time.Duration) {
 	*l = admission.Limiter{}
-	l.Charge(time.Now(), admission.Rate{Gap: debt}, debt)
+	l.Charge(time.Now(), admission.Rate{Gap: debt}, 1, debt)
 }
 
 func (s *site) standing(network netip.Prefix) (_ *admission.Limiter, suspect bool) {

@@ -233,7 +233,7 @@ func TestOneKeysTunnelsDelayNobodyElseForLong(t *testing.T) {
 	setDebt(atTarget, admission.MaxHandshakeDebt)
 	for end := now.Add(time.Minute); now.Before(end); now = now.Add(10 * time.Millisecond) {
 		if _, ok := ts.enter(now, &tunnel{key: Key{1}}, "a"); ok {
-			atTarget.Charge(now, perNetwork, admission.MaxHandshakeDebt)
+			atTarget.Charge(now, perNetwork, 1+admission.WastedTurns, admission.MaxHandshakeDebt)
 		}
 	}
 	if !atTarget.Open(now) {

@@ -267,16 +267,18 @@ func (a *Acceptor[S]) Shed(now time.Time) (evicted []*Conn[S]) {
 	return append(evicted, links...)
 }
 
-// Close forgets a connection that has ended.
-func (a *Acceptor[S]) Close(c *Conn[S], now time.Time) {
+// Close forgets a connection that has ended. used says that it has brought a frame, or was a tunnel.
+func (a *Acceptor[S]) Close(c *Conn[S], used bool, now time.Time) {
 	a.dismiss(c)
 	a.links.remove(c)
 	a.o.LinkFiles(a.links.count)
 	if c.phase == Begun {
 		c.queues.settle(&c.turn, false, now)
 	}
-	if c.refunded && now.Sub(c.provenAt) < ShortLife {
-		c.queues.charge(c.from, now)
+	shortLived := c.phase == Proven && now.Sub(c.provenAt) < ShortLife
+	if c.phase == Begun || shortLived {
+		wasted := c.turn.inDebt && !used && c.verdict == Admitted // a refused client could send nothing
+		c.queues.charge(c.from, c.refunded, wasted, now)
 	}
 }
 

@@ -120,7 +120,7 @@ func TestClosedConnectionsLeaveNothing(t *testing.T) {
 				open = true
 			}
 			if !open {
-				a.Close(c, now)
+				a.Close(c, end, now)
 			}
 			return open
 		}

@@ -8,7 +8,8 @@
 // The [Acceptor] lets a connection wait up to 3 s for its TLS handshake (handshakes.go):
 //
 //  1. Networks take turns. Each may waste 33 handshakes a second, and all together 200 (TestAttacks/strangers and
-//     strangers-spread). One whose last handshake has proven no key comes last (TestAttacks/strangers-spread).
+//     strangers-spread). One whose last handshake has proven no key comes last (TestAttacks/strangers-spread),
+//     and one that only wastes them gets an eighth (TestNetworkThatOnlyWastesGetsFewHandshakes).
 //  2. A handshake that yields a link is not wasted (TestFleetJoinsAsFastAsTheCPUAllows), unless the link ends within
 //     10 s (TestAttacks/handshakes), or its key has filled the node once already (TestKeyCannotRefillTheNodesForEver).
 //  3. Nodes and operators have a second queue (TestOperatorGetsInBesideAFloodFromItsAddress).

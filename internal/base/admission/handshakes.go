@@ -17,7 +17,8 @@ import (
 //     proven no current key is suspect for SuspectTime, and waits behind all that are not.
 //  3. If it proves a current key and becomes a link, both turns are refunded, as far as the key's
 //     allowance goes (see allowances). The next connection of that network begins at once.
-//  4. If that link ends within ShortLife, the turns are charged again.
+//  4. If that link ends within ShortLife, the turns are charged again. A network that has run
+//     up a debt pays WastedTurns more for a connection that brought no frame.
 //
 // For example, 1,000 hosts behind one address connect at once. The first 65 begin, each that
 // finishes lets another begin, and all are in as soon as the CPU allows. A flood without a key
@@ -40,6 +41,9 @@ const (
 	// Anybody can make that claim, so these queues must add little to a flood.
 	ReserveGaps = 8
 
+	// WastedTurns leaves a network that only wastes four handshakes a second. With 33, four nodes
+	// on one core lose a quarter of their throughput (`tagma-live attacks --only handshakes`).
+	WastedTurns = 7
 	// MaxHandshakeDebt lets a debt end soon after a flood.
 	MaxHandshakeDebt = 2 * time.Second
 	// ShortLife is the age from which a link has been worth its handshake, so that a fleet may restart.
@@ -86,6 +90,7 @@ type turn struct {
 	decided   func() // is called when it stops waiting
 	returning bool   // see Returning
 	granted   bool
+	inDebt    bool // when it was granted, its network had wasted half of its burst
 }
 
 func newHandshakes(gaps time.Duration, pause func() time.Duration) *handshakes {
@@ -171,10 +176,17 @@ func (h *handshakes) settle(t *turn, refund bool, now time.Time) {
 	h.dispatch(now)
 }
 
-// charge takes a refund back. Only that network goes into debt.
-func (h *handshakes) charge(from netip.Prefix, now time.Time) {
-	h.queueOf(from, now).limiter.Charge(now, h.perNetwork, MaxHandshakeDebt)
-	h.all.Charge(now, h.inAll, h.inAll.Gap)
+// charge bills a network for a connection that has ended: refunded says that its turn is taken
+// again, and wasted that it costs WastedTurns more. Only that network goes into debt.
+func (h *handshakes) charge(from netip.Prefix, refunded, wasted bool, now time.Time) {
+	q := h.queueOf(from, now)
+	if refunded {
+		q.limiter.Charge(now, h.perNetwork, 1, MaxHandshakeDebt)
+		h.all.Charge(now, h.inAll, 1, h.inAll.Gap)
+	}
+	if wasted {
+		q.limiter.Charge(now, h.perNetwork, WastedTurns, MaxHandshakeDebt)
+	}
 }
 
 func (h *handshakes) updatePause(now time.Time) {
@@ -231,7 +243,8 @@ func (h *handshakes) nextNetwork(now time.Time) (firstSuspect *networkQueue, soo
 // grant lets a connection begin, whose turn has left the rotation.
 func (h *handshakes) grant(t *turn, now time.Time) {
 	q := t.queue
-	t.granted = true
+	debt := q.limiter.next.Add(-time.Duration(q.running) * h.perNetwork.Gap) // without the turns that may be refunded
+	t.granted, t.inDebt = true, debt.After(now.Add(-HandshakeBurst/2*h.perNetwork.Gap))
 	q.running++
 	q.unprovenAt = now
 	q.limiter.take(now, h.perNetwork)

@@ -28,9 +28,9 @@ func (l *Limiter) take(now time.Time, r Rate) { l.next = later(l.next, r.saved(n
 // refund undoes take.
 func (l *Limiter) refund(r Rate) { l.next = l.next.Add(-r.Gap) }
 
-// Charge takes a turn, unless that would keep the Limiter closed for longer than maxDebt.
-func (l *Limiter) Charge(now time.Time, r Rate, maxDebt time.Duration) {
-	if !l.next.Add(r.Gap).After(now.Add(maxDebt)) {
+// Charge takes so many turns, but keeps the Limiter closed for no longer than maxDebt.
+func (l *Limiter) Charge(now time.Time, r Rate, turns int, maxDebt time.Duration) {
+	for ; turns > 0 && !l.next.Add(r.Gap).After(now.Add(maxDebt)); turns-- {
 		l.take(now, r)
 	}
 }

@@ -21,10 +21,7 @@ func TestGateHasABurstAndThenARate(t *testing.T) {
 	if _, ok := g.Enter(now, r, time.Second); ok {
 		t.Fatal("one waits for more than a second")
 	}
-	for range 1000 {
-		g.Charge(now, r, MaxHandshakeDebt)
-	}
-	if g.Open(now.Add(MaxHandshakeDebt-NetworkGap)) || !g.Open(now.Add(MaxHandshakeDebt)) {
+	if g.Charge(now, r, 1000, MaxHandshakeDebt); g.Open(now.Add(MaxHandshakeDebt-NetworkGap)) || !g.Open(now.Add(MaxHandshakeDebt)) {
 		t.Errorf("a large charge leaves a debt of %v", g.next.Sub(now))
 	}
 }
@@ -32,7 +29,7 @@ func TestGateHasABurstAndThenARate(t *testing.T) {
 func TestGatesForgetOnlyWhatOwesNothing(t *testing.T) {
 	var all Limiters[int]
 	now, r := time.Now(), Rate{Gap: time.Second, Burst: 1}
-	all.Of(-1, now, r).Charge(now, Rate{Gap: time.Hour}, time.Hour)
+	all.Of(-1, now, r).Charge(now, r, 2000, time.Hour)
 	for key := range 1000 {
 		now = now.Add(time.Second)
 		all.Of(key, now, r).take(now, r)

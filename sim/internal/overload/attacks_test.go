@@ -48,6 +48,15 @@ func TestAttacks(t *testing.T) {
 	}
 }
 
+// Nodes that share a core cannot spare even the usual rate of one network.
+func TestNetworkThatOnlyWastesGetsFewHandshakes(t *testing.T) {
+	const seconds = 30
+	r := Run(Scenario{Fleets: []Fleet{{Hosts: 16, Keys: 1, Networks: 1, Attack: Churn}}, Slowdown: 4, Delay: lan, Duration: seconds * time.Second})
+	if f := r.Fleets[0]; f.Handshakes > groupSize*seconds*15 {
+		t.Errorf("the result is %+v", f)
+	}
+}
+
 func TestKeyCannotRefillTheNodesForEver(t *testing.T) {
 	const hosts = 2000
 	r := Run(Scenario{Fleets: []Fleet{{Hosts: hosts, Keys: 1, Networks: 1, Attack: SlowChurn}}, Slowdown: 1, Delay: lan, MaxLinks: hosts, Duration: 35 * time.Second})

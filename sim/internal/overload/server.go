@@ -38,6 +38,7 @@ type connection struct {
 	claim    admission.Claim
 	queued   bool // for its turn
 	closed   bool // by the node
+	used     bool // it has brought a frame
 
 	socket    flow.FIFO[frame] // arrived, and not yet read
 	line      *admission.Line[frame]
@@ -192,7 +193,7 @@ func (c *connection) close(busy bool) {
 	}
 	c.closed, c.queued = true, false
 	n.spend(acceptTime)
-	n.server.acceptor.Close(c.admitted, n.Now())
+	n.server.acceptor.Close(c.admitted, c.used, n.Now())
 	if c.line != nil {
 		n.queue.Close(c.line)
 	}
@@ -204,6 +205,7 @@ func (c *connection) close(busy bool) {
 
 func (c *connection) arrive(f frame) {
 	if c.socket.Len() < socketFrames {
+		c.used = true
 		c.socket.Push(f)
 		c.read()
 	}
