@@ -26,10 +26,13 @@ import (
 //
 // A server whose links wait for CPU time lets newcomers wait instead:
 //
-//  5. Beyond ToleratedDelay, it pauses between two handshakes for the excess. No refund shortens that.
+//  5. A newcomer gets its turn only when the one before it has got the CPU. Beyond ToleratedDelay, the server
+//     also pauses between two of them for the excess. No refund shortens that.
 //     So hosts that arrive together join at the rate at which the earlier ones are served.
 //  6. A dialer that has just lost its link is no newcomer: the group has been serving it, and its leases are running
 //     out. It says so in its hello, and no pause applies to it. A false claim gains a flood only what rule 2 allows.
+//  7. Within a network, returning dialers and newcomers alternate, as far as rule 5 allows. Otherwise
+//     one dialer that repeats a false claim would keep all newcomers at its address out.
 const (
 	// NetworkGap gives the wasted handshakes of one network a sixtieth of a core.
 	NetworkGap = 30 * time.Millisecond
@@ -81,6 +84,7 @@ type networkQueue struct {
 	returning int // of its waiting turns
 	running   int // turns that were granted and are not settled
 
+	returned   bool      // its last turn went to a returning dialer
 	unprovenAt time.Time // when its last handshake began; zero once one has proven a current key
 }
 
@@ -107,11 +111,11 @@ func (h *handshakes) dueAt(q *networkQueue, returning int) time.Time {
 }
 
 // first returns the position of a network's next turn.
-func (h *handshakes) first(q *networkQueue) int {
-	if q.returning == 0 {
-		return 0
-	}
-	return slices.IndexFunc(h.rotation.Of(q), func(t *turn) bool { return t.returning })
+func (h *handshakes) first(q *networkQueue, now time.Time) int {
+	waiting := h.rotation.Of(q)
+	newcomerIsDue := q.returned && q.returning < len(waiting) && !h.resumeAt.After(now)
+	returning := q.returning > 0 && !newcomerIsDue
+	return slices.IndexFunc(waiting, func(t *turn) bool { return t.returning == returning })
 }
 
 func (h *handshakes) queueOf(from netip.Prefix, now time.Time) *networkQueue {
@@ -171,7 +175,7 @@ func (h *handshakes) settle(t *turn, refund bool, now time.Time) {
 	// The refund stays with this network. Otherwise a flood from other networks would use it up.
 	h.updatePause(now)
 	if len(h.rotation.Of(q)) > 0 && !h.dueAt(q, q.returning).After(now) {
-		h.grant(h.rotation.Remove(q, h.first(q)), now)
+		h.grant(h.rotation.Remove(q, h.first(q, now)), now)
 	}
 	h.dispatch(now)
 }
@@ -216,7 +220,7 @@ func (h *handshakes) dispatch(now time.Time) {
 			}
 			return
 		}
-		h.grant(h.rotation.Serve(q, h.first(q)), now)
+		h.grant(h.rotation.Serve(q, h.first(q, now)), now)
 	}
 }
 
@@ -246,7 +250,7 @@ func (h *handshakes) grant(t *turn, now time.Time) {
 	debt := q.limiter.next.Add(-time.Duration(q.running) * h.perNetwork.Gap) // without the turns that may be refunded
 	t.granted, t.inDebt = true, debt.After(now.Add(-HandshakeBurst/2*h.perNetwork.Gap))
 	q.running++
-	q.unprovenAt = now
+	q.returned, q.unprovenAt = t.returning, now
 	q.limiter.take(now, h.perNetwork)
 	h.all.take(now, h.inAll)
 	if !t.returning {

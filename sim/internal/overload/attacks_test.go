@@ -65,6 +65,17 @@ func TestKeyCannotRefillTheNodesForEver(t *testing.T) {
 	}
 }
 
+// Strangers claim to be returning, and one of them waits at every moment.
+func TestNewcomerGetsInBesideFalseClaimsFromItsAddress(t *testing.T) {
+	r := Run(Scenario{Fleets: []Fleet{
+		{Hosts: 2, Networks: 1, Attack: Strangers},
+		{Hosts: 1, AmongFirst: true, StartAt: 2 * time.Second},
+	}, Slowdown: 1, Delay: lan, Duration: 6 * time.Second})
+	if f := r.Fleets[1]; f.Joined != 1 || f.TurnedAway > 0 {
+		t.Errorf("the result is %+v", r)
+	}
+}
+
 func TestOperatorGetsInBesideAFloodFromItsAddress(t *testing.T) {
 	r := Run(Scenario{Fleets: []Fleet{
 		{Hosts: 1000, Networks: 1, Attack: Strangers},
