@@ -67,7 +67,7 @@ type ServerOptions struct {
 
 // Server accepts connections and makes a Link of each that proves an allowed key.
 //
-// Connections that have proven nothing may use the room that links leave, and can
+// Connections that have proven nothing may use the room that links leave, up to 8,192, and can
 // always be 256. For a further one the server closes one of the address that has the most, so
 // that who holds many pays for them, and not who comes from elsewhere.
 //

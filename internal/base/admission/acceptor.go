@@ -128,7 +128,7 @@ func (a *Acceptor[S]) Screened() time.Duration { return a.applicants.pause(Flood
 // surplusApplicants removes the unproven connections that are too many, and also returns the last of them.
 // It spares the newest batch, whose hellos may not have been read yet.
 func (a *Acceptor[S]) surplusApplicants(now time.Time) (evicted []*Conn[S], last *Conn[S]) {
-	limit := max(a.o.MaxLinks-a.links.count, MinUnproven)
+	limit := min(max(a.o.MaxLinks-a.links.count, MinUnproven), maxUnproven)
 	for len(a.applicants.list) > limit || !a.o.UnprovenFiles(len(a.applicants.list)) {
 		last = a.applicants.crowding(a.applicants.batch())
 		a.dismiss(last)

@@ -95,6 +95,25 @@ func TestCrowding(t *testing.T) {
 	}
 }
 
+// newAcceptor returns one that has descriptors for everybody.
+func newAcceptor(maxLinks int, delay *time.Duration) *Acceptor[int] {
+	plenty := func(int) bool { return true }
+	return NewAcceptor(AcceptorOptions[int]{MaxLinks: maxLinks, Protected: noKey, Retired: noKey, UnprovenFiles: plenty, LinkFiles: plenty,
+		Delay: func() time.Duration { return *delay }, Decided: func(int) {}})
+}
+
+func TestFloodIsSlowedHoweverMuchMemoryThereIs(t *testing.T) {
+	a, now := newAcceptor(1<<20, new(time.Duration)), time.Unix(1<<30, 0)
+	var paused time.Duration
+	for range maxUnproven + FloodBatch {
+		_, crowding := a.Accept(0, network(1), now)
+		paused += crowding.Pause
+	}
+	if len(a.Applicants()) != maxUnproven || paused != FloodBatch*CrowdPause {
+		t.Errorf("%d connections are kept, after pauses of %v", len(a.Applicants()), paused)
+	}
+}
+
 // Whatever way a connection ends, the Acceptor keeps nothing of it. One that was crowded out gets no turn.
 func TestClosedConnectionsLeaveNothing(t *testing.T) {
 	for seed := range uint64(20) {

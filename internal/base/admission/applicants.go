@@ -9,6 +9,9 @@ import (
 const (
 	// MinUnproven is how many connections that have proven no key a server may have even if its links leave no room: 16 MiB.
 	MinUnproven = 256
+	// maxUnproven applies however much memory there is. CrowdPause slows a flood only beyond the limit, so a higher
+	// one would let it bring more than 2,700 hellos a second, which cost a quarter of a core.
+	maxUnproven = 8192
 
 	// CrowdPause is what a server waits for each connection that it accepts while so many have
 	// proven nothing that each costs another its place. The others wait in the system's
