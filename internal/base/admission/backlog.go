@@ -8,9 +8,9 @@ import (
 // A backlog is full at either bound. Its client's further frames then stay in the inbox, and that includes
 // the renewals of all hosts that share its key. So it has one more place for each further connection.
 const (
-	backlogCount = 64
-	backlogExtra = 1024 // places at most for further connections
-	backlogBytes = 1 << 20
+	backlogCount = 64      // as many as a replica's pool guarantees a key
+	backlogExtra = 1024    // places at most for further connections, because each new call is compared with all that wait
+	backlogBytes = 1 << 20 // an eighth of what the inbox keeps of a key, so that the backlog adds little memory
 )
 
 // backlogs holds the requests and reads that wait for their client's share. They wait here and not in the

@@ -23,6 +23,7 @@ import (
 // For example, 900 hosts arrive at a node that has CPU time for 300. Its clients' usual 20 ms become 200 ms, so it
 // begins eight handshakes a second. It admits nobody from the number of hosts on that it can just serve.
 const (
+	// delayPeriod limits the cost of measuring, which sorts all waiting connections. It is below the longest pause.
 	delayPeriod = 100 * time.Millisecond
 	// leastWaiters is the number of connections, and of keys, below which a median says nothing about the node.
 	leastWaiters = 16

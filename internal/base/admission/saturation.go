@@ -4,7 +4,8 @@ import "time"
 
 const (
 	// idleTime is the pause after which the samples say nothing about the present.
-	idleTime         = 2 * time.Second
+	idleTime = 2 * time.Second
+	// saturationPeriod spans ten ticks, so that one long round does not make the loop count as busy.
 	saturationPeriod = 100 * time.Millisecond
 	// saturatedWait is the mean wait for a CPU that shows a lack of them. On an idle machine, timers are up to 1 ms late.
 	saturatedWait = 2 * time.Millisecond

@@ -8,8 +8,8 @@ import (
 
 // A request costs its bytes, and as many again as these say.
 const (
-	requestCost   = 4 << 10
-	operationCost = 1 << 10
+	requestCost   = 4 << 10 // for its signature and its reply, so that many small requests are not free
+	operationCost = 1 << 10 // so that a client gains nothing by packing more operations into a request
 )
 
 func (c Call) cost() int { return requestCost + operationCost*c.Operations + len(c.Frame.Raw()) }
@@ -19,19 +19,27 @@ func (c Call) cost() int { return requestCost + operationCost*c.Operations + len
 const (
 	quotaCost    = 64 << 10
 	quotaLatency = 10 * time.Millisecond
-	competeFor   = 100 * time.Millisecond // after another client's last reply
-	quotaExpiry  = time.Second            // without a request or a reply, after which nothing counts as in flight
-	maxInFlight  = 1024                   // requests tracked for each client
-	maxRivals    = 16                     // recent clients with which one is compared
+	// competeFor is for how long after its last reply a client competes. A distant one is back within that time.
+	competeFor = 100 * time.Millisecond
+	// quotaExpiry is the time without a request or a reply after which nothing counts as in flight.
+	// Some requests get no reply, and must not use up a quota for ever.
+	quotaExpiry = time.Second
+	// maxInFlight bounds the memory for one client's requests.
+	maxInFlight = 1024
+	// maxRivals is the number of recent clients with which one is compared, so that a call costs the same in a large fleet.
+	maxRivals = 16
 )
 
 const (
 	// maxArrears is the cost that a client may catch up on after it has asked for less than others.
+	// Without that bound, one that was idle for long could make the others wait for as long.
 	maxArrears = 4 * quotaCost
 	// A client earns creditFactor times the time that it uses, and that it loses in queues.
+	// One that waits for each reply then keeps about half of its rate (TestClientsShareByCost).
 	creditFactor = 2
-	maxCredit    = 100 * time.Millisecond
-	maxLost      = time.Second
+	// maxCredit and maxLost bound what it can save up, and so for how long it can later keep the others waiting.
+	maxCredit = 100 * time.Millisecond
+	maxLost   = time.Second
 	// paceCost is roughly the cost over which the group's pace is averaged.
 	paceCost = 4 << 20
 )

@@ -11,11 +11,15 @@ const (
 	minUnitTime = 150 * time.Nanosecond
 	maxUnitTime = 5 * time.Microsecond
 
-	freeWork   = 10 * time.Millisecond // of debt, or of expected work, for which no client waits
-	maxDebt    = time.Second
-	aloneAfter = time.Minute // without a call of another client
+	// freeWork is the debt, or the expected work, for which no client waits. Short calls are thus never held back.
+	freeWork = 10 * time.Millisecond
+	// maxDebt is well below a client's timeout, so that a debtor's calls are late and do not fail.
+	maxDebt = time.Second
+	// aloneAfter is the time without a call of another client. One that calls rarely must not find a queue of scans.
+	aloneAfter = time.Minute
 
 	// A client whose calls under way have piled up burstDebt has one request at a time for burstPenalty.
+	// Others thus meet such a burst at most once a minute (TestCheapCallsPrepareNoSecondBurst).
 	burstDebt    = 100 * time.Millisecond
 	burstPenalty = time.Minute
 )
