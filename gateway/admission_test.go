@@ -118,6 +118,18 @@ func TestOneRequestIsServedWhileTheRestOfItsBurstFillsTheBudget(t *testing.T) {
 	}
 }
 
+func TestNextCallIsSparedWhenTheLastHasEnded(t *testing.T) {
+	c := enterPipe(newConnectionTable(Options{MaxMemory: 32 << 20}), "a")
+	first, second := &reservation{parent: &c.memory, conn: c, direct: true}, &reservation{parent: &c.memory, conn: c, direct: true}
+	if !first.spare(0) || second.spare(0) {
+		t.Fatal("not exactly one call is spared")
+	}
+	first.release()
+	if first.spare(0) || !second.spare(0) {
+		t.Error("a call that has ended keeps the place")
+	}
+}
+
 func TestSmallConnectionsAreServedBesideALargeOne(t *testing.T) {
 	table := newConnectionTable(Options{MaxMemory: 100 << 20})
 	large, small := enterPipe(table, "a"), enterPipe(table, "a")

@@ -114,6 +114,43 @@ func TestFloodIsSlowedHoweverMuchMemoryThereIs(t *testing.T) {
 	}
 }
 
+// queue has a connection of a network say hello.
+func queue(a *Acceptor[int], host int, claim Claim, now time.Time) *Conn[int] {
+	c, _ := a.Accept(0, network(host), now)
+	a.Hello(c, claim, now)
+	return c
+}
+
+func TestNewcomersBeginOneAtATime(t *testing.T) {
+	for _, left := range []bool{false, true} {
+		a, now := newAcceptor(10, new(time.Duration)), time.Unix(1<<30, 0)
+		first, second, former := queue(a, 1, Newcomer, now), queue(a, 2, Newcomer, now), queue(a, 2, Returning, now)
+		a.Begin(former, false, now)
+		now = now.Add(time.Second)
+		a.Dispatch(now)
+		if !first.turn.granted || second.turn.granted || !former.turn.granted {
+			t.Fatalf("the turns are granted: %t, %t, %t", first.turn.granted, second.turn.granted, former.turn.granted)
+		}
+		a.Begin(first, left, now)
+		if !second.turn.granted {
+			t.Errorf("the second newcomer still waits; the first has left: %t", left)
+		}
+	}
+}
+
+func TestPauseEndsWithTheDelay(t *testing.T) {
+	delay := OverloadDelay
+	a, now := newAcceptor(10, &delay), time.Unix(1<<30, 0)
+	a.Begin(queue(a, 1, Newcomer, now), false, now)
+	next := queue(a, 2, Newcomer, now)
+	delay = 0
+	at, _ := a.NextTurn()
+	a.Dispatch(at)
+	if !next.turn.granted || at.Sub(now) > tick {
+		t.Errorf("after %v, the turn is granted: %t", at.Sub(now), next.turn.granted)
+	}
+}
+
 // Whatever way a connection ends, the Acceptor keeps nothing of it. One that was crowded out gets no turn.
 func TestClosedConnectionsLeaveNothing(t *testing.T) {
 	for seed := range uint64(20) {
@@ -160,6 +197,22 @@ func TestClosedConnectionsLeaveNothing(t *testing.T) {
 		if _, due := a.NextTurn(); left != 0 || due {
 			t.Errorf("seed %d: %d things are left, and a turn is due: %t", seed, left, due)
 		}
+	}
+}
+
+func TestReturningDialerBacksOffAndThenBecomesANewcomer(t *testing.T) {
+	lost := time.Unix(1<<30, 0)
+	r, attempts := Redial{Beat: lost}, 0
+	now := lost.Add(r.Next(lost, MaxRedial, false))
+	for ; now.Sub(lost) < ReturnTime; attempts++ {
+		claim, wait := r.Claim(now), r.Next(now, 0, true)
+		if claim != Returning || wait > maxReturnRedial {
+			t.Fatalf("after %v, the claim is %d and the pause %v", now.Sub(lost), claim, wait)
+		}
+		now = now.Add(wait)
+	}
+	if most := int(2 * ReturnTime / maxReturnRedial); attempts > most || r.Claim(now) != Newcomer {
+		t.Errorf("after %d attempts, the claim is %d", attempts, r.Claim(now))
 	}
 }
 

@@ -183,6 +183,18 @@ func TestConnectionsAreForgottenOnceTheyAreQuiet(t *testing.T) {
 	})
 }
 
+// A node that waits for the votes of overloaded peers has idle moments too.
+func TestDelayEndsOnlyWhenNoRequestWaits(t *testing.T) {
+	now := time.Unix(1, 0)
+	for requestsWait, want := range map[bool]time.Duration{true: OverloadDelay, false: 0} {
+		var q RunQueue
+		q.Note(0, requestsWait)
+		if got := (Measurement{OverloadDelay, now}).Current(now, leastLinks, func() RunQueue { return q }); got != want {
+			t.Errorf("requests wait: %t, and the delay is %v", requestsWait, got)
+		}
+	}
+}
+
 func TestWaitForTheCPUDelaysOnlyANodeWithManyLinks(t *testing.T) {
 	wait := func() RunQueue { return RunQueue{mean: time.Second} }
 	few, many := Measurement{}.Current(time.Unix(1, 0), leastLinks-1, wait), Measurement{}.Current(time.Unix(1, 0), leastLinks, wait)
