@@ -169,3 +169,26 @@ func TestLateOpeningIsRefused(t *testing.T) {
 		t.Errorf("the same opening in time: %+v", u)
 	}
 }
+
+func TestOnlyAMemberOfTheVeryNextEpochKeepsItsSubscriptions(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(next *pbft.Config)
+		want   int
+	}{
+		"it stays":          {func(*pbft.Config) {}, 1},
+		"it skips an epoch": {func(next *pbft.Config) { next.Epoch++ }, 0},
+		"it is removed":     {func(next *pbft.Config) { next.Members = nil }, 0},
+	} {
+		l, run := subscribable(t, func(*lone) {})
+		run(kv.Put{Key: []byte("k")})
+		l.subscribe(1, "k")
+		l.round((&subscription.Request{Serial: 2, KnowsEpoch: true}).Read(1, []byte("space")).Frame(l.cfg))
+		next := *l.cfg
+		next.Epoch++
+		c.change(&next)
+		l.host.subscriptions.endEpoch(&next)
+		if got := l.host.Plane().Subscriptions().Subscriptions; got != c.want {
+			t.Errorf("%s: it has %d subscriptions", name, got)
+		}
+	}
+}

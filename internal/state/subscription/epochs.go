@@ -139,6 +139,19 @@ func (s *Subscriber) vouchers() int {
 	return s.size.Weak()
 }
 
+// heldUp reports whether the subscriber has been behind for a whole renewal period without q marks for what
+// f+1 members vouch for. While one member is out of reach, a liar can announce an epoch that does not exist, and
+// withhold its mark.
+func (s *Subscriber) heldUp() bool {
+	l := &s.ledger
+	if !s.behind() {
+		return s.timers.marksOverdue(0, l.verified, s.now)
+	}
+	vouched := reachedByWeakQuorum(s.size, l.vouchedBy)
+	awaited := max(l.tip().Revision, s.wanted) // nobody asks for marks beyond that
+	return s.timers.marksOverdue(min(vouched, awaited), l.verified, s.now)
+}
+
 // frameFor returns a request in the epoch that its member has announced, or else in the known one.
 func (s *Subscriber) frameFor(x *seat, q *Request) *wire.Frame {
 	scope := *s.o.Config // the frame of a read names no members

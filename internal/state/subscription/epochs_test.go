@@ -263,3 +263,57 @@ func TestTheSubscriptionOfAnEarlierReleaseEndsInItsEpoch(t *testing.T) {
 		t.Errorf("the subscriber is sent %+v", g.toClient)
 	}
 }
+
+// With one member out of reach, the word of one liar puts the subscriber behind, and q marks then include the liar's.
+func TestALiarCannotHoldUpASubscriberThatIsBehind(t *testing.T) {
+	for _, trickles := range []bool{false, true} {
+		g := newGroup(t, 4)
+		w, liar := g.watch("k"), g.replicas[2]
+		g.replicas[3].deaf, g.replicas[3].tamper = true, silence
+		w.Disconnected(3)
+		var withheld []Mark
+		liar.tamper = func(u *Update) []*Update {
+			withheld = append(withheld, u.Mark)
+			return nil
+		}
+		header := Header(g.cfg, 2)
+		header.Epoch++
+		for range 3 * renewTicks / second {
+			var mark Mark
+			if trickles && len(withheld) > 0 {
+				mark, withheld = withheld[0], withheld[1:]
+			}
+			w.Receive(2, (&Update{Nonce: w.o.Nonce, Serial: w.serial, Grant: w.grant, Mark: mark}).Frame(header), g.now)
+			for range 5 {
+				g.slot(put("k", 1))
+				g.wait(second / 5)
+			}
+		}
+		if w.State() != Over {
+			t.Errorf("the watcher is still subscribed at revision %d of %d; the liar trickles marks: %t", w.upTo, g.revision(), trickles)
+		}
+	}
+}
+
+func TestASubscriberThatHasMissedTwoChangesLosesItsSubscription(t *testing.T) {
+	g := newGroup(t, 4)
+	g.watch("k")
+	g.change(0, 1, 2, newcomer)
+	g.change(0, 1, newcomer, 3)
+	if left := g.sum(func(s Stats) uint64 { return uint64(s.Subscriptions) }); left > 0 {
+		t.Errorf("%d members keep it", left)
+	}
+}
+
+func TestTheEventsOfARemovedSenderAreNotHeldAgainstAnother(t *testing.T) {
+	g := newGroup(t, 4)
+	w := g.watch("k", func(_ *watcher, o *Options) { o.Order = []int{3, 2, 1, 0} })
+	w.claim(3, forged(g.revision()+1))
+	g.change(0, 1, 2, newcomer)
+	w.follow()
+	g.replicas[2].tamper = silence // the new sender is slow
+	w.expectEvent(senderPatience + lazyTicks + firstAskTicks)
+	if len(w.Accused) > 0 {
+		t.Errorf("the seats %v are accused", w.Accused)
+	}
+}

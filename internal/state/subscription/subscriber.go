@@ -290,7 +290,7 @@ func (s *Subscriber) Step(now pbft.Ticks) {
 	if renewing {
 		renewed = s.beginRenewal()
 	}
-	if s.hopeless() {
+	if s.hopeless() || s.heldUp() {
 		s.Close()
 		return
 	}

@@ -38,6 +38,9 @@ type timers struct {
 
 	epochsAt  pbft.Ticks // when to ask for the next epoch again
 	epochsGap pbft.Ticks
+
+	owed   int64 // see marksOverdue
+	owedAt pbft.Ticks
 }
 
 func newTimers(now pbft.Ticks) timers {
@@ -128,6 +131,15 @@ func (t *timers) epochsDue(behind bool, now pbft.Ticks) bool {
 	t.epochsGap = flow.Backoff(t.epochsGap, firstAskTicks+t.roundTrip, renewTicks)
 	t.epochsAt = now + t.epochsGap
 	return true
+}
+
+// marksOverdue is told which revision waits for further marks, or 0, and reports whether one has waited for
+// too long. It times one revision until that is verified, so marks that trickle in do not restart the wait.
+func (t *timers) marksOverdue(waiting, verified int64, now pbft.Ticks) bool {
+	if waiting == 0 || t.owed <= verified {
+		t.owed, t.owedAt = waiting, now
+	}
+	return now >= t.owedAt+renewTicks
 }
 
 // ackDue reports whether to acknowledge events of some cost.
