@@ -115,8 +115,7 @@ type flight struct {
 	source  int           // the replica that owes the result
 	owedAt  message.Ticks // since when
 	sample  flow.Sample
-	place   *flow.Sample  // in the shared window; nil: it has none
-	ahead   int           // what was in that window once it had its place
+	place   *place        // in the shared window; nil: it has none
 	passing bool          // it went ahead of larger operations, outside the window
 	lacking quorum.Set    // replicas that have refused it, or may have lost it, since they were sent it
 	blindAt message.Ticks // from then on it is sent to all again

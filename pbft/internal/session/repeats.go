@@ -116,7 +116,8 @@ func (c *Client) Reconnected(replica int) {
 	c.senders[replica].stopwatch = stopwatch{} // an outage is no latency
 	for _, f := range c.flight {
 		f.lacking.Add(replica)
-		if c.reportsLoss { // it may have backed off during the outage
+		awaitsOther := f.urged && f.source != replica // whose time for the result must not be cut short
+		if c.reportsLoss && !awaitsOther {            // it may have backed off during the outage
 			f.retryAt = min(f.retryAt, c.now+c.p.Retry)
 		}
 	}

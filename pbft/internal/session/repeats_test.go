@@ -117,3 +117,17 @@ func TestSessionsCheckASilentGroupTogether(t *testing.T) {
 		t.Errorf("requests were repeated at ticks %v", at)
 	}
 }
+
+// A member that is stalled, or lies, gives signs of loss all the time.
+func TestLossAtAnotherReplicaDoesNotHurryALongResult(t *testing.T) {
+	c := newWaiting(&Timing{})
+	c.Relay(true) // which gives the result 2 s
+	f := c.flight[0]
+	for from := range 2 {
+		c.Receive(from, &message.Reply{Session: c.session, Number: 1, Digest: wire.Digest{1}}, &c.out)
+	}
+	c.Reconnected((f.source + 1) % 4)
+	if got := c.wait(relayTicks / 2); len(got) > 0 {
+		t.Errorf("the request went to %v", got)
+	}
+}

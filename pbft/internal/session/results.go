@@ -107,6 +107,7 @@ func (c *Client) replyDelay(f *flight) message.Ticks {
 
 // urge notes that a request's digest is decided, and only its result is missing.
 func (c *Client) urge(f *flight) {
+	c.vacateAnswered(f)
 	f.urged, f.urgedAt, f.dueAt = true, c.now, c.now+c.replyDelay(f)
 	if f.retryAt = f.dueAt; c.senders[f.source].silent {
 		f.retryAt = c.now + c.p.Retry/3

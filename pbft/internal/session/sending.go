@@ -76,9 +76,12 @@ func (c *Client) Flush(out *ClientEffects) {
 		}
 		if !c.takeTurn(size) {
 			c.backlog.block()
+			if c.shared.small == 0 {
+				c.passLarge(out)
+			}
 			return
 		}
-		c.occupy(c.launch(c.queue[first:end], out))
+		c.occupy(c.launch(c.queue[first:end], out), size)
 		c.queue = slices.Delete(c.queue, first, end)
 	}
 	c.leaveLine() // it has nothing to send now
@@ -88,9 +91,7 @@ func (c *Client) Flush(out *ClientEffects) {
 	case len(c.flight) >= c.p.InFlight:
 		c.backlog.block()
 	}
-	if len(c.queue) > 0 && len(c.queue[0].op) > smallBytes {
-		c.passLarge(out)
-	}
+	c.passLarge(out)
 }
 
 func (c *Client) mayNumber() bool { return !c.ended && c.number < c.acked+64 }
@@ -110,6 +111,9 @@ func (c *Client) pack(first int) (end, size int) {
 
 // passLarge sends one small request ahead of the large operations that wait.
 func (c *Client) passLarge(out *ClientEffects) {
+	if len(c.queue) == 0 || len(c.queue[0].op) <= smallBytes {
+		return
+	}
 	if !c.mayNumber() || slices.ContainsFunc(c.flight, func(f *flight) bool { return f.passing }) {
 		return
 	}
@@ -123,7 +127,9 @@ func (c *Client) passLarge(out *ClientEffects) {
 		return fits
 	})
 	if small != nil {
-		c.launch(small, out).passing = true
+		f := c.launch(small, out)
+		f.passing = true
+		c.occupy(f, smallBytes-left)
 	}
 }
 
@@ -149,9 +155,7 @@ func (c *Client) noteLatency(f *flight) {
 	c.usual = max(c.now-f.began, c.usual-c.usual/4)
 	c.least = min(c.now-f.began+1, cmp.Or(c.least, c.now-f.began+1))
 	c.timing.noteExecuted(f, c.now)
-	if f.place != nil {
-		c.shared.learn(f, c.now)
-	}
+	c.vacateAnswered(f)
 	if !f.passing {
 		c.window.Delivered(f.sample, uint64(c.now-f.began))
 		c.notePace(f)

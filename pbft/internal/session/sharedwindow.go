@@ -13,10 +13,12 @@ import (
 //
 //  1. That window follows the latency like a session's own, so it is large on a long path.
 //  2. Sessions that find it full wait in line. After each request, a session goes to the end of the line.
-//  3. A request that the replicas refuse gives its place up, so that a keyspace that moves holds no others up.
+//  3. A request gives its place up once the replicas refuse it, or only its result is missing. So a
+//     keyspace that moves, or a long download, holds no others up.
 //  4. Many clients together can overload the group even with their smallest windows, until every request times out.
 //     So the window also has a ceiling: what the group has lately answered this client within its
 //     least latency plus maxQueueing.
+//  5. There is always room for one small request. Replicas that pace large ones let it pass, and its answer raises the ceiling.
 //
 // For example, 2,000 sessions each get a write at once. 256 send it, and the others follow as answers come.
 // If none come, the writes that still wait fail definitely at their deadline.
@@ -40,6 +42,7 @@ const maxQueueing = 100
 // value is ready for use. Sessions may share it if they share a clock and are not used concurrently.
 type SharedWindow struct {
 	window flow.Window
+	small  int           // requests in it that have a minPlace
 	line   []*Client     // the sessions that wait, longest first; each at most once
 	usual  message.Ticks // for which a request has lately kept its place
 	quick  message.Ticks // like Client.quick
@@ -47,6 +50,13 @@ type SharedWindow struct {
 	ceiling  int           // by rule 4, in bytes; 0: there is none
 	answered message.Ticks // when the newest request that was answered had been sent
 	stay     message.Ticks // the least latency plus maxQueueing; 0: unknown
+}
+
+// place is what a request holds in a SharedWindow.
+type place struct {
+	sample flow.Sample
+	size   int
+	ahead  int // what was in the window once it had its place
 }
 
 // ShareWindow makes the session's requests wait for room in w. That lasts until Follow. Others wait for this
@@ -79,13 +89,15 @@ func (c *Client) takeTurn(size int) bool {
 		return true
 	}
 	room := min(w.window.Size(), c.p.InFlightSize, cmp.Or(w.ceiling, c.p.InFlightSize)) - w.window.InFlight()
+	passes := size <= minPlace && w.small == 0 // by rule 5
 	for _, ahead := range w.line {
-		if ahead == c || room <= 0 {
+		if ahead == c || (room <= 0 && !passes) {
 			break
 		}
 		room -= ahead.wanted
+		passes = passes && ahead.wanted > minPlace
 	}
-	if room > 0 {
+	if room > 0 || passes {
 		c.leaveLine()
 		return true
 	}
@@ -103,11 +115,17 @@ func (c *Client) leaveLine() {
 	}
 }
 
-// occupy gives a request its place.
-func (c *Client) occupy(f *flight) {
-	if c.shared != nil {
-		place := c.shared.window.Sent(placeFor(len(f.request.Frame().Raw())), false)
-		f.place, f.ahead = &place, c.shared.window.InFlight()
+// occupy gives a request its place. size is that of its operations.
+func (c *Client) occupy(f *flight, size int) {
+	w := c.shared
+	if w == nil {
+		return
+	}
+	size = placeFor(size)
+	sample := w.window.Sent(size, false)
+	f.place = &place{sample, size, w.window.InFlight()}
+	if size == minPlace {
+		w.small++
 	}
 }
 
@@ -119,26 +137,33 @@ func (c *Client) lowerCeiling(f *flight) {
 		return
 	}
 	if age := c.now - f.began; age > w.stay {
-		fits := max(f.ahead*int(w.stay)/int(age), minPlace)
+		fits := max(f.place.ahead*int(w.stay)/int(age), minPlace)
 		w.ceiling = min(cmp.Or(w.ceiling, fits), fits)
 	}
 }
 
-// learn adjusts the window to a request that has just been answered.
-func (w *SharedWindow) learn(f *flight, now message.Ticks) {
-	took := now - f.began
-	w.window.Delivered(*f.place, uint64(took))
+// vacateAnswered frees the place of a request that has just been answered, and adjusts the window to its latency.
+func (c *Client) vacateAnswered(f *flight) {
+	if f.place == nil {
+		return
+	}
+	w, took := c.shared, c.now-f.began
+	w.window.Delivered(f.place.sample, uint64(took))
 	w.answered, w.quick = max(w.answered, f.began), quickest(w.quick, took)
 	w.stay = min(cmp.Or(w.stay, took+maxQueueing), took+maxQueueing)
 	if w.ceiling > 0 && took <= w.stay {
-		w.ceiling = max(w.ceiling, f.ahead*int(w.stay)/int(max(took, w.stay/2)))
+		w.ceiling = max(w.ceiling, f.place.ahead*int(w.stay)/int(max(took, w.stay/2)))
 	}
+	c.vacate(f)
 }
 
 // vacate frees a request's place, if it has one.
 func (c *Client) vacate(f *flight) {
 	if w := c.shared; f.place != nil {
-		w.window.Ended(*f.place)
+		w.window.Ended(f.place.sample)
+		if f.place.size == minPlace {
+			w.small--
+		}
 		w.usual, f.place = max(c.now-f.began, w.usual-w.usual/4), nil
 	}
 }

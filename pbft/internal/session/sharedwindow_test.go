@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
 )
 
 const leastPlaces = minSharedWindow / minPlace
@@ -186,5 +187,89 @@ func TestCeilingFallsWhileTheGroupAnswersLateAndThenRises(t *testing.T) {
 	s.run(20, serve)
 	if ceiling := s.window.ceiling / minPlace; ceiling < leastPlaces {
 		t.Errorf("the ceiling is still %d requests", ceiling)
+	}
+}
+
+// newWarm returns idle sessions whose window knows the group's latency.
+func newWarm(sessions int) *sharing {
+	s := newSharing(sessions, 10_000)
+	s.run(2, (*driven).answer)
+	for _, c := range s.sessions {
+		c.out.Done = nil
+	}
+	return s
+}
+
+func (c *driven) write(size int) {
+	c.Submit(1, make([]byte, size), 10_000)
+	c.out.Wake = true
+}
+
+// The replicas hold the large requests back without a word, which lowers the ceiling.
+func TestSmallWritesPassLargeOnesThatArePaced(t *testing.T) {
+	answerSmall := func(c *driven, f *flight) {
+		if f.isSmall() {
+			c.answer(f)
+		}
+	}
+	for name, writer := range map[string]int{"of another session": 1, "of the same session": 0} {
+		s := newWarm(2)
+		for range 2 {
+			s.sessions[0].write(20 << 10)
+			s.run(2*maxQueueing, answerSmall)
+		}
+		if len(s.window.line) != 1 {
+			t.Fatal("the second large write does not wait for the first")
+		}
+		s.sessions[writer].write(1)
+		s.run(2, answerSmall)
+		if s.ended(OutcomeDone) != 1 {
+			t.Errorf("a small write %s waits", name)
+		}
+	}
+}
+
+func TestOnlyOneSmallRequestPassesTheCeiling(t *testing.T) {
+	s := newWarm(4)
+	s.sessions[0].write(20 << 10)
+	s.run(2*maxQueueing, nil)
+	for _, c := range s.sessions[1:] {
+		c.write(minPlace - 4) // its request is longer than smallBytes
+	}
+	s.run(2, nil)
+	if got := s.inFlight(); got != 2 {
+		t.Errorf("%d requests are in flight", got)
+	}
+}
+
+func TestSlowResultHoldsNoOthersUp(t *testing.T) {
+	s := newWarm(2)
+	slow := s.sessions[0]
+	slow.write(1)
+	s.run(1, nil)
+	for from := range 2 {
+		slow.Receive(from, &message.Reply{Session: slow.session, Number: slow.number, Digest: wire.Digest{1}}, &slow.out)
+	}
+	s.run(2*maxQueueing, nil)
+	s.sessions[1].write(1)
+	s.run(1, nil)
+	if s.sessions[1].InFlight() != 1 {
+		t.Error("a write waits for the result of another session")
+	}
+}
+
+func TestRequestThatOthersOvertakeSetsNoCeiling(t *testing.T) {
+	s := newWarm(2)
+	stuck, healthy := s.sessions[0], s.sessions[1]
+	stuck.write(1)
+	s.run(1, nil)
+	healthy.write(1)
+	s.run(2*maxQueueing, func(c *driven, f *flight) {
+		if c == healthy {
+			c.answer(f)
+		}
+	})
+	if s.window.ceiling != 0 {
+		t.Errorf("the ceiling is %d bytes", s.window.ceiling)
 	}
 }
