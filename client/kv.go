@@ -37,7 +37,7 @@ func (c *Client) send(ctx context.Context, op kv.Op) (kv.Result, error) {
 	}
 	if isKeepAlive(op) {
 		part := c.part
-		c = c.bind(conn.Binding{Keyspace: string(c.conn.Name), KeepAlives: true})
+		c = c.bind(conn.Binding{Keyspace: string(c.conn.Name), KeepAlives: keepAlivesOf(ctx)})
 		c.part = part
 	}
 	return c.result(ctx, &conn.Call{Op: raw, Transient: leavesNothing(op), Effect: effectOfAnswer})

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -22,7 +23,7 @@ func (c *Client) Keep(ctx context.Context, id int64) error {
 	}
 	for {
 		asked := time.Now()
-		asking, cancel := context.WithDeadline(ctx, alive)
+		asking, cancel := context.WithDeadline(context.WithValue(ctx, endsWithLease{}, true), alive)
 		reply, err := lease.renew(asking)
 		cancel()
 		switch {
@@ -40,6 +41,16 @@ func (c *Client) Keep(ctx context.Context, id int64) error {
 		case <-time.After(renewalPause(ttl, time.Since(asked), time.Until(alive))):
 		}
 	}
+}
+
+// endsWithLease marks a context whose deadline is that of the lease that it renews.
+type endsWithLease struct{}
+
+func keepAlivesOf(ctx context.Context) conn.KeepAlives {
+	if ctx.Value(endsWithLease{}) != nil {
+		return conn.TimedKeepAlives
+	}
+	return conn.UntimedKeepAlives
 }
 
 // renewalPause returns the pause after a renewal that has taken some time, and has left the lease some.

@@ -24,7 +24,8 @@ type Keyspace struct {
 	IsShard bool // of a table
 	Fresh   Freshness
 
-	bulk, keepAlives bool // see Binding
+	bulk       bool // see Binding
+	keepAlives KeepAlives
 
 	// What the callers have learned about the store, and share for as long as the session lasts.
 	Limits        atomic.Pointer[kv.Limits] // last read; nil: none

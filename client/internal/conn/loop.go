@@ -67,7 +67,7 @@ func (l *loop) session() *pbft.Client {
 	id := newSession()
 	l.orderedAt, l.obstacles.sessionOpen = id.Opened(), false
 	params := pbft.ClientDefaults()
-	if l.s.keepAlives {
+	if l.s.keepAlives != NoKeepAlives {
 		params.Retry = keepAliveRetry
 	}
 	core := pbft.NewClient(l.m.Config, params, l.r.Signer, l.s.Name, id)
@@ -78,7 +78,9 @@ func (l *loop) session() *pbft.Client {
 	if l.s.bulk {
 		core.Bulk()
 	}
-	core.RepeatOnLoss()
+	if l.s.keepAlives != UntimedKeepAlives {
+		core.RepeatOnLoss()
+	}
 	return core
 }
 
@@ -86,7 +88,7 @@ func (l *loop) session() *pbft.Client {
 // their writes, and sendShards keeps shards to fewer requests than the window would.
 func (l *loop) share(core *pbft.Client) {
 	core.ShareTiming(&l.m.timing)
-	if !l.s.keepAlives && !l.s.IsShard {
+	if l.s.keepAlives == NoKeepAlives && !l.s.IsShard {
 		core.ShareWindow(&l.m.window)
 	}
 }

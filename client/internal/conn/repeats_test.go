@@ -30,6 +30,17 @@ func firstRepeatGoesTo(t *testing.T, l *loop, seat int, sign func()) {
 	}
 }
 
+// A lease of kv.MinTTL has 1.3 s left when it is renewed, but the call has the client's timeout.
+func TestRenewalOfAnUnknownLeaseIsRepeatedWithoutASignOfLoss(t *testing.T) {
+	for kind, want := range map[KeepAlives]bool{UntimedKeepAlives: true, TimedKeepAlives: false} {
+		l := newLoop(testLoop(t).r.Bind(Binding{Keyspace: "k", KeepAlives: kind}))
+		l.send(t, &Call{Op: []byte("renew"), deadline: 500, done: make(chan Outcome, 1)})
+		if got := l.repeats(); slices.Contains(got, pbft.ToAll) != want {
+			t.Errorf("a renewal of kind %d is repeated to %v", kind, got)
+		}
+	}
+}
+
 func TestRequestIsRepeatedToAMemberThatDoesNotServeTheGroup(t *testing.T) {
 	for seat := range 4 {
 		l := testLoop(t)

@@ -92,8 +92,18 @@ type Binding struct {
 	Group      uint64 // of the cluster keyspace
 	Shard      bool   // of a table
 	Bulk       bool   // it favours throughput over latency
-	KeepAlives bool   // they must not wait behind writes that a move throttles
+	KeepAlives KeepAlives
 }
+
+// KeepAlives says whether a session renews leases. Renewals must not wait behind writes that a move throttles.
+type KeepAlives uint8
+
+// A renewal that is lost without a sign must be repeated before its lease ends.
+const (
+	NoKeepAlives      KeepAlives = iota
+	TimedKeepAlives              // their deadlines are those of their leases, and so bound the slow back-off
+	UntimedKeepAlives            // their leases may end at any time, so they are repeated without a sign of loss
+)
 
 // Bind returns the state of a keyspace, and creates it if necessary.
 func (r *Router) Bind(b Binding) *Keyspace {

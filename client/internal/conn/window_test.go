@@ -17,7 +17,7 @@ func TestKeyspacesShareAWindowThatRenewalsPass(t *testing.T) {
 	for i := range 300 {
 		requests += sends(Binding{Keyspace: fmt.Sprint("k", i)})
 	}
-	if renewals := sends(Binding{Keyspace: "k0", KeepAlives: true}); requests != 256 || renewals != 1 {
+	if renewals := sends(Binding{Keyspace: "k0", KeepAlives: TimedKeepAlives}); requests != 256 || renewals != 1 {
 		t.Errorf("%d writes and %d renewals were sent", requests, renewals)
 	}
 }
