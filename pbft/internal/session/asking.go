@@ -94,6 +94,9 @@ func (c *Client) ask(reads []*reading, brief bool, out *ClientEffects) int {
 		if d.patient = d.page || c.downloads.long(); d.patient {
 			wait *= pageRetries
 		}
+		if c.reportsLoss && c.now < c.enteredAt { // a replica ignores reads until it has joined the new epoch
+			wait = min(wait, overdueFactor*c.p.Retry)
+		}
 		d.asked, d.retryAt, d.repeatAt, d.orderAt = c.now, c.now+wait, 0, 0
 		d.first = c.chooseFirst(d)
 		c.reads = append(c.reads, d)

@@ -131,3 +131,16 @@ func TestLossAtAnotherReplicaDoesNotHurryALongResult(t *testing.T) {
 		t.Errorf("the request went to %v", got)
 	}
 }
+
+func TestPageThatANewEpochIgnoresIsSoonAskedForAgain(t *testing.T) {
+	c := newDriven()
+	c.RepeatOnLoss()
+	c.wait(1)
+	c.ReadLaterPage(1, []byte("page"), Horizon{}, 10_000)
+	c.wait(1)
+	c.Follow(c.cfg)
+	c.wait(2)
+	if got := c.wait(50); len(got) == 0 {
+		t.Error("nothing is sent for 500 ms")
+	}
+}
