@@ -20,6 +20,12 @@ import (
 // One change removes at most f members, or one if f = 0, so q marks include that of a correct member. No
 // number would do after two changes, which is why step 1 ends the subscription of one that is still behind.
 
+// EndLegacy ends the subscriptions of earlier releases, after the last slot of an epoch. If they ended with
+// EndEpoch, their subscribers would read just when the next epoch begins, and replicas ignore reads then.
+func (h *Hub) EndLegacy() {
+	h.endEach(ReplicaChanged, func(s *stream) bool { return !s.canFollow })
+}
+
 // EndEpoch precedes the next epoch, if the replica stays a member. The next Flush must be in that epoch.
 func (h *Hub) EndEpoch() {
 	h.endEach(ReplicaChanged, func(s *stream) bool { return !s.knowsEpoch })

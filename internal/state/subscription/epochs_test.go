@@ -317,3 +317,15 @@ func TestTheEventsOfARemovedSenderAreNotHeldAgainstAnother(t *testing.T) {
 		t.Errorf("the seats %v are accused", w.Accused)
 	}
 }
+
+func TestOnlyTheSubscriptionOfAnEarlierReleaseEndsWithTheLastSlot(t *testing.T) {
+	g := newGroup(t, 1)
+	g.watch("k")
+	g.change(0, newcomer) // the watcher has not verified this epoch yet
+	r := g.replicas[0]
+	r.flood(bob, 1, "k")
+	r.hub.EndLegacy()
+	if r.hub.streams[streamID{alice, 1}] == nil || len(r.hub.streams) != 1 {
+		t.Errorf("the replica has the subscriptions %v", r.hub.streams)
+	}
+}
