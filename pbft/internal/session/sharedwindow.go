@@ -35,8 +35,8 @@ const (
 	minSharedWindow = 256 * minPlace
 )
 
-// maxQueueing is a fifth of the default timeout, in ticks.
-const maxQueueing = 100
+// These are a fifth and three fifths of the default timeout, in ticks.
+const maxQueueing, maxStay = 100, 300
 
 // SharedWindow limits the requests that the sessions of one client have in flight to one group. The zero
 // value is ready for use. Sessions may share it if they share a clock and are not used concurrently.
@@ -151,6 +151,9 @@ func (c *Client) vacateAnswered(f *flight) {
 	w.window.Delivered(f.place.sample, uint64(took))
 	w.answered, w.quick = max(w.answered, f.began), quickest(w.quick, took)
 	w.stay = min(cmp.Or(w.stay, took+maxQueueing), took+maxQueueing)
+	if f.place.ahead <= minPlace { // it was alone, so fewer requests would not have made it quicker
+		w.stay = max(w.stay, min(took+maxQueueing, maxStay))
+	}
 	if w.ceiling > 0 && took <= w.stay {
 		w.ceiling = max(w.ceiling, f.place.ahead*int(w.stay)/int(max(took, w.stay/2)))
 	}

@@ -273,3 +273,21 @@ func TestRequestThatOthersOvertakeSetsNoCeiling(t *testing.T) {
 		t.Errorf("the ceiling is %d bytes", s.window.ceiling)
 	}
 }
+
+// A slow disk delays every request alike, however few there are.
+func TestCeilingRisesAgainIfFewerRequestsAreNoQuicker(t *testing.T) {
+	s := newSharing(leastPlaces, 100_000)
+	latency := message.Ticks(1)
+	serve := func(c *driven, f *flight) {
+		if c.now >= f.began+latency {
+			c.answer(f)
+			c.Submit(1, []byte("put"), 100_000)
+		}
+	}
+	s.run(10, serve)
+	latency = 2 * maxQueueing
+	s.run(30*2*maxQueueing, serve)
+	if places := s.inFlight(); places < leastPlaces/2 {
+		t.Errorf("only %d requests are in flight", places)
+	}
+}
