@@ -161,7 +161,7 @@ linters:
           kv/(access|access_test|bench_test|change|clash|code|compact|compact_test|doc|execute|execute_test|fuzz_test|generate_test|golden_test|layout_test|lease|lease_test|limits_test|model_test|op|opcodec|pebble_test|range|replay|replay_test|result|rows|rows_test|store|users)|\
           machine/(doc|machine)|\
           merkle/(adversary_test|apply|bench_test|diff|diff_test|doc|fuzz_test|golden_test|hash|keeper_test|list|list_test|model_test|node|proof|proof_test|shape|stand|stand_test|store_test|transfer|transfer_test|tree|verify)|\
-          node/(address_test|askers|backup_test|bench_test|disk_test|doc|evidence|evidence_test|flood_test|folder_test|full_test|join|join_test|keys_test|loop|monitor|monitor_test|node|node_test|renew|salvage_test|scrub|scrub_test|transfer_test|worker)|\
+          node/(address_test|backup_test|bench_test|disk_test|doc|evidence|evidence_test|flood_test|folder_test|full_test|join|join_test|keys_test|loop|monitor|monitor_test|node|node_test|renew|salvage_test|scrub|scrub_test|transfer_test|worker)|\
           node/internal/backup/(backup)|\
           node/internal/datadir/(dir)|\
           node/internal/recovery/(salvage)|\

@@ -2,6 +2,8 @@ package transport
 
 import (
 	"context"
+	"crypto/tls"
+	"errors"
 	"net"
 	"testing"
 	"time"
@@ -49,7 +51,7 @@ func TestHandshakesAreSpaced(t *testing.T) {
 	}
 }
 
-// A fleet passes a flood from many networks, because its refunds stay with it.
+// A fleet passes a flood from many networks, because those have proven no key.
 func TestNetworksWaitForThemselves(t *testing.T) {
 	const flooders = 20
 	withSite(t, 0, func(t *testing.T, s *site) {
@@ -230,5 +232,24 @@ func TestRefusedClientBacksOffFurther(t *testing.T) {
 		}
 		first.conn.shut()
 		next(t, late.up)
+	})
+}
+
+// A connection may be crowded out while its hello is being read.
+func TestConnectionThatHasLostItsPlaceGetsNoTurn(t *testing.T) {
+	withSite(t, 0, func(t *testing.T, s *site) {
+		s.open(1)
+		s.settle()
+		s.Server.mu.Lock()
+		c := s.acceptor.Applicants()[0]
+		s.acceptor.Close(c, false, time.Now())
+		s.Server.mu.Unlock()
+		before := s.Load()
+		if _, err := s.greet(&tls.ClientHelloInfo{Conn: c.Socket.wire}); !errors.Is(err, errCrowd) || s.Load() != before {
+			t.Errorf("got %v; the load went from %+v to %+v", err, before, s.Load())
+		}
+		if got := s.connect(1, 1); got.kind != 0 || got.took != 0 {
+			t.Errorf("the next connection of the host: %v after %v", got.kind, got.took)
+		}
 	})
 }

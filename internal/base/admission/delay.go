@@ -34,6 +34,7 @@ const (
 	// requestSteps is how often a request waits for a replica: as itself, and in each of the three phases.
 	requestSteps = 4
 	// WaitMemory is for how long a wait counts after it has ended, and a delay after it was measured.
+	// It spans ten measurements, so that callers which pause between their requests still count.
 	WaitMemory = time.Second
 	// abandonedAfter exceeds a client's longest pause between two copies of a request.
 	abandonedAfter = 3 * time.Second

@@ -16,7 +16,7 @@ import (
 //     and that of all networks. The networks that wait are served in rotation. One whose last handshake has
 //     proven no current key is suspect for SuspectTime, and waits behind all that are not.
 //  3. If it proves a current key and becomes a link, both turns are refunded, as far as the key's
-//     allowance goes (see allowances). The next connection of that network begins at once.
+//     allowance goes (see allowances). The next connection begins at once.
 //  4. If that link ends within ShortLife, the turns are charged again. A network that has run
 //     up a debt pays WastedTurns more for a connection that brought no frame.
 //
@@ -172,11 +172,6 @@ func (h *handshakes) settle(t *turn, refund bool, now time.Time) {
 	}
 	q.limiter.refund(h.perNetwork)
 	h.all.refund(h.inAll)
-	// The refund stays with this network. Otherwise a flood from other networks would use it up.
-	h.updatePause(now)
-	if len(h.rotation.Of(q)) > 0 && !h.dueAt(q, q.returning).After(now) {
-		h.grant(h.rotation.Remove(q, h.first(q, now)), now)
-	}
 	h.dispatch(now)
 }
 

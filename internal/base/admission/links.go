@@ -22,6 +22,8 @@ import (
 const (
 	// MinKeyShare lets a small application run on a server that others have filled.
 	MinKeyShare = 64
+	// heavyKeys is how many large fleets can all have their guaranteed share at once.
+	heavyKeys = 8
 	// OriginShare allows for a host's old and new process in a rollout, and for the links that crashes leave behind.
 	// A protected key has as many links that come before those of all other keys.
 	OriginShare = 4
@@ -122,7 +124,7 @@ func (a weight) above(b weight) bool {
 
 // keyWeight is that of a key which is not protected. A retired key is the heaviest.
 func (t *linkTable[S]) keyWeight(own *keyLinks) int {
-	keyShare := max(MinKeyShare, t.count/8)
+	keyShare := max(MinKeyShare, t.count/heavyKeys)
 	if own.retired {
 		return OriginShare + keyShare + 2
 	}

@@ -25,7 +25,7 @@ const (
 // A connection's waste rises by one for each useless frame, and falls for each useful one.
 const (
 	// WasteLimit is the waste above which a connection is wasteful. It may then have only as many frames
-	// waiting, because reading them costs time too.
+	// waiting, because reading them costs time too. It is twice the burst of repeats that one session can send.
 	WasteLimit = 16
 	// MaxWaste lets a connection recover after a dozen useful frames, whatever it has done before.
 	MaxWaste = 64

@@ -40,7 +40,7 @@ const (
 	// maxCredit and maxLost bound what it can save up, and so for how long it can later keep the others waiting.
 	maxCredit = 100 * time.Millisecond
 	maxLost   = time.Second
-	// paceCost is roughly the cost over which the group's pace is averaged.
+	// paceCost is roughly the cost over which the group's pace is averaged: one largest request, or a full batch.
 	paceCost = 4 << 20
 )
 

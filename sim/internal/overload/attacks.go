@@ -18,7 +18,8 @@ const (
 	InvalidSignatures // on new requests
 	Sessions          // each with one valid request
 	Scans
-	Junk // votes, with the key of a replica
+	Fetches // with the key of a replica
+	Junk    // votes, with the key of a replica
 
 	// These dial again at once, and always claim to be returning.
 	Strangers // whose key is not allowed
@@ -45,6 +46,8 @@ func (h *host) attack() {
 			h.sendToAll(h.newSession(request))
 		case h.Attack == Scans:
 			h.sendToAll(h.newSession(scan))
+		case h.Attack == Fetches:
+			h.sendToAll(frame{kind: fetch, content: query})
 		case h.Attack == Junk:
 			h.sendToAll(frame{kind: junk, content: query})
 		}

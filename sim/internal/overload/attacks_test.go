@@ -85,3 +85,18 @@ func TestOperatorGetsInBesideAFloodFromItsAddress(t *testing.T) {
 		t.Errorf("the result is %+v", r)
 	}
 }
+
+func TestVotesDoNotWaitForClients(t *testing.T) {
+	r := Run(Scenario{Fleets: []Fleet{{Hosts: 300, Callers: 8, Keyspaces: 8, LoadFrom: time.Second}}, Slowdown: 1, Delay: lan, Duration: 2 * time.Second})
+	if r.SlowestVote > 30*time.Millisecond {
+		t.Errorf("the result is %+v", r)
+	}
+}
+
+// The real replica also limits the rate of such frames, so it keeps far more of its time.
+func TestFaultyReplicaCannotStopTheClients(t *testing.T) {
+	r := Run(Scenario{Fleets: []Fleet{{Hosts: 1, Callers: 8, LoadFrom: time.Second}, {Hosts: 1, Attack: Fetches}}, Slowdown: 2, Delay: lan, Duration: 2 * time.Second})
+	if f := r.Fleets[0]; f.Served == 0 || f.Slowest > 100*time.Millisecond {
+		t.Errorf("the result is %+v", r)
+	}
+}

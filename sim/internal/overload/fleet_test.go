@@ -35,6 +35,8 @@ func TestTenThousandHostsKeepTheirLeases(t *testing.T) {
 func TestFleetReturnsAfterARestart(t *testing.T) {
 	s := Scenario{Fleets: []Fleet{{Hosts: 1000, Lease: ttl}}, Slowdown: 7, Delay: lan, RestartAt: 35 * time.Second, Outage: 2 * time.Second, Duration: 55 * time.Second}
 	expectLeases(t, s)
+	s.Slowdown, s.Outage = 1, 8*time.Second // long enough for an ordinary back-off to miss the end
+	expectLeases(t, s)
 }
 
 func TestFleetJoinsAsFastAsTheCPUAllows(t *testing.T) {
@@ -72,6 +74,13 @@ func TestHostsKeepTheirLeasesWhileTheirKeyFloods(t *testing.T) {
 		{Hosts: 4, Keys: 1, AmongFirst: true, Callers: 200, Keyspaces: 200, LoadFrom: 4 * time.Second},
 		{Hosts: 1, Callers: 64, LoadFrom: 4 * time.Second},
 	}, Slowdown: 6, Delay: lan, Duration: 12 * time.Second})
+}
+
+func TestRenewalsPassTheCallsOfTheirOwnFleet(t *testing.T) {
+	expectLeases(t, Scenario{Fleets: []Fleet{
+		{Hosts: 200, Keys: 1, Lease: 3 * time.Second, Callers: 1, Bytes: 4 << 10, LoadFrom: 8 * time.Second},
+		{Hosts: 4, Callers: 256, LoadFrom: 8 * time.Second},
+	}, Slowdown: 4, Delay: lan, Duration: 16 * time.Second})
 }
 
 func TestRepeatsDuringALongStallAreNoFlood(t *testing.T) {

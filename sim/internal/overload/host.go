@@ -67,7 +67,7 @@ func newHost(w *world, fleet, id int) *host {
 	}
 	h.key[0] = byte(fleet)
 	binary.BigEndian.PutUint32(h.key[1:], uint32(id%cmp.Or(f.Keys, f.Hosts)))
-	if f.Attack == Junk || f.Operator {
+	if f.Attack == Junk || f.Attack == Fetches || f.Operator {
 		h.key = auth.PublicKey{0: replicaKey, 2: 1}
 	}
 	address := id % cmp.Or(f.Networks, f.Hosts)

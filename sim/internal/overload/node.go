@@ -18,6 +18,7 @@ const (
 	read
 	scan
 	junk    // a vote with a false signature
+	fetch   // of a faulty replica, which a node cannot tell from a needed one
 	message // of a correct replica
 )
 
@@ -102,7 +103,10 @@ func (n *node) round() {
 // post has the node handle a message of a replica, once that has arrived.
 func (n *node) post(at time.Duration, handle func()) {
 	n.w.at(at, func() {
-		n.queue.Push(n.peers, frame{kind: message, handle: handle})
+		n.queue.Push(n.peers, frame{kind: message, handle: func() {
+			n.w.result.SlowestVote = max(n.w.result.SlowestVote, n.clock-at)
+			handle()
+		}})
 		n.wake(0)
 	})
 }
@@ -158,7 +162,7 @@ func (n *node) Describe(f frame) admission.Call {
 		c.ID.Thread, c.ID.Number, c.Identified = pbft.RequestOf(f.content)
 	case read, scan:
 		c.Kind, c.Connection = admission.Read, &f.from.admission
-	case junk, message:
+	case junk, fetch, message:
 	}
 	return c
 }
@@ -174,6 +178,9 @@ func (n *node) Deliver(f frame, c admission.Call) bool {
 		return n.scheduler.FromClient(c, func() bool { return n.admit(c) })
 	case read, scan:
 		return n.scheduler.FromClient(c, func() bool { return n.answer(c, f.kind == scan) })
+	case fetch:
+		n.spend(readTime + replyTime)
+		return true
 	case forged:
 		return n.scheduler.FromClient(c, n.reject)
 	default:
