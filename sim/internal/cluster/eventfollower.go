@@ -43,6 +43,9 @@ func (x *eventFollower) receive(from auth.PublicKey, f *wire.Frame) bool {
 		x.carry(func() { sub.receive(from, f) })
 	} else if f.Kind != subscription.Kind {
 		x.c.receive(from, f)
+		if x.sub != nil {
+			x.sub.recheck()
+		}
 	}
 	return true
 }

@@ -130,6 +130,13 @@ func (s *subscriber) step() {
 	}
 }
 
+// recheck runs the subscriber as soon as its client has verified other members, as package client does.
+func (s *subscriber) recheck() {
+	if s.State() != subscription.Over && s.cfg != s.c.core.Config() {
+		s.step()
+	}
+}
+
 // follow tells the subscriber of the members that its client knows.
 func (s *subscriber) follow() {
 	s.Follow(s.c.core.Config())

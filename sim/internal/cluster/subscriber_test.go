@@ -37,7 +37,43 @@ func (s *watching) outlast(writer prober, change func()) {
 	w.require(w.Coverage["fallbacks"] == fallbacks, "watch: the end of epoch %d has ended a subscription", last.Epoch)
 }
 
+// outlastTwo runs two changes in a row. The watchers have time to verify the first, so no subscription may end.
+func (s *watching) outlastTwo(writer prober, changes func()) {
+	w, last, fallbacks := s.w, s.watchers[0].sub.cfg, s.w.Coverage["fallbacks"]
+	changes()
+	w.settle()
+	s.requireTimely(writer)
+	w.require(w.Coverage["fallbacks"] == fallbacks, "watch: two changes in a row have ended a subscription")
+	s.requireEpoch(last.Epoch + 2)
+}
+
+// missTwo runs two changes of which the watchers cannot learn. That must end each subscription, and a new one follows.
+func (s *watching) missTwo(writer prober, changes func()) {
+	w, last, fallbacks := s.w, s.watchers[0].sub.cfg, s.w.Coverage["fallbacks"]
+	for _, x := range s.watchers {
+		w.net.endpoints[x.c.key] = updatesOnly{x}
+	}
+	changes()
+	w.settle()
+	writer.put(probePrefix) // which the watchers must not miss
+	ended := w.Coverage["fallbacks"] - fallbacks
+	w.require(ended == len(s.watchers), "watch: two unverified changes have ended %d of %d subscriptions", ended, len(s.watchers))
+	for _, x := range s.watchers {
+		w.net.endpoints[x.c.key] = x
+	}
+	w.await("new subscriptions", func() bool { return s.all((*watcher).subscribed) })
+	s.requireTimely(writer)
+	s.requireEpoch(last.Epoch + 2)
+}
+
+func (s *watching) requireEpoch(epoch uint64) {
+	for _, x := range s.watchers {
+		s.w.require(x.subscribed() && x.sub.cfg.Epoch == epoch, "watch: %v is not subscribed in epoch %d", x, epoch)
+	}
+}
+
 // A lost member and a running one are replaced. Then the group grows until f rises, and shrinks again.
+// Only the last two changes end the subscriptions, because the watchers are kept from verifying them.
 func TestSubscriptionsOutlastChangesOfMembers(t *testing.T) {
 	runScript(t, func(w *world) {
 		s := overlapping()
@@ -55,11 +91,8 @@ func TestSubscriptionsOutlastChangesOfMembers(t *testing.T) {
 		for _, size := range []int{5, 6, 7, 6} {
 			all.outlast(writer, func() { w.command(&directory.Resize{Size: size}) })
 		}
-		fallbacks := w.Coverage["fallbacks"]
-		w.command(&directory.Resize{Size: 4, Remove: w.truth.dir.Groups[1].Seats.Nodes[:2]})
-		w.settle()
-		all.requireTimely(writer)
-		w.require(w.Coverage["fallbacks"] == fallbacks, "watch: two changes in a row have ended a subscription")
+		all.outlastTwo(writer, func() { w.command(&directory.Resize{Size: 4, Remove: w.truth.dir.Groups[1].Seats.Nodes[:2]}) })
+		all.missTwo(writer, func() { w.command(&directory.Resize{Size: 6}) })
 		all.audit()
 	})
 }
