@@ -130,6 +130,27 @@ func TestRemovalOfARuleFromAnEmptyKeyspaceNeedsNoSpace(t *testing.T) {
 	}
 }
 
+func TestTableAtAQuotaNamesTheCompactCommand(t *testing.T) {
+	const compact = "`tagma table compact t --keep 0 --keyspace=default`"
+	m, ctx := newModel(t, protocol.Newest), t.Context()
+	table := m.filledTable()
+	full := table.route([]byte("a/1"))
+	m.quota = m.rows(string(full.conn.Name)).bytes()
+	_, _, err := table.Put(ctx, kv.Put{Key: []byte("a/1")})
+	if expectError(t, "Put", err, compact); !errors.Is(err, ErrQuota) || Unknown(err) {
+		t.Errorf("%v is not a definite refusal at a quota", err)
+	}
+
+	// The empty shard accepts the role, so the error must not say that nothing was done.
+	_, err = table.Execute(ctx, kv.Access{Do: kv.RoleAdd, Role: "clerk"})
+	if !errors.Is(err, ErrQuota) || !Unknown(err) {
+		t.Fatalf("%v is not an unknown outcome at a quota", err)
+	}
+	if expectError(t, "Execute", err, "on only some shards"); strings.Contains(err.Error(), compact) {
+		t.Errorf("the advice of %v was replaced", err)
+	}
+}
+
 func TestSnapshotWhosePauseIsNotAnsweredHasDoneNothing(t *testing.T) {
 	scripted(t, func(s *script) {
 		table, _, _ := s.busyTable(func(string) (kv.Reply, error) { return nil, unknown("no answer") })
