@@ -140,6 +140,7 @@ linters:
           gateway/clients/smoke/testserver/(test_server)|\
           host/(attacks_test|behind_test|bench_test|carry|certificates_test|checkpoint|checkpoint_test|diskerror_test|doc|epoch|epoch_test|evidence|evidence_test|flood_test|fuzz_test|handover_test|held|host|host_test|install|keys_test|late_test|read_test|receive|remains|remains_test|retire|serve|serve_test|starve_test|transfer|trees_test|wanted_test|watch)|\
           host/internal/exec/(cost_test|due|execute|read|rows|session)|\
+          internal/base/admission/(ratelimit_test)|\
           internal/base/edverify/(verify|verify_test)|\
           internal/base/flow/(fifo)|\
           internal/base/spool/(spool|spool_test)|\
@@ -174,7 +175,7 @@ linters:
           sim/(access_test|ambush|behaviour|burden|campaign_test|check|chooser|client|court|decay|decay_test|disk|divide|divide_test|doc|epoch|fault|ideal|lease_test|leave|linear|marks|mutate|network|node|outage|outage_test|plan|queue|reads|reads_test|run|script|script_test|service|service_test|sim_test|store|watch_test|world)|\
           sim/mutants/(doc|mutants_test|table)|\
           storage/(bench_test|crashfile|crashfs|direct|direct_linux|direct_other|doc|files|files_test|flip_test|fs|gate|log|log_test|logcrash_test|memrows|open|pebblerows|readback|readback_linux|readback_other|record|room|room_test|rows|rows_test|scrub|segment)|\
-          transport/(bench_test|conn|dial|direct|direct_test|doc|event|frame|frame_test|gate|gate_test|identity|inbox|inbox_test|link|link_test|queue|refuse_test|server|socket|socket_linux|socket_other|time_test|world_test)|\
+          transport/(bench_test|conn|dial|direct|direct_test|doc|event|frame|frame_test|identity|inbox|inbox_test|link|link_test|queue|refuse_test|server|socket|socket_linux|socket_other|time_test|world_test)|\
           wire/(codec|doc|frame|wire_test))\\.go$"
       - linters: [govet]
         path: "^(\
