@@ -7,7 +7,8 @@ import (
 	"github.com/tagma-db/tagma/internal/base/flow"
 )
 
-// The CPU time of a node's work. Together they give about 3,500 requests a second if each has one write.
+// The CPU time of a node's work, from profiles of the fleet benchmark on a core of 2.4 GHz with SHA instructions.
+// There a handshake takes 0.5 ms, and a host's put 180 µs.
 const (
 	acceptTime = 30 * time.Microsecond  // to accept a connection, or to close it
 	helloTime  = 30 * time.Microsecond  // to read and parse its hello
@@ -15,12 +16,12 @@ const (
 	proofTime  = 110 * time.Microsecond // to check the dialer's, and to greet it
 
 	frameTime     = 20 * time.Microsecond  // to read, hash and decode a frame, and to look up its session
-	signatureTime = 60 * time.Microsecond  // to verify a new request
+	signatureTime = 45 * time.Microsecond  // to verify a new request
 	voteTime      = 150 * time.Microsecond // for a peer's proposal or vote
-	requestTime   = 150 * time.Microsecond // to execute a request, apart from its operations
+	requestTime   = 75 * time.Microsecond  // to execute a request, apart from its operations
 	operationTime = 20 * time.Microsecond
 	byteTime      = 10 * time.Nanosecond // to hash, log and store a byte of it
-	replyTime     = 10 * time.Microsecond
+	replyTime     = 20 * time.Microsecond
 	readTime      = 40 * time.Microsecond // for a short read, or to open a subscription
 	scanTime      = 5 * time.Millisecond
 )

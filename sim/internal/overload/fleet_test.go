@@ -42,7 +42,7 @@ func TestFleetReturnsAfterARestart(t *testing.T) {
 func TestFleetJoinsAsFastAsTheCPUAllows(t *testing.T) {
 	for _, shared := range []int{0, 1} {
 		r := expectLeases(t, Scenario{Fleets: []Fleet{{Hosts: 1000, Keys: shared, Networks: shared, Lease: ttl}}, Slowdown: 2, Delay: lan, Duration: 5 * time.Second})
-		if r.Fleets[0].LastJoin > 4*time.Second || r.LongestIdle > 2*tick { // the work alone takes 3 s
+		if r.Fleets[0].LastJoin > 3*time.Second || r.LongestIdle > 2*tick { // the work alone takes 2.5 s
 			t.Error("the nodes have idled")
 		}
 	}

@@ -6,7 +6,7 @@ import "time"
 type Scenario struct {
 	Seed     uint64 // of the hosts' jitter
 	Fleets   []Fleet
-	Slowdown int           // multiplies all CPU times; 1 is a core of 2 GHz
+	Slowdown int           // multiplies all CPU times; 1 is the core of cpu.go
 	Delay    time.Duration // of a frame, in one direction
 	MaxLinks int           // of each node; 0 is the default of a node with 1 GiB
 	Duration time.Duration // for which the hosts begin calls
