@@ -145,6 +145,14 @@ func (a *applicant) awaitTurn() (left bool) {
 // It returns greeting, or a refusal if the connection itself is the one too many.
 func (s *Server) seat(a *applicant, key Key) (answer byte) {
 	s.mu.Lock()
+	for until := time.Now().Add(admission.HandshakeWait); s.acceptor.Postpones(a.admitted, key) && time.Now().Before(until); {
+		s.mu.Unlock()
+		open := sleep(a.wire.gone, admission.SeatPoll)
+		s.mu.Lock()
+		if !open {
+			break
+		}
+	}
 	verdict, evicted := s.acceptor.Seat(a.admitted, key, time.Now())
 	if verdict == admission.Admitted {
 		if s.rooms[key] == nil {

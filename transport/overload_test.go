@@ -55,6 +55,20 @@ func TestOnlyNewcomersWaitForAnOverloadedServer(t *testing.T) {
 	})
 }
 
+func TestProvenNewcomerGetsInAsSoonAsTheOverloadEnds(t *testing.T) {
+	withSite(t, 0, func(t *testing.T, s *site) {
+		s.connect(1, 1)
+		s.delay.Store(int64(admission.OverloadDelay))
+		if got := s.connect(1, 1); got.kind != Overloaded || got.took < admission.HandshakeWait {
+			t.Errorf("during a lasting overload: %v after %v", got.kind, got.took)
+		}
+		time.AfterFunc(time.Second, func() { s.delay.Store(0) })
+		if got := s.connect(1, 1); got.kind != 0 || got.took > time.Second+admission.SeatPoll {
+			t.Errorf("during an overload of a second: %v after %v", got.kind, got.took)
+		}
+	})
+}
+
 func TestDialerClaimsToReturnUntilItIsRefused(t *testing.T) {
 	withSite(t, 1, func(t *testing.T, s *site) {
 		host := s.client(1)

@@ -184,10 +184,19 @@ func (a *Acceptor[S]) Begin(c *Conn[S], left bool, now time.Time) Verdict {
 	return Crowded
 }
 
+// Postpones reports whether Seat would refuse a proven key for a lack of CPU time. The driver then asks again after
+// SeatPoll, for up to HandshakeWait. A refused dialer backs off, and the node would idle if its overload ended meanwhile.
+func (a *Acceptor[S]) Postpones(c *Conn[S], key Key) bool {
+	return !c.turn.returning && a.refusesForDelay(key)
+}
+
+// SeatPoll costs little, because the pauses let at most 15 connections wait for their seats.
+const SeatPoll = tick
+
 // Seat says whether a connection that has proven an allowed key becomes a link. Another may have to go for it.
 func (a *Acceptor[S]) Seat(c *Conn[S], key Key, now time.Time) (_ Verdict, evicted []*Conn[S]) {
 	current := a.prove(c, key, now)
-	if !c.turn.returning && a.refusesForDelay(key) {
+	if a.Postpones(c, key) {
 		a.counts.Overloaded++
 		c.verdict = Overloaded
 	} else {

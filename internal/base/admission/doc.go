@@ -14,8 +14,8 @@
 //     10 s, or its key has filled the node once already (TestKeyCannotRefillTheNodesForEver).
 //  3. Nodes and operators also have a second queue, without pauses (TestOperatorGetsInBesideAFloodFromItsAddress).
 //  4. A newcomer begins only when the one before it has got the CPU. While a lack of CPU time delays the present
-//     clients (delay.go), newcomers also pause (TestNewcomersDoNotCostEarlierHostsTheirLeases). At a long delay they are
-//     refused, unless their key has few links (TestOverloadedServerKeepsItsLinksAndAdmitsOnlyLightKeys). All that ends
+//     clients (delay.go), newcomers also pause (TestNewcomersDoNotCostEarlierHostsTheirLeases). At a long delay they wait
+//     up to 3 s more and are then refused, unless their key has few links (TestOverloadedServerKeepsItsLinksAndAdmitsOnlyLightKeys). All that ends
 //     as soon as the node has nothing to do (TestCorrectClientsOfAnyShape).
 //  5. A client is returning for a minute after it has lost a link that had held for 5 s. It redials quickly, and rule 4
 //     does not apply to it (TestFleetReturnsAfterARestart). Within a network it alternates with the newcomers that

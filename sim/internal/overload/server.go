@@ -168,6 +168,18 @@ func (c *connection) prove() {
 		c.close(false)
 		return
 	}
+	c.awaitSeat(n.clock + admission.HandshakeWait)
+}
+
+func (c *connection) awaitSeat(until time.Duration) {
+	n := c.node
+	if c.closed {
+		return
+	}
+	if n.server.acceptor.Postpones(c.admitted, c.host.key) && n.clock < until {
+		n.w.at(n.clock+admission.SeatPoll, func() { n.server.run(func() { c.awaitSeat(until) }) })
+		return
+	}
 	verdict, evicted := n.server.acceptor.Seat(c.admitted, c.host.key, n.Now())
 	for _, other := range evicted {
 		other.Socket.host.result.Displaced++
