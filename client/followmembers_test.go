@@ -24,7 +24,7 @@ func hasOneSubscription(address string) bool {
 	if err != nil {
 		return false
 	}
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }() // it was only read
 	text, err := io.ReadAll(response.Body)
 	return err == nil && bytes.Contains(text, []byte("\ntagma_subscriptions 1\n"))
 }

@@ -19,6 +19,32 @@ func (c *Client) Resend() {
 	c.watch.askAt = c.now
 }
 
+// Follow goes on in a later epoch: what is under way is asked anew of its
+// members, whose answers alone count.
+func (c *Client) Follow(next *message.Config) {
+	c.leaveWindow()
+	c.cfg = next
+	n := len(next.Members)
+	c.suspect, c.heard, c.tardy = make([]bool, n), make([]uint64, n), make([]message.Ticks, n)
+	c.senders, c.timing = make([]sender, n), newTiming(next)
+	c.least = 0 // the new members may be further away
+	c.enteredAt = c.now + 10*c.p.Retry
+	c.downloads.dropStray(func(strayAnswer) bool { return true })
+	for id := range c.heard {
+		c.heard[id] = c.asked
+	}
+	for _, f := range c.flight {
+		f.replies, f.results, f.forgot, f.urged = make([]*message.Reply, n), make([][]byte, n), 0, false
+		f.tentative, f.answeredAt = nil, 0
+		f.retryAt, f.blindAt, f.gap, f.source = c.now, c.now, c.p.Retry, Designated(c.session, f.request.Number, n)
+	}
+	for _, d := range c.reads {
+		d.answers, d.retryAt, d.question, d.teller = make([]*readVote, n), c.now, nil, message.FullFromAll
+		d.first, d.indexing.doubtful = firstRound{}, false
+	}
+	c.watch.said, c.watch.askAt = make([]uint64, n), c.now
+}
+
 // Postpone gives each operation that has not been sent the deadline that later returns
 // for its token, unless it has a later one or the replicas hold it back.
 func (c *Client) Postpone(later func(token uint64) message.Ticks) {
