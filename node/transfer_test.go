@@ -69,7 +69,8 @@ func TestStateTransfer(t *testing.T) {
 	for id := range 3 {
 		c.until(id, "quiet", stable)
 	}
-	c.start(3)
+	c.stop(0, 1, 2) // until they have flushed their stores, they keep all slots, from which node 3 would catch up
+	c.start(0, 1, 2, 3)
 	c.until(3, "installed", func(_ pbft.Report, s host.TransferStats) bool { return s.Installed == 1 })
 	if _, s := c.standing(3); s.Bytes < 80*200<<10 || s.Bytes > 122*200<<10 { // the history of keys is state too
 		t.Errorf("fetched %d bytes", s.Bytes)
