@@ -212,6 +212,12 @@ func TestBadBuildsLieAboutDifferentSlots(t *testing.T) {
 	}
 }
 
+// In this seed, a group with leases is rebuilt after an upgrade to protocol 7.
+func TestRebuildAfterAnUpgradeRestartsLeases(t *testing.T) {
+	testenv.FullTier(t)
+	run(t, "convictions", 960266, nil)
+}
+
 // In this seed, removals are at their limit, and a learner is convicted just after its group has admitted it.
 func TestSeatOfAConvictedLearnerIsTakenBack(t *testing.T) {
 	testenv.FullTier(t)

@@ -49,7 +49,7 @@ func (r *rebuilds) founded(w *world, old uint64, g *directory.Group) {
 	l.succeed(w.truth.ledger(old), state.Plane().Env())
 	for _, k := range w.truth.spaces {
 		if hasLeases && k.owner == l {
-			m.RestartLeases(referenceRows{MemRows: k.rows.MemRows, version: w.version})
+			m.RestartLeases(referenceRows{MemRows: k.rows.MemRows, version: w.truth.dir.Protocol()})
 		}
 	}
 }
@@ -64,7 +64,7 @@ func (l *ledger) restartLeases(m salvage.LeaseRestarter) {
 				delete(l.rows[k], key)
 			}
 		}
-		m.RestartLeases(referenceRows{MemRows: rows, version: l.w.version})
+		m.RestartLeases(referenceRows{MemRows: rows, version: l.w.truth.dir.Protocol()})
 		rows.Scan(nil, nil, func(key, value []byte) bool {
 			l.rows[k][prefix+string(key)] = string(value)
 			return true
