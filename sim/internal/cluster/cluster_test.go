@@ -221,7 +221,7 @@ func TestRebuildAfterAnUpgradeRestartsLeases(t *testing.T) {
 // In this seed, removals are at their limit, and a learner is convicted just after its group has admitted it.
 func TestSeatOfAConvictedLearnerIsTakenBack(t *testing.T) {
 	testenv.FullTier(t)
-	if run(t, "convictions", 950168, nil).Coverage["seats taken back from a convicted learner"] == 0 {
+	if run(t, "convictions", 970341, nil).Coverage["seats taken back from a convicted learner"] == 0 {
 		t.Error("no convicted learner has lost its new seat")
 	}
 }
