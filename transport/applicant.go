@@ -141,18 +141,23 @@ func (a *applicant) awaitTurn() (left bool) {
 	return a.wire.raw != nil && a.wire.raw.peerLeft()
 }
 
+// awaitSeat keeps a connection that has proven its key waiting while the server is overloaded, and reports whether it has waited.
+func (s *Server) awaitSeat(a *applicant, key Key) (waited bool) {
+	for until := time.Now().Add(admission.HandshakeWait); time.Now().Before(until); waited = true {
+		s.mu.Lock()
+		postponed := s.acceptor.Postpones(a.admitted, key)
+		s.mu.Unlock()
+		if !postponed || !sleep(a.wire.gone, admission.SeatPoll) {
+			break
+		}
+	}
+	return waited
+}
+
 // seat counts a connection that has proven its key, and closes another if that makes too many.
 // It returns greeting, or a refusal if the connection itself is the one too many.
 func (s *Server) seat(a *applicant, key Key) (answer byte) {
 	s.mu.Lock()
-	for until := time.Now().Add(admission.HandshakeWait); s.acceptor.Postpones(a.admitted, key) && time.Now().Before(until); {
-		s.mu.Unlock()
-		open := sleep(a.wire.gone, admission.SeatPoll)
-		s.mu.Lock()
-		if !open {
-			break
-		}
-	}
 	verdict, evicted := s.acceptor.Seat(a.admitted, key, time.Now())
 	if verdict == admission.Admitted {
 		if s.rooms[key] == nil {

@@ -69,6 +69,19 @@ func TestProvenNewcomerGetsInAsSoonAsTheOverloadEnds(t *testing.T) {
 	})
 }
 
+func TestKeyThatIsRevokedWhileItWaitsGetsNoLink(t *testing.T) {
+	withSite(t, 0, func(t *testing.T, s *site) {
+		s.delay.Store(int64(admission.OverloadDelay))
+		time.AfterFunc(time.Second, func() {
+			s.revoked.Store(true)
+			s.delay.Store(0)
+		})
+		if got := s.connect(1, 1); got.kind != Unwelcome || got.took < time.Second || s.linksOf(1) != 0 {
+			t.Errorf("%v after %v", got.kind, got.took)
+		}
+	})
+}
+
 func TestDialerClaimsToReturnUntilItIsRefused(t *testing.T) {
 	withSite(t, 1, func(t *testing.T, s *site) {
 		host := s.client(1)

@@ -295,6 +295,9 @@ func (s *Server) authenticate(a *applicant) (Key, Kind, error) {
 		}
 		return key, 0, nil
 	}
+	if s.awaitSeat(a, key) && !s.options.Allow(key) { // it may have been revoked meanwhile
+		return key, RefusedKey, errNotAllowed
+	}
 	if answer := s.seat(a, key); answer != greeting {
 		_, _ = c.tls.Write([]byte{answer}) // it is closed in any case
 		kind, err := refusalOf(answer)

@@ -31,6 +31,7 @@ type site struct {
 	budget  *fdlimit.Budget
 	network *pipes
 	delay   atomic.Int64 // of ServerOptions.Delay
+	revoked atomic.Bool  // all keys are
 
 	mu      sync.Mutex
 	clients map[byte]*party
@@ -51,7 +52,7 @@ func withExtraLinks(t *testing.T, maxLinks, extra int, test func(*testing.T, *si
 		stranger, all := is(strangerSeed), s.budget.Unreserved()
 		s.Server = serveWithin(s.budget, ServerOptions{Identity: b.id, Inbox: b.inbox, MaxLinks: maxLinks, ExtraLinks: extra,
 			Delay: func() time.Duration { return time.Duration(s.delay.Load()) },
-			Allow: func(key Key) bool { return !stranger(key) }, Protected: is(operatorSeed), Retired: is(retiredSeed)}, network)
+			Allow: func(key Key) bool { return !stranger(key) && !s.revoked.Load() }, Protected: is(operatorSeed), Retired: is(retiredSeed)}, network)
 		defer func() {
 			err := s.Close()
 			for _, c := range s.opened {
