@@ -190,7 +190,7 @@ func (a *Acceptor[S]) Postpones(c *Conn[S], key Key) bool {
 	return !c.turn.returning && a.refusesForDelay(key)
 }
 
-// SeatPoll costs little, because the pauses let at most 15 connections wait for their seats.
+// SeatPoll costs little, because in a lasting overload the pauses let only 15 connections wait for their seats.
 const SeatPoll = tick
 
 // Seat says whether a connection that has proven an allowed key becomes a link. Another may have to go for it.

@@ -38,7 +38,7 @@ const (
 	NetworkGap = 30 * time.Millisecond
 	// TotalGap gives those of all networks a tenth.
 	TotalGap = 5 * time.Millisecond
-	// HandshakeBurst is also how many handshakes run at once, which keeps a server busy over a round trip of 30 ms.
+	// HandshakeBurst is also how many handshakes may run at once at first, which keeps a server busy over a round trip of 30 ms.
 	HandshakeBurst = 64
 	// ReserveGaps stretches both gaps in the queues of the dialers that claim a protected key.
 	// Anybody can make that claim, so these queues must add little to a flood.

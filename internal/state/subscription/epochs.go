@@ -19,6 +19,9 @@ import (
 //
 // One change removes at most f members, or one if f = 0, so q marks include that of a correct member. No
 // number would do after two changes, which is why step 1 ends the subscription of one that is still behind.
+//
+// For example, E replaces D in a group of four. A, B and C go on pushing, and the subscriber needs all three marks
+// until it has verified the closing. From then on any two of A, B, C and E suffice.
 
 // EndLegacy ends the subscriptions of earlier releases, after the last slot of an epoch. If they ended with
 // EndEpoch, their subscribers would read just when the next epoch begins, and replicas ignore reads then.
