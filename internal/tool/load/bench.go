@@ -177,7 +177,7 @@ func (b *Bench) Run(ctx context.Context, c Store, pids []int, p Progress) (*Repo
 func (b *Bench) fill(ctx context.Context, c Store) error {
 	l := records.NewLoader(c.Put, records.PutTimeout)
 	for k := range b.Keys {
-		if !l.Begin(ctx, int64(k+1), kv.Put{Key: b.key(k), Value: b.value()}) {
+		if !l.Begin(ctx, int64(k+1), records.Pair{Put: kv.Put{Key: b.key(k), Value: b.value()}}) {
 			break
 		}
 	}

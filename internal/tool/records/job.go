@@ -106,7 +106,7 @@ func (j *Job) feed(ctx context.Context, r *Reader) error {
 		case err != nil:
 			j.Note("%s is invalid and skipped: %v", j.where(record), err)
 			j.skipped++
-		case !j.Loader.begin(ctx, j.position, record.Pair):
+		case !j.Loader.Begin(ctx, j.position, record.Pair):
 			return nil
 		case j.keys.repeats(record.Key):
 			if j.repeats++; j.repeats == 1 {

@@ -108,11 +108,7 @@ func (l *Loader) Wait() (done, unacknowledged int64, err error) {
 
 // Begin accepts a put as soon as the buffer has room, and returns false after a failure. The
 // numbers must ascend.
-func (l *Loader) Begin(ctx context.Context, number int64, op kv.Put) bool {
-	return l.begin(ctx, number, Pair{Put: op})
-}
-
-func (l *Loader) begin(ctx context.Context, number int64, op Pair) bool {
+func (l *Loader) Begin(ctx context.Context, number int64, op Pair) bool {
 	x := &line{ctx: ctx, number: number, op: op}
 	l.mu.Lock()
 	defer l.mu.Unlock()

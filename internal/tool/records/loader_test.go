@@ -71,7 +71,7 @@ func feed(ctx context.Context, l *Loader, first, last, keys int) {
 	for n := first; n <= last; n++ {
 		value := make([]byte, 96)
 		binary.BigEndian.PutUint64(value, uint64(n))
-		if !l.Begin(ctx, int64(n), kv.Put{Key: fakeKey(n % keys), Value: value}) {
+		if !l.Begin(ctx, int64(n), Pair{Put: kv.Put{Key: fakeKey(n % keys), Value: value}}) {
 			return
 		}
 	}
