@@ -335,6 +335,48 @@ func TestReplayExpiresNoLeaseAfterAnotherIsLost(t *testing.T) {
 	}
 }
 
+// Without a mender, the keyspace's loss.Mended is no loss.ExpiryGuard.
+func TestReplayExpiresLeasesThatAreCertain(t *testing.T) {
+	for _, mender := range []loss.Mender{kv.Machine{}.Mender(), nil} {
+		x := newTable(t, 0, 0)
+		x.expect(kv.CodeOK, left, kv.Grant{ID: 1, TTL: 5})
+		x.expect(kv.CodeOK, left, kv.Put{Key: []byte("k"), Value: []byte("v"), Lease: 1})
+		lo := slices.Concat(x.track().scope(left, partSessions).prefix, []byte{rowResult})
+		m, err := x.Mend(loss.Damage{Spans: []loss.Span{{Lo: lo, Hi: after(lo)}}}, mender, nil, func() {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 300 {
+			x.wall += 100
+			x.batch()
+		}
+		if x.Version(left) != 3 {
+			t.Errorf("with the mender %T, a put and an expiry have led to revision %d", mender, x.Version(left))
+		}
+		requireLost(t, m)
+	}
+}
+
+// neverExpires is a machine whose expiries cost nothing.
+type neverExpires struct{ kv.Machine }
+
+func (neverExpires) Expire(machine.Rows, int64) {}
+
+// The old group has not paid for the guard, so its cost would defer expiries that have happened.
+func TestGuardOfAnExpiryCostsNothing(t *testing.T) {
+	x := newTable(t, 0, 0)
+	x.expect(kv.CodeOK, left, kv.Grant{ID: 1, TTL: 10})
+	x.expect(kv.CodeOK, left, kv.Grant{ID: 2, TTL: 5})
+	m := x.lose(left, partMachine, "\x04\x00\x00\x00\x00\x00\x00\x00\x02")
+	slot := x.track()
+	rows := slot.metered(left)
+	before := slot.cost
+	m.keyspace(slot, left).expire(neverExpires{}, rows, x.wall+60_000)
+	if slot.written() == 0 || slot.cost != before {
+		t.Errorf("the guard has written %d bytes, and cost %d", slot.written(), slot.cost-before)
+	}
+}
+
 func TestLossDuringADeletionKeepsItsLock(t *testing.T) {
 	x := newTable(t, 0, 0)
 	x.expect(kv.CodeOK, left, kv.Access{Do: kv.UserAdd, User: "ann"})
