@@ -97,7 +97,7 @@ func (x *Executor) admitRequest(space *scoped, q *pbft.Request) *session {
 	s := x.openSession(space, q, t.present)
 	switch {
 	case s.verdict != verdictRun:
-	case t.spent() || t.awaitsJump(q.Keyspace):
+	case t.spent():
 		s.verdict = verdictLater // it runs in a later batch
 		x.out.Postponed = append(x.out.Postponed, q)
 	case s.fresh && t.has(protocol.ManySessions) && !x.addRecord(space, q):
@@ -146,7 +146,9 @@ func (x *Executor) executeRequest(t *tracked, q *pbft.Request) {
 		var result []byte
 		var status pbft.ReplyStatus
 		if bytes.Equal(q.Keyspace, pbft.ClusterKeyspace) {
+			sealed := t.sealed()
 			result = x.authority().executeCluster(t, q.Client, op)
+			t.awaitJump(sealed)
 		} else if result, status = damaged.execute(x.Machine, rows, call); status != pbft.Done {
 			pbft.EncodeRejected(&w, status)
 			t.auditOp(q, op, nil, status)

@@ -38,13 +38,18 @@ func (x *Executor) StatesRollback(q *pbft.Request) (states bool) {
 	return states && slices.Contains(cfg.Members, q.Client)
 }
 
-// awaitsJump reports whether this slot has reopened an outdated copy of a keyspace, whose next versions a lost target may have given.
-func (t *tracked) awaitsJump(keyspace []byte) bool {
-	if t.control == nil {
-		return false
+// sealed reports whether the group has handed keyspaces over to the target of a move, and still has its copies.
+func (t *tracked) sealed() bool {
+	return t.control != nil && t.control.Status.Phase == directory.Sealed
+}
+
+// awaitJump follows an operation on the cluster keyspace. If that has reopened outdated copies, a lost target may
+// have given their next versions, which jump only at the end of the slot. So the slot counts as spent: later
+// requests and operations wait for another one, and so do the notices that commit prepared parts.
+func (t *tracked) awaitJump(wasSealed bool) {
+	if wasSealed && !t.sealed() && len(t.control.Jump().Ranges) > 0 {
+		t.replaced += maxReplaced + 1 // unlike the cost, this is charged to no client
 	}
-	jump := t.control.Jump()
-	return len(jump.Ranges) > 0 && !jump.Compact && jump.Ranges.Has(directory.Position(keyspace))
 }
 
 // rollBack ends a slot that has decided on a group.Jump, and returns the keyspaces whose versions have jumped.

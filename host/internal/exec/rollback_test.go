@@ -226,17 +226,106 @@ func TestSourceThatServesAgainJumpsIfItsTargetLostWrites(t *testing.T) {
 	}
 }
 
+// postponed executes a batch, and returns the requests that the replica must order again.
+func (x *table) postponed(requests ...*pbft.Request) []*pbft.Request {
+	defer x.EndSlot()
+	return slices.Clone(x.Execute(&pbft.Ordered{Seq: pbft.Seq(x.state.Seq + 1), Time: x.wall, Requests: requests}).Postponed)
+}
+
 func TestSourceServesNoWriteBeforeItsJump(t *testing.T) {
-	x, moved, stayed, put := newTable(t, 1, 1), []byte("moved"), []byte("stayed"), kv.Put{Key: []byte("key")}
-	x.expect(kv.CodeOK, moved, put)
-	orders := x.seal(moved, true)
-	cancel := x.rollback(1, control.NewStatement(control.TopicOrders, 0, orders.Number, codec.Encode(orders)))
-	write := x.next(moved, 2, put.Encode())
-	replies := x.batch(cancel, write, x.next(stayed, 2, put.Encode()))
-	if len(replies) != 2 || replies[0].Status != pbft.Refused || replies[1].Status != pbft.Done {
-		t.Fatalf("in the slot of the jump, the moved keyspace and the other answer %+v", replies)
+	for _, lossy := range []bool{false, true} {
+		x, moved, stayed, put := newTable(t, 1, 1), []byte("moved"), []byte("stayed"), kv.Put{Key: []byte("key")}
+		x.expect(kv.CodeOK, moved, put)
+		orders := x.seal(moved, lossy)
+		cancel := x.rollback(1, control.NewStatement(control.TopicOrders, 0, orders.Number, codec.Encode(orders)))
+		write := x.next(moved, 2, put.Encode())
+		later := x.postponed(x.next(stayed, 2, put.Encode()), cancel, write)
+		if !lossy {
+			if len(later) != 0 || x.Version(moved) != 3 {
+				t.Errorf("without a jump, %d requests are postponed, and the revision is %d", len(later), x.Version(moved))
+			}
+			continue
+		}
+		if !slices.Equal(later, []*pbft.Request{write}) {
+			t.Fatalf("the slot of the jump postpones %d requests, and not just the write", len(later))
+		}
+		jumped := x.Version(moved)
+		if p := x.ask(write); p.Status != pbft.Done || jumped < machine.BumpTarget(x.wall) || x.Version(moved) != jumped+1 {
+			t.Errorf("in the next slot, the write gets %v at revision %d", p.Status, x.Version(moved))
+		}
 	}
-	if p := x.ask(write); p.Status != pbft.Done || x.Version(moved) <= machine.BumpTarget(x.wall) {
-		t.Errorf("in the next slot, the write gets %v at revision %d", p.Status, x.Version(moved))
+}
+
+// A group whose states differ orders nothing after its rollback, so a postponed statement would wait for ever.
+func TestRollbackAlonePostponesNothing(t *testing.T) {
+	for _, sealed := range []bool{false, true} {
+		x := newTable(t, 1, 1)
+		if sealed {
+			x.seal([]byte("moved"), true)
+		}
+		if later := x.postponed(x.rollback(1), x.rollback(1), x.rollback(1)); len(later) != 0 || x.LastRollback() == 0 {
+			t.Errorf("a move is sealed: %t; the rollback in slot %d postpones %d requests", sealed, x.LastRollback(), len(later))
+		}
+	}
+}
+
+// A part that was prepared before the move commits by a notice, and not by a request to its keyspace.
+func TestSourceCommitsNoPartBeforeItsJump(t *testing.T) {
+	moved, stayed := []byte("moved"), []byte("stayed")
+	for name, slot := range map[string]func(x *table, cancel, vote []byte){
+		"a vote in the same slot": func(x *table, cancel, vote []byte) {
+			x.batch(x.next(stayed, 2, vote), x.next(pbft.ClusterKeyspace, 1, cancel))
+		},
+		"a notice in a later request": func(x *table, cancel, vote []byte) {
+			x.batch(x.next(stayed, 2, vote))
+			x.batch(x.next(pbft.ClusterKeyspace, 1, cancel), x.next(pbft.ClusterKeyspace, 1, x.notices(stayed)))
+		},
+		"a notice in the same request": func(x *table, cancel, vote []byte) {
+			x.batch(x.next(stayed, 2, vote))
+			x.batch(x.next(pbft.ClusterKeyspace, 1, cancel, x.notices(stayed)))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newTable(t, 1, 1)
+			x.expect(kv.CodeOK, moved, puts("key", "old")) // an empty keyspace would start at the floor
+			_, parts := x.transaction(moved, stayed, puts("key", "new"), puts("key", "new"))
+			x.expect(kv.CodeOK, moved, parts[0])
+			orders := x.seal(moved, true)
+			cancel := control.NewStatement(control.TopicOrders, 0, orders.Number, codec.Encode(orders))
+			slot(x, control.EncodeOp(1, &control.Witness{Epoch: 1, Statements: []control.Statement{cancel}}), parts[1].Encode())
+			x.batch(x.next(pbft.ClusterKeyspace, 1, x.notices(stayed)))
+			x.requireValue(stayed, "key", "new")
+			x.requireValue(moved, "key", "new")
+			if pair := x.expect(kv.CodeOK, moved, get("key")).Reply.(kv.RangeReply).KVs[0]; pair.Mod <= int64(machine.BumpTarget(x.wall)) {
+				t.Errorf("the part has committed at revision %d", pair.Mod)
+			}
+		})
+	}
+}
+
+// notices returns the operation with which a member repeats what a keyspace's open transactions have to say.
+func (x *table) notices(keyspace []byte) []byte {
+	var op control.Notify
+	for l := x.NextOpenLedger(""); l != nil; l = x.NextOpenLedger(l.Keyspace) {
+		for p := range l.Pending {
+			if l.Keyspace == string(keyspace) {
+				op.List = append(op.List, p.Notices...)
+			}
+		}
+	}
+	return control.EncodeOp(1, &op)
+}
+
+func TestRollbackInTheSameSlotLetsNoWritePrecedeTheJump(t *testing.T) {
+	for _, at := range []int{0, 1} {
+		x, moved := newTable(t, 1, 1), []byte("moved")
+		x.expect(kv.CodeOK, moved, puts("key", "old"))
+		orders := x.seal(moved, true)
+		statements := []control.Statement{control.NewStatement(control.TopicOrders, 0, orders.Number, codec.Encode(orders))}
+		both := x.rollback(1, slices.Insert(statements, at, x.Control().RollbackStatement())...)
+		if x.batch(both, x.next(moved, 2, puts("key", "new").Encode())); x.LastRollback() == 0 {
+			t.Fatal("the slot has no rollback")
+		}
+		x.requireValue(moved, "key", "old")
 	}
 }
