@@ -239,14 +239,14 @@ func (t *Table) publishProtected(ctx context.Context, password string) error {
 	return nil
 }
 
-// abandonCreations rolls back every creation that has not published its descriptor.
-func abandonCreations(ctx context.Context, home *Client, password string) error {
+// abandonCreations rolls back every creation that has not published its descriptor, if the conditions hold.
+func abandonCreations(ctx context.Context, home *Client, password string, conditions ...kv.Compare) error {
 	list := kv.Range{Interval: creationKeys}
 	if found, _, err := home.Range(ctx, list); err != nil || found.Count == 0 {
 		return err
 	}
-	reply, _, err := home.Txn(ctx, kv.Txn{Then: []kv.Op{list, kv.DeleteRange{Interval: creatorKey}}})
-	if err != nil {
+	reply, _, err := home.Txn(ctx, kv.Txn{Compares: conditions, Then: []kv.Op{list, kv.DeleteRange{Interval: creatorKey}}})
+	if err != nil || !reply.Succeeded {
 		return err
 	}
 	for _, note := range reply.Replies[0].(kv.RangeReply).KVs {

@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
@@ -32,22 +33,40 @@ func (c *Client) DeleteTable(ctx context.Context, name string) error {
 		t = &Table{name: name, home: home}
 	} else if err != nil {
 		return err
-	} else {
-		t = uncachedTable(name, home, t.layout)
 	}
-	if _, err := home.Execute(ctx, kv.Access{Do: kv.AccessCheck, Role: kv.Root}); err != nil {
-		return err
-	}
-	// A key that may not write the index must fail before it has deleted anything.
-	index := c.tableIndex()
-	entry, listed, err := index.Get(ctx, []byte(name))
-	if err == nil && listed {
-		_, _, err = index.Delete(ctx, kv.DeleteRange{Interval: kv.Interval{Key: []byte("/")}}) // no table has this name
-	}
+	return t.Drop(ctx)
+}
+
+// Drop is [Client.DeleteTable] for this very table, which it knows by its ID. It returns nil
+// if the table is gone, and spares a later one of the same name, so it is safe to repeat at any time.
+// If that later table needs another login, Drop cannot tell which one it is, and fails.
+func (t *Table) Drop(ctx context.Context) error {
+	// A later table writes its index entry after this one's descriptor is gone. So an entry
+	// that was read before the descriptor is not that table's.
+	index := t.home.Keyspace(strings.TrimSuffix(string(t.home.conn.Name), "/"+t.name+"/"))
+	entry, listed, err := index.Get(ctx, []byte(t.name))
 	if err != nil {
 		return err
 	}
-	if err := t.destroy(ctx, index, entry); err != nil {
+	stored, _, err := t.home.Get(ctx, descriptorKey.Key)
+	if err != nil {
+		return err
+	}
+	layout, published := decodeDescriptor(stored.Value)
+	if layout.ID != t.layout.ID {
+		return nil
+	} else if published {
+		t = uncachedTable(t.name, t.home, layout)
+	}
+	if _, err := t.home.Execute(ctx, kv.Access{Do: kv.AccessCheck, Role: kv.Root}); err != nil {
+		return err
+	}
+	if listed { // a key that may not write the index must fail before it has deleted anything
+		if _, _, err := index.Delete(ctx, kv.DeleteRange{Interval: kv.Interval{Key: []byte("/")}}); err != nil { // no table has this name
+			return err
+		}
+	}
+	if err := t.destroy(ctx, stored, index, entry); err != nil {
 		next := "repeat the deletion"
 		if lacksSpace(err) {
 			next = "free disk space or raise the quota, or run `tagma upgrade`, and repeat the deletion"
@@ -66,8 +85,9 @@ func causeOf(err error) string {
 
 // destroy deletes the descriptor last, because it is all that a repetition needs. Its
 // conditions spare a table that was created after a concurrent deletion.
-func (t *Table) destroy(ctx context.Context, index *Client, entry kv.KV) error {
-	if err := abandonCreations(ctx, t.home, ""); err != nil {
+func (t *Table) destroy(ctx context.Context, stored kv.KV, index *Client, entry kv.KV) error {
+	sameTable := kv.Compare{Interval: descriptorKey, Target: kv.TargetCreate, Number: stored.Create}
+	if err := abandonCreations(ctx, t.home, "", sameTable); err != nil {
 		return err
 	}
 	if err := t.deleteShards(ctx); err != nil {

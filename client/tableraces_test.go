@@ -3,8 +3,12 @@ package client
 import (
 	"errors"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -140,6 +144,64 @@ func TestRaceOfDeletionWithAStranger(t *testing.T) {
 				if found, _, _ := stranger.Range(ctx, kv.Range{Interval: kv.Prefix([]byte("a/")), Revision: revision}); found.Count > 0 {
 					t.Errorf("after %d writes, a stranger reads %d keys at revision %d", writes, found.Count, revision)
 				}
+			}
+		}
+	}
+}
+
+func TestDropFinishesWhatAnInterruptedOneHasBegun(t *testing.T) {
+	ctx := t.Context()
+	for writes, done := 1, false; !done && !t.Failed(); writes++ {
+		m := newModel(t, protocol.Newest)
+		table := m.filledTable()
+		cutOff, err := m.client(otherKey, writes).Table(ctx, "t")
+		m.must(err)
+		done = cutOff.Drop(ctx) == nil
+		m.must(table.Drop(ctx))
+		m.expectDeleted(table)
+	}
+}
+
+// Before each call of a Drop, another client deletes the table and creates the next, or begins to.
+func TestDropSparesTheNextTable(t *testing.T) {
+	ctx := t.Context()
+	for _, published := range []bool{true, false} {
+		for step, done := 1, false; !done && !t.Failed(); step++ {
+			m := newModel(t, protocol.Newest)
+			old, other := m.filledTable(), m.client(otherKey, unlimited)
+			home := other.Keyspace(homeOfT)
+			layout := func() descriptor { return descriptor{growingFormat, newTableID(), TableLayout{Shards: 1}} }
+			rival := newTable("t", home, layout()) // has lost the race for the name, and left its note
+			_, _, err := home.Put(ctx, kv.Put{Key: rival.layout.creationKey().Key})
+			m.must(err)
+
+			next := newTable("t", home, layout())
+			var undisturbed []kv.Compare
+			publish := func() error { return next.publishNoted(ctx, nil, undisturbed, "") }
+			var calls atomic.Int64
+			stale := newTable("t", standIn(t, firstKey, func(keyspace []byte, k *conn.Call) conn.Outcome {
+				if !strings.Contains(string(keyspace), old.ID()) && calls.Add(1) == int64(step) {
+					m.must(other.DeleteTable(ctx, "t"))
+					_, _, err := other.tableIndex().Put(ctx, kv.Put{Key: []byte("t")})
+					m.must(err)
+					undisturbed, err = next.noteCreation(ctx)
+					m.must(errors.Join(err, next.initRoots(ctx)))
+					if published {
+						m.must(publish())
+					}
+				}
+				return m.execute(auth.NewSigner(testKey(firstKey)).Public(), keyspace, k)
+			}).Keyspace(homeOfT), old.layout)
+			m.must(stale.Drop(ctx))
+			if done = calls.Load() < int64(step); done {
+				continue
+			} else if !published {
+				m.must(publish())
+			}
+			m.must(stale.Drop(ctx))
+			_, _, err = next.Put(ctx, kv.Put{Key: []byte("k")})
+			if names, unlisted := other.Tables(ctx); err != nil || !slices.Equal(names, []string{"t"}) {
+				t.Errorf("at step %d, a put ends with %v, and the tables are %v (%v)", step, err, names, unlisted)
 			}
 		}
 	}
