@@ -177,6 +177,7 @@ func (n *Node) round(ended *syncResult) error {
 		return d.failed(err)
 	}
 	n.roundAt = n.scheduler.BeginRound()
+	n.peers.delay.beginRound()
 	now, wall := n.readClocks()
 	n.core.Begin(now, wall, d.full)
 	if late, ok := n.cpu.result(); ok {
@@ -194,10 +195,10 @@ func (n *Node) round(ended *syncResult) error {
 	handled := n.scheduler.Serve()
 	n.core.AdvanceWall(n.readClocks())
 	n.core.End()
-	n.peers.delay.queue.requestsWait.Store(n.peers.delay.Waiting())
 	if err := n.startSync(handled); err != nil {
 		return err
 	}
+	n.peers.delay.endRound(n.scheduler.EndRound())
 	if n.scheduler.Due() {
 		n.wake()
 	}

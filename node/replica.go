@@ -113,7 +113,12 @@ func (r *replica) Start(o host.Options, rec host.Recovery) (*host.Host, error) {
 			}
 		}
 		r.host.Plane().OnWork(func(client auth.PublicKey, units int) { n.scheduler.Charge(client, units) })
-		r.host.Plane().OnLimit(func(limit control.Limit, client auth.PublicKey) { n.monitor.limits.reached(r.log, limit, client) })
+		r.host.Plane().OnLimit(func(limit control.Limit, client auth.PublicKey) {
+			n.monitor.limits.reached(r.log, limit, client)
+			if limit == control.LimitWriteRate {
+				n.scheduler.Paced()
+			}
+		})
 		r.host.Plane().OnStuckDeadline(stuckDeadlineLogger(r.log))
 		r.host.Plane().SetSubscriberLinks(n.peers.subscriberLinked)
 		r.host.Plane().SetShares(n.countRequest)

@@ -130,9 +130,10 @@ func (n *Node) endCall(client transport.Key, f *wire.Frame) {
 // clientDelay publishes an admission.Delay to the server's goroutines. The loop lock guards only that Delay.
 type clientDelay struct {
 	admission.Delay[*transport.Link]
-	latest atomic.Pointer[admission.Measurement] // nil: there is none
-	links  atomic.Int64                          // accepted ones
-	queue  runQueueProbe
+	latest  atomic.Pointer[admission.Measurement] // nil: there is none
+	links   atomic.Int64                          // accepted ones
+	queue   runQueueProbe
+	quietAt atomic.Int64 // the result of Scheduler.EndRound, since processStart; 0 during a round
 }
 
 func (d *clientDelay) measure(now time.Time, busy bool, connections func(transport.Key) int) {
@@ -147,5 +148,16 @@ func (d *clientDelay) current() time.Duration {
 	if latest := d.latest.Load(); latest != nil {
 		m = *latest
 	}
-	return m.Current(time.Now(), int(d.links.Load()), d.queue.wait)
+	now, quietAt := time.Now(), time.Duration(d.quietAt.Load())
+	return m.Current(now, int(d.links.Load()), quietAt != 0 && now.Sub(processStart) >= quietAt, d.queue.wait)
+}
+
+// processStart lets a time fit into an atomic integer without losing the monotonic clock.
+var processStart = time.Now()
+
+func (d *clientDelay) beginRound() { d.quietAt.Store(0) }
+
+func (d *clientDelay) endRound(quietAt time.Time) {
+	d.quietAt.Store(int64(quietAt.Sub(processStart)))
+	d.queue.requestsWait.Store(d.Waiting())
 }

@@ -19,6 +19,7 @@ import (
 //  5. A frame that waits for the CPU has not been read, so a sudden overload shows late in that median. A node with many
 //     connections therefore also samples how long a goroutine waits for the CPU. A request waits as long at each of its steps.
 //  6. Both figures lag by up to a second. A node that has nothing at all to do therefore has no delay, whatever they say.
+//     While requests wait, it must also be quiet (see quietTime), because it has idle moments while it waits for overloaded peers.
 //
 // For example, 900 hosts arrive at a node that has CPU time for 300. Its clients' usual 20 ms become 200 ms, so it
 // begins eight handshakes a second. It admits nobody from the number of hosts on that it can just serve.
@@ -182,7 +183,7 @@ func (d *Delay[C]) ManyCallers() bool { return len(d.waits) >= manyWaiters }
 func (d *Delay[C]) Waiting() bool { return d.waiting > 0 }
 
 // Current returns the delay of a node with so many links, by rules 5 and 6. It asks for the run queue only if that matters.
-func (m Measurement) Current(now time.Time, links int, runQueue func() RunQueue) (delay time.Duration) {
+func (m Measurement) Current(now time.Time, links int, quiet bool, runQueue func() RunQueue) (delay time.Duration) {
 	if now.Sub(m.at) <= WaitMemory {
 		delay = m.length
 	}
@@ -190,7 +191,7 @@ func (m Measurement) Current(now time.Time, links int, runQueue func() RunQueue)
 		return 0
 	}
 	q := runQueue()
-	if q.idle {
+	if q.idle || (quiet && q.prompt) {
 		return 0
 	}
 	if links >= leastLinks {

@@ -53,7 +53,7 @@ func (d *delayTrial) after(pause time.Duration, busy bool) time.Duration {
 }
 
 func (d *delayTrial) current() time.Duration {
-	return d.latest.Current(time.Now(), d.links, func() RunQueue { return RunQueue{} })
+	return d.latest.Current(time.Now(), d.links, false, func() RunQueue { return RunQueue{} })
 }
 
 // delayCase is a run, and the delay that it must return.
@@ -184,20 +184,28 @@ func TestConnectionsAreForgottenOnceTheyAreQuiet(t *testing.T) {
 }
 
 // A node that waits for the votes of overloaded peers has idle moments too.
-func TestDelayEndsOnlyWhenNoRequestWaits(t *testing.T) {
+func TestDelayEndsOnlyWhenNoRequestWaitsOrTheNodeIsQuiet(t *testing.T) {
 	now := time.Unix(1, 0)
-	for requestsWait, want := range map[bool]time.Duration{true: OverloadDelay, false: 0} {
+	for _, c := range []struct {
+		requestsWait, quiet bool
+		cpuWait, want       time.Duration
+	}{
+		{true, false, 0, OverloadDelay},
+		{false, false, 0, 0},
+		{true, true, 0, 0},
+		{true, true, tick, OverloadDelay}, // frames may wait unread
+	} {
 		var q RunQueue
-		q.Note(0, requestsWait)
-		if got := (Measurement{OverloadDelay, now}).Current(now, leastLinks, func() RunQueue { return q }); got != want {
-			t.Errorf("requests wait: %t, and the delay is %v", requestsWait, got)
+		q.Note(c.cpuWait, c.requestsWait)
+		if got := (Measurement{OverloadDelay, now}).Current(now, leastLinks, c.quiet, func() RunQueue { return q }); got != c.want {
+			t.Errorf("%+v: the delay is %v", c, got)
 		}
 	}
 }
 
 func TestWaitForTheCPUDelaysOnlyANodeWithManyLinks(t *testing.T) {
 	wait := func() RunQueue { return RunQueue{mean: time.Second} }
-	few, many := Measurement{}.Current(time.Unix(1, 0), leastLinks-1, wait), Measurement{}.Current(time.Unix(1, 0), leastLinks, wait)
+	few, many := Measurement{}.Current(time.Unix(1, 0), leastLinks-1, false, wait), Measurement{}.Current(time.Unix(1, 0), leastLinks, false, wait)
 	if few != 0 || many != requestSteps*time.Second {
 		t.Errorf("the delay is %v with few links, and %v with many", few, many)
 	}

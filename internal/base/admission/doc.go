@@ -16,7 +16,8 @@
 //  4. A newcomer begins only when the one before it has got the CPU. While a lack of CPU time delays the present
 //     clients (delay.go), newcomers also pause (TestNewcomersDoNotCostEarlierHostsTheirLeases). At a long delay they wait
 //     up to 3 s more and are then refused, unless their key has few links (TestOverloadedServerKeepsItsLinksAndAdmitsOnlyLightKeys). All that ends
-//     as soon as the node has nothing to do (TestCorrectClientsOfAnyShape).
+//     as soon as the node has nothing to do: at once if no request waits for a reply, and otherwise when it is quiet, which
+//     means that it has handled no frame for 20 ms (TestCorrectClientsOfAnyShape, TestNoNodeIdlesForAdmission).
 //  5. A client is returning for a minute after it has lost a link that had held for 5 s. It redials quickly, and rule 4
 //     does not apply to it (TestFleetReturnsAfterARestart). Within a network it alternates with the newcomers that
 //     may begin (TestNewcomerGetsInBesideFalseClaimsFromItsAddress).
@@ -38,14 +39,16 @@
 //     and for up to 1 ms those that may now begin.
 //  3. Frames of clients, for up to 1 ms. Keys take turns, and so do the connections of one key. A call that would
 //     exceed its key's share goes into the backlog instead, but not a connection's occasional renewal of leases
-//     (TestRenewalsPassTheCallsOfTheirOwnFleet). A key that is alone has no such limit.
+//     (TestRenewalsPassTheCallsOfTheirOwnFleet). A key that is alone waits only while it has 1,984 requests of the last
+//     3 s in flight, because the pool would refuse many more (TestNoNodeIdlesForAdmission).
 //  4. Frames of wasteful connections, which together get 1% of the time (TestAttacks/invalid-signatures, retransmission
 //     and junk). A connection is wasteful while most of its frames are useless, apart from the repeats of a correct
 //     client (repeats.go; TestClientWithManyKeyspacesIsNoFlood, TestRepeatsDuringALongStallAreNoFlood).
 //
 // A key's share is an in-flight quota of request cost (shares.go; TestAttacks/valid-flood and large-requests), less any
 // debt for scans and long results (work.go; TestAttacks/scans, TestExpensiveCallsGoOneAtATime,
-// TestCheapCallsPrepareNoSecondBurst). Frames that are not taken stay in the Queue, and a full Queue stops reading from their sender.
+// TestCheapCallsPrepareNoSecondBurst). Each time that the node falls quiet, the waiting keys together may exceed their
+// quotas by one more (TestNoNodeIdlesForAdmission). Frames that are not taken stay in the Queue, and a full Queue stops reading from their sender.
 //
 // For example, key A has 1,000 requests waiting, and key B sends one. B's is the second frame that is taken. From
 // then on A may have only its quota in flight, and its further requests wait in its backlog. 100 ms after B's reply,
@@ -54,7 +57,7 @@
 // # Backpressure
 //
 // A request that a replica has taken may still wait in its pool, while a large store paces its writes (flow.WritePacer).
-// It counts as in flight meanwhile, so its key's later requests wait here. The longer latency also shrinks the client's
+// It counts as in flight meanwhile, so its key's later requests wait here, and the node is not quiet. The longer latency also shrinks the client's
 // window, and the excess then waits unsent at its source (TestThreeTimesTheCapacity).
 //
 // # Building blocks

@@ -17,8 +17,8 @@ const (
 	// repeatsEach covers a wait of 9 s, which is beyond a client's default timeout. A hostile key may spend
 	// them on false signatures, but still gets only its turn, and no more than its share of valid requests.
 	repeatsEach = 8
-	// maxRepeats covers the 4,096 requests that a replica can hold. It bounds the burst that a key can save up for.
-	maxRepeats = repeatsEach * 4096
+	// maxRepeats covers the requests that a replica can hold. It bounds the burst that a key can save up for.
+	maxRepeats = repeatsEach * maxInFlight
 	// repeatBytes is the size of frame that counts as one repeat. Correct clients rarely repeat longer ones.
 	repeatBytes = 4 << 10
 )

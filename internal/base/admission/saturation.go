@@ -40,14 +40,17 @@ func (s *Saturation) Busy(now time.Time) bool {
 
 // RunQueue is the mean time for which a goroutine has lately waited for a CPU, behind all others that can run.
 type RunQueue struct {
-	mean time.Duration
-	idle bool // at the last sample the node had nothing to do, not even a request that waited for others
+	mean   time.Duration
+	prompt bool // the last sample has not waited for a CPU
+	idle   bool // nor did a request wait for others then
 }
 
 // Note adds a sample, which was begun a tick after the last had ended. It weighs the sample by the time
 // that it covers. Otherwise the many short ones between two long waits would hide those.
 func (q *RunQueue) Note(wait time.Duration, requestsWait bool) {
-	if q.idle = wait < saturatedWait && !requestsWait; q.idle {
+	q.prompt = wait < saturatedWait
+	q.idle = q.prompt && !requestsWait
+	if q.idle {
 		q.mean = 0
 	}
 	const memory = 500 * time.Millisecond // the default view timeout

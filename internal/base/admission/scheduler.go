@@ -13,6 +13,9 @@ const (
 	replicaTime = 10 * time.Millisecond
 	// clientTime is its slice for clients, and so the longest that a vote waits for them.
 	clientTime = time.Millisecond
+	// quietTime is for how long a node must have had nothing to do before it stops holding work back. Waiting
+	// for a batch, or for peers that share its CPUs, seldom takes more than a tick.
+	quietTime = 2 * tick
 	// replicaBatch is how many frames of replicas are taken between two readings of the clock. They are cheap.
 	replicaBatch = 16
 	// wasteShare gives wasteful connections one part in so many of the time, which lets a correct one recover.
@@ -94,7 +97,10 @@ type Scheduler[R any] struct {
 	current  RequestID // being delivered
 	exempt   bool      // it is a renewal that counts towards no share
 
+	beganAt   time.Time // of the round
 	chargedAt time.Time // when the round began, or its last work was charged
+	active    bool      // the round has handled a frame, or has paced a write
+	quietAt   time.Time // quietTime after the last round that was active or long
 }
 
 // NewScheduler returns a Scheduler that knows of no client.
@@ -108,7 +114,11 @@ func (s *Scheduler[R]) Ready() bool { return s.inbox.Waiting(Preferred) || s.inb
 // Deferred reports whether frames may become ready as time passes, and when to look again.
 func (s *Scheduler[R]) Deferred() (after time.Duration, ok bool) {
 	if s.backlogs.calls.Len() > 0 {
-		return s.shares.retryIn(s.driver.Now()), true
+		now := s.driver.Now()
+		if after = s.shares.retryIn(now); now.Before(s.quietAt) {
+			after = min(after, s.quietAt.Sub(now))
+		}
+		return after, true
 	}
 	return tick, s.inbox.Waiting(Wasteful)
 }
@@ -130,8 +140,26 @@ func (s *Scheduler[R]) Due() bool {
 
 // BeginRound starts the clock for the work of a round, and returns that time.
 func (s *Scheduler[R]) BeginRound() time.Time {
-	s.chargedAt = s.driver.Now()
-	return s.chargedAt
+	s.beganAt = s.driver.Now()
+	s.chargedAt = s.beganAt
+	return s.beganAt
+}
+
+// Paced notes that a request waits for its replica's store. More requests would only wait with it, so the node is not quiet.
+func (s *Scheduler[R]) Paced() { s.active = true }
+
+// EndRound returns from when on the node is quiet, unless more work comes. A quiet node lends a quota to the calls that wait.
+func (s *Scheduler[R]) EndRound() (quietAt time.Time) {
+	now := s.driver.Now()
+	if s.active || now.Sub(s.beganAt) > clientTime {
+		s.active, s.quietAt = false, now.Add(quietTime)
+	}
+	if s.backlogs.calls.Len() == 0 {
+		s.shares.loan = 0
+	} else if !now.Before(s.quietAt) {
+		s.shares.loan = s.shares.quota()
+	}
+	return s.quietAt
 }
 
 // Serve delivers the frames of one round, and counts those of connections that are not wasteful.
@@ -150,6 +178,7 @@ func (s *Scheduler[R]) Serve() (count int) {
 			s.wasteBudget = max(s.wasteBudget-s.refilledAt.Sub(now), -maxWasteDebt)
 		}
 	}
+	s.active = s.active || count > 0
 	return count
 }
 

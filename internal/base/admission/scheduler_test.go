@@ -22,6 +22,7 @@ type testNode struct {
 	missed  uint64
 	renewal uint64
 	useless bool
+	counts  bool          // delivered calls count towards their shares
 	takes   time.Duration // for each frame
 }
 
@@ -53,6 +54,9 @@ func (n *testNode) Take(rank Rank, into []Call, most int) []Call {
 
 func (n *testNode) Deliver(_, c Call) bool {
 	n.now, n.numbers = n.now.Add(n.takes), append(n.numbers, c.ID.Number)
+	if n.counts {
+		n.FromClient(c, func() bool { return true })
+	}
 	return !n.useless
 }
 
@@ -126,6 +130,52 @@ func TestRequestsBeyondAFullBacklogWaitInTheInbox(t *testing.T) {
 		all = append(all, number+1)
 	}
 	n.expect("after the reply", append(all, 0)...)
+}
+
+// idle lets time pass, with a round in each tick.
+func (n *testNode) idle(ticks int, each func()) {
+	for range ticks {
+		n.now = n.now.Add(tick)
+		n.BeginRound()
+		n.Serve()
+		each()
+		n.EndRound()
+	}
+}
+
+func TestQuietNodeLendsAQuotaUnlessItPacesWrites(t *testing.T) {
+	n := overQuota(t, backlogCount-1)
+	n.counts = true
+	n.Serve()
+	n.idle(5, n.Paced)
+	n.idle(1, func() {})
+	n.expect("before it is quiet", 0)
+	n.idle(1, func() {})
+	var lent []uint64
+	for cost := 0; cost < quotaCost; {
+		lent = append(lent, uint64(len(lent)+1))
+		cost += newCall(heavy, Request, uint64(len(lent))).cost()
+	}
+	n.expect("once it is quiet", lent...)
+}
+
+func TestLoneKeyWaitsForThePoolUntilItsRequestsAreOld(t *testing.T) {
+	n := newTestNode(t)
+	n.counts = true
+	for number := range uint64(maxInFlight/2 - backlogCount) {
+		n.Count(newCall(heavy, Request, 100+number), true)
+	}
+	n.send(newCall(heavy, Request, 1))
+	n.send(newCall(heavy, Request, 2))
+	n.idle(int(abandonedAfter/tick), func() {})
+	n.expect("while the pool is full")
+	n.Replied(heavy, RequestID{Number: 100})
+	n.expect("after a reply", 1)
+	n.idle(1, func() {})
+	n.expect("when the others have got none", 2)
+	if x := n.shares.accounts[heavy]; len(x.requests) != 2 || x.inFlight != 2*newCall(heavy, Request, 1).cost() {
+		t.Errorf("%d requests are in flight, of cost %d", len(x.requests), x.inFlight)
+	}
 }
 
 func TestStallDelaysWastefulConnectionsForASecond(t *testing.T) {

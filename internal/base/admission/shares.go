@@ -2,6 +2,7 @@ package admission
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 )
@@ -24,8 +25,8 @@ const (
 	// quotaExpiry is the time without a request or a reply after which nothing counts as in flight.
 	// Some requests get no reply, and must not use up a quota for ever.
 	quotaExpiry = time.Second
-	// maxInFlight bounds the memory for one client's requests.
-	maxInFlight = 1024
+	// maxInFlight is how many requests a replica's pool holds by default. It bounds the memory for one client's.
+	maxInFlight = 4096
 	// maxRivals is the number of recent clients with which one is compared, so that a call costs the same in a large fleet.
 	maxRivals = 16
 )
@@ -45,7 +46,7 @@ const (
 )
 
 // shares decides when a client's next call may begin, so that clients share the group
-// by cost. It reads no clock. A client that is alone never waits. Beside others, these rules apply:
+// by cost. It reads no clock. A client that is alone waits only for a place in the pool. Beside others, these rules apply:
 //
 //   - The in-flight quota gives every client the same window.
 //   - A request above quotaCost can overdraw that window, and leaves a debt. As in start-time
@@ -57,10 +58,13 @@ const (
 // has a price. The group is kept for it for at most twice the time that its requests take, which is
 // little if it is nearly idle or distant. Others also wait for at most twice the time that it has
 // lost in queues, which is little if the group has capacity to spare.
+//
+// The first two rules estimate what keeps the group busy. If the node falls quiet all the same, it lends another quota.
 type shares struct {
 	accounts map[Key]*account // at most one for each allowed key
 	recent   []*account       // that made calls, newest first; at most maxRivals
 	latency  time.Duration    // the best of recent requests
+	loan     int              // the cost that may begin beyond the clients' shares
 	virtual  int64            // the highest start of an answered request
 
 	// The group's pace: it has lately answered requests of cost paid while it was busy for so long.
@@ -83,6 +87,7 @@ type account struct {
 	inFlight int                   // their cost
 	served   int64                 // the cost of all its requests, on the scale of shares.virtual
 	at       time.Time             // of the last request or reply
+	sweptAt  time.Time             // when it last gave up old requests
 	heldAt   time.Time             // when a replica last had to hold one of its requests back; zero once one is admitted
 
 	credit   time.Duration // earned by its cost, less the time for which the group was kept for it
@@ -106,11 +111,17 @@ func (s *shares) quota() int { return quotaCost * int(1+s.latency/quotaLatency) 
 // calls settle and asks again, at the latest after retryIn.
 func (s *shares) admits(client Key, cost int, now time.Time) bool {
 	x := s.accounts[client]
-	if x == nil || now.Sub(x.at) > quotaExpiry {
+	switch {
+	case x == nil:
 		return true
-	}
-	if s.limitsBurst(x, now) {
+	case x.fillsPool(now):
 		return false
+	case now.Sub(x.at) > quotaExpiry:
+		return true
+	case s.limitsBurst(x, now):
+		return false
+	case s.loan > 0:
+		return true
 	}
 	if x.inFlight >= s.quota() && slices.ContainsFunc(s.recent, func(y *account) bool { return y != x && y.competes(now) }) {
 		return false
@@ -131,6 +142,24 @@ func (s *shares) admits(client Key, cost int, now time.Time) bool {
 		}
 	}
 	return true
+}
+
+// fillsPool reports whether a replica might refuse the client's next request. Its pool lends one key up to half of its
+// places, of which a few are left for others. A refused client would back off, and the node might idle meanwhile.
+// Old requests do not count, so that those which get no reply, or whose group is down, cannot block the key's others.
+func (x *account) fillsPool(now time.Time) bool {
+	const places = maxInFlight/2 - backlogCount
+	if len(x.requests) >= places && now.Sub(x.sweptAt) >= tick {
+		x.sweptAt = now
+		maps.DeleteFunc(x.requests, func(_ RequestID, r request) bool {
+			old := now.Sub(r.began) > abandonedAfter
+			if old {
+				x.inFlight -= r.cost
+			}
+			return old
+		})
+	}
+	return len(x.requests) >= places
 }
 
 func (x *account) competes(now time.Time) bool {
@@ -185,6 +214,7 @@ func (s *shares) begin(client Key, id RequestID, cost int, now time.Time) bool {
 	start := max(x.served, s.virtual-maxArrears)
 	x.requests[id] = request{cost, start, now, x.inFlight == 0}
 	x.inFlight, x.served = x.inFlight+cost, start+int64(cost)
+	s.loan = max(s.loan-cost, 0)
 	return true
 }
 

@@ -34,8 +34,9 @@ type cpu struct {
 	dead    bool
 	clock   time.Duration // when the present task has ended; it runs ahead of the world's
 
-	saturation admission.Saturation
-	runQueue   admission.RunQueue
+	workedUntil time.Duration // when it last spent any time
+	saturation  admission.Saturation
+	runQueue    admission.RunQueue
 }
 
 // run has a task wait for the CPU. It calls spend for the time that it takes.
@@ -58,7 +59,7 @@ func (c *cpu) next() {
 
 func (c *cpu) spend(d time.Duration) {
 	c.clock += d * time.Duration(c.w.Slowdown)
-	c.w.worked = true
+	c.workedUntil = c.clock
 }
 
 // Now returns the time within the present task.

@@ -12,6 +12,8 @@
 // For example, a host with 512 callers in as many keyspaces has 512 requests under way. They take the nodes half a second,
 // in which a released client repeats each twice. [Run] reports whether the nodes then rank that host as wasteful.
 //
+// [Run] also reports for how long any node has idled while its admission control kept something waiting (idle.go).
+//
 // Hosts need no CPU time, and links have no limit on their rate. There are no view changes, and no faults of replicas
 // except crashes. A node restarts without any work of its own.
 package overload

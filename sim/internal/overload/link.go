@@ -99,7 +99,13 @@ func (l *link) ended(c *connection, turnedAway bool) {
 	if l.host.Attack.ignoresBackoff() {
 		pause = tick
 	}
+	if turnedAway {
+		w.backingOff[l.seat]++
+	}
 	w.after(pause, func() {
+		if turnedAway {
+			w.backingOff[l.seat]--
+		}
 		if l.host.links[l.seat] == l {
 			l.dial()
 		}

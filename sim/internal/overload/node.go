@@ -39,6 +39,7 @@ type node struct {
 	peers     *admission.Line[frame]
 	delay     admission.Delay[*connection]
 	measured  admission.Measurement
+	quietAt   time.Time
 
 	roundAt time.Duration // of the next round; 0: none is planned
 }
@@ -89,6 +90,7 @@ func (n *node) round() {
 	}
 	n.scheduler.Serve()
 	held := n.propose()
+	n.quietAt = n.scheduler.EndRound()
 	n.saturation.Worked(n.Now().Sub(began))
 	n.roundAt = 0
 	after, deferred := n.scheduler.Deferred()

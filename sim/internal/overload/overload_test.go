@@ -2,6 +2,8 @@ package overload
 
 import (
 	"math/rand/v2"
+	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -13,11 +15,14 @@ const lan = 200 * time.Microsecond
 // allowedIdle is what is not due to admission: a round trip, and a tick each for batching and for the sample.
 func (s Scenario) allowedIdle() time.Duration { return 2*s.Delay + 2*tick }
 
+// allowedNodeIdle has no round trip, because what waits is at the node already, or backs off.
+const allowedNodeIdle = 2 * tick
+
 // expectNoHarm runs a scenario, in which no correct host may fail, be taken for hostile, or wait for idle nodes.
 func expectNoHarm(t *testing.T, s Scenario) Result {
 	t.Helper()
 	r := Run(s)
-	harmed := r.LongestIdle > s.allowedIdle()
+	harmed := r.LongestIdle > s.allowedIdle() || slices.Max(r.NodeIdle[:]) > allowedNodeIdle
 	for i, f := range r.Fleets {
 		harmed = harmed || s.Fleets[i].Attack == None && f.Failed+f.Wasteful+f.Displaced+f.LostLeases > 0
 	}
@@ -62,7 +67,14 @@ func TestCorrectClientsOfAnyShape(t *testing.T) {
 		seeds = 1000
 	}
 	for seed := range seeds {
-		expectNoHarm(t, correctShape(seed))
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { expectNoHarm(t, correctShape(seed)) })
+	}
+}
+
+// These shapes need a rule that few others do.
+func TestNoNodeIdlesForAdmission(t *testing.T) {
+	for name, seed := range map[string]uint64{"quotas on long links": 13, "pauses during a stall": 298, "more callers than the pool takes": 838} {
+		t.Run(name, func(t *testing.T) { expectNoHarm(t, correctShape(seed)) })
 	}
 }
 

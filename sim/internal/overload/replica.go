@@ -44,6 +44,7 @@ type replica struct {
 	pool     map[admission.RequestID]admission.Call // verified, and not executed
 	pending  map[admission.Key]int                  // of them, those of each key
 	missing  map[admission.RequestID]bool           // named by a slot
+	refused  map[admission.RequestID]bool           // as Busy, and not held since
 	slots    []*slot                                // known and not executed, ascending
 	executed pbft.Seq
 
@@ -54,7 +55,8 @@ type replica struct {
 
 func newReplica(n *node, id int) replica {
 	return replica{node: n, id: id, epoch: n.w.epoch, executed: n.w.lastSeq,
-		pool: map[admission.RequestID]admission.Call{}, pending: map[admission.Key]int{}, missing: map[admission.RequestID]bool{}}
+		pool: map[admission.RequestID]admission.Call{}, pending: map[admission.Key]int{},
+		missing: map[admission.RequestID]bool{}, refused: map[admission.RequestID]bool{}}
 }
 
 // cached returns the reply to a request that this replica has executed, or nil.
@@ -81,6 +83,7 @@ func (r *replica) admit(c admission.Call) bool {
 		r.reply(c, r.cached(c.ID))
 	case r.holds(c.ID):
 	case (len(r.pool) >= limit || r.pending[c.Client] >= ownLimit) && !r.missing[c.ID]:
+		r.refused[c.ID] = true
 		r.reply(c, &pbft.Reply{Session: c.ID.Thread, Number: c.ID.Number, Status: pbft.Busy})
 	default:
 		r.hold(c)
@@ -97,6 +100,7 @@ func (r *replica) hold(c admission.Call) {
 	r.pool[c.ID] = c
 	r.pending[c.Client]++
 	delete(r.missing, c.ID)
+	delete(r.refused, c.ID)
 	switch {
 	case r.id != primary && !w.hosts[hostOf(c.ID)].links[primary].up:
 		leader := w.nodes[primary]

@@ -44,6 +44,8 @@ type Result struct {
 
 	// LongestIdle is the longest time in which no node did anything, although a call was under way.
 	LongestIdle time.Duration
+	// NodeIdle is the longest time in which one node did nothing, although it kept something waiting in that way.
+	NodeIdle [waits]time.Duration
 	// SlowestVote is the longest that a message of a correct replica has waited in a node's queue.
 	SlowestVote time.Duration
 }

@@ -26,6 +26,7 @@ type server struct {
 	acceptor  *admission.Acceptor[*connection]
 	backlog   flow.FIFO[*connection] // of the listener
 	accepting bool
+	postponed int           // connections that wait for their seats
 	all       []*connection // that it has ever had
 	turnAt    time.Time     // for which a timer is set
 }
@@ -54,7 +55,7 @@ func (s *server) start(n *node) {
 		MaxLinks: cmp.Or(n.w.MaxLinks, defaultMaxLinks), UnprovenFiles: plenty, LinkFiles: plenty,
 		Protected: isReplica, Retired: func(admission.Key) bool { return false },
 		Delay: func() time.Duration {
-			return n.measured.Current(n.Now(), s.acceptor.Occupancy().Links, runQueue)
+			return n.measured.Current(n.Now(), s.acceptor.Occupancy().Links, !n.Now().Before(n.quietAt), runQueue)
 		},
 		Decided: func(c *connection) { s.run(c.begin) },
 	})
@@ -177,7 +178,13 @@ func (c *connection) awaitSeat(until time.Duration) {
 		return
 	}
 	if n.server.acceptor.Postpones(c.admitted, c.host.key) && n.clock < until {
-		n.w.at(n.clock+admission.SeatPoll, func() { n.server.run(func() { c.awaitSeat(until) }) })
+		n.server.postponed++
+		n.w.at(n.clock+admission.SeatPoll, func() {
+			n.server.run(func() {
+				n.server.postponed--
+				c.awaitSeat(until)
+			})
+		})
 		return
 	}
 	verdict, evicted := n.server.acceptor.Seat(c.admitted, c.host.key, n.Now())

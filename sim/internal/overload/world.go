@@ -31,7 +31,9 @@ type world struct {
 	hosts  []*host
 	awake  [phases][]*host // those that want ticks
 	calls  int             // under way, of correct hosts
-	worked bool            // a node has spent CPU time in this tick
+
+	idling     idling
+	backingOff [groupSize]int // links that each node has turned away, until their next attempts
 
 	replies map[admission.RequestID]*pbft.Reply // of all requests that some node has executed
 	lastSeq pbft.Seq                            // that was proposed
@@ -59,7 +61,7 @@ func Run(s Scenario) Result {
 		w.at(s.RestartAt, func() { w.restart(0, 0, 1, 2, 3) })
 	}
 	w.tickHosts(0)
-	w.watchIdling(0)
+	w.watchIdling()
 	for w.now < w.Duration || w.calls > 0 {
 		e := heap.Pop(&w.events).(event)
 		w.now = e.at
@@ -95,17 +97,6 @@ func (w *world) tickHosts(phase int) {
 		return !h.awake
 	})
 	w.after(tick/phases, func() { w.tickHosts((phase + 1) % phases) })
-}
-
-// watchIdling samples, in each tick, whether the nodes do nothing while a call is under way.
-func (w *world) watchIdling(idle time.Duration) {
-	idle += tick
-	occupied := slices.ContainsFunc(w.nodes[:], func(n *node) bool { return n.dead || len(n.pool) > 0 || n.clock > w.now })
-	if occupied || w.worked || w.calls == 0 {
-		idle = 0
-	}
-	w.result.LongestIdle, w.worked = max(w.result.LongestIdle, idle), false
-	w.after(tick, func() { w.watchIdling(idle) })
 }
 
 // timeAt returns what the clocks show at a time of the run.
