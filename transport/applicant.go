@@ -147,7 +147,7 @@ func (s *Server) awaitSeat(a *applicant, key Key) (waited bool) {
 		s.mu.Lock()
 		postponed := s.acceptor.Postpones(a.admitted, key)
 		s.mu.Unlock()
-		if !postponed || !sleep(a.wire.gone, admission.SeatPoll) {
+		if !postponed || !sleep(a.wire.gone, admission.Tick) {
 			break
 		}
 	}

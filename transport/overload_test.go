@@ -63,7 +63,7 @@ func TestProvenNewcomerGetsInAsSoonAsTheOverloadEnds(t *testing.T) {
 			t.Errorf("during a lasting overload: %v after %v", got.kind, got.took)
 		}
 		time.AfterFunc(time.Second, func() { s.delay.Store(0) })
-		if got := s.connect(1, 1); got.kind != 0 || got.took > time.Second+admission.SeatPoll {
+		if got := s.connect(1, 1); got.kind != 0 || got.took > time.Second+admission.Tick {
 			t.Errorf("during an overload of a second: %v after %v", got.kind, got.took)
 		}
 	})

@@ -184,14 +184,12 @@ func (a *Acceptor[S]) Begin(c *Conn[S], left bool, now time.Time) Verdict {
 	return Crowded
 }
 
-// Postpones reports whether Seat would refuse a proven key for a lack of CPU time. The driver then asks again after
-// SeatPoll, for up to HandshakeWait. A refused dialer backs off, and the node would idle if its overload ended meanwhile.
+// Postpones reports whether Seat would refuse a proven key for a lack of CPU time. The driver then asks again in
+// each Tick, for up to HandshakeWait. A refused dialer backs off, and the node would idle if its overload ended meanwhile.
+// Asking costs little, because in a lasting overload the pauses let only 15 connections wait for their seats.
 func (a *Acceptor[S]) Postpones(c *Conn[S], key Key) bool {
 	return !c.turn.returning && a.refusesForDelay(key)
 }
-
-// SeatPoll costs little, because in a lasting overload the pauses let only 15 connections wait for their seats.
-const SeatPoll = tick
 
 // Seat says whether a connection that has proven an allowed key becomes a link. Another may have to go for it.
 func (a *Acceptor[S]) Seat(c *Conn[S], key Key, now time.Time) (_ Verdict, evicted []*Conn[S]) {

@@ -146,7 +146,7 @@ func TestPauseEndsWithTheDelay(t *testing.T) {
 	delay = 0
 	at, _ := a.NextTurn()
 	a.Dispatch(at)
-	if !next.turn.granted || at.Sub(now) > tick {
+	if !next.turn.granted || at.Sub(now) > Tick {
 		t.Errorf("after %v, the turn is granted: %t", at.Sub(now), next.turn.granted)
 	}
 }

@@ -24,23 +24,19 @@ import (
 // For example, 900 hosts arrive at a node that has CPU time for 300. Its clients' usual 20 ms become 200 ms, so it
 // begins eight handshakes a second. It admits nobody from the number of hosts on that it can just serve.
 const (
-	// delayPeriod limits the cost of measuring, which sorts all waiting connections. It is below the longest pause.
-	delayPeriod = 100 * time.Millisecond
 	// leastWaiters is the number of connections, and of keys, below which a median says nothing about the node.
 	leastWaiters = 16
 	// manyWaiters is the number from which they send a request in about every other tick.
 	manyWaiters = 50
-	// leastLinks is the number of connections below which fewer newcomers would not relieve a node.
-	leastLinks = 64
 	// requestSteps is how often a request waits for a replica: as itself, and in each of the three phases.
 	requestSteps = 4
-	// WaitMemory is for how long a wait counts after it has ended, and a delay after it was measured.
+	// WaitMemory is for how long a wait counts after it has ended, and a delay or a sample after it was taken.
 	// It spans ten measurements, so that callers which pause between their requests still count.
 	WaitMemory = time.Second
 	// abandonedAfter exceeds a client's longest pause between two copies of a request.
 	abandonedAfter = 3 * time.Second
-	// maxUsualWait keeps an outage from passing for the usual wait.
-	maxUsualWait = 500 * time.Millisecond
+	// viewTimeout is the default of a group. A longer wait is an outage, so it is never the usual one, and no mean reaches further back.
+	viewTimeout = 500 * time.Millisecond
 )
 
 // Delay measures by how much a lack of CPU time delays the node's clients, whose connections have type C.
@@ -123,7 +119,7 @@ func (w waiter) wait(now time.Time) (length time.Duration, ok bool) {
 
 // Measure applies rules 2 to 4, if that is due.
 func (d *Delay[C]) Measure(now time.Time, load Load) (m Measurement, due bool) {
-	if now.Sub(d.measuredAt) < delayPeriod {
+	if now.Sub(d.measuredAt) < samplePeriod {
 		return m, false
 	}
 	d.measuredAt, d.waits = now, d.waits[:0]
@@ -143,7 +139,7 @@ func (d *Delay[C]) Measure(now time.Time, load Load) (m Measurement, due bool) {
 	if median, ok := d.median(load); ok && load.Busy {
 		m = Measurement{max(median-d.usual, 0), now}
 	} else if ok {
-		d.usual += (min(median, maxUsualWait) - d.usual) / 16
+		d.usual += (min(median, viewTimeout) - d.usual) / 16
 	}
 	return m, true
 }
@@ -187,14 +183,14 @@ func (m Measurement) Current(now time.Time, links int, quiet bool, runQueue func
 	if now.Sub(m.at) <= WaitMemory {
 		delay = m.length
 	}
-	if delay == 0 && links < leastLinks {
+	if delay == 0 && links < MinKeyShare {
 		return 0
 	}
 	q := runQueue()
 	if q.idle || (quiet && q.prompt) {
 		return 0
 	}
-	if links >= leastLinks {
+	if links >= MinKeyShare {
 		delay = max(delay, requestSteps*q.mean)
 	}
 	return delay

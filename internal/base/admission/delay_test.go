@@ -151,12 +151,12 @@ func TestClientDelayOverTime(t *testing.T) {
 				for _, l := range links {
 					d.Asked(l, d.waiters[l].key, time.Now())
 				}
-				d.after(delayPeriod, false)
+				d.after(samplePeriod, false)
 			}
 			d.answer(links)
 			d.after(2*WaitMemory, false)
 			d.ask(leastWaiters)
-			return d.after(maxUsualWait+wait, true).Round(time.Millisecond)
+			return d.after(viewTimeout+wait, true).Round(time.Millisecond)
 		}, wait},
 		"the links are long": {func(d *delayTrial) time.Duration {
 			for range 200 {
@@ -165,7 +165,7 @@ func TestClientDelayOverTime(t *testing.T) {
 				d.answer(links)
 				d.after(0, false)
 			}
-			return d.after(delayPeriod, true).Round(time.Millisecond)
+			return d.after(samplePeriod, true).Round(time.Millisecond)
 		}, 0},
 	})
 }
@@ -174,7 +174,7 @@ func TestConnectionsAreForgottenOnceTheyAreQuiet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d delayTrial
 		d.answer(d.ask(manyWaiters))
-		if d.after(delayPeriod, false); !d.ManyCallers() {
+		if d.after(samplePeriod, false); !d.ManyCallers() {
 			t.Errorf("%d callers are not many", manyWaiters)
 		}
 		if d.after(WaitMemory, false); d.ManyCallers() || len(d.waiters) > 0 {
@@ -193,11 +193,11 @@ func TestDelayEndsOnlyWhenNoRequestWaitsOrTheNodeIsQuiet(t *testing.T) {
 		{true, false, 0, OverloadDelay},
 		{false, false, 0, 0},
 		{true, true, 0, 0},
-		{true, true, tick, OverloadDelay}, // frames may wait unread
+		{true, true, Tick, OverloadDelay}, // frames may wait unread
 	} {
 		var q RunQueue
 		q.Note(c.cpuWait, c.requestsWait)
-		if got := (Measurement{OverloadDelay, now}).Current(now, leastLinks, c.quiet, func() RunQueue { return q }); got != c.want {
+		if got := (Measurement{OverloadDelay, now}).Current(now, MinKeyShare, c.quiet, func() RunQueue { return q }); got != c.want {
 			t.Errorf("%+v: the delay is %v", c, got)
 		}
 	}
@@ -205,7 +205,7 @@ func TestDelayEndsOnlyWhenNoRequestWaitsOrTheNodeIsQuiet(t *testing.T) {
 
 func TestWaitForTheCPUDelaysOnlyANodeWithManyLinks(t *testing.T) {
 	wait := func() RunQueue { return RunQueue{mean: time.Second} }
-	few, many := Measurement{}.Current(time.Unix(1, 0), leastLinks-1, false, wait), Measurement{}.Current(time.Unix(1, 0), leastLinks, false, wait)
+	few, many := Measurement{}.Current(time.Unix(1, 0), MinKeyShare-1, false, wait), Measurement{}.Current(time.Unix(1, 0), MinKeyShare, false, wait)
 	if few != 0 || many != requestSteps*time.Second {
 		t.Errorf("the delay is %v with few links, and %v with many", few, many)
 	}

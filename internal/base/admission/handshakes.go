@@ -57,8 +57,8 @@ const (
 
 	// ToleratedDelay is well above what a batch of requests causes.
 	ToleratedDelay = 50 * time.Millisecond
-	// OverloadDelay is half of the default view timeout.
-	OverloadDelay = 250 * time.Millisecond
+	// OverloadDelay leaves the primary half of its time.
+	OverloadDelay = viewTimeout / 2
 	// SuspectTime makes a flood need 300 networks to take all turns at the longest pause.
 	SuspectTime = time.Minute
 )
@@ -191,7 +191,7 @@ func (h *handshakes) charge(from netip.Prefix, refunded, wasted bool, now time.T
 func (h *handshakes) updatePause(now time.Time) {
 	h.resumeAt = h.pausedAt.Add(h.pause())
 	if h.starting {
-		h.resumeAt = later(h.resumeAt, now.Add(tick))
+		h.resumeAt = later(h.resumeAt, now.Add(Tick))
 	}
 }
 
@@ -210,7 +210,7 @@ func (h *handshakes) dispatch(now time.Time) {
 		q, at := h.nextNetwork(now)
 		if q == nil {
 			h.wakeAt = at
-			if soon := now.Add(tick); h.resumeAt.After(soon) && at.After(soon) { // the pause may end early
+			if soon := now.Add(Tick); h.resumeAt.After(soon) && at.After(soon) { // the pause may end early
 				h.wakeAt = soon
 			}
 			return

@@ -20,7 +20,8 @@ import (
 // For example, a server has room for 1,000 links, of which a fleet with one key has 800. Another key opens
 // 200 from one address, and is then refused. A new host of the fleet, at a new address, displaces the newest of those 200.
 const (
-	// MinKeyShare lets a small application run on a server that others have filled.
+	// MinKeyShare is the links of a small application. It can run on a server that others have filled, and
+	// a server with fewer links gains nothing by holding newcomers back.
 	MinKeyShare = 64
 	// heavyKeys is how many large fleets can all have their guaranteed share at once.
 	heavyKeys = 8

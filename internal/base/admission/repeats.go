@@ -19,8 +19,6 @@ const (
 	repeatsEach = 8
 	// maxRepeats covers the requests that a replica can hold. It bounds the burst that a key can save up for.
 	maxRepeats = repeatsEach * maxInFlight
-	// repeatBytes is the size of frame that counts as one repeat. Correct clients rarely repeat longer ones.
-	repeatBytes = 4 << 10
 )
 
 // patience lets each connection repeat a few requests for ever, as during an outage. Its unit of time is the second.
@@ -31,9 +29,9 @@ type repeats int
 
 func (r *repeats) earn() { *r = min(*r+repeatsEach, maxRepeats) }
 
-// spend reports whether a useless request has been earned.
+// spend reports whether a useless request has been earned. Its bytes count as in its cost, and correct clients rarely repeat long ones.
 func (r *repeats) spend(request Call) bool {
-	cost := repeats(1 + len(request.Frame.Raw())/repeatBytes)
+	cost := repeats(1 + len(request.Frame.Raw())/requestCost)
 	if *r < cost {
 		return false
 	}

@@ -3,10 +3,9 @@ package admission
 import "time"
 
 const (
-	// idleTime is the pause after which the samples say nothing about the present.
-	idleTime = 2 * time.Second
-	// saturationPeriod spans ten ticks, so that one long round does not make the loop count as busy.
-	saturationPeriod = 100 * time.Millisecond
+	// samplePeriod is how often a node judges its load. One long round does not dominate ten ticks, and sorting all
+	// waiting connections so often costs little. It is below the longest pause between newcomers.
+	samplePeriod = 10 * Tick
 	// saturatedWait is the mean wait for a CPU that shows a lack of them. On an idle machine, timers are up to 1 ms late.
 	saturatedWait = 2 * time.Millisecond
 )
@@ -22,15 +21,15 @@ type Saturation struct {
 }
 
 // Waited observes a wait for a CPU. A single one is never enough.
-func (s *Saturation) Waited(wait time.Duration) { s.wait += (min(wait, 2*tick) - s.wait) / 16 }
+func (s *Saturation) Waited(wait time.Duration) { s.wait += (min(wait, 2*Tick) - s.wait) / 16 }
 
 // Worked observes for how long the loop lock was held.
 func (s *Saturation) Worked(took time.Duration) { s.work += took }
 
 // Busy reports whether CPU time limits the node.
 func (s *Saturation) Busy(now time.Time) bool {
-	if elapsed := now.Sub(s.began); elapsed >= saturationPeriod {
-		if elapsed-s.work > idleTime { // an idle node takes no samples
+	if elapsed := now.Sub(s.began); elapsed >= samplePeriod {
+		if elapsed-s.work > WaitMemory { // an idle node takes no samples
 			s.wait = 0
 		}
 		s.began, s.work, s.loopBusy = now, 0, s.work > elapsed/2
@@ -53,7 +52,6 @@ func (q *RunQueue) Note(wait time.Duration, requestsWait bool) {
 	if q.idle {
 		q.mean = 0
 	}
-	const memory = 500 * time.Millisecond // the default view timeout
-	wait = min(wait, memory/4)            // a single pause of the process is no overload
-	q.mean += (wait - q.mean) * ((tick + wait) / time.Millisecond) / (memory / time.Millisecond)
+	wait = min(wait, viewTimeout/4) // a single pause of the process is no overload
+	q.mean += (wait - q.mean) * ((Tick + wait) / time.Millisecond) / (viewTimeout / time.Millisecond)
 }

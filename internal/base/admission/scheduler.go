@@ -7,22 +7,21 @@ import (
 )
 
 const (
-	// tick is the period of a node's clock, and so of the rounds that only time causes.
-	tick = 10 * time.Millisecond
-	// replicaTime is a round's slice for replicas. It ends, so that a faulty one cannot stop timers and clients.
-	replicaTime = 10 * time.Millisecond
-	// clientTime is its slice for clients, and so the longest that a vote waits for them.
+	// Tick is the period of a node's clock, and so of whatever only time causes. It is also a round's slice for
+	// replicas, so that a faulty one cannot stop timers and clients.
+	Tick = 10 * time.Millisecond
+	// clientTime is a round's slice for clients, and so the longest that a vote waits for them.
 	clientTime = time.Millisecond
 	// quietTime is for how long a node must have had nothing to do before it stops holding work back. Waiting
 	// for a batch, or for peers that share its CPUs, seldom takes more than a tick.
-	quietTime = 2 * tick
+	quietTime = 2 * Tick
 	// replicaBatch is how many frames of replicas are taken between two readings of the clock. They are cheap.
 	replicaBatch = 16
 	// wasteShare gives wasteful connections one part in so many of the time, which lets a correct one recover.
 	wasteShare = 100
-	// maxWasteDebt caps what they owe, so that they wait for at most a second. A frame
-	// that took longer has most likely met a stall of the process or its disk.
-	maxWasteDebt = time.Second / wasteShare
+	// maxDebt caps every wait that a client's past use of the node causes. It is well below a client's timeout, so that
+	// calls are late and do not fail. Work that took longer has most likely met a stall of the process or its disk.
+	maxDebt = time.Second
 )
 
 // Kind is what a frame is to admission control.
@@ -120,7 +119,7 @@ func (s *Scheduler[R]) Deferred() (after time.Duration, ok bool) {
 		}
 		return after, true
 	}
-	return tick, s.inbox.Waiting(Wasteful)
+	return Tick, s.inbox.Waiting(Wasteful)
 }
 
 // Due reports, at the end of a round, whether the next would release a call from a backlog.
@@ -164,7 +163,7 @@ func (s *Scheduler[R]) EndRound() (quietAt time.Time) {
 
 // Serve delivers the frames of one round, and counts those of connections that are not wasteful.
 func (s *Scheduler[R]) Serve() (count int) {
-	count = s.slice(Preferred, replicaBatch, replicaTime)
+	count = s.slice(Preferred, replicaBatch, Tick)
 	if s.backlogs.calls.Len() > 0 {
 		count += s.release(count > 0)
 	}
@@ -175,7 +174,7 @@ func (s *Scheduler[R]) Serve() (count int) {
 		if s.wasteBudget > 0 {
 			s.slice(Wasteful, 1, s.wasteBudget) // a batch of expensive frames would exceed the cap
 			s.refilledAt = s.driver.Now()
-			s.wasteBudget = max(s.wasteBudget-s.refilledAt.Sub(now), -maxWasteDebt)
+			s.wasteBudget = max(s.wasteBudget-s.refilledAt.Sub(now), -maxDebt/wasteShare)
 		}
 	}
 	s.active = s.active || count > 0

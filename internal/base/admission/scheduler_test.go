@@ -135,7 +135,7 @@ func TestRequestsBeyondAFullBacklogWaitInTheInbox(t *testing.T) {
 // idle lets time pass, with a round in each tick.
 func (n *testNode) idle(ticks int, each func()) {
 	for range ticks {
-		n.now = n.now.Add(tick)
+		n.now = n.now.Add(Tick)
 		n.BeginRound()
 		n.Serve()
 		each()
@@ -162,12 +162,12 @@ func TestQuietNodeLendsAQuotaUnlessItPacesWrites(t *testing.T) {
 func TestLoneKeyWaitsForThePoolUntilItsRequestsAreOld(t *testing.T) {
 	n := newTestNode(t)
 	n.counts = true
-	for number := range uint64(maxInFlight/2 - backlogCount) {
+	for number := range uint64(keyPlaces) {
 		n.Count(newCall(heavy, Request, 100+number), true)
 	}
 	n.send(newCall(heavy, Request, 1))
 	n.send(newCall(heavy, Request, 2))
-	n.idle(int(abandonedAfter/tick), func() {})
+	n.idle(int(abandonedAfter/Tick), func() {})
 	n.expect("while the pool is full")
 	n.Replied(heavy, RequestID{Number: 100})
 	n.expect("after a reply", 1)
@@ -337,7 +337,7 @@ func (n *testNode) order(requests int) {
 func TestRequestsEarnABoundedNumberOfRepeats(t *testing.T) {
 	for name, c := range map[string]struct{ requests, bytes, want int }{
 		"short ones": {10, 100, 10 * repeatsEach},
-		"long ones":  {10, 9 * repeatBytes, repeatsEach},
+		"long ones":  {10, 9 * requestCost, repeatsEach},
 		"saved up":   {maxRepeats, 100, maxRepeats},
 	} {
 		n, request := newTestNode(t), newCall(heavy, Request, 1)

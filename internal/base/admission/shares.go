@@ -27,6 +27,8 @@ const (
 	quotaExpiry = time.Second
 	// maxInFlight is how many requests a replica's pool holds by default. It bounds the memory for one client's.
 	maxInFlight = 4096
+	// keyPlaces is a little below the half of those places that the pool lends to one key.
+	keyPlaces = maxInFlight/2 - backlogCount
 	// maxRivals is the number of recent clients with which one is compared, so that a call costs the same in a large fleet.
 	maxRivals = 16
 )
@@ -38,9 +40,8 @@ const (
 	// A client earns creditFactor times the time that it uses, and that it loses in queues.
 	// One that waits for each reply then keeps about half of its rate (TestClientsShareByCost).
 	creditFactor = 2
-	// maxCredit and maxLost bound what it can save up, and so for how long it can later keep the others waiting.
-	maxCredit = 100 * time.Millisecond
-	maxLost   = time.Second
+	// maxHeadStart is for how long one client may keep the others waiting, with saved credit or with a burst of scans.
+	maxHeadStart = 100 * time.Millisecond
 	// paceCost is roughly the cost over which the group's pace is averaged: one largest request, or a full batch.
 	paceCost = 4 << 20
 )
@@ -144,12 +145,11 @@ func (s *shares) admits(client Key, cost int, now time.Time) bool {
 	return true
 }
 
-// fillsPool reports whether a replica might refuse the client's next request. Its pool lends one key up to half of its
-// places, of which a few are left for others. A refused client would back off, and the node might idle meanwhile.
-// Old requests do not count, so that those which get no reply, or whose group is down, cannot block the key's others.
+// fillsPool reports whether a replica might refuse the client's next request. The client would then back off, and the node
+// might idle meanwhile. Old requests do not count, so that those which get no reply, or whose group is down, cannot
+// block the key's others.
 func (x *account) fillsPool(now time.Time) bool {
-	const places = maxInFlight/2 - backlogCount
-	if len(x.requests) >= places && now.Sub(x.sweptAt) >= tick {
+	if len(x.requests) >= keyPlaces && now.Sub(x.sweptAt) >= Tick {
 		x.sweptAt = now
 		maps.DeleteFunc(x.requests, func(_ RequestID, r request) bool {
 			old := now.Sub(r.began) > abandonedAfter
@@ -159,7 +159,7 @@ func (x *account) fillsPool(now time.Time) bool {
 			return old
 		})
 	}
-	return len(x.requests) >= places
+	return len(x.requests) >= keyPlaces
 }
 
 func (x *account) competes(now time.Time) bool {
@@ -183,7 +183,7 @@ func (x *account) awaited(now time.Time) time.Duration {
 // settle charges a wait to the client for which it was.
 func (s *shares) settle(now time.Time) {
 	if y := s.creditor; y != nil {
-		waited := min(now.Sub(s.waitedAt), maxCredit)
+		waited := min(now.Sub(s.waitedAt), maxHeadStart)
 		if y.lost, s.creditor = y.lost-waited, nil; s.idle {
 			y.credit -= waited
 		}
@@ -193,9 +193,9 @@ func (s *shares) settle(now time.Time) {
 // retryIn returns when time alone may admit a request that was refused.
 func (s *shares) retryIn(now time.Time) time.Duration {
 	if s.creditor == nil {
-		return tick
+		return Tick
 	}
-	return min(s.waitUntil.Sub(now), tick)
+	return min(s.waitUntil.Sub(now), Tick)
 }
 
 // begin counts a request as in flight, and reports whether it is new.
@@ -261,8 +261,8 @@ func (s *shares) end(client Key, id RequestID, ordered bool, now time.Time) (lat
 	s.latency = min(latency, cmp.Or(s.latency, latency))
 	s.virtual = max(s.virtual, r.start)
 	earned := creditFactor * s.timeFor(r, now)
-	x.credit, x.patience = min(x.credit+earned, maxCredit), max(earned, x.patience-x.patience/4)
-	x.lost = min(x.lost+creditFactor*(latency-s.latency), maxLost)
+	x.credit, x.patience = min(x.credit+earned, maxHeadStart), max(earned, x.patience-x.patience/4)
+	x.lost = min(x.lost+creditFactor*(latency-s.latency), maxDebt)
 	return latency, true
 }
 

@@ -13,15 +13,10 @@ const (
 
 	// freeWork is the debt, or the expected work, for which no client waits. Short calls are thus never held back.
 	freeWork = 10 * time.Millisecond
-	// maxDebt is well below a client's timeout, so that a debtor's calls are late and do not fail.
-	maxDebt = time.Second
 	// aloneAfter is the time without a call of another client. One that calls rarely must not find a queue of scans.
+	// So a client whose calls under way have piled up a debt of maxHeadStart also has one request at a time for
+	// as long (TestCheapCallsPrepareNoSecondBurst).
 	aloneAfter = time.Minute
-
-	// A client whose calls under way have piled up burstDebt has one request at a time for burstPenalty.
-	// Others thus meet such a burst at most once a minute (TestCheapCallsPrepareNoSecondBurst).
-	burstDebt    = 100 * time.Millisecond
-	burstPenalty = time.Minute
 )
 
 // work is the part of an account for what only execution reveals: the scans and long results of a
@@ -71,7 +66,7 @@ func (s *shares) admitsWork(client Key, now time.Time) bool {
 // limitsBurst reports whether a client's next request must wait for the answer to its last one.
 // Cheap calls lower the expected work, so without this rule they could prepare burst after burst.
 func (s *shares) limitsBurst(x *account, now time.Time) bool {
-	return x.inFlight > 0 && now.Sub(x.burstAt) < burstPenalty && s.hasRival(x, now)
+	return x.inFlight > 0 && now.Sub(x.burstAt) < aloneAfter && s.hasRival(x, now)
 }
 
 // hasRival reports whether another client has called within aloneAfter.
@@ -100,7 +95,7 @@ func (s *shares) charge(client Key, units int, elapsed time.Duration, now time.T
 			earlier, lightRival = max(x.paidAt.Sub(began), 0), lightRival || !debtor
 		}
 	}
-	if earlier-took > burstDebt {
+	if earlier-took > maxHeadStart {
 		x.burstAt = now
 	}
 	debt := earlier + took

@@ -99,7 +99,7 @@ func TestCheapCallsPrepareNoSecondBurst(t *testing.T) {
 		}
 		return admitted
 	}
-	got := []uint64{burst(0, 1), burst(scan, 1), burst(maxDebt, 12), burst(maxDebt, 12), burst(maxDebt, 12), burst(burstPenalty-2*maxDebt, 12)}
+	got := []uint64{burst(0, 1), burst(scan, 1), burst(maxDebt, 12), burst(maxDebt, 12), burst(maxDebt, 12), burst(aloneAfter-2*maxDebt, 12)}
 	if want := []uint64{1, 1, 12, 1, 1, 12}; !slices.Equal(got, want) {
 		t.Errorf("bursts of %v scans, want %v", got, want)
 	}

@@ -179,7 +179,7 @@ func (c *connection) awaitSeat(until time.Duration) {
 	}
 	if n.server.acceptor.Postpones(c.admitted, c.host.key) && n.clock < until {
 		n.server.postponed++
-		n.w.at(n.clock+admission.SeatPoll, func() {
+		n.w.at(n.clock+admission.Tick, func() {
 			n.server.run(func() {
 				n.server.postponed--
 				c.awaitSeat(until)
