@@ -147,20 +147,6 @@ func (t *connectionTable) victim(orBusy bool) (victim *connection) {
 	return victim
 }
 
-// evictLargest closes the connection that holds the most memory, if there is one.
-func (t *connectionTable) evictLargest() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var victim *connection
-	var most int64
-	for c := range t.open { //order-free: finds the maximum
-		if size := c.memory.size(); size > most && c.host != inProcess { // its calls end with their HTTP connections
-			victim, most = c, size
-		}
-	}
-	return t.drop(victim, memoryLimit)
-}
-
 // drop closes a connection, unless it is nil, because of a limit.
 func (t *connectionTable) drop(c *connection, why limit) bool {
 	if c == nil {
@@ -200,10 +186,21 @@ func (t *connectionTable) connections() int {
 
 // shed closes connections, largest first, until at most target bytes are reserved.
 func (t *connectionTable) shed(target int64) {
-	for t.budget.used.Load() > target {
-		if !t.evictLargest() {
-			return
+	if t.budget.used.Load() <= target {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var sizes fair.Table[*connection]
+	for c := range t.open { //order-free: finds the maximum
+		if c.host != inProcess { // its calls end with their HTTP connections
+			sizes.Add(c, int(max(c.memory.size(), 0)))
 		}
+	}
+	for t.budget.used.Load() > target && sizes.Owners() > 0 {
+		c := sizes.Heaviest()
+		sizes.Add(c, -sizes.Of(c))
+		t.drop(c, memoryLimit)
 	}
 }
 

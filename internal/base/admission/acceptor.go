@@ -44,8 +44,8 @@ type Conn[S any] struct {
 	origin     // its key is zero until it is proven
 	phase      Phase
 	verdict    Verdict
-	neighbours *int        // the applicants of its network, including itself; nil once it is none
-	queues     *handshakes // nil while it is silent
+	neighbours *holding[netip.Prefix] // the applicants of its network, including itself; nil once it is none
+	queues     *handshakes            // nil while it is silent
 	turn       turn
 	refunded   bool      // that turn
 	provenAt   time.Time // zero before
@@ -126,7 +126,7 @@ func (a *Acceptor[S]) Accept(socket S, from netip.Prefix, now time.Time) (*Conn[
 func (a *Acceptor[S]) Screened() time.Duration { return a.applicants.pause(FloodBatch) }
 
 // surplusApplicants removes the unproven connections that are too many, and also returns the last of them.
-// It spares the newest batch, whose hellos may not have been read yet.
+// The hellos of the newest batch may not have been read yet.
 func (a *Acceptor[S]) surplusApplicants(now time.Time) (evicted []*Conn[S], last *Conn[S]) {
 	limit := min(max(a.o.MaxLinks-a.links.count, MinUnproven), maxUnproven)
 	for len(a.applicants.list) > limit || !a.o.UnprovenFiles(len(a.applicants.list)) {

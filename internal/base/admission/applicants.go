@@ -24,20 +24,14 @@ const (
 
 // applicants are the connections of a server that have not proven a key.
 type applicants[S any] struct {
-	list      []*Conn[S]            // oldest first
-	byNetwork map[netip.Prefix]*int // how many there are of each network that has some
-	closed    int                   // for a lack of room, since the last pause
+	list      []*Conn[S] // oldest first
+	byNetwork Table[netip.Prefix]
+	closed    int // for a lack of room, since the last pause
 }
 
 func (as *applicants[S]) add(c *Conn[S]) {
-	if as.byNetwork == nil {
-		as.byNetwork = map[netip.Prefix]*int{}
-	}
-	if as.byNetwork[c.from] == nil {
-		as.byNetwork[c.from] = new(int)
-	}
-	c.neighbours = as.byNetwork[c.from]
-	*c.neighbours++
+	as.byNetwork.Add(c.from, 1)
+	c.neighbours = as.byNetwork.byOwner[c.from]
 	as.list = append(as.list, c)
 }
 
@@ -51,25 +45,21 @@ func (as *applicants[S]) remove(c *Conn[S]) {
 	}
 	at := slices.Index(as.list, c)
 	as.list = slices.Delete(as.list, at, at+1)
-	*c.neighbours--
-	if *c.neighbours == 0 {
-		delete(as.byNetwork, c.from)
-	}
+	as.byNetwork.Add(c.from, -1)
 	c.neighbours = nil
 }
 
-// crowding returns the applicant that loses its place, which is of the network that has the most.
-// That is its oldest silent one, or else its newest that waits, so that work which has begun is
-// finished. The newest spare applicants had no time to say anything, and are left out unless they have.
-func (as *applicants[S]) crowding(spare int) *Conn[S] {
-	worst := as.list[0]
+// crowding returns the applicant that loses its place, among those of the networks that have the most.
+// That is the oldest silent one, or else the newest that waits, so that work which has begun is
+// finished. The newest spare applicants had no time to say anything, so they go only if those networks have no older ones.
+func (as *applicants[S]) crowding(spare int) (worst *Conn[S]) {
+	most := as.byNetwork.Of(as.byNetwork.Heaviest())
 	for i, a := range as.list {
 		switch {
+		case a.neighbours.amount < most:
+		case worst == nil:
+			worst = a
 		case a.phase == Silent && i >= len(as.list)-spare:
-		case *a.neighbours != *worst.neighbours:
-			if *a.neighbours > *worst.neighbours {
-				worst = a
-			}
 		case a.phase < worst.phase, a.phase == Waiting && worst.phase == Waiting:
 			worst = a
 		}
