@@ -73,7 +73,7 @@ func TestCorrectClientsOfAnyShape(t *testing.T) {
 
 // These shapes need a rule that few others do.
 func TestNoNodeIdlesForAdmission(t *testing.T) {
-	for name, seed := range map[string]uint64{"quotas on long links": 13, "pauses during a stall": 298, "more callers than the pool takes": 838} {
+	for name, seed := range map[string]uint64{"quotas on long links": 128, "pauses that outlast the load": 281, "more callers than the pool takes": 838} {
 		t.Run(name, func(t *testing.T) { expectNoHarm(t, correctShape(seed)) })
 	}
 }
