@@ -17,7 +17,7 @@ func TestRequestCountsForTheKeyOfItsConnection(t *testing.T) {
 	for _, c := range connections {
 		p.asked(c.accepted, &wire.Frame{Header: wire.Header{Kind: uint8(pbft.KindRequest)}})
 	}
-	p.delay.measure(time.Now().Add(time.Second), true, p.connections)
+	p.delay.measure(time.Now().Add(time.Second), true, false, p.connections)
 	if delay := p.delay.current(); delay < time.Second {
 		t.Errorf("the delay is %v", delay)
 	}

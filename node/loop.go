@@ -186,7 +186,7 @@ func (n *Node) round(ended *syncResult) error {
 	}
 	began := time.Now()
 	busy := n.load.Busy(began)
-	n.peers.delay.measure(began, busy, n.peers.connections)
+	n.peers.delay.measure(began, busy, n.scheduler.Starting(), n.peers.connections)
 	n.core.SetBusy(busy, n.peers.delay.ManyCallers())
 	if ended != nil {
 		n.synced(*ended)

@@ -136,8 +136,8 @@ type clientDelay struct {
 	quietAt atomic.Int64 // the result of Scheduler.EndRound, since processStart; 0 during a round
 }
 
-func (d *clientDelay) measure(now time.Time, busy bool, connections func(transport.Key) int) {
-	if m, due := d.Measure(now, admission.Load{Busy: busy, Links: int(d.links.Load()), Connections: connections}); due {
+func (d *clientDelay) measure(now time.Time, busy, starting bool, connections func(transport.Key) int) {
+	if m, due := d.Measure(now, admission.Load{Busy: busy, Starting: starting, Links: int(d.links.Load()), Connections: connections}); due {
 		d.latest.Store(new(m))
 	}
 }

@@ -16,6 +16,7 @@ import (
 //     the others. If only a few keys call at all, it takes the wait that the keys with most of the connections reach.
 //  3. While the node has CPU time to spare, that median is the usual wait, which links and disks cause.
 //  4. While it has none, the rest is the delay. The server then admits newcomers slowly, or not at all.
+//     Until its first ordered reply, requests wait for the group to form, and no wait counts.
 //  5. A frame that waits for the CPU has not been read, so a sudden overload shows late in that median. A node with many
 //     connections therefore also samples how long a goroutine waits for the CPU. A request waits as long at each of its steps.
 //  6. Both figures lag by up to a second. A node that has nothing at all to do therefore has no delay, whatever they say.
@@ -72,6 +73,7 @@ type Measurement struct {
 // Load is what a node knows of itself when it measures the delay.
 type Load struct {
 	Busy        bool          // see Saturation
+	Starting    bool          // see Scheduler.Starting
 	Links       int           // accepted connections
 	Connections func(Key) int // of them, those of one key
 }
@@ -125,6 +127,10 @@ func (d *Delay[C]) Measure(now time.Time, load Load) (m Measurement, due bool) {
 	d.measuredAt, d.waits = now, d.waits[:0]
 	d.order = slices.DeleteFunc(d.order, func(l C) bool {
 		w := d.waiters[l]
+		if load.Starting && !w.since.IsZero() {
+			w.since = now
+			d.waiters[l] = w
+		}
 		length, ok := w.wait(now)
 		if ok {
 			d.waits = append(d.waits, keyWait{w.key, length})
@@ -136,9 +142,11 @@ func (d *Delay[C]) Measure(now time.Time, load Load) (m Measurement, due bool) {
 		delete(d.waiters, l)
 		return true
 	})
-	if median, ok := d.median(load); ok && load.Busy {
+	switch median, ok := d.median(load); {
+	case !ok || load.Starting:
+	case load.Busy:
 		m = Measurement{max(median-d.usual, 0), now}
-	} else if ok {
+	default:
 		d.usual += (min(median, viewTimeout) - d.usual) / 16
 	}
 	return m, true

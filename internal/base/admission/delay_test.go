@@ -9,10 +9,11 @@ import (
 // delayTrial drives a Delay in virtual time.
 type delayTrial struct {
 	Delay[*int]
-	latest Measurement
-	links  int
-	keys   byte // used so far
-	count  map[Key]int
+	latest   Measurement
+	starting bool
+	links    int
+	keys     byte // used so far
+	count    map[Key]int
 }
 
 // ask has so many new connections send a request, each with a key of its own.
@@ -46,7 +47,7 @@ func (d *delayTrial) answer(links []*int) {
 // after lets time pass, and returns the delay then.
 func (d *delayTrial) after(pause time.Duration, busy bool) time.Duration {
 	<-time.After(pause)
-	if m, due := d.Measure(time.Now(), Load{busy, d.links, func(key Key) int { return d.count[key] }}); due {
+	if m, due := d.Measure(time.Now(), Load{busy, d.starting, d.links, func(key Key) int { return d.count[key] }}); due {
 		d.latest = m
 	}
 	return d.current()
@@ -139,6 +140,18 @@ func TestClientDelayOverTime(t *testing.T) {
 			return d.after(0, true)
 		}, wait},
 		"the requests are abandoned": {func(d *delayTrial) time.Duration { d.ask(leastWaiters); return d.after(abandonedAfter+1, true) }, 0},
+		"the group is forming": {func(d *delayTrial) time.Duration {
+			d.starting = true
+			d.ask(leastWaiters)
+			return d.after(wait, true)
+		}, 0},
+		"it has just formed": {func(d *delayTrial) time.Duration {
+			d.starting = true
+			d.ask(leastWaiters)
+			d.after(time.Second, true)
+			d.starting = false
+			return d.after(wait, true)
+		}, wait},
 		"the node falls idle": {func(d *delayTrial) time.Duration {
 			d.ask(leastWaiters)
 			d.after(wait, true)

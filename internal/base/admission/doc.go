@@ -18,6 +18,7 @@
 //     up to 3 s more and are then refused, unless their key has few links (TestOverloadedServerKeepsItsLinksAndAdmitsOnlyLightKeys). All that ends
 //     as soon as the node has nothing to do: at once if no request waits for a reply, and otherwise when it is quiet, which
 //     means that it has handled no frame for 20 ms (TestCorrectClientsOfAnyShape, TestNoNodeIdlesForAdmission).
+//     The wait for a restarted group to form is no such delay (TestClientDelayOverTime).
 //  5. A client is returning for a minute after it has lost a link that had held for 5 s. It redials quickly, and rule 4
 //     does not apply to it (TestFleetReturnsAfterARestart). Within a network it alternates with the newcomers that
 //     may begin (TestNewcomerGetsInBesideFalseClaimsFromItsAddress).

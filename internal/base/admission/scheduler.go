@@ -95,6 +95,7 @@ type Scheduler[R any] struct {
 	backlogs backlogs[R]
 	current  RequestID // being delivered
 	exempt   bool      // it is a renewal that counts towards no share
+	started  bool      // an ordered request has been answered
 
 	beganAt   time.Time // of the round
 	chargedAt time.Time // when the round began, or its last work was charged
@@ -362,7 +363,9 @@ func (s *Scheduler[R]) Count(c Call, force bool) bool {
 
 // Replied returns a request's cost to the quota. If the request was in flight and has been ordered, it returns its latency.
 func (s *Scheduler[R]) Replied(client Key, id RequestID) (latency time.Duration, ok bool) {
-	return s.shares.end(client, id, id != s.current, s.driver.Now()) // an immediate reply is cached, or a refusal
+	ordered := id != s.current // an immediate reply is cached, or a refusal
+	s.started = s.started || ordered
+	return s.shares.end(client, id, ordered, s.driver.Now())
 }
 
 // Refused is Replied for the request that is being delivered, if the node does not host its group.
@@ -374,6 +377,9 @@ func (s *Scheduler[R]) Answered(client Key) {
 		x.answer(s.driver.Now())
 	}
 }
+
+// Starting reports whether the node has yet to answer an ordered request.
+func (s *Scheduler[R]) Starting() bool { return !s.started }
 
 // Contended reports whether other clients use the node too.
 func (s *Scheduler[R]) Contended(client Key) bool {

@@ -178,6 +178,16 @@ func TestLoneKeyWaitsForThePoolUntilItsRequestsAreOld(t *testing.T) {
 	}
 }
 
+func TestNodeStartsWithItsFirstOrderedReply(t *testing.T) {
+	n, c := newTestNode(t), newCall(heavy, Request, 1)
+	n.FromClient(c, func() bool { n.Replied(heavy, c.ID); return false })
+	afterCached := n.Starting()
+	n.Replied(heavy, RequestID{Number: 2}) // like a renewal, it counts towards no share
+	if !afterCached || n.Starting() {
+		t.Errorf("starting after a cached reply: %t, and after an ordered one: %t", afterCached, n.Starting())
+	}
+}
+
 func TestStallDelaysWastefulConnectionsForASecond(t *testing.T) {
 	n := newTestNode(t)
 	n.useless = true

@@ -84,7 +84,8 @@ func (n *node) wake(after time.Duration) {
 
 func (n *node) round() {
 	began := n.scheduler.BeginRound()
-	load := admission.Load{Busy: n.saturation.Busy(began), Links: n.server.acceptor.Occupancy().Links, Connections: n.Connections}
+	load := admission.Load{Busy: n.saturation.Busy(began), Starting: n.scheduler.Starting(),
+		Links: n.server.acceptor.Occupancy().Links, Connections: n.Connections}
 	if m, due := n.delay.Measure(began, load); due {
 		n.measured = m
 	}
