@@ -50,8 +50,8 @@ func (p *Part) holder(key []byte) *Client {
 //   - names only single keys, without new leases, revisions or nested transactions, and otherwise
 //     fails with ErrCrossRoute and kv.CodeNotFlat. Before protocol version 4, a key that has a lease
 //     can make it fail with kv.CodeLeasedKey;
-//   - spans at most 32 keyspaces or shards, and has the limits of a kv.Txn in each part and in each
-//     keyspace. It reads at most 2 MiB from each keyspace;
+//   - spans at most 256 keyspaces or shards, or 32 before protocol version 7, and has the limits of a
+//     kv.Txn in each part and in each keyspace. It reads at most 2 MiB from each keyspace;
 //   - must reach the replicas of all its keyspaces within 7 s, whatever the timeout;
 //   - takes no locks if it only reads, unless its keys keep changing. With a read-only client key it
 //     then keeps trying without locks; such a key needs protocol version 4;
@@ -134,6 +134,9 @@ func (x transaction) repeat(ctx context.Context, retry *backoff) ([]kv.TxnReply,
 	}
 	for restarted := false; ; {
 		p, err := newPlan(x)
+		if err == nil {
+			err = p.checkWidth(ctx)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -229,6 +232,7 @@ type txnState struct {
 	callers    callerQueue
 	hot        hotKeys
 	window     attemptWindow
+	wide       wideWindow
 }
 
 // doubts reports whether a share's part will probably be refused, come late or get no answer.

@@ -67,6 +67,7 @@ func TestTransactionsOnTwoGroups(t *testing.T) {
 		"StoredLimitsApplyToEveryPart":    (*twoGroups).storedLimitsApplyToEveryPart,
 		"SizeLimitsApplyToEveryPart":      (*twoGroups).sizeLimitsApplyToEveryPart,
 		"ScanSeesAcknowledgedTransaction": (*twoGroups).scanSeesAcknowledgedTransaction,
+		"SharedFenceExcludesNobody":       (*twoGroups).sharedFenceExcludesNobody,
 		"NowNeedsNoRightToWrite":          (*twoGroups).nowNeedsNoRightToWrite,
 	} {
 		t.Run(name, func(t *testing.T) {

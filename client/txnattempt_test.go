@@ -193,7 +193,7 @@ func TestTransactionBeyondALimitIsNotSent(t *testing.T) {
 		a, b, key := s.c.Keyspace("a"), s.c.Keyspace("b"), []byte("k")
 		var keys []string
 		var keyspaces []Part
-		for i := range kv.MaxTxnOps + 1 {
+		for i := range twophase.MaxParts {
 			keys, keyspaces = append(keys, fmt.Sprint(i)), append(keyspaces, s.c.Keyspace(fmt.Sprint(i)).Part(putsOf("k")))
 		}
 		one := func(op kv.Op) []Part { return []Part{b.Part(kv.Txn{Else: []kv.Op{op}})} }
@@ -205,9 +205,9 @@ func TestTransactionBeyondALimitIsNotSent(t *testing.T) {
 			want  error // may be nil
 			text  string
 		}{
-			{keyspaces[:twophase.MaxParts], kv.CodeTooManyOps, "more than 32 keyspaces"},
-			{[]Part{b.Part(putsOf(keys...))}, kv.CodeTooManyOps, "128 that max-txn-ops"},
-			{[]Part{b.Part(putsOf(keys[:100]...)), b.Part(putsOf(keys[100:]...))}, kv.CodeTooManyOps, "128 that max-txn-ops"},
+			{keyspaces[:twophase.MaxParts], kv.CodeTooManyOps, "more than 256 keyspaces"},
+			{[]Part{b.Part(putsOf(keys[:kv.MaxTxnOps+1]...))}, kv.CodeTooManyOps, "128 that max-txn-ops"},
+			{[]Part{b.Part(putsOf(keys[:100]...)), b.Part(putsOf(keys[100 : kv.MaxTxnOps+1]...))}, kv.CodeTooManyOps, "128 that max-txn-ops"},
 			{one(kv.Put{Key: key, Value: make([]byte, kv.MaxOp)}), kv.CodeTooLarge, "max-request-bytes"},
 			{[]Part{half("x"), half("y")}, kv.CodeTooLarge, "max-request-bytes"},
 			{one(kv.Put{Key: make([]byte, kv.MaxKey+1)}), kv.CodeKeyTooLarge, "8 KiB"},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -98,11 +99,35 @@ func (p *plan) shareOf(part int, key []byte) (*share, error) {
 	} else if string(c.conn.Name) == string(pbft.ClusterKeyspace) {
 		return nil, Refuse("use another keyspace", "keyspace %q is reserved for the cluster, and cannot take part in a transaction", c.conn.Name)
 	} else if len(p.shares) == twophase.MaxParts {
-		return nil, tableError(kv.CodeTooManyOps, "split the transaction, or give keys that change together the same route",
-			"the transaction spans more than %d keyspaces or shards, which is the limit", twophase.MaxParts)
+		return nil, tableError(kv.CodeTooManyOps, narrowerAdvice, "the transaction spans more than %d keyspaces or shards, which is the limit", twophase.MaxParts)
 	}
 	p.shares = append(p.shares, &share{c: c})
 	return p.shares[len(p.shares)-1], nil
+}
+
+const narrowerAdvice = "split the transaction, or give keys that change together the same route"
+
+func (p *plan) wide() bool { return len(p.shares) > twophase.NarrowParts }
+
+// checkWidth refuses a wide transaction unless the cluster has the protocol version for it.
+func (p *plan) checkWidth(ctx context.Context) error {
+	if !p.wide() {
+		return nil
+	}
+	c := p.shares[0].c
+	limits, err := c.txns.limitsOf(ctx, c)
+	if err == nil && !protocol.Has(limits.Protocol, protocol.WideTransactions) {
+		limits, err = c.txns.readLimits(ctx, c) // it may have been upgraded since
+	}
+	if err == nil && !protocol.Has(limits.Protocol, protocol.WideTransactions) {
+		return tooWideForProtocol()
+	}
+	return err
+}
+
+func tooWideForProtocol() error {
+	return tableError(kv.CodeTooManyOps, "run `tagma upgrade`, "+narrowerAdvice,
+		"the transaction spans more than %d keyspaces or shards, which is the limit before protocol version %d", twophase.NarrowParts, protocol.WideTransactions.Since())
 }
 
 // try makes one attempt, which should be over by end. It returns replies if the transaction has committed.
@@ -116,7 +141,11 @@ func (p *plan) try(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
 	if p.unlocked {
 		return p.tryUnlocked(ctx, end)
 	}
-	defer p.enterWindow(ctx)()
+	leave, ok := p.enterWindow(ctx)
+	if !ok {
+		return nil, noTurn()
+	}
+	defer leave()
 	a, err := newAttempt(ctx, p)
 	if err != nil {
 		return nil, err
@@ -124,6 +153,9 @@ func (p *plan) try(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
 	var replies []kv.TxnReply
 	succeeded, err := a.run(outcome.Unrecorded(ctx), end) // the parts of an aborted attempt leave nothing
 	p.turns.learn(ctx, a)
+	if p.wide() && errors.Is(err, errors.ErrUnsupported) { // one of its groups has yet to activate the version
+		return nil, tooWideForProtocol()
+	}
 	if err == nil {
 		if a.noteWrites(succeeded) {
 			outcome.Note(ctx, outcome.Made)

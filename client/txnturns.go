@@ -188,6 +188,7 @@ func (t *turns) awaitKeyspaces(ctx context.Context, shares []*share) bool {
 	t.barReaders(ctx, shares)
 	shares = slices.DeleteFunc(slices.Clone(shares), func(s *share) bool { return !t.contended[s.keyspace()] })
 	slices.SortFunc(shares, func(a, b *share) int { return cmp.Compare(a.keyspace(), b.keyspace()) })
+	shares = shares[:min(len(shares), twophase.NarrowParts)] // each takes a round trip, and the first turn must outlast them all
 	waiting, stop := context.WithDeadline(ctx, t.lastStart())
 	defer stop()
 	for i, s := range shares {

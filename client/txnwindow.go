@@ -17,6 +17,9 @@ const (
 	// laneWindow is how many attempts a lane may always have in flight, so that those which
 	// wait for a lost group do not stop the others.
 	laneWindow = keyspaceWindow / 4
+	// wideParts is how many parts of wide transactions may be in flight. Each has two links, and like
+	// keyspaceWindow this leaves three quarters of the key's allowance to locks that outlast their answers.
+	wideParts = twophase.MaxLinks / 2 / 4
 )
 
 // attemptWindow is the flow control of a connection's attempts. Beyond twophase.MaxClientPrepared,
@@ -97,8 +100,63 @@ func (w *attemptWindow) count(l *lane, change int) {
 	}
 }
 
-// enterWindow is attemptWindow.enter for the plan's next attempt.
-func (p *plan) enterWindow(ctx context.Context) (leave func()) {
+// wideWindow bounds the parts of a connection's wide attempts. A few dozen of those would use up the key's
+// allowance or the link, so that all of them fail. They rarely share a lane, so attemptWindow does not hold them back.
+type wideWindow struct {
+	mu       sync.Mutex
+	inFlight int            // parts
+	waiting  []*wideAttempt // in order of arrival
+}
+
+type wideAttempt struct {
+	parts    int
+	admitted chan struct{}
+}
+
+// enter waits until so many parts fit, and reports false if that takes until a time. The caller then calls leave.
+func (w *wideWindow) enter(ctx context.Context, until time.Time, parts int) bool {
+	a := &wideAttempt{parts, make(chan struct{})}
+	w.mu.Lock()
+	w.waiting = append(w.waiting, a)
+	w.admit()
+	w.mu.Unlock()
+	select {
+	case <-a.admitted:
+		return true
+	case <-ctx.Done():
+	case <-time.After(time.Until(until)):
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	at := slices.Index(w.waiting, a)
+	if at >= 0 {
+		w.waiting = slices.Delete(w.waiting, at, at+1)
+		w.admit()
+	}
+	return at < 0
+}
+
+func (w *wideWindow) leave(parts int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.inFlight -= parts
+	w.admit()
+}
+
+// admit starts the attempts that fit. The caller holds the lock.
+func (w *wideWindow) admit() {
+	for ; len(w.waiting) > 0 && w.inFlight+w.waiting[0].parts <= wideParts; w.waiting = w.waiting[1:] {
+		w.inFlight += w.waiting[0].parts
+		close(w.waiting[0].admitted)
+	}
+}
+
+// enterWindow waits until the plan's next attempt fits its window. Only a wide one may fail to get in,
+// because it would have no chance in the time that is then left.
+func (p *plan) enterWindow(ctx context.Context) (leave func(), ok bool) {
+	if w := &p.turns.state.wide; p.wide() {
+		return func() { w.leave(len(p.shares)) }, w.enter(ctx, p.turns.lastStart(), len(p.shares))
+	}
 	keyspaces, until := make([]string, len(p.shares)), p.turns.lastStart()
 	for i, s := range p.shares {
 		keyspaces[i] = s.keyspace()
@@ -106,5 +164,5 @@ func (p *plan) enterWindow(ctx context.Context) (leave func()) {
 	if len(p.turns.places) > 0 { // others wait for its turn to end
 		until = time.Now()
 	}
-	return p.turns.state.window.enter(ctx, until, keyspaces)
+	return p.turns.state.window.enter(ctx, until, keyspaces), true
 }

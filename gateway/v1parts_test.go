@@ -46,10 +46,10 @@ func checkTransactionsAcross(t *testing.T, direct *client.Client, a, b, c string
 	}
 	post(b, `{"then":[{"key":"\udc00","value":""}]}`, 400, "half a character", "not done")
 	many := `{"key":"k"}`
-	for i := range 32 {
+	for i := range 256 {
 		many += fmt.Sprintf(`,{"key":"k","table":"t%d"}`, i)
 	}
-	post(b, `{"then":[`+many+`]}`, 400, "more than 32 keyspaces")
+	post(b, `{"then":[`+many+`]}`, 400, "more than 256 keyspaces")
 
 	// Keyspace c gets users, and ann may use only the key x.
 	for _, call := range [][2]string{

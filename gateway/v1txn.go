@@ -174,7 +174,7 @@ func longReplies(txn *txnparts.Txn) (replies int) {
 	return min(replies, twophase.MaxParts)
 }
 
-// tellTxn encodes one result at a time. Across shards they can have 64 MiB, and six times that as JSON.
+// tellTxn encodes one result at a time. Across shards they can have 512 MiB, and six times that as JSON.
 func (x *v1) tellTxn(reply kv.TxnReply, revision int64) error {
 	for _, r := range reply.Replies {
 		if r, ok := r.(kv.RangeReply); ok && len(r.KVs) > 0 {

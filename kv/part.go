@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -141,15 +142,24 @@ func (d *decoder) partOp(code uint8) Op {
 	case opQueue:
 		return Queue{Ticket: d.ticket(), Reads: d.queuedKeys(), Writes: d.queuedKeys(), Bar: d.Bool()}
 	case opCancel:
-		return Cancel{Manifest: d.Bytes(twophase.MaxManifest)}
+		return Cancel{Manifest: d.manifest()}
 	case opBarrier:
 		return Barrier{Keys: d.interval()}
 	case opPause:
 		return Pause{Token: d.U64(), Resume: d.Bool(), PartsOnly: d.Bool()}
 	}
-	op.Manifest = d.Bytes(twophase.MaxManifest)
+	op.Manifest = d.manifest()
 	op.Part = d.flatTxn()
 	return op
+}
+
+// manifest checks only the length, like all versions. See store.decodeManifest for the rest.
+func (d *decoder) manifest() []byte {
+	raw := d.Bytes(twophase.MaxManifest)
+	if len(raw) > twophase.NarrowManifest {
+		d.require(protocol.WideTransactions)
+	}
+	return raw
 }
 
 func (d *decoder) flatTxn() Txn {
@@ -193,7 +203,7 @@ func isFlat(op Txn) bool {
 func (d *decoder) partReply(code uint8) Reply {
 	switch code {
 	case opTicketedPrepare:
-		return RefusalReply{Stale: d.Bool(), Late: d.Bool(), Silent: string(d.Bytes(twophase.MaxManifest))}
+		return RefusalReply{Stale: d.Bool(), Late: d.Bool(), Silent: string(d.Bytes(twophase.NarrowManifest))}
 	case opQueue:
 		return QueueReply{Turn: d.Bool(), Ahead: int(d.U16())}
 	case opCancel:

@@ -8,6 +8,21 @@ import (
 // PartLinks returns for how many other keyspaces an operation waits if it is a Prepare, and otherwise 0.
 // Replicas ask this of every operation before they order it, so it reads nothing beyond the manifest.
 func (Machine) PartLinks(keyspace, op []byte) int {
+	if m, ok := manifestOf(op); ok {
+		return m.Links(string(keyspace))
+	}
+	return 0
+}
+
+// PartWidth returns how many keyspaces the transaction of a Prepare spans, and 0 for any other operation.
+func (Machine) PartWidth(op []byte) int {
+	if m, ok := manifestOf(op); ok {
+		return len(m.Parts)
+	}
+	return 0
+}
+
+func manifestOf(op []byte) (*twophase.Manifest, bool) {
 	r := wire.NewReader(op)
 	code := r.U8()
 	if code == opInShard {
@@ -25,11 +40,7 @@ func (Machine) PartLinks(keyspace, op []byte) int {
 		r.U64()
 		r.Bool()
 	} else if code != opPrepare {
-		return 0
+		return nil, false
 	}
-	m, ok := twophase.DecodeManifest(r.Bytes(twophase.MaxManifest))
-	if !ok {
-		return 0
-	}
-	return m.Links(string(keyspace))
+	return twophase.DecodeManifest(r.Bytes(twophase.MaxManifest))
 }

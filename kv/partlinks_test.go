@@ -24,6 +24,9 @@ func FuzzPartLinks(f *testing.F) {
 		if m, ok := twophase.DecodeManifest(part.Manifest); ok {
 			want = m.Links("a")
 		}
+		if m, ok := twophase.DecodeManifest(part.Manifest); ok && (Machine{}).PartWidth(raw) != len(m.Parts) {
+			t.Errorf("%+v has the width %d", op, Machine{}.PartWidth(raw))
+		}
 		if err == nil && got != want {
 			t.Errorf("%+v has %d links; want %d", op, got, want)
 		}

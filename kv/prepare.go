@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -20,10 +21,16 @@ var refusalCodes = [...]Code{
 	twophase.Forbidden:     CodeConflict, // the policy may lag; otherwise the client reports the forbidden keyspace's own refusal
 }
 
+// decodeManifest reads a manifest that the group's protocol version allows.
+func (s *store) decodeManifest(raw []byte) (*twophase.Manifest, bool) {
+	m, ok := twophase.DecodeManifest(raw)
+	return m, ok && (len(m.Parts) <= twophase.NarrowParts || protocol.Has(s.protocol, protocol.WideTransactions))
+}
+
 // prepare finds whatever could make either branch fail, and then has the part's keys locked.
 // They cannot change until the decision, so the replies hold and the commit cannot fail [I20].
 func (s *store) prepare(op Prepare) (Reply, Code) {
-	m, ok := twophase.DecodeManifest(op.Manifest)
+	m, ok := s.decodeManifest(op.Manifest)
 	ledger := twophase.Of(s.rows, true)
 	if !ok || ledger == nil {
 		return nil, CodeMalformed
@@ -232,7 +239,7 @@ func (Machine) LeavesOutcome(b []byte) bool {
 }
 
 func (s *store) cancel(op Cancel) (Reply, Code) {
-	m, ok := twophase.DecodeManifest(op.Manifest)
+	m, ok := s.decodeManifest(op.Manifest)
 	ledger := twophase.Of(s.rows, true)
 	if !ok || ledger == nil {
 		return nil, CodeMalformed

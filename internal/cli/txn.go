@@ -36,7 +36,7 @@ line, also a comparison, may end with --keyspace, --table and --user. A line wit
 --keyspace alone addresses that keyspace itself, and one with --table alone a table
 of the command's keyspace. All lines of one keyspace or table need the same user.
 Such a transaction is atomic too, but names only single keys without leases, in at
-most 32 keyspaces and shards, and reports no revision. If it keeps conflicting with
+most 256 keyspaces and shards, and reports no revision. If it keeps conflicting with
 others, it does nothing and exits with code 1.
 
 The input is limited to 8 MiB, each section to 128 lines, and keys and values

@@ -55,11 +55,11 @@ del a --user bob --keyspace 'the bank'
 		t.Errorf("got  %+v, %v, %v\nwant %+v", txn.Parts, users, err, want)
 	}
 	many := "\n"
-	for i := range 33 {
+	for i := range 257 {
 		many += fmt.Sprintf("get a --table t%d\n", i)
 	}
 	for text, want := range map[string]string{
-		many:                                "line 34: the transaction names more than 32 keyspaces and tables; split",
+		many:                                "line 258: the transaction names more than 256 keyspaces and tables; split",
 		"\nget a\nget b --user bob":         `line 3: table "orders" of keyspace "shop" has user "bob" here and "ann" on an earlier line`,
 		"\nget a --user bob:secret":         "passwords are not accepted",
 		"\ndel a --keyspace ''":             "1 to 255 bytes, not 0",

@@ -15,11 +15,15 @@ import (
 
 // wideParts returns a request of empty parts, each of which names many keyspaces that do not exist.
 func (x *table) wideParts(keyspace []byte, count int) *pbft.Request {
+	return x.partsOfWidth(twophase.NarrowParts, keyspace, count)
+}
+
+func (x *table) partsOfWidth(width int, keyspace []byte, count int) *pbft.Request {
 	var ops [][]byte
 	for i := range count {
 		m := twophase.Manifest{Client: x.client.Public(), Deadline: x.wall + twophase.Window,
 			Parts: []twophase.Member{{Keyspace: string(keyspace), Digest: sha256.Sum256(kv.Txn{}.Encode())}}}
-		for len(m.Parts) < twophase.MaxParts {
+		for len(m.Parts) < width {
 			m.Parts = append(m.Parts, twophase.Member{Keyspace: fmt.Sprint(x.state.Seq, i, len(m.Parts))})
 		}
 		ops = append(ops, kv.Prepare{Manifest: m.Encode()}.Encode())
@@ -91,7 +95,7 @@ func TestPartsOfAKeyAreBoundedAcrossKeyspaces(t *testing.T) {
 			links += len(p.Notices)
 		}
 	}
-	if links > twophase.MaxLinks || links <= twophase.MaxLinks-twophase.MaxParts {
+	if links > twophase.MaxLinks || links <= twophase.MaxLinks-twophase.NarrowParts {
 		t.Errorf("I7: the members repeat %d notices for one key; want just under %d", links, twophase.MaxLinks)
 	}
 }

@@ -24,7 +24,7 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 	if u == nil {
 		return m.Execute(rows, call), pbft.Done
 	}
-	if u.closed(rows.t.control) && !endsLocks(m, call.Op) {
+	if u.closed(rows.t.control) && !endsLocks(m, call) {
 		return nil, pbft.Refused
 	}
 	// A step may change the request's own session, so it is left to continueDeletions where that runs.

@@ -73,7 +73,26 @@ func (x *Executor) AdmitsParts(q *pbft.Request, uptime uint64, wall int64) bool 
 		d.pacers[q.Client] = &partPacer{}
 	}
 	allowance := x.readAllowance(x.track(), q.Client, wall)
-	return d.pacers[q.Client].admits(links, allowance.Free(), uptime)
+	free := allowance.Free()
+	if free < allowance.FreeFor(twophase.MaxParts) { // only then does the width matter
+		free = allowance.FreeFor(x.narrowestOf(q))
+	}
+	return d.pacers[q.Client].admits(links, free, uptime)
+}
+
+// narrowestOf returns the least width among the transactions of a request that has parts.
+func (x *Executor) narrowestOf(q *pbft.Request) int {
+	m, ok := x.Machine.(interface{ PartWidth(op []byte) int })
+	if !ok {
+		return 0
+	}
+	least := twophase.MaxParts
+	q.Each(func(op []byte) {
+		if width := m.PartWidth(op); width > 0 {
+			least = min(least, width)
+		}
+	})
+	return least
 }
 
 // partsExecuted notes that the allowance now counts the parts of some requests, if they were accepted.

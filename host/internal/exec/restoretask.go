@@ -75,9 +75,9 @@ func (t *tracked) hidden(keyspace []byte, s *group.State) bool {
 
 // endsLocks reports whether a closed keyspace answers an operation all the same. It refuses parts
 // and takes cancellations, or the locks of other shards would last until their deadlines.
-func endsLocks(m machine.Machine, op []byte) bool {
+func endsLocks(m machine.Machine, call machine.Call) bool {
 	x, ok := m.(twophase.Machine)
-	return ok && x.LeavesOutcome(op)
+	return ok && x.LeavesOutcome(call.Op) && known(m, call.Protocol, call.Op)
 }
 
 // restoreProgress is how far a group is with a directory.RestoreTask.

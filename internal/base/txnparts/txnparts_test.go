@@ -47,12 +47,12 @@ func TestRepliesFollowTheOperations(t *testing.T) {
 
 func TestPartsAreBounded(t *testing.T) {
 	var txn Txn
-	for i := range 64 {
-		if err := txn.If(Store{Table: strconv.Itoa(i % 32)}, kv.Compare{}); err != nil {
+	for i := range 2 * 256 {
+		if err := txn.If(Store{Table: strconv.Itoa(i % 256)}, kv.Compare{}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := txn.Then(Store{}, kv.Put{}); err == nil || !strings.Contains(err.Error(), "more than 32") || len(txn.Parts) != 32 {
-		t.Errorf("the 33rd part: %v", err)
+	if err := txn.Then(Store{}, kv.Put{}); err == nil || !strings.Contains(err.Error(), "more than 256") || len(txn.Parts) != 256 {
+		t.Errorf("the 257th part: %v", err)
 	}
 }

@@ -101,6 +101,7 @@ const (
 	DecodedSizes                                        // a service refuses a request that would take too much memory
 	Rollbacks                                           // a group whose states have differed makes its versions jump
 	PromptHistory                                       // a shard follows a change of table-history without a write
+	WideTransactions                                    // a transaction spans up to 256 keyspaces
 )
 
 // Since returns the first version that has the feature.

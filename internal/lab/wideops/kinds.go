@@ -156,7 +156,7 @@ func (h *Habit) manifest(part kv.Txn) []byte {
 	if h.mostly("late deadline") {
 		m.Deadline = h.now + twophase.Window - 1000
 	}
-	m.Parts = list(h.widest("parts", 2, twophase.MaxParts), func() twophase.Member {
+	m.Parts = list(h.widest("parts", 2, twophase.NarrowParts, twophase.MaxParts), func() twophase.Member {
 		return twophase.Member{Keyspace: string(h.name("peer", prefix, pbft.MaxKeyspace)), Digest: digest}
 	})
 	m.Parts[h.choice("own place", 0, 0, 1)].Keyspace = h.keyspace

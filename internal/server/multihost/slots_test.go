@@ -78,7 +78,7 @@ func TestFinishedAfterACommitWaitsForAnotherNotice(t *testing.T) {
 func TestDeferredNoticesBeyondOneNotifyGoIntoTheNext(t *testing.T) {
 	r := newNoticeRig(t, here, there)
 	r.manifest.Parts = r.manifest.Parts[:1]
-	for i := 0; len(r.manifest.Parts) < twophase.MaxParts; i++ {
+	for i := 0; len(r.manifest.Parts) < twophase.NarrowParts; i++ {
 		if name := fmt.Append(nil, "k", i); upperHalf.Has(directory.Position(name)) {
 			r.manifest.Parts = append(r.manifest.Parts, twophase.Member{Keyspace: string(name)})
 		}

@@ -9,7 +9,7 @@ import (
 // The bounds of an Allowance, in links.
 const (
 	MaxLinks = 8192
-	MinLinks = 2 * MaxParts // all parts of the widest transaction fit
+	MinLinks = 2 * NarrowParts // all parts of a transaction fit, unless it is wide; see FreeFor
 
 	linksPerSecond = 2  // that an allowance regains by itself
 	abandonShare   = 16 // an abandoned part costs one in so many of its links
@@ -78,6 +78,13 @@ func (a *Allowance) Free() int {
 	return int(free)
 }
 
+// FreeFor is Free for the parts of a transaction of so many keyspaces. However low the limit has
+// fallen, it leaves room for one such transaction, or a key whose wide transaction has timed out
+// could never commit another. Narrow parts, which cost their sender far fewer bytes, get no such room.
+func (a *Allowance) FreeFor(width int) int {
+	return a.Free() + max(2*width-int(MaxLinks-a.lost), 0)
+}
+
 // count adds the links of a part, or removes them if the number is negative.
 func (a *Allowance) count(id ID, links int) {
 	second := id.Deadline / 1000
@@ -133,7 +140,7 @@ func (l *Ledger) exceedsRights(m *Manifest) bool {
 }
 
 func (l *Ledger) exceedsAllowance(m *Manifest) bool {
-	return l.Bounded && l.Clients.Allowance(m.Client).Free() < m.Links(l.Keyspace)
+	return l.Bounded && l.Clients.Allowance(m.Client).FreeFor(len(m.Parts)) < m.Links(l.Keyspace)
 }
 
 // settleLinks returns the links of a part that ends to its client, and bills the client for an abort.

@@ -1,10 +1,6 @@
 package twophase
 
-import (
-	"slices"
-
-	"github.com/tagma-db/tagma/internal/base/codec"
-)
+import "slices"
 
 // Standing is what a notice means to a member of the group that serves its recipient.
 type Standing uint8
@@ -67,8 +63,7 @@ type Pending struct {
 // Pending yields the open transactions, earliest deadline first.
 func (l *Ledger) Pending(yield func(Pending) bool) {
 	l.Rows.Scan([]byte{rowRecord}, []byte{rowRecord + 1}, func(key, value []byte) bool {
-		r := record{id: idOf(key)}
-		codec.MustDecode(value, &r)
+		r := l.decodeRecord(idOf(key), value)
 		p := Pending{Since: r.since, Urged: r.urged, Locked: r.stage != announcing}
 		for _, peer := range r.awaited() {
 			p.Notices = append(p.Notices, Notice{Link{r.id, l.Keyspace, peer}, r.says()})

@@ -69,7 +69,7 @@ func (l *Ledger) count(r *record, peer int, holds bool) {
 // because its absence would mean an abort [I20].
 func (l *Ledger) commit(r *record) {
 	l.release(r, committed(r.holds))
-	r.stage, r.since, r.heard = announcing, l.Present, 0
+	r.stage, r.since, r.heard = announcing, l.Present, peerSet{}
 	l.Counts.Commits++
 	l.tell(r.id, r.peers, r.says())
 }

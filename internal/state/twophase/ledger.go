@@ -20,6 +20,7 @@ import (
 //	0xe5 | key                  read lock
 //	0xe6 | client 32            its prepared parts 8
 //	0xe7 | deadline 8 | hash 32 the rest of a storedPart that exceeds maxPartRow
+//	0xe7 | the same | 0         the peers of a wide record
 //	0xe8 | lease 8              pin
 //	0xe9 | deadline 8 | hash 32 fence, until the deadline: the client 32 if it has cancelled, or nothing
 //	0xea | client 32            the fences that it has left by Cancel 8
@@ -102,8 +103,9 @@ type Ledger struct {
 	stored   []byte // the head's row as it was loaded
 	waited   bool
 	accepted bool
-	queue    *queue          // nil until openQueue
-	urged    map[holder]bool // since Open; at most one for each part
+	queue    *queue           // nil until openQueue
+	urged    map[holder]bool  // since Open; at most one for each part
+	peers    map[ID]widePeers // that were read since Open; at most one for each wide record
 }
 
 type head struct {
@@ -225,10 +227,30 @@ func (l *Ledger) record(id ID) *record {
 	if !ok {
 		return nil
 	}
+	return l.decodeRecord(id, raw)
+}
+
+// decodeRecord reads the peers of a wide record only once, however many of them a slot hears.
+func (l *Ledger) decodeRecord(id ID, raw []byte) *record {
 	r := &record{id: id}
 	codec.MustDecode(raw, r)
+	if len(r.peers) > 0 {
+		return r
+	}
+	peers, known := l.peers[id]
+	if !known {
+		row, _ := l.Rows.Get(peersKey(id))
+		codec.MustDecode(row, &peers)
+		if l.peers == nil {
+			l.peers = map[ID]widePeers{}
+		}
+		l.peers[id] = peers
+	}
+	r.peers = peers
 	return r
 }
+
+func peersKey(id ID) []byte { return append(id.key(rowPartRest), 0) }
 
 func (l *Ledger) write(r *record) { l.Rows.Set(r.id.key(rowRecord), codec.Encode(r)) }
 
@@ -271,6 +293,9 @@ func (l *Ledger) keepOutcome(id ID, o Outcome) {
 // close replaces a record by its outcome.
 func (l *Ledger) close(r *record, o Outcome) {
 	l.Rows.Delete(r.id.key(rowRecord))
+	if r.wide() {
+		l.Rows.Delete(peersKey(r.id))
+	}
 	l.open--
 	l.keepOutcome(r.id, o)
 }

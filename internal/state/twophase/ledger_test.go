@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/mutation"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -401,4 +402,40 @@ func FuzzDecodeManifest(f *testing.F) {
 			}
 		})
 	})
+}
+
+// countedRows counts the bytes that are written.
+type countedRows struct {
+	machine.Rows
+	written *int
+}
+
+func (r countedRows) Set(key, value []byte) {
+	*r.written += len(value)
+	r.Rows.Set(key, value)
+}
+
+func TestWideCoordinatorHearsEveryPeerAndRewritesNoName(t *testing.T) {
+	for _, width := range []int{NarrowParts + 1, 65, 66, MaxParts} {
+		m := manifest(1, "a")
+		for len(m.Parts) < width {
+			m.Parts = append(m.Parts, Member{Keyspace: fmt.Sprintf("%0*d", maxKeyspace, len(m.Parts))})
+		}
+		k, written := newKeyspace(t, "a"), 0
+		k.prepare(Accepted, m, true, writes("k"))
+		k.Rows = countedRows{k.Rows, &written}
+		for _, kind := range []Kind{VoteThen, Finished} {
+			for _, p := range m.Parts[1:] {
+				if k.at(start); !k.Agenda().Open || k.Locked() != (kind == VoteThen) {
+					t.Fatalf("I20: a coordinator of %d keyspaces has not waited for kind %d from number %d", width, kind, m.Index(p.Keyspace))
+				}
+				k.Deliver(notice(m, p.Keyspace, "a", kind))
+			}
+		}
+		k.at(m.Deadline + Retention + expireTick)
+		k.Expire()
+		if k.Save(); len(k.applied) != 1 || k.rows() != 0 || written > 2*width*maxKeyspace {
+			t.Errorf("a coordinator of %d keyspaces has applied %v, written %d bytes, and is left with %d rows", width, k.applied, written, k.rows())
+		}
+	}
 }

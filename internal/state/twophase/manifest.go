@@ -10,7 +10,8 @@ import (
 
 // Limits. Times are milliseconds.
 const (
-	MaxParts          = 32     // keyspaces of one transaction
+	MaxParts          = 256    // keyspaces of one transaction
+	NarrowParts       = 32     // likewise, without protocol.WideTransactions; a transaction with more is "wide"
 	MaxPrepared       = 1024   // parts that hold locks in one keyspace
 	MaxClientPrepared = 256    // of those, by one client key
 	MaxOverdue        = 4096   // further parts in one keyspace, which wait for a lost group
@@ -18,8 +19,12 @@ const (
 	Window            = 10_000 // before its deadline, in which a transaction can be prepared
 	Retention         = 60_000 // after its deadline, for which its outcome is kept
 
-	// MaxManifest bounds an encoded Manifest.
-	MaxManifest = 32 + 2*8 + 8 + 4 + MaxParts*(4+maxKeyspace+sha256.Size)
+	// MaxManifest bounds an encoded Manifest, and NarrowManifest one that is not wide.
+	MaxManifest    = manifestHead + MaxParts*maxMember
+	NarrowManifest = manifestHead + NarrowParts*maxMember
+
+	manifestHead = 32 + 2*8 + 8 + 4
+	maxMember    = 4 + maxKeyspace + sha256.Size
 
 	maxKeyspace     = 255 // pbft.MaxKeyspace
 	clusterKeyspace = "\x00"
@@ -50,8 +55,12 @@ func (m *Manifest) Code(c *codec.Coder) {
 		codec.Hash(&p.Digest, c)
 	})
 	c.Require(len(m.Parts) >= 2)
-	for i := range m.Parts {
-		c.Require(m.Index(m.Parts[i].Keyspace) == i)
+	if c.Reading() {
+		named := make(map[string]bool, len(m.Parts))
+		for _, p := range m.Parts {
+			named[p.Keyspace] = true
+		}
+		c.Require(len(named) == len(m.Parts))
 	}
 }
 

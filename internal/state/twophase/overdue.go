@@ -143,8 +143,7 @@ func (l *Ledger) lockedFor(millis int64) (old []*record) {
 		if stage(value[0]) == announcing {
 			return true
 		}
-		r := &record{id: idOf(key)}
-		codec.MustDecode(value, r)
+		r := l.decodeRecord(idOf(key), value)
 		if l.elapsed(r.since, millis) {
 			old = append(old, r)
 		}

@@ -64,6 +64,9 @@ func (l *Ledger) Prepare(m *Manifest, p Part, holds bool) {
 	if r.peers[0] == l.Keyspace {
 		r.stage, r.peers = collecting, m.participants()
 	}
+	if r.wide() {
+		l.Rows.Add(peersKey(r.id), codec.Encode((*widePeers)(&r.peers)))
+	}
 	if l.Fair {
 		r.client, r.owner = m.Client, p.Caller.Owner
 		l.Leave(p.Caller)

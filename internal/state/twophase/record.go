@@ -1,6 +1,7 @@
 package twophase
 
 import (
+	"math/bits"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
@@ -22,10 +23,10 @@ const (
 type record struct {
 	id    ID // in the row's key
 	stage stage
-	since int64      // the clocks when the stage began
-	holds bool       // the own compares hold and, at the coordinator, those of all votes so far
-	peers []string   // of the coordinator, the participants; of a participant, the coordinator
-	heard quorum.Set // the peers whose notice has been applied in this stage
+	since int64    // the clocks when the stage began
+	holds bool     // the own compares hold and, at the coordinator, those of all votes so far
+	peers []string // of the coordinator, the participants; of a participant, the coordinator
+	heard peerSet  // the peers whose notice has been applied in this stage
 
 	group, epoch uint64  // in which the tallies were made
 	tallies      []tally // at most maxTallies for each peer
@@ -59,11 +60,10 @@ func (r *record) Code(c *codec.Coder) {
 	codec.Enum(c, &r.stage, stages)
 	codec.Numbers(c, &r.since)
 	c.Bools(&r.holds)
-	codec.List(c, &r.peers, MaxParts-1, codeKeyspace)
-	codec.Numbers(c, &r.heard)
+	r.codePeers(c)
 	codec.Numbers(c, &r.group, &r.epoch)
 	codec.List(c, &r.tallies, maxTallies*MaxParts, func(t *tally, c *codec.Coder) {
-		codec.Enum(c, &t.peer, MaxParts)
+		codec.Enum(c, &t.peer, MaxParts-1)
 		codec.Enum(c, &t.kind, kinds)
 		codec.Numbers(c, &t.seats)
 	})
@@ -76,10 +76,49 @@ func (r *record) Code(c *codec.Coder) {
 	}
 }
 
+// wide reports whether the record is the coordinator's of a wide transaction.
+func (r *record) wide() bool { return len(r.peers) >= NarrowParts }
+
+// codePeers leaves out the names in a wide record. Every statement rewrites a record, so they
+// would make a transaction's writes quadratic. They have a row of their own; see Ledger.decodeRecord.
+func (r *record) codePeers(c *codec.Coder) {
+	inline := &r.peers
+	if r.wide() {
+		inline = new([]string)
+	}
+	codec.List(c, inline, NarrowParts-1, codeKeyspace)
+	words := r.heard[:1]
+	if len(*inline) == 0 {
+		words = r.heard[:]
+	}
+	for i := range words {
+		codec.Numbers(c, &words[i])
+	}
+}
+
+// widePeers is the row that has the names of a wide record's peers.
+type widePeers []string
+
+func (p *widePeers) Code(c *codec.Coder) { codec.List(c, p, MaxParts-1, codeKeyspace) }
+
+// peerSet has one bit for each peer of a record.
+type peerSet [MaxParts / 64]uint64
+
+func (s *peerSet) add(peer int) { s[peer/64] |= 1 << (peer % 64) }
+
+func (s *peerSet) has(peer int) bool { return s[peer/64]&(1<<(peer%64)) != 0 }
+
+func (s *peerSet) count() (n int) {
+	for _, word := range s {
+		n += bits.OnesCount64(word)
+	}
+	return n
+}
+
 // awaited returns the peers that have not been heard in this stage.
 func (r *record) awaited() (peers []string) {
 	for i, peer := range r.peers {
-		if !r.heard.Has(i) {
+		if !r.heard.has(i) {
 			peers = append(peers, peer)
 		}
 	}
@@ -95,9 +134,9 @@ func (r *record) wants(n Notice) (peer int, wanted bool) {
 	case r.stage == voting:
 		return peer, n.Kind == CommitThen || n.Kind == CommitElse || n.Kind == Abort || n.Kind == Stalled && !r.excused
 	case r.stage == collecting:
-		return peer, n.Kind.ToCoordinator() && (!r.heard.Has(peer) || n.Kind.Urgent() && r.urged == 0)
+		return peer, n.Kind.ToCoordinator() && (!r.heard.has(peer) || n.Kind.Urgent() && r.urged == 0)
 	}
-	return peer, n.Kind == Finished && !r.heard.Has(peer)
+	return peer, n.Kind == Finished && !r.heard.has(peer)
 }
 
 // says returns what the keyspace tells the peers that it waits for.
@@ -139,9 +178,9 @@ func (r *record) witnesses(peer int, kind Kind, in Seat) *quorum.Set {
 
 // hear notes that a peer's notice has been applied, and reports whether it was the last.
 func (r *record) hear(peer int) (all bool) {
-	r.heard.Add(peer)
+	r.heard.add(peer)
 	r.tallies = slices.DeleteFunc(r.tallies, func(t tally) bool { return int(t.peer) == peer })
-	return r.heard.Len() == len(r.peers)
+	return r.heard.count() == len(r.peers)
 }
 
 // Key is one that a part locks.

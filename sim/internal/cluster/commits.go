@@ -23,6 +23,7 @@ const (
 	rowOutcome   = 0xe3
 	rowWriteLock = 0xe4
 	rowReadLock  = 0xe5
+	rowPeers     = 0xe7
 	rowFence     = 0xe9
 )
 
@@ -70,6 +71,7 @@ type part struct {
 	locked, applied bool
 	voided          bool    // its keyspace was deleted while it was locked
 	record          string  // its row; empty once that has gone
+	peers           string  // the row that a wide record has beside it
 	kept            bool    // its outcome has a row
 	barred          bool    // its fence has a row
 	fencedIn        *ledger // the group that stored that row for a waiter, or nil
@@ -107,8 +109,8 @@ func (p *part) rowKey(tag byte) []byte {
 	return append(binary.BigEndian.AppendUint64([]byte{tag}, uint64(p.tx.id.Deadline)), p.tx.id.Hash[:]...)
 }
 
-func (p *part) row(l *ledger, tag byte) (value string, ok bool) {
-	value, ok = l.rows[p.k][string(slices.Concat(p.k.hash[:], []byte{0}, p.rowKey(tag)))]
+func (p *part) row(l *ledger, tag byte, suffix ...byte) (value string, ok bool) {
+	value, ok = l.rows[p.k][string(slices.Concat(p.k.hash[:], []byte{0}, p.rowKey(tag), suffix))]
 	return value, ok
 }
 
@@ -371,6 +373,7 @@ func (c *commits) follow(l *ledger, p *part) {
 		c.steps = append(c.steps, "outcome expired")
 	}
 	p.record, p.kept = record, kept
+	p.peers, _ = p.row(l, rowPeers, 0)
 }
 
 // release follows the end of a part's locks.

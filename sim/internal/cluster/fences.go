@@ -54,6 +54,7 @@ func (p *part) urged() (urged bool) {
 	}
 	rows := storage.NewMemRows()
 	rows.Set(p.rowKey(rowRecord), []byte(p.record))
+	rows.Set(append(p.rowKey(rowPeers), 0), []byte(p.peers))
 	for pending := range twophase.Open(twophase.Env{Rows: rows}).Pending {
 		urged = pending.Urged != 0
 	}

@@ -60,6 +60,8 @@ var scenarios = map[string]func(*world){
 	"locked-split":       lockedSplit,
 	"abandoned-split":    abandonedSplit,
 	"deleted-part":       deletedPart,
+	"widest":             widest,
+	"wide-changes":       wideChanges,
 
 	"hostile-tenant": hostileTenant,
 

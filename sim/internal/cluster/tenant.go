@@ -54,17 +54,28 @@ func hostileTenant(w *world) {
 	if d.oneIn(2) {
 		s.nodes, s.groups = len(firstFour), s.groups[:1]
 	}
+	habit := wideops.New(wideops.Options{Client: t.signer.Public(), Prefix: tenantPrefix, Lead: int(w.seed % uint64(wideops.Kinds())), RequestBytes: 128 << 10, Choose: d.IntN})
+	t.follow(s, habit, func() millis { return d.Int64N(2 * second) })
+}
+
+// requestSource is a wideops.Habit, or the requests of a directed test.
+type requestSource interface {
+	Next(now int64) wideops.Request
+}
+
+// follow founds a cluster, sends it some requests with pauses between them, and checks the rule.
+func (t *tenant) follow(s setup, habit requestSource, pause func() millis) {
+	w := t.w
 	w.tenant = t
 	w.found(s)
 	bystander := w.user(w.truth.spaces[0])
 	bystander.do(increment)
 	t.paid, t.rows, t.slots, t.bytes = 0, 0, 0, 0
-	habit := wideops.New(wideops.Options{Client: t.signer.Public(), Prefix: tenantPrefix, Lead: int(w.seed % uint64(wideops.Kinds())), RequestBytes: 128 << 10, Choose: d.IntN})
 	for range tenantRequests {
 		t.send(habit.Next(startWall + w.now))
 		bystander.begin(increment)
 		w.within(second, "a write beside the hostile tenant", bystander.idle)
-		w.sleep(d.Int64N(2 * second))
+		w.sleep(pause())
 	}
 	w.sleep(tenantRest)
 	caused := t.rows + slotWork*t.slots + t.bytes/trafficBytes

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/wideops"
 	"github.com/tagma-db/tagma/internal/state/twophase"
@@ -16,6 +17,47 @@ func TestHostileTenantLeadsWithEveryOperation(t *testing.T) {
 	testenv.LongTier(t)
 	for seed := range uint64(wideops.Kinds()) {
 		run(t, "hostile-tenant", seed, nil)
+	}
+}
+
+// widestParts makes full requests of parts that name the most keyspaces, whose own parts never come.
+type widestParts struct {
+	client    auth.PublicKey
+	place     int // of the tenant's keyspace in the manifests
+	nameBytes int
+}
+
+func (x widestParts) Next(now int64) wideops.Request {
+	r := wideops.Request{Keyspace: tenantPrefix}
+	for r.Bytes < 512<<10 {
+		m := twophase.Manifest{Client: x.client, Deadline: now + twophase.Window - second}
+		for i := range twophase.MaxParts {
+			name := fmt.Sprintf("%s%d.%d.%0*d", tenantPrefix, now%1e5, len(r.Ops), x.nameBytes, i)
+			m.Parts = append(m.Parts, twophase.Member{Keyspace: name, Digest: sha256.Sum256(kv.Txn{}.Encode())})
+		}
+		m.Parts[x.place].Keyspace = tenantPrefix
+		op := kv.Prepare{Manifest: m.Encode()}
+		r.Ops, r.Bytes = append(r.Ops, op), r.Bytes+len(op.Encode())
+	}
+	return r
+}
+
+func TestWidestAbandonedPartsCauseNoMoreThanTheyPay(t *testing.T) {
+	testenv.FullTier(t)
+	for _, x := range []widestParts{{place: 0}, {place: 0, nameBytes: 230}, {place: 1}} {
+		for groups := 1; groups <= 2; groups++ {
+			r := play(func(w *world) {
+				hostile, s := &tenant{w: w, signer: w.newKey()}, overlapping()
+				if x.client = hostile.signer.Public(); groups == 1 {
+					s.nodes, s.groups = len(firstFour), s.groups[:1]
+				}
+				hostile.follow(s, x, func() millis { return second })
+				t.Logf("paid %d for %d rows, %d slots and %d kB", hostile.paid, hostile.rows, hostile.slots, hostile.bytes/1000)
+			}, 1, nil)
+			if r.Violation != "" {
+				t.Errorf("in place %d, with names of %d bytes, in %d groups: %s", x.place, x.nameBytes, groups, r.Violation)
+			}
+		}
 	}
 }
 

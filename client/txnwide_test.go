@@ -1,0 +1,88 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/twophase"
+	"github.com/tagma-db/tagma/kv"
+)
+
+func (s *script) transactIn(width int) error {
+	var parts []Part
+	for i := range width {
+		parts = append(parts, s.c.Keyspace(fmt.Sprint(i)).Part(putsOf("k")))
+	}
+	_, err := s.c.Transact(s.t.Context(), parts...)
+	return err
+}
+
+func TestWideTransactionNeedsProtocol7InAllGroups(t *testing.T) {
+	scripted(t, func(s *script) {
+		expectRefusal := func(when string) {
+			err := s.transactIn(twophase.NarrowParts + 1)
+			if !errors.Is(err, kv.CodeTooManyOps) || Unknown(err) || !strings.Contains(err.Error(), "more than 32 keyspaces") || !strings.Contains(err.Error(), "tagma upgrade") {
+				t.Errorf("%s: %v", when, err)
+			}
+		}
+		s.protocol, s.answer = protocol.V6, accept
+		if expectRefusal("under version 6"); s.sent != nil {
+			t.Errorf("%q were sent", s.sent)
+		}
+		s.protocol = protocol.V7
+		s.must(s.transactIn(twophase.NarrowParts + 1))
+		s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
+			if keyspace == "5" {
+				return nil, kv.CodeMalformed
+			}
+			return accept(keyspace, op)
+		}
+		expectRefusal("while one group lags")
+	})
+}
+
+func TestWideTransactionQueuesInFewKeyspaces(t *testing.T) {
+	scripted(t, func(s *script) {
+		queued := map[string]bool{}
+		s.queues, s.answer = true, func(keyspace string, op kv.Op) (kv.Reply, error) {
+			if _, ok := op.(kv.Queue); ok {
+				queued[keyspace] = true
+				return kv.QueueReply{Turn: true}, nil
+			} else if len(queued) == 0 {
+				return nil, kv.CodeConflict
+			}
+			return accept(keyspace, op)
+		}
+		if err := s.transactIn(100); err != nil || len(queued) != twophase.NarrowParts {
+			t.Errorf("%v after queuing in %d keyspaces", err, len(queued))
+		}
+	})
+}
+
+func TestWideWindowAdmitsInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var w wideWindow
+		enter := func(parts int, patience time.Duration) chan bool {
+			entered := make(chan bool, 1)
+			go func() { entered <- w.enter(context.Background(), time.Now().Add(patience), parts) }()
+			synctest.Wait()
+			return entered
+		}
+		first, impatient, small, last := enter(wideParts-1, time.Hour), enter(2, time.Second), enter(1, time.Hour), enter(1, time.Hour)
+		if !<-first || len(small) > 0 {
+			t.Error("the first attempt waits, or a later one overtakes")
+		}
+		if <-impatient || !<-small || len(last) > 0 {
+			t.Error("an attempt exceeds the window, or one that has given up holds the next back")
+		}
+		if w.leave(wideParts - 1); !<-last || w.inFlight != 2 {
+			t.Errorf("%d parts are in flight", w.inFlight)
+		}
+	})
+}
