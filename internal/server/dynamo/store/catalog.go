@@ -1,0 +1,194 @@
+package store
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"slices"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/catalog"
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// Describe reads a table's schema. Of a table whose deletion is far advanced, only the name is left.
+func (s *Store) Describe(ctx context.Context, name string) (*schema.Table, error) {
+	t, err := s.open(ctx, storedName(name))
+	if errors.Is(err, errHalfDeleted) {
+		s.tasks.request(t.stored)
+		return &schema.Table{Name: name, Deleting: true}, nil
+	} else if err != nil {
+		return nil, err
+	}
+	if t.Schema.Deleting || t.Schema.Settling || t.Schema.Pending() != nil { // somebody waits for it
+		s.tasks.request(t.stored)
+	}
+	return t.Schema, nil
+}
+
+// Create makes a table. It first finishes the deletion of an earlier one of that name.
+func (s *Store) Create(ctx context.Context, definition *schema.Table) error {
+	stored, retry := storedName(definition.Name), newRetries()
+	definition.Format, definition.Version = schema.Format, rand.Text()
+	const steps = 3 // without a rival: delete, create, publish
+	for step := 1; ; step++ {
+		t, err := s.open(ctx, stored)
+		switch {
+		case err == nil && !t.Schema.Deleting:
+			return apierr.New(apierr.InUse, "Table already exists: %s", definition.Name)
+		case err == nil, errors.Is(err, errHalfDeleted):
+			err = s.finishDeletion(ctx, t)
+		case errors.Is(err, errNoSchema):
+			var won bool
+			if won, err = s.publish(ctx, t.rows, definition); won {
+				return nil
+			}
+		case errors.Is(err, client.ErrNoTable):
+			_, err = s.client.CreateTable(ctx, stored, client.TableOptions{TableLayout: client.TableLayout{RouteSeparator: schema.Separator}})
+		}
+		if lostRace := errors.Is(err, client.ErrTableExists) || errors.Is(err, client.ErrNoTable); client.Unknown(err) || (err != nil && !lostRace) {
+			return err
+		} else if step < steps {
+			continue
+		} else if err := retry.wait(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// publish stores the first schema, and reports whether no other creator has been quicker.
+func (s *Store) publish(ctx context.Context, rows *client.Table, definition *schema.Table) (bool, error) {
+	if layout := rows.Layout(); layout.RouteSeparator != schema.Separator || layout.RouteDepth != 1 {
+		return false, apierr.New(apierr.InUse, "Keyspace %q has a table %s that was not made through DynamoDB's API", s.keyspace, definition.Name)
+	}
+	return s.transact(ctx, rows.Part(kv.Txn{Compares: []kv.Compare{kv.Absent(schema.Row)}, Then: []kv.Op{kv.Put{Key: schema.Row, Value: definition.Encode()}}}))
+}
+
+// Alter has change edit a copy of a table's schema, and stores that. It calls change again if somebody else was quicker.
+func (s *Store) Alter(ctx context.Context, name string, change func(*schema.Table) error) (*schema.Table, error) {
+	t, err := s.alter(ctx, name, func(next *schema.Table) error {
+		if next.Deleting {
+			return apierr.New(apierr.InUse, "Attempt to change a resource which is still in use: Table is being deleted: %s", name)
+		}
+		return change(next)
+	})
+	if err != nil {
+		return nil, err
+	} else if t.Schema.Settling {
+		s.tasks.request(t.stored)
+	}
+	return t.Schema, nil
+}
+
+func (s *Store) alter(ctx context.Context, name string, change func(*schema.Table) error) (*Table, error) {
+	for retry := newRetries(); ; {
+		t, err := s.open(ctx, storedName(name))
+		if err != nil {
+			return t, err
+		}
+		next := t.Schema.Clone()
+		if err := change(next); err != nil {
+			return nil, err
+		}
+		sameState := func(a, b schema.Index) bool { return a.ID == b.ID && a.State == b.State }
+		if next.TTL != t.Schema.TTL || !slices.EqualFunc(next.Indexes, t.Schema.Indexes, sameState) {
+			next.Settling = true
+		}
+		if stored, err := s.transact(ctx, t.rows.Part(t.replacement(next))); stored || err != nil {
+			return &Table{Schema: next, handle: t.handle}, err
+		} else if err := retry.wait(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// replacement returns the transaction that stores the table's next schema, which gets a new version.
+func (t *Table) replacement(next *schema.Table) kv.Txn {
+	next.Version = rand.Text()
+	return kv.Txn{Compares: []kv.Compare{t.unchanged()}, Then: []kv.Op{kv.Put{Key: schema.Row, Value: next.Encode()}}}
+}
+
+// Delete deletes a table, and returns its last schema. Once that is marked, any gateway finishes the deletion.
+func (s *Store) Delete(ctx context.Context, name string) (*schema.Table, error) {
+	var last *schema.Table
+	t, err := s.alter(ctx, name, func(next *schema.Table) error {
+		if next.Protected {
+			return apierr.Invalid("Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first.")
+		}
+		next.Deleting, last = true, next
+		return nil
+	})
+	switch {
+	case errors.Is(err, errHalfDeleted):
+		return &schema.Table{Name: name, Deleting: true}, s.finishDeletion(ctx, t)
+	case errors.Is(err, client.ErrNoSpace) && !client.Unknown(err) && last != nil: // the mark needs space, and the deletion does not
+		return last, s.finishDeletion(ctx, t)
+	case err != nil:
+		return nil, err
+	}
+	if s.finishDeletion(ctx, t) != nil {
+		s.tasks.request(t.stored)
+	}
+	return last, nil
+}
+
+func (s *Store) finishDeletion(ctx context.Context, t *Table) error {
+	if err := clearFences(ctx, t); err != nil && !errors.Is(err, client.ErrNoTable) {
+		return err
+	}
+	s.forget(t.stored, client.ErrNoTable)
+	return t.rows.Drop(ctx)
+}
+
+// listed returns the names of the keyspace's Tagma tables, and of some whose creation has failed.
+func (s *Store) listed(ctx context.Context) (names []string, _ error) {
+	all := kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, KeysOnly: true}
+	err := s.client.Keyspace(s.keyspace+catalog.IndexSuffix).Pages(ctx, all, func(page kv.RangeReply, _ int64) error {
+		for _, pair := range page.KVs {
+			names = append(names, string(pair.Key))
+		}
+		return nil
+	})
+	return names, err
+}
+
+// tablesAtOnce is how many tables List reads concurrently.
+const tablesAtOnce = 32
+
+// List returns the first tables whose names come after a given one, among those that the key may read, and whether there are more.
+func (s *Store) List(ctx context.Context, after string, limit int) (names []string, more bool, err error) {
+	stored, err := s.listed(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	long := slices.DeleteFunc(slices.Clone(stored), func(name string) bool { return len(name) < MaxStoredName })
+	short := slices.DeleteFunc(stored, func(name string) bool { return len(name) >= MaxStoredName || name <= after })
+	for ; len(names) <= limit && len(short) > 0; short = short[min(len(short), tablesAtOnce):] {
+		found, err := s.namesOf(ctx, short[:min(len(short), tablesAtOnce)])
+		if err != nil {
+			return nil, false, err
+		}
+		names = append(names, found...)
+	}
+	found, err := s.namesOf(ctx, long) // their order is only known from their schemas
+	names = append(names, slices.DeleteFunc(found, func(name string) bool { return name <= after })...)
+	slices.Sort(names)
+	return names[:min(len(names), limit)], len(names) > limit, err
+}
+
+// namesOf returns the names of those Tagma tables that are DynamoDB tables, and that the key may read.
+func (s *Store) namesOf(ctx context.Context, stored []string) ([]string, error) {
+	names := make([]string, len(stored))
+	err := each(len(stored), tablesAtOnce, func(i int) error {
+		t, err := s.open(ctx, stored[i])
+		if err == nil {
+			names[i] = t.Schema.Name
+		} else if code := Explain(err).Code; code == apierr.Throttling || code == apierr.Internal {
+			return err
+		}
+		return nil
+	})
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" }), err
+}

@@ -1,0 +1,196 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"errors"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// MaxRoutes bounds the partitions of a transaction's items and index entries, with one more for each table and one for the token.
+// A cluster limits the shards, of which there are at most as many. Unlike those, the routes stay the same as a table grows.
+const MaxRoutes = 256
+
+// Change is what a request does to one item.
+type Change struct {
+	Ref
+	// Apply returns the item after the change, or nil to delete it. old is nil if there is none. It is called again
+	// after each conflict, so it must have no effects.
+	Apply func(s *schema.Table, old attr.Map) (attr.Map, error)
+}
+
+// ErrUnchanged is returned by a Change's Apply to succeed without writing.
+var ErrUnchanged = errors.New("the item stays as it is")
+
+// Outcome is the result of a Change.
+type Outcome struct {
+	Old, New attr.Map
+	Written  bool
+	Err      error // of Apply, or because an index cannot have the new item
+}
+
+// item is a row of a commit.
+type item struct {
+	guard    *guard
+	row      []byte
+	revision int64
+	old, new attr.Map
+	written  bool
+}
+
+// apply evaluates a change on top of the earlier ones of this attempt.
+func (it *item) apply(c *Change) Outcome {
+	o, s := Outcome{Old: it.new}, it.guard.table.Schema
+	o.New, o.Err = c.Apply(s, o.Old)
+	if errors.Is(o.Err, ErrUnchanged) {
+		return Outcome{Old: o.Old, New: o.Old}
+	} else if o.Err == nil && o.New != nil {
+		o.Err = s.CheckIndexKeys(o.Old, o.New)
+	}
+	if o.Err == nil {
+		it.new, it.written, o.Written = o.New, true, true
+	}
+	return o
+}
+
+// txn returns the item's share of a transaction.
+func (it *item) txn(writes bool) kv.Txn {
+	op := kv.Txn{Compares: []kv.Compare{kv.ModIs(it.row, it.revision)}}
+	if !writes || !it.written {
+		return op
+	}
+	op.Then = it.guard.table.Schema.EntryChanges(it.row, it.old, it.new)
+	if it.new == nil {
+		op.Then = append(op.Then, kv.DeleteRange{Interval: kv.Key(it.row)})
+	} else {
+		op.Then = append(op.Then, kv.Put{Key: it.row, Value: attr.Encode(it.new)})
+	}
+	return op
+}
+
+// commit is one atomic write, with all its attempts.
+type commit struct {
+	store  *Store
+	items  []*item // of different rows
+	guards []*guard
+	token  *tokenRow // may be nil
+	// evaluate applies the changes to the items as they were read, and reports whether to write.
+	evaluate func() bool
+}
+
+// add makes a row part of the commit.
+func (c *commit) add(r Ref) *item {
+	it := &item{row: r.Row}
+	for _, g := range c.guards {
+		if g.table.rows.ID() == r.Table.rows.ID() {
+			it.guard = g
+		}
+	}
+	if it.guard == nil {
+		it.guard = &guard{r.Table, r.Table.fenceFor(r.Row)}
+		c.guards = append(c.guards, it.guard)
+	}
+	c.items = append(c.items, it)
+	return it
+}
+
+// run makes attempts until one holds. It never makes another after an unknown outcome.
+func (c *commit) run(ctx context.Context) error {
+	held := memory.NewHold(ctx) // until the request ends, because its answer may have the items
+	for retry := newRetries(); ; held.Release() {
+		if err := c.read(ctx, &held); err != nil {
+			return err
+		}
+		writes := c.evaluate()
+		c.store.Pause(BeforeCommit)
+		if !writes && len(c.items) == 1 && c.token == nil { // a single read needs no confirmation
+			return nil
+		}
+		parts, err := c.parts(writes, &held)
+		if err != nil {
+			return err
+		}
+		if done, err := c.store.transact(ctx, parts...); done || err != nil {
+			return err
+		}
+		c.store.Counts.Conflicts.Add(1)
+		if err := retry.wait(ctx); err != nil {
+			return err
+		}
+		if !writes {
+			continue
+		}
+		if err := each(len(c.guards), readsAtOnce, func(i int) error { return c.store.renew(ctx, c.guards[i], retry.end) }); err != nil {
+			return err
+		}
+	}
+}
+
+func (c *commit) read(ctx context.Context, held *memory.Hold) error {
+	refs := make([]Ref, 0, len(c.items)+1)
+	for _, it := range c.items {
+		refs = append(refs, Ref{it.guard.table, it.row})
+	}
+	if c.token != nil {
+		refs = append(refs, c.token.Ref)
+	}
+	_, err := fetch(ctx, refs, func(i int, pair kv.KV) (_ bool, err error) {
+		if i == len(c.items) {
+			return true, c.token.check(ctx, c.store, pair)
+		}
+		it := c.items[i]
+		it.old, err = decode(held, pair)
+		it.revision, it.new, it.written = pair.Mod, it.old, false
+		return true, err
+	})
+	return err
+}
+
+// parts returns the transaction. Unless it writes, it only confirms that all reads were true at one moment.
+func (c *commit) parts(writes bool, held *memory.Hold) ([]client.Part, error) {
+	const copies = 4 // of a value: itself, its part, the client's check and the signed request
+	parts, routes, size := make([]client.Part, 0, len(c.items)+len(c.guards)+1), routeSet{}, 0
+	add := func(t *Table, op kv.Txn) {
+		parts = append(parts, t.rows.Part(op))
+		routes.add(t, op.Compares[0].Key)
+		for _, write := range op.Then {
+			switch write := write.(type) {
+			case kv.Put:
+				size += len(write.Key) + len(write.Value)
+				routes.add(t, write.Key)
+			case kv.DeleteRange:
+				routes.add(t, write.Key)
+			}
+		}
+	}
+	for _, it := range c.items {
+		add(it.guard.table, it.txn(writes))
+	}
+	if c.token != nil {
+		add(c.token.Table, c.token.txn(writes))
+	}
+	if !writes {
+		return parts, nil
+	}
+	for _, g := range c.guards {
+		add(g.table, kv.Txn{Compares: []kv.Compare{g.compare()}})
+	}
+	if len(routes) > MaxRoutes {
+		return nil, apierr.Invalid("The transaction needs %d partitions for its items, their index entries, its tables and its token, and the limit is %d. Use fewer items.", len(routes), MaxRoutes)
+	}
+	return parts, held.Add(copies * size)
+}
+
+// routeSet has routes, each with the ID of its table.
+type routeSet map[[2]string]struct{}
+
+func (s routeSet) add(t *Table, key []byte) {
+	route, _, _ := bytes.Cut(key, []byte(schema.Separator))
+	s[[2]string{t.rows.ID(), string(route)}] = struct{}{}
+}

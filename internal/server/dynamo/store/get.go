@@ -1,0 +1,99 @@
+package store
+
+import (
+	"context"
+	"runtime"
+
+	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// Rows are read in waves. The first is small, because their size is not known, and the later ones aim at waveBytes.
+const (
+	firstWave   = 16
+	readsAtOnce = 128
+	waveBytes   = 2 << 20
+)
+
+// Ref names an item's row.
+type Ref struct {
+	Table *Table
+	Row   []byte
+}
+
+// Get reads an item, or returns nil if there is none. Its memory stays reserved until the request ends.
+func (s *Store) Get(ctx context.Context, r Ref) (attr.Map, error) {
+	pair, _, err := r.Table.rows.Get(ctx, r.Row)
+	if err != nil {
+		return nil, err
+	}
+	return decode(new(memory.NewHold(ctx)), pair)
+}
+
+// GetEach reads items concurrently, and yields them in order until yield returns false. A missing one is nil.
+func (s *Store) GetEach(ctx context.Context, refs []Ref, yield func(i int, item attr.Map) (more bool, err error)) error {
+	held := memory.NewHold(ctx)
+	defer held.Release()
+	_, err := fetch(ctx, refs, func(i int, pair kv.KV) (bool, error) {
+		held.Release()
+		item, err := decode(&held, pair)
+		if err != nil {
+			return false, err
+		}
+		return yield(i, item)
+	})
+	return err
+}
+
+// fetch is GetEach for rows, and reports whether it has yielded all. A missing row is the zero KV.
+func fetch(ctx context.Context, refs []Ref, yield func(i int, pair kv.KV) (more bool, err error)) (all bool, _ error) {
+	held := memory.NewHold(ctx)
+	defer held.Release()
+	for done, size, largest := 0, firstWave, 1; done < len(refs); size = min(max(waveBytes/largest, 1), readsAtOnce) {
+		wave := refs[done:min(done+size, len(refs))]
+		pairs := make([]kv.KV, len(wave))
+		if err := each(len(wave), len(wave), func(i int) (err error) {
+			pairs[i], _, err = wave[i].Table.rows.Get(ctx, wave[i].Row)
+			return err
+		}); err != nil {
+			return false, err
+		} else if err := held.Set(sizeOf(pairs)); err != nil {
+			return false, err
+		}
+		for _, pair := range pairs {
+			if more, err := yield(done, pair); !more || err != nil {
+				return false, err
+			}
+			done, largest = done+1, max(largest, len(pair.Value))
+		}
+	}
+	return true, nil
+}
+
+func sizeOf(pairs []kv.KV) (bytes int) {
+	for _, pair := range pairs {
+		bytes += len(pair.Key) + len(pair.Value)
+	}
+	return bytes
+}
+
+// decoding holds a token for each long item that is being decoded. An item can take a hundred times its stored size, which is
+// only known afterwards. So only one for each CPU is ever outside the gateway's memory budget.
+var decoding = make(chan struct{}, runtime.GOMAXPROCS(0))
+
+// decode returns the item of a row, or nil for the zero KV, and adds its memory to held.
+func decode(held *memory.Hold, pair kv.KV) (attr.Map, error) {
+	if pair.Key == nil {
+		return nil, nil
+	} else if len(pair.Value) > memory.Allowance {
+		decoding <- struct{}{}
+		defer func() { <-decoding }()
+	}
+	item, err := attr.Decode(pair.Value)
+	if err != nil {
+		return nil, apierr.New(apierr.Internal, "Row %q is not an item, because %v. Only gateways may write to this table.", pair.Key, err)
+	}
+	return item, held.Add(attr.Footprint(item))
+}

@@ -1,0 +1,194 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const (
+	// indexTask clears fences after a change of the schema, and builds and deletes indexes.
+	indexTask = "index"
+	// entriesAtOnce is the entries of one transaction. With their items' shard and the schema's, they are within the 32 shards that every protocol version allows.
+	entriesAtOnce = 30
+	// deletesAtOnce is the rows that one transaction deletes, which is within the default of max-txn-ops.
+	deletesAtOnce = 100
+	// progressEvery is the time between the log lines of an index that takes long.
+	progressEvery = time.Minute
+)
+
+// errStartOver says that the table has changed under a step, which must be taken again.
+var errStartOver = errors.New("the schema has changed, or the table was restored")
+
+// changeIndexes takes steps until the table has no change in progress.
+func (s *Store) changeIndexes(ctx context.Context, stored string) error {
+	var last *task
+	reported := time.Now()
+	for retry := newRetries(); ; {
+		k, err := s.openTask(ctx, stored, indexTask)
+		if err != nil {
+			return err
+		} else if t := k.table.Schema; t.Deleting || (!t.Settling && t.Pending() == nil) {
+			if last != nil {
+				last.unlock(ctx)
+			}
+			return nil
+		}
+		switch err := k.step(ctx); {
+		case errors.Is(err, errStartOver):
+			if retry.wait(ctx) != nil {
+				return err
+			}
+		case err != nil:
+			return err
+		default:
+			retry = newRetries()
+		}
+		last = k
+		if x := k.table.Schema.Pending(); x != nil && time.Since(reported) > progressEvery {
+			reported = time.Now()
+			s.Log.Info("a DynamoDB index is "+string(x.State), "table", stored, "index", x.Name, "percent", x.Progress(k.position.Next))
+		}
+	}
+}
+
+// step clears the fences or handles one page, and records that.
+func (k *task) step(ctx context.Context) error {
+	select {
+	case k.store.tasks.indexing <- struct{}{}:
+		defer func() { <-k.store.tasks.indexing }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if err := k.lock(ctx); err != nil {
+		return err
+	}
+	k.store.Pause(AfterLock)
+	record, err := k.work(ctx)
+	if err != nil {
+		return err
+	}
+	k.store.Pause(AfterWork)
+	if err := k.checkNotRestored(ctx); err != nil {
+		return err
+	}
+	k.store.Pause(BeforeRecord)
+	record.Compares = append(record.Compares, kv.ModIs(k.positionRow, k.revision))
+	return k.commit(ctx, record)
+}
+
+// checkNotRestored makes sure that the step is recorded only in a state that has all its work.
+//
+// A restore keeps the revisions of rows. So if the backup was taken during this step, the schema and the position look
+// unchanged although the work is undone. A restore also compacts the history, which shows here. One that comes after
+// this check has a backup from either side of the save. An older one makes the record fail, and a newer one has the work.
+func (k *task) checkNotRestored(ctx context.Context) error {
+	if err := k.save(ctx); errors.Is(err, errLocked) {
+		return errStartOver
+	} else if err != nil {
+		return err
+	}
+	_, _, err := k.table.rows.Range(ctx, kv.Range{Interval: kv.Key(k.lockRow), Revision: k.lockedAt})
+	if errors.Is(err, kv.CodeCompacted) {
+		return errStartOver
+	}
+	return err
+}
+
+// commit runs a transaction whose compares fail only if the table has changed.
+func (k *task) commit(ctx context.Context, op kv.Txn) error {
+	held, err := k.store.transact(ctx, k.table.rows.Part(op))
+	if err == nil && !held {
+		return errStartOver
+	}
+	return err
+}
+
+// work does a step, and returns the transaction that records it.
+func (k *task) work(ctx context.Context) (record kv.Txn, _ error) {
+	next := k.table.Schema.Clone()
+	if next.Settling {
+		next.Settling, next.FormerTTL = false, ""
+		return k.table.replacement(next), clearFences(ctx, k.table)
+	}
+	x := next.Pending()
+	if job := string(x.State) + " " + x.ID; k.position.Job != job {
+		k.position = position{Job: job}
+	}
+	rows, size, do := schema.Items, entriesAtOnce, k.backfill
+	if x.State == schema.Deleting {
+		rows, size, do = x.Entries(), deletesAtOnce, k.deleteEntries
+	}
+	page, err := k.page(ctx, rows, x.State == schema.Deleting)
+	if err != nil {
+		return record, err
+	}
+	k.store.Pause(BeforeEntries)
+	if err := k.inChunks(page.KVs, size, func(chunk []kv.KV) error { return do(ctx, chunk) }); err != nil {
+		return record, err
+	}
+	switch {
+	case page.More:
+		advance := kv.Put{Key: k.positionRow, Value: mustJSON(position{Job: k.position.Job, Next: page.Next})}
+		return kv.Txn{Compares: []kv.Compare{k.table.unchanged()}, Then: []kv.Op{advance}}, nil
+	case x.State == schema.Creating:
+		x.State = schema.Active
+	default:
+		id := x.ID
+		next.Indexes = slices.DeleteFunc(next.Indexes, func(other schema.Index) bool { return other.ID == id })
+	}
+	return k.table.replacement(next), nil
+}
+
+// deleteEntries compares the schema, because a restore may have made the index active again.
+func (k *task) deleteEntries(ctx context.Context, entries []kv.KV) error {
+	op := kv.Txn{Compares: []kv.Compare{k.table.unchanged()}}
+	for _, entry := range entries {
+		op.Then = append(op.Then, kv.DeleteRange{Interval: kv.Key(entry.Key)})
+	}
+	return k.commit(ctx, op)
+}
+
+// backfill stores the entries of items. It leaves out those that change meanwhile, whose writers know of the index.
+func (k *task) backfill(ctx context.Context, items []kv.KV) error {
+	x, entries := k.table.Schema.Pending(), map[string][]byte{}
+	for _, pair := range items {
+		item, err := decode(new(memory.NewHold(ctx)), pair)
+		if err != nil {
+			return err
+		} else if entry := x.Entry(item, pair.Key); entry != nil {
+			entries[string(pair.Key)] = entry
+		}
+	}
+	for ; len(entries) > 0; k.store.Counts.Conflicts.Add(1) {
+		op, refs := kv.Txn{Compares: []kv.Compare{k.table.unchanged()}}, []Ref(nil)
+		for _, pair := range items {
+			if entry := entries[string(pair.Key)]; entry != nil {
+				op.Compares, op.Then = append(op.Compares, kv.ModIs(pair.Key, pair.Mod)), append(op.Then, kv.Put{Key: entry, Value: pair.Key})
+				refs = append(refs, Ref{k.table, pair.Key})
+			}
+		}
+		if err := k.commit(ctx, op); err == nil {
+			break
+		} else if !errors.Is(err, errStartOver) {
+			return err
+		}
+		if _, err := fetch(ctx, refs, func(i int, now kv.KV) (bool, error) {
+			if now.Mod != op.Compares[1+i].Number {
+				delete(entries, string(refs[i].Row))
+			}
+			return true, nil
+		}); err != nil {
+			return err
+		} else if len(entries) == len(refs) {
+			return errStartOver
+		}
+	}
+	k.store.Counts.Backfilled.Add(uint64(len(items)))
+	return nil
+}

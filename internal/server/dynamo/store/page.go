@@ -1,0 +1,168 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const (
+	// maxPage ends a page once its items have so many bytes, before any filter.
+	maxPage = 1 << 20
+	// maxFetched ends a page too. An index may show a few bytes of each item, which is nevertheless read whole.
+	maxFetched = 16 << 20
+
+	// The rows that one call asks for. The later calls aim at the end of the page.
+	firstRows = 256
+	maxRows   = 8192
+)
+
+// Range is a query or a scan from some position on.
+type Range struct {
+	Table      *Table
+	View       schema.View
+	Rows       kv.Interval // not a single key
+	Descending bool
+	Limit      int // of the items that are read, if it is not 0
+	// Consistent reads entries again when an item has moved in the index, where otherwise that item is skipped.
+	Consistent bool
+}
+
+// Page says how far a Range was read.
+type Page struct {
+	Scanned int
+	Size    int      // of the items as the view shows them
+	Last    attr.Map // the key at which to go on, or nil if the Range has ended
+}
+
+// After narrows the range to the rows that follow a position.
+func (r *Range) After(row []byte) {
+	if r.Descending {
+		r.Rows.End = row
+	} else {
+		r.Rows.Key = append(slices.Clip(row), 0)
+	}
+}
+
+// pageReader reads one Page. Each item is as it was at some moment during the call, so a page is no snapshot.
+type pageReader struct {
+	Range
+	page    Page
+	fetched int // bytes of items
+	retry   retries
+	yield   func(attr.Map) error
+}
+
+// ReadPage yields the whole items of a range in order, until the page is full.
+func (s *Store) ReadPage(ctx context.Context, r Range, yield func(attr.Map) error) (Page, error) {
+	p := pageReader{Range: r, retry: newRetries(), yield: yield}
+	if err := p.read(ctx); err != nil || r.View.Index == nil {
+		return p.page, err
+	}
+	now, err := s.reload(ctx, r.Table.handle)
+	if err != nil {
+		return Page{}, err
+	} else if x := now.Schema.Index(r.View.Index.Name); x == nil || x.ID != r.View.Index.ID || x.State != schema.Active {
+		return Page{}, apierr.Invalid("The table does not have the specified index: %s", r.View.Index.Name) // so entries may have been missing
+	}
+	return p.page, nil
+}
+
+func (p *pageReader) read(ctx context.Context) error {
+	held := memory.NewHold(ctx)
+	defer held.Release()
+	for !p.Rows.Empty() {
+		reply, _, err := p.Table.rows.Range(ctx, kv.Range{Interval: p.Rows, Limit: int64(p.wanted()), Descending: p.Descending, NoCount: true})
+		if err != nil {
+			return err
+		} else if err := held.Set(sizeOf(reply.KVs)); err != nil {
+			return err
+		}
+		take := p.takeItems
+		if p.View.Index != nil {
+			take = p.takeEntries
+		}
+		all, err := take(ctx, reply.KVs)
+		late := time.Now().After(p.retry.end)
+		switch {
+		case err != nil, p.full():
+			return err
+		case all && !reply.More:
+			p.page.Last = nil
+			return nil
+		case late && p.page.Last != nil:
+			return nil
+		case late, !all:
+			if err := p.retry.wait(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	p.page.Last = nil
+	return nil
+}
+
+func (p *pageReader) full() bool {
+	return p.page.Size >= maxPage || p.fetched >= maxFetched || (p.Limit > 0 && p.page.Scanned >= p.Limit)
+}
+
+// wanted estimates how many rows will fill the page.
+func (p *pageReader) wanted() int {
+	rows := firstRows
+	if p.page.Scanned > 0 {
+		rows = min((maxPage-p.page.Size)/max(p.page.Size/p.page.Scanned, 1)+1, maxRows)
+	}
+	if p.Limit > 0 {
+		return min(rows, p.Limit-p.page.Scanned)
+	}
+	return rows
+}
+
+// takeItems adds rows to the page, and reports whether it has taken them all.
+func (p *pageReader) takeItems(ctx context.Context, rows []kv.KV) (bool, error) {
+	for _, pair := range rows {
+		if more, err := p.take(ctx, pair.Key, pair); !more || err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// takeEntries is takeItems for the entries of an index.
+func (p *pageReader) takeEntries(ctx context.Context, entries []kv.KV) (bool, error) {
+	refs := make([]Ref, len(entries))
+	for i, entry := range entries {
+		refs[i] = Ref{p.Table, entry.Value}
+	}
+	return fetch(ctx, refs, func(i int, pair kv.KV) (bool, error) { return p.take(ctx, entries[i].Key, pair) })
+}
+
+// take adds the item at a position, and reports whether to go on with the rows that were read with it.
+func (p *pageReader) take(ctx context.Context, position []byte, pair kv.KV) (bool, error) {
+	held := memory.NewHold(ctx)
+	defer held.Release()
+	item, err := decode(&held, pair)
+	if err != nil {
+		return false, err
+	}
+	moved := p.View.Index != nil && !bytes.Equal(p.View.Index.Entry(item, pair.Key), position)
+	if moved && p.Consistent {
+		return false, nil
+	}
+	p.After(position)
+	if moved {
+		return true, nil
+	}
+	p.page.Scanned++
+	p.page.Size += p.View.Project(item).Size()
+	p.page.Last = p.View.KeyOf(item)
+	p.fetched += len(pair.Value)
+	return !p.full(), p.yield(item)
+}

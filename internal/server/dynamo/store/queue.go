@@ -1,0 +1,121 @@
+package store
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
+)
+
+// maxBatch bounds the requests of one commit, and so the time in which another gateway's write makes them all start again.
+const maxBatch = 256
+
+// itemID names an item among all tables.
+type itemID struct{ table, row string }
+
+// writeQueues has the writes that wait for an earlier one to the same item. If each tried by itself, all but one would lose.
+type writeQueues struct {
+	mu sync.Mutex
+	// waiting has an entry, oldest first, for as long as a batch of that item runs. Each write is a request in progress.
+	waiting map[itemID][]*queuedWrite
+}
+
+type queuedWrite struct {
+	ctx     context.Context
+	change  Change
+	outcome Outcome
+	err     error
+	// turn gets the batch that this write is to run, of which it is the first. It is closed once another has run this write.
+	turn chan []*queuedWrite
+}
+
+// Write carries out one change. If the error is nil, the outcome says whether the change has failed by itself.
+func (s *Store) Write(ctx context.Context, c Change) (Outcome, error) {
+	id, w := itemID{c.Table.rows.ID(), string(c.Row)}, &queuedWrite{ctx: ctx, change: c, turn: make(chan []*queuedWrite, 1)}
+	batch := []*queuedWrite{w}
+	if s.queues.join(id, w) {
+		select {
+		case batch = <-w.turn:
+		case <-time.After(patience):
+			if s.queues.leave(id, w) {
+				return Outcome{}, ErrConflict
+			}
+			batch = <-w.turn
+		}
+	}
+	if batch != nil {
+		defer s.queues.next(id)
+		s.runBatch(context.WithoutCancel(ctx), batch) // the others' clients may still be there
+	}
+	return w.outcome, w.err
+}
+
+// join reports whether a write must wait.
+func (q *writeQueues) join(id itemID, w *queuedWrite) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	ahead, busy := q.waiting[id]
+	if busy {
+		ahead = append(ahead, w)
+	}
+	q.waiting[id] = ahead
+	return busy
+}
+
+// leave takes a write out of the queue, and reports whether it was still there.
+func (q *writeQueues) leave(id itemID, w *queuedWrite) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	i := slices.Index(q.waiting[id], w)
+	if i >= 0 {
+		q.waiting[id] = slices.Delete(q.waiting[id], i, i+1)
+	}
+	return i >= 0
+}
+
+// next starts the next batch. That is closed before its item is read, so each of its requests began before that read.
+func (q *writeQueues) next(id itemID) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	waiting := q.waiting[id]
+	if len(waiting) == 0 {
+		delete(q.waiting, id)
+		return
+	}
+	size := min(len(waiting), maxBatch)
+	q.waiting[id] = waiting[size:]
+	waiting[0].turn <- waiting[:size]
+}
+
+// runBatch applies writes in order to one copy of their item, and commits once. None is answered before that, because
+// even a failed condition may rest on an earlier write of the batch.
+func (s *Store) runBatch(ctx context.Context, batch []*queuedWrite) {
+	c := commit{store: s}
+	it := c.add(batch[0].change.Ref)
+	held := make([]memory.Hold, len(batch))
+	for i, w := range batch {
+		held[i] = memory.NewHold(w.ctx)
+	}
+	c.evaluate = func() bool {
+		for i, w := range batch {
+			// Each write keeps a version of the item until it is answered.
+			if w.err = held[i].Set(attr.Footprint(it.new)); w.err == nil {
+				w.outcome = it.apply(&w.change)
+			}
+		}
+		return it.written
+	}
+	err := errOutcomeLost // if there is a panic
+	defer func() {
+		for _, w := range batch {
+			if err != nil {
+				w.outcome, w.err = Outcome{}, err
+			}
+			close(w.turn)
+		}
+	}()
+	err = c.run(ctx)
+}

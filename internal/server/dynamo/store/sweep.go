@@ -1,0 +1,145 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const (
+	// restFactor is how much longer a sweep rests than it took to read a page. A Store's sweeps thus read for a tenth of the time.
+	restFactor = 9
+	// maxExpiryAge is DynamoDB's: an older time is more likely a mistake, such as a duration, and its item stays.
+	maxExpiryAge = 5 * 365 * 24 * time.Hour
+)
+
+// sweep is a task that reads rows again and again, and deletes those that have expired.
+type sweep struct {
+	name       string
+	rows       kv.Interval
+	pauseTicks time.Duration // between the end of a pass and the next
+	wanted     func(*schema.Table) bool
+	delete     func(k *task, ctx context.Context, rows []kv.KV, now time.Time) error
+}
+
+var (
+	expiredItems  = sweep{"ttl", schema.Items, 30, func(t *schema.Table) bool { return t.TTL != "" }, (*task).deleteItems}
+	expiredTokens = sweep{"tokens", schema.Tokens, 600, func(*schema.Table) bool { return true }, (*task).deleteTokens}
+)
+
+// sweep finishes a pass over a table, if one is due.
+func (s *Store) sweep(ctx context.Context, stored string, w sweep) error {
+	k, err := s.openTask(ctx, stored, w.name)
+	if err != nil {
+		return err
+	}
+	now, err := s.now(ctx, k.table)
+	if err != nil {
+		return err
+	}
+	// A time far in the future comes from a wrong clock.
+	last := time.UnixMilli(max(k.position.Ended, 1000*k.table.Schema.Created))
+	if k.position.Next == nil && now.Sub(last).Abs() < w.pauseTicks*s.Tick {
+		return nil
+	}
+	for more := true; more && w.wanted(k.table.Schema); more = k.position.Next != nil {
+		if err := k.sweepPage(ctx, w); err != nil {
+			return err
+		} else if k.table, err = s.reload(ctx, k.table.handle); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sweepPage also works in a table that is full, where it can store neither its lock nor its position.
+func (k *task) sweepPage(ctx context.Context, w sweep) error {
+	page, err := k.pacedPage(ctx, w.rows)
+	if err != nil {
+		return err
+	}
+	now, err := k.store.now(ctx, k.table)
+	if err != nil {
+		return err
+	} else if err := w.delete(k, ctx, page.KVs, now); err != nil {
+		return err
+	}
+	k.position = position{Ended: now.UnixMilli()}
+	if page.More {
+		k.position = position{Next: page.Next}
+	}
+	return unlessFull(k.save(ctx))
+}
+
+func unlessFull(err error) error {
+	if errors.Is(err, client.ErrNoSpace) {
+		return nil
+	}
+	return err
+}
+
+// pacedPage waits for the Store's turn to sweep, and takes the lock and a page. The rest that follows runs beside the page's deletes.
+func (k *task) pacedPage(ctx context.Context, rows kv.Interval) (page kv.RangeReply, _ error) {
+	select {
+	case k.store.tasks.sweeping <- struct{}{}:
+	case <-ctx.Done():
+		return page, ctx.Err()
+	}
+	var rest time.Duration
+	defer func() { time.AfterFunc(rest, func() { <-k.store.tasks.sweeping }) }()
+	if err := unlessFull(k.lock(ctx)); err != nil {
+		return page, err
+	}
+	began := time.Now()
+	page, err := k.page(ctx, rows, false)
+	rest = min(restFactor*time.Since(began), lockTicks*k.store.Tick/2)
+	return page, err
+}
+
+// deleteItems deletes through the path of all writes, so that the entries go too, and an item stays if it was renewed meanwhile.
+func (k *task) deleteItems(ctx context.Context, rows []kv.KV, now time.Time) error {
+	oldest, newest := attr.Int(now.Add(-maxExpiryAge).Unix()), attr.Int(now.Unix())
+	remove := func(s *schema.Table, item attr.Map) (attr.Map, error) {
+		if at, ok := item[s.TTL].(attr.Number); ok && oldest.Less(at) && at.Less(newest) {
+			return nil, nil
+		}
+		return nil, ErrUnchanged
+	}
+	const atOnce = 64
+	return each(len(rows), atOnce, func(i int) error {
+		item, err := decode(new(memory.NewHold(ctx)), rows[i])
+		if _, stays := remove(k.table.Schema, item); err != nil || stays != nil {
+			return nil // a row that is no item must not keep the others alive
+		}
+		outcome, err := k.store.Write(ctx, Change{Ref{k.table, rows[i].Key}, remove})
+		if outcome.Written {
+			k.store.Counts.Expired.Add(1)
+		} else if errors.Is(err, ErrConflict) { // the next pass has it again
+			return nil
+		}
+		return err
+	})
+}
+
+// deleteTokens leaves a whole chunk to the next pass if one of its tokens was used again meanwhile.
+func (k *task) deleteTokens(ctx context.Context, rows []kv.KV, now time.Time) error {
+	return k.inChunks(rows, deletesAtOnce, func(chunk []kv.KV) error {
+		var op kv.Txn
+		for _, pair := range chunk {
+			if !tokenIsLive(pair.Value, now) {
+				op.Compares, op.Then = append(op.Compares, kv.ModIs(pair.Key, pair.Mod)), append(op.Then, kv.DeleteRange{Interval: kv.Key(pair.Key)})
+			}
+		}
+		if op.Then == nil {
+			return nil
+		}
+		_, err := k.store.transact(ctx, k.table.rows.Part(op))
+		return err
+	})
+}

@@ -1,0 +1,159 @@
+package store
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// Table is a table with its schema as of one moment.
+type Table struct {
+	Schema   *schema.Table
+	revision int64 // of the schema's row
+	*handle
+}
+
+// handle is what stays the same for as long as a table exists.
+type handle struct {
+	stored string // the name of the Tagma table
+	rows   *client.Table
+	fences fences
+}
+
+// Tables are tables by their names.
+type Tables map[string]*Table
+
+var schemaKey = kv.Key(schema.Row)
+
+// unchanged is the condition that the table still has this schema.
+func (t *Table) unchanged() kv.Compare { return kv.ModIs(schema.Row, t.revision) }
+
+// A Tagma table that is not a whole DynamoDB table counts as none.
+var (
+	errNoSchema    = fmt.Errorf("%w: its creation is unfinished", client.ErrNoTable)
+	errHalfDeleted = fmt.Errorf("%w: its deletion is unfinished", client.ErrNoTable)
+)
+
+// MaxStoredName is the longest name that a Tagma table can have.
+const MaxStoredName = 64
+
+// storedName returns the name of the Tagma table. All names that could look like a shortened one are shortened.
+func storedName(name string) string {
+	if len(name) < MaxStoredName {
+		return name
+	}
+	sum := sha256.Sum256([]byte(name))
+	return fmt.Sprintf("%s.%x", name[:MaxStoredName/2-1], sum[:MaxStoredName/4])
+}
+
+// open reads a table afresh. With errNoSchema and errHalfDeleted it returns a Table that has only its handle.
+func (s *Store) open(ctx context.Context, stored string) (*Table, error) {
+	rows, err := s.client.Table(ctx, stored)
+	if err != nil {
+		s.forget(stored, err)
+		return nil, err
+	}
+	h := &handle{stored: stored, rows: rows}
+	if known := s.cached(stored); known != nil && known.rows.ID() == rows.ID() {
+		h = known.handle
+	}
+	return s.reload(ctx, h)
+}
+
+// reload is open for a table that is known.
+func (s *Store) reload(ctx context.Context, h *handle) (*Table, error) {
+	t := &Table{handle: h}
+	pair, found, err := h.rows.Get(ctx, schema.Row)
+	switch {
+	case errors.Is(err, client.ErrNoTable):
+		err = errHalfDeleted
+	case err == nil && !found:
+		err = errNoSchema
+	case err == nil:
+		if t.Schema, err = schema.Decode(pair.Value); err != nil {
+			err = apierr.Invalid("The gateway cannot read the schema of table %s, because %v. Upgrade the gateway if a newer one has written it.", h.stored, err)
+		}
+	}
+	if err != nil {
+		s.forget(h.stored, err)
+		return t, err
+	}
+	if storedName(t.Schema.Name) != h.stored { // it was restored under another name
+		t.Schema.Name = h.stored
+	}
+	t.revision = pair.Mod
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.tables[h.stored] = t
+	return t, nil
+}
+
+func (s *Store) cached(stored string) *Table {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.tables[stored]
+}
+
+// forget drops a table from the cache, unless the error only says that the cluster did not answer.
+func (s *Store) forget(stored string, err error) {
+	if code := Explain(err).Code; code != apierr.Throttling && code != apierr.Internal {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.tables, stored)
+	}
+}
+
+// Use calls do with some tables, as they are cached. If do fails in a way that an outdated schema can cause, and one of
+// them has indeed changed, it calls do once more. do must have had no effect if it fails in such a way.
+func (s *Store) Use(ctx context.Context, names []string, do func(Tables) error) error {
+	tables, err := s.lookUp(ctx, names, true)
+	if err != nil {
+		return err
+	}
+	err = do(tables)
+	if client.Unknown(err) || !errors.Is(err, client.ErrNoTable) && !apierr.Is(err, apierr.Validation) {
+		return err
+	}
+	fresh, failed := s.lookUp(ctx, names, false)
+	if failed != nil {
+		return failed
+	} else if apierr.Is(err, apierr.Validation) && maps.EqualFunc(tables, fresh, func(a, b *Table) bool { return a.Schema.Version == b.Schema.Version }) {
+		return err
+	}
+	return do(fresh)
+}
+
+func (s *Store) lookUp(ctx context.Context, names []string, useCache bool) (_ Tables, err error) {
+	tables := make(Tables, 1)
+	for _, name := range names {
+		if tables[name] != nil {
+			continue
+		}
+		stored := storedName(name)
+		t := s.cached(stored)
+		if t == nil || t.Schema.Deleting || !useCache {
+			if t, err = s.open(ctx, stored); err != nil {
+				return nil, err
+			} else if t.Schema.Deleting {
+				return nil, errHalfDeleted
+			}
+		}
+		tables[name] = t
+	}
+	return tables, nil
+}
+
+// known returns the stored names of the cached tables.
+func (s *Store) known() []string {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.Collect(maps.Keys(s.tables))
+}

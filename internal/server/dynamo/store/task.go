@@ -1,0 +1,141 @@
+package store
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// lockTicks is how long a task's lock lasts. Its holder renews it for each page.
+const lockTicks = 15
+
+// errLocked says that another gateway runs a task, or has got ahead.
+var errLocked = errors.New("another gateway runs the task")
+
+// lock is the value of a task's lock. It has no lease, because nothing depends on it.
+type lock struct {
+	Owner string `json:"owner"`
+	Until int64  `json:"until"` // the cluster's time, in milliseconds
+}
+
+// position is how far a task has come.
+type position struct {
+	Job   string `json:"job,omitzero"`   // what Next belongs to
+	Next  []byte `json:"next,omitzero"`  // the first row that is not done
+	Ended int64  `json:"ended,omitzero"` // the cluster's time after the last sweep, in milliseconds
+}
+
+// task is the stored state of one task of one table.
+type task struct {
+	store                *Store
+	table                *Table
+	lockRow, positionRow []byte
+	position             position
+	revision             int64 // of the position's row
+	lockedAt             int64 // the revision at which the lock was last taken, or 0
+}
+
+// openTask reads a table's schema and a task's position. An unreadable position starts the task over.
+func (s *Store) openTask(ctx context.Context, stored, name string) (*task, error) {
+	t, err := s.open(ctx, stored)
+	if err != nil {
+		return nil, err
+	}
+	k := &task{store: s, table: t}
+	k.lockRow, k.positionRow = schema.Task(name)
+	pair, _, err := t.rows.Get(ctx, k.positionRow)
+	if json.Unmarshal(pair.Value, &k.position) != nil {
+		k.position = position{}
+	}
+	k.revision = pair.Mod
+	return k, err
+}
+
+// lock takes or renews the lock.
+func (k *task) lock(ctx context.Context) error {
+	now, err := k.store.now(ctx, k.table)
+	if err != nil {
+		return err
+	}
+	pair, _, err := k.table.rows.Get(ctx, k.lockRow)
+	if err != nil {
+		return err
+	}
+	var held lock
+	term := lockTicks * k.store.Tick
+	if json.Unmarshal(pair.Value, &held) == nil && held.Owner != k.store.owner {
+		if left := time.UnixMilli(held.Until).Sub(now); left > 0 && left < 2*term { // more is left only after a clock was wrong
+			return errLocked
+		}
+	}
+	k.lockedAt, err = k.replace(ctx, k.lockRow, pair.Mod, mustJSON(lock{k.store.owner, now.Add(term).UnixMilli()}))
+	return err
+}
+
+// unlock lets another gateway start the next task at once. If it fails, the lock expires.
+func (k *task) unlock(ctx context.Context) {
+	if k.lockedAt != 0 {
+		_, _, _ = k.table.rows.Txn(ctx, kv.Txn{Compares: []kv.Compare{kv.ModIs(k.lockRow, k.lockedAt)}, Then: []kv.Op{kv.DeleteRange{Interval: kv.Key(k.lockRow)}}})
+	}
+}
+
+// save stores the position, unless somebody else has done so since it was read.
+func (k *task) save(ctx context.Context) error {
+	revision, err := k.replace(ctx, k.positionRow, k.revision, mustJSON(k.position))
+	if err == nil {
+		k.revision = revision
+	}
+	return err
+}
+
+// replace writes one of the task's rows if that still has a revision, and returns its new one.
+func (k *task) replace(ctx context.Context, row []byte, revision int64, value []byte) (int64, error) {
+	reply, revision, err := k.table.rows.Txn(ctx, kv.Txn{Compares: []kv.Compare{kv.ModIs(row, revision)}, Then: []kv.Op{kv.Put{Key: row, Value: value}}})
+	if err != nil {
+		return 0, err
+	} else if !reply.Succeeded {
+		return 0, errLocked
+	}
+	return revision, nil
+}
+
+func mustJSON[T lock | position](v T) []byte {
+	raw, err := json.Marshal(v)
+	if err != nil {
+		panic(err) // both have only strings and numbers
+	}
+	return raw
+}
+
+// taskRows is the most rows that a task reads at once.
+const taskRows = 1024
+
+// page reads the next rows of an interval.
+func (k *task) page(ctx context.Context, rows kv.Interval, keysOnly bool) (kv.RangeReply, error) {
+	if rows.Contains(k.position.Next) {
+		rows.Key = k.position.Next
+	}
+	reply, _, err := k.table.rows.Range(ctx, kv.Range{Interval: rows, Limit: taskRows, KeysOnly: keysOnly, NoCount: true})
+	return reply, err
+}
+
+// taskWrites is how many transactions a task has under way.
+const taskWrites = 8
+
+// inChunks calls do concurrently for all rows, with at most size of them that are in one shard.
+func (k *task) inChunks(rows []kv.KV, size int, do func(chunk []kv.KV) error) error {
+	var chunks [][]kv.KV
+	open := map[int]int{} // by shard, the index of its last chunk
+	for _, pair := range rows {
+		shard := k.table.rows.ShardOf(pair.Key)
+		if i, found := open[shard]; !found || len(chunks[i]) == size {
+			open[shard], chunks = len(chunks), append(chunks, nil)
+		}
+		chunks[open[shard]] = append(chunks[open[shard]], pair)
+	}
+	return each(len(chunks), taskWrites, func(i int) error { return do(chunks[i]) })
+}

@@ -1,0 +1,105 @@
+package store
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// tokenLife is how long a token makes a transaction idempotent: DynamoDB's ten minutes, and a margin for the clocks of different groups.
+const tokenLife = 10*time.Minute + 30*time.Second
+
+// Token is a ClientRequestToken with the digest of its request.
+type Token struct {
+	Text   string
+	Digest [sha256.Size]byte
+}
+
+// ErrRepeated says that a transaction with the same token and digest has already committed.
+var ErrRepeated = errors.New("the transaction has already committed")
+
+var errOutcomeLost error = apierr.New(apierr.Internal, "The gateway failed while it carried out the write")
+
+// Transact carries out changes to different items atomically. If the Err of any outcome is set, it has done nothing. token may be nil.
+func (s *Store) Transact(ctx context.Context, changes []Change, token *Token) ([]Outcome, error) {
+	c, outcomes, first := commit{store: s}, make([]Outcome, len(changes)), changes[0].Table
+	for _, change := range changes {
+		c.add(change.Ref)
+		if change.Table.Schema.Name < first.Schema.Name {
+			first = change.Table
+		}
+	}
+	if token != nil {
+		c.token = &tokenRow{Ref: Ref{first, schema.Token(token.Text)}, digest: token.Digest}
+	}
+	c.evaluate = func() bool {
+		valid, written := true, token != nil
+		for i, it := range c.items {
+			outcomes[i] = it.apply(&changes[i])
+			valid, written = valid && outcomes[i].Err == nil, written || it.written
+		}
+		return valid && written
+	}
+	return outcomes, c.run(ctx)
+}
+
+// tokenRow is the row that a transaction writes for its token. Its value is the digest, and the cluster's time in seconds.
+type tokenRow struct {
+	Ref
+	digest   [sha256.Size]byte
+	revision int64
+	now      time.Time
+}
+
+// check takes the row as it was read, and fails if the token is in use.
+func (t *tokenRow) check(ctx context.Context, s *Store, pair kv.KV) (err error) {
+	t.revision = pair.Mod
+	if t.now, err = s.now(ctx, t.Table); err != nil || !tokenIsLive(pair.Value, t.now) {
+		return err
+	} else if [sha256.Size]byte(pair.Value) == t.digest {
+		return ErrRepeated
+	}
+	return apierr.New(apierr.TokenMismatch, "The request uses the same client token as a previous, but non-identical request")
+}
+
+func tokenIsLive(value []byte, now time.Time) bool {
+	return len(value) == sha256.Size+8 && now.Sub(time.Unix(int64(binary.BigEndian.Uint64(value[sha256.Size:])), 0)) < tokenLife
+}
+
+func (t *tokenRow) txn(writes bool) kv.Txn {
+	op := kv.Txn{Compares: []kv.Compare{kv.ModIs(t.Row, t.revision)}}
+	if writes {
+		op.Then = []kv.Op{kv.Put{Key: t.Row, Value: binary.BigEndian.AppendUint64(t.digest[:], uint64(t.now.Unix()))}}
+	}
+	return op
+}
+
+// TransactGet reads items as of one moment. A missing one is nil.
+func (s *Store) TransactGet(ctx context.Context, refs []Ref) ([]attr.Map, error) {
+	parts := make([]client.Part, len(refs))
+	for i, r := range refs {
+		parts[i] = r.Table.rows.Part(kv.Txn{Then: []kv.Op{kv.Range{Interval: kv.Key(r.Row)}}})
+	}
+	replies, err := s.client.Transact(ctx, parts...)
+	if err != nil {
+		return nil, err
+	}
+	items, held := make([]attr.Map, len(refs)), memory.NewHold(ctx)
+	for i, reply := range replies {
+		for _, pair := range reply.Replies[0].(kv.RangeReply).KVs {
+			if items[i], err = decode(&held, pair); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return items, nil
+}
