@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -59,6 +60,9 @@ func (p ControlPlane) Query(ctx context.Context, op []byte) []byte {
 func (p ControlPlane) AwaitLinks(ctx context.Context) (slowest time.Duration) {
 	return p.Client.conn.AwaitLinks(ctx)
 }
+
+// Key returns the client's public key.
+func (p ControlPlane) Key() auth.PublicKey { return p.Client.conn.Router.Signer.Public() }
 
 // Timeout returns how long an operation may take if its context has no deadline.
 func (p ControlPlane) Timeout() time.Duration { return p.Client.conn.Router.Timeout }

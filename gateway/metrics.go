@@ -49,7 +49,7 @@ func (p *process) metrics(keyspaces ...prometheus.Collector) http.Handler {
 	}
 	r.MustRegister(subscriptionMetrics(p.client)...)
 	r.MustRegister(keyspaces...)
-	return promhttp.HandlerFor(r, promhttp.HandlerOpts{})
+	return promhttp.HandlerFor(prometheus.Gatherers{r, p.dynamoDB}, promhttp.HandlerOpts{})
 }
 
 // monitorMetrics has a limit of its own, so that the gateway's clients cannot block its monitoring.

@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"sync"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/base/monitorhttp"
@@ -28,6 +30,7 @@ type process struct {
 	handshakes *monitorhttp.HandshakeLog
 	refusals   *refusalLog
 	guesses    *monitorhttp.LoginLog
+	dynamoDB   *prometheus.Registry // has the metrics of that API once it is served
 
 	mu      sync.Mutex
 	serving int           // gateways
@@ -49,7 +52,7 @@ func newProcess(o Options) (*process, error) {
 	}
 	return &process{client: o.Client, log: log, table: table, admission: newAdmission(table), logins: newFairQueue(loginsAtOnce, maxWaitingLogins),
 		reads: newReadQuota(table.budget), scrapes: make(scrapeLimit, scrapesAtOnce),
-		handshakes: &monitorhttp.HandshakeLog{Log: log}, refusals: newRefusalLog(log), guesses: monitorhttp.NewLoginLog(log)}, nil
+		handshakes: &monitorhttp.HandshakeLog{Log: log}, refusals: newRefusalLog(log), guesses: monitorhttp.NewLoginLog(log), dynamoDB: prometheus.NewRegistry()}, nil
 }
 
 // enforce keeps the limits until every caller has called stop. One loop does so for

@@ -22,7 +22,7 @@ var layers = [][]string{
 	{"internal/cluster/group", "internal/tool/scalesim", "internal/cluster/route", "internal/state/proof"},
 	{"host", "client", "internal/tool/records", "internal/tool/txntext"},
 	{"service", "internal/tool/hostcmd", "internal/tool/sizing", "internal/server/plumbing", "internal/server/auditlog", "internal/lab/model", "internal/lab/tablecache"},
-	{"internal/server/multihost", "internal/tool/admin", "internal/server/fingerprint", "internal/server/machineid", "internal/tool/etcdmigrate"},
+	{"internal/server/multihost", "internal/server/dynamo", "internal/tool/admin", "internal/server/fingerprint", "internal/server/machineid", "internal/tool/etcdmigrate"},
 	{"node", "gateway", "sim", "examples/queue", "internal/tool/health"},
 	{"internal/tool/doctor"},
 	{"internal/tool/console", "internal/tool/load", "internal/server/frontend", "internal/tool/founding", "internal/lab/testbed"},

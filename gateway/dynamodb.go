@@ -1,0 +1,132 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/fdlimit"
+	"github.com/tagma-db/tagma/internal/server/dynamo"
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
+)
+
+// DynamoDBOptions are the settings of [Gateway.NewDynamoDB].
+type DynamoDBOptions struct {
+	// Keyspace is the one to which the tables belong, "dynamodb" by default. Only gateways may write to them.
+	Keyspace string
+	// Clients are the keys that applications may use, each with its [DynamoDBCredentials]. The default is
+	// the gateway's own. The caller closes them.
+	Clients []*client.Client
+
+	_ struct{} // so that fields can be added
+}
+
+// DynamoDBCredentials returns the access key ID and the secret access key that stand for a client's key.
+func DynamoDBCredentials(c *client.Client) (id, secret string) { return dynamo.Credentials(c) }
+
+// DynamoDB serves DynamoDB's API on listeners of its own. It shares a gateway's limits on memory and
+// connections, its certificate, its log and its metrics. Requests are signed, so it asks for no client certificate.
+type DynamoDB struct {
+	api     *dynamo.Server
+	process *process
+	tls     *tls.Config // nil without a certificate
+	ports   *splitter
+	http    *http.Server
+
+	running context.Context // ends at Shutdown or Close
+	stop    context.CancelFunc
+}
+
+// NewDynamoDB makes the server of DynamoDB's API. A gateway, or a [Set], can have one.
+func (g *Gateway) NewDynamoDB(o DynamoDBOptions) (*DynamoDB, error) {
+	if len(o.Clients) == 0 {
+		o.Clients = []*client.Client{g.o.Client}
+	}
+	p := g.process
+	api, err := dynamo.New(dynamo.Options{Keyspace: cmp.Or(o.Keyspace, dynamo.DefaultKeyspace), Clients: o.Clients, Log: p.log})
+	if err != nil {
+		return nil, err
+	} else if p.dynamoDB.Register(api.Metrics()) != nil {
+		return nil, errors.New("gateway: it already serves DynamoDB's API; give that server more listeners or clients")
+	}
+	d := &DynamoDB{api: api, process: p, tls: withoutClientCertificates(g.o.TLS), ports: newSplitter(p.table, p.handshakes)}
+	d.running, d.stop = context.WithCancel(context.Background())
+	d.ports.grpc.close() // so HTTP/2 is turned away
+	d.http = &http.Server{Handler: api.Handler(d.admit), ConnContext: withConnection, ConnState: meterHeaders,
+		ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: maxHeader}
+	return d, nil
+}
+
+// admit reserves a request's memory.
+func (d *DynamoDB) admit(next http.Handler) http.Handler {
+	return d.process.admission.admitHTTP(next, func(w http.ResponseWriter, r *http.Request, err error) {
+		refusal := apierr.New(apierr.Throttling, "The request was not carried out: %v", err)
+		if errors.Is(err, errExcessive) {
+			refusal = apierr.New(apierr.Validation, "The request has too many elements or is nested too deeply. Split it.")
+		}
+		d.api.Refuse(w, r, refusal)
+	})
+}
+
+func withoutClientCertificates(conf *tls.Config) *tls.Config {
+	if conf == nil {
+		return nil
+	}
+	outer := conf.Clone()
+	outer.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		current, err := configFor(conf, hello)
+		if err != nil {
+			return nil, err
+		}
+		current = current.Clone()
+		current.ClientAuth, current.VerifyPeerCertificate, current.VerifyConnection = tls.NoClientCert, nil, nil
+		// A session from here must not be resumed where a certificate is required.
+		current.NextProtos, current.SessionTicketsDisabled = []string{"http/1.1"}, true
+		return current, nil
+	}
+	return outer
+}
+
+// Serve answers connections, builds indexes and deletes expired items, until Close or Shutdown. It closes the listeners. Call it once.
+func (d *DynamoDB) Serve(listeners ...Listener) error {
+	defer d.process.enforce()()
+	defer fdlimit.Process.Hold(len(listeners))()
+	var all sync.WaitGroup
+	defer all.Wait()
+	all.Go(func() { d.api.Maintain(d.running) })
+	for _, given := range listeners {
+		var l net.Listener = directly{given.Listener}
+		if d.tls != nil && !given.Plaintext {
+			l = tls.NewListener(l, d.tls)
+		}
+		all.Go(func() { _ = d.ports.serve(d.running, l) }) // it ends only with its context
+	}
+	err := d.http.Serve(d.ports.http)
+	if d.running.Err() == nil {
+		d.Close()
+		return err
+	}
+	<-d.ports.over
+	return nil
+}
+
+// Close ends all requests.
+func (d *DynamoDB) Close() {
+	d.stop()
+	_ = d.http.Close()  // its listener is a queue, which cannot fail
+	_ = d.ports.Close() // likewise
+}
+
+// Shutdown stops accepting connections, lets the requests in flight finish, and then closes the server, at the latest when ctx ends.
+func (d *DynamoDB) Shutdown(ctx context.Context) {
+	defer d.Close()
+	d.stop()
+	d.ports.awaitFirstCalls(ctx)
+	_ = d.http.Shutdown(ctx) // fails only with ctx
+}

@@ -1,0 +1,276 @@
+package dynamo
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/dynamo/store"
+)
+
+// The limits of a batch.
+const (
+	maxBatchGets   = 100
+	maxBatchWrites = 25
+	maxBatchAnswer = 16 << 20 // bytes of items
+)
+
+var errDuplicateKeys = apierr.Invalid("Provided list of item keys contains duplicates")
+
+// hasDuplicates reports whether an item is named twice.
+func hasDuplicates(refs []store.Ref) bool {
+	type item struct {
+		table *store.Table
+		row   string
+	}
+	seen := map[item]bool{}
+	for _, r := range refs {
+		seen[item{r.Table, string(r.Row)}] = true
+	}
+	return len(seen) < len(refs)
+}
+
+// keysAndAttributes is a batch's reads in one table.
+type keysAndAttributes struct {
+	Keys []attr.JSONMap
+	getOptions
+}
+
+type batchGetInput struct {
+	RequestItems map[string]keysAndAttributes
+	capacityOption
+}
+
+type batchGetOutput struct {
+	Responses        map[string][]json.RawMessage
+	UnprocessedKeys  map[string]keysAndAttributes
+	ConsumedCapacity []*consumedCapacity `json:",omitzero"`
+}
+
+// batchGet is a read with its place in the request.
+type batchGet struct {
+	get
+	given string // the table's name or ARN
+	index int
+}
+
+func (in *batchGetInput) parse() (gets []batchGet, _ error) {
+	if len(in.RequestItems) == 0 {
+		return nil, apierr.Invalid("The requestItems parameter is required for BatchGetItem")
+	}
+	var v violations
+	in.check(&v)
+	total := 0
+	for given, reads := range in.RequestItems {
+		v.bounds("", "RequestItems."+given+".member.Keys", "length", int64(len(reads.Keys)), 1, maxBatchGets)
+		total += len(reads.Keys)
+	}
+	if err := v.err(); err != nil {
+		return nil, err
+	} else if total > maxBatchGets {
+		return nil, apierr.Invalid("Too many items requested for the BatchGetItem call")
+	}
+	for _, given := range slices.Sorted(maps.Keys(in.RequestItems)) {
+		reads := in.RequestItems[given]
+		name, err := tableName(&given)
+		if err != nil {
+			return nil, err
+		}
+		projection, err := reads.parse()
+		if err != nil {
+			return nil, err
+		}
+		for i := range reads.Keys {
+			key, err := reads.Keys[i].Map()
+			if err != nil {
+				return nil, err
+			}
+			gets = append(gets, batchGet{get{name, key, projection}, given, i})
+		}
+	}
+	return gets, nil
+}
+
+func (c *call) batchGetItem(ctx context.Context, in *batchGetInput) (out batchGetOutput, _ error) {
+	gets, err := in.parse()
+	if err != nil {
+		return out, err
+	}
+	names := make([]string, len(gets))
+	for i, g := range gets {
+		names[i] = g.table
+	}
+	err = c.store.Use(ctx, names, func(tables store.Tables) (err error) {
+		refs := make([]store.Ref, len(gets))
+		for i, g := range gets {
+			if refs[i], err = g.ref(tables); err != nil {
+				return err
+			}
+		}
+		if hasDuplicates(refs) {
+			return errDuplicateKeys
+		}
+		out, err = c.readBatch(ctx, in, gets, refs)
+		return err
+	})
+	return out, err
+}
+
+func (c *call) readBatch(ctx context.Context, in *batchGetInput, gets []batchGet, refs []store.Ref) (batchGetOutput, error) {
+	out := batchGetOutput{Responses: map[string][]json.RawMessage{}, UnprocessedKeys: map[string]keysAndAttributes{}}
+	for given := range in.RequestItems {
+		out.Responses[given] = []json.RawMessage{}
+	}
+	m, items, done, size := meter{capacityOption: in.capacityOption}, newAnswerItems(ctx), 0, 0
+	err := c.store.GetEach(ctx, refs, func(i int, item attr.Map) (bool, error) {
+		g := gets[i]
+		size += item.Size()
+		if size > maxBatchAnswer {
+			return false, nil
+		}
+		done++
+		m.read(schema.View{Table: refs[i].Table.Schema}, item.Size(), in.RequestItems[g.given].ConsistentRead)
+		raw, err := items.encode(g.projection.Of(item))
+		if raw != nil {
+			out.Responses[g.given] = append(out.Responses[g.given], raw)
+		}
+		return true, err
+	})
+	for _, g := range gets[done:] {
+		reads := in.RequestItems[g.given]
+		out.UnprocessedKeys[g.given] = keysAndAttributes{append(out.UnprocessedKeys[g.given].Keys, reads.Keys[g.index]), reads.getOptions}
+	}
+	out.ConsumedCapacity = m.tables
+	return out, err
+}
+
+type writeRequest struct {
+	PutRequest    *struct{ Item attr.JSONMap } `json:",omitzero"`
+	DeleteRequest *struct{ Key attr.JSONMap }  `json:",omitzero"`
+}
+
+type batchWriteInput struct {
+	RequestItems map[string][]writeRequest
+	capacityOption
+	collectionOption
+}
+
+type batchWriteOutput struct {
+	UnprocessedItems map[string][]writeRequest
+	writesOutput
+}
+
+// batchWrite is a write with its place in the request, and its result.
+type batchWrite struct {
+	*write
+	given   string // the table's name or ARN
+	request writeRequest
+
+	ref     store.Ref
+	outcome store.Outcome
+	err     error
+}
+
+func (in *batchWriteInput) parse() (writes []*batchWrite, err error) {
+	if len(in.RequestItems) == 0 {
+		return nil, apierr.Invalid("The requestItems parameter is required for BatchWriteItem")
+	}
+	var v violations
+	in.capacityOption.check(&v)
+	in.collectionOption.check(&v)
+	total := 0
+	for given, requests := range in.RequestItems {
+		if len(requests) < 1 || len(requests) > maxBatchWrites {
+			v.add(quote(fmt.Sprintf("{%s=[%d requests]}", given, len(requests))), "requestItems", fmt.Sprintf(
+				"Map value must satisfy constraint: [Member must have length less than or equal to %d, Member must have length greater than or equal to 1]", maxBatchWrites))
+		}
+		total += len(requests)
+	}
+	if err := v.err(); err != nil {
+		return nil, err
+	} else if total > maxBatchWrites {
+		return nil, apierr.Invalid("Too many items requested for the BatchWriteItem call")
+	}
+	for _, given := range slices.Sorted(maps.Keys(in.RequestItems)) {
+		for _, request := range in.RequestItems[given] {
+			w := &batchWrite{given: given, request: request}
+			if (request.PutRequest == nil) == (request.DeleteRequest == nil) {
+				return nil, apierr.Invalid("Each request of BatchWriteItem must have either a PutRequest or a DeleteRequest")
+			} else if request.PutRequest != nil {
+				w.write, err = (&writeInput{TableName: &given, Item: request.PutRequest.Item}).parse(putWrite, nil)
+			} else {
+				w.write, err = (&writeInput{TableName: &given, Key: request.DeleteRequest.Key}).parse(deleteWrite, nil)
+			}
+			if err != nil {
+				return nil, err
+			}
+			writes = append(writes, w)
+		}
+	}
+	return writes, nil
+}
+
+// batchWriteItem checks all writes before it carries out any.
+func (c *call) batchWriteItem(ctx context.Context, in *batchWriteInput) (out batchWriteOutput, _ error) {
+	writes, err := in.parse()
+	if err != nil {
+		return out, err
+	}
+	plain := make([]*write, len(writes))
+	for i, w := range writes {
+		plain[i] = w.write
+	}
+	if err := c.useChanges(ctx, plain, errDuplicateKeys, func([]store.Change) error { return nil }); err != nil {
+		return out, err
+	}
+	var all sync.WaitGroup
+	for _, w := range writes {
+		all.Go(func() { w.ref, w.outcome, w.err = c.write(ctx, w.write) })
+	}
+	all.Wait()
+	out.UnprocessedItems = map[string][]writeRequest{}
+	m, done := meter{capacityOption: in.capacityOption}, 0
+	for _, w := range writes {
+		switch {
+		case w.err == nil:
+			done++
+			out.add(&m, in.collectionOption, w.write, w.ref, w.outcome)
+		case store.Explain(w.err).Code == apierr.Internal:
+			return out, w.err
+		default:
+			out.UnprocessedItems[w.given], err = append(out.UnprocessedItems[w.given], w.request), cmp.Or(err, w.err)
+		}
+	}
+	if done == 0 {
+		return out, err
+	}
+	return out, nil
+}
+
+// useChanges is store.Store.Use for writes. It fails with duplicate if two of them have the same item.
+func (c *call) useChanges(ctx context.Context, writes []*write, duplicate error, do func([]store.Change) error) error {
+	names := make([]string, len(writes))
+	for i, w := range writes {
+		names[i] = w.table
+	}
+	return c.store.Use(ctx, names, func(tables store.Tables) (err error) {
+		changes, refs := make([]store.Change, len(writes)), make([]store.Ref, len(writes))
+		for i, w := range writes {
+			if changes[i], err = w.change(tables); err != nil {
+				return err
+			}
+			refs[i] = changes[i].Ref
+		}
+		if hasDuplicates(refs) {
+			return duplicate
+		}
+		return do(changes)
+	})
+}

@@ -1,0 +1,90 @@
+package dynamo
+
+import (
+	"cmp"
+
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+)
+
+// account is the one that all ARNs have.
+const account = "000000000000"
+
+// defaultWarm is the warm throughput that DynamoDB reports of a new table that is paid per request.
+var defaultWarm = schema.Units{Read: 12000, Write: 4000}
+
+// A description has every field, because tools such as Terraform wait for ever on a missing one.
+// The counts and sizes are 0, because only a scan could tell them.
+type tableDescription struct {
+	TableName, TableArn, TableStatus string
+	TableID                          string `json:"TableId"`
+	CreationDateTime                 int64
+	AttributeDefinitions             attributeDefinitions
+	KeySchema                        keySchema
+	ItemCount, TableSizeBytes        int64
+	DeletionProtectionEnabled        bool
+	BillingModeSummary               struct{ BillingMode string }
+	TableClassSummary                struct{ TableClass string }
+	LocalSecondaryIndexes            []indexDescription       `json:",omitzero"`
+	GlobalSecondaryIndexes           []globalIndexDescription `json:",omitzero"`
+	throughputDescription
+}
+
+type indexDescription struct {
+	IndexName, IndexArn       string
+	KeySchema                 keySchema
+	Projection                projectionDefinition
+	ItemCount, IndexSizeBytes int64
+}
+
+type globalIndexDescription struct {
+	indexDescription
+	IndexStatus schema.State
+	Backfilling bool `json:",omitzero"`
+	throughputDescription
+}
+
+type throughputDescription struct {
+	ProvisionedThroughput struct{ ReadCapacityUnits, WriteCapacityUnits, NumberOfDecreasesToday int64 }
+	OnDemandThroughput    struct{ MaxReadRequestUnits, MaxWriteRequestUnits int64 } `json:",omitzero"`
+	WarmThroughput        struct {
+		ReadUnitsPerSecond, WriteUnitsPerSecond int64
+		Status                                  schema.State
+	}
+}
+
+func describeThroughput(c schema.Capacity) (d throughputDescription) {
+	d.ProvisionedThroughput.ReadCapacityUnits, d.ProvisionedThroughput.WriteCapacityUnits = c.Provisioned.Read, c.Provisioned.Write
+	if c.Maximum != (schema.Units{}) { // -1 says that there is no maximum
+		d.OnDemandThroughput.MaxReadRequestUnits, d.OnDemandThroughput.MaxWriteRequestUnits = cmp.Or(c.Maximum.Read, -1), cmp.Or(c.Maximum.Write, -1)
+	}
+	d.WarmThroughput.ReadUnitsPerSecond = cmp.Or(c.Warm.Read, c.Provisioned.Read, defaultWarm.Read)
+	d.WarmThroughput.WriteUnitsPerSecond = cmp.Or(c.Warm.Write, c.Provisioned.Write, defaultWarm.Write)
+	d.WarmThroughput.Status = schema.Active
+	return d
+}
+
+// describe puts the request's own region into the ARNs, because tables have none.
+func (c *call) describe(t *schema.Table) tableDescription {
+	d := tableDescription{TableName: t.Name, TableID: t.ID, TableStatus: string(schema.Active), CreationDateTime: t.Created,
+		TableArn:  "arn:aws:dynamodb:" + c.signature.Region + ":" + account + ":table/" + t.Name,
+		KeySchema: describeKey(t.Key), DeletionProtectionEnabled: t.Protected, throughputDescription: describeThroughput(t.Capacity)}
+	d.BillingModeSummary.BillingMode, d.TableClassSummary.TableClass = provisioned, cmp.Or(t.Class, "STANDARD")
+	if t.OnDemand {
+		d.BillingModeSummary.BillingMode = payPerRequest
+	}
+	if t.Deleting {
+		d.TableStatus = string(schema.Deleting)
+	}
+	for _, a := range t.Attributes() {
+		d.AttributeDefinitions = append(d.AttributeDefinitions, attributeDefinition{a.Name, string(a.Type)})
+	}
+	for _, x := range t.Indexes {
+		index := indexDescription{IndexName: x.Name, IndexArn: d.TableArn + "/index/" + x.Name, KeySchema: describeKey(x.Key), Projection: projectionDefinition{x.Projection, x.Included}}
+		if x.Local {
+			d.LocalSecondaryIndexes = append(d.LocalSecondaryIndexes, index)
+		} else {
+			d.GlobalSecondaryIndexes = append(d.GlobalSecondaryIndexes, globalIndexDescription{index, x.State, x.State == schema.Creating, describeThroughput(x.Capacity)})
+		}
+	}
+	return d
+}

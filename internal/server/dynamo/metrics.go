@@ -1,0 +1,49 @@
+package dynamo
+
+import (
+	"cmp"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/tagma-db/tagma/internal/server/dynamo/store"
+)
+
+type metrics struct {
+	registry *prometheus.Registry
+	requests *prometheus.CounterVec
+	seconds  *prometheus.HistogramVec
+	counts   store.Counts
+}
+
+func newMetrics() *metrics {
+	m := &metrics{registry: prometheus.NewRegistry()}
+	m.requests = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "tagma_dynamodb_requests_total",
+		Help: "Requests to DynamoDB's API, by operation and by OK or the name of the exception."}, []string{"operation", "code"})
+	m.seconds = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "tagma_dynamodb_request_seconds",
+		Help: "Time from the arrival of a request's body to its answer.", Buckets: prometheus.ExponentialBuckets(0.0005, 2, 16)}, []string{"operation"})
+	counter := func(name, help string, count *atomic.Uint64) prometheus.Collector {
+		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(count.Load()) })
+	}
+	m.registry.MustRegister(m.requests, m.seconds,
+		counter("tagma_dynamodb_conflicts_total", "Attempts to write that were repeated, because an item or the schema had changed.", &m.counts.Conflicts),
+		counter("tagma_dynamodb_backfilled_items_total", "Items that were read to build an index.", &m.counts.Backfilled),
+		counter("tagma_dynamodb_expired_items_total", "Items that were deleted because their TTL had passed.", &m.counts.Expired),
+		counter("tagma_dynamodb_task_failures_total", "Background tasks that stopped with an error, and are repeated.", &m.counts.Failures))
+	return m
+}
+
+// Metrics returns the server's metrics.
+func (s *Server) Metrics() prometheus.Collector { return s.metrics.registry }
+
+// otherOperation is the label of all operations that are not supported.
+const otherOperation = "other"
+
+func (m *metrics) count(operation, code string) {
+	m.requests.WithLabelValues(cmp.Or(operation, otherOperation), code).Inc()
+}
+
+func (m *metrics) observe(operation string, took time.Duration) {
+	m.seconds.WithLabelValues(cmp.Or(operation, otherOperation)).Observe(took.Seconds())
+}

@@ -1,0 +1,212 @@
+package dynamo
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/expr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/dynamo/store"
+)
+
+// writeKind is what a write does to its item.
+type writeKind int
+
+const (
+	putWrite writeKind = iota
+	updateWrite
+	deleteWrite
+	checkWrite // it only has a condition
+)
+
+// writeInput has the parameters of all kinds of writes, alone or in a transaction.
+type writeInput struct {
+	TableName                           *string               `json:",omitzero"`
+	Item, Key                           attr.JSONMap          `json:",omitzero"`
+	ConditionExpression                 *string               `json:",omitzero"`
+	UpdateExpression                    *string               `json:",omitzero"`
+	Expected                            expr.LegacyConditions `json:",omitzero"`
+	ConditionalOperator                 string                `json:",omitzero"`
+	AttributeUpdates                    expr.LegacyUpdates    `json:",omitzero"`
+	ReturnValuesOnConditionCheckFailure string                `json:",omitzero"`
+	placeholders
+}
+
+// write is a writeInput that has passed all checks that need no schema.
+type write struct {
+	kind        writeKind
+	table       string
+	item        attr.Map // of a put, and otherwise the key
+	condition   *expr.Condition
+	update      *expr.Update
+	showsFailed bool // a failed condition comes with the item
+}
+
+// parse checks the input. v has the violations of the request's other parameters.
+func (in *writeInput) parse(kind writeKind, v violations) (_ *write, err error) {
+	w := &write{kind: kind, showsFailed: in.ReturnValuesOnConditionCheckFailure == "ALL_OLD"}
+	if w.table, err = tableName(in.TableName); err != nil {
+		return nil, err
+	}
+	given, name := in.Key, "key"
+	if kind == putWrite {
+		given, name = in.Item, "item"
+	}
+	v.required(name, given != nil)
+	v.required("conditionExpression", kind != checkWrite || in.ConditionExpression != nil)
+	v.enum("conditionalOperator", in.ConditionalOperator, "AND", "OR")
+	v.enum("returnValuesOnConditionCheckFailure", in.ReturnValuesOnConditionCheckFailure, "ALL_OLD", "NONE")
+	if err := v.err(); err != nil {
+		return nil, err
+	} else if w.item, err = given.Map(); err != nil {
+		return nil, err
+	} else if kind == putWrite && w.item.Size() > attr.MaxItemSize {
+		return nil, apierr.Invalid("Item size has exceeded the maximum allowed size")
+	}
+	return w, in.parseExpressions(w)
+}
+
+func (in *writeInput) parseExpressions(w *write) error {
+	expressions := []parameter{{"UpdateExpression", in.UpdateExpression != nil}, {"ConditionExpression", in.ConditionExpression != nil}}
+	legacy := []parameter{{"AttributeUpdates", in.AttributeUpdates != nil}, {"Expected", in.Expected != nil}, {"ConditionalOperator", in.ConditionalOperator != ""}}
+	if w.kind != updateWrite {
+		expressions, legacy = expressions[1:], legacy[1:]
+	}
+	env, err := in.env(expressions, legacy)
+	if err != nil {
+		return err
+	}
+	if w.kind == updateWrite && in.UpdateExpression != nil {
+		w.update, err = env.Update(*in.UpdateExpression)
+	} else if w.kind == updateWrite {
+		w.update, err = in.AttributeUpdates.Update()
+	}
+	if err != nil {
+		return err
+	} else if w.condition, err = condition(env, "ConditionExpression", in.ConditionExpression, in.Expected, in.ConditionalOperator); err != nil {
+		return err
+	}
+	return env.CheckUsed()
+}
+
+// change checks the write against its table's schema.
+func (w *write) change(tables store.Tables) (c store.Change, err error) {
+	c.Table, c.Apply = tables[w.table], w.apply
+	s := c.Table.Schema
+	if w.kind == putWrite {
+		if c.Row, err = s.RowOfItem(w.item); err != nil {
+			return c, err
+		}
+		return c, s.CheckIndexKeys(nil, w.item)
+	} else if c.Row, err = s.RowOfKey(w.item); err != nil || w.update == nil {
+		return c, err
+	}
+	for _, name := range w.update.Touched().Attributes() {
+		if s.Key.Has(name) {
+			return c, apierr.InvalidValue("Cannot update attribute %s. This attribute is part of the key", name)
+		}
+	}
+	return c, nil
+}
+
+var errConditionFailed = apierr.New(apierr.ConditionFailed, "The conditional request failed")
+
+func (w *write) apply(_ *schema.Table, old attr.Map) (attr.Map, error) {
+	switch {
+	case !w.condition.Holds(old):
+		return nil, errConditionFailed
+	case w.kind == putWrite:
+		return w.item, nil
+	case w.kind == deleteWrite:
+		return nil, nil
+	case w.kind == checkWrite:
+		return nil, store.ErrUnchanged
+	case old == nil:
+		return w.update.Apply(w.item)
+	}
+	return w.update.Apply(old)
+}
+
+// failedItem returns the item that goes with the failure of an outcome, if any.
+func (w *write) failedItem(o store.Outcome) json.RawMessage {
+	if w.showsFailed && errors.Is(o.Err, errConditionFailed) {
+		return rawItem(o.Old)
+	}
+	return nil
+}
+
+// write carries out a write by itself.
+func (c *call) write(ctx context.Context, w *write) (r store.Ref, o store.Outcome, _ error) {
+	err := c.store.Use(ctx, []string{w.table}, func(tables store.Tables) error {
+		change, err := w.change(tables)
+		if err != nil {
+			return err
+		} else if o, err = c.store.Write(ctx, change); err != nil {
+			return err
+		} else if item := w.failedItem(o); item != nil {
+			return &detailedError{cause: errConditionFailed, item: item}
+		}
+		r = change.Ref
+		return o.Err
+	})
+	return r, o, err
+}
+
+type itemInput struct {
+	writeInput
+	ReturnValues string
+	capacityOption
+	collectionOption
+}
+
+type itemOutput struct {
+	Attributes            attr.Map           `json:",omitempty"`
+	ConsumedCapacity      *consumedCapacity  `json:",omitzero"`
+	ItemCollectionMetrics *collectionMetrics `json:",omitzero"`
+}
+
+func (c *call) putItem(ctx context.Context, in *itemInput) (itemOutput, error) {
+	return c.writeItem(ctx, putWrite, in)
+}
+
+func (c *call) updateItem(ctx context.Context, in *itemInput) (itemOutput, error) {
+	return c.writeItem(ctx, updateWrite, in)
+}
+
+func (c *call) deleteItem(ctx context.Context, in *itemInput) (itemOutput, error) {
+	return c.writeItem(ctx, deleteWrite, in)
+}
+
+func (c *call) writeItem(ctx context.Context, kind writeKind, in *itemInput) (out itemOutput, _ error) {
+	var v violations
+	in.capacityOption.check(&v)
+	in.collectionOption.check(&v)
+	v.enum("returnValues", in.ReturnValues, "ALL_NEW", "UPDATED_OLD", "ALL_OLD", "NONE", "UPDATED_NEW")
+	w, err := in.parse(kind, v)
+	if err != nil {
+		return out, err
+	} else if kind != updateWrite && in.ReturnValues != "" && in.ReturnValues != "NONE" && in.ReturnValues != "ALL_OLD" {
+		return out, apierr.Invalid("ReturnValues can only be ALL_OLD or NONE")
+	}
+	r, o, err := c.write(ctx, w)
+	if err != nil {
+		return out, err
+	}
+	switch in.ReturnValues {
+	case "ALL_OLD":
+		out.Attributes = o.Old
+	case "ALL_NEW":
+		out.Attributes = o.New
+	case "UPDATED_OLD":
+		out.Attributes = w.update.Touched().Of(o.Old)
+	case "UPDATED_NEW":
+		out.Attributes = w.update.Written().Of(o.New)
+	}
+	m := meter{capacityOption: in.capacityOption}
+	m.write(r, o)
+	out.ConsumedCapacity, out.ItemCollectionMetrics = m.only(), in.metrics(r.Table.Schema, w.item)
+	return out, nil
+}
