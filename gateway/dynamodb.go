@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
+	"github.com/tagma-db/tagma/kv"
 )
 
 // DynamoDBOptions are the settings of [Gateway.NewDynamoDB].
@@ -35,7 +36,8 @@ func DynamoDBCredentials(c *client.Client) (id, secret string) { return dynamo.C
 type DynamoDB struct {
 	api     *dynamo.Server
 	process *process
-	tls     *tls.Config // nil without a certificate
+	client  *client.Client // of the tables' keyspace, for health checks
+	tls     *tls.Config    // nil without a certificate
 	ports   *splitter
 	http    *http.Server
 
@@ -48,14 +50,15 @@ func (g *Gateway) NewDynamoDB(o DynamoDBOptions) (*DynamoDB, error) {
 	if len(o.Clients) == 0 {
 		o.Clients = []*client.Client{g.o.Client}
 	}
+	o.Keyspace = cmp.Or(o.Keyspace, dynamo.DefaultKeyspace)
 	p := g.process
-	api, err := dynamo.New(dynamo.Options{Keyspace: cmp.Or(o.Keyspace, dynamo.DefaultKeyspace), Clients: o.Clients, Log: p.log})
+	api, err := dynamo.New(dynamo.Options{Keyspace: o.Keyspace, Clients: o.Clients, Log: p.log})
 	if err != nil {
 		return nil, err
 	} else if p.dynamoDB.Register(api.Metrics()) != nil {
 		return nil, errors.New("gateway: it already serves DynamoDB's API; give that server more listeners or clients")
 	}
-	d := &DynamoDB{api: api, process: p, tls: withoutClientCertificates(g.o.TLS), ports: newSplitter(p.table, p.handshakes)}
+	d := &DynamoDB{api: api, process: p, client: o.Clients[0].Keyspace(o.Keyspace), tls: withoutClientCertificates(g.o.TLS), ports: newSplitter(p.table, p.handshakes)}
 	d.running, d.stop = context.WithCancel(context.Background())
 	d.ports.grpc.close() // so HTTP/2 is turned away
 	d.http = &http.Server{Handler: api.Handler(d.admit), ConnContext: withConnection, ConnState: meterHeaders,
@@ -114,6 +117,37 @@ func (d *DynamoDB) Serve(listeners ...Listener) error {
 	}
 	<-d.ports.over
 	return nil
+}
+
+// Monitor is [Gateway.Monitor] for a process that serves only this API.
+func (d *DynamoDB) Monitor() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", d.process.monitorMetrics())
+	handleHealth(mux, d.tls, d.health)
+	return mux
+}
+
+// Ready returns nil if the /readyz of Monitor would succeed, and otherwise the reason.
+func (d *DynamoDB) Ready(ctx context.Context) error {
+	if d.tls != nil {
+		if err := checkExpiry(d.tls); err != nil {
+			return err
+		}
+	}
+	return d.health(ctx, false, false)
+}
+
+func (d *DynamoDB) health(ctx context.Context, serializable, _ bool) error {
+	if d.running.Err() != nil {
+		return errors.New("the gateway is shutting down")
+	} else if serializable {
+		return nil
+	}
+	_, err := d.client.Execute(ctx, kv.Access{Do: kv.AccessStatus})
+	if errors.Is(err, client.ErrDenied) {
+		return nil
+	}
+	return err
 }
 
 // Close ends all requests.

@@ -35,7 +35,7 @@ each key in a proposal of its own. NAME:spare means only the spare key.`,
 		return c.RevokeClient(revoke.Context(), given[0])
 	})
 	cmd := groupCmd("client", "Manage the keys and rights of applications")
-	cmd.AddCommand(a.clientAddCmd(), revoke, a.viewCmd(&cobra.Command{Use: "ls", Short: "List the clients and their rights", Example: "  tagma client ls"}, a.listClients))
+	cmd.AddCommand(a.clientAddCmd(), a.clientCredentialsCmd(), revoke, a.viewCmd(&cobra.Command{Use: "ls", Short: "List the clients and their rights", Example: "  tagma client ls"}, a.listClients))
 	return cmd
 }
 

@@ -34,7 +34,7 @@ keeps writing. It prints each step by which a liar is convicted and the spare ta
 its place.`
 
 func (a *app) demoCmd() *cobra.Command {
-	var dir, listen string
+	var dir, listen, dynamoDB string
 	var count int
 	var byzantine []string
 	var fresh, spare bool
@@ -46,10 +46,14 @@ func (a *app) demoCmd() *cobra.Command {
 		Example: `  tagma demo
   tagma demo --byzantine 2=lie
   tagma demo --byzantine 2=lie --spare --fresh
+  tagma demo --dynamodb-listen 127.0.0.1:8000
   tagma demo --nodes 7 --dir ./seven --fresh
   tagma demo --nodes 8 --group-size 4 --dir ./eight`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := checkDemoAddresses(listen, dynamoDB); err != nil {
+				return err
+			}
 			n, err := layout.Size(count)
 			if err != nil {
 				return err
@@ -69,7 +73,7 @@ func (a *app) demoCmd() *cobra.Command {
 				}
 				count, n = len(have.Nodes), founding.GroupSize(have)
 			}
-			o := demo.Options{Listen: listen, AnyPort: !cmd.Flags().Changed("listen"), Spare: spare}
+			o := demo.Options{Listen: listen, DynamoDB: dynamoDB, AnyPort: !cmd.Flags().Changed("listen"), Spare: spare}
 			if o.Liars, err = parseByzantine(byzantine, count, n); err != nil {
 				return err
 			}
@@ -93,11 +97,23 @@ func (a *app) demoCmd() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&dir, "dir", defaultDir, "`directory` of the cluster")
 	f.StringVar(&listen, "listen", frontend.DefaultListen, "listen `address` of the etcd gateway; a free port is used if the default is busy")
+	f.StringVar(&dynamoDB, "dynamodb-listen", "", "loopback `address` at which the gateway also serves DynamoDB's API")
 	f.IntVar(&count, "nodes", 4, "`number` of nodes of a new cluster")
 	f.StringArrayVar(&byzantine, "byzantine", nil, "`ID=BEHAVIOUR` of a node that misbehaves: "+behaviourList()+"; may be repeated")
 	f.BoolVar(&spare, "spare", false, "add a spare node, which takes the place of a liar while writes go on")
 	f.BoolVar(&fresh, "fresh", false, "delete the existing demo cluster and create a new one")
 	return cmd
+}
+
+// checkDemoAddresses refuses what a gateway accepts and a demo does not.
+func checkDemoAddresses(listen, dynamoDB string) error {
+	if listen == frontend.NoListen {
+		return usage("give an address, or leave --listen out", "--listen none: a demo always serves etcd's API")
+	}
+	if o := (frontend.Options{Listen: dynamoDB}); !o.Local() {
+		return usage("listen on 127.0.0.1", "--dynamodb-listen %s: a demo listens only on loopback", dynamoDB)
+	}
+	return nil
 }
 
 func parseByzantine(given []string, nodes int, n quorum.Size) (map[int]string, error) {
@@ -124,7 +140,7 @@ func (a *app) runDemo(ctx context.Context, d *demo.Demo, dir string, o demo.Opti
 	collectLess(frontend.DefaultHeapLimit) // the gateway runs here
 	a.warnLayout(d.Genesis())
 	o.Log, o.Notice = func(format string, args ...any) { fmt.Fprintf(a.err, format+"\n", args...) }, a.notice
-	o.Ready = func(file *demo.File) { a.tellDemo(dir, d.Genesis(), o, file) }
+	o.Ready = func(file *demo.File) { a.tellDemo(dir, d, o, file) }
 	o.Register = func(ctx context.Context, replaces int, n directory.Identity) (int, string, error) {
 		return a.registerNode(ctx, dir, replaces, n)
 	}
@@ -159,8 +175,8 @@ func (a *app) registerNode(ctx context.Context, dir string, replaces int, n dire
 }
 
 // tellDemo prints what to type next.
-func (a *app) tellDemo(dir string, g *client.Genesis, o demo.Options, file *demo.File) {
-	fmt.Fprintf(a.out, "%d nodes in %s, %s:\n", len(file.Nodes), dir, founding.DescribeTolerance(g))
+func (a *app) tellDemo(dir string, d *demo.Demo, o demo.Options, file *demo.File) {
+	fmt.Fprintf(a.out, "%d nodes in %s, %s:\n", len(file.Nodes), dir, founding.DescribeTolerance(d.Genesis()))
 	toKill := ""
 	for _, node := range file.Nodes {
 		if node.PID == 0 {
@@ -184,6 +200,10 @@ func (a *app) tellDemo(dir string, g *client.Genesis, o demo.Options, file *demo
 	fmt.Fprintf(a.out, "or with etcd's clients:\n  etcdctl --endpoints %s get greeting\n", shell.Word(file.Gateway))
 	if o.AnyPort && file.Gateway != o.Listen {
 		fmt.Fprintf(a.out, "%s is in use: without --endpoints %s, etcdctl connects to another server\n", o.Listen, shell.Word(file.Gateway))
+	}
+	if file.DynamoDB != "" {
+		fmt.Fprintf(a.out, "or with DynamoDB's clients:\n  %s\n  aws dynamodb list-tables --region us-east-1 --endpoint-url %s\n",
+			strings.Join(awsVariables(d.Credentials()), "\n  "), shell.Word(file.DynamoDB))
 	}
 	fmt.Fprintf(a.out, "console: %s\n", file.Console)
 	fmt.Fprintf(a.out, "try: kill -9 $(cat %s), then get and status again; Ctrl-C here stops all\n", shell.Path(filepath.Join(dir, toKill, "pid")))

@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
 	"github.com/tagma-db/tagma/internal/base/sdnotify"
+	"github.com/tagma-db/tagma/internal/server/dynamo"
 	"github.com/tagma-db/tagma/internal/server/frontend"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -29,6 +30,10 @@ the links to the cluster, the certificates and the limits. The keyspace of --key
 then served only if that flag or --listen is set. An address leads only to its own
 keyspace, except that a transaction at /v1/txn may span those of --txn-keyspaces.
 
+--dynamodb-listen adds DynamoDB's API, whose tables span all groups. Its requests are
+signed with the access key that tagma client credentials prints, so beyond loopback it
+needs only --cert and --cert-key. Add --listen none to serve nothing else.
+
 History uses disk space until it is compacted. With --auto-compaction-retention the
 gateway periodically compacts each keyspace. If authentication is enabled, that
 needs --user with a user who has the root role.
@@ -41,6 +46,7 @@ func (a *app) gatewayCmd() *cobra.Command {
 	var logs logFlags
 	var compaction autoCompaction
 	var metricsTLS tlsFlags
+	var dynamoDBKeys []string
 	cmd := &cobra.Command{
 		Use:   "gateway",
 		Short: "Serve etcd's v3 API for one or more keyspaces",
@@ -52,6 +58,7 @@ func (a *app) gatewayCmd() *cobra.Command {
   tagma gateway --serve orders=127.0.0.1:2379 --serve stock=127.0.0.1:2479 --txn-keyspaces orders,stock
   tagma gateway --listen http://127.0.0.1:2379,unix:///run/tagma/etcd.sock
   tagma gateway --listen 10.0.0.7:2379 --cert gateway.pem --cert-key gateway.key --cacert clients.pem
+  tagma gateway --listen none --dynamodb-listen 127.0.0.1:8000 --dynamodb-key billing
   tagma gateway --auto-compaction-retention 24h
   tagma gateway --auto-compaction-mode revision --auto-compaction-retention 10000`,
 		Args: args(0, 0, "no arguments"),
@@ -72,7 +79,7 @@ func (a *app) gatewayCmd() *cobra.Command {
 			if collectLess(o.HeapLimit()) {
 				go o.FollowLoad(cmd.Context())
 			}
-			return a.serveGateway(cmd.Context(), o, compaction, logs)
+			return a.serveGateway(cmd.Context(), o, dynamoDBKeys, compaction, logs)
 		},
 	}
 	a.clusterFlags(cmd, gateway.Timeout)
@@ -82,9 +89,12 @@ func (a *app) gatewayCmd() *cobra.Command {
 	logs.bind(f)
 	f.Var(&listFlag{text: &o.Metrics}, "metrics", "`addresses` for metrics and health checks only, written as for --listen; may be remote")
 	metricsTLS.bind(f, "metrics-", "--metrics")
-	f.Var(&listFlag{text: &o.Listen}, "listen", "`addresses` to listen on: HOST:PORT, or http, https, unix or unixs URLs; separate by commas or repeat; port 0 picks a free port")
+	f.Var(&listFlag{text: &o.Listen}, "listen", "`addresses` to listen on: HOST:PORT, or http, https, unix or unixs URLs; separate by commas or repeat; port 0 picks a free port; none for no address")
 	f.StringArrayVar(&o.Serve, "serve", nil, "`KEYSPACE=ADDRESSES` to serve, with addresses as for --listen; may be repeated")
 	f.StringSliceVar(&o.Gateway.TxnKeyspaces, "txn-keyspaces", nil, "`names` of served keyspaces that /v1/txn may combine; it then reaches each from the addresses of the others")
+	f.Var(&listFlag{text: &o.DynamoDB.Listen}, "dynamodb-listen", "`addresses` for DynamoDB's API, written as for --listen")
+	f.StringVar(&o.DynamoDB.Keyspace, "dynamodb-keyspace", dynamo.DefaultKeyspace, "`name` of the keyspace to which DynamoDB's tables belong")
+	f.StringArrayVar(&dynamoDBKeys, "dynamodb-key", nil, "client `directory` whose key DynamoDB's clients may use, in place of the gateway's own; may be repeated")
 	f.DurationVar(&o.Gateway.ProgressInterval, "watch-progress-notify-interval", 10*time.Second, "`interval` of progress notifications for idle watchers; etcd's default is 10m")
 	compaction.addFlags(cmd)
 	f.StringArrayVar(&o.Advertise, "advertise", nil, "client `URL` of this gateway (default: the listen address); repeat to list the keyspace's other gateways; KEYSPACE=URL with --serve")
@@ -101,7 +111,7 @@ func (a *app) gatewayCmd() *cobra.Command {
 }
 
 // serveGateway runs a gateway and its background work until ctx ends.
-func (a *app) serveGateway(ctx context.Context, o frontend.Options, compaction autoCompaction, logs logFlags) error {
+func (a *app) serveGateway(ctx context.Context, o frontend.Options, dynamoDBKeys []string, compaction autoCompaction, logs logFlags) error {
 	signal.Ignore(syscall.SIGPIPE) // the log's reader may exit
 	log, flush, err := a.openLog(logs)
 	if err != nil {
@@ -112,22 +122,35 @@ func (a *app) serveGateway(ctx context.Context, o frontend.Options, compaction a
 		defer flush()
 		ctx, refusal := a.whileStore(ctx, c)
 		defer func() { err = cmp.Or(refusal(), err) }()
+		o.DynamoDB.Clients, err = a.openDynamoDBKeys(c, dynamoDBKeys)
+		for _, key := range o.DynamoDB.Clients {
+			defer key.Close()
+		}
+		if err != nil {
+			return err
+		}
 		s, err := frontend.Open(ctx, c, o)
 		if err != nil {
 			return err
 		}
-		for keyspace, addresses := range s.Keyspaces {
+		announce := func(api, keyspace, addresses string) {
 			if logs.format == "json" {
-				log.Info("serving etcd's API", "keyspace", keyspace, "address", addresses)
+				log.Info("serving "+api+"'s API", "keyspace", keyspace, "address", addresses)
 			} else { // scripts read the port from this line
-				_, _ = fmt.Fprintf(a.err, "serving etcd's API for keyspace %q at %s; Ctrl-C stops\n", keyspace, addresses)
+				_, _ = fmt.Fprintf(a.err, "serving %s's API for keyspace %q at %s; Ctrl-C stops\n", api, keyspace, addresses)
 			}
+		}
+		for keyspace, addresses := range s.Keyspaces {
+			announce("etcd", keyspace, addresses)
 			go compaction.run(ctx, c.Keyspace(keyspace).As(a.user), func(err error) {
 				if errors.Is(err, kv.CodeNotLoggedIn) {
 					err = fmt.Errorf("%w; if logins expire, use a client key with the delegate right, which needs none", err)
 				}
 				log.Error("auto-compaction failed: "+err.Error(), "keyspace", keyspace)
 			})
+		}
+		if addresses := s.DynamoDBAddresses(); addresses != "" {
+			announce("DynamoDB", o.DynamoDB.Keyspace, addresses)
 		}
 		if !o.Local() {
 			log.Warn("this gateway serves other hosts and could lie to all of them if compromised; one gateway per host is safer")

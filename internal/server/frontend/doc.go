@@ -3,5 +3,6 @@
 //
 // A gateway acts with its own client key, and its clients cannot verify its answers. So
 // [Open] refuses to serve other hosts without TLS, and without either client certificates
-// or a keyspace with authentication. Errors about an option name its flag.
+// or a keyspace with authentication. DynamoDB's API needs only TLS, because its requests are
+// signed. Errors about an option name its flag.
 package frontend

@@ -17,6 +17,9 @@ import (
 // DefaultListen is where etcd's clients look first.
 const DefaultListen = "127.0.0.1:2379"
 
+// NoListen, as Options.Listen, leaves the client's keyspace without an address for etcd's API.
+const NoListen = "none"
+
 // Options say where a gateway listens, and how it treats its clients.
 type Options struct {
 	Keyspace          string           // the name of the client's keyspace; needed only with Serve
@@ -27,6 +30,7 @@ type Options struct {
 	Advertise         []string         // client URLs, this gateway's first; KEYSPACE=URL for those of Serve
 	MaxMemory         string           // a size such as 1GiB; empty for the default
 	Gateway           gateway.Options  // Open sets its client, TLS and URLs
+	DynamoDB          DynamoDBOptions
 }
 
 // needsAuth reports whether other hosts reach a keyspace without a certificate.
@@ -89,20 +93,25 @@ func allLocal(all []endpoint) bool {
 	return !slices.ContainsFunc(all, func(e endpoint) bool { return !e.local() })
 }
 
-// addresses lists those of all keyspaces, and says what errors call them.
+// listens reports whether Listen is to be read as addresses.
+func (o *Options) listens() bool {
+	return o.Listen != NoListen && (o.Listen != "" || len(o.Serve) == 0)
+}
+
+// addresses lists those of all keyspaces and APIs, and says what errors call them.
 func (o *Options) addresses() (flag, list string) {
-	if len(o.Serve) == 0 {
-		return "--listen", o.Listen
-	}
-	flag, list = "--serve", o.Listen
-	if o.Listen != "" {
-		flag = "--listen or --serve"
+	var flags, lists []string
+	if o.listens() {
+		flags, lists = append(flags, "--listen"), append(lists, o.Listen)
 	}
 	for _, text := range o.Serve {
 		_, addresses, _ := strings.Cut(text, "=")
-		list += "," + addresses
+		flags, lists = append(flags, "--serve"), append(lists, addresses)
 	}
-	return flag, strings.TrimPrefix(list, ",")
+	if o.DynamoDB.Listen != "" {
+		flags, lists = append(flags, "--dynamodb-listen"), append(lists, o.DynamoDB.Listen)
+	}
+	return strings.Join(slices.Compact(flags), " or "), strings.Join(lists, ",")
 }
 
 func (o *Options) hasCertificate() bool { return o.Cert != "" || o.Key != "" || o.CACert != "" }

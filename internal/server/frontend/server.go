@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -21,8 +22,11 @@ import (
 type Server struct {
 	client   *client.Client
 	sites    []site
-	gateways gateway.Set // in the order of sites
+	gateways gateway.Set // in the order of sites; without sites, one that only holds the limits
 	monitors listeners
+
+	dynamoDB          *gateway.DynamoDB // nil unless that API is served
+	dynamoDBListeners listeners
 
 	clientTLS, metricsTLS *files.ServerTLS // nil without TLS
 }
@@ -35,6 +39,10 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Server, error) {
 	}
 	s := &Server{client: c, metricsTLS: o.MetricsTLS}
 	if s.sites, err = o.sites(); err != nil {
+		return nil, err
+	}
+	dynamoDB, err := o.DynamoDB.endpoints(s.sites)
+	if err != nil {
 		return nil, err
 	}
 	_, secure, err := o.endpoints()
@@ -52,8 +60,9 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Server, error) {
 		}
 		g.TLS = s.clientTLS.Config()
 	}
-	if err := s.bind(&o, g, name); err != nil {
-		s.gateways.Close()
+	if err := s.bind(&o, g, name, dynamoDB); err != nil {
+		s.close()
+		s.dynamoDBListeners.close()
 		for _, site := range s.sites {
 			site.listeners.close()
 		}
@@ -63,7 +72,7 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Server, error) {
 }
 
 // bind opens the addresses and makes their gateways.
-func (s *Server) bind(o *Options, g gateway.Options, certificateName string) (err error) {
+func (s *Server) bind(o *Options, g gateway.Options, certificateName string, dynamoDB []endpoint) (err error) {
 	var keyspaces []gateway.Keyspace
 	for i := range s.sites {
 		site := &s.sites[i]
@@ -84,7 +93,9 @@ func (s *Server) bind(o *Options, g gateway.Options, certificateName string) (er
 	} else if len(g.TxnKeyspaces) > 0 {
 		return advice.Usage("serve each of those keyspaces with --serve", "--txn-keyspaces has no effect without --serve")
 	} else { // its metrics have no keyspace label
-		g.Advertise, g.Others = keyspaces[0].Advertise, keyspaces[0].Others
+		if len(keyspaces) > 0 {
+			g.Advertise, g.Others = keyspaces[0].Advertise, keyspaces[0].Others
+		}
 		only, err := gateway.New(g)
 		if err != nil {
 			return err
@@ -96,8 +107,45 @@ func (s *Server) bind(o *Options, g gateway.Options, certificateName string) (er
 			s.gateways[i].RequireAuth()
 		}
 	}
+	if len(dynamoDB) > 0 {
+		if err := s.bindDynamoDB(o, s.gateways[0], dynamoDB); err != nil {
+			return err
+		}
+	}
 	s.monitors, err = o.listenForMetrics()
 	return err
+}
+
+// monitored is what answers health checks.
+type monitored interface {
+	Monitor() http.Handler
+	Ready(context.Context) error
+}
+
+// monitored leaves the health checks to etcd's keyspaces, if any are served.
+func (s *Server) monitored() monitored {
+	if len(s.sites) == 0 {
+		return s.dynamoDB
+	}
+	return s.gateways
+}
+
+// close ends all calls at once.
+func (s *Server) close() {
+	s.gateways.Close()
+	if s.dynamoDB != nil {
+		s.dynamoDB.Close()
+	}
+}
+
+// shutdown drains both APIs at the same time.
+func (s *Server) shutdown(ctx context.Context) {
+	var draining sync.WaitGroup
+	if s.dynamoDB != nil {
+		draining.Go(func() { s.dynamoDB.Shutdown(ctx) })
+	}
+	s.gateways.Shutdown(ctx)
+	draining.Wait()
 }
 
 // eachSite calls do for all sites at once, and returns the error of the first that has one.
@@ -132,12 +180,12 @@ func (s *Server) Run(ctx context.Context, log *slog.Logger, drain time.Duration)
 	defer s.clientTLS.Watch(log)()
 	defer s.metricsTLS.Watch(log)()
 	for _, monitor := range s.monitors {
-		defer monitorhttp.ServeTLS(monitor, s.metricsTLS.Config(), s.gateways.Monitor(), log)()
+		defer monitorhttp.ServeTLS(monitor, s.metricsTLS.Config(), s.monitored().Monitor(), log)()
 	}
 	defer context.AfterFunc(ctx, func() {
 		draining, cancel := context.WithTimeout(context.Background(), drain)
 		defer cancel()
-		s.gateways.Shutdown(draining)
+		s.shutdown(draining)
 	})()
 	go accuse(ctx, s.client, log)
 	return s.serve()
@@ -146,7 +194,7 @@ func (s *Server) Run(ctx context.Context, log *slog.Logger, drain time.Duration)
 // ReportStartup calls report with the reason why the gateways are not ready, until they are or ctx ends.
 func (s *Server) ReportStartup(ctx context.Context, report func(started bool, status string)) {
 	for {
-		err := s.gateways.Ready(ctx)
+		err := s.monitored().Ready(ctx)
 		if err == nil {
 			report(true, "")
 			return
@@ -162,13 +210,20 @@ func (s *Server) ReportStartup(ctx context.Context, report func(started bool, st
 
 // serve returns when all gateways have ended. One that fails ends the others.
 func (s *Server) serve() error {
-	return s.eachSite(func(i int) error {
-		err := s.gateways[i].ServeAll(s.sites[i].listeners...)
+	closeAfter := func(err error) error {
 		if err != nil {
-			s.gateways.Close()
+			s.close()
 		}
 		return err
-	})
+	}
+	dynamoDB := make(chan error, 1)
+	if s.dynamoDB == nil {
+		close(dynamoDB)
+	} else {
+		go func() { dynamoDB <- closeAfter(s.dynamoDB.Serve(s.dynamoDBListeners...)) }()
+	}
+	err := s.eachSite(func(i int) error { return closeAfter(s.gateways[i].ServeAll(s.sites[i].listeners...)) })
+	return cmp.Or(err, <-dynamoDB)
 }
 
 // Start serves only clients, in the background. stop ends their calls at once.
@@ -176,7 +231,7 @@ func (s *Server) Start() (stop func()) {
 	served := make(chan error, 1)
 	go func() { served <- s.serve() }()
 	return func() {
-		s.gateways.Close()
+		s.close()
 		<-served
 	}
 }

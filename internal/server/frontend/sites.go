@@ -39,7 +39,7 @@ type sites []site
 
 // sites reads --listen, --serve and --advertise. Naming a keyspace again adds to its addresses.
 func (o *Options) sites() (all sites, err error) {
-	if o.Listen != "" || len(o.Serve) == 0 {
+	if o.listens() {
 		if err := all.add(site{keyspace: o.Keyspace, flag: "--listen", given: "--listen " + o.Listen}, o.Listen); err != nil {
 			return nil, err
 		}
@@ -52,6 +52,9 @@ func (o *Options) sites() (all sites, err error) {
 		if err := all.add(site{keyspace: name, flag: "--serve", given: "--serve " + text}, addresses); err != nil {
 			return nil, err
 		}
+	}
+	if len(all) == 0 && o.DynamoDB.Listen == "" {
+		return nil, advice.Usage("add --dynamodb-listen or --serve", "--listen none leaves nothing to serve")
 	}
 	for _, text := range o.Advertise {
 		name, url := o.Keyspace, text

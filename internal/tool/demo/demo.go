@@ -28,12 +28,13 @@ const (
 	readyTimeout = time.Minute // for the cluster to answer
 )
 
-// Options say how a demo runs. All but Liars, AnyPort and those of a spare are required.
+// Options say how a demo runs. All but Liars, AnyPort, DynamoDB and those of a spare are required.
 type Options struct {
-	Liars   map[int]string // by node ID: a behaviour of package sim
-	Listen  string         // loopback address of the gateway
-	AnyPort bool           // use a free port if that one is busy
-	Console net.Listener
+	Liars    map[int]string // by node ID: a behaviour of package sim
+	Listen   string         // loopback address of the gateway
+	AnyPort  bool           // use a free port if that one is busy
+	DynamoDB string         // loopback address for DynamoDB's API
+	Console  net.Listener
 
 	// Register adds a node to the cluster, or replaces the node with that ID if it is not
 	// negative. It returns the ID and the directory that it has created for the new key.
@@ -57,6 +58,8 @@ type Demo struct {
 	nodes   []*child       // the latest processes
 	ports   portReservations
 	started time.Time
+
+	accessKey, secret string // for DynamoDB's API
 }
 
 // Open reads the cluster in dir, if there is one. It must be a demo's, and not running.
@@ -81,6 +84,9 @@ func Open(dir string) (*Demo, error) {
 
 // Genesis returns that of the cluster, or nil if there is none yet.
 func (d *Demo) Genesis() *client.Genesis { return d.genesis }
+
+// Credentials returns the access key ID and the secret for DynamoDB's API, once the demo is ready.
+func (d *Demo) Credentials() (id, secret string) { return d.accessKey, d.secret }
 
 // Close releases the ports that the demo has reserved.
 func (d *Demo) Close() { d.ports.release() }
@@ -164,7 +170,7 @@ func (d *Demo) startAll(exits chan<- *child) (*File, error) {
 	return file, d.write(file)
 }
 
-// openGateway lets etcd's clients in until end.
+// openGateway lets etcd's and DynamoDB's clients in until end.
 func (d *Demo) openGateway(ctx context.Context, file *File) (end func(), err error) {
 	c, err := client.Open(client.Options{Dir: d.dir, Timeout: gateway.Timeout})
 	if err != nil {
@@ -175,16 +181,19 @@ func (d *Demo) openGateway(ctx context.Context, file *File) (end func(), err err
 		c.Close()
 		return nil, advice.Usage("listen on 127.0.0.1", "--listen %s: a demo listens only on loopback", d.options.Listen)
 	}
+	o.DynamoDB.Listen = d.options.DynamoDB
 	s, err := frontend.Open(ctx, c, o)
 	if errors.Is(err, syscall.EADDRINUSE) && d.options.AnyPort {
-		s, err = frontend.Open(ctx, c, frontend.Options{Listen: "127.0.0.1:0"})
+		o.Listen = "127.0.0.1:0"
+		s, err = frontend.Open(ctx, c, o)
 	}
 	if err != nil {
 		c.Close()
 		return nil, err
 	}
 	stop := s.Start()
-	file.Gateway = s.Addresses()
+	file.Gateway, file.DynamoDB = s.Addresses(), s.DynamoDBURL()
+	d.accessKey, d.secret = gateway.DynamoDBCredentials(c)
 	return func() {
 		stop()
 		c.Close()

@@ -30,6 +30,8 @@ type File struct {
 	Gateway string `json:"gateway"` // address for etcd's clients
 	Nodes   []Node `json:"nodes"`   // by id
 	Console string `json:"console"` // URL
+
+	DynamoDB string `json:"dynamodb,omitempty"` // URL for DynamoDB's clients, if they are served
 }
 
 // Node is one node of a demo.
