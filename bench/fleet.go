@@ -136,6 +136,7 @@ type fleetRun struct {
 	fleet     hostProcesses
 	newcomers hostProcesses // of the overload phase; nil without it
 	writer    *agents       // one more host, at the normal priority: it makes the changes, and reads the leases
+	replaced  []int         // servers
 }
 
 func (f *fleetRun) start(ctx context.Context, l *lab, program string) (err error) {

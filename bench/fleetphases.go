@@ -224,13 +224,12 @@ func (f *fleetRun) amidChanges(ctx context.Context, p *fleetPhase, do func() err
 }
 
 // outage kills a server, and starts the command that next makes of its own. The first change begins at the kill.
-func (f *fleetRun) outage(ctx context.Context, p *fleetPhase, afterPrimary int, next func(id int, args []string) ([]string, error)) error {
+func (f *fleetRun) outage(ctx context.Context, p *fleetPhase, victim func(primary int) int, next func(id int, args []string) ([]string, error)) error {
 	primary, err := f.servers.primary(ctx)
 	if err != nil {
 		return err
 	}
-	n := len(f.servers.servers)
-	id := (primary + n + afterPrimary) % n
+	id := victim(primary)
 	args, err := f.servers.kill(id)
 	if err != nil {
 		return err
@@ -247,18 +246,33 @@ func (f *fleetRun) outage(ctx context.Context, p *fleetPhase, afterPrimary int, 
 }
 
 func (f *fleetRun) killPrimary(ctx context.Context, p *fleetPhase) error {
-	return f.outage(ctx, p, 0, func(_ int, args []string) ([]string, error) { return args, pause(ctx, primaryOutage) })
+	itself := func(primary int) int { return primary }
+	return f.outage(ctx, p, itself, func(_ int, args []string) ([]string, error) { return args, pause(ctx, primaryOutage) })
 }
 
 func (f *fleetRun) replaceMember(ctx context.Context, p *fleetPhase) error {
-	return f.outage(ctx, p, 1, func(id int, _ []string) ([]string, error) { return f.servers.replace(ctx, id) })
+	successor := func(primary int) int { return (primary + 1) % len(f.servers.servers) }
+	return f.outage(ctx, p, successor, func(id int, _ []string) ([]string, error) {
+		f.replaced = append(f.replaced, id)
+		return f.servers.replace(ctx, id)
+	})
 }
 
 // addLiar makes a backup lie for the rest of the trial.
 func (f *fleetRun) addLiar(ctx context.Context, p *fleetPhase) error {
-	return f.outage(ctx, p, -1, func(_ int, args []string) ([]string, error) {
+	return f.outage(ctx, p, f.foundingBackup, func(_ int, args []string) ([]string, error) {
 		return slices.Concat(args, []string{"--byzantine", "lie"}), nil
 	})
+}
+
+// foundingBackup returns the last backup that has not been replaced. While it is down or lies, the hosts need their
+// links to the new member. A fault of the new member itself would not show whether they have those.
+func (f *fleetRun) foundingBackup(primary int) int {
+	id := len(f.servers.servers) - 1
+	for id == primary || slices.Contains(f.replaced, id) {
+		id--
+	}
+	return id
 }
 
 // restartAll kills all servers and starts them again. It waits until every host has a lease and a watch.
