@@ -17,7 +17,8 @@ package pbft
 //
 // A fleet's other requests would take a slot each too, but somebody waits for those. While the node has many
 // callers, all requests that meet rule 1 wait for the next tick if this one has had a slot, even if something
-// is due. That is within the error that backups allow for in their measurements.
+// is due. That is within the error that backups allow for in their measurements. If those requests are many, and
+// the majority, the callers in tight loops wait too. Each of their requests would end the hold for all.
 const (
 	// holdTicks leaves most of the 500 ms that the shortest lease has after an outage.
 	holdTicks = 12
@@ -27,6 +28,10 @@ const (
 	loopTicks = 50
 	// tightLoopTicks takes its place for other requests. A session that waits a tick each time still comes back sooner.
 	tightLoopTicks = 3
+	// mixTicks spans several of the bursts in which the requests of busy hosts come.
+	mixTicks = 20
+	// manyHeld requests within mixTicks are 500 a second. Beside fewer, a tight loop is worth slots of its own.
+	manyHeld = 100
 	// dueMarginMillis is how long before a due time all holds end.
 	dueMarginMillis = 20
 	tickMillis      = 10
@@ -62,19 +67,41 @@ func (r *Replica) SetManyCallers(many bool) { r.holds.manyCallers = many }
 // holds is what a primary needs to decide which requests wait for a shared slot.
 type holds struct {
 	renewals, others arrivals
-	manyCallers      bool  // see Replica.SetManyCallers
-	promptUntil      Ticks // see Replica.proposePromptly
+	mix              requestMix // of the others
+	manyCallers      bool       // see Replica.SetManyCallers
+	promptUntil      Ticks      // see Replica.proposePromptly
 }
 
 // mayHold notes that a client's request has reached the primary, and applies rule 1.
 func (r *Replica) mayHold(e *entry) bool {
-	kind, loop := &r.holds.others, Ticks(tightLoopTicks)
+	h, session := &r.holds, e.request.Session
 	if e.renewal {
-		kind, loop = &r.holds.renewals, loopTicks
-	} else if !r.holds.manyCallers || !r.sharing.enabled {
+		return h.renewals.gainsByWaiting(session, r.now, loopTicks, r.p.PendingCount)
+	} else if !h.manyCallers || !r.sharing.enabled {
 		return false
 	}
-	return kind.gainsByWaiting(e.request.Session, r.now, loop, r.p.PendingCount)
+	gains := h.others.gainsByWaiting(session, r.now, tightLoopTicks, r.p.PendingCount)
+	h.mix.note(gains, r.now)
+	return gains || h.mix.allWait
+}
+
+// requestMix counts, in periods of mixTicks, the requests that meet rule 1 and those that do not.
+type requestMix struct {
+	began         Ticks
+	gaining, rest int
+	allWait       bool // in the period just before, the former were many, and the majority
+}
+
+func (m *requestMix) note(gains bool, now Ticks) {
+	if now >= m.began+mixTicks {
+		recent := now < m.began+2*mixTicks
+		*m = requestMix{began: now, allWait: recent && m.gaining >= manyHeld && m.gaining > m.rest}
+	}
+	if gains {
+		m.gaining++
+	} else {
+		m.rest++
+	}
 }
 
 // gainsByWaiting notes the arrival of a request, and applies rule 1.

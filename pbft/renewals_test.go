@@ -213,6 +213,38 @@ func TestOnlyATightLoopIsSparedTheWaitForTheNextTick(t *testing.T) {
 	}
 }
 
+func TestTightLoopWaitsBesideManyHeldRequests(t *testing.T) {
+	for name, x := range map[string]struct {
+		held, looping int
+		pause         Ticks
+		waits         bool
+	}{
+		"many held requests":     {manyHeld, manyHeld - 2, mixTicks, true},
+		"too few of them":        {manyHeld - 1, 0, mixTicks, false},
+		"as many from the loops": {manyHeld, manyHeld - 1, mixTicks, false},
+		"a load that has ended":  {manyHeld, 0, 2 * mixTicks, false},
+	} {
+		c := newCongested(t)
+		c.r = c.replica(0, nil)
+		c.r.EnableFairOrdering()
+		c.r.SetManyCallers(true)
+		arrives := func(session int) (held bool) {
+			return c.r.mayHold(&entry{request: &Request{Session: SessionID{byte(session)}}})
+		}
+		c.wait(mixTicks)
+		for range 1 + x.looping { // the very first request is not held either
+			arrives(0)
+		}
+		for session := range x.held {
+			arrives(1 + session)
+		}
+		c.wait(x.pause)
+		if arrives(0); arrives(0) != x.waits {
+			t.Errorf("beside %s, that a tight loop waits is %t", name, !x.waits)
+		}
+	}
+}
+
 // The sessions are remembered in two generations, and other sessions' requests begin a new one.
 func TestSessionIsRememberedForAWholeLoop(t *testing.T) {
 	for _, loop := range []Ticks{tightLoopTicks, loopTicks} {
