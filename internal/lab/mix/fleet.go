@@ -67,6 +67,7 @@ func (t *turn) enrolFleet(add func(prefix string, flags ...string) (string, erro
 }
 
 // fleetChanges changes a watched key, and waits until every agent has seen that and holds its lease.
+// Then one client writes to many keyspaces.
 func (r *run) fleetChanges() step {
 	return func(ctx context.Context) error {
 		r.fleet.started.Do(func() { r.startFleet(context.WithoutCancel(ctx)) })
@@ -87,7 +88,10 @@ func (r *run) fleetChanges() step {
 		if err == nil && hosts.Count != int64(len(r.fleet.agents)) {
 			err = fmt.Errorf("%d of %d agents have their key", hosts.Count, len(r.fleet.agents))
 		}
-		return err
+		if err != nil || r.has(entryZoneTour) { // which measures the pauses under a fixed load
+			return err
+		}
+		return r.spreadWrites(ctx)
 	}
 }
 
