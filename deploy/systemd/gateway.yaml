@@ -5,3 +5,6 @@ listen: 127.0.0.1:2379
 metrics: 127.0.0.1:2381
 log-format: json
 # auto-compaction-retention: 24h
+# DynamoDB's API. Without dynamodb-key, applications use the gateway's own key.
+# dynamodb-listen: 127.0.0.1:8000
+# dynamodb-key: [/var/lib/tagma-gateway/dynamodb/billing]

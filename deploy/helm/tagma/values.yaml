@@ -24,6 +24,7 @@ ports:
   metrics: 7401
   gateway: 2379
   gatewayMetrics: 2381
+  dynamodb: 8000
 
 # The node's configuration file. The keys are the flags of `tagma start`.
 config:
@@ -78,6 +79,13 @@ gateway:
   clientCertificates: true
   # The URL in the member list. The default is https://RELEASE-gateway.NAMESPACE.svc:PORT.
   advertise: ""
+  # DynamoDB's API, with the same certificate; see docs/guides/dynamodb.md.
+  dynamodb:
+    enabled: false
+    # Turns etcd's API off, so that neither ca.crt nor authentication is needed.
+    only: false
+    # Each holds the files of a client directory whose key applications may use. The default is the gateways' own key.
+    secretNames: []
   # The gateway's configuration file. The keys are the flags of `tagma gateway`.
   config:
     log-format: json

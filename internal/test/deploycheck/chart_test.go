@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -91,6 +92,34 @@ func TestChartKeepsKeysAndGatewaysPrivate(t *testing.T) {
 	}
 }
 
+func TestChartServesDynamoDB(t *testing.T) {
+	previous := t.TempDir()
+	check(t, os.CopyFS(previous, os.DirFS(chart)))
+	write(t, previous+"/values.yaml", read(t, compat.NewestRelease.Source(t)+"/deploy/helm/tagma/values.yaml"), 0o644)
+	etcd := []string{"--listen=:2379", "--advertise=", "--cacert=", "{name: etcd, port: 2379}", "{name: etcd, containerPort: 2379}"}
+	dynamoDB := []string{"--dynamodb-listen=:8000", "{name: dynamodb, port: 8000}", "{name: dynamodb, containerPort: 8000}"}
+	keys := []string{"--dynamodb-key=/etc/tagma/dynamodb/b.c", "{name: dynamodb-1, mountPath: /etc/tagma/dynamodb/b.c,", "dynamodb-1\n          secret: {secretName: \"b.c\""}
+	none := []string{"--listen=none"}
+	for values, want := range map[string][]string{
+		"null":                                   etcd,
+		"{only: true, secretNames: [a, b.c]}":    etcd,
+		"{enabled: true}":                        slices.Concat(etcd, dynamoDB),
+		"{enabled: true, only: true}":            slices.Concat(none, dynamoDB),
+		"{enabled: true, secretNames: [a, b.c]}": slices.Concat(etcd, dynamoDB, keys),
+	} {
+		text := "gateway: {enabled: true, dynamodb: " + values + "}"
+		file := write(t, t.TempDir()+"/values.yaml", strings.Replace(text, ", dynamodb: null", "", 1), 0o600)
+		for _, source := range []string{chart, previous} {
+			out := run(t, "helm", "template", source, "--show-only=templates/gateway.yaml", "--values", file)
+			for _, line := range slices.Concat(etcd, dynamoDB, keys, none) {
+				if got := strings.Contains(out, line); got != slices.Contains(want, line) {
+					t.Errorf("%s with %s: has %q is %v", source, text, line, got)
+				}
+			}
+		}
+	}
+}
+
 func TestComposeFile(t *testing.T) {
 	run(t, "docker-compose", "--file", root+"/deploy/compose.yaml", "--profile=init", "config", "--quiet")
 }
@@ -106,6 +135,7 @@ extraVolumeMounts: [{name: extra, mountPath: /node}]
 restore: {url: /node/backup, encrypted: false, extraArgs: [--mark-compacted]}
 gateway:
   enabled: true
+  dynamodb: {enabled: true, secretNames: [billing]}
   service: {type: LoadBalancer, annotations: {owner: balancer}}
   podAnnotations: {owner: gateways}
   extraVolumes: [{name: extra, emptyDir: {}}]

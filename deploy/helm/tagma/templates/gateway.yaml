@@ -14,6 +14,9 @@ labels: {{- include "tagma.gatewayLabels" . | nindent 2 }}
 {{- $gateway := .Values.gateway }}
 {{- $name := printf "%s-gateway" .Release.Name }}
 {{- $url := $gateway.advertise | default (printf "https://%s.%s.svc:%d" $name .Release.Namespace (int .Values.ports.gateway)) }}
+{{- /* The values of an earlier release have neither gateway.dynamodb nor its port. */}}
+{{- $dynamodb := ternary $gateway.dynamodb dict (($gateway.dynamodb).enabled | default false) }}
+{{- $dynamodbPort := .Values.ports.dynamodb | default 8000 }}
 apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "tagma.gatewayMetadata" . | nindent 2 }}
@@ -31,7 +34,12 @@ spec:
   {{- end }}
   selector: {{- include "tagma.gatewayLabels" . | nindent 4 }}
   ports:
+    {{- if not $dynamodb.only }}
     - {name: etcd, port: {{ .Values.ports.gateway }}}
+    {{- end }}
+    {{- if $dynamodb.enabled }}
+    - {name: dynamodb, port: {{ $dynamodbPort }}}
+    {{- end }}
 ---
 # The metrics have a Service of their own, because the other one may be a load balancer.
 apiVersion: v1
@@ -89,17 +97,30 @@ spec:
             - gateway
             - --config=/etc/tagma/config/gateway.yaml
             - --dir=/etc/tagma/client
-            - --listen=:{{ .Values.ports.gateway }}
+            - --listen={{ if $dynamodb.only }}none{{ else }}:{{ .Values.ports.gateway }}{{ end }}
             - --metrics=:{{ .Values.ports.gatewayMetrics }}
+            {{- if not $dynamodb.only }}
             # Clients that follow the member list must stay with the Service: pods come and go.
             - --advertise={{ $url }}
+            {{- end }}
             - --cert=/etc/tagma/tls/tls.crt
             - --cert-key=/etc/tagma/tls/tls.key
-            {{- if $gateway.clientCertificates }}
+            {{- if and $gateway.clientCertificates (not $dynamodb.only) }}
             - --cacert=/etc/tagma/tls/ca.crt
             {{- end }}
+            {{- if $dynamodb.enabled }}
+            - --dynamodb-listen=:{{ $dynamodbPort }}
+            {{- end }}
+            {{- range $dynamodb.secretNames }}
+            - --dynamodb-key=/etc/tagma/dynamodb/{{ . }}
+            {{- end }}
           ports:
+            {{- if not $dynamodb.only }}
             - {name: etcd, containerPort: {{ .Values.ports.gateway }}}
+            {{- end }}
+            {{- if $dynamodb.enabled }}
+            - {name: dynamodb, containerPort: {{ $dynamodbPort }}}
+            {{- end }}
             - {name: metrics, containerPort: {{ .Values.ports.gatewayMetrics }}}
           startupProbe:
             httpGet: {path: /livez, port: metrics}
@@ -126,6 +147,9 @@ spec:
             - {name: client, mountPath: /etc/tagma/client, readOnly: true}
             - {name: tls, mountPath: /etc/tagma/tls, readOnly: true}
             - {name: tmp, mountPath: /tmp} # for snapshots
+            {{- range $i, $secret := $dynamodb.secretNames }}
+            - {name: dynamodb-{{ $i }}, mountPath: /etc/tagma/dynamodb/{{ $secret }}, readOnly: true}
+            {{- end }}
             {{- include "tagma.items" $gateway.extraVolumeMounts | indent 12 }}
       volumes:
         - name: config
@@ -136,5 +160,9 @@ spec:
           secret: {secretName: {{ $gateway.tlsSecretName | default (printf "%s-tls" $name) | quote }}, defaultMode: 0440}
         - name: tmp
           emptyDir: {}
+        {{- range $i, $secret := $dynamodb.secretNames }}
+        - name: dynamodb-{{ $i }}
+          secret: {secretName: {{ quote $secret }}, defaultMode: 0440}
+        {{- end }}
         {{- include "tagma.items" $gateway.extraVolumes | indent 8 }}
 {{- end }}
