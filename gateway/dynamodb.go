@@ -14,7 +14,6 @@ import (
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
-	"github.com/tagma-db/tagma/kv"
 )
 
 // DynamoDBOptions are the settings of [Gateway.NewDynamoDB].
@@ -36,10 +35,13 @@ func DynamoDBCredentials(c *client.Client) (id, secret string) { return dynamo.C
 type DynamoDB struct {
 	api     *dynamo.Server
 	process *process
-	client  *client.Client // of the tables' keyspace, for health checks
-	tls     *tls.Config    // nil without a certificate
+	tls     *tls.Config // nil without a certificate
 	ports   *splitter
 	http    *http.Server
+
+	client   *client.Client // the gateway's own, for health checks
+	writes   writeMonitor
+	checking sync.Once // starts writes
 
 	running context.Context // ends at Shutdown or Close
 	stop    context.CancelFunc
@@ -58,7 +60,8 @@ func (g *Gateway) NewDynamoDB(o DynamoDBOptions) (*DynamoDB, error) {
 	} else if p.dynamoDB.Register(api.Metrics()) != nil {
 		return nil, errors.New("gateway: it already serves DynamoDB's API; give that server more listeners or clients")
 	}
-	d := &DynamoDB{api: api, process: p, client: o.Clients[0].Keyspace(o.Keyspace), tls: withoutClientCertificates(g.o.TLS), ports: newSplitter(p.table, p.handshakes)}
+	d := &DynamoDB{api: api, process: p, client: g.o.Client.Keyspace(o.Keyspace), tls: withoutClientCertificates(g.o.TLS), ports: newSplitter(p.table, p.handshakes)}
+	d.writes.wanted = make(chan struct{}, 1)
 	d.running, d.stop = context.WithCancel(context.Background())
 	d.ports.grpc.close() // so HTTP/2 is turned away
 	d.http = &http.Server{Handler: api.Handler(d.admit), ConnContext: withConnection, ConnState: meterHeaders,
@@ -137,17 +140,21 @@ func (d *DynamoDB) Ready(ctx context.Context) error {
 	return d.health(ctx, false, false)
 }
 
+// health asks whether one group orders requests. It reads no keyspace, because the gateway's key may be confined
+// to a few tables, and it uses no key of an application, whose revocation must not stop the others.
 func (d *DynamoDB) health(ctx context.Context, serializable, _ bool) error {
 	if d.running.Err() != nil {
 		return errors.New("the gateway is shutting down")
 	} else if serializable {
 		return nil
 	}
-	_, err := d.client.Execute(ctx, kv.Access{Do: kv.AccessStatus})
-	if errors.Is(err, client.ErrDenied) {
-		return nil
-	}
-	return err
+	d.checking.Do(func() {
+		go d.writes.run(d.running, d.process.log, func(ctx context.Context) error { return orderNothing(ctx, d.client) }, func() bool { return false })
+	})
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(d.running, cancel)()
+	return d.writes.check(ctx)
 }
 
 // Close ends all requests.

@@ -54,6 +54,7 @@ var flagRules = []flagRule{
 	{commands: "init", flags: "base-port", when: withFlag("node"), reason: "with --node"},
 	{commands: "start", flags: "data-dir", when: withArgs(1), reason: "when NODE-DIR is given"},
 	{commands: "start, gateway", flags: "metrics-cert metrics-cert-key metrics-cacert", when: withoutFlag("metrics"), reason: "without --metrics"},
+	{commands: "gateway", flags: "dynamodb-keyspace dynamodb-key", when: withoutFlag("dynamodb-listen"), reason: "without --dynamodb-listen"},
 	{commands: "gateway", flags: "auto-compaction-mode", when: withoutFlag("auto-compaction-retention"), reason: "without --auto-compaction-retention; all history is kept"},
 
 	{commands: "get", flags: "limit order sort-by print-value-only hex", when: withFlag("count-only"), reason: "with --count-only"},
