@@ -117,8 +117,9 @@ func (c *call) query(ctx context.Context, in *queryInput) (out rangeOutput, _ er
 	if err != nil {
 		return out, err
 	}
+	// KeyConditions is the one legacy parameter that may go with other expressions, as in Vault's queries.
 	env, err := r.env([]parameter{{"KeyConditionExpression", in.KeyConditionExpression != nil}},
-		parameter{"QueryFilter", in.QueryFilter != nil}, parameter{"KeyConditions", in.KeyConditions != nil})
+		parameter{"QueryFilter", in.QueryFilter != nil}, parameter{"KeyConditions", in.KeyConditions != nil && in.KeyConditionExpression != nil})
 	if err != nil {
 		return out, err
 	}
