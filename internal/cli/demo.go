@@ -140,7 +140,7 @@ func (a *app) runDemo(ctx context.Context, d *demo.Demo, dir string, o demo.Opti
 	collectLess(frontend.DefaultHeapLimit) // the gateway runs here
 	a.warnLayout(d.Genesis())
 	o.Log, o.Notice = func(format string, args ...any) { fmt.Fprintf(a.err, format+"\n", args...) }, a.notice
-	o.Ready = func(file *demo.File) { a.tellDemo(dir, d, o, file) }
+	o.Ready = func(file *demo.File) { a.tellDemo(dir, d.Genesis(), o, file) }
 	o.Register = func(ctx context.Context, replaces int, n directory.Identity) (int, string, error) {
 		return a.registerNode(ctx, dir, replaces, n)
 	}
@@ -175,8 +175,8 @@ func (a *app) registerNode(ctx context.Context, dir string, replaces int, n dire
 }
 
 // tellDemo prints what to type next.
-func (a *app) tellDemo(dir string, d *demo.Demo, o demo.Options, file *demo.File) {
-	fmt.Fprintf(a.out, "%d nodes in %s, %s:\n", len(file.Nodes), dir, founding.DescribeTolerance(d.Genesis()))
+func (a *app) tellDemo(dir string, g *client.Genesis, o demo.Options, file *demo.File) {
+	fmt.Fprintf(a.out, "%d nodes in %s, %s:\n", len(file.Nodes), dir, founding.DescribeTolerance(g))
 	toKill := ""
 	for _, node := range file.Nodes {
 		if node.PID == 0 {
@@ -203,7 +203,7 @@ func (a *app) tellDemo(dir string, d *demo.Demo, o demo.Options, file *demo.File
 	}
 	if file.DynamoDB != "" {
 		fmt.Fprintf(a.out, "or with DynamoDB's clients:\n  %s\n  aws dynamodb list-tables --region us-east-1 --endpoint-url %s\n",
-			strings.Join(awsVariables(d.Credentials()), "\n  "), shell.Word(file.DynamoDB))
+			strings.Join(awsVariables(file.AccessKeyID, file.Secret), "\n  "), shell.Word(file.DynamoDB))
 	}
 	fmt.Fprintf(a.out, "console: %s\n", file.Console)
 	fmt.Fprintf(a.out, "try: kill -9 $(cat %s), then get and status again; Ctrl-C here stops all\n", shell.Path(filepath.Join(dir, toKill, "pid")))

@@ -58,8 +58,6 @@ type Demo struct {
 	nodes   []*child       // the latest processes
 	ports   portReservations
 	started time.Time
-
-	accessKey, secret string // for DynamoDB's API
 }
 
 // Open reads the cluster in dir, if there is one. It must be a demo's, and not running.
@@ -84,9 +82,6 @@ func Open(dir string) (*Demo, error) {
 
 // Genesis returns that of the cluster, or nil if there is none yet.
 func (d *Demo) Genesis() *client.Genesis { return d.genesis }
-
-// Credentials returns the access key ID and the secret for DynamoDB's API, once the demo is ready.
-func (d *Demo) Credentials() (id, secret string) { return d.accessKey, d.secret }
 
 // Close releases the ports that the demo has reserved.
 func (d *Demo) Close() { d.ports.release() }
@@ -193,7 +188,7 @@ func (d *Demo) openGateway(ctx context.Context, file *File) (end func(), err err
 	}
 	stop := s.Start()
 	file.Gateway, file.DynamoDB = s.Addresses(), s.DynamoDBURL()
-	d.accessKey, d.secret = gateway.DynamoDBCredentials(c)
+	file.AccessKeyID, file.Secret = gateway.DynamoDBCredentials(c)
 	return func() {
 		stop()
 		c.Close()

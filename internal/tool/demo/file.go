@@ -32,6 +32,8 @@ type File struct {
 	Console string `json:"console"` // URL
 
 	DynamoDB string `json:"dynamodb,omitempty"` // URL for DynamoDB's clients, if they are served
+	// Their access key is only printed, because other users may read this file.
+	AccessKeyID, Secret string `json:"-"`
 }
 
 // Node is one node of a demo.
