@@ -27,6 +27,9 @@ type JSON struct {
 // JSONMap is an item, a key or a map as a request has it.
 type JSONMap map[string]JSON
 
+// ErrLongName refuses an attribute's name beyond MaxName.
+var ErrLongName = apierr.InvalidValue("Attribute name is too large, must be at most %d bytes", MaxName)
+
 // Value checks a value, and converts it.
 func (j *JSON) Value() (Value, error) { return j.value(1) }
 
@@ -41,7 +44,9 @@ func (j JSONMap) Map() (Map, error) {
 func (j JSONMap) elements(depth int) (m Map, err error) {
 	m = make(Map, len(j))
 	for name, element := range j {
-		if m[name], err = element.value(depth); err != nil {
+		if len(name) > MaxName {
+			return nil, ErrLongName
+		} else if m[name], err = element.value(depth); err != nil {
 			return nil, err
 		}
 	}

@@ -39,7 +39,8 @@ func ParseNumber(text string) (Number, error) {
 	var err error
 	if at := strings.IndexAny(text, "eE"); at >= 0 {
 		mantissa = text[:at]
-		if scale, err = strconv.ParseInt(text[at+1:], 10, 32); errors.Is(err, strconv.ErrRange) {
+		scale, err = strconv.ParseInt(text[at+1:], 10, 32)
+		if errors.Is(err, strconv.ErrRange) && onlyDigits(text[at+2:]) { // ParseInt stops reading at an overflow
 			err = nil // it is then the nearest int32, which is out of range as well
 		}
 	}
@@ -49,11 +50,13 @@ func ParseNumber(text string) (Number, error) {
 	}
 	whole, fraction, _ := strings.Cut(mantissa, ".")
 	digits := whole + fraction
-	if err != nil || digits == "" || strings.Trim(digits, "0123456789") != "" {
+	if err != nil || digits == "" || !onlyDigits(digits) {
 		return Number{}, apierr.Invalid("The parameter cannot be converted to a numeric value: %s", text)
 	}
 	return newNumber(minus, digits, scale-int64(len(fraction)))
 }
+
+func onlyDigits(s string) bool { return strings.TrimLeft(s, "0123456789") == "" }
 
 // newNumber returns ±digits × 10^scale.
 func newNumber(minus bool, digits string, scale int64) (Number, error) {

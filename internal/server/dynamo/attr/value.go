@@ -3,6 +3,7 @@ package attr
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 )
@@ -10,6 +11,7 @@ import (
 // Limits of an item.
 const (
 	MaxItemSize = 400 << 10 // bytes, as Size counts them
+	MaxName     = 64 << 10  // bytes of an attribute's name
 	MaxDepth    = 32        // levels of attributes, the item's own included
 )
 
@@ -111,9 +113,19 @@ func (s Set) Has(v Value) bool {
 
 // Union returns the members of two sets of one type.
 func (s Set) Union(other Set) Set {
-	all := slices.Concat(s.Members, other.Members)
-	slices.Sort(all)
-	return Set{s.Of, slices.Compact(all)}
+	a, b := s.Members, other.Members
+	all := make([]string, 0, len(a)+len(b))
+	for len(a) > 0 && len(b) > 0 {
+		switch order := strings.Compare(a[0], b[0]); {
+		case order < 0:
+			all, a = append(all, a[0]), a[1:]
+		case order > 0:
+			all, b = append(all, b[0]), b[1:]
+		default:
+			b = b[1:]
+		}
+	}
+	return Set{s.Of, append(append(all, a...), b...)}
 }
 
 // Without returns the members that another set of the same type lacks, or nil if there are none.
@@ -166,7 +178,11 @@ func Size(v Value) (size int) {
 		return v.size()
 	case Set:
 		for _, m := range v.Members {
-			size += Size(v.member(m))
+			if v.Of == TypeNumber {
+				size += Number{m}.size()
+			} else {
+				size += len(m)
+			}
 		}
 		return size
 	case List:
