@@ -1,6 +1,7 @@
 package expr
 
 import (
+	"math"
 	"slices"
 	"strings"
 	"unicode/utf16"
@@ -42,29 +43,55 @@ type Condition struct {
 	operands []operand    // of the others
 }
 
-// operand is a constant or a path, or the size of one.
+// operand is a constant or a path, or the size of one. The parser replaces a constant by its size.
 type operand struct {
 	constant attr.Value
 	path     path
 	size     bool
 }
 
+// in returns the operand's value, before any function.
 func (o operand) in(item attr.Map) attr.Value {
-	v := o.constant
-	if v == nil {
-		v = o.path.in(item)
+	if o.constant != nil {
+		return o.constant
 	}
-	if o.size {
-		return sizeOf(v)
+	return o.path.in(item)
+}
+
+// maxWork allows about 80 passes over the longest string, or one over the longest list.
+const maxWork = 32 << 20
+
+const tooExpensive = "The expression compares or searches large values too often"
+
+// work counts what one evaluation reads, in the bytes of attr.Footprint, because a short condition can name a large value
+// two thousand times. Once it exceeds maxWork, its methods return at once, with results that mean nothing.
+type work int64
+
+func (w *work) exceeded() bool { return *w > maxWork }
+
+// read counts some passes over a value, and reports whether they are within the limit.
+func (w *work) read(v attr.Value, passes int) bool {
+	if !w.exceeded() {
+		*w += work(attr.Footprint(v)) * work(passes)
 	}
-	return v
+	return !w.exceeded()
+}
+
+func (w *work) value(o operand, item attr.Map) attr.Value {
+	if o.size && o.constant == nil {
+		return w.sizeOf(o.in(item))
+	}
+	return o.in(item)
 }
 
 // sizeOf is the function size. It returns nil for a value that has none.
-func sizeOf(v attr.Value) attr.Value {
+func (w *work) sizeOf(v attr.Value) attr.Value {
 	var n int
 	switch v := v.(type) {
 	case attr.String:
+		if !w.read(v, 1) {
+			return nil
+		}
 		for _, r := range v {
 			n += utf16.RuneLen(r)
 		}
@@ -82,31 +109,63 @@ func sizeOf(v attr.Value) attr.Value {
 	return attr.Int(int64(n))
 }
 
-// Holds evaluates the condition. A missing item has no attributes.
+// Evaluate reports whether the condition is true of an item, or refuses one that takes too much work. A missing item has no attributes.
+func (c *Condition) Evaluate(item attr.Map) (bool, error) {
+	var w work
+	holds := w.holds(c, item)
+	if w.exceeded() {
+		return false, apierr.Invalid(tooExpensive)
+	}
+	return holds, nil
+}
+
+// Holds is Evaluate without its limit on the work.
 func (c *Condition) Holds(item attr.Map) bool {
+	w := work(math.MinInt64)
+	return w.holds(c, item)
+}
+
+func (w *work) holds(c *Condition, item attr.Map) bool {
 	if c == nil {
 		return true
 	}
 	switch c.operator {
 	case and:
-		return !slices.ContainsFunc(c.terms, func(term *Condition) bool { return !term.Holds(item) })
+		return !slices.ContainsFunc(c.terms, func(term *Condition) bool { return !w.holds(term, item) })
 	case or:
-		return slices.ContainsFunc(c.terms, func(term *Condition) bool { return term.Holds(item) })
+		return slices.ContainsFunc(c.terms, func(term *Condition) bool { return w.holds(term, item) })
 	case not:
-		return !c.terms[0].Holds(item)
+		return !w.holds(c.terms[0], item)
 	}
-	v, rest := c.operands[0].in(item), c.operands[1:]
+	v, rest := w.value(c.operands[0], item), c.operands[1:]
 	switch c.operator {
 	case exists:
 		return v != nil
 	case notExists:
 		return v == nil
 	case in:
-		return slices.ContainsFunc(rest, func(o operand) bool { return relates(v, Equal, o.in(item)) })
+		return slices.ContainsFunc(rest, func(o operand) bool { return w.relates(v, Equal, w.value(o, item)) })
 	case Between:
-		return relates(v, GreaterOrEqual, rest[0].in(item)) && relates(v, LessOrEqual, rest[1].in(item))
+		return w.relates(v, GreaterOrEqual, w.value(rest[0], item)) && w.relates(v, LessOrEqual, w.value(rest[1], item))
 	}
-	return relates(v, c.operator, rest[0].in(item))
+	return w.relates(v, c.operator, w.value(rest[0], item))
+}
+
+// relates counts the worst case of the function of that name, and calls it. The second operand bounds the work of a
+// comparison. A search reads the first, and in a string it may compare the second at every position.
+func (w *work) relates(a attr.Value, operator Operator, b attr.Value) bool {
+	const comparedAtOnce = 64 // bytes, in about the time of one step of a search
+	if a == nil || b == nil {
+		return relates(a, operator, b)
+	}
+	if _, isSet := a.(attr.Set); operator == contains && !isSet {
+		text, _ := attr.Scalar(a)
+		part, _ := attr.Scalar(b)
+		w.read(a, 1+max(0, min(len(part), len(text)-len(part)))/comparedAtOnce)
+	} else if a.Type() == b.Type() {
+		w.read(b, 1)
+	}
+	return !w.exceeded() && relates(a, operator, b)
 }
 
 // relates evaluates an operator with two operands. A missing value is unequal to all, and has no other relation.

@@ -3,6 +3,6 @@
 //
 // An [Env] has the placeholders of one request, and parses its expressions. Evaluation never changes an item.
 //
-// An expression has at most 4 KiB and 300 operators, and an update computes at most one item's worth of
-// values, so the work for one item is bounded whatever the request.
+// An expression has at most 4 KiB and 300 operators, an update computes at most one item's worth of values, and
+// [Condition.Evaluate] counts what it reads, so the work for one item is bounded whatever the request.
 package expr

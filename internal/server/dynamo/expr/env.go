@@ -32,6 +32,8 @@ func NewEnv(names map[string]string, values attr.JSONMap) (*Env, error) {
 	for key, name := range names {
 		if name == "" {
 			return nil, apierr.Invalid("ExpressionAttributeNames contains invalid value: Empty attribute name for key %s", key)
+		} else if len(name) > attr.MaxName {
+			return nil, attr.ErrLongName
 		}
 		size += len(key) + len(name)
 	}

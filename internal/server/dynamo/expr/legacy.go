@@ -77,6 +77,8 @@ func (c LegacyCondition) withOperator(name string) (LegacyCondition, error) {
 	switch {
 	case name == "":
 		return c, apierr.InvalidValue("Empty attribute name")
+	case len(name) > attr.MaxName:
+		return c, attr.ErrLongName
 	case c.Value != nil && c.AttributeValueList != nil:
 		return c, apierr.InvalidValue("Value and AttributeValueList cannot be used together for Attribute: %s", name)
 	case c.ComparisonOperator != "" && c.Exists != nil:
@@ -184,6 +186,8 @@ func checkLegacyNames(parameter string, names []string) error {
 		return apierr.InvalidValue("%s can have at most %d attributes", parameter, maxLegacyNames)
 	} else if slices.Contains(names, "") {
 		return apierr.InvalidValue("Empty attribute name")
+	} else if slices.ContainsFunc(names, func(name string) bool { return len(name) > attr.MaxName }) {
+		return attr.ErrLongName
 	}
 	return nil
 }

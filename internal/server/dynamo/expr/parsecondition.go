@@ -1,6 +1,7 @@
 package expr
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -13,6 +14,7 @@ const maxChoices = 100
 var (
 	comparators  = []Operator{Equal, notEqual, Less, LessOrEqual, Greater, GreaterOrEqual}
 	orderedTypes = []attr.Type{attr.TypeString, attr.TypeNumber, attr.TypeBinary}
+	sizedTypes   = append([]attr.Type{attr.TypeString, attr.TypeBinary, attr.TypeList, attr.TypeMap}, setTypes...)
 	// predicates are the functions that are conditions, with the number of their operands.
 	predicates = map[Operator]int{exists: 1, notExists: 1, hasType: 2, BeginsWith: 2, contains: 2}
 )
@@ -35,7 +37,7 @@ func (p *parser) joined(operator Operator, term func() *Condition) *Condition {
 }
 
 func (p *parser) negation() *Condition {
-	if p.peek(0) == "(" && !startsComparison(p.peek(p.bracketLength(0))) {
+	if p.peek(0) == "(" && !startsComparison(p.peek(p.tokens[p.at].span)) {
 		p.openBracket()
 		defer p.expect(")")
 		return p.disjunction()
@@ -55,27 +57,9 @@ func startsComparison(text string) bool {
 	return slices.Contains(comparators, operator) || operator == Between || operator == in
 }
 
-// bracketLength counts the tokens from an opening bracket, which comes after skipping some, to the one that closes it.
-func (p *parser) bracketLength(skip int) (length int) {
-	for depth := 0; ; {
-		switch p.peek(skip + length) {
-		case "(":
-			depth++
-		case ")":
-			depth--
-		case "":
-			return length
-		}
-		length++
-		if depth == 0 {
-			return length
-		}
-	}
-}
-
 // openBracket takes an opening bracket, and refuses one that only encloses another.
 func (p *parser) openBracket() {
-	if p.peek(1) == "(" && p.bracketLength(1) == p.bracketLength(0)-2 {
+	if p.peek(1) == "(" && p.tokens[p.at+1].span == p.tokens[p.at].span-2 {
 		p.refuse("The expression has redundant parentheses;")
 	}
 	p.take()
@@ -105,7 +89,7 @@ func (p *parser) comparison() *Condition {
 	}
 	if c.operator != Equal && c.operator != notEqual {
 		for _, o := range c.operands {
-			p.checkType(string(c.operator), o.value(), orderedTypes...)
+			p.checkType(string(c.operator), o.constant, orderedTypes...)
 		}
 	}
 	if fault := c.checkBounds(); fault != "" {
@@ -114,15 +98,12 @@ func (p *parser) comparison() *Condition {
 	return c
 }
 
-// value returns an operand's value if it does not depend on the item, and otherwise nil.
-func (o operand) value() attr.Value { return o.in(nil) }
-
 // checkBounds returns what is wrong with the constant bounds of BETWEEN, if anything.
 func (c *Condition) checkBounds() (fault string) {
 	if c.operator != Between {
 		return ""
 	}
-	switch low, high := c.operands[1].value(), c.operands[2].value(); {
+	switch low, high := c.operands[1].constant, c.operands[2].constant; {
 	case low == nil || high == nil:
 	case low.Type() != high.Type():
 		return "The BETWEEN operator requires same data type for lower and upper bounds"
@@ -158,11 +139,11 @@ func (p *parser) predicate() *Condition {
 		return c
 	case BeginsWith:
 		for _, o := range c.operands {
-			p.checkType(name, o.value(), attr.TypeString, attr.TypeBinary)
+			p.checkType(name, o.constant, attr.TypeString, attr.TypeBinary)
 		}
 	case hasType:
-		p.checkType(name, c.operands[1].value(), attr.TypeString)
-		if given, ok := c.operands[1].value().(attr.String); ok && !slices.Contains(attr.Types, attr.Type(given)) {
+		p.checkType(name, c.operands[1].constant, attr.TypeString)
+		if given, ok := c.operands[1].constant.(attr.String); ok && !slices.Contains(attr.Types, attr.Type(given)) {
 			p.refuse("Invalid attribute type name found; type: %s, valid types: {B,NULL,SS,BOOL,L,BS,N,NS,S,M}", given)
 		}
 	}
@@ -200,12 +181,13 @@ func (p *parser) operand() operand {
 	if name != "size" || o.size {
 		p.misplaced(name)
 		if !startsComparison(p.peek(0)) { // it stands for a condition, and that fault is the one to report
-			p.syntaxError = p.fault
+			p.syntaxError = cmp.Or(p.syntaxError, p.fault)
 		}
 	}
 	p.hasOperands(name, len(operands), 1)
-	if o.constant != nil && sizeOf(o.constant) == nil {
-		p.checkType(name, o.constant)
+	if o.constant != nil {
+		p.checkType(name, o.constant, sizedTypes...)
+		o.constant = p.work.sizeOf(o.constant)
 	}
 	o.size = true
 	return o

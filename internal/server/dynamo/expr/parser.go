@@ -21,6 +21,7 @@ const (
 type token struct {
 	text  string
 	start int
+	span  int // of an opening bracket: the tokens from it to the one that closes it, or 0 if none does
 }
 
 // wordLength counts the letters, digits and underscores with which s begins.
@@ -36,12 +37,18 @@ func isLetter(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' }
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
 func tokenize(text string) (tokens []token) {
+	var open []int // the places of the brackets that are not closed yet
 	for rest := text; ; {
 		rest = strings.TrimLeft(rest, " \t\r\n")
 		length := wordLength(rest)
 		switch {
 		case rest == "":
 			return append(tokens, token{start: len(text)})
+		case rest[0] == '(':
+			length, open = 1, append(open, len(tokens))
+		case rest[0] == ')' && len(open) > 0:
+			at := open[len(open)-1]
+			length, open, tokens[at].span = 1, open[:len(open)-1], len(tokens)-at+1
 		case rest[0] == '#' || rest[0] == ':':
 			length = 1 + wordLength(rest[1:])
 		case strings.HasPrefix(rest, "<>"), strings.HasPrefix(rest, "<="), strings.HasPrefix(rest, ">="):
@@ -49,7 +56,7 @@ func tokenize(text string) (tokens []token) {
 		case length == 0:
 			_, length = utf8.DecodeRuneInString(rest)
 		}
-		tokens, rest = append(tokens, token{rest[:length], len(text) - len(rest)}), rest[length:]
+		tokens, rest = append(tokens, token{text: rest[:length], start: len(text) - len(rest)}), rest[length:]
 	}
 }
 
@@ -61,6 +68,7 @@ type parser struct {
 	tokens    []token
 	at        int
 	operators int
+	work      work // on constants
 
 	syntaxError, fault string // the first of each
 }
@@ -79,6 +87,9 @@ func parse[T any](e *Env, parameter, text string, rule func(*parser) *T) (*T, er
 	}
 	if p.operators > maxOperators {
 		p.refuse("The expression contains too many operators; operator count: %d", p.operators)
+	}
+	if p.work.exceeded() {
+		p.refuse(tooExpensive)
 	}
 	if message := cmp.Or(p.syntaxError, p.fault); message != "" {
 		return nil, apierr.Invalid("Invalid %s: %s", parameter, message)

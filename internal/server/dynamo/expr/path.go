@@ -89,23 +89,36 @@ func (t *pathTree) project(v attr.Value) attr.Value {
 	if t.children == nil || v == nil {
 		return v
 	}
-	var list attr.List
-	m := attr.Map{}
-	for _, s := range t.steps() {
-		switch part := t.children[s].project(s.in(v)); {
-		case part == nil:
-		case s.name == "":
-			list = append(list, part)
-		default:
-			m[s.name] = part
+	if list, ok := v.(attr.List); ok {
+		return t.projectList(list)
+	}
+	var parts attr.Map
+	for s, child := range t.children {
+		if part := child.project(s.in(v)); part != nil {
+			if parts == nil {
+				parts = attr.Map{}
+			}
+			parts[s.name] = part
 		}
 	}
-	if len(list) > 0 {
-		return list
-	} else if len(m) > 0 {
-		return m
+	if parts == nil {
+		return nil
 	}
-	return nil
+	return parts
+}
+
+// projectList keeps the order of the elements, and closes the gaps between them.
+func (t *pathTree) projectList(list attr.List) attr.Value {
+	var parts attr.List
+	for _, s := range t.steps() {
+		if part := t.children[s].project(s.in(list)); part != nil {
+			parts = append(parts, part)
+		}
+	}
+	if parts == nil {
+		return nil
+	}
+	return parts
 }
 
 // attributes returns the names with which the paths begin, in ascending order.
@@ -123,7 +136,9 @@ type Projection struct{ paths pathTree }
 func (p *parser) projection() *Projection {
 	result := new(Projection)
 	for more := true; more; more = p.accept(",") {
-		if _, fault := result.paths.add(p.path()); fault != "" {
+		if path := p.path(); p.fault != "" {
+			continue // only the first fault is reported, and each may quote megabytes of names
+		} else if _, fault := result.paths.add(path); fault != "" {
 			p.refuse("%s", fault)
 		}
 	}

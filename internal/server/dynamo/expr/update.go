@@ -78,7 +78,9 @@ func (p *parser) update() *Update {
 		seen = append(seen, v)
 		p.take()
 		for more := true; more; more = p.accept(",") {
-			if fault := u.add(p.path(), p.action(v)); fault != "" {
+			if path, a := p.path(), p.action(v); p.fault != "" {
+				continue // as in a projection
+			} else if fault := u.add(path, a); fault != "" {
 				p.refuse("%s", fault)
 			}
 		}
@@ -150,6 +152,9 @@ func (u *Update) Written() *Projection { return &u.written }
 
 // Apply returns an item after the update. All operands are read from the item as it was before.
 func (u *Update) Apply(item attr.Map) (attr.Map, error) {
+	if item == nil {
+		item = attr.Map{}
+	}
 	e := evaluation{item: item}
 	v, err := e.change(&u.touched.paths, item, 0)
 	if err != nil {
@@ -165,6 +170,7 @@ func (u *Update) Apply(item attr.Map) (attr.Map, error) {
 type evaluation struct {
 	item     attr.Map
 	written  int // bytes of the values that actions have made
+	listed   int // bytes of the elements of the lists that SET has read, all of which end up in the item
 	appended int // elements of the lists that list_append has made
 }
 
@@ -250,15 +256,26 @@ func added(old, more attr.Value) (attr.Value, error) {
 	return slices.Concat(old.(attr.List), more.(attr.List)), nil
 }
 
+// read counts an operand. Otherwise list_append could repeat one large element until even measuring the result takes seconds.
+func (e *evaluation) read(v attr.Value) (attr.Value, error) {
+	if v.Type() == attr.TypeList {
+		e.listed += attr.Size(v) - attr.Size(attr.List{})
+	}
+	if e.listed > attr.MaxItemSize {
+		return nil, errTooLarge
+	}
+	return v, nil
+}
+
 func (e *evaluation) value(t term) (attr.Value, error) {
 	if t.function == ifNotExists {
 		if v := t.args[0].in(e.item); v != nil {
-			return v, nil
+			return e.read(v)
 		}
 		return e.value(t.args[1])
 	} else if t.function == "" {
 		if v := t.in(e.item); v != nil {
-			return v, nil
+			return e.read(v)
 		}
 		return nil, errMissingOperand
 	}
