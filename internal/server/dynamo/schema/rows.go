@@ -137,8 +137,8 @@ func (t *Table) RowOfItem(item attr.Map) ([]byte, error) {
 	return t.Key.encode(Items.Key, item), nil
 }
 
-// CheckIndexKeys refuses an item with a value that an index cannot have as its key. It lets values pass that old has
-// too, because an item that is older than an index may have any. Such an item has no entry.
+// CheckIndexKeys refuses an item with a value that an index cannot have as its key. It lets an index's key pass that is
+// the same in old, because an item that is older than an index may have any. Such an item has no entry.
 func (t *Table) CheckIndexKeys(old, item attr.Map) error {
 	for _, x := range t.Indexes {
 		attributes := x.Key.Attributes()

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 )
@@ -71,6 +72,14 @@ func (k Key) Attributes() []Attribute { return slices.Concat(k.Partition, k.Sort
 func (k Key) Has(name string) bool {
 	named := func(a Attribute) bool { return a.Name == name }
 	return slices.ContainsFunc(k.Partition, named) || slices.ContainsFunc(k.Sort, named)
+}
+
+// valid reports whether rows can be built from the key.
+func (k Key) valid() bool {
+	unordered := func(a Attribute) bool {
+		return a.Type != attr.TypeString && a.Type != attr.TypeNumber && a.Type != attr.TypeBinary
+	}
+	return len(k.Partition) > 0 && !slices.ContainsFunc(k.Attributes(), unordered)
 }
 
 // State is how far an index has come, in the words of the API.
@@ -166,10 +175,10 @@ func Decode(raw []byte) (*Table, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	valid := t.Version != "" && len(t.Key.Partition) == 1 && len(t.Key.Sort) <= 1
+	valid := t.Version != "" && len(t.Key.Partition) == 1 && len(t.Key.Sort) <= 1 && t.Key.valid()
 	for _, x := range t.Indexes {
 		known := x.State == Creating || x.State == Active || x.State == Deleting
-		valid = valid && known && len(x.ID) == IDLength && len(x.Key.Partition) > 0
+		valid = valid && known && len(x.ID) == IDLength && !strings.Contains(x.ID, Separator) && x.Key.valid()
 	}
 	if !valid {
 		return nil, fmt.Errorf("it is not a valid schema of format %d", Format)

@@ -1,6 +1,7 @@
 package sigv4
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
@@ -61,8 +62,10 @@ func Parse(r *http.Request, now time.Time) (*Signature, error) {
 		return nil, apierr.New(apierr.IncompleteHeader, "The Authorization header must have the algorithm %s, and the parameters Credential, SignedHeaders and Signature", algorithm)
 	}
 	signed := strings.SplitN(s.headers, ";", maxHeaders+1)
-	if len(signed) > maxHeaders || !slices.IsSorted(signed) || len(slices.Compact(slices.Clone(signed))) < len(signed) {
-		return nil, apierr.New(apierr.IncompleteHeader, "SignedHeaders must name at most %d different headers, in ascending order", maxHeaders)
+	// In mixed case, a request could have the server copy one long header many times before it has shown that it has the secret.
+	distinct := s.headers == strings.ToLower(s.headers) && len(slices.Compact(slices.Clone(signed))) == len(signed)
+	if len(signed) > maxHeaders || !slices.IsSorted(signed) || !distinct {
+		return nil, apierr.New(apierr.IncompleteHeader, "SignedHeaders must name at most %d different headers, in lower case and ascending order", maxHeaders)
 	}
 	for _, name := range required {
 		if !slices.Contains(signed, name) {
@@ -72,7 +75,10 @@ func Parse(r *http.Request, now time.Time) (*Signature, error) {
 	if err := s.checkTime(now.UTC()); err != nil {
 		return nil, err
 	}
-	return s, s.checkScope()
+	if err := s.checkScope(); err != nil {
+		return nil, err
+	}
+	return s, nil
 }
 
 // checkTime uses the words from which SDKs learn that they must correct their clock.
@@ -143,7 +149,7 @@ func sign(key, text []byte) []byte {
 
 // canonical returns the text of a request that is signed. The API has no paths or queries, so it takes them as they are.
 func (s *Signature) canonical(r *http.Request, body []byte) []byte {
-	b := fmt.Appendf(make([]byte, 0, 512), "%s\n%s\n%s\n", r.Method, r.URL.EscapedPath(), r.URL.RawQuery)
+	b := fmt.Appendf(make([]byte, 0, 512), "%s\n%s\n%s\n", r.Method, cmp.Or(r.URL.EscapedPath(), "/"), r.URL.RawQuery)
 	for name := range strings.SplitSeq(s.headers, ";") {
 		b = append(append(b, name...), ':')
 		for i, value := range headerValues(r, name) {
