@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/hex"
+	"encoding/json"
 	"runtime"
 	"slices"
 	"strconv"
@@ -21,7 +22,10 @@ func wantRefusal(t *testing.T, what string, err error, words string) {
 	}
 }
 
-func value(text string) Value { return must(fromJSON(`{"a":` + text + `}`))["a"] }
+func value(text string) Value {
+	given := new(JSON)
+	return must(must(given, json.Unmarshal([]byte(text), given)).Value())
+}
 
 func TestSizeAndDepth(t *testing.T) {
 	for text, want := range map[string][2]int{

@@ -90,6 +90,7 @@ func FuzzCondition(f *testing.F) {
 		f.Add(text, attr.Encode(example()))
 	}
 	e := exampleEnv()
+	// A message may quote the longest constant.
 	fuzzParser(f, allocs.Limit{PerByte: 512, Fixed: 2 << 20}, func(text string) (*Condition, error) { return e.Condition("C", text) }, checkCondition)
 }
 

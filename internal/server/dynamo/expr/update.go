@@ -268,12 +268,13 @@ func (e *evaluation) read(v attr.Value) (attr.Value, error) {
 }
 
 func (e *evaluation) value(t term) (attr.Value, error) {
-	if t.function == ifNotExists {
+	switch t.function {
+	case ifNotExists:
 		if v := t.args[0].in(e.item); v != nil {
 			return e.read(v)
 		}
 		return e.value(t.args[1])
-	} else if t.function == "" {
+	case "":
 		if v := t.in(e.item); v != nil {
 			return e.read(v)
 		}
