@@ -90,9 +90,10 @@ func (t *turn) awaitSettled(ctx context.Context) error {
 	})
 }
 
-// split lowers the size limit of shards until the bank's largest one has split.
+// split lowers the size limit of shards until a table's largest one has split.
 func (t *turn) split(ctx context.Context) error {
-	before, err := t.bank.shards(ctx)
+	table := t.orDynamoTable(t.bank)
+	before, err := table.shards(ctx)
 	if err != nil || len(before) >= t.shards()+maxSplits {
 		return err
 	}
@@ -109,13 +110,13 @@ func (t *turn) split(ctx context.Context) error {
 	err = t.set(ctx, "shard-bytes", fmt.Sprint(max(4, largest*3/4>>10)|1, "KiB")) // an odd number is printed in this unit
 	for rounds, waiting := 0, err == nil; waiting && rounds < 4; rounds++ {       // a restore or a backup holds splits off
 		err = t.await(ctx, "a split", func() bool {
-			now, err := t.bank.shards(ctx)
+			now, err := table.shards(ctx)
 			return err == nil && len(now) > len(before)
 		})
 		waiting = err != nil
 	}
 	t.interruptible = false // with the limit left in place, the shards would multiply
-	return errors.Join(err, t.set(ctx, "shard-bytes", noShardLimit))
+	return errors.Join(t.countSuccess(eventSplit, err), t.set(ctx, "shard-bytes", noShardLimit))
 }
 
 func (t *turn) listNodes(ctx context.Context) ([]health.Node, error) {

@@ -271,6 +271,7 @@ func (t *turn) restoringCluster(b backup) func(context.Context) (string, error) 
 		for _, d := range t.datasets() {
 			d.ledger.Restore(b.taken)(model.Done)
 		}
+		t.loseDynamoTable(func(*dataset) bool { return true })(model.Done)
 		t.outdated.Store(b.outdated)
 		t.access.agreeToOldUsers()
 		return dir, nil

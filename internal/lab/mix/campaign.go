@@ -30,6 +30,9 @@ func (c *Campaign) Run(ctx context.Context) (failed []uint64, _ error) {
 	} else if !protocol.Has(newest-1, protocol.Transactions) { // which the applications need
 		c.Without = append(c.Without, entryUpgrade)
 	}
+	if c.dynamoCaller == nil && !servesDynamoDB(ctx, c.Binary) {
+		c.Without = append(c.Without, entryDynamoDB)
+	}
 	o := c.Options
 	if o.Reached, err = ReadMatrix(c.Matrices...); err != nil {
 		return nil, err

@@ -99,6 +99,7 @@ var entries = []entry{
 	{name: "verified", caller: (*run).verifiedReads, callers: 1, period: time.Second},
 	{name: entryEtcd, caller: (*run).etcdCalls, callers: 1, period: time.Second},
 	{name: entryHTTP, caller: (*run).httpBatches, callers: 1, period: 2 * time.Second},
+	{name: entryDynamoDB, caller: (*run).dynamoCalls, callers: len(dynamoWorkloads), period: 2 * time.Second},
 	{name: entryReader, caller: (*run).scans, callers: 1, period: 3 * time.Second, competes: true},
 
 	{name: "split", list: action, do: (*turn).split, most: 3},

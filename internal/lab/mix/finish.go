@@ -61,6 +61,9 @@ func (t *turn) finish(ctx context.Context, apps *applications) error {
 	if t.has(entryTenant) {
 		t.note(entryTenant, require(model.Bystanders, "bounding the work of a hostile tenant", t.judgeTenant))
 	}
+	if t.has(entryDynamoDB) {
+		t.note(entryDynamoDB, require(model.Bystanders, "the last audit of the DynamoDB table", t.auditDynamoDB))
+	}
 	for _, audit := range []step{t.auditClients, t.auditUsers, t.auditNodes, t.auditConvictions} {
 		t.note("audit", require(model.WayBack, "listing rights", audit))
 	}

@@ -119,6 +119,14 @@ func (j *journal) count(event string) {
 	j.counts[event]++
 }
 
+// countSuccess counts an event unless there is an error, which it returns.
+func (j *journal) countSuccess(event string, err error) error {
+	if err == nil {
+		j.count(event)
+	}
+	return err
+}
+
 func (j *journal) counted() map[string]int {
 	j.mu.Lock()
 	defer j.mu.Unlock()

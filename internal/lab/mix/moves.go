@@ -72,7 +72,7 @@ func (t *turn) movable(ctx context.Context) ([]string, error) {
 	if t.movesBank {
 		d = t.bank
 	}
-	return d.shards(ctx)
+	return t.orDynamoTable(d).shards(ctx)
 }
 
 // otherGroups returns those to which the next move of preset.movesBank may take a keyspace.
@@ -98,7 +98,9 @@ func (t *turn) move(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.code == 0 {
+	if r.code == 0 && t.dynamoCaller != nil { // its splits seldom let the whole cluster settle
+		return t.awaitArrival(ctx, name, target)
+	} else if r.code == 0 {
 		defer t.start()()
 	}
 	now, err := query[home](ctx, t, "keyspace", "describe", name)
@@ -121,6 +123,14 @@ func (t *turn) move(ctx context.Context) error {
 		t.count(eventMoved)
 	}
 	return err
+}
+
+// awaitArrival counts a move once a keyspace that was elsewhere is in its target group.
+func (t *turn) awaitArrival(ctx context.Context, name string, target uint64) error {
+	return t.countSuccess(eventMoved, t.await(ctx, "the end of the move", func() bool {
+		now, err := query[home](ctx, t, "keyspace", "describe", name)
+		return err == nil && now.Group == target && now.Move == nil
+	}))
 }
 
 var startedMove = regexp.MustCompile(`(?s).*Move (\d+) started`)

@@ -35,6 +35,8 @@ type preset struct {
 	records   map[string]string // of entryRestoreSteps
 	skipCases int               // likewise
 	outages   []Outage          // of entryZoneTour
+
+	dynamoCaller DynamoDBCaller // of entryDynamoDB, whose table then takes the bank's place in all splits and moves
 }
 
 // pacing replaces the fields of an entry.
@@ -46,6 +48,7 @@ type pacing struct {
 // Events that are counted beside the entries' successes.
 const (
 	eventMoved           = "moves of a keyspace"
+	eventSplit           = "rounds of splits"
 	eventTransferAcross  = "transfers across groups"
 	eventHistoryAcross   = "commits of a history across groups"
 	eventFraudCommitted  = "commits of a hostile client"

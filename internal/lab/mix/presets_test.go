@@ -12,7 +12,7 @@ import (
 )
 
 func TestPresetsNameOnlyEntriesThatRun(t *testing.T) {
-	for _, o := range []Options{Flips(1), Bank(8, 1000, 4, 0, time.Minute), RestoreSteps(nil, 0), Zones(6, Outages()), QueueUpgrade(), {Entries: QueueNames()}} {
+	for _, o := range []Options{Flips(1), Bank(8, 1000, 4, 0, time.Minute), RestoreSteps(nil, 0), Zones(6, Outages()), QueueUpgrade(), DynamoDB(callOnce, time.Minute), {Entries: QueueNames()}} {
 		if running := slices.Concat(o.selected(application), o.selected(action), o.selected(fault)); len(running) != len(o.Entries) {
 			t.Errorf("only %d of the entries %v exist", len(running), o.Entries)
 		}

@@ -72,7 +72,7 @@ func (t *turn) create(ctx context.Context, dir string, args ...string) error {
 
 // announceLoss records that the writes of some datasets may be lost, until its result is called with an outcome.
 func (t *turn) announceLoss(named func(*dataset) bool) func(model.Outcome) {
-	ends := []func(model.Outcome){t.site.facts.Lose()}
+	ends := []func(model.Outcome){t.site.facts.Lose(), t.loseDynamoTable(named)}
 	for _, d := range t.datasets() {
 		if !named(d) {
 			continue

@@ -60,7 +60,8 @@ type run struct {
 	tenant            confinedKey
 	gateway           *gateway
 	tableGateway      *launch.Process
-	shop, bank, vault *dataset // the vault has users, and is nil if no entry needs it
+	dynamo            *dynamoRun // nil without entryDynamoDB
+	shop, bank, vault *dataset   // the vault has users, and is nil if no entry needs it
 	fleet             fleet
 	swindler          swindler
 	transferred       transferLog

@@ -133,6 +133,11 @@ func (t *turn) populate(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	if t.has(entryDynamoDB) {
+		if err := t.startDynamoDB(ctx); err != nil {
+			return err
+		}
+	}
 	for range 4 {
 		if err := t.writeAll(ctx); err != nil {
 			return err
@@ -161,6 +166,9 @@ func (r *run) closeClients() {
 	}
 	if r.tableGateway != nil {
 		r.tableGateway.Kill()
+	}
+	if r.dynamo != nil {
+		r.dynamo.close()
 	}
 	if r.gateway != nil {
 		r.gateway.close()
