@@ -195,6 +195,9 @@ liars: build ## 16 nodes under load remove four liars by themselves, and keep to
 mix: build ## an hour of random applications, operator commands and faults together (SEED, ARGS)
 	$(LIVE) mix --for 1h $(LIVE_SEED) $(ARGS)
 
+mix-dynamodb: build ## AWS's Go SDK through three gateways, beside kills, a liar, splits and moves; checks items, transfers, scans and indexes (ARGS)
+	$(GO) run -C gateway/clients ./dynamomix $(ARGS)
+
 queue-programs: ## bin/queue and bin/queue-v1, the two releases of examples/queue
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./examples/queue/cmd/...
 
