@@ -27,7 +27,7 @@ var scenarios = map[string][]string{
 		"docs/operating/evidence.md", "docs/guides/applications.md",
 		"docs/guides/migrating.md", "docs/guides/etcdctl.md",
 		"docs/guides/tables.md", "docs/guides/transactions.md", "docs/guides/load-and-dump.md",
-		"docs/guides/verified-reads.md", "docs/guides/data-centres.md",
+		"docs/guides/verified-reads.md", "docs/guides/data-centres.md", "docs/guides/dynamodb.md",
 	},
 	"operating": {
 		"docs/operating/deploy.md", "docs/operating/troubleshoot.md", "docs/operating/upgrade.md",
