@@ -27,7 +27,7 @@ var scenarios = map[string][]string{
 		"docs/operating/evidence.md", "docs/guides/applications.md",
 		"docs/guides/migrating.md", "docs/guides/etcdctl.md",
 		"docs/guides/tables.md", "docs/guides/transactions.md", "docs/guides/load-and-dump.md",
-		"docs/guides/verified-reads.md", "docs/guides/data-centres.md", "docs/guides/dynamodb.md",
+		"docs/guides/verified-reads.md", "docs/guides/data-centres.md",
 	},
 	"operating": {
 		"docs/operating/deploy.md", "docs/operating/troubleshoot.md", "docs/operating/upgrade.md",
@@ -42,6 +42,7 @@ var scenarios = map[string][]string{
 	},
 	"recovery": {"docs/operating/deploy.md", "docs/operating/sizing.md", "docs/operating/disaster-recovery.md"},
 	"client":   {"docs/guides/go-client.md"},
+	"dynamodb": {"docs/guides/dynamodb.md"},
 	"library":  {"docs/guides/machine-interface.md"},
 	"service":  {"docs/guides/own-state-machine.md"},
 }
@@ -183,7 +184,8 @@ func shell(t *testing.T, b platform.Block) string {
 // onLoopback replaces the manual's hosts and ports with free loopback ports.
 func onLoopback(t *testing.T, script, etcd string) string {
 	addresses := []string{"a.example.org:7400", "b.example.org:7400", "c.example.org:7400", "d.example.org:7400",
-		"e.example.org:7400", "f.example.org:7400", "g.example.org:7400", "127.0.0.1:9100", "127.0.0.1:2379"}
+		"e.example.org:7400", "f.example.org:7400", "g.example.org:7400", "127.0.0.1:9100", "127.0.0.1:2379",
+		"127.0.0.1:8000", "127.0.0.1:8001", "127.0.0.1:8002"}
 	base := testport.Range(t, len(addresses))
 	pairs := []string{"etcd.example.org:2379", etcd, "--base-port 7400", "--base-port " + strconv.Itoa(base)}
 	for i, address := range addresses {
