@@ -75,6 +75,6 @@ key, so the cluster need not be running.`,
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&a.dir, "dir", defaultDir, "the cluster's `directory`, or a client directory")
+	a.adminFlags(cmd, client.DefaultTimeout)
 	return cmd
 }

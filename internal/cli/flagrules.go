@@ -31,6 +31,7 @@ var flagRules = []flagRule{
 	{commands: "proposal show, proposal sign", flags: "timeout via trust-age", when: withFlag("offline"), reason: "with --offline"},
 	{commands: "proposal sign", flags: "dir", when: withFlag("operator"), reason: "with --operator"},
 	{commands: "client add", flags: "rights", when: readOnlyWriter, reason: "on the write right, which --read-only withholds"},
+	{commands: "client credentials", flags: "timeout via trust-age", reason: "on a command that does not ask the cluster"},
 
 	{commands: "restore", flags: "skip-history", when: namesDirectory, reason: "on a backup", instead: "leave it out"},
 	{commands: "restore", flags: "with-auth finish user", when: namesDirectory, reason: "on a backup, which is restored with all its users"},
