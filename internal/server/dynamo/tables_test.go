@@ -1,0 +1,134 @@
+package dynamo_test
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/server/dynamo"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// createWithKey makes a table with a name, whose key is a number with a name.
+const createWithKey = `{"TableName": %q, "BillingMode": "PAY_PER_REQUEST", "KeySchema": [{"AttributeName": %q, "KeyType": "HASH"}], "AttributeDefinitions": [{"AttributeName": %[2]q, "AttributeType": "N"}]}`
+
+func TestGatewayFollowsARecreatedTable(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	reader, writer, other := w.gateway(), w.gateway(), w.gateway()
+	reader.expect("ResourceNotFoundException", "GetItem", `{"TableName": "items", "Key": {"id": {"S": "a"}}}`)
+	other.create(2, false)
+	writer.put("a", "red")
+	reader.get("a")
+	other.do("DeleteTable", `{"TableName": "items"}`)
+	other.create(2, false)
+	writer.put("b", "red")
+	if reader.get("a") != nil || reader.get("b") == nil {
+		t.Error("a gateway still uses the deleted table")
+	}
+	other.do("DeleteTable", `{"TableName": "items"}`)
+	other.do("CreateTable", createWithKey, "items", "serial")
+	writer.do("PutItem", `{"TableName": "items", "Item": {"serial": {"N": "1"}}}`)
+	reader.do("TransactGetItems", `{"TransactItems": [{"Get": {"TableName": "items", "Key": {"serial": {"N": "1"}}}}]}`)
+}
+
+func TestOneOfManyCreatorsWins(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	var winners atomic.Int32
+	var all sync.WaitGroup
+	for _, key := range []string{"a", "b", "c", "d"} {
+		g := w.gateway()
+		all.Go(func() {
+			switch a := g.try("CreateTable", createWithKey, "items", key); a.Code {
+			case "":
+				winners.Add(1)
+				g.do("PutItem", `{"TableName": "items", "Item": {%q: {"N": "1"}}}`, key)
+			case "ResourceInUseException":
+			default:
+				t.Errorf("%s", a.Raw)
+			}
+		})
+	}
+	all.Wait()
+	if winners.Load() != 1 {
+		t.Errorf("%d creators have won", winners.Load())
+	}
+}
+
+func TestInterruptedDeletionIsFinished(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, nil)
+	interruptions := map[string]func(*world){
+		"marked": func(w *world) {
+			s := w.schema()
+			s.Deleting, s.Version = true, "marked"
+			_, _, err := w.table().Put(w.Context(), kv.Put{Key: schema.Row, Value: s.Encode()})
+			w.must(err)
+		},
+		"without its schema's shard": func(w *world) {
+			table := w.table()
+			_, err := w.client.Keyspace(table.Keyspaces()[table.ShardOf(schema.Row)]).Execute(w.Context(), kv.Drop{Lock: true})
+			w.must(err)
+		},
+	}
+	for name, interrupt := range interruptions {
+		for _, finisher := range []string{"CreateTable", "DeleteTable", "task"} {
+			t.Run(name+"/"+finisher, func(t *testing.T) {
+				w := newWorld(t, cluster)
+				g := w.gateway()
+				g.create(4, false)
+				id := w.table().ID()
+				interrupt(w)
+				if a := g.do("DescribeTable", `{"TableName": "items"}`); a.Table.TableStatus != "DELETING" {
+					t.Errorf("%s", a.Raw)
+				}
+				g.expect("ResourceNotFoundException", "PutItem", `{"TableName": "items", "Item": {"id": {"S": "a"}}}`)
+				if name == "marked" {
+					g.expect("ResourceInUseException", "UpdateTable", `{"TableName": "items", "DeletionProtectionEnabled": true}`)
+				}
+				if finisher == "task" {
+					g.maintain()
+				} else {
+					g.do(finisher, createWithKey, "items", "serial")
+				}
+				testcluster.Until(t, "the old table is gone", func() bool {
+					table, err := w.client.Table(t.Context(), "items")
+					return errors.Is(err, client.ErrNoTable) || (err == nil && table.ID() != id)
+				})
+			})
+		}
+	}
+}
+
+func TestLongNamesAreListedInOrder(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	g, long := w.gateway(), strings.Repeat("m", 63)
+	names := []string{"aaa", long, long + "a", long + "b", long + strings.Repeat("c", 192), long + "d", "zzz"}
+	for _, name := range names {
+		g.do("CreateTable", createWithKey, name, "serial")
+	}
+	_, err := w.client.CreateTable(t.Context(), "native", client.TableOptions{})
+	w.must(err)
+	g.expect("ResourceInUseException", "CreateTable", createWithKey, "native", "serial")
+	for i, after := range names[:len(names)-1] {
+		if got := g.do("ListTables", `{"Limit": 2, "ExclusiveStartTableName": %q}`, after).TableNames; !slices.Equal(got, names[i+1:min(i+3, len(names))]) {
+			t.Errorf("after %s come %q", after, got)
+		}
+	}
+}
+
+func TestKeyspaceMustLeaveRoomForNames(t *testing.T) {
+	for _, keyspace := range []string{"", strings.Repeat("k", 200)} {
+		if _, err := dynamo.New(dynamo.Options{Keyspace: keyspace}); err == nil {
+			t.Errorf("keyspace %q is accepted", keyspace)
+		}
+	}
+}

@@ -1,0 +1,245 @@
+package dynamo_test
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/dynamo/store"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// increment adds 1 to "n" of an item.
+const increment = `{"TableName": "items", "Key": {"id": {"S": %q}}, "UpdateExpression": "ADD n :one", "ExpressionAttributeValues": {":one": {"N": "1"}}%s}`
+
+func TestHotCounterCommitsInBatches(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	gateways := []*gateway{w.gateway(), w.gateway()}
+	gateways[0].create(1, false)
+	const callers, each = 64, 10
+	seen := make([]int, callers*each)
+	var all sync.WaitGroup
+	for caller := range callers {
+		all.Go(func() {
+			g := gateways[caller%2]
+			for i := range each {
+				g.expect("ValidationException", "UpdateItem", `{"TableName": "items", "Key": {"id": {"S": "hot"}}, "UpdateExpression": "SET n = absent"}`)
+				if n := g.do("UpdateItem", increment, "hot", `, "ReturnValues": "UPDATED_NEW"`).Attributes["n"].N; n != nil {
+					seen[caller*each+i], _ = strconv.Atoi(*n)
+				}
+			}
+		})
+	}
+	all.Wait()
+	slices.Sort(seen)
+	if seen[0] != 1 || seen[len(seen)-1] != callers*each || len(slices.Compact(seen)) != callers*each {
+		t.Errorf("the callers have seen %v", seen)
+	}
+	if commits := w.rows("i")[0].Version; commits > callers*each/2 {
+		t.Errorf("%d increments took %d commits", callers*each, commits)
+	}
+}
+
+func TestPutNeverOverwritesAWriteThatItHasNotSeen(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	slow, quick := w.gateway(), w.gateway()
+	quick.create(2, true)
+	slow.put("a", "red")
+	b := slow.breakAt(1, store.BeforeCommit)
+	var writing sync.WaitGroup
+	var a answer
+	writing.Go(func() {
+		a = slow.do("PutItem", `{"TableName": "items", "Item": {"id": {"S": "a"}}, "ReturnValues": "ALL_OLD"}`)
+	})
+	b.await()
+	quick.put("a", "blue")
+	b.resume()
+	writing.Wait()
+	if old := a.Attributes["colour"].S; old == nil || *old != "blue" || w.checkEntries() != 0 {
+		t.Errorf("the put has answered %s", a.Raw)
+	}
+}
+
+func TestUnknownOutcomeIsStatus500AndIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, nil)
+	w, impatient := newWorld(t, cluster), cluster.Options
+	impatient.Timeout = 2 * time.Second
+	patient, g := w.gateway(), w.gatewayFor(impatient)
+	patient.create(1, false)
+	patient.put("a", "red")
+	for _, operation := range [][2]string{
+		{"UpdateItem", fmt.Sprintf(increment, "a", "")},
+		{"BatchWriteItem", `{"RequestItems": {"items": [{"PutRequest": {"Item": {"id": {"S": "b"}}}}]}}`},
+	} {
+		g.get("a")
+		b := g.breakAt(1, store.BeforeCommit)
+		var writing sync.WaitGroup
+		var a answer
+		writing.Go(func() { a = g.try(operation[0], "%s", operation[1]) })
+		b.await()
+		w.withoutQuorum(func() { b.resume(); writing.Wait() })
+		if a.Status != http.StatusInternalServerError {
+			t.Errorf("%s has answered %s", operation[0], a.Raw)
+		}
+		testcluster.Until(t, "the group works again", func() bool { return g.try("GetItem", `{"TableName": "items", "Key": {"id": {"S": "a"}}}`).Code == "" })
+	}
+	if n := patient.get("a")["n"].N; n != nil && *n != "1" {
+		t.Errorf("the counter is %s", *n)
+	}
+}
+
+// transaction returns a request with count actions, in each of which %[1]d is its number.
+func transaction(count int, action, rest string) string {
+	var actions []string
+	for i := range count {
+		actions = append(actions, fmt.Sprintf(action, i))
+	}
+	return `{"TransactItems": [` + strings.Join(actions, ",") + `]` + rest + `}`
+}
+
+func TestTransactionOfAHundredItems(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, nil)
+	for _, shards := range []int{1, 256} {
+		g := newWorld(t, cluster).gateway()
+		g.create(shards, false)
+		for range 2 {
+			g.do("TransactWriteItems", "%s", transaction(100, `{"Update": `+fmt.Sprintf(increment, "a%[1]d", "")+`}`, `, "ClientRequestToken": "once"`))
+		}
+		a := g.do("TransactGetItems", "%s", transaction(100, `{"Get": {"TableName": "items", "Key": {"id": {"S": "a%d"}}}}`, ""))
+		if ones := strings.Count(string(a.Raw), `"n":{"N":"1"}`); ones != 100 {
+			t.Errorf("in %d shards, %d counters are 1", shards, ones)
+		}
+	}
+}
+
+func TestLimitsOfATransactionAreNamed(t *testing.T) {
+	t.Parallel()
+	g := newWorld(t, startCluster(t, nil)).gateway()
+	g.create(1, true)
+	refused := func(limit string, count int, attributes string) {
+		t.Helper()
+		before := len(g.rows("x"))
+		a := g.expect("ValidationException", "TransactWriteItems", "%s", transaction(count, `{"Put": {"TableName": "items", "Item": {"id": {"S": "a%[1]d"}, `+attributes+`}}}`, ""))
+		if !strings.Contains(a.Message, limit) || g.checkEntries() != before {
+			t.Errorf("want a refusal that names %q, got %s", limit, a.Raw)
+		}
+	}
+	refused("max-txn-ops", 100, `"colour": {"S": "red"}`)
+	refused("max-request-bytes", 8, `"pad": {"S": "`+strings.Repeat("x", 300<<10)+`"}`)
+	refused("4 MB", 14, `"pad": {"S": "`+strings.Repeat("x", 300<<10)+`"}`)
+	for i := range 100 {
+		g.put(fmt.Sprint("a", i), fmt.Sprint("old", i))
+	}
+	refused("limit is 256", 100, `"colour": {"S": "new%[1]d"}`)
+}
+
+func TestTokenAppliesATransactionOnce(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	first, second := w.gateway(), w.gateway()
+	first.create(4, false)
+	first.fill("a", 20, 0)
+	request := transaction(2, `{"Update": `+fmt.Sprintf(increment, "a%[1]d", `, "ConditionExpression": "attribute_not_exists(n)"`)+`}`, `, "ClientRequestToken": "t"`)
+	b := first.breakAt(1, store.BeforeCommit)
+	var writing sync.WaitGroup
+	writing.Go(func() { first.do("TransactWriteItems", "%s", request) })
+	b.await()
+	second.do("TransactWriteItems", "%s", request)
+	b.resume()
+	writing.Wait()
+	if n := *first.get("a1")["n"].N; n != "1" {
+		t.Fatalf("the counter is %s", n)
+	}
+
+	other := transaction(1, `{"Update": `+fmt.Sprintf(increment, "a%[1]d", "")+`}`, `, "ClientRequestToken": "t"`)
+	age := func(token string, age time.Duration) {
+		value := binary.BigEndian.AppendUint64(make([]byte, sha256.Size), uint64(time.Now().Add(-age).Unix()))
+		_, _, err := w.table().Put(t.Context(), kv.Put{Key: schema.Token(token), Value: value})
+		w.must(err)
+	}
+	age("t", 10*time.Minute-30*time.Second)
+	first.expect("IdempotentParameterMismatchException", "TransactWriteItems", "%s", other)
+	age("t", 11*time.Minute)
+	first.do("TransactWriteItems", "%s", other)
+
+	age("expired", 11*time.Minute)
+	_, position := schema.Task("tokens")
+	_, _, err := w.table().Put(t.Context(), kv.Put{Key: position, Value: []byte(`{"next": "dA=="}`)}) // a pass is under way
+	w.must(err)
+	first.maintain()
+	testcluster.Until(t, "the old token is deleted", func() bool { return len(w.rows("t")) < 2 })
+	if left := w.rows("t"); len(left) != 1 || string(left[0].Key) != string(schema.Token("t")) {
+		t.Errorf("the tokens %v are left", left)
+	}
+}
+
+func TestCancellationRestsOnReadsOfOneMoment(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	g, other := w.gateway(), w.gateway()
+	g.create(4, false)
+	g.put("a0", "red")
+	b := g.breakAt(1, store.BeforeCommit)
+	var writing sync.WaitGroup
+	writing.Go(func() {
+		g.do("TransactWriteItems", "%s", transaction(2, `{"Delete": {"TableName": "items", "Key": {"id": {"S": "a%d"}}, "ConditionExpression": "attribute_exists(id)"}}`, ""))
+	})
+	b.await()
+	other.put("a1", "red")
+	b.resume()
+	writing.Wait()
+}
+
+func TestTTL(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	sweeper, g := w.gateway(), w.gateway()
+	g.create(2, true)
+	put := func(id, until string) {
+		g.do("PutItem", `{"TableName": "items", "Item": {"id": {"S": %q}, "colour": {"S": "red"}, "until": %s}}`, id, until)
+	}
+	in := func(d time.Duration) string { return fmt.Sprintf(`{"N": "%d"}`, time.Now().Add(d).Unix()) }
+	enable := func(on bool) {
+		g.do("UpdateTimeToLive", `{"TableName": "items", "TimeToLiveSpecification": {"Enabled": %t, "AttributeName": "until"}}`, on)
+	}
+	put("future", in(time.Hour))
+	put("ancient", in(-6*365*24*time.Hour))
+	put("text", `{"S": "1"}`)
+	put("renewed", in(-time.Minute))
+	b := sweeper.breakAt(1, store.BeforeCommit)
+	enable(true)
+	sweeper.maintain()
+	b.await()
+	put("renewed", in(time.Hour))
+	put("expired", in(-time.Minute))
+	b.resume()
+	testcluster.Until(t, "the item has expired", func() bool { return g.get("expired") == nil })
+	if ids := idsOf(g.pages("Scan", "")); len(ids) != 4 || w.checkEntries() != 4 {
+		t.Fatalf("the items %q are left", ids)
+	}
+
+	// A sweeper that is paused while the TTL is disabled deletes nothing afterwards.
+	put("spared", in(time.Hour))
+	b = sweeper.breakAt(2, store.BeforeCommit)
+	sweeper.do("PutItem", `{"TableName": "items", "Item": {"id": {"S": "spared"}, "until": %s}}`, in(-time.Minute))
+	b.await()
+	enable(false)
+	testcluster.Until(t, "the TTL is disabled", func() bool {
+		return sweeper.do("DescribeTimeToLive", `{"TableName": "items"}`).TimeToLiveDescription.TimeToLiveStatus == "DISABLED"
+	})
+	b.resume()
+	sweeper.do("UpdateItem", increment, "spared", `, "ConditionExpression": "attribute_exists(id)"`) // it waits behind the sweeper's write
+}
