@@ -6,8 +6,8 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 )
 
-// account is the one that all ARNs have.
-const account = "000000000000"
+// account is the one to which all tables belong. AWS uses it in examples, so it is nobody's.
+const account = "111122223333"
 
 // defaultWarm is the warm throughput that DynamoDB reports of a new table that is paid per request.
 var defaultWarm = schema.Units{Read: 12000, Write: 4000}

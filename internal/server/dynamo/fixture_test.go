@@ -43,10 +43,14 @@ type world struct {
 }
 
 func startCluster(t testing.TB, settings map[string]string) *testcluster.Cluster {
+	return startClusterWith(t, settings, node.Options{})
+}
+
+func startClusterWith(t testing.TB, settings map[string]string, o node.Options) *testcluster.Cluster {
 	params, genesis := pbft.Defaults(), testcluster.Genesis(4)
 	params.Quiet = 10
-	genesis.Params, genesis.Settings = client.NewGenesisParams(params), settings
-	return testcluster.Start(t, genesis, node.Options{})
+	genesis.Params, genesis.Settings, genesis.Demo = client.NewGenesisParams(params), settings, o.Behave != nil || o.ClockError != nil
+	return testcluster.Start(t, genesis, o)
 }
 
 func newWorld(t testing.TB, cluster *testcluster.Cluster) *world {
@@ -245,7 +249,7 @@ func (g *gateway) fill(prefix string, count, padding int) {
 	for worker := range 32 {
 		all.Go(func() {
 			for i := worker; i < count; i += 32 {
-				g.do("PutItem", `{"TableName": "items", "Item": {"id": {"S": "%s%d"}, "colour": {"S": "red"}, "pad": {"S": %q}}}`, prefix, i, strings.Repeat("x", padding))
+				g.do("PutItem", `{"TableName": "items", "Item": {"id": {"S": "%s%d"}, "colour": {"S": "red"}, "filler": {"S": %q}}}`, prefix, i, strings.Repeat("x", padding))
 			}
 		})
 	}
@@ -348,12 +352,4 @@ func (w *world) backUp() (restore func()) {
 		_, err := node.RestoreKeyspace(w.Context(), w.operator(), node.KeyspaceRestore{Backup: dir, Keyspace: w.keyspace, Table: "items", Replace: true})
 		w.must(err)
 	}
-}
-
-// withoutQuorum calls do while the group lacks a quorum.
-func (w *world) withoutQuorum(do func()) {
-	w.cluster.Stop(2, 3)
-	do()
-	w.cluster.Start(2, node.Options{})
-	w.cluster.Start(3, node.Options{})
 }

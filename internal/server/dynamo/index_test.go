@@ -56,7 +56,7 @@ func TestBackfillLeavesChangedItemsToTheirWriters(t *testing.T) {
 	for i := range 10 {
 		writer.put(fmt.Sprint("old", i), "green")
 		writer.do("DeleteItem", `{"TableName": "items", "Key": {"id": {"S": "old%d"}}}`, 10+i)
-		writer.do("UpdateItem", `{"TableName": "items", "Key": {"id": {"S": "old%d"}}, "UpdateExpression": "REMOVE pad"}`, 20+i)
+		writer.do("UpdateItem", `{"TableName": "items", "Key": {"id": {"S": "old%d"}}, "UpdateExpression": "REMOVE filler"}`, 20+i)
 	}
 	b.resume()
 	w.awaitSettled()

@@ -245,8 +245,9 @@ func (c *call) readRange(ctx context.Context, r *rangeRead) (out rangeOutput, _ 
 		}
 		answer := newAnswerItems(ctx)
 		page, err := c.store.ReadPage(ctx, p, func(item attr.Map) error {
-			if item = r.output(p.View, item); item == nil {
-				return nil
+			item, err := r.output(p.View, item)
+			if item == nil {
+				return err
 			}
 			out.Count++
 			if r.Select == selectCount {
@@ -265,15 +266,15 @@ func (c *call) readRange(ctx context.Context, r *rangeRead) (out rangeOutput, _ 
 }
 
 // output returns what the answer has of an item, or nil if the filter drops it. Only a local index can reach attributes that it does not project.
-func (r *rangeRead) output(v schema.View, item attr.Map) attr.Map {
+func (r *rangeRead) output(v schema.View, item attr.Map) (attr.Map, error) {
 	if v.Global() {
 		item = v.Project(item)
 	}
-	switch {
-	case !r.filter.Holds(item):
-		return nil
+	switch holds, err := r.filter.Evaluate(item); {
+	case !holds:
+		return nil, err
 	case r.projection != nil || r.Select == selectAll || v.Global():
-		return r.projection.Of(item)
+		return r.projection.Of(item), nil
 	}
-	return v.Project(item)
+	return v.Project(item), nil
 }

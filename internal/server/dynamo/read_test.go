@@ -15,7 +15,7 @@ func TestPagesHaveEachItemOnce(t *testing.T) {
 	t.Parallel()
 	g := newWorld(t, startCluster(t, nil)).gateway()
 	g.create(5, true)
-	g.fill("a", 700, 2000)
+	g.fill("a", 700, 1997)
 	var want []string
 	for i := range 700 {
 		want = append(want, fmt.Sprint("a", i))

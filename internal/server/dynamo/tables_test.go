@@ -7,8 +7,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
@@ -131,4 +133,33 @@ func TestKeyspaceMustLeaveRoomForNames(t *testing.T) {
 			t.Errorf("keyspace %q is accepted", keyspace)
 		}
 	}
+}
+
+func TestFullTableCanBeEmptiedAndDeleted(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, nil)
+	w := newWorld(t, cluster)
+	g := w.gateway()
+	g.create(2, true)
+	g.fill("a", 20, 10<<10)
+	g.do("PutItem", `{"TableName": "items", "Item": {"id": {"S": "expired"}, "colour": {"S": "red"}, "until": {"N": "%d"}}}`, time.Now().Unix()-60)
+	g.do("UpdateTimeToLive", `{"TableName": "items", "TimeToLiveSpecification": {"Enabled": true, "AttributeName": "until"}}`) // so no fence fits
+	cluster.Submit(testcluster.Admin(t, cluster.Options), &directory.Configure{Name: directory.QuotaSetting + w.keyspace + "/tables/items/*", Value: "4KiB"})
+	for _, shard := range w.table().Keyspaces() {
+		testcluster.Until(t, "the quota applies", func() bool {
+			_, _, err := w.client.Keyspace(shard).Put(t.Context(), kv.Put{Key: []byte("?")})
+			return errors.Is(err, client.ErrNoSpace)
+		})
+	}
+	if a := g.expect("ValidationException", "PutItem", putA); !strings.Contains(a.Message, "quota") {
+		t.Errorf("%s", a.Raw)
+	}
+	for i := range 20 {
+		g.do("DeleteItem", `{"TableName": "items", "Key": {"id": {"S": "a%d"}}}`, i)
+	}
+	g.maintain()
+	testcluster.Until(t, "the item has expired", func() bool { return len(w.rows("i")) == 0 })
+	w.checkEntries()
+	g.do("DeleteTable", `{"TableName": "items"}`)
+	g.expect("ResourceNotFoundException", "DescribeTable", `{"TableName": "items"}`)
 }

@@ -48,10 +48,8 @@ type tagsInput struct {
 }
 
 func (in *tagsInput) checkARN() error {
-	if _, ok := nameInARN(in.ResourceArn); !ok {
-		return apierr.Invalid("Invalid TableArn: %s. Use the one that DescribeTable reports.", in.ResourceArn)
-	}
-	return nil
+	_, err := nameInARN(in.ResourceArn)
+	return err
 }
 
 func (c *call) tagResource(ctx context.Context, in *tagsInput) (empty, error) {

@@ -107,24 +107,29 @@ func tableName(given *string) (string, error) {
 	if !v.required("tableName", given != nil) {
 		return "", v.err()
 	}
-	name, isARN := nameInARN(*given)
-	if !isARN {
-		name = *given
+	name := *given
+	if strings.HasPrefix(name, arnPrefix) {
+		var err error
+		if name, err = nameInARN(name); err != nil {
+			return "", err
+		}
 	}
 	v.name("tableName", name)
 	return name, v.err()
 }
 
-// nameInARN reads arn:PARTITION:dynamodb:REGION:ACCOUNT:table/NAME.
-func nameInARN(arn string) (name string, ok bool) {
-	if !strings.HasPrefix(arn, "arn:") {
-		return "", false
-	}
+const arnPrefix = "arn:"
+
+// nameInARN reads arn:PARTITION:dynamodb:REGION:ACCOUNT:table/NAME. It ignores the region, but never takes another account's table for ours.
+func nameInARN(arn string) (string, error) {
+	const advice = "Use the ARN that DescribeTable reports."
 	fields := strings.SplitN(arn, ":", 6)
-	if len(fields) < 6 || fields[2] != "dynamodb" {
-		return "", false
+	if !strings.HasPrefix(arn, arnPrefix) || len(fields) < 6 || fields[2] != "dynamodb" || !strings.HasPrefix(fields[5], "table/") {
+		return "", apierr.Invalid("Invalid TableArn: %s. "+advice, arn)
+	} else if fields[4] != account {
+		return "", apierr.New(apierr.AccessDenied, "The table %s belongs to another account than %s. "+advice, arn, account)
 	}
-	return strings.CutPrefix(fields[5], "table/")
+	return strings.TrimPrefix(fields[5], "table/"), nil
 }
 
 // placeholders are those of a request's expressions.

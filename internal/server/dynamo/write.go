@@ -115,8 +115,10 @@ func (w *write) change(tables store.Tables) (c store.Change, err error) {
 var errConditionFailed = apierr.New(apierr.ConditionFailed, "The conditional request failed")
 
 func (w *write) apply(_ *schema.Table, old attr.Map) (attr.Map, error) {
-	switch {
-	case !w.condition.Holds(old):
+	switch holds, err := w.condition.Evaluate(old); {
+	case err != nil:
+		return nil, err
+	case !holds:
 		return nil, errConditionFailed
 	case w.kind == putWrite:
 		return w.item, nil

@@ -9,13 +9,19 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/node"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // increment adds 1 to "n" of an item.
@@ -71,9 +77,24 @@ func TestPutNeverOverwritesAWriteThatItHasNotSeen(t *testing.T) {
 	}
 }
 
+// lossyOutbox drops a replica's replies while it is silent.
+type lossyOutbox struct {
+	host.Outbox
+	silent *atomic.Bool
+}
+
+func (o lossyOutbox) ToClient(key auth.PublicKey, f *wire.Frame) {
+	if !o.silent.Load() {
+		o.Outbox.ToClient(key, f)
+	}
+}
+
 func TestUnknownOutcomeIsStatus500AndIsNotRepeated(t *testing.T) {
 	t.Parallel()
-	cluster := startCluster(t, nil)
+	var silent atomic.Bool
+	cluster := startClusterWith(t, nil, node.Options{Behave: func(_ *pbft.Config, _ int, _ auth.Signer, next host.Outbox, _ func(pbft.Ticks, func())) (host.Outbox, error) {
+		return lossyOutbox{next, &silent}, nil
+	}})
 	w, impatient := newWorld(t, cluster), cluster.Options
 	impatient.Timeout = 2 * time.Second
 	patient, g := w.gateway(), w.gatewayFor(impatient)
@@ -89,13 +110,16 @@ func TestUnknownOutcomeIsStatus500AndIsNotRepeated(t *testing.T) {
 		var a answer
 		writing.Go(func() { a = g.try(operation[0], "%s", operation[1]) })
 		b.await()
-		w.withoutQuorum(func() { b.resume(); writing.Wait() })
+		silent.Store(true)
+		b.resume()
+		writing.Wait()
+		silent.Store(false)
 		if a.Status != http.StatusInternalServerError {
 			t.Errorf("%s has answered %s", operation[0], a.Raw)
 		}
-		testcluster.Until(t, "the group works again", func() bool { return g.try("GetItem", `{"TableName": "items", "Key": {"id": {"S": "a"}}}`).Code == "" })
 	}
-	if n := patient.get("a")["n"].N; n != nil && *n != "1" {
+	testcluster.Until(t, "both writes have taken effect", func() bool { return patient.get("a")["n"].N != nil && patient.get("b") != nil })
+	if n := patient.get("a")["n"].N; *n != "1" {
 		t.Errorf("the counter is %s", *n)
 	}
 }
@@ -242,4 +266,21 @@ func TestTTL(t *testing.T) {
 	})
 	b.resume()
 	sweeper.do("UpdateItem", increment, "spared", `, "ConditionExpression": "attribute_exists(id)"`) // it waits behind the sweeper's write
+}
+
+func TestTTLFollowsTheClustersClock(t *testing.T) {
+	t.Parallel()
+	const ahead = 30 * time.Minute // by which the gateway's clock is fast
+	w := newWorld(t, startClusterWith(t, nil, node.Options{ClockError: func() time.Duration { return -ahead }}))
+	g := w.gateway()
+	g.create(1, false)
+	for id, age := range map[string]time.Duration{"live": ahead / 2, "expired": 2 * ahead} {
+		g.do("PutItem", `{"TableName": "items", "Item": {"id": {"S": %q}, "until": {"N": "%d"}}}`, id, time.Now().Add(-age).Unix())
+	}
+	g.do("UpdateTimeToLive", `{"TableName": "items", "TimeToLiveSpecification": {"Enabled": true, "AttributeName": "until"}}`)
+	g.maintain()
+	testcluster.Until(t, "a pass has ended", func() bool { return len(w.rows("wttl/position")) > 0 })
+	if ids := idsOf(g.pages("Scan", "")); !slices.Equal(ids, []string{"live"}) {
+		t.Errorf("the items %q are left", ids)
+	}
 }

@@ -122,15 +122,6 @@ func (n Number) String() string {
 	}
 }
 
-// compact writes n with an exponent, unless that is 0.
-func (n Number) compact() string {
-	sign, digits, scale := n.parts()
-	if scale == 0 {
-		return sign + digits
-	}
-	return sign + digits + "e" + strconv.Itoa(scale)
-}
-
 // size is one byte for every two digits, and one more.
 func (n Number) size() int {
 	digits := max(len(n.key)-3, 0)

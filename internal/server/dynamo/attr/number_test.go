@@ -77,7 +77,7 @@ func FuzzNumbers(f *testing.F) {
 		agree := func(what string, want *big.Rat, got Number, err error) {
 			if valid := want != nil && representable(want); valid != (err == nil) {
 				t.Fatalf("%s of %q and %q is %v, and the error is %v", what, x, y, want, err)
-			} else if valid && (rat(got.String()).Cmp(want) != 0 || number(got.compact()) != got || number(got.String()) != got) {
+			} else if valid && (rat(got.String()).Cmp(want) != 0 || number(got.String()) != got) {
 				t.Fatalf("%s of %q and %q is %s, want %v", what, x, y, got, want)
 			}
 		}

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math/big"
 	"reflect"
+	"strconv"
 
 	"github.com/fxamacker/cbor/v2"
 )
@@ -12,8 +14,9 @@ import (
 // The stored format of an item. Other values are CBOR's own.
 const (
 	itemFormat = 1
-	tagSet     = 258    // of an array of its members, ascending; registered for sets
-	tagNumber  = 0xa54e // of text such as "-15e-1"; not registered
+	tagSet     = 258 // of an array of its members, ascending
+	// tagDecimal has an exponent of 10 and an integer without trailing zeros [RFC 8949 §3.4.4]. If the exponent is 0, that integer stands alone.
+	tagDecimal = 4
 )
 
 var (
@@ -49,7 +52,11 @@ func toCBOR(v Value) any {
 	case Binary:
 		return cbor.ByteString(v)
 	case Number:
-		return cbor.Tag{Number: tagNumber, Content: v.compact()}
+		_, _, scale := v.parts()
+		if scale == 0 {
+			return v.inUnits(0)
+		}
+		return cbor.Tag{Number: tagDecimal, Content: []any{scale, v.inUnits(scale)}}
 	case Set:
 		members := make([]any, len(v.Members))
 		for i, m := range v.Members {
@@ -98,6 +105,8 @@ func fromCBOR(decoded any) Value {
 		return Bool(v)
 	case []byte:
 		return Binary(v)
+	case uint64, int64, big.Int:
+		return fromDecimal(v, uint64(0))
 	case cbor.Tag:
 		return fromTag(v)
 	case []any:
@@ -122,11 +131,32 @@ func fromCBOR(decoded any) Value {
 	return nil
 }
 
-func fromTag(tag cbor.Tag) Value {
-	if text, ok := tag.Content.(string); ok && tag.Number == tagNumber {
-		if n, err := ParseNumber(text); err == nil {
-			return n
+// fromDecimal returns mantissa × 10^exponent, or nil if that is no Number.
+func fromDecimal(mantissa, exponent any) Value {
+	if n, err := ParseNumber(integerText(mantissa) + "e" + integerText(exponent)); err == nil {
+		return n
+	}
+	return nil
+}
+
+// integerText returns "" for anything but an integer that may be part of a Number.
+func integerText(decoded any) string {
+	switch i := decoded.(type) {
+	case uint64:
+		return strconv.FormatUint(i, 10)
+	case int64:
+		return strconv.FormatInt(i, 10)
+	case big.Int:
+		if i.BitLen() <= 4*maxDigits {
+			return i.String()
 		}
+	}
+	return ""
+}
+
+func fromTag(tag cbor.Tag) Value {
+	if pair, ok := tag.Content.([]any); ok && tag.Number == tagDecimal && len(pair) == 2 {
+		return fromDecimal(pair[1], pair[0])
 	}
 	members, _ := fromCBOR(tag.Content).(List)
 	if tag.Number != tagSet || len(members) == 0 {

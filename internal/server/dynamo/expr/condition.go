@@ -1,7 +1,6 @@
 package expr
 
 import (
-	"math"
 	"slices"
 	"strings"
 	"unicode/utf16"
@@ -117,12 +116,6 @@ func (c *Condition) Evaluate(item attr.Map) (bool, error) {
 		return false, apierr.Invalid(tooExpensive)
 	}
 	return holds, nil
-}
-
-// Holds is Evaluate without its limit on the work.
-func (c *Condition) Holds(item attr.Map) bool {
-	w := work(math.MinInt64)
-	return w.holds(c, item)
 }
 
 func (w *work) holds(c *Condition, item attr.Map) bool {

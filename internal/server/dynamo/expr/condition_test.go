@@ -32,7 +32,7 @@ func TestConditions(t *testing.T) {
 			c, err := exampleEnv().Condition("C", text)
 			if err != nil {
 				t.Errorf("%s: %v", text, err)
-			} else if got, err := c.Evaluate(example()); err != nil || got != want || c.Holds(example()) != want {
+			} else if got, err := c.Evaluate(example()); err != nil || got != want {
 				t.Errorf("%s is not %v: %v", text, want, err)
 			}
 		}

@@ -89,17 +89,13 @@ func (p *pageReader) read(ctx context.Context) error {
 		if p.View.Index != nil {
 			take = p.takeEntries
 		}
-		all, err := take(ctx, reply.KVs)
-		late := time.Now().After(p.retry.end)
-		switch {
+		switch all, err := take(ctx, reply.KVs); {
 		case err != nil, p.full():
 			return err
 		case all && !reply.More:
 			p.page.Last = nil
 			return nil
-		case late && p.page.Last != nil:
-			return nil
-		case late, !all:
+		case !all, p.late():
 			if err := p.retry.wait(ctx); err != nil {
 				return err
 			}
@@ -109,9 +105,13 @@ func (p *pageReader) read(ctx context.Context) error {
 	return nil
 }
 
+// full also ends a page that takes long, as one with an expensive filter can.
 func (p *pageReader) full() bool {
-	return p.page.Size >= maxPage || p.fetched >= maxFetched || (p.Limit > 0 && p.page.Scanned >= p.Limit)
+	atLimit := p.Limit > 0 && p.page.Scanned >= p.Limit
+	return atLimit || p.page.Size >= maxPage || p.fetched >= maxFetched || (p.page.Scanned > 0 && p.late())
 }
+
+func (p *pageReader) late() bool { return time.Now().After(p.retry.end) }
 
 // wanted estimates how many rows will fill the page.
 func (p *pageReader) wanted() int {
