@@ -99,12 +99,11 @@ func TestUnknownOutcomeIsStatus500AndIsNotRepeated(t *testing.T) {
 	impatient.Timeout = 2 * time.Second
 	patient, g := w.gateway(), w.gatewayFor(impatient)
 	patient.create(1, false)
-	patient.put("a", "red")
+	testcluster.Until(t, "a first write is done", func() bool { return g.try("PutItem", putA).Code == "" })
 	for _, operation := range [][2]string{
 		{"UpdateItem", fmt.Sprintf(increment, "a", "")},
 		{"BatchWriteItem", `{"RequestItems": {"items": [{"PutRequest": {"Item": {"id": {"S": "b"}}}}]}}`},
 	} {
-		g.get("a")
 		b := g.breakAt(1, store.BeforeCommit)
 		var writing sync.WaitGroup
 		var a answer
@@ -115,7 +114,7 @@ func TestUnknownOutcomeIsStatus500AndIsNotRepeated(t *testing.T) {
 		writing.Wait()
 		silent.Store(false)
 		if a.Status != http.StatusInternalServerError {
-			t.Errorf("%s has answered %s", operation[0], a.Raw)
+			t.Fatalf("%s has answered %s", operation[0], a.Raw)
 		}
 	}
 	testcluster.Until(t, "both writes have taken effect", func() bool { return patient.get("a")["n"].N != nil && patient.get("b") != nil })
