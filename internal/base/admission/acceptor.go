@@ -186,7 +186,8 @@ func (a *Acceptor[S]) Begin(c *Conn[S], left bool, now time.Time) Verdict {
 
 // Postpones reports whether Seat would refuse a proven key for a lack of CPU time. The driver then asks again in
 // each Tick, for up to HandshakeWait. A refused dialer backs off, and the node would idle if its overload ended meanwhile.
-// Asking costs little, because in a lasting overload the pauses let only 15 connections wait for their seats.
+// Asking costs little, because in a lasting overload the pauses let only 15 connections wait for their seats,
+// and the queue for protected keys, which anybody can claim, 75 more.
 func (a *Acceptor[S]) Postpones(c *Conn[S], key Key) bool {
 	return !c.turn.returning && a.refusesForDelay(key)
 }

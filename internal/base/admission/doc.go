@@ -8,17 +8,18 @@
 // The [Acceptor] lets a connection wait up to 3 s for its TLS handshake (handshakes.go):
 //
 //  1. Networks take turns. Each may waste 33 handshakes a second, or four if it does nothing else
-//     (TestNetworkThatOnlyWastesGetsFewHandshakes), and all together 200. One whose last handshake has proven no key
-//     comes last (TestAttacks/strangers-spread).
+//     (TestNetworkThatOnlyWastesGetsFewHandshakes), and all together 200. One whose last handshake has proven no key,
+//     or none yet, comes last (TestAttacks/strangers-spread).
 //  2. A handshake that yields a link is not wasted (TestFleetJoinsAsFastAsTheCPUAllows), unless the link ends within
 //     10 s, or its key has filled the node once already (TestKeyCannotRefillTheNodesForEver).
 //  3. Nodes and operators also have a second queue, without pauses (TestOperatorGetsInBesideAFloodFromItsAddress).
 //  4. A newcomer begins only when the one before it has got the CPU. While a lack of CPU time delays the present
 //     clients (delay.go), newcomers also pause (TestNewcomersDoNotCostEarlierHostsTheirLeases). At a long delay they wait
 //     up to 3 s more and are then refused, unless their key has few links (TestOverloadedServerKeepsItsLinksAndAdmitsOnlyLightKeys). All that ends
-//     as soon as the node has nothing to do: at once if no request waits for a reply, and otherwise when it is quiet, which
-//     means that it has handled no frame for 20 ms (TestCorrectClientsOfAnyShape, TestNoNodeIdlesForAdmission).
-//     The wait for a restarted group to form is no such delay (TestClientDelayOverTime).
+//     as soon as the node has nothing to do: at once if no request waits for a reply, and otherwise when it is quiet
+//     (TestCorrectClientsOfAnyShape, TestNoNodeIdlesForAdmission). A node is quiet after 20 ms without a frame to handle,
+//     apart from wasteful ones, and without a round of over 1 ms (TestLongRoundIsNoQuiet).
+//     The wait for a restarted group to form is no delay (TestClientDelayOverTime).
 //  5. A client is returning for a minute after it has lost a link that had held for 5 s. It redials quickly, and rule 4
 //     does not apply to it (TestFleetReturnsAfterARestart). Within a network it alternates with the newcomers that
 //     may begin (TestNewcomerGetsInBesideFalseClaimsFromItsAddress).
@@ -40,16 +41,22 @@
 //     and for up to 1 ms those that may now begin.
 //  3. Frames of clients, for up to 1 ms. Keys take turns, and so do the connections of one key. A call that would
 //     exceed its key's share goes into the backlog instead, but not a connection's occasional renewal of leases
-//     (TestRenewalsPassTheCallsOfTheirOwnFleet). A key that is alone waits only while it has 1,984 requests of the last
-//     3 s in flight, because the pool would refuse many more (TestNoNodeIdlesForAdmission).
+//     (TestRenewalsPassTheCallsOfTheirOwnFleet). A key's requests leave its backlog in order. Its reads need no quota, and
+//     pass them (TestAllCallsOfADebtorWaitInOrder). Once the backlog is full, at 64 calls and one for each further connection,
+//     no frame of that key is taken until it is empty (TestRequestsBeyondAFullBacklogWaitInTheInbox).
 //  4. Frames of wasteful connections, which together get 1% of the time (TestAttacks/invalid-signatures, retransmission
 //     and junk). A connection is wasteful while most of its frames are useless, apart from the repeats of a correct
 //     client (repeats.go; TestClientWithManyKeyspacesIsNoFlood, TestRepeatsDuringALongStallAreNoFlood).
 //
 // A key's share is an in-flight quota of request cost (shares.go; TestAttacks/valid-flood and large-requests), less any
 // debt for scans and long results (work.go; TestAttacks/scans, TestExpensiveCallsGoOneAtATime,
-// TestCheapCallsPrepareNoSecondBurst). Each time that the node falls quiet, the waiting keys together may exceed their
-// quotas by one more (TestNoNodeIdlesForAdmission). Frames that are not taken stay in the Queue, and a full Queue stops reading from their sender.
+// TestCheapCallsPrepareNoSecondBurst). One share covers all groups of the node, so requests to a stalled group delay
+// the key's other requests. Frames that are not taken stay in the Queue, and a full Queue stops reading from their sender.
+//
+// A key that is alone has no quota, but any key waits while it has 1,984 requests of the last 3 s in flight, because
+// the pool would refuse many more. Each time that the node falls quiet, the waiting keys take turns at one more quota
+// (both TestNoNodeIdlesForAdmission). That loan pays no debt, and is not for a request that alone exceeds a quota
+// (TestLoansAreNotSavedUp, TestLargeRequestsGainNothingFromSlowDisks).
 //
 // For example, key A has 1,000 requests waiting, and key B sends one. B's is the second frame that is taken. From
 // then on A may have only its quota in flight, and its further requests wait in its backlog. 100 ms after B's reply,

@@ -159,6 +159,38 @@ func TestQuietNodeLendsAQuotaUnlessItPacesWrites(t *testing.T) {
 	n.expect("once it is quiet", lent...)
 }
 
+func TestQuietNodeLendsNothingToALargeRequest(t *testing.T) {
+	n, large := overQuota(t, 0), newCall(heavy, Request, 1)
+	large.Frame = wire.Encode(wire.Header{}, make([]byte, quotaCost))
+	n.send(large)
+	n.idle(5, func() {})
+	n.expect("while the node is quiet", 0)
+	n.Replied(heavy, RequestID{})
+	n.expect("after the reply", 1)
+}
+
+func TestLongRoundIsNoQuiet(t *testing.T) {
+	n := overQuota(t, 1)
+	n.idle(5, func() { n.now = n.now.Add(2 * clientTime) })
+	n.expect("while the node has other work", 0)
+}
+
+// A key that is kept waiting for its scans can neither use a loan nor save it for later.
+func TestLoansAreNotSavedUp(t *testing.T) {
+	n := overQuota(t, 1)
+	n.counts, n.shares.accounts[heavy].burstAt = true, n.now
+	n.shares.accounts[light].call(n.now)
+	n.idle(10, func() {})
+	n.expect("after a burst of scans", 0)
+	if n.shares.loan != quotaCost {
+		t.Errorf("the loan is %d after a long quiet", n.shares.loan)
+	}
+	n.shares.accounts[heavy].burstAt = time.Time{}
+	n.idle(1, func() {})
+	n.send(newCall(heavy, Request, 2))
+	n.expect("once its backlog has been empty", 1)
+}
+
 func TestLoneKeyWaitsForThePoolUntilItsRequestsAreOld(t *testing.T) {
 	n := newTestNode(t)
 	n.counts = true

@@ -61,6 +61,7 @@ const (
 // lost in queues, which is little if the group has capacity to spare.
 //
 // The first two rules estimate what keeps the group busy. If the node falls quiet all the same, it lends another quota.
+// A larger request gets no loan. The node is quiet while its disk or its links work on one, so each would let in the next.
 type shares struct {
 	accounts map[Key]*account // at most one for each allowed key
 	recent   []*account       // that made calls, newest first; at most maxRivals
@@ -121,7 +122,7 @@ func (s *shares) admits(client Key, cost int, now time.Time) bool {
 		return true
 	case s.limitsBurst(x, now):
 		return false
-	case s.loan > 0:
+	case s.loan > 0 && cost <= s.quota():
 		return true
 	}
 	if x.inFlight >= s.quota() && slices.ContainsFunc(s.recent, func(y *account) bool { return y != x && y.competes(now) }) {

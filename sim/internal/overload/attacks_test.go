@@ -48,6 +48,16 @@ func TestAttacks(t *testing.T) {
 	}
 }
 
+// The nodes are quiet while their disks write a large request. That must not let the next one in.
+func TestLargeRequestsGainNothingFromSlowDisks(t *testing.T) {
+	s := Scenario{Fleets: []Fleet{{Hosts: 1, Callers: 64}}, Slowdown: 1, Delay: lan, DiskByte: 80 * time.Nanosecond, WarmUp: time.Second, Duration: 3 * time.Second}
+	usual := Run(s).Fleets[0].Served
+	s.Fleets = append(s.Fleets, Fleet{Hosts: 4, Keys: 1, Callers: 4, Bytes: 1 << 20, Attack: Greedy})
+	if r := Run(s); 3*r.Fleets[0].Served < usual {
+		t.Errorf("the victim alone gets %d writes, and the result is %+v", usual, r)
+	}
+}
+
 // Nodes that share a core cannot spare even the usual rate of one network.
 func TestNetworkThatOnlyWastesGetsFewHandshakes(t *testing.T) {
 	const seconds = 30

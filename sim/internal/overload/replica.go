@@ -48,6 +48,8 @@ type replica struct {
 	slots    []*slot                                // known and not executed, ascending
 	executed pbft.Seq
 
+	writtenAt time.Duration // when its disk has taken the requests of the slots that it has voted for
+
 	// At the primary:
 	renewals, unproposed []admission.Call
 	proposedAt           time.Duration
@@ -186,7 +188,11 @@ func (r *replica) advance() {
 			continue
 		}
 		s.voted[r.id] = true
-		synced := r.node.clock + syncTime
+		r.writtenAt = max(r.writtenAt, r.node.clock)
+		for _, c := range s.requests {
+			r.writtenAt += time.Duration(len(c.Frame.Raw())) * w.DiskByte
+		}
+		synced := r.writtenAt + syncTime
 		if synced >= w.StallAt {
 			synced = max(synced, w.StallAt+w.Stall)
 		}

@@ -8,6 +8,7 @@ type Scenario struct {
 	Fleets   []Fleet
 	Slowdown int           // multiplies all CPU times; 1 is the core of cpu.go
 	Delay    time.Duration // of a frame, in one direction
+	DiskByte time.Duration // that a disk needs to write a byte
 	MaxLinks int           // of each node; 0 is the default of a node with 1 GiB
 	Duration time.Duration // for which the hosts begin calls
 	WarmUp   time.Duration // before which no write counts as Served
