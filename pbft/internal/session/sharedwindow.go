@@ -129,11 +129,14 @@ func (c *Client) occupy(f *flight, size int) {
 	}
 }
 
+// isLong reports whether a request's latency may be due to its own bytes.
+func (f *flight) isLong() bool { return len(f.request.Frame().Raw()) > flow.MinWindow }
+
 // lowerCeiling applies rule 4 to a request that is not answered yet. It says nothing about the
 // group if it is long, or if a later one has been answered.
 func (c *Client) lowerCeiling(f *flight) {
 	w := c.shared
-	if f.place == nil || w.stay == 0 || w.answered > f.began || len(f.request.Frame().Raw()) > flow.MinWindow {
+	if f.place == nil || w.stay == 0 || w.answered > f.began || f.isLong() {
 		return
 	}
 	if age := c.now - f.began; age > w.stay {
@@ -151,7 +154,7 @@ func (c *Client) vacateAnswered(f *flight) {
 	w.window.Delivered(f.place.sample, uint64(took))
 	w.answered, w.quick = max(w.answered, f.began), quickest(w.quick, took)
 	w.stay = min(cmp.Or(w.stay, took+maxQueueing), took+maxQueueing)
-	if f.place.ahead <= minPlace { // it was alone, so fewer requests would not have made it quicker
+	if f.place.ahead == f.place.size && !f.isLong() { // it was alone, so fewer requests would not have made it quicker
 		w.stay = max(w.stay, min(took+maxQueueing, maxStay))
 	}
 	if w.ceiling > 0 && took <= w.stay {

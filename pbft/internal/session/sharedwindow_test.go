@@ -274,20 +274,30 @@ func TestRequestThatOthersOvertakeSetsNoCeiling(t *testing.T) {
 	}
 }
 
-// A slow disk delays every request alike, however few there are.
+// A slow disk delays every request alike, however few there are. A wait of most of the timeout is never accepted.
 func TestCeilingRisesAgainIfFewerRequestsAreNoQuicker(t *testing.T) {
-	s := newSharing(leastPlaces, 100_000)
-	latency := message.Ticks(1)
-	serve := func(c *driven, f *flight) {
-		if c.now >= f.began+latency {
-			c.answer(f)
-			c.Submit(1, []byte("put"), 100_000)
+	for name, x := range map[string]struct {
+		size    int
+		latency message.Ticks
+		rises   bool
+	}{
+		"small writes":     {3, 2 * maxQueueing, true},
+		"larger writes":    {minPlace + 1000, 2 * maxQueueing, true},
+		"a very slow disk": {3, maxStay + maxQueueing, false},
+	} {
+		s := newSharing(leastPlaces, 100_000)
+		latency := message.Ticks(1)
+		serve := func(c *driven, f *flight) {
+			if c.now >= f.began+latency {
+				c.answer(f)
+				c.Submit(1, make([]byte, x.size), 100_000)
+			}
 		}
-	}
-	s.run(10, serve)
-	latency = 2 * maxQueueing
-	s.run(30*2*maxQueueing, serve)
-	if places := s.inFlight(); places < leastPlaces/2 {
-		t.Errorf("only %d requests are in flight", places)
+		s.run(10, serve)
+		latency = x.latency
+		s.run(30*int(latency), serve)
+		if places := s.inFlight(); (places >= leastPlaces/2) != x.rises {
+			t.Errorf("%s: %d requests are in flight", name, places)
+		}
 	}
 }
