@@ -245,6 +245,25 @@ func TestTightLoopWaitsBesideManyHeldRequests(t *testing.T) {
 	}
 }
 
+// The requests that only wait for the others' sake must not keep the hold going.
+func TestTightLoopsAreSparedAgainOnceTheyAreAlone(t *testing.T) {
+	c := newCongested(t)
+	c.r = c.replica(0, nil)
+	c.r.EnableFairOrdering()
+	c.r.SetManyCallers(true)
+	c.r.holds.mix = requestMix{began: c.r.now, gaining: manyHeld}
+	for _, want := range []bool{true, false} {
+		c.wait(mixTicks)
+		var held bool
+		for range 2 * manyHeld {
+			held = c.r.mayHold(&entry{request: &Request{}})
+		}
+		if held != want {
+			t.Errorf("that a tight loop waits is %t, want %t", held, want)
+		}
+	}
+}
+
 // The sessions are remembered in two generations, and other sessions' requests begin a new one.
 func TestSessionIsRememberedForAWholeLoop(t *testing.T) {
 	for _, loop := range []Ticks{tightLoopTicks, loopTicks} {
