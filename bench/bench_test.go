@@ -49,6 +49,11 @@ func TestWorkloads(t *testing.T) {
 			"scale-4-Tagma-3.pprof": "\x1f\x8b", // gzip
 		})
 	})
+	o.workloads, o.only = []string{"dynamodb"}, regexp.MustCompile("")
+	t.Run("dynamodb", func(t *testing.T) {
+		testenv.LongTier(t)
+		checkReports(t, o, map[string]string{"dynamodb.md": "| query-index | 64 | SDK | Tagma |"})
+	})
 	o.workloads, o.only = []string{"control-plane"}, regexp.MustCompile("^plane/(etcd|Tagma with)|^quiet/(subscribers|users)/2/")
 	o.compact, o.plane = 10*time.Second, planeOptions{phase: 200 * time.Millisecond, turns: 1, objects: 600, gateways: 1, subscribers: 2, users: 2}
 	t.Run("control-plane", func(t *testing.T) {

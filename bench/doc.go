@@ -11,6 +11,7 @@
 //	go run -C bench . -workloads smallbank -turns 2
 //	go run -C bench . -workloads control-plane
 //	go run -C bench . -workloads etcd-benchmark -size 0.5
+//	go run -C bench . -workloads dynamodb
 //	go run -C bench . -workloads fleet -agents 250 -variants shared-both
 //
 // The links workload needs root. It gives each server and client a host of its own,

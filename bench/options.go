@@ -22,7 +22,7 @@ type options struct {
 	turns     int           // of each system in each row
 	sustain   time.Duration // of a turn of the sustained and restart workloads
 	compact   time.Duration // between their compactions
-	nodes     []int         // cluster sizes of the scale workload
+	nodes     []int         // cluster sizes of the scale workload; dynamodb takes the first
 	puts      int           // for each caller, likewise
 	allGroups bool          // likewise
 	profile   bool
@@ -59,13 +59,13 @@ func (o options) variants() []variant {
 
 func parseOptions(args []string) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ExitOnError)
-	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads; there are also volume, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, fleet, and links, which needs root")
-	only := f.String("only", "", "run only the rows that match this `pattern`, such as put/256/Tagma, scale/16/Tagma, restart/Tagma, skewed-report/etcd, plane/etcd, quiet/users/, txn-mixed/Tagma, or links/4/ for four client hosts")
-	f.DurationVar(&o.turn, "turn", minTurn, "hot, smallbank, links, fleet: duration of one turn; volume: of put, get, cold and idle")
+	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads; there are also volume, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, dynamodb, fleet, and links, which needs root")
+	only := f.String("only", "", "run only the rows that match this `pattern`, such as put/256/Tagma, scale/16/Tagma, restart/Tagma, skewed-report/etcd, plane/etcd, quiet/users/, txn-mixed/Tagma, query-index/64/SDK/, or links/4/ for four client hosts")
+	f.DurationVar(&o.turn, "turn", minTurn, "hot, smallbank, dynamodb, links, fleet: duration of one turn; volume: of put, get, cold and idle")
 	f.IntVar(&o.turns, "turns", 3, "turns per row, except in volume, growth, overwrite and fleet; control-plane and etcd-benchmark have 1 unless this is set")
 	f.DurationVar(&o.sustain, "sustain", time.Minute, "sustained, restart: duration of one turn; volume: time after which the disk use counts as steady")
 	f.DurationVar(&o.compact, "compact", 10*time.Second, "sustained, restart, control-plane, volume: interval between compactions; the first two also warm up for that long")
-	sizes := f.String("nodes", "4,8,16,32", "scale: comma-separated `list` of cluster sizes; volume: 1, its default, or 4")
+	sizes := f.String("nodes", "4,8,16,32", "scale: comma-separated `list` of cluster sizes; volume: 1, its default, or 4; dynamodb: one size, by default 4")
 	f.IntVar(&o.puts, "puts", 64, "scale: puts for each caller")
 	f.BoolVar(&o.allGroups, "all-groups", false, "scale: put a shard into every group, as in a table that has grown; a new table uses as few groups as cover the nodes")
 	f.BoolVar(&o.profile, "profile", false, "sustained, scale, control-plane, etcd-benchmark, fleet: save each Tagma node's CPU profile of the last turn in -out; fleet also saves heap profiles, metrics and logs; volume: of each phase")
@@ -100,7 +100,7 @@ func parseOptions(args []string) (o options, err error) {
 	o.workloads = strings.Split(*names, ",")
 	for _, name := range o.workloads {
 		if workloads[name] == nil {
-			return o, fmt.Errorf("unknown workload %q; choose hot, volume, growth, overwrite, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, fleet or links", name)
+			return o, fmt.Errorf("unknown workload %q; choose hot, volume, growth, overwrite, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, dynamodb, fleet or links", name)
 		}
 	}
 	if slices.Contains(o.workloads, "volume") {

@@ -17,7 +17,7 @@ import (
 var workloads = map[string]func(context.Context, options, *lab) (*report, error){
 	"hot": hot, "volume": volume, "growth": growth, "overwrite": overwrite, "links": links,
 	"sustained": sustained, "scale": scale, "restart": restart, "smallbank": smallBank,
-	"control-plane": controlPlane, "etcd-benchmark": etcdBenchmark, "fleet": runFleet,
+	"control-plane": controlPlane, "etcd-benchmark": etcdBenchmark, "fleet": runFleet, "dynamodb": dynamoDB,
 }
 
 func (o options) needsEtcd(workload string) bool {
@@ -27,7 +27,7 @@ func (o options) needsEtcd(workload string) bool {
 	if workload == "volume" {
 		return slices.Contains(o.volume.systems, "etcd")
 	}
-	return workload != "scale" && workload != "restart"
+	return workload != "scale" && workload != "restart" && workload != "dynamodb"
 }
 
 // run builds the servers and runs each workload on fresh data directories.

@@ -19,13 +19,8 @@ const tableName = "bench"
 // Flags are those of tagma table create.
 func (l *lab) startTable(ctx context.Context, v variant, nodes int, allGroups bool, flags ...string) (*system, error) {
 	s := l.newTagma(v)
-	if err := l.launchTagma(ctx, s, v, nodes, "--group-size", fmt.Sprint(groupSize)); err != nil {
+	if err := l.launchGroups(ctx, s, v, nodes); err != nil {
 		return nil, err
-	}
-	for _, m := range s.monitors {
-		if err := await(ctx, m.ready); err != nil {
-			return nil, err
-		}
 	}
 	admin := tableAdmin{v.binary, s.dir}
 	create := admin.create
@@ -47,6 +42,19 @@ func (l *lab) startTable(ctx context.Context, v variant, nodes int, allGroups bo
 	return s, admin.requireSpread(ctx, nodes)
 }
 
+// launchGroups starts nodes that form groups of four, and waits until they are ready.
+func (l *lab) launchGroups(ctx context.Context, s *system, v variant, nodes int) error {
+	if err := l.launchTagma(ctx, s, v, nodes, "--group-size", fmt.Sprint(groupSize)); err != nil {
+		return err
+	}
+	for _, m := range s.monitors {
+		if err := await(ctx, m.ready); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // tableAdmin runs the commands that create and place the table.
 type tableAdmin struct{ binary, dir string }
 
@@ -54,9 +62,14 @@ func (a tableAdmin) args(command ...string) []string {
 	return append(command, "--dir", a.dir, "--timeout", patience.String())
 }
 
-// query returns the JSON output of a command.
-func query[T any](ctx context.Context, a tableAdmin, command ...string) (answer T, err error) {
-	cmd := exec.CommandContext(ctx, a.binary, append(a.args(command...), "-w", "json")...)
+// query returns the JSON output of a command that waits for the cluster.
+func query[T any](ctx context.Context, a tableAdmin, command ...string) (T, error) {
+	return outputOf[T](ctx, a.binary, a.args(command...)...)
+}
+
+// outputOf returns the JSON output of any command.
+func outputOf[T any](ctx context.Context, binary string, args ...string) (answer T, err error) {
+	cmd := exec.CommandContext(ctx, binary, append(args, "-w", "json")...)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err == nil {

@@ -138,9 +138,9 @@ func (l *lab) startBehindGateway(ctx context.Context, v variant) (*system, error
 }
 
 // startGateway puts a gateway in front of a running Tagma cluster.
-func (l *lab) startGateway(cluster *system) (*system, error) {
+func (l *lab) startGateway(cluster *system, flags ...string) (*system, error) {
 	s := &system{name: cluster.name + viaGateway, dir: cluster.dir, servers: slices.Clone(cluster.servers), monitors: cluster.monitors}
-	address, err := l.launchGateway(s)
+	address, err := l.launchGateway(s, flags...)
 	if err != nil {
 		return nil, err
 	}
@@ -148,12 +148,12 @@ func (l *lab) startGateway(cluster *system) (*system, error) {
 }
 
 // launchGateway adds a gateway to the servers of a running Tagma cluster, and returns its address.
-func (l *lab) launchGateway(s *system) (string, error) {
+func (l *lab) launchGateway(s *system, flags ...string) (string, error) {
 	address, err := l.addresses(1)
 	if err != nil {
 		return "", err
 	}
-	return address[0], l.start(s, s.servers[0].Cmd.Path, "gateway", "--dir", s.dir, "--listen", address[0])
+	return address[0], l.start(s, append([]string{s.servers[0].Cmd.Path, "gateway", "--dir", s.dir, "--listen", address[0]}, flags...)...)
 }
 
 // keyspaceOrTable is a *client.Client or a *client.Table.
