@@ -342,14 +342,17 @@ func (w *world) operator() client.Options {
 }
 
 // backUp returns the function that restores the table "items" to its present state.
-func (w *world) backUp() (restore func()) {
+func (w *world) backUp() (restore func()) { return w.backUpAs("") }
+
+// backUpAs is backUp for a restore under another name.
+func (w *world) backUpAs(name string) (restore func()) {
 	w.Helper()
 	dir := w.TempDir() + "/backup"
 	_, err := node.BackupCluster(w.Context(), w.operator(), dir, nil)
 	w.must(err)
 	return func() {
 		w.Helper()
-		_, err := node.RestoreKeyspace(w.Context(), w.operator(), node.KeyspaceRestore{Backup: dir, Keyspace: w.keyspace, Table: "items", Replace: true})
+		_, err := node.RestoreKeyspace(w.Context(), w.operator(), node.KeyspaceRestore{Backup: dir, Keyspace: w.keyspace, Table: "items", As: name, Replace: true})
 		w.must(err)
 	}
 }

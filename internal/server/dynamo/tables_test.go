@@ -163,3 +163,28 @@ func TestFullTableCanBeEmptiedAndDeleted(t *testing.T) {
 	g.do("DeleteTable", `{"TableName": "items"}`)
 	g.expect("ResourceNotFoundException", "DescribeTable", `{"TableName": "items"}`)
 }
+
+// A table that is restored under another name has the ID of the original.
+func TestRestoredCopyIsAnotherTable(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	g := w.gateway()
+	g.create(2, false)
+	g.put("a", "red")
+	w.backUpAs("copy")()
+	g.do("TransactWriteItems", `{"TransactItems": [{"Put": {"TableName": "items", "Item": {"id": {"S": "b"}}}}, {"Delete": {"TableName": "copy", "Key": {"id": {"S": "a"}}}}]}`)
+	if g.get("a") == nil {
+		t.Error("a transaction's delete in the copy has gone to the original")
+	}
+
+	var all sync.WaitGroup
+	for _, table := range slices.Repeat([]string{"items", "copy"}, 20) {
+		all.Go(func() { g.do("UpdateItem", strings.Replace(increment, "items", table, 1), "hot", "") })
+	}
+	all.Wait()
+	for _, table := range []string{"items", "copy"} {
+		if a := g.do("GetItem", `{"TableName": %q, "Key": {"id": {"S": "hot"}}}`, table); !strings.Contains(string(a.Raw), `{"N":"20"}`) {
+			t.Errorf("after 20 increments, %s has %s", table, a.Raw)
+		}
+	}
+}

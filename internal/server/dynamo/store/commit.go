@@ -88,7 +88,7 @@ type commit struct {
 func (c *commit) add(r Ref) *item {
 	it := &item{row: r.Row}
 	for _, g := range c.guards {
-		if g.table.rows.ID() == r.Table.rows.ID() {
+		if g.table.id() == r.Table.id() {
 			it.guard = g
 		}
 	}
@@ -187,10 +187,10 @@ func (c *commit) parts(writes bool, held *memory.Hold) ([]client.Part, error) {
 	return parts, held.Add(copies * size)
 }
 
-// routeSet has routes, each with the ID of its table.
-type routeSet map[[2]string]struct{}
+// routeSet has routes, each in place of a row of its table.
+type routeSet map[rowID]struct{}
 
 func (s routeSet) add(t *Table, key []byte) {
 	route, _, _ := bytes.Cut(key, []byte(schema.Separator))
-	s[[2]string{t.rows.ID(), string(route)}] = struct{}{}
+	s[rowID{t.id(), string(route)}] = struct{}{}
 }

@@ -13,14 +13,17 @@ import (
 // maxBatch bounds the requests of one commit, and so the time in which another gateway's write makes them all start again.
 const maxBatch = 256
 
-// itemID names an item among all tables.
-type itemID struct{ table, row string }
+// rowID names a row among all tables.
+type rowID struct {
+	table tableID
+	row   string
+}
 
 // writeQueues has the writes that wait for an earlier one to the same item. If each tried by itself, all but one would lose.
 type writeQueues struct {
 	mu sync.Mutex
 	// waiting has an entry, oldest first, for as long as a batch of that item runs. Each write is a request in progress.
-	waiting map[itemID][]*queuedWrite
+	waiting map[rowID][]*queuedWrite
 }
 
 type queuedWrite struct {
@@ -34,7 +37,7 @@ type queuedWrite struct {
 
 // Write carries out one change. If the error is nil, the outcome says whether the change has failed by itself.
 func (s *Store) Write(ctx context.Context, c Change) (Outcome, error) {
-	id, w := itemID{c.Table.rows.ID(), string(c.Row)}, &queuedWrite{ctx: ctx, change: c, turn: make(chan []*queuedWrite, 1)}
+	id, w := rowID{c.Table.id(), string(c.Row)}, &queuedWrite{ctx: ctx, change: c, turn: make(chan []*queuedWrite, 1)}
 	batch := []*queuedWrite{w}
 	if s.queues.join(id, w) {
 		select {
@@ -54,7 +57,7 @@ func (s *Store) Write(ctx context.Context, c Change) (Outcome, error) {
 }
 
 // join reports whether a write must wait.
-func (q *writeQueues) join(id itemID, w *queuedWrite) bool {
+func (q *writeQueues) join(id rowID, w *queuedWrite) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	ahead, busy := q.waiting[id]
@@ -66,7 +69,7 @@ func (q *writeQueues) join(id itemID, w *queuedWrite) bool {
 }
 
 // leave takes a write out of the queue, and reports whether it was still there.
-func (q *writeQueues) leave(id itemID, w *queuedWrite) bool {
+func (q *writeQueues) leave(id rowID, w *queuedWrite) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	i := slices.Index(q.waiting[id], w)
@@ -77,7 +80,7 @@ func (q *writeQueues) leave(id itemID, w *queuedWrite) bool {
 }
 
 // next starts the next batch. That is closed before its item is read, so each of its requests began before that read.
-func (q *writeQueues) next(id itemID) {
+func (q *writeQueues) next(id rowID) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	waiting := q.waiting[id]

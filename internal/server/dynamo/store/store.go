@@ -78,7 +78,7 @@ func New(c *client.Client, keyspace string, o Options) *Store {
 		o.Pause = func(Step) {}
 	}
 	return &Store{Options: o, client: c.Keyspace(keyspace), keyspace: keyspace, owner: rand.Text(), tables: map[string]*Table{},
-		queues: writeQueues{waiting: map[itemID][]*queuedWrite{}}, tasks: newTasks()}
+		queues: writeQueues{waiting: map[rowID][]*queuedWrite{}}, tasks: newTasks()}
 }
 
 // ErrConflict says that a write has met others on every attempt, and has done nothing.

@@ -28,6 +28,11 @@ type handle struct {
 	fences fences
 }
 
+// tableID tells a table from all others. Its ID alone does not, because a copy that was restored under another name has the same.
+type tableID struct{ stored, id string }
+
+func (h *handle) id() tableID { return tableID{h.stored, h.rows.ID()} }
+
 // Tables are tables by their names.
 type Tables map[string]*Table
 
