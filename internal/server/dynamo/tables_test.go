@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -186,5 +187,25 @@ func TestRestoredCopyIsAnotherTable(t *testing.T) {
 		if a := g.do("GetItem", `{"TableName": %q, "Key": {"id": {"S": "hot"}}}`, table); !strings.Contains(string(a.Raw), `{"N":"20"}`) {
 			t.Errorf("after 20 increments, %s has %s", table, a.Raw)
 		}
+	}
+}
+
+func TestSlowDeletionSparesARestoredTable(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	slow, other := w.gateway(), w.gateway()
+	other.create(2, false)
+	other.put("a", "red")
+	restore := w.backUp()
+	b := slow.breakAt(1, store.BeforeDrop)
+	var deleting sync.WaitGroup
+	deleting.Go(func() { slow.do("DeleteTable", `{"TableName": "items"}`) })
+	b.await()
+	other.do("DeleteTable", `{"TableName": "items"}`)
+	restore()
+	b.resume()
+	deleting.Wait()
+	if slow.get("a") == nil {
+		t.Error("the restored item is gone")
 	}
 }

@@ -124,7 +124,7 @@ func (s *Store) Delete(ctx context.Context, name string) (*schema.Table, error) 
 	case errors.Is(err, errHalfDeleted):
 		return &schema.Table{Name: name, Deleting: true}, s.finishDeletion(ctx, t)
 	case errors.Is(err, client.ErrNoSpace) && !client.Unknown(err) && last != nil: // the mark needs space, and the deletion does not
-		return last, s.finishDeletion(ctx, t)
+		return last, s.drop(ctx, t)
 	case err != nil:
 		return nil, err
 	}
@@ -134,10 +134,25 @@ func (s *Store) Delete(ctx context.Context, name string) (*schema.Table, error) 
 	return last, nil
 }
 
+// finishDeletion deletes a table that was found marked or half deleted. A restore brings a table back with its ID, so it looks
+// again just before the step that destroys, and without the shards that it has known, which that restore may have undone.
 func (s *Store) finishDeletion(ctx context.Context, t *Table) error {
 	if err := clearFences(ctx, t); err != nil && !errors.Is(err, client.ErrNoTable) {
 		return err
 	}
+	s.Pause(BeforeDrop)
+	s.forget(t.stored, client.ErrNoTable)
+	switch now, err := s.open(ctx, t.stored); {
+	case errors.Is(err, errHalfDeleted), err == nil && now.Schema.Deleting:
+		return s.drop(ctx, now)
+	case errors.Is(err, client.ErrNoTable):
+		return nil
+	default:
+		return err
+	}
+}
+
+func (s *Store) drop(ctx context.Context, t *Table) error {
 	s.forget(t.stored, client.ErrNoTable)
 	return t.rows.Drop(ctx)
 }

@@ -42,6 +42,7 @@ type Step string
 const (
 	BeforeCommit  Step = "before commit"  // a write has read its items and evaluated
 	BeforeFence   Step = "before fence"   // a writer has read the schema whose version it will store
+	BeforeDrop    Step = "before drop"    // a table was found deleted in part, and its fences are gone
 	AfterLock     Step = "after lock"     // the task for indexes has read its position
 	BeforeEntries Step = "before entries" // it has read a page
 	AfterWork     Step = "after work"     // it has deleted the fences, or written for a page
