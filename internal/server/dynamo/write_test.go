@@ -1,6 +1,7 @@
 package dynamo_test
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -74,6 +75,26 @@ func TestPutNeverOverwritesAWriteThatItHasNotSeen(t *testing.T) {
 	writing.Wait()
 	if old := a.Attributes["colour"].S; old == nil || *old != "blue" || w.checkEntries() != 0 {
 		t.Errorf("the put has answered %s", a.Raw)
+	}
+}
+
+func TestWriteIsNotTriedAgainAfterItsClientHasLeft(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	slow, quick := w.gateway(), w.gateway()
+	quick.create(1, false)
+	quick.put("a", "red")
+	b := slow.breakAt(1, store.BeforeCommit)
+	ctx, leave := context.WithCancel(t.Context())
+	var writing sync.WaitGroup
+	writing.Go(func() { slow.send(slow.request("PutItem", putA, time.Now()).WithContext(ctx)) })
+	b.await()
+	leave()
+	quick.put("a", "blue")
+	b.resume()
+	writing.Wait()
+	if quick.get("a")["colour"].S == nil {
+		t.Error("the abandoned put has overwritten a later one")
 	}
 }
 

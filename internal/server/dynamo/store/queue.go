@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -104,8 +105,10 @@ func (s *Store) runBatch(ctx context.Context, batch []*queuedWrite) {
 	}
 	c.evaluate = func() bool {
 		for i, w := range batch {
-			// Each write keeps a version of the item until it is answered.
-			if w.err = held[i].Set(attr.Footprint(it.new)); w.err == nil {
+			// Each write keeps a version of the item until it is answered. One whose client has left
+			// is not tried again, because that client may have gone on to newer writes.
+			w.outcome, w.err = Outcome{}, cmp.Or(w.ctx.Err(), held[i].Set(attr.Footprint(it.new)))
+			if w.err == nil {
 				w.outcome = it.apply(&w.change)
 			}
 		}
