@@ -218,3 +218,24 @@ func TestQueryOfADeletedIndexFails(t *testing.T) {
 		t.Errorf("the third index has %q", ids)
 	}
 }
+
+func TestTransactionFollowsTheIndexesOfAllItsTables(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	outdated, other := w.gateway(), w.gateway()
+	other.maintain()
+	other.create(1, false)
+	other.do("CreateTable", createWithKey, "first", "serial")
+	const paint = `{"TransactItems": [{"Put": {"TableName": "first", "Item": {"serial": {"N": "1"}}}},
+		{"Update": {"TableName": "items", "Key": {"id": {"S": "a"}}, "UpdateExpression": "SET colour = :c", "ExpressionAttributeValues": {":c": %s}}}]}`
+	outdated.do("TransactWriteItems", paint, `{"S": "red"}`)
+	other.addIndex()
+	w.awaitSettled()
+	outdated.do("TransactWriteItems", paint, `{"S": "blue"}`)
+	w.checkEntries()
+
+	outdated.expect("TransactionCanceledException", "TransactWriteItems", paint, `{"N": "1"}`)
+	other.removeIndex()
+	w.awaitSettled()
+	outdated.do("TransactWriteItems", paint, `{"N": "1"}`)
+}

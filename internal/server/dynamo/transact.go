@@ -117,7 +117,9 @@ func (c *call) transactWriteItems(ctx context.Context, in *transactWriteInput) (
 	if err != nil {
 		return out, err
 	}
+	var cancelled error
 	err = c.useChanges(ctx, writes, errSameItem, func(changes []store.Change) error {
+		out = writesOutput{}
 		m := meter{capacityOption: in.capacityOption, transactional: true}
 		outcomes, err := c.store.Transact(ctx, changes, in.token())
 		if errors.Is(err, store.ErrRepeated) { // it counts as reads
@@ -135,8 +137,15 @@ func (c *call) transactWriteItems(ctx context.Context, in *transactWriteInput) (
 			reasons[i].Item = writes[i].failedItem(o)
 			out.add(&m, in.collectionOption, writes[i], changes[i].Ref, o)
 		}
-		return cancellation(reasons)
+		cancelled = cancellation(reasons)
+		if slices.ContainsFunc(outcomes, func(o store.Outcome) bool { return apierr.Is(o.Err, apierr.Validation) }) {
+			return errInvalidAction
+		}
+		return cancelled
 	})
+	if errors.Is(err, errInvalidAction) {
+		return out, cancelled
+	}
 	return out, explainConflict(err, len(writes))
 }
 
@@ -188,7 +197,7 @@ func (c *call) transactGetItems(ctx context.Context, in *transactGetInput) (out 
 			reasons[i] = reasonFor(err)
 		}
 		if cancelled = cancellation(reasons); cancelled != nil {
-			return errInvalidKeys
+			return errInvalidAction
 		} else if hasDuplicates(refs) {
 			return errSameItem
 		}
@@ -196,14 +205,14 @@ func (c *call) transactGetItems(ctx context.Context, in *transactGetInput) (out 
 		out, err = c.readTogether(ctx, in.capacityOption, gets, refs)
 		return err
 	})
-	if errors.Is(err, errInvalidKeys) {
+	if errors.Is(err, errInvalidAction) {
 		return out, cancelled
 	}
 	return out, explainConflict(err, len(gets))
 }
 
-// errInvalidKeys stands for a cancellation while the store checks whether an outdated schema has caused it.
-var errInvalidKeys = apierr.Invalid("A key does not match the schema")
+// errInvalidAction stands for a cancellation while the store checks whether an outdated schema has caused it.
+var errInvalidAction = apierr.Invalid("An action does not match the schema")
 
 func (c *call) readTogether(ctx context.Context, option capacityOption, gets []get, refs []store.Ref) (out transactGetOutput, _ error) {
 	items, err := c.store.TransactGet(ctx, refs)
