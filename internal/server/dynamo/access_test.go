@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -92,7 +93,11 @@ func TestReplicasEnforceTheRightsOfAnAccessKey(t *testing.T) {
 	reader, _ := add("reader", 0)
 	reader.pages("Query", redItems)
 	reader.do("TransactGetItems", "%s", transaction(9, `{"Get": {"TableName": "items", "Key": {"id": {"S": "a%d"}}}}`, ""))
-	reader.expect(denied, "PutItem", putA)
+	var batch sync.WaitGroup // each write shares the failure of its commit
+	for range 20 {
+		batch.Go(func() { reader.expect(denied, "PutItem", putA) })
+	}
+	batch.Wait()
 	reader.expect(denied, "DeleteItem", `{"TableName": "items", "Key": {"id": {"S": "absent"}}}`)
 	reader.expect(denied, "BatchWriteItem", `{"RequestItems": {"items": [{"DeleteRequest": {"Key": {"id": {"S": "a"}}}}]}}`)
 	reader.expect(denied, "TransactWriteItems", `{"TransactItems": [{"Delete": %s}]}`, getA)

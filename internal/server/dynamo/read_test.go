@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -67,10 +69,47 @@ func TestIndexSkipsAnEntryWhoseItemHasMoved(t *testing.T) {
 	}
 }
 
+func TestConsistentQueryFollowsAnItemThatMovesInALocalIndex(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	reader, writer := w.gateway(), w.gateway()
+	writer.do("CreateTable", `{"TableName": "items", "BillingMode": "PAY_PER_REQUEST",
+		"KeySchema": [{"AttributeName": "list", "KeyType": "HASH"}, {"AttributeName": "id", "KeyType": "RANGE"}],
+		"AttributeDefinitions": [{"AttributeName": "list", "AttributeType": "S"}, {"AttributeName": "id", "AttributeType": "S"}, {"AttributeName": "place", "AttributeType": "N"}],
+		"LocalSecondaryIndexes": [{"IndexName": "places", "Projection": {"ProjectionType": "ALL"},
+			"KeySchema": [{"AttributeName": "list", "KeyType": "HASH"}, {"AttributeName": "place", "KeyType": "RANGE"}]}]}`)
+	put := func(id string, place int) {
+		writer.do("PutItem", `{"TableName": "items", "Item": {"list": {"S": "l"}, "id": {"S": %q}, "place": {"N": "%d"}}}`, id, place)
+	}
+	put("a", 1)
+	put("b", 2)
+	put("c", 3)
+	b := reader.breakAt(1, store.BeforeItems)
+	var reading sync.WaitGroup
+	var got []string
+	reading.Go(func() {
+		for _, item := range reader.do("Query", `{"TableName": "items", "IndexName": "places", "ConsistentRead": true,
+			"KeyConditions": {"list": {"ComparisonOperator": "EQ", "AttributeValueList": [{"S": "l"}]}}}`).Items {
+			got = append(got, *item["id"].S+*item["place"].N)
+		}
+	})
+	b.await()
+	put("b", 4)
+	b.resume()
+	reading.Wait()
+	if want := []string{"a1", "c3", "b4"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestLongAnswersAreCutOrRefused(t *testing.T) {
 	t.Parallel()
 	g := newWorld(t, startCluster(t, nil)).gateway()
 	g.create(16, false)
+	g.maintain()
+	g.do("UpdateTable", `{"TableName": "items", "AttributeDefinitions": [{"AttributeName": "colour", "AttributeType": "S"}],
+		"GlobalSecondaryIndexUpdates": [{"Create": %s}]}`, strings.Replace(colourIndex, "ALL", "KEYS_ONLY", 1))
+	g.awaitSettled()
 	g.fill("a", 45, 390<<10)
 	var keys []string
 	for i := range 45 {
@@ -79,6 +118,9 @@ func TestLongAnswersAreCutOrRefused(t *testing.T) {
 	a := g.do("BatchGetItem", `{"RequestItems": {"items": {"Keys": [%s], "ProjectionExpression": "id"}}}`, strings.Join(keys, ","))
 	if left := a.UnprocessedKeys["items"].Keys; len(left) != 3 || *left[0]["id"].S != "a42" {
 		t.Errorf("the answer is %s", a.Raw)
+	}
+	if pages := g.pages("Query", redItems); pages[0].ScannedCount > 43 || len(idsOf(pages)) != 45 {
+		t.Errorf("the first of %d pages has read %d items through the index", len(pages), pages[0].ScannedCount)
 	}
 	g.expect("ValidationException", "TransactGetItems", "%s", transaction(11, `{"Get": {"TableName": "items", "Key": {"id": {"S": "a%d"}}}}`, ""))
 }

@@ -230,6 +230,15 @@ func TestTokenAppliesATransactionOnce(t *testing.T) {
 	}
 }
 
+func TestTokenIsStoredInTheFirstTableByName(t *testing.T) {
+	t.Parallel()
+	g := newWorld(t, startCluster(t, nil)).gateway()
+	g.create(1, false)
+	g.do("CreateTable", createWithKey, "later", "serial")
+	g.do("TransactWriteItems", `{"TransactItems": [{"Put": {"TableName": "later", "Item": {"serial": {"N": "1"}}}}, {"Put": %s}], "ClientRequestToken": "t"}`, putA)
+	g.expect("IdempotentParameterMismatchException", "TransactWriteItems", `{"TransactItems": [{"Put": %s}], "ClientRequestToken": "t"}`, putA)
+}
+
 func TestCancellationRestsOnReadsOfOneMoment(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, startCluster(t, nil))

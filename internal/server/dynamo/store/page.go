@@ -58,11 +58,12 @@ type pageReader struct {
 	fetched int // bytes of items
 	retry   retries
 	yield   func(attr.Map) error
+	pause   func(Step)
 }
 
 // ReadPage yields the whole items of a range in order, until the page is full.
 func (s *Store) ReadPage(ctx context.Context, r Range, yield func(attr.Map) error) (Page, error) {
-	p := pageReader{Range: r, retry: newRetries(), yield: yield}
+	p := pageReader{Range: r, retry: newRetries(), yield: yield, pause: s.Pause}
 	if err := p.read(ctx); err != nil || r.View.Index == nil {
 		return p.page, err
 	}
@@ -137,6 +138,7 @@ func (p *pageReader) takeItems(ctx context.Context, rows []kv.KV) (bool, error) 
 
 // takeEntries is takeItems for the entries of an index.
 func (p *pageReader) takeEntries(ctx context.Context, entries []kv.KV) (bool, error) {
+	p.pause(BeforeItems)
 	refs := make([]Ref, len(entries))
 	for i, entry := range entries {
 		refs[i] = Ref{p.Table, entry.Value}

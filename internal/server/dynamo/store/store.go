@@ -31,7 +31,7 @@ type Options struct {
 	Counts *Counts      // may be nil
 	// Tick is the unit of all intervals of background tasks, and 1 s if it is 0.
 	Tick time.Duration
-	// Pause, unless nil, is called between the steps of writes and tasks. Tests stop a gateway there.
+	// Pause, unless nil, is called between the steps of requests and tasks. Tests stop a gateway there.
 	Pause func(Step)
 }
 
@@ -42,6 +42,7 @@ type Step string
 const (
 	BeforeCommit  Step = "before commit"  // a write has read its items and evaluated
 	BeforeFence   Step = "before fence"   // a writer has read the schema whose version it will store
+	BeforeItems   Step = "before items"   // a query or scan has read entries of an index
 	BeforeDrop    Step = "before drop"    // a table was found deleted in part, and its fences are gone
 	AfterLock     Step = "after lock"     // the task for indexes has read its position
 	BeforeEntries Step = "before entries" // it has read a page
