@@ -62,6 +62,7 @@ func newCold(t *testing.T) (*lone, func(kv.Op) kv.Result, *coldBackend) {
 			t.Error(err)
 		}
 	})
+	l.host.state.Rows.SetBufferBytes(0) // the row caches then keep no row, so every lookup is read ahead
 	run(kv.Put{Key: []byte("k")})
 	disk.ahead = nil
 	return l, run, disk

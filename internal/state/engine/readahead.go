@@ -34,9 +34,40 @@ func (e *Engine) ReadsAreSlow() bool { return !e.partial && rowstore.SlowDisk(e.
 
 // ReadAhead warms the caches for some lookups. It changes no result.
 func (e *Engine) ReadAhead(hints []Hint) {
-	if disk := rowstore.SlowDisk(e.backend); disk != nil && !e.partial && len(hints) > 1 {
-		disk.ReadAhead(len(hints), func(i int) { e.Stored().follow(hints[i]) })
+	disk := rowstore.SlowDisk(e.backend)
+	if disk == nil || e.partial {
+		return
 	}
+	var cold []Hint
+	for _, h := range hints {
+		if left, ok := e.uncached(h); ok {
+			cold = append(cold, left)
+		}
+	}
+	if len(cold) > 1 {
+		disk.ReadAhead(len(cold), func(i int) { e.Stored().follow(cold[i]) })
+	}
+}
+
+// uncached returns the lookups of a hint that the row caches cannot answer, and false if there are none.
+// Reading the others ahead would make a busy key wait for a disk that it does not need.
+func (e *Engine) uncached(h Hint) (left Hint, ok bool) {
+	if !h.Value { // only First uses the row caches
+		return h, true
+	}
+	prefix := slices.Concat(h.Scope, h.Prefix)
+	entry := e.cache(h.Rest).get(prefix)
+	if entry == nil {
+		return h, true
+	}
+	if entry.row == nil || h.Then == nil {
+		return Hint{}, false
+	}
+	next := h.Then(entry.row[len(h.Scope) : len(prefix)+h.Rest])
+	if next == nil {
+		return Hint{}, false
+	}
+	return e.uncached(Hint{Scope: h.Scope, Hint: keyscan.Hint{Prefix: next, Value: true}})
 }
 
 // follow makes the lookups of one hint. It leaves errors to the read that needs the row.

@@ -266,6 +266,46 @@ func TestSlowDiskIsReadAhead(t *testing.T) {
 	expect("cleaning", 0)
 }
 
+func TestCachedRowsAreNotReadAhead(t *testing.T) {
+	s := newSized(t, 30_000)
+	disk := &coldBackend{Backend: s.backend, cached: map[string]bool{}}
+	s.backend = disk
+	s.tiersChanged()
+	rows := []int{1000, 2000, 3000, 4000}
+	const far = 15_000 // each row leads to the one so much further on
+	var hints []Hint
+	for _, i := range rows {
+		h := Hint{Scope: rowStart}
+		h.Prefix, h.Value = numberedKey(i)[1:], true
+		h.Then = func(key []byte) []byte { return numberedKey(far + int(binary.BigEndian.Uint32(key[2:])))[1:] }
+		hints = append(hints, h)
+		s.Get(numberedKey(i))
+	}
+	disk.cached, disk.waits = map[string]bool{}, 0
+	s.ReadAhead(hints)
+	for _, i := range rows {
+		if disk.cached[string(numberedKey(i))] {
+			t.Errorf("row %d was read ahead although it is cached", i)
+		}
+		s.Get(numberedKey(far + i))
+	}
+	if disk.waits > 0 {
+		t.Errorf("the rows that the cached ones lead to have waited for %d reads", disk.waits)
+	}
+	clear(disk.cached)
+	s.ReadAhead(hints)
+	if len(disk.cached) > 0 {
+		t.Errorf("%d reads were made although every row is cached", len(disk.cached))
+	}
+	for i := range hints {
+		hints[i].Value, hints[i].Then = false, nil
+	}
+	s.ReadAhead(hints)
+	if len(disk.cached) < len(rows) {
+		t.Errorf("only %d reads were made for %d deletes, which need their leaves", len(disk.cached), len(rows))
+	}
+}
+
 // A transfer may bring trees with nodes that the cycle has counted as garbage, or that its pass has left behind.
 func TestReplacedTreesAreCountedAgain(t *testing.T) {
 	s := newSized(t, 30_000)
