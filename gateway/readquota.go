@@ -28,29 +28,19 @@ func (q *readQuota) run(ctx context.Context, replies int, read func() error) err
 		return read()
 	}
 	if replies <= narrowReplies {
-		return q.runIn(ctx, q.narrow, replies, read)
+		return q.narrow.run(ctx, replies, read)
 	}
-	return q.runIn(ctx, q.wide, replies, read)
+	return q.wide.run(ctx, min(replies, cap(q.narrow.tokens)+cap(q.wide.tokens)), read)
+}
+
+// runWhole is run for a call whose replies must have room even if they exceed the quota. It is refused if the budget lacks that.
+func (q *readQuota) runWhole(ctx context.Context, replies int, read func() error) error {
+	return q.wide.run(ctx, replies, read)
 }
 
 // runPart is run for one of the many replies of a call that asks for each separately.
 func (q *readQuota) runPart(ctx context.Context, read func() error) error {
-	return q.runIn(ctx, q.wide, 1, read)
-}
-
-func (q *readQuota) runIn(ctx context.Context, pool replyPool, replies int, read func() error) error {
-	wanted := min(replies, cap(pool.tokens))
-	taken := pool.take(ctx, wanted)
-	defer pool.giveBack(taken)
-	if taken < wanted {
-		return connectionOf(ctx).refuse()
-	}
-	held := memory.NewHold(ctx)
-	defer held.Release()
-	if err := held.Set(min(replies, cap(q.narrow.tokens)+cap(q.wide.tokens)) * kv.MaxPayload); err != nil {
-		return err
-	}
-	return read()
+	return q.wide.run(ctx, 1, read)
 }
 
 // replyPool is a weighted semaphore at which IP addresses take turns.
@@ -62,6 +52,21 @@ type replyPool struct {
 func newReplyPool(bytes int64) replyPool {
 	const waiting = math.MaxInt // the connection limit bounds them
 	return replyPool{newFairQueue(1, waiting), make(chan struct{}, min(max(bytes/kv.MaxPayload, 1), 1<<20))}
+}
+
+func (p replyPool) run(ctx context.Context, replies int, read func() error) error {
+	wanted := min(replies, cap(p.tokens))
+	taken := p.take(ctx, wanted)
+	defer p.giveBack(taken)
+	if taken < wanted {
+		return connectionOf(ctx).refuse()
+	}
+	held := memory.NewHold(ctx)
+	defer held.Release()
+	if err := held.Set(replies * kv.MaxPayload); err != nil {
+		return err
+	}
+	return read()
 }
 
 func (p replyPool) take(ctx context.Context, tokens int) (taken int) {

@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/txnparts"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -21,20 +22,36 @@ func (x *v1) ownStore() txnparts.Store {
 
 // runParts runs a transaction with a token for each other keyspace that needs one. The
 // revision is 0 unless the transaction stays within one keyspace or route.
-func (x *v1) runParts(txn *txnparts.Txn, tokens v1Tokens) (kv.TxnReply, int64, error) {
+func (x *v1) runParts(txn *txnparts.Txn, tokens v1Tokens) (reply kv.TxnReply, revision int64, err error) {
 	ctx := x.r.Context()
 	if err := x.checkKeyspaces(txn, tokens); err != nil {
 		return kv.TxnReply{}, 0, err
 	}
 	if len(txn.Parts) == 0 {
 		return x.store.Txn(ctx, kv.Txn{})
-	} else if only := txn.Parts[0]; len(txn.Parts) == 1 && only.Store == x.ownStore() {
-		return x.store.Txn(ctx, only.Op)
 	}
-	stores, err := x.openParts(txn, tokens)
-	if err != nil {
-		return kv.TxnReply{}, 0, err
-	} else if len(stores) == 1 {
+	stores := []store{x.store}
+	if len(txn.Parts) > 1 || txn.Parts[0].Store != x.ownStore() {
+		if stores, err = x.openParts(txn, tokens); err != nil {
+			return kv.TxnReply{}, 0, err
+		}
+	}
+	transact := func() (err error) {
+		reply, revision, err = x.transact(txn, stores)
+		return err
+	}
+	if shards := shardsRead(txn, stores); shards > twophase.NarrowParts {
+		err = x.g.process.reads.runWhole(ctx, shards, transact)
+	} else {
+		err = x.g.process.reads.run(ctx, longReplies(txn), transact)
+	}
+	return reply, revision, err
+}
+
+// transact runs each part in its store.
+func (x *v1) transact(txn *txnparts.Txn, stores []store) (kv.TxnReply, int64, error) {
+	ctx := x.r.Context()
+	if len(stores) == 1 {
 		return stores[0].Txn(ctx, txn.Parts[0].Op)
 	}
 	parts := make([]client.Part, len(stores))

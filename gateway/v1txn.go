@@ -3,7 +3,9 @@ package gateway
 import (
 	"errors"
 	"net/http"
+	"slices"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/txnparts"
 	"github.com/tagma-db/tagma/internal/state/twophase"
@@ -138,12 +140,7 @@ func (x *v1) txn() error {
 	if err != nil {
 		return err
 	}
-	var reply kv.TxnReply
-	var revision int64
-	err = x.g.process.reads.run(x.r.Context(), longReplies(&txn), func() (err error) {
-		reply, revision, err = x.runParts(&txn, in.Tokens)
-		return err
-	})
+	reply, revision, err := x.runParts(&txn, in.Tokens)
 	if errors.Is(err, kv.CodeTooManyOps) {
 		cause, next := advice.Split(err)
 		return advice.Wrap(err, advice.Join(next, "if it need not be atomic, use POST /v1/batch"), "%s", cause)
@@ -155,6 +152,7 @@ func (x *v1) txn() error {
 }
 
 // longReplies bounds the replies that can carry values: one from each keyspace or shard that is read.
+// It counts no more than a narrow transaction can have, because many keys mostly share few shards; see shardsRead.
 func longReplies(txn *txnparts.Txn) (replies int) {
 	reads := func(branch []kv.Op) (n int) {
 		for _, op := range branch {
@@ -171,7 +169,24 @@ func longReplies(txn *txnparts.Txn) (replies int) {
 		}
 		replies += n
 	}
-	return min(replies, twophase.MaxParts)
+	return min(replies, twophase.NarrowParts)
+}
+
+// shardsRead counts the keyspaces and shards that a transaction reads, by the splits that the gateway has met so far.
+func shardsRead(txn *txnparts.Txn, stores []store) (count int) {
+	for i, p := range txn.Parts {
+		table, isTable := stores[i].(*client.Table)
+		shards := map[int]bool{}
+		for _, op := range slices.Concat(p.Op.Then, p.Op.Else) {
+			if r, reads := op.(kv.Range); reads && isTable {
+				shards[table.ShardOf(r.Key)] = true
+			} else if reads {
+				shards[0] = true
+			}
+		}
+		count += len(shards)
+	}
+	return count
 }
 
 // tellTxn encodes one result at a time. Across shards they can have 512 MiB, and six times that as JSON.
