@@ -128,7 +128,7 @@ func (t *dynamoTable) scan(ctx context.Context, index, attribute string) (model.
 				return nil, err
 			}
 			for _, it := range page.Items {
-				if value, ok := it[attribute]; ok || index != "" {
+				if value, ok := it[attribute]; ok || index != "" || strings.HasPrefix(it["p"], recordPrefix) {
 					found[nameOf(it)] = append(found[nameOf(it)], value)
 				}
 			}

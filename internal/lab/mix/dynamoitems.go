@@ -60,7 +60,7 @@ func (t *dynamoTable) contend(ctx context.Context) error {
 	if !succeeded.Load() {
 		refusals = append(refusals, errors.New("no call on the item has succeeded"))
 	}
-	return t.countSuccess(eventItemHistories, cmp.Or(history.Check(), cmp.Or(refusals...)))
+	return t.countSuccess(eventItemHistories, errors.Join(history.Check(), cmp.Or(refusals...)))
 }
 
 // itemRequest returns a request whose answer has the item as it was before.

@@ -144,8 +144,8 @@ func (p *Payments) Check(accounts []Account, read Span) error {
 type Scanned map[string][]string
 
 // CheckScan judges a scan that is no snapshot. It must return each unchanged key once, and only values that a key had meanwhile.
-// In an index, a key that changes also changes its position, so it may be missed or returned again. No value may be written twice
-// to a key, except by the attempts of one call.
+// In an index, a key that changes also changes its position, so it may be missed, or returned again with another value.
+// No value may be written twice to a key, except by the attempts of one call.
 func (l *Ledger) CheckScan(found Scanned, scan Span, ofIndex bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -153,10 +153,14 @@ func (l *Ledger) CheckScan(found Scanned, scan Span, ofIndex bool) error {
 		possible, values := map[string]bool{}, found[key]
 		l.possible(key, scan, possible, map[*change]bool{})
 		mayMove := ofIndex && len(possible) > 1
+		if slices.Contains(values, "") {
+			return Durability.Violated("a scan (of an index: %t) returns %s without a value", ofIndex, key)
+		}
 		if len(values) == 0 && !mayMove {
 			values = []string{""}
 		}
-		if len(values) > 1 && !mayMove {
+		samePosition := len(slices.Compact(slices.Sorted(slices.Values(values)))) < len(values)
+		if samePosition || (len(values) > 1 && !mayMove) {
 			return Outcomes.Violated("a scan (of an index: %t) returns %s %d times: %q", ofIndex, key, len(values), values)
 		} else if slices.ContainsFunc(values, func(v string) bool { return !possible[v] }) {
 			return Durability.Violated("a scan (of an index: %t) returns %q for %s, but the reported outcomes allow only %q", ofIndex, values, key, slices.Sorted(maps.Keys(possible)))

@@ -94,6 +94,8 @@ func TestCheckScan(t *testing.T) {
 		"a key that nobody wrote":   {Scanned{"still": {"s"}, "busy": {"b1"}, "other": {"o"}}, false, false},
 		"a changing key missing":    {Scanned{"still": {"s"}}, false, true},
 		"a changing key twice":      {Scanned{"still": {"s"}, "busy": {"b1", "b2"}}, false, true},
+		"one value twice":           {Scanned{"still": {"s"}, "busy": {"b1", "b1"}}, false, false},
+		"a deleted key, empty":      {Scanned{"still": {"s"}, "busy": {"b1"}, "deleted": {""}}, false, false},
 		"a changing key, corrupted": {Scanned{"still": {"s"}, "busy": {"b3"}}, false, false},
 	} {
 		wantVerdict(t, name+" in a table", l.CheckScan(c.found, Since(began), false), c.table)
