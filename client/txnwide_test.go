@@ -86,3 +86,18 @@ func TestWideWindowAdmitsInOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestWideTransactionWaitsForTheWindowAndLeavesIt(t *testing.T) {
+	scripted(t, func(s *script) {
+		const width = twophase.NarrowParts + 1
+		w := &s.c.txns.wide
+		s.answer = accept
+		w.enter(s.t.Context(), time.Now().Add(time.Second), wideParts-width+1)
+		if err := s.transactIn(width); !errors.Is(err, ErrConflict) || Unknown(err) || s.sent != nil {
+			t.Errorf("beside a full window: %v, after %d parts", err, len(s.sent))
+		}
+		w.leave(1)
+		s.must(s.transactIn(width))
+		s.must(s.transactIn(width))
+	})
+}

@@ -156,7 +156,7 @@ table-splits: ## a shard splits twice on four nodes in one process, under writer
 	$(GO) test -count=1 -v -tags scaleout -run TestBackupInTheMiddleOfASplit ./cmd/tagma/recoverytest
 
 backup-transactions: ## full and incremental backups of five groups under transfers, and the restore of one that has a lock
-	$(GO) test -count=1 -v -tags scaleout -run TestBackupsHoldWholeTransactions ./node/internal/restore
+	$(GO) test -count=1 -v -tags scaleout -run TestBackupsHoldWhole ./node/internal/restore
 
 backup-long: ## a backup of 15 minutes beside transfers, through an outage of its S3 server, and its restore (needs 15 GB of disk)
 	$(GO) test -count=1 -timeout 1h -v -tags scaleout -run TestLongBackup ./node/internal/restore

@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -49,15 +50,20 @@ func TestWidestPartsOfAKeyAreBounded(t *testing.T) {
 	}
 }
 
-func TestLeastAllowanceHasRoomForOneWideTransaction(t *testing.T) {
-	x := newTable(t, 0, 0)
+// exhaustAllowance abandons parts until the key has the least allowance.
+func (x *table) exhaustAllowance() {
 	x.batch(x.wideParts(left, twophase.MaxClientPrepared))
 	x.wall += 1000
 	x.batch(x.wideParts(left, 1)) // its review has them fenced
 	if a := x.readAllowance(x.track(), x.client.Public(), x.wall); a.Free() > twophase.MinLinks {
-		t.Fatalf("setup: %d links are free", a.Free())
+		x.t.Fatalf("setup: %d links are free", a.Free())
 	}
 	x.wall += 20_000 // whatever was open has lapsed
+}
+
+func TestLeastAllowanceHasRoomForOneWideTransaction(t *testing.T) {
+	x := newTable(t, 0, 0)
+	x.exhaustAllowance()
 	keyspaces, part := x.widePuts(twophase.MaxParts, pbft.MaxKeyspace)
 	last := len(keyspaces) - 1
 	for i, keyspace := range keyspaces {
@@ -75,5 +81,29 @@ func TestLeastAllowanceHasRoomForOneWideTransaction(t *testing.T) {
 	}
 	for _, keyspace := range keyspaces {
 		x.requireValue(keyspace, "k", string(part.Part.Then[0].(kv.Put).Value))
+	}
+}
+
+// Version 6 cannot decode a long manifest, so a keyspace that a restore has closed refuses it like any other operation.
+func TestLongManifestEndsNoLocksBeforeProtocol7(t *testing.T) {
+	_, part := newTable(t, 0, 0).widePuts(twophase.NarrowParts+1, pbft.MaxKeyspace)
+	for _, op := range []kv.Op{part, kv.Cancel{Manifest: part.Manifest}} {
+		for version, want := range map[int]bool{protocol.V6: false, protocol.V7: true} {
+			if got := endsLocks(kv.Machine{}, machine.Call{Protocol: version, Op: op.Encode()}); got != want {
+				t.Errorf("under version %d, a closed keyspace answers a %T: %t", version, op, got)
+			}
+		}
+	}
+}
+
+func TestNarrowPartsArePacedWithoutTheRoomOfWideOnes(t *testing.T) {
+	x := newTable(t, 0, 0)
+	x.exhaustAllowance()
+	allowance, admitted := x.readAllowance(x.track(), x.client.Public(), x.wall), 0
+	for q := x.wideParts(left, 1); x.AdmitsParts(q, 0, x.wall); {
+		admitted++
+	}
+	if most := allowance.Free()/(twophase.NarrowParts-1) + excessBurst/excessRequest; admitted > most {
+		t.Errorf("%d requests were admitted; want at most %d", admitted, most)
 	}
 }

@@ -28,6 +28,7 @@ func TestDynamoDB(t *testing.T) {
 	defer cluster.Close()
 	t.Run("options", func(t *testing.T) { checkDynamoDBOptions(t, cluster.Client) })
 	t.Run("certificates", func(t *testing.T) { checkDynamoDBCertificates(t, cluster.Client) })
+	t.Run("loopback", func(t *testing.T) { checkDynamoDBLoopbackHasTLS(t, cluster.Client) })
 	t.Run("monitor", func(t *testing.T) { checkDynamoDBMonitor(t, cluster.Client) })
 	t.Run("drain", func(t *testing.T) { checkDynamoDBDrains(t, cluster.Client) })
 	t.Run("connections", func(t *testing.T) { checkDynamoDBSharesConnections(t, cluster.Client) })
@@ -89,6 +90,13 @@ func checkDynamoDBCertificates(t *testing.T, c *client.Client) {
 	if got := answer(server.Client().Do(listTables(t, c, "http://"+s.DynamoDBAddresses()))); strings.HasPrefix(got, "200") {
 		t.Errorf("a client was served without TLS: %s", got)
 	}
+}
+
+// checkDynamoDBLoopbackHasTLS gives a certificate, which then applies to every address without a scheme.
+func checkDynamoDBLoopbackHasTLS(t *testing.T, c *client.Client) {
+	server := testcluster.NewCertificate(t)
+	s := run(t, c, Options{Cert: server.File, Key: server.KeyFile, DynamoDB: DynamoDBOptions{Listen: anyPort}})
+	expectText(t, answer(server.Client().Do(listTables(t, c, "https://"+s.DynamoDBAddresses()))), noTables)
 }
 
 func checkDynamoDBMonitor(t *testing.T, c *client.Client) {
