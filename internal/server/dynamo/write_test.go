@@ -313,3 +313,32 @@ func TestTTLFollowsTheClustersClock(t *testing.T) {
 		t.Errorf("the items %q are left", ids)
 	}
 }
+
+func TestWritesThatWaitTooLongAreRefusedAndNotDone(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	single, transacting, other := w.gateway(), w.gateway(), w.gateway()
+	other.create(1, false)
+	update := fmt.Sprintf(increment, "a", "")
+	refused := func(g *gateway, want, operation, body string) {
+		if a := g.send(g.request(operation, body, time.Now())); !strings.Contains(string(a.Raw), want) {
+			t.Errorf("%s: got %s, want %s", operation, a.Raw, want)
+		}
+	}
+	var writing sync.WaitGroup
+	first, second := single.breakAt(1, store.BeforeCommit), transacting.breakAt(1, store.BeforeCommit)
+	writing.Go(func() { refused(single, "ThrottlingException", "UpdateItem", update) })
+	writing.Go(func() {
+		refused(transacting, "TransactionConflict", "TransactWriteItems", `{"TransactItems": [{"Update": `+update+`}]}`)
+	})
+	first.await()
+	second.await()
+	other.put("a", "red")
+	refused(single, "ThrottlingException", "UpdateItem", update) // in the queue, for as long as the others may try
+	first.resume()
+	second.resume()
+	writing.Wait()
+	if n := other.get("a")["n"].N; n != nil {
+		t.Errorf("the counter is %s", *n)
+	}
+}
