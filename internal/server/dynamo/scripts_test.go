@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/datadriven"
+
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 // A script's command is an operation, and each line of its input is a request in a short form: single quotes stand
@@ -81,8 +83,11 @@ func FuzzRequest(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, operation, body string) {
 		fuzzed := &gateway{world: &world{TB: t}, handler: g.handler, credentials: g.credentials}
-		if a := fuzzed.send(fuzzed.request(operation, body, time.Now())); a.Status != http.StatusOK && a.Status != http.StatusBadRequest {
-			t.Errorf("status %d: %s", a.Status, a.Raw)
-		}
+		limit := allocs.Limit{PerByte: 1 << 10, Fixed: 16 << 20} // the four nodes run in this process too
+		allocs.Check(t, len(body), limit, func() {
+			if a := fuzzed.send(fuzzed.request(operation, body, time.Now())); a.Status != http.StatusOK && a.Status != http.StatusBadRequest {
+				t.Errorf("status %d: %s", a.Status, a.Raw)
+			}
+		})
 	})
 }
