@@ -66,7 +66,9 @@ func TestDynamoDBRefusesInputBeyondItsMemory(t *testing.T) {
 	send := serveDynamoDB(t, limit)
 	send("CreateTable", `{"TableName": "items", "BillingMode": "PAY_PER_REQUEST", "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
 		"AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}]}`)
-	put := func(value string) string { return `{"TableName": "items", "Item": {"id": {"S": "a"}, "v": ` + value + `}}` }
+	put := func(value string) string {
+		return `{"TableName": "items", "Item": {"id": {"S": "a"}, "v": ` + value + `}}`
+	}
 	for name, c := range map[string]struct{ body, want string }{
 		"beyond 16 MiB":       {put(`{"S": "` + strings.Repeat("x", 16<<20) + `"}`), "RequestEntityTooLarge"},
 		"beyond the budget":   {put(`{"S": "` + strings.Repeat("x", 8<<20) + `"}`), "--max-memory"},
