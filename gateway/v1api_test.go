@@ -3,6 +3,7 @@ package gateway
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -77,12 +78,16 @@ func TestKeysAndBatchesOverHTTP(t *testing.T) {
 func TestKeysAndBatchesOverHTTPNeedNoUpgrade(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
-	genesis := testcluster.Genesis(1)
-	genesis.Protocol = 1
-	checkAPI(t, genesis)
+	for _, version := range []int{1, 6} {
+		t.Run(fmt.Sprint("protocol ", version), func(t *testing.T) {
+			genesis := testcluster.Genesis(1)
+			genesis.Protocol = version
+			checkAPI(t, genesis)
+		})
+	}
 }
 
-// checkAPI starts a cluster, and parallel subtests for its keyspace and for a table of more shards than a transaction can span.
+// checkAPI starts a cluster, and parallel subtests for its keyspace and for a table of more shards than a transaction can span before protocol version 7.
 func checkAPI(t *testing.T, genesis *client.Genesis) *client.Client {
 	c := testcluster.Connect(t, testcluster.Start(t, genesis, node.Options{}).Options)
 	_, err := c.CreateTable(t.Context(), "wide", client.TableOptions{TableLayout: client.TableLayout{Shards: 40}})

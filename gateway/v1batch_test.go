@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -91,8 +92,12 @@ func (a api) batches() {
 			a.Fatalf("read %d gets %+v, want %+v", i, got, want)
 		}
 	}
-	if limits, err := a.g.o.Client.Limits(a.Context()); a.table != "" && (err != nil || limits.Protocol == client.NewestProtocol()) {
-		a.expect("POST /v1/txn", `{"then":[`+strings.Join(reads[:kv.MaxTxnOps], ",")+`]}`, 400, "more than 32", "POST /v1/batch")
+	limits, err := a.g.o.Client.Limits(a.Context())
+	must(a, err)
+	if wide := `{"then":[` + strings.Join(reads[:kv.MaxTxnOps], ",") + `]}`; protocol.Has(limits.Protocol, protocol.WideTransactions) {
+		a.expect("POST /v1/txn", wide, 200, `"value":"of 127"`)
+	} else if a.table != "" && protocol.Has(limits.Protocol, protocol.Transactions) {
+		a.expect("POST /v1/txn", wide, 400, "more than 32", "POST /v1/batch")
 	}
 	a.with("If-Match", entityTag(written[3].Revision)).expect("PUT /v1/keys/item3", "", 200)
 

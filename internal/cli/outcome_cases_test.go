@@ -14,7 +14,7 @@ import (
 // readOnlyCommands change nothing but the caches in a client's directory. The files that sim
 // writes are its report, and user audit undoes its trial logins.
 var readOnlyCommands = []string{
-	"auth status", "backup ls", "client ls", "config check", "config explain", "config ls", "doctor", "dump", "events", "evidence ls",
+	"auth status", "backup ls", "client credentials", "client ls", "config check", "config explain", "config ls", "doctor", "dump", "events", "evidence ls",
 	"evidence verify", "group ls", "keyspace describe", "keyspace ls", "lease list", "lease timetolive", "node ls", "operator ls", "plan",
 	"proposal show", "receipt verify", "role get", "role list", "sim", "status", "table describe", "table ls", "user audit", "user get",
 	"user list", "verify", "version", "watch",
