@@ -51,20 +51,7 @@ func checkTransactionsAcross(t *testing.T, direct *client.Client, a, b, c string
 	}
 	post(b, `{"then":[`+many+`]}`, 400, "more than 256 keyspaces")
 
-	// The gateway's 64 MiB cannot hold a full reply from each of more than 32 shards.
-	if _, err := direct.Keyspace("c").CreateTable(t.Context(), "wide", client.TableOptions{TableLayout: client.TableLayout{Shards: 64}}); err != nil {
-		t.Fatal(err)
-	}
-	hundred := func(table, more string) string {
-		var ops []string
-		for i := range 100 {
-			ops = append(ops, fmt.Sprintf(`{"key":"%d","table":%q%s}`, i, table, more))
-		}
-		return `{"then":[` + strings.Join(ops, ",") + `]}`
-	}
-	post(c, hundred("t", ""), 200)
-	post(c, hundred("wide", `,"value":""`), 200)
-	post(c, hundred("wide", ""), 503, "--max-memory", "not done")
+	checkWideTransactions(t, direct, c)
 
 	// Keyspace c gets users, and ann may use only the key x.
 	for _, call := range [][2]string{
@@ -139,4 +126,21 @@ func TestLongAnswerOfATransactionIsReservedAndStreamed(t *testing.T) {
 	if got := w.Header().Get("Content-Type"); got != "application/json" {
 		t.Errorf("the content type is %q", got)
 	}
+}
+
+// checkWideTransactions takes the URL of keyspace c. The gateway's 64 MiB cannot hold a full reply from each of more than 32 shards.
+func checkWideTransactions(t *testing.T, direct *client.Client, c string) {
+	if _, err := direct.Keyspace("c").CreateTable(t.Context(), "wide", client.TableOptions{TableLayout: client.TableLayout{Shards: 64}}); err != nil {
+		t.Fatal(err)
+	}
+	hundred := func(table, more string) string {
+		var ops []string
+		for i := range 100 {
+			ops = append(ops, fmt.Sprintf(`{"key":"%d","table":%q%s}`, i, table, more))
+		}
+		return `{"then":[` + strings.Join(ops, ",") + `]}`
+	}
+	expectHTTP(t, "POST "+c+"/v1/txn", hundred("t", ""), 200)
+	expectHTTP(t, "POST "+c+"/v1/txn", hundred("wide", `,"value":""`), 200)
+	expectHTTP(t, "POST "+c+"/v1/txn", hundred("wide", ""), 503, "--max-memory", "not done")
 }

@@ -33,6 +33,13 @@ With --spare, the demo adds a node that holds no data, turns rebalancing off and
 keeps writing. It prints each step by which a liar is convicted and the spare takes
 its place.`
 
+const demoExample = `  tagma demo
+  tagma demo --byzantine 2=lie
+  tagma demo --byzantine 2=lie --spare --fresh
+  tagma demo --dynamodb-listen 127.0.0.1:8000
+  tagma demo --nodes 7 --dir ./seven --fresh
+  tagma demo --nodes 8 --group-size 4 --dir ./eight`
+
 func (a *app) demoCmd() *cobra.Command {
 	var dir, listen, dynamoDB string
 	var count int
@@ -40,16 +47,11 @@ func (a *app) demoCmd() *cobra.Command {
 	var fresh, spare bool
 	var layout foundingFlags
 	cmd := &cobra.Command{
-		Use:   "demo",
-		Short: "Run a local demo cluster until Ctrl-C",
-		Long:  demoHelp,
-		Example: `  tagma demo
-  tagma demo --byzantine 2=lie
-  tagma demo --byzantine 2=lie --spare --fresh
-  tagma demo --dynamodb-listen 127.0.0.1:8000
-  tagma demo --nodes 7 --dir ./seven --fresh
-  tagma demo --nodes 8 --group-size 4 --dir ./eight`,
-		Args: args(0, 0, "no arguments"),
+		Use:     "demo",
+		Short:   "Run a local demo cluster until Ctrl-C",
+		Long:    demoHelp,
+		Example: demoExample,
+		Args:    args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkDemoAddresses(listen, dynamoDB); err != nil {
 				return err
