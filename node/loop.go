@@ -226,7 +226,27 @@ func (n *Node) round(ended *syncResult) error {
 	} else if err != nil {
 		return d.failed(err)
 	}
-	return n.halted(n.core.Halted())
+	why := n.core.Halted()
+	if why == pbft.ReasonDiverged && n.sendingDissent() {
+		return nil
+	}
+	return n.halted(why)
+}
+
+// dissentTime is how long a node goes on after its state was outvoted. Closing its links at once could drop its
+// last checkpoint, from which the others learn that they must roll back.
+const dissentTime = time.Second
+
+// sendingDissent reports whether dissentTime has yet to pass since its first call.
+func (n *Node) sendingDissent() bool {
+	if n.outvotedAt.IsZero() {
+		n.outvotedAt = time.Now()
+	}
+	left := dissentTime - time.Since(n.outvotedAt)
+	if left > 0 {
+		n.arm(left)
+	}
+	return left > 0
 }
 
 // poll reports background work that has finished and peers that have reconnected.
