@@ -253,7 +253,8 @@ func added(old, more attr.Value) (attr.Value, error) {
 	case attr.Set:
 		return old.Union(more.(attr.Set)), nil
 	}
-	return slices.Concat(old.(attr.List), more.(attr.List)), nil
+	first, second := old.(attr.List), more.(attr.List)
+	return append(append(make(attr.List, 0, len(first)+len(second)), first...), second...), nil // slices.Concat allocates twice under the race detector
 }
 
 // read counts an operand. Otherwise list_append could repeat one large element until even measuring the result takes seconds.
