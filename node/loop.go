@@ -17,10 +17,11 @@ import (
 )
 
 const (
-	tick      = 10 * time.Millisecond
-	quickSync = time.Millisecond       // a shorter sync may block the loop
-	graceTime = 100 * time.Millisecond // for the last frames of a clean stop to leave
-	idleTime  = 2 * time.Second        // without work, after which Options.Idle is called
+	tick        = 10 * time.Millisecond
+	quickSync   = time.Millisecond       // a shorter sync may block the loop
+	graceTime   = 100 * time.Millisecond // for the last frames of a clean stop to leave
+	dissentTime = time.Second            // likewise for an outvoted node, which handles nothing meanwhile
+	idleTime    = 2 * time.Second        // without work, after which Options.Idle is called
 )
 
 func (n *Node) wake() {
@@ -226,27 +227,7 @@ func (n *Node) round(ended *syncResult) error {
 	} else if err != nil {
 		return d.failed(err)
 	}
-	why := n.core.Halted()
-	if why == pbft.ReasonDiverged && n.sendingDissent() {
-		return nil
-	}
-	return n.halted(why)
-}
-
-// dissentTime is how long a node goes on after its state was outvoted. Closing its links at once could drop its
-// last checkpoint, from which the others learn that they must roll back.
-const dissentTime = time.Second
-
-// sendingDissent reports whether dissentTime has yet to pass since its first call.
-func (n *Node) sendingDissent() bool {
-	if n.outvotedAt.IsZero() {
-		n.outvotedAt = time.Now()
-	}
-	left := dissentTime - time.Since(n.outvotedAt)
-	if left > 0 {
-		n.arm(left)
-	}
-	return left > 0
+	return n.halted(n.core.Halted())
 }
 
 // poll reports background work that has finished and peers that have reconnected.
@@ -399,6 +380,9 @@ func (n *Node) flushed(result flushResult) error {
 // fail ends the node without another vote or sync.
 func (n *Node) fail(err error) {
 	n.folder.logStop(n.o.Log, err)
+	if errors.Is(err, errOutvoted) { // its last checkpoint must leave, because that tells the others to roll back
+		<-time.After(dissentTime)
+	}
 	close(n.closing)
 	n.disk.drain()
 	n.close()

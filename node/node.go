@@ -144,18 +144,17 @@ type Node struct {
 	err     error
 
 	// turn is the loop lock. It guards the parts above and the fields below.
-	turn       sync.Mutex
-	over       bool  // the parts are not open yet, or must not be used any more
-	broken     error // why, if not because of Stop
-	timer      *time.Timer
-	alarm      time.Time   // when the timer fires; zero if it is not running
-	outvotedAt time.Time   // when a replica was first found halted for a state that differs; see sendingDissent
-	busy       bool        // the host wanted ticks when it was last asked
-	idle       *time.Timer // calls Options.Idle
-	lastSync   time.Duration
-	cpu        cpuProbe
-	load       admission.Saturation
-	roundAt    time.Time // when the present round began
+	turn     sync.Mutex
+	over     bool  // the parts are not open yet, or must not be used any more
+	broken   error // why, if not because of Stop
+	timer    *time.Timer
+	alarm    time.Time   // when the timer fires; zero if it is not running
+	busy     bool        // the host wanted ticks when it was last asked
+	idle     *time.Timer // calls Options.Idle
+	lastSync time.Duration
+	cpu      cpuProbe
+	load     admission.Saturation
+	roundAt  time.Time // when the present round began
 }
 
 // Start opens the folder, recovers and listens. Errors name cause and next step.

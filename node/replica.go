@@ -149,6 +149,9 @@ func (r *replica) Enter(cfg *pbft.Config, conf *placement.Configuration, out hos
 	return out
 }
 
+var errOutvoted = errors.New("this replica's state differs from the one that a quorum has signed: it runs another program than the others, the state machine is not deterministic, or its hardware is faulty; " +
+	"start it with the others' program, and if that fails or `tagma status` shows a conviction, replace it with `tagma node replace`; see " + control.DivergenceSteps)
+
 // halted turns a halt of the protocol into the error that stops the node.
 func (n *Node) halted(why pbft.Reason) error {
 	switch why {
@@ -162,8 +165,7 @@ func (n *Node) halted(why pbft.Reason) error {
 		}
 		return n.folder.replaced(nil)
 	case pbft.ReasonDiverged:
-		return errors.New("this replica's state differs from the one that a quorum has signed: it runs another program than the others, the state machine is not deterministic, or its hardware is faulty; " +
-			"start it with the others' program, and if that fails or `tagma status` shows a conviction, replace it with `tagma node replace`; see " + control.DivergenceSteps)
+		return errOutvoted
 	default:
 		return fmt.Errorf("the replica stopped: %s; compare the replicas with: tagma status", why)
 	}
