@@ -45,7 +45,8 @@ func (s *Store) Transact(ctx context.Context, changes []Change, token *Token) ([
 		valid, written := true, token != nil
 		for i, it := range c.items {
 			outcomes[i] = it.apply(&changes[i])
-			valid, written = valid && outcomes[i].Err == nil, written || it.written
+			valid = valid && outcomes[i].Err == nil
+			written = written || it.written
 		}
 		return valid && written
 	}
