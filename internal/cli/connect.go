@@ -55,16 +55,6 @@ func viewOf(ctx context.Context, conn *admin.Conn) (clusterView, error) {
 
 // viewCmd completes cmd as a command that only reads. It works without group 0.
 func (a *app) viewCmd(cmd *cobra.Command, show func(ctx context.Context, v clusterView, args []string) error) *cobra.Command {
-	return a.quietViewCmd(cmd, func(ctx context.Context, v clusterView, args []string) error {
-		if v.warning != "" {
-			a.notice("%s", v.warning)
-		}
-		return show(ctx, v, args)
-	})
-}
-
-// quietViewCmd is viewCmd for a command that prints the view's warning itself.
-func (a *app) quietViewCmd(cmd *cobra.Command, show func(ctx context.Context, v clusterView, args []string) error) *cobra.Command {
 	a.adminFlags(cmd, client.DefaultTimeout)
 	if cmd.Args == nil {
 		cmd.Args = args(0, 0, "no arguments")
@@ -78,7 +68,12 @@ func (a *app) quietViewCmd(cmd *cobra.Command, show func(ctx context.Context, v 
 			if err != nil {
 				return err
 			}
-			run := func() error { return show(cmd.Context(), v, given) }
+			run := func() error {
+				if v.warning != "" {
+					a.notice("%s", v.warning)
+				}
+				return show(cmd.Context(), v, given)
+			}
 			if changes, _ := cmd.Flags().GetBool("yes"); changes { // false where there is no such flag
 				return blameInterruption(cmd.Context(), run())
 			}

@@ -24,13 +24,7 @@ type statusReport = health.Report
 // statusRows bounds each list in the summary of several groups.
 const statusRows = 16
 
-func (a *app) statusCmd() *cobra.Command {
-	var all bool
-	var only uint64
-	cmd := &cobra.Command{
-		Use:   "status",
-		Short: "Show the health of each replica",
-		Long: `Status asks every replica to execute two operations and to report what it sees,
+const statusHelp = `Status asks every replica to execute two operations and to report what it sees,
 compares all answers, and checks the evidence in the reports against the
 members' keys. It also has the members of each group probe each other. Exit
 code 4 means that a replica is not ok, that a link between two is missing, or that
@@ -52,35 +46,78 @@ be this host's or this key's. LIMITING CLIENTS means that a node has made client
 wait, or refused them, in the last 30 s. It does not affect the exit code; see
 tagma doctor.
 
+With --wait, status repeats until its exit code would be 0, says on standard
+error what it waits for, and prints only the last status. It also stops at a fault
+that only an operator can end, such as a convicted node. A --timeout on the
+command line then limits the whole wait, though the first status always completes.
+TAGMA_TIMEOUT still applies to each request, and TAGMA_WAIT is ignored.
+
 With several groups, status prints a summary with the worst groups first. JSON
 output always has every group. Replicas are named by the IDs of their nodes.
 
-SUPPORTS is the newest protocol version of a node's binary; see tagma upgrade.`,
+SUPPORTS is the newest protocol version of a node's binary; see tagma upgrade.`
+
+func (a *app) statusCmd() *cobra.Command {
+	var all, wait bool
+	var only uint64
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Show the health of each replica",
+		Long:  statusHelp,
 		Example: `  tagma status
   tagma status --group 3
+  tagma status --wait --timeout 10m
   tagma status -w json | jq '.groups[].replicas[] | select(.verdict != "ok")'`,
+		Args: args(0, 0, "no arguments"),
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	cmd.Flags().BoolVar(&all, "all", false, "list every replica of every group")
 	cmd.Flags().Uint64Var(&only, "group", 0, "examine only the group with this `ID`")
-	return a.quietViewCmd(cmd, func(ctx context.Context, v clusterView, _ []string) error {
-		s, warning, err := surveyInStep(v, func() (clusterView, error) { return viewOf(ctx, v.conn) }, func(v clusterView) (statusReport, error) {
-			groups := v.LiveGroups()
-			if cmd.Flags().Changed("group") {
-				if groups = []*directory.Group{v.Group(only)}; groups[0] == nil {
-					return statusReport{}, usage("see `tagma group ls`", "there is no group %d", only)
-				}
-			}
-			s := health.SurveyOf(ctx, v.conn, v.Snapshot, groups, a.timeout)
-			s.Restores, _ = health.UnfinishedRestores(ctx, v.conn, v.Snapshot, s.Groups, a.timeout) // the report shows the groups that do not answer
-			return s, nil
-		})
-		if warning != "" {
-			a.notice("%s", warning)
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the cluster is healthy; --timeout then limits the whole wait")
+	groups := func(v clusterView) ([]*directory.Group, error) {
+		if !cmd.Flags().Changed("group") {
+			return v.LiveGroups(), nil
+		} else if v.Group(only) == nil {
+			return nil, usage("see `tagma group ls`", "there is no group %d", only)
 		}
+		return []*directory.Group{v.Group(only)}, nil
+	}
+	survey := func(ctx context.Context) statusOutcome { return a.surveyStatus(ctx, groups, all) }
+	cmd.RunE = func(cmd *cobra.Command, given []string) error {
+		in, err := newInvocation(cmd, a.line, given)
 		if err != nil {
 			return err
 		}
+		if wait && in.typed["wait"] != nil { // scripts set TAGMA_WAIT for the commands that change the cluster
+			return a.printStatus(cmd.Context(), statusWait{survey, a.tellWait, a.waitLimit(cmd, in)}.run)
+		}
+		return a.printStatus(cmd.Context(), survey)
+	}
+	return cmd
+}
+
+func (a *app) printStatus(ctx context.Context, survey func(context.Context) statusOutcome) error {
+	return a.observe(ctx, func() error {
+		o := survey(ctx)
+		if o.warning != "" {
+			a.notice("%s", o.warning)
+		}
+		if o.err != nil {
+			return o.err
+		}
+		return judged(o.report.Healthy, a.printListing(o.text, o.report))
+	})
+}
+
+// surveyStatus makes connections of its own, so that no earlier survey affects the outcome.
+func (a *app) surveyStatus(ctx context.Context, choose func(clusterView) ([]*directory.Group, error), all bool) (o statusOutcome) {
+	survey := func(v clusterView) (statusReport, error) {
+		groups, err := choose(v)
+		if err != nil {
+			return statusReport{}, err
+		}
+		s := health.SurveyOf(ctx, v.conn, v.Snapshot, groups, a.timeout)
+		s.Restores, _ = health.UnfinishedRestores(ctx, v.conn, v.Snapshot, s.Groups, a.timeout) // the report shows the groups that do not answer
 		for i := range s.Groups {
 			s.Groups[i].Advice = a.forThisCluster(s.Groups[i].Advice)
 		}
@@ -88,8 +125,21 @@ SUPPORTS is the newest protocol version of a node's binary; see tagma upgrade.`,
 			s.Liars[i].Advice = a.forThisCluster(s.Liars[i].Advice)
 		}
 		s.ZoneAdvice = a.forThisCluster(s.ZoneAdvice)
-		return judged(s.Healthy, a.printListing(statusText(v.conn.Genesis(), s, all), s))
+		return s, nil
+	}
+	err := a.withConn("", func(conn *admin.Conn) error {
+		view := func() (clusterView, error) { return viewOf(ctx, conn) }
+		v, err := view()
+		if err != nil {
+			return err
+		}
+		if o.report, o.warning, err = surveyInStep(v, view, survey); err == nil {
+			o.text = statusText(conn.Genesis(), o.report, all)
+		}
+		return err
 	})
+	o.err = err
+	return o
 }
 
 // surveyInStep returns a report with a warning that agrees with it. If the nodes have begun to answer

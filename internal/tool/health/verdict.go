@@ -361,6 +361,8 @@ func (s surroundings) recovery(group uint64) string {
 	return "run `tagma recover`"
 }
 
+const adviceToRetry = "run `tagma status` again in a moment"
+
 // advise returns the operator's next step for a group that is not healthy.
 func advise(g Group, s surroundings) string {
 	count := map[string]int{}
@@ -408,7 +410,7 @@ func advise(g Group, s surroundings) string {
 	case full >= 0:
 		return fmt.Sprintf("free some disk space on node %d; `tagma doctor` shows how much each node has left", g.Replicas[full].ID)
 	}
-	return "run `tagma status` again in a moment"
+	return adviceToRetry
 }
 
 // OneLine makes untrusted text safe for a terminal. It joins the lines and replaces

@@ -26,7 +26,7 @@ func (p *Program) startSteps(dir string, s *node.Salvaged) (string, error) {
 		return "", err
 	}
 	if how, commands := governance.StartCommands(machine, p.StartsNodes && p.Machine != nil, nodes); commands != nil {
-		wait := "until " + shell.Line(p.Name, "status", "--dir", dir) + "; do sleep 1; done"
+		wait := shell.Line(p.Name, "status", "--dir", dir, "--wait")
 		return "To start the new cluster, " + how + ":\n" + hostcmd.Script(append(commands, wait)...), nil
 	}
 	text := "To start the new cluster, move any old node's directory aside, and then:"
