@@ -43,6 +43,8 @@ type options struct {
 	baselines []string
 	audit     bool
 	out       string
+	record    words // sections of the performance page
+	publish   bool
 }
 
 // variants begin with the measured binary.
@@ -89,6 +91,8 @@ func parseOptions(args []string) (o options, err error) {
 	})
 	f.BoolVar(&o.audit, "audit", false, "also measure the binary with an audit log on every node, as \"Tagma audited\"")
 	f.StringVar(&o.out, "out", "../bin/bench", "`directory` for tables and plots")
+	f.Var(&o.record, "record", "run this `list` of sections of the performance page once, and add the results to "+recordsFile+" in -out; there are "+new(sectionNames()).String())
+	f.BoolVar(&o.publish, "publish", false, "write the tables of docs/performance.md and the README from all recorded runs of the latest commit and machine")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
@@ -115,20 +119,26 @@ func parseOptions(args []string) (o options, err error) {
 		}
 		o.nodes = append(o.nodes, nodes)
 	}
-	switch {
-	case f.NArg() > 0:
+	if f.NArg() > 0 {
 		return o, fmt.Errorf("unexpected argument %q; see -help", f.Arg(0))
-	case o.turn < minTurn:
-		return o, fmt.Errorf("-turn must be at least %v", minTurn)
-	case o.compact <= 0 || o.sustain < o.compact:
-		return o, errors.New("-compact must be positive, and -sustain at least as long")
-	case min(o.turns, o.step, o.keys, o.rounds, o.puts) < 1:
-		return o, errors.New("-turns, -step, -keys, -rounds and -puts must be positive")
-	case o.mbit < 1 || o.value < 1 || o.value > maxLinkValue || !(o.cpus >= 0):
-		return o, fmt.Errorf("-mbit must be positive, -value from 1 to %d, and -cpus not negative", maxLinkValue)
-	case o.callers < clientHosts || o.callers%clientHosts != 0:
-		return o, fmt.Errorf("-callers must be a positive multiple of %d, the number of client hosts", clientHosts)
 	}
 	o.only, err = regexp.Compile(*only)
-	return o, cmp.Or(err, o.plane.check(), o.tool.check(), o.fleet.validate())
+	err = cmp.Or(err, o.check(), o.fleet.validate())
+	return o, err
+}
+
+func (o options) check() error {
+	switch {
+	case o.turn < minTurn:
+		return fmt.Errorf("-turn must be at least %v", minTurn)
+	case o.compact <= 0 || o.sustain < o.compact:
+		return errors.New("-compact must be positive, and -sustain at least as long")
+	case min(o.turns, o.step, o.keys, o.rounds, o.puts) < 1:
+		return errors.New("-turns, -step, -keys, -rounds and -puts must be positive")
+	case o.mbit < 1 || o.value < 1 || o.value > maxLinkValue || !(o.cpus >= 0):
+		return fmt.Errorf("-mbit must be positive, -value from 1 to %d, and -cpus not negative", maxLinkValue)
+	case o.callers < clientHosts || o.callers%clientHosts != 0:
+		return fmt.Errorf("-callers must be a positive multiple of %d, the number of client hosts", clientHosts)
+	}
+	return cmp.Or(o.plane.check(), o.tool.check(), o.record.within("-record", sectionNames()))
 }

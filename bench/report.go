@@ -20,7 +20,9 @@ import (
 type report struct {
 	markdown       strings.Builder
 	xLabel, yLabel string
-	rows           int // with figures
+	columns        []string       // of the current table
+	seen           map[string]int // how many of its rows have these labels
+	cells          []cell         // every figure, in the order of the text
 	series         map[string]plotter.XYs
 }
 
@@ -30,14 +32,21 @@ func (r *report) line(text string) {
 }
 
 func (r *report) table(columns ...string) {
+	r.columns, r.seen = columns, map[string]int{}
 	r.line("")
 	r.row(columns)
 	r.line(strings.Repeat("|---", len(columns)) + "|")
 }
 
 func (r *report) row(cells []string, numbers ...float64) {
-	r.rows += min(len(numbers), 1)
+	labels := strings.Join(cells, "/")
+	if r.seen[labels]++; r.seen[labels] > 1 {
+		labels += fmt.Sprint("#", r.seen[labels])
+	}
 	for _, n := range numbers {
+		if !math.IsNaN(n) && !math.IsInf(n, 0) {
+			r.cells = append(r.cells, cell{labels, r.columns[len(cells)], n})
+		}
 		switch {
 		case math.IsNaN(n):
 			cells = append(cells, "")

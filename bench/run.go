@@ -30,16 +30,29 @@ func (o options) needsEtcd(workload string) bool {
 	return workload != "scale" && workload != "restart" && workload != "dynamodb"
 }
 
-// run builds the servers and runs each workload on fresh data directories.
 func run(ctx context.Context, o options) (err error) {
+	switch {
+	case len(o.record) > 0:
+		err = recordSections(ctx, o)
+	case !o.publish:
+		_, err = runWorkloads(ctx, o)
+	}
+	if err == nil && o.publish {
+		err = publish(filepath.Join(o.out, recordsFile), "../docs/performance.md", "../README.md")
+	}
+	return err
+}
+
+// runWorkloads builds the servers and runs each workload on fresh data directories. It returns their figures.
+func runWorkloads(ctx context.Context, o options) (cells []cell, err error) {
 	if slices.Contains(o.workloads, "links") { // before the long builds
 		if err := netns.Check(); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	dir, err := os.MkdirTemp("", "tagma-bench-")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	log.Print("building the servers")
@@ -59,7 +72,7 @@ func run(ctx context.Context, o options) (err error) {
 		err = launch.Run(ctx, "make", "-C", "..", "build")
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, name := range o.workloads {
 		l := &lab{dir: filepath.Join(dir, name), etcdBinary: etcd, raftBinary: raft, toolBinary: tool}
@@ -67,16 +80,17 @@ func run(ctx context.Context, o options) (err error) {
 		if err != nil {
 			l.printLogs()
 		}
-		if err == nil && r.rows == 0 {
+		if err == nil && len(r.cells) == 0 {
 			err = fmt.Errorf("-only %q matches no row; see -help for their names", o.only)
 		}
 		if err = errors.Join(err, l.close()); err == nil {
 			err = r.write(filepath.Join(o.out, name))
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
+			return nil, fmt.Errorf("%s: %w", name, err)
 		}
+		cells = append(cells, r.cells...)
 	}
 	log.Printf("tables and plots are in %s", o.out)
-	return nil
+	return cells, nil
 }

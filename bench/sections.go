@@ -1,0 +1,116 @@
+package main
+
+// pageSection is one table of docs/performance.md, with the arguments of the run that measures it.
+type pageSection struct {
+	name, args string
+	columns    []pageColumn
+	rows       []pageRow
+}
+
+// pageColumn shows one system, which has the given name in the workload's report.
+type pageColumn struct{ title, system string }
+
+// pageRow picks a figure from a report. The pattern row matches the labels of the report's row,
+// joined by slashes, and has $SYSTEM in place of the column's system.
+type pageRow struct{ title, row, column, unit string }
+
+// headline is a row of the README's table, which compares etcd with one system.
+type headline struct {
+	section, system string
+	pageRow
+}
+
+const allSections = "all"
+
+func sectionNames() words {
+	names := words{allSections}
+	for _, s := range pageSections {
+		names = append(names, s.name)
+	}
+	return names
+}
+
+var (
+	etcdAndTagma   = []pageColumn{{"etcd", "etcd"}, {"Tagma", "Tagma"}}
+	etcdAndClients = []pageColumn{{"etcd", "etcd"}, {"Tagma, Go client", "Tagma"}, {"Tagma, gateway", "Tagma" + viaGateway}}
+)
+
+var pageSections = []pageSection{
+	{"single-keys", "-workloads hot -turns 1 -only ^(put/1|get/1|get/256)/(etcd|Tagma)", etcdAndClients, []pageRow{
+		{"Median latency of a put, with one caller", "put/1/$SYSTEM", "p50 ms", " ms"},
+		{"Median latency of a get, with one caller", "get/1/$SYSTEM", "p50 ms", " ms"},
+		{"Gets, with 256 callers", "get/256/$SYSTEM", "Ops/s", "/s"},
+		{"Server CPU time for such a get", "get/256/$SYSTEM", "Server CPU µs/op", " µs"},
+	}},
+	{"sustained", "-workloads sustained -turns 1 -only ^put/256/", etcdAndClients, []pageRow{
+		{"Puts", "put/256/$SYSTEM", "Ops/s", "/s"},
+		{"Median latency", "put/256/$SYSTEM", "p50 ms", " ms"},
+		{"99th percentile", "put/256/$SYSTEM", "p99 ms", " ms"},
+		{"Server CPU time for a put", "put/256/$SYSTEM", "Server CPU µs/op", " µs"},
+		{"Peak memory of all servers", "put/256/$SYSTEM", "Peak MiB", " MiB"},
+	}},
+	{"large-store", "-workloads volume -systems etcd,tagma -keys 10000000 -step 100000000 -phases fill,insert=90s,restart,cold -turn 15s", etcdAndTagma, []pageRow{
+		{"Random inserts", `$SYSTEM/insert/\d+`, "Keys/s", "/s"},
+		{"99th percentile of a transaction", `$SYSTEM/insert/\d+`, "p99 ms", " ms"},
+		{"Another client's median put meanwhile", `$SYSTEM/insert/\d+`, "Light put p50 ms", " ms"},
+		{"Bytes written for an insert", `$SYSTEM/insert/\d+`, "Written B/key", ""},
+		{"Peak memory, without the page cache", `$SYSTEM/insert/\d+`, "Peak memory MiB", " MiB"},
+		{"Disk use with 10 million keys", `$SYSTEM/fill/\d+`, "Disk MiB", " MiB"},
+		{"Restart after `kill -9`", "$SYSTEM: restart after kill -9.*", "Result", " s"},
+		{"Gets with a cold cache, 64 callers", `$SYSTEM/cold/\d+`, "Keys/s", "/s"},
+	}},
+	{"copies", "-workloads volume -systems etcd,tagma -nodes 4 -keys 1000000 -phases fill,rebuild,backup,change,backup,restore", etcdAndTagma, []pageRow{
+		{"Replacing a member", `$SYSTEM/rebuild/\d+`, "Seconds", " s"},
+		{"A full backup", `$SYSTEM/backup/\d+`, "Seconds", " s"},
+		{"The next backup, after 1% has changed", `$SYSTEM/backup/\d+#2`, "Seconds", " s"},
+		{"Restoring it as a new cluster", `$SYSTEM/restore/\d+`, "Seconds", " s"},
+	}},
+	{"control-plane", "-workloads control-plane -only ^plane/(etcd|Tagma)$", etcdAndTagma, []pageRow{
+		{"Median latency at 100 updates a second", "100 a second/$SYSTEM", "Write p50 ms", " ms"},
+		{"Peak memory of all servers at that rate", "100 a second/$SYSTEM", "Peak MiB", " MiB"},
+		{"Updates at the highest rate", "highest rate/$SYSTEM", "Writes/s", "/s"},
+		{"99th percentile until a watcher sees one", "highest rate/$SYSTEM", "Event p99 ms", " ms"},
+		{"A list of all objects", "whole/$SYSTEM", "Median ms", " ms"},
+		{"The same in pages of 500", "pages of 500/$SYSTEM", "Median ms", " ms"},
+	}},
+	{"etcd-tool", "-workloads etcd-benchmark -only ^(put-8k|txn-mixed|stm|lease-keepalive|watch)/", etcdAndTagma, []pageRow{
+		{"Puts of 8 kB", "put-8k/puts/$SYSTEM", "Per second", "/s"},
+		{"Ranges beside as many writes", "txn-mixed/reads/$SYSTEM", "Per second", "/s"},
+		{"Read-modify-write transactions", "stm/transactions/$SYSTEM", "Per second", "/s"},
+		{"Lease renewals", "lease-keepalive/renewals/$SYSTEM", "Per second", "/s"},
+		{"New watchers", "watch/creations/$SYSTEM", "Per second", "/s"},
+		{"Watch events", "watch/events/$SYSTEM", "Per second", "/s"},
+	}},
+	{"fleet", "-workloads fleet -check -systems etcd,tagma -agents 1000 -variants shared-both -phases join,idle,change,primary,requests", etcdAndTagma, []pageRow{
+		{"All hosts join", "1000/shared-both/$SYSTEM/join/.*", "Last join s", " s"},
+		{"The servers' cores while the hosts are idle", "1000/shared-both/$SYSTEM/idle/.*", "Server cores", ""},
+		{"The servers' memory then", "1000/shared-both/$SYSTEM/idle/.*", "Memory MiB", " MiB"},
+		{"A change reaches all hosts", "1000/shared-both/$SYSTEM/change/.*", "Slowest change s", " s"},
+		{"The same while the leader is killed", "1000/shared-both/$SYSTEM/primary/.*", "Slowest change s", " s"},
+		{"Puts from 256 hosts", "put/256/shared-both/$SYSTEM/.*", "Ops/s", "/s"},
+		{"Gets from 256 hosts", "get/256/shared-both/$SYSTEM/.*", "Ops/s", "/s"},
+	}},
+	{"dynamodb", "-workloads dynamodb -turns 1 -only /64/", []pageColumn{{"etcd's API", "etcd"}, {"Minimal client", "minimal"}, {"AWS's Go SDK", "SDK"}}, []pageRow{
+		{"GetItem, or a get", "get/64/$SYSTEM/.*", "Ops/s", "/s"},
+		{"PutItem, or a put", "put/64/$SYSTEM/.*", "Ops/s", "/s"},
+		{"PutItem that changes a global index", "put-index/64/$SYSTEM/.*", "Ops/s", "/s"},
+		{"UpdateItem of one counter", "counter/64/$SYSTEM/.*", "Ops/s", "/s"},
+		{"Query of 100 items", "query/64/$SYSTEM/.*", "Ops/s", "/s"},
+		{"The same from a global index", "query-index/64/$SYSTEM/.*", "Ops/s", "/s"},
+	}},
+	{"transactions", "-workloads smallbank -turns 1 -only ^(uniform|skewed)/", []pageColumn{{"etcd", "etcd"}, {"Tagma, 4 nodes", "Tagma, 4 nodes"}, {"Tagma, 8 nodes", "Tagma, 8 nodes"}}, []pageRow{
+		{"Any of 10,000 customers", "uniform/$SYSTEM", "Transactions/s", "/s"},
+		{"90% on the same 100 customers", "skewed/$SYSTEM", "Transactions/s", "/s"},
+	}},
+	{"more-nodes", "-workloads scale -turns 1 -nodes 4,8,32 -all-groups", []pageColumn{{"4 nodes", "4"}, {"8 nodes", "8"}, {"32 nodes", "32"}}, []pageRow{
+		{"Capacity, relative to four nodes", `$SYSTEM/\d+/Tagma`, "× first size", "×"},
+	}},
+	{"slow-links", "-workloads links -turns 1", etcdAndClients, []pageRow{
+		{"Puts from one client host", "1/$SYSTEM", "Puts/s", "/s"},
+		{"Puts from four client hosts", "4/$SYSTEM", "Puts/s", "/s"},
+	}},
+}
+
+var headlines = []headline{
+	{"sustained", "Tagma" + viaGateway, pageRow{"Small puts from 256 callers", "put/256/$SYSTEM", "Ops/s", "/s"}},
+}
