@@ -153,7 +153,8 @@ const (
 	snapshotCheckSpan = 1 << 20  // bytes sent after each check of the caller's role
 )
 
-// Snapshot sends a file of WriteSnapshot.
+// Snapshot sends a file of WriteSnapshot. It builds the file in TMPDIR, or within the memory
+// budget if that directory is not writable.
 func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, stream grpc.ServerStreamingServer[pb.SnapshotResponse]) error {
 	ctx := stream.Context()
 	writing := memory.NewHold(ctx)

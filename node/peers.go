@@ -24,7 +24,8 @@ import (
 // key is told how the membership changed. Each key has its own connections and queues.
 const formerKeys = 4
 
-// retiredKeyGrace is how long a node's retired keys may still connect, to learn of that.
+// retiredKeyGrace is how long a node's retired keys may still connect, to learn of that. A key from
+// before the cluster had a directory has no date, and may connect while it is among the formerKeys of its seat in group 0.
 const retiredKeyGrace = 7 * 24 * time.Hour
 
 // linkIdle is the time without use after which a link to a node of other groups is closed.

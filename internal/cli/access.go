@@ -50,6 +50,13 @@ func (a *app) authCmd() *cobra.Command {
 	return cmd
 }
 
+const loginHelp = `Login reads the user's password, and logs this directory's client key in. Other commands
+then take --user NAME, and need no password.
+
+Anyone who can read the client directory can act for the user until you run tagma user
+logout, the password changes, or the login expires under the setting login-ttl. Disabling
+authentication does not end the login.`
+
 func (a *app) userCmd() *cobra.Command {
 	cmd := groupCmd("user", "Manage a keyspace's users, and log in")
 	var without bool
@@ -88,6 +95,7 @@ func (a *app) userCmd() *cobra.Command {
 		}
 		return a.tell(&jsonDone{a.header(c, 0)}, "Logged in%s; use --user %s", loginLifetime(cmd.Context(), c), shell.Word(args[0]))
 	})
+	login.Long = loginHelp
 	for _, cmd := range []*cobra.Command{add, passwd, login} {
 		cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 			return noPassword(args[0], func(name string) string {

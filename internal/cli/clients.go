@@ -55,9 +55,12 @@ func (a *app) clientAddCmd() *cobra.Command {
 		Short: "Add clients, or replace their rights",
 		Long: `Add registers the public parts that tagma keygen client wrote. With --out it creates
 the key and a complete client directory here instead. With --count it creates so many
-directories in DIR, named NAME-1, NAME-2 and so on.
+directories in DIR, named NAME-1, NAME-2 and so on. More than 64 of them share their
+public files through hard links, so give another user a copy and not the original.
 
 All keys of one command get the same rights under one signature, or none is added.
+tagma events and the audit log abbreviate a long list of keys, so keep the output if you
+need that list. For a key that is registered already, the new rights replace the old ones.
 
 Every client may read. The other rights are write, proofs (verified reads), backup
 (fetch all data) and delegate (vouch for user names, or be privileged in a service

@@ -30,14 +30,23 @@ func (a *app) importEtcdCmd() *cobra.Command {
 		Short: "Import keys from etcd, and optionally follow it until you switch over",
 		Long: `Import an etcd's keys, leases, revisions and history into an empty keyspace. The
 snapshot is checked against Tagma's limits before anything is written. If an import is
-interrupted, run it again: it continues where it stopped.
+interrupted, run it again: it continues where it stopped. That is not possible once
+another client has written to the keyspace, an imported lease has expired, or etcd has
+compacted versions that the keyspace holds.
 
 With --follow, later changes are copied until Ctrl-C. To switch over, stop etcd's
 writers, wait until both stores report the same revision, press Ctrl-C and start the
 gateway.
 
 With --with-auth, users, roles and the authentication state are imported at the start.
-Only --etcd-user keeps its password; the command lists the users who need a new one.`,
+Only --etcd-user keeps its password; the command lists the users who need a new one, with
+-w json in auth.need_password. A keyspace that has users or roles already gets none.
+The role tagma:unfinished-import marks the keyspace until its keys are complete.
+
+A key may have 8 KiB, and the puts of one revision 3,200 KiB together. The history can
+differ from etcd's in two ways. An old version of a key may show no lease if that lease has
+expired. A watch that starts exactly at the compacted revision misses that revision's
+deletes if they exceed 3,200 KiB or 32,768 keys.`,
 		Example: `  tagma import etcd --endpoint 127.0.0.1:2379 --follow
   tagma import etcd --endpoint https://10.0.0.5:2379 --cacert ca.pem --cert me.pem --cert-key me.key
   tagma import etcd --snapshot backup.db --keyspace registry`,

@@ -81,7 +81,8 @@ One tagma client add DIR/* registers them all.`
 		cmd.Long += `
 
 With --ssh-key, DIR gets no private key, and the SSH agent at SSH_AUTH_SOCK makes every
-signature. Use an Ed25519 key that logs in nowhere, and never forward that agent.`
+signature. Use an Ed25519 key that logs in nowhere, and never forward that agent.
+FIDO (sk-) keys and SSH certificates do not work.`
 		cmd.Flags().StringVar(&sshKey, "ssh-key", "", "OpenSSH public key `file` of a key in the SSH agent")
 	}
 	return cmd

@@ -23,7 +23,8 @@ func (a *app) proposalCmd() *cobra.Command {
 	cmd := groupCmd("proposal", "Review, sign and submit commands that need several operators")
 	cmd.Long = `Every operator command writes a proposal when it is given --propose FILE. The file
 holds no secret and can travel by e-mail. It is valid for one cluster and one use,
-until it expires or any other operator command is submitted.`
+until it expires or any other operator command is submitted. It stays valid if a mail
+program quotes it, rewraps it or converts it to UTF-16, and a checksum detects damage.`
 	cmd.AddCommand(a.proposalShowCmd(), a.proposalSignCmd(), a.proposalSubmitCmd())
 	return cmd
 }
@@ -155,7 +156,12 @@ func (a *app) proposalSubmitCmd() *cobra.Command {
 		Use:   "submit FILE...",
 		Short: "Have the cluster execute a signed proposal",
 		Long: `Submit checks the proposal against the cluster's current state and executes it.
-If the operators signed separate copies, name them all.`,
+If the operators signed separate copies, name them all. Any operator or client may submit.
+
+The signatures must come from different keys that belong to operators at that moment. One
+that is wrong, repeated or from anybody else makes the whole file invalid. If the check
+fails, nothing is sent and the proposal stays valid. Once it has reached the cluster, it
+is used up, even if the cluster then refuses the change.`,
 		Example: "  tagma proposal submit add-billing.txt --dir acme/operator\n  tagma proposal submit drain-*.txt --wait",
 		Args:    args(1, directory.MaxPrincipals, "a proposal file, or several copies of one"),
 	})

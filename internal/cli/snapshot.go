@@ -24,7 +24,7 @@ const (
 
 func (a *app) snapshotCmd() *cobra.Command {
 	cmd := groupCmd("snapshot", "Save a keyspace in etcd's snapshot format")
-	cmd.AddCommand(a.leaf("save FILE", "Save the current keys and leases to a file for tagma restore or etcdutl", "shop.db", func(cmd *cobra.Command, c *client.Client, args []string) error {
+	save := a.leaf("save FILE", "Save the current keys and leases to a file for tagma restore or etcdutl", "shop.db", func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if _, err := os.Stat(args[0]); err == nil {
 			return usage("name another file", "%s exists", args[0])
 		}
@@ -36,7 +36,15 @@ func (a *app) snapshotCmd() *cobra.Command {
 			Header *jsonHeader `json:"header"`
 			File   string      `json:"file"`
 		}{a.header(c, revision), args[0]}, "Snapshot saved at %s, revision %d", args[0], revision)
-	}))
+	})
+	save.Long = `Save writes the keys of one revision and their leases to a file in etcd's format, for
+tagma restore or etcdutl snapshot restore. The file has no users, roles or earlier
+history. Unlike a backup, it carries no signatures that prove its content.
+
+After a restore, the leases start again with their full TTL. A lease that expires while
+the file is written gets a TTL of one minute in it. If the history is compacted meanwhile,
+the command moves on to a later revision, which takes as much space again in TMPDIR.`
+	cmd.AddCommand(save)
 	return cmd
 }
 
