@@ -107,7 +107,7 @@ func (o Options) load() (settings conn.Options, err error) {
 	return conn.Options{
 		Dir: dir, Stamp: stamp, Genesis: o.Genesis, Key: key, Known: known,
 		Addresses: o.Addresses, Coordinators: o.Coordinators, TrustAge: o.TrustAge, Event: o.Event,
-		Keyspace: cmp.Or(o.Keyspace, DefaultKeyspace), Timeout: cmp.Or(max(o.Timeout, 0), DefaultTimeout),
+		Keyspace: cmp.Or(o.Keyspace, DefaultKeyspace), Timeout: cmp.Or(max(o.Timeout, 0), DefaultTimeout), TimeoutIsDefault: o.Timeout <= 0,
 	}, err
 }
 

@@ -37,6 +37,9 @@ func (r shardRevisions) tree() *shardTree {
 // unpausedAttempts is how often a client that may not pause tries to find a table unchanged.
 const unpausedAttempts = 5
 
+// snapshotTimeout allows for a table that refuses to pause for 9 s after an abandoned snapshot.
+const snapshotTimeout = 15 * time.Second
+
 // Snapshot returns the table's state at a moment during the call. It needs protocol version 3, and
 // otherwise fails with errors.ErrUnsupported. The table's user must be allowed to read all keys.
 //
@@ -47,8 +50,11 @@ const unpausedAttempts = 5
 //
 // Readers stop a shard's writers for at most a quarter of the time, so a snapshot may have to wait for
 // its turn, which it shares with the others that wait.
-// If the deadline of ctx or else the client's timeout does not allow that, it fails with [ErrConflict].
+// It tries until the deadline of ctx, or else for [Options].Timeout, or for 15 s if neither is set,
+// and then fails with [ErrConflict].
 func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
+	ctx, stop := t.home.conn.Router.WithDefault(ctx, snapshotTimeout)
+	defer stop()
 	var denied error
 	for retry := newBackoff(ctx, t.home); ; {
 		var rest time.Duration

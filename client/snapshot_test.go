@@ -111,6 +111,27 @@ func TestSnapshotWaitsForItsPauseAndAlwaysResumes(t *testing.T) {
 	}
 }
 
+func TestSnapshotWaitsLongerUnlessATimeoutIsSet(t *testing.T) {
+	for _, x := range []struct {
+		timeout, rest time.Duration
+		want          error
+	}{{0, 9 * time.Second, nil}, {0, 20 * time.Second, ErrConflict}, {DefaultTimeout, 9 * time.Second, ErrConflict}, {time.Minute, 20 * time.Second, nil}} {
+		scripted(t, func(s *script) {
+			s.c = standInWith(s.t, Options{Genesis: testGenesis(1), Key: testKey(firstKey), Timeout: x.timeout}, s.call)
+			began := time.Now()
+			table, _, _ := s.busyTable(func(string) (kv.Reply, error) {
+				if left := x.rest - time.Since(began); left > 0 {
+					return kv.PauseReply{Millis: left.Milliseconds()}, nil
+				}
+				return nil, nil
+			})
+			if _, err := table.Snapshot(s.t.Context()); !errors.Is(err, x.want) {
+				t.Errorf("%+v: %v", x, err)
+			}
+		})
+	}
+}
+
 // Locks can outlast a pause, so the wait for them must come first.
 func TestSnapshotAwaitsLocksBeforeItPauses(t *testing.T) {
 	scripted(t, func(s *script) {

@@ -31,7 +31,12 @@ func testGenesis(n int) *Genesis {
 // standIn returns a client with the numbered key, whose calls a function answers.
 func standIn(t *testing.T, key int, answer func(keyspace []byte, k *conn.Call) conn.Outcome) *Client {
 	t.Helper()
-	settings, err := Options{Genesis: testGenesis(1), Key: testKey(key)}.load()
+	return standInWith(t, Options{Genesis: testGenesis(1), Key: testKey(key)}, answer)
+}
+
+func standInWith(t *testing.T, o Options, answer func(keyspace []byte, k *conn.Call) conn.Outcome) *Client {
+	t.Helper()
+	settings, err := o.load()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,6 +31,8 @@ type Options struct {
 	Timeout      time.Duration
 	Event        func(transport.Event)
 
+	TimeoutIsDefault bool // the program has chosen no Timeout
+
 	visiting bool // the router only checks a successor, and follows no further
 }
 

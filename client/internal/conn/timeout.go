@@ -36,6 +36,14 @@ func (r *Router) Soon(ctx context.Context) context.Context {
 	return sooner{ctx, time.Now().Add(r.Timeout)}
 }
 
+// WithDefault gives a slow operation its own default timeout, unless ctx or the program has set one.
+func (r *Router) WithDefault(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if _, given := ctx.Deadline(); given || !r.options.TimeoutIsDefault {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, timeout)
+}
+
 // deadlines returns a call's deadline and limit.
 func (r *Router) deadlines(ctx context.Context) (deadline, limit pbft.Ticks) {
 	s, soon := ctx.(sooner)
