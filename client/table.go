@@ -30,6 +30,7 @@ type Table struct {
 	layout descriptor
 	home   *Client // of the keyspace that holds the descriptor
 	tree   *atomic.Pointer[shardTree]
+	opened int64 // the home's revision when the descriptor was read, or 0; see checkNotReplaced
 }
 
 // Layout returns how the table spreads its keys.

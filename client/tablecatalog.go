@@ -55,20 +55,22 @@ func (c *Client) TableVerified(ctx context.Context, name string, o VerifyOptions
 }
 
 func openTable(ctx context.Context, name string, home *Client) (*Table, error) {
-	pair, ok, err := home.Get(home.Soon(ctx), descriptorKey.Key)
+	found, revision, err := home.Range(home.Soon(ctx), kv.Range{Interval: descriptorKey})
 	switch {
 	case errors.Is(err, kv.CodeNotLoggedIn):
 		return nil, tableError(kv.CodeNotLoggedIn, "run `tagma user login NAME --table "+shell.Word(name)+"`", "%v", kv.CodeNotLoggedIn)
 	case err != nil:
 		return nil, err
-	case !ok:
+	case len(found.KVs) == 0:
 		return nil, missingTable(ctx, name, home)
 	}
-	d, ok := decodeDescriptor(pair.Value)
+	d, ok := decodeDescriptor(found.KVs[0].Value)
 	if !ok {
 		return nil, Refuse("use a newer release, or restore the key's earlier value", "key %q in keyspace %q is not a table descriptor of format %d or %d", descriptorKey.Key, home.conn.Name, fixedFormat, growingFormat)
 	}
-	return newTable(name, home, d), nil
+	t := newTable(name, home, d)
+	t.opened = revision
+	return t, nil
 }
 
 // missingTable says why a home has no descriptor.

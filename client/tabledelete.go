@@ -34,13 +34,55 @@ func (c *Client) DeleteTable(ctx context.Context, name string) error {
 	} else if err != nil {
 		return err
 	}
-	return t.Drop(ctx)
+	return t.drop(ctx, 0)
 }
 
 // Drop is [Client.DeleteTable] for this very table, which it knows by its ID. It returns nil
 // if the table is gone, and spares a later one of the same name, so it is safe to repeat at any time.
 // If that later table needs another login, Drop cannot tell which one it is, and fails.
-func (t *Table) Drop(ctx context.Context) error {
+//
+// A restore brings a table back with its ID. Drop spares a table that was restored after
+// [Client.Table] opened it, or during the call, and then fails with [ErrConflict]. For that it deletes
+// each shard only at a revision that it has just read. So stop the table's writers first, or
+// use DeleteTable, which deletes whatever has the name.
+func (t *Table) Drop(ctx context.Context) (err error) {
+	opened := t.opened
+	if opened == 0 {
+		if opened, err = t.home.currentRevision(ctx); err != nil {
+			return err
+		}
+	}
+	if err := t.drop(ctx, opened); !errors.Is(err, errReplaced) {
+		return err
+	}
+	stored, _, err := t.home.Get(ctx, descriptorKey.Key)
+	if layout, _ := decodeDescriptor(stored.Value); err != nil || layout.ID != t.layout.ID {
+		return err // a concurrent deletion has finished
+	}
+	return tableError(ErrConflict, "open it again if you want to delete the restored table", "table %q was restored from a backup, and so was not deleted", t.name)
+}
+
+var (
+	errReplaced  = errors.New("the table was deleted or restored since it was opened")
+	errShardBusy = errors.New("another client keeps writing to it")
+)
+
+// checkNotReplaced fails with errReplaced if the table was deleted or restored since it was opened.
+// Both compact the home's history. A restore also changes the revision of every shard, and closes the home
+// before it replaces any. So a revision that was read before this check passed is not one of a restored shard.
+func (t *Table) checkNotReplaced(ctx context.Context) error {
+	if t.opened == 0 {
+		return nil
+	}
+	_, _, err := t.home.Range(ctx, kv.Range{Interval: descriptorKey, Revision: t.opened, KeysOnly: true})
+	if errors.Is(err, kv.CodeCompacted) {
+		return errReplaced
+	}
+	return err
+}
+
+// drop deletes the table as it was at a revision of its home. With 0, it also deletes a restored one.
+func (t *Table) drop(ctx context.Context, opened int64) error {
 	// A later table writes its index entry after this one's descriptor is gone. So an entry
 	// that was read before the descriptor is not that table's.
 	index := t.home.Keyspace(strings.TrimSuffix(string(t.home.conn.Name), "/"+t.name+"/"))
@@ -57,6 +99,10 @@ func (t *Table) Drop(ctx context.Context) error {
 		return nil
 	} else if published {
 		t = uncachedTable(t.name, t.home, layout)
+		t.opened = opened
+	}
+	if err := t.checkNotReplaced(ctx); err != nil {
+		return err
 	}
 	if _, err := t.home.Execute(ctx, kv.Access{Do: kv.AccessCheck, Role: kv.Root}); err != nil {
 		return err
@@ -141,6 +187,8 @@ func (t *Table) deleteHome(ctx context.Context) error {
 	}
 	if d, _ := decodeDescriptor(current.Value); d.ID != t.layout.ID {
 		return nil
+	} else if err := t.checkNotReplaced(ctx); err != nil {
+		return err
 	}
 	if reply, _, err := execute[kv.TxnReply](ctx, t.home, kv.Drop{Revision: revision}); err == nil && !reply.Succeeded {
 		return errHomeChanged
@@ -267,11 +315,35 @@ func (d shardDeletion) runFrom(ctx context.Context, state shardState) (err error
 }
 
 func (d shardDeletion) drop(ctx context.Context) error {
-	_, err := d.c.Execute(ctx, kv.Drop{Lock: true})
-	if err == nil {
-		_, _ = d.c.As("").currentRevision(ctx) // waits for the replicas, which also finish without that
+	for retry := newBackoff(ctx, d.c); ; {
+		revision, err := d.revisionToDrop(ctx)
+		if err != nil {
+			return err
+		}
+		reply, _, err := execute[kv.TxnReply](ctx, d.c, kv.Drop{Revision: revision, Lock: true})
+		switch {
+		case err != nil:
+			return err
+		case reply.Succeeded:
+			_, _ = d.c.As("").currentRevision(ctx) // waits for the replicas, which also finish without that
+			return nil
+		case !retry.wait(ctx, 0):
+			return errShardBusy
+		}
 	}
-	return err
+}
+
+// revisionToDrop returns the condition of the shard's kv.Drop, which is 0 if there is none.
+func (d shardDeletion) revisionToDrop(ctx context.Context) (int64, error) {
+	t := d.c.part.table
+	if t == nil || t.opened == 0 {
+		return 0, nil
+	}
+	revision, err := d.c.As("").currentRevision(ctx)
+	if err != nil {
+		return 0, err
+	}
+	return revision, t.checkNotReplaced(ctx)
 }
 
 // deleterKey is root's key in a locked shard. It is no secret, so that any client can finish

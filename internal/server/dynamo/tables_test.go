@@ -192,20 +192,28 @@ func TestRestoredCopyIsAnotherTable(t *testing.T) {
 
 func TestSlowDeletionSparesARestoredTable(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, startCluster(t, nil))
-	slow, other := w.gateway(), w.gateway()
-	other.create(2, false)
-	other.put("a", "red")
-	restore := w.backUp()
-	b := slow.breakAt(1, store.BeforeDrop)
-	var deleting sync.WaitGroup
-	deleting.Go(func() { slow.do("DeleteTable", `{"TableName": "items"}`) })
-	b.await()
-	other.do("DeleteTable", `{"TableName": "items"}`)
-	restore()
-	b.resume()
-	deleting.Wait()
-	if slow.get("a") == nil {
-		t.Error("the restored item is gone")
+	cluster := startCluster(t, nil)
+	for _, x := range []struct {
+		step     store.Step
+		finished bool // by another gateway, before the restore
+	}{{store.BeforeDrop, true}, {store.InDrop, true}, {store.InDrop, false}} {
+		w := newWorld(t, cluster)
+		slow, other := w.gateway(), w.gateway()
+		other.create(2, false)
+		other.put("a", "red")
+		restore := w.backUp()
+		b := slow.breakAt(1, x.step)
+		var deleting sync.WaitGroup
+		deleting.Go(func() { slow.do("DeleteTable", `{"TableName": "items"}`) })
+		b.await()
+		if x.finished {
+			other.do("DeleteTable", `{"TableName": "items"}`)
+		}
+		restore()
+		b.resume()
+		deleting.Wait()
+		if slow.get("a") == nil {
+			t.Errorf("%+v: the restored item is gone", x)
+		}
 	}
 }

@@ -135,7 +135,7 @@ func (s *Store) Delete(ctx context.Context, name string) (*schema.Table, error) 
 }
 
 // finishDeletion deletes a table that was found marked or half deleted. A restore brings a table back with its ID, so it looks
-// again just before the step that destroys, and without the shards that it has known, which that restore may have undone.
+// again, without the handle that it has known. That opens the table before it reads the mark, and Drop spares whatever is restored later.
 func (s *Store) finishDeletion(ctx context.Context, t *Table) error {
 	if err := clearFences(ctx, t); err != nil && !errors.Is(err, client.ErrNoTable) {
 		return err
@@ -154,6 +154,7 @@ func (s *Store) finishDeletion(ctx context.Context, t *Table) error {
 
 func (s *Store) drop(ctx context.Context, t *Table) error {
 	s.forget(t.stored, client.ErrNoTable)
+	s.Pause(InDrop)
 	return t.rows.Drop(ctx)
 }
 

@@ -44,6 +44,7 @@ const (
 	BeforeFence   Step = "before fence"   // a writer has read the schema whose version it will store
 	BeforeItems   Step = "before items"   // a query or scan has read entries of an index
 	BeforeDrop    Step = "before drop"    // a table was found deleted in part, and its fences are gone
+	InDrop        Step = "in drop"        // it was looked at for the last time
 	AfterLock     Step = "after lock"     // the task for indexes has read its position
 	BeforeEntries Step = "before entries" // it has read a page
 	AfterWork     Step = "after work"     // it has deleted the fences, or written for a page

@@ -1,0 +1,89 @@
+package client
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/storage"
+)
+
+// backUp returns the function that restores the table "t", as replicas do. Call that with mu held.
+func (m *model) backUp() (restore func()) {
+	saved := map[string][]kv.KV{}
+	for _, name := range m.stored(homeOfT) {
+		m.rows(name).Scan(nil, nil, func(key, value []byte) bool {
+			saved[name] = append(saved[name], kv.KV{Key: bytes.Clone(key), Value: bytes.Clone(value)})
+			return true
+		})
+	}
+	return func() {
+		for name, backup := range saved {
+			store, rows := kv.Machine{}, m.rows(name)
+			key, value := store.Tombstone(rows)
+			if *rows = (modelRows{Rows: storage.NewMemRows(), protocol: m.protocol}); key != nil {
+				rows.Set(key, value)
+			}
+			for _, row := range backup {
+				store.RestoreRow(rows, row.Key, row.Value)
+			}
+			store.FinishRestore(rows, machine.Call{Keyspace: []byte(name), Protocol: m.protocol, Time: 1})
+		}
+	}
+}
+
+// A restore switches before each call of a Drop in turn. One of the two shards is empty.
+func TestDropSparesARestoredTable(t *testing.T) {
+	ctx := t.Context()
+	for step := 1; !t.Failed(); step++ {
+		m := newModel(t, protocol.Newest)
+		m.filledTable()
+		restore := m.backUp()
+		table, err := m.client(otherKey, unlimited).Table(ctx, "t")
+		m.must(err)
+		m.calls = 0
+		m.arrive = func(string) {
+			if m.calls == step {
+				restore()
+			}
+		}
+		err = table.Drop(ctx)
+		if m.arrive = nil; m.calls < step {
+			m.must(err)
+			m.expectDeleted(table)
+			return
+		} else if !errors.Is(err, ErrConflict) || Unknown(err) {
+			t.Errorf("at call %d, Drop ends with %v", step, err)
+		}
+		restored, err := m.client(firstKey, unlimited).Table(ctx, "t")
+		if err != nil {
+			t.Fatalf("at call %d: %v", step, err)
+		}
+		if found, _, err := restored.Range(ctx, kv.Range{Interval: allKeys}); err != nil || len(found.KVs) != 50 {
+			t.Fatalf("at call %d, the restored table has %d keys (%v)", step, len(found.KVs), err)
+		}
+		m.must(restored.Drop(ctx))
+		m.expectDeleted(restored)
+	}
+}
+
+func TestOnlyDropGivesWayToAWriter(t *testing.T) {
+	scripted(t, func(s *script) {
+		ctx := s.t.Context()
+		table, err := s.c.CreateTable(ctx, "t", TableOptions{TableLayout: TableLayout{Shards: 1}})
+		s.must(err)
+		s.arrive = func(keyspace string) {
+			if strings.Contains(keyspace, table.ID()) {
+				kv.Machine{}.Execute(s.rows(keyspace), machine.Call{Protocol: s.protocol, Op: kv.Put{Key: []byte("k")}.Encode()})
+			}
+		}
+		if err := table.Drop(ctx); !errors.Is(err, errShardBusy) {
+			t.Errorf("Drop ends with %v", err)
+		}
+		s.must(s.c.DeleteTable(ctx, "t"))
+	})
+}
