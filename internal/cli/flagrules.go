@@ -65,7 +65,8 @@ var flagRules = []flagRule{
 	{commands: "del", flags: "range", when: withArgs(1), reason: "without a range end"},
 	{commands: "elect", flags: "ttl", when: withFlag("listen"), reason: "with --listen"},
 	{commands: "receipt verify", flags: "dir", when: withFlag("genesis"), reason: "with --genesis"},
-	{commands: "plan", flags: "keys key-size value-size history", when: withoutFlag(loadRates...), reason: "without --puts, --gets or --watch-events"},
+	{commands: "plan", flags: "key-size value-size history", when: withoutFlag(loadFlags...), reason: "without a load such as --data or --puts"},
+	{commands: "plan", flags: "lease-ttl", when: withoutFlag("hosts"), reason: "without --hosts"},
 	{commands: "check perf", flags: "load", when: withFlag("puts"), reason: "with --puts"},
 	{commands: "sim", flags: "runs seed tier messages nodes byzantine crash", when: withFlag("replay"), reason: "with --replay, whose file describes the run"},
 }

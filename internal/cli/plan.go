@@ -20,7 +20,7 @@ const maxPlanNodes = 100_000
 type planFlags struct {
 	scalesim.Options
 	faulty, tolerance string
-	load              sizing.Load
+	load              planLoad
 }
 
 func (a *app) planCmd() *cobra.Command {
@@ -38,10 +38,12 @@ It assumes many keyspaces of similar size, and nodes that are faulty independent
 ` + planLoadHelp,
 		Example: `  tagma plan --nodes 12 --group-size 4
   tagma plan --nodes 4 --puts 5000 --keys 1000000 --value-size 128 --history 10m
+  tagma plan --nodes 12 --data 500GB --value-size 1000 --puts 1000
+  tagma plan --nodes 4 --hosts 5000 --lease-ttl 60s
   tagma plan --nodes 1000 --group-size 7 --faulty 0.1% --zones 5 -w json`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			faulty, err := p.check()
+			faulty, err := p.check(cmd)
 			if err != nil {
 				return err
 			}
@@ -54,7 +56,7 @@ It assumes many keyspaces of similar size, and nodes that are faulty independent
 			if err != nil {
 				return err
 			}
-			return a.printPlan(f, &p, slices.ContainsFunc(loadRates, cmd.Flags().Changed))
+			return a.printPlan(f, &p, slices.ContainsFunc(loadFlags, cmd.Flags().Changed))
 		},
 	}
 	f := cmd.Flags()
@@ -64,7 +66,7 @@ It assumes many keyspaces of similar size, and nodes that are faulty independent
 	f.IntVar(&p.Organisations, "organisations", 0, "`number` of equally large organisations")
 	f.StringVar(&p.faulty, "faulty", "1%", "`probability` that a node is faulty, such as 0.001 or 0.1%")
 	f.StringVar(&p.tolerance, "balance-tolerance", "10%", "`percentage` above the mean load at which rebalancing starts")
-	planLoadFlags(cmd, &p.load)
+	p.load.register(cmd)
 	return cmd
 }
 
@@ -73,7 +75,7 @@ func (a *app) printPlan(f *scalesim.Forecast, p *planFlags, hasLoad bool) error 
 		*scalesim.Forecast
 		Hardware *sizing.Estimate `json:"hardware,omitempty"`
 	}{Forecast: f}
-	cluster := sizing.Cluster{Nodes: f.Nodes, GroupSize: f.GroupSize, Groups: f.Groups}
+	cluster := sizing.Cluster{Nodes: f.Nodes, GroupSize: f.GroupSize, Groups: f.Groups, MaxOverMean: f.MaxOverMean}
 	if hasLoad {
 		report.Hardware = new(p.load.Estimate(cluster))
 	}
@@ -83,11 +85,11 @@ func (a *app) printPlan(f *scalesim.Forecast, p *planFlags, hasLoad bool) error 
 	if err := printForecast(a.out, f, p.Zones); err != nil || !hasLoad {
 		return err
 	}
-	return a.printListing(describeEstimate(report.Hardware, cluster), report)
+	return a.printListing(describeEstimate(report.Hardware, p.load.Load, cluster), report)
 }
 
 // check validates the flags and returns the probability of --faulty.
-func (p *planFlags) check() (float64, error) {
+func (p *planFlags) check(cmd *cobra.Command) (float64, error) {
 	const next = "see `tagma plan --help`"
 	number, percent := strings.CutSuffix(p.faulty, "%")
 	faulty, err := strconv.ParseFloat(number, 64)
@@ -107,7 +109,7 @@ func (p *planFlags) check() (float64, error) {
 	if err := new(directory.Settings).Set("balance-tolerance", p.tolerance); err != nil {
 		return 0, usage(next, "--%v", err)
 	}
-	return faulty, checkPlanLoad(p.load)
+	return faulty, p.load.resolve(cmd)
 }
 
 func printForecast(w io.Writer, f *scalesim.Forecast, zones int) error {

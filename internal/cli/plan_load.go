@@ -9,27 +9,40 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/internal/tool/sizing"
 )
 
-const planLoadHelp = `With --puts, --gets or --watch-events it also estimates the hardware for that load, with a
-margin. The costs assume many concurrent callers and processors with SHA instructions.
+const planLoadHelp = `With --data, --keys, --puts, --gets, --watch-events or --hosts it also estimates the hardware
+for that load, with a margin. The costs assume processors with SHA instructions, and many
+concurrent callers that share a few clients. Give --hosts for a fleet, in which each
+process has a client or a gateway of its own, holds a lease and watches a few ranges.
 Confirm the estimate with tagma check perf.`
 
 // Bounds that keep an estimate meaningful.
 const (
 	maxPlanRate    = 1e9 // operations per second
 	maxPlanBytes   = 16 << 20
+	maxPlanHosts   = 1_000_000
 	maxPlanHistory = 10 * 365 * 24 * time.Hour
 )
 
-// loadRates are the flags of which one asks for an estimate.
-var loadRates = []string{"puts", "gets", "watch-events"}
+// loadFlags are the flags of which one asks for an estimate.
+var loadFlags = []string{"data", "keys", "puts", "gets", "watch-events", "hosts"}
 
-func planLoadFlags(cmd *cobra.Command, l *sizing.Load) {
+// planLoad is a load as the flags give it.
+type planLoad struct {
+	sizing.Load
+	data string
+}
+
+func (l *planLoad) register(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.Float64Var(&l.Puts, "puts", 0, "estimate the hardware for this `number` of puts per second")
+	f.StringVar(&l.data, "data", "", "total `size` of the keys and values, such as 500GB, in place of --keys")
+	f.IntVar(&l.Hosts, "hosts", 0, "`number` of processes that each have a client or a gateway of their own")
+	f.DurationVar(&l.LeaseTTL, "lease-ttl", 15*time.Second, "time to live of the lease that each of the --hosts renews")
+	f.Float64Var(&l.Puts, "puts", 0, "`number` of puts per second")
 	f.Float64Var(&l.Gets, "gets", 0, "`number` of gets per second")
 	f.Float64Var(&l.Events, "watch-events", 0, "`number` of watch events per second, counted once for each gateway that watches the key")
 	f.Int64Var(&l.Keys, "keys", 1_000_000, "`number` of keys")
@@ -38,7 +51,8 @@ func planLoadFlags(cmd *cobra.Command, l *sizing.Load) {
 	f.DurationVar(&l.History, "history", 10*time.Minute, "history that compaction keeps")
 }
 
-func checkPlanLoad(l sizing.Load) error {
+// resolve validates the flags, and turns --data into a number of keys.
+func (l *planLoad) resolve(cmd *cobra.Command) error {
 	const next = "see `tagma plan --help`"
 	isInvalid := func(rate float64) bool { return math.IsNaN(rate) || rate < 0 || rate > maxPlanRate }
 	switch {
@@ -50,12 +64,25 @@ func checkPlanLoad(l sizing.Load) error {
 		return usage(next, "--key-size must be from 1, and --value-size from 0, to %d bytes", maxPlanBytes)
 	case l.History < 0 || l.History > maxPlanHistory:
 		return usage("use a duration such as 10m or 24h", "--history must be from 0 to %v, not %v", maxPlanHistory, l.History)
+	case l.Hosts < 0 || l.Hosts > maxPlanHosts:
+		return usage(next, "--hosts must be from 0 to %d, not %d", maxPlanHosts, l.Hosts)
+	case l.LeaseTTL < time.Second || l.LeaseTTL > maxPlanHistory:
+		return usage("use a duration such as 15s", "--lease-ttl must be from 1s to %v, not %v", maxPlanHistory, l.LeaseTTL)
+	case !cmd.Flags().Changed("data"):
+		return nil
+	case cmd.Flags().Changed("keys"):
+		return usage("give one of them", "--data and --keys both set the number of keys")
 	}
+	size, err := memory.Parse(l.data)
+	if err != nil {
+		return usage(next, "--data: %v", err)
+	}
+	l.Keys = max(1, size/int64(l.KeyBytes+l.ValueBytes))
 	return nil
 }
 
 // describeEstimate returns text whose cells are separated by tabs.
-func describeEstimate(e *sizing.Estimate, c sizing.Cluster) *listing {
+func describeEstimate(e *sizing.Estimate, l sizing.Load, c sizing.Cluster) *listing {
 	var text listing
 	text.line("\nHOST\tCORES\tMEMORY\tDISK\tDISK WRITES\tNETWORK")
 	row := func(name string, h sizing.Host) {
@@ -71,30 +98,59 @@ func describeEstimate(e *sizing.Estimate, c sizing.Cluster) *listing {
 	row("each node", e.Node)
 	row("gateways", e.Gateways)
 	row("backup host", e.Backup)
-	text.line("\n%s", strings.Join(estimateNotes(e, c), "\n"))
+	text.line("\n%s", strings.Join(estimateNotes(e, l, c), "\n"))
 	return &text
 }
 
-func estimateNotes(e *sizing.Estimate, c sizing.Cluster) []string {
-	duration := func(seconds int64) time.Duration { return time.Duration(min(seconds, math.MaxInt32)) * time.Second }
-	backupTime, rebuildTime := duration(e.BackupSeconds), duration(e.RebuildSeconds)
-	notes := []string{"The gateways share those cores and that bandwidth. Each needs that memory, with max-memory: 256MiB.",
-		fmt.Sprintf("A full backup takes about %v. The series takes %s of its host's disk, unless it is in S3.", backupTime, health.Bytes(e.SeriesBytes)),
-		fmt.Sprintf("A restore takes about %v, and replacing a node %v, or longer under heavy writes.", duration(e.RestoreSeconds), rebuildTime)}
+// estimateSeconds rounds a time above an hour to minutes, and saturates.
+func estimateSeconds(seconds int64) time.Duration {
+	d := time.Duration(min(seconds, math.MaxInt32)) * time.Second
+	if d > time.Hour {
+		return d.Round(time.Minute)
+	}
+	return d
+}
+
+func estimateNotes(e *sizing.Estimate, l sizing.Load, c sizing.Cluster) []string {
+	notes := []string{
+		fmt.Sprintf("This is for %d keys of %d bytes, with values of %d bytes.", l.Keys, l.KeyBytes, l.ValueBytes),
+		fmt.Sprintf("Give each node the setting memory: %v. The rest of its memory is page cache, without which requests wait for the disk.", memory.Budget(e.BudgetBytes)),
+		"The gateways share those cores and that bandwidth. Each needs that memory, with max-memory: 256MiB.",
+		fmt.Sprintf("A full backup takes about %v, and each hourly one %v. The series takes %s of its host's disk, unless it is in S3.",
+			estimateSeconds(e.BackupSeconds), estimateSeconds(e.IncrementalSeconds), health.Bytes(e.SeriesBytes)),
+		fmt.Sprintf("A restore takes about %v, and replacing a node %v, or longer under heavy writes.", estimateSeconds(e.RestoreSeconds), estimateSeconds(e.RebuildSeconds)),
+	}
+	if l.Puts+l.Gets+l.Events == 0 {
+		notes = append(notes, "The cores, the disk writes and the network allow for no requests. Add --puts and --gets.")
+	}
+	if l.Hosts > 0 {
+		notes = append(notes, fmt.Sprintf("Each node needs a limit of %d open files. If all %d hosts start at once, they take about %v to join.", e.OpenFiles, l.Hosts, estimateSeconds(e.JoinSeconds)))
+	}
 	if e.DailyGrowth > 0 {
 		notes = append(notes, fmt.Sprintf("Nothing compacts a keyspace by default, and each node then grows by %s a day.", health.Bytes(e.DailyGrowth)))
 	}
 	if c.Groups > 1 {
-		notes = append(notes, "This holds only if the load is spread over many keyspaces, or over a table. Leave space for a failed node's share too.")
+		notes = append(notes, "This holds only if the load is spread over many keyspaces, or over a table.")
 	}
+	if e.Extrapolated {
+		notes = append(notes, "No node with over 25 million keys or 25 GiB has been measured, so these figures are extrapolated. Confirm them with your data.")
+	}
+	return append(notes, estimateWarnings(e, l)...)
+}
+
+func estimateWarnings(e *sizing.Estimate, l sizing.Load) (warnings []string) {
 	if e.NeedsMoreNodes {
-		notes = append(notes, "WARNING: a node cannot keep that many cores busy. Add nodes, and spread the load over many keyspaces or a table.")
+		warnings = append(warnings, "WARNING: a node cannot keep that many cores busy. Add nodes, and spread the load over many keyspaces or a table.")
 	}
-	if rebuildTime > time.Hour {
-		notes = append(notes, "WARNING: a lost node leaves its groups short of a replica for over an hour. Spread the data over more nodes, or use larger groups.")
+	// A host renews after a third of its TTL, so it has the other two thirds to reconnect.
+	if join := estimateSeconds(e.JoinSeconds); l.Hosts > 0 && join > l.LeaseTTL*2/3 {
+		warnings = append(warnings, fmt.Sprintf("WARNING: hosts that all start or reconnect at once can lose their leases. Give those a TTL of at least %v.", (join*3/2+time.Second-1).Truncate(time.Second)))
 	}
-	if backupTime > time.Hour {
-		notes = append(notes, "WARNING: a full backup takes too long for hourly backups. Keep less history, or take them less often.")
+	if estimateSeconds(e.RebuildSeconds) > time.Hour {
+		warnings = append(warnings, "WARNING: a lost node leaves its groups short of a replica for over an hour. Spread the data over more nodes, or use larger groups.")
 	}
-	return notes
+	if estimateSeconds(e.IncrementalSeconds) > time.Hour {
+		warnings = append(warnings, "WARNING: a backup takes too long for hourly backups. Keep less history, or take them less often.")
+	}
+	return warnings
 }

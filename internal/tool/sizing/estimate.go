@@ -12,11 +12,15 @@ type Load struct {
 	Keys                 int64
 	KeyBytes, ValueBytes int
 	History              time.Duration // that compaction keeps
+
+	Hosts    int           // processes with a client each; 0: the callers share a few clients
+	LeaseTTL time.Duration // of each host's lease; positive if there are hosts
 }
 
 // Cluster is the layout that carries a load. Its groups share the load evenly.
 type Cluster struct {
 	Nodes, GroupSize, Groups int
+	MaxOverMean              float64 // the fullest node's data, relative to the mean
 }
 
 // Host is the hardware to order, beside what the operating system and applications need.
@@ -30,7 +34,7 @@ type Host struct {
 
 // Estimate is the hardware for a load.
 type Estimate struct {
-	Node     Host `json:"node"`     // each
+	Node     Host `json:"node"`     // the fullest
 	Gateways Host `json:"gateways"` // all together, except that each needs the memory
 	Backup   Host `json:"backup_host"`
 
@@ -41,6 +45,14 @@ type Estimate struct {
 	RestoreSeconds int64 `json:"restore_s"`                 // of that backup, into a new cluster
 	RebuildSeconds int64 `json:"rebuild_s"`                 // of all replicas of one node
 
+	IncrementalSeconds int64 `json:"incremental_backup_s"` // of an hourly backup after the first
+	BudgetBytes        int64 `json:"node_budget_bytes"`    // the part of Node.MemoryBytes that is not page cache
+	OpenFiles          int   `json:"node_open_files"`      // the limit that a node needs
+	JoinSeconds        int64 `json:"join_s"`               // until all hosts have joined, if they start together
+
+	// Extrapolated says that a node would store more than has been measured.
+	Extrapolated bool `json:"extrapolated"`
+
 	// NeedsMoreNodes says that a node would have to use more cores than its main lock allows.
 	NeedsMoreNodes bool `json:"needs_more_nodes"`
 }
@@ -50,7 +62,7 @@ const (
 
 	minNodeCores, maxUsefulCores = 2, 3
 
-	nodeBudget, gatewayMemory, backupMemory = 1 << 30, 512 << 20, 1 << 30 // bytes
+	gatewayMemory, backupMemory = 512 << 20, 1 << 30 // bytes
 
 	// Bytes for each version of a key, beside its value and two copies of the key.
 	rowBytes       = 63
@@ -66,6 +78,13 @@ const (
 	// A put rewrites a leaf of the hash trees and its share of the tables, and its value is logged, flushed and compacted.
 	putWriteBytes, valueWrites = 4400, 4
 
+	// Above smallStore versions on a node, a put costs so much more for every growthFactor.
+	smallStore, growthFactor       = 4e6, 6
+	grownPutBytes, grownPutSeconds = 4550, 300e-6
+	largeRebuildFactor             = 2 // which is reached at 10 million versions
+
+	measuredVersions, measuredBytes = 25e6, 25 << 30 // of the largest stores
+
 	compactionDelay = 5 * time.Minute // at least; otherwise as long as the history
 
 	hourlyBackups, dailyBackups                   = 24, 14 // that the package's timer keeps
@@ -73,6 +92,7 @@ const (
 	restoreShare, rebuildShare                    = 0.5, 0.75 // of the time that a backup of the same data takes
 	backupTransferShare                           = 1.2       // of a backup's size, which its host receives
 	leastIncrement                                = 1.0 / 40  // of a full backup
+	checkShare                                    = 0.1       // of a full backup's time, which an incremental one takes to check the series
 )
 
 // cost is the CPU time of one operation in seconds. Operations share batches and system calls
@@ -96,22 +116,24 @@ func (c cost) cores(rate float64) float64 {
 
 // Estimate assumes that each put has its own request and batch, which is the worst case for the network.
 func (l Load) Estimate(c Cluster) Estimate {
-	share := float64(c.GroupSize) / float64(c.Nodes) // of the load, on each node
+	share := min(1, max(1, c.MaxOverMean)*float64(c.GroupSize)/float64(c.Nodes)) // of the load, on the fullest node
 	versions := float64(l.Keys) + l.Puts*(l.History+max(l.History, compactionDelay)).Seconds()
 	stored := l.backupBytes() + float64(treeBytes+2*max(0, l.KeyBytes-treeKeyBytes))
-	valueRate := l.Puts * float64(l.ValueBytes)
-	traffic := Operations{c.GroupSize, l.KeyBytes, l.ValueBytes, l.Puts, l.Puts, l.Puts, l.Gets, l.Events}.Traffic()
+	growth := max(0, math.Log(share*versions/smallStore)/math.Log(growthFactor))
+	valueRate, requests := l.Puts*float64(l.ValueBytes), l.Puts+l.renewals()
+	traffic := Operations{c.GroupSize, l.KeyBytes, l.ValueBytes, l.Puts, requests, requests, l.Gets, l.Events}.Traffic()
 
-	nodeBusy := nodePut.cores(share*l.Puts) + nodeGet.cores(share*l.Gets) + nodeEvent.cores(share*l.Events) + share*valueRate*nodeByte
-	gatewaysBusy := gatewayPut.cores(l.Puts) + gatewayGet.cores(l.Gets) + gatewayEvent.cores(l.Events) + valueRate*gatewayByte
+	nodeBusy := l.nodeCores(share) + share*(valueRate*nodeByte+l.Puts*growth*grownPutSeconds)
+	cores := max(minNodeCores, whole(margin*nodeBusy))
+	gatewaysBusy := gatewayPut.cores(requests) + gatewayGet.cores(l.Gets) + gatewayEvent.cores(l.Events) + valueRate*gatewayByte
 	full, backupSeconds := versions*l.backupBytes(), versions*(backupSecondsPerVersion+l.backupBytes()*backupSecondsPerByte)
 	series := full + (hourlyBackups-1)*l.increment(time.Hour, full) + dailyBackups*l.increment(24*time.Hour, full)
 	return Estimate{
 		Node: Host{
-			Cores:       max(minNodeCores, whole(margin*nodeBusy)),
-			MemoryBytes: whole(nodeBudget + share*versions*pageCacheBytes),
+			Cores:       cores,
+			MemoryBytes: whole(float64(l.budget()) + share*versions*pageCacheBytes),
 			DiskBytes:   whole((1+freeShare)*share*versions*stored + math.Ceil(share*float64(c.Groups))*garbageBytes + logBytes),
-			DiskRate:    whole(margin * share * (l.Puts*putWriteBytes + valueWrites*valueRate)),
+			DiskRate:    whole(margin * share * (l.Puts*(putWriteBytes+growth*grownPutBytes) + valueWrites*valueRate)),
 			NetworkRate: bits(share * max(traffic.ReplicaIn, traffic.ReplicaOut)),
 		},
 		Gateways: Host{Cores: max(1, whole(margin*gatewaysBusy)), MemoryBytes: gatewayMemory, NetworkRate: bits(max(traffic.ClientsIn, traffic.ClientsOut))},
@@ -119,8 +141,23 @@ func (l Load) Estimate(c Cluster) Estimate {
 			NetworkRate: bits(backupTransferShare * full / backupSeconds)},
 		Versions: whole(versions), DailyGrowth: whole(share * l.Puts * (24 * time.Hour).Seconds() * stored),
 		SeriesBytes: whole(series), BackupSeconds: whole(backupSeconds), NeedsMoreNodes: nodeBusy > maxUsefulCores,
-		RestoreSeconds: whole(restoreShare * backupSeconds), RebuildSeconds: whole(rebuildShare * share * backupSeconds),
+		RestoreSeconds: whole(restoreShare * backupSeconds),
+		RebuildSeconds: whole(rebuildShare * min(largeRebuildFactor, 1+2*growth) * share * backupSeconds),
+
+		IncrementalSeconds: whole(backupSeconds * min(1, checkShare+l.increment(time.Hour, full)/full)),
+		BudgetBytes:        int64(l.budget()), OpenFiles: l.openFiles(),
+		JoinSeconds:  whole(float64(l.Hosts) * joinSeconds / float64(min(cores, maxUsefulCores))),
+		Extrapolated: share*versions > measuredVersions || share*versions*stored > measuredBytes,
 	}
+}
+
+// nodeCores returns the cores that a share of the requests keeps busy in a small store, without their values.
+func (l Load) nodeCores(share float64) float64 {
+	put, get := nodePut, nodeGet
+	if l.Hosts > 0 {
+		put, get = hostPut, hostGet
+	}
+	return put.cores(share*l.Puts) + get.cores(share*l.Gets) + nodeEvent.cores(share*l.Events) + hostRenewal.cores(share*l.renewals())
 }
 
 // backupBytes returns the size of one version without the hash trees.
