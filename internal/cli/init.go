@@ -26,9 +26,9 @@ const initHelp = `Init creates --dir with these directories in it:
 Move each node directory to its host, leaving no copy, and run tagma start there.
 Keep every key.pem secret: it is the credential of that node, client or operator.
 
-To survive the outage of one of three zones, give each zone at least two nodes, list
-the nodes so that the zones take turns, and use --group-size 6. Init warns if the
-outage of one zone would stop a group.
+To survive the outage of one of three zones, give each zone at least two nodes, and
+use --group-size 6. The nodes are numbered in the order that you give, and the cluster
+spreads every group over the zones. Init warns if the outage of one would stop a group.
 
 With --from, init creates no keys. It assembles genesis.json from public parts that
 their owners made with tagma keygen, so that no party ever holds another's key.`

@@ -80,8 +80,9 @@ func TestNodesKeepTheGivenOrder(t *testing.T) {
 		assemble += fmt.Sprintf(" part-%d/public.txt", id)
 	}
 	for dir, line := range map[string]string{"new/client": restore, "assembled": assemble} {
-		if text := c.exits(0, "", line+" -w json"); !strings.Contains(strings.ToLower(text), "warning") || !strings.Contains(text, "zone") {
-			t.Errorf("%s does not warn of the zones of group 0: %s", line, text)
+		want := map[string]string{"new/client": "warning", "assembled": "the cluster spreads it over the zones"}[dir] // only a restored group has data to copy
+		if text := c.exits(0, "", line+" -w json"); !strings.Contains(strings.ToLower(text), want) || !strings.Contains(text, "zone") {
+			t.Errorf("%s does not tell of the zones of group 0: %s", line, text)
 		}
 		for id, n := range c.genesis(dir).Nodes {
 			if n.Address != address(id) {

@@ -86,6 +86,21 @@ func TestLayoutSurvivesTheOutageOfEachOfThreeZones(t *testing.T) {
 	}
 }
 
+// Group 0 starts on the first nodes, whatever their zones.
+func TestZonesMayBeListedInAnyOrder(t *testing.T) {
+	const nodes = 7
+	for order := range 3 * 3 * 3 * 3 * 3 * 3 { // the last node's zone is fixed, because the names do not matter
+		zones, counts := make([]string, nodes), make([]int, 3)
+		for id, rest := 0, order; id < nodes; id, rest = id+1, rest/3 {
+			zones[id] = fmt.Sprint(rest % 3)
+			counts[rest%3]++
+		}
+		if slices.Min(counts) >= 2 {
+			start(t, scalesim.Options{Nodes: nodes, GroupSize: 6, ZoneOf: zones}).expectSpread(2)
+		}
+	}
+}
+
 // An organisation can lie as one, so the second tolerance does not apply to it.
 func TestOrganisationGetsFMembersBesideThreeZones(t *testing.T) {
 	c := start(t, scalesim.Options{Nodes: 21, GroupSize: 6, Zones: 3, Organisations: 7})

@@ -32,7 +32,10 @@ func TestZoneAdvice(t *testing.T) {
 		{"abcabca", 0, "has 3 of its 7 replicas there and can lose 2. Three zones need groups of six"},
 		{"abcda", 0, "four or six"},
 		{"aaabcd", 0, "the same number of nodes"},
-		{"aaaabbbbcccc", 6, "can lose 2. List the nodes so that the zones take turns"},
+		{"aaaabbbbcccc", 6, `NOTE: group 0 starts on the first 6 nodes, of which 4 are in zone "a". The cluster spreads it`},
+		{"aaabbcc", 6, "NOTE: group 0 starts"},
+		{"aabbccdd", 4, "NOTE: group 0 starts"},
+		{"aaaaabc", 6, "Three zones need at least two nodes each"},
 		{"aabbcc", 0, ""},
 		{"abcabcabcabc", 0, "NOTE: each write goes to 12 replicas. With --group-size 6"},
 	} {
@@ -49,6 +52,25 @@ func TestZoneAdvice(t *testing.T) {
 		}
 		if got := ZoneAdvice(g); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("zones %s with --group-size %d: got %q, want %q", c.zones, c.size, got, c.want)
+		}
+	}
+}
+
+func TestZoneAdviceWarnsIfGroupZeroStaysExposed(t *testing.T) {
+	for want, change := range map[string]func(*client.Genesis){
+		"after `tagma config set rebalance on`": func(g *client.Genesis) { g.Settings["rebalance"] = "off" },
+		"`tagma status` says when":              func(g *client.Genesis) { g.Recovered = &files.Recovered{} },
+	} {
+		g, err := Plan("shop", false, strings.Fields("h0@a h1@a h2@a h3@b h4@b h5@c h6@c"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := (&Options{Operators: 1, GroupSize: 6}).Apply(g); err != nil {
+			t.Fatal(err)
+		}
+		change(g)
+		if got := ZoneAdvice(g); !strings.HasPrefix(got, "WARNING") || !strings.Contains(got, want) {
+			t.Errorf("got %q, want a warning with %q", got, want)
 		}
 	}
 }
