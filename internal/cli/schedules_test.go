@@ -32,7 +32,12 @@ func TestScheduledBackupsHaveValidCommandLines(t *testing.T) {
 			}
 			got = append(got, cmd.CommandPath()+" "+strings.Join(cmd.Flags().Args(), " "))
 		}
-		if want := "tagma backup /var/lib/tagma-backup/series; tagma backup prune /var/lib/tagma-backup/series"; strings.Join(got, "; ") != want {
+		const prune = "tagma backup prune /var/lib/tagma-backup/series"
+		want := "tagma backup /var/lib/tagma-backup/series; " + prune
+		if strings.HasPrefix(file, "helm/") { // with backup.pruneDamaged
+			want = prune + "; " + want
+		}
+		if strings.Join(got, "; ") != want {
 			t.Errorf("%s runs %q, want %s", file, got, want)
 		}
 	}

@@ -63,6 +63,17 @@ func TestChartSchedulesBackups(t *testing.T) {
 	}
 }
 
+// A backup that finds damage fails its job, so the prune has to come first.
+func TestChartDeletesDamagedBackupsOnlyOnRequest(t *testing.T) {
+	if out := run(t, "helm", "template", chart, "--set", "backup.enabled=true"); strings.Contains(out, "--damaged") {
+		t.Error("the chart deletes damaged backups by default")
+	}
+	out := run(t, "helm", "template", chart, "--set", "backup.enabled=true,backup.pruneDamaged=true,backup.url=s3://b/p")
+	if prune := strings.Index(out, `[backup, prune, "s3://b/p", --damaged]`); prune < 0 || prune > strings.Index(out, "--incremental") {
+		t.Errorf("the job does not delete damaged backups before it takes one:\n%s", out)
+	}
+}
+
 // `helm upgrade --reuse-values` replaces the chart's defaults with those of the installed chart.
 func TestChartAcceptsTheValuesOfThePreviousRelease(t *testing.T) {
 	for _, release := range compat.Releases()[3:] {

@@ -150,7 +150,7 @@ func TestChartRestoresWithEveryOptionOfTheBackup(t *testing.T) {
 func TestChartDecidesForEachOptionOfTheBackupWhetherARestoreHasIt(t *testing.T) {
 	// The others say when backups run and what they keep. A restore has the resources of its node,
 	// needs no client key, and has restore.url and restore.encrypted for url and encryptTo.
-	others := []string{"enabled", "schedule", "keep", "keepDaily", "storage", "resources", "secretName", "url", "encryptTo"}
+	others := []string{"enabled", "schedule", "keep", "keepDaily", "pruneDamaged", "storage", "resources", "secretName", "url", "encryptTo"}
 	var access struct{ Backup map[string]yaml.Node }
 	check(t, yaml.Unmarshal([]byte(backupAccess), &access))
 	for name := range parseYAML[struct{ Backup map[string]yaml.Node }](t, "deploy/helm/tagma/values.yaml").Backup {

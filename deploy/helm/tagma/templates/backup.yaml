@@ -69,6 +69,11 @@ spec:
           {{- include "tagma.pod" . | nindent 10 }}
           # The backup also checks a 24th of the series. The prune runs only if it has found no damage.
           initContainers:
+            {{- if .Values.backup.pruneDamaged }}
+            - name: prune-damaged
+              args: [backup, prune, {{ quote $series }}, --damaged]
+              {{- include "tagma.backupContainer" . | nindent 14 }}
+            {{- end }}
             - name: backup
               args: [backup, {{ quote $series }}, --incremental, --dir=/etc/tagma/client]
               {{- include "tagma.backupContainer" . | nindent 14 }}
