@@ -7,7 +7,8 @@ package node
 //     in a file outside the group's directory, and notes whether the accused key was still current.
 //  2. It follows the node through each version of the cluster directory, also to keys that the
 //     node gives itself.
-//  3. It deletes the file when operators remove the node, or give it a new key.
+//  3. It deletes the file when operators remove the node, or give it a new key. The directory records that
+//     (directory/replacement.go), so it also works if this node was down meanwhile.
 //
 // For example, node 2 equivocates, wipes its disk and rejoins under a new key. Nodes 0, 1 and 3
 // still accuse it, and `tagma status` believes f+1 of them, until `tagma node replace 2`.
@@ -95,9 +96,9 @@ func (k *accusations) insert(a *control.Accusation) bool {
 }
 
 // add takes an item that a replica has verified against a key of node n, as s has it.
-func (k *accusations) add(s *directory.Snapshot, n *directory.Node, key auth.PublicKey, e *pbft.Evidence, wallMillis int64) {
+func (k *accusations) add(s *directory.Copy, n *directory.Node, key auth.PublicKey, e *pbft.Evidence, wallMillis int64) {
 	late := n.Key != key || n.Destroyed()
-	if n.State == directory.Removed || n.Key != key && n.ReplacedSince(key, -1) {
+	if n.State == directory.Removed || s.Replaced(key) || n.ReplacedSince(key, -1) {
 		return
 	}
 	if at, found := k.find(n.ID); found {

@@ -169,6 +169,6 @@ func (r *replica) record(e *pbft.Evidence, dropped []wire.Digest) {
 	}
 	if p := directory.NewLieProof(e, r.cfg); p != nil && dir.NodeOf(p.Accused()) != nil {
 		_, wall := r.node.readClocks()
-		r.node.accusations.add(dir.Snapshot, dir.NodeOf(p.Accused()), p.Accused(), e, wall)
+		r.node.accusations.add(dir, dir.NodeOf(p.Accused()), p.Accused(), e, wall)
 	}
 }

@@ -69,5 +69,8 @@ func (a *Accusation) Code(c *codec.Coder) {
 // Ended reports whether a directory shows that operators have removed the node or given it a new key.
 func (a *Accusation) Ended(s *directory.Snapshot) bool {
 	n := s.Node(a.Node)
-	return n != nil && s.Version > a.Version && (n.State == directory.Removed || n.ReplacedSince(a.Key, a.Renewals))
+	if n == nil || s.Version <= a.Version {
+		return false
+	}
+	return n.State == directory.Removed || s.ReplacedAfter(a.Node, a.Version) || n.ReplacedSince(a.Key, a.Renewals)
 }

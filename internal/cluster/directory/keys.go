@@ -145,6 +145,9 @@ func (d *Directory) reidentify(n *Node, next placement.Node, own bool) error {
 			return err
 		}
 		d.retireNodeKey(n)
+		if !own {
+			d.recordReplacement(n.ID, next.Key)
+		}
 	}
 	n.Node = next
 	d.updateNode(n)
@@ -154,6 +157,7 @@ func (d *Directory) reidentify(n *Node, next placement.Node, own bool) error {
 // ReplacedSince reports whether operators have given the node a new key since its row had these
 // values. Only the node's own rotations change Renewals, and each leaves it at least one interval
 // ahead. The answer is false if the node has also rotated its key itself, later or within that interval.
+// From protocol 7 on, [Snapshot.ReplacedAfter] covers those cases too.
 func (n *Node) ReplacedSince(key auth.PublicKey, renewals int64) bool {
 	return n.Key != key && (n.Renewals == renewals || n.Renewals < n.KeySince+renewalInterval)
 }

@@ -29,6 +29,7 @@ type Snapshot struct {
 	Removals    Removals
 	convictions []*Conviction    // by ID, from 1
 	standing    []*convictionIDs // by node ID; may be short, and has nil for a node that is not convicted
+	replaced    []*uint64        // by node ID: the version of its last replacement; may be short, and has nil for none
 
 	capacities []*Capacity // by node ID; may be short, and has nil for no row
 
@@ -46,6 +47,7 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 	s.Version, s.Nodes, s.Groups = version, cloneIf(touched['n'], s.Nodes), cloneIf(touched['g'], s.Groups)
 	s.support, s.capacities = cloneIf(touched[supportPrefix], s.support), cloneIf(touched[capacityPrefix], s.capacities)
 	s.convictions, s.standing = cloneIf(touched[convictionPrefix], s.convictions), cloneIf(touched[standingPrefix], s.standing)
+	s.replaced = cloneIf(touched[replacementPrefix], s.replaced)
 	retries := s.retries
 	if touched[retryPrefix] || retries == nil {
 		retries = map[string]Retry{}
@@ -114,12 +116,15 @@ func (s *Snapshot) setConvictionRow(r Row) {
 		s.convictions = setByID(s.convictions, r.Key, decodeRow[Conviction](r.Value))
 	case standingPrefix:
 		s.standing = setByID(s.standing, r.Key, decodeRow[convictionIDs](r.Value))
+	case replacementPrefix:
+		version := r.Version
+		s.replaced = setByID(s.replaced, r.Key, &version)
 	}
 }
 
 // listedRow is a row that a Snapshot keeps in a list by ID.
 type listedRow interface {
-	Node | Group | Support | Capacity | Conviction | convictionIDs
+	Node | Group | Support | Capacity | Conviction | convictionIDs | uint64
 }
 
 func cloneIf[T listedRow](changes bool, list []*T) []*T {

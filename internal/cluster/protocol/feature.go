@@ -95,13 +95,14 @@ const (
 
 // The features of version 7, which may change until it is released.
 const (
-	BoundedExtensions Feature = V7<<versionShift + iota // an outage extends a lease to a grace period after its end, and not by its TTL
-	RestoredTimers                                      // a restore converts a service's timers to the target's clock
-	FreedSpace                                          // at its quota, a machine first deletes what it can do without
-	DecodedSizes                                        // a service refuses a request that would take too much memory
-	Rollbacks                                           // a group whose states have differed makes its versions jump
-	PromptHistory                                       // a shard follows a change of table-history without a write
-	WideTransactions                                    // a transaction spans up to 256 keyspaces
+	BoundedExtensions  Feature = V7<<versionShift + iota // an outage extends a lease to a grace period after its end, and not by its TTL
+	RestoredTimers                                       // a restore converts a service's timers to the target's clock
+	FreedSpace                                           // at its quota, a machine first deletes what it can do without
+	DecodedSizes                                         // a service refuses a request that would take too much memory
+	Rollbacks                                            // a group whose states have differed makes its versions jump
+	PromptHistory                                        // a shard follows a change of table-history without a write
+	WideTransactions                                     // a transaction spans up to 256 keyspaces
+	ReplacementRecords                                   // the directory records when operators last gave each node a new key
 )
 
 // Since returns the first version that has the feature.
