@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
@@ -73,4 +74,39 @@ func TestAWatchOutlastsTheReplacementOfAMember(t *testing.T) {
 	if stats := watcher.WatchStats(); stats.Fallbacks != before || stats.Polling != 0 {
 		t.Errorf("the watch has polled: %+v, with %d fallbacks before the replacement", stats, before)
 	}
+}
+
+// A gateway's alert counts its client's suspects, so it must end without a restart.
+func TestClientStopsSuspectingAReplacedLiar(t *testing.T) {
+	t.Parallel()
+	t.Run("busy", func(t *testing.T) {
+		c := outliveLiar(t)
+		testcluster.Until(t, "the client suspects no node", func() bool {
+			mustPut(t, c, "k", "v")
+			return len(c.Suspects()) == 0
+		})
+	})
+	t.Run("idle", func(t *testing.T) {
+		testenv.LongTier(t) // an idle client asks for the directory's version once a minute
+		c := outliveLiar(t)
+		testcluster.Until(t, "the client suspects no node", func() bool { return len(c.Suspects()) == 0 })
+	})
+}
+
+// outliveLiar returns a client that has caught node 2 in a lie, after which an operator has replaced that node.
+func outliveLiar(t *testing.T) *client.Client {
+	cluster := startNodes(t, 4, map[int]string{2: "lie"})
+	c := open(t, cluster, time.Minute)
+	testcluster.Until(t, "the client suspects the liar", func() bool {
+		mustPut(t, c, "k", "v")
+		return slices.Equal(c.Suspects(), []int{2})
+	})
+	cluster.Stop(2)
+	key, err := node.Generate(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	successor := directory.Identity{Node: placement.Node{Key: key.Public(), Address: testport.Address(t)}}
+	cluster.Submit(testcluster.Admin(t, cluster.Options), &directory.ReplaceNode{ID: 2, With: successor})
+	return c
 }

@@ -187,7 +187,7 @@ func (s *Server) Run(ctx context.Context, log *slog.Logger, drain time.Duration)
 		defer cancel()
 		s.shutdown(draining)
 	})()
-	go accuse(ctx, s.client, log)
+	go accuse(ctx, s.client.Suspects, log)
 	return s.serve()
 }
 
@@ -237,7 +237,7 @@ func (s *Server) Start() (stop func()) {
 }
 
 // accuse says of every replica that it lied, once, as soon as that is known.
-func accuse(ctx context.Context, c *client.Client, log *slog.Logger) {
+func accuse(ctx context.Context, suspects func() []int, log *slog.Logger) {
 	look := time.NewTicker(time.Second)
 	defer look.Stop()
 	for said := []int(nil); ; {
@@ -246,11 +246,12 @@ func accuse(ctx context.Context, c *client.Client, log *slog.Logger) {
 			return
 		case <-look.C:
 		}
-		for _, id := range c.Suspects() {
+		now := suspects()
+		for _, id := range now {
 			if !slices.Contains(said, id) {
-				said = append(said, id)
 				log.Warn(fmt.Sprintf("replica %d contradicted f+1 others; clients got the right answer; see `tagma status`", id), "replica", id)
 			}
 		}
+		said = now // a liar's successor has the same number
 	}
 }
