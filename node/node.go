@@ -85,7 +85,7 @@ type Options struct {
 	// MetricsTLS, if set, makes the listener at Metrics use TLS. It may require client certificates.
 	MetricsTLS *tls.Config
 	// AuditLog is a file that gets one JSON line for each ordered operation and each refusal;
-	// empty for none. See docs/operating/audit.md.
+	// empty for none. See docs/operating/access.md#the-audit-log.
 	AuditLog string
 	// AuditReads adds the unordered reads to AuditLog.
 	AuditReads bool

@@ -1,8 +1,8 @@
 #!/bin/sh
-# CoreDNS answers from the gateway at ADDRESS, with what docs/guides/applications.md shows.
+# CoreDNS answers from the gateway at ADDRESS, with what docs/operating/gateway.md shows.
 set -eu
 
-dir=$1 address=$2 guide=../../../docs/guides/applications.md
+dir=$1 address=$2 guide=../../../docs/operating/gateway.md
 coredns=$(../../../scripts/conda-tool.sh coredns coredns=1.8)
 go build -C .. -o "$dir/etcdctl" go.etcd.io/etcd/etcdctl/v3
 grep '^etcdctl put /skydns/' $guide | ETCDCTL_ENDPOINTS=$address PATH=$dir:$PATH sh -e

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Traefik takes its routes from the gateway at ADDRESS, as docs/guides/applications.md shows.
+# Traefik takes its routes from the gateway at ADDRESS, as docs/operating/gateway.md shows.
 set -eu
 
 dir=$1/traefik address=$2
@@ -16,7 +16,7 @@ traefik --entrypoints.web.address="127.0.0.1:$port" --providers.etcd.endpoints="
 trap "kill $!" EXIT
 # The service is the gateway itself, which wants to be called by its own name.
 etcdctl put traefik/http/services/web/loadbalancer/passhostheader false
-grep '^etcdctl put traefik/' ../../../docs/guides/applications.md | sed "s/127.0.0.1:8080/$address/" | sh -e
+grep '^etcdctl put traefik/' ../../../docs/operating/gateway.md | sed "s/127.0.0.1:8080/$address/" | sh -e
 get() { curl -fs -o /dev/null --retry 30 --retry-delay 1 --retry-all-errors -H "Host: $1" "http://127.0.0.1:$port/version"; }
 get www.example.org
 etcdctl put traefik/http/routers/web/rule 'Host(`example.org`)'

@@ -1,8 +1,8 @@
 #!/bin/bash
-# Vault keeps its state behind three gateways, as docs/guides/applications.md shows, and outlives each of them.
+# Vault keeps its state behind three gateways, as docs/operating/gateway.md shows, and outlives each of them.
 set -eu
 
-tagma=$1/tagma demo=$1/demo dir=$1/vault guide=$PWD/../../../docs/guides/applications.md
+tagma=$1/tagma demo=$1/demo dir=$1/vault guide=$PWD/../../../docs/operating/gateway.md
 mkdir "$dir"
 if ! command -v vault >/dev/null; then
   micromamba create -q -y -p "$dir/installed" --override-channels -c conda-forge vault=2.0

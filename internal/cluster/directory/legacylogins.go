@@ -27,6 +27,8 @@ func (x *PolicyExtension) LegacyLogins() Setting {
 }
 
 // setLegacyLogins ends all logins when it turns the setting off, because any of them may be a replay.
+// A restored or recovered cluster keeps the setting, but each of its groups accepts legacy logins until it
+// first receives the cluster's settings, which then ends those logins.
 func (x *PolicyExtension) setLegacyLogins(value string, now int64) error {
 	accepted, err := ParseLegacyLogins(value)
 	if err != nil {
