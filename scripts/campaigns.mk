@@ -255,6 +255,8 @@ fleet-overload: $(FLEET_NEEDS) ## three times the hosts that the nodes' memory a
 	$(FLEET) -agents 300 -newcomers 1200 -memory 128MiB -phases overload -variants shared-key,shared-both $(ARGS)
 	$(FLEET) -agents 100 -newcomers 900 -cpus 0.2 -phases overload -variants own,shared-both $(ARGS)
 
+# First 250 hosts that share a key and an address run on a cluster that is not upgraded, and may lose leases only in
+# the restart. Then 1,000 run on an upgraded one, and a quarter may lose a lease in each phase.
 fleet-released: $(FLEET_NEEDS) ## the same faults, with hosts that use the Go client of v0.5 (TAGMA, ARGS)
 	$(FLEET_RELEASED) -agents 250 $(ARGS)
 	$(FLEET_RELEASED) -agents 1000 -upgrade -processes 10 -leases-may-end $(ARGS)

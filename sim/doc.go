@@ -28,6 +28,20 @@
 // signatures and storage and decodes every message; the faster "model" tier does
 // not. TLS, the gateway and goroutine scheduling are outside the simulation.
 //
+// # What a seed draws
+//
+// The seed determines the group's size and parameters, the faults and the Byzantine behaviour. Some faults wait for a
+// critical vote. Most runs have a hostile client with valid keys, and some have one of these:
+//
+//   - Limits on bandwidth, CPU and disk speed.
+//   - Single links that are cut, in one direction or in both.
+//   - Unscripted liars, which overhear every link, change any field of any message, and sign the result.
+//   - Selective liars, which drop, delay and change each kind of message by a pattern for each receiver.
+//   - Clocks that jump and drift up to a minute apart, or hosts that pause for up to 30 s. The run fails if two correct
+//     members still disagree on the time 15 s after the healing.
+//   - Six or nine replicas that lose a zone, so that n−q are faulty while the clients must finish their work.
+//   - Damage to the rows and trees of all replicas, which start from salvaged stores and must repair them.
+//
 // # What is checked
 //
 // The invariants are numbered in docs/internals/protocol. I1 to I8 are checked

@@ -50,6 +50,17 @@
 //   - T6 Clean: when Server.Close and the Close of every dialed link have
 //     returned, no goroutine of this package is left and no callback will run.
 //
+// # Bounds
+//
+// Sending never blocks. The accepted connections of one key share a send queue of 32 MiB, whose overflow drops frames.
+// They also share 8 MiB in the Inbox, beyond which TCP's backpressure slows only that key. An unfinished frame holds
+// memory, so a key can have only 8 frames above 64 KiB, and 64 above 4 KiB, that are being read. A peer that reads
+// nothing for 10 s is disconnected.
+//
+// A long frame travels in pieces so that short ones can pass between them, and a vote never waits for a body. Both ends
+// agree on that in the TLS handshake. congestion.go limits the pieces in flight. Package admission decides which
+// connections get a handshake, and which stay.
+//
 // # Cost of a connection
 //
 // Two goroutines and the state of TLS. It borrows a 64 KiB write buffer and a

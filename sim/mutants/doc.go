@@ -7,5 +7,53 @@
 // The unchanged code passes the same seeds. The one rule: a mutant that the
 // hunt does not catch is a hole in sim, to be closed there.
 //
-// Source: docs/internals/testing.md#mutants.
+// # Rows
+//
+// The files in checks/ have this format, and each entry of [Mutants] becomes an edit row at the place table:N.
+//
+//	file internal/cluster/group/facts.go
+//	func carried
+//	swap cfg.Size().Weak() => 1
+//
+//	mutant statements outlive their epoch
+//	scenario successive-liars => I13:
+//	file internal/cluster/group/facts.go
+//	never b.epoch != e.Epoch.Config.Epoch
+//
+// These rows say where a mutant is, and what must catch it:
+//
+//	file PATH, func NAME     the next rows are in this file or function, and a test of its package must fail
+//	by PACKAGE PATTERN       for the next rows of this file, a test that begins with the pattern must fail instead
+//	scenario NAME            one of 40 seeds of this cluster scenario must fail instead
+//	scenario NAME from SEED  the same for the 40 seeds from SEED on
+//	seeds N                  the same for N seeds of tagma sim
+//	whole-system N           the same for N seeds of make whole-system
+//	... => MESSAGE           the failure must match this regular expression
+//	mutant NAME              the rows up to the next empty line form one mutant; otherwise each row is one
+//
+// These change the source:
+//
+//	never X, always X        the condition X, copied from the source, becomes false or true
+//	never each A || B        the same for each operand in turn; also always each A && B
+//	skip X                   the statement X does not run
+//	swap X => Y              the expression X has the value Y
+//	before X => Y            the statements Y run before the statement that begins with X
+//	edit X => Y              Y replaces the text X, which occurs once in the file
+//	everywhere X => Y        Y replaces the text X in all code outside tests
+//	never#2 X                the second occurrence of X; also with the other verbs
+//
+// A row that ends with "// redundant: REASON" is exempt, because another check covers that one.
+//
+// # Verdicts
+//
+// A mutant is caught if its test fails as expected. It has SURVIVED if no test fails, and is MISNAMED if none has the
+// expected message. It is BROKEN if its row no longer applies or compiles. It is UNDECIDED if the test also fails
+// without it, fails only once in two runs, or exceeds MUTANT_TIMEOUT, which is 5m by default. A timeout counts as
+// caught only after ten times the normal CPU time.
+//
+// The mutants share one overlay, each behind a switch, and only a change outside a function body needs its own build.
+// Tests run with TIER=full, and the test or seed that last caught a mutant runs first. The hunts draw no selective
+// liars, paused hosts or lost zones, so that their seeds keep their runs.
+//
+// docs/internals/testing.md#mutants says when to add one.
 package mutants

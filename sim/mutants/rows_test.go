@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// mutant is one planted bug. The format of checks/ is in docs/internals/testing.md#mutants.
+// mutant is one planted bug. The format of checks/ is in doc.go.
 type mutant struct {
 	where, name string // an unnamed row gets its name when it is located
 	rows        []row

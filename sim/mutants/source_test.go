@@ -161,7 +161,7 @@ func readTree(root string) (sourceTree, error) {
 func (s sourceTree) locateRow(r row) (changes []change, err error) {
 	takesValue, known := map[string]bool{"never": false, "always": false, "skip": false, "swap": true, "before": true, "edit": true, "everywhere": true}[r.verb]
 	if !known || r.text == "" || !r.exact && takesValue != (r.with != "") {
-		return nil, fmt.Errorf("%q is not a row; see docs/internals/testing.md#mutants", r.verb+" "+r.text)
+		return nil, fmt.Errorf("%q is not a row; see sim/mutants/doc.go", r.verb+" "+r.text)
 	}
 	if r.verb != "everywhere" {
 		if s.files[r.file] == nil {

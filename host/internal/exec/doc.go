@@ -23,6 +23,33 @@
 //
 // The caller then sends the replies, calls [Executor.EndSlot], and takes a checkpoint if one is due.
 //
+// # Cost
+//
+// Execution is metered in cost units rather than time, so that all replicas stop at the same point. rows.go has the
+// prices, and a machine charges other work with machine.Pay. Once a batch has reached its limit, its remaining requests
+// are deferred to a later batch. Once a request has reached its own (work.go), its remaining operations are left out,
+// and the client resubmits them. Unordered reads have a budget in each round, and one that alone exceeds it is ordered
+// (read.go). A long indexed read moves to a worker (indexed.go).
+//
+// # Deferred work
+//
+// Some operations cause work after their answer. Each kind of it has a bound, and is charged to the share of a client
+// key:
+//
+//   - The expiry of leases and logins, the tombstones of large deletes, the sweep of history and the deletion of a
+//     dropped keyspace's rows go on in later slots, in which keyspaces take turns (dueturns.go). Their measured cost
+//     becomes a debt (debts.go).
+//   - Splits and defragmentations run one at a time. A split is charged by its measured cost, and a defragmentation by
+//     a fixed one.
+//   - The parts of transactions cause notices, reviews and fences, which twophase.Allowance bounds. An aborted part is
+//     charged by its links and its time, and a committed one for what exceeds the size of its writes.
+//   - A cancellation, a queue's or a pause's row, and the record of a new session are paid for in advance. A key has at
+//     most 2,048 fences in a keyspace, and newkeyspaces.go bounds the keyspaces that it begins to use.
+//   - Writes during a move are copied again, which the move's throttle bounds and charges by bytes.
+//
+// The debts and the pacing of parts (partpacer.go) are local, so they need no protocol version. A faulty replica can
+// relay requests past that pacing.
+//
 // # Protocol versions
 //
 // [Executor.Has] says whether the next slot has a protocol.Feature, and tracked.has whether the

@@ -68,8 +68,32 @@
 // It counts as in flight meanwhile, so its key's later requests wait here, and the node is not quiet. The longer latency also shrinks the client's
 // window, and the excess then waits unsent at its source (TestThreeTimesTheCapacity).
 //
+// # What a hostile party gains
+//
+// The pauses of an overloaded node leave as few as five handshakes a second. A flood without a key then needs about 300
+// networks to take every turn, and the holder of a key only 16, until that key is revoked. A key with many addresses
+// can reduce another key to its guaranteed share of the links, but no further (links.go).
+//
 // # Building blocks
 //
 // [Turns] is the queue that serves owners in rotation, and [Table] decides who gives way when a resource is used up.
 // The gateway and package host use them too. Nothing here is safe for concurrent use.
+//
+// # Limits in other packages
+//
+// Any peer may be hostile, so every resource that remote input can consume has a bound [I7]. The others are described
+// beside the code that enforces them:
+//
+//   - Package transport bounds the queues and buffers of a connection.
+//   - Package flow sizes windows and timers, and paces writes and background copies.
+//   - node/signatures.go checks requests ahead of the loop, and node/callers.go bounds the routes of replies.
+//   - In package pbft, admission.go limits what one peer may cost, quota.go and loans.go divide the pool among client
+//     keys, shares.go and rivals.go apply the shares to relayed requests, and backpressure.go waits for the store.
+//   - Package host/internal/exec meters execution, and the work that an operation causes after its answer.
+//   - In package host, serve.go, timeshare.go and transfer.go bound state transfer, and readqueue.go the reads that
+//     wait.
+//   - Package subscription bounds the memory and the work of subscriptions.
+//   - In package multihost, messenger.go limits control messages, and pagepace.go makes moves yield to clients.
+//   - In the client, package pbft/internal/session has the shared window and the rules for repeats. Package
+//     client/internal/conn batches operations (batcher.go), and allows for a lack of CPU time (stalls.go).
 package admission

@@ -25,7 +25,7 @@ const isolatedVariable = "TAGMA_LIVE_ISOLATED"
 const mixHelp = `Mix runs applications, operator commands and faults at the same time on a cluster of six
 processes in groups of four. Each seed enables half of each of those lists. With the fault zone,
 six or nine nodes form groups of six in three zones. The operator is naive, and runs the
-next steps that commands print. One model judges all runs; see docs/internals/testing.md.
+next steps that commands print. One model judges all runs; see internal/lab/model/rules.go.
 
 With --queue, the nodes run examples/queue, and the operator upgrades its logic. Such a run has the
 entries producers, workers, followers and machine-upgrade, and those that suit any machine.

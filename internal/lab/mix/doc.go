@@ -11,4 +11,38 @@
 // No entry may aim at a particular bug: the point is to draw the combinations that
 // nobody has thought of. All lies and disk damage hit one node, so every group stays within f liars.
 // Other faults stop as many nodes as a group can lose, which is two in a run with three zones.
+//
+// A campaign prefers pairs of entries that have never overlapped, and names those that remain. Concurrent campaigns can
+// share that record through --matrix. Full disks need user namespaces; without them, add --without full-disk. The fault
+// clocks uses tagma start --clock-error-file, and leaves the machine's clock alone.
+//
+// # The queue
+//
+// With --queue, the nodes start with queue-v1, a build that has only version 1 of the machine. The entry
+// machine-upgrade rolls out the second build, sometimes rolls a node back, and enables version 2. That needs every
+// node, so no fault begins until a node has learnt of it. model.Jobs requires that no job is lost or done twice, that
+// tokens rise, and that followers miss no event. At the end, a backup of version 1 must restore as a keyspace and as a
+// new cluster.
+//
+// # DynamoDB's API
+//
+// The application dynamodb uses one table through three gateways, which it also kills and pauses. Its checkers take
+// each HTTP attempt as an operation. One that gets status 500 or no answer may take effect at any later time, and some
+// attempts get a very short timeout so that this is common. They require that:
+//
+//   - the history of one item that nine callers use is linearizable;
+//   - a transfer that is repeated with its token at other gateways applies at most once, and the total stays;
+//   - a segmented scan that takes each page from any gateway returns each unchanged item once;
+//   - the stored entries of each active index equal its items, also after the index was created again beside a paused
+//     gateway.
+//
+// Here the application signs its own requests. gateway/clients/dynamomix runs the same workloads through AWS's SDK.
+//
+// # Presets
+//
+// The campaigns flips, zones, queue-upgrade, bank run and bank restore are presets (presets.go). A preset fixes the
+// entries, sizes the cluster and the load, and names what must occur. Its faults go on until that has occurred, and it
+// fails if that makes no progress for three minutes. Because it knows which faults are absent, it can require more than
+// the model does, as the help of each command says. No seed draws the entry of bank restore, because other faults would
+// change the outcomes that it expects.
 package mix

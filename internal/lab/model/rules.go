@@ -14,17 +14,34 @@ import (
 // Rule is one of the model's requirements.
 type Rule int
 
-// The rules, numbered as in docs/internals/testing.md.
+// The rules, whose numbers appear in violations.
 const (
+	// Outcomes requires that a change exists after exit code 0, and not after 1 or 2.
 	Outcomes Rule = iota + 1
+	// Durability lets only a restore, or an announced loss of their keyspace or table, drop acknowledged writes.
 	Durability
+	// Atomicity requires that snapshots, dumps and restored tables have the bank's total, until its loss is announced,
+	// and all transfers that were acknowledged since the last restore. No misuse of a transaction's parts commits half
+	// of it. Histories between restores are strictly serializable.
 	Atomicity
+	// Revocation keeps revoked clients, deleted users, ended logins and destroyed nodes out, unless the operator was
+	// told.
 	Revocation
+	// Watches requires that each change arrives once and in order, or that an error says how to go on.
 	Watches
+	// Bystanders requires that healthy groups serve puts and transactions, that valid calls are not refused as invalid,
+	// and that no node crashes. After the faults, no honest call fails beside readers, a hot key or abandoned locks. A
+	// failing call violates it only after four attempts and the time of --patience.
 	Bystanders
+	// WayBack requires that printed steps lead to a clean doctor, and that the newest backup restores.
 	WayBack
+	// Leaks requires that memory, files, connections and disk use end within bounds, and that leases, locks and
+	// deletions end. Session records are not checked.
 	Leaks
+	// AuditLogs requires that correct nodes have each ordered line once and alike, or mark the gap.
 	AuditLogs
+	// Margin takes tagma status at its word while no node lies. If it says that every group can lose k replicas, or
+	// that the cluster survives a zone, those nodes may stop, and 32 puts in a row then take at most 10 s.
 	Margin
 )
 

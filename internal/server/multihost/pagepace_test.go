@@ -64,7 +64,8 @@ func TestSlowSourceRestsBetweenPagesForItsClients(t *testing.T) {
 	m.expectOffer("once the node keeps up", loadMemory, 2)
 }
 
-// The thresholds are those in docs/internals/flow-control.md.
+// A node counts as slow for 10 s after a round or a sync has taken 130 ms, or after its waits
+// for the CPU have averaged about 30 ms.
 func TestOnlySlowSourceRests(t *testing.T) {
 	for name, x := range map[string]struct {
 		step, wait pbft.Ticks

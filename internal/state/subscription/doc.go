@@ -36,6 +36,20 @@
 //
 // A change of members ends it only at the replicas that leave; see [Subscriber.Follow].
 //
+// # Bounds
+//
+// A subscription causes work when others write, and not when its client asks, so a replica bounds it apart from
+// requests and reads:
+//
+//   - Subscriptions take about 1.5 KiB each, and together an eighth of the group's write buffers, or at least 2 MiB. At
+//     that limit, the key with the most loses its newest ones if it has clearly more than the newcomer's. Otherwise the
+//     newcomer is refused.
+//   - Events that await an acknowledgement take a quarter of the write buffers, or at least 8 MiB. At that limit, the
+//     key with the largest backlog loses its slowest subscriptions.
+//   - A subscription ends when its backlog exceeds four windows, or before a revision that exceeds 15/16 of its window.
+//     It also ends if it selects more than its keyspace captures in a slot (topic.go).
+//   - Each key has a token bucket for matching, hashing and sending events, and for checking rights (accounts.go).
+//
 // # Invariants
 //
 //   - Only committed batches feed a hub, and a hub affects no result, row or cost [I4].

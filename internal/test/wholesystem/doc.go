@@ -13,4 +13,24 @@
 // recur, so it keeps the history of its calls and the logs of its nodes.
 //
 // A new feature adds an entry to workloads or to changes, in plan.go.
+//
+// # What a seed draws
+//
+//   - The cluster has one to three groups on four to six nodes, and mostly a liar. Some have six or nine nodes in three
+//     zones, of which two in turn lose power, packets or disks while every workload must go on.
+//   - Some or all nodes lose power, mostly in the middle of a sync. Meanwhile links are cut, slowed and reset.
+//   - Every run has keys and watches through both APIs, and transactions across groups. Some add other workloads, or a
+//     fleet of up to 100 clients that must lose neither a lease nor a watch.
+//   - Nodes are replaced, added and drained. Groups grow, a keyspace moves, a key is revoked, the protocol is upgraded,
+//     and backups are restored.
+//
+// The faults last for 30 s, and the fourth phase may take 90 s. No correct node may log an error, and no goroutine may
+// remain.
+//
+// # What is left out
+//
+// Connections are queues in memory, and the WAL and the stores are on storage.CrashFS. Computing and syncing take no
+// virtual time, so a run shows neither overload nor a slow disk. A node's key, its other small files and backups are on
+// the real disk, where no power loss affects them. Key rotation and the recovery of lost groups use the real disk for
+// the WAL too, and are left out.
 package wholesystem

@@ -34,8 +34,8 @@ const inPlane = "internal/server/multihost."
 var outsidePlane = []string{"host", "sim", "placement", inPlane + "Options", inPlane + "Joined", inPlane + "executed",
 	"internal/cluster/directory.Copy", "internal/cluster/directory.Epoch", "pbft/internal/message.Config", "pbft/internal/message.Stable"}
 
-// buffers are the types of package multihost that have a bound of their own, as
-// docs/internals/flow-control.md#between-nodes states it.
+// buffers are the types of package multihost that have a bound of their own: the pages of moves, the
+// notices of unknown transactions, unverified rows of the directory, and the routes of coordinated calls.
 var buffers = []struct {
 	name  string
 	bound func(*node) int

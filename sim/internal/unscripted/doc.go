@@ -11,4 +11,15 @@
 //
 // The package knows the layout of messages, but nothing of how a replica treats them. Keep it
 // so: a rule aimed at a known fault belongs in a directed test.
+//
+// # Selective liars
+//
+// A Saboteur also controls state transfer, replies, subscriptions, control messages, clock polls and link probes. For
+// each kind and receiver it keeps a habit: a cycle of up to four moves, each of which passes, drops, delays or changes
+// a message. Habits last for seconds or for ever, because a retry defeats a lie that is told only once. It also forges
+// messages of every kind, including those that only tools send.
+//
+// The kinds come from the tables of packages pbft and control, so the liars cover a new message without any change.
+// TestEveryFamilyOfFramesIsKnown fails if the source builds a frame outside those tables, and
+// cluster.TestLiarsTouchEveryKind if simulated runs leave a kind out.
 package unscripted
