@@ -42,6 +42,7 @@ func TestTree(t *testing.T) {
 		{"links", CheckLinks(tree)},
 		{"doc paths", CheckDocPaths(tree)},
 		{"shown", CheckShown(tree)},
+		{"guarantees", CheckGuarantees(tree)},
 	} {
 		t.Run(check.name, func(t *testing.T) {
 			for _, line := range check.bad {

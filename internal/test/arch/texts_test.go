@@ -75,3 +75,19 @@ func TestShown(t *testing.T) {
 	)
 	want(t, CheckShown(tr), attacks+":4: names the test kv.TestB", attacks+":5: names no test", attacks+":6: names no test")
 }
+
+func TestGuarantees(t *testing.T) {
+	tr := tree(t,
+		"docs/a.md", "It holds. <!-- Test: kv.TestA, exec.FuzzB,\n  host/internal/exec.FuzzB, fleet.TestC -->\n"+
+			"It does not. <!-- Test: kv.TestA, kv.TestB --> Nor this. <!--Tests: host.FuzzB-->\n"+
+			"<!-- Test: kv.helper -->\n<!-- Test: TestA -->\n<!-- Test: -->\n"+
+			"Write `<!-- Test: kv.TestName -->`, or\n```\n<!-- Test: kv.TestName -->\n```\n",
+		"kv/a.go", "package kv\nfunc TestB() {}\n",
+		"kv/a_test.go", "package kv\nfunc TestA() {}\nfunc helper() {}\n",
+		"host/internal/exec/a_test.go", "package exec\nfunc FuzzB() {}\n",
+		"bench/go.mod", "module bench\n",
+		"bench/fleet/a_test.go", "package fleet\nfunc TestC() {}\n",
+	)
+	want(t, CheckGuarantees(tr), `docs/a.md:3: names the test "kv.TestB"`, `docs/a.md:3: names the test "host.FuzzB"`,
+		`docs/a.md:4: names the test "kv.helper"`, `docs/a.md:5: names the test "TestA"`, `docs/a.md:6: names the test ""`)
+}
