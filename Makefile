@@ -40,8 +40,9 @@ build: ## bin/tagma, static
 demo: build ## a cluster of four replicas on this machine
 	bin/tagma demo
 
-docs: ## regenerate docs/reference/cli.md from the commands' help
-	$(GO) test -count=1 ./internal/cli -run '^TestReference$$' -update-reference
+GENERATORS := ./internal/cli ./internal/server/auditlog ./internal/test/reference
+docs: ## regenerate the generated pages of the manual from the code
+	$(GO) test -count=1 $(GENERATORS) -run '^TestReference' -update-reference
 
 release: ## archives, Debian packages, images, the chart and checksums in dist; publishes nothing (ARCHES)
 	scripts/release.sh $(ARCHES)

@@ -76,10 +76,10 @@ func (m clusterMetrics) Collect(out chan<- prometheus.Metric) {
 	export(gauge, "etcd_mvcc_db_total_size_in_bytes", "Size of the keyspace on one replica, with space that is not reclaimed yet.", totalSize(u.Usage))
 	export(gauge, "etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes that count against the keyspace's quota.", u.Bytes)
 	if u.QuotaBytes > 0 {
-		export(gauge, "etcd_server_quota_backend_bytes", "The keyspace's quota.", u.QuotaBytes)
+		export(gauge, "etcd_server_quota_backend_bytes", "The keyspace's quota, if it has one.", u.QuotaBytes)
 	}
 	cfg := m.client.Config()
-	export(counter, "etcd_server_leader_changes_seen_total", "View changes of the keyspace's group.", m.views.observe(cfg.Group, cfg.Epoch, u.View))
+	export(counter, "etcd_server_leader_changes_seen_total", "View changes of the keyspace's group, starting at its view at the first scrape.", m.views.observe(cfg.Group, cfg.Epoch, u.View))
 	export(gauge, "etcd_server_proposals_committed_total", "Batches that the group has committed and executed.", u.Executed)
 	export(gauge, "etcd_server_proposals_applied_total", "Batches that the group has executed.", u.Executed)
 }
@@ -89,7 +89,7 @@ func (m clusterMetrics) Collect(out chan<- prometheus.Metric) {
 func totalSize(u client.Usage) int64 { return max(u.Bytes, u.DiskBytes) }
 
 // withSizes adds the keyspace's sizes to a Status. They are at least 1, since etcdctl
-// divides by them, and stay at that if fewer than f+1 replicas tell.
+// divides by them, and stay at that if fewer than f+1 replicas tell. At a shared quota, DbSizeQuota equals DbSizeInUse.
 func (g *Gateway) withSizes(ctx context.Context, r *pb.StatusResponse) *pb.StatusResponse {
 	u, _ := g.vitals.space.get(ctx, Timeout) // alarms has just asked
 	r.DbSize, r.DbSizeInUse, r.DbSizeQuota = max(totalSize(u.Usage), 1), max(u.Bytes, 1), u.QuotaBytes

@@ -13,7 +13,7 @@ import (
 func (g *Gateway) newSeries() prometheus.Collector {
 	reads := func(how string, count func() uint64) prometheus.Collector {
 		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "tagma_gateway_reads_total",
-			Help: "Reads, by whether a quorum agreed at once or the read went through consensus.", ConstLabels: prometheus.Labels{"how": how},
+			Help: "Reads, by whether a quorum agreed at once (agreed) or the read went through consensus (ordered).", ConstLabels: prometheus.Labels{"how": how},
 		}, func() float64 { return float64(count()) })
 	}
 	r := prometheus.NewRegistry()
@@ -39,12 +39,12 @@ func (p *process) metrics(keyspaces ...prometheus.Collector) http.Handler {
 		gauge("tagma_gateway_lying_replicas", "Replicas that contradicted f+1 others.", func() int { return len(p.client.Suspects()) }))
 	for l := range limits {
 		r.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "tagma_gateway_refused_total",
-			Help: "Calls, connections and tokens that were refused, by the limit that they met.", ConstLabels: prometheus.Labels{"limit": limitNames[l].label},
+			Help: "Calls, connections and tokens that were refused, by the limit that they met: memory, connections, logins or tokens.", ConstLabels: prometheus.Labels{"limit": limitNames[l].label},
 		}, func() float64 { return float64(p.table.refused[l].Load()) }))
 	}
 	for _, l := range []limit{memoryLimit, connectionLimit, tokenLimit} {
 		r.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "tagma_gateway_evicted_total",
-			Help: "Connections and tokens that had to make room for others, by the limit that was reached.", ConstLabels: prometheus.Labels{"limit": limitNames[l].label},
+			Help: "Connections and tokens that had to make room for others, by the limit that was reached: memory, connections or tokens.", ConstLabels: prometheus.Labels{"limit": limitNames[l].label},
 		}, func() float64 { return float64(p.table.evicted[l].Load()) }))
 	}
 	r.MustRegister(subscriptionMetrics(p.client)...)

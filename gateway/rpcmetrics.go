@@ -37,7 +37,7 @@ func (m *rpcMetrics) register(r prometheus.Registerer, server *grpc.Server) {
 	}
 	m.received = counters("etcd_network_client_grpc_received_bytes_total", "Bytes of messages from gRPC clients.").WithLabelValues()
 	m.sent = counters("etcd_network_client_grpc_sent_bytes_total", "Bytes of messages to gRPC clients.").WithLabelValues()
-	started := counters("grpc_server_started_total", "Calls that have started.", labels...)
+	started := counters("grpc_server_started_total", "Calls that have started. Compressed calls, which are refused, are not counted.", labels...)
 	handled := counters("grpc_server_handled_total", "Calls that have ended, by status.", append(labels, "grpc_code")...)
 	received := counters("grpc_server_msg_received_total", "Messages from clients.", labels...)
 	sent := counters("grpc_server_msg_sent_total", "Messages to clients.", labels...)

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// The tokens in use may take a thirty-second of the memory budget, beside it, but are never limited to fewer than minTokens.
+	// The tokens in use may take one part in tokenShare of the memory budget, beside it, but are never limited to fewer than minTokens.
+	tokenShare = 32
 	tokenBytes = 512
 	minTokens  = 1 << 14
 )
@@ -34,7 +35,7 @@ type cachedToken struct {
 }
 
 func newTokenCache(b *budget, log *limitLog) *tokenCache {
-	return &tokenCache{limit: int(min(max(b.limit/32/tokenBytes, minTokens), 1<<30)), log: log, all: map[string]*list.Element{}, byUser: map[string]*list.List{}}
+	return &tokenCache{limit: int(min(max(b.limit/tokenShare/tokenBytes, minTokens), 1<<30)), log: log, all: map[string]*list.Element{}, byUser: map[string]*list.List{}}
 }
 
 // add notes a valid token.

@@ -35,19 +35,19 @@ func (u *users) feedMetrics() []prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(of(u.feedStats())) })
 	}
 	return []prometheus.Collector{
-		gauge("tagma_gateway_watchers", "Watchers, waiting locks and observers.", func(s feedStats) int64 { return s.watchers }),
-		gauge("tagma_gateway_watch_ranges", "Key ranges to which the gateway subscribes for them.", func(s feedStats) int64 { return s.ranges }),
-		gauge("tagma_gateway_watch_cache_bytes", "Memory for their recent events.", func(s feedStats) int64 { return s.cachedBytes }),
-		gauge("tagma_gateway_watch_lag_revisions", "Revisions by which the slowest of them is behind the gateway.", func(s feedStats) int64 { return s.lag }),
+		gauge("tagma_gateway_watchers", "Watchers, waiting locks and observers. The watch of a table counts once for each shard.", func(s feedStats) int64 { return s.watchers }),
+		gauge("tagma_gateway_watch_ranges", "Key ranges to which the gateway subscribes for its watchers.", func(s feedStats) int64 { return s.ranges }),
+		gauge("tagma_gateway_watch_cache_bytes", "Memory for the recent events of watched keys.", func(s feedStats) int64 { return s.cachedBytes }),
+		gauge("tagma_gateway_watch_lag_revisions", "Revisions by which the slowest watch stream is behind the gateway.", func(s feedStats) int64 { return s.lag }),
 	}
 }
 
 // subscriptionMetrics returns the metrics of a client's subscriptions, in all its keyspaces.
 func subscriptionMetrics(c *client.Client) []prometheus.Collector {
 	return []prometheus.Collector{
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "tagma_gateway_subscriptions", Help: "Subscriptions through which the replicas push events."},
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "tagma_gateway_subscriptions", Help: "Subscriptions through which the replicas push events: one for each user who watches, in the keyspace and in each shard of a table."},
 			func() float64 { return float64(c.WatchStats().Subscriptions) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "tagma_gateway_subscriptions_polling", Help: "Subscriptions in whose place the gateway reads after every write."},
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "tagma_gateway_subscriptions_polling", Help: "Subscriptions in whose place the gateway reads after every write. Investigate if it stays above 0."},
 			func() float64 { return float64(c.WatchStats().Polling) }),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "tagma_gateway_subscription_fallbacks_total", Help: "Times that a subscription ended or did not open, so that the gateway polled."},
 			func() float64 { return float64(c.WatchStats().Fallbacks) }),

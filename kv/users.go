@@ -19,12 +19,18 @@ const (
 	maxRules = 1 << 14 // bytes of a role's permissions
 )
 
+// The same limits from protocol 2 on.
+const (
+	maxRolesRaised = 256
+	maxRulesRaised = 256 << 10
+)
+
 // ruleLimits returns maxRoles and maxRules, which protocol 2 raises.
 func (s *store) ruleLimits() (roles, bytes int) {
 	if !protocol.Has(s.protocol, protocol.LargeOperations) {
 		return maxRoles, maxRules
 	}
-	return 256, 256 << 10
+	return maxRolesRaised, maxRulesRaised
 }
 
 // Rows of access rules. Names stand after their length, a byte.

@@ -13,6 +13,9 @@ import (
 // minAuditQueue holds several of the largest batches, in bytes.
 const minAuditQueue = 32 << 20
 
+// auditQueueShare divides the memory budget to give the size of the queue.
+const auditQueueShare = 16
+
 // openAudit opens the audit log, if the options name one. The data directory must be locked.
 func (n *Node) openAudit() (err error) {
 	o := &n.o
@@ -20,7 +23,7 @@ func (n *Node) openAudit() (err error) {
 		return nil
 	}
 	n.audit, err = auditlog.Open(auditlog.Options{Path: o.AuditLog, Dir: o.Dir, Reads: o.AuditReads, Reopen: o.AuditReopen,
-		QueueBytes: max(minAuditQueue, int(o.Memory/16)), Cluster: n.folder.Genesis.ID(), Node: n.folder.ID, Machine: o.Machine, Log: o.Log})
+		QueueBytes: max(minAuditQueue, int(o.Memory/auditQueueShare)), Cluster: n.folder.Genesis.ID(), Node: n.folder.ID, Machine: o.Machine, Log: o.Log})
 	n.peers.refused = func(e transport.Event) {
 		n.audit.Observed(0, trail.Event{Kind: trail.Connection, Refusal: trail.Denied, Client: e.Key, Op: []byte(e.Addr)})
 	}

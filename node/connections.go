@@ -17,7 +17,7 @@ var (
 	connectionsDesc = prometheus.NewDesc("tagma_connections", "Accepted connections that have proven an allowed key.", nil, nil)
 	maxLinksDesc    = prometheus.NewDesc("tagma_connections_limit", "Connections that the memory budget allows. Keys with at most 64 each may exceed it, and the limit on open files may allow fewer.", nil, nil)
 	waitingDesc     = prometheus.NewDesc("tagma_connections_waiting", "Connections that wait for their handshake.", nil, nil)
-	refusedDesc     = prometheus.NewDesc("tagma_connections_refused_total", "Connections that were refused because the node was full or overloaded, or got no turn for a handshake.", []string{"reason"}, nil)
+	refusedDesc     = prometheus.NewDesc("tagma_connections_refused_total", "Connections that were refused because the node was full (at-capacity) or short of CPU time (overloaded), or that got no turn for a handshake (handshake-rate), which includes floods without a key.", []string{"reason"}, nil)
 	displacedDesc   = prometheus.NewDesc("tagma_connections_displaced_total", "Established connections that were closed to make room for others.", nil, nil)
 )
 

@@ -48,6 +48,6 @@ func (r *replica) logCopy(now time.Time) {
 }
 
 func collectCopy(s series, c control.Copy) {
-	s.gauge("tagma_copy_bytes", "Bytes that the current state transfer has copied; 0 if there is none.", float64(c.Bytes))
+	s.gauge("tagma_copy_bytes", "Bytes that the current state transfer has copied, also on a node that is about to join; 0 if there is none.", float64(c.Bytes))
 	s.gauge("tagma_copy_remaining_seconds", "Estimated time until the replica has caught up; 0 if it is unknown.", float64(c.SecondsLeft))
 }

@@ -157,7 +157,7 @@ func (r replicaSnapshot) collect(s series) {
 	s.gauge("tagma_view", "Current view number.", float64(r.report.View))
 	s.gauge("tagma_epoch", "Version of the group's membership.", float64(r.epoch))
 	s.gauge("tagma_protocol_version", "Protocol version in force.", float64(r.protocol))
-	s.gauge("tagma_machine_version", "Version of the state machine's logic in force.", float64(r.machine))
+	s.gauge("tagma_machine_version", "Version of the state machine's logic in force; 1 for the key-value store.", float64(r.machine))
 	s.flag("tagma_primary", "Whether this replica is the primary of its view.", r.primary)
 	collectReady(s, r.report.Active && r.report.State == "")
 	s.flag("tagma_states_differ", "Whether the signed state roots of a slot rule out a quorum, so that the group does not serve.", r.statesDiffer)
@@ -176,12 +176,12 @@ func (r replicaSnapshot) collect(s series) {
 	s.emit("tagma_splits_total", "Shards that this replica has split.", prometheus.CounterValue, float64(r.splits))
 	s.emit("tagma_splits_abandoned_total", "Splits whose copies this replica has deleted instead.", prometheus.CounterValue, float64(r.abandonedSplits))
 	s.emit("tagma_split_bytes_total", "Bytes that this replica has copied for splits.", prometheus.CounterValue, float64(r.splitBytes))
-	s.emit("tagma_transaction_commits_total", "Transactions across keyspaces that the group has committed as their coordinator.", prometheus.CounterValue, float64(r.transactions.Commits))
-	s.emit("tagma_transaction_aborts_total", "Transactions across keyspaces that the group has aborted as their coordinator.", prometheus.CounterValue, float64(r.transactions.Aborts))
+	s.emit("tagma_transaction_commits_total", "Transactions across keyspaces that the group has committed as their coordinator, with either branch. Every replica counts each.", prometheus.CounterValue, float64(r.transactions.Commits))
+	s.emit("tagma_transaction_aborts_total", "Transactions across keyspaces that the group has aborted as their coordinator, including each attempt that a client repeats after a conflict.", prometheus.CounterValue, float64(r.transactions.Aborts))
 	s.emit("tagma_transaction_conflicts_total", "Parts of transactions that the group has refused for a lock, a lost group, a waiting operation, a snapshot, a split or a backup.", prometheus.CounterValue, float64(r.transactions.Conflicts))
-	s.emit("tagma_lock_waits_total", "Times that an ordered operation had to wait for a lock or a snapshot.", prometheus.CounterValue, float64(r.transactions.Waits))
-	s.gauge("tagma_oldest_lock_seconds", "Age of the oldest lock of a transaction; 0 if there is none.", float64(r.oldestLockMillis)/1000)
-	s.gauge("tagma_clock_correction_seconds", "What this replica adds to its host's clock to get the group's time.", float64(r.correctionMillis)/1000)
+	s.emit("tagma_lock_waits_total", "Times that an ordered operation had to wait for a lock or a snapshot. Unordered reads are not counted.", prometheus.CounterValue, float64(r.transactions.Waits))
+	s.gauge("tagma_oldest_lock_seconds", "Age of the oldest lock of a transaction, among a bounded sample; 0 if there is none.", float64(r.oldestLockMillis)/1000)
+	s.gauge("tagma_clock_correction_seconds", "What this replica adds to its host's clock to get the group's time; 0 while the clocks agree.", float64(r.correctionMillis)/1000)
 	s.emit("tagma_state_transfer_bytes_total", "Bytes of state fetched from peers.", prometheus.CounterValue, float64(r.fetchedBytes))
 	for id, accused := range r.accused {
 		s.with("peer", strconv.Itoa(id)).flag("tagma_peer_accused", "Whether this replica holds evidence against a member.", accused)
@@ -199,12 +199,12 @@ func collectTraffic(s series, t control.PeerTraffic) {
 	}
 	s.gauge("tagma_link_queue_bytes", "Bytes in the send queues.", float64(t.QueuedBytes))
 	s.emit("tagma_link_dropped_frames_total", "Frames that a full send queue refused.", prometheus.CounterValue, float64(t.DroppedFrames))
-	s.emit("tagma_link_retransmitted_bytes_total", "Bytes that TCP sent again.", prometheus.CounterValue, float64(t.RetransmittedBytes))
+	s.emit("tagma_link_retransmitted_bytes_total", "Bytes that TCP sent again (Linux only).", prometheus.CounterValue, float64(t.RetransmittedBytes))
 	for direction, f := range map[string]control.Flow{"out": t.Out, "in": t.In} {
 		d := s.with("direction", direction)
-		d.emit("tagma_link_bytes_total", "Bytes carried, including those of TLS.", prometheus.CounterValue, float64(f.Bytes))
-		d.emit("tagma_link_busy_seconds_total", "Time spent waiting for the network.", prometheus.CounterValue, float64(f.BusyMicros)/1e6)
-		d.gauge("tagma_link_wait_seconds", "Longest recent time that a frame spent in a send queue, or took to arrive.", float64(f.WaitMicros)/1e6)
+		d.emit("tagma_link_bytes_total", "Bytes sent (out) and received (in), including those of TLS.", prometheus.CounterValue, float64(f.Bytes))
+		d.emit("tagma_link_busy_seconds_total", "Time spent waiting for the network. Its rate is near 1 on a saturated link. For clients it counts at most 1 s for each 16 KiB.", prometheus.CounterValue, float64(f.BusyMicros)/1e6)
+		d.gauge("tagma_link_wait_seconds", "Longest time that a frame of the last 5 to 10 s spent in a send queue, or took to arrive. On Linux it includes the network's queueing delay from 20 ms on.", float64(f.WaitMicros)/1e6)
 	}
 }
 

@@ -207,7 +207,7 @@ func (s *signatures) checks() (ahead, later int) {
 }
 
 var (
-	checksDesc = prometheus.NewDesc("tagma_request_signature_checks_total", "Signature checks of requests, by where they ran: on a link's goroutine, or under the loop lock.", []string{"where"}, nil)
+	checksDesc = prometheus.NewDesc("tagma_request_signature_checks_total", "Signature checks of requests, by where they ran: on any core (link), or under the node's one lock (loop).", []string{"where"}, nil)
 	tablesDesc = prometheus.NewDesc("tagma_signature_tables", "Active keys whose signatures are checked with a precomputed table.", nil, nil)
 )
 

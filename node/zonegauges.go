@@ -18,8 +18,8 @@ type zoneCounts struct {
 func collectZones(all series, s *directory.Snapshot, connected map[int]bool) {
 	for name, z := range countZones(s, connected) {
 		zone := all.with("zone", name)
-		zone.gauge("tagma_zone_nodes", "Nodes of the zone, without those that are being drained or removed.", float64(z.nodes))
-		zone.gauge("tagma_zone_nodes_down", "Those of them that group 0 records as down, or that this node cannot connect to.", float64(z.down))
+		zone.gauge("tagma_zone_nodes", "Nodes of the zone, without those that are being drained or removed. Only members of group 0 report on zones.", float64(z.nodes))
+		zone.gauge("tagma_zone_nodes_down", "Nodes of the zone that group 0 records as down, or that this node cannot connect to.", float64(z.down))
 		zone.gauge("tagma_zone_outage_stops_groups", "Groups that would have no quorum if the zone stopped now.", float64(z.stops))
 	}
 }

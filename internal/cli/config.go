@@ -101,8 +101,7 @@ func requestSetting(founded int) setting {
 	return setting{"request", fmt.Sprintf("%s, %d", input.Size(limit), pbft.MaxOperations), false, meaning}
 }
 
-// settings is the table of docs/reference/configuration-and-limits.md, for a cluster that was founded
-// with the given protocol version.
+// settings is what config explain prints for a cluster that was founded with the given protocol version.
 func settings(p client.GenesisParams, founded int) []setting {
 	number := func(n int) string { return strconv.Itoa(n) }
 	ticks := func(n int) string {

@@ -17,7 +17,7 @@ type etcdAdvice struct {
 }
 
 // otherEtcdFlags are refused, even where they would do no harm, so that none that matters for
-// security can go unnoticed. docs/reference/etcd-flags.md has the same rows.
+// security can go unnoticed. docs/reference/etcd-flags.md is generated from these rows.
 var otherEtcdFlags = []etcdAdvice{
 	{"config-file",
 		"use `--config`, with a YAML file whose keys are the names of this command's flags"},

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -69,14 +68,9 @@ func TestEtcdManifests(t *testing.T) {
 	}
 }
 
-func TestReferenceHasEtcdsFlags(t *testing.T) {
-	guide, commands := readText(t, "../../docs/reference/etcd-flags.md"), leaves(new(app).root())
-	var rows []string
-	for etcds, own := range etcdAliases {
-		rows = append(rows, fmt.Sprintf("| `--%s` | `--%s` |\n", etcds, own))
-	}
+func TestAdviceForEtcdsFlagsNamesWhatExists(t *testing.T) {
+	commands := leaves(new(app).root())
 	for _, row := range otherEtcdFlags {
-		rows = append(rows, fmt.Sprintf("| `--%s` | %s |\n", strings.ReplaceAll(row.flags, " ", "`, `--"), row.instead))
 		for _, m := range regexp.MustCompile("`(?:tagma (start|gateway) )?--([a-z-]+)`").FindAllStringSubmatch(row.instead, -1) {
 			if command := cmp.Or(m[1], "gateway"); commands[command].Flag(m[2]) == nil {
 				t.Errorf("the advice for %s names a flag that %s lacks: %s", row.flags, command, m[2])
@@ -84,17 +78,6 @@ func TestReferenceHasEtcdsFlags(t *testing.T) {
 		}
 		if _, setting, ok := strings.Cut(row.instead, "config set "); ok && !strings.Contains(commands["config set"].Long, " "+strings.TrimSuffix(setting, "`")+" ") {
 			t.Errorf("the advice for %s names an unknown setting", row.flags)
-		}
-	}
-	if got := strings.Count(guide, "\n| `--"); got != len(rows) {
-		t.Errorf("the guide has %d rows, want %d", got, len(rows))
-	}
-	for _, name := range gatewayOnlyEtcdFlags {
-		rows = append(rows, "`--"+name+"`")
-	}
-	for _, row := range rows {
-		if !strings.Contains(guide, row) {
-			t.Errorf("the guide lacks %s", row)
 		}
 	}
 }

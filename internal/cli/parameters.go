@@ -17,10 +17,16 @@ import (
 	"github.com/tagma-db/tagma/internal/tool/governance"
 )
 
+// defaultSettings lists the settings of a new cluster.
+func defaultSettings() []directory.Setting {
+	p := directory.FirstPolicy(protocol.Newest)
+	_ = p.Set(directory.ShardBytesName, founding.ShardBytes) // a valid constant
+	return slices.Concat(p.List(), p.LoginSettings(), []directory.Setting{directory.Removals{Enabled: true}.Setting()})
+}
+
 func (a *app) configSetCmd() *cobra.Command {
 	help, defaults := "Set changes one parameter on all nodes, without a restart. The parameters are:\n", directory.FirstPolicy(protocol.Newest)
-	_ = defaults.Set(directory.ShardBytesName, founding.ShardBytes) // a valid constant
-	for _, s := range slices.Concat(defaults.List(), defaults.LoginSettings(), []directory.Setting{directory.Removals{Enabled: true}.Setting()}) {
+	for _, s := range defaultSettings() {
 		help += fmt.Sprintf("\n  %-18s %s (default %s)", s.Name, s.Help, cmp.Or(s.Value, "none"))
 	}
 	help += `

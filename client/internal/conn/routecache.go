@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	routesFile     = "routes"
-	operatorsFile  = "operators" // the certified policy in which the operators or their threshold last changed
+	routesFile     = "routes"    // the last few signed answers to which group stores a keyspace, with the addresses of that group's nodes
+	operatorsFile  = "operators" // the signed policy in which the operators, or the number of them who must sign, last changed
 	maxSavedRoutes = 8
 	maxRoutesBytes = 16 << 20
 )

@@ -12,6 +12,7 @@ import (
 )
 
 // loginAllowance is how many bytes beyond the quota logins may use, because deleting keys needs one.
+// At a shared quota it counts from zero, so a keyspace that stores more than this has none left.
 const loginAllowance = 8 << 20
 
 // executeLimited runs one operation of the machine on metered rows, within call.Limits.
@@ -19,6 +20,7 @@ const loginAllowance = 8 << 20
 //
 // The write that reaches the quota is accepted, and none after it. A keyspace thus
 // refuses either all growth or none, which is what etcd's NOSPACE alarm reports.
+// The records of sessions do not count towards the quota, because they are bounded and expire.
 func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte, pbft.ReplyStatus) {
 	u, limits := rows.usage, call.Limits
 	if u == nil {

@@ -25,4 +25,22 @@
 // A root that may not change its IDs, as in a container without CAP_SETUID, stays root. One that could
 // not go on using another user's files, for lack of CAP_DAC_OVERRIDE, keeps those that it creates.
 // A test in internal/test/arch keeps the product's code from calling these functions of os directly.
+//
+// # What an administrator sees
+//
+// On Linux, you can run any command with `sudo` on the directory of a service, without leaving files
+// that the service cannot open. The same holds for a Go program that runs as root.
+//
+//   - A new file or directory gets the owner and the group of the directory in which it appears. That
+//     includes backups and new keys, so keep anything that only root may read in a directory that root owns.
+//   - Do not name a new directory in a place where others can write, such as `/tmp`, or below another
+//     user's directory. Another user could create it first, and would then own the files in it.
+//   - The copy of an existing private key goes only to the owner of the original. So if `restore` or
+//     `recover quorum` creates a cluster in another user's directory, its subdirectory `operator` stays
+//     root's. Use `chown -R` if you mean to hand that key over.
+//   - A new file stays root's if the directory's owner may not write there. It may also do so in a container
+//     that lacks one of `CAP_CHOWN`, `CAP_DAC_OVERRIDE`, `CAP_FOWNER`, `CAP_SETUID` and `CAP_SETGID`.
+//   - Root follows another user's symbolic link only with that user's rights, and temporary copies behind
+//     it belong to that user. If you get "permission denied" for a link that you trust, name its target
+//     instead. Without `CAP_SETUID`, root follows all links with its own rights.
 package asowner

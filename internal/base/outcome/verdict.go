@@ -16,11 +16,11 @@ import (
 
 // Exit codes.
 const (
-	ExitDone    = 0
-	ExitFailed  = 1 // nothing has changed
-	ExitUsage   = 2 // likewise
-	ExitUnknown = 3 // something has changed, or may still change
-	ExitBad     = 4 // a check has printed its answer, which is bad
+	ExitDone    = 0 // the command succeeded
+	ExitFailed  = 1 // it failed, and changed nothing. A server also exits with it when it fails while serving, and `lock` when its command fails or it loses the lock
+	ExitUsage   = 2 // the command line was wrong, and nothing has changed
+	ExitUnknown = 3 // the outcome is unknown, or the command failed after it had changed the cluster or a file, if only in printing its answer. The error says which
+	ExitBad     = 4 // a check ran, and has printed the problem that it found, as in `status`, `verify` or `sim`
 )
 
 var (

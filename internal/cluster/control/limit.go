@@ -5,13 +5,13 @@ type Limit uint8
 
 // The limits.
 const (
-	LimitSessions        Limit = iota // a new session waits, because all those of its key are in use
-	LimitSessionResults               // cached results were dropped before their client acknowledged them
-	LimitPendingRequests              // a request was answered Busy
-	LimitWaitingReads                 // a read found no room to wait in, and must come again
-	LimitSubscriptions                // a subscription was refused or ended for lack of memory or time
-	LimitPollingWatches               // a watch that polls was refused or dropped
-	LimitWriteRate                    // requests wait, because checkpoints are behind
+	LimitSessions        Limit = iota // a new client waits, because all sessions of its key are in use
+	LimitSessionResults               // results are dropped before their client has acknowledged them, so a write whose reply was lost has an unknown outcome
+	LimitPendingRequests              // a request is answered Busy, and its client retries until its deadline
+	LimitWaitingReads                 // a read is not queued, and its client retries until its deadline
+	LimitSubscriptions                // a subscription is refused or ended. The watch polls meanwhile, and subscribes again
+	LimitPollingWatches               // a watch that polls is refused or dropped, and learns of changes a few seconds late
+	LimitWriteRate                    // writes wait, because checkpoints are behind. A replica counts this at most once in a tick
 	NumberOfLimits
 )
 

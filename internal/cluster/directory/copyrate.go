@@ -7,6 +7,10 @@ import (
 )
 
 // CopyRateName names a setting that protocol 2 does not have.
+//
+// The limit is not exact: a copy may run ahead of it by a few pages, or by one piece of state. The last pages
+// of a move, and the state that a replica needs to keep up with new writes, are exempt, because clients
+// would have to wait for them.
 const CopyRateName = "copy-rate"
 
 // Rates of copies, in bytes per second.

@@ -9,7 +9,8 @@ import (
 	"github.com/tagma-db/tagma/pbft"
 )
 
-// ConfirmedFile holds the last Confirmation of a client or node with a trust age.
+// ConfirmedFile holds the time at which a quorum last confirmed the membership. Only a client or
+// node with a trust age writes it.
 const ConfirmedFile = "confirmed"
 
 // Confirmation says when a quorum of group 0 last answered.

@@ -14,8 +14,9 @@ import (
 // Epoch is a configuration of the group with the proof that it follows from the genesis.
 type Epoch = directory.Epoch
 
-// EpochsFile holds the closing certificates in a client or node directory.
 const (
+	// EpochsFile holds the changes of a group's members, each with its closing certificate, which a quorum
+	// has signed. A client or a node keeps those of group 0.
 	EpochsFile = "epochs"
 	maxEpochs  = 256 << 20 // bytes
 )

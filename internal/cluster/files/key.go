@@ -27,12 +27,14 @@ func ReadKey(path string) (ed25519.PrivateKey, error) {
 	return key, err
 }
 
+const maxKeyFile = 64 << 10 // bytes
+
 // readKeyFile also describes the file, whose owner decides who may get a copy of the key.
 func readKeyFile(path string) (ed25519.PrivateKey, fs.FileInfo, error) {
 	if err := checkPrivate(path); err != nil {
 		return nil, nil, err
 	}
-	raw, info, err := readAndStat(path, 1<<16)
+	raw, info, err := readAndStat(path, maxKeyFile)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -50,7 +50,8 @@ func (d *delays) excessive(now, tenure pbft.Ticks, waited Ages) bool {
 
 // Coordinator sends one keyspace's frames through a single node, which is not trusted.
 // A node is used only after it has relayed a probe that a quorum of the members answered,
-// so an operation that cannot complete is not sent, and fails definitely.
+// so an operation that cannot complete is not sent, and fails definitely. All results share that node's
+// link, so reads wait while large results fill it.
 type Coordinator struct {
 	signer   auth.Signer
 	verifier auth.Verifier

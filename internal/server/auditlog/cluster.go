@@ -38,34 +38,34 @@ func (f *formatter) clusterOperation(e *trail.Event) {
 	case *control.Stage:
 		f.restore(&op.Restore)
 	case *control.SteerRestore:
-		f.word("step", restoreActionNames[op.Action])
+		f.word(fieldStep, restoreActionNames[op.Action])
 	case *control.RestoreEnded:
-		f.flag("cancelled", op.Cancelled)
+		f.flag(fieldCancelled, op.Cancelled)
 	case *control.Renew:
-		f.hex("old_key", op.Old.Key[:])
-		f.hex("new_key", op.New.Key[:])
+		f.hex(fieldOldKey, op.Old.Key[:])
+		f.hex(fieldNewKey, op.New.Key[:])
 	}
 	if proposal.Command != nil {
-		f.sentence("command", proposal.Command.String())
+		f.sentence(fieldCommand, proposal.Command.String())
 	}
 	if refusal := clusterRefusal(tag, e.Result); refusal != "" && e.Refusal == trail.None {
-		f.word("outcome", "refused")
-		f.sentence("reason", refusal)
+		f.word(fieldOutcome, "refused")
+		f.sentence(fieldReason, refusal)
 	} else {
-		f.word("outcome", cmp.Or(refusalNames[e.Refusal], "ok"))
+		f.word(fieldOutcome, cmp.Or(refusalNames[e.Refusal], "ok"))
 	}
 	for _, s := range proposal.Signatures {
 		if f.item() {
 			f.kind("signature")
-			f.hex("operator", s.Key[:])
+			f.hex(fieldOperator, s.Key[:])
 		}
 	}
 	f.end()
 }
 
 func (f *formatter) restore(op *control.Restore) {
-	f.escaped("keyspace", op.Keyspace)
-	f.word("step", restoreStepNames[op.Step])
+	f.escaped(fieldKeyspace, op.Keyspace)
+	f.word(fieldStep, restoreStepNames[op.Step])
 }
 
 func (f *formatter) sentence(name, s string) {

@@ -1,4 +1,4 @@
-// Package auditlog writes a node's audit log, whose format docs/operating/audit.md describes.
+// Package auditlog writes a node's audit log, whose format docs/reference/audit-log.md describes.
 //
 // A [Log] is the trail.Sink of all replicas of a node. It only queues their events. Its own goroutine
 // decodes, formats and writes them, so neither that work nor the disk holds up a replica.

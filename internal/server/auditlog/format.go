@@ -49,14 +49,14 @@ func (o *origin) add(t *text, e *trail.Event) {
 	from := len(*t)
 	t.client(&e.Client)
 	if !bytes.Equal(e.Keyspace, pbft.ClusterKeyspace) {
-		t.escaped("keyspace", e.Keyspace)
+		t.escaped(fieldKeyspace, e.Keyspace)
 	}
 	o.client, o.keyspace, o.fields = e.Client, string(e.Keyspace), append(o.fields[:0], (*t)[from:]...)
 }
 
 func (f *formatter) beginSlot(s *trail.Slot, known uint64) {
 	f.beginLocal(s, false)
-	f.prefix.unsigned("slot", s.Seq)
+	f.prefix.unsigned(fieldSlot, s.Seq)
 	f.ordered, f.known = true, known
 }
 
@@ -64,35 +64,35 @@ func (f *formatter) beginLocal(s *trail.Slot, brief bool) {
 	f.prefix, f.group, f.ordered, f.brief, f.n, f.known = f.prefix[:0], s.Group, false, brief, 0, 0
 	f.prefix.start(s.Time)
 	if len(s.Events) == 0 || s.Events[0].Kind != trail.Connection {
-		f.prefix.unsigned("group", s.Group)
+		f.prefix.unsigned(fieldGroup, s.Group)
 	}
 }
 
 func (f *formatter) begin(e *trail.Event) {
 	f.current, f.lineAt, f.listing, f.truncated = e, len(f.text), false, false
 	if f.text = append(f.text, f.prefix...); f.ordered {
-		f.unsigned("n", f.n)
+		f.unsigned(fieldN, f.n)
 	}
 	f.origin.add(&f.text, e)
-	f.flag("verified", e.Kind == trail.VerifiedRead)
+	f.flag(fieldVerified, e.Kind == trail.VerifiedRead)
 }
 
 func (f *formatter) end() {
 	if f.listing {
 		f.raw("}]")
 	}
-	f.flag("truncated", f.truncated)
+	f.flag(fieldTruncated, f.truncated)
 	f.raw("}\n")
 	if f.n++; f.n <= f.known {
 		f.text = f.text[:f.lineAt]
 	}
 }
 
-func (f *formatter) kind(name string) { f.word("kind", name) }
+func (f *formatter) kind(name string) { f.word(fieldKind, name) }
 
 func (f *formatter) finish(kind, outcome string) {
 	f.kind(kind)
-	f.word("outcome", outcome)
+	f.word(fieldOutcome, outcome)
 	f.end()
 }
 
@@ -109,7 +109,7 @@ func (f *formatter) item() bool {
 	if f.listing {
 		f.raw("},{")
 	} else {
-		f.raw(`,"items":[{`)
+		f.raw(`,"` + fieldItems + `":[{`)
 	}
 	f.listing = true
 	return true
@@ -144,19 +144,19 @@ func (f *formatter) other(e *trail.Event) {
 	case trail.LeaseExpiry:
 		f.lease(int64(e.Number))
 	case trail.Decision:
-		f.hex("txn", e.Op)
+		f.hex(fieldTxn, e.Op)
 		outcome = "aborted"
 		if o := twophase.Outcome(e.Number); o != twophase.Aborted {
 			outcome = "committed"
-			f.word("branch", branchName(o == twophase.CommittedThen))
+			f.word(fieldBranch, branchName(o == twophase.CommittedThen))
 		}
 	case trail.EpochEnd:
-		f.unsigned("epoch", e.Number)
+		f.unsigned(fieldEpoch, e.Number)
 	case trail.StateRead:
-		f.unsigned("checkpoint", e.Number)
+		f.unsigned(fieldCheckpoint, e.Number)
 	case trail.Connection:
-		f.escaped("address", e.Op)
+		f.escaped(fieldAddress, e.Op)
 	}
-	f.word("outcome", outcome)
+	f.word(fieldOutcome, outcome)
 	f.end()
 }

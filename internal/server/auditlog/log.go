@@ -34,13 +34,13 @@ type Reason string
 
 // The reasons.
 const (
-	Joined      Reason = "joined"
-	Recovery    Reason = "recovery"
-	NotRecorded Reason = "not-recorded"
-	transferred Reason = "state-transfer"
-	overflow    Reason = "overflow"
-	damaged     Reason = "damaged"
-	truncated   Reason = "truncated"
+	Joined      Reason = "joined"         // the node got a copy of the data when it joined the group, and did not execute those slots
+	Recovery    Reason = "recovery"       // the group was recovered, and starts after those slots
+	NotRecorded Reason = "not-recorded"   // the node ran without an audit log, or stopped before it wrote those lines
+	transferred Reason = "state-transfer" // the node had fallen behind, and got a copy of the data without executing those slots
+	overflow    Reason = "overflow"       // the disk was full or slow, and the queue of unwritten lines filled up
+	damaged     Reason = "damaged"        // the node found corrupt lines after a crash, or failed to sync the file
+	truncated   Reason = "truncated"      // the node found its file truncated or deleted, and no complete copy beside it. The gap covers all slots of that file, because the node cannot tell which were copied
 )
 
 // Stats are counted from Open on.

@@ -83,13 +83,13 @@ func (x *output) makeHeader() {
 		t.raw("\n")
 	}
 	t.start(time.Now().UnixMilli())
-	t.word("kind", "open")
-	t.hex("cluster", x.o.Cluster[:])
-	t.signed("node", int64(x.o.Node))
-	t.word("id", rand.Text())
-	t.word("after", r.after)
-	t.flag("reads", x.o.Reads)
-	t.flag("may_repeat", r.mayRepeat)
+	t.word(fieldKind, "open")
+	t.hex(fieldCluster, x.o.Cluster[:])
+	t.signed(fieldNode, int64(x.o.Node))
+	t.word(fieldID, rand.Text())
+	t.word(fieldAfter, r.after)
+	t.flag(fieldReads, x.o.Reads)
+	t.flag(fieldMayRepeat, r.mayRepeat)
 	t.raw("}\n")
 }
 

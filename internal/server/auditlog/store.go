@@ -29,13 +29,13 @@ func (f *formatter) storeOperation(e *trail.Event) {
 	}
 	f.begin(e)
 	if outcome == "ok" && !provesUser(op) {
-		f.escaped("claimed_user", []byte(user))
+		f.escaped(fieldClaimedUser, []byte(user))
 	} else {
-		f.escaped("user", []byte(user))
+		f.escaped(fieldUser, []byte(user))
 	}
 	f.describe(op, result.Reply)
-	f.word("outcome", outcome)
-	f.nonzero("revision", result.Revision)
+	f.word(fieldOutcome, outcome)
+	f.nonzero(fieldRevision, result.Revision)
 	f.list(op, result.Reply)
 	f.end()
 }
@@ -100,8 +100,8 @@ func (f *formatter) resultOf(e *trail.Event) (r kv.Result, outcome string) {
 
 func (f *formatter) keys(kind string, i kv.Interval) {
 	f.kind(kind)
-	f.escaped("key", i.Key)
-	f.escaped("range_end", i.End)
+	f.escaped(fieldKey, i.Key)
+	f.escaped(fieldRangeEnd, i.End)
 }
 
 // describe adds an operation's kind and what it applies to. The reply may be nil.
@@ -110,32 +110,32 @@ func (f *formatter) describe(op kv.Op, reply kv.Reply) {
 	case kv.Put:
 		f.keys("put", kv.Key(op.Key))
 		f.lease(op.Lease)
-		f.flag("prev_kv", op.PrevKV)
+		f.flag(fieldPrevKV, op.PrevKV)
 	case kv.DeleteRange:
 		f.keys("delete", op.Interval)
-		f.flag("prev_kv", op.PrevKV)
+		f.flag(fieldPrevKV, op.PrevKV)
 		if r, ok := reply.(kv.DeleteReply); ok {
-			f.signed("deleted", r.Deleted)
+			f.signed(fieldDeleted, r.Deleted)
 		}
 	case kv.Range:
 		f.keys("get", op.Interval)
-		f.nonzero("at_revision", op.Revision)
-		f.flag("keys_only", op.KeysOnly)
-		f.flag("count_only", op.CountOnly)
+		f.nonzero(fieldAtRevision, op.Revision)
+		f.flag(fieldKeysOnly, op.KeysOnly)
+		f.flag(fieldCountOnly, op.CountOnly)
 	case kv.Txn:
 		f.kind("txn")
 		if r, ok := reply.(kv.TxnReply); ok {
-			f.word("branch", branchName(r.Succeeded))
+			f.word(fieldBranch, branchName(r.Succeeded))
 		}
 	case kv.Changes:
 		f.kind("watch")
-		f.nonzero("at_revision", op.From.Revision)
+		f.nonzero(fieldAtRevision, op.From.Revision)
 	case kv.KeyChanges:
 		f.keys("watch", op.Keys)
-		f.nonzero("at_revision", op.From.Revision)
+		f.nonzero(fieldAtRevision, op.From.Revision)
 	case kv.Compact:
 		f.kind("compact")
-		f.nonzero("at_revision", op.Revision)
+		f.nonzero(fieldAtRevision, op.Revision)
 	case kv.Barrier:
 		f.keys("barrier", op.Keys)
 	case kv.Prepare:
@@ -149,7 +149,7 @@ func (f *formatter) describe(op kv.Op, reply kv.Reply) {
 	case kv.Grant:
 		f.kind("lease-grant")
 		f.lease(op.ID)
-		f.signed("ttl", op.TTL)
+		f.signed(fieldTTL, op.TTL)
 	default:
 		name, lease := storeOpName(op)
 		f.kind(name)
@@ -162,7 +162,7 @@ func (f *formatter) part(kind string, manifest []byte) {
 	f.kind(kind)
 	if m, ok := twophase.DecodeManifest(manifest); ok {
 		id := m.ID()
-		f.hex("txn", id.Hash[:])
+		f.hex(fieldTxn, id.Hash[:])
 	}
 }
 
@@ -173,11 +173,11 @@ func isLogin(op kv.Access) bool {
 func (f *formatter) access(op kv.Access) {
 	f.keys(verbNames[op.Do], op.Interval)
 	if !isLogin(op) {
-		f.escaped("target", []byte(op.User))
+		f.escaped(fieldTarget, []byte(op.User))
 	}
-	f.escaped("role", []byte(op.Role))
-	f.flag("read", op.Read)
-	f.flag("write", op.Write)
+	f.escaped(fieldRole, []byte(op.Role))
+	f.flag(fieldRead, op.Read)
+	f.flag(fieldWrite, op.Write)
 }
 
 // singleUseLogin uses the kinds of the legacy operations, so that a search for logins finds both forms.
@@ -191,7 +191,7 @@ func (f *formatter) singleUseLogin(op kv.SingleUseLogin) {
 	default:
 		f.kind(verbNames[kv.Login])
 	}
-	f.flag("single_use", true)
+	f.flag(fieldSingleUse, true)
 }
 
 // list adds the items of an operation that has several keys.
@@ -232,7 +232,7 @@ func (f *formatter) listTxn(op kv.Txn, reply kv.Reply, depth int64) {
 	for _, c := range op.Compares {
 		if f.item() {
 			f.keys("compare", c.Interval)
-			f.nonzero("depth", depth)
+			f.nonzero(fieldDepth, depth)
 		}
 	}
 	r, ran := reply.(kv.TxnReply)
@@ -251,8 +251,8 @@ func (f *formatter) listBranch(name string, ops []kv.Op, replies []kv.Reply, dep
 			reply = replies[i]
 		}
 		f.describe(ops[i], reply)
-		f.word("in", name)
-		f.nonzero("depth", depth)
+		f.word(fieldIn, name)
+		f.nonzero(fieldDepth, depth)
 		if nested, ok := ops[i].(kv.Txn); ok {
 			f.listTxn(nested, reply, depth+1)
 		}

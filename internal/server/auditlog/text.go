@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-const lineStart = `{"time":"`
+const lineStart = `{"` + fieldTime + `":"`
 
 // text is JSON under construction. Unlike encoding/json, it keeps invalid UTF-8, and escapes all but
 // printable ASCII, so that neither a terminal nor a version of Unicode can change what a line says.
@@ -59,14 +59,14 @@ func (t *text) nonzero(name string, value int64) {
 
 func (t *text) client(key *[32]byte) {
 	if *key != [32]byte{} {
-		t.hex("client", key[:])
+		t.hex(fieldClient, key[:])
 	}
 }
 
 // lease adds an ID as the command line prints it. Many readers would round it as a number.
 func (t *text) lease(id int64) {
 	if id != 0 {
-		t.hex("lease", binary.BigEndian.AppendUint64(nil, uint64(id)))
+		t.hex(fieldLease, binary.BigEndian.AppendUint64(nil, uint64(id)))
 	}
 }
 

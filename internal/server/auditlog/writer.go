@@ -132,9 +132,9 @@ func (w *writer) rewind(s *trail.Slot) {
 	w.o.Log.Warn("the group has returned to an earlier state; the audit log repeats slot numbers", "group", s.Group, "first", s.Seq)
 	t := &w.lines.text
 	t.start(time.Now().UnixMilli())
-	t.unsigned("group", s.Group)
-	t.word("kind", "rewind")
-	t.unsigned("first", s.Seq)
+	t.unsigned(fieldGroup, s.Group)
+	t.word(fieldKind, "rewind")
+	t.unsigned(fieldFirst, s.Seq)
 	t.raw("}\n")
 	w.ahead[s.Group] = cursor{slot: s.Seq - 1}
 }
@@ -166,11 +166,11 @@ func (w *writer) markGap(g gap) {
 	w.o.Log.Warn("the audit log has a gap", "group", g.group, "first", g.first, "last", g.last, "reason", string(g.why))
 	t := &w.lines.text
 	t.start(time.Now().UnixMilli())
-	t.unsigned("group", g.group)
-	t.word("kind", "gap")
-	t.unsigned("first", g.first)
-	t.unsigned("last", g.last)
-	t.word("reason", string(g.why))
+	t.unsigned(fieldGroup, g.group)
+	t.word(fieldKind, "gap")
+	t.unsigned(fieldFirst, g.first)
+	t.unsigned(fieldLast, g.last)
+	t.word(fieldReason, string(g.why))
 	t.raw("}\n")
 }
 
@@ -179,9 +179,9 @@ func (w *writer) reportOmitted() {
 	for from, count := range w.queue.takeOmitted() {
 		t.start(time.Now().UnixMilli())
 		t.client(&from.client)
-		t.word("kind", "omitted")
-		t.word("what", classNames[from.class])
-		t.unsigned("count", count)
+		t.word(fieldKind, "omitted")
+		t.word(fieldWhat, classNames[from.class])
+		t.unsigned(fieldCount, count)
 		t.raw("}\n")
 	}
 }

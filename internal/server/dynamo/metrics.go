@@ -20,7 +20,7 @@ type metrics struct {
 func newMetrics() *metrics {
 	m := &metrics{registry: prometheus.NewRegistry()}
 	m.requests = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "tagma_dynamodb_requests_total",
-		Help: "Requests to DynamoDB's API, by operation and by OK or the name of the exception."}, []string{"operation", "code"})
+		Help: "Requests to DynamoDB's API, by operation and by OK or the name of the exception. All unsupported operations count as other."}, []string{"operation", "code"})
 	m.seconds = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "tagma_dynamodb_request_seconds",
 		Help: "Time from the arrival of a request's body to its answer.", Buckets: prometheus.ExponentialBuckets(0.0005, 2, 16)}, []string{"operation"})
 	counter := func(name, help string, count *atomic.Uint64) prometheus.Collector {
@@ -30,7 +30,7 @@ func newMetrics() *metrics {
 		counter("tagma_dynamodb_conflicts_total", "Attempts to write that were repeated, because an item or the schema had changed.", &m.counts.Conflicts),
 		counter("tagma_dynamodb_backfilled_items_total", "Items that were read to build an index.", &m.counts.Backfilled),
 		counter("tagma_dynamodb_expired_items_total", "Items that were deleted because their TTL had passed.", &m.counts.Expired),
-		counter("tagma_dynamodb_task_failures_total", "Background tasks that stopped with an error, and are repeated.", &m.counts.Failures))
+		counter("tagma_dynamodb_task_failures_total", "Background tasks that stopped with an error, and are repeated. The log has the cause.", &m.counts.Failures))
 	return m
 }
 

@@ -5,13 +5,13 @@ type Cause uint8
 
 // The causes.
 const (
-	Closed         Cause = iota // by the subscriber, or replaced by its new opening
-	Expired                     // it was not renewed
-	SlowSubscriber              // its backlog was full
-	LargeRevision               // a revision exceeded its window, or was a large delete
-	RightsChanged               // or the login ended, or the group no longer serves the keyspace
-	HistoryChanged              // by a restore, a split, a gap, or the deletion of the keyspace
-	ReplicaChanged              // by a state transfer, or a change of members that it could not outlast
+	Closed         Cause = iota // the subscriber closed or replaced it
+	Expired                     // the subscriber stopped renewing it
+	SlowSubscriber              // the subscriber left too many events unacknowledged
+	LargeRevision               // a revision exceeded its window, or was a large delete, so the subscriber reads it in pages
+	RightsChanged               // the rights or the login of its user changed, or the group no longer serves the keyspace
+	HistoryChanged              // the keyspace was restored, split or deleted, or its history has a gap
+	ReplicaChanged              // the replica began a state transfer, or the subscription could not outlast a change of members
 	Overloaded                  // its client key, or the replica, ran out of work or memory for subscriptions
 	NumberOfCauses
 )

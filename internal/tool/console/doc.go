@@ -3,6 +3,8 @@
 //
 // The console is an ordinary verifying client with one client key. It connects when a
 // browser asks for something and disconnects when idle, and it has no background work.
+// While a page is visible, it queries each node, and has each group execute an empty operation, about
+// once a second. The latencies that it shows include those operations, and are what the nodes claim.
 // It changes nothing unless [Options.Demo] is set, and it serves only pages of its own origin.
 //
 // It listens beyond loopback only with TLS and [Options.Login]. Every JSON route then needs a

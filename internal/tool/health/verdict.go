@@ -18,91 +18,90 @@ import (
 
 // Verdicts on a replica.
 const (
-	OK        = "ok"
-	Slow      = "slow"
-	Silent    = "silent"    // connected, and answers nothing
-	Down      = "down"      // no connection, or reports that it cannot start
-	Lying     = "lying"     // evidence, or an answer of its own, shows it
-	Repairing = "repairing" // says itself that it cannot take part yet
-	Diverged  = "diverged"  // says itself that its state differs from those of others
-	Unknown   = "unknown"   // the group as a whole does not answer, or only this host cannot reach it
+	OK        = "ok"        // it answers correctly and in time
+	Slow      = "slow"      // it answers correctly, but late. Or it is far behind, gets requests too late to vote on them, or has a full disk
+	Silent    = "silent"    // it is connected, and answers nothing
+	Down      = "down"      // it accepts no connection, or reports that it cannot start, as when its WAL is lost
+	Lying     = "lying"     // evidence shows it, or its answers differ from those of more than f others
+	Repairing = "repairing" // it reports that it is fetching the state from others, or that its store is damaged
+	Diverged  = "diverged"  // it reports that its state differs from those of others, and answers no client
+	Unknown   = "unknown"   // the group as a whole does not answer, or only this host cannot reach the replica
 )
 
 // States of a group.
 const (
-	GroupHealthy  = "healthy"
-	GroupDegraded = "degraded"      // it serves, and some replica is not ok or some link is missing
-	GroupStalled  = "not answering" // a quorum is reachable, and executes nothing
-	GroupDiverged = "states differ" // no quorum can sign a checkpoint, so it does not serve
-	GroupNoQuorum = "no quorum"
-	GroupUnknown  = "unknown" // enough of its members run, but this command cannot ask them
-	GroupEmpty    = "empty"   // it holds no data, and is starting or being retired
+	GroupHealthy  = "healthy"       // every replica is ok, and all can reach each other. With `limits_clients`, the exit code is still 0
+	GroupDegraded = "degraded"      // it serves, but some replica is not ok or some link is missing
+	GroupStalled  = "not answering" // a quorum is reachable, but executes nothing
+	GroupDiverged = "states differ" // more than f replicas say that no quorum can sign one state, so it does not serve
+	GroupNoQuorum = "no quorum"     // too few replicas are reachable, so reads and writes fail. With `unconfirmed`, the others could be serving without them
+	GroupUnknown  = "unknown"       // enough members run, but they have no room for this client, refuse its key, or cannot be reached from this host
+	GroupEmpty    = "empty"         // it holds no data, and is starting or being retired. It counts as healthy
 )
 
 const slowAfter = 500 * time.Millisecond // behind f+1 others, a replica is slow
 
 // Report is what status prints with -w json.
 type Report struct {
-	Format  int     `json:"format"`
-	Cluster string  `json:"cluster"`
-	Epoch   uint64  `json:"epoch"`
-	Groups  []Group `json:"groups"`
+	Format  int     `json:"format"`  // the version of this format
+	Cluster string  `json:"cluster"` // the cluster's ID
+	Epoch   uint64  `json:"epoch"`   // the version of group 0's membership
+	Groups  []Group `json:"groups"`  // the groups that were examined
 
-	Healthy   bool   `json:"healthy"`   // every group is, and evictions have not weakened the spread over zones
-	Settled   bool   `json:"settled"`   // no change is under way or planned
-	Directory uint64 `json:"directory"` // its version
-	Nodes     []Node `json:"nodes"`
-	Moves     []Move `json:"moves"`
-	Copies    []Copy `json:"copies,omitempty"`
-	Planner   string `json:"planner"` // what it is doing, or why it does nothing
+	Healthy   bool   `json:"healthy"`          // every group is healthy, and evictions have not weakened the spread over zones
+	Settled   bool   `json:"settled"`          // no change is under way or planned
+	Directory uint64 `json:"directory"`        // the version of the cluster's directory
+	Nodes     []Node `json:"nodes"`            // the nodes, as in `tagma node ls`
+	Moves     []Move `json:"moves"`            // the moves of keyspaces that are under way
+	Copies    []Copy `json:"copies,omitempty"` // the replicas that are copying their group's state
+	Planner   string `json:"planner"`          // what the planner is doing, or why it does nothing
 
-	// A survey of one group among several leaves these empty.
-	Down    []int    `json:"down_nodes"` // see DownNodes
-	Zones   []Domain `json:"zones"`
-	Summary []string `json:"summary"` // what is down, and what the cluster survives, for people
+	Down    []int    `json:"down_nodes"` // the IDs of the nodes that are down; a survey of one group among several leaves this and the next two empty
+	Zones   []Domain `json:"zones"`      // the zones, with what the cluster survives
+	Summary []string `json:"summary"`    // the lines that say what is down, and what the cluster survives
 
-	ZoneAdvice string `json:"zone_advice,omitempty"` // the next step, if the summary says that a zone's outage is not survived, unless only liars cause that
+	ZoneAdvice string `json:"zone_advice,omitempty"` // the next step if a zone's outage is not survived, unless only liars cause that
 
-	Liars []Liar `json:"liars"` // by ascending node
+	Liars []Liar `json:"liars"` // the nodes that are convicted or accused of lying, even without a replica, by ascending ID
 
-	Restores []Restore      `json:"unfinished_restores,omitempty"` // from UnfinishedRestores; Survey leaves it empty
-	Staged   *StagedRestore `json:"staged_restore,omitempty"`
+	Restores []Restore      `json:"unfinished_restores,omitempty"` // the restores that are unfinished; Survey leaves it to UnfinishedRestores
+	Staged   *StagedRestore `json:"staged_restore,omitempty"`      // the restore whose data the groups are taking in or checking
 
-	Clients map[int]control.Admission `json:"clients,omitempty"` // by the ID of each node that reports it
+	Clients map[int]control.Admission `json:"clients,omitempty"` // the connections and the reached limits of each node that reports them, by its ID
 }
 
 // Group is the health of one replica group.
 type Group struct {
-	Group    uint64    `json:"group"`
-	N        int       `json:"n"`
-	F        int       `json:"f"`
-	View     uint64    `json:"view"`
-	Primary  int       `json:"primary"` // -1 if it is unreachable, or too few replicas tell their view
-	Stable   uint64    `json:"stable"`
-	Executed uint64    `json:"executed"`
-	Healthy  bool      `json:"healthy"`
-	CanLose  int       `json:"can_lose"` // further replicas that may stop, beside those that are not ok and the missing links
-	Replicas []Replica `json:"replicas"` // by seat
-	Quorum   int       `json:"quorum"`   // replicas needed to make progress
-	Advice   string    `json:"advice"`   // the next step; empty if the group is healthy and limits no client
-	Protocol int       `json:"protocol"` // version in force; 0 if unknown
+	Group    uint64    `json:"group"`    // the group's ID
+	N        int       `json:"n"`        // the number of its replicas
+	F        int       `json:"f"`        // how many of them may lie while results stay correct
+	View     uint64    `json:"view"`     // the term of its primary
+	Primary  int       `json:"primary"`  // its leader, or -1 if that is unreachable or too few replicas tell their view
+	Stable   uint64    `json:"stable"`   // the last slot, or log position, whose resulting state a quorum has signed
+	Executed uint64    `json:"executed"` // the last slot that it has executed
+	Healthy  bool      `json:"healthy"`  // its state counts as healthy
+	CanLose  int       `json:"can_lose"` // how many further replicas may stop while it serves. Restart a node only if this is at least 1
+	Replicas []Replica `json:"replicas"` // its members, in the order of their seats
+	Quorum   int       `json:"quorum"`   // how many replicas it needs to make progress
+	Advice   string    `json:"advice"`   // the next step, which is empty if the group is healthy and limits no client
+	Protocol int       `json:"protocol"` // the protocol version in force, or 0 if that is unknown
 
-	MachineVersion int `json:"machine_version"` // likewise, of the machine's logic
+	MachineVersion int `json:"machine_version"` // the version of the state machine in force, or 0 if that is unknown
 
-	Epoch   uint64   `json:"epoch"`
-	Share   float64  `json:"share"`   // of the hash space, from 0 to 1
-	Changes []string `json:"changes"` // under way
-	Reason  string   `json:"reason"`  // for a change of its members
-	State   string   `json:"state"`
+	Epoch   uint64   `json:"epoch"`   // the version of its membership
+	Share   float64  `json:"share"`   // its part of the hash space, from 0 to 1
+	Changes []string `json:"changes"` // the changes that are under way
+	Reason  string   `json:"reason"`  // the reason for a change of its members
+	State   string   `json:"state"`   // one of the states of a group
 
 	Condemned bool `json:"condemned,omitempty"` // it never serves again
 
-	MissingLinks []Link `json:"missing_links,omitempty"` // between members that run; ascending
+	MissingLinks []Link `json:"missing_links,omitempty"` // the pairs of running members that cannot reach each other, ascending
 
 	LimitsClients bool `json:"limits_clients,omitempty"` // a member says that it makes clients wait, or refuses them
 
-	Outages     int  `json:"outages"`               // n-q: it serves while at most so many replicas have stopped or lie
-	CanLie      int  `json:"can_lie"`               // further replicas that may lie before results can be wrong
+	Outages     int  `json:"outages"`               // how many replicas may stop or lie in all while it serves, which is n less the quorum
+	CanLie      int  `json:"can_lie"`               // how many further replicas may lie before results can be wrong
 	Unconfirmed bool `json:"unconfirmed,omitempty"` // the lack of a quorum is only this host's view
 
 	executes bool // f+1 replicas have answered the last operation alike
@@ -125,26 +124,26 @@ func (g Group) Faulty() []Replica {
 
 // Replica is the verdict on one member of a group.
 type Replica struct {
-	ID        int      `json:"id"`   // of its node
-	Role      string   `json:"role"` // primary or backup
-	Verdict   string   `json:"verdict"`
-	Reason    string   `json:"reason"`
-	Lag       uint64   `json:"lag"`       // slots that it has executed less than the group
-	KeySince  string   `json:"key_since"` // RFC 3339: who broke in before and was not noticed may still be there
-	Evidence  []string `json:"evidence"`  // what shows that it lies
-	Supported int      `json:"supported"` // newest protocol version of its build; 0 if unknown
-	Build     string   `json:"build"`     // module version of its binary; may be empty
-	Seat      int      `json:"seat"`
-	Address   string   `json:"address"`
+	ID        int      `json:"id"`               // the ID of its node
+	Role      string   `json:"role"`             // either `primary`, or `backup` for what etcd calls a follower
+	Verdict   string   `json:"verdict"`          // one of the verdicts on a replica
+	Reason    string   `json:"reason"`           // the reason for the verdict
+	Lag       uint64   `json:"lag"`              // the number of slots by which it is behind its group
+	KeySince  string   `json:"key_since"`        // when its node got its key, in RFC 3339 form. An intruder who came later may still have that key
+	Evidence  []string `json:"evidence"`         // what shows that it lies
+	Supported int      `json:"supported"`        // the newest protocol version of its binary, or 0 if that is unknown
+	Build     string   `json:"build"`            // the module version of its binary, which may be empty
+	Seat      int      `json:"seat"`             // its position among the group's members
+	Address   string   `json:"address"`          // the address of its node
 	Absent    bool     `json:"absent,omitempty"` // it answered nothing, which the verdict "lying" would hide
 
-	MachineVersions protocol.MachineRange `json:"machine_versions,omitzero"` // that its program supports; zero if unknown
+	MachineVersions protocol.MachineRange `json:"machine_versions,omitzero"` // the versions of the state machine that its program supports, if they are known
 
 	Cause Cause `json:"-"` // of the verdict
 
 	afterConviction string // the next step, if its node is convicted
 
-	CutOff bool `json:"cut_off,omitempty"` // from this host, while it answers other nodes
+	CutOff bool `json:"cut_off,omitempty"` // this host cannot reach it, while it answers other nodes
 
 	retiring bool // it is about to stop, because its node has a new key
 }

@@ -18,14 +18,14 @@ const maxNamed = 8
 // Domain is a zone, an organisation or a host, and what its failure would do beside the present faults.
 // All lists are ascending.
 type Domain struct {
-	Name  string `json:"name"` // in lower case
-	Nodes []int  `json:"nodes"`
-	Down  []int  `json:"down_nodes"`
+	Name  string `json:"name"`       // its name, in lower case
+	Nodes []int  `json:"nodes"`      // the IDs of its nodes
+	Down  []int  `json:"down_nodes"` // those of them that are down
 
-	SurvivesOutage     bool     `json:"survives_outage"`     // every group serves if its nodes stop
-	SurvivesCompromise bool     `json:"survives_compromise"` // every group stays correct if its nodes lie
-	Stops              []uint64 `json:"outage_stops_groups"`
-	Breaks             []uint64 `json:"compromise_breaks_groups"`
+	SurvivesOutage     bool     `json:"survives_outage"`          // every group serves if its nodes stop
+	SurvivesCompromise bool     `json:"survives_compromise"`      // every group stays correct if its nodes lie
+	Stops              []uint64 `json:"outage_stops_groups"`      // the groups that would stop without it
+	Breaks             []uint64 `json:"compromise_breaks_groups"` // the groups that its nodes could corrupt
 }
 
 // IsDown reports whether all its nodes are.
