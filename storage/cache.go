@@ -12,8 +12,9 @@ import (
 // Cache is the read cache of any number of PebbleRows, so that the stores of one process
 // can share one budget. It holds Pebble's blocks and the inner nodes of Merkle trees.
 type Cache struct {
-	blocks *pebble.Cache
-	shards int64 // equal parts of blocks; Pebble caches no block that is larger than one
+	blocks     *pebble.Cache
+	blockBytes int64
+	shards     int64 // equal parts of blocks; Pebble caches no block that is larger than one
 
 	growing sync.Mutex
 	stores  int64  // that are open
@@ -34,16 +35,32 @@ type nodeKey struct {
 // NewCache returns a cache with the given limits. Pebble counts the memtables of all
 // stores against blockBytes, of which small stores use only a part.
 func NewCache(blockBytes, nodeBytes int64) *Cache {
-	return &Cache{blocks: pebble.NewCache(blockBytes), shards: cacheShards(blockBytes), release: func() {},
+	blocks, shards := newBlockCache(blockBytes)
+	return &Cache{blocks: blocks, blockBytes: blockBytes, shards: shards, release: func() {},
 		needs: map[*PebbleRows]cacheNeeds{}, nodes: map[nodeKey][]byte{}, limit: nodeBytes}
 }
 
-// cacheShards returns the number of shards that Pebble chooses, which it does not export.
-func cacheShards(blockBytes int64) int64 {
-	if shards := 4 * int64(runtime.GOMAXPROCS(0)); blockBytes/shards >= 4<<20 {
-		return shards
+// Pebble gives a cache four shards for each CPU, or four in all if that would make them smaller than
+// pebbleMinShardBytes. That is too small: the memtables take up to a third of each shard, and with long
+// keys the top block of an index has over 3 MiB.
+const (
+	pebbleMinShards     = 4
+	pebbleMinShardBytes = 4 << 20
+	minShardBytes       = 8 << 20
+)
+
+// newBlockCache returns a cache whose shards have at least minShardBytes, or are as few as Pebble allows.
+// Pebble exports no way to choose their number. So this asks for a cache that is small enough to get
+// the fewest, and enlarges it with a negative reservation.
+func newBlockCache(size int64) (cache *pebble.Cache, shards int64) {
+	shards = pebbleMinShards * int64(runtime.GOMAXPROCS(0))
+	if size/shards >= minShardBytes {
+		return pebble.NewCache(size), shards
 	}
-	return 4
+	asked := min(size, shards*pebbleMinShardBytes-1)
+	cache = pebble.NewCache(asked)
+	cache.Reserve(int(asked - size))
+	return cache, pebbleMinShards
 }
 
 // The block cache may use minBlockBytes, storeBytes for each store, and a part of what is stored.
@@ -84,7 +101,7 @@ func (c *Cache) resize() {
 	usual := minBlockBytes + c.stores*storeBytes + c.stored/cachedShare
 	needed := memTables + max(minBlockBytes, c.shards*shardIndexes*index)
 	c.release()
-	c.release = c.blocks.Reserve(int(max(c.blocks.MaxSize()-max(usual, needed), 0)))
+	c.release = c.blocks.Reserve(int(max(c.blockBytes-max(usual, needed), 0)))
 }
 
 // Close releases the cache once the stores that use it are closed too.

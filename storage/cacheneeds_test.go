@@ -93,7 +93,7 @@ func TestLargeIndexesAreCached(t *testing.T) {
 			must(t, b.db.Compact(t.Context(), []byte{rowPrefix}, []byte{endPrefix}, false))
 		},
 	} {
-		for _, cpus := range []int{2, 12, 64} { // 12 give Pebble the most shards
+		for _, cpus := range []int{2, 6, 64} { // 6 give the most shards
 			t.Run(fmt.Sprintf("%s, %d CPUs", name, cpus), func(t *testing.T) {
 				cache := nodeCache(t, cpus)
 				synctest.Test(t, func(t *testing.T) {
@@ -120,6 +120,38 @@ func TestIndexesOfReleasesAreCached(t *testing.T) {
 		must(t, db.Close())
 		checkReadsAreCached(t, openWithCache(t, dir, cache))
 	})
+}
+
+// With 12 CPUs, Pebble alone would cut the cache into shards of 4 MiB, of which the memtables take a part.
+// The top of this index has almost as much.
+func TestLargeIndexIsCachedWithManyCPUs(t *testing.T) {
+	testenv.FullTier(t)
+	cache := nodeCache(t, 12)
+	synctest.Test(t, func(t *testing.T) {
+		b := openWithCache(t, t.TempDir(), cache)
+		writeKeys(b.NewSortedBatch(1<<20), 32<<10, 0, 500)
+		batch := b.NewBatch(0)
+		setRandom(batch, "row", 16<<10)
+		batch.Commit()
+		checkReadsAreCached(t, b)
+	})
+}
+
+// The test fails if Pebble stops honouring the negative reservation of newBlockCache.
+func TestCacheWithFewShardsKeepsItsSize(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	const size = 30 << 20 // Pebble is asked for 16 MiB
+	cache := NewCache(size, 0)
+	t.Cleanup(cache.Close)
+	cache.grow(0, cachedShare*size)
+	b := openWithCache(t, t.TempDir(), cache)
+	batch := b.NewSortedBatch(1 << 20)
+	setRandom(batch, "row", 32<<10)
+	batch.Commit()
+	b.Scan(nil, nil, func(_, _ []byte) bool { return true })
+	if cached := cachedBytes(cache); cached < 20<<20 || cached > size {
+		t.Errorf("%d bytes of %d are cached after a scan of 32 MiB", cached, size)
+	}
 }
 
 func TestOrdinaryTablesKeepTheCacheSmall(t *testing.T) {
