@@ -1,7 +1,7 @@
 # An application with its own gateway, which serves etcd's API at 127.0.0.1:2379.
 # Replace both images. See docs/operating/containers.md.
 # All pods that mount one Secret share its client key. Give each application its own,
-# and see docs/operating/many-clients.md for the nodes' capacity.
+# and see docs/operating/plan.md#many-clients for the nodes' capacity.
 apiVersion: v1
 kind: Pod
 metadata:

@@ -150,7 +150,7 @@ func (a *app) startAdvice(id machineid.ID, dir, address string) string {
 	case hostcmd.IsLocal(address):
 		return a.fitAdvice("run `tagma start " + shell.Path(dir) + "`")
 	}
-	return a.fitAdvice("copy " + shell.Path(dir) + " to its host and run `tagma start " + shell.Path(filepath.Base(dir)) + "`; for systemd, see docs/operating/own-program.md")
+	return a.fitAdvice("copy " + shell.Path(dir) + " to its host and run `tagma start " + shell.Path(filepath.Base(dir)) + "`; for systemd, see docs/operating/deploy.md#run-your-own-service")
 }
 
 // warnLayout says loudly what a cluster does not survive.

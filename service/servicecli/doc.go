@@ -14,4 +14,23 @@
 //	queue follow changes --from 1 --dir shop
 //
 // A program with a command line of its own can use package node, and package recovercli.
+//
+// # What tagma does with such a cluster
+//
+// The tagma command lacks the machine. Each of its commands does the whole job, refuses, or warns of what it has left out:
+//
+//   - status, doctor, console, events, evidence, upgrade, and the commands for nodes, groups, keyspaces, clients, operators
+//     and settings work. Doctor skips the history check, and the console shows no keys.
+//   - backup of a running cluster, verify, restore --keyspace and recover work, because the nodes run the machine.
+//   - start refuses. So do backup of a stopped node, recover quorum and recover group, unless signed roots confirm the
+//     replay of the log without the machine.
+//   - restore of a whole cluster, and a recover quorum or recover group that may lose writes, refuse a machine.Bumper,
+//     because only its own program can make its versions jump. With --bump-revision 0 they go on, and lost versions, such as
+//     fencing tokens, are used again. If the data is too old to record whether the machine is one, they warn and go on.
+//   - The key-value commands and gateway refuse, unless the machine embeds kv.Machine or passes their operations to it.
+//     They may send it one key-value read to find that out. With --via, or if f+1 nodes do not answer, they go on, and
+//     the machine receives their bytes as an operation. A gateway stops when it learns of another machine.
+//
+// With either program, keyspace reset-access refuses a machine that is no machine.AccessResetter, and
+// restore --keyspace one that is no machine.Restorer.
 package servicecli

@@ -83,7 +83,8 @@ serviceMonitor:
   # Those by which your Prometheus selects its ServiceMonitors.
   labels: {}
 
-# Gateways that serve etcd's API over TLS, behind the Service RELEASE-gateway.
+# Gateways that serve etcd's API over TLS, behind the Service RELEASE-gateway. They pick up a renewed certificate
+# without a restart. After a change of their image or settings, `helm upgrade` replaces them one at a time.
 gateway:
   enabled: false
   replicas: 2

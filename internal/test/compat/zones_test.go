@@ -17,7 +17,7 @@ import (
 
 const zones = 3
 
-// TestScaleOutToThreeZones follows docs/guides/data-centres.md. A cluster of v0.5 with
+// TestScaleOutToThreeZones follows docs/operating/plan.md#zones. A cluster of v0.5 with
 // groups of four is upgraded and resized, and then loses each zone. That release's clients keep
 // writing, reading and watching, and none of their calls may fail.
 func TestScaleOutToThreeZones(t *testing.T) {

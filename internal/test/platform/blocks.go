@@ -70,3 +70,8 @@ func Pages(checkout fs.FS) ([]string, error) {
 	})
 	return pages, err
 }
+
+// ProtocolCheck returns a command that fails unless a protocol version is in force in the manual's cluster.
+func ProtocolCheck(version int) string {
+	return fmt.Sprintf(`tagma upgrade --dir shop -w json | grep '"protocol":%d,"supported"'`, version)
+}

@@ -207,7 +207,7 @@ func StartCommands(id machineid.ID, ownProgram bool, nodes []hostcmd.Node) (how 
 	case local:
 		return "", nil
 	case ownProgram || !standard:
-		return "install the package on each new host, make its unit run the cluster's own program as docs/operating/own-program.md shows, and run this", hostcmd.Start(nodes)
+		return "install the package on each new host, make its unit run the cluster's own program as docs/operating/deploy.md#run-your-own-service shows, and run this", hostcmd.Start(nodes)
 	}
 	return "install the package on each new host and run this (without the package, move the directory there and give it to `tagma start`)", hostcmd.Start(nodes)
 }

@@ -111,7 +111,7 @@ func TestPrintedStartTouchesOnlyTheNewNode(t *testing.T) {
 func TestStartOfACustomMachineNamesItsProgram(t *testing.T) {
 	custom, remote, local := machineid.ID{Kind: machineid.Custom, Name: "queue"}, []hostcmd.Node{{Dir: "n", Address: "a:1"}}, []hostcmd.Node{{Dir: "n", Address: "localhost:1"}}
 	for id, ownProgram := range map[machineid.ID]bool{custom: false, {}: true} { // the nodes may not have said what they run
-		if how, commands := StartCommands(id, ownProgram, remote); commands == nil || !strings.Contains(how, "own-program.md") {
+		if how, commands := StartCommands(id, ownProgram, remote); commands == nil || !strings.Contains(how, "deploy.md#run-your-own-service") {
 			t.Errorf("%+v: %s: %q", id, how, commands)
 		}
 	}

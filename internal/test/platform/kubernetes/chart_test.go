@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/release"
+	"github.com/tagma-db/tagma/internal/test/compat"
 	"github.com/tagma-db/tagma/internal/test/platform"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
@@ -151,14 +153,20 @@ func (o *operator) upgradeUnderLoad(applications []*application) {
 	if o.run(pods) != before {
 		o.Error("helm upgrade has replaced a pod")
 	}
+	o.expect(o.run("kubectl exec tagma-0 -- tagma version"), compat.NewestVersion)
+	awaitWrites(o, applications)
 	o.follow("/eviction")
+	o.expect(o.run("kubectl exec tagma-0 -- tagma version"), release.Version)
 	o.expect(o.run("kubectl get statefulset tagma -o jsonpath='{.status.updatedReplicas} updated'"), "4 updated")
-	o.expect(o.follow("tagma upgrade"), fmt.Sprint("version ", client.NewestProtocol()))
+	o.run(platform.ProtocolCheck(client.NewestProtocol() - 1))
+	o.follow("tagma upgrade")
+	o.run(platform.ProtocolCheck(client.NewestProtocol()))
+	awaitWrites(o, applications)
 	stop()
 	writers.Wait()
 	for _, a := range applications {
-		o.Logf("the gateway of the %s build acknowledged %d writes; the slowest took %v", a.name, a.acknowledged, a.slowest)
-		if len(a.failures) > 0 || a.acknowledged == 0 {
+		o.Logf("the gateway of the %s build acknowledged %d writes; the slowest took %v", a.name, a.acknowledged.Load(), a.slowest)
+		if len(a.failures) > 0 {
 			o.Errorf("%d of its writes failed: %v", len(a.failures), a.failures[:min(5, len(a.failures))])
 		}
 		check(o, a.hasAllKeys())

@@ -10,6 +10,8 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
+	"testing"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/test/testcluster"
@@ -20,7 +22,7 @@ import (
 type application struct {
 	name, url string
 
-	acknowledged int // the keys NAME/0 and so on
+	acknowledged atomic.Int64 // the keys NAME/0 and so on
 	failures     []error
 	slowest      time.Duration
 }
@@ -55,12 +57,25 @@ func (a *application) write(ctx context.Context) {
 	defer pace.Stop()
 	for ctx.Err() == nil {
 		began := <-pace.C
-		if _, err := a.request(http.MethodPut, fmt.Sprintf("/v1/keys/%s/%d", a.name, a.acknowledged), "value"); err != nil {
+		if _, err := a.request(http.MethodPut, fmt.Sprintf("/v1/keys/%s/%d", a.name, a.acknowledged.Load()), "value"); err != nil {
 			a.failures = append(a.failures, fmt.Errorf("%s: %w", began.Format(time.TimeOnly), err))
 		} else {
-			a.acknowledged++
+			a.acknowledged.Add(1)
 		}
 		a.slowest = max(a.slowest, time.Since(began))
+	}
+}
+
+// awaitWrites waits for twenty more writes of each application.
+func awaitWrites(t testing.TB, applications []*application) {
+	for _, a := range applications {
+		want := a.acknowledged.Load() + 20
+		testcluster.Await(t, func() error {
+			if got := a.acknowledged.Load(); got < want {
+				return fmt.Errorf("the gateway of the %s build has acknowledged %d writes, want %d", a.name, got, want)
+			}
+			return nil
+		})
 	}
 }
 
@@ -70,9 +85,9 @@ func (a *application) hasAllKeys() error {
 	if err != nil {
 		return err
 	}
-	var page struct{ Count int }
-	if err := json.Unmarshal(answer, &page); err != nil || page.Count != a.acknowledged {
-		return fmt.Errorf("%d keys were acknowledged, but the answer is %s", a.acknowledged, answer)
+	var page struct{ Count int64 }
+	if err := json.Unmarshal(answer, &page); err != nil || page.Count != a.acknowledged.Load() {
+		return fmt.Errorf("%d keys were acknowledged, but the answer is %s", a.acknowledged.Load(), answer)
 	}
 	return nil
 }

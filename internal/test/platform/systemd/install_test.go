@@ -15,7 +15,7 @@ func (c *cluster) install() {
 	}
 
 	c.app.expect("curl --silent --fail http://127.0.0.1:2379/readyz", "ok") // at once, because the start has waited
-	c.app.expect("ls shop", "client\nclient-1\noperator")
+	c.app.expect("ls shop", "client\noperator")
 	c.nodes[0].expect("sudo find /var/lib/tagma ! -user tagma; stat --format=%a /var/lib/tagma", "700")
 	c.follow(c.app, backupPage, "tagma verify /var/lib/tagma-backup/series")
 }
@@ -24,7 +24,7 @@ func (c *cluster) install() {
 func (c *cluster) installFrom(build string, block func(page, containing string) platform.Block) {
 	c.app.receive(c.deb(build))
 	c.runBlock(c.app, block(deployPage, "dpkg -i"))
-	c.runBlock(c.app, block(deployPage, "tagma init"))
+	c.runBlock(c.app, block(deployPage, "tagma init --dir shop"))
 	c.runBlock(c.app, block(deployPage, "scp"))
 	for _, h := range c.nodes { // one at a time, so the first starts without a quorum
 		c.runBlock(h, block(deployPage, "dpkg -i"))

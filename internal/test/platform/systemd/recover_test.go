@@ -47,7 +47,7 @@ func (c *cluster) finishNewCluster(created, greeting string) {
 		sudo -u tagma-backup tagma verify /var/lib/tagma-backup/series | grep "$id"`)
 
 	c.follow(c.app, restorePage, "rm -rf shop/node-*")
-	c.app.expect("tagma get greeting --print-value-only --dir shop/client 2>/dev/null; ls shop", greeting+"\nclient\nclient-1\noperator")
+	c.app.expect("tagma get greeting --print-value-only --dir shop/client 2>/dev/null; ls shop", greeting+"\nclient\noperator")
 	for _, h := range c.nodes {
 		h.expect("sudo ls /var/lib/tagma", "node")
 	}

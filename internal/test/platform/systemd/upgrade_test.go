@@ -3,13 +3,13 @@
 package systemd
 
 import (
-	"fmt"
 	"os"
 	"slices"
 	"strings"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/release"
+	"github.com/tagma-db/tagma/internal/test/compat"
 	"github.com/tagma-db/tagma/internal/test/platform"
 )
 
@@ -29,23 +29,25 @@ func (c *cluster) releaseBlock(page, containing string) platform.Block {
 func (c *cluster) upgrade(writes *load) {
 	c.follow(c.app, backupPage, "tagma verify /var/lib/tagma-backup/series")
 	for _, h := range c.nodes {
+		c.checkRuns(h, "tagma-node", compat.NewestVersion)
 		c.follow(c.app, upgradePage, "tagma status")
 		h.receive(c.deb("new"))
 		c.follow(h, upgradePage, "restart tagma-node")
-		c.checkRunsThisBuild(h, "tagma-node")
+		c.checkRuns(h, "tagma-node", release.Version)
 		writes.awaitProgress()
 	}
 	c.app.receive(c.deb("new"))
 	c.follow(c.app, upgradePage, "restart tagma-gateway")
-	c.checkRunsThisBuild(c.app, "tagma-gateway")
+	c.checkRuns(c.app, "tagma-gateway", release.Version)
 	writes.awaitProgress()
+	c.app.run(platform.ProtocolCheck(client.NewestProtocol() - 1))
 	c.follow(c.app, upgradePage, "tagma upgrade")
-	c.app.run(fmt.Sprintf(`tagma upgrade --dir shop -w json | grep '"protocol":%d,"supported"'`, client.NewestProtocol()))
+	c.app.run(platform.ProtocolCheck(client.NewestProtocol()))
 	writes.awaitProgress()
 }
 
-func (c *cluster) checkRunsThisBuild(h *host, unit string) {
-	h.run("sudo /proc/$(systemctl show --property=MainPID --value " + unit + ")/exe version | grep -F " + release.Version)
+func (c *cluster) checkRuns(h *host, unit, version string) {
+	h.run("sudo /proc/$(systemctl show --property=MainPID --value " + unit + ")/exe version | grep -F " + version)
 }
 
 // rebootAll reboots every host at once. A node and the gateway come back before there is a quorum:
