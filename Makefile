@@ -40,7 +40,7 @@ build: ## bin/tagma, static
 demo: build ## a cluster of four replicas on this machine
 	bin/tagma demo
 
-GENERATORS := ./internal/cli ./internal/server/auditlog ./internal/test/reference
+GENERATORS = $(sort $(dir $(shell grep -rl --include='*_test.go' '/internal/test/reference"' .)))
 docs: ## regenerate the generated pages of the manual from the code
 	$(GO) test -count=1 $(GENERATORS) -run '^TestReference' -update-reference
 

@@ -3,8 +3,8 @@
 //
 // A test builds a page's text and passes it to [Check], or has [Render] fill the page's template in the
 // directory pages. `make docs` runs those tests with -update-reference, which rewrites the pages
-// instead. It finds them by their names, which begin with TestReference, in the packages that the
-// Makefile lists.
+// instead. It finds them by their names, which begin with TestReference, in every package whose
+// tests import this one.
 //
 // Its one rule: a page takes each name, number and description from the definition that the product
 // uses, so that the page cannot go stale. A template only arranges them, and may have no number of its own.
