@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/internal/tool/recovercmd"
 	"github.com/tagma-db/tagma/node"
@@ -24,7 +25,8 @@ import (
 const dryRunHelp = `With --dry-run, the restore of a keyspace or table only lists the keys that it would delete,
 overwrite or recreate. --save also writes the values that were put since the backup to a
 file for tagma load, oldest first, and as far as the history reaches. The file has no
-deletions and no leases.`
+deletions. A value with a lease has "expires", so that load gives it a new lease with the
+same end, or leaves it out if that has passed.`
 
 // maxReportedKeys bounds the list in a dryRunReport. The text lists all keys.
 const maxReportedKeys = 10_000
@@ -79,9 +81,8 @@ func (a *app) previewRestore(ctx context.Context, cmd *cobra.Command, o client.O
 		return nil
 	}}
 	var x *node.RestoredKeyspace
-	run := func(write func(key, value []byte) error) (err error) {
-		r.DryRun.Write = write
-		x, err = node.RestoreKeyspace(ctx, o, r)
+	run := func(write restorectx.SaveFunc) (err error) {
+		x, err = node.RestoreKeyspace(restorectx.WithSave(ctx, write), o, r)
 		return err
 	}
 	var err error
@@ -105,7 +106,7 @@ func (a *app) previewRestore(ctx context.Context, cmd *cobra.Command, o client.O
 }
 
 // saveRecords writes what fill produces to a new file for tagma load, and leaves no file after a failure.
-func saveRecords(ctx context.Context, path string, fill func(write func(key, value []byte) error) error) (count int64, err error) {
+func saveRecords(ctx context.Context, path string, fill func(write restorectx.SaveFunc) error) (count int64, err error) {
 	outcome.Watch(ctx, path)
 	f, err := asowner.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
@@ -114,9 +115,9 @@ func saveRecords(ctx context.Context, path string, fill func(write func(key, val
 		return 0, err
 	}
 	out := bufio.NewWriter(f)
-	err = fill(func(key, value []byte) error {
+	err = fill(func(key, value []byte, expires time.Time) error {
 		count++
-		_, err := out.Write(records.AppendLine(out.AvailableBuffer(), key, value))
+		_, err := out.Write(records.AppendExpiring(out.AvailableBuffer(), key, value, expires))
 		return err
 	})
 	if err == nil {

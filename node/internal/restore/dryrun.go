@@ -6,11 +6,13 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/machineid"
+	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -22,7 +24,8 @@ import (
 //  2. It looks each present key up in the backup, and each of the backup's keys in the present state.
 //     The two may have other shards.
 //  3. It replays each shard's history from the backup's revision on. A present value that this history lacks,
-//     because it was compacted, comes before it.
+//     because it was compacted, comes before it. A value with a lease gets the time at which that lease ends, because
+//     the restore deletes the lease, and a lock that was loaded without one would never expire.
 //
 // For example, the backup has a=1 and b=1. Then a=2, c=1 and a=garbage are written, and b is deleted. The restore would
 // overwrite a, delete c and bring b back. The later writes are a=2, c=1 and a=garbage: an operator who drops the last
@@ -64,7 +67,7 @@ func (p *preparation) dryRun(ctx context.Context) error {
 		if !p.KeepAccess {
 			p.result.Rights = p.compared.rights()
 		}
-		d := &difference{DryRun: *p.DryRun}
+		d := newDifference(ctx, *p.DryRun)
 		if d.saved, err = openDataset(p.saved.rows, string(p.command.Source), p.command.Table); err != nil {
 			return err
 		}
@@ -103,9 +106,18 @@ func (p *preparation) groupsOfTarget(ctx context.Context, s *directory.Snapshot)
 
 // difference reports how a dataset has changed since a backup.
 type difference struct {
-	DryRun
+	key              func(Effect, []byte) error // may be nil
+	save             restorectx.SaveFunc        // may be nil
 	saved, present   *dataset
 	historyCompacted bool // some of the writes since the backup may be missing
+}
+
+func newDifference(ctx context.Context, r DryRun) *difference {
+	d := &difference{key: r.Key, save: restorectx.Save(ctx)}
+	if d.save == nil && r.Write != nil {
+		d.save = func(key, value []byte, _ time.Time) error { return r.Write(key, value) }
+	}
+	return d
 }
 
 func (d *difference) report(ctx context.Context) error {
@@ -146,22 +158,40 @@ func (d *difference) reportPresent(ctx context.Context, l *leaf) error {
 		if was == nil {
 			effect = Deletes
 		}
-		if err := d.tellKey(effect, is.Key); err != nil || d.Write == nil || is.Mod >= from {
+		if err := d.tellKey(effect, is.Key); err != nil || d.save == nil || is.Mod >= from {
 			return err
 		}
-		return d.Write(is.Key, is.Value)
+		return d.savePut(l, is)
 	})
-	if err != nil || d.Write == nil {
+	if err != nil || d.save == nil {
 		return err
 	}
-	return eachPut(ctx, l.rows, from, d.Write)
+	return eachPut(ctx, l.rows, from, func(put *kv.KV) error { return d.savePut(l, put) })
+}
+
+// savePut hands over a value of a shard with the end of its lease, or with the present time if that has ended.
+// The rows do not say for how long moves have stopped the shard's lease clock, so the end is early by that time.
+func (d *difference) savePut(l *leaf, put *kv.KV) error {
+	if put.Lease == 0 {
+		return d.save(put.Key, put.Value, time.Time{})
+	}
+	now := time.Now().UnixMilli()
+	call := machine.Call{Protocol: machine.ProtocolOf(l.rows), Time: now, Op: kv.TimeToLive{ID: put.Lease}.Encode()}
+	result, err := kv.DecodeResult(kv.Machine{}.Execute(l.rows, call)) // it writes nothing, but Read refuses what depends on the time
+	if err != nil {
+		return err
+	} else if result.Code != kv.CodeOK && result.Code != kv.CodeLeaseNotFound {
+		return result.Code
+	}
+	lease, _ := result.Reply.(kv.LeaseReply)
+	return d.save(put.Key, put.Value, time.UnixMilli(now+lease.Left))
 }
 
 func (d *difference) tellKey(effect Effect, key []byte) error {
-	if d.Key == nil {
+	if d.key == nil {
 		return nil
 	}
-	return d.Key(effect, key)
+	return d.key(effect, key)
 }
 
 func revisionOf(rows machine.Rows) int64 { return int64(kv.Machine{}.Version(rows)) }
@@ -188,7 +218,7 @@ func eachKey(ctx context.Context, rows machine.Rows, visit func(*kv.KV) error) e
 }
 
 // eachPut visits the puts from a revision on, oldest first.
-func eachPut(ctx context.Context, rows machine.Rows, from int64, visit func(key, value []byte) error) error {
+func eachPut(ctx context.Context, rows machine.Rows, from int64, visit func(*kv.KV) error) error {
 	to := revisionOf(rows)
 	for at := (kv.Position{Revision: from}); at.Revision <= to && ctx.Err() == nil; {
 		page, err := ask[kv.ChangesReply](rows, kv.Changes{From: at, To: to})
@@ -201,7 +231,7 @@ func eachPut(ctx context.Context, rows machine.Rows, from int64, visit func(key,
 			if e.Deleted {
 				continue
 			}
-			if err := visit(e.KV.Key, e.KV.Value); err != nil {
+			if err := visit(&e.KV); err != nil {
 				return err
 			}
 		}

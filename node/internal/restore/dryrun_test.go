@@ -43,7 +43,7 @@ func datasetOf(table shard.Table, leaves map[shard.Place]machine.Rows) *dataset 
 // describeDifference returns the effects in alphabetical order, and then the writes in theirs.
 func describeDifference(t *testing.T, saved, present *dataset) string {
 	var effects, writes []string
-	d := &difference{saved: saved, present: present, DryRun: DryRun{
+	d := newDifference(t.Context(), DryRun{
 		Key: func(effect Effect, key []byte) error {
 			effects = append(effects, fmt.Sprintf("%s %s", effect, key))
 			return nil
@@ -52,7 +52,8 @@ func describeDifference(t *testing.T, saved, present *dataset) string {
 			writes = append(writes, fmt.Sprintf("%s=%s", key, value))
 			return nil
 		},
-	}}
+	})
+	d.saved, d.present = saved, present
 	if err := d.report(t.Context()); err != nil {
 		t.Fatal(err)
 	}
