@@ -21,8 +21,11 @@ type exception struct {
 }
 
 // exceptions may list only a change that closes a security hole, prevents a loss of data, or brings back
-// the behaviour of an earlier release. No block needs one at present.
-var exceptions = []exception{}
+// the behaviour of an earlier release.
+var exceptions = []exception{
+	{compat.Release6, "docs/operating/disaster-recovery.md:173", 0,
+		"the printed rebuild leaves no spare keys with the clients' rights, so `client ls` prints no command to revoke them"},
+}
 
 // TestReleasedManuals runs the manuals of the releases since v0.5 against this build, because users have made
 // scripts of them. A block's fence states the exit code that the release's own TestManual required.

@@ -59,7 +59,7 @@ If the upload is interrupted, run the command again within 10 minutes.
 
 ` + recovercmd.ApprovalHelp
 
-const programRestoreExamples = `  tagma restore backup-monday --dir shop2 --operator shop/operator
+const programRestoreExamples = `  tagma restore backup-monday --dir shop2 --operator shop/operator --no-spare-keys
   tagma restore backup-monday --keyspace billing --dir shop`
 
 func (a *app) restoreCmd() *cobra.Command {
@@ -90,7 +90,7 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 		Example: `  tagma restore shop.db
   tagma restore shop.db --keyspace shop
   tagma restore shop.db --bump-revision 1000000000 --mark-compacted
-  tagma restore backup-monday --dir shop2 --operator shop/operator
+  tagma restore backup-monday --dir shop2 --operator shop/operator --no-spare-keys
   tagma restore backup-monday --keyspace billing --dir shop
   tagma restore backups --table orders --dry-run --save later.jsonl --dir shop
   tagma restore backups --table orders --as orders-monday --dir shop`,

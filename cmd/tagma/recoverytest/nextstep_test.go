@@ -48,6 +48,42 @@ func TestPrintedStepsRebuildTheCluster(t *testing.T) {
 	}
 
 	output := c.exits(0, "created cluster", c.printedCommand(plan))
+	if made := c.glob("old-recovered/client*"); len(made) > 0 || strings.Contains(output, "spare") || strings.Count(output, "(kept key)") != strings.Count(output, `  client "`) {
+		t.Fatalf("the printed command has made %v, and printed:\n%s", made, output)
+	}
+	c.start("old-recovered/node-*")
+	if listed := c.exits(0, "billing", "client ls --dir old-recovered"); strings.Count(listed, "billing") != 1 || strings.Contains(listed, "spare") {
+		t.Errorf("a client has a second key:\n%s", listed)
+	}
+	c.exits(0, "hello", "get greeting --dir billing")
+}
+
+func TestRestoreWithoutSpareKeys(t *testing.T) {
+	testenv.FullTier(t)
+	c := newCluster(t, 4, func(*client.Genesis) {})
+	c.tagma("put greeting hello")
+	c.tagma("backup monday")
+	c.stop("old/node-*")
+	const restore = "restore monday --no-spare-keys "
+	c.exits(0, "(new key, in trial/client)", restore+"--rehearsal --operator old/operator --dir trial")
+	c.exits(0, "status --dir alone", restore+"--operator old/operator --dir alone")
+	c.tagma(restore + "--operator old/operator --dir new --propose new.txt")
+	c.tagma("proposal sign new.txt --dir old/operator")
+	c.exits(0, "the directory of an operator or a client of the old cluster", restore+"--dir new --proposal new.txt")
+	if made := append(c.glob("alone/client*"), c.glob("new/client*")...); len(made) > 0 {
+		t.Errorf("the restores have made %v", made)
+	}
+	c.start("new/node-*")
+	c.exits(0, "hello", "get greeting")
+}
+
+func TestSpareKeysAreListedAndRevoked(t *testing.T) {
+	testenv.FullTier(t)
+	c := newCluster(t, 4, func(*client.Genesis) {})
+	c.tagma("put greeting hello")
+	c.tagma("client add --out billing")
+	c.stop("old/node-*")
+	output := c.exits(0, "created cluster", "recover quorum --from old/node-1 --from old/node-3 --dir old-recovered --yes")
 	spare := regexp.MustCompile(`(\w+)  client "billing".* \(new key, in old-recovered/client-billing\)`).FindStringSubmatch(output)
 	kept := regexp.MustCompile(`client "billing".* \(kept key\)`)
 	if spare == nil || !kept.MatchString(output) || strings.Contains(output, "applications use") {

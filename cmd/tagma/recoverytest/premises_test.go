@@ -121,7 +121,7 @@ func TestRecoverQuorumChecksItsSurvivors(t *testing.T) {
 	dryRun := c.exits(0, "LOST", c.printedCommand(plan))
 	c.exits(0, "LOST", c.printedCommand(dryRun))
 	c.start("old-recovered/node-*")
-	c.requireCounter(c.client("old-recovered"), "shop", 1, 1)
+	c.requireCounter(c.client("old"), "shop", 1, 1)
 	c.requireLogin(c.client("old"), kv.CodeNotLoggedIn)
 	c.exits(1, "nodes [0 1 2 3] of the old cluster are still running, or nodes with other keys", copies) // as after a rotation
 }

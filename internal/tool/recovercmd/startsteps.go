@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/founding"
 	"github.com/tagma-db/tagma/internal/tool/governance"
@@ -26,6 +27,10 @@ func (p *Program) startSteps(dir string, s *node.Salvaged) (string, error) {
 		return "", err
 	}
 	if how, commands := governance.StartCommands(machine, p.StartsNodes && p.Machine != nil, nodes); commands != nil {
+		if !files.HasKey(filepath.Join(dir, "operator")) && !files.HasKey(filepath.Join(dir, "client")) { // a proposal without spare keys
+			return "To start the new cluster, " + how + ":\n" + hostcmd.Script(commands...) +
+				"\nThen check it with `" + shell.Line(p.Name, "status", "--wait") + "` and the directory of an operator or a client of the old cluster.", nil
+		}
 		wait := shell.Line(p.Name, "status", "--dir", dir, "--wait")
 		return "To start the new cluster, " + how + ":\n" + hostcmd.Script(append(commands, wait)...), nil
 	}
