@@ -58,6 +58,17 @@ func TestDeleteInATableCanBeUndone(t *testing.T) {
 	c.expect("", "dump --table t --cursor "+deleted.Cursor, exitFailed, "restore them from a backup")
 }
 
+func TestWatchSaysWhereTheHistoryBegins(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	c := startTableCluster(t)
+	for _, value := range []string{"1", "2", "3"} {
+		c.ok("", "put", "a", value)
+	}
+	c.ok("", "compaction", "3")
+	c.expect("", "watch a --rev 1", exitFailed, "the history begins at revision 3")
+}
+
 func TestDumpWarnsOfKeysThatExpire(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()

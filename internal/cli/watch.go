@@ -59,7 +59,7 @@ newest, because the position of a quiet key's last event may have been compacted
 						err = a.events(ctx, c, r, run)
 					}
 					if err != nil && ctx.Err() == nil {
-						return explainWatchEnd(err)
+						return explainWatchEnd(ctx, c, keys, err)
 					}
 				}
 				return nil // Ctrl-C is how it ends
@@ -85,9 +85,15 @@ func watchPaced(ctx context.Context, c *client.Client, s store, keys kv.Interval
 	return watch(ctx)
 }
 
-func explainWatchEnd(err error) error {
+// explainWatchEnd also says where a compacted history begins, for those who search it for a change.
+func explainWatchEnd(ctx context.Context, c *client.Client, keys kv.Interval, err error) error {
 	if errors.Is(err, kv.CodeCompacted) && !errors.Is(err, client.ErrStaleCursor) {
-		return advice.Wrap(err, "read the keys again with get -w json, and add 1 to its revision for --rev", "the next revision to watch has been compacted")
+		cause := "the next revision to watch has been compacted"
+		first, _ := c.Execute(ctx, kv.Range{Interval: keys, Revision: 1, Limit: 1, KeysOnly: true, NoCount: true}) // a failure only shortens the text
+		if first.Compacted > 0 {
+			cause += fmt.Sprintf(", and the history begins at revision %d", first.Compacted)
+		}
+		return advice.Wrap(err, "read the keys again with get -w json, and add 1 to its revision for --rev", "%s", cause)
 	}
 	return explainCursor(err, "discard the keys, read them again with get -w json, and pass its new cursor to --cursor")
 }
