@@ -6,6 +6,36 @@
 // AWS's environment variables and files; docs/reference/backups.md#s3 lists them. Whatever a
 // released build has accepted there works, as internal/test/compat/awscases checks.
 //
+// # Differences from AWS's tools
+//
+//   - A source of credentials that fails gives way to the next, with a warning (credentials.go). Keys in variables are
+//     the only source, even if one of the two is missing. A command fails if the store rejects its credentials.
+//   - If the profile that AWS_DEFAULT_PROFILE names has no credentials or no endpoint, the profile "default" is used, with
+//     its endpoint and without its role. AWS_PROFILE never gives way to another profile.
+//   - The metadata service is asked only with AWS_EC2_METADATA_DISABLED=false. For a store other than AWS, no token goes to AWS's STS by default.
+//   - A profile's own credentials take precedence over AWS_WEB_IDENTITY_TOKEN_FILE.
+//   - A role_arn may have source_profile, credential_source, web_identity_token_file or keys beside it, but not mfa_serial.
+//   - use_fips_endpoint and use_dualstack_endpoint apply if no endpoint is set. Below "s3 =", only addressing_style and
+//     use_accelerate_endpoint have an effect, and others such as max_bandwidth cause a warning. A setting that is not used, such as retry_mode, fails no command.
+//   - A credential_process runs with sh for up to 10 minutes. If that fails and the command has characters that are special
+//     to a shell, or if there is no shell, it is split at spaces and run again.
+//   - At most 4 MiB are read of each file and of a credential_process, and 16 MiB of a service's answer.
+//   - max_attempts is ignored. Failed requests are retried for 13 s, and stalled ones for 1 to 17 minutes, depending on the
+//     size of the upload. A backup that has begun to write waits 10 minutes for a store that does not answer (outage.go).
+//
+// # The lock
+//
+// A command that writes to a series holds the object LOCK, and renews it every 4 s. It expires after 20 s, or at once
+// for a later command on the same host. A command that loses it fails, and harms no finished backup. It relies on conditional puts:
+//
+//   - If the store refuses If-None-Match, no backup is possible; the operator can back up to a directory, and copy that.
+//   - If it refuses only If-Match, the commands warn, and the LOCK of a killed one must be deleted by hand.
+//   - If it ignores both, the commands warn, and must never run on one series at once.
+//   - If it matches If-Match only without quotes, as some versions of Ceph RGW do, they work. Only a mock of that is tested.
+//
+// A versioned bucket is recognised by its objects' version IDs, or with the optional permission s3:GetBucketVersioning.
+// No version is ever deleted, so Object Lock needs no setting. Each renewal of the lock, and each ledger, leaves a small version.
+//
 // The store must be strongly consistent and support conditional puts. It is not trusted: the size
 // of every response and the wait for it are bounded.
 package s3

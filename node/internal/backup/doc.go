@@ -9,4 +9,7 @@
 //
 // Only a state that quorums have certified becomes a backup, and Open compares every row with
 // those certificates.
+//
+// Each backup reports its number of damaged files to the cluster, for which any key with the backup right is enough.
+// A backup of another series, or one that is not incremental, does not clear that report until it is 26 hours old.
 package backup

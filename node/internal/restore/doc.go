@@ -33,5 +33,9 @@
 // backup "monday", chooses the staged protocol, finds that "shop" has other data, and stops to ask for
 // --yes. With --yes, it approves the same plan with the operator's key, uploads it, and waits for the switch.
 //
+// A restore that would change no key, user or role does nothing. If the present data cannot be downloaded, everything counts
+// as different. A restored table is also entered in its keyspace's list of tables, so that list needs no restore of its own.
+// With an operator's key in an SSH agent, a restore causes two prompts, to connect and to approve, and a temporary key uploads.
+//
 // docs/internals/protocol/restores.md describes what the cluster does during a staged restore.
 package restore

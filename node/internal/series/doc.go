@@ -3,9 +3,16 @@
 //	DIR/parts/SHA256                        a genesis, or a layer of one group's entries
 //	DIR/000012-20260301T020000Z/index       one backup: its proof, and the parts that it needs
 //	DIR/.checks/ledger                      which parts have been read, and which were corrupt
+//	DIR/.checks/clusters                    the clusters that have had the series, in order (cluster.go)
 //
-// Only the ledger is ever replaced. Each backup reads back what it has written, and a [Scrub] reads a
+// Only the files in .checks are ever replaced. Each backup reads back what it has written, and a [Scrub] reads a
 // share of all other files, so that [ScrubPeriod] backups find any damage without an identity.
+//
+// If the ledger cannot be replaced, backups still succeed, but the scrub does not advance, so the operator must schedule
+// `tagma backup ls --check`. In a directory, the operating system's cache may hide a fault of the disk for a while.
+//
+// A file that the store withholds, such as an archived one, causes a warning, and the backup does without it. A file whose
+// reading keeps failing counts as damage, but may be intact, so a prune deletes its backups only by name, or once it is gone.
 //
 // A group's state is a [Chain] of layers, in which the newest entry of a key counts. Each
 // layer has what changed since the backup before it, and also repeats the next fortieth of
@@ -13,7 +20,9 @@
 // the chain. Chains therefore stay short, and a steady workload never needs a full copy.
 //
 // A [Cache] on the backup host has the trees of the last backup's state. From those, a [Selection]
-// chooses the rows that the next layer needs, and the chain is extended without being read.
+// chooses the rows that the next layer needs, and the chain is extended without being read. The cache keeps outdated
+// entries, which include deleted keys, until it has grown by half. Without a cache, a backup reads all of the previous one
+// if that is unencrypted and in a directory, and is otherwise a full copy. A full disk under the cache only causes a warning.
 //
 // An index is written after its parts are durable, and deleted before them. A [Writer] holds
 // the store's lock, so a prune never sees the parts of an unfinished backup. Checksums
