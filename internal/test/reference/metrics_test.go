@@ -66,7 +66,7 @@ func usedGateway(t *testing.T, c *client.Client) string {
 
 	conn, err := grpc.NewClient(etcd.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	must(err)
-	_, err = pb.NewKVClient(conn).Put(t.Context(), &pb.PutRequest{Key: []byte("key")})
+	_, err = pb.NewKVClient(conn).Range(t.Context(), &pb.RangeRequest{Key: []byte("key")})
 	must(err)
 	must(conn.Close())
 
