@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
@@ -27,6 +28,9 @@ type merge struct {
 
 func (g *group) mergeable() bool { return g.counted && g.available && !g.first }
 
+// stranded is the weight that a merge of the group has to copy, because a move into it is then cancelled.
+func (g *group) stranded() int64 { return min(g.weight, int64(g.row.Ranges.Size())) }
+
 // mergeGroups marks the surplus groups that are cheapest to dissolve.
 func (c *cluster) mergeGroups() {
 	surplus := c.surplusGroups()
@@ -34,7 +38,7 @@ func (c *cluster) mergeGroups() {
 		return
 	}
 	lightest := slices.DeleteFunc(slices.Clone(c.groups), func(g *group) bool { return !g.mergeable() })
-	slices.SortFunc(lightest, lightestFirst)
+	slices.SortFunc(lightest, func(a, b *group) int { return cmp.Or(cmp.Compare(a.stranded(), b.stranded()), lightestFirst(a, b)) })
 	for open := c.vacancies(); surplus > 0 && len(lightest) > 0 && c.mayStart(1+c.size); surplus-- {
 		best := c.cheapestMerge(lightest[:min(mergeCandidates, len(lightest))], open[:min(mergeVacancies, len(open))])
 		c.plan = append(c.plan, &directory.MergeGroup{Group: best.group.row.ID})
@@ -79,10 +83,10 @@ func (c *cluster) cheapestMerge(lightest []*group, open []vacancy) (best merge) 
 // priceMerge matches a group's members with vacancies. A draining member saves a copy,
 // because nobody has to replace it. One that fits no vacancy costs a copy to refill.
 func (c *cluster) priceMerge(g *group, open []vacancy) merge {
-	m := merge{group: g, cost: g.weight * int64(c.size)}
+	m := merge{group: g, cost: g.stranded() * int64(c.size)}
 	for _, n := range g.members {
 		if !n.active() && n.up() {
-			m.cost -= g.weight
+			m.cost -= g.stranded()
 		}
 		if n.unfit() || n.level() > c.goal.seats {
 			continue

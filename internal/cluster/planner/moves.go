@@ -7,14 +7,15 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
-// cancelMoves cancels the moves in which a group has lost its quorum, and counts the others as running.
+// cancelMoves cancels the moves in which a group has lost its quorum, and those into a group that is
+// being dissolved, which would have to be undone. It counts the others as running.
 func (c *cluster) cancelMoves() {
 	for _, g := range c.groups {
 		m := &g.row.Orders.Move
 		if m.Number == 0 || m.Source != g.row.ID {
 			continue
 		}
-		if g.available && c.group(m.Target).available {
+		if target := c.group(m.Target); g.available && target.available && (!target.row.Merging || m.Stage != directory.Copying) {
 			c.running++
 		} else if m.Stage == directory.Copying && c.fits(1) {
 			c.plan = append(c.plan, &directory.CancelMove{Group: m.Source, Number: m.Number})
