@@ -27,8 +27,7 @@ func (a *app) nodeSetCmd() *cobra.Command {
 		Short: "Change a node's capacity, or the addresses of nodes",
 		Long: `A node of capacity 2 is a member of twice as many groups as one of the default
 capacity, 1, and takes twice the data and load. No node holds more than one replica
-of a group, which limits the effect in a small cluster. Setting the capacity also lets
-a node whose disk was full take replicas again at once.
+of a group, which limits the effect in a small cluster.
 
 A node whose address changes keeps its key and its data. Give one --address for each
 ID, in the same order. Run the command before you move the nodes, or afterwards: if too

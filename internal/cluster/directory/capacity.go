@@ -23,7 +23,7 @@ type DiskLevel uint8
 // Levels.
 const (
 	Roomy DiskLevel = iota
-	Fair            // from 60%: it regains no seat that it has lost
+	Fair            // from 60%: its Limit does not rise
 	Tight           // from 80%: it takes no seat
 	Full            // from 90%: it loses seats
 	diskLevelEnd
