@@ -214,6 +214,11 @@ func (t *Table) Compact(ctx context.Context, keep int64) error {
 	return t.explain(ctx, partialFailure(t.eachShard(func(c *Client) error { return compactAllBut(ctx, c, keep) })))
 }
 
+// AwaitCompaction is [Client.AwaitCompaction] for every shard.
+func (t *Table) AwaitCompaction(ctx context.Context) error {
+	return t.explain(ctx, partialFailure(t.eachShard(func(c *Client) error { return c.AwaitCompaction(ctx) })))
+}
+
 func compactAllBut(ctx context.Context, c *Client, keep int64) error {
 	revision, err := c.currentRevision(ctx)
 	if err != nil || revision <= keep {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 
 	"github.com/spf13/cobra"
@@ -9,33 +10,78 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
+// compaction is what the command was told.
+type compaction struct {
+	revision          int64
+	current, physical bool
+}
+
 func (a *app) compactionCmd() *cobra.Command {
-	var revision int64
-	var physical bool
+	var x compaction
 	cmd := &cobra.Command{
-		Use:     "compaction REVISION",
-		Short:   "Compact the history before a revision",
-		Example: `  tagma compaction 1042`,
+		Use:   "compaction (REVISION | --current)",
+		Short: "Compact the history before a revision",
+		Long: `Compaction makes older revisions unreadable at once, also for watches, and the nodes then
+delete them in the background. Each shard of a table has its own revisions, so --table
+needs --current; tagma table compact can keep some of a table's history.`,
+		Example: `  tagma compaction 1042
+  tagma compaction --current --physical
+  tagma compaction --current --table orders`,
 		Args: func(cmd *cobra.Command, given []string) (err error) {
-			if err = args(1, 1, "a revision")(cmd, given); err == nil {
-				revision, err = parseRevision(given[0])
+			if err = args(0, 1, "a revision or --current")(cmd, given); err == nil && len(given) == 1 {
+				x.revision, err = parseRevision(given[0])
 			}
 			return err
 		},
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, given []string) error {
+			if x.current = x.current && len(given) == 0; len(given) == 0 && !x.current {
+				return usage("name a revision, or add --current", "%s needs a revision", cmd.CommandPath())
+			}
 			return a.with(func(c *client.Client) error {
-				result, err := c.Execute(cmd.Context(), kv.Compact{Revision: revision})
-				if err == nil && physical {
-					err = c.AwaitCompaction(cmd.Context())
+				if x.current && a.table != "" {
+					return a.compactTable(cmd.Context(), c, x)
 				}
-				if err != nil && !errors.Is(err, errors.ErrUnsupported) { // at protocol version 1, later writes delete it
-					return err
-				}
-				return a.tell(&jsonDone{a.header(c, result.Revision)}, "compacted revision %d", revision)
+				return a.compactKeyspace(cmd.Context(), c, x)
 			})
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
-	cmd.Flags().BoolVar(&physical, "physical", false, "wait until the history is deleted and no longer counts against the quota")
+	cmd.Flags().BoolVar(&x.current, "current", false, "compact all history before the current revision")
+	cmd.Flags().BoolVar(&x.physical, "physical", false, "wait until the history is deleted and no longer counts against the quota")
 	return cmd
+}
+
+func (a *app) compactKeyspace(ctx context.Context, c *client.Client, x compaction) error {
+	if x.current {
+		now, err := c.Execute(ctx, kv.Access{Do: kv.AccessStatus}) // needs no permission
+		if err != nil {
+			return err
+		}
+		x.revision = now.Revision
+	}
+	result, err := c.Execute(ctx, kv.Compact{Revision: x.revision})
+	if x.current && errors.Is(err, kv.CodeCompacted) { // nothing was written since the last compaction
+		result.Revision, err = x.revision, nil
+	}
+	if err == nil && x.physical {
+		err = c.AwaitCompaction(ctx)
+	}
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) { // at protocol version 1, later writes delete it
+		return err
+	}
+	return a.tell(&jsonDone{a.header(c, result.Revision)}, "compacted revision %d", x.revision)
+}
+
+func (a *app) compactTable(ctx context.Context, c *client.Client, x compaction) error {
+	t, err := c.Table(ctx, string(a.table))
+	if err == nil {
+		err = t.Compact(ctx, 0)
+	}
+	if err == nil && x.physical {
+		err = t.AwaitCompaction(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return a.tell(&jsonDone{a.header(c, 0)}, "compacted table %s", a.table)
 }
