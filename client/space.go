@@ -45,14 +45,20 @@ func (c *Client) Usage(ctx context.Context) (Usage, error) {
 	return u, err
 }
 
+// queryResult returns a member's answer to a query, or nil.
+func queryResult(a conn.Answer) []byte {
+	if a.Read == nil || len(a.Read.Items) != 1 {
+		return nil
+	}
+	return a.Read.Items[0].Result
+}
+
 func (c *Client) spaceReports(ctx context.Context) (u Usage, reports []control.UsageReport, err error) {
 	c = c.current()
 	c.conn.Settle(ctx)
 	for _, a := range c.conn.Query(ctx, append([]byte(control.UsageQuery), c.conn.Name...), reportGrace) {
-		if a.Read != nil && len(a.Read.Items) == 1 {
-			if r, err := control.DecodeUsageReport(a.Read.Items[0].Result); err == nil {
-				reports = append(reports, r)
-			}
+		if r, err := control.DecodeUsageReport(queryResult(a)); err == nil {
+			reports = append(reports, r)
 		}
 	}
 	weak := c.Config().Size().Weak()
@@ -95,29 +101,67 @@ func (c *Client) sweep(ctx context.Context, op kv.Sweep) error {
 // Defragment is AwaitCompaction that also has every replica return the freed space to
 // its file system, and waits for all but f of those that answer. The keyspace keeps serving.
 func (c *Client) Defragment(ctx context.Context) error {
-	if err := c.sweep(ctx, kv.Sweep{Defragment: true}); err != nil {
-		return err
+	_, err := c.defragment(ctx)
+	return err
+}
+
+// Defragment is Client.Defragment that also returns the members that have not finished, by seat.
+func (p ControlPlane) Defragment(ctx context.Context) (unfinished []control.UnfinishedDefrag, _ error) {
+	slot, err := p.Client.defragment(ctx)
+	if err != nil {
+		return nil, err
 	}
-	var slot int64 // at or after the one that started the work
+	c := p.Client.current().conn
+	var members *conn.Members
+	var reports, outcomes []conn.Answer
+	for members != c.Members() { // the answers must be by the same seats
+		members = c.Members()
+		reports = c.Query(ctx, append([]byte(control.UsageQuery), c.Name...), defragGrace)
+		outcomes = c.Query(ctx, append([]byte(control.DefragQuery), c.Name...), defragGrace)
+	}
+	for seat, id := range members.IDs {
+		u := control.UnfinishedDefrag{Node: id, Address: members.Placement.Nodes[seat].Address}
+		switch r, err := control.DecodeUsageReport(queryResult(reports[seat])); {
+		case err != nil:
+			u.Cause = control.DefragUnanswered
+		case r.Executed < slot:
+			u.Cause = control.DefragBehind
+		case r.Defragmenting:
+			u.Cause = control.DefragRunning
+		case string(queryResult(outcomes[seat])) == control.DefragNoSpace:
+			u.Cause = control.DefragStarved
+		default:
+			continue
+		}
+		unfinished = append(unfinished, u)
+	}
+	return unfinished, nil
+}
+
+// defragment returns a slot at or after the one that started the work.
+func (c *Client) defragment(ctx context.Context) (slot int64, _ error) {
+	if err := c.sweep(ctx, kv.Sweep{Defragment: true}); err != nil {
+		return 0, err
+	}
 	var enough <-chan time.Time
 	for {
 		u, reports, err := c.spaceReports(ctx)
 		if err != nil {
-			return &Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "stopped waiting for the defragmentation, which continues in the background", Next: "use a longer timeout to wait for it"}
+			return 0, &Error{Outcome: pbft.OutcomeUnknown, Err: err, Cause: "stopped waiting for the defragmentation, which continues in the background", Next: "use a longer timeout to wait for it"}
 		}
 		if slot == 0 {
 			slot = u.Executed
 		}
 		busy := len(slices.DeleteFunc(reports, func(r control.UsageReport) bool { return r.Executed >= slot && !r.Defragmenting }))
 		if busy == 0 {
-			return nil
+			return slot, nil
 		}
 		if enough == nil && busy < c.Config().Size().Weak() {
 			enough = time.After(defragGrace)
 		}
 		select {
 		case <-enough:
-			return nil
+			return slot, nil
 		case <-time.After(defragPoll):
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/host/internal/exec"
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
@@ -17,6 +18,7 @@ const maxDefrags = 1024
 // starts it; the work is local and changes no state root.
 type defragmenter struct {
 	waiting []wire.Digest // by arrival
+	starved []wire.Digest // whose last run lacked disk space; the newest maxDefrags, by age
 	current wire.Digest
 	running *engine.Defrag
 	began   pbft.Ticks
@@ -61,8 +63,24 @@ func (d *defragmenter) advance(now pbft.Ticks, s *localState, x *exec.Executor) 
 	case engine.DefragNeedsVersion:
 		s.checkpoints.retake(s.Seq)
 	case engine.DefragDone:
+		d.noteOutcome(d.running.LackedSpace())
 		d.running, d.rested = nil, now+(now-d.began)
 	}
+}
+
+func (d *defragmenter) noteOutcome(lackedSpace bool) {
+	d.starved = slices.DeleteFunc(d.starved, func(hash wire.Digest) bool { return hash == d.current })
+	if lackedSpace {
+		d.starved = append(d.starved[max(0, len(d.starved)+1-maxDefrags):], d.current)
+	}
+}
+
+// outcome answers a control.DefragQuery.
+func (d *defragmenter) outcome(hash wire.Digest) []byte {
+	if slices.Contains(d.starved, hash) {
+		return []byte(control.DefragNoSpace)
+	}
+	return []byte(control.DefragHadSpace)
 }
 
 // cleansIdly reports whether the trees are being cleaned, and no new checkpoint is in sight that would continue that.

@@ -14,6 +14,7 @@ import (
 type compaction struct {
 	started atomic.Uint64
 	running atomic.Bool
+	starved atomic.Bool        // see rowstore.Compactor.LackedSpace
 	cancel  context.CancelFunc // nil before the first
 	ended   sync.WaitGroup
 }
@@ -52,12 +53,16 @@ func (b backend) StartSegment() {
 // Compacting implements rowstore.Compactor.
 func (b backend) Compacting() bool { return b.compaction.running.Load() }
 
+// LackedSpace implements rowstore.Compactor.
+func (b backend) LackedSpace() bool { return b.compaction.starved.Load() }
+
 // Compact implements rowstore.Compactor.
 func (b backend) Compact(spans ...rowstore.Span) {
 	c := &b.compaction
 	ctx, cancel := context.WithCancel(context.Background())
 	c.cancel = cancel
 	c.started.Add(1)
+	c.starved.Store(false)
 	c.running.Store(true)
 	c.ended.Go(func() {
 		defer c.running.Store(false)
@@ -82,6 +87,7 @@ func (b backend) compactSpan(ctx context.Context, span rowstore.Span) error {
 	if err := m.run(ctx); !errors.Is(err, errNoRoom) {
 		return err
 	}
+	b.compaction.starved.Store(true)
 	return nil
 }
 

@@ -10,6 +10,10 @@ const (
 	UsageQuery = "tagma space 1\x00"
 	// QuotaQuery likewise asks for a directory.Quota that the keyspace has reached. It is refused if there is none.
 	QuotaQuery = "tagma quota 1\x00"
+	// DefragQuery likewise asks whether the keyspace's last defragmentation lacked disk space. Releases before v0.7 refuse it.
+	DefragQuery = "tagma defrag 1\x00"
+	// DefragNoSpace and DefragHadSpace are its answers.
+	DefragNoSpace, DefragHadSpace = "no space", "had space"
 
 	maxKeyspaceName = 255
 	minKeyspace     = 32 + 4 + 8 + 2 // bytes of an encoded KeyspaceUsage
@@ -55,6 +59,24 @@ func DecodeKeyspacePage(b []byte) (p KeyspacePage, err error) {
 	}
 	p.More, p.Next = r.Bool(), r.Digest()
 	return p, r.Done()
+}
+
+// DefragCause says why a replica has not finished a defragmentation.
+type DefragCause string
+
+// The causes, as they appear in JSON.
+const (
+	DefragUnanswered DefragCause = "no answer"
+	DefragBehind     DefragCause = "behind" // it has not executed the request, and misses it if it fetches a later state
+	DefragRunning    DefragCause = "running"
+	DefragStarved    DefragCause = "no space"
+)
+
+// UnfinishedDefrag is a replica that has not finished a defragmentation, by its own account.
+type UnfinishedDefrag struct {
+	Node    int         `json:"node"` // -1 if unknown
+	Address string      `json:"address"`
+	Cause   DefragCause `json:"cause"`
 }
 
 // UsageReport is what one replica claims about a keyspace and its own progress.

@@ -41,6 +41,9 @@ func (e *Engine) Defragment(keyspace wire.Digest, live int64) *Defrag {
 	return &Defrag{e: e, prefix: keyspacePrefix(keyspace), live: live, awaited: e.garbage.newest + 1}
 }
 
+// LackedSpace reports whether a Defrag that is done has given up for lack of disk space.
+func (d *Defrag) LackedSpace() bool { return d.e.backend.LackedSpace() }
+
 // Step does what is possible without waiting.
 func (d *Defrag) Step() DefragState {
 	e := d.e

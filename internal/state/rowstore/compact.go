@@ -10,6 +10,8 @@ type Compactor interface {
 	// be called while Compacting.
 	Compact(spans ...Span)
 	Compacting() bool
+	// LackedSpace reports whether the last Compact has left a span unfinished for lack of disk space.
+	LackedSpace() bool
 }
 
 // Span is the rows whose keys continue a prefix with a byte below 0xff.
@@ -33,3 +35,6 @@ func (*emulated) Compact(...Span) {}
 
 // Compacting implements Compactor.
 func (*emulated) Compacting() bool { return false }
+
+// LackedSpace implements Compactor.
+func (*emulated) LackedSpace() bool { return false }
