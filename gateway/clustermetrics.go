@@ -90,6 +90,9 @@ func totalSize(u client.Usage) int64 { return max(u.Bytes, u.DiskBytes) }
 
 // withSizes adds the keyspace's sizes to a Status. They are at least 1, since etcdctl
 // divides by them, and stay at that if fewer than f+1 replicas tell. At a shared quota, DbSizeQuota equals DbSizeInUse.
+//
+// DbSizeInUse is what counts against DbSizeQuota, which is 0 without a quota. DbSize is the space in one
+// node's sstables, or DbSizeInUse if that is larger. A defragmentation frees at least their difference.
 func (g *Gateway) withSizes(ctx context.Context, r *pb.StatusResponse) *pb.StatusResponse {
 	u, _ := g.vitals.space.get(ctx, Timeout) // alarms has just asked
 	r.DbSize, r.DbSizeInUse, r.DbSizeQuota = max(totalSize(u.Usage), 1), max(u.Bytes, 1), u.QuotaBytes

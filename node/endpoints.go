@@ -74,7 +74,8 @@ func (e *endpoints) listen(o Options) error {
 	return nil
 }
 
-// publicRoutes are those that other hosts may see.
+// publicRoutes are those that other hosts may see. A node is live if its loop responds within a second,
+// and also while it salvages a damaged store or restarts inside its process.
 func (e *endpoints) publicRoutes() *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/metrics", func(w http.ResponseWriter, r *http.Request) { e.source.Load().metrics.ServeHTTP(w, r) })

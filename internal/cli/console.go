@@ -35,7 +35,9 @@ but the stored keys.
 By default it has no login and listens on loopback, where every user of this host can
 reach it. Any other address needs TLS and --login. The users of --keyspace then log in
 with their passwords and see the keys that they may read. Those with the role console or
-root also see the cluster.`,
+root also see the cluster, and keep those views for an hour if the keyspace loses its
+quorum. With --login the console makes no receipts, because their proofs reveal
+neighbouring keys. A user who may read only some keys must enter a prefix of them.`,
 		Example: `  tagma console --dir shop
   tagma console --dir shop --user alice --listen 127.0.0.1:8080
   tagma console --dir viewer --keyspace ops --listen :7380 --login --cert console.pem --cert-key console.key`,

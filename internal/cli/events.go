@@ -30,7 +30,13 @@ signers, and changes of nodes and groups, evictions, moves, splits, upgrades, ba
 recoveries. Times are in UTC.
 
 Group 0 keeps the last 4,096 commands and the last 1,024 events of each other kind, and
-reading them needs its quorum. A client key that is confined to keyspaces cannot read them.`,
+reading them needs its quorum. A client key that is confined to keyspaces cannot read them.
+
+A command is recorded once it is submitted with enough signatures, even if the cluster
+refuses it. An event names at most 32 signers, and a command of more than 8 KiB only by its
+hash. The kind health covers nodes that stop or resume answering, and disks that fill.
+A restored cluster has the events up to its backup, and numbers new ones from there. After
+the restore or rebuild of a whole cluster, the IDs of moves start again at 1.`,
 		Example: `  tagma events
   tagma events --kind command --signer elm --since 168h
   tagma events --grep 'node 3\b'

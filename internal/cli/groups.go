@@ -21,7 +21,9 @@ func (a *app) groupsCmd() *cobra.Command {
 		Short: "Set the number of replicas in every group",
 		Long: `Resize grows or shrinks all groups, one replica at a time, while they keep serving.
 Groups of 4 tolerate one faulty replica, and groups of 7 two. Add and start enough
-nodes first. A new replica copies the data before it gets a vote.`,
+nodes first, and resize as soon as they run: that takes back the rebalancing that they
+have begun. A new replica copies the data before it gets a vote. The parameter log_slots
+limits the size.`,
 		Example: "  tagma group resize 7 --wait\n  tagma group resize 4 --remove 4,5,6 --wait",
 		Args:    args(1, 1, "a size"),
 	}), func(_ *governance.Change, given []string) (directory.Command, error) {

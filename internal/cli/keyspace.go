@@ -38,6 +38,7 @@ The keyspaces of a table share one line, under the name that they all begin with
 	}, a.describeKeyspace)
 	move := a.changeCmd(&cobra.Command{
 		Use: "move NAME GROUP", Short: "Move a keyspace to another group while it is in use", Example: "  tagma keyspace move default 3 --wait",
+		Long: "Move copies a keyspace to another group while it is in use. It does not pin the keyspace\nthere, so rebalancing may move it again.",
 		Args: keyspaceArgs(2, "a keyspace and a group"),
 	}, func(c *governance.Change, given []string) (directory.Command, error) {
 		target, err := parseNumber("group ID", given[1])
@@ -49,6 +50,9 @@ The keyspaces of a table share one line, under the name that they all begin with
 	var yes bool
 	remove := a.changeCmd(&cobra.Command{
 		Use: "delete NAME", Short: "Delete a keyspace with its history, leases and users", Example: "  tagma keyspace delete staging --yes", Args: keyspaceArgs(1, "a keyspace"),
+		Long: `Delete removes a keyspace with its history, leases and users. Open watches end with the
+error for a compacted revision. You can write to the name again, and its revisions then
+continue from where they were. An import from etcd needs a name that has never been used.`,
 	}, func(c *governance.Change, given []string) (directory.Command, error) {
 		if !yes && !c.Proposes() {
 			return nil, usage("add --yes to confirm", "deleting keyspace %q cannot be undone", given[0])

@@ -32,7 +32,11 @@ of a group, which limits the effect in a small cluster.
 A node whose address changes keeps its key and its data. Give one --address for each
 ID, in the same order. Run the command before you move the nodes, or afterwards: if too
 few are left at their registered addresses for a quorum, first start every node with
-tagma start --address ID=HOST:PORT for each that has moved.`,
+tagma start --address ID=HOST:PORT for each that has moved. Remove those flags once this
+command is complete. Both steps can be repeated after an interruption.
+
+A node that was down during the change asks the others for its new address. One that was
+started with --listen needs a restart only if its port changes.`,
 		Example: `  tagma node set 7 --capacity 2 --wait
   tagma node set 2 --address e.example.org:7400
   tagma node set 0 1 --address 10.1.0.1:7400 --address 10.1.0.2:7400`,

@@ -26,6 +26,7 @@ Replace refuses to proceed unless the other nodes form a healthy quorum. With
 
 A node that has lost its data but still has its key needs no replacement if the
 cluster allows key rotation (tagma init --renewal): start it, and it rejoins.
+It can do that four times in a row, and then once an hour.
 
 Replacing a node ends its conviction for lying. If the host stays, because you have
 found and fixed the cause, give that with --pardon: the cluster records it.`,
