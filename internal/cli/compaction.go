@@ -28,15 +28,16 @@ needs --current; tagma table compact can keep some of a table's history.`,
   tagma compaction --current --physical
   tagma compaction --current --table orders`,
 		Args: func(cmd *cobra.Command, given []string) (err error) {
-			if err = args(0, 1, "a revision or --current")(cmd, given); err == nil && len(given) == 1 {
+			if x.current && len(given) == 0 {
+				return nil
+			}
+			if err = args(1, 1, "a revision or --current")(cmd, given); err == nil {
 				x.revision, err = parseRevision(given[0])
 			}
 			return err
 		},
 		RunE: func(cmd *cobra.Command, given []string) error {
-			if x.current = x.current && len(given) == 0; len(given) == 0 && !x.current {
-				return usage("name a revision, or add --current", "%s needs a revision", cmd.CommandPath())
-			}
+			x.current = len(given) == 0 // a revision overrides TAGMA_CURRENT
 			return a.with(func(c *client.Client) error {
 				if x.current && a.table != "" {
 					return a.compactTable(cmd.Context(), c, x)

@@ -35,10 +35,17 @@ func (a *app) adminOptions(operator string) client.Options {
 
 // withConn runs use with a connection to the whole cluster.
 func (a *app) withConn(operator string, use func(*admin.Conn) error) error {
+	if err := a.checkTimeout(); err != nil {
+		return err
+	}
+	return a.keys(operator).Connect(a.adminOptions(operator), use)
+}
+
+func (a *app) checkTimeout() error {
 	if a.timeout <= 0 {
 		return usage("use a duration such as 5s", "--timeout %v is not positive", a.timeout)
 	}
-	return a.keys(operator).Connect(a.adminOptions(operator), use)
+	return nil
 }
 
 // clusterView is a connection with the newest directory that it could get.

@@ -85,7 +85,7 @@ func (a *app) statusCmd() *cobra.Command {
 	survey := func(ctx context.Context) statusOutcome { return a.surveyStatus(ctx, groups, all) }
 	cmd.RunE = func(cmd *cobra.Command, given []string) error {
 		in, err := newInvocation(cmd, a.line, given)
-		if err != nil {
+		if err = cmp.Or(err, a.checkTimeout()); err != nil {
 			return err
 		}
 		if wait && in.typed["wait"] != nil { // scripts set TAGMA_WAIT for the commands that change the cluster
