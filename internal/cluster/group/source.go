@@ -19,7 +19,7 @@ import (
 //
 //  1. It scans the moving rows from a cursor, and "cuts" them into chunks, each of one or more pages. The pages
 //     are stored in replicated rows, from which the target's members fetch them. It cuts no more while eight
-//     pages are unacknowledged.
+//     pages are unacknowledged, and fits their size to the rate of the acknowledgements (pagesize.go).
 //  2. It keeps serving. A row that is written or deleted behind the cursor is marked "dirty", and is sent again
 //     after the scan. Clients that add data faster than it is copied are throttled (pace.go).
 //  3. After the scan, it "seals" when an acknowledgement arrives and the backlog of dirty and unacknowledged
@@ -105,6 +105,7 @@ func (s *State) send(e *Env) {
 		s.startPace(e)
 		s.markDirty(e)
 		s.notePace(e)
+		s.fitPages(e)
 		if s.throttling() && t.throttledAt == 0 {
 			t.throttledAt, s.slot.Touched = s.running(e), true
 		}
@@ -130,7 +131,7 @@ func (s *State) send(e *Env) {
 // mayCut reports whether the window has room for a chunk, and there are rows for one.
 func (s *State) mayCut() bool {
 	t := &s.move
-	return len(t.pages) < control.Window && !t.complete && (!t.scanned || t.dirty >= s.Policy.Settings.PageBytes || s.Status.Phase == directory.Sealed)
+	return len(t.pages) < control.Window && !t.complete && (!t.scanned || t.dirty >= s.pageBytes() || s.Status.Phase == directory.Sealed)
 }
 
 // sealable reports whether the source may stop serving now. That needs an acknowledgement in this very slot,
@@ -142,7 +143,7 @@ func (s *State) sealable() bool {
 	if s.paced() { // a larger backlog would pause all the moving keyspaces for too long
 		forced = s.copiedInVain() > s.allowance() && left <= s.allowance()
 	}
-	return s.slot.acked && t.scanned && (left <= s.Policy.Settings.PageBytes || forced)
+	return s.slot.acked && t.scanned && (left <= s.pageBytes() || forced)
 }
 
 // stopClocks records in the seal what the lease clocks of the moving ranges show, and the group's running time,
@@ -184,7 +185,7 @@ func (s *State) markDirty(e *Env) {
 
 // cut writes the next chunk into the cluster keyspace, from where members serve its pages.
 func (s *State) cut(e *Env) {
-	t, size := &s.move, s.Policy.Settings.PageBytes
+	t, size := &s.move, s.pageBytes()
 	var k chunk
 	if t.scanned {
 		k.rows = s.takeDirty(e, size)

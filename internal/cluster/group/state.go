@@ -93,6 +93,7 @@ type State struct {
 	floors   spans // of Call.Time, in ranges that came from a group whose agreed time was ahead
 	timeline timeline
 	pace     pace
+	sizer    pageSizer
 	skipped  versionFloor
 	founding *directory.Founding // not nil until the first slot has written the rows
 	slot     slot
@@ -123,6 +124,7 @@ func Load(e *Env, f *directory.Founding) *State {
 	read(e, rowVersionFloor, &s.skipped)
 	if read(e, rowRecord, &s.record) && read(e, rowSpans, &s.spans) && s.cluster == cfg.Cluster && s.Group == cfg.Group && read(e, rowPolicy, s.Policy) {
 		read(e, rowPace, &s.pace)
+		read(e, rowPageSize, &s.sizer)
 		read(e, rowSurvey, &s.survey)
 		read(e, rowReport, &s.Report)
 		read(e, rowRecorded, &s.recordings)

@@ -81,6 +81,7 @@ func TestCancelledMoveDeletesItsMarksInBoundedSteps(t *testing.T) {
 	h := foundedAt(t, 1, protocol.Newest)
 	h.Policy.Settings.PageBytes = directory.MaxPageBytes
 	h.startSending()
+	h.sizer = pageSizer{move: 1, size: directory.MaxPageBytes} // or the source would send the dirty rows at once
 	h.writeSmallRows()
 	marks := func() (count int) {
 		h.e.Control.Scan([]byte{rowDirty}, []byte{rowDirty + 1}, func(_, _ []byte) bool { count++; return true })

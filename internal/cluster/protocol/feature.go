@@ -103,6 +103,7 @@ const (
 	PromptHistory                                        // a shard follows a change of table-history without a write
 	WideTransactions                                     // a transaction spans up to 256 keyspaces
 	ReplacementRecords                                   // the directory records when operators last gave each node a new key
+	FittedPages                                          // the size of a move's pages follows the rate of their acknowledgements
 )
 
 // Since returns the first version that has the feature.

@@ -57,7 +57,7 @@ func (p *pageScheduler) pagesByTurns(s *group.State, e *group.Env) (ready []cont
 		}
 		taken++
 		st.Value = p.page(s, &st, seatOf(&st, len(p.dir.Group(s.Orders.Move.Source).Seats.Nodes)))
-		if st.Value != nil && (st.Number == t.next || p.mayOverlap(len(st.Value))) && p.maySubmit(s, int(st.Number-t.next), len(st.Value)) && p.speaker.valueDue(&p.clock, p.Host, &st) {
+		if st.Value != nil && (st.Number == t.next || p.mayOverlap(int(s.Policy.Settings.PageBytes))) && p.maySubmit(s, int(st.Number-t.next), len(st.Value)) && p.speaker.valueDue(&p.clock, p.Host, &st) {
 			ready = append(ready, st)
 			p.submitted(st.Number, len(st.Value))
 		}
@@ -68,8 +68,9 @@ func (p *pageScheduler) pagesByTurns(s *group.State, e *group.Env) (ready []cont
 // slowPage is how long a page may take on a free link if pages are to share links.
 const slowPage = second / 4
 
-// mayOverlap reports whether a page may be sent beside others. On a slow link the members
-// would get each of them seconds apart, and one that is behind would blame the primary.
+// mayOverlap reports whether a page may be sent beside others, if the setting allows pages of so many bytes.
+// It ignores the page's own size: the source enlarges pages that overlap until they fill the link.
+// On a slow link the members would get each of them seconds apart, and one that is behind would blame the primary.
 // Fetches alone are also slow on a fast link that is long, and frames alone on one that is shared.
 func (p *pageScheduler) mayOverlap(size int) bool {
 	return p.cache.fastest*pbft.Ticks(size)>>20 <= slowPage || pbft.Ticks(p.inflow.Skew(uint64(p.clock.now), size)) <= 2*slowPage

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/kv"
 )
 
 func TestCopiesFinishWhenBandwidthOrCPUIsScarce(t *testing.T) {
@@ -50,5 +52,44 @@ func TestPrimariesStayWhileNodesWaitForTheCPU(t *testing.T) {
 		for _, n := range w.running() {
 			w.require(n.core.CPUDelay() == 0, "node %d still allows for waits that have ended", n.id)
 		}
+	})
+}
+
+// A page of the setting's size would fill a link for 12 s, also after the move is cancelled.
+func TestMoveLeavesRoomOnSlowLinks(t *testing.T) {
+	testenv.FullTier(t)
+	runScript(t, func(w *world) {
+		s := apart()
+		s.settings = append(s.settings, "move-page-bytes", "1MiB")
+		w.found(s)
+		w.truth.addKeyspace(w.founding.Groups[2])
+		k, other := w.truth.spaces[0], w.user(w.truth.spaces[2])
+		writer := w.user(k)
+		for i := range 512 {
+			writer.submit(kv.Put{Key: fmt.Append(nil, "row", i), Value: make([]byte, 16<<10)}.Encode(), directory.Write)
+		}
+		w.await("the puts", writer.idle)
+		w.sleep(3 * second)
+
+		w.limit(2, 0)
+		began, longest := w.now, millis(0)
+		timed := func(do func()) {
+			asked := w.now
+			do()
+			longest = max(longest, w.now-asked)
+		}
+		for w.move(k, 2); w.now-began < 10*second; w.sleep(second / 4) {
+			timed(func() { other.do(increment) })
+		}
+		timed(func() {
+			w.act(&directory.CancelMove{Group: 1, Number: 1})
+			w.settle()
+		})
+		sent := w.scarcity.sent()
+		w.sleep(5 * second)
+		w.require(w.scarcity.sent()-sent < 512<<10, "overload: %d bytes were sent after the cancellation", w.scarcity.sent()-sent)
+		w.require(k.owner.id == 1, "the move was not cancelled")
+		w.require(sent > 2<<20, "only %d bytes were sent", sent)
+		w.require(longest < 3*second, "overload: a write or the cancellation took %d ms", longest)
 	})
 }
