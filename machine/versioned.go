@@ -19,6 +19,11 @@ package machine
 // read the rows of all earlier ones. The switch alone does not touch a keyspace: its
 // Reader.Version stays, and Timed.Due is asked again only when it next changes.
 //
+// The backup of a keyspace is restored under the version in force, and refused if it is of a later one.
+// A restored or recovered cluster runs the highest version in the saved state, or the oldest that the
+// restoring program has if that is higher. A client that lacks the version of a proof reads by quorum,
+// or fails if it has asked for a proof only.
+//
 // Saver.Grows and Authenticator.IsLogin get no version, and must give the same answer
 // for the same bytes in every release. See docs/operating/upgrade.md.
 type Versioned interface {

@@ -175,7 +175,7 @@ func (a *app) userAuditCmd() *cobra.Command {
 		return cmp.Or(a.tell(found, "Users with an empty password: %q\nRun `tagma user passwd NAME` for each; it also ends their logins.", found.Users), errBad)
 	})
 	cmd.Long = `Find users who can log in with an empty password, from older gateways and clients. Only
-an upgraded cluster can have such users; see docs/reference/older-releases.md.
+an upgraded cluster can have such users; see docs/operating/upgrade.md#empty-passwords.
 Authentication must be enabled. The exit code is 4 if a user is found.`
 	return cmd
 }

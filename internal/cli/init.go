@@ -103,7 +103,7 @@ func (a *app) initCmd() *cobra.Command {
 	f.StringArrayVar(&parts, "from", nil, "assemble a genesis from this public `part` and those that follow it")
 	f.BoolVar(&renewal, "renewal", true, "allow nodes to rotate their own keys, and so to rejoin after data loss")
 	f.IntVar(&clients, "clients", 1, "`number` of client directories, each with a key of its own")
-	f.IntVar(&version, "protocol", client.NewestProtocol(), "protocol `version` to start with, for older clients; see docs/reference/release-notes.md")
+	f.IntVar(&version, "protocol", client.NewestProtocol(), "protocol `version` to start with, for older clients; see CHANGELOG.md")
 	f.IntVar(&machineVersion, "machine", 0, "`version` of a custom state machine to start with (default: this program's newest)")
 	f.BoolVar(&demo, "demo", false, "allow nodes to be started with --byzantine")
 	return cmd

@@ -19,4 +19,26 @@
 // groups through the directory; see directory.Upgrade. So do the versions of a
 // machine.Versioned, which are upgrades with an [Upgrade.Machine].
 // docs/adr/0012-protocol-versions.md gives the reasons for this design.
+//
+// # Older forms that the code keeps
+//
+//   - Format 1 of a data directory keeps tree nodes and an undo journal in Pebble, in the row spaces
+//     2, 3, 5 and 7. The journal holds each slot's changes and replaced values. A start undoes slots
+//     down to the newest checkpoint that is not above the stable one, and replays the log from there.
+//     The conversion copies the trees, starts again after a crash, and empties those spaces.
+//   - Version 1 has no directory, and changes members only directly. The upgrade builds the directory
+//     from the members in force. Version 2 has no rows for retries or tasks.
+//   - Until a client has seen a sign of version 2, it sends control messages only if it cannot reach
+//     the members, or if its key is not in the genesis.
+//   - In a move at version 2, all writes use one credit and all writers wait for it. The source seals
+//     when it is overdrawn by 128 pages, and cancels after it has throttled writers for 30 s, or if the
+//     agreed time is ahead of the clocks. The target discards a page out of sequence, so the primary
+//     submits all of them. Pages and seals are the same, so moves work during an upgrade.
+//   - Before version 3, large requests are ordered without being spread first. A group at version 1
+//     ignores those that v0.1 cannot decode, without blaming the sender.
+//   - From version 3 on, groups confirm a new policy in the directory only for an hour from each
+//     command of v0.2, which waits for that.
+//   - To v0.1 and v0.2, frames go whole, and a short one overtakes only those that have not begun.
+//     Their replicas answer a brief Read only with results of up to 512 bytes.
+//   - A receipt without the group's directory row is checked against the genesis.
 package protocol

@@ -8,13 +8,13 @@ import (
 	"testing"
 )
 
-const releaseNotes = "docs/reference/release-notes.md"
+const changelog = "CHANGELOG.md"
 
 // history matches a numbered protocol version or a release.
 var history = regexp.MustCompile(`(?i)\bprotocol(\s+versions?)?\s+\d|\bfirst[\s-]release|\bv0\.[12]\b`)
 
-// upgradePages are the pages that may name them.
-var upgradePages = []string{"docs/operating/upgrade.md", releaseNotes, "docs/reference/older-releases.md", "docs/adr/0012-protocol-versions.md"}
+// upgradePages are the pages under docs that may name them.
+var upgradePages = []string{"docs/operating/upgrade.md", "docs/adr/0012-protocol-versions.md"}
 
 // TestManualDescribesThePresent keeps older protocol versions and releases on the pages about upgrades.
 func TestManualDescribesThePresent(t *testing.T) {
@@ -28,12 +28,12 @@ func TestManualDescribesThePresent(t *testing.T) {
 			continue
 		}
 		for _, found := range history.FindAllString(tree.texts[page], -1) {
-			t.Errorf("%s mentions %q: describe the present, and move the rest to docs/reference/release-notes.md", page, found)
+			t.Errorf("%s mentions %q: describe the present, and move the rest to %s", page, found, changelog)
 		}
 	}
 }
 
-// releaseRow matches the start of a release's row in the release notes, with its name and its commit.
+// releaseRow matches the start of a release's row in the changelog, with its name and its commit.
 var releaseRow = regexp.MustCompile("(?m)^\\| (v[0-9.]+)[^|]* \\| `([0-9a-f]{7})[0-9a-f]*` \\|")
 
 // TestReleasesGoByName keeps the commits of the releases in one table.
@@ -42,18 +42,18 @@ func TestReleasesGoByName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows := releaseRow.FindAllStringSubmatch(tree.texts[releaseNotes], -1)
+	rows := releaseRow.FindAllStringSubmatch(tree.texts[changelog], -1)
 	if len(rows) < 6 {
-		t.Fatalf("%s lists the commits of %d releases, want at least v0.1 to v0.6", releaseNotes, len(rows))
+		t.Fatalf("%s lists the commits of %d releases, want at least v0.1 to v0.6", changelog, len(rows))
 	}
 	for _, page := range tree.Markdown {
 		for _, row := range rows {
 			text, name, commit := tree.texts[page], row[1], row[2]
-			if page == releaseNotes {
+			if page == changelog {
 				text = strings.Replace(text, row[0], "", 1)
 			}
 			if strings.Contains(text, commit) {
-				t.Errorf("%s mentions commit %s: call it %s, because only the table in %s has the commits", page, commit, name, releaseNotes)
+				t.Errorf("%s mentions commit %s: call it %s, because only the table in %s has the commits", page, commit, name, changelog)
 			}
 		}
 	}

@@ -95,6 +95,7 @@ func TestReleasePackages(t *testing.T) {
 	checkVersion(t, unpacked+"/tagma", release.Version, commit)
 	checkImage(t, "dist/"+name+".image.tar", version, unpacked+"/tagma")
 	t.Run("archive", func(t *testing.T) { checkDemo(t, unpacked+"/tagma") })
+	run(t, "grep", "-qF", "## v0.", unpacked+"/CHANGELOG.md")
 	run(t, "gzip", "--test", unpacked+"/man/man1/tagma.1.gz")
 	run(t, "bash", "-n", unpacked+"/completions/tagma.bash")
 	binary, err := elf.Open(unpacked + "/tagma")
@@ -118,7 +119,7 @@ func checkDebianPackage(t *testing.T, deb string) {
 	dpkg := []string{"--root", system, "--log", system + "/dpkg.log", "--force-not-root,script-chrootless,bad-path,depends"}
 	run(t, "dpkg", append(dpkg, "--install", deb)...)
 	t.Chdir(system)
-	for _, file := range []string{"etc/passwd", "etc/tagma/node.yaml", "etc/tagma/gateway.yaml", "etc/needrestart/conf.d/tagma.conf", "etc/logrotate.d/tagma", "usr/share/bash-completion/completions/tagma",
+	for _, file := range []string{"etc/passwd", "etc/tagma/node.yaml", "etc/tagma/gateway.yaml", "etc/needrestart/conf.d/tagma.conf", "etc/logrotate.d/tagma", "usr/share/doc/tagma/CHANGELOG.md", "usr/share/bash-completion/completions/tagma",
 		"usr/share/zsh/vendor-completions/_tagma", "usr/share/fish/vendor_completions.d/tagma.fish"} {
 		if !strings.Contains(read(t, file), "tagma") {
 			t.Errorf("%s does not mention tagma", file)
