@@ -155,8 +155,8 @@ func loseOneBlock(t *testing.T, nodes, count int) {
 		t.Error("the damaged directories have changed")
 	}
 
-	dir := filepath.Join(home, "shop-recovered")
-	defer c.serve(dir).Kill(ids...)
+	defer c.serve(filepath.Join(home, "shop-recovered")).Kill(ids...)
+	dir := c.Dir // whose client follows to the new cluster
 	lost := requireAllBut(t, report, "default", c.records(dir, "default"), want)
 	if t.Logf("%d of %d records are lost", len(lost), len(want)); !slices.Contains(lost, victim) || len(lost) > 100 || len(want) != count {
 		t.Errorf("one block with %q has cost %d of %d keys", victim, len(lost), len(want))
