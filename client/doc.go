@@ -35,7 +35,9 @@
 // goroutines: concurrent operations are batched into one signed request, with a
 // linger of at most 25 ms. A single caller is delayed only right after a burst of
 // concurrent calls. An operation ends at its context's deadline or, if there is none,
-// after [Options].Timeout.
+// after [Options].Timeout. Calls of many steps, such as [Client.Pages] and [Client.Watch],
+// apply that timeout to each step. It does not count the time that such a step waits behind other
+// calls while those are being answered, or that the process waits for a CPU.
 //
 // The client finds the group that owns its keyspace and follows it when it moves.
 // [Client.Keyspace] returns a client of another keyspace on the same connections.
@@ -51,7 +53,35 @@
 // Where access control is enabled, call [Client.Login] and then [Client.As].
 //
 // [Client.GetVerified] reads from one replica with a proof, and may be stale.
-// A [Table] spreads one dataset over all groups, and splits its shards as it grows.
+//
+// The replicas push a watch only the events of its keys. [Client.FollowOf] watches many ranges as
+// one stream. A watch that falls far behind, or cannot subscribe, reads its changes after every write
+// instead. That is as correct but costs the cluster far more, and [Client.WatchStats] shows it.
+//
+// A verified read of a range takes pages of 64 KiB. If a page's proof would exceed 4 MiB, as it can beside
+// two values of more than 2 MiB or just after a large compaction, the client reads that page by quorum, and
+// can make no receipt. A receipt covers its whole range even with a limit, because it proves the number of
+// keys. A refusal by the access rules has no proof: the client believes it from f+1 replicas, or from all
+// that it can reach. A replica that is catching up serves no proofs, nor does a group before its first checkpoint.
+// In a busy group, the first verified read in a minute may wait for a checkpoint, and does so for two seconds
+// if the quorum has just been lost. An idle group signs no checkpoints, so there a MaxAge costs one ordinary read in each such period.
+//
+// A receipt from a fixed table, or from a shard that was read as a keyspace, does not show that the key belongs in that
+// shard, and a read that finds nothing there gets none. `tagma table describe NAME --key KEY` names the right shard.
+//
+// # Tables
+//
+// A [Table] spreads one dataset over all groups, and splits its shards as it grows. Do not open
+// a shard by the name of its keyspace, because that fails with kv.CodeSplit once it has split.
+// A scan or watch across routes visits every shard, 64 at a time, as does a login or a change of users.
+//
+// Leases, locks and verified reads go through [Table.Route]. A lock's keys begin with its name and a slash,
+// so locks need a table with a route separator. A lease lives in the shard of its route. A key of another
+// route fails with kv.CodeLeaseNotFound unless it happens to be in that shard. It then stays attached through
+// splits, after which renewing and revoking the lease needs several groups, and is not atomic.
+//
+// With [kv.Range].NoCount, a page costs only its own keys. Reading the first keys of a range stays cheap
+// however many have been deleted before them, except in verified reads and at past revisions, so a range can be a queue.
 //
 // # Transactions across shards
 //
@@ -59,6 +89,17 @@
 // keyspaces and tables. [Table.Update] retries a read-modify-write until it commits without
 // interference, and [Table.Snapshot] reads all shards as of one moment. Across shards they need
 // protocol version 3. The replicas finish or abort a transaction whose client stops.
+//
+// Besides the limits of [Client.Transact], these apply across shards:
+//
+//   - A keyspace allows 1,024 such transactions at a time, of which 256 may be from one client key. In each
+//     group, a key may have about 4,000 that span two keyspaces, and at least 16 that span 256. That number
+//     falls when its clients abandon transactions. A transaction beyond these limits counts as a conflict.
+//   - Each keyspace gets the names of all others. With names of 50 bytes and groups of four, a transaction
+//     thus sends 3.5 MB more if it spans 100 keyspaces, and 23 MB if it spans 256.
+//   - If a transaction uses a leased key, none of that lease's keys expires before it has committed or aborted.
+//   - Two groups whose times differ by more than 3 s may refuse the transactions between them. So does a
+//     group whose clocks were set ahead and then corrected, until they have reached its time again.
 //
 // # Your own state machine
 //

@@ -19,6 +19,12 @@
 //   - Validate Call.Op, because a client can send any bytes. Report an invalid
 //     operation in the result; a panic would stop every replica.
 //   - Validate before writing. Writes are not rolled back.
+//   - Bound the work, because Execute blocks the replica. An operation has at most 1.5 MiB
+//     by default, and the results of one request at most 3.75 MiB.
+//
+// An operation sees only one keyspace. Call.Seq and Call.Time never decrease within it, but may
+// jump when it moves. One call of Client.Do executes at most once. After an unknown outcome a second
+// call may execute as well, unless the machine remembers an ID for each operation, as examples/ledger does.
 //
 // # Optional interfaces
 //
@@ -28,9 +34,25 @@
 // needs [ProofGuard]. A [Publisher] has events that clients can follow. See also [Leased], [Authenticator], [AccessResetter], [SizeLimiter]
 // and [Splitter].
 //
+// A [Versioned] machine can change its logic in a rolling upgrade. A [Tombstoner] keeps its versions rising
+// when a keyspace is deleted, and a [Bumper] after a restore or a recovery that loses writes; otherwise
+// versions are used again. A [Restorer] allows the restore of one keyspace into a running cluster.
+// Without Saver, a full disk refuses all operations, and a quota those that turn out to add data.
+// A [Stateless] machine answers sooner; read its warning before you embed one in another machine.
+// A service.Service implements all of these except Authenticator, AccessResetter, SizeLimiter and Splitter.
+//
+// A [Named] machine keeps other programs from starting on its data. You can add a name at any time.
+// To change or drop one, stop each node and edit the file MACHINE in its directory.
+//
 // # Testing and running
 //
 // Test a machine under faults with [github.com/tagma-db/tagma/sim.Check], and run it
-// with [github.com/tagma-db/tagma/node]. See docs/guides/machine-interface.md for a
+// with [github.com/tagma-db/tagma/node]. See docs/guides/own-state-machine.md for a
 // guide, and examples/counter and examples/ledger for complete programs.
+//
+// Some of the operator's commands need the machine. servicecli.Main gives a program all of them, and
+// package recovercli only those for disaster recovery. The library has them too: node.WriteBackup backs up
+// a stopped node, node.Restore restores a cluster, node.Recover rebuilds one from its surviving nodes, and
+// node.RecoverGroup proposes the repair of one group. While a node rebuilds a group, it calls the machine
+// from a second goroutine, on other rows.
 package machine

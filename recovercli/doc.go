@@ -5,6 +5,8 @@
 //		os.Exit(recovercli.Run(ledger{}, os.Args[2:]))
 //	}
 //
+// They lack the flags --via and --trust-age, and read no environment variables.
+//
 // The second of them replays logs, which only that program can do. See
 // docs/operating/disaster-recovery.md, and examples/ledger.
 package recovercli

@@ -52,7 +52,14 @@
 //   - Reading more or fewer entries is a change too, even if the results stay the same.
 //   - Never remove or rename a field, or change its type.
 //
-// Check a new release against the previous one with sim.CheckWith.
+// Check a new release against the previous one with sim.CheckWith. Until its version is enabled, a new
+// method fails with [ErrUnknownMethod].
+//
+// # Rebuilding a copy
+//
+// A follower that gets a *client.EventsLostError reads the state with [Query.CallWithPosition], and follows
+// from the next position. If the state needs several pages, it follows from the position after the first. Events
+// that later pages already reflect then come again, so let each event carry the new state rather than a difference.
 //
 // # Limits
 //

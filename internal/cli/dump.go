@@ -27,12 +27,14 @@ func (a *app) dumpCmd() *cobra.Command {
 		Long: `Dump writes one {"key":...,"value":...} object per line, sorted by key, for tagma
 load. Data that is not UTF-8 is written in base64 as "key64" and "value64".
 With --expiry, a key that has a lease or a TTL also gets "expires", which load restores.
+That needs a client key that may write.
 All keys are read at one revision, so concurrent writes do not affect the output.
 With --table, that holds for each shard by itself, and with --consistent for the whole
 table: the output then has every transaction completely or not at all. To find such a
 moment in a busy table, dump holds off new transactions across shards until the running
 ones have ended, and then pauses all writes for up to 2 s. A read-only client key can
-do neither. Dump tries for 15 s, or for --timeout if that is longer.
+do neither. Dump tries for 15 s, or for --timeout if that is longer. If --prefix
+selects keys of only one route, it pauses nothing.
 
 The keys are first copied to a temporary file, so that a compaction cannot interrupt
 the dump. With --rev, or if TMPDIR has no space, they are streamed without one.

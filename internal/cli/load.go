@@ -24,18 +24,29 @@ const loadHelp = `Load puts every key-value pair of a file. It detects these for
   json     the same objects, indented or in an array
   csv      a header with the columns key and value; separated by , ; | or tab
   etcdctl  the output of: etcdctl get "" --prefix -w json
-  consul   the output of: consul kv export
+  consul   the output of: consul kv export; its flags are dropped
 
 Fields or columns named key64 and value64 hold base64. Any format may be
 compressed with gzip or bzip2, and be in UTF-8, UTF-16 or UTF-32; other encodings
 need --encoding. Input is streamed, and one record may have up to 8 MiB of text.
 
-With --key-field, load stores each JSON object or CSV row whole, as a JSON object.
-Otherwise a JSON record may have "expires", as dump --expiry writes it.
+Every CSV cell is stored as text, so 007 stays 007. If the header has a space after
+each separator, unquoted cells lose their leading spaces. Empty rows are skipped.
+Further columns are skipped with a warning, and so are title lines above a header
+that is within the first 64 KiB.
 
-If a key occurs twice, the last record wins. Load stops at an invalid record:
-all records before it are loaded and none after it. Whenever it stops early in a
-file, it prints the command that resumes. --timeout applies to each put.`
+With --key-field, load stores each JSON object or CSV row whole, as a JSON object.
+Otherwise a JSON record may have "expires", as dump --expiry writes it, such as
+"2030-01-31T12:00:00.000Z". Load ignores a record whose time has passed by this
+host's clock, and attaches the other keys to new leases, which nobody renews. A key
+may outlive its time by a few seconds, and by 1% of what it had left, up to an hour.
+
+If a key occurs twice, the last record wins, and load warns if the key is among the
+first 262,144. Load stops at an invalid record: all records before it are loaded and
+none after it. With --skip-invalid it stops only if it cannot tell where the next
+record begins, as after a stray quote in CSV. Whenever it stops early in a file, it
+prints the command that resumes. If a compressed file fails its checksum, load an
+intact copy from the beginning. --timeout applies to each put.`
 
 func (a *app) loadCmd() *cobra.Command {
 	var job records.Job

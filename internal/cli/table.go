@@ -92,7 +92,16 @@ they grow, and the cluster spreads them over its groups.
 
 A key's route selects its shard, and a transaction is cheapest within one route. By
 default each key is its own route. With --route-separator /, the keys ann/cart and
-ann/total share the route ann/. Routes cannot be changed later.`
+ann/total share the route ann/. Routes cannot be changed later.
+
+With --auth, every shard has authentication enabled before the table becomes visible. If
+that is interrupted, repeat it with the same password, or roll it back with tagma table
+delete. Without that password, remove the empty shards that tagma keyspace ls --all lists
+with tagma keyspace delete.
+
+With --table, the commands auth, user and role change all shards. If one fails halfway,
+repeat it, or undo it with the opposite command, which works even on a full disk. If a
+change of your own password was interrupted, log in with the old one and then the new.`
 	f := cmd.Flags()
 	f.IntVar(&o.Shards, "shards", 0, fmt.Sprintf("`number` of shards at the start, at most %d (default: enough for balance, up to %d; with --fixed, %[2]d)", client.MaxShards, client.DefaultShards))
 	f.BoolVar(&o.Fixed, "fixed", false, "never split the shards, so that programs built with an earlier release can open the table")

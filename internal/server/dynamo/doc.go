@@ -10,5 +10,24 @@
 // SDKs repeat a request after status 500 and after a ThrottlingException. Only the first leaves open whether a write has taken
 // effect, or will: every other error means that it never does. The exception is BatchWriteItem, whose writes are independent.
 //
-// The manual lists the differences from DynamoDB. Source: Amazon DynamoDB API Reference, version 2012-08-10.
+// A gateway that serves only this API is ready, at /readyz, while the group of the tables' keyspace executes its requests.
+//
+// The manual lists the differences from DynamoDB that most applications can meet. These are the others:
+//
+//   - Kinesis destinations, Contributor Insights and DescribeLimits are refused. DescribeContinuousBackups reports DISABLED.
+//   - An ARN has the request's region and the account 111122223333. One with another account gets AccessDeniedException.
+//   - Any region is accepted, and the table class is stored but means nothing.
+//   - Only HTTP/1.1 is served, with Signature Version 4 in the Authorization header.
+//   - ConsumedCapacity is computed by DynamoDB's rules. Item collection metrics always report 0 to 1 GB, and there is no limit of 10 GB.
+//   - A table is ACTIVE as soon as CreateTable returns, and never UPDATING. Settings can change any number of times a day.
+//   - A global index refuses ConsistentRead. A page ends after 5 s, or after 16 MiB of items were read through an index.
+//   - The work of an expression for one item is limited to about 80 passes over the longest string.
+//   - One shard takes at most 3,200 KiB of a transaction's writes, and 2 MiB of reads in a TransactGetItems across shards.
+//   - A write is repeated for 5 s after conflicts. Every action of a transaction then reports TransactionConflict, and other writes
+//     ThrottlingException in place of TransactionConflictException. With a read-only key, TransactGetItems fails if its items never stop changing.
+//   - A ClientRequestToken is stored in the transaction's first table by name, so its reuse with another first table goes unnoticed.
+//   - Tokens and index entries count towards quotas. A search for expired items reads the whole table, 30 s after the last at the earliest.
+//   - A table that is deleted with a key that may not write the list of tables stays DELETING, until a gateway with a key that may finishes it.
+//
+// Source: Amazon DynamoDB API Reference, version 2012-08-10.
 package dynamo
