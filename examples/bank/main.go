@@ -1,5 +1,5 @@
 // Command bank moves money between accounts in different shards of a table, and shows that
-// every snapshot has the same total meanwhile. See docs/guides/transactions.md.
+// every snapshot has the same total meanwhile. See docs/guides/tables.md.
 package main
 
 import (

@@ -2,8 +2,6 @@ package main
 
 import (
 	"errors"
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -61,22 +59,5 @@ func TestLaterFailuresLeaveAnUnknownOutcomeOpen(t *testing.T) {
 				t.Errorf("%v: got %v, want %v", x.attempts, err, x.want)
 			}
 		})
-	}
-}
-
-func TestGuideQuotesTheProgram(t *testing.T) {
-	guide, errGuide := os.ReadFile("../../docs/guides/transactions.md")
-	program, errProgram := os.ReadFile("main.go")
-	if err := errors.Join(errGuide, errProgram); err != nil {
-		t.Fatal(err)
-	}
-	blocks := regexp.MustCompile("(?ms)^```go from=examples/bank/main.go\n(.*?)^```$").FindAllSubmatch(guide, -1)
-	if len(blocks) == 0 {
-		t.Error("the guide quotes nothing")
-	}
-	for _, block := range blocks {
-		if !strings.Contains(string(program), string(block[1])) {
-			t.Errorf("main.go does not contain this block of the guide:\n%s", block[1])
-		}
 	}
 }

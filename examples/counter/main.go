@@ -1,5 +1,5 @@
 // Command counter is a replicated service on the library: a counter that stays
-// right when one of its four replicas lies. See docs/guides/machine-interface.md.
+// right when one of its four replicas lies. See docs/guides/own-state-machine.md.
 package main
 
 import (

@@ -1,6 +1,6 @@
 // Command ledger is a replicated double-entry ledger on the library: payments
 // move money, none makes any, also while one of four replicas lies or is down.
-// See docs/guides/machine-interface.md.
+// See docs/guides/own-state-machine.md.
 package main
 
 import (

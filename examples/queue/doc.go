@@ -2,5 +2,5 @@
 // keeps a worker whose claim has timed out from finishing the job. Version 2 lets a worker release a
 // job, and drops a job after too many attempts.
 //
-// docs/guides/own-state-machine.md builds it step by step, and cmd/queue is its program.
+// docs/guides/own-state-machine.md explains it, and cmd/queue is its program.
 package queue

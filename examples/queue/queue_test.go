@@ -5,10 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/test/allocs"
@@ -16,27 +13,6 @@ import (
 	"github.com/tagma-db/tagma/service"
 	"github.com/tagma-db/tagma/storage"
 )
-
-// consistent requires that each job either waits, once, or is claimed under a token of its own.
-func consistent(rows machine.Rows) error {
-	v := service.ViewOf(rows)
-	var unclaimed []JobID
-	tokens := map[uint64]bool{}
-	for id, j := range jobs.All(v) {
-		if j.Token == 0 {
-			unclaimed = append(unclaimed, id)
-		} else {
-			tokens[j.Token] = true
-		}
-	}
-	if inLine := slices.Sorted(waiting.All(v)); !slices.Equal(inLine, unclaimed) {
-		return fmt.Errorf("the jobs %v are not claimed, but %v wait", unclaimed, inLine)
-	}
-	if n := claimed.Get(v); n != int64(len(tokens)) {
-		return fmt.Errorf("%d jobs count as claimed, under %d tokens", n, len(tokens))
-	}
-	return nil
-}
 
 func TestClaimsTimeOut(t *testing.T) {
 	for version, want := range map[int]Counts{1: {Waiting: 1}, 2: {Failed: 1}} {
@@ -141,20 +117,6 @@ func checkAnswer(op, answer []byte, before, after map[string]string) error {
 		return fmt.Errorf("the answer is %q, but the rows have changed", answer)
 	}
 	return nil
-}
-
-func TestGuideQuotesTheExample(t *testing.T) {
-	guide, guideErr := os.ReadFile("../../docs/guides/own-state-machine.md")
-	source, err := os.ReadFile("queue.go")
-	blocks := regexp.MustCompile("(?ms)^```go from=examples/queue/queue.go\n(.*?)^```$").FindAllSubmatch(guide, -1)
-	if err = errors.Join(guideErr, err); err != nil || len(blocks) == 0 {
-		t.Fatalf("%d excerpts, %v", len(blocks), err)
-	}
-	for _, block := range blocks {
-		if !strings.Contains(string(source), string(block[1])) {
-			t.Errorf("queue.go lacks\n%s", block[1])
-		}
-	}
 }
 
 func TestFullQueueCanBeEmptied(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -21,16 +20,6 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
-
-func TestGuideQuotesTheCache(t *testing.T) {
-	const path = "internal/lab/tablecache/cache.go"
-	guide, errGuide := os.ReadFile("../../docs/guides/tables.md")
-	code, errCode := os.ReadFile("../../" + path)
-	_, block, _ := strings.Cut(string(guide), "```go from="+path+"\n")
-	if block, _, _ = strings.Cut(block, "```"); block == "" || !strings.Contains(string(code), block) {
-		t.Errorf("%s does not contain the guide's block (%v):\n%s", path, errors.Join(errGuide, errCode), block)
-	}
-}
 
 // cachedTable is the table t, with the values that it must have.
 type cachedTable struct {

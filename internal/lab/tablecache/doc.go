@@ -1,3 +1,3 @@
 // Package tablecache keeps a copy of a table's keys by listing and then watching them. It uses only
-// the public client: docs/guides/tables.md quotes it, and `tagma-live mix` runs it as an application.
+// the public client: docs/guides/tables.md links to it, and `tagma-live mix` runs it as an application.
 package tablecache
