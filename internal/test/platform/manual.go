@@ -47,8 +47,8 @@ func OpenManual(t testing.TB, checkout fs.FS, name Name) *Manual {
 	return m
 }
 
-// Block returns the one shell block of a page that contains the given text. It may be an ordinary
-// block, but not one that is marked norun. The caller may replace placeholders in its Text.
+// Block returns the one shell block of a page that contains the given text. It may be an ordinary block
+// if no block of a platform has that text, but not one that is marked norun. The caller may replace placeholders in its Text.
 func (m *Manual) Block(t testing.TB, page, containing string) Block {
 	t.Helper()
 	blocks, err := CodeBlocks(m.checkout, page)
@@ -57,6 +57,9 @@ func (m *Manual) Block(t testing.TB, page, containing string) Block {
 		runnable := b.Fence == "sh" || b.NeedsPlatform()
 		return !runnable || !strings.Contains(b.Text, containing)
 	})
+	if slices.ContainsFunc(blocks, Block.NeedsPlatform) {
+		blocks = slices.DeleteFunc(blocks, func(b Block) bool { return !b.NeedsPlatform() })
+	}
 	if len(blocks) != 1 {
 		t.Fatalf("%s has %d runnable blocks that contain %q, want one", page, len(blocks), containing)
 	}

@@ -25,7 +25,7 @@ func TestManualReportsBlocksThatDidNotRun(t *testing.T) {
 	block := func(fence, text string) string { return "```" + fence + "\n" + text + "\n```\n" }
 	checkout := fstest.MapFS{
 		"README.md": {Data: []byte(block("sh kubernetes", "helm"))},
-		"docs/a.md": {Data: []byte(block("sh systemd", "echo one") + block("sh systemd", "echo two") + block("sh norun", "echo one"))},
+		"docs/a.md": {Data: []byte(block("sh systemd", "echo one") + block("sh systemd", "echo two") + block("sh norun", "echo one") + block("sh", "echo one more"))},
 	}
 	r := &errorRecorder{TB: t}
 	m := OpenManual(r, checkout, Systemd)

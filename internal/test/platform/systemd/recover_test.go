@@ -58,7 +58,7 @@ func (c *cluster) checkReplacement() {
 	c.follow(c.app, replacePage, "systemctl disable")
 	c.follow(c.app, replacePage, "sudo dpkg -i")
 	c.followPrinted(replacePage, c.follow(c.app, replacePage, "--address e.example.org:7400 --out"))
-	c.follow(c.app, replacePage, "do sleep 1; done  #")
+	c.follow(c.app, replacePage, "tagma status --wait")
 
 	c.app.run(platform.PrintedCommands(c.app.run("tagma node replace 3 --dir shop")))
 	c.app.await("tagma status --dir shop")

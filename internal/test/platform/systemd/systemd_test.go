@@ -23,7 +23,7 @@ const (
 	upgradePage = "docs/operating/upgrade.md"
 	backupPage  = "docs/operating/backup.md"
 	restorePage = "docs/operating/disaster-recovery.md"
-	replacePage = "docs/operating/replace-and-rotate.md"
+	replacePage = "docs/operating/maintain.md"
 	gatewayPage = "docs/operating/gateway.md"
 )
 
