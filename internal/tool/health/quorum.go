@@ -32,9 +32,7 @@ type Preview struct {
 // Replicas that are only behind get until the timeout to catch up.
 func (p Preview) CheckQuorum(ctx context.Context, nodes []int, replaced int) error {
 	conn, after, timeout := p.Conn, p.After, p.Timeout
-	groups := slices.DeleteFunc(after.LiveGroups(), func(g *directory.Group) bool {
-		return nodes != nil && !slices.ContainsFunc(g.Seats.Nodes, func(id int) bool { return slices.Contains(nodes, id) })
-	})
+	groups := groupsAtRisk(after.LiveGroups(), nodes)
 	maxLag, deadline := uint64(conn.Genesis().Params.WindowSlots), time.Now().Add(timeout)
 	for {
 		surveyed := EachGroup(groups, func(g *directory.Group) Group { return surveyGroup(ctx, conn, after, g, timeout) })
@@ -51,6 +49,15 @@ func (p Preview) CheckQuorum(ctx context.Context, nodes []int, replaced int) err
 			return cmp.Or(admin.Interrupted(ctx), err)
 		}
 	}
+}
+
+// groupsAtRisk selects the groups for CheckQuorum. It leaves out those that the planner has formed
+// with nodes that are still starting, because they hold nothing, and are retired if they fail.
+func groupsAtRisk(all []*directory.Group, nodes []int) []*directory.Group {
+	return slices.DeleteFunc(all, func(g *directory.Group) bool {
+		unstarted := g.ID != 0 && g.Status.Number == 0 && len(g.Ranges) == 0 && g.Orders.Move.Number == 0
+		return unstarted || nodes != nil && !slices.ContainsFunc(g.Seats.Nodes, func(id int) bool { return slices.Contains(nodes, id) })
+	})
 }
 
 // recovered changes a survey as if every replica that runs and does not lie had caught up.
