@@ -111,12 +111,7 @@ func (c *operated) followREADME(released string, version int) {
 	}
 	blocks, err := platform.CodeBlocks(os.DirFS(testcluster.Source(c.t)), "README.md")
 	check(c.t, err)
-	var script string
-	for _, b := range blocks {
-		if b.Fence == "sh" {
-			script += b.Text
-		}
-	}
+	script := blocks[slices.IndexFunc(blocks, func(b platform.Block) bool { return b.Fence == "sh" })].Text // the next needs etcdctl
 	c.Stop(2)
 	c.Start(2, c.tagma, "--byzantine", "lie")
 	c.run("table", "create", "demo", "--shards", "12") // so that the liar's groups have writes
