@@ -265,7 +265,7 @@ func (x *target) requireIncremental() {
 	x.verify(b)
 }
 
-// TestIncrementalBackupTraffic gives the figures of docs/performance.md#backups.
+// TestIncrementalBackupTraffic gives the figures of docs/performance.md#a-large-store.
 func TestIncrementalBackupTraffic(t *testing.T) {
 	testenv.LongTier(t)
 	s := newSite(t, 1, *megabytes*1_000_000/valueBytes)
