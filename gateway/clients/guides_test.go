@@ -24,27 +24,19 @@ import (
 var scenarios = map[string][]string{
 	"demo": {
 		"README.md", "docs/start.md", // which leaves a demo with a liar running
-		"docs/operating/evidence.md", "docs/operating/gateway.md#applications",
-		"docs/guides/migrating.md", "docs/operating/gateway.md#etcdctl",
-		"docs/guides/tables.md", "docs/guides/tables.md", "docs/guides/tables.md",
-		"docs/guides/verified-reads.md", "docs/operating/plan.md#zones",
+		"docs/operating/evidence.md", "docs/guides/migrating.md", "docs/guides/tables.md", "docs/guides/verified-reads.md",
 	},
 	"operating": {
 		"docs/operating/deploy.md", "docs/operating/troubleshoot.md", "docs/operating/upgrade.md",
-		"docs/operating/gateway.md", "docs/operating/access.md", "docs/operating/access.md#users-and-roles", "docs/operating/plan.md#many-clients",
-		"docs/operating/maintain.md", "docs/operating/backup.md", "docs/operating/backup.md#undo-a-mistaken-delete",
-		"docs/reference/backups.md",
+		"docs/operating/gateway.md", "docs/operating/access.md", "docs/operating/plan.md",
 	},
 	"governance": {"docs/operating/governance.md"},
-	"scaling": {
-		"docs/operating/deploy.md", "docs/operating/monitor.md", "docs/operating/deploy.md#nat-and-firewalls", "docs/operating/monitor.md#web-console",
-		"docs/operating/maintain.md#free-space", "docs/reference/configuration-and-limits.md", "docs/operating/maintain.md#add-nodes",
-	},
-	"recovery": {"docs/operating/deploy.md", "docs/operating/plan.md", "docs/operating/disaster-recovery.md"},
-	"client":   {"docs/guides/go-client.md"},
-	"dynamodb": {"docs/guides/dynamodb.md"},
-	"library":  {"docs/guides/own-state-machine.md"},
-	"service":  {"docs/guides/own-state-machine.md"},
+	"maintain":   {"docs/operating/deploy.md", "docs/operating/monitor.md", "docs/operating/maintain.md"},
+	"backup":     {"docs/operating/deploy.md", "docs/operating/backup.md", "docs/reference/backups.md"},
+	"recovery":   {"docs/operating/deploy.md", "docs/operating/disaster-recovery.md"},
+	"client":     {"docs/guides/go-client.md"},
+	"dynamodb":   {"docs/guides/dynamodb.md"},
+	"service":    {"docs/guides/own-state-machine.md"},
 }
 
 // prelude stops the script at the first failure and its servers at the end, offers every
