@@ -72,6 +72,13 @@ func (s *State) pageBytes() int64 {
 	return min(limit, s.sizer.size)
 }
 
+// sealBytes returns the backlog at which the source seals: a page of the setting's size, or a window of fitted
+// pages if that is less. One fitted page would not do. After the scan their size follows the writers' rate, and on
+// a long link several are always unacknowledged.
+func (s *State) sealBytes() int64 {
+	return min(s.Policy.Settings.PageBytes, control.Window*s.pageBytes())
+}
+
 // fitPages changes the size of the pages if the slot's acknowledgements complete a window.
 func (s *State) fitPages(e *Env) {
 	if !s.slot.acked || !s.has(protocol.FittedPages) {

@@ -76,3 +76,49 @@ func TestPagesHaveTheSettingsSizeBeforeProtocol7(t *testing.T) {
 	_, stored := h.e.Control.Get([]byte{rowPageSize})
 	h.expect(size > directory.MaxPageBytes*9/10 && !stored, "a page has %d bytes; a size is stored: %v", size, stored)
 }
+
+// A client adds 100 kB/s to a keyspace that was empty, so the pages are small.
+func TestMoveSealsBesideASteadyWriter(t *testing.T) {
+	const step, limit = 100, 60_000 // ms
+	for _, latency := range []int64{200, 500, 1000, 4000} {
+		h := foundedAt(t, 1, protocol.Newest)
+		h.Policy.Settings.PageBytes = directory.MaxPageBytes
+		h.startSending()
+		var cutAt []int64 // by page
+		for now := int64(0); now < limit && h.Status.Phase == directory.Sending; now += step {
+			h.put(rowIn(outgoing, byte(now/step>>8), byte(now/step)), 10_000)
+			for h.Status.Phase == directory.Sending {
+				for len(cutAt) < int(h.move.acked)+len(h.move.pages) {
+					cutAt = append(cutAt, now)
+				}
+				if len(h.move.pages) == 0 || now < cutAt[h.move.acked]+latency {
+					break
+				}
+				h.agree(ackFact(h.move.acked + 1))
+			}
+			h.wait(step)
+		}
+		h.expect(h.Status.Phase == directory.Sealed, "with a latency of %d ms, the source is %s after a minute", latency, h.Status.Phase)
+	}
+}
+
+// On a slow link, a backlog of the setting's size would keep the keyspaces unavailable for many seconds.
+func TestSealWaitsForABacklogOfOneWindow(t *testing.T) {
+	for version, want := range map[int]directory.Phase{protocol.V6: directory.Sealed, protocol.V7: directory.Sending} {
+		h := foundedAt(t, 1, version)
+		h.Policy.Settings.PageBytes = directory.MaxPageBytes
+		h.startSending()
+		h.put(rowIn(outgoing, 1), control.Window*minPageBytes+1)
+		h.agree(ackFact(1))
+		h.expect(h.Status.Phase == want, "under protocol %d, the source is %s", version, h.Status.Phase)
+	}
+}
+
+// A target that was busy at first must not pass for a distant one, which gets large pages.
+func TestQuickerWindowLowersTheBase(t *testing.T) {
+	z := pageSizer{size: minPageBytes}
+	z.fit(minPageBytes, 16_000)
+	if z.fit(2*minPageBytes, 1000); z.size != 8*minPageBytes {
+		t.Errorf("the pages have %d bytes, with a base of %d ms", z.size, z.base)
+	}
+}

@@ -23,8 +23,8 @@ import (
 //  2. It keeps serving. A row that is written or deleted behind the cursor is marked "dirty", and is sent again
 //     after the scan. Clients that add data faster than it is copied are throttled (pace.go).
 //  3. After the scan, it "seals" when an acknowledgement arrives and the backlog of dirty and unacknowledged
-//     rows fits one page, or fits 32 pages and has stopped shrinking. From then on it does not serve the
-//     keyspaces, and cannot cancel by itself.
+//     rows fits one page (see sealBytes), or fits 32 pages and has stopped shrinking. From then on it does not
+//     serve the keyspaces, and cannot cancel by itself.
 //  4. It sends the remaining dirty rows. The last chunk carries the seal: the times, the policy number and the
 //     sequence number from which the target must go on [I14]. The target then has exactly the rows that the
 //     source had at the seal [I12].
@@ -143,7 +143,7 @@ func (s *State) sealable() bool {
 	if s.paced() { // a larger backlog would pause all the moving keyspaces for too long
 		forced = s.copiedInVain() > s.allowance() && left <= s.allowance()
 	}
-	return s.slot.acked && t.scanned && (left <= s.pageBytes() || forced)
+	return s.slot.acked && t.scanned && (left <= s.sealBytes() || forced)
 }
 
 // stopClocks records in the seal what the lease clocks of the moving ranges show, and the group's running time,
