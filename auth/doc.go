@@ -2,7 +2,7 @@
 // knows no X.509 and no protocol message.
 //
 // It is a building block of Tagma. Most programs need only client, kv, node, gateway,
-// machine and sim.
+// service, machine and sim.
 //
 // The one rule: one verification predicate for ever, the standard library's
 // Ed25519 Verify, and keys of small order or in non-canonical form refused

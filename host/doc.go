@@ -3,7 +3,7 @@
 // outbox. The simulator and the node drive the same Host.
 //
 // It is a building block of Tagma. Most programs need only client, kv, node, gateway,
-// machine and sim.
+// service, machine and sim.
 //
 // It is not a process: it has no goroutine, clock, socket or lock. Whoever
 // drives it opens a round with Begin, hands in what arrived, closes it with

@@ -4,7 +4,7 @@
 // difference, and hands a tree over node by node.
 //
 // It is a building block of Tagma. Most programs need only client, kv, node, gateway,
-// machine and sim.
+// service, machine and sim.
 //
 // It is not a store: it holds keys, digests and lengths, never values, and
 // reads and writes nothing but through a Store that its caller gives it. A

@@ -6,7 +6,7 @@
 // with no goroutine, clock, lock, randomness, logger or disk. Package host drives a
 // Replica, in a real node and in the simulator alike, and package client drives a
 // Client. This package is a building block of Tagma. To replicate a service, use
-// packages node and machine instead.
+// package service, or packages node and machine, instead.
 //
 // # Driving a replica
 //

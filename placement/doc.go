@@ -4,7 +4,7 @@
 // cluster directory (internal/cluster/directory) assigns members and keyspaces to groups.
 //
 // It is a building block of Tagma. Most programs need only client, kv, node, gateway,
-// machine and sim.
+// service, machine and sim.
 //
 // It decides and encodes; it sends, stores and certifies nothing. Package host
 // executes changes, package client follows them, operators' tools sign them.

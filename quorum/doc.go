@@ -2,7 +2,7 @@
 // sets of replicas. It is pure and holds no protocol.
 //
 // It is a building block of Tagma. Most programs need only client, kv, node, gateway,
-// machine and sim.
+// service, machine and sim.
 //
 // The one rule: nobody else computes a quorum. For n replicas of which
 // f = ⌊(n−1)/3⌋ may be Byzantine, q = ⌈(n+f+1)/2⌉, so that any two quorums

@@ -2,7 +2,7 @@
 // groups of the node share, and the rows of each host.
 //
 // It is a building block of Tagma. Most programs need only client, kv, node, gateway,
-// machine and sim.
+// service, machine and sim.
 //
 // It is no database and knows no protocol: records are bytes, rows are bytes,
 // and what a missing record means is for the caller to say. host and node

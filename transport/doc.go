@@ -4,7 +4,7 @@
 // both ends support it, an offered frame above 16 KiB travels in pieces instead.
 //
 // It is a building block of Tagma. Most programs need only client, kv, node, gateway,
-// machine and sim.
+// service, machine and sim.
 //
 // It is not a protocol: it never looks into a frame, resends nothing,
 // acknowledges nothing and sends nothing of its own after the greeting. A link

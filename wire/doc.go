@@ -2,7 +2,7 @@
 // Frame that is signed, hashed, sent, logged and put into certificates.
 //
 // It is a building block of Tagma. Most programs need only client, kv, node, gateway,
-// machine and sim.
+// service, machine and sim.
 //
 // It is not a protocol: it knows no message. Everything above it encodes with
 // Writer and decodes with Reader. The one rule: a value has exactly one

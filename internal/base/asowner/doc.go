@@ -43,4 +43,6 @@
 //   - Root follows another user's symbolic link only with that user's rights, and temporary copies behind
 //     it belong to that user. If you get "permission denied" for a link that you trust, name its target
 //     instead. Without `CAP_SETUID`, root follows all links with its own rights.
+//   - If a service fails with "permission denied" because root owns files in its directory, return them
+//     to it with `chown -R`.
 package asowner

@@ -1,7 +1,9 @@
 // Package auditlog writes a node's audit log, whose format docs/reference/audit-log.md describes.
 //
 // A [Log] is the trail.Sink of all replicas of a node. It only queues their events. Its own goroutine
-// decodes, formats and writes them, so neither that work nor the disk holds up a replica.
+// decodes, formats and writes them, so neither that work nor the disk holds up a replica. It syncs the file
+// every second, and after a restart the replicas fill in the missing slots from the WAL. Keys and names
+// are visible in the lines, so a new file gets mode 0600.
 //
 // # Invariants
 //
