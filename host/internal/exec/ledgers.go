@@ -11,7 +11,8 @@ import (
 func (c *controlled) ledgerEnv(t *tracked, keyspace []byte) twophase.Env {
 	time := c.x.state.Time
 	return twophase.Env{Rows: t.scope(keyspace, partSessions), Keyspace: string(keyspace), Time: c.state.CallTime(keyspace, time), Present: time,
-		Fair: t.has(protocol.FairLocks), LightReads: t.has(protocol.LightReads), Bounded: t.has(protocol.ChargedWork), Distant: t.has(protocol.DistantGroups)}
+		Fair: t.has(protocol.FairLocks), LightReads: t.has(protocol.LightReads), Bounded: t.has(protocol.ChargedWork), Distant: t.has(protocol.DistantGroups),
+		Targeted: t.has(protocol.TargetedPenalties)}
 }
 
 // Ledger returns the executed ledger of a keyspace, which must only be read. It is nil unless the

@@ -104,6 +104,7 @@ const (
 	WideTransactions                                     // a transaction spans up to 256 keyspaces
 	ReplacementRecords                                   // the directory records when operators last gave each node a new key
 	FittedPages                                          // the size of a move's pages follows the rate of their acknowledgements
+	TargetedPenalties                                    // an abandoned part costs its owner nothing on keys that it has only read, unless a writer waits for them
 )
 
 // Since returns the first version that has the feature.

@@ -118,7 +118,7 @@ func (l *Ledger) release(r *record, o Outcome) {
 	if r.overdue {
 		l.countOverdue(r, -1)
 	} else if o == Aborted && r.urged != 0 {
-		l.openQueue().penalize(r.owner, footprintOf(p.Keys), l.Present)
+		l.penalizePart(r.owner, p.Keys)
 	}
 	l.account(p.client, size, -1)
 	l.settleLinks(r, p.client, o)

@@ -86,6 +86,7 @@ type Env struct {
 	LightReads bool // the group has protocol.LightReads
 	Bounded    bool // the group has protocol.ChargedWork
 	Distant    bool // the group has protocol.DistantGroups
+	Targeted   bool // the group has protocol.TargetedPenalties
 
 	// Only a ledger that is changed needs these.
 	Counts  *Counts

@@ -33,6 +33,33 @@ func (q *queue) penalize(o Owner, keys footprint, now int64) {
 	q.penalties = append(q.penalties, penalty{owner: o, keys: keys.stored(), began: now, wanted: now})
 }
 
+// penalizePart follows the abort of a part that somebody has waited for. From protocol 7 on, the penalty leaves out
+// the keys that the part has only read and no writer waits for. Many unrelated transactions can read one key, such
+// as the version of a schema, and a gateway is the owner of them all.
+func (l *Ledger) penalizePart(o Owner, keys []Key) {
+	q := l.openQueue()
+	if l.Targeted {
+		keys = slices.DeleteFunc(slices.Clone(keys), func(k Key) bool {
+			reserved := l.writers.waiting.covers(k.Name, l.Present) || l.writers.refused.covers(k.Name, l.Present)
+			return !k.Write && !reserved && !q.awaitsWrite(shortHash(k.Name))
+		})
+	}
+	q.penalize(o, footprintOf(keys), l.Present)
+}
+
+// penalizeTurn is penalizePart for a place that has expired at the head of the queue. It has held up only other places.
+func (l *Ledger) penalizeTurn(p place) {
+	if l.Targeted {
+		p.keys = slices.DeleteFunc(p.keys, func(key uint64) bool { return key&1 == 0 && !l.queue.awaitsWrite(key) })
+	}
+	l.queue.penalize(p.Owner, p.keys, l.Present)
+}
+
+// awaitsWrite reports whether a place is for writing the key with a hash.
+func (q *queue) awaitsWrite(hash uint64) bool {
+	return slices.ContainsFunc(q.places, func(p place) bool { return p.keys.has(hash | 1) })
+}
+
 // contest notes that an owner uses keys, in the penalties of the others.
 func (q *queue) contest(o Owner, keys footprint, now int64) {
 	for i := range q.penalties {

@@ -134,13 +134,17 @@ func (l *Ledger) openQueue() *queue {
 		q.bar = bar{cycle: cycle}
 	}
 	q.penalties = slices.DeleteFunc(q.penalties, func(p penalty) bool { return l.elapsed(p.began, penaltyTime) })
+	var abandoned []place
 	q.places = slices.DeleteFunc(q.places, func(p place) bool {
 		lapsed := l.elapsed(p.asked, PlaceTime) || p.first != 0 && l.elapsed(p.first, TurnTime)
 		if lapsed && p.first != 0 {
-			q.penalize(p.Owner, p.keys, l.Present)
+			abandoned = append(abandoned, p)
 		}
 		return lapsed
 	})
+	for _, p := range abandoned {
+		l.penalizeTurn(p)
+	}
 	return q
 }
 

@@ -106,6 +106,48 @@ func TestQueuePutsAnAbandonerLastWhileOthersWantItsKeys(t *testing.T) {
 	}
 }
 
+// All transactions of a DynamoDB table read the key that holds its schema's version.
+func TestPenaltySparesKeysThatWereOnlyRead(t *testing.T) {
+	abandoner, unrelated, writer := Caller{1, 1}, Caller{1, 2}, Caller{2, 1}
+	keys := []Key{writes("item"), reads("schema"), reads("wanted")}
+	abortAfter := func(wait func(*keyspace)) func(network) {
+		return func(all network) {
+			all["a"].Prepare(manifest(1, "a", "b"), Part{Keys: keys, Caller: abandoner}, true)
+			all.at(start + Patience)
+			wait(all["a"])
+			all["a"].UrgeHolders(writing("wanted"))
+			all.at(start + Patience)
+			all["a"].Leave(writer)
+		}
+	}
+	for name, abandon := range map[string]func(network){
+		"a part, and a put waits":           abortAfter(func(k *keyspace) { k.Admit(writing("wanted")) }),
+		"a part, and a writer queues":       abortAfter(func(k *keyspace) { k.Queue(writer, []Key{writes("wanted")}) }),
+		"a part, and a writer cannot queue": abortAfter(func(k *keyspace) { k.ExpectRetry([]Key{writes("wanted")}) }),
+		"a turn": func(all network) {
+			k := all["a"]
+			k.prepare(Accepted, manifest(1, "a", "b"), true)
+			k.Queue(abandoner, keys)
+			k.at(start + PlaceTime/2)
+			k.Queue(writer, []Key{writes("wanted")})
+			k.at(start + PlaceTime)
+			k.Leave(writer)
+		},
+	} {
+		for _, targeted := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", ", targeted), func(t *testing.T) {
+				all := newNetwork(t, "a", "b")
+				k := all["a"]
+				k.Fair, k.LightReads, k.Targeted = true, true, targeted
+				abandon(all)
+				k.requirePasses(unrelated, targeted, writes("other"), reads("schema"))
+				k.requirePasses(unrelated, false, reads("item"))
+				k.requirePasses(unrelated, false, reads("wanted"))
+			})
+		}
+	}
+}
+
 func TestQueueGivesNoPlacesWhereNoPartsCome(t *testing.T) {
 	k := newNetwork(t, "a")["a"]
 	k.requirePlace(Caller{1, 1}, true, 0, writes("k"))
