@@ -199,12 +199,15 @@ func TestReportsCountOnlyForTheirOrders(t *testing.T) {
 }
 
 // condemnGroupOne returns the command that replaces group 1, with the fences of three members.
-func (f *fixture) condemnGroupOne() *directory.Refound {
-	f.must(f.Run(&directory.Condemn{Group: 1}))
-	g := f.Group(1)
-	x := &directory.Refound{Group: 1, Successor: g.Successor, Nodes: []int{0, 1, 2, 3}, Base: pbft.Checkpoint{Seq: 1}, Ranges: g.Ranges}
+func (f *fixture) condemnGroupOne() *directory.Refound { return f.condemn(1) }
+
+// condemn needs a group that has the nodes 1 to 3.
+func (f *fixture) condemn(group uint64) *directory.Refound {
+	f.must(f.Run(&directory.Condemn{Group: group}))
+	g := f.Group(group)
+	x := &directory.Refound{Group: group, Successor: g.Successor, Nodes: []int{0, 1, 2, 3}, Base: pbft.Checkpoint{Seq: 1}, Ranges: g.Ranges}
 	for id := 1; id <= 3; id++ {
-		x.Fences = append(x.Fences, directory.Signature{Key: key(id), Bytes: signer(id).Sign(directory.FenceStatement(1, g.Successor, g.Origin))})
+		x.Fences = append(x.Fences, directory.Signature{Key: key(id), Bytes: signer(id).Sign(directory.FenceStatement(group, g.Successor, g.Origin))})
 	}
 	return x
 }
@@ -270,6 +273,32 @@ func TestSealedSourceLearnsThatItsTargetLostWrites(t *testing.T) {
 		f.must(f.Run(x))
 		if m := f.Group(0).Orders.Move; m.Stage != directory.Cancelled || m.SourceLost != c.told {
 			t.Errorf("%+v: the source's move is %+v", c, m)
+		}
+	}
+}
+
+func TestTargetKeepsItsLossUntilItsSourceIsRebuilt(t *testing.T) {
+	for _, c := range []struct {
+		version    int
+		sourceLost bool
+		want       uint64
+	}{{protocol.Newest, true, 1}, {protocol.Newest, false, 0}, {protocol.V6, true, 0}} {
+		f := newFixture(t).foundWith(func(g *directory.Founding) {
+			withThirdGroup(g)
+			g.Policy, g.Groups[0].Ranges, g.Groups[2].Ranges = directory.FirstPolicy(c.version), nil, directory.Everything()
+		})
+		f.plans(&directory.StartMove{Source: 2, Target: 1, Ranges: firstPositions})
+		f.reaches(2, 1, directory.Sealed)
+		if c.sourceLost {
+			f.must(f.Run(&directory.Condemn{Group: 2}))
+		}
+		first := f.condemnGroupOne()
+		first.Lossy = true
+		f.must(f.Run(first))
+		second := f.condemn(first.Successor)
+		f.must(f.Run(second))
+		if got := f.Group(second.Successor).LostFrom; got != c.want {
+			t.Errorf("%+v: the target's second successor has lost the writes of group %d", c, got)
 		}
 	}
 }

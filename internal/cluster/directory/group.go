@@ -23,7 +23,7 @@ type Group struct {
 
 	Merging   bool   // it gives its ranges to other groups, and is then retired
 	Successor uint64 // the ID that Condemn has reserved for its replacement; 0: it is not condemned
-	LostFrom  uint64 // the group that it has replaced, if writes may have been lost; otherwise 0
+	LostFrom  uint64 // the group that it has replaced, if writes may have been lost; otherwise 0. It stays, because clients may return at any time.
 }
 
 // Code implements codec.Value.

@@ -201,6 +201,8 @@ func (x *Refound) found(d *Directory, old *Group) error {
 	g.Origin, g.Seats = Origin{first, x.Base}, Seats{first, x.Nodes}
 	if x.Lossy {
 		g.LostFrom = old.ID
+	} else if d.sourceAwaitsLoss(old) {
+		g.LostFrom = old.LostFrom
 	}
 	d.putGroup(g)
 	if err := x.settleMove(d, old.Orders.Move, g); err != nil {
@@ -214,6 +216,16 @@ func (x *Refound) found(d *Directory, old *Group) error {
 	d.endRecovery(old.ID)
 	d.repeatOutcome(g)
 	return nil
+}
+
+// sourceAwaitsLoss reports whether a group is the target of a cancelled move whose source has yet to be rebuilt.
+// That source learns from the target's LostFrom that its copies may be outdated, so another successor must keep it.
+func (d *Directory) sourceAwaitsLoss(target *Group) bool {
+	m := target.Orders.Move
+	if !protocol.Has(d.Protocol(), protocol.Rollbacks) || m.Number == 0 || m.Target != target.ID || m.Stage != Cancelled {
+		return false
+	}
+	return d.Group(m.Source).Condemned()
 }
 
 // settleMove hands a listed move to the successor with its outcome decided, so that only
