@@ -54,8 +54,9 @@ var pageSections = []pageSection{
 		{"99th percentile of a transaction", `$SYSTEM/insert/\d+`, "p99 ms", " ms"},
 		{"Another client's median put meanwhile", `$SYSTEM/insert/\d+`, "Light put p50 ms", " ms"},
 		{"Bytes written for an insert", `$SYSTEM/insert/\d+`, "Written B/key", ""},
-		{"Peak memory, without the page cache", `$SYSTEM/insert/\d+`, "Peak memory MiB", " MiB"},
-		{"Disk use with 10 million keys", `$SYSTEM/fill/\d+`, "Disk MiB", " MiB"},
+		{"Peak resident memory", `$SYSTEM/insert/\d+`, "Peak memory MiB", " MiB"},
+		{"Disk use before the inserts", `$SYSTEM/fill/\d+`, "Disk MiB", " MiB"},
+		{"Disk use after the inserts", `$SYSTEM/insert/\d+`, "Disk MiB", " MiB"},
 		{"Restart after `kill -9`", "$SYSTEM: restart after kill -9.*", "Result", " s"},
 		{"Gets with a cold cache, 64 callers", `$SYSTEM/cold/\d+`, "Keys/s", "/s"},
 	}},
@@ -112,5 +113,10 @@ var pageSections = []pageSection{
 }
 
 var headlines = []headline{
+	{"single-keys", "Tagma" + viaGateway, pageRow{"Latency of a single put", "put/1/$SYSTEM", "p50 ms", " ms"}},
 	{"sustained", "Tagma" + viaGateway, pageRow{"Small puts from 256 callers", "put/256/$SYSTEM", "Ops/s", "/s"}},
+	{"large-store", "Tagma", pageRow{"Random inserts into 10 million keys", `$SYSTEM/insert/\d+`, "Keys/s", "/s"}},
+	{"large-store", "Tagma", pageRow{"Restart of that store after `kill -9`", "$SYSTEM: restart after kill -9.*", "Result", " s"}},
+	{"copies", "Tagma", pageRow{"A full backup of a million keys, which is Tagma's worst result", `$SYSTEM/backup/\d+`, "Seconds", " s"}},
+	{"fleet", "Tagma", pageRow{"A change reaches 1,000 hosts while the leader is killed", "1000/shared-both/$SYSTEM/primary/.*", "Slowest change s", " s"}},
 }
