@@ -3,8 +3,8 @@
 #
 #   scripts/fixtures.sh RELEASED-BINARY internal/test/compat/testdata [BASE-PORT]
 #
-# The binaries of 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f and 311c8a9 write one set each.
-# All but the first need jq and zstd, the last four also curl, Go and the git history, and
+# The binaries of 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f, 311c8a9 and bf0ba4a write one set each.
+# All but the first need jq and zstd, the last five also curl, ac287e0 to 311c8a9 Go and the git history, and
 # 6e5939f OpenSSH. Never replace the fixtures with a later build's: they stand for data that users already have, so the
 # script keeps those that exist. The keys in them are test keys.
 # internal/test/compat/fixture.go lists the fixtures, and the tests beside it state what they contain.
@@ -481,7 +481,67 @@ sixth_release() {
   queue_service
 }
 
+# dynamodb OPERATION BODY calls the gateway of write_orders.
+dynamodb() {
+  curl -fsS --noproxy '*' --aws-sigv4 aws:amz:us-east-1:dynamodb --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
+    -H 'Content-Type: application/x-amz-json-1.0' -H "X-Amz-Target: DynamoDB_20120810.$1" -d "$2" "http://127.0.0.1:$((port + 3))/"
+}
+
+# write_orders stores each kind of row of a DynamoDB table, and each type of attribute.
+write_orders() {
+  "$tagma" gateway --listen none --dynamodb-listen "127.0.0.1:$((port + 3))" 2>>nodes.log &
+  pids[2]=$!
+  eval "$("$tagma" client credentials)"
+  await dynamodb ListTables '{}'
+  dynamodb CreateTable '{"TableName":"orders","BillingMode":"PAY_PER_REQUEST","Tags":[{"Key":"team","Value":"shop"}],
+    "AttributeDefinitions":[{"AttributeName":"user","AttributeType":"S"},{"AttributeName":"id","AttributeType":"N"},
+      {"AttributeName":"product","AttributeType":"S"},{"AttributeName":"code","AttributeType":"B"}],
+    "KeySchema":[{"AttributeName":"user","KeyType":"HASH"},{"AttributeName":"id","KeyType":"RANGE"}],
+    "LocalSecondaryIndexes":[{"IndexName":"by-code","Projection":{"ProjectionType":"KEYS_ONLY"},
+      "KeySchema":[{"AttributeName":"user","KeyType":"HASH"},{"AttributeName":"code","KeyType":"RANGE"}]}],
+    "GlobalSecondaryIndexes":[{"IndexName":"by-product","Projection":{"ProjectionType":"ALL"},
+      "KeySchema":[{"AttributeName":"product","KeyType":"HASH"},{"AttributeName":"id","KeyType":"RANGE"}]}]}'
+  dynamodb UpdateTimeToLive '{"TableName":"orders","TimeToLiveSpecification":{"AttributeName":"expires","Enabled":true}}'
+  dynamodb PutItem '{"TableName":"orders","Item":{"user":{"S":"ann"},"id":{"N":"10"},"product":{"S":"book"},"code":{"B":"AA=="}}}'
+  dynamodb PutItem '{"TableName":"orders","Item":{"user":{"S":"ann"},"id":{"N":"-2.5"},"product":{"S":"pen"},"code":{"B":"/w=="}}}'
+  dynamodb TransactWriteItems '{"ClientRequestToken":"first","TransactItems":[{"Put":{"TableName":"orders","Item":{
+    "user":{"S":"bob"},"id":{"N":"9"},"product":{"S":"book"},"expires":{"N":"9000000000"},
+    "all":{"L":[{"BOOL":true},{"NULL":true},{"M":{"k":{"S":""}}},{"SS":["a"]},{"NS":["0.001"]},{"BS":["AQ=="]}]}}}}]}'
+  kill "${pids[2]}"
+  wait "${pids[2]}"
+  unset 'pids[2]'
+} >/dev/null
+
+# open_wide_transaction is like open_transactions. The keyspaces "part0" and "part39" are in different groups.
+open_wide_transaction() {
+  stop TERM
+  start 0 node-0 --address "1=127.0.0.1:$port"
+  start 1 node-1 --address "0=127.0.0.1:$((port + 1))"
+  { echo && for i in $(seq 0 39); do echo "put transfer $i --keyspace part$i"; done && echo; } | t txn
+}
+
+seventh_release() {
+  nodes=2 compress='zstd -19 --long=24' suffix=zst port=${base:-21630}
+  export TAGMA_DIR=protocol7
+  t init --nodes $nodes --group-size 1 --base-port "$port" --set rebalance=off --protocol 6
+  start_all
+  await t status
+  t upgrade --yes
+  place part0 0
+  place part39 1
+  t put leased kept --keyspace leases --lease "$("$tagma" lease grant 9000000000 --keyspace leases | cut -d' ' -f2)"
+  write_orders
+  for value in one two; do
+    t put motd $value
+    t backup protocol7/series --incremental --cache-dir protocol7/cache
+  done
+  open_wide_transaction
+  stop KILL
+  pack protocol7
+}
+
 case $("$tagma" version -w json) in
+*'"protocol":7'*) seventh_release ;;
 *'"protocol":6'*) sixth_release ;;
 *'"protocol":5'*) fifth_release ;;
 *'"protocol":4'*) fourth_release ;;

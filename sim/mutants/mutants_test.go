@@ -16,7 +16,7 @@ import (
 )
 
 // maxMutants limits the rows that an edit of the source can break.
-const maxMutants = 500
+const maxMutants = 510
 
 func check(t *testing.T, err error) {
 	t.Helper()

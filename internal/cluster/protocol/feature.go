@@ -93,7 +93,7 @@ const (
 	MachineVersions                                      // the policy and the record name a version of the machine's logic, which an upgrade raises
 )
 
-// The features of version 7, which may change until it is released.
+// The features of version 7.
 const (
 	BoundedExtensions  Feature = V7<<versionShift + iota // an outage extends a lease to a grace period after its end, and not by its TTL
 	RestoredTimers                                       // a restore converts a service's timers to the target's clock

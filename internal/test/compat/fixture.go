@@ -89,6 +89,12 @@ const (
 	QueueService Fixture = "queue-service"
 )
 
+// Protocol7 is from the commit that froze that version. It is a cluster of two nodes with groups of one, which was upgraded
+// from version 6 and stopped with kill -9. An acknowledged transaction across 40 keyspaces still holds its locks.
+// It has the DynamoDB table "orders" with two indexes, a lease in the keyspace "leases", and the
+// directories series (two backups) and cache (of the host that took them).
+const Protocol7 Fixture = "protocol7"
+
 // OpenTransaction is a cluster of protocol version 3 from shortly before Release3. It has two nodes
 // with groups of one, and its table "bank" has split. Both nodes have accepted their parts of a
 // transfer, and no vote has arrived. It also holds the file receipt.json.

@@ -92,6 +92,12 @@ func checkAuditLog(t *testing.T, lost int) {
 	equal(t, got[:len(want)], want...)
 }
 
+// renameCache is needed because a series' cache is named after its absolute path, which unpacking has changed.
+func renameCache(t *testing.T, cache, series string) {
+	id := sha256.Sum256([]byte(series))
+	check(t, os.Rename(must(filepath.Glob(filepath.Join(cache, "backup-*")))[0], filepath.Join(cache, fmt.Sprintf("backup-%x", id[:8]))))
+}
+
 // checkEncryptedSeries adds a backup to the series with the release's cache, and restores all four.
 func checkEncryptedSeries(t *testing.T, f Fixture) {
 	testenv.FullTier(t)
@@ -99,9 +105,7 @@ func checkEncryptedSeries(t *testing.T, f Fixture) {
 	c.Start(0, testcluster.Tagma(t))
 	checkSingleNodeContents(t, c.Dir)
 	series, cache := filepath.Join(c.Dir, "encrypted"), filepath.Join(c.Dir, "cache")
-	// The release names a series' cache after its absolute path, which unpacking has changed.
-	id := sha256.Sum256([]byte(series))
-	check(t, os.Rename(must(filepath.Glob(filepath.Join(cache, "backup-*")))[0], filepath.Join(cache, fmt.Sprintf("backup-%x", id[:8]))))
+	renameCache(t, cache, series)
 	operate(t, c).run("backup", series, "--incremental", "--encrypt-to", BackupRecipient, "--cache-dir", cache)
 	c.Stop(0)
 	for i, backup := range listSeries(t, c.Dir, "encrypted", 4) {

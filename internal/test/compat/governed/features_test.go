@@ -19,7 +19,7 @@ import (
 // Each feature has a workload of its name, and a mutant that turns the feature off to show that
 // this workload depends on it.
 func TestEveryFeatureIsPinned(t *testing.T) {
-	for _, pinned := range []func() (workload.Version, []workload.Workload){Version4, Version5, Version6} {
+	for _, pinned := range []func() (workload.Version, []workload.Workload){Version4, Version5, Version6, Version7} {
 		version, workloads := pinned()
 		checkFeatures(t, version.Number, workloads)
 	}

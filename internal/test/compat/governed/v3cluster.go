@@ -28,13 +28,17 @@ func upgradeFrom(t *w.Transcript, from w.Version) {
 	c.control("without consent", w.Caller, enable)
 	enable.Consents = [][]byte{protocol.Group{Cluster: c.Config.Cluster, Members: c.Config.Members}.Consent(u, c.keys[0])}
 	c.control("enable", w.Caller, enable)
+	number := uint64(min(to, 6) + max(to-6, 0)<<16) // Upgrade.Number, which older releases lack
 	for node := range 2 {
 		key := w.Node(node).Key
-		c.witness("support", control.TopicSupport, uint64(node), uint64(to), key[:])
+		c.witness("support", control.TopicSupport, uint64(node), number, key[:])
 	}
 	probe("before the activation")
-	c.witness("activate", control.TopicActivate, 0, uint64(to), nil)
+	c.witness("activate", control.TopicActivate, 0, number, nil)
 	c.relay()
+	if c.groups[1].state().Policy.Protocol != to {
+		t.T.Fatalf("version %d is not in force", to)
+	}
 	probe(fmt.Sprint("under version ", to))
 	c.startMove(1)
 	c.finishMove(c.groups[0], c.groups[1])

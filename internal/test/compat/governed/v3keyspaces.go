@@ -163,9 +163,14 @@ func (s savedKeyspace) command() *directory.RestoreKeyspaces {
 
 // saveSource fills the keyspaces "source" and "default", and saves the first in place of the second.
 func (c *cluster) saveSource() savedKeyspace {
-	target := []byte("default")
 	c.in("source", "saved", w.Put("a", "saved"), kv.Grant{ID: 1, TTL: 5}, leased("held", 1), w.Put("b", strings.Repeat("v", 100)))
 	c.in("default", "replaced", w.Put("a", "replaced"), w.Put("c", "replaced"))
+	return c.save()
+}
+
+// save takes the rows of the keyspace "source", for a restore into "default".
+func (c *cluster) save() savedKeyspace {
+	target := []byte("default")
 	var rows control.RestorePage
 	saved, _ := c.Host().Plane().Keyspace([]byte("source"))
 	saved.Scan(nil, nil, func(key, value []byte) bool {

@@ -54,7 +54,7 @@ func durableRecovery(t *w.Transcript) {
 	}
 }
 
-// inheritedPlacement founds a new cluster on the state of one that has a genesis of version 6, and of one that was upgraded.
+// inheritedPlacement founds a new cluster on the state of one that has a genesis of the transcript's version, and of one that was upgraded.
 func inheritedPlacement(t *w.Transcript) {
 	first, _ := Version2()
 	for _, genesis := range []w.Version{t.Version(), first} {
@@ -69,9 +69,9 @@ func inheritedPlacement(t *w.Transcript) {
 		}, 1, 1, 1)
 		c.control("version", w.Caller, &control.Version{})
 		if genesis.Number < protocol.V6 {
-			c.activate(protocol.Upgrade{Version: protocol.V6, Fingerprint: wire.Digest{6}})
+			c.activate(upgradeTo(t, 0))
 		}
-		c.activate(protocol.Upgrade{Version: protocol.V6, Fingerprint: wire.Digest{6}, Machine: 2})
+		c.activate(upgradeTo(t, 2))
 		c.run("describe the hosts", &directory.SetCapacity{Node: 1, Units: 3}, &directory.SetNodeState{Nodes: []int{2}, State: directory.Draining})
 		c.set(directory.ShardBytesName, "1GiB")
 		c.set(directory.RemoveLiarsName, "off")

@@ -152,6 +152,12 @@ func (c *cluster) startUpgrade(name string, u protocol.Upgrade) {
 	c.control(name, w.Caller, enable)
 }
 
+// upgradeTo returns the upgrade to the transcript's protocol version, or with it to a machine version other than 0.
+func upgradeTo(t *w.Transcript, machine int) protocol.Upgrade {
+	version := t.Version().Number
+	return protocol.Upgrade{Version: version, Fingerprint: wire.Digest{byte(version)}, Machine: machine}
+}
+
 // activate puts an upgrade in force in group 0.
 func (c *cluster) activate(u protocol.Upgrade) {
 	c.startUpgrade("enable "+u.Subject(), u)
@@ -169,7 +175,7 @@ func machineVersions(t *w.Transcript) {
 			pinPoster.Encode(poster{Text: "plain"}), pinPoster.Encode(poster{Text: "coloured", Colour: "red"}), takePoster.Encode(struct{}{}))
 	}
 	probe(c.replicas)
-	u := protocol.Upgrade{Version: protocol.V6, Fingerprint: wire.Digest{6}, Machine: 2}
+	u := upgradeTo(t, 2)
 	c.run("without consent", &directory.MachineUpgrade{Upgrade: directory.Upgrade{Upgrade: u}})
 	c.activate(u)
 	probe(c.replicas)
