@@ -20,7 +20,7 @@ func TestPrimaryAdvancesTheTimeByAtMostASecond(t *testing.T) {
 		r.Step(Received{0, w.msg(t, w.signed(KindPrePrepare, 0, message.Encode(Vote{Seq: 1, Digest: batch.Digest()})))}, &e)
 		prepared := false
 		for _, s := range e.Eager {
-			prepared = prepared || s.Frame.Kind == KindPrepare
+			prepared = prepared || Kind(s.Frame.Kind) == KindPrepare
 		}
 		if prepared != want {
 			t.Errorf("a batch that is %d ms ahead: prepared %t, want %t", ahead, prepared, want)
