@@ -65,7 +65,8 @@ peak since it started, and its traffic is without the headers of TLS, TCP and IP
 	cmd.Flags().StringVar(&o.Size, "load", "s", "`size`: s, m, l or xl")
 	cmd.Flags().Float64Var(&o.Puts, "puts", 0, "`number` of puts per second, in place of --load")
 	cmd.Flags().IntVar(&o.Keys, "keys", 10_000, "`number` of keys")
-	cmd.Flags().IntVar(&o.ValueBytes, "value-size", 1024, "`bytes` of a value")
+	o.ValueBytes = 1024
+	cmd.Flags().Var((*byteCount)(&o.ValueBytes), "value-size", valueSizeHelp)
 	cmd.Flags().Float64Var(&o.Seconds, "seconds", 60, "duration in `seconds`")
 	return cmd
 }

@@ -99,6 +99,8 @@ func (p *planFlags) check(cmd *cobra.Command) (float64, error) {
 	switch probability := err == nil && faulty >= 0 && faulty <= 1; {
 	case !quorum.Size(p.GroupSize).Valid():
 		return 0, usage(next, "--group-size must be from 1 to %d, not %d", quorum.MaxN, p.GroupSize)
+	case !cmd.Flags().Changed("nodes"):
+		return 0, usage(fmt.Sprintf("start with --nodes %d, and compare larger numbers", p.GroupSize), "--nodes is required")
 	case p.Nodes < p.GroupSize || p.Nodes > maxPlanNodes:
 		return 0, usage(next, "--nodes must be from the group size, %d, to %d, not %d", p.GroupSize, maxPlanNodes, p.Nodes)
 	case min(p.Zones, p.Organisations) < 0 || max(p.Zones, p.Organisations) > p.Nodes:
@@ -131,6 +133,9 @@ func printForecast(w io.Writer, f *scalesim.Forecast, zones int) error {
 	if zones > 0 {
 		survives := map[bool]string{true: "survives", false: "does not survive"}
 		fmt.Fprintf(&text, "Zones:    the cluster %s the outage of a zone, and %s an intruder who owns one\n", survives[f.ZoneOutage], survives[f.ZoneCompromise])
+		if !f.ZoneOutage {
+			text.WriteString("          to survive an outage, use --zones 3 --group-size 6, or --zones 4 --group-size 4\n")
+		}
 	}
 	text.WriteString("\nNODES  STORED BYTES COPIED  OVER IDEAL  MAX/MEAN AFTER  REASONS")
 	for _, x := range f.Changes {

@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -28,6 +30,9 @@ const (
 	maxPlanHistory = 10 * 365 * 24 * time.Hour
 )
 
+// minBareData is the smallest --data that may lack a unit. A smaller number was not meant as bytes.
+const minBareData = 1_000_000
+
 // loadFlags are the flags of which one asks for an estimate.
 var loadFlags = []string{"data", "keys", "puts", "gets", "watch-events", "hosts"}
 
@@ -35,6 +40,25 @@ var loadFlags = []string{"data", "keys", "puts", "gets", "watch-events", "hosts"
 type planLoad struct {
 	sizing.Load
 	data string
+}
+
+const valueSizeHelp = "`bytes` of a value, such as 100 or 2kB"
+
+// byteCount is a flag that takes a number of bytes, with or without a unit.
+type byteCount int
+
+func (b *byteCount) String() string { return strconv.Itoa(int(*b)) }
+func (*byteCount) Type() string     { return "int" }
+
+func (b *byteCount) Set(text string) error {
+	n, err := strconv.ParseInt(text, 0, 0) // memory.Parse refuses 0, which is the size of an empty value
+	if err != nil {
+		if n, err = memory.Parse(text); err != nil {
+			return errors.New("write a number of bytes, or a size such as 2kB")
+		}
+	}
+	*b = byteCount(n)
+	return nil
 }
 
 func (l *planLoad) register(cmd *cobra.Command) {
@@ -46,8 +70,9 @@ func (l *planLoad) register(cmd *cobra.Command) {
 	f.Float64Var(&l.Gets, "gets", 0, "`number` of gets per second")
 	f.Float64Var(&l.Events, "watch-events", 0, "`number` of watch events per second, counted once for each gateway that watches the key")
 	f.Int64Var(&l.Keys, "keys", 1_000_000, "`number` of keys")
-	f.IntVar(&l.KeyBytes, "key-size", 35, "`bytes` of a key")
-	f.IntVar(&l.ValueBytes, "value-size", 128, "`bytes` of a value")
+	l.KeyBytes, l.ValueBytes = 35, 128
+	f.Var((*byteCount)(&l.KeyBytes), "key-size", "`bytes` of a key")
+	f.Var((*byteCount)(&l.ValueBytes), "value-size", valueSizeHelp)
 	f.DurationVar(&l.History, "history", 10*time.Minute, "history that compaction keeps")
 }
 
@@ -76,6 +101,9 @@ func (l *planLoad) resolve(cmd *cobra.Command) error {
 	size, err := memory.Parse(l.data)
 	if err != nil {
 		return usage(next, "--data: %v", err)
+	}
+	if _, err := strconv.ParseFloat(l.data, 64); err == nil && size < minBareData {
+		return usage(fmt.Sprintf("add a unit, as in %sGB", l.data), "--data %s would be only %d bytes", l.data, size)
 	}
 	l.Keys = max(1, size/int64(l.KeyBytes+l.ValueBytes))
 	return nil
@@ -135,10 +163,10 @@ func estimateNotes(e *sizing.Estimate, l sizing.Load, c sizing.Cluster) []string
 	if e.Extrapolated {
 		notes = append(notes, "No node with over 25 million keys or 25 GiB has been measured, so these figures are extrapolated. Confirm them with your data.")
 	}
-	return append(notes, estimateWarnings(e, l)...)
+	return append(notes, estimateWarnings(e, l, c)...)
 }
 
-func estimateWarnings(e *sizing.Estimate, l sizing.Load) (warnings []string) {
+func estimateWarnings(e *sizing.Estimate, l sizing.Load, c sizing.Cluster) (warnings []string) {
 	if e.NeedsMoreNodes {
 		warnings = append(warnings, "WARNING: a node cannot keep that many cores busy. Add nodes, and spread the load over many keyspaces or a table.")
 	}
@@ -147,7 +175,11 @@ func estimateWarnings(e *sizing.Estimate, l sizing.Load) (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("WARNING: hosts that all start or reconnect at once can lose their leases. Give those a TTL of at least %v.", (join*3/2+time.Second-1).Truncate(time.Second)))
 	}
 	if estimateSeconds(e.RebuildSeconds) > time.Hour {
-		warnings = append(warnings, "WARNING: a lost node leaves its groups short of a replica for over an hour. Spread the data over more nodes, or use larger groups.")
+		remedy := "Spread the data over more nodes."
+		if c.GroupSize < 6 { // from six on, a group serves without two of its replicas
+			remedy = "Spread the data over more nodes, or use larger groups."
+		}
+		warnings = append(warnings, "WARNING: a lost node leaves its groups short of a replica for over an hour. "+remedy)
 	}
 	if estimateSeconds(e.IncrementalSeconds) > time.Hour {
 		warnings = append(warnings, "WARNING: a backup takes too long for hourly backups. Keep less history, or take them less often.")
