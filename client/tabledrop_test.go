@@ -38,10 +38,16 @@ func (m *model) backUp() (restore func()) {
 
 // A restore switches before each call of a Drop in turn. One of the two shards is empty.
 func TestDropSparesARestoredTable(t *testing.T) {
+	t.Run("unsplit", func(t *testing.T) { restoreAtEachCall(t, func(*model) {}) })
+	t.Run("split", func(t *testing.T) { restoreAtEachCall(t, func(m *model) { m.splitAll(1) }) })
+}
+
+func restoreAtEachCall(t *testing.T, prepare func(*model)) {
 	ctx := t.Context()
 	for step := 1; !t.Failed(); step++ {
 		m := newModel(t, protocol.Newest)
 		m.filledTable()
+		prepare(m)
 		restore := m.backUp()
 		table, err := m.client(otherKey, unlimited).Table(ctx, "t")
 		m.must(err)

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // Beside writes no checkpoint can be retaken, and the next one is seconds away.
@@ -67,5 +69,18 @@ func TestIdleReplicaFinishesCleaning(t *testing.T) {
 		if s.Seq != seq || s.checkpoints.at(seq).version.Head().Root() != root || s.Err() != nil {
 			t.Errorf("pinned %t: cleaning has changed the state; error: %v", pinned, s.Err())
 		}
+	}
+}
+
+func TestOnlyTheLastDefragmentationCounts(t *testing.T) {
+	var d defragmenter
+	freed, full := wire.Digest{1}, wire.Digest{2}
+	for _, d.current = range []wire.Digest{freed, full} {
+		d.noteOutcome(true)
+	}
+	d.current = freed
+	d.noteOutcome(false)
+	if string(d.outcome(freed)) != control.DefragHadSpace || string(d.outcome(full)) != control.DefragNoSpace {
+		t.Errorf("the outcomes are %q and %q", d.outcome(freed), d.outcome(full))
 	}
 }

@@ -5,8 +5,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/storage"
@@ -95,6 +97,26 @@ func TestDryRunListsAKeyThatHasOnlyGainedALease(t *testing.T) {
 	}
 	if got := describeDifference(t, keyspace(saved), keyspace(present)); got != "overwrite a; a=1" {
 		t.Errorf("got %q", got)
+	}
+}
+
+// The history has lost the put of the key a, and still has that of b.
+func TestSavedValueKeepsItsExpiryAfterACompaction(t *testing.T) {
+	present, granted := storage.NewMemRows(), time.Now().UnixMilli()
+	for _, op := range []kv.Op{kv.Grant{ID: 7, TTL: 3600}, kv.Put{Key: []byte("a"), Lease: 7}, kv.Put{Key: []byte("b"), Lease: 7}, kv.Compact{Revision: 3}} {
+		kv.Machine{}.Execute(present, machine.Call{Protocol: machine.ProtocolOf(present), Time: granted, Op: op.Encode()})
+	}
+	var keys string
+	d := newDifference(restorectx.WithSave(t.Context(), func(key, _ []byte, expires time.Time) error {
+		if keys += string(key); !expires.Equal(time.UnixMilli(granted).Add(time.Hour)) {
+			t.Errorf("key %s expires at %v", key, expires)
+		}
+		return nil
+	}), DryRun{})
+	d.saved = datasetOf(shard.Table{}, map[shard.Place]machine.Rows{{}: rowsAfter(t, "")})
+	d.present = datasetOf(shard.Table{}, map[shard.Place]machine.Rows{{}: present})
+	if err := d.report(t.Context()); err != nil || keys != "ab" || !d.historyCompacted {
+		t.Errorf("the keys %q are saved (%v); the history is compacted: %t", keys, err, d.historyCompacted)
 	}
 }
 
