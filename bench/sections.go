@@ -117,6 +117,6 @@ var headlines = []headline{
 	{"sustained", "Tagma" + viaGateway, pageRow{"Small puts from 256 callers", "put/256/$SYSTEM", "Ops/s", "/s"}},
 	{"large-store", "Tagma", pageRow{"Random inserts into 10 million keys", `$SYSTEM/insert/\d+`, "Keys/s", "/s"}},
 	{"large-store", "Tagma", pageRow{"Restart of that store after `kill -9`", "$SYSTEM: restart after kill -9.*", "Result", " s"}},
-	{"copies", "Tagma", pageRow{"A full backup of a million keys, where Tagma is slowest beside etcd", `$SYSTEM/backup/\d+`, "Seconds", " s"}},
-	{"fleet", "Tagma", pageRow{"A change reaches 1,000 hosts while the leader is killed", "1000/shared-both/$SYSTEM/primary/.*", "Slowest change s", " s"}},
+	{"copies", "Tagma", pageRow{"A full backup of a million keys, Tagma's worst time relative to etcd", `$SYSTEM/backup/\d+`, "Seconds", " s"}},
+	{"fleet", "Tagma", pageRow{"A change reaches 1,000 watching hosts", "1000/shared-both/$SYSTEM/change/.*", "Slowest change s", " s"}},
 }
