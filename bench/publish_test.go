@@ -94,6 +94,32 @@ func TestReportKeepsItsFigures(t *testing.T) {
 	}
 }
 
+func TestRowsAreNumberedWithinTheirTable(t *testing.T) {
+	var r report
+	for _, column := range []string{"Seconds", "Disk MiB"} {
+		r.table("System", column)
+		r.row([]string{"Tagma"}, 1)
+	}
+	if want := []cell{{"Tagma", "Seconds", 1}, {"Tagma", "Disk MiB", 1}}; !slices.Equal(r.cells, want) {
+		t.Errorf("got %v, want %v", r.cells, want)
+	}
+}
+
+func TestMedianOfTwoRunsFavoursNeither(t *testing.T) {
+	if got, want := (pageRow{unit: " s"}).formatRange([]float64{2, 4}), "3 s (2 to 4)"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestDescribeMachine(t *testing.T) {
+	for flags, sha := range map[string]string{"avx2 sha_ni bmi2": "with", "fp sha1 sha2": "with", "avx2 user_shstk": "without"} {
+		got := describeMachine("model name\t: Xeon\nflags\t: "+flags+"\n", 2, 23.6)
+		if want := "2 cores (Xeon, " + sha + " SHA instructions) and 24 GiB of memory"; got != want {
+			t.Errorf("with the flags %s, got %q, want %q", flags, got, want)
+		}
+	}
+}
+
 func TestSignificantDigits(t *testing.T) {
 	for value, want := range map[float64]string{0: "0", 0.0749: "0.075", 4.34: "4.3", 99.6: "100", 459.4: "459", 999.7: "1,000", 1234567: "1,230,000"} {
 		if got := significant(value); got != want {

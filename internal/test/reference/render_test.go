@@ -82,6 +82,7 @@ func TestRender(t *testing.T) {
 		`{{constants "high.first"}}`: "end needs a comment",
 		`{{section "high" "None"}}`:  "no heading",
 		`It has 4,096 keys`:          "the number 4,096",
+		`It has 8 keys`:              "the number 8",
 		`It has 1 MiB`:               "the number 1 MiB",
 	} {
 		if _, err := render(s, text, 0); err == nil || !strings.Contains(err.Error(), want) {
