@@ -21,7 +21,7 @@ git grep -hI '' -- . ':!*/testdata/*' >"$work/tree"
 { git grep -h '' -- '*.md' '*.yaml' '*.yml'; git grep -hIE '(//|#) |"[^"]* [^"]*"' -- '*.go' '*.sh' '*.mk' Makefile; } >"$work/prose"
 
 # Each line of the old pages is PAGE:LINE:TEXT.
-perl -CSD -e '
+perl -CSD -Mutf8 -e '
   sub slurp { local $/; open my $file, "<", shift or die $!; <$file> }
   my ($tree, $prose) = (slurp(shift), slurp(shift));
   my $number = qr/(?<![\w.,-])(\d+(?:[.,]\d+)*(?:%|×| ?[A-Za-zµ]+))/;
