@@ -131,7 +131,7 @@ func TestRollingUpgradeOfAMachine(t *testing.T) {
 	c.write("111")
 	c.install(digits{1, 2}, 1, 2, 3)
 	c.write("1111")
-	c.expect(exitDone, "next: enable machine version 2", "upgrade")
+	c.expect(exitDone, "next: enable machine version 2 with `bin/own upgrade --machine 2 --dir ", "upgrade")
 	c.expect(exitFailed, "node 0 supports only machine versions 1 to 2", "upgrade", "--machine", "20")
 	c.expect(exitDone, "machine version 2 is in force", "upgrade", "--machine", "2")
 	c.write("11112")

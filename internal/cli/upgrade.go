@@ -92,7 +92,7 @@ func (a *app) printUpgrade(report *governance.UpgradeReport) error {
 		}
 		text.line("%s", row)
 	}
-	text.line("%s", report.Conclusion)
+	text.line("%s", a.forThisCluster(report.Conclusion))
 	return a.printListing(&text, report)
 }
 
