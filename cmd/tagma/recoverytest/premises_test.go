@@ -95,6 +95,10 @@ func TestRecoverQuorumChecksItsSurvivors(t *testing.T) {
 	for _, name := range []string{"node-1", "node-3"} {
 		c.check(errors.Join(os.CopyFS(c.path(name), os.DirFS(c.path("old/"+name))), os.Chmod(c.path(name+"/key.pem"), 0o600)))
 	}
+	for _, wrong := range []string{"mistyped", "old/client"} {
+		c.exits(1, "only the directories of surviving nodes", "recover quorum --from node-1 --from "+wrong)
+	}
+	c.exits(1, "old exists and is not empty; name a new directory", "recover quorum --from old/node-1 --from old/node-3 --dir old --yes")
 	c.start("old/node-[013]")
 	const copies = "recover quorum --from node-1 --from node-3 --operator old/operator "
 	for _, flags := range []string{"", "--dir new --yes", "--dir new --propose new.txt"} {

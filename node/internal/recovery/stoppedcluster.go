@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strconv"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -59,6 +61,9 @@ func (c *stoppedCluster) read(ctx context.Context, dirs []string) (roots []*repl
 		ifRunning = "give copies of the directories, taken with one node stopped at a time"
 	}
 	for i, dir := range dirs {
+		if _, err := files.ReadFormat(dir); errors.Is(err, fs.ErrNotExist) { // Open would suggest a new, empty cluster
+			return nil, advice.Refuse("check the path, and give --from only the directories of surviving nodes", "%s is not a node directory: it has no %s file", dir, files.FormatFile)
+		}
 		d, err := datadir.Open(dir)
 		if d == nil { // ErrNewcomer comes with the directory: a member may have lost its file of epochs
 			return nil, err

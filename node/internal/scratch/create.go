@@ -26,7 +26,7 @@ func CreateDir(dir string, fill func(work string) error) error {
 	case err != nil:
 		return err
 	case len(entries) > 0:
-		return outcome.Taken(dir, advice.Refuse("name another directory, or delete this one if nothing in it is needed", "%s exists and is not empty", dir))
+		return outcome.Taken(dir, advice.Refuse("name a new directory", "%s exists and is not empty", dir))
 	case isWorkingDir(dir):
 		return advice.Refuse("name a new one, such as "+filepath.Join(dir, "shop"), "a new directory is needed, and you are in this one")
 	}
