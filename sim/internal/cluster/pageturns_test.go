@@ -13,7 +13,7 @@ import (
 
 const (
 	turnsMbit   = 5
-	turnsPages  = 24
+	turnsPages  = 48                        // enough that the small pages at the start of a move count for little
 	turnsStored = turnsPages * 3 * 16 << 10 // three values fit a page
 	pageUpkeep  = 100 << 10                 // bytes of votes and reports that all nodes may send for a page
 )
