@@ -155,9 +155,8 @@ func (o *operator) upgradeUnderLoad(applications []*application) {
 	}
 	o.expect(o.run("kubectl exec tagma-0 -- tagma version"), compat.NewestVersion)
 	awaitWrites(o, applications)
-	o.follow("/eviction")
+	o.restartNodes()
 	o.expect(o.run("kubectl exec tagma-0 -- tagma version"), release.Version)
-	o.expect(o.run("kubectl get statefulset tagma -o jsonpath='{.status.updatedReplicas} updated'"), "4 updated")
 	o.run(platform.ProtocolCheck(client.NewestProtocol() - 1))
 	o.follow("tagma upgrade")
 	o.run(platform.ProtocolCheck(client.NewestProtocol()))
@@ -171,6 +170,12 @@ func (o *operator) upgradeUnderLoad(applications []*application) {
 		}
 		check(o, a.hasAllKeys())
 	}
+}
+
+// restartNodes follows the manual's loop, which also succeeds if it stops early at a fault.
+func (o *operator) restartNodes() {
+	o.follow("/eviction")
+	o.expect(o.run("kubectl get statefulset tagma -o jsonpath='{.status.updatedReplicas} updated'"), "4 updated")
 }
 
 // startS3 starts SeaweedFS with an empty bucket, and a certificate from the private authority.
@@ -218,7 +223,7 @@ func (o *operator) backUpAndRestore(applications []*application) {
 	o.expect(o.run("tagma get restored --dir shop"), "yes")
 
 	o.follow("restore.url= ")
-	o.follow("/eviction")
+	o.restartNodes()
 	o.follow("kubectl delete secret tagma-restore")
 	o.run("kubectl create job second-backup --from cronjob/tagma-backup; kubectl wait job/second-backup --for=condition=Complete --timeout=5m")
 	o.Log(o.run("tagma verify s3://backups/shop2 --identity backup.key"))
