@@ -25,3 +25,13 @@ func TestLearnerDistrustsADamagedStoreWithoutARecord(t *testing.T) {
 		l.Close()
 	}
 }
+
+func TestLearnerDoesNotFetchWhatItHolds(t *testing.T) {
+	c := newLongCopy(t, 1)
+	defer c.stopLearner()
+	c.liar = -1
+	c.pass(1, func() {})
+	if c.learner.Fetch(c.stable); c.learner.Fetching() {
+		t.Errorf("it holds slot %d, and fetches slot %d", c.learner.Held().Seq, c.stable.Seq)
+	}
+}

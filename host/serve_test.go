@@ -146,3 +146,14 @@ func TestRowsAreServedInOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestReplicaThatWasSentLeastIsServedNext(t *testing.T) {
+	for least := range 3 {
+		s := &serving{queue: []fetch{{from: 0}, {from: 1}, {from: 2}}}
+		copy(s.sent[:], []int{100, 100, 100})
+		s.sent[least] = 1
+		if at := s.next(func(fetch) bool { return true }); at != least {
+			t.Errorf("I9: replica %d was sent least, and replica %d is served", least, at)
+		}
+	}
+}

@@ -228,3 +228,18 @@ func TestKeyPassVisitsBoundedRows(t *testing.T) {
 		t.Errorf("one step passed keys that count as %d rows", longKeyCount*rowsPerKey)
 	}
 }
+
+// If each compaction began a new pass, the sweep would never reach the change rows.
+func TestFrequentCompactionsFinishASweep(t *testing.T) {
+	const history = 4000
+	v := &versioned{protocol: 3}
+	for i := range history {
+		v.do(t, kv.Put{Key: numbered(i % 10)})
+	}
+	for range 20 {
+		v.do(t, kv.Compact{Revision: v.do(t, kv.Put{Key: numbered(0)}).Revision})
+	}
+	if len(v.rows) > 100 {
+		t.Errorf("10 keys have %d rows after 20 compactions", len(v.rows))
+	}
+}

@@ -282,3 +282,15 @@ func TestUnfinishedRestoreIsNotServed(t *testing.T) {
 		}
 	}
 }
+
+func TestKeyThatHasLostItsValueIsNotSaidToKeepIt(t *testing.T) {
+	r := newMendRows()
+	for now := range int64(2) {
+		r.do(kv.Put{Key: []byte("k"), Value: make([]byte, 2000)}, now)
+	}
+	rest, m := r.without(nil, 2, func(key []byte) bool { return key[0] >= tagVersion })
+	items := m.Finish(rest)
+	if !listsKey(items, "k") || slices.ContainsFunc(items, func(x loss.Item) bool { return strings.Contains(x.Name, "keep their values") }) {
+		t.Errorf("the list is %+v", items)
+	}
+}

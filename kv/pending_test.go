@@ -197,3 +197,17 @@ func TestPreviousValuesLastThroughARevision(t *testing.T) {
 		}
 	}
 }
+
+func TestDeleteThatJustFillsAStepLeavesNothingPending(t *testing.T) {
+	const step = 2048
+	for keys, want := range map[int]bool{step: false, step + 1: true} {
+		v := &versioned{protocol: 2}
+		for i := range keys {
+			v.do(t, kv.Put{Key: numbered(i)})
+		}
+		v.do(t, kv.DeleteRange{Interval: everything})
+		if pending := v.step(); pending != want {
+			t.Errorf("a delete of %d keys leaves work for later: %t", keys, pending)
+		}
+	}
+}

@@ -48,3 +48,8 @@ func TestReadPartNoticesPendingDeletesAndLostRevisions(t *testing.T) {
 		}
 	}
 }
+
+func TestReadPartSinceANegativeRevisionIsMalformed(t *testing.T) {
+	k, _, _ := newRoot(t, protocol.Newest)
+	k.answers(kv.CodeMalformed, kv.ReadPart{Since: -1})
+}

@@ -173,3 +173,24 @@ func TestVacancyOfAPendingDeleteSparesLaterHistory(t *testing.T) {
 		t.Errorf("at the revision of a put, a range finds %+v", reply)
 	}
 }
+
+// The rows that a range passes decide its cost and where its page ends, so all replicas must pass the same.
+func TestScatteredTombstonesDoNotDelayTheSkipOfAVacancy(t *testing.T) {
+	const scattered, all = 260, 700
+	v := &versioned{protocol: protocol.Newest, limits: machine.Limits{TxnOps: all}}
+	v.do(t, putJobs(0, all))
+	for i := 0; i < scattered; i += 2 {
+		v.do(t, kv.DeleteRange{Interval: kv.Key(jobKey(i))})
+	}
+	if v.do(t, kv.DeleteRange{Interval: jobs(scattered, all)}); v.vacancyRows() == 0 {
+		t.Fatal("the delete has recorded no vacancy")
+	}
+	passed := func(from, to int) int {
+		c := &countedScans{versioned: *v}
+		kv.Machine{}.Read(c, machine.Call{Op: kv.Range{Interval: jobs(from, to)}.Encode(), Protocol: protocol.Newest})
+		return c.passed
+	}
+	if whole, parts := passed(0, all), passed(0, scattered)+passed(scattered, all); whole > parts {
+		t.Errorf("a range passes %d rows, and its two parts pass %d", whole, parts)
+	}
+}

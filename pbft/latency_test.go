@@ -191,3 +191,12 @@ func TestCopyingExcusesItsWholePeriod(t *testing.T) {
 		}
 	}
 }
+
+// Only a period in which the primary has served requests in time shows that the back-off can shrink.
+func TestIdleTimeIsNoSampleOfThePrimary(t *testing.T) {
+	c := newCongested(t)
+	c.r.monitor.backoff = 1
+	if c.wait(5 * c.r.p.ViewTimeout); c.r.monitor.backoff != 1 {
+		t.Error("an idle group has forgotten that it has replaced a primary for being slow")
+	}
+}

@@ -268,3 +268,21 @@ func TestJoin(t *testing.T) {
 		}
 	}
 }
+
+// A primary that has restarted may have signed another NewView, of which only the others can remind it (D6).
+func TestJoiningPrimaryStartsNoView(t *testing.T) {
+	c := newCongested(t)
+	change := message.Encode(&ViewChange{View: 1})
+	c.give(0, c.signed(KindViewChange, 0, change))
+	c.r.catchUp.joining = true // it restarts, with its own view-change in the log
+	c.give(2, c.signed(KindViewChange, 2, change))
+	if c.sent[KindNewView] != 0 {
+		t.Error("it has sent a NewView before a quorum has answered")
+	}
+	for _, id := range []int{0, 2} {
+		c.status(id, Status{View: 1, Counter: c.r.catchUp.counter})
+	}
+	if c.sent[KindNewView] != 1 {
+		t.Errorf("I9: after joining, it has sent %d NewViews", c.sent[KindNewView])
+	}
+}

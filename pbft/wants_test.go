@@ -195,3 +195,27 @@ func TestUncheckedBatchRetainsOnlyItsSize(t *testing.T) {
 		t.Errorf("I7: the batch retains %d bytes, want the two requests that prove it too large", held)
 	}
 }
+
+func TestRepeatedViewChangeIsKeptOnceForItsNewView(t *testing.T) {
+	c := newCongested(t)
+	change := c.signed(KindViewChange, 3, message.Encode(&ViewChange{View: farView}))
+	refs := []ChangeRef{{Author: 0, Digest: wire.Digest{1}}, {Author: 2, Digest: wire.Digest{2}}, {Author: 3, Digest: change.Digest()}}
+	c.give(3, c.signed(KindNewView, 3, message.EncodeNewView(farView, refs, nil)))
+	for range 10 {
+		c.give(3, change)
+	}
+	if kept := len(c.r.views.fetched); kept != 1 {
+		t.Errorf("I7: the replica keeps %d copies", kept)
+	}
+}
+
+// Such a request is pending through its slot. It must not use up a quota of the pool.
+func TestFetchedRequestDoesNotEnterThePool(t *testing.T) {
+	c := newCongested(t)
+	q := c.request(1, 1)
+	c.propose(c.wall, q)
+	c.give(0, q.Frame())
+	if c.sent[KindPrepare] != 1 || c.r.pool.find(q) != nil {
+		t.Errorf("the replica has sent %v, and the request is in the pool: %t", c.sent, c.r.pool.find(q) != nil)
+	}
+}

@@ -77,3 +77,24 @@ func TestScrubFilesResumesAfterEachStep(t *testing.T) {
 	}
 	must(t, b.Close())
 }
+
+func TestScrubFilesEndsOnlyAfterTheLastTreeFile(t *testing.T) {
+	const files = 2 // each takes a call of its own
+	r, err := OpenPebble(Disk(), t.TempDir(), small)
+	must(t, err)
+	b := r.Backend(r, 1).(backend)
+	for range files {
+		_, err := b.Append(make([]byte, finishBytes), false)
+		must(t, err)
+	}
+	batch := b.NewBatch(0)
+	batch.SetApplied(1, nil)
+	batch.Commit()
+	must(t, edit(func(b []byte) { b[0] ^= 1 })(r.trees.path(files)))
+	for over := false; !over; {
+		over = b.ScrubFiles(4 << 10)
+	}
+	if err := r.Close(); !errors.Is(err, ErrDamaged) {
+		t.Errorf("one pass found: %v", err)
+	}
+}

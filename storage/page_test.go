@@ -174,3 +174,14 @@ func FuzzFooter(f *testing.F) {
 		}
 	})
 }
+
+func TestRepairTurnsToTheNextStripeIfTheParityIsDamagedToo(t *testing.T) {
+	fsys, name, ends, want := logOfSmallSyncs(t, true)
+	fsys.damage(t, name, func(b []byte) {
+		b[ends[2]+100] ^= 1
+		b[ends[2]+100+pageBytes] ^= 2
+	})
+	opened, got := mustOpen(t, repairable(fsys), false)
+	same(t, got, want)
+	must(t, opened.Scrub())
+}

@@ -36,3 +36,18 @@ func TestNodesOfEveryStreamSurviveAPowerLoss(t *testing.T) {
 	}
 	must(t, b.Close())
 }
+
+// A node may have thousands of small stores, and each open file costs a descriptor and a sync.
+func TestStreamsOfASmallStoreShareOneFile(t *testing.T) {
+	r := mustOpenRows(t, vfs.NewMem())
+	b, segments := r.Backend(r, 1<<20).(backend), map[uint32]bool{}
+	for stream := range rowstore.Streams {
+		a, err := b.AppendCached(stream, []byte{byte(stream)}, nil)
+		must(t, err)
+		segments[a.Segment] = true
+	}
+	if len(segments) != 1 {
+		t.Errorf("the streams have %d files", len(segments))
+	}
+	must(t, b.Close())
+}

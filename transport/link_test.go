@@ -240,3 +240,13 @@ func TestKindNames(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestEveryKindPrintsDifferently(t *testing.T) {
+	names := map[string]bool{}
+	for k := range 256 {
+		names[Kind(k).String()] = true
+	}
+	if len(names) != 256 {
+		t.Errorf("256 kinds have %d names", len(names))
+	}
+}

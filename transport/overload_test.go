@@ -258,3 +258,17 @@ type replayer struct {
 }
 
 func (r *replayer) Read(b []byte) (int, error) { return bytes.NewReader(r.said).Read(b) }
+
+// A returning dialer tries again within a second, which a server that has refused it must be spared.
+func TestRefusalEndsADialersClaimToBeReturning(t *testing.T) {
+	for kind, want := range map[Kind]admission.Claim{
+		AtCapacity: admission.Newcomer, Overloaded: admission.Newcomer, Unwelcome: admission.Newcomer, RefusedKey: admission.Newcomer,
+		Unreachable: admission.Returning, HandshakeTimeout: admission.Returning, TooManyConnections: admission.Returning,
+	} {
+		d, now := &dialer{ctx: t.Context(), link: &Link{event: ignoreEvent}}, time.Now()
+		d.redial.Next(now, admission.MaxRedial, false) // it has lost a link that had held
+		if d.failed(kind, errBusy); d.redial.Claim(now) != want {
+			t.Errorf("after %v, its claim is %v, want %v", kind, d.redial.Claim(now), want)
+		}
+	}
+}

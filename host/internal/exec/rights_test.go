@@ -3,6 +3,8 @@ package exec
 import (
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/directory/directorytest"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -35,4 +37,17 @@ func TestOperationsOfReadOnlyKeys(t *testing.T) {
 			t.Errorf("%T, %+v: allowed is %v", c.m, c.op, got)
 		}
 	}
+}
+
+func TestReadOnlyKeyCannotWriteInOrder(t *testing.T) {
+	const reader = 3
+	x := &table{solo: newSolo(t, kv.Machine{}), numbers: map[string]uint64{}}
+	x.Founding.Policy.Put(directory.Client{Key: directorytest.Signer(reader).Public()})
+	if r := x.ask(x.next(left, reader, get("k").Encode())); r.Status != pbft.Done {
+		t.Errorf("its read gets %v", r.Status)
+	}
+	if r := x.ask(x.next(left, reader, puts("k", "v").Encode())); r.Status != pbft.Refused || r.Reason != control.Denied {
+		t.Errorf("its write gets %v, for the reason %v", r.Status, r.Reason)
+	}
+	x.requireValue(left, "k", "")
 }

@@ -126,3 +126,15 @@ func TestMovesJoinAdjacentRanges(t *testing.T) {
 		t.Errorf("group 1 owns %v, and group 0 %v", got, f.Group(0).Ranges)
 	}
 }
+
+func TestMalformedPolicyChangeIsLeftOut(t *testing.T) {
+	_, c := withClients(t, 200)
+	proof := c.ProvePolicy(c.Policy.Number)
+	if got := directory.ExpandPolicy([]directory.Proof{proof}, c.Policy, nil); len(got) != 1 || got[0].Row.Key != directory.PolicyRow {
+		t.Fatalf("a valid change becomes %d proofs", len(got))
+	}
+	proof.Row.Value = proof.Row.Value[:len(proof.Row.Value)/2]
+	if got := directory.ExpandPolicy([]directory.Proof{proof}, c.Policy, nil); len(got) != 0 {
+		t.Errorf("half of a change becomes %d proofs", len(got))
+	}
+}

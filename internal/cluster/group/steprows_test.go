@@ -97,3 +97,16 @@ func TestCancelledMoveDeletesItsMarksInBoundedSteps(t *testing.T) {
 	}
 	h.expect(left == 0 && h.storedRows() == smallRows, "%d marks and %d rows are left", left, h.storedRows())
 }
+
+func TestCleaningSharesOneBudgetBetweenPagesAndMovedRows(t *testing.T) {
+	h := founded(t, 1)
+	h.Policy.Settings.PageBytes = directory.MaxPageBytes
+	h.writeSmallRows()
+	h.startSending()
+	h.acknowledgeAll()
+	h.order(func(o *directory.Orders) { o.Move.Stage = directory.Moved })
+	h.e.Control.Set([]byte{rowPage}, make([]byte, cleanBytes))
+	before := h.storedRows()
+	h.runSlot(func() {})
+	h.expect(before > 0 && h.storedRows() == before, "a slot whose budget is spent leaves %d of %d rows", h.storedRows(), before)
+}

@@ -87,3 +87,12 @@ func TestTargetWaitsOutASmallSkew(t *testing.T) {
 	h.runSlot(func() {})
 	h.expect(h.serving(incoming) && h.timeline == timeline{} && len(h.floors) == 0, "an ordinary move left %+v and %v", h.timeline, h.floors)
 }
+
+// A deadline that the clock has reached is due at once, whatever the offset. 0 stands for no deadline.
+func TestClockSaysWhenADeadlineIsDue(t *testing.T) {
+	for _, x := range []struct{ floor, deadline, want int64 }{{0, 0, 0}, {100, 0, 0}, {100, 99, 99}, {100, 100, 100}, {100, 101, 5101}} {
+		if got := (Clock{floor: x.floor, offset: 5000}).When(x.deadline); got != x.want {
+			t.Errorf("%+v: got %d", x, got)
+		}
+	}
+}

@@ -115,3 +115,17 @@ func TestDigestsGiveTheRootButNoCompleteState(t *testing.T) {
 		}
 	})
 }
+
+func TestLoadRefusesARepeatedEntry(t *testing.T) {
+	var entries []Entry
+	savedStates(history(2, 10, 600), func(e *Engine, _ uint64, _ *slot) { entries = exported(e) })
+	for kind := range EntryRow + 1 {
+		at := slices.IndexFunc(entries, func(x Entry) bool { return x.Kind == kind })
+		if at < 0 {
+			t.Fatalf("the export has no entry of kind %d", kind)
+		}
+		if _, err := emptyEngine().Load(10, nil, slices.Values(slices.Concat(entries[:at+1], entries[at:]))); err == nil {
+			t.Errorf("a repeated entry of kind %d is accepted", kind)
+		}
+	}
+}

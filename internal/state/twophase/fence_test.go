@@ -1,6 +1,7 @@
 package twophase
 
 import (
+	"bytes"
 	"slices"
 	"testing"
 )
@@ -239,4 +240,24 @@ func TestCancelAtTheDeadlinePromisesNothingWithoutAFence(t *testing.T) {
 	}
 	k.at(m.Deadline)
 	k.prepare(Accepted, m, true)
+}
+
+// The record stays until the participant has finished, and is part of the state root.
+func TestCommittedRecordKeepsNothingOfItsWait(t *testing.T) {
+	stored := func(fair bool) []byte {
+		k, m := newKeyspace(t, "a"), manifest(1, "a", "b")
+		k.Fair = fair
+		k.prepare(Accepted, m, true, writes("k"))
+		participant := newKeyspace(t, "b")
+		participant.prepare(Accepted, m, true, writes("k"))
+		k.Deliver(participant.sent[0])
+		row, open := k.Rows.Get(m.ID().key(rowRecord))
+		if !open || len(k.applied) != 1 {
+			t.Fatalf("the coordinator has applied %v, and has a record: %t", k.applied, open)
+		}
+		return row
+	}
+	if got, want := stored(true), stored(false); !bytes.Equal(got, want) {
+		t.Errorf("the record is %x, and under protocol 3 it is %x", got, want)
+	}
 }

@@ -216,3 +216,13 @@ func TestTimedGetsLeaveWritersHalfTheTime(t *testing.T) {
 		}
 	}
 }
+
+func TestPauseWaitsForTheDebtOfAnEndedDrain(t *testing.T) {
+	k := newKeyspace(t, "a")
+	k.Drain(1)
+	k.at(start + 400)
+	k.Resume(1)
+	if millis, paused := k.Pause(2); paused || millis != (readerShare-1)*400 {
+		t.Errorf("after a drain of 400 ms, a pause gets %d, %t", millis, paused)
+	}
+}

@@ -149,3 +149,13 @@ func TestKeyKeepsItsAgeInAnotherSeat(t *testing.T) {
 		}
 	}
 }
+
+// Replicas add windows to the slots of votes, and such a sum must not overflow.
+func TestVoteNamesAPossibleSlot(t *testing.T) {
+	w := newWorld(4)
+	for seq, want := range map[Seq]error{0: wire.ErrMalformed, 1: nil, MaxSeq: nil, MaxSeq + 1: wire.ErrMalformed} {
+		if _, err := Decode(w.cfg, w.signed(KindPrepare, 1, Encode(Vote{Seq: seq}))); !errors.Is(err, want) {
+			t.Errorf("slot %d: got %v, want %v", seq, err, want)
+		}
+	}
+}

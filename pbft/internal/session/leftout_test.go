@@ -129,3 +129,11 @@ func TestReadWhoseResultWasEvictedIsOrderedAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestLockedOperationIsResubmittedPromptlyEvenNearItsDeadline(t *testing.T) {
+	c := newDriven()
+	c.Submit(1, []byte("L"), 8)
+	if got := c.execute(8)["L"]; len(got) != 1+promptResubmits {
+		t.Errorf("it is tried at ticks %v", got)
+	}
+}

@@ -100,3 +100,15 @@ func FuzzOffer(f *testing.F) {
 		})
 	})
 }
+
+// The builder fetches a state only from the survivors that offer it.
+func TestOfferNamesTheStateThatItsDonorHolds(t *testing.T) {
+	donor, err := NewDonor(Offer{Holds: 7}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := &download{limit: control.MaxExport}
+	if d.take(chunk(donor, d)); d.offer == nil || d.offer.Holds != 7 {
+		t.Errorf("the offer arrives as %+v", d.offer)
+	}
+}
