@@ -78,7 +78,7 @@ func (s *Settings) numeric() []numericSetting {
 		{"balance-tolerance", "load above the mean at which rebalancing starts", &s.Tolerance, percentUnits, 1, 1000},
 		{"probe-interval", "time between two probes of a node", &s.ProbeInterval, timeUnits, 100, 3_600_000},
 		{"evict-after", "how long a node may be down, or take to copy a group, before it is replaced", &s.EvictAfter, timeUnits, 1000, 8760 * 3_600_000},
-		{"move-page-bytes", "size of the pages in which keyspaces move", &s.PageBytes, sizeUnits, 256, MaxPageBytes},
+		{"move-page-bytes", "largest size of the pages in which keyspaces move", &s.PageBytes, sizeUnits, 256, MaxPageBytes},
 	}
 }
 
