@@ -31,8 +31,13 @@ func (t *turn) compact(ctx context.Context) error {
 		}
 	}
 	args := []string{"compaction", fmt.Sprint(revisions[2]), "--keyspace", d.name}
-	if d.isTable {
+	switch current := t.random.IntN(2) == 0; {
+	case d.isTable && current:
+		args = []string{"compaction", "--current", "--table", d.name}
+	case d.isTable:
 		args = []string{"table", "compact", d.name, "--keep", "1"}
+	case current:
+		args[1] = "--current"
 	}
 	return t.change(ctx, t.unique("compaction"), present, func() (string, error) {
 		err := d.with(ctx, func(s store) error {
