@@ -14,7 +14,7 @@ import (
 type compaction struct {
 	started atomic.Uint64
 	running atomic.Bool
-	starved atomic.Bool        // see rowstore.Compactor.LackedSpace
+	starved atomic.Bool        // see rowstore.SpaceReporter
 	cancel  context.CancelFunc // nil before the first
 	ended   sync.WaitGroup
 }
@@ -53,7 +53,7 @@ func (b backend) StartSegment() {
 // Compacting implements rowstore.Compactor.
 func (b backend) Compacting() bool { return b.compaction.running.Load() }
 
-// LackedSpace implements rowstore.Compactor.
+// LackedSpace implements rowstore.SpaceReporter.
 func (b backend) LackedSpace() bool { return b.compaction.starved.Load() }
 
 // Compact implements rowstore.Compactor.

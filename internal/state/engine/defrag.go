@@ -42,7 +42,10 @@ func (e *Engine) Defragment(keyspace wire.Digest, live int64) *Defrag {
 }
 
 // LackedSpace reports whether a Defrag that is done has given up for lack of disk space.
-func (d *Defrag) LackedSpace() bool { return d.e.backend.LackedSpace() }
+func (d *Defrag) LackedSpace() bool {
+	disk, ok := d.e.backend.(rowstore.SpaceReporter)
+	return ok && disk.LackedSpace()
+}
 
 // Step does what is possible without waiting.
 func (d *Defrag) Step() DefragState {

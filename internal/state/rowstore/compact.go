@@ -10,6 +10,10 @@ type Compactor interface {
 	// be called while Compacting.
 	Compact(spans ...Span)
 	Compacting() bool
+}
+
+// SpaceReporter is a Compactor that can run out of disk space.
+type SpaceReporter interface {
 	// LackedSpace reports whether the last Compact has left a span unfinished for lack of disk space.
 	LackedSpace() bool
 }
@@ -35,6 +39,3 @@ func (*emulated) Compact(...Span) {}
 
 // Compacting implements Compactor.
 func (*emulated) Compacting() bool { return false }
-
-// LackedSpace implements Compactor.
-func (*emulated) LackedSpace() bool { return false }
