@@ -105,7 +105,9 @@ func (r Report) outlook() Outlook {
 		case directory.RemovalRunning.String(), directory.RemovalDue.String(), directory.RemovalQueued.String():
 			return MayEnd
 		case directory.RemovalDone.String():
-			outlook = Final
+			if l.Seats == 0 { // otherwise its other groups may be about to convict it
+				outlook = Final
+			}
 		}
 	}
 	return outlook

@@ -16,6 +16,8 @@ func TestPendingSaysWhetherAnOperatorIsNeeded(t *testing.T) {
 	convicted := func(removal string) []Liar {
 		return []Liar{{Node: 2, Standing: Convicted, Kind: "equivocation", Removal: removal, Progress: removal}}
 	}
+	seated := convicted("done")
+	seated[0].Seats = 3
 	const conviction = "node 2 is convicted of lying in group 0 (equivocation); "
 	for _, c := range []struct {
 		group    Group
@@ -36,6 +38,7 @@ func TestPendingSaysWhetherAnOperatorIsNeeded(t *testing.T) {
 		{withLiar, convicted("due"), false, conviction + "due", MayEnd},
 		{withDown, convicted("done"), false, conviction + "done; node 1 is down", MayEnd},
 		{healthy, convicted("done"), false, conviction + "done", Final},
+		{withLiar, seated, false, conviction + "done", Stalled},
 	} {
 		got := Report{Groups: []Group{c.group}, Liars: c.liars, Settled: !c.changing}.Pending()
 		if got.What != c.what || got.Outlook != c.outlook {
