@@ -91,7 +91,8 @@ func (r Report) faults() (clauses []string) {
 // a node besides the liars is faulty, so that a rolling restart still waits for each node.
 func (r Report) outlook() Outlook {
 	stopped := func(g Group) bool {
-		return g.State == GroupDiverged || g.RefusesKey() || g.Condemned && r.Settled
+		awaitsRepair := g.Condemned && r.Settled
+		return g.State == GroupDiverged || g.RefusesKey() || awaitsRepair
 	}
 	if slices.ContainsFunc(r.Groups, stopped) {
 		return Stalled

@@ -56,7 +56,8 @@ func (p Preview) CheckQuorum(ctx context.Context, nodes []int, replaced int) err
 func groupsAtRisk(all []*directory.Group, nodes []int) []*directory.Group {
 	return slices.DeleteFunc(all, func(g *directory.Group) bool {
 		unstarted := g.ID != 0 && g.Status.Number == 0 && len(g.Ranges) == 0 && g.Orders.Move.Number == 0
-		return unstarted || nodes != nil && !slices.ContainsFunc(g.Seats.Nodes, func(id int) bool { return slices.Contains(nodes, id) })
+		unaffected := nodes != nil && !slices.ContainsFunc(g.Seats.Nodes, func(id int) bool { return slices.Contains(nodes, id) })
+		return unstarted || unaffected
 	})
 }
 
