@@ -29,9 +29,10 @@ type backend struct {
 }
 
 var (
-	_ rowstore.Backend = backend{}
-	_ rowstore.Bounded = backend{}
-	_ rowstore.Upkeep  = backend{}
+	_ rowstore.Backend       = backend{}
+	_ rowstore.Bounded       = backend{}
+	_ rowstore.Upkeep        = backend{}
+	_ rowstore.SpaceReporter = backend{}
 )
 
 // Fail implements rowstore.Backend.
