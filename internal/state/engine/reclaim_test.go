@@ -116,3 +116,10 @@ type boundedBackend struct {
 }
 
 func (b boundedBackend) SpareBytes() (bytes int64, known bool) { return b.spare, true }
+
+func TestAViewKeepsItsVersionInUse(t *testing.T) {
+	r := reclaimer{saved: 9, viewed: []uint64{4, 7}}
+	if oldest := r.oldest(); oldest != 4 {
+		t.Errorf("the oldest version in use is %d, although a view reads version 4", oldest)
+	}
+}
