@@ -77,7 +77,7 @@ compat: ## check data, protocols 1 to 7, Go API, commands, routes and JSON again
 	$(GO) test ./internal/test/compat/...
 	$(GO) test -run '^TestReleased' ./cmd/... ./internal/cli
 
-upgrade: ## clusters of v0.5 and v0.6 move to this build, under load (TIER=long: of every release; UPGRADE_NODES, ONLY, SKIP)
+upgrade: ## clusters of v0.6 and v0.7 move to this build, under load (TIER=long: of every release; UPGRADE_NODES, ONLY, SKIP)
 	UPGRADE_NODES=$(or $(UPGRADE_NODES),12) $(GO) test -count=1 -timeout 30m -v -tags scaleout -parallel 1 -run '$(or $(ONLY),Upgrade)' -skip '^($(SKIP))$$' ./internal/test/compat
 
 model: ## check the models of ordering and of the commit protocol, and their planted bugs (needs spin and a C compiler; ONLY: pattern)
@@ -101,7 +101,7 @@ campaigns: ## list the campaigns, with their variables and the programs that the
 	@printf '\nScenarios of the cluster simulation (RUNS, SEED)\n  %s\n' '$(SCENARIOS)'
 
 # A test fails if these targets leave out a test of any module; see internal/test/arch/tiers.go.
-LONG := test-full race lint fuzz mutants guards critical-mutants upgrade campaign-sim crashes crashpoints corruption slow-stores store-repair divisions \
+LONG := test-full race lint fuzz mutants guards critical-mutants upgrade released-manuals campaign-sim crashes crashpoints corruption slow-stores store-repair divisions \
 	whole-system cluster-sim cluster-interruptions cluster-large scale clients heavy-etcd shared-directory large-store smoke \
 	live-short live mix mix-dynamodb liars three-zones bank bank-restore bank-fairness scale-out scale-grow scale-nodes recovery-matrix table-splits table-lifecycle backup-transactions backup-long backup-offsite backup-traffic bench-backup \
 	load-formats show-records show-faults show-steady show-table show-sync show-full \

@@ -20,8 +20,9 @@ check-root: ## commands that root runs in other users' directories (needs root)
 golden: ## record the golden files of those checks from the source of the releases
 	scripts/golden.sh
 
-released-manuals: ## the commands in the manuals of the releases since v0.5 give the same exit codes with this build (ONLY: COMMIT/SCENARIO)
-	TIER=long $(GO) test -C gateway/clients -count=1 -timeout 1h -parallel 4 -run '^TestReleasedManuals$$/$(ONLY)'
+released-manuals: ## the commands in the manuals of v0.6 and v0.7 give the same exit codes with this build (TIER=long: also of v0.5; ONLY: COMMIT/SCENARIO)
+	TIER=long $(GO) test -C gateway/clients -count=1 -timeout 1h -parallel 4 -run '^TestReleasedManuals$$/$(ONLY)' \
+		$(if $(filter long,$(TIER))$(ONLY),,-skip '^TestReleasedManuals$$/6e5939f')
 
 ##@ Simulation of one group
 
@@ -114,7 +115,7 @@ live-short: host-tools ## one short run of each command of tagma-live (needs roo
 	$(GO) test -count=1 -timeout 2h -v -tags hosts -run 'ShortRuns/$(ONLY)' ./cmd/tagma-live
 
 scale-out: ## real processes grow to 12 nodes, drain and evict under load; moves under etcd's clients
-	$(GO) test -count=1 -timeout 30m -v -tags scaleout -run 'ScaleOut$(ONLY)' ./internal/test/compat
+	TIER=long $(GO) test -count=1 -timeout 30m -v -tags scaleout -run 'ScaleOut$(ONLY)' ./internal/test/compat
 	CALL_SECONDS=5 ROUND_TRIPS=10 $(ETCD) MoveUnderEtcdClients
 
 recovery-matrix: ## five and eight real nodes lose each kind of pair under load, and recover through interruptions (ONLY: subtests)
@@ -268,7 +269,7 @@ exhaustion: $(if $(TAGMA),,build) ## floods of strangers, connections and sessio
 
 DEPLOYCHECK := $(GO) test -tags deploy -count=1 -timeout 30m -v ./internal/test/deploycheck -run
 check-monitoring: ## dashboard and alerts against a live cluster (needs prometheus, promtool, helm)
-	$(DEPLOYCHECK) Monitoring
+	TIER=long $(DEPLOYCHECK) Monitoring
 
 check-chart: ## Helm chart and Compose file (needs helm, kubectl, kube-apiserver, kube-controller-manager, etcd, openssl, docker-compose)
 	$(DEPLOYCHECK) 'Chart|Compose'

@@ -18,8 +18,8 @@ record() {
   e8da1be) protocol=4 skip='/protocol[56]' ;;
   6e5939f) protocol=5 skip=/protocol6 ;;
   936e601) protocol=6 commands=internal/cli ;;
-  bf0ba4a) protocol=7 commands=internal/cli && set -- ./internal/test/compat/protocol7 ;; # it froze the protocol of v0.7, but not its API
-  *) echo "golden: $release is not a release; name 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f, 936e601 or bf0ba4a" >&2 && exit 2 ;;
+  6b7cf13) protocol=7 commands=internal/cli ;;
+  *) echo "golden: $release is not a release; name 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f, 936e601 or 6b7cf13" >&2 && exit 2 ;;
   esac
   if (($# == 0)); then
     # This test reads the release's packages, and so need not be compiled with them.
@@ -32,7 +32,7 @@ record() {
   mkdir -p "$work"
   git archive "$release" | tar -x -C "$work" --exclude=internal/test/compat
   tar -c internal/test/{compat,testcluster,testenv,testport} cmd/*/released_test.go | tar -x -C "$work"
-  ((protocol >= 7)) || rm "$work"/internal/test/compat/governed/v7*.go
+  ((protocol >= 7)) || rm "$work"/internal/test/{compat/governed/v7*.go,compat/surface/protocol7_test.go,testcluster/dynamodb.go}
   ((protocol >= 6)) || rm "$work"/internal/test/compat/governed/v6*.go
   ((protocol >= 5)) || rm "$work"/internal/test/compat/governed/v5*.go
   ((protocol >= 4)) || rm "$work"/internal/test/compat/governed/v4*.go
@@ -70,5 +70,5 @@ else
   record e8da1be
   record 6e5939f
   record 936e601
-  record bf0ba4a
+  record 6b7cf13
 fi

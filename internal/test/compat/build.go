@@ -24,16 +24,17 @@ const (
 	Release4 Release = "e8da1be878414f75eaa68063bb7493180825d194"
 	Release5 Release = "6e5939f563ed058b192ca0c1191b890b68d41c6a"
 	Release6 Release = "936e6015dabedf966696b72133ff76c4ae3b90fe"
+	Release7 Release = "6b7cf1347f0592d312e3bc968b52f7c6d6b46006"
 
 	// NewestRelease is the one from which most users upgrade.
-	NewestRelease = Release6
+	NewestRelease = Release7
 	// NewestVersion is its tag. It differs from the version of this build, which is how tests of packages and images tell them apart.
-	NewestVersion = "v0.6.0"
+	NewestVersion = "v0.7.0"
 )
 
 // Releases returns all releases, oldest first.
 func Releases() []Release {
-	return []Release{Release1, Release2, Release3, Release4, Release5, Release6}
+	return []Release{Release1, Release2, Release3, Release4, Release5, Release6, Release7}
 }
 
 // String returns the abbreviated commit, which names the release in subtests and recorded files.
@@ -41,7 +42,7 @@ func (r Release) String() string { return string(r[:7]) }
 
 // Protocol returns the newest protocol version that the release knows. Releases may share a version.
 func (r Release) Protocol() int {
-	return map[Release]int{Release1: 1, Release2: 2, Release3: 3, Release4: 4, Release5: 5, Release6: 6}[r]
+	return map[Release]int{Release1: 1, Release2: 2, Release3: 3, Release4: 4, Release5: 5, Release6: 6, Release7: 7}[r]
 }
 
 // Binary returns the path of the release's tagma, built from its Source.
@@ -96,10 +97,9 @@ func (r Release) Source(t testing.TB) string {
 	return source
 }
 
-// inFullTier holds for the newest release, and for the newest one that has a protocol version to enable
-// after its upgrade. ONLY_NEWEST=1 leaves out the latter, to save time.
+// inFullTier holds for the two newest releases. ONLY_NEWEST=1 leaves out the older one, to save time.
 func (r Release) inFullTier() bool {
-	return r == NewestRelease || (r == Release5 && os.Getenv("ONLY_NEWEST") == "")
+	return r == NewestRelease || (r == Release6 && os.Getenv("ONLY_NEWEST") == "")
 }
 
 // cached creates path unless it exists. It appears atomically, because the tests of

@@ -34,12 +34,9 @@ func shareSeriesWith(t *testing.T, release Release) {
 	for i, tagma := range writers {
 		run(released, "put", "backup", fmt.Sprint(i))
 		text := run(tagma, "backup", filepath.Join(dir, "series"), "--incremental")
-		// Release4 keeps no cache of such a series, and the later ones cannot read this build's.
-		uncached := 3
-		if release == Release4 {
-			uncached = 1
-		}
-		if strings.Contains(text, "does not know") != (i == uncached) || (i != uncached && strings.Contains(text, "because")) {
+		// Release4 keeps no cache of such a series, and the next two cannot read this build's.
+		uncached := (release == Release4 && i == 1) || ((release == Release5 || release == Release6) && i == 3)
+		if strings.Contains(text, "does not know") != uncached || (!uncached && strings.Contains(text, "because")) {
 			t.Errorf("backup %d prints %s", i, text)
 		}
 	}

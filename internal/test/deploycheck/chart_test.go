@@ -106,7 +106,7 @@ func TestChartKeepsKeysAndGatewaysPrivate(t *testing.T) {
 func TestChartServesDynamoDB(t *testing.T) {
 	previous := t.TempDir()
 	check(t, os.CopyFS(previous, os.DirFS(chart)))
-	write(t, previous+"/values.yaml", read(t, compat.NewestRelease.Source(t)+"/deploy/helm/tagma/values.yaml"), 0o644)
+	write(t, previous+"/values.yaml", read(t, compat.Release6.Source(t)+"/deploy/helm/tagma/values.yaml"), 0o644) // it has no values for DynamoDB
 	etcd := []string{"--listen=:2379", "--advertise=", "--cacert=", "{name: etcd, port: 2379}", "{name: etcd, containerPort: 2379}"}
 	dynamoDB := []string{"--dynamodb-listen=:8000", "{name: dynamodb, port: 8000}", "{name: dynamodb, containerPort: 8000}"}
 	keys := []string{"--dynamodb-key=/etc/tagma/dynamodb/b.c", "{name: dynamodb-1, mountPath: /etc/tagma/dynamodb/b.c,", "dynamodb-1\n          secret: {secretName: \"b.c\""}

@@ -1,5 +1,5 @@
 // Package protocol7 pins protocol version 7: the replies and state roots of fixed workloads, and
-// the fingerprint, must equal those of commit bf0ba4a. It contains only tests.
+// the fingerprint, must equal those of commit 6b7cf13. It contains only tests.
 //
 // The golden files are written by running the tests against that commit's source (make golden).
 // A difference means that this build would diverge from nodes of v0.7 in a mixed group: gate the
