@@ -3,7 +3,10 @@ package testcluster
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"time"
@@ -28,4 +31,32 @@ func (k AccessKey) Request(t T, url, operation, body string) *http.Request {
 	check(t, v4.NewSigner().SignHTTP(context.Background(), aws.Credentials{AccessKeyID: k.ID, SecretAccessKey: k.Secret},
 		r, fmt.Sprintf("%x", sha256.Sum256([]byte(body))), "dynamodb", "us-east-1", time.Now()))
 	return r
+}
+
+// DynamoDB is a client of one gateway's DynamoDB API. Unlike an SDK, it never repeats a request.
+type DynamoDB struct {
+	t   T
+	url string
+	key AccessKey
+}
+
+// DynamoDBGateway starts a gateway that serves only DynamoDB's API, with the key of the client directory dir.
+func (c CLI) DynamoDBGateway(dir string, flags ...string) DynamoDB {
+	c.t.Helper()
+	d := DynamoDB{t: c.t}
+	check(c.t, json.Unmarshal([]byte(c.Output("client", "credentials", "--dir", dir, "-w", "json")), &d.key))
+	p := c.Start(append([]string{"gateway", "--dir", dir, "--listen", "none", "--dynamodb-listen", "127.0.0.1:0"}, flags...)...)
+	address, _, _ := strings.Cut(p.Stderr.Find(" at "), ";")
+	d.url = "http://" + address
+	return d
+}
+
+// Call returns the status code and the body of the answer to an operation.
+func (d DynamoDB) Call(operation, body string) (status int, answer []byte, err error) {
+	response, err := (&http.Client{Timeout: 2 * time.Minute}).Do(d.key.Request(d.t, d.url, operation, body))
+	if err != nil {
+		return 0, nil, err
+	}
+	answer, err = io.ReadAll(response.Body)
+	return response.StatusCode, answer, errors.Join(err, response.Body.Close())
 }

@@ -28,6 +28,7 @@ func TestMain(m *testing.M) { testcluster.Main(m) }
 
 func TestReleasedSurface(t *testing.T) {
 	testenv.FullTier(t)
+	t.Parallel()
 	tagma := testcluster.Tagma(t)
 	t.Run("protocol1", func(t *testing.T) { observeFixture(t, tagma) })
 	t.Run("groups", func(t *testing.T) { observeGroups(t, tagma) })
