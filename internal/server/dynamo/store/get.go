@@ -10,13 +10,6 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// Rows are read in waves. The first is small, because their size is not known, and the later ones aim at waveBytes.
-const (
-	firstWave   = 16
-	readsAtOnce = 128
-	waveBytes   = 2 << 20
-)
-
 // Ref names an item's row.
 type Ref struct {
 	Table *Table
@@ -45,31 +38,6 @@ func (s *Store) GetEach(ctx context.Context, refs []Ref, yield func(i int, item 
 		return yield(i, item)
 	})
 	return err
-}
-
-// fetch is GetEach for rows, and reports whether it has yielded all. A missing row is the zero KV.
-func fetch(ctx context.Context, refs []Ref, yield func(i int, pair kv.KV) (more bool, err error)) (all bool, _ error) {
-	held := memory.NewHold(ctx)
-	defer held.Release()
-	for done, size, largest := 0, firstWave, 1; done < len(refs); size = min(max(waveBytes/largest, 1), readsAtOnce) {
-		wave := refs[done:min(done+size, len(refs))]
-		pairs := make([]kv.KV, len(wave))
-		if err := each(len(wave), len(wave), func(i int) (err error) {
-			pairs[i], _, err = wave[i].Table.rows.Get(ctx, wave[i].Row)
-			return err
-		}); err != nil {
-			return false, err
-		} else if err := held.Set(sizeOf(pairs)); err != nil {
-			return false, err
-		}
-		for _, pair := range pairs {
-			if more, err := yield(done, pair); !more || err != nil {
-				return false, err
-			}
-			done, largest = done+1, max(largest, len(pair.Value))
-		}
-	}
-	return true, nil
 }
 
 func sizeOf(pairs []kv.KV) (bytes int) {

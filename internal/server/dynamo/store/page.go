@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -54,26 +55,33 @@ func (r *Range) After(row []byte) {
 // pageReader reads one Page. Each item is as it was at some moment during the call, so a page is no snapshot.
 type pageReader struct {
 	Range
+	store   *Store
 	page    Page
 	fetched int // bytes of items
 	retry   retries
 	yield   func(attr.Map) error
-	pause   func(Step)
 }
 
 // ReadPage yields the whole items of a range in order, until the page is full.
 func (s *Store) ReadPage(ctx context.Context, r Range, yield func(attr.Map) error) (Page, error) {
-	p := pageReader{Range: r, retry: newRetries(), yield: yield, pause: s.Pause}
-	if err := p.read(ctx); err != nil || r.View.Index == nil {
-		return p.page, err
+	if r.View.Index != nil && r.Rows.Empty() {
+		return Page{}, s.checkIndex(ctx, r.Table, r.View.Index)
 	}
-	now, err := s.reload(ctx, r.Table.handle)
+	p := pageReader{Range: r, store: s, retry: newRetries(), yield: yield}
+	err := p.read(ctx)
+	return p.page, err
+}
+
+// checkIndex fails if an index is no longer active. Entries may then have been missing from an earlier read.
+func (s *Store) checkIndex(ctx context.Context, t *Table, index *schema.Index) error {
+	now, err := s.reload(ctx, t.handle)
 	if err != nil {
-		return Page{}, err
-	} else if x := now.Schema.Index(r.View.Index.Name); x == nil || x.ID != r.View.Index.ID || x.State != schema.Active {
-		return Page{}, apierr.Invalid("The table does not have the specified index: %s", r.View.Index.Name) // so entries may have been missing
+		return err
 	}
-	return p.page, nil
+	if x := now.Schema.Index(index.Name); x == nil || x.ID != index.ID || x.State != schema.Active {
+		return apierr.Invalid("The table does not have the specified index: %s", index.Name)
+	}
+	return nil
 }
 
 func (p *pageReader) read(ctx context.Context) error {
@@ -136,14 +144,18 @@ func (p *pageReader) takeItems(ctx context.Context, rows []kv.KV) (bool, error) 
 	return true, nil
 }
 
-// takeEntries is takeItems for the entries of an index.
+// takeEntries is takeItems for the entries of an index. The check of the index must follow the read of the entries,
+// but not that of their items, so it shares their round trip.
 func (p *pageReader) takeEntries(ctx context.Context, entries []kv.KV) (bool, error) {
-	p.pause(BeforeItems)
+	p.store.Pause(BeforeItems)
+	checked := make(chan error, 1)
+	go func() { checked <- p.store.checkIndex(ctx, p.Table, p.View.Index) }()
 	refs := make([]Ref, len(entries))
 	for i, entry := range entries {
 		refs[i] = Ref{p.Table, entry.Value}
 	}
-	return fetch(ctx, refs, func(i int, pair kv.KV) (bool, error) { return p.take(ctx, entries[i].Key, pair) })
+	all, err := fetch(ctx, refs, func(i int, pair kv.KV) (bool, error) { return p.take(ctx, entries[i].Key, pair) })
+	return all, cmp.Or(err, <-checked)
 }
 
 // take adds the item at a position, and reports whether to go on with the rows that were read with it.

@@ -26,6 +26,7 @@ type handle struct {
 	stored string // the name of the Tagma table
 	rows   *client.Table
 	fences fences
+	sizes  rowSizes
 }
 
 // tableID tells a table from all others. Its ID alone does not, because a copy that was restored under another name has the same.
