@@ -92,7 +92,7 @@ func newKeyHistory(t *testing.T) *keyHistory {
 		d.Found(f, f.FirstEpoch(), nil)
 		return nil
 	})
-	for version := protocol.V3; version <= protocol.V7; version++ {
+	for version := protocol.V3; version <= protocol.Newest; version++ {
 		h.edit(func(d *directory.Directory) error {
 			err := d.Run(&directory.Upgrade{Upgrade: protocol.Upgrade{Version: version}})
 			for id := range f.Nodes {

@@ -107,6 +107,11 @@ const (
 	TargetedPenalties                                    // an abandoned part costs its owner nothing on keys that it has only read, unless a writer waits for them
 )
 
+// The features of version 8, which may change until it is released.
+const (
+	KeptEvents Feature = V8<<versionShift + iota // a service's events give way only at its own quota, if that makes room and no retention was set
+)
+
 // Since returns the first version that has the feature.
 func (f Feature) Since() int { return max(Oldest, int(f>>versionShift)) }
 

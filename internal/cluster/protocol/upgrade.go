@@ -18,7 +18,8 @@ const (
 	V5     = 5
 	V6     = 6
 	V7     = 7
-	Newest = V7
+	V8     = 8
+	Newest = V8
 )
 
 // Fingerprint1 is the fingerprint of version 1 in hexadecimal, as commit 64d84da

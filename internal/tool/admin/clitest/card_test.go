@@ -218,7 +218,7 @@ func (o *cardOperator) upgrade() {
 		o.expect(0, step[0], step[1])
 		o.t.Logf("at protocol 4, %s has caused %d prompts", step[1], o.card.prompts.Load()-before)
 	}
-	o.asks(connects, 0, "protocol version 7 is in force", "upgrade")
+	o.asks(connects, 0, "protocol version 8 is in force", "upgrade")
 }
 
 // look runs the commands that change nothing.
