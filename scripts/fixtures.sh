@@ -3,7 +3,8 @@
 #
 #   scripts/fixtures.sh RELEASED-BINARY internal/test/compat/testdata [BASE-PORT]
 #
-# The binaries of 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f, 311c8a9 and bf0ba4a write one set each.
+# The binaries of 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f, 311c8a9 and 6b7cf13 write one set each, although
+# the stored protocol7 is from bf0ba4a.
 # All but the first need jq and zstd, the last five also curl, ac287e0 to 311c8a9 Go and the git history, and
 # 6e5939f OpenSSH. Never replace the fixtures with a later build's: they stand for data that users already have, so the
 # script keeps those that exist. The keys in them are test keys.
@@ -481,18 +482,27 @@ sixth_release() {
   queue_service
 }
 
-# dynamodb OPERATION BODY calls the gateway of write_orders.
+# dynamodb OPERATION BODY calls the gateway of start_gateway.
 dynamodb() {
   curl -fsS --noproxy '*' --aws-sigv4 aws:amz:us-east-1:dynamodb --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
     -H 'Content-Type: application/x-amz-json-1.0' -H "X-Amz-Target: DynamoDB_20120810.$1" -d "$2" "http://127.0.0.1:$((port + 3))/"
 }
 
-# write_orders stores each kind of row of a DynamoDB table, and each type of attribute.
-write_orders() {
+start_gateway() {
   "$tagma" gateway --listen none --dynamodb-listen "127.0.0.1:$((port + 3))" 2>>nodes.log &
   pids[2]=$!
   eval "$("$tagma" client credentials)"
-  await dynamodb ListTables '{}'
+  await dynamodb ListTables '{}' >/dev/null
+}
+
+stop_gateway() {
+  kill "${pids[2]}"
+  wait "${pids[2]}"
+  unset 'pids[2]'
+}
+
+# write_orders stores each kind of row of a DynamoDB table, and each type of attribute.
+write_orders() {
   dynamodb CreateTable '{"TableName":"orders","BillingMode":"PAY_PER_REQUEST","Tags":[{"Key":"team","Value":"shop"}],
     "AttributeDefinitions":[{"AttributeName":"user","AttributeType":"S"},{"AttributeName":"id","AttributeType":"N"},
       {"AttributeName":"product","AttributeType":"S"},{"AttributeName":"code","AttributeType":"B"}],
@@ -507,10 +517,60 @@ write_orders() {
   dynamodb TransactWriteItems '{"ClientRequestToken":"first","TransactItems":[{"Put":{"TableName":"orders","Item":{
     "user":{"S":"bob"},"id":{"N":"9"},"product":{"S":"book"},"expires":{"N":"9000000000"},
     "all":{"L":[{"BOOL":true},{"NULL":true},{"M":{"k":{"S":""}}},{"SS":["a"]},{"NS":["0.001"]},{"BS":["AQ=="]}]}}}}]}'
-  kill "${pids[2]}"
-  wait "${pids[2]}"
-  unset 'pids[2]'
 } >/dev/null
+
+# write_sessions stores a table whose items expire four years apart. An item is due for five years, so one is due on any
+# day on which a test runs. A gateway first sweeps a table after 30 s, by which time this one must have stopped.
+write_sessions() {
+  dynamodb CreateTable '{"TableName":"sessions","BillingMode":"PAY_PER_REQUEST","DeletionProtectionEnabled":true,
+    "AttributeDefinitions":[{"AttributeName":"owner","AttributeType":"S"},{"AttributeName":"id","AttributeType":"N"},
+      {"AttributeName":"expires","AttributeType":"N"}],
+    "KeySchema":[{"AttributeName":"owner","KeyType":"HASH"},{"AttributeName":"id","KeyType":"RANGE"}],
+    "LocalSecondaryIndexes":[{"IndexName":"local","Projection":{"ProjectionType":"ALL"},
+      "KeySchema":[{"AttributeName":"owner","KeyType":"HASH"},{"AttributeName":"expires","KeyType":"RANGE"}]}]}'
+  for i in $(seq 0 24); do
+    dynamodb PutItem '{"TableName":"sessions","Item":{"owner":{"S":"user'$((i % 5))'"},"id":{"N":"'"$i"'"},
+      "device":{"S":"device'$((i % 3))'"},"expires":{"N":"'$((1700000000 + i * 4 * 365 * 86400))'"}}}'
+  done
+  dynamodb UpdateTable '{"TableName":"sessions","AttributeDefinitions":[{"AttributeName":"device","AttributeType":"S"}],
+    "GlobalSecondaryIndexUpdates":[{"Create":{"IndexName":"global","Projection":{"ProjectionType":"ALL"},
+      "KeySchema":[{"AttributeName":"device","KeyType":"HASH"}]}}]}'
+  built() { dynamodb DescribeTable '{"TableName":"sessions"}' | jq -e '.Table.GlobalSecondaryIndexes[0].IndexStatus == "ACTIVE"'; }
+  await built
+  dynamodb UpdateTimeToLive '{"TableName":"sessions","TimeToLiveSpecification":{"AttributeName":"expires","Enabled":true}}'
+} >/dev/null
+
+# write_payment sends a transaction with each kind of action, and keeps the request. Its token is stored in the table "accounts".
+write_payment() {
+  dynamodb CreateTable '{"TableName":"accounts","BillingMode":"PAY_PER_REQUEST",
+    "AttributeDefinitions":[{"AttributeName":"id","AttributeType":"S"}],"KeySchema":[{"AttributeName":"id","KeyType":"HASH"}]}'
+  cat >"$TAGMA_DIR/payment.json" <<'END'
+{"ClientRequestToken":"payment","TransactItems":[
+  {"Update":{"TableName":"accounts","Key":{"id":{"S":"ann"}},"UpdateExpression":"ADD #p :sum",
+    "ExpressionAttributeNames":{"#p":"paid"},"ExpressionAttributeValues":{":sum":{"N":"30"}}}},
+  {"Put":{"TableName":"accounts","Item":{"id":{"S":"receipt"},"lines":{"SS":["pen","book"]},"payer":{"M":{"name":{"S":"ann"},"new":{"BOOL":true}}}}}},
+  {"Delete":{"TableName":"accounts","Key":{"id":{"S":"basket"}}}},
+  {"ConditionCheck":{"TableName":"orders","Key":{"user":{"S":"bob"},"id":{"N":"9"}},
+    "ConditionExpression":"attribute_exists(id)","ReturnValuesOnConditionCheckFailure":"ALL_OLD"}}]}
+END
+  dynamodb TransactWriteItems "@$TAGMA_DIR/payment.json"
+} >/dev/null
+
+dynamodb_tables() {
+  export TAGMA_DIR=dynamodb
+  t init --nodes $nodes --group-size 1 --base-port "$port" --set rebalance=off
+  start_all
+  await t status
+  start_gateway
+  write_orders
+  t backup dynamodb/series --incremental --cache-dir cache
+  write_payment
+  write_sessions
+  stop_gateway
+  t backup dynamodb/series --incremental --cache-dir cache
+  stop KILL
+  pack dynamodb
+}
 
 # open_wide_transaction is like open_transactions. The keyspaces "part0" and "part39" are in different groups.
 open_wide_transaction() {
@@ -530,7 +590,9 @@ seventh_release() {
   place part0 0
   place part39 1
   t put leased kept --keyspace leases --lease "$("$tagma" lease grant 9000000000 --keyspace leases | cut -d' ' -f2)"
+  start_gateway
   write_orders
+  stop_gateway
   for value in one two; do
     t put motd $value
     t backup protocol7/series --incremental --cache-dir protocol7/cache
@@ -538,6 +600,8 @@ seventh_release() {
   open_wide_transaction
   stop KILL
   pack protocol7
+  port=$((port + 5))
+  dynamodb_tables
 }
 
 case $("$tagma" version -w json) in

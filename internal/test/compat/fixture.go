@@ -95,6 +95,11 @@ const (
 // directories series (two backups) and cache (of the host that took them).
 const Protocol7 Fixture = "protocol7"
 
+// DynamoDB is a cluster of Release7 with two nodes and groups of one, stopped with kill -9. It has three DynamoDB tables:
+// "orders" as in Protocol7, "sessions" with two indexes, a TTL and items that are due, and "accounts" with the token of
+// the transaction in the file payment.json. The second backup in the directory series has the same tables.
+const DynamoDB Fixture = "dynamodb"
+
 // OpenTransaction is a cluster of protocol version 3 from shortly before Release3. It has two nodes
 // with groups of one, and its table "bank" has split. Both nodes have accepted their parts of a
 // transfer, and no vote has arrived. It also holds the file receipt.json.

@@ -2,15 +2,12 @@ package compat
 
 import (
 	"fmt"
-	"io"
-	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
-	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
 func TestProtocol7Fixture(t *testing.T) {
@@ -35,7 +32,7 @@ func TestProtocol7Fixture(t *testing.T) {
 			equal(t, allPairs(t, c.Dir, fmt.Sprint("part", i)), fmt.Sprint("transfer=", i))
 		}
 		equal(t, allPairs(t, c.Dir, "leases"), "leased=kept")
-		checkOrders(t, c)
+		checkOrders(c.dynamoGateway(c.tagma, "client"))
 
 		series, cache := filepath.Join(c.Dir, "series"), filepath.Join(c.Dir, "cache")
 		renameCache(t, cache, series)
@@ -52,16 +49,12 @@ func TestProtocol7Fixture(t *testing.T) {
 		c := restoreOnOneNode(t, dir, listSeries(t, dir, "series", 2)[1])
 		equal(t, allPairs(t, c.Dir, "default"), "motd=two")
 		equal(t, allPairs(t, c.Dir, "leases"), "leased=kept")
-		checkOrders(t, operate(t, c))
+		checkOrders(operate(t, c).dynamoGateway(testcluster.Tagma(t), "client"))
 	})
 }
 
 // checkOrders reads the fixture's DynamoDB table by its key and by both indexes, and then changes an indexed attribute.
-func checkOrders(t *testing.T, c *operated) {
-	address, key := testport.Address(t), testcluster.AccessKey{}
-	_, err := fmt.Sscanf(output(t, "", c.tagma, "client", "credentials", "--dir", c.Dir), "export AWS_ACCESS_KEY_ID=%s\nexport AWS_SECRET_ACCESS_KEY=%s", &key.ID, &key.Secret)
-	check(t, err)
-	testcluster.NewCLI(t, c.tagma).Start("gateway", "--listen", "none", "--dynamodb-listen", address, "--dir", filepath.Join(c.Dir, "client")).Stderr.Find("serving")
+func checkOrders(gateway dynamoGateway) {
 	query := func(index, name, value string) string {
 		return fmt.Sprintf(`%s"KeyConditionExpression":"#k = :v","ExpressionAttributeNames":{"#k":%q},"ExpressionAttributeValues":{":v":{"S":%q}},"ProjectionExpression":"id"`, index, name, value)
 	}
@@ -77,11 +70,6 @@ func checkOrders(t *testing.T, c *operated) {
 		{"Query", query(byProduct, "product", "pen"), `[{"id":{"N":"-2.5"}},{"id":{"N":"10"}}]`},
 	} {
 		body := "{" + strings.TrimSuffix(`"TableName":"orders",`+call.fields, ",") + "}"
-		response := must(http.DefaultClient.Do(key.Request(t, "http://"+address, call.operation, body)))
-		got := string(must(io.ReadAll(response.Body)))
-		check(t, response.Body.Close())
-		if response.StatusCode != http.StatusOK || !strings.Contains(got, call.want) {
-			t.Errorf("%s with %s gives %s, want %s", call.operation, call.fields, got, call.want)
-		}
+		gateway.expect(call.operation, body, call.want)
 	}
 }
