@@ -66,16 +66,24 @@ func startCommands(t *testing.T, tagma, dir string) *keyLoad {
 
 func (l *keyLoad) awaitProgress(t *testing.T) {
 	t.Helper()
+	l.expectProgress()(t)
+}
+
+// expectProgress returns a function that waits for ten more keys than the load has issued so far.
+func (l *keyLoad) expectProgress() (await func(t *testing.T)) {
 	want := l.written.Load() + 10
-	testcluster.Await(t, func() error {
-		if t.Failed() {
-			t.FailNow()
-		}
-		if got := l.written.Load(); got < want {
-			return fmt.Errorf("the load is stuck at key %d", got)
-		}
-		return nil
-	})
+	return func(t *testing.T) {
+		t.Helper()
+		testcluster.Await(t, func() error {
+			if t.Failed() {
+				t.FailNow()
+			}
+			if got := l.written.Load(); got < want {
+				return fmt.Errorf("the load is stuck at key %d", got)
+			}
+			return nil
+		})
+	}
 }
 
 func (l *keyLoad) stopAndVerify(t *testing.T) {

@@ -24,6 +24,7 @@ import (
 
 // TestRollingUpgradeOfGroups follows docs/operating/upgrade.md on a cluster of each release
 // with two operators, while that release's clients keep writing, reading and watching.
+// Since v0.7, gateways of both builds also share the keys of etcd's API and the items of DynamoDB's.
 // `make upgrade` runs it, below the long tier only from the two newest releases.
 func TestRollingUpgradeOfGroups(t *testing.T) {
 	for _, release := range Releases()[1:] {
@@ -42,16 +43,19 @@ func rollFrom(t *testing.T, binary string, version int) {
 	released.tagma = binary
 	released.run("table", "create", "orders", "--shards", strconv.Itoa(nodes))
 	// Only the release touches client-1. The commands share their directory with this build.
-	gateway, commands := startGateway(t, released.tagma, filepath.Join(c.Dir, "client-1"), "orders"), startCommands(t, released.tagma, c.Dir)
+	gateway := startGateway(t, released.tagma, filepath.Join(c.Dir, "client-1"), "orders")
+	all := loads{gateway, startCommands(t, released.tagma, c.Dir)}
 	verifyTransactions := func() {}
 	if version >= 3 {
 		verifyTransactions = startTransactions(t, released.tagma, c.Dir)
 	}
+	if version >= 7 {
+		all = append(all, c.startEtcdLoad(released.tagma), c.startItemLoad(released.tagma))
+	}
 	verifyWatcher, began := gateway.watch(t), time.Now()
 	progress := func(after string) {
 		t.Helper()
-		gateway.awaitProgress(t)
-		commands.awaitProgress(t)
+		all.awaitProgress(t)
 		t.Logf("%v: %s", time.Since(began).Round(time.Second), after)
 	}
 	table, err := connect(t, c.Dir, "default").Table(t.Context(), "orders")
@@ -91,15 +95,13 @@ func rollFrom(t *testing.T, binary string, version int) {
 	c.Start(0, c.tagma)
 	progress("restarted a node")
 
-	gateway.stopAndVerify(t)
-	commands.stopAndVerify(t)
+	all.stopAndVerify(t)
 	verifyWatcher()
 	verifyTransactions()
 	checkWithBothTools(t, c, &released)
 
 	c.followREADME(released.tagma, version)
-	gateway.stopAndVerify(t)
-	commands.stopAndVerify(t)
+	all.stopAndVerify(t)
 	verifyTransactions()
 }
 
