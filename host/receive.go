@@ -131,7 +131,7 @@ func (h *Host) fromClient(from Source, m *pbft.Message) (worth bool) {
 		h.reply(q, pbft.Reply{Status: pbft.Busy})
 	case verdict == pbft.VerdictInvalid:
 		h.junk(from, m.Frame, pbft.ErrSignature)
-	case (h.full || h.replica.Crowded()) && h.grows(q):
+	case (h.full || h.replica.Crowded()) && h.grows(q), h.exec.WastesEvents(q) && !h.replica.Awaits(q):
 		h.reply(q, pbft.Reply{Status: pbft.NoSpace})
 	case !h.exec.AdmitsParts(q, 10*uint64(h.now), h.wall) && !h.replica.Awaits(q): // a tick is 10 ms
 		h.reply(q, pbft.Reply{Status: pbft.Busy})

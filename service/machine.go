@@ -176,7 +176,13 @@ func (*Service) Grows(op []byte) bool { return !isKind(op, opQuery, opShrinking,
 // Tells implements [machine.Saver].
 func (*Service) Tells(op []byte) bool { return isKind(op, opQuery, opShrinking, opSettle) }
 
-// FreeSpace drops some of the oldest events. Replicas call it before they refuse a call at a quota.
+// PromisesEvents reports whether [Service.KeepEvents] applies. If not, replicas drop the oldest events
+// at the keyspace's own quota, provided that this makes room for a call.
+func (s *Service) PromisesEvents(rows machine.Rows) bool {
+	return s.retention.at("", machine.MachineVersionOf(rows)) != 0
+}
+
+// FreeSpace drops some of the oldest events. Only replicas of protocol version 7 call it, at a quota.
 func (*Service) FreeSpace(rows machine.Rows) {
 	eventLog.Compact(rows, func(machine.Event) bool { return true })
 }

@@ -27,11 +27,11 @@ func TestMachineFreesSpaceOnlyBeforeARefusalAtItsQuota(t *testing.T) {
 		want    pbft.ReplyStatus
 		freed   bool
 	}{
-		"below the quota":   {protocol.Newest, put, quota - 1, false, pbft.Done, false},
-		"at it":             {protocol.Newest, put, quota, false, pbft.Done, true},
-		"far above it":      {protocol.Newest, put, 2 * quota, false, pbft.OverQuota, true},
-		"at a shared quota": {protocol.Newest, put, quota / 2, true, pbft.OverQuota, true},
-		"a read":            {protocol.Newest, get, quota, false, pbft.Done, false},
+		"below the quota":   {protocol.V7, put, quota - 1, false, pbft.Done, false},
+		"at it":             {protocol.V7, put, quota, false, pbft.Done, true},
+		"far above it":      {protocol.V7, put, 2 * quota, false, pbft.OverQuota, true},
+		"at a shared quota": {protocol.V7, put, quota / 2, true, pbft.OverQuota, true},
+		"a read":            {protocol.V7, get, quota, false, pbft.Done, false},
 		"under version 6":   {protocol.V6, put, quota, false, pbft.OverQuota, false},
 	} {
 		newSolo(t, nil).inSlot(c.version, func(x *tracked) {

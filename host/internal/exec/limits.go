@@ -16,7 +16,7 @@ import (
 const loginAllowance = 8 << 20
 
 // executeLimited runs one operation of the machine on metered rows, within call.Limits.
-// Unless the status is Done, the operation had no effect, although a spaceFreer may have deleted rows; see pbft.EncodeRejected.
+// Unless the status is Done, the operation had no effect, although freeSpace may have deleted rows; see pbft.EncodeRejected.
 //
 // The write that reaches the quota is accepted, and none after it. A keyspace thus
 // refuses either all growth or none, which is what etcd's NOSPACE alarm reports.
@@ -43,11 +43,7 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 		result, _, _ := events.Read(m.(machine.Reader), unwritable{rows.t.scope(call.Keyspace, partMachine)}, call)
 		return result, pbft.Done
 	}
-	atOwnQuota := limits.QuotaBytes > 0 && u.bytes >= limits.QuotaBytes
-	lacksSpace := !u.purging && (u.blocked || atOwnQuota)
-	if f, ok := m.(spaceFreer); ok && lacksSpace && rows.t.has(protocol.FreedSpace) && f.Grows(call.Op) {
-		f.FreeSpace(rows)
-	}
+	freeSpace(m, rows, call)
 	if !u.purging && u.blocked {
 		limits.QuotaBytes = 0 // from which loginAllowance counts
 	} else if limits.QuotaBytes == 0 || u.purging || u.bytes+rows.preparedBytes() < limits.QuotaBytes && int64(len(call.Op)) <= limits.QuotaBytes {
@@ -64,13 +60,6 @@ func executeLimited(m machine.Machine, rows *scoped, call machine.Call) ([]byte,
 		return nil, pbft.OverQuota
 	}
 	return m.Execute(rows, call), pbft.Done
-}
-
-// spaceFreer is a machine with rows that it can do without, such as a service's old events.
-type spaceFreer interface {
-	machine.Saver
-	// FreeSpace deletes a bounded number of them. That stands even if the operation is then refused.
-	FreeSpace(machine.Rows)
 }
 
 // unwritable are rows for a Read that runs in the order. Its reads count towards the batch's cost.

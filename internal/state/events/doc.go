@@ -17,6 +17,8 @@
 // For example, a follower of the topic "done" asks for the positions from 7 to 90. A replica scans
 // those events, and answers with the two of that topic, through 90. The follower then subscribes from 91.
 //
+// At a quota, [MakeRoom] deletes the oldest events.
+//
 // # Invariants
 //
 //   - A page depends only on the query and on events that never change, so replicas at different versions agree on it.
