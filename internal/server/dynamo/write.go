@@ -126,6 +126,8 @@ func (w *write) apply(_ *schema.Table, old attr.Map) (attr.Map, error) {
 		return nil, nil
 	case w.kind == checkWrite:
 		return nil, store.ErrUnchanged
+	case old == nil && w.update.OnlyRemoves():
+		return nil, nil
 	case old == nil:
 		return w.update.Apply(w.item)
 	}

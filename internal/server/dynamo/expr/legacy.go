@@ -120,8 +120,10 @@ func (c LegacyCondition) condition(name string) (*Condition, error) {
 	}
 	if fault := term.checkBounds(); fault != "" {
 		return nil, apierr.InvalidValue("%s", fault)
-	} else if meaning.negated {
-		return &Condition{operator: not, terms: []*Condition{term}}, nil
+	}
+	if meaning.negated { // unlike NOT in an expression, this is false of a missing attribute
+		present := &Condition{operator: exists, operands: term.operands[:1]}
+		return &Condition{operator: and, terms: []*Condition{{operator: not, terms: []*Condition{term}}, present}}, nil
 	}
 	return term, nil
 }

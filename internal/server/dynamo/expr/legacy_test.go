@@ -25,6 +25,7 @@ var legacyConditions = map[bool][]string{
 	false: {
 		`{"n":{"Value":` + one + `}}`, `{"n":{"Exists":false},"x":{"Exists":false}}`, compared("n", "NE", two), compared("n", "LT", two), compared("n", "GT", two),
 		compared("n", "IN", one), compared("z", "NULL"), compared("m.k", "NOT_NULL"), compared("ss", "NOT_CONTAINS", letter),
+		compared("x", "NOT_CONTAINS", letter),
 	},
 }
 

@@ -38,6 +38,8 @@ var (
 type Update struct {
 	touched Projection // with an action at the end of each path
 	written Projection // the paths that it does not remove
+
+	adds, removes bool // it has a SET or an ADD; it has a REMOVE or a DELETE
 }
 
 // action is what an update does at one path.
@@ -59,6 +61,11 @@ func (u *Update) add(p path, a *action) (fault string) {
 		return fault
 	}
 	end.action = a
+	if a.verb == verbRemove || a.verb == verbDelete {
+		u.removes = true
+	} else {
+		u.adds = true
+	}
 	if a.verb != verbRemove {
 		u.written.paths.add(p)
 	}
@@ -149,6 +156,10 @@ func (u *Update) Touched() *Projection { return &u.touched }
 
 // Written selects the paths that the update changes, but does not remove.
 func (u *Update) Written() *Projection { return &u.written }
+
+// OnlyRemoves reports whether the update has actions, all of which remove attributes or members of sets.
+// Any other update creates a missing item, even one without actions.
+func (u *Update) OnlyRemoves() bool { return u.removes && !u.adds }
 
 // Apply returns an item after the update. All operands are read from the item as it was before.
 func (u *Update) Apply(item attr.Map) (attr.Map, error) {
