@@ -3,12 +3,13 @@ package series
 import (
 	"bufio"
 	"cmp"
+	"compress/flate"
 	"encoding/binary"
 	"errors"
 	"io"
 	"slices"
 
-	"github.com/klauspost/compress/flate"
+	inflate "github.com/klauspost/compress/flate"
 
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/shape"
@@ -59,7 +60,8 @@ func newLayerWriter(to io.Writer) (*layerWriter, error) {
 	return w, nil
 }
 
-// compress may miss a failure of its last write, because flate drops that. Writer.stage notices it when it flushes.
+// compress uses the standard library. The fast levels of the library that reads layers store a block in which
+// they find no repetition as it is, although Huffman codes alone halve hexadecimal text.
 func compress(to io.Writer, plain io.Reader) error {
 	deflate, err := flate.NewWriter(to, flate.BestSpeed)
 	if err != nil {
@@ -106,7 +108,7 @@ func newLayerReader(from io.Reader) (*layerReader, error) {
 	if _, err := io.ReadFull(buffered, magic); err != nil || string(magic) != layerMagic {
 		return nil, errFormat
 	}
-	return &layerReader{in: bufio.NewReader(flate.NewReader(buffered))}, nil
+	return &layerReader{in: bufio.NewReader(inflate.NewReader(buffered))}, nil
 }
 
 // next reads a change up to its value, and reports whether there was one.

@@ -2,7 +2,9 @@ package series
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"math/rand/v2"
 	"syscall"
@@ -54,4 +56,24 @@ func TestLayerWriterReportsAFullDisk(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestLayerCompressesTextWithoutRepetitions(t *testing.T) {
+	for name, c := range map[string]struct {
+		encode  func(to, from []byte) []byte
+		percent int
+	}{"hexadecimal": {hex.AppendEncode, 56}, "base64": {base64.StdEncoding.AppendEncode, 77}} {
+		for _, length := range []int{1000, 5000, 50_000} {
+			var layer bytes.Buffer
+			w, random, raw := must(newLayerWriter(&layer)), rand.NewChaCha8([32]byte{}), make([]byte, length)
+			total := 0
+			for ; total < 1<<20; total += length {
+				must(random.Read(raw))
+				w.add(&engine.Entry{Key: binary.BigEndian.AppendUint32(nil, uint32(total)), Kind: engine.EntryRow, Value: c.encode(nil, raw)[:length]}, false)
+			}
+			if err := w.close(); err != nil || 100*layer.Len() > c.percent*total {
+				t.Errorf("values of %d bytes in %s take %d%% of their size: %v", length, name, 100*layer.Len()/total, err)
+			}
+		}
+	}
 }
