@@ -119,9 +119,13 @@ func (l csvLayout) reader(r io.Reader) *csv.Reader {
 
 type csvParser struct {
 	layout  csvLayout
+	filter  *rowFilter
 	limiter *input.Limiter
 	rows    *csv.Reader
 	line    int64 // on which the next row starts at the earliest
+
+	warn        func(string)
+	warnedShort bool
 }
 
 func newCSVParser(text *bufio.Reader, layout csvLayout, warn func(string)) (*csvParser, error) {
@@ -130,7 +134,7 @@ func newCSVParser(text *bufio.Reader, layout csvLayout, warn func(string)) (*csv
 	}
 	filter := &rowFilter{separator: string(layout.separator)[0], loneCR: layout.first.loneCR}
 	limiter := input.Limit(transform.NewReader(text, filter), MaxRecord)
-	p := &csvParser{layout: layout, limiter: limiter, rows: layout.reader(limiter), line: layout.first.number}
+	p := &csvParser{layout: layout, filter: filter, limiter: limiter, rows: layout.reader(limiter), line: layout.first.number, warn: warn}
 	if layout.header == nil {
 		return p, nil
 	}
@@ -150,10 +154,20 @@ func (p *csvParser) next() (Pair, int64, error) {
 		if err != nil {
 			return Pair{}, line, err
 		}
-		if len(trimBlankCells(cells)) > 0 {
-			put, err := p.parse(cells)
-			return Pair{Put: put}, line, invalid(err)
+		if len(trimBlankCells(cells)) == 0 {
+			continue
 		}
+		width := len(p.layout.header)
+		short := len(cells) < width
+		if short && p.filter.ended {
+			return Pair{}, line, invalid(fmt.Errorf("the row seems cut off: the input ends after %d of its %d cells (if it is complete, end its line)", len(cells), width))
+		}
+		put, err := p.parse(cells)
+		if short && err == nil && !p.warnedShort {
+			p.warnedShort = true
+			p.warn(fmt.Sprintf("the row on line %d has only %d of %d cells; missing cells count as empty, also in later rows", line, len(cells), width))
+		}
+		return Pair{Put: put}, line, invalid(err)
 	}
 }
 
@@ -163,9 +177,13 @@ func (p *csvParser) row() (cells []string, line int64, err error) {
 	above := p.layout.first.number - 1
 	p.limiter.Restart(p.rows.InputOffset())
 	cells, err = p.rows.Read()
-	if syntax, ok := errors.AsType[*csv.ParseError](err); ok {
+	syntax, malformed := errors.AsType[*csv.ParseError](err)
+	switch {
+	case errors.Is(err, csv.ErrQuote) && p.filter.ended && p.filter.quoted:
+		return nil, above + int64(syntax.StartLine), errors.New("the input ends inside a quoted cell: it is cut off, or a closing quote is missing")
+	case malformed:
 		return nil, above + int64(syntax.StartLine), fmt.Errorf(`%w (write a cell that contains a quote as "5"" disk")`, syntax.Err)
-	} else if err != nil {
+	case err != nil:
 		return nil, p.line, err
 	}
 	first, _ := p.rows.FieldPos(0)
@@ -217,10 +235,12 @@ type rowFilter struct {
 	quoted    bool
 	previous  byte
 	cells     int
+	ended     bool // encoding/csv has asked for more than there is, so its current row has no line ending
 }
 
 // Transform implements transform.Transformer.
-func (f *rowFilter) Transform(dst, src []byte, _ bool) (nDst, nSrc int, err error) {
+func (f *rowFilter) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	f.ended = atEOF && len(src) == 0
 	out := dst[:0]
 	for i, b := range src {
 		switch {

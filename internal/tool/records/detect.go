@@ -21,6 +21,8 @@ var (
 	// An object that continues on the next line, or lines that end in CR alone.
 	objectsStart = regexp.MustCompile(`^\s*\{([^\r\n]*[\r\n]\s*[",}]|[^\r\n]*\r[^\n])`)
 	objectLine   = regexp.MustCompile(`^\s*\{\s*"(key|value)(64)?"\s*:.*\}\s*$`)
+	// The first line of any JSON format.
+	jsonLine = regexp.MustCompile(`^(\[\s*)?(\{\s*(".*)?)?$`)
 )
 
 // detect returns the format of text, or "" if it recognizes none, without
@@ -30,13 +32,14 @@ func detect(text *bufio.Reader, o Options) (Format, csvLayout, error) {
 	if o.Format != "" && o.Format != CSV {
 		return o.Format, csvLayout{}, nil
 	}
-	first := true
+	first, hasJSON := true, false
 	for line := range headLines(text) {
 		trimmed := bytes.TrimSpace(line.text)
 		if len(trimmed) == 0 {
 			continue
 		}
 		if !o.wantsCSV() {
+			hasJSON = hasJSON || jsonLine.Match(trimmed)
 			if !line.loneCR && objectLine.Match(trimmed) {
 				return JSONLines, csvLayout{}, nil
 			}
@@ -50,6 +53,9 @@ func detect(text *bufio.Reader, o Options) (Format, csvLayout, error) {
 			return CSV, layout, err
 		}
 		first = false
+	}
+	if hasJSON { // below something else, such as a comment, whose line the parser will name
+		return JSONLines, csvLayout{}, nil
 	}
 	if !o.wantsCSV() && o.KeyField == "" || first {
 		return "", csvLayout{}, nil

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -99,6 +100,9 @@ func (p *lineParser) next() (Pair, int64, error) {
 		if len(bytes.TrimSpace(text)) == 0 {
 			continue
 		}
+		if !p.guessed && comment.Match(text) {
+			return Pair{}, p.line, invalid(errComment)
+		}
 		if p.keyField != "" {
 			put, err := parseWholeObject(text, p.keyField)
 			return put, p.line, invalid(err)
@@ -111,7 +115,12 @@ func (p *lineParser) next() (Pair, int64, error) {
 	}
 }
 
-var errNoObject = errors.New("not a JSON object")
+var comment = regexp.MustCompile(`^\s*(#|//|/\*|--)`)
+
+var (
+	errNoObject = errors.New("not a JSON object")
+	errComment  = errors.New("not a JSON object but a comment, which JSON does not allow")
+)
 
 func parseLine(line []byte) (Pair, error) { return parseObject(line, JSONLines, nil) }
 
@@ -212,6 +221,11 @@ func eachField(text []byte, visit func(name string, content json.Token) error) e
 			return err
 		}
 	}
+	return endObject(d)
+}
+
+// endObject reads what follows the last field of a record.
+func endObject(d *json.Decoder) error {
 	if _, err := d.Token(); err != nil {
 		return plain(err)
 	}

@@ -46,7 +46,7 @@ type Options struct {
 	KeyColumn, ValueColumn string // names in the header
 	NoHeader               bool   // each row is a key and a value
 
-	Warn func(string) // told once about each kind of data that is not loaded; may be nil
+	Warn func(string) // told once about each kind of data that is not loaded, or is missing; may be nil
 
 	// Limits, if set, is asked about a record that is too large for protocol version 1.
 	Limits func() (kv.Limits, error)

@@ -19,11 +19,7 @@ func parseWholeObject(text []byte, keyField string) (put Pair, _ error) {
 	if err := input.CheckJSON(text); err != nil {
 		return put, err
 	}
-	var compact bytes.Buffer
-	if err := json.Compact(&compact, text); err != nil {
-		return put, err
-	}
-	d := json.NewDecoder(bytes.NewReader(compact.Bytes()))
+	d := json.NewDecoder(bytes.NewReader(text))
 	if token, err := d.Token(); err != nil || token != json.Delim('{') {
 		return put, errNoObject
 	}
@@ -40,13 +36,19 @@ func parseWholeObject(text []byte, keyField string) (put Pair, _ error) {
 			put.Key, err = keyIn(content)
 		}
 		if err != nil {
-			return put, err
+			return put, plain(err)
 		}
 	}
-	if put.Value = compact.Bytes(); put.Key == nil {
+	if err := endObject(d); err != nil {
+		return put, err
+	}
+	if put.Key == nil {
 		return put, fmt.Errorf("the record has no field %q", keyField)
 	}
-	return put, nil
+	var compact bytes.Buffer
+	err := json.Compact(&compact, text)
+	put.Value = compact.Bytes()
+	return put, err
 }
 
 // keyIn returns a string's content, or a number as it is written. The result is not nil on success.

@@ -42,7 +42,7 @@ var invalidWholeRecords = map[string]string{
 	`{"id":"a","id":"b"}`:     "given twice",
 	`{"id":""}`:               "empty",
 	`{"id":"a","b":"\ud800"}`: "half a character",
-	`{"id":"a"} x`:            "invalid character",
+	`{"id":"a"} x`:            "something follows the object",
 	`[{"id":"a"},7]`:          "not a JSON object",
 	"id,a,a\n1,2,3\n":         `more than one column "a"`,
 	"id,a\n1,\xff\n":          "not UTF-8",
