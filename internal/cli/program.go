@@ -31,7 +31,7 @@ const backupSection = "Backup and migration"
 const programHelp = `%s runs and operates a Byzantine-fault-tolerant service that is built on Tagma.
 Its commands are those of tagma, so Tagma's manual applies.
 
-Every flag has an environment variable, such as TAGMA_DIR for --dir.
+Common flags have an environment variable, such as TAGMA_DIR for --dir.
 
 ` + exitCodeHelp
 

@@ -159,6 +159,7 @@ func oneLine(s string) string { return health.OneLine(s) }
 // server marks a command that serves until it is stopped. Its exit code says why it has stopped,
 // and does not depend on what its clients have changed, or on whether its log was printed.
 func (a *app) server(cmd *cobra.Command) *cobra.Command {
+	cmd.Annotations = map[string]string{serverAnnotation: "true"}
 	serve := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, given []string) error {
 		a.out = outcome.Direct(a.out)
@@ -175,7 +176,7 @@ func (a *app) root() *cobra.Command {
 		Long: `Tagma is a Byzantine-fault-tolerant key-value store. Each group of 3f+1 replicas
 returns correct results even if f of them crash, corrupt data or are compromised.
 
-Every flag has an environment variable, such as TAGMA_KEYSPACE for --keyspace.
+Common flags have an environment variable, such as TAGMA_KEYSPACE for --keyspace.
 
 ` + exitCodeHelp,
 		Example: `  tagma demo                     # four replicas on this computer

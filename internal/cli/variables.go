@@ -1,6 +1,7 @@
 package cli
 
 import (
+	_ "embed" // for variables.txt
 	"fmt"
 	"os"
 	"regexp"
@@ -19,8 +20,41 @@ var variablesWithoutFlag = []string{"TAGMA_S3_SSE", "TAGMA_S3_SSE_KMS_KEY_ID", "
 // serviceLink matches the NAME=VALUE that Kubernetes gives each pod for a service whose name is or begins with tagma.
 var serviceLink = regexp.MustCompile(`^TAGMA(_\w+)?_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=)`)
 
+// Commands share their environment, so a flag that a release adds would take up a variable that is meant
+// for another command, and break a script. Flags therefore read variables only in three cases:
+//
+//   - The command is a server, whose environment is its configuration.
+//   - The command and the flag are in releasedVariables. The flag --cursor of get and dump is not, because
+//     a command that a watch runs would read old values.
+//   - The command is newer than that list, and the flag is one of commonFlags.
+var (
+	//go:embed variables.txt
+	releasedVariables string
+	commonFlags       = strings.Fields("dir keyspace table user via timeout trust-age write-out operator propose expires wait")
+)
+
+// serverAnnotation marks a command that runs until it is stopped.
+const serverAnnotation = "server"
+
+func readsVariable(cmd *cobra.Command, flag string) bool {
+	if cmd.Annotations[serverAnnotation] != "" {
+		return true
+	}
+	_, path, _ := strings.Cut(cmd.CommandPath(), " ")
+	_, rest, released := strings.Cut(releasedVariables, "\n"+path+": ")
+	if !released {
+		return slices.Contains(commonFlags, flag)
+	}
+	flags, _, _ := strings.Cut(rest, "\n")
+	return slices.Contains(strings.Fields(flags), flag)
+}
+
 // variablesOf returns the variable of each name by which a command accepts a flag, the flag's own first.
+// There are none unless readsVariable is true.
 func variablesOf(cmd *cobra.Command, flag string) []string {
+	if !readsVariable(cmd, flag) {
+		return nil
+	}
 	names := []string{flag}
 	for alias, own := range etcdAliases {
 		if own == flag && cmd.Flags().Lookup(alias) != nil {
@@ -38,10 +72,9 @@ func variablesOf(cmd *cobra.Command, flag string) []string {
 // etcd's name is not set, as in etcd: it would otherwise turn off what the configuration file has turned on.
 func setVariablesOf(cmd *cobra.Command, flag string) []string {
 	all := variablesOf(cmd, flag)
-	own := all[0]
-	return slices.DeleteFunc(all, func(variable string) bool {
+	return slices.DeleteFunc(slices.Clone(all), func(variable string) bool {
 		value, set := os.LookupEnv(variable)
-		return !set || value == "" && variable != own
+		return !set || value == "" && variable != all[0]
 	})
 }
 
@@ -49,8 +82,7 @@ func setVariablesOf(cmd *cobra.Command, flag string) []string {
 func fromEnvironment(cmd *cobra.Command) error {
 	for _, name := range flagNames(cmd) {
 		set := setVariablesOf(cmd, name)
-		inherited := name == "cursor" && cmd.Name() != "watch" // a command that a watch runs would read old values
-		if len(set) == 0 || cmd.Flags().Changed(name) || inherited {
+		if len(set) == 0 || cmd.Flags().Changed(name) {
 			continue
 		}
 		if err := cmd.Flags().Set(name, os.Getenv(set[0])); err != nil {
@@ -94,7 +126,7 @@ func ignoredVariables(cmd *cobra.Command) (warnings []string) {
 		if instead := insteadOfEtcdFlag(strings.ToLower(strings.ReplaceAll(name, "_", "-"))); instead != "" {
 			next = "in place of etcd's flag of that name, " + instead
 		}
-		warnings = append(warnings, fmt.Sprintf("the variable %s has no effect, because no command has such a flag; %s", variable, next))
+		warnings = append(warnings, fmt.Sprintf("the variable %s has no effect, because no command reads it; %s", variable, next))
 	}
 	return warnings
 }

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/service"
 )
 
 func TestFlagsFilesAndVariablesAcceptTheSameNames(t *testing.T) {
@@ -129,6 +131,55 @@ func TestOwnVariablesAreKnown(t *testing.T) {
 		})
 		if err != nil {
 			t.Fatal(err)
+		}
+	}
+}
+
+func TestNewFlagsReadNoVariable(t *testing.T) {
+	root := new(app).root()
+	later := &cobra.Command{Use: "later"}
+	root.AddCommand(later)
+	commands := leaves(root)
+	commands["later"] = later
+	for _, c := range []struct {
+		command, flag string
+		reads         bool
+	}{
+		{"get", "novel", false}, {"get", "data", false}, {"plan", "keyspace", false}, {"get", "cursor", false},
+		{"later", "novel", false}, {"later", "yes", false}, {"later", "dir", true}, {"later", "timeout", true},
+		{"start", "served", true}, {"gateway", "served", true}, {"demo", "served", true}, {"console", "served", true},
+		{"plan", "data", true}, {"dump", "expiry", true}, {"watch", "cursor", true},
+	} {
+		t.Run(c.command+" "+c.flag, func(t *testing.T) {
+			cmd := commands[c.command]
+			if cmd.Flag(c.flag) == nil {
+				cmd.Flags().String(c.flag, "", "")
+			}
+			t.Setenv("TAGMA_"+strings.ToUpper(c.flag), "1")
+			if err := fromEnvironment(cmd); err != nil || cmd.Flag(c.flag).Changed != c.reads {
+				t.Errorf("the variable sets the flag: %t, %v", cmd.Flag(c.flag).Changed, err)
+			}
+			if warnings := ignoredVariables(cmd); (warnings != nil) != (c.flag == "novel") {
+				t.Errorf("the warnings are %q", warnings)
+			}
+		})
+	}
+}
+
+// A renamed command would otherwise lose its variables without notice.
+func TestReleasedVariablesNameCommandsAndFlags(t *testing.T) {
+	a := new(app)
+	root := a.root()
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
+	root.AddCommand(a.callCmd(service.New("s")), a.followCmd(service.New("s")))
+	for _, line := range slices.Collect(strings.Lines(releasedVariables))[1:] {
+		path, flags, _ := strings.Cut(line, ": ")
+		cmd, _, err := root.Find(strings.Fields(path))
+		for flag := range strings.FieldsSeq(flags) {
+			if err != nil || cmd.Flag(flag) == nil || !readsVariable(cmd, flag) {
+				t.Errorf("%s reads no variable for --%s: %v", path, flag, err)
+			}
 		}
 	}
 }
