@@ -2,10 +2,9 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"slices"
 	"time"
@@ -13,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/internal/tool/recovercmd"
@@ -105,29 +104,37 @@ func (a *app) previewRestore(ctx context.Context, cmd *cobra.Command, o client.O
 	return a.tell(report, "%s", report.summary(save))
 }
 
-// saveRecords writes what fill produces to a new file for tagma load, and leaves no file after a failure.
+// saveRecords writes what fill produces to a new file for tagma load. The file appears only when it is
+// complete, because the restore that follows destroys the only other copy of its values.
 func saveRecords(ctx context.Context, path string, fill func(write restorectx.SaveFunc) error) (count int64, err error) {
 	outcome.Watch(ctx, path)
-	f, err := asowner.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if errors.Is(err, fs.ErrExist) {
-		return 0, usage("name a new file with --save", "%s exists", path)
-	} else if err != nil {
+	checkNew := func() error {
+		if _, err := os.Lstat(path); err == nil {
+			return usage("name a new file with --save", "%s exists", path)
+		}
+		return nil
+	}
+	if err := checkNew(); err != nil {
 		return 0, err
 	}
-	out := bufio.NewWriter(f)
+	part, err := files.CreatePartial(path)
+	if err != nil {
+		return 0, err
+	}
+	defer part.Discard()
+	out := bufio.NewWriter(part)
 	err = fill(func(key, value []byte, expires time.Time) error {
 		count++
 		_, err := out.Write(records.AppendExpiring(out.AvailableBuffer(), key, value, expires))
 		return err
 	})
-	if err == nil {
-		err = errors.Join(out.Flush(), f.Sync())
-	}
-	if closed := f.Close(); err == nil {
-		err = closed
-	}
 	if err != nil {
-		_ = asowner.Remove(path) // the first error says more
+		return 0, err
+	}
+	if err := cmp.Or(out.Flush(), checkNew()); err != nil { // a dry run can take hours
+		return 0, err
+	}
+	if err := part.Commit(); err != nil {
 		return 0, err
 	}
 	outcome.Changed(ctx, path)

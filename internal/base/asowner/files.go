@@ -42,16 +42,6 @@ func Create(path string) (*os.File, error) {
 // ReadFile is like os.ReadFile.
 func ReadFile(path string) ([]byte, error) { return Call(Follow, path, os.ReadFile) }
 
-// WriteFile is like os.WriteFile.
-func WriteFile(path string, content []byte, mode fs.FileMode) error {
-	f, err := OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	return cmp.Or(err, f.Close())
-}
-
 // Mkdir is like os.Mkdir.
 func Mkdir(path string, mode fs.FileMode) error {
 	return Do(Replace, path, func(path string) error { return os.Mkdir(path, mode) })

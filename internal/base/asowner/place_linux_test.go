@@ -149,3 +149,13 @@ func TestOperationsWorkInAGroupsDirectory(t *testing.T) {
 		}
 	}
 }
+
+// WriteFile is only for tests, because it can leave an incomplete file.
+func WriteFile(path string, content []byte, mode fs.FileMode) error {
+	f, err := OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	return errors.Join(err, f.Close())
+}

@@ -27,16 +27,18 @@ type Partial struct {
 }
 
 // CreatePartial starts a private file that Commit will put at path. The caller must call Discard.
-func CreatePartial(path string) (*Partial, error) {
+func CreatePartial(path string) (*Partial, error) { return createPartial(path, 0o600) }
+
+func createPartial(path string, mode fs.FileMode) (*Partial, error) {
 	name := path + PartialSuffix
-	if left, err := claim(name, 0); err == nil {
+	if left, err := claim(name, 0, mode); err == nil {
 		if err := errors.Join(asowner.Remove(name), left.Close()); err != nil {
 			return nil, err
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, explainClaim(path, err)
 	}
-	f, err := claim(name, os.O_CREATE|os.O_EXCL)
+	f, err := claim(name, os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return nil, explainClaim(path, err)
 	}
@@ -46,11 +48,11 @@ func CreatePartial(path string) (*Partial, error) {
 var errClaimed = errors.New("locked")
 
 // claim opens and locks a file that still has its name afterwards.
-func claim(name string, flag int) (*os.File, error) {
+func claim(name string, flag int, mode fs.FileMode) (*os.File, error) {
 	if info, err := os.Lstat(name); err == nil && !info.Mode().IsRegular() {
 		return nil, advice.Refuse("remove it, or name another file", "%s is in the way, and is not a regular file", name)
 	}
-	f, err := asowner.OpenFile(name, os.O_RDWR|flag, 0o600)
+	f, err := asowner.OpenFile(name, os.O_RDWR|flag, mode)
 	if err != nil {
 		return nil, err
 	}

@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"sync"
 	"time"
@@ -15,6 +15,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -189,10 +190,10 @@ func (h *history) check(dir string) error {
 	name := filepath.Join(dir, fmt.Sprint("history-", h.number))
 	text, err := json.MarshalIndent(h.ops, "", " ")
 	if err == nil {
-		err = os.WriteFile(name+".json", text, 0o644)
+		err = files.WriteOutput(name+".json", text)
 	}
 	if err == nil {
-		err = porcupine.VisualizePath(register, info, name+".html")
+		err = files.StreamOutput(name+".html", func(out io.Writer) error { return porcupine.Visualize(register, info, out) })
 	}
 	return errors.Join(&testbed.Violation{What: fmt.Sprintf("history %d is not linearizable: see %s.html", h.number, name), Dir: dir}, err)
 }

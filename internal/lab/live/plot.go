@@ -3,10 +3,11 @@ package live
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
 // used are the columns of samples.
@@ -59,8 +60,8 @@ func (s *soak) report(b balance, live int) error {
 	}
 	fmt.Fprintf(&t, "\nReplica %d is killed now and then and has no slopes.\n\n![What the nodes use over time](soak.svg)\n", restless)
 	fmt.Fprint(s.out, t.String())
-	return errors.Join(os.WriteFile(filepath.Join(s.to, "soak.md"), []byte(t.String()), 0o644),
-		os.WriteFile(filepath.Join(s.to, "soak.svg"), []byte(s.plot()), 0o644))
+	return errors.Join(files.WriteOutput(filepath.Join(s.to, "soak.md"), []byte(t.String())),
+		files.WriteOutput(filepath.Join(s.to, "soak.svg"), []byte(s.plot())))
 }
 
 // plot draws a panel a column and a line a node.

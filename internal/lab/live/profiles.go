@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/lab/testbed"
 )
 
@@ -28,8 +29,10 @@ func saveProfiles(ctx context.Context, c *testbed.Cluster, folder, name string, 
 		group.Go(func() {
 			save := func(page, ending string) error {
 				return p.Read(ctx, page, func(r io.Reader) error {
-					body, err := io.ReadAll(r)
-					return errors.Join(err, os.WriteFile(filepath.Join(folder, fmt.Sprintf("%s-%d.%s", name, id, ending)), body, 0o644))
+					return files.StreamOutput(filepath.Join(folder, fmt.Sprintf("%s-%d.%s", name, id, ending)), func(out io.Writer) error {
+						_, err := io.Copy(out, r)
+						return err
+					})
 				})
 			}
 			errs[id] = errors.Join(save(fmt.Sprintf("/debug/pprof/profile?seconds=%d", int(during.Seconds())), "pprof"), save("/metrics", "metrics"))

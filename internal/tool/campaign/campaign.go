@@ -1,15 +1,14 @@
 package campaign
 
 import (
-	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -20,9 +19,9 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/tool/load"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/sim"
@@ -144,7 +143,7 @@ func decodeReplay(text []byte) (script sim.Script, err error) {
 
 // Run checks the options and makes all runs. It writes the first that violates an
 // invariant to a replay file in the working directory.
-func (c *Campaign) Run(ctx context.Context) (_ *Report, err error) {
+func (c *Campaign) Run(ctx context.Context) (*Report, error) {
 	if c.Replay != "" {
 		if err := c.readReplay(); err != nil {
 			return nil, err
@@ -153,18 +152,22 @@ func (c *Campaign) Run(ctx context.Context) (_ *Report, err error) {
 	if err := c.check(); err != nil {
 		return nil, err
 	}
-	if c.Story != "" {
-		if c.Runs != 1 {
-			return nil, advice.Usage("add --runs 1", "--story requires a single run, not %d", c.Runs)
-		}
-		f, failed := asowner.Create(c.Story)
-		if failed != nil {
-			return nil, failed
-		}
-		out := bufio.NewWriter(f)
-		defer func() { err = cmp.Or(err, out.Flush(), f.Close()) }()
-		c.Options.Log = func(line string) { _, _ = fmt.Fprintln(out, line) } // Flush reports a failure
+	if c.Story == "" {
+		return c.run(ctx)
 	}
+	if c.Runs != 1 {
+		return nil, advice.Usage("add --runs 1", "--story requires a single run, not %d", c.Runs)
+	}
+	var report *Report
+	err := files.StreamOutput(c.Story, func(out io.Writer) (err error) {
+		c.Options.Log = func(line string) { _, _ = fmt.Fprintln(out, line) } // StreamOutput reports a failure
+		report, err = c.run(ctx)
+		return err
+	})
+	return report, err
+}
+
+func (c *Campaign) run(ctx context.Context) (*Report, error) {
 	c.mu.Lock()
 	c.results, c.reached = make([]sim.Result, c.Runs), map[string]bool{}
 	c.mu.Unlock()
@@ -286,7 +289,7 @@ func (c *Campaign) keep(ctx context.Context, x *sim.Result) (*Failure, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := asowner.WriteFile(name, append(text, '\n'), 0o644); err != nil {
+		if err := files.WriteOutput(name, append(text, '\n')); err != nil {
 			return nil, err
 		}
 	}

@@ -69,11 +69,7 @@ func (d *Demo) write(file *File) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(d.dir, "demo.json")
-	if err := asowner.WriteFile(path+".new", append(text, '\n'), 0o644); err != nil {
-		return err
-	}
-	return asowner.Rename(path+".new", path)
+	return files.WriteOutput(filepath.Join(d.dir, "demo.json"), append(text, '\n'))
 }
 
 // PIDs returns the processes that run the nodes of the demo in dir, also those that were
@@ -89,7 +85,7 @@ func PIDs(dir string) (pids []int) {
 }
 
 // ofCluster are the names of what init, demo and node replace make in a folder.
-var ofCluster = regexp.MustCompile(`^(node-\d+(-\d+)?|client(-\d+)?|operator(-\d+)?|demo\.json(\.new)?)$`)
+var ofCluster = regexp.MustCompile(`^(node-\d+(-\d+)?|client(-\d+)?|operator(-\d+)?|demo\.json(\.new|\.part)?)$`)
 
 // removeCluster deletes a cluster's folder, unless it holds anything else.
 func removeCluster(dir string) error {

@@ -113,7 +113,7 @@ func (x *Exhibit) Save(ctx context.Context, cluster PublicRecord, path string) e
 		return advice.Refuse("give --dir the directory of an operator, or of a client with the backup right", "no replica shows this witnessed item to this key")
 	}
 	outcome.Watch(ctx, path)
-	return asowner.WriteFile(path, x.file(cluster), 0o644)
+	return files.WriteOutput(path, x.file(cluster))
 }
 
 // SaveEvidence creates dir with one file for each item, and the public files that verify them:
