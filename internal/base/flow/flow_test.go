@@ -63,6 +63,37 @@ func TestWindowShrinksByHalfAtMostAndNeverCloses(t *testing.T) {
 	}
 }
 
+func TestWindowJudgesAMessageAgainstItsKind(t *testing.T) {
+	const short, long = 1000, MinWindow + 1
+	type answer struct {
+		size  int
+		ticks uint64
+		probe bool
+	}
+	for name, c := range map[string]struct {
+		answers []answer
+		shrinks bool // at the last one
+	}{
+		"a further round":                 {[]answer{{short, 45, true}, {long, 90, false}}, false},
+		"a short message that is as slow": {[]answer{{short, 45, true}, {long, 90, false}, {short, 90, false}}, true},
+		"a queue without that round":      {[]answer{{short, 45, true}, {long, 50, false}, {long, 90, false}}, true},
+		"one tentative reply":             {[]answer{{short, 45, true}, {long, 70, false}, {long, 100, false}}, false},
+		"a queue from the start":          {[]answer{{short, 45, true}, {long, 120, false}}, true},
+		"a queue on a short path":         {[]answer{{short, 1, true}, {long, 13, false}}, true},
+		"a path that has become longer":   {[]answer{{short, 15, true}, {long, 30, false}, {short, 45, true}, {long, 90, false}}, false},
+	} {
+		var w Window
+		before := 0
+		for _, a := range c.answers {
+			before = w.Size()
+			w.Delivered(Sample{size: a.size, ahead: before, probe: a.probe}, a.ticks)
+		}
+		if w.Size() < before != c.shrinks {
+			t.Errorf("%s: the window goes from %d to %d bytes", name, before, w.Size())
+		}
+	}
+}
+
 func TestTimerFollowsSizeAndLatencyWithinBounds(t *testing.T) {
 	const least, size = 100, 256 << 10
 	var timer Timer

@@ -1,5 +1,7 @@
 package flow
 
+import "cmp"
+
 // Bounds of a Window, in bytes.
 const (
 	MinWindow     = 32 << 10
@@ -18,9 +20,14 @@ const maxProbe = 100
 // Window limits the bytes in flight to what the path delivers in its own latency plus
 // a short queueing delay. Whatever exceeds it waits at its source, where it can still be
 // reordered or refused. The zero value is a new path.
+//
+// A long message can take longer than a short one although nothing queues: a request above MinWindow
+// is ordered only once a quorum holds it. Between continents that round exceeds the allowed queueing
+// delay. So a Window learns how much longer they take, and allows for up to twice the path's latency.
 type Window struct {
 	size     int    // 0: initialWindow
 	base     uint64 // latency without own queueing, in ticks; 0: unknown
+	longBase uint64 // the least latency of a long message since the last probe; 0: unknown
 	inFlight int
 	floor    int // see SetFloor
 }
@@ -63,12 +70,10 @@ func (w *Window) Ended(s Sample) { w.inFlight -= s.size }
 // with it, divided by that latency, are the path's rate.
 func (w *Window) Delivered(s Sample, ticks uint64) {
 	ticks = max(ticks, 1)
-	if w.base == 0 || ticks < w.base || s.probe {
-		w.base = ticks
-	}
-	target, size := w.base+min(max(w.base/2, minQueueing), maxQueueing), w.Size()
+	base := w.learnBase(s, ticks)
+	target, size := base+min(max(base/2, minQueueing), maxQueueing), w.Size()
 	fits := int(uint64(s.ahead) * target / ticks)
-	if ticks <= min((w.base+target)/2, maxProbe) { // no queue shows: only one more message can tell whether there is room
+	if ticks <= min((base+target)/2, maxProbe) { // no queue shows: only one more message can tell whether there is room
 		fits = max(fits, s.ahead+s.size)
 	}
 	if ticks <= target {
@@ -76,4 +81,18 @@ func (w *Window) Delivered(s Sample, ticks uint64) {
 	} else {
 		w.size = max(min(fits, size), size/2, MinWindow)
 	}
+}
+
+// learnBase notes a message's latency, and returns that of its kind without own queueing.
+func (w *Window) learnBase(s Sample, ticks uint64) uint64 {
+	if s.probe { // the path may have changed
+		w.base, w.longBase = 0, 0
+	}
+	w.base = min(ticks, cmp.Or(w.base, ticks))
+	if s.size <= MinWindow {
+		return w.base
+	}
+	w.longBase = min(ticks, cmp.Or(w.longBase, ticks))
+	// The quickest may have had tentative replies, which save a round that the others take. It may also have met a queue.
+	return w.base + min(2*(w.longBase-w.base), w.base)
 }
