@@ -153,6 +153,7 @@ type Host struct {
 	seesLosses func(auth.PublicKey) bool // see Plane.NameLossesTo; may be nil
 
 	minViewTimeout pbft.Ticks
+	roundTrip      pbft.Ticks
 	shares         pbft.Shares
 	renews         func(*pbft.Request) bool // exec.Renews, which Begin would otherwise allocate in each round
 }
@@ -279,6 +280,7 @@ func (h *Host) Begin(now pbft.Ticks, wall int64) {
 	h.subscriptions.beginRound(h.stateSync.wanted != nil)
 	if s := h.exec.Control(); s != nil && h.replica != nil {
 		h.replica.SetViewTimeout(max(pbft.Ticks(s.Policy.Settings.ViewTimeout/10), h.minViewTimeout))
+		h.replica.SetRoundTrip(h.roundTrip)
 		h.replica.SetCopying(s.Status.Phase.Copies())
 		if h.exec.Has(protocol.FlowControl) {
 			h.replica.EnableAnnouncements()

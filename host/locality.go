@@ -28,3 +28,6 @@ func (p Plane) Depose() { p.h.step(pbft.Depose{}) }
 
 // SetMinViewTimeout sets a lower bound on the policy's view timeout, from the next round on.
 func (p Plane) SetMinViewTimeout(timeout pbft.Ticks) { p.h.minViewTimeout = timeout }
+
+// SetRoundTrip is [pbft.Replica.SetRoundTrip], from the next round on.
+func (p Plane) SetRoundTrip(took pbft.Ticks) { p.h.roundTrip = took }

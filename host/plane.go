@@ -16,7 +16,7 @@ import (
 // of internal types and is not meant for applications.
 //
 // The Plane of a Remains is Retired, and has no part in serving: do not call Prove,
-// ShareCopies, SetWall or SetMinViewTimeout on it.
+// ShareCopies, SetWall, SetRoundTrip or SetMinViewTimeout on it.
 type Plane struct {
 	state *localState
 	exec  *exec.Executor

@@ -176,7 +176,8 @@ func (c *catchUp) executed(seq, stable Seq) {
 
 // giveUpReplay reports true when the replica comes to need a state transfer: q−1 peers
 // have answered, which may be all that are up, and still no f+1 of them claim the same next slot.
-func (c *catchUp) giveUpReplay(now Ticks, executed, stable Seq) bool {
+// The other answers may be a round trip later.
+func (c *catchUp) giveUpReplay(now, roundTrip Ticks, executed, stable Seq) bool {
 	if c.behind || stable <= executed {
 		c.stuck = 0
 		return false
@@ -201,7 +202,7 @@ func (c *catchUp) giveUpReplay(now Ticks, executed, stable Seq) bool {
 	if c.stuck == 0 || executed+1 >= c.stuck+c.p.Window { // a liar could restart a wait for each slot for ever
 		c.stuck, c.stuckAt = executed+1, now
 	}
-	c.behind = able+gone == int(c.n)-1 || now >= c.stuckAt+claimWait*c.p.StatusMin
+	c.behind = able+gone == int(c.n)-1 || now >= c.stuckAt+roundTrip+claimWait*c.p.StatusMin
 	return c.behind
 }
 

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/wire"
 )
 
 func TestReplayNeedsTheClaimsOfTwoReplicas(t *testing.T) {
@@ -26,10 +27,26 @@ func TestReplayIsGivenUpDuringAnOutage(t *testing.T) {
 		c := newCatchUp(&p, n, 0, 1)
 		for from := 1; from <= needed; from++ {
 			c.observe(from, &Status{Executed: farBehind, Base: farBehind})
-			c.giveUpReplay(1, 0, farBehind)
-			if gaveUp := c.giveUpReplay(1+claimWait*p.StatusMin, 0, farBehind); gaveUp != (from == needed) {
+			c.giveUpReplay(1, 0, 0, farBehind)
+			if gaveUp := c.giveUpReplay(1+claimWait*p.StatusMin, 0, 0, farBehind); gaveUp != (from == needed) {
 				t.Errorf("I9: after %d answers in a group of %d, it fetches the state: %t", from, n, gaveUp)
 			}
 		}
+	}
+}
+
+// A state transfer is expensive, and the last peer's claim may only be crossing an ocean.
+func TestDistantClaimsAreAwaited(t *testing.T) {
+	const roundTrip = 30
+	p := Defaults()
+	c := newCatchUp(&p, 4, 0, 1)
+	c.observe(1, &Status{Executed: farBehind, Base: farBehind})
+	c.observe(2, &Status{Executed: farBehind, Claims: []wire.Digest{{1}}})
+	now := Ticks(1)
+	for now < 1000 && !c.giveUpReplay(now, roundTrip, 0, farBehind) {
+		now++
+	}
+	if waited := now - 1; waited <= roundTrip || waited > 2*roundTrip {
+		t.Errorf("the last claim was awaited for %d ticks", waited)
 	}
 }

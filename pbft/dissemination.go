@@ -207,7 +207,7 @@ func (r *Replica) pull(x *offer) bool {
 	x.asked = r.cfg.Members[source]
 	r.fetchFrom(source, x.digest)
 	x.tries++
-	x.since, x.next = r.now, r.now+min(2*r.p.StatusMin<<min(x.tries, 5), r.p.StatusMax)
+	x.since, x.next = r.now, r.now+r.pacer.distance+min(2*r.p.StatusMin<<min(x.tries, 5), r.p.StatusMax)
 	return true
 }
 
@@ -220,7 +220,7 @@ func (r *Replica) fetchFrom(peer int, d wire.Digest) {
 // needs this replica does not wait long for a client, which could trickle its bytes.
 func (r *Replica) stillArriving(kind Kind, digest wire.Digest, asked int, at Ticks) bool {
 	if asked >= 0 {
-		return r.now < at+r.pacer.usualRoundTrip(r.now) || r.offers.from(r.cfg.Members[asked]).Expects(uint64(r.now), uint64(at), fetchedBytes)
+		return r.now < at+max(r.pacer.usualRoundTrip(r.now), r.pacer.distance+r.p.StatusMin) || r.offers.from(r.cfg.Members[asked]).Expects(uint64(r.now), uint64(at), fetchedBytes)
 	}
 	queued := r.queueingTime() / 8
 	if kind == KindRequest && r.busy { // the frames of clients wait longer in the inbox than those of replicas

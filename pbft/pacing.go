@@ -24,6 +24,8 @@ type pacer struct {
 	self    int
 	enabled bool   // else nothing is held back, as protocols 1 and 2 have it
 	paths   []path // by replica
+
+	distance Ticks // see Replica.SetRoundTrip
 }
 
 // path is what has lately been sent to one peer, and how quickly it answers.
@@ -54,12 +56,21 @@ func (c *pacer) next(last pause, now, least Ticks) pause {
 	return pause{now + least, least}
 }
 
-// roundTrip returns how long a peer has lately taken to answer, or 0.
+// SetRoundTrip says how long a round trip within the group takes without queues. The replica then neither
+// asks for what may still be on its way, nor repeats it. Faulty members must be unable to raise the
+// value above a correct member's round trip, and the view timeout must be at least four times as long.
+func (r *Replica) SetRoundTrip(took Ticks) { r.pacer.distance = took }
+
+// votingTime returns for how long the votes of one agreement may be on their way. A slot takes three one-way
+// delays from its proposal, and the fourth is the margin for disks and jitter.
+func (c *pacer) votingTime() Ticks { return 2 * c.distance }
+
+// roundTrip returns how long a peer has lately taken to answer, and at least the group's round trip.
 func (c *pacer) roundTrip(now Ticks, peer int) Ticks {
 	if x := &c.paths[peer]; c.enabled && now < x.validTo {
-		return x.roundTrip
+		return max(x.roundTrip, c.distance)
 	}
-	return 0
+	return c.distance
 }
 
 // usualRoundTrip returns a round trip that f+1 peers, so at least one correct one, have reached.

@@ -62,7 +62,7 @@ func (r *Replica) onStatus(from int, s *Status) {
 		if r.lag() != lagNone {
 			r.ask(ToAll)
 		}
-	} else if stable := r.checkpoints.stableSeq(); r.catchUp.giveUpReplay(r.now, r.exec.ordered, stable) {
+	} else if stable := r.checkpoints.stableSeq(); r.catchUp.giveUpReplay(r.now, r.pacer.distance, r.exec.ordered, stable) {
 		r.event(Event{Kind: EventBehind, Peer: -1, Seq: stable})
 		r.transfer()
 	}

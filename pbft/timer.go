@@ -257,7 +257,7 @@ func (r *Replica) quietTimer() {
 // not known here.
 func (r *Replica) missing() bool {
 	return r.catchUp.joining || r.openSlot() != nil || r.lag() != lagNone || r.views.wanted != nil || r.log.overrun > r.exec.ordered ||
-		!r.active && r.needed() || r.unsettled() && r.now-r.exec.progress >= r.p.Quiet+r.p.StatusMin
+		!r.active && r.needed() || r.unsettled() && r.now-r.exec.progress >= r.p.Quiet+r.p.StatusMin+r.pacer.votingTime()
 }
 
 // statusDue asks all with back-off while something is missing and nothing
@@ -274,9 +274,9 @@ func (r *Replica) statusDue() {
 	}
 }
 
-// mayBeQueued reports whether all that is missing may be the votes for a slot, and those only wait for a CPU.
+// mayBeQueued reports whether all that is missing may be the votes for a slot, and those are on their way or wait for a CPU.
 func (r *Replica) mayBeQueued(s *slot) bool {
-	return s != nil && r.now < s.arrived+r.queueingTime() && s.seq == r.exec.ordered+1 && r.canVote()
+	return s != nil && r.now < s.arrived+max(r.queueingTime(), r.pacer.votingTime()) && s.seq == r.exec.ordered+1 && r.canVote()
 }
 
 // armed reports whether a timer runs. An idle group, up to date, has none.

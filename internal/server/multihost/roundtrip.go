@@ -47,13 +47,13 @@ func (all roundTrips) answered(key auth.PublicKey, nonce uint64, now pbft.Ticks)
 	return true
 }
 
-// minViewTimeout ignores the f slowest members, so that faulty ones cannot raise it.
-func minViewTimeout(times []pbft.Ticks, weak int) pbft.Ticks {
+// groupRoundTrip ignores the f slowest members, so that faulty ones cannot raise it above a correct one's.
+func groupRoundTrip(times []pbft.Ticks, weak int) pbft.Ticks {
 	slices.Sort(times)
-	return timeoutRoundTrips * min(times[len(times)-weak], maxRoundTrip)
+	return min(times[len(times)-weak], maxRoundTrip)
 }
 
-// fitViewTimeout keeps a group's view timeout above what distance and load alone take.
+// fitViewTimeout keeps a group's view timeout above what distance and load alone take, and tells its replica the distance.
 func (n *Node) fitViewTimeout(r *Replica) {
 	members := r.Members.Nodes
 	own, times := members[r.source(n.key).Replica].Zone, make([]pbft.Ticks, len(members))
@@ -71,5 +71,7 @@ func (n *Node) fitViewTimeout(r *Replica) {
 			n.out.send(member, control.Packet{Nonce: x.nonce, Body: &control.Hello{Version: n.dir.Version, Probe: true}})
 		}
 	}
-	r.Host.Plane().SetMinViewTimeout(max(minViewTimeout(times, r.Config.Size().Weak()), n.load.bound(&n.clock)))
+	roundTrip := groupRoundTrip(times, r.Config.Size().Weak())
+	r.Host.Plane().SetRoundTrip(roundTrip)
+	r.Host.Plane().SetMinViewTimeout(max(timeoutRoundTrips*roundTrip, n.load.bound(&n.clock)))
 }

@@ -238,7 +238,7 @@ func TestRoundTripNeedsItsNonce(t *testing.T) {
 	if all.answered(keyOf(1), 4, 9) || all.answered(keyOf(2), 0, 9) || all.answered(keyOf(3), 5, 9) || !all.answered(keyOf(1), 5, 9) {
 		t.Error("a round trip was measured without its probe")
 	}
-	if got := minViewTimeout([]pbft.Ticks{0, 2, 2, 40}, 2); got != 2*timeoutRoundTrips {
-		t.Errorf("one slow member has raised the timeout to %d", got)
+	if got := groupRoundTrip([]pbft.Ticks{0, 2, 2, 40}, 2); got != 2 {
+		t.Errorf("one slow member has raised the round trip to %d", got)
 	}
 }

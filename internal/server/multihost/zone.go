@@ -3,20 +3,27 @@ package multihost
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/pbft"
 )
 
 const (
-	handoverInterval = 10 * 60 * second // between two abdications of a replica for the zone
-	handoverAnswer   = second           // for which the preferred members' statuses are awaited
-	handoverPoll     = 30 * second      // longest pause between questions
+	// The pause between two abdications of a replica for the zone doubles within these bounds.
+	minHandoverPause, maxHandoverPause = 5 * second, 10 * 60 * second
+
+	handoverMemory = 6 * maxHandoverPause // without an abdication, after which the pause starts over
+	handoverAnswer = second               // for which the preferred members' statuses are awaited
+	handoverPoll   = 30 * second          // longest pause between questions
 )
 
 // handover decides when a primary outside the preferred zone abdicates. Primaries follow
-// each other by seat, so several may abdicate in a row. The interval bounds the harm of a
-// preferred member that claims to be up to date and then fails as the primary.
+// each other by seat, so several may abdicate in a row. The pause bounds the harm of a
+// preferred member that claims to be up to date and then fails as the primary. It is short at first,
+// because an operator may change the zone again, or its primary may have restarted. Waiting for
+// it to start over gains a faulty member nothing: it gets about one abdication in ten minutes either way.
 type handover struct {
 	notBefore pbft.Ticks
+	pause     pbft.Ticks // that ends then
 	asking    bool
 	askedAt   pbft.Ticks
 	poll      backoff
@@ -28,7 +35,11 @@ func (h *handover) step(c *clock, upToDate bool) (ask, abdicate bool) {
 		return false, false
 	}
 	if h.asking && upToDate {
-		*h = handover{notBefore: c.now + handoverInterval}
+		if c.now >= h.notBefore+handoverMemory {
+			h.pause = 0
+		}
+		pause := flow.Backoff(h.pause, minHandoverPause, maxHandoverPause)
+		*h = handover{notBefore: c.now + pause, pause: pause}
 		return false, true
 	}
 	if h.asking = h.poll.due(c, handoverPoll); h.asking {
@@ -48,7 +59,7 @@ func (n *Node) preferZone(r *Replica, zone string) {
 	}
 	plane, h := r.Host.Plane(), &r.handover
 	if len(seats) == 0 || !plane.Leads() || slices.Contains(seats, r.source(n.key).Replica) {
-		*h = handover{notBefore: h.notBefore}
+		*h = handover{notBefore: h.notBefore, pause: h.pause}
 		return
 	}
 	ask, abdicate := h.step(&n.clock, slices.ContainsFunc(seats, func(seat int) bool { return plane.UpToDate(seat, h.askedAt) }))
