@@ -35,6 +35,7 @@ func (t *transfer) expire() {
 		}
 		s := &t.sources[a.to]
 		rest := s.rest(a)
+		s.path.forgetQueue()
 		if s.ended(a); a.long() {
 			s.timer.Expired()
 		} else {

@@ -13,11 +13,12 @@ import (
 
 // Bounds of what serving a state may cost.
 const (
-	servePerPeer = 4         // fetches of one replica that wait
-	serveBytes   = 256 << 10 // of an answer, or one item
-	serveRate    = 256 << 10 // bytes a tick, to all together; timeShare allows more
-	serveShare   = 8         // of that rate one part is left while clients are served,
-	serveAfter   = 50        // and for so many ticks after the last slot
+	servePerPeer = 2 * maxDepth       // fetches of one replica that wait
+	serveKeys    = maxDepth * askSize // bytes of their keys, beyond which no more may wait
+	serveBytes   = 256 << 10          // of an answer, or one item
+	serveRate    = 256 << 10          // bytes a tick, to all together; timeShare allows more
+	serveShare   = 8                  // of that rate one part is left while clients are served,
+	serveAfter   = 50                 // and for so many ticks after the last slot
 	serveBurst   = 1 << 20
 	serveLeast   = 4 << 10 // what an answer counts for at least: it takes time too
 )
@@ -56,6 +57,13 @@ type fetch struct {
 // forRepair reports whether a member asks for items of no particular checkpoint.
 func (f fetch) forRepair() bool { return f.Seq == anySlot && f.guest == nil }
 
+func (f fetch) keyBytes() (n int) {
+	for _, item := range f.Items {
+		n += len(item.Key)
+	}
+	return n
+}
+
 // Those who fetch without being members are queued and rate-limited as these replicas.
 const (
 	learnerSeat = quorum.MaxN - 1
@@ -83,13 +91,14 @@ func (s *serving) queueFetch(f fetch) (queued bool) {
 		s.wanted = s.at.now + askedFor
 		return false
 	}
-	from, waiting := f.from, 0
+	from, waiting, keyBytes := f.from, 0, 0
 	for _, q := range s.queue {
 		if q.from == from {
 			waiting++
+			keyBytes += q.keyBytes()
 		}
 	}
-	if waiting == servePerPeer {
+	if waiting == servePerPeer || keyBytes >= serveKeys {
 		s.at.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonRate, Peer: from, Of: pbft.KindStateFetch})
 		return false
 	}
@@ -253,7 +262,9 @@ func (c *checkpoint) items(f *pbft.StateFetch) (items [][]byte, skipped int) {
 	}
 	switch f.Part {
 	case pbft.StateHead:
-		add(c.version.Head().Encode(), true)
+		if f.ID != deepQueueID {
+			add(c.version.Head().Encode(), true)
+		}
 	case pbft.StateNodes:
 		for _, item := range f.Items {
 			if raw := c.version.Node(f.Tree, item.Level, item.Key); !add(raw, raw != nil) {

@@ -16,7 +16,7 @@ import (
 
 // Bounds of a transfer.
 const (
-	askEach    = 3         // fetches of one source under way
+	askEach    = 3         // fetches of one source under way, unless it is distant; see depth.go
 	askTime    = 100       // ticks until another is asked, at least
 	holdTime   = 200       // ticks without a question until a source gets a keep-alive: it keeps a state for askedFor
 	askSize    = 256 << 10 // bytes of keys and values in one fetch, or one row
@@ -107,10 +107,11 @@ type transfer struct {
 	outbox  Outbox
 	rows    *engine.Engine
 	now     pbft.Ticks
+	began   pbft.Ticks
 	target  *pbft.Stable
 	sources []source   // by replica
 	paces   flow.Paces // likewise
-	asks    []*ask     // at most askEach of each source
+	asks    []*ask     // at most maxDepth of each source
 	lastID  uint64
 	basic   bool       // see stateSync
 	asked   pbft.Ticks // when a question was last sent
@@ -142,6 +143,7 @@ type TransferStats struct {
 
 type source struct {
 	asked  int        // fetches under way
+	long   int        // of them, those with long answers
 	lied   bool       // avoided for good
 	avoid  pbft.Ticks // until then: it was silent, or lacks the state
 	signed bool       // the certificate: asked first
@@ -149,6 +151,7 @@ type source struct {
 
 	overdue []*ask     // fetches that have timed out, oldest first
 	renewAt pbft.Ticks // when it needs a keep-alive
+	path    sourcePath
 
 	// Of the fetches with long answers.
 	window flow.Window
@@ -157,11 +160,16 @@ type source struct {
 }
 
 // open reports whether the source may be asked for more.
-func (s *source) open() bool { return s.asked < askEach && s.window.Admits(askSize) }
+func (s *source) open() bool {
+	return s.asked < s.path.depth() && s.asked-s.long < askEach && s.window.Admits(s.path.nextSize())
+}
 
 // ended frees what a fetch has taken of its source.
 func (s *source) ended(a *ask) {
 	s.asked--
+	if a.long() {
+		s.long--
+	}
 	s.window.Ended(a.sample)
 }
 
@@ -234,7 +242,7 @@ func (s *stateSync) begin() {
 	s.stop()
 	s.fetched.Started++
 	s.state.checkpoints.releaseAll() // nothing is served from here on: rows and trees change
-	s.transfer = &transfer{cfg: s.at.cfg, self: s.at.self, outbox: s.at.outbox, rows: s.state.Rows, now: s.at.now, target: s.wanted, basic: s.basic,
+	s.transfer = &transfer{cfg: s.at.cfg, self: s.at.self, outbox: s.at.outbox, rows: s.state.Rows, now: s.at.now, began: s.at.now, target: s.wanted, basic: s.basic,
 		sources: make([]source, len(s.at.cfg.Members)), paces: make(flow.Paces, len(s.at.cfg.Members)),
 		stats: s.fetched, lastID: s.boot<<40 + s.fetched.Started<<20}
 	for _, f := range s.wanted.Frames() {
@@ -256,7 +264,7 @@ func (t *transfer) send(to int, f *pbft.StateFetch) {
 	t.outbox.ToReplica(to, f.Frame(t.cfg, max(t.self, 0))) // the link names a learner
 }
 
-// pick is the source to ask next, −1 if none may be: the least asked, signers
+// pick is the source to ask next, −1 if none may be: the nearest, then the least asked, signers
 // of the certificate first. A slow source is asked only if there is no other to wait for.
 func (t *transfer) pick() int {
 	if t.resting {
@@ -283,6 +291,9 @@ func (t *transfer) pick() int {
 		if !s.signed {
 			c++
 		}
+		if t.into != nil && !t.basic { // all are asked for the head
+			c += 2 * askEach * s.path.distance(t.now-t.began)
+		}
 		if best < 0 || c < cost {
 			best, cost = id, c
 		}
@@ -299,7 +310,9 @@ func (t *transfer) ask(a *ask, items []pbft.StateItem) bool {
 	a.id, a.sent, a.due, t.asked = t.lastID, t.now, t.now+askTime, t.now
 	if s := &t.sources[a.to]; a.long() {
 		a.sample, t.basic = s.window.Sent(a.size, true), false
-		a.due = t.now + pbft.Ticks(s.timer.Timeout(askTime, s.window.InFlight()))
+		s.long++
+		// Any further bytes fill the length of the path, and make no answer later.
+		a.due = t.now + pbft.Ticks(s.timer.Timeout(askTime, min(s.window.InFlight(), max(askEach*askSize, a.size))))
 	}
 	f := &pbft.StateFetch{ID: a.id, Seq: t.target.Seq, Part: a.part, Tree: a.tree, Items: items}
 	t.sources[a.to].asked++
@@ -354,6 +367,10 @@ func (s *stateSync) receive(from int, f *wire.Frame, b *pbft.StateBlob, accuse f
 	if s.repair.receive(from, f, b) || t == nil || t.done {
 		return
 	}
+	if b.ID == deepQueueID {
+		t.sources[from].path.noteQueue(b)
+		return
+	}
 	a := t.answered(from, b)
 	if a == nil {
 		s.at.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonUnwanted, Peer: from, Of: pbft.KindStateBlob})
@@ -361,6 +378,7 @@ func (s *stateSync) receive(from int, f *wire.Frame, b *pbft.StateBlob, accuse f
 	}
 	t.stats.Bytes += uint64(len(f.Raw()))
 	if len(b.Items) > 0 {
+		t.measurePath(a)
 		t.paces[from].Delivered(uint64(t.now), len(f.Raw()), uint64(t.now-a.sent))
 	}
 	began := s.copies.Micros()
