@@ -22,6 +22,9 @@ type network struct {
 	delay     millis
 	lossRate  int // one frame in so many while faults are active; 0: none
 
+	// roundTrips, unless nil, are added to the delay, by the zones of both ends. Clients are in the first zone.
+	roundTrips [][]millis
+
 	// drop is a scenario's filter; it may be nil. A client is a nil node.
 	drop func(from, to *node, f *wire.Frame) bool
 
@@ -80,9 +83,23 @@ func (t *network) carry(from, to auth.PublicKey, f *wire.Frame) {
 			return
 		}
 	}
-	if !w.scarcity.cross(from, to, f, func() { w.after(w.between(t.delay, t.delay+2), deliver) }) {
+	if !w.scarcity.cross(from, to, f, func() { w.after(t.distance(a, b)+w.between(t.delay, t.delay+2), deliver) }) {
 		t.reconnect(a, b)
 	}
+}
+
+// distance returns the time that a frame needs between the zones of two nodes. A client is a nil node.
+func (t *network) distance(a, b *node) millis {
+	if t.roundTrips == nil {
+		return 0
+	}
+	zone := func(n *node) int {
+		if n == nil {
+			return 0
+		}
+		return t.w.zones[n.id]
+	}
+	return t.roundTrips[zone(a)][zone(b)] / 2
 }
 
 // reconnect dials until the link between two nodes is up again.
