@@ -4,6 +4,7 @@ package netns
 
 import (
 	"errors"
+	"os"
 	"os/exec"
 )
 
@@ -11,4 +12,5 @@ var errLinux = errors.New("separate hosts need Linux")
 
 func newNamespace() (*namespace, error)  { return nil, errLinux }
 func (*namespace) do(func() error) error { return errLinux }
+func openTUN(string) (*os.File, error)   { return nil, errLinux }
 func dieWithParent(*exec.Cmd)            {}

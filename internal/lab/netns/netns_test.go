@@ -18,7 +18,7 @@ func TestMissingRootOrToolIsNamed(t *testing.T) {
 				return "", exec.ErrNotFound
 			}
 			return tool, nil
-		})
+		}, "ip", "tc", "nft")
 		if (err == nil) != (x.want == "") || err != nil && !strings.Contains(err.Error(), x.want) {
 			t.Errorf("%+v: %v", x, err)
 		}

@@ -40,13 +40,13 @@ func New(hosts int) (_ *Network, err error) {
 }
 
 // Check fails, and says what to do, unless the program runs as root and finds its tools.
-func Check() error { return usable(os.Geteuid(), exec.LookPath) }
+func Check() error { return usable(os.Geteuid(), exec.LookPath, "ip", "tc", "nft") }
 
-func usable(uid int, find func(string) (string, error)) error {
+func usable(uid int, find func(string) (string, error), tools ...string) error {
 	if uid != 0 {
 		return errors.New("separate hosts need root on Linux, to make network namespaces; run the command with sudo")
 	}
-	for _, tool := range []string{"ip", "tc", "nft"} {
+	for _, tool := range tools {
 		if _, err := find(tool); err != nil {
 			return fmt.Errorf("separate hosts need the program %s, which is not on the PATH; run scripts/install-host-tools.sh", tool)
 		}
@@ -54,12 +54,14 @@ func usable(uid int, find func(string) (string, error)) error {
 	return nil
 }
 
+func hostAddress(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 77, 0, byte(10 + i)}) }
+
 func (n *Network) add(i int) error {
 	ns, err := newNamespace()
 	if err != nil {
 		return err
 	}
-	h := &Host{ns: ns, hub: n.hub, port: fmt.Sprint("port", i), addr: netip.AddrFrom4([4]byte{10, 77, 0, byte(10 + i)})}
+	h := &Host{ns: ns, hub: n.hub, port: fmt.Sprint("port", i), addr: hostAddress(i)}
 	n.Hosts = append(n.Hosts, h)
 	if err := n.hub.run(fmt.Sprintf("link add %[1]s type veth peer name eth0 netns %[2]s\nlink set %[1]s master hub up\n", h.port, ns.path()), "ip", "-batch", "-"); err != nil {
 		return err

@@ -108,3 +108,17 @@ func TestCPULimitHoldsAndIsRemoved(t *testing.T) {
 		t.Errorf("%s remains: %v", h.cgroup.dir, err)
 	}
 }
+
+func TestSitesAreApartAndCountWhatCrosses(t *testing.T) {
+	const roundTrip, size = 100 * time.Millisecond, 200_000
+	s, err := NewSites([][]time.Duration{{0, roundTrip}, {roundTrip, 0}})
+	must(t, err)
+	defer func() { must(t, s.Close()) }()
+	transfer(t, s.Hosts[0], s.Hosts[0], 10*size)
+	if took := transfer(t, s.Hosts[0], s.Hosts[1], size); took < roundTrip/2 {
+		t.Errorf("the bytes crossed in %v", took)
+	}
+	if sent, err := s.Sent(); err != nil || sent < size || sent > 2*size {
+		t.Errorf("%d bytes have crossed, want about %d: %v", sent, size, err)
+	}
+}
