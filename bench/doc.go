@@ -128,6 +128,25 @@
 // On two slow cores, 1,000 hosts and the nodes can need more CPU time than there is. The hosts' goroutines then wait for
 // seconds, and leases end although the nodes answer promptly.
 //
+// # Distance
+//
+// The distance workload needs root, and takes about two minutes, and another for each -baseline. It runs one system at a time in two
+// layouts: three zones that are 20 to 70 ms apart, with groups of six, and four sites on three continents that are 70 to 230 ms apart,
+// with groups of four. Each site is a network namespace with a gateway or a member of etcd, and the first has the leaders.
+// A gateway runs with --stale-reads 5s if its binary has that flag. Links have no limit on their rate.
+//
+//		go run -C bench . -workloads distance -baseline /usr/local/bin/tagma
+//		go run -C bench . -workloads distance -only continents/bulk/
+//
+//	  - get, get-64k, serializable, GetItem and Query have one caller in each site. The range and the query return ten items.
+//	  - put and PutItem write 1 kB, one at a time in the whole cluster.
+//	  - The busy rows read beside 200 writes a second from all sites, to other keys of the same keyspace or table.
+//	  - contended has a caller in each site put the same item, without a condition.
+//	  - bulk has 1,024 callers put 1 kB through the first site's gateway.
+//
+// "× round trip" is the mean of the sites' medians over the mean of their round trips to a quorum. The bytes
+// across sites include the headers of packets, but not what an idle cluster sends.
+//
 // # Other benchmarks
 //
 // "make campaigns" lists those of tagma-live. Go benchmarks measure watch latency (Watches in gateway/clients), state transfer

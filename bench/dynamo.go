@@ -108,7 +108,7 @@ func (l *lab) startDynamoDB(ctx context.Context, v variant, nodes int) (*system,
 
 func fillTables(ctx context.Context, c *minimalClient) error {
 	for table, definition := range dynamoTables {
-		if _, err := c.call(ctx, "CreateTable", fmt.Appendf(nil, `{"TableName":"%s","BillingMode":"PAY_PER_REQUEST",%s}`, table, definition)); err != nil {
+		if err := c.createTable(ctx, table, definition); err != nil {
 			return err
 		}
 	}

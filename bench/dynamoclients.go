@@ -160,6 +160,11 @@ func decoded[T any](answer []byte, err error) (out T, _ error) {
 	return out, err
 }
 
+func (c *minimalClient) createTable(ctx context.Context, table, definition string) error {
+	_, err := c.call(ctx, "CreateTable", fmt.Appendf(nil, `{"TableName":"%s","BillingMode":"PAY_PER_REQUEST",%s}`, table, definition))
+	return err
+}
+
 func (c *minimalClient) putItem(ctx context.Context, table string, item dynamoItem) error {
 	_, err := c.call(ctx, "PutItem", fmt.Appendf(nil, `{"TableName":"%s","Item":{"id":{"S":"%s"},"owner":{"S":"%s"},"data":{"B":"%s"}}}`,
 		table, item.key, item.owner, base64.StdEncoding.EncodeToString(item.value)))

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"path/filepath"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/lab/netns"
@@ -75,10 +74,7 @@ func (l *lab) startRemotes(ctx context.Context, o options) ([]*remote, error) {
 		// The gateways follow the nodes, so they start on the client hosts.
 		gateway := fmt.Sprint("127.0.0.1:", 2379+i)
 		for host := range clientHosts {
-			dir := filepath.Join(direct.dir, "client")
-			if host > 0 {
-				dir += fmt.Sprint("-", host)
-			}
+			dir := clientDir(direct.dir, host)
 			direct.access[host].ClientDir, via.access[host].Gateway = dir, gateway
 			if err := l.start(via.system, v.binary, "gateway", "--dir", dir, "--listen", gateway); err != nil {
 				return nil, err

@@ -61,10 +61,10 @@ func (o options) variants() []variant {
 
 func parseOptions(args []string) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ExitOnError)
-	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads; there are also volume, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, dynamodb, fleet, and links, which needs root")
-	only := f.String("only", "", "run only the rows that match this `pattern`, such as put/256/Tagma, scale/16/Tagma, restart/Tagma, skewed-report/etcd, plane/etcd, quiet/users/, txn-mixed/Tagma, query-index/64/SDK/, or links/4/ for four client hosts")
-	f.DurationVar(&o.turn, "turn", minTurn, "hot, smallbank, dynamodb, links, fleet: duration of one turn; volume: of put, get, cold and idle")
-	f.IntVar(&o.turns, "turns", 3, "turns per row, except in volume, growth, overwrite and fleet; control-plane and etcd-benchmark have 1 unless this is set")
+	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads; there are also volume, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, dynamodb, fleet, and links and distance, which need root")
+	only := f.String("only", "", "run only the rows that match this `pattern`, such as put/256/Tagma, scale/16/Tagma, restart/Tagma, skewed-report/etcd, plane/etcd, quiet/users/, txn-mixed/Tagma, query-index/64/SDK/, zones/GetItem/, or links/4/ for four client hosts")
+	f.DurationVar(&o.turn, "turn", minTurn, "hot, smallbank, dynamodb, links, fleet: duration of one turn; distance: scales every load; volume: of put, get, cold and idle")
+	f.IntVar(&o.turns, "turns", 3, "turns per row, except in volume, growth, overwrite, distance and fleet; control-plane and etcd-benchmark have 1 unless this is set")
 	f.DurationVar(&o.sustain, "sustain", time.Minute, "sustained, restart: duration of one turn; volume: time after which the disk use counts as steady")
 	f.DurationVar(&o.compact, "compact", 10*time.Second, "sustained, restart, control-plane, volume: interval between compactions; the first two also warm up for that long")
 	sizes := f.String("nodes", "4,8,16,32", "scale: comma-separated `list` of cluster sizes; volume: 1, its default, or 4; dynamodb: one size, by default 4")
@@ -104,7 +104,7 @@ func parseOptions(args []string) (o options, err error) {
 	o.workloads = strings.Split(*names, ",")
 	for _, name := range o.workloads {
 		if workloads[name] == nil {
-			return o, fmt.Errorf("unknown workload %q; choose hot, volume, growth, overwrite, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, dynamodb, fleet or links", name)
+			return o, fmt.Errorf("unknown workload %q; choose hot, volume, growth, overwrite, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, dynamodb, fleet, links or distance", name)
 		}
 	}
 	if slices.Contains(o.workloads, "volume") {

@@ -17,7 +17,7 @@ import (
 var workloads = map[string]func(context.Context, options, *lab) (*report, error){
 	"hot": hot, "volume": volume, "growth": growth, "overwrite": overwrite, "links": links,
 	"sustained": sustained, "scale": scale, "restart": restart, "smallbank": smallBank,
-	"control-plane": controlPlane, "etcd-benchmark": etcdBenchmark, "fleet": runFleet, "dynamodb": dynamoDB,
+	"control-plane": controlPlane, "etcd-benchmark": etcdBenchmark, "fleet": runFleet, "dynamodb": dynamoDB, "distance": distance,
 }
 
 func (o options) needsEtcd(workload string) bool {
@@ -47,6 +47,11 @@ func run(ctx context.Context, o options) (err error) {
 func runWorkloads(ctx context.Context, o options) (cells []cell, err error) {
 	if slices.Contains(o.workloads, "links") { // before the long builds
 		if err := netns.Check(); err != nil {
+			return nil, err
+		}
+	}
+	if slices.Contains(o.workloads, "distance") {
+		if err := netns.CheckSites(); err != nil {
 			return nil, err
 		}
 	}

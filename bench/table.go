@@ -1,16 +1,17 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
 	"os/exec"
 	"slices"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/launch"
+	"github.com/tagma-db/tagma/internal/lab/netns"
 )
 
 const tableName = "bench"
@@ -68,15 +69,24 @@ func query[T any](ctx context.Context, a tableAdmin, command ...string) (T, erro
 }
 
 // outputOf returns the JSON output of any command.
-func outputOf[T any](ctx context.Context, binary string, args ...string) (answer T, err error) {
+func outputOf[T any](ctx context.Context, binary string, args ...string) (T, error) {
+	return outputOn[T](ctx, nil, binary, args...)
+}
+
+// outputOn is outputOf on a host.
+func outputOn[T any](ctx context.Context, host *netns.Host, binary string, args ...string) (answer T, err error) {
+	var out, complaints bytes.Buffer
 	cmd := exec.CommandContext(ctx, binary, append(args, "-w", "json")...)
-	cmd.Stderr = os.Stderr
-	out, err := cmd.Output()
+	cmd.Stdout, cmd.Stderr = &out, &complaints
+	err = host.Start(cmd)
 	if err == nil {
-		err = json.Unmarshal(out, &answer)
+		err = cmd.Wait()
+	}
+	if err == nil {
+		err = json.Unmarshal(out.Bytes(), &answer)
 	}
 	if err != nil {
-		return answer, fmt.Errorf("%s: %w", cmd, err)
+		return answer, fmt.Errorf("%s: %w: %s", cmd, err, bytes.TrimSpace(complaints.Bytes()))
 	}
 	return answer, nil
 }

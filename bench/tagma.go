@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -36,6 +37,23 @@ type variant struct {
 	audited      bool
 	moreClients  int // client keys besides the first, in the directories client-1 and up
 	startFlags   []string
+}
+
+// startArgs returns the command of a node of the cluster in dir.
+func (v variant) startArgs(dir string, id int) []string {
+	args := append([]string{v.binary, "start", launch.NodeDir(dir, id)}, v.startFlags...)
+	if v.audited {
+		args = append(args, "--audit-log", launch.NodeDir(dir, id)+"-audit.log")
+	}
+	return args
+}
+
+// clientDir returns the directory of a cluster's i-th client key.
+func clientDir(dir string, i int) string {
+	if i == 0 {
+		return filepath.Join(dir, "client")
+	}
+	return filepath.Join(dir, fmt.Sprint("client-", i))
 }
 
 func (l *lab) newTagma(v variant) *system {
@@ -75,12 +93,9 @@ func (l *lab) launchTagma(ctx context.Context, s *system, v variant, nodes int, 
 		return err
 	}
 	for id := range nodes {
-		args := append([]string{v.binary, "start", launch.NodeDir(s.dir, id)}, v.startFlags...)
+		args := v.startArgs(s.dir, id)
 		if l.loopback != nil {
 			args = append(args, "--listen", l.listenAddress(s.addresses[id]))
-		}
-		if v.audited {
-			args = append(args, "--audit-log", launch.NodeDir(s.dir, id)+"-audit.log")
 		}
 		if l.network == nil {
 			address, err := l.addresses(1)

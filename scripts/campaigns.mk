@@ -298,7 +298,10 @@ bench-table: build ## table puts against keyspace puts, with 256 callers on four
 bench-transactions: build ## transfers over two groups against those within a route, and beside a hostile client (ARGS; BEFORE: a binary to compare puts with)
 	$(LIVE) bank bench $(if $(BEFORE),--before $(BEFORE)) $(ARGS)
 
-bench-zones: build ## latency across four zones, and five minutes without a view change (DURATION)
+bench-distance: host-tools ## latency, throughput and traffic of etcd and Tagma in three zones and between continents (needs root; ARGS)
+	$(GO) run -C bench . -workloads distance $(ARGS)
+
+bench-zones: build ## five minutes across four zones without a view change (DURATION)
 	$(LIVE) show zones --time $(or $(DURATION),5m)
 
 bench-replicas: build ## six replicas against four, and with one of three zones down (DURATION of each of the 12 measurements)

@@ -1,0 +1,40 @@
+package main
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+func TestRoundTripToAQuorum(t *testing.T) {
+	zones, continents := threeZones.quorumMillis(), fourContinents.quorumMillis()
+	if !slices.Equal(zones, []float64{20, 20, 60}) || !slices.Equal(continents, []float64{90, 100, 150, 150}) {
+		t.Errorf("got %v and %v ms", zones, continents)
+	}
+}
+
+func TestRatiosOfDistance(t *testing.T) {
+	// calls returns a row of two seconds, in which each site has made so many calls of one latency.
+	calls := func(millis time.Duration, counts ...int) *siteSamples {
+		x := &siteSamples{seconds: 2, unpaced: true, crossed: 96_000}
+		for _, count := range counts {
+			x.bySite = append(x.bySite, sample{latencies: slices.Repeat([]time.Duration{millis * time.Millisecond}, count)})
+		}
+		return x
+	}
+	results := distantResults{
+		"zones/GetItem/Tagma": calls(5, 1, 1, 1), "zones/PutItem/Tagma": calls(60, 1, 1, 1), "zones/put/Tagma": calls(50, 1, 1, 1),
+		"zones/get-64k/Tagma": calls(1, 1, 1, 1), "zones/contended/Tagma": calls(1, 10, 40, 4),
+		"continents/bulk/Tagma": calls(1, 30, 0, 0, 0), "continents/bulk/etcd": calls(1, 100, 0, 0, 0),
+		"zones/put/Tagma old": calls(50, 1, 1, 1), // of which no ratio follows
+	}
+	r := &report{}
+	results.printRatios(r, []variant{{name: "Tagma"}, {name: "Tagma old"}})
+	var percent []int
+	for _, c := range r.cells {
+		percent = append(percent, int(100*c.Value+0.5))
+	}
+	if want := []int{15, 120, 50, 30, 10}; !slices.Equal(percent, want) {
+		t.Errorf("the ratios are %v%%, want %v%%", percent, want)
+	}
+}
