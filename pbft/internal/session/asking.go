@@ -23,8 +23,8 @@ func (c *Client) startReads(out *ClientEffects) {
 	room, closed := maxUnderWay-len(c.reads), false
 	c.unread = slices.DeleteFunc(c.unread, func(d *reading) bool {
 		wasteful := !d.indexing.on && d.exact && d.agreed == wire.Digest{} && c.downloads.contended && (d.long || c.downloads.long())
-		ordered := d.ordered || c.relayed || wasteful && d.long
-		if c.now < d.indexing.resumeAt || room <= 0 && !ordered || d.waits && !c.downloads.inTime(d, c.now) {
+		ordered := d.state.needsOrder() || c.relayed || wasteful && d.long
+		if c.now < d.indexing.resumeAt || room <= 0 && !ordered || d.state.isHeldBack() && !c.downloads.inTime(d, c.now) {
 			return false
 		}
 		if ordered || !wasteful {
@@ -32,7 +32,7 @@ func (c *Client) startReads(out *ClientEffects) {
 		}
 		switch {
 		case closed && (ordered || d.long):
-			d.waits = true
+			d.holdBack()
 			return false
 		case ordered:
 			c.submitRead(d)
@@ -70,13 +70,13 @@ func (c *Client) ask(reads []*reading, brief bool, out *ClientEffects) int {
 		again, short = again || d.again, short && !d.unsure && results == 0
 		q.Ops = append(q.Ops, d.op)
 	}
-	teller := c.teller()
+	source := c.chooseSource()
 	if again && short {
-		teller = message.FullFromAll
+		source = message.FullFromAll
 	}
-	if q.Full = teller; brief {
-		teller %= len(c.cfg.Members)
-		q.Full = message.BriefFrom + teller
+	if q.Full = source; brief {
+		source %= len(c.cfg.Members)
+		q.Full = message.BriefFrom + source
 	}
 	reads = reads[:len(q.Ops)]
 	if kind.indexed {
@@ -85,19 +85,20 @@ func (c *Client) ask(reads []*reading, brief bool, out *ClientEffects) int {
 	frame := q.Frame(c.cfg)
 	for i, d := range reads {
 		d.indexing.since = cmp.Or(d.indexing.since, c.asked)
-		d.question, d.teller, d.nonce, d.index = frame, teller, q.Nonce, i
-		d.answers, d.urged, d.waits = make([]*readVote, len(c.cfg.Members)), false, false
+		d.enter(readAsked)
 		wait := c.p.Retry
 		if d.again {
 			wait += 2*c.p.Retry + min(c.now-d.asked, 2*c.p.Retry) // the order would not be quicker
 		}
-		if d.patient = d.page || c.downloads.long(); d.patient {
+		expectsLong := d.page || c.downloads.long()
+		if expectsLong {
 			wait *= pageRetries
 		}
 		if c.reportsLoss && c.now < c.enteredAt { // a replica ignores reads until it has joined the new epoch
 			wait = min(wait, overdueFactor*c.p.Retry)
 		}
-		d.asked, d.retryAt, d.repeatAt, d.orderAt = c.now, c.now+wait, 0, 0
+		d.question = question{frame: frame, nonce: q.Nonce, index: i, source: source, answers: make([]*readVote, len(c.cfg.Members)),
+			expectsLong: expectsLong, asked: c.now, retryAt: c.now + wait}
 		d.first = c.chooseFirst(d)
 		c.reads = append(c.reads, d)
 	}
@@ -109,9 +110,9 @@ func (c *Client) ask(reads []*reading, brief bool, out *ClientEffects) int {
 	return len(reads)
 }
 
-// teller is the replica that is to send long results next: each in turn, but for those that
+// chooseSource returns the replica that is to send long results next: each in turn, but for those that
 // are quiet, have lied or were late. If all were late, the client's own link is slow.
-func (c *Client) teller() int {
+func (c *Client) chooseSource() int {
 	best := message.FullFromAll
 	for i := range c.cfg.Members {
 		switch id := (int(c.asked%message.MaxReads) + i) % len(c.cfg.Members); {

@@ -62,8 +62,8 @@ func (c *Client) foundBusy(d *reading, v indexedVotes) bool {
 func (c *Client) retryIndexed(d *reading) {
 	switch v := c.countIndexed(d); {
 	case c.lacksOnlyResult(d) && !d.indexing.query: // whose next result may be another
-		if d.teller != message.FullFromAll {
-			c.senders[d.teller].avoid = max(c.senders[d.teller].avoid, c.now+tardyTicks)
+		if d.source != message.FullFromAll {
+			c.senders[d.source].avoid = max(c.senders[d.source].avoid, c.now+tardyTicks)
 		}
 		c.backOff(d)
 	case c.foundBusy(d, v):

@@ -32,7 +32,7 @@ const strayTicks = 500
 type strayAnswer struct {
 	sample          flow.Sample
 	nonce           uint64
-	teller          int
+	source          int
 	asked, deadline message.Ticks
 }
 
@@ -96,8 +96,8 @@ func (w *downloads) end(token uint64) {
 
 // abandon takes a read out of the window, but not the result that a replica still owes it.
 func (w *downloads) abandon(d *reading) {
-	if x, ok := w.open[d.token]; ok && d.teller != message.FullFromAll && d.answers[d.teller] == nil {
-		w.stray = append(w.stray, strayAnswer{x.sample, d.nonce, d.teller, d.asked, max(d.deadline, d.asked+strayTicks)})
+	if x, ok := w.open[d.token]; ok && d.source != message.FullFromAll && d.answers[d.source] == nil {
+		w.stray = append(w.stray, strayAnswer{x.sample, d.nonce, d.source, d.asked, max(d.deadline, d.asked+strayTicks)})
 		delete(w.open, d.token)
 	}
 	w.end(d.token)
@@ -158,7 +158,8 @@ func (c *Client) reclaimReads(leftOut []operation) []operation {
 	leftOut = slices.DeleteFunc(leftOut, func(o operation) bool {
 		if o.read != nil {
 			c.downloads.end(o.token)
-			o.read.deadline, o.read.waits = o.deadline, true
+			o.read.deadline = o.deadline
+			o.read.holdBack()
 			reads = append(reads, o.read)
 		}
 		return o.read != nil

@@ -118,7 +118,7 @@ func (c *Client) aim(d *reading) {
 
 // reviewHorizon asks again if a further claim shows that the slot which a read waits for may never come.
 func (c *Client) reviewHorizon(d *reading) {
-	if slot, _, ok := c.claimedHorizon(d); ok && slot < d.indexing.point.Slot && !d.urged {
+	if slot, _, ok := c.claimedHorizon(d); ok && slot < d.indexing.point.Slot && d.state == readAsked {
 		c.nextRound(d)
 	}
 }
@@ -213,7 +213,7 @@ func (c *Client) nextRound(d *reading) {
 func (c *Client) awaitWorkers(d *reading, out *ClientEffects) {
 	for id, a := range d.answers {
 		if a == nil {
-			out.Sends = append(out.Sends, message.Send{To: id, Frame: d.question})
+			out.Sends = append(out.Sends, message.Send{To: id, Frame: d.frame})
 		}
 	}
 	d.again, d.asked, d.retryAt = true, c.now, c.now+workerRetries*c.p.Retry

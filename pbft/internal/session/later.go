@@ -53,12 +53,12 @@ func (c *Client) horizon(d *reading, a *readVote) Horizon {
 // for all replicas.
 func (c *Client) chooseFirst(d *reading) (first firstRound) {
 	n, weak := len(c.cfg.Members), c.cfg.Size().Weak()
-	if !d.page || d.after.members != c.cfg || d.again || d.teller == message.FullFromAll || weak == n {
+	if !d.page || d.after.members != c.cfg || d.again || d.source == message.FullFromAll || weak == n {
 		return first
 	}
-	first.replicas.Add(d.teller)
+	first.replicas.Add(d.source)
 	for i := 1; i < n && first.replicas.Len() < weak; i++ {
-		if id := (d.teller + i) % n; !c.isQuiet(id) && !c.suspect[id] && !c.isAvoided(id) {
+		if id := (d.source + i) % n; !c.isQuiet(id) && !c.suspect[id] && !c.isAvoided(id) {
 			first.replicas.Add(id)
 		}
 	}
@@ -73,7 +73,7 @@ func (c *Client) chooseFirst(d *reading) (first firstRound) {
 func (c *Client) askFirst(d *reading, out *ClientEffects) {
 	for id := range c.cfg.Members {
 		if d.first.replicas.Has(id) {
-			out.Sends = append(out.Sends, message.Send{To: id, Frame: d.question})
+			out.Sends = append(out.Sends, message.Send{To: id, Frame: d.frame})
 		} else {
 			c.heard[id]++ // it does not become quiet by questions that it never got
 		}
@@ -85,7 +85,7 @@ func (c *Client) askOthers(d *reading, out *ClientEffects) {
 	d.first.until = 0
 	for id := range c.cfg.Members {
 		if !d.first.replicas.Has(id) {
-			out.Sends = append(out.Sends, message.Send{To: id, Frame: d.question})
+			out.Sends = append(out.Sends, message.Send{To: id, Frame: d.frame})
 		}
 	}
 }
@@ -142,12 +142,12 @@ func (c *Client) acceptLater(d *reading, a *readVote, same quorum.Set, out *Clie
 		d.horizon = c.horizon(d, a)
 	}
 	for id := range c.cfg.Members {
-		arriving := id == d.teller && d.answers[id] == nil // requeue judges that
+		arriving := id == d.source && d.answers[id] == nil // requeue judges that
 		if s := &c.senders[id]; d.first.replicas.Has(id) && !same.Has(id) && !arriving {
 			s.avoid = max(s.avoid, c.now+avoidTicks)
 		}
 	}
-	outvoted := d.teller != message.FullFromAll && d.hasOtherResult(d.teller)
+	outvoted := d.source != message.FullFromAll && d.hasOtherResult(d.source)
 	if outvoted && !d.hasVote(func(b *readVote) bool { return b.Full && b.Digest == d.agreed }) {
 		c.judgeRead(d, d.agreed, out)
 		c.askAgain(d)

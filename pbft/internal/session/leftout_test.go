@@ -114,7 +114,7 @@ func TestReadWhoseResultWasEvictedIsOrderedAgain(t *testing.T) {
 	for evictions, want := range map[int]Outcome{maxEvictions: OutcomeDone, maxEvictions + 1: OutcomeUnknown} {
 		c := newDriven()
 		c.Read(1, []byte("read"), false, 1000)
-		c.unread[0].ordered = true
+		c.unread[0].state = readToOrder
 		for range evictions {
 			if c.wait(0); len(c.flight) != 1 {
 				t.Fatalf("%d requests are in flight, want 1", len(c.flight))

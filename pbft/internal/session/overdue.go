@@ -34,19 +34,19 @@ func (c *Client) mayBeOnItsWay(d *reading, k readClock, latencies message.Ticks)
 func (c *Client) retryRead(d *reading, k readClock, out *ClientEffects) {
 	answered := d.answerCount() >= c.cfg.Size().Quorum()
 	switch {
-	case c.fixedTimers && (d.again || d.patient || d.question == nil || answered):
+	case c.fixedTimers && (d.again || d.expectsLong || d.frame == nil || answered):
 		c.askAgain(d)
 	case c.fixedTimers && !d.retransmitted:
 		c.retransmitRead(d, out)
 		d.retryAt = c.now + overdueFactor*c.p.Retry
 	case c.fixedTimers, c.relayed:
 		c.orderRead(d)
-	case d.question == nil: // a change of members is no reason to order it
+	case d.frame == nil: // a change of members is no reason to order it
 		d.again = true
 		c.requeue(d)
-	case d.indexing.point.Long && !d.again && !d.urged && d.answerCount() < c.cfg.Size().Weak():
+	case d.indexing.point.Long && !d.again && d.state == readAsked && d.answerCount() < c.cfg.Size().Weak():
 		c.awaitWorkers(d, out)
-	case answered, d.urged, d.patient && !d.again:
+	case answered, d.state == readAwaitingResult, d.expectsLong && !d.again:
 		c.askAgain(d)
 	default:
 		c.retryUnanswered(d, k, out)
@@ -70,7 +70,7 @@ func (c *Client) retryUnanswered(d *reading, k readClock, out *ClientEffects) {
 	if c.now >= d.repeatAt && (d.justRepeated(out) || c.isLost(d) || c.repeatBlindly(d, k)) {
 		c.retransmitRead(d, out)
 		pause := min(max(overdueFactor*c.p.Retry, c.now-d.asked), c.p.RetryMax)
-		if d.patient {
+		if d.expectsLong {
 			pause = max(pause, pageRetries*c.p.Retry)
 		}
 		d.repeatAt = c.now + max(pause, repeatFactor*k.latency)
@@ -114,14 +114,14 @@ func (c *Client) repeatBlindly(d *reading, k readClock) bool {
 // justRepeated reports whether the last frame is a read's question, which reads may share.
 func (d *reading) justRepeated(out *ClientEffects) bool {
 	n := len(out.Sends)
-	return n > 0 && out.Sends[n-1].Frame == d.question
+	return n > 0 && out.Sends[n-1].Frame == d.frame
 }
 
 // retransmitRead keeps the nonce, so that answers still count that are only late because
 // the replicas are far away. All of them were computed after the read began.
 func (c *Client) retransmitRead(d *reading, out *ClientEffects) {
 	if !d.justRepeated(out) {
-		out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: d.question})
+		out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: d.frame})
 	}
 	d.retransmitted = true
 }

@@ -15,43 +15,47 @@ const (
 	quiet       = 64  // questions that a replica has not answered, until nobody waits for it
 )
 
-// reading is an unordered read, queued or under way.
+// reading is an unordered read, from its call to its result.
 type reading struct {
 	operation
-	exact   bool // answers must agree in their version too
-	page    bool // see ReadPage
-	asked   message.Ticks
-	again   bool // asked for the second time
-	nonce   uint64
-	teller  int         // the replica that is to send the result, or FullFromAll
-	index   int         // among the operations of its question
-	answers []*readVote // by replica, to this question
-	retryAt message.Ticks
-	urged   bool // the digest is decided, the result is asked for
+	question // the last one; its nonce is 0 before the first
+	state    readState
 
-	long    bool // the result did not fit a brief or shared answer
-	unsure  bool // the result may be long, by the answers to the previous question
-	patient bool // a long result is expected for this question, which therefore gets more time
-	waits   bool // the window has held it back
-	ordered bool // it goes into a request as soon as the window has room
-	evicted int  // how often its ordered result has left the replicas' caches before it arrived
+	// What the caller has asked for.
+	exact     bool    // answers must agree in their version too
+	page      bool    // see ReadPage
+	after     Horizon // see ReadLaterPage
+	continues bool    // after began as the horizon of the page before
+	indexing  indexing
 
-	agreed  wire.Digest // on which q answers to some question agreed; zero: none
+	// What its questions so far have shown.
+	again         bool // one has failed, so the next is for all replicas
+	retransmitted bool // one was sent twice
+	long          bool // the result did not fit a brief or shared answer
+	unsure        bool // the result may be long
+	tooCostly     bool // for an indexed read; so are probably the pages that follow
+	turnedAway    bool // f+1 replicas have said that they have no time for it now
+	evicted       int  // how often its ordered result has left the replicas' caches before it arrived
+
+	agreed  wire.Digest // on which enough answers to some question agreed; zero: none
 	version uint64      // that these answers give
 	horizon Horizon     // likewise
+}
 
-	after     Horizon // see ReadLaterPage
-	first     firstRound
-	continues bool // after began as the horizon of the page before
+// question is a read's share of one Read message, and of the answers to it.
+type question struct {
+	frame       *wire.Frame // nil if it was for other members
+	nonce       uint64
+	index       int         // of the read among the operations
+	source      int         // the replica that is to send the result, or FullFromAll
+	answers     []*readVote // by replica
+	expectsLong bool        // the result is probably long, so the answers get more time
+	first       firstRound
 
-	indexing   indexing
-	tooCostly  bool // for an indexed read; so are probably the pages that follow
-	turnedAway bool // f+1 replicas have said that they have no time for it now
-
-	question      *wire.Frame // nil if it was for other members
-	retransmitted bool
-	repeatAt      message.Ticks // not retransmitted before then
-	orderAt       message.Ticks // not ordered for lack of answers before then; 0: it is not overdue yet
+	asked    message.Ticks
+	retryAt  message.Ticks
+	repeatAt message.Ticks // not retransmitted before then
+	orderAt  message.Ticks // not ordered for lack of answers before then; 0: it is not overdue yet
 }
 
 // readVote is one replica's answer to one read.
@@ -84,7 +88,7 @@ func (c *Client) ReadPage(token uint64, op []byte, deadline message.Ticks) {
 // justAsked is how many reads of the last question only wait for answers.
 func (c *Client) justAsked() (count int) {
 	for _, d := range c.reads {
-		if d.nonce == c.nonces()+c.asked && !d.urged {
+		if d.nonce == c.nonces()+c.asked && d.state == readAsked {
 			count++
 		}
 	}
@@ -114,8 +118,9 @@ func (c *Client) askAgain(d *reading) {
 
 // orderRead makes a request of a read. One whose result may be long waits for the window.
 func (c *Client) orderRead(d *reading) {
-	if d.ordered, d.unsure = true, c.mayBeLong(d); d.unsure && (c.downloads.cost(d) > 0 || !c.downloads.window.Admits(0)) {
-		c.requeue(d)
+	d.unsure = c.mayBeLong(d)
+	if d.unsure && (c.downloads.cost(d) > 0 || !c.downloads.window.Admits(0)) {
+		c.requeueAs(d, readToOrder)
 		return
 	}
 	c.endRead(d)
@@ -124,18 +129,22 @@ func (c *Client) orderRead(d *reading) {
 }
 
 func (c *Client) submitRead(d *reading) {
+	d.enter(readOrdered)
 	o := d.operation
-	o.read, d.ordered, d.waits = d, true, false
+	o.read = d
 	c.queue = append(c.queue, o)
 }
 
 // requeue has a read under way wait for its next question.
-func (c *Client) requeue(d *reading) {
-	if d.teller != message.FullFromAll && d.urged && d.answers[d.teller] == nil {
-		s := &c.senders[d.teller]
+func (c *Client) requeue(d *reading) { c.requeueAs(d, readQueued) }
+
+func (c *Client) requeueAs(d *reading, next readState) {
+	if d.source != message.FullFromAll && d.state == readAwaitingResult && d.answers[d.source] == nil {
+		s := &c.senders[d.source]
 		s.avoid = max(s.avoid, c.now+tardyTicks)
 	}
 	c.endRead(d)
+	d.enter(next)
 	d.unsure, d.queued = c.mayBeLong(d), c.now
 	c.unread = append(c.unread, d)
 }
@@ -171,7 +180,7 @@ func (c *Client) clockReads(out *ClientEffects) {
 			return false
 		}
 		why := message.Refused
-		if d.waits {
+		if d.state.isHeldBack() {
 			why = message.Busy
 		}
 		out.Done = append(out.Done, Completion{Token: d.token, Outcome: OutcomeNotDone, Status: why, Overloaded: d.turnedAway})
@@ -183,7 +192,7 @@ func (c *Client) clockReads(out *ClientEffects) {
 		switch {
 		case over(d):
 			c.endRead(d)
-		case d.question != nil && c.mayBeOnItsWay(d, k, repeatFactor):
+		case d.frame != nil && c.mayBeOnItsWay(d, k, repeatFactor):
 		case d.first.until != 0 && c.now >= d.first.until:
 			c.askOthers(d, out)
 		case c.now < d.retryAt:
@@ -194,7 +203,7 @@ func (c *Client) clockReads(out *ClientEffects) {
 		}
 	}
 	c.downloads.dropStray(func(s strayAnswer) bool {
-		return c.now >= s.asked+c.resultDelay() && !c.resultArriving(s.teller, s.asked, s.deadline)
+		return c.now >= s.asked+c.resultDelay() && !c.resultArriving(s.source, s.asked, s.deadline)
 	})
 }
 
@@ -257,7 +266,7 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 			c.timing.endSilence()
 		}
 	}
-	c.downloads.dropStray(func(s strayAnswer) bool { return s.nonce == a.Nonce && s.teller == from })
+	c.downloads.dropStray(func(s strayAnswer) bool { return s.nonce == a.Nonce && s.source == from })
 	for i := range a.Items {
 		if x := &a.Items[i]; len(x.Result) > message.BriefResult {
 			c.shareResult(x, hashed, out)
@@ -346,7 +355,7 @@ func (c *Client) decideRead(d *reading, out *ClientEffects) {
 	case refused >= c.cfg.Size().Weak(): // a correct one among them: no other will answer
 		c.orderRead(d)
 	case most+open >= c.cfg.Size().Quorum():
-		if d.patient && len(d.answers)-open >= c.cfg.Size().Quorum() { // the others may be down
+		if d.expectsLong && len(d.answers)-open >= c.cfg.Size().Quorum() { // the others may be down
 			d.retryAt = min(d.retryAt, c.now+c.p.Retry+d.allowance(c.now))
 		}
 	case alike >= c.cfg.Size().Quorum(): // writes elsewhere in the keyspace go on: they will go on
@@ -362,7 +371,7 @@ func (c *Client) decideRead(d *reading, out *ClientEffects) {
 
 // allowance is how much longer a long read waits for further answers once a quorum has answered.
 func (d *reading) allowance(now message.Ticks) message.Ticks {
-	if !d.patient {
+	if !d.expectsLong {
 		return 0
 	}
 	return 2 * (now - d.asked)
@@ -394,11 +403,11 @@ func (c *Client) acceptRead(d *reading, out *ClientEffects) {
 			return
 		}
 	}
-	if d.teller != message.FullFromAll && !d.long && d.answers[d.teller] != nil && d.answers[d.teller].Digest == d.agreed {
+	if d.source != message.FullFromAll && !d.long && d.answers[d.source] != nil && d.answers[d.source].Digest == d.agreed {
 		d.long = true
 		c.requeue(d)
-	} else if !d.urged {
-		d.urged = true
+	} else if d.state == readAsked {
+		d.enter(readAwaitingResult)
 		d.retryAt = min(d.retryAt, c.now+c.resultDelay()+d.allowance(c.now))
 	}
 }

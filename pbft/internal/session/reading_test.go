@@ -197,20 +197,20 @@ func TestSilentReplicaIsNotAskedForResults(t *testing.T) {
 	w := newWorld(4)
 	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
 	e := &ClientEffects{}
-	tellers := map[int]int{}
+	sources := map[int]int{}
 	for i := range 3 * quiet {
 		c.Read(1, []byte("op"), false, 1000)
 		c.Flush(e)
 		q, _ := next(t, w, e).Read()
 		if i >= 2*quiet {
-			tellers[q.Full]++
+			sources[q.Full]++
 		}
 		for id := range 3 { // 3 is down
 			c.ReceiveRead(id, rows(q.Nonce, 1, 1, "r"), e)
 		}
 	}
-	if len(e.Done) != 3*quiet || tellers[3] != 0 || tellers[0] == 0 || tellers[1] == 0 || tellers[2] == 0 {
-		t.Fatalf("%d done, tellers %v", len(e.Done), tellers)
+	if len(e.Done) != 3*quiet || sources[3] != 0 || sources[0] == 0 || sources[1] == 0 || sources[2] == 0 {
+		t.Fatalf("%d done, sources %v", len(e.Done), sources)
 	}
 }
 

@@ -34,7 +34,7 @@ func (c *Client) noteResult(replica int, result []byte) {
 
 // paceAnswer times an answer that a read needed from this very replica.
 func (c *Client) paceAnswer(from int, d *reading, size int) {
-	if from == d.teller && size > message.ShortResult || d.first.replicas.Has(from) {
+	if from == d.source && size > message.ShortResult || d.first.replicas.Has(from) {
 		c.timing.answers[from].Delivered(uint64(c.now), size, uint64(c.now-d.asked))
 	}
 }
@@ -140,7 +140,7 @@ func (c *Client) replyArriving(f *flight) bool {
 // answerArriving is resultArriving for the replicas that a read has asked for its result.
 func (c *Client) answerArriving(d *reading) bool {
 	for id, a := range d.answers {
-		if a == nil && (d.teller == id || d.teller == message.FullFromAll) && c.resultArriving(id, d.asked, d.deadline) {
+		if a == nil && (d.source == id || d.source == message.FullFromAll) && c.resultArriving(id, d.asked, d.deadline) {
 			return true
 		}
 	}

@@ -39,7 +39,7 @@ func (c *Client) Follow(next *message.Config) {
 		f.retryAt, f.blindAt, f.gap, f.source = c.now, c.now, c.p.Retry, Designated(c.session, f.request.Number, n)
 	}
 	for _, d := range c.reads {
-		d.answers, d.retryAt, d.question, d.teller = make([]*readVote, n), c.now, nil, message.FullFromAll
+		d.answers, d.retryAt, d.frame, d.source = make([]*readVote, n), c.now, nil, message.FullFromAll
 		d.first, d.indexing.doubtful = firstRound{}, false
 	}
 	c.watch.said, c.watch.askAt = make([]uint64, n), c.now

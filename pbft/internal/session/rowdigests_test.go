@@ -82,7 +82,7 @@ func TestAPageMustFitTheDigestOfItsWitnesses(t *testing.T) {
 		done         bool
 	}{"true": {truth, page, true}, "a forged value": {forged, page, false}, "a page that does not fit": {truth, page[1:], false}} {
 		c, nonce := askedForRowDigests(t)
-		teller := c.reads[0].teller
+		source := c.reads[0].source
 		var out ClientEffects
 		for i := range 3 {
 			a := stateAfter(nonce, 40, 40)
@@ -90,7 +90,7 @@ func TestAPageMustFitTheDigestOfItsWitnesses(t *testing.T) {
 				a.Items[0].Full, a.Items[0].Result = true, x.result
 				a.AddPage(x.page)
 			}
-			c.ReceiveRead((teller+i)%4, a, &out)
+			c.ReceiveRead((source+i)%4, a, &out)
 		}
 		if (len(out.Done) == 1) != x.done || (len(out.Accused) == 0) != x.done {
 			t.Errorf("%s: %d reads are done, and %+v", name, len(out.Done), out.Accused)
@@ -104,7 +104,7 @@ func TestALateResultCountsOnlyByItsOwnDigest(t *testing.T) {
 	forged, _ := longPage("w")
 	digest, _ := rowdigest.SumResult(truth, page)
 	c, nonce := askedForRowDigests(t)
-	teller := c.reads[0].teller
+	source := c.reads[0].source
 	var out ClientEffects
 	answer := func(from int, nonce uint64, result, page []byte) {
 		a := stateAfter(nonce, 40, 40)
@@ -113,17 +113,17 @@ func TestALateResultCountsOnlyByItsOwnDigest(t *testing.T) {
 		}
 		c.ReceiveRead(from%4, a, &out)
 	}
-	answer(teller+1, nonce, nil, nil)
-	answer(teller+2, nonce, nil, nil)
+	answer(source+1, nonce, nil, nil)
+	answer(source+2, nonce, nil, nil)
 	earlier, foreign := nonce-1, nonce+1<<32
 	for _, nonce := range []uint64{earlier, foreign} {
-		answer(teller+3, nonce, forged, nil)
-		answer(teller+3, nonce, forged, page)
+		answer(source+3, nonce, forged, nil)
+		answer(source+3, nonce, forged, page)
 	}
 	if len(out.Done) > 0 {
 		t.Fatalf("the read ends with %.20q", out.Done[0].Result)
 	}
-	if answer(teller, earlier, truth, page); len(out.Done) != 1 || !bytes.Equal(out.Done[0].Result, truth) {
+	if answer(source, earlier, truth, page); len(out.Done) != 1 || !bytes.Equal(out.Done[0].Result, truth) {
 		t.Errorf("the true result ends %d reads", len(out.Done))
 	}
 }
@@ -131,7 +131,7 @@ func TestALateResultCountsOnlyByItsOwnDigest(t *testing.T) {
 func TestAReplicaThatWasRolledBackEndsRowDigests(t *testing.T) {
 	c, nonce := askedForRowDigests(t)
 	var out ClientEffects
-	c.ReceiveRead(c.reads[0].teller, releasedAt(40)(nonce, message.ReadPoint{}), &out)
+	c.ReceiveRead(c.reads[0].source, releasedAt(40)(nonce, message.ReadPoint{}), &out)
 	if c.allOfferRowDigests() || len(out.Accused) > 0 {
 		t.Errorf("the client goes on with row digests, or has %+v", out.Accused)
 	}

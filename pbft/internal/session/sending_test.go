@@ -121,20 +121,20 @@ func TestArrivingResultIsAwaitedForHalfTheTimeout(t *testing.T) {
 	c.Read(1, []byte("get"), false, deadline)
 	c.wait(0)
 	d := c.reads[0]
-	teller := d.teller
+	source := d.source
 	for from := range 4 {
-		if from != teller {
+		if from != source {
 			c.ReceiveRead(from, &message.ReadAnswer{Nonce: d.nonce, Items: []message.ReadItem{{Digest: wire.Digest{1}}}}, &c.out)
 		}
 	}
-	for c.Arriving(teller, 2); len(c.wait(1)) == 0; {
-		c.Arriving(teller, c.now)
+	for c.Arriving(source, 2); len(c.wait(1)) == 0; {
+		c.Arriving(source, c.now)
 	}
 	if c.now != deadline/2 {
 		t.Errorf("the others were asked after %d ticks", c.now)
 	}
 	for range 4 {
-		if c.asked++; c.teller() == teller {
+		if c.asked++; c.chooseSource() == source {
 			t.Error("the replica that trickled is asked again")
 		}
 	}
