@@ -15,6 +15,9 @@ type (
 	Horizon       = session.Horizon       // how recent a state must be to continue a read
 	Timing        = session.Timing        // how quickly a group answers, which its sessions may share
 	SharedWindow  = session.SharedWindow  // limits the requests in flight of all sessions with a group
+	Recency       = session.Recency       // how far a group has come, which its sessions share for stale reads
+	Staleness     = session.Staleness     // how old a state a read accepts
+	Instant       = session.Instant       // a moment on the monotonic clock and the wall clock
 	Outcome       = session.Outcome       // done, not done, or unknown
 	Accusation    = session.Accusation    // names a replica that contradicted f+1 others
 )
@@ -25,6 +28,9 @@ const (
 	OutcomeNotDone = session.OutcomeNotDone // definitely not executed, and never will be
 	OutcomeUnknown = session.OutcomeUnknown // it may have executed, or may still
 )
+
+// AnyAge as the MaxAge of a Staleness accepts every state from the client's last request to the group on.
+const AnyAge = session.AnyAge
 
 // ClientDefaults returns the limits and retry intervals that package client uses.
 func ClientDefaults() ClientParams { return session.ClientDefaults() }

@@ -5,10 +5,11 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
 
-// startReads puts the queued reads to all replicas, as far as the window allows. While the last
+// startReads puts the queued reads to the replicas, as far as the window allows. While the last
 // question had many reads a few others wait until they are more, for a tick or two at most:
 // each question costs all replicas.
 //
@@ -49,14 +50,89 @@ func (c *Client) startReads(out *ClientEffects) {
 	c.askByKind(brief, true, out)
 }
 
+// PendingReads counts the unordered reads that wait for their next question, and those that wait for answers.
+func (c *Client) PendingReads() (queued, asked int) { return len(c.unread), len(c.reads) }
+
+// questionKind is equal for reads that may share a question.
+type questionKind struct {
+	indexed    bool
+	point      message.ReadPoint
+	firstRound int        // see firstRoundSize
+	replicas   quorum.Set // of the first round; empty: the nearest
+}
+
+func (c *Client) questionKind(d *reading) questionKind {
+	kind := questionKind{indexed: d.indexing.on, point: d.indexing.point, firstRound: c.firstRoundSize(d)}
+	if d.stale.replicas != 0 {
+		kind.indexed, kind.point.Slot, kind.replicas = true, d.stale.slot, d.stale.replicas
+	}
+	return kind
+}
+
+// askByKind sends questions for all reads, and keeps the order of those that may share one.
+func (c *Client) askByKind(reads []*reading, brief bool, out *ClientEffects) {
+	for _, d := range reads {
+		if d.indexing.on && d.indexing.since != 0 {
+			c.aim(d)
+		}
+		d.indexing.point.RowDigests = d.indexing.point.Long && c.allOfferRowDigests()
+	}
+	for len(reads) > 0 {
+		var others []*reading
+		kind := c.questionKind(reads[0])
+		reads = slices.DeleteFunc(reads, func(d *reading) bool {
+			differs := c.questionKind(d) != kind
+			if differs {
+				others = append(others, d)
+			}
+			return differs
+		})
+		for len(reads) > 0 {
+			reads = reads[c.ask(reads, kind, brief, out):]
+		}
+		reads = others
+	}
+}
+
 // ask sends one question with as many of the reads as the limits allow, and returns their
 // number. Each question has a nonce of its own: late answers to an earlier one are no votes.
-func (c *Client) ask(reads []*reading, brief bool, out *ClientEffects) int {
+func (c *Client) ask(reads []*reading, kind questionKind, brief bool, out *ClientEffects) int {
 	c.asked, c.readAt = c.asked+1, c.now
-	c.timeQuestion()
-	q := message.Read{Nonce: c.nonces() + c.asked, Keyspace: c.keyspace}
+	ops, fromAll := c.fillQuestion(reads, kind, brief)
+	reads = reads[:len(ops)]
+	source := message.FullFromAll
+	if !fromAll {
+		source = c.chooseSource(cmp.Or(kind.replicas, c.everyone()))
+	}
+	m := message.Read{Nonce: c.nonces() + c.asked, Keyspace: c.keyspace, Ops: ops, Full: source}
+	if brief {
+		source %= len(c.cfg.Members)
+		m.Full = message.BriefFrom + source
+	}
+	if kind.indexed {
+		m.Ops = append(m.Ops, kind.point.Encode())
+	}
+	q := question{frame: m.Frame(c.cfg), nonce: m.Nonce, source: source, asked: c.now}
+	if !c.renew(reads, q.nonce) {
+		q.first = c.chooseFirst(reads[0], kind, source)
+	}
+	for i, d := range reads {
+		q.index, q.answers = i, make([]*readVote, len(c.cfg.Members))
+		q.expectsLong, q.retryAt = c.expectsLong(d), c.now+c.answerTicks(d)
+		d.enter(readAsked)
+		d.question, d.stale.replicas = q, 0
+		d.indexing.since = cmp.Or(d.indexing.since, c.asked)
+		c.reads = append(c.reads, d)
+	}
+	c.sendQuestion(&q, out)
+	return len(reads)
+}
+
+// fillQuestion returns the operations of the first reads that fit into one question. fromAll says that a
+// question before has failed, and that the results are short enough to ask every replica for them.
+func (c *Client) fillQuestion(reads []*reading, kind questionKind, brief bool) (ops [][]byte, fromAll bool) {
 	size, results, again, short := 0, 0, false, !brief
-	kind, maxOps, maxSize := reads[0].questionKind(), message.MaxReads, message.MaxRequest
+	maxOps, maxSize := message.MaxReads, message.MaxRequest
 	if kind.indexed {
 		maxOps, maxSize = maxOps-1, message.MaxIndexedBytes
 	}
@@ -64,64 +140,29 @@ func (c *Client) ask(reads []*reading, brief bool, out *ClientEffects) int {
 		if size += len(d.op); !brief {
 			results += c.downloads.cost(d)
 		}
-		if len(q.Ops) == maxOps || len(q.Ops) > 0 && (d.page || reads[0].page || size > maxSize || results > message.MaxResult) {
+		full := d.page || reads[0].page || size > maxSize || results > message.MaxResult
+		if len(ops) == maxOps || (len(ops) > 0 && full) {
 			break
 		}
 		again, short = again || d.again, short && !d.unsure && results == 0
-		q.Ops = append(q.Ops, d.op)
+		ops = append(ops, d.op)
 	}
-	source := c.chooseSource()
-	if again && short {
-		source = message.FullFromAll
-	}
-	if q.Full = source; brief {
-		source %= len(c.cfg.Members)
-		q.Full = message.BriefFrom + source
-	}
-	reads = reads[:len(q.Ops)]
-	if kind.indexed {
-		q.Ops = append(q.Ops, kind.point.Encode())
-	}
-	frame := q.Frame(c.cfg)
-	for i, d := range reads {
-		d.indexing.since = cmp.Or(d.indexing.since, c.asked)
-		d.enter(readAsked)
-		wait := c.p.Retry
-		if d.again {
-			wait += 2*c.p.Retry + min(c.now-d.asked, 2*c.p.Retry) // the order would not be quicker
-		}
-		expectsLong := d.page || c.downloads.long()
-		if expectsLong {
-			wait *= pageRetries
-		}
-		if c.reportsLoss && c.now < c.enteredAt { // a replica ignores reads until it has joined the new epoch
-			wait = min(wait, overdueFactor*c.p.Retry)
-		}
-		d.question = question{frame: frame, nonce: q.Nonce, index: i, source: source, answers: make([]*readVote, len(c.cfg.Members)),
-			expectsLong: expectsLong, asked: c.now, retryAt: c.now + wait}
-		d.first = c.chooseFirst(d)
-		c.reads = append(c.reads, d)
-	}
-	if reads[0].first.until != 0 { // a page has its question to itself
-		c.askFirst(reads[0], out)
-	} else {
-		out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: frame})
-	}
-	return len(reads)
+	return ops, again && short
 }
 
-// chooseSource returns the replica that is to send long results next: each in turn, but for those that
-// are quiet, have lied or were late. If all were late, the client's own link is slow.
-func (c *Client) chooseSource() int {
-	best := message.FullFromAll
-	for i := range c.cfg.Members {
-		switch id := (int(c.asked%message.MaxReads) + i) % len(c.cfg.Members); {
-		case c.isQuiet(id) || c.suspect[id]:
-		case !c.isAvoided(id):
-			return id
-		case best == message.FullFromAll || c.senders[id].avoid < c.senders[best].avoid:
-			best = id
-		}
+func (c *Client) expectsLong(d *reading) bool { return d.page || c.downloads.long() }
+
+// answerTicks returns how long a read waits for the answers to its next question.
+func (c *Client) answerTicks(d *reading) message.Ticks {
+	wait := c.p.Retry
+	if d.again {
+		wait += 2*c.p.Retry + min(c.now-d.asked, 2*c.p.Retry) // the order would not be quicker
 	}
-	return best
+	if c.expectsLong(d) {
+		wait *= pageRetries
+	}
+	if c.reportsLoss && c.now < c.enteredAt { // a replica ignores reads until it has joined the new epoch
+		wait = min(wait, overdueFactor*c.p.Retry)
+	}
+	return wait
 }

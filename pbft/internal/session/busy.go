@@ -41,9 +41,7 @@ func (c *Client) isHeld(d *reading) bool {
 
 // lacksOnlyResult reports whether f+1 answers to the present question vouch for the agreed digest.
 func (c *Client) lacksOnlyResult(d *reading) bool {
-	return d.after.members == c.cfg && d.hasVote(func(a *readVote) bool {
-		return a.Kind == message.ReadRows && a.Digest == d.agreed && d.vouching(a, d.after).Len() >= c.cfg.Size().Weak()
-	})
+	return d.hasVote(func(a *readVote) bool { return a.Kind == message.ReadRows && a.Digest == d.agreed && c.isVouchedFor(d, a) })
 }
 
 // foundBusy reports whether a question has failed because a correct replica had no time for it.
@@ -63,7 +61,7 @@ func (c *Client) retryIndexed(d *reading) {
 	switch v := c.countIndexed(d); {
 	case c.lacksOnlyResult(d) && !d.indexing.query: // whose next result may be another
 		if d.source != message.FullFromAll {
-			c.senders[d.source].avoid = max(c.senders[d.source].avoid, c.now+tardyTicks)
+			c.avoidSource(d)
 		}
 		c.backOff(d)
 	case c.foundBusy(d, v):

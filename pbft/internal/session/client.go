@@ -73,13 +73,15 @@ type Client struct {
 	enteredAt   message.Ticks // by then the members should all be in the epoch that it last followed them to
 
 	// Unordered reads (reading.go).
-	suspect []bool        // by replica: it contradicted f+1 others
-	unread  []*reading    // not sent yet; bounded by its callers
-	reads   []*reading    // under way, at most maxUnderWay and MaxReads
-	asked   uint64        // questions, each of up to MaxReads reads
-	readAt  message.Ticks // of the last
-	watch   watching
-	heard   []uint64 // by replica: the last question that it answered
+	unread []*reading    // not sent yet; bounded by its callers
+	reads  []*reading    // under way, at most maxUnderWay and MaxReads
+	asked  uint64        // questions, each of up to MaxReads reads
+	readAt message.Ticks // of the last
+	watch  watching
+	heard  []uint64 // by replica: the last question that it answered
+
+	roundsLate bool     // see endLateRounds
+	recency    *Recency // see ShareRecency
 
 	downloads downloads
 	abandoned []*abandoned // oldest first; their bytes count in the window, which bounds them
@@ -171,8 +173,8 @@ func (e *ClientEffects) Reset() {
 // time in milliseconds and eight random bytes.
 func NewClient(c *message.Config, p ClientParams, s auth.Signer, keyspace []byte, session message.SessionID) *Client {
 	return &Client{cfg: c, p: p, sign: s, keyspace: keyspace, session: session,
-		over: map[uint64]bool{}, suspect: make([]bool, len(c.Members)), heard: make([]uint64, len(c.Members)), tardy: make([]message.Ticks, len(c.Members)),
-		senders: make([]sender, len(c.Members)), downloads: downloads{open: map[uint64]download{}}, timing: newTiming(c)}
+		over: map[uint64]bool{}, heard: make([]uint64, len(c.Members)), tardy: make([]message.Ticks, len(c.Members)),
+		senders: make([]sender, len(c.Members)), downloads: downloads{open: map[uint64]download{}}, timing: newTiming(c), recency: new(Recency)}
 }
 
 // Submit queues an operation; Flush sends it, and whatever follows from what came in
@@ -199,6 +201,7 @@ func (c *Client) Pending() int {
 
 // FlushReads sends the reads that are queued, and leaves the other operations for Flush.
 func (c *Client) FlushReads(out *ClientEffects) {
+	c.endLateRounds(out)
 	c.startReads(out)
 	c.askNews(out)
 	if len(c.queue) == 0 {
@@ -212,13 +215,13 @@ func (c *Client) FlushReads(out *ClientEffects) {
 // tardyTicks is for how long a replica that did not send a result in time sends none.
 const tardyTicks = 100
 
-// next takes the next number. Numbers whose results a tardy replica would send are
+// next takes the next number. Numbers whose results a tardy or distant replica would send are
 // passed over, as if they were done.
 func (c *Client) next() {
 	c.number++
 	for range c.cfg.Members[1:] {
 		id := Designated(c.session, c.number, len(c.cfg.Members))
-		if c.tardy[id] <= c.now && !c.isSlow(id, c.timing.replies) || c.number+1 >= c.acked+64 {
+		if suitable := c.repliesPromptly(id) && !c.isFarForReplies(id); suitable || c.number+1 >= c.acked+64 {
 			return
 		}
 		c.end(c.number)
@@ -357,7 +360,7 @@ func (c *Client) Receive(from int, p *message.Reply, out *ClientEffects) {
 }
 
 func (c *Client) accuse(replica int, out *ClientEffects) {
-	c.suspect[replica] = true
+	c.timing.replicas[replica].suspect = true
 	out.Accused = append(out.Accused, Accusation{replica, message.ReasonReply})
 }
 
@@ -431,6 +434,7 @@ func (c *Client) complete(f *flight, p *message.Reply, result []byte, out *Clien
 			c.accuse(id, out)
 		}
 	}
+	c.recency.noteRequest(c.cfg, p.Seq)
 	c.recent = append(c.recent, decided{p.Number, p.Seq, p.Digest})
 	if len(c.recent) > 64 {
 		c.recent = c.recent[1:]

@@ -11,7 +11,7 @@ import (
 // An indexed read is etcd's ReadIndex for replicas that may lie. Under writes, q replicas are rarely at
 // the same revision, so a read that needed q equal answers would nearly always be ordered. Instead:
 //
-//  1. The client sends the read to all replicas. Each answers after its read barrier, and thereby claims
+//  1. The client sends the read to q replicas or more. Each answers after its read barrier, and thereby claims
 //     to have executed some slot.
 //  2. The horizon is the q-th smallest claim. Among the q replicas that claimed no more, one is correct and
 //     had executed every write that was acknowledged or read before. Any state from there on is recent enough.
@@ -198,7 +198,8 @@ func (c *Client) nextRound(d *reading) {
 		c.orderRead(d)
 		return
 	case v.refused >= c.cfg.Size().Weak() && !x.point.Long:
-		x.point.Long, x.long, d.page, d.long, d.again = true, true, true, true, x.query
+		d.useWorkers()
+		d.again = x.query
 	case x.query && c.now+(c.now-d.asked) > x.orderAt: // the next question would take as long as this one
 		c.orderRead(d)
 		return
@@ -206,6 +207,12 @@ func (c *Client) nextRound(d *reading) {
 		d.again = x.point.Long || x.rounds > 1
 	}
 	c.requeue(d)
+}
+
+// useWorkers makes the further questions of an indexed read long ones.
+func (d *reading) useWorkers() {
+	d.indexing.point.Long, d.indexing.long = true, true
+	d.page, d.long = true, true
 }
 
 // awaitWorkers gives an overdue long read the time of a second question, but keeps its nonce. The replicas are
@@ -234,36 +241,4 @@ func (c *Client) endEqualReads(d *reading, a *readVote, out *ClientEffects) {
 		out.Done = append(out.Done, other.done(slices.Clone(a.Result)))
 		return true
 	})
-}
-
-// questionKind is equal for reads that may share a question.
-type questionKind struct {
-	indexed bool
-	point   message.ReadPoint
-}
-
-func (d *reading) questionKind() questionKind { return questionKind{d.indexing.on, d.indexing.point} }
-
-// askByKind sends questions for all reads, and keeps the order of those that may share one.
-func (c *Client) askByKind(reads []*reading, brief bool, out *ClientEffects) {
-	for _, d := range reads {
-		if d.indexing.on && d.indexing.since != 0 {
-			c.aim(d)
-		}
-		d.indexing.point.RowDigests = d.indexing.point.Long && c.allOfferRowDigests()
-	}
-	for len(reads) > 0 {
-		var others []*reading
-		kind := reads[0].questionKind()
-		reads = slices.DeleteFunc(reads, func(d *reading) bool {
-			if d.questionKind() != kind {
-				others = append(others, d)
-			}
-			return d.questionKind() != kind
-		})
-		for len(reads) > 0 {
-			reads = reads[c.ask(reads, brief, out):]
-		}
-		reads = others
-	}
 }

@@ -14,15 +14,6 @@ type Horizon struct {
 	tooCostly bool // see reading
 }
 
-// firstRound is the f+1 replicas that a later page is asked of first.
-type firstRound struct {
-	replicas quorum.Set    // empty: all were asked at once
-	until    message.Ticks // then the others are asked too; 0: they have been
-}
-
-// avoidTicks is for how long a replica is not asked first after others had to answer for it.
-const avoidTicks = 5 * tardyTicks
-
 // ReadLaterPage is ReadPage for a page that continues a read at a fixed revision. after is
 // the Horizon in the Completion of the page before.
 //
@@ -49,78 +40,20 @@ func (c *Client) horizon(d *reading, a *readVote) Horizon {
 	return h
 }
 
-// chooseFirst returns the replica that sends the result and f others, or none if the read is
-// for all replicas.
-func (c *Client) chooseFirst(d *reading) (first firstRound) {
-	n, weak := len(c.cfg.Members), c.cfg.Size().Weak()
-	if !d.page || d.after.members != c.cfg || d.again || d.source == message.FullFromAll || weak == n {
-		return first
-	}
-	first.replicas.Add(d.source)
-	for i := 1; i < n && first.replicas.Len() < weak; i++ {
-		if id := (d.source + i) % n; !c.isQuiet(id) && !c.suspect[id] && !c.isAvoided(id) {
-			first.replicas.Add(id)
-		}
-	}
-	if first.replicas.Len() < weak {
-		return firstRound{}
-	}
-	first.until = c.now + c.p.Retry + min(c.downloads.usual, 2*c.p.Retry)
-	return first
-}
-
-// askFirst sends a question to the replicas of its first round.
-func (c *Client) askFirst(d *reading, out *ClientEffects) {
-	for id := range c.cfg.Members {
-		if d.first.replicas.Has(id) {
-			out.Sends = append(out.Sends, message.Send{To: id, Frame: d.frame})
-		} else {
-			c.heard[id]++ // it does not become quiet by questions that it never got
-		}
-	}
-}
-
-// askOthers ends the first round. It keeps the nonce, so the answers so far still count.
-func (c *Client) askOthers(d *reading, out *ClientEffects) {
-	d.first.until = 0
-	for id := range c.cfg.Members {
-		if !d.first.replicas.Has(id) {
-			out.Sends = append(out.Sends, message.Send{To: id, Frame: d.frame})
-		}
-	}
-}
-
-// decideLater looks for f+1 answers that can end a later page. It returns false if the page
-// is left to the rules for a quorum.
-func (c *Client) decideLater(d *reading, out *ClientEffects) bool {
-	if d.after.members != c.cfg {
-		return false
-	}
-	var most quorum.Set
-	answered := 0
-	for id, a := range d.answers {
-		if a == nil {
-			continue
-		}
-		if d.first.replicas.Has(id) {
-			answered++
-		}
-		same := d.vouching(a, d.after)
-		if same.Len() >= c.cfg.Size().Weak() {
-			c.acceptLater(d, a, same, out)
+// decideFromHorizon looks for f+1 answers that can end a read which has a horizon. It returns false if there are none.
+func (c *Client) decideFromHorizon(d *reading, out *ClientEffects) bool {
+	for _, a := range d.answers {
+		if a != nil && c.isVouchedFor(d, a) {
+			c.acceptFromHorizon(d, a, out)
 			return true
 		}
-		if same.Len() > most.Len() {
-			most = same
-		}
 	}
-	if d.first.until == 0 {
-		return false
-	}
-	if (most & d.first.replicas).Len() < answered {
-		c.askOthers(d, out)
-	}
-	return true
+	return false
+}
+
+// isVouchedFor reports whether f+1 replicas have given a's result from the read's horizon or later [I8].
+func (c *Client) isVouchedFor(d *reading, a *readVote) bool {
+	return d.after.members == c.cfg && d.vouching(a, d.after).Len() >= c.cfg.Size().Weak()
 }
 
 // vouching returns the replicas that have given a's result from a horizon or later. An
@@ -135,20 +68,15 @@ func (d *reading) vouching(a *readVote, after Horizon) (same quorum.Set) {
 	return same
 }
 
-// acceptLater ends a later page once the result that f+1 replicas vouch for has arrived.
-func (c *Client) acceptLater(d *reading, a *readVote, same quorum.Set, out *ClientEffects) {
-	d.agreed, d.version, d.horizon, d.first.until = a.Digest, c.reached(d, a), d.after, 0
+// acceptFromHorizon ends a read once the result that f+1 replicas vouch for has arrived.
+func (c *Client) acceptFromHorizon(d *reading, a *readVote, out *ClientEffects) {
+	d.agreed, d.version, d.horizon = a.Digest, c.reached(d, a), d.after
 	if !d.continues { // the pages that follow must not come from before this one
 		d.horizon = c.horizon(d, a)
 	}
-	for id := range c.cfg.Members {
-		arriving := id == d.source && d.answers[id] == nil // requeue judges that
-		if s := &c.senders[id]; d.first.replicas.Has(id) && !same.Has(id) && !arriving {
-			s.avoid = max(s.avoid, c.now+avoidTicks)
-		}
-	}
+	c.judgeFirstRound(d)
 	outvoted := d.source != message.FullFromAll && d.hasOtherResult(d.source)
-	if outvoted && !d.hasVote(func(b *readVote) bool { return b.Full && b.Digest == d.agreed }) {
+	if outvoted && !d.hasResult() {
 		c.judgeRead(d, d.agreed, out)
 		c.askAgain(d)
 		return

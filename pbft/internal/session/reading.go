@@ -27,6 +27,7 @@ type reading struct {
 	after     Horizon // see ReadLaterPage
 	continues bool    // after began as the horizon of the page before
 	indexing  indexing
+	stale     staleRead
 
 	// What its questions so far have shown.
 	again         bool // one has failed, so the next is for all replicas
@@ -69,7 +70,7 @@ type readVote struct {
 }
 
 // Read queues an operation that writes nothing; Flush sends it. It is asked of
-// all replicas without being ordered; if q of them do not give equal results,
+// the replicas without being ordered; if q of them do not give equal results,
 // not even when asked once more, it is ordered like any other. With exact they
 // must have read equal versions of the keyspace, not only equal rows. token
 // comes back in its Completion; op is at most MaxOperation bytes and must not
@@ -140,13 +141,21 @@ func (c *Client) requeue(d *reading) { c.requeueAs(d, readQueued) }
 
 func (c *Client) requeueAs(d *reading, next readState) {
 	if d.source != message.FullFromAll && d.state == readAwaitingResult && d.answers[d.source] == nil {
-		s := &c.senders[d.source]
-		s.avoid = max(s.avoid, c.now+tardyTicks)
+		c.avoidSource(d)
 	}
 	c.endRead(d)
 	d.enter(next)
 	d.unsure, d.queued = c.mayBeLong(d), c.now
 	c.unread = append(c.unread, d)
+}
+
+// avoidSource has others send long results, because the source of a read's question has not.
+func (c *Client) avoidSource(d *reading) {
+	s := &c.timing.replicas[d.source].standing
+	s.avoid = max(s.avoid, c.now+tardyTicks)
+	if d.first.replicas != 0 && d.answers[d.source] == nil {
+		s.silentUntil = c.now + avoidTicks
+	}
 }
 
 // mayBeLong reports whether anything suggests that a read's result is long.
@@ -192,9 +201,9 @@ func (c *Client) clockReads(out *ClientEffects) {
 		switch {
 		case over(d):
 			c.endRead(d)
+		case d.first.state == roundOpen:
+			c.roundsLate = c.roundsLate || c.now >= d.first.until
 		case d.frame != nil && c.mayBeOnItsWay(d, k, repeatFactor):
-		case d.first.until != 0 && c.now >= d.first.until:
-			c.askOthers(d, out)
 		case c.now < d.retryAt:
 		case c.answerArriving(d):
 			c.downloads.arriving(d.token)
@@ -229,6 +238,7 @@ func (c *Client) ReceiveRead(from int, a *message.ReadAnswer, out *ClientEffects
 		c.heard[from] = max(c.heard[from], n)
 		c.timeAnswer(from, n, a)
 		c.noteClaim(from, n, a)
+		c.recency.noteAnswer(c.cfg, from, a)
 	}
 	size := 0
 	slotRead, indexed := a.SlotRead()
@@ -318,7 +328,7 @@ func (c *Client) decideRead(d *reading, out *ClientEffects) {
 	if d.indexing.on {
 		c.lowerHorizon(d)
 	}
-	if c.decideLater(d, out) {
+	if c.decideFromHorizon(d, out) {
 		return
 	}
 	most, alike, open, refused := 0, 0, 0, 0
@@ -339,14 +349,19 @@ func (c *Client) decideRead(d *reading, out *ClientEffects) {
 		if votes >= c.cfg.Size().Quorum() {
 			d.agreed, d.version, d.horizon = a.Digest, c.reached(d, a), c.horizon(d, a)
 			c.downloads.contended = c.downloads.contended && !d.exact
+			c.judgeFirstRound(d)
 			c.acceptRead(d, out)
 			return
 		}
 		if rows >= c.cfg.Size().Quorum() && a.Digest == d.agreed { // the earlier version stands
+			c.judgeFirstRound(d)
 			c.acceptRead(d, out)
 			return
 		}
 		most, alike = max(most, votes), max(alike, rows)
+	}
+	if c.continueFirstRound(d, out) {
+		return
 	}
 	if d.indexing.on && c.continueIndexed(d) {
 		return

@@ -9,8 +9,7 @@ import (
 type sender struct {
 	claim  claim
 	inflow flow.Inflow
-	avoid  message.Ticks // until then others are asked for the results of reads
-	silent bool          // it owed a result, and has not replied since
+	silent bool // it owed a result, and has not replied since
 
 	rowDigests offer
 	stopwatch  stopwatch
@@ -34,7 +33,7 @@ func (c *Client) noteResult(replica int, result []byte) {
 
 // paceAnswer times an answer that a read needed from this very replica.
 func (c *Client) paceAnswer(from int, d *reading, size int) {
-	if from == d.source && size > message.ShortResult || d.first.replicas.Has(from) {
+	if from == d.source && size > message.ShortResult || d.page && d.first.replicas.Has(from) {
 		c.timing.answers[from].Delivered(uint64(c.now), size, uint64(c.now-d.asked))
 	}
 }
@@ -56,23 +55,17 @@ func (c *Client) isSlow(replica int, paces flow.Paces) bool {
 	return !c.fixedTimers && paces.Slow(replica, uint64(c.now), c.cfg.Size().Weak())
 }
 
-// isAvoided reports whether reads should depend on other replicas.
-func (c *Client) isAvoided(replica int) bool {
-	return c.senders[replica].avoid > c.now || c.isSlow(replica, c.timing.answers)
-}
-
 // resultArriving reports whether a result that a replica owes since some tick may be on its
 // way. The replica gets half the time to the deadline, so that others can step in. It gets
 // more only if they could do no better.
 func (c *Client) resultArriving(replica int, since, deadline message.Ticks) bool {
-	s := &c.senders[replica]
-	if !s.inflow.Expects(uint64(c.now), uint64(since), message.MaxResult) {
+	if !c.senders[replica].inflow.Expects(uint64(c.now), uint64(since), message.MaxResult) {
 		return false
 	}
 	if c.now < deadline && 2*(c.now-since) < deadline-since {
 		return true
 	}
-	s.avoid = c.now + trickleTicks
+	c.timing.replicas[replica].avoid = c.now + trickleTicks
 	return c.congested((c.now-since)/4) || c.now < deadline && (c.relayed || deadline-c.now <= c.downloads.usual)
 }
 

@@ -1,6 +1,8 @@
 package session
 
 import (
+	"slices"
+
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/pbft/internal/message"
 )
@@ -25,8 +27,8 @@ func (c *Client) Follow(next *message.Config) {
 	c.leaveWindow()
 	c.cfg = next
 	n := len(next.Members)
-	c.suspect, c.heard, c.tardy = make([]bool, n), make([]uint64, n), make([]message.Ticks, n)
-	c.senders, c.timing = make([]sender, n), newTiming(next)
+	c.heard, c.tardy = make([]uint64, n), make([]message.Ticks, n)
+	c.senders, c.timing, c.recency = make([]sender, n), newTiming(next), new(Recency)
 	c.least = 0 // the new members may be further away
 	c.enteredAt = c.now + 10*c.p.Retry
 	c.downloads.dropStray(func(strayAnswer) bool { return true })
@@ -41,6 +43,9 @@ func (c *Client) Follow(next *message.Config) {
 	for _, d := range c.reads {
 		d.answers, d.retryAt, d.frame, d.source = make([]*readVote, n), c.now, nil, message.FullFromAll
 		d.first, d.indexing.doubtful = firstRound{}, false
+	}
+	for _, d := range slices.Concat(c.reads, c.unread) {
+		d.stale.on, d.stale.replicas = false, 0
 	}
 	c.watch.said, c.watch.askAt = make([]uint64, n), c.now
 }

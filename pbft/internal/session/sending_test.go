@@ -134,7 +134,7 @@ func TestArrivingResultIsAwaitedForHalfTheTimeout(t *testing.T) {
 		t.Errorf("the others were asked after %d ticks", c.now)
 	}
 	for range 4 {
-		if c.asked++; c.chooseSource() == source {
+		if c.asked++; c.chooseSource(c.everyone()) == source {
 			t.Error("the replica that trickled is asked again")
 		}
 	}

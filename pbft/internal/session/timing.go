@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/quorum"
 )
 
 const (
@@ -28,6 +29,8 @@ type Timing struct {
 	repeatAt message.Ticks // until then that silence allows no further retransmission without a sign of loss
 	probeAt  message.Ticks // until then a read that was ordered on trial is awaited
 
+	disagreesUntil message.Ticks // see disagreementTicks
+
 	// See checkSilence.
 	repliedAt  message.Ticks // when a request was last answered
 	checkedAt  message.Ticks
@@ -35,6 +38,8 @@ type Timing struct {
 }
 
 type replicaTiming struct {
+	standing
+
 	peak    message.Ticks // the longest that a short answer has lately taken
 	holdsTo message.Ticks // from then on a lower sample replaces it
 	heardAt message.Ticks // its last answer to a read
@@ -74,11 +79,11 @@ func (t *Timing) noteExecuted(f *flight, now message.Ticks) {
 
 func (t *Timing) endSilence() { t.silentAt, t.repeatAt = 0, 0 }
 
-// timeQuestion starts the idle stopwatches for the question that was just asked.
-func (c *Client) timeQuestion() {
+// timeQuestion starts the idle stopwatches of the replicas that were just asked a question.
+func (c *Client) timeQuestion(asked quorum.Set) {
 	c.timing.silentAt = cmp.Or(c.timing.silentAt, c.now)
 	for id := range c.senders {
-		if w := &c.senders[id].stopwatch; w.question == 0 {
+		if w := &c.senders[id].stopwatch; w.question == 0 && asked.Has(id) {
 			*w = stopwatch{c.asked, c.now}
 		}
 	}
@@ -88,7 +93,7 @@ func (c *Client) timeQuestion() {
 // more. The time of a long result says more about its length than about the replica.
 func (c *Client) timeAnswer(from int, question uint64, a *message.ReadAnswer) {
 	r, w := &c.timing.replicas[from], &c.senders[from].stopwatch
-	r.heardAt = max(r.heardAt, c.now)
+	r.heardAt, r.silentUntil = max(r.heardAt, c.now), 0
 	if question < w.question {
 		return
 	}
