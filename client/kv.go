@@ -78,7 +78,15 @@ func (c *Client) read(ctx context.Context, raw []byte, exact bool) (kv.Result, e
 
 // result makes a call whose operation comes from encode.
 func (c *Client) result(ctx context.Context, k *conn.Call) (kv.Result, error) {
-	k.Checked = true
+	k.Checked, k.FanOut = true, k.FanOut || c.part.fanOut
+	if k.MaxAge > 0 {
+		stale := *k // a Call is used once
+		if result, done, err := c.askStale(ctx, &stale); done {
+			k.Horizon = stale.Horizon
+			return result, err
+		}
+		k.MaxAge = 0
+	}
 	mark := c.conn.Fresh.Mark()
 	out := c.conn.Do(ctx, k)
 	if out.Err != nil {
@@ -134,17 +142,7 @@ func (c *Client) Put(ctx context.Context, op kv.Put) (kv.PutReply, int64, error)
 
 // Get reads one key; ok is false if it does not exist.
 func (c *Client) Get(ctx context.Context, key []byte) (pair kv.KV, ok bool, err error) {
-	reply, _, err := replyOf[kv.RangeReply](follow(c, func(c *Client) (kv.Result, error) {
-		op, err := c.encode(ctx, kv.Range{Interval: kv.Interval{Key: key}})
-		if err != nil {
-			return kv.Result{}, err
-		}
-		return c.read(ctx, op, false)
-	}))
-	if err != nil || len(reply.KVs) == 0 {
-		return pair, false, err
-	}
-	return reply.KVs[0], true, nil
+	return c.GetStale(ctx, key, 0)
 }
 
 // Range reads keys. It returns the store's revision, which is not the one read

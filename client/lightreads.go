@@ -28,10 +28,10 @@ func (c *Client) readLightly(ctx context.Context, op kv.Op, k *conn.Call) (resul
 }
 
 // scanShard is Execute for a kv.Range or kv.Barrier that goes to every shard of a table. See kv.Scan.
-func (c *Client) scanShard(ctx context.Context, op kv.Op) (kv.Result, error) {
-	result, err := c.scanOnce(ctx, kv.Scan{Op: op})
+func (c *Client) scanShard(ctx context.Context, op kv.Op, maxAge time.Duration) (kv.Result, error) {
+	result, err := c.scanOnce(ctx, kv.Scan{Op: op}, maxAge)
 	if locked, ok := result.Reply.(kv.ScanReply); ok {
-		result, err = c.scanOnce(ctx, kv.Scan{Op: op, Ticket: locked.Ticket})
+		result, err = c.scanOnce(ctx, kv.Scan{Op: op, Ticket: locked.Ticket}, 0)
 	}
 	if errors.Is(err, kv.CodeMalformed) {
 		return c.Execute(ctx, op)
@@ -39,7 +39,7 @@ func (c *Client) scanShard(ctx context.Context, op kv.Op) (kv.Result, error) {
 	return result, err
 }
 
-func (c *Client) scanOnce(ctx context.Context, op kv.Scan) (kv.Result, error) {
+func (c *Client) scanOnce(ctx context.Context, op kv.Scan, maxAge time.Duration) (kv.Result, error) {
 	_, short := op.Op.(kv.Barrier)
-	return c.readLightly(ctx, op, &conn.Call{Read: true, Exact: true, Short: short, Indexed: true})
+	return c.readLightly(ctx, op, &conn.Call{Read: true, Exact: true, Short: short, Indexed: true, MaxAge: maxAge})
 }

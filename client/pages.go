@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/memory"
@@ -18,7 +19,12 @@ import (
 //
 // With op.NoCount, it ends at the limit, and reads descending keys page by page too.
 func (c *Client) Pages(ctx context.Context, op kv.Range, yield func(page kv.RangeReply, revision int64) error) error {
-	p, now := &pager{c: c}, int64(0)
+	return (&pager{c: c}).all(ctx, op, yield)
+}
+
+// all is Pages.
+func (p *pager) all(ctx context.Context, op kv.Range, yield pageSink) error {
+	var now int64
 	if op.Revision > 0 && len(op.End) > 0 && len(op.Key) > 0 {
 		// A short read finds the store's revision and the horizon, so that only f+1 replicas read the values.
 		_, revision, err := p.readRange(ctx, kv.Range{Interval: kv.Interval{Key: op.Key}, CountOnly: true}, true, false)
@@ -42,6 +48,8 @@ type pager struct {
 	c       *Client
 	horizon pbft.Horizon // zero: the next page needs a quorum
 	of      []byte       // the keyspace that gave it; that of a route changes with a split
+
+	maxAge time.Duration // if positive, the first page is a stale read
 }
 
 // readPage reads a single page from a quorum.
@@ -75,9 +83,10 @@ func (p *pager) readFrom(ctx context.Context, c *Client, op kv.Op, long bool) (k
 }
 
 func (p *pager) call(ctx context.Context, c *Client, k *conn.Call) (kv.Result, error) {
+	k.MaxAge = p.maxAge
 	result, err := c.result(c.Soon(ctx), k)
 	if err == nil {
-		p.horizon, p.of = k.Horizon, c.conn.Name
+		p.horizon, p.of, p.maxAge = k.Horizon, c.conn.Name, 0
 	}
 	return result, err
 }

@@ -21,6 +21,8 @@ type tablePart struct {
 	point shard.Point
 	node  *shardNode
 	mode  shardMode
+
+	fanOut bool // its caller calls other shards at the same time
 }
 
 // shardMode says how the client of a shard sends its operations.
@@ -72,8 +74,15 @@ func (p *tablePart) wraps() bool {
 
 // shardClient returns the client of one of a table's shards. It acts for c's user.
 func (c *Client) shardClient(t *Table, n *shardNode, mode shardMode) *Client {
-	s := c.bind(conn.Binding{Keyspace: n.keyspace, Shard: mode == withHeader})
+	s := c.bind(conn.Binding{Keyspace: n.keyspace})
 	s.as, s.part = c.as, tablePart{table: t, node: n, mode: mode}
+	return s
+}
+
+// oneOfMany is shardClient for a caller that calls other shards at the same time.
+func (t *Table) oneOfMany(n *shardNode, mode shardMode) *Client {
+	s := t.home.shardClient(t, n, mode)
+	s.part.fanOut = true
 	return s
 }
 
@@ -268,7 +277,7 @@ func (w *shardWalk) visit(n *shardNode, turns chan struct{}) []error {
 	inTurn := func(mode shardMode, do func(*Client) error) error {
 		turns <- struct{}{}
 		defer func() { <-turns }()
-		return do(w.table.home.shardClient(w.table, n, mode))
+		return do(w.table.oneOfMany(n, mode))
 	}
 	if n.children.Load() == nil {
 		if err := inTurn(w.mode, w.leaf); !isSplit(err) || Unknown(err) {

@@ -98,7 +98,7 @@ var errLocked = errors.New("the shard has a write lock")
 // the time for which readers may stop writers. Before protocol version 4 it fails with kv.CodeMalformed.
 func (t *Table) unlockedRevisions(ctx context.Context) (shardRevisions, error) {
 	revisions, err := t.readTwice(func(c *Client) (int64, error) {
-		result, err := c.scanOnce(ctx, kv.Scan{Op: kv.Barrier{Keys: allKeys}})
+		result, err := c.scanOnce(ctx, kv.Scan{Op: kv.Barrier{Keys: allKeys}}, 0)
 		if _, locked := result.Reply.(kv.ScanReply); locked {
 			return 0, errLocked
 		}

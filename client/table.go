@@ -103,7 +103,7 @@ func (t *Table) Route(keys kv.Interval) (*Client, error) {
 	}
 	c := t.route(keys.Key)
 	// Client.Secret depends on the keyspace's name, which must not change with a split.
-	c.conn = c.conn.Router.Bind(conn.Binding{Keyspace: t.tree.Load().roots[c.part.point.Root].keyspace, Shard: true})
+	c.conn = c.conn.Router.Bind(conn.Binding{Keyspace: t.tree.Load().roots[c.part.point.Root].keyspace})
 	return c, nil
 }
 
@@ -178,7 +178,7 @@ func (t *Table) dispatch(ctx context.Context, op kv.Op, send func(*Client) (kv.R
 		if t.layout.inOneRoute(op.Interval) {
 			return send(t.route(op.Key))
 		}
-		reply, err := t.firstPage(ctx, op)
+		reply, err := t.firstPage(ctx, op, 0)
 		return kv.Result{Reply: reply}, err
 	case kv.DeleteRange:
 		if t.layout.inOneRoute(op.Interval) {

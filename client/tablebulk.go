@@ -64,10 +64,10 @@ func (b *bulkPut) sendTo(ctx context.Context, c *Client, puts []int) {
 	for _, i := range puts {
 		var raw []byte
 		if raw, b.errs[i] = c.encode(ctx, b.ops[i]); b.errs[i] == nil {
-			calls, sent = append(calls, &conn.Call{Op: raw, Checked: true, Effect: effectOfAnswer}), append(sent, i)
+			calls, sent = append(calls, &conn.Call{Op: raw, Checked: true, FanOut: true, Effect: effectOfAnswer}), append(sent, i)
 		}
 	}
-	session := c.conn.Router.Bind(conn.Binding{Keyspace: string(c.conn.Name), Shard: true, Bulk: true})
+	session := c.conn.Router.Bind(conn.Binding{Keyspace: string(c.conn.Name), Bulk: true})
 	mark, revision := session.Fresh.Mark(), int64(0)
 	explained := map[string]error{} // by refusal, because an explanation may take several reads
 	for at, out := range session.DoAll(ctx, calls) {

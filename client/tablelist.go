@@ -52,7 +52,7 @@ func (t *Table) Page(ctx context.Context, op kv.Range, cursor string) (page Tabl
 		page.RangeReply, page.Revision, err = route.Range(ctx, op)
 		return page.Revision, err
 	}, func(given tableCursor) (at shardRevisions, err error) {
-		page.RangeReply, at, err = t.mergedPage(ctx, op, given)
+		page.RangeReply, at, err = t.mergedPage(ctx, op, given, 0)
 		return at, err
 	})
 	return page, err

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tagma-db/tagma/kv"
 )
@@ -60,7 +61,8 @@ type tableMerge struct {
 	scans []*shardScan // by their first key; only the first may not know its own
 	// onePage ends the merge at the size of an answer. It reads no Parts, so every scan knows its first key.
 	onePage bool
-	shards  int // that are merged; 0: all that are known of the table, which become more as the merge finds splits
+	maxAge  time.Duration // of one page; see Table.RangeStale
+	shards  int           // that are merged; 0: all that are known of the table, which become more as the merge finds splits
 
 	received, sent int64        // pairs
 	sentBytes      int          // of keys and values
@@ -109,7 +111,7 @@ func (t *Table) scanRevisions(ctx context.Context, op kv.Range, given tableCurso
 func (t *Table) merge(ctx context.Context, op kv.Range, at shardRevisions, yield func(kv.RangeReply) error) error {
 	var scans []*shardScan
 	for n, revision := range at {
-		scans = append(scans, &shardScan{pager: pager{c: t.home.shardClient(t, n, withHeader)}, revision: revision, rest: &op.Interval})
+		scans = append(scans, &shardScan{pager: pager{c: t.oneOfMany(n, withHeader)}, revision: revision, rest: &op.Interval})
 	}
 	return t.mergeScans(ctx, op, scans, yield)
 }
@@ -117,7 +119,7 @@ func (t *Table) merge(ctx context.Context, op kv.Range, at shardRevisions, yield
 // settledRevision returns a revision that has every acknowledged write to some keys. That of a
 // transaction across keyspaces may still be a lock, which a read at a revision would ignore.
 func (c *Client) settledRevision(ctx context.Context, keys kv.Interval) (int64, error) {
-	result, err := c.scanShard(c.Soon(ctx), kv.Barrier{Keys: keys})
+	result, err := c.scanShard(c.Soon(ctx), kv.Barrier{Keys: keys}, 0)
 	if errors.Is(err, kv.CodeMalformed) { // there are no locks before protocol version 3
 		return c.currentRevision(ctx)
 	}
@@ -227,7 +229,7 @@ func (m *tableMerge) refill(ctx context.Context, n int) error {
 		switch page := <-s.next; {
 		case isSplit(page.err):
 			for _, n := range s.pager.c.part.node.children.Load() {
-				child := &shardScan{pager: pager{c: s.pager.c.shardClient(m.table, n, withHeader)}, revision: s.revision, rest: s.rest}
+				child := &shardScan{pager: pager{c: m.table.oneOfMany(n, withHeader)}, revision: s.revision, rest: s.rest}
 				m.request(ctx, child)
 				empty = append(empty, child)
 			}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/tagma-db/tagma/kv"
 )
@@ -21,13 +22,13 @@ const (
 
 // mergedPage returns one page in key order, of the same bounded size as a keyspace's. It reads
 // at a cursor or, if that is nil, at the present, and returns the revisions that it has read.
-func (t *Table) mergedPage(ctx context.Context, op kv.Range, given tableCursor) (page kv.RangeReply, at shardRevisions, err error) {
+func (t *Table) mergedPage(ctx context.Context, op kv.Range, given tableCursor, maxAge time.Duration) (page kv.RangeReply, at shardRevisions, err error) {
 	if err := t.checkScan(op); err != nil {
 		return page, nil, err
 	}
 	op.Part, op.Limit = false, cmp.Or(max(op.Limit, 0), tablePageKeys)
 	for range tablePageAttempts {
-		m := tableMerge{table: t, op: op, onePage: true, turns: make(chan struct{}, shardReads)}
+		m := tableMerge{table: t, op: op, onePage: true, maxAge: maxAge, turns: make(chan struct{}, shardReads)}
 		if page, at, err = m.open(ctx, given); err != nil {
 			break
 		}
@@ -35,6 +36,7 @@ func (t *Table) mergedPage(ctx context.Context, op kv.Range, given tableCursor) 
 		if err = m.fillPage(ctx, &page); given != nil || !errors.Is(err, kv.CodeCompacted) && !isGone(err) {
 			break
 		}
+		maxAge = 0
 	}
 	return page, at, err
 }
@@ -49,11 +51,11 @@ func (m *tableMerge) open(ctx context.Context, given tableCursor) (page kv.Range
 	errs := shardWalk{table: m.table, limit: int(atOnce), leaf: func(c *Client) error {
 		op, room := m.op, m.shardBytes()
 		op.Limit = m.fitting(m.share(), room)
-		reply, revision, err := c.shardPage(ctx, op, given)
+		reply, revision, err := c.shardPage(ctx, op, given, m.maxAge)
 		if err != nil {
 			return err
 		}
-		s := &shardScan{pager: pager{c: c}, revision: revision}
+		s := &shardScan{pager: pager{c: c, maxAge: m.maxAge}, revision: revision}
 		first := m.trim(op.Interval, reply, room)
 		mu.Lock()
 		defer mu.Unlock()
@@ -86,9 +88,9 @@ func (m *tableMerge) fillPage(ctx context.Context, page *kv.RangeReply) error {
 }
 
 // shardPage is a shard's first answer for a page.
-func (c *Client) shardPage(ctx context.Context, op kv.Range, given tableCursor) (page kv.RangeReply, _ int64, err error) {
+func (c *Client) shardPage(ctx context.Context, op kv.Range, given tableCursor, maxAge time.Duration) (page kv.RangeReply, _ int64, err error) {
 	if given == nil {
-		return replyOf[kv.RangeReply](c.scanShard(ctx, op))
+		return replyOf[kv.RangeReply](c.scanShard(ctx, op, maxAge))
 	}
 	if op.Revision, err = given.revisionOf(ctx, c); err != nil {
 		return page, 0, err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/tagma-db/tagma/kv"
 )
@@ -83,9 +84,9 @@ func (t *Table) arranged(ctx context.Context, op kv.Range, at shardRevisions, so
 }
 
 // firstPage is Range across routes.
-func (t *Table) firstPage(ctx context.Context, op kv.Range) (kv.RangeReply, error) {
+func (t *Table) firstPage(ctx context.Context, op kv.Range, maxAge time.Duration) (kv.RangeReply, error) {
 	if streams(op) {
-		page, _, err := t.mergedPage(ctx, op, nil)
+		page, _, err := t.mergedPage(ctx, op, nil, maxAge)
 		return page, err
 	}
 	at, err := t.scanRevisions(ctx, op, nil)

@@ -47,6 +47,7 @@ type attemptPart struct {
 	raw      []byte
 	doubtful bool // see txnState.doubts
 	ticket   uint64
+	follows  bool // it is not the first, and so does not stand for the caller; see conn.Call.FanOut
 
 	sent     bool
 	heldBack bool // it was sent only after another had been accepted
@@ -64,7 +65,7 @@ func newAttempt(ctx context.Context, x *plan) (*attempt, error) {
 	m := twophase.Manifest{Client: c.conn.Router.Signer.Public(), Nonce: [2]uint64{rand.Uint64(), rand.Uint64()},
 		Deadline: time.Now().Add(prepareTime).UnixMilli() + c.txns.skewMillis.Load()}
 	for i, s := range shares {
-		a.parts[i] = attemptPart{share: s, doubtful: c.txns.doubts(s), ticket: x.turns.ticket()}
+		a.parts[i] = attemptPart{share: s, doubtful: c.txns.doubts(s), ticket: x.turns.ticket(), follows: i > 0}
 		m.Parts = append(m.Parts, twophase.Member{Keyspace: s.keyspace(), Digest: sha256.Sum256(s.op.Encode())})
 	}
 	first := a.chooseCoordinator(x.turns)
@@ -118,6 +119,7 @@ func (a *attempt) run(ctx context.Context, end time.Time) (succeeded bool, _ err
 	}
 	switch outcome, _ := a.cancel(ctx, end); {
 	case outcome.Committed:
+		a.coordinator.c.conn.Router.DiscardHorizons() // the slot of a part is not known
 		return outcome.Succeeded, nil
 	case outcome.Aborted:
 		return false, failed.refusal(ctx, late)
@@ -165,7 +167,7 @@ func (a *attempt) prepare(ctx context.Context, chosen func(*attemptPart) bool) (
 // send has a part prepared, and notes which keyspace should get its part first from now on.
 func (p *attemptPart) send(ctx context.Context) (kv.PrepareReply, error) {
 	slow := &p.c.txns.slow
-	result, err := p.c.result(ctx, &conn.Call{Op: p.raw})
+	result, err := p.c.result(ctx, &conn.Call{Op: p.raw, FanOut: p.follows})
 	switch refusal, refused := result.Reply.(kv.RefusalReply); {
 	case refusal.Silent != "":
 		slow.add(refusal.Silent)

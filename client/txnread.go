@@ -75,7 +75,7 @@ func (p *plan) readRound(ctx context.Context, reader *readtxn.Reader) ([]kv.Resu
 	for i, s := range p.shares {
 		reading.Go(func() {
 			op := reader.Op(i)
-			results[i], errs[i] = s.c.readLightly(ctx, op, &conn.Call{Read: true, Exact: op.Since == 0, Short: op.Since != 0})
+			results[i], errs[i] = s.c.readLightly(ctx, op, &conn.Call{Read: true, Exact: op.Since == 0, Short: op.Since != 0, FanOut: i > 0})
 			if errs[i] != nil && !errors.Is(errs[i], kv.CodeMalformed) {
 				errs[i] = (&attemptPart{share: s, err: errs[i]}).refusal(ctx, false)
 			}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -217,10 +218,11 @@ const readsAtOnce = 128
 // fetch reads the present pairs of some keys.
 func (tx *Tx) fetch(keys []string) ([]kv.KV, error) {
 	pairs, errs := make([]kv.KV, len(keys)), make([]error, len(keys))
+	ctx := fanout.With(tx.ctx, len(keys))
 	for from := 0; from < len(keys); from += readsAtOnce {
 		var reading sync.WaitGroup
 		for i := from; i < min(from+readsAtOnce, len(keys)); i++ {
-			reading.Go(func() { pairs[i], _, errs[i] = tx.store.Get(tx.ctx, []byte(keys[i])) })
+			reading.Go(func() { pairs[i], _, errs[i] = tx.store.Get(ctx, []byte(keys[i])) })
 		}
 		reading.Wait()
 		if err := cmp.Or(errs[from:]...); err != nil {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/base/input"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
@@ -118,7 +119,7 @@ func (x *v1) batch() error {
 			writes = append(writes, item)
 		}
 	}
-	ctx, cancel := context.WithTimeout(x.r.Context(), batchTimeout)
+	ctx, cancel := context.WithTimeout(fanout.With(x.r.Context(), len(writes)+len(reads)), batchTimeout)
 	defer cancel()
 	held := memory.NewHold(ctx)
 	if err := held.Set(len(writes) * batchWriteBytes); err != nil {

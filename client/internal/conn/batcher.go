@@ -2,78 +2,224 @@ package conn
 
 import "time"
 
+// A request or a Read costs the replicas about the same however many operations it holds, and so does a TLS write
+// however many frames it holds. Callers that are answered together tend to return together, but in a table each
+// returns to another shard, and in a large cluster to another group. So one batcher decides for all sessions:
+//
+//  1. An answer starts a linger. Calls that arrive at any other time are sent at once.
+//  2. The linger lasts until 15/16 of the answered callers have returned. A single caller thus never waits.
+//  3. If several sessions are busy, their answers arrive one after the other. The linger then also lasts until 7/8
+//     of the callers are queued, counting those whose answers are about to arrive.
+//  4. Each caller adds 0.1 ms to its limit, up to 25 ms. It ignores a group that is much slower than another, and
+//     calls that are overdue.
+//
+// For example, 64 callers read from 64 shards. The first answers start a linger, the others follow within 2 ms, and
+// when 60 callers are back their reads leave together. Without it, each read would leave by itself.
+//
+// Reads and writes linger separately, because reads are answered sooner. Renewals of leases take no part.
+
 const (
 	lingerPerCall = 100 * time.Microsecond // time allowed for each answered caller to return
 	shortLinger   = 5 * time.Millisecond   // the limit for callers that do not return together, and for reads beside writes
 	maxLinger     = 25 * time.Millisecond
-	fullBatch     = 256 // operations that are worth a request of their own
+
+	// Overloaded replicas spread their answers over a longer time, and smaller requests would add to their load.
+	// While all busy sessions find them overloaded, these limits apply to rule 3.
+	overloadLingerPerCall = time.Millisecond
+	maxOverloadLinger     = 250 * time.Millisecond
+
+	fullSession = 256 // queued calls that one session sends whatever the batcher says
+	fullBatch   = 512 // likewise, over all sessions, unless the replicas are overloaded
+
+	wholeCaller = 16 // the unit of linger.expected
 )
 
-// batcher decides when queued operations are sent.
-//
-// A request costs the replicas about the same however many operations it holds,
-// and callers that are answered together tend to return together. After an
-// answer the batcher therefore lingers until 15/16 of those callers have returned,
-// a batch is full, or the linger time is over. A single caller never waits.
-//
-// Callers behind a gateway return slowly, so the linger can be longer for them. Waiting is of
-// no use if calls arrive whether or not others were answered. The longer linger therefore
-// counts only the answered calls in excess of those that arrived since the last linger, and exceeds
-// shortLinger by at most the time since then, which under load is one latency.
-type batcher struct {
-	expected int // calls still to wait for; 0: no linger is running
+type callKind uint8
 
-	began    time.Time     // of the linger
-	answers  int           // calls that have ended since then
-	ended    time.Time     // of the previous linger
-	early    int           // calls that arrived between ended and began
-	duration time.Duration // of the linger, unless the callers return sooner
+const (
+	readCall callKind = iota
+	writeCall
+	callKinds
+)
+
+// batcher decides when queued calls are sent. The zero value sends them at once.
+type batcher [callKinds]linger
+
+// linger holds back the calls of one kind.
+type linger struct {
+	took  time.Duration // for the last call of its kind that counted
+	ended time.Time     // of the previous linger
+	early int           // calls that have arrived between ended and began
+
+	callers    int // that were answered since it began; 0: it is not running
+	expected   int // callers still to wait for, in sixteenths
+	began      time.Time
+	answeredAt time.Time     // of the last of those callers
+	until      time.Time     // it is over after that, even if nobody has looked
+	group      time.Duration // the latency of the quickest group that has answered them
+	landing    time.Duration // the limit of rule 3; 0: that does not apply
 }
 
-// answered records that n calls have ended. The limits of a running linger count from its start.
-func (b *batcher) answered(now time.Time, n int) {
-	if n == 0 {
-		return
-	}
-	if b.expected == 0 {
-		b.began, b.answers = now, 0
-	}
-	b.answers += n
-	b.expected += n * 15 / 16
-	short := min(time.Duration(b.answers)*lingerPerCall, shortLinger)
-	long := min(time.Duration(b.answers-b.early)*2*lingerPerCall, shortLinger+min(b.began.Sub(b.ended), maxLinger-shortLinger))
-	if b.duration = max(short, long); b.expected == 0 {
-		b.end(now)
+// sessionLoad is one session's calls of one kind.
+type sessionLoad struct {
+	queued, inFlight int
+	age              time.Duration // for which it has had calls in flight
+	group            time.Duration // the latency of its group
+	queueing         time.Duration // how much of its latency is due to load and not to distance
+}
+
+// isMuchSlower compares two latencies.
+func isMuchSlower(a, b time.Duration) bool { return a > 2*b+shortLinger }
+
+// answered records that a group with some latency has answered a caller.
+func (b *batcher) answered(now time.Time, kind callKind, took, group time.Duration) {
+	for i := range b {
+		if b[i].answered(now, group) && callKind(i) == kind {
+			b[i].took = took
+		}
 	}
 }
 
-// arrived records n new calls.
-func (b *batcher) arrived(now time.Time, n int) {
+// arrived records so many new calls for a group.
+func (b *batcher) arrived(now time.Time, calls int, group time.Duration) {
+	for i := range b {
+		l := &b[i]
+		l.review(now, group)
+		if l.callers == 0 {
+			l.early += calls
+		} else {
+			l.expected = max(l.expected-calls*wholeCaller, 0)
+		}
+	}
+}
+
+// hold returns how much longer the queued calls of each kind wait; 0 means that they are sent now.
+func (b *batcher) hold(now time.Time, sessions *[callKinds][]sessionLoad) (wait [callKinds]time.Duration) {
+	wait[writeCall] = b[writeCall].hold(now, sessions[writeCall], maxOverloadLinger)
+	readLimit := maxLinger
+	if wait[writeCall] > 0 {
+		readLimit = shortLinger
+	}
+	wait[readCall] = b[readCall].hold(now, sessions[readCall], readLimit)
+	return wait
+}
+
+// review ends a linger that is over, or that is for much slower groups than one which is now in use.
+func (l *linger) review(now time.Time, group time.Duration) {
 	switch {
-	case b.expected == 0:
-		b.early += n
-	case n < b.expected:
-		b.expected -= n
-	default:
-		b.end(now)
+	case l.callers == 0:
+	case now.After(l.until):
+		l.end(l.until)
+	case isMuchSlower(l.group, group):
+		l.end(now)
 	}
 }
 
-// linger returns how much longer to hold the queued writes, and whether reads wait with them.
-// 0 means send now.
-func (b *batcher) linger(now time.Time, writes int) (wait time.Duration, reads bool) {
-	if b.expected == 0 {
-		return 0, false
+func (l *linger) end(now time.Time) { *l = linger{took: l.took, ended: now} }
+
+// answered reports whether the caller counts.
+func (l *linger) answered(now time.Time, group time.Duration) bool {
+	l.review(now, group)
+	if l.callers == 0 {
+		l.began, l.group = now, group
 	}
-	switch elapsed := now.Sub(b.began); {
-	case elapsed >= b.duration || writes >= fullBatch:
-	case elapsed < shortLinger:
-		return min(b.duration, shortLinger) - elapsed, true
-	default:
-		return b.duration - elapsed, writes == 0
+	if isMuchSlower(group, l.group) {
+		return false
 	}
-	b.end(now)
-	return 0, false
+	l.callers++
+	l.expected += wholeCaller - 1
+	l.answeredAt, l.group = now, min(l.group, group)
+	l.extend(l.began.Add(l.returnTime()))
+	return true
 }
 
-func (b *batcher) end(now time.Time) { *b = batcher{ended: now} }
+func (l *linger) extend(until time.Time) {
+	if until.After(l.until) {
+		l.until = until
+	}
+}
+
+// returnTime is the limit of rule 2.
+//
+// Callers behind a gateway return slowly, so it can be longer for them. Waiting is of no use if calls arrive
+// whether or not others were answered. The longer limit therefore counts only the answered callers in excess of the calls
+// that have arrived since the last linger, and exceeds shortLinger by at most the time since then, which under load is one latency.
+func (l *linger) returnTime() time.Duration {
+	short := min(time.Duration(l.callers)*lingerPerCall, shortLinger)
+	long := min(time.Duration(l.callers-l.early)*2*lingerPerCall, shortLinger+min(l.began.Sub(l.ended), maxLinger-shortLinger))
+	return max(short, long)
+}
+
+// hold returns how much longer the queued calls wait, within a limit on the whole linger. It is 0 if there are none.
+func (l *linger) hold(now time.Time, sessions []sessionLoad, limit time.Duration) time.Duration {
+	if l.callers == 0 {
+		return 0
+	}
+	load := l.sum(sessions)
+	lasts := l.landingTime(now, load)
+	if l.expected >= wholeCaller && load.queued < fullBatch {
+		lasts = max(lasts, l.returnTime())
+	}
+	end := l.began.Add(min(lasts, limit))
+	l.extend(end)
+	switch {
+	case !load.waiting:
+		return 0
+	case end.After(now):
+		return end.Sub(now)
+	}
+	l.end(now)
+	return 0
+}
+
+// totalLoad sums up the sessions that a linger does not ignore.
+type totalLoad struct {
+	waiting          bool // any session has queued calls, even one that is ignored
+	sessions         int
+	queued, inFlight int
+	due              int           // calls in flight whose answers may arrive within the limit
+	limit            time.Duration // for rule 3
+}
+
+func (l *linger) sum(sessions []sessionLoad) (t totalLoad) {
+	counts := func(s sessionLoad) bool { return !isMuchSlower(s.group, l.group) && !isMuchSlower(s.age, l.took) }
+	queueing := maxOverloadLinger
+	for _, s := range sessions {
+		t.waiting = t.waiting || s.queued > 0
+		if counts(s) {
+			t.sessions++
+			t.queued += s.queued
+			t.inFlight += s.inFlight
+			queueing = min(queueing, s.queueing)
+		}
+	}
+	callers := time.Duration(t.queued + t.inFlight + l.expected/wholeCaller)
+	if t.queued < fullBatch {
+		t.limit = min(callers*lingerPerCall, maxLinger)
+	}
+	if 2*queueing > maxLinger {
+		t.limit = max(t.limit, min(callers*overloadLingerPerCall, 2*queueing, maxOverloadLinger))
+	}
+	for _, s := range sessions {
+		if counts(s) && s.age+t.limit >= l.took {
+			t.due += s.inFlight
+		}
+	}
+	return t
+}
+
+// landingTime returns how long the linger lasts by rule 3.
+func (l *linger) landingTime(now time.Time, load totalLoad) time.Duration {
+	if load.sessions > 1 {
+		l.landing = load.limit
+	}
+	short := func(coming int) bool { return load.queued < (load.queued+coming)*7/8 }
+	returned := l.answeredAt.Add(l.returnTime())
+	switch {
+	case short(load.due):
+		return l.landing
+	case short(load.due+l.expected/wholeCaller) && now.Before(returned):
+		return min(l.landing, returned.Sub(l.began))
+	}
+	return 0
+}

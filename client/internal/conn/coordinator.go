@@ -84,9 +84,12 @@ func (l *loop) transmit(s pbft.Send) {
 			if s.To != pbft.ToAll && s.To != seat {
 				continue
 			}
-			queued := l.r.sends.Offer(link, s.Frame.Raw())
-			if !queued && link.Connected() { // its queue is full; noteReconnects covers the other case
+			switch p := l.m.Peers[seat]; {
+			case l.r.sends.Offer(link, s.Frame.Raw()):
+			case link.Connected(): // its queue is full; noteReconnects covers a link that is down
 				l.noteLoss(seat)
+			case p.onFirstAttempt():
+				l.r.early.add(p, s.Frame.Raw())
 			}
 		}
 	}

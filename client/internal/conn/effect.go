@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tagma-db/tagma/internal/base/failpoint"
+	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 )
 
@@ -15,7 +16,12 @@ func (s *Keyspace) send(ctx context.Context, calls ...*Call) error {
 	}
 	stalled := s.Router.stalls.total()
 	deadline, limit := s.Router.deadlines(ctx)
+	fanOut := fanout.Has(ctx)
 	for _, k := range calls {
+		k.FanOut = k.FanOut || fanOut
+		if k.MaxAge > 0 {
+			k.began = s.Router.instant()
+		}
 		k.stalled, k.deadline, k.limit, k.done = stalled, deadline, limit, make(chan Outcome, 1)
 		if k.mayWrite() && !k.Transient {
 			k.request = outcome.Begin(ctx)

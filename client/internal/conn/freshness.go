@@ -67,6 +67,13 @@ func (f *Freshness) Agreed(m proof.Mark, version uint64, exact bool) {
 	x.Agreed(m, version, exact)
 }
 
+// Saw raises the floor to the version of a stale read, which says nothing about the present one.
+func (f *Freshness) Saw(version uint64) {
+	x := f.lock()
+	defer f.all.mu.Unlock()
+	x.Saw(version)
+}
+
 // Accept raises the floor to a proven read, or returns why that read is too old.
 func (f *Freshness) Accept(m proof.Mark, r proof.Read, maxAge time.Duration, allowLag bool) error {
 	x := f.lock()

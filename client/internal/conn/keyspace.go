@@ -19,10 +19,9 @@ import (
 // Keyspace is one session with the group that owns a keyspace. Its methods may be called
 // by any number of goroutines at once.
 type Keyspace struct {
-	Router  *Router
-	Name    []byte
-	IsShard bool // of a table
-	Fresh   Freshness
+	Router *Router
+	Name   []byte
+	Fresh  Freshness
 
 	bulk       bool // see Binding
 	keepAlives KeepAlives
@@ -70,6 +69,13 @@ type Call struct {
 	Query    bool // of a read: see pbft.Client.IndexLastQuery
 	Checked  bool // against the limits of the store
 
+	// FanOut says that the caller makes other calls beside this one; see package fanout.
+	FanOut bool
+
+	// MaxAge, if positive, makes a get or a range a stale read; see pbft.Client.AllowStale.
+	MaxAge time.Duration
+	began  pbft.Instant // of such a read
+
 	// Horizon, unless zero, makes a Page continue the read that gave it. A call that is done
 	// has the one for the next page here.
 	Horizon pbft.Horizon
@@ -80,20 +86,21 @@ type Call struct {
 	Effect    func(result []byte) outcome.Effect
 	request   outcome.Request
 
-	locate   bool // only wait until the route is checked
-	reach    bool // only wait until the members could be sent a read directly
-	leave    bool // only end the call that waits
-	again    bool // sent anew after its session had expired
-	left     bool // cancelled: nobody waits for it
-	expired  bool // it was cancelled by its context's deadline
-	deadline pbft.Ticks
-	limit    pbft.Ticks    // up to which deadline moves while the call waits behind others; 0: it stays
-	started  pbft.Ticks    // when it entered a core
-	stalled  time.Duration // the total of Router.stalls when it got its deadline
-	watch    *uint64       // not nil: wait until the keyspace is beyond this version
-	denial   *Error        // why it lost its permission
-	token    uint64        // in a core
-	done     chan Outcome
+	locate    bool // only wait until the route is checked
+	reach     bool // only wait until the members could be sent a read directly
+	leave     bool // only end the call that waits
+	again     bool // sent anew after its session had expired
+	left      bool // cancelled: nobody waits for it
+	expired   bool // it was cancelled by its context's deadline
+	deadline  pbft.Ticks
+	limit     pbft.Ticks    // up to which deadline moves while the call waits behind others; 0: it stays
+	started   pbft.Ticks    // when it entered a core
+	startedAt time.Time     // likewise
+	stalled   time.Duration // the total of Router.stalls when it got its deadline
+	watch     *uint64       // not nil: wait until the keyspace is beyond this version
+	denial    *Error        // why it lost its permission
+	token     uint64        // in a core
+	done      chan Outcome
 }
 
 // Outcome ends a call.

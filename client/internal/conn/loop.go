@@ -30,11 +30,9 @@ type loop struct {
 	replies   []reply          // received in this round
 	answers   []readAnswer     // likewise
 	news      []newsFrom       // likewise
-	batcher   batcher
-	shardTurn uint64     // when sendShards last let it send
-	advanced  bool       // an operation was answered since postpone ran
-	postponed pbft.Ticks // when that was
-	patient   bool       // a call could be postponed since no call was under way
+	advanced  bool             // an operation was answered since postpone ran
+	postponed pbft.Ticks       // when that was
+	patient   bool             // a call could be postponed since no call was under way
 	obstacles obstacles
 	lookup    lookup
 	policy    *directory.Policy // against which calls was last checked
@@ -46,11 +44,12 @@ type loop struct {
 	coordinator *route.Coordinator
 	via         *Peer // the coordinator in use; nil: frames go to the members
 
-	listed bool          // in Router.loops
-	dirty  bool          // it has new input
-	busy   bool          // it wants the clock
-	now    pbft.Ticks    // of its last round
-	linger time.Duration // for which the batcher still waits
+	listed    bool                 // in Router.loops
+	dirty     bool                 // it has new input
+	unflushed bool                 // it may have something to send
+	busy      bool                 // it wants the clock
+	now       pbft.Ticks           // of its last round
+	idleAt    [callKinds]time.Time // when it last had no such call in flight
 }
 
 func newLoop(s *Keyspace) *loop {
@@ -84,11 +83,11 @@ func (l *loop) session() *pbft.Client {
 	return core
 }
 
-// share gives a session what it has in common with the others of its group. A renewal must not wait behind
-// their writes, and sendShards keeps shards to fewer requests than the window would.
+// share gives a session what it has in common with the others of its group. A renewal must not wait behind their writes.
 func (l *loop) share(core *pbft.Client) {
 	core.ShareTiming(&l.m.timing)
-	if l.s.keepAlives == NoKeepAlives && !l.s.IsShard {
+	core.ShareRecency(l.m.recency)
+	if l.s.keepAlives == NoKeepAlives {
 		core.ShareWindow(&l.m.window)
 	}
 }
@@ -102,7 +101,7 @@ func newSession() (id pbft.SessionID) {
 }
 
 // round takes what came and what was handed in, and reports whether the clock
-// is wanted.
+// is wanted. Router.flush sends what follows from it.
 func (l *loop) round(now pbft.Ticks) bool {
 	if time.Now().UnixMilli()-l.orderedAt > sessionIdle.Milliseconds() {
 		l.renew() // a request that is resent to an expired session would have an unknown outcome
@@ -123,31 +122,13 @@ func (l *loop) round(now pbft.Ticks) bool {
 	clear(l.replies)
 	clear(l.answers)
 	l.replies, l.answers, l.news = l.replies[:0], l.answers[:0], l.news[:0]
-	l.batcher.answered(time.Now(), len(l.eff.Done))
 	l.postpone(now)
 	l.take(now)
 	l.enforce()
 	steering := l.steer(now)
-	if l.s.IsShard {
-		l.flushReads() // flushShards sends the writes
-	} else if l.flushUnlessLingering() {
-		return true
-	}
-	if l.eff.Ended {
-		l.renew()
-	}
-	return steering || l.eff.Wake || len(l.over) > 0 || len(l.held) > 0
-}
-
-// flushUnlessLingering sends what the batcher does not hold, and reports whether it holds anything.
-func (l *loop) flushUnlessLingering() (lingering bool) {
-	wait, reads := l.batcher.linger(time.Now(), l.core.Queued())
-	if l.linger = wait; wait == 0 {
-		l.flush(l.core)
-	} else if !reads {
-		l.flushReads()
-	}
-	return wait > 0
+	l.shareRoundTrips()
+	l.unflushed = true
+	return steering || len(l.over) > 0 || len(l.held) > 0
 }
 
 // postpone restarts the timeout of calls that wait behind others, as long as those are being
@@ -183,7 +164,7 @@ type newsFrom struct {
 // connected to answer them; before that their deadlines are kept here.
 func (l *loop) take(now pbft.Ticks) {
 	l.r.mu.Lock()
-	l.batcher.arrived(time.Now(), len(l.s.queue))
+	l.noteArrivals(l.s.queue)
 	l.held = append(l.held, l.s.queue...)
 	clear(l.s.queue) // what is done needs no room
 	l.s.queue = l.s.queue[:0]
@@ -235,6 +216,7 @@ func (l *loop) admit(k *Call, now pbft.Ticks, ready bool) bool {
 func (l *loop) start(k *Call) {
 	l.token++
 	l.calls[l.token], k.token, k.started = k, l.token, l.now
+	k.startedAt = l.r.roundBegan
 	l.patient = l.patient || k.limit > k.deadline
 	switch {
 	case k.watch != nil:
@@ -245,19 +227,6 @@ func (l *loop) start(k *Call) {
 		l.read(k)
 	default:
 		l.core.Submit(l.token, k.Op, k.deadline)
-	}
-}
-
-func (l *loop) read(k *Call) {
-	if k.Page {
-		l.core.ReadLaterPage(k.token, k.Op, k.Horizon, k.deadline)
-	} else {
-		l.core.Read(k.token, k.Op, k.Exact, k.deadline)
-	}
-	if k.Indexed {
-		l.core.IndexLastRead()
-	} else if k.Query {
-		l.core.IndexLastQuery()
 	}
 }
 
@@ -378,6 +347,7 @@ func (l *loop) complete(d pbft.Completion) {
 		return
 	}
 	if d.Outcome == pbft.OutcomeDone {
+		l.noteAnswer(k, d)
 		l.obstacles.clear()
 		l.m.serving.Store(true)
 		l.r.search.refusal = ""

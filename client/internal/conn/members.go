@@ -37,6 +37,10 @@ type Members struct {
 	askPause time.Duration // the last pause between two such questions
 	timing   pbft.Timing   // shared by the sessions, each of which may have few samples
 	window   pbft.SharedWindow
+	recency  *pbft.Recency // one for all values of a group, so that no write is lost between two
+	latency  groupLatency
+	reads    uint64 // that were started
+	pinged   bool   // for the sake of those
 }
 
 // membersOf returns a group's members, and dials those that have no link yet.
@@ -44,7 +48,11 @@ func (r *Router) membersOf(g *route.Group) *Members {
 	m := r.groups[g.Config.Group]
 	if m == nil || m.Config != g.Config || !slices.Equal(m.IDs, g.Nodes) || r.pool.outdated(m) {
 		serving := m != nil && m.serving.Load()
-		m = &Members{Config: g.Config, Placement: g.Members, chain: g.Chain, IDs: g.Nodes, used: time.Now()}
+		recency := new(pbft.Recency)
+		if m != nil {
+			recency = m.recency
+		}
+		m = &Members{Config: g.Config, Placement: g.Members, chain: g.Chain, IDs: g.Nodes, used: time.Now(), recency: recency}
 		m.serving.Store(serving)
 		for seat, n := range g.Members.Nodes {
 			p := r.pool.node(route.Node{ID: g.Nodes[seat], Node: n})
@@ -78,9 +86,9 @@ func (s *Keyspace) resolve() *Members {
 
 // connected counts the links that are made, and reports whether the client should go on without the others.
 //
-// A newcomer waits for those that are likely to follow at once. It also waits for a quorum while f+1 members, so at
-// least one correct one, say that they are busy: to go around them through other nodes would cost them more than to
-// admit it. A client that they are serving already may have leases to keep, and waits only briefly, and only for a quorum.
+// It goes on once it has a quorum, and until then waits for the links that are likely to follow at once. A newcomer also waits
+// while f+1 members, so at least one correct one, say that they are busy: to go around them through other nodes would cost
+// them more than to admit it. A client that they are serving already may have leases to keep, and waits only briefly.
 func (m *Members) connected() (count int, settled bool) {
 	settled = !slices.ContainsFunc(m.Peers, (*Peer).connecting)
 	waiting := 0
@@ -96,7 +104,7 @@ func (m *Members) connected() (count int, settled bool) {
 	}
 	size, serving := m.Config.Size(), m.serving.Load()
 	if count >= size.Quorum() {
-		return count, settled || serving
+		return count, true
 	}
 	return count, settled && (waiting < size.Weak() || serving)
 }

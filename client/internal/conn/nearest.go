@@ -18,7 +18,7 @@ const (
 	ownerExpiry  = 10 * time.Second // after which they wait for that check
 )
 
-// distance ranks a node as a source of proofs. Times count from Router.began.
+// distance ranks a node as a source of proofs and of reads. Times count from Router.began.
 type distance struct {
 	roundTrip  atomic.Int64 // 0: unknown
 	nextPing   atomic.Int64
@@ -131,7 +131,7 @@ func (s *Keyspace) ping(p *Peer) {
 	if old := p.distance.roundTrip.Load(); err != nil {
 		took = 0
 	} else if old > 0 {
-		took = min(took, (3*old+took)/4)
+		took = min(took, (3*old+took)/4, 2*old)
 	}
 	p.distance.roundTrip.Store(took)
 }

@@ -15,8 +15,7 @@ import (
 )
 
 const (
-	// settleTime is how long a first request waits for links that are neither
-	// made nor refused: it should reach all replicas at once.
+	// settleTime is how long a client that lacks a quorum waits for links that are neither made nor refused.
 	settleTime = 300 * time.Millisecond
 
 	// admissionTime is that within which a node begins a handshake, or says that it is busy. It leaves a call

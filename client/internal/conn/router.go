@@ -50,6 +50,7 @@ type Router struct {
 	policy     atomic.Pointer[directory.Policy] // the table's, for callers that do not hold routing; nil before the first round
 	questions  questions
 	floors     floors
+	discards   atomic.Uint64 // see DiscardHorizons
 
 	subscriptions subscriptions
 	Watches       WatchCounts
@@ -72,7 +73,11 @@ type Router struct {
 	sends     transport.Batch
 	heard     bool // a node has sent a message for this cluster
 
-	shardBatcher shardBatcher // guarded by routing
+	// For sending; guarded by routing.
+	roundBegan time.Time
+	batcher    batcher
+	load       [callKinds][]sessionLoad // reused by flush
+	early      earlyFrames
 
 	// For following a restore or a recovery; guarded by routing.
 	operators operatorWatch
@@ -90,7 +95,6 @@ type Router struct {
 type Binding struct {
 	Keyspace   string
 	Group      uint64 // of the cluster keyspace
-	Shard      bool   // of a table
 	Bulk       bool   // it favours throughput over latency
 	KeepAlives KeepAlives
 }
@@ -111,7 +115,7 @@ func (r *Router) Bind(b Binding) *Keyspace {
 	defer r.mu.Unlock()
 	s := r.keyspaces[b]
 	if s == nil {
-		s = &Keyspace{Router: r, Name: []byte(b.Keyspace), IsShard: b.Shard, bulk: b.Bulk, keepAlives: b.KeepAlives, used: time.Now(), Fresh: Freshness{&r.floors, b.Keyspace}}
+		s = &Keyspace{Router: r, Name: []byte(b.Keyspace), bulk: b.Bulk, keepAlives: b.KeepAlives, used: time.Now(), Fresh: Freshness{&r.floors, b.Keyspace}}
 		if s.path = r.table.Path(s.Name); s.path.IsPinned() {
 			s.path = r.table.Pinned(b.Group)
 		}
@@ -208,12 +212,14 @@ func (r *Router) clockPeriod(heardAt pbft.Ticks) pbft.Ticks {
 }
 
 // round hands out what has arrived and runs the loops that have work. It reports whether
-// the clock is wanted, and the shortest time for which a loop delays a batch.
+// the clock is wanted, and for how long the batcher holds calls back.
 func (r *Router) round() (wake bool, linger time.Duration) {
 	r.routing.Lock()
 	defer r.routing.Unlock()
 	defer r.sends.Flush()
 	now := r.now()
+	r.roundBegan = time.Now()
+	r.sendEarly()
 	r.enlist()
 	r.received = r.inbox.Drain(r.received[:0], perRound)
 	r.dispatch(r.received)
@@ -226,19 +232,13 @@ func (r *Router) round() (wake bool, linger time.Duration) {
 		}
 	}
 	for _, l := range r.loops {
-		if l.dirty || l.linger > 0 || len(l.held) > 0 || l.busy && now > l.now {
+		if l.dirty || len(l.held) > 0 || l.busy && now > l.now {
 			l.dirty, l.now = false, now
 			l.busy = l.round(now)
 		}
-		wake = wake || l.busy
-		if l.linger > 0 && (linger == 0 || l.linger < linger) {
-			linger = l.linger
-		}
 	}
-	if wait := r.flushShards(); wait > 0 && (linger == 0 || wait < linger) {
-		linger = wait
-	}
-	return wake, linger
+	linger = r.flush()
+	return slices.ContainsFunc(r.loops, func(l *loop) bool { return l.busy }), linger
 }
 
 // enlist schedules the loops of keyspaces that have new or cancelled calls.

@@ -95,14 +95,16 @@ func (s *Keyspace) Subscribe(ctx context.Context, o subscription.Options, table 
 // senders orders the seats as senders: suspects last, and the others by their distance. Those that
 // are about equally near come in random order, so that clients spread over them.
 func (r *Router) senders(m *Members) []int {
-	rank := func(seat int) time.Duration {
-		p := m.Peers[seat]
-		if r.suspects[p.key] {
-			return time.Hour
-		}
+	distances := make([]time.Duration, len(m.Peers))
+	for seat, p := range m.Peers {
 		const setupRoundTrips = 3 // TCP, TLS and the greeting
-		return cmp.Or(p.RoundTrip(), time.Duration(p.setup.Load())/setupRoundTrips).Truncate(2 * Tick)
+		distances[seat] = cmp.Or(p.RoundTrip(), time.Duration(p.setup.Load())/setupRoundTrips, time.Minute)
+		if r.suspects[p.key] {
+			distances[seat] = time.Hour
+		}
 	}
+	near := slices.Min(distances)*3/2 + 2*time.Millisecond // a handshake also takes CPU time
+	rank := func(seat int) time.Duration { return max(distances[seat], near) }
 	seats := rand.Perm(len(m.Peers))
 	slices.SortStableFunc(seats, func(a, b int) int { return cmp.Compare(rank(a), rank(b)) })
 	return seats

@@ -15,7 +15,7 @@ func TestKeyspacesShareAWindowThatRenewalsPass(t *testing.T) {
 	}
 	requests := 0
 	for i := range 300 {
-		requests += sends(Binding{Keyspace: fmt.Sprint("k", i)})
+		requests += sends(Binding{Keyspace: fmt.Sprint("k", i), Bulk: i%3 == 0})
 	}
 	if renewals := sends(Binding{Keyspace: "k0", KeepAlives: TimedKeepAlives}); requests != 256 || renewals != 1 {
 		t.Errorf("%d writes and %d renewals were sent", requests, renewals)

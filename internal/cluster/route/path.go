@@ -96,6 +96,12 @@ func (p *Path) Known() bool {
 	return p.owner != nil && (p.IsPinned() || p.owner.version >= p.table.Floor)
 }
 
+// IsMoving reports whether the table knows of a move of the keyspace that has not ended.
+func (p *Path) IsMoving() bool {
+	p.Group()
+	return p.other != nil
+}
+
 // Refused takes a node's Refusal, and the group of its packet.
 func (p *Path) Refused(from auth.PublicKey, group uint64, r *control.Refusal) {
 	p.table.HasDirectory = true

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -231,8 +232,9 @@ func (c *call) batchWriteItem(ctx context.Context, in *batchWriteInput) (out bat
 		return out, err
 	}
 	var all sync.WaitGroup
+	writing := fanout.With(ctx, len(writes))
 	for _, w := range writes {
-		all.Go(func() { w.ref, w.outcome, w.err = c.write(ctx, w.write) })
+		all.Go(func() { w.ref, w.outcome, w.err = c.write(writing, w.write) })
 	}
 	all.Wait()
 	out.UnprocessedItems = map[string][]writeRequest{}

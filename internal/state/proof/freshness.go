@@ -52,6 +52,9 @@ func (f *Freshness) Agreed(m Mark, version uint64, exact bool) {
 	}
 }
 
+// Saw notes a version that the keyspace has had at some time. Unlike Agreed, it does not show that the group still works.
+func (f *Freshness) Saw(version uint64) { f.seen = max(f.seen, version) }
+
 // Proven notes an accepted proof.
 func (f *Freshness) Proven(r Read) {
 	f.seen, f.covered = max(f.seen, r.Version), max(f.covered, r.Version)

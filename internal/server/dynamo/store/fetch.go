@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -74,7 +75,7 @@ func fetch(ctx context.Context, refs []Ref, yield func(i int, pair kv.KV) (more 
 // readWave reads rows concurrently. They may be far longer than expected, so it grows held as they arrive, and abandons
 // the other reads once that is refused.
 func readWave(ctx context.Context, refs []Ref, held *memory.Hold) ([]kv.KV, error) {
-	ctx, abandon := context.WithCancel(ctx)
+	ctx, abandon := context.WithCancel(fanout.With(ctx, len(refs)))
 	defer abandon()
 	pairs := make([]kv.KV, len(refs))
 	var mu sync.Mutex // guards held, arrived and refusal

@@ -1,0 +1,133 @@
+package conn
+
+import (
+	"time"
+
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// latencyMemory is for how long a call's latency stands for its group's, unless a lower one follows.
+const latencyMemory = time.Second
+
+// groupLatency is the lowest latency of a group's recent calls. The zero value knows none, and gives 0.
+type groupLatency struct {
+	lowest time.Duration
+	at     time.Time
+}
+
+func (g *groupLatency) note(now time.Time, took time.Duration) {
+	if took <= g.lowest || now.Sub(g.at) > latencyMemory {
+		g.lowest, g.at = took, now
+	}
+}
+
+// isBatched reports whether the batcher may hold a loop's calls. A renewal must not wait for writes.
+func (l *loop) isBatched() bool { return l.s.keepAlives == NoKeepAlives }
+
+// noteArrivals tells the batcher of new calls.
+func (l *loop) noteArrivals(calls []*Call) {
+	count := 0
+	for _, k := range calls {
+		if k.watch == nil && !k.locate && !k.reach {
+			count++
+		}
+	}
+	if count > 0 && l.isBatched() {
+		l.r.batcher.arrived(l.r.roundBegan, count, l.m.latency.lowest)
+	}
+}
+
+// noteAnswer tells the batcher of a call that is done.
+func (l *loop) noteAnswer(k *Call, d pbft.Completion) {
+	if k.watch != nil || !l.isBatched() {
+		return
+	}
+	now, kind := l.r.roundBegan, writeCall
+	if d.Read {
+		kind = readCall
+	}
+	took := now.Sub(k.startedAt)
+	l.m.latency.note(now, took)
+	if !k.FanOut {
+		l.r.batcher.answered(now, kind, took, l.m.latency.lowest)
+	}
+}
+
+// waiting returns the queued calls of each kind that could gain by waiting for more.
+func (l *loop) waiting() (queued [callKinds]int) {
+	if !l.isBatched() {
+		return queued
+	}
+	if reads, _ := l.core.PendingReads(); reads < fullSession {
+		queued[readCall] = reads
+	}
+	if !l.core.QueueFull() {
+		queued[writeCall] = l.core.Queued()
+	}
+	return queued
+}
+
+// addLoad appends a loop's pending calls to those that the batcher decides on.
+func (l *loop) addLoad(now time.Time, sessions *[callKinds][]sessionLoad) {
+	_, asked := l.core.PendingReads()
+	inFlight := [callKinds]int{readCall: asked, writeCall: l.core.Pending() - l.core.Queued()}
+	for kind, queued := range l.waiting() {
+		if inFlight[kind] == 0 {
+			l.idleAt[kind] = now
+		}
+		s := sessionLoad{queued: queued, inFlight: inFlight[kind], age: now.Sub(l.idleAt[kind]), group: l.m.latency.lowest}
+		if usual, least := l.core.Latency(); callKind(kind) == writeCall && usual > least {
+			s.queueing = time.Duration(usual-least) * Tick
+		}
+		if s.queued+s.inFlight > 0 {
+			sessions[kind] = append(sessions[kind], s)
+		}
+	}
+}
+
+// flush ends a round. It has the loops send what the batcher does not hold, and returns the time after which
+// the batcher must be asked again, or 0.
+func (r *Router) flush() (linger time.Duration) {
+	now := time.Now()
+	for kind := range r.load {
+		r.load[kind] = r.load[kind][:0]
+	}
+	for _, l := range r.loops {
+		if len(l.calls) > 0 && l.isBatched() {
+			l.addLoad(now, &r.load)
+		}
+	}
+	wait := r.batcher.hold(now, &r.load)
+	for _, l := range r.loops {
+		if l.unflushed {
+			l.flushUnlessHeld(wait)
+		}
+	}
+	if min(wait[readCall], wait[writeCall]) > 0 {
+		return min(wait[readCall], wait[writeCall])
+	}
+	return max(wait[readCall], wait[writeCall])
+}
+
+// flushUnlessHeld sends a loop's calls of the kinds that do not wait. Reads go along with their session's writes.
+func (l *loop) flushUnlessHeld(wait [callKinds]time.Duration) {
+	queued := l.waiting()
+	holdReads, holdWrites := wait[readCall] > 0 && queued[readCall] > 0, wait[writeCall] > 0 && queued[writeCall] > 0
+	switch {
+	case holdReads && (holdWrites || l.core.Queued() == 0):
+		l.busy = true
+		return
+	case holdWrites:
+		l.eff.Reset()
+		l.core.FlushReads(&l.eff)
+		l.apply()
+	default:
+		l.flush(l.core)
+		l.unflushed = false
+	}
+	l.busy = l.busy || l.eff.Wake
+	if l.eff.Ended {
+		l.renew()
+		l.busy = true
+	}
+}

@@ -1,0 +1,71 @@
+package conn
+
+import (
+	"time"
+
+	"github.com/tagma-db/tagma/pbft"
+)
+
+// readsPerPing is how many reads of a group pay for one ping to each of its members. A short-lived client sends none.
+const readsPerPing = 16
+
+// read puts a read into the core.
+func (l *loop) read(k *Call) {
+	if k.Page {
+		l.core.ReadLaterPage(k.token, k.Op, k.Horizon, k.deadline)
+	} else {
+		l.core.Read(k.token, k.Op, k.Exact, k.deadline)
+	}
+	if k.Indexed {
+		l.core.IndexLastRead()
+	} else if k.Query {
+		l.core.IndexLastQuery()
+	}
+	if l.via != nil { // the read is ordered
+		return
+	}
+	if k.MaxAge > 0 && !l.s.path.IsMoving() {
+		l.core.AllowStale(pbft.Staleness{Began: k.began, MaxAge: k.MaxAge, Era: l.r.era()})
+	}
+	l.m.reads++
+	if l.m.reads%readsPerPing == 0 || (k.MaxAge > 0 && !l.m.pinged) {
+		l.pingMembers()
+	}
+}
+
+// pingMembers measures the round trips that were not measured lately. The time of a read would include its wait for writes.
+func (l *loop) pingMembers() {
+	if !l.r.table.HasDirectory { // the nodes may be too old to answer
+		return
+	}
+	l.m.pinged = true
+	for _, p := range l.m.Peers {
+		if p.Connected() && l.r.claim(&p.distance.nextPing, pingInterval) {
+			go l.s.ping(p)
+		}
+	}
+}
+
+// shareRoundTrips tells the sessions of a loop's group how far its members are.
+func (l *loop) shareRoundTrips() {
+	for seat, p := range l.m.Peers {
+		var roundTrip time.Duration
+		if l.m.pinged && p.Connected() {
+			roundTrip = p.RoundTrip()
+		}
+		l.core.SetRoundTrip(seat, roundTrip)
+	}
+}
+
+// instant reads both clocks. Unlike the ticks, they count every stall and every prompt of an SSH agent.
+func (r *Router) instant() pbft.Instant {
+	now := time.Now()
+	return pbft.Instant{Monotonic: now.Sub(r.began), Wall: time.Duration(now.UnixNano())}
+}
+
+// era changes with the routes, and at each call of DiscardHorizons; see pbft.Staleness. The caller holds routing.
+func (r *Router) era() uint64 { return r.table.Generation() + r.discards.Load() }
+
+// DiscardHorizons makes stale reads wait for new quorum reads. It must be called when a write of this client is
+// acknowledged without a reply from the group that holds it.
+func (r *Router) DiscardHorizons() { r.discards.Add(1) }
