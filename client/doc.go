@@ -33,8 +33,8 @@
 //
 // A [Client] works in one keyspace and reconnects by itself. Share it between
 // goroutines: concurrent operations are batched into one signed request, with a
-// linger of at most 25 ms. A single caller is delayed only right after a burst of
-// concurrent calls. An operation ends at its context's deadline or, if there is none,
+// linger of at most 25 ms, or 250 ms while the replicas are overloaded. A single caller is delayed only
+// right after its own goroutines have made a burst of concurrent calls. An operation ends at its context's deadline or, if there is none,
 // after [Options].Timeout. Calls of many steps, such as [Client.Pages] and [Client.Watch],
 // apply that timeout to each step. It does not count the time that such a step waits behind other
 // calls while those are being answered, or that the process waits for a CPU.
@@ -52,6 +52,7 @@
 // a lease, [Client.Keep] keeps it alive, and [Client.Lock] holds a lock with it.
 // Where access control is enabled, call [Client.Login] and then [Client.As].
 //
+// [Client.GetStale] reads from the nearest f+1 replicas, within a bound on the age of the result.
 // [Client.GetVerified] reads from one replica with a proof, and may be stale.
 //
 // The replicas push a watch only the events of its keys. [Client.FollowOf] watches many ranges as

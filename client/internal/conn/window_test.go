@@ -3,6 +3,7 @@ package conn
 import (
 	"fmt"
 	"testing"
+	"time"
 )
 
 func TestKeyspacesShareAWindowThatRenewalsPass(t *testing.T) {
@@ -19,5 +20,19 @@ func TestKeyspacesShareAWindowThatRenewalsPass(t *testing.T) {
 	}
 	if renewals := sends(Binding{Keyspace: "k0", KeepAlives: TimedKeepAlives}); requests != 256 || renewals != 1 {
 		t.Errorf("%d writes and %d renewals were sent", requests, renewals)
+	}
+}
+
+func TestRenewalsPassTheBatcher(t *testing.T) {
+	r := testLoop(t).r
+	writes, renewals := newLoop(r.first), newLoop(r.Bind(Binding{Keyspace: "k", KeepAlives: TimedKeepAlives}))
+	r.loops = []*loop{writes, renewals}
+	r.batcher.answer(time.Now().Add(time.Hour), 64, 0)
+	for _, l := range r.loops {
+		l.start(&Call{Op: []byte("op"), deadline: 1000})
+		l.unflushed = true
+	}
+	if linger := r.flush(); linger == 0 || writes.core.InFlight() != 0 || renewals.core.InFlight() != 1 {
+		t.Errorf("the batcher waits %v, and %d writes and %d renewals were sent", linger, writes.core.InFlight(), renewals.core.InFlight())
 	}
 }
