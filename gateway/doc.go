@@ -9,7 +9,7 @@
 //
 // The one rule: no answer passes that replicas have not vouched for. Writes are
 // believed by f+1 equal replies, reads by q, and events by f+1 equal hash chains (package client).
-// A serializable read may instead rest on one replica's proof.
+// A serializable read may instead rest on one replica's proof, and a stale one on f+1 answers that are recent enough.
 //
 // What always holds:
 //

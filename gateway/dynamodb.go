@@ -23,6 +23,9 @@ type DynamoDBOptions struct {
 	// Clients are the keys that applications may use, each with its [DynamoDBCredentials]. The default is
 	// the gateway's own. The caller closes them.
 	Clients []*client.Client
+	// StaleReads, if it is positive, gives GetItem, BatchGetItem, Query and Scan without ConsistentRead the
+	// guarantee of [client.Client.GetStale] with that maxAge. By default they are linearizable.
+	StaleReads time.Duration
 
 	_ struct{} // so that fields can be added
 }
@@ -54,7 +57,7 @@ func (g *Gateway) NewDynamoDB(o DynamoDBOptions) (*DynamoDB, error) {
 	}
 	o.Keyspace = cmp.Or(o.Keyspace, dynamo.DefaultKeyspace)
 	p := g.process
-	api, err := dynamo.New(dynamo.Options{Keyspace: o.Keyspace, Clients: o.Clients, Log: p.log})
+	api, err := dynamo.New(dynamo.Options{Keyspace: o.Keyspace, Clients: o.Clients, Log: p.log, StaleReads: o.StaleReads})
 	if err != nil {
 		return nil, err
 	} else if p.dynamoDB.Register(api.Metrics()) != nil {

@@ -115,7 +115,8 @@ type Gateway struct {
 
 	watching sync.Once // starts watchOutages
 
-	requireAuth bool // see RequireAuth
+	requireAuth bool          // see RequireAuth
+	staleReads  time.Duration // see AllowStaleReads
 }
 
 // New makes a gateway. Serve runs it.

@@ -12,6 +12,10 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
+// AllowStaleReads gives serializable ranges the guarantee of [client.Client.GetStale], so that the nearest f+1 replicas
+// can answer them. Options.VerifiedReads takes precedence. A maxAge that is not positive allows none. Call it before Serve.
+func (g *Gateway) AllowStaleReads(maxAge time.Duration) { g.staleReads = maxAge }
+
 // rangePages reads a range, all at one revision.
 func (g *Gateway) rangePages(ctx context.Context, c *client.Client, op kv.Range, serializable bool, yield func(*pb.ResponseHeader, kv.RangeReply) error) error {
 	if !serializable {
@@ -64,6 +68,7 @@ func (r *serializableRead) byProof(ctx context.Context, o client.VerifyOptions) 
 }
 
 // byQuorum returns "no leader" if, before the first part, the quorum is lost or a probe fails.
+// A stale read counts as one by quorum, because it needs a recent answer of one.
 func (r *serializableRead) byQuorum(ctx context.Context, probe bool) error {
 	if r.g.quorum.lost() {
 		return rpctypes.ErrGRPCNoLeader
@@ -80,7 +85,7 @@ func (r *serializableRead) byQuorum(ctx context.Context, probe bool) error {
 			}
 		}).Stop()
 	}
-	err := r.c.Pages(reading, r.page.op, func(part kv.RangeReply, revision int64) error {
+	err := r.c.PagesStale(reading, r.page.op, r.g.staleReads, func(part kv.RangeReply, revision int64) error {
 		if !r.started && !keepReading() {
 			return rpctypes.ErrGRPCNoLeader
 		}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -45,6 +46,7 @@ func (a *app) demoCmd() *cobra.Command {
 	var count int
 	var byzantine []string
 	var fresh, spare bool
+	var staleReads time.Duration
 	var layout foundingFlags
 	cmd := &cobra.Command{
 		Use:     "demo",
@@ -53,7 +55,7 @@ func (a *app) demoCmd() *cobra.Command {
 		Example: demoExample,
 		Args:    args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkDemoAddresses(listen, dynamoDB); err != nil {
+			if err := cmp.Or(checkDemoAddresses(listen, dynamoDB), frontend.CheckStaleReads(staleReads)); err != nil {
 				return err
 			}
 			n, err := layout.Size(count)
@@ -75,7 +77,7 @@ func (a *app) demoCmd() *cobra.Command {
 				}
 				count, n = len(have.Nodes), founding.GroupSize(have)
 			}
-			o := demo.Options{Listen: listen, DynamoDB: dynamoDB, AnyPort: !cmd.Flags().Changed("listen"), Spare: spare}
+			o := demo.Options{Listen: listen, DynamoDB: dynamoDB, StaleReads: staleReads, AnyPort: !cmd.Flags().Changed("listen"), Spare: spare}
 			if o.Liars, err = parseByzantine(byzantine, count, n); err != nil {
 				return err
 			}
@@ -100,6 +102,7 @@ func (a *app) demoCmd() *cobra.Command {
 	f.StringVar(&dir, "dir", defaultDir, "`directory` of the cluster")
 	f.StringVar(&listen, "listen", frontend.DefaultListen, "listen `address` of the etcd gateway; a free port is used if the default is busy")
 	f.StringVar(&dynamoDB, "dynamodb-listen", "", "loopback `address` at which the gateway also serves DynamoDB's API")
+	f.DurationVar(&staleReads, "stale-reads", 0, staleReadsHelp)
 	f.IntVar(&count, "nodes", 4, "`number` of nodes of a new cluster")
 	f.StringArrayVar(&byzantine, "byzantine", nil, "`ID=BEHAVIOUR` of a node that misbehaves: "+behaviourList()+"; may be repeated")
 	f.BoolVar(&spare, "spare", false, "add a spare node, which takes the place of a liar while writes go on")

@@ -41,6 +41,8 @@ needs --user with a user who has the root role.
 etcd's --listen-client-urls, --cert-file, --key-file, --trusted-ca-file and
 --listen-metrics-urls work too. For its other flags, the error names the equivalent.`
 
+const staleReadsHelp = "let the nearest replicas answer serializable reads, and DynamoDB's without ConsistentRead, with data of at most this `age`, e.g. 5s (0 disables)"
+
 func (a *app) gatewayCmd() *cobra.Command {
 	o := frontend.Options{Listen: frontend.DefaultListen}
 	var logs logFlags
@@ -66,7 +68,7 @@ func (a *app) gatewayCmd() *cobra.Command {
 			if err := a.checkEtcdSettings(cmd, o.Metrics); err != nil {
 				return err
 			}
-			if err := compaction.resolve(); err != nil {
+			if err := cmp.Or(compaction.resolve(), frontend.CheckStaleReads(o.StaleReads)); err != nil {
 				return err
 			}
 			if o.MetricsTLS, err = metricsTLS.open(); err != nil {
@@ -104,6 +106,7 @@ func (a *app) gatewayCmd() *cobra.Command {
 	f.StringSliceVar(&o.Gateway.HostWhitelist, "host-whitelist", nil, "host `names` besides loopback that HTTP requests without TLS may address, as through a proxy; * admits all")
 	f.BoolVar(&o.Gateway.ClientCertAuth, "client-cert-auth", false, "take a client certificate's common name as the user; needs --cacert and a key with the delegate right")
 	f.BoolVar(&o.Gateway.VerifiedReads, "verified-reads", false, "answer serializable reads from the nearest replica, with a proof, even while there is a quorum")
+	f.DurationVar(&o.StaleReads, "stale-reads", 0, staleReadsHelp)
 	f.StringVar(&o.MaxMemory, "max-memory", "", "`size` of the memory held for clients, e.g. 1GiB (default 4GiB, or 8 times GOMEMLIMIT; at most half of a cgroup's limit)")
 	f.IntVar(&o.Gateway.MaxConnections, "max-connections", 0, "`number` of open connections (default: as many as --max-memory and the limit on open files allow)")
 	f.IntVar(&o.Gateway.MaxClientConnections, "max-client-connections", 0, "`number` of connections from one IP address (default: a fair share)")

@@ -123,6 +123,18 @@ func TestConfigErrorsNameTheLine(t *testing.T) {
 	}
 }
 
+func TestBadStaleReadsAreRefused(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, command := range []string{"gateway", "demo"} {
+		expectOutput(t, exitUsage, command+" --stale-reads -1s", "--stale-reads -1s is not between 0 and 1h")
+		expectOutput(t, exitUsage, command+" --stale-reads 2h", "give a duration such as 5s")
+		expectOutput(t, exitUsage, command+" --stale-reads 5", "--stale-reads")
+	}
+	expectOutput(t, exitUsage, "gateway --config "+writeConfigFile(t, "stale-reads: -2s"), "--stale-reads -2s is not")
+	t.Setenv("TAGMA_STALE_READS", "-3s")
+	expectOutput(t, exitUsage, "gateway", "--stale-reads -3s is not")
+}
+
 func TestConfigSpellings(t *testing.T) {
 	path := writeConfigFile(t, "log-format: JSON\nlog-level: WARN\nverified-reads: Yes\nclient-cert-auth: off\nauto-compaction-mode: Periodic\ndir: "+t.TempDir())
 	if code, _, stderr := tagma(t, "", "gateway", "--config", path); code != exitFailed || !json.Valid([]byte(stderr)) || !strings.Contains(stderr, "there is no cluster") {

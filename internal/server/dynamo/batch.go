@@ -130,7 +130,9 @@ func (c *call) readBatch(ctx context.Context, in *batchGetInput, gets []batchGet
 		out.Responses[given] = []json.RawMessage{}
 	}
 	m, items, done, size := meter{capacityOption: in.capacityOption}, newAnswerItems(ctx), 0, 0
-	err := c.store.GetEach(ctx, refs, func(i int, item attr.Map) (bool, error) {
+	// If one table needs a quorum, stale reads of the others would not bring the answer sooner.
+	consistent := slices.ContainsFunc(gets, func(g batchGet) bool { return in.RequestItems[g.given].ConsistentRead })
+	err := c.store.GetEach(ctx, refs, consistent, func(i int, item attr.Map) (bool, error) {
 		g := gets[i]
 		size += item.Size()
 		if size > maxBatchAnswer {

@@ -14,7 +14,7 @@ import (
 type getOptions struct {
 	selection
 	placeholders
-	// ConsistentRead changes only the reported capacity, because all reads are linearizable.
+	// ConsistentRead overrides Options.StaleReads. Without that it changes only the reported capacity.
 	ConsistentRead bool `json:",omitzero"`
 }
 
@@ -80,7 +80,7 @@ func (c *call) getItem(ctx context.Context, in *getInput) (out getOutput, _ erro
 		if err != nil {
 			return err
 		}
-		item, err := c.store.Get(ctx, r)
+		item, err := c.store.Get(ctx, r, in.ConsistentRead)
 		if err != nil {
 			return err
 		}

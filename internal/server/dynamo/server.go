@@ -46,9 +46,10 @@ type Options struct {
 	Keyspace string
 	Clients  []*client.Client // one for each access key
 	Log      *slog.Logger     // may be nil
-	// Tick and Pause are those of store.Options.
-	Tick  time.Duration
-	Pause func(store.Step)
+	// StaleReads, Tick and Pause are those of store.Options.
+	StaleReads time.Duration
+	Tick       time.Duration
+	Pause      func(store.Step)
 }
 
 // Server answers requests. It is safe for concurrent use.
@@ -68,9 +69,10 @@ func New(o Options) (*Server, error) {
 		return nil, fmt.Errorf("keyspace %q is empty, or leaves too little room for the names of tables; use a short name", o.Keyspace)
 	}
 	s := &Server{keys: map[string]*accessKey{}, metrics: newMetrics()}
+	settings := store.Options{Log: o.Log, Counts: &s.metrics.counts, StaleReads: o.StaleReads, Tick: o.Tick, Pause: o.Pause}
 	for _, c := range o.Clients {
 		id, secret := Credentials(c)
-		s.keys[id] = &accessKey{sigv4.NewKey(secret), store.New(c, o.Keyspace, store.Options{Log: o.Log, Counts: &s.metrics.counts, Tick: o.Tick, Pause: o.Pause})}
+		s.keys[id] = &accessKey{sigv4.NewKey(secret), store.New(c, o.Keyspace, settings)}
 	}
 	return s, nil
 }

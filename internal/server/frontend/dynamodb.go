@@ -31,7 +31,9 @@ func (o *DynamoDBOptions) endpoints(taken sites) ([]endpoint, error) {
 
 // bindDynamoDB opens the addresses of DynamoDB's API, which shares the limits of g.
 func (s *Server) bindDynamoDB(o *Options, g *gateway.Gateway, endpoints []endpoint) (err error) {
-	if s.dynamoDB, err = g.NewDynamoDB(o.DynamoDB.DynamoDBOptions); err != nil {
+	settings := o.DynamoDB.DynamoDBOptions
+	settings.StaleReads = o.StaleReads
+	if s.dynamoDB, err = g.NewDynamoDB(settings); err != nil {
 		return advice.Usage("give another --dynamodb-keyspace", "%v", err)
 	}
 	s.dynamoDBListeners, err = listenAll("--dynamodb-listen", endpoints, o.hasCertificate())

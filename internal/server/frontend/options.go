@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/gateway"
@@ -29,8 +30,20 @@ type Options struct {
 	MetricsTLS        *files.ServerTLS // for all of Metrics; nil for none
 	Advertise         []string         // client URLs, this gateway's first; KEYSPACE=URL for those of Serve
 	MaxMemory         string           // a size such as 1GiB; empty for the default
+	StaleReads        time.Duration    // of both APIs; see gateway.Gateway.AllowStaleReads and CheckStaleReads
 	Gateway           gateway.Options  // Open sets its client, TLS and URLs
 	DynamoDB          DynamoDBOptions
+}
+
+// maxStaleReads bounds Options.StaleReads, which is also how long a revoked user can go on reading. More would save nothing.
+const maxStaleReads = time.Hour
+
+// CheckStaleReads refuses a bad value of Options.StaleReads.
+func CheckStaleReads(maxAge time.Duration) error {
+	if maxAge < 0 || maxAge > maxStaleReads {
+		return advice.Usage("give a duration such as 5s, or 0 for no stale reads", "--stale-reads %v is not between 0 and 1h", maxAge)
+	}
+	return nil
 }
 
 // needsAuth reports whether other hosts reach a keyspace without a certificate.

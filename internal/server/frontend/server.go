@@ -103,6 +103,7 @@ func (s *Server) bind(o *Options, g gateway.Options, certificateName string, dyn
 		s.gateways = gateway.Set{only}
 	}
 	for i, site := range s.sites {
+		s.gateways[i].AllowStaleReads(o.StaleReads)
 		if o.needsAuth(site) {
 			s.gateways[i].RequireAuth()
 		}

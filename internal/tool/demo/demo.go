@@ -28,13 +28,15 @@ const (
 	readyTimeout = time.Minute // for the cluster to answer
 )
 
-// Options say how a demo runs. All but Liars, AnyPort, DynamoDB and those of a spare are required.
+// Options say how a demo runs. All but Liars, AnyPort, DynamoDB, StaleReads and those of a spare are required.
 type Options struct {
 	Liars    map[int]string // by node ID: a behaviour of package sim
 	Listen   string         // loopback address of the gateway
 	AnyPort  bool           // use a free port if that one is busy
 	DynamoDB string         // loopback address for DynamoDB's API
 	Console  net.Listener
+
+	StaleReads time.Duration // of the gateway
 
 	// Register adds a node to the cluster, or replaces the node with that ID if it is not
 	// negative. It returns the ID and the directory that it has created for the new key.
@@ -171,7 +173,7 @@ func (d *Demo) openGateway(ctx context.Context, file *File) (end func(), err err
 	if err != nil {
 		return nil, err
 	}
-	o := frontend.Options{Listen: d.options.Listen}
+	o := frontend.Options{Listen: d.options.Listen, StaleReads: d.options.StaleReads}
 	if !o.Local() {
 		c.Close()
 		return nil, advice.Usage("listen on 127.0.0.1", "--listen %s: a demo listens only on loopback", d.options.Listen)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/memory"
@@ -39,6 +40,7 @@ type Outcome struct {
 type item struct {
 	guard    *guard
 	row      []byte
+	read     bool // by an earlier attempt
 	revision int64
 	old, new attr.Map
 	written  bool
@@ -103,8 +105,12 @@ func (c *commit) add(r Ref) *item {
 // run makes attempts until one holds. It never makes another after an unknown outcome.
 func (c *commit) run(ctx context.Context) error {
 	held := memory.NewHold(ctx) // until the request ends, because its answer may have the items
-	for retry := newRetries(); ; held.Release() {
-		if err := c.read(ctx, &held); err != nil {
+	retry := newRetries()
+	if done, err := c.tryOptimistically(ctx, &held, retry.end); done {
+		return err
+	}
+	for ; ; held.Release() {
+		if err := c.read(ctx, 0, &held); err != nil {
 			return err
 		}
 		writes := c.evaluate()
@@ -132,7 +138,7 @@ func (c *commit) run(ctx context.Context) error {
 	}
 }
 
-func (c *commit) read(ctx context.Context, held *memory.Hold) error {
+func (c *commit) read(ctx context.Context, maxAge time.Duration, held *memory.Hold) error {
 	refs := make([]Ref, 0, len(c.items)+1)
 	for _, it := range c.items {
 		refs = append(refs, Ref{it.guard.table, it.row})
@@ -140,11 +146,15 @@ func (c *commit) read(ctx context.Context, held *memory.Hold) error {
 	if c.token != nil {
 		refs = append(refs, c.token.Ref)
 	}
-	_, err := fetch(ctx, refs, func(i int, pair kv.KV) (_ bool, err error) {
+	_, err := fetch(ctx, refs, maxAge, func(i int, pair kv.KV) (_ bool, err error) {
 		if i == len(c.items) {
 			return true, c.token.check(ctx, c.store, pair)
 		}
 		it := c.items[i]
+		if it.read && it.revision != pair.Mod {
+			it.guard.table.contended.add(it.row)
+		}
+		it.read = true
 		it.old, err = decode(held, pair)
 		it.revision, it.new, it.written = pair.Mod, it.old, false
 		return true, err

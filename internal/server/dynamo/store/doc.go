@@ -8,6 +8,8 @@
 // Even an unconditional put compares, because a write with an unknown outcome may still execute later, and must not
 // overwrite a newer one then. Requests for one item wait in a queue, and those that have gathered commit together (queue.go).
 //
+// The first attempt reads from the nearest replicas, which may lag, and counts only if it commits (optimistic.go).
+//
 // # Fences
 //
 // A gateway caches schemas. One that has not heard of a new index would write items without their entries, and it may have been

@@ -5,6 +5,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/base/memory"
@@ -47,8 +48,8 @@ func expectedSize(refs []Ref) (bytes int) {
 	return min(bytes, most)
 }
 
-// fetch is GetEach for rows, and reports whether it has yielded all. A missing row is the zero KV.
-func fetch(ctx context.Context, refs []Ref, yield func(i int, pair kv.KV) (more bool, err error)) (all bool, _ error) {
+// fetch is GetEach for rows, and reports whether it has yielded all. A missing row is the zero KV. With a maxAge of 0, it asks quorums.
+func fetch(ctx context.Context, refs []Ref, maxAge time.Duration, yield func(i int, pair kv.KV) (more bool, err error)) (all bool, _ error) {
 	held := memory.NewHold(ctx)
 	defer held.Release()
 	longest := 1
@@ -58,7 +59,7 @@ func fetch(ctx context.Context, refs []Ref, yield func(i int, pair kv.KV) (more 
 		if size > smallWave && held.Set(size*expected) != nil {
 			size = smallWave
 		}
-		pairs, err := readWave(ctx, refs[done:done+size], &held)
+		pairs, err := readWave(ctx, refs[done:done+size], maxAge, &held)
 		if err != nil {
 			return false, err
 		}
@@ -74,7 +75,7 @@ func fetch(ctx context.Context, refs []Ref, yield func(i int, pair kv.KV) (more 
 
 // readWave reads rows concurrently. They may be far longer than expected, so it grows held as they arrive, and abandons
 // the other reads once that is refused.
-func readWave(ctx context.Context, refs []Ref, held *memory.Hold) ([]kv.KV, error) {
+func readWave(ctx context.Context, refs []Ref, maxAge time.Duration, held *memory.Hold) ([]kv.KV, error) {
 	ctx, abandon := context.WithCancel(fanout.With(ctx, len(refs)))
 	defer abandon()
 	pairs := make([]kv.KV, len(refs))
@@ -82,7 +83,7 @@ func readWave(ctx context.Context, refs []Ref, held *memory.Hold) ([]kv.KV, erro
 	var arrived int
 	var refusal error
 	err := each(len(refs), len(refs), func(i int) error {
-		pair, _, err := refs[i].Table.rows.Get(ctx, refs[i].Row)
+		pair, _, err := refs[i].Table.rows.GetStale(ctx, refs[i].Row, maxAge)
 		if err != nil {
 			return err
 		}

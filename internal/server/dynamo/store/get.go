@@ -17,8 +17,8 @@ type Ref struct {
 }
 
 // Get reads an item, or returns nil if there is none. Its memory stays reserved until the request ends.
-func (s *Store) Get(ctx context.Context, r Ref) (attr.Map, error) {
-	pair, _, err := r.Table.rows.Get(ctx, r.Row)
+func (s *Store) Get(ctx context.Context, r Ref, consistent bool) (attr.Map, error) {
+	pair, _, err := r.Table.rows.GetStale(ctx, r.Row, s.maxAge(consistent))
 	if err != nil {
 		return nil, err
 	}
@@ -26,10 +26,10 @@ func (s *Store) Get(ctx context.Context, r Ref) (attr.Map, error) {
 }
 
 // GetEach reads items concurrently, and yields them in order until yield returns false. A missing one is nil.
-func (s *Store) GetEach(ctx context.Context, refs []Ref, yield func(i int, item attr.Map) (more bool, err error)) error {
+func (s *Store) GetEach(ctx context.Context, refs []Ref, consistent bool, yield func(i int, item attr.Map) (more bool, err error)) error {
 	held := memory.NewHold(ctx)
 	defer held.Release()
-	_, err := fetch(ctx, refs, func(i int, pair kv.KV) (bool, error) {
+	_, err := fetch(ctx, refs, s.maxAge(consistent), func(i int, pair kv.KV) (bool, error) {
 		held.Release()
 		item, err := decode(&held, pair)
 		if err != nil {

@@ -178,7 +178,7 @@ func (k *task) backfill(ctx context.Context, items []kv.KV) error {
 		} else if !errors.Is(err, errStartOver) {
 			return err
 		}
-		if _, err := fetch(ctx, refs, func(i int, now kv.KV) (bool, error) {
+		if _, err := fetch(ctx, refs, 0, func(i int, now kv.KV) (bool, error) {
 			if now.Mod != op.Compares[1+i].Number {
 				delete(entries, string(refs[i].Row))
 			}

@@ -32,7 +32,7 @@ type Range struct {
 	Rows       kv.Interval // not a single key
 	Descending bool
 	Limit      int // of the items that are read, if it is not 0
-	// Consistent reads entries again when an item has moved in the index, where otherwise that item is skipped.
+	// Consistent allows no stale reads. It also reads entries again when an item has moved in the index, where otherwise that item is skipped.
 	Consistent bool
 }
 
@@ -73,6 +73,7 @@ func (s *Store) ReadPage(ctx context.Context, r Range, yield func(attr.Map) erro
 }
 
 // checkIndex fails if an index is no longer active. Entries may then have been missing from an earlier read.
+// It asks a quorum even after a stale read, because an old schema can be older than the entries, which are in other shards.
 func (s *Store) checkIndex(ctx context.Context, t *Table, index *schema.Index) error {
 	now, err := s.reload(ctx, t.handle)
 	if err != nil {
@@ -88,7 +89,7 @@ func (p *pageReader) read(ctx context.Context) error {
 	held := memory.NewHold(ctx)
 	defer held.Release()
 	for !p.Rows.Empty() {
-		reply, _, err := p.Table.rows.Range(ctx, kv.Range{Interval: p.Rows, Limit: int64(p.wanted()), Descending: p.Descending, NoCount: true})
+		reply, _, err := p.Table.rows.RangeStale(ctx, kv.Range{Interval: p.Rows, Limit: int64(p.wanted()), Descending: p.Descending, NoCount: true}, p.rowsAge())
 		if err != nil {
 			return err
 		} else if err := held.Set(sizeOf(reply.KVs)); err != nil {
@@ -112,6 +113,16 @@ func (p *pageReader) read(ctx context.Context) error {
 	}
 	p.page.Last = nil
 	return nil
+}
+
+// rowsAge returns how old the rows of the range may be. A state from before an index became active lacks entries
+// of items that are of any age. So entries need a quorum until all such states are too old.
+func (p *pageReader) rowsAge() time.Duration {
+	maxAge := p.store.maxAge(p.Consistent)
+	if p.View.Index != nil && time.Since(p.Table.firstSeen) <= maxAge {
+		return 0
+	}
+	return maxAge
 }
 
 // full also ends a page that takes long, as one with an expensive filter can.
@@ -154,7 +165,7 @@ func (p *pageReader) takeEntries(ctx context.Context, entries []kv.KV) (bool, er
 	for i, entry := range entries {
 		refs[i] = Ref{p.Table, entry.Value}
 	}
-	all, err := fetch(ctx, refs, func(i int, pair kv.KV) (bool, error) { return p.take(ctx, entries[i].Key, pair) })
+	all, err := fetch(ctx, refs, p.store.maxAge(p.Consistent), func(i int, pair kv.KV) (bool, error) { return p.take(ctx, entries[i].Key, pair) })
 	return all, cmp.Or(err, <-checked)
 }
 

@@ -29,6 +29,8 @@ const (
 type Options struct {
 	Log    *slog.Logger // of background tasks; may be nil
 	Counts *Counts      // may be nil
+	// StaleReads is the age that the result of a read may have unless it is to be consistent. With 0, all are linearizable.
+	StaleReads time.Duration
 	// Tick is the unit of all intervals of background tasks, and 1 s if it is 0.
 	Tick time.Duration
 	// Pause, unless nil, is called between the steps of requests and tasks. Tests stop a gateway there.
@@ -82,6 +84,14 @@ func New(c *client.Client, keyspace string, o Options) *Store {
 	}
 	return &Store{Options: o, client: c.Keyspace(keyspace), keyspace: keyspace, owner: rand.Text(), tables: map[string]*Table{},
 		queues: writeQueues{waiting: map[rowID][]*queuedWrite{}}, tasks: newTasks()}
+}
+
+// maxAge returns how old the result of an application's read may be.
+func (s *Store) maxAge(consistent bool) time.Duration {
+	if consistent {
+		return 0
+	}
+	return s.StaleReads
 }
 
 // ErrConflict says that a write has met others on every attempt, and has done nothing.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
@@ -16,17 +17,19 @@ import (
 
 // Table is a table with its schema as of one moment.
 type Table struct {
-	Schema   *schema.Table
-	revision int64 // of the schema's row
+	Schema    *schema.Table
+	revision  int64     // of the schema's row
+	firstSeen time.Time // when this Store first read this version of the schema
 	*handle
 }
 
 // handle is what stays the same for as long as a table exists.
 type handle struct {
-	stored string // the name of the Tagma table
-	rows   *client.Table
-	fences fences
-	sizes  rowSizes
+	stored    string // the name of the Tagma table
+	rows      *client.Table
+	fences    fences
+	sizes     rowSizes
+	contended contendedRows
 }
 
 // tableID tells a table from all others. Its ID alone does not, because a copy that was restored under another name has the same.
@@ -95,9 +98,12 @@ func (s *Store) reload(ctx context.Context, h *handle) (*Table, error) {
 	if storedName(t.Schema.Name) != h.stored { // it was restored under another name
 		t.Schema.Name = h.stored
 	}
-	t.revision = pair.Mod
+	t.revision, t.firstSeen = pair.Mod, time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if known := s.tables[h.stored]; known != nil && known.handle == h && known.Schema.Version == t.Schema.Version {
+		t.firstSeen = known.firstSeen
+	}
 	s.tables[h.stored] = t
 	return t, nil
 }
