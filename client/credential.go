@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -21,7 +22,7 @@ type credential struct {
 func (x credential) logIn(ctx context.Context, c *Client) (kv.AccessReply, error) {
 	reply, _, err := replyOf[kv.AccessReply](follow(c, func(c *Client) (kv.Result, error) { // the statements name the keyspace
 		result, err := x.persist(ctx, c)
-		if errors.Is(err, kv.CodeMalformed) {
+		if lacks(protocol.SingleUseLogins, err) {
 			return x.legacy(ctx, c)
 		}
 		return result, err

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"time"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/changes"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -115,9 +115,6 @@ func (l *revisionList) report(s *Selection) error {
 	return s.Received(size)
 }
 
-// upgradePoll is how long a client takes a cluster of protocol version 1 to stay so.
-const upgradePoll = 10 * time.Second
-
 // RevisionsOf is [Client.Revisions] for a selection. From protocol version 2 on the replicas
 // select the keys, so the changes of other keys cost little or nothing.
 func (c *Client) RevisionsOf(ctx context.Context, from, to int64, s Selection) (list []Revision, next int64, err error) {
@@ -137,7 +134,7 @@ const (
 
 func (c *Client) revisionsOfRanges(ctx context.Context, from, to int64, s *Selection) ([]Revision, int64, error) {
 	intervals := s.cover(maxReadRanges)
-	if len(intervals) == 1 || to-from < fewRevisions || !c.selectsKeys() {
+	if len(intervals) == 1 || to-from < fewRevisions || !c.mayHave(protocol.PagedReads) {
 		return c.revisionsOf(ctx, from, to, s.hull(), s)
 	}
 	lists, nexts, errs := make([][]Revision, len(intervals)), make([]int64, len(intervals)), make([]error, len(intervals))
@@ -209,12 +206,9 @@ func (c *Client) revisionsOf(ctx context.Context, from, to int64, keys kv.Interv
 	}
 }
 
-// selectsKeys reports whether the cluster is taken to know kv.KeyChanges.
-func (c *Client) selectsKeys() bool { return c.conn.Router.After(0) >= c.conn.Version1Until.Load() }
-
 // changesOp returns the operation that reads the changes of some keys, or of all if the replicas cannot select those.
 func (c *Client) changesOp(op kv.Changes, keys kv.Interval) kv.Op {
-	if len(keys.Key) > 0 && max(len(keys.Key), len(keys.End)) <= kv.MaxKey && c.selectsKeys() {
+	if len(keys.Key) > 0 && max(len(keys.Key), len(keys.End)) <= kv.MaxKey && c.mayHave(protocol.PagedReads) {
 		return kv.KeyChanges{Changes: op, Keys: keys}
 	}
 	return op
@@ -235,8 +229,7 @@ func (p *pager) changes(ctx context.Context, op kv.Changes, keys kv.Interval) (k
 	c := p.c
 	ask := c.changesOp(op, keys)
 	reply, _, err := replyOf[kv.ChangesReply](p.read(ctx, ask, op.From.Sub > 0))
-	if _, selective := ask.(kv.KeyChanges); selective && errors.Is(err, kv.CodeMalformed) {
-		c.conn.Version1Until.Store(c.conn.Router.After(upgradePoll))
+	if _, selective := ask.(kv.KeyChanges); selective && c.noteLack(protocol.PagedReads, ask, err) {
 		return p.changes(ctx, op, kv.Interval{})
 	}
 	if op.PrevKV && len(reply.Events) == 1 {

@@ -3,9 +3,9 @@ package client
 import (
 	"bytes"
 	"context"
-	"errors"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -72,5 +72,5 @@ func (c *Client) sendCounted(ctx context.Context, op kv.Range) (kv.Result, error
 
 // mustCount reports whether a range was refused because NoCount needs protocol version 4.
 func mustCount(op kv.Range, err error) bool {
-	return omitsCount(op) && errors.Is(err, kv.CodeMalformed)
+	return omitsCount(op) && lacks(protocol.CheapPages, err)
 }

@@ -2,28 +2,23 @@ package client
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
-// plainReadsFor is how long a connection sends no kv.Scan or kv.ReadPart after a group did not know one.
-const plainReadsFor = time.Minute
-
-// readLightly sends a kv.Scan or a kv.ReadPart as the call k. Before protocol version 4 it fails
-// with kv.CodeMalformed.
+// readLightly sends a kv.Scan or a kv.ReadPart as the call k. It needs protocol.LightReads.
 func (c *Client) readLightly(ctx context.Context, op kv.Op, k *conn.Call) (result kv.Result, err error) {
-	if refused := c.reads.refusedLightRead.Load(); refused != nil && time.Since(*refused) < plainReadsFor {
-		return result, refusedBy(kv.CodeMalformed)
+	if !c.mayHave(protocol.LightReads) {
+		return result, errLacksFeature
 	}
 	if k.Op, err = c.encode(ctx, op); err != nil {
 		return result, err
 	}
-	if result, err = c.result(ctx, k); errors.Is(err, kv.CodeMalformed) {
-		c.reads.refusedLightRead.Store(new(time.Now()))
-	}
+	result, err = c.result(ctx, k)
+	c.noteLack(protocol.LightReads, op, err)
 	return result, err
 }
 
@@ -33,7 +28,7 @@ func (c *Client) scanShard(ctx context.Context, op kv.Op, maxAge time.Duration) 
 	if locked, ok := result.Reply.(kv.ScanReply); ok {
 		result, err = c.scanOnce(ctx, kv.Scan{Op: op, Ticket: locked.Ticket}, 0)
 	}
-	if errors.Is(err, kv.CodeMalformed) {
+	if lacks(protocol.LightReads, err) {
 		return c.Execute(ctx, op)
 	}
 	return result, err

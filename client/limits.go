@@ -15,10 +15,7 @@ func (c *Client) Limits(ctx context.Context) (kv.Limits, error) {
 	if c.conn.Unreachable(ctx) {
 		return c.knownLimits(), nil
 	}
-	limits, _, err := replyOf[kv.Limits](c.read(ctx, kv.GetLimits{}.Encode(), false))
-	if errors.Is(err, kv.CodeMalformed) {
-		limits, err = kv.LimitsAt(1, machine.Limits{}), nil
-	}
+	limits, err := c.groupLimits(ctx)
 	if err == nil {
 		c.conn.Limits.Store(&limits)
 	}

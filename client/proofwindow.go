@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/flow"
@@ -23,8 +22,6 @@ const (
 type readLimits struct {
 	pages  chan struct{} // holds a token for each long page in flight
 	proofs proofWindow
-
-	refusedLightRead atomic.Pointer[time.Time] // when a group last did not know one, or nil
 }
 
 // proofWindow limits the proofs that a client has asked for to what its links deliver. The

@@ -3,7 +3,6 @@ package client
 import (
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
 )
@@ -15,8 +14,6 @@ type shardNode struct {
 	number   int // see Table.Keyspaces
 	tree     *shardTree
 	children atomic.Pointer[[2]*shardNode] // nil until it is known to have split
-
-	refusedTableLease atomic.Pointer[time.Time] // when it last did not know that operation, or nil
 }
 
 // leaf returns the deepest known shard below n that holds a point.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -59,7 +60,7 @@ func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
 	for retry := newBackoff(ctx, t.home); ; {
 		var rest time.Duration
 		revisions, err := t.unlockedRevisions(ctx)
-		if errors.Is(err, kv.CodeMalformed) || revisions == nil && err == nil && denied != nil {
+		if lacks(protocol.LightReads, err) || revisions == nil && err == nil && denied != nil {
 			revisions, err = t.idleRevisions(ctx)
 		}
 		if revisions == nil && err == nil && denied == nil {
@@ -68,7 +69,7 @@ func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
 			}
 		}
 		switch {
-		case errors.Is(err, kv.CodeMalformed):
+		case lacks(protocol.Transactions, err):
 			return nil, Refuse("run `tagma upgrade`", "%w: a snapshot of a table needs protocol version 3", errors.ErrUnsupported)
 		case err != nil:
 			return nil, t.explain(ctx, err)
@@ -95,7 +96,7 @@ func (t *Table) stableRevisions(ctx context.Context) (shardRevisions, error) {
 var errLocked = errors.New("the shard has a write lock")
 
 // unlockedRevisions is stableRevisions, but returns nil where that would wait, and so spends none of
-// the time for which readers may stop writers. Before protocol version 4 it fails with kv.CodeMalformed.
+// the time for which readers may stop writers. It needs protocol.LightReads.
 func (t *Table) unlockedRevisions(ctx context.Context) (shardRevisions, error) {
 	revisions, err := t.readTwice(func(c *Client) (int64, error) {
 		result, err := c.scanOnce(ctx, kv.Scan{Op: kv.Barrier{Keys: allKeys}}, 0)

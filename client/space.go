@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -89,7 +90,7 @@ func (c *Client) AwaitCompaction(ctx context.Context) error { return c.sweep(ctx
 func (c *Client) sweep(ctx context.Context, op kv.Sweep) error {
 	for {
 		reply, _, err := execute[kv.SweepReply](ctx, c, op)
-		if errors.Is(err, kv.CodeMalformed) {
+		if lacks(protocol.Sweeps, err) {
 			return Refuse("run `tagma upgrade`", "%w: freeing space on request needs protocol version 2", errors.ErrUnsupported)
 		}
 		if err != nil || reply.Done {

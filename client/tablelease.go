@@ -7,14 +7,11 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
-
-// plainLeasesFor is how long a shard that does not know kv.TableLease gets plain operations.
-const plainLeasesFor = time.Minute
 
 // concernsCopies reports whether the client of a route runs an operation as a leaseCall.
 func concernsCopies(op kv.Op) bool {
@@ -85,17 +82,15 @@ func (x *leaseCall) run(ctx context.Context) (kv.Result, error) {
 	return result, nil
 }
 
-// askHome sends the operation to the route's shard. A new shard is always asked for the copies,
-// because the cluster may have been upgraded before the split.
+// askHome sends the operation to the route's shard.
 func (x *leaseCall) askHome(ctx context.Context, s *Client) (kv.Result, error) {
 	x.home = s.part.node
-	refused := x.home.refusedTableLease.Load()
-	if x.plain = refused != nil && time.Since(*refused) < plainLeasesFor; x.plain {
+	if x.plain = !s.mayHave(protocol.SplitLeases); x.plain {
 		return s.send(ctx, x.op)
 	}
-	result, err := s.send(ctx, kv.TableLease{Op: x.op, Route: x.route.part.point.Bits})
-	if x.plain = errors.Is(err, kv.CodeMalformed); x.plain {
-		x.home.refusedTableLease.Store(new(time.Now()))
+	op := kv.TableLease{Op: x.op, Route: x.route.part.point.Bits}
+	result, err := s.send(ctx, op)
+	if x.plain = s.noteLack(protocol.SplitLeases, op, err); x.plain {
 		return s.send(ctx, x.op)
 	}
 	reply, _, err := replyOf[kv.TableLeaseReply](result, err)

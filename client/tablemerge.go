@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -120,7 +120,7 @@ func (t *Table) merge(ctx context.Context, op kv.Range, at shardRevisions, yield
 // transaction across keyspaces may still be a lock, which a read at a revision would ignore.
 func (c *Client) settledRevision(ctx context.Context, keys kv.Interval) (int64, error) {
 	result, err := c.scanShard(c.Soon(ctx), kv.Barrier{Keys: keys}, 0)
-	if errors.Is(err, kv.CodeMalformed) { // there are no locks before protocol version 3
+	if lacks(protocol.Transactions, err) { // so there are no locks
 		return c.currentRevision(ctx)
 	}
 	return result.Revision, err

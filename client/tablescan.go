@@ -3,9 +3,9 @@ package client
 import (
 	"bytes"
 	"context"
-	"errors"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -60,7 +60,7 @@ func (t *Table) sorted(ctx context.Context, op kv.Range, at shardRevisions) (kv.
 	if wantsLastKeys(op) {
 		last := all
 		last.Descending, last.Limit = true, op.Limit+1
-		if whole, err := t.arranged(ctx, op, at, last); !errors.Is(err, kv.CodeMalformed) { // as before protocol version 4
+		if whole, err := t.arranged(ctx, op, at, last); !lacks(protocol.CheapPages, err) {
 			return whole, err
 		}
 	}

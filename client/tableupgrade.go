@@ -61,8 +61,8 @@ var errCannotGrow = Refuse("run `tagma upgrade`, and wait until it has finished"
 
 // shardsCanGrow reports whether the cluster's store knows shard headers.
 func (c *Client) shardsCanGrow(ctx context.Context) (bool, error) {
-	limits, _, err := execute[kv.Limits](ctx, c.As(""), kv.GetLimits{})
-	return protocol.Has(limits.Protocol, protocol.Splits), except(err, kv.CodeMalformed)
+	limits, err := c.groupLimits(ctx)
+	return protocol.Has(limits.Protocol, protocol.Splits), err
 }
 
 // initRoots gives each root its header, unless it has it.
@@ -74,7 +74,7 @@ func (t *Table) initRoots(ctx context.Context) error {
 		}
 		h := shard.Header{Table: n.tree.table, Place: n.Place}
 		_, err := c.Execute(ctx, kv.InitShard{Header: h.Encode()})
-		if errors.Is(err, kv.CodeMalformed) { // its group has not yet heard that the version is active
+		if lacks(protocol.Splits, err) { // its group has not yet heard that the version is active
 			return errCannotGrow
 		}
 		return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -223,9 +224,9 @@ func (p *attemptPart) refusal(ctx context.Context, late bool) error {
 	err := p.explain(ctx, p.err)
 	cause, next := advice.Split(err)
 	switch {
-	case errors.Is(err, kv.CodeMalformed) && p.ticket != 0: // the next attempt has none
+	case lacks(protocol.FairLocks, err) && p.ticket != 0: // the next attempt has none
 		err, cause, next = errAborted, "its group runs an older protocol version than the client expected", "try again"
-	case errors.Is(err, kv.CodeMalformed): // its group has yet to activate the version
+	case lacks(protocol.Transactions, err): // its group has yet to activate the version
 		return needsUpgrade(nil)
 	case Unknown(err):
 		return tableError(errors.Join(errAborted, errors.Unwrap(err)), "try again, with a longer timeout if the cluster is busy; see `tagma status`",

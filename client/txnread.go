@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client/internal/conn"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/readtxn"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -28,7 +29,7 @@ func (x transaction) read(ctx context.Context, retry *backoff) ([]kv.TxnReply, e
 	for {
 		replies, err := optimistic.repeat(ctx, retry)
 		changing := errors.Is(err, errKeysChange)
-		if !changing && !errors.Is(err, kv.CodeMalformed) {
+		if !changing && !lacks(protocol.LightReads, err) {
 			return replies, err
 		}
 		retry.began = time.Now() // the time so far says nothing about how long others hold their locks
@@ -76,7 +77,7 @@ func (p *plan) readRound(ctx context.Context, reader *readtxn.Reader) ([]kv.Resu
 		reading.Go(func() {
 			op := reader.Op(i)
 			results[i], errs[i] = s.c.readLightly(ctx, op, &conn.Call{Read: true, Exact: op.Since == 0, Short: op.Since != 0, FanOut: i > 0})
-			if errs[i] != nil && !errors.Is(errs[i], kv.CodeMalformed) {
+			if errs[i] != nil && !lacks(protocol.LightReads, errs[i]) {
 				errs[i] = (&attemptPart{share: s, err: errs[i]}).refusal(ctx, false)
 			}
 		})

@@ -27,9 +27,8 @@ type Keyspace struct {
 	keepAlives KeepAlives
 
 	// What the callers have learned about the store, and share for as long as the session lasts.
-	Limits        atomic.Pointer[kv.Limits] // last read; nil: none
-	Version1Until atomic.Int64              // the Router.After until which kv.KeyChanges is not tried
-	LastGrant     atomic.Pointer[Grant]     // nil: none
+	Limits    atomic.Pointer[kv.Limits] // last read; nil: none
+	LastGrant atomic.Pointer[Grant]     // nil: none
 
 	path *route.Path // guarded by Router.routing
 	loop *loop       // likewise; nil before the first call

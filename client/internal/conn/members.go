@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,10 @@ type Members struct {
 	Placement *placement.Configuration
 	IDs       []int   // node ID by seat, or -1
 	Peers     []*Peer // by seat
+
+	// Lacks has a key for each feature that the group has recently refused; package client adds and
+	// expires them. It starts empty when the members change, and when the client follows a restore.
+	Lacks sync.Map
 
 	chain []*pbft.Closing   // what ended the epochs since the genesis; complete only for group 0
 	links []*transport.Link // of Peers

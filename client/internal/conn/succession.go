@@ -151,7 +151,6 @@ func (l *loop) restart() {
 	l.over, l.via, l.policy, l.obstacles, l.lookup = nil, nil, nil, newObstacles(), newLookup()
 	l.core, l.coordinator = l.session(), route.NewCoordinator(l.r.Signer, auth.Ed25519{}, l.lookup.nonce)
 	l.s.Limits.Store(nil)
-	l.s.Version1Until.Store(0)
 	if l.losses != l.r.losses {
 		l.losses = l.r.losses
 		l.s.rollBack()

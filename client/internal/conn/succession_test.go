@@ -89,6 +89,15 @@ func TestSentWritesAreNotRepeatedInASuccessor(t *testing.T) {
 	}
 }
 
+func TestSuccessorLacksNoFeatureYet(t *testing.T) {
+	l := testLoop(t)
+	l.s.Members().Lacks.Store("a feature", struct{}{})
+	l.r.succeed(successorOf(t, l.r, true))
+	if _, lacks := l.s.Members().Lacks.Load("a feature"); lacks {
+		t.Error("a refusal of the old cluster counts for the restored one")
+	}
+}
+
 func TestFollowingNeedsSignaturesAndAddresses(t *testing.T) {
 	r := testLoop(t).r
 	l, _ := successorOf(t, r, false)
