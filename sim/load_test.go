@@ -55,7 +55,7 @@ func TestOverloadSlowsDownAndNothingElse(t *testing.T) {
 				t.Errorf("the calls ended as %v", count)
 			}
 			if share < 60 {
-				t.Errorf("the operations that were done fill %d%% of the links", share)
+				t.Errorf("overload: the operations that were done fill %d%% of the links", share)
 			}
 		})
 	}
