@@ -41,7 +41,9 @@ func (c *Client) isHeld(d *reading) bool {
 
 // lacksOnlyResult reports whether f+1 answers to the present question vouch for the agreed digest.
 func (c *Client) lacksOnlyResult(d *reading) bool {
-	return d.hasVote(func(a *readVote) bool { return a.Kind == message.ReadRows && a.Digest == d.agreed && c.isVouchedFor(d, a) })
+	return d.hasVote(func(a *readVote) bool {
+		return a.Kind == message.ReadRows && a.Digest == d.agreed && c.isVouchedFor(d, a)
+	})
 }
 
 // foundBusy reports whether a question has failed because a correct replica had no time for it.

@@ -124,6 +124,7 @@ type flight struct {
 
 	answeredAt message.Ticks    // when the first definite reply came; 0: none has
 	tentative  []*message.Reply // by replica; nil until one arrives
+	launched   launchPoint
 }
 
 type decided struct {
@@ -211,9 +212,6 @@ func (c *Client) FlushReads(out *ClientEffects) {
 	out.Wake = len(c.queue) > 0 || len(c.flight) > 0 || len(c.unread) > 0 || len(c.reads) > 0 || len(c.paused) > 0 || c.watch.token != 0 || holdsPlace
 	out.Ended = c.ended
 }
-
-// tardyTicks is for how long a replica that did not send a result in time sends none.
-const tardyTicks = 100
 
 // next takes the next number. Numbers whose results a tardy or distant replica would send are
 // passed over, as if they were done.
@@ -434,7 +432,7 @@ func (c *Client) complete(f *flight, p *message.Reply, result []byte, out *Clien
 			c.accuse(id, out)
 		}
 	}
-	c.recency.noteRequest(c.cfg, p.Seq)
+	c.recency.noteRequest(c.cfg, p.Seq, f.launched)
 	c.recent = append(c.recent, decided{p.Number, p.Seq, p.Digest})
 	if len(c.recent) > 64 {
 		c.recent = c.recent[1:]

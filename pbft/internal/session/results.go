@@ -15,6 +15,9 @@ type sender struct {
 	stopwatch  stopwatch
 }
 
+// tardyTicks is for how long a replica that did not send a result in time sends none.
+const tardyTicks = 100
+
 // trickleTicks is for how long a replica that has trickled a result is not asked for another.
 const trickleTicks = 30 * tardyTicks
 

@@ -38,6 +38,7 @@ func (c *Client) Follow(next *message.Config) {
 	for _, f := range c.flight {
 		f.replies, f.results, f.forgot, f.urged = make([]*message.Reply, n), make([][]byte, n), 0, false
 		f.tentative, f.answeredAt = nil, 0
+		f.launched.elsewhere = true
 		f.retryAt, f.blindAt, f.gap, f.source = c.now, c.now, c.p.Retry, Designated(c.session, f.request.Number, n)
 	}
 	for _, d := range c.reads {

@@ -145,6 +145,7 @@ func (c *Client) launch(operations []operation, out *ClientEffects) *flight {
 		replies: make([]*message.Reply, len(c.cfg.Members)), results: make([][]byte, len(c.cfg.Members)),
 		source: Designated(c.session, c.number, len(c.cfg.Members)), owedAt: c.now,
 		began: c.now, gap: min(max(c.p.Retry, 2*c.usual), c.p.RetryMax)} // who is slow gets no more to do
+	f.launched.resets = c.recency.resets
 	c.flight = append(c.flight, f)
 	c.transmit(f, out)
 	return f

@@ -51,10 +51,19 @@ type Staleness struct {
 type Recency struct {
 	members *message.Config // slots of other groups and epochs say nothing about these
 	era     uint64
-	wrote   message.Seq // the highest slot of the client's requests; 0: none is known
+	resets  uint64 // how often it has forgotten everything
+
+	wrote    message.Seq // the highest slot of the client's requests; 0: none is known
+	wroteAll bool        // one of those was launched after the last reset, so its slot follows the forgotten ones
 
 	current renewal // it has q claims, and further ones can still lower its slot
 	next    renewal // it is under way
+}
+
+// launchPoint is what a request keeps of the moment when it was first sent.
+type launchPoint struct {
+	resets    uint64 // of the session's Recency
+	elsewhere bool   // the session had other members
 }
 
 // renewal collects the claims in the answers to one question.
@@ -87,7 +96,7 @@ func (c *Client) AllowStale(s Staleness) {
 	d, r := c.unread[len(c.unread)-1], c.recency
 	r.enter(c.cfg, s.Era)
 	d.stale = staleRead{Staleness: s, wrote: r.wrote}
-	slot, known := r.wrote, r.wrote != 0
+	slot, known := r.wrote, r.wroteAll
 	if s.MaxAge != AnyAge {
 		q := c.cfg.Size().Quorum()
 		if !r.current.covers(s, q) && r.next.covers(s, q) {
@@ -107,14 +116,24 @@ func (c *Client) AllowStale(s Staleness) {
 // enter forgets everything if the members or the era have changed. A renewal that is sent afterwards covers it all.
 func (r *Recency) enter(members *message.Config, era uint64) {
 	if r.members != members || r.era != era {
-		*r = Recency{members: members, era: era}
+		r.reset(members, era)
 	}
 }
 
-// noteRequest takes the slot in which a request of the client has executed.
-func (r *Recency) noteRequest(members *message.Config, slot message.Seq) {
+func (r *Recency) reset(members *message.Config, era uint64) {
+	*r = Recency{members: members, era: era, resets: r.resets + 1}
+}
+
+// noteRequest takes the slot in which a request of the client has executed. Cached replies move with their
+// keyspace, so the slot of a request that was also sent to other members may be one of another group.
+func (r *Recency) noteRequest(members *message.Config, slot message.Seq, launched launchPoint) {
+	if launched.elsewhere {
+		r.reset(members, r.era)
+		return
+	}
 	r.enter(members, r.era)
 	r.wrote = max(r.wrote, slot)
+	r.wroteAll = r.wroteAll || launched.resets == r.resets
 }
 
 // renew makes a new question a renewal, and reports true, if one of its reads wants that and none is under way.

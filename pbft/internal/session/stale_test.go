@@ -227,6 +227,41 @@ func TestAReadOfAnyAgeFollowsTheLastWriteAndRenewsNothing(t *testing.T) {
 	}
 }
 
+// The write that has ended the era is in slot 20, and its reply was lost.
+func TestALateReplyFromAnEarlierEraGivesAReadOfAnyAgeNoHorizon(t *testing.T) {
+	z, s := withHorizon(t), Staleness{MaxAge: AnyAge, Era: 1}
+	early := z.request()
+	z.advance(20, 2, 3, 4, 5)
+	z.getWithin(s)
+	z.reply(early, 10)
+	if got := z.getWithin(s); got != valueAt(20) {
+		t.Errorf("the read has %q", got)
+	}
+}
+
+// A keyspace's cached replies move with it, and still name the slots of the group that has executed their requests.
+func TestTheSlotOfARequestThatHasFollowedAMoveIsNoHorizon(t *testing.T) {
+	for _, slot := range []message.Seq{1, 5000} {
+		z := threeZones(t)
+		moved, target := z.request(), *z.cfg
+		target.Group++
+		timing := z.timing
+		z.Follow(&target)
+		z.ShareTiming(timing)
+		z.getStale()
+		z.advance(20, 2, 3, 4, 5)
+		z.reply(moved, slot)
+		if got := z.getStale(); got != valueAt(20) {
+			t.Errorf("after a reply with slot %d, the read has %q", slot, got)
+		}
+		z.advance(20, 0, 1)
+		z.pass(2 * avoidTicks)
+		z.getStale()
+		z.pass(10)
+		z.expect("a later read", z.getStale(), valueAt(20), setOf(0, 1), 0)
+	}
+}
+
 // Whatever replicas answer, and whenever, no read takes a step that readTransitions forbids, and each ends once.
 func TestRandomAnswersEndEveryReadOnce(t *testing.T) {
 	for seed := range uint64(200) {

@@ -29,6 +29,7 @@ type zones struct {
 	padding int // bytes that are added to each result
 	out     ClientEffects
 	inbox   []delivery
+	written uint64 // the number of the last request that the test has made
 
 	// Of the last read.
 	got       quorum.Set // the replicas that were asked
@@ -83,6 +84,9 @@ func (z *zones) step() bool {
 		m, err := message.Decode(z.cfg, s.Frame)
 		if err != nil {
 			z.t.Fatal(err)
+		}
+		if request, ok := m.Request(); ok && request.Number == z.written {
+			continue
 		}
 		q, isRead := m.Read()
 		if !isRead {
@@ -174,14 +178,23 @@ func (z *zones) get() string {
 }
 
 // write has a request answered in a slot.
-func (z *zones) write(slot message.Seq) {
+func (z *zones) write(slot message.Seq) { z.reply(z.request(), slot) }
+
+// request sends one, and returns its number.
+func (z *zones) request() uint64 {
+	z.Submit(1, []byte("op"), z.now+1000)
+	z.Flush(new(ClientEffects))
+	z.written = z.number
+	return z.number
+}
+
+// reply ends a request with the replies of f+1 replicas.
+func (z *zones) reply(number uint64, slot message.Seq) {
 	var out ClientEffects
 	var results wire.Writer
 	message.EncodeResults(&results, []byte("done"))
-	z.Submit(1, []byte("op"), z.now+1000)
-	z.Flush(&out)
 	for from := range z.cfg.Size().Weak() {
-		z.Receive(from, &message.Reply{Session: z.session, Number: z.number, Status: message.Done, Seq: slot,
+		z.Receive(from, &message.Reply{Session: z.session, Number: number, Status: message.Done, Seq: slot,
 			Digest: message.ResultDigest(results.B), Full: true, Result: results.B}, &out)
 	}
 	if len(out.Done) != 1 {
