@@ -29,6 +29,7 @@ type client struct {
 	open    map[uint64]*operation // by token
 	tokens  uint64
 	ticking bool
+	process *clientProcess // nil: it shares nothing with other sessions
 
 	watching bool
 	news     func() // if not nil, it is called when the watch has reported
@@ -94,7 +95,7 @@ func (w *world) newSession() (id pbft.SessionID) {
 	return id
 }
 
-func (c *client) ticks() pbft.Ticks { return pbft.Ticks(c.w.now/tick + 1) }
+func (c *client) ticks() pbft.Ticks { return pbft.Ticks((c.w.now-c.process.lostTime())/tick + 1) }
 
 // close disconnects the client for good.
 func (c *client) close() {
@@ -147,6 +148,10 @@ func (c *client) step() {
 	if w.net.endpoints[c.key] == nil {
 		return
 	}
+	if c.process.isPaused() {
+		c.process.whenAwake(c.step)
+		return
+	}
 	down := func(key auth.PublicKey) bool { return w.net.node(key) == nil || w.net.node(key).core == nil }
 	cfg := c.core.Config()
 	lost := len(slices.DeleteFunc(slices.Clone(cfg.Members), down)) < cfg.Size().Quorum()
@@ -156,9 +161,7 @@ func (c *client) step() {
 			w.net.send(c.key, w.nodes[up[a.Turn%len(up)].ID].key, control.Packet{Body: a.Refresh}.Frame(w.cluster()))
 		}
 	}
-	if next := c.path.Group().Config; next != cfg {
-		c.core.Follow(next)
-	}
+	c.follow()
 	if a.Resend {
 		c.core.Resend()
 	}
@@ -167,6 +170,7 @@ func (c *client) step() {
 		c.complete(done)
 	}
 	c.core.Flush(&c.effects)
+	c.process.countFirstRounds(c.core.Config(), c.effects.Sends)
 	for _, s := range c.effects.Sends {
 		w.hostile.overhear(c, s.Frame)
 		w.truth.ranges.asked(c, s.Frame)
@@ -181,6 +185,14 @@ func (c *client) step() {
 		w.after(tick, func() { c.ticking = false; c.step() })
 	}
 	c.effects.Reset()
+}
+
+// follow moves the session to the members that its path has chosen.
+func (c *client) follow() {
+	if next := c.path.Group().Config; next != c.core.Config() {
+		c.core.Follow(next)
+	}
+	c.process.share(c.core)
 }
 
 func (c *client) receive(from auth.PublicKey, f *wire.Frame) bool {
@@ -248,6 +260,8 @@ func (c *client) complete(done pbft.Completion) {
 		w.require(o.executed == nil, "I3: an operation on %s was refused after it executed", k.name)
 	case done.Outcome != pbft.OutcomeDone:
 		w.fail("I3: a request to %q that may still execute ended with status %v", k.name, done.Status)
+	case done.Read && o.indexed != nil && o.indexed.stale != nil:
+		o.indexed.stale.check(o.indexed, done)
 	case done.Read && o.indexed != nil:
 		o.indexed.check(done)
 	case done.Read:

@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -36,6 +37,7 @@ var campaigns = map[string]struct{ steps, others []string }{
 	"watches":      {watchSteps, watchCoverage()},
 	"events":       {eventSteps, eventCoverage},
 	"ranges":       {rangeSteps, rangeCoverage()},
+	"stale-reads":  {staleSteps, staleCoverage()},
 	"churn":        {nil, []string{"keys rotated", "keyspaces moved", "step dropped", "group created", "full disks"}},
 	"only-lies": {nil, []string{"unscripted consensus messages", "unscripted *control.Witness", "unscripted *control.Notify", "unscripted *control.Notices",
 		"unscripted *control.Progress", "unscripted *control.DirectoryPage", "timely votes beside an unscripted liar"}},
@@ -45,6 +47,8 @@ var campaigns = map[string]struct{ steps, others []string }{
 	"moves": {moveSteps, []string{"hostile page fetches", "older directories", "liar at source sealed", "liar at target open", "liar at directory moved", "partitions", "silent endings",
 		"false *control.Witness", "false *control.Progress", "false *control.Page", "false *control.Hello", "false *control.DirectoryPage", "false *control.Route"}},
 }
+
+var withoutHostileClient = []string{"convictions", "removals", "machines", "events", "stale-reads"}
 
 func transactionCoverage() []string {
 	all := []string{"commits of Then", "commits of Else", "aborts", "commits of 2 parts", "commits of 3 parts", "commits of 4 parts",
@@ -170,7 +174,7 @@ func TestCampaign(t *testing.T) {
 	if name == "zones" {
 		required = append(required, zoneCoverage()...)
 	}
-	if _, random := campaigns[name]; random && name != "convictions" && name != "removals" && name != "machines" && name != "events" { // those have no hostile client
+	if _, random := campaigns[name]; random && !slices.Contains(withoutHostileClient, name) {
 		required = append(required, "hostile requests executed", "tentative results accepted", "tentative executions compared", "times chosen by a primary")
 		if name != "only-lies" {
 			required = append(required, "view-change votes")

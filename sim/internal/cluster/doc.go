@@ -51,11 +51,14 @@
 // without the read index or remembered counts. In far-claims, fewer than 1% of the reads may be ordered, beside a liar
 // that claims far slots and revisions.
 //
+// In the scenario stale-reads, the sessions of a client share routes and horizons, as in package client. It is next to f
+// liars and a lagging replica, and staleaudit.go judges each stale read by its guarantee, in true time.
+//
 // # What is left out
 //
 // The scenario zones has no hostile client, splits, restores or evictions. hostile-tenant has no faults, and does not
 // count rows that are only read. ranges has no access rules, no splits, no page that ends at its limit, and no reads
-// that share a question.
+// that share a question. stale-reads has no hostile client, access rules, coordinators or verified reads.
 //
 // docs/internals/testing.md#cluster-simulation has the commands.
 package cluster

@@ -93,6 +93,7 @@ func (l *ledger) executed(n *node, seq uint64, record []byte, s *slot) {
 		k.followVersion(l)
 	}
 	w.truth.ranges.endSlot(n, l, s.calls)
+	w.truth.stale.endSlot(l, touched, s.calls)
 }
 
 // apply returns the keyspaces that the writes have touched.

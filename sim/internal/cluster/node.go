@@ -350,7 +350,7 @@ func (n *node) Send(to placement.Node, f *wire.Frame) {
 // Reply implements multihost.Driver.
 func (n *node) Reply(to auth.PublicKey, f *wire.Frame) {
 	switch {
-	case n.dying, n.w.truth.ranges.send(n, to, f):
+	case n.dying, n.w.truth.ranges.send(n, to, f), n.w.truth.stale.send(n, to, f):
 		return
 	case n.improviser != nil && f.Kind == subscription.Kind:
 		n.improviser.sendUpdate(to, f)

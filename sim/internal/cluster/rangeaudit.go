@@ -38,15 +38,20 @@ type indexedRead struct {
 	first   int            // the oldest state that it may see; once it is done, the oldest that it can have seen
 	missing missingWrites  // in that state, when it began
 	results map[int][]byte // of the reference, by state; emptied when it is done
+	stale   *staleRead     // nil: it must be linearizable
 
 	unordered bool         // it has ended without a slot
 	horizon   pbft.Horizon // that it has returned
 }
 
 func (w *world) auditRanges(k *keyspace) *rangeAudit {
+	w.truth.ranges = w.newRangeAudit(k)
+	return w.truth.ranges
+}
+
+func (w *world) newRangeAudit(k *keyspace) *rangeAudit {
 	a := &rangeAudit{timeline: timeline{k: k}, w: w, questions: map[uint64]rangeQuestion{}}
 	a.record(k.owner)
-	w.truth.ranges = a
 	return a
 }
 
@@ -99,7 +104,14 @@ func (d *indexedRead) resultIn(state int) []byte {
 
 // check judges a read that was not ordered.
 func (d *indexedRead) check(done pbft.Completion) {
-	a, why := d.audit, "is not linearizable"
+	why := d.findState(done)
+	d.audit.w.require(why == "", "I8: a range of %s at revision %d %s", d.audit.k.name, done.Version, why)
+}
+
+// findState moves first on to the oldest state that explains a result, or says why there is none.
+func (d *indexedRead) findState(done pbft.Completion) (why string) {
+	a := d.audit
+	why = "is not linearizable"
 	result, err := kv.DecodeResult(done.Result)
 	a.w.require(err == nil, "I8: a range of %s has a malformed result", a.k.name)
 	exact := d.exact && result.Code != kv.CodeCompacted // a replica knows only its present compaction
@@ -110,10 +122,10 @@ func (d *indexedRead) check(done pbft.Completion) {
 			why = "misses a committed write"
 		default:
 			d.first, d.horizon, d.unordered = state, done.Horizon, true
-			return
+			return ""
 		}
 	}
-	a.w.fail("I8: a range of %s at revision %d %s", a.k.name, done.Version, why)
+	return why
 }
 
 // asked is told of each frame that a client sends.
@@ -135,18 +147,13 @@ func (a *rangeAudit) asked(c *client, f *wire.Frame) {
 
 // send is told of each frame that a node sends. It reports whether a claimant has replaced the frame.
 func (a *rangeAudit) send(n *node, to auth.PublicKey, f *wire.Frame) bool {
-	if a == nil || pbft.Kind(f.Kind) != pbft.KindReadAnswer {
+	if a == nil {
 		return false
 	}
-	r := n.replica(f.Group)
-	if r == nil || r.cfg == nil {
+	r, answer := n.readAnswer(f)
+	if answer == nil {
 		return false
 	}
-	m, err := pbft.Decode(r.cfg, f)
-	if err != nil { // its epoch has ended
-		return false
-	}
-	answer, _ := m.ReadAnswer()
 	slot, indexed := answer.SlotRead()
 	q, known := a.questions[answer.Nonce]
 	if !indexed || !known {
@@ -165,6 +172,23 @@ func (a *rangeAudit) send(n *node, to auth.PublicKey, f *wire.Frame) bool {
 		c.overhear(r.cfg, to, answer)
 	}
 	return false
+}
+
+// readAnswer returns the answer to a read in one of the node's own frames, or nil, and the replica that gives it.
+func (n *node) readAnswer(f *wire.Frame) (*replica, *pbft.ReadAnswer) {
+	if pbft.Kind(f.Kind) != pbft.KindReadAnswer {
+		return nil, nil
+	}
+	r := n.replica(f.Group)
+	if r == nil || r.cfg == nil {
+		return nil, nil
+	}
+	m, err := pbft.Decode(r.cfg, f)
+	if err != nil { // its epoch has ended
+		return nil, nil
+	}
+	answer, _ := m.ReadAnswer()
+	return r, answer
 }
 
 func (a *rangeAudit) checkAnswer(from *replica, q rangeQuestion, answer *pbft.ReadAnswer) {

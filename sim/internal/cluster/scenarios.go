@@ -96,6 +96,8 @@ var scenarios = map[string]func(*world){
 	"transferred-counts": transferredCounts,
 	"transferred-ranges": transferredRanges,
 
+	"stale-reads": withVariation(staleReads),
+
 	"wrong-clocks": wrongClocks,
 	"clock-faults": clockFaults,
 	"clock-liar":   clockLiar,

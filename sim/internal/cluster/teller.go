@@ -26,6 +26,7 @@ type teller struct {
 	sessions []*client
 	open     int            // operations, and steps that are scheduled
 	signed   []*transaction // oldest first
+	process  *clientProcess // may be nil
 }
 
 func (b *bank) newTeller() *teller {
@@ -40,6 +41,7 @@ func (t *teller) session(k *keyspace) *client {
 	if at < 0 {
 		at, t.sessions = len(t.sessions), append(t.sessions, t.w.newClient(k, t.signer))
 		t.w.net.endpoints[t.signer.Public()] = t
+		t.process.adopt(t.sessions[at])
 	}
 	return t.sessions[at]
 }
@@ -77,11 +79,8 @@ func (t *teller) send(k *keyspace, op kv.Op, then func(kv.Result)) {
 	if !kv.ReadOnly(op) {
 		o.needs = directory.Write
 	}
-	if t.table != nil && slices.Contains(t.table.all, k) {
-		op = kv.InShard{Op: op}
-	}
 	t.open++
-	o.bytes, o.then = op.Encode(), func() {
+	o.bytes, o.then = t.envelope(k, op).Encode(), func() {
 		r := kv.Result{Code: kv.CodeMalformed} // stands for a refusal
 		if !o.refused {
 			var err error
@@ -96,6 +95,14 @@ func (t *teller) send(k *keyspace, op kv.Op, then func(kv.Result)) {
 		}
 	}
 	t.session(k).start(o)
+}
+
+// envelope returns an operation in the form that a keyspace takes.
+func (t *teller) envelope(k *keyspace, op kv.Op) kv.Op {
+	if t.table != nil && slices.Contains(t.table.all, k) {
+		return kv.InShard{Op: op}
+	}
+	return op
 }
 
 // needsRevision reports whether the replicas must agree on the revision of a read.

@@ -58,13 +58,19 @@ func (t *timeline) missing() (m missingWrites) {
 		if p.tx.ended == 0 && !slices.ContainsFunc(p.tx.parts, func(other *part) bool { return other.applied }) {
 			continue
 		}
-		for _, op := range p.ops(p.tx.possible == committedThen) {
-			if put, ok := op.(kv.Put); ok {
-				m.keys = append(m.keys, put.Key)
-			}
-		}
+		m.keys = append(m.keys, p.writtenKeys()...)
 	}
 	return m
+}
+
+// writtenKeys returns those that the part of a committed transaction puts.
+func (p *part) writtenKeys() (keys [][]byte) {
+	for _, op := range p.ops(p.tx.possible == committedThen) {
+		if put, ok := op.(kv.Put); ok {
+			keys = append(keys, put.Key)
+		}
+	}
+	return keys
 }
 
 // find returns the index of the state after a slot, or -1 if the timeline has none.
