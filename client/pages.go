@@ -25,8 +25,9 @@ func (c *Client) Pages(ctx context.Context, op kv.Range, yield func(page kv.Rang
 // all is Pages.
 func (p *pager) all(ctx context.Context, op kv.Range, yield pageSink) error {
 	var now int64
-	if op.Revision > 0 && len(op.End) > 0 && len(op.Key) > 0 {
+	if op.Revision > 0 && len(op.End) > 0 && len(op.Key) > 0 && p.maxAge <= 0 {
 		// A short read finds the store's revision and the horizon, so that only f+1 replicas read the values.
+		// A stale one would let replicas that lack the revision refuse the list.
 		_, revision, err := p.readRange(ctx, kv.Range{Interval: kv.Interval{Key: op.Key}, CountOnly: true}, true, false)
 		if err != nil {
 			return err

@@ -135,3 +135,17 @@ func TestARefusalOfAStaleReadComesFromAQuorum(t *testing.T) {
 		}
 	})
 }
+
+func TestAStaleListOfARevisionThatTheNearReplicasLackComesFromAQuorum(t *testing.T) {
+	withStaleReader(t, func(r *staleReader, revision int64) {
+		var got string
+		op := kv.Range{Interval: kv.Prefix([]byte("k")), Revision: revision}
+		err := r.c.PagesStale(r.Context(), op, staleAge, func(page kv.RangeReply, _ int64) error {
+			got = string(page.KVs[0].Value)
+			return nil
+		})
+		if err != nil || got != "new" {
+			r.Errorf("the list has %q, %v", got, err)
+		}
+	})
+}
