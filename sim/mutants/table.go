@@ -203,7 +203,7 @@ var Mutants = []Mutant{
 		Old: "if votes >= c.cfg.Size().Quorum() {", New: "if votes >= c.cfg.Size().Weak() {",
 		Invariants: []string{"I8"}},
 	{Name: "one answer is enough for a later page", File: "pbft/internal/session/later.go",
-		Old: "if same.Len() >= c.cfg.Size().Weak() {", New: "if same.Len() >= 1 {",
+		Old: "d.vouching(a, d.after).Len() >= c.cfg.Size().Weak()", New: "d.vouching(a, d.after).Len() >= 1",
 		Invariants: []string{"I8"}, Directed: "./pbft/internal/session TestLiarCannotForgeALaterPage"},
 	{Name: "a later page may be older than the first", File: "pbft/internal/session/later.go",
 		Old: " && b.slotRead >= after.seq {", New: " {",
