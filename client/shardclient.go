@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -137,7 +138,7 @@ func (c *Client) explainRefusal(ctx context.Context, reply kv.Reply, err error) 
 		}
 	case needsUser(err):
 		if state, _ := deletionOf(c.Keyspace(p.node.keyspace)).state(ctx); state >= shardLocked {
-			return p.table.lockedShard(ctx, p.node)
+			return p.table.lockedShard(ctx, p.node, err)
 		}
 	case lacksSpace(err), errors.Is(err, kv.CodeCompacted) && !p.wraps():
 		// A pointer may refuse in these ways too, while its children have room and history.
@@ -160,7 +161,7 @@ func (t *Table) missingShard(ctx context.Context, n *shardNode, refusal error) e
 	if state, err := deletionOf(t.home.Keyspace(n.keyspace)).state(ctx); err != nil {
 		return unexplained(refusal, err)
 	} else if state >= shardLocked {
-		return t.lockedShard(ctx, n)
+		return t.lockedShard(ctx, n, refusal)
 	}
 	switch now, err := openTable(ctx, t.name, t.home); {
 	case errors.Is(err, ErrNoTable), err == nil && now.layout.ID != t.layout.ID:
@@ -184,21 +185,40 @@ func unexplained(refusal, err error) error {
 }
 
 // lockedShard explains a shard that a deletion of the table has locked. The table may since have
-// been restored from a backup that predates the shard. An ancestor then does not point to it.
-func (t *Table) lockedShard(ctx context.Context, n *shardNode) error {
+// been restored from a backup that predates the shard. An ancestor then serves, or has other children.
+// Callers may finish the deletion, so only the answers of all ancestors count as proof of it.
+func (t *Table) lockedShard(ctx context.Context, n *shardNode, refusal error) error {
 	for ancestor := n.tree.roots[n.Root]; ancestor != n; {
-		side := shard.Point{Bits: n.Prefix}.Bit(ancestor.Depth)
-		raw, _ := t.home.Keyspace(ancestor.keyspace).shardHeader(ctx) // without one, it is deleted too
+		c := t.home.Keyspace(ancestor.keyspace)
+		raw, err := c.shardHeader(ctx)
+		if err != nil {
+			return unexplained(refusal, err)
+		}
 		h, ok := shard.Decode(raw)
 		if !ok {
-			break
+			return t.headerlessAncestor(ctx, ancestor, refusal)
 		}
-		if ancestor = ancestor.children.Load()[side]; h.Children[side] != ancestor.keyspace {
+		side := shard.Point{Bits: n.Prefix}.Bit(ancestor.Depth)
+		ancestor = ancestor.children.Load()[side]
+		if h.Children[side] != ancestor.keyspace {
 			t.tree.CompareAndSwap(n.tree, newShardTree(n.tree.table, true))
 			return errShardGone
 		}
 	}
 	return t.deleted()
+}
+
+// headerlessAncestor tells an ancestor that is deleted too from one that was restored from before the table's upgrade.
+func (t *Table) headerlessAncestor(ctx context.Context, n *shardNode, refusal error) error {
+	state, err := deletionOf(t.home.Keyspace(n.keyspace)).state(ctx)
+	if err != nil {
+		return unexplained(refusal, err)
+	}
+	if state >= shardLocked {
+		return t.deleted()
+	}
+	t.tree.CompareAndSwap(n.tree, newShardTree(n.tree.table, n.Depth > 0))
+	return errShardGone
 }
 
 func (t *Table) deleted() error {
@@ -223,6 +243,8 @@ type shardWalk struct {
 	discard func()
 
 	reached *sync.Map // the keyspaces to leave out; may be nil
+	// last, unless nil, is a route whose shard is visited only after all others have succeeded.
+	last *shard.Point
 }
 
 // all walks the whole table. It returns one error, or nil, for each call that counts.
@@ -260,11 +282,17 @@ func (w shardWalk) from(nodes ...*shardNode) []error {
 
 func (w *shardWalk) each(nodes []*shardNode, turns chan struct{}) []error {
 	errs := make([][]error, len(nodes))
+	last := slices.IndexFunc(nodes, func(n *shardNode) bool { return w.last != nil && n.Covers(*w.last) })
 	var running sync.WaitGroup
 	for i, n := range nodes {
-		running.Go(func() { errs[i] = w.visit(n, turns) })
+		if i != last {
+			running.Go(func() { errs[i] = w.visit(n, turns) })
+		}
 	}
 	running.Wait()
+	if last >= 0 && cmp.Or(slices.Concat(errs...)...) == nil {
+		errs[last] = w.visit(nodes[last], turns)
+	}
 	return slices.Concat(errs...)
 }
 

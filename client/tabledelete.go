@@ -34,7 +34,7 @@ func (c *Client) DeleteTable(ctx context.Context, name string) error {
 	} else if err != nil {
 		return err
 	}
-	return t.drop(ctx, 0)
+	return t.drop(ctx, 0, nil)
 }
 
 // Drop is [Client.DeleteTable] for this very table, which it knows by its ID. It returns nil
@@ -42,30 +42,51 @@ func (c *Client) DeleteTable(ctx context.Context, name string) error {
 // If that later table needs another login, Drop cannot tell which one it is, and fails.
 //
 // A restore brings a table back with its ID. Drop spares a table that was restored after
-// [Client.Table] opened it, or during the call, and then fails with [ErrConflict]. For that it deletes
-// each shard only at a revision that it has just read. So stop the table's writers first, or
-// use DeleteTable, which deletes whatever has the name.
-func (t *Table) Drop(ctx context.Context) (err error) {
+// [Client.Table] opened it, or during the call, and then fails with [ErrConflict].
+// DeleteTable deletes whatever has the name.
+func (t *Table) Drop(ctx context.Context) error { return t.dropEndingWith(ctx, nil) }
+
+// DropTable is [Table.Drop], and deletes the shard of a key only after all other shards.
+func (ControlPlane) DropTable(ctx context.Context, t *Table, last []byte) error {
+	return t.dropEndingWith(ctx, last)
+}
+
+// RollBackCreation is [Client.DeleteTable] for a table whose creation is unfinished. If the table
+// exists, it fails with [ErrConflict].
+func (p ControlPlane) RollBackCreation(ctx context.Context, name string) error {
+	home, err := p.Client.tableHome(name)
+	if err != nil {
+		return err
+	}
+	_, err = openTable(ctx, name, home)
+	if err == nil {
+		return tableError(ErrConflict, "repeat the deletion if you want to delete that table", "table %q was created or restored meanwhile, and so was not deleted", name)
+	}
+	if !errors.Is(err, errUnfinishedTable) {
+		return err
+	}
+	return (&Table{name: name, home: home}).drop(ctx, 0, nil)
+}
+
+// dropEndingWith is DropTable. last may be nil.
+func (t *Table) dropEndingWith(ctx context.Context, last []byte) (err error) {
 	opened := t.opened
 	if opened == 0 {
 		if opened, err = t.home.currentRevision(ctx); err != nil {
 			return err
 		}
 	}
-	if err := t.drop(ctx, opened); !errors.Is(err, errReplaced) {
+	if err := t.drop(ctx, opened, last); !errors.Is(err, errReplaced) {
 		return err
 	}
 	stored, _, err := t.home.Get(ctx, descriptorKey.Key)
 	if layout, _ := decodeDescriptor(stored.Value); err != nil || layout.ID != t.layout.ID {
 		return err // a concurrent deletion has finished
 	}
-	return tableError(ErrConflict, "open it again if you want to delete the restored table", "table %q was restored from a backup, and so was not deleted", t.name)
+	return tableError(ErrConflict, "if you want to delete the restored table, open it again and repeat the deletion", "table %q was restored from a backup, and so was not deleted", t.name)
 }
 
-var (
-	errReplaced  = errors.New("the table was deleted or restored since it was opened")
-	errShardBusy = errors.New("another client keeps writing to it")
-)
+var errReplaced = errors.New("the table was deleted or restored since it was opened")
 
 // checkNotReplaced fails with errReplaced if the table was deleted or restored since it was opened.
 // Both compact the home's history. A restore also changes the revision of every shard, and closes the home
@@ -82,7 +103,7 @@ func (t *Table) checkNotReplaced(ctx context.Context) error {
 }
 
 // drop deletes the table as it was at a revision of its home. With 0, it also deletes a restored one.
-func (t *Table) drop(ctx context.Context, opened int64) error {
+func (t *Table) drop(ctx context.Context, opened int64, last []byte) error {
 	// A later table writes its index entry after this one's descriptor is gone. So an entry
 	// that was read before the descriptor is not that table's.
 	index := t.home.Keyspace(strings.TrimSuffix(string(t.home.conn.Name), "/"+t.name+"/"))
@@ -112,7 +133,7 @@ func (t *Table) drop(ctx context.Context, opened int64) error {
 			return err
 		}
 	}
-	if err := t.destroy(ctx, stored, index, entry); err != nil {
+	if err := t.destroy(ctx, stored, index, entry, last); err != nil {
 		next := "repeat the deletion"
 		if lacksSpace(err) {
 			next = "free disk space or raise the quota, or run `tagma upgrade`, and repeat the deletion"
@@ -131,12 +152,12 @@ func causeOf(err error) string {
 
 // destroy deletes the descriptor last, because it is all that a repetition needs. Its
 // conditions spare a table that was created after a concurrent deletion.
-func (t *Table) destroy(ctx context.Context, stored kv.KV, index *Client, entry kv.KV) error {
+func (t *Table) destroy(ctx context.Context, stored kv.KV, index *Client, entry kv.KV, last []byte) error {
 	sameTable := kv.Compare{Interval: descriptorKey, Target: kv.TargetCreate, Number: stored.Create}
 	if err := abandonCreations(ctx, t.home, "", sameTable); err != nil {
 		return err
 	}
-	if err := t.deleteShards(ctx); err != nil {
+	if err := t.deleteShards(ctx, last); err != nil {
 		return err
 	}
 	if name := (kv.Interval{Key: entry.Key}); entry.Mod != 0 {
@@ -155,11 +176,11 @@ func (t *Table) destroy(ctx context.Context, stored kv.KV, index *Client, entry 
 
 // deleteShards deletes a shard that has split after its descendants, whose names only it has.
 // A shard that splits meanwhile refuses the deletion, and names its children.
-func (t *Table) deleteShards(ctx context.Context) error {
+func (t *Table) deleteShards(ctx context.Context, last []byte) error {
 	if t.tree == nil { // its creation is unfinished
 		return nil
 	}
-	return cmp.Or(shardWalk{table: t, mode: asKeyspace,
+	walk := shardWalk{table: t, mode: asKeyspace,
 		leaf: func(c *Client) error { return whileDisksAreFull(ctx, func() error { return deletionOf(c).run(ctx) }) },
 		pointer: func(c *Client, below []error) error {
 			if err := cmp.Or(below...); err != nil {
@@ -167,7 +188,11 @@ func (t *Table) deleteShards(ctx context.Context) error {
 			}
 			return except(deletionOf(c).drop(ctx), kv.CodeNoShard) // a concurrent deletion is ahead
 		},
-	}.all()...)
+	}
+	if last != nil {
+		walk.last = new(t.tree.Load().table.Locate(last))
+	}
+	return cmp.Or(walk.all()...)
 }
 
 // homeAttempts is how often a deletion starts its last step, which any write to the home fails.
@@ -312,38 +337,6 @@ func (d shardDeletion) runFrom(ctx context.Context, state shardState) (err error
 	}
 	nobody := ed25519.NewKeyFromSeed([]byte(rand.Text() + rand.Text())[:ed25519.SeedSize])
 	return rulesOf(d.c).ensure(ctx, kv.Access{Do: kv.UserKey, User: kv.Root, Secret: kv.Secret{Key: auth.NewSigner(nobody).Public(), Salt: deletedSalt}})
-}
-
-func (d shardDeletion) drop(ctx context.Context) error {
-	for retry := newBackoff(ctx, d.c); ; {
-		revision, err := d.revisionToDrop(ctx)
-		if err != nil {
-			return err
-		}
-		reply, _, err := execute[kv.TxnReply](ctx, d.c, kv.Drop{Revision: revision, Lock: true})
-		switch {
-		case err != nil:
-			return err
-		case reply.Succeeded:
-			_, _ = d.c.As("").currentRevision(ctx) // waits for the replicas, which also finish without that
-			return nil
-		case !retry.wait(ctx, 0):
-			return errShardBusy
-		}
-	}
-}
-
-// revisionToDrop returns the condition of the shard's kv.Drop, which is 0 if there is none.
-func (d shardDeletion) revisionToDrop(ctx context.Context) (int64, error) {
-	t := d.c.part.table
-	if t == nil || t.opened == 0 {
-		return 0, nil
-	}
-	revision, err := d.c.As("").currentRevision(ctx)
-	if err != nil {
-		return 0, err
-	}
-	return revision, t.checkNotReplaced(ctx)
 }
 
 // deleterKey is root's key in a locked shard. It is no secret, so that any client can finish

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
@@ -82,6 +83,7 @@ func TestOnlyDropGivesWayToAWriter(t *testing.T) {
 		ctx := s.t.Context()
 		table, err := s.c.CreateTable(ctx, "t", TableOptions{TableLayout: TableLayout{Shards: 1}})
 		s.must(err)
+		s.answer = accept
 		s.arrive = func(keyspace string) {
 			if strings.Contains(keyspace, table.ID()) {
 				kv.Machine{}.Execute(s.rows(keyspace), machine.Call{Protocol: s.protocol, Op: kv.Put{Key: []byte("k")}.Encode()})
@@ -92,4 +94,56 @@ func TestOnlyDropGivesWayToAWriter(t *testing.T) {
 		}
 		s.must(s.c.DeleteTable(ctx, "t"))
 	})
+}
+
+// A writer gets in before each call but the kv.Drop that follows a kv.Skip, and a restore switches before each call in turn.
+func TestDropOvertakesAWriterButNotARestore(t *testing.T) {
+	for step, done := 1, false; !done && !t.Failed(); step++ {
+		synctest.Test(t, func(t *testing.T) {
+			m := newModel(t, protocol.Newest)
+			written := m.filledTable().route([]byte("a/")).current().part.node.keyspace
+			restore, table := m.backUp(), m.reopen()
+			var previous, next kv.Op
+			m.before = func(keyspace string, op kv.Op) {
+				if keyspace == written {
+					previous, next = next, op
+				}
+			}
+			m.calls = 0
+			m.arrive = func(keyspace string) {
+				if _, adjacent := previous.(kv.Skip); keyspace == written && !adjacent {
+					kv.Machine{}.Execute(m.rows(written), machine.Call{Protocol: m.protocol, Op: kv.Put{Key: []byte("a/1")}.Encode()})
+				}
+				if m.calls == step {
+					restore()
+				}
+			}
+			err := table.Drop(t.Context())
+			m.arrive, m.before = nil, nil
+			if done = m.calls < step; done {
+				m.must(err)
+				m.expectDeleted(table)
+				return
+			}
+			if !errors.Is(err, ErrConflict) {
+				t.Errorf("at call %d, Drop ends with %v", step, err)
+			}
+			m.expectKeys()
+		})
+	}
+}
+
+func TestRollBackOfACreationSparesATable(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	m.interruptCreation()
+	p := ControlPlane{Client: m.client(otherKey, unlimited)}
+	m.must(p.RollBackCreation(t.Context(), "t"))
+	if left := m.stored(homeOfT); len(left) > 0 {
+		t.Errorf("%q remain", left)
+	}
+	m.filledTable()
+	if err := p.RollBackCreation(t.Context(), "t"); !errors.Is(err, ErrConflict) {
+		t.Errorf("the rollback ends with %v", err)
+	}
+	m.expectKeys()
 }

@@ -1,11 +1,13 @@
 package conn
 
 import (
+	"bytes"
 	"context"
 
 	"github.com/tagma-db/tagma/internal/base/failpoint"
 	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 // send hands calls to the loop, and enters those that may write in the record of the command
@@ -13,6 +15,11 @@ import (
 func (s *Keyspace) send(ctx context.Context, calls ...*Call) error {
 	if err := failpoint.Request(ctx, false); err != nil {
 		return notDone("try again", err.Error())
+	}
+	if k := calls[0]; k.Read || bytes.Equal(s.Name, pbft.ClusterKeyspace) {
+		if err := failpoint.Read(ctx, s.Name, k.Op); err != nil {
+			return err
+		}
 	}
 	stalled := s.Router.stalls.total()
 	deadline, limit := s.Router.deadlines(ctx)

@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -152,10 +153,12 @@ func (s *Store) finishDeletion(ctx context.Context, t *Table) error {
 	}
 }
 
+// drop deletes the schema's shard last. Until then, the mark tells any gateway to finish the deletion.
+// Afterwards, the proof that this shard is dropped does, and no item is left to lose.
 func (s *Store) drop(ctx context.Context, t *Table) error {
 	s.forget(t.stored, client.ErrNoTable)
 	s.Pause(InDrop)
-	return t.rows.Drop(ctx)
+	return plumbing.ControlPlane{Client: s.client}.DropTable(ctx, t.rows, schema.Row)
 }
 
 // listed returns the names of the keyspace's Tagma tables, and of some whose creation has failed.
