@@ -118,39 +118,52 @@ type authors struct {
 // readAuthors leaves out the backups whose index is damaged or unreadable.
 func (s Series) readAuthors(names []string) (authors, error) {
 	s.identities = nil // an outline has the cluster, and older backups may have other recipients
-	a := authors{backups: map[wire.Digest][]string{}, last: map[wire.Digest]time.Time{}}
+	var readable survey
 	for _, name := range names {
 		x, err := s.Index(name)
 		if StoreFailed(err) {
-			return a, err
-		} else if err == nil {
-			a.turns = append(a.turns, x.Cluster)
-			a.backups[x.Cluster] = append(a.backups[x.Cluster], name)
-			a.last[x.Cluster] = time.UnixMilli(x.Time)
+			return authors{}, err
+		}
+		if err == nil {
+			readable = append(readable, surveyed{name: name, index: x})
 		}
 	}
+	return authorsOf(readable), nil
+}
+
+// authorsOf needs the index of each backup.
+func authorsOf(backups survey) authors {
+	a := authors{backups: map[wire.Digest][]string{}, last: map[wire.Digest]time.Time{}}
+	for _, b := range backups {
+		x := b.index
+		a.turns = append(a.turns, x.Cluster)
+		a.backups[x.Cluster] = append(a.backups[x.Cluster], b.name)
+		a.last[x.Cluster] = time.UnixMilli(x.Time)
+	}
 	a.turns = slices.Compact(a.turns)
-	return a, nil
+	return a
 }
 
 // RequireOneCluster fails if some of these backups are of different clusters, unless those have succeeded
 // each other. Only the operator can tell which cluster the series belongs to.
 func (s Series) RequireOneCluster(names []string) error {
-	_, err := s.relatedAuthors(names)
-	return err
+	a, err := s.readAuthors(names)
+	if err != nil {
+		return err
+	}
+	return s.requireRelated(a)
 }
 
-// relatedAuthors is readAuthors, but fails like RequireOneCluster.
-func (s Series) relatedAuthors(names []string) (authors, error) {
-	a, err := s.readAuthors(names)
-	if err != nil || len(a.turns) < 2 {
-		return a, err
+// requireRelated is RequireOneCluster for backups that have been read.
+func (s Series) requireRelated(a authors) error {
+	if len(a.turns) < 2 {
+		return nil
 	}
 	recorded, err := s.readSuccession()
 	if err == nil && !recorded.allows(a.turns) {
 		err = s.refuseMixed(a)
 	}
-	return a, err
+	return err
 }
 
 // finalBackups returns the last backup of each cluster.

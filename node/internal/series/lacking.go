@@ -51,12 +51,11 @@ func (x *Index) has(mark string) bool {
 
 // lastCopies returns, for everything that the newest of some backups lacks, the last intact one
 // that has it. A restore deletes its target first, so no other copy may be left.
-func (s Series) lastCopies(names []string) (needed []string) {
+func (s Series) lastCopies(backups survey) (needed []string) {
 	var missing []string
-	for i, name := range slices.Backward(names) {
-		switch x, err := s.Index(name); {
-		case err != nil: // it restores nothing, and stops the prune if it is to remain
-		case i == len(names)-1:
+	for i, b := range slices.Backward(backups) {
+		switch name, x := b.name, b.index; {
+		case i == len(backups)-1:
 			missing = x.marks()
 		case x.lacking == hiddenMarks: // it may have any of them
 			needed = append(needed, name)

@@ -84,14 +84,16 @@ func (s Series) planPrune(r Retention) (Pruned, []string, error) {
 	if r.Delete, err = known.deletions(r); err != nil {
 		return Pruned{}, nil, err
 	}
+	candidates := known.except(r.Delete)
 	var a authors
 	if r.Keep+r.KeepDaily > 0 { // a foreign backup must not count as one of those to keep
-		if a, err = s.relatedAuthors(without(names, r.Delete)); err != nil {
+		a = authorsOf(candidates)
+		if err := s.requireRelated(a); err != nil {
 			return Pruned{}, nil, err
 		}
 	}
 	p := Pruned{Deleted: without(r.expired(names, a.finalBackups()...), a.reserved(r.Keep))}
-	for _, name := range s.lastCopies(without(names, r.Delete)) {
+	for _, name := range s.lastCopies(candidates) {
 		if slices.Contains(p.Deleted, name) {
 			p.Spared = append(p.Spared, name)
 		}

@@ -431,7 +431,7 @@ func TestPruneSparesAnIntactCopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	names := must(f.Names())
-	if got := f.lastCopies(names); !slices.Equal(got, names[:1]) {
+	if got := f.lastCopies(must(f.survey(names))); !slices.Equal(got, names[:1]) {
 		t.Errorf("of %v, whose second is damaged, a prune spares %v", names, got)
 	}
 }

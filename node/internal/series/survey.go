@@ -10,10 +10,12 @@ import (
 )
 
 // survey is what a prune knows of the backups before it reads their successors, oldest first.
+// The prune decides on these indexes. If it read one again, a failure would hide a reason to keep a backup.
 type survey []surveyed
 
 type surveyed struct {
 	name   string
+	index  *Index // nil if it could not be read
 	parts  []Part
 	damage error // of the index or the first part that has any
 }
@@ -30,6 +32,7 @@ func (s Series) survey(names []string) (all survey, _ error) {
 		b := surveyed{name: name}
 		x, err := s.Index(name)
 		if b.damage = err; err == nil {
+			b.index = x
 			b.parts = x.Parts()
 		}
 		for _, p := range b.parts {
@@ -69,6 +72,11 @@ func (all survey) deletions(r Retention) ([]string, error) {
 // pass, and another user or build may be able to read it.
 func provesLoss(damage error) bool {
 	return slices.ContainsFunc([]error{fs.ErrNotExist, errSize, errChecksum, errMisplaced}, func(loss error) bool { return errors.Is(damage, loss) })
+}
+
+// except leaves out some backups. Without those of deletions, all have their index.
+func (all survey) except(names []string) survey {
+	return slices.DeleteFunc(slices.Clone(all), func(b surveyed) bool { return slices.Contains(names, b.name) })
 }
 
 // partsExcept returns the names of the parts that the other backups need.
