@@ -12,7 +12,6 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
@@ -142,13 +141,7 @@ func TestResumedRestoreKeepsTheChildrenOfARestoredShard(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
 	s := newSavedTable(t)
-	s.interrupt(func(sent int64) bool {
-		all, err := s.conn.AllKeyspaces(t.Context())
-		if err != nil {
-			t.Error(err)
-		}
-		return sent > 0 && slices.ContainsFunc(all, func(k control.KeyspaceUsage) bool { return strings.Contains(k.Name, "/tables/t/") && !k.Deleting })
-	})
+	s.interrupt(s.shardServes)
 	s.expect("saved")
 	s.request.Cancel = true // which would delete a shard that clients already write to
 	if err := s.run(); err == nil || !strings.Contains(err.Error(), "some shards already serve") {
