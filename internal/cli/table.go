@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -51,19 +53,33 @@ table that grows also compacts itself; see table-history in tagma config ls.`
 		if !yes {
 			return usage("add --yes to confirm", "deleting table %q cannot be undone", given[0])
 		}
-		if err := c.DeleteTable(cmd.Context(), given[0]); err != nil {
+		if err := a.deleteTable(cmd, c, given[0]); err != nil {
 			return err
 		}
 		return a.tell(tableReport{Format: 1, Name: given[0]}, "deleted table %s", given[0])
 	})
 	remove.Long = `Delete removes a table, and the nodes return its disk space in the background. It works
 at the quota and on a full disk. If it is interrupted, repeat it with any key that may
-delete the table. It also rolls back an interrupted tagma table create.`
+delete the table. It also rolls back an interrupted tagma table create. It spares a table
+that is restored while it runs.`
 	remove.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
 
 	cmd := groupCmd("table", "Manage tables, whose keys are spread over the groups")
 	cmd.AddCommand(a.tableCreateCmd(), a.tableLsCmd(), a.tableDescribeCmd(), a.tableUpgradeCmd(), compact, remove)
 	return cmd
+}
+
+// deleteTable deletes the table that it has opened first, and so spares one that is restored meanwhile.
+func (a *app) deleteTable(cmd *cobra.Command, c *client.Client, name string) error {
+	ctx, plane := cmd.Context(), plumbing.ControlPlane{Client: c}
+	t, err := c.Table(ctx, name)
+	if errors.Is(err, client.ErrNoTable) {
+		return plane.RollBackCreation(ctx, name)
+	}
+	if err != nil {
+		return err
+	}
+	return plane.DropTable(ctx, t, schema.Row) // as a gateway does, in case it is a DynamoDB table
 }
 
 func (a *app) tableCreateCmd() *cobra.Command {
