@@ -58,6 +58,7 @@ type pageReader struct {
 	store   *Store
 	page    Page
 	fetched int // bytes of items
+	skipped int // rows that are no items
 	retry   retries
 	yield   func(attr.Map) error
 }
@@ -140,9 +141,9 @@ func (p *pageReader) wanted() int {
 		rows = min((maxPage-p.page.Size)/max(p.page.Size/p.page.Scanned, 1)+1, maxRows)
 	}
 	if p.Limit > 0 {
-		return min(rows, p.Limit-p.page.Scanned)
+		rows = min(rows, p.Limit-p.page.Scanned)
 	}
-	return rows
+	return min(rows+p.skipped, maxRows) // so a run of skipped rows takes few calls
 }
 
 // takeItems adds rows to the page, and reports whether it has taken them all.
@@ -164,6 +165,9 @@ func (p *pageReader) takeEntries(ctx context.Context, entries []kv.KV) (bool, er
 	refs := make([]Ref, len(entries))
 	for i, entry := range entries {
 		refs[i] = Ref{p.Table, entry.Value}
+		if !schema.IsEntry(entry.Key, entry.Value) {
+			refs[i].Row = entry.Key // which is no item, and so is skipped
+		}
 	}
 	all, err := fetch(ctx, refs, p.store.maxAge(p.Consistent), func(i int, pair kv.KV) (bool, error) { return p.take(ctx, entries[i].Key, pair) })
 	return all, cmp.Or(err, <-checked)
@@ -173,9 +177,14 @@ func (p *pageReader) takeEntries(ctx context.Context, entries []kv.KV) (bool, er
 func (p *pageReader) take(ctx context.Context, position []byte, pair kv.KV) (bool, error) {
 	held := memory.NewHold(ctx)
 	defer held.Release()
-	item, err := decode(&held, pair)
+	item, err := p.store.decode(p.Table, &held, pair)
 	if err != nil {
 		return false, err
+	}
+	if item == nil && pair.Key != nil {
+		p.After(position)
+		p.skipped++
+		return true, nil
 	}
 	moved := p.View.Index != nil && !bytes.Equal(p.View.Index.Entry(item, pair.Key), position)
 	if moved && p.Consistent {

@@ -74,6 +74,7 @@ type Store struct {
 	queues writeQueues
 	clock  clock
 	tasks  tasks
+	skips  skipLog
 }
 
 // New returns a Store for the tables of a keyspace. It does not contact the cluster.

@@ -113,9 +113,12 @@ func (k *task) deleteItems(ctx context.Context, rows []kv.KV, now time.Time) err
 	}
 	const atOnce = 64
 	return each(len(rows), atOnce, func(i int) error {
-		item, err := decode(new(memory.NewHold(ctx)), rows[i])
-		if _, stays := remove(k.table.Schema, item); err != nil || stays != nil {
-			return nil // a row that is no item must not keep the others alive
+		item, err := k.store.decode(k.table, new(memory.NewHold(ctx)), rows[i])
+		if err != nil {
+			return err
+		}
+		if _, stays := remove(k.table.Schema, item); stays != nil {
+			return nil
 		}
 		outcome, err := k.store.Write(ctx, Change{Ref{k.table, rows[i].Key}, remove})
 		if outcome.Written {
