@@ -8,6 +8,7 @@ import (
 	"github.com/tagma-db/tagma/machine"
 	backups "github.com/tagma-db/tagma/node/internal/backup"
 	"github.com/tagma-db/tagma/node/internal/recovery"
+	"github.com/tagma-db/tagma/node/internal/restore"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
 )
 
@@ -203,7 +204,7 @@ func Restore(m machine.Machine, backup string, to NewCluster) (*Salvaged, error)
 // RestoreContext is [Restore], but creates nothing if ctx ends before the backup is verified.
 func RestoreContext(ctx context.Context, m machine.Machine, backup string, to NewCluster) (*Salvaged, error) {
 	r := backups.Reader{Machine: m, Identities: to.Identities, Anchor: to.Anchor, FewCopies: to.DryRun}
-	return recovery.WriteCluster(ctx, r.Open(ctx, backup), backups.WorkNear(backup), to)
+	return recovery.WriteCluster(ctx, restore.WithTTLWarnings(ctx, r.Open(ctx, backup)), backups.WorkNear(backup), to)
 }
 
 // Recover builds a new cluster from the directories of the surviving nodes after

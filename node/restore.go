@@ -77,6 +77,7 @@ type RestoredKeyspace = restore.RestoredKeyspace
 // have arrived or the call is repeated. Under protocol 3, the target instead refuses requests until
 // the same call is repeated, with or without Cancel. A table that was deleted, or has a new name,
 // is listed by client.Tables only once its name is a key in the keyspace "KEYSPACE/tables".
+// A DynamoDB table keeps its TTL, so gateways delete those of its items whose time has passed.
 func RestoreKeyspace(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKeyspace, error) {
 	return restore.Run(ctx, o, r)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/tool/admin"
+	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
@@ -36,6 +37,7 @@ func keyspaceRestoreFlags(cmd *cobra.Command, r *node.KeyspaceRestore) {
 	f.StringVar(&r.As, "as", "", "restore the keyspace or table of a backup under this `name`")
 	f.BoolVar(&r.Replace, "yes", false, "replace a keyspace or table that has data, or accept returning users or a backup of another cluster")
 	f.BoolVar(&r.KeepAccess, "keep-access", false, "keep the present users, roles and logins of the keyspace or table")
+	f.Bool("no-ttl", false, "disable the TTL of a restored DynamoDB table, so that it keeps its expired items")
 	f.BoolVar(&r.Cancel, "cancel", false, "end the interrupted restore of a keyspace or table")
 }
 
@@ -93,6 +95,9 @@ func (a *app) restoreKeyspace(ctx context.Context, in invocation, r node.Keyspac
 		}
 	}
 	o.Dir, r.Reader = keys.OperatorDir(), keys.Dir
+	if noTTL, _ := in.cmd.Flags().GetBool("no-ttl"); noTTL { // a service's command has no such flag
+		ctx = restorectx.WithoutTTL(ctx)
+	}
 	if dryRun.enabled {
 		return a.previewRestore(ctx, in.cmd, o, r, dryRun.save)
 	}

@@ -33,6 +33,8 @@ type restorePlan struct {
 	kind      machineid.Kind     // of the machine that gets the rows
 	signable  bool               // no page exceeds signablePageBytes; else they are cut as release v0.3 does
 	access    accessFilter       // with nil, each keyspace gets its saved rows
+
+	editShard func(key, value []byte) []byte // unless nil, returns the value for each row of a table's shards
 }
 
 // An accessFilter returns what a keyspace gets in place of its saved rows. It decides which users,

@@ -50,6 +50,9 @@ func (p *restorePlan) addTable(ctx context.Context, saved keyspaceSource, home, 
 			if grows && bytes.Equal(key, headerKey) {
 				return h.Encode()
 			}
+			if p.editShard != nil {
+				return p.editShard(key, value)
+			}
 			return value
 		})
 		if err != nil {

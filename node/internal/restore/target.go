@@ -92,7 +92,7 @@ func (x *keyspaceRestore) keepsPresentAccess() bool {
 // changesNothing reports whether the target is known to have the plan's keys and users already.
 // A restore would then only destroy the target's history.
 func (x *keyspaceRestore) changesNothing() bool {
-	return x.compared.sameKeys && (x.compared.sameRules || x.KeepAccess)
+	return x.plan.editShard == nil && x.compared.sameKeys && (x.compared.sameRules || x.KeepAccess)
 }
 
 // orListAllRights replaces a failed comparison, which only --keep-access cannot do without.
