@@ -46,7 +46,10 @@ first 262,144. Load stops at an invalid record: all records before it are loaded
 none after it. With --skip-invalid it stops only if it cannot tell where the next
 record begins, as after a stray quote in CSV. Whenever it stops early in a file, it
 prints the command that resumes. If a compressed file fails its checksum, load an
-intact copy from the beginning. --timeout applies to each put.`
+intact copy from the beginning. --timeout applies to each put.
+
+In a DynamoDB table, a record is invalid unless it is a row that a gateway has stored,
+as dump and restore --save write it. Put new items through a gateway.`
 
 func (a *app) loadCmd() *cobra.Command {
 	var job records.Job
@@ -93,7 +96,7 @@ func (a *app) loadCmd() *cobra.Command {
 				in = interruptible(cmd.Context(), in)
 			}
 			job.Arguments = resumeArguments(args[0], cmd.Flags())
-			return a.withStore(cmd.Context(), func(_ *client.Client, s store) error { return a.load(cmd.Context(), &job, s, in, size) })
+			return a.withStore(cmd.Context(), func(_ *client.Client, s store) error { return a.load(cmd, &job, s, in, size) })
 		},
 	}
 	a.clusterFlags(cmd, records.PutTimeout)
@@ -122,7 +125,11 @@ func isPipe(in io.Reader) bool {
 }
 
 // load runs a job over an input of size bytes, 0 if that is unknown.
-func (a *app) load(ctx context.Context, job *records.Job, s store, in io.Reader, size int64) error {
+func (a *app) load(cmd *cobra.Command, job *records.Job, s store, in io.Reader, size int64) (err error) {
+	ctx := cmd.Context()
+	if job.Check, err = a.recordCheck(cmd, s); err != nil {
+		return err
+	}
 	bar := newProgress(a.err, "record", size)
 	job.Loader, job.Note, job.Progress = records.NewLoader(s.Put, a.timeout), bar.note, bar.add
 	if t, ok := s.(*client.Table); ok {

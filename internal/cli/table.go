@@ -79,6 +79,7 @@ func (a *app) deleteTable(cmd *cobra.Command, c *client.Client, name string) err
 	if err != nil {
 		return err
 	}
+	a.warnOfProtection(cmd, t, name)
 	return plane.DropTable(ctx, t, schema.Row) // as a gateway does, in case it is a DynamoDB table
 }
 

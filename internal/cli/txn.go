@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -76,7 +75,7 @@ max-request-bytes change the last two.`,
 			if len(txn.Parts) == 0 {
 				return a.execute(cmd, kv.Txn{})
 			}
-			return a.with(func(c *client.Client) error { return a.runParts(cmd.Context(), c, &txn, lines.users) })
+			return a.with(func(c *client.Client) error { return a.runParts(cmd, c, &txn, lines.users) })
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
@@ -85,13 +84,17 @@ max-request-bytes change the last two.`,
 }
 
 // runParts runs a transaction of at least one part, and prints its reply.
-func (a *app) runParts(ctx context.Context, c *client.Client, txn *txnparts.Txn, users map[txnparts.Store]string) error {
+func (a *app) runParts(cmd *cobra.Command, c *client.Client, txn *txnparts.Txn, users map[txnparts.Store]string) error {
+	ctx := cmd.Context()
 	var parts []client.Part
 	for _, p := range txn.Parts {
 		keyspace := c.Keyspace(p.Store.Keyspace).As(users[p.Store])
 		s, err := openStore(ctx, keyspace, p.Store.Table)
 		if err != nil {
 			return err
+		}
+		if !kv.ReadOnly(p.Op) {
+			a.warnOfNativeWrite(cmd, s, p.Store.Table)
 		}
 		if len(txn.Parts) == 1 {
 			result, err := s.ExecuteAll(ctx, p.Op, nil)

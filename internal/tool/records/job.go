@@ -20,6 +20,7 @@ type Job struct {
 	Arguments            []string // of the `tagma load` command that resumes
 	Piped                bool     // the input may differ the next time, so that no position in it is safe to resume at
 
+	Check    func(key, value []byte) error    // unless nil, its error makes a record invalid
 	Note     func(format string, args ...any) // is told of warnings and skipped records
 	Progress func(records int64, bytes int)   // is told the records so far, and the bytes since the last call
 
@@ -87,6 +88,9 @@ func (j *Job) feed(ctx context.Context, r *Reader) error {
 	byLine := r.Format == JSONLines || r.Format == CSV
 	for started := false; ; {
 		record, err := r.Next()
+		if err == nil && j.Check != nil {
+			err = invalid(j.Check(record.Key, record.Value))
+		}
 		if j.unit, j.position = "record", record.Number; byLine {
 			j.unit, j.position = "line", record.Line
 		}

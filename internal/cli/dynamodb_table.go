@@ -1,0 +1,76 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// warningPatience bounds the read of a schema that can only lead to a warning. The schema's shard may be down
+// while the one that the command needs is not.
+const warningPatience = 2 * time.Second
+
+// dynamoDBSchema returns nil unless a store holds a DynamoDB table. A gateway may serve any keyspace, so the rows decide.
+func dynamoDBSchema(ctx context.Context, s store) (*schema.Table, error) {
+	t, ok := s.(*client.Table)
+	if !ok || t.Layout().RouteSeparator != schema.Separator || t.Layout().RouteDepth != 1 {
+		return nil, nil
+	}
+	pair, _, err := t.Get(ctx, schema.Row)
+	if errors.Is(err, kv.CodeDenied) { // the table has users, so no gateway can serve it
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	found, _ := schema.Decode(pair.Value) // an application may use the same key
+	return found, nil
+}
+
+// schemaForWarning is dynamoDBSchema for a command that goes on in any case.
+func schemaForWarning(ctx context.Context, s store) *schema.Table {
+	ctx, cancel := context.WithTimeout(ctx, warningPatience)
+	defer cancel()
+	found, _ := dynamoDBSchema(ctx, s) // the command reports its own errors
+	return found
+}
+
+func nativeWriteWarning(table string) string {
+	return fmt.Sprintf("table %q is a DynamoDB table, and this command bypasses its indexes and checks; write items through a gateway", table)
+}
+
+// warnOfNativeWrite precedes a command's writes to a store. table is its name, if it is one.
+func (a *app) warnOfNativeWrite(cmd *cobra.Command, s store, table string) {
+	if schemaForWarning(cmd.Context(), s) != nil {
+		a.warn(cmd, nativeWriteWarning(table))
+	}
+}
+
+// warnOfProtection precedes the deletion of a table.
+func (a *app) warnOfProtection(cmd *cobra.Command, t *client.Table, name string) {
+	if found := schemaForWarning(cmd.Context(), t); found != nil && found.Protected {
+		a.warn(cmd, fmt.Sprintf("table %q is a DynamoDB table with deletion protection, which only stops DeleteTable, and not this command", name))
+	}
+}
+
+// recordCheck returns what load asks about each record, or nil if the store takes any.
+func (a *app) recordCheck(cmd *cobra.Command, s store) (func(key, value []byte) error, error) {
+	found, err := dynamoDBSchema(cmd.Context(), s)
+	if found == nil {
+		return nil, err
+	}
+	a.warn(cmd, nativeWriteWarning(string(a.table)))
+	return func(key, value []byte) error {
+		if err := found.CheckRow(key, value); err != nil {
+			return fmt.Errorf("key %.64q is not a row of DynamoDB table %q (%w)", key, a.table, err)
+		}
+		return nil
+	}, nil
+}

@@ -1,0 +1,184 @@
+//go:build unix
+
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	dynamostore "github.com/tagma-db/tagma/internal/server/dynamo/store"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/node"
+)
+
+// dynamoTable is the protected DynamoDB table "stock" in a cluster of one node. Its item "pen" has expired.
+type dynamoTable struct {
+	*testing.T
+	dir    string // of the cluster
+	work   string
+	client *client.Client
+	store  *dynamostore.Store
+}
+
+func newDynamoTable(t *testing.T, tags map[string]string) *dynamoTable {
+	c := testcluster.Start(t, testcluster.Genesis(1), node.Options{})
+	d := &dynamoTable{T: t, dir: c.Dir, work: t.TempDir(), client: testcluster.Connect(t, c.Options).Keyspace("dynamodb")}
+	d.store = dynamostore.New(d.client, "dynamodb", dynamostore.Options{})
+	key := schema.Key{Partition: []schema.Attribute{{Name: "id", Type: attr.TypeString}}}
+	d.must(d.store.Create(t.Context(), &schema.Table{Name: "stock", Key: key, TTL: "until", Protected: true, Tags: tags,
+		Indexes: []schema.Index{{Name: "ids", ID: "IDSINDEX", Key: key, State: schema.Active}}}))
+	d.put("pen")
+	return d
+}
+
+func (d *dynamoTable) must(err error) {
+	d.Helper()
+	if err != nil {
+		d.Fatal(err)
+	}
+}
+
+// withItem calls do with an item that has expired, and its row.
+func (d *dynamoTable) withItem(id string, do func(dynamostore.Ref, attr.Map) error) {
+	d.Helper()
+	d.must(d.store.Use(d.Context(), []string{"stock"}, func(tables dynamostore.Tables) error {
+		item := attr.Map{"id": attr.String(id), "until": attr.Int(time.Now().Unix() - 60)}
+		row, err := tables["stock"].Schema.RowOfItem(item)
+		d.must(err)
+		return do(dynamostore.Ref{Table: tables["stock"], Row: row}, item)
+	}))
+}
+
+func (d *dynamoTable) put(id string) {
+	d.withItem(id, func(r dynamostore.Ref, item attr.Map) error {
+		change := dynamostore.Change{Ref: r, Apply: func(*schema.Table, attr.Map) (attr.Map, error) { return item, nil }}
+		_, err := d.store.Transact(d.Context(), []dynamostore.Change{change}, &dynamostore.Token{Text: id})
+		return err
+	})
+}
+
+func (d *dynamoTable) has(id string) (found bool) {
+	d.withItem(id, func(r dynamostore.Ref, _ attr.Map) error {
+		item, err := d.store.Get(d.Context(), r)
+		found = item != nil
+		return err
+	})
+	return found
+}
+
+// words expands $T to the flags of the table, and $W to a scratch directory.
+func (d *dynamoTable) words(line string) []string {
+	if !strings.Contains(line, "--dir") {
+		line += " --timeout 1m --dir " + d.dir
+	}
+	return strings.Fields(strings.NewReplacer("$T", "--keyspace dynamodb --table stock", "$W", d.work).Replace(line))
+}
+
+// expect runs a command, and returns its standard error, which must contain want.
+func (d *dynamoTable) expect(stdin, line string, code int, want string) string {
+	d.Helper()
+	got, _, stderr := tagma(d.T, stdin, d.words(line)...)
+	if got != code || !strings.Contains(stderr, want) {
+		d.Fatalf("tagma %s: exit code %d and %q, want %d and %q", line, got, stderr, code, want)
+	}
+	return stderr
+}
+
+func (d *dynamoTable) expectNoWarning(stdin, line string) {
+	d.Helper()
+	if stderr := d.expect(stdin, line, exitDone, ""); strings.Contains(stderr, "DynamoDB") {
+		d.Errorf("tagma %s: %s", line, stderr)
+	}
+}
+
+const bypassed = `warning: table "stock" is a DynamoDB table, and this command bypasses`
+
+func TestLoadTakesOnlyRowsOfADynamoDBTable(t *testing.T) {
+	t.Parallel()
+	d := newDynamoTable(t, nil)
+	const csv = "id,product\nitem-1,book\norder-2,ink\n"
+	d.expect(csv, "load - --key-field id $T", exitFailed, `line 2 is invalid: key "item-1" is not a row of DynamoDB table "stock"`)
+	d.expect(csv, "load - --key-field id --skip-invalid $T", exitFailed, "nothing was loaded")
+
+	d.expect("", "backup $W/backup", exitDone, "")
+	d.put("ink")
+	d.expect("", "restore $W/backup $T --dry-run --save $W/later.jsonl", exitDone, "")
+	d.expect("", "restore $W/backup $T --yes", exitDone, "")
+	d.expect("", "load $W/later.jsonl $T", exitDone, bypassed)
+	if !d.has("ink") {
+		t.Error("the saved item has not returned")
+	}
+	_, dump, _ := tagma(t, "", d.words("dump $T")...)
+	d.expect(dump, "load - $T", exitDone, bypassed)
+}
+
+func TestNativeChangesOfADynamoDBTableGetAWarning(t *testing.T) {
+	t.Parallel()
+	d := newDynamoTable(t, nil)
+	d.expect("", "put k v $T", exitDone, bypassed)
+	d.expect("", "del k $T -w json", exitDone, `{"warning":"table \"stock\" is a DynamoDB table`)
+	d.expect("\nput k v --keyspace dynamodb --table stock\nput k v\n", "txn", exitDone, bypassed)
+	d.expect("", "bench --seconds 0.01 --callers 1 $T", exitDone, bypassed)
+	d.expectNoWarning("\nget k\n", "txn $T")
+	d.expect("", "table delete stock --keyspace dynamodb --yes", exitDone, "deletion protection")
+
+	d.expectNoWarning("", "table create stock --keyspace dynamodb --route-separator /")
+	d.expectNoWarning("", "put m/ text $T")
+	d.expectNoWarning("key,value\nitem-1,book\n", "load - $T")
+	d.expectNoWarning("", "table delete stock --keyspace dynamodb --yes")
+}
+
+func TestRestoreWarnsOfATTLAndCanDisableIt(t *testing.T) {
+	t.Parallel()
+	const warning = `is a DynamoDB table with a TTL on attribute "until"`
+	for _, tags := range []map[string]string{nil, {"long": strings.Repeat("v", 1000)}} { // the store keeps a long value in another row
+		d := newDynamoTable(t, tags)
+		d.expect("", "backup $W/backup", exitDone, "")
+		d.put("ink")
+		d.expect("", "restore $W/backup $T --dry-run", exitDone, warning)
+		d.expect("", "restore $W/backup $T", exitUsage, "restore it with --no-ttl") // and it has changed nothing
+		d.expect("", "restore $W/backup $T --yes", exitDone, warning)
+		d.expect("", "restore $W/backup --dir $W/copy --operator "+filepath.Join(d.dir, "operator"), exitDone, warning)
+
+		d.expectNoWarning("", "restore $W/backup $T --yes --no-ttl")
+		now, err := d.store.Describe(t.Context(), "stock")
+		if err != nil || now.TTL != "" || len(now.Tags) != len(tags) || !d.has("pen") {
+			t.Errorf("after --no-ttl, the schema is %+v (%v)", now, err)
+		}
+	}
+}
+
+// A restore switches before each request of the command in turn, once that has opened the table.
+func TestTableDeleteSparesARestoredTable(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	d := newDynamoTable(t, nil)
+	d.expect("", "backup $W/backup", exitDone, "")
+	for n := 2; !t.Failed(); n++ {
+		d.put(fmt.Sprint(n)) // or the restore would change nothing
+		restored := -1
+		restore := func() { restored, _, _ = tagma(t, "", d.words("restore $W/backup $T --yes")...) }
+		f := &stepFault{kind: interruption, n: n, interrupt: restore, steps: map[stepKind]int{}}
+		var stderr strings.Builder
+		a := &app{in: strings.NewReader(""), out: f, err: &stderr}
+		code := a.run(context.WithValue(t.Context(), faultKey{}, f), d.words("table delete stock --keyspace dynamodb --yes"))
+		if f.count(interruption) < n {
+			if _, err := d.client.Table(t.Context(), "stock"); code != exitDone || !errors.Is(err, client.ErrNoTable) {
+				t.Errorf("without a restore, the exit code is %d, and the table gives %v", code, err)
+			}
+			return
+		}
+		if restored != exitDone || code == exitDone || !strings.Contains(stderr.String(), "was restored") || !d.has("pen") {
+			t.Errorf("at request %d, the restore exits with %d, and the deletion with %d: %s", n, restored, code, &stderr)
+		}
+	}
+}
