@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -87,6 +88,21 @@ var pressures = map[string]func(*model){
 
 func TestTableDeletionIsInterruptedAtEveryStep(t *testing.T) {
 	testenv.FullTier(t)
+	interruptDeletion(t, func(ctx context.Context, c *Client) error { return c.DeleteTable(ctx, "t") })
+}
+
+func TestDropIsInterruptedAtEveryStep(t *testing.T) {
+	testenv.FullTier(t)
+	interruptDeletion(t, func(ctx context.Context, c *Client) error {
+		table, err := c.Table(ctx, "t")
+		if err != nil {
+			return err
+		}
+		return ControlPlane{Client: c}.DropTable(ctx, table, []byte("a/"))
+	})
+}
+
+func interruptDeletion(t *testing.T, remove func(context.Context, *Client) error) {
 	protected := append(slices.Clip(administrators), kv.Access{Do: kv.AccessEnable})
 	for _, version := range []int{protocol.V3 - 1, protocol.Newest} {
 		for name, press := range pressures {
@@ -100,8 +116,8 @@ func TestTableDeletionIsInterruptedAtEveryStep(t *testing.T) {
 							m := newModel(t, version)
 							table := m.filledTable(rules...)
 							press(m)
-							if done = m.client(firstKey, writes).As(kv.Root).DeleteTable(t.Context(), "t") == nil; !done {
-								if err := m.client(otherKey, unlimited).As("admin").DeleteTable(t.Context(), "t"); err != nil && !errors.Is(err, ErrNoTable) {
+							if done = remove(t.Context(), m.client(firstKey, writes).As(kv.Root)) == nil; !done {
+								if err := remove(t.Context(), m.client(otherKey, unlimited).As("admin")); err != nil && !errors.Is(err, ErrNoTable) {
 									t.Fatalf("after %d writes: %v", writes, err)
 								}
 							}
