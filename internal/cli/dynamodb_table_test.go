@@ -68,7 +68,7 @@ func (d *dynamoTable) put(id string) {
 
 func (d *dynamoTable) has(id string) (found bool) {
 	d.withItem(id, func(r dynamostore.Ref, _ attr.Map) error {
-		item, err := d.store.Get(d.Context(), r)
+		item, err := d.store.Get(d.Context(), r, true)
 		found = item != nil
 		return err
 	})

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 type checkedRow struct {
@@ -65,7 +66,9 @@ func FuzzCheckRow(f *testing.F) {
 	for _, r := range rows {
 		f.Add(r.key, r.value)
 	}
+	limit := allocs.Limit{PerByte: 640, Fixed: allocs.Text.Fixed} // that of FuzzDecode, since a row may be a schema
 	f.Fuzz(func(t *testing.T, key, value []byte) {
+		allocs.Check(t, len(key)+len(value), limit, func() { _ = table.CheckRow(key, value) })
 		if table.CheckRow(key, value) != nil || !Items.Contains(key) {
 			return
 		}

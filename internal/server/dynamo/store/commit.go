@@ -155,7 +155,7 @@ func (c *commit) read(ctx context.Context, maxAge time.Duration, held *memory.Ho
 			it.guard.table.contended.add(it.row)
 		}
 		it.read = true
-		it.old, err = c.store.decode(it.guard.table, held, pair)
+		it.old, err = decode(held, pair)
 		it.revision, it.new, it.written = pair.Mod, it.old, false
 		return true, err
 	})

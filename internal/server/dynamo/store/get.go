@@ -5,6 +5,7 @@ import (
 	"runtime"
 
 	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -21,7 +22,7 @@ func (s *Store) Get(ctx context.Context, r Ref, consistent bool) (attr.Map, erro
 	if err != nil {
 		return nil, err
 	}
-	return s.decode(r.Table, new(memory.NewHold(ctx)), pair)
+	return decode(new(memory.NewHold(ctx)), pair)
 }
 
 // GetEach reads items concurrently, and yields them in order until yield returns false. A missing one is nil.
@@ -30,7 +31,7 @@ func (s *Store) GetEach(ctx context.Context, refs []Ref, consistent bool, yield 
 	defer held.Release()
 	_, err := fetch(ctx, refs, s.maxAge(consistent), func(i int, pair kv.KV) (bool, error) {
 		held.Release()
-		item, err := s.decode(refs[i].Table, &held, pair)
+		item, err := decode(&held, pair)
 		if err != nil {
 			return false, err
 		}
@@ -50,22 +51,28 @@ func sizeOf(pairs []kv.KV) (bytes int) {
 // only known afterwards. So only one for each CPU is ever outside the gateway's memory budget.
 var decoding = make(chan struct{}, runtime.GOMAXPROCS(0))
 
-// decode returns the item of a row, or nil for the zero KV, and adds its memory to held. It fails only for lack of that memory.
-// A row that is no item of the table was not written by a gateway. It counts as missing, so that it keeps nobody from the others.
-func (s *Store) decode(t *Table, held *memory.Hold, pair kv.KV) (attr.Map, error) {
+// decode returns the item of a row, or nil for the zero KV, and adds its memory to held.
+func decode(held *memory.Hold, pair kv.KV) (attr.Map, error) {
+	return decodeWith(held, pair, func() (attr.Map, error) {
+		item, err := attr.Decode(pair.Value)
+		if err != nil {
+			return nil, apierr.New(apierr.Internal, "Row %q is not an item, because %v. Only gateways may write to this table.", pair.Key, err)
+		}
+		return item, nil
+	})
+}
+
+// decodeWith is decode with a function that reads the row.
+func decodeWith(held *memory.Hold, pair kv.KV, read func() (attr.Map, error)) (attr.Map, error) {
 	if pair.Key == nil {
 		return nil, nil
 	} else if len(pair.Value) > memory.Allowance {
 		decoding <- struct{}{}
 		defer func() { <-decoding }()
 	}
-	item, err := t.Schema.DecodeItem(pair.Key, pair.Value)
-	if err != nil {
-		if s.skips.take() {
-			s.Log.Warn("skipped a row of a DynamoDB table that is not an item; delete it with `tagma del`, and write to the table only through a gateway",
-				"table", t.stored, "row", string(pair.Key), "error", err)
-		}
-		return nil, nil
+	item, err := read()
+	if item == nil {
+		return nil, err
 	}
 	return item, held.Add(attr.Footprint(item))
 }

@@ -158,7 +158,7 @@ func (k *task) deleteEntries(ctx context.Context, entries []kv.KV) error {
 func (k *task) backfill(ctx context.Context, items []kv.KV) error {
 	x, entries := k.table.Schema.Pending(), map[string][]byte{}
 	for _, pair := range items {
-		item, err := k.store.decode(k.table, new(memory.NewHold(ctx)), pair)
+		item, err := k.store.decodeOrSkip(k.table, new(memory.NewHold(ctx)), pair)
 		if err != nil {
 			return err
 		} else if entry := x.Entry(item, pair.Key); entry != nil {

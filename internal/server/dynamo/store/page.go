@@ -177,7 +177,7 @@ func (p *pageReader) takeEntries(ctx context.Context, entries []kv.KV) (bool, er
 func (p *pageReader) take(ctx context.Context, position []byte, pair kv.KV) (bool, error) {
 	held := memory.NewHold(ctx)
 	defer held.Release()
-	item, err := p.store.decode(p.Table, &held, pair)
+	item, err := p.store.decodeOrSkip(p.Table, &held, pair)
 	if err != nil {
 		return false, err
 	}

@@ -68,7 +68,7 @@ func TestRowThatIsNoItemIsSkippedAndLogged(t *testing.T) {
 			t.Errorf("a scan of %q finds %d items", index, items)
 		}
 	}
-	if item, err := d.healthy.Get(ctx, Ref{d.table, broken}); item != nil || err != nil {
+	if item, err := d.healthy.Get(ctx, Ref{d.table, broken}, true); err == nil {
 		t.Errorf("a read of the row gives %v, %v", item, err)
 	}
 	if _, found, err := d.table.rows.Get(ctx, broken); !found {
@@ -76,10 +76,6 @@ func TestRowThatIsNoItemIsSkippedAndLogged(t *testing.T) {
 	}
 	if lines := strings.Count(log.String(), "is not an item"); lines == 0 || lines > 20 || !strings.Contains(log.String(), "i0/") {
 		t.Errorf("the log is %s", &log)
-	}
-	d.put("broken", time.Hour, nil)
-	if items := d.scan(""); items != 2 {
-		t.Errorf("after a put over the row, a scan finds %d items", items)
 	}
 }
 
@@ -104,5 +100,25 @@ func TestItemThatLacksMemoryIsNotSkipped(t *testing.T) {
 		if !errors.Is(err, errNoMemory) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestOnlyReadersOfManyRowsSkipOne(t *testing.T) {
+	s := &Store{Options: Options{Log: slog.New(slog.DiscardHandler)}}
+	table, held := &Table{Schema: definition(), handle: new(handle)}, memory.NewHold(t.Context())
+	item := attr.Map{"id": attr.String("a")}
+	row, err := table.Schema.RowOfItem(item)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := s.decodeOrSkip(table, &held, kv.KV{Key: row, Value: attr.Encode(item)}); err != nil || !attr.Equal(got, item) {
+		t.Errorf("a scan reads an item as %v, %v", got, err)
+	}
+	foreign := kv.KV{Key: row, Value: []byte("text")}
+	if got, err := s.decodeOrSkip(table, &held, foreign); got != nil || err != nil {
+		t.Errorf("a scan reads a foreign row as %v, %v", got, err)
+	}
+	if got, err := decode(&held, foreign); err == nil {
+		t.Errorf("a request for that row reads %v", got)
 	}
 }

@@ -113,7 +113,7 @@ func (k *task) deleteItems(ctx context.Context, rows []kv.KV, now time.Time) err
 	}
 	const atOnce = 64
 	return each(len(rows), atOnce, func(i int) error {
-		item, err := k.store.decode(k.table, new(memory.NewHold(ctx)), rows[i])
+		item, err := k.store.decodeOrSkip(k.table, new(memory.NewHold(ctx)), rows[i])
 		if err != nil {
 			return err
 		}

@@ -97,7 +97,7 @@ func (s *Store) TransactGet(ctx context.Context, refs []Ref) ([]attr.Map, error)
 	items, held := make([]attr.Map, len(refs)), memory.NewHold(ctx)
 	for i, reply := range replies {
 		for _, pair := range reply.Replies[0].(kv.RangeReply).KVs {
-			if items[i], err = s.decode(refs[i].Table, &held, pair); err != nil {
+			if items[i], err = decode(&held, pair); err != nil {
 				return nil, err
 			}
 		}
