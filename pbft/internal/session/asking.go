@@ -59,12 +59,22 @@ type questionKind struct {
 	point      message.ReadPoint
 	firstRound int        // see firstRoundSize
 	replicas   quorum.Set // of the first round; empty: the nearest
+	claimants  quorum.Set // see staleRead
+}
+
+// frame encodes a question of this kind.
+func (k questionKind) frame(m message.Read, cfg *message.Config) *wire.Frame {
+	if k.indexed {
+		m.Ops = append(m.Ops, k.point.Encode())
+	}
+	return m.Frame(cfg)
 }
 
 func (c *Client) questionKind(d *reading) questionKind {
 	kind := questionKind{indexed: d.indexing.on, point: d.indexing.point, firstRound: c.firstRoundSize(d)}
 	if d.stale.replicas != 0 {
-		kind.indexed, kind.point.Slot, kind.replicas = true, d.stale.slot, d.stale.replicas
+		kind.indexed, kind.point.Slot = true, d.stale.slot
+		kind.replicas, kind.claimants = d.stale.replicas, d.stale.claimants
 	}
 	return kind
 }
@@ -109,12 +119,14 @@ func (c *Client) ask(reads []*reading, kind questionKind, brief bool, out *Clien
 		source %= len(c.cfg.Members)
 		m.Full = message.BriefFrom + source
 	}
-	if kind.indexed {
-		m.Ops = append(m.Ops, kind.point.Encode())
-	}
-	q := question{frame: m.Frame(c.cfg), nonce: m.Nonce, source: source, asked: c.now}
+	firstFrame := kind.frame(m, c.cfg)
+	q := question{frame: firstFrame, nonce: m.Nonce, source: source, asked: c.now}
 	if !c.renew(reads, q.nonce) {
 		q.first = c.chooseFirst(reads[0], kind, source)
+	}
+	if kind.claimants != 0 { // the other replicas must not wait for a slot that may be invented
+		kind.point.Slot = 0
+		q.frame = kind.frame(m, c.cfg)
 	}
 	for i, d := range reads {
 		q.index, q.answers = i, make([]*readVote, len(c.cfg.Members))
@@ -124,7 +136,7 @@ func (c *Client) ask(reads []*reading, kind questionKind, brief bool, out *Clien
 		d.indexing.since = cmp.Or(d.indexing.since, c.asked)
 		c.reads = append(c.reads, d)
 	}
-	c.sendQuestion(&q, out)
+	c.sendQuestion(&q, firstFrame, out)
 	return len(reads)
 }
 

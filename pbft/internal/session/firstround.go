@@ -5,6 +5,7 @@ import (
 
 	"github.com/tagma-db/tagma/pbft/internal/message"
 	"github.com/tagma-db/tagma/quorum"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // A question that goes to all replicas costs each of them, although most reads need only q answers, and one that
@@ -86,8 +87,8 @@ func (c *Client) firstRoundTicks(d *reading, replicas quorum.Set) message.Ticks 
 	return lateTicks + max(farthest, min(slowest, c.latency()))
 }
 
-// sendQuestion sends a new question to the replicas of its first round, or to all.
-func (c *Client) sendQuestion(q *question, out *ClientEffects) {
+// sendQuestion sends a new question to all replicas, or firstFrame to those of its first round.
+func (c *Client) sendQuestion(q *question, firstFrame *wire.Frame, out *ClientEffects) {
 	if q.first.replicas == 0 {
 		c.timeQuestion(c.everyone())
 		out.Sends = append(out.Sends, message.Send{To: message.ToAll, Frame: q.frame})
@@ -95,9 +96,12 @@ func (c *Client) sendQuestion(q *question, out *ClientEffects) {
 	}
 	c.timeQuestion(q.first.replicas)
 	for id := range c.cfg.Members {
-		if q.first.replicas.Has(id) {
+		switch {
+		case q.first.replicas.Has(id):
+			out.Sends = append(out.Sends, message.Send{To: id, Frame: firstFrame})
+		case c.asked%quiet == 0 && c.isQuiet(id) && c.timing.replicas[id].roundTrip != 0: // only an answer ends that
 			out.Sends = append(out.Sends, message.Send{To: id, Frame: q.frame})
-		} else {
+		default:
 			c.heard[id]++ // it does not become quiet by questions that it never got
 		}
 	}
@@ -177,9 +181,14 @@ func (c *Client) judgeFirstRound(d *reading) {
 	// Unless f+1 have reached the horizon, it may be a liar's invention.
 	reached := d.hasVote(func(a *readVote) bool { return c.isVouchedFor(d, a) })
 	declined := d.countFirst(func(a *readVote) bool { return a.Kind != message.ReadRows })
+	invented := d.stale.claimants != 0 && d.reaching(d.stale.slot).Len() < c.cfg.Size().Weak()
 	for id, a := range d.answers {
 		switch s := &c.timing.replicas[id].standing; {
 		case !d.first.replicas.Has(id):
+		case invented: // the others have waited for that slot in vain
+			if d.stale.claimants.Has(id) {
+				s.charge(d.asked, c.now, max(least, inventionTicks))
+			}
 		case a == nil:
 			if why == roundLate && (id != d.source || d.hasResult()) { // a long result may be on its way
 				s.silentUntil = c.now + avoidTicks

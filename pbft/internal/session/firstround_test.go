@@ -57,6 +57,36 @@ func TestLongResultsComeFromNearReplicasInTurn(t *testing.T) {
 	}
 }
 
+// The nearest replica has no equal, so it would otherwise be the source of every question.
+func TestANearReplicaThatSendsNoResultsWastesLittleTime(t *testing.T) {
+	const ticks = 2000
+	for name, fault := range map[string]site{"digests": {slot: 10, withholds: true}, "another state": {slot: 9}} {
+		z, lost := newZones(t, 0, 2, 2, 2), message.Ticks(0)
+		z.padding, z.sites[0] = 2*message.ShortResult, fault
+		for z.now < ticks {
+			z.get()
+			lost += z.took - 2
+			z.pass(1)
+		}
+		if lost > ticks/10 {
+			t.Errorf("%s: reads have lost %d ticks of %d", name, lost, ticks)
+		}
+	}
+}
+
+func TestAQuietReplicaRegainsItsPlace(t *testing.T) {
+	z := threeZones(t)
+	z.sites[0].pausedTo, z.timing.disagreesUntil = never, never
+	for !z.isQuiet(0) {
+		z.get()
+	}
+	z.sites[0].pausedTo, z.timing.disagreesUntil = 0, 0
+	for range quiet {
+		z.get()
+	}
+	z.expect("a read", z.get(), valueAt(10), setOf(0, 1, 2, 3), 2)
+}
+
 // The pause costs one read 20 ms. The replica gets no other before it has answered, and then its share again.
 func TestAPausedReplicaDelaysOneRead(t *testing.T) {
 	z := newZones(t, 0, 0, 0, 0)

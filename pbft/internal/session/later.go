@@ -78,6 +78,7 @@ func (c *Client) acceptFromHorizon(d *reading, a *readVote, out *ClientEffects) 
 	outvoted := d.source != message.FullFromAll && d.hasOtherResult(d.source)
 	if outvoted && !d.hasResult() {
 		c.judgeRead(d, d.agreed, out)
+		c.passOver(d)
 		c.askAgain(d)
 		return
 	}

@@ -24,6 +24,8 @@ const (
 	creditTicks = 300
 	// pageTicks is the least that a page loses, because the replicas' work for it is done twice.
 	pageTicks = (avoidTicks + creditTicks) / debtFactor
+	// inventionTicks is the least that an invented slot costs, because a correct replica goes on waiting for it.
+	inventionTicks = 10
 )
 
 // standing is what decides whether reads rely on a replica. Distance is a preference, and never trust.
@@ -33,6 +35,7 @@ type standing struct {
 	suspect     bool          // it has contradicted f+1 others
 	avoid       message.Ticks // until then others are asked for long results, and in first rounds
 	silentUntil message.Ticks // likewise, but its next answer ends that
+	passedOver  message.Ticks // until then others send long results, but it keeps its place in first rounds
 	debtUntil   message.Ticks // see debtFactor
 	chargedTo   message.Ticks // reads that have waited side by side count once
 }
@@ -49,6 +52,14 @@ func (s *standing) charge(asked, now, least message.Ticks) {
 	lost := max(now+1-max(asked, s.chargedTo), least)
 	s.debtUntil = min(max(s.debtUntil, now)+debtFactor*lost, now+avoidTicks+creditTicks)
 	s.chargedTo = now + 1
+}
+
+// passOver has others send long results, because a read's source has answered without the agreed one. A correct
+// replica does so under writes. Where distances are unknown, the next question has another source anyway.
+func (c *Client) passOver(d *reading) {
+	if s := &c.timing.replicas[d.source].standing; s.roundTrip != 0 {
+		s.passedOver = max(s.passedOver, c.now+min(debtFactor*(c.now+1-d.asked), avoidTicks))
+	}
 }
 
 // isAvoided reports whether reads should depend on other replicas.
@@ -90,7 +101,17 @@ func (c *Client) nearLimit(among quorum.Set) time.Duration {
 // chooseSource returns the replica that is to send long results next. The near ones of some take turns, but for those
 // that are quiet, have lied or were late. If all were late, the client's own link is slow.
 func (c *Client) chooseSource(among quorum.Set) int {
-	limit := c.nearLimit(among & c.reliable())
+	var passedOver quorum.Set
+	for id := range c.cfg.Members {
+		if c.now < c.timing.replicas[id].passedOver {
+			passedOver.Add(id)
+		}
+	}
+	reliable := c.reliable()
+	if among&reliable&^passedOver != 0 {
+		among &^= passedOver
+	}
+	limit := c.nearLimit(among & reliable)
 	near := make([]int, 0, quorum.MaxN)
 	for id := range c.cfg.Members {
 		if among.Has(id) && c.distance(id) <= limit {

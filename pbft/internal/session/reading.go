@@ -140,8 +140,12 @@ func (c *Client) submitRead(d *reading) {
 func (c *Client) requeue(d *reading) { c.requeueAs(d, readQueued) }
 
 func (c *Client) requeueAs(d *reading, next readState) {
-	if d.source != message.FullFromAll && d.state == readAwaitingResult && d.answers[d.source] == nil {
+	switch {
+	case d.source == message.FullFromAll || d.state != readAwaitingResult:
+	case d.answers[d.source] == nil:
 		c.avoidSource(d)
+	default:
+		c.passOver(d)
 	}
 	c.endRead(d)
 	d.enter(next)

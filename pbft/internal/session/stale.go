@@ -17,7 +17,7 @@ import (
 //  2. A read's horizon is the higher of that slot and the slot of the client's own last request to the group. It
 //     exists only if the renewal began at most MaxAge before the read. Otherwise the read needs a quorum, and renews.
 //  3. f+1 equal answers from the horizon or later end the read. If they differ, the same replicas are first asked for
-//     the higher of their slots, and then the others.
+//     the higher of their slots, and then the others for their present state.
 //  4. After half of MaxAge, the next read's question is a renewal. That read still ends on f+1 answers.
 //
 // For example, MaxAge is 5 s. At 0 s four replicas claim slots 40, 41, 43 and 9,000, which gives 43. At 1 s the
@@ -82,8 +82,9 @@ type staleRead struct {
 	renews bool        // its next question should be a renewal
 	wrote  message.Seq // Recency.wrote when it began
 
-	slot     message.Seq // by step 3: that it has asked for; 0: it has not
-	replicas quorum.Set  // by step 3: that its next question is for
+	slot      message.Seq // by step 3: that it has asked for; 0: it has not
+	replicas  quorum.Set  // by step 3: that its next question is for
+	claimants quorum.Set  // by step 3: on whose word alone that slot rests; empty: it is certain
 }
 
 // ShareRecency makes the session use and add to what other sessions know of its group's progress. Stale reads see
@@ -206,9 +207,22 @@ func (c *Client) catchUp(d *reading) bool {
 		return false
 	}
 	d.stale.slot, d.stale.replicas = slot, d.first.replicas
+	if claimants := d.reaching(slot); slot > d.stale.wrote && claimants.Len() < c.cfg.Size().Weak() {
+		d.stale.claimants = claimants
+	}
 	if long {
 		d.useWorkers()
 	}
 	c.requeue(d)
 	return true
+}
+
+// reaching returns the replicas whose answers claim a slot or a later one.
+func (d *reading) reaching(slot message.Seq) (replicas quorum.Set) {
+	for id, a := range d.answers {
+		if a != nil && a.seq >= slot {
+			replicas.Add(id)
+		}
+	}
+	return replicas
 }

@@ -190,12 +190,27 @@ func TestFurtherClaimsLowerAnInflatedHorizon(t *testing.T) {
 	z.expect("a read", z.getStale(), valueAt(10), setOf(0, 1), 0)
 }
 
+// The other replicas are not asked for the liar's slot, and the neighbour that waits for it in vain keeps its place.
+func TestAnInventedSlotCostsOnlyItsInventor(t *testing.T) {
+	for name, read := range map[string]func(*zones) string{"get": (*zones).getStale, "range": (*zones).rangeStale} {
+		z := withHorizon(t)
+		z.sites[1] = site{slot: 1 << 60, forged: "forged"}
+		for !z.isAvoided(1) && !t.Failed() {
+			z.expect("a "+name, read(z), valueAt(10), z.everyone(), lateTicks+2)
+			if z.isAvoided(0) {
+				t.Errorf("after a %s, the correct neighbour is avoided", name)
+			}
+		}
+	}
+}
+
 func TestAFaultyNeighbourCostsAboutAQuorumRead(t *testing.T) {
 	for name, fault := range map[string]site{
 		"stopped":   {pausedTo: never},
 		"lying":     {slot: 10, forged: "forged"},
 		"lagging":   {slot: 5},
 		"inflating": {slot: 1 << 60, forged: "forged"},
+		"recanting": {slot: 1 << 60, forged: "forged", recanted: valueAt(10)},
 	} {
 		z, slow := withHorizon(t), 0
 		z.sites[1] = fault

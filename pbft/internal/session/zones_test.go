@@ -18,6 +18,8 @@ type site struct {
 	reaches   message.Seq   // it waits for a slot up to this one if it is asked to
 	pausedTo  message.Ticks // it answers nothing before then
 	forged    string        // if not empty, its result
+	recanted  string        // if not empty, its result when it is asked for a slot
+	withholds bool          // it sends only digests
 	declines  message.ReadKind
 }
 
@@ -130,9 +132,12 @@ func (z *zones) answer(id int, question *message.Read) {
 	if s.forged != "" {
 		result = s.forged
 	}
+	if s.recanted != "" && point.Slot != 0 {
+		result = s.recanted
+	}
 	result += string(make([]byte, z.padding))
 	item := rows(0, 0, uint64(slot), result).Items[0]
-	if len(result) > q.Longest(id) {
+	if len(result) > q.Longest(id) || s.withholds {
 		item.Full, item.Result = false, nil
 	}
 	if s.declines != message.ReadRows && !point.Long {
