@@ -170,6 +170,8 @@ func (s *store) allows(u user, op Op) bool {
 		return !slices.ContainsFunc(op.Then, may) && !slices.ContainsFunc(op.Else, may)
 	case Queue:
 		return s.allows(u, op.asTxn())
+	case InTurn:
+		return s.allows(u, op.Op)
 	case Prepare:
 		return s.allows(u, op.Part)
 	case TableLease:

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/readindex"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/machine"
 )
 
@@ -178,8 +179,13 @@ func (s *store) runAllowed(op Op) (Reply, Code) {
 	op, code := s.judge(op)
 	if code != CodeOK {
 		return nil, code
-	} else if s.waits(op) {
+	}
+	op, ticket := withoutTurn(op)
+	if s.waits(op) || s.waitsForTurn(op, ticket) {
 		return nil, CodeConflict
+	}
+	if ticket != 0 {
+		return s.runInTurn(op, ticket)
 	}
 	return s.dispatch(op)
 }
@@ -189,7 +195,7 @@ func (s *store) dispatch(op Op) (Reply, Code) {
 	case Prepare:
 		return s.prepare(op)
 	case Queue:
-		return s.queue(op)
+		return s.queue(op, (*twophase.Ledger).Queue)
 	case Pause:
 		return s.pause(op)
 	case ReadPart:

@@ -72,6 +72,10 @@ func (l Limits) allowsSize(op Op, size int) bool {
 	}
 	if as, ok := op.(As); ok && protocol.Has(l.Protocol, protocol.LargeOperations) {
 		size -= 1 + len(as.Salt) + 4 + len(as.User)
+		op = as.Op
+	}
+	if _, ok := op.(InTurn); ok {
+		size -= inTurnBytes
 	}
 	return size <= l.OpBytes || isReplay(op)
 }

@@ -97,7 +97,7 @@ func TestTableLeaseNeedsTheRightsOfItsOperation(t *testing.T) {
 
 func FuzzPartEncodings(f *testing.F) {
 	f.Add(kv.Result{Reply: kv.TableLeaseReply{Lease: kv.LeaseReply{Keys: [][]byte{{1}}}, Depth: 64}}.Encode())
-	for _, op := range append(append(partOps(), queueOps()...), tableLeaseOps()...) {
+	for _, op := range slices.Concat(partOps(), queueOps(), inTurnOps(), tableLeaseOps()) {
 		f.Add(op.Encode())
 	}
 	for _, reply := range []kv.Reply{kv.PrepareReply{Holds: true, Then: []kv.Reply{kv.PutReply{}}, Else: []kv.Reply{kv.RangeReply{}}}, kv.CancelReply{Aborted: true}, kv.PauseReply{Millis: 1},

@@ -100,7 +100,8 @@ func (s *store) wantedKeys(op Txn) []twophase.Key {
 	return keys
 }
 
-func (s *store) queue(op Queue) (Reply, Code) {
+// queue runs a Queue. takePlace is Ledger.Queue or Ledger.ClaimTurn.
+func (s *store) queue(op Queue, takePlace func(*twophase.Ledger, twophase.Caller, []twophase.Key) (bool, int)) (Reply, Code) {
 	var reply QueueReply
 	caller, keys := twophase.Caller{Owner: s.owner(), Ticket: op.Ticket}, s.wantedKeys(op.asTxn())
 	switch ledger := twophase.Of(s.rows, true); {
@@ -111,7 +112,7 @@ func (s *store) queue(op Queue) (Reply, Code) {
 	case len(keys) == 0:
 		ledger.Leave(caller)
 	default:
-		reply.Turn, reply.Ahead = ledger.Queue(caller, keys)
+		reply.Turn, reply.Ahead = takePlace(ledger, caller, keys)
 	}
 	return reply, CodeOK
 }

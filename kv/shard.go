@@ -204,7 +204,7 @@ func (s *store) refuseOnPointer(op Op, wrapped bool) Code {
 	return CodeSplit
 }
 
-// bare returns an operation without the InShard and As around it.
+// bare returns an operation without the InShard, As and InTurn around it.
 func bare(op Op) Op {
 	if in, ok := op.(InShard); ok {
 		op = in.Op
@@ -212,6 +212,7 @@ func bare(op Op) Op {
 	if as, ok := op.(As); ok {
 		op = as.Op
 	}
+	op, _ = withoutTurn(op)
 	return op
 }
 

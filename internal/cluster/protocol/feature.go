@@ -109,7 +109,8 @@ const (
 
 // The features of version 8, which may change until it is released.
 const (
-	KeptEvents Feature = V8<<versionShift + iota // a service's events give way only at its own quota, if that makes room and no retention was set
+	KeptEvents     Feature = V8<<versionShift + iota // a service's events give way only at its own quota, if that makes room and no retention was set
+	ExclusiveTurns                                   // a writer that has lost can claim a turn in which ordinary writes wait too
 )
 
 // Since returns the first version that has the feature.

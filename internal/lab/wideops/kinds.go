@@ -58,6 +58,7 @@ var kinds = []kind{
 	{"Prepare", (*Habit).prepare},
 	{"Cancel", func(h *Habit) kv.Op { return kv.Cancel{Manifest: h.manifest(kv.Txn{})} }},
 	{"Queue", (*Habit).queue},
+	{"InTurn", (*Habit).inTurn},
 	{"ReadPart", func(h *Habit) kv.Op {
 		return kv.ReadPart{Part: h.txn(h.oneKey, func() kv.Op { return h.read(h.oneKey()) })}
 	}},
@@ -140,6 +141,15 @@ func (h *Habit) header() *shard.Header {
 func (h *Habit) queue() kv.Op {
 	count := h.width("queued keys", 1, kv.MaxTxnOps)
 	return kv.Queue{Ticket: uint64(h.number("place", 1)), Reads: list(count, h.key), Writes: list(count, h.key), Bar: h.flag("bar")}
+}
+
+func (h *Habit) inTurn() kv.Op {
+	queue := h.queue().(kv.Queue)
+	queue.Bar = false
+	if h.mostly("claim") {
+		return kv.InTurn{Ticket: queue.Ticket, Op: queue}
+	}
+	return kv.InTurn{Ticket: queue.Ticket, Op: kv.Txn{Then: []kv.Op{h.put()}}}
 }
 
 func (h *Habit) prepare() kv.Op {

@@ -71,6 +71,8 @@ func unwrap(op kv.Op) (_ kv.Op, user string) {
 			op, user = outer.Op, outer.User
 		case kv.TableLease:
 			op = outer.Op
+		case kv.InTurn:
+			op = outer.Op
 		case kv.Scan:
 			op = outer.Op
 		default:

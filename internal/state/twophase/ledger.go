@@ -87,6 +87,7 @@ type Env struct {
 	Bounded    bool // the group has protocol.ChargedWork
 	Distant    bool // the group has protocol.DistantGroups
 	Targeted   bool // the group has protocol.TargetedPenalties
+	Claims     bool // the group has protocol.ExclusiveTurns
 
 	// Only a ledger that is changed needs these.
 	Counts  *Counts
@@ -125,6 +126,7 @@ type head struct {
 	outage
 	fences            int64 // their rows
 	queued, penalized bool  // the queue has a row, and penalties in it
+	exclusive         bool  // it has exclusive turns, from protocol 8 on
 }
 
 func (h *head) Code(c *codec.Coder) {
@@ -140,6 +142,9 @@ func (h *head) Code(c *codec.Coder) {
 		h.outage.Code(c)
 		codec.Numbers(c, &h.fences)
 		c.Bools(&h.queued, &h.penalized)
+		if c.Optional(h.exclusive) {
+			c.Bools(&h.exclusive)
+		}
 	}
 }
 

@@ -97,11 +97,15 @@ func (l *Ledger) Penalizes() bool { return l != nil && l.penalized && l.Send != 
 
 // Want notes the single keys of an ordinary operation, so that those who have abandoned them go on yielding.
 func (l *Ledger) Want(o Owner, claims []Claim) {
-	var keys []Key
+	l.openQueue().want(o, footprintOf(singleKeys(claims)), l.Present)
+}
+
+// singleKeys leaves out the ranges among some claims.
+func singleKeys(claims []Claim) (keys []Key) {
 	for _, c := range claims {
 		if c.single() {
 			keys = append(keys, Key{Name: c.Lo, Write: c.Write})
 		}
 	}
-	l.openQueue().want(o, footprintOf(keys), l.Present)
+	return keys
 }

@@ -36,6 +36,8 @@ import (
 // queue is full, or if a key's lock seems stuck. And a writer without a ticket cannot queue, so OutOfTurn lets
 // it pass a place until that has been at the head for 250 ms.
 //
+// A place does not stop ordinary writes, unless its turn is exclusive (exclusive.go).
+//
 // The comments below say "the clocks" for Env.Present, the time of the current batch.
 //
 // See docs/internals/protocol/transactions.md.
@@ -84,6 +86,7 @@ type queue struct {
 	places    []place   // oldest first; at most maxPlaces
 	penalties []penalty // oldest first; at most maxPenalties
 	bar       bar
+	exclusive []exclusiveTurn // oldest first; at most maxExclusiveTurns
 }
 
 func (q *queue) Code(c *codec.Coder) {
@@ -96,6 +99,9 @@ func (q *queue) Code(c *codec.Coder) {
 	})
 	codec.List(c, &q.penalties, maxPenalties, (*penalty).Code)
 	q.bar.Code(c)
+	if c.Optional(len(q.exclusive) > 0) {
+		codec.List(c, &q.exclusive, maxExclusiveTurns, (*exclusiveTurn).Code)
+	}
 }
 
 func (q *queue) index(c Caller) int {
@@ -117,7 +123,7 @@ func (q *queue) fits(p *place) bool {
 	return places <= maxPlaces && own <= maxOwnerPlaces && keys <= maxQueuedKeys && ownKeys <= maxQueuedKeys/2
 }
 
-// hasQueue reports whether there may be places, penalties or a bar.
+// hasQueue reports whether there may be places, penalties, exclusive turns or a bar.
 func (l *Ledger) hasQueue() bool { return l.queued || l.queue != nil }
 
 // openQueue returns the queue without what has expired.
@@ -134,6 +140,7 @@ func (l *Ledger) openQueue() *queue {
 		q.bar = bar{cycle: cycle}
 	}
 	q.penalties = slices.DeleteFunc(q.penalties, func(p penalty) bool { return l.elapsed(p.began, penaltyTime) })
+	l.expireExclusiveTurns()
 	var abandoned []place
 	q.places = slices.DeleteFunc(q.places, func(p place) bool {
 		lapsed := l.elapsed(p.asked, PlaceTime) || p.first != 0 && l.elapsed(p.first, TurnTime)
@@ -153,7 +160,8 @@ func (l *Ledger) saveQueue() {
 	if q == nil {
 		return
 	}
-	l.queued, l.penalized = len(q.places)+len(q.penalties)+len(q.bar.keys) > 0, len(q.penalties) > 0
+	l.penalized, l.exclusive = len(q.penalties) > 0, len(q.exclusive) > 0
+	l.queued = l.penalized || l.exclusive || len(q.places)+len(q.bar.keys) > 0
 	if !l.queued {
 		l.Rows.Delete([]byte{rowQueue})
 		return
@@ -207,9 +215,14 @@ func (l *Ledger) awaitsWriter(p *place, ahead []place, keys []Key) bool {
 // Queue takes or renews a place. It reports whether the keys are free and kept for the caller's
 // next part, and otherwise how many places are ahead.
 func (l *Ledger) Queue(c Caller, keys []Key) (turn bool, ahead int) {
-	if !l.Locked() && !l.hasQueue() && l.elapsed(l.reviewed, TurnTime) {
-		return !l.conflicts(keys), 0 // no part has come lately, and a place does not stop ordinary writes
+	// If no part has come lately, a place would stop nobody but the callers of ClaimTurn.
+	if !l.Locked() && (l.Claims || !l.hasQueue()) && l.elapsed(l.reviewed, TurnTime) {
+		return !l.conflicts(keys), 0
 	}
+	return l.takePlace(c, keys)
+}
+
+func (l *Ledger) takePlace(c Caller, keys []Key) (turn bool, ahead int) {
 	p, at := l.placeOf(c, keys)
 	q := l.openQueue()
 	if l.barred(&p) {
@@ -254,11 +267,12 @@ func (l *Ledger) stuck(keys []Key) bool {
 	})
 }
 
-// Leave gives up a caller's place, if it has one.
+// Leave gives up a caller's place and its exclusive turn, if it has them.
 func (l *Ledger) Leave(c Caller) {
 	if l.hasQueue() {
 		q := l.openQueue()
 		q.places = slices.DeleteFunc(q.places, func(p place) bool { return p.Caller == c })
+		q.endExclusiveTurn(c, l.Present)
 	}
 }
 

@@ -163,6 +163,9 @@ func (c *commits) repeat(k *keyspace, x execution) bool {
 	if in, ok := op.(kv.InShard); ok {
 		op = in.Op
 	}
+	if in, ok := op.(kv.InTurn); ok {
+		op = in.Op
+	}
 	switch op := op.(type) {
 	case kv.Prepare:
 		c.prepare(k, x.Call, op, r)

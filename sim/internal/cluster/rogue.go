@@ -150,10 +150,15 @@ func (r rogue) waitFor(tx *transaction) {
 	}
 }
 
-// squat takes a place in a queue, and never uses it.
+// squat takes a place in a queue, or claims an exclusive turn, and never uses it.
 func (r rogue) squat(*transaction) {
 	a := pick(r.w, r.accounts...)
-	r.send(r.locate(a), kv.Queue{Ticket: uint64(r.unique()), Writes: [][]byte{a.key}}, nil)
+	ticket := uint64(r.unique())
+	if ticket%2 == 0 {
+		r.claim(a, ticket, nil)
+		return
+	}
+	r.send(r.locate(a), kv.Queue{Ticket: ticket, Writes: [][]byte{a.key}}, nil)
 }
 
 // lock has a transaction that lacks its other part lock an account until its deadline.

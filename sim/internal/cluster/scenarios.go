@@ -69,6 +69,8 @@ var scenarios = map[string]func(*world){
 	"overtaken-fence": overtakenFence,
 	"moved-fence":     movedFence,
 	"hot-account":     hotAccount,
+	"distant-writer":  distantWriter,
+	"moved-turn":      movedTurn,
 	"silent-group":    silentGroup,
 	"distant-groups":  distantGroups,
 	"farthest-groups": farthestGroups,
