@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -66,11 +67,8 @@ func (p *Part) holder(key []byte) *Client {
 // The replies then come with it, and have empty results in those places. A transaction without
 // puts and deletes is retried in both cases.
 func (c *Client) Transact(ctx context.Context, parts ...Part) ([]kv.TxnReply, error) {
-	for i, p := range parts {
-		if p.client == nil || p.client.conn.Router != c.conn.Router {
-			return nil, Refuse("make all parts with Client.Part or Table.Part, from the client that one call of Open returned",
-				"part %d of the transaction does not belong to this client's connection", i+1)
-		}
+	if err := c.checkOwnParts(parts); err != nil {
+		return nil, err
 	}
 	if len(parts) == 0 {
 		return nil, nil
@@ -90,6 +88,16 @@ func (c *Client) Transact(ctx context.Context, parts ...Part) ([]kv.TxnReply, er
 	return []kv.TxnReply{reply}, err
 }
 
+func (c *Client) checkOwnParts(parts []Part) error {
+	for i, p := range parts {
+		if p.client == nil || p.client.conn.Router != c.conn.Router {
+			return Refuse("make all parts with Client.Part or Table.Part, from the client that one call of Open returned",
+				"part %d of the transaction does not belong to this client's connection", i+1)
+		}
+	}
+	return nil
+}
+
 // transaction is one across routes or keyspaces, with all its attempts.
 type transaction struct {
 	parts []Part
@@ -101,8 +109,10 @@ type transaction struct {
 	// yields makes it fail with kv.CodeConflict instead of retrying, for a caller whose compares
 	// the other transaction has probably made false.
 	yields bool
-	// turns is set by a caller that takes them itself, because they outlast the transaction.
+	// turns is set by a caller whose turns outlast the transaction. One that yields takes them all itself.
 	turns *turns
+	// inTurn says that the caller has taken those for the first attempt.
+	inTurn bool
 }
 
 // result is run for the single part of a table.
@@ -127,12 +137,14 @@ func (x transaction) run(ctx context.Context) ([]kv.TxnReply, error) {
 
 // repeat makes attempts until one ends the transaction, or the time runs out.
 func (x transaction) repeat(ctx context.Context, retry *backoff) ([]kv.TxnReply, error) {
-	waits := x.turns == nil
-	if waits {
+	if x.turns == nil {
 		x.turns = newTurns(x.parts[0].client, retry)
 		defer x.turns.end(ctx)
+	} else if !x.yields {
+		x.turns.retry = retry
 	}
-	for restarted := false; ; {
+	waits := !x.yields && !x.inTurn
+	for restarted := false; ; waits = !x.yields {
 		p, err := newPlan(x)
 		if err == nil {
 			err = p.checkWidth(ctx)
@@ -226,13 +238,14 @@ func crossesRoutes(spans, reason error, cause, next string) error {
 
 // txnState is what the transactions of one connection have learned about the cluster.
 type txnState struct {
-	limits     atomic.Pointer[kv.Limits] // nil while protocol version 3 is not known to be active
-	skewMillis atomic.Int64              // by which the cluster's clock is ahead of this one
-	slow       slowKeyspaces
-	callers    callerQueue
-	hot        hotKeys
-	window     attemptWindow
-	wide       wideWindow
+	limits         atomic.Pointer[kv.Limits] // nil while protocol version 3 is not known to be active
+	upgradeChecked atomic.Pointer[time.Time] // see offersExclusiveTurns
+	skewMillis     atomic.Int64              // by which the cluster's clock is ahead of this one
+	slow           slowKeyspaces
+	callers        callerQueue
+	hot            hotKeys
+	window         attemptWindow
+	wide           wideWindow
 }
 
 // doubts reports whether a share's part will probably be refused, come late or get no answer.
@@ -241,9 +254,11 @@ func (s *txnState) doubts(part *share) bool {
 }
 
 // hasQueues reports whether the cluster is known to take tickets.
-func (s *txnState) hasQueues() bool {
+func (s *txnState) hasQueues() bool { return s.has(protocol.FairLocks) }
+
+func (s *txnState) has(f protocol.Feature) bool {
 	limits := s.limits.Load()
-	return limits != nil && protocol.Has(limits.Protocol, protocol.FairLocks)
+	return limits != nil && protocol.Has(limits.Protocol, f)
 }
 
 // limitsOf returns the cluster's limits. It asks c's keyspace unless they are known.

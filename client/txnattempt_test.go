@@ -47,12 +47,18 @@ func (s *script) call(keyspace []byte, k *conn.Call) conn.Outcome {
 		return out
 	}
 	op, _ := kv.LimitsAt(protocol.Newest, machine.Limits{}).DecodeOp(k.Op)
+	if in, ok := op.(kv.InTurn); ok {
+		op = in.Op
+	}
 	entry := fmt.Sprintf("%s %T", keyspace, op)
 	if in, ok := op.(kv.InShard); ok {
 		op = in.Op
 	}
 	if as, ok := op.(kv.As); ok {
 		op = as.Op
+	}
+	if in, ok := op.(kv.InTurn); ok {
+		op = in.Op
 	}
 	if _, ok := op.(kv.Queue); ok && !s.queues {
 		return conn.Outcome{Result: kv.Result{Revision: 1, Reply: kv.QueueReply{Turn: true}}.Encode()}

@@ -180,7 +180,9 @@ func (p *plan) tryInOne(ctx context.Context) ([]kv.TxnReply, error) {
 		return nil, err
 	}
 	send := p.send
-	if send == nil {
+	if send == nil && p.turns.hasClaimed(s.c) {
+		send = func(c *Client) (kv.Result, error) { return p.turns.execute(ctx, c, s.op) }
+	} else if send == nil {
 		send = func(c *Client) (kv.Result, error) { return c.ExecuteAll(ctx, s.op, nil) }
 	}
 	result, err := send(s.c)

@@ -28,7 +28,7 @@ import (
 //     them.
 //  2. Once it has met a conflict in a keyspace, that keyspace is "contended". The call takes a place in its
 //     queue, under a ticket that identifies all its attempts, and polls until the keyspace reports its turn
-//     (awaitKeyspaces). An update within a single keyspace queues only after more than three failed attempts.
+//     (awaitKeyspaces). An update within a single keyspace queues only after some failed attempts (txnclaims.go).
 //  3. It queues in the contended keyspaces in the order of their names, and gives up its places in later ones
 //     while it waits. Two calls thus never wait for each other. It renews its places in earlier keyspaces for
 //     the first 3 s of the wait, which is as long as a keyspace keeps a turn.
@@ -70,12 +70,15 @@ type turns struct {
 	met       map[string]rivals     // by keyspace
 	places    map[string]queuePlace // likewise
 	silence   error                 // why a part of the last attempt failed, if with errUnanswered
+	losses    int                   // attempts whose compares have failed
+	claims    bool                  // it asks for exclusive turns
 }
 
 // queuePlace records a place that the call has asked for in a keyspace's queue. It may have expired since.
 type queuePlace struct {
-	c     *Client
-	asked time.Time
+	c       *Client
+	asked   time.Time
+	claimed bool // as an exclusive turn
 }
 
 func newTurns(c *Client, retry *backoff) *turns {
@@ -168,7 +171,11 @@ func sharesOfPuts(in Part, keys []string) []*share {
 // noteHot is called after an update has written. It marks the keys as hot where the call had to compete.
 func (t *turns) noteHot(shares []*share) {
 	for _, s := range shares {
-		if met := t.met[s.keyspace()]; met != noRivals {
+		met := t.met[s.keyspace()]
+		if t.claims && len(shares) == 1 && t.losses <= promptAttempts {
+			met = min(met, localRivals) // an ordinary turn would cost a distant caller a round trip, and stop no ordinary write
+		}
+		if met != noRivals {
 			t.state.hot.note(s, met)
 		}
 	}
@@ -244,11 +251,20 @@ func (t *turns) request(s *share) kv.Queue {
 }
 
 func (t *turns) ask(ctx context.Context, s *share) (kv.QueueReply, error) {
-	t.places[s.keyspace()] = queuePlace{s.c, time.Now()}
-	return s.c.queue(ctx, t.request(s))
+	t.places[s.keyspace()] = queuePlace{s.c, time.Now(), t.claims}
+	if !t.claims {
+		return s.c.queue(ctx, t.request(s))
+	}
+	reply, err := s.c.queue(ctx, kv.InTurn{Ticket: t.number, Op: t.request(s)})
+	if errors.Is(err, kv.CodeMalformed) {
+		t.stopClaiming(ctx, s.c)
+		return t.ask(ctx, s)
+	}
+	return reply, err
 }
 
-func (c *Client) queue(ctx context.Context, op kv.Queue) (kv.QueueReply, error) {
+// queue sends a kv.Queue, which may be inside a kv.InTurn.
+func (c *Client) queue(ctx context.Context, op kv.Op) (kv.QueueReply, error) {
 	reply, _, err := replyOf[kv.QueueReply](c.result(outcome.Unrecorded(ctx), &conn.Call{Op: c.envelope(op).Encode()}))
 	return reply, err
 }
@@ -284,6 +300,9 @@ func (t *turns) learn(ctx context.Context, a *attempt) {
 		switch {
 		case p.sent && p.err == nil:
 			delete(t.places, p.keyspace())
+			if !p.reply.Holds { // a Turn queues here before it reads again
+				t.contended[p.keyspace()] = true
+			}
 		case errors.Is(p.err, errUnanswered):
 			t.silence = p.err
 		case errors.Is(p.err, kv.CodeConflict):

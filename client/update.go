@@ -41,15 +41,17 @@ type txStore interface {
 	Part(op kv.Txn) Part
 }
 
-func (c *Client) tryTxn(ctx context.Context, op kv.Txn, _ *turns) (kv.Result, error) {
-	return c.Execute(ctx, op)
+func (c *Client) tryTxn(ctx context.Context, op kv.Txn, turns *turns) (kv.Result, error) {
+	return turns.execute(ctx, c, op)
 }
 
 func (t *Table) tryTxn(ctx context.Context, op kv.Txn, turns *turns) (kv.Result, error) {
-	if _, spans := t.layout.routeOf(op); spans != nil {
+	route, spans := t.layout.routeOf(op)
+	if spans != nil {
 		return transaction{parts: []Part{t.Part(op)}, spans: spans, yields: true, turns: turns}.result(ctx)
 	}
-	return t.Execute(ctx, op)
+	result, err := turns.execute(ctx, t.route(route), op)
+	return result, t.explain(ctx, err)
 }
 
 // Tx collects the reads and writes of one call of the function given to [Client.Update].
@@ -95,9 +97,8 @@ func update(ctx context.Context, c *Client, store txStore, do func(tx *Tx) error
 		}
 		if tx.refused {
 			refused++
-		}
-		if len(shares) == 1 && retry.attempts >= promptAttempts {
-			turns.contend(ctx, shares[0])
+		} else {
+			turns.lose(ctx, shares)
 		}
 		wait := retry.wait
 		if shares != nil && turns.replaceBackoff() {
@@ -111,9 +112,9 @@ func update(ctx context.Context, c *Client, store txStore, do func(tx *Tx) error
 	}
 }
 
-// sharesOf returns what a flat part does in each keyspace, or nil if it is going to be refused.
-func sharesOf(part Part) []*share {
-	p, err := newPlan(transaction{parts: []Part{part}})
+// sharesOf returns what flat parts do in each keyspace, or nil if they are going to be refused.
+func sharesOf(parts ...Part) []*share {
+	p, err := newPlan(transaction{parts: parts})
 	if err != nil {
 		return nil
 	}

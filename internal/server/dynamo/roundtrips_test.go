@@ -35,6 +35,20 @@ type farGateway struct{ *gateway }
 
 const farAway = 200 * time.Millisecond
 
+func startNearAndFar(t *testing.T, network *bubble.Network) (*gateway, farGateway) {
+	genesis := testcluster.Genesis(4)
+	genesis.Clients = make([]string, 2)
+	cluster, _ := bubble.Create(t, network, genesis)
+	for id := range genesis.Nodes {
+		cluster.Start(id, node.Options{})
+	}
+	w, o, host := newWorld(t, cluster), cluster.Options, network.NewHost()
+	o.Key = cluster.Key("client-1")
+	host.Own(o.Key)
+	network.Impair(host, nil, bubble.Path{Delay: farAway / 2})
+	return w.gateway(), farGateway{w.gatewayFor(o)}
+}
+
 // query reads red items within a memory budget, and counts the round trips that this takes.
 func (g farGateway) query(limit int, budget *meter) (a answer, roundTrips int) {
 	r := g.request("Query", fmt.Sprintf(`{"TableName": "items", "Limit": %d, "Select": "COUNT"%s}`, limit, redItems), time.Now())
@@ -52,17 +66,7 @@ func (g farGateway) expectRoundTrips(want, items, budget int) {
 
 func TestQueryOfAnIndexTakesTwoRoundTrips(t *testing.T) {
 	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
-		genesis := testcluster.Genesis(4)
-		genesis.Clients = make([]string, 2)
-		cluster, _ := bubble.Create(t, network, genesis)
-		for id := range genesis.Nodes {
-			cluster.Start(id, node.Options{})
-		}
-		w, o, host := newWorld(t, cluster), cluster.Options, network.NewHost()
-		o.Key = cluster.Key("client-1")
-		host.Own(o.Key)
-		network.Impair(host, nil, bubble.Path{Delay: farAway / 2})
-		near, far := w.gateway(), farGateway{w.gatewayFor(o)}
+		near, far := startNearAndFar(t, network)
 		near.create(2, true)
 		near.fill("a", 100, 1000)
 		far.get("a0") // it opens the table
@@ -82,6 +86,23 @@ func TestQueryOfAnIndexTakesTwoRoundTrips(t *testing.T) {
 		budget = &meter{left: plenty}
 		if a, _ := far.query(100, budget); a.Code != "" || budget.most < 1<<20 || budget.most > 2<<20 {
 			t.Errorf("a query has reserved %d bytes for a wave of long items, and got %s", budget.most, a.Raw)
+		}
+	})
+}
+
+// The first write to a shard finds no fence, which looks like a lost race. Setting it and starting again take up to
+// 11 round trips in all, and a wait behind its own place would add 10.
+func TestWriteDoesNotWaitBehindItselfToSetAFence(t *testing.T) {
+	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
+		near, far := startNearAndFar(t, network)
+		near.create(8, true)
+		far.get("a") // it opens the table
+		for i := range 8 {
+			began := time.Now()
+			far.put(fmt.Sprint("a", i), "red")
+			if roundTrips := time.Since(began) / farAway; roundTrips > 11 {
+				t.Errorf("put %d takes %d round trips", i, roundTrips)
+			}
 		}
 	})
 }

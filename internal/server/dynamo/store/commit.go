@@ -105,6 +105,8 @@ func (c *commit) add(r Ref) *item {
 // run makes attempts until one holds. It never makes another after an unknown outcome.
 func (c *commit) run(ctx context.Context) error {
 	held := memory.NewHold(ctx) // until the request ends, because its answer may have the items
+	turn := c.store.client.NewTurn()
+	defer turn.End(ctx)
 	retry := newRetries()
 	if done, err := c.tryOptimistically(ctx, &held, retry.end); done {
 		return err
@@ -122,7 +124,7 @@ func (c *commit) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if done, err := c.store.transact(ctx, parts...); done || err != nil {
+		if done, err := turn.Commit(ctx, parts...); done || err != nil {
 			return err
 		}
 		c.store.Counts.Conflicts.Add(1)
@@ -132,10 +134,23 @@ func (c *commit) run(ctx context.Context) error {
 		if !writes {
 			continue
 		}
-		if err := each(len(c.guards), readsAtOnce, func(i int) error { return c.store.renew(ctx, c.guards[i], retry.end) }); err != nil {
+		if err := c.prepareRetry(ctx, turn, retry.end); err != nil {
 			return err
 		}
 	}
+}
+
+// prepareRetry follows a write whose compares have failed. The cause may be a guard or another writer, so it renews
+// the guards while it waits for its turn.
+func (c *commit) prepareRetry(ctx context.Context, turn *client.Turn, end time.Time) error {
+	return each(1+len(c.guards), readsAtOnce, func(i int) error {
+		if i > 0 {
+			return c.store.renew(ctx, c.guards[i-1], end)
+		}
+		waiting, cancel := context.WithDeadline(ctx, end)
+		defer cancel()
+		return turn.Await(waiting)
+	})
 }
 
 func (c *commit) read(ctx context.Context, maxAge time.Duration, held *memory.Hold) error {
