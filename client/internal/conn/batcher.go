@@ -9,7 +9,7 @@ import "time"
 //  1. An answer starts a linger. Calls that arrive at any other time are sent at once.
 //  2. The linger lasts until 15/16 of the answered callers have returned. A single caller thus never waits.
 //  3. If several sessions are busy, their answers arrive one after the other. The linger then also lasts until 7/8
-//     of the callers are queued, counting those whose answers are about to arrive.
+//     of the callers are queued, counting those whose answers are about to arrive. The last callers then wait together.
 //  4. Each caller adds 0.1 ms to its limit, up to 25 ms. It ignores a group that is much slower than another, and
 //     calls that are overdue.
 //
@@ -54,10 +54,11 @@ type linger struct {
 	callers    int // that were answered since it began; 0: it is not running
 	expected   int // callers still to wait for, in sixteenths
 	began      time.Time
-	answeredAt time.Time     // of the last of those callers
+	answeredAt time.Time     // of the last of those callers; zero: all are left from the previous linger
 	until      time.Time     // it is over after that, even if nobody has looked
 	group      time.Duration // the latency of the quickest group that has answered them
 	landing    time.Duration // the limit of rule 3; 0: that does not apply
+	most       int           // writes that were queued or due at once; a writer may read before it writes again
 }
 
 // sessionLoad is one session's calls of one kind.
@@ -65,7 +66,7 @@ type sessionLoad struct {
 	queued, inFlight int
 	age              time.Duration // for which it has had calls in flight
 	group            time.Duration // the latency of its group
-	queueing         time.Duration // how much of its latency is due to load and not to distance
+	usual, least     time.Duration // of its own writes; what lies between is due to load, and not to distance
 }
 
 // isMuchSlower compares two latencies.
@@ -95,12 +96,12 @@ func (b *batcher) arrived(now time.Time, calls int, group time.Duration) {
 
 // hold returns how much longer the queued calls of each kind wait; 0 means that they are sent now.
 func (b *batcher) hold(now time.Time, sessions *[callKinds][]sessionLoad) (wait [callKinds]time.Duration) {
-	wait[writeCall] = b[writeCall].hold(now, sessions[writeCall], maxOverloadLinger)
+	wait[writeCall] = b[writeCall].hold(now, sessions[writeCall], writeCall, maxOverloadLinger)
 	readLimit := maxLinger
 	if wait[writeCall] > 0 {
 		readLimit = shortLinger
 	}
-	wait[readCall] = b[readCall].hold(now, sessions[readCall], readLimit)
+	wait[readCall] = b[readCall].hold(now, sessions[readCall], readCall, readLimit)
 	return wait
 }
 
@@ -151,11 +152,14 @@ func (l *linger) returnTime() time.Duration {
 }
 
 // hold returns how much longer the queued calls wait, within a limit on the whole linger. It is 0 if there are none.
-func (l *linger) hold(now time.Time, sessions []sessionLoad, limit time.Duration) time.Duration {
+func (l *linger) hold(now time.Time, sessions []sessionLoad, kind callKind, limit time.Duration) time.Duration {
 	if l.callers == 0 {
 		return 0
 	}
 	load := l.sum(sessions)
+	if kind == writeCall {
+		l.most = max(l.most, load.queued+load.due)
+	}
 	lasts := l.landingTime(now, load)
 	if l.expected >= wholeCaller && load.queued < fullBatch {
 		lasts = max(lasts, l.returnTime())
@@ -168,8 +172,18 @@ func (l *linger) hold(now time.Time, sessions []sessionLoad, limit time.Duration
 	case end.After(now):
 		return end.Sub(now)
 	}
-	l.end(now)
+	l.release(now)
 	return 0
+}
+
+// release ends a linger whose calls are sent now. By rule 3, the callers that it still expects get another.
+func (l *linger) release(now time.Time) {
+	last := *l
+	l.end(now)
+	if last.landing > 0 && last.expected >= wholeCaller && !last.answeredAt.IsZero() {
+		l.callers, l.expected, l.group = last.expected/wholeCaller, last.expected, last.group
+		l.began, l.until = now, now.Add(last.landing)
+	}
 }
 
 // totalLoad sums up the sessions that a linger does not ignore.
@@ -177,31 +191,31 @@ type totalLoad struct {
 	waiting          bool // any session has queued calls, even one that is ignored
 	sessions         int
 	queued, inFlight int
-	due              int           // calls in flight whose answers may arrive within the limit
+	due              int           // calls in flight whose answers may arrive within a linger
 	limit            time.Duration // for rule 3
 }
 
 func (l *linger) sum(sessions []sessionLoad) (t totalLoad) {
 	counts := func(s sessionLoad) bool { return !isMuchSlower(s.group, l.group) && !isMuchSlower(s.age, l.took) }
-	queueing := maxOverloadLinger
+	usual, least := time.Hour, time.Hour
 	for _, s := range sessions {
 		t.waiting = t.waiting || s.queued > 0
 		if counts(s) {
 			t.sessions++
 			t.queued += s.queued
 			t.inFlight += s.inFlight
-			queueing = min(queueing, s.queueing)
+			usual, least = min(usual, s.usual), min(least, s.least)
 		}
 	}
-	callers := time.Duration(t.queued + t.inFlight + l.expected/wholeCaller)
+	callers := time.Duration(max(t.queued+t.inFlight+l.expected/wholeCaller, l.most))
 	if t.queued < fullBatch {
 		t.limit = min(callers*lingerPerCall, maxLinger)
 	}
-	if 2*queueing > maxLinger {
+	if queueing := usual - least; 2*queueing > maxLinger {
 		t.limit = max(t.limit, min(callers*overloadLingerPerCall, 2*queueing, maxOverloadLinger))
 	}
 	for _, s := range sessions {
-		if counts(s) && s.age+t.limit >= l.took {
+		if counts(s) && s.age+max(t.limit, maxLinger) >= l.took {
 			t.due += s.inFlight
 		}
 	}
@@ -218,7 +232,7 @@ func (l *linger) landingTime(now time.Time, load totalLoad) time.Duration {
 	switch {
 	case short(load.due):
 		return l.landing
-	case short(load.due+l.expected/wholeCaller) && now.Before(returned):
+	case short(max(load.due+l.expected/wholeCaller, l.most-load.queued)) && now.Before(returned):
 		return min(l.landing, returned.Sub(l.began))
 	}
 	return 0

@@ -80,7 +80,6 @@ func TestBatcherWaitsOnlyForAnswersThatAreDue(t *testing.T) {
 		"seven eighths are queued":      {sessionLoad{inFlight: 8, age: took, group: took}, 56, 0},
 		"the batch is full":             {sessionLoad{inFlight: 999, age: took, group: took}, fullBatch, 0},
 		"one other call":                {sessionLoad{inFlight: 1, age: took, group: took}, 1, 0},
-		"they were sent just now":       {sessionLoad{inFlight: 63, group: took}, 1, 0},
 		"their group has stalled":       {sessionLoad{inFlight: 63, age: 3 * took, group: took}, 1, 0},
 		"their group is distant":        {sessionLoad{inFlight: 63, age: took, group: 3 * took}, 1, 0},
 	} {
@@ -91,6 +90,46 @@ func TestBatcherWaitsOnlyForAnswersThatAreDue(t *testing.T) {
 		if got := b.holdWrites(epoch, sessions...); got != c.want || b.holdWrites(epoch.Add(got), sessions...) != 0 {
 			t.Errorf("%s: writes wait %v, want %v and no more", name, got, c.want)
 		}
+	}
+}
+
+func TestBatcherDoesNotWaitForAWholeLongRoundTrip(t *testing.T) {
+	const took = 200 * ms
+	var b batcher
+	b.answer(epoch, 1, took)
+	if got := b.holdWrites(epoch, sessionLoad{queued: 1}, sessionLoad{inFlight: 63, age: took / 2}); got != 0 {
+		t.Errorf("writes wait %v for answers that take another %v", got, took/2)
+	}
+}
+
+func TestWritesWaitForWritersThatReadFirst(t *testing.T) {
+	var b batcher
+	b.answer(epoch, 1, ms)
+	b.holdWrites(epoch, sessionLoad{inFlight: 31}, sessionLoad{inFlight: 32})
+	b.answer(epoch, 63, ms)
+	b.arrived(epoch, 64, ms) // half of them with reads
+	if got := b.holdWrites(epoch, sessionLoad{queued: 16}, sessionLoad{queued: 16}); got == 0 {
+		t.Error("half of the writers do not wait for the others")
+	}
+}
+
+func TestTheLastCallersOfALingerWaitTogetherOnce(t *testing.T) {
+	var b batcher
+	b.answer(epoch, 64, ms)
+	b.arrived(epoch, 60, ms)
+	if got := b.holdWrites(epoch, sessionLoad{queued: 30}, sessionLoad{queued: 30}); got != 0 {
+		t.Fatalf("60 of 64 callers wait %v", got)
+	}
+	b.answer(epoch, 64, ms)
+	b.arrived(epoch, 8, ms)
+	sessions := []sessionLoad{{queued: 4}, {queued: 4}}
+	now := epoch.Add(b.holdWrites(epoch, sessions...))
+	for i, want := range []bool{false, true, false, false} { // the first 8, then one of the other 52, and then a new caller
+		wait := b.holdWrites(now, sessions...)
+		if (wait > 0) != want {
+			t.Errorf("step %d: writes wait %v", i, wait)
+		}
+		now, sessions = now.Add(wait), []sessionLoad{{queued: 1}, {inFlight: 8}}
 	}
 }
 
@@ -127,7 +166,7 @@ func TestCallersOfADistantGroupDelayNoOtherCall(t *testing.T) {
 }
 
 func TestWritesLingerLongerOnlyIfAllSessionsAreOverloaded(t *testing.T) {
-	const took = 70 * ms
+	const took = 70 * ms // the second session has been under load since its first request
 	for name, c := range map[string]struct {
 		queueing         [2]time.Duration
 		queued, inFlight int
@@ -141,7 +180,7 @@ func TestWritesLingerLongerOnlyIfAllSessionsAreOverloaded(t *testing.T) {
 	} {
 		var b batcher
 		b.answer(epoch, 1, took)
-		got := b.holdWrites(epoch, sessionLoad{queued: c.queued, queueing: c.queueing[0]}, sessionLoad{inFlight: c.inFlight, age: took, queueing: c.queueing[1]})
+		got := b.holdWrites(epoch, sessionLoad{queued: c.queued, usual: c.queueing[0]}, sessionLoad{inFlight: c.inFlight, age: took, usual: c.queueing[1], least: c.queueing[1]})
 		if got != c.want {
 			t.Errorf("%s: writes wait %v, want %v", name, got, c.want)
 		}
@@ -151,10 +190,10 @@ func TestWritesLingerLongerOnlyIfAllSessionsAreOverloaded(t *testing.T) {
 func TestWritesLingerForTheCallersOfTheLastAnswer(t *testing.T) {
 	const took = 200 * ms
 	var b batcher
-	queued := sessionLoad{queued: 750, queueing: time.Second}
+	queued := sessionLoad{queued: 750, usual: time.Second}
 	b.answer(epoch, 750, took)
 	b.arrived(epoch, 750, took)
-	b.holdWrites(epoch, queued, sessionLoad{inFlight: 250, age: took, queueing: time.Second})
+	b.holdWrites(epoch, queued, sessionLoad{inFlight: 250, age: took, usual: time.Second})
 	now := epoch.Add(100 * ms)
 	b.answer(now, 250, took)
 	if got := b.holdWrites(now, queued); got != maxLinger {

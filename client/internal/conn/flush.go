@@ -46,7 +46,7 @@ func (l *loop) noteAnswer(k *Call, d pbft.Completion) {
 	if d.Read {
 		kind = readCall
 	}
-	took := now.Sub(k.startedAt)
+	took := min(now.Sub(k.startedAt), now.Sub(l.idleAt[kind])) // without the linger, if that is known
 	l.m.latency.note(now, took)
 	if !k.FanOut {
 		l.r.batcher.answered(now, kind, took, l.m.latency.lowest)
@@ -76,8 +76,9 @@ func (l *loop) addLoad(now time.Time, sessions *[callKinds][]sessionLoad) {
 			l.idleAt[kind] = now
 		}
 		s := sessionLoad{queued: queued, inFlight: inFlight[kind], age: now.Sub(l.idleAt[kind]), group: l.m.latency.lowest}
-		if usual, least := l.core.Latency(); callKind(kind) == writeCall && usual > least {
-			s.queueing = time.Duration(usual-least) * Tick
+		if callKind(kind) == writeCall {
+			usual, least := l.core.Latency()
+			s.usual, s.least = time.Duration(usual)*Tick, time.Duration(least)*Tick
 		}
 		if s.queued+s.inFlight > 0 {
 			sessions[kind] = append(sessions[kind], s)
