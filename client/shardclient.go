@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -130,7 +131,7 @@ func (c *Client) explainRefusal(ctx context.Context, reply kv.Reply, err error) 
 	case p.mode != withHeader:
 	case errors.Is(err, kv.CodeNoShard):
 		return p.table.missingShard(ctx, p.node, err)
-	case errors.Is(err, kv.CodeMalformed) && p.wraps(): // a restore may have undone protocol version 3
+	case lacks(protocol.Splits, err) && p.wraps(): // a restore may have undone the upgrade
 		if canGrow, unread := c.Keyspace(p.node.keyspace).shardsCanGrow(ctx); unread != nil {
 			return unexplained(err, unread)
 		} else if !canGrow {
@@ -152,7 +153,10 @@ func (c *Client) explainRefusal(ctx context.Context, reply kv.Reply, err error) 
 // shardHeader reads the encoded header of c's keyspace. It is empty if there is none.
 func (c *Client) shardHeader(ctx context.Context) ([]byte, error) {
 	reply, _, err := execute[kv.ShardReply](c.Soon(ctx), c.Keyspace(string(c.conn.Name)), kv.GetShard{})
-	return reply.Header, except(err, kv.CodeMalformed) // before protocol version 3
+	if lacks(protocol.Splits, err) {
+		return nil, nil
+	}
+	return reply.Header, err
 }
 
 // missingShard finds out why a shard has no header. If the table still exists, a recovery may

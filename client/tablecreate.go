@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -278,7 +279,7 @@ func abandonCreation(ctx context.Context, home *Client, d descriptor, password s
 			}
 			c = c.As(kv.Root)
 		}
-		if _, err = c.Execute(ctx, kv.Drop{}); errors.Is(err, kv.CodeMalformed) {
+		if _, err = c.Execute(ctx, kv.Drop{}); lacks(protocol.Drops, err) {
 			err = rulesOf(c).ensure(ctx, kv.Access{Do: kv.AccessDisable}, kv.Access{Do: kv.UserDelete, User: kv.Root})
 		}
 		if needsUser(err) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -217,7 +218,7 @@ func (t *Table) deleteHome(ctx context.Context) error {
 	}
 	if reply, _, err := execute[kv.TxnReply](ctx, t.home, kv.Drop{Revision: revision}); err == nil && !reply.Succeeded {
 		return errHomeChanged
-	} else if !errors.Is(err, kv.CodeMalformed) {
+	} else if !lacks(protocol.Drops, err) {
 		return err
 	}
 	if err := rulesOf(t.home).ensure(ctx, kv.Access{Do: kv.AccessDisable}); err != nil {
@@ -318,7 +319,7 @@ func (d shardDeletion) runFrom(ctx context.Context, state shardState) (err error
 			return err
 		}
 	}
-	if err = d.drop(ctx); !errors.Is(err, kv.CodeMalformed) {
+	if err = d.drop(ctx); !lacks(protocol.Drops, err) {
 		return err
 	}
 	if state != shardLocked {

@@ -270,11 +270,11 @@ func (s *txnState) limitsOf(ctx context.Context, c *Client) (kv.Limits, error) {
 }
 
 func (s *txnState) readLimits(ctx context.Context, c *Client) (kv.Limits, error) {
-	limits, _, err := replyOf[kv.Limits](c.read(ctx, kv.GetLimits{}.Encode(), false))
+	limits, err := c.groupLimits(ctx)
 	if err == nil && protocol.Has(limits.Protocol, protocol.Transactions) {
 		s.limits.Store(&limits)
 	}
-	return limits, except(err, kv.CodeMalformed) // protocol version 1
+	return limits, err
 }
 
 // check is Client.checkLimits with limits that were read from the cluster, and so also knows

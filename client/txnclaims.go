@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -68,7 +67,7 @@ func (t *turns) execute(ctx context.Context, c *Client, op kv.Txn) (kv.Result, e
 	}
 	keyspace := string(c.current().conn.Name)
 	result, err := c.Execute(ctx, kv.InTurn{Ticket: t.number, Op: op})
-	if errors.Is(err, kv.CodeMalformed) {
+	if lacks(protocol.ExclusiveTurns, err) {
 		t.stopClaiming(ctx, c)
 		return c.Execute(ctx, op)
 	}

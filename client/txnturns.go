@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/flow"
 	"github.com/tagma-db/tagma/internal/base/outcome"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -256,7 +257,7 @@ func (t *turns) ask(ctx context.Context, s *share) (kv.QueueReply, error) {
 		return s.c.queue(ctx, t.request(s))
 	}
 	reply, err := s.c.queue(ctx, kv.InTurn{Ticket: t.number, Op: t.request(s)})
-	if errors.Is(err, kv.CodeMalformed) {
+	if lacks(protocol.ExclusiveTurns, err) {
 		t.stopClaiming(ctx, s.c)
 		return t.ask(ctx, s)
 	}
@@ -307,7 +308,7 @@ func (t *turns) learn(ctx context.Context, a *attempt) {
 			t.silence = p.err
 		case errors.Is(p.err, kv.CodeConflict):
 			t.contend(ctx, p.share)
-		case errors.Is(p.err, kv.CodeMalformed): // its group has yet to enable protocol 4, or a restore has undone that
+		case lacks(protocol.FairLocks, p.err): // its group has yet to upgrade, or a restore has undone that
 			t.leaveAfter(ctx, "")
 			t.number = 0
 			t.state.limits.Store(nil)
