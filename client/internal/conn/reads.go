@@ -64,8 +64,11 @@ func (r *Router) instant() pbft.Instant {
 }
 
 // era changes with the routes, and at each call of DiscardHorizons; see pbft.Staleness. The caller holds routing.
-func (r *Router) era() uint64 { return r.table.Generation() + r.discards.Load() }
+func (r *Router) era() uint64 { return r.table.Generation() + r.Discards() }
 
 // DiscardHorizons makes stale reads wait for new quorum reads. It must be called when a write of this client is
 // acknowledged without a reply from the group that holds it.
 func (r *Router) DiscardHorizons() { r.discards.Add(1) }
+
+// Discards counts the calls of DiscardHorizons.
+func (r *Router) Discards() uint64 { return r.discards.Load() }

@@ -182,6 +182,33 @@ func TestALiarCannotVouchForAnOldState(t *testing.T) {
 	}
 }
 
+// Each case would give a horizon that the lagging neighbour has reached.
+func TestARenewalCountsOneClaimOfEachReplica(t *testing.T) {
+	for name, early := range map[string]func(z *zones, nonce uint64){
+		"a liar answers again and again": func(z *zones, nonce uint64) {
+			for range z.cfg.Size().Quorum() {
+				z.ReceiveRead(0, &message.ReadAnswer{Nonce: nonce, Seq: 10, Items: rows(0, 0, 10, valueAt(10)).Items}, &z.out)
+			}
+		},
+		"replicas have no room for it, and so pass no barrier": func(z *zones, nonce uint64) {
+			for _, from := range []int{4, 5} {
+				z.ReceiveRead(from, &message.ReadAnswer{Nonce: nonce, Seq: 10}, &z.out)
+			}
+		},
+	} {
+		z := threeZones(t)
+		z.advance(20, 2, 3, 4, 5)
+		z.Read(1, []byte("op"), false, z.now+1000)
+		z.AllowStale(z.staleness())
+		z.step()
+		early(z, z.questions[0].Nonce)
+		z.finish(1)
+		if got := z.getStale(); got != valueAt(20) {
+			t.Errorf("I8: %s, and the next read has %q", name, got)
+		}
+	}
+}
+
 func TestFurtherClaimsLowerAnInflatedHorizon(t *testing.T) {
 	z := threeZones(t)
 	z.sites[2].slot, z.sites[2].forged = 1<<60, valueAt(10)
