@@ -56,6 +56,7 @@ type linger struct {
 	began      time.Time
 	answeredAt time.Time     // of the last of those callers; zero: all are left from the previous linger
 	until      time.Time     // it is over after that, even if nobody has looked
+	holding    bool          // it has made calls wait, so hold is asked again when their time is over
 	group      time.Duration // the latency of the quickest group that has answered them
 	landing    time.Duration // the limit of rule 3; 0: that does not apply
 	most       int           // writes that were queued or due at once; a writer may read before it writes again
@@ -109,7 +110,7 @@ func (b *batcher) hold(now time.Time, sessions *[callKinds][]sessionLoad) (wait 
 func (l *linger) review(now time.Time, group time.Duration) {
 	switch {
 	case l.callers == 0:
-	case now.After(l.until):
+	case now.After(l.until) && !l.holding: // or the calls that it holds would wait for the next one too
 		l.end(l.until)
 	case isMuchSlower(l.group, group):
 		l.end(now)
@@ -166,6 +167,7 @@ func (l *linger) hold(now time.Time, sessions []sessionLoad, kind callKind, limi
 	}
 	end := l.began.Add(min(lasts, limit))
 	l.extend(end)
+	l.holding = load.waiting
 	switch {
 	case !load.waiting:
 		return 0

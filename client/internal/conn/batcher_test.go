@@ -68,6 +68,18 @@ func TestBatcherDoesNotExtendTheLinger(t *testing.T) {
 	}
 }
 
+// In a busy client, the round that follows the timer often brings further answers.
+func TestHeldCallsWaitForOneLingerOnly(t *testing.T) {
+	var b batcher
+	b.answer(epoch, 200, ms)
+	wait := b.holdWrites(epoch, sessionLoad{queued: 1})
+	late := epoch.Add(wait + time.Microsecond)
+	b.answer(late, 200, ms)
+	if again := b.holdWrites(late, sessionLoad{queued: 1}); wait == 0 || again != 0 {
+		t.Errorf("a call waits %v, and then %v", wait, again)
+	}
+}
+
 func TestBatcherWaitsOnlyForAnswersThatAreDue(t *testing.T) {
 	const took = 10 * ms
 	for name, c := range map[string]struct {
