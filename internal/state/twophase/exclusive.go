@@ -1,6 +1,7 @@
 package twophase
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
@@ -19,6 +20,8 @@ import (
 //  4. Its keys then "rest" until the writes that it has held up have run, and from then on for as long as it has
 //     lasted, but for at most 1.5 s in all. No turn is exclusive meanwhile. If it has held up a write, the next
 //     claimant waits for the end of the rest, because it would probably lose. Otherwise it gets an ordinary turn.
+//  5. While another owner is at the head of the line for those keys, the last owner gets no exclusive turn for them.
+//     It could otherwise win the race for the end of each rest, because the other is far away.
 //
 // The rest belongs to the keys and not to an owner, because gateways share a client key, and a hostile client
 // may have many users. It leaves at least half of the time to clients that cannot claim a turn. A write that
@@ -48,7 +51,7 @@ type exclusiveTurn struct {
 	began, ended int64     // the clocks; ended is 0 while it runs
 	returned     int64     // the clocks when a write that it had held up last ran, or 0
 	// held names the writes that it has held up and that have yet to run, oldest first. Once it has
-	// maxHeldWrites it stays as it is, so that the keys rest for maxRest.
+	// maxHeldWrites it stays as it is and stands for all writes, so that the keys rest for maxRest.
 	held []uint64
 }
 
@@ -73,7 +76,25 @@ func (x *exclusiveTurn) rest() int64 {
 // contested reports whether others write its keys, or may be about to.
 func (x *exclusiveTurn) contested() bool { return x.running() || len(x.held) > 0 || x.returned != 0 }
 
-// expireExclusiveTurns ends those whose time is up, and drops those whose keys have rested.
+// mayHaveHeld reports whether the write with a name may have waited for it.
+func (x *exclusiveTurn) mayHaveHeld(name uint64) bool {
+	return len(x.held) == maxHeldWrites || slices.Contains(x.held, name)
+}
+
+func (l *Ledger) rested(x *exclusiveTurn) bool { return !x.running() && l.elapsed(x.ended, x.rest()) }
+
+// awaitedByOthers reports whether another owner is at the head of the line to write one of a turn's keys.
+func (l *Ledger) awaitedByOthers(x *exclusiveTurn) bool {
+	return slices.ContainsFunc(l.queue.places, func(p place) bool {
+		if p.first == 0 || p.Owner == x.Owner {
+			return false
+		}
+		machine.Pay(l.Rows, len(x.keys))
+		return p.keys.writesTo(x.keys)
+	})
+}
+
+// expireExclusiveTurns ends those whose time is up, and drops those whose keys have rested, unless step 5 needs them.
 func (l *Ledger) expireExclusiveTurns() {
 	q := l.queue
 	for i := range q.exclusive {
@@ -83,11 +104,11 @@ func (l *Ledger) expireExclusiveTurns() {
 			x.ended = min(x.began+ExclusiveTime, l.Present)
 		}
 	}
-	q.exclusive = slices.DeleteFunc(q.exclusive, func(x exclusiveTurn) bool { return !x.running() && l.elapsed(x.ended, x.rest()) })
+	q.exclusive = slices.DeleteFunc(q.exclusive, func(x exclusiveTurn) bool { return l.rested(&x) && !l.awaitedByOthers(&x) })
 }
 
-// ClaimTurn is Queue for a caller that has lost to other writers. Its turn is exclusive unless its keys rest, or
-// the queue is full. A repeated call does not prolong that.
+// ClaimTurn is Queue for a caller that has lost to other writers. Its turn is exclusive unless its keys rest, they
+// are kept for another owner, or the queue is full. A repeated call does not prolong that.
 func (l *Ledger) ClaimTurn(c Caller, keys []Key) (turn bool, ahead int) {
 	turn, ahead = l.takePlace(c, keys)
 	q := l.openQueue()
@@ -103,14 +124,22 @@ func (l *Ledger) ClaimTurn(c Caller, keys []Key) (turn bool, ahead int) {
 		if !x.keys.excludes(claim.keys) {
 			continue
 		}
+		if l.rested(&x) {
+			free = free && x.Owner != c.Owner
+			continue
+		}
 		own := x.Caller == c && x.running()
 		if x.contested() && !own {
+			if p := &q.places[at]; !l.elapsed(p.joined, ExclusiveTime+maxRest) {
+				p.first = l.Present // so that the place outlasts the rest
+			}
 			l.Counts.Waits++
 			return false, ahead
 		}
 		free = false
 	}
 	if free && len(claim.keys) > 0 && q.fitsExclusiveTurn(&claim) {
+		q.exclusive = slices.DeleteFunc(q.exclusive, func(x exclusiveTurn) bool { return x.keys.excludes(claim.keys) })
 		q.exclusive = append(q.exclusive, claim)
 	}
 	return true, ahead
@@ -144,6 +173,11 @@ func (l *Ledger) HasExclusiveTurns() bool {
 	return l.exclusive || l.queue != nil && len(l.queue.exclusive) > 0
 }
 
+// writeName is the same when a write is sent again. It is a hash, so that no other owner can pose as that write.
+func writeName(o Owner, keys footprint) uint64 {
+	return shortHash(binary.BigEndian.AppendUint64(codec.Encode(&keys), uint64(o)))
+}
+
 // AdmitWrite reports whether an ordinary operation that Admit has let pass may run despite the exclusive turns.
 // The caller's ticket is 0 unless the operation came with one.
 func (l *Ledger) AdmitWrite(c Caller, claims []Claim) bool {
@@ -151,11 +185,7 @@ func (l *Ledger) AdmitWrite(c Caller, claims []Claim) bool {
 	if len(keys) == 0 {
 		return true
 	}
-	name := uint64(c.Owner) // the same when the write is sent again
-	for _, key := range keys {
-		name += key
-	}
-	q := l.openQueue()
+	name, q := writeName(c.Owner, keys), l.openQueue()
 	var blocker *exclusiveTurn
 	served := false
 	for i := range q.exclusive {
@@ -164,13 +194,13 @@ func (l *Ledger) AdmitWrite(c Caller, claims []Claim) bool {
 		switch {
 		case !x.keys.excludes(keys):
 		case !x.running():
-			served = served || slices.Contains(x.held, name)
+			served = served || x.mayHaveHeld(name)
 		case x.Caller != c && blocker == nil:
 			blocker = x
 		}
 	}
 	if blocker != nil && !served {
-		if len(blocker.held) < maxHeldWrites && !slices.Contains(blocker.held, name) {
+		if !blocker.mayHaveHeld(name) {
 			blocker.held = append(blocker.held, name)
 		}
 		l.waited = true

@@ -109,7 +109,10 @@ func TestHostileClaimantsDelayAWriteByOneTurn(t *testing.T) {
 		holds int64
 		keys  []string
 		noise int
-	}{{0, []string{"a"}, 0}, {step, []string{"a"}, maxHeldWrites}, {ExclusiveTime, []string{"a"}, 0}, {ExclusiveTime, []string{"a", "b"}, 0}} {
+	}{
+		{0, []string{"a"}, 0}, {step, []string{"a"}, maxHeldWrites}, {ExclusiveTime, []string{"a"}, 0},
+		{ExclusiveTime, []string{"a", "b"}, 0}, {ExclusiveTime, []string{"a", "b"}, maxHeldWrites},
+	} {
 		k, _ := newClaimedKeyspace(t)
 		began, due, done := int64(start), int64(start), 0
 		for now := int64(start); now < start+20*ExclusiveTime; now += step {
@@ -139,6 +142,39 @@ func TestHostileClaimantsDelayAWriteByOneTurn(t *testing.T) {
 				t.Fatalf("%+v: a write has waited for %d ms, after %d others", c, now-began, done)
 			}
 		}
+	}
+}
+
+// A greedy owner has several callers in line, asks far more often than a distant one, and never ends a turn.
+func TestOwnerGetsNoTwoTurnsInARowWhileAnotherWaits(t *testing.T) {
+	const step, farTrip, greedy = 50, 300, Owner(1)
+	for arrives := int64(step); arrives < 2*TurnTime; arrives += 5 * step {
+		k, all := newClaimedKeyspace(t)
+		far, tickets := Caller{2, 1}, []uint64{1, 2, 3, 4}
+		for now := int64(start); ; now += step {
+			k.at(now)
+			for i, ticket := range tickets {
+				k.ClaimTurn(Caller{greedy, ticket}, []Key{writes("k")})
+				if p := k.queue.places[k.queue.index(Caller{greedy, ticket})]; p.first != 0 && now-p.first >= TurnTime-step {
+					k.Leave(p.Caller) // in time to avoid a penalty
+					tickets[i] += uint64(len(tickets))
+				}
+			}
+			k.write(Caller{Owner: Owner(now)}, "k") // it never returns, so the keys rest for long
+			waited := now - start - arrives
+			if waited > foreignWait+ExclusiveTime+maxRest+2*farTrip {
+				t.Fatalf("a claimant that has come at %d ms has no turn after %d ms", arrives, waited)
+			}
+			if waited < 0 || waited%farTrip != 0 {
+				continue
+			}
+			if turn, _ := k.ClaimTurn(far, []Key{writes("k")}); turn {
+				break
+			}
+		}
+		k.requireWrite(Caller{Owner: greedy}, false, "k")
+		k.requireWrite(far, true, "k")
+		all.requireNoRowsInTheEnd()
 	}
 }
 

@@ -140,7 +140,6 @@ func (l *Ledger) openQueue() *queue {
 		q.bar = bar{cycle: cycle}
 	}
 	q.penalties = slices.DeleteFunc(q.penalties, func(p penalty) bool { return l.elapsed(p.began, penaltyTime) })
-	l.expireExclusiveTurns()
 	var abandoned []place
 	q.places = slices.DeleteFunc(q.places, func(p place) bool {
 		lapsed := l.elapsed(p.asked, PlaceTime) || p.first != 0 && l.elapsed(p.first, TurnTime)
@@ -152,6 +151,7 @@ func (l *Ledger) openQueue() *queue {
 	for _, p := range abandoned {
 		l.penalizeTurn(p)
 	}
+	l.expireExclusiveTurns()
 	return q
 }
 
