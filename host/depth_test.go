@@ -83,6 +83,15 @@ func TestReleasedSourceGetsThreeFetches(t *testing.T) {
 	}
 }
 
+// A source of v0.7 also answers without items, if it has released the state meanwhile.
+func TestSourceWithoutTheStateGetsThreeFetches(t *testing.T) {
+	p := sourcePath{quickest: 31, queue: queueShallow}
+	p.noteQueue(&pbft.StateBlob{ID: deepQueueID})
+	if p.depth() != askEach {
+		t.Errorf("it may have %d fetches", p.depth())
+	}
+}
+
 func TestSourceThatTimesOutGetsThreeFetches(t *testing.T) {
 	x := &transfer{sources: []source{{path: sourcePath{quickest: 31, queue: queueDeep}}}, asks: []*ask{{}}}
 	before := x.sources[0].path.depth()

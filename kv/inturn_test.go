@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 )
@@ -45,6 +46,33 @@ func TestWriteInTurnKeepsTheRulesOfItsTransaction(t *testing.T) {
 	for value, want := range map[int]error{fits: nil, fits + 1: kv.CodeTooLarge} {
 		if _, err := limits.DecodeOp(kv.InTurn{Ticket: 1, Op: sized(value)}.Encode()); err != want {
 			t.Errorf("a value of %d bytes gets %v, want %v", value, err, want)
+		}
+	}
+}
+
+func TestExclusiveTurnEndsOnlyWithAWriteWhoseComparesHold(t *testing.T) {
+	const now = 1000
+	r := ledgerRows{newMendRows(), twophase.Open(twophase.Env{Rows: newMendRows(), Keyspace: "a", Time: now, Present: now, Claims: true,
+		Counts: new(twophase.Counts), Send: func(twophase.Notice) {}})}
+	put := kv.Put{Key: []byte("k")}
+	write := func(ticket uint64, compares ...kv.Compare) kv.Op {
+		return kv.InTurn{Ticket: ticket, Op: kv.Txn{Compares: compares, Then: []kv.Op{put}}}
+	}
+	for i, step := range []struct {
+		op   kv.Op
+		want kv.Code
+	}{
+		{kv.InTurn{Ticket: 1, Op: kv.Queue{Ticket: 1, Writes: [][]byte{put.Key}}}, kv.CodeOK},
+		{put, kv.CodeConflict},
+		{write(2), kv.CodeConflict},
+		{write(1, kv.ModIs(put.Key, 7)), kv.CodeOK},
+		{put, kv.CodeConflict},
+		{write(1), kv.CodeOK},
+		{put, kv.CodeOK},
+	} {
+		call := machine.Call{Keyspace: []byte("a"), Time: now, Protocol: protocol.V8, Op: step.op.Encode()}
+		if got, err := kv.DecodeResult(kv.Machine{}.Execute(r, call)); err != nil || got.Code != step.want {
+			t.Fatalf("step %d gets %v, %v, want %v", i, got.Code, err, step.want)
 		}
 	}
 }

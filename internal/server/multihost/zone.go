@@ -49,6 +49,9 @@ func (h *handover) step(c *clock, upToDate bool) (ask, abdicate bool) {
 	return h.asking, false
 }
 
+// stopAsking is for a replica that has no reason to abdicate. It keeps the pause for when it leads again.
+func (h *handover) stopAsking() { *h = handover{notBefore: h.notBefore, pause: h.pause} }
+
 // preferZone moves a group's primary towards a zone, if it has members there.
 func (n *Node) preferZone(r *Replica, zone string) {
 	var seats []int
@@ -59,7 +62,7 @@ func (n *Node) preferZone(r *Replica, zone string) {
 	}
 	plane, h := r.Host.Plane(), &r.handover
 	if len(seats) == 0 || !plane.Leads() || slices.Contains(seats, r.source(n.key).Replica) {
-		*h = handover{notBefore: h.notBefore, pause: h.pause}
+		h.stopAsking()
 		return
 	}
 	ask, abdicate := h.step(&n.clock, slices.ContainsFunc(seats, func(seat int) bool { return plane.UpToDate(seat, h.askedAt) }))

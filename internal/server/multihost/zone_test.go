@@ -18,6 +18,7 @@ func TestHandoverWaitsForAMemberAndIsRateLimited(t *testing.T) {
 		c.alarm = never
 		if ask, abdicate := h.step(&c, h.askedAt >= 3*minute); abdicate {
 			times, c.alarm = append(times, c.now), c.now+1
+			h.stopAsking() // another member leads for a moment
 		} else if ask {
 			questions++
 		}

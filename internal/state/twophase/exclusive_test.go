@@ -178,6 +178,18 @@ func TestOwnerGetsNoTwoTurnsInARowWhileAnotherWaits(t *testing.T) {
 	}
 }
 
+// Turns of one owner follow each other if nobody else waits, and so do those of owners that alternate.
+func TestTurnIsExclusiveUnlessKeptForAnotherOwner(t *testing.T) {
+	k, _ := newClaimedKeyspace(t)
+	for i, owner := range []Owner{1, 1, 2, 1} {
+		k.at(k.Present + maxRest)
+		c := Caller{owner, uint64(1 + i)}
+		k.requireClaim(c, true, writes("k"))
+		k.requireWrite(Caller{Owner: 9}, false, "k")
+		k.Leave(c)
+	}
+}
+
 func TestOneOwnerGetsHalfOfTheExclusiveTurns(t *testing.T) {
 	k, _ := newClaimedKeyspace(t)
 	for owner := range Owner(3) {
