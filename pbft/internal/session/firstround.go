@@ -195,6 +195,9 @@ func (c *Client) judgeFirstRound(d *reading) {
 				s.charge(d.asked, c.now, least)
 			}
 		case a.Kind != message.ReadRows && declined >= c.cfg.Size().Weak(): // a correct one has met a lock, for example
+		case a.Kind == message.ReadRows && d.first.replicas.Len() > c.cfg.Size().Weak():
+			// Under writes a quorum's answers differ, and the nearest replicas give the oldest, because the question
+			// reaches them first. disagreementTicks bounds what that costs.
 		case a.Kind != message.ReadRows, a.Digest != d.agreed, reached && a.slotRead < d.after.seq:
 			s.charge(d.asked, c.now, least)
 		}

@@ -148,6 +148,21 @@ func TestReadsAskAllWhileAnswersDiffer(t *testing.T) {
 	z.expect("one after a quiet second", z.get(), valueAt(11), setOf(0, 1, 2, 3), 2)
 }
 
+// The other zones execute a write while each question is on its way to them.
+func TestQuorumReadsBesideWritesKeepStaleReadsNear(t *testing.T) {
+	z := newZones(t, 0, 0, 6, 6, 7, 7)
+	z.getStale()
+	for slot := message.Seq(11); slot < 13; slot++ {
+		z.pass(disagreementTicks)
+		z.advance(slot, 2, 3, 4, 5)
+		z.get()
+		z.advance(slot, 0, 1)
+		if z.getStale(); z.got != setOf(0, 1) {
+			t.Fatalf("after slot %d, a stale read goes to the replicas %06b", slot, z.got)
+		}
+	}
+}
+
 func TestReadsOfOneQuestionAskTheOthersOnce(t *testing.T) {
 	z := newZones(t, 0, 0, 0, 0)
 	z.sites[1].pausedTo = never
