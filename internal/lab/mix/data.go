@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/model"
@@ -23,6 +24,8 @@ var allKeys = kv.Interval{Key: []byte{0}, End: []byte{0}}
 type store interface {
 	Put(context.Context, kv.Put) (kv.PutReply, int64, error)
 	Delete(context.Context, kv.DeleteRange) (kv.DeleteReply, int64, error)
+	GetStale(context.Context, []byte, time.Duration) (kv.KV, bool, error)
+	RangeStale(context.Context, kv.Range, time.Duration) (kv.RangeReply, int64, error)
 	Pages(context.Context, kv.Range, func(kv.RangeReply, int64) error) error
 	Update(context.Context, func(*client.Tx) error) error
 }

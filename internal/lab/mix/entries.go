@@ -97,6 +97,7 @@ var entries = []entry{
 	{name: "lists", caller: (*run).lists, callers: 2, period: 2 * time.Second},
 	{name: "cache", caller: (*run).caches, callers: 1, period: 2 * time.Second},
 	{name: "verified", caller: (*run).verifiedReads, callers: 1, period: time.Second},
+	{name: "stale", caller: (*run).staleReads, callers: 1, period: 2 * time.Second},
 	{name: entryEtcd, caller: (*run).etcdCalls, callers: 1, period: time.Second},
 	{name: entryHTTP, caller: (*run).httpBatches, callers: 1, period: 2 * time.Second},
 	{name: entryDynamoDB, caller: (*run).dynamoCalls, callers: len(dynamoWorkloads), period: 2 * time.Second},
