@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"regexp"
+	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -37,19 +39,31 @@ func readSchema(saved keyspaceSource, home string) (savedSchema, bool, error) {
 	return savedSchema{decoded, pair.Value}, notSchema == nil, nil
 }
 
+// randomVersion matches a row that ends with the version of a schema, as a gateway makes it.
+var randomVersion = regexp.MustCompile(`[A-Z2-7]{26}$`)
+
 // withoutTTL returns a row of the key-value machine, with the TTL removed if the row holds the schema. Spaces keep
 // the value's length, on which it depends whether the machine stores it in the row of the version or of the change.
+//
+// A sweep that began before the restore still has the schema with the TTL, and may delete wherever a fence holds that schema's
+// version. So the schema and the fences get other versions, which makes every gateway read the schema before it writes.
 func (s savedSchema) withoutTTL(key, value []byte) []byte {
 	from, to := kv.Machine{}.VerbatimRows()
+	if bytes.HasPrefix(key, slices.Concat(from, schema.Fences.Key)) && randomVersion.Match(value) {
+		return []byte(otherVersion(string(value)))
+	}
 	prefix, holdsSchema := bytes.CutSuffix(value, s.stored)
 	if !holdsSchema || !(kv.Interval{Key: from, End: to}).Contains(key) {
 		return value
 	}
 	next := s.Clone()
-	next.TTL = ""
+	next.TTL, next.Version = "", otherVersion(s.Version)
 	edited := append(bytes.Clone(prefix), next.Encode()...)
 	return append(edited, bytes.Repeat([]byte(" "), max(len(value)-len(edited), 0))...)
 }
+
+// otherVersion ends a version with a character that no gateway uses. It is not random, because a repeated restore must have the same plan.
+func otherVersion(version string) string { return version[:len(version)-1] + "-" }
 
 func (s savedSchema) ttlWarning(table string) string {
 	return fmt.Sprintf("%s is a DynamoDB table with a TTL on attribute %q, so once it is restored, gateways delete all its items whose time has passed", table, s.TTL)

@@ -18,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/test/readfault"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 )
@@ -315,4 +316,36 @@ func TestUnmarkedTableIsDeletedBesideWriters(t *testing.T) {
 	if _, err := s.client.Table(t.Context(), "items"); !errors.Is(err, client.ErrNoTable) {
 		t.Errorf("the table remains: %v", err)
 	}
+}
+
+// A table without a schema may be one that another gateway is creating, or one of another application.
+func TestMissingSchemaIsNoProofOfADeletion(t *testing.T) {
+	t.Parallel()
+	d := newDoubt(t)
+	_, _, err := d.table.rows.Delete(t.Context(), kv.DeleteRange{Interval: schemaKey})
+	d.must(err)
+	want := d.rows()
+	d.maintain(t.Context(), d.healthy)
+	d.expectRows(want)
+}
+
+// The sweep has read the schema and the expired item before the restore, which keeps the revisions of both.
+func TestRunningSweepSparesATableThatIsRestoredWithoutTTL(t *testing.T) {
+	t.Parallel()
+	d := newDoubt(t)
+	d.put("expired", -time.Hour, nil)
+	want, dir := d.rows(), t.TempDir()+"/backup"
+	_, err := node.BackupCluster(t.Context(), d.operator(), dir, nil)
+	d.must(err)
+	restore := sync.OnceFunc(func() {
+		request := node.KeyspaceRestore{Backup: dir, Keyspace: d.keyspace, Table: "items", Replace: true}
+		if _, err := node.RestoreKeyspace(restorectx.WithoutTTL(t.Context()), d.operator(), request); err != nil {
+			t.Error(err)
+		}
+	})
+	s := d.connect()
+	s.Pause = func(Step) { restore() }
+	d.must(unless(s.sweep(t.Context(), "items", expiredItems), errLocked)) // the restore may undo its lock
+	d.expectRows(want)
+	d.put("later", time.Hour, nil) // through a gateway that has the earlier schema
 }
