@@ -54,14 +54,15 @@ func (c *operated) enableNewestProtocol() {
 
 // etcdGateways starts a gateway of a release and one of this build, each with a client directory of its own, and connects to them.
 func (c *operated) etcdGateways(released string) [2]*grpc.ClientConn {
-	start := func(tagma, clientDir string) *grpc.ClientConn {
-		address, _ := testcluster.NewCLI(c.t, tagma).Gateway("--dir", filepath.Join(c.Dir, clientDir), "--keyspace", "etcd", "--timeout", "1m")
-		conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
-		check(c.t, err)
-		c.t.Cleanup(func() { check(c.t, conn.Close()) })
-		return conn
-	}
-	return [2]*grpc.ClientConn{start(released, "client-1"), start(c.tagma, "client")}
+	return [2]*grpc.ClientConn{c.etcdGateway(released, "client-1", "etcd"), c.etcdGateway(c.tagma, "client", "etcd")}
+}
+
+func (c *operated) etcdGateway(tagma, clientDir, keyspace string) *grpc.ClientConn {
+	address, _ := testcluster.NewCLI(c.t, tagma).Gateway("--dir", filepath.Join(c.Dir, clientDir), "--keyspace", keyspace, "--timeout", "1m")
+	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	check(c.t, err)
+	c.t.Cleanup(func() { check(c.t, conn.Close()) })
+	return conn
 }
 
 // dynamoGateways is etcdGateways for DynamoDB's API.

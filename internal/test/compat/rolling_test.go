@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/platform"
@@ -121,6 +123,18 @@ func (c *operated) followREADME(released string, version int) {
 	shell := testcluster.NewCLI(c.t, "timeout", "TAGMA_DIR="+c.Dir, "TAGMA_TIMEOUT=1m", "PATH="+filepath.Dir(c.tagma)+":"+os.Getenv("PATH"))
 	shell.Expect(0, "OK\ngreeting\nhello\nnode 2 is convicted of lying", "4m", "bash", "-ec", script)
 	writes.stopAndVerify(c.t)
+	c.followREADMEThroughAPIs()
+}
+
+// followREADMEThroughAPIs makes the calls of the README's `etcdctl get` and `aws dynamodb create-table`.
+func (c *operated) followREADMEThroughAPIs() {
+	reply, err := pb.NewKVClient(c.etcdGateway(c.tagma, "client", "default")).Range(c.t.Context(), &pb.RangeRequest{Key: []byte("greeting")})
+	check(c.t, err)
+	if len(reply.Kvs) != 1 || string(reply.Kvs[0].Value) != "hello" {
+		c.t.Errorf("etcd's API finds %v", reply.Kvs)
+	}
+	c.dynamoGateway(c.tagma, "client").expect("CreateTable", `{"TableName":"orders","BillingMode":"PAY_PER_REQUEST",
+		"AttributeDefinitions":[{"AttributeName":"id","AttributeType":"S"}],"KeySchema":[{"AttributeName":"id","KeyType":"HASH"}]}`, `"TableName":"orders"`)
 }
 
 func (c *operated) rollBackAndForward(released string, version int, load *keyLoad) {
