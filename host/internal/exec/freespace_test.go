@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/lab/bulletin"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
@@ -41,6 +42,39 @@ func TestMachineFreesSpaceOnlyBeforeARefusalAtItsQuota(t *testing.T) {
 			_, got := executeLimited(sparing{}, rows, machine.Call{Protocol: c.version, Op: c.op.Encode(), Limits: machine.Limits{QuotaBytes: quota}})
 			if _, kept := rows.Get(spareRow); got != c.want || kept == c.freed {
 				t.Errorf("%s: the status is %v, and the row is kept: %t", name, got, kept)
+			}
+		})
+	}
+}
+
+// unpromisedBoard is a machine whose events may give way.
+type unpromisedBoard struct{ bulletin.Machine }
+
+func (unpromisedBoard) Grows([]byte) bool                { return true }
+func (unpromisedBoard) Tells([]byte) bool                { return false }
+func (unpromisedBoard) PromisesEvents(machine.Rows) bool { return false }
+
+func TestEventsGiveWayOnlyToAnOperationThatRuns(t *testing.T) {
+	const quota = 1000
+	for name, c := range map[string]struct {
+		valueBytes int
+		shared     bool // a shared quota is reached too
+		want       pbft.ReplyStatus
+	}{
+		"at its own quota":      {1, false, pbft.Done},
+		"at both quotas":        {1, true, pbft.OverQuota},
+		"longer than its quota": {quota, false, pbft.OverQuota},
+	} {
+		newSolo(t, nil).inSlot(protocol.V8, func(x *tracked) {
+			rows := x.metered(tenant)
+			call := machine.Call{Protocol: protocol.V8, MachineVersion: 1, Limits: machine.Limits{QuotaBytes: quota},
+				Op: bulletin.Op{Verb: bulletin.Post, Topic: "a", N: 1, Value: make([]byte, c.valueBytes)}.Encode()}
+			unpromisedBoard{}.Execute(rows, call)
+			rows.usage.bytes, rows.usage.blocked = quota, c.shared
+			_, got := executeLimited(unpromisedBoard{}, rows, call)
+			oldest, _ := bulletin.Log.Oldest(rows)
+			if kept := oldest.Position == 1; got != c.want || kept == (got == pbft.Done) {
+				t.Errorf("%s: the status is %v, and the event is kept: %t", name, got, kept)
 			}
 		})
 	}

@@ -34,3 +34,16 @@ func TestOutputReplacesAFileOnlyWhenComplete(t *testing.T) {
 	}
 	expect(errors.Join(os.Symlink(path, link), WriteOutput(link, []byte("third"))), "third")
 }
+
+// A short output is written only by the last flush, whose failure must keep the file from getting its name.
+func TestOutputReportsAFailureOfItsLastWrite(t *testing.T) {
+	reader, writer := io.Pipe()
+	reader.CloseWithError(io.ErrShortWrite)
+	err := buffered(writer, func(out io.Writer) error {
+		_, err := out.Write([]byte("short"))
+		return err
+	})
+	if !errors.Is(err, io.ErrShortWrite) {
+		t.Errorf("the output ends with %v", err)
+	}
+}

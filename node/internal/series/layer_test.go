@@ -77,3 +77,16 @@ func TestLayerCompressesTextWithoutRepetitions(t *testing.T) {
 		}
 	}
 }
+
+func TestLayerCompressesRepetitions(t *testing.T) {
+	var layer bytes.Buffer
+	w, value := must(newLayerWriter(&layer)), make([]byte, 1000)
+	must(rand.NewChaCha8([32]byte{}).Read(value))
+	const rows = 100
+	for i := range uint32(rows) {
+		w.add(&engine.Entry{Key: binary.BigEndian.AppendUint32(nil, i), Kind: engine.EntryRow, Value: value}, false)
+	}
+	if err := w.close(); err != nil || layer.Len() > rows*len(value)/10 {
+		t.Errorf("%d copies of %d bytes take %d bytes: %v", rows, len(value), layer.Len(), err)
+	}
+}

@@ -48,6 +48,7 @@ func checkedRows(t testing.TB) (*Table, map[string]checkedRow) {
 		"like a task":           {[]byte("wine/red"), []byte(`{}`), false},
 		"no schema":             {Row, []byte("{}"), false},
 		"schema of other keys":  {Row, changed(func(next *Table) { next.Key.Partition[0].Type = attr.TypeNumber }), false},
+		"schema with sort key":  {Row, changed(func(next *Table) { next.Key.Sort = []Attribute{{"day", attr.TypeString}} }), false},
 		"marked schema":         {Row, changed(func(next *Table) { next.Deleting = true }), false},
 	}
 }
