@@ -31,6 +31,10 @@ func (p ControlPlane) Read(ctx context.Context, op []byte) ([]byte, error) {
 	return out.Result, out.Err
 }
 
+// DiscardHorizons makes later stale reads include every write that is done by now. It precedes the acknowledgement
+// of a write for which the client has had no reply.
+func (p ControlPlane) DiscardHorizons() { p.Client.conn.Router.DiscardHorizons() }
+
 // Versions is Client.Versions that waits at most grace once a quorum has answered.
 func (p ControlPlane) Versions(ctx context.Context, grace time.Duration) Versions {
 	p.Client.conn.Settle(ctx)

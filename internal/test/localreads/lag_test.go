@@ -56,6 +56,20 @@ func TestStaleReadsSeeTheGatewaysOwnWrites(t *testing.T) {
 	})
 }
 
+func TestStaleReadsSeeATransactionThatTheGatewayHasRepeated(t *testing.T) {
+	run(t, func(w *world) {
+		writer, s := w.gateway(0, settings{}), w.gateway(lagging, settings{staleReads: longAge})
+		writer.createTable()
+		writer.put("a", "old")
+		s.warmUp("a")
+		w.isolate()
+		for _, g := range []*site{writer, s} {
+			g.do("TransactWriteItems", `{"ClientRequestToken": "once", "TransactItems": [{"Update": {`+theItem+`, `+ifValue+`}}]}`, "a", "old")
+		}
+		s.equal("GetItem", s.getItem("a", false), "next")
+	})
+}
+
 const (
 	theItem = `"TableName": "items", "Key": {"id": {"S": %q}}`
 	ifValue = `"UpdateExpression": "SET v = :next", "ConditionExpression": "v = :v", "ExpressionAttributeValues": {":next": {"S": "next"}, ":v": {"S": %q}}`

@@ -12,6 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -50,7 +51,11 @@ func (s *Store) Transact(ctx context.Context, changes []Change, token *Token) ([
 		}
 		return valid && written
 	}
-	return outcomes, c.run(ctx)
+	err := c.run(ctx)
+	if errors.Is(err, ErrRepeated) { // the caller takes that for this gateway's write
+		plumbing.ControlPlane{Client: s.client}.DiscardHorizons()
+	}
+	return outcomes, err
 }
 
 // tokenRow is the row that a transaction writes for its token. Its value is the digest, and the cluster's time in seconds.
