@@ -14,6 +14,11 @@ func TestAReadAsksTheNearestQuorum(t *testing.T) {
 	}
 }
 
+func TestAReadTakesNoLongerThanTheNearestQuorum(t *testing.T) {
+	z := newZones(t, 0, 0, 7, 7, 6, 6)
+	z.expect("a read", z.get(), valueAt(10), setOf(0, 1, 4, 5), 6)
+}
+
 func TestAReadAsksAllWhileDistancesAreUnknown(t *testing.T) {
 	z := threeZones(t)
 	for id := range 3 {

@@ -11,8 +11,10 @@ import (
 const (
 	tick = 10 * time.Millisecond
 
-	// A replica is as near as another if its round trip is at most half as long again, plus nearMargin.
+	// A replica is as near as another if its round trip is at most half as long again, but by no more than
+	// maxDetour, plus nearMargin.
 	nearMargin = 500 * time.Microsecond
+	maxDetour  = 2 * time.Millisecond
 	// unknownDistance ranks a replica whose round trip is not known behind all others.
 	unknownDistance = time.Hour
 
@@ -95,7 +97,7 @@ func (c *Client) nearLimit(among quorum.Set) time.Duration {
 			least = min(least, c.distance(id))
 		}
 	}
-	return least + least/2 + nearMargin
+	return least + min(least/2, maxDetour) + nearMargin
 }
 
 // chooseSource returns the replica that is to send long results next. The near ones of some take turns, but for those
