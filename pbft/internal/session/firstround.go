@@ -84,7 +84,7 @@ func (c *Client) firstRoundTicks(d *reading, replicas quorum.Set) message.Ticks 
 	if c.expectsLong(d) {
 		return max(farthest+c.p.Retry+min(c.downloads.usual, 2*c.p.Retry), repeatFactor*c.latency())
 	}
-	return lateTicks + max(farthest, min(slowest, c.latency()))
+	return lateTicks + max(farthest, min(slowest, c.latency(), farthest+c.workTicks()))
 }
 
 // sendQuestion sends a new question to all replicas, or firstFrame to those of its first round.
@@ -174,7 +174,7 @@ func (c *Client) judgeFirstRound(d *reading) {
 	if why != roundDiffered && why != roundLate {
 		return
 	}
-	var least message.Ticks
+	least := message.Ticks(roundTicks)
 	if d.page {
 		least = pageTicks
 	}

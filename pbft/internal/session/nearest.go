@@ -24,6 +24,8 @@ const (
 	// than creditTicks. One short delay thus changes nothing, and a faulty replica delays reads for about 3% of the time.
 	debtFactor  = 32
 	creditTicks = 300
+	// roundTicks is the least that a failed first round costs, because all other replicas get the question too.
+	roundTicks = 6
 	// pageTicks is the least that a page loses, because the replicas' work for it is done twice.
 	pageTicks = (avoidTicks + creditTicks) / debtFactor
 	// inventionTicks is the least that an invented slot costs, because a correct replica goes on waiting for it.

@@ -236,6 +236,7 @@ func TestAFaultyNeighbourCostsAboutAQuorumRead(t *testing.T) {
 		"stopped":   {pausedTo: never},
 		"lying":     {slot: 10, forged: "forged"},
 		"lagging":   {slot: 5},
+		"dawdling":  {slot: 10, roundTrip: 7}, // it answers pings at once, and reads as late as the farthest replicas
 		"inflating": {slot: 1 << 60, forged: "forged"},
 		"recanting": {slot: 1 << 60, forged: "forged", recanted: valueAt(10)},
 	} {

@@ -106,16 +106,27 @@ func (c *Client) timeAnswer(from int, question uint64, a *message.ReadAnswer) {
 
 // latency returns the longest time that f+1 replicas have lately taken to answer. A quorum
 // may need one of them, and liars alone cannot raise it.
-func (c *Client) latency() (longest message.Ticks) {
-	for _, r := range c.timing.replicas {
-		slow := 0
-		for _, other := range c.timing.replicas {
-			if other.peak >= r.peak && c.now < other.holdsTo+forgetTicks {
+func (c *Client) latency() message.Ticks {
+	return c.longestOfWeak(func(r *replicaTiming) message.Ticks { return r.peak })
+}
+
+// workTicks is latency without the replicas' distances. It is mostly the wait at the read barrier.
+func (c *Client) workTicks() message.Ticks {
+	return c.longestOfWeak(func(r *replicaTiming) message.Ticks { return r.peak - min(r.peak, message.Ticks(r.roundTrip/tick)) })
+}
+
+// longestOfWeak returns the longest time that f+1 replicas with recent samples reach.
+func (c *Client) longestOfWeak(took func(*replicaTiming) message.Ticks) (longest message.Ticks) {
+	replicas := c.timing.replicas
+	for i := range replicas {
+		slow, ticks := 0, took(&replicas[i])
+		for j := range replicas {
+			if took(&replicas[j]) >= ticks && c.now < replicas[j].holdsTo+forgetTicks {
 				slow++
 			}
 		}
 		if slow >= c.cfg.Size().Weak() && !c.fixedTimers {
-			longest = max(longest, r.peak)
+			longest = max(longest, ticks)
 		}
 	}
 	return longest
