@@ -80,10 +80,9 @@ type itemLoad struct {
 	turns    atomic.Int64
 }
 
-const (
-	loadedTable itemTable = "purchases"
-	sharedItem            = "till"
-)
+const loadedTable itemTable = "purchases"
+
+const sharedItem = "till"
 
 func (c *operated) startItemLoad(released string) *itemLoad {
 	l := &itemLoad{dir: c.Dir, gateways: c.dynamoGateways(released)}

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -34,7 +33,7 @@ func (t Instant) since(earlier Instant) time.Duration {
 }
 
 // AnyAge as a MaxAge accepts every state from the client's last request to the group on, and needs no renewal.
-const AnyAge time.Duration = math.MaxInt64
+const AnyAge time.Duration = 1<<63 - 1
 
 // Staleness says how old a state a read accepts.
 type Staleness struct {
@@ -203,7 +202,7 @@ func (c *Client) catchUp(d *reading) bool {
 		}
 	}
 	behind := d.hasVote(func(a *readVote) bool { return a.seq < slot })
-	if slot < d.after.seq || !(behind || long) {
+	if slot < d.after.seq || (!behind && !long) {
 		return false
 	}
 	d.stale.slot, d.stale.replicas = slot, d.first.replicas
