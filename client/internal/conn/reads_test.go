@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -40,6 +41,22 @@ func TestNewRoutesAndLostRepliesEndAHorizon(t *testing.T) {
 				t.Errorf("%s: a renewal ends on %d answers, and the next read on %d", name, first, second)
 			}
 			event(l.r)
+		}
+	}
+}
+
+// The client's own writes may be in the other group of the move.
+func TestReadsOfAMovingKeyspaceNeedAQuorum(t *testing.T) {
+	l, known := testLoop(t), testOptions(t, testGenesis(4)).Known
+	source, target := *known.Groups[0], *known.Groups[0]
+	source.Orders.Move = directory.Move{Number: 1, Target: 1, Ranges: source.Ranges}
+	target.ID, target.Ranges = 1, nil
+	moving := *known.Snapshot
+	moving.Version, moving.Groups = 1, []*directory.Group{&source, &target}
+	l.r.table.Adopt(&moving, known.Epoch)
+	for range 2 {
+		if got := l.answersToEnd(t); got != 3 {
+			t.Errorf("a stale read ends on %d answers", got)
 		}
 	}
 }
