@@ -16,7 +16,8 @@ import "time"
 // For example, 64 callers read from 64 shards. The first answers start a linger, the others follow within 2 ms, and
 // when 60 callers are back their reads leave together. Without it, each read would leave by itself.
 //
-// Reads and writes linger separately, because reads are answered sooner. Renewals of leases take no part.
+// Reads and writes linger separately, because reads are answered sooner. Renewals of leases must not wait for
+// either, so they linger only for each other, and only by rule 2.
 
 const (
 	lingerPerCall = 100 * time.Microsecond // time allowed for each answered caller to return
@@ -39,8 +40,17 @@ type callKind uint8
 const (
 	readCall callKind = iota
 	writeCall
+	renewalCall
 	callKinds
 )
+
+// alternatives returns the kinds of call that the same callers make.
+func (k callKind) alternatives() []callKind {
+	if k == renewalCall {
+		return []callKind{renewalCall}
+	}
+	return []callKind{readCall, writeCall}
+}
 
 // batcher decides when queued calls are sent. The zero value sends them at once.
 type batcher [callKinds]linger
@@ -75,17 +85,17 @@ func isMuchSlower(a, b time.Duration) bool { return a > 2*b+shortLinger }
 
 // answered records that a group with some latency has answered a caller.
 func (b *batcher) answered(now time.Time, kind callKind, took, group time.Duration) {
-	for i := range b {
-		if b[i].answered(now, group) && callKind(i) == kind {
-			b[i].took = took
+	for _, next := range kind.alternatives() {
+		if b[next].answered(now, group) && next == kind {
+			b[next].took = took
 		}
 	}
 }
 
 // arrived records so many new calls for a group.
-func (b *batcher) arrived(now time.Time, calls int, group time.Duration) {
-	for i := range b {
-		l := &b[i]
+func (b *batcher) arrived(now time.Time, kind callKind, calls int, group time.Duration) {
+	for _, other := range kind.alternatives() {
+		l := &b[other]
 		l.review(now, group)
 		if l.callers == 0 {
 			l.early += calls
@@ -103,6 +113,7 @@ func (b *batcher) hold(now time.Time, sessions *[callKinds][]sessionLoad) (wait 
 		readLimit = shortLinger
 	}
 	wait[readCall] = b[readCall].hold(now, sessions[readCall], readCall, readLimit)
+	wait[renewalCall] = b[renewalCall].hold(now, sessions[renewalCall], renewalCall, maxLinger)
 	return wait
 }
 
@@ -161,7 +172,10 @@ func (l *linger) hold(now time.Time, sessions []sessionLoad, kind callKind, limi
 	if kind == writeCall {
 		l.most = max(l.most, load.queued+load.due)
 	}
-	lasts := l.landingTime(now, load)
+	var lasts time.Duration
+	if kind != renewalCall {
+		lasts = l.landingTime(now, load)
+	}
 	if l.expected >= wholeCaller && load.queued < fullBatch {
 		lasts = max(lasts, l.returnTime())
 	}

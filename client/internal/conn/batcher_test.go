@@ -43,9 +43,9 @@ func TestBatcherWaitsForAnsweredCallers(t *testing.T) {
 		{name: "independent calls get no long linger", early: 200, answered: 200, arrived: 50, writes: 250, latency: time.Second, elapsed: shortLinger},
 	} {
 		b := batcher{{ended: epoch.Add(-c.latency)}, {ended: epoch.Add(-c.latency)}}
-		b.arrived(epoch, c.early, ms)
+		b.arrived(epoch, writeCall, c.early, ms)
 		b.answer(epoch, c.answered, ms)
-		b.arrived(epoch, c.arrived, ms)
+		b.arrived(epoch, writeCall, c.arrived, ms)
 		got := b.hold(epoch.Add(c.elapsed), &[callKinds][]sessionLoad{readCall: {{queued: c.reads}}, writeCall: {{queued: c.writes}}})
 		if got[writeCall] != c.wantWrites || got[readCall] != c.wantReads {
 			t.Errorf("%s: reads and writes wait %v, want %v and %v", c.name, got, c.wantReads, c.wantWrites)
@@ -97,7 +97,7 @@ func TestBatcherWaitsOnlyForAnswersThatAreDue(t *testing.T) {
 	} {
 		var b batcher
 		b.answer(epoch, 1, took)
-		b.arrived(epoch, c.queued, took)
+		b.arrived(epoch, writeCall, c.queued, took)
 		sessions := []sessionLoad{{queued: c.queued, group: took}, c.other}
 		if got := b.holdWrites(epoch, sessions...); got != c.want || b.holdWrites(epoch.Add(got), sessions...) != 0 {
 			t.Errorf("%s: writes wait %v, want %v and no more", name, got, c.want)
@@ -119,7 +119,7 @@ func TestWritesWaitForWritersThatReadFirst(t *testing.T) {
 	b.answer(epoch, 1, ms)
 	b.holdWrites(epoch, sessionLoad{inFlight: 31}, sessionLoad{inFlight: 32})
 	b.answer(epoch, 63, ms)
-	b.arrived(epoch, 64, ms) // half of them with reads
+	b.arrived(epoch, writeCall, 64, ms) // half of them with reads
 	if got := b.holdWrites(epoch, sessionLoad{queued: 16}, sessionLoad{queued: 16}); got == 0 {
 		t.Error("half of the writers do not wait for the others")
 	}
@@ -128,12 +128,12 @@ func TestWritesWaitForWritersThatReadFirst(t *testing.T) {
 func TestTheLastCallersOfALingerWaitTogetherOnce(t *testing.T) {
 	var b batcher
 	b.answer(epoch, 64, ms)
-	b.arrived(epoch, 60, ms)
+	b.arrived(epoch, writeCall, 60, ms)
 	if got := b.holdWrites(epoch, sessionLoad{queued: 30}, sessionLoad{queued: 30}); got != 0 {
 		t.Fatalf("60 of 64 callers wait %v", got)
 	}
 	b.answer(epoch, 64, ms)
-	b.arrived(epoch, 8, ms)
+	b.arrived(epoch, writeCall, 8, ms)
 	sessions := []sessionLoad{{queued: 4}, {queued: 4}}
 	now := epoch.Add(b.holdWrites(epoch, sessions...))
 	for i, want := range []bool{false, true, false, false} { // the first 8, then one of the other 52, and then a new caller
@@ -142,6 +142,22 @@ func TestTheLastCallersOfALingerWaitTogetherOnce(t *testing.T) {
 			t.Errorf("step %d: writes wait %v", i, wait)
 		}
 		now, sessions = now.Add(wait), []sessionLoad{{queued: 1}, {inFlight: 8}}
+	}
+}
+
+func TestRenewalsWaitOnlyForEachOther(t *testing.T) {
+	var b batcher
+	sessions := &[callKinds][]sessionLoad{writeCall: {{queued: 1}}, renewalCall: {{queued: 1}, {inFlight: 63}}}
+	for range 64 {
+		b.answered(epoch, renewalCall, ms, ms)
+	}
+	if wait := b.hold(epoch, sessions); wait[renewalCall] == 0 || wait[writeCall] != 0 {
+		t.Errorf("after 64 renewals, calls wait %v", wait)
+	}
+	b.answer(epoch, 64, ms)
+	b.arrived(epoch, renewalCall, 60, ms)
+	if wait := b.hold(epoch, sessions); wait[renewalCall] != 0 || wait[writeCall] == 0 {
+		t.Errorf("after 64 writes and the return of the renewals, calls wait %v", wait)
 	}
 }
 
@@ -161,17 +177,17 @@ func TestCallersOfADistantGroupDelayNoOtherCall(t *testing.T) {
 	const distant = 100 * ms
 	var b batcher
 	b.answer(epoch, 64, distant)
-	b.arrived(epoch, 1, distant)
+	b.arrived(epoch, writeCall, 1, distant)
 	if b.holdWrites(epoch, sessionLoad{queued: 1, group: distant}) == 0 {
 		t.Error("its own callers do not wait for each other")
 	}
-	b.arrived(epoch, 1, ms)
+	b.arrived(epoch, writeCall, 1, ms)
 	if got := b.holdWrites(epoch, sessionLoad{queued: 1, group: ms}); got != 0 {
 		t.Errorf("a call that follows its answers waits %v", got)
 	}
 	b.answer(epoch, 1, ms)
 	b.answer(epoch, 64, distant)
-	b.arrived(epoch, 1, ms)
+	b.arrived(epoch, writeCall, 1, ms)
 	if got := b.holdWrites(epoch, sessionLoad{queued: 1, group: ms}); got != 0 {
 		t.Errorf("a caller that was answered with its callers waits %v", got)
 	}
@@ -204,7 +220,7 @@ func TestWritesLingerForTheCallersOfTheLastAnswer(t *testing.T) {
 	var b batcher
 	queued := sessionLoad{queued: 750, usual: time.Second}
 	b.answer(epoch, 750, took)
-	b.arrived(epoch, 750, took)
+	b.arrived(epoch, writeCall, 750, took)
 	b.holdWrites(epoch, queued, sessionLoad{inFlight: 250, age: took, usual: time.Second})
 	now := epoch.Add(100 * ms)
 	b.answer(now, 250, took)
@@ -231,7 +247,7 @@ func runBatcher(callers int, gap, latency time.Duration) (batch int, linger time
 		}
 		if at%gap == 0 && queued+flying < callers {
 			queued++
-			b.arrived(now, 1, latency)
+			b.arrived(now, writeCall, 1, latency)
 		}
 		if wait := b.holdWrites(now, sessionLoad{queued: queued, inFlight: flying}); wait == 0 && flying == 0 && queued > 0 {
 			batch, linger = queued, at-answerAt
@@ -276,7 +292,7 @@ func TestCallersOfManySessionsComeToLeaveTogether(t *testing.T) {
 		}
 		if len(flying) > 0 && at >= flying[0]+transit {
 			b.answered(now, writeCall, at-flying[0], transit)
-			b.arrived(now, 1, transit)
+			b.arrived(now, writeCall, 1, transit)
 			flying, queued = flying[1:], queued+1
 		}
 		sessions := slices.Repeat([]sessionLoad{{queued: 1, group: transit}}, queued)

@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/tagma-db/tagma/pbft"
@@ -21,8 +22,13 @@ func (g *groupLatency) note(now time.Time, took time.Duration) {
 	}
 }
 
-// isBatched reports whether the batcher may hold a loop's calls. A renewal must not wait for writes.
-func (l *loop) isBatched() bool { return l.s.keepAlives == NoKeepAlives }
+// requestKind is the kind of a loop's ordered calls.
+func (l *loop) requestKind() callKind {
+	if l.s.keepAlives == NoKeepAlives {
+		return writeCall
+	}
+	return renewalCall
+}
 
 // noteArrivals tells the batcher of new calls.
 func (l *loop) noteArrivals(calls []*Call) {
@@ -32,17 +38,17 @@ func (l *loop) noteArrivals(calls []*Call) {
 			count++
 		}
 	}
-	if count > 0 && l.isBatched() {
-		l.r.batcher.arrived(l.r.roundBegan, count, l.m.latency.lowest)
+	if count > 0 {
+		l.r.batcher.arrived(l.r.roundBegan, l.requestKind(), count, l.m.latency.lowest)
 	}
 }
 
 // noteAnswer tells the batcher of a call that is done.
 func (l *loop) noteAnswer(k *Call, d pbft.Completion) {
-	if k.watch != nil || !l.isBatched() {
+	if k.watch != nil {
 		return
 	}
-	now, kind := l.r.roundBegan, writeCall
+	now, kind := l.r.roundBegan, l.requestKind()
 	if d.Read {
 		kind = readCall
 	}
@@ -55,22 +61,20 @@ func (l *loop) noteAnswer(k *Call, d pbft.Completion) {
 
 // waiting returns the queued calls of each kind that could gain by waiting for more.
 func (l *loop) waiting() (queued [callKinds]int) {
-	if !l.isBatched() {
-		return queued
-	}
 	if reads, _ := l.core.PendingReads(); reads < fullSession {
 		queued[readCall] = reads
 	}
 	if !l.core.QueueFull() {
-		queued[writeCall] = l.core.Queued()
+		queued[l.requestKind()] = l.core.Queued()
 	}
 	return queued
 }
 
 // addLoad appends a loop's pending calls to those that the batcher decides on.
 func (l *loop) addLoad(now time.Time, sessions *[callKinds][]sessionLoad) {
-	_, asked := l.core.PendingReads()
-	inFlight := [callKinds]int{readCall: asked, writeCall: l.core.Pending() - l.core.Queued()}
+	var inFlight [callKinds]int
+	_, inFlight[readCall] = l.core.PendingReads()
+	inFlight[l.requestKind()] = l.core.Pending() - l.core.Queued()
 	for kind, queued := range l.waiting() {
 		if inFlight[kind] == 0 {
 			l.idleAt[kind] = now
@@ -94,7 +98,7 @@ func (r *Router) flush() (linger time.Duration) {
 		r.load[kind] = r.load[kind][:0]
 	}
 	for _, l := range r.loops {
-		if len(l.calls) > 0 && l.isBatched() {
+		if len(l.calls) > 0 {
 			l.addLoad(now, &r.load)
 		}
 	}
@@ -104,16 +108,18 @@ func (r *Router) flush() (linger time.Duration) {
 			l.flushUnlessHeld(wait)
 		}
 	}
-	if min(wait[readCall], wait[writeCall]) > 0 {
-		return min(wait[readCall], wait[writeCall])
+	for _, d := range wait {
+		if d > 0 {
+			linger = min(cmp.Or(linger, d), d)
+		}
 	}
-	return max(wait[readCall], wait[writeCall])
+	return linger
 }
 
 // flushUnlessHeld sends a loop's calls of the kinds that do not wait. Reads go along with their session's writes.
 func (l *loop) flushUnlessHeld(wait [callKinds]time.Duration) {
-	queued := l.waiting()
-	holdReads, holdWrites := wait[readCall] > 0 && queued[readCall] > 0, wait[writeCall] > 0 && queued[writeCall] > 0
+	queued, ordered := l.waiting(), l.requestKind()
+	holdReads, holdWrites := wait[readCall] > 0 && queued[readCall] > 0, wait[ordered] > 0 && queued[ordered] > 0
 	switch {
 	case holdReads && (holdWrites || l.core.Queued() == 0):
 		l.busy = true

@@ -23,7 +23,7 @@ func TestKeyspacesShareAWindowThatRenewalsPass(t *testing.T) {
 	}
 }
 
-func TestRenewalsPassTheBatcher(t *testing.T) {
+func TestRenewalsPassTheWritesThatLinger(t *testing.T) {
 	r := testLoop(t).r
 	writes, renewals := newLoop(r.first), newLoop(r.Bind(Binding{Keyspace: "k", KeepAlives: TimedKeepAlives}))
 	r.loops = []*loop{writes, renewals}
