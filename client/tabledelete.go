@@ -47,7 +47,7 @@ func (c *Client) DeleteTable(ctx context.Context, name string) error {
 // DeleteTable deletes whatever has the name.
 func (t *Table) Drop(ctx context.Context) error { return t.dropEndingWith(ctx, nil) }
 
-// DropTable is [Table.Drop], and deletes the shard of a key only after all other shards.
+// DropTable is [Table.Drop], and deletes the shard of a key only after all other shards, if the table is one that grows.
 func (ControlPlane) DropTable(ctx context.Context, t *Table, last []byte) error {
 	return t.dropEndingWith(ctx, last)
 }
@@ -190,7 +190,8 @@ func (t *Table) deleteShards(ctx context.Context, last []byte) error {
 			return except(deletionOf(c).drop(ctx), kv.CodeNoShard) // a concurrent deletion is ahead
 		},
 	}
-	if last != nil {
+	// Before protocol version 3 no table grows, and on a full disk one shard's deletion may need the space that another's frees.
+	if last != nil && t.layout.grows() {
 		walk.last = new(t.tree.Load().table.Locate(last))
 	}
 	return cmp.Or(walk.all()...)

@@ -25,7 +25,8 @@ func TestConfigFilePrecedence(t *testing.T) {
 	t.Setenv("TAGMA_CONFIG", writeConfigFile(t, "\ufefflisten: file\r\ndir: file\r\nkeyspace: 007\r\nadvertise: [a, b]\r\ntimeout: 3s\r\n---\r\n"))
 	t.Setenv("TAGMA_LISTEN", "environment")
 	t.Setenv("TAGMA_DIR", "environment")
-	cmd := new(app).gatewayCmd()
+	a := new(app)
+	cmd := a.server(a.gatewayCmd())
 	if err := errors.Join(cmd.ParseFlags([]string{"--listen=flag"}), fromEnvironment(cmd), fromConfigFile(cmd)); err != nil {
 		t.Fatal(err)
 	}
