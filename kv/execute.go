@@ -180,14 +180,7 @@ func (s *store) runAllowed(op Op) (Reply, Code) {
 	if code != CodeOK {
 		return nil, code
 	}
-	op, ticket := withoutTurn(op)
-	if s.waits(op) || s.waitsForTurn(op, ticket) {
-		return nil, CodeConflict
-	}
-	if ticket != 0 {
-		return s.runInTurn(op, ticket)
-	}
-	return s.dispatch(op)
+	return s.runUnlessWaiting(op)
 }
 
 func (s *store) dispatch(op Op) (Reply, Code) {

@@ -73,3 +73,15 @@ func (s *store) runInTurn(op Op, ticket uint64) (Reply, Code) {
 	}
 	return reply, code
 }
+
+// runUnlessWaiting runs an allowed operation, unless it must wait for a lock or for another caller's turn.
+func (s *store) runUnlessWaiting(op Op) (Reply, Code) {
+	op, ticket := withoutTurn(op)
+	if s.waits(op) || s.waitsForTurn(op, ticket) {
+		return nil, CodeConflict
+	}
+	if ticket != 0 {
+		return s.runInTurn(op, ticket)
+	}
+	return s.dispatch(op)
+}
