@@ -90,7 +90,7 @@ func TestCrashes(t *testing.T) {
 // fails ends the process, and nothing else [I5] [I6].
 func TestDisks(t *testing.T) {
 	testenv.FullTier(t)
-	runs := 40
+	runs := 80
 	if testing.Short() {
 		runs = 4
 	}
