@@ -91,7 +91,7 @@ func TestQueryOfAnIndexTakesTwoRoundTrips(t *testing.T) {
 }
 
 // The first write to a shard finds no fence, which looks like a lost race. Setting it and starting again take up to
-// 11 round trips in all, and a wait behind its own place would add 10.
+// 10 round trips in all, and a wait behind its own place would add 10.
 func TestWriteDoesNotWaitBehindItselfToSetAFence(t *testing.T) {
 	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
 		near, far := startNearAndFar(t, network)
@@ -100,7 +100,7 @@ func TestWriteDoesNotWaitBehindItselfToSetAFence(t *testing.T) {
 		for i := range 8 {
 			began := time.Now()
 			far.put(fmt.Sprint("a", i), "red")
-			if roundTrips := time.Since(began) / farAway; roundTrips > 11 {
+			if roundTrips := time.Since(began) / farAway; roundTrips > 10 {
 				t.Errorf("put %d takes %d round trips", i, roundTrips)
 			}
 		}

@@ -82,6 +82,8 @@ type commit struct {
 	items  []*item // of different rows
 	guards []*guard
 	token  *tokenRow // may be nil
+	// unexplained says that the first attempt's compares have failed, and that no item was found changed.
+	unexplained bool
 	// evaluate applies the changes to the items as they were read, and reports whether to write.
 	evaluate func() bool
 }
@@ -113,6 +115,9 @@ func (c *commit) run(ctx context.Context) error {
 	}
 	for ; ; held.Release() {
 		if err := c.read(ctx, 0, &held); err != nil {
+			return err
+		}
+		if err := c.renewIfToBlame(ctx, retry.end); err != nil {
 			return err
 		}
 		writes := c.evaluate()
@@ -168,6 +173,7 @@ func (c *commit) read(ctx context.Context, maxAge time.Duration, held *memory.Ho
 		it := c.items[i]
 		if it.read && it.revision != pair.Mod {
 			it.guard.table.contended.add(it.row)
+			c.unexplained = false
 		}
 		it.read = true
 		it.old, err = decode(held, pair)

@@ -57,9 +57,20 @@ func (c *commit) writeFromNearReplicas(ctx context.Context, held *memory.Hold) (
 	committed, err = c.store.transact(ctx, parts...)
 	if err == nil && !committed {
 		c.store.Counts.Conflicts.Add(1)
+		c.unexplained = true
 		return false, ErrConflict
 	}
 	return committed, err
+}
+
+// renewIfToBlame follows a quorum read. If the first attempt has lost although its items were current, a fence is
+// missing or outdated, and the next attempt would lose too.
+func (c *commit) renewIfToBlame(ctx context.Context, end time.Time) error {
+	if !c.unexplained {
+		return nil
+	}
+	c.unexplained = false
+	return each(len(c.guards), readsAtOnce, func(i int) error { return c.store.renew(ctx, c.guards[i], end) })
 }
 
 const (
