@@ -87,3 +87,35 @@ func isSingleUseLogin(op kv.Op) bool {
 	_, ok := op.(kv.SingleUseLogin)
 	return ok
 }
+
+func TestCallsWithoutAFallbackSayWhatAnOldGroupLacks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, m := t.Context(), newModel(t, protocol.Oldest)
+		c := m.client(firstKey, unlimited)
+		if err := c.AwaitCompaction(ctx); !errors.Is(err, errors.ErrUnsupported) {
+			t.Errorf("AwaitCompaction gives %v", err)
+		}
+		if _, err := (&completion{c: c}).leaseKeys(ctx, c, 1); !errors.Is(err, kv.CodeAnswerTooLarge) {
+			t.Errorf("the pages of a lease's keys give %v", err)
+		}
+		m.protocol = protocol.V3 - 1
+		table, err := c.CreateTable(ctx, "t", TableOptions{TableLayout: TableLayout{Shards: 2}})
+		m.must(err)
+		if err := table.initRoots(ctx); !errors.Is(err, errCannotGrow) {
+			t.Errorf("the upgrade of a table's shards gives %v", err)
+		}
+	})
+}
+
+func TestTurnRefusesThePartOfAnotherConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(t, protocol.Newest)
+		turn, other := m.client(firstKey, unlimited).NewTurn(), m.client(otherKey, unlimited)
+		if held, err := turn.Commit(t.Context(), other.Part(kv.Txn{})); held || err == nil || m.calls > 0 {
+			t.Errorf("after %d calls, the commit gives %v, %v", m.calls, held, err)
+		}
+		if held, err := turn.Commit(t.Context()); !held || err != nil {
+			t.Errorf("a commit without parts gives %v, %v", held, err)
+		}
+	})
+}
