@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"iter"
-	"slices"
 	"sync"
 
 	"github.com/tagma-db/tagma/internal/base/memory"
@@ -55,15 +54,16 @@ func (t *Table) Watch(ctx context.Context, keys kv.Interval, o TableWatchOptions
 		for _, n := range shards {
 			w.followers.Go(func() { w.follow(following, n, start.next(n.Place)) })
 		}
-		for r, cursor := (TableRevision{}), slices.Clone(start); ; {
+		for r, cursor := (TableRevision{}), newWatchCursor(t.layout.ID, start); ; {
 			if len(r.Events) > 0 || o.Progress {
-				if r.Cursor = cursor.encode(t.layout.ID); !yield(r, nil) {
+				if r.Cursor = cursor.String(); !yield(r, nil) {
 					return
 				}
 			}
 			select {
 			case change := <-w.changes:
-				r, cursor = TableRevision{Revision: change.Revision, Shard: change.node.number}, cursor.with(change.node.Place, change.Number+1)
+				r = TableRevision{Revision: change.Revision, Shard: change.node.number}
+				cursor.set(change.node.Place, change.Number+1)
 			case <-following.Done():
 				yield(TableRevision{}, cmp.Or(ctx.Err(), t.explainPosition(ctx, context.Cause(following), true)))
 				return
