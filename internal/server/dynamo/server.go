@@ -14,7 +14,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
@@ -55,6 +54,7 @@ type Options struct {
 // Server answers requests. It is safe for concurrent use.
 type Server struct {
 	keys    map[string]*accessKey // by ID
+	stores  []*store.Store        // of the keys, in the order of Options.Clients
 	metrics *metrics
 }
 
@@ -73,17 +73,14 @@ func New(o Options) (*Server, error) {
 	for _, c := range o.Clients {
 		id, secret := Credentials(c)
 		s.keys[id] = &accessKey{sigv4.NewKey(secret), store.New(c, o.Keyspace, settings)}
+		s.stores = append(s.stores, s.keys[id].store)
 	}
 	return s, nil
 }
 
 // Maintain builds indexes, finishes deletions and deletes what has expired, until ctx ends.
 func (s *Server) Maintain(ctx context.Context) {
-	var all sync.WaitGroup
-	for _, key := range s.keys {
-		all.Go(func() { key.store.Maintain(ctx) })
-	}
-	all.Wait()
+	store.Maintain(ctx, s.stores)
 }
 
 // call is a request whose headers have passed.

@@ -17,7 +17,7 @@ var layers = [][]string{
 	{"internal/lab/inject", "internal/lab/bulletin", "internal/base/embedding", "internal/base/isolate", "auth", "merkle", "internal/state/split", "internal/state/changes", "internal/state/loss", "internal/state/keyscan", "internal/state/rowstore"},
 	{"internal/cluster/protocol", "internal/state/readindex", "internal/state/twophase"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/base/edverify", "internal/state/packed", "internal/state/events"},
-	{"internal/base/advice", "internal/base/catalog", "internal/cluster/directory", "internal/state/engine", "internal/state/readtxn", "internal/state/subscription", "internal/lab/wideops"},
+	{"internal/base/advice", "internal/base/catalog", "internal/base/shardwalk", "internal/cluster/directory", "internal/state/engine", "internal/state/readtxn", "internal/state/subscription", "internal/lab/wideops"},
 	{"internal/base/outcome", "internal/base/txnparts", "internal/cluster/files", "internal/cluster/control", "internal/cluster/planner"},
 	{"internal/cluster/group", "internal/tool/scalesim", "internal/cluster/route", "internal/state/proof"},
 	{"host", "client", "internal/tool/records", "internal/tool/txntext"},

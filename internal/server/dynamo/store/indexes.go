@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/base/shardwalk"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -14,8 +14,6 @@ import (
 const (
 	// indexTask clears fences after a change of the schema, and builds and deletes indexes.
 	indexTask = "index"
-	// entriesAtOnce is the entries of one transaction. With their items' shard and the schema's, they are within the 32 shards that every protocol version allows.
-	entriesAtOnce = 30
 	// deletesAtOnce is the rows that one transaction deletes, which is within the default of max-txn-ops.
 	deletesAtOnce = 100
 	// progressEvery is the time between the log lines of an index that takes long.
@@ -39,7 +37,7 @@ func (s *Store) changeIndexes(ctx context.Context, stored string) error {
 			}
 			return nil
 		}
-		switch err := k.step(ctx); {
+		switch err := k.step(ctx, last == nil); {
 		case errors.Is(err, errStartOver):
 			if retry.wait(ctx) != nil {
 				return err
@@ -50,15 +48,15 @@ func (s *Store) changeIndexes(ctx context.Context, stored string) error {
 			retry = newRetries()
 		}
 		last = k
-		if x := k.table.Schema.Pending(); x != nil && time.Since(reported) > progressEvery {
+		if x, at := k.table.Schema.Pending(), k.position.Walk; x != nil && at != nil && time.Since(reported) > progressEvery {
 			reported = time.Now()
-			s.Log.Info("a DynamoDB index is "+string(x.State), "table", stored, "index", x.Name, "percent", x.Progress(k.position.Next))
+			s.Log.Info("a DynamoDB index is "+string(x.State), "table", stored, "index", x.Name, "percent", at.Percent(k.table.rows.Layout().Shards))
 		}
 	}
 }
 
 // step clears the fences or handles one page, and records that.
-func (k *task) step(ctx context.Context) error {
+func (k *task) step(ctx context.Context, first bool) error {
 	select {
 	case k.store.tasks.indexing <- struct{}{}:
 		defer func() { <-k.store.tasks.indexing }()
@@ -68,13 +66,17 @@ func (k *task) step(ctx context.Context) error {
 	if err := k.lock(ctx); err != nil {
 		return err
 	}
+	began := k.lockedAt
 	k.store.Pause(AfterLock)
+	if first && !k.table.Schema.Settling { // to clear the fences finds the shards too
+		_, _ = k.table.rows.Shards(ctx) // batches are formed by the shards that are known, and work without them
+	}
 	record, err := k.work(ctx)
 	if err != nil {
 		return err
 	}
 	k.store.Pause(AfterWork)
-	if err := k.checkNotRestored(ctx); err != nil {
+	if err := k.checkNotRestored(ctx, began); err != nil {
 		return err
 	}
 	k.store.Pause(BeforeRecord)
@@ -82,18 +84,18 @@ func (k *task) step(ctx context.Context) error {
 	return k.commit(ctx, record)
 }
 
-// checkNotRestored makes sure that the step is recorded only in a state that has all its work.
+// checkNotRestored makes sure that the step is recorded only in a state that has all its work. began is the lock's revision at its start.
 //
 // A restore keeps the revisions of rows. So if the backup was taken during this step, the schema and the position look
 // unchanged although the work is undone. A restore also compacts the history, which shows here. One that comes after
 // this check has a backup from either side of the save. An older one makes the record fail, and a newer one has the work.
-func (k *task) checkNotRestored(ctx context.Context) error {
+func (k *task) checkNotRestored(ctx context.Context, began int64) error {
 	if err := k.save(ctx); errors.Is(err, errLocked) {
 		return errStartOver
 	} else if err != nil {
 		return err
 	}
-	_, _, err := k.table.rows.Range(ctx, kv.Range{Interval: kv.Key(k.lockRow), Revision: k.lockedAt})
+	_, _, err := k.table.rows.Range(ctx, kv.Range{Interval: kv.Key(k.lockRow), Revision: began})
 	if errors.Is(err, kv.CodeCompacted) {
 		return errStartOver
 	}
@@ -120,21 +122,17 @@ func (k *task) work(ctx context.Context) (record kv.Txn, _ error) {
 	if job := string(x.State) + " " + x.ID; k.position.Job != job {
 		k.position = position{Job: job}
 	}
-	rows, size, do := schema.Items, entriesAtOnce, k.backfill
+	handlePage := k.backfill
 	if x.State == schema.Deleting {
-		rows, size, do = x.Entries(), deletesAtOnce, k.deleteEntries
+		handlePage = k.cleanUp
 	}
-	page, err := k.page(ctx, rows, x.State == schema.Deleting)
+	after, err := handlePage(ctx, x)
 	if err != nil {
 		return record, err
 	}
-	k.store.Pause(BeforeEntries)
-	if err := k.inChunks(page.KVs, size, func(chunk []kv.KV) error { return do(ctx, chunk) }); err != nil {
-		return record, err
-	}
 	switch {
-	case page.More:
-		advance := kv.Put{Key: k.positionRow, Value: mustJSON(position{Job: k.position.Job, Next: page.Next})}
+	case after != nil:
+		advance := kv.Put{Key: k.positionRow, Value: mustJSON(position{Job: k.position.Job, Walk: after})}
 		return kv.Txn{Compares: []kv.Compare{k.table.unchanged()}, Then: []kv.Op{advance}}, nil
 	case x.State == schema.Creating:
 		x.State = schema.Active
@@ -145,6 +143,16 @@ func (k *task) work(ctx context.Context) (record kv.Txn, _ error) {
 	return k.table.replacement(next), nil
 }
 
+// cleanUp deletes a page of an index's entries, and returns the position after it.
+func (k *task) cleanUp(ctx context.Context, x *schema.Index) (*shardwalk.Position, error) {
+	entries, next, err := k.page(ctx, x.Entries(), true)
+	if err != nil {
+		return nil, err
+	}
+	k.store.Pause(BeforeEntries)
+	return next, k.inChunks(entries, deletesAtOnce, func(chunk []kv.KV) error { return k.deleteEntries(ctx, chunk) })
+}
+
 // deleteEntries compares the schema, because a restore may have made the index active again.
 func (k *task) deleteEntries(ctx context.Context, entries []kv.KV) error {
 	op := kv.Txn{Compares: []kv.Compare{k.table.unchanged()}}
@@ -152,43 +160,4 @@ func (k *task) deleteEntries(ctx context.Context, entries []kv.KV) error {
 		op.Then = append(op.Then, kv.DeleteRange{Interval: kv.Key(entry.Key)})
 	}
 	return k.commit(ctx, op)
-}
-
-// backfill stores the entries of items. It leaves out those that change meanwhile, whose writers know of the index.
-func (k *task) backfill(ctx context.Context, items []kv.KV) error {
-	x, entries := k.table.Schema.Pending(), map[string][]byte{}
-	for _, pair := range items {
-		item, err := k.store.decodeOrSkip(k.table, new(memory.NewHold(ctx)), pair)
-		if err != nil {
-			return err
-		} else if entry := x.Entry(item, pair.Key); entry != nil {
-			entries[string(pair.Key)] = entry
-		}
-	}
-	for ; len(entries) > 0; k.store.Counts.Conflicts.Add(1) {
-		op, refs := kv.Txn{Compares: []kv.Compare{k.table.unchanged()}}, []Ref(nil)
-		for _, pair := range items {
-			if entry := entries[string(pair.Key)]; entry != nil {
-				op.Compares, op.Then = append(op.Compares, kv.ModIs(pair.Key, pair.Mod)), append(op.Then, kv.Put{Key: entry, Value: pair.Key})
-				refs = append(refs, Ref{k.table, pair.Key})
-			}
-		}
-		if err := k.commit(ctx, op); err == nil {
-			break
-		} else if !errors.Is(err, errStartOver) {
-			return err
-		}
-		if _, err := fetch(ctx, refs, 0, func(i int, now kv.KV) (bool, error) {
-			if now.Mod != op.Compares[1+i].Number {
-				delete(entries, string(refs[i].Row))
-			}
-			return true, nil
-		}); err != nil {
-			return err
-		} else if len(entries) == len(refs) {
-			return errStartOver
-		}
-	}
-	k.store.Counts.Backfilled.Add(uint64(len(items)))
-	return nil
 }

@@ -3,17 +3,14 @@ package store
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
-	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 )
 
-// Maintain visits one table in each tick, so an idle gateway costs the cluster a few reads a second however many tables
-// there are. It starts a new round after roundTicks at the earliest.
-const roundTicks = 10
+// visitTask starts the other tasks of a table.
+const visitTask = "visit"
 
 // maxRequested bounds the tables that wait for a visit out of turn. Others get theirs in the next round.
 const maxRequested = 1024
@@ -24,6 +21,8 @@ type tasks struct {
 	sweeping  chan struct{} // holds a token while a sweep reads a page, or rests after it
 	indexing  chan struct{} // holds a token for each page of an index in progress
 	all       sync.WaitGroup
+	// ended is told the result of each task.
+	ended func(stored, name string, err error)
 
 	mu sync.Mutex
 	// running has the tasks by table and name, and whether each was asked for again since it began.
@@ -34,7 +33,8 @@ type tasks struct {
 const indexesAtOnce = 4
 
 func newTasks() tasks {
-	return tasks{requested: make(chan string, maxRequested), sweeping: make(chan struct{}, 1), indexing: make(chan struct{}, indexesAtOnce), running: map[[2]string]bool{}}
+	return tasks{requested: make(chan string, maxRequested), sweeping: make(chan struct{}, 1), indexing: make(chan struct{}, indexesAtOnce), running: map[[2]string]bool{},
+		ended: func(string, string, error) {}}
 }
 
 // request asks for a visit to a table that is known to have work.
@@ -72,30 +72,14 @@ func (t *tasks) finish(id [2]string) (again bool) {
 	return again
 }
 
-// Maintain runs the background tasks of all tables that the key may write, until ctx ends.
-// A key that may not list the tables maintains those that it has used.
-func (s *Store) Maintain(ctx context.Context) {
-	defer s.tasks.all.Wait()
-	ticker := time.NewTicker(s.Tick)
-	defer ticker.Stop()
-	var round []string
-	for ticks := roundTicks; ; {
+// serveRequests visits the tables that are known to have work, until ctx ends.
+func (s *Store) serveRequests(ctx context.Context) {
+	for {
 		select {
 		case <-ctx.Done():
 			return
 		case stored := <-s.tasks.requested:
-			s.launch(ctx, stored, "visit", s.visit)
-			continue
-		case <-ticker.C:
-			ticks++
-		}
-		if len(round) == 0 && ticks >= roundTicks {
-			listed, _ := s.listed(ctx) // the next round tries again
-			round, ticks = slices.Compact(slices.Sorted(slices.Values(append(listed, s.known()...)))), 0
-		}
-		if len(round) > 0 {
-			s.launch(ctx, round[0], "visit", s.visit)
-			round = round[1:]
+			s.launch(ctx, stored, visitTask, s.visit)
 		}
 	}
 }
@@ -104,6 +88,7 @@ func (s *Store) Maintain(ctx context.Context) {
 func (s *Store) launch(ctx context.Context, stored, name string, task func(ctx context.Context, stored string) error) {
 	s.tasks.start([2]string{stored, name}, func() {
 		err := task(ctx, stored)
+		s.tasks.ended(stored, name, err)
 		if err == nil || ctx.Err() != nil || errors.Is(err, errLocked) || errors.Is(err, client.ErrNoTable) || Explain(err).Code == apierr.AccessDenied {
 			return
 		}
@@ -115,7 +100,7 @@ func (s *Store) launch(ctx context.Context, stored, name string, task func(ctx c
 
 // visit starts the tasks that a table may need.
 func (s *Store) visit(ctx context.Context, stored string) error {
-	t, err := s.open(ctx, stored)
+	t, err := s.refresh(ctx, stored)
 	if errors.Is(err, errHalfDeleted) || (err == nil && t.Schema.Deleting) {
 		return s.finishDeletion(ctx, t)
 	} else if err != nil {
@@ -124,9 +109,20 @@ func (s *Store) visit(ctx context.Context, stored string) error {
 	if t.Schema.Settling || t.Schema.Pending() != nil {
 		s.launch(ctx, stored, indexTask, s.changeIndexes)
 	}
-	if t.Schema.TTL != "" {
-		s.launch(ctx, stored, expiredItems.name, func(ctx context.Context, stored string) error { return s.sweep(ctx, stored, expiredItems) })
+	for _, w := range []sweep{expiredItems, expiredTokens} {
+		if w.wanted(t.Schema) && t.sweeps.mayBeDue(w) {
+			s.launch(ctx, stored, w.name, func(ctx context.Context, stored string) error { return s.sweep(ctx, stored, w) })
+		}
 	}
-	s.launch(ctx, stored, expiredTokens.name, func(ctx context.Context, stored string) error { return s.sweep(ctx, stored, expiredTokens) })
 	return nil
+}
+
+// refresh is open, with one read instead of two if the table is cached and still exists.
+func (s *Store) refresh(ctx context.Context, stored string) (*Table, error) {
+	if known := s.cached(stored); known != nil {
+		if t, err := s.reload(ctx, known.handle); !errors.Is(err, client.ErrNoTable) {
+			return t, err
+		}
+	}
+	return s.open(ctx, stored)
 }

@@ -96,7 +96,8 @@ func TestItemThatLacksMemoryIsNotSkipped(t *testing.T) {
 	k := &task{store: d.healthy, table: d.table}
 	p := pageReader{Range: Range{Table: d.table}, store: d.healthy}
 	_, scanning := p.takeItems(ctx, rows)
-	for name, err := range map[string]error{"scan": scanning, "backfill": k.backfill(ctx, rows), "TTL": k.deleteItems(ctx, rows, time.Now())} {
+	_, indexing := k.entriesOf(ctx, &d.table.Schema.Indexes[0], rows)
+	for name, err := range map[string]error{"scan": scanning, "backfill": indexing, "TTL": k.deleteItems(ctx, rows, time.Now())} {
 		if !errors.Is(err, errNoMemory) {
 			t.Errorf("%s: %v", name, err)
 		}

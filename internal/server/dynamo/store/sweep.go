@@ -3,10 +3,12 @@ package store
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/base/shardwalk"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/kv"
@@ -33,6 +35,27 @@ var (
 	expiredTokens = sweep{"tokens", schema.Tokens, 600, func(*schema.Table) bool { return true }, (*task).deleteTokens}
 )
 
+// sweepTimes has the times before which the sweeps of a table are known not to be due, so that a visit need not read their positions.
+type sweepTimes struct {
+	mu     sync.Mutex
+	byName map[string]time.Time
+}
+
+func (t *sweepTimes) postpone(w sweep, d time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byName == nil {
+		t.byName = map[string]time.Time{}
+	}
+	t.byName[w.name] = time.Now().Add(d)
+}
+
+func (t *sweepTimes) mayBeDue(w sweep) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return !time.Now().Before(t.byName[w.name])
+}
+
 // sweep finishes a pass over a table, if one is due.
 func (s *Store) sweep(ctx context.Context, stored string, w sweep) error {
 	k, err := s.openTask(ctx, stored, w.name)
@@ -45,13 +68,20 @@ func (s *Store) sweep(ctx context.Context, stored string, w sweep) error {
 	}
 	// A time far in the future comes from a wrong clock.
 	last := time.UnixMilli(max(k.position.Ended, 1000*k.table.Schema.Created))
-	if k.position.Next == nil && now.Sub(last).Abs() < w.pauseTicks*s.Tick {
+	pause := w.pauseTicks * s.Tick
+	if rested := now.Sub(last).Abs(); k.position.Walk == nil && rested < pause {
+		k.table.sweeps.postpone(w, pause-rested)
 		return nil
 	}
-	for more := true; more && w.wanted(k.table.Schema); more = k.position.Next != nil {
+	for w.wanted(k.table.Schema) {
 		if err := k.sweepPage(ctx, w); err != nil {
 			return err
-		} else if k.table, err = s.reload(ctx, k.table.handle); err != nil {
+		}
+		if k.position.Walk == nil {
+			k.table.sweeps.postpone(w, pause)
+			return nil
+		}
+		if k.table, err = s.reload(ctx, k.table.handle); err != nil {
 			return err
 		}
 	}
@@ -60,21 +90,28 @@ func (s *Store) sweep(ctx context.Context, stored string, w sweep) error {
 
 // sweepPage also works in a table that is full, where it can store neither its lock nor its position.
 func (k *task) sweepPage(ctx context.Context, w sweep) error {
-	page, err := k.pacedPage(ctx, w.rows)
+	rows, next, err := k.pacedPage(ctx, w.rows)
 	if err != nil {
 		return err
 	}
 	now, err := k.store.now(ctx, k.table)
 	if err != nil {
 		return err
-	} else if err := w.delete(k, ctx, page.KVs, now); err != nil {
+	}
+	if err := w.delete(k, ctx, rows, now); err != nil {
 		return err
 	}
-	k.position = position{Ended: now.UnixMilli()}
-	if page.More {
-		k.position = position{Next: page.Next}
+	k.position = position{Walk: next}
+	if next == nil {
+		k.position.Ended = now.UnixMilli()
 	}
-	return unlessFull(k.save(ctx))
+	if err := unlessFull(k.save(ctx)); err != nil {
+		return err
+	}
+	if next != nil && len(rows) == 0 { // an idle table of many shards must not cause a burst of reads
+		return sleep(ctx, k.store.Tick)
+	}
+	return nil
 }
 
 func unlessFull(err error) error {
@@ -85,21 +122,21 @@ func unlessFull(err error) error {
 }
 
 // pacedPage waits for the Store's turn to sweep, and takes the lock and a page. The rest that follows runs beside the page's deletes.
-func (k *task) pacedPage(ctx context.Context, rows kv.Interval) (page kv.RangeReply, _ error) {
+func (k *task) pacedPage(ctx context.Context, keys kv.Interval) ([]kv.KV, *shardwalk.Position, error) {
 	select {
 	case k.store.tasks.sweeping <- struct{}{}:
 	case <-ctx.Done():
-		return page, ctx.Err()
+		return nil, nil, ctx.Err()
 	}
 	var rest time.Duration
 	defer func() { time.AfterFunc(rest, func() { <-k.store.tasks.sweeping }) }()
 	if err := unlessFull(k.lock(ctx)); err != nil {
-		return page, err
+		return nil, nil, err
 	}
 	began := time.Now()
-	page, err := k.page(ctx, rows, false)
+	rows, next, err := k.page(ctx, keys, false)
 	rest = min(restFactor*time.Since(began), lockTicks*k.store.Tick/2)
-	return page, err
+	return rows, next, err
 }
 
 // deleteItems deletes through the path of all writes, so that the entries go too, and an item stays if it was renewed meanwhile.

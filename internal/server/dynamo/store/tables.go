@@ -30,6 +30,7 @@ type handle struct {
 	fences    fences
 	sizes     rowSizes
 	contended contendedRows
+	sweeps    sweepTimes
 }
 
 // tableID tells a table from all others. Its ID alone does not, because a copy that was restored under another name has the same.

@@ -1,16 +1,19 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/shardwalk"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/kv"
 )
 
-// lockTicks is how long a task's lock lasts. Its holder renews it for each page.
+// lockTicks is how long a task's lock lasts. Its holder renews it for each page, and within a page that takes long.
 const lockTicks = 15
 
 // errLocked says that another gateway runs a task, or has got ahead.
@@ -23,10 +26,13 @@ type lock struct {
 }
 
 // position is how far a task has come.
+//
+// Gateways of v0.7 go in key order, and store their progress in a field "next". Each release drops the other's field
+// when it writes the row, and starts the task again if its own is missing. So no position outlasts work of the other release.
 type position struct {
-	Job   string `json:"job,omitzero"`   // what Next belongs to
-	Next  []byte `json:"next,omitzero"`  // the first row that is not done
-	Ended int64  `json:"ended,omitzero"` // the cluster's time after the last sweep, in milliseconds
+	Job   string              `json:"job,omitzero"`   // what Walk belongs to
+	Walk  *shardwalk.Position `json:"walk,omitzero"`  // the first row that is not done; nil at the start
+	Ended int64               `json:"ended,omitzero"` // the cluster's time after the last sweep, in milliseconds
 }
 
 // task is the stored state of one task of one table.
@@ -37,6 +43,9 @@ type task struct {
 	position             position
 	revision             int64 // of the position's row
 	lockedAt             int64 // the revision at which the lock was last taken, or 0
+
+	renewing sync.Mutex // guards lockedAt and renewed while a step writes concurrently
+	renewed  time.Time
 }
 
 // openTask reads a table's schema and a task's position. An unreadable position starts the task over.
@@ -72,8 +81,19 @@ func (k *task) lock(ctx context.Context) error {
 			return errLocked
 		}
 	}
+	k.renewed = time.Now()
 	k.lockedAt, err = k.replace(ctx, k.lockRow, pair.Mod, mustJSON(lock{k.store.owner, now.Add(term).UnixMilli()}))
 	return err
+}
+
+// keepLock renews the lock once a third of its term has passed. It may be called concurrently.
+func (k *task) keepLock(ctx context.Context) error {
+	k.renewing.Lock()
+	defer k.renewing.Unlock()
+	if time.Since(k.renewed) < lockTicks*k.store.Tick/3 {
+		return nil
+	}
+	return k.lock(ctx)
 }
 
 // unlock lets another gateway start the next task at once. If it fails, the lock expires.
@@ -111,16 +131,40 @@ func mustJSON[T lock | position](v T) []byte {
 	return raw
 }
 
-// taskRows is the most rows that a task reads at once.
-const taskRows = 1024
+// The bounds of a page, which is what a task handles before it saves its position.
+const (
+	taskRows  = 1024    // unless it builds an index
+	taskReads = 16      // each of one shard
+	taskBytes = 8 << 20 // that the task keeps in memory, apart from those of the last read
+)
 
-// page reads the next rows of an interval.
-func (k *task) page(ctx context.Context, rows kv.Interval, keysOnly bool) (kv.RangeReply, error) {
-	if rows.Contains(k.position.Next) {
-		rows.Key = k.position.Next
+// read passes the rows of the next page to take, which returns how many bytes of them it keeps. op.Limit bounds the rows
+// of the whole page. It returns the position after the page, which is nil at the end of the table.
+func (k *task) read(ctx context.Context, op kv.Range, take func([]kv.KV) (int, error)) (*shardwalk.Position, error) {
+	next := cmp.Or(k.position.Walk, new(shardwalk.Position))
+	for reads, kept := 0, 0; next != nil && op.Limit > 0 && reads < taskReads && kept < taskBytes; reads++ {
+		rows, after, err := shardwalk.Read(ctx, k.table.rows, op, *next)
+		if err != nil {
+			return nil, err
+		}
+		size, err := take(rows)
+		if err != nil {
+			return nil, err
+		}
+		next = after
+		kept += size
+		op.Limit -= int64(len(rows))
 	}
-	reply, _, err := k.table.rows.Range(ctx, kv.Range{Interval: rows, Limit: taskRows, KeysOnly: keysOnly, NoCount: true})
-	return reply, err
+	return next, nil
+}
+
+// page is read for a task that keeps all rows.
+func (k *task) page(ctx context.Context, keys kv.Interval, keysOnly bool) (rows []kv.KV, next *shardwalk.Position, err error) {
+	next, err = k.read(ctx, kv.Range{Interval: keys, Limit: taskRows, KeysOnly: keysOnly}, func(more []kv.KV) (int, error) {
+		rows = append(rows, more...)
+		return sizeOf(more), nil
+	})
+	return rows, next, err
 }
 
 // taskWrites is how many transactions a task has under way.

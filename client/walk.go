@@ -1,0 +1,52 @@
+package client
+
+import (
+	"context"
+
+	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/base/shardwalk"
+	"github.com/tagma-db/tagma/kv"
+)
+
+func init() {
+	shardwalk.Read = func(ctx context.Context, t shardwalk.Table, op kv.Range, from shardwalk.Position) ([]kv.KV, *shardwalk.Position, error) {
+		return t.(*Table).walk(ctx, op, from)
+	}
+}
+
+// walk is shardwalk.Read.
+func (t *Table) walk(ctx context.Context, op kv.Range, from shardwalk.Position) ([]kv.KV, *shardwalk.Position, error) {
+	table := &t.tree.Load().table
+	if !from.In(table) {
+		from = shardwalk.Position{}
+	}
+	first := *t.home
+	first.part = tablePart{table: t, point: shard.Point{Root: from.Root, Bits: from.Prefix}}
+	var place shard.Place // of the shard that has answered
+	page, err := follow(&first, func(c *Client) (kv.RangeReply, error) {
+		place = c.part.node.Place
+		rest := op
+		if place.Within(from.Place()) && op.Contains(from.Key) {
+			rest.Key = from.Key
+		}
+		return c.scanUncounted(ctx, rest)
+	})
+	if err != nil {
+		return nil, nil, t.explain(ctx, err)
+	}
+	if page.More {
+		return page.KVs, shardwalk.At(table.ID, place, page.Next), nil
+	}
+	return page.KVs, shardwalk.After(table, place), nil
+}
+
+// scanUncounted reads a page of a shard. It has the keys counted only if the cluster's protocol version cannot omit that.
+func (c *Client) scanUncounted(ctx context.Context, op kv.Range) (kv.RangeReply, error) {
+	op.NoCount = true
+	page, _, err := replyOf[kv.RangeReply](c.scanShard(ctx, op, 0))
+	if mustCount(op, err) {
+		op.NoCount = false
+		page, _, err = replyOf[kv.RangeReply](c.scanShard(ctx, op, 0))
+	}
+	return page, err
+}

@@ -1,0 +1,123 @@
+package dynamo_test
+
+import (
+	"crypto/ed25519"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/server/dynamo"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/test/testcluster"
+	"github.com/tagma-db/tagma/kv"
+)
+
+const enableTTL = `{"TableName": "items", "TimeToLiveSpecification": {"Enabled": true, "AttributeName": "until"}}`
+
+func (g *gateway) putExpired(id string) {
+	g.Helper()
+	g.do("PutItem", `{"TableName": "items", "Item": {"id": {"S": %q}, "colour": {"S": "red"}, "until": {"N": "%d"}}}`, id, time.Now().Unix()-60)
+}
+
+// A page reads 16 shards, so each task needs several.
+func TestTasksReachEveryShard(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	g := w.gateway()
+	g.create(20, false)
+	g.fill("live", 60, 0)
+	for i := range 40 {
+		g.putExpired(fmt.Sprint("expired", i))
+	}
+	g.maintain()
+	g.addIndex()
+	w.awaitSettled()
+	if entries := w.checkEntries(); entries != 100 {
+		t.Errorf("%d entries", entries)
+	}
+	g.do("UpdateTimeToLive", enableTTL)
+	testcluster.Until(t, "the items have expired", func() bool { return len(w.rows("i")) == 60 })
+	g.removeIndex()
+	w.awaitSettled()
+	if entries := w.checkEntries(); entries != 0 {
+		t.Errorf("%d entries are left", entries)
+	}
+}
+
+// The entries of one colour are in one shard, and far exceed what that takes in a request.
+func TestBackfillFitsLowLimits(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, map[string]string{"max-request-bytes": "64KiB"}))
+	g := w.gateway()
+	g.create(2, false)
+	g.fill(strings.Repeat("k", 2000), 64, 0)
+	g.maintain()
+	g.addIndex()
+	w.awaitSettled()
+	if entries := w.checkEntries(); entries != 64 {
+		t.Errorf("%d entries", entries)
+	}
+}
+
+// A gateway of v0.7 goes in key order, and has come past all items.
+func TestBackfillIgnoresThePositionOfAnotherRelease(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	g := w.gateway()
+	g.create(2, false)
+	g.fill("old", 20, 0)
+	g.addIndex()
+	_, position := schema.Task("index")
+	_, _, err := w.table().Put(t.Context(), kv.Put{Key: position, Value: fmt.Appendf(nil, `{"job": "CREATING %s", "next": "aXo="}`, w.schema().Pending().ID)})
+	w.must(err)
+	g.maintain()
+	w.awaitSettled()
+	if entries := w.checkEntries(); entries != 20 {
+		t.Errorf("%d entries", entries)
+	}
+}
+
+// Nobody asks the gateway for the table, and only its last two keys may write to that.
+func TestGatewayFindsAKeyThatMayDoTheWork(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, nil)
+	w, operator := newWorld(t, cluster), testcluster.Admin(t, cluster.Options)
+	owner := w.gateway()
+	owner.create(2, false)
+	owner.put("live", "red")
+	owner.addIndex()
+	var clients []*client.Client
+	var keys []auth.PublicKey
+	for _, c := range []directory.Client{
+		{Name: "elsewhere", Rights: directory.Write, Keyspaces: []string{w.keyspace + "/tables/other/*"}},
+		{Name: "reader"},
+		{Name: "first", Rights: directory.Write, Keyspaces: []string{w.keyspace + "/tables/items/*"}},
+		{Name: "second", Rights: directory.Write},
+	} {
+		_, key, err := ed25519.GenerateKey(nil)
+		w.must(err)
+		c.Key = auth.NewSigner(key).Public()
+		cluster.Submit(operator, &directory.PutClient{Client: c})
+		clients, keys = append(clients, testcluster.Connect(t, client.Options{Genesis: cluster.Genesis, Key: key})), append(keys, c.Key)
+	}
+	server, err := dynamo.New(dynamo.Options{Keyspace: w.keyspace, Clients: clients, Tick: tick})
+	w.must(err)
+	(&gateway{world: w, server: server}).maintain()
+	w.awaitSettled()
+
+	cluster.Submit(operator, &directory.RevokeClient{Key: keys[2], Name: "first"})
+	testcluster.Until(t, "the key is revoked", func() bool {
+		_, err := clients[2].Keyspace(w.keyspace).Table(t.Context(), "items")
+		return err != nil
+	})
+	owner.putExpired("expired")
+	owner.do("UpdateTimeToLive", enableTTL)
+	testcluster.Until(t, "the item has expired", func() bool { return len(w.rows("i")) == 1 })
+	if entries := w.checkEntries(); entries != 1 {
+		t.Errorf("%d entries", entries)
+	}
+}
