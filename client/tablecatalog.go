@@ -16,8 +16,6 @@ import (
 
 var descriptorKey = kv.Interval{Key: []byte(catalog.DescriptorKey)}
 
-func (c *Client) tableIndex() *Client { return c.Keyspace(string(c.conn.Name) + catalog.IndexSuffix) }
-
 func (c *Client) tableHome(name string) (*Client, error) {
 	home, bad := catalog.Home(string(c.conn.Name), name)
 	if bad != nil {
@@ -66,7 +64,7 @@ func openTable(ctx context.Context, name string, home *Client) (*Table, error) {
 	}
 	d, ok := decodeDescriptor(found.KVs[0].Value)
 	if !ok {
-		return nil, Refuse("use a newer release, or restore the key's earlier value", "key %q in keyspace %q is not a table descriptor of format %d or %d", descriptorKey.Key, home.conn.Name, fixedFormat, growingFormat)
+		return nil, Refuse("use a newer release, or restore the key's earlier value", "key %q in keyspace %q is not a table descriptor of format %d to %d", descriptorKey.Key, home.conn.Name, fixedFormat, orderedFormat)
 	}
 	t := newTable(name, home, d)
 	t.opened = revision
@@ -96,22 +94,6 @@ func uncachedTable(name string, home *Client, d descriptor) *Table {
 	t := &Table{name: name, layout: d, home: home, tree: new(atomic.Pointer[shardTree])}
 	t.tree.Store(newShardTree(d.table(string(home.conn.Name)), d.grows()))
 	return t
-}
-
-// Tables lists the names of the keyspace's tables in ascending order.
-func (c *Client) Tables(ctx context.Context) (names []string, err error) {
-	err = c.tableIndex().Pages(ctx, kv.Range{Interval: allKeys, KeysOnly: true}, func(page kv.RangeReply, _ int64) error {
-		for _, pair := range page.KVs {
-			switch _, err := c.Table(ctx, string(pair.Key)); {
-			case err == nil || needsUser(err) || errors.Is(err, ErrDenied):
-				names = append(names, string(pair.Key))
-			case !errors.Is(err, ErrNoTable) && !errors.Is(err, ErrTableArgument): // a failed creation leaves its name
-				return err
-			}
-		}
-		return nil
-	})
-	return names, err
 }
 
 // explain replaces a refusal with ErrNoTable if the descriptor is gone. It covers the shards

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
@@ -56,6 +57,11 @@ type TableOptions struct {
 // If it is interrupted, repeat it with the same password, or roll it back with
 // [Client.DeleteTable]. Any key that may create the table can do either.
 func (c *Client) CreateTable(ctx context.Context, name string, o TableOptions) (*Table, error) {
+	return c.createTable(ctx, name, o, growingFormat)
+}
+
+// createTable makes a table of the newest format that the cluster and the options allow, up to a given one.
+func (c *Client) createTable(ctx context.Context, name string, o TableOptions, newest int) (*Table, error) {
 	d := descriptor{fixedFormat, newTableID(), o.TableLayout}
 	if d.Shards = cmp.Or(d.Shards, DefaultShards); d.RouteSeparator != "" {
 		d.RouteDepth = cmp.Or(d.RouteDepth, 1)
@@ -81,11 +87,11 @@ func (c *Client) CreateTable(ctx context.Context, name string, o TableOptions) (
 		return nil, err
 	}
 	if !o.Fixed {
-		if err := d.growIfPossible(ctx, home, o.Shards); err != nil {
+		if err := d.growIfPossible(ctx, home, o.Shards, newest); err != nil {
 			return nil, err
 		}
 	}
-	if _, _, err := c.tableIndex().Put(ctx, kv.Put{Key: []byte(name)}); err != nil {
+	if _, _, err := c.tableIndex().Put(ctx, kv.Put{Key: catalog.IndexKey(name, d.ordered())}); err != nil {
 		return nil, err
 	}
 	t := newTable(name, home, d)
@@ -106,16 +112,22 @@ func (c *Client) CreateTable(ctx context.Context, name string, o TableOptions) (
 	if errors.Is(opening, errUnfinishedTable) {
 		_ = abandonCreations(ctx, home, "") // otherwise the table's deletion does it
 	}
+	if d.ordered() {
+		_ = ControlPlane{c}.CorrectIndex(ctx, name) // otherwise a gateway's next listing does it
+	}
 	return t, nil
 }
 
 // growIfPossible chooses the format and, unless it is given, the number of shards.
-func (d *descriptor) growIfPossible(ctx context.Context, home *Client, shards int) error {
-	ok, err := home.shardsCanGrow(ctx)
-	if !ok {
+func (d *descriptor) growIfPossible(ctx context.Context, home *Client, shards, newest int) error {
+	limits, err := home.groupLimits(ctx)
+	if err != nil || !protocol.Has(limits.Protocol, protocol.Splits) {
 		return err
 	}
 	d.Format = growingFormat
+	if protocol.Has(limits.Protocol, protocol.OrderedShards) {
+		d.Format = newest
+	}
 	if shards != 0 {
 		return nil
 	}

@@ -108,7 +108,7 @@ func (t *Table) drop(ctx context.Context, opened int64, last []byte) error {
 	// A later table writes its index entry after this one's descriptor is gone. So an entry
 	// that was read before the descriptor is not that table's.
 	index := t.home.Keyspace(strings.TrimSuffix(string(t.home.conn.Name), "/"+t.name+"/"))
-	entry, listed, err := index.Get(ctx, []byte(t.name))
+	entries, err := indexEntries(ctx, index, t.name)
 	if err != nil {
 		return err
 	}
@@ -129,12 +129,12 @@ func (t *Table) drop(ctx context.Context, opened int64, last []byte) error {
 	if _, err := t.home.Execute(ctx, kv.Access{Do: kv.AccessCheck, Role: kv.Root}); err != nil {
 		return err
 	}
-	if listed { // a key that may not write the index must fail before it has deleted anything
+	if len(entries) > 0 { // a key that may not write the index must fail before it has deleted anything
 		if _, _, err := index.Delete(ctx, kv.DeleteRange{Interval: kv.Interval{Key: []byte("/")}}); err != nil { // no table has this name
 			return err
 		}
 	}
-	if err := t.destroy(ctx, stored, index, entry, last); err != nil {
+	if err := t.destroy(ctx, stored, index, entries, last); err != nil {
 		next := "repeat the deletion"
 		if lacksSpace(err) {
 			next = "free disk space or raise the quota, or run `tagma upgrade`, and repeat the deletion"
@@ -153,7 +153,7 @@ func causeOf(err error) string {
 
 // destroy deletes the descriptor last, because it is all that a repetition needs. Its
 // conditions spare a table that was created after a concurrent deletion.
-func (t *Table) destroy(ctx context.Context, stored kv.KV, index *Client, entry kv.KV, last []byte) error {
+func (t *Table) destroy(ctx context.Context, stored kv.KV, index *Client, entries []kv.KV, last []byte) error {
 	sameTable := kv.Compare{Interval: descriptorKey, Target: kv.TargetCreate, Number: stored.Create}
 	if err := abandonCreations(ctx, t.home, "", sameTable); err != nil {
 		return err
@@ -161,9 +161,8 @@ func (t *Table) destroy(ctx context.Context, stored kv.KV, index *Client, entry 
 	if err := t.deleteShards(ctx, last); err != nil {
 		return err
 	}
-	if name := (kv.Interval{Key: entry.Key}); entry.Mod != 0 {
-		if _, _, err := index.Txn(ctx, kv.Txn{Compares: []kv.Compare{{Interval: name, Target: kv.TargetMod, Number: entry.Mod}},
-			Then: []kv.Op{kv.DeleteRange{Interval: name}}}); err != nil {
+	for _, entry := range entries {
+		if err := deleteEntry(ctx, index, entry); err != nil {
 			return err
 		}
 	}

@@ -23,6 +23,7 @@ const (
 const (
 	fixedFormat   = catalog.Fixed
 	growingFormat = catalog.Growing
+	orderedFormat = catalog.Ordered
 	maxSeparator  = shard.MaxSeparator
 )
 
@@ -128,11 +129,14 @@ func decodeDescriptor(raw []byte) (descriptor, bool) {
 	return descriptor{d.Format, d.ID, TableLayout{d.Roots, d.Separator, d.RouteDepth}}, ok
 }
 
-func (d *descriptor) grows() bool { return d.Format == growingFormat }
+func (d *descriptor) grows() bool { return d.Format == growingFormat || d.ordered() }
+
+func (d *descriptor) ordered() bool { return d.Format == orderedFormat }
 
 // table returns what the headers of its shards have in common.
 func (d *descriptor) table(home string) shard.Table {
 	t := d.routing()
 	t.Home, t.ID = home, d.ID
+	t.Ordered = d.ordered()
 	return *t
 }

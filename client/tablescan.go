@@ -85,6 +85,9 @@ func (t *Table) arranged(ctx context.Context, op kv.Range, at shardRevisions, so
 
 // firstPage is Range across routes.
 func (t *Table) firstPage(ctx context.Context, op kv.Range, maxAge time.Duration) (kv.RangeReply, error) {
+	if span, ok := t.orderedSpan(op); ok {
+		return t.orderedPage(ctx, op, span, maxAge)
+	}
 	if streams(op) {
 		page, _, err := t.mergedPage(ctx, op, nil, maxAge)
 		return page, err

@@ -77,6 +77,9 @@ func (t *Table) initRoots(ctx context.Context) error {
 		if lacks(protocol.Splits, err) { // its group has not yet heard that the version is active
 			return errCannotGrow
 		}
+		if h.Ordered && errors.Is(err, kv.CodeWrongShard) { // likewise
+			return tableError(err, "try again", "the cluster's upgrade has not yet reached the group of shard %s", n)
+		}
 		return err
 	}}.all()...)
 }

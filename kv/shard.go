@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -268,6 +269,8 @@ func (s *store) initShard(op InitShard) (Reply, Code) {
 	}
 	machine.Pay(s.rows, namingRows*h.Roots)
 	switch stored, exists := s.header(); {
+	case h.Ordered && !protocol.Has(s.protocol, protocol.OrderedShards):
+		return nil, CodeWrongShard // as for any field that the version does not know
 	case !h.IsRootOf(s.keyspace), exists && (stored.Table != h.Table || stored.Place != h.Place):
 		return nil, CodeWrongShard
 	case !exists:

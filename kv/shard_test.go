@@ -67,6 +67,19 @@ func TestOnlyItsOwnRootTakesAHeaderOnce(t *testing.T) {
 	}
 }
 
+func TestOrderedShardsNeedProtocol8(t *testing.T) {
+	h := firstRoot
+	h.Ordered = true
+	init, last := kv.InitShard{Header: h.Encode()}, []byte("i:ffffffffffffffff/")
+	old, _, _ := newRoot(t, 7)
+	old.answers(kv.CodeWrongShard, init)
+
+	k, _, _ := newRoot(t, 8)
+	k.answers(kv.CodeOK, init, kv.InShard{Op: kv.Put{Key: []byte("i:0000000000000000/")}})
+	k.answers(kv.CodeForeignKey, kv.Put{Key: last}, kv.InShard{Op: kv.Put{Key: last}})
+	k.answers(kv.CodeWrongShard, kv.InitShard{Header: firstRoot.Encode()})
+}
+
 func TestShardRefusesForeignKeys(t *testing.T) {
 	k, own, foreign := newRoot(t, 3)
 	k.answers(kv.CodeOK, kv.InitShard{Header: firstRoot.Encode()})

@@ -60,17 +60,18 @@ func (a *app) warnOfProtection(cmd *cobra.Command, t *client.Table, name string)
 	}
 }
 
-// recordCheck returns what load asks about each record, or nil if the store takes any.
-func (a *app) recordCheck(cmd *cobra.Command, s store) (func(key, value []byte) error, error) {
+// recordAdapter returns what converts and checks each record of a load, or nil if the store takes any.
+func (a *app) recordAdapter(cmd *cobra.Command, s store) (func(key, value []byte) ([]byte, []byte, error), error) {
 	found, err := dynamoDBSchema(cmd.Context(), s)
 	if found == nil {
 		return nil, err
 	}
 	a.warn(cmd, nativeWriteWarning(string(a.table)))
-	return func(key, value []byte) error {
-		if err := found.CheckRow(key, value); err != nil {
-			return fmt.Errorf("key %.64q is not a row of DynamoDB table %q (%w)", key, a.table, err)
+	return func(key, value []byte) ([]byte, []byte, error) {
+		newKey, newValue := found.Convert(key, value)
+		if err := found.CheckRow(newKey, newValue); err != nil {
+			return key, value, fmt.Errorf("key %.64q is not a row of DynamoDB table %q (%w)", key, a.table, err)
 		}
-		return nil
+		return newKey, newValue, nil
 	}, nil
 }

@@ -127,7 +127,7 @@ func isPipe(in io.Reader) bool {
 // load runs a job over an input of size bytes, 0 if that is unknown.
 func (a *app) load(cmd *cobra.Command, job *records.Job, s store, in io.Reader, size int64) (err error) {
 	ctx := cmd.Context()
-	if job.Check, err = a.recordCheck(cmd, s); err != nil {
+	if job.Adapt, err = a.recordAdapter(cmd, s); err != nil {
 		return err
 	}
 	bar := newProgress(a.err, "record", size)

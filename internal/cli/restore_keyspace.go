@@ -12,11 +12,11 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/internal/tool/governance"
 	"github.com/tagma-db/tagma/internal/tool/health"
-	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -183,8 +183,7 @@ func putCommand(keyspace, key string) string {
 func (a *app) listRestoredTable(ctx context.Context, cmd *cobra.Command, name string) {
 	index := a.keyspace + catalog.IndexSuffix
 	err := a.with(func(c *client.Client) error {
-		_, _, err := c.Keyspace(index).Put(ctx, kv.Put{Key: []byte(name)})
-		return err
+		return plumbing.ControlPlane{Client: c}.CorrectIndex(ctx, name)
 	})
 	if err != nil {
 		a.warn(cmd, fmt.Sprintf("the table works, but `tagma table ls` may not list it (%s); with a client's key, run: %s", oneLine(err.Error()), putCommand(index, name)))

@@ -27,7 +27,23 @@ const (
 const (
 	Fixed   = 1
 	Growing = 2 // every root has a header, and may split
+	Ordered = 3 // it grows, and is a shard.Table that is Ordered
 )
+
+// orderedSuffix follows the name of an Ordered table in the index. Releases before v0.8 cannot list any table if
+// one of them has an unknown format, but they skip a key that is no valid name.
+const orderedSuffix = "/"
+
+// IndexKey returns the key under which the index lists a table.
+func IndexKey(table string, ordered bool) []byte {
+	if ordered {
+		return []byte(table + orderedSuffix)
+	}
+	return []byte(table)
+}
+
+// NameOf returns the table that a key of the index lists.
+func NameOf(key []byte) string { return strings.TrimSuffix(string(key), orderedSuffix) }
 
 var validName = regexp.MustCompile(`^[\pL\pM\pN_.-]+$`) // a counted repetition takes milliseconds to compile, at every start
 
@@ -66,10 +82,10 @@ type Descriptor struct {
 func Decode(raw []byte) (d Descriptor, ok bool) {
 	ok = len(raw) <= maxDescriptor && json.Unmarshal(raw, &d) == nil
 	table := d.Table("/")
-	return d, ok && (d.Format == Fixed || d.Format == Growing) && table.Valid()
+	return d, ok && d.Format >= Fixed && d.Format <= Ordered && table.Valid()
 }
 
 // Table returns what the headers of the shards have in common.
 func (d Descriptor) Table(home string) shard.Table {
-	return shard.Table{Home: home, ID: d.ID, Roots: d.Roots, Separator: d.Separator, RouteDepth: d.RouteDepth}
+	return shard.Table{Home: home, ID: d.ID, Roots: d.Roots, Separator: d.Separator, RouteDepth: d.RouteDepth, Ordered: d.Format == Ordered}
 }

@@ -6,6 +6,8 @@
 // the second, and so on. A Place names one shard of that tree, and its Header records the
 // Place in the shard's keyspace. After a split, the Header points to the children.
 //
+// In an Ordered table, a route may carry its own hash, so that the order of keys is that of the shards (ordered.go).
+//
 // The package is pure. Its hashes and encodings are stored formats; see
 // docs/adr/0020-tables-and-zones.md.
 package shard

@@ -13,6 +13,9 @@ const RowTag = 64
 // MaxHeader bounds an encoded Header, in bytes.
 const MaxHeader = 4096
 
+// orderedField follows the children in the header of an Ordered table. Releases before protocol version 8 take it for Extra.
+const orderedField = "\x01ordered"
+
 // Header says which keys of which table a keyspace holds.
 type Header struct {
 	Table
@@ -55,6 +58,9 @@ func (h *Header) Encode() []byte {
 	for _, child := range h.Children {
 		w.Bytes([]byte(strings.TrimPrefix(child, h.Home)))
 	}
+	if h.Ordered {
+		w.Raw([]byte(orderedField))
+	}
 	w.Raw(h.Extra)
 	return w.B
 }
@@ -74,8 +80,12 @@ func Decode(b []byte) (h Header, ok bool) {
 			h.Children[i] = h.Home + string(suffix)
 		}
 	}
-	if r.Left() > 0 {
-		h.Extra = bytes.Clone(r.Raw(r.Left()))
+	rest := r.Raw(r.Left())
+	if h.canBeOrdered() {
+		rest, h.Ordered = bytes.CutPrefix(rest, []byte(orderedField))
+	}
+	if len(rest) > 0 {
+		h.Extra = bytes.Clone(rest)
 	}
 	if r.Err() != nil || uint64(h.RouteDepth) != depth || !h.Valid() || !h.validPlace() {
 		return Header{}, false

@@ -28,13 +28,14 @@ type Table struct {
 	Roots      int
 	Separator  string // empty: each key is its own route
 	RouteDepth int    // occurrences of Separator in a route; 0 without one
+	Ordered    bool   // routes with a tag are placed by their own numbers; see ordered.go
 }
 
 // Valid reports whether the fields are within their bounds.
 func (t *Table) Valid() bool {
 	return strings.HasSuffix(t.Home, "/") && len(t.ID) == IDLength && strings.Trim(t.ID, alphabet) == "" &&
 		t.Roots >= 1 && t.Roots <= MaxRoots && len(t.Separator) <= MaxSeparator && utf8.ValidString(t.Separator) &&
-		t.RouteDepth >= 0 && (t.RouteDepth == 0) == (t.Separator == "")
+		t.RouteDepth >= 0 && (t.RouteDepth == 0) == (t.Separator == "") && (!t.Ordered || t.canBeOrdered())
 }
 
 // Route returns a key's route, and whether all keys with that prefix share it.
@@ -75,9 +76,12 @@ type Point struct {
 // Bit returns the child, 0 or 1, that holds the point below a shard of a depth under MaxDepth.
 func (p Point) Bit(depth int) int { return int(p.Bits >> (MaxDepth - 1 - depth) & 1) }
 
-// Locate hashes a key's route.
+// Locate returns the point of a key's route.
 func (t *Table) Locate(key []byte) Point {
 	route, _ := t.Route(key)
+	if tag, ok := t.tagOf(route); ok {
+		return t.PointAt(numberOf(route[len(tag):]))
+	}
 	var buffer [128]byte
 	sum := sha256.Sum256(append(append(buffer[:0], t.ID...), route...))
 	return Point{int(binary.BigEndian.Uint64(sum[:]) % uint64(t.Roots)), binary.BigEndian.Uint64(sum[8:])}

@@ -22,6 +22,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
@@ -212,8 +213,21 @@ const colourIndex = `{"IndexName": "colours", "KeySchema": [{"AttributeName": "c
 // create makes the table "items" with some shards. Its key is the string "id".
 func (g *gateway) create(shards int, indexed bool) {
 	g.Helper()
+	_, err := plumbing.ControlPlane{Client: g.client}.CreateOrderedTable(g.Context(), "items", shards)
+	g.must(err)
+	g.define(indexed)
+}
+
+// createHashed is create with the layout of v0.7.
+func (g *gateway) createHashed(shards int, indexed bool) {
+	g.Helper()
 	_, err := g.client.CreateTable(g.Context(), "items", client.TableOptions{TableLayout: client.TableLayout{Shards: shards, RouteSeparator: schema.Separator}})
 	g.must(err)
+	g.define(indexed)
+}
+
+func (g *gateway) define(indexed bool) {
+	g.Helper()
 	rest := `]`
 	if indexed {
 		rest = `, {"AttributeName": "colour", "AttributeType": "S"}], "GlobalSecondaryIndexes": [` + colourIndex + `]`

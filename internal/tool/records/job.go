@@ -20,7 +20,9 @@ type Job struct {
 	Arguments            []string // of the `tagma load` command that resumes
 	Piped                bool     // the input may differ the next time, so that no position in it is safe to resume at
 
-	Check    func(key, value []byte) error    // unless nil, its error makes a record invalid
+	// Adapt, unless nil, returns what is stored for a record. Its error makes the record invalid.
+	Adapt func(key, value []byte) (newKey, newValue []byte, _ error)
+
 	Note     func(format string, args ...any) // is told of warnings and skipped records
 	Progress func(records int64, bytes int)   // is told the records so far, and the bytes since the last call
 
@@ -88,8 +90,9 @@ func (j *Job) feed(ctx context.Context, r *Reader) error {
 	byLine := r.Format == JSONLines || r.Format == CSV
 	for started := false; ; {
 		record, err := r.Next()
-		if err == nil && j.Check != nil {
-			err = invalid(j.Check(record.Key, record.Value))
+		if err == nil && j.Adapt != nil {
+			record.Key, record.Value, err = j.Adapt(record.Key, record.Value)
+			err = invalid(err)
 		}
 		if j.unit, j.position = "record", record.Number; byLine {
 			j.unit, j.position = "line", record.Line

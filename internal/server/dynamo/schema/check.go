@@ -19,7 +19,7 @@ const tokenBytes = sha256.Size + 8
 // The keys of the rows that a gateway keeps for itself. Few programs need them, so they are compiled on demand.
 var (
 	tokenKey = pattern(`^t[0-9a-f]{32}/$`)
-	fenceKey = pattern(`^f[0-9]+/$`)
+	fenceKey = pattern(`^f([0-9]+|:[0-9a-f]{16})/$`)
 	taskKey  = pattern(`^w[a-z]+/(lock|position)$`)
 )
 
@@ -74,6 +74,8 @@ func (t *Table) checkReplacement(value []byte) error {
 		return fmt.Errorf("it would replace the schema, and %w", err)
 	case !slices.Equal(next.Key.Partition, t.Key.Partition) || !slices.Equal(next.Key.Sort, t.Key.Sort):
 		return errors.New("it is the schema of a table with other key attributes")
+	case next.Salt != t.Salt:
+		return errors.New("it is the schema of a table whose rows have other hashes")
 	case next.Deleting:
 		return errors.New("it is a schema that would make the gateways delete the table")
 	}

@@ -8,9 +8,12 @@
 //	Fence        f, a number, /                               a Table's Version
 //	Task         w, the task's name, /, "lock" or "position"  who runs a background task, and how far it is
 //
-// P is the partition key in base64url, which has no slash, so a partition is a route. H is six hex digits of the
-// partition key's SHA-256, which divide a scan into equal segments. S is the sort key in an encoding that keeps its order,
+// P is the partition key in base64url, which has no slash, so a partition is a route. H is a hash of the
+// partition key, which divides a scan into equal segments. S is the sort key in an encoding that keeps its order,
 // and ID is an index's [Index.ID]. For an index, P and S come from the attributes of its own key.
+//
+// In format 1, H is six hex digits. In format 2 it is a colon and 16 hex digits, as is a fence's number. An ordered
+// table (package shard) places the row by those digits, so a scan reads one shard after the other.
 //
 // All of this is a stored format. The package does no I/O.
 package schema

@@ -1,14 +1,14 @@
 package schema
 
 import (
+	"bytes"
 	"crypto/sha256"
-	"encoding/base64"
 	"encoding/binary"
-	"encoding/hex"
 	"fmt"
 	"slices"
 	"strconv"
 
+	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/kv"
@@ -23,9 +23,6 @@ const (
 	maxSortKey      = 1024
 )
 
-// hashBytes is how much of the partition key's hash a row's key begins with.
-const hashBytes = 3
-
 // Row is the key of the schema's row.
 var Row = []byte("m" + Separator)
 
@@ -38,6 +35,11 @@ var (
 
 // Fence returns the key of the nth fence.
 func Fence(n int) []byte { return []byte(string(Fences.Key) + strconv.Itoa(n) + Separator) }
+
+// FenceAt returns the key of the fence that an ordered table places at a number.
+func FenceAt(number uint64) []byte {
+	return append(shard.AppendNumber([]byte(string(Fences.Key)+shard.TagEnd), number), Separator...)
+}
 
 // Token returns the key of the row of a ClientRequestToken.
 func Token(token string) []byte {
@@ -54,9 +56,8 @@ func Task(name string) (lock, position []byte) {
 // Entries returns the rows of an index.
 func (x *Index) Entries() kv.Interval { return kv.Prefix([]byte("x" + x.ID)) }
 
-// appendRoute appends H, P and the separator. All attributes of P but the last follow their length.
-func (k Key) appendRoute(b []byte, item attr.Map) []byte {
-	var partition []byte
+// partition returns the bytes of an item's partition key. All its attributes but the last follow their length.
+func (k Key) partition(item attr.Map) (partition []byte) {
 	for i, a := range k.Partition {
 		scalar, _ := attr.Scalar(item[a.Name])
 		if i < len(k.Partition)-1 {
@@ -64,13 +65,12 @@ func (k Key) appendRoute(b []byte, item attr.Map) []byte {
 		}
 		partition = append(partition, scalar...)
 	}
-	sum := sha256.Sum256(partition)
-	return append(base64.RawURLEncoding.AppendEncode(hex.AppendEncode(b, sum[:hashBytes]), partition), Separator...)
+	return partition
 }
 
 // encode returns the key of a row, for an item that has passed check.
-func (k Key) encode(prefix []byte, item attr.Map) []byte {
-	b := k.appendRoute(append(make([]byte, 0, 96), prefix...), item)
+func (k Key) encode(f family, item attr.Map) []byte {
+	b := f.route(k.partition(item))
 	for _, a := range k.Sort {
 		b = attr.AppendKey(b, item[a.Name])
 	}
@@ -134,7 +134,7 @@ func (t *Table) RowOfItem(item attr.Map) ([]byte, error) {
 	if err := t.Key.checkSizes(item); err != nil {
 		return nil, err
 	}
-	return t.Key.encode(Items.Key, item), nil
+	return t.Key.encode(t.items(), item), nil
 }
 
 // CheckIndexKeys refuses an item with a value that an index cannot have as its key. It lets an index's key pass that is
@@ -160,13 +160,13 @@ func (t *Table) CheckIndexKeys(old, item attr.Map) error {
 // Has reports whether an item belongs in the index.
 func (x *Index) Has(item attr.Map) bool { return x.Key.matches(item) && x.Key.checkSizes(item) == nil }
 
-// Entry returns the key of the index's entry for an item and its row, or nil if the item has none.
+// Entry returns the key of the index's entry for an item and its row, or nil if the item has none. It has the format of that row.
 func (x *Index) Entry(item attr.Map, row []byte) []byte {
 	if !x.Has(item) {
 		return nil
 	}
 	sum := sha256.Sum256(row)
-	return append(x.Key.encode(x.Entries().Key, item), sum[:]...)
+	return append(x.Key.encode(entriesOf(x.ID, isTagged(row)), item), sum[:]...)
 }
 
 // EntryChanges returns the writes to the indexes that go with the change of an item. Either item may be nil.
@@ -194,7 +194,7 @@ func (x *Index) Progress(next []byte) int {
 	if x.State == Deleting {
 		rows = x.Entries()
 	}
-	hash := next[min(len(rows.Key), len(next)):]
+	hash := bytes.TrimPrefix(next[min(len(rows.Key), len(next)):], []byte(shard.TagEnd))
 	first, _ := strconv.ParseUint(string(hash[:min(4, len(hash))]), 16, 16) // 0 at the start
 	return int(first * 100 >> 16)
 }

@@ -6,11 +6,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 )
 
-// Format is that of the schemas and rows that this build writes. It refuses a table of any other.
-const Format = 1
+// The formats of a schema and its rows. This build refuses a table of any other.
+const (
+	Format       = 1
+	TaggedFormat = 2 // its rows carry the hashes by which an ordered table places them
+)
 
 // Table is a table's schema. It does not change once it is stored or shared.
 type Table struct {
@@ -21,6 +25,9 @@ type Table struct {
 	ID      string `json:"id"`
 	Created int64  `json:"created"` // seconds since 1970
 	Key     Key    `json:"key"`
+	// Salt is random, and part of the hash in each item's row. Only TaggedFormat has one. Gateways
+	// read items without checking their cached schema, so it never changes.
+	Salt string `json:"salt,omitzero"`
 	// Indexes are in the order of their creation.
 	Indexes []Index `json:"indexes,omitzero"`
 	// TTL is the attribute with the time at which an item expires, or empty.
@@ -170,18 +177,19 @@ func (t *Table) Clone() *Table {
 func Decode(raw []byte) (*Table, error) {
 	t := new(Table)
 	err := json.Unmarshal(raw, t)
-	if t.Format != Format {
-		return nil, fmt.Errorf("it does not have format %d", Format)
+	if t.Format != Format && t.Format != TaggedFormat {
+		return nil, fmt.Errorf("it does not have format %d or %d", Format, TaggedFormat)
 	} else if err != nil {
 		return nil, err
 	}
 	valid := t.Version != "" && len(t.Key.Partition) == 1 && len(t.Key.Sort) <= 1 && t.Key.valid()
+	valid = valid && (t.Format == TaggedFormat) == (t.Salt != "")
 	for _, x := range t.Indexes {
 		known := x.State == Creating || x.State == Active || x.State == Deleting
-		valid = valid && known && len(x.ID) == IDLength && !strings.Contains(x.ID, Separator) && x.Key.valid()
+		valid = valid && known && len(x.ID) == IDLength && !strings.ContainsAny(x.ID, Separator+shard.TagEnd) && x.Key.valid()
 	}
 	if !valid {
-		return nil, fmt.Errorf("it is not a valid schema of format %d", Format)
+		return nil, fmt.Errorf("it is not a valid schema of format %d", t.Format)
 	}
 	return t, nil
 }

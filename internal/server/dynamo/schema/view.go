@@ -1,7 +1,6 @@
 package schema
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
@@ -35,11 +34,11 @@ func (v View) Key() Key {
 	return v.Table.Key
 }
 
-func (v View) rows() kv.Interval {
+func (v View) family() family {
 	if v.Index != nil {
-		return v.Index.Entries()
+		return entriesOf(v.Index.ID, v.Table.Salt != "")
 	}
-	return Items
+	return v.Table.items()
 }
 
 // Global reports whether the view is of a global index.
@@ -92,14 +91,8 @@ func (v View) Position(key attr.Map) ([]byte, error) {
 
 // Segment returns the rows of one of a scan's segments. total must be at most 2^24.
 func (v View) Segment(segment, total int64) kv.Interval {
-	all := v.rows()
-	start := func(segment int64) []byte {
-		if segment == total {
-			return all.End
-		}
-		return fmt.Appendf(nil, "%s%0*x", all.Key, 2*hashBytes, segment<<(8*hashBytes)/total)
-	}
-	return kv.Interval{Key: start(segment), End: start(segment + 1)}
+	f := v.family()
+	return kv.Interval{Key: f.segmentStart(segment, total), End: f.segmentStart(segment+1, total)}
 }
 
 var errUnsupportedCondition = apierr.Invalid("Query key condition not supported")
@@ -126,7 +119,7 @@ func (v View) Query(terms []expr.KeyTerm) (kv.Interval, error) {
 			}
 		}
 	}
-	rows := kv.Prefix(key.appendRoute(slices.Clone(v.rows().Key), fixed))
+	rows := kv.Prefix(v.family().route(key.partition(fixed)))
 	for _, term := range ordered[len(key.Partition):] {
 		rows = narrow(rows, term)
 	}

@@ -134,7 +134,7 @@ func FuzzRows(f *testing.F) {
 
 // checkSegments finds the segment of a row. All that it passes must be adjacent to the next, and not empty.
 func checkSegments(t *testing.T, v View, row []byte, total int64) {
-	if !bytes.Equal(v.Segment(total-1, total).End, v.rows().End) {
+	if !bytes.Equal(v.Segment(total-1, total).End, v.Segment(0, 1).End) {
 		t.Fatalf("the last of %d segments ends early", total)
 	}
 	for first, end := int64(0), total; first < end; {

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
@@ -32,7 +31,6 @@ func (s *Store) Describe(ctx context.Context, name string) (*schema.Table, error
 // Create makes a table. It first finishes the deletion of an earlier one of that name.
 func (s *Store) Create(ctx context.Context, definition *schema.Table) error {
 	stored, retry := storedName(definition.Name), newRetries()
-	definition.Format, definition.Version = schema.Format, rand.Text()
 	const steps = 3 // without a rival: delete, create, publish
 	for step := 1; ; step++ {
 		t, err := s.open(ctx, stored)
@@ -47,7 +45,7 @@ func (s *Store) Create(ctx context.Context, definition *schema.Table) error {
 				return nil
 			}
 		case errors.Is(err, client.ErrNoTable):
-			_, err = s.client.CreateTable(ctx, stored, client.TableOptions{TableLayout: client.TableLayout{RouteSeparator: schema.Separator}})
+			_, err = s.plane().CreateOrderedTable(ctx, stored, 0)
 		}
 		if lostRace := errors.Is(err, client.ErrTableExists) || errors.Is(err, client.ErrNoTable); client.Unknown(err) || (err != nil && !lostRace) {
 			return err
@@ -63,6 +61,11 @@ func (s *Store) Create(ctx context.Context, definition *schema.Table) error {
 func (s *Store) publish(ctx context.Context, rows *client.Table, definition *schema.Table) (bool, error) {
 	if layout := rows.Layout(); layout.RouteSeparator != schema.Separator || layout.RouteDepth != 1 {
 		return false, apierr.New(apierr.InUse, "Keyspace %q has a table %s that was not made through DynamoDB's API", s.keyspace, definition.Name)
+	}
+	definition.Version = rand.Text()
+	definition.Format, definition.Salt = schema.Format, ""
+	if s.plane().IsOrdered(rows) {
+		definition.Format, definition.Salt = schema.TaggedFormat, rand.Text()
 	}
 	return s.transact(ctx, rows.Part(kv.Txn{Compares: []kv.Compare{kv.Absent(schema.Row)}, Then: []kv.Op{kv.Put{Key: schema.Row, Value: definition.Encode()}}}))
 }
@@ -158,20 +161,19 @@ func (s *Store) finishDeletion(ctx context.Context, t *Table) error {
 func (s *Store) drop(ctx context.Context, t *Table) error {
 	s.forget(t.stored, client.ErrNoTable)
 	s.Pause(InDrop)
-	return plumbing.ControlPlane{Client: s.client}.DropTable(ctx, t.rows, schema.Row)
+	return s.plane().DropTable(ctx, t.rows, schema.Row)
 }
 
 // listed returns the names of the keyspace's Tagma tables, and of some whose creation has failed.
-func (s *Store) listed(ctx context.Context) (names []string, _ error) {
-	all := kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, KeysOnly: true}
-	err := s.client.Keyspace(s.keyspace+catalog.IndexSuffix).Pages(ctx, all, func(page kv.RangeReply, _ int64) error {
-		for _, pair := range page.KVs {
-			names = append(names, string(pair.Key))
-		}
-		return nil
-	})
+func (s *Store) listed(ctx context.Context) ([]string, error) {
+	names, twice, err := s.plane().ListedTables(ctx)
+	for _, name := range twice { // a gateway of v0.7 has raced with the table's creator, and may now be unable to list tables
+		_ = s.plane().CorrectIndex(ctx, name) // a key that may not write leaves it to others
+	}
 	return names, err
 }
+
+func (s *Store) plane() plumbing.ControlPlane { return plumbing.ControlPlane{Client: s.client} }
 
 // tablesAtOnce is how many tables List reads concurrently.
 const tablesAtOnce = 32

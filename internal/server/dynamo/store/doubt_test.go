@@ -63,7 +63,7 @@ func (d *doubt) must(err error) {
 }
 
 func (d *doubt) create(shards int) {
-	_, err := d.healthy.client.CreateTable(d.Context(), "items", client.TableOptions{TableLayout: client.TableLayout{Shards: shards, RouteSeparator: schema.Separator}})
+	_, err := d.healthy.plane().CreateOrderedTable(d.Context(), "items", shards)
 	d.must(err)
 	d.must(d.healthy.Create(d.Context(), definition()))
 	d.table, err = d.healthy.open(d.Context(), "items")

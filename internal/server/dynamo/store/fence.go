@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -34,19 +35,28 @@ func (h *handle) fenceFor(row []byte) *fence {
 	if known != nil && h.rows.ShardOf(known.key) == shard {
 		return known
 	}
-	n := 0
-	for n < maxFenceSearch && h.rows.ShardOf(schema.Fence(n)) != shard {
-		n++
-	}
+	key := h.fenceKey(row, shard)
 	h.fences.mu.Lock()
 	defer h.fences.mu.Unlock()
 	if h.fences.byShard == nil {
 		h.fences.byShard = map[int]*fence{}
 	}
 	if h.fences.byShard[shard] == known {
-		h.fences.byShard[shard] = &fence{schema.Fence(n), make(chan struct{}, 1)}
+		h.fences.byShard[shard] = &fence{key, make(chan struct{}, 1)}
 	}
 	return h.fences.byShard[shard]
+}
+
+// fenceKey chooses the fence for a row and its shard. All gateways choose the same.
+func (h *handle) fenceKey(row []byte, shard int) []byte {
+	if first, ordered := (plumbing.ControlPlane{}).FirstNumber(h.rows, row); ordered {
+		return schema.FenceAt(first)
+	}
+	n := 0
+	for n < maxFenceSearch && h.rows.ShardOf(schema.Fence(n)) != shard {
+		n++
+	}
+	return schema.Fence(n)
 }
 
 // clearFences deletes the fences of all shards. It is harmless at any time.

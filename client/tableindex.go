@@ -1,0 +1,101 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/tagma-db/tagma/internal/base/catalog"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// The index of a keyspace's tables has a key for each, which depends on the table's format (catalog.IndexKey). A creator
+// writes it before the descriptor, so one that fails or loses a race leaves a key for no table, or a second key.
+
+func (c *Client) tableIndex() *Client { return c.Keyspace(string(c.conn.Name) + catalog.IndexSuffix) }
+
+// Tables lists the names of the keyspace's tables in ascending order.
+func (c *Client) Tables(ctx context.Context) (names []string, err error) {
+	listed, _, err := ControlPlane{c}.ListedTables(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range listed {
+		switch _, err := c.Table(ctx, name); {
+		case err == nil || needsUser(err) || errors.Is(err, ErrDenied):
+			names = append(names, name)
+		case !errors.Is(err, ErrNoTable) && !errors.Is(err, ErrTableArgument):
+			return names, err
+		}
+	}
+	return names, nil
+}
+
+// ListedTables returns the names in the index in ascending order, whether their tables exist or not, and those of them that have two keys.
+func (p ControlPlane) ListedTables(ctx context.Context) (names, twice []string, err error) {
+	err = p.Client.tableIndex().Pages(ctx, kv.Range{Interval: allKeys, KeysOnly: true}, func(page kv.RangeReply, _ int64) error {
+		for _, pair := range page.KVs {
+			names = append(names, catalog.NameOf(pair.Key))
+		}
+		return nil
+	})
+	slices.Sort(names)
+	for i := 1; i < len(names); i++ {
+		if names[i] == names[i-1] {
+			twice = append(twice, names[i])
+		}
+	}
+	return slices.Compact(names), twice, err
+}
+
+// CorrectIndex lists a table under the key for its format, and under no other.
+// If the client may not read the table's descriptor, it only makes sure that the table has some key.
+func (p ControlPlane) CorrectIndex(ctx context.Context, name string) error {
+	index := p.Client.tableIndex()
+	entries, err := indexEntries(ctx, index, name) // before the descriptor, so that they are not those of a later table
+	if err != nil {
+		return err
+	}
+	t, err := p.Client.Table(ctx, name)
+	hidden := needsUser(err) || errors.Is(err, ErrDenied)
+	if hidden && len(entries) > 0 {
+		return nil
+	}
+	if err != nil && !hidden {
+		return err
+	}
+	key := catalog.IndexKey(name, !hidden && t.layout.ordered())
+	others := slices.DeleteFunc(slices.Clone(entries), func(entry kv.KV) bool { return bytes.Equal(entry.Key, key) })
+	if len(others) == len(entries) {
+		if _, _, err := index.Put(ctx, kv.Put{Key: key}); err != nil {
+			return err
+		}
+	}
+	for _, entry := range others {
+		if err := deleteEntry(ctx, index, entry); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// indexEntries reads the keys that list a table.
+func indexEntries(ctx context.Context, index *Client, name string) (entries []kv.KV, _ error) {
+	for _, ordered := range []bool{false, true} {
+		entry, found, err := index.Get(ctx, catalog.IndexKey(name, ordered))
+		if err != nil {
+			return nil, err
+		}
+		if found {
+			entries = append(entries, entry)
+		}
+	}
+	return entries, nil
+}
+
+// deleteEntry deletes a key of the index, unless it was written since it was read.
+func deleteEntry(ctx context.Context, index *Client, entry kv.KV) error {
+	_, _, err := index.Txn(ctx, kv.Txn{Compares: []kv.Compare{kv.ModIs(entry.Key, entry.Mod)}, Then: []kv.Op{kv.DeleteRange{Interval: kv.Key(entry.Key)}}})
+	return err
+}
