@@ -35,6 +35,8 @@ func (k AccessKey) Request(t T, url, operation, body string) *http.Request {
 
 // DynamoDB is a client of one gateway's DynamoDB API. Unlike an SDK, it never repeats a request.
 type DynamoDB struct {
+	Process *Process // the gateway
+
 	t   T
 	url string
 	key AccessKey
@@ -45,8 +47,8 @@ func (c CLI) DynamoDBGateway(dir string, flags ...string) DynamoDB {
 	c.t.Helper()
 	d := DynamoDB{t: c.t}
 	check(c.t, json.Unmarshal([]byte(c.Output("client", "credentials", "--dir", dir, "-w", "json")), &d.key))
-	p := c.Start(append([]string{"gateway", "--dir", dir, "--listen", "none", "--dynamodb-listen", "127.0.0.1:0"}, flags...)...)
-	address, _, _ := strings.Cut(p.Stderr.Find(" at "), ";")
+	d.Process = c.Start(append([]string{"gateway", "--dir", dir, "--listen", "none", "--dynamodb-listen", "127.0.0.1:0"}, flags...)...)
+	address, _, _ := strings.Cut(d.Process.Stderr.Find(" at "), ";")
 	d.url = "http://" + address
 	return d
 }
