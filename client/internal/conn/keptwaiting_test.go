@@ -65,12 +65,8 @@ func TestSilentMemberCountsAsBusyForLessThanTheDefaultTimeout(t *testing.T) {
 	})
 }
 
-func TestClientThatIsServedDoesNotWait(t *testing.T) {
-	g := testGenesis(4)
-	cfg, err := g.Config()
-	if err != nil {
-		t.Fatal(err)
-	}
+func connectedLink(t *testing.T) *transport.Link {
+	t.Helper()
 	id, err := transport.NewIdentity(testKey(0))
 	if err != nil {
 		t.Fatal(err)
@@ -79,11 +75,48 @@ func TestClientThatIsServedDoesNotWait(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = server.Close() }()
+	t.Cleanup(func() { _ = server.Close() })
 	up := make(chan struct{}, 1)
 	link := transport.Dial(transport.DialOptions{Address: server.Addr().String(), Want: id.Key(), Identity: id, Inbox: transport.NewInbox(0), Up: func(*transport.Link) { tell(up) }})
-	defer link.Close()
+	t.Cleanup(link.Close)
 	<-up
+	return link
+}
+
+func TestNewcomerWithAQuorumWaitsOnlyIfItLacksCPUTime(t *testing.T) {
+	cfg, err := testGenesis(4).Config()
+	if err != nil {
+		t.Fatal(err)
+	}
+	up := &Peer{Link: connectedLink(t)}
+	synctest.Test(t, func(t *testing.T) {
+		last := &Peer{Link: new(transport.Link), dialed: sshagent.Now(), stalls: &stalls{past: time.Second}, stalled: time.Second}
+		m := &Members{Config: cfg, Peers: []*Peer{up, up, up, last}}
+		expect := func(when string, want bool) {
+			t.Helper()
+			if _, settled := m.connected(); settled != want {
+				t.Errorf("%s, settled is %t", when, settled)
+			}
+		}
+		expect("without a stall since the dial", true)
+		<-time.After(time.Second)
+		last.stalls.past += time.Second
+		expect("after a stall", false)
+		m.serving.Store(true)
+		expect("for a client that is served", true)
+		m.serving.Store(false)
+		<-time.After(2 * settleTime)
+		expect("once the link is overdue", true)
+	})
+}
+
+func TestClientThatIsServedDoesNotWait(t *testing.T) {
+	g := testGenesis(4)
+	cfg, err := g.Config()
+	if err != nil {
+		t.Fatal(err)
+	}
+	link := connectedLink(t)
 	m := &Members{Config: cfg, Peers: []*Peer{{Link: link}}}
 	for range 3 {
 		p := &Peer{Link: new(transport.Link)}

@@ -94,6 +94,9 @@ func (s *Keyspace) resolve() *Members {
 // It goes on once it has a quorum, and until then waits for the links that are likely to follow at once. A newcomer also waits
 // while f+1 members, so at least one correct one, say that they are busy: to go around them through other nodes would cost
 // them more than to admit it. A client that they are serving already may have leases to keep, and waits only briefly.
+//
+// A newcomer that lacks CPU time waits even with a quorum, because it has probably not read the other handshakes yet.
+// The members that its first requests missed would have to fetch them from their peers.
 func (m *Members) connected() (count int, settled bool) {
 	settled = !slices.ContainsFunc(m.Peers, (*Peer).connecting)
 	waiting := 0
@@ -109,7 +112,7 @@ func (m *Members) connected() (count int, settled bool) {
 	}
 	size, serving := m.Config.Size(), m.serving.Load()
 	if count >= size.Quorum() {
-		return count, true
+		return count, serving || !slices.ContainsFunc(m.Peers, (*Peer).heldUpHere)
 	}
 	return count, settled && (waiting < size.Weak() || serving)
 }

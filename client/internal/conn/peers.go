@@ -72,6 +72,9 @@ func (p *Peer) onFirstAttempt() bool { return !p.Connected() && p.failure.Load()
 // connecting reports whether the first attempt is likely to succeed or fail soon.
 func (p *Peer) connecting() bool { return p.onFirstAttempt() && p.age() <= settleTime }
 
+// heldUpHere reports whether the link is connecting, and this process has stalled since it was dialed.
+func (p *Peer) heldUpHere() bool { return p.connecting() && p.stalls.total() > p.stalled }
+
 // keptWaiting reports whether the node runs, and has yet to find the time or the room for this link.
 func (p *Peer) keptWaiting() bool {
 	switch p.failed().kind {
