@@ -237,7 +237,7 @@ func RecoverGroup(ctx context.Context, m machine.Machine, o client.Options, r Gr
 // certify is left out, so that a faulty one cannot lie in it.
 // It can replay only the key-value machine's log; WriteBackup takes any machine.
 func Backup(dir, to string) (*Salvaged, error) {
-	return backups.Fill(recovery.StoppedNode(nil, dir), to)
+	return backups.Fill(context.Background(), recovery.StoppedNode(nil, dir), to)
 }
 
 // OpenBackup verifies a backup, all of it, and changes nothing there: it works on a copy in

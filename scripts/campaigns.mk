@@ -169,6 +169,9 @@ backup-offsite: bin/fields.jsonl ## encrypted backups of 200,000 real records in
 backup-traffic: ## bytes that an incremental backup fetches after 1% of 1 GB has changed (needs 8 GB of disk and of memory; ARGS: -megabytes 1000)
 	TIER=long $(GO) test -count=1 -timeout 1h -v -run TestIncrementalBackupTraffic ./node/internal/backup -megabytes 1000 $(ARGS)
 
+backup-jobs: ## memory and temporary space of backup, verify and restore with 1, 4 and 8 jobs (needs 15 GB of disk; ARGS: -job-megabytes 200)
+	TIER=long $(GO) test -count=1 -timeout 1h -v -run TestJobsStayWithinTheirLimits ./cmd/tagma/recoverytest $(ARGS)
+
 bench-backup: ## time and memory of encrypted backups to SeaweedFS and plain local ones (needs the same, and 12 GB of disk; ARGS: -small 200 -large 2000 -rounds 3)
 	$(SEAWEEDFS_TEST) -run TestOffsiteCosts $(ARGS)
 

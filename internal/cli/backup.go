@@ -78,6 +78,7 @@ of one group. That needs the program which runs the node.`,
 	cmd.Flags().BoolVar(&options.AllowPartialTransactions, "allow-partial-transactions", false, "hold no transaction across keyspaces back, although the backup may then have half of one")
 	cmd.Flags().StringArrayVar(&options.EncryptTo, "encrypt-to", nil, "encrypt the backup to this age public key, the `recipient`; may be repeated")
 	cmd.Flags().StringVar(&options.CacheDir, "cache-dir", "", "`directory` with the keys and hashes of a series' last backup (default: ~/.cache/tagma)")
+	addJobsFlag(cmd)
 	cmd.AddCommand(a.backupListCmd(), a.backupPruneCmd())
 	return cmd
 }
@@ -235,6 +236,7 @@ tagma restore takes with --keyspace and --table.`,
 	cmd.Flags().String("anchor", "", backupAnchorUsage)
 	cmd.Flags().BoolVar(&list, "list", false, "also list the keyspaces and tables in the backup")
 	backupIdentityFlag(cmd, &identities)
+	addJobsFlag(cmd)
 	return cmd
 }
 

@@ -38,7 +38,7 @@ var flagRules = []flagRule{
 	{commands: "restore", flags: "via trust-age timeout", when: restoresCluster, reason: "on a backup that is restored offline, into a new cluster"},
 	{commands: "restore", flags: "as yes cancel keep-access no-ttl dry-run save", when: restoresCluster, reason: "on a backup that is restored whole, into a new cluster", instead: "add --keyspace or --table, or leave it out"},
 	{commands: "restore", flags: "node organisation eligible ineligible pardon rehearsal no-spare-keys accept-operators part bump-revision bump-to mark-compacted", when: restoresKeyspace, reason: "with --keyspace or --table, which restore into the running cluster", instead: "leave it out"},
-	{commands: "restore", flags: "table as yes cancel keep-access no-ttl dry-run save anchor identity", when: namesFile, reason: "on a snapshot file, which is restored into an empty keyspace", instead: "leave it out, or name a directory that `tagma backup` wrote"},
+	{commands: "restore", flags: "table as yes cancel keep-access no-ttl dry-run save anchor identity jobs", when: namesFile, reason: "on a snapshot file, which is restored into an empty keyspace", instead: "leave it out, or name a directory that `tagma backup` wrote"},
 	{commands: "restore", flags: "node organisation eligible ineligible pardon rehearsal no-spare-keys accept-operators propose part proposal", when: namesFile, reason: "on a snapshot file, which is restored into the running cluster at once",
 		instead: "leave it out, or name a directory that `tagma backup` wrote"},
 	{commands: "restore", flags: "operator", when: namesFile, reason: "on a snapshot file, which is restored with the client key"},

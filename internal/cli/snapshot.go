@@ -127,6 +127,7 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 	cmd.Flags().StringArrayVar(&r.Members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node, for a backup; repeat for each (default: the old addresses)")
 	cmd.Flags().String("anchor", "", backupAnchorUsage)
 	backupIdentityFlag(cmd, &part.Identities)
+	addJobsFlag(cmd)
 	keyspaceRestoreFlags(cmd, &part)
 	dryRun.register(cmd)
 	r.ApprovalFlags(cmd)

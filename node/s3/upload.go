@@ -17,7 +17,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/node/internal/remote"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/node/internal/series"
 )
 
@@ -144,7 +144,7 @@ func (b *bucket) upload(name string, content *io.SectionReader) error {
 func (b *bucket) uploadChunks(name, id string, content *io.SectionReader) error {
 	key, step := b.prefix+name, max(chunkBytes, content.Size()/maxChunks+1)
 	chunks := make([]minio.CompletePart, (content.Size()+step-1)/step)
-	err := remote.Limited(context.WithoutCancel(b.ctx), parallelRequests, len(chunks), func(_ context.Context, i int) error {
+	err := jobs.Limited(context.WithoutCancel(b.ctx), parallelRequests, len(chunks), func(_ context.Context, i int) error {
 		chunk := io.NewSectionReader(content, int64(i)*step, min(step, content.Size()-int64(i)*step))
 		sum, err := contentMD5(rewound(chunk))
 		if err != nil {

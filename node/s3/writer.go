@@ -16,7 +16,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/tagma-db/tagma/internal/base/asowner"
-	"github.com/tagma-db/tagma/node/internal/remote"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/node/internal/series"
 )
 
@@ -156,7 +156,7 @@ func (w *writer) objectsOf(batch []string) (objects []string) {
 
 // each leaves cancellation to the requests, which explain it.
 func (b *bucket) each(names []string, do func(string) error) error {
-	return remote.Limited(context.WithoutCancel(b.ctx), parallelRequests, len(names), func(_ context.Context, i int) error { return do(names[i]) })
+	return jobs.Limited(context.WithoutCancel(b.ctx), parallelRequests, len(names), func(_ context.Context, i int) error { return do(names[i]) })
 }
 
 func (b *bucket) remove(ctx context.Context, name string) error {

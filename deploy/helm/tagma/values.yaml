@@ -143,6 +143,7 @@ backup:
   storage:
     size: 100Gi
     className: ""
+  # The memory limit decides on how many groups a backup works at once: 2Gi allows five. `tagma plan` says what more need.
   resources:
     requests: {cpu: 500m, memory: 1Gi}
     limits: {memory: 2Gi}

@@ -24,7 +24,7 @@ type proof interface {
 
 func (r Reader) readProof(dir string, g *client.Genesis) (proof, error) {
 	if _, err := os.Stat(filepath.Join(dir, fileManifest)); err == nil {
-		return readManifest(dir, r.FewCopies)
+		return r.readManifest(dir)
 	}
 	return readCertificate(dir, g)
 }
@@ -38,6 +38,8 @@ type Reader struct {
 	// FewCopies is for a caller that needs few of the groups, and gets them only through Store.Open. The working
 	// copies of all but the first keptGroups are then dropped as soon as they are verified.
 	FewCopies bool
+	// Needs, unless it is nil, names keyspaces whose groups FewCopies keeps too. It is called concurrently.
+	Needs func(keyspace string) bool
 }
 
 // Open is Reader.Open without an anchor.
@@ -101,7 +103,7 @@ func (r Reader) loadDir(ctx context.Context, dir, work string) (*workcopy.State,
 	}
 	s, err := p.load(ctx, g, check, dir, work)
 	if err == nil {
-		err = checkFiles(dir)
+		err = checkFiles(ctx, dir)
 	}
 	if err == nil && r.Machine != nil {
 		err = check.Refusal()
@@ -116,9 +118,7 @@ func Write(ctx context.Context, from workcopy.Source, to string, encryptTo []str
 		return writeArchive(ctx, from, to, encryptTo)
 	}
 	err = scratch.CreateDir(to, func(work string) (err error) {
-		if result, err = Fill(from, work); err == nil && ctx.Err() != nil {
-			return errInterrupted(ctx)
-		}
+		result, err = Fill(ctx, from, work)
 		return err
 	})
 	if err != nil {
@@ -129,10 +129,14 @@ func Write(ctx context.Context, from workcopy.Source, to string, encryptTo []str
 
 // Fill writes a backup into an empty directory; the working copies become its stores.
 // The source must be one that yields a proof, which Survivors is not.
-func Fill(from workcopy.Source, dir string) (*workcopy.Salvaged, error) {
+func Fill(ctx context.Context, from workcopy.Source, dir string) (*workcopy.Salvaged, error) {
 	s, err := fillProven(from, dir)
-	if err == nil {
-		err = writeChecksums(dir)
+	if err != nil {
+		return nil, err
+	}
+	err = writeChecksums(ctx, dir)
+	if ctx.Err() != nil {
+		return nil, errInterrupted(ctx)
 	}
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/input"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/node/internal/datadir"
@@ -33,43 +35,48 @@ const (
 // checksums returns the content of that file. It leaves out the genesis, which the certificates
 // cover, and the machine's name, which operators may edit. Copying tools may drop empty files
 // and add hidden ones, so those do not count either.
-func checksums(dir string) (string, error) {
-	var text strings.Builder
+func checksums(ctx context.Context, dir string) (string, error) {
+	var names []string
 	for _, top := range []string{files.EpochsFile, fileStable, fileManifest, filePartial, datadir.RowsDir, filepath.Dir(datadir.GroupDir("", 1))} {
 		if !files.Exists(dir, top) {
 			continue
 		}
 		err := fs.WalkDir(os.DirFS(dir), top, func(name string, entry fs.DirEntry, err error) error {
-			if err != nil || entry.IsDir() || strings.HasPrefix(entry.Name(), ".") {
-				return err
+			if err == nil && !entry.IsDir() && !strings.HasPrefix(entry.Name(), ".") {
+				names = append(names, name)
 			}
-			return addChecksum(&text, dir, name)
+			return err
 		})
 		if err != nil {
 			return "", err
 		}
 	}
-	return text.String(), nil
+	lines := make([]string, len(names))
+	err := jobs.Each(ctx, jobs.Checksum, len(names), func(_ context.Context, i int) (err error) {
+		lines[i], err = checksumOf(dir, names[i])
+		return err
+	})
+	return strings.Join(lines, ""), err
 }
 
-func addChecksum(text *strings.Builder, dir, name string) error {
+// checksumOf returns the line of a file, or nothing if that does not count.
+func checksumOf(dir, name string) (string, error) {
 	path := filepath.Join(dir, name)
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
-		return err
+		return "", err
 	}
 	f, err := asowner.Open(path)
 	if err != nil {
-		return err
+		return "", err
 	}
 	sum := sha256.New()
 	_, err = io.CopyN(sum, f, info.Size())
-	fmt.Fprintf(text, "%x  %s\n", sum.Sum(nil), name)
-	return errors.Join(err, f.Close())
+	return fmt.Sprintf("%x  %s\n", sum.Sum(nil), name), errors.Join(err, f.Close())
 }
 
-func writeChecksums(dir string) error {
-	text, err := checksums(dir)
+func writeChecksums(ctx context.Context, dir string) error {
+	text, err := checksums(ctx, dir)
 	if err != nil {
 		return err
 	}
@@ -77,7 +84,7 @@ func writeChecksums(dir string) error {
 }
 
 // checkFiles checks the bytes of a backup that no certificate covers.
-func checkFiles(dir string) error {
+func checkFiles(ctx context.Context, dir string) error {
 	if id, err := machineid.Read(dir); err != nil {
 		return err
 	} else if id.Kind == "" && files.Exists(dir, machineid.File) {
@@ -89,7 +96,7 @@ func checkFiles(dir string) error {
 	} else if err != nil {
 		return err
 	}
-	have, err := checksums(dir)
+	have, err := checksums(ctx, dir)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/node/internal/remote"
@@ -69,7 +70,7 @@ func (k *cut) take(ctx context.Context, pin func() error, download func() ([]pbf
 	if err = cmp.Or(err, unproven); err != nil {
 		return err
 	}
-	return remote.Limited(ctx, parallelAsks, len(slots), func(ctx context.Context, i int) error { return k.covers(ctx, i, slots[i]) })
+	return jobs.Limited(ctx, parallelAsks, len(slots), func(ctx context.Context, i int) error { return k.covers(ctx, i, slots[i]) })
 }
 
 // holding reports whether the groups refuse transactions.
@@ -78,7 +79,7 @@ func (k *cut) holding() bool { return k.stop != nil }
 // askAll releases the hold of every group, if there is one.
 func (k *cut) askAll(ctx context.Context) ([]control.Held, error) {
 	all := make([]control.Held, len(k.groups))
-	return all, remote.Limited(ctx, parallelAsks, len(all), func(ctx context.Context, i int) (err error) {
+	return all, jobs.Limited(ctx, parallelAsks, len(all), func(ctx context.Context, i int) (err error) {
 		all[i], err = k.ask(ctx, k.groups[i].ID, &control.HoldParts{Token: k.token})
 		return err
 	})

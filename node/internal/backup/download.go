@@ -37,6 +37,7 @@ type download struct {
 	cluster         *runningCluster
 	directory       *directory.Snapshot
 	group           *directory.Group
+	sharing         int                   // groups that may share a member's copy rate, if all jobs fetch from it
 	least           pbft.Seq              // the oldest checkpoint that will do
 	pinned          directory.Certificate // of that checkpoint, if the members keep it
 	began, advanced time.Time
@@ -132,13 +133,13 @@ func (d *download) copyEpoch(ctx context.Context, dir string) (held directory.Ce
 // the tree of a previous backup or pass shows no progress either.
 func (d *download) patience() time.Duration {
 	const perSeededRow = 10 * time.Microsecond
-	return d.cluster.Timeout + time.Duration(d.cluster.seed(d.group.ID, 0))*perSeededRow + time.Duration(d.directory.Policy.CopyTime(copyingGroups*wire.MaxFrame))*time.Millisecond
+	return d.cluster.Timeout + time.Duration(d.cluster.seed(d.group.ID, 0))*perSeededRow + time.Duration(d.directory.Policy.CopyTime(int64(d.sharing)*wire.MaxFrame))*time.Millisecond
 }
 
 // receive polls the members, and handles what arrives within a tick. learner may be nil.
 func (d *download) receive(ctx context.Context, learner *host.Learner) error {
 	if limit := d.patience(); time.Since(d.advanced) > limit {
-		return advice.Refuse("see `tagma status`, or raise --timeout", "group %d has sent nothing of its state for %v", d.group.ID, limit)
+		return advice.Refuse("see `tagma status`, or raise --timeout; on a slow link, also lower --jobs", "group %d has sent nothing of its state for %v", d.group.ID, limit)
 	}
 	poll := backupPoll
 	if learner != nil && learner.Fetching() {

@@ -80,7 +80,7 @@ func TestReaderKeepsFewCopies(t *testing.T) {
 	}
 	for _, location := range []string{series, full} {
 		s := must(backup.Reader{FewCopies: true}.Open(t.Context(), location)(t.TempDir()))
-		if listed := must(s.Contents()).Datasets; len(listed) != groups || countCopies(s) != kept {
+		if listed := must(s.Contents(t.Context())).Datasets; len(listed) != groups || countCopies(s) != kept {
 			t.Errorf("%s: %d copies are kept, and the contents are %v", location, countCopies(s), listed)
 		}
 		x := s.Part(kept).Store

@@ -16,12 +16,12 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/node/internal/series"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
@@ -207,7 +207,7 @@ func (x *increment) fetchAndCommit(ctx context.Context, work string) error {
 	if index.Genesis, err = x.series.Put(s.Genesis.Encode()); err != nil {
 		return explainFull(err, x.series.String())
 	}
-	err = remote.InParallel(ctx, len(s.Parts), func(ctx context.Context, i int) (err error) {
+	err = jobs.Each(ctx, jobs.Extend, len(s.Parts), func(ctx context.Context, i int) (err error) {
 		p := s.Parts[i]
 		index.Chains[i] = series.Chain{Group: p.Group, Seq: uint64(p.State.Seq), Root: p.State.Root, Record: m.groups[i].Certificate.Record}
 		index.Chains[i].Layers, err = x.extend(ctx, p)
@@ -236,7 +236,7 @@ func (x *increment) fetchAndCommit(ctx context.Context, work string) error {
 // only what has changed. A group whose files or cache are damaged starts empty, and is copied in full.
 func (x *increment) seed(ctx context.Context, work string) error {
 	seeds := make([]seeded, len(x.previous))
-	err := remote.InParallel(ctx, len(x.previous), func(ctx context.Context, i int) error {
+	err := jobs.Each(ctx, jobs.Seed, len(x.previous), func(ctx context.Context, i int) error {
 		dir := datadir.GroupDir(work, x.previous[i].Group)
 		s := x.seedGroup(ctx, &x.previous[i], dir)
 		seeds[i] = s

@@ -11,10 +11,10 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/series"
 	"github.com/tagma-db/tagma/storage"
 )
@@ -57,21 +57,21 @@ func TestDamageInThePreviousBackupCostsOnlyItsGroup(t *testing.T) {
 	} {
 		for group := range 2 {
 			t.Run(fmt.Sprint(name, " of group ", group), func(t *testing.T) {
-				w, chains := emptyBackup(t, remote.ParallelGroups+1)
+				w, chains := emptyBackup(t, jobs.Few+1)
 				damage(&chains[group])
-				chains[group], chains[remote.ParallelGroups] = chains[remote.ParallelGroups], chains[group] // the last starts when another is complete
+				chains[group], chains[jobs.Few] = chains[jobs.Few], chains[group] // the last starts when another is complete
 				scrub, err := w.Scrub(t.Context())
 				if err != nil {
 					t.Fatal(err)
 				}
 				x, work := &increment{cluster: &runningCluster{}, series: w, scrub: scrub, previous: chains}, t.TempDir()
-				if err := x.seed(t.Context(), work); err != nil || len(scrub.Damage()) != 1 {
+				if err := x.seed(jobs.With(t.Context(), jobs.Few), work); err != nil || len(scrub.Damage()) != 1 {
 					t.Fatalf("error: %v; damage: %v", err, scrub.Damage())
 				}
 				for i, c := range chains {
 					_, err := os.Stat(filepath.Join(datadir.GroupDir(work, c.Group), datadir.RowsDir))
 					reused := slices.ContainsFunc(x.previous, func(p series.Chain) bool { return p.Group == c.Group })
-					if intact := i < remote.ParallelGroups; reused != intact || errors.Is(err, fs.ErrNotExist) == intact {
+					if intact := i < jobs.Few; reused != intact || errors.Is(err, fs.ErrNotExist) == intact {
 						t.Errorf("group %d: intact: %t; its layers are reused: %t; its store: %v", c.Group, intact, reused, err)
 					}
 				}

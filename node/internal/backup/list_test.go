@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
@@ -24,7 +25,10 @@ func TestPruneBesideACheckIsNoDamage(t *testing.T) {
 		if !pruned {
 			doomed = doomed[1:]
 		}
+		var mu sync.Mutex // several files are checked at once
 		disk := errorfs.Wrap(storage.Disk(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+			mu.Lock()
+			defer mu.Unlock()
 			for ; strings.HasSuffix(filepath.Dir(op.Path), "parts") && len(doomed) > 0; doomed = doomed[1:] {
 				if err := os.RemoveAll(doomed[0]); err != nil {
 					t.Error(err)
@@ -32,7 +36,7 @@ func TestPruneBesideACheckIsNoDamage(t *testing.T) {
 			}
 			return nil
 		}))
-		list, err := listSeries(series.InDir(disk, w.String()), true, nil)
+		list, err := listSeries(t.Context(), series.InDir(disk, w.String()), true, nil)
 		if damaged := len(list) > 0 && list[0].Damage != nil; err != nil || len(doomed) > 0 || damaged == pruned {
 			t.Errorf("with the backup pruned: %t, got %+v, %v", pruned, list, err)
 		}

@@ -12,7 +12,7 @@ func TestAManifestRemembersPartialTransactions(t *testing.T) {
 		if err := (&manifest{partial: partial}).Write(dir, &datadir.MachineCheck{}); err != nil {
 			t.Fatal(err)
 		}
-		m, err := readManifest(dir, false)
+		m, err := (Reader{}).readManifest(dir)
 		if err != nil {
 			t.Fatal(err)
 		}

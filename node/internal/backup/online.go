@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
@@ -78,7 +79,7 @@ func (b Options) Full(ctx context.Context, o client.Options, to string) (s *work
 
 // verifyRows shows that the passes of a download have left no row of another checkpoint, and missed none.
 func verifyRows(ctx context.Context, s *workcopy.State) error {
-	return remote.InParallel(ctx, len(s.Parts), func(_ context.Context, i int) error {
+	return jobs.Each(ctx, jobs.Compare, len(s.Parts), func(_ context.Context, i int) error {
 		p := s.Parts[i]
 		return groupStore{dir: p.Store.Dir, group: p.Group}.with(func(e *engine.Engine) error {
 			if err := e.VerifyRows(nil); err != nil {
@@ -270,7 +271,7 @@ func (c *runningCluster) copyGroups(ctx context.Context, s *directory.Snapshot, 
 	groups := savedGroups(s)
 	m, slots := make(directory.Manifest, len(groups)), make([]pbft.Seq, len(groups))
 	c.progress.Groups, c.progress.Copied = len(groups), 0
-	return &manifest{groups: m, slots: slots, partial: c.partial}, remote.InParallel(ctx, len(groups), func(ctx context.Context, i int) (err error) {
+	return &manifest{groups: m, slots: slots, partial: c.partial}, jobs.Each(ctx, jobs.Download, len(groups), func(ctx context.Context, i int) (err error) {
 		g := groups[i]
 		if m[i], slots[i], err = c.copyGroup(ctx, g.ID, datadir.GroupDir(dir, g.ID), pinned.take(g.ID)); err != nil {
 			return err
@@ -290,7 +291,7 @@ func (c *runningCluster) copyGroup(ctx context.Context, id uint64, dir string, p
 	if err != nil {
 		return saved, 0, err
 	}
-	d := &download{cluster: c, directory: s, group: s.Group(id), began: time.Now(), advanced: time.Now()}
+	d := &download{cluster: c, directory: s, group: s.Group(id), sharing: max(copyingGroups, min(jobs.Count(ctx), len(s.Groups))), began: time.Now(), advanced: time.Now()}
 	if d.group == nil {
 		return saved, 0, errMoving
 	}

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
-	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/transport"
@@ -51,7 +51,7 @@ func (p *pin) kept() bool { return p.keepers.Len() >= p.cfg.Size().Quorum() }
 // pinCheckpoints has each group take a checkpoint, and starts to pin it. The caller closes the result.
 func (c *runningCluster) pinCheckpoints(ctx context.Context, s *directory.Snapshot, groups []*directory.Group) (*pins, error) {
 	least := make([]pbft.Seq, len(groups))
-	if err := remote.Limited(ctx, parallelAsks, len(groups), func(ctx context.Context, i int) (err error) {
+	if err := jobs.Limited(ctx, parallelAsks, len(groups), func(ctx context.Context, i int) (err error) {
 		least[i], err = c.checkpoint(ctx, groups[i].ID, directory.MaxHold)
 		return err
 	}); err != nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/node/internal/datadir"
@@ -22,7 +23,7 @@ func Present(ctx context.Context, cluster *remote.Cluster, s *directory.Snapshot
 	}
 	c := &runningCluster{Cluster: cluster, seeded: map[uint64]int{}}
 	state := &workcopy.State{Genesis: c.Conn.Genesis(), Parts: make([]workcopy.Part, len(groups))}
-	return state, remote.InParallel(ctx, len(groups), func(ctx context.Context, i int) error {
+	return state, jobs.Each(ctx, jobs.Download, len(groups), func(ctx context.Context, i int) error {
 		g, dir := groups[i], datadir.GroupDir(work, groups[i].ID)
 		least, err := c.checkpointBesideHold(ctx, s, g.ID)
 		if err != nil {

@@ -14,12 +14,10 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/codec"
-	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/server/machineid"
-	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/scratch"
 	"github.com/tagma-db/tagma/node/internal/series"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
@@ -102,8 +100,8 @@ func damaged(path string, err error) error {
 
 // loadChains yields the state of an incremental backup.
 func (r Reader) loadChains(ctx context.Context, s series.Series, index *series.Index, path, work string) (*workcopy.State, error) {
-	proof := &manifest{partial: index.Partial, fewCopies: r.FewCopies}
-	// unpackChain hashes what it writes, but not the rows that an earlier use of work has left.
+	proof := &manifest{partial: index.Partial, fewCopies: r.FewCopies, needs: r.Needs, packed: &packedGroups{s, index, path, work}}
+	// unpack hashes what it writes, but not the rows that an earlier use of work has left.
 	if left, err := os.ReadDir(work); len(left) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist)) {
 		proof.trust = workcopy.Hashed
 	}
@@ -112,11 +110,6 @@ func (r Reader) loadChains(ctx context.Context, s series.Series, index *series.I
 	}
 	if err := unpackRecords(s, index, work); err != nil {
 		return nil, err
-	}
-	var unreadable error // is no fault of the manifest
-	proof.unpack = func(ctx context.Context, groups directory.Manifest) error {
-		unreadable = remote.InParallel(ctx, len(groups), func(ctx context.Context, i int) error { return unpackChain(ctx, s, index, groups[i].Group, work) })
-		return unreadable
 	}
 	g, err := files.ReadGenesis(filepath.Join(work, files.GenesisFile))
 	if err != nil {
@@ -128,15 +121,11 @@ func (r Reader) loadChains(ctx context.Context, s series.Series, index *series.I
 	}
 	check.Dir = path
 	state, err := proof.load(ctx, g, check, work, work)
-	if err != nil {
-		return nil, cmp.Or(unreadable, advice.Wrap(err, workcopy.TakeAnotherBackup, "backup %s is invalid: %v", path, err))
+	if failed, ok := errors.AsType[unpackError](err); ok {
+		return nil, failed.error
 	}
-	unpack := proof.unpack
-	proof.unpack = func(ctx context.Context, groups directory.Manifest) error { // for copies that were dropped
-		if err := unpack(ctx, groups); err != nil {
-			return explainUnreadable(s, index, path, err)
-		}
-		return nil
+	if err != nil {
+		return nil, advice.Wrap(err, workcopy.TakeAnotherBackup, "backup %s is invalid: %v", path, err)
 	}
 	if r.Machine != nil {
 		err = check.Refusal()
@@ -184,18 +173,6 @@ func unpackRecords(s series.Series, index *series.Index, to string) error {
 		return err
 	}
 	return cmp.Or(asowner.MkdirAll(to, 0o700), files.WriteFile(filepath.Join(to, files.GenesisFile), genesis, 0o644), machineid.WriteLabel(to, index.Machine))
-}
-
-// unpackChain writes the store of a group.
-func unpackChain(ctx context.Context, s series.Series, index *series.Index, group uint64, to string) error {
-	at := slices.IndexFunc(index.Chains, func(c series.Chain) bool { return c.Group == group })
-	if at < 0 {
-		return advice.Refuse(workcopy.TakeAnotherBackup, "the backup is invalid: its index lacks group %d", group)
-	}
-	return groupStore{dir: datadir.GroupDir(to, group), group: group}.with(func(e *engine.Engine) error {
-		_, err := s.Load(ctx, &index.Chains[at], e)
-		return err
-	})
 }
 
 // checkParts names every part that is missing or damaged.
@@ -263,10 +240,10 @@ func List(ctx context.Context, dir string, checksums bool, verified ...string) (
 	if err != nil {
 		return nil, err
 	}
-	return listSeries(s, checksums, verified)
+	return listSeries(ctx, s, checksums, verified)
 }
 
-func listSeries(s series.Series, checksums bool, verified []string) (list []Listed, err error) {
+func listSeries(ctx context.Context, s series.Series, checksums bool, verified []string) (list []Listed, err error) {
 	check, err := s.KnownDamage()
 	if series.StoreFailed(err) { // a damaged ledger harms no backup, and the next one reports it
 		return nil, err
@@ -284,19 +261,10 @@ func listSeries(s series.Series, checksums bool, verified []string) (list []List
 	}
 	names, err := s.Names()
 	for _, name := range names {
-		index, err := s.Index(name)
-		if err != nil {
-			list = append(list, Listed{Name: name, Damage: err, Encrypted: s.Encrypted()})
-			continue
+		b, failed := describe(ctx, s, name, check, checked)
+		if failed != nil {
+			return nil, failed
 		}
-		b := Listed{Name: name, Cluster: index.Cluster, Time: index.Time, Groups: index.Groups(), Written: index.Written, PartialTransactions: index.Partial, UnfinishedRestore: index.Incomplete(), Encrypted: s.Encrypted()}
-		b.Damage = eachPart(index.Parts(), func(p series.Part) error {
-			if _, ok := checked[p]; !ok {
-				checked[p] = check(p)
-			}
-			b.Bytes += p.Size
-			return checked[p]
-		})
 		list = append(list, b)
 	}
 	if err == nil {
@@ -321,6 +289,37 @@ func listSeries(s series.Series, checksums bool, verified []string) (list []List
 		return nil, withheld
 	}
 	return list, err
+}
+
+// describe lists one backup. It checks the parts that are not in checked yet, and adds them.
+func describe(ctx context.Context, s series.Series, name string, check func(series.Part) error, checked map[series.Part]error) (Listed, error) {
+	index, err := s.Index(name)
+	if err != nil {
+		return Listed{Name: name, Damage: err, Encrypted: s.Encrypted()}, nil
+	}
+	b := Listed{Name: name, Cluster: index.Cluster, Time: index.Time, Groups: index.Groups(), Written: index.Written, PartialTransactions: index.Partial, UnfinishedRestore: index.Incomplete(), Encrypted: s.Encrypted()}
+	var unchecked []series.Part
+	for _, p := range index.Parts() {
+		b.Bytes += p.Size
+		if _, ok := checked[p]; !ok {
+			checked[p], unchecked = nil, append(unchecked, p)
+		}
+	}
+	results := make([]error, len(unchecked))
+	err = jobs.Each(ctx, jobs.Checksum, len(unchecked), func(_ context.Context, i int) error {
+		if results[i] = check(unchecked[i]); series.StoreFailed(results[i]) {
+			return results[i]
+		}
+		return nil
+	})
+	if ctx.Err() != nil {
+		return b, series.Interrupted(ctx, s.String())
+	}
+	for i, p := range unchecked {
+		checked[p] = results[i]
+	}
+	b.Damage = eachPart(index.Parts(), func(p series.Part) error { return checked[p] })
+	return b, err
 }
 
 // withoutPruned drops the backups that a prune has deleted while they were checked. A reader takes no lock.

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -18,21 +19,21 @@ func (s firstState) keepsLogins() bool {
 }
 
 // endLogins ends all logins, unless the state keeps them.
-func (s firstState) endLogins() error {
+func (s firstState) endLogins(ctx context.Context) error {
 	m, hasLogins := s.machine().(salvage.LoginEnder)
 	if s.keepsLogins() || !hasLogins {
 		return nil
 	}
-	return s.edit(func(p host.Plane, _ uint64) error { return p.EditKeyspaces(m.EndLogins) })
+	return s.edit(ctx, func(p host.Plane, _ uint64) error { return p.EditKeyspaces(m.EndLogins) })
 }
 
 // restartLeases lets every lease that the recovery has outlasted start its TTL again.
-func (s firstState) restartLeases() error {
+func (s firstState) restartLeases(ctx context.Context) error {
 	m, hasLeases := s.machine().(salvage.LeaseRestarter)
 	if !hasLeases {
 		return nil
 	}
-	return s.edit(func(p host.Plane, _ uint64) error { return p.EditKeyspaces(m.RestartLeases) })
+	return s.edit(ctx, func(p host.Plane, _ uint64) error { return p.EditKeyspaces(m.RestartLeases) })
 }
 
 // userNotes warns of the rights within keyspaces, of which nothing outside the lost cluster has a record.

@@ -2,12 +2,14 @@ package recovery
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/machine"
@@ -105,19 +107,22 @@ func (s firstState) named() machine.Machine {
 // machine is machineOf for the state.
 func (s firstState) machine() machine.Machine { return machineOf(s.named(), s.Parts[0].Store) }
 
-// edit changes the state of every group.
-func (s firstState) edit(change func(p host.Plane, group uint64) error) (err error) {
-	for i, p := range s.Parts {
-		if s.Parts[i].State, err = p.Store.Edit(func(plane host.Plane) error { return change(plane, p.Group) }); err != nil {
-			return err
-		}
+// edit changes the state of every group, even if ctx ends. A custom machine need not be safe for concurrent use,
+// so its groups change one at a time.
+func (s firstState) edit(ctx context.Context, change func(p host.Plane, group uint64) error) error {
+	if _, standard := s.machine().(kv.Machine); !standard && s.machine() != nil {
+		ctx = jobs.AtMost(ctx, 1)
 	}
-	return nil
+	return jobs.Each(context.WithoutCancel(ctx), jobs.Edit, len(s.Parts), func(_ context.Context, i int) (err error) {
+		p := &s.Parts[i]
+		p.State, err = p.Store.Edit(func(plane host.Plane) error { return change(plane, p.Group) })
+		return err
+	})
 }
 
 // bump changes the state to the one that a new cluster created at a time starts from,
 // and enters what it did in the result.
-func (w *clusterWriter) bump(created time.Time) error {
+func (w *clusterWriter) bump(ctx context.Context, created time.Time) error {
 	s, r := w.state, w.to.Revisions
 	plan, err := r.plan(s.named(), r.Bump(!s.Complete, created), s.Parts[0].Store)
 	if plan.warning != "" {
@@ -126,7 +131,7 @@ func (w *clusterWriter) bump(created time.Time) error {
 	if w.result.Bump = plan.Bump; plan.bumper == nil {
 		return err
 	}
-	return s.edit(func(p host.Plane, group uint64) error {
+	return s.edit(ctx, func(p host.Plane, group uint64) error {
 		b := plan.Bump
 		// A gap covers only later revisions, and watchers of states that differ may have seen other changes at the same ones.
 		b.Compact = b.Compact || slices.ContainsFunc(s.Chosen, func(c workcopy.Choice) bool { return c.Group == group })

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"maps"
 	"os"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/node/internal/datadir"
@@ -23,11 +25,18 @@ type installation struct {
 	founding *directory.Founding
 	lineage  files.Lineage
 	siblings files.Siblings // the directories of clients and operators
+	nodes    []newNode      // that have the genesis, and await their states
+}
+
+// newNode is the directory of a node, and those of its groups that start from a state.
+type newNode struct {
+	dir    string
+	groups []directory.FoundingGroup
 }
 
 // install completes parent and the directories in it, as far as the genesis lists their
 // keys and they belong to no other cluster. It can be repeated after a failure.
-func (w *clusterWriter) install(parent string, g *client.Genesis) error {
+func (w *clusterWriter) install(ctx context.Context, parent string, g *client.Genesis) error {
 	entries, err := os.ReadDir(parent)
 	if err != nil {
 		return err
@@ -46,6 +55,9 @@ func (w *clusterWriter) install(parent string, g *client.Genesis) error {
 		} else if done {
 			w.result.Installed = append(w.result.Installed, name)
 		}
+	}
+	if err := x.giveStates(context.WithoutCancel(ctx)); err != nil { // an installation that has begun is finished
+		return err
 	}
 	w.result.Created, w.result.KeptKeys = g, w.state.keptKeys(g)
 	w.result.FormerAddresses = slices.Sorted(maps.Keys(w.state.lastAt()))
@@ -67,7 +79,7 @@ func (x *installation) complete(dir string) (bool, error) {
 	_, unused := os.Stat(filepath.Join(dir, files.GenesisFile))
 	switch part, id := files.Listed(x.genesis, key.Public().String()); {
 	case id >= 0:
-		return true, x.completeNode(dir, id)
+		return true, x.addNode(dir, id)
 	case part.Role != directory.Unknown && unused != nil:
 		return true, x.writeGenesis(dir)
 	}
@@ -79,8 +91,8 @@ func (x *installation) writeGenesis(dir string) error {
 	return x.siblings.Fill(dir, func() error { return files.WriteFile(filepath.Join(dir, files.GenesisFile), x.genesis.Encode(), 0o644) })
 }
 
-// completeNode gives a node the genesis and the states of its groups. It overwrites no store.
-func (x *installation) completeNode(dir string, id int) error {
+// addNode gives a node the genesis.
+func (x *installation) addNode(dir string, id int) error {
 	if err := datadir.Adopt(dir, x.genesis); err != nil {
 		return err
 	}
@@ -88,17 +100,36 @@ func (x *installation) completeNode(dir string, id int) error {
 		return err
 	}
 	groups := slices.DeleteFunc(slices.Clone(x.founding.Groups), func(g directory.FoundingGroup) bool { return g.Base.Seq == 0 || !slices.Contains(g.Nodes, id) })
-	for _, g := range groups {
-		if err := datadir.WriteSeed(dir, g.ID, g.Base, x.first.Part(g.ID).Store.Path()); err != nil {
+	x.nodes = append(x.nodes, newNode{dir, groups})
+	return nil
+}
+
+// giveStates gives the nodes the states of their groups. It overwrites no store.
+func (x *installation) giveStates(ctx context.Context) error {
+	var copies []func() error
+	for _, n := range x.nodes {
+		for _, g := range n.groups {
+			copies = append(copies, func() error { return datadir.WriteSeed(n.dir, g.ID, g.Base, x.first.Part(g.ID).Store.Path()) })
+		}
+	}
+	if err := jobs.Each(ctx, jobs.Install, len(copies), func(_ context.Context, i int) error { return copies[i]() }); err != nil {
+		return err
+	}
+	for _, n := range x.nodes {
+		if err := n.adoptSeeds(); err != nil {
 			return err
 		}
 	}
-	lock, err := storage.LockDir(storage.Disk(), dir)
+	return nil
+}
+
+func (n newNode) adoptSeeds() error {
+	lock, err := storage.LockDir(storage.Disk(), n.dir)
 	if err != nil {
-		return advice.Refuse("stop it, and repeat the command", "the node in %s is running: %w", dir, err)
+		return advice.Refuse("stop it, and repeat the command", "the node in %s is running: %w", n.dir, err)
 	}
-	for _, g := range groups {
-		err = cmp.Or(err, datadir.AdoptSeed(dir, g.ID, g.Base))
+	for _, g := range n.groups {
+		err = cmp.Or(err, datadir.AdoptSeed(n.dir, g.ID, g.Base))
 	}
 	return errors.Join(err, lock.Close())
 }

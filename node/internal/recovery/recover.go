@@ -134,7 +134,7 @@ func WriteCluster(ctx context.Context, from workcopy.Source, near string, to New
 			return err
 		}
 		if w.result = w.state.Result(); to.ListContents {
-			if w.result.Contents, err = w.state.Contents(); err != nil {
+			if w.result.Contents, err = w.state.Contents(ctx); err != nil {
 				return err
 			}
 		}
@@ -173,14 +173,14 @@ type firstState struct {
 }
 
 // prepare makes the changes to the state that depend on no option.
-func (s firstState) prepare() error {
-	if err := s.alignMachineVersions(); err != nil {
+func (s firstState) prepare(ctx context.Context) error {
+	if err := s.alignMachineVersions(ctx); err != nil {
 		return err
 	}
-	if err := s.restartLeases(); err != nil {
+	if err := s.restartLeases(ctx); err != nil {
 		return err
 	}
-	return s.endLogins()
+	return s.endLogins(ctx)
 }
 
 func (w *clusterWriter) create(ctx context.Context) (err error) {
@@ -197,13 +197,13 @@ func (w *clusterWriter) create(ctx context.Context) (err error) {
 	case len(to.Proposals) > 0 && (to.Propose != "" || len(to.Parts)+len(to.Nodes)+len(to.Eligible)+len(to.Ineligible)+len(to.Pardoned) > 0):
 		return advice.Refuse("leave out --propose, --part, --eligible, --ineligible, --pardon and --node", "a signed proposal already defines the new cluster")
 	case len(to.Proposals) > 0:
-		return w.createApproved()
+		return w.createApproved(ctx)
 	case len(to.Parts) > 0 && (to.Propose == "" || len(to.Nodes) > 0):
 		return advice.Refuse("add --propose FILE, and leave out --node", "public parts name the nodes of a proposal")
 	case len(to.Parts) > 0:
-		return w.propose("")
+		return w.propose(ctx, "")
 	case to.Propose != "":
-		return scratch.CreateDir(to.Dir, w.propose)
+		return scratch.CreateDir(to.Dir, func(keys string) error { return w.propose(ctx, keys) })
 	case w.result.Threshold > 1:
 		return advice.Refuse("add --propose FILE, have them run `tagma proposal sign`, and repeat the command with --proposal FILE"+w.state.withoutOperators(),
 			"a new cluster needs the signatures of %d operators", w.result.Threshold)
@@ -257,7 +257,7 @@ func (w *clusterWriter) createAlone(ctx context.Context) error {
 			"nothing was created, because in the new cluster %s", strings.Join(undone, ", and "))
 	}
 	return scratch.CreateDir(to.Dir, func(work string) error {
-		g, err := w.successor(work, operators)
+		g, err := w.successor(ctx, work, operators)
 		if err != nil {
 			return err
 		}
@@ -269,15 +269,15 @@ func (w *clusterWriter) createAlone(ctx context.Context) error {
 			return datadir.InvalidGenesis(err)
 		}
 		operator := filepath.Join(work, "operator")
-		return cmp.Or(w.install(work, g), datadir.WriteIdentity(operator, g, signer, new(files.Siblings)), files.WritePredecessors(operator, w.lineage(g)),
+		return cmp.Or(w.install(ctx, work, g), datadir.WriteIdentity(operator, g, signer, new(files.Siblings)), files.WritePredecessors(operator, w.lineage(g)),
 			s.records.Write(operator), interrupted(ctx))
 	})
 }
 
 // propose writes the proposal file. keys is the directory for the new keys, or "" with Parts.
-func (w *clusterWriter) propose(keys string) error {
+func (w *clusterWriter) propose(ctx context.Context, keys string) error {
 	head := w.state.Directory.Head
-	g, err := w.successor(keys, w.state.records.Approvers(head.Operators, head.Threshold))
+	g, err := w.successor(ctx, keys, w.state.records.Approvers(head.Operators, head.Threshold))
 	if err != nil {
 		return err
 	}
@@ -292,7 +292,7 @@ func (w *clusterWriter) propose(keys string) error {
 }
 
 // createApproved installs the genesis of a signed proposal, if it continues from this state.
-func (w *clusterWriter) createApproved() error {
+func (w *clusterWriter) createApproved(ctx context.Context) error {
 	s, to := w.state, w.to
 	p, err := admin.ReadProposal(to.Proposals...)
 	if err != nil {
@@ -313,12 +313,12 @@ func (w *clusterWriter) createApproved() error {
 	if to.Rehearsal && !g.Recovered.Rehearsal {
 		return advice.Refuse("propose again with --rehearsal", "%s is not the proposal of a rehearsal, so clients would follow it", to.Proposals[0])
 	}
-	if err := s.prepare(); err != nil {
+	if err := s.prepare(ctx); err != nil {
 		return err
 	}
 	if !s.startsAs(x) { // a proposal that keeps the revisions needs no flag
 		created, _ := time.Parse(time.RFC3339, g.Created) // checked with the genesis
-		if err := w.bump(created); err != nil {
+		if err := w.bump(ctx, created); err != nil {
 			return err
 		}
 	}
@@ -326,11 +326,11 @@ func (w *clusterWriter) createApproved() error {
 		return advice.Refuse("name the same backup or survivors and the same --bump flags as with --propose, or propose again", "%s was written for another state", to.Proposals[0])
 	}
 	w.result.PlacementNotes = s.approvedNotes(g)
-	return w.install(to.Dir, g)
+	return w.install(ctx, to.Dir, g)
 }
 
 // successor returns the unsigned genesis of the new cluster, and prepares the state for it.
-func (w *clusterWriter) successor(keys string, operators []directory.Operator) (g *client.Genesis, err error) {
+func (w *clusterWriter) successor(ctx context.Context, keys string, operators []directory.Operator) (g *client.Genesis, err error) {
 	l, err := w.state.layOut(w.to)
 	if err != nil {
 		return nil, err
@@ -339,10 +339,10 @@ func (w *clusterWriter) successor(keys string, operators []directory.Operator) (
 	if old := w.state.Genesis.CreatedAt(); !created.After(old) { // clients follow only to a later genesis
 		created = old.Truncate(time.Second).Add(time.Second)
 	}
-	if err := w.state.prepare(); err != nil {
+	if err := w.state.prepare(ctx); err != nil {
 		return nil, err
 	}
-	if err := w.bump(created); err != nil {
+	if err := w.bump(ctx, created); err != nil {
 		return nil, err
 	}
 	w.result.AccessNotes = append(w.result.AccessNotes, w.state.keyNotes(operators)...)

@@ -8,12 +8,12 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 	"github.com/tagma-db/tagma/internal/tool/admin"
 	"github.com/tagma-db/tagma/node/internal/datadir"
-	"github.com/tagma-db/tagma/node/internal/remote"
 	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/transport"
@@ -67,7 +67,7 @@ func runningNodes(ctx context.Context, nodes []route.Node, successor *client.Gen
 		return nil, err
 	}
 	running := make([]bool, len(nodes))
-	err = remote.Limited(ctx, probesAtOnce, len(nodes), func(ctx context.Context, i int) error {
+	err = jobs.Limited(ctx, probesAtOnce, len(nodes), func(ctx context.Context, i int) error {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
 		found := admin.Probe(ctx, identity, nodes[i].Node)

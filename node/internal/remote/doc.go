@@ -1,3 +1,2 @@
-// Package remote connects a backup or a restore to a running cluster, and bounds how many of its
-// groups they work on at once.
+// Package remote connects a backup or a restore to a running cluster.
 package remote

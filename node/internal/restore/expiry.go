@@ -102,7 +102,7 @@ func WithTTLWarnings(ctx context.Context, from workcopy.Source) workcopy.Source 
 }
 
 func warnOfTTLs(ctx context.Context, state *workcopy.State) error {
-	contents, err := state.Contents()
+	contents, err := state.Contents(ctx)
 	if err != nil {
 		return err
 	}

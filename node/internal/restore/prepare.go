@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/node/internal/backup"
@@ -29,7 +30,7 @@ func (x *keyspaceRestore) prepare(ctx context.Context, work string) (_ driver, e
 	if err := cmp.Or(asowner.MkdirAll(copied, 0o700), asowner.Mkdir(downloads, 0o700)); err != nil {
 		return nil, err
 	}
-	s, err := backup.Reader{Identities: x.Identities, Anchor: x.Anchor, FewCopies: true}.Open(ctx, x.Backup)(copied)
+	s, err := backup.Reader{Identities: x.Identities, Anchor: x.Anchor, FewCopies: true, Needs: x.reads}.Open(ctx, x.Backup)(copied)
 	if err != nil {
 		return nil, err
 	}
@@ -61,6 +62,14 @@ func (x *keyspaceRestore) prepare(ctx context.Context, work string) (_ driver, e
 	}
 	x.noteOrigin(x.upload.directory)
 	return d, d.check(ctx, p)
+}
+
+// reads reports whether the plan takes a keyspace of the backup.
+func (x *keyspaceRestore) reads(keyspace string) bool {
+	if home, inTable := shard.HomeOf(keyspace); inTable {
+		keyspace = home
+	}
+	return keyspace == string(x.command.Source)
 }
 
 // noteOrigin reports a backup that is not the cluster's own or latest. Whoever can write to a series

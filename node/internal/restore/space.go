@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
@@ -47,7 +48,7 @@ func (p *restorePlan) checkSpace(ctx context.Context, c *remote.Cluster, s *dire
 		}
 	}
 	ids, vitals := slices.Sorted(maps.Keys(needs)), make([]*control.Vitals, len(s.Nodes))
-	err := remote.Limited(ctx, parallelAsks, len(ids), func(ctx context.Context, i int) error {
+	err := jobs.Limited(ctx, parallelAsks, len(ids), func(ctx context.Context, i int) error {
 		ctx, cancel := sshagent.WithTimeout(ctx, min(c.Timeout, client.DefaultTimeout))
 		defer cancel()
 		answer, _ := c.Conn.Ask(ctx, route.Node{ID: ids[i], Node: s.Node(ids[i]).Node}, 0, &control.GetVitals{}) // a failure is a missing answer

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/flow"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files/sshagent"
@@ -97,11 +98,13 @@ func (u *upload) send(ctx context.Context, k *plannedKeyspace, op control.Restor
 
 // each calls do for every keyspace of a list, concurrently if it can.
 func (u *upload) each(ctx context.Context, list []*plannedKeyspace, do func(context.Context, *plannedKeyspace) error) error {
-	one := func(ctx context.Context, i int) error { return do(ctx, list[i]) }
+	u.mu.Lock()
+	most := max(jobs.Few, len(u.plan.groups(u.directory))) // more would only take a larger share of each group from its applications
+	u.mu.Unlock()
 	if u.cluster.Conn.AgentSignsRequests() { // concurrent pages would share a request, which would be too long
-		return remote.Limited(ctx, 1, len(list), one)
+		most = 1
 	}
-	return remote.InParallel(ctx, len(list), one)
+	return jobs.Each(jobs.AtMost(ctx, most), jobs.Upload, len(list), func(ctx context.Context, i int) error { return do(ctx, list[i]) })
 }
 
 // query reads the directory, and the state of the last restore that has changed each keyspace.

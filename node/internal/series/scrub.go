@@ -29,7 +29,7 @@ import (
 	"sync"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/node/internal/remote"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 )
 
 const (
@@ -119,7 +119,7 @@ func (w *Writer) Scrub(ctx context.Context) (*Scrub, error) {
 	if !w.encrypted { // Put reads it anyway, and would replace a corrupt one without a word
 		delete(before, genesis)
 	}
-	err = remote.Limited(ctx, parallelReads, len(parts), func(_ context.Context, i int) error {
+	err = jobs.Limited(ctx, parallelReads, len(parts), func(_ context.Context, i int) error {
 		r, err := w.readNext(parts[i], before[parts[i]])
 		x.set(parts[i], r, err)
 		return x.Note(err)
@@ -138,7 +138,7 @@ func (x *Scrub) readIndexes(ctx context.Context, s Series) (_ []Part, genesis Pa
 		return nil, genesis, err
 	}
 	needed := map[Part]bool{}
-	err = remote.Limited(ctx, parallelReads, len(names), func(_ context.Context, i int) error {
+	err = jobs.Limited(ctx, parallelReads, len(names), func(_ context.Context, i int) error {
 		index, err := s.Index(names[i])
 		if err != nil {
 			return x.Note(err)
@@ -237,7 +237,7 @@ func (w *Writer) saveScrub() {
 
 // readBack reads the parts that a backup has published.
 func (w *Writer) readBack(parts []Part) error {
-	err := remote.Limited(context.Background(), parallelReads, len(parts), func(_ context.Context, i int) error { // the store ends its reads
+	err := jobs.Limited(context.Background(), parallelReads, len(parts), func(_ context.Context, i int) error { // the store ends its reads
 		r, err := w.readWhole(parts[i])
 		if err == nil && w.scrub != nil {
 			w.scrub.set(parts[i], r, nil)

@@ -2,12 +2,14 @@ package workcopy
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/catalog"
+	"github.com/tagma-db/tagma/internal/base/jobs"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 )
@@ -25,15 +27,19 @@ type Dataset struct {
 	Bytes    int64  // of keys and values, with their history
 }
 
-// Contents opens each store in turn, and lists the keyspaces that its group owns.
-func (s *State) Contents() (*Contents, error) {
+// Contents opens each store, and lists the keyspaces that its group owns.
+func (s *State) Contents(ctx context.Context) (*Contents, error) {
+	lists := make([][]control.KeyspaceUsage, len(s.Parts))
+	err := jobs.Each(context.WithoutCancel(ctx), jobs.List, len(s.Parts), func(_ context.Context, i int) (err error) { // the callers say what an interruption means
+		lists[i], err = s.Parts[i].Store.keyspaces()
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
 	c, sizes := &Contents{}, map[Dataset]int64{}
-	for _, p := range s.Parts {
-		keyspaces, err := p.Store.keyspaces()
-		if err != nil {
-			return nil, err
-		}
-		for _, k := range keyspaces {
+	for i, p := range s.Parts {
+		for _, k := range lists[i] {
 			switch {
 			case !p.Ranges.Has(uint64(binary.BigEndian.Uint32(k.Hash[:]))): // the rest of a move
 			case k.Name == "":
