@@ -9,17 +9,20 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
 	"github.com/tagma-db/tagma/internal/tool/sizing"
 	"github.com/tagma-db/tagma/quorum"
 )
 
-const maxPlanNodes = 100_000
+const maxPlanNodes, maxPlanCores = 100_000, 4096
 
 type planFlags struct {
 	scalesim.Options
 	faulty, tolerance string
+	cores             int
 	load              planLoad
 }
 
@@ -35,10 +38,14 @@ whether the cluster survives the outage of a zone, and its compromise.
 
 It assumes many keyspaces of similar size, and nodes that are faulty independently.
 
+A node gains little beyond three cores, so a large host runs several. With --cores, plan
+says how many, and how many hosts the cluster needs. The backup host has those cores too.
+
 ` + planLoadHelp,
 		Example: `  tagma plan --nodes 12 --group-size 4
   tagma plan --nodes 4 --puts 5000 --keys 1000000 --value-size 128 --history 10m
   tagma plan --nodes 12 --data 500GB --value-size 1000 --puts 1000
+  tagma plan --nodes 20 --cores 16 --data 500GB
   tagma plan --nodes 4 --hosts 5000 --lease-ttl 60s
   tagma plan --nodes 1000 --group-size 7 --faulty 0.1% --zones 5 -w json`,
 		Args: args(0, 0, "no arguments"),
@@ -62,6 +69,7 @@ It assumes many keyspaces of similar size, and nodes that are faulty independent
 	f := cmd.Flags()
 	f.IntVar(&p.Nodes, "nodes", 0, "`number` of nodes (required)")
 	f.IntVar(&p.GroupSize, "group-size", 4, "`number` of replicas in each group")
+	f.IntVar(&p.cores, "cores", 0, "`number` of cores of each host, which may then run several nodes")
 	f.IntVar(&p.Zones, "zones", 0, "`number` of equally large zones")
 	f.IntVar(&p.Organisations, "organisations", 0, "`number` of equally large organisations")
 	f.StringVar(&p.faulty, "faulty", "1%", "`probability` that a node is faulty, such as 0.001 or 0.1%")
@@ -74,18 +82,54 @@ func (a *app) printPlan(f *scalesim.Forecast, p *planFlags, hasLoad bool) error 
 	report := struct {
 		*scalesim.Forecast
 		Hardware *sizing.Estimate `json:"hardware,omitempty"`
+		Packing  *sizing.Packing  `json:"node_hosts,omitempty"`
 	}{Forecast: f}
-	cluster := sizing.Cluster{Nodes: f.Nodes, GroupSize: f.GroupSize, Groups: f.Groups, MaxOverMean: f.MaxOverMean}
+	cluster := sizing.Cluster{Nodes: f.Nodes, GroupSize: f.GroupSize, Groups: f.Groups, MaxOverMean: f.MaxOverMean, HostCores: p.cores}
 	if hasLoad {
 		report.Hardware = new(p.load.Estimate(cluster))
+	}
+	if p.cores > 0 {
+		report.Packing = new(cluster.Pack(max(p.Zones, p.Organisations), report.Hardware))
 	}
 	if a.format == "json" {
 		return writeJSON(a.out, report)
 	}
-	if err := printForecast(a.out, f, p.Zones); err != nil || !hasLoad {
+	if err := printForecast(a.out, f, p.Zones); err != nil {
 		return err
 	}
-	return a.printListing(describeEstimate(report.Hardware, p.load.Load, cluster), report)
+	if hasLoad {
+		if err := a.printListing(describeEstimate(report.Hardware, p.load.Load, cluster), report); err != nil {
+			return err
+		}
+	}
+	if report.Packing == nil {
+		return nil
+	}
+	return printLine(a.out, "\n%s", describePacking(report.Packing, cluster))
+}
+
+func describePacking(p *sizing.Packing, c sizing.Cluster) string {
+	var text strings.Builder
+	fmt.Fprintf(&text, "Hosts:    %d, with %d cores each\n", p.Hosts, p.Cores)
+	if f := quorum.Size(c.GroupSize).F(); f > 0 {
+		fmt.Fprintf(&text, "          the cluster needs at least %d, because a group may have only %d of its %d members on one host\n", p.FewestHosts, f, c.GroupSize)
+	}
+	fmt.Fprintf(&text, "Per host: %s, each with the setting memory: %v and a port of its own\n", countNodes(p.NodesPerHost), memory.Budget(p.BudgetBytes))
+	fmt.Fprintf(&text, "          %s of memory", health.Bytes(p.MemoryBytes))
+	if p.DiskBytes > 0 {
+		fmt.Fprintf(&text, ", and %s of disk, best as one disk for each node", health.Bytes(p.DiskBytes))
+	}
+	if full := p.Hosts * p.MostNodes; full > c.Nodes {
+		fmt.Fprintf(&text, "\n          its cores suffice for %s, so --nodes %d would use these hosts fully", countNodes(p.MostNodes), full)
+	}
+	return text.String()
+}
+
+func countNodes(n int) string {
+	if n == 1 {
+		return "1 node"
+	}
+	return fmt.Sprintf("%d nodes", n)
 }
 
 // check validates the flags and returns the probability of --faulty.
@@ -105,6 +149,8 @@ func (p *planFlags) check(cmd *cobra.Command) (float64, error) {
 		return 0, usage(next, "--nodes must be from the group size, %d, to %d, not %d", p.GroupSize, maxPlanNodes, p.Nodes)
 	case min(p.Zones, p.Organisations) < 0 || max(p.Zones, p.Organisations) > p.Nodes:
 		return 0, usage(next, "--zones and --organisations must be from 0 to the number of nodes, %d", p.Nodes)
+	case cmd.Flags().Changed("cores") && (p.cores < 1 || p.cores > maxPlanCores):
+		return 0, usage(next, "--cores must be from 1 to %d, not %d", maxPlanCores, p.cores)
 	case !probability:
 		return 0, usage("use a value such as 0.001 or 0.1%", "--faulty must be a probability from 0 to 1, not %q", p.faulty)
 	}

@@ -58,9 +58,17 @@
 // The estimate assumes that each put has a batch to itself, so with hundreds of concurrent callers the nodes send far
 // less. It leaves out background copies between nodes, and the previous values in watch events.
 //
+// # Hosts
+//
+// A host runs one node for every three cores, or for as many as the load needs. A group has at most f members on one
+// host, so a cluster needs ⌈n/f⌉ hosts however large those are.
+//
 // # Backups
 //
 // A backup holds every version without the hash trees. The estimate counts the 38 backups that the package's timer keeps,
-// and the backup host's temporary files and cache. That host needs one core and 1 GiB, whatever the size of the backup.
+// and the backup host's temporary files and cache.
+// That host works on one group with each core, and gets the fewest cores with which a full backup takes an hour, but at most 32.
+// If its cores are given, it uses all that shorten the backup. A restore verifies group 0 before the others. The estimate assumes
+// that the host's disk and link keep up, which has not been measured beyond two cores.
 // An incremental backup takes a tenth of the time of a full one for its checks, and the rest in proportion to what it writes.
 package sizing

@@ -3,6 +3,8 @@ package sizing
 import (
 	"math"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/base/jobs"
 )
 
 // Load is what applications ask of a cluster. Its puts overwrite the keys evenly.
@@ -21,6 +23,7 @@ type Load struct {
 type Cluster struct {
 	Nodes, GroupSize, Groups int
 	MaxOverMean              float64 // the fullest node's data, relative to the mean
+	HostCores                int     // of each host; 0 if they are not chosen yet
 }
 
 // Host is the hardware to order, beside what the operating system and applications need.
@@ -61,8 +64,9 @@ const (
 	margin = 2
 
 	minNodeCores, maxUsefulCores = 2, 3
+	usualHostCores               = 32
 
-	gatewayMemory, backupMemory = 512 << 20, 1 << 30 // bytes
+	gatewayMemory, minBackupMemory = 512 << 20, 1 << 30 // bytes
 
 	// Bytes for each version of a key, beside its value and two copies of the key.
 	rowBytes       = 63
@@ -127,6 +131,8 @@ func (l Load) Estimate(c Cluster) Estimate {
 	cores := max(minNodeCores, whole(margin*nodeBusy))
 	gatewaysBusy := gatewayPut.cores(requests) + gatewayGet.cores(l.Gets) + gatewayEvent.cores(l.Events) + valueRate*gatewayByte
 	full, backupSeconds := versions*l.backupBytes(), versions*(backupSecondsPerVersion+l.backupBytes()*backupSecondsPerByte)
+	backupJobs := c.backupJobs(backupSeconds)
+	spread := c.rounds(c.Groups, backupJobs) * backupSeconds
 	series := full + (hourlyBackups-1)*l.increment(time.Hour, full) + dailyBackups*l.increment(24*time.Hour, full)
 	return Estimate{
 		Node: Host{
@@ -137,19 +143,40 @@ func (l Load) Estimate(c Cluster) Estimate {
 			NetworkRate: bits(share * max(traffic.ReplicaIn, traffic.ReplicaOut)),
 		},
 		Gateways: Host{Cores: max(1, whole(margin*gatewaysBusy)), MemoryBytes: gatewayMemory, NetworkRate: bits(max(traffic.ClientsIn, traffic.ClientsOut))},
-		Backup: Host{Cores: 1, MemoryBytes: backupMemory, DiskBytes: whole(series + versions*(2*stored+cacheBytes)),
-			NetworkRate: bits(backupTransferShare * full / backupSeconds)},
+		Backup: Host{Cores: int64(backupJobs), MemoryBytes: max(minBackupMemory, jobs.HostBytes(backupJobs)), DiskBytes: whole(series + versions*(2*stored+cacheBytes)),
+			NetworkRate: bits(backupTransferShare * full / spread)},
 		Versions: whole(versions), DailyGrowth: whole(share * l.Puts * (24 * time.Hour).Seconds() * stored),
-		SeriesBytes: whole(series), BackupSeconds: whole(backupSeconds), NeedsMoreNodes: nodeBusy > maxUsefulCores,
-		RestoreSeconds: whole(restoreShare * backupSeconds),
+		SeriesBytes: whole(series), BackupSeconds: whole(spread), NeedsMoreNodes: nodeBusy > maxUsefulCores,
+		RestoreSeconds: whole(restoreShare * (c.rounds(1, 1) + c.rounds(c.Groups-1, backupJobs)) * backupSeconds),
 		RebuildSeconds: whole(rebuildShare * min(largeRebuildFactor, 1+2*growth) * share * backupSeconds),
 
-		IncrementalSeconds: whole(backupSeconds * min(1, checkShare+l.increment(time.Hour, full)/full)),
+		IncrementalSeconds: whole(spread * min(1, checkShare+l.increment(time.Hour, full)/full)),
 		BudgetBytes:        int64(l.budget()), OpenFiles: l.openFiles(),
 		JoinSeconds:  whole(float64(l.Hosts) * joinSeconds / float64(min(cores, maxUsefulCores))),
 		Extrapolated: share*versions > measuredVersions || share*versions*stored > measuredBytes,
 	}
 }
+
+// rounds returns the time in which some jobs work through some groups, as a share of the time that one needs for all of the cluster's.
+func (c Cluster) rounds(groups, count int) float64 {
+	return float64(divideUp(groups, count)) / float64(c.Groups)
+}
+
+// backupJobs returns the fewest jobs that make a backup as short as the host's cores allow. If those are not
+// chosen yet, an hour is short enough. seconds is the time for one job.
+func (c Cluster) backupJobs(seconds float64) int {
+	most, enough := min(c.HostCores, jobs.Max), 0.0
+	if c.HostCores == 0 {
+		most, enough = usualHostCores, time.Hour.Seconds()
+	}
+	count := 1
+	for c.rounds(c.Groups, count)*seconds > max(enough, c.rounds(c.Groups, most)*seconds) {
+		count++
+	}
+	return count
+}
+
+func divideUp(a, b int) int { return (a + b - 1) / b }
 
 // nodeCores returns the cores that a share of the requests keeps busy in a small store, without their values.
 func (l Load) nodeCores(share float64) float64 {

@@ -86,7 +86,7 @@ func TestEstimateMatchesMeasuredStores(t *testing.T) {
 
 // With seven nodes in three zones, the nodes of the two smaller zones are in every group.
 func TestEstimateIsForTheFullestNode(t *testing.T) {
-	six, seven := example.Estimate(Cluster{6, 6, 1, 1}), example.Estimate(Cluster{7, 6, 4, 7.0 / 6})
+	six, seven := example.Estimate(Cluster{6, 6, 1, 1, 0}), example.Estimate(Cluster{7, 6, 4, 7.0 / 6, 0})
 	if seven.Node.DiskBytes < six.Node.DiskBytes || seven.Node.MemoryBytes < six.Node.MemoryBytes-1 {
 		t.Errorf("six nodes need %+v, and seven only %+v", six.Node, seven.Node)
 	}
