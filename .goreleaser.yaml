@@ -30,7 +30,7 @@ nfpms:
     description: |-
       Byzantine-fault-tolerant key-value store with an etcd-compatible API
       A group of 3f+1 nodes keeps its data correct while f of them fail or lie.
-      This package has the tagma program, and systemd units for a node, a gateway
+      This package has the tagma program, and systemd units for nodes, a gateway
       and scheduled backups.
     homepage: https://github.com/tagma-db/tagma
     maintainer: The Tagma project <maintainers@users.noreply.tagma.example>

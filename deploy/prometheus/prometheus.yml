@@ -1,5 +1,6 @@
 # The alerts and the dashboard expect one job for the nodes of each cluster.
 # The label tagma_role tells nodes from gateways.
+# List each node of a host as a target of its own: tagma-node@7410 has the port 17410.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

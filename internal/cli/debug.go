@@ -37,7 +37,7 @@ while the cluster is down.
 The archive contains no private key, and no stored key or value. It does contain
 addresses, public keys, paths and the names of keyspaces.`,
 		Example: `  tagma debug zip
-  journalctl -u tagma-node >node.log
+  journalctl -u 'tagma-node*' >node.log
   tagma debug zip report.zip --log node.log --monitor 127.0.0.1:9100`,
 		Args: args(0, 1, "at most a file name"),
 		PreRunE: func(*cobra.Command, []string) error {

@@ -26,6 +26,9 @@ const initHelp = `Init creates --dir with these directories in it:
 Move each node directory to its host, leaving no copy, and run tagma start there.
 Keep every key.pem secret: it is the credential of that node, client or operator.
 
+Without --group-size, all nodes form one group: each stores all data and executes every
+write. A put costs a group of 16 about three times as much as a group of 4.
+
 To survive the outage of one of three zones, give each zone at least two nodes, and
 use --group-size 6. The nodes are numbered in the order that you give, and the cluster
 spreads every group over the zones. Init warns if the outage of one would stop a group.
@@ -121,6 +124,7 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 		return writeJSON(a.out, reportInit(dir, g))
 	}
 	fmt.Fprintf(a.out, "created cluster %q (%s) in %s: %d nodes, %s\n", g.Name, g.ID(), dir, len(g.Nodes), founding.DescribeTolerance(g))
+	addresses := founding.Addresses(g)
 	for _, member := range g.Nodes {
 		folder := filepath.Join(dir, founding.NodeDir(member.ID))
 		next := folder
@@ -129,7 +133,7 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 			if err != nil {
 				return err
 			}
-			next = a.startAdvice(machine, folder, member.Address)
+			next = a.startAdvice(machine, hostcmd.Node{Dir: folder, Address: member.Address, Shares: hostcmd.SharesHost(member.Address, addresses)})
 		}
 		fmt.Fprintf(a.out, "  node %d at %s: %s\n", member.ID, member.Address, next)
 	}
@@ -143,11 +147,12 @@ func (a *app) tellCluster(dir string, g *client.Genesis) error {
 }
 
 // startAdvice does not send a program with its own machine to the package's unit, which runs tagma.
-func (a *app) startAdvice(id machineid.ID, dir, address string) string {
+func (a *app) startAdvice(id machineid.ID, n hostcmd.Node) string {
+	dir := n.Dir
 	switch {
 	case a.machine == nil:
-		return governance.StartAdvice(id, dir, address)
-	case hostcmd.IsLocal(address):
+		return governance.StartAdvice(id, n)
+	case hostcmd.IsLocal(n.Address):
 		return a.fitAdvice("run `tagma start " + shell.Path(dir) + "`")
 	}
 	return a.fitAdvice("copy " + shell.Path(dir) + " to its host and run `tagma start " + shell.Path(filepath.Base(dir)) + "`; for systemd, see docs/operating/deploy.md#run-your-own-service")
@@ -160,5 +165,8 @@ func (a *app) warnLayout(g *client.Genesis) {
 	}
 	if n := founding.GroupSize(g); n.F() == 0 {
 		fmt.Fprintf(a.err, "WARNING: a cluster of %d nodes tolerates no faults (f = 0). Use 4 or more to tolerate one.\n", n)
+	}
+	if text := founding.SizeAdvice(g); text != "" {
+		fmt.Fprintln(a.err, text)
 	}
 }

@@ -2,6 +2,7 @@ package deploycheck
 
 import (
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -47,7 +48,7 @@ func TestGatewaysHaveATemporaryDirectory(t *testing.T) {
 }
 
 func TestUnitsRestartCrashesWithoutCoreFiles(t *testing.T) {
-	for _, unit := range []string{"tagma-node.service", "tagma-gateway.service"} {
+	for _, unit := range []string{"tagma-node.service", "tagma-node@.service", "tagma-gateway.service"} {
 		text, err := os.ReadFile("../../../deploy/systemd/" + unit)
 		if err != nil {
 			t.Fatal(err)
@@ -57,6 +58,21 @@ func TestUnitsRestartCrashesWithoutCoreFiles(t *testing.T) {
 				t.Errorf("%s lacks %s", unit, line)
 			}
 		}
+	}
+}
+
+// systemd cannot share lines between two units, so the template is a copy that must not drift.
+func TestNodeTemplateIsTheNodeUnit(t *testing.T) {
+	settings := func(unit string) []string {
+		text, err := os.ReadFile("../../../deploy/systemd/" + unit)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ownSetting := regexp.MustCompile(`^(#|Description=|Environment|BindPaths=)`)
+		return slices.DeleteFunc(strings.Split(strings.ReplaceAll(string(text), "-%i", ""), "\n"), ownSetting.MatchString)
+	}
+	if single, template := settings("tagma-node.service"), settings("tagma-node@.service"); !slices.Equal(single, template) {
+		t.Errorf("the unit has\n%q\nand the template\n%q", single, template)
 	}
 }
 

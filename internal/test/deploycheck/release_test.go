@@ -144,9 +144,9 @@ func checkDebianPackage(t *testing.T, deb string) {
 func TestReleaseNeedrestart(t *testing.T) {
 	const script = `my %nrconf = (override_rc => {qr(^dbus) => 0}); eval do { local $/; <STDIN> }; die $@ if $@;
 for my $unit (@ARGV) { print "$unit " if grep { $unit =~ /$_/ && !$nrconf{override_rc}{$_} } keys %{$nrconf{override_rc}} }`
-	cmd := exec.Command("perl", "-e", script, "dbus.service", "ssh.service", "tagma-gateway.service", "tagma-node.service")
+	cmd := exec.Command("perl", "-e", script, "dbus.service", "ssh.service", "tagma-gateway.service", "tagma-node.service", "tagma-node@7410.service")
 	cmd.Stdin = strings.NewReader(read(t, root+"/deploy/debian/needrestart.conf"))
-	if out, err := cmd.CombinedOutput(); err != nil || string(out) != "dbus.service tagma-gateway.service tagma-node.service " {
+	if out, err := cmd.CombinedOutput(); err != nil || string(out) != "dbus.service tagma-gateway.service tagma-node.service tagma-node@7410.service " {
 		t.Errorf("left running: %s (%v)", out, err)
 	}
 }

@@ -28,7 +28,7 @@ func (e *examination) clientLimits() map[string]clientLimit {
 		control.ConnectionLimit: {Problem, "have refused or closed connections of clients, for lack of memory or open files",
 			e.moreMemory() + "; or raise their limit on open files"},
 		control.HandshakeLimit: {Problem, "have turned away new connections, which arrived faster than they could be authenticated",
-			"journalctl -u tagma-node --grep 'too many new connections'  # on those hosts, for the address of a flood or of clients that reconnect in a loop"},
+			"journalctl -u 'tagma-node*' --grep 'too many new connections'  # on those hosts, for the address of a flood or of clients that reconnect in a loop"},
 		control.CPULimit: {Problem, "have turned away new connections, to keep CPU time for the clients that they have", busyNodes},
 		control.LimitSessions.String(): {Problem, "have made new clients wait, because all sessions of their key are in use",
 			moreKeys + ", and keep clients open between calls"},

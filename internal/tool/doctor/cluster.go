@@ -102,7 +102,7 @@ func (e *examination) upgrade() string {
 	return e.command("upgrade") + "  # changes nothing; with --yes it upgrades, which cannot be undone"
 }
 
-const rollingRestart = "systemctl restart tagma-node  # on one host at a time, while tagma status says that every group can lose a node"
+const rollingRestart = "systemctl restart 'tagma-node*'  # on one host at a time, while tagma status says that every group can lose a node"
 
 // machineVersions finds nodes that hold up an upgrade of the machine, and a version that all have but that is not enabled.
 func (e *examination) machineVersions() {

@@ -14,7 +14,7 @@ func (e *examination) reachability() string {
 	e.explainOwnTrouble()
 	e.explainDown()
 	for _, c := range e.Status.Cuts() {
-		e.found(Problem, fmt.Sprintf("journalctl -u tagma-node -g peer  # on the hosts of %s; check their firewall, routes and DNS", health.NodeList(c.Nodes)),
+		e.found(Problem, fmt.Sprintf("journalctl -u 'tagma-node*' -g peer  # on the hosts of %s; check their firewall, routes and DNS", health.NodeList(c.Nodes)),
 			"%s, although the nodes run; that counts as a fault of the groups that they share", c.Text)
 	}
 	expelled := 0 // the check of replicas reports them

@@ -22,10 +22,17 @@ func (e *examination) underService() bool {
 
 // startNode returns the command that starts a node on its host.
 func (e *examination) startNode() string {
-	if e.underService() {
-		return hostcmd.StartService
+	if !e.underService() {
+		return startByHand
 	}
-	return startByHand
+	var addresses []string
+	for _, n := range e.Status.Nodes {
+		addresses = append(addresses, n.Address)
+	}
+	if slices.ContainsFunc(addresses, func(address string) bool { return hostcmd.SharesHost(address, addresses) }) {
+		return hostcmd.StartService + "@PORT"
+	}
+	return hostcmd.StartService
 }
 
 // setOption returns the fix that gives nodes a flag of `tagma start`. Both arguments are literals.

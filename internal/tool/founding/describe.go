@@ -137,3 +137,23 @@ func concentrationWarning(f *directory.Founding) string {
 	}
 	return ""
 }
+
+// Addresses returns those of a genesis' nodes.
+func Addresses(g *client.Genesis) (addresses []string) {
+	for _, n := range g.Nodes {
+		addresses = append(addresses, n.Address)
+	}
+	return addresses
+}
+
+// SizeAdvice says what it means that a new cluster is one group, if its nodes would suffice for two. Otherwise it returns "".
+func SizeAdvice(g *client.Genesis) string {
+	const usualSize = 4
+	n := GroupSize(g)
+	if len(g.Groups) > 1 || n < 2*usualSize || g.Recovered != nil {
+		return ""
+	}
+	return fmt.Sprintf("NOTE: all %d nodes form one group, so each stores all data and executes every write. The cluster holds no more than one node does, "+
+		"and writes cost more than in small groups. To spread the data and the load, create it with --group-size: "+
+		"a group of 4 tolerates one faulty node, and a group of 7 two.", n)
+}

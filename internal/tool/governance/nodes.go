@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/auth"
@@ -57,31 +58,42 @@ func (c *Change) NewNode(dir string, id int, n directory.Identity) (directory.Id
 	return n, nil
 }
 
-// reusesHost reports whether an address is on the host of the node with an ID, and no other node is there.
-func (c *Change) reusesHost(id int, address string) bool {
-	var there []int
+// placeOnHost describes a new node that takes the place of the one with an ID, or of none.
+func (c *Change) placeOnHost(id int, dir, address string) hostcmd.Node {
+	var others []string
+	former := ""
 	for _, n := range c.Before.Nodes {
-		if n.State != directory.Removed && hostcmd.Host(n.Address) == hostcmd.Host(address) {
-			there = append(there, n.ID)
+		switch {
+		case n.State == directory.Removed:
+		case n.ID == id:
+			former = n.Address
+		default:
+			others = append(others, n.Address)
 		}
 	}
-	return slices.Equal(there, []int{id})
+	n := hostcmd.Node{Dir: dir, Address: address, Shares: hostcmd.SharesHost(address, others)}
+	if n.Shares {
+		n.Displaces = strings.EqualFold(former, address)
+		return n
+	}
+	isThere := func(other string) bool { return hostcmd.Host(other) == hostcmd.Host(address) }
+	n.Displaces = isThere(former) && !slices.ContainsFunc(others, isThere)
+	return n
 }
 
 // adviseOnStart says how to start the node that is about to be created in dir.
 func (c *Change) adviseOnStart(machine machineid.ID, id int, dir, address string) string {
-	text := "to start the node at " + address
+	text, n := "to start the node at "+address, c.placeOnHost(id, dir, address)
 	if c.Proposes() {
 		text += " once the proposal has been submitted"
 	}
 	if founding.CheckUnused(dir) != nil && !hostcmd.IsLocal(address) { // the commands would send and delete them too
-		return text + ", first move the other files out of " + shell.Path(dir) + ", and then " + StartAdvice(machine, dir, address)
+		return text + ", first move the other files out of " + shell.Path(dir) + ", and then " + StartAdvice(machine, n)
 	}
-	n := hostcmd.Node{Dir: dir, Address: address, Displaces: c.reusesHost(id, address)}
 	if how, commands := StartCommands(machine, c.options.OwnProgram, []hostcmd.Node{n}); commands != nil {
 		return text + ", " + how + ":\n" + hostcmd.Script(commands...)
 	}
-	return text + ", " + StartAdvice(machine, dir, address)
+	return text + ", " + StartAdvice(machine, n)
 }
 
 // clusterMachine asks the nodes which state machine they run. It returns the zero
@@ -212,18 +224,19 @@ func StartCommands(id machineid.ID, ownProgram bool, nodes []hostcmd.Node) (how 
 	return "install the package on each new host and run this (without the package, move the directory there and give it to `tagma start`)", hostcmd.Start(nodes)
 }
 
-// StartAdvice says how to start the node in dir, which is to listen at address. A node
+// StartAdvice says how to start a node. One
 // with a loopback address runs on this host. Any other may belong under the package's service.
-func StartAdvice(id machineid.ID, dir, address string) string {
-	local, standard := hostcmd.IsLocal(address), id.Accepts(machineid.ID{Kind: machineid.KeyValue})
-	here, there := shell.Path(dir), shell.Path(filepath.Base(dir))
+func StartAdvice(id machineid.ID, n hostcmd.Node) string {
+	n.Displaces = false // the advice only adds a directory
+	local, standard := hostcmd.IsLocal(n.Address), id.Accepts(machineid.ID{Kind: machineid.KeyValue})
+	here, there := shell.Path(n.Dir), shell.Path(filepath.Base(n.Dir))
 	switch {
 	case local && standard:
 		return "run `tagma start " + here + "`"
 	case local:
 		return "start " + here + " with its own program, which runs " + id.Describe()
 	case standard:
-		return "copy " + here + " to its host and run `sudo mv -T " + there + " /var/lib/tagma/node && sudo systemctl enable --now tagma-node`, " +
+		return "copy " + here + " to its host and run `" + n.Install() + " && sudo systemctl enable --now " + n.Unit() + "`, " + //quoted: Install quotes the directory, and Unit has only a number
 			"or without the package `tagma start " + there + "`"
 	}
 	return "copy " + here + " to its host and start it with its own program, which runs " + id.Describe()

@@ -78,7 +78,7 @@ func TestStartAdviceQuotesTheDirectory(t *testing.T) {
 		"localhost:1": "run `tagma start './-a b/-node 1'`",
 		"db1:1":       "copy './-a b/-node 1' to its host and run `sudo mv -T './-node 1' /var/lib/tagma/node ",
 	} {
-		if got := StartAdvice(machineid.ID{Kind: machineid.KeyValue}, "-a b/-node 1", address); !strings.HasPrefix(got, want) {
+		if got := StartAdvice(machineid.ID{Kind: machineid.KeyValue}, hostcmd.Node{Dir: "-a b/-node 1", Address: address}); !strings.HasPrefix(got, want) {
 			t.Errorf("at %s: got %s, want %s", address, got, want)
 		}
 	}
@@ -100,7 +100,8 @@ func TestPrintedStartTouchesOnlyTheNewNode(t *testing.T) {
 		{0, "new", "a:1", "systemctl stop", true},
 		{-1, "new", "a:2", "systemctl stop", false},
 		{1, "new", "a:2", "systemctl stop", false},
-		{1, "new", "b:1", "systemctl stop", false},
+		{1, "new", "b:1", "systemctl stop tagma-node ", false}, // that may run its neighbour
+		{1, "new", "b:1", "systemctl stop tagma-node@1 ", true},
 	} {
 		if text := c.adviseOnStart(machineid.ID{}, x.id, x.dir, x.address); strings.Contains(text, x.part) != x.want {
 			t.Errorf("%+v: %s", x, text)
@@ -118,6 +119,29 @@ func TestStartOfACustomMachineNamesItsProgram(t *testing.T) {
 	for _, ownProgram := range []bool{false, true} {
 		if _, commands := StartCommands(custom, ownProgram, local); (commands != nil) != ownProgram {
 			t.Errorf("own program: %t: %q", ownProgram, commands)
+		}
+	}
+}
+
+func TestNewNodeDisplacesOnlyItsPredecessor(t *testing.T) {
+	c := &Change{Before: &directory.Snapshot{}}
+	for id, address := range []string{"a:7400", "a:7410", "b:7400"} {
+		n := &directory.Node{ID: id}
+		n.Address = address
+		c.Before.Nodes = append(c.Before.Nodes, n)
+	}
+	for _, x := range []struct {
+		id   int
+		want hostcmd.Node
+	}{
+		{-1, hostcmd.Node{Address: "b:7410", Shares: true}},
+		{-1, hostcmd.Node{Address: "c:7400"}},
+		{1, hostcmd.Node{Address: "a:7410", Shares: true, Displaces: true}},
+		{1, hostcmd.Node{Address: "a:7420", Shares: true}},
+		{2, hostcmd.Node{Address: "b:7500", Displaces: true}},
+	} {
+		if got := c.placeOnHost(x.id, "", x.want.Address); got != x.want {
+			t.Errorf("in the place of node %d: got %+v, want %+v", x.id, got, x.want)
 		}
 	}
 }

@@ -1,10 +1,12 @@
 package hostcmd
 
 import (
+	"fmt"
 	"net"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/shell"
@@ -13,7 +15,7 @@ import (
 // What the package installs.
 const (
 	Settings = "/etc/tagma/node.yaml"
-	nodeDir  = "/var/lib/tagma/node"
+	stateDir = "/var/lib/tagma"
 	service  = "tagma-node"
 )
 
@@ -26,6 +28,52 @@ type Node struct {
 	// Displaces says that the host may have the directory of a node that this one succeeds.
 	// Without it, the commands fail rather than touch a directory that they find there.
 	Displaces bool
+	// Shares says that its host has other nodes; see SharesHost. It then runs under the template unit.
+	Shares bool
+}
+
+// SharesHost reports whether another address of a cluster is on the host of this one. If the whole cluster
+// has one host, that is more likely a forwarded address or a trial, so it does not count.
+func SharesHost(address string, cluster []string) bool {
+	isBeside := func(other string) bool { return Host(other) == Host(address) && port(other) != port(address) }
+	isElsewhere := func(other string) bool { return Host(other) != Host(address) }
+	return slices.ContainsFunc(cluster, isBeside) && slices.ContainsFunc(cluster, isElsewhere)
+}
+
+// port returns that of an address, or 0 if the address is malformed.
+func port(address string) uint64 {
+	_, text, _ := net.SplitHostPort(address)
+	number, _ := strconv.ParseUint(text, 10, 16)
+	return number
+}
+
+// Unit returns the service that runs the node. An instance of the template is named after the node's port. That survives
+// a replacement and a restore, as the node's ID may not, and so the commands for one node never touch its neighbour.
+func (n Node) Unit() string {
+	if n.Shares {
+		return fmt.Sprintf("%s@%d", service, port(n.Address))
+	}
+	return service
+}
+
+// installedDir returns the directory that the node's service reads.
+func (n Node) installedDir() string {
+	if n.Shares {
+		return fmt.Sprintf("%s-%d/node", stateDir, port(n.Address))
+	}
+	return stateDir + "/node"
+}
+
+// Install returns the command that moves a copy of the node's directory from the home directory on its host into its place.
+func (n Node) Install() string {
+	copied, prepare, move := shell.Path(filepath.Base(n.Dir)), "", "sudo mv -T "
+	if n.Shares {
+		prepare = "sudo mkdir -pm 700 " + shell.Path(strings.TrimSuffix(n.installedDir(), "/node")) + " && "
+	}
+	if n.Displaces { // a repetition must not stop the new node
+		move = "ls " + copied + "/key.pem && sudo systemctl stop " + n.Unit() + " && sudo mv -T --backup=numbered "
+	}
+	return prepare + move + copied + " " + n.installedDir()
 }
 
 // Host returns that of an address, or nothing if the address is malformed.
@@ -44,16 +92,16 @@ func IsLocal(address string) bool {
 // harmless in the shell which runs a ProxyCommand.
 var hostName = regexp.MustCompile(`^\w[\w.-]*$`)
 
-// canUseService reports whether each node has another machine to itself, as the service needs,
+// canUseService reports whether each node has a service to itself on another machine,
 // and whether it is safe to name that machine to ssh.
 func canUseService(nodes []Node) bool {
 	taken := map[string]bool{}
 	for _, n := range nodes {
 		host := Host(n.Address)
-		if IsLocal(n.Address) || taken[host] || !hostName.MatchString(host) && net.ParseIP(host) == nil {
+		if IsLocal(n.Address) || taken[host+" "+n.Unit()] || !hostName.MatchString(host) && net.ParseIP(host) == nil {
 			return false
 		}
-		taken[host] = true
+		taken[host+" "+n.Unit()] = true
 	}
 	return true
 }
@@ -73,14 +121,10 @@ func Start(nodes []Node) (commands []string) {
 	}
 	for _, n := range nodes {
 		host, copied := Host(n.Address), shell.Path(filepath.Base(n.Dir))
-		move := "sudo mv -T "
-		if n.Displaces { // a repetition must not stop the new node
-			move = "ls " + copied + "/key.pem && sudo systemctl stop " + service + " && sudo mv -T --backup=numbered "
-		}
 		reserve := shell.Line("ssh", host, "mkdir -m 700 "+copied) // scp would write into a directory that exists
 		commands = append(commands,
 			reserve+" && scp -rp "+localPath(n.Dir)+" "+shell.Word(homeOn(host))+" && rm -r "+shell.Path(n.Dir),
-			shell.Line("ssh", host, move+copied+" "+nodeDir+" && sudo systemctl enable --now --no-block "+service))
+			shell.Line("ssh", host, n.Install()+" && sudo systemctl enable --now --no-block "+n.Unit()))
 	}
 	return commands
 }
@@ -109,10 +153,10 @@ func Fetch(nodes []Node) (commands []string) {
 		return nil
 	}
 	for _, n := range nodes {
-		commands = append(commands, shell.Line("ssh", Host(n.Address), "sudo", "systemctl", "stop", service))
+		commands = append(commands, shell.Line("ssh", Host(n.Address), "sudo", "systemctl", "stop", n.Unit()))
 	}
 	for _, n := range nodes {
-		pack := shell.Line("ssh", Host(n.Address), "sudo", "tar", "-C", nodeDir, "-cf", "-", ".")
+		pack := shell.Line("ssh", Host(n.Address), "sudo", "tar", "-C", n.installedDir(), "-cf", "-", ".")
 		// The archive may be a liar's, and without pipefail one that lacks a file would pass for complete.
 		unpack := "tar -C " + shell.Path(n.Dir) + " --no-same-owner --no-same-permissions -xf -"
 		commands = append(commands, "mkdir -m 700 "+shell.Path(n.Dir)+" && (set -o pipefail; "+pack+" | "+unpack+")")

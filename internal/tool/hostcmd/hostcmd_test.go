@@ -42,3 +42,25 @@ func TestFetchStopsAllNodesFirst(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
+
+func TestNodesThatShareAHostHaveTheirOwnUnits(t *testing.T) {
+	cluster := []string{"a:7400", "A:7410", "b:7400"}
+	var nodes []Node
+	for _, address := range cluster {
+		nodes = append(nodes, Node{Dir: "n", Address: address, Displaces: true, Shares: SharesHost(address, cluster)})
+	}
+	got := Script(append(Start(nodes), Fetch(nodes)...)...)
+	for _, want := range []string{
+		"ssh a 'sudo mkdir -pm 700 /var/lib/tagma-7410 && ls n/key.pem && sudo systemctl stop tagma-node@7410 && " +
+			"sudo mv -T --backup=numbered n /var/lib/tagma-7410/node && sudo systemctl enable --now --no-block tagma-node@7410'",
+		"ssh a sudo tar -C /var/lib/tagma-7400/node ",
+		"ssh b sudo systemctl stop tagma-node &&",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is not in\n%s", want, got)
+		}
+	}
+	if SharesHost("a:7400", cluster[:2]) {
+		t.Error("a cluster behind one address counts as sharing a host")
+	}
+}

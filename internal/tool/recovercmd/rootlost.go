@@ -92,9 +92,10 @@ func runningNodes(s *directory.Snapshot, present health.Presence) (ids []int) {
 func (r *repair) fetchSteps(s *directory.Snapshot, dirs survivorDirs, running []int, dryRun string) string {
 	const purpose = "says what can be lost,\nand prints the command that builds the new cluster"
 	var nodes []hostcmd.Node
-	convicted, stale := "", ""
+	convicted, stale, addresses := "", "", addressesOf(s)
 	for _, id := range running {
 		n := hostcmd.Node{Dir: dirs.of(id), Address: s.Node(id).Address}
+		n.Shares = hostcmd.SharesHost(n.Address, addresses)
 		if s.Convicted(id) {
 			convicted += fmt.Sprintf("Node %d is convicted of lying, so do not log in to its host. First power it off, and copy the directory from its disk to %s.\n", id, n.Dir)
 			continue
@@ -104,20 +105,29 @@ func (r *repair) fetchSteps(s *directory.Snapshot, dirs survivorDirs, running []
 		}
 		nodes = append(nodes, n)
 	}
-	if commands := hostcmd.Fetch(nodes); commands != nil && !sharesHost(s, running) {
+	if commands := hostcmd.Fetch(nodes); commands != nil && !slices.ContainsFunc(nodes, func(n hostcmd.Node) bool { return needsCare(s, n) }) {
 		return convicted + stale + "If the nodes run under the package's service, these commands stop the survivors and copy their directories to this host.\n" +
 			"Otherwise do that by hand, and run only the last one. It is a dry run that " + purpose + ":\n" + hostcmd.Script(append(commands, dryRun)...)
 	}
 	return convicted + "Stop all nodes, bring every surviving node's directory to this host, and run this dry run. It " + purpose + ":\n" + hostcmd.Script(dryRun)
 }
 
-// sharesHost reports whether one of some nodes has another on its host. The service may then run either.
-func sharesHost(s *directory.Snapshot, ids []int) bool {
-	return slices.ContainsFunc(s.Nodes, func(other *directory.Node) bool {
-		isBeside := func(id int) bool {
-			return id != other.ID && hostcmd.Host(s.Node(id).Address) == hostcmd.Host(other.Address)
+// addressesOf returns those of the nodes that have not been removed.
+func addressesOf(s *directory.Snapshot) (addresses []string) {
+	for _, n := range s.Nodes {
+		if n.State != directory.Removed {
+			addresses = append(addresses, n.Address)
 		}
-		return other.State != directory.Removed && slices.ContainsFunc(ids, isBeside)
+	}
+	return addresses
+}
+
+// needsCare reports whether no command may be printed for a node, because of another on its host. That
+// one is convicted, or the node has no unit of its own, so that the service may run either.
+func needsCare(s *directory.Snapshot, n hostcmd.Node) bool {
+	return slices.ContainsFunc(s.Nodes, func(other *directory.Node) bool {
+		isBeside := other.State != directory.Removed && other.Address != n.Address && hostcmd.Host(other.Address) == hostcmd.Host(n.Address)
+		return isBeside && (!n.Shares || s.Convicted(other.ID))
 	})
 }
 

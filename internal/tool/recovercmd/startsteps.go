@@ -18,8 +18,9 @@ import (
 // have the old node, which makes way unless the new cluster is only a rehearsal.
 func (p *Program) startSteps(dir string, s *node.Salvaged) (string, error) {
 	var nodes []hostcmd.Node
+	addresses := founding.Addresses(s.Created)
 	for _, n := range s.Created.Nodes {
-		nodes = append(nodes, hostcmd.Node{Dir: filepath.Join(dir, founding.NodeDir(n.ID)), Address: n.Address,
+		nodes = append(nodes, hostcmd.Node{Dir: filepath.Join(dir, founding.NodeDir(n.ID)), Address: n.Address, Shares: hostcmd.SharesHost(n.Address, addresses),
 			Displaces: !s.Created.Recovered.Rehearsal && slices.Contains(s.FormerAddresses, n.Address)})
 	}
 	machine, err := machineid.Read(nodes[0].Dir)
@@ -39,7 +40,7 @@ func (p *Program) startSteps(dir string, s *node.Salvaged) (string, error) {
 		text = "To start the new cluster:"
 	}
 	for _, n := range nodes {
-		text += fmt.Sprintf("\n  for the node at %s, %s", n.Address, governance.StartAdvice(machine, n.Dir, n.Address))
+		text += fmt.Sprintf("\n  for the node at %s, %s", n.Address, governance.StartAdvice(machine, n))
 	}
 	return text, nil
 }

@@ -3,5 +3,5 @@
 //
 // The hosts run Debian 12 under systemd-nspawn. The test makes a new installation, an upgrade from the newest release
 // under load, and a rebuild, a restore and a replacement with the commands that Tagma prints. It also reboots all
-// hosts, and has the timer start a backup.
+// hosts, and has the timer start a backup. Another cluster has two nodes on each host, under the template unit.
 package systemd

@@ -28,7 +28,7 @@ func (c *cluster) installFrom(build string, block func(page, containing string) 
 	c.runBlock(c.app, block(deployPage, "scp"))
 	for _, h := range c.nodes { // one at a time, so the first starts without a quorum
 		c.runBlock(h, block(deployPage, "dpkg -i"))
-		c.runBlock(h, block(deployPage, "enable --now tagma-node"))
+		c.runBlock(h, block(deployPage, "mv -T node-*"))
 	}
 	c.runBlock(c.app, block(deployPage, "tagma status --dir shop"))
 	c.runBlock(c.app, block(deployPage, "enable --now tagma-gateway"))
@@ -39,7 +39,7 @@ func (c *cluster) checkDocumentation() {
 	c.app.expect("man tagma | grep tagma-backup >/dev/null; man tagma-backup-prune | grep -e --keep-daily >/dev/null", "")
 	c.app.expect("man --warnings -l /usr/share/man/man1/tagma{,-start,-gateway}.1.gz >/dev/null", "")
 	c.app.expect("test -s /usr/share/bash-completion/completions/tagma", "")
-	for _, unit := range []string{"tagma-node.service", "tagma-gateway.service", "tagma-backup.service", "tagma-backup.timer", "tagma-verify.service", "tagma-verify.timer"} {
+	for _, unit := range []string{"tagma-node.service", "tagma-node@7410.service", "tagma-gateway.service", "tagma-backup.service", "tagma-backup.timer", "tagma-verify.service", "tagma-verify.timer"} {
 		c.app.expect("sudo systemd-analyze verify "+unit, "") // it also looks up the manual pages
 		c.app.expect(`test -s "$(systemctl show --property=Documentation `+unit+` | grep -o '/usr/[^" ]*')"`, "")
 	}

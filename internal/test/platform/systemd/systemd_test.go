@@ -57,6 +57,17 @@ func TestSystemd(t *testing.T) {
 			c.rebootAll()
 			writes.verify()
 			c.checkTimerStartsBackup()
+			c.checkSecondNodeOnAHost()
+		})
+		t.Run("shared", func(t *testing.T) {
+			c := newCluster(t, dir, manual)
+			c.installTwoOnEachHost()
+			c.checkOwnSettings()
+			c.checkRestartsByHost()
+			c.checkTimerStartsBackup()
+			c.checkReplacementSparesTheNeighbour()
+			c.checkSharedHostReboots()
+			c.checkRemovalOfInstances()
 		})
 	})
 }

@@ -32,7 +32,7 @@ func (c *cluster) upgrade(writes *load) {
 		c.checkRuns(h, "tagma-node", compat.NewestVersion)
 		c.follow(c.app, upgradePage, "tagma status")
 		h.receive(c.deb("new"))
-		c.follow(h, upgradePage, "restart tagma-node")
+		c.follow(h, upgradePage, restartNodes)
 		c.checkRuns(h, "tagma-node", release.Version)
 		writes.awaitProgress()
 	}
