@@ -46,7 +46,12 @@ func TestOnlyARealSuccessorDisplacesOldNodes(t *testing.T) {
 		if err != nil || strings.Count(text, "scp ") != 4 || strings.Count(text, "systemctl stop") != want || strings.Count(text, "--backup") != want {
 			t.Errorf("rehearsal: %t; %v\n%s", rehearsal, err, text)
 		}
-		g.Nodes[1].Address = "a:7401" // with two nodes on a host, the steps are only described
+		g.Nodes[1].Address = "a:7401"
+		text, err = new(Program).startSteps(t.TempDir(), &node.Salvaged{Created: g, FormerAddresses: []string{"a:7401"}})
+		if err != nil || strings.Contains(text, "stop tagma-node@7401") == rehearsal || strings.Contains(text, "stop tagma-node@7400") {
+			t.Errorf("with two nodes on a host, and rehearsal: %t; %v\n%s", rehearsal, err, text)
+		}
+		g.Nodes[2].Address, g.Nodes[3].Address = "a:7402", "a:7403" // behind one address, the steps are only described
 		if text, err := new(Program).startSteps(t.TempDir(), &node.Salvaged{Created: g}); err != nil || strings.Contains(text, "aside") == rehearsal {
 			t.Errorf("rehearsal: %t; %v\n%s", rehearsal, err, text)
 		}
