@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/placement"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -133,6 +134,11 @@ func (d *Directory) reidentify(n *Node, next placement.Node, own bool) error {
 		n.Renewals = max(n.Renewals, d.now) + renewalInterval
 		if wait := n.Renewals - d.now - renewalBurst*renewalInterval; wait > 0 {
 			return fmt.Errorf("node %d has rotated its key %d times recently; it may again in %d minutes, or use `tagma node replace`", n.ID, renewalBurst, wait/60_000+1)
+		}
+	}
+	if own && protocol.Has(d.Protocol(), protocol.HostDomains) {
+		if err := checkOwnAddress(d, d.Head(), n, next.Address); err != nil {
+			return err
 		}
 	}
 	if next.Key != n.Key {

@@ -82,7 +82,8 @@ func (d *Directory) nextStep(g *Group) Step {
 	leaver := NextLeaver(ids, g.Want, failed)
 	switch joiners, last := without(g.Want, ids), len(ids)-1; {
 	case len(joiners) > 0 && leaver >= 0 && last > 0: // a group of one grows first, so that a member stays
-		members.Nodes[leaver], ids[leaver] = d.Node(joiners[0]).Node, joiners[0]
+		joiner := d.nextJoiner(g, ids[leaver], joiners)
+		members.Nodes[leaver], ids[leaver] = d.Node(joiner).Node, joiner
 		return Step{Next: Seats{members, ids}, Urgent: failed(g.Seats.Nodes[leaver])}
 	case len(joiners) > 0:
 		members.Nodes, ids = append(members.Nodes, d.Node(joiners[0]).Node), append(ids, joiners[0])

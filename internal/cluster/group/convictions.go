@@ -89,11 +89,17 @@ func (s *State) rotate(e *Env, d *directory.Directory, r *directory.Rotation) er
 }
 
 func (s *State) allowRotation(e *Env, d *directory.Directory, node uint64) {
+	r := s.WaitingRotation(e, node)
+	e.Control.Delete(rotationKey(node))
+	_ = d.Rotate(r) // the node asks again, and then learns what has come in between
+}
+
+// WaitingRotation returns what a node has asked for, which must have a statement in Rotations.
+func (s *State) WaitingRotation(e *Env, node uint64) *directory.Rotation {
 	var r directory.Rotation
 	request, _ := readRotation(e, node)
 	codec.MustDecode(request.rotation, &r)
-	e.Control.Delete(rotationKey(node))
-	_ = d.Rotate(&r) // the node asks again, and then learns what has come in between
+	return &r
 }
 
 // Rotations returns a statement for each rotation that waits in group 0, ascending by node.

@@ -41,14 +41,36 @@ func (c *cluster) backOff(s *directory.Snapshot, now int64) {
 }
 
 // refill is fill for a group that needs members. It takes any node in the end, but those
-// that were late come last, or two liars could take turns for ever.
+// that were late come last, or two liars could take turns for ever. Only the limit on hosts comes before that.
 func (c *cluster) refill(g *group, members []*node, size int) []*node {
 	if !c.anyLate {
 		return c.fill(g, members, size)
 	}
-	for g.limit = neverLate; g.limit <= recentlyLate; g.limit++ {
-		members = c.fill(g, members, size)
+	for limit := neverLate; limit <= recentlyLate && len(members) < size; {
+		if n := c.bestUpTo(limit, g, members); n == nil {
+			limit++
+		} else {
+			members = append(members, c.sparingHost(g, members, n))
+		}
 	}
-	g.limit = wasLate
 	return members
+}
+
+// bestUpTo is pool.best among the nodes with at most some record.
+func (c *cluster) bestUpTo(limit record, g *group, members []*node) *node {
+	g.limit = limit
+	n := c.pool.best(g, members)
+	g.limit = wasLate
+	return n
+}
+
+// sparingHost returns a candidate for a seat that a group needs. If the candidate would take its host above
+// the limit, it returns the node with the best record among those that fit better, unless there is none.
+func (c *cluster) sparingHost(g *group, members []*node, candidate *node) *node {
+	for limit := neverLate; limit <= recentlyLate && c.pool.excess(hosts, candidate, members) > 0; limit++ {
+		if n := c.bestUpTo(limit, g, members); n != nil && c.pool.conflict(n, members) < c.pool.conflict(candidate, members) {
+			candidate = n
+		}
+	}
+	return candidate
 }

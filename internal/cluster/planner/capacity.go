@@ -104,8 +104,9 @@ func (c *cluster) relieveDisks(s *directory.Snapshot, now int64) {
 			if !n.full() || !g.edited && !c.mayStart(1) {
 				continue
 			}
-			if joiner := c.pool.best(g, without(g.members, n)); joiner != nil {
-				c.replace(g, n, joiner)
+			others := without(g.members, n)
+			if joiner := c.pool.best(g, others); joiner != nil {
+				c.replace(g, n, c.sparingHost(g, others, joiner))
 			}
 		}
 	}

@@ -19,7 +19,7 @@ func TestRoomBesideGroupsThatGiveUpTheirData(t *testing.T) {
 		"a group that this plan merges": {8, group{row: &directory.Group{ID: 1}, available: true}, 80},
 		"group 0 of a large cluster":    {dedicatedAbove + 1, group{row: &directory.Group{}, first: true}, 20},
 	} {
-		s, settings := &directory.Snapshot{Head: &directory.Head{GroupSize: 4}}, directory.DefaultSettings()
+		s, settings := &directory.Snapshot{Policy: &directory.Policy{}, Head: &directory.Head{GroupSize: 4}}, directory.DefaultSettings()
 		for id := range x.nodes {
 			s.Nodes = append(s.Nodes, &directory.Node{ID: id})
 		}

@@ -5,12 +5,14 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // node is a node with the seats that it will have.
 type node struct {
 	*directory.Node
 	domain    domain
+	host      string   // see labelHosts
 	seats     []*group // of counted groups
 	joined    int      // groups that this plan adds it to
 	primaries int      // groups that it leads in their first view
@@ -132,7 +134,16 @@ func project(s *directory.Snapshot, rebalance bool) *cluster {
 		c.groups[i] = &groups[i]
 	}
 	c.markConvicted(s)
+	if protocol.Has(s.Protocol(), protocol.HostDomains) { // until then, members of earlier builds must get the same plans
+		c.labelHosts()
+	}
 	return c
+}
+
+// projectNew returns a cluster that has no groups yet, under the rules of the newest protocol.
+func projectNew(nodes []*directory.Node, size int) *cluster {
+	policy := directory.FirstPolicy(protocol.Newest)
+	return project(&directory.Snapshot{Head: &directory.Head{GroupSize: size}, Policy: &policy, Nodes: nodes}, true)
 }
 
 func (c *cluster) projectGroup(row *directory.Group) group {

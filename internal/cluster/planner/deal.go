@@ -13,7 +13,7 @@ type Deal struct {
 	Size          int
 	PreferredZone string
 	// Wanted has, for group 0 and each other group, the nodes that it takes first if the rules allow. A list may be
-	// empty or longer than Size. If group 0 admits the first Size, it takes them whatever their zones and organisations,
+	// empty or longer than Size. If group 0 admits the first Size, it takes them whatever their fault domains,
 	// because its members get the first node IDs, on which scripts rely. The planner spreads it once the cluster runs.
 	Wanted [][]int
 }
@@ -21,7 +21,7 @@ type Deal struct {
 // Seats returns the members of each group, or nil if too few nodes may join one. A group that gets the
 // first of its wanted nodes keeps their order.
 func (d Deal) Seats() [][]int {
-	c, settings := project(&directory.Snapshot{Head: &directory.Head{GroupSize: d.Size}, Nodes: d.Nodes}, true), directory.DefaultSettings()
+	c, settings := projectNew(d.Nodes, d.Size), directory.DefaultSettings()
 	for id, units := range d.Units {
 		c.nodes[id].capacity.Units = units
 	}
@@ -83,7 +83,7 @@ func RulesOf(s *directory.Snapshot) Rules {
 	return Rules{c}
 }
 
-// Conflict is 0 if a node's organisation and zone have room beside some members, and is higher the worse it fits.
+// Conflict is 0 if a node's organisation, zone and host have room beside some members, and is higher the worse it fits.
 func (r Rules) Conflict(id int, members []int) int {
 	return r.c.pool.conflict(r.c.nodes[id], r.c.lookup(members))
 }

@@ -65,11 +65,11 @@ func Layout(nodes []directory.Identity, size int) []directory.FoundingGroup {
 	if size < 1 || size > len(nodes) {
 		return nil
 	}
-	s := &directory.Snapshot{Head: &directory.Head{GroupSize: size}}
+	var rows []*directory.Node
 	for id, identity := range nodes {
-		s.Nodes = append(s.Nodes, &directory.Node{ID: id, Identity: identity})
+		rows = append(rows, &directory.Node{ID: id, Identity: identity})
 	}
-	c, settings := project(s, true), directory.DefaultSettings()
+	c, settings := projectNew(rows, size), directory.DefaultSettings()
 	c.limit = 2 * seatsPerNode * len(nodes)
 	c.groups = []*group{{first: true, members: slices.Clone(c.nodes[:size])}}
 	c.survey(&settings)

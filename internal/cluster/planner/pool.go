@@ -100,7 +100,7 @@ func (p *pool) best(g *group, members []*node) (best *node) {
 func (p *pool) successor(g *group, leaver *node, maxSeats int) *node {
 	others := without(g.members, leaver)
 	for n := range p.emptiest(maxSeats) {
-		if p.succeeds(g, others, leaver, n) && !p.awaitsZone(n) {
+		if p.succeeds(g, others, leaver, n) && !p.awaitsOthers(n) {
 			return n
 		}
 	}
@@ -111,19 +111,31 @@ func (p *pool) succeeds(g *group, others []*node, leaver, joiner *node) bool {
 	return p.conflict(joiner, others) <= p.conflict(leaver, others) && g.admits(joiner) && !slices.Contains(g.members, joiner)
 }
 
-// awaitsZone reports whether a node has its part of its zone's seats, and over a third of the zone is still absent.
-// The first node of a zone that returns would otherwise copy every group, only to pass most of them on.
-func (p *pool) awaitsZone(n *node) bool {
-	d, zone := &p.spread[zones], n.domain[zones]
-	return zone != 0 && 2*d.absent[zone] > d.nodes[zone] && len(n.seats)*(d.nodes[zone]+d.absent[zone]) >= p.groups*d.limit
+// awaitsOthers reports whether a node has its part of the seats of its zone or host, over a third of which is still absent.
+// The first node that returns would otherwise copy every group, only to pass most of them on.
+func (p *pool) awaitsOthers(n *node) bool {
+	return slices.ContainsFunc([]int{zones, hosts}, func(i int) bool {
+		d, at := &p.spread[i], n.domain[i]
+		return at != 0 && 2*d.absent[at] > d.nodes[at] && len(n.seats)*(d.nodes[at]+d.absent[at]) >= p.groups*d.limit
+	})
 }
 
-// domains returns the fault domains of the nodes with at most some seats.
+// class returns a node's domain for the searches that treat the nodes of a domain alike. It leaves out a host whose
+// share is less than half of the groups. Such a host is seldom an obstacle, and a cluster may have thousands.
+func (p *pool) class(n *node) domain {
+	class, d := n.domain, &p.spread[hosts]
+	if 2*d.nodes[class[hosts]]*n.quota < p.groups*d.limit {
+		class[hosts] = 0
+	}
+	return class
+}
+
+// domains returns the classes of the nodes with at most some seats.
 func (p *pool) domains(maxSeats int) (list []domain) {
 	seen := map[domain]bool{}
 	for n := range p.emptiest(maxSeats) {
-		if !seen[n.domain] {
-			seen[n.domain], list = true, append(list, n.domain)
+		if class := p.class(n); !seen[class] {
+			seen[class], list = true, append(list, class)
 		}
 	}
 	return list

@@ -58,7 +58,8 @@ func (c *cluster) choose(g *group, size int) []*node {
 		return cmp.Or(trueFirst(a.up(), b.up()), trueFirst(a.active(), b.active()), cmp.Compare(a.ID, b.ID))
 	})
 	for _, n := range without(current, members...) {
-		if len(members) < size && !n.unfit() {
+		// A member that was to leave stays after all, unless its successor is on its host and another node fits better.
+		if len(members) < size && !n.unfit() && c.sparingHost(g, members, n) == n {
 			members = append(members, n)
 		}
 	}

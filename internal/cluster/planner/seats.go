@@ -18,7 +18,7 @@ func (c *cluster) spreadGroups() {
 			}
 			others := without(g.members, n)
 			if rating := c.pool.conflict(n, others); rating > 0 {
-				if joiner := c.pool.best(g, others); joiner != nil && c.pool.conflict(joiner, others) < rating && !c.pool.awaitsZone(joiner) {
+				if joiner := c.pool.best(g, others); joiner != nil && c.pool.conflict(joiner, others) < rating && !c.pool.awaitsOthers(joiner) {
 					c.replace(g, n, joiner)
 				}
 			}
@@ -47,7 +47,7 @@ func (c *cluster) balanceSeats() {
 			if !c.mayStart(2) || c.pool.searched > maxSearch {
 				return
 			}
-			if n.level() != seats || failures[n.domain] >= maxFailures {
+			if n.level() != seats || failures[c.pool.class(n)] >= maxFailures {
 				continue
 			}
 			if !c.hasNodeWith(seats - 2) {
@@ -55,7 +55,7 @@ func (c *cluster) balanceSeats() {
 			}
 			if c.goal.tooManySeats(n) {
 				if !c.transferSeat(n, seats-2) && (!mayRelay || !c.relaySeat(n)) {
-					failures[n.domain]++
+					failures[c.pool.class(n)]++
 				}
 			} else {
 				c.transferSeat(n, min(seats-2, c.goal.sparseSeats()))

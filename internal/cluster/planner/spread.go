@@ -3,22 +3,51 @@ package planner
 import (
 	"slices"
 
+	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/quorum"
 )
 
-// domain numbers a node's organisation and zone. 0 is unlabelled, and conflicts with nothing.
-type domain [2]int
+// domain numbers a node's organisation, zone and host. 0 is unlabelled, and conflicts with nothing.
+type domain [dimensions]int
 
-// spread is the rule on fault domains: organisations first, then zones.
-type spread [2]dimension
+// spread is the rule on fault domains: organisations first, then zones, then hosts.
+type spread [dimensions]dimension
 
-// zones is the index of their dimension.
-const zones = 1
+// The indexes of the dimensions.
+const (
+	organisations = iota
+	zones
+	hosts
+	dimensions
+)
 
 type dimension struct {
 	nodes  []int // by domain number
 	absent []int // likewise, and not among nodes
 	limit  int   // members of one group in one domain
+}
+
+// labelHosts names the host of each node that shares one, if the cluster has enough hosts. A node that is alone
+// on its host can conflict with nobody, so it stays unlabelled and adds no domain to the searches.
+func (c *cluster) labelHosts() {
+	some := make(map[string]*node, len(c.nodes)) // one node of each host
+	for _, n := range c.nodes {
+		if n.CountsAsHost() {
+			some[directory.Host(n.Address)] = n
+		}
+	}
+	if !directory.EnoughHosts(len(some), c.size) {
+		return
+	}
+	for _, n := range c.nodes {
+		host := directory.Host(n.Address)
+		switch other := some[host]; {
+		case other == nil:
+			some[host] = n
+		case other != n:
+			n.host, other.host = host, host
+		}
+	}
 }
 
 // newSpread returns the rule for some of all nodes, and sets the domain of each.
@@ -29,7 +58,7 @@ func newSpread(all, nodes []*node, size int) *spread {
 		d, numbers := &s[i], map[string]int{"": 0}
 		d.nodes = []int{0}
 		for _, x := range all {
-			label := [...]string{x.Organisation, x.Zone}[i]
+			label := [...]string{x.Organisation, x.Zone, x.host}[i]
 			number, known := numbers[label]
 			if !known {
 				number = len(d.nodes)
@@ -44,8 +73,8 @@ func newSpread(all, nodes []*node, size int) *spread {
 		if d.limit = max(1, n.F()); i == zones && d.capacity(1, 1) < size {
 			d.limit = max(1, n.Outages())
 		}
-		// With too few domains to mask the loss of one, spread only as far as balance allows.
-		if d.capacity(1, 1) < size {
+		// With too few domains to mask the loss of one, spread only as far as balance allows. Too few hosts have no labels.
+		if i != hosts && d.capacity(1, 1) < size {
 			for d.limit < size && d.capacity(len(nodes), size) < len(nodes)*size {
 				d.limit++
 			}
@@ -80,7 +109,10 @@ func (d *dimension) capacity(groups, seatsEach int) int {
 func (s *spread) trim(groups, size int) int {
 	least := groups - groups/(seatsPerNode+1)
 	for groups > least {
-		filled := min(s[0].capacity(groups, seatsPerNode), s[1].capacity(groups, seatsPerNode)) / size
+		filled := groups
+		for i := range s {
+			filled = min(filled, s[i].capacity(groups, seatsPerNode)/size)
+		}
 		if filled >= groups {
 			return groups
 		}
@@ -90,24 +122,37 @@ func (s *spread) trim(groups, size int) int {
 }
 
 // worstConflict is above every result of conflict.
-const worstConflict = (quorum.MaxN + 1) * (quorum.MaxN + 1)
+const worstConflict = (quorum.MaxN + 1) * (quorum.MaxN + 1) * (quorum.MaxN + 1)
 
-// conflict rates a node beside other members, by how far it takes its organisation above the limit,
-// and then its zone. Members that exceed a limit, as while a zone is lost, thus still spread evenly.
+// conflict rates a node beside other members, by how far it takes its organisation above the limit, then its zone,
+// and then its host. Members that exceed a limit, as while a zone is lost, thus still spread evenly.
 func (s *spread) conflict(n *node, members []*node) (rating int) {
 	for i := range s {
-		if rating *= quorum.MaxN + 1; n.domain[i] != 0 {
-			rating += max(0, 1+count(members, func(m *node) bool { return m != n && m.domain[i] == n.domain[i] })-s[i].limit)
-		}
+		rating = rating*(quorum.MaxN+1) + s.excess(i, n, members)
 	}
 	return rating
+}
+
+// excess returns how far a node takes its domain of one dimension above the limit.
+func (s *spread) excess(i int, n *node, members []*node) int {
+	if n.domain[i] == 0 {
+		return 0
+	}
+	return max(0, 1+count(members, func(m *node) bool { return m != n && m.domain[i] == n.domain[i] })-s[i].limit)
 }
 
 // tightest returns the dimension that leaves the least choice of members.
 func (s *spread) tightest() int {
 	single := func(d dimension) bool { return count(d.nodes, func(nodes int) bool { return nodes > 0 }) <= 1 }
-	if single(s[0]) || !single(s[1]) && s[1].capacity(1, 1) < s[0].capacity(1, 1) {
-		return 1
+	tighter := func(i, than int) bool {
+		return !single(s[i]) && (single(s[than]) || s[i].capacity(1, 1) < s[than].capacity(1, 1))
 	}
-	return 0
+	tightest := organisations
+	if single(s[organisations]) || tighter(zones, organisations) {
+		tightest = zones
+	}
+	if tighter(hosts, tightest) {
+		return hosts
+	}
+	return tightest
 }

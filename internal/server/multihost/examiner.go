@@ -138,9 +138,11 @@ func (x *examiner) proofs(s *group.State, e *group.Env) (all []control.Statement
 	return all
 }
 
-// rotations returns the statements on the waiting rotations of the nodes against which this member holds no proof.
+// rotations returns the statements on the waiting rotations of the nodes against which this member holds no proof,
+// unless a node would change its host.
 func (x *examiner) rotations(s *group.State, e *group.Env) []control.Statement {
 	return slices.DeleteFunc(s.Rotations(e), func(st control.Statement) bool {
-		return slices.ContainsFunc(x.queue, func(v *verifiedProof) bool { return uint64(v.offence.Node) == st.ID })
+		accused := slices.ContainsFunc(x.queue, func(v *verifiedProof) bool { return uint64(v.offence.Node) == st.ID })
+		return accused || x.dir.MovesHost(int(st.ID), s.WaitingRotation(e, st.ID))
 	})
 }

@@ -20,6 +20,7 @@ type Options struct {
 	Zones, Organisations int // that nodes are assigned to in turn; 0: no labels
 
 	ZoneOf   []string // by node ID; overrides Zones for the nodes that it covers
+	HostOf   []int    // by node ID; each other node has a host of its own
 	Protocol int      // 0: the newest
 }
 
@@ -72,6 +73,9 @@ func (c *Cluster) Newcomers(count int) []directory.Identity {
 		n.Zone, n.Organisation = label("zone", id, c.options.Zones), label("org", id, c.options.Organisations)
 		if id < len(c.options.ZoneOf) {
 			n.Zone = c.options.ZoneOf[id]
+		}
+		if id < len(c.options.HostOf) {
+			n.Address = fmt.Sprintf("host-%d.example:%d", c.options.HostOf[id], 7400+id)
 		}
 	}
 	return nodes

@@ -252,6 +252,7 @@ func (l *layout) deal(groups []*directory.Group, size int) planner.Deal {
 	newID, kept := map[int]int{}, l.state.keptAt()
 	for id, h := range l.hosts {
 		n := &directory.Node{ID: id, Eligible: !h.Ineligible}
+		n.Address = h.Address
 		n.Zone, n.Organisation = h.Zone, h.Organisation
 		if h.drained {
 			n.State = directory.Draining

@@ -124,5 +124,6 @@ func (w *world) plan(s *directory.Snapshot, now int64) (p directory.Plan, settle
 		p = planner.Next(s, now)
 	}
 	w.truth.notePlan(s, p)
+	w.checkPlannedHosts(s, p)
 	return p, len(p) == 0 && planner.Settled(s)
 }

@@ -41,8 +41,11 @@ func fit(s *directory.Snapshot, n *directory.Node) bool {
 
 // allFit reports whether every active node can take seats, and none has a fault domain.
 func allFit(s *directory.Snapshot) bool {
+	hosts := map[string]int{}
 	return !slices.ContainsFunc(s.Nodes, func(n *directory.Node) bool {
-		return n.State == directory.Active && (!fit(s, n) || n.Zone != "" || n.Organisation != "")
+		host := directory.Host(n.Address)
+		hosts[host]++
+		return n.State == directory.Active && (!fit(s, n) || n.Zone != "" || n.Organisation != "" || hosts[host] > 1)
 	})
 }
 

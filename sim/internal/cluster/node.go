@@ -104,6 +104,9 @@ func identity(id int, key auth.PublicKey) directory.Identity {
 func (n *node) identity() directory.Identity {
 	x := identity(n.id, n.key)
 	x.Zone = n.w.zoneOf(n.id)
+	if n.id < len(n.w.hosts) {
+		x.Address = fmt.Sprintf("host%d:%d", n.w.hosts[n.id], 1+n.id)
+	}
 	return x
 }
 

@@ -36,6 +36,8 @@ var scenarios = map[string]func(*world){
 	"resize-to-six": resizeToSix,
 	"outdated-zone": outdatedZone,
 
+	"hosts": sharedHosts,
+
 	"splits":        withVariation(withHostileClient(splits)),
 	"busy-split":    busySplit,
 	"lost-split":    lostSplit,

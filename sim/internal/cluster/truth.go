@@ -83,6 +83,7 @@ func (t *truth) publish(n *node, version uint64, rows []directory.Row) {
 	t.establish("policy", 0, codec.Encode(t.dir.Policy))
 	t.pageBytes = max(t.pageBytes, int(t.dir.Policy.Settings.PageBytes))
 	t.checkPlan(old)
+	w.checkHosts(old, t.dir)
 	w.hostile.checkHead(t.dir.Head)
 	var owned directory.Ranges
 	for _, g := range t.dir.LiveGroups() {

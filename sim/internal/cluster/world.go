@@ -70,6 +70,7 @@ type world struct {
 	wrongClocks bool // nodes save their clock corrections, and check them at each start
 
 	zones []int // of the nodes, by ID; empty unless the scenario has zones
+	hosts []int // likewise; otherwise each node has a host of its own
 
 	// removesLiars lets the planner act on convictions. The other scenarios need their liars to keep their seats.
 	removesLiars bool
