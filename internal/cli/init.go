@@ -163,6 +163,9 @@ func (a *app) warnLayout(g *client.Genesis) {
 	if text := founding.ZoneAdvice(g); text != "" {
 		fmt.Fprintln(a.err, text)
 	}
+	if text := founding.HostAdvice(g); text != "" {
+		fmt.Fprintln(a.err, text)
+	}
 	if n := founding.GroupSize(g); n.F() == 0 {
 		fmt.Fprintf(a.err, "WARNING: a cluster of %d nodes tolerates no faults (f = 0). Use 4 or more to tolerate one.\n", n)
 	}

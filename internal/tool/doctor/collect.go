@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"errors"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -48,6 +49,8 @@ type Facts struct {
 	Security Security `json:"security"`
 
 	Locks []GroupLocks `json:"locks"` // nil before protocol 3
+
+	Aliases []Alias `json:"aliases,omitempty"`
 
 	Traffic map[int]health.Traffic `json:"traffic"` // by the node that reports it
 }
@@ -105,6 +108,7 @@ func Collect(ctx context.Context, src Source) Facts {
 	f.Security = securityOf(src, health.AskAudits(ctx, src.Conn, s, f.Vitals, min(src.Timeout, client.DefaultTimeout)))
 	f.Traffic = health.MeasureLinks(ctx, src.Conn, countingNodes(s, f), min(src.Timeout, client.DefaultTimeout))
 	f.Status.Restores, f.AllRestores = health.UnfinishedRestores(ctx, src.Conn, s, f.Status.Groups, src.Timeout)
+	f.Aliases = findAliases(ctx, f.Status.Nodes, net.DefaultResolver.LookupNetIP, min(src.Timeout, client.DefaultTimeout))
 	listing.Wait()
 	if src.Keyspace != client.DefaultKeyspace && !slices.ContainsFunc(keyspaces, func(k health.Keyspace) bool { return k.Name == src.Keyspace }) {
 		keyspaces = append(keyspaces, health.Keyspace{Name: src.Keyspace})

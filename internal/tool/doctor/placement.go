@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/tool/health"
 )
 
@@ -19,9 +20,10 @@ func (e *examination) placement() string {
 	} else {
 		e.spread(health.ByZone, " --zone NEW-ZONE")
 		e.spread(health.ByOrganisation, " --organisation OTHER")
-		if !e.Demo {
+		if !e.Demo || e.Status.HasEnoughHosts() {
 			e.spread(health.ByHost, "")
 		}
+		e.aliases()
 	}
 	var idle []int
 	for _, n := range e.Status.Nodes {
@@ -46,6 +48,8 @@ func (e *examination) spread(kind health.DomainKind, flag string) {
 		severity, fix, cause = Note, e.startNode()+"  # on their hosts; the replicas then spread again", fmt.Sprintf(", while the cluster lacks %s", health.NodeList(back))
 	} else if kind.Name == health.ByZone.Name && stopped > 0 {
 		fix = e.remedy(e.Status.ZoneRemedy(e.Rebalance))
+	} else if kind.Name == health.ByHost.Name && e.Status.HasEnoughHosts() {
+		fix = e.spreadOverHosts()
 	}
 	switch {
 	case kind.Adversarial() && broken > 0:
@@ -58,6 +62,17 @@ func (e *examination) spread(kind health.DomainKind, flag string) {
 	case broken > 0:
 		e.found(Note, fix, "the cluster survives the outage of any one %[1]s, but not an intruder who owns all of %[1]s %s%s", kind.Name, breaking, cause)
 	}
+}
+
+// spreadOverHosts is the fix for a cluster that has enough hosts.
+func (e *examination) spreadOverHosts() string {
+	switch version := e.Status.Groups[0].Protocol; {
+	case version != 0 && !protocol.Has(version, protocol.HostDomains):
+		return e.command("upgrade") + "  # groups then spread over the hosts"
+	case !e.Rebalance:
+		return e.command("config set rebalance on")
+	}
+	return e.command("group ls") + "  # shows what the planner does; each host needs a node that is up and has room"
 }
 
 func (e *examination) remedy(r health.Remedy) string {

@@ -24,10 +24,9 @@ type DomainKind struct {
 var (
 	ByOrganisation = DomainKind{"organisation", func(n directory.Identity) string { return n.Organisation }}
 	ByZone         = DomainKind{"zone", func(n directory.Identity) string { return n.Zone }}
-	ByHost         = DomainKind{"host", hostOf}
+	ByHost         = DomainKind{"host", func(n directory.Identity) string { return directory.Host(n.Address) }}
 
-	labelKinds  = []DomainKind{ByOrganisation, ByZone}
-	domainKinds = []DomainKind{ByOrganisation, ByZone, {"host", remoteHost}}
+	labelKinds = []DomainKind{ByOrganisation, ByZone}
 )
 
 // nameOf counts names that differ only in case or outer spaces as one domain.
@@ -39,17 +38,12 @@ func (k DomainKind) nameOf(n directory.Identity) string {
 // of a group. The others are expected to stop as one, and may have n-q.
 func (k DomainKind) Adversarial() bool { return k.Name == ByOrganisation.Name }
 
-func hostOf(n directory.Identity) string {
-	host, _, _ := net.SplitHostPort(n.Address) // a malformed address names no host
-	return host
-}
-
-// remoteHost ignores loopback addresses, which only a trial cluster has.
-func remoteHost(n directory.Identity) string {
-	if host := hostOf(n); host != "localhost" && !net.ParseIP(host).IsLoopback() {
-		return host
-	}
-	return ""
+// isTrial reports whether all members of some groups have the same loopback address.
+func isTrial(groups []seating) bool {
+	host := ByHost.of(groups[0].nodes[0])
+	elsewhere := func(n directory.Identity) bool { return ByHost.of(n) != host }
+	return (host == "localhost" || net.ParseIP(host).IsLoopback()) &&
+		!slices.ContainsFunc(groups, func(g seating) bool { return slices.ContainsFunc(g.nodes, elsewhere) })
 }
 
 // seating lists the nodes of one group.

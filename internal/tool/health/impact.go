@@ -158,8 +158,11 @@ func (i *Impact) compareGroups(before, after []seating) {
 	default:
 		i.effect("%s (now %s).", text, old)
 	}
-	for _, kind := range domainKinds {
+	for _, kind := range labelKinds {
 		i.compareDomains(kind, before, after)
+	}
+	if !isTrial(after) {
+		i.compareDomains(ByHost, before, after)
 	}
 }
 

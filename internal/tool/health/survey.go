@@ -46,6 +46,7 @@ func SurveyOf(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, grou
 	r.Clients = askAdmissions(ctx, conn, s, r.Groups, min(timeout, client.DefaultTimeout))
 	r.noteLimits()
 	adviseAll(s, r.Groups)
+	r.Hosts = []Domain{}
 	if r.Down, r.Zones, r.Summary = []int{}, []Domain{}, []string{}; len(groups) == len(s.LiveGroups()) {
 		r.summarize()
 		r.ZoneAdvice = r.adviseOnZones(s.Policy.Settings.Rebalance != 0)

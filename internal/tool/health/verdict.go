@@ -48,7 +48,7 @@ type Report struct {
 	Epoch   uint64  `json:"epoch"`   // the version of group 0's membership
 	Groups  []Group `json:"groups"`  // the groups that were examined
 
-	Healthy   bool   `json:"healthy"`          // every group is healthy, and evictions have not weakened the spread over zones
+	Healthy   bool   `json:"healthy"`          // every group is healthy, and evictions have not weakened the spread over zones or hosts
 	Settled   bool   `json:"settled"`          // no change is under way or planned
 	Directory uint64 `json:"directory"`        // the version of the cluster's directory
 	Nodes     []Node `json:"nodes"`            // the nodes, as in `tagma node ls`
@@ -56,8 +56,9 @@ type Report struct {
 	Copies    []Copy `json:"copies,omitempty"` // the replicas that are copying their group's state
 	Planner   string `json:"planner"`          // what the planner is doing, or why it does nothing
 
-	Down    []int    `json:"down_nodes"` // the IDs of the nodes that are down; a survey of one group among several leaves this and the next two empty
+	Down    []int    `json:"down_nodes"` // the IDs of the nodes that are down; a survey of one group among several leaves this and the next three empty
 	Zones   []Domain `json:"zones"`      // the zones, with what the cluster survives
+	Hosts   []Domain `json:"hosts"`      // the hosts in the addresses of the nodes, likewise
 	Summary []string `json:"summary"`    // the lines that say what is down, and what the cluster survives
 
 	ZoneAdvice string `json:"zone_advice,omitempty"` // the next step if a zone's outage is not survived, unless only liars cause that

@@ -145,45 +145,69 @@ func (r Report) Faultless() Report {
 // summarize says what is down in the whole cluster, and what it survives.
 func (r *Report) summarize() {
 	r.Down, r.Zones = r.DownNodes(), r.Domains(ByZone)
-	r.Healthy = r.Healthy && !r.weakenedByEvictions()
-	verb, rest := "down", r.Down
+	r.Hosts = r.Domains(ByHost)
+	r.Healthy = r.Healthy && !r.weakenedByEvictions() && !r.lacksEvictedHost()
+	r.Summary = append(r.Summary, r.describeDown()...)
+	if r.judgesZones() {
+		r.Summary = append(r.Summary, r.describeOutage(ByZone, r.Zones), r.describeCompromise(ByZone, r.Zones))
+	}
+	if r.sharesHosts() && r.serves() {
+		r.Summary = append(r.Summary, r.describeOutage(ByHost, r.Hosts), r.describeCompromise(ByHost, r.Hosts))
+	}
+}
+
+// describeDown names each node that is down once: with its zone if all of that is down, or else with its host, or by itself.
+func (r Report) describeDown() (lines []string) {
+	verb := "down"
 	if slices.ContainsFunc(r.Groups, func(g Group) bool { return g.Unconfirmed || g.State == GroupUnknown }) {
 		verb = "not answering this host"
 	}
-	for _, z := range r.Zones {
-		if z.IsDown() {
-			r.Summary = append(r.Summary, fmt.Sprintf("zone %q is %s (%s)", z.Name, verb, NodeList(z.Nodes)))
-			rest = slices.DeleteFunc(slices.Clone(rest), func(id int) bool { return slices.Contains(z.Nodes, id) })
+	named := map[int]bool{}
+	describe := func(kind DomainKind, d Domain) {
+		if !d.IsDown() || !slices.ContainsFunc(d.Nodes, func(id int) bool { return !named[id] }) {
+			return
+		}
+		lines = append(lines, fmt.Sprintf("%s %q is %s (%s)", kind.Name, d.Name, verb, NodeList(d.Nodes)))
+		for _, id := range d.Nodes {
+			named[id] = true
 		}
 	}
-	if len(rest) > 0 {
-		r.Summary = append(r.Summary, fmt.Sprintf("%s %s %s", NodeList(rest), plural(len(rest), "is", "are"), verb))
+	for _, zone := range r.Zones {
+		describe(ByZone, zone)
 	}
-	if r.judgesZones() {
-		r.Summary = append(r.Summary, r.describeOutage(), r.describeCompromise())
+	for _, host := range r.Hosts {
+		if len(host.Nodes) > 1 && len(r.Hosts) > 1 {
+			describe(ByHost, host)
+		}
 	}
+	if rest := slices.DeleteFunc(slices.Clone(r.Down), func(id int) bool { return named[id] }); len(rest) > 0 {
+		lines = append(lines, fmt.Sprintf("%s %s %s", NodeList(rest), plural(len(rest), "is", "are"), verb))
+	}
+	return lines
 }
 
 // judgesZones reports whether the cluster has several zones, and serves.
-func (r Report) judgesZones() bool {
-	return len(r.Zones) > 1 && !slices.ContainsFunc(r.Groups, func(g Group) bool { return !g.Serving() && g.State != GroupEmpty })
+func (r Report) judgesZones() bool { return len(r.Zones) > 1 && r.serves() }
+
+func (r Report) serves() bool {
+	return !slices.ContainsFunc(r.Groups, func(g Group) bool { return !g.Serving() && g.State != GroupEmpty })
 }
 
-func (r Report) describeOutage() string {
-	if names, groups := Exposed(r.Zones, func(d Domain) []uint64 { return d.Stops }); groups > 0 {
-		return fmt.Sprintf("zone outage: NOT SURVIVED; the loss of zone %s would stop %s", names, r.someGroups(groups))
+func (r Report) describeOutage(kind DomainKind, domains []Domain) string {
+	if names, groups := Exposed(domains, func(d Domain) []uint64 { return d.Stops }); groups > 0 {
+		return fmt.Sprintf("%[1]s outage: NOT SURVIVED; the loss of %[1]s %s would stop %s", kind.Name, names, r.someGroups(groups))
 	}
-	if slices.ContainsFunc(r.Zones, Domain.IsDown) {
-		return "zone outage: survived; every group still serves if one more zone stops"
+	if slices.ContainsFunc(domains, Domain.IsDown) {
+		return fmt.Sprintf("%[1]s outage: survived; every group still serves if one more %[1]s stops", kind.Name)
 	}
-	return "zone outage: survived; every group serves if any one zone stops"
+	return fmt.Sprintf("%[1]s outage: survived; every group serves if any one %[1]s stops", kind.Name)
 }
 
-func (r Report) describeCompromise() string {
-	if names, groups := Exposed(r.Zones, func(d Domain) []uint64 { return d.Breaks }); groups > 0 {
-		return fmt.Sprintf("zone compromise: not survived; an intruder who owns all of zone %s could corrupt %s", names, r.someGroups(groups))
+func (r Report) describeCompromise(kind DomainKind, domains []Domain) string {
+	if names, groups := Exposed(domains, func(d Domain) []uint64 { return d.Breaks }); groups > 0 {
+		return fmt.Sprintf("%[1]s compromise: not survived; an intruder who owns all of %[1]s %s could corrupt %s", kind.Name, names, r.someGroups(groups))
 	}
-	return "zone compromise: survived; every group stays correct if all nodes of any one zone lie"
+	return fmt.Sprintf("%[1]s compromise: survived; every group stays correct if all nodes of any one %[1]s lie", kind.Name)
 }
 
 func (r Report) someGroups(most int) string {
