@@ -11,6 +11,7 @@
 // No entry may aim at a particular bug: the point is to draw the combinations that
 // nobody has thought of. All lies and disk damage hit one node, so every group stays within f liars.
 // Other faults stop as many nodes as a group can lose, which is two in a run with three zones.
+// Half of the seeds put the nodes on several loopback addresses, and may then stop all nodes of one.
 //
 // A campaign prefers pairs of entries that have never overlapped, and names those that remain. Concurrent campaigns can
 // share that record through --matrix. Full disks need user namespaces; without them, add --without full-disk. The fault

@@ -69,10 +69,15 @@ func (t *turn) stopAny(ctx context.Context) error {
 	return t.writeWithout(ctx, t.allowedToStop(report, pick(t.random, t.site.all()...))...)
 }
 
-// allowedToStop returns a node, and its zone or as many random others as a report allows to stop with it.
+// allowedToStop returns a node, and its zone, its host or as many random others as a report allows to stop with it.
 func (t *turn) allowedToStop(r health.Report, first *node) []*node {
 	if zone := zoneOf(first.ID); survives(r, zone) && t.random.IntN(2) == 0 {
 		return t.site.inZone(zone)
+	}
+	for _, host := range r.Hosts {
+		if host.SurvivesOutage && len(host.Nodes) > 1 && slices.Contains(host.Nodes, first.ID) {
+			return slices.DeleteFunc(t.site.all(), func(n *node) bool { return !slices.Contains(host.Nodes, n.ID) })
+		}
 	}
 	others := slices.DeleteFunc(t.site.all(), func(n *node) bool { return n == first })
 	t.random.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })

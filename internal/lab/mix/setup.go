@@ -96,7 +96,22 @@ func (r *run) firstSite(ctx context.Context) (_ *site, err error) {
 	return r.openSite(firstCluster)
 }
 
-func (r *run) address(n int) string { return fmt.Sprintf("%s:%d", r.host, 7400+n) }
+// address gives the nodes to the run's hosts in turn, which are consecutive loopback addresses.
+func (r *run) address(n int) string {
+	return fmt.Sprintf("%s.%d:%d", strings.TrimSuffix(r.host, ".1"), 1+n%r.hosts(), 7400+n)
+}
+
+// hosts returns 1 for a preset that sets its size, and for half of the seeds. The others have enough hosts
+// for the groups to spread over: one to spare, or else two in each zone.
+func (o *Options) hosts() int {
+	switch {
+	case o.nodeCount != 0 || source(o.Seed, "hosts").IntN(2) == 0:
+		return 1
+	case o.zoned():
+		return zonedGroupSize
+	}
+	return smallGroupSize + 1
+}
 
 func (r *run) open(dir string) (*client.Client, error) {
 	return client.Open(client.Options{Dir: r.path(dir), Timeout: callTimeout})
