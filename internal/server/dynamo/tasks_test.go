@@ -26,14 +26,31 @@ func (g *gateway) putExpired(id string) {
 // A page reads 16 shards, so each task needs several.
 func TestTasksReachEveryShard(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, startCluster(t, nil))
-	g := w.gateway()
-	g.create(20, false)
+	cluster := startCluster(t, nil)
+	for layout, create := range map[string]func(*gateway, int, bool){"ordered": (*gateway).create, "hashed": (*gateway).createHashed} {
+		t.Run(layout, func(t *testing.T) {
+			g := newWorld(t, cluster).gateway()
+			create(g, 20, false)
+			runEveryTask(t, g)
+		})
+	}
+}
+
+func runEveryTask(t *testing.T, g *gateway) {
+	w := g.world
 	g.fill("live", 60, 0)
 	for i := range 40 {
 		g.putExpired(fmt.Sprint("expired", i))
 	}
+	for i := range 40 {
+		_, _, err := w.table().Put(t.Context(), kv.Put{Key: schema.Token(fmt.Sprint(i)), Value: make([]byte, 40)}) // from 1970
+		w.must(err)
+	}
+	_, position := schema.Task("tokens")
+	_, _, err := w.table().Put(t.Context(), kv.Put{Key: position, Value: []byte(`{"walk": {}}`)}) // so that a pass is due
+	w.must(err)
 	g.maintain()
+	testcluster.Until(t, "the tokens have expired", func() bool { return len(w.rows("t")) == 0 })
 	g.addIndex()
 	w.awaitSettled()
 	if entries := w.checkEntries(); entries != 100 {

@@ -51,6 +51,7 @@ const (
 	BeforeEntries Step = "before entries" // it has read a page
 	AfterWork     Step = "after work"     // it has deleted the fences, or written for a page
 	BeforeRecord  Step = "before record"  // it has found no restore
+	AfterSweep    Step = "after sweep"    // a sweep has finished a page
 )
 
 // Counts are running totals for metrics. Stores may share them.

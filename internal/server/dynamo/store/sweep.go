@@ -108,7 +108,8 @@ func (k *task) sweepPage(ctx context.Context, w sweep) error {
 	if err := unlessFull(k.save(ctx)); err != nil {
 		return err
 	}
-	if next != nil && len(rows) == 0 { // an idle table of many shards must not cause a burst of reads
+	k.store.Pause(AfterSweep)
+	if next != nil && len(rows) < taskRows && sizeOf(rows) < taskBytes { // many shards with few rows must not cause a burst of reads
 		return sleep(ctx, k.store.Tick)
 	}
 	return nil
