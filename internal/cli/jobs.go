@@ -1,6 +1,9 @@
 package cli
 
 import (
+	"os"
+	"runtime/debug"
+
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/internal/base/jobs"
@@ -16,6 +19,9 @@ func addJobsFlag(cmd *cobra.Command) {
 				return usage("leave it out to use the host's cores", "--jobs must be from 1 to %d, not %d", jobs.Max, *count)
 			}
 			cmd.SetContext(jobs.With(cmd.Context(), *count))
+		}
+		if os.Getenv("GOGC") == "" { // the stores' caches fill the heap, and doubling it would use up jobs.JobBytes
+			defer debug.SetGCPercent(debug.SetGCPercent(50))
 		}
 		return run(cmd, args)
 	}

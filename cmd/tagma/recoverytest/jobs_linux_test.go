@@ -57,9 +57,9 @@ func TestJobsStayWithinTheirLimits(t *testing.T) {
 			}
 		}
 		measure(2*groups, "backup", "full", "--dir", operator)
-		measure(8+int64(count), "verify", "full")
+		measure(min(8+2*int64(count), 2*groups), "verify", "full")
 		measure(2*groups, "backup", "series", "--incremental", "--cache-dir", "cache", "--dir", operator)
-		measure(8+int64(count), "verify", "series")
+		measure(min(8+2*int64(count), 2*groups), "verify", "series")
 		measure(3*groups, "restore", "series", "--rehearsal", "--operator", operator, "--dir", "restored") // with the new node's own copy
 		requireNoError(t, os.RemoveAll(dir))
 	}

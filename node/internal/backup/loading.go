@@ -208,7 +208,7 @@ func (l *loading) drops(i int, x *workcopy.Store) bool {
 	return l.needs == nil || !slices.ContainsFunc(x.Remains.Plane().Keyspaces(), func(k control.KeyspaceUsage) bool { return l.needs(k.Name) })
 }
 
-// copyBytes estimates the space that copyRows takes.
+// copyBytes estimates the space that the job of a group takes.
 func (m *manifest) copyBytes(group uint64, x *workcopy.Store) int64 {
 	if m.packed != nil {
 		return m.packed.unpackedBytes(group)
@@ -216,7 +216,7 @@ func (m *manifest) copyBytes(group uint64, x *workcopy.Store) int64 {
 	if x.Origin == x.Dir {
 		return 0
 	}
-	return bytesIn(filepath.Join(x.Origin, datadir.RowsDir))
+	return 2 * bytesIn(filepath.Join(x.Origin, datadir.RowsDir)) // the store may rewrite its files once it is open
 }
 
 // copyRows makes the working copy of a group.
