@@ -3,6 +3,9 @@ package node
 import (
 	"context"
 	"time"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/files"
 )
 
 // startupPoll is how often a node that is not ready yet checks whether it is.
@@ -48,10 +51,10 @@ func reportStartup(ctx context.Context, state func(context.Context) (state, bool
 	}
 }
 
-// isFirstStart reports whether a founding member runs for the first time. A node that has joined
-// later also has a new WAL, but it has another key.
+// isFirstStart reports whether a node of the genesis, in whichever groups, runs for the first time. A node
+// that has joined later also has a new WAL, but it has another key.
 func (n *Node) isFirstStart() bool {
-	first, err := n.folder.Genesis.Config()
-	founder := err == nil && n.folder.ID < len(first.Members) && first.Members[n.folder.ID] == n.peers.identity.Key()
-	return founder && n.disk.wal.Boot() == 2 // creating the WAL was its first boot
+	key := n.peers.identity.Key()
+	_, id := files.Listed(n.folder.Genesis, auth.PublicKey(key).String())
+	return id >= 0 && n.disk.wal.Boot() == 2 // creating the WAL was its first boot
 }
