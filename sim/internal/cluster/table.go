@@ -7,6 +7,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -30,6 +31,7 @@ func (w *world) newTable(id uint64, roots int, key []byte) *table {
 	x := &shardTree{w: w}
 	for owned := false; !owned; {
 		x.header.Table = shard.Table{Home: fmt.Sprint("k/tables/t", w.random.IntN(1000), "/"), ID: fmt.Sprintf("abcdefghij%c%c", 'a'+w.random.IntN(26), 'a'+w.random.IntN(26)), Roots: roots}
+		x.header.Ordered = protocol.Has(w.version, protocol.OrderedShards) && x.header.ID[shard.IDLength-1]%2 == 0
 		x.header.Root = x.header.Locate(key).Root
 		owned = w.truth.dir.Owner([]byte(x.header.RootNames()[x.header.Root])).ID == id
 	}
@@ -92,9 +94,19 @@ func (t *table) idle() bool { return t.open == 0 }
 // fill stores so many keys, and waits for that.
 func (t *table) fill(keys, valueBytes int) {
 	for range keys {
-		t.put(fmt.Append(nil, "row", len(t.w.truth.ops)), valueBytes, 0, func(kv.Result) {})
+		t.put(t.rowKey(len(t.w.truth.ops)), valueBytes, 0, func(kv.Result) {})
 	}
 	t.w.await("the puts", t.idle)
+}
+
+// rowKey returns a numbered key. In an ordered table it carries the hash by which it is placed.
+func (t *table) rowKey(n int) []byte {
+	key := fmt.Append(nil, "row", n)
+	if !t.header.Ordered {
+		return key
+	}
+	t.w.Coverage["keys placed by their own hash"]++
+	return shard.AppendNumber([]byte("row"+shard.TagEnd), t.header.Locate(key).Bits)
 }
 
 func (t *table) put(key []byte, valueBytes int, lease int64, then func(kv.Result)) {
