@@ -17,11 +17,18 @@ func (c *Client) tableIndex() *Client { return c.Keyspace(string(c.conn.Name) + 
 
 // Tables lists the names of the keyspace's tables in ascending order.
 func (c *Client) Tables(ctx context.Context) (names []string, err error) {
-	listed, _, err := ControlPlane{c}.ListedTables(ctx)
+	var listed []string
+	err = c.tableIndex().Pages(ctx, kv.Range{Interval: allKeys, KeysOnly: true}, func(page kv.RangeReply, _ int64) error {
+		for _, pair := range page.KVs {
+			listed = append(listed, catalog.NameOf(pair.Key))
+		}
+		return nil
+	})
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range listed {
+	slices.Sort(listed)
+	for _, name := range slices.Compact(listed) {
 		switch _, err := c.Table(ctx, name); {
 		case err == nil || needsUser(err) || errors.Is(err, ErrDenied):
 			names = append(names, name)
@@ -30,23 +37,6 @@ func (c *Client) Tables(ctx context.Context) (names []string, err error) {
 		}
 	}
 	return names, nil
-}
-
-// ListedTables returns the names in the index in ascending order, whether their tables exist or not, and those of them that have two keys.
-func (p ControlPlane) ListedTables(ctx context.Context) (names, twice []string, err error) {
-	err = p.Client.tableIndex().Pages(ctx, kv.Range{Interval: allKeys, KeysOnly: true}, func(page kv.RangeReply, _ int64) error {
-		for _, pair := range page.KVs {
-			names = append(names, catalog.NameOf(pair.Key))
-		}
-		return nil
-	})
-	slices.Sort(names)
-	for i := 1; i < len(names); i++ {
-		if names[i] == names[i-1] {
-			twice = append(twice, names[i])
-		}
-	}
-	return slices.Compact(names), twice, err
 }
 
 // CorrectIndex lists a table under the key for its format, and under no other.

@@ -121,6 +121,53 @@ func TestLoadTakesOnlyRowsOfADynamoDBTable(t *testing.T) {
 	d.expect(dump, "load - $T", exitDone, bypassed)
 }
 
+// The table's rows go to the layout of v0.7 and back, and then to a table with another salt.
+func TestLoadConvertsTheRowsOfAnotherDynamoDBTable(t *testing.T) {
+	t.Parallel()
+	d := newDynamoTable(t, nil)
+	for _, hashed := range []bool{true, false, false} {
+		_, dump, _ := tagma(t, "", d.words("dump $T")...)
+		definition, err := d.store.Describe(t.Context(), "stock")
+		d.must(err)
+		d.expect("", "table delete stock --keyspace dynamodb --yes", exitDone, "")
+		if hashed {
+			d.expect("", "table create stock --keyspace dynamodb --route-separator /", exitDone, "")
+		}
+		d.must(d.store.Create(t.Context(), &schema.Table{Name: "stock", Key: definition.Key}))
+		d.expect(dump, "load - $T", exitDone, bypassed)
+		d.requireOnlyPen()
+	}
+}
+
+// requireOnlyPen reads the item by its key, and scans the table and its index.
+func (d *dynamoTable) requireOnlyPen() {
+	d.Helper()
+	for _, index := range []string{"", "ids"} {
+		d.must(d.store.Use(d.Context(), []string{"stock"}, func(tables dynamostore.Tables) error {
+			view, err := tables["stock"].Schema.View(index)
+			if err != nil {
+				return err
+			}
+			page, err := d.store.ReadPage(d.Context(), dynamostore.Range{Table: tables["stock"], View: view, Rows: view.Segment(0, 1)}, func(attr.Map) error { return nil })
+			if err == nil && (page.Scanned != 1 || !d.has("pen")) {
+				d.Errorf("a scan of index %q finds %d items, and a read %t", index, page.Scanned, d.has("pen"))
+			}
+			return err
+		}))
+	}
+}
+
+func TestRawCopyOfADynamoDBTableWorks(t *testing.T) {
+	t.Parallel()
+	d := newDynamoTable(t, nil)
+	_, dump, _ := tagma(t, "", d.words("dump $T")...)
+	d.expect("", "table delete stock --keyspace dynamodb --yes", exitDone, "")
+	d.expect("", "table create stock --keyspace dynamodb --route-separator / --shards 3", exitDone, "")
+	d.expect(dump, "load - $T", exitDone, "")
+	d.requireOnlyPen()
+	d.put("ink")
+}
+
 func TestNativeChangesOfADynamoDBTableGetAWarning(t *testing.T) {
 	t.Parallel()
 	d := newDynamoTable(t, nil)

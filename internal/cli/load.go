@@ -49,7 +49,8 @@ prints the command that resumes. If a compressed file fails its checksum, load a
 intact copy from the beginning. --timeout applies to each put.
 
 In a DynamoDB table, a record is invalid unless it is a row that a gateway has stored,
-as dump and restore --save write it. Put new items through a gateway.`
+as dump and restore --save write it. It may come from another table with the same key
+attributes. Put new items through a gateway.`
 
 func (a *app) loadCmd() *cobra.Command {
 	var job records.Job

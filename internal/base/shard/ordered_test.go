@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 )
 
 func orderedTable(roots int) shard.Table {
@@ -90,6 +91,7 @@ func FuzzKeyOrderIsShardOrder(f *testing.F) {
 	f.Fuzz(func(t *testing.T, roots uint8, a, b, c string) {
 		table, keys := orderedTable(int(roots)+1), [][]byte{[]byte("i:" + a), []byte("i:" + b), []byte("i:" + c)}
 		slices.SortFunc(keys, bytes.Compare)
+		allocs.Check(t, len(keys[0])+len(keys[2]), allocs.Text, func() { _, _ = table.SpanOf(keys[0], keys[2]) })
 		checkOrder(t, &table, keys[0], keys[1], keys[2])
 	})
 }

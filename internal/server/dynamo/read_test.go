@@ -15,8 +15,15 @@ const redItems = `, "IndexName": "colours", "KeyConditionExpression": "colour = 
 
 func TestPagesHaveEachItemOnce(t *testing.T) {
 	t.Parallel()
-	g := newWorld(t, startCluster(t, nil)).gateway()
-	g.create(5, true)
+	cluster := startCluster(t, nil)
+	ordered, hashed := newWorld(t, cluster).gateway(), newWorld(t, cluster).gateway()
+	ordered.create(5, true)
+	hashed.createHashed(5, true)
+	t.Run("ordered", ordered.checkPages)
+	t.Run("hashed", hashed.checkPages)
+}
+
+func (g *gateway) checkPages(t *testing.T) {
 	g.fill("a", 700, 1997)
 	var want []string
 	for i := range 700 {

@@ -27,18 +27,23 @@ func TestGatewaysOfBothBuilds(t *testing.T) {
 	c.StartAll(released)
 	c.run("status", "--wait")
 	etcd, dynamo := c.etcdGateways(released), c.dynamoGateways(released)
-	share := func(stage string) {
+	share := func(stage string, upgraded bool) {
 		for first := range 2 {
 			name := fmt.Sprint(stage, first)
 			shareKey(t, etcd[first], etcd[1-first], []byte(name))
-			shareTable(t, c.Dir, dynamo[first], dynamo[1-first], name)
+			creators := [2]dynamoGateway{dynamo[first], dynamo[1-first]}
+			if upgraded { // the release cannot use the tables that this build then creates
+				creators = [2]dynamoGateway{dynamo[0], dynamo[0]}
+			}
+			shareTable(t, c.Dir, dynamo[first], dynamo[1-first], creators, name)
 		}
 	}
-	share("released")
+	share("released", false)
 	c.Stop(0)
 	c.Start(0, c.tagma)
 	c.enableNewestProtocol()
-	share("upgraded")
+	share("upgraded", true)
+	c.checkOrderedTable(dynamo[0], dynamo[1])
 	c.requireNoEvidence()
 }
 
@@ -108,10 +113,10 @@ func shareKey(t *testing.T, a, b *grpc.ClientConn, key []byte) {
 	equal(t, seen, "PUT first", "PUT second", "DELETE ")
 }
 
-// shareTable has gateway b write to a table that a creates, alters and deletes.
-func shareTable(t *testing.T, dir string, a, b dynamoGateway, name string) {
+// shareTable has gateway b write to a table that a alters and deletes. The creators make it before and after that.
+func shareTable(t *testing.T, dir string, a, b dynamoGateway, creators [2]dynamoGateway, name string) {
 	items := itemTable(name)
-	a.expect("CreateTable", items.definition(), "")
+	creators[0].expect("CreateTable", items.definition(), "")
 	b.expect("PutItem", items.put("one"), "")
 	a.expect("PutItem", items.put("one"), "ConditionalCheckFailedException")
 
@@ -133,7 +138,7 @@ func shareTable(t *testing.T, dir string, a, b dynamoGateway, name string) {
 		_, err := b.try("DescribeTable", items.request(""), "ResourceNotFoundException")
 		return err
 	})
-	b.expect("CreateTable", items.definition(), "")
+	creators[1].expect("CreateTable", items.definition(), "")
 	a.expect("PutItem", items.put("three"), "")
 	equal(t, b.scan(name, ""), "id=three shop=three stage=new")
 }

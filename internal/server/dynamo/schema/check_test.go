@@ -29,13 +29,14 @@ func checkedRows(t testing.TB) (*Table, map[string]checkedRow) {
 	entry := (&Index{ID: "LATERONE", Key: key}).Entry(item, row)
 	lock, position := Task("ttl")
 	return table, map[string]checkedRow{
-		"item":     {row, attr.Encode(item), true},
-		"entry":    {entry, row, true},
-		"token":    {Token("t"), make([]byte, tokenBytes), true},
-		"fence":    {Fence(12), []byte("2"), true},
-		"lock":     {lock, []byte(`{}`), true},
-		"position": {position, []byte(`{}`), true},
-		"schema":   {Row, changed(func(next *Table) { next.TTL = "until" }), true},
+		"item":         {row, attr.Encode(item), true},
+		"entry":        {entry, row, true},
+		"token":        {Token("t"), make([]byte, tokenBytes), true},
+		"fence":        {Fence(12), []byte("2"), true},
+		"placed fence": {FenceAt(12), []byte("2"), true},
+		"lock":         {lock, []byte(`{}`), true},
+		"position":     {position, []byte(`{}`), true},
+		"schema":       {Row, changed(func(next *Table) { next.TTL = "until" }), true},
 
 		"text among the items":  {[]byte("item-1"), []byte(`{"id":"item-1"}`), false},
 		"text elsewhere":        {[]byte("order-2"), []byte(`{"id":"order-2"}`), false},
@@ -49,6 +50,7 @@ func checkedRows(t testing.TB) (*Table, map[string]checkedRow) {
 		"no schema":             {Row, []byte("{}"), false},
 		"schema of other keys":  {Row, changed(func(next *Table) { next.Key.Partition[0].Type = attr.TypeNumber }), false},
 		"schema with sort key":  {Row, changed(func(next *Table) { next.Key.Sort = []Attribute{{"day", attr.TypeString}} }), false},
+		"schema with a salt":    {Row, changed(func(next *Table) { next.Format, next.Salt = TaggedFormat, "s" }), false},
 		"marked schema":         {Row, changed(func(next *Table) { next.Deleting = true }), false},
 	}
 }

@@ -1,7 +1,6 @@
 package schema
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -186,15 +185,4 @@ func (t *Table) EntryChanges(row []byte, old, item attr.Map) (ops []kv.Op) {
 		}
 	}
 	return ops
-}
-
-// Progress returns what percentage of its rows lies before the position of the task that builds or deletes the index.
-func (x *Index) Progress(next []byte) int {
-	rows := Items
-	if x.State == Deleting {
-		rows = x.Entries()
-	}
-	hash := bytes.TrimPrefix(next[min(len(rows.Key), len(next)):], []byte(shard.TagEnd))
-	first, _ := strconv.ParseUint(string(hash[:min(4, len(hash))]), 16, 16) // 0 at the start
-	return int(first * 100 >> 16)
 }

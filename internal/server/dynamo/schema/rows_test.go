@@ -149,12 +149,3 @@ func TestEntryChanges(t *testing.T) {
 		}
 	}
 }
-
-func TestProgress(t *testing.T) {
-	creating, deleting := &Index{ID: "aaaaaaaa", State: Creating}, &Index{ID: "aaaaaaaa", State: Deleting}
-	for next, want := range map[string]int{"": 0, "000000": 0, "800000YQ/": 50, "ffffffYQ/": 99} {
-		if creating.Progress([]byte("i"+next)) != want || deleting.Progress([]byte("xaaaaaaaa"+next)) != want || deleting.Progress(nil) != 0 {
-			t.Errorf("the progress at %q is not %d", next, want)
-		}
-	}
-}

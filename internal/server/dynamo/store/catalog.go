@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
@@ -65,7 +66,7 @@ func (s *Store) publish(ctx context.Context, rows *client.Table, definition *sch
 	definition.Version = rand.Text()
 	definition.Format, definition.Salt = schema.Format, ""
 	if s.plane().IsOrdered(rows) {
-		definition.Format, definition.Salt = schema.TaggedFormat, rand.Text()
+		definition.Format, definition.Salt = schema.TaggedFormat, rows.ID() // the same even if a restore undoes this schema
 	}
 	return s.transact(ctx, rows.Part(kv.Txn{Compares: []kv.Compare{kv.Absent(schema.Row)}, Then: []kv.Op{kv.Put{Key: schema.Row, Value: definition.Encode()}}}))
 }
@@ -164,13 +165,23 @@ func (s *Store) drop(ctx context.Context, t *Table) error {
 	return s.plane().DropTable(ctx, t.rows, schema.Row)
 }
 
-// listed returns the names of the keyspace's Tagma tables, and of some whose creation has failed.
-func (s *Store) listed(ctx context.Context) ([]string, error) {
-	names, twice, err := s.plane().ListedTables(ctx)
-	for _, name := range twice { // a gateway of v0.7 has raced with the table's creator, and may now be unable to list tables
-		_ = s.plane().CorrectIndex(ctx, name) // a key that may not write leaves it to others
-	}
-	return names, err
+// listed returns the names of the keyspace's Tagma tables, and of some whose creation has failed, in ascending order.
+//
+// Clients of v0.7 can list no table while the index has the plain name of an ordered one. A gateway of v0.7 leaves that
+// when it loses a race for the table's creation, as may the operator who restores the table. So listed corrects it.
+func (s *Store) listed(ctx context.Context) (names []string, _ error) {
+	all := kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, KeysOnly: true}
+	err := s.client.Keyspace(s.keyspace+catalog.IndexSuffix).Pages(ctx, all, func(page kv.RangeReply, _ int64) error {
+		for _, pair := range page.KVs {
+			names = append(names, catalog.NameOf(pair.Key))
+			if t := s.cached(string(pair.Key)); t != nil && s.plane().IsOrdered(t.rows) {
+				_ = s.plane().CorrectIndex(ctx, t.stored) // a key that may not write leaves it to others
+			}
+		}
+		return nil
+	})
+	slices.Sort(names)
+	return slices.Compact(names), err
 }
 
 func (s *Store) plane() plumbing.ControlPlane { return plumbing.ControlPlane{Client: s.client} }
