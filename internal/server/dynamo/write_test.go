@@ -221,7 +221,7 @@ func TestTokenAppliesATransactionOnce(t *testing.T) {
 
 	age("expired", 11*time.Minute)
 	_, position := schema.Task("tokens")
-	_, _, err := w.table().Put(t.Context(), kv.Put{Key: position, Value: []byte(`{"next": "dA=="}`)}) // a pass is under way
+	_, _, err := w.table().Put(t.Context(), kv.Put{Key: position, Value: []byte(`{"walk": {}}`)}) // a pass is under way
 	w.must(err)
 	first.maintain()
 	testcluster.Until(t, "the old token is deleted", func() bool { return len(w.rows("t")) < 2 })

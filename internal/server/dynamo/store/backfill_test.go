@@ -1,9 +1,11 @@
 package store
 
 import (
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
@@ -32,5 +34,33 @@ func TestBatchesHaveEveryEntryAndFitATransaction(t *testing.T) {
 		if slices.Contains(seen, false) || len(entries) < c.entriesPerPart*parts {
 			t.Errorf("%+v: %d entries take %d parts; one is missing: %v", c, len(entries), parts, slices.Contains(seen, false))
 		}
+	}
+}
+
+func TestLongStepRenewsItsLockUnlessAnotherHasIt(t *testing.T) {
+	t.Parallel()
+	d := newDoubt(t)
+	open := func() *task {
+		s := d.connect()
+		s.Tick = time.Hour
+		k, err := s.openTask(t.Context(), "items", indexTask)
+		d.must(err)
+		return k
+	}
+	k := open()
+	d.must(k.lock(t.Context()))
+	first := k.lockedAt
+	if d.must(k.keepLock(t.Context())); k.lockedAt != first {
+		t.Error("a fresh lock was renewed")
+	}
+	k.renewed = time.Time{}
+	if d.must(k.keepLock(t.Context())); k.lockedAt == first {
+		t.Error("an old lock was not renewed")
+	}
+	k.unlock(t.Context())
+	d.must(open().lock(t.Context()))
+	k.renewed = time.Time{}
+	if err := k.storeEntries(t.Context(), []newEntry{{key: []byte("x/"), item: []byte("i/")}}); !errors.Is(err, errLocked) {
+		t.Errorf("a batch without the lock ends with %v", err)
 	}
 }
