@@ -35,6 +35,8 @@ type restorePlan struct {
 	access    accessFilter       // with nil, each keyspace gets its saved rows
 
 	editShard func(key, value []byte) []byte // unless nil, returns the value for each row of a table's shards
+
+	ordered bool // it has a table whose shards are in key order
 }
 
 // An accessFilter returns what a keyspace gets in place of its saved rows. It decides which users,

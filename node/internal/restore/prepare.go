@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/node/internal/backup"
 )
@@ -51,6 +52,10 @@ func (x *keyspaceRestore) prepare(ctx context.Context, work string) (_ driver, e
 	if running := p.upload.directory.Policy.MachineVersion(); s.MachineVersion > running && !x.Cancel { // [I14]
 		return nil, advice.Refuse(fmt.Sprintf("run `tagma upgrade --machine %d` first, or use an earlier backup", s.MachineVersion),
 			"the backup has version %d of the state machine, and the cluster runs version %d", s.MachineVersion, running)
+	}
+	// Nodes of v0.7 would place the table's keys by another rule than those of this build.
+	if p.plan.ordered && !protocol.Has(p.upload.directory.Protocol(), protocol.OrderedShards) {
+		return nil, advice.Refuse("run `tagma upgrade` first", "the layout of the backup's table needs protocol version %d", protocol.OrderedShards.Since())
 	}
 	if x.DryRun != nil {
 		x.noteOrigin(x.upload.directory)
