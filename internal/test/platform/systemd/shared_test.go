@@ -38,6 +38,7 @@ func (c *cluster) installTwoOnEachHost() {
 	c.app.run("mv large shop; " + awaitHealth)
 	c.follow(c.app, deployPage, "enable --now tagma-gateway")
 	c.follow(c.app, backupPage, "enable --now tagma-backup.timer")
+	c.follow(c.app, backupPage, "tagma verify /var/lib/tagma-backup/series")
 	for _, h := range c.nodes {
 		h.expect("systemctl is-active "+bothUnits+"; stat --format='%U %a' /var/lib/tagma-74?0", "active\nactive\ntagma 700\ntagma 700")
 	}

@@ -31,6 +31,16 @@ const (
 func TestSystemd(t *testing.T) {
 	platform.Sandbox(t, func(dir string) { prepare(t, dir) }, func(dir string) {
 		manual := platform.OpenManual(t, os.DirFS(checkout), platform.Systemd)
+		t.Run("shared", func(t *testing.T) {
+			c := newCluster(t, dir, manual)
+			c.installTwoOnEachHost()
+			c.checkOwnSettings()
+			c.checkRestartsByHost()
+			c.checkTimerStartsBackup()
+			c.checkReplacementSparesTheNeighbour()
+			c.checkSharedHostReboots()
+			c.checkRemovalOfInstances()
+		})
 		t.Run("install", func(t *testing.T) {
 			c := newCluster(t, dir, manual)
 			c.install()
@@ -58,16 +68,6 @@ func TestSystemd(t *testing.T) {
 			writes.verify()
 			c.checkTimerStartsBackup()
 			c.checkSecondNodeOnAHost()
-		})
-		t.Run("shared", func(t *testing.T) {
-			c := newCluster(t, dir, manual)
-			c.installTwoOnEachHost()
-			c.checkOwnSettings()
-			c.checkRestartsByHost()
-			c.checkTimerStartsBackup()
-			c.checkReplacementSparesTheNeighbour()
-			c.checkSharedHostReboots()
-			c.checkRemovalOfInstances()
 		})
 	})
 }
