@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/tagma-db/tagma/internal/base/catalog"
+	"github.com/tagma-db/tagma/internal/base/fanout"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -28,15 +30,31 @@ func (c *Client) Tables(ctx context.Context) (names []string, err error) {
 		return nil, err
 	}
 	slices.Sort(listed)
-	for _, name := range slices.Compact(listed) {
-		switch _, err := c.Table(ctx, name); {
-		case err == nil || needsUser(err) || errors.Is(err, ErrDenied):
-			names = append(names, name)
-		case !errors.Is(err, ErrNoTable) && !errors.Is(err, ErrTableArgument):
-			return names, err
+	for some := range slices.Chunk(slices.Compact(listed), tablesAtOnce) {
+		for i, err := range c.tryTables(ctx, some) {
+			switch {
+			case err == nil || needsUser(err) || errors.Is(err, ErrDenied):
+				names = append(names, some[i])
+			case !errors.Is(err, ErrNoTable) && !errors.Is(err, ErrTableArgument):
+				return names, err
+			}
 		}
 	}
 	return names, nil
+}
+
+// tablesAtOnce is how many tables Tables opens concurrently.
+const tablesAtOnce = 32
+
+// tryTables opens tables concurrently, and returns an error or nil for each.
+func (c *Client) tryTables(ctx context.Context, names []string) []error {
+	ctx, errs := fanout.With(ctx, len(names)), make([]error, len(names))
+	var opening sync.WaitGroup
+	for i, name := range names {
+		opening.Go(func() { _, errs[i] = c.Table(ctx, name) })
+	}
+	opening.Wait()
+	return errs
 }
 
 // CorrectIndex lists a table under the key for its format, and under no other.

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/catalog"
@@ -195,19 +196,31 @@ func (s *Store) List(ctx context.Context, after string, limit int) (names []stri
 	if err != nil {
 		return nil, false, err
 	}
-	long := slices.DeleteFunc(slices.Clone(stored), func(name string) bool { return len(name) < MaxStoredName })
-	short := slices.DeleteFunc(stored, func(name string) bool { return len(name) >= MaxStoredName || name <= after })
-	for ; len(names) <= limit && len(short) > 0; short = short[min(len(short), tablesAtOnce):] {
-		found, err := s.namesOf(ctx, short[:min(len(short), tablesAtOnce)])
+	// The order of shortened names is only known from their schemas, but each begins like its table's name.
+	slices.SortFunc(stored, func(a, b string) int { return strings.Compare(knownStart(a), knownStart(b)) })
+	stored = slices.DeleteFunc(stored, func(name string) bool {
+		start := knownStart(name)
+		return start <= after && (start == name || !strings.HasPrefix(after, start))
+	})
+	for len(stored) > 0 && (len(names) <= limit || knownStart(stored[0]) < names[limit]) {
+		next := stored[:min(len(stored), tablesAtOnce)]
+		found, err := s.namesOf(ctx, next)
 		if err != nil {
 			return nil, false, err
 		}
-		names = append(names, found...)
+		names = append(names, slices.DeleteFunc(found, func(name string) bool { return name <= after })...)
+		slices.Sort(names)
+		stored = stored[len(next):]
 	}
-	found, err := s.namesOf(ctx, long) // their order is only known from their schemas
-	names = append(names, slices.DeleteFunc(found, func(name string) bool { return name <= after })...)
-	slices.Sort(names)
-	return names[:min(len(names), limit)], len(names) > limit, err
+	return names[:min(len(names), limit)], len(names) > limit, nil
+}
+
+// knownStart returns as much of a table's name as its stored name shows.
+func knownStart(stored string) string {
+	if len(stored) < MaxStoredName {
+		return stored
+	}
+	return stored[:keptOfLongName]
 }
 
 // namesOf returns the names of those Tagma tables that are DynamoDB tables, and that the key may read.

@@ -55,13 +55,16 @@ var (
 // MaxStoredName is the longest name that a Tagma table can have.
 const MaxStoredName = 64
 
+// keptOfLongName is how much of a name remains when it is shortened.
+const keptOfLongName = MaxStoredName/2 - 1
+
 // storedName returns the name of the Tagma table. All names that could look like a shortened one are shortened.
 func storedName(name string) string {
 	if len(name) < MaxStoredName {
 		return name
 	}
 	sum := sha256.Sum256([]byte(name))
-	return fmt.Sprintf("%s.%x", name[:MaxStoredName/2-1], sum[:MaxStoredName/4])
+	return fmt.Sprintf("%s.%x", name[:keptOfLongName], sum[:MaxStoredName/4])
 }
 
 // open reads a table afresh. With errNoSchema and errHalfDeleted it returns a Table that has only its handle.

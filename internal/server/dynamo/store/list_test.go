@@ -1,0 +1,33 @@
+package store
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// A table that List has opened is in the cache.
+func TestListOpensOnlyTheTablesNearItsPage(t *testing.T) {
+	t.Parallel()
+	d, names := newDoubt(t), []string{"items"}
+	for i := range 2*tablesAtOnce + 8 { // all are shortened, in pairs to the same start
+		names = append(names, fmt.Sprintf("t%02d%s%d", i/2, strings.Repeat("n", MaxStoredName), i%2))
+	}
+	d.must(each(len(names)-1, 16, func(i int) error {
+		table := definition()
+		table.Name = names[1+i]
+		return d.healthy.Create(t.Context(), table)
+	}))
+	for _, c := range []struct{ after, limit int }{{0, 1}, {0, tablesAtOnce - 1}, {1, 2}, {2, 2}, {41, 3}, {len(names) - 2, 1}} {
+		s := d.connect()
+		got, more, err := s.List(t.Context(), names[c.after], c.limit)
+		d.must(err)
+		if want := names[c.after+1:]; !slices.Equal(got, want[:c.limit]) || more != (len(want) > c.limit) {
+			t.Errorf("%+v: got %.4q, more: %v", c, got, more)
+		}
+		if opened := len(s.known()); opened > tablesAtOnce {
+			t.Errorf("%+v: List has opened %d tables", c, opened)
+		}
+	}
+}
