@@ -38,7 +38,7 @@ func TestWorkloads(t *testing.T) {
 	})
 	o.workloads, o.only = []string{"sustained", "scale", "restart", "smallbank"}, regexp.MustCompile("^(mixed|scale|restart|skewed-report)/")
 	o.sustain, o.compact, o.nodes, o.profile = 200*time.Millisecond, 100*time.Millisecond, []int{4, 8}, true
-	o.puts, o.allGroups = 2, true
+	o.puts = 2
 	t.Run("optional", func(t *testing.T) {
 		testenv.LongTier(t)
 		checkReports(t, o, map[string]string{
@@ -52,7 +52,7 @@ func TestWorkloads(t *testing.T) {
 	o.workloads, o.only = []string{"dynamodb"}, regexp.MustCompile("")
 	t.Run("dynamodb", func(t *testing.T) {
 		testenv.LongTier(t)
-		checkReports(t, o, map[string]string{"dynamodb.md": "| query-index | 64 | SDK | Tagma |"})
+		checkReports(t, o, map[string]string{"dynamodb.md": "| query-index | 64 | SDK | Tagma | 4 | 16 |"})
 	})
 	o.workloads, o.only = []string{"control-plane"}, regexp.MustCompile("^plane/(etcd|Tagma with)|^quiet/(subscribers|users)/2/")
 	o.compact, o.plane = 10*time.Second, planeOptions{phase: 200 * time.Millisecond, turns: 1, objects: 600, gateways: 1, subscribers: 2, users: 2}

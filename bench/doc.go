@@ -42,7 +42,22 @@
 //     are 15% each. In the rows with reports, a further job sums a snapshot of all accounts, and a wrong total ends the run.
 //   - dynamodb uses 10,000 items, each with a key of 35 bytes, an owner of 16 and 128 random bytes, through AWS's Go SDK
 //     without retries and through a minimal client. In put-index every put has a new owner, so it deletes one index entry
-//     and adds another. A query returns the 100 items of one of 20 owners.
+//     and adds another. A query returns the 100 items of one of 20 owners. Only the minimal client sends batches of 25 items,
+//     transactions of two items with a token, and scans, which read the 100 items after a random one.
+//
+// # Grown tables
+//
+// A new table has few shards, so its requests hold many operations, and cost less than those of a table that has grown.
+// scale, smallbank and dynamodb therefore create 16 shards for each group, unless -shards gives their number. Their names
+// decide their groups, and only scale then moves some, until all groups have as many. A table starts with at most 256
+// shards, so beyond 16 nodes scale spreads its keys over several tables.
+//
+// dynamodb runs a cluster for each combination of -nodes and -shards, and fills only the tables that the rows of -only need.
+// A row's name is load/callers/client/system/nodes/shards. "× baseline" is the nodes' CPU time for a call over that of the first -baseline,
+// and "× first shards" over that with the fewest -shards, if they are listed in ascending order. This shows what growth costs:
+//
+//	go run -C bench . -workloads dynamodb -nodes 8,4 -shards 1,128,256 -turns 1 -baseline /usr/local/bin/tagma \
+//		-only '^(put|put-index|transaction)/64/minimal/.*/8/128$|^scan/.*/8/(1|128)$|^put/256/Go/.*/4/(1|256)$'
 //
 // # A large store
 //

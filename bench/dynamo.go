@@ -3,18 +3,21 @@ package main
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
+	"log"
 	"math"
-	"math/rand/v2"
-	"net/http"
 	"os"
-	"sync/atomic"
+	"slices"
+	"strings"
 )
 
 const (
 	dynamoCallers = 64
-	queryItems    = 100
+	queryItems    = 100 // also of a page of a scan
 	queryOwners   = 20
+	batchItems    = 25
+	minItems      = queryItems
 
 	plainTable   = "plain"
 	indexedTable = "indexed" // is like plainTable, with a global index on the owner
@@ -34,12 +37,23 @@ var dynamoTables = func() map[string]string {
 	return map[string]string{plainTable: byID + `,"AttributeDefinitions":[` + id + `]`, indexedTable: byID + "," + index, queriedTable: byOwner + "," + index}
 }()
 
-// dynamoRow is one load on one gateway.
+// dynamoOptions are those of the dynamodb workload alone.
+type dynamoOptions struct {
+	nodes []int // cluster sizes
+	items int
+}
+
+func (o *dynamoOptions) register(f *flag.FlagSet) {
+	f.IntVar(&o.items, "items", hotKeys, "dynamodb: items in each table")
+}
+
+// dynamoRow is one load on one cluster.
 type dynamoRow struct {
 	load      string
 	callers   int
 	client    string
-	gateway   *system
+	bed       *dynamoBed
+	prepare   func() error // creates and fills what it needs, once
 	operation func(caller int) error
 	base      *dynamoRow // with whose rate it is compared; may be nil
 
@@ -48,160 +62,107 @@ type dynamoRow struct {
 	clientSeconds float64 // of CPU time
 }
 
-// dynamoDB measures DynamoDB's API, beside etcd's API of the same gateway.
+// name is what -only matches.
+func (row *dynamoRow) name() string { return strings.Join(row.labels(), "/") }
+
+func (row *dynamoRow) labels() []string {
+	b := row.bed
+	return []string{row.load, fmt.Sprint(row.callers), row.client, b.variant.name, fmt.Sprint(b.nodes), fmt.Sprint(b.shards)}
+}
+
+// dynamoDB measures DynamoDB's API, beside etcd's API of the same gateway and the Go client.
+// The sizes run one after the other, and the variants of each take turns.
 func dynamoDB(ctx context.Context, o options, l *lab) (*report, error) {
-	var rows []*dynamoRow
-	for _, v := range o.variants() {
-		gateway, endpoint, err := l.startDynamoDB(ctx, v, o.nodes[0])
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", v.name, err)
-		}
-		rows = append(rows, dynamoRows(ctx, gateway, endpoint)...)
-	}
-	for range o.turns {
-		for _, row := range rows {
-			name := fmt.Sprintf("%s/%d/%s/%s", row.load, row.callers, row.client, row.gateway.name)
-			if !o.only.MatchString(name) {
-				continue
+	var measured []*dynamoRow
+	for _, nodes := range o.dynamo.nodes {
+		for _, shards := range o.shards {
+			var rows []*dynamoRow
+			for _, v := range o.variants() {
+				rows = append(rows, newDynamoBed(l, v, nodes, shards, o.dynamo.items).rows(ctx)...)
 			}
-			if err := row.turn(o); err != nil {
-				return nil, fmt.Errorf("%s: %w", name, err)
+			rows = slices.DeleteFunc(rows, func(row *dynamoRow) bool { return !o.only.MatchString(row.name()) })
+			if err := measureDynamoRows(ctx, o, rows); err != nil {
+				return nil, err
 			}
+			if err := l.clear(); err != nil {
+				return nil, err
+			}
+			measured = append(measured, rows...)
 		}
 	}
 	r := &report{}
-	r.table("Load", "Callers", "Client", "System", "Base", "Ops/s", "× base", "p50 ms", "p99 ms", "Gateway CPU µs/op", "Nodes' CPU µs/op", "Client CPU µs/op")
-	for _, row := range rows {
-		if len(row.latencies) > 0 {
-			row.print(r)
-		}
+	r.table("Load", "Callers", "Client", "System", "Nodes", "Shards", "Base", "Ops/s", "× base", "p50 ms", "p99 ms",
+		"Gateway CPU µs/op", "Nodes' CPU µs/op", "× baseline", "× first shards", "Client CPU µs/op")
+	for _, row := range measured {
+		row.print(r, measured)
 	}
 	return r, nil
 }
 
-// startDynamoDB runs a cluster and a gateway with both APIs, and fills the keyspace and the tables.
-func (l *lab) startDynamoDB(ctx context.Context, v variant, nodes int) (*system, dynamoEndpoint, error) {
-	cluster := l.newTagma(v)
-	if err := l.launchGroups(ctx, cluster, v, nodes); err != nil {
-		return nil, dynamoEndpoint{}, err
+// measureDynamoRows runs the same load of all variants in a row, so that the machine's noise affects them alike.
+func measureDynamoRows(ctx context.Context, o options, rows []*dynamoRow) error {
+	var order []*dynamoRow
+	for _, row := range rows {
+		if err := row.prepare(); err != nil {
+			return fmt.Errorf("%s: %w", row.name(), err)
+		}
+		if !slices.Contains(order, row) {
+			order = append(order, row.peers(rows)...)
+		}
 	}
-	address, err := l.addresses(1)
-	if err != nil {
-		return nil, dynamoEndpoint{}, err
+	for range o.turns {
+		for _, row := range order {
+			if err := row.turn(ctx, o); err != nil {
+				return fmt.Errorf("%s: %w", row.name(), err)
+			}
+			log.Printf("%s: so far %.0f µs of the nodes' CPU time for a call", row.name(), row.micros(row.nodes.cpuSeconds))
+		}
 	}
-	gateway, err := l.startGateway(cluster, "--dynamodb-listen", address[0])
-	if err != nil {
-		return nil, dynamoEndpoint{}, err
-	}
-	gateway.name = v.name
-	e, err := outputOf[dynamoEndpoint](ctx, v.binary, "client", "credentials", "--dir", cluster.dir)
-	if err != nil {
-		return nil, e, err
-	}
-	e.address, e.http = address[0], &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: dynamoCallers}}
-	l.clients = append(l.clients, e.http.CloseIdleConnections)
-	if err := fill(ctx, gateway); err != nil { // also waits for the gateway
-		return nil, e, err
-	}
-	return gateway, e, fillTables(ctx, &minimalClient{dynamoEndpoint: e})
+	return nil
 }
 
-func fillTables(ctx context.Context, c *minimalClient) error {
-	for table, definition := range dynamoTables {
-		if err := c.createTable(ctx, table, definition); err != nil {
-			return err
-		}
-	}
-	return parallel(dynamoCallers, func(caller int) (err error) {
-		for i := caller; i < hotKeys && err == nil; i += dynamoCallers {
-			err = errors.Join(c.putItem(ctx, plainTable, newItem(i)), c.putItem(ctx, indexedTable, newItem(i)))
-			if err == nil && i < queryOwners*queryItems {
-				err = c.putItem(ctx, queriedTable, dynamoItem{pairOf(i, 0), fmt.Sprint(i % queryOwners)})
-			}
-		}
-		return err
+// peers returns the rows with the same load and as many nodes, which include this one.
+func (row *dynamoRow) peers(rows []*dynamoRow) []*dynamoRow {
+	return slices.DeleteFunc(slices.Clone(rows), func(other *dynamoRow) bool {
+		return other.load != row.load || other.callers != row.callers || other.client != row.client || other.bed.nodes != row.bed.nodes
 	})
 }
 
-// newItem returns the i-th item with new data and a new owner, so that its entry in an index moves.
-func newItem(i int) dynamoItem {
-	return dynamoItem{pairOf(i, rand.Uint64()), fmt.Sprintf("%016x", rand.Uint64())}
-}
-
-// dynamoRows returns the rows of a gateway. Those that are compared are neighbours, so that they run at about the same time.
-func dynamoRows(ctx context.Context, gateway *system, e dynamoEndpoint) (rows []*dynamoRow) {
-	add := func(load string, callers int, client string, base *dynamoRow, operation func(int) error) *dynamoRow {
-		rows = append(rows, &dynamoRow{load: load, callers: callers, client: client, gateway: gateway, operation: operation, base: base})
-		return rows[len(rows)-1]
+func (row *dynamoRow) turn(ctx context.Context, o options) error {
+	gateway := row.bed.gateway
+	if err := gateway.saveCounters(ctx, o, row.name()+"/before"); err != nil {
+		return err
 	}
-	counted := new(atomic.Int64)
-	clients := []dynamoLoads{{"minimal", &minimalClient{dynamoEndpoint: e}, counted}, {"SDK", newSDKClient(e), counted}}
-	get := add("get", dynamoCallers, "etcd", nil, func(caller int) error { return mix{}.operation(ctx, gateway.store, caller) })
-	for _, c := range clients {
-		add("get", dynamoCallers, c.name, get, func(int) error { return c.get(ctx) })
-	}
-	put := add("put", dynamoCallers, "etcd", nil, func(caller int) error { return mix{putPercent: 100}.operation(ctx, gateway.store, caller) })
-	for _, c := range clients {
-		plain := add("put", dynamoCallers, c.name, put, func(int) error { return c.putItem(ctx, plainTable, newItem(rand.IntN(hotKeys))) })
-		add("put-index", dynamoCallers, c.name, plain, func(int) error { return c.putItem(ctx, indexedTable, newItem(rand.IntN(hotKeys))) })
-	}
-	for _, c := range clients {
-		single := add("counter", 1, c.name, nil, func(int) error { return c.count(ctx) })
-		add("counter", dynamoCallers, c.name, single, single.operation)
-		table := add("query", dynamoCallers, c.name, nil, func(int) error { return c.list(ctx, nil) })
-		add("query-index", dynamoCallers, c.name, table, func(int) error { return c.list(ctx, new(ownerIndex)) })
-	}
-	return rows
-}
-
-// dynamoLoads has the operations of a client that check their answers.
-type dynamoLoads struct {
-	name string
-	dynamoClient
-	counted *atomic.Int64 // acknowledged increments of all clients
-}
-
-func (c dynamoLoads) get(ctx context.Context) error {
-	key := keyOf(rand.IntN(hotKeys))
-	data, err := c.getItem(ctx, plainTable, key)
-	if err == nil && len(data) != valueSize {
-		err = fmt.Errorf("item %s has %d bytes of data", key, len(data))
-	}
-	return err
-}
-
-func (c dynamoLoads) count(ctx context.Context) error {
-	before := int(c.counted.Load())
-	sum, err := c.increment(ctx, plainTable)
-	if after := int(c.counted.Add(1)); err == nil && (sum <= before || sum >= after+dynamoCallers) {
-		err = fmt.Errorf("the counter is %d, with %d increments acknowledged before the call and %d after it", sum, before, after)
-	}
-	return err
-}
-
-func (c dynamoLoads) list(ctx context.Context, index *string) error {
-	items, err := c.query(ctx, queriedTable, index, fmt.Sprint(rand.IntN(queryOwners)))
-	if err == nil && items != queryItems {
-		err = fmt.Errorf("a query returns %d of %d items", items, queryItems)
-	}
-	return err
-}
-
-func (row *dynamoRow) turn(o options) error {
+	stopProfile := gateway.startProfile(ctx, o, row.name())
 	before, beforeErr := costOf(os.Getpid())
-	addWork := row.gateway.nodesOnly().meterWork()
-	err := row.measure(row.gateway, row.callers, o.turn, row.operation)
+	addWork := gateway.nodesOnly().meterWork()
+	err := row.measure(gateway, row.callers, o.turn, row.operation)
 	after, afterErr := costOf(os.Getpid())
 	row.clientSeconds += after.cpuSeconds - before.cpuSeconds
-	return errors.Join(err, beforeErr, afterErr, addWork(&row.nodes))
+	return errors.Join(err, beforeErr, afterErr, addWork(&row.nodes), stopProfile(), gateway.saveCounters(ctx, o, row.name()+"/after"))
 }
 
-func (row *dynamoRow) print(r *report) {
+func (row *dynamoRow) micros(seconds float64) float64 {
+	return 1e6 * seconds / float64(len(row.latencies))
+}
+
+// nodesOver returns the nodes' CPU time relative to that of the first peer whose cluster fits, unless that is the row itself.
+func (row *dynamoRow) nodesOver(all []*dynamoRow, fits func(*dynamoBed) bool) float64 {
+	peers := row.peers(all)
+	i := slices.IndexFunc(peers, func(other *dynamoRow) bool { return fits(other.bed) })
+	if i < 0 || peers[i] == row {
+		return math.NaN()
+	}
+	return row.micros(row.nodes.cpuSeconds) / peers[i].micros(peers[i].nodes.cpuSeconds)
+}
+
+func (row *dynamoRow) print(r *report, all []*dynamoRow) {
 	base, ratio := "", math.NaN()
 	if b := row.base; b != nil {
 		base, ratio = fmt.Sprintf("%s/%d/%s", b.load, b.callers, b.client), row.rate()/b.rate()
 	}
-	micros := func(seconds float64) float64 { return 1e6 * seconds / float64(len(row.latencies)) }
-	r.row([]string{row.load, fmt.Sprint(row.callers), row.client, row.gateway.name, base}, row.rate(), ratio, row.percentileMillis(50), row.percentileMillis(99),
-		micros(row.cpuSeconds-row.nodes.cpuSeconds), micros(row.nodes.cpuSeconds), micros(row.clientSeconds))
+	overBaseline := row.nodesOver(all, func(b *dynamoBed) bool { return b.shards == row.bed.shards && b.variant.baseline })
+	overFirst := row.nodesOver(all, func(b *dynamoBed) bool { return b.variant.name == row.bed.variant.name })
+	r.row(append(row.labels(), base), row.rate(), ratio, row.percentileMillis(50), row.percentileMillis(99),
+		row.micros(max(row.cpuSeconds-row.nodes.cpuSeconds, 0)), row.micros(row.nodes.cpuSeconds), overBaseline, overFirst, row.micros(row.clientSeconds))
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/hmac"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
@@ -26,7 +27,7 @@ type dynamoItem struct {
 	owner string
 }
 
-// dynamoClient is a client of DynamoDB's API. It repeats no request, so a refusal ends the run.
+// dynamoClient is a client of DynamoDB's API. It repeats no single-item request, so a refusal ends the run.
 type dynamoClient interface {
 	putItem(ctx context.Context, table string, item dynamoItem) error
 	getItem(ctx context.Context, table string, id []byte) (data []byte, err error)
@@ -44,7 +45,10 @@ type dynamoEndpoint struct {
 	http    *http.Client
 }
 
-const dynamoRegion = "local"
+const (
+	dynamoRegion     = "local"
+	conflictAttempts = 5 // the gateway has itself tried for seconds in each
+)
 
 // sdkClient is AWS's Go SDK. It reads no settings from the environment.
 type sdkClient struct{ *dynamodb.Client }
@@ -166,9 +170,63 @@ func (c *minimalClient) createTable(ctx context.Context, table, definition strin
 }
 
 func (c *minimalClient) putItem(ctx context.Context, table string, item dynamoItem) error {
-	_, err := c.call(ctx, "PutItem", fmt.Appendf(nil, `{"TableName":"%s","Item":{"id":{"S":"%s"},"owner":{"S":"%s"},"data":{"B":"%s"}}}`,
-		table, item.key, item.owner, base64.StdEncoding.EncodeToString(item.value)))
+	_, err := c.call(ctx, "PutItem", fmt.Appendf(nil, `{"TableName":"%s","Item":%s}`, table, item.json()))
 	return err
+}
+
+func (item dynamoItem) json() string {
+	return fmt.Sprintf(`{"id":{"S":"%s"},"owner":{"S":"%s"},"data":{"B":"%s"}}`, item.key, item.owner, base64.StdEncoding.EncodeToString(item.value))
+}
+
+// jsonList returns the JSON array of what format makes of each item.
+func jsonList(items []dynamoItem, format func(dynamoItem) string) string {
+	list := make([]string, len(items))
+	for i, item := range items {
+		list[i] = format(item)
+	}
+	return "[" + strings.Join(list, ",") + "]"
+}
+
+func (c *minimalClient) batchWrite(ctx context.Context, table string, items []dynamoItem) error {
+	puts := jsonList(items, func(item dynamoItem) string { return `{"PutRequest":{"Item":` + item.json() + `}}` })
+	type answer struct{ UnprocessedItems map[string][]json.RawMessage }
+	out, err := decoded[answer](c.call(ctx, "BatchWriteItem", fmt.Appendf(nil, `{"RequestItems":{"%s":%s}}`, table, puts)))
+	if left := len(out.UnprocessedItems[table]); err == nil && left > 0 {
+		err = fmt.Errorf("BatchWriteItem leaves %d of %d items unprocessed", left, len(items))
+	}
+	return err
+}
+
+// batchGet counts the items that it finds.
+func (c *minimalClient) batchGet(ctx context.Context, table string, items []dynamoItem) (int, error) {
+	keys := jsonList(items, func(item dynamoItem) string { return fmt.Sprintf(`{"id":{"S":"%s"}}`, item.key) })
+	type answer struct{ Responses map[string][]jsonItem }
+	out, err := decoded[answer](c.call(ctx, "BatchGetItem", fmt.Appendf(nil, `{"RequestItems":{"%s":{"Keys":%s}}}`, table, keys)))
+	return len(out.Responses[table]), err
+}
+
+// transactWrite puts items atomically. It sends a new token, as the SDKs do. After a conflict it tries again, as an application must.
+func (c *minimalClient) transactWrite(ctx context.Context, table string, items []dynamoItem) error {
+	puts := jsonList(items, func(item dynamoItem) string {
+		return fmt.Sprintf(`{"Put":{"TableName":"%s","Item":%s}}`, table, item.json())
+	})
+	body := fmt.Appendf(nil, `{"ClientRequestToken":"%s","TransactItems":%s}`, rand.Text(), puts)
+	for attempt := 1; ; attempt++ {
+		answer, err := c.call(ctx, "TransactWriteItems", body)
+		if err == nil || attempt == conflictAttempts || !bytes.Contains(answer, []byte(`"TransactionConflict"`)) {
+			return err
+		}
+	}
+}
+
+// scan counts the items of the page that follows an item, and reports whether it is the last.
+func (c *minimalClient) scan(ctx context.Context, table string, after []byte, limit int) (items int, last bool, _ error) {
+	type answer struct {
+		Items            []jsonItem
+		LastEvaluatedKey json.RawMessage
+	}
+	out, err := decoded[answer](c.call(ctx, "Scan", fmt.Appendf(nil, `{"TableName":"%s","Limit":%d,"ExclusiveStartKey":{"id":{"S":"%s"}}}`, table, limit, after)))
+	return len(out.Items), out.LastEvaluatedKey == nil, err
 }
 
 type jsonItem struct{ Data struct{ B []byte } }

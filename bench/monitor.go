@@ -98,6 +98,25 @@ func saveProfile(o options, row string, id int, data []byte) error {
 	return os.WriteFile(o.outFile(fmt.Sprintf("%s-%d.pprof", row, id)), data, 0o644)
 }
 
+// saveCounters saves each node's metrics and its allocations so far, if -profile asks for that.
+func (s *system) saveCounters(ctx context.Context, o options, name string) error {
+	if !o.profile {
+		return nil
+	}
+	return parallel(len(s.monitors), func(id int) error {
+		for suffix, path := range map[string]string{"metrics": "/metrics", "allocs": "/debug/pprof/allocs"} {
+			data, err := s.monitors[id].get(ctx, path)
+			if err != nil {
+				return err
+			}
+			if err := os.WriteFile(o.outFile(fmt.Sprintf("%s-%d.%s", name, id, suffix)), data, 0o644); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
 // outFile returns a path in -out for a name that begins with that of a row.
 func (o options) outFile(name string) string {
 	return filepath.Join(o.out, strings.NewReplacer("/", "-", " ", "-").Replace(name))

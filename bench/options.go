@@ -22,9 +22,11 @@ type options struct {
 	turns     int           // of each system in each row
 	sustain   time.Duration // of a turn of the sustained and restart workloads
 	compact   time.Duration // between their compactions
-	nodes     []int         // cluster sizes of the scale workload; dynamodb takes the first
+	nodes     []int         // cluster sizes of the scale workload
 	puts      int           // for each caller, likewise
 	allGroups bool          // likewise
+	shards    []int         // of a table; 0: shardsPerGroup in each group
+	dynamo    dynamoOptions
 	profile   bool
 	step      int     // keys written between two samples
 	keys      int     // loaded into every system by the volume workload
@@ -54,23 +56,24 @@ func (o options) variants() []variant {
 		all = append(all, variant{name: "Tagma audited", binary: o.tagma, audited: true})
 	}
 	for _, binary := range o.baselines {
-		all = append(all, variant{name: "Tagma " + filepath.Base(binary), binary: binary})
+		all = append(all, variant{name: "Tagma " + filepath.Base(binary), binary: binary, baseline: true})
 	}
 	return all
 }
 
 func parseOptions(args []string) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ExitOnError)
-	names := f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads; there are also volume, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, dynamodb, fleet, and links and distance, which need root")
-	only := f.String("only", "", "run only the rows that match this `pattern`, such as put/256/Tagma, scale/16/Tagma, restart/Tagma, skewed-report/etcd, plane/etcd, quiet/users/, txn-mixed/Tagma, query-index/64/SDK/, zones/GetItem/, or links/4/ for four client hosts")
+	f.String("workloads", "hot,growth,overwrite", "comma-separated `list` of workloads; there are also volume, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, dynamodb, fleet, and links and distance, which need root")
+	f.String("only", "", "run only the rows that match this `pattern`, such as put/256/Tagma, scale/16/Tagma, restart/Tagma, skewed-report/etcd, plane/etcd, quiet/users/, txn-mixed/Tagma, query-index/64/SDK/Tagma/8/128, zones/GetItem/, or links/4/ for four client hosts")
 	f.DurationVar(&o.turn, "turn", minTurn, "hot, smallbank, dynamodb, links, fleet: duration of one turn; distance: scales every load; volume: of put, get, cold and idle")
 	f.IntVar(&o.turns, "turns", 3, "turns per row, except in volume, growth, overwrite, distance and fleet; control-plane and etcd-benchmark have 1 unless this is set")
 	f.DurationVar(&o.sustain, "sustain", time.Minute, "sustained, restart: duration of one turn; volume: time after which the disk use counts as steady")
 	f.DurationVar(&o.compact, "compact", 10*time.Second, "sustained, restart, control-plane, volume: interval between compactions; the first two also warm up for that long")
-	sizes := f.String("nodes", "4,8,16,32", "scale: comma-separated `list` of cluster sizes; volume: 1, its default, or 4; dynamodb: one size, by default 4")
+	f.String("nodes", "4,8,16,32", "scale: comma-separated `list` of cluster sizes; volume: 1, its default, or 4; dynamodb: by default only 4")
+	f.String("shards", "0", "scale, smallbank: `number` of shards of the table, or 0 for 16 in each group; dynamodb: a comma-separated list of those; volume: shards at the start, or 0 for a keyspace")
 	f.IntVar(&o.puts, "puts", 64, "scale: puts for each caller")
-	f.BoolVar(&o.allGroups, "all-groups", false, "scale: put a shard into every group, as in a table that has grown; a new table uses as few groups as cover the nodes")
-	f.BoolVar(&o.profile, "profile", false, "sustained, scale, control-plane, etcd-benchmark, fleet: save each Tagma node's CPU profile of the last turn in -out; fleet also saves heap profiles, metrics and logs; volume: of each phase")
+	f.BoolVar(&o.allGroups, "all-groups", false, "scale: use a table with one shard in each group")
+	f.BoolVar(&o.profile, "profile", false, "sustained, scale, dynamodb, control-plane, etcd-benchmark, fleet: save each Tagma node's CPU profile of the last turn in -out; fleet also saves heap profiles, metrics and logs, and dynamodb the metrics and allocations before and after; volume: of each phase")
 	f.IntVar(&o.step, "step", 200_000, "volume, growth, overwrite: writes between two samples")
 	f.IntVar(&o.keys, "keys", 1_600_000, "volume, growth: keys to load into every system")
 	f.IntVar(&o.maxKeys, "max-keys", 0, "volume, growth: keep loading Tagma alone up to this many keys")
@@ -79,6 +82,7 @@ func parseOptions(args []string) (o options, err error) {
 	f.IntVar(&o.value, "value", 64<<10, "links: value size in bytes; also of volume, where the default is 128")
 	f.IntVar(&o.callers, "callers", 64, "smallbank, links: callers, on all client hosts together; volume: callers of put, get and cold")
 	f.Float64Var(&o.cpus, "cpus", 0, "links: CPUs of each server host; fleet: of all servers together; such as 0.5; needs cgroups (0: no limit)")
+	o.dynamo.register(f)
 	o.plane.register(f)
 	o.tool.register(f)
 	o.fleet.register(f)
@@ -96,39 +100,68 @@ func parseOptions(args []string) (o options, err error) {
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
+	err = o.complete(f)
+	return o, err
+}
+
+// complete adds the flags that need more than parsing, and checks all.
+func (o *options) complete(f *flag.FlagSet) (err error) {
+	text := func(name string) string { return f.Lookup(name).Value.String() }
+	o.dynamo.nodes = []int{groupSize}
+	sized := false
 	f.Visit(func(set *flag.Flag) {
 		if set.Name == "turns" {
 			o.plane.turns, o.tool.turns = o.turns, o.turns
 		}
+		sized = sized || set.Name == "nodes"
 	})
-	o.workloads = strings.Split(*names, ",")
+	o.workloads = strings.Split(text("workloads"), ",")
 	for _, name := range o.workloads {
 		if workloads[name] == nil {
-			return o, fmt.Errorf("unknown workload %q; choose hot, volume, growth, overwrite, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, dynamodb, fleet, links or distance", name)
+			return fmt.Errorf("unknown workload %q; choose hot, volume, growth, overwrite, sustained, scale, restart, smallbank, control-plane, etcd-benchmark, dynamodb, fleet, links or distance", name)
 		}
 	}
 	if slices.Contains(o.workloads, "volume") {
 		if err := o.volume.adopt(f, o.workloads); err != nil {
-			return o, err
+			return err
 		}
 	}
-	for size := range strings.SplitSeq(*sizes, ",") {
-		nodes, err := strconv.Atoi(size)
-		if err != nil || nodes < groupSize || nodes > maxNodes {
-			return o, fmt.Errorf("-nodes must list numbers from %d to %d, not %q", groupSize, maxNodes, size)
-		}
-		o.nodes = append(o.nodes, nodes)
+	if o.nodes, err = parseNumbers("-nodes", text("nodes"), groupSize, maxNodes); err != nil {
+		return err
+	}
+	if o.shards, err = parseNumbers("-shards", text("shards"), 0, maxNodes*shardsPerGroup); err != nil {
+		return err
+	}
+	if sized && !slices.Contains(o.workloads, "volume") {
+		o.dynamo.nodes = o.nodes
 	}
 	if f.NArg() > 0 {
-		return o, fmt.Errorf("unexpected argument %q; see -help", f.Arg(0))
+		return fmt.Errorf("unexpected argument %q; see -help", f.Arg(0))
 	}
-	o.only, err = regexp.Compile(*only)
-	err = cmp.Or(err, o.check(), o.fleet.validate())
-	return o, err
+	o.only, err = regexp.Compile(text("only"))
+	return cmp.Or(err, o.check(), o.fleet.validate())
+}
+
+// parseNumbers reads the comma-separated list of a flag.
+func parseNumbers(flag, list string, least, most int) (numbers []int, _ error) {
+	for text := range strings.SplitSeq(list, ",") {
+		n, err := strconv.Atoi(text)
+		if err != nil || n < least || n > most {
+			return nil, fmt.Errorf("%s must list numbers from %d to %d, not %q", flag, least, most, text)
+		}
+		numbers = append(numbers, n)
+	}
+	return numbers, nil
 }
 
 func (o options) check() error {
 	switch {
+	case len(o.shards) > 1 && !slices.Equal(o.workloads, []string{"dynamodb"}):
+		return errors.New("-shards may list several numbers only with -workloads dynamodb")
+	case o.allGroups && o.shards[0] != 0:
+		return errors.New("-all-groups sets the number of shards, so leave out -shards")
+	case o.dynamo.items < minItems:
+		return fmt.Errorf("-items must be at least %d", minItems)
 	case o.turn < minTurn:
 		return fmt.Errorf("-turn must be at least %v", minTurn)
 	case o.compact <= 0 || o.sustain < o.compact:

@@ -59,11 +59,28 @@ func scale(ctx context.Context, o options, l *lab) (*report, error) {
 	return r, nil
 }
 
+// start runs a cluster whose groups have equal shares of a table.
+func (t *scaleTrial) start(ctx context.Context, o options, l *lab) (*system, error) {
+	c, err := l.startGroups(ctx, t.variant, t.nodes)
+	if err != nil {
+		return nil, err
+	}
+	shards := c.shards(o.shards[0])
+	if o.allGroups {
+		shards = len(c.groups)
+	}
+	tables, err := l.createTables(ctx, c, shards)
+	if err != nil {
+		return nil, err
+	}
+	return c.system, c.spread(ctx, tables)
+}
+
 // run adds one turn of each of several new clusters. It writes every key first.
 func (t *scaleTrial) run(ctx context.Context, o options, l *lab) (err error) {
 	clusters := make([]*system, slices.Max(o.nodes)/t.nodes)
 	for i := range clusters {
-		if clusters[i], err = l.startTable(ctx, t.variant, t.nodes, o.allGroups); err != nil {
+		if clusters[i], err = t.start(ctx, o, l); err != nil {
 			return err
 		}
 	}

@@ -95,6 +95,10 @@ var pageSections = []pageSection{
 		{"GetItem, or a get", "get/64/$SYSTEM/.*", "Ops/s", "/s"},
 		{"PutItem, or a put", "put/64/$SYSTEM/.*", "Ops/s", "/s"},
 		{"PutItem that changes a global index", "put-index/64/$SYSTEM/.*", "Ops/s", "/s"},
+		{"BatchGetItem of 25 items", "batch-get/64/$SYSTEM/.*", "Ops/s", "/s"},
+		{"BatchWriteItem of 25 items", "batch-write/64/$SYSTEM/.*", "Ops/s", "/s"},
+		{"TransactWriteItems of two items", "transaction/64/$SYSTEM/.*", "Ops/s", "/s"},
+		{"A page of 100 items of a Scan", "scan/64/$SYSTEM/.*", "Ops/s", "/s"},
 		{"UpdateItem of one counter", "counter/64/$SYSTEM/.*", "Ops/s", "/s"},
 		{"Query of 100 items", "query/64/$SYSTEM/.*", "Ops/s", "/s"},
 		{"The same from a global index", "query-index/64/$SYSTEM/.*", "Ops/s", "/s"},
@@ -103,7 +107,7 @@ var pageSections = []pageSection{
 		{"Any of 10,000 customers", "uniform/$SYSTEM", "Transactions/s", "/s"},
 		{"90% on the same 100 customers", "skewed/$SYSTEM", "Transactions/s", "/s"},
 	}},
-	{"more-nodes", "-workloads scale -turns 1 -nodes 4,8,32 -all-groups", []pageColumn{{"4 nodes", "4"}, {"8 nodes", "8"}, {"32 nodes", "32"}}, []pageRow{
+	{"more-nodes", "-workloads scale -turns 1 -nodes 4,8,32", []pageColumn{{"4 nodes", "4"}, {"8 nodes", "8"}, {"32 nodes", "32"}}, []pageRow{
 		{"Capacity, relative to four nodes", `$SYSTEM/\d+/Tagma`, "× first size", "×"},
 	}},
 	{"slow-links", "-workloads links -turns 1", etcdAndClients, []pageRow{

@@ -50,12 +50,15 @@ func (l *lab) startBanks(ctx context.Context, o options) ([]*bank, error) {
 	banks := []*bank{{system: etcd}}
 	for _, nodes := range []int{groupSize, 2 * groupSize} {
 		for _, v := range o.variants() {
-			s, err := l.startTable(ctx, v, nodes, false, "--route-separator", "/")
+			c, err := l.startGroups(ctx, v, nodes)
 			if err != nil {
 				return nil, err
 			}
-			s.name = fmt.Sprintf("%s, %d nodes", s.name, nodes)
-			banks = append(banks, &bank{system: s})
+			if _, err := l.createTables(ctx, c, c.shards(o.shards[0]), "--route-separator", "/"); err != nil {
+				return nil, err
+			}
+			c.name = fmt.Sprintf("%s, %d nodes", c.name, nodes)
+			banks = append(banks, &bank{system: c.system})
 		}
 	}
 	return banks, parallel(len(banks), func(i int) error { return banks[i].open(ctx) })

@@ -2,9 +2,11 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"os/exec"
 	"slices"
@@ -12,35 +14,81 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/netns"
+	"github.com/tagma-db/tagma/kv"
 )
 
-const tableName = "bench"
+const (
+	tableName = "bench"
+	// shardsPerGroup is what a table has once it has grown to between 8 and 16 GiB for each group.
+	shardsPerGroup = 16
+)
 
-// startTable runs a cluster with a table, which has one shard in every group if allGroups is set.
+// tableCluster is a running cluster whose groups have four members.
+type tableCluster struct {
+	*system
+	binary string
+	groups []uint64 // that own keyspaces
+}
+
+func (l *lab) startGroups(ctx context.Context, v variant, nodes int) (tableCluster, error) {
+	c := tableCluster{system: l.newTagma(v), binary: v.binary}
+	if err := l.launchGroups(ctx, c.system, v, nodes); err != nil {
+		return c, err
+	}
+	type group struct {
+		Group uint64
+		Share float64
+	}
+	listed, err := query[struct{ Groups []group }](ctx, c.admin(tableName), "group", "ls")
+	for _, g := range listed.Groups {
+		if g.Share > 0 {
+			c.groups = append(c.groups, g.Group)
+		}
+	}
+	return c, err
+}
+
+// shards returns the number of shards that a value of -shards stands for.
+func (c tableCluster) shards(flag int) int { return cmp.Or(flag, shardsPerGroup*len(c.groups)) }
+
+func (c tableCluster) admin(table string) tableAdmin { return tableAdmin{c.binary, c.dir, table} }
+
+// createTables creates so many shards, and makes them the cluster's store. A table starts with at most
+// client.MaxShards, so more than that take several tables, of which only the first has a history and accounts.
 // Flags are those of tagma table create.
-func (l *lab) startTable(ctx context.Context, v variant, nodes int, allGroups bool, flags ...string) (*system, error) {
-	s := l.newTagma(v)
-	if err := l.launchGroups(ctx, s, v, nodes); err != nil {
-		return nil, err
-	}
-	admin := tableAdmin{v.binary, s.dir}
-	create := admin.create
-	if allGroups {
-		create = admin.createInAllGroups
-	}
-	if err := create(ctx, flags...); err != nil {
-		return nil, err
-	}
-	c, err := l.dialTagma(s.dir)
+func (l *lab) createTables(ctx context.Context, c tableCluster, shards int, flags ...string) (admins []tableAdmin, _ error) {
+	home, err := l.dialTagma(c.dir)
 	if err != nil {
 		return nil, err
 	}
-	table, err := c.Table(ctx, tableName)
-	if err != nil {
-		return nil, err
+	var tables tableSet
+	for left := (shards + client.MaxShards - 1) / client.MaxShards; left > 0; left-- {
+		admin := c.admin(fmt.Sprint(tableName, "-", len(tables)))
+		if err := admin.create(ctx, shards/left, flags...); err != nil {
+			return nil, err
+		}
+		table, err := home.Table(ctx, admin.table)
+		if err != nil {
+			return nil, err
+		}
+		admins, tables = append(admins, admin), append(tables, table)
+		shards -= shards / left
 	}
-	s.store, s.history, s.accounts = tagmaKeys{table}, tableHistory{table}, tableBank{table}
-	return s, admin.requireSpread(ctx, nodes)
+	c.store, c.history, c.accounts = tagmaKeys{tables}, tableHistory{tables[0]}, tableBank{tables[0]}
+	return admins, nil
+}
+
+// tableSet keeps each key in one of its tables.
+type tableSet []*client.Table
+
+func (s tableSet) of(key []byte) *client.Table { return s[int(crc32.ChecksumIEEE(key))%len(s)] }
+
+func (s tableSet) Get(ctx context.Context, key []byte) (kv.KV, bool, error) {
+	return s.of(key).Get(ctx, key)
+}
+
+func (s tableSet) Put(ctx context.Context, op kv.Put) (kv.PutReply, int64, error) {
+	return s.of(op.Key).Put(ctx, op)
 }
 
 // launchGroups starts nodes that form groups of four, and waits until they are ready.
@@ -56,8 +104,8 @@ func (l *lab) launchGroups(ctx context.Context, s *system, v variant, nodes int)
 	return nil
 }
 
-// tableAdmin runs the commands that create and place the table.
-type tableAdmin struct{ binary, dir string }
+// tableAdmin runs the commands that create and place a table.
+type tableAdmin struct{ binary, dir, table string }
 
 func (a tableAdmin) args(command ...string) []string {
 	return append(command, "--dir", a.dir, "--timeout", patience.String())
@@ -97,65 +145,65 @@ type placedShard struct {
 	Nodes []int
 }
 
-func (a tableAdmin) shards(ctx context.Context) ([]placedShard, error) {
-	table, err := query[struct{ Placement []placedShard }](ctx, a, "table", "describe", tableName)
+func (a tableAdmin) shards(ctx context.Context, flags ...string) ([]placedShard, error) {
+	table, err := query[struct{ Placement []placedShard }](ctx, a, append([]string{"table", "describe", a.table}, flags...)...)
 	return table.Placement, err
 }
 
-func (a tableAdmin) create(ctx context.Context, flags ...string) error {
-	return launch.Run(ctx, a.binary, append(a.args("table", "create", tableName), flags...)...)
+// placementOf returns the shards of some tables.
+func placementOf(ctx context.Context, tables []tableAdmin) (shards []placedShard, _ error) {
+	for _, a := range tables {
+		placed, err := a.shards(ctx)
+		if err != nil {
+			return nil, err
+		}
+		shards = append(shards, placed...)
+	}
+	return shards, nil
 }
 
-// createInAllGroups creates as many shards as there are groups that own keyspaces, and moves those
-// that share a group to the groups that got none.
-func (a tableAdmin) createInAllGroups(ctx context.Context, flags ...string) error {
-	type group struct {
-		Group uint64
-		Share float64
-	}
-	cluster, err := query[struct{ Groups []group }](ctx, a, "group", "ls")
-	if err != nil {
+func (a tableAdmin) create(ctx context.Context, shards int, flags ...string) error {
+	return launch.Run(ctx, a.binary, append(a.args("table", "create", a.table, "--shards", fmt.Sprint(shards)), flags...)...)
+}
+
+// spread moves shards until every group has as many, if their number allows that. Idle nodes would make a large
+// cluster look cheap in total, and a node with more shards would limit its capacity.
+func (c tableCluster) spread(ctx context.Context, tables []tableAdmin) error {
+	shards, err := placementOf(ctx, tables)
+	if err != nil || len(shards)%len(c.groups) != 0 {
 		return err
 	}
-	vacant := slices.DeleteFunc(cluster.Groups, func(g group) bool { return g.Share == 0 })
-	if err := a.create(ctx, append(flags, "--shards", fmt.Sprint(len(vacant)))...); err != nil {
-		return err
-	}
-	shards, err := a.shards(ctx)
-	if err != nil {
-		return err
-	}
+	vacant := slices.Repeat(c.groups, len(shards)/len(c.groups))
 	var surplus []placedShard
 	for _, shard := range shards {
-		if i := slices.IndexFunc(vacant, func(g group) bool { return g.Group == shard.Group }); i >= 0 {
+		if i := slices.Index(vacant, shard.Group); i >= 0 {
 			vacant = slices.Delete(vacant, i, i+1)
 		} else {
 			surplus = append(surplus, shard)
 		}
 	}
 	for i, shard := range surplus {
-		if err := launch.Run(ctx, a.binary, a.args("keyspace", "move", shard.Name, fmt.Sprint(vacant[i].Group), "--wait")...); err != nil {
+		if err := launch.Run(ctx, c.binary, tables[0].args("keyspace", "move", shard.Name, fmt.Sprint(vacant[i]), "--wait")...); err != nil {
 			return err
 		}
 	}
-	return nil
+	return c.requireSpread(ctx, tables)
 }
 
-// requireSpread fails unless every node holds as many shards. Idle nodes would make a large cluster
-// look cheap in total, and a node with more shards would limit its capacity.
-func (a tableAdmin) requireSpread(ctx context.Context, nodes int) error {
-	shards, err := a.shards(ctx)
+// requireSpread fails unless every node holds as many shards.
+func (c tableCluster) requireSpread(ctx context.Context, tables []tableAdmin) error {
+	shards, err := placementOf(ctx, tables)
 	if err != nil {
 		return err
 	}
-	held := map[int]int{}
+	held, nodes := map[int]int{}, len(c.monitors)
 	for _, shard := range shards {
 		for _, id := range shard.Nodes {
 			held[id]++
 		}
 	}
 	if counts := slices.Sorted(maps.Values(held)); len(counts) != nodes || counts[0] != counts[nodes-1] {
-		return fmt.Errorf("the table is not evenly spread over %d nodes, which have these numbers of shards: %v; try -all-groups", nodes, held)
+		return fmt.Errorf("the table is not evenly spread over %d nodes, which have these numbers of shards: %v", nodes, held)
 	}
 	return nil
 }

@@ -35,6 +35,7 @@ func (l *lab) startTagmas(ctx context.Context, o options, nodes int) (systems []
 type variant struct {
 	name, binary string
 	audited      bool
+	baseline     bool
 	moreClients  int // client keys besides the first, in the directories client-1 and up
 	startFlags   []string
 }

@@ -38,7 +38,6 @@ func (o *volumeOptions) register(f *flag.FlagSet) {
 	o.systems, o.nodes, o.value = volumeSystems, 1, valueSize
 	o.phases = untimedPhases("insert", "overwrite", "restart", "get", "cold", "delete")
 	f.StringVar(&o.dir, "dir", "", "volume: `directory` that keeps the stores between runs (default: a temporary one)")
-	f.IntVar(&o.shards, "shards", 0, "volume: keep Tagma's keys in a table that starts with so many shards (0: in a keyspace)")
 	f.IntVar(&o.writes, "writes", 100, "volume: overwrites a second in the paced phase and beside copies")
 	f.Float64Var(&o.maxDiskGB, "max-disk", 30, "volume: `GB` of all nodes together at which inserts end; timed ones continue as overwrites")
 }
@@ -95,6 +94,8 @@ func (o *volumeOptions) set(name, text string) (err error) {
 		if o.nodes, err = strconv.Atoi(text); o.nodes != 1 && o.nodes != groupSize {
 			err = fmt.Errorf("the volume workload runs 1 or %d, not %q", groupSize, text)
 		}
+	case "shards":
+		o.shards, err = strconv.Atoi(text)
 	case "value":
 		o.value, err = strconv.Atoi(text)
 	case "memory":
