@@ -179,20 +179,46 @@ type Tagged interface {
 	Tag() uint8
 }
 
-// Union codes one of the types that zero returns, by its tag.
-func Union[T Tagged](c *Coder, v *T, zero func() []T) {
+// Variants are the types of a union, each as a function that returns a new zero value.
+type Variants[T Tagged] struct {
+	all   []func() T
+	byTag [256]func() T
+}
+
+// NewVariants returns the union of some types, whose tags must differ.
+func NewVariants[T Tagged](all ...func() T) *Variants[T] {
+	u := &Variants[T]{all: all}
+	for _, zero := range all {
+		tag := zero().Tag()
+		if u.byTag[tag] != nil {
+			panic("codec: two variants have the tag " + strconv.Itoa(int(tag)))
+		}
+		u.byTag[tag] = zero
+	}
+	return u
+}
+
+// Zeros returns a new zero value of each type.
+func (u *Variants[T]) Zeros() []T {
+	zeros := make([]T, len(u.all))
+	for i, zero := range u.all {
+		zeros[i] = zero()
+	}
+	return zeros
+}
+
+// Union codes one of the variants, by its tag.
+func Union[T Tagged](c *Coder, v *T, variants *Variants[T]) {
 	if !c.reading {
 		c.w.U8((*v).Tag())
 		(*v).Code(c)
 		return
 	}
-	tag := c.r.U8()
-	for _, candidate := range zero() {
-		if candidate.Tag() == tag {
-			*v = candidate
-			candidate.Code(c)
-			return
-		}
+	zero := variants.byTag[c.r.U8()]
+	if zero == nil {
+		c.r.Fail()
+		return
 	}
-	c.r.Fail()
+	*v = zero()
+	(*v).Code(c)
 }

@@ -20,6 +20,8 @@ type variant struct{ tag uint8 }
 func (v *variant) Tag() uint8 { return v.tag }
 func (*variant) Code(*Coder)  {}
 
+var variants = NewVariants(func() *variant { return &variant{1} }, func() *variant { return &variant{7} })
+
 type sample struct {
 	number int64
 	enum   uint8
@@ -38,7 +40,7 @@ func (s *sample) Code(c *Coder) {
 	c.Bytes(&s.raw, 2)
 	c.Text(&s.text)
 	List(c, &s.list, 1, Number)
-	Union(c, &s.union, func() []*variant { return []*variant{{1}, {7}} })
+	Union(c, &s.union, variants)
 	Hash(&s.hash, c)
 }
 
@@ -81,6 +83,33 @@ func TestBounds(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+}
+
+func TestUnionMakesOnlyTheVariantThatItReads(t *testing.T) {
+	made := 0
+	counted := func(tag uint8) func() *variant {
+		return func() *variant {
+			made++
+			return &variant{tag}
+		}
+	}
+	union := NewVariants(counted(1), counted(2), counted(3))
+	made = 0
+	var v *variant
+	Union(&Coder{reading: true, r: wire.NewReader([]byte{3})}, &v, union)
+	if made != 1 || v.tag != 3 {
+		t.Errorf("%d values were made to decode %+v", made, v)
+	}
+}
+
+func TestVariantsNeedDifferentTags(t *testing.T) {
+	defer func() {
+		if recover() == nil {
+			t.Error("two variants share a tag")
+		}
+	}()
+	one := func() *variant { return &variant{1} }
+	NewVariants(one, one)
 }
 
 type longList []int

@@ -20,7 +20,7 @@ var cluster = wire.Digest{1}
 func sampleMessages() []Message {
 	text := []byte("text")
 	row, certificate := directory.Row{Key: "h", Version: 2, Value: text}, directory.Certificate{Epoch: 1, Stable: text, Record: text, Path: text}
-	return append(messages(),
+	return append(Messages(),
 		&Hello{Version: 3, Probe: true},
 		&GetDirectory{directory.Cursor{Epoch: 1, Version: 2, Key: "p"}},
 		&GetDirectory{directory.Cursor{Policy: 3}},

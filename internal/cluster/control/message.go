@@ -13,19 +13,28 @@ const Kind = 0x90
 // Message is the body of a frame of that kind.
 type Message interface{ codec.Tagged }
 
-func messages() []Message {
-	return []Message{&Hello{}, &GetDirectory{}, &DirectoryPage{}, &GetRoute{}, &Route{}, &Refusal{}, &GetCheckpoint{}, &Checkpoint{},
-		&GetVitals{}, &Vitals{}, &GetLinks{}, &Links{}, &GetLatency{}, &Latency{}, &GetAudit{}, &Audit{}, &GetAdmission{}, &Admission{},
-		&GetExport{}, &Export{}, &GetState{}, &State{}, &GetRebuild{}, &Rebuild{}, &GetKeyspaces{}, &Keyspaces{},
-		&Relay{}, &GetProgress{}, &Progress{}, &GetPage{}, &Page{}, &Forward{}, &SignedAnswer{}, &GetProof{}, &Proof{}, &Support{},
-		&GetLineage{}, &Lineage{}, &GetUnreached{}, &Unreached{}, &Clock{},
-		&Report{}, &Recorded{}, &Disk{}, &GetSizes{}, &Sizes{}, &Notices{}, &GetLocks{}, &Locks{},
-		&GetAccusations{}, &Accusations{}, &Accuse{}, &GetUsage{}, &Usage{},
-		&GetUnfinished{}, &Unfinished{}, &SubmitFor{}, &GetCopy{}, &Copy{}}
+var messages = codec.NewVariants(
+	newMessage[Hello], newMessage[GetDirectory], newMessage[DirectoryPage], newMessage[GetRoute], newMessage[Route], newMessage[Refusal],
+	newMessage[GetCheckpoint], newMessage[Checkpoint], newMessage[GetVitals], newMessage[Vitals], newMessage[GetLinks], newMessage[Links],
+	newMessage[GetLatency], newMessage[Latency], newMessage[GetAudit], newMessage[Audit], newMessage[GetAdmission], newMessage[Admission],
+	newMessage[GetExport], newMessage[Export], newMessage[GetState], newMessage[State], newMessage[GetRebuild], newMessage[Rebuild],
+	newMessage[GetKeyspaces], newMessage[Keyspaces], newMessage[Relay], newMessage[GetProgress], newMessage[Progress], newMessage[GetPage],
+	newMessage[Page], newMessage[Forward], newMessage[SignedAnswer], newMessage[GetProof], newMessage[Proof], newMessage[Support],
+	newMessage[GetLineage], newMessage[Lineage], newMessage[GetUnreached], newMessage[Unreached], newMessage[Clock], newMessage[Report],
+	newMessage[Recorded], newMessage[Disk], newMessage[GetSizes], newMessage[Sizes], newMessage[Notices], newMessage[GetLocks],
+	newMessage[Locks], newMessage[GetAccusations], newMessage[Accusations], newMessage[Accuse], newMessage[GetUsage], newMessage[Usage],
+	newMessage[GetUnfinished], newMessage[Unfinished], newMessage[SubmitFor], newMessage[GetCopy], newMessage[Copy],
+)
+
+func newMessage[T any, P interface {
+	*T
+	Message
+}]() Message {
+	return P(new(T))
 }
 
 // Messages returns a zero value of every type of Message.
-func Messages() []Message { return messages() }
+func Messages() []Message { return messages.Zeros() }
 
 // Packet is a message with its addressing.
 type Packet struct {

@@ -22,11 +22,21 @@ type Op interface {
 	Feature() protocol.Feature
 }
 
-// Ops returns an empty operation of each kind.
-func Ops() []Op {
-	return []Op{&Version{}, &Submit{}, &Renew{}, &Witness{}, &ListKeyspaces{}, &Backup{}, &BackedUp{}, &Restore{}, &RestoreEnded{}, &Enable{},
-		&GetPolicy{}, &ListEvents{}, &Attest{}, &Notify{}, &HoldParts{}, &Stage{}, &SteerRestore{}, &GetLieProof{}}
+var ops = codec.NewVariants(
+	newOp[Version], newOp[Submit], newOp[Renew], newOp[Witness], newOp[ListKeyspaces], newOp[Backup], newOp[BackedUp], newOp[Restore],
+	newOp[RestoreEnded], newOp[Enable], newOp[GetPolicy], newOp[ListEvents], newOp[Attest], newOp[Notify], newOp[HoldParts], newOp[Stage],
+	newOp[SteerRestore], newOp[GetLieProof],
+)
+
+func newOp[T any, P interface {
+	*T
+	Op
+}]() Op {
+	return P(new(T))
 }
+
+// Ops returns an empty operation of each kind.
+func Ops() []Op { return ops.Zeros() }
 
 type envelope struct {
 	group uint64
@@ -35,7 +45,7 @@ type envelope struct {
 
 func (e *envelope) Code(c *codec.Coder) {
 	codec.Numbers(c, &e.group)
-	codec.Union(c, &e.op, Ops)
+	codec.Union(c, &e.op, ops)
 }
 
 // EncodeOp returns an operation for one group. A request goes to the group of its first operation.

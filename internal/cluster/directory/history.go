@@ -111,7 +111,7 @@ func (e *Event) Code(c *codec.Coder) {
 
 type storedCommand struct{ Command }
 
-func (x *storedCommand) Code(c *codec.Coder) { codec.Union(c, &x.Command, Commands) }
+func (x *storedCommand) Code(c *codec.Coder) { codec.Union(c, &x.Command, commands) }
 
 // MayRecord reports whether the event is that of a proposal, or of another with the same command.
 func (e *Event) MayRecord(p *Proposal) bool {

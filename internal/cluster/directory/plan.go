@@ -25,8 +25,16 @@ type Action interface {
 	apply(*Directory) error
 }
 
-func actions() []Action {
-	return []Action{&CreateGroup{}, &SetMembers{}, &StartMove{}, &CancelMove{}, &RetireGroup{}, &MergeGroup{}, &LateLearner{}, &Balance{}, &StartSplit{}, &CancelSplit{}}
+var actions = codec.NewVariants(
+	newAction[CreateGroup], newAction[SetMembers], newAction[StartMove], newAction[CancelMove], newAction[RetireGroup], newAction[MergeGroup],
+	newAction[LateLearner], newAction[Balance], newAction[StartSplit], newAction[CancelSplit],
+)
+
+func newAction[T any, P interface {
+	*T
+	Action
+}]() Action {
+	return P(new(T))
 }
 
 // Code implements codec.Value.

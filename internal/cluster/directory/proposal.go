@@ -47,7 +47,7 @@ func (p *Proposal) Code(c *codec.Coder) {
 	codec.Hash(&p.Cluster, c)
 	codec.Hash(&p.Previous, c)
 	codec.Numbers(c, &p.Expires)
-	codec.Union(c, &p.Command, Commands)
+	codec.Union(c, &p.Command, commands)
 	codec.List(c, &p.Signatures, MaxPrincipals, (*Signature).Code)
 }
 
@@ -157,10 +157,20 @@ type Command interface {
 	run(*Directory) error
 }
 
-// Commands returns an empty command of each type.
-func Commands() []Command {
-	return []Command{&AddNodes{}, &ReplaceNode{}, &SetNodeState{}, &SetAddresses{}, &Resize{}, &MoveKeyspace{}, &RunTask{},
-		&PutClient{}, &RevokeClient{}, &ChangeOperators{}, &Configure{}, &Rebuild{}, &Condemn{}, &Refound{}, &Recover{},
-		&RestoreKeyspaces{}, &StageRestore{},
-		&Upgrade{}, &AbortMove{}, &SetCapacity{}, &PutClients{}, &Pardon{}, &MachineUpgrade{}}
+var commands = codec.NewVariants(
+	newCommand[AddNodes], newCommand[ReplaceNode], newCommand[SetNodeState], newCommand[SetAddresses], newCommand[Resize],
+	newCommand[MoveKeyspace], newCommand[RunTask], newCommand[PutClient], newCommand[RevokeClient], newCommand[ChangeOperators],
+	newCommand[Configure], newCommand[Rebuild], newCommand[Condemn], newCommand[Refound], newCommand[Recover], newCommand[RestoreKeyspaces],
+	newCommand[StageRestore], newCommand[Upgrade], newCommand[AbortMove], newCommand[SetCapacity], newCommand[PutClients], newCommand[Pardon],
+	newCommand[MachineUpgrade],
+)
+
+func newCommand[T any, P interface {
+	*T
+	Command
+}]() Command {
+	return P(new(T))
 }
+
+// Commands returns an empty command of each type.
+func Commands() []Command { return commands.Zeros() }
