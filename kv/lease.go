@@ -196,6 +196,11 @@ func (s *store) revoke(op Revoke) (Reply, Code) {
 
 // Renews reports whether an operation is a KeepAlive. Replicas let those of several clients share a slot.
 func (Machine) Renews(b []byte) bool {
+	// They ask several times for each request. Whatever wraps a KeepAlive precedes it, so most operations need no decoding.
+	const size = 1 + 8
+	if len(b) < size || b[len(b)-size] != opKeepAlive {
+		return false
+	}
 	return anyOf(b, func(op Op) bool { _, ok := op.(KeepAlive); return ok })
 }
 

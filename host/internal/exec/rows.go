@@ -94,11 +94,17 @@ func (t *tracked) scope(keyspace []byte, part byte) *scoped {
 
 // scopeOf is scope for a keyspace of which only the hash is known.
 func (t *tracked) scopeOf(hash wire.Digest, part byte) *scoped {
-	return &scoped{t: t, store: t.store, prefix: prefixOf(hash, part)}
+	s := &scoped{t: t, store: t.store}
+	s.prefix, s.buffer = slices.Clip(appendPrefix(s.space[:0], hash, part)), s.space[machinePrefixBytes:]
+	return s
 }
 
 func prefixOf(hash wire.Digest, part byte) []byte {
-	return slices.Clip(slices.Concat([]byte{spacePartition}, hash[:], []byte{part})) // callers may append to it
+	return appendPrefix(make([]byte, 0, machinePrefixBytes), hash, part) // full, so callers may append to it
+}
+
+func appendPrefix(to []byte, hash wire.Digest, part byte) []byte {
+	return append(append(append(to, spacePartition), hash[:]...), part)
 }
 
 // MachinePrefix returns what the engine's keys of a keyspace's machine rows begin with.
@@ -133,6 +139,8 @@ type scoped struct {
 	cut             bool // a scan has ended for that reason
 
 	usage *usage // if not nil, it accounts for the writes
+
+	space [machinePrefixBytes + 102]byte // for prefix and buffer, because a request uses a dozen scopes, most for one short key
 }
 
 func (s *scoped) key(key []byte) []byte {

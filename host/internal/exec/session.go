@@ -268,7 +268,7 @@ func (s *session) save(rows machine.Rows, q *pbft.Request, p *pbft.Reply, now, p
 		s.drop(rows, q, number, true)
 	}
 	s.top = max(s.top, q.Number)
-	var w wire.Writer
+	w := wire.Writer{B: make([]byte, 0, resultHead+len(p.Result))}
 	w.U64(uint64(p.Seq))
 	w.U8(uint8(p.Status))
 	d := q.Frame().Digest()
@@ -286,7 +286,7 @@ func (s *session) save(rows machine.Rows, q *pbft.Request, p *pbft.Reply, now, p
 }
 
 func (s *session) encode() []byte {
-	var rec wire.Writer
+	rec := wire.Writer{B: make([]byte, 0, 5*8)}
 	rec.I64(s.used)
 	rec.U64(s.acked)
 	rec.U64(s.top)
