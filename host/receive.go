@@ -54,6 +54,9 @@ func (h *Host) needsUpgrade(q *pbft.Request) bool {
 	if q.Delegation() != nil && !h.exec.Has(protocol.DelegatedRequests) {
 		return true
 	}
+	if q.Frame().SharesSignature() && !h.exec.Has(protocol.SharedSignatures) {
+		return true
+	}
 	return !h.exec.Has(protocol.LargeOperations) && q.Oversized()
 }
 

@@ -1,7 +1,9 @@
 package node
 
 import (
+	"crypto/sha256"
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -45,8 +47,9 @@ type signatures struct {
 
 	mu           sync.Mutex
 	credit       map[auth.PublicKey]int  // of allowed keys whose links have brought a request
-	young, old   map[signedFrame]verdict // of requests; at most keptVerdicts each
+	young, old   map[signedFrame]verdict // of requests, and of the roots that they share; at most keptVerdicts each
 	ahead, later int                     // checks of requests, by links and by the loop
+	shared       int                     // those of them that needed only hashes
 }
 
 // signedFrame names one check exactly.
@@ -84,7 +87,7 @@ func (s *signatures) checkAhead(from transport.Key, raw []byte) *wire.Frame {
 		return nil
 	}
 	if id := signedBy(from, f); s.begin(id, costOfCheck(f)) {
-		s.finish(id, s.Verify(from, f.Statement(), f.Signature))
+		s.finish(id, s.verifyRequest(from, f))
 	}
 	return f
 }
@@ -147,7 +150,7 @@ func (s *signatures) VerifyFrame(key auth.PublicKey, f *wire.Frame) bool {
 	if valid, ok := s.use(id, cost); ok {
 		return valid
 	}
-	valid := s.Verify(key, f.Statement(), f.Signature)
+	valid := s.verifyRequest(key, f)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.later++
@@ -156,6 +159,36 @@ func (s *signatures) VerifyFrame(key auth.PublicKey, f *wire.Frame) bool {
 		s.earn(key, cost/earnShare)
 	}
 	return valid
+}
+
+// verifyRequest checks a signature that several requests share only for the first of them.
+func (s *signatures) verifyRequest(key auth.PublicKey, f *wire.Frame) bool {
+	statement := f.Statement()
+	if !f.SharesSignature() {
+		return s.Verify(key, statement, f.Signature)
+	}
+	root := signedFrame{key, sha256.Sum256(slices.Concat(statement, f.Signature))} // its tag is that of no request
+	if s.knowsRoot(root) {
+		return true
+	}
+	if !s.Verify(key, statement, f.Signature) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.record(root, validKnown)
+	return true
+}
+
+// knowsRoot reports whether a shared signature was found valid, and counts the check that this saves.
+func (s *signatures) knowsRoot(root signedFrame) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.find(root) != validKnown {
+		return false
+	}
+	s.shared++
+	return true
 }
 
 // use returns the verdict on a frame, if there is one. The first use of a valid one pays its key.
@@ -206,7 +239,15 @@ func (s *signatures) checks() (ahead, later int) {
 	return s.ahead, s.later
 }
 
+// sharedChecks counts those of the checks whose signature was known from another request.
+func (s *signatures) sharedChecks() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.shared
+}
+
 var (
+	sharedDesc = prometheus.NewDesc("tagma_request_signatures_shared_total", "Signature checks of requests that needed only hashes, because another request had the same signature.", nil, nil)
 	checksDesc = prometheus.NewDesc("tagma_request_signature_checks_total", "Signature checks of requests, by where they ran: on any core (link), or under the node's one lock (loop).", []string{"where"}, nil)
 	tablesDesc = prometheus.NewDesc("tagma_signature_tables", "Active keys whose signatures are checked with a precomputed table.", nil, nil)
 )
@@ -219,5 +260,6 @@ func (s *signatures) Collect(to chan<- prometheus.Metric) {
 	ahead, later := s.checks()
 	to <- prometheus.MustNewConstMetric(checksDesc, prometheus.CounterValue, float64(ahead), "link")
 	to <- prometheus.MustNewConstMetric(checksDesc, prometheus.CounterValue, float64(later), "loop")
+	to <- prometheus.MustNewConstMetric(sharedDesc, prometheus.CounterValue, float64(s.sharedChecks()))
 	to <- prometheus.MustNewConstMetric(tablesDesc, prometheus.GaugeValue, float64(s.Tables()))
 }

@@ -263,3 +263,55 @@ func TestFloodOfFalseSignaturesWaitsForTheScheduler(t *testing.T) {
 		t.Errorf("%d checks by the link and %d by the loop; want %d of the flood's by the link", ahead, later, puts/earnShare)
 	}
 }
+
+// together returns so many requests that share a signature by some key.
+func (c *checker) together(count int, by auth.Signer) (frames []*wire.Frame) {
+	for range count {
+		frames = append(frames, c.next(nil))
+	}
+	wire.SignTogether(frames, by.Sign)
+	return frames
+}
+
+func TestSharedSignatureIsCheckedOnce(t *testing.T) {
+	c := newChecker(t, 4)
+	for i, f := range c.together(64, c.signer) {
+		if i%2 == 0 { // the others come from a peer
+			f = c.read(f)
+		}
+		if !c.opens(f) {
+			t.Fatalf("request %d is refused", i)
+		}
+	}
+	if got := c.sharedChecks(); got != 63 {
+		t.Errorf("%d of 64 checks needed only hashes", got)
+	}
+}
+
+func TestKnownRootVouchesOnlyForItsRequests(t *testing.T) {
+	c := newChecker(t, 8)
+	frames := c.together(2, c.signer)
+	if !c.opens(c.read(frames[0])) {
+		t.Fatal("a valid request is refused")
+	}
+	if c.VerifyFrame(seededSigner(2).Public(), frames[1]) {
+		t.Error("a request passes under another key")
+	}
+	raw := frames[1].Raw()
+	for name, at := range map[string]int{"session": len(raw) - 130, "signature": len(raw) - 40, "path": len(raw) - 1} {
+		changed := bytes.Clone(raw)
+		changed[at] ^= 1
+		f, err := wire.Decode(changed)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.VerifyFrame(c.signer.Public(), c.read(f)) {
+			t.Errorf("a request passes with another %s", name)
+		}
+	}
+	for _, f := range c.together(2, seededSigner(9)) {
+		if c.opens(c.read(f)) {
+			t.Error("a request passes under a root that another key has signed")
+		}
+	}
+}

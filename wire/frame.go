@@ -52,9 +52,8 @@ type Header struct {
 //
 //	magic 4 | kind 1 | cluster 32 | group 8 | epoch 8 | author 2 | body 4+n | trailer 2+t
 //
-// The trailer is empty, or a signature and a hash path. Version 1 refuses
-// paths that are not empty; the room is there so that one signature can
-// cover all frames of one flush.
+// The trailer is empty, or a signature and a hash path. Only a request may have a
+// path that is not empty; see SignTogether.
 type Frame struct {
 	Header
 	Body      []byte
@@ -64,8 +63,13 @@ type Frame struct {
 }
 
 // Statement is the byte string that a frame's signature covers: everything
-// before the trailer.
-func (f *Frame) Statement() []byte { return f.raw[:headerSize+4+len(f.Body)] }
+// before the trailer or, if the signature is shared, the root to which its path leads.
+func (f *Frame) Statement() []byte {
+	if f.SharesSignature() {
+		return rootStatement(f.root())
+	}
+	return f.content()
+}
 
 // Raw is the whole frame. It must not be changed.
 func (f *Frame) Raw() []byte { return f.raw }
@@ -87,7 +91,7 @@ func (f *Frame) hashed() *Frame {
 func Encode(h Header, body []byte) *Frame {
 	w := begin(h, len(body), 0)
 	w.Raw(body)
-	return seal(w.B, nil).hashed()
+	return seal(w.B, nil, nil).hashed()
 }
 
 // EncodeUnhashed is Encode for a frame whose digest is rarely needed, such as an answer to
@@ -95,7 +99,7 @@ func Encode(h Header, body []byte) *Frame {
 func EncodeUnhashed(h Header, size int, body func(*Writer)) *Frame {
 	w := begin(h, size, 0)
 	body(&w)
-	return seal(w.B, nil)
+	return seal(w.B, nil, nil)
 }
 
 // EncodeSigned makes a frame signed by sign, which gets the statement and
@@ -108,7 +112,7 @@ func EncodeSigned(h Header, body []byte, sign func(statement []byte) []byte) *Fr
 func EncodeSignedUnhashed(h Header, body []byte, sign func(statement []byte) []byte) *Frame {
 	w := begin(h, len(body), trailerSize)
 	w.Raw(body)
-	return seal(w.B, sign(w.B))
+	return seal(w.B, sign(w.B), nil)
 }
 
 // begin writes all that precedes a body of so many bytes.
@@ -124,14 +128,15 @@ func begin(h Header, body, trailer int) Writer {
 	return w
 }
 
-func seal(raw []byte, signature []byte) *Frame {
+func seal(raw, signature, path []byte) *Frame {
 	w := Writer{B: raw}
 	if signature == nil {
 		w.U16(0)
 	} else {
-		w.U16(trailerSize)
+		w.U16(uint16(trailerSize + len(path)))
 		w.Raw(signature)
-		w.U8(0)
+		w.U8(uint8(len(path) / digestSize))
+		w.Raw(path)
 	}
 	f, err := DecodeUnhashed(w.B)
 	if err != nil {
@@ -167,15 +172,13 @@ func DecodeUnhashed(raw []byte) (*Frame, error) {
 	f.Epoch = r.U64()
 	f.Author = r.U16()
 	f.Body = r.Bytes(MaxFrame)
-	switch r.U16() {
-	case 0:
-	case trailerSize:
+	if trailer := int(r.U16()); trailer != 0 {
 		f.Signature = r.Raw(SignatureSize)
-		if r.U8() != 0 { // the hash path: none in version 1
+		path := int(r.U8())
+		if trailer != trailerSize+path*digestSize || path > maxPath || (path > 0 && f.Kind != kindRequest) {
 			r.Fail()
 		}
-	default:
-		r.Fail()
+		r.Raw(path * digestSize)
 	}
 	if err := r.Done(); err != nil {
 		return nil, err

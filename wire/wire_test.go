@@ -17,7 +17,10 @@ var rewrite = flag.Bool("rewrite", false, "write the golden vectors anew")
 func golden() map[string]*Frame {
 	h := Header{Kind: 3, Cluster: Digest{1, 2, 3}, Group: 4, Epoch: 5, Author: 6}
 	sign := func(statement []byte) []byte { return bytes.Repeat([]byte{0xab}, SignatureSize) }
+	shared := blankRequests(3)
+	SignTogether(shared, sign)
 	return map[string]*Frame{
+		"shared": shared[0],
 		"empty":  Encode(Header{}, nil),
 		"plain":  Encode(h, []byte("body")),
 		"signed": EncodeSigned(h, []byte("body"), sign),
@@ -27,7 +30,7 @@ func golden() map[string]*Frame {
 func TestGoldenFrames(t *testing.T) {
 	const path = "testdata/frames.txt"
 	var out strings.Builder
-	for _, name := range []string{"empty", "plain", "signed"} {
+	for _, name := range []string{"empty", "plain", "signed", "shared"} {
 		f := golden()[name]
 		d := f.Digest()
 		out.WriteString(name + " " + hex.EncodeToString(f.Raw()) + " " + hex.EncodeToString(d[:]) + "\n")
@@ -150,6 +153,7 @@ func FuzzDecode(f *testing.F) {
 				again = Encode(g.Header, g.Body)
 			} else {
 				again = EncodeSigned(g.Header, g.Body, func([]byte) []byte { return g.Signature })
+				again.replaceTrailer(g.Signature, g.path())
 			}
 			if !bytes.Equal(again.Raw(), raw) {
 				t.Fatalf("%x decodes, but encodes to %x", raw, again.Raw())

@@ -69,7 +69,7 @@ func (l *loop) session() *pbft.Client {
 	if l.s.keepAlives != NoKeepAlives {
 		params.Retry = keepAliveRetry
 	}
-	core := pbft.NewClient(l.m.Config, params, l.r.Signer, l.s.Name, id)
+	core := pbft.NewClient(l.m.Config, params, l.r.sessionSigner(), l.s.Name, id)
 	core.Relay(l.via != nil)
 	l.share(core)
 	core.ShareResults()
@@ -305,7 +305,11 @@ func (l *loop) flush(core *pbft.Client) {
 // apply carries out what a core decided.
 func (l *loop) apply() {
 	for i, s := range l.eff.Sends {
-		if l.via == nil || i == 0 || s.Frame != l.eff.Sends[i-1].Frame { // a coordinator sends to all
+		switch {
+		case l.via != nil && i > 0 && s.Frame == l.eff.Sends[i-1].Frame: // a coordinator sends to all
+		case pbft.Kind(s.Frame.Kind) == pbft.KindRequest:
+			l.r.requests = append(l.r.requests, outgoingRequest{s, l})
+		default:
 			l.transmit(s)
 		}
 	}

@@ -24,6 +24,7 @@ func (l *loop) repeats() (seats []int) {
 func firstRepeatGoesTo(t *testing.T, l *loop, seat int, sign func()) {
 	t.Helper()
 	l.send(t, &Call{Op: []byte("op"), deadline: 1000, done: make(chan Outcome, 1)})
+	l.r.sendRequests()
 	sign()
 	if got := l.repeats(); len(got) == 0 || got[0] != seat || slices.Contains(got, pbft.ToAll) {
 		t.Errorf("the request is repeated to %v, want first to %d", got, seat)

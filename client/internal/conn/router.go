@@ -78,6 +78,7 @@ type Router struct {
 	batcher    batcher
 	load       [callKinds][]sessionLoad // reused by flush
 	early      earlyFrames
+	requests   outgoingRequests
 
 	// For following a restore or a recovery; guarded by routing.
 	operators operatorWatch
@@ -238,6 +239,7 @@ func (r *Router) round() (wake bool, linger time.Duration) {
 		}
 	}
 	linger = r.flush()
+	r.sendRequests()
 	return slices.ContainsFunc(r.loops, func(l *loop) bool { return l.busy }), linger
 }
 

@@ -109,10 +109,11 @@ const (
 
 // The features of version 8, which may change until it is released.
 const (
-	KeptEvents     Feature = V8<<versionShift + iota // a service's events give way only at its own quota, if that makes room and no retention was set
-	ExclusiveTurns                                   // a writer that has lost can claim a turn in which ordinary writes wait too
-	OrderedShards                                    // a table may place routes by a hash that they carry, so that its shards are in key order
-	HostDomains                                      // groups spread over hosts, and only operators move a node to another host
+	KeptEvents       Feature = V8<<versionShift + iota // a service's events give way only at its own quota, if that makes room and no retention was set
+	ExclusiveTurns                                     // a writer that has lost can claim a turn in which ordinary writes wait too
+	OrderedShards                                      // a table may place routes by a hash that they carry, so that its shards are in key order
+	HostDomains                                        // groups spread over hosts, and only operators move a node to another host
+	SharedSignatures                                   // one signature covers the requests that a client sends together
 )
 
 // Since returns the first version that has the feature.

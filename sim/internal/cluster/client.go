@@ -31,6 +31,9 @@ type client struct {
 	ticking bool
 	process *clientProcess // nil: it shares nothing with other sessions
 
+	signer   auth.Signer
+	launched uint64 // the highest number of a request that has been sent
+
 	watching bool
 	news     func() // if not nil, it is called when the watch has reported
 	seen     uint64 // the revision that the watch has reported
@@ -64,7 +67,7 @@ type operation struct {
 }
 
 func (w *world) newClient(k *keyspace, s auth.Signer) *client {
-	c := &client{w: w, key: s.Public(), space: k, session: w.newSession(), open: map[uint64]*operation{}}
+	c := &client{w: w, key: s.Public(), signer: s, space: k, session: w.newSession(), open: map[uint64]*operation{}}
 	c.table = route.NewTable(directory.NewCopy(w.founding, w.first, idealsig.Verifier{}), idealsig.Verifier{})
 	c.table.HasDirectory = protocol.Has(w.version, protocol.Directory)
 	c.path = c.table.Path(k.name)
@@ -170,6 +173,7 @@ func (c *client) step() {
 		c.complete(done)
 	}
 	c.core.Flush(&c.effects)
+	c.shareSignatures()
 	c.process.countFirstRounds(c.core.Config(), c.effects.Sends)
 	for _, s := range c.effects.Sends {
 		w.hostile.overhear(c, s.Frame)

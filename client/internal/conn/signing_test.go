@@ -1,0 +1,83 @@
+package conn
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
+)
+
+type countingSigner struct {
+	auth.Signer
+	signatures int
+}
+
+func (s *countingSigner) Sign(statement []byte) []byte {
+	s.signatures++
+	return s.Signer.Sign(statement)
+}
+
+type countingDelegator struct{ *countingSigner }
+
+func (countingDelegator) Delegate(wire.Digest) (auth.Signer, *auth.Delegation) { return nil, nil }
+
+func TestRequestsOfARoundShareASignature(t *testing.T) {
+	const sessions = 10
+	for name, c := range map[string]struct {
+		version, opBytes, signatures int
+		agent                        bool
+	}{
+		"protocol 8":   {version: protocol.V8, opBytes: 100, signatures: 1},
+		"protocol 7":   {version: protocol.V7, opBytes: 100, signatures: sessions},
+		"long ones":    {version: protocol.V8, opBytes: maxSharing, signatures: sessions},
+		"an SSH agent": {version: protocol.V8, opBytes: 100, signatures: sessions, agent: true},
+	} {
+		r := testLoop(t).r
+		r.table.Policy().Protocol = c.version
+		signer := &countingSigner{Signer: r.Signer}
+		if r.Signer = signer; c.agent {
+			r.Signer = countingDelegator{signer}
+		}
+		var sent [][]byte
+		for i := range sessions {
+			l := newLoop(r.Bind(Binding{Keyspace: fmt.Sprint("shard ", i)}))
+			l.send(t, &Call{Op: make([]byte, c.opBytes), deadline: 1000, done: make(chan Outcome, 1)})
+		}
+		r.requests = append(r.requests, r.requests[0]) // a repeat within the round
+		round := append(outgoingRequests(nil), r.requests...)
+		r.sendRequests()
+		for _, q := range round {
+			sent = append(sent, bytes.Clone(q.Frame.Raw()))
+			requireSigned(t, q.loop.m.Config, q.Frame.Raw())
+		}
+		r.requests = append(r.requests, round...)
+		r.sendRequests()
+		for i, q := range round {
+			if !bytes.Equal(q.Frame.Raw(), sent[i]) {
+				t.Errorf("%s: request %d has changed when it was repeated", name, i)
+			}
+		}
+		if signer.signatures != c.signatures {
+			t.Errorf("%s: %d signatures, want %d", name, signer.signatures, c.signatures)
+		}
+	}
+}
+
+func requireSigned(t *testing.T, cfg *pbft.Config, raw []byte) {
+	t.Helper()
+	f, err := wire.Decode(raw)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, err := pbft.Decode(cfg, f)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := pbft.NewOpener(cfg, auth.Ed25519{}).Open(m); err != nil {
+		t.Error(err)
+	}
+}
