@@ -107,7 +107,7 @@ func (l *loop) receiveSigned(a *control.SignedAnswer) {
 	if f == nil {
 		return
 	}
-	if l.dirty = true; f.Kind == control.Kind {
+	if l.schedule(); f.Kind == control.Kind {
 		p, err := control.Decode(l.m.Config.Cluster, f)
 		if refusal, ok := p.Body.(*control.Refusal); ok && err == nil {
 			if concernsState(refusal.Reason) {

@@ -1,7 +1,6 @@
 package conn
 
 import (
-	"encoding/binary"
 	"slices"
 	"time"
 
@@ -87,23 +86,6 @@ func (r *Router) receive(link *transport.Link, from auth.PublicKey, f *wire.Fram
 	} else if x.Author() == g.Seat(from) {
 		r.receiveAnswer(l, g.Config, x)
 	}
-}
-
-// loopOf returns and schedules the loop whose session a frame answers, if there is one.
-func (r *Router) loopOf(f *wire.Frame) *loop {
-	thread := pbft.ThreadOf(f)
-	nonce := binary.BigEndian.Uint64(thread[:])
-	if pbft.Kind(f.Kind) == pbft.KindReply {
-		nonce = binary.BigEndian.Uint64(thread[8:])
-	}
-	owns := func(core *pbft.Client) bool { return core.Owns(nonce) }
-	for _, l := range r.loops {
-		if owns(l.core) || slices.ContainsFunc(l.over, owns) {
-			l.dirty = true
-			return l
-		}
-	}
-	return nil
 }
 
 // receiveAnswer takes a message of a member of cfg. l is nil unless it belongs to a session.

@@ -97,13 +97,13 @@ func (r *Router) flush() (linger time.Duration) {
 	for kind := range r.load {
 		r.load[kind] = r.load[kind][:0]
 	}
-	for _, l := range r.loops {
+	for _, l := range r.active {
 		if len(l.calls) > 0 {
 			l.addLoad(now, &r.load)
 		}
 	}
 	wait := r.batcher.hold(now, &r.load)
-	for _, l := range r.loops {
+	for _, l := range r.active {
 		if l.unflushed {
 			l.flushUnlessHeld(wait)
 		}

@@ -48,7 +48,8 @@ func (l *loop) follow() {
 		core.Follow(l.m.Config)
 		l.share(core)
 	}
-	l.replies, l.answers, l.news, l.dirty, l.joining = nil, nil, nil, true, true
+	l.replies, l.answers, l.news, l.joining = nil, nil, nil, true
+	l.schedule()
 	clear(l.obstacles.replies)
 	l.r.notify()
 }
@@ -146,7 +147,7 @@ func (l *loop) receiveRoute(link *transport.Link, answer *control.Route) {
 	} else if err == nil && k.giveUpAt != 0 && !slices.Contains(k.heard, link) {
 		k.heard = append(k.heard, link)
 	}
-	l.dirty = true
+	l.schedule()
 }
 
 // confirmed reports whether f+1 nodes have just sent the route and the policy, or as many

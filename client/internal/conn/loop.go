@@ -45,6 +45,7 @@ type loop struct {
 	via         *Peer // the coordinator in use; nil: frames go to the members
 
 	listed    bool                 // in Router.loops
+	active    bool                 // in Router.active
 	dirty     bool                 // it has new input
 	unflushed bool                 // it may have something to send
 	busy      bool                 // it wants the clock

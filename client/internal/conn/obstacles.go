@@ -41,7 +41,7 @@ func (l *loop) noteState(from auth.PublicKey, group uint64, why control.Reason) 
 // noteRefusal takes any other refusal.
 func (l *loop) noteRefusal(from auth.PublicKey, group uint64, m *control.Refusal) {
 	l.s.path.Refused(from, group, m)
-	l.dirty = true
+	l.schedule()
 	seat := slices.Index(l.m.Config.Members, from)
 	if seat < 0 {
 		return

@@ -64,7 +64,7 @@ func TestReadsOfAMovingKeyspaceNeedAQuorum(t *testing.T) {
 func TestAHeldReadLeavesWhenTheLingerEnds(t *testing.T) {
 	l := testLoop(t)
 	r := l.r
-	r.loops = []*loop{l}
+	l.schedule()
 	r.batcher.answer(time.Now().Add(time.Hour), 64, 0)
 	l.start(&Call{Op: []byte("op"), Read: true, deadline: 1000})
 	l.unflushed = true

@@ -68,7 +68,9 @@ type Router struct {
 	pool      pool
 	groups    map[uint64]*Members // in use
 	suspects  map[auth.PublicKey]bool
-	loops     []*loop // recently used
+	loops     []*loop          // recently used
+	active    []*loop          // those of them that a round must look at; see loop.hasWork
+	owners    map[uint64]*loop // that have had an answer since the last evict; see loopOf
 	received  []transport.Received
 	sends     transport.Batch
 	heard     bool // a node has sent a message for this cluster
@@ -204,7 +206,7 @@ func (r *Router) clockPeriod(heardAt pbft.Ticks) pbft.Ticks {
 	}
 	r.routing.Lock()
 	defer r.routing.Unlock()
-	for _, l := range r.loops {
+	for _, l := range r.active {
 		for _, k := range slices.AppendSeq(slices.Clip(l.held), maps.Values(l.calls)) {
 			period = min(period, k.deadline-min(k.deadline, now+1))
 		}
@@ -232,7 +234,7 @@ func (r *Router) round() (wake bool, linger time.Duration) {
 			r.askEpochs(m)
 		}
 	}
-	for _, l := range r.loops {
+	for _, l := range r.active {
 		if l.dirty || len(l.held) > 0 || l.busy && now > l.now {
 			l.dirty, l.now = false, now
 			l.busy = l.round(now)
@@ -240,7 +242,8 @@ func (r *Router) round() (wake bool, linger time.Duration) {
 	}
 	linger = r.flush()
 	r.sendRequests()
-	return slices.ContainsFunc(r.loops, func(l *loop) bool { return l.busy }), linger
+	r.retainActive((*loop).hasWork)
+	return slices.ContainsFunc(r.active, func(l *loop) bool { return l.busy }), linger
 }
 
 // enlist schedules the loops of keyspaces that have new or cancelled calls.
@@ -256,7 +259,7 @@ func (r *Router) enlist() {
 		if s.loop == nil {
 			s.loop = newLoop(s)
 		}
-		s.loop.dirty = true
+		s.loop.schedule()
 		if !s.loop.listed {
 			s.loop.listed, r.loops = true, append(r.loops, s.loop)
 			s.loop.follow()
@@ -276,6 +279,8 @@ func (r *Router) evict(now time.Time) {
 		}
 		return !l.listed
 	})
+	r.retainActive(func(l *loop) bool { return l.listed })
+	r.owners = nil
 	for b, s := range r.keyspaces {
 		if now.Sub(s.used) > sessionIdle {
 			delete(r.keyspaces, b)

@@ -14,7 +14,7 @@ func TestClockSlowsDownButKeepsDeadlines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const now = 1000
 		sent, held := &Call{}, &Call{}
-		r := &Router{began: sshagent.Now().Add(-now * Tick), loops: []*loop{{calls: map[uint64]*Call{1: sent}, held: []*Call{held}}}}
+		r := &Router{began: sshagent.Now().Add(-now * Tick), active: []*loop{{calls: map[uint64]*Call{1: sent}, held: []*Call{held}}}}
 		for _, c := range []struct{ waited, sentLeft, heldLeft, want pbft.Ticks }{
 			{7, 500, 500, 1},
 			{40, 500, 500, 10},

@@ -30,6 +30,7 @@ func TestRenewalsPassTheWritesThatLinger(t *testing.T) {
 	r.batcher.answer(time.Now().Add(time.Hour), 64, 0)
 	for _, l := range r.loops {
 		l.start(&Call{Op: []byte("op"), deadline: 1000})
+		l.schedule()
 		l.unflushed = true
 	}
 	if linger := r.flush(); linger == 0 || writes.core.InFlight() != 0 || renewals.core.InFlight() != 1 {
