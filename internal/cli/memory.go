@@ -5,9 +5,13 @@ import (
 	"os"
 	"runtime/debug"
 	"strings"
+	"sync"
 
 	"github.com/tagma-db/tagma/internal/base/memory"
 )
+
+// paceCollector is needed because a program may run several commands.
+var paceCollector sync.Once
 
 // limitMemory parses --memory and derives the Go runtime's soft limit from the budget, unless
 // GOMEMLIMIT sets one. It returns the requested size, or 0 for the default.
@@ -21,7 +25,7 @@ func limitMemory(flag string) (requested int64, err error) {
 		return 0, usage(next, "--memory: %s", cause)
 	}
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(50) // the heap is mostly pointer-free, so collecting often is cheap
+		paceCollector.Do(budget.PaceCollector)
 	}
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(budget.Heap())
