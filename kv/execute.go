@@ -24,7 +24,7 @@ func newStore(rows machine.Rows, h head, call machine.Call) store {
 
 // Execute runs the operation that call.Op encodes and returns an encoded
 // Result. An operation writes nothing if its code
-// is not CodeOK. Its cost is linear in the keys of its intervals (also for
+// is not CodeOK, unless it waits for a count (count.go). Its cost is linear in the keys of its intervals (also for
 // Count), in its changes, and in no more of the history than patience says; that
 // of a transaction is bounded (maxTxnRows).
 // It panics only on rows that it has not written.
@@ -310,6 +310,9 @@ func (p *path) reply(op Txn) TxnReply {
 
 // apply runs the operations in order, all or, if one cannot succeed, none. It fills in their replies.
 func (s *store) apply(ops []Op, replies []Reply) Code {
+	if s.awaitsCounts(ops) {
+		return CodeConflict
+	}
 	if code := s.check(ops); code != CodeOK {
 		return code
 	}
@@ -347,105 +350,6 @@ func (s *store) tryRanges(ops []Op) {
 		}
 	}
 	s.room, s.ignoresVacancies = room, false
-}
-
-// check finds whatever could make one of the operations fail, before the first
-// writes, and sets aside the room of the previous pairs that they ask for. It
-// looks at the state before all of them, and at what is put before it is deleted; a
-// pair that two deletes cover is counted twice.
-func (s *store) check(ops []Op) Code {
-	deletes, ranges := 0, rangeDeletes(ops)
-	s.mayDefer = ranges > 0 && protocol.Has(s.protocol, protocol.LargeOperations) && len(s.pending())+ranges <= maxPending
-	for i, op := range ops {
-		var prev Interval
-		switch op := op.(type) {
-		case Range:
-			switch {
-			case s.skipped(op.Revision):
-				return CodeCompacted
-			case op.Revision > s.revision:
-				return CodeFutureRevision
-			case op.Revision > 0 && op.Revision < s.compacted:
-				return CodeCompacted
-			}
-			continue
-		case Put:
-			if code := s.checkPut(op); code != CodeOK {
-				return code
-			}
-			if !op.PrevKV {
-				continue
-			}
-			prev = Interval{Key: op.Key}
-		case DeleteRange:
-			if deletes = s.countDeletes(op, deletes, ranges); deletes > maxDeletes {
-				return CodeTooManyKeys
-			}
-			if !op.PrevKV {
-				continue
-			}
-			prev = op.Interval
-			for _, o := range ops[:i] {
-				if p, ok := o.(Put); ok && op.Contains(p.Key) {
-					s.room -= minKV + len(p.Key) + len(p.Value)
-				}
-			}
-		}
-		s.visit(prev, s.revision, func(r row) bool {
-			s.room -= minKV + len(keyOf(r.stem)) + len(s.value(r))
-			return s.room >= 0
-		})
-		if s.room < 0 {
-			return CodeAnswerTooLarge
-		}
-	}
-	return CodeOK
-}
-
-// countDeletes adds the keys that a delete must remove directly to those of earlier ones.
-func (s *store) countDeletes(op DeleteRange, deletes, ranges int) int {
-	s.visit(op.Interval, s.revision, func(r row) bool {
-		if s.mayDefer {
-			return ranges > 1 // several could pass the same rows again and again
-		}
-		deletes += 1 + len(r.stem)/longKey
-		return deletes <= maxDeletes
-	})
-	return deletes
-}
-
-// rangeDeletes counts the deletes of more than one key.
-func rangeDeletes(ops []Op) (count int) {
-	for _, op := range ops {
-		if d, ok := op.(DeleteRange); ok && !d.single() {
-			count++
-		}
-	}
-	return count
-}
-
-// checkPut finds what a put needs and is not there.
-func (s *store) checkPut(op Put) Code {
-	if op.IgnoreValue || op.IgnoreLease {
-		found := false
-		s.visit(Interval{Key: op.Key}, s.revision, func(row) bool {
-			found = true
-			return false
-		})
-		if !found {
-			return CodeKeyNotFound
-		}
-	}
-	if op.Lease == 0 {
-		return CodeOK
-	}
-	switch l, ok := s.lease(op.Lease); {
-	case !ok, s.reaches().excludeShard(op.Lease):
-		return CodeLeaseNotFound
-	case !protocol.Has(s.protocol, protocol.LargeOperations) && l.weight > maxHeld:
-		return CodeLeaseFull
-	}
-	return CodeOK
 }
 
 func (s *store) holdAll(compares []Compare) bool {

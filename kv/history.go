@@ -1,6 +1,9 @@
 package kv
 
 import (
+	"bytes"
+	"slices"
+
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/wire"
@@ -9,6 +12,9 @@ import (
 // A shard compacts itself, because no client knows all shards of a table as they split. It notes
 // its revision when it changes, and compacts to that one period later (machine.HistoryOf). History
 // thus lasts for one to two periods, and a shard without history does no work.
+//
+// A compaction keeps the tombstones of its own revision. From protocol version 8 on, a shard that is
+// idle after a delete therefore skips one revision, and compacts to that after another period.
 //
 //	note  65 → revision 8, time 8, due 8
 const tagNote = 65
@@ -80,8 +86,29 @@ func compactionDue(rows machine.Rows, h head, n note, noted bool) int64 {
 		return min(n.due, n.time+period)
 	case h.revision > max(h.compacted, 1): // it was written while history was kept for ever, or restored
 		return 1 // at once
+	case keepsTombstones(rows, h, glanceChanges): // it was compacted before the upgrade
+		return 1
 	}
 	return 0
+}
+
+// glanceChanges bounds the search for tombstones in Due, which follows every request.
+const glanceChanges = 64
+
+// keepsTombstones reports whether a shard is compacted to its present revision, and one of that
+// revision's first so many changes has deleted a key.
+func keepsTombstones(rows machine.Rows, h head, changes int) (keeps bool) {
+	version := machine.ProtocolOf(rows)
+	if h.compacted != h.revision || !protocol.Has(version, protocol.ShedTombstones) {
+		return false
+	}
+	s := newStore(rows, h, machine.Call{Protocol: version})
+	s.scan(changeKey(h.revision, 0), changeKey(h.revision+1, 0), func(_ []byte, value func() []byte) bool {
+		keeps = bytes.HasPrefix(value(), []byte{kindTombstone})
+		changes--
+		return !keeps && changes > 0
+	})
+	return keeps || slices.ContainsFunc(s.pending(), func(p *pendingDelete) bool { return p.next.revision == h.revision })
 }
 
 // orCompactionDue returns the earlier of a due time and that of a shard's compaction; 0 is never.
@@ -113,6 +140,9 @@ func compactHistory(rows machine.Rows, h head, time int64) {
 	before := readHead(rows)
 	s := newStore(rows, before, machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)})
 	_, _ = s.compact(Compact{Revision: n.revision}) // refused only if a client has compacted that far
+	if keepsTombstones(rows, s.head, boundless) {
+		s.skipTo(s.revision + 1)
+	}
 	if s.commit(before); s.revision > n.revision {
 		s.noteRevision()
 	}

@@ -103,3 +103,49 @@ func TestCompactionOfAShardCostsWhatItDidInVersion6(t *testing.T) {
 		}
 	}
 }
+
+func TestIdleShardCompactsPastItsTombstones(t *testing.T) {
+	const start, period = 1_000_000, 2000
+	deleteAll := kv.DeleteRange{Interval: everything}
+	for name, c := range map[string]struct {
+		version  int
+		last     kv.Op
+		upgraded bool  // it first comes to rest under version 7
+		skipped  int64 // revisions
+		rows     int   // of versions and changes that remain
+	}{
+		"delete":             {protocol.V8, deleteAll, false, 1, 0},
+		"put":                {protocol.V8, kv.Put{Key: []byte("k")}, false, 0, 2},
+		"version 7":          {protocol.V7, deleteAll, false, 0, 2},
+		"before the upgrade": {protocol.V7, deleteAll, true, 1, 0},
+	} {
+		m, rows, now := kv.Machine{}, &historyRows{versioned{protocol: c.version}, period}, int64(start)
+		header := shard.Header{Table: shard.Table{Home: "k/tables/t/", ID: "abcdefghijkl", Roots: 1}}
+		for _, op := range []kv.Op{kv.InitShard{Header: header.Encode()}, kv.Put{Key: []byte("k")}, c.last} {
+			m.Execute(rows, machine.Call{Keyspace: []byte(header.RootNames()[0]), Op: op.Encode(), Time: now, Protocol: c.version})
+		}
+		last, presentAt := int64(m.Version(rows)), now
+		rest := func() {
+			for slots := 0; m.Due(rows) != 0; slots++ {
+				if slots > 10 {
+					t.Fatalf("%s: the shard does not come to rest", name)
+				}
+				if now = max(now, m.Due(rows)); int64(m.Version(rows)) == last {
+					presentAt = now
+				}
+				m.Expire(rows, now)
+				if now < presentAt+period && rows.do(t, kv.Range{Interval: everything, Revision: last}).Code != kv.CodeOK {
+					t.Fatalf("%s: a snapshot lasts for only %d ms", name, now-presentAt)
+				}
+			}
+		}
+		if rest(); c.upgraded {
+			rows.protocol = protocol.V8
+			rest()
+		}
+		skipped, left := int64(m.Version(rows))-last, len(rows.between([]byte{tagVersion}, []byte{tagVersion + 2}))
+		if skipped != c.skipped || left != c.rows {
+			t.Errorf("%s: %d revisions are skipped and %d rows remain, want %d and %d", name, skipped, left, c.skipped, c.rows)
+		}
+	}
+}

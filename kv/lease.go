@@ -330,7 +330,7 @@ func (Machine) Due(rows machine.Rows) (time int64) {
 		return 1 // at once
 	}
 	time = orSweepDue(rows, readLeaseChecks(rows, machine.ProtocolOf(rows)).due(rows))
-	time = orLoginDue(rows, h, time)
+	time = orCountDue(rows, orLoginDue(rows, h, time))
 	if h.shard == servingShard {
 		return orCompactionDue(rows, h, time)
 	}
@@ -352,6 +352,7 @@ func (Machine) Expire(rows machine.Rows, time int64) {
 	continueSweep(rows, time)
 	keys := 0
 	continueDelete(rows)
+	continueCounts(rows, time)
 	for range expireSweep {
 		before := readHead(rows)
 		s := newStore(rows, before, machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)})

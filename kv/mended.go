@@ -124,7 +124,8 @@ func decodeBare(b []byte) Op {
 // Repeat implements loss.Mended.
 func (m *mended) Repeat(rows machine.Rows, call machine.Call, execute func() []byte) (certain bool) {
 	op, before := decodeBare(call.Op), readHead(rows)
-	if m.depends(op, before) {
+	s := newStore(rows, before, call)
+	if m.depends(op, before) || m.edited && s.deletesLongRange(op) { // the log does not say whether it waited
 		m.giveUp(rows, call, op)
 		return false
 	}

@@ -133,7 +133,11 @@ func (s *store) defers(op DeleteRange) bool {
 // deferRange counts the keys of a range delete and leaves their tombstones for later.
 func (s *store) deferRange(op DeleteRange, reply *DeleteReply) {
 	var count uint32
+	counts := s.counts()
 	s.visit(op.Interval, s.present(), func(r row) bool {
+		if len(counts) > 0 {
+			counts.add(keyOf(r.stem), -1)
+		}
 		if count++; op.PrevKV {
 			reply.Prev = append(reply.Prev, s.pair(r, false))
 		}
@@ -152,12 +156,14 @@ func (s *store) deleteLeased(l lease) lease {
 	case reused && l.weight == 0:
 	case reused || protocol.Has(s.protocol, protocol.LargeOperations) && l.weight > deleteStep:
 		keys, count := s.leaseSpan(l.id), uint32(0)
-		s.visit(keys, s.present(), func(r row) bool {
-			if r.lease() == l.id { // without any, there is no new revision
-				count = l.weight
-			}
-			return count == 0
-		})
+		if rest, remains := s.counts().skipEmpty(keys); remains {
+			s.visit(rest, s.present(), func(r row) bool {
+				if r.lease() == l.id { // without any, there is no new revision
+					count = l.weight
+				}
+				return count == 0
+			})
+		}
 		s.addPending(keys, l.id, count)
 	default:
 		for _, key := range s.held(l.id) {
@@ -192,6 +198,9 @@ func (s *store) finishDelete(key []byte) bool {
 func (s *store) writeTombstone(p *pendingDelete, key []byte, was before) {
 	s.writeChange(p.next, &KV{Key: key}, kindTombstone, was.version)
 	p.next.sub++
+	if p.lease != 0 {
+		s.counts().add(key, -1)
+	}
 	if was.lease == 0 {
 		return
 	}
@@ -261,6 +270,7 @@ func continueDelete(rows machine.Rows) {
 	for i, key := range keys {
 		s.writeTombstone(p, key, were[i])
 	}
+	s.saveCounts()
 	if p.keys.Key = s.rest; s.rest == nil {
 		s.rows.Delete(p.rowKey())
 	} else {

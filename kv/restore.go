@@ -22,7 +22,7 @@ var _ machine.Restorer = Machine{}
 // each lease is stored as overdue, and FinishRestore records an outage that extends them all.
 func (Machine) RestoreRow(rows machine.Rows, key, value []byte) {
 	switch {
-	case len(key) == 0, key[0] == tagDue, key[0] == tagChecks, key[0] == tagNote:
+	case len(key) == 0, key[0] == tagDue, key[0] == tagChecks, key[0] == tagNote, key[0] == tagCount:
 	case key[0] == tagGaps && !protocol.Has(machine.ProtocolOf(rows), protocol.StagedRestores):
 	case key[0] == tagHead:
 		rows.Set(restoredHeadKey, value)

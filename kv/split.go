@@ -75,6 +75,8 @@ func (x splittable) Assign(row, value []byte) machine.Assignment {
 		key = row[1+8:]
 	case tagHead, shard.RowTag: // Switch writes them
 		return machine.Assignment{To: machine.NoNode}
+	case tagCount: // the leaves count their own keys
+		return machine.Assignment{To: machine.NoNode}
 	case tagRules, tagLogin:
 		return machine.Assignment{To: machine.AllNodes}
 	default:

@@ -50,6 +50,10 @@ type store struct {
 	mayDefer    bool   // the operation's range deletes may become pending
 	deleted     uint32 // weight of the keys that they deleted directly
 
+	allCounts  keyCounts // see counts
+	countsRead bool
+	counted    keyCounts // those of them that the operation's range deletes use
+
 	scope *readindex.Scope // nil unless it is an indexed read
 	past  bool             // the head has an earlier revision than the rows
 
@@ -271,6 +275,12 @@ func (s *store) change(kv *KV, kind byte, replaced suffix) {
 	if observed != nil {
 		s.reportChange(observed, kind, replaced)
 	}
+	switch existed := replaced != (suffix{}); {
+	case kind == kindTombstone && existed:
+		s.counts().add(kv.Key, -1)
+	case kind != kindTombstone && !existed:
+		s.counts().add(kv.Key, 1)
+	}
 	s.changes++
 }
 
@@ -344,6 +354,9 @@ func (s *store) write(kv *KV, was before) {
 }
 
 func (s *store) deleteRange(op DeleteRange) DeleteReply {
+	if c := s.counted.of(op.Interval); c != nil {
+		return s.deleteCounted(op, c)
+	}
 	var reply DeleteReply
 	for {
 		if s.defers(op) {
@@ -381,6 +394,7 @@ func (s *store) remove(key []byte, was before) {
 
 // commit ends an operation that succeeded and began with the given head.
 func (s *store) commit(before head) {
+	s.saveCounts()
 	if s.changes > 0 {
 		s.revision++
 		if n := s.sweepShare(); n > 0 {

@@ -380,8 +380,8 @@ func (l *loop) failure(k *Call, d pbft.Completion) *Error {
 	e := &Error{Outcome: d.Outcome}
 	switch {
 	case d.Blocked:
-		e.Cause = "timed out while the replicas held the operation back: it may be waiting for a transaction's lock, or for the keyspace's deletion (" + l.m.Reachable() + ")"
-		e.Next = "see `tagma doctor`"
+		e.Cause = "timed out while the replicas held the operation back: it may be waiting for a transaction's lock, or for the keyspace's deletion; a delete of many keys waits until they are counted (" + l.m.Reachable() + ")"
+		e.Next = "repeat a large delete, whose count goes on, or use a longer timeout; otherwise see `tagma doctor`"
 	case d.Overloaded:
 		e.Cause = "timed out because the replicas are too busy for this read (" + l.m.Reachable() + ")"
 		e.Next = "read again with a longer timeout, or send fewer long reads at once with this client key; see `tagma status`"

@@ -235,8 +235,15 @@ func (s *scoped) Ledger(create bool) *twophase.Ledger {
 	return s.t.commits.ledger(s.usage, create)
 }
 
-// waited reports whether the last operation on metered rows has met a lock, and done nothing.
+// Postpone serves a range delete of package kv that waits for its count. The client sends it again, as after a lock.
+func (s *scoped) Postpone() { s.postponed = true }
+
+// waited reports whether the last operation on metered rows has met a lock or was postponed, and has changed no key.
 func (s *scoped) waited() bool {
+	if s.postponed {
+		s.postponed = false
+		return true
+	}
 	if s.usage == nil || s.usage.ledger == nil || !s.usage.ledger.Waited() {
 		return false
 	}

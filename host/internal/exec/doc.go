@@ -36,8 +36,8 @@
 // Some operations cause work after their answer. Each kind of it has a bound, and is charged to the share of a client
 // key:
 //
-//   - The expiry of leases and logins, the tombstones of large deletes, the sweep of history and the deletion of a
-//     dropped keyspace's rows go on in later slots, in which keyspaces take turns (dueturns.go). Their measured cost
+//   - The expiry of leases and logins, the counts and tombstones of large deletes, the sweep of history and the deletion
+//     of a dropped keyspace's rows go on in later slots, in which keyspaces take turns (dueturns.go). Their measured cost
 //     becomes a debt (debts.go).
 //   - Splits and defragmentations run one at a time. A split is charged by its measured cost, and a defragmentation by
 //     a fixed one.

@@ -138,7 +138,8 @@ type scoped struct {
 	floor           int  // and when less than this is left of it
 	cut             bool // a scan has ended for that reason
 
-	usage *usage // if not nil, it accounts for the writes
+	usage     *usage // if not nil, it accounts for the writes
+	postponed bool   // see Postpone
 
 	space [machinePrefixBytes + 102]byte // for prefix and buffer, because a request uses a dozen scopes, most for one short key
 }

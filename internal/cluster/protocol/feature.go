@@ -114,6 +114,8 @@ const (
 	OrderedShards                                      // a table may place routes by a hash that they carry, so that its shards are in key order
 	HostDomains                                        // groups spread over hosts, and only operators move a node to another host
 	SharedSignatures                                   // one signature covers the requests that a client sends together
+	CountedDeletes                                     // a long range is counted in steps before it is deleted
+	ShedTombstones                                     // a shard that is idle after a delete skips a revision, so that it can compact its tombstones
 )
 
 // Since returns the first version that has the feature.

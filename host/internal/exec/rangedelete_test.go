@@ -1,0 +1,44 @@
+package exec
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// Counting these keys in one slot would cost three times the bound.
+func TestLargeDeleteTakesBoundedSlots(t *testing.T) {
+	const txns, keys = 16, 16 * kv.MaxTxnOps
+	x := newTable(t, 0, 0)
+	for i := range txns {
+		var op kv.Txn
+		for j := range kv.MaxTxnOps {
+			op.Then = append(op.Then, kv.Put{Key: append([]byte{1, byte(i), byte(j)}, make([]byte, 3000)...)})
+		}
+		x.expect(kv.CodeOK, left, op)
+	}
+	charged := 0
+	x.OnWork(func(_ auth.PublicKey, units int) { charged += units })
+	owed := func() int { return charged + x.state.derived.debts.of(x.client.Public()).units }
+	op := kv.DeleteRange{Interval: kv.Prefix([]byte{1})}
+	for slots, before := 0, 0; ; slots++ {
+		r, answered := x.try(left, op)
+		if work := owed() - before; work > maxDueCost*5/8 {
+			t.Fatalf("I9: slot %d costs %d", slots, work)
+		}
+		if before = owed(); !answered && slots < 20 {
+			continue
+		}
+		if reply, _ := r.Reply.(kv.DeleteReply); reply.Deleted != keys || slots < 3 {
+			t.Fatalf("after %d slots, %d of %d keys are deleted", slots, reply.Deleted, keys)
+		}
+		break
+	}
+	if owed() < keys*6000/64 {
+		t.Errorf("the client is charged only %d for its count", owed())
+	}
+	if reply := x.expect(kv.CodeOK, left, op).Reply.(kv.DeleteReply); reply.Deleted != 0 {
+		t.Errorf("a repetition deletes %d keys", reply.Deleted)
+	}
+}
