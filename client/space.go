@@ -101,6 +101,9 @@ func (c *Client) sweep(ctx context.Context, op kv.Sweep) error {
 
 // Defragment is AwaitCompaction that also has every replica return the freed space to
 // its file system, and waits for all but f of those that answer. The keyspace keeps serving.
+//
+// A compaction keeps the deletions of its own revision. If a keyspace is at its quota and
+// compacted to such a revision, which is its present one, Defragment compacts past that.
 func (c *Client) Defragment(ctx context.Context) error {
 	_, err := c.defragment(ctx)
 	return err
@@ -141,6 +144,9 @@ func (p ControlPlane) Defragment(ctx context.Context) (unfinished []control.Unfi
 
 // defragment returns a slot at or after the one that started the work.
 func (c *Client) defragment(ctx context.Context) (slot int64, _ error) {
+	if err := c.shedTombstones(ctx); err != nil {
+		return 0, err
+	}
 	if err := c.sweep(ctx, kv.Sweep{Defragment: true}); err != nil {
 		return 0, err
 	}

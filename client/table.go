@@ -209,6 +209,7 @@ func (t *Table) deleteEverywhere(send func(*Client) (kv.Result, error)) (kv.Resu
 }
 
 // Compact discards the history of each shard, except for its newest keep revisions.
+// With a keep of 0, a shard whose newest revision has deleted keys first skips one, to free their space.
 // The shards of a table that grows also compact themselves.
 func (t *Table) Compact(ctx context.Context, keep int64) error {
 	return t.explain(ctx, partialFailure(t.eachShard(func(c *Client) error { return compactAllBut(ctx, c, keep) })))
@@ -220,6 +221,10 @@ func (t *Table) AwaitCompaction(ctx context.Context) error {
 }
 
 func compactAllBut(ctx context.Context, c *Client, keep int64) error {
+	if keep == 0 {
+		_, err := c.compactAll(ctx)
+		return err
+	}
 	revision, err := c.currentRevision(ctx)
 	if err != nil || revision <= keep {
 		return err

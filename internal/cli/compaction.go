@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -23,7 +24,10 @@ func (a *app) compactionCmd() *cobra.Command {
 		Short: "Compact the history before a revision",
 		Long: `Compaction makes older revisions unreadable at once, also for watches, and the nodes then
 delete them in the background. Each shard of a table has its own revisions, so --table
-needs --current; tagma table compact can keep some of a table's history.`,
+needs --current; tagma table compact can keep some of a table's history.
+
+A compaction keeps the deletions of its own revision for watchers. If the current revision has
+deleted keys, --current therefore skips one revision and compacts to that, which frees their space.`,
 		Example: `  tagma compaction 1042
   tagma compaction --current --physical
   tagma compaction --current --table orders`,
@@ -53,16 +57,13 @@ needs --current; tagma table compact can keep some of a table's history.`,
 }
 
 func (a *app) compactKeyspace(ctx context.Context, c *client.Client, x compaction) error {
+	var result kv.Result
+	var err error
 	if x.current {
-		now, err := c.Execute(ctx, kv.Access{Do: kv.AccessStatus}) // needs no permission
-		if err != nil {
-			return err
-		}
-		x.revision = now.Revision
-	}
-	result, err := c.Execute(ctx, kv.Compact{Revision: x.revision})
-	if x.current && errors.Is(err, kv.CodeCompacted) { // nothing was written since the last compaction
-		result.Revision, err = x.revision, nil
+		x.revision, err = plumbing.ControlPlane{Client: c}.CompactAll(ctx)
+		result.Revision = x.revision
+	} else {
+		result, err = c.Execute(ctx, kv.Compact{Revision: x.revision})
 	}
 	if err == nil && x.physical {
 		err = c.AwaitCompaction(ctx)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -28,8 +29,8 @@ func (a *app) defragCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "defrag",
 		Short: "Return the disk space of compacted history",
-		Long: `Have every replica rewrite the keyspace without its compacted history, and return the
-space to the file system. The keyspace keeps serving meanwhile. Compact first: history
+		Long: `Have every replica rewrite the keyspace or table without its compacted history, and return
+the space to the file system. It keeps serving meanwhile. Compact first: history
 that is not compacted stays. If authentication is enabled, this needs the root role.
 
 A warning names each node that has not finished, and the exit code is still 0. A node needs
@@ -37,29 +38,48 @@ free space of at most 1.25 times the remaining data, plus 32 MiB. It rewrites a 
 in parts, for which a few GiB are enough. It first waits for any backup or replica that is
 copying an older checkpoint from it, and for up to five minutes after that copy.
 
-A compaction keeps the events of its own revision for watchers, so the keys that this revision
-has deleted keep part of their space. To free it, write any key before you compact.`,
+A compaction keeps the deletions of its own revision for watchers. If a keyspace is at its quota
+and compacted to such a revision, which is its current one, defrag compacts past that.`,
 		Example: `  tagma compaction --current
-  tagma defrag`,
+  tagma defrag
+  tagma defrag --table orders`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.with(func(c *client.Client) error {
-				_, _ = fmt.Fprintf(a.err, "defragmenting keyspace %q\n", a.keyspace)
-				unfinished, err := plumbing.ControlPlane{Client: c}.Defragment(cmd.Context())
-				if err != nil {
-					return err
-				}
-				u, err := c.Usage(cmd.Context())
+				u, unfinished, err := a.defragment(cmd.Context(), c)
 				if err != nil {
 					return err
 				}
 				for _, x := range unfinished {
 					a.warn(cmd, fmt.Sprintf("node %d at %s %s", x.Node, x.Address, a.forThisCluster(defragWarnings[x.Cause])))
 				}
-				return a.tell(&jsonDefrag{u.Bytes, u.DiskBytes, unfinished}, "defragmented: %d bytes in use, %d bytes on each replica's disk", u.Bytes, u.DiskBytes)
+				where := "on each replica's disk"
+				if a.table != "" {
+					where = "on disk for one replica of each shard"
+				}
+				return a.tell(&jsonDefrag{u.Bytes, u.DiskBytes, unfinished}, "defragmented: %d bytes in use, %d bytes %s", u.Bytes, u.DiskBytes, where)
 			})
 		},
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	return cmd
+}
+
+func (a *app) defragment(ctx context.Context, c *client.Client) (client.Usage, []control.UnfinishedDefrag, error) {
+	plane := plumbing.ControlPlane{Client: c}
+	if a.table != "" {
+		t, err := c.Table(ctx, string(a.table))
+		if err != nil {
+			return client.Usage{}, nil, err
+		}
+		_, _ = fmt.Fprintf(a.err, "defragmenting table %q\n", string(a.table))
+		return plane.DefragmentTable(ctx, t)
+	}
+	_, _ = fmt.Fprintf(a.err, "defragmenting keyspace %q\n", a.keyspace)
+	unfinished, err := plane.Defragment(ctx)
+	if err != nil {
+		return client.Usage{}, nil, err
+	}
+	u, err := c.Usage(ctx)
+	return u, unfinished, err
 }
