@@ -133,6 +133,9 @@ table-lifecycle: build $(RECORDS) ## 50,000 real records through a table with a 
 	head -n 50000 $(RECORDS) >bin/50000.jsonl && test $$(wc -l <bin/50000.jsonl) -eq 50000
 	scripts/table-lifecycle.sh bin/tagma bin/50000.jsonl
 
+large-delete: build ## one call deletes KEYS small keys on NODES nodes, and their space returns while other puts stay fast (needs etcdctl and curl)
+	scripts/large-delete.sh bin/tagma $(or $(KEYS),5000000) $(or $(NODES),4)
+
 ROUNDS ?= 20
 show-records: build $(RECORDS) ## real records through clusters with a liar, a killed primary, or both
 	$(LIVE) show records --file $(RECORDS) --nodes 7 --byzantine 2=lie --kill

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/lab/model"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -55,8 +56,11 @@ func (t *turn) compact(ctx context.Context) error {
 
 // defrag must keep the data of a keyspace that is in use, and free the space of one whose size is known.
 func (t *turn) defrag(ctx context.Context) error {
-	if t.random.IntN(2) == 0 {
+	switch t.random.IntN(3) {
+	case 0:
 		return errors.Join(t.operate(ctx, "defrag", "--keyspace", t.shop.name).err(), t.audit(ctx, t.shop))
+	case 1:
+		return t.deleteLongRange(ctx)
 	}
 	keyspace := t.unique("scrap")
 	c, began, garbage := t.client.Keyspace(keyspace), model.Now(), make([]byte, garbageBytes)
@@ -74,6 +78,37 @@ func (t *turn) defrag(ctx context.Context) error {
 	return t.Patience.Require(ctx, model.Outcomes, "freeing the space after a defrag", func() error {
 		if u, err := c.Usage(ctx); err == nil && max(u.Bytes, u.DiskBytes) >= garbageBytes && !t.site.facts.RolledBack(began) {
 			return fmt.Errorf("the keyspace uses %+v", u)
+		}
+		return nil
+	})
+}
+
+// deleteLongRange deletes keys that are too long to be counted in one slot. All their space must return.
+func (t *turn) deleteLongRange(ctx context.Context) error {
+	const enough, keyBytes = 140, 8000
+	keyspace := t.unique("scrap")
+	c, began := t.client.Keyspace(keyspace), model.Now()
+	var keys int64
+	for ; keys < enough; keys++ {
+		_, _, err := c.Put(ctx, kv.Put{Key: fmt.Appendf(nil, "%0*d", keyBytes, keys)})
+		if errors.Is(err, client.ErrQuota) { // another action has set one
+			break
+		}
+		if err != nil {
+			return err
+		}
+	}
+	reply, _, err := c.Delete(ctx, kv.DeleteRange{Interval: allKeys})
+	if err != nil {
+		return err
+	}
+	if err := t.operate(ctx, "compaction", "--current", "--physical", "--keyspace", keyspace).err(); err != nil {
+		return err
+	}
+	return t.Patience.Require(ctx, model.Outcomes, "freeing the space of a long range", func() error {
+		u, err := c.Usage(ctx)
+		if err == nil && (reply.Deleted != keys || u.Bytes >= keyBytes) && !t.site.facts.RolledBack(began) {
+			return fmt.Errorf("%d of %d keys were deleted, and the keyspace uses %+v", reply.Deleted, keys, u)
 		}
 		return nil
 	})
