@@ -109,7 +109,7 @@ func (b *dynamoBed) createShards(ctx context.Context, table string) error {
 		return err
 	}
 	defer c.Close() // or its sessions would add to the load
-	_, err = plumbing.ControlPlane{Client: c.Keyspace(dynamoKeyspace)}.CreateOrderedTable(ctx, table, b.shards)
+	_, err = plumbing.Tables.CreateOrdered(ctx, c.Keyspace(dynamoKeyspace), table, b.shards)
 	return err
 }
 

@@ -57,15 +57,14 @@ func (c *Client) tryTables(ctx context.Context, names []string) []error {
 	return errs
 }
 
-// CorrectIndex lists a table under the key for its format, and under no other.
-// If the client may not read the table's descriptor, it only makes sure that the table has some key.
-func (p ControlPlane) CorrectIndex(ctx context.Context, name string) error {
-	index := p.Client.tableIndex()
+// correctIndex is described in package tablehooks.
+func correctIndex(ctx context.Context, c *Client, name string) error {
+	index := c.tableIndex()
 	entries, err := indexEntries(ctx, index, name) // before the descriptor, so that they are not those of a later table
 	if err != nil {
 		return err
 	}
-	t, err := p.Client.Table(ctx, name)
+	t, err := c.Table(ctx, name)
 	hidden := needsUser(err) || errors.Is(err, ErrDenied)
 	if hidden && len(entries) > 0 {
 		return nil

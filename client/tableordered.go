@@ -11,20 +11,17 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// CreateOrderedTable is [Client.CreateTable] for the rows of a DynamoDB table, with the route separator "/". From protocol
-// version 8 on, the table is ordered (see package shard), and earlier releases cannot open it. shards may be 0.
-func (p ControlPlane) CreateOrderedTable(ctx context.Context, name string, shards int) (*Table, error) {
-	return p.Client.createTable(ctx, name, TableOptions{TableLayout: TableLayout{Shards: shards, RouteSeparator: "/"}}, orderedFormat)
+// createOrderedTable, isOrdered and firstNumber are described in package tablehooks.
+func createOrderedTable(ctx context.Context, c *Client, name string, shards int) (*Table, error) {
+	return c.createTable(ctx, name, TableOptions{TableLayout: TableLayout{Shards: shards, RouteSeparator: "/"}}, orderedFormat)
 }
 
-// IsOrdered reports whether a table places routes by the numbers that they carry.
-func (ControlPlane) IsOrdered(t *Table) bool { return t.layout.ordered() }
+func (t *Table) isOrdered() bool { return t.layout.ordered() }
 
-// FirstNumber returns the first number in the shard that holds a key, as far as the splits are known, if the table is ordered.
-func (ControlPlane) FirstNumber(t *Table, key []byte) (first uint64, ordered bool) {
+func (t *Table) firstNumber(key []byte) uint64 {
 	tree := t.tree.Load()
-	first, _ = tree.table.Bounds(tree.leaf(tree.table.Locate(key)).Place)
-	return first, tree.table.Ordered
+	first, _ := tree.table.Bounds(tree.leaf(tree.table.Locate(key)).Place)
+	return first
 }
 
 // orderedSpan reports whether an orderedRead can answer a range.

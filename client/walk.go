@@ -8,14 +8,8 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-func init() {
-	shardwalk.Read = func(ctx context.Context, t shardwalk.Table, op kv.Range, from shardwalk.Position) ([]kv.KV, *shardwalk.Position, error) {
-		return t.(*Table).walk(ctx, op, from)
-	}
-}
-
-// walk is shardwalk.Read.
-func (t *Table) walk(ctx context.Context, op kv.Range, from shardwalk.Position) ([]kv.KV, *shardwalk.Position, error) {
+// walkShards is described in package tablehooks, as Walk.
+func walkShards(ctx context.Context, t *Table, op kv.Range, from shardwalk.Position) ([]kv.KV, *shardwalk.Position, error) {
 	table := &t.tree.Load().table
 	if !from.In(table) {
 		from = shardwalk.Position{}

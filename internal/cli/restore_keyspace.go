@@ -183,7 +183,7 @@ func putCommand(keyspace, key string) string {
 func (a *app) listRestoredTable(ctx context.Context, cmd *cobra.Command, name string) {
 	index := a.keyspace + catalog.IndexSuffix
 	err := a.with(func(c *client.Client) error {
-		return plumbing.ControlPlane{Client: c}.CorrectIndex(ctx, name)
+		return plumbing.Tables.CorrectIndex(ctx, c, name)
 	})
 	if err != nil {
 		a.warn(cmd, fmt.Sprintf("the table works, but `tagma table ls` may not list it (%s); with a client's key, run: %s", oneLine(err.Error()), putCommand(index, name)))

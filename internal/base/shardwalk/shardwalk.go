@@ -1,11 +1,9 @@
 package shardwalk
 
 import (
-	"context"
 	"math/bits"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
-	"github.com/tagma-db/tagma/kv"
 )
 
 // Position is how far a walk has come: it has read the places before this one, and the keys of this one that are
@@ -51,11 +49,3 @@ func (p Position) Percent(roots int) int {
 	ofRoot, _ := bits.Mul64(p.Prefix, 100)
 	return (100*p.Root + int(ofRoot)) / roots
 }
-
-// Table is a *client.Table.
-type Table interface{ ID() string }
-
-// Read returns the next pairs of a range in ascending order, all from one shard, and the position after them. That is nil at
-// the end of the walk. It starts the walk again if the position is not one of this table. Like a range across shards, it
-// sees every transaction that was acknowledged before.
-var Read func(ctx context.Context, t Table, op kv.Range, from Position) (pairs []kv.KV, next *Position, err error)

@@ -213,7 +213,7 @@ const colourIndex = `{"IndexName": "colours", "KeySchema": [{"AttributeName": "c
 // create makes the table "items" with some shards. Its key is the string "id".
 func (g *gateway) create(shards int, indexed bool) {
 	g.Helper()
-	_, err := plumbing.ControlPlane{Client: g.client}.CreateOrderedTable(g.Context(), "items", shards)
+	_, err := plumbing.Tables.CreateOrdered(g.Context(), g.client, "items", shards)
 	g.must(err)
 	g.define(indexed)
 }

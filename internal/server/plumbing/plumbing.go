@@ -5,11 +5,15 @@ import (
 	"context"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/tablehooks"
 	"github.com/tagma-db/tagma/pbft"
 )
 
 // ControlPlane gives access to a client's links and routes.
 type ControlPlane = client.ControlPlane
+
+// Tables has the operations on tables that package client does not export.
+var Tables = tablehooks.Registered[*client.Client, *client.Table]()
 
 // Soon returns ctx with the client's timeout for each operation; see [client.Client.Soon].
 func Soon(ctx context.Context, c *client.Client) context.Context { return c.Soon(ctx) }

@@ -47,7 +47,7 @@ func (s *Store) Create(ctx context.Context, definition *schema.Table) error {
 				return nil
 			}
 		case errors.Is(err, client.ErrNoTable):
-			_, err = s.plane().CreateOrderedTable(ctx, stored, 0)
+			_, err = plumbing.Tables.CreateOrdered(ctx, s.client, stored, 0)
 		}
 		if lostRace := errors.Is(err, client.ErrTableExists) || errors.Is(err, client.ErrNoTable); client.Unknown(err) || (err != nil && !lostRace) {
 			return err
@@ -66,7 +66,7 @@ func (s *Store) publish(ctx context.Context, rows *client.Table, definition *sch
 	}
 	definition.Version = rand.Text()
 	definition.Format, definition.Salt = schema.Format, ""
-	if s.plane().IsOrdered(rows) {
+	if plumbing.Tables.IsOrdered(rows) {
 		definition.Format, definition.Salt = schema.TaggedFormat, rows.ID() // the same even if a restore undoes this schema
 	}
 	return s.transact(ctx, rows.Part(kv.Txn{Compares: []kv.Compare{kv.Absent(schema.Row)}, Then: []kv.Op{kv.Put{Key: schema.Row, Value: definition.Encode()}}}))
@@ -163,7 +163,7 @@ func (s *Store) finishDeletion(ctx context.Context, t *Table) error {
 func (s *Store) drop(ctx context.Context, t *Table) error {
 	s.forget(t.stored, client.ErrNoTable)
 	s.Pause(InDrop)
-	return s.plane().DropTable(ctx, t.rows, schema.Row)
+	return plumbing.ControlPlane{Client: s.client}.DropTable(ctx, t.rows, schema.Row)
 }
 
 // listed returns the names of the keyspace's Tagma tables, and of some whose creation has failed, in ascending order.
@@ -175,8 +175,8 @@ func (s *Store) listed(ctx context.Context) (names []string, _ error) {
 	err := s.client.Keyspace(s.keyspace+catalog.IndexSuffix).Pages(ctx, all, func(page kv.RangeReply, _ int64) error {
 		for _, pair := range page.KVs {
 			names = append(names, catalog.NameOf(pair.Key))
-			if t := s.cached(string(pair.Key)); t != nil && s.plane().IsOrdered(t.rows) {
-				_ = s.plane().CorrectIndex(ctx, t.stored) // a key that may not write leaves it to others
+			if t := s.cached(string(pair.Key)); t != nil && plumbing.Tables.IsOrdered(t.rows) {
+				_ = plumbing.Tables.CorrectIndex(ctx, s.client, t.stored) // a key that may not write leaves it to others
 			}
 		}
 		return nil
@@ -184,8 +184,6 @@ func (s *Store) listed(ctx context.Context) (names []string, _ error) {
 	slices.Sort(names)
 	return slices.Compact(names), err
 }
-
-func (s *Store) plane() plumbing.ControlPlane { return plumbing.ControlPlane{Client: s.client} }
 
 // tablesAtOnce is how many tables List reads concurrently.
 const tablesAtOnce = 32

@@ -16,6 +16,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/readfault"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
@@ -63,7 +64,7 @@ func (d *doubt) must(err error) {
 }
 
 func (d *doubt) create(shards int) {
-	_, err := d.healthy.plane().CreateOrderedTable(d.Context(), "items", shards)
+	_, err := plumbing.Tables.CreateOrdered(d.Context(), d.healthy.client, "items", shards)
 	d.must(err)
 	d.must(d.healthy.Create(d.Context(), definition()))
 	d.table, err = d.healthy.open(d.Context(), "items")

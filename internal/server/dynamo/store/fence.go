@@ -49,8 +49,8 @@ func (h *handle) fenceFor(row []byte) *fence {
 
 // fenceKey chooses the fence for a row and its shard. All gateways choose the same.
 func (h *handle) fenceKey(row []byte, shard int) []byte {
-	if first, ordered := (plumbing.ControlPlane{}).FirstNumber(h.rows, row); ordered {
-		return schema.FenceAt(first)
+	if plumbing.Tables.IsOrdered(h.rows) {
+		return schema.FenceAt(plumbing.Tables.FirstNumber(h.rows, row))
 	}
 	n := 0
 	for n < maxFenceSearch && h.rows.ShardOf(schema.Fence(n)) != shard {

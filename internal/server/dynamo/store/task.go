@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/shardwalk"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -143,7 +144,7 @@ const (
 func (k *task) read(ctx context.Context, op kv.Range, take func([]kv.KV) (int, error)) (*shardwalk.Position, error) {
 	next := cmp.Or(k.position.Walk, new(shardwalk.Position))
 	for reads, kept := 0, 0; next != nil && op.Limit > 0 && reads < taskReads && kept < taskBytes; reads++ {
-		rows, after, err := shardwalk.Read(ctx, k.table.rows, op, *next)
+		rows, after, err := plumbing.Tables.Walk(ctx, k.table.rows, op, *next)
 		if err != nil {
 			return nil, err
 		}

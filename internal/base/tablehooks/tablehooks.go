@@ -1,0 +1,34 @@
+package tablehooks
+
+import (
+	"context"
+
+	"github.com/tagma-db/tagma/internal/base/shardwalk"
+	"github.com/tagma-db/tagma/kv"
+)
+
+// Hooks are the operations. Client is *client.Client, and Table is *client.Table.
+type Hooks[Client, Table any] struct {
+	// CreateOrdered is CreateTable for the rows of a DynamoDB table, with the route separator "/". From protocol version 8
+	// on, the table is ordered (see package shard), and earlier releases cannot open it. shards may be 0.
+	CreateOrdered func(ctx context.Context, c Client, name string, shards int) (Table, error)
+	// IsOrdered reports whether a table places routes by the numbers that they carry.
+	IsOrdered func(t Table) bool
+	// FirstNumber returns the first number in the shard of an ordered table that holds a key, as far as the splits are known.
+	FirstNumber func(t Table, key []byte) uint64
+	// CorrectIndex lists a table under the key for its format, and under no other.
+	// If the client may not read the table's descriptor, it only makes sure that the table has some key.
+	CorrectIndex func(ctx context.Context, c Client, name string) error
+	// Walk returns the next pairs of a range in ascending order, all from one shard, and the position after them. That is nil at
+	// the end of the walk. It starts the walk again if the position is not one of this table. Like a range across shards, it
+	// sees every transaction that was acknowledged before.
+	Walk func(ctx context.Context, t Table, op kv.Range, from shardwalk.Position) (pairs []kv.KV, next *shardwalk.Position, err error)
+}
+
+var registered any
+
+// Register is called by package client while it is initialised.
+func Register[Client, Table any](h Hooks[Client, Table]) { registered = h }
+
+// Registered returns the hooks of package client, which the caller must import.
+func Registered[Client, Table any]() Hooks[Client, Table] { return registered.(Hooks[Client, Table]) }
