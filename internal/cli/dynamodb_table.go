@@ -75,3 +75,11 @@ func (a *app) recordAdapter(cmd *cobra.Command, s store) (func(key, value []byte
 		return newKey, newValue, nil
 	}, nil
 }
+
+// clearFences follows a load into a DynamoDB table, which may have replaced the schema. A gateway would go on writing with the
+// one that it has cached, and so leave items out of the loaded indexes, for as long as a shard has a fence with that version.
+func (a *app) clearFences(cmd *cobra.Command, t *client.Table) {
+	if _, _, err := t.Delete(cmd.Context(), kv.DeleteRange{Interval: schema.Fences}); err != nil {
+		a.warn(cmd, fmt.Sprintf("the records are loaded, but gateways may still write with the table's earlier indexes (%s); restart the gateways", oneLine(err.Error())))
+	}
+}

@@ -140,6 +140,23 @@ func TestLoadConvertsTheRowsOfAnotherDynamoDBTable(t *testing.T) {
 	}
 }
 
+// The gateway has written to the new table before the load, and has cached its schema, which has no index.
+func TestWritesAfterALoadKeepTheLoadedIndexes(t *testing.T) {
+	t.Parallel()
+	d := newDynamoTable(t, nil)
+	_, dump, _ := tagma(t, "", d.words("dump $T --prefix m")...)
+	definition, err := d.store.Describe(t.Context(), "stock")
+	d.must(err)
+	d.expect("", "table delete stock --keyspace dynamodb --yes", exitDone, "")
+	d.must(d.store.Create(t.Context(), &schema.Table{Name: "stock", Key: definition.Key}))
+	d.put("trial")
+	d.expect(dump, "load - $T", exitDone, bypassed)
+	d.put("pen")
+	if _, entries, _ := tagma(t, "", d.words("dump $T --prefix x")...); strings.Count(entries, "\n") != 1 {
+		t.Errorf("the index has these entries, want one for the last item:\n%s", entries)
+	}
+}
+
 // requireOnlyPen reads the item by its key, and scans the table and its index.
 func (d *dynamoTable) requireOnlyPen() {
 	d.Helper()

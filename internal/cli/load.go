@@ -150,6 +150,9 @@ func (a *app) load(cmd *cobra.Command, job *records.Job, s store, in io.Reader, 
 	if err != nil {
 		return err
 	}
+	if t, ok := s.(*client.Table); ok && job.Adapt != nil {
+		a.clearFences(cmd, t)
+	}
 	return a.tell(result, "%s", result)
 }
 
