@@ -167,22 +167,39 @@ func (s *Store) drop(ctx context.Context, t *Table) error {
 }
 
 // listed returns the names of the keyspace's Tagma tables, and of some whose creation has failed, in ascending order.
-//
-// Clients of v0.7 can list no table while the index has the plain name of an ordered one. A gateway of v0.7 leaves that
-// when it loses a race for the table's creation, as may the operator who restores the table. So listed corrects it.
-func (s *Store) listed(ctx context.Context) (names []string, _ error) {
-	all := kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, KeysOnly: true}
+// plain has those that the index lists as it does tables that are not ordered.
+func (s *Store) listed(ctx context.Context) (names []string, plain map[string]bool, _ error) {
+	all, plain := kv.Range{Interval: kv.Interval{Key: []byte{0}, End: []byte{0}}, KeysOnly: true}, map[string]bool{}
 	err := s.client.Keyspace(s.keyspace+catalog.IndexSuffix).Pages(ctx, all, func(page kv.RangeReply, _ int64) error {
 		for _, pair := range page.KVs {
-			names = append(names, catalog.NameOf(pair.Key))
-			if t := s.cached(string(pair.Key)); t != nil && plumbing.Tables.IsOrdered(t.rows) {
-				_ = plumbing.Tables.CorrectIndex(ctx, s.client, t.stored) // a key that may not write leaves it to others
+			name := catalog.NameOf(pair.Key)
+			names = append(names, name)
+			if name == string(pair.Key) {
+				plain[name] = true
 			}
 		}
 		return nil
 	})
 	slices.Sort(names)
-	return slices.Compact(names), err
+	return slices.Compact(names), plain, err
+}
+
+// correctIndex corrects the plain names of those tables that one of some Stores knows to be ordered.
+//
+// Clients of v0.7 can list no table while the index has such a name. A gateway of v0.7 leaves it
+// when it loses a race for the table's creation, as may the operator who restores the table.
+func (s *Store) correctIndex(ctx context.Context, plain map[string]bool, caches ...*Store) {
+	wrong := map[string]bool{}
+	for _, cache := range caches {
+		for _, stored := range cache.known() {
+			if t := cache.cached(stored); t != nil && plain[stored] && plumbing.Tables.IsOrdered(t.rows) {
+				wrong[stored] = true
+			}
+		}
+	}
+	for stored := range wrong {
+		_ = plumbing.Tables.CorrectIndex(ctx, s.client, stored) // a key that may not write leaves it to others
+	}
 }
 
 // tablesAtOnce is how many tables List reads concurrently.
@@ -190,10 +207,11 @@ const tablesAtOnce = 32
 
 // List returns the first tables whose names come after a given one, among those that the key may read, and whether there are more.
 func (s *Store) List(ctx context.Context, after string, limit int) (names []string, more bool, err error) {
-	stored, err := s.listed(ctx)
+	stored, plain, err := s.listed(ctx)
 	if err != nil {
 		return nil, false, err
 	}
+	s.correctIndex(ctx, plain, s)
 	// The order of shortened names is only known from their schemas, but each begins like its table's name.
 	slices.SortFunc(stored, func(a, b string) int { return strings.Compare(knownStart(a), knownStart(b)) })
 	stored = slices.DeleteFunc(stored, func(name string) bool {
