@@ -11,11 +11,16 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/host"
+	"github.com/tagma-db/tagma/internal/base/shardwalk"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/sim"
@@ -67,6 +72,32 @@ func scanInTurns(gateways []*gateway, segments int, parameters string) (ids []st
 	}
 	all.Wait()
 	return idsOf(slices.Concat(pages...))
+}
+
+// walkInTurns reads the items shard by shard, as a background task does, and returns how many distinct ones have an ID with
+// a prefix. Each page comes from another client than the one before. After an error, it goes on from the same position.
+func walkInTurns(ctx context.Context, tables []*client.Table, prefix string) (int, error) {
+	seen := map[string]bool{}
+	for at, page, failures := new(shardwalk.Position), 0, 0; at != nil; page++ {
+		rows, next, err := plumbing.Tables.Walk(ctx, tables[page%len(tables)], kv.Range{Interval: schema.Items, Limit: 17}, *at)
+		if err != nil {
+			if failures++; failures > 10 {
+				return 0, err
+			}
+			continue
+		}
+		for _, row := range rows {
+			item, err := attr.Decode(row.Value)
+			if err != nil {
+				return 0, err
+			}
+			if id, _ := item["id"].(attr.String); strings.HasPrefix(string(id), prefix) {
+				seen[string(id)] = true
+			}
+		}
+		at = next
+	}
+	return len(seen), nil
 }
 
 // splitAndMove has the table's shards split, and then moves two of them to other groups.
@@ -130,6 +161,16 @@ func TestScansHaveEachUnchangedItemOnceBesideSplitsMovesAndALiar(t *testing.T) {
 					}
 				})
 			}
+			other := &world{t, w.cluster, testcluster.Connect(t, w.cluster.Options).Keyspace(w.keyspace), w.keyspace}
+			tables := []*client.Table{w.table(), other.table()}
+			running.Go(func() {
+				for round := 0; round == 0 || changing.Err() == nil; round++ {
+					if found, err := walkInTurns(t.Context(), tables, "a"); err != nil || found != items {
+						t.Errorf("a walk finds %d items (%v)", found, err)
+						return
+					}
+				}
+			})
 			w.splitAndMove()
 		})
 	}
