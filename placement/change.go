@@ -63,6 +63,9 @@ func Open(cluster wire.Digest, op []byte, v auth.Verifier) (*Change, error) {
 	if err != nil {
 		return nil, err
 	}
+	if f.SharesSignature() { // the error is a replicated result, and earlier releases cannot decode such a frame
+		return nil, wire.ErrMalformed
+	}
 	c := &Change{}
 	if len(f.Body) < len(c.By)+ownerSize || f.Signature == nil {
 		return nil, wire.ErrMalformed
