@@ -31,6 +31,10 @@ func newMember(t *testing.T, known ...*pbft.Evidence) *member {
 }
 
 func newMemberOf(t *testing.T, n int, verifier auth.Verifier, known ...*pbft.Evidence) *member {
+	return newMemberAt(t, protocol.Newest, n, verifier, known...)
+}
+
+func newMemberAt(t *testing.T, version, n int, verifier auth.Verifier, known ...*pbft.Evidence) *member {
 	m := &member{t: t, cfg: &pbft.Config{Cluster: wire.Digest{1}, Group: 1, Epoch: 1, Params: pbft.Defaults()}}
 	for id := range n {
 		s := auth.NewSigner(ed25519.NewKeyFromSeed(bytes.Repeat([]byte{byte(id + 1)}, 32)))
@@ -39,7 +43,7 @@ func newMemberOf(t *testing.T, n int, verifier auth.Verifier, known ...*pbft.Evi
 	}
 	h, err := Open(Options{Config: m.cfg, Signer: m.signers[1], Verifier: verifier, Machine: counter{},
 		Store: storage.NewMemRows(), Log: &m.log, Outbox: m, Sessions: DefaultSessions(),
-		Protocol: protocol.Newest, Founding: soleGroup(m.cfg, protocol.Newest, auth.PublicKey{}),
+		Protocol: version, Founding: soleGroup(m.cfg, version, auth.PublicKey{}),
 		Allowed:  func(auth.PublicKey) bool { return true },
 		Event:    func(e pbft.Event) { m.events = append(m.events, e) },
 		Evidence: known, Record: func(e *pbft.Evidence, _ []wire.Digest) { m.recorded = append(m.recorded, e) },

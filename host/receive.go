@@ -26,6 +26,10 @@ func (h *Host) Receive(from Source, f *wire.Frame) (worth bool) {
 	if h.retired {
 		return h.receiveRetired(from, f)
 	}
+	if f.SharesSignature() && !h.exec.Has(protocol.SharedSignatures) {
+		// Earlier builds cannot decode even the frame, so a malformed one must not become evidence either.
+		return h.awaitUpgrade(from)
+	}
 	m, verdict, err := h.replica.AdmitFrame(from.Replica, f)
 	switch verdict {
 	case pbft.VerdictThrottled:
@@ -39,9 +43,7 @@ func (h *Host) Receive(from Source, f *wire.Frame) (worth bool) {
 		return h.onEpochs(from, e)
 	}
 	if q, ok := m.Request(); ok && h.needsUpgrade(q) {
-		// Nobody is blamed: this replica may lag behind the upgrade, and then fetches it again.
-		h.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonUnwanted, Peer: from.Replica, Of: pbft.KindRequest})
-		return false
+		return h.awaitUpgrade(from)
 	}
 	if from.Replica == pbft.FromClient {
 		return h.fromClient(from, m)
@@ -49,12 +51,15 @@ func (h *Host) Receive(from Source, f *wire.Frame) (worth bool) {
 	return h.fromReplica(from, m)
 }
 
+// awaitUpgrade ignores a request. Nobody is blamed: this replica may lag behind the upgrade, and then fetches it again.
+func (h *Host) awaitUpgrade(from Source) (worth bool) {
+	h.event(pbft.Event{Kind: pbft.EventIgnored, Reason: pbft.ReasonUnwanted, Peer: from.Replica, Of: pbft.KindRequest})
+	return false
+}
+
 // needsUpgrade reports whether a request has a form that the builds of the group's protocol version cannot decode.
 func (h *Host) needsUpgrade(q *pbft.Request) bool {
 	if q.Delegation() != nil && !h.exec.Has(protocol.DelegatedRequests) {
-		return true
-	}
-	if q.Frame().SharesSignature() && !h.exec.Has(protocol.SharedSignatures) {
 		return true
 	}
 	return !h.exec.Has(protocol.LargeOperations) && q.Oversized()

@@ -182,6 +182,9 @@ func Defaults() Params { return message.Defaults() }
 
 // Decode parses a frame's body: everything that can be checked without a
 // signature. Work and memory are bounded by the frame's size.
+//
+// Releases before v0.8 cannot decode a request whose frame shares its signature. While one of them
+// is a member, a driver must drop such frames; see [wire.Frame.SharesSignature].
 func Decode(c *Config, f *wire.Frame) (*Message, error) { return message.Decode(c, f) }
 
 // NewOpener makes an Opener for one group and epoch.

@@ -29,6 +29,9 @@ var (
 	errNoConvictions = errors.New("the cluster's protocol version has no convictions")
 	errUnknownKey    = errors.New("the proof relies on a key that the directory does not list as a node's")
 	errOtherCluster  = errors.New("the proof is of another cluster")
+
+	// Each member of group 0 decodes a proof that has been stated, and a build of protocol 7 would stop at this one.
+	errSharedSignature = errors.New("the proof has a request with a shared signature, which the cluster's protocol version lacks")
 )
 
 // LieProof is signed evidence with the epoch in which it was made, so that it can be verified by itself.
@@ -85,6 +88,10 @@ func (p *LieProof) Verify(params pbft.Params, v auth.Verifier) error {
 	return pbft.NewOpener(p.Config(params), v).Verify(p.Evidence)
 }
 
+func (p *LieProof) sharesSignature() bool {
+	return slices.ContainsFunc(p.Evidence.Frames, (*wire.Frame).SharesSignature)
+}
+
 // reliedOn returns the node keys with which somebody could have forged the proof, or led a correct node to sign it.
 func (p *LieProof) reliedOn() []auth.PublicKey {
 	if charge := p.Evidence.Charge; charge != pbft.ChargeEquivocation && charge != pbft.ChargeDiverged {
@@ -132,6 +139,9 @@ func (c *Copy) Consider(p *LieProof) (Offence, error) {
 	o, err := p.offence(c) // first, so that proofs of retired keys do not pile up while they wait for an upgrade
 	if err == nil && !protocol.Has(c.Protocol(), protocol.Convictions) {
 		return Offence{}, errNoConvictions
+	}
+	if err == nil && p.sharesSignature() && !protocol.Has(c.Protocol(), protocol.SharedSignatures) {
+		return Offence{}, errSharedSignature
 	}
 	if err != nil || o.TakesAllSeats() { // an equivocation is one under any members
 		return o, err

@@ -111,6 +111,9 @@ func (w *forwarder) onForward(from auth.PublicKey, p control.Packet, m *control.
 	if m.Delegation != nil && !n.acceptsDelegation(m, f) {
 		return false
 	}
+	if coordinating && f.SharesSignature() && !protocol.Has(n.dir.Protocol(), protocol.SharedSignatures) {
+		return false // a member that cannot decode it would slow down this node's link
+	}
 	if kind := pbft.Kind(f.Kind); kind != pbft.KindRequest && kind != pbft.KindWatch && kind != pbft.KindProbe {
 		return false // a coordinator could repeat an unordered read to see later values
 	}

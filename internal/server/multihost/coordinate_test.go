@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -48,4 +49,22 @@ func TestCoordinatorGetsTheFinalReplyToo(t *testing.T) {
 	}
 	answers := len(sentTo[*control.SignedAnswer](r, coordinator))
 	r.expect(answers == 2, "the coordinator got %d answers, want the tentative and the first final one", answers)
+}
+
+// A member with a build of protocol 7 would hold a frame that it cannot decode against the coordinator's link.
+func TestCoordinatorPassesSharedSignaturesOnlyAfterTheUpgrade(t *testing.T) {
+	const coordinator, member = 8, 5
+	for version, want := range map[int]int{protocol.V7: 0, protocol.V8: 1} {
+		founding := rigFounding()
+		founding.Policy.Protocol = version
+		r := foundedRig(t, coordinator, founding)
+		r.restart(r.source.Export())
+		r.settle()
+		client := rigSigners[clientID]
+		q := pbft.NewRequest(r.cluster, client, pbft.Request{Keyspace: []byte("k"), Number: 1}, [][]byte{{1}}).Frame()
+		wire.SignTogether([]*wire.Frame{q, wire.Encode(q.Header, nil)}, client.Sign)
+		r.tell(clientID, 1, control.NewForward(client, keyOf(coordinator), q))
+		got := len(sentTo[*control.Forward](r, member))
+		r.expect(got == want, "protocol %d: a member has got the request %d times", version, got)
+	}
 }
