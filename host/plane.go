@@ -111,7 +111,7 @@ func (p Plane) OnLimit(reached func(control.Limit, auth.PublicKey)) { p.exec.OnL
 
 // Renews reports whether a client's frame is a short request that only renews leases in this group.
 func (p Plane) Renews(f *wire.Frame) bool {
-	if p.Retired() || pbft.Kind(f.Kind) != pbft.KindRequest || len(f.Raw()) > exec.MaxRenewalBytes {
+	if p.Retired() || pbft.Kind(f.Kind) != pbft.KindRequest || !exec.FitsRenewal(f) {
 		return false
 	}
 	m, err := pbft.Decode(p.h.cfg, f)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/pbft"
+	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -16,11 +17,15 @@ const (
 	costlyMillis  = 60_000
 )
 
+// FitsRenewal reports whether a request is short enough for a renewal. The path of a shared signature does
+// not count, because its length depends on what else the client happens to send.
+func FitsRenewal(f *wire.Frame) bool { return wire.SignedOverhead+len(f.Body) <= MaxRenewalBytes }
+
 // Renews reports whether a request only renews leases, and is likely to be cheap. It may then wait for
 // a shared slot, and need not wait for its client's share. No result depends on it.
 func (x *Executor) Renews(q *pbft.Request) bool {
 	m, renews := x.Machine.(interface{ Renews(op []byte) bool })
-	renews = renews && q.Count > 0 && len(q.Frame().Raw()) <= MaxRenewalBytes && !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace)
+	renews = renews && q.Count > 0 && FitsRenewal(q.Frame()) && !bytes.Equal(q.Keyspace, pbft.ClusterKeyspace)
 	if renews {
 		q.Each(func(op []byte) { renews = renews && m.Renews(op) })
 	}

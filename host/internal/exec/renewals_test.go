@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/machine"
+	"github.com/tagma-db/tagma/wire"
 )
 
 // renewer takes operations that begin with "renew" for renewals. "renew slowly" is expensive.
@@ -36,5 +37,15 @@ func TestOnlyCheapRequestsCountAsRenewals(t *testing.T) {
 	l.wall += costlyMillis
 	if l.batch(); !l.Renews(plain) {
 		t.Error("they never count again")
+	}
+}
+
+func TestSharedSignatureKeepsARenewalShort(t *testing.T) {
+	l := newSolo(t, renewer{})
+	room := MaxRenewalBytes - len(l.request(1, 1, "renew").Frame().Raw())
+	q := l.request(1, 1, "renew"+strings.Repeat(" ", room))
+	wire.SignTogether([]*wire.Frame{q.Frame(), l.request(2, 1, "put").Frame()}, l.client.Sign)
+	if !l.Renews(q) {
+		t.Error("the longest renewal does not count once it shares its signature")
 	}
 }
