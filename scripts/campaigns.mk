@@ -173,7 +173,7 @@ backup-traffic: ## bytes that an incremental backup fetches after 1% of 1 GB has
 	TIER=long $(GO) test -count=1 -timeout 1h -v -run TestIncrementalBackupTraffic ./node/internal/backup -megabytes 1000 $(ARGS)
 
 backup-jobs: ## memory and temporary space of backup, verify and restore with 1, 4 and 8 jobs (needs 15 GB of disk; ARGS: -job-megabytes 200)
-	TIER=long $(GO) test -count=1 -timeout 1h -v -run TestJobsStayWithinTheirLimits ./cmd/tagma/recoverytest $(ARGS)
+	TIER=long $(GO) test -count=1 -timeout 1h -v -run 'TestJobsStayWithinTheirLimits|TestRestoreOfATableStaysWithinItsMemory' ./cmd/tagma/recoverytest $(ARGS)
 
 bench-backup: ## time and memory of encrypted backups to SeaweedFS and plain local ones (needs the same, and 12 GB of disk; ARGS: -small 200 -large 2000 -rounds 3)
 	$(SEAWEEDFS_TEST) -run TestOffsiteCosts $(ARGS)

@@ -1,6 +1,7 @@
 package recoverytest
 
 import (
+	"context"
 	"crypto/rand"
 	"flag"
 	"fmt"
@@ -65,6 +66,29 @@ func TestJobsStayWithinTheirLimits(t *testing.T) {
 	}
 }
 
+// A table's groups stay open together, and a dry run also has the present ones open.
+func TestRestoreOfATableStaysWithinItsMemory(t *testing.T) {
+	testenv.LongTier(t)
+	const puts, valueBytes = 2500, 64 << 10
+	c, _ := startGroups(t)
+	layout := client.TableLayout{Shards: 8 * int(*jobGroups)}
+	table, err := testcluster.Connect(t, c.Options).Keyspace("shop").CreateTable(t.Context(), "orders", client.TableOptions{TableLayout: layout})
+	requireNoError(t, err)
+	requireNoError(t, jobs.Limited(t.Context(), 16, puts, func(ctx context.Context, i int) error {
+		value := make([]byte, valueBytes)
+		_, _ = rand.Read(value) // it never fails
+		_, _, err := table.Put(ctx, kv.Put{Key: fmt.Append(nil, i), Value: value})
+		return err
+	}))
+	dir, operator := t.TempDir(), filepath.Join(c.Dir, "operator")
+	measureCommand(t, dir, []string{"backup", "full", "--dir", operator})
+	used := measureCommand(t, dir, []string{"restore", "full", "--keyspace", "shop", "--table", "orders", "--dry-run", "--jobs", "1", "--dir", operator})
+	t.Logf("%d stores at once, %d MiB of memory", used.stores, used.memory>>20)
+	if used.memory > jobs.BaseBytes+jobs.JobBytes {
+		t.Error("the restore has exceeded the memory of one job")
+	}
+}
+
 func requireNoError(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -72,17 +96,22 @@ func requireNoError(t *testing.T, err error) {
 	}
 }
 
-// startFilledGroups starts a node whose groups have equally much random data, and returns the cluster's directory.
-func startFilledGroups(t *testing.T) string {
+// startGroups starts a node with equally large groups.
+func startGroups(t *testing.T) (*testcluster.Cluster, []files.GenesisGroup) {
 	g := testcluster.Genesis(1)
 	g.Settings = map[string]string{"rebalance": "off"}
 	for id := range *jobGroups {
 		ranges := directory.Ranges{{Lo: directory.Space * id / *jobGroups, Hi: directory.Space * (id + 1) / *jobGroups}}
 		g.Groups = append(g.Groups, files.GenesisGroup{ID: id, Nodes: []int{0}, Ranges: ranges})
 	}
-	c := testcluster.Start(t, g, node.Options{})
+	return testcluster.Start(t, g, node.Options{}), g.Groups
+}
+
+// startFilledGroups gives those groups equally much random data, and returns the cluster's directory.
+func startFilledGroups(t *testing.T) string {
+	c, groups := startGroups(t)
 	app := testcluster.Connect(t, c.Options)
-	for _, group := range g.Groups {
+	for _, group := range groups {
 		name := 0
 		for !group.Ranges.Has(directory.Position([]byte(strconv.Itoa(name)))) {
 			name++

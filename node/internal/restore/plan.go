@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 
-	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -17,7 +16,6 @@ import (
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/merkle"
-	"github.com/tagma-db/tagma/node/internal/workcopy"
 	"github.com/tagma-db/tagma/wire"
 )
 
@@ -165,52 +163,6 @@ func (w *pageWriter) endPage() {
 	w.keyspace.pages = append(w.keyspace.pages, plannedPage{w.plan.bytes, len(raw), sha256.Sum256(raw)})
 	_, w.err = w.plan.spool.WriteAt(raw, w.plan.bytes)
 	w.plan.bytes, w.page, w.size = w.plan.bytes+int64(len(raw)), w.page[:0], 0
-}
-
-// savedKeyspaces reads single keyspaces of a state, and opens the stores that have them.
-type savedKeyspaces struct {
-	state *workcopy.State
-	open  []*workcopy.Store
-}
-
-// plane opens the state of a keyspace's group.
-func (s *savedKeyspaces) plane(name string) (host.Plane, error) {
-	at := slices.IndexFunc(s.state.Parts, func(p workcopy.Part) bool { return p.Ranges.Has(directory.Position([]byte(name))) })
-	if at < 0 { // a backup covers every position, but a download of the target does not
-		return host.Plane{}, advice.Refuse("repeat the command", "keyspace %q has appeared in a group that was not downloaded", name)
-	}
-	x := s.state.Parts[at].Store
-	if !slices.Contains(s.open, x) {
-		s.open = append(s.open, x)
-		if err := x.Open(); err != nil {
-			return host.Plane{}, err
-		}
-	}
-	return x.Remains.Plane(), nil
-}
-
-// rows returns those of a keyspace, and reports whether it stores anything.
-func (s *savedKeyspaces) rows(name string) (_ machine.Rows, exists bool, _ error) {
-	plane, err := s.plane(name)
-	if err != nil {
-		return nil, false, err
-	}
-	rows, usage := plane.Keyspace([]byte(name))
-	if usage.Deleting {
-		return nil, false, advice.Refuse("use an earlier backup, which `tagma backup ls` lists; to finish or cancel an interrupted restore, name the backup with which it began", "keyspace %q was being deleted or restored when the backup was taken", name)
-	}
-	return rows, usage.Bytes > 0, nil
-}
-
-// close returns the first error of reading, which ends a scan silently.
-func (s *savedKeyspaces) close() (err error) {
-	for _, x := range s.open {
-		if x.Rows != nil {
-			err = cmp.Or(err, x.Rows.Err())
-		}
-		x.Release()
-	}
-	return err
 }
 
 // A keyspaceSource is savedKeyspaces.rows.
