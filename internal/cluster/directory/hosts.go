@@ -69,6 +69,32 @@ func (s *Snapshot) MovesHost(node int, r *Rotation) bool {
 	return n != nil && r.Address != "" && checkOwnAddress(s, s.Head, n, r.Address) != nil
 }
 
+// maxScannedNodes bounds the rows that discountHost reads, because one liar can ask for that.
+// In a larger cluster, no host has a third of the nodes.
+const maxScannedNodes = 512
+
+// discountHost returns a head in which the nodes that are down on a node's host count as one, if the cluster
+// has enough hosts. A host with over a third of the nodes would otherwise hold off its own evictions for ever.
+func discountHost(m membership, h Head, n *Node, opinion Health) *Head {
+	if opinion != Evict || !h.Census.widelyDown() || h.NextNode > maxScannedNodes || !protocol.Has(m.Protocol(), protocol.HostDomains) {
+		return &h
+	}
+	hosts, downBeside := map[string]bool{}, 0
+	for id := range h.NextNode {
+		other := m.Node(id)
+		if other.CountsAsHost() {
+			hosts[Host(other.Address)] = true
+		}
+		if id != n.ID && other.State == Active && other.DownSince != 0 && Host(other.Address) == Host(n.Address) {
+			downBeside++
+		}
+	}
+	if EnoughHosts(len(hosts), h.GroupSize) {
+		h.Census.Down -= downBeside
+	}
+	return &h
+}
+
 // nextJoiner returns the node that takes the next seat beside the members that stay.
 //
 // The planner has ordered the joiners so that each step keeps the spread. But a member that fails leaves out of

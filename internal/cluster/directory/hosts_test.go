@@ -88,3 +88,27 @@ func TestFailedMemberIsSucceededFromAHostThatHasRoom(t *testing.T) {
 		}
 	}
 }
+
+func TestOneHostCountsOnceInTheLimitOnEvictions(t *testing.T) {
+	for name, x := range map[string]struct {
+		version int
+		hosts   string
+		down    []int
+		want    directory.NodeState
+	}{
+		"half of the nodes":  {protocol.V8, "abcdaa", []int{0, 4, 5}, directory.Evicted},
+		"before protocol 8":  {protocol.V7, "abcdaa", []int{0, 4, 5}, directory.Active},
+		"too few hosts":      {protocol.V8, "abccaa", []int{0, 4, 5}, directory.Active},
+		"three hosts":        {protocol.V8, "abcdef", []int{0, 4, 5}, directory.Active},
+		"two on other hosts": {protocol.V8, "abcdea", []int{0, 3, 4, 5}, directory.Active},
+	} {
+		f := onHosts(t, x.version, x.hosts)
+		for _, id := range x.down {
+			f.SetHealth(id, directory.Down)
+		}
+		f.advanceTo(now + f.Policy().Settings.EvictAfter)
+		if f.SetHealth(5, directory.Evict); f.Node(5).State != x.want {
+			t.Errorf("%s: node 5 is %v", name, f.Node(5).State)
+		}
+	}
+}

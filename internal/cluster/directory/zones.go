@@ -46,14 +46,14 @@ func (s Seats) NeedReordering() bool {
 	return false
 }
 
-// Accepts is Head.Accepts, except that the outage of one zone counts as one failure.
+// Accepts is Head.Accepts, except that the outage of one zone or host counts as one failure.
 func (d *Directory) Accepts(n *Node, opinion Health, s *Settings, now int64) bool {
-	return discountZone(d, *d.Head(), n, opinion).Accepts(n, opinion, s, now)
+	return discountOutage(d, *d.Head(), n, opinion).Accepts(n, opinion, s, now)
 }
 
 // Accepts is Directory.Accepts.
 func (s *Snapshot) Accepts(n *Node, opinion Health, now int64) bool {
-	return discountZone(s, *s.Head, n, opinion).Accepts(n, opinion, &s.Policy.Settings, now)
+	return discountOutage(s, *s.Head, n, opinion).Accepts(n, opinion, &s.Policy.Settings, now)
 }
 
 // membership is a Directory or a Snapshot.
@@ -63,7 +63,12 @@ type membership interface {
 	Group(id uint64) *Group
 }
 
-// discountZone returns the head by which an opinion on a node is judged. The largest of three zones can
+// discountOutage returns the head by which an opinion on a node is judged.
+func discountOutage(m membership, h Head, n *Node, opinion Health) *Head {
+	return discountHost(m, *discountZone(m, h, n, opinion), n, opinion)
+}
+
+// discountZone returns a head without the outage of a node's zone. The largest of three zones can
 // have over a third of the nodes, which would hold off its evictions for ever. Other nodes that are down
 // therefore do not count if each of the node's groups has a quorum, and lacks members only in the
 // node's zone. This reads a few rows at any size of the cluster, because one liar can ask for it.

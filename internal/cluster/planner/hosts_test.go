@@ -130,7 +130,7 @@ func TestHostsRankAfterOrganisationsAndZones(t *testing.T) {
 }
 
 func TestLostHostIsRebuiltAndItsReturnRestoresTheSpread(t *testing.T) {
-	for _, hosts := range [][]int{{4, 4, 4, 4}, {2, 2, 2, 1}, {8, 8, 8, 8}, {3, 3, 3, 3, 3}} {
+	for _, hosts := range [][]int{{4, 4, 4, 4}, {2, 2, 2, 1}, {8, 8, 8, 8}, {3, 3, 3, 3, 3}, {2, 2, 2, 4}} {
 		t.Run(fmt.Sprint(hosts), func(t *testing.T) {
 			c := onHosts(t, 4, hosts...)
 			c.expectPerHost(1)
