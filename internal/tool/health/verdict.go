@@ -406,7 +406,7 @@ func advise(g Group, s surroundings) string {
 	case slices.ContainsFunc(g.Replicas, Replica.Full):
 		return adviceWhenFull
 	case lost > 0:
-		return "results are still correct; start the unavailable node, or read its log (`journalctl -u tagma-node` under systemd, log.txt in a demo node's directory, or else its standard error)"
+		return "results are still correct; start the unavailable node, or read its log (`journalctl -u 'tagma-node*'` under systemd, log.txt in a demo node's directory, or else its standard error)"
 	case full >= 0:
 		return fmt.Sprintf("free some disk space on node %d; `tagma doctor` shows how much each node has left", g.Replicas[full].ID)
 	}

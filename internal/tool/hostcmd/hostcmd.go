@@ -68,12 +68,21 @@ func (n Node) installedDir() string {
 func (n Node) Install() string {
 	copied, prepare, move := shell.Path(filepath.Base(n.Dir)), "", "sudo mv -T "
 	if n.Shares {
-		prepare = "sudo mkdir -pm 700 " + shell.Path(strings.TrimSuffix(n.installedDir(), "/node")) + " && "
+		prepare = "sudo mkdir -pm 700 " + shell.Path(strings.TrimSuffix(n.installedDir(), "/node")) + " && " + n.avoidDefaultMetrics()
 	}
 	if n.Displaces { // a repetition must not stop the new node
 		move = "ls " + copied + "/key.pem && sudo systemctl stop " + n.Unit() + " && sudo mv -T --backup=numbered "
 	}
 	return prepare + move + copied + " " + n.installedDir()
+}
+
+// avoidDefaultMetrics returns the command that must come before the start of a node with a port of five digits. The template
+// unit puts a 1 in front of the port for the metrics, which that node would refuse. So it gets none, unless it has a setting.
+func (n Node) avoidDefaultMetrics() string {
+	if port(n.Address) <= 9999 {
+		return ""
+	}
+	return fmt.Sprintf("(sudo grep -qs ^TAGMA_METRICS= /etc/tagma/node-%[1]d.env || echo TAGMA_METRICS= | sudo tee -a /etc/tagma/node-%[1]d.env) && ", port(n.Address))
 }
 
 // Host returns that of an address, or nothing if the address is malformed.

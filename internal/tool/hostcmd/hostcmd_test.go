@@ -64,3 +64,12 @@ func TestNodesThatShareAHostHaveTheirOwnUnits(t *testing.T) {
 		t.Error("a cluster behind one address counts as sharing a host")
 	}
 }
+
+func TestPortOfFiveDigitsGetsNoDefaultMetrics(t *testing.T) {
+	for address, want := range map[string]bool{"a:9999": false, "a:10000": true} {
+		got := Node{Dir: "n", Address: address, Shares: true}.Install()
+		if strings.Contains(got, "echo TAGMA_METRICS= | sudo tee -a /etc/tagma/node-"+address[2:]+".env) && sudo mv") != want {
+			t.Errorf("at %s: %s", address, got)
+		}
+	}
+}

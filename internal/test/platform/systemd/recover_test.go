@@ -33,7 +33,7 @@ func (c *cluster) checkRebuild() {
 
 // checkRestore restores a backup of the first cluster onto the hosts of the rebuilt one.
 func (c *cluster) checkRestore() {
-	c.follow(c.app, restorePage, "sudo systemctl stop tagma-node; done")
+	c.follow(c.app, restorePage, "sudo systemctl stop 'tagma-node*'")
 	c.finishNewCluster(c.follow(c.app, restorePage, "tagma restore monday"), "hello")
 }
 
