@@ -60,3 +60,15 @@ func TestFixForACrowdedHost(t *testing.T) {
 		}
 	}
 }
+
+func TestStartOfANodeThatSharesItsHostNamesTheTemplate(t *testing.T) {
+	for addresses, unit := range map[string]string{"a:7400 b:7400": "tagma-node", "a:7400 a:7410 b:7400": "tagma-node@PORT"} {
+		var e examination
+		for address := range strings.FieldsSeq(addresses) {
+			e.Status.Nodes = append(e.Status.Nodes, health.Node{Address: address})
+		}
+		if got := e.startNode(); !strings.HasSuffix(got, unit) {
+			t.Errorf("for %s, the command is %q", addresses, got)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
