@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"crypto/sha512"
 	"fmt"
 	"slices"
@@ -85,6 +86,25 @@ func TestOnlyRequestsHaveShortPaths(t *testing.T) {
 			if err := withPath(uint8(kind), digests); (err == nil) != want {
 				t.Errorf("kind %d with %d digests: %v", kind, digests, err)
 			}
+		}
+	}
+}
+
+// The golden frames have a constant signature, so they do not pin what is signed.
+func TestStatementOfASharedSignature(t *testing.T) {
+	frames := blankRequests(2)
+	var leaves [][]byte
+	for _, f := range frames {
+		leaf := sha256.Sum256(f.Statement())
+		leaves = append(leaves, leaf[:])
+	}
+	slices.SortFunc(leaves, bytes.Compare)
+	root := sha256.Sum256(slices.Concat([]byte{1}, leaves[0], leaves[1]))
+	want := Encode(Header{Kind: 0x88, Author: NoAuthor}, root[:]).Statement()
+	SignTogether(frames, hashSign)
+	for i, f := range frames {
+		if !bytes.Equal(f.Statement(), want) {
+			t.Errorf("request %d has the statement %x, want %x", i, f.Statement(), want)
 		}
 	}
 }

@@ -52,3 +52,30 @@ func TestOnlyTheFirstAnswerOfASessionSearchesTheLoops(t *testing.T) {
 		t.Error("an answer finds a loop that was evicted")
 	}
 }
+
+func TestAnswerFindsItsSessionWhenAnotherHasTheSameHighBits(t *testing.T) {
+	r := idleLoops(t, 2)
+	l, other := r.loops[0], r.loops[1]
+	q := l.send(t, &Call{Op: []byte("op"), deadline: 1000, done: make(chan Outcome, 1)})
+	answer := (&pbft.Reply{Session: q.Session, Number: q.Number, Status: pbft.Busy}).Frame(l.m.Config, 0)
+	r.loopOf(answer)
+	for high := range r.owners {
+		r.owners[high] = other
+	}
+	if r.loopOf(answer) != l {
+		t.Error("the answer has gone to the other session")
+	}
+}
+
+// The session still has to learn what became of the request's number.
+func TestLoopStaysActiveForTheRequestOfACallThatTimedOut(t *testing.T) {
+	r := idleLoops(t, 1)
+	l := r.loops[0]
+	l.send(t, &Call{Op: []byte("op"), deadline: r.now() + 10, done: make(chan Outcome, 1)})
+	r.began = r.began.Add(-20 * Tick)
+	l.schedule()
+	r.round()
+	if wake, _ := r.round(); !wake || !l.active || len(l.calls) > 0 {
+		t.Errorf("with %d calls, the loop's activity is %v, and the wish for the clock is %v", len(l.calls), l.active, wake)
+	}
+}
