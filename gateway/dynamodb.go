@@ -12,8 +12,8 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/fdlimit"
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/server/dynamo"
-	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 )
 
 // DynamoDBOptions are the settings of [Gateway.NewDynamoDB].
@@ -41,6 +41,7 @@ type DynamoDB struct {
 	tls     *tls.Config // nil without a certificate
 	ports   *splitter
 	http    *http.Server
+	reads   replyPool // in units of itemToken
 
 	client   *client.Client // the gateway's own, for health checks
 	writes   writeMonitor
@@ -64,23 +65,13 @@ func (g *Gateway) NewDynamoDB(o DynamoDBOptions) (*DynamoDB, error) {
 		return nil, errors.New("gateway: it already serves DynamoDB's API; give that server more listeners or clients")
 	}
 	d := &DynamoDB{api: api, process: p, client: g.o.Client.Keyspace(o.Keyspace), tls: withoutClientCertificates(g.o.TLS), ports: newSplitter(p.table, p.handshakes)}
+	d.reads = newPool(p.table.budget.limit/8, itemToken)
 	d.writes.wanted = make(chan struct{}, 1)
 	d.running, d.stop = context.WithCancel(context.Background())
 	d.ports.grpc.close() // so HTTP/2 is turned away
 	d.http = &http.Server{Handler: api.Handler(d.admit), ConnContext: withConnection, ConnState: meterHeaders,
 		ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: maxHeader}
 	return d, nil
-}
-
-// admit reserves a request's memory.
-func (d *DynamoDB) admit(next http.Handler) http.Handler {
-	return d.process.admission.admitHTTP(next, func(w http.ResponseWriter, r *http.Request, err error) {
-		refusal := apierr.New(apierr.Throttling, "The request was not carried out: %v", err)
-		if errors.Is(err, errExcessive) {
-			refusal = apierr.New(apierr.Validation, "The request has too many elements or is nested too deeply. Split it.")
-		}
-		d.api.Refuse(w, r, refusal)
-	})
 }
 
 func withoutClientCertificates(conf *tls.Config) *tls.Config {
@@ -108,7 +99,7 @@ func (d *DynamoDB) Serve(listeners ...Listener) error {
 	defer fdlimit.Process.Hold(len(listeners))()
 	var all sync.WaitGroup
 	defer all.Wait()
-	all.Go(func() { d.api.Maintain(d.running) })
+	all.Go(func() { d.api.Maintain(memory.WithMeter(d.running, taskMeter{d.process.table})) })
 	for _, given := range listeners {
 		var l net.Listener = directly{given.Listener}
 		if d.tls != nil && !given.Plaintext {

@@ -61,18 +61,38 @@ func serveDynamoDB(t *testing.T, maxMemory int64) func(operation, body string) s
 	}
 }
 
+const createItems = `{"TableName": "items", "BillingMode": "PAY_PER_REQUEST", "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
+	"AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}]}`
+
+func TestDynamoDBChargesABatchWhatItTakes(t *testing.T) {
+	send := serveDynamoDB(t, 256<<20)
+	send("CreateTable", createItems)
+	batch := func(numbers int) string {
+		puts := make([]string, 25)
+		for i := range puts {
+			puts[i] = fmt.Sprintf(`{"PutRequest":{"Item":{"id":{"S":"%d"},"v":{"L":[%s{"N":"1"}]}}}}`, i, strings.Repeat(`{"N":"42"},`, numbers-1))
+		}
+		return send("BatchWriteItem", `{"RequestItems":{"items":[`+strings.Join(puts, ",")+`]}}`)
+	}
+	if answer := batch(12_000); !strings.Contains(answer, `"UnprocessedItems":{}`) {
+		t.Errorf("a batch of 3.3 MB gets %.300s", answer)
+	}
+	if answer := batch(50_000); !strings.Contains(answer, "ValidationException") || !strings.Contains(answer, "--max-memory") {
+		t.Errorf("a batch that can never fit gets %.300s", answer)
+	}
+}
+
 func TestDynamoDBRefusesInputBeyondItsMemory(t *testing.T) {
 	const limit = 64 << 20
 	send := serveDynamoDB(t, limit)
-	send("CreateTable", `{"TableName": "items", "BillingMode": "PAY_PER_REQUEST", "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
-		"AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}]}`)
+	send("CreateTable", createItems)
 	put := func(value string) string {
 		return `{"TableName": "items", "Item": {"id": {"S": "a"}, "v": ` + value + `}}`
 	}
 	for name, c := range map[string]struct{ body, want string }{
 		"beyond 16 MiB":       {put(`{"S": "` + strings.Repeat("x", 16<<20) + `"}`), "RequestEntityTooLarge"},
 		"beyond the budget":   {put(`{"S": "` + strings.Repeat("x", 8<<20) + `"}`), "--max-memory"},
-		"many small elements": {put(`{"L": [` + strings.Repeat("{},", 100_000) + `{}]}`), "--max-memory"},
+		"many small elements": {put(`{"L": [` + strings.Repeat("{},", 200_000) + `{}]}`), "--max-memory"},
 		"too many elements":   {put(`{"L": [` + strings.Repeat("{},", 4<<20) + `{}]}`), "too many elements"},
 		"deep nesting":        {put(strings.Repeat(`{"L": [`, 1<<20)), "nested too deeply"},
 		"beyond an item":      {put(`{"S": "` + strings.Repeat("x", 1<<20) + `"}`), "Item size"},

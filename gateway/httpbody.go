@@ -25,12 +25,17 @@ var errExcessive = status.Error(codes.InvalidArgument, "tagma: the request has t
 // admitHTTP admits an HTTP request and reserves its body until it is answered. refuse gets
 // errNoMemory or errExcessive.
 func (a *admission) admitHTTP(next http.Handler, refuse func(http.ResponseWriter, *http.Request, error)) http.Handler {
+	return a.admitBodies(next, refuse, true)
+}
+
+// admitBodies is admitHTTP. Unless the bodies are etcdJSON, it reserves only their bytes, and the handler what it makes of them.
+func (a *admission) admitBodies(next http.Handler, refuse func(http.ResponseWriter, *http.Request, error), etcdJSON bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, call := reserveForCall(r.Context())
 		defer call.release()
 		r = r.WithContext(ctx)
 		var err error
-		endless := r.ContentLength < 0 && takesManyRequests(r)
+		endless := etcdJSON && r.ContentLength < 0 && takesManyRequests(r)
 		switch {
 		case call.conn.overLimit():
 			err = call.conn.refuse()
@@ -40,7 +45,7 @@ func (a *admission) admitHTTP(next http.Handler, refuse func(http.ResponseWriter
 			r = r.WithContext(ctx)
 			r.Body = &streamedBody{ReadCloser: r.Body, held: memory.NewHold(ctx), end: cancel}
 		case r.ContentLength != 0:
-			err = uploadBody(r)
+			err = uploadBody(r, etcdJSON && r.Method == http.MethodPost)
 		}
 		switch {
 		case errors.Is(err, errNoMemory), errors.Is(err, errExcessive):
@@ -64,10 +69,10 @@ func takesManyRequests(r *http.Request) bool {
 	return r.URL.Path == "/v3/watch" || r.URL.Path == "/v3/lease/keepalive"
 }
 
-// uploadBody receives a body ahead of its handler, and reserves its footprint. Only a POST has JSON.
-func uploadBody(r *http.Request) error {
+// uploadBody receives a body ahead of its handler, and reserves its footprint.
+func uploadBody(r *http.Request, isJSON bool) error {
 	held := memory.NewHold(r.Context())
-	parts, err := upload(r.Context(), r.Body, r.ContentLength, r.Method == http.MethodPost, &held)
+	parts, err := upload(r.Context(), r.Body, r.ContentLength, isJSON, &held)
 	if _, tooLong := errors.AsType[*http.MaxBytesError](err); tooLong {
 		return nil // the body repeats that error to the handler, which names its own limit
 	} else if err == nil {

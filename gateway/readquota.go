@@ -46,19 +46,20 @@ func (q *readQuota) runPart(ctx context.Context, read func() error) error {
 // replyPool is a weighted semaphore at which IP addresses take turns.
 type replyPool struct {
 	turn   *fairQueue    // one at a time, because calls that each took some of their tokens would block each other
-	tokens chan struct{} // holds one for each reply of kv.MaxPayload bytes
+	tokens chan struct{} // holds those that are taken; in a readQuota, each is a reply of kv.MaxPayload bytes
 }
 
-func newReplyPool(bytes int64) replyPool {
+func newReplyPool(bytes int64) replyPool { return newPool(bytes, kv.MaxPayload) }
+
+func newPool(bytes, tokenBytes int64) replyPool {
 	const waiting = math.MaxInt // the connection limit bounds them
-	return replyPool{newFairQueue(1, waiting), make(chan struct{}, min(max(bytes/kv.MaxPayload, 1), 1<<20))}
+	return replyPool{newFairQueue(1, waiting), make(chan struct{}, min(max(bytes/tokenBytes, 1), 1<<20))}
 }
 
 func (p replyPool) run(ctx context.Context, replies int, read func() error) error {
-	wanted := min(replies, cap(p.tokens))
-	taken := p.take(ctx, wanted)
+	taken, all := p.take(ctx, func() int { return replies })
 	defer p.giveBack(taken)
-	if taken < wanted {
+	if !all {
 		return connectionOf(ctx).refuse()
 	}
 	held := memory.NewHold(ctx)
@@ -69,22 +70,23 @@ func (p replyPool) run(ctx context.Context, replies int, read func() error) erro
 	return read()
 }
 
-func (p replyPool) take(ctx context.Context, tokens int) (taken int) {
+// take waits for some tokens, or for the whole pool if that has fewer. It asks how many once the caller is next.
+func (p replyPool) take(ctx context.Context, wanted func() int) (taken int, all bool) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	leave, err := p.turn.enter(ctx, hostOf(ctx), "")
 	if err != nil {
-		return 0
+		return 0, false
 	}
 	defer leave()
-	for ; taken < tokens; taken++ {
+	for tokens := min(wanted(), cap(p.tokens)); taken < tokens; taken++ {
 		select {
 		case p.tokens <- struct{}{}:
 		case <-ctx.Done():
-			return taken
+			return taken, false
 		}
 	}
-	return taken
+	return taken, true
 }
 
 func (p replyPool) giveBack(tokens int) {

@@ -15,6 +15,9 @@ mutation-sample: ## judge SIZE generated mutants of the replicas, drawn uniforml
 check-root: ## commands that root runs in other users' directories (needs root)
 	$(GO) test -count=1 -tags root -run '^TestRoot' ./internal/base/asowner ./node/internal/scratch ./internal/tool/health ./internal/cli
 
+dynamodb-memory: ## a DynamoDB gateway survives floods under a limit of twice its budget, and takes the largest legal requests (needs root)
+	$(GO) test -count=1 -tags root -run '^TestRoot' -v ./internal/server/dynamo
+
 ##@ Compatibility with the releases
 
 golden: ## record the golden files of those checks from the source of the releases

@@ -57,10 +57,12 @@ func (c *cgroup) limit(quota int) error {
 
 // cpuController finds the cgroup below which hosts get theirs. In v1 that is the program's
 // own. In v2 it is the root, because no other may have both processes and limited children.
-func cpuController(root fs.FS) (cgroup, error) {
+func cpuController(root fs.FS) (cgroup, error) { return controller(root, "cpu") }
+
+func controller(root fs.FS, name string) (cgroup, error) {
 	if enabled, err := fs.ReadFile(root, cgroupMount+"/cgroup.subtree_control"); err == nil {
-		if !slices.Contains(strings.Fields(string(enabled)), "cpu") {
-			return cgroup{}, errors.New("the cpu controller is not enabled in /" + cgroupMount)
+		if !slices.Contains(strings.Fields(string(enabled)), name) {
+			return cgroup{}, fmt.Errorf("the %s controller is not enabled in /%s", name, cgroupMount)
 		}
 		return cgroup{cgroupMount, true}, nil
 	}
@@ -69,11 +71,34 @@ func cpuController(root fs.FS) (cgroup, error) {
 		return cgroup{}, err
 	}
 	for line := range strings.Lines(string(own)) {
-		if f := strings.SplitN(strings.TrimSpace(line), ":", 3); len(f) == 3 && slices.Contains(strings.Split(f[1], ","), "cpu") {
-			return cgroup{dir: path.Join(cgroupMount, "cpu", f[2])}, nil
+		if f := strings.SplitN(strings.TrimSpace(line), ":", 3); len(f) == 3 && slices.Contains(strings.Split(f[1], ","), name) {
+			return cgroup{dir: path.Join(cgroupMount, name, f[2])}, nil
 		}
 	}
-	return cgroup{}, errors.New("no cpu controller is mounted")
+	return cgroup{}, fmt.Errorf("no %s controller is mounted", name)
+}
+
+// LimitMemory creates a cgroup whose processes the kernel kills beyond some bytes of memory. A process
+// joins it by writing its ID to the file procs. remove works once they have all ended.
+func LimitMemory(bytes int64) (procs string, remove func() error, _ error) {
+	parent, err := controller(os.DirFS("/"), "memory")
+	if err != nil {
+		return "", nil, err
+	}
+	dir, err := os.MkdirTemp("/"+parent.dir, "tagma-memory-")
+	if err != nil {
+		return "", nil, err
+	}
+	c := cgroup{dir, parent.unified}
+	limit, swap, swapBytes := "memory.limit_in_bytes", "memory.memsw.limit_in_bytes", bytes
+	if c.unified {
+		limit, swap, swapBytes = "memory.max", "memory.swap.max", 0
+	}
+	if err := c.write(limit, fmt.Sprint(bytes)); err != nil {
+		return "", nil, errors.Join(err, c.remove())
+	}
+	_ = c.write(swap, fmt.Sprint(swapBytes)) // a kernel that does not account for swap lacks the file
+	return path.Join(dir, "cgroup.procs"), c.remove, nil
 }
 
 func (c cgroup) write(file, value string) error {

@@ -60,9 +60,10 @@ type batchGet struct {
 	get
 	given string // the table's name or ARN
 	index int
+	done  bool
 }
 
-func (in *batchGetInput) parse() (gets []batchGet, _ error) {
+func (in *batchGetInput) parse() (gets []*batchGet, _ error) {
 	if len(in.RequestItems) == 0 {
 		return nil, apierr.Invalid("The requestItems parameter is required for BatchGetItem")
 	}
@@ -93,7 +94,7 @@ func (in *batchGetInput) parse() (gets []batchGet, _ error) {
 			if err != nil {
 				return nil, err
 			}
-			gets = append(gets, batchGet{get{name, key, projection}, given, i})
+			gets = append(gets, &batchGet{get: get{name, key, projection}, given: given, index: i})
 		}
 	}
 	return gets, nil
@@ -108,9 +109,16 @@ func (c *call) batchGetItem(ctx context.Context, in *batchGetInput) (out batchGe
 	for i, g := range gets {
 		names[i] = g.table
 	}
+	unavailable := c.store.Unavailable(ctx, names)
+	reachable := slices.DeleteFunc(slices.Clone(gets), func(g *batchGet) bool { return unavailable[g.table] != nil })
+	if len(reachable) == 0 {
+		return out, unavailable[names[0]]
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return unavailable[name] != nil })
 	err = c.store.Use(ctx, names, func(tables store.Tables) (err error) {
-		refs := make([]store.Ref, len(gets))
-		for i, g := range gets {
+		refs := make([]store.Ref, len(reachable))
+		for i, g := range reachable {
+			g.done = false
 			if refs[i], err = g.ref(tables); err != nil {
 				return err
 			}
@@ -118,40 +126,52 @@ func (c *call) batchGetItem(ctx context.Context, in *batchGetInput) (out batchGe
 		if hasDuplicates(refs) {
 			return errDuplicateKeys
 		}
-		out, err = c.readBatch(ctx, in, gets, refs)
+		out, err = c.readBatch(ctx, in, reachable, refs)
 		return err
 	})
+	out.UnprocessedKeys = in.unprocessed(gets)
 	return out, err
 }
 
-func (c *call) readBatch(ctx context.Context, in *batchGetInput, gets []batchGet, refs []store.Ref) (batchGetOutput, error) {
-	out := batchGetOutput{Responses: map[string][]json.RawMessage{}, UnprocessedKeys: map[string]keysAndAttributes{}}
+// readBatch marks the reads that its answer has as done.
+func (c *call) readBatch(ctx context.Context, in *batchGetInput, gets []*batchGet, refs []store.Ref) (batchGetOutput, error) {
+	out := batchGetOutput{Responses: map[string][]json.RawMessage{}}
 	for given := range in.RequestItems {
 		out.Responses[given] = []json.RawMessage{}
 	}
-	m, items, done, size := meter{capacityOption: in.capacityOption}, newAnswerItems(ctx), 0, 0
+	m, items, size := meter{capacityOption: in.capacityOption}, newAnswerItems(ctx), 0
 	// If one table needs a quorum, stale reads of the others would not bring the answer sooner.
-	consistent := slices.ContainsFunc(gets, func(g batchGet) bool { return in.RequestItems[g.given].ConsistentRead })
+	consistent := slices.ContainsFunc(gets, func(g *batchGet) bool { return in.RequestItems[g.given].ConsistentRead })
 	err := c.store.GetEach(ctx, refs, consistent, func(i int, item attr.Map) (bool, error) {
-		g := gets[i]
-		size += item.Size()
-		if size > maxBatchAnswer {
+		g, itemSize := gets[i], item.Size()
+		if size+itemSize > maxBatchAnswer {
 			return false, nil
 		}
-		done++
-		m.read(schema.View{Table: refs[i].Table.Schema}, item.Size(), in.RequestItems[g.given].ConsistentRead)
 		raw, err := items.encode(g.projection.Of(item))
+		if err != nil {
+			return false, err
+		}
+		g.done = true
+		size += itemSize
+		m.read(schema.View{Table: refs[i].Table.Schema}, itemSize, in.RequestItems[g.given].ConsistentRead)
 		if raw != nil {
 			out.Responses[g.given] = append(out.Responses[g.given], raw)
 		}
-		return true, err
+		return true, nil
 	})
-	for _, g := range gets[done:] {
-		reads := in.RequestItems[g.given]
-		out.UnprocessedKeys[g.given] = keysAndAttributes{append(out.UnprocessedKeys[g.given].Keys, reads.Keys[g.index]), reads.getOptions}
-	}
 	out.ConsumedCapacity = m.tables
 	return out, err
+}
+
+// unprocessed returns the request for the reads that are not done.
+func (in *batchGetInput) unprocessed(gets []*batchGet) map[string]keysAndAttributes {
+	left := map[string]keysAndAttributes{}
+	for _, g := range gets {
+		if reads := in.RequestItems[g.given]; !g.done {
+			left[g.given] = keysAndAttributes{append(left[g.given].Keys, reads.Keys[g.index]), reads.getOptions}
+		}
+	}
+	return left
 }
 
 type writeRequest struct {
@@ -176,6 +196,7 @@ type batchWrite struct {
 	given   string // the table's name or ARN
 	request writeRequest
 
+	tried   bool
 	ref     store.Ref
 	outcome store.Outcome
 	err     error
@@ -226,19 +247,9 @@ func (c *call) batchWriteItem(ctx context.Context, in *batchWriteInput) (out bat
 	if err != nil {
 		return out, err
 	}
-	plain := make([]*write, len(writes))
-	for i, w := range writes {
-		plain[i] = w.write
-	}
-	if err := c.useChanges(ctx, plain, errDuplicateKeys, func([]store.Change) error { return nil }); err != nil {
+	if err := c.writeEach(ctx, writes); err != nil {
 		return out, err
 	}
-	var all sync.WaitGroup
-	writing := fanout.With(ctx, len(writes))
-	for _, w := range writes {
-		all.Go(func() { w.ref, w.outcome, w.err = c.write(writing, w.write) })
-	}
-	all.Wait()
 	out.UnprocessedItems = map[string][]writeRequest{}
 	m, done := meter{capacityOption: in.capacityOption}, 0
 	for _, w := range writes {
@@ -246,7 +257,7 @@ func (c *call) batchWriteItem(ctx context.Context, in *batchWriteInput) (out bat
 		case w.err == nil:
 			done++
 			out.add(&m, in.collectionOption, w.write, w.ref, w.outcome)
-		case store.Explain(w.err).Code == apierr.Internal:
+		case w.tried && store.Explain(w.err).Code == apierr.Internal:
 			return out, w.err
 		default:
 			out.UnprocessedItems[w.given], err = append(out.UnprocessedItems[w.given], w.request), cmp.Or(err, w.err)
@@ -256,6 +267,38 @@ func (c *call) batchWriteItem(ctx context.Context, in *batchWriteInput) (out bat
 		return out, err
 	}
 	return out, nil
+}
+
+// writeEach gives each write its result, unless one of them is not valid.
+func (c *call) writeEach(ctx context.Context, writes []*batchWrite) error {
+	names := make([]string, len(writes))
+	for i, w := range writes {
+		names[i] = w.table
+	}
+	unavailable := c.store.Unavailable(ctx, names)
+	var plain []*write
+	for _, w := range writes {
+		if w.err = unavailable[w.table]; w.err == nil {
+			w.tried = true
+			plain = append(plain, w.write)
+		}
+	}
+	if err := c.useChanges(ctx, plain, errDuplicateKeys, func([]store.Change) error { return nil }); err != nil {
+		return err
+	}
+	var all sync.WaitGroup
+	writing := fanout.With(ctx, len(plain))
+	for _, w := range writes {
+		if w.tried {
+			all.Go(func() { w.ref, w.outcome, w.err = c.write(writing, w.write) })
+		}
+	}
+	all.Wait()
+	// The writes may have taken the memory from each other. One by itself lets the client get on.
+	if w := writes[0]; len(writes) > 1 && !slices.ContainsFunc(writes, func(w *batchWrite) bool { return !apierr.LacksMemory(w.err) }) {
+		w.ref, w.outcome, w.err = c.write(ctx, w.write)
+	}
+	return nil
 }
 
 // useChanges is store.Store.Use for writes. It fails with duplicate if two of them have the same item.

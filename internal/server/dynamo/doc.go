@@ -20,7 +20,8 @@
 //   - Only HTTP/1.1 is served, with Signature Version 4 in the Authorization header.
 //   - ConsumedCapacity is computed by DynamoDB's rules. Item collection metrics always report 0 to 1 GB, and there is no limit of 10 GB.
 //   - A table is ACTIVE as soon as CreateTable returns, and never UPDATING. Settings can change any number of times a day.
-//   - A global index refuses ConsistentRead. A page ends after 5 s, or after 16 MiB of items were read through an index.
+//   - A global index refuses ConsistentRead. A page ends after 5 s, when memory is short, or after 16 MiB of items were read through an index.
+//     One that needs only the keys of an index's items can stand for more than 1 MB of them.
 //   - The work of an expression for one item is limited to about 80 passes over the longest string.
 //   - One shard takes at most 3,200 KiB of a transaction's writes, and 2 MiB of reads in a TransactGetItems across shards.
 //   - A write is repeated for 5 s after conflicts. Every action of a transaction then reports TransactionConflict, and other writes

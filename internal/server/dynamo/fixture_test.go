@@ -150,6 +150,8 @@ type answer struct {
 	Message          string
 	Item, Attributes attr.JSONMap
 	Items            []attr.JSONMap
+	Responses        json.RawMessage
+	Count            int
 	ScannedCount     int
 	LastEvaluatedKey json.RawMessage
 	UnprocessedKeys  map[string]struct{ Keys []attr.JSONMap }

@@ -7,9 +7,7 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/input"
-	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
-	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 )
 
 // operation answers the body of an authenticated request.
@@ -65,6 +63,9 @@ func unsupported(target string) error {
 // typed makes an operation of a function on the request's and the answer's JSON.
 func typed[In, Out any](f func(*call, context.Context, *In) (Out, error)) operation {
 	return func(c *call, ctx context.Context, body []byte) ([]byte, error) {
+		if err := reserveRequest(ctx, body); err != nil {
+			return nil, err
+		}
 		in := new(In)
 		if err := input.CheckJSON(body); err != nil {
 			return nil, apierr.New(apierr.Serialization, "The request cannot be decoded without changing it: %v", err)
@@ -91,23 +92,3 @@ func encode[T any](answer T) []byte {
 
 // empty is a request or an answer without fields.
 type empty struct{}
-
-// answerItems encodes the items of one answer, and reserves their memory until the request ends.
-type answerItems struct{ held memory.Hold }
-
-func newAnswerItems(ctx context.Context) *answerItems { return &answerItems{memory.NewHold(ctx)} }
-
-// encode returns nil for a missing item.
-func (a *answerItems) encode(item attr.Map) (json.RawMessage, error) {
-	const copies = 4 // itself, the encoder's growing buffer, and the answer
-	raw := rawItem(item)
-	return raw, a.held.Add(copies * len(raw))
-}
-
-// rawItem is answerItems.encode for the few items of a write, whose answer must not be refused.
-func rawItem(item attr.Map) json.RawMessage {
-	if item == nil {
-		return nil
-	}
-	return item.AppendJSON(nil)
-}

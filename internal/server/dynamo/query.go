@@ -202,6 +202,7 @@ func (r *rangeRead) plan(t *store.Table) (p store.Range, err error) {
 	} else if p.Rows, err = r.rows(p.View); err != nil {
 		return p, err
 	}
+	p.KeysOnly = r.needsOnlyKeys(p.View)
 	if r.Limit != nil {
 		p.Limit = int(*r.Limit)
 	}
@@ -216,6 +217,25 @@ func (r *rangeRead) plan(t *store.Table) (p store.Range, err error) {
 	}
 	p.After(start)
 	return p, nil
+}
+
+// needsOnlyKeys reports whether the answer follows from the key attributes of an index's items.
+func (r *rangeRead) needsOnlyKeys(v schema.View) bool {
+	if v.Index == nil {
+		return false
+	}
+	showsOnlyKeys := v.Index.Projection == schema.KeysOnly
+	isOther := func(name string) bool { return !v.Table.Key.Has(name) && !v.Key().Has(name) }
+	switch {
+	case showsOnlyKeys && v.Global():
+		return true
+	case slices.ContainsFunc(r.filter.Attributes(), isOther), slices.ContainsFunc(r.projection.Attributes(), isOther):
+		return false
+	case showsOnlyKeys:
+		return r.Select != selectAll
+	}
+	m := meter{capacityOption: r.capacityOption} // capacity goes by the size of all that the index shows
+	return (r.Select == selectCount || r.projection != nil) && !m.wanted()
 }
 
 // checkGlobal refuses what DynamoDB cannot do in a global index, so that an application that works here works there too.
@@ -249,13 +269,15 @@ func (c *call) readRange(ctx context.Context, r *rangeRead) (out rangeOutput, _ 
 			if item == nil {
 				return err
 			}
-			out.Count++
-			if r.Select == selectCount {
-				return nil
+			if r.Select != selectCount {
+				raw, err := answer.encode(item)
+				if err != nil {
+					return err
+				}
+				out.Items = append(out.Items, raw)
 			}
-			raw, err := answer.encode(item)
-			out.Items = append(out.Items, raw)
-			return err
+			out.Count++
+			return nil
 		})
 		m := meter{capacityOption: r.capacityOption}
 		m.read(p.View, page.Size, r.ConsistentRead)

@@ -115,7 +115,7 @@ func TestLongAnswersAreCutOrRefused(t *testing.T) {
 	g.create(16, false)
 	g.maintain()
 	g.do("UpdateTable", `{"TableName": "items", "AttributeDefinitions": [{"AttributeName": "colour", "AttributeType": "S"}],
-		"GlobalSecondaryIndexUpdates": [{"Create": %s}]}`, strings.Replace(colourIndex, "ALL", "KEYS_ONLY", 1))
+		"GlobalSecondaryIndexUpdates": [{"Create": %s}]}`, strings.Replace(colourIndex, `"ALL"`, `"INCLUDE", "NonKeyAttributes": ["size"]`, 1))
 	g.awaitSettled()
 	g.fill("a", 45, 390<<10)
 	var keys []string

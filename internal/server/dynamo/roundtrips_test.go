@@ -51,7 +51,7 @@ func startNearAndFar(t *testing.T, network *bubble.Network) (*gateway, farGatewa
 
 // query reads red items within a memory budget, and counts the round trips that this takes.
 func (g farGateway) query(limit int, budget *meter) (a answer, roundTrips int) {
-	r := g.request("Query", fmt.Sprintf(`{"TableName": "items", "Limit": %d, "Select": "COUNT"%s}`, limit, redItems), time.Now())
+	r := g.request("Query", fmt.Sprintf(`{"TableName": "items", "Limit": %d, "ProjectionExpression": "absent"%s}`, limit, redItems), time.Now())
 	began := time.Now()
 	a = g.send(r.WithContext(memory.WithMeter(r.Context(), budget)))
 	return a, int(time.Since(began) / farAway)
@@ -69,14 +69,14 @@ func TestQueryOfAnIndexTakesTwoRoundTrips(t *testing.T) {
 		near, far := startNearAndFar(t, network)
 		near.create(2, true)
 		near.fill("a", 100, 1000)
-		far.get("a0") // it opens the table
+		far.get("missing") // it opens the table
 
 		const plenty = 64 << 20
 		far.expectRoundTrips(3, 100, plenty) // it does not know yet how long the items are
 		for _, items := range []int{1, 16, 17, 100} {
 			far.expectRoundTrips(2, items, plenty)
 		}
-		far.expectRoundTrips(1+96/16, 96, 32<<10) // without the memory for a large wave
+		far.expectRoundTrips(1+96/16, 96, 48<<10) // without the memory for a large wave
 
 		near.fill("a", 24, 100<<10) // they are now far longer than the other gateway expects
 		budget := &meter{left: 512 << 10}

@@ -64,7 +64,7 @@ func (in *createTableInput) table() (_ *schema.Table, err error) {
 		return nil, err
 	}
 	for i, d := range append(in.LocalSecondaryIndexes, in.GlobalSecondaryIndexes...) {
-		if err := d.addTo(t, schema.Index{Local: i < len(in.LocalSecondaryIndexes), State: schema.Active}, types); err != nil {
+		if err := d.addTo(t, schema.Index{Local: i < len(in.LocalSecondaryIndexes), State: schema.Active, Exact: true}, types); err != nil {
 			return nil, err
 		}
 	}

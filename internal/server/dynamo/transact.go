@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
+	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 )
@@ -131,10 +132,12 @@ func (c *call) transactWriteItems(ctx context.Context, in *transactWriteInput) (
 		} else if err != nil {
 			return err
 		}
-		reasons := make([]cancellationReason, len(writes))
+		reasons, answer := make([]cancellationReason, len(writes)), newAnswerItems(ctx)
 		for i, o := range outcomes {
 			reasons[i] = reasonFor(o.Err)
-			reasons[i].Item = writes[i].failedItem(o)
+			if reasons[i].Item, err = answer.encode(writes[i].failedItem(o)); err != nil { // so nothing was written
+				return err
+			}
 			out.add(&m, in.collectionOption, writes[i], changes[i].Ref, o)
 		}
 		cancelled = cancellation(reasons)
@@ -215,23 +218,17 @@ func (c *call) transactGetItems(ctx context.Context, in *transactGetInput) (out 
 var errInvalidAction = apierr.Invalid("An action does not match the schema")
 
 func (c *call) readTogether(ctx context.Context, option capacityOption, gets []get, refs []store.Ref) (out transactGetOutput, _ error) {
-	items, err := c.store.TransactGet(ctx, refs)
-	if err != nil {
-		return out, err
-	}
 	m, answer, size := meter{capacityOption: option, transactional: true}, newAnswerItems(ctx), 0
-	for i, item := range items {
+	err := c.store.TransactGet(ctx, refs, func(i int, item attr.Map) error {
 		size += item.Size()
 		if size > maxTransactSize {
-			return out, errTransactionSize
+			return errTransactionSize
 		}
 		m.read(schema.View{Table: refs[i].Table.Schema}, item.Size(), true)
 		raw, err := answer.encode(gets[i].projection.Of(item))
-		if err != nil {
-			return out, err
-		}
 		out.Responses = append(out.Responses, getOutput{Item: raw})
-	}
+		return err
+	})
 	out.ConsumedCapacity = m.tables
-	return out, nil
+	return out, err
 }

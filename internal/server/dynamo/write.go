@@ -2,9 +2,9 @@ package dynamo
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/expr"
@@ -43,6 +43,9 @@ type write struct {
 	condition   *expr.Condition
 	update      *expr.Update
 	showsFailed bool // a failed condition comes with the item
+
+	returns string      // the value of ReturnValues
+	answer  memory.Hold // of what it returns
 }
 
 // parse checks the input. v has the violations of the request's other parameters.
@@ -114,7 +117,34 @@ func (w *write) change(tables store.Tables) (c store.Change, err error) {
 
 var errConditionFailed = apierr.New(apierr.ConditionFailed, "The conditional request failed")
 
+// apply also reserves the memory of what the write returns, because its answer must not be refused once it has committed.
 func (w *write) apply(_ *schema.Table, old attr.Map) (attr.Map, error) {
+	item, err := w.evaluate(old)
+	if err != nil {
+		return nil, err
+	}
+	if returned := w.returned(old, item); returned != nil {
+		err = w.answer.Set(answerCopies * returned.JSONSize())
+	}
+	return item, err
+}
+
+// returned gives the attributes that ReturnValues asks for.
+func (w *write) returned(old, item attr.Map) attr.Map {
+	switch w.returns {
+	case "ALL_OLD":
+		return old
+	case "ALL_NEW":
+		return item
+	case "UPDATED_OLD":
+		return w.update.Touched().Of(old)
+	case "UPDATED_NEW":
+		return w.update.Written().Of(item)
+	}
+	return nil
+}
+
+func (w *write) evaluate(old attr.Map) (attr.Map, error) {
 	switch holds, err := w.condition.Evaluate(old); {
 	case err != nil:
 		return nil, err
@@ -135,9 +165,9 @@ func (w *write) apply(_ *schema.Table, old attr.Map) (attr.Map, error) {
 }
 
 // failedItem returns the item that goes with the failure of an outcome, if any.
-func (w *write) failedItem(o store.Outcome) json.RawMessage {
+func (w *write) failedItem(o store.Outcome) attr.Map {
 	if w.showsFailed && errors.Is(o.Err, errConditionFailed) {
-		return rawItem(o.Old)
+		return o.Old
 	}
 	return nil
 }
@@ -148,9 +178,15 @@ func (c *call) write(ctx context.Context, w *write) (r store.Ref, o store.Outcom
 		change, err := w.change(tables)
 		if err != nil {
 			return err
-		} else if o, err = c.store.Write(ctx, change); err != nil {
+		}
+		if o, err = c.store.Write(ctx, change); err != nil {
 			return err
-		} else if item := w.failedItem(o); item != nil {
+		}
+		item, err := newAnswerItems(ctx).encode(w.failedItem(o))
+		if err != nil {
+			return err
+		}
+		if item != nil {
 			return &detailedError{cause: errConditionFailed, item: item}
 		}
 		r = change.Ref
@@ -195,20 +231,12 @@ func (c *call) writeItem(ctx context.Context, kind writeKind, in *itemInput) (ou
 	} else if kind != updateWrite && in.ReturnValues != "" && in.ReturnValues != "NONE" && in.ReturnValues != "ALL_OLD" {
 		return out, apierr.Invalid("ReturnValues can only be ALL_OLD or NONE")
 	}
+	w.returns, w.answer = in.ReturnValues, memory.NewHold(ctx)
 	r, o, err := c.write(ctx, w)
 	if err != nil {
 		return out, err
 	}
-	switch in.ReturnValues {
-	case "ALL_OLD":
-		out.Attributes = o.Old
-	case "ALL_NEW":
-		out.Attributes = o.New
-	case "UPDATED_OLD":
-		out.Attributes = w.update.Touched().Of(o.Old)
-	case "UPDATED_NEW":
-		out.Attributes = w.update.Written().Of(o.New)
-	}
+	out.Attributes = w.returned(o.Old, o.New)
 	m := meter{capacityOption: in.capacityOption}
 	m.write(r, o)
 	out.ConsumedCapacity, out.ItemCollectionMetrics = m.only(), in.metrics(r.Table.Schema, w.item)

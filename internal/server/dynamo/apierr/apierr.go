@@ -59,3 +59,14 @@ func Is(err error, code Code) bool {
 	e, ok := errors.AsType[*Error](err)
 	return ok && e.Code == code
 }
+
+// The refusals of a gateway's memory budget.
+var (
+	ErrNoMemory     = New(Throttling, "The request was not carried out: the gateway has reached its memory limit (--max-memory)")
+	ErrBeyondMemory = New(Validation, "The request is too large or has too many elements for the gateway's memory. Split it, or raise the gateway's --max-memory.")
+)
+
+// LacksMemory reports whether err is one of them.
+func LacksMemory(err error) bool {
+	return errors.Is(err, ErrNoMemory) || errors.Is(err, ErrBeyondMemory)
+}

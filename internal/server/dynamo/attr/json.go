@@ -135,7 +135,7 @@ func (j *JSON) set() (Value, error) {
 }
 
 // MarshalJSON writes an item as the API has it.
-func (m Map) MarshalJSON() ([]byte, error) { return m.AppendJSON(nil), nil }
+func (m Map) MarshalJSON() ([]byte, error) { return m.AppendJSON(make([]byte, 0, m.JSONSize())), nil }
 
 // AppendJSON is MarshalJSON for a buffer.
 func (m Map) AppendJSON(b []byte) []byte {

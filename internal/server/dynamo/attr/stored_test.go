@@ -86,6 +86,9 @@ func FuzzDecode(f *testing.F) {
 	limit := allocs.Limit{PerByte: 400, Fixed: allocs.Default.Fixed}
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		allocs.Decoder(t, limit, raw, func(raw []byte) { _, _ = Decode(raw) })
+		if cost := DecodeCost(raw); cost < 0 || cost > len(raw)*(decodedValueBytes+decodedMapBytes+decodedSlotBytes*len(raw)) {
+			t.Fatalf("%d bytes cost %d", len(raw), cost)
+		}
 		item, err := Decode(raw)
 		if err != nil {
 			return

@@ -123,6 +123,8 @@ type Index struct {
 	Included   []string   `json:"included,omitzero"`
 	State      State      `json:"state"`
 	Capacity   Capacity   `json:"capacity,omitzero"`
+	// Exact says that no writer who did not know the index can have left an entry behind. Gateways of v0.7 drop it.
+	Exact bool `json:"exact,omitzero"`
 }
 
 // Index returns the index with a name, or nil.

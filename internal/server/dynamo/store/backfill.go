@@ -76,8 +76,11 @@ func (k *task) backfill(ctx context.Context, x *schema.Index) (*shardwalk.Positi
 
 // entriesOf returns the entries of the items that belong in an index. They do not alias the rows.
 func (k *task) entriesOf(ctx context.Context, x *schema.Index, rows []kv.KV) (entries []newEntry, _ error) {
+	held := memory.NewHold(ctx)
+	defer held.Release()
 	for _, pair := range rows {
-		item, err := k.store.decodeOrSkip(k.table, new(memory.NewHold(ctx)), pair)
+		held.Release()
+		item, err := k.store.decodeOrSkip(k.table, &held, pair)
 		if err != nil {
 			return nil, err
 		}

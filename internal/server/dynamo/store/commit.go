@@ -105,8 +105,13 @@ func (c *commit) add(r Ref) *item {
 }
 
 // run makes attempts until one holds. It never makes another after an unknown outcome.
-func (c *commit) run(ctx context.Context) error {
+func (c *commit) run(ctx context.Context) (err error) {
 	held := memory.NewHold(ctx) // until the request ends, because its answer may have the items
+	defer func() {
+		if err != nil { // the other writes of a batch may need the memory
+			held.Release()
+		}
+	}()
 	turn := c.store.client.NewTurn()
 	defer turn.End(ctx)
 	retry := newRetries()
@@ -162,6 +167,7 @@ func (c *commit) read(ctx context.Context, maxAge time.Duration, held *memory.Ho
 	refs := make([]Ref, 0, len(c.items)+1)
 	for _, it := range c.items {
 		refs = append(refs, Ref{it.guard.table, it.row})
+		it.old, it.new = nil, nil // those of an earlier attempt are no longer reserved
 	}
 	if c.token != nil {
 		refs = append(refs, c.token.Ref)
@@ -185,15 +191,16 @@ func (c *commit) read(ctx context.Context, maxAge time.Duration, held *memory.Ho
 
 // parts returns the transaction. Unless it writes, it only confirms that all reads were true at one moment.
 func (c *commit) parts(writes bool, held *memory.Hold) ([]client.Part, error) {
-	const copies = 4 // of a value: itself, its part, the client's check and the signed request
-	parts, routes, size := make([]client.Part, 0, len(c.items)+len(c.guards)+1), routeSet{}, 0
+	if err := c.reserveValues(writes, held); err != nil {
+		return nil, err
+	}
+	parts, routes := make([]client.Part, 0, len(c.items)+len(c.guards)+1), routeSet{}
 	add := func(t *Table, op kv.Txn) {
 		parts = append(parts, t.rows.Part(op))
 		routes.add(t, op.Compares[0].Key)
 		for _, write := range op.Then {
 			switch write := write.(type) {
 			case kv.Put:
-				size += len(write.Key) + len(write.Value)
 				routes.add(t, write.Key)
 			case kv.DeleteRange:
 				routes.add(t, write.Key)
@@ -215,7 +222,22 @@ func (c *commit) parts(writes bool, held *memory.Hold) ([]client.Part, error) {
 	if len(routes) > MaxRoutes {
 		return nil, apierr.Invalid("The transaction needs %d partitions for its items, their index entries, its tables and its token, and the limit is %d. Use fewer items.", len(routes), MaxRoutes)
 	}
-	return parts, held.Add(copies * size)
+	return parts, nil
+}
+
+// reserveValues adds the memory for the rows that the commit will write to held. An update can make a large item of a short request.
+func (c *commit) reserveValues(writes bool, held *memory.Hold) error {
+	const copies = 4 // of a row: itself, its part, the client's check and the signed request
+	var rows, encoding int
+	for _, it := range c.items {
+		if writes && it.written && it.new != nil {
+			stored := attr.StoredSize(it.new)
+			it.guard.table.sizes.noteBytes(len(it.row) + stored)
+			rows += stored + len(it.row)*(1+2*len(it.guard.table.Schema.Indexes))
+			encoding = max(encoding, attr.Footprint(it.new)) // of the library's form, for one item at a time
+		}
+	}
+	return held.Add(copies*rows + encoding)
 }
 
 // routeSet has routes, each in place of a row of its table.

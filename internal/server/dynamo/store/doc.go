@@ -22,11 +22,16 @@
 //     A fence is thus only ever set to the present version.
 //  3. A change of indexes or TTL marks the schema as settling. A task then deletes all fences, and removes the mark.
 //     Every write from then on knows of the change.
+//     The task also deletes the entries that a new index has by then, because some may be outdated.
 //  4. The task goes on to store the entries of the items that exist. It skips an item that has changed since it was read, because that
 //     item's writer has stored the entry.
 //
 // For example, gateway A has version 1 and is paused, while B adds an index as version 2 and deletes the fences. A's write then finds
 // no fence, or one with version 2, and fails. A reads version 2, and writes again with the entry.
+//
+// # Memory
+//
+// Requests and tasks reserve from their context's memory.Meter before they read, decode or encode (reserve.go).
 //
 // # Background tasks
 //

@@ -3,8 +3,8 @@ package store
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/fanout"
@@ -20,20 +20,9 @@ const (
 	readsAtOnce = 128
 	// smallWave is how many rows are read at once if their size is not known, or the gateway has no memory for more.
 	smallWave = 16
+	// maxFailedWaves bounds the timeouts for which one request waits. After a wave without any row, the next has all of a batch.
+	maxFailedWaves = 2
 )
-
-// rowSizes estimates how long the rows of a table are. It follows a longer row at once, and shorter ones slowly.
-// Concurrent reads may overwrite each other's updates, which only makes a wave larger or smaller.
-type rowSizes struct {
-	recent atomic.Int64 // bytes; 0 until a row was found
-}
-
-func (s *rowSizes) note(pair kv.KV) {
-	if pair.Key != nil {
-		recent := s.recent.Load()
-		s.recent.Store(max(int64(len(pair.Key)+len(pair.Value)), recent-recent/32))
-	}
-}
 
 // expectedSize returns the bytes for each row of the first wave. A few long items do not make that smaller than smallWave.
 func expectedSize(refs []Ref) (bytes int) {
@@ -48,58 +37,88 @@ func expectedSize(refs []Ref) (bytes int) {
 	return min(bytes, most)
 }
 
-// fetch is GetEach for rows, and reports whether it has yielded all. A missing row is the zero KV. With a maxAge of 0, it asks quorums.
-func fetch(ctx context.Context, refs []Ref, maxAge time.Duration, yield func(i int, pair kv.KV) (more bool, err error)) (all bool, _ error) {
-	held := memory.NewHold(ctx)
-	defer held.Release()
-	longest := 1
-	for done, expected := 0, expectedSize(refs); done < len(refs); expected = longest {
-		held.Release()
-		size := min(max(waveBytes/expected, 1), readsAtOnce, len(refs)-done)
-		if size > smallWave && held.Set(size*expected) != nil {
-			size = smallWave
-		}
-		pairs, err := readWave(ctx, refs[done:done+size], maxAge, &held)
-		if err != nil {
-			return false, err
-		}
-		for _, pair := range pairs {
-			if more, err := yield(done, pair); !more || err != nil {
-				return false, err
-			}
-			done, longest = done+1, max(longest, len(pair.Key)+len(pair.Value))
-		}
-	}
-	return true, nil
+// fetched is a row, or why it was not read. A missing row is the zero KV.
+type fetched struct {
+	pair kv.KV
+	err  error
 }
 
-// readWave reads rows concurrently. They may be far longer than expected, so it grows held as they arrive, and abandons
-// the other reads once that is refused.
-func readWave(ctx context.Context, refs []Ref, maxAge time.Duration, held *memory.Hold) ([]kv.KV, error) {
+// fetch is fetchEach for a caller that fails unless each row was read.
+func fetch(ctx context.Context, refs []Ref, maxAge time.Duration, yield func(i int, pair kv.KV) (more bool, err error)) (all bool, _ error) {
+	return fetchEach(ctx, refs, maxAge, func(i int, r fetched) (bool, error) {
+		if r.err != nil {
+			return false, r.err
+		}
+		return yield(i, r.pair)
+	})
+}
+
+// fetchEach reads rows concurrently, and yields them in order until yield returns false. It reports whether it has
+// yielded all. With a maxAge of 0, it asks quorums.
+func fetchEach(ctx context.Context, refs []Ref, maxAge time.Duration, yield func(i int, r fetched) (more bool, err error)) (all bool, _ error) {
+	held := memory.NewHold(ctx)
+	defer held.Release()
+	done, longest, failedWaves := 0, 1, 0
+	for expected := expectedSize(refs); done < len(refs) && failedWaves < maxFailedWaves; expected = longest {
+		held.Release()
+		size := min(max(waveBytes/expected, 1), readsAtOnce, len(refs)-done)
+		wave, err := readWave(ctx, refs[done:done+size], maxAge, &held)
+		if err != nil && size > smallWave {
+			wave, err = readWave(ctx, refs[done:done+smallWave], maxAge, &held)
+		}
+		if err != nil {
+			_, err = yield(done, fetched{err: err})
+			return false, err
+		}
+		for _, r := range wave {
+			if more, err := yield(done, r); !more || err != nil {
+				return false, err
+			}
+			done++
+			longest = max(longest, len(r.pair.Key)+len(r.pair.Value))
+		}
+		if slices.ContainsFunc(wave, func(r fetched) bool { return r.err != nil }) {
+			failedWaves++
+		}
+	}
+	return done == len(refs), nil
+}
+
+// readWave reads rows concurrently, and fails only if there is no memory to begin. They may be far longer than expected,
+// so it grows held as they arrive, and abandons the other reads once that is refused.
+func readWave(ctx context.Context, refs []Ref, maxAge time.Duration, held *memory.Hold) ([]fetched, error) {
+	leave, err := awaitRoom(ctx, held, func() int { return expectedOf(refs) })
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	ctx, abandon := context.WithCancel(fanout.With(ctx, len(refs)))
 	defer abandon()
-	pairs := make([]kv.KV, len(refs))
+	wave := make([]fetched, len(refs))
 	var mu sync.Mutex // guards held, arrived and refusal
 	var arrived int
 	var refusal error
-	err := each(len(refs), len(refs), func(i int) error {
+	_ = each(len(refs), len(refs), func(i int) error { // each row has its own error
 		pair, _, err := refs[i].Table.rows.GetStale(ctx, refs[i].Row, maxAge)
-		if err != nil {
-			return err
-		}
-		refs[i].Table.sizes.note(pair)
 		mu.Lock()
 		defer mu.Unlock()
-		arrived += len(pair.Key) + len(pair.Value)
-		if refusal == nil {
+		if err == nil {
+			refs[i].Table.sizes.note(pair)
+		}
+		if err == nil && refusal == nil {
+			arrived += len(pair.Key) + len(pair.Value)
 			refusal = held.AtLeast(arrived)
 		}
 		if refusal != nil {
 			abandon()
-			return refusal
 		}
-		pairs[i] = pair
+		if wave[i].err = cmp.Or(refusal, err); wave[i].err == nil {
+			wave[i].pair = pair
+		}
 		return nil
 	})
-	return pairs, cmp.Or(refusal, err)
+	if refusal == nil {
+		_ = held.Set(arrived) // it shrinks
+	}
+	return wave, nil
 }

@@ -1,9 +1,10 @@
 package store
 
 import (
+	"cmp"
 	"context"
-	"runtime"
 
+	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
@@ -18,26 +19,60 @@ type Ref struct {
 
 // Get reads an item, or returns nil if there is none. Its memory stays reserved until the request ends.
 func (s *Store) Get(ctx context.Context, r Ref, consistent bool) (attr.Map, error) {
-	pair, _, err := r.Table.rows.GetStale(ctx, r.Row, s.maxAge(consistent))
+	reply := memory.NewHold(ctx)
+	defer reply.Release()
+	leave, err := awaitRoom(ctx, &reply, r.Table.sizes.expected)
 	if err != nil {
+		return nil, err
+	}
+	pair, _, err := r.Table.rows.GetStale(ctx, r.Row, s.maxAge(consistent))
+	leave()
+	if err != nil {
+		return nil, err
+	}
+	r.Table.sizes.note(pair)
+	if err := reply.Set(len(pair.Value)); err != nil {
 		return nil, err
 	}
 	return decode(new(memory.NewHold(ctx)), pair)
 }
 
 // GetEach reads items concurrently, and yields them in order until yield returns false. A missing one is nil.
+// It leaves out those that lack a quorum or memory, and fails for that only if it has yielded none.
 func (s *Store) GetEach(ctx context.Context, refs []Ref, consistent bool, yield func(i int, item attr.Map) (more bool, err error)) error {
 	held := memory.NewHold(ctx)
 	defer held.Release()
-	_, err := fetch(ctx, refs, s.maxAge(consistent), func(i int, pair kv.KV) (bool, error) {
+	var postponed error
+	yielded := false
+	take := func(i int, r fetched) (bool, error) {
+		if r.err != nil {
+			return false, r.err
+		}
 		held.Release()
-		item, err := decode(&held, pair)
+		item, err := decode(&held, r.pair)
 		if err != nil {
 			return false, err
 		}
 		return yield(i, item)
+	}
+	_, err := fetchEach(ctx, refs, s.maxAge(consistent), func(i int, r fetched) (bool, error) {
+		more, err := take(i, r)
+		if IsUnavailable(err) || apierr.LacksMemory(err) {
+			postponed = cmp.Or(postponed, err)
+			return true, nil
+		}
+		yielded = true
+		return more, err
 	})
-	return err
+	if err != nil || yielded {
+		return err
+	}
+	return postponed
+}
+
+// IsUnavailable reports whether a read has failed in a way that says nothing about other rows, and may pass.
+func IsUnavailable(err error) bool {
+	return err != nil && (client.Unknown(err) || Explain(err).Code == apierr.Throttling)
 }
 
 func sizeOf(pairs []kv.KV) (bytes int) {
@@ -47,32 +82,18 @@ func sizeOf(pairs []kv.KV) (bytes int) {
 	return bytes
 }
 
-// decoding holds a token for each long item that is being decoded. An item can take a hundred times its stored size, which is
-// only known afterwards. So only one for each CPU is ever outside the gateway's memory budget.
-var decoding = make(chan struct{}, runtime.GOMAXPROCS(0))
-
-// decode returns the item of a row, or nil for the zero KV, and adds its memory to held.
+// decode returns the item of a row, or nil for the zero KV. It first adds the memory for that to held. About half of it
+// is free again afterwards, and covers the copy that an update or a projection makes.
 func decode(held *memory.Hold, pair kv.KV) (attr.Map, error) {
-	return decodeWith(held, pair, func() (attr.Map, error) {
-		item, err := attr.Decode(pair.Value)
-		if err != nil {
-			return nil, apierr.New(apierr.Internal, "Row %q is not an item, because %v. Only gateways may write to this table.", pair.Key, err)
-		}
-		return item, nil
-	})
-}
-
-// decodeWith is decode with a function that reads the row.
-func decodeWith(held *memory.Hold, pair kv.KV, read func() (attr.Map, error)) (attr.Map, error) {
 	if pair.Key == nil {
 		return nil, nil
-	} else if len(pair.Value) > memory.Allowance {
-		decoding <- struct{}{}
-		defer func() { <-decoding }()
 	}
-	item, err := read()
-	if item == nil {
+	if err := held.Add(attr.DecodeCost(pair.Value)); err != nil {
 		return nil, err
 	}
-	return item, held.Add(attr.Footprint(item))
+	item, err := attr.Decode(pair.Value)
+	if err != nil {
+		return nil, apierr.New(apierr.Internal, "Row %q is not an item, because %v. Only gateways may write to this table.", pair.Key, err)
+	}
+	return item, nil
 }

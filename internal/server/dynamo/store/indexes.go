@@ -63,6 +63,8 @@ func (k *task) step(ctx context.Context, first bool) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	ctx, release := withScope(ctx)
+	defer release()
 	if err := k.lock(ctx); err != nil {
 		return err
 	}
@@ -115,11 +117,11 @@ func (k *task) commit(ctx context.Context, op kv.Txn) error {
 func (k *task) work(ctx context.Context) (record kv.Txn, _ error) {
 	next := k.table.Schema.Clone()
 	if next.Settling {
-		next.Settling, next.FormerTTL = false, ""
-		return k.table.replacement(next), clearFences(ctx, k.table)
+		err := k.settle(ctx, next)
+		return k.table.replacement(next), err
 	}
 	x := next.Pending()
-	if job := string(x.State) + " " + x.ID; k.position.Job != job {
+	if job := jobOf(x); k.position.Job != job {
 		k.position = position{Job: job}
 	}
 	handlePage := k.backfill
@@ -141,6 +143,30 @@ func (k *task) work(ctx context.Context) (record kv.Txn, _ error) {
 		next.Indexes = slices.DeleteFunc(next.Indexes, func(other schema.Index) bool { return other.ID == id })
 	}
 	return k.table.replacement(next), nil
+}
+
+func jobOf(x *schema.Index) string { return string(x.State) + " " + x.ID }
+
+// settle excludes the writers who do not know the schema, and records that in next.
+//
+// Until then, one who knows a new index can store an entry, and one who does not can change its item with the fence of
+// another shard. That entry would stay for ever. So an index becomes exact by losing all its entries before its backfill begins.
+func (k *task) settle(ctx context.Context, next *schema.Table) error {
+	next.Settling, next.FormerTTL = false, ""
+	if err := clearFences(ctx, k.table); err != nil {
+		return err
+	}
+	x := next.Pending()
+	if x == nil || x.State != schema.Creating || x.Exact || k.position.Job == jobOf(x) {
+		return nil
+	}
+	x.Exact = true
+	return k.table.rows.Pages(ctx, kv.Range{Interval: x.Entries(), KeysOnly: true}, func(page kv.RangeReply, _ int64) error {
+		if err := k.keepLock(ctx); err != nil {
+			return err
+		}
+		return k.inChunks(page.KVs, deletesAtOnce, func(chunk []kv.KV) error { return k.deleteEntries(ctx, chunk) })
+	})
 }
 
 // cleanUp deletes a page of an index's entries, and returns the position after it.

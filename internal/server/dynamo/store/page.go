@@ -2,8 +2,8 @@ package store
 
 import (
 	"bytes"
-	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -34,6 +35,8 @@ type Range struct {
 	Limit      int // of the items that are read, if it is not 0
 	// Consistent allows no stale reads. It also reads entries again when an item has moved in the index, where otherwise that item is skipped.
 	Consistent bool
+	// KeysOnly says that the caller needs no attributes but View.KeyOf. The items of an exact index are then not read.
+	KeysOnly bool
 }
 
 // Page says how far a Range was read.
@@ -63,13 +66,16 @@ type pageReader struct {
 	yield   func(attr.Map) error
 }
 
-// ReadPage yields the whole items of a range in order, until the page is full.
+// ReadPage yields the whole items of a range in order, until the page is full or memory is short.
 func (s *Store) ReadPage(ctx context.Context, r Range, yield func(attr.Map) error) (Page, error) {
 	if r.View.Index != nil && r.Rows.Empty() {
 		return Page{}, s.checkIndex(ctx, r.Table, r.View.Index)
 	}
 	p := pageReader{Range: r, store: s, retry: newRetries(), yield: yield}
 	err := p.read(ctx)
+	if apierr.LacksMemory(err) && p.page.Scanned > 0 { // the next page has the rest
+		return p.page, nil
+	}
 	return p.page, err
 }
 
@@ -90,10 +96,8 @@ func (p *pageReader) read(ctx context.Context) error {
 	held := memory.NewHold(ctx)
 	defer held.Release()
 	for !p.Rows.Empty() {
-		reply, _, err := p.Table.rows.RangeStale(ctx, kv.Range{Interval: p.Rows, Limit: int64(p.wanted()), Descending: p.Descending, NoCount: true}, p.rowsAge())
+		reply, err := p.readRows(ctx, &held)
 		if err != nil {
-			return err
-		} else if err := held.Set(sizeOf(reply.KVs)); err != nil {
 			return err
 		}
 		take := p.takeItems
@@ -114,6 +118,39 @@ func (p *pageReader) read(ctx context.Context) error {
 	}
 	p.page.Last = nil
 	return nil
+}
+
+// readRows reads the next rows of the range, and sets held to their memory.
+func (p *pageReader) readRows(ctx context.Context, held *memory.Hold) (kv.RangeReply, error) {
+	sizes, rows, most := &p.Table.sizes, p.wanted(), p.repliesAtOnce()*kv.MaxPayload
+	if p.View.Index != nil {
+		sizes = &p.Table.entries
+	}
+	held.Release()
+	leave, err := awaitRoom(ctx, held, func() int { return min(rows*(sizes.expected()+pairBytes), most) })
+	if err != nil {
+		return kv.RangeReply{}, err
+	}
+	reply, _, err := p.Table.rows.RangeStale(ctx, kv.Range{Interval: p.Rows, Limit: int64(rows), Descending: p.Descending, NoCount: true}, p.rowsAge())
+	leave()
+	if err != nil {
+		return reply, err
+	}
+	sizes.noteLongest(reply.KVs)
+	return reply, held.Set(sizeOf(reply.KVs) + len(reply.KVs)*pairBytes)
+}
+
+// repliesAtOnce returns how many replies the client holds for one call. It merges a scan of a table that is not ordered from all shards.
+func (p *pageReader) repliesAtOnce() int {
+	const merged, shardsAtOnce = 2, 16
+	route, _, found := bytes.Cut(p.Rows.Key, []byte(schema.Separator))
+	switch {
+	case found && bytes.HasPrefix(p.Rows.End, route):
+		return 1
+	case plumbing.Tables.IsOrdered(p.Table.rows):
+		return merged
+	}
+	return merged + min(len(p.Table.rows.Keyspaces()), shardsAtOnce)
 }
 
 // rowsAge returns how old the rows of the range may be. A state from before an index became active lacks entries
@@ -162,6 +199,38 @@ func (p *pageReader) takeEntries(ctx context.Context, entries []kv.KV) (bool, er
 	p.store.Pause(BeforeItems)
 	checked := make(chan error, 1)
 	go func() { checked <- p.store.checkIndex(ctx, p.Table, p.View.Index) }()
+	take := p.takeItemsOf
+	if p.KeysOnly && p.View.Index.IsExact() {
+		take = p.takeKeysOf
+	}
+	all, err := take(ctx, entries)
+	if failed := <-checked; failed != nil && (err == nil || apierr.LacksMemory(err)) {
+		p.page = Page{} // none of it may be returned
+		return false, failed
+	}
+	return all, err
+}
+
+var errNoEntry = errors.New("it is not an entry of the index")
+
+// takeKeysOf adds the keys that entries have. An entry changes in its item's transaction, so it is as recent as the item.
+func (p *pageReader) takeKeysOf(_ context.Context, entries []kv.KV) (bool, error) {
+	for _, entry := range entries {
+		key := p.View.KeyOfEntry(entry.Key, entry.Value)
+		if key == nil {
+			p.store.logSkipped(p.Table, entry.Key, errNoEntry)
+			p.skip(entry.Key)
+			continue
+		}
+		if more, err := p.add(entry.Key, key); !more || err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// takeItemsOf adds the items to which entries point.
+func (p *pageReader) takeItemsOf(ctx context.Context, entries []kv.KV) (bool, error) {
 	refs := make([]Ref, len(entries))
 	for i, entry := range entries {
 		refs[i] = Ref{p.Table, entry.Value}
@@ -169,8 +238,7 @@ func (p *pageReader) takeEntries(ctx context.Context, entries []kv.KV) (bool, er
 			refs[i].Row = entry.Key // which is no item, and so is skipped
 		}
 	}
-	all, err := fetch(ctx, refs, p.store.maxAge(p.Consistent), func(i int, pair kv.KV) (bool, error) { return p.take(ctx, entries[i].Key, pair) })
-	return all, cmp.Or(err, <-checked)
+	return fetch(ctx, refs, p.store.maxAge(p.Consistent), func(i int, pair kv.KV) (bool, error) { return p.take(ctx, entries[i].Key, pair) })
 }
 
 // take adds the item at a position, and reports whether to go on with the rows that were read with it.
@@ -182,21 +250,34 @@ func (p *pageReader) take(ctx context.Context, position []byte, pair kv.KV) (boo
 		return false, err
 	}
 	if item == nil && pair.Key != nil {
-		p.After(position)
-		p.skipped++
+		p.skip(position)
 		return true, nil
 	}
 	moved := p.View.Index != nil && !bytes.Equal(p.View.Index.Entry(item, pair.Key), position)
 	if moved && p.Consistent {
 		return false, nil
 	}
-	p.After(position)
 	if moved {
+		p.After(position)
 		return true, nil
 	}
+	p.fetched += len(pair.Value)
+	return p.add(position, item)
+}
+
+func (p *pageReader) skip(position []byte) {
+	p.After(position)
+	p.skipped++
+}
+
+// add yields an item, and reports whether the page has room for more. The page counts it only if the caller has taken it.
+func (p *pageReader) add(position []byte, item attr.Map) (bool, error) {
+	if err := p.yield(item); err != nil {
+		return false, err
+	}
+	p.After(position)
 	p.page.Scanned++
 	p.page.Size += p.View.Project(item).Size()
 	p.page.Last = p.View.KeyOf(item)
-	p.fetched += len(pair.Value)
-	return !p.full(), p.yield(item)
+	return !p.full(), nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/memory"
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 )
 
@@ -116,9 +117,13 @@ func (s *Store) runBatch(ctx context.Context, batch []*queuedWrite) {
 	}
 	err := errOutcomeLost // if there is a panic
 	defer func() {
-		for _, w := range batch {
+		for i, w := range batch {
+			if i > 0 && apierr.LacksMemory(err) { // the first write's request has paid, and may be far larger
+				err = apierr.ErrNoMemory
+			}
 			if err != nil {
 				w.outcome, w.err = Outcome{}, err
+				held[i].Release()
 			}
 			close(w.turn)
 		}

@@ -13,14 +13,24 @@ import (
 // a row that is no item of the table, and fails only for lack of memory. A request that names such a row still fails, because
 // it must neither take the item for missing nor overwrite it.
 func (s *Store) decodeOrSkip(t *Table, held *memory.Hold, pair kv.KV) (attr.Map, error) {
-	return decodeWith(held, pair, func() (attr.Map, error) {
-		item, err := t.Schema.DecodeItem(pair.Key, pair.Value)
-		if err != nil && s.skips.take() {
-			s.Log.Warn("skipped a row of a DynamoDB table that is not an item; delete it with `tagma del`, and write to the table only through a gateway",
-				"table", t.stored, "row", string(pair.Key), "error", err)
-		}
-		return item, nil
-	})
+	if pair.Key == nil {
+		return nil, nil
+	}
+	if err := held.Add(attr.DecodeCost(pair.Value)); err != nil {
+		return nil, err
+	}
+	item, err := t.Schema.DecodeItem(pair.Key, pair.Value)
+	if err != nil {
+		s.logSkipped(t, pair.Key, err)
+	}
+	return item, nil
+}
+
+func (s *Store) logSkipped(t *Table, row []byte, cause error) {
+	if s.skips.take() {
+		s.Log.Warn("skipped a row of a DynamoDB table that is not an item; delete it with `tagma del`, and write to the table only through a gateway",
+			"table", t.stored, "row", string(row), "error", cause)
+	}
 }
 
 // skipsPerMinute bounds the warnings about rows that are no items, which every scan and sweep meets again.

@@ -9,6 +9,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/base/shardwalk"
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/kv"
@@ -90,6 +91,8 @@ func (s *Store) sweep(ctx context.Context, stored string, w sweep) error {
 
 // sweepPage also works in a table that is full, where it can store neither its lock nor its position.
 func (k *task) sweepPage(ctx context.Context, w sweep) error {
+	ctx, release := withScope(ctx)
+	defer release()
 	rows, next, err := k.pacedPage(ctx, w.rows)
 	if err != nil {
 		return err
@@ -149,15 +152,18 @@ func (k *task) deleteItems(ctx context.Context, rows []kv.KV, now time.Time) err
 		}
 		return nil, ErrUnchanged
 	}
-	const atOnce = 64
-	return each(len(rows), atOnce, func(i int) error {
-		item, err := k.store.decodeOrSkip(k.table, new(memory.NewHold(ctx)), rows[i])
+	expire := func(i int) error {
+		ctx, release := withScope(ctx)
+		defer release()
+		held := memory.NewHold(ctx)
+		item, err := k.store.decodeOrSkip(k.table, &held, rows[i])
 		if err != nil {
 			return err
 		}
 		if _, stays := remove(k.table.Schema, item); stays != nil {
 			return nil
 		}
+		held.Release() // the write reads the item again
 		outcome, err := k.store.Write(ctx, Change{Ref{k.table, rows[i].Key}, remove})
 		if outcome.Written {
 			k.store.Counts.Expired.Add(1)
@@ -165,7 +171,13 @@ func (k *task) deleteItems(ctx context.Context, rows []kv.KV, now time.Time) err
 			return nil
 		}
 		return err
-	})
+	}
+	const atOnce = 64
+	err := each(len(rows), atOnce, expire)
+	if apierr.LacksMemory(err) { // large items may fit one at a time
+		return each(len(rows), 1, expire)
+	}
+	return err
 }
 
 // deleteTokens leaves a whole chunk to the next pass if one of its tokens was used again meanwhile.

@@ -28,7 +28,8 @@ type handle struct {
 	stored    string // the name of the Tagma table
 	rows      *client.Table
 	fences    fences
-	sizes     rowSizes
+	sizes     rowSizes // of items
+	entries   rowSizes
 	contended contendedRows
 	sweeps    sweepTimes
 }
@@ -165,6 +166,28 @@ func (s *Store) lookUp(ctx context.Context, names []string, useCache bool) (_ Ta
 		tables[name] = t
 	}
 	return tables, nil
+}
+
+// Unavailable opens those of some tables that are not cached, and returns the errors of the ones that lack a quorum.
+// A batch leaves those out, and goes on with the others.
+func (s *Store) Unavailable(ctx context.Context, names []string) map[string]error {
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	if len(names) == 1 { // there are no others
+		return nil
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return s.cached(storedName(name)) != nil })
+	errs := make([]error, len(names))
+	_ = each(len(names), readsAtOnce, func(i int) error { // each table has its own error
+		_, errs[i] = s.open(ctx, storedName(names[i]))
+		return nil
+	})
+	unavailable := map[string]error{}
+	for i, err := range errs {
+		if IsUnavailable(err) {
+			unavailable[names[i]] = err
+		}
+	}
+	return unavailable
 }
 
 // known returns the stored names of the cached tables.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/memory"
 	"github.com/tagma-db/tagma/internal/base/shardwalk"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
@@ -141,9 +142,18 @@ const (
 
 // read passes the rows of the next page to take, which returns how many bytes of them it keeps. op.Limit bounds the rows
 // of the whole page. It returns the position after the page, which is nil at the end of the table.
+// What take keeps stays reserved until the scope of ctx ends.
 func (k *task) read(ctx context.Context, op kv.Range, take func([]kv.KV) (int, error)) (*shardwalk.Position, error) {
 	next := cmp.Or(k.position.Walk, new(shardwalk.Position))
-	for reads, kept := 0, 0; next != nil && op.Limit > 0 && reads < taskReads && kept < taskBytes; reads++ {
+	held, kept := memory.NewHold(ctx), 0
+	defer func() { _ = held.Set(kept) }() // it shrinks
+	for reads := 0; next != nil && op.Limit > 0 && reads < taskReads && kept < taskBytes; reads++ {
+		if err := held.Set(kept + kv.MaxPayload); err != nil {
+			if reads > 0 { // the next page has the rest
+				break
+			}
+			return nil, err
+		}
 		rows, after, err := plumbing.Tables.Walk(ctx, k.table.rows, op, *next)
 		if err != nil {
 			return nil, err

@@ -89,23 +89,43 @@ func (t *tokenRow) txn(writes bool) kv.Txn {
 	return op
 }
 
-// TransactGet reads items as of one moment. A missing one is nil.
-func (s *Store) TransactGet(ctx context.Context, refs []Ref) ([]attr.Map, error) {
+// TransactGet reads items as of one moment, and yields them in order. A missing one is nil.
+func (s *Store) TransactGet(ctx context.Context, refs []Ref, yield func(i int, item attr.Map) error) error {
 	parts := make([]client.Part, len(refs))
 	for i, r := range refs {
 		parts[i] = r.Table.rows.Part(kv.Txn{Then: []kv.Op{kv.Range{Interval: kv.Key(r.Row)}}})
 	}
-	replies, err := s.client.Transact(ctx, parts...)
+	rows, decoded := memory.NewHold(ctx), memory.NewHold(ctx)
+	defer rows.Release()
+	defer decoded.Release()
+	leave, err := awaitRoom(ctx, &rows, func() int { return expectedOf(refs) })
 	if err != nil {
-		return nil, err
+		return err
 	}
-	items, held := make([]attr.Map, len(refs)), memory.NewHold(ctx)
+	replies, err := s.client.Transact(ctx, parts...)
+	leave()
+	if err != nil {
+		return err
+	}
+	pairs := make([]kv.KV, len(refs))
 	for i, reply := range replies {
-		for _, pair := range reply.Replies[0].(kv.RangeReply).KVs {
-			if items[i], err = decode(&held, pair); err != nil {
-				return nil, err
-			}
+		if found := reply.Replies[0].(kv.RangeReply).KVs; len(found) > 0 {
+			pairs[i] = found[0]
+		}
+		refs[i].Table.sizes.note(pairs[i])
+	}
+	if err := rows.Set(sizeOf(pairs)); err != nil {
+		return err
+	}
+	for i, pair := range pairs {
+		decoded.Release()
+		item, err := decode(&decoded, pair)
+		if err != nil {
+			return err
+		}
+		if err := yield(i, item); err != nil {
+			return err
 		}
 	}
-	return items, nil
+	return nil
 }

@@ -1,0 +1,46 @@
+package schema
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/binary"
+
+	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
+)
+
+// IsExact reports whether each entry of the index belongs to an item that has its key, so that a read need not check the item.
+func (x *Index) IsExact() bool { return x.Exact || x.Local }
+
+// KeyOfEntry returns what KeyOf returns for the item of an index's entry, or nil if the row is no entry of the view.
+func (v View) KeyOfEntry(entry, row []byte) attr.Map {
+	key := attr.Map{}
+	if !v.Table.Key.decode(v.Table.items(), row, key) || !v.Index.Key.decode(v.family(), entry, key) {
+		return nil
+	}
+	if own, err := v.Table.RowOfItem(key); err != nil || !bytes.Equal(own, row) || !bytes.Equal(v.Index.Entry(key, row), entry) {
+		return nil
+	}
+	return key
+}
+
+// decode is the inverse of encode, and adds the attributes to key. It checks neither the hash nor what follows the sort key.
+func (k Key) decode(f family, row []byte, key attr.Map) bool {
+	text, rest, _ := bytes.Cut(row[min(len(f.prefix)+2*f.hashBytes(), len(row)):], []byte(Separator))
+	partition, err := base64.RawURLEncoding.AppendDecode(nil, text)
+	if err != nil {
+		return false
+	}
+	for i, a := range k.Partition {
+		length := len(partition)
+		if i < len(k.Partition)-1 && length >= 2 {
+			length = min(int(binary.BigEndian.Uint16(partition)), length-2)
+			partition = partition[2:]
+		}
+		key[a.Name] = attr.FromScalar(a.Type, partition[:length])
+		partition = partition[length:]
+	}
+	for _, a := range k.Sort {
+		key[a.Name], rest = attr.CutKey(a.Type, rest)
+	}
+	return k.matches(key)
+}
