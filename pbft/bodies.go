@@ -48,6 +48,7 @@ func (r *Replica) onBatch(from int, m *Message, b *Batch) {
 	switch {
 	case r.store.Wants(KindBatch, d):
 		r.store.AddBatch(m.Frame, b)
+		r.fetchDuringProbation(d)
 		r.recheck = true
 	case r.store.Find(d) != nil:
 	case from == r.cfg.Primary(r.view) && r.store.AddEarly(m.Frame, b):

@@ -163,7 +163,7 @@ func (r *Replica) dropInadmissible() {
 // client's copies get two ticks to arrive, but all later slots would count as waiting meanwhile.
 // A request that a quorum holds is left to arrive, because a second copy would load the link.
 func (r *Replica) fetchDuringProbation(batch wire.Digest) {
-	if !r.onProbation() {
+	if !r.onProbation() || r.isPrimary() {
 		return
 	}
 	b := r.store.Find(batch)
