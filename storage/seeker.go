@@ -11,7 +11,7 @@ import (
 const (
 	maxSteps      = 8  // over rows and tombstones, in one Get
 	firstSeeks    = 4  // before the first steps
-	seeksUntilTry = 32 // after steps that did not reach their row
+	seeksUntilTry = 32 // at most, after steps that did not reach their row
 )
 
 // seeker reads rows that are known to exist. A seek visits every level of the store and a step
@@ -24,6 +24,10 @@ type seeker struct {
 	key   []byte
 	steps int // left in this Get
 	seeks int // left until steps are tried
+
+	// backOff is the number of seeks after the next steps that fail. It is 0 in a run of neighbouring rows,
+	// so that the jump to another run costs one seek, and it grows while rows are read in no order.
+	backOff int
 }
 
 // NewReader implements rowstore.Backend.
@@ -83,11 +87,13 @@ func (s *seeker) step() bool {
 	s.limit, s.steps = append(append(s.limit[:0], s.key...), 0), maxSteps
 	for s.it.NextWithLimit(s.limit) == pebble.IterValid {
 		if bytes.Equal(s.it.Key(), s.key) {
+			s.backOff /= 2
 			return true
 		}
 	}
 	s.r.check(s.it.Error()) // the seek would clear it
-	s.seeks = seeksUntilTry
+	s.seeks = s.backOff
+	s.backOff = min(2*s.backOff+1, seeksUntilTry)
 	return false
 }
 

@@ -57,6 +57,29 @@ func TestReaderCost(t *testing.T) {
 	}
 }
 
+// One reader serves many scans, and a page of a table is a short run in each of a few shards.
+func TestReaderSeeksOnceForEachRunAndRarelyStepsBetweenScatteredRows(t *testing.T) {
+	const runs, scattered = 20, 1000
+	s, read := openSeeker(t)
+	for run := range runs {
+		for i := range 30 {
+			if _, exists := numberedRow(run%2*100 + i); exists {
+				read(run%2*100 + i)
+			}
+		}
+	}
+	before := s.it.Stats()
+	if seeks := before.ForwardSeekCount[pebble.InterfaceCall]; seeks > firstSeeks+runs {
+		t.Errorf("%d runs took %d seeks", runs, seeks)
+	}
+	for i := range scattered {
+		read(i * 50 % deletedFrom)
+	}
+	if steps := s.it.Stats().ForwardStepCount[pebble.InterfaceCall] - before.ForwardStepCount[pebble.InterfaceCall]; steps > scattered/2 {
+		t.Errorf("%d scattered rows took %d steps", scattered, steps)
+	}
+}
+
 func TestReaderInAnyOrder(t *testing.T) {
 	_, read := openSeeker(t)
 	random := rand.New(rand.NewPCG(1, 2))
