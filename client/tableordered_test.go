@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -9,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
+	"github.com/tagma-db/tagma/internal/test/readfault"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -106,6 +108,21 @@ func TestOrderedReadDoublesOverEmptyShards(t *testing.T) {
 		_, _, err := table.Delete(t.Context(), kv.DeleteRange{Interval: kv.Key([]byte(key[0]))})
 		m.must(err)
 	}
+}
+
+func TestOrderedReadTakesNoSilentShardForEmpty(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	table, keys := m.createOrdered(8), []string(nil)
+	for root := range uint64(8) {
+		keys = append(keys, numberedKey(root<<61))
+	}
+	m.putKeys(table, 0, keys...)
+	readfault.Each(t, func(ctx context.Context) {
+		page, _, err := table.Range(ctx, kv.Range{Interval: taggedKeys, NoCount: true})
+		if err == nil && !slices.Equal(keysOf(page.KVs), keys) {
+			t.Errorf("the page has %q", keysOf(page.KVs))
+		}
+	})
 }
 
 func TestOrderedPageIsNoLargerThanAnAnswer(t *testing.T) {

@@ -31,3 +31,22 @@ func TestListOpensOnlyTheTablesNearItsPage(t *testing.T) {
 		}
 	}
 }
+
+// The stored names differ only in their hashes, so the first names may be among the last that List opens.
+func TestListSortsMoreTablesWithOneStartThanItOpensAtOnce(t *testing.T) {
+	t.Parallel()
+	d, names := newDoubt(t), make([]string, tablesAtOnce+8)
+	for i := range names {
+		names[i] = fmt.Sprintf("%s%02d", strings.Repeat("n", MaxStoredName), i)
+	}
+	d.must(each(len(names), 16, func(i int) error {
+		table := definition()
+		table.Name = names[i]
+		return d.healthy.Create(t.Context(), table)
+	}))
+	const limit = tablesAtOnce - 2
+	got, more, err := d.healthy.List(t.Context(), "items", limit)
+	if err != nil || !more || !slices.Equal(got, names[:limit]) {
+		t.Errorf("got %q, more: %v (%v)", got, more, err)
+	}
+}
