@@ -70,28 +70,30 @@ func (w statusWait) run(ctx context.Context) statusOutcome {
 	}
 	var (
 		fault   health.Pending
-		since   time.Time
-		advised bool
+		stalled time.Duration // in all, so that a verdict that keeps changing does not start it again
+		advice  string        // the last that was given
 		pause   time.Duration
 	)
-	for last := w.survey(ctx); ; {
+	for last, began, seen := w.survey(ctx), time.Now(), time.Now(); ; {
 		p, waits := last.pending()
 		if !waits {
 			return last
 		}
-		changed := p.What != fault.What
-		if changed || p.Outlook != fault.Outlook {
-			fault, since, advised = p, time.Now(), false
+		if fault.Outlook == health.Stalled {
+			stalled += time.Since(seen)
 		}
-		switch lasts := time.Since(since) >= stallTime; {
-		case p.Outlook == health.Final, p.Outlook == health.Stalled && lasts:
+		changed := p.What != fault.What
+		fault, seen = p, time.Now()
+		if p.Outlook == health.Final || p.Outlook == health.Stalled && stalled >= stallTime {
 			w.tell("stopped waiting, because only an operator can end this: " + p.What)
 			return last
-		case changed:
+		}
+		if changed {
 			w.tell("waiting: " + p.What)
-		case lasts && !advised && p.Advice != "":
+		}
+		if time.Since(began) >= stallTime && p.Advice != "" && p.Advice != advice {
 			w.tell("still waiting; " + p.Advice)
-			advised = true
+			advice = p.Advice
 		}
 		pause = flow.Backoff(pause, minStatusPause, maxStatusPause)
 		next, complete := w.surveyAfter(waiting, pause)

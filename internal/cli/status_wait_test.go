@@ -69,6 +69,23 @@ func TestStatusWaitEnds(t *testing.T) {
 	}
 }
 
+// A liar may be caught in one survey, and only be slow or down in the next.
+func TestStatusWaitEndsBesideAChangingVerdict(t *testing.T) {
+	for _, other := range []string{health.Slow, health.Down, health.Repairing} {
+		synctest.Test(t, func(t *testing.T) {
+			surveys, last := 0, ""
+			statusWait{limit: 2 * time.Minute, tell: func(line string) { last = line }, survey: func(context.Context) statusOutcome {
+				surveys++
+				g := health.Group{State: health.GroupDegraded, Replicas: []health.Replica{{ID: 2, Verdict: []string{health.Lying, other}[surveys%2]}}}
+				return statusOutcome{report: statusReport{Settled: true, Groups: []health.Group{g}}}
+			}}.run(t.Context())
+			if !strings.Contains(last, "only an operator can end this") {
+				t.Errorf("lying and %s in turn: the wait ends with %q", other, last)
+			}
+		})
+	}
+}
+
 func TestStatusWaitsForNodesThatDoNotListen(t *testing.T) {
 	t.Parallel()
 	c := startDemo(t)
