@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -12,11 +13,23 @@ import (
 )
 
 const (
-	turnsMbit   = 5
-	turnsPages  = 48                        // enough that the small pages at the start of a move count for little
-	turnsStored = turnsPages * 3 * 16 << 10 // three values fit a page
-	pageUpkeep  = 100 << 10                 // bytes of votes and reports that all nodes may send for a page
+	turnsMbit  = 5
+	turnsPage  = 3 * 16 << 10 // three values fit a page
+	pageUpkeep = 72 << 10     // bytes of votes and reports that all nodes may send for a page
+
+	// Every move has a fixed cost in bytes and in time, because its first pages are small until they fit the link.
+	startUpkeep = 1344 << 10
+	startTime   = second
 )
+
+// inMovesOfBothSizes runs a script with the bytes of a move in which the start matters, and of one in which it hardly does.
+func inMovesOfBothSizes(t *testing.T, script func(w *world, stored int64)) {
+	for _, pages := range []int64{24, 48} {
+		t.Run(fmt.Sprint(pages, " pages"), func(t *testing.T) {
+			runScript(t, func(w *world) { script(w, pages*turnsPage) })
+		})
+	}
+}
 
 // movedOverSlowLinks is what a move from group 1 to group 3 of a copyingCluster has used.
 type movedOverSlowLinks struct {
@@ -30,7 +43,7 @@ func (m movedOverSlowLinks) percent(bytes int64) int64 { return bytes * 8 / (tur
 // timeMove runs that move beside a client's reads, if there is one. It must finish at its
 // first attempt, with the same primaries, and send little more than a copy for each member.
 // The frames with pages for which withheld is true are lost.
-func (w *world) timeMove(reader *client, withheld func(from *node) bool) (m movedOverSlowLinks) {
+func (w *world) timeMove(stored int64, reader *client, withheld func(from *node) bool) (m movedOverSlowLinks) {
 	k, views, copied := w.truth.spaces[0], w.Coverage["view left"], 0
 	w.net.drop = func(from, _ *node, f *wire.Frame) bool {
 		if !carries(f, &control.Page{}) && !carries(f, &control.Relay{}) || len(f.Body) < 8<<10 {
@@ -69,8 +82,8 @@ func (w *world) timeMove(reader *client, withheld func(from *node) bool) (m move
 	w.settle()
 	w.require(k.owner.id == 3, "the move was cancelled")
 	w.require(w.Coverage["view left"] == views, "overload: a correct primary was replaced")
-	w.require(copied < 4*turnsStored*9/8, "overload: %d bytes of pages were sent", copied)
-	w.require(total < 4*turnsStored*9/8+turnsPages*pageUpkeep, "overload: %d bytes were sent", total)
+	w.require(int64(copied) < 4*stored*9/8, "overload: %d bytes of pages were sent", copied)
+	w.require(total < 4*stored*9/8+stored/turnsPage*pageUpkeep+startUpkeep, "overload: %d bytes were sent", total)
 	return m
 }
 
@@ -87,13 +100,13 @@ func TestFaultyMembersOnlySlowAMoveDown(t *testing.T) {
 		"one of the target withholds": {nil, 6, 20},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runScript(t, func(w *world) {
-				w.copyingCluster(turnsStored)
+			inMovesOfBothSizes(t, func(w *world, stored int64) {
+				w.copyingCluster(int(stored))
 				w.limit(turnsMbit, 0)
 				w.hold(c.down...)
-				m := w.timeMove(nil, func(from *node) bool { return from.id == c.withholding })
-				t.Logf("%d ms, %d%% of a link; bytes by node: %d", m.took, m.percent(turnsStored), m.sent)
-				w.require(m.percent(turnsStored) >= c.least, "the keyspace moved at %d%% of a link's rate", m.percent(turnsStored))
+				m := w.timeMove(stored, nil, func(from *node) bool { return from.id == c.withholding })
+				t.Logf("%d ms, %d%% of a link; bytes by node: %d", m.took, m.percent(stored), m.sent)
+				w.require(m.percent(stored) >= c.least, "the keyspace moved at %d%% of a link's rate", m.percent(stored))
 			})
 		})
 	}
@@ -107,8 +120,8 @@ func TestMoveYieldsToClients(t *testing.T) {
 	for name, c := range map[string]struct{ firstNode, keyspace int }{"source": {0, 1}, "target": {4, 2}} {
 		t.Run(name, func(t *testing.T) {
 			for _, clients := range []bool{false, true} {
-				runScript(t, func(w *world) {
-					w.copyingCluster(turnsStored)
+				inMovesOfBothSizes(t, func(w *world, stored int64) {
+					w.copyingCluster(int(stored))
 					var reader *client
 					if clients {
 						reader = w.user(w.truth.spaces[c.keyspace])
@@ -118,11 +131,11 @@ func TestMoveYieldsToClients(t *testing.T) {
 					for _, n := range w.nodes[c.firstNode:][:4] {
 						w.scarcity.host(n.key).Mbit = turnsMbit
 					}
-					m := w.timeMove(reader, nil)
+					m := w.timeMove(stored, reader, nil)
 					busiest := m.percent(slices.Max(m.sent[c.firstNode:][:4]))
 					t.Logf("clients %t: %d ms, %d%% of the busiest link; bytes by node: %d", clients, m.took, busiest, m.sent)
 					w.require(clients && busiest <= 55 && busiest >= 15 || !clients && busiest > 60, "the move used %d%% of a link", busiest)
-					w.require(clients || m.percent(turnsStored) >= 50, "the keyspace moved at %d%% of a link's rate", m.percent(turnsStored))
+					w.require(clients || m.took <= startTime+stored*8/(turnsMbit*10)/60, "the move took %d ms, more than its start and 60%% of a link's rate allow", m.took)
 				})
 			}
 		})
@@ -134,12 +147,12 @@ func TestMoveYieldsToClients(t *testing.T) {
 func TestPagesOnItsLinkDoNotDeposeThePrimary(t *testing.T) {
 	testenv.FullTier(t)
 	runScriptAt(t, "3", func(w *world) {
-		w.copyingCluster(turnsStored)
+		w.copyingCluster(24 * turnsPage)
 		w.limit(20*turnsMbit, 0)
 		for _, n := range w.nodes[:4] {
 			w.scarcity.host(n.key).Mbit = turnsMbit
 		}
-		w.timeMove(nil, nil)
+		w.timeMove(24*turnsPage, nil, nil)
 	})
 }
 
