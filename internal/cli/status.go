@@ -206,7 +206,8 @@ func statusText(genesis *client.Genesis, s statusReport, all bool) *listing {
 	text.abridged(limitLines(s), "nodes; see `tagma doctor`")
 	text.abridged(moves, "moves; see `tagma group ls`")
 	text.abridged(copies, "copies; see `tagma status -w json`")
-	if len(s.Groups) > 0 && len(s.Nodes) > s.Groups[0].N { // otherwise the planner has no choice
+	text.abridged(s.RoomLines(), "lines; see `tagma status -w json`")
+	if len(s.Groups) > 0 && len(s.Nodes) > s.Groups[0].N && len(s.Shortages) == 0 { // otherwise the planner has no choice
 		text.line("planner: %s", s.Planner)
 	}
 	return text

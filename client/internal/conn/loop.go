@@ -395,7 +395,7 @@ func (l *loop) failure(k *Call, d pbft.Completion) *Error {
 	case d.Status == pbft.NoSpace:
 		e.Err = ErrNoSpace
 		e.Cause = "no space: the disks of too many replicas are full"
-		e.Next = "free disk space, or delete keys and compact; see `tagma status`, which shows whether nodes with room are taking over"
+		e.Next = "free disk space, add nodes, undo a removal of nodes, or delete keys and compact; see `tagma status`, and `tagma doctor` for the remedy"
 	case d.Status == pbft.OverQuota:
 		e.Err, e.Cause = ErrQuota, "no space: the operation would exceed the keyspace's quota"
 		e.Next = "delete keys and compact, or raise the quota with `tagma config set keyspace-quota`; `tagma keyspace ls` shows any other quotas"

@@ -68,7 +68,7 @@ func (o *obstacles) explain(e *Error, size quorum.Size, direct bool) {
 	switch weak := size.Weak(); {
 	case full >= weak:
 		e.Cause = control.DisksFull
-		e.Next = "free disk space, or delete keys and compact; see `tagma status`, which shows whether nodes with room are taking over"
+		e.Next = "free disk space, add nodes, undo a removal of nodes, or delete keys and compact; see `tagma status`, and `tagma doctor` for the remedy"
 	case o.explainPlacement(e, size):
 	case refused >= weak && !o.sessionOpen && direct:
 		e.Cause = fmt.Sprintf("%d replicas refuse to open a session, as they do if this computer's clock is ahead of theirs, or its key has used too many new keyspaces within an hour", refused)

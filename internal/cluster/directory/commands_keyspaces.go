@@ -33,10 +33,7 @@ func (x *MoveKeyspace) String() string {
 	return fmt.Sprintf("Move keyspace %q to group %d.", x.Keyspace, x.Target)
 }
 
-func (x *MoveKeyspace) run(d *Directory) error {
-	at := Position(x.Keyspace)
-	return (&StartMove{Source: d.owner(x.Keyspace).ID, Target: x.Target, Ranges: Ranges{{at, at + 1}}}).apply(d)
-}
+func (x *MoveKeyspace) run(d *Directory) error { return d.moveKeyspace(x) }
 
 // abortPause is how long the planner leaves the groups of a move alone after operators
 // have cancelled it, in milliseconds.

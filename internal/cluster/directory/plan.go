@@ -27,7 +27,7 @@ type Action interface {
 
 var actions = codec.NewVariants(
 	newAction[CreateGroup], newAction[SetMembers], newAction[StartMove], newAction[CancelMove], newAction[RetireGroup], newAction[MergeGroup],
-	newAction[LateLearner], newAction[Balance], newAction[StartSplit], newAction[CancelSplit],
+	newAction[LateLearner], newAction[Balance], newAction[StartSplit], newAction[CancelSplit], newAction[SetShortages],
 )
 
 func newAction[T any, P interface {
@@ -159,7 +159,7 @@ func (a *StartMove) Code(c *codec.Coder) {
 	a.Ranges.Code(c)
 }
 
-func (a *StartMove) apply(d *Directory) error {
+func (a *StartMove) check(d *Directory) error {
 	source, errSource := d.existingGroup(a.Source)
 	target, errTarget := d.existingGroup(a.Target)
 	switch {
@@ -177,9 +177,22 @@ func (a *StartMove) apply(d *Directory) error {
 		return errors.New("a restore is holding off moves; try again when it has finished")
 	case len(a.Ranges) == 0 || len(a.Ranges) > MaxMoveRanges || len(a.Ranges.Without(source.Ranges)) > 0:
 		return fmt.Errorf("a move takes 1 to %d ranges that group %d owns", MaxMoveRanges, a.Source)
-	case len(source.Ranges.Without(a.Ranges)) > MaxRanges || len(target.Ranges.Union(a.Ranges)) > MaxRanges:
+	case !a.keepsRangesBounded(source, target):
 		return fmt.Errorf("a group can own at most %d separate ranges", MaxRanges)
 	}
+	return nil
+}
+
+func (a *StartMove) keepsRangesBounded(source, target *Group) bool {
+	return len(source.Ranges.Without(a.Ranges)) <= MaxRanges && len(target.Ranges.Union(a.Ranges)) <= MaxRanges
+}
+
+func (a *StartMove) apply(d *Directory) error {
+	if err := a.check(d); err != nil {
+		return err
+	}
+	source, target := d.Group(a.Source), d.Group(a.Target)
+	d.dropWaitingMoves(func(x MoveKeyspace) bool { return x.Target == a.Target && a.Ranges.Has(Position(x.Keyspace)) })
 	d.editHead(func(h *Head) { h.Moves++ })
 	d.putMove(Move{Number: d.Head().Moves, Source: a.Source, Target: a.Target, Ranges: a.Ranges, Started: d.now}, source, target)
 	return nil

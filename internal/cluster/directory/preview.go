@@ -3,6 +3,8 @@ package directory
 import (
 	"maps"
 	"slices"
+
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 )
 
 // edit returns a directory over an empty store, with the snapshot's rows as its changes.
@@ -16,6 +18,10 @@ func (s *Snapshot) edit(store Memory, now int64) *Directory {
 	if s.Restore != nil {
 		d.put(stagedRow, s.Restore)
 	}
+	if s.Balance != nil && protocol.Has(s.Protocol(), protocol.SizedCopies) { // it decides whether a move waits
+		d.put(balanceRow, s.Balance)
+	}
+	d.editWaiting(func(w *Waits) { *w = s.Waiting })
 	if s.tasks != nil {
 		d.put(tasksRow, s.tasks)
 	}

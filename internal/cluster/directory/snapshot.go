@@ -20,6 +20,7 @@ type Snapshot struct {
 	Groups  []*Group // by ID; nil for a retired group
 	Upgrade *Upgrade // see Directory.Upgrade
 	Balance *Balance // nil until a group has outgrown the floor
+	Waiting Waits    // for disk space
 	Loads   Loads    // no part of the directory; nil except for the planner in group 0
 
 	LastBackup *BackupRecord  // nil until one is recorded
@@ -92,6 +93,8 @@ func (s Snapshot) With(version uint64, rows []Row) *Snapshot {
 			s.Recoveries = withRecovery(s.Recoveries, r)
 		case balanceRow[0]:
 			s.Balance = decodeRow[Balance](r.Value)
+		case waitingRow[0]:
+			s.Waiting = decodeWaiting(r.Value)
 		case capacityPrefix:
 			s.capacities = setByID(s.capacities, r.Key, decodeRow[Capacity](r.Value))
 		case supportPrefix:

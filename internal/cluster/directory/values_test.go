@@ -68,6 +68,7 @@ func (f *fixture) sampleValues() []codec.Value {
 		&directory.CreateGroup{Nodes: []int{2, 3, 4, 5}}, &directory.SetMembers{Nodes: []int{0, 1, 4, 5}},
 		&directory.StartMove{Target: 1, Ranges: rangesOf(5)}, &directory.CancelMove{Number: 1},
 		&directory.MergeGroup{Group: 2}, &directory.RetireGroup{Group: 2}, &directory.LateLearner{Group: 1, Step: 1},
+		&directory.SetShortages{Shortages: []directory.Shortage{{Node: 1, Bytes: 2}}},
 		&directory.Balance{Round: 1, Moves: []directory.Reason{{Finding: directory.TooManyBytes, Source: 1, Node: 2, Percent: 130}}}},
 		&directory.Capacity{Units: 2, Disk: directory.Disk{Level: directory.Full, Bytes: 1}, Limited: true, Limit: 3}}
 	for _, c := range []directory.Command{

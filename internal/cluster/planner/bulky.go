@@ -12,7 +12,7 @@ func (g *group) bulky(s *scale, more int64) bool {
 }
 
 // filling reports whether a node will soon be unable to take another's data, or to split its only shard.
-func (n *node) filling() bool { return !n.hasRoom(2 * n.bytes()) }
+func (n *node) filling() bool { return !n.willHaveRoom(2 * n.bytes()) }
 
 // spreads reports whether a group should give bytes away even if its nodes are in balance.
 func (x gauge) spreads(g *group, s *scale) bool {

@@ -35,8 +35,8 @@ func (c *cluster) setQuotas(present []*node) (seats, raised int) {
 
 func (n *node) full() bool { return n.capacity.Disk.Level == directory.Full }
 
-// hasRoom reports whether a node's disk would stay below directory.Tight with more bytes.
-func (n *node) hasRoom(bytes int64) bool {
+// willHaveRoom is hasRoom for the time when all changes have finished.
+func (n *node) willHaveRoom(bytes int64) bool {
 	disk := n.capacity.Disk
 	if disk.Level >= directory.Tight || disk.Bytes == 0 || bytes == 0 {
 		return disk.Level < directory.Tight

@@ -32,6 +32,8 @@ type node struct {
 	amounts   amounts // of its seats
 	uncertain bool    // one of its groups has no current report
 
+	account
+
 	slackAbove, slackBelow int64 // added to the tolerance, in percent; see allowForStandIns
 }
 
@@ -84,6 +86,7 @@ type group struct {
 	misfit   int64   // see readReports
 	pieces   []piece // nil until they are needed
 	moving   bool    // this plan moves its pieces, or others to it, or splits its shards
+	volume
 }
 
 func (g *group) seated(n *node) bool { return g.row != nil && slices.Contains(g.row.Seats.Nodes, n.ID) }
@@ -93,7 +96,7 @@ func (g *group) ownsShare() bool { return g.row == nil || g.weight > int64(len(g
 
 // admits reports whether a node may become a member.
 func (g *group) admits(n *node) bool {
-	return g.suits(n) && n.record <= g.limit && n.hasRoom(g.usage.Bytes)
+	return g.suits(n) && n.record <= g.limit && n.hasRoomFor(g)
 }
 
 // suits is admits without regard to the node's disk and record.
@@ -106,6 +109,8 @@ type cluster struct {
 	size      int
 	rebalance bool
 	measured  bool     // reports decide on moves between counted groups
+	sized     bool     // nodes have accounts; see room.go
+	postponed bool     // a copy waits for a report, or for room that another change may free
 	anyLate   bool     // some node has been late as a learner
 	nodes     []*node  // by ID
 	groups    []*group // ascending by ID, then new ones

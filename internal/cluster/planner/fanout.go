@@ -123,7 +123,7 @@ func (c *cluster) fillShare(t *transfer, s *scale, x gauge) bool {
 }
 
 func (c *cluster) fillShareFrom(pieces []piece, t *transfer, s *scale, x gauge) bool {
-	t.relays, t.ranges = true, nil
+	t.relays, t.ranges, t.bytes = true, nil, 0
 	want := x.relayed(t.source)
 	space := directory.Scale(t.source.weight, want, x.group(t.source))
 	amount := func(p piece) int64 { return x.of(p.usage, int64(p.ranges.Size())) }

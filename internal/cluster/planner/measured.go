@@ -48,7 +48,7 @@ func (c *cluster) balanceMeasured(s *directory.Snapshot, now int64) {
 	} else if s.Policy.Settings.Rebalance != 0 {
 		found.state = row.State // a backup holds off moves
 	}
-	if len(c.plan)+len(c.edited) > 0 {
+	if len(c.plan)+len(c.edited) > 0 || c.postponed {
 		found.state = directory.Reason{Finding: directory.Waiting}
 	}
 	drift := max(found.state.Percent-row.State.Percent, row.State.Percent-found.state.Percent)
@@ -168,6 +168,7 @@ func (c *cluster) movePieces(s *scale, watched, lasted bool) (found findings) {
 // startTransfer plans a move, and returns its reason.
 func (c *cluster) startTransfer(t *transfer) directory.Reason {
 	t.shift(t.moved, int64(t.ranges.Size()), t.bytes, 1)
+	t.target.incoming += t.bytes
 	t.source.moving, t.target.moving, t.reason.Source = true, true, t.source.row.ID
 	c.plan = append(c.plan, &directory.StartMove{Source: t.source.row.ID, Target: t.target.row.ID, Ranges: t.ranges})
 	c.running++

@@ -7,15 +7,15 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
-// cancelMoves cancels the moves in which a group has lost its quorum, and those into a group that is
-// being dissolved, which would have to be undone. It counts the others as running.
+// cancelMoves cancels the moves in which a group has lost its quorum, those into a group that is being
+// dissolved, which would have to be undone, and those that are filling disks. It counts the others as running.
 func (c *cluster) cancelMoves() {
 	for _, g := range c.groups {
 		m := &g.row.Orders.Move
 		if m.Number == 0 || m.Source != g.row.ID {
 			continue
 		}
-		if target := c.group(m.Target); g.available && target.available && (!target.row.Merging || m.Stage != directory.Copying) {
+		if target := c.group(m.Target); g.available && target.available && (!target.row.Merging && !c.overflows(target) || m.Stage != directory.Copying) {
 			c.running++
 		} else if m.Stage == directory.Copying && c.fits(1) {
 			c.plan = append(c.plan, &directory.CancelMove{Group: m.Source, Number: m.Number})
@@ -46,7 +46,7 @@ func (c *cluster) startMoves() {
 	}
 	var sources, targets []*group
 	for _, g := range c.groups {
-		if !g.available || g.row == nil || g.row.Busy() || g.paused {
+		if !g.available || g.row == nil || g.row.Busy() || g.paused || g.moving {
 			continue
 		}
 		if c.surplus(g) > 0 && (!c.measured || !g.counted) && (need.shortage || !g.counted || g.weight > c.goal.maxWeight) {
@@ -61,13 +61,35 @@ func (c *cluster) startMoves() {
 	slices.SortFunc(sources, func(a, b *group) int { return cmp.Or(trueFirst(!a.counted, !b.counted), lightestFirst(b, a)) })
 	slices.SortFunc(targets, lightestFirst)
 	for _, source := range sources {
-		if len(targets) == 0 || !c.mayStart(1) {
+		switch {
+		case !c.mayStart(1):
 			return
-		}
-		if c.move(source, targets[0], c.amount(source, targets[0], need)) {
+		case c.sized:
+			c.empty(source, targets, need)
+		case len(targets) > 0 && c.move(source, targets[0], c.amount(source, targets[0], need)):
 			targets = targets[1:]
 		}
 	}
+}
+
+// empty plans the next move out of a group that is to own nothing, to the first of some targets that has room.
+// A group that has its share already gets more only if no lighter one has room, whether or not that is busy now.
+func (c *cluster) empty(source *group, targets []*group, need imbalance) {
+	for _, target := range targets[:min(len(targets), maxHeirs)] {
+		if !target.moving && c.move(source, target, c.amount(source, target, need)) {
+			return
+		}
+	}
+	heirs, ranges := c.heirs(), movable(source, source.weight, directory.MaxMoveRanges)
+	if slices.ContainsFunc(heirs, func(g *group) bool { return c.canReceive(g) && c.takesFrom(source, g, ranges) }) {
+		return
+	}
+	for _, g := range heirs {
+		if !g.row.Busy() && !g.paused && !g.moving && g.hasRoom(0) && c.move(source, g, source.weight) {
+			return
+		}
+	}
+	c.postponed = c.postponed || source.outdated
 }
 
 func lightestFirst(a, b *group) int {
@@ -103,11 +125,25 @@ func (c *cluster) amount(source, target *group, need imbalance) int64 {
 	return 0
 }
 
-// move plans a move of up to amount positions. A range of one position is a keyspace
-// that an operator has placed, and moves only when its group is dissolved.
+// move plans a move of up to amount positions, as far as they fit.
 func (c *cluster) move(source, target *group, amount int64) bool {
-	var ranges directory.Ranges
-	limit := min(directory.MaxMoveRanges, directory.MaxRanges-len(target.row.Ranges))
+	ranges := movable(source, amount, min(directory.MaxMoveRanges, directory.MaxRanges-len(target.row.Ranges)))
+	if ranges = c.fitting(source, target, ranges); len(ranges) == 0 {
+		return false
+	}
+	size := int64(ranges.Size())
+	source.weight, target.weight = source.weight-size, target.weight+size
+	if c.sized {
+		source.moving, target.moving, target.incoming = true, true, target.incoming+source.bytesIn(ranges)
+	}
+	c.plan = append(c.plan, &directory.StartMove{Source: source.row.ID, Target: target.row.ID, Ranges: ranges})
+	c.running++
+	return true
+}
+
+// movable returns a group's highest positions, up to amount, in at most limit ranges. A range of one
+// position is a keyspace that an operator has placed, and moves only when its group is dissolved.
+func movable(source *group, amount int64, limit int) (ranges directory.Ranges) {
 	for _, r := range slices.Backward(source.row.Ranges) {
 		size := int64(r.Hi - r.Lo)
 		if amount <= 0 || len(ranges) == limit {
@@ -120,13 +156,7 @@ func (c *cluster) move(source, target *group, amount int64) bool {
 			r.Lo, size = r.Hi-uint64(take), take
 		}
 		ranges, amount = append(ranges, r), amount-size
-		source.weight, target.weight = source.weight-size, target.weight+size
-	}
-	if ranges == nil {
-		return false
 	}
 	slices.Reverse(ranges)
-	c.plan = append(c.plan, &directory.StartMove{Source: source.row.ID, Target: target.row.ID, Ranges: ranges})
-	c.running++
-	return true
+	return ranges
 }

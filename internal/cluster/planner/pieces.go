@@ -117,7 +117,7 @@ func (c *cluster) allows(t *transfer, p *piece, s *scale) bool {
 	if t.relays { // its shards may all lie within one piece of that size, which it must be able to halve repeatedly
 		keeps = min(keeps/8, ampleSpace)
 	}
-	if size := int64(p.ranges.Size()); size > 2 && t.source.weight-size < keeps || !t.target.hasRoom(p.usage.Bytes) {
+	if size := int64(p.ranges.Size()); size > 2 && t.source.weight-size < keeps || !c.takesPiece(t, p.usage.Bytes) {
 		return false
 	}
 	if touchesPlaced(p.ranges, t.target.row.Ranges) || t.gathers(s, p.usage.Bytes) {

@@ -18,6 +18,9 @@ func Next(s *directory.Snapshot, now int64) directory.Plan {
 		c.limit-- // for the Balance
 		c.readReports(s.Loads)
 	}
+	if c.openAccounts(s); c.sized {
+		c.limit-- // for the SetShortages
+	}
 	c.backOff(s, now)
 	c.cancelMoves()
 	c.cancelSplits()
@@ -26,7 +29,9 @@ func Next(s *directory.Snapshot, now int64) directory.Plan {
 	if c.rebalance {
 		c.mergeGroups()
 	}
+	c.findStuck()
 	c.repairGroups()
+	obsolete := c.startWaitingMoves(s, now)
 	if c.rebalance {
 		c.relieveDisks(s, now)
 		c.createGroups()
@@ -35,6 +40,7 @@ func Next(s *directory.Snapshot, now int64) directory.Plan {
 		c.startMoves()
 		c.reorderSeats(s)
 	}
+	c.recordShortages(s, obsolete)
 	if s.Loads != nil {
 		c.balanceMeasured(s, now)
 	}
@@ -54,6 +60,9 @@ func Next(s *directory.Snapshot, now int64) directory.Plan {
 func Settled(s *directory.Snapshot) bool {
 	changing := func(g *directory.Group) bool { return g != nil && (g.Busy() || g.Resizing()) }
 	if slices.ContainsFunc(s.Groups, changing) || s.Balance != nil && s.Balance.State.Finding == directory.Waiting {
+		return false
+	}
+	if len(s.Waiting.Moves) > 0 && len(s.Waiting.Shortages) == 0 {
 		return false
 	}
 	return s.Balance != nil && s.Loads == nil || len(Next(s, never)) == 0

@@ -49,6 +49,9 @@ func (p *pool) enqueue(n *node) {
 
 func (p *pool) assign(n *node, g *group) {
 	n.joined++
+	if n.sized && !slices.Contains(n.holds, g) {
+		n.holds = append(n.holds, g)
+	}
 	if g.counted {
 		n.seats = append(n.seats, g)
 		p.enqueue(n)

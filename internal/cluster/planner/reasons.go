@@ -12,6 +12,8 @@ func Verdict(s *directory.Snapshot, now int64) string {
 	tolerance := s.Policy.Settings.Tolerance
 	full := slices.IndexFunc(s.LiveGroups(), func(g *directory.Group) bool { return !g.Resizing() && lacksRoom(s, g) })
 	switch settled := Settled(s); {
+	case len(s.Waiting.Shortages) > 0:
+		return "copies wait for disk space; see `tagma status`"
 	case s.Policy.Settings.Rebalance == 0:
 		return "nothing moves, because the setting rebalance is off"
 	case now < s.Head.HoldUntil:

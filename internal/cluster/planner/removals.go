@@ -22,6 +22,7 @@ func (r *Removals) projected() *cluster {
 	if r.c == nil {
 		r.c = project(r.s, false)
 		r.c.readReports(r.s.Loads)
+		r.c.openAccounts(r.s)
 		r.c.backOff(r.s, r.now)
 		r.c.survey(&r.s.Policy.Settings)
 	}
@@ -84,7 +85,7 @@ func (r *Removals) Obstacle(x *directory.Conviction) (least Obstacle) {
 		for _, n := range c.nodes {
 			switch {
 			case !g.suits(n) || slices.Contains(g.members, n):
-			case !n.hasRoom(g.usage.Bytes):
+			case !n.hasRoomFor(g):
 				least = max(least, NoRoom)
 			case n.record == alternating:
 				return Alternating

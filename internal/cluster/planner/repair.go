@@ -15,7 +15,7 @@ func (c *cluster) repairGroups() {
 		case !g.available:
 		case slices.ContainsFunc(g.members, func(n *node) bool { return g.mustLose(n) && (!n.up() || !g.seated(n)) }):
 			urgent = append(urgent, g)
-		case canMerge && !g.counted && !g.first: // merging frees all its members
+		case canMerge && !g.counted && !g.first && !g.stuck: // merging frees all its members
 		case len(g.members) != c.size || slices.ContainsFunc(g.members, g.mustLose):
 			planned = append(planned, g)
 		}
@@ -26,6 +26,9 @@ func (c *cluster) repairGroups() {
 		}
 		if members := c.repaired(g); len(members) != len(g.members) || len(without(members, g.members...)) > 0 {
 			c.setMembers(g, members)
+		}
+		if !g.stuck || g.first { // otherwise room for its keyspaces would do
+			c.awaitSeats(g)
 		}
 	}
 }

@@ -116,6 +116,7 @@ const (
 	SharedSignatures                                   // one signature covers the requests that a client sends together
 	CountedDeletes                                     // a long range is counted in steps before it is deleted
 	ShedTombstones                                     // a shard that is idle after a delete skips a revision, so that it can compact its tombstones
+	SizedCopies                                        // a copy starts only if it fits the disks, and the directory records what waits for room
 )
 
 // Since returns the first version that has the feature.

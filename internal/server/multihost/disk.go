@@ -1,6 +1,7 @@
 package multihost
 
 import (
+	"cmp"
 	"maps"
 	"math/bits"
 	"slices"
@@ -14,7 +15,7 @@ import (
 )
 
 const (
-	// logBytes is what a node counts as used beside its data, because its log grows that much.
+	// logBytes is the default of Options.LogBytes.
 	logBytes = 64 << 20
 	// levelMargin is how many percent a disk must fall below a level to leave it.
 	levelMargin = 5
@@ -37,19 +38,29 @@ type declaration struct {
 	until pbft.Ticks
 }
 
-// describeDisk returns the account of a disk that holds so much data and has room for so much
-// more. It compares the two, and not used with free space: a large disk that is mostly
-// filled with other files may have ample room. Small changes leave the recorded account.
-func describeDisk(stored, room int64, recorded directory.Disk, measured bool) directory.Disk {
-	x, percent := directory.Disk{Bytes: recorded.Bytes}, directory.Scale(stored+logBytes, 100, stored+logBytes+room)
+// diskUse is what a disk holds, and how much more it has room for.
+type diskUse struct{ stored, log, room int64 }
+
+// percent compares the two, and not used with free space: a large disk that is mostly filled with
+// other files may have ample room.
+func (u diskUse) percent() int64 { return directory.Scale(u.stored+u.log, 100, u.stored+u.log+u.room) }
+
+// describeDisk returns the account of a disk. Small changes leave the recorded account, except while
+// copies wait for room: the operator may then have added just what was missing.
+func describeDisk(u diskUse, recorded directory.Disk, measured, awaited bool) directory.Disk {
+	x, percent := directory.Disk{Bytes: recorded.Bytes}, u.percent()
 	for level := directory.Fair; level <= directory.Full; level++ {
 		if percent >= level.Percent() || level <= recorded.Level && percent >= level.Percent()-levelMargin {
 			x.Level = level
 		}
 	}
-	size := min(max(stored+room, 1), directory.MaxFigure*directory.MaxSeats)
-	if measured && max(size-x.Bytes, x.Bytes-size) > x.Bytes/4 {
-		coarse := max(0, bits.Len64(uint64(size))-4) // so that repeated accounts are equal
+	size, digits := min(max(u.stored+u.room, 1), directory.MaxFigure*directory.MaxSeats), 4
+	grown := awaited && size-x.Bytes > x.Bytes/64
+	if grown {
+		digits = 8
+	}
+	if measured && (grown || max(size-x.Bytes, x.Bytes-size) > x.Bytes/4) {
+		coarse := max(0, bits.Len64(uint64(size))-digits) // so that repeated accounts are equal
 		x.Bytes = size >> coarse << coarse
 	}
 	return x
@@ -59,24 +70,46 @@ func describeDisk(stored, room int64, recorded directory.Disk, measured bool) di
 // One group without a spare node needs it only for splits, which the planner orders with or after
 // its first directory.Balance.
 func (d *disks) declareDisk(stored int64) {
-	if d.o.Room == nil || !protocol.Has(d.dir.Protocol(), protocol.Balancing) || len(d.dir.Nodes) <= d.dir.Head.GroupSize && d.dir.Balance == nil {
+	if d.o.Room == nil {
 		return
 	}
-	self := d.dir.NodeOf(d.key)
 	room, known := d.o.Room()
+	use := diskUse{stored, cmp.Or(d.o.LogBytes, logBytes), room}
+	d.tight = known && use.percent() >= directory.Full.Percent()
+	if !protocol.Has(d.dir.Protocol(), protocol.Balancing) || len(d.dir.Nodes) <= d.dir.Head.GroupSize && d.dir.Balance == nil {
+		return
+	}
+	self, awaited := d.dir.NodeOf(d.key), len(d.dir.Waiting.Shortages) > 0
 	if self == nil || self.Key != d.key || !known {
 		return
 	}
 	row := d.dir.Capacity(self.ID)
-	disk := describeDisk(stored, room, row.Disk, d.dir.Balance != nil)
+	disk := describeDisk(use, row.Disk, d.dir.Balance != nil, awaited)
 	if _, changes := row.After(disk, self, &d.dir.Policy.Settings, d.clock.wall); !changes {
 		d.declare = backoff{}
 	} else if d.declare.due(&d.clock, 2*second) {
 		d.out.multicast(d.dir.Epoch.Members, 0, &control.Disk{Disk: disk})
 	}
-	if row.Limited || row.Disk.Level != directory.Roomy || disk != row.Disk {
+	if row.Limited || row.Disk.Level != directory.Roomy || disk != row.Disk || awaited {
 		d.clock.reached(d.clock.now + sampleLength) // space returns and pauses end without any event
 	}
+}
+
+// takesCopies reports whether this node's disk has room for the state of a group that it is to join.
+func (e *env) takesCopies() bool { return !e.full && !e.tight }
+
+// fillsUp reports whether f+1 members of a group are close to refusing writes. The others would be enough to carry on a move.
+func (e *env) fillsUp(id uint64) bool {
+	g, full := e.dir.Group(id), 0
+	if g == nil {
+		return false
+	}
+	for _, member := range g.Seats.Nodes {
+		if e.dir.Capacity(member).Disk.Level == directory.Full {
+			full++
+		}
+	}
+	return full >= g.Seats.Size().Weak()
 }
 
 // onDisk notes what a node has declared about itself. keeper says that this node is in group 0.

@@ -34,8 +34,8 @@ func (n *Node) Receive(from auth.PublicKey, f *wire.Frame) (worth bool) {
 		}
 		return r.Host.Receive(r.source(from), f)
 	}
-	if j := n.joiner(f.Group); j != nil && j.learner != nil && j.learner.Receive(slices.Index(j.learning.Config.Members, from), f) {
-		return true
+	if j := n.joiner(f.Group); j != nil && j.learner != nil && kind == pbft.KindStateBlob {
+		return !n.takesCopies() || j.learner.Receive(slices.Index(j.learning.Config.Members, from), f) // each part makes it ask for the next
 	}
 	if kind == pbft.KindRead || kind == pbft.KindWatch || kind == pbft.KindProbe {
 		thread := pbft.ThreadOf(f)

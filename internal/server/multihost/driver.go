@@ -62,6 +62,8 @@ type Options struct {
 	// Room returns how many more bytes the disk takes before the node rejects writes, if that
 	// is known. It may be nil.
 	Room func() (bytes int64, known bool)
+	// LogBytes is what the node counts as used beside its data, because its log grows that much; 0 means 64 MiB.
+	LogBytes int64
 	// Corrections are those that were last saved. The Node takes them over.
 	Corrections Corrections
 	// SaveCorrections keeps them for the next start, at which each replica checks them with its peers.

@@ -18,6 +18,7 @@ type env struct {
 
 	clock   clock
 	full    bool // the disk has no space for writes
+	tight   bool // it is at directory.Full, so it has no space for copies
 	stopped bool
 	load    load
 	inflow  flow.Inflow // from other nodes

@@ -26,6 +26,7 @@ type joiner struct {
 	resources Resources
 	stable    *pbft.Stable // the newest of that epoch
 	record    []byte       // of that checkpoint
+	copied    int64        // the most that the learner has had
 	speaker   speaker
 }
 
@@ -93,7 +94,8 @@ func (n *Node) learn(j *joiner, step uint64) {
 		n.err = cmp.Or(n.err, n.openLearner(j))
 		return
 	}
-	if j.stable == nil || n.full {
+	j.copied = max(j.copied, int64(min(j.learner.Copy().Bytes, directory.MaxFigure)))
+	if j.stable == nil || !n.takesCopies() {
 		return
 	}
 	if held := j.learner.Held(); held.Seq == 0 || j.stable.Time-held.Time > group.ReadyFor {

@@ -178,10 +178,16 @@ func (n *Node) sizes() *control.Sizes {
 	return m
 }
 
-// storedBytes returns the size of all replicas' data, as last counted.
+// storedBytes returns the size of all replicas' data, as last counted, with what has arrived of the copies under way.
 func (n *Node) storedBytes() (stored int64) {
 	for r := range n.Replicas {
 		stored += r.census.bytes
+		if s := r.Host.Plane().State(); s != nil && s.Status.Phase == directory.Receiving {
+			stored += int64(min(s.Progress().Bytes, directory.MaxFigure))
+		}
+	}
+	for _, j := range n.joiners {
+		stored += j.copied
 	}
 	return stored
 }

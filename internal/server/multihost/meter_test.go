@@ -51,7 +51,7 @@ func TestDescribeDisk(t *testing.T) {
 		{87 * gib, 13 * gib, directory.Disk{Level: directory.Full}, directory.Disk{Level: directory.Full, Bytes: 96 * gib}},
 		{70 * gib, 30 * gib, directory.Disk{Level: directory.Full}, directory.Disk{Level: directory.Fair, Bytes: 96 * gib}},
 	} {
-		if got := describeDisk(x.stored, x.room, x.recorded, true); got != x.want {
+		if got := describeDisk(diskUse{x.stored, logBytes, x.room}, x.recorded, true, false); got != x.want {
 			t.Errorf("%+v: got %+v", x, got)
 		}
 	}

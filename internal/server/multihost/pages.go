@@ -86,7 +86,10 @@ func (c *pageCache) take(page []byte, now pbft.Ticks) bool {
 func (p *pageScheduler) knownPages(s *group.State) (all []control.Statement) {
 	m := s.Orders.Move
 	source := p.dir.Group(m.Source)
-	if s.Status.Phase != directory.Receiving || source == nil || p.full && p.claims.status(source).Phase != directory.Sealed {
+	if s.Status.Phase != directory.Receiving || source == nil {
+		return nil
+	}
+	if (p.full || p.fillsUp(s.Group)) && p.claims.status(source).Phase != directory.Sealed {
 		return nil
 	}
 	for page, done := s.Progress().Pages+1, s.Progress().Pages; page <= done+control.Window; page++ {

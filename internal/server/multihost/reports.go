@@ -10,6 +10,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/group"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -31,7 +32,7 @@ type courier struct {
 
 // trafficStatement returns this member's load if its group needs a new report.
 func (n *Node) trafficStatement(r *Replica, s *group.State, e *group.Env) []control.Statement {
-	balances := s.Policy.Settings.Rebalance != 0
+	balances := s.Policy.Settings.Rebalance != 0 || n.sizesCopies(r, s)
 	if !r.meter.on || !balances && len(s.Policy.Quotas) == 0 || !r.meter.ready(s.Policy.Floor().Load) {
 		return nil
 	}
@@ -44,6 +45,11 @@ func (n *Node) trafficStatement(r *Replica, s *group.State, e *group.Env) []cont
 		return nil
 	}
 	return []control.Statement{control.NewStatement(control.TopicTraffic, 0, s.Report.Number+1, codec.Encode(r.meter.traffic()))}
+}
+
+// sizesCopies reports whether the planner needs the group's size even without rebalancing, to tell whether copies fit.
+func (n *Node) sizesCopies(r *Replica, s *group.State) bool {
+	return protocol.Has(n.dir.Protocol(), protocol.SizedCopies) && (n.dir.Balance != nil || r.census.bytes >= s.Policy.Floor().Bytes)
 }
 
 // wantsReport reports whether the group's last report is missing or outdated. Until one

@@ -151,6 +151,12 @@ func TestOnlyTheFaultIsBlamed(t *testing.T) {
 			}
 			f.Vitals[1].DiskBytes, f.Vitals[1].DiskFull = 1<<30, true
 		},
+		"disk space: copies wait .* node 1 lacks 2.0 MiB => tagma node add .*\n": func(f *Facts, _ []health.Replica) {
+			f.Status.Shortages = health.Shortages{{Node: 1, MissingBytes: 2 << 20}}
+		},
+		"disk space: node 2 .* rejects writes => tagma node drain 4 --undo .*\n": func(f *Facts, _ []health.Replica) {
+			f.Status.Undo, f.Vitals[2].DiskFull = []string{"node drain 4 --undo"}, true
+		},
 		"clock skew: the clock of this host is 2s behind.*\n": func(f *Facts, _ []health.Replica) {
 			for _, v := range f.Vitals {
 				v.ClockMillis += 2000

@@ -96,6 +96,12 @@ func (e *examination) diskSpace() string {
 	if e.Vitals.CustomMachine() {
 		fix = e.command("keyspace ls") + "  # delete data through the service; or enlarge the volume"
 	}
+	if len(e.Status.Undo) > 0 { // deleting data is a poor remedy for an operator's own change
+		fix = e.command("%s", e.Status.Undo[0]) + "  # takes back the change that needs the space; or enlarge the volume, or add nodes" //quoted: Undo is
+	}
+	if len(e.Status.Shortages) > 0 {
+		e.found(Problem, e.fixShortage(), "copies wait for disk space: %s", e.Status.Shortages)
+	}
 	var percents []float64
 	for id, v := range e.eachVitals {
 		if v.DiskBytes <= 0 {
@@ -115,6 +121,13 @@ func (e *examination) diskSpace() string {
 		return notChecked
 	}
 	return fmt.Sprintf("the fullest disk has %.0f%% free", slices.Min(percents))
+}
+
+func (e *examination) fixShortage() string {
+	if len(e.Status.Undo) == 0 {
+		return e.command("node add --address HOST:PORT") + "  # and start it; or enlarge those volumes"
+	}
+	return e.command("%s", e.Status.Undo[0]) + "  # to give up the change; to finish it, enlarge those volumes or add nodes" //quoted: Undo is
 }
 
 func (e *examination) syncTime() string {

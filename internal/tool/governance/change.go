@@ -190,6 +190,7 @@ func (c *Change) prepare(ctx context.Context, command directory.Command) error {
 	if c.Report.FaultTolerance, err = impactOf(ctx, c.Before, command); err != nil {
 		return err
 	}
+	c.forecastRoom(ctx, after, command)
 	if err := admin.Interrupted(ctx); err != nil {
 		return err
 	}
@@ -312,6 +313,9 @@ func (c *Change) showProgress(ctx context.Context) func(*directory.Snapshot, str
 			return
 		}
 		lines := []string{fmt.Sprintf("[%v] %s", time.Since(began).Round(time.Second), remaining)}
+		if shortages := health.ShortagesOf(s); shortages != nil {
+			lines = append(lines, fmt.Sprintf("copies wait for disk space: %s; see `tagma status`", shortages))
+		}
 		for _, m := range health.Moves(ctx, c.conn, s, time.Second) {
 			lines = append(lines, m.String())
 		}

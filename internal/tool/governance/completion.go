@@ -127,6 +127,9 @@ func aborted(x *directory.AbortMove) completion {
 
 func moved(x *directory.MoveKeyspace) completion {
 	return func(s *directory.Snapshot) (string, error) {
+		if s.Waiting.MoveWaits(x.Keyspace) {
+			return "the move has yet to start", nil
+		}
 		owner := s.Owner(x.Keyspace)
 		if m := owner.Orders.Move; m.Target == x.Target && m.Ranges.Has(directory.Position(x.Keyspace)) {
 			return "the keyspace is moving", nil

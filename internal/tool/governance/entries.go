@@ -19,6 +19,7 @@ type entry struct {
 	// impact describes what the command does to fault tolerance.
 	impact func(context.Context, *health.Impact, health.Preview)
 	lossy  []uint64 // the groups in which it may lose acknowledged writes
+	copies bool     // it may need more disk space on some nodes
 	founds bool     // it founds a new cluster, so no directory runs it
 
 	// accepted runs once the cluster has accepted the command, and returns the command to
@@ -49,7 +50,7 @@ func entryOf(command directory.Command) entry {
 	case *directory.SetCapacity:
 		return entry{impact: forecast, remaining: settled}
 	case *directory.Resize:
-		return entry{check: quorumWith(nil), impact: forecast, remaining: resized(x)}
+		return entry{check: quorumWith(nil), impact: forecast, copies: true, remaining: resized(x)}
 	case *directory.MoveKeyspace:
 		return moveKeyspace(x)
 	case *directory.AbortMove:
@@ -154,7 +155,7 @@ func setNodeState(x *directory.SetNodeState) entry {
 	if x.State == directory.Active {
 		return entry{impact: forecast, remaining: settled}
 	}
-	return entry{check: quorumWith(x.Nodes), impact: forecast,
+	return entry{check: quorumWith(x.Nodes), impact: forecast, copies: true,
 		remaining: groupsThat("still use the nodes", func(s *directory.Snapshot, g *directory.Group) bool { return usesInactive(s, g, x.Nodes) })}
 }
 
@@ -163,6 +164,7 @@ func moveKeyspace(x *directory.MoveKeyspace) entry {
 		impact: func(_ context.Context, i *health.Impact, p health.Preview) {
 			i.HandOver(p, p.Before.Owner(x.Keyspace).ID, x.Target)
 		},
+		copies:    true,
 		remaining: moved(x),
 	}
 }

@@ -85,8 +85,8 @@ func (all Sizes) Of(groups ...uint64) Size {
 // a removal is judged as the planner judges it.
 func (all Sizes) asReports(s *directory.Snapshot) *directory.Snapshot {
 	loads := directory.Loads{}
-	for id, usage := range all {
-		loads[id] = &directory.LoadReport{Total: usage}
+	for _, g := range s.LiveGroups() {
+		loads[g.ID] = &directory.LoadReport{Total: all[g.ID], Basis: directory.Basis{Served: g.Ranges.Digest()}}
 	}
 	return s.WithLoads(loads)
 }

@@ -41,6 +41,7 @@ func SurveyOf(ctx context.Context, conn *admin.Conn, s *directory.Snapshot, grou
 	sizes := <-measured
 	removals := removalsNow(sizes.asReports(s))
 	r.markLiars(liarsOf(s, removals, <-accusations))
+	r.Shortages, r.Undo = ShortagesOf(s), undoOf(s, r.Liars)
 	r.Healthy = !slices.ContainsFunc(r.Groups, func(g Group) bool { return !g.Healthy }) && !slices.ContainsFunc(r.Liars, Liar.Certain)
 	r.Nodes = sizes.addTo(listNodes(s, removals))
 	r.Clients = askAdmissions(ctx, conn, s, r.Groups, min(timeout, client.DefaultTimeout))

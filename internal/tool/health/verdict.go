@@ -56,6 +56,9 @@ type Report struct {
 	Copies    []Copy `json:"copies,omitempty"` // the replicas that are copying their group's state
 	Planner   string `json:"planner"`          // what the planner is doing, or why it does nothing
 
+	Shortages Shortages `json:"shortages,omitempty"` // the disks for which copies wait
+	Undo      []string  `json:"undo,omitempty"`      // the commands, without the word tagma, that take back unfinished drains, resizes and moves
+
 	Down    []int    `json:"down_nodes"` // the IDs of the nodes that are down; a survey of one group among several leaves this and the next three empty
 	Zones   []Domain `json:"zones"`      // the zones, with what the cluster survives
 	Hosts   []Domain `json:"hosts"`      // the hosts in the addresses of the nodes, likewise

@@ -43,13 +43,14 @@ var campaigns = map[string]struct{ steps, others []string }{
 		"unscripted *control.Progress", "unscripted *control.DirectoryPage", "timely votes beside an unscripted liar"}},
 	"convictions":       {convictionSteps, convictionCoverage()},
 	"removals":          {nil, removalCoverage},
+	"room":              {nil, roomCoverage},
 	"hosts":             {nil, hostCoverage},
 	"lone-certificates": {nil, []string{"tentative results dropped"}},
 	"moves": {moveSteps, []string{"hostile page fetches", "older directories", "liar at source sealed", "liar at target open", "liar at directory moved", "partitions", "silent endings",
 		"false *control.Witness", "false *control.Progress", "false *control.Page", "false *control.Hello", "false *control.DirectoryPage", "false *control.Route"}},
 }
 
-var withoutHostileClient = []string{"convictions", "removals", "machines", "events", "stale-reads", "hosts"}
+var withoutHostileClient = []string{"convictions", "removals", "machines", "events", "stale-reads", "hosts", "room"}
 
 func transactionCoverage() []string {
 	all := []string{"commits of Then", "commits of Else", "aborts", "commits of 2 parts", "commits of 3 parts", "commits of 4 parts",

@@ -56,6 +56,7 @@
 //
 // # What is left out
 //
+// The scenario room has no faults but one lost node or one that lies about its disk, and models only the bytes of keyspaces.
 // The scenario hosts has no hostile client, zones or full disks that the planner sees.
 // The scenario zones has no hostile client, splits, restores or evictions. hostile-tenant has no faults, and does not
 // count rows that are only read. ranges has no access rules, no splits, no page that ends at its limit, and no reads

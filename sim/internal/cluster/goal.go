@@ -26,6 +26,9 @@ func unfinished(s *directory.Snapshot) string {
 			return fmt.Sprintf("group %d could have other members than %v", g.ID, g.Seats.Nodes)
 		}
 	}
+	if len(s.Waiting.Moves) > 0 {
+		return "a keyspace waits for its move"
+	}
 	if s.Balance != nil && s.Balance.State.Finding == directory.Waiting {
 		return "the planner waits"
 	}

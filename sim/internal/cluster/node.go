@@ -58,6 +58,7 @@ type node struct {
 	full        bool    // its disk
 	disk        int64   // bytes of keyspaces that it can hold; 0: any
 	usedPercent int64   // of its disk, whatever it stores; 0: see disk
+	diskClaim   string  // a lie about its room; empty: none
 	peers       []*node // that it has sent to
 	build
 	process
@@ -139,7 +140,7 @@ func (n *node) start() {
 	n.process = process{started: w.now - w.now%tick, dialled: map[auth.PublicKey]bool{}, fences: map[uint64]directory.Signature{}}
 	core, err := multihost.Open(
 		multihost.Options{Driver: n, Log: &n.log, Signer: n.signer(), Verifier: idealsig.Verifier{}, Protocol: w.version, Founding: w.founding, Directory: dir, Plan: w.plan,
-			Require: n.require, Vitals: n.vitals, Room: n.room, Fenced: n.export, Recoverer: n.newRecoverer(),
+			Require: n.require, Vitals: n.vitals, Room: n.room, LogBytes: w.logBytes(), Fenced: n.export, Recoverer: n.newRecoverer(),
 			Corrections: n.corrections, SaveCorrections: n.correctionSaver()},
 		multihost.Recovery{Member: slices.Contains(known.Config.Members, n.key), Stored: slices.Sorted(maps.Keys(n.stores)),
 			Recovery: host.Recovery{Records: n.log.replay, Clean: n.log.clean, Boot: n.boots, Next: n.log.end() + 1, Epochs: known.Chain}})

@@ -90,17 +90,23 @@ func (n *node) room() (bytes int64, known bool) {
 	if n.disk == 0 {
 		return 0, n.liar != nil && n.liar.behaviour == alwaysFull
 	}
-	bytes = n.disk
-	for _, r := range n.open {
-		for _, k := range n.w.truth.spaces {
-			bytes -= n.w.truth.ledger(r.id).bytesOf(k)
-		}
-	}
+	bytes = n.disk - n.stored()
 	if full := bytes <= 0; full != n.full {
 		n.setFull(full)
 	}
+	if n.w.exactDisks {
+		return n.exactRoom(bytes), true
+	}
 	// The node counts its log as used. Scaling the room keeps the levels meaningful for kilobytes.
 	return directory.Scale(max(bytes, 0), 64<<20, max(n.disk-bytes, 1)), true
+}
+
+// logBytes is multihost.Options.LogBytes.
+func (w *world) logBytes() int64 {
+	if w.exactDisks {
+		return 1
+	}
+	return 0
 }
 
 // dropReports keeps all reports from group 0.

@@ -37,6 +37,7 @@ var scenarios = map[string]func(*world){
 	"outdated-zone": outdatedZone,
 
 	"hosts": sharedHosts,
+	"room":  changesOnSmallDisks,
 
 	"splits":        withVariation(withHostileClient(splits)),
 	"busy-split":    busySplit,

@@ -75,6 +75,8 @@ type world struct {
 	// removesLiars lets the planner act on convictions. The other scenarios need their liars to keep their seats.
 	removesLiars bool
 
+	exactDisks bool // nodes declare the true sizes of their disks, and no correct one may fill
+
 	oldTools bool // the operators wait for the directory to show that groups have a policy
 
 	// intent, if it returns a plan, takes the place of the planner.
