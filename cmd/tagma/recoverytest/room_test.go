@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -33,11 +34,10 @@ type boundedDisk struct {
 
 func (d *boundedDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	free := d.size.Load()
-	err := filepath.WalkDir(d.dir, func(_ string, entry fs.DirEntry, err error) error {
-		if err == nil { // the node may have deleted it meanwhile
-			if info, err := entry.Info(); err == nil {
-				free -= info.Size()
-			}
+	err := filepath.WalkDir(d.dir, func(path string, _ fs.DirEntry, _ error) error {
+		var s syscall.Stat_t
+		if syscall.Stat(path, &s) == nil { // the node may have deleted it meanwhile
+			free -= s.Blocks * 512
 		}
 		return nil
 	})
@@ -87,6 +87,7 @@ func TestRemovalWaitsForRoom(t *testing.T) {
 	await("the sizes of the disks", func(s *directory.Snapshot) bool {
 		return !slices.ContainsFunc(s.Nodes, func(n *directory.Node) bool { return s.Capacity(n.ID).Disk.Bytes == 0 })
 	})
+	t.Logf("the disk of node 0: %+v", current().Capacity(0).Disk)
 	c.exits(0, "The data does not fit: node 0 lacks", "node remove 4 5 6 7")
 	await("a shortage", func(s *directory.Snapshot) bool { return len(s.Waiting.Shortages) > 0 })
 	const undo = "node drain 4 5 6 7 --undo"

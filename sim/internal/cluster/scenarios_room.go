@@ -170,7 +170,8 @@ func (t *cramped) awaitRest() {
 	t.write()
 }
 
-// dismissLiar removes the liar while it goes on lying. If the groups need it, it stops lying instead.
+// dismissLiar removes the liar while it goes on lying. If the groups need it, it stops lying instead, unless
+// it claims ample room: that holds up nothing, and the copies that it has attracted may fill its own disk.
 func (t *cramped) dismissLiar() {
 	s := t.truth.dir
 	switch {
@@ -178,7 +179,7 @@ func (t *cramped) dismissLiar() {
 	case s.Nodes[t.liar.id].State != directory.Active || s.Head.Census.Active > s.Head.GroupSize:
 		t.Coverage["disk liars removed"]++
 		t.command(&directory.SetNodeState{Nodes: []int{t.liar.id}, State: directory.Leaving})
-	default:
+	case t.liar.diskClaim != claimsAmpleRoom:
 		t.liar.disk = max(t.liar.disk, 2*t.liar.stored())
 		t.liar.diskClaim, t.liar = "", nil
 	}
