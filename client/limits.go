@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"errors"
 
@@ -44,4 +45,9 @@ func (c *Client) checkLimits(ctx context.Context, op []byte) error {
 		return refusedBy(code)
 	}
 	return nil
+}
+
+// isInShard reports whether an encoded operation is a kv.InShard, by its code.
+func isInShard(op []byte) bool {
+	return bytes.HasPrefix(op, kv.InShard{Op: kv.GetShard{}}.Encode()[:1])
 }

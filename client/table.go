@@ -114,8 +114,14 @@ func (t *Table) route(key []byte) *Client {
 	return &c
 }
 
-// Limits is [Client.Limits].
-func (t *Table) Limits(ctx context.Context) (kv.Limits, error) { return t.home.Limits(ctx) }
+// Limits is [Client.Limits] for one shard of the table; see [kv.Limits.ForShard].
+func (t *Table) Limits(ctx context.Context) (kv.Limits, error) {
+	limits, err := t.home.Limits(ctx)
+	if t.route(nil).current().part.wraps() {
+		limits = limits.ForShard()
+	}
+	return limits, err
+}
 
 // Get is [Client.Get] on the key's shard.
 func (t *Table) Get(ctx context.Context, key []byte) (pair kv.KV, ok bool, err error) {

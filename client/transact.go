@@ -199,21 +199,25 @@ func gaveUp(err error, attempts int) error {
 		"time ran out after %d attempts that met a conflict or a split: %s", attempts, cause)
 }
 
+// firstKeyOf returns nil for a transaction without keys.
+func firstKeyOf(op kv.Txn) []byte {
+	if keys := appendIntervals(nil, op); len(keys) > 0 {
+		return keys[0].Key
+	}
+	return nil
+}
+
 // check applies the rules that do not depend on where the keys are, so that a table accepts
 // the same transactions before and after a split.
 func (x transaction) check(ctx context.Context) error {
-	var first []byte
-	if keys := appendIntervals(nil, x.parts[0].op); len(keys) > 0 {
-		first = keys[0].Key
-	}
-	c := x.parts[0].holder(first)
+	c := x.parts[0].holder(firstKeyOf(x.parts[0].op))
 	if limits, err := c.txns.limitsOf(ctx, c); err != nil {
 		return err
 	} else if !protocol.Has(limits.Protocol, protocol.Transactions) {
 		return needsUpgrade(x.spans)
 	}
 	for _, p := range x.parts {
-		err := c.txns.check(ctx, c, kv.Prepare{Part: p.op}.Encode())
+		err := c.txns.check(ctx, c, p.holder(firstKeyOf(p.op)).part.wrap(kv.Prepare{Part: p.op}).Encode())
 		if errors.Is(err, kv.CodeNotFlat) {
 			return crossesRoutes(x.spans, kv.CodeNotFlat, "a transaction across routes or keyspaces may name only single keys, without leases, revisions or nested transactions", "name each key, or stay within one route")
 		} else if err != nil {
@@ -289,6 +293,9 @@ func (s *txnState) check(ctx context.Context, c *Client, op []byte) error {
 			return err
 		}
 		_, err = limits.DecodeOp(op)
+	}
+	if err != nil && isInShard(op) {
+		limits = limits.ForShard()
 	}
 	switch code, _ := errors.AsType[kv.Code](err); code {
 	case kv.CodeOK:

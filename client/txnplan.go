@@ -176,7 +176,7 @@ func (p *plan) try(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
 // tryInOne sends an ordinary transaction, because one keyspace holds all keys.
 func (p *plan) tryInOne(ctx context.Context) ([]kv.TxnReply, error) {
 	s := p.shares[0]
-	if err := s.c.txns.check(ctx, s.c, s.op.Encode()); err != nil {
+	if err := s.c.txns.check(ctx, s.c, s.c.part.wrap(s.op).Encode()); err != nil {
 		return nil, err
 	}
 	send := p.send

@@ -49,7 +49,7 @@ func (p *plan) tryUnlocked(ctx context.Context, end time.Time) ([]kv.TxnReply, e
 	defer stop()
 	var parts []kv.Txn
 	for _, s := range p.shares {
-		if err := s.c.txns.check(ctx, s.c, kv.ReadPart{Part: s.op}.Encode()); err != nil {
+		if err := s.c.txns.check(ctx, s.c, s.c.part.wrap(kv.ReadPart{Part: s.op}).Encode()); err != nil {
 			return nil, err
 		}
 		parts = append(parts, s.op)

@@ -103,7 +103,7 @@ func (a api) batches() {
 
 	long := strings.Repeat("k", kv.MaxKey+2)
 	got := a.statuses([]int{0, 0, 0, 0, 400, 400, 400, 400, 0}, "", `{"key":"item0","delete":true}`, `{"key":"absent","delete":true}`, `{"key":"item1"}`, `{"key":"item1"}`,
-		`{"key":"`+long+`"}`, `{"key":"k`+long+`","value":""}`, `null`, `{"key":"huge","value":"`+strings.Repeat("v", kv.MaxOp)+`"}`, `{"key64":"/w==","value64":"/g=="}`)
+		`{"key":"`+long+`"}`, `{"key":"k`+long+`","value":""}`, `null`, `{"key":"huge","value":"`+strings.Repeat("v", kv.OpCeiling)+`"}`, `{"key64":"/w==","value64":"/g=="}`)
 	if got[0].Deleted != 1 || got[0].Revision <= written[0].Revision || got[1].Deleted != 0 || got[2].Value != "of 1" || got[3] != got[2] {
 		a.Errorf("a mixed batch gets %+v", got[:4])
 	}

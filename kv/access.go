@@ -71,6 +71,9 @@ const (
 	Login     // with Signature of LoginStatement by the user's key; it can be replayed, unlike a SingleUseLogin
 	Logout
 
+	LoginList // tell the users who have a login; it needs protocol 8
+	LogoutAll // end the user's logins at all clients; it needs protocol 8
+
 	verbs
 )
 
@@ -78,7 +81,7 @@ const (
 type AccessReply struct {
 	Enabled     bool         // of AccessStatus and AccessCheck
 	Rules       int64        // likewise: grows with each change of the rules
-	Names       []string     // of UserGet, UserList and RoleList, ascending
+	Names       []string     // of UserGet, UserList, RoleList and LoginList, ascending
 	Permissions []Permission // of RoleGet, in ascending order of their intervals
 	Salt        [16]byte     // of LoginSalt; see also LoginPolicy
 }
@@ -140,12 +143,15 @@ func (s *store) judge(op Op) (Op, Code) {
 }
 
 // open reports whether a verb needs no user.
-func (v Verb) open() bool { return v == AccessStatus || v >= LoginSalt }
+func (v Verb) open() bool { return v == AccessStatus || v.signsIn() }
+
+// signsIn reports whether a verb belongs to a client's own login.
+func (v Verb) signsIn() bool { return v == LoginSalt || v == Login || v == Logout }
 
 // asks reports whether a verb writes nothing.
 func (v Verb) asks() bool {
 	switch v {
-	case AccessStatus, AccessCheck, UserGet, UserList, RoleGet, RoleList, LoginSalt:
+	case AccessStatus, AccessCheck, UserGet, UserList, RoleGet, RoleList, LoginSalt, LoginList:
 		return true
 	}
 	return false

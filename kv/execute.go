@@ -111,7 +111,7 @@ func (Machine) Tells(b []byte) bool {
 		case Changes, KeyChanges, Leases, LeaseKeys, Prepare:
 			return true
 		case Access:
-			return o.Do.asks()
+			return o.Do.asks() && o.Do != LoginList // earlier builds, which cannot decode that, say false
 		}
 		return false
 	})

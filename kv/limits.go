@@ -15,6 +15,9 @@ const (
 )
 
 const (
+	// shardTxnOps lets a transaction change 100 DynamoDB items, and move their entries in 25 indexes.
+	shardTxnOps = 5120
+
 	maxEncodedOp  = OpCeiling + replayRoom
 	resultCeiling = 15 << 18      // what one reply can carry
 	rowsPerOp     = 1 << 10       // rows that a Txn may pass for each of TxnOps, if that exceeds maxTxnRows
@@ -39,6 +42,21 @@ func LimitsAt(version int, set machine.Limits) Limits {
 		return Limits{Protocol: 1, TxnOps: MaxTxnOps, OpBytes: MaxOp - replayRoom}
 	}
 	return Limits{version, min(cmp.Or(set.TxnOps, MaxTxnOps), TxnOpsCeiling), min(cmp.Or(set.OperationBytes, MaxOp), OpCeiling)}
+}
+
+// ForShard returns the limits of an operation within an InShard. From protocol version 8 on, a limit
+// that has etcd's default is higher there. DecodeOp applies them by itself.
+func (l Limits) ForShard() Limits {
+	if !protocol.Has(l.Protocol, protocol.ShardLimits) {
+		return l
+	}
+	if l.TxnOps == MaxTxnOps {
+		l.TxnOps = shardTxnOps
+	}
+	if l.OpBytes == MaxOp {
+		l.OpBytes = OpCeiling
+	}
+	return l
 }
 
 // ReplayBytes is the size limit of an encoded Replay.

@@ -87,6 +87,16 @@ func (l loginTable) find(login []byte) (t loginTerm, valid bool) {
 	return t, ok && l.valid(t)
 }
 
+// noneOf reports whether a user has no valid login.
+func (l loginTable) noneOf(user string) bool {
+	none, lo := true, loginKey(user, nil)
+	l.rows.Scan(lo, Prefix(lo).End, func(_, value []byte) bool {
+		none = !l.valid(decodeLoginTerm(value))
+		return none
+	})
+	return none
+}
+
 // previous is find before a write. Reads count towards a batch's cost, which is frozen for
 // the protocol versions that have only generation 0.
 func (l loginTable) previous(login []byte) (t loginTerm, valid bool) {

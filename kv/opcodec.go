@@ -195,7 +195,7 @@ func (d *decoder) decode(b []byte) (Op, error) {
 	if len(b) > d.limits.ReplayBytes() {
 		return nil, CodeTooLarge
 	}
-	d.Reader = wire.NewReader(b)
+	d.Reader, d.branchOps = wire.NewReader(b), d.limits.branchOps()
 	op := d.op()
 	switch {
 	case d.code != CodeOK:
@@ -224,6 +224,7 @@ type decoder struct {
 	code Code
 
 	limits        Limits
+	branchOps     int              // of the keyspace's limits also in a shard, so that a transaction there has no more entries in all
 	feature       protocol.Feature // the latest that the operation needs
 	callProtocol  int              // of the call whose operation it reads; 0 outside the machine
 	ignoreClashes bool
@@ -334,9 +335,9 @@ func (d *decoder) simple(code uint8) Op {
 
 // txn reads a transaction that stands alone.
 func (d *decoder) txn() Op {
-	d.compares = d.limits.branchOps()
+	d.compares = d.branchOps
 	return d.txnOf(func() []Op {
-		d.ops = d.limits.branchOps()
+		d.ops = d.branchOps
 		branch := d.branch()
 		if !d.ignoreClashes && clashes(branch) {
 			d.refuse(CodeDuplicateKey)

@@ -81,6 +81,7 @@ func (r ShardReply) encode(w *wire.Writer) {
 
 func (d *decoder) inShard() Op {
 	d.requireFeature(opInShard)
+	d.limits = d.limits.ForShard()
 	op := InShard{EvenIfSplit: d.Bool()}
 	op.Op = d.forUser(d.U8())
 	if op.EvenIfSplit && contains(op.Op, func(o Op) bool { return !worksOnPointer(o) }) {

@@ -156,6 +156,8 @@ func (s *store) access(op Access) (Reply, Code) {
 		return AccessReply{Names: s.names(rulesUser)}, CodeOK
 	case RoleList:
 		return AccessReply{Names: s.names(rulesRole)}, CodeOK
+	case LoginList:
+		return AccessReply{Names: slices.DeleteFunc(s.names(rulesUser), s.logins().noneOf)}, CodeOK
 	case UserAdd:
 		return AccessReply{}, s.add(op)
 	case RoleAdd, RoleDelete, RoleGet, RoleGrant, RoleRevoke:
@@ -202,9 +204,9 @@ func (s *store) user(op Access) (Reply, Code) {
 	u, ok := readUser(s.rows, op.User)
 	own := op.User == Root && s.enabled
 	switch {
-	case op.Do >= LoginSalt && !s.enabled:
+	case op.Do.signsIn() && !s.enabled && (op.Do != Logout || !protocol.Has(s.protocol, protocol.Logouts)):
 		return nil, CodeAccessDisabled
-	case op.Do >= LoginSalt && (!ok || u.Key == auth.PublicKey{}):
+	case op.Do.signsIn() && (!ok || u.Key == auth.PublicKey{}):
 		return nil, CodeLoginFailed
 	case own && (op.Do == UserDelete || op.Do == UserRevoke && op.Role == Root):
 		return nil, CodeNeedsRoot
@@ -229,6 +231,9 @@ func (s *store) user(op Access) (Reply, Code) {
 	case Logout:
 		s.observeLogout(u.name, s.client[:])
 		s.logins().remove(loginKey(u.name, s.client[:]))
+		return AccessReply{}, CodeOK
+	case LogoutAll:
+		s.logoutAll(u.name)
 		return AccessReply{}, CodeOK
 	case UserGet:
 		return AccessReply{Names: u.roles}, CodeOK
@@ -424,7 +429,11 @@ func (d *decoder) as(salted bool) Op {
 }
 
 func (d *decoder) access() Access {
-	op := Access{Do: Verb(d.enum(uint8(verbs - 1))), User: d.name(), Role: d.name(), Permission: d.permission(), Secret: d.secret()}
+	do := Verb(d.enum(uint8(verbs - 1)))
+	if do > Logout {
+		d.require(protocol.Logouts)
+	}
+	op := Access{Do: do, User: d.name(), Role: d.name(), Permission: d.permission(), Secret: d.secret()}
 	copy(op.Signature[:], d.Raw(len(op.Signature)))
 	return op
 }

@@ -117,6 +117,10 @@ const (
 	CountedDeletes                                     // a long range is counted in steps before it is deleted
 	ShedTombstones                                     // a shard that is idle after a delete skips a revision, so that it can compact its tombstones
 	SizedCopies                                        // a copy starts only if it fits the disks, and the directory records what waits for room
+	ShardLimits                                        // a shard accepts larger transactions than a keyspace while the limits have their defaults
+	Logouts                                            // logins can be listed and ended, also while authentication is disabled
+	RelayedClocks                                      // a coordinator relays the question for the members' clocks
+	FoundingLogins                                     // a genesis may turn legacy-logins off
 )
 
 // Since returns the first version that has the feature.

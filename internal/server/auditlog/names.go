@@ -96,6 +96,8 @@ var verbNames = [256]string{
 	kv.LoginSalt:     "login-check",
 	kv.Login:         "login",
 	kv.Logout:        "logout",
+	kv.LoginList:     "login-list",
+	kv.LogoutAll:     "logout-all",
 }
 
 func branchName(then bool) string {

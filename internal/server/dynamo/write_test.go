@@ -169,9 +169,44 @@ func TestTransactionOfAHundredItems(t *testing.T) {
 	}
 }
 
+func TestDefaultLimitsAdmitOrdinaryTransactions(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, nil)
+	put := func(attributes string) string {
+		return `{"Put": {"TableName": "items", "Item": {"id": {"S": "a%[1]d"}, ` + attributes + `}}}`
+	}
+	const token = `, "ClientRequestToken": "t"`
+	for _, shards := range []int{1, 2, 8} {
+		g := newWorld(t, cluster).gateway()
+		g.create(shards, true)
+		g.do("TransactWriteItems", "%s", transaction(100, put(`"colour": {"S": "c%[1]d"}`), token))
+		if entries := g.checkEntries(); entries != 100 {
+			t.Errorf("in %d shards, the index has %d entries", shards, entries)
+		}
+	}
+	for shards, items := range map[int]int{1: 10, 2: 12} {
+		g := newWorld(t, cluster).gateway()
+		g.create(shards, false)
+		large := put(`"pad": {"S": "` + strings.Repeat("x", 3_000_000/items) + `"}`)
+		g.do("TransactWriteItems", "%s", transaction(items, large, token))
+		restore := g.backUp()
+		g.do("DeleteItem", `{"TableName": "items", "Key": {"id": {"S": "a0"}}}`)
+		restore()
+		if stored := len(g.rows("i")); stored != items {
+			t.Errorf("in %d shards, %d of %d large items are stored", shards, stored, items)
+		}
+	}
+	g := newWorld(t, cluster).gateway()
+	g.create(1, false)
+	a := g.expect("ValidationException", "TransactWriteItems", "%s", transaction(12, put(`"pad": {"S": "`+strings.Repeat("x", 300_000)+`"}`), ""))
+	if !strings.Contains(a.Message, "max-request-bytes") {
+		t.Errorf("3.6 MB in one shard get %s", a.Raw)
+	}
+}
+
 func TestLimitsOfATransactionAreNamed(t *testing.T) {
 	t.Parallel()
-	g := newWorld(t, startCluster(t, nil)).gateway()
+	g := newWorld(t, startCluster(t, map[string]string{"max-txn-ops": "150", "max-request-bytes": "2MiB"})).gateway()
 	g.create(1, true)
 	refused := func(limit string, count int, attributes string) {
 		t.Helper()

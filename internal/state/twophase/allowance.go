@@ -14,6 +14,9 @@ const (
 	linksPerSecond = 2  // that an allowance regains by itself
 	abandonShare   = 16 // an abandoned part costs one in so many of its links
 
+	lightKeys   = 3 * 128 // the most that a part has under etcd's limits
+	keysPerLink = 16      // beyond those; see weight
+
 	// maxDeadlines is above the number of seconds in which the deadlines of counted parts can lie.
 	maxDeadlines = 16
 )
@@ -143,10 +146,19 @@ func (l *Ledger) exceedsAllowance(m *Manifest) bool {
 	return l.Bounded && l.Clients.Allowance(m.Client).FreeFor(len(m.Parts)) < m.Links(l.Keyspace)
 }
 
+// weight returns the links that a large part takes beside its own. One slot may decide all prepared parts of a
+// client key, and must then write and unlock all their keys. A part needs no room for its weight, so any size can commit.
+func (l *Ledger) weight(keys []Key) int {
+	if !l.Weighs {
+		return 0
+	}
+	return max(len(keys)-lightKeys, 0) / keysPerLink
+}
+
 // settleLinks returns the links of a part that ends to its client, and bills the client for an abort.
-func (l *Ledger) settleLinks(r *record, client [32]byte, o Outcome) {
-	a, links := l.Clients.Allowance(client), len(r.peers)
-	a.count(r.id, -links)
+func (l *Ledger) settleLinks(r *record, p storedPart, o Outcome) {
+	a, links := l.Clients.Allowance(p.client), len(r.peers)
+	a.count(r.id, -links-l.weight(p.Keys))
 	if o != Aborted {
 		a.raise(links)
 		return
@@ -162,5 +174,5 @@ func (l *Ledger) settleLinks(r *record, client [32]byte, o Outcome) {
 			a.lowerBy(int64(links))
 		}
 	}
-	l.Clients.Bill(client, links*units)
+	l.Clients.Bill(p.client, links*units)
 }

@@ -121,6 +121,6 @@ func (l *Ledger) release(r *record, o Outcome) {
 		l.penalizePart(r.owner, p.Keys)
 	}
 	l.account(p.client, size, -1)
-	l.settleLinks(r, p.client, o)
+	l.settleLinks(r, p, o)
 	r.waitState = waitState{}
 }

@@ -88,6 +88,7 @@ type Env struct {
 	Distant    bool // the group has protocol.DistantGroups
 	Targeted   bool // the group has protocol.TargetedPenalties
 	Claims     bool // the group has protocol.ExclusiveTurns
+	Weighs     bool // the group has protocol.ShardLimits
 
 	// Only a ledger that is changed needs these.
 	Counts  *Counts

@@ -75,7 +75,7 @@ func (l *Ledger) Prepare(m *Manifest, p Part, holds bool) {
 	raw := codec.Encode(&storedPart{Part: p, client: m.Client, generation: l.generation})
 	l.storePart(r.id, raw)
 	l.account(m.Client, len(raw), 1)
-	l.Clients.Allowance(m.Client).count(r.id, len(r.peers))
+	l.Clients.Allowance(m.Client).count(r.id, len(r.peers)+l.weight(p.Keys))
 	l.lock(p.Keys, r.id)
 	l.pin(p.Leases, r.id)
 	l.open++
