@@ -2,10 +2,15 @@ package client
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/cluster/control"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/cluster/route"
 )
 
@@ -14,7 +19,7 @@ import (
 // the range of the correct ones. The result may lag by a round trip, and does not depend on this
 // computer's clock.
 //
-// Now writes nothing. It needs direct connections to a quorum, and a key that may read the keyspace.
+// Now writes nothing. It needs a key that may read the keyspace and, before protocol version 8, direct connections to a quorum.
 // With a key that is confined to a table, call it on a client that [Table.Route] returns.
 func (c *Client) Now(ctx context.Context) (time.Time, error) {
 	return follow(c, func(c *Client) (time.Time, error) {
@@ -27,6 +32,7 @@ func (c *Client) Now(ctx context.Context) (time.Time, error) {
 
 // clockReading is a member's answer.
 type clockReading struct {
+	seat     int
 	millis   int64
 	received time.Time
 	err      error
@@ -36,35 +42,64 @@ func (c *Client) medianClock(ctx context.Context) (time.Time, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	m := c.conn.Members()
-	readings := make(chan clockReading, len(m.IDs))
-	for seat, n := range m.Placement.Nodes {
-		go func() { readings <- c.readClock(ctx, route.Node{ID: m.IDs[seat], Node: n}) }()
-	}
 	began, quorum := time.Now(), m.Config.Size().Quorum()
-	var clocks []int64 // as they stood at began
-	var failure error
-	for range m.Placement.Nodes {
-		r := <-readings
+	clocks := map[int]int64{} // by seat, as they stood at began
+	failure := errors.New("the others did not answer")
+	for r := range c.readClocks(ctx, m) {
 		if r.err != nil {
 			failure = r.err
 			continue
 		}
-		clocks = append(clocks, r.millis-r.received.Sub(began).Milliseconds())
+		clocks[r.seat] = r.millis - r.received.Sub(began).Milliseconds()
 		if len(clocks) == quorum {
-			slices.Sort(clocks)
-			return time.UnixMilli(clocks[(quorum-1)/2]).Add(time.Since(began)), nil
+			median := slices.Sorted(maps.Values(clocks))[(quorum-1)/2]
+			return time.UnixMilli(median).Add(time.Since(began)), nil
 		}
 	}
 	return time.Time{}, tableError(failure, "try again; see `tagma status`",
 		"only %d members have told their time, and %d are needed: %s", len(clocks), quorum, causeOf(failure))
 }
 
-func (c *Client) readClock(ctx context.Context, n route.Node) clockReading {
-	answer, err := c.conn.Ask(ctx, n, 0, &control.GetVitals{})
-	if vitals, ok := answer.(*control.Vitals); ok {
-		return clockReading{millis: vitals.ClockMillis, received: time.Now()}
-	} else if err == nil {
-		err = Refuse("see `tagma doctor`", "node %d does not tell its time", n.ID)
+// readClocks asks every member directly, and through the relays. The channel is closed when all have ended.
+func (c *Client) readClocks(ctx context.Context, m *conn.Members) <-chan clockReading {
+	relays := c.clockRelays(ctx, m)
+	readings := make(chan clockReading, len(m.IDs)*(1+len(relays)))
+	tell := func(seat int, answer control.Message) {
+		if vitals, ok := answer.(*control.Vitals); ok {
+			readings <- clockReading{seat: seat, millis: vitals.ClockMillis, received: time.Now()}
+		} else {
+			readings <- clockReading{err: Refuse("see `tagma doctor`", "node %d does not tell its time", m.IDs[seat])}
+		}
 	}
-	return clockReading{err: err}
+	var asking sync.WaitGroup
+	for seat, n := range m.Placement.Nodes {
+		asking.Go(func() {
+			answer, err := c.conn.Ask(ctx, route.Node{ID: m.IDs[seat], Node: n}, 0, &control.GetVitals{})
+			if err != nil {
+				readings <- clockReading{err: err}
+				return
+			}
+			tell(seat, answer)
+		})
+	}
+	for _, via := range relays {
+		asking.Go(func() { c.conn.AskThrough(ctx, via, m, &control.GetVitals{}, tell) })
+	}
+	go func() {
+		asking.Wait()
+		close(readings)
+	}()
+	return readings
+}
+
+// clockRelays returns none unless the client needs them, and the cluster's protocol version has them.
+func (c *Client) clockRelays(ctx context.Context, m *conn.Members) []*conn.Peer {
+	relays := c.conn.Relays(m)
+	if len(relays) == 0 {
+		return nil
+	}
+	if limits, err := c.groupLimits(ctx); err != nil || !protocol.Has(limits.Protocol, protocol.RelayedClocks) {
+		return nil
+	}
+	return relays
 }

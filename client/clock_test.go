@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"net"
 	"testing"
 	"time"
 
@@ -32,6 +33,25 @@ func TestNowIgnoresAWrongClock(t *testing.T) {
 		expectTrueTime(t, open(t, cluster, time.Minute))
 		cluster.StopAll()
 	}
+}
+
+func TestNowThroughARelayIgnoresItsWrongClock(t *testing.T) {
+	t.Parallel()
+	g := testcluster.Genesis(4)
+	g.Demo = true
+	cluster := testcluster.Create(t, g)
+	cluster.Start(0, node.Options{})
+	cluster.Start(1, node.Options{})
+	cluster.Start(2, node.Options{ClockError: func() time.Duration { return time.Hour }})
+	cluster.Start(3, node.Options{})
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = l.Close() // only its address is needed
+	o, closed := cluster.Options, l.Addr().String()
+	o.Coordinators, o.Addresses = []int{2}, map[int]string{0: closed, 1: closed, 3: closed}
+	expectTrueTime(t, testcluster.Connect(t, o))
 }
 
 func (g *twoGroups) nowNeedsNoRightToWrite() {

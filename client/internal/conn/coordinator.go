@@ -14,10 +14,9 @@ import (
 
 // candidates returns the connected nodes that may coordinate, best first. There are none
 // while the client should talk to the members itself.
-func (l *loop) candidates() (peers []*Peer) {
-	r := l.r
+func (r *Router) candidates(m *Members, relaying bool) (peers []*Peer) {
 	if len(r.coordinators) == 0 {
-		if count, settled := l.m.connected(); count >= l.m.Config.Size().Quorum() || !settled && l.via == nil || !r.table.HasDirectory {
+		if count, settled := m.connected(); count >= m.Config.Size().Quorum() || !settled && !relaying || !r.table.HasDirectory {
 			return nil
 		}
 		return slices.DeleteFunc(r.pool.up(), (*Peer).scout)
@@ -26,7 +25,7 @@ func (l *loop) candidates() (peers []*Peer) {
 	for _, id := range r.coordinators {
 		if n, known := r.table.Node(id); known {
 			p := r.pool.node(n)
-			p.used, waiting = time.Now(), waiting || l.via == nil && p.connecting()
+			p.used, waiting = time.Now(), waiting || !relaying && p.connecting()
 			if p.Connected() && !waiting {
 				peers = append(peers, p)
 			}
@@ -37,7 +36,7 @@ func (l *loop) candidates() (peers []*Peer) {
 
 // coordinate sets via, and resends what is in flight when that changes.
 func (l *loop) coordinate(now pbft.Ticks) {
-	peers := l.candidates()
+	peers := l.r.candidates(l.m, l.via != nil)
 	if len(peers) == 0 && l.via == nil || len(l.calls)+len(l.held) == 0 {
 		return
 	}

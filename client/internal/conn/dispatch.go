@@ -130,6 +130,8 @@ func (r *Router) receiveControl(link *transport.Link, from auth.PublicKey, p con
 	case *control.SignedAnswer:
 		if asker >= 0 {
 			r.loops[asker].receiveSigned(m)
+		} else {
+			r.receiveRelayed(link, p, m)
 		}
 	case *control.Route:
 		if asker >= 0 {

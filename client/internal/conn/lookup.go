@@ -62,7 +62,7 @@ func (l *loop) steer(now pbft.Ticks) bool {
 	if size := l.m.Config.Size(); calls > 0 && settled && l.via == nil {
 		// Among f+1 members a correct one refuses if the cluster has a directory after all.
 		s.Lost = count < size.Weak() || count < size.Quorum() && l.r.table.HasDirectory ||
-			len(l.r.coordinators) > 0 && len(l.candidates()) == 0
+			len(l.r.coordinators) > 0 && len(l.r.candidates(l.m, l.via != nil)) == 0
 	}
 	if calls > 0 && l.m.guessed && len(l.r.pool.override) > 0 && l.m.failing(transport.RefusedKey, time.Second) > 0 {
 		l.s.path.Doubt() // the address may be that of another node ID

@@ -18,7 +18,7 @@ const (
 // MaxForwarded bounds a frame inside a Forward or a SignedAnswer.
 const MaxForwarded = wire.MaxFrame - 512
 
-// Forward carries a client's request, watch or probe to a coordinator, and from there to
+// Forward carries a client's request, watch, probe or GetVitals to a coordinator, and from there to
 // the members of the packet's group. The client's signature stands in for its link, and
 // allows only the named coordinator to see the answers.
 type Forward struct {

@@ -71,6 +71,9 @@ func ReadsState(f *wire.Frame) bool {
 	return f.Kind == Kind && (tag == (*GetProof).Tag(nil) || tag == (*GetKeyspaces).Tag(nil) || tag == (*GetLocks).Tag(nil))
 }
 
+// AsksForVitals reports, without decoding it, whether a frame is a GetVitals.
+func AsksForVitals(f *wire.Frame) bool { return f.Kind == Kind && tagOf(f) == (*GetVitals).Tag(nil) }
+
 // SharesDirectory reports, without decoding it, whether a frame is part of the exchange of the directory.
 func SharesDirectory(f *wire.Frame) bool {
 	tag := tagOf(f)

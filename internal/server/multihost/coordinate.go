@@ -114,7 +114,7 @@ func (w *forwarder) onForward(from auth.PublicKey, p control.Packet, m *control.
 	if coordinating && f.SharesSignature() && !protocol.Has(n.dir.Protocol(), protocol.SharedSignatures) {
 		return false // a member that cannot decode it would slow down this node's link
 	}
-	if kind := pbft.Kind(f.Kind); kind != pbft.KindRequest && kind != pbft.KindWatch && kind != pbft.KindProbe {
+	if kind := pbft.Kind(f.Kind); kind != pbft.KindRequest && kind != pbft.KindWatch && kind != pbft.KindProbe && !n.asksForClock(f) {
 		return false // a coordinator could repeat an unordered read to see later values
 	}
 	if coordinating {
@@ -123,6 +123,12 @@ func (w *forwarder) onForward(from auth.PublicKey, p control.Packet, m *control.
 		w.serve(p, m, f)
 	}
 	return true
+}
+
+// asksForClock reports whether a forwarded frame is the question of Client.Now. Before protocol 8,
+// the members to which it would be passed may take it for waste, and slow this node's link down.
+func (n *Node) asksForClock(f *wire.Frame) bool {
+	return control.AsksForVitals(f) && protocol.Has(n.dir.Protocol(), protocol.RelayedClocks)
 }
 
 // acceptsDelegation reports whether the temporary key that has signed a Forward may do so now. Before
@@ -179,7 +185,9 @@ func (w *forwarder) serve(p control.Packet, m *control.Forward, f *wire.Frame) {
 		w.noteRoute(m)
 	}
 	w.expected.put(threadID(m.Client, f), to)
-	w.expected.put(also, to)
+	if f.Kind != control.Kind { // that has only one answer
+		w.expected.put(also, to)
+	}
 	if n.o.Forwarded != nil {
 		n.o.Forwarded(m.Client, f)
 	} else {
