@@ -58,14 +58,15 @@ func (g *Gateway) NewDynamoDB(o DynamoDBOptions) (*DynamoDB, error) {
 	}
 	o.Keyspace = cmp.Or(o.Keyspace, dynamo.DefaultKeyspace)
 	p := g.process
-	api, err := dynamo.New(dynamo.Options{Keyspace: o.Keyspace, Clients: o.Clients, Log: p.log, StaleReads: o.StaleReads})
+	d := &DynamoDB{process: p, client: g.o.Client.Keyspace(o.Keyspace), tls: withoutClientCertificates(g.o.TLS), ports: newSplitter(p.table, p.handshakes)}
+	api, err := dynamo.New(dynamo.Options{Keyspace: o.Keyspace, Clients: o.Clients, Log: p.log, StaleReads: o.StaleReads, Ready: d.Ready})
 	if err != nil {
 		return nil, err
 	} else if p.dynamoDB.Register(api.Metrics()) != nil {
 		return nil, errors.New("gateway: it already serves DynamoDB's API; give that server more listeners or clients")
 	}
-	d := &DynamoDB{api: api, process: p, client: g.o.Client.Keyspace(o.Keyspace), tls: withoutClientCertificates(g.o.TLS), ports: newSplitter(p.table, p.handshakes)}
 	d.reads = newPool(p.table.budget.limit/8, itemToken)
+	d.api = api
 	d.writes.wanted = make(chan struct{}, 1)
 	d.running, d.stop = context.WithCancel(context.Background())
 	d.ports.grpc.close() // so HTTP/2 is turned away

@@ -225,8 +225,14 @@ type tableSettings struct {
 	AttributeDefinitions      attributeDefinitions
 	BillingMode, TableClass   string
 	DeletionProtectionEnabled *bool
-	StreamSpecification       *struct{ StreamEnabled bool }
-	SSESpecification          *struct{ Enabled bool }
+	StreamSpecification       *struct {
+		StreamEnabled  bool
+		StreamViewType string
+	}
+	SSESpecification *struct {
+		Enabled                 bool
+		SSEType, KMSMasterKeyID string
+	}
 	throughputInput
 }
 

@@ -10,14 +10,17 @@
 // SDKs repeat a request after status 500 and after a ThrottlingException. Only the first leaves open whether a write has taken
 // effect, or will: every other error means that it never does. The exception is BatchWriteItem, whose writes are independent.
 //
-// A gateway that serves only this API is ready, at /readyz, while the group of the tables' keyspace executes its requests.
+// A gateway that serves only this API is ready, at /readyz and GET /, while the group of the tables' keyspace executes its requests.
 //
 // The manual lists the differences from DynamoDB that most applications can meet. These are the others:
 //
 //   - Kinesis destinations, Contributor Insights and DescribeLimits are refused. DescribeContinuousBackups reports DISABLED.
 //   - An ARN has the request's region and the account 111122223333. One with another account gets AccessDeniedException.
 //   - Any region is accepted, and the table class is stored but means nothing.
-//   - Only HTTP/1.1 is served, with Signature Version 4 in the Authorization header.
+//   - Only HTTP/1.1 is served, with Signature Version 4 in the Authorization header. A compressed request is refused, and so is a
+//     browser's preflight request, so a web page cannot call the gateway from another origin.
+//   - CreateTable and UpdateTable refuse a parameter that they do not know, unless it is empty or false.
+//   - Tags may have any characters, and the prefix "aws:". Only the limits of an item and of an expression bound the names within them.
 //   - ConsumedCapacity is computed by DynamoDB's rules. Item collection metrics always report 0 to 1 GB, and there is no limit of 10 GB.
 //   - A table is ACTIVE as soon as CreateTable returns, and never UPDATING. Settings can change any number of times a day.
 //   - A global index refuses ConsistentRead. A page ends after 5 s, when memory is short, or after 16 MiB of items were read through an index.

@@ -16,7 +16,7 @@ type operation func(c *call, ctx context.Context, body []byte) ([]byte, error)
 var operations = map[string]operation{
 	"BatchGetItem":              typed((*call).batchGetItem),
 	"BatchWriteItem":            typed((*call).batchWriteItem),
-	"CreateTable":               typed((*call).createTable),
+	"CreateTable":               strict((*call).createTable),
 	"DeleteItem":                typed((*call).deleteItem),
 	"DeleteTable":               typed((*call).deleteTable),
 	"DescribeContinuousBackups": typed((*call).describeContinuousBackups),
@@ -33,8 +33,9 @@ var operations = map[string]operation{
 	"TransactGetItems":          typed((*call).transactGetItems),
 	"TransactWriteItems":        typed((*call).transactWriteItems),
 	"UntagResource":             typed((*call).untagResource),
+	"UpdateContinuousBackups":   typed((*call).updateContinuousBackups),
 	"UpdateItem":                typed((*call).updateItem),
-	"UpdateTable":               typed((*call).updateTable),
+	"UpdateTable":               strict((*call).updateTable),
 	"UpdateTimeToLive":          typed((*call).updateTimeToLive),
 }
 

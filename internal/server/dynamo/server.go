@@ -49,6 +49,8 @@ type Options struct {
 	StaleReads time.Duration
 	Tick       time.Duration
 	Pause      func(store.Step)
+	// Ready, unless it is nil, decides the answer to a load balancer's GET /.
+	Ready func(context.Context) error
 }
 
 // Server answers requests. It is safe for concurrent use.
@@ -56,6 +58,7 @@ type Server struct {
 	keys    map[string]*accessKey // by ID
 	stores  []*store.Store        // of the keys, in the order of Options.Clients
 	metrics *metrics
+	ready   func(context.Context) error // may be nil
 }
 
 type accessKey struct {
@@ -68,7 +71,7 @@ func New(o Options) (*Server, error) {
 	if _, bad := catalog.Home(o.Keyspace, strings.Repeat("n", store.MaxStoredName)); bad != nil || o.Keyspace == "" {
 		return nil, fmt.Errorf("keyspace %q is empty, or leaves too little room for the names of tables; use a short name", o.Keyspace)
 	}
-	s := &Server{keys: map[string]*accessKey{}, metrics: newMetrics()}
+	s := &Server{keys: map[string]*accessKey{}, metrics: newMetrics(), ready: o.Ready}
 	settings := store.Options{Log: o.Log, Counts: &s.metrics.counts, StaleReads: o.StaleReads, Tick: o.Tick, Pause: o.Pause}
 	for _, c := range o.Clients {
 		id, secret := Credentials(c)
@@ -97,8 +100,7 @@ func (s *Server) Handler(admit func(next http.Handler) http.Handler) http.Handle
 	admitted := http.MaxBytesHandler(admit(http.HandlerFunc(s.serve)), MaxRequest)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet && r.URL.Path == "/" { // as DynamoDB answers a load balancer
-			w.Header().Set("Content-Type", "text/plain")
-			_, _ = io.WriteString(w, "healthy: tagma\n") // the client may have left
+			s.tellHealth(w, r)
 			return
 		}
 		c, err := s.screen(r)
@@ -108,6 +110,16 @@ func (s *Server) Handler(admit func(next http.Handler) http.Handler) http.Handle
 		}
 		admitted.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callKey{}, c)))
 	})
+}
+
+// tellHealth leaves the reason to /readyz, because anybody may ask here.
+func (s *Server) tellHealth(w http.ResponseWriter, r *http.Request) {
+	if s.ready != nil && s.ready(r.Context()) != nil {
+		http.Error(w, "not ready: see /readyz", http.StatusServiceUnavailable)
+		return
+	}
+	w.Header().Set("Content-Type", "text/plain")
+	_, _ = io.WriteString(w, "healthy: tagma\n") // the client may have left
 }
 
 var errTooLarge = apierr.New(apierr.TooLarge, "The request exceeds the limit of %d bytes", MaxRequest)

@@ -174,18 +174,3 @@ func (c *call) describeEndpoints(context.Context, *empty) (out struct{ Endpoints
 	out.Endpoints = []endpoint{{c.host, 24 * 60}}
 	return out, nil
 }
-
-type continuousBackupsOutput struct {
-	ContinuousBackupsDescription struct {
-		ContinuousBackupsStatus        string
-		PointInTimeRecoveryDescription struct{ PointInTimeRecoveryStatus string }
-	}
-}
-
-// describeContinuousBackups is there because Terraform asks it of every table.
-func (c *call) describeContinuousBackups(ctx context.Context, in *tableInput) (out continuousBackupsOutput, _ error) {
-	d := &out.ContinuousBackupsDescription
-	d.ContinuousBackupsStatus, d.PointInTimeRecoveryDescription.PointInTimeRecoveryStatus = "DISABLED", "DISABLED"
-	_, err := c.schemaOf(ctx, in.TableName)
-	return out, err
-}

@@ -21,6 +21,7 @@ const (
 	MissingSignature   Code = "MissingAuthenticationTokenException"
 	NotFound           Code = "ResourceNotFoundException"
 	Serialization      Code = "SerializationException"
+	TableNotFound      Code = "TableNotFoundException"
 	Throttling         Code = "ThrottlingException"
 	TokenMismatch      Code = "IdempotentParameterMismatchException"
 	TooLarge           Code = "RequestEntityTooLarge"

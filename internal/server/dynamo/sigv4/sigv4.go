@@ -46,7 +46,7 @@ func Parse(r *http.Request, now time.Time) (*Signature, error) {
 		return nil, apierr.New(apierr.MissingSignature, "Request is missing Authentication Token")
 	}
 	fields, known := strings.CutPrefix(header, algorithm+" ")
-	s := &Signature{time: r.Header.Get("X-Amz-Date")}
+	s := &Signature{time: timeOf(r.Header)}
 	var err error
 	for field := range strings.SplitSeq(fields, ",") {
 		switch name, value, _ := strings.Cut(strings.TrimSpace(field), "="); name {
@@ -79,6 +79,17 @@ func Parse(r *http.Request, now time.Time) (*Signature, error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// timeOf returns a request's time as it is signed. Date, which may have HTTP's format, stands in for a missing X-Amz-Date.
+func timeOf(h http.Header) string {
+	if own := h.Get("X-Amz-Date"); own != "" {
+		return own
+	}
+	if date, err := http.ParseTime(h.Get("Date")); err == nil {
+		return date.UTC().Format(timeFormat)
+	}
+	return h.Get("Date")
 }
 
 // checkTime uses the words from which SDKs learn that they must correct their clock.

@@ -179,3 +179,24 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+// The Go signer always adds X-Amz-Date, so this request is signed by hand.
+func TestDateStandsInForAMissingAmzDate(t *testing.T) {
+	stamp := now.UTC().Format(timeFormat)
+	scope := stamp[:8] + "/local/dynamodb/aws4_request"
+	key := []byte("AWS4" + secret)
+	for part := range strings.SplitSeq(scope, "/") {
+		key = sign(key, []byte(part))
+	}
+	for _, date := range []string{stamp, now.UTC().Format(http.TimeFormat)} {
+		canonical := fmt.Sprintf("POST\n/\n\ndate:%s\nhost:127.0.0.1:8000\nx-amz-target:DynamoDB_20120810.GetItem\n\ndate;host;x-amz-target\n%x", date, sha256.Sum256([]byte(body)))
+		mac := sign(key, fmt.Appendf(nil, "%s\n%s\n%s\n%x", algorithm, stamp, scope, sha256.Sum256([]byte(canonical))))
+		r := example{old: "X-Amz-Date:", new: "X:"}.request(t)
+		r.Header.Set("Date", date)
+		r.Header.Set("Authorization", fmt.Sprintf("%s Credential=id/%s, SignedHeaders=date;host;x-amz-target, Signature=%x", algorithm, scope, mac))
+		check(t, verify(NewKey(secret), r))
+		if _, err := Parse(r, now.Add(2*Window)); !apierr.Is(err, apierr.InvalidSignature) {
+			t.Errorf("an old Date gets %v", err)
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package dynamo
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"maps"
+	"strings"
+
+	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
+)
+
+// maxDefinition bounds the bytes of a request that defines a table, because checkParameters decodes it twice more.
+const maxDefinition = 512 << 10
+
+// strict is typed for an operation that defines a table. DynamoDB keeps gaining parameters for those,
+// and an application would rely on the effect of one that was accepted and ignored.
+func strict[In, Out any](f func(*call, context.Context, *In) (Out, error)) operation {
+	run := typed(f)
+	return func(c *call, ctx context.Context, body []byte) ([]byte, error) {
+		if len(body) > maxDefinition {
+			return nil, apierr.Invalid("The definition of a table must not exceed %d bytes", maxDefinition)
+		}
+		if err := checkParameters[In](body); err != nil {
+			return nil, err
+		}
+		return run(c, ctx, body)
+	}
+}
+
+// checkParameters refuses a parameter, at any depth, that In lacks and that is not empty. It leaves other faults to typed.
+func checkParameters[In any](body []byte) error {
+	var tree any
+	if json.Unmarshal(body, &tree) == nil {
+		dropEmpty(tree)
+	}
+	d := json.NewDecoder(bytes.NewReader(encode(tree)))
+	d.DisallowUnknownFields()
+	if err := d.Decode(new(In)); err != nil {
+		if name, unknown := strings.CutPrefix(err.Error(), "json: unknown field "); unknown {
+			return apierr.Invalid("The parameter %.300s is not supported. Leave it out.", name)
+		}
+	}
+	return nil
+}
+
+// dropEmpty removes the members that ask for nothing from a decoded JSON value, and reports whether that does so too.
+func dropEmpty(value any) (empty bool) {
+	switch value := value.(type) {
+	case map[string]any:
+		maps.DeleteFunc(value, func(_ string, member any) bool { return dropEmpty(member) })
+		return len(value) == 0
+	case []any:
+		for _, element := range value {
+			dropEmpty(element)
+		}
+		return len(value) == 0
+	}
+	return value == nil || value == "" || value == false
+}
