@@ -36,9 +36,7 @@ func (a *app) authCmd() *cobra.Command {
 		a.leaf("enable", "Enable authentication; needs a user named root with the root role", "", func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return a.ask(cmd, c, kv.Access{Do: kv.AccessEnable}, "Authentication Enabled")
 		}),
-		a.leaf("disable", "Disable authentication, giving every client of the cluster full access", "--user root", func(cmd *cobra.Command, c *client.Client, _ []string) error {
-			return a.ask(cmd, c, kv.Access{Do: kv.AccessDisable}, "Authentication Disabled")
-		}),
+		a.authDisableCmd(),
 		a.leaf("status", "Show whether authentication is enabled", "", func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			reply, revision, err := replied[kv.AccessReply](a.access(cmd.Context(), c, kv.Access{Do: kv.AccessStatus}))
 			if err != nil {
@@ -55,7 +53,7 @@ then take --user NAME, and need no password.
 
 Anyone who can read the client directory can act for the user until you run tagma user
 logout, the password changes, or the login expires under the setting login-ttl. Disabling
-authentication does not end the login.`
+authentication ends the login only with --logout.`
 
 func (a *app) userCmd() *cobra.Command {
 	cmd := groupCmd("user", "Manage a keyspace's users, and log in")

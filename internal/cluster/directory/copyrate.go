@@ -39,6 +39,9 @@ func (p *Policy) Set(name, value string) error {
 	case HistoryName:
 		return p.setHistory(value)
 	}
+	if name == LegacyLoginsName && protocol.Has(p.Protocol, protocol.FoundingLogins) { // of a genesis, which earlier releases refuse anyway
+		return p.setLegacyLogins(value, 0)
+	}
 	var later []string
 	for _, s := range p.LoginSettings() {
 		if name == s.Name { // Configure handles it

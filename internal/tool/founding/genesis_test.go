@@ -48,3 +48,13 @@ func TestOptionsMatchAGenesisWithoutTheSizeOfShards(t *testing.T) {
 		t.Error("a setting that the cluster lacks would be ignored")
 	}
 }
+
+func TestGenesisOfProtocol8MayTurnLegacyLoginsOff(t *testing.T) {
+	o := Options{Operators: 1, Settings: []string{"legacy-logins=off"}}
+	if g := planned(t, protocol.V8, o); g.Settings[directory.LegacyLoginsName] != "off" {
+		t.Errorf("the settings are %v", g.Settings)
+	}
+	if o.Apply(planned(t, protocol.V7, Options{Operators: 1})) == nil {
+		t.Error("a genesis that v0.7 must read names the setting")
+	}
+}

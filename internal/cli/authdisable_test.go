@@ -1,0 +1,35 @@
+//go:build unix
+
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestAuthDisableListsLoginsAndEndsThem(t *testing.T) {
+	t.Parallel()
+	c := startTableCluster(t)
+	c.ok("", "table", "create", "t", "--shards", "2")
+	for _, store := range []string{" --keyspace locked", " --table t"} {
+		run := func(lines ...string) {
+			t.Helper()
+			for _, line := range lines {
+				c.ok("secret\n", strings.Fields(line+store)...)
+			}
+		}
+		prints := func(line, want string) {
+			t.Helper()
+			if a := c.runWith(longTimeout, "", strings.Fields(line+store)...); a.code != exitDone || !strings.Contains(a.out+a.errors, want) {
+				t.Errorf("tagma %s: %+v, want %q", line+store, a, want)
+			}
+		}
+		run("user add root", "user grant-role root root", "user add ann", "user grant-role ann root", "auth enable", "user login root", "user login ann")
+		prints("auth disable --user root -w json", `"logged_in":["ann","root"]`)
+		prints("auth disable", `stay logged in as ["ann" "root"]`)
+		run("user logout ann")
+		prints("auth disable --logout -w json", `"logged_out":["root"]`)
+		run("auth enable")
+		c.expect("", "put k v --user root"+store, exitFailed, "not logged in")
+	}
+}
