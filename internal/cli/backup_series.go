@@ -45,14 +45,39 @@ func (a *app) backupIncremental(ctx context.Context, b node.BackupOptions, dir s
 		fmt.Fprintf(&text, "\nDAMAGED: %s", oneLine(damage.Error()))
 	}
 	if x.Damage != nil {
-		fmt.Fprintf(&text, "\nThe series has damage, and the new backup does not depend on it. `tagma backup ls %s` shows the backups that do. Copy the files back, or %s.",
-			shell.Path(dir), deleteDamaged(dir))
+		fmt.Fprintf(&text, "\nThe series has damage, and the new backup does not depend on it. %s", describeDependants(ctx, dir))
 	}
 	return judged(x.Damage == nil, a.tell(report, "%s\nwrote %s%s", describeBackup(x.Path, x.Salvaged), health.Bytes(x.Written), text.String()))
 }
 
-func deleteDamaged(dir string) string {
-	return fmt.Sprintf("delete those backups with `tagma backup prune %s --damaged`", shell.Path(dir))
+// describeDependants says what to do about the backups that depend on damaged files. There may be none, as when the ledger was damaged.
+func describeDependants(ctx context.Context, dir string) string {
+	backups, err := node.ListBackupsContext(ctx, dir, false)
+	if next := deleteDamaged(dir, backups); next != "" {
+		return fmt.Sprintf("`tagma backup ls %s` shows the backups that do. Copy the files back, or %s.", shell.Path(dir), next)
+	}
+	if err != nil {
+		return fmt.Sprintf("`tagma backup ls %s --check` shows the backups that do.", shell.Path(dir))
+	}
+	return fmt.Sprintf("No other is known to; `tagma backup ls %s --check` makes sure.", shell.Path(dir))
+}
+
+// deleteDamaged returns the step that deletes the damaged backups, or "" if there are none. It names
+// those whose files merely cannot be read, because --damaged does not delete them.
+func deleteDamaged(dir string, backups []node.ListedBackup) string {
+	var names, flag string
+	for _, b := range backups {
+		switch {
+		case b.Lost:
+			flag = " --damaged"
+		case b.Damage != nil:
+			names += " " + b.Name
+		}
+	}
+	if names+flag == "" {
+		return ""
+	}
+	return fmt.Sprintf("delete those backups with `tagma backup prune %s%s%s`", shell.Path(dir), names, flag)
 }
 
 func watchSeries(ctx context.Context, dir string) {
@@ -135,6 +160,9 @@ func (a *app) listBackups(ctx context.Context, dir string, check bool) error {
 	}
 	if len(backups) > 0 && backups[0].Unnoted != nil {
 		a.notice("warning: the next backup may not know of the damage: %s", oneLine(backups[0].Unnoted.Error()))
+	}
+	if next := deleteDamaged(dir, backups); next != "" {
+		a.notice("copy the damaged files back, or take a backup and %s", next)
 	}
 	if report.Mixed != "" {
 		a.notice("warning: %s", oneLine(report.Mixed))
@@ -251,7 +279,7 @@ func checkSeries(ctx context.Context, dir string, verified ...string) (newest st
 			}
 		}
 	}
-	last, next := backups[len(backups)-1], deleteDamaged(dir)
+	last, next := backups[len(backups)-1], deleteDamaged(dir, backups)
 	if last.Damage != nil {
 		next = "take a backup, and " + next
 	}

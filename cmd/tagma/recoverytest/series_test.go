@@ -142,4 +142,7 @@ func TestStepsThatVerifyPrintsRepairASeries(t *testing.T) {
 	c.exits(4, "copy the files back, or delete those backups", "verify series")
 	c.tagma("backup prune series --damaged")
 	c.tagma("verify series")
+
+	c.check(os.WriteFile(c.glob("series/.checks/ledger")[0], []byte("garbage"), 0o600))
+	c.exits(4, "No other is known to", "backup series --incremental") // so there is nothing to prune
 }

@@ -62,7 +62,7 @@ func (s Series) lastCopies(backups survey) (needed []string) {
 		case slices.ContainsFunc(missing, x.has):
 			if damage := s.firstDamage(x); damage == nil {
 				needed, missing = append(needed, name), slices.DeleteFunc(missing, x.has)
-			} else if !provesLoss(damage) { // it may be intact, as in an archive class
+			} else if !ProvesLoss(damage) { // it may be intact, as in an archive class
 				needed = append(needed, name)
 			}
 		}

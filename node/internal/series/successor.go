@@ -80,8 +80,8 @@ func (x *successors) checkExcept(name string, shared map[Part]bool) error {
 }
 
 func refusePrune(name string, damage error) error {
-	if !provesLoss(damage) {
+	if !ProvesLoss(damage) {
 		return advice.Refuse("repeat the command when this user and this build can read the file, delete the file if it is lost, or name the backup to delete it", "nothing was deleted, because backup %s cannot be checked: %w", name, damage)
 	}
-	return advice.Refuse("copy the file back, or delete the backups that `tagma backup ls` shows as damaged with --damaged", "nothing was deleted, because backup %s is damaged: %w", name, damage)
+	return advice.Refuse("copy the file back, or delete the backups that `tagma backup ls --check` shows as damaged with --damaged", "nothing was deleted, because backup %s is damaged: %w", name, damage)
 }

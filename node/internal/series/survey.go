@@ -59,7 +59,7 @@ func (all survey) deletions(r Retention) ([]string, error) {
 	for _, b := range slices.Backward(all) {
 		switch {
 		case b.damage == nil || slices.Contains(r.Delete, b.name):
-		case r.Damaged && provesLoss(b.damage):
+		case r.Damaged && ProvesLoss(b.damage):
 			names = append(names, b.name)
 		default:
 			return nil, refusePrune(b.name, b.damage)
@@ -68,9 +68,9 @@ func (all survey) deletions(r Retention) ([]string, error) {
 	return names, nil
 }
 
-// provesLoss tells a missing or altered file from one that may be intact: an I/O error can
+// ProvesLoss tells a missing or altered file from one that may be intact: an I/O error can
 // pass, and another user or build may be able to read it.
-func provesLoss(damage error) bool {
+func ProvesLoss(damage error) bool {
 	return slices.ContainsFunc([]error{fs.ErrNotExist, errSize, errChecksum, errMisplaced}, func(loss error) bool { return errors.Is(damage, loss) })
 }
 
