@@ -63,6 +63,14 @@ func TestChartSchedulesBackups(t *testing.T) {
 	}
 }
 
+// The old pods of a rolling update would otherwise count, and the new ones could all go to the other zones.
+func TestChartSpreadsEachRevisionOfTheGateways(t *testing.T) {
+	out := run(t, "helm", "template", chart, "--set", "gateway.enabled=true", "--show-only", "templates/gateway.yaml")
+	if all, keyed := strings.Count(out, "topologyKey:"), strings.Count(out, "matchLabelKeys: [pod-template-hash]"); all == 0 || keyed != all {
+		t.Errorf("%d of %d constraints count only one revision:\n%s", keyed, all, out)
+	}
+}
+
 // A backup that finds damage fails its job, so the prune has to come first.
 func TestChartDeletesDamagedBackupsOnlyOnRequest(t *testing.T) {
 	if out := run(t, "helm", "template", chart, "--set", "backup.enabled=true"); strings.Contains(out, "--damaged") {

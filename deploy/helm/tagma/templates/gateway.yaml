@@ -83,11 +83,14 @@ spec:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: {{ .Values.zoneSpread }}
+          # An upgrade must not count the pods that it is about to replace.
+          matchLabelKeys: [pod-template-hash]
           labelSelector:
             matchLabels: {{- include "tagma.gatewayLabels" . | nindent 14 }}
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
           labelSelector:
             matchLabels: {{- include "tagma.gatewayLabels" . | nindent 14 }}
       containers:
