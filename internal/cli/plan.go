@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -24,6 +25,26 @@ type planFlags struct {
 	faulty, tolerance string
 	cores             int
 	load              planLoad
+}
+
+// domainCount is a number of zones or organisations. It also takes the list of names that init does.
+type domainCount int
+
+func (n *domainCount) String() string { return strconv.Itoa(int(*n)) }
+func (*domainCount) Type() string     { return "int" }
+
+func (n *domainCount) Set(text string) error {
+	if number, err := strconv.ParseInt(text, 0, strconv.IntSize); err == nil {
+		*n = domainCount(number)
+		return nil
+	}
+	names := strings.Split(text, ",")
+	if len(names) < 2 || slices.Contains(names, "") {
+		return errors.New("give a number such as 3, or names such as a,b,c")
+	}
+	slices.Sort(names)
+	*n = domainCount(len(slices.Compact(names)))
+	return nil
 }
 
 func (a *app) planCmd() *cobra.Command {
@@ -70,8 +91,8 @@ says how many, and how many hosts the cluster needs. The backup host has those c
 	f.IntVar(&p.Nodes, "nodes", 0, "`number` of nodes (required)")
 	f.IntVar(&p.GroupSize, "group-size", 4, "`number` of replicas in each group")
 	f.IntVar(&p.cores, "cores", 0, "`number` of cores of each host, which may then run several nodes")
-	f.IntVar(&p.Zones, "zones", 0, "`number` of equally large zones")
-	f.IntVar(&p.Organisations, "organisations", 0, "`number` of equally large organisations")
+	f.Var((*domainCount)(&p.Zones), "zones", "`number` of equally large zones, or their names as for tagma init")
+	f.Var((*domainCount)(&p.Organisations), "organisations", "`number` of equally large organisations, or their names")
 	f.StringVar(&p.faulty, "faulty", "1%", "`probability` that a node is faulty, such as 0.001 or 0.1%")
 	f.StringVar(&p.tolerance, "balance-tolerance", "10%", "`percentage` above the mean load at which rebalancing starts")
 	p.load.register(cmd)
