@@ -65,19 +65,21 @@ func describeDependants(ctx context.Context, dir string) string {
 // deleteDamaged returns the step that deletes the damaged backups, or "" if there are none. It names
 // those whose files merely cannot be read, because --damaged does not delete them.
 func deleteDamaged(dir string, backups []node.ListedBackup) string {
-	var names, flag string
+	var arguments []string
+	lost := false
 	for _, b := range backups {
-		switch {
-		case b.Lost:
-			flag = " --damaged"
-		case b.Damage != nil:
-			names += " " + b.Name
+		if b.Damage != nil && !b.Lost {
+			arguments = append(arguments, b.Name)
 		}
+		lost = lost || b.Lost
 	}
-	if names+flag == "" {
+	if lost {
+		arguments = append(arguments, "--damaged")
+	}
+	if arguments == nil {
 		return ""
 	}
-	return fmt.Sprintf("delete those backups with `tagma backup prune %s%s%s`", shell.Path(dir), names, flag)
+	return fmt.Sprintf("delete those backups with `tagma backup prune %s %s`", shell.Path(dir), shell.Line(arguments...))
 }
 
 func watchSeries(ctx context.Context, dir string) {
