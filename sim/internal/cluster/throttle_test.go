@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -26,18 +25,6 @@ func (w *world) moveAllOfGroup1() {
 }
 
 func (w *world) copying() bool { return w.truth.ledger(1).state().Status.Phase == directory.Sending }
-
-// fill writes count keys of about size bytes.
-func (c *client) fill(key func(i int) []byte, count, size int) {
-	for i := range count {
-		if c.submit(kv.Put{Key: key(i), Value: fmt.Append(make([]byte, size), len(c.w.truth.ops))}.Encode(), directory.Write); i%50 == 49 {
-			c.w.await("puts", c.idle)
-		}
-	}
-	c.w.await("puts", c.idle)
-}
-
-func numbered(i int) []byte { return fmt.Append(nil, "row", i) }
 
 // requirePromptWrite requires that a light writer is not held back during the copy.
 func (w *world) requirePromptWrite(c *client) {

@@ -92,3 +92,15 @@ func (c *client) loop(begin func() *operation, count int, think millis) {
 		}
 	})
 }
+
+// fill writes count keys of about size bytes.
+func (c *client) fill(key func(i int) []byte, count, size int) {
+	for i := range count {
+		if c.submit(kv.Put{Key: key(i), Value: fmt.Append(make([]byte, size), len(c.w.truth.ops))}.Encode(), directory.Write); i%50 == 49 {
+			c.w.await("puts", c.idle)
+		}
+	}
+	c.w.await("puts", c.idle)
+}
+
+func numbered(i int) []byte { return fmt.Append(nil, "row", i) }
