@@ -354,6 +354,8 @@ func TestWritesThatWaitTooLongAreRefusedAndNotDone(t *testing.T) {
 	w := newWorld(t, startCluster(t, nil))
 	single, transacting, other := w.gateway(), w.gateway(), w.gateway()
 	other.create(1, false)
+	alone := newWorld(t, w.cluster).gateway() // its first attempt finds no fence, and meets no other writer
+	alone.create(1, false)
 	update := fmt.Sprintf(increment, "a", "")
 	refused := func(g *gateway, want, operation, body string) {
 		if a := g.send(g.request(operation, body, time.Now())); !strings.Contains(string(a.Raw), want) {
@@ -366,12 +368,18 @@ func TestWritesThatWaitTooLongAreRefusedAndNotDone(t *testing.T) {
 	writing.Go(func() {
 		refused(transacting, "TransactionConflict", "TransactWriteItems", `{"TransactItems": [{"Update": `+update+`}]}`)
 	})
+	third := alone.breakAt(1, store.BeforeCommit)
+	writing.Go(func() {
+		refused(alone, "ThrottlingException", "TransactWriteItems", `{"TransactItems": [{"Update": `+update+`}]}`)
+	})
 	first.await()
 	second.await()
+	third.await()
 	other.put("a", "red")
 	refused(single, "ThrottlingException", "UpdateItem", update) // in the queue, for as long as the others may try
 	first.resume()
 	second.resume()
+	third.resume()
 	writing.Wait()
 	if n := other.get("a")["n"].N; n != nil {
 		t.Errorf("the counter is %s", *n)

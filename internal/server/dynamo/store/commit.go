@@ -84,6 +84,8 @@ type commit struct {
 	token  *tokenRow // may be nil
 	// unexplained says that the first attempt's compares have failed, and that no item was found changed.
 	unexplained bool
+	// lost says that the last attempt's compares have failed, and raced that an item was found changed at any time.
+	lost, raced bool
 	// evaluate applies the changes to the items as they were read, and reports whether to write.
 	evaluate func() bool
 }
@@ -134,7 +136,8 @@ func (c *commit) run(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		if done, err := turn.Commit(ctx, parts...); done || err != nil {
+		done, err := turn.Commit(ctx, parts...)
+		if c.lost = !done && err == nil; !c.lost {
 			return err
 		}
 		c.store.Counts.Conflicts.Add(1)
@@ -180,6 +183,7 @@ func (c *commit) read(ctx context.Context, maxAge time.Duration, held *memory.Ho
 		if it.read && it.revision != pair.Mod {
 			it.guard.table.contended.add(it.row)
 			c.unexplained = false
+			c.raced = true
 		}
 		it.read = true
 		it.old, err = decode(held, pair)

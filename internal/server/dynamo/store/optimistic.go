@@ -58,6 +58,7 @@ func (c *commit) writeFromNearReplicas(ctx context.Context, held *memory.Hold) (
 	if err == nil && !committed {
 		c.store.Counts.Conflicts.Add(1)
 		c.unexplained = true
+		c.lost = true
 		return false, ErrConflict
 	}
 	return committed, err

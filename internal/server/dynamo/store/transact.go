@@ -52,10 +52,32 @@ func (s *Store) Transact(ctx context.Context, changes []Change, token *Token) ([
 		return valid && written
 	}
 	err := c.run(ctx)
+	if errors.Is(err, ErrConflict) && c.lost {
+		err = c.explainLoss(ctx)
+	}
 	if errors.Is(err, ErrRepeated) { // the caller takes that for this gateway's write
 		plumbing.ControlPlane{Client: s.client}.DiscardHorizons()
 	}
 	return outcomes, err
+}
+
+// errTooSlow is no conflict, so that SDKs repeat the transaction.
+var errTooSlow = errors.New("time ran out before another attempt could be made")
+
+// explainLoss follows compares that have failed too late for another attempt. Unless an item has
+// changed, the cause was a fence, as it is for the first write to each shard.
+func (c *commit) explainLoss(ctx context.Context) error {
+	if !c.raced {
+		held := memory.NewHold(ctx)
+		defer held.Release()
+		if err := c.read(ctx, 0, &held); err != nil {
+			return err
+		}
+	}
+	if c.raced {
+		return ErrConflict
+	}
+	return errTooSlow
 }
 
 // tokenRow is the row that a transaction writes for its token. Its value is the digest, and the cluster's time in seconds.
