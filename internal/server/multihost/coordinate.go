@@ -112,6 +112,7 @@ func (w *forwarder) onForward(from auth.PublicKey, p control.Packet, m *control.
 		return false
 	}
 	if coordinating && f.SharesSignature() && !protocol.Has(n.dir.Protocol(), protocol.SharedSignatures) {
+		n.follower.noteRequest(f)
 		return false // a member that cannot decode it would slow down this node's link
 	}
 	if kind := pbft.Kind(f.Kind); kind != pbft.KindRequest && kind != pbft.KindWatch && kind != pbft.KindProbe && !n.asksForClock(f) {

@@ -69,6 +69,7 @@ func (n *Node) arriving(from auth.PublicKey, took pbft.Ticks) {
 
 // onRequest gives a request, which names no group, to every host that has a use for it.
 func (n *Node) onRequest(from auth.PublicKey, f *wire.Frame) (worth bool) {
+	n.follower.noteRequest(f)
 	if len(n.replicas) == 1 && n.replicas[0].Host != nil {
 		return n.replicas[0].notices.receiveRequest(from, f)
 	}

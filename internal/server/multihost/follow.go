@@ -8,8 +8,10 @@ import (
 	"github.com/tagma-db/tagma/host"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/pbft"
 	"github.com/tagma-db/tagma/placement"
+	"github.com/tagma-db/tagma/wire"
 )
 
 const (
@@ -31,6 +33,8 @@ type follower struct {
 
 	poll   backoff
 	polled int // how often, to ask each node in turn
+
+	suspectsUntil pbft.Ticks // until then it may have missed an upgrade; see noteRequest
 
 	executed []executed // in group 0, oldest first
 
@@ -67,6 +71,15 @@ func (f *follower) step(longest pbft.Ticks) {
 		for _, id := range f.dir.Audience(self.ID) {
 			f.out.send(f.dir.Nodes[id].Node, control.Packet{Body: &control.Hello{Version: f.dir.Version}})
 		}
+	}
+}
+
+// noteRequest makes the node poll for a while if a request shares its signature, and the directory's protocol version
+// lacks that. The client may know a newer directory, and gets no answer until its group does too.
+func (f *follower) noteRequest(request *wire.Frame) {
+	if request.SharesSignature() && f.clock.now >= f.suspectsUntil && !protocol.Has(f.dir.Protocol(), protocol.SharedSignatures) {
+		f.suspectsUntil = f.clock.now + 2*second
+		f.clock.soon()
 	}
 }
 

@@ -248,6 +248,7 @@ func (n *Node) runControl() {
 func (n *Node) pollInterval() pbft.Ticks {
 	self := n.dir.NodeOf(n.key)
 	expected := self == nil || len(n.joiners) > 0 || self.State == directory.Leaving // nobody tells a removed node
+	expected = expected || n.clock.now < n.follower.suspectsUntil
 	for r := range n.Replicas {
 		g, s := n.dir.Group(r.Group), r.Host.Plane().State()
 		expected = expected || g == nil || r.Host.Plane().Retired() || g.Busy() || g.Resizing() ||

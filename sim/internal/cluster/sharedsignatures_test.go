@@ -39,6 +39,32 @@ func TestSharedSignaturesWaitForTheUpgrade(t *testing.T) {
 	})
 }
 
+// The client knows of the upgrade before its group does, and never signs a request again.
+func TestSharedSignatureGetsThroughOnceALateGroupHasTheUpgrade(t *testing.T) {
+	runScript(t, func(w *world) {
+		s := apart()
+		s.version = protocol.V7
+		w.found(s)
+		k := w.truth.spaces[0]
+		c := w.user(k)
+		c.do(increment)
+		late := w.truth.dir.Owner(k.name)
+		w.require(late.ID != 0, "the keyspace is in group 0")
+		w.net.drop = func(_, to *node, f *wire.Frame) bool {
+			return w.truth.dir.Protocol() == protocol.Newest && carries(f, &control.DirectoryPage{}) && late.Seats.Of(to.key) >= 0
+		}
+		w.startUpgrade()
+		w.await("group 0 to have the upgrade", func() bool { return w.truth.dir.Protocol() == protocol.Newest })
+		c.table.Adopt(w.truth.dir, w.first)
+		c.begin(increment)
+		w.sleep(20 * second)
+		w.require(w.Coverage["shared signatures"] > 0 && !c.idle(), "the request has not waited for the upgrade")
+		w.net.drop = nil
+		w.require(w.runUntil(5*second, c.idle), "the request waits for the next probe")
+		w.requireNoViewChange()
+	})
+}
+
 func TestTransactionsWithSharedSignatures(t *testing.T) {
 	shared := 0
 	for _, seed := range []uint64{1, 3} {
