@@ -80,6 +80,25 @@ func TestReaderSeeksOnceForEachRunAndRarelyStepsBetweenScatteredRows(t *testing.
 	}
 }
 
+func TestReaderStepsAgainAfterScatteredRows(t *testing.T) {
+	const runs, scattered = 20, 1100
+	s, read := openSeeker(t)
+	for i := range scattered {
+		read(i * 50 % deletedFrom)
+	}
+	before := s.it.Stats().ForwardSeekCount[pebble.InterfaceCall]
+	for run := range runs {
+		for i := range 30 {
+			if _, exists := numberedRow(run%2*100 + i); exists {
+				read(run%2*100 + i)
+			}
+		}
+	}
+	if seeks := s.it.Stats().ForwardSeekCount[pebble.InterfaceCall] - before; seeks > 2*seeksUntilTry+runs {
+		t.Errorf("%d runs took %d seeks", runs, seeks)
+	}
+}
+
 func TestReaderInAnyOrder(t *testing.T) {
 	_, read := openSeeker(t)
 	random := rand.New(rand.NewPCG(1, 2))

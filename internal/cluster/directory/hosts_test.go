@@ -89,6 +89,28 @@ func TestFailedMemberIsSucceededFromAHostThatHasRoom(t *testing.T) {
 	}
 }
 
+func TestSuccessorSparesAHostOnlyIfNoZoneOrOrganisationSuffers(t *testing.T) {
+	for name, label := range map[string]func(*directory.Identity){
+		"zone":         func(n *directory.Identity) { n.Zone = "shared" },
+		"organisation": func(n *directory.Identity) { n.Organisation = "shared" },
+	} {
+		f := newFixture(t).foundWith(func(f *directory.Founding) {
+			f.Policy = directory.FirstPolicy(protocol.Newest)
+			for id := range f.Nodes {
+				f.Nodes[id].Address = fmt.Sprintf("%c:%d", "abcddc"[id], 7400+id)
+				f.Nodes[id].Zone, f.Nodes[id].Organisation = "", ""
+			}
+			label(&f.Nodes[0])
+			label(&f.Nodes[5])
+		})
+		f.SetHealth(2, directory.Down)
+		f.must(f.Apply(directory.Plan{&directory.SetMembers{Nodes: []int{0, 1, 4, 5}}}))
+		if got := fmt.Sprint(f.Group(0).Orders.Step.Next.Nodes); got != "[0 1 4 3]" {
+			t.Errorf("nodes 0 and 5 share their %s, and the step leads to %v", name, got)
+		}
+	}
+}
+
 func TestOneHostCountsOnceInTheLimitOnEvictions(t *testing.T) {
 	for name, x := range map[string]struct {
 		version int

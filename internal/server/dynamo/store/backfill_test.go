@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -62,5 +63,27 @@ func TestLongStepRenewsItsLockUnlessAnotherHasIt(t *testing.T) {
 	k.renewed = time.Time{}
 	if err := k.storeEntries(t.Context(), []newEntry{{key: []byte("x/"), item: []byte("i/")}}); !errors.Is(err, errLocked) {
 		t.Errorf("a batch without the lock ends with %v", err)
+	}
+}
+
+// The restore may have undone earlier batches of the step, and a lock that is renewed after it shows nothing of that.
+func TestStepNoticesARestoreBeforeItsLockWasRenewed(t *testing.T) {
+	t.Parallel()
+	d := newDoubt(t)
+	building := d.table.Schema.Clone()
+	building.Indexes[0].State = schema.Creating
+	d.putRow(schema.Row, building.Encode())
+	s := d.connect()
+	s.Pause = func(step Step) {
+		if step == BeforeEntries {
+			restore := d.backUp()
+			d.putRow([]byte("undone/"), nil)
+			restore()
+		}
+	}
+	k, err := s.openTask(t.Context(), "items", indexTask)
+	d.must(err)
+	if err := k.step(t.Context(), true); !errors.Is(err, errStartOver) {
+		t.Errorf("the step ends with %v", err)
 	}
 }
