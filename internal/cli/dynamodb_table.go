@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -82,4 +84,46 @@ func (a *app) clearFences(cmd *cobra.Command, t *client.Table) {
 	if _, _, err := t.Delete(cmd.Context(), kv.DeleteRange{Interval: schema.Fences}); err != nil {
 		a.warn(cmd, fmt.Sprintf("the records are loaded, but gateways may still write with the table's earlier indexes (%s); restart the gateways", oneLine(err.Error())))
 	}
+}
+
+// dynamoDBLoad writes the rows of a load into a DynamoDB table. A load deletes no entries, so an index keeps the former entry of each
+// item that it replaces. Gateways must therefore stop answering queries from entries alone, before the first row is written.
+type dynamoDBLoad struct {
+	table   *client.Table
+	dropped atomic.Bool
+}
+
+func (l *dynamoDBLoad) putAll(ctx context.Context, ops []kv.Put) []error {
+	if !l.dropped.Load() {
+		if err := dropExact(ctx, l.table); err != nil {
+			return slices.Repeat([]error{err}, len(ops))
+		}
+		l.dropped.Store(true)
+	}
+	return l.table.PutAll(ctx, ops)
+}
+
+// dropExactAfterLoad covers a table that has got its schema from the load, and an index that was created meanwhile.
+func (a *app) dropExactAfterLoad(cmd *cobra.Command, t *client.Table) {
+	found, err := dynamoDBSchema(cmd.Context(), t)
+	if found != nil {
+		err = dropExact(cmd.Context(), t)
+	}
+	if err != nil {
+		a.warn(cmd, fmt.Sprintf("the records are loaded, but if this is a DynamoDB table, its indexes may show outdated keys (%s); repeat the load", oneLine(err.Error())))
+	}
+}
+
+func dropExact(ctx context.Context, t *client.Table) error {
+	return t.Update(ctx, func(tx *client.Tx) error {
+		value, _, err := tx.Get(schema.Row)
+		if err != nil {
+			return err
+		}
+		found, _ := schema.Decode(value)
+		if found != nil && (found.DropExact() || found.Settling) { // the write makes a task that is settling the schema start again
+			tx.Put(schema.Row, found.Encode())
+		}
+		return nil
+	})
 }

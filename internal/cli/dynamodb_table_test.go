@@ -157,6 +157,69 @@ func TestWritesAfterALoadKeepTheLoadedIndexes(t *testing.T) {
 	}
 }
 
+// The saved writes have the item's new entry, but not the deletion of its old one, which the restore brings back.
+func TestIndexShowsNoOutdatedKeyAfterALoad(t *testing.T) {
+	t.Parallel()
+	d := newDynamoTable(t, nil)
+	d.expect("", "table delete stock --keyspace dynamodb --yes", exitDone, "")
+	id, colour := []schema.Attribute{{Name: "id", Type: attr.TypeString}}, []schema.Attribute{{Name: "colour", Type: attr.TypeString}}
+	d.must(d.store.Create(t.Context(), &schema.Table{Name: "stock", Key: schema.Key{Partition: id}, Indexes: []schema.Index{
+		{Name: "global", ID: "GLOBALID", Key: schema.Key{Partition: colour}, State: schema.Active, Exact: true},
+		{Name: "local", ID: "LOCALIDS", Key: schema.Key{Partition: id, Sort: colour}, State: schema.Active, Exact: true, Local: true},
+	}}))
+	paint := func(colour string) {
+		d.withItem("pen", func(r dynamostore.Ref, item attr.Map) error {
+			item["colour"] = attr.String(colour)
+			_, err := d.store.Write(t.Context(), dynamostore.Change{Ref: r, Apply: func(*schema.Table, attr.Map) (attr.Map, error) { return item, nil }})
+			return err
+		})
+	}
+	paint("red")
+	_, dump, _ := tagma(t, "", d.words("dump $T")...)
+	d.expect("", "backup $W/backup", exitDone, "")
+	paint("blue")
+	d.expect("", "restore $W/backup $T --dry-run --save $W/later.jsonl", exitDone, "")
+	d.expect("", "restore $W/backup $T --yes", exitDone, "")
+	d.expect("id,colour\npen,green\n", "load - --key-field id $T", exitFailed, "is invalid")
+	if now, err := d.store.Describe(t.Context(), "stock"); err != nil || !now.Indexes[0].Exact {
+		t.Errorf("after a load of nothing, the schema is %+v (%v)", now, err)
+	}
+	d.expect("", "load $W/later.jsonl $T", exitDone, bypassed)
+	d.requireOnlyColour("blue")
+
+	d.expect(dump+"{\n", "load - $T", exitUnknown, "is invalid") // it replaces the schema, and stops early
+	d.requireOnlyColour("red")
+
+	_, entries, _ := tagma(t, "", d.words("dump $T --prefix x")...)
+	d.expect("", "table delete stock --keyspace dynamodb --yes", exitDone, "")
+	d.expect("", "table create stock --keyspace dynamodb --route-separator /", exitDone, "")
+	d.expect(dump+entries, "load - $T", exitDone, "")
+	d.requireOnlyColour("red")
+}
+
+// requireOnlyColour scans the keys of both indexes, beginning with the schema that the store has cached.
+func (d *dynamoTable) requireOnlyColour(want string) {
+	d.Helper()
+	for _, index := range []string{"global", "local"} {
+		var colours []attr.Value
+		d.must(d.store.Use(d.Context(), []string{"stock"}, func(tables dynamostore.Tables) error {
+			view, err := tables["stock"].Schema.View(index)
+			if err != nil {
+				return err
+			}
+			colours = nil
+			_, err = d.store.ReadPage(d.Context(), dynamostore.Range{Table: tables["stock"], View: view, Rows: view.Segment(0, 1), KeysOnly: true}, func(key attr.Map) error {
+				colours = append(colours, key["colour"])
+				return nil
+			})
+			return err
+		}))
+		if len(colours) != 1 || colours[0] != attr.String(want) {
+			d.Errorf("the %s index has the keys %v, want %s", index, colours, want)
+		}
+	}
+}
+
 // requireOnlyPen reads the item by its key, and scans the table and its index.
 func (d *dynamoTable) requireOnlyPen() {
 	d.Helper()

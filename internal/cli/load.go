@@ -133,8 +133,13 @@ func (a *app) load(cmd *cobra.Command, job *records.Job, s store, in io.Reader, 
 	}
 	bar := newProgress(a.err, "record", size)
 	job.Loader, job.Note, job.Progress = records.NewLoader(s.Put, a.timeout), bar.note, bar.add
-	if t, ok := s.(*client.Table); ok {
-		job.Loader = records.NewTableLoader(t.PutAll, t.ShardOf, a.timeout)
+	t, isTable := s.(*client.Table)
+	if isTable {
+		putAll := t.PutAll
+		if job.Adapt != nil {
+			putAll = (&dynamoDBLoad{table: t}).putAll
+		}
+		job.Loader = records.NewTableLoader(putAll, t.ShardOf, a.timeout)
 	}
 	job.Loader.Grant = func(ctx context.Context, key []byte, ttlSeconds int64) (int64, error) {
 		c, err := leaseHolder(s, key)
@@ -150,8 +155,11 @@ func (a *app) load(cmd *cobra.Command, job *records.Job, s store, in io.Reader, 
 	if err != nil {
 		return err
 	}
-	if t, ok := s.(*client.Table); ok && job.Adapt != nil {
+	if isTable && job.Adapt != nil {
 		a.clearFences(cmd, t)
+	}
+	if isTable {
+		a.dropExactAfterLoad(cmd, t)
 	}
 	return a.tell(result, "%s", result)
 }

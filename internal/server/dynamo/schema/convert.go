@@ -10,6 +10,7 @@ import (
 
 // Convert returns a row of any table as this one would store it. The two may differ in their format or their salt, and
 // then so do the keys of an item and its entries. It returns a row that it does not recognize as it is, for CheckRow.
+// A schema loses its exact indexes, because the table may have other entries than its source.
 func (t *Table) Convert(key, value []byte) (newKey, newValue []byte) {
 	switch {
 	case bytes.Equal(key, Row):
@@ -26,7 +27,10 @@ func (t *Table) Convert(key, value []byte) (newKey, newValue []byte) {
 
 func (t *Table) convertSchema(value []byte) []byte {
 	other, err := Decode(value)
-	if err != nil || other.Salt == t.Salt {
+	if err != nil {
+		return value
+	}
+	if changed := other.DropExact(); !changed && other.Salt == t.Salt {
 		return value
 	}
 	other.Format, other.Salt = t.Format, t.Salt

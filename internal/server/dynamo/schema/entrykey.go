@@ -2,14 +2,24 @@ package schema
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/base64"
 	"encoding/binary"
 
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 )
 
-// IsExact reports whether each entry of the index belongs to an item that has its key, so that a read need not check the item.
-func (x *Index) IsExact() bool { return x.Exact || x.Local }
+// DropExact makes reads check the item of each entry again. It reports whether that has changed the schema, which then has a new version.
+func (t *Table) DropExact() (changed bool) {
+	for i := range t.Indexes {
+		changed = changed || t.Indexes[i].Exact
+		t.Indexes[i].Exact = false
+	}
+	if changed {
+		t.Version = rand.Text()
+	}
+	return changed
+}
 
 // KeyOfEntry returns what KeyOf returns for the item of an index's entry, or nil if the row is no entry of the view.
 func (v View) KeyOfEntry(entry, row []byte) attr.Map {

@@ -123,7 +123,8 @@ type Index struct {
 	Included   []string   `json:"included,omitzero"`
 	State      State      `json:"state"`
 	Capacity   Capacity   `json:"capacity,omitzero"`
-	// Exact says that no writer who did not know the index can have left an entry behind. Gateways of v0.7 drop it.
+	// Exact says that each entry belongs to an item that has its key, so that a read need not check the item.
+	// A load drops it, and so do gateways of v0.7.
 	Exact bool `json:"exact,omitzero"`
 }
 
