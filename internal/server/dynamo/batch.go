@@ -21,6 +21,9 @@ const (
 	maxBatchGets   = 100
 	maxBatchWrites = 25
 	maxBatchAnswer = 16 << 20 // bytes of items
+	// maxBatchText ends an answer too. Its JSON can be 45 times as long as its items. That would overload the gateway
+	// until the client has received it, and an overload that lasts closes the connection.
+	maxBatchText = 64 << 20
 )
 
 var errDuplicateKeys = apierr.Invalid("Provided list of item keys contains duplicates")
@@ -140,11 +143,12 @@ func (c *call) readBatch(ctx context.Context, in *batchGetInput, gets []*batchGe
 		out.Responses[given] = []json.RawMessage{}
 	}
 	m, items, size := meter{capacityOption: in.capacityOption}, newAnswerItems(ctx), 0
+	text := 0
 	// If one table needs a quorum, stale reads of the others would not bring the answer sooner.
 	consistent := slices.ContainsFunc(gets, func(g *batchGet) bool { return in.RequestItems[g.given].ConsistentRead })
 	err := c.store.GetEach(ctx, refs, consistent, func(i int, item attr.Map) (bool, error) {
 		g, itemSize := gets[i], item.Size()
-		if size+itemSize > maxBatchAnswer {
+		if size+itemSize > maxBatchAnswer || text >= maxBatchText {
 			return false, nil
 		}
 		raw, err := items.encode(g.projection.Of(item))
@@ -153,6 +157,7 @@ func (c *call) readBatch(ctx context.Context, in *batchGetInput, gets []*batchGe
 		}
 		g.done = true
 		size += itemSize
+		text += len(raw)
 		m.read(schema.View{Table: refs[i].Table.Schema}, itemSize, in.RequestItems[g.given].ConsistentRead)
 		if raw != nil {
 			out.Responses[g.given] = append(out.Responses[g.given], raw)

@@ -36,6 +36,7 @@ func TestRequestCostCoversTheDecodedRequest(t *testing.T) {
 		"maps of 9":   list(`{"M":{` + numbered(`"%d":{"S":""}`, 9) + `}}`),
 		"sets":        list(`{"NS":["1"]}`),
 		"wide map":    `"Item":{` + numbered(`"%d":{"N":"1"}`, 15000) + `}`,
+		"nulls":       `"Item":{` + numbered(`"%d":null`, 15000) + `}`,
 		"large set":   `"Item":{"v":{"NS":[` + numbered(`"%d"`, 30000) + `]}}`,
 		"long string": `"Item":{"v":{"S":"` + strings.Repeat(`\\\"[{`, 50000) + `"}}`,
 		"condition":   `"Item":{},"conditionexpression":"` + strings.Repeat("a=b OR ", 140) + `a=b"`,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -97,4 +98,28 @@ func TestKeysOnlyIndexShowsNoEntryThatItsItemLacks(t *testing.T) {
 		other.removeIndex()
 		g.expect("ValidationException", "Query", `{"TableName": "items"%s}`, redItems)
 	})
+}
+
+// A gateway of v0.7 changes the TTL between two pages of a backfill. The entries of the first page must stay.
+func TestSettlingSparesABackfillThatHasBegun(t *testing.T) {
+	t.Parallel()
+	g := newWorld(t, startCluster(t, nil)).gateway()
+	g.create(20, false)
+	g.fill("a", 40, 0)
+	g.addKeysOnlyIndex()
+	secondPage := g.breakAt(3, store.AfterLock)
+	g.maintain()
+	secondPage.await()
+	s := g.schema()
+	if len(g.rows("x")) == 0 || s.Pending() == nil {
+		t.Fatal("the backfill is not half done")
+	}
+	s.DropExact()
+	s.TTL, s.Settling = "until", true
+	g.putRow(schema.Row, s.Encode())
+	secondPage.resume()
+	g.awaitSettled()
+	if g.checkEntries(); g.schema().Indexes[0].Exact {
+		t.Error("the index is exact, although it has kept its entries")
+	}
 }

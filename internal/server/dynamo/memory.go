@@ -16,7 +16,7 @@ const (
 	textCopies      = 3   // of each byte, beside the body's own: unescaped, as a string, and in a digest or an answer
 	elementBytes    = 352 // of an array, which is copied while it grows
 	memberBytes     = 96  // of a set
-	objectBytes     = 448 // of a field that is an object: a map, or an attribute in two maps
+	objectBytes     = 448 // of a field that can be a map, or an attribute in two maps; an invalid one takes its place too
 	fieldBytes      = 64  // of any other field
 	expressionBytes = 96  // for each byte of an expression
 	pathStepBytes   = 512 // and for each step of its paths
@@ -60,7 +60,7 @@ func requestCost(text []byte) (cost, depth int) {
 		case '{':
 			level++
 			commaBytes[level] = 0
-			if previous == ':' {
+			if previous == ':' && namesContent(name) { // an attribute may have such a name
 				cost += objectBytes - fieldBytes
 			}
 		case '[':
@@ -75,7 +75,7 @@ func requestCost(text []byte) (cost, depth int) {
 		case ',':
 			cost += int(commaBytes[level])
 		case ':':
-			cost += fieldBytes
+			cost += fieldCost(name)
 		}
 		previous = text[i]
 		depth = max(depth, level)
@@ -97,6 +97,22 @@ func stringLength(text []byte) int {
 		}
 		from += at + 1
 	}
+}
+
+func fieldCost(name []byte) int {
+	if namesContent(name) {
+		return fieldBytes
+	}
+	return objectBytes
+}
+
+// namesContent reports whether a name is that of a type other than a map.
+func namesContent(name []byte) bool {
+	switch string(name) {
+	case "S", "N", "B", "BOOL", "NULL", "L":
+		return true
+	}
+	return namesSet(name)
 }
 
 func namesSet(name []byte) bool {

@@ -25,6 +25,7 @@ type budget struct {
 	mu                sync.Mutex
 	limit, used, peak int
 	queued, largest   int // reads, and the bytes of the largest
+	inQueue           int // reads that have not left
 }
 
 func (b *budget) Reserve(bytes int) error {
@@ -43,12 +44,23 @@ func (b *budget) Enter(_ context.Context, size func() int) (int, func(), error) 
 	defer b.mu.Unlock()
 	b.queued++
 	b.largest = max(b.largest, size())
-	return min(size(), b.limit/8), func() {}, nil
+	b.inQueue++
+	return min(size(), b.limit/8), b.leave, nil
+}
+
+func (b *budget) leave() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.inQueue--
 }
 
 func (g *gateway) within(b *budget, operation, body string) answer {
 	r := g.request(operation, body, time.Now())
-	return g.send(r.WithContext(memory.WithMeter(r.Context(), b)))
+	a := g.send(r.WithContext(memory.WithMeter(r.Context(), b)))
+	if b.inQueue != 0 {
+		g.Errorf("%s keeps %d places in the queue of reads", operation, b.inQueue)
+	}
+	return a
 }
 
 func keysOf(prefix string, count int) string {
@@ -77,6 +89,9 @@ func TestEveryReadReservesItsRowsAndItems(t *testing.T) {
 	if a := g.within(small, "GetItem", `{`+key+`}`); a.Item == nil || small.queued > 0 {
 		t.Errorf("a small item needs memory: %s", a.Raw)
 	}
+	if b := (&budget{limit: 64 << 20}); g.within(b, "Scan", `{"TableName": "items"}`).Count != 1 || b.largest < 4<<20 {
+		t.Errorf("after small items, a scan waits for only %d bytes", b.largest)
+	}
 	const stored, decoded = 20_000, 3 << 20
 	g.do("PutItem", `{"TableName": "items", "Item": {"id": {"S": "a0"}, "colour": {"S": "red"}, "v": {"L": [%s{"M": {}}]}}}`, strings.Repeat(`{"M": {"a": {"S": "b"}}},`, 4000))
 	for name, body := range map[string]string{
@@ -90,6 +105,10 @@ func TestEveryReadReservesItsRowsAndItems(t *testing.T) {
 	} {
 		if a := g.within(&budget{limit: decoded / 2}, name, body); a.Code != "ThrottlingException" {
 			t.Errorf("%s without the memory for its item: %.200s", name, a.Raw)
+		}
+		full := &budget{limit: 64 << 20, used: 64<<20 - stored/2}
+		if a := g.within(full, name, body); a.Code != "ThrottlingException" {
+			t.Errorf("%s without the memory for its row: %.200s", name, a.Raw)
 		}
 		b := &budget{limit: 64 << 20}
 		if a := g.within(b, name, body); a.Code != "" || b.largest < stored || b.peak < decoded {
@@ -127,6 +146,10 @@ func TestAnswersAreReservedFirst(t *testing.T) {
 	a := g.within(&budget{limit: threeAnswers}, "BatchGetItem", `{"RequestItems": {"items": `+keysOf("a", 6)+`}}`)
 	if read, left := len(g.itemsOf(a)["items"]), len(a.UnprocessedKeys["items"].Keys); read != 3 || left != 3 {
 		t.Errorf("a batch has %d items, and leaves %d", read, left)
+	}
+	g.gateway().removeIndex()
+	if a := g.within(&budget{limit: threeAnswers}, "Scan", `{"TableName": "items", "IndexName": "colours"}`); a.Code != "ValidationException" {
+		t.Errorf("a short page of a deleted index: %.200s", a.Raw)
 	}
 }
 

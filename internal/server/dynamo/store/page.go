@@ -24,6 +24,9 @@ const (
 	// The rows that one call asks for. The later calls aim at the end of the page.
 	firstRows = 256
 	maxRows   = 8192
+
+	// mergedReplies is about what the client keeps while it merges a page from several shards.
+	mergedReplies = 2
 )
 
 // Range is a query or a scan from some position on.
@@ -79,14 +82,15 @@ func (s *Store) ReadPage(ctx context.Context, r Range, yield func(attr.Map) erro
 	return p.page, err
 }
 
-// checkIndex fails if an index is no longer active. Entries may then have been missing from an earlier read.
+// checkIndex fails if an index is no longer active or exact. Entries may then have been missing from an earlier read, or outdated.
+// In the second case, Use repeats the read with the new schema.
 // It asks a quorum even after a stale read, because an old schema can be older than the entries, which are in other shards.
 func (s *Store) checkIndex(ctx context.Context, t *Table, index *schema.Index) error {
 	now, err := s.reload(ctx, t.handle)
 	if err != nil {
 		return err
 	}
-	if x := now.Schema.Index(index.Name); x == nil || x.ID != index.ID || x.State != schema.Active {
+	if x := now.Schema.Index(index.Name); x == nil || x.ID != index.ID || x.State != schema.Active || index.Exact && !x.Exact {
 		return apierr.Invalid("The table does not have the specified index: %s", index.Name)
 	}
 	return nil
@@ -122,12 +126,15 @@ func (p *pageReader) read(ctx context.Context) error {
 
 // readRows reads the next rows of the range, and sets held to their memory.
 func (p *pageReader) readRows(ctx context.Context, held *memory.Hold) (kv.RangeReply, error) {
-	sizes, rows, most := &p.Table.sizes, p.wanted(), p.repliesAtOnce()*kv.MaxPayload
+	sizes, rows, replies := &p.Table.sizes, p.wanted(), p.repliesAtOnce()
+	least := 0
 	if p.View.Index != nil {
 		sizes = &p.Table.entries
+	} else if replies > 1 { // the client keeps rows while it waits for other shards, so they cannot be dropped if they are longer than expected
+		least = min(rows*attr.MaxItemSize, mergedReplies*kv.MaxPayload)
 	}
 	held.Release()
-	leave, err := awaitRoom(ctx, held, func() int { return min(rows*(sizes.expected()+pairBytes), most) })
+	leave, err := awaitRoom(ctx, held, func() int { return max(least, min(rows*(sizes.expected()+pairBytes), replies*kv.MaxPayload)) })
 	if err != nil {
 		return kv.RangeReply{}, err
 	}
@@ -142,15 +149,15 @@ func (p *pageReader) readRows(ctx context.Context, held *memory.Hold) (kv.RangeR
 
 // repliesAtOnce returns how many replies the client holds for one call. It merges a scan of a table that is not ordered from all shards.
 func (p *pageReader) repliesAtOnce() int {
-	const merged, shardsAtOnce = 2, 16
+	const shardsAtOnce = 16
 	route, _, found := bytes.Cut(p.Rows.Key, []byte(schema.Separator))
 	switch {
 	case found && bytes.HasPrefix(p.Rows.End, route):
 		return 1
 	case plumbing.Tables.IsOrdered(p.Table.rows):
-		return merged
+		return mergedReplies
 	}
-	return merged + min(len(p.Table.rows.Keyspaces()), shardsAtOnce)
+	return mergedReplies + min(len(p.Table.rows.Keyspaces()), shardsAtOnce)
 }
 
 // rowsAge returns how old the rows of the range may be. A state from before an index became active lacks entries
@@ -200,7 +207,7 @@ func (p *pageReader) takeEntries(ctx context.Context, entries []kv.KV) (bool, er
 	checked := make(chan error, 1)
 	go func() { checked <- p.store.checkIndex(ctx, p.Table, p.View.Index) }()
 	take := p.takeItemsOf
-	if p.KeysOnly && p.View.Index.IsExact() {
+	if p.KeysOnly && p.View.Index.Exact {
 		take = p.takeKeysOf
 	}
 	all, err := take(ctx, entries)
