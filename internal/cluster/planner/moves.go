@@ -60,12 +60,16 @@ func (c *cluster) startMoves() {
 	}
 	slices.SortFunc(sources, func(a, b *group) int { return cmp.Or(trueFirst(!a.counted, !b.counted), lightestFirst(b, a)) })
 	slices.SortFunc(targets, lightestFirst)
+	failed := c.newFailedSearches()
 	for _, source := range sources {
 		switch {
 		case !c.mayStart(1):
 			return
+		case failed.ruleOut(source):
 		case c.sized:
-			c.empty(source, targets, need)
+			if c.empty(source, targets, need); !source.moving {
+				failed.add(source)
+			}
 		case len(targets) > 0 && c.move(source, targets[0], c.amount(source, targets[0], need)):
 			targets = targets[1:]
 		}

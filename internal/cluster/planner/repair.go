@@ -20,13 +20,23 @@ func (c *cluster) repairGroups() {
 			planned = append(planned, g)
 		}
 	}
-	for _, g := range slices.Concat(urgent, planned) {
-		if !g.edited && (!c.fits(1) || !g.row.Resizing() && !c.mayStart(1)) {
+	c.repairEach(urgent)
+	c.repairEach(planned)
+}
+
+func (c *cluster) repairEach(groups []*group) {
+	failed := c.newFailedSearches()
+	for _, g := range groups {
+		if !g.edited && (!c.fits(1) || !g.row.Resizing() && (!c.mayStart(1) || failed.ruleOut(g))) {
 			continue
 		}
 		if members := c.repaired(g); len(members) != len(g.members) || len(without(members, g.members...)) > 0 {
 			c.setMembers(g, members)
 		}
+		if !c.sized || len(g.members) >= c.size && !slices.ContainsFunc(g.members, g.mustLose) {
+			continue
+		}
+		failed.add(g)
 		if !g.stuck || g.first { // otherwise room for its keyspaces would do
 			c.awaitSeats(g)
 		}

@@ -1,10 +1,13 @@
 package planner_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/cluster/planner"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/scalesim"
 )
 
@@ -158,5 +161,110 @@ func TestMoveIsCancelledBeforeDisksFill(t *testing.T) {
 			t.Errorf("with %d full members, the move is %+v", full, m)
 		}
 		c.setDisk(c.Groups[target].Seats.Nodes[full], directory.Disk{Level: directory.Full, Bytes: 6 * gib})
+	}
+}
+
+// After a plan has given up on groups that fit nowhere, it still repairs a smaller one.
+func TestLargeGroupsHoldUpNoSmallerRepair(t *testing.T) {
+	testenv.FullTier(t)
+	c := cluster{crowded(t, 2000), t}
+	var lost []int
+	var keyspaces []scalesim.Keyspace
+	groups := c.LiveGroups()
+	small := groups[len(groups)-1]
+	for _, g := range groups[1:] {
+		k := scalesim.Keyspace{Position: g.Ranges[0].Lo, Usage: directory.Usage{Bytes: gib}}
+		if g == small {
+			k.Bytes /= 16
+		}
+		if id := g.Seats.Nodes[0]; (g == small || len(lost) < 100) && !slices.ContainsFunc(g.Seats.Nodes, func(id int) bool { return slices.Contains(lost, id) }) {
+			lost = append(lost, id)
+		}
+		keyspaces = append(keyspaces, k)
+	}
+	c.Store(keyspaces)
+	c.run(&directory.Configure{Name: "rebalance", Value: "off"})
+	c.health(directory.Down, lost...)
+	c.run(&directory.SetNodeState{Nodes: lost, State: directory.Leaving})
+	_, err := c.Plan()
+	c.must(err)
+	if !c.Groups[small.ID].Resizing() || len(c.Waiting.Shortages) == 0 {
+		t.Errorf("the small group wants nodes %v, and %d disks are too small", c.Groups[small.ID].Want, len(c.Waiting.Shortages))
+	}
+}
+
+// crowded returns a cluster in which each group has 1 GiB, and no node has room for another.
+func crowded(tb testing.TB, nodes int) *scalesim.Cluster {
+	c, err := scalesim.New(scalesim.Options{Nodes: nodes, GroupSize: 4}, nil)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	var keyspaces []scalesim.Keyspace
+	for _, g := range c.LiveGroups()[1:] {
+		keyspaces = append(keyspaces, scalesim.Keyspace{Position: g.Ranges[0].Lo, Usage: directory.Usage{Bytes: gib}})
+	}
+	c.Store(keyspaces)
+	c.Now += minute
+	c.Edit(func(d *directory.Directory) {
+		for id := range c.Nodes {
+			d.SetDisk(id, directory.Disk{Bytes: 5*gib + gib/2})
+		}
+	})
+	return c
+}
+
+func BenchmarkPlanWithoutRoom(b *testing.B) {
+	const nodes = 10_000
+	for name, change := range map[string]func(*scalesim.Cluster) error{
+		"rest":   func(*scalesim.Cluster) error { return nil },
+		"resize": func(c *scalesim.Cluster) error { return c.Run(&directory.Resize{Size: 7}) },
+		"drain": func(c *scalesim.Cluster) (err error) {
+			for id := nodes / 2; id < nodes && err == nil; id += 4 {
+				err = c.Drain(id, id+1, id+2, id+3)
+			}
+			return err
+		},
+	} {
+		b.Run(name, func(b *testing.B) {
+			c := crowded(b, nodes)
+			if err := change(c); err != nil {
+				b.Fatal(err)
+			}
+			for range 30 { // by then, the surplus groups are marked for merging
+				if _, err := c.Plan(); err != nil {
+					b.Fatal(err)
+				}
+				c.Answer(c.Groups...)
+			}
+			for b.Loop() {
+				planner.Next(c.Snapshot, c.Now)
+			}
+		})
+	}
+}
+
+// Each of two keyspaces fits on the node that both targets have, but not both.
+func TestMoveUnderWayKeepsItsRoom(t *testing.T) {
+	c := filled(t, 16, 100*gib)
+	c.run(&directory.Configure{Name: "rebalance", Value: "off"})
+	shared := c.Nodes[0]
+	var moves []directory.MoveKeyspace
+	var keyspaces []scalesim.Keyspace
+	for i := 0; len(moves) < 2; i++ {
+		name := fmt.Append(nil, "large-", i)
+		if source := c.Owner(name).ID; !slices.Contains(shared.Groups, source) && (moves == nil || source != c.Owner(moves[0].Keyspace).ID) {
+			moves = append(moves, directory.MoveKeyspace{Keyspace: name, Target: shared.Groups[len(moves)]})
+			keyspaces = append(keyspaces, scalesim.Keyspace{Position: directory.Position(name), Usage: directory.Usage{Bytes: 2 * gib}})
+		}
+	}
+	c.Store(keyspaces)
+	c.setDisk(shared.ID, directory.Disk{Bytes: 4 * gib})
+	for i, x := range moves {
+		c.run(&x)
+		_, err := c.Plan()
+		c.must(err)
+		if waits := c.Waiting.MoveWaits(x.Keyspace); waits != (i == 1) {
+			t.Errorf("move %d waits: %t", i, waits)
+		}
 	}
 }

@@ -13,6 +13,27 @@ const maxHeirs = 256
 // sizeMargin is the part of a disk's size by which its recorded size may be too low while copies wait.
 const sizeMargin = 32
 
+// failedSearches keeps a plan cheap when there is no room, because each search then examines the whole cluster.
+// After some have failed, the plan tries only smaller groups, so large ones that fit nowhere hold up no others.
+type failedSearches struct {
+	left     int
+	smallest int64 // bytes of the smallest group among them
+}
+
+func (c *cluster) newFailedSearches() failedSearches {
+	const least, examinedNodes = 16, 1 << 18
+	return failedSearches{left: max(least, examinedNodes/len(c.nodes)), smallest: 1<<63 - 1}
+}
+
+func (f *failedSearches) ruleOut(g *group) bool {
+	return f.left <= 0 && g.peak() >= f.smallest-f.smallest/8
+}
+
+func (f *failedSearches) add(g *group) {
+	f.left--
+	f.smallest = min(f.smallest, g.peak())
+}
+
 // missing returns by how much a node's disk is too small for more bytes.
 func (n *node) missing(bytes int64) int64 {
 	disk := n.capacity.Disk
@@ -36,12 +57,13 @@ func (g *group) await(bytes int64, nodes ...*node) {
 
 // awaitSeats notes the nodes that would get the seats that a group still needs, if they had room.
 func (c *cluster) awaitSeats(g *group) {
-	if !c.sized {
-		return
+	type candidate struct {
+		*node
+		lacks int64
 	}
 	staying := slices.DeleteFunc(slices.Clone(g.members), g.mustLose)
 	var roomy int
-	var tight []*node
+	var tight []candidate
 	for _, n := range c.nodes {
 		switch {
 		case len(staying)+roomy >= c.size:
@@ -50,17 +72,17 @@ func (c *cluster) awaitSeats(g *group) {
 		case n.hasRoomFor(g):
 			roomy++
 		default:
-			tight = append(tight, n)
+			tight = append(tight, candidate{n, n.missing(n.awaited + g.peak())})
 		}
 	}
 	needed := c.size - len(staying) - roomy
 	if needed > len(tight) { // it cannot grow anyway
 		needed = min(len(g.members)-len(staying), len(tight))
 	}
-	slices.SortStableFunc(tight, func(a, b *node) int {
-		return cmp.Compare(a.missing(a.awaited+g.peak()), b.missing(b.awaited+g.peak()))
-	})
-	g.await(g.peak(), tight[:max(needed, 0)]...)
+	slices.SortFunc(tight, func(a, b candidate) int { return cmp.Or(cmp.Compare(a.lacks, b.lacks), cmp.Compare(a.ID, b.ID)) })
+	for _, x := range tight[:max(needed, 0)] {
+		g.await(g.peak(), x.node)
+	}
 }
 
 // heirs returns the groups that could take over the data of one that is to be emptied, if they had room.
@@ -79,13 +101,19 @@ func (c *cluster) findStuck() {
 	if !c.sized || !c.rebalance {
 		return
 	}
-	heirs := c.heirs()
+	if !slices.ContainsFunc(c.groups, func(g *group) bool { return !g.counted && g.reported > 0 }) {
+		return
+	}
+	heirs, failed := c.heirs(), c.newFailedSearches()
 	for _, g := range c.groups {
-		if g.counted || !g.available || g.outdated || g.row.Busy() || g.reported == 0 || len(heirs) == 0 {
+		if g.counted || !g.available || g.outdated || g.row.Busy() || g.reported == 0 || len(heirs) == 0 || failed.ruleOut(g) {
 			continue
 		}
 		ranges := movable(g, g.weight, directory.MaxMoveRanges)
 		g.stuck = ranges != nil && !slices.ContainsFunc(heirs, func(heir *group) bool { return c.takesFrom(g, heir, ranges) })
+		if g.stuck {
+			failed.add(g)
+		}
 	}
 }
 
