@@ -22,6 +22,9 @@ const (
 	// declarationHold is how long a declaration stands before one of no higher level replaces it.
 	// Each costs group 0 a statement, and a faulty node could send each member ever new ones.
 	declarationHold = 10 * second
+	// sizeHold is how long a new size must last before a node declares it. Free space
+	// changes at once, and the count of the stored bytes follows a moment later.
+	sizeHold = 10 * second
 )
 
 // disks is a node's part in telling the directory how full disks are.
@@ -29,6 +32,8 @@ type disks struct {
 	*env
 
 	declare backoff
+	trend   int        // the sign of the present size minus the recorded one, if that is worth declaring
+	since   pbft.Ticks // of trend
 	// In group 0: what nodes have declared and the directory lacks. One entry per node ID.
 	declared map[int]declaration
 }
@@ -45,22 +50,44 @@ type diskUse struct{ stored, log, room int64 }
 // other files may have ample room.
 func (u diskUse) percent() int64 { return directory.Scale(u.stored+u.log, 100, u.stored+u.log+u.room) }
 
-// describeDisk returns the account of a disk. Small changes leave the recorded account, except while
-// copies wait for room: the operator may then have added just what was missing.
-func describeDisk(u diskUse, recorded directory.Disk, measured, awaited bool) directory.Disk {
+// precision says when a node declares a new size: if it has fallen or risen by more than one part in so many.
+// The size is rounded down to some binary digits, so that repeated accounts are equal.
+type precision struct {
+	fall, rise int64
+	digits     int
+}
+
+var (
+	forBalance = precision{fall: 4, rise: 4, digits: 4}
+	// A copy that fills the recorded size to directory.Tight must leave the true one below directory.Full.
+	forCopies = precision{fall: 16, rise: 4, digits: 4}
+	// While copies wait, the operator may add just what was missing.
+	forShortages = precision{fall: 16, rise: 64, digits: 8}
+)
+
+// precisionOf returns what the planner needs of a node. In a large cluster, a shortage concerns only the nodes that it names.
+func precisionOf(s *directory.Snapshot, id int) precision {
+	names := func(x directory.Shortage) bool { return x.Node == id || len(s.Nodes) <= directory.MaxShortages }
+	switch {
+	case slices.ContainsFunc(s.Waiting.Shortages, names):
+		return forShortages
+	case protocol.Has(s.Protocol(), protocol.SizedCopies):
+		return forCopies
+	}
+	return forBalance
+}
+
+// describeDisk returns the account of a disk. Small changes leave the recorded account.
+func describeDisk(u diskUse, recorded directory.Disk, measured bool, p precision) directory.Disk {
 	x, percent := directory.Disk{Bytes: recorded.Bytes}, u.percent()
 	for level := directory.Fair; level <= directory.Full; level++ {
 		if percent >= level.Percent() || level <= recorded.Level && percent >= level.Percent()-levelMargin {
 			x.Level = level
 		}
 	}
-	size, digits := min(max(u.stored+u.room, 1), directory.MaxFigure*directory.MaxSeats), 4
-	grown := awaited && size-x.Bytes > x.Bytes/64
-	if grown {
-		digits = 8
-	}
-	if measured && (grown || max(size-x.Bytes, x.Bytes-size) > x.Bytes/4) {
-		coarse := max(0, bits.Len64(uint64(size))-digits) // so that repeated accounts are equal
+	size := min(max(u.stored+u.room, 1), directory.MaxFigure*directory.MaxSeats)
+	if measured && (size-x.Bytes > x.Bytes/p.rise || x.Bytes-size > x.Bytes/p.fall) {
+		coarse := max(0, bits.Len64(uint64(size))-p.digits)
 		x.Bytes = size >> coarse << coarse
 	}
 	return x
@@ -84,7 +111,10 @@ func (d *disks) declareDisk(stored int64) {
 		return
 	}
 	row := d.dir.Capacity(self.ID)
-	disk := describeDisk(use, row.Disk, d.dir.Balance != nil, awaited)
+	disk := describeDisk(use, row.Disk, d.dir.Balance != nil, precisionOf(d.dir.Snapshot, self.ID))
+	if protocol.Has(d.dir.Protocol(), protocol.SizedCopies) && !d.sizeHasLasted(disk, row.Disk) {
+		disk.Bytes = row.Disk.Bytes
+	}
 	if _, changes := row.After(disk, self, &d.dir.Policy.Settings, d.clock.wall); !changes {
 		d.declare = backoff{}
 	} else if d.declare.due(&d.clock, 2*second) {
@@ -95,7 +125,16 @@ func (d *disks) declareDisk(stored int64) {
 	}
 }
 
-// takesCopies reports whether this node's disk has room for the state of a group that it is to join.
+// sizeHasLasted reports whether a disk's size may replace the recorded one, which then stands for a minute.
+// A lower size does not wait if the level rises, because that starts the minute too.
+func (d *disks) sizeHasLasted(disk, recorded directory.Disk) bool {
+	if trend := cmp.Compare(disk.Bytes, recorded.Bytes); trend != d.trend {
+		d.trend, d.since = trend, d.clock.now
+	}
+	return d.trend == 0 || recorded.Bytes == 0 || d.trend < 0 && disk.Level > recorded.Level || d.clock.reached(d.since+sizeHold)
+}
+
+// takesCopies reports whether this node's disk has room for the pages of a move, and for the state of a group that it is to join.
 func (e *env) takesCopies() bool { return !e.full && !e.tight }
 
 // fillsUp reports whether f+1 members of a group are close to refusing writes. The others would be enough to carry on a move.

@@ -51,8 +51,45 @@ func TestDescribeDisk(t *testing.T) {
 		{87 * gib, 13 * gib, directory.Disk{Level: directory.Full}, directory.Disk{Level: directory.Full, Bytes: 96 * gib}},
 		{70 * gib, 30 * gib, directory.Disk{Level: directory.Full}, directory.Disk{Level: directory.Fair, Bytes: 96 * gib}},
 	} {
-		if got := describeDisk(diskUse{x.stored, logBytes, x.room}, x.recorded, true, false); got != x.want {
+		if got := describeDisk(diskUse{x.stored, logBytes, x.room}, x.recorded, true, forBalance); got != x.want {
 			t.Errorf("%+v: got %+v", x, got)
+		}
+	}
+}
+
+func TestRecordedSizeKeepsCopiesBelowFull(t *testing.T) {
+	recorded := directory.Disk{Bytes: 1 << 40}
+	for percent := int64(1); percent <= 100; percent++ {
+		size := recorded.Bytes * percent / 100
+		for _, p := range []precision{forCopies, forShortages} {
+			if got := describeDisk(diskUse{room: size}, recorded, true, p); got.Bytes*directory.Tight.Percent() >= size*directory.Full.Percent() {
+				t.Errorf("a disk of %d bytes is declared with %d", size, got.Bytes)
+			}
+		}
+	}
+}
+
+func TestSizeIsDeclaredOnceItHasLasted(t *testing.T) {
+	d, recorded := disks{env: &env{}}, directory.Disk{Bytes: 100}
+	for i, x := range []struct {
+		disk directory.Disk
+		want bool
+	}{
+		{directory.Disk{Bytes: 200}, false}, {directory.Disk{Bytes: 50}, false}, {directory.Disk{Bytes: 200}, false}, {directory.Disk{Bytes: 210}, true},
+		{directory.Disk{Level: directory.Tight, Bytes: 50}, true},
+	} {
+		if d.clock.now += sizeHold; d.sizeHasLasted(x.disk, recorded) != x.want {
+			t.Errorf("step %d: the answer for %+v is %t", i, x.disk, !x.want)
+		}
+	}
+}
+
+func TestCopiesStopBeforeWritesDo(t *testing.T) {
+	for room, takes := range map[int64]bool{11 << 30: true, 9 << 30: false} {
+		d := disks{env: &env{dir: &directory.Copy{Snapshot: &directory.Snapshot{Head: &directory.Head{}, Policy: &directory.Policy{}}}}}
+		d.o.Room = func() (int64, bool) { return room, true }
+		if d.declareDisk(90 << 30); d.takesCopies() != takes {
+			t.Errorf("with 90 GiB stored and room for %d bytes, a node takes copies: %t", room, !takes)
 		}
 	}
 }

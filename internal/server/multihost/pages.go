@@ -89,7 +89,7 @@ func (p *pageScheduler) knownPages(s *group.State) (all []control.Statement) {
 	if s.Status.Phase != directory.Receiving || source == nil {
 		return nil
 	}
-	if (p.full || p.fillsUp(s.Group)) && p.claims.status(source).Phase != directory.Sealed {
+	if (!p.takesCopies() || p.fillsUp(s.Group)) && p.claims.status(source).Phase != directory.Sealed {
 		return nil
 	}
 	for page, done := s.Progress().Pages+1, s.Progress().Pages; page <= done+control.Window; page++ {

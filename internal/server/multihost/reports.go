@@ -52,6 +52,12 @@ func (n *Node) sizesCopies(r *Replica, s *group.State) bool {
 	return protocol.Has(n.dir.Protocol(), protocol.SizedCopies) && (n.dir.Balance != nil || r.census.bytes >= s.Policy.Floor().Bytes)
 }
 
+// outgrewReport reports whether a copy that fits by the group's last report could fill a disk, so the next must not wait long.
+func (n *Node) outgrewReport(r *Replica, s *group.State) bool {
+	reported := s.Report.Total.Bytes
+	return protocol.Has(n.dir.Protocol(), protocol.SizedCopies) && r.census.bytes-reported > max(reported, s.Policy.Floor().Bytes)/8
+}
+
 // wantsReport reports whether the group's last report is missing or outdated. Until one
 // group has outgrown the floor or has a shard to split, none reports.
 func (n *Node) wantsReport(r *Replica, s *group.State) bool {
@@ -67,7 +73,7 @@ func (n *Node) wantsReport(r *Replica, s *group.State) bool {
 		return n.dir.Balance != nil && len(s.Served()) > 0 || r.census.large || r.census.bytes >= floor.Bytes || r.meter.busy >= busySamples
 	case last.Basis != s.Basis():
 		return true
-	case r.census.report == last.Number && r.census.large && !slices.ContainsFunc(last.Shards, large):
+	case r.census.report == last.Number && (r.census.large && !slices.ContainsFunc(last.Shards, large) || n.outgrewReport(r, s)):
 		return n.clock.reached(r.courier.since + max(sampleLength, pbft.Ticks(len(n.dir.Groups))*second/reportsPerSecond))
 	case r.census.report == last.Number && differs(r.census.bytes, last.Total.Bytes, floor.Bytes), differs(r.meter.total, last.Total.Load, floor.Load),
 		differs(last.Total.Bytes+last.Drift, last.Total.Bytes, floor.Bytes): // the planner waits for the drift to end
