@@ -35,6 +35,9 @@ type ledger struct {
 	rows   map[*keyspace]map[string]string // with their entries in the due index
 	opened uint64                          // the last move that brought it ranges
 	next   tentatives
+
+	bytes   int64 // of all its keyspaces; see stored
+	bytesAt int   // the number of slots for which that holds
 }
 
 func newLedger(w *world, id uint64) *ledger {

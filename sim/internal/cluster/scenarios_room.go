@@ -8,7 +8,7 @@ import (
 
 // roomCoverage is what a campaign of changesOnSmallDisks must reach.
 var roomCoverage = []string{"drains that waited", "removals that waited", "resizes that waited", "moves that waited", "repairs that waited",
-	"changes that fitted", "disks enlarged", "changes undone", "disk liars removed", "keyspaces moved"}
+	"changes that fitted", "disks enlarged", "changes undone", "disk liars removed", "disks that a lie has filled", "keyspaces moved"}
 
 // What a node says of its room instead of the truth.
 const (
@@ -161,13 +161,23 @@ func (t *cramped) pending() bool {
 }
 
 // awaitRest waits until nothing is copied, and the directory says why if a change is not complete.
+// A liar that claims ample room may fill its own disk, which no directory can know. Writes must work beside it.
 func (t *cramped) awaitRest() {
-	t.within(600*second, "changes to finish, or to say what they lack", func() bool {
-		s := t.truth.dir
-		changing := slices.ContainsFunc(s.LiveGroups(), func(g *directory.Group) bool { return g.Busy() || g.Resizing() })
-		return !changing && s.Balance.State.Finding != directory.Waiting && t.pending() == (len(s.Waiting.Shortages) > 0)
-	})
-	t.write()
+	liarIsFull := func() bool { return t.liar != nil && t.liar.diskClaim == claimsAmpleRoom && t.liar.full }
+	for {
+		t.within(600*second, "changes to finish, or to say what they lack", func() bool {
+			s := t.truth.dir
+			changing := slices.ContainsFunc(s.LiveGroups(), func(g *directory.Group) bool { return g.Busy() || g.Resizing() })
+			return liarIsFull() || !changing && s.Balance.State.Finding != directory.Waiting && t.pending() == (len(s.Waiting.Shortages) > 0)
+		})
+		full := liarIsFull()
+		if t.write(); !full {
+			return
+		}
+		t.Coverage["disks that a lie has filled"]++
+		t.liar.disk = 2 * max(t.liar.disk, t.liar.stored())
+		t.liar.setFull(false)
+	}
 }
 
 // dismissLiar removes the liar while it goes on lying. If the groups need it, it stops lying instead, unless
@@ -204,11 +214,19 @@ func (t *cramped) enlargeUntilDone() {
 // stored returns the bytes of the keyspaces of a node's groups. A copy counts in full as soon as it begins.
 func (n *node) stored() (bytes int64) {
 	for _, r := range n.open {
-		for _, k := range n.w.truth.spaces {
-			bytes += n.w.truth.ledger(r.id).bytesOf(k)
-		}
+		bytes += n.w.truth.ledger(r.id).stored()
 	}
 	return bytes
+}
+
+func (l *ledger) stored() int64 {
+	if l.bytesAt != len(l.slots) {
+		l.bytes, l.bytesAt = 0, len(l.slots)
+		for _, k := range l.w.truth.spaces {
+			l.bytes += l.bytesOf(k)
+		}
+	}
+	return l.bytes
 }
 
 // exactRoom is node.room for a disk with so many free bytes, if the planner is to know its true size.

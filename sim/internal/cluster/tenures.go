@@ -84,7 +84,8 @@ func (t tenures) event(r *replica, e pbft.Event) {
 	if e.Kind == pbft.EventEntered && x.members[r.cfg.Primary(e.View)] == r.n && r.n.lacksFirstState(r) {
 		r.n.trouble() // it leads because the epoch's first primary is convicted, and cannot execute yet
 	}
-	if !x.timely(w) {
+	retired := w.truth.dir != nil && r.id < w.truth.dir.Head.NextGroup && w.truth.dir.Group(r.id) == nil // the members that know have stopped
+	if !x.timely(w) || retired {
 		x.Disturb()
 	}
 	text := x.Event(pbft.Ticks(w.now/tick), slices.Index(x.members, r.n), e)

@@ -136,11 +136,15 @@ func (w *world) dump() {
 	for _, g := range w.truth.dir.LiveGroups() {
 		w.logf("directory %d: group %d on %v, wants %v, %+v, %+v", w.truth.dir.Version, g.ID, g.Seats.Nodes, g.Want, g.Status, g.Orders)
 	}
+	w.logf("waiting for room: %+v", w.truth.dir.Waiting)
 	for _, id := range slices.Sorted(maps.Keys(w.truth.loads)) {
 		w.logf("report of group %d: %+v in %+v", id, w.truth.loads[id].Total, w.truth.loads[id].Pieces)
 	}
 	for _, n := range w.running() {
 		w.logf("node %d: directory %d, liar %+v", n.id, n.core.Directory().Version, n.liar)
+		if n.disk != 0 {
+			w.logf("  disk: %d of %d bytes, lie %q, recorded %+v", n.stored(), n.disk, n.diskClaim, w.truth.dir.Capacity(n.id))
+		}
 		for r := range n.core.Replicas {
 			if w.logf("  group %d epoch %d", r.Group, r.Config.Epoch); !r.Host.Plane().Retired() {
 				x := r.Host.Report()
