@@ -236,11 +236,19 @@ func (a *app) describeKeyspace(ctx context.Context, v clusterView, given []strin
 		Nodes []int        `json:"nodes"`
 		Quota int64        `json:"quota_bytes"` // 0: none
 		Move  *health.Move `json:"move"`
-	}{1, newKeyspaceEntry(g.ID, k).withRestore(ctx, v), g.Seats.Nodes, v.Policy.Settings.QuotaBytes, nil}
+
+		WaitingTarget *uint64 `json:"waiting_target,omitempty"` // the group of a move that has yet to start
+	}{1, newKeyspaceEntry(g.ID, k).withRestore(ctx, v), g.Seats.Nodes, v.Policy.Settings.QuotaBytes, nil, nil}
 	var text listing
 	text.line("keyspace\t%s\nhash\t%s\ngroup\t%d\nnodes\t%s\nsize\t%s", displayName(k.Name), report.Hash, g.ID, numbers(report.Nodes), report.size())
 	if report.Quota > 0 {
 		text.line("quota\t%s", health.Bytes(report.Quota))
+	}
+	for _, x := range v.Waiting.Moves {
+		if string(x.Keyspace) == given[0] {
+			report.WaitingTarget = &x.Target
+			text.line("the move to group %d has yet to start; see `tagma status`", x.Target)
+		}
 	}
 	if x := g.Orders.Move; x.Ranges.Has(directory.Position(name)) {
 		for _, m := range health.Moves(ctx, v.conn, v.Snapshot, a.timeout) {

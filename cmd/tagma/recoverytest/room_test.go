@@ -87,7 +87,6 @@ func TestRemovalWaitsForRoom(t *testing.T) {
 	await("the sizes of the disks", func(s *directory.Snapshot) bool {
 		return !slices.ContainsFunc(s.Nodes, func(n *directory.Node) bool { return s.Capacity(n.ID).Disk.Bytes == 0 })
 	})
-	t.Logf("the disk of node 0: %+v", current().Capacity(0).Disk)
 	c.exits(0, "The data does not fit: node 0 lacks", "node remove 4 5 6 7")
 	await("a shortage", func(s *directory.Snapshot) bool { return len(s.Waiting.Shortages) > 0 })
 	const undo = "node drain 4 5 6 7 --undo"
@@ -99,6 +98,7 @@ func TestRemovalWaitsForRoom(t *testing.T) {
 	c.tagma(undo)
 	await("the end of the shortage", func(s *directory.Snapshot) bool { return len(s.Waiting.Shortages) == 0 })
 	c.exits(0, "The data does not fit", "keyspace move "+large+" 0")
+	c.exits(0, "the move to group 0 has yet to start", "keyspace describe "+large)
 	for _, disk := range small {
 		disk.size.Store(2 << 30)
 	}

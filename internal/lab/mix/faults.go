@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/examples/queue"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/lab/inject"
 	"github.com/tagma-db/tagma/internal/lab/launch"
 	"github.com/tagma-db/tagma/internal/lab/model"
@@ -243,6 +244,9 @@ func (t *turn) fillDisk(ctx context.Context) error {
 		return errors.Is(t.shop.write(ctx, t.shop.randomKey(), t.unique("v")), client.ErrNoSpace)
 	})
 	readable := slices.DeleteFunc(t.datasets(), func(d *dataset) bool { return err != nil || d.ledger.RolledBack(model.Now()) })
+	if err == nil && t.inForce(protocol.SizedCopies) {
+		err = t.moveOntoFullDisks(ctx)
+	}
 	t.linger(ctx)
 	for _, d := range readable {
 		err = errors.Join(err, t.Patience.Require(ctx, model.Bystanders, "reading from full disks", func() error {

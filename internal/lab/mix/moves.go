@@ -19,10 +19,15 @@ type home struct {
 	Group uint64
 	Nodes []int
 	Move  *health.Move
+
+	WaitingTarget *uint64 `json:"waiting_target"`
 }
 
 // destination returns the group that has the keyspace or is about to get it.
 func (h home) destination() uint64 {
+	if h.WaitingTarget != nil {
+		return *h.WaitingTarget
+	}
 	if h.Move != nil {
 		return h.Move.Target
 	}
@@ -116,13 +121,39 @@ func (t *turn) move(ctx context.Context) error {
 		return err
 	}
 	ended := regexp.MustCompile(fmt.Sprintf(`(?s)%s.*(was cancelled:[^\n]* to|started:[^\n]* from) group %d\b`, regexp.QuoteMeta(command), target))
-	if now.destination() != target && !ended.MatchString(events) {
+	replaced := strings.Contains(events[strings.LastIndex(events, command)+1:], fmt.Sprintf("Move keyspace %q to", name)) // while it waited for room
+	if now.destination() != target && !ended.MatchString(events) && !replaced {
 		return model.Outcomes.Violated("%s stays in group %d after the command %v has succeeded", name, now.Group, r.args)
 	}
 	if err = t.awaitSettled(ctx); err == nil && (now.Move != nil || ended.MatchString(events)) {
 		t.count(eventMoved)
 	}
 	return err
+}
+
+// moveOntoFullDisks withdraws a move that waits for room, with the command that status prints.
+// The cluster starts a move at once until some group has reported its size.
+func (t *turn) moveOntoFullDisks(ctx context.Context) error {
+	name, target, r, err := t.as("move").startMove(ctx)
+	if err != nil || r.code != 0 {
+		return err
+	}
+	now, err := query[home](ctx, t, "keyspace", "describe", name)
+	if err != nil || now.WaitingTarget == nil || *now.WaitingTarget != target {
+		return err
+	}
+	undo := []string{"keyspace", "move", name, fmt.Sprint(now.Group)}
+	if err := t.await(ctx, "the report of the missing space", func() bool {
+		status, _ := query[health.Report](ctx, t, "status") // it exits with 4 beside other faults
+		return len(status.Shortages) > 0 && slices.Contains(status.Undo, strings.Join(undo, " "))
+	}); err != nil {
+		return err
+	}
+	end := t.moves.Write(moveCommand(name, now.Group), present)
+	r = t.operate(ctx, undo...)
+	end(r.outcome)
+	t.log.Printf("%s: a move of %s has waited for room", t.name, name)
+	return r.err()
 }
 
 // awaitArrival counts a move once a keyspace that was elsewhere is in its target group.
