@@ -63,6 +63,9 @@ func TestHeavyOneLogin(t *testing.T) {
 			_, err = root.UserGrantRole(ctx, "writer", strconv.Itoa(i))
 			check(t, err)
 		}
+		// A member of etcd that has yet to apply those grants refuses a write, so a read makes it catch up.
+		_, err = connectWith(t, clientv3.Config{Endpoints: addresses[1:], TLS: trust, Username: "root", Password: "root"}).Get(ctx, string(k2))
+		check(t, err)
 		login, err := anonymous.Authenticate(ctx, "writer", "writer")
 		check(t, err)
 		began := time.Now()
