@@ -144,23 +144,45 @@ func (list keyCounts) add(key []byte, delta int64) {
 	}
 }
 
+// shared returns how many keys of a finished count this one has passed, if their ranges tell that.
+func (c *keyCount) shared(other *keyCount) (keys int64, known bool) {
+	from, to := other.keys.bounds()
+	switch lo, hi := c.passed(); {
+	case bytes.Compare(hi, from) <= 0 || bytes.Compare(to, lo) <= 0:
+		return 0, true
+	case bytes.Compare(lo, from) <= 0 && bytes.Compare(to, hi) <= 0:
+		return other.live, true
+	case bytes.Compare(from, lo) <= 0 && bytes.Compare(hi, to) <= 0:
+		return c.live, true
+	}
+	return 0, c.live == 0 || other.live == 0
+}
+
 // clear follows the deletion of all keys of a finished count.
 func (list keyCounts) clear(deleted *keyCount) {
-	from, to := deleted.keys.bounds()
 	for _, c := range list {
-		switch lo, hi := c.passed(); {
-		case c == deleted || bytes.Compare(hi, from) <= 0 || bytes.Compare(to, lo) <= 0:
+		switch keys, known := c.shared(deleted); {
+		case c == deleted || known && keys == 0:
 			continue
-		case bytes.Compare(lo, from) <= 0 && bytes.Compare(to, hi) <= 0:
-			c.live -= deleted.live
-		case bytes.Compare(from, lo) <= 0 && bytes.Compare(hi, to) <= 0:
-			c.live = 0
-		default: // nobody knows how many keys they share
+		case known:
+			c.live -= keys
+		default:
 			c.live, c.next = 0, c.keys.Key
 		}
 		c.changed = true
 	}
 	deleted.live = 0
+}
+
+// restartsRunning reports whether deleting the keys of a finished count would make the running one
+// begin again. Such a delete waits, or by repeating it a client could starve a larger one.
+func (list keyCounts) restartsRunning(deleted *keyCount) bool {
+	running := list.running()
+	if running == nil {
+		return false
+	}
+	_, known := running.shared(deleted)
+	return !known
 }
 
 func readCounts(rows machine.Rows, version int) (list keyCounts) {

@@ -187,6 +187,47 @@ func TestCountFinishesBesideWritersThatOutrunItsStep(t *testing.T) {
 	}
 }
 
+// The inner range takes several steps, between which its delete is repeated.
+func TestRepeatedInnerDeleteDoesNotStarveAnOuterOne(t *testing.T) {
+	const keys, from, to = 1000, 100, 900
+	c, inner, outer := newCounting(t, keys), deleteBetween(from, to), kv.DeleteRange{Interval: everything}
+	c.try(t, inner)
+	c.settle()
+	c.try(t, inner)
+	for steps := 0; ; steps++ {
+		want := c.do(t, kv.Range{Interval: everything, CountOnly: true}).Reply.(kv.RangeReply).Count
+		if r, done := c.try(t, outer); done {
+			if got := r.Reply.(kv.DeleteReply).Deleted; got != want {
+				t.Errorf("%d of %d keys are deleted", got, want)
+			}
+			return
+		}
+		if steps == 7 {
+			t.Fatal("the count does not finish")
+		}
+		c.do(t, kv.Put{Key: wideKey(from)})
+		c.try(t, inner)
+		c.step()
+	}
+}
+
+func TestCountedDeleteWaitsAtTheLimitOfPendingOnes(t *testing.T) {
+	const maxPending = 256
+	c, op := newCounting(t, 200), kv.DeleteRange{Interval: everything}
+	c.try(t, op)
+	c.settle()
+	for pending := range maxPending + 1 {
+		c.do(t, kv.Put{Key: []byte("k")})
+		if _, done := c.try(t, op); done != (pending < maxPending) {
+			t.Fatalf("beside %d pending deletes, another is done: %t", pending, done)
+		}
+	}
+	c.settle()
+	if r, done := c.try(t, op); !done || r.Reply.(kv.DeleteReply).Deleted != 1 {
+		t.Errorf("afterwards it is done: %t, with %+v", done, r.Reply)
+	}
+}
+
 func TestRepeatedDeleteScansNothing(t *testing.T) {
 	c, op := newCounting(t, 400), kv.DeleteRange{Interval: everything}
 	c.try(t, op)
@@ -273,5 +314,16 @@ func TestRecoveryDoubtsALongDelete(t *testing.T) {
 	}
 	if kept != keys {
 		t.Errorf("%d of %d keys are kept and listed", kept, keys)
+	}
+}
+
+func TestRecoveryDiscardsACountOfLostKeys(t *testing.T) {
+	c := newCounting(t, 200)
+	c.do(t, kv.Put{Key: []byte("lost")})
+	c.try(t, kv.DeleteRange{Interval: everything})
+	c.settle()
+	rows, _ := mendRows{c}.without(nil, 1, func(key []byte) bool { return bytes.Contains(key, []byte("lost")) })
+	if _, _, kept := rows.First([]byte{tagCount}, 8); kept {
+		t.Error("the count still includes a lost key")
 	}
 }

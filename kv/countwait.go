@@ -38,7 +38,8 @@ func (s *store) awaitsCounts(ops []Op) bool {
 	if len(long) == 0 {
 		return false
 	}
-	if s.admitCounts(long) && len(s.pending())+ranges <= maxPending && !slices.ContainsFunc(long, s.inexact) {
+	ready := s.admitCounts(long) && len(s.pending())+ranges <= maxPending && !slices.ContainsFunc(long, s.inexact)
+	if ready && !slices.ContainsFunc(long, s.counts().restartsRunning) {
 		s.counted = long
 		return false
 	}

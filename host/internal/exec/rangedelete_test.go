@@ -5,6 +5,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 // Counting these keys in one slot would cost three times the bound.
@@ -40,5 +41,20 @@ func TestLargeDeleteTakesBoundedSlots(t *testing.T) {
 	}
 	if reply := x.expect(kv.CodeOK, left, op).Reply.(kv.DeleteReply); reply.Deleted != 0 {
 		t.Errorf("a repetition deletes %d keys", reply.Deleted)
+	}
+}
+
+// An operation that ran and was reported as left out would be sent again, and run twice.
+func TestOnlyTheWaitingDeleteOfARequestIsLeftOut(t *testing.T) {
+	x := newTable(t, 0, 0)
+	var fill kv.Txn
+	for i := range 100 {
+		fill.Then = append(fill.Then, kv.Put{Key: append([]byte{1, byte(i)}, make([]byte, 8000)...)})
+	}
+	x.expect(kv.CodeOK, left, fill)
+	q := x.next(left, 2, kv.DeleteRange{Interval: kv.Prefix([]byte{1})}.Encode(), kv.Put{Key: []byte("k")}.Encode())
+	results, err := pbft.DecodeResults(x.ask(q).Result, 2)
+	if err != nil || results[0] != nil || results[1] == nil {
+		t.Errorf("a waiting delete and a put are answered with %x, %v", results, err)
 	}
 }
