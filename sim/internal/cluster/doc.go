@@ -54,6 +54,9 @@
 // In the scenario stale-reads, the sessions of a client share routes and horizons, as in package client. It is next to f
 // liars and a lagging replica, and staleaudit.go judges each stale read by its guarantee, in true time.
 //
+// In transferred-delete, moved-delete, split-delete and restored-delete, a long delete waits for its count across
+// such a change, and must then report exactly the keys that it has deleted.
+//
 // # What is left out
 //
 // The scenario room has no faults but one lost node or one that lies about its disk, and models only the bytes of keyspaces.

@@ -107,8 +107,11 @@ func (k *keyspace) repeat(l *ledger, before *group.State, x execution) {
 			leaseClock = x.Time - x.LeaseLag
 		}
 		k.advance(counters{x.Time, leaseClock, x.Seq, before.Policy.Number})
-		o.executed = w.reference().Execute(k.rows, x.Call)
-		w.require(bytes.Equal(o.executed, x.result), "I8: a result on %s differs from that of the reference", k.name)
+		result, waited := k.execute(x.Call)
+		w.require(bytes.Equal(result, x.result), "I8: a result on %s differs from that of the reference", k.name)
+		if !waited {
+			o.executed = result
+		}
 	}
 	for _, o := range k.reads {
 		k.observe(o)

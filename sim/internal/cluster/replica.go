@@ -200,6 +200,9 @@ func (*replica) Hashed(run func(work, done func())) { run(func() {}, func() {}) 
 
 // Reached implements engine.Observer.
 func (r *replica) Reached(seq uint64, record []byte, how engine.Transition) {
+	if how == engine.Installed && r.cfg != nil {
+		r.n.w.Coverage["state transfers"]++
+	}
 	switch w := r.n.w; {
 	case how == engine.Executed:
 		w.truth.ledger(r.id).executed(r.n, seq, record, &r.slot)

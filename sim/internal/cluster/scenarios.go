@@ -101,6 +101,11 @@ var scenarios = map[string]func(*world){
 	"transferred-counts": transferredCounts,
 	"transferred-ranges": transferredRanges,
 
+	"transferred-delete": transferredDelete,
+	"moved-delete":       movedDelete,
+	"split-delete":       splitDelete,
+	"restored-delete":    restoredDelete,
+
 	"stale-reads": withVariation(staleReads),
 
 	"wrong-clocks": wrongClocks,

@@ -146,7 +146,9 @@ func (x *shardTree) checkSwitch(l *ledger, parent *keyspace) {
 	w, revision := x.w, parent.revision()
 	whole, found := map[string]string{}, map[string]bool{}
 	parent.rows.Scan(nil, nil, func(key, value []byte) bool {
-		whole[string(key)] = string(value)
+		if key[0] != countTag { // the leaves count their own keys
+			whole[string(key)] = string(value)
+		}
 		return true
 	})
 	clock, _ := l.state().Serves(parent.name)
