@@ -63,10 +63,6 @@ await "the first put is answered" test -s "$work/puts"
 step del --prefix k/ --timeout 10m
 step compaction --current --physical
 step defrag
-answered=$(wc -l <"$work/puts")
-another_put() { (($(wc -l <"$work/puts") > answered)); }
-await "the last put is answered" another_put
-kill "${pids[1]}"
 
 (($(field deleted <"$work/del") == keys)) || fail "the count is wrong: $(cat "$work/del")"
 left=$(field bytes <"$work/defrag")
@@ -74,6 +70,10 @@ left=$(field bytes <"$work/defrag")
 returned() { ((($(disk_kib) - empty) * 10 <= full - empty)); }
 say "$left bytes in use, and $(($(disk_kib) - empty)) KiB on all disks"
 await "the disk space is back" returned
+answered=$(wc -l <"$work/puts")
+another_put() { (($(wc -l <"$work/puts") > answered)); }
+await "the last put is answered" another_put
+kill "${pids[1]}"
 slow=$(awk 'NF == 2 && ($1 !~ /^2/ || $2 >= 0.25)' "$work/puts")
 
 # The tombstones of these keys alone exceed the quota.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -69,5 +70,27 @@ func TestFullStoreTakesWritesAfterADeleteAndACompaction(t *testing.T) {
 	c.ok("", "defrag", "--keyspace", "explicit")
 	if revision("explicit") != deletedAt {
 		t.Error("defrag skips a revision of a keyspace that has room")
+	}
+}
+
+// The tombstones of these keys take 20 slots, so the compaction finds none of them yet.
+func TestCompactionPassesADeleteThatIsStillPending(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	c := startTableCluster(t)
+	store := c.client.Keyspace("wide")
+	for i := range 10 {
+		var fill kv.Txn
+		for j := range kv.MaxTxnOps {
+			fill.Then = append(fill.Then, kv.Put{Key: fmt.Appendf(nil, "k%d/%08000d", i, j)})
+		}
+		_, _, err := store.Txn(t.Context(), fill)
+		c.must(err)
+	}
+	_, deletedAt, err := store.Delete(t.Context(), kv.DeleteRange{Interval: kv.Prefix([]byte("k"))})
+	c.must(err)
+	compacted, err := plumbing.ControlPlane{Client: store}.CompactAll(t.Context())
+	if c.must(err); compacted != deletedAt+1 {
+		t.Errorf("after a delete at revision %d, the history is compacted to %d", deletedAt, compacted)
 	}
 }
