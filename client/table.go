@@ -192,6 +192,9 @@ func (t *Table) dispatch(ctx context.Context, op kv.Op, send func(*Client) (kv.R
 		}
 		return t.deleteEverywhere(send)
 	case kv.Access:
+		if op.Do == kv.LoginList {
+			return t.listLogins(send)
+		}
 		if kv.ReadOnly(op) {
 			return send(t.route(nil))
 		}

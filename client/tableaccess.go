@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/ed25519"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 
@@ -103,11 +104,31 @@ func (t *Table) changeAccess(ctx context.Context, op kv.Access) error {
 	return partialFailure(errs)
 }
 
+// listLogins asks every keyspace of the table, because a login or logout that was interrupted has reached only some.
+func (t *Table) listLogins(send func(*Client) (kv.Result, error)) (kv.Result, error) {
+	var mu sync.Mutex
+	users := map[string]bool{}
+	list := func(c *Client) error {
+		reply, _, err := replyOf[kv.AccessReply](send(c))
+		mu.Lock()
+		defer mu.Unlock()
+		for _, name := range reply.Names {
+			users[name] = true
+		}
+		return err
+	}
+	errs := shardWalk{table: t, leaf: list, pointer: func(c *Client, _ []error) error { return list(c) }}.all()
+	if err := cmp.Or(append(errs, list(t.home))...); err != nil {
+		return kv.Result{}, err
+	}
+	return kv.Result{Reply: kv.AccessReply{Names: slices.Sorted(maps.Keys(users))}}, nil
+}
+
 // repeated reports whether a refusal means that a keyspace already has a change. For the
 // other verbs, a missing user or role means that an earlier change is incomplete.
 func repeated(op kv.Access, err error) bool {
 	switch op.Do {
-	case kv.UserAdd, kv.UserDelete, kv.UserRevoke, kv.RoleAdd, kv.RoleDelete, kv.RoleRevoke:
+	case kv.UserAdd, kv.UserDelete, kv.UserRevoke, kv.RoleAdd, kv.RoleDelete, kv.RoleRevoke, kv.LogoutAll:
 		return except(err, alreadyApplied...) == nil
 	case kv.AccessEnable:
 		return needsUser(err)
