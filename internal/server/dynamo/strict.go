@@ -10,16 +10,13 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/apierr"
 )
 
-// maxDefinition bounds the bytes of a request that defines a table, because checkParameters decodes it twice more.
-const maxDefinition = 512 << 10
-
 // strict is typed for an operation that defines a table. DynamoDB keeps gaining parameters for those,
 // and an application would rely on the effect of one that was accepted and ignored.
 func strict[In, Out any](f func(*call, context.Context, *In) (Out, error)) operation {
 	run := typed(f)
 	return func(c *call, ctx context.Context, body []byte) ([]byte, error) {
-		if len(body) > maxDefinition {
-			return nil, apierr.Invalid("The definition of a table must not exceed %d bytes", maxDefinition)
+		if err := reserveRequest(ctx, body); err != nil { // for checkParameters, which decodes its own copy
+			return nil, err
 		}
 		if err := checkParameters[In](body); err != nil {
 			return nil, err
@@ -31,7 +28,9 @@ func strict[In, Out any](f func(*call, context.Context, *In) (Out, error)) opera
 // checkParameters refuses a parameter, at any depth, that In lacks and that is not empty. It leaves other faults to typed.
 func checkParameters[In any](body []byte) error {
 	var tree any
-	if json.Unmarshal(body, &tree) == nil {
+	whole := json.NewDecoder(bytes.NewReader(body))
+	whole.UseNumber() // a rounded number could overflow its field, and that error would hide the later ones
+	if whole.Decode(&tree) == nil {
 		dropEmpty(tree)
 	}
 	d := json.NewDecoder(bytes.NewReader(encode(tree)))

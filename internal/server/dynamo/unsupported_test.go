@@ -19,7 +19,8 @@ func TestUnknownParametersOfADefinitionAreRefused(t *testing.T) {
 	refused("VectorIndexes", "CreateTable", create, "", `, "VectorIndexes": [{"IndexName": "near"}]`)
 	refused("GlobalTableSourceArn", "CreateTable", create, "", `, "GlobalTableSourceArn": "arn:aws:dynamodb:x:444455556666:table/items"`)
 	refused("Descending", "CreateTable", create, `, "Descending": true`, "")
-	refused("must not exceed", "CreateTable", create, "", strings.Repeat(" ", 512<<10))
+	refused("VectorIndexes", "CreateTable", create, "", `, "OnDemandThroughput": {"MaxReadRequestUnits": 9223372036854775807}, "VectorIndexes": [{}]`)
+	refused("nested too deeply", "CreateTable", create, "", `, "A": `+strings.Repeat("[", 1000)+strings.Repeat("]", 1000))
 	g.expect("ResourceNotFoundException", "DescribeTable", `{"TableName": "items"}`)
 
 	g.do("CreateTable", create, `, "Descending": false`, `, "VectorIndexes": [], "GlobalTableSourceArn": "", "A": null, "B": {"C": {}},
