@@ -5,19 +5,29 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/damage"
 	"github.com/tagma-db/tagma/node"
 )
 
 func TestPruneIsAdvisedInTheFormThatDeletesTheDamagedBackups(t *testing.T) {
-	intact, lost, unreadable := node.ListedBackup{Name: "1"}, node.ListedBackup{Name: "2", Damage: fs.ErrNotExist, Lost: true}, node.ListedBackup{Name: "3", Damage: fs.ErrInvalid}
-	for want, backups := range map[string][]node.ListedBackup{
-		"":                                    {intact},
-		"tagma backup prune dir --damaged`":   {intact, lost},
-		"tagma backup prune dir 3`":           {intact, unreadable},
-		"tagma backup prune dir 3 --damaged`": {lost, unreadable},
+	const byLoss, byName = "tagma backup prune dir --damaged", "tagma backup prune"
+	for _, c := range []struct {
+		damage []error
+		want   string
+	}{
+		{[]error{nil}, ""},
+		{[]error{nil, fs.ErrNotExist}, byLoss},
+		{[]error{damage.Altered("is short"), nil}, byLoss},
+		{[]error{nil, fs.ErrPermission}, byName},
+		{[]error{fs.ErrNotExist, fs.ErrPermission, fs.ErrNotExist}, byName},
 	} {
-		if _, got, _ := strings.Cut(deleteDamaged("dir", backups), "`"); got != want {
-			t.Errorf("the advice is %q, want %q", got, want)
+		var backups []node.ListedBackup
+		for _, err := range c.damage {
+			backups = append(backups, node.ListedBackup{Name: "1", Damage: err})
+		}
+		_, quoted, _ := strings.Cut(deleteDamaged("dir", backups), "`")
+		if got, _, _ := strings.Cut(quoted, "`"); got != c.want {
+			t.Errorf("for %v, the advice is %q, want %q", c.damage, got, c.want)
 		}
 	}
 }

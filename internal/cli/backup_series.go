@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/damage"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -40,9 +41,9 @@ func (a *app) backupIncremental(ctx context.Context, b node.BackupOptions, dir s
 	report := newBackupReport(x.Salvaged)
 	report.Backup, report.Written = x.Path, x.Written
 	var text strings.Builder
-	for _, damage := range x.Damage {
-		report.Damage = append(report.Damage, damage.Error())
-		fmt.Fprintf(&text, "\nDAMAGED: %s", oneLine(damage.Error()))
+	for _, cause := range x.Damage {
+		report.Damage = append(report.Damage, cause.Error())
+		fmt.Fprintf(&text, "\nDAMAGED: %s", oneLine(cause.Error()))
 	}
 	if x.Damage != nil {
 		fmt.Fprintf(&text, "\nThe series has damage, and the new backup does not depend on it. %s", describeDependants(ctx, dir))
@@ -62,24 +63,18 @@ func describeDependants(ctx context.Context, dir string) string {
 	return fmt.Sprintf("No other is known to; `tagma backup ls %s --check` makes sure.", shell.Path(dir))
 }
 
-// deleteDamaged returns the step that deletes the damaged backups, or "" if there are none. It names
-// those whose files merely cannot be read, because --damaged does not delete them.
-func deleteDamaged(dir string, backups []node.ListedBackup) string {
-	var arguments []string
-	lost := false
+// deleteDamaged returns the step that deletes the damaged backups, or "" if there are none. A backup whose
+// files merely cannot be read may be intact, so --damaged spares it, and the step is then no command to paste.
+func deleteDamaged(dir string, backups []node.ListedBackup) (step string) {
 	for _, b := range backups {
-		if b.Damage != nil && !b.Lost {
-			arguments = append(arguments, b.Name)
+		switch {
+		case damage.ProvesLoss(b.Damage):
+			step = fmt.Sprintf("delete those backups with `tagma backup prune %s --damaged`", shell.Path(dir))
+		case b.Damage != nil:
+			return "name those backups to `tagma backup prune`, unless another user or a later release can read them"
 		}
-		lost = lost || b.Lost
 	}
-	if lost {
-		arguments = append(arguments, "--damaged")
-	}
-	if arguments == nil {
-		return ""
-	}
-	return fmt.Sprintf("delete those backups with `tagma backup prune %s %s`", shell.Path(dir), shell.Line(arguments...))
+	return step
 }
 
 func watchSeries(ctx context.Context, dir string) {

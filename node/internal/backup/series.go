@@ -211,7 +211,6 @@ type Listed struct {
 	PartialTransactions bool // it was taken with AllowPartialTransactions
 	UnfinishedRestore   bool // it lacks a keyspace or table that was being restored
 	Encrypted           bool
-	Lost                bool // Damage is a missing or altered file, and not one that cannot be read, so Retention.Damaged deletes the backup
 }
 
 // IsSeries reports whether dir holds a series of incremental backups.
@@ -272,8 +271,7 @@ func listSeries(ctx context.Context, s series.Series, checksums bool, verified [
 		list, names, err = withoutPruned(s, list, names)
 	}
 	var damage, withheld error
-	for i, b := range list {
-		list[i].Lost = series.ProvesLoss(b.Damage)
+	for _, b := range list {
 		if series.StoreFailed(b.Damage) {
 			return nil, b.Damage
 		} else if series.Withheld(b.Damage) { // the damage of the others is noted all the same

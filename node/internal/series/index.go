@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/damage"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/wire"
@@ -147,7 +148,7 @@ func (x *Index) encode() []byte {
 }
 
 var (
-	errChecksum = errors.New("does not match its checksum")
+	errChecksum = error(damage.Altered("does not match its checksum"))
 	errFormat   = errors.New("has a format that this build does not know")
 )
 

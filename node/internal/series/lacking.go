@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/codec"
+	"github.com/tagma-db/tagma/internal/base/damage"
 )
 
 // An index has a mark, which is the start of a name's SHA-256, for each keyspace or table that its
@@ -60,9 +61,9 @@ func (s Series) lastCopies(backups survey) (needed []string) {
 		case x.lacking == hiddenMarks: // it may have any of them
 			needed = append(needed, name)
 		case slices.ContainsFunc(missing, x.has):
-			if damage := s.firstDamage(x); damage == nil {
+			if err := s.firstDamage(x); err == nil {
 				needed, missing = append(needed, name), slices.DeleteFunc(missing, x.has)
-			} else if !ProvesLoss(damage) { // it may be intact, as in an archive class
+			} else if !damage.ProvesLoss(err) { // it may be intact, as in an archive class
 				needed = append(needed, name)
 			}
 		}

@@ -9,12 +9,13 @@ import (
 	"filippo.io/age"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/damage"
 )
 
 var (
 	errDecryption = errors.New("cannot be decrypted, so it has been altered")
 	errOutline    = errors.New("does not match its encrypted content, so it has been altered")
-	errMisplaced  = errors.New("belongs to another backup")
+	errMisplaced  = error(damage.Altered("belongs to another backup"))
 )
 
 // outline returns what listing and pruning need of an index, which is stored in the clear.

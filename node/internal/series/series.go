@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"filippo.io/age"
+
+	"github.com/tagma-db/tagma/internal/base/damage"
 )
 
 const (
@@ -146,4 +148,4 @@ func (s Series) Index(name string) (x *Index, _ error) {
 	return x, s.fileError(path, err)
 }
 
-var errSize = errors.New("has the wrong size")
+var errSize error = damage.Altered("has the wrong size")

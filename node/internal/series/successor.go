@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/damage"
 )
 
 // successors proves that a prune deletes no intact backup in favour of damaged ones, without
@@ -79,9 +80,9 @@ func (x *successors) checkExcept(name string, shared map[Part]bool) error {
 	return nil
 }
 
-func refusePrune(name string, damage error) error {
-	if !ProvesLoss(damage) {
-		return advice.Refuse("repeat the command when this user and this build can read the file, delete the file if it is lost, or name the backup to delete it", "nothing was deleted, because backup %s cannot be checked: %w", name, damage)
+func refusePrune(name string, cause error) error {
+	if !damage.ProvesLoss(cause) {
+		return advice.Refuse("repeat the command when this user and this build can read the file, delete the file if it is lost, or name the backup to delete it", "nothing was deleted, because backup %s cannot be checked: %w", name, cause)
 	}
-	return advice.Refuse("copy the file back, or delete the backups that `tagma backup ls --check` shows as damaged with --damaged", "nothing was deleted, because backup %s is damaged: %w", name, damage)
+	return advice.Refuse("copy the file back, or delete the backups that `tagma backup ls --check` shows as damaged with --damaged", "nothing was deleted, because backup %s is damaged: %w", name, cause)
 }

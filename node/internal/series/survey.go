@@ -2,11 +2,10 @@ package series
 
 import (
 	"cmp"
-	"errors"
-	"io/fs"
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/damage"
 )
 
 // survey is what a prune knows of the backups before it reads their successors, oldest first.
@@ -59,19 +58,13 @@ func (all survey) deletions(r Retention) ([]string, error) {
 	for _, b := range slices.Backward(all) {
 		switch {
 		case b.damage == nil || slices.Contains(r.Delete, b.name):
-		case r.Damaged && ProvesLoss(b.damage):
+		case r.Damaged && damage.ProvesLoss(b.damage):
 			names = append(names, b.name)
 		default:
 			return nil, refusePrune(b.name, b.damage)
 		}
 	}
 	return names, nil
-}
-
-// ProvesLoss tells a missing or altered file from one that may be intact: an I/O error can
-// pass, and another user or build may be able to read it.
-func ProvesLoss(damage error) bool {
-	return slices.ContainsFunc([]error{fs.ErrNotExist, errSize, errChecksum, errMisplaced}, func(loss error) bool { return errors.Is(damage, loss) })
 }
 
 // except leaves out some backups. Without those of deletions, all have their index.
