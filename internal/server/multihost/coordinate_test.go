@@ -68,3 +68,24 @@ func TestCoordinatorPassesSharedSignaturesOnlyAfterTheUpgrade(t *testing.T) {
 		r.expect(got == want, "protocol %d: a member has got the request %d times", version, got)
 	}
 }
+
+// A member with a build of protocol 7 would hold it against the coordinator's link. Other control messages
+// read the state, and a coordinator could repeat them to see later values.
+func TestCoordinatorPassesOnlyTheQuestionForClocksAndOnlyAfterTheUpgrade(t *testing.T) {
+	const coordinator, member = 8, 5
+	for _, c := range []struct {
+		version  int
+		question control.Message
+		want     int
+	}{{protocol.V7, &control.GetVitals{}, 0}, {protocol.V8, &control.GetVitals{}, 1}, {protocol.V8, &control.GetLocks{}, 0}} {
+		founding := rigFounding()
+		founding.Policy.Protocol = c.version
+		r := foundedRig(t, coordinator, founding)
+		r.restart(r.source.Export())
+		r.settle()
+		question := control.Packet{Group: 1, Nonce: 1, Body: c.question}.Frame(r.cluster.Cluster)
+		r.tell(clientID, 1, control.NewForward(rigSigners[clientID], keyOf(coordinator), question))
+		got := len(sentTo[*control.Forward](r, member))
+		r.expect(got == c.want, "protocol %d: a member has got a %T %d times", c.version, c.question, got)
+	}
+}
