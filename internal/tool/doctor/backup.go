@@ -19,7 +19,7 @@ func (e *examination) backup() string {
 		e.found(Problem, fix, "the last backup is of %s; check its schedule", e.LastBackup.UTC().Format(time.RFC3339))
 	}
 	if e.DamagedFiles > 0 {
-		e.found(Problem, "tagma backup ls SERIES  # on the backup host", "earlier backups may be lost, and are then not pruned (damaged files: %d); do what the listing advises for the damaged ones, if any, and then take a backup", e.DamagedFiles)
+		e.found(Problem, "tagma backup ls SERIES  # on the backup host", "earlier backups cannot be restored, and are not pruned, if they need a damaged file (damaged files: %d); do what the listing advises for the damaged ones, if any, and then take a backup", e.DamagedFiles)
 		return fmt.Sprintf("the last backup is %v old, and earlier ones are damaged", age)
 	}
 	return fmt.Sprintf("the last backup is %v old", age)
