@@ -85,6 +85,9 @@ func TestRemovalWaitsForRoom(t *testing.T) {
 		})
 	}
 	await("the sizes of the disks", func(s *directory.Snapshot) bool {
+		if disk := s.Capacity(0).Disk; disk.Level != directory.Roomy && disk.Bytes == 0 {
+			t.Fatalf("node 0 has declared a level without a size: %+v", disk)
+		}
 		return !slices.ContainsFunc(s.Nodes, func(n *directory.Node) bool { return s.Capacity(n.ID).Disk.Bytes == 0 })
 	})
 	c.exits(0, "The data does not fit: node 0 lacks", "node remove 4 5 6 7")

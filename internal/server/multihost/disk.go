@@ -111,8 +111,11 @@ func (d *disks) declareDisk(stored int64) {
 		return
 	}
 	row := d.dir.Capacity(self.ID)
-	disk := describeDisk(use, row.Disk, d.dir.Balance != nil, precisionOf(d.dir.Snapshot, self.ID))
-	if protocol.Has(d.dir.Protocol(), protocol.SizedCopies) && !d.sizeHasLasted(disk, row.Disk) {
+	sized := protocol.Has(d.dir.Protocol(), protocol.SizedCopies)
+	// A level without a size would keep the size out of the directory for a minute, in which copies could start.
+	measured := d.dir.Balance != nil || sized && use.percent() >= directory.Fair.Percent()
+	disk := describeDisk(use, row.Disk, measured, precisionOf(d.dir.Snapshot, self.ID))
+	if sized && !d.sizeHasLasted(disk, row.Disk) {
 		disk.Bytes = row.Disk.Bytes
 	}
 	if _, changes := row.After(disk, self, &d.dir.Policy.Settings, d.clock.wall); !changes {
