@@ -142,7 +142,7 @@ func TestMoveYieldsToClients(t *testing.T) {
 	}
 }
 
-// With this seed, proposals queue behind pages on the link of the source's primary for so long
+// With this seed and rate, proposals queue behind pages on the link of the source's primary for so long
 // that a backup would leave the view if it did not allow for the move.
 func TestPagesOnItsLinkDoNotDeposeThePrimary(t *testing.T) {
 	testenv.FullTier(t)
@@ -150,7 +150,7 @@ func TestPagesOnItsLinkDoNotDeposeThePrimary(t *testing.T) {
 		w.copyingCluster(24 * turnsPage)
 		w.limit(20*turnsMbit, 0)
 		for _, n := range w.nodes[:4] {
-			w.scarcity.host(n.key).Mbit = turnsMbit
+			w.scarcity.host(n.key).Mbit = 3
 		}
 		w.timeMove(24*turnsPage, nil, nil)
 	})
