@@ -208,7 +208,7 @@ func (d *dynamoTable) requireOnlyColour(want string) {
 				return err
 			}
 			colours = nil
-			_, err = d.store.ReadPage(d.Context(), dynamostore.Range{Table: tables["stock"], View: view, Rows: view.Segment(0, 1), KeysOnly: true}, func(key attr.Map) error {
+			_, err = d.store.ReadPage(d.Context(), dynamostore.Range{Table: tables["stock"], View: view, Rows: view.Segment(0, 1), KeysOnly: true, Consistent: index == "local"}, func(key attr.Map) error {
 				colours = append(colours, key["colour"])
 				return nil
 			})

@@ -193,7 +193,7 @@ func (p *pageReader) wanted() int {
 // takeItems adds rows to the page, and reports whether it has taken them all.
 func (p *pageReader) takeItems(ctx context.Context, rows []kv.KV) (bool, error) {
 	for _, pair := range rows {
-		if more, err := p.take(ctx, pair.Key, pair); !more || err != nil {
+		if more, err := p.take(ctx, pair, pair); !more || err != nil {
 			return false, err
 		}
 	}
@@ -245,11 +245,12 @@ func (p *pageReader) takeItemsOf(ctx context.Context, entries []kv.KV) (bool, er
 			refs[i].Row = entry.Key // which is no item, and so is skipped
 		}
 	}
-	return fetch(ctx, refs, p.store.maxAge(p.Consistent), func(i int, pair kv.KV) (bool, error) { return p.take(ctx, entries[i].Key, pair) })
+	return fetch(ctx, refs, p.store.maxAge(p.Consistent), func(i int, pair kv.KV) (bool, error) { return p.take(ctx, entries[i], pair) })
 }
 
-// take adds the item at a position, and reports whether to go on with the rows that were read with it.
-func (p *pageReader) take(ctx context.Context, position []byte, pair kv.KV) (bool, error) {
+// take adds the item for a row of the range, and reports whether to go on with the rows that were read with it.
+func (p *pageReader) take(ctx context.Context, row, pair kv.KV) (bool, error) {
+	position := row.Key
 	held := memory.NewHold(ctx)
 	defer held.Release()
 	item, err := p.store.decodeOrSkip(p.Table, &held, pair)
@@ -262,7 +263,11 @@ func (p *pageReader) take(ctx context.Context, position []byte, pair kv.KV) (boo
 	}
 	moved := p.View.Index != nil && !bytes.Equal(p.View.Index.Entry(item, pair.Key), position)
 	if moved && p.Consistent {
-		return false, nil
+		// A write that moves an item also deletes its entry. One that is still there is outdated, as a load can leave it.
+		now, _, err := p.Table.rows.GetStale(ctx, position, 0)
+		if err != nil || now.Mod != row.Mod {
+			return false, err
+		}
 	}
 	if moved {
 		p.After(position)
