@@ -144,10 +144,14 @@ func (p ControlPlane) Defragment(ctx context.Context) (unfinished []control.Unfi
 
 // defragment returns a slot at or after the one that started the work.
 func (c *Client) defragment(ctx context.Context) (slot int64, _ error) {
-	if err := c.shedTombstones(ctx); err != nil {
+	shed, err := c.shedTombstones(ctx)
+	if err != nil {
 		return 0, err
 	}
-	if err := c.sweep(ctx, kv.Sweep{Defragment: true}); err != nil {
+	if err = c.sweep(ctx, kv.Sweep{Defragment: true}); shed {
+		err = afterSkip(err)
+	}
+	if err != nil {
 		return 0, err
 	}
 	var enough <-chan time.Time

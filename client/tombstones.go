@@ -9,6 +9,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 // A compaction keeps the tombstones of its own revision, because a watch may start there. They can
@@ -33,13 +34,22 @@ func (c *Client) compactPast(ctx context.Context, revision int64) (int64, error)
 	if deleted {
 		_, err = c.Execute(c.Soon(ctx), kv.Skip{Revision: revision + 1})
 		if err = except(err, kv.CodeOldRevision); err == nil { // or writers have passed it
-			revision++
+			return revision + 1, afterSkip(except(c.Compact(ctx, revision+1), kv.CodeCompacted))
 		}
 	}
 	if err = except(err, kv.CodeCompacted, kv.CodeMalformed); err != nil { // the latter before protocol version 3
 		return 0, err
 	}
 	return revision, except(c.Compact(ctx, revision), kv.CodeCompacted)
+}
+
+// afterSkip returns the error of a later step, which must not say that nothing has changed.
+func afterSkip(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &Error{Outcome: pbft.OutcomeUnknown, Err: err, Next: "repeat it to complete it",
+		Cause: "a revision was skipped, but the space may not be free yet (" + causeOf(err) + ")"}
 }
 
 // deletedKeysAt reports whether a revision has deleted keys.
@@ -60,19 +70,19 @@ func (c *Client) deletedKeysAt(ctx context.Context, revision int64) (bool, error
 }
 
 // shedTombstones compacts past the present revision, if that has deleted keys, and the keyspace is
-// compacted to it and at its quota.
-func (c *Client) shedTombstones(ctx context.Context) error {
+// compacted to it and at its quota. It reports whether that was so.
+func (c *Client) shedTombstones(ctx context.Context) (shed bool, _ error) {
 	revision, err := c.currentRevision(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
 	_, err = c.Execute(c.Soon(ctx), kv.Changes{From: kv.Position{Revision: revision - 1}, To: revision - 2})
 	if !errors.Is(err, kv.CodeCompacted) {
-		return err
+		return false, err
 	}
 	deleted, err := c.deletedKeysAt(ctx, revision)
 	if !deleted { // the end of a gap gives that code too, and the history before it must stay
-		return except(err, kv.CodeCompacted)
+		return false, except(err, kv.CodeCompacted)
 	}
 	full, err := c.atQuota(ctx)
 	if err == nil && !full { // the tombstones that are still to be written may fill it
@@ -83,7 +93,7 @@ func (c *Client) shedTombstones(ctx context.Context) error {
 	if full {
 		_, err = c.compactPast(ctx, revision)
 	}
-	return err
+	return full, err
 }
 
 func (c *Client) atQuota(ctx context.Context) (bool, error) {
