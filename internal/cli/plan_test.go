@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestPlan(t *testing.T) {
+func TestPlanCountsBrokenGroups(t *testing.T) {
 	for _, faulty := range []string{"0.1", "10%"} {
 		_, stdout, stderr := tagma(t, "", "plan", "--nodes", "12", "--group-size", "4", "--faulty", faulty, "-w", "json")
 		var got struct {
@@ -19,6 +19,9 @@ func TestPlan(t *testing.T) {
 			t.Errorf("--faulty %s: %v: %s%s", faulty, err, stdout, stderr)
 		}
 	}
+}
+
+func TestPlan(t *testing.T) {
 	for _, x := range []struct {
 		flags string
 		code  int

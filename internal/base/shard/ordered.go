@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/hex"
-	"math"
 	"math/bits"
 )
 
@@ -88,7 +87,7 @@ func (t *Table) Bounds(p Place) (first, last uint64) {
 	if remainder > 0 {
 		first++
 	}
-	last, _ = bits.Div64(uint64(p.Root), p.Prefix|uint64(math.MaxUint64)>>p.Depth, uint64(t.Roots))
+	last, _ = bits.Div64(uint64(p.Root), p.Prefix|^uint64(0)>>p.Depth, uint64(t.Roots))
 	return first, last
 }
 
@@ -109,7 +108,7 @@ func (t *Table) SpanOf(key, end []byte) (Span, bool) {
 	if !ok || bytes.Compare(end, key) <= 0 { // also without an end, and with the end "\x00"
 		return Span{}, false
 	}
-	s := Span{Tag: tag, First: numberOf(route[len(tag):]), Last: math.MaxUint64}
+	s := Span{Tag: tag, First: numberOf(route[len(tag):]), Last: ^uint64(0)}
 	rest, ok := bytes.CutPrefix(end, tag)
 	if !ok {
 		past := bytes.Clone(tag)

@@ -182,7 +182,7 @@ func (g *grownTable) grow(shards int) {
 	table, operator := g.table(), testcluster.Admin(g, g.operator())
 	g.must(cmp.Or(table.PutAll(g.Context(), puts)...))
 	g.cluster.Submit(operator, &directory.Configure{Name: directory.ShardBytesName, Value: "28KiB"})
-	for found, end := 0, time.Now().Add(time.Hour); found != shards; time.Sleep(5 * time.Second) {
+	for found, end := 0, time.Now().Add(time.Hour); found != shards; bubble.Advance(5 * time.Second) {
 		list, err := table.Shards(g.Context())
 		g.must(err)
 		if found = len(list); found > shards || time.Now().After(end) {
@@ -230,11 +230,11 @@ func (g *grownTable) checkCalls() {
 	} {
 		var most work
 		for i := range 8 {
-			time.Sleep(time.Second) // of the bubble's time, for the locks of the last call to end
+			bubble.Advance(time.Second) // for the locks of the last call to end
 			g.counter.take()
 			shard := i * len(g.ids) / 8
 			g.do(c.operation, c.body, g.ids[shard][1+i], g.ids[len(g.ids)-1-shard][0])
-			time.Sleep(tick) // for the slowest node
+			bubble.Advance(tick) // for the slowest node
 			most = most.most(g.counter.take())
 		}
 		g.expectWork(c.name, most, c.bound)
@@ -253,9 +253,9 @@ func (g *grownTable) checkIdleness() {
 		ended = bytes.Contains(pair.Value, []byte("ended"))
 	}
 	g.expectWork("a tick of an idle gateway that sweeps tokens", most, work{2, pageShards*rangeReads + 10})
-	time.Sleep(tick)
+	bubble.Advance(tick)
 	g.counter.take()
-	time.Sleep(100 * tick)
+	bubble.Advance(100 * tick)
 	g.expectWork("100 ticks of an idle gateway", g.counter.take(), work{0, 11 * (rangeReads + 1)}) // each round lists and visits
 }
 
@@ -268,7 +268,7 @@ func (g *grownTable) checkSweep() {
 	var most work
 	for at, pages := first, 0; pages <= len(g.ids)/pageShards; pages++ {
 		next := g.breakAt(1, store.AfterSweep)
-		time.Sleep(tick) // for the slowest node
+		bubble.Advance(tick) // for the slowest node
 		g.counter.take()
 		at.resume()
 		next.await()

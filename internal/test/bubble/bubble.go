@@ -49,3 +49,9 @@ func Create(t *testing.T, n *Network, g *client.Genesis) (*testcluster.Cluster, 
 	}
 	return c, hosts
 }
+
+// Advance lets virtual time pass, and then waits until all other goroutines are blocked. It panics outside a bubble.
+func Advance(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
+}
