@@ -161,9 +161,10 @@ var faultSuites = []faultSuite{
 }
 
 // stillGenesis describes a cluster that moves nothing by itself, and takes its checkpoints soon.
+// Its shards keep their history, because the timer that compacts them writes a row on the minute.
 func stillGenesis(nodes int) *client.Genesis {
 	g := testcluster.Genesis(nodes)
-	g.Settings, g.Params.QuietTicks = map[string]string{"rebalance": "off"}, 5
+	g.Settings, g.Params.QuietTicks = map[string]string{"rebalance": "off", "table-history": "0"}, 5
 	return g
 }
 
