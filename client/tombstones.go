@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tagma-db/tagma/internal/base/importmark"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -28,10 +29,10 @@ func (c *Client) compactAll(ctx context.Context) (int64, error) {
 	return c.compactPast(ctx, revision)
 }
 
-// compactPast compacts to a revision or, if that has deleted keys, to the next, and returns which.
+// compactPast compacts to a revision or, if it should skip one, to the next, and returns which.
 func (c *Client) compactPast(ctx context.Context, revision int64) (int64, error) {
-	deleted, err := c.deletedKeysAt(ctx, revision)
-	if deleted {
+	skip, err := c.shouldSkip(ctx, revision)
+	if skip {
 		_, err = c.Execute(c.Soon(ctx), kv.Skip{Revision: revision + 1})
 		if err = except(err, kv.CodeOldRevision); err == nil { // or writers have passed it
 			return revision + 1, afterSkip(except(c.Compact(ctx, revision+1), kv.CodeCompacted))
@@ -41,6 +42,19 @@ func (c *Client) compactPast(ctx context.Context, revision int64) (int64, error)
 		return 0, err
 	}
 	return revision, except(c.Compact(ctx, revision), kv.CodeCompacted)
+}
+
+// shouldSkip reports whether a revision has deleted keys, and no import needs the next one.
+func (c *Client) shouldSkip(ctx context.Context, revision int64) (bool, error) {
+	deleted, err := c.deletedKeysAt(ctx, revision)
+	if !deleted || c.part.table != nil { // a table cannot follow an etcd
+		return deleted, err
+	}
+	_, err = c.Execute(c.Soon(ctx), kv.TimeToLive{ID: importmark.Lease})
+	if errors.Is(err, kv.CodeLeaseNotFound) {
+		return true, nil
+	}
+	return false, err
 }
 
 // afterSkip returns the error of a later step, which must not say that nothing has changed.

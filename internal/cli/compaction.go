@@ -27,7 +27,8 @@ delete them in the background. Each shard of a table has its own revisions, so -
 needs --current; tagma table compact can keep some of a table's history.
 
 A compaction keeps the deletions of its own revision for watchers. If the current revision has
-deleted keys, --current therefore skips one revision and compacts to that, which frees their space.`,
+deleted keys, --current therefore skips one revision and compacts to that, which frees their space.
+It skips none while tagma import etcd --follow copies changes into the keyspace.`,
 		Example: `  tagma compaction 1042
   tagma compaction --current --physical
   tagma compaction --current --table orders`,

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/tool/demo"
 )
@@ -78,4 +79,42 @@ func TestImportFollows(t *testing.T) {
 	if code, stderr := withoutOutput(t, "import", "etcd", "--endpoint", file.Gateway, "--follow", "--keyspace", "third", "--dir", c.dir); code != exitUnknown || !strings.Contains(stderr, "are not followed") {
 		t.Errorf("without an output: exit code %d: %s", code, stderr)
 	}
+}
+
+func TestCompactionSkipsNoRevisionOfAnImportThatFollows(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	c := startDemo(t)
+	text, err := os.ReadFile(filepath.Join(c.dir, "demo.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var file demo.File
+	if err := json.Unmarshal(text, &file); err != nil {
+		t.Fatal(err)
+	}
+	inCopy := func(line string) string { return c.ok("", strings.Fields(line+" --keyspace copy")...) }
+	await := func(line, want string) {
+		t.Helper()
+		testcluster.Until(t, want, func() bool { return strings.Contains(inCopy(line), want) })
+	}
+	compacts := func(want string) {
+		t.Helper()
+		if got := inCopy("compaction --current"); got != want {
+			t.Fatalf("got %q, want %q", got, want)
+		}
+	}
+	c.ok("", "put", "a", "1")
+	run := c.cli().Start("import", "etcd", "--endpoint", file.Gateway, "--keyspace", "copy", "--follow")
+	await("get a -w json", `"revision":2`)
+	c.ok("", "put", "b", "1") // after the snapshot
+	c.ok("", "del", "a")
+	await("get a -w json", `"revision":4`)
+	compacts("compacted revision 4\n")
+	c.ok("", "del", "b")
+	await("get b -w json", `"revision":5`)
+	if err := run.Stop(syscall.SIGINT); err != nil {
+		t.Fatalf("the import ends with %v: %s", err, run.Stderr)
+	}
+	compacts("compacted revision 6\n")
 }

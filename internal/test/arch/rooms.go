@@ -14,7 +14,7 @@ var layers = [][]string{
 	{"internal/base/asowner", "internal/test/testport"},
 	{"wire", "internal/state/trail", "internal/state/eventrow", "internal/base/failpoint", "internal/base/flow", "internal/base/input", "internal/base/queryctx", "internal/base/fanout", "quorum", "internal/base/fdlimit", "internal/base/spool", "internal/base/sdnotify", "internal/base/sockets", "internal/base/shell", "internal/base/release", "internal/lab/netns", "internal/lab/launch", "internal/lab/locals3"},
 	{"machine", "internal/base/admission", "internal/lab/proxy", "internal/base/codec", "internal/base/shard", "internal/state/shape", "internal/state/rowdigest", "internal/base/memory", "internal/base/monitorhttp"},
-	{"internal/lab/inject", "internal/lab/bulletin", "internal/base/embedding", "internal/base/isolate", "internal/base/jobs", "internal/base/damage", "auth", "merkle", "internal/state/split", "internal/state/changes", "internal/state/loss", "internal/state/keyscan", "internal/state/rowstore"},
+	{"internal/lab/inject", "internal/lab/bulletin", "internal/base/embedding", "internal/base/isolate", "internal/base/jobs", "internal/base/damage", "internal/base/importmark", "auth", "merkle", "internal/state/split", "internal/state/changes", "internal/state/loss", "internal/state/keyscan", "internal/state/rowstore"},
 	{"internal/cluster/protocol", "internal/state/readindex", "internal/state/twophase"},
 	{"pbft", "kv", "placement", "storage", "transport", "internal/base/edverify", "internal/state/packed", "internal/state/events"},
 	{"internal/base/advice", "internal/base/catalog", "internal/base/shardwalk", "internal/cluster/directory", "internal/state/engine", "internal/state/readtxn", "internal/state/subscription", "internal/lab/wideops"},

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/importmark"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -23,10 +24,14 @@ const leasePoll = time.Second
 // Follow copies every change after the restored snapshot. It returns nil when ctx ends.
 func (im *Importer) Follow(ctx context.Context, from *Source) error {
 	err := from.run(ctx, im.follow)
-	if ctx.Err() != nil {
-		return nil
+	im.mark.release(importmark.Lease)
+	if ctx.Err() == nil {
+		return im.incomplete(err)
 	}
-	return im.incomplete(err)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leasePoll)
+	defer cancel()
+	_, _ = im.send(ctx, kv.Revoke{ID: importmark.Lease}) // otherwise it expires
+	return nil
 }
 
 func (im *Importer) follow(ctx context.Context, conn *grpc.ClientConn) (err error) {
@@ -35,6 +40,9 @@ func (im *Importer) follow(ctx context.Context, conn *grpc.ClientConn) (err erro
 	go func() { failed <- watch(ctx, conn, start, responses) }()
 	leases := pb.NewLeaseClient(conn)
 	for poll := time.After(0); err == nil; {
+		if err := im.mark.keep(ctx, importmark.Lease, importmark.TTLSeconds); err != nil {
+			return err
+		}
 		select {
 		case err = <-failed:
 		case events := <-responses:

@@ -31,6 +31,7 @@ type Importer struct {
 	target  *client.Client
 	planner *planner
 	leases  leaseKeeper
+	mark    leaseKeeper     // of importmark.Lease, during Follow
 	ttls    map[int64]int64 // seconds, of the leases that keys are attached to when written
 
 	batch     []kv.Event // whole revisions not yet written, ascending; at most maxReplayBytes
@@ -43,6 +44,7 @@ type Importer struct {
 func NewImporter(target *client.Client) *Importer {
 	im := &Importer{target: target}
 	im.leases = leaseKeeper{im, map[int64]keptLease{}}
+	im.mark = leaseKeeper{im, map[int64]keptLease{}}
 	return im
 }
 
