@@ -17,7 +17,7 @@ func (a *app) putCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "put KEY [VALUE | -]",
 		Short: "Set a key",
-		Long:  "Put sets a key. If VALUE is omitted or is -, it is read verbatim from standard input.\nA key is limited to 8 KiB, and key and value together to just under 1.5 MiB\nunless the cluster sets max-request-bytes.",
+		Long:  "Put sets a key. If VALUE is omitted or is -, it is read verbatim from standard input.\nA key is limited to 8 KiB, and key and value together to just under 1.5 MiB\n(3,200 KiB in a table), unless the cluster sets max-request-bytes.",
 		Example: `  tagma put greeting hello
   tagma put config - < config.json
   tagma put --prev-kv greeting hi

@@ -39,8 +39,9 @@ most 256 keyspaces and shards, and reports no revision. If it keeps conflicting 
 others, it does nothing and exits with code 1.
 
 The input is limited to 8 MiB, each section to 128 lines, and keys and values
-together to just under 1.5 MiB. The cluster settings max-txn-ops and
-max-request-bytes change the last two.`,
+together to just under 1.5 MiB. A shard of a table accepts 5,120 lines and
+3,200 KiB. The cluster settings max-txn-ops and max-request-bytes change all
+of these but the first.`,
 		Example: `  tagma txn <<'.'
   mod("greeting") > "0"
 
