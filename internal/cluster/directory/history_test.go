@@ -226,3 +226,19 @@ func TestHistorySaysWhichReplicasARemovalTakes(t *testing.T) {
 		c.shows(want)
 	}
 }
+
+func TestDroppedWaitingMoveLeavesAnEvent(t *testing.T) {
+	c := newChronicle(t, protocol.Newest)
+	c.SetDisk(4, directory.Disk{Level: directory.Fair, Bytes: 1 << 30})
+	c.must(c.Apply(directory.Plan{&directory.Balance{}}))
+	c.must(c.Run(&directory.MoveKeyspace{Keyspace: []byte("large"), Target: 1}))
+	c.must(c.Apply(directory.Plan{&directory.SetShortages{}}))
+	if all, _ := c.events(1 << directory.EventMove); len(all) > 0 {
+		t.Fatalf("a move that can still start has the events %+v", all)
+	}
+	c.must(c.Apply(directory.Plan{&directory.MergeGroup{Group: 1}, &directory.SetShortages{}, &directory.SetShortages{}}))
+	const want = `The waiting move of keyspace "large" to group 1 is dropped, because that group is being merged into others.`
+	if all, _ := c.events(1 << directory.EventMove); len(all) != 1 || all[0].Text != want {
+		t.Errorf("the events are %+v", all)
+	}
+}

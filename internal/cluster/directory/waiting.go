@@ -78,8 +78,24 @@ func (x *MoveKeyspace) Start(source uint64) *StartMove {
 
 // Obsolete reports whether a waiting move can no longer start, or need not. target may be nil.
 func (x *MoveKeyspace) Obsolete(source, target *Group) bool {
-	return target == nil || target.ID == source.ID || target.Merging || target.Condemned() ||
-		!x.Start(source.ID).keepsRangesBounded(source, target)
+	return x.whyObsolete(source, target) != ""
+}
+
+// whyObsolete returns a clause for the history, or nothing if the move can still start.
+func (x *MoveKeyspace) whyObsolete(source, target *Group) string {
+	switch {
+	case target == nil:
+		return "that group no longer exists"
+	case target.ID == source.ID:
+		return "the keyspace is already there"
+	case target.Merging:
+		return "that group is being merged into others"
+	case target.Condemned():
+		return "that group is condemned"
+	case !x.Start(source.ID).keepsRangesBounded(source, target):
+		return "a group would own too many ranges"
+	}
+	return ""
 }
 
 // moveKeyspace starts a move, or leaves that to the planner if the data may not fit. A move to the
@@ -130,6 +146,12 @@ func (a *SetShortages) apply(d *Directory) error {
 		return errors.New("a record of missing disk space needs protocol version 8")
 	}
 	d.editWaiting(func(w *Waits) { w.Shortages = a.Shortages })
-	d.dropWaitingMoves(func(x MoveKeyspace) bool { return x.Obsolete(d.owner(x.Keyspace), d.Group(x.Target)) })
+	d.dropWaitingMoves(func(x MoveKeyspace) bool {
+		why := x.whyObsolete(d.owner(x.Keyspace), d.Group(x.Target))
+		if why != "" {
+			d.Note(EventMove, "The waiting move of keyspace %+q to group %d is dropped, because %s.", x.Keyspace, x.Target, why)
+		}
+		return why != ""
+	})
 	return nil
 }
