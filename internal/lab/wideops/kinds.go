@@ -2,10 +2,13 @@ package wideops
 
 import (
 	"crypto/sha256"
+	"strconv"
 
 	"github.com/tagma-db/tagma/internal/base/shard"
+	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
+	"github.com/tagma-db/tagma/machine"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -50,7 +53,7 @@ var kinds = []kind{
 
 	{"InitShard", func(h *Habit) kv.Op { return kv.InitShard{Header: h.header().Encode()} }},
 	{"GetShard", func(*Habit) kv.Op { return kv.GetShard{} }},
-	{"InShard", func(h *Habit) kv.Op { return kv.InShard{Op: h.put()} }},
+	{"InShard", func(h *Habit) kv.Op { return kv.InShard{Op: h.shardWrite()} }},
 	{"Scan", func(h *Habit) kv.Op {
 		return kv.Scan{Op: h.read(h.interval()), Ticket: h.now * int64(h.choice("ticket", 0, 1))}
 	}},
@@ -94,6 +97,20 @@ func (h *Habit) put() kv.Op {
 
 func (h *Habit) puts() kv.Op { return kv.Txn{Then: list(kv.MaxTxnOps, h.put)} }
 
+// shardWrite is a put, or as many as a shard accepts in one transaction.
+func (h *Habit) shardWrite() kv.Op {
+	if !h.mostly("wide shard write") {
+		return h.put()
+	}
+	const bytesBesideValue = 32
+	limits := kv.LimitsAt(protocol.Newest, machine.Limits{}).ForShard()
+	longest := max(0, min(h.RequestBytes, limits.OpBytes)/limits.TxnOps-bytesBesideValue)
+	return kv.Txn{Then: list(limits.TxnOps, func() kv.Op {
+		key := strconv.AppendInt(nil, h.number("shard key", limits.TxnOps), 36)
+		return kv.Put{Key: key, Value: make([]byte, h.width("shard value", 0, longest))}
+	})}
+}
+
 func (h *Habit) read(keys kv.Interval) kv.Op {
 	return kv.Range{Interval: keys, SortBy: kv.Target(h.choice("sort", int(kv.TargetKey), int(kv.TargetValue))), CountOnly: h.flag("count")}
 }
@@ -129,8 +146,11 @@ func (h *Habit) replay() kv.Op {
 	})}
 }
 
+// A test fails if package kv has a later one.
+const lastVerb = kv.LogoutAll
+
 func (h *Habit) access() kv.Op {
-	return kv.Access{Do: kv.Verb(h.Choose(int(kv.Logout) + 1)), User: h.user(), Role: string(h.name("role", "", kv.MaxName)),
+	return kv.Access{Do: kv.Verb(h.Choose(int(lastVerb) + 1)), User: h.user(), Role: string(h.name("role", "", kv.MaxName)),
 		Permission: kv.Permission{Interval: h.interval(), Read: true, Write: true}, Secret: kv.Secret{Key: h.Client}}
 }
 

@@ -53,3 +53,24 @@ func TestOperationsAreWithinTheLimits(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryVerbIsDrawn(t *testing.T) {
+	limits := kv.LimitsAt(protocol.Newest, machine.Limits{})
+	op := New(Options{Choose: func(n int) int { return n - 1 }}).access().(kv.Access)
+	if _, err := limits.DecodeOp(op.Encode()); err != nil {
+		t.Errorf("verb %d: %v", op.Do, err)
+	}
+	op.Do++
+	if _, err := limits.DecodeOp(op.Encode()); err == nil {
+		t.Errorf("the hostile tenant never sends verb %d; raise lastVerb", op.Do)
+	}
+}
+
+func TestShardWriteIsAsWideAsAShardAllows(t *testing.T) {
+	limits := kv.LimitsAt(protocol.Newest, machine.Limits{})
+	op := New(Options{RequestBytes: kv.OpCeiling, Choose: func(n int) int { return n - 1 }}).shardWrite().(kv.Txn)
+	raw := kv.InShard{Op: op}.Encode()
+	if _, err := limits.DecodeOp(raw); err != nil || len(op.Then) != limits.ForShard().TxnOps || len(raw) <= limits.OpBytes {
+		t.Errorf("it has %d puts and %d bytes: %v", len(op.Then), len(raw), err)
+	}
+}
