@@ -1,9 +1,17 @@
 package client
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // SkewClock makes the transactions of a connection behave as if this computer's clock were ahead by d.
 func SkewClock(c *Client, d time.Duration) { c.txns.skewMillis.Store(d.Milliseconds()) }
 
 // AssumeUpgrade makes a table's client behave as if it had seen an upgrade that a restore has undone.
 func AssumeUpgrade(t *Table) { t.tree.Store(newShardTree(t.tree.Load().table, true)) }
+
+// ClockRelays returns how many nodes Now would ask to relay its question.
+func ClockRelays(ctx context.Context, c *Client) int {
+	return len(c.clockRelays(ctx, c.conn.Members()))
+}

@@ -283,6 +283,31 @@ func TestCountsAreBoundedAndExpire(t *testing.T) {
 	}
 }
 
+// Three clients want 24 counts at once, and a keyspace has 16.
+func TestDeletesBeyondTheLimitOfCountsGetTheirTurn(t *testing.T) {
+	const deletes, keysEach = 24, 135
+	c, done := newCounting(t, deletes*keysEach), map[int]bool{}
+	for round := 0; len(done) < deletes; round++ {
+		if round > 2*deletes {
+			t.Fatalf("only %d deletes have executed", len(done))
+		}
+		for i := range deletes {
+			if c.client = byte(i % 3); done[i] {
+				continue
+			}
+			if r, ok := c.try(t, deleteBetween(i*keysEach, (i+1)*keysEach)); ok {
+				if done[i] = true; r.Reply.(kv.DeleteReply).Deleted != keysEach {
+					t.Fatalf("delete %d is answered with %+v", i, r.Reply)
+				}
+			}
+		}
+		if round == 0 && (c.counts() != 16 || len(done) > 0) {
+			t.Fatalf("there are %d counts, and %d deletes did not wait", c.counts(), len(done))
+		}
+		c.step()
+	}
+}
+
 func TestCountsStayOutOfSplitsAndRestores(t *testing.T) {
 	c, restored := newCounting(t, 200), newCounting(t, 0)
 	c.try(t, kv.DeleteRange{Interval: everything})

@@ -70,6 +70,11 @@ var faultSuites = []faultSuite{
 		{line: "bench --seconds 0.05 --rate 40 --callers 1 --keys 2 $K", timed: true},
 		{line: "check perf --seconds 0.02 $K", timed: true},
 	}},
+	{name: "skips", start: oneNode, cases: []faultCase{
+		{line: "compaction --current $K", setup: withKey + "del a $K", skips: true},
+		{line: "table compact t --keep 0 $K", setup: "table create t --shards 1 $K; put a 0 --table t $K; del a --table t $K", skips: true},
+		{line: "defrag $K", setup: "config set keyspace-quota 0 $D;" + withKey + "del a $K; compaction 3 --physical $K; config set keyspace-quota 1 $D", skips: true},
+	}},
 	{name: "access", start: oneNode, cases: []faultCase{
 		{line: "auth enable $K", setup: withRoot},
 		{line: "auth disable --user root $K", setup: withLogin},

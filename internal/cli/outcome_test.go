@@ -93,6 +93,7 @@ type faultCase struct {
 	locks     bool // its locks may take space for a moment after an abort
 	logsIn    bool // it may leave an unused challenge, so the login itself is tested in place of the space
 	timed     bool // its time may end before its first write
+	skips     bool // it skips a revision, which only the revision shows
 	invisible bool // no read shows its change, so every write that was answered counts as one
 }
 
@@ -301,6 +302,9 @@ func (x *faultTrial) describeKeyspace(k control.KeyspaceUsage) (text string) {
 			x.must(err)
 		}
 		text += fmt.Sprintln(k.Name, result.Code, result.Reply)
+		if x.skips {
+			text += fmt.Sprintln("revision", result.Revision)
+		}
 	}
 	if x.logsIn {
 		_, err := x.cluster.client.Keyspace(k.Name).Execute(x.t.Context(), kv.As{User: "root", Op: kv.Range{Interval: all}})

@@ -78,6 +78,35 @@ func TestMemberKeepsOnlyThePagesThatItsGroupNeeds(t *testing.T) {
 	r.expect(len(replica.pages.cache.pages) == 0, "I7: pages outlive their move")
 }
 
+// One full disk may be a liar's claim. A source that is sealed serves nobody until the move ends.
+func TestMemberWithRoomStopsAMoveThatFillsTheOthers(t *testing.T) {
+	for _, x := range []struct {
+		full   []int
+		source directory.Status
+		pages  int
+	}{
+		{[]int{4}, directory.Status{Number: 1, Move: 1}, 1},
+		{[]int{4, 8, 9}, directory.Status{Number: 1, Move: 1}, 1},
+		{[]int{4, 6}, directory.Status{Number: 1, Move: 1}, 0},
+		{[]int{4, 6}, directory.Status{Number: 1, Move: 1, Phase: directory.Sealed}, 1},
+	} {
+		r := runningRig(t, 5)
+		for _, id := range x.full {
+			r.edit.SetDisk(id, directory.Disk{Level: directory.Full})
+		}
+		r.announce()
+		replica := r.Replica(1)
+		for _, id := range []int{8, 9} {
+			replica.pages.claims.add(r.source.Groups[2], keyOf(id), &control.Progress{Status: x.source, Digests: []wire.Digest{{1}}})
+		}
+		s := *replica.Host.Plane().State()
+		s.Status.Move, s.Status.Phase = 1, directory.Receiving
+		s.Orders.Move = directory.Move{Number: 1, Source: 2, Target: 1}
+		got := len(replica.pages.knownPages(&s))
+		r.expect(got == x.pages, "with nodes %v full and the source in phase %v, it states %d pages", x.full, x.source.Phase, got)
+	}
+}
+
 // A member's own seat of the source takes 2 s for each page. It stays only if the others do too.
 func TestHolderThatTricklesInTimeIsAvoided(t *testing.T) {
 	const slow, pages = 200, 20
