@@ -42,6 +42,9 @@ const (
 	restoreAll   = "restore $C/series --dir $T/new "
 	restoreOne   = "restore $C/series --keyspace default --as $N $D "
 	giveUp       = " --destroyed 1 --accept-loss --accept-empty $D"
+
+	withEmptiedTable     = "table create t --shards 1 $K; put a 0 --table t $K; del a --table t $K"
+	withTombstoneAtQuota = "config set keyspace-quota 0 $D;" + withKey + "del a $K; compaction 3 --physical $K; config set keyspace-quota 1 $D"
 )
 
 var faultSuites = []faultSuite{
@@ -72,8 +75,8 @@ var faultSuites = []faultSuite{
 	}},
 	{name: "skips", start: oneNode, cases: []faultCase{
 		{line: "compaction --current $K", setup: withKey + "del a $K", skips: true},
-		{line: "table compact t --keep 0 $K", setup: "table create t --shards 1 $K; put a 0 --table t $K; del a --table t $K", skips: true},
-		{line: "defrag $K", setup: "config set keyspace-quota 0 $D;" + withKey + "del a $K; compaction 3 --physical $K; config set keyspace-quota 1 $D", skips: true},
+		{line: "table compact t --keep 0 $K", setup: withEmptiedTable, skips: true},
+		{line: "defrag $K", setup: withTombstoneAtQuota, skips: true},
 	}},
 	{name: "access", start: oneNode, cases: []faultCase{
 		{line: "auth enable $K", setup: withRoot},
