@@ -135,6 +135,10 @@ func (c *cluster) move(source, target *group, amount int64) bool {
 	if ranges = c.fitting(source, target, ranges); len(ranges) == 0 {
 		return false
 	}
+	if target.outdated && c.hasKnownDisk(target) {
+		c.postponed = true
+		return false
+	}
 	size := int64(ranges.Size())
 	source.weight, target.weight = source.weight-size, target.weight+size
 	if c.sized {

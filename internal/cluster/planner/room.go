@@ -16,7 +16,7 @@ import (
 //  1. The account has the reported bytes of each group in which the node has or will get a seat, and of the
 //     moves into those groups. A copy is entered when it is planned, so copies to one node add up.
 //  2. A move outdates the reports of its groups. Until they report again, a node counts as being at the top
-//     of its disk level. Their own data is not copied meanwhile, except to replace a failed member.
+//     of its disk level. Nothing is copied from those groups meanwhile, not even for a repair, and nothing into them.
 //  3. A node has room for a copy if its account then stays below directory.Tight. The rest of the disk is for
 //     data that is written meanwhile. If that is not enough, the copy is cancelled at directory.Full.
 //  4. A move needs room on every member of its target. It does without a member that is down or convicted, and
@@ -41,7 +41,6 @@ type volume struct {
 	reported int64 // by its last report, whatever this plan moves
 	incoming int64 // by the moves that are under way or planned
 	outdated bool  // a move has changed what it holds, and a new report is expected
-	urgent   bool  // it has lost a member, or has a convicted one
 	stuck    bool  // it is to be emptied, and no group has room for its next keyspaces
 }
 
@@ -53,7 +52,6 @@ func (c *cluster) openAccounts(s *directory.Snapshot) {
 	for _, g := range c.groups {
 		g.reported = g.usage.Bytes
 		g.outdated = g.available && len(g.row.Ranges) > 0 && (g.report == nil || g.report.Basis.Served != g.row.Ranges.Digest())
-		g.urgent = slices.ContainsFunc(c.lookup(g.row.Seats.Nodes), func(n *node) bool { return !n.up() || n.convicted })
 		for _, n := range c.lookup(g.row.Involved()) {
 			n.holds = append(n.holds, g)
 		}
@@ -131,7 +129,7 @@ func (n *node) hasRoomFor(g *group) bool {
 	case slices.Contains(n.holds, g):
 		return n.hasRoom(0)
 	}
-	return n.hasRoom(g.peak()) && (!g.outdated || g.urgent || n.capacity.Disk.Bytes == 0)
+	return n.hasRoom(g.peak()) && (!g.outdated || n.capacity.Disk.Bytes == 0)
 }
 
 // takers returns the nodes that would store what is moved into a group.

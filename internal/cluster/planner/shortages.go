@@ -168,7 +168,7 @@ func (c *cluster) startWaitingMoves(s *directory.Snapshot, now int64) (obsolete 
 			source.await(bytes, obstacles...)
 			continue
 		}
-		if !source.outdated && now >= s.Head.HoldUntil && !s.Restore.HoldsChanges() && c.fits(1) {
+		if !source.outdated && !target.outdated && now >= s.Head.HoldUntil && !s.Restore.HoldsChanges() && c.fits(1) {
 			c.plan = append(c.plan, start)
 			source.moving, target.moving, target.incoming = true, true, target.incoming+bytes
 			c.running++

@@ -13,6 +13,7 @@ func TestChangesWaitForRoom(t *testing.T) {
 	for seed := range uint64(8) {
 		run(t, "room", seed, nil)
 	}
+	run(t, "room", 327, nil) // a group that has just taken four moves replaces a lost member
 }
 
 // The planner of protocol 7 does not size its copies, which shows that the scenario can fail.
