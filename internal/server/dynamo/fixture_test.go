@@ -23,6 +23,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
+	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
@@ -52,6 +53,18 @@ func startClusterWith(t testing.TB, settings map[string]string, o node.Options) 
 	params.Quiet = 10
 	genesis.Params, genesis.Settings, genesis.Demo = client.NewGenesisParams(params), settings, o.Behave != nil || o.ClockError != nil
 	return testcluster.Start(t, genesis, o)
+}
+
+// inVirtualTime runs a test whose calls must meet their deadlines, also on a slow machine.
+func inVirtualTime(t *testing.T, test func(*testing.T, *gateway)) {
+	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
+		genesis := testcluster.Genesis(4)
+		cluster, _ := bubble.Create(t, network, genesis)
+		for id := range genesis.Nodes {
+			cluster.Start(id, node.Options{})
+		}
+		test(t, newWorld(t, cluster).gateway())
+	})
 }
 
 func newWorld(t testing.TB, cluster *testcluster.Cluster) *world {

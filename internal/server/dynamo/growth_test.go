@@ -115,7 +115,7 @@ type grownTable struct {
 func TestWorkOfACallDoesNotDependOnTheShards(t *testing.T) {
 	for _, shards := range []int{4, 64, 1024} {
 		t.Run(strconv.Itoa(shards), func(t *testing.T) {
-			if shards > 64 {
+			if shards > 4 {
 				testenv.FullTier(t)
 			}
 			bubble.Run(t, func(t *testing.T, network *bubble.Network) {

@@ -8,19 +8,26 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/kv"
 )
 
 const redItems = `, "IndexName": "colours", "KeyConditionExpression": "colour = :c", "ExpressionAttributeValues": {":c": {"S": "red"}}`
 
 func TestPagesHaveEachItemOnce(t *testing.T) {
-	t.Parallel()
-	cluster := startCluster(t, nil)
-	ordered, hashed := newWorld(t, cluster).gateway(), newWorld(t, cluster).gateway()
-	ordered.create(5, true)
-	hashed.createHashed(5, true)
-	t.Run("ordered", ordered.checkPages)
-	t.Run("hashed", hashed.checkPages)
+	t.Run("ordered", func(t *testing.T) {
+		inVirtualTime(t, func(t *testing.T, g *gateway) {
+			g.create(5, true)
+			g.checkPages(t)
+		})
+	})
+	t.Run("hashed", func(t *testing.T) {
+		testenv.Slow(t)
+		inVirtualTime(t, func(t *testing.T, g *gateway) {
+			g.createHashed(5, true)
+			g.checkPages(t)
+		})
+	})
 }
 
 func (g *gateway) checkPages(t *testing.T) {
@@ -109,9 +116,9 @@ func TestConsistentQueryFollowsAnItemThatMovesInALocalIndex(t *testing.T) {
 	}
 }
 
-func TestLongAnswersAreCutOrRefused(t *testing.T) {
-	t.Parallel()
-	g := newWorld(t, startCluster(t, nil)).gateway()
+func TestLongAnswersAreCutOrRefused(t *testing.T) { inVirtualTime(t, checkLongAnswers) }
+
+func checkLongAnswers(t *testing.T, g *gateway) {
 	g.create(16, false)
 	g.maintain()
 	g.do("UpdateTable", `{"TableName": "items", "AttributeDefinitions": [{"AttributeName": "colour", "AttributeType": "S"}],
