@@ -33,7 +33,8 @@ type disks struct {
 
 	declare backoff
 	trend   int        // the sign of the present size minus the recorded one, if that is worth declaring
-	since   pbft.Ticks // of trend
+	since   pbft.Ticks // of trend, or of the last jump within it
+	first   int64      // the size at that time
 	// In group 0: what nodes have declared and the directory lacks. One entry per node ID.
 	declared map[int]declaration
 }
@@ -131,8 +132,9 @@ func (d *disks) declareDisk(stored int64) {
 // sizeHasLasted reports whether a disk's size may replace the recorded one, which then stands for a minute.
 // A lower size does not wait if the level rises, because that starts the minute too.
 func (d *disks) sizeHasLasted(disk, recorded directory.Disk) bool {
-	if trend := cmp.Compare(disk.Bytes, recorded.Bytes); trend != d.trend {
-		d.trend, d.since = trend, d.clock.now
+	jumped := disk.Bytes-d.first > d.first/forCopies.fall
+	if trend := cmp.Compare(disk.Bytes, recorded.Bytes); trend != d.trend || jumped {
+		d.trend, d.since, d.first = trend, d.clock.now, disk.Bytes
 	}
 	return d.trend == 0 || recorded.Bytes == 0 || d.trend < 0 && disk.Level > recorded.Level || d.clock.reached(d.since+sizeHold)
 }

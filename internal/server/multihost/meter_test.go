@@ -76,7 +76,7 @@ func TestSizeIsDeclaredOnceItHasLasted(t *testing.T) {
 		want bool
 	}{
 		{directory.Disk{Bytes: 200}, false}, {directory.Disk{Bytes: 50}, false}, {directory.Disk{Bytes: 200}, false}, {directory.Disk{Bytes: 210}, true},
-		{directory.Disk{Level: directory.Tight, Bytes: 50}, true},
+		{directory.Disk{Level: directory.Fair, Bytes: 400}, false}, {directory.Disk{Level: directory.Tight, Bytes: 50}, true},
 	} {
 		if d.clock.now += sizeHold; d.sizeHasLasted(x.disk, recorded) != x.want {
 			t.Errorf("step %d: the answer for %+v is %t", i, x.disk, !x.want)

@@ -14,6 +14,7 @@ func TestChangesWaitForRoom(t *testing.T) {
 		run(t, "room", seed, nil)
 	}
 	run(t, "room", 327, nil) // a group that has just taken four moves replaces a lost member
+	run(t, "room", 717, nil) // a disk seems far larger for a moment, while a slightly larger size waits to be declared
 }
 
 // The planner of protocol 7 does not size its copies, which shows that the scenario can fail.
