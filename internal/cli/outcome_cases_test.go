@@ -169,15 +169,16 @@ var faultSuites = []faultSuite{
 }
 
 // stillGenesis describes a cluster that moves nothing by itself, and takes its checkpoints soon.
-// Its shards keep their history, because the timer that compacts them writes a row on the minute.
 func stillGenesis(nodes int) *client.Genesis {
 	g := testcluster.Genesis(nodes)
-	g.Settings, g.Params.QuietTicks = map[string]string{"rebalance": "off", "table-history": "0"}, 5
+	g.Settings, g.Params.QuietTicks = map[string]string{"rebalance": "off"}, 5
 	return g
 }
 
 func oneNode(t *testing.T) *testcluster.Cluster {
-	return testcluster.Start(t, stillGenesis(1), node.Options{})
+	g := stillGenesis(1)
+	g.Settings["table-history"] = "0" // the timer that compacts a shard writes a row on the minute
+	return testcluster.Start(t, g, node.Options{})
 }
 
 func twoNodes(t *testing.T) *testcluster.Cluster {
