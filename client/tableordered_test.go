@@ -197,3 +197,11 @@ func TestOrderedCreationRollsBackInAGroupThatLacksTheVersion(t *testing.T) {
 	m.arrive, m.protocol = nil, protocol.V8
 	m.createOrdered(2)
 }
+
+func TestOrderedReadRefusesARevision(t *testing.T) {
+	m := newModel(t, protocol.Newest)
+	_, _, err := m.createOrdered(2).Range(t.Context(), kv.Range{Interval: taggedKeys, NoCount: true, Revision: 1})
+	if err == nil || !strings.Contains(err.Error(), "its own revisions") {
+		t.Errorf("a read of several shards at one revision ends with %v", err)
+	}
+}

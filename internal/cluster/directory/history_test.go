@@ -242,3 +242,20 @@ func TestDroppedWaitingMoveLeavesAnEvent(t *testing.T) {
 		t.Errorf("the events are %+v", all)
 	}
 }
+
+func TestWaitingMovesAreBounded(t *testing.T) {
+	c := newChronicle(t, protocol.Newest)
+	c.SetDisk(4, directory.Disk{Level: directory.Fair, Bytes: 1 << 30})
+	c.must(c.Apply(directory.Plan{&directory.Balance{}}))
+	var waiting []*directory.MoveKeyspace
+	for i := range 1000 {
+		x := &directory.MoveKeyspace{Keyspace: fmt.Append(nil, "k", i), Target: 1}
+		if c.Run(x) == nil { // unless it is already there
+			waiting = append(waiting, x)
+		}
+	}
+	if len(waiting) != 256 {
+		t.Fatalf("%d moves wait", len(waiting))
+	}
+	c.must(c.Run(waiting[0])) // it replaces itself
+}
