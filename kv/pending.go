@@ -245,8 +245,9 @@ func continueDelete(rows machine.Rows) {
 	var keys [][]byte
 	var were []before // of keys
 	var weight uint32
+	step := uint32(s.backgroundStep(deleteStep))
 	take := func(r row) bool {
-		if weight >= deleteStep {
+		if weight >= step {
 			s.rest = keyOf(r.stem)
 			return false
 		}

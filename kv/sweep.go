@@ -51,7 +51,7 @@ func isSweep(op Op) bool {
 }
 
 func (s *store) runSweep(op Sweep) (Reply, Code) {
-	s.sweep(sweepStep)
+	s.sweep(s.backgroundStep(sweepStep))
 	if op.Defragment && s.sweepDone() {
 		machine.Defragment(s.rows)
 	}
@@ -96,6 +96,15 @@ func orSweepDue(rows machine.Rows, due int64) int64 {
 	return due
 }
 
+// backgroundStep returns the size of a step that is repeated until some work is done. A request to any
+// keyspace waits for several of those in a row, so from protocol version 8 on they are a quarter as large.
+func (s *store) backgroundStep(full int) int {
+	if protocol.Has(s.protocol, protocol.ShortSteps) {
+		return full / 4
+	}
+	return full
+}
+
 // continueSweep takes one step of a scheduled sweep.
 func continueSweep(rows machine.Rows, time int64) {
 	if orSweepDue(rows, 0) == 0 {
@@ -103,7 +112,7 @@ func continueSweep(rows machine.Rows, time int64) {
 	}
 	before := readHead(rows)
 	s := newStore(rows, before, machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)})
-	s.sweep(sweepStep)
+	s.sweep(s.backgroundStep(sweepStep))
 	s.commit(before)
 }
 

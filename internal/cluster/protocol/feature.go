@@ -116,6 +116,7 @@ const (
 	SharedSignatures                                   // one signature covers the requests that a client sends together
 	CountedDeletes                                     // a long range is counted in steps before it is deleted
 	ShedTombstones                                     // a shard that is idle after a delete skips a revision, so that it can compact its tombstones
+	ShortSteps                                         // the background steps of a delete and of a compaction are a quarter as large
 	SizedCopies                                        // a copy starts only if it fits the disks, and the directory records what waits for room
 	ShardLimits                                        // a shard accepts larger transactions than a keyspace while the limits have their defaults
 	Logouts                                            // logins can be listed and ended, also while authentication is disabled
