@@ -21,7 +21,7 @@ import (
 const (
 	tagPending = 12
 
-	deleteStep    = 2048 // weight of the keys that an operation or a slot deletes directly
+	deleteStep    = 2048 // weight of the keys that an operation deletes directly; see backgroundStep for a slot
 	maxPending    = 256  // pending deletes, beyond which range deletes are direct and limited to maxDeletes
 	tombstoneRows = 64   // what deleting a key costs besides its rows, mostly for hashing them
 )
