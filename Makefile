@@ -76,7 +76,7 @@ vet: ## go vet
 lint: ## golangci-lint on every module, and a test of its configuration (DIRS: only there)
 	scripts/lint.sh $(DIRS)
 
-compat: ## check data, protocols 1 to 7, Go API, commands, routes and JSON against the releases
+compat: ## check data, protocols 1 to 8, Go API, commands, routes and JSON against the releases
 	$(GO) test ./internal/test/compat/...
 	$(GO) test -run '^TestReleased' ./cmd/... ./internal/cli
 

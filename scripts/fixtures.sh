@@ -3,9 +3,9 @@
 #
 #   scripts/fixtures.sh RELEASED-BINARY internal/test/compat/testdata [BASE-PORT]
 #
-# The binaries of 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f, 311c8a9 and 6b7cf13 write one set each, although
+# The binaries of 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f, 311c8a9, 6b7cf13 and 26eada4 write one set each, although
 # the stored protocol7 is from bf0ba4a.
-# All but the first need jq and zstd, the last five also curl, ac287e0 to 311c8a9 Go and the git history, and
+# All but the first need jq and zstd, the last six also curl, ac287e0 to 311c8a9 and 26eada4 Go and the git history, and
 # 6e5939f OpenSSH. Never replace the fixtures with a later build's: they stand for data that users already have, so the
 # script keeps those that exist. The keys in them are test keys.
 # internal/test/compat/fixture.go lists the fixtures, and the tests beside it state what they contain.
@@ -482,10 +482,10 @@ sixth_release() {
   queue_service
 }
 
-# dynamodb OPERATION BODY calls the gateway of start_gateway.
+# dynamodb OPERATION BODY [API] calls the gateway of start_gateway.
 dynamodb() {
   curl -fsS --noproxy '*' --aws-sigv4 aws:amz:us-east-1:dynamodb --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
-    -H 'Content-Type: application/x-amz-json-1.0' -H "X-Amz-Target: DynamoDB_20120810.$1" -d "$2" "http://127.0.0.1:$((port + 3))/"
+    -H 'Content-Type: application/x-amz-json-1.0' -H "X-Amz-Target: ${3:-DynamoDB}_20120810.$1" -d "$2" "http://127.0.0.1:$((port + 3))/"
 }
 
 start_gateway() {
@@ -604,7 +604,53 @@ seventh_release() {
   dynamodb_tables
 }
 
+# write_stream gives the table "orders" a stream, and changes an item three times. It saves an iterator, and the records that follow it.
+write_stream() {
+  local arn shard key='"user":{"S":"cy"},"id":{"N":"1"}'
+  t table compact orders --keyspace dynamodb --history forever # or the records would be trimmed after a day
+  dynamodb UpdateTable '{"TableName":"orders","StreamSpecification":{"StreamEnabled":true,"StreamViewType":"NEW_AND_OLD_IMAGES"}}'
+  active() { dynamodb DescribeTable '{"TableName":"orders"}' | jq -e '.Table.TableStatus == "ACTIVE"'; }
+  await active
+  for state in new paid; do dynamodb PutItem '{"TableName":"orders","Item":{'"$key"',"state":{"S":"'$state'"}}}'; done
+  dynamodb DeleteItem '{"TableName":"orders","Key":{'"$key"'}}'
+  arn=$(dynamodb DescribeTable '{"TableName":"orders"}' | jq .Table.LatestStreamArn)
+  for shard in $(dynamodb DescribeStream "{\"StreamArn\":$arn}" DynamoDBStreams | jq '.StreamDescription.Shards[].ShardId'); do
+    dynamodb GetShardIterator "{\"StreamArn\":$arn,\"ShardId\":$shard,\"ShardIteratorType\":\"TRIM_HORIZON\"}" DynamoDBStreams >"$TAGMA_DIR/iterator.json"
+    dynamodb GetRecords "@$TAGMA_DIR/iterator.json" DynamoDBStreams >"$TAGMA_DIR/records.json"
+    if jq -e '.Records | length == 3' "$TAGMA_DIR/records.json"; then return; fi
+  done
+  echo "fixtures: no shard of the stream has the records" >&2 && exit 1
+} >/dev/null
+
+eighth_release() {
+  nodes=1 compress='zstd -19 --long=24' suffix=zst port=${base:-21640}
+  build_with 26eada4 halfdelete
+  export TAGMA_DIR=protocol8
+  t init --nodes $nodes --base-port "$port" --protocol 7
+  start_all
+  await t status
+  t put motd undated
+  t upgrade --yes
+  t put motd one
+  sleep 2 # timestamps have a resolution of one second
+  date -u +%FT%TZ >protocol8/between
+  t put motd two
+  start_gateway
+  write_orders
+  write_stream
+  stop_gateway
+  t table create bank --shards 4 --history 48h
+  load_accounts 100 399 100
+  write_vault
+  for i in $(seq 100 399); do printf '{"key":"key%d%04000d","value":""}\n' "$i" 0; done | t load --keyspace long -
+  ./halfdelete protocol8 long key
+  t backup protocol8/backup
+  stop KILL
+  pack protocol8
+}
+
 case $("$tagma" version -w json) in
+*'"protocol":8'*) eighth_release ;;
 *'"protocol":7'*) seventh_release ;;
 *'"protocol":6'*) sixth_release ;;
 *'"protocol":5'*) fifth_release ;;

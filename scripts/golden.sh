@@ -7,6 +7,8 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export GOFLAGS="${GOFLAGS:-} -trimpath" # unchanged packages then share the build cache with this tree
 
+frozen=26eada4 # the commit at which the protocol of v0.8 was frozen, but not its API
+
 # record RELEASE [PACKAGE...]
 record() {
   local release=$1 protocol skip='' commands=cmd/tagma
@@ -19,7 +21,8 @@ record() {
   6e5939f) protocol=5 skip=/protocol6 ;;
   936e601) protocol=6 commands=internal/cli ;;
   6b7cf13) protocol=7 commands=internal/cli ;;
-  *) echo "golden: $release is not a release; name 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f, 936e601 or 6b7cf13" >&2 && exit 2 ;;
+  "$frozen") protocol=8 commands=internal/cli && set -- ./internal/test/compat/protocol8 ;;
+  *) echo "golden: $release is not recorded; name 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f, 936e601, 6b7cf13 or $frozen" >&2 && exit 2 ;;
   esac
   if (($# == 0)); then
     # This test reads the release's packages, and so need not be compiled with them.
@@ -32,6 +35,7 @@ record() {
   mkdir -p "$work"
   git archive "$release" | tar -x -C "$work" --exclude=internal/test/compat
   tar -c internal/test/{compat,testcluster,testenv,testport} cmd/*/released_test.go | tar -x -C "$work"
+  ((protocol >= 8)) || rm "$work"/internal/test/compat/governed/v8*.go
   ((protocol >= 7)) || rm "$work"/internal/test/{compat/governed/v7*.go,compat/surface/protocol7_test.go,testcluster/dynamodb.go}
   ((protocol >= 6)) || rm "$work"/internal/test/compat/governed/v6*.go
   ((protocol >= 5)) || rm "$work"/internal/test/compat/governed/v5*.go
@@ -72,4 +76,5 @@ else
   record 6e5939f
   record 936e601
   record 6b7cf13
+  record "$frozen"
 fi

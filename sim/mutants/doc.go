@@ -10,6 +10,7 @@
 // # Rows
 //
 // The files in checks/ have this format, and each entry of [Mutants] becomes an edit row at the place table:N.
+// Each feature of a frozen protocol version from 4 on becomes a row that turns it off, at a place such as protocol8/Timestamps.
 //
 //	file internal/cluster/group/facts.go
 //	func carried

@@ -13,10 +13,12 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/test/compat/features"
 )
 
-// maxMutants limits the rows that an edit of the source can break.
-const maxMutants = 528
+// maxMutants limits the rows that an edit of the source can break. Those of featureRows follow the source, and do not count.
+const maxMutants = 485
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -25,19 +27,34 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// locateAll returns the mutants of checks/ and of the table. One that does not apply fails the test.
-func locateAll(t *testing.T, root string) (all []mutant) {
-	var listed []mutant
+// listedRows returns the mutants of checks/ and of the table.
+func listedRows(t *testing.T) (listed []mutant) {
 	names, _ := filepath.Glob("checks/*.txt") // the pattern is valid
 	for _, name := range names {
 		content, err := os.ReadFile(name)
 		check(t, err)
 		listed = append(listed, parseRows(filepath.ToSlash(name), string(content))...)
 	}
-	tree, err := readTree(root)
-	check(t, err)
 	protocol, _ := strconv.Atoi(os.Getenv("SIM_PROTOCOL"))
-	for _, m := range append(listed, tableRows(protocol)...) {
+	return append(listed, tableRows(protocol)...)
+}
+
+// featureRows turns off each feature of the frozen protocol versions. The workload of its name must then have another transcript.
+func featureRows(t *testing.T, root string) (rows []mutant) {
+	for version := features.FirstPinned; version <= features.LastPinned; version++ {
+		for _, name := range features.Names(t, root, version) {
+			off := row{file: features.File, function: "Has", verb: "before", text: "return max(", with: "if f == " + name + " { return false }"}
+			golden := fmt.Sprintf("./internal/test/compat/protocol%d TestGolden$/%s$", version, name)
+			rows = append(rows, mutant{where: fmt.Sprintf("protocol%d/%s", version, name), name: "the feature is off",
+				rows: []row{off}, catcher: parseCatcher("by", golden)})
+		}
+	}
+	return rows
+}
+
+// locateAll finds mutants in the source. One that does not apply fails the test.
+func locateAll(t *testing.T, tree sourceTree, rows []mutant) (all []mutant) {
+	for _, m := range rows {
 		located, err := tree.locate(m)
 		if err != nil {
 			t.Errorf("%s %s: %v", broken, m, err)
@@ -52,11 +69,14 @@ func locateAll(t *testing.T, root string) (all []mutant) {
 func TestMutants(t *testing.T) {
 	root, err := filepath.Abs("../..")
 	check(t, err)
-	all, pattern := locateAll(t, root), os.Getenv("MUTANTS")
-	t.Logf("%d mutants apply", len(all))
+	tree, err := readTree(root)
+	check(t, err)
+	all, pattern := locateAll(t, tree, listedRows(t)), os.Getenv("MUTANTS")
 	if len(all) > maxMutants {
 		t.Errorf("there are %d mutants, want at most %d; delete rows that `make mutation-sample` can generate", len(all), maxMutants)
 	}
+	all = append(all, locateAll(t, tree, featureRows(t, root))...)
+	t.Logf("%d mutants apply", len(all))
 	if pattern == "" {
 		return
 	}

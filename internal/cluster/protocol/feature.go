@@ -107,7 +107,7 @@ const (
 	TargetedPenalties                                    // an abandoned part costs its owner nothing on keys that it has only read, unless a writer waits for them
 )
 
-// The features of version 8, which may change until it is released.
+// The features of version 8. Versions 1 to 8 are frozen, so a new feature needs version 9.
 const (
 	KeptEvents       Feature = V8<<versionShift + iota // a service's events give way only at its own quota, if that makes room and no retention was set
 	ExclusiveTurns                                     // a writer that has lost can claim a turn in which ordinary writes wait too

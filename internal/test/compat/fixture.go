@@ -100,6 +100,13 @@ const Protocol7 Fixture = "protocol7"
 // the transaction in the file payment.json. The second backup in the directory series has the same tables.
 const DynamoDB Fixture = "dynamodb"
 
+// Protocol8 is from the commit that froze that version. It is one node, which was upgraded from version 7 and stopped with kill -9.
+// It has the DynamoDB table "orders" as in Protocol7, but with ordered shards and a stream, the table "bank" with a history of
+// its own, a login in the keyspace "vault", and the count of a delete that was not sent again in the keyspace "long".
+// The file between has a time between two writes, iterator.json a request for the stream's records, and records.json its answer.
+// It also holds the directory backup.
+const Protocol8 Fixture = "protocol8"
+
 // OpenTransaction is a cluster of protocol version 3 from shortly before Release3. It has two nodes
 // with groups of one, and its table "bank" has split. Both nodes have accepted their parts of a
 // transfer, and no vote has arrived. It also holds the file receipt.json.
