@@ -48,6 +48,29 @@ func decodePlan(text string) (h header, entries []*entry, err error) {
 	return h, entries, err
 }
 
+// storedPlan stays readable, because a later release must finish a revert that an earlier one has begun.
+const storedPlan = `{"revert":{"format":1,"cluster":"c1","keyspace":"Y3Jt","table":"t","table_id":"id","prefix":"dQ==","at":"2027-01-15T08:00:00Z","until":"2027-01-15T08:01:00Z","given":"10m"}}
+{"entry":{"key":"df8=","old":{"value":"AP4=","lease":7},"missing":true,"changed":4,"planned":9}}
+{"entry":{"key":"dS1lbXB0eQ==","old":{},"changed":9,"planned":9,"later":true}}
+{"entry":{"key":"dS1uZXc=","lease":-3,"changed":5,"planned":9}}
+{"seal":"f8f361a78e3b4206fc44b9bf4f6d4d58a004b98369b9613ebf4dcd849c64c5a3"}
+`
+
+func TestStoredPlan(t *testing.T) {
+	want := sampleHeader
+	want.Table, want.TableID = "t", "id"
+	want.Until = want.At.Add(time.Minute)
+	if h, entries, err := decodePlan(storedPlan); err != nil || !reflect.DeepEqual(h, want) || !reflect.DeepEqual(entries, sampleKeys) {
+		t.Errorf("the header is %+v, with %d entries (%v)", h, len(entries), err)
+	}
+	if got := encodePlan(t, want, sampleKeys...); got != storedPlan {
+		t.Errorf("the plan is stored as\n%s", got)
+	}
+	if got := encodePlan(t, header{Items: true}); !strings.Contains(got, `"items":true,"at":`) {
+		t.Errorf("a plan for a DynamoDB table is stored as\n%s", got)
+	}
+}
+
 func TestPlanIsReadBack(t *testing.T) {
 	largest := &entry{Key: bytes.Repeat([]byte("u"), kv.MaxKey), Old: &oldValue{Value: make([]byte, kv.OpCeiling)}, Changed: 1, Planned: 1}
 	want := append([]*entry{largest}, sampleKeys...)

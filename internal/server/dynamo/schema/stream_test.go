@@ -12,6 +12,24 @@ import (
 
 var someCut = NewCut(map[shard.Place]int64{{Depth: 1}: 5, {Depth: 1, Prefix: 1 << 63}: 300, {Root: 1}: 7})
 
+func TestStoredStream(t *testing.T) {
+	const stored = `{"id":"aaaaaaaa","table":"t","created":1,"view":"KEYS_ONLY","state":"DISABLED","from_start":true,"ended":2,"generation":3}`
+	s := Stream{ID: "aaaaaaaa", Table: "t", Created: 1, View: NoImages, State: StreamDisabled, FromStart: true, Ended: 2, Generation: 3}
+	table := example()
+	table.SetStreams([]Stream{s})
+	raw := table.Encode()
+	if !bytes.HasPrefix(raw, []byte(`{"format":3,`)) || !bytes.Contains(raw, []byte(`"streams":[`+stored+`]`)) {
+		t.Errorf("the schema is stored as %s", raw)
+	}
+	if got := must(Decode(raw)).Streams; !slices.Equal(got, table.Streams) {
+		t.Errorf("the streams are read as %+v", got)
+	}
+	rows := bytes.Join([][]byte{s.BeginRow(), s.EndRow(), s.GenerationsRow()}, []byte(" "))
+	if string(rows) != "m/aaaaaaaabegin m/aaaaaaaaend m/aaaaaaaagenerations" {
+		t.Errorf("the keys of its cuts are %q", rows)
+	}
+}
+
 func TestCut(t *testing.T) {
 	if want := []byte{0, 1, 0, 5, 0, 1, 1, 0xac, 2, 1, 0, 0, 7}; !bytes.Equal(someCut.Encode(), want) {
 		t.Errorf("the stored form is %v", someCut.Encode())

@@ -22,6 +22,8 @@ func TestNamesThatConsumersStore(t *testing.T) {
 		NameOf(&schema.Table{Generation: 77}, someStream).Label: "2027-01-15T08:00:00.1230000000077",
 		shardID(someStream, somePlace):                          "shardId-00000001800000000123-11400000000000000002",
 		someSequence.String():                                   "1" + "0000000000000000900" + "0000000004" + "0000021120",
+
+		iterator{Name{"items", "label"}, somePlace, someSequence}.String(): "AQAAAAVpdGVtcwAAAAVsYWJlbBECQAAAAAAAAAAAAAAAAAADhAAAAAQAAAAAAABSgA",
 	} {
 		if got != want {
 			t.Errorf("got %s, want %s", got, want)
