@@ -1,6 +1,7 @@
 package main
 
 import (
+	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -99,6 +100,9 @@ func checkReports(t *testing.T, o options, texts map[string]string) {
 
 func TestPercentiles(t *testing.T) {
 	var s sample
+	if got := s.percentileMillis(50); !math.IsNaN(got) {
+		t.Errorf("the median of no calls is %g ms", got)
+	}
 	for seconds := 1500; seconds > 0; seconds-- {
 		s.latencies = append(s.latencies, time.Duration(seconds)*time.Second)
 	}

@@ -184,11 +184,7 @@ func mean(values []float64) (sum float64) {
 // medians returns each site's median in ms, or NaN if no call has succeeded there.
 func (x *siteSamples) medians() (bySite []float64) {
 	for _, s := range x.bySite {
-		median := math.NaN()
-		if len(s.latencies) > 0 {
-			median = s.percentileMillis(50)
-		}
-		bySite = append(bySite, median)
+		bySite = append(bySite, s.percentileMillis(50))
 	}
 	return bySite
 }
@@ -202,9 +198,6 @@ func (x *siteSamples) together() (all sample) {
 
 func (x *siteSamples) p99() float64 {
 	all := x.together()
-	if len(all.latencies) == 0 {
-		return math.NaN()
-	}
 	return all.percentileMillis(99)
 }
 

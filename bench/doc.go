@@ -20,7 +20,8 @@
 // sections.go lists the tables of docs/performance.md, each with the arguments that measure it, and headlines.go the README's rows.
 // -record runs sections, and appends their figures to bin/bench/runs.jsonl with the commit and the machine. That commit is the
 // last one that changed more than Markdown pages. -publish writes the tables from all runs of one commit and machine, and needs
-// three complete runs of every section. Slow runs count, and the page says how many failed.
+// three complete runs of every section. Slow runs count, and the page says how many failed. A run fails if it hangs.
+// Give a trial on a busy machine another -out, or it counts too. "make clean" deletes the runs.
 //
 // With both flags, only the runs that are still missing take place, so the same command continues after an interruption or a failure:
 //

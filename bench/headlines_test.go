@@ -43,6 +43,14 @@ func TestHeadlinesFollowTheResults(t *testing.T) {
 	}
 }
 
+func TestWorstResultIsTagmasEvenIfItWinsEveryRow(t *testing.T) {
+	s := pageSection{name: "small", columns: etcdAndTagma, rows: []pageRow{{"Puts", "$SYSTEM", "Ops/s", "/s"}}}
+	records := []record{{Section: s.name, Cells: []cell{{"etcd", "Ops/s", 1}, {"Tagma", "Ops/s", 2}}}}
+	if c, err := (worstHeadline{"Worst", s.name}).find(records, []pageSection{s}); err != nil || c.etcd != 1 || c.tagma != 2 {
+		t.Errorf("got %+v and %v", c, err)
+	}
+}
+
 func TestHeadlineNeedsBothFigures(t *testing.T) {
 	h := headlines[0]
 	for _, system := range []string{"etcd", h.system} {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -135,9 +136,13 @@ func (s *sample) noteMemory(u usage) {
 	s.residentMiB, s.serverMiB = max(s.residentMiB, u.residentMiB), max(s.serverMiB, u.serverMiB)
 }
 
+// percentileMillis is NaN if no call has succeeded.
 func (s *sample) percentileMillis(p float64) float64 {
 	slices.Sort(s.latencies)
 	n := len(s.latencies)
+	if n == 0 {
+		return math.NaN()
+	}
 	return s.latencies[min(int(float64(n)*p/100), n-1)].Seconds() * 1000
 }
 

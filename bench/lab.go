@@ -22,6 +22,7 @@ type lab struct {
 	dir                    string
 	etcdBinary, raftBinary string
 	toolBinary             string            // etcd's benchmark tool
+	etcdutlBinary          string            // restores etcd's snapshots
 	agentsBinary           string            // the hosts of a fleet
 	dirs, ports            int               // handed out so far
 	servers                []*launch.Process // in the order of their start

@@ -13,9 +13,9 @@ import (
 // programs has the paths of the binaries that workloads start. A path is empty until a workload needs it.
 // They are built in dir, so that a later change or build of the checkout does not reach a benchmark that is running.
 type programs struct {
-	dir                       string
-	etcd, raft, agents, tagma string
-	tool                      string // etcd's benchmark tool
+	dir                                string
+	etcd, etcdutl, raft, agents, tagma string
+	tool                               string // etcd's benchmark tool
 }
 
 // checkNetwork fails if a workload needs network namespaces, and cannot make them.
@@ -51,6 +51,7 @@ func (p *programs) build(ctx context.Context, o options) error {
 		build  func(binary string) error
 	}{
 		{"etcd", &p.etcd, slices.ContainsFunc(o.workloads, o.needsEtcd), goBuild("go.etcd.io/etcd/server/v3")},
+		{"etcdutl", &p.etcdutl, o.needsEtcd("volume") && o.volume.has("restore"), goBuild("go.etcd.io/etcd/etcdutl/v3")},
 		{"raftkv", &p.raft, slices.Contains(o.workloads, "hot"), goBuild("./raftkv")},
 		{"benchmark", &p.tool, slices.Contains(o.workloads, "etcd-benchmark"), goBuild(etcdToolPackage)},
 		{"agents", &p.agents, slices.Contains(o.workloads, "fleet"), func(binary string) error { return buildAgents(ctx, binary, o.fleet.client) }},

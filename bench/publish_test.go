@@ -100,6 +100,13 @@ func TestPublishNeedsThreeRunsOfOneCommit(t *testing.T) {
 	}
 }
 
+func TestRowWithoutAFigureIsRefused(t *testing.T) {
+	s := pageSection{columns: etcdAndTagma, rows: []pageRow{{"Puts", "put/$SYSTEM", "Ops/s", "/s"}}}
+	if table, err := s.table([]record{{Cells: []cell{{"put/1/Tagma", "Ops/s", 1}}}}); err == nil {
+		t.Errorf("got\n%s", table)
+	}
+}
+
 func TestSectionsAreValidAndOnThePage(t *testing.T) {
 	page, err := os.ReadFile("../docs/performance.md")
 	if err != nil {

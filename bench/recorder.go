@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // recorder runs sections of the performance page, and saves each run as soon as it ends.
@@ -79,7 +81,10 @@ func (r *recorder) prepare(ctx context.Context, plan []pageSection, out string, 
 			return err
 		}
 	}
-	r.measure = func(ctx context.Context, s pageSection) ([]cell, error) { return runWorkloads(ctx, parsed[s.name], p) }
+	r.measure = func(ctx context.Context, s pageSection) ([]cell, error) {
+		unix.Sync() // or etcd, which runs first, would wait for the writes of the builds and of the last run
+		return runWorkloads(ctx, parsed[s.name], p)
+	}
 	now, err := currentOrigin(ctx)
 	if err == nil && now != r.here {
 		err = fmt.Errorf("the checkout went from commit %s to %s during the builds; run the command again", r.here.Commit, now.Commit)
@@ -93,7 +98,7 @@ func (r *recorder) run(ctx context.Context, plan []pageSection) error {
 	for i, s := range plan {
 		log.Printf("recording %s, run %d of %d, with about %.0f min left in all: %s", s.name, i+1, len(plan), r.estimate(plan[i:]).Minutes(), s.args)
 		began := time.Now()
-		cells, err := r.measure(ctx, s)
+		cells, err := r.measureInTime(ctx, s)
 		if ctx.Err() != nil {
 			return errors.Join(failures, fmt.Errorf("stopped in %s, and the runs before it are saved; make performance continues from there: %w", s.name, ctx.Err()))
 		}
@@ -107,8 +112,23 @@ func (r *recorder) run(ctx context.Context, plan []pageSection) error {
 			return errors.Join(failures, err)
 		}
 		r.records = append(r.records, next)
+		if _, err := s.table([]record{next}); err != nil && next.Failure == "" {
+			log.Printf("warning: %s: %v; if its row in sections.go is wrong, correct that, and run -publish alone", s.name, err)
+		}
 	}
 	return failures
+}
+
+// measureInTime fails a run that hangs, as etcd's client does when its server has died, so that the other runs still take place.
+func (r *recorder) measureInTime(ctx context.Context, s pageSection) ([]cell, error) {
+	limit := 2*patience + time.Duration(3*s.minutes*float64(time.Minute))
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	cells, err := r.measure(ctx, s)
+	if ctx.Err() != nil { // its figures may be of a part of a turn
+		return nil, errors.Join(fmt.Errorf("the run has not ended within %v", limit), err)
+	}
+	return cells, err
 }
 
 // estimate expects each section to take as long as its last complete run on this machine, of whichever commit.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -55,6 +56,32 @@ func TestRecordingContinuesWhereItStopped(t *testing.T) {
 	if err != nil || len(records) != 7 || countComplete(records) != 6 {
 		t.Errorf("got %v and %v, want six complete runs and the failed one", records, err)
 	}
+}
+
+func TestRunsOfAnotherMachineAreRepeated(t *testing.T) {
+	r := &recorder{here: origin{"abc", "64 cores"}, records: completeRecords()}
+	if got, want := len(r.missingRuns(pageSections)), pageRuns*len(pageSections); got != want {
+		t.Errorf("%d runs are missing, want %d", got, want)
+	}
+}
+
+func TestRunThatHangsFailsAndTheNextGoesOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &recorder{path: filepath.Join(t.TempDir(), recordsFile)}
+		r.measure = func(ctx context.Context, s pageSection) ([]cell, error) {
+			if s.name == "hangs" {
+				<-ctx.Done()
+			}
+			return []cell{{"put", "Ops/s", 1}}, nil
+		}
+		err := r.run(t.Context(), []pageSection{{name: "hangs", minutes: 2}, {name: "ends"}})
+		if err == nil || len(r.records) != 2 {
+			t.Fatalf("got %v and %v", r.records, err)
+		}
+		if hung := r.records[0]; !strings.Contains(hung.Failure, "within 16m0s") || len(hung.Cells) > 0 || r.records[1].Failure != "" {
+			t.Errorf("got %v", r.records)
+		}
+	})
 }
 
 func TestTimeLeftFollowsTheLastRunOnThisMachine(t *testing.T) {

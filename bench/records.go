@@ -51,7 +51,7 @@ func (r record) appendTo(path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(json.NewEncoder(file).Encode(r), file.Close())
+	return errors.Join(json.NewEncoder(file).Encode(r), file.Sync(), file.Close())
 }
 
 // readRecords returns every record, or none if there is no such file.

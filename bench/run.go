@@ -54,9 +54,9 @@ func runWorkloads(ctx context.Context, o options, p *programs) (cells []cell, er
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	for _, name := range o.workloads {
-		l := &lab{dir: filepath.Join(dir, name), etcdBinary: p.etcd, raftBinary: p.raft, toolBinary: p.tool, agentsBinary: p.agents}
+		l := &lab{dir: filepath.Join(dir, name), etcdBinary: p.etcd, raftBinary: p.raft, toolBinary: p.tool, etcdutlBinary: p.etcdutl, agentsBinary: p.agents}
 		r, err := workloads[name](ctx, o, l)
-		if err != nil && ctx.Err() == nil {
+		if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 			l.printLogs()
 		}
 		if err == nil && len(r.cells) == 0 {

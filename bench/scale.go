@@ -59,40 +59,40 @@ func scale(ctx context.Context, o options, l *lab) (*report, error) {
 	return r, nil
 }
 
-// start runs a cluster whose groups have equal shares of a table.
-func (t *scaleTrial) start(ctx context.Context, o options, l *lab) (*system, error) {
-	c, err := l.startGroups(ctx, t.variant, t.nodes)
-	if err != nil {
-		return nil, err
+// start runs so many clusters, whose groups have equal shares of a table.
+// A move of a shard mostly waits, so the clusters make theirs side by side.
+func (t *scaleTrial) start(ctx context.Context, o options, l *lab, count int) (_ []tableCluster, err error) {
+	clusters, tables := make([]tableCluster, count), make([][]tableAdmin, count)
+	for i := range clusters {
+		if clusters[i], err = l.startGroups(ctx, t.variant, t.nodes); err != nil {
+			return nil, err
+		}
+		shards := clusters[i].shards(o.shards[0])
+		if o.allGroups {
+			shards = len(clusters[i].groups)
+		}
+		if tables[i], err = l.createTables(ctx, clusters[i], shards); err != nil {
+			return nil, err
+		}
 	}
-	shards := c.shards(o.shards[0])
-	if o.allGroups {
-		shards = len(c.groups)
-	}
-	tables, err := l.createTables(ctx, c, shards)
-	if err != nil {
-		return nil, err
-	}
-	return c.system, c.spread(ctx, tables)
+	return clusters, parallel(count, func(i int) error { return clusters[i].spread(ctx, tables[i]) })
 }
 
 // run adds one turn of each of several new clusters. It writes every key first.
-func (t *scaleTrial) run(ctx context.Context, o options, l *lab) (err error) {
-	clusters := make([]*system, slices.Max(o.nodes)/t.nodes)
-	for i := range clusters {
-		if clusters[i], err = t.start(ctx, o, l); err != nil {
-			return err
-		}
+func (t *scaleTrial) run(ctx context.Context, o options, l *lab) error {
+	clusters, err := t.start(ctx, o, l, slices.Max(o.nodes)/t.nodes)
+	if err != nil {
+		return err
 	}
 	callers, keys := callersPerNode*t.nodes, keysPerNode*t.nodes
-	if err := parallel(len(clusters), func(i int) error { return fillKeys(ctx, clusters[i], callers, keys) }); err != nil {
+	if err := parallel(len(clusters), func(i int) error { return fillKeys(ctx, clusters[i].system, callers, keys) }); err != nil {
 		return err
 	}
 	stopProfile, turns := clusters[0].startProfile(ctx, o, t.name()), make([]sample, len(clusters))
 	var left atomic.Int64 // puts of all clusters, so that they end together
 	left.Store(int64(len(clusters) * callers * o.puts))
 	err = parallel(len(clusters), func(i int) error {
-		return turns[i].measureWhile(clusters[i], callers, func(time.Duration) bool { return left.Add(-1) > 0 }, func(caller int) error {
+		return turns[i].measureWhile(clusters[i].system, callers, func(time.Duration) bool { return left.Add(-1) > 0 }, func(caller int) error {
 			return clusters[i].store.put(ctx, caller, pairOf(rand.IntN(keys), rand.Uint64()))
 		})
 	})

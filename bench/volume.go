@@ -158,9 +158,10 @@ func (v *volumeRun) start(ctx context.Context) error {
 	return await(ctx, func(ctx context.Context) error { return v.store.put(ctx, 0, lightPair) })
 }
 
-// stop lets the servers save their state.
+// stop lets the servers save their state, and kills one that hangs.
 func (v *volumeRun) stop() error {
 	return parallel(len(v.servers), func(id int) error {
+		defer time.AfterFunc(patience, v.servers[id].Kill).Stop()
 		if err := v.servers[id].Stop(syscall.SIGTERM); len(v.monitors) > 0 { // etcd ends by raising the signal again
 			return err
 		}

@@ -82,8 +82,11 @@ func (c *copyRun) measureCommand(ctx context.Context, program string, args ...st
 // writerInterval is the time between two writes of a paced caller. A longer latency lowers the rate.
 const writerInterval = 200 * time.Millisecond
 
-// writeDuring overwrites random keys at the rate of -writes until do returns.
+// writeDuring overwrites random keys at the rate of -writes until do returns. That begins at once,
+// because the time in which the writers start would otherwise count as the copy's.
 func (l *volumeLoad) writeDuring(ctx context.Context, do func(context.Context) error) error {
+	done := make(chan error, 1)
+	go func() { done <- do(ctx) }()
 	callers := max(l.o.volume.writes/int(time.Second/writerInterval), 1)
 	interval := time.Duration(callers) * time.Second / time.Duration(l.o.volume.writes)
 	var stops []func() error
@@ -97,7 +100,7 @@ func (l *volumeLoad) writeDuring(ctx context.Context, do func(context.Context) e
 		}))
 		launch.Sleep(ctx, interval/time.Duration(callers))
 	}
-	return errors.Join(do(ctx), parallel(callers, func(caller int) error { return stops[caller]() }))
+	return errors.Join(<-done, parallel(callers, func(caller int) error { return stops[caller]() }))
 }
 
 // paced gives the latency with which that beside a copy is compared.

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
 )
+
+// learnerInterval is short, because etcd copies a million keys in about two seconds.
+const learnerInterval = 50 * time.Millisecond
 
 // addEtcdMember measures until a new learner has applied what the leader had at its start, and then removes it.
 func (v *volumeRun) addEtcdMember(ctx context.Context, c *copyRun) error {
@@ -47,7 +49,7 @@ func (v *volumeRun) addEtcdMember(ctx context.Context, c *copyRun) error {
 		return err
 	}
 	err = c.measure(ctx, func(ctx context.Context) error {
-		err := poll(ctx, footprintInterval, func() (bool, error) {
+		err := poll(ctx, learnerInterval, func() (bool, error) {
 			asking, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
 			status, err := leader.Status(asking, endpoint)
@@ -81,10 +83,6 @@ func (v *volumeRun) saveEtcdSnapshot(ctx context.Context, c *copyRun) error {
 }
 
 func (v *volumeRun) restoreEtcdSnapshot(ctx context.Context, c *copyRun) error {
-	tool, err := exec.CommandContext(ctx, "go", "tool", "-n", "etcdutl").Output()
-	if err != nil {
-		return fmt.Errorf("building etcdutl: %w", err)
-	}
 	dir := v.lab.newDir()
-	return errors.Join(c.measureCommand(ctx, strings.TrimSpace(string(tool)), "snapshot", "restore", v.backupPath(), "--data-dir", dir), os.RemoveAll(dir))
+	return errors.Join(c.measureCommand(ctx, v.lab.etcdutlBinary, "snapshot", "restore", v.backupPath(), "--data-dir", dir), os.RemoveAll(dir))
 }

@@ -220,8 +220,5 @@ func (r reading) peaks() (wal, memory float64) {
 
 // millis returns a percentile of latencies, or NaN if there are none.
 func millis(latencies []time.Duration, percentile float64) float64 {
-	if len(latencies) == 0 {
-		return math.NaN()
-	}
 	return (&sample{latencies: slices.Clone(latencies)}).percentileMillis(percentile)
 }
