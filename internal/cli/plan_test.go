@@ -21,6 +21,20 @@ func TestPlanCountsBrokenGroups(t *testing.T) {
 	}
 }
 
+func TestRoughFigures(t *testing.T) {
+	for seconds, want := range map[int64]string{0: "0 s", 119: "119 s", 120: "2 minutes", 3570: "60 minutes", 7200: "2 hours",
+		9000: "2.5 hours", 172_799: "48 hours", 172_800: "2 days", 230_000: "3 days"} {
+		if got := roughTime(seconds); got != want {
+			t.Errorf("%d s are %q, want %q", seconds, got, want)
+		}
+	}
+	for n, want := range map[int64]string{4_834_999: "4.83 million", 999_499_999: "999 million", 999_500_000: "1.0 billion", 2_460_000_000: "2.5 billion"} {
+		if got := roughCount(n); got != want {
+			t.Errorf("%d is %q, want %q", n, got, want)
+		}
+	}
+}
+
 func TestPlan(t *testing.T) {
 	for _, x := range []struct {
 		flags string
