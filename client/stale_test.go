@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
@@ -112,6 +113,21 @@ func TestStaleReadsSeeWritesThatAreOlderThanTheirBound(t *testing.T) {
 		r.expect("without a bound", 0, "new")
 		pass(r.Context(), staleAge+1)
 		r.expect("after the bound", staleAge, "new")
+	})
+}
+
+// The near replicas never learn that the reader has lost its right.
+func TestStaleReadsAreRefusedOnceARevocationIsOlderThanTheirBound(t *testing.T) {
+	withStaleReader(t, func(r *staleReader, _ int64) {
+		root := kv.Access{Do: kv.UserAdd, User: kv.Root, Secret: kv.Secret{Key: auth.NewSigner(r.Options.Key).Public()}}
+		for _, op := range []kv.Access{root, {Do: kv.UserGrant, User: kv.Root, Role: kv.Root}, {Do: kv.AccessEnable}} {
+			_, err := r.writer.Execute(r.Context(), op)
+			r.must(err)
+		}
+		pass(r.Context(), staleAge+1)
+		if pair, _, err := r.c.GetStale(r.Context(), []byte("k0"), staleAge); !errors.Is(err, kv.CodeNoUser) {
+			r.Errorf("the read gives %q and %v", pair.Value, err)
+		}
 	})
 }
 
