@@ -29,15 +29,22 @@ type Upgrade struct {
 // olderTools names what stops working with an upgrade: a binary cannot read a state of a version that it lacks.
 const olderTools = "older binaries cannot take, verify or restore backups of the new version, so scheduled backups need this binary; older clients and gateways keep working"
 
+// olderDynamoDB names the tables whose descriptors and schemas have formats that older programs refuse.
+const olderDynamoDB = "warning: gateways that serve DynamoDB's API need this binary, because older programs cannot open a DynamoDB table that is created or given a stream under the new version"
+
 // olderLeases is a fault that no server can repair: a renewal reaches only the group to which it is sent.
 const olderLeases = "warning: when a table splits, a lease loses its keys of other routes unless the cluster runs version 4 and the program that renews it is built with this release"
 
 // upgradeNotes says what to replace for an upgrade.
 func upgradeNotes(from, to int) []string {
-	if protocol.Has(to, protocol.Splits) && !protocol.Has(from, protocol.SplitLeases) {
-		return []string{olderTools, olderLeases}
+	notes := []string{olderTools}
+	if protocol.Has(to, protocol.OrderedShards) && !protocol.Has(from, protocol.OrderedShards) {
+		notes = []string{olderTools + ", except as follows", olderDynamoDB}
 	}
-	return []string{olderTools}
+	if protocol.Has(to, protocol.Splits) && !protocol.Has(from, protocol.SplitLeases) {
+		notes = append(notes, olderLeases)
+	}
+	return notes
 }
 
 // NewUpgrade starts from a view of the directory, so that it can report without a quorum.
