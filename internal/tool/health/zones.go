@@ -195,7 +195,11 @@ func (r Report) serves() bool {
 
 func (r Report) describeOutage(kind DomainKind, domains []Domain) string {
 	if names, groups := Exposed(domains, func(d Domain) []uint64 { return d.Stops }); groups > 0 {
-		return fmt.Sprintf("%[1]s outage: NOT SURVIVED; the loss of %[1]s %s would stop %s", kind.Name, names, r.someGroups(groups))
+		line := fmt.Sprintf("%[1]s outage: NOT SURVIVED; the loss of %[1]s %s would stop %s", kind.Name, names, r.someGroups(groups))
+		if len(r.Down) > 0 { // the line is about a further outage, and must not be taken for a verdict on this one
+			line += "; for now, every group still serves"
+		}
+		return line
 	}
 	if slices.ContainsFunc(domains, Domain.IsDown) {
 		return fmt.Sprintf("%[1]s outage: survived; every group still serves if one more %[1]s stops", kind.Name)

@@ -48,7 +48,7 @@ func TestSummaryUsesBothTolerances(t *testing.T) {
 		"six, one down": {zoned(6, "abcabc").set(Down, 0), false, 1, 1,
 			`^node 0 is down\nzone outage: NOT SURVIVED; the loss of zone "b" or "c" would`},
 		"six, a zone down": {zoned(6, "abcabc").set(Down, 2, 5), false, 0, 1,
-			`^zone "c" is down \(nodes 2 and 5\)\nzone outage: NOT SURVIVED; the loss of zone "a" or "b" would`},
+			`^zone "c" is down \(nodes 2 and 5\)\nzone outage: NOT SURVIVED; the loss of zone "a" or "b" would stop the cluster; for now, every group still serves\n`},
 		"six, one liar":  {zoned(6, "abcdef").set(Lying, 0), false, 1, 0, `^zone outage: survived.*\nzone compromise: not survived; .* zone "b", `},
 		"six, two liars": {zoned(6, "abcabc").set(Lying, 0, 1), false, 0, 0, `NOT SURVIVED`},
 		"a zone is evicted": {zoned(4, "abcadd").seatless(directory.Evicted, 4, 5), false, 1, 1,
