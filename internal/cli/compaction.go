@@ -77,9 +77,10 @@ func (a *app) compactKeyspace(ctx context.Context, c *client.Client, x compactio
 
 func (a *app) compactTable(ctx context.Context, c *client.Client, x compaction) error {
 	t, err := c.Table(ctx, string(a.table))
-	if err == nil {
-		err = t.Compact(ctx, 0)
+	if err != nil {
+		return a.suggestKeyspace(ctx, err, string(a.table))
 	}
+	err = t.Compact(ctx, 0)
 	if err == nil && x.physical {
 		err = t.AwaitCompaction(ctx)
 	}

@@ -70,7 +70,7 @@ func (a *app) defragment(ctx context.Context, c *client.Client) (client.Usage, [
 	if a.table != "" {
 		t, err := c.Table(ctx, string(a.table))
 		if err != nil {
-			return client.Usage{}, nil, err
+			return client.Usage{}, nil, a.suggestKeyspace(ctx, err, string(a.table))
 		}
 		_, _ = fmt.Fprintf(a.err, "defragmenting table %q\n", string(a.table))
 		return plane.DefragmentTable(ctx, t)

@@ -54,7 +54,8 @@ func (t *tableFlag) Set(name string) error {
 }
 
 func (a *app) openStore(ctx context.Context, c *client.Client) (store, error) {
-	return openStore(ctx, c, string(a.table))
+	s, err := openStore(ctx, c, string(a.table))
+	return s, a.suggestKeyspace(ctx, err, string(a.table))
 }
 
 // openStore returns a table of c's keyspace or, without a name, that keyspace.

@@ -392,3 +392,14 @@ func (c tableCluster) moveShard(table string, nth int) (moved func() error) {
 		return nil
 	}
 }
+
+func TestCommandsNameTheKeyspaceOfAMissingTable(t *testing.T) {
+	testenv.FullTier(t)
+	c := startTableCluster(t)
+	c.ok("", "table", "create", "orders", "--keyspace", "dynamodb")
+	for _, command := range []string{"get a --table", "get a --verified --table", "revert --at 1s --table",
+		"compaction --current --table", "defrag --table", "table compact"} {
+		c.expect("", command+" orders", exitFailed, "there is table orders of keyspace dynamodb, so add --keyspace=dynamodb")
+	}
+	c.expect("", "get a --table other", exitFailed, "tagma table create")
+}

@@ -109,7 +109,7 @@ func (a *app) tableCompactCmd() *cobra.Command {
 	cmd := a.leaf("compact NAME", "Compact a table's history, or set how long it is kept", "orders --keep 1000", func(cmd *cobra.Command, c *client.Client, given []string) error {
 		t, err := c.Table(cmd.Context(), given[0])
 		if err != nil {
-			return err
+			return a.suggestKeyspace(cmd.Context(), err, given[0])
 		}
 		if history.text != "" {
 			return a.setHistory(cmd.Context(), t, given[0], history.period, yes)
