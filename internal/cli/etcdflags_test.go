@@ -81,3 +81,12 @@ func TestAdviceForEtcdsFlagsNamesWhatExists(t *testing.T) {
 		}
 	}
 }
+
+func TestGetSaysHowToReadLocally(t *testing.T) {
+	for _, flag := range []string{"--consistency=s", "--stale-reads 5s", "--zone a"} {
+		code, _, stderr := tagma(t, "", strings.Fields("get a "+flag)...)
+		if code != exitUsage || !strings.Contains(stderr, "give --verified") || !strings.Contains(stderr, "gateway there with --stale-reads") {
+			t.Errorf("%s: exit code %d, and: %s", flag, code, stderr)
+		}
+	}
+}

@@ -68,6 +68,7 @@ also reveals neighbouring keys and the hashes of their values.`,
 			})
 		},
 	}
+	cmd.SetFlagErrorFunc(explainLocalReads)
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	flags.bind(cmd.Flags())
 	proofs.bind(cmd.Flags())

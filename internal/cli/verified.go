@@ -2,11 +2,14 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/tagma-db/tagma/client"
@@ -47,6 +50,17 @@ func (v *verifiedFlags) check(f *pflag.FlagSet) error {
 	return err
 }
 
+// explainLocalReads answers the flags with which users of etcdctl, or of a gateway, ask get for a local read.
+// A stale read would gain nothing here, because the first one of each client needs a quorum.
+func explainLocalReads(_ *cobra.Command, err error) error {
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok || !slices.Contains([]string{"consistency", "stale", "stale-reads", "zone"}, unknown.GetSpecifiedName()) {
+		return err
+	}
+	return usage("omit it for a linearizable read, or give --verified to ask only the nearest replica; "+
+		"for reads that stay in a zone, start a gateway there with --stale-reads 5s", "%s", firstLine(err.Error()))
+}
+
 // getVerified reads a range with proofs and prints it.
 func (a *app) getVerified(ctx context.Context, c *client.Client, op kv.Range, flags verifiedFlags, p *printer) error {
 	var whole wholeRange
@@ -57,7 +71,7 @@ func (a *app) getVerified(ctx context.Context, c *client.Client, op kv.Range, fl
 	if a.table != "" {
 		table, err := c.TableVerified(ctx, string(a.table), o)
 		if err != nil {
-			return err
+			return a.suggestKeyspace(ctx, err, string(a.table))
 		}
 		if c, err = table.Route(op.Interval); err != nil {
 			return err
