@@ -14,6 +14,8 @@ import (
 
 // AllowStaleReads gives serializable ranges the guarantee of [client.Client.GetStale], so that the nearest f+1 replicas
 // can answer them. Options.VerifiedReads takes precedence. A maxAge that is not positive allows none. Call it before Serve.
+//
+// While there is no quorum, a gateway whose key has the right to proofs answers these ranges with verified reads of any age.
 func (g *Gateway) AllowStaleReads(maxAge time.Duration) { g.staleReads = maxAge }
 
 // rangePages reads a range, all at one revision.
