@@ -15,9 +15,6 @@ import (
 const (
 	seeDoctor = "run `tagma doctor`"
 
-	// provenReads go on without a quorum, also with AllowStaleReads: see serializableRead.run.
-	provenReads = "serializable ranges, which return data of any age if the gateway's key has the right to proofs"
-
 	// spaceQuiet is the time without a refusal after which a lack of space may count as over. A keyspace
 	// that hovers at its quota therefore gets one pair of lines.
 	spaceQuiet = 5 * time.Second
@@ -56,7 +53,7 @@ func logQuorum(ctx context.Context, log *slog.Logger, m *quorumMonitor, explain 
 			return
 		}
 		began := time.Now().Add(-quorumTimeout)
-		log.Warn("no quorum; reads and writes fail", "cause", explain(), "except", provenReads, "next", seeDoctor)
+		log.Warn("no quorum; reads and writes fail", "cause", explain(), "next", seeDoctor)
 		for m.lost() {
 			if !sleep(ctx, sharedInterval) {
 				return

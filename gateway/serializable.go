@@ -15,7 +15,7 @@ import (
 // AllowStaleReads gives serializable ranges the guarantee of [client.Client.GetStale], so that the nearest f+1 replicas
 // can answer them. Options.VerifiedReads takes precedence. A maxAge that is not positive allows none. Call it before Serve.
 //
-// While there is no quorum, a gateway whose key has the right to proofs answers these ranges with verified reads of any age.
+// The bound also holds while there is no quorum: these ranges then fail, where they would otherwise be verified reads of any age.
 func (g *Gateway) AllowStaleReads(maxAge time.Duration) { g.staleReads = maxAge }
 
 // rangePages reads a range, all at one revision.
@@ -46,6 +46,9 @@ func (r *serializableRead) run(ctx context.Context) error {
 			return err
 		}
 		return r.byQuorum(ctx, false)
+	}
+	if r.g.staleReads > 0 {
+		return r.byQuorum(ctx, false) // a proof may be older than the bound
 	}
 	// A probe suspects an outage sooner than the monitor, but may be wrong. Until the
 	// monitor agrees, a proof must cover everything that this gateway has seen.

@@ -101,7 +101,7 @@ func TestEachOutageIsLoggedOnce(t *testing.T) {
 			<-time.After(time.Minute)
 		}
 		const want = `^(.*WARN.*cause=.*reason.*\n.*INFO.*after=5m.*\n){2}$`
-		if err := errors.Join(writeLog.match(want), roomLog.match(want), quorumLog.match(want), quorumLog.match(`serializable ranges.*any age`)); err != nil {
+		if err := errors.Join(writeLog.match(want), roomLog.match(want), quorumLog.match(want)); err != nil {
 			t.Error(err)
 		}
 	})

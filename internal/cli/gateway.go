@@ -35,8 +35,6 @@ keyspace, except that a transaction at /v1/txn may span those of --txn-keyspaces
 signed with the access key that tagma client credentials prints, so beyond loopback it
 needs only --cert and --cert-key. Add --listen none to serve nothing else.
 
-Without a quorum, serializable reads may be of any age, if the key has the right proofs.
-
 History uses disk space until it is compacted. With --auto-compaction-retention the
 gateway periodically compacts each keyspace. If authentication is enabled, that
 needs --user with a user who has the root role.

@@ -1,11 +1,15 @@
 package localreads
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
 // lagging is the zone that world.isolate cuts off.
@@ -194,7 +198,26 @@ func TestProofsKeepTheirPlace(t *testing.T) {
 		}
 		w.cluster.Stop(1, 2, 3, 4, 5)
 		for range 2 { // before the gateway has noticed the outage, and afterwards
-			stale.equal("a serializable range without a quorum", stale.rangeOf("a", false), "old")
+			verified.equal("a serializable range without a quorum", verified.rangeOf("a", false), "old")
+			w.pass(5 * time.Second)
+		}
+	})
+}
+
+// A replica could still prove its last checkpoint, which is all that a gateway without a bound asks for.
+func TestStaleReadsKeepTheirBoundWithoutAQuorum(t *testing.T) {
+	run(t, func(w *world) {
+		unbounded, bounded := w.gateway(0, settings{}), w.gateway(0, settings{staleReads: time.Second})
+		bounded.putKey("a", "old")
+		bounded.equal("a serializable range", bounded.rangeOf("a", false), "old")
+		w.pass(5 * time.Second) // for a checkpoint
+		w.cluster.Stop(1, 2, 3, 4, 5)
+		for range 2 { // before the gateway has noticed the outage, and afterwards
+			r, err := bounded.etcd.Range(w.Context(), &pb.RangeRequest{Key: []byte("a"), Serializable: true})
+			if !errors.Is(err, rpctypes.ErrGRPCNoLeader) {
+				w.Errorf("5 s after its last quorum, a gateway with a bound of 1 s answers %v, %v", r, err)
+			}
+			unbounded.equal("a serializable range without a bound", unbounded.rangeOf("a", false), "old")
 			w.pass(5 * time.Second)
 		}
 	})
