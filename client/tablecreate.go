@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/internal/base/catalog"
-	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -152,7 +151,8 @@ func (t *Table) finishCreation(ctx context.Context, want TableLayout, o TableOpt
 	case err != nil:
 		return err
 	case state >= shardLocked:
-		return tableError(ErrTableExists, "finish that with `tagma table delete "+shell.Word(t.name)+" --yes`", "table %q already exists, and its deletion is unfinished", t.name)
+		finish := catalog.Command("delete", string(t.home.conn.Name), "--yes")
+		return tableError(ErrTableExists, "finish that with `"+finish+"`", "table %q already exists, and its deletion is unfinished", t.name) //quoted: by Command
 	case state != shardProtected || password == "" || t.Layout() != want:
 		return tableExists(t.name)
 	}

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tagma-db/tagma/internal/base/shell"
+	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -113,7 +113,8 @@ func (t *Table) storePeriod(ctx context.Context, period time.Duration, stream bo
 		return err
 	}
 	if !t.Grows() {
-		return tableError(ErrTableArgument, "run `tagma table upgrade "+shell.Word(t.name)+"` first", "table %q is fixed, and so keeps all history until you compact it", t.name)
+		upgrade := catalog.Command("upgrade", string(t.home.conn.Name))
+		return tableError(ErrTableArgument, "run `"+upgrade+"` first", "table %q is fixed, and so keeps all history until you compact it", t.name) //quoted: by Command
 	}
 	return t.explain(ctx, partialFailure(t.eachShard(func(c *Client) error {
 		_, err := c.Execute(c.Soon(ctx), kv.SetRetention{Millis: millis, Stream: stream})

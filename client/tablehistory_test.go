@@ -84,7 +84,7 @@ func TestSetHistoryExplainsItsRefusals(t *testing.T) {
 	}{
 		"too short":          {protocol.Newest, false, time.Second - 1, client.ErrTableArgument, "from 1s to 87600h"},
 		"too long":           {protocol.Newest, false, 87601 * time.Hour, client.ErrTableArgument, "from 1s to 87600h"},
-		"fixed table":        {protocol.Newest, true, time.Hour, client.ErrTableArgument, "`tagma table upgrade t`"},
+		"fixed table":        {protocol.Newest, true, time.Hour, client.ErrTableArgument, "`tagma table upgrade t --keyspace=default`"},
 		"before the upgrade": {protocol.V7, false, time.Hour, errors.ErrUnsupported, "`tagma upgrade`"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -97,7 +97,7 @@ func (a *app) userCmd() *cobra.Command {
 	for _, cmd := range []*cobra.Command{add, passwd, login} {
 		cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 			return noPassword(args[0], func(name string) string {
-				return "run `" + cmd.CommandPath() + " " + shell.Word(name) + "` and enter the password at the prompt or on standard input"
+				return "run `" + cmd.CommandPath() + " " + shell.Operand(name, "") + "` and enter the password at the prompt or on standard input"
 			})
 		}
 	}
@@ -190,7 +190,7 @@ func noPassword(user string, next func(name string) string) error {
 
 // logInFirst is the next step for a password in --user.
 func logInFirst(name string) string {
-	return fmt.Sprintf("run `tagma user login %[1]s` once, then --user %[1]s", shell.Word(name))
+	return fmt.Sprintf("run `tagma user login %s` once, then --user %s", shell.Operand(name, ""), shell.Word(name))
 }
 
 // newPassword asks twice, if a person types.

@@ -11,7 +11,7 @@ import (
 
 // clusterCommand matches a suggested command, in backquotes, whose --dir names the running
 // cluster. That of init, restore and recover quorum names a directory to create.
-var clusterCommand = regexp.MustCompile("^`tagma (recover( --yes)?|(status|doctor|events|upgrade|evidence (ls|show|export)|config (ls|set)|table compact|" +
+var clusterCommand = regexp.MustCompile("^`tagma (recover( --yes)?|(status|doctor|events|upgrade|evidence (ls|show|export)|config (ls|set)|table (compact|delete|upgrade)|" +
 	"(node|group|keyspace|client|operator) [a-z]+)( [^`]*)?)`")
 
 // quotedText matches a name in double quotes, or a suggested command. Whichever begins first hides
@@ -43,9 +43,10 @@ func (a *app) forThisCluster(next string) string {
 	}
 	flags := a.reachFlags()
 	return quotedText.ReplaceAllStringFunc(next, func(command string) string {
-		if !clusterCommand.MatchString(command) || strings.Contains(command, " --dir") || strings.Contains(command, " --via") {
+		before, after := shell.CutFlags(strings.TrimSuffix(command, "`"))
+		if !clusterCommand.MatchString(command) || strings.Contains(before, " --dir") || strings.Contains(before, " --via") {
 			return command
 		}
-		return strings.TrimSuffix(command, "`") + flags + "`"
+		return before + flags + after + "`"
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/catalog"
 )
 
 func TestNextStepsNameTheCluster(t *testing.T) {
@@ -15,6 +16,9 @@ func TestNextStepsNameTheCluster(t *testing.T) {
 		{defaultDir, "", "`tagma evidence ls`", "`tagma evidence ls --dir ./tagma-demo`"},
 		{"shop", "", "delete \"a\\\"`tagma status`\", or see `tagma doctor`", "delete \"a\\\"`tagma status`\", or see `tagma doctor --dir shop`"},
 		{"shop", "", "`tagma config set 'a\"b' SIZE` or \"c\"", "`tagma config set 'a\"b' SIZE --dir shop` or \"c\""},
+		{"shop", "", "`" + catalog.Command("delete", "crm/tables/--dir/", "--yes") + "`", "`tagma table delete --yes --keyspace=crm --dir shop -- --dir`"},
+		{"shop", "", "`" + catalog.CompactCommand("crm/tables/-t/") + "`", "`tagma table compact --keep 0 --keyspace=crm --dir shop -- -t`"},
+		{"shop", "", "`tagma keyspace move -- -k 1`", "`tagma keyspace move --dir shop -- -k 1`"},
 		{"exported", "", "`tagma status`", "`tagma status`"},
 		{"shop", "", "`tagma status --dir new`", "`tagma status --dir new`"},
 		{"shop", "", "`tagma recover quorum` or `tagma restore`", "`tagma recover quorum` or `tagma restore`"},
@@ -30,6 +34,7 @@ func TestSuggestedCommandsSurviveAShell(t *testing.T) {
 	for got, want := range map[string]string{
 		putCommand("$HOME/tables", "a b"): `tagma put 'a b' '' --keyspace '$HOME/tables'`,
 		putCommand("shop", "-x"):          `tagma put --keyspace shop -- -x ''`,
+		logInFirst("-h"):                  "run `tagma user login -- -h` once, then --user -h",
 		logInFirst("$(id)"):               "run `tagma user login '$(id)'` once, then --user '$(id)'",
 	} {
 		if got != want {

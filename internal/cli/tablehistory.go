@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -173,7 +172,7 @@ func (a *app) setFirstHistory(ctx context.Context, t *client.Table, name string,
 		return nil
 	}
 	cause, _ := advice.Split(err)
-	next := fmt.Sprintf("run `tagma table compact %s --history %s --keyspace=%s`", shell.Word(name), shell.Word(history.text), shell.Word(a.keyspace))
+	next := "run `tagma table compact " + shell.Operand(name, " --history "+shell.Word(history.text)+" --keyspace="+shell.Word(a.keyspace)) + "`"
 	return &client.Error{Outcome: pbft.OutcomeUnknown, Err: err, Next: next, Cause: "the table was created, but its history may not be set (" + cause + ")"}
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -75,9 +76,39 @@ func TableOf(member string) (keyspace, table string, ok bool) {
 }
 
 // CompactCommand returns the command line that deletes all history of the table with a home.
-func CompactCommand(home string) string {
+func CompactCommand(home string) string { return Command("compact", home, "--keep", "0") }
+
+// Command returns the command line that applies a subcommand of `tagma table` to the table with a home.
+// It always names the keyspace, because another keyspace may have a table of the same name.
+func Command(subcommand, home string, flags ...string) string {
 	keyspace, table, _ := TableOf(home)
-	return fmt.Sprintf("tagma table compact %s --keep 0 --keyspace=%s", shell.Word(table), shell.Word(keyspace))
+	all := " --keyspace=" + shell.Word(keyspace)
+	if len(flags) > 0 {
+		all = " " + shell.Line(flags...) + all
+	}
+	return "tagma table " + shell.Word(subcommand) + " " + shell.Operand(table, all)
+}
+
+// Describe names a keyspace in a sentence. A table's home stands for the table, as in "table orders of keyspace shop".
+// The result is one line of printable text, whatever the name.
+func Describe(name string) string {
+	parent, table, inTable := TableOf(name)
+	if !inTable {
+		return fmt.Sprintf("keyspace %q", name)
+	}
+	text := fmt.Sprintf("table %s of keyspace %s", Mention(table), Mention(parent))
+	if id := name[strings.LastIndexByte(name, '/')+1:]; id != "" {
+		return fmt.Sprintf("shard %s of %s", Mention(id), text)
+	}
+	return text
+}
+
+// Mention quotes a name for a sentence, unless it is one plain word.
+func Mention(name string) string {
+	if shell.Word(name) == name {
+		return name
+	}
+	return strconv.Quote(name)
 }
 
 // Descriptor is the stored description of a table.

@@ -50,3 +50,28 @@ func Line(words ...string) string {
 	}
 	return strings.Join(quoted, " ")
 }
+
+// endOfFlags is the word after which a command takes nothing for a flag.
+const endOfFlags = " -- "
+
+// Operand returns the end of a command line: a name as its argument, and flags that are quoted
+// already, each after a space. A name that begins with a dash follows the flags and "--".
+func Operand(name, flags string) string {
+	if strings.HasPrefix(name, "-") {
+		return strings.TrimPrefix(flags+endOfFlags, " ") + Word(name)
+	}
+	return Word(name) + flags
+}
+
+// quotedOrEndOfFlags matches whichever begins first, so that a "--" within quotes is passed over.
+var quotedOrEndOfFlags = regexp.MustCompile(`'[^']*'|\\'|` + endOfFlags)
+
+// CutFlags divides a command line where further flags belong: before its word "--", or else at its end.
+func CutFlags(line string) (before, after string) {
+	for _, at := range quotedOrEndOfFlags.FindAllStringIndex(line, -1) {
+		if line[at[0]:at[1]] == endOfFlags {
+			return line[:at[0]], line[at[0]:]
+		}
+	}
+	return line, ""
+}

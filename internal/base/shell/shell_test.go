@@ -30,3 +30,18 @@ func TestQuoting(t *testing.T) {
 		}
 	}
 }
+
+func TestFlagsStayBeforeANameThatBeginsWithADash(t *testing.T) {
+	for _, c := range []struct{ name, flags, want string }{
+		{"orders", " --yes", "delete orders --yes --dir d"},
+		{"-h", " --yes", "delete --yes --dir d -- -h"},
+		{"-a b", "", "delete --dir d -- '-a b'"},
+		{"it's -- x", "", `delete 'it'\''s -- x' --dir d`},
+		{"--", " --keyspace=" + shell.Word("it's -- k"), `delete --keyspace='it'\''s -- k' --dir d -- --`},
+	} {
+		before, after := shell.CutFlags("delete " + shell.Operand(c.name, c.flags))
+		if got := before + " --dir d" + after; got != c.want {
+			t.Errorf("got %s, want %s", got, c.want)
+		}
+	}
+}

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/tagma-db/tagma/internal/base/shell"
@@ -74,12 +73,8 @@ func (e *examination) found(severity Severity, fix, format string, args ...any) 
 
 // command returns a tagma command line for the examined cluster.
 func (e *examination) command(format string, args ...any) string {
-	line := fmt.Sprintf(format, args...)
-	end := strings.Index(line, " -- ") // no flag may follow that word, unless it is within quotes
-	if end < 0 || strings.Contains(line[:end], "'") {
-		end = len(line)
-	}
-	return "tagma " + line[:end] + e.flags + line[end:] //quoted: the callers quote args, and flags is quoted when it is set
+	before, after := shell.CutFlags(fmt.Sprintf(format, args...))
+	return "tagma " + before + e.flags + after //quoted: the callers quote args, and flags is quoted when it is set
 }
 
 // Diagnose runs every check. Suggested commands get --dir, unless dir is empty.

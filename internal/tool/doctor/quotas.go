@@ -47,7 +47,8 @@ func (e *examination) fullKeyspaces() {
 			if full { // a shard should split or be compacted long before, so no operator has intended this
 				severity = Problem
 			}
-			e.found(severity, catalog.CompactCommand(home)+e.flags+"  # deletes older revisions",
+			before, after := shell.CutFlags(catalog.CompactCommand(home))
+			e.found(severity, before+e.flags+after+"  # deletes older revisions",
 				"%s refuses writes at a quota, against which its history counts; a table that grows keeps the period that `tagma table describe` shows", health.DescribeKeyspace(home))
 		case full && !hasHistory:
 			e.found(Note, e.command("config set keyspace-quota SIZE"),

@@ -10,23 +10,11 @@ import (
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/shard"
-	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 )
 
-// DescribeKeyspace names a keyspace in a sentence. A table's home stands for the table, as in "table orders of keyspace shop".
-// The result is one line of printable text, whatever the name.
-func DescribeKeyspace(name string) string {
-	parent, table, inTable := catalog.TableOf(name)
-	if !inTable {
-		return fmt.Sprintf("keyspace %q", name)
-	}
-	text := fmt.Sprintf("table %s of keyspace %s", word(table), word(parent))
-	if shard := name[strings.LastIndexByte(name, '/')+1:]; shard != "" {
-		return fmt.Sprintf("shard %s of %s", word(shard), text)
-	}
-	return text
-}
+// DescribeKeyspace names a keyspace, a table or a shard in a sentence.
+func DescribeKeyspace(name string) string { return catalog.Describe(name) }
 
 // tableNote names the table that a keyspace belongs to, after the keyspace's own name. It is "" for any other keyspace.
 func tableNote(keyspace string) string {
@@ -53,7 +41,7 @@ func withTableNotes(line string) string {
 func DescribeClient(s *directory.Snapshot, key auth.PublicKey) string {
 	for _, c := range s.Policy.Clients {
 		if c.Key == key {
-			return "client " + word(c.Name)
+			return "client " + catalog.Mention(c.Name)
 		}
 	}
 	return fmt.Sprintf("key %.16s", key)
@@ -63,12 +51,4 @@ func DescribeClient(s *directory.Snapshot, key auth.PublicKey) string {
 func DescribeClaim(s *directory.Snapshot, c Claim) string {
 	return fmt.Sprintf("node %d claims a load of %.0f/s from %s on %s, which group %d does not confirm",
 		c.Node, c.Load, DescribeClient(s, c.Client), DescribeKeyspace(c.Keyspace), c.Group)
-}
-
-// word quotes a name unless it is one plain word.
-func word(name string) string {
-	if shell.Word(name) == name {
-		return name
-	}
-	return strconv.Quote(name)
 }
