@@ -11,6 +11,7 @@ import (
 
 	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
 	"github.com/tagma-db/tagma/kv"
@@ -127,8 +128,8 @@ func (a *attempt) run(ctx context.Context, end time.Time) (succeeded bool, _ err
 	}
 	cause, next := advice.Split(failed.err)
 	return false, &Error{Outcome: pbft.OutcomeUnknown, Err: failed.err, Next: next,
-		Cause: fmt.Sprintf("the transaction commits in all keyspaces or in none, but keyspace %q has not answered its part, and keyspace %q has not confirmed an abort: %s",
-			failed.keyspace(), a.coordinator.keyspace(), cause)}
+		Cause: fmt.Sprintf("the transaction commits in all keyspaces or in none, but %s has not answered its part, and %s has not confirmed an abort: %s",
+			failed.describe(), a.coordinator.describe(), cause)}
 }
 
 // prepare sends the chosen parts that are still unsent, and reports whether all were accepted. After a
@@ -172,7 +173,7 @@ func (p *attemptPart) send(ctx context.Context) (kv.PrepareReply, error) {
 	switch refusal, refused := result.Reply.(kv.RefusalReply); {
 	case refusal.Silent != "":
 		slow.add(refusal.Silent)
-		err = tableError(errUnanswered, "see `tagma status`", "earlier transactions still wait for keyspace %q, which does not answer", refusal.Silent)
+		err = tableError(errUnanswered, "see `tagma status`", "earlier transactions still wait for %s, which does not answer", catalog.Describe(refusal.Silent))
 	case refusal.Stale:
 		err = tableError(errStale, "try again", "a key has changed since it was read")
 	case refused:
@@ -230,13 +231,13 @@ func (p *attemptPart) refusal(ctx context.Context, late bool) error {
 		return needsUpgrade(nil)
 	case Unknown(err):
 		return tableError(errors.Join(errAborted, errors.Unwrap(err)), "try again, with a longer timeout if the cluster is busy; see `tagma status`",
-			"the transaction was aborted and did nothing, because keyspace %q did not answer its part: %s", p.keyspace(), cause)
+			"the transaction was aborted and did nothing, because %s did not answer its part: %s", p.describe(), cause)
 	case errors.Is(err, kv.CodeAnswerTooLarge):
 		cause, next = "it reads more than 2 MiB, which is the limit for each keyspace or shard", "read fewer keys in the transaction, or read a snapshot"
 	case late && errors.Unwrap(err) == nil: // it could not be sent, but the caller may have more time
 		err = errors.Join(errAborted, err)
 	}
-	return advice.Wrap(err, next, "the transaction did nothing, because its part in keyspace %q failed: %s", p.keyspace(), cause)
+	return advice.Wrap(err, next, "the transaction did nothing, because its part in %s failed: %s", p.describe(), cause)
 }
 
 // noteSilence adds to a conflict or split that another keyspace has not answered. The wait for
@@ -247,7 +248,7 @@ func (a *attempt) noteSilence(err error) error {
 		return err
 	}
 	cause, next := advice.Split(err)
-	return advice.Wrap(err, next, "%s, and keyspace %q did not answer its part (see `tagma status`)", cause, a.parts[i].keyspace())
+	return advice.Wrap(err, next, "%s, and %s did not answer its part (see `tagma status`)", cause, a.parts[i].describe())
 }
 
 // release ends the locks of an attempt that cannot commit. If that fails, they end after the deadline [I22].
@@ -297,7 +298,7 @@ func (a *attempt) results(succeeded bool) (results [][]kv.Reply, err error) {
 			var complete bool
 			if replies, complete = emptyReplies(ops); !complete {
 				err = &Error{Outcome: pbft.OutcomeUnknown, Err: ErrIncomplete, Next: "do not repeat the transaction",
-					Cause: fmt.Sprintf("the transaction committed and ran its %s branch, but the results from keyspace %q were lost", name, p.keyspace())}
+					Cause: fmt.Sprintf("the transaction committed and ran its %s branch, but the results from %s were lost", name, p.describe())}
 			}
 		}
 		results = append(results, replies)

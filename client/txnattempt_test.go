@@ -418,3 +418,24 @@ func TestTransactionThatWritesInOnePartIsNotRepeatedAfterALostAnswer(t *testing.
 		})
 	}
 }
+
+func TestErrorsOfATransactionNameTheTable(t *testing.T) {
+	for _, failure := range []error{errNoAnswer, kv.CodeTooLarge} {
+		scripted(t, func(s *script) {
+			table, err := s.c.CreateTable(s.t.Context(), "orders", TableOptions{TableLayout: TableLayout{Shards: 2}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.answer = func(keyspace string, op kv.Op) (kv.Reply, error) {
+				if _, prepares := op.(kv.Prepare); prepares && keyspace != "a" {
+					return nil, failure
+				}
+				return accept(keyspace, op)
+			}
+			_, err = s.c.Transact(s.t.Context(), s.c.Keyspace("a").Part(putsOf("k")), table.Part(putsOf("k")))
+			if text := fmt.Sprint(err); !strings.Contains(text, "table orders of keyspace") || strings.Contains(text, "/tables/") {
+				t.Error(text)
+			}
+		})
+	}
+}

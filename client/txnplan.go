@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/state/twophase"
@@ -24,6 +25,9 @@ type share struct {
 type origin struct{ part, index int }
 
 func (s *share) keyspace() string { return string(s.c.conn.Name) }
+
+// describe names the keyspace, or the shard and its table, in an error.
+func (s *share) describe() string { return catalog.Describe(s.keyspace()) }
 
 // branch returns the operations that run, and their origins.
 func (s *share) branch(succeeded bool) ([]kv.Op, []origin) {
@@ -90,7 +94,7 @@ func (p *plan) shareOf(part int, key []byte) (*share, error) {
 			continue
 		} else if s.c.as.User != c.as.User || s.c.as.Salt != c.as.Salt {
 			return nil, Refuse("use one login for all parts of a keyspace or table",
-				"the transaction acts for both user %q and user %q in keyspace %q", s.c.as.User, c.as.User, c.conn.Name)
+				"the transaction acts for both user %q and user %q in %s", s.c.as.User, c.as.User, s.describe())
 		}
 		return s, nil
 	}
@@ -166,7 +170,7 @@ func (p *plan) try(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
 	}
 	if Unknown(err) && p.onlyReads() { // a commit is then the same as an abort
 		return nil, tableError(errAborted, "read again, with a longer timeout if the cluster is busy; see `tagma status`",
-			"the transaction only reads, and has no result because keyspace %q did not answer its part", a.failure().keyspace())
+			"the transaction only reads, and has no result because %s did not answer its part", a.failure().describe())
 	} else if Unknown(err) && replies == nil {
 		outcome.Note(ctx, outcome.Possible)
 	}
