@@ -91,6 +91,9 @@ func (r *reverter) summarize(span revert.Span, counts revert.Counts, resumed boo
 	if counts.Done > 0 {
 		text += fmt.Sprintf(", already done: %d", counts.Done)
 	}
+	if s.DryRun && !span.Until.IsZero() { // the list cannot show the keys that the span has just missed
+		text += "\nWrites from " + span.Until.Format(time.RFC3339) + " on stay. If the mistake lasted into that second, give a later --until."
+	}
 	previewsOldPlan, leavesUnproven := s.DryRun && resumed, r.yes && counts.Unproven > 0
 	if previewsOldPlan || leavesUnproven {
 		s.Plan = r.plan

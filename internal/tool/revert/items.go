@@ -109,5 +109,5 @@ func (w *itemWriter) name(e *entry, now *kv.KV) []byte {
 	if item == nil {
 		return nil
 	}
-	return schema.View{Table: w.table.Schema}.KeyOf(item).AppendJSON(nil)
+	return schema.View{Table: w.table.Schema}.KeyOf(item).AppendSortedJSON(nil)
 }
