@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -65,6 +67,7 @@ public files through hard links, so give another user a copy and not the origina
 All keys of one command get the same rights under one signature, or none is added.
 tagma events and the audit log abbreviate a long list of keys, so keep the output if you
 need that list. For a key that is registered already, the new rights replace the old ones.
+PART may then be the whole KEY that tagma client ls shows.
 
 Every client may read. The other rights are write, proofs (verified reads), backup
 (fetch all data) and delegate (vouch for user names, or be privileged in a service
@@ -73,6 +76,7 @@ to keyspaces.`,
 		Example: `  tagma client add billing.txt --keyspaces 'billing,billing/*'
   tagma client add --out reports --read-only
   tagma client add --out hosts --count 1000 --keyspaces config
+  tagma client add KEY --read-only --keyspaces none    # block a client for a while
   tagma client add parts/*.txt --propose hosts.proposal`,
 		Args:   args(0, directory.MaxClients, "public parts"),
 		PreRun: func(cmd *cobra.Command, _ []string) { o.many = cmd.Flags().Changed("count") },
@@ -128,13 +132,28 @@ func (o *clientFlags) parts(c *governance.Change, paths []string) (parts []*file
 		return c.NewClient(o.out, cmp.Or(o.name, filepath.Base(o.out)))
 	}
 	for _, path := range paths {
-		part, err := files.ReadPartOf(directory.ClientKey, path)
+		part, err := clientPart(c.Before.Policy, path)
 		if err != nil {
 			return nil, err
 		}
 		parts = append(parts, part)
 	}
 	return parts, nil
+}
+
+// clientPart reads a public part, or takes a registered key for one, because the operator may no longer have the file.
+// A name will not do: a missing file "billing" must not give rights to the client of that name.
+func clientPart(policy *directory.Policy, path string) (*files.Part, error) {
+	key, notAKey := files.ParseKey(path)
+	if _, missing := os.Stat(path); missing == nil || notAKey != nil {
+		return files.ReadPartOf(directory.ClientKey, path)
+	}
+	if policy.Client(key) == nil {
+		return nil, advice.Refuse("give a key from `tagma client ls`, or the public part of a new one", "key %.16s is not registered", key)
+	}
+	part := &files.Part{Role: directory.ClientKey}
+	part.Key = key
+	return part, nil
 }
 
 type clientEntry struct {
@@ -161,7 +180,7 @@ func (a *app) adviseOnSpares(text *listing, spares map[auth.PublicKey]string) {
 		text.line("A restore or a rebuild has made the spare keys. If an application has taken its spare, revoke its old key by KEY. Revoke the other spares with:")
 	}
 	for _, name := range names {
-		text.line("  %s", a.fitLine("tagma client revoke "+shell.Word(name)+a.reachFlags()))
+		text.line("  %s", a.fitLine("tagma client revoke "+shell.Operand(name, a.reachFlags())))
 	}
 }
 
@@ -185,6 +204,9 @@ func (a *app) listClients(ctx context.Context, v clusterView, _ []string) error 
 		}
 		list = append(list, clientEntry{namedKey{x.Name, x.Key.String()}, x.Rights.Names(), append([]string{}, x.Keyspaces...), spares[x.Key] != "", rate})
 		text.line("%s\t%s\t%s\t%s\t%s", cmp.Or(spares[x.Key], x.Name), strings.Join(x.Rights.Names(), ","), displayName(cmp.Or(strings.Join(x.Keyspaces, ","), "*")), x.Key, rate.Columns())
+	}
+	if own := v.Policy.Client(v.conn.Key().Public()); own != nil && len(own.Keyspaces) > 0 {
+		a.notice("LOAD and CALLS count only the keyspaces that this key may use; give --dir a key that is not confined to see all")
 	}
 	a.adviseOnSpares(&text, spares)
 	return a.printListing(&text, struct {

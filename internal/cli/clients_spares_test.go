@@ -25,4 +25,8 @@ func TestRevocationOfSparesReachesTheClusterAndKeepsTheKeyInUse(t *testing.T) {
 		!strings.Contains(got, "client:spare is the key in shop/client") {
 		t.Error(got)
 	}
+	a.adviseOnSpares(text, map[auth.PublicKey]string{{3}: "-web:spare"})
+	if got := text.String(); !strings.Contains(got, "tagma client revoke --dir shop --via 0=127.0.0.1:7400 -- -web:spare") {
+		t.Error(got)
+	}
 }

@@ -71,7 +71,7 @@ func (a *app) dumpCmd() *cobra.Command {
 			if at.given() && (revision != 0 || cursor != "" || consistent || printCursor) {
 				return usage("omit one of them", "--at excludes --rev, --cursor, --consistent and --print-cursor")
 			}
-			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
+			return a.withStoreOrItems(cmd.Context(), false, func(c *client.Client, s store) error {
 				d := dumper{app: a}
 				if err := d.setFormat(cmd, s, format, &i); err != nil {
 					return err

@@ -49,6 +49,7 @@ func (a *app) loadExport(cmd *cobra.Command, job *records.Job, to dynamoitems.De
 			return err
 		}
 	}
+	job.Distinct = true
 	job.Options.Warn = func(message string) { job.Note("warning: %s", message) }
 	open := func() (*records.Reader, error) { return export.Records(to.Schema, job.AddBytes), nil }
 	if err := a.checkItems(cmd, job, export.Bytes, open); err != nil {

@@ -194,6 +194,8 @@ func TestDamagedItemsWriteNothing(t *testing.T) {
 	d.export("invalid", "FULL_EXPORT", redPen+`{"Item":{"id":{"N":"1"}}}`+"\n"+redInk)
 	d.expect("", "load $W/invalid"+table, exitFailed, "0.json.gz:2: One or more parameter values were invalid: Type mismatch for key id")
 	d.expect("", "load $W/invalid --from-line 2"+table, exitUsage, "does not apply")
+	d.export("sorted", "FULL_EXPORT", redPen+redInk, bluePen) // the original had the sort key "colour"
+	d.expect("", "load $W/sorted"+table, exitFailed, "record 3 has the same key as an earlier one")
 	d.requireItems(table, "")
 	d.expect("", "load $W/invalid --skip-invalid"+table, exitDone, "record 2 is invalid and skipped")
 	d.requireItems(table, redPen+redInk)
@@ -203,6 +205,33 @@ func TestDamagedItemsWriteNothing(t *testing.T) {
 	d.expect("", "table create plain", exitDone, "")
 	d.expect("", "dump --format dynamodb --table plain", exitFailed, "not a DynamoDB table")
 	d.expect("", "dump --format dynamodb --prefix i $T", exitUsage, "excludes")
+}
+
+func TestMissingDynamoDBTableLeadsToItsKeyspaceOrToAGateway(t *testing.T) {
+	t.Parallel()
+	d := newDynamoTable(t, nil)
+	d.createColoured("first")
+	d.export("full", "FULL_EXPORT", redPen)
+	for _, command := range []string{"load $W/full", "dump", "revert --at 1s"} {
+		d.expect("", command+" --table first", exitFailed, "so add --keyspace=dynamodb")
+		d.expect("", command+" --table other --keyspace dynamodb", exitFailed, "aws dynamodb create-table")
+	}
+	d.expect("", "load $W/full --table other", exitFailed, "aws dynamodb create-table")
+	d.expect("", "dump --table other", exitFailed, "tagma table create")
+}
+
+func TestRegisteredKeyIsBlockedAndAdmittedWithoutItsFile(t *testing.T) {
+	t.Parallel()
+	d := newDynamoTable(t, nil)
+	d.output("", "client add --out $W/batch")
+	key := regexp.MustCompile(`(?m)^batch .* ([0-9a-f]{64}) `).FindStringSubmatch(d.output("", "client ls"))[1]
+	d.output("", "client add "+key+" --read-only --keyspaces none")
+	d.expect("", "get k --dir $W/batch", exitFailed, "may not use keyspace")
+	d.expect("", "client ls --dir $W/batch", exitDone, "count only the keyspaces that this key may use")
+	d.output("", "client add "+key)
+	d.output("", "put k v --dir $W/batch")
+	d.output("", "client revoke batch")
+	d.expect("", "client add "+key, exitFailed, "is not registered")
 }
 
 func TestLoadIntoADeletedTableOffersNoResumption(t *testing.T) {

@@ -54,7 +54,8 @@ DynamoDB's items go into a table that was created through a gateway, and its ind
 follow. DIR is a copy of a full or incremental export to S3 in DynamoDB JSON: the
 directory with manifest-summary.json. An incremental export also deletes items, and its
 files may be in ../data. Load checks all items, counts and checksums before it writes,
-unless it reads standard input or a pipe. An item may have up to 32 MiB of text.
+unless it reads standard input or a pipe. It refuses a DIR in which it finds a key twice,
+because the table then has the wrong key. An item may have up to 32 MiB of text.
 
 In any other format, a record for a DynamoDB table must be a row that a gateway has
 stored, as dump and restore --save write it. It may come from another table with the
@@ -111,7 +112,7 @@ func (a *app) loadCmd() *cobra.Command {
 				in.stream = interruptible(cmd.Context(), in.stream)
 			}
 			job.Arguments = resumeArguments(args[0], cmd.Flags())
-			return a.withStore(cmd.Context(), func(c *client.Client, s store) error { return a.load(cmd, &job, c, s, in) })
+			return a.withStoreOrItems(cmd.Context(), in.export != nil, func(c *client.Client, s store) error { return a.load(cmd, &job, c, s, in) })
 		},
 	}
 	a.clusterFlags(cmd, records.PutTimeout)

@@ -25,6 +25,7 @@ that did not exist. Without --yes, it only lists what it would do.
 These are ordinary writes: watchers see them, and a revert can itself be reverted.
 It may also undo the writes of the second before --at. Each shard and keyspace is taken
 by itself, so a transaction across them from around that time can be undone in part.
+The writes of the whole second of --until stay, so give a time after the mistake's end.
 Users, roles and leases stay as they are.
 
 Before its first write, revert saves a plan with the old values, unencrypted, and it
@@ -127,7 +128,7 @@ func (r *reverter) start(ctx context.Context) error {
 	if r.cancel {
 		return r.cancelPlan(ctx, unfinished)
 	}
-	return r.withStore(ctx, func(c *client.Client, s store) error { return r.revert(ctx, c, s, unfinished) })
+	return r.withStoreOrItems(ctx, false, func(c *client.Client, s store) error { return r.revert(ctx, c, s, unfinished) })
 }
 
 func (r *reverter) cancelPlan(ctx context.Context, p *revert.Plan) error {
@@ -184,7 +185,7 @@ func (r *reverter) span(ctx context.Context, s store) (revert.Span, error) {
 		return span, err
 	}
 	if span.Until = until.Truncate(time.Second).UTC(); !span.Until.After(span.At) {
-		return span, usage("give the start of the mistake as --at, and its end as --until", "--until must be at least a second later than --at")
+		return span, usage("give a time before the mistake as --at, and one after it as --until", "--until must be at least a second later than --at")
 	}
 	return span, nil
 }

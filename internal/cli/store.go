@@ -2,12 +2,15 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"iter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/server/dynamo"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -82,6 +85,23 @@ func (a *app) withStore(ctx context.Context, use func(*client.Client, store) err
 			return err
 		}
 		return use(c, s)
+	})
+}
+
+// withStoreOrItems is withStore for the commands that also work on DynamoDB's tables. Those are in a keyspace
+// that is easy to forget, and only a gateway creates them. hasItems says that no other table will do.
+func (a *app) withStoreOrItems(ctx context.Context, hasItems bool, use func(*client.Client, store) error) error {
+	return a.with(func(c *client.Client) error {
+		s, err := a.openStore(ctx, c)
+		if err == nil {
+			return use(c, s)
+		}
+		wantsItems := hasItems || a.keyspace == dynamo.DefaultKeyspace
+		if wantsItems && errors.Is(err, client.ErrNoTable) {
+			cause, _ := advice.Split(err)
+			err = advice.Wrap(err, "see `tagma table ls --long`, or create it through a gateway, as with `aws dynamodb create-table`", "%s", cause)
+		}
+		return a.suggestKeyspace(ctx, err, string(a.table))
 	})
 }
 

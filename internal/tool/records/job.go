@@ -21,6 +21,9 @@ type Job struct {
 	Piped                bool     // the input may differ the next time, so that no position in it is safe to resume at
 	Gone                 error    // unless nil, is within a failure after which the destination lacks what was acknowledged
 
+	// Distinct says that the input is a whole table, whose records all had different keys. Check then refuses a repeated one.
+	Distinct bool
+
 	// Adapt, unless nil, returns what is stored for a record. Its error makes the record invalid.
 	Adapt func(key, value []byte) (newKey, newValue []byte, _ error)
 
@@ -86,12 +89,16 @@ const NeedsDynamoDBTable = "create the table through a gateway, and name it with
 // Check reads all records, and fails where Load would stop at an invalid one. It loads nothing.
 func (j *Job) Check(ctx context.Context, r *Reader) error {
 	defer func() { j.records = 0 }()
+	var keys duplicateFinder
 	for ctx.Err() == nil {
 		record, err := r.Next()
 		_, skippable := errors.AsType[InvalidError](err)
 		switch {
 		case err == io.EOF:
 			return nil
+		case err == nil && j.Distinct && keys.repeats(record.Key):
+			return advice.Refuse("create the table with the partition key and the sort key of the original",
+				"%s has the same key as an earlier one, and would replace it; nothing was loaded", j.where(record))
 		case err == nil, skippable && (j.SkipInvalid || j.early(record)):
 			j.records = record.Number
 			j.Progress(j.records, 0)
