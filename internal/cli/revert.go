@@ -213,7 +213,7 @@ func (r *reverter) newPlan(ctx context.Context, target *revert.Target, span reve
 }
 
 func (r *reverter) runPlan(ctx context.Context, target *revert.Target, p *revert.Plan, resumed bool) error {
-	if r.scope.Table != "" && p.Keys() > 0 {
+	if p.Keys() > 0 && target.MaySpanShards(ctx) {
 		r.warn(r.cmd, "each shard is taken by itself, so a transaction across shards from the seconds around "+p.Span().At.Format(time.RFC3339)+" can be undone in part")
 	}
 	list := newRevertList(r, p.Keys())

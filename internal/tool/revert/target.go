@@ -74,6 +74,18 @@ func Open(c *client.Client, table *client.Table, s Scope, isDynamoDB bool) (*Tar
 	return t, nil
 }
 
+// MaySpanShards reports whether the target is a table that has several shards, or that cannot be shown to have only one.
+func (t *Target) MaySpanShards(ctx context.Context) bool {
+	if t.table == nil {
+		return false
+	}
+	if len(t.table.Keyspaces()) > 1 {
+		return true
+	}
+	shards, err := t.table.Shards(ctx) // the only known one may have split
+	return err != nil || len(shards) > 1
+}
+
 // header returns what binds a plan to the target.
 func (t *Target) header(span Span) header {
 	cluster := t.client.Genesis().ID()
