@@ -56,6 +56,9 @@ func (a *app) printBench(r *load.Report) error {
 	if a.format == "json" {
 		return writeJSON(a.out, r)
 	}
+	if r.LastError != "" {
+		a.notice("some operations have failed, for example: %s", oneLine(r.LastError))
+	}
 	cpu := "unknown (no demo on this computer)"
 	if r.CPU != nil {
 		cpu = fmt.Sprintf("%.3f s", *r.CPU)

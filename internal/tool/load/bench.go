@@ -51,6 +51,8 @@ type Report struct {
 	Errors  int64    `json:"errors"`
 	Unknown int64    `json:"unknown"`
 	CPU     *float64 `json:"server_cpu_s_per_kop"` // null where it cannot be measured
+
+	LastError string `json:"last_error,omitempty"` // of one caller, if any operation has failed
 }
 
 // follow shows how many operations were done until all are.
@@ -166,6 +168,9 @@ func (b *Bench) Run(ctx context.Context, c Store, pids []int, p Progress) (*Repo
 	r := &Report{Format: 1, Ops: ops, Rate: float64(ops) / took, P50: millis(sum.times.ValueAtPercentile(50)),
 		P99: millis(sum.times.ValueAtPercentile(99)), P999: millis(sum.times.ValueAtPercentile(99.9)),
 		Min: millis(sum.times.Min()), Max: millis(sum.times.Max()), Spread: sum.times.StdDev() / 1000, Errors: sum.failed, Unknown: sum.unknown}
+	if sum.last != nil {
+		r.LastError = sum.last.Error()
+	}
 	if haveCPU && stillCPU && ops > 0 {
 		used := (after - cpu) / (float64(ops) / 1000)
 		r.CPU = &used

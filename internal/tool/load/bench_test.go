@@ -3,13 +3,16 @@ package load
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"errors"
 	"os"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
 )
 
@@ -32,6 +35,30 @@ func TestBenchTallies(t *testing.T) {
 	if x := &tallies[0]; x.times.TotalCount() != 100 || x.failed != 100 || x.unknown != 100 || x.last == nil {
 		t.Errorf("%d done, %d failed, %d unknown, %v", x.times.TotalCount(), x.failed, x.unknown, x.last)
 	}
+}
+
+// revokedStore accepts one put.
+type revokedStore struct {
+	Store
+	used bool
+}
+
+func (s *revokedStore) Put(context.Context, kv.Put) (_ kv.PutReply, _ int64, err error) {
+	if s.used {
+		err = client.ErrDenied
+	}
+	s.used = true
+	return kv.PutReply{}, 0, err
+}
+
+func TestReportSaysWhyOperationsFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := Bench{Workload: "put", Callers: 1, Keys: 1, Seconds: 1, Rate: 4}
+		r, err := b.Run(t.Context(), &revokedStore{}, nil, func(int64, int) {})
+		if err != nil || r.Ops != 1 || r.Errors != 3 || r.LastError != "permission denied" {
+			t.Errorf("got %+v and %v", r, err)
+		}
+	})
 }
 
 func TestValuesDoNotCompress(t *testing.T) {
