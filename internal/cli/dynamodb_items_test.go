@@ -195,7 +195,9 @@ func TestDamagedItemsWriteNothing(t *testing.T) {
 	d.expect("", "load $W/invalid"+table, exitFailed, "0.json.gz:2: One or more parameter values were invalid: Type mismatch for key id")
 	d.expect("", "load $W/invalid --from-line 2"+table, exitUsage, "does not apply")
 	d.export("sorted", "FULL_EXPORT", redPen+redInk, bluePen) // the original had the sort key "colour"
-	d.expect("", "load $W/sorted"+table, exitFailed, "record 3 has the same key as an earlier one")
+	for _, flags := range []string{"", " --skip-invalid", " --from-record 3"} {
+		d.expect("", "load $W/sorted"+flags+table, exitFailed, "record 3 has the same key as an earlier one")
+	}
 	d.requireItems(table, "")
 	d.expect("", "load $W/invalid --skip-invalid"+table, exitDone, "record 2 is invalid and skipped")
 	d.requireItems(table, redPen+redInk)
@@ -228,7 +230,9 @@ func TestRegisteredKeyIsBlockedAndAdmittedWithoutItsFile(t *testing.T) {
 	d.output("", "client add "+key+" --read-only --keyspaces none")
 	d.expect("", "get k --dir $W/batch", exitFailed, "may not use keyspace")
 	d.expect("", "client ls --dir $W/batch", exitDone, "count only the keyspaces that this key may use")
-	d.output("", "client add "+key)
+	if got := d.output("", "client add "+key); !strings.Contains(got, `opens every keyspace to client "batch", which was confined to ["none"]`) {
+		t.Errorf("client add prints %q", got)
+	}
 	d.output("", "put k v --dir $W/batch")
 	d.output("", "client revoke batch")
 	d.expect("", "client add "+key, exitFailed, "is not registered")
