@@ -92,7 +92,7 @@ func (a *app) withStore(ctx context.Context, use func(*client.Client, store) err
 // that is easy to forget, and only a gateway creates them. hasItems says that no other table will do.
 func (a *app) withStoreOrItems(ctx context.Context, hasItems bool, use func(*client.Client, store) error) error {
 	return a.with(func(c *client.Client) error {
-		s, err := a.openStore(ctx, c)
+		s, err := openStore(ctx, c, string(a.table))
 		if err == nil {
 			return use(c, s)
 		}
