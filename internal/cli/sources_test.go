@@ -62,7 +62,8 @@ func TestWhoLoadsTheCluster(t *testing.T) {
 	if took > 30*time.Second {
 		t.Errorf("that took %v", took)
 	}
-	c.checkTableListings(console)
+	testcluster.Await(t, func() error { return c.listsTables(console) })
+	c.checkTableNames()
 	c.checkConfinedListings()
 	c.checkConfinedConsole()
 }
@@ -186,29 +187,38 @@ func (c tableCluster) namesBothSources(console string) error {
 	return nil
 }
 
-// checkTableListings requires that the commands find the table of another keyspace, and agree on its size.
-func (c tableCluster) checkTableListings(console string) {
+// listsTables requires that the commands find the table of another keyspace, and agree on its size.
+// On a busy machine a rate can dip, and a listing can lack the figures that were not confirmed in time.
+func (c tableCluster) listsTables(console string) error {
 	list := reportOf[struct {
 		Tables  []string
 		Details []loadEntry
 		Others  []loadEntry `json:"other_tables"`
 	}](c, "table", "ls")
 	if len(list.Tables) != 198 || len(list.Details) != 198 || len(list.Others) != 2 {
-		c.t.Fatalf("table ls has %d names, %d details, and the others %+v", len(list.Tables), len(list.Details), list.Others)
+		return fmt.Errorf("table ls has %d names, %d details, and the others %+v", len(list.Tables), len(list.Details), list.Others)
 	}
-	c.must(onlyBusy(slices.Concat(list.Details, list.Others), 20, "counters orders"))
+	if err := onlyBusy(slices.Concat(list.Details, list.Others), 20, "counters orders"); err != nil {
+		return err
+	}
 	orders := reportOf[struct {
 		loadEntry
 		Placement []loadEntry
 	}](c, "table", "describe", "orders", "--keyspace", "dynamodb")
 	if orders.Load < 2*orders.Calls || orders.Placement[0].Load <= 0 || orders.Placement[1].Load <= 0 {
-		c.t.Errorf("the scans are shown as %+v", orders)
+		return fmt.Errorf("the scans are shown as %+v", orders)
 	}
 	for _, tables := range [][]loadEntry{list.Others, reportOf[loadReport](c, "keyspace", "ls").Tables, c.consoleReport(console + "/api/tables").Tables} {
 		if !slices.ContainsFunc(tables, func(x loadEntry) bool { return x.Keyspace == "dynamodb" && x.Bytes == orders.Bytes }) {
-			c.t.Errorf("describe shows %d bytes, but another listing has %+v", orders.Bytes, tables)
+			return fmt.Errorf("describe shows %d bytes, but another listing has %+v", orders.Bytes, tables)
 		}
 	}
+	return nil
+}
+
+// checkTableNames requires that the commands point to another keyspace, and print its name safely.
+func (c tableCluster) checkTableNames() {
+	list := reportOf[struct{ Tables []string }](c, "table", "ls")
 	c.expect("", "table describe orders", exitFailed, "there is table orders of keyspace dynamodb, so add --keyspace=dynamodb")
 	if a := c.runWith(longTimeout, "", "table", "ls"); !slices.Equal(strings.Fields(a.out), list.Tables) || a.errors != "" {
 		c.t.Errorf("table ls into a pipe: %+v", a)
@@ -229,10 +239,16 @@ func (c tableCluster) checkConfinedListings() {
 		"client ls":       `\nwriter .* 0/s +0/s\n`,
 		"doctor":          "client scanner on table orders",
 	} {
-		a := c.runWith(longTimeout, "", append(strings.Fields(command), "--dir", filepath.Join(c.dir, "..", "scanner"))...)
-		if !regexp.MustCompile(want).MatchString(a.out) || regexp.MustCompile(`counters|idle\d|evil|client writer`).MatchString(a.out+a.errors) {
-			c.t.Errorf("%s printed %+v", command, a)
-		}
+		testcluster.Await(c.t, func() error {
+			a := c.runWith(longTimeout, "", append(strings.Fields(command), "--dir", filepath.Join(c.dir, "..", "scanner"))...)
+			if regexp.MustCompile(`counters|idle\d|evil|client writer`).MatchString(a.out + a.errors) {
+				c.t.Errorf("%s reveals %+v", command, a)
+			}
+			if !regexp.MustCompile(want).MatchString(a.out) {
+				return fmt.Errorf("%s printed %+v", command, a)
+			}
+			return nil
+		})
 	}
 	for flag, want := range map[string]string{"": "not listed: table orders of keyspace dynamodb;", "--long": "may not use", "-w json": "may not use"} {
 		c.expect("", "table ls --dir "+filepath.Join(c.dir, "..", "scanner")+" "+flag, exitFailed, want)
