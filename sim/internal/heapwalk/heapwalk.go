@@ -25,7 +25,8 @@ type object struct {
 // shape is what the walker needs to know of a type.
 type shape struct {
 	size      int
-	flat      bool // it refers to nothing that is measured
+	name      string // in a census, of a struct behind a pointer
+	flat      bool   // it refers to nothing that is measured
 	outside   bool
 	fields    []part // of a struct: those that are not flat
 	key, elem *shape
@@ -35,6 +36,7 @@ type shape struct {
 type part struct {
 	index int
 	shape *shape
+	name  string // in a census
 }
 
 // New makes a walker that does not enter the given types, such as "host.localState", or the
@@ -67,9 +69,10 @@ func (w *Walker) shapeOf(t reflect.Type) *shape {
 	}
 	switch t.Kind() {
 	case reflect.Struct:
+		s.name = "*" + shortName(t)
 		for i := range t.NumField() {
 			if f := w.shapeOf(t.Field(i).Type); !f.flat {
-				s.fields = append(s.fields, part{i, f})
+				s.fields = append(s.fields, part{i, f, shortName(t) + "." + t.Field(i).Name})
 			}
 		}
 		s.flat = len(s.fields) == 0
