@@ -255,3 +255,18 @@ func TestMonitorDisk(t *testing.T) {
 		}
 	}
 }
+
+func TestSkippedSlotsDoNotCountAgainstTheNextPrimary(t *testing.T) {
+	m, busy := testMonitor(), backlog{open: &slot{arrived: 1}, progress: 999}
+	for range maxOvertakes + 1 {
+		m.overtaken(&slot{proposal: &Message{}, arrived: 100}, busy.open, nil)
+	}
+	if m.checkTimeout(1000, busy, false) != actSuspect {
+		t.Fatal("a primary that skips a slot is not suspected")
+	}
+	m.viewLeft(100, ReasonNone)
+	m.viewEntered(100)
+	if m.checkTimeout(1000, busy, false) != 0 {
+		t.Error("I9: the next primary is suspected for a long queue")
+	}
+}

@@ -219,3 +219,18 @@ func TestFetchedRequestDoesNotEnterThePool(t *testing.T) {
 		t.Errorf("the replica has sent %v, and the request is in the pool: %t", c.sent, c.r.pool.find(q) != nil)
 	}
 }
+
+// A wanted NewView keeps out all those of later views.
+func TestNewViewThatNamesJunkIsGivenUp(t *testing.T) {
+	c := newCongested(t)
+	junk := c.plain(KindViewChange, 0, []byte{1})
+	c.give(2, c.fable(2, 2, junk.Digest()))
+	if !c.r.wantsChange(junk.Digest()) {
+		t.Fatal("the NewView is not wanted")
+	}
+	c.step(Invalid{2, junk})
+	c.give(3, c.fable(3, 3, wire.Digest{3}))
+	if c.r.wantsChange(junk.Digest()) || !c.r.wantsChange(wire.Digest{3}) {
+		t.Error("I9: the replica still waits for a NewView that it can never accept")
+	}
+}

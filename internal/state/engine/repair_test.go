@@ -54,3 +54,21 @@ func TestRepairFetchesOnlyWhatIsDamaged(t *testing.T) {
 	}
 	r.whole()
 }
+
+func TestClearLeavesNothingOfADamagedStore(t *testing.T) {
+	slots, store := history(1, 4, 100), must(openPebble(newDisk(1)))
+	r := must(start(t, slots, Options{Store: store}))
+	r.advance(4)
+	r.stop()
+	store.Set([]byte(rowstore.DamageKey), []byte{SpaceRows})
+	store.Commit(store.Applied())
+	must(start(t, slots, Options{Store: store, Partial: true})).Clear()
+	rows := 0
+	store.Scan(RecordKey(0), rowEnd, func(_, _ []byte) bool { rows++; return true })
+	if rows > 0 || store.Applied() != 0 || Damaged(store) {
+		t.Errorf("the store has %d rows at slot %d; still damaged: %t", rows, store.Applied(), Damaged(store))
+	}
+	if err := store.Close(); err != nil {
+		t.Error(err)
+	}
+}

@@ -364,3 +364,32 @@ func TestALogoutEndsOnlyTheSubscriptionsOfItsUserAndKey(t *testing.T) {
 	otherKey.check(2)
 	otherUser.check(2)
 }
+
+// The subscriber repeats its opening if the first answer is lost.
+func TestARepeatedOpeningIsAnsweredAgain(t *testing.T) {
+	g := newGroup(t, 1)
+	q := Request{Serial: 1, Role: Sender, Verified: g.revision(), Open: &Opening{Op: kv.Changes{}.Encode(),
+		Ranges: []changes.Span{changes.SpanOf([]byte("k"), nil)}, Window: MaxWindow}}
+	for attempt := range 2 {
+		g.toClient = nil
+		g.replicas[0].request(alice, q.Read(1, keyspace))
+		if opened := g.replicas[0].hub.Stats().Opened; len(g.toClient) != 1 || opened != 1 {
+			t.Errorf("attempt %d has %d answers, and %d subscriptions were opened", attempt, len(g.toClient), opened)
+		}
+	}
+}
+
+// A replica that catches up executes many slots before its clock advances.
+func TestEventsStayWithinTheirLimitAfterEverySlot(t *testing.T) {
+	g := newGroup(t, 1)
+	g.limits.Tail = 256 << 10
+	g.wait(1)
+	r := g.replicas[0]
+	r.flood(bob, 1, "k")
+	for slot := range 10 {
+		r.execute([]kv.Op{put("k", 50<<10)})
+		if held := r.hub.Stats().TailBytes; held > g.limits.Tail {
+			t.Fatalf("I7: after slot %d the hub holds %d bytes of events", slot, held)
+		}
+	}
+}

@@ -21,3 +21,19 @@ func TestPostponedWorkResumesWhenTheLastPinEnds(t *testing.T) {
 		t.Errorf("%q is applied after the last part", k.applied)
 	}
 }
+
+// The parts overlap, so the pin's row is never deleted.
+func TestBusyPinNamesOnlyItsHolders(t *testing.T) {
+	const lease = 7
+	k := newKeyspace(t, "a")
+	k.Fair = true
+	k.Prepare(manifest(0, "a", "b"), Part{Keys: []Key{reads("x")}, Leases: []int64{lease}}, true)
+	for i := 1; i < 4; i++ {
+		next := manifest(i, "a", "b")
+		k.Prepare(next, Part{Keys: []Key{reads("x")}, Leases: []int64{lease}}, true)
+		k.Cancel(manifest(i-1, "a", "b"), alice)
+		if p := k.readPin(lease); p.holders != 1 || len(p.parts) != 1 || p.parts[0].tag != next.ID().tag() {
+			t.Fatalf("with part %d as its only holder, the pin is %+v", i, p)
+		}
+	}
+}
