@@ -289,7 +289,7 @@ check-chart: ## Helm chart and Compose file (needs helm, kubectl, kube-apiserver
 check-kubernetes: ## the manual's installation, upgrade, backup and restore on a real kubelet (needs root and micromamba; installs the rest)
 	TIER=long $(GO) test -tags deploy -count=1 -timeout 1h -v ./internal/test/platform/kubernetes
 
-check-release: ## make release and go install in a clone of the last commit (needs dpkg, lintian, systemd-sysusers, perl; installs the rest)
+check-release: ## make package, make release and go install in a clone of the last commit (needs dpkg, lintian, systemd-sysusers, perl; installs the rest)
 	$(DEPLOYCHECK) ^TestRelease
 
 check-systemd: ## the manual's installation, upgrade, backups and recoveries on systemd hosts (needs root; installs the rest)

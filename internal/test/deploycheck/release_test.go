@@ -105,11 +105,23 @@ func TestReleasePackages(t *testing.T) {
 	}
 	check(t, binary.Close())
 
-	checkDebianPackage(t, "dist/"+name+".deb")
+	checkDebianPackage(t, "dist/"+name+".deb", commit)
+}
+
+// TestReleaseMakePackage builds the package as the page on deployment says.
+func TestReleaseMakePackage(t *testing.T) {
+	source, commit := cloneHead(t)
+	t.Chdir(source)
+	run(t, "make", "package", "ARCHES="+runtime.GOARCH)
+	name := fmt.Sprintf("tagma_%s_linux_%s", strings.TrimPrefix(release.Version, "v"), runtime.GOARCH)
+	if got, want := run(t, "ls", "dist"), name+".deb\n"+name+".tar.gz"; got != want {
+		t.Errorf("dist has\n%s\nwant\n%s", got, want)
+	}
+	checkDebianPackage(t, "dist/"+name+".deb", commit)
 }
 
 // checkDebianPackage installs a package in an empty root directory, and purges it.
-func checkDebianPackage(t *testing.T, deb string) {
+func checkDebianPackage(t *testing.T, deb, commit string) {
 	run(t, "lintian", "--fail-on=error,warning", deb)
 	if relations := run(t, "dpkg-deb", "--field", deb, "Depends", "Recommends"); relations != "Recommends: ca-certificates" {
 		t.Errorf("the package has the relations %q", relations)
@@ -125,6 +137,7 @@ func checkDebianPackage(t *testing.T, deb string) {
 			t.Errorf("%s does not mention tagma", file)
 		}
 	}
+	checkVersion(t, system+"/usr/bin/tagma", release.Version, commit)
 	checkDemo(t, system+"/usr/bin/tagma")
 	kept := []string{"var/lib/tagma/node/key.pem", "var/lib/tagma-gateway/client/key.pem", "var/lib/tagma-backup/series/file", "var/log/tagma/audit.log", "etc/tagma/backup.env"}
 	for _, file := range kept {

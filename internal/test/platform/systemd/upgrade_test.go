@@ -36,6 +36,7 @@ func (c *cluster) upgrade(writes *load) {
 		c.checkRuns(h, "tagma-node", release.Version)
 		writes.awaitProgress()
 	}
+	c.checkRuns(c.app, "tagma-gateway", compat.NewestVersion)
 	c.app.receive(c.deb("new"))
 	c.follow(c.app, upgradePage, "restart tagma-gateway")
 	c.checkRuns(c.app, "tagma-gateway", release.Version)
