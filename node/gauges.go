@@ -78,6 +78,7 @@ func (r *replica) snapshot(wallMillis, correctionMillis int64) replicaSnapshot {
 		s.move = *state.Progress()
 		_, _, s.splitting = state.Split()
 	}
+	r.node.seekReadmission(s.report)
 	s.saved = r.store.rows.Applied()
 	s.groupCounts = r.node.closed.groups[s.group].plus(h)
 	s.oldestLockMillis = h.Plane().OldestLock(wallMillis + correctionMillis)

@@ -159,6 +159,7 @@ func (n *Node) state(ctx context.Context) (state, bool) {
 			return
 		}
 		r, cfg := x.Host.Report(), x.Config
+		n.seekReadmission(r)
 		s = state{Cluster: fmt.Sprintf("%x", cfg.Cluster[:]), Node: n.folder.ID, Group: cfg.Group, Epoch: cfg.Epoch, View: uint64(r.View),
 			Active: r.Active, Primary: cfg.Primary(r.View), Stable: uint64(r.Stable), Executed: uint64(r.Executed),
 			State: r.State, LogBytes: n.disk.wal.Size(), Waiting: x.Host.Waiting(), Fetched: x.Host.Transfers().Bytes, Accused: []int{}}
@@ -172,6 +173,14 @@ func (n *Node) state(ctx context.Context) (state, bool) {
 		return state{}, false
 	}
 	return s, true
+}
+
+// seekReadmission is called with each report that tells a monitor whether a replica is ready.
+func (n *Node) seekReadmission(r *pbft.Report) {
+	if !r.Active {
+		n.core.SeekReadmission()
+		n.wake()
+	}
 }
 
 // nodeIDs returns the numbers of the peers that have some keys, ascending.

@@ -4,7 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/internal/test/testport"
+	"github.com/tagma-db/tagma/pbft"
 )
 
 func TestMissingLinkHoldsUpReadinessAndRotation(t *testing.T) {
@@ -34,6 +37,42 @@ func TestMissingLinkHoldsUpReadinessAndRotation(t *testing.T) {
 	c.stop(1)
 	c.start(1)
 	await(2, "ok")
+}
+
+// No client ever sends a request here, so only the monitor's question can bring about the new view.
+func TestReplicaThatLeftAloneBecomesReadyInAnIdleGroup(t *testing.T) {
+	testenv.FullTier(t)
+	t.Parallel()
+	for route, ready := range map[string]string{"readyz": "ok\n", "metrics": `tagma_ready{group="0"} 1`} {
+		t.Run(route, func(t *testing.T) {
+			t.Parallel()
+			params := pbft.Defaults()
+			params.ViewMax = 200 // the primary gives up a view that is 4 s old
+			c := newCluster(t, 4, func(g *client.Genesis) { g.Params = client.NewGenesisParams(params) })
+			for _, id := range []int{0, 1, 2} {
+				c.start(id)
+			}
+			metrics := testport.Address(t)
+			n, err := Start(Options{Dir: c.dirs[3], Metrics: metrics})
+			c.check(err)
+			c.nodes[3] = n
+			t.Cleanup(func() { c.stop(3) })
+			isReady := func() bool {
+				_, body := httpGet(t, "http://"+metrics+"/"+route)
+				return strings.Contains(body, ready)
+			}
+			pollUntil(t, "the node is ready", isReady)
+			n.inLoop(t.Context(), func() {
+				h := n.core.Replica(0).Host
+				h.Plane().Depose()
+				if h.Report().Active {
+					t.Error("the replica has not left its view")
+				}
+			})
+			n.wake()
+			pollUntil(t, "the node is ready again", isReady)
+		})
+	}
 }
 
 func TestUnresolvedNameIsNotCalledInUse(t *testing.T) {

@@ -29,13 +29,14 @@ type Node struct {
 	floors   map[uint64]uint64 // History.Floor of every group that it has left
 	unused   map[uint64]uint64 // stores without a host: the log position after which each may go
 
-	follower  follower
-	rebuilder rebuilder
-	upgrader  upgrader
-	disks     disks
-	forwarder forwarder
-	linkWait  linkWait
-	accuser   accuser
+	follower    follower
+	rebuilder   rebuilder
+	upgrader    upgrader
+	disks       disks
+	forwarder   forwarder
+	linkWait    linkWait
+	readmission readmission
+	accuser     accuser
 
 	recentProbes recentProbes
 	timekeeper   timekeeper
@@ -213,6 +214,7 @@ func (n *Node) runControl() {
 		n.accuser.take(r)
 		n.deposeLiar(r)
 	}
+	n.askForReadmission()
 	if n.Err() != nil || !n.hasDirectory() {
 		n.linkWait.active = false // or an upgrade would make all nodes unready at once
 		return
