@@ -44,8 +44,7 @@ func (m *mended) BeforeExpire(rows machine.Rows, time int64) {
 	if !m.checksLost && len(m.leases.ids) == 0 {
 		return
 	}
-	before := readHead(rows)
-	s := newStore(rows, before, machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)})
+	s := newStore(rows, readHead(rows), machine.Call{Time: time, Protocol: machine.ProtocolOf(rows)})
 	for _, id := range slices.Concat(s.dueLeases(true, time, 0), s.dueLeases(false, time, 0)) {
 		if old, _ := readLease(rows, id); s.leaseChecks().deadline(old) <= time {
 			m.doubtLease(&s, id)
@@ -54,7 +53,6 @@ func (m *mended) BeforeExpire(rows machine.Rows, time int64) {
 			l.write(rows, &old)
 		}
 	}
-	s.commit(before)
 }
 
 // detach takes a key from its lease.
