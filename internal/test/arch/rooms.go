@@ -34,7 +34,7 @@ var layers = [][]string{
 }
 
 // free rooms stand outside the rows, and serve tests.
-var free = []string{"internal/test/allocs", "internal/test/arch", "internal/test/bubble", "internal/test/compat", "internal/test/deploycheck", "internal/test/localreads", "internal/test/modules", "internal/test/mutate", "internal/test/mutation", "internal/test/overlay", "internal/test/platform", "internal/test/readfault", "internal/test/reference", "internal/test/syncs", "internal/test/testcluster", "internal/test/testenv", "internal/test/wholesystem"}
+var free = []string{"internal/test/allocs", "internal/test/arch", "internal/test/bubble", "internal/test/codectest", "internal/test/compat", "internal/test/deploycheck", "internal/test/localreads", "internal/test/modules", "internal/test/mutate", "internal/test/mutation", "internal/test/overlay", "internal/test/platform", "internal/test/readfault", "internal/test/reference", "internal/test/syncs", "internal/test/testcluster", "internal/test/testenv", "internal/test/wholesystem"}
 
 // Room names the room that a directory belongs to: its first element, or the
 // first three under internal. The packages below service, which link a node, are rooms of their own.

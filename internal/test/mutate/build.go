@@ -20,7 +20,12 @@ import (
 //go:embed probe.go.txt
 var probeSource string
 
-const probeDir = "internal/probe"
+const (
+	probeDir = "internal/probe"
+	codecDir = "internal/base/codec"
+	// intactSource tells the probes in calls to Require whether the input has been valid so far.
+	intactSource = "package codec\n\nfunc (c *Coder) Intact_() bool { return c.reading && c.r.Err() == nil }\n"
+)
 
 // build is the module with sites planted. It compiles a package's tests when they are first needed.
 type build struct {
@@ -53,6 +58,9 @@ func plant(m *module, dir string, sites []*site) (*build, error) {
 		}
 	}
 	files := map[string]string{probeDir + "/probe.go": fmt.Sprintf("%s\nconst sites = %d\n", probeSource, len(sites))}
+	if m.byDir[codecDir] != nil && slices.ContainsFunc(sites, func(s *site) bool { return s.operator == opCheck }) {
+		files[codecDir+"/probe.go"] = intactSource
+	}
 	for f, list := range patches {
 		list = append(list, f.insert(f.offset(f.syntax.Name.End()), fmt.Sprintf("; import probe_ %q", m.path+"/"+probeDir)))
 		files[f.name] = overlay.Apply(f.text, 0, len(f.text), list)

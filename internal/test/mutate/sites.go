@@ -18,7 +18,7 @@ import (
 type operator string
 
 const (
-	opCheck  operator = "check"  // no mutant: a probe in a branch that refuses
+	opCheck  operator = "check"  // no mutant: a probe in a branch that refuses, or in a rule of a decoder
 	opGuard  operator = "guard"  // one operand of a refusing or quitting branch is never true
 	opBound  operator = "bound"  // < and <= change places, as do > and >=
 	opQuorum operator = "quorum" // Quorum, Weak or F is one less
@@ -253,6 +253,8 @@ func (f *finder) leaf(n ast.Node) {
 				text = f.quote(c)
 			}
 			f.add(opQuorum, n.Pos(), text, f.around(n, "probe_.Fewer(@, ", ")"))
+		} else if method, ok := n.Fun.(*ast.SelectorExpr); ok && pkg == path.Base(codecDir) && function == "Require" {
+			f.requirement(f.quote(method.X), n.Args[0])
 		} else if results, isSync := f.syncResults(n); isSync {
 			before := "func() " + results + " { if probe_.On(@) { return }; "
 			if results != "()" {
@@ -261,6 +263,17 @@ func (f *finder) leaf(n ast.Node) {
 			f.add(opSync, n.Pos(), f.quote(n), f.around(n, before, " }()"))
 		}
 	}
+}
+
+// requirement adds a check for each operand of && in the argument of a Coder's Require. It counts only as the
+// first fault of an input, because the fields after the end of a truncated one are zero, and break most rules.
+func (f *finder) requirement(coder string, x ast.Expr) {
+	if and, ok := ast.Unparen(x).(*ast.BinaryExpr); ok && and.Op == token.LAND {
+		f.requirement(coder, and.X)
+		f.requirement(coder, and.Y)
+		return
+	}
+	f.add(opCheck, x.Pos(), "Require "+f.quote(x), f.around(x, "(", " || "+coder+".Intact_() && probe_.On(@))"))
 }
 
 // isExact reports whether equal values of a type are likely enough for a boundary to matter.

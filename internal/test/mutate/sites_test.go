@@ -20,8 +20,7 @@ func check(t *testing.T, err error) {
 // sitesIn returns the operator and the label of each site in a function's body, either of the forced conditions or of the others.
 func sitesIn(t *testing.T, body string, forced bool) (found []string) {
 	t.Helper()
-	f := &sourceFile{name: "p/p.go", types: &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}}
-	f.text = `package quorum
+	return sitesOf(t, forced, `package quorum
 var ErrFull error
 func Weak() int
 func read() error
@@ -30,7 +29,12 @@ func Sync() error
 func syncClock()
 func reject()
 func ignore()
-func f(n int, x float64) (bool, error) {` + body + "\nreturn true, nil }"
+func f(n int, x float64) (bool, error) {`+body+"\nreturn true, nil }")
+}
+
+func sitesOf(t *testing.T, forced bool, text string) (found []string) {
+	t.Helper()
+	f := &sourceFile{name: "p/p.go", text: text, types: &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}}
 	positions := token.NewFileSet()
 	syntax, err := parser.ParseFile(positions, f.name, f.text, 0)
 	check(t, err)
@@ -62,6 +66,19 @@ func TestSites(t *testing.T) {
 	} {
 		if got := strings.Join(sitesIn(t, body, false), "; "); got != want {
 			t.Errorf("%s\n got %s\nwant %s", body, got, want)
+		}
+	}
+}
+
+func TestEachRuleOfADecoderIsACheck(t *testing.T) {
+	const source = `
+type Coder struct{}
+func (*Coder) Require(bool) {}
+func f(c *Coder, n int) { c.Require(n != 1 && (n == 2 || n == 3)) }`
+	const drop = "drop c.Require(n != 1 && (n == 2 || n == 3))"
+	for name, want := range map[string]string{"codec": drop + "; check Require n != 1; check Require (n == 2 || n == 3)", "other": drop} {
+		if got := strings.Join(sitesOf(t, false, "package "+name+source), "; "); got != want {
+			t.Errorf("package %s\n got %s\nwant %s", name, got, want)
 		}
 	}
 }
