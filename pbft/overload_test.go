@@ -114,6 +114,15 @@ func TestCrowdDeposesNoPrimary(t *testing.T) {
 	}
 }
 
+// A request that waits its turn behind those of other keys is not held against the primary [I9].
+func TestRationedQueueDeposesNoPrimary(t *testing.T) {
+	g := newCrowded(t)
+	crowds["use up each batch"](g)
+	if g.run(1, 3); g.all[1].view != 0 {
+		t.Errorf("I9: view %d after 3 s", g.all[1].view)
+	}
+}
+
 // Batches that take longer than the view timeout of 500 ms end no view, even if the replicas differ in speed.
 // Only a primary that falls more than four timeouts behind its backups is replaced, like any slow one [I9].
 func TestLongBatchesDeposeNoPrimary(t *testing.T) {

@@ -72,3 +72,15 @@ func TestLostSessionRemembersWhatItsResultsShow(t *testing.T) {
 	}
 	requireLost(t, m)
 }
+
+// The results begin after the last acknowledged request, so the numbers below them have run too.
+func TestLostSessionRunsNoAcknowledgedRequestAgain(t *testing.T) {
+	x := newTable(t, 0, 0)
+	first := x.next(left, 2, puts("k", "first").Encode())
+	x.ask(first)
+	x.expect(kv.CodeOK, left, puts("k", "second"))
+	x.lose(left, partSessions, string([]byte{rowSession}))
+	if x.batch(first); x.Version(left) != 3 {
+		t.Errorf("I3: two puts have led to revision %d", x.Version(left))
+	}
+}

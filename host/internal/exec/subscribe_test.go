@@ -28,6 +28,22 @@ func TestOnlyListedKeysSubscribeAndNotToTheCluster(t *testing.T) {
 	}
 }
 
+// A subscriber would see half of a deletion, or the pages of a restore before their access rules.
+func TestNobodySubscribesToAHiddenKeyspace(t *testing.T) {
+	x := newTable(t, 0, 0)
+	op := kv.Changes{From: kv.Position{Revision: 1}}.Encode()
+	reaches := func() bool {
+		_, head, _, ok := x.SubscriptionReads(kv.Machine{}.ChangeSource()).Authorize(x.client.Public(), left, op, nil, false)
+		return ok || head.Revision != 0
+	}
+	if x.fillBeyondADeletionStep(left); !reaches() {
+		t.Fatal("setup: the client may not subscribe")
+	}
+	if x.expect(kv.CodeOK, left, kv.Drop{}); reaches() {
+		t.Error("a subscription reads a keyspace that is being deleted")
+	}
+}
+
 func TestRestoreStepMustBeWholeAndOfTheVersion(t *testing.T) {
 	stage := control.EncodeOp(1, &control.Stage{Restore: control.Restore{Keyspace: []byte("space")}})
 	for name, c := range map[string]struct {

@@ -86,6 +86,7 @@ func (r *replica) compareVersion(v *Version) {
 	for _, key := range slices.Sorted(maps.Keys(r.slots[v.seq].rows)) {
 		keys = append(keys, []byte(key))
 	}
+	r.compareVersionScan(v, keys)
 	v.Values(keys, func(value []byte) bool {
 		if !bytes.Equal(value, r.slots[v.seq].rows[string(keys[0])]) {
 			return false

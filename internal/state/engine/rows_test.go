@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"github.com/tagma-db/tagma/storage"
@@ -49,6 +50,30 @@ func TestCompareKnowsSavedAndBufferedValues(t *testing.T) {
 		})
 		if seen != len(rows) {
 			t.Errorf("with %d saved slots, it saw %d of %d rows", saved, seen, len(rows))
+		}
+	}
+}
+
+// compareVersionScan scans between two of a version's keys, of which only the lower belongs to the range.
+func (r *replica) compareVersionScan(v *Version, keys [][]byte) {
+	if len(keys) == 0 {
+		return
+	}
+	lo := len(keys) / 2
+	hi := min(lo+10, len(keys)-1)
+	for _, back := range []bool{false, true} {
+		var got [][]byte
+		v.Scan(keys[lo], keys[hi], back, func(key []byte, exists bool) bool {
+			if exists {
+				got = append(got, bytes.Clone(key))
+			}
+			return true
+		})
+		if back {
+			slices.Reverse(got)
+		}
+		if !slices.EqualFunc(got, keys[lo:hi], bytes.Equal) {
+			r.t.Fatalf("version %d, back %t: a scan yields %x, want %x", v.seq, back, got, keys[lo:hi])
 		}
 	}
 }

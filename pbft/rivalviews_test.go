@@ -1,0 +1,63 @@
+package pbft
+
+import (
+	"testing"
+
+	"github.com/tagma-db/tagma/pbft/internal/message"
+	"github.com/tagma-db/tagma/wire"
+)
+
+func TestTwoNewViewsOfOneViewAccuseItsPrimary(t *testing.T) {
+	w := newWorld(4)
+	r := w.replica(3, nil)
+	var e Effects
+	r.Step(Clock{1, 1}, &e)
+	for _, d := range []wire.Digest{{7}, {8}} {
+		r.Step(Received{1, w.msg(t, w.fable(1, 1, d))}, &e)
+	}
+	if len(e.Accused) != 1 || e.Accused[0].Culprit != 1 || e.Accused[0].Charge != message.ChargeEquivocation {
+		t.Errorf("I6: accused %v", e.Accused)
+	}
+}
+
+// A proposal that has overtaken two NewViews must not be lost with the first of them.
+func TestEarlyProposalWaitsForItsOwnView(t *testing.T) {
+	w := newWorld(4)
+	r := w.replica(3, nil)
+	var e Effects
+	r.Step(Clock{1, 1}, &e)
+	early := w.signed(KindPrePrepare, 2, message.Encode(Vote{View: 2, Seq: 1, Digest: wire.Digest{1}}))
+	r.Step(Received{2, w.msg(t, early)}, &e)
+	for view := View(1); view <= 2; view++ {
+		var refs []ChangeRef
+		var changes []*wire.Frame
+		for id := range 3 {
+			f := w.signed(KindViewChange, id, message.Encode(&ViewChange{View: view}))
+			refs, changes = append(refs, ChangeRef{Author: id, Digest: f.Digest()}), append(changes, f)
+		}
+		for _, f := range append(changes, w.signed(KindNewView, int(view), message.EncodeNewView(view, refs, nil))) {
+			r.Step(Received{int(f.Author), w.msg(t, f)}, &e)
+			r.Step(Synced{r.wal.appended}, &e)
+		}
+		if r.view != view || !r.active {
+			t.Fatalf("setup: view %d, active %t", r.view, r.active)
+		}
+	}
+	if s := r.log.peek(1); s == nil || s.proposal == nil || s.proposal.Frame.Digest() != early.Digest() {
+		t.Error("the proposal was not accepted in its view")
+	}
+}
+
+// A crash can leave the record of a view without the NewView that led to it. The primary then has no
+// ViewChange of its own, and must not start that view a second time (D2).
+func TestPrimaryWithoutItsOwnViewChangeStartsNoView(t *testing.T) {
+	w := newWorld(4)
+	r, e := w.restarted(t, Applied{}, func(old *Replica) { old.wal.logView(old.eff, 1, nil) })
+	r.catchUp.joining = false
+	for _, id := range []int{0, 2, 3} {
+		r.Step(Received{id, w.msg(t, w.signed(KindViewChange, id, message.Encode(&ViewChange{View: 1})))}, e)
+	}
+	if r.view != 1 || r.active {
+		t.Errorf("D2: view %d, active %t", r.view, r.active)
+	}
+}
