@@ -209,6 +209,13 @@ func TestNewClientAtAReplicaBeforeTheUpgrade(t *testing.T) {
 	}
 }
 
+// In this seed, a write is dated by members that are still ahead of their hosts, which were set back.
+func TestWriteIsDatedByTheGroupsTime(t *testing.T) {
+	if run(t, "times", 1200419, nil).Coverage["clock jumps"] == 0 {
+		t.Error("the clocks have not jumped")
+	}
+}
+
 // In these seeds, two members of one group get a bad build in quick succession.
 func TestBadBuildsLieAboutDifferentSlots(t *testing.T) {
 	testenv.FullTier(t)

@@ -56,13 +56,25 @@ type datedState struct {
 	header              shard.Header
 	pairs               []kv.KV
 	before              int64 // revision
-	call, present, wall int64 // Call.Time, the batch's own, and that of a host when it first ran
+	call, present, wall int64 // Call.Time, the batch's own, and the clocks' when it first ran
 }
 
 func (d *datebook) add(k *keyspace, before, call, present int64) {
 	if h, ok := k.header(); d != nil && ok && !h.IsPointer() {
-		d.states = append(d.states, datedState{h, k.pairs(everyKey), before, call, present, d.wall()})
+		d.states = append(d.states, datedState{h, k.pairs(everyKey), before, call, present, d.clock(k.owner.id, present)})
 	}
+}
+
+// clock returns the hosts' time, or a batch's later time if a member of the group has reached that.
+// The members stay ahead of hosts that were set back until a quorum of them has agreed to follow.
+func (d *datebook) clock(group uint64, batch int64) int64 {
+	latest := d.wall()
+	for _, n := range d.w.nodes {
+		if n.core != nil && n.core.Replica(group) != nil {
+			latest = max(latest, min(batch, n.core.Replica(group).Now()))
+		}
+	}
+	return latest
 }
 
 func (d *datebook) wall() int64 { return startWall + d.w.now + d.w.nodes[0].offset }
