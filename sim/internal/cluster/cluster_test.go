@@ -209,10 +209,13 @@ func TestNewClientAtAReplicaBeforeTheUpgrade(t *testing.T) {
 	}
 }
 
-// In this seed, a write is dated by members that are still ahead of their hosts, which were set back.
-func TestWriteIsDatedByTheGroupsTime(t *testing.T) {
-	if run(t, "times", 1200419, nil).Coverage["clock jumps"] == 0 {
-		t.Error("the clocks have not jumped")
+// In the first seed, a write is dated by members that are still ahead of their hosts, which were set back.
+// In the second, a shard's last change is the expiry of a lease that the jump has extended.
+func TestTimesAfterAJumpOfTheClocks(t *testing.T) {
+	for _, seed := range []uint64{1200419, 1200586} {
+		if run(t, "times", seed, nil).Coverage["clock jumps"] == 0 {
+			t.Errorf("the clocks have not jumped in seed %d", seed)
+		}
 	}
 }
 

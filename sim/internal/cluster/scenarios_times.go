@@ -45,6 +45,12 @@ func readsAtTimes(w *world) {
 	}
 	w.sleep(2 * second)
 	t.audit()
+	// A jump of the clocks extends leases by a minute. Only after that do the two periods of history begin for which finish waits.
+	w.await("leased keys to expire", func() bool { return !slices.ContainsFunc(t.leaves(), (*keyspace).hasLeasedKeys) })
+}
+
+func (k *keyspace) hasLeasedKeys() bool {
+	return slices.ContainsFunc(k.pairs(everyKey), func(pair kv.KV) bool { return pair.Lease != 0 })
 }
 
 // upgradeWhileIdle requires that the times after an upgrade work in a shard that has not changed since, also after a move.
