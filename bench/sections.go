@@ -123,8 +123,6 @@ var pageSections = []pageSection{
 		{"GetItem in the farthest zone", "zones/GetItem/$SYSTEM", "west p50 ms", " ms"},
 		{"GetItem in the middle zone, beside 200 writes a second", "zones/GetItem-busy/$SYSTEM", "central p50 ms", " ms"},
 		{"PutItem in the farthest zone", "zones/PutItem/$SYSTEM", "west p50 ms", " ms"},
-		{"Bytes that cross zones for a put", "zones/put/$SYSTEM", "Bytes across sites/op", ""},
-		{"Bytes that cross zones for a linearizable get of 64 kB", "zones/get-64k/$SYSTEM", "Bytes across sites/op", ""},
 		{"A linearizable get on the farthest continent", "continents/get/$SYSTEM", "tokyo p50 ms", " ms"},
 		{"A put at the leader's site, with replicas on three continents", "continents/put/$SYSTEM", "virginia p50 ms", " ms"},
 		{"A put on the farthest continent", "continents/put/$SYSTEM", "tokyo p50 ms", " ms"},
