@@ -22,6 +22,7 @@ func (v *volumeRun) addEtcdMember(ctx context.Context, c *copyRun) error {
 	}
 	leader, dir, endpoint, peer := v.store.(*etcdStore)[0], v.lab.newDir(), "http://"+addresses[0], "http://"+addresses[1]
 	var id uint64
+	var others []string // the endpoints of the members
 	cluster := []string{"new=" + peer}
 	if err := await(ctx, func(ctx context.Context) error { // etcd refuses while its members have been connected only briefly
 		added, err := leader.MemberAddAsLearner(ctx, []string{peer})
@@ -32,10 +33,14 @@ func (v *volumeRun) addEtcdMember(ctx context.Context, c *copyRun) error {
 		for _, m := range added.Members {
 			if m.ID != id {
 				cluster = append(cluster, m.Name+"="+m.PeerURLs[0])
+				others = append(others, m.ClientURLs[0])
 			}
 		}
 		return nil
 	}); err != nil {
+		return err
+	}
+	if err := v.lab.awaitEtcdMembers(ctx, others); err != nil {
 		return err
 	}
 	goal, err := leader.Status(ctx, v.endpoint)
@@ -62,6 +67,21 @@ func (v *volumeRun) addEtcdMember(ctx context.Context, c *copyRun) error {
 	member.Kill()
 	_, removeErr := leader.MemberRemove(ctx, id)
 	return errors.Join(err, removeErr, os.RemoveAll(dir))
+}
+
+// awaitEtcdMembers returns once each endpoint has applied every change of membership so far, because its list is linearizable.
+// A new member asks any one of them for the members, and exits if the answer lacks itself.
+func (l *lab) awaitEtcdMembers(ctx context.Context, endpoints []string) error {
+	for _, endpoint := range endpoints {
+		member, err := l.dialEtcd(endpoint)
+		if err != nil {
+			return err
+		}
+		if _, err := member.MemberList(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // backupPath is outside the system's directory, whose files count as its disk use.
