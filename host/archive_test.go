@@ -1,9 +1,11 @@
 package host
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/test/testenv"
 	"github.com/tagma-db/tagma/pbft"
 )
@@ -41,5 +43,18 @@ func catchUpBeyondArchive(t *testing.T, limit func(*seat)) {
 	s.put("last")
 	if late.host.Transfers().Installed == 0 {
 		t.Error("I7: the backup has replayed slots that its peers had no memory for")
+	}
+}
+
+// A node shrinks each replica's share of its memory when it joins another group.
+func TestSmallerJournalLimitsTheWriteBuffers(t *testing.T) {
+	const journal = 1 << 20
+	h := newLone(t).host
+	h.Plane().SetJournal(journal)
+	for i := range byte(64) {
+		h.state.Rows.Write(engine.Set, longCopyKey(int(i)), bytes.Repeat([]byte{i}, journal/8))
+	}
+	if _, size := h.state.Rows.Buffered(); size > 2*journal {
+		t.Errorf("I7: the buffers hold %d bytes", size)
 	}
 }

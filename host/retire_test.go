@@ -48,3 +48,23 @@ func TestReplacedMemberSaysWhyItLeaves(t *testing.T) {
 		t.Errorf("its log would have %v", events)
 	}
 }
+
+// A replica that has missed the last slots of an epoch learns the next members from the state that it fetches.
+func TestFetchedStateEndsTheEpoch(t *testing.T) {
+	s := newSquad(t)
+	s.put("a")
+	late := s.all[3]
+	s.lost = func(x letter) bool {
+		kind := pbft.Kind(x.frame.Kind)
+		if x.to == late.signer.Public() {
+			return kind != pbft.KindCheckpoint && kind != pbft.KindStateBlob
+		}
+		return kind == pbft.KindCheckpoint || kind == pbft.KindEpochs // so the others stay in the old epoch
+	}
+	s.replace(1, 11, s.client)
+	late.host.stateSync.wanted = late.host.state.checkpoints.certificate // as if the others no longer kept those slots
+	s.run(100)
+	if installed := late.host.Transfers().Installed; installed != 1 || late.host.cfg.Epoch != 1 {
+		t.Errorf("after %d transfers, it is in epoch %d", installed, late.host.cfg.Epoch)
+	}
+}

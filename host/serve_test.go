@@ -157,3 +157,20 @@ func TestReplicaThatWasSentLeastIsServedNext(t *testing.T) {
 		}
 	}
 }
+
+func TestStateIsServedSlowlyWhileSlotsExecute(t *testing.T) {
+	h := newMember(t).host
+	h.now = 1000
+	h.serving.refill()
+	h.state.Seq++
+	for tick := range serveAfter + 1 {
+		want := serveRate / serveShare
+		if tick == serveAfter {
+			want = serveRate
+		}
+		h.now, h.serving.tokens = h.now+1, 0
+		if h.serving.refill(); h.serving.tokens != want {
+			t.Fatalf("%d ticks after a slot, %d bytes may leave; want %d", tick, h.serving.tokens, want)
+		}
+	}
+}

@@ -352,3 +352,16 @@ func TestRecoveryDiscardsACountOfLostKeys(t *testing.T) {
 		t.Error("the count still includes a lost key")
 	}
 }
+
+func TestRepeatedDeleteRunsAtTheLimitOfItsClientsCounts(t *testing.T) {
+	c, repeated := newCounting(t, 400), deleteBetween(0, 200)
+	c.try(t, repeated)
+	c.settle()
+	c.try(t, repeated)
+	for i := range 8 {
+		c.try(t, deleteBetween(200, 1000+i))
+	}
+	if _, done := c.try(t, repeated); !done || c.counts() != 9 {
+		t.Errorf("with %d counts, the delete is done: %t", c.counts(), done)
+	}
+}

@@ -243,3 +243,22 @@ func TestFrequentCompactionsFinishASweep(t *testing.T) {
 		t.Errorf("10 keys have %d rows after 20 compactions", len(v.rows))
 	}
 }
+
+// Where a step ends is replicated state, so all releases must visit the same rows.
+func TestKeyPassStepEndsExactlyAtItsBudget(t *testing.T) {
+	const keyBytes, rowsPerKey = 8150, 128
+	const visited = 16384 / rowsPerKey
+	v := &versioned{protocol: 3}
+	for i := range visited + 2 {
+		v.do(t, kv.Put{Key: append(numbered(i), bytes.Repeat([]byte{'k'}, keyBytes-len(numbered(i)))...)})
+	}
+	for range 1100 {
+		v.do(t, kv.Put{Key: []byte{0xff}})
+	}
+	v.do(t, kv.Compact{Revision: visited + 1100})
+	v.step()
+	next := v.between([]byte{tagVersion}, []byte{tagVersion + 1})[visited].key
+	if pass, _ := v.Get([]byte{tagKeyPass}); 1+len(next)/64 != rowsPerKey || !bytes.HasSuffix(pass, []byte(next)) {
+		t.Errorf("with keys of %d bytes, the step has not ended after %d of them", len(next), visited)
+	}
+}

@@ -18,12 +18,15 @@ import (
 // shardRows is a keyspace under protocol 3 whose writes a split may follow.
 type shardRows struct {
 	versioned
-	copy *split.Copy
+	copy         *split.Copy
+	defragmented bool
 }
 
 func newShardRows() *shardRows { return &shardRows{versioned: versioned{protocol: 3}} }
 
 func (r *shardRows) History() int64 { return 20_000 }
+
+func (r *shardRows) Defragment() { r.defragmented = true }
 
 func (r *shardRows) Add(key, value []byte) {
 	if r.versioned.Add(key, value); r.copy != nil {
@@ -241,6 +244,9 @@ func TestLoginsReachEveryNodeAndOutliveThePurge(t *testing.T) {
 	s.Switch(tree, names)
 	if !x.expire(root) || x.expire(root) {
 		t.Fatal("the purge does not take one step")
+	}
+	if !root.defragmented {
+		t.Error("the purge has not asked for its disk space back")
 	}
 	for node, rows := range tree {
 		if _, ok := rows.Get(login); !ok {

@@ -102,3 +102,27 @@ func TestASubscriptionOutlivesOnlyTheExpiryOfItsLogin(t *testing.T) {
 		t.Errorf("the logouts are %q", rows.logouts)
 	}
 }
+
+// meteredRows counts the bytes that point reads return, unless they go through Unmetered.
+type meteredRows struct {
+	observedRows
+	bytes int
+}
+
+func (r *meteredRows) Get(key []byte) ([]byte, bool) {
+	value, ok := r.observedRows.Get(key)
+	r.bytes += len(value)
+	return value, ok
+}
+
+// The scan of the changes has paid for each value, and a subscriber that exceeds its budget must start again.
+func TestHistoryPaysForNoValueTwice(t *testing.T) {
+	const size = 100_000
+	rows := &meteredRows{observedRows: observedRows{newestRows: newestRows{&memRows{}}}}
+	call := machine.Call{Protocol: protocol.Newest, Op: kv.Put{Key: []byte("k"), Value: make([]byte, size)}.Encode()}
+	kv.Machine{}.Execute(rows.newestRows, call)
+	call.Op = kv.Changes{}.Encode()
+	if ok := (kv.Machine{}).ChangeSource().History(rows, call, 2, false, rows); !ok || len(rows.events) != 1 || rows.bytes >= size {
+		t.Errorf("complete: %t, with %d events and %d bytes of point reads", ok, len(rows.events), rows.bytes)
+	}
+}

@@ -61,3 +61,23 @@ func TestPrimaryWithoutItsOwnViewChangeStartsNoView(t *testing.T) {
 		t.Errorf("D2: view %d, active %t", r.view, r.active)
 	}
 }
+
+// A lagging replica can verify a NewView only with the ViewChanges that it names, and all their holders may restart.
+func TestRestartedReplicaKeepsTheViewChangesOfItsView(t *testing.T) {
+	w := newWorld(4)
+	var refs []ChangeRef
+	var basis []*change
+	for _, id := range []int{0, 2, 3} {
+		f := w.signed(KindViewChange, id, message.Encode(&ViewChange{View: 2}))
+		refs, basis = append(refs, ChangeRef{Author: id, Digest: f.Digest()}), append(basis, &change{frame: f})
+	}
+	r, _ := w.restarted(t, Applied{}, func(old *Replica) {
+		old.wal.logView(old.eff, 2, nil)
+		old.wal.logNewView(old.eff, w.msg(t, w.signed(KindNewView, 2, message.EncodeNewView(2, refs, nil))).Message, basis)
+	})
+	for _, ref := range refs {
+		if c := r.views.find(ref.Digest); c == nil || c.author != ref.Author {
+			t.Errorf("the ViewChange of replica %d is restored as %+v", ref.Author, c)
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/tagma-db/tagma/internal/state/rowstore"
 )
@@ -241,5 +242,31 @@ func TestTornMarkerMoveLosesNothing(t *testing.T) {
 			}
 			must(t, r.Close())
 		}
+	}
+}
+
+// A replica that took a failed read for a missing row would answer wrongly, and diverge.
+func TestUnreadableRowIsAnErrorAndNotAbsent(t *testing.T) {
+	fsys := NewCrashFS(seeded(1))
+	r, err := OpenPebble(fsys, rowsDir, PebbleOptions{})
+	must(t, err)
+	writeRows(r, 1)
+	_, err = r.Flush()
+	must(t, errors.Join(err, r.Close()))
+
+	var broken atomic.Bool
+	r, err = OpenPebble(errorfs.Wrap(fsys, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if broken.Load() && filepath.Ext(op.Path) == ".sst" {
+			return errorfs.ErrInjected
+		}
+		return nil
+	})), rowsDir, PebbleOptions{})
+	must(t, err)
+	broken.Store(true)
+	if _, ok := r.Get([]byte("100")); ok || !errors.Is(r.Err(), errorfs.ErrInjected) {
+		t.Errorf("the row is found: %t, with the error %v", ok, r.Err())
+	}
+	if err := r.Close(); !errors.Is(err, errorfs.ErrInjected) {
+		t.Errorf("Close: %v", err)
 	}
 }

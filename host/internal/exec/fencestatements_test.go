@@ -80,3 +80,16 @@ func TestPartThatMustHoldLocksNothingIfItDoesNot(t *testing.T) {
 		t.Errorf("it is answered with %+v", r)
 	}
 }
+
+func TestFencesWaitOnceTheirSlotIsFull(t *testing.T) {
+	x := newTable(t, 0, 0)
+	x.batch()
+	slot := x.track()
+	s := x.state.derived.control.beginCommits(slot)
+	slot.commits, slot.env, slot.cost = s, x.env(slot), maxCost+1
+	fence := twophase.Notice{Link: twophase.Link{ID: twophase.ID{Deadline: x.wall}, From: "left", To: "right"}, Kind: twophase.Fence}
+	s.witnessFences([]twophase.Notice{fence}, twophase.Seat{Group: 1, Size: 1})
+	if len(s.sent) > 0 || len(slot.usages) > 0 {
+		t.Errorf("a full slot has sent %d notices and used %d keyspaces", len(s.sent), len(slot.usages))
+	}
+}

@@ -187,3 +187,15 @@ func TestSessionsExecuteNothingTwiceAcrossTheUpgrade(t *testing.T) {
 		t.Errorf("the key's row has %+v, but there are %d records and %d units of results", stored, records, counted.results)
 	}
 }
+
+func TestSessionsDatedAheadTakeAtMostHalfOfTheRecords(t *testing.T) {
+	b := newBudgeted(t)
+	b.Sessions.Records = 4 // the lower limit of older protocols applies only once half of the budget is in use
+	for range budgetedRecords / 2 {
+		b.expect(b.first(10*futureBound, "x"), pbft.Done)
+	}
+	if b.Judge(b.first(10*futureBound, "x"), b.wall) != pbft.NotNow {
+		t.Error("one more session of a fast clock is admitted")
+	}
+	b.open(1, "x")
+}

@@ -150,3 +150,20 @@ func TestOfflineEditOfCopiedRowsReachesTheLeaves(t *testing.T) {
 	}
 	x.requireValue(x.leaves(x.root)[x.header.Side(key)], string(key), "edited")
 }
+
+func TestBumpDuringASplitReachesTheLeaves(t *testing.T) {
+	const bump = 1000
+	x, _ := midSplit(t)
+	x.Bump(kv.Machine{}, machine.Bump{By: bump}, x.Protocol(), func() {})
+	if x.progress().task != 0 {
+		t.Error("the split goes on with copies from before the bump")
+	}
+	if x.finish(); x.keyspaces() != 3 {
+		t.Fatalf("the split has left %d keyspaces", x.keyspaces())
+	}
+	for _, leaf := range x.leaves(x.root) {
+		if r := x.expect(kv.CodeOK, leaf, countAll); r.Revision < bump {
+			t.Errorf("%s is at revision %d", leaf, r.Revision)
+		}
+	}
+}

@@ -152,3 +152,13 @@ func TestOwnerIndexFollowsMoves(t *testing.T) {
 		}
 	}
 }
+
+// A row that fills a page would otherwise be sent for ever.
+func TestPageBeginsAfterItsCursor(t *testing.T) {
+	f := newFixture(t)
+	all := f.source.Page(directory.Cursor{}).Rows
+	rest := f.source.Page(directory.Cursor{Version: all[0].Version, Key: all[0].Key}).Rows
+	if !reflect.DeepEqual(rest, all[1:]) {
+		t.Errorf("%d of %d rows follow the first", len(rest), len(all))
+	}
+}

@@ -67,3 +67,11 @@ func TestQuotaUseDecodesOnlyAscendingAndWithoutRepeats(t *testing.T) {
 		}
 	}
 }
+
+// Group 0 could not decode a report with an entry of no bytes.
+func TestEmptyKeyspaceUsesNoQuota(t *testing.T) {
+	var use directory.QuotaUse
+	if use.Add(directory.Quotas{{Pattern: "*"}}, []byte("a"), 0); len(use) != 0 {
+		t.Errorf("it adds %v", use)
+	}
+}

@@ -174,3 +174,13 @@ func TestRemovalIsProposedOnceItsSuccessorHasWaited(t *testing.T) {
 	r.settle()
 	r.expect(len(r.planning.result) == 1 && r.planning.result[0].Topic == control.TopicRemoval, "afterwards it states %v", r.planning.result)
 }
+
+func TestProofOfTheNewestEpochCarriesItsClosing(t *testing.T) {
+	r := runningRig(t, spareID)
+	r.seat(0, true, 0, 1, 2, spareID)
+	r.keeper.Replace(3, rigSigners[spareID])
+	r.announce()
+	r.hear(0, r.keeper.Epoch.Chain)
+	start, known := r.Replica(0).epochStart(1)
+	r.expect(known && len(start.Closing.List) == 1 && start.Before.Epoch == 0, "the epoch is known: %t, and starts with %+v", known, start)
+}

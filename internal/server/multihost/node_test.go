@@ -34,3 +34,23 @@ func TestNodeSleepsUntilTheFirstDeadline(t *testing.T) {
 	r.expect(lease < h.BeginDue(), "the lease is due in %d ticks, which is not before the idle checkpoint", lease)
 	expectSleep("the lease", 10*second, lease)
 }
+
+func TestBusyNodeFillsItsSlots(t *testing.T) {
+	slots := func(busy bool) uint64 {
+		g := newNoticeGroup(t)
+		g.SetBusy(busy, false)
+		before := g.Replica(1).Host.Plane().Env().Seq
+		for i := range 40 {
+			q := pbft.Request{Keyspace: []byte(here), Number: 1}
+			binary.BigEndian.PutUint64(q.Session[:], uint64(g.clock.wall))
+			q.Session[8] = byte(i)
+			g.broadcast(clientID, pbft.NewRequest(g.keeper.Epoch.Config, rigSigners[clientID], q, [][]byte{kv.Put{Key: []byte("k")}.Encode()}).Frame())
+			g.run(pbft.Ticks(i % 2))
+		}
+		g.run(second / 4)
+		return g.Replica(1).Host.Plane().Env().Seq - before
+	}
+	if idle, busy := slots(false), slots(true); busy == 0 || busy >= idle {
+		t.Errorf("the requests take %d slots on a busy node, and %d on another", busy, idle)
+	}
+}

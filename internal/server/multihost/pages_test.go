@@ -170,3 +170,21 @@ func TestMemberThatIsDownDelaysOnePage(t *testing.T) {
 		}
 	}
 }
+
+func TestUnansweredFetchBacksOffAndGoesToAnotherSeat(t *testing.T) {
+	r, page := runningRig(t, 5), wire.Digest{1}
+	p := &r.Replica(1).pages
+	for _, id := range []int{8, 9} {
+		p.claims.add(r.source.Groups[2], keyOf(id), &control.Progress{Status: directory.Status{Number: 1, Move: 1}, Digests: []wire.Digest{page}})
+	}
+	s := *p.Host.Plane().State()
+	s.Status.Move, s.Status.Phase, s.Orders.Move = 1, directory.Receiving, directory.Move{Number: 1, Source: 2, Target: 1}
+	var seats []int
+	var waits []pbft.Ticks
+	for range 2 {
+		p.page(&s, &control.Statement{Number: s.NextPage(), Digest: page}, 0)
+		w := p.cache.pages[page]
+		seats, waits, p.clock.now = append(seats, w.seat), append(waits, w.retry-w.asked), w.retry
+	}
+	r.expect(slices.Equal(seats, []int{0, 1}) && waits[1] > waits[0] && p.cache.silent.Has(0), "the seats %v are asked, and awaited for %v ticks", seats, waits)
+}

@@ -111,3 +111,19 @@ func TestKeeperHoldsAReportOnlyUntilItIsRecorded(t *testing.T) {
 	r.expect(group.Recorded(e, 1) == 1 && len(r.registrar.reports(e)) == 0, "the report is not recorded, or is stated again")
 	r.expect(len(r.registrar.claimed)+len(r.registrar.batch) == 0, "it still holds %v and %v", r.registrar.claimed, r.registrar.batch)
 }
+
+// Each phase of a move would otherwise wait out the pause that the one before has built up.
+func TestNewStatusIsReportedAtOnce(t *testing.T) {
+	r := runningRig(t, 5)
+	replica := r.Replica(1)
+	s := *replica.Host.Plane().State()
+	for i, step := range []struct {
+		status uint64
+		want   int
+	}{{5, 1}, {5, 0}, {6, 1}} {
+		s.Status.Number, r.sent = step.status, nil
+		r.round(func() { r.report(replica, &s) })
+		got := len(sentTo[*control.Progress](r, 0))
+		r.expect(got == step.want, "step %d: status %d is reported %d times", i, step.status, got)
+	}
+}

@@ -226,3 +226,17 @@ func TestMemberStandsByForAFullBatchToo(t *testing.T) {
 		r.expect(due == (turn < 2), "I10: a full batch is due at the member with turn %d: %t", turn, due)
 	}
 }
+
+func TestSlowNotifyLengthensTheInterval(t *testing.T) {
+	g := newNoticeGroup(t)
+	g.begin()
+	before := g.members[1].noticePace.interval()
+	g.delays = func(from, _ int) bool { return from == 1 }
+	g.commit(false)
+	g.run(second / 4)
+	g.delays = func(int, int) bool { return false }
+	g.inboxes[0] = append(g.inboxes[0], g.delayed...)
+	g.run(second)
+	after := g.members[1].noticePace.interval()
+	g.expect(!g.locked() && after > before, "the interval was %d ticks, and is %d", before, after)
+}

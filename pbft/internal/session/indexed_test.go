@@ -319,3 +319,28 @@ func TestSlowQueryIsOrderedWhileHalfOfItsTimeIsLeft(t *testing.T) {
 		t.Errorf("%q at tick %d, want it ordered after two runs of 200 ticks", got, c.now)
 	}
 }
+
+// Otherwise a liar could use up the rounds of a read by repeating an old answer.
+func TestClaimThatLeavesTheHorizonStartsNoRound(t *testing.T) {
+	w := newWorld(4)
+	c := NewClient(w.cfg, ClientDefaults(), w.client, []byte("k"), message.SessionID{1})
+	c.Read(1, []byte("op"), true, 10_000)
+	c.IndexLastRead()
+	var out ClientEffects
+	c.Flush(&out)
+	d := c.reads[0]
+	first := d.nonce
+	for id, slot := range []message.Seq{9000, 41, 43} {
+		c.ReceiveRead(id, stateAfter(first, slot, slot), &out)
+	}
+	for c.now < d.deadline && (d.nonce == first || d.state != readAsked) {
+		c.Clock(c.now+1, &out)
+		c.Flush(&out)
+	}
+	if c.ReceiveRead(0, stateAfter(first, 9000, 9000), &out); !d.indexing.doubtful || d.state != readAsked {
+		t.Fatalf("after the same claim, the read is in state %v, with %+v", d.state, d.indexing)
+	}
+	if c.ReceiveRead(3, stateAfter(first, 42, 42), &out); d.state == readAsked {
+		t.Error("after a lower claim, the read still waits for the liar's slot")
+	}
+}
