@@ -45,8 +45,9 @@ docs: ## regenerate the generated pages of the manual from the code
 	$(GO) test -count=1 $(GENERATORS) -run '^TestReference' -update-reference
 
 package: ## only the archives and Debian packages in dist, which needs no root (ARCHES)
-	rm -f dist/tagma_*.deb dist/tagma_*.tar.gz
-	scripts/packages.sh $$(sed -n 's/^const Version = "\(.*\)"$$/\1/p' internal/base/release/*.go) dist $(ARCHES)
+	built=$$(mktemp -d) && trap 'rm -rf "$$built"' EXIT && \
+	scripts/packages.sh $$(sed -n 's/^const Version = "\(.*\)"$$/\1/p' internal/base/release/*.go) "$$built" $(ARCHES) && \
+	mkdir -p dist && rm -f dist/tagma_*.deb dist/tagma_*.tar.gz && mv "$$built"/* dist
 
 release: ## archives, Debian packages, images, the chart and checksums in dist; publishes nothing (ARCHES)
 	scripts/release.sh $(ARCHES)
