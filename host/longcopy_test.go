@@ -257,6 +257,21 @@ func TestFirstTransferDoesNotWaitForCleaning(t *testing.T) {
 	}
 }
 
+// A checkpoint keeps the files of its trees on the disk, so cleaning would free nothing while one is held.
+func TestCleaningBetweenTransfersReleasesTheCheckpoints(t *testing.T) {
+	c := newLongCopy(t, 1)
+	defer c.stopLearner()
+	c.liar = -1
+	c.pass(1, func() {})
+	c.learner.state.checkpoint(false)
+	c.write()
+	c.learner.Fetch(c.stable)
+	c.learner.Tick(c.now)
+	if started, held := c.learner.Transfers().Started, len(c.learner.state.checkpoints.points); started != 1 || held != 0 {
+		t.Errorf("the learner has started %d transfers, and holds %d checkpoints while it cleans", started, held)
+	}
+}
+
 func (c *longCopy) treeBytes() (size int64) {
 	names, err := c.disk.List("rows")
 	c.check(err)
