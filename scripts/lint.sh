@@ -9,7 +9,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 released=$(scripts/released-files.sh)
 
-version=2.12.2
+version=2.16.0
 prefix=${XDG_CACHE_HOME:-$HOME/.cache}/tagma-tools/golangci-lint-$version
 lint=$prefix/bin/golangci-lint
 

@@ -18,12 +18,6 @@ for arithmetic in crypto/internal/fips140/{edwards25519/...,mlkem} filippo.io/ed
   compiler+=("-gcflags=$arithmetic=-dwarf=false -race=false")
 done
 
-# Without this overlay, a test in virtual time can crash the detector.
-overlay=$(mktemp -d)
-trap 'rm -rf "$overlay"' EXIT
-scripts/race-overlay.sh "$overlay"
-compiler+=("-overlay=$overlay/overlay.json")
-
 # race FLAGS_AND_PACKAGES…: the detector drops a race whose earlier access has left its history.
 # With the default size, a race between accesses that are seconds apart is reported only by chance.
 status=0
@@ -37,8 +31,6 @@ if (($#)); then
   race "$@"
   exit $status
 fi
-
-race ./internal/test/bubble/testdata/racetimers
 
 # named WORD…: a pattern for exactly the tests TestWORD.
 named() {

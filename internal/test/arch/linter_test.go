@@ -14,7 +14,7 @@ import (
 // violations is a module that breaks each rule of .golangci.yml, next to code that just keeps
 // it. Unless its name says new, a file in kv, pbft or wire has the path of a released file.
 var violations = []string{
-	"go.mod", "module " + Module + "\ngo 1.26\nrequire example.org/m v0.0.0\nreplace example.org/m => ./m\n",
+	"go.mod", "module " + Module + "\ngo 1.27\nrequire example.org/m v0.0.0\nreplace example.org/m => ./m\n",
 	"m/go.mod", "module example.org/m\n",
 	"m/m.go", "package m\n",
 	"auth/auth.go", "package auth\n",

@@ -14,7 +14,7 @@ import (
 )
 
 var toyModule = map[string]string{
-	"go.mod": "module toy\ngo 1.26\n",
+	"go.mod": "module toy\ngo 1.27\n",
 	"quorum/quorum.go": `package quorum
 import "errors"
 type Size int
