@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -72,7 +73,7 @@ func Open(cluster wire.Digest, op []byte, v auth.Verifier) (*Change, error) {
 	}
 	rest := f.Body[copy(c.By[:], f.Body):]
 	signature := rest[copy(c.Owner[:], rest):ownerSize]
-	if c.Next, err = Decode(rest[ownerSize:]); err != nil {
+	if c.Next, err = decode(rest[ownerSize:], codec.IsPrintableInUnicode15); err != nil { // as in a build of Go 1.26
 		return nil, err
 	}
 	if f.Header != header(cluster, c.Next) {

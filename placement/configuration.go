@@ -4,10 +4,9 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"strconv"
-	"unicode/utf8"
 
 	"github.com/tagma-db/tagma/auth"
+	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/quorum"
 	"github.com/tagma-db/tagma/wire"
 )
@@ -45,13 +44,15 @@ func (c *Configuration) Encode() []byte {
 }
 
 // Decode reads a configuration. Its keys may be registered, and differ.
-func Decode(raw []byte) (*Configuration, error) {
+func Decode(raw []byte) (*Configuration, error) { return decode(raw, codec.IsPrintable) }
+
+func decode(raw []byte, isPrintable func(string) bool) (*Configuration, error) {
 	r := wire.NewReader(raw)
 	c := &Configuration{Epoch: r.U64(), Previous: r.Digest()}
 	for range r.Count(quorum.MaxN, 40) {
 		var n Node
 		copy(n.Key[:], r.Raw(len(n.Key)))
-		n.Address, n.Zone = text(&r), text(&r)
+		n.Address, n.Zone = text(&r, isPrintable), text(&r, isPrintable)
 		c.Nodes = append(c.Nodes, n)
 	}
 	if err := r.Done(); err != nil {
@@ -75,15 +76,10 @@ func Decode(raw []byte) (*Configuration, error) {
 }
 
 // text reads one line for people.
-func text(r *wire.Reader) string {
+func text(r *wire.Reader, isPrintable func(string) bool) string {
 	s := string(r.Bytes(maxText))
-	if !utf8.ValidString(s) {
+	if !isPrintable(s) {
 		r.Fail()
-	}
-	for _, c := range s {
-		if !strconv.IsPrint(c) {
-			r.Fail()
-		}
 	}
 	return s
 }

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/tagma-db/tagma/wire"
 )
@@ -18,6 +16,8 @@ type Coder struct {
 	reading bool
 	w       wire.Writer
 	r       wire.Reader
+
+	sawUnicode17 bool // a text that was written needs Unicode 17
 }
 
 // Encode returns the encoding of v.
@@ -133,26 +133,6 @@ const maxSpare = 4 << 10
 
 // Code implements Value.
 func (s *Spare) Code(c *Coder) { c.String((*string)(s), maxSpare) }
-
-// MaxText bounds a text field, in bytes.
-const MaxText = 255
-
-// Text codes single lines that are safe to print.
-func (c *Coder) Text(fields ...*string) {
-	for _, v := range fields {
-		c.String(v, MaxText)
-		c.Require(!c.reading || isPrintable(*v))
-	}
-}
-
-func isPrintable(text string) bool {
-	for i := range len(text) {
-		if rest := text[i:]; rest[0] < ' ' || rest[0] > '~' {
-			return utf8.ValidString(rest) && !strings.ContainsFunc(rest, func(r rune) bool { return !strconv.IsPrint(r) })
-		}
-	}
-	return true
-}
 
 // List codes at most limit elements. Memory grows with the bytes read, not with the count claimed.
 func List[S ~[]T, T any](c *Coder, list *S, limit int, code func(*T, *Coder)) {
