@@ -3,13 +3,12 @@ package series
 import (
 	"bufio"
 	"cmp"
-	"compress/flate"
 	"encoding/binary"
 	"errors"
 	"io"
 	"slices"
 
-	inflate "github.com/klauspost/compress/flate"
+	"github.com/klauspost/compress/flate"
 
 	"github.com/tagma-db/tagma/internal/state/engine"
 	"github.com/tagma-db/tagma/internal/state/shape"
@@ -60,19 +59,6 @@ func newLayerWriter(to io.Writer) (*layerWriter, error) {
 	return w, nil
 }
 
-// compress uses the standard library. The fast levels of the library that reads layers store a block in which
-// they find no repetition as it is, although Huffman codes alone halve hexadecimal text.
-func compress(to io.Writer, plain io.Reader) error {
-	deflate, err := flate.NewWriter(to, flate.BestSpeed)
-	if err != nil {
-		return err
-	}
-	if _, err := io.CopyBuffer(deflate, plain, make([]byte, bufferBytes)); err != nil {
-		return err
-	}
-	return deflate.Close()
-}
-
 // add returns false once it has learned of a failed write.
 func (w *layerWriter) add(x *engine.Entry, removed bool) bool {
 	shared, kind, value := shape.Shared(w.last, x.Key), byte(x.Kind), x.Value
@@ -108,7 +94,7 @@ func newLayerReader(from io.Reader) (*layerReader, error) {
 	if _, err := io.ReadFull(buffered, magic); err != nil || string(magic) != layerMagic {
 		return nil, errFormat
 	}
-	return &layerReader{in: bufio.NewReader(inflate.NewReader(buffered))}, nil
+	return &layerReader{in: bufio.NewReader(flate.NewReader(buffered))}, nil
 }
 
 // next reads a change up to its value, and reports whether there was one.
