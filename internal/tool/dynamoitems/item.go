@@ -2,6 +2,7 @@ package dynamoitems
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -57,10 +58,13 @@ func parseItem(raw []byte) (attr.Map, error) {
 	}
 	var given attr.JSONMap
 	if err := json.Unmarshal(raw, &given); err != nil {
+		if corrupt, ok := errors.AsType[base64.CorruptInputError](err); ok {
+			return nil, fmt.Errorf("a binary value is not base64: %w", corrupt)
+		}
 		if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 			return nil, fmt.Errorf(`the item has a JSON %s where DynamoDB JSON has none: write values as {"S":"text"} or {"N":"1"}`, mismatch.Value)
 		}
-		return nil, fmt.Errorf("a binary value is not base64: %w", err)
+		return nil, err
 	}
 	item, err := given.Map()
 	switch {

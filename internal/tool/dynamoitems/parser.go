@@ -90,7 +90,7 @@ func (p *parser) next() (records.Pair, int64, error) {
 				p.warn("the scan is incomplete: its last page has LastEvaluatedKey or NextToken")
 			}
 			return pair, p.in.Line(), io.EOF
-		case err == io.EOF, errors.Is(err, io.ErrUnexpectedEOF):
+		case records.IsCutOff(err):
 			err = errCutOff
 		}
 		if line == 0 {

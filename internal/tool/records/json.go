@@ -32,7 +32,7 @@ func (p *jsonParser) next() (Pair, int64, error) {
 		case err == io.EOF && !p.inEnvelope && !p.inArray:
 			return Pair{}, p.decoder.Line(), io.EOF
 		case err != nil:
-			return Pair{}, p.decoder.Line(), plain(err)
+			return Pair{}, p.decoder.NextLine(), plain(err)
 		case found:
 			pair, err := p.parse()
 			return pair, p.decoder.Line() - int64(bytes.Count(p.raw, []byte("\n"))), invalid(err)

@@ -248,7 +248,7 @@ func fieldBytes(name, text string, encoded bool) ([]byte, error) {
 }
 
 func plain(err error) error {
-	if err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
+	if IsCutOff(err) {
 		return errors.New("the JSON is cut off")
 	}
 	return err

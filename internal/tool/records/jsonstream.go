@@ -3,7 +3,7 @@ package records
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
+	"errors"
 	"io"
 
 	"github.com/tagma-db/tagma/internal/base/input"
@@ -29,9 +29,8 @@ func (s *JSONStream) RestartLimit() { s.limiter.Restart(s.InputOffset()) }
 
 // AtArray reports whether the value that More found is an array.
 func (s *JSONStream) AtArray() bool {
-	var first rune
-	_, err := fmt.Fscanf(s.Buffered(), "%c", &first)
-	return err == nil && first == '['
+	ahead, _ := io.ReadAll(s.Buffered()) // it cannot fail
+	return bytes.HasPrefix(bytes.TrimSpace(ahead), []byte("["))
 }
 
 // Line is the line that the decoder has parsed up to.
@@ -41,14 +40,24 @@ func (s *JSONStream) Line() int64 {
 	return int64(s.lines-ahead) + 1
 }
 
-// NextLine is the line of the first text that the decoder has not parsed. After an error, the faulty value begins there.
+// NextLine is the line of the first text that the decoder has not parsed, after any comma or colon.
+// After an error, the faulty value begins there.
 func (s *JSONStream) NextLine() int64 {
 	ahead, _ := io.ReadAll(s.Buffered()) // it cannot fail
-	rest := bytes.TrimSpace(ahead)
+	rest := bytes.TrimLeft(ahead, " \t\r\n,:")
 	if len(rest) == 0 {
 		return s.Line()
 	}
-	return s.Line() + int64(bytes.Count(ahead[:bytes.IndexByte(ahead, rest[0])], []byte("\n")))
+	return s.Line() + int64(bytes.Count(ahead[:len(ahead)-len(rest)], []byte("\n")))
+}
+
+// IsCutOff reports whether an error of a json.Decoder says that its input has ended. The decoder
+// has three errors for that, depending on whether More, Token or Decode has met the end.
+func IsCutOff(err error) bool {
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return syntax.Error() == "unexpected end of JSON input"
+	}
+	return err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 type lineCounter int64
