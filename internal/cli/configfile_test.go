@@ -77,7 +77,7 @@ func FuzzConfigFile(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		// The YAML parser spends 600 bytes on a nested list, so maxConfigFile is what bounds it.
+		// The YAML parser spends hundreds of bytes on each node, so maxConfigFile is what bounds it.
 		allocs.Decoder(t, allocs.Limit{PerByte: 400, Fixed: 256 << 10}, text, func(b []byte) { _, _ = parseMapping(b) })
 		cmd := new(app).startCmd()
 		if err := cmd.Flags().Set("listen", "flag"); err != nil {

@@ -25,7 +25,10 @@ func TestProgressIsPacedAndEndsWithTheNewest(t *testing.T) {
 			}
 		}
 		got, began := "", time.Now()
-		for r := range paceProgress(ctx, func(context.Context) watchItems { return burst }) {
+		for r, err := range paceProgress(ctx, func(context.Context) watchItems { return burst }) {
+			if err != nil {
+				t.Fatal(err)
+			}
 			got += fmt.Sprintf("%d at %v; ", r.Number, time.Since(began))
 		}
 		if got != "0 at 0s; 50 at 0s; 99 at 1s; " {
