@@ -72,7 +72,7 @@ func (g *Gateway) NewDynamoDB(o DynamoDBOptions) (*DynamoDB, error) {
 	d.running, d.stop = context.WithCancel(context.Background())
 	d.ports.grpc.close() // so HTTP/2 is turned away
 	d.http = &http.Server{Handler: api.Handler(d.admit), ConnContext: withConnection, ConnState: meterHeaders,
-		ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: maxHeader}
+		ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: maxHeader, MaxHeaderValueCount: maxHeader}
 	return d, nil
 }
 

@@ -35,7 +35,7 @@ const (
 
 	maxRequest = kv.OpCeiling + 512<<10 // bytes of a message; the cluster applies its own limit
 	maxStreams = 16_384                 // calls at once over one connection; see streamLimit
-	maxHeader  = 64 << 10               // bytes before a request
+	maxHeader  = 64 << 10               // bytes before a request, which also bound its number of header lines
 	maxIdle    = 10 * time.Minute       // without a call; clients connect again when they want to
 	window     = 256 << 10              // bytes that a stream may be ahead; a connection has 64 times as many on their way. Were they not fixed, gRPC would ping at every request
 	workers    = 256                    // goroutines that are kept for calls: new ones have to grow their stacks

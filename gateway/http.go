@@ -48,7 +48,8 @@ func (g *Gateway) newHTTP() (*http.Server, error) {
 	handleHealth(mux, g.o.TLS, g.health)
 	handler := ownHost(g.o.HostWhitelist, literal(http.MaxBytesHandler(mux, 2*maxRequest)))
 	handler = http.NewCrossOriginProtection().Handler(handler)
-	return &http.Server{Handler: handler, ConnContext: withConnection, ConnState: meterHeaders, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: maxHeader}, nil
+	return &http.Server{Handler: handler, ConnContext: withConnection, ConnState: meterHeaders, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute,
+		MaxHeaderBytes: maxHeader, MaxHeaderValueCount: maxHeader}, nil
 }
 
 // fromBeta serves /v3beta/, which clients written for etcd 3.3 use, as /v3/.
