@@ -84,8 +84,10 @@ func TestRouteWatchPassesPointers(t *testing.T) {
 		var beyond, followed int64
 		go func() { beyond, _ = route.Beyond(ctx, 1) }()
 		go func() {
-			for r := range route.Watch(ctx, keys, WatchOptions{From: 5}) {
-				followed = r.Number
+			for r, err := range route.Watch(ctx, keys, WatchOptions{From: 5}) {
+				if err == nil {
+					followed = r.Number
+				}
 				break
 			}
 		}()

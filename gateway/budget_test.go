@@ -35,7 +35,7 @@ func TestEmbeddedBudget(t *testing.T) {
 	must(err)
 	served := make(chan error, 1)
 	go func() { served <- g.Serve(l) }()
-	defer func() { g.Close(); <-served }()
+	defer func() { g.Close(); must(<-served) }()
 	conn, err := grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithStaticStreamWindowSize(1<<16))
 	must(err)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

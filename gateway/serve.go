@@ -48,7 +48,7 @@ func (g *Gateway) ServeAll(listeners ...Listener) error {
 	}
 	<-g.ports.over
 	for range cap(ended) - 1 {
-		<-ended
+		_ = <-ended // the first error says why all have ended
 	}
 	if errors.Is(err, net.ErrClosed) || errors.Is(err, http.ErrServerClosed) || errors.Is(err, grpc.ErrServerStopped) {
 		return nil

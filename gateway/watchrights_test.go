@@ -176,7 +176,9 @@ func TestOneUserLeavesHalfOfTheSubscriptionMemory(t *testing.T) {
 		t.Errorf("a feed's largest subscription takes %d bytes", bytes)
 	}
 	cancel()
-	<-ended
+	if err := <-ended; !errors.Is(err, context.Canceled) {
+		t.Errorf("the feed has ended with %v", err)
+	}
 }
 
 // A stream with many watchers moves the quiet ones on without a read. A denied one only seems quiet.

@@ -49,7 +49,10 @@ func TestCountersOnlyRiseWhileANodeLeavesAndJoinsGroups(t *testing.T) {
 	_, revision, err := app.Put(c.ctx, kv.Put{Key: []byte("k")})
 	noError(t, err)
 	go func() {
-		for range app.Watch(c.ctx, kv.Interval{Key: []byte("k")}, client.WatchOptions{From: revision + 1}) {
+		for _, err := range app.Watch(c.ctx, kv.Interval{Key: []byte("k")}, client.WatchOptions{From: revision + 1}) {
+			if err != nil {
+				return
+			}
 		}
 	}()
 	pollUntil(t, "the node has counted a subscription and a tentative reply", func() bool {

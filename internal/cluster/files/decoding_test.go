@@ -21,13 +21,13 @@ func TestReaderOfAGenesisTakesATurnAndGivesItUp(t *testing.T) {
 	}()
 	select {
 	case <-decoding:
-	case <-result:
-		t.Fatal("the genesis was decoded without a turn")
+	case err := <-result:
+		t.Fatalf("the genesis was decoded without a turn (%v)", err)
 	}
 	select {
 	case decoding <- struct{}{}:
-	case <-result:
-		t.Fatal("the reader has kept its turn")
+	case err := <-result:
+		t.Fatalf("the reader has kept its turn (%v)", err)
 	}
 	if <-result == nil {
 		t.Error("an empty genesis was accepted")

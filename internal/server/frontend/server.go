@@ -230,11 +230,11 @@ func (s *Server) serve() error {
 
 // Start serves only clients, in the background. stop ends their calls at once.
 func (s *Server) Start() (stop func()) {
-	served := make(chan error, 1)
-	go func() { served <- s.serve() }()
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = s.serve() })
 	return func() {
 		s.close()
-		<-served
+		serving.Wait()
 	}
 }
 

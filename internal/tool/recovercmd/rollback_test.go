@@ -126,7 +126,7 @@ func (c *halfUpgraded) split(running int) (lost uint64, follower <-chan error) {
 			ctx, cancel := context.WithCancel(context.Background())
 			stopped := make(chan error)
 			go func() { stopped <- node.Run(ctx, o) }()
-			t.Cleanup(func() { cancel(); <-stopped })
+			t.Cleanup(func() { cancel(); t.Logf("node %d has stopped: %v", id, <-stopped) })
 		}
 	}
 	c.conn = testcluster.Connect(t, c.Options)

@@ -23,7 +23,7 @@ func samples(t testing.TB) map[string]string {
 	check(t, err)
 	other, err := ssh.NewSignerFromKey(curve)
 	check(t, err)
-	certificate := &ssh.Certificate{Key: sshKey(public), CertType: ssh.UserCert}
+	certificate := &ssh.Certificate{Key: sshKey(public), CertType: ssh.UserCert, ValidPrincipals: []string{"operator"}}
 	check(t, certificate.SignCert(rand.Reader, other))
 	fido := ssh.Marshal(struct{ Type, Key, Application string }{ssh.KeyAlgoSKED25519, string(public[:]), "ssh:"})
 	line := strings.TrimSpace(string(EncodePublicKey(public)))
