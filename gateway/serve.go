@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"path"
+	"sync"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
@@ -33,23 +34,22 @@ func (g *Gateway) ServeAll(listeners ...Listener) error {
 	defer g.process.enforce()()
 	defer fdlimit.Process.Hold(len(listeners))()
 	ended := make(chan error, 2+len(listeners))
-	go func() { ended <- g.grpc.Serve(g.ports.grpc) }()
-	go func() { ended <- g.http.Serve(g.ports.http) }()
+	var serving sync.WaitGroup
+	serving.Go(func() { ended <- g.grpc.Serve(g.ports.grpc) })
+	serving.Go(func() { ended <- g.http.Serve(g.ports.http) })
 	for _, given := range listeners {
 		var l net.Listener = directly{given.Listener}
 		if g.o.TLS != nil && !given.Plaintext {
 			l = tls.NewListener(l, byProtocol(g.o.TLS))
 		}
-		go func() { ended <- g.ports.serve(g.running, l) }()
+		serving.Go(func() { ended <- g.ports.serve(g.running, l) })
 	}
 	err := <-ended
 	if g.running.Err() == nil {
 		g.Close()
 	}
 	<-g.ports.over
-	for range cap(ended) - 1 {
-		_ = <-ended // the first error says why all have ended
-	}
+	serving.Wait()
 	if errors.Is(err, net.ErrClosed) || errors.Is(err, http.ErrServerClosed) || errors.Is(err, grpc.ErrServerStopped) {
 		return nil
 	}

@@ -16,7 +16,7 @@ package cli
 //   - The program: process.go, root.go, program.go, group.go, interrupt.go, crash_*.go, memory.go, version.go.
 //   - Flags and settings: flag*.go, configfile.go, variables.go, etcdflags*.go, tlsflags.go, jobs.go, logging.go.
 //   - Reaching a cluster: connect.go, routing.go, store*.go.
-//   - Output: print.go, progress.go, terminal.go, nextstep.go.
+//   - Output: print.go, progress.go, terminal.go, nextstep.go, switchhelp.go.
 //   - Data: get.go, put.go, del*.go, txn.go, watch*.go, lease.go, lock.go, compaction.go, table*.go, dynamodb*.go,
 //     at.go, verified.go, receipt.go. A custom machine has call.go and events.go.
 //   - Users and client keys: access.go, authdisable.go, clients.go.
