@@ -12,18 +12,16 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"go.yaml.in/yaml/v4"
-	"go.yaml.in/yaml/v4/plugin/loaderlimits"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/input"
 )
 
 const (
-	configFlag     = "config"
-	configLine     = "config-line" // annotates a flag with the line that has set it
-	maxConfigFile  = 64 << 10      // bytes
-	maxConfigDepth = 16            // of nested lists and mappings; a valid file has two levels
+	configFlag    = "config"
+	configLine    = "config-line" // annotates a flag with the line that has set it
+	maxConfigFile = 64 << 10      // bytes
 )
 
 func addConfigFlag(cmd *cobra.Command) {
@@ -104,13 +102,9 @@ func configSources(cmd *cobra.Command, cause, next string) string {
 
 // parseMapping returns the alternating keys and values of the only non-empty YAML document.
 func parseMapping(text []byte) (entries []*yaml.Node, err error) {
-	loader, err := yaml.NewLoader(bytes.NewReader(text), yaml.WithV3Defaults(), yaml.WithPlugin(loaderlimits.New(loaderlimits.DepthValue(maxConfigDepth))))
-	if err != nil {
-		return nil, err
-	}
-	for {
+	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var document yaml.Node
-		if err := loader.Load(&document); errors.Is(err, io.EOF) {
+		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
 			return entries, nil
 		} else if err != nil {
 			return nil, explainSyntax(text, err)

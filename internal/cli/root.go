@@ -229,7 +229,7 @@ Common flags have an environment variable, such as TAGMA_KEYSPACE for --keyspace
 		}
 	}
 	if a.machine != nil {
-		return a.programRoot(root)
+		root = a.programRoot(root)
 	}
 	shortenSwitchHelp(root)
 	return root

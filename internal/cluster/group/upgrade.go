@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 
-	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -30,12 +29,11 @@ func (s *State) decode(e *Env, raw []byte) (control.Op, error) {
 	if err != nil {
 		return nil, err
 	}
-	version := max(protocol.Directory.Since(), e.Protocol, s.Policy.Protocol, s.Preparing(e))
-	known := protocol.Has(version, op.Feature())
+	known := protocol.Has(max(protocol.Directory.Since(), e.Protocol, s.Policy.Protocol, s.Preparing(e)), op.Feature())
 	if x, ok := op.(*control.Enable); ok {
 		known = s.Group == 0 && consented(e, x)
 	}
-	if !known || !protocol.Has(version, protocol.Unicode17) && codec.NeedsUnicode17(op) {
+	if !known {
 		return nil, wire.ErrMalformed
 	}
 	return op, nil

@@ -82,17 +82,3 @@ func TestOperationThatDoesNotDecodeChangesNothing(t *testing.T) {
 	r := h.submit(operatorID, enable)
 	h.expect(r.Refusal == "" && h.Preparing(h.e) != 0, "the intact operation starts no upgrade: %q", r.Refusal)
 }
-
-// A member that was built with Go 1.26 cannot decode such a name, and the others must give its answer.
-func TestRecentCharactersWaitForTheUpgrade(t *testing.T) {
-	for _, x := range []struct {
-		version       int
-		name, refusal string
-	}{
-		{protocol.V7, "\U0001FAE8", ""}, {protocol.V7, "\U0001FAE9", wire.ErrMalformed.Error()}, {protocol.V8, "\U0001FAE9", ""},
-	} {
-		h := foundedAt(t, 0, x.version)
-		r := h.submit(operatorID, h.proposal(&directory.PutClient{Client: directory.Client{Key: testKeys[clientID], Name: x.name}}))
-		h.expect(r.Refusal == x.refusal, "%+q under version %d: %q, want %q", x.name, x.version, r.Refusal, x.refusal)
-	}
-}

@@ -124,7 +124,6 @@ const (
 	RelayedClocks                                      // a coordinator relays the question for the members' clocks
 	FoundingLogins                                     // a genesis may turn legacy-logins off
 	Timestamps                                         // keyspaces record the times of their revisions, their splits and their restores, and a compare can ask whether a key is unchanged
-	Unicode17                                          // names in operations may have the characters that were added after Unicode 15
 )
 
 // Since returns the first version that has the feature.

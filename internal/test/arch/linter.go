@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"slices"
 
-	"go.yaml.in/yaml/v4"
+	"go.yaml.in/yaml/v3"
 )
 
 const lintFile = ".golangci.yml"

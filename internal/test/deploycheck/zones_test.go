@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"go.yaml.in/yaml/v4"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/tool/founding"

@@ -22,7 +22,6 @@ var addedIn8 = []w.Workload{
 	{Name: "RelayedClocks", Run: relayedClocks},
 	{Name: "FoundingLogins", Run: foundingLogins},
 	{Name: "Timestamps", Run: timestamps},
-	{Name: "Unicode17", Run: unicode17},
 
 	{Name: "Lineages", Run: lineages},
 	{Name: "BlindSpans", Run: blindSpans},

@@ -108,14 +108,6 @@ func foundingLogins(t *w.Transcript) {
 	c.in("default", "a single-use login", c.freshLogin(), read)
 }
 
-// unicode17 adds clients whose names have an emoji of Unicode 15, 16 and 17.
-func unicode17(t *w.Transcript) {
-	c := start(t, 1, 1)
-	for i, name := range []string{"\U0001FAE8", "\U0001FAE9", "\U0001FAEA"} {
-		c.run(fmt.Sprintf("add %+q", name), &directory.PutClient{Client: directory.Client{Key: w.Signer(byte(30 + i)).Public(), Name: name}})
-	}
-}
-
 // loadMessages changes no replicated state. It pins the messages with which nodes explain their load.
 func loadMessages(t *w.Transcript) {
 	c := start(t, 1, 1)
