@@ -73,7 +73,7 @@ func Open(cluster wire.Digest, op []byte, v auth.Verifier) (*Change, error) {
 	}
 	rest := f.Body[copy(c.By[:], f.Body):]
 	signature := rest[copy(c.Owner[:], rest):ownerSize]
-	if c.Next, err = decode(rest[ownerSize:], codec.IsPrintableInUnicode15); err != nil { // as in a build of Go 1.26
+	if c.Next, err = decode(rest[ownerSize:], codec.IsPortable); err != nil {
 		return nil, err
 	}
 	if f.Header != header(cluster, c.Next) {

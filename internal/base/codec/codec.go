@@ -17,7 +17,7 @@ type Coder struct {
 	w       wire.Writer
 	r       wire.Reader
 
-	sawUnicode17 bool // a text that was written needs Unicode 17
+	portable bool // it reads for DecodePortable
 }
 
 // Encode returns the encoding of v.

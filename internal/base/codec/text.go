@@ -2,16 +2,19 @@ package codec
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/tagma-db/tagma/wire"
 )
 
-// Whether a text decodes is a replicated result, so every build must judge it alike. The standard
+// Whether an operation decodes is a replicated result, so every build must judge its text alike. The standard
 // library cannot do that, because its tables follow Unicode: Go 1.26 has version 15, and Go 1.27 has 17.
-// This package therefore has its own tables.
 //
-// Decoding accepts the characters of Unicode 17, so that data written by a build of either Go opens.
-// While a member may be a build of Go 1.26, a group also refuses the operations that NeedsUnicode17 reports.
+// Operations are therefore decoded with a fixed table of Unicode 15, which every release can read.
+// Everything else is decoded with the standard library's tables, because an earlier release
+// that was built with a later Go may have stored later characters.
 
 // MaxText bounds a text field, in bytes.
 const MaxText = 255
@@ -20,37 +23,50 @@ const MaxText = 255
 func (c *Coder) Text(fields ...*string) {
 	for _, v := range fields {
 		c.String(v, MaxText)
-		if c.reading {
+		if c.portable {
+			c.Require(IsPortable(*v))
+		} else if c.reading {
 			c.Require(IsPrintable(*v))
-		} else if addedSinceUnicode15.occursIn(*v) {
-			c.sawUnicode17 = true
 		}
 	}
 }
 
-// NeedsUnicode17 reports whether a text field of v has a character that Unicode 15 lacks.
-func NeedsUnicode17(v Value) bool {
-	var c Coder
+// DecodePortable is Decode for an operation. Its texts must pass IsPortable.
+func DecodePortable(raw []byte, v Value) error {
+	c := Coder{reading: true, portable: true, r: wire.NewReader(raw)}
 	v.Code(&c)
-	return c.sawUnicode17
+	return c.r.Done()
 }
 
-// IsPrintable reports whether a text is valid UTF-8, and all its characters are printable in Unicode 17.
-func IsPrintable(text string) bool {
-	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !printableInUnicode17.has(r) })
-}
+// IsPrintable reports whether a text is valid UTF-8 that this build can print.
+func IsPrintable(text string) bool { return consistsOf(text, strconv.IsPrint) }
 
-// IsPrintableInUnicode15 is IsPrintable without the characters of later versions.
-func IsPrintableInUnicode15(text string) bool {
-	return IsPrintable(text) && !addedSinceUnicode15.occursIn(text)
-}
+// IsPortable reports whether a text is valid UTF-8 that every build can print.
+func IsPortable(text string) bool { return consistsOf(text, inUnicode15) }
 
-func (s charset) occursIn(text string) bool { return strings.ContainsFunc(text, s.has) }
-
-func (s charset) has(r rune) bool {
-	if r < s[1] { // ASCII needs no search
-		return r >= s[0]
+// QuotePortable is strconv.Quote with the same result in every build.
+func QuotePortable(text string) string {
+	var quoted strings.Builder
+	for _, r := range strconv.Quote(text) {
+		if inUnicode15(r) {
+			quoted.WriteRune(r)
+		} else {
+			quoted.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
+		}
 	}
-	boundsUpTo, _ := slices.BinarySearch(s, r+1)
+	return quoted.String()
+}
+
+func consistsOf(text string, allowed func(rune) bool) bool {
+	for i := range len(text) {
+		if rest := text[i:]; rest[0] < ' ' || rest[0] > '~' {
+			return utf8.ValidString(rest) && !strings.ContainsFunc(rest, func(r rune) bool { return !allowed(r) })
+		}
+	}
+	return true
+}
+
+func inUnicode15(r rune) bool {
+	boundsUpTo, _ := slices.BinarySearch(unicode15, r+1)
 	return boundsUpTo%2 == 1
 }

@@ -77,7 +77,7 @@ func PeekRequest(q *pbft.Request) (group uint64, tag uint8) {
 // DecodeOp reads an operation for a group.
 func DecodeOp(group uint64, raw []byte) (Op, error) {
 	var e envelope
-	if len(raw) == 0 || raw[0] != opMagic || codec.Decode(raw[1:], &e) != nil || e.group != group {
+	if len(raw) == 0 || raw[0] != opMagic || codec.DecodePortable(raw[1:], &e) != nil || e.group != group {
 		return nil, wire.ErrMalformed
 	}
 	return e.op, nil

@@ -46,7 +46,7 @@ func (d *Directory) taskQueue() (q taskQueue) {
 func (d *Directory) queueTask(x RunTask, owner *Group) error {
 	task := Task{Kind: x.Kind, Keyspace: x.Keyspace}
 	if _, split := task.Split(); split || d.isRestore(task) {
-		return fmt.Errorf("the name %q is reserved; such a keyspace can only be deleted", x.Keyspace)
+		return fmt.Errorf("the name %s is reserved; such a keyspace can only be deleted", codec.QuotePortable(string(x.Keyspace)))
 	}
 	q := d.taskQueue()
 	if !slices.ContainsFunc(q.tasks, func(y RunTask) bool { return y.Kind == x.Kind && bytes.Equal(y.Keyspace, x.Keyspace) }) {

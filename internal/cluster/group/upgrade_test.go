@@ -82,3 +82,21 @@ func TestOperationThatDoesNotDecodeChangesNothing(t *testing.T) {
 	r := h.submit(operatorID, enable)
 	h.expect(r.Refusal == "" && h.Preparing(h.e) != 0, "the intact operation starts no upgrade: %q", r.Refusal)
 }
+
+// A node or a client that was built with Go 1.26 cannot decode an emoji of Unicode 16, and escapes it when it quotes.
+func TestResultsDoNotDependOnTheVersionOfUnicode(t *testing.T) {
+	named := func(name string) directory.Command {
+		return &directory.PutClient{Client: directory.Client{Key: testKeys[clientID], Name: name}}
+	}
+	reserved := directory.Split{{Key: 0xF09FABA9, Levels: 1}}.Task(1).Keyspace // the key is that emoji in UTF-8
+	for _, version := range []int{protocol.V7, protocol.Newest} {
+		for command, want := range map[directory.Command]string{
+			named("\U0001FAE8"): "", named("\U0001FAE9"): wire.ErrMalformed.Error(),
+			&directory.RunTask{Kind: directory.ResetAccess, Keyspace: reserved}: `\U0001fae9`,
+		} {
+			h := foundedAt(t, 0, version)
+			r := h.submit(operatorID, h.proposal(command))
+			h.expect(strings.Contains(r.Refusal, want) && (r.Refusal == "") == (want == ""), "%+q under version %d: %+q, want %q", command, version, r.Refusal, want)
+		}
+	}
+}

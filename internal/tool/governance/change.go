@@ -12,6 +12,7 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/codec"
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -106,6 +107,9 @@ func (c *Change) announce(text string) {
 
 // Execute writes a proposal for the command, or signs, submits and follows it.
 func (c *Change) Execute(ctx context.Context, command directory.Command) error {
+	if raw := codec.Encode(&directory.Proposal{Command: command}); codec.DecodePortable(raw, new(directory.Proposal)) != nil && codec.Decode(raw, new(directory.Proposal)) == nil {
+		return advice.Refuse("choose a name without it", "the command has a character that is newer than Unicode 15")
+	}
 	if c.legacy == nil {
 		return c.execute(ctx, command)
 	}

@@ -18,6 +18,7 @@ func testFleets(c *cluster) {
 	c.expect(0, "value", "get key --dir hosts/web-70")
 	c.expect(1, "not empty", "client add --out hosts --count 2")
 	c.expect(1, `another client is named "web-1"`, "client add --out again --count 2 --name web")
+	c.expect(1, "newer than Unicode 15", "client add --out emoji --count 2 --name \U0001FAE9")
 	c.expect(2, "--count", "client add hosts/web-1 --count 2")
 	c.expect(2, "--count is 0", "client add --out none --count 0")
 	c.expect(2, "--name", "client add hosts/web-1 hosts/web-2 --name both")
