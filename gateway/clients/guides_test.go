@@ -126,7 +126,10 @@ func TestManualIsCovered(t *testing.T) {
 	}))
 }
 
-var runsGo = regexp.MustCompile(`(?m)^go (run|test)\b`)
+var (
+	runsGo      = regexp.MustCompile(`(?m)^go (run|test)\b`)
+	removesNode = regexp.MustCompile(`(?m)^tagma node remove (\d+) .*--wait`)
+)
 
 func codeBlocks(t *testing.T, page string) []platform.Block {
 	blocks, err := platform.CodeBlocks(os.DirFS("../.."), page)
@@ -145,6 +148,9 @@ func shell(t *testing.T, b platform.Block) string {
 		code = "rm -f \"$OUT\"; {\n" + b.Text + `} >"$OUT"; cat "$OUT"`
 		if kind == "sh follow" {
 			code += "; follow"
+		}
+		if node := removesNode.FindStringSubmatch(b.Text); node != nil { // the pages say to let it exit, and then reuse its address
+			code += `; while [[ $(jobs -r) == *"/node-` + node[1] + ` "* ]]; do sleep 0.1; done`
 		}
 	case "sh exit":
 		code = "code=0; {\n" + b.Text + `} || code=$?; echo "exit code $code"; test $code = ` + value
