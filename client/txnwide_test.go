@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -99,5 +100,34 @@ func TestWideTransactionWaitsForTheWindowAndLeavesIt(t *testing.T) {
 		w.leave(1)
 		s.must(s.transactIn(width))
 		s.must(s.transactIn(width))
+	})
+}
+
+// A cluster that needs more than prepareTime for a full window would abort all its attempts, again and again.
+func TestWideWindowFollowsTheSpeedOfTheCluster(t *testing.T) {
+	scripted(t, func(s *script) {
+		const width, slow, quick = twophase.MaxParts, prepareTime/2 + time.Second, prepareTime/2 - time.Second
+		w := &s.c.txns.wide
+		var room []int
+		measure := func() {
+			attempts := 0
+			for w.enter(s.t.Context(), time.Now(), width) {
+				attempts++
+			}
+			w.leave(attempts * width)
+			room = append(room, attempts)
+		}
+		for _, took := range []time.Duration{quick, slow, slow, slow, quick} {
+			w.adapt(width, took)
+			measure()
+		}
+		s.answer = accept
+		for range 3 {
+			s.must(s.transactIn(width))
+			measure()
+		}
+		if want := []int{4, 2, 1, 1, 2, 3, 4, 4}; !slices.Equal(room, want) {
+			t.Errorf("the window has had room for %v attempts, want %v", room, want)
+		}
 	})
 }

@@ -86,7 +86,7 @@ func TestConcurrentWideTransactions(t *testing.T) {
 	testenv.FullTier(t)
 	genesis := testcluster.Genesis(4)
 	cluster, ctx := testcluster.Start(t, genesis, node.Options{}), t.Context()
-	cluster.Options.Timeout = time.Minute
+	cluster.Options.Timeout = 5 * time.Minute // the last caller waits for all the others
 	g := newTwoGroups(t, cluster, "wide")
 	table := g.table(128, false)
 	_, _, err := table.Put(ctx, kv.Put{Key: fenceKey, Value: fenceValue})

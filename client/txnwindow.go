@@ -102,9 +102,13 @@ func (w *attemptWindow) count(l *lane, change int) {
 
 // wideWindow bounds the parts of a connection's wide attempts. A few dozen of those would use up the key's
 // allowance or the link, so that all of them fail. They rarely share a lane, so attemptWindow does not hold them back.
+//
+// A slow cluster may need more than prepareTime for a full window. All its attempts would then be aborted
+// together, and so would their retries. The window therefore shrinks while attempts take long.
 type wideWindow struct {
 	mu       sync.Mutex
 	inFlight int            // parts
+	withheld int            // by how many parts the window is smaller than wideParts
 	waiting  []*wideAttempt // in order of arrival
 }
 
@@ -143,9 +147,20 @@ func (w *wideWindow) leave(parts int) {
 	w.admit()
 }
 
+// adapt halves the window after a slow attempt, and lets a quick one add its parts. The widest attempt always fits.
+func (w *wideWindow) adapt(parts int, took time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if took > prepareTime/2 {
+		w.withheld = wideParts - max((wideParts-w.withheld)/2, twophase.MaxParts)
+	} else {
+		w.withheld = max(w.withheld-parts, 0)
+	}
+}
+
 // admit starts the attempts that fit. The caller holds the lock.
 func (w *wideWindow) admit() {
-	for ; len(w.waiting) > 0 && w.inFlight+w.waiting[0].parts <= wideParts; w.waiting = w.waiting[1:] {
+	for ; len(w.waiting) > 0 && w.inFlight+w.waiting[0].parts <= wideParts-w.withheld; w.waiting = w.waiting[1:] {
 		w.inFlight += w.waiting[0].parts
 		close(w.waiting[0].admitted)
 	}
@@ -155,7 +170,12 @@ func (w *wideWindow) admit() {
 // because it would have no chance in the time that is then left.
 func (p *plan) enterWindow(ctx context.Context) (leave func(), ok bool) {
 	if w := &p.turns.state.wide; p.wide() {
-		return func() { w.leave(len(p.shares)) }, w.enter(ctx, p.turns.lastStart(), len(p.shares))
+		ok = w.enter(ctx, p.turns.lastStart(), len(p.shares))
+		began := time.Now()
+		return func() {
+			w.adapt(len(p.shares), time.Since(began))
+			w.leave(len(p.shares))
+		}, ok
 	}
 	keyspaces, until := make([]string, len(p.shares)), p.turns.lastStart()
 	for i, s := range p.shares {
