@@ -6,13 +6,15 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-# GOGC is raised for the compiler and the linker, and the tests run without it.
+# GOGC and GOEXPERIMENT are set for the compiler and the linker, and the tests run without them.
 # Some tests build tagma. In the quick tier they reuse the build without cgo, which CI already has.
-runner=(-exec 'env -u GOGC')
-if [[ ${TIER:-quick} == quick ]]; then runner=(-exec 'env -u GOGC CGO_ENABLED=0'); fi
+runner=(-exec 'env -u GOGC -u GOEXPERIMENT')
+if [[ ${TIER:-quick} == quick ]]; then runner=(-exec 'env -u GOGC -u GOEXPERIMENT CGO_ENABLED=0'); fi
 
 # The detector makes the arithmetic of signatures, handshakes and password hashes many times slower,
 # so those packages are compiled without it. No package needs debug information: reports do not use it.
+# Those packages would call the size-specialized allocator, which bypasses the detector and so causes false reports.
+experiment=nosizespecializedmalloc
 compiler=(-gcflags=all=-dwarf=false)
 for arithmetic in crypto/internal/fips140/{edwards25519/...,mlkem} filippo.io/edwards25519/field golang.org/x/crypto/argon2; do
   compiler+=("-gcflags=$arithmetic=-dwarf=false -race=false")
@@ -23,7 +25,7 @@ done
 status=0
 race() {
   local began=$SECONDS
-  CGO_ENABLED=1 GOGC=400 GORACE=history_size=7 go test -race -short -vet=off -timeout 20m "${compiler[@]}" "${runner[@]}" "$@" || status=1
+  CGO_ENABLED=1 GOGC=400 GOEXPERIMENT=$experiment GORACE=history_size=7 go test -race -short -vet=off -timeout 20m "${compiler[@]}" "${runner[@]}" "$@" || status=1
   printf '%5d s  race up to %s\n' $((SECONDS - began)) "${*: -1}"
 }
 
@@ -61,8 +63,9 @@ fi
 # The skipped tests of storage damage a log or manifest thousands of times, in one goroutine.
 # rowstore is pure apart from one lock. TestMix runs the tagma binary, which is built without the detector.
 # The DynamoDB test's batch has 300,000 numbers, which the detector can slow down beyond a call's deadline. Smaller batches are raced.
+# FuzzJSONFootprint counts the allocations of one goroutine, and the detector makes the pools of encoding/json drop their buffers.
 # shellcheck disable=SC2086 # one argument per package
-race -skip "$(named DynamoDBChargesABatchWhatItTakes LogBitFlips LogCutCrash LogHistories LogTornTail ManifestBitFlips Mix RepairableLogHistories \
+race -skip "^FuzzJSONFootprint\$|$(named DynamoDBChargesABatchWhatItTakes LogBitFlips LogCutCrash LogHistories LogTornTail ManifestBitFlips Mix RepairableLogHistories \
   RepairNeverShortensTheLog RepairOfEveryBlock RepairOfEveryBlockOfVersion1 RepairOfEveryPage RepairOfLostAndMisdirectedWrites \
   RepairSurvivesAPowerLossAtEveryStep RowsBitFlips)" $packages ./internal/state/rowstore
 
