@@ -63,7 +63,6 @@ fi
 # The skipped tests of storage damage a log or manifest thousands of times, in one goroutine.
 # rowstore is pure apart from one lock. TestMix runs the tagma binary, which is built without the detector.
 # The DynamoDB test's batch has 300,000 numbers, which the detector can slow down beyond a call's deadline. Smaller batches are raced.
-# FuzzJSONFootprint counts the allocations of one goroutine, and the detector makes the pools of encoding/json drop their buffers.
 # shellcheck disable=SC2086 # one argument per package
 race -skip "^FuzzJSONFootprint\$|$(named DynamoDBChargesABatchWhatItTakes LogBitFlips LogCutCrash LogHistories LogTornTail ManifestBitFlips Mix RepairableLogHistories \
   RepairNeverShortensTheLog RepairOfEveryBlock RepairOfEveryBlockOfVersion1 RepairOfEveryPage RepairOfLostAndMisdirectedWrites \

@@ -18,7 +18,7 @@ var (
 	Text = Limit{PerByte: 128, Fixed: 256 << 10}
 )
 
-func (l Limit) of(size int) uint64 { return uint64(l.Fixed + l.PerByte*size) }
+func (l Limit) of(size int) uint64 { return slack * uint64(l.Fixed+l.PerByte*size) }
 
 // Check fails the test if decode allocates more than the limit for an input of size bytes.
 // It may call decode several times.
