@@ -64,7 +64,7 @@ fi
 # rowstore is pure apart from one lock. TestMix runs the tagma binary, which is built without the detector.
 # The DynamoDB test's batch has 300,000 numbers, which the detector can slow down beyond a call's deadline. Smaller batches are raced.
 # shellcheck disable=SC2086 # one argument per package
-race -skip "^FuzzJSONFootprint\$|$(named DynamoDBChargesABatchWhatItTakes LogBitFlips LogCutCrash LogHistories LogTornTail ManifestBitFlips Mix RepairableLogHistories \
+race -skip "$(named DynamoDBChargesABatchWhatItTakes LogBitFlips LogCutCrash LogHistories LogTornTail ManifestBitFlips Mix RepairableLogHistories \
   RepairNeverShortensTheLog RepairOfEveryBlock RepairOfEveryBlockOfVersion1 RepairOfEveryPage RepairOfLostAndMisdirectedWrites \
   RepairSurvivesAPowerLossAtEveryStep RowsBitFlips)" $packages ./internal/state/rowstore
 
