@@ -29,8 +29,12 @@ func (s *JSONStream) RestartLimit() { s.limiter.Restart(s.InputOffset()) }
 
 // AtArray reports whether the value that More found is an array.
 func (s *JSONStream) AtArray() bool {
-	ahead, _ := io.ReadAll(s.Buffered()) // it cannot fail
-	return bytes.HasPrefix(bytes.TrimSpace(ahead), []byte("["))
+	ahead, next := s.Buffered(), make([]byte, 1)
+	for {
+		if _, err := ahead.Read(next); err != nil || len(bytes.TrimSpace(next)) > 0 {
+			return err == nil && next[0] == '['
+		}
+	}
 }
 
 // Line is the line that the decoder has parsed up to.
