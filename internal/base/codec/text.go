@@ -11,6 +11,8 @@ import (
 
 // Whether an operation decodes is a replicated result, so every build must judge its text alike. The standard
 // library cannot do that, because its tables follow Unicode: Go 1.26 has version 15, and Go 1.27 has 17.
+// For example, if a client's name had the emoji U+1FAE9, replicas of Go 1.27 would add the client, and
+// replicas of Go 1.26 would refuse the operation as malformed. Their states would then differ.
 //
 // Operations are therefore decoded with a fixed table of Unicode 15, which every release can read.
 // Everything else is decoded with the standard library's tables, because an earlier release
