@@ -131,3 +131,31 @@ func TestWideWindowFollowsTheSpeedOfTheCluster(t *testing.T) {
 		}
 	})
 }
+
+// Only an attempt's own time counts, and the window shrinks before the next attempt is admitted.
+func TestWideWindowTimesAttemptsFromTheirAdmission(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var state txnState
+		p := &plan{shares: make([]*share, twophase.MaxParts)}
+		p.turns = &turns{state: &state, retry: &backoff{end: time.Now().Add(time.Hour)}}
+		admitted := make(chan func(), 5)
+		for range cap(admitted) {
+			go func() {
+				if leave, ok := p.enterWindow(t.Context()); ok {
+					admitted <- leave
+				}
+			}()
+		}
+		synctest.Sleep(prepareTime)
+		(<-admitted)()
+		if synctest.Wait(); len(admitted) != 3 {
+			t.Fatalf("%d attempts are in flight after the first of four slow ones, want 3", len(admitted))
+		}
+		for range 4 { // the last has waited for long, but is quick
+			(<-admitted)()
+		}
+		if room := wideParts - state.wide.withheld; room != 2*twophase.MaxParts {
+			t.Errorf("the window has %d parts, want %d", room, 2*twophase.MaxParts)
+		}
+	})
+}
