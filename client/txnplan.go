@@ -135,7 +135,7 @@ func tooWideForProtocol() error {
 }
 
 // try makes one attempt, which should be over by end. It returns replies if the transaction has committed.
-func (p *plan) try(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
+func (p *plan) try(ctx context.Context, end time.Time) (_ []kv.TxnReply, result error) {
 	switch len(p.shares) {
 	case 0:
 		return p.assemble(true, nil), nil
@@ -149,7 +149,7 @@ func (p *plan) try(ctx context.Context, end time.Time) ([]kv.TxnReply, error) {
 	if !ok {
 		return nil, noTurn()
 	}
-	defer leave()
+	defer func() { leave(result) }()
 	a, err := newAttempt(ctx, p)
 	if err != nil {
 		return nil, err

@@ -118,7 +118,7 @@ func TestWideWindowFollowsTheSpeedOfTheCluster(t *testing.T) {
 			room = append(room, attempts)
 		}
 		for _, took := range []time.Duration{quick, slow, slow, slow, quick} {
-			w.adapt(width, took)
+			w.adapt(width, took, nil)
 			measure()
 		}
 		s.answer = accept
@@ -138,7 +138,7 @@ func TestWideWindowTimesAttemptsFromTheirAdmission(t *testing.T) {
 		var state txnState
 		p := &plan{shares: make([]*share, twophase.MaxParts)}
 		p.turns = &turns{state: &state, retry: &backoff{end: time.Now().Add(time.Hour)}}
-		admitted := make(chan func(), 5)
+		admitted := make(chan func(error), 5)
 		for range cap(admitted) {
 			go func() {
 				if leave, ok := p.enterWindow(t.Context()); ok {
@@ -147,15 +147,27 @@ func TestWideWindowTimesAttemptsFromTheirAdmission(t *testing.T) {
 			}()
 		}
 		synctest.Sleep(prepareTime)
-		(<-admitted)()
+		(<-admitted)(nil)
 		if synctest.Wait(); len(admitted) != 3 {
 			t.Fatalf("%d attempts are in flight after the first of four slow ones, want 3", len(admitted))
 		}
 		for range 4 { // the last has waited for long, but is quick
-			(<-admitted)()
+			(<-admitted)(nil)
 		}
 		if room := wideParts - state.wide.withheld; room != 2*twophase.MaxParts {
 			t.Errorf("the window has %d parts, want %d", room, 2*twophase.MaxParts)
+		}
+	})
+}
+
+// A caller with a short timeout fails quickly, which must not count as a sign of a fast cluster.
+func TestFailuresDoNotEnlargeTheWideWindow(t *testing.T) {
+	scripted(t, func(s *script) {
+		w := &s.c.txns.wide
+		w.adapt(twophase.MaxParts, time.Second, errAborted)
+		s.answer = func(string, kv.Op) (kv.Reply, error) { return nil, kv.CodeConflict }
+		if err := s.transactIn(twophase.NarrowParts + 1); !errors.Is(err, ErrConflict) || w.withheld != wideParts/2 {
+			t.Errorf("after a timeout and conflicts, the window has %d parts: %v", wideParts-w.withheld, err)
 		}
 	})
 }

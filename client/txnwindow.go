@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -147,13 +148,14 @@ func (w *wideWindow) leave(parts int) {
 	w.admit()
 }
 
-// adapt halves the window after a slow attempt, and lets a quick one add its parts. The widest attempt always fits.
-func (w *wideWindow) adapt(parts int, took time.Duration) {
+// adapt halves the window after an attempt that was slow or had no answer in time, and lets a quick commit
+// add its parts. Other failures say nothing about the speed. The widest attempt always fits.
+func (w *wideWindow) adapt(parts int, took time.Duration, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if took > prepareTime/2 {
+	if took > prepareTime/2 || errors.Is(err, errAborted) {
 		w.withheld = wideParts - max((wideParts-w.withheld)/2, twophase.MaxParts)
-	} else {
+	} else if err == nil {
 		w.withheld = max(w.withheld-parts, 0)
 	}
 }
@@ -168,12 +170,12 @@ func (w *wideWindow) admit() {
 
 // enterWindow waits until the plan's next attempt fits its window. Only a wide one may fail to get in,
 // because it would have no chance in the time that is then left.
-func (p *plan) enterWindow(ctx context.Context) (leave func(), ok bool) {
+func (p *plan) enterWindow(ctx context.Context) (leave func(result error), ok bool) {
 	if w := &p.turns.state.wide; p.wide() {
 		ok = w.enter(ctx, p.turns.lastStart(), len(p.shares))
 		began := time.Now()
-		return func() {
-			w.adapt(len(p.shares), time.Since(began))
+		return func(result error) {
+			w.adapt(len(p.shares), time.Since(began), result)
 			w.leave(len(p.shares))
 		}, ok
 	}
@@ -184,5 +186,6 @@ func (p *plan) enterWindow(ctx context.Context) (leave func(), ok bool) {
 	if len(p.turns.places) > 0 { // others wait for its turn to end
 		until = time.Now()
 	}
-	return p.turns.state.window.enter(ctx, until, keyspaces), true
+	leaveLane := p.turns.state.window.enter(ctx, until, keyspaces)
+	return func(error) { leaveLane() }, true
 }
