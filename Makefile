@@ -78,11 +78,11 @@ vet: ## go vet
 lint: ## golangci-lint on every module, and a test of its configuration (DIRS: only there)
 	scripts/lint.sh $(DIRS)
 
-compat: ## check data, protocols 1 to 8, Go API, commands, routes and JSON against the releases
+compat: ## check the data and protocols of every release, and the commands, routes and JSON of v0.8
 	$(GO) test ./internal/test/compat/...
-	$(GO) test -run '^TestReleased' ./cmd/... ./internal/cli
+	$(GO) test -run '^TestReleased' ./internal/cli
 
-upgrade: ## clusters of v0.6 and v0.7 move to this build, under load (TIER=long: of every release; UPGRADE_NODES, ONLY, SKIP)
+upgrade: ## a cluster of v0.8 moves to this build, under load (UPGRADE_NODES, ONLY, SKIP)
 	UPGRADE_NODES=$(or $(UPGRADE_NODES),12) $(GO) test -count=1 -timeout 30m -v -tags scaleout -parallel 1 -run '$(or $(ONLY),Upgrade)' -skip '^($(SKIP))$$' ./internal/test/compat
 
 model: ## check the models of ordering and of the commit protocol, and their planted bugs (needs spin and a C compiler; ONLY: pattern)

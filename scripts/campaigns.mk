@@ -20,12 +20,11 @@ dynamodb-memory: ## a DynamoDB gateway survives floods under a limit of twice it
 
 ##@ Compatibility with the releases
 
-golden: ## record the golden files of those checks from the source of the releases
+golden: ## record the golden files of those checks from the source of the last release
 	scripts/golden.sh
 
-released-manuals: ## the commands in the manuals of v0.6 and v0.7 give the same exit codes with this build (TIER=long: also of v0.5; ONLY: COMMIT/SCENARIO)
-	TIER=long $(GO) test -C gateway/clients -count=1 -timeout 1h -parallel 4 -run '^TestReleasedManuals$$/$(ONLY)' \
-		$(if $(filter long,$(TIER))$(ONLY),,-skip '^TestReleasedManuals$$/6e5939f')
+released-manuals: ## the commands in the manual of v0.8 give the same exit codes with this build (ONLY: scenario)
+	TIER=long $(GO) test -C gateway/clients -count=1 -timeout 1h -parallel 4 -run '^TestReleasedManuals$$/$(ONLY)'
 
 ##@ Simulation of one group
 

@@ -3,9 +3,9 @@
 #
 #   scripts/fixtures.sh RELEASED-BINARY internal/test/compat/testdata [BASE-PORT]
 #
-# The binaries of 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f, 311c8a9, 6b7cf13 and 26eada4 write one set each, although
-# the stored protocol7 is from bf0ba4a.
-# All but the first need jq and zstd, the last six also curl, ac287e0 to 311c8a9 and 26eada4 Go and the git history, and
+# The binaries of 64d84da, 357cff8, ac287e0, e8da1be, 6e5939f, 311c8a9, 6b7cf13 and 4b7db68 write one set each, although
+# the stored protocol7 is from bf0ba4a, and protocol8 from 26eada4.
+# All but the first need jq and zstd, the last six also curl, ac287e0 to 311c8a9 and 4b7db68 Go and the git history, and
 # 6e5939f OpenSSH. Never replace the fixtures with a later build's: they stand for data that users already have, so the
 # script keeps those that exist. The keys in them are test keys.
 # internal/test/compat/fixture.go lists the fixtures, and the tests beside it state what they contain.
@@ -490,15 +490,15 @@ dynamodb() {
 
 start_gateway() {
   "$tagma" gateway --listen none --dynamodb-listen "127.0.0.1:$((port + 3))" 2>>nodes.log &
-  pids[2]=$!
+  pids[nodes]=$!
   eval "$("$tagma" client credentials)"
   await dynamodb ListTables '{}' >/dev/null
 }
 
 stop_gateway() {
-  kill "${pids[2]}"
-  wait "${pids[2]}"
-  unset 'pids[2]'
+  kill "${pids[nodes]}"
+  wait "${pids[nodes]}"
+  unset 'pids[nodes]'
 }
 
 # write_orders stores each kind of row of a DynamoDB table, and each type of attribute.
@@ -622,9 +622,8 @@ write_stream() {
   echo "fixtures: no shard of the stream has the records" >&2 && exit 1
 } >/dev/null
 
-eighth_release() {
-  nodes=1 compress='zstd -19 --long=24' suffix=zst port=${base:-21640}
-  build_with 26eada4 halfdelete
+upgraded_node() {
+  nodes=1
   export TAGMA_DIR=protocol8
   t init --nodes $nodes --base-port "$port" --protocol 7
   start_all
@@ -647,6 +646,67 @@ eighth_release() {
   t backup protocol8/backup
   stop KILL
   pack protocol8
+  port=$((port + 10))
+}
+
+# moving_groups is like the second release's killed cluster, and adds a DynamoDB table with a stream.
+moving_groups() {
+  nodes=8
+  create_groups release8-groups
+  start_gateway
+  write_orders
+  write_stream
+  stop_gateway
+  start_move
+  finish
+  stop KILL
+  pack release8-groups
+}
+
+# founded_old upgrades a cluster from version 2, and then adds a node. Its new groups start at the version of the genesis.
+founded_old() {
+  nodes=2
+  create release8-founded-old --group-size 1 --protocol 2 --set rebalance=off
+  t upgrade --yes
+  t config set rebalance on
+  t node add --address "127.0.0.1:$((port - 8))"
+  start 2 node-2
+  seated() { "$tagma" group ls -w json | jq -e '.settled and any(.groups[]; .nodes == [2])' >/dev/null; }
+  await seated
+  t config set rebalance off
+  place shop 2
+  finish
+  t snapshot save "$TAGMA_DIR/shop.db" --keyspace shop --user root
+  t backup "$TAGMA_DIR/backup"
+  stop KILL
+  pack release8-founded-old
+}
+
+# upgrading kills a cluster whose upgrade from version 7 has begun. Each node dials itself in place of the other, so node 1 cannot learn of it.
+upgrading() {
+  nodes=2
+  create release8-upgrading --group-size 1 --protocol 7 --set rebalance=off
+  place shop 1
+  finish
+  stop TERM
+  start 0 node-0 --address "1=127.0.0.1:$((port - 10))"
+  start 1 node-1 --address "0=127.0.0.1:$((port - 9))"
+  await t get greeting 2>/dev/null
+  await t get secret --keyspace shop --user root 2>/dev/null
+  "$tagma" upgrade --yes --timeout 15s >/dev/null || (($? == 3))
+  grep -q '^protocol 8' "$TAGMA_DIR/node-0/FORMAT"
+  grep -q '^protocol 7' "$TAGMA_DIR/node-1/FORMAT"
+  stop KILL
+  pack release8-upgrading
+}
+
+eighth_release() {
+  compress='zstd -19 --long=24' suffix=zst port=${base:-21640}
+  build_with 4b7db68 halfdelete
+  upgraded_node
+  moving_groups
+  founded_old
+  upgrading
 }
 
 case $("$tagma" version -w json) in

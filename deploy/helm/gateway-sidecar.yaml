@@ -15,7 +15,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   initContainers:
     - name: gateway
-      image: tagma:0.8.0
+      image: tagma:0.9.0
       restartPolicy: Always # a sidecar: it starts before the application and stops after it
       args: [gateway, --dir=/etc/tagma/client, "--metrics=[$(POD_IP)]:2381", --log-format=json]
       env:

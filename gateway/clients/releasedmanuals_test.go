@@ -12,35 +12,26 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
-// An exception is a block of a released manual whose exit code has changed on purpose.
+// An exception is a block of the released manual whose exit code has changed on purpose.
 type exception struct {
-	release compat.Release
-	where   string // the page and line in that release, as in "docs/start.md:12"
-	exit    int    // the exit code with this build
-	reason  string
+	where  string // the page and line in the release, as in "docs/start.md:12"
+	exit   int    // the exit code with this build
+	reason string
 }
 
-// exceptions may list only a change that closes a security hole, prevents a loss of data, or brings back
-// the behaviour of an earlier release.
-var exceptions = []exception{
-	{compat.Release6, "docs/operating/disaster-recovery.md:173", 0,
-		"the printed rebuild leaves no spare keys with the clients' rights, so `client ls` prints no command to revoke them"},
-}
+// exceptions may list only a change from which users gain, and whose step is in the changelog.
+var exceptions = []exception{}
 
-// TestReleasedManuals runs the manuals of the releases since v0.5 against this build, because users have made
-// scripts of them. A block's fence states the exit code that the release's own TestManual required.
+// TestReleasedManuals runs the manual of the last release against this build, because users have made
+// scripts of it. A block's fence states the exit code that the release's own TestManual required.
 // The output is not compared, because its wording is no promise.
 func TestReleasedManuals(t *testing.T) {
 	testenv.LongTier(t)
 	etcd := prepareManual(t)
-	for _, release := range compat.Releases()[4:] {
-		t.Run(release.String(), func(t *testing.T) {
-			for name, pages := range releasedScenarios(t, release) {
-				t.Run(name, func(t *testing.T) {
-					t.Parallel()
-					runScenario(t, pages, etcd, func(t *testing.T, page string) []platform.Block { return releasedBlocks(t, release, page) })
-				})
-			}
+	for name, pages := range releasedScenarios(t, compat.NewestRelease) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			runScenario(t, pages, etcd, releasedBlocks)
 		})
 	}
 }
@@ -67,12 +58,12 @@ func releasedScenarios(t *testing.T, release compat.Release) map[string][]string
 }
 
 // releasedBlocks returns the blocks of a released page, without its expected output and with the exceptions applied.
-func releasedBlocks(t *testing.T, release compat.Release, page string) (blocks []platform.Block) {
-	all, err := platform.CodeBlocks(os.DirFS(release.Source(t)), page)
+func releasedBlocks(t *testing.T, page string) (blocks []platform.Block) {
+	all, err := platform.CodeBlocks(os.DirFS(compat.NewestRelease.Source(t)), page)
 	check(t, err)
 	for _, b := range all {
 		for _, e := range exceptions {
-			if e.release == release && e.where == b.Where {
+			if e.where == b.Where {
 				t.Logf("%s now exits with %d: %s", e.where, e.exit, e.reason)
 				b.Fence = "sh exit=" + strconv.Itoa(e.exit)
 			}

@@ -6,6 +6,13 @@ import (
 	"github.com/tagma-db/tagma/internal/test/compat"
 )
 
+const recorded = "../../internal/test/compat/testdata/"
+
 func TestReleasedCommands(t *testing.T) {
-	compat.Superset(t, "../../internal/test/compat/testdata/tagma", compat.Commands(new(app).root()))
+	compat.Superset(t, recorded+"tagma", compat.Commands(new(app).root()))
+}
+
+func TestReleasedServiceCommands(t *testing.T) {
+	program := &app{invoked: "notes", machine: notes()}
+	compat.Superset(t, recorded+"service", compat.Commands(program.root()))
 }

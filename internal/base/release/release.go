@@ -7,7 +7,7 @@ import (
 )
 
 // Version is the release that this source tree builds.
-const Version = "v0.8.0"
+const Version = "v0.9.0"
 
 // Build identifies the running program.
 type Build struct {
@@ -45,7 +45,7 @@ func buildOf(recorded *debug.BuildInfo) (b Build) {
 }
 
 // String returns Version with the commit as semantic versioning's build metadata, as in
-// v0.8.0+3039c3b5f1d2. Two builds of one release thus differ if their source does.
+// v0.9.0+3039c3b5f1d2. Two builds of one release thus differ if their source does.
 func (b Build) String() string {
 	var metadata []string
 	if b.Commit != "" {

@@ -43,8 +43,8 @@ func TestReleasesGoByName(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows := releaseRow.FindAllStringSubmatch(tree.texts[changelog], -1)
-	if len(rows) < 7 {
-		t.Fatalf("%s lists the commits of %d releases, want at least v0.1 to v0.7", changelog, len(rows))
+	if len(rows) < 8 {
+		t.Fatalf("%s lists the commits of %d releases, want at least v0.1 to v0.8", changelog, len(rows))
 	}
 	for _, page := range tree.Markdown {
 		for _, row := range rows {

@@ -37,7 +37,7 @@ type handover struct {
 // goes in key order and this build shard by shard, so neither may go on from the other's position.
 func TestBackfillPassesBetweenReleases(t *testing.T) {
 	t.Parallel()
-	released := NewestRelease.Binary(t)
+	released := Release7.Binary(t)
 	c := operate(t, testcluster.NewCLI(t, released).Init(filepath.Join(t.TempDir(), "cluster"), 1, "--clients", "2"))
 	c.StartAll(c.tagma)
 	c.run("status", "--wait")

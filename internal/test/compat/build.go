@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,7 +14,7 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testenv"
 )
 
-// Release is a commit whose programs and data must keep working.
+// Release is a commit whose data must open in every later build.
 type Release string
 
 // The releases, numbered by the newest protocol version that they know.
@@ -25,24 +26,25 @@ const (
 	Release5 Release = "6e5939f563ed058b192ca0c1191b890b68d41c6a"
 	Release6 Release = "936e6015dabedf966696b72133ff76c4ae3b90fe"
 	Release7 Release = "6b7cf1347f0592d312e3bc968b52f7c6d6b46006"
+	Release8 Release = "4b7db68bde4f6391574c94b17d18bfeb19987d3e"
 
-	// NewestRelease is the one from which most users upgrade.
-	NewestRelease = Release7
+	// NewestRelease is the one whose programs must keep working, and whose nodes may run beside those of this build.
+	NewestRelease = Release8
 	// NewestVersion is its tag. It differs from the version of this build, which is how tests of packages and images tell them apart.
-	NewestVersion = "v0.7.0"
+	NewestVersion = "v0.8.0"
 )
 
 // Releases returns all releases, oldest first.
 func Releases() []Release {
-	return []Release{Release1, Release2, Release3, Release4, Release5, Release6, Release7}
+	return []Release{Release1, Release2, Release3, Release4, Release5, Release6, Release7, Release8}
 }
 
 // String returns the abbreviated commit, which names the release in subtests and recorded files.
 func (r Release) String() string { return string(r[:7]) }
 
-// Protocol returns the newest protocol version that the release knows. Releases may share a version.
+// Protocol returns the newest protocol version that the release knows.
 func (r Release) Protocol() int {
-	return map[Release]int{Release1: 1, Release2: 2, Release3: 3, Release4: 4, Release5: 5, Release6: 6, Release7: 7}[r]
+	return slices.Index(Releases(), r) + 1
 }
 
 // Binary returns the path of the release's tagma, built from its Source.
@@ -81,7 +83,7 @@ func build(t testing.TB, source string, args ...string) {
 func (r Release) Source(t testing.TB) string {
 	t.Helper()
 	testenv.FullTier(t)
-	if !r.inFullTier() {
+	if r != NewestRelease {
 		testenv.LongTier(t)
 	}
 	root := testcluster.Source(t)
@@ -95,11 +97,6 @@ func (r Release) Source(t testing.TB) string {
 		check(t, extract(strings.NewReader(testcluster.NewCLI(t, "git").In(root).Output("archive", string(r))), path))
 	})
 	return source
-}
-
-// inFullTier holds for the two newest releases. ONLY_NEWEST=1 leaves out the older one, to save time.
-func (r Release) inFullTier() bool {
-	return r == NewestRelease || (r == Release6 && os.Getenv("ONLY_NEWEST") == "")
 }
 
 // cached creates path unless it exists. It appears atomically, because the tests of

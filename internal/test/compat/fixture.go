@@ -107,6 +107,18 @@ const DynamoDB Fixture = "dynamodb"
 // It also holds the directory backup.
 const Protocol8 Fixture = "protocol8"
 
+// Fixtures of Release8. All were stopped with kill -9 right after a write, and have the contents of Killed.
+const (
+	// Release8Groups is like GroupsKilled. It also has the DynamoDB table "orders" with a stream, and the files for it, as in Protocol8.
+	Release8Groups Fixture = "release8-groups"
+	// Release8FoundedOld has three nodes with groups of one. It was founded at version 2 and upgraded. Node 2 was added
+	// after that, so its groups began at version 2, and one of them has the keyspace "shop". It also holds the directory
+	// backup, and a snapshot of that keyspace in the file shop.db.
+	Release8FoundedOld Fixture = "release8-founded-old"
+	// Release8Upgrading has two nodes with groups of one. Its upgrade from version 7 has begun, and node 1 does not know of it.
+	Release8Upgrading Fixture = "release8-upgrading"
+)
+
 // OpenTransaction is a cluster of protocol version 3 from shortly before Release3. It has two nodes
 // with groups of one, and its table "bank" has split. Both nodes have accepted their parts of a
 // transfer, and no vote has arrived. It also holds the file receipt.json.

@@ -27,26 +27,18 @@ func TestGatewaysOfBothBuilds(t *testing.T) {
 	c.StartAll(released)
 	c.run("status", "--wait")
 	etcd, dynamo := c.etcdGateways(released), c.dynamoGateways(released)
-	share := func(stage string, upgraded bool) {
+	share := func(stage string) {
 		for first := range 2 {
 			name := fmt.Sprint(stage, first)
 			shareKey(t, etcd[first], etcd[1-first], []byte(name))
-			creators := [2]dynamoGateway{dynamo[first], dynamo[1-first]}
-			if upgraded { // the release cannot use the tables that this build then creates
-				creators = [2]dynamoGateway{dynamo[0], dynamo[0]}
-			}
-			shareTable(t, c.Dir, dynamo[first], dynamo[1-first], creators, name)
+			shareTable(t, c.Dir, dynamo[first], dynamo[1-first], name)
 		}
 	}
-	share("released", false)
+	share("released")
 	c.Stop(0)
 	c.Start(0, c.tagma)
-	c.run("status", "--wait")
-	dynamo[1].refusesStreams("released0")
 	c.enableNewestProtocol()
-	share("upgraded", true)
-	c.checkOrderedTable(dynamo[0], dynamo[1])
-	checkStream(dynamo[0], dynamo[1])
+	share("upgraded")
 	c.requireNoEvidence()
 }
 
@@ -55,8 +47,14 @@ func (c *operated) enableNewestProtocol() {
 	c.t.Helper()
 	c.run("status", "--wait")
 	c.run("upgrade", "--yes")
-	awaitStatus(c.t, c.tagma, c.Dir, "healthy groups at the newest protocol", func(groups []groupStatus[verdict], code int) bool {
-		return code == 0 && !slices.ContainsFunc(groups, func(g groupStatus[verdict]) bool { return g.Protocol != client.NewestProtocol() })
+	awaitVersion(c, client.NewestProtocol())
+}
+
+// awaitVersion waits until status succeeds, with every group at a version. The groups may have any size.
+func awaitVersion(c *operated, version int) {
+	c.t.Helper()
+	awaitStatus(c.t, c.tagma, c.Dir, fmt.Sprint("healthy groups at protocol ", version), func(groups []groupStatus[verdict], code int) bool {
+		return code == 0 && !slices.ContainsFunc(groups, func(g groupStatus[verdict]) bool { return g.Protocol != version })
 	})
 }
 
@@ -116,10 +114,10 @@ func shareKey(t *testing.T, a, b *grpc.ClientConn, key []byte) {
 	equal(t, seen, "PUT first", "PUT second", "DELETE ")
 }
 
-// shareTable has gateway b write to a table that a alters and deletes. The creators make it before and after that.
-func shareTable(t *testing.T, dir string, a, b dynamoGateway, creators [2]dynamoGateway, name string) {
+// shareTable has gateway b write to a table that a alters and deletes. Then b creates it again.
+func shareTable(t *testing.T, dir string, a, b dynamoGateway, name string) {
 	items := itemTable(name)
-	creators[0].expect("CreateTable", items.definition(), "")
+	a.expect("CreateTable", items.definition(), "")
 	b.expect("PutItem", items.put("one"), "")
 	a.expect("PutItem", items.put("one"), "ConditionalCheckFailedException")
 
@@ -141,7 +139,7 @@ func shareTable(t *testing.T, dir string, a, b dynamoGateway, creators [2]dynamo
 		_, err := b.try("DescribeTable", items.request(""), "ResourceNotFoundException")
 		return err
 	})
-	creators[1].expect("CreateTable", items.definition(), "")
+	b.expect("CreateTable", items.definition(), "")
 	a.expect("PutItem", items.put("three"), "")
 	equal(t, b.scan(name, ""), "id=three shop=three stage=new")
 }

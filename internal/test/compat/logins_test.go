@@ -10,14 +10,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
-// checkReleasedLogins requires that a released command and gateway log in to an upgraded cluster until
-// legacy logins are turned off, and afterwards too if their protocol version has single-use logins.
+// checkReleasedLogins requires that a released command and gateway log in to an upgraded cluster,
+// also after legacy logins are turned off.
 // That gateway shares its client key and its tokens with one of this build.
-func checkReleasedLogins(t *testing.T, c *operated, released string, version int) {
+func checkReleasedLogins(t *testing.T, c *operated, released string) {
 	flags := []string{"--dir", c.Dir, "--keyspace", "guarded", "--timeout", "1m"}
 	run := func(tagma, command string, code int, text string) {
 		t.Helper()
@@ -41,11 +40,7 @@ func checkReleasedLogins(t *testing.T, c *operated, released string, version int
 
 	c.govern("config", "set", "legacy-logins", "off")
 	run(released, "get k --user root", 1, "not logged in")
-	if protocol.Has(version, protocol.SingleUseLogins) {
-		run(released, "user login root", 0, "")
-	} else {
-		run(released, "user login root", 1, "may not")
-	}
+	run(released, "user login root", 0, "")
 	run(c.tagma, "user login root", 0, "")
 	run(released, "get k --user root", 0, "v")
 }

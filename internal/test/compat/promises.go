@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Superset requires that facts, observed of this build, include every line of the files
+// Superset requires that facts, observed of this build, include every line of the file
 // NAME.RELEASE.txt, which scripts/golden.sh recorded by running the same test on the
-// source of each release.
+// source of the release.
 func Superset(t testing.TB, name string, facts []string) {
 	t.Helper()
 	facts = slices.Compact(slices.Sorted(slices.Values(facts)))

@@ -55,6 +55,8 @@ func checkTimes(t *testing.T, dir string) {
 	}
 }
 
+const streamsAPI = "DynamoDBStreams_20120810."
+
 // checkStoredStream continues from the iterator that a consumer has saved, and requires the records that it got then.
 func checkStoredStream(g dynamoGateway, dir string) {
 	type item map[string]struct{ S, N string }

@@ -24,19 +24,13 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
-// TestRollingUpgradeOfGroups follows docs/operating/upgrade.md on a cluster of each release
+// TestRollingUpgradeOfGroups follows docs/operating/upgrade.md on a cluster of the last release
 // with two operators, while that release's clients keep writing, reading and watching.
-// Since v0.7, gateways of both builds also share the keys of etcd's API and the items of DynamoDB's.
-// `make upgrade` runs it, below the long tier only from the two newest releases.
+// Gateways of both builds also share the keys of etcd's API and the items of DynamoDB's.
+// If this build has no later protocol version, there is nothing to enable, and so nothing to refuse.
+// `make upgrade` runs it.
 func TestRollingUpgradeOfGroups(t *testing.T) {
-	for _, release := range Releases()[1:] {
-		t.Run(release.String(), func(t *testing.T) { rollFrom(t, release.Binary(t), release.Protocol()) })
-	}
-}
-
-// rollFrom upgrades a cluster of a released binary, whose newest protocol is version. If this build
-// has no later one, there is nothing to enable, and so nothing to refuse.
-func rollFrom(t *testing.T, binary string, version int) {
+	binary, version := NewestRelease.Binary(t), NewestRelease.Protocol()
 	enables := version < client.NewestProtocol()
 	nodes, err := strconv.Atoi(cmp.Or(os.Getenv("UPGRADE_NODES"), "12"))
 	check(t, err)
@@ -46,14 +40,8 @@ func rollFrom(t *testing.T, binary string, version int) {
 	released.run("table", "create", "orders", "--shards", strconv.Itoa(nodes))
 	// Only the release touches client-1. The commands share their directory with this build.
 	gateway := startGateway(t, released.tagma, filepath.Join(c.Dir, "client-1"), "orders")
-	all := loads{gateway, startCommands(t, released.tagma, c.Dir)}
-	verifyTransactions := func() {}
-	if version >= 3 {
-		verifyTransactions = startTransactions(t, released.tagma, c.Dir)
-	}
-	if version >= 7 {
-		all = append(all, c.startEtcdLoad(released.tagma), c.startItemLoad(released.tagma))
-	}
+	all := loads{gateway, startCommands(t, released.tagma, c.Dir), c.startEtcdLoad(released.tagma), c.startItemLoad(released.tagma)}
+	verifyTransactions := startTransactions(t, released.tagma, c.Dir)
 	verifyWatcher, began := gateway.watch(t), time.Now()
 	progress := func(after string) {
 		t.Helper()
@@ -83,9 +71,9 @@ func rollFrom(t *testing.T, binary string, version int) {
 		commandFails(t, "--propose", c.tagma, "upgrade", "--dir", c.Dir, "--yes")
 		c.upgrade()
 		progress("enabled the newest protocol")
-		checkReleasedLogins(t, c, released.tagma, version)
-		progress("turned legacy logins off")
 	}
+	checkReleasedLogins(t, c, released.tagma)
+	progress("turned legacy logins off")
 
 	released.moveAway("load")
 	c.moveAway(table.Keyspaces()[1])
@@ -102,17 +90,14 @@ func rollFrom(t *testing.T, binary string, version int) {
 	verifyTransactions()
 	checkWithBothTools(t, c, &released)
 
-	c.followREADME(released.tagma, version)
+	c.followREADME(released.tagma)
 	all.stopAndVerify(t)
 	verifyTransactions()
 }
 
 // followREADME runs the README's commands with this cluster in the place of the demo. As there, node 2 lies
 // while a client keeps writing, and the commands end once the cluster has removed it.
-func (c *operated) followREADME(released string, version int) {
-	if version < 6 {
-		c.govern("config", "set", "remove-liars", "on") // as the release notes advise
-	}
+func (c *operated) followREADME(released string) {
 	blocks, err := platform.CodeBlocks(os.DirFS(testcluster.Source(c.t)), "README.md")
 	check(c.t, err)
 	first := func(fence string) string { // the second plain block needs etcdctl
@@ -174,24 +159,12 @@ func TestUpgradeOfAFixture(t *testing.T) {
 // TestUpgradeOfUnfinishedWork enables the newest protocol before the fixture's restore and series go on.
 func TestUpgradeOfUnfinishedWork(t *testing.T) {
 	c := startUnfinished(t, UnfinishedKilled)
-	awaitVersion := func(version int) {
-		awaitStatus(t, c.tagma, c.Dir, fmt.Sprint("healthy groups at protocol ", version), func(groups []groupStatus[verdict], code int) bool {
-			return code == 0 && !slices.ContainsFunc(groups, func(g groupStatus[verdict]) bool { return g.Protocol != version })
-		})
-	}
-	awaitVersion(3)
+	awaitVersion(c, 3)
 	if advice := c.run("upgrade"); !strings.Contains(advice, "scheduled backups") {
 		t.Errorf("the command does not name the tool to replace first:\n%s", advice)
 	}
 	c.run("upgrade", "--yes")
-	awaitVersion(client.NewestProtocol())
-	// The release's scheduled backup panics, and leaves the series so that this build can continue it.
-	t.Run("released backup", func(t *testing.T) {
-		old := testcluster.NewCLI(t, Release3.Binary(t)).Run("backup", filepath.Join(c.Dir, "series"), "--incremental", "--dir", c.Dir, "--timeout", "1m")
-		if old.Code == 0 || !strings.Contains(old.Text(), "does not decode") {
-			t.Errorf("the release's backup does not fail as the manual says: %s", old)
-		}
-	})
+	awaitVersion(c, client.NewestProtocol())
 	checkFinishes(t, c)
 }
 

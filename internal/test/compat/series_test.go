@@ -12,13 +12,7 @@ import (
 // The release's node serves all backups, and the release and this build take turns with one series and its cache.
 func TestSeriesOfAReleasedNode(t *testing.T) {
 	t.Parallel()
-	for _, release := range Releases()[3:] {
-		t.Run(release.String(), func(t *testing.T) { shareSeriesWith(t, release) })
-	}
-}
-
-func shareSeriesWith(t *testing.T, release Release) {
-	released := release.Binary(t)
+	released := NewestRelease.Binary(t)
 	dir, current := filepath.Join(t.TempDir(), "cluster"), testcluster.Tagma(t)
 	c := testcluster.NewCLI(t, released).Init(dir, 1)
 	c.StartAll(released)
@@ -34,9 +28,7 @@ func shareSeriesWith(t *testing.T, release Release) {
 	for i, tagma := range writers {
 		run(released, "put", "backup", fmt.Sprint(i))
 		text := run(tagma, "backup", filepath.Join(dir, "series"), "--incremental")
-		// Release4 keeps no cache of such a series, and the next two cannot read this build's.
-		uncached := (release == Release4 && i == 1) || ((release == Release5 || release == Release6) && i == 3)
-		if strings.Contains(text, "does not know") != uncached || (!uncached && strings.Contains(text, "because")) {
+		if strings.Contains(text, "does not know") || strings.Contains(text, "because") {
 			t.Errorf("backup %d prints %s", i, text)
 		}
 	}

@@ -18,18 +18,12 @@ import (
 func TestReleasedClientContendsWithNewOnes(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
-	for _, release := range Releases()[2:] {
-		t.Run(release.String(), func(t *testing.T) { contendWith(t, release) })
-	}
-}
-
-func contendWith(t *testing.T, release Release) {
 	const teller = "internal/test/compat/testdata/teller"
-	programs := map[string]string{"old": release.Program(t, teller), "new": testcluster.Program(t, teller)}
-	nodes := testcluster.NewCLI(t, testcluster.Tagma(t)).Init(filepath.Join(t.TempDir(), "cluster"), 8, "--group-size", "4", "--protocol", strconv.Itoa(release.Protocol())) // the released client must read the genesis file
+	programs := map[string]string{"old": NewestRelease.Program(t, teller), "new": testcluster.Program(t, teller)}
+	nodes := testcluster.NewCLI(t, testcluster.Tagma(t)).Init(filepath.Join(t.TempDir(), "cluster"), 8, "--group-size", "4", "--protocol", strconv.Itoa(NewestRelease.Protocol())) // the released client must read the genesis file
 	nodes.StartAll(testcluster.Tagma(t))
 	c := operate(t, nodes)
-	c.awaitHealth(release.Protocol())
+	c.awaitHealth(NewestRelease.Protocol())
 	c.run("upgrade", "--yes")
 	c.awaitHealth(client.NewestProtocol())
 	c.run("table", "create", "bank", "--shards", "2")

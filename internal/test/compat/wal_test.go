@@ -10,16 +10,10 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
-// A release and this build take turns on one directory. The node has no peer that could hide a shortened WAL.
+// The release and this build take turns on one directory. The node has no peer that could hide a shortened WAL.
 func TestReleasesReadTheRepairableWAL(t *testing.T) {
 	t.Parallel()
-	for _, release := range Releases()[1:] {
-		t.Run(release.String(), func(t *testing.T) { alternateWith(t, release) })
-	}
-}
-
-func alternateWith(t *testing.T, release Release) {
-	old, current := release.Binary(t), testcluster.Tagma(t)
+	old, current := NewestRelease.Binary(t), testcluster.Tagma(t)
 	cli, want := testcluster.NewCLI(t, old), ""
 	c := cli.Init(filepath.Join(t.TempDir(), "c"), 1)
 	for i, binary := range []string{old, current, old, current, old, current} {
@@ -30,8 +24,8 @@ func alternateWith(t *testing.T, release Release) {
 		if got := cli.Output("get", "k", "--prefix", "--dir", c.Dir, "--timeout", "1m"); got != want {
 			t.Fatalf("start %d: read %d bytes, want %d", i, len(got), len(want))
 		}
-		if _, err := os.Stat(filepath.Join(c.NodeDir(0), "log", "manifest.spare")); (err == nil) != (binary == current || release.Protocol() >= 4) {
-			t.Errorf("start %d: only a build that updates the second manifest may keep it: %v", i, err)
+		if _, err := os.Stat(filepath.Join(c.NodeDir(0), "log", "manifest.spare")); err != nil {
+			t.Errorf("start %d: the second manifest is missing: %v", i, err)
 		}
 		if log := c.Node(0).Log(); strings.Contains(log, "corrupt") {
 			t.Errorf("start %d: %s", i, log)

@@ -22,21 +22,16 @@ import (
 
 const watcherProgram = "internal/test/compat/testdata/watcher"
 
-// TestWatchesAcrossBuilds watches a group of four with the Go client and the gateway of both a release since v0.5
+// TestWatchesAcrossBuilds watches a group of four with the Go client and the gateway of both the release
 // and this build. The group goes from the release to this build one node at a time, and then back.
 //
 // Four watchers run throughout, so they meet restarts of every node beside writes. In each mixture of
 // builds, four more start in new processes, read some history and then follow new writes. Each
 // watcher must report every event once and in order, with its previous value. In each mixture, the gateway and
-// the command of both builds also list long values, for which the nodes of v0.5 send no row digests.
+// the command of both builds also list long values.
 func TestWatchesAcrossBuilds(t *testing.T) {
 	t.Parallel()
-	for _, release := range Releases()[4:] {
-		t.Run(release.String(), func(t *testing.T) { watchAcrossBuilds(t, release) })
-	}
-}
-
-func watchAcrossBuilds(t *testing.T, release Release) {
+	release := NewestRelease
 	released := watchingBuild{name: release.String(), tagma: release.Binary(t), watcher: release.Program(t, watcherProgram)}
 	current := watchingBuild{name: "this build", tagma: testcluster.Tagma(t), watcher: testcluster.Program(t, watcherProgram)}
 	nodes := testcluster.NewCLI(t, released.tagma).Init(filepath.Join(t.TempDir(), "cluster"), 4, "--clients", "2")

@@ -113,7 +113,7 @@ func TestReleaseMakePackage(t *testing.T) {
 	source, commit := cloneHead(t)
 	t.Chdir(source)
 	check(t, os.Mkdir("dist", 0o755))
-	check(t, os.WriteFile("dist/tagma_0.7.0_linux_amd64.deb", nil, 0o644)) // the page's tagma_* would match it too
+	check(t, os.WriteFile("dist/tagma_0.8.0_linux_amd64.deb", nil, 0o644)) // the page's tagma_* would match it too
 	if exec.CommandContext(t.Context(), "make", "package", "ARCHES=unknown").Run() == nil || run(t, "ls", "dist") == "" {
 		t.Error("a build for an unknown architecture has succeeded, or has deleted the old package")
 	}

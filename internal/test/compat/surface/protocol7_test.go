@@ -12,8 +12,7 @@ import (
 	"github.com/tagma-db/tagma/internal/test/testport"
 )
 
-// TestReleasedSurfaceOfProtocol7 covers what the seventh release added. It is a test of its own
-// because the earlier releases lack the module that signs requests for DynamoDB's API.
+// TestReleasedSurfaceOfProtocol7 covers what the seventh release added.
 func TestReleasedSurfaceOfProtocol7(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
@@ -40,8 +39,8 @@ func TestReleasedSurfaceOfProtocol7(t *testing.T) {
 	compat.Superset(t, "testdata/protocol7", o.facts)
 }
 
-// dynamoDB observes the status code, the exception and the fields of an answer. The first word of subject is the operation.
-func (o *observer) dynamoDB(gateway testcluster.DynamoDB, subject, fields string) {
+// dynamoDB observes the status code, the exception and the fields of an answer, which it returns. The first word of subject is the operation.
+func (o *observer) dynamoDB(gateway testcluster.DynamoDB, subject, fields string) []byte {
 	status, answer, err := gateway.Call(strings.Fields(subject)[0], "{"+fields+"}")
 	check(o.t, err)
 	var refusal struct {
@@ -50,6 +49,7 @@ func (o *observer) dynamoDB(gateway testcluster.DynamoDB, subject, fields string
 	check(o.t, json.Unmarshal(answer, &refusal))
 	o.add("%s", strings.TrimSpace(fmt.Sprintf("dynamodb %s: %d %s", subject, status, refusal.Type)))
 	o.fields("dynamodb "+subject, answer)
+	return answer
 }
 
 // Parts of the requests below.
