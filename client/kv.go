@@ -11,8 +11,13 @@ import (
 // Execute has one operation of the store executed; one that is kv.ReadOnly is
 // read at q replicas and ordered only if they do not agree, with the same
 // guarantee. An operation that the store refuses is an *Error around its kv.Code, and so is one that breaks the
-// limits, which is not sent.
+// limits, which is not sent. kv.AccessEnable fails with [ErrOpenTable] while a table of the keyspace has no authentication.
 func (c *Client) Execute(ctx context.Context, op kv.Op) (kv.Result, error) {
+	if enablesAuth(op) {
+		if err := refuseOpenTables(ctx, c); err != nil {
+			return kv.Result{}, err
+		}
+	}
 	if c.part.isRoute() && concernsCopies(op) {
 		return (&leaseCall{route: c, op: op}).run(ctx)
 	}

@@ -120,6 +120,7 @@ func TestStaleReadsSeeWritesThatAreOlderThanTheirBound(t *testing.T) {
 func TestStaleReadsAreRefusedOnceARevocationIsOlderThanTheirBound(t *testing.T) {
 	withStaleReader(t, func(r *staleReader, _ int64) {
 		root := kv.Access{Do: kv.UserAdd, User: kv.Root, Secret: kv.Secret{Key: auth.NewSigner(r.Options.Key).Public()}}
+		r.must(r.writer.DeleteTable(r.Context(), "t"))
 		for _, op := range []kv.Access{root, {Do: kv.UserGrant, User: kv.Root, Role: kv.Root}, {Do: kv.AccessEnable}} {
 			_, err := r.writer.Execute(r.Context(), op)
 			r.must(err)

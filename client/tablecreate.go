@@ -41,6 +41,7 @@ type TableOptions struct {
 	TableLayout
 	// RootPassword, if not empty, adds the user root and enables authentication on all
 	// shards before the table becomes visible. The new Table then acts for root.
+	// A keyspace that has authentication requires it; see [ErrOpenTable].
 	RootPassword string
 	// Fixed makes a table whose shards never split, which programs built before protocol
 	// version 3 can open. Before that version is enabled, every table is fixed.
@@ -78,12 +79,17 @@ func (c *Client) createTable(ctx context.Context, name string, o TableOptions, n
 		return c.LoginTable(ctx, name, kv.Root, o.RootPassword)
 	case needsUser(err):
 		return nil, tableExists(name)
-	case errors.Is(err, errUnfinishedTable) && (o.RootPassword != "" || o.Fixed):
+	case !errors.Is(err, ErrNoTable):
+		return nil, err
+	case o.RootPassword == "":
+		if err := refuseOpenCreation(ctx, c, name); err != nil {
+			return nil, err
+		}
+	}
+	if errors.Is(opening, errUnfinishedTable) && (o.RootPassword != "" || o.Fixed) {
 		if err := abandonCreations(ctx, home, o.RootPassword); err != nil {
 			return nil, err
 		}
-	case !errors.Is(err, ErrNoTable):
-		return nil, err
 	}
 	if !o.Fixed {
 		if err := d.growIfPossible(ctx, home, o.Shards, newest); err != nil {

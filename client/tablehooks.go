@@ -18,6 +18,7 @@ func init() {
 		IsOrdered:     (*Table).isOrdered,
 		FirstNumber:   (*Table).firstNumber,
 		CorrectIndex:  correctIndex,
+		OpenTables:    openTables,
 		Leaves:        eachLeaf,
 		HoldHistory:   holdHistory,
 		TrimStream:    compactTable,

@@ -19,18 +19,11 @@ func (c *Client) tableIndex() *Client { return c.Keyspace(string(c.conn.Name) + 
 
 // Tables lists the names of the keyspace's tables in ascending order.
 func (c *Client) Tables(ctx context.Context) (names []string, err error) {
-	var listed []string
-	err = c.tableIndex().Pages(ctx, kv.Range{Interval: allKeys, KeysOnly: true}, func(page kv.RangeReply, _ int64) error {
-		for _, pair := range page.KVs {
-			listed = append(listed, catalog.NameOf(pair.Key))
-		}
-		return nil
-	})
+	listed, err := indexedNames(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	slices.Sort(listed)
-	for some := range slices.Chunk(slices.Compact(listed), tablesAtOnce) {
+	for some := range slices.Chunk(listed, tablesAtOnce) {
 		for i, err := range c.tryTables(ctx, some) {
 			switch {
 			case err == nil || needsUser(err) || errors.Is(err, ErrDenied):
@@ -41,6 +34,18 @@ func (c *Client) Tables(ctx context.Context) (names []string, err error) {
 		}
 	}
 	return names, nil
+}
+
+// indexedNames returns the names in the index of c's keyspace, in ascending order. Some may be of no table.
+func indexedNames(ctx context.Context, c *Client) (listed []string, _ error) {
+	err := c.tableIndex().Pages(ctx, kv.Range{Interval: allKeys, KeysOnly: true}, func(page kv.RangeReply, _ int64) error {
+		for _, pair := range page.KVs {
+			listed = append(listed, catalog.NameOf(pair.Key))
+		}
+		return nil
+	})
+	slices.Sort(listed)
+	return slices.Compact(listed), err
 }
 
 // tablesAtOnce is how many tables Tables opens concurrently.

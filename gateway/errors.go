@@ -71,6 +71,8 @@ func asStatus(ctx context.Context, err error) error {
 		return status.Error(codes.PermissionDenied, e.Error())
 	case errors.Is(err, client.ErrNoTable):
 		return status.Error(codes.NotFound, e.Error())
+	case errors.Is(err, client.ErrOpenTable):
+		return status.Error(codes.FailedPrecondition, e.Error())
 	case errors.Is(err, client.ErrCrossRoute), errors.Is(err, client.ErrTableArgument):
 		return status.Error(codes.InvalidArgument, e.Error())
 	case errors.Is(err, client.ErrIncomplete), errors.Is(err, client.ErrRolledBack):

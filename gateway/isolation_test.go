@@ -52,20 +52,28 @@ func (w *watched) list(token, query string) (answer listed) {
 	return answer
 }
 
+// openTable creates a table without authentication in a keyspace that has it.
+func (w *watched) openTable(name string) *client.Table {
+	table, err := w.direct.CreateTable(w.ctx, name, client.TableOptions{TableLayout: client.TableLayout{Shards: 1}, RootPassword: "secret"})
+	must(w, err)
+	_, err = table.Execute(w.ctx, kv.Access{Do: kv.AccessDisable})
+	must(w, err)
+	return table
+}
+
 func TestHTTPListsShareNothingAcrossUsersTablesAndCursors(t *testing.T) {
 	w := startWatched(t, Options{})
+	w.addReader()
+	root, reader := w.tokenOf("root"), w.tokenOf("reader")
 	var cursor string // of t, before its second put
 	for _, name := range []string{"u", "t"} {
-		table, err := w.direct.CreateTable(w.ctx, name, client.TableOptions{TableLayout: client.TableLayout{Shards: 1}})
+		table := w.openTable(name)
+		_, _, err := table.Put(w.ctx, kv.Put{Key: []byte(name + "1")})
 		must(t, err)
-		_, _, err = table.Put(w.ctx, kv.Put{Key: []byte(name + "1")})
-		must(t, err)
-		cursor = url.QueryEscape(w.list("", "table="+name).Cursor)
+		cursor = url.QueryEscape(w.list(root, "table="+name).Cursor)
 		_, _, err = table.Put(w.ctx, kv.Put{Key: []byte(name + "0")})
 		must(t, err)
 	}
-	w.addReader()
-	root, reader := w.tokenOf("root"), w.tokenOf("reader")
 	var calls sync.WaitGroup
 	for range 4 {
 		for _, x := range []struct{ token, query, want string }{
@@ -88,9 +96,9 @@ func TestHTTPListsShareNothingAcrossUsersTablesAndCursors(t *testing.T) {
 // A feed acts for one user, so a shared one would give its rights to the others.
 func TestUsersShareNoFeedOfAShard(t *testing.T) {
 	w := startWatched(t, Options{})
-	_, err := w.direct.CreateTable(w.ctx, "t", client.TableOptions{TableLayout: client.TableLayout{Shards: 1}})
-	must(t, err)
 	w.addReader()
+	w.access(kv.Access{Do: kv.UserGrant, User: "reader", Role: kv.Root})
+	w.openTable("t")
 	for _, user := range []string{"root", "reader"} {
 		response, err := w.getAs(w.tokenOf(user), "/v1/watch?table=t")
 		must(t, err)

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"crypto/ed25519"
 	"encoding/json"
 	"net"
 	"net/http/httptest"
@@ -9,9 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tagma-db/tagma/auth"
 	"github.com/tagma-db/tagma/client"
-	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/node"
@@ -26,13 +23,7 @@ func TestTransactionCarriesNoUserToTheTableOfAnotherKeyspace(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	cluster := testcluster.Start(t, testcluster.Genesis(4), node.Options{})
-	o := cluster.Options
-	o.Key = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-	cluster.Submit(testcluster.Admin(t, cluster.Options), &directory.PutClient{Client: directory.Client{
-		Key: auth.NewSigner(o.Key).Public(), Name: "gateway", Rights: directory.Write | directory.Delegate}})
-	c := testcluster.Connect(t, o)
-	testcluster.Await(t, func() error { _, _, err := c.Get(t.Context(), []byte("k")); return err })
+	c := delegateOf(t, testcluster.Start(t, testcluster.Genesis(4), node.Options{}))
 	for _, keyspace := range []string{"a", "b"} {
 		_, err := c.Keyspace(keyspace).CreateTable(t.Context(), "t", client.TableOptions{RootPassword: "of the table"})
 		must(err)

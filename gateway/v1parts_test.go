@@ -54,6 +54,9 @@ func checkTransactionsAcross(t *testing.T, direct *client.Client, a, b, c string
 	checkWideTransactions(t, direct, c)
 
 	// Keyspace c gets users, and ann may use only the key x.
+	for _, table := range []string{"t", "wide"} {
+		must(t, direct.Keyspace("c").DeleteTable(t.Context(), table))
+	}
 	for _, call := range [][2]string{
 		{"user/add", `{"name":"root","password":"secret"}`}, {"user/grant", `{"user":"root","role":"root"}`},
 		{"user/add", `{"name":"ann","password":"secret"}`}, {"role/add", `{"name":"x"}`}, {"user/grant", `{"user":"ann","role":"x"}`},

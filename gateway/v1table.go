@@ -3,12 +3,16 @@ package gateway
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/catalog"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -56,16 +60,42 @@ func (g *Gateway) check(ctx context.Context, c *client.Client, who login, table 
 }
 
 func (x *v1) openTable(ctx context.Context, name string) (*client.Table, error) {
-	return x.tableLogin().as(x.c).Table(ctx, name)
+	t, err := x.tableLogin().as(x.c).Table(ctx, name)
+	if err != nil || x.tableUser == "" {
+		return t, err
+	}
+	return t, x.requireRootIfOpen(ctx, name)
+}
+
+// requireRootIfOpen is for a keyspace with authentication. A table without it checks no user, so it would
+// give everyone all rights of the gateway's key.
+func (x *v1) requireRootIfOpen(ctx context.Context, table string) error {
+	keyspace := plumbing.ControlPlane{Client: x.c}.KeyspaceName()
+	home, _ := catalog.Home(keyspace, table) // the table has been opened, so its name is valid
+	result, err := x.g.check(ctx, x.c.Keyspace(home), login{}, home, kv.Access{Do: kv.AccessStatus})
+	if rules, _ := result.Reply.(kv.AccessReply); err != nil || rules.Enabled {
+		return err
+	}
+	_, err = x.g.check(ctx, x.c, x.who, "", kv.Access{Do: kv.AccessCheck, Role: kv.Root})
+	if errors.Is(err, kv.CodeDenied) {
+		return advice.Wrap(err, "ask root to enable authentication in the table, and to add your user to it",
+			"%v: table %q has no authentication, so only a user with the role root may use it", kv.CodeDenied, table)
+	}
+	return err
 }
 
 // stillVouched fails once a new request would not reach the table as this one did.
 func (x *v1) stillVouched(ctx context.Context) error {
 	user, err := x.vouched(x.g.check(ctx, x.c, x.who, "", kv.Access{Do: kv.AccessCheck}))
-	if err == nil && x.tableUser != "" && user == "" {
+	switch {
+	case err != nil:
+		return err
+	case user != "":
+		return x.requireRootIfOpen(ctx, x.ownStore().Table)
+	case x.tableUser != "":
 		return kv.CodeAccessDisabled
 	}
-	return err
+	return nil
 }
 
 // whileServed runs a table's watch until the gateway shuts down or the caller's token expires. It cannot outlive

@@ -161,7 +161,7 @@ func (o *operation) enableAuth(conn *grpc.ClientConn) string {
 // tableWatchEndsWithAuthentication has the gateway vouch for a name that nothing checks any more.
 func (o *operation) tableWatchEndsWithAuthentication() {
 	address, _ := o.gateway()
-	table, conn := o.createTable(), dial(o.T, address)
+	table, conn := o.createUnlistedTable(), dial(o.T, address)
 	token := o.enableAuth(conn)
 	watch := o.request("GET", address+"/v1/watch?prefix=k/&table=t", token, nil)
 	o.must(pb.NewAuthClient(conn).AuthDisable(metadata.AppendToOutgoingContext(o.ctx, "token", token), &pb.AuthDisableRequest{}))
@@ -191,19 +191,23 @@ func (o *operation) readOnlyKey() {
 	o.expect("PUT", address+"/v1/keys/a", "", "403")
 }
 
+func (o *operation) watchOverHTTP(address, parameters, token string) (end func() string) {
+	r := o.request("GET", address+"/v1/watch?prefix=k/"+parameters, token, nil)
+	if r.StatusCode != http.StatusOK {
+		o.Fatal(o.text(r))
+	}
+	return func() string { return o.text(r) }
+}
+
 // openStreams opens one stream of each kind on the keys below k/, and returns what waits for their ends.
 func (o *operation) openStreams(address, token string) map[string]func() string {
 	conn, ctx := dial(o.T, address), o.ctx
 	if token != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "token", token)
 	}
-	ends := map[string]func() string{}
-	for _, path := range []string{"/v1/watch?prefix=k/", "/v1/watch?prefix=k/&table=t"} {
-		r := o.request("GET", address+path, token, nil)
-		if r.StatusCode != http.StatusOK {
-			o.Fatal(o.text(r))
-		}
-		ends[path] = func() string { return o.text(r) }
+	ends := map[string]func() string{"HTTP watch": o.watchOverHTTP(address, "", token)}
+	if token == "" { // otherwise the open table needs root
+		ends["table watch"] = o.watchOverHTTP(address, "&table=t", token)
 	}
 	w, err := pb.NewWatchClient(conn).Watch(ctx)
 	check(o.T, err)
@@ -249,9 +253,16 @@ func (o *operation) createTable() *client.Table {
 	return table
 }
 
+// createUnlistedTable creates an open table that does not keep authentication from being enabled.
+func (o *operation) createUnlistedTable() *client.Table {
+	table := o.createTable()
+	o.must(o.direct.Keyspace(o.keyspace+"/tables").Execute(o.ctx, kv.DeleteRange{Interval: kv.Key([]byte("t"))}))
+	return table
+}
+
 func (o *operation) streamsEndWithTheirRights() {
 	address, _ := o.gateway()
-	table, conn := o.createTable(), dial(o.T, address)
+	table, conn := o.createUnlistedTable(), dial(o.T, address)
 	writeSecret := func() { o.must(table.Execute(o.ctx, kv.Put{Key: []byte("k/card"), Value: []byte("secret")})) }
 	o.must(o.direct.Execute(o.ctx, kv.Put{Key: []byte("k/leader")}))
 	for i := range 3 {
@@ -267,14 +278,14 @@ func (o *operation) streamsEndWithTheirRights() {
 	}
 	rules := pb.NewAuthClient(conn)
 	revoked := o.openStreams(address, tokens["reader"])
-	loggedIn := map[string]func() string{}
-	for _, name := range []string{"keep-alive", "/v1/watch?prefix=k/&table=t"} { // these need no permission in the keyspace
-		loggedIn[name] = revoked[name]
-		delete(revoked, name)
-	}
+	o.must(rules.UserGrantRole(as("root"), &pb.AuthUserGrantRoleRequest{User: "writer", Role: "root"}))
+	loggedIn := map[string]func() string{"keep-alive": revoked["keep-alive"], "table watch": o.watchOverHTTP(address, "&table=t", tokens["writer"])}
+	delete(revoked, "keep-alive") // it needs no permission
 	o.must(rules.UserRevokeRole(as("root"), &pb.AuthUserRevokeRoleRequest{Name: "reader", Role: "reads"}))
 	o.expectEnds(revoked, "permission denied", kv.CodeDenied.Error())
-	o.must(rules.UserDelete(as("root"), &pb.AuthUserDeleteRequest{Name: "reader"}))
+	for _, user := range []string{"reader", "writer"} {
+		o.must(rules.UserDelete(as("root"), &pb.AuthUserDeleteRequest{Name: user}))
+	}
 	writeSecret()
 	o.expectEnds(loggedIn, "invalid auth token", kv.CodeNotLoggedIn.Error())
 

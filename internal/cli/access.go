@@ -33,7 +33,7 @@ func (a *app) ask(cmd *cobra.Command, c *client.Client, op kv.Access, line strin
 func (a *app) authCmd() *cobra.Command {
 	cmd := groupCmd("auth", "Enable or disable authentication for a keyspace")
 	cmd.AddCommand(
-		a.leaf("enable", "Enable authentication; needs a user named root with the root role", "", func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		a.leaf("enable", "Enable authentication; needs a user named root with the root role, and no open tables", "", func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return a.ask(cmd, c, kv.Access{Do: kv.AccessEnable}, "Authentication Enabled")
 		}),
 		a.authDisableCmd(),

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/tool/health"
@@ -87,6 +88,14 @@ func (a *app) tableCreateCmd() *cobra.Command {
 			}
 		}
 		t, err := c.CreateTable(cmd.Context(), given[0], o)
+		if errors.Is(err, client.ErrOpenTable) {
+			cause, _ := advice.Split(err)
+			a.notice("%s", cause)
+			if o.RootPassword, err = a.newPassword(cmd.Context(), kv.Root); err != nil {
+				return err
+			}
+			t, err = c.CreateTable(cmd.Context(), given[0], o)
+		}
 		if errors.Is(err, client.ErrTableArgument) {
 			return usage("", "%v", err)
 		} else if err != nil {
@@ -121,7 +130,7 @@ change of your own password was interrupted, log in with the old one and then th
 	f.StringVar(&o.RouteSeparator, "route-separator", "", "`text` that ends a key's route")
 	f.IntVar(&o.RouteDepth, "route-depth", 0, "`number` of separators in a route (default 1)")
 	f.Var(&history, "history", historyFlagHelp)
-	f.BoolVar(&protect, "auth", false, "enable authentication; root's password is read from standard input")
+	f.BoolVar(&protect, "auth", false, "enable authentication, as is the default if the keyspace has it; root's password is read from standard input")
 	return cmd
 }
 

@@ -307,7 +307,12 @@ func (c tableCluster) checkAccess() {
 	c.expect("", "table delete p --yes --user root", exitDone, "deleted table p")
 	c.expect("", "get a --table p", exitFailed, "does not exist")
 
-	for _, command := range []string{"user add root", "user grant-role root root", "auth enable"} {
+	tables, err := c.client.Tables(c.t.Context())
+	c.must(err)
+	for _, name := range tables {
+		c.must(c.client.DeleteTable(c.t.Context(), name))
+	}
+	for _, command := range []string{"user add root", "user grant-role root root", "auth enable", "table create t", "auth disable --table t --user root"} {
 		c.ok("secret\n", strings.Fields(command)...)
 	}
 	c.expectHTTP("PUT /v1/keys/a?table=t", "", nil, 400, "Authorization")

@@ -89,6 +89,18 @@ func Command(subcommand, home string, flags ...string) string {
 	return "tagma table " + shell.Word(subcommand) + " " + shell.Operand(table, all)
 }
 
+// OpenTable is a table without authentication.
+type OpenTable struct {
+	Name     string `json:"name"`
+	DynamoDB bool   `json:"dynamodb,omitempty"` // that API has no users, so it cannot use a table with authentication
+}
+
+// ProtectCommands returns the command lines that enable authentication in an existing table, in their order.
+func ProtectCommands(keyspace, table string) []string {
+	flags := " --table=" + shell.Word(table) + " --keyspace=" + shell.Word(keyspace)
+	return []string{"tagma user add root" + flags, "tagma user grant-role root root" + flags, "tagma auth enable" + flags}
+}
+
 // Describe names a keyspace in a sentence. A table's home stands for the table, as in "table orders of keyspace shop".
 // The result is one line of printable text, whatever the name.
 func Describe(name string) string {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tagma-db/tagma/internal/base/catalog"
 	"github.com/tagma-db/tagma/internal/base/shard"
 	"github.com/tagma-db/tagma/internal/base/shardwalk"
 	"github.com/tagma-db/tagma/kv"
@@ -22,6 +23,8 @@ type Hooks[Client, Table any] struct {
 	IsOrdered func(t Table) bool
 	// FirstNumber returns the first number in the shard of an ordered table that holds a key, as far as the splits are known.
 	FirstNumber func(t Table, key []byte) uint64
+	// OpenTables lists the tables of c's keyspace that have no authentication, by name. A key that may not list tables finds none.
+	OpenTables func(ctx context.Context, c Client) ([]catalog.OpenTable, error)
 	// CorrectIndex lists a table under the key for its format, and under no other.
 	// If the client may not read the table's descriptor, it only makes sure that the table has some key.
 	CorrectIndex func(ctx context.Context, c Client, name string) error

@@ -101,6 +101,9 @@ func (t *fairnessTrial) snapshots(ctx context.Context) error {
 
 // abandoned has a user who may only read a key lock it, again and again. The writer shares the user's client key.
 func (t *fairnessTrial) abandoned(ctx context.Context) error {
+	if err := t.DeleteTable(ctx, bankTable); err != nil { // it has no authentication, so its keyspace can have none
+		return err
+	}
 	root, viewer, err := t.guard(ctx, "default")
 	if err != nil {
 		return err

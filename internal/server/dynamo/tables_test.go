@@ -65,6 +65,27 @@ func TestOneOfManyCreatorsWins(t *testing.T) {
 	}
 }
 
+func TestNoTableIsCreatedInAKeyspaceWithAuthentication(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, startCluster(t, nil))
+	g := w.gateway()
+	g.do("CreateTable", createWithKey, "items", "serial")
+	secret, err := client.NewSecret(t.Context(), "secret")
+	w.must(err)
+	for _, op := range []kv.Access{{Do: kv.UserAdd, User: kv.Root, Secret: secret}, {Do: kv.UserGrant, User: kv.Root, Role: kv.Root}} {
+		_, err = w.client.Execute(t.Context(), op)
+		w.must(err)
+	}
+	enable := kv.Access{Do: kv.AccessEnable}
+	if _, err = w.client.Execute(t.Context(), enable); err == nil || !strings.Contains(err.Error(), "DynamoDB's API cannot use") {
+		t.Errorf("beside a DynamoDB table: %v", err)
+	}
+	g.do("DeleteTable", `{"TableName": "items"}`)
+	_, err = w.client.Execute(t.Context(), enable)
+	w.must(err)
+	g.expect("AccessDeniedException", "CreateTable", createWithKey, "items", "serial")
+}
+
 func TestInterruptedDeletionIsFinished(t *testing.T) {
 	t.Parallel()
 	cluster := startCluster(t, nil)

@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"errors"
+	"math"
 	"net"
 	"slices"
 	"sync"
@@ -100,7 +101,7 @@ func Collect(ctx context.Context, src Source) Facts {
 	keyspaces, complete := []health.Keyspace{{Name: src.Keyspace}}, false
 	var listing sync.WaitGroup
 	if s.Version > 0 {
-		listing.Go(func() { keyspaces, complete = health.LargestKeyspaces(ctx, src.Conn, s, maxKeyspaces) })
+		listing.Go(func() { keyspaces, complete = health.LargestKeyspaces(ctx, src.Conn, s, math.MaxInt) })
 	}
 	var load *Load
 	listing.Go(func() { load = loadOf(s, health.AskSources(ctx, src.Conn, s, src.Timeout)) })
@@ -115,13 +116,17 @@ func Collect(ctx context.Context, src Source) Facts {
 	f.Aliases = findAliases(ctx, f.Status.Nodes, net.DefaultResolver.LookupNetIP, min(src.Timeout, client.DefaultTimeout))
 	listing.Wait()
 	f.Load = load
+	listed := keyspaces
+	if len(listed) > maxKeyspaces {
+		keyspaces, complete = slices.Clone(listed[:maxKeyspaces]), false
+	}
 	if src.Keyspace != client.DefaultKeyspace && !slices.ContainsFunc(keyspaces, func(k health.Keyspace) bool { return k.Name == src.Keyspace }) {
 		keyspaces = append(keyspaces, health.Keyspace{Name: src.Keyspace})
 	}
 	if src.Client == nil || len(f.Vitals) == 0 || f.Vitals.CustomMachine() {
 		return f
 	}
-	f.AllKeyspaces = complete
+	f.AllKeyspaces, f.Security.OpenTables = complete, findOpenTables(ctx, src, listed)
 	f.Histories = health.Each(keyspaces, func(k health.Keyspace) History {
 		c := src.Client.Keyspace(k.Name).As(src.User)
 		h, err := readHistory(func(op kv.Op) (kv.Result, error) { return c.Execute(ctx, op) })

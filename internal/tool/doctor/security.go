@@ -20,6 +20,8 @@ type Security struct {
 	LegacyLogins    bool     `json:"legacy_logins"`               // are accepted, although the protocol can refuse them
 
 	Audits map[int]control.Audit `json:"audits,omitempty"` // by the nodes that have answered
+
+	OpenTables []OpenTables `json:"open_tables,omitempty"` // by keyspace
 }
 
 func securityOf(src Source, audits map[int]control.Audit) Security {
@@ -35,9 +37,10 @@ func securityOf(src Source, audits map[int]control.Audit) Security {
 	return x
 }
 
-// security has only notes, because each item may be a choice.
+// security has only notes for the checklist, because each item may be a choice.
 func (e *examination) security() string {
 	x := e.Security
+	e.openTables()
 	if e.Demo {
 		return "the production checklist does not apply to a demo cluster"
 	}

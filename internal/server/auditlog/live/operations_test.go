@@ -90,7 +90,7 @@ var expected = []string{
 	`"keyspace":"default","kind":"lease-expire","lease":"0+7"`,
 	`"keyspace":"other","kind":"txn-prepare","txn":"\w{64}".*"key":"part"`,
 	`"keyspace":"other","kind":"txn-decide","txn":"\w{64}","branch":"then","outcome":"committed"`,
-	`"keyspace":"default/tables/t/[^"]+","kind":"put","key":"row"`,
+	`"keyspace":"shop/tables/t/[^"]+","kind":"put","key":"row"`,
 	`"kind":"get","key":"plain-read","outcome":"ok"`,
 	`"verified":true,"kind":"get","key":"proven-read","outcome":"ok"`,
 	`"kind":"watch","key":"part"`,
@@ -165,7 +165,7 @@ func useData(t *testing.T, c *client.Client) {
 	part := kv.Txn{Then: []kv.Op{put("part")}}
 	_, err := c.Transact(ctx, c.Part(part), c.Keyspace("other").Part(part))
 	check(t, err)
-	table, err := c.CreateTable(ctx, "t", client.TableOptions{})
+	table, err := c.Keyspace("shop").CreateTable(ctx, "t", client.TableOptions{})
 	check(t, err)
 	_, _, err = table.Put(ctx, put("row"))
 	check(t, err)

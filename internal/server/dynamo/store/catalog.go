@@ -52,6 +52,10 @@ func (s *Store) Create(ctx context.Context, definition *schema.Table) error {
 			}
 		case errors.Is(err, client.ErrNoTable):
 			_, err = plumbing.Tables.CreateOrdered(ctx, s.client, stored, 0)
+			if errors.Is(err, client.ErrOpenTable) {
+				return apierr.New(apierr.AccessDenied, "Keyspace %q has authentication, which a DynamoDB table cannot have. "+
+					"Serve DynamoDB's API from a keyspace without it.", s.keyspace)
+			}
 		}
 		if lostRace := errors.Is(err, client.ErrTableExists) || errors.Is(err, client.ErrNoTable); client.Unknown(err) || (err != nil && !lostRace) {
 			return err

@@ -65,6 +65,9 @@ func TestScreenshotsOfFourNodes(t *testing.T) {
 	p.see("#moved", "Group")
 	p.save("4-moving")
 
+	for _, line := range []string{"user add root", "user grant-role root root", "auth enable"} {
+		d.cli.Stdin(password + "\n").Output(strings.Fields(line + " --table orders")...)
+	}
 	p.open(d.serveRemote(certificate))
 	p.see("form.login", "Log in")
 	p.save("4-login")
