@@ -52,8 +52,8 @@ const loginHelp = `Login reads the user's password, and logs this directory's cl
 then take --user NAME, and need no password.
 
 Anyone who can read the client directory can act for the user until you run tagma user
-logout, the password changes, or the login expires under the setting login-ttl. Disabling
-authentication ends the login only with --logout.`
+logout, the password changes, or the login expires under the setting login-ttl.
+The command tagma auth disable ends it too.`
 
 func (a *app) userCmd() *cobra.Command {
 	cmd := groupCmd("user", "Manage a keyspace's users, and log in")

@@ -12,7 +12,7 @@ import (
 	"github.com/tagma-db/tagma/node"
 )
 
-func TestAuthDisableListsLoginsAndEndsThem(t *testing.T) {
+func TestAuthDisableEndsLogins(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	c := startTableCluster(t)
@@ -31,16 +31,13 @@ func TestAuthDisableListsLoginsAndEndsThem(t *testing.T) {
 			}
 		}
 		run("user add root", "user grant-role root root", "user add ann", "user grant-role ann root", "auth enable", "user login root", "user login ann")
-		prints("auth disable --user root -w json", `"logged_in":["ann","root"]`)
-		prints("auth disable", `stay logged in as ["ann" "root"]`)
-		run("user logout ann")
-		prints("auth disable --logout -w json", `"logged_out":["root"]`)
+		prints("auth disable --user root -w json", `"logged_out":["ann","root"]`)
 		run("auth enable")
 		c.expect("", "put k v --user root"+store, exitFailed, "not logged in")
 	}
 }
 
-func TestAuthDisableWithLogoutChangesNothingBeforeProtocol8(t *testing.T) {
+func TestAuthDisableSaysThatLoginsRemainBeforeProtocol8(t *testing.T) {
 	t.Parallel()
 	g := testcluster.Genesis(1)
 	g.Protocol = protocol.Logouts.Since() - 1
@@ -55,8 +52,6 @@ func TestAuthDisableWithLogoutChangesNothingBeforeProtocol8(t *testing.T) {
 	for _, line := range []string{"user add root", "user grant-role root root", "auth enable", "user login root"} {
 		expect(line, exitDone, "")
 	}
-	expect("auth disable --user root --logout", exitFailed, "--logout needs protocol version 8")
-	expect("put k v", exitFailed, "user")
-	expect("auth disable --user root", exitDone, "")
+	expect("auth disable --user root", exitDone, "only protocol version 8 can end them")
 	expect("put k v", exitDone, "")
 }

@@ -64,7 +64,7 @@ continue from where they were. An import from etcd needs a name that has never b
 	remove.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
 	reset := a.changeCmd(&cobra.Command{
 		Use: "reset-access NAME", Short: "Turn off the access rules of a keyspace whose root user is locked out", Example: "  tagma keyspace reset-access default",
-		Long: `Reset-access does what tagma auth disable does, without the root user. Data, users
+		Long: `Reset-access turns authentication off, without the root user. Data, logins, users
 and roles stay. Set a new password for root, then run tagma auth enable.
 A custom state machine decides what it does, if it is a machine.AccessResetter.`,
 		Args: keyspaceArgs(1, "a keyspace"),
