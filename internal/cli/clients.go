@@ -66,8 +66,9 @@ public files through hard links, so give another user a copy and not the origina
 
 All keys of one command get the same rights under one signature, or none is added.
 tagma events and the audit log abbreviate a long list of keys, so keep the output if you
-need that list. For a key that is registered already, the new rights replace the old ones.
-PART may then be the whole KEY that tagma client ls shows.
+need that list. For a key that is registered already, the new rights replace the old ones,
+and it gains only what --rights and --keyspaces name. PART may then be the whole KEY that
+tagma client ls shows.
 
 Every client may read. The other rights are write, proofs (verified reads), backup
 (fetch all data) and delegate (vouch for user names, or be privileged in a service
@@ -102,7 +103,7 @@ func (o *clientFlags) command(c *governance.Change, paths []string) (_ directory
 	case len(paths) > 1 && o.name != "":
 		return nil, usage("leave it out; each part has its own name", "--name cannot name %d clients", len(paths))
 	case o.keyspaces != nil && (len(o.keyspaces) == 0 || slices.Contains(o.keyspaces, "")):
-		return nil, usage("name the keyspaces, or omit the flag to allow all", "--keyspaces has an empty name")
+		return nil, usage("name the keyspaces, or give '*' to allow all", "--keyspaces has an empty name")
 	case slices.ContainsFunc(o.keyspaces, func(name string) bool { return name != strings.TrimSpace(name) }):
 		return nil, usage("separate the names with commas alone", "--keyspaces has a name that begins or ends with a space: %q", o.keyspaces)
 	case o.rights != nil:
@@ -118,10 +119,36 @@ func (o *clientFlags) command(c *governance.Change, paths []string) (_ directory
 	parts, err := o.parts(c, paths)
 	if err != nil {
 		return nil, err
-	} else if o.many {
+	}
+	for _, part := range parts {
+		if err := o.refuseImpliedGain(c.Before.Policy.Client(part.Key), x.Rights); err != nil {
+			return nil, err
+		}
+	}
+	if slices.Equal(x.Keyspaces, []string{"*"}) {
+		x.Keyspaces = nil
+	}
+	if o.many {
 		return c.PutClients(parts, "", x), nil
 	}
 	return c.PutClients(parts, o.name, x), nil
+}
+
+// refuseImpliedGain keeps the default of an omitted flag from giving a registered key more than it has.
+// With --read-only alone, for example, a confined key would read every keyspace.
+func (o *clientFlags) refuseImpliedGain(known *directory.Client, rights directory.Rights) error {
+	if known == nil {
+		return nil
+	}
+	if o.keyspaces == nil && len(known.Keyspaces) > 0 {
+		return advice.Refuse("add --keyspaces "+shell.Word(strings.Join(known.Keyspaces, ","))+" to keep that, or --keyspaces '*' to allow all",
+			"client %q is confined to keyspaces, and would lose that limit", known.Name)
+	}
+	if gained := rights &^ known.Rights; o.rights == nil && gained != 0 {
+		return advice.Refuse("name all its new rights with --rights; it now has "+strings.Join(known.Rights.Names(), ","),
+			"client %q would gain the default rights %s", known.Name, strings.Join(gained.Names()[1:], ","))
+	}
+	return nil
 }
 
 // parts reads the public parts, or makes those of new keys.

@@ -230,9 +230,10 @@ func TestRegisteredKeyIsBlockedAndAdmittedWithoutItsFile(t *testing.T) {
 	d.output("", "client add "+key+" --read-only --keyspaces none")
 	d.expect("", "get k --dir $W/batch", exitFailed, "may not use keyspace")
 	d.expect("", "client ls --dir $W/batch", exitDone, "count only the keyspaces that this key may use")
-	if got := d.output("", "client add "+key); !strings.Contains(got, `opens every keyspace to client "batch", which was confined to ["none"]`) {
-		t.Errorf("client add prints %q", got)
-	}
+	d.expect("", "client add "+key+" --read-only", exitFailed, "add --keyspaces none to keep that")
+	d.expect("", "client add "+key+" --keyspaces default", exitFailed, "would gain the default rights write")
+	d.expect("", "get k --dir $W/batch", exitFailed, "may not use keyspace")
+	d.output("", "client add "+key+" --rights write,proofs --keyspaces *")
 	d.output("", "put k v --dir $W/batch")
 	d.output("", "client revoke batch")
 	d.expect("", "client add "+key, exitFailed, "is not registered")

@@ -20,14 +20,9 @@ import (
 // With an empty name, a known client keeps its own. One key needs no new protocol version.
 func (c *Change) PutClients(parts []*files.Part, name string, x directory.Client) directory.Command {
 	many := &directory.PutClients{Rights: x.Rights, Keyspaces: x.Keyspaces}
-	warned := false
 	for _, part := range parts {
 		if known := c.Before.Policy.Client(part.Key); known != nil {
 			part.Name = known.Name
-			if !warned && len(known.Keyspaces) > 0 && len(x.Keyspaces) == 0 { // as by --read-only alone, which looks like a restriction
-				c.Note("this opens every keyspace to client %q, which was confined to %q; give --keyspaces to confine it", known.Name, known.Keyspaces)
-				warned = true
-			}
 		}
 		x.Key, x.Name = part.Key, cmp.Or(name, partName(part))
 		many.Keys = append(many.Keys, directory.NamedKey{Key: x.Key, Name: x.Name})

@@ -25,7 +25,7 @@ func testFleets(c *cluster) {
 	c.expect(2, "slash", "keygen client agents --count 2 --name ../agent")
 
 	c.expect(0, "created 2 client keys", "keygen client agents --count 2")
-	c.expect(0, "", "client add agents/agents-1 agents/agents-2 hosts/web-70 --read-only --propose fleet")
+	c.expect(0, "", "client add agents/agents-1 agents/agents-2 hosts/web-70 --read-only --keyspaces default --propose fleet")
 	c.expect(0, `Client "agents-2" has the key`, "proposal sign fleet")
 	c.expect(0, "complete", "proposal submit fleet")
 	c.expect(0, "", "adopt c/client/genesis.json agents/agents-2 --join")

@@ -85,7 +85,7 @@ func testKeyspaces(c *cluster, groups int) {
 		c.t.Error("a confined client sees another keyspace")
 	}
 	c.expect(1, "not visible", "keyspace describe default --dir app")
-	c.expect(0, "complete", "client add app --read-only")
+	c.expect(0, "complete", "client add app --read-only --keyspaces *")
 	c.eventually(0, "value", "get key --dir app")
 	want := decode[keyspace](c, c.expect(0, "", "keyspace describe app/1 -w json"))
 	want.Group = (want.Group + 1) % groups
