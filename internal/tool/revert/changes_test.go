@@ -10,6 +10,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tagma-db/tagma/internal/base/disksort"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -66,7 +67,7 @@ func TestEntriesUndoAHistoryWithAnyMemory(t *testing.T) {
 		b := bounds{from: 50, until: 51 + dice.Int64N(100), now: 150}
 		events, want := randomHistory(dice, b)
 		changed := newChangedKeys(b, dir)
-		changed.limit = []int{1, 3 * keyOverhead, 20 * keyOverhead, keyMemory}[seed%4]
+		changed.limit = []int{1, 3 * disksort.KeyOverhead, 20 * disksort.KeyOverhead, keyMemory}[seed%4]
 		var got []*entry
 		var err error
 		for i := range events {

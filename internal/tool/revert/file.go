@@ -10,6 +10,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/base/asowner"
+	"github.com/tagma-db/tagma/internal/base/disksort"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 )
@@ -96,7 +97,7 @@ func busy(path string) error {
 // create starts the file of a new plan, which commit gives its name. Without a path, it never gets one.
 func create(path string) (p *Plan, commit func() error, _ error) {
 	if path == "" {
-		f, release, err := scratchFile(os.TempDir())
+		f, release, err := disksort.TempFile(os.TempDir())
 		if err != nil {
 			return nil, nil, advice.Wrap(err, tempAdvice, "%v", err)
 		}
@@ -128,18 +129,3 @@ func explainWrite(err error, path string) error {
 }
 
 const tempAdvice = "set TMPDIR to a writable directory with space for the old values"
-
-// scratchFile creates a private file that disappears with the process, where the system allows that.
-func scratchFile(dir string) (_ *os.File, release func(), _ error) {
-	f, err := asowner.CreateTemp(dir, ".revert-")
-	if err != nil {
-		return nil, nil, err
-	}
-	named := asowner.Remove(f.Name()) != nil
-	return f, func() {
-		_ = f.Close() // nobody needs its content any more
-		if named {
-			_ = asowner.Remove(f.Name())
-		}
-	}, nil
-}
