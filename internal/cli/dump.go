@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,8 +20,8 @@ import (
 
 const dumpHelp = `Dump writes one {"key":...,"value":...} object per line, sorted by key, for tagma
 load. Data that is not UTF-8 is written in base64 as "key64" and "value64".
-With --expiry, a key that has a lease or a TTL also gets "expires", which load restores.
-That needs a client key that may write.
+A key that has a lease or a TTL also gets "expires", which load restores. Only a client
+key that may write can read that time.
 All keys are read at one revision, so concurrent writes do not affect the output.
 With --table, that holds for each shard by itself, and with --consistent for the whole
 table: the output then has every transaction completely or not at all. To find such a
@@ -102,7 +101,7 @@ func (a *app) dumpCmd() *cobra.Command {
 	cmd.Flags().StringVar(&cursor, "cursor", "", cursorFlagHelp)
 	cmd.Flags().Var(&at, "at", atFlagHelp)
 	cmd.Flags().BoolVar(&consistent, "consistent", false, "with --table, read all shards as of one moment")
-	cmd.Flags().BoolVar(&expiry, "expiry", false, "record when each key with a lease or a TTL expires")
+	cmd.Flags().BoolVar(&expiry, "expiry", true, "record when each key with a lease or a TTL expires; with --expiry=false, load makes such keys permanent")
 	cmd.Flags().BoolVar(&printCursor, "print-cursor", false, "with --table, print a cursor for tagma watch to standard error")
 	return cmd
 }
@@ -110,7 +109,7 @@ func (a *app) dumpCmd() *cobra.Command {
 // dumper runs one dump.
 type dumper struct {
 	*app
-	expiries *records.Expiries // nil without --expiry
+	expiries *records.Expiries // nil with --expiry=false
 	items    *schema.Table     // nil without --format dynamodb
 }
 
@@ -125,6 +124,11 @@ func expiriesOf(s store) *records.Expiries {
 			return 0, err
 		}
 		reply, _, err := replied[kv.LeaseReply](c.Execute(ctx, kv.TimeToLive{ID: id}))
+		if errors.Is(err, client.ErrDenied) {
+			cause, _ := advice.Split(err)
+			return 0, advice.Wrap(err, "use a client key that may write, or add --expiry=false if the dump will not be loaded",
+				"cannot read when key %.64q expires, so the dump is incomplete: %s", key, cause)
+		}
 		return time.Duration(reply.Left) * time.Millisecond, err
 	}
 	return e
@@ -136,9 +140,6 @@ func (a dumper) pageWriter(ctx context.Context, out io.Writer) func(kv.RangeRepl
 		return dynamoitems.PageWriter(out, a.items, a.notice)
 	}
 	var line []byte
-	warn := sync.OnceFunc(func() {
-		a.notice("warning: some keys have a lease or a TTL, and will not expire where this dump is loaded; to record their expiry, add --expiry")
-	})
 	return func(page kv.RangeReply, _ int64) (err error) {
 		var times []time.Time
 		if a.expiries != nil {
@@ -150,8 +151,6 @@ func (a dumper) pageWriter(ctx context.Context, out io.Writer) func(kv.RangeRepl
 			var expires time.Time
 			if a.expiries != nil {
 				expires = times[i]
-			} else if pair.Lease != 0 {
-				warn()
 			}
 			line = records.AppendExpiring(line[:0], pair.Key, pair.Value, expires)
 			if _, err := out.Write(line); err != nil {

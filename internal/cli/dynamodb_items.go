@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"io"
 
 	"github.com/spf13/cobra"
 
@@ -49,16 +48,13 @@ func (a *app) loadExport(cmd *cobra.Command, job *records.Job, to dynamoitems.De
 			return err
 		}
 	}
-	job.Distinct = true
-	job.Options.Warn = func(message string) { job.Note("warning: %s", message) }
-	open := func() (*records.Reader, error) { return export.Records(to.Schema, job.AddBytes), nil }
-	if err := a.checkItems(cmd, job, export.Bytes, open); err != nil {
+	if err := a.checkInput(cmd, job, export.Bytes, export.Records(to.Schema, job.AddBytes)); err != nil {
 		return err
 	}
 	if err := export.Begin(ctx, to.Rows, anyOrder); err != nil {
 		return err
 	}
-	report, err := a.loadItems(cmd, job, to, export.Bytes, open)
+	report, err := a.loadItems(cmd, job, to, export.Bytes, export.Records(to.Schema, job.AddBytes))
 	if err != nil {
 		return err
 	}
@@ -66,38 +62,6 @@ func (a *app) loadExport(cmd *cobra.Command, job *records.Job, to dynamoitems.De
 		return advice.Wrap(err, "then run the command again", "all items are loaded, but the table has not recorded that: %v", err)
 	}
 	return a.tell(report, "%s", report)
-}
-
-// loadItemFile loads a file whose first bytes r has read. If it can, it checks all of the file first.
-func (a *app) loadItemFile(cmd *cobra.Command, job *records.Job, to dynamoitems.Destination, in loadInput, r *records.Reader) error {
-	open := func() (*records.Reader, error) { return r, nil }
-	if file, rewinds := in.stream.(io.Seeker); rewinds {
-		open = func() (*records.Reader, error) {
-			if _, err := file.Seek(0, io.SeekStart); err != nil {
-				return nil, err
-			}
-			return job.Open(in.stream)
-		}
-		if err := a.checkItems(cmd, job, in.size, open); err != nil {
-			return err
-		}
-	}
-	report, err := a.loadItems(cmd, job, to, in.size, open)
-	if err != nil {
-		return err
-	}
-	return a.tell(report, "%s", report)
-}
-
-func (a *app) checkItems(cmd *cobra.Command, job *records.Job, size int64, open func() (*records.Reader, error)) error {
-	bar := newProgress(a.err, "check", size)
-	defer bar.end()
-	job.Note, job.Progress = func(string, ...any) {}, bar.add // the load gives the warnings
-	r, err := open()
-	if err != nil {
-		return err
-	}
-	return job.Check(cmd.Context(), r)
 }
 
 // itemsReport is the result of a load of items. Its field "loaded" does not count deletes.
@@ -118,7 +82,7 @@ func (r itemsReport) String() string {
 	return text
 }
 
-func (a *app) loadItems(cmd *cobra.Command, job *records.Job, to dynamoitems.Destination, size int64, open func() (*records.Reader, error)) (itemsReport, error) {
+func (a *app) loadItems(cmd *cobra.Command, job *records.Job, to dynamoitems.Destination, size int64, r *records.Reader) (itemsReport, error) {
 	bar := newProgress(a.err, "item", size)
 	defer bar.end()
 	job.Note, job.Progress = bar.note, bar.add
@@ -127,10 +91,6 @@ func (a *app) loadItems(cmd *cobra.Command, job *records.Job, to dynamoitems.Des
 		return itemsReport{}, err
 	}
 	job.Loader = writer.Loader(a.timeout)
-	r, err := open()
-	if err != nil {
-		return itemsReport{}, err
-	}
 	result, err := job.Load(cmd.Context(), r)
 	result.Loaded -= writer.Deleted()
 	return itemsReport{result, writer.Deleted()}, err

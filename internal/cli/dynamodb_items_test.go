@@ -125,7 +125,7 @@ func TestExportLoadsDumpsAndLoadsAgain(t *testing.T) {
 	}
 	third := d.createColoured("third")
 	d.output("", "load ../tool/dynamoitems/testdata/scan.json"+third)
-	d.expect(redInk+strings.Repeat(redPen+bluePen, 5), "load - --from-record 2"+third, exitDone, "the last record of each key wins")
+	d.expect(redInk+strings.Repeat(redPen+bluePen, 5), "load - --from-record 2 --keep-last"+third, exitDone, "")
 	d.requireItems(third, items+bluePen)
 
 	d.expect("", "load - --keyspace dynamodb --table first", exitDone, "no records")

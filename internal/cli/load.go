@@ -25,7 +25,7 @@ const loadHelp = `Load puts every key-value pair of a file. It detects these for
   json     the same objects, indented or in an array
   csv      a header with the columns key and value; separated by , ; | or tab
   etcdctl  the output of: etcdctl get "" --prefix -w json
-  consul   the output of: consul kv export; its flags are dropped
+  consul   the output of: consul kv export
   dynamodb {"Item":...} on each line, or the output of: aws dynamodb scan
 
 Fields or columns named key64 and value64 hold base64. Any format may be
@@ -35,27 +35,32 @@ need --encoding. Input is streamed, and one record may have up to 8 MiB of text.
 Every CSV cell is stored as text, so 007 stays 007. If the header has a space after
 each separator, unquoted cells lose their leading spaces. Empty rows are skipped.
 Further columns are skipped with a warning, and so are title lines above a header
-that is within the first 64 KiB.
+that is within the first 64 KiB. A row with fewer cells than the header is invalid.
 
 With --key-field, load stores each JSON object or CSV row whole, as a JSON object.
-Otherwise a JSON record may have "expires", as dump --expiry writes it, such as
+Otherwise a JSON record may have "expires", as dump writes it, such as
 "2030-01-31T12:00:00.000Z". Load ignores a record whose time has passed by this
 host's clock, and attaches the other keys to new leases, which nobody renews. A key
 may outlive its time by a few seconds, and by 1% of what it had left, up to an hour.
 
-If a key occurs twice, the last record wins, and load warns if the key is among the
-first 262,144. Load stops at an invalid record: all records before it are loaded and
-none after it. With --skip-invalid it stops only if it cannot tell where the next
-record begins, as after a stray quote in CSV. Whenever it stops early in a file, it
-prints the command that resumes. If a compressed file fails its checksum, load an
-intact copy from the beginning. --timeout applies to each put.
+Load checks a whole file before it writes, so a damaged file loads nothing. From a
+pipe, it writes each record as it arrives, and stops when it finds a fault. It refuses:
+
+  - an invalid record, including one with a lease of etcd or with Consul's flags
+  - an export or a scan that is incomplete, or was made with etcdctl's --keys-only
+  - different rows with one --key-field or --key-column, and different items with
+    one key, unless you add --keep-last; that check needs 60 bytes a record in TMPDIR
+
+Plain records may repeat a key, and the last one wins. With --skip-invalid, load
+leaves invalid records out, unless it cannot tell where the next one begins, as after
+a stray quote in CSV. Whenever it stops early in a file, it prints the command that
+resumes. --timeout applies to each put.
 
 DynamoDB's items go into a table that was created through a gateway, and its indexes
 follow. DIR is a copy of a full or incremental export to S3 in DynamoDB JSON: the
 directory with manifest-summary.json. An incremental export also deletes items, and its
-files may be in ../data. Load checks all items, counts and checksums before it writes,
-unless it reads standard input or a pipe. It refuses a DIR in which it finds a key twice,
-because the table then has the wrong key. An item may have up to 32 MiB of text.
+files may be in ../data. Load also checks its counts and checksums.
+An item may have up to 32 MiB of text.
 
 In any other format, a record for a DynamoDB table must be a row that a gateway has
 stored, as dump and restore --save write it. It may come from another table with the
@@ -100,7 +105,7 @@ func (a *app) loadCmd() *cobra.Command {
 					}
 					defer in.export.Close()
 				}
-				in.stream, in.size = f, info.Size()
+				in.stream = f
 			}
 			// A load that loses its terminal says how far it has come too. This follows Open, which waits for a named pipe's writer.
 			if !signal.Ignored(syscall.SIGHUP) {
@@ -108,7 +113,7 @@ func (a *app) loadCmd() *cobra.Command {
 				defer stop()
 				cmd.SetContext(ctx)
 			}
-			if job.Piped = in.export == nil && isPipe(in.stream); job.Piped || args[0] == "-" {
+			if job.Piped = in.export == nil && !in.findFile(); job.Piped {
 				in.stream = interruptible(cmd.Context(), in.stream)
 			}
 			job.Arguments = resumeArguments(args[0], cmd.Flags())
@@ -120,7 +125,8 @@ func (a *app) loadCmd() *cobra.Command {
 	f.Int64Var(&job.FromLine, "from-line", 1, "start at line `N`, counted from 1")
 	f.Int64Var(&job.FromRecord, "from-record", 1, "start at record `N`, counted from 1")
 	f.BoolVar(&job.SkipInvalid, "skip-invalid", false, "report invalid records and continue")
-	f.BoolVar(&anyOrder, "any-order", false, "load a DynamoDB export even if it is older than the last one, or leaves a gap")
+	f.BoolVar(&anyOrder, "any-order", false, "load a DynamoDB export even if it is older than the last one, leaves a gap, or is a second full one")
+	f.BoolVar(&job.KeepLast, "keep-last", false, "of different rows or items with one key, keep the last instead of refusing them")
 	f.StringVar((*string)(&job.Options.Format), "format", "", "input `format`: jsonl, json, csv, etcdctl, consul or dynamodb (default: detected)")
 	f.StringVar(&job.Options.Encoding, "encoding", "", "`name` of the text encoding, such as windows-1252 or shift_jis (default: Unicode)")
 	f.StringVar(&job.Options.KeyField, "key-field", "", "store each whole record under its field or column of this `name`")
@@ -131,24 +137,42 @@ func (a *app) loadCmd() *cobra.Command {
 	return cmd
 }
 
-// isPipe reports whether an input is no regular file.
-func isPipe(in io.Reader) bool {
-	f, ok := in.(*os.File)
-	if !ok {
-		return true
-	}
-	info, err := f.Stat()
-	return err != nil || !info.Mode().IsRegular()
-}
-
 // loadInput is the argument of load.
 type loadInput struct {
 	name   string
 	stream io.Reader
 	size   int64               // in bytes; 0 if it is unknown
 	export *dynamoitems.Export // nil unless it is a directory
+	file   *os.File            // the stream, if it can be read twice
+	start  int64               // the offset of file at first; a script may have read some of its standard input
 
 	anyOrder bool // of exports
+}
+
+// findFile reports whether the stream is a regular file, and if so sets file, start and size.
+func (in *loadInput) findFile() bool {
+	f, ok := in.stream.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return false
+	}
+	if in.start, err = f.Seek(0, io.SeekCurrent); err != nil {
+		return false
+	}
+	in.file, in.size = f, info.Size()-in.start
+	return true
+}
+
+// reopen returns the records of the file from its start.
+func (in *loadInput) reopen(job *records.Job) (*records.Reader, error) {
+	if _, err := in.file.Seek(in.start, io.SeekStart); err != nil {
+		return nil, err
+	}
+	job.Progress = func(int64, int) {} // the check's bar has ended
+	return job.Open(in.file)
 }
 
 // load runs a job over an input.
@@ -159,26 +183,56 @@ func (a *app) load(cmd *cobra.Command, job *records.Job, c *client.Client, s sto
 		return err
 	}
 	job.Gone = client.ErrNoTable
-	t, isTable := s.(*client.Table)
+	t, _ := s.(*client.Table)
 	to := dynamoitems.Destination{Client: c, Keyspace: a.keyspace, Name: string(a.table), Rows: t, Schema: found}
 	if in.export != nil {
 		return a.loadExport(cmd, job, to, in.export, in.anyOrder)
 	}
-	bar := newProgress(a.err, "record", in.size)
-	defer bar.end()
-	job.Note, job.Progress = bar.note, bar.add
+	job.Note, job.Progress = a.notice, func(int64, int) {}
 	job.Options.Limits = func() (kv.Limits, error) { return s.Limits(ctx) }
 	if found != nil {
-		job.Options.Items = dynamoitems.Parser(found, in.name, func(message string) { job.Options.Warn(message) })
+		job.Options.Items = dynamoitems.Parser(found, in.name)
 	}
 	r, err := job.Open(in.stream)
 	if err != nil {
 		return err
 	}
-	if r.Format == records.DynamoDB {
-		return a.loadItemFile(cmd, job, to, in, r)
+	if r.Format != records.DynamoDB {
+		job.Adapt = a.recordAdapter(cmd, found)
 	}
-	job.Adapt = a.recordAdapter(cmd, found)
+	if in.file != nil {
+		if err := a.checkInput(cmd, job, in.size, r); err != nil {
+			return err
+		}
+		if r, err = in.reopen(job); err != nil {
+			return err
+		}
+	}
+	if r.Format == records.DynamoDB {
+		report, err := a.loadItems(cmd, job, to, in.size, r)
+		if err != nil {
+			return err
+		}
+		return a.tell(report, "%s", report)
+	}
+	return a.loadPairs(cmd, job, s, in.size, r)
+}
+
+// checkInput reads an input of some bytes to its end, and fails where its load would.
+func (a *app) checkInput(cmd *cobra.Command, job *records.Job, size int64, r *records.Reader) error {
+	bar := newProgress(a.err, "check", size)
+	defer bar.end()
+	job.Progress = bar.add
+	return job.Check(cmd.Context(), r)
+}
+
+// loadPairs puts the records of any format but DynamoDB's.
+func (a *app) loadPairs(cmd *cobra.Command, job *records.Job, s store, size int64, r *records.Reader) error {
+	ctx := cmd.Context()
+	t, isTable := s.(*client.Table)
+	bar := newProgress(a.err, "record", size)
+	defer bar.end()
+	job.Note, job.Progress = bar.note, bar.add
 	job.Loader = records.NewLoader(s.Put, a.timeout)
 	if isTable {
 		putAll := t.PutAll

@@ -69,22 +69,6 @@ func TestWatchSaysWhereTheHistoryBegins(t *testing.T) {
 	c.expect("", "watch a --rev 1", exitFailed, "the history begins at revision 3")
 }
 
-func TestDumpWarnsOfKeysThatExpire(t *testing.T) {
-	testenv.FullTier(t)
-	t.Parallel()
-	c := startTableCluster(t)
-	c.ok("", "put", "permanent", "1")
-	if a := c.runWith(longTimeout, "", "dump"); a.errors != "" {
-		t.Errorf("without a lease: %+v", a)
-	}
-	lease := strings.Fields(c.ok("", "lease", "grant", "3600"))[1]
-	c.ok("", "put", "a", "1", "--lease", lease)
-	c.ok("", "put", "b", "1", "--lease", lease)
-	if a := c.runWith(longTimeout, "", "dump"); a.code != exitDone || strings.Count(a.errors, "will not expire") != 1 {
-		t.Errorf("with a lease: %+v", a)
-	}
-}
-
 func TestCopyOfATableKeepsExpiry(t *testing.T) {
 	testenv.FullTier(t)
 	t.Parallel()
@@ -100,8 +84,8 @@ func TestCopyOfATableKeepsExpiry(t *testing.T) {
 		text = records.AppendExpiring(text, []byte(key), nil, expires)
 	}
 	c.expect(string(text), "load - --table old", exitDone, "loaded 41 pairs, left out 1 that have expired")
-	c.ok(c.ok("", "dump", "--table", "old", "--expiry"), "load", "-", "--table", "new")
-	c.ok(c.ok("", "dump", "--table", "new", "--expiry", "--consistent"), "load", "-")
+	c.ok(c.ok("", "dump", "--table", "old"), "load", "-", "--table", "new")
+	c.ok(c.ok("", "dump", "--table", "new", "--consistent"), "load", "-")
 
 	copied := c.runWith(longTimeout, "", "dump", "--expiry")
 	if copied.errors != "" || strings.Count(copied.out, "\n") != len(want) {

@@ -48,7 +48,7 @@ func (t *dynamoTable) importRecords(ctx context.Context) error {
 		text.WriteString("}\n")
 		ends = append(ends, t.rows.Ledger.Write(nameOf(name), value))
 	}
-	job := records.Job{Note: t.Log.Printf, Progress: func(int64, int) {}, Options: records.Options{Items: dynamoitems.Parser(definition, "export", nil)},
+	job := records.Job{Note: t.Log.Printf, Progress: func(int64, int) {}, Options: records.Options{Items: dynamoitems.Parser(definition, "export")},
 		Loader: writer.Loader(CallTimeout)}
 	outcome := model.Done
 	if _, err = job.Run(ctx, strings.NewReader(text.String())); err != nil {

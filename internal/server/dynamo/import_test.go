@@ -18,7 +18,7 @@ func (g *gateway) importJob() *records.Job {
 	to := dynamoitems.Destination{Client: g.client, Keyspace: g.keyspace, Name: "items", Rows: g.table(), Schema: g.schema()}
 	writer, err := dynamoitems.OpenWriter(g.Context(), to)
 	g.must(err)
-	return &records.Job{Note: g.Logf, Progress: func(int64, int) {}, Options: records.Options{Items: dynamoitems.Parser(to.Schema, "items", nil)},
+	return &records.Job{Note: g.Logf, Progress: func(int64, int) {}, Options: records.Options{Items: dynamoitems.Parser(to.Schema, "items")},
 		Loader: writer.Loader(records.PutTimeout)}
 }
 

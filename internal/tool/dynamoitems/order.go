@@ -11,9 +11,9 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 )
 
-// An export that is loaded after a newer one brings old items back, and one that is left out loses its changes. Neither
-// shows in the items, so the table keeps the times of its exports. They are in a task's row, which gateways ignore,
-// and which a restore takes back with the items.
+// An export that is loaded after a newer one brings old items back, and one that is left out loses its changes. A second
+// full export keeps the items that were deleted since the first. None of that shows in the items, so the table keeps the
+// times of its exports. They are in a task's row, which gateways ignore, and which a restore takes back with the items.
 
 var _, markRow = schema.Task("import")
 
@@ -49,6 +49,10 @@ func (p period) check(m mark) error {
 	case !p.follows(m):
 	case p.to.Before(m.Begun):
 		return advice.Refuse("load only later exports"+anyway, "the export ends at %s, and the table has had one that ends at %s, so old items would come back; nothing was loaded", text(p.to), text(m.Begun))
+	case p.from.IsZero() && p.to.After(m.Begun):
+		return advice.Refuse("load it into a new table, or load incremental exports"+anyway,
+			"this is a full export of %s, and the table has had one that ends at %s, so the items that were deleted in between would stay; nothing was loaded",
+			text(p.to), text(m.Begun))
 	case p.from.After(m.Complete) && m.Complete.Before(m.Begun):
 		return advice.Refuse("finish that load first"+anyway, "the load of the export that ends at %s is unfinished; nothing was loaded", text(m.Begun))
 	case p.from.After(m.Complete):
@@ -57,7 +61,8 @@ func (p period) check(m mark) error {
 	return nil
 }
 
-// CheckOrder refuses an export that is older than one that the table has had, or that would leave a gap after it.
+// CheckOrder refuses an export that is older than one that the table has had, would leave a gap after it, or is a
+// later full one.
 func (e *Export) CheckOrder(ctx context.Context, rows *client.Table) error {
 	pair, _, err := rows.Get(ctx, markRow)
 	if err != nil {

@@ -43,7 +43,7 @@ type object struct {
 	items      int64 // of a scan, so far
 	count      int64 // that a scan states
 	countLine  int64
-	continues  bool // a scan has a further page
+	continues  int64 // the line on which a scan says that it has a further page, or 0
 }
 
 func (o *object) has(field string) bool { return slices.Contains(o.fields, field) }
@@ -52,21 +52,20 @@ func (o *object) has(field string) bool { return slices.Contains(o.fields, field
 type parser struct {
 	table *schema.Table
 	name  string // of the file, for errors
-	warn  func(string)
-	only  kind // unless it is empty, every object must be of this kind
+	only  kind   // unless it is empty, every object must be of this kind
 	in    *records.JSONStream
 
 	inArray, inItems bool
 	object           *object // nil between two
-	incomplete       bool    // the last object is a page of a scan that continues
+	unfinished       int64   // the line of the last page of a scan if that continues, or 0
 }
 
 // Parser returns the records.Options.Items for a table and the name of a file. Its errors have that name, and the line.
-func Parser(table *schema.Table, name string, warn func(string)) func(io.Reader) records.ParseFunc {
+func Parser(table *schema.Table, name string) func(io.Reader) records.ParseFunc {
 	if name == "-" {
 		name = "standard input"
 	}
-	return parser{table: table, name: name, warn: warn}.open
+	return parser{table: table, name: name}.open
 }
 
 func (p parser) open(text io.Reader) records.ParseFunc {
@@ -86,8 +85,9 @@ func (p *parser) next() (records.Pair, int64, error) {
 		case err == nil:
 			return pair, line, nil
 		case err == io.EOF && p.object == nil && !p.inArray:
-			if p.incomplete {
-				p.warn("the scan is incomplete: its last page has LastEvaluatedKey or NextToken")
+			if p.unfinished > 0 {
+				return pair, p.unfinished, records.Refuse("scan the table again without --max-items and --no-paginate, or load all pages as one file",
+					fmt.Sprintf("%s:%d: the scan is incomplete, because its last page has LastEvaluatedKey or NextToken", p.name, p.unfinished))
 			}
 			return pair, p.in.Line(), io.EOF
 		case records.IsCutOff(err):
@@ -112,6 +112,7 @@ func (p *parser) step() (pair records.Pair, line int64, err error) {
 		}
 		p.object.items++
 		pair, err = put(p.table, raw)
+		pair.Unique = true
 		return pair, p.in.Line() - int64(bytes.Count(raw, []byte("\n"))), records.Invalid(err)
 	case p.object != nil && more:
 		return pair, 0, p.field()
@@ -168,7 +169,9 @@ func (p *parser) field() error {
 	case "Keys":
 		o.keys = raw
 	case "LastEvaluatedKey", "NextToken":
-		o.continues = o.continues || string(raw) != "null"
+		if string(raw) != "null" {
+			o.continues = p.in.Line()
+		}
 	case "Count":
 		o.countLine = p.in.Line()
 		if json.Unmarshal(raw, &o.count) != nil {
@@ -180,10 +183,14 @@ func (p *parser) field() error {
 
 func (p *parser) endObject() (pair records.Pair, line int64, err error) {
 	o := p.object
-	p.object, p.incomplete = nil, o.continues
+	p.object = nil
+	if o.kind == scanPage {
+		p.unfinished = o.continues
+	}
 	switch {
 	case o.kind == itemLine:
 		pair, err = put(p.table, o.item)
+		pair.Unique = true
 	case o.kind == changeLine && o.has("Keys") && o.has("Metadata"):
 		pair, err = change(p.table, o.keys, o.item)
 	case o.kind == changeLine:

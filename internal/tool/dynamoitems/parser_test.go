@@ -47,7 +47,7 @@ func dumpAll(r *records.Reader, out *bytes.Buffer) (string, error) {
 
 func parse(text string, format records.Format) (string, error) {
 	var out bytes.Buffer
-	r, err := records.Open(strings.NewReader(text), records.Options{Format: format, Items: Parser(table, "f", func(warning string) { out.WriteString(warning) })})
+	r, err := records.Open(strings.NewReader(text), records.Options{Format: format, Items: Parser(table, "f")})
 	if err != nil {
 		return "", err
 	}
@@ -69,7 +69,6 @@ func TestFormatsAreDetected(t *testing.T) {
 		"[" + penLine + "," + penLine + "]":                                         penLine + penLine,
 		`{"Count":0,"Items":[],"LastEvaluatedKey":null}`:                            "",
 		`{"Items":[` + pen + `],"NextToken":"a"}{"Count":1,"Items":[` + pen + `]}`:  penLine + penLine,
-		`{"Items":[],"LastEvaluatedKey":` + pen + `}`:                               "the scan is incomplete: its last page has LastEvaluatedKey or NextToken",
 		`{` + stamp + `,"Keys":` + pen + `,"OldImage":` + pen + `}`:                 "delete\n",
 		`{"Keys":` + pen + `,"OldImage":{},"NewImage":` + pen + `,` + stamp + "}\n": penLine,
 		`{"Item":{"n":{"NS":["1E2","0.50"]},"id":{"S":"\u0061"}}}`:                  `{"Item":{"id":{"S":"a"},"n":{"NS":["0.5","100"]}}}` + "\n",
@@ -92,6 +91,7 @@ func TestFaultsHaveTheirLine(t *testing.T) {
 		{"{\"Items\":[\n" + pen + ",\n{\"id\":", "f:4: the JSON is cut off", false},
 		{"{\"Items\":[\n" + pen + "],\n\"Count\":2}", `f:4: "Count" is 2, but the scan has 1 items`, false},
 		{"{\"Items\":[\n" + pen + ",\n{\n}]}", "f:4: One or more parameter values were invalid: Missing the key id", true},
+		{`{"Items":[],"NextToken":"a"}` + penLine, "f:2: the scan is incomplete", false},
 		{`{"Items":{}}`, "not an array", false},
 		{pen, `f:2: unknown field "id"`, false},
 		{`{"Item":` + pen + `,"Item":` + pen + `}`, "given twice", false},
@@ -141,7 +141,7 @@ func FuzzParser(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		// An element of 2 bytes becomes an attr.JSON of about 200 in a growing list. parseItem bounds their number.
 		allocs.Decoder(t, allocs.Limit{PerByte: 1024, Fixed: 1 << 20}, text, func(text string) {
-			_, _, _ = Parser(table, "f", func(string) {})(strings.NewReader(text))()
+			_, _, _ = Parser(table, "f")(strings.NewReader(text))()
 		})
 		var items string
 		first, _ := parse(text, records.DynamoDB) // what precedes an error must be right too

@@ -24,11 +24,13 @@ const maxColumns = 16384
 // csvLayout is what the first row of a table says about the others.
 type csvLayout struct {
 	first      headLine
+	above      []byte // the line before it
 	separator  rune
 	spaced     bool     // a space follows each separator
 	header     []string // up to the last named column; nil if there is no header
 	key, value csvColumn
 	whole      bool // the value is the whole row; see Options.KeyField
+	unique     bool // the user has chosen the key's column; see Pair.Unique
 }
 
 type csvColumn struct {
@@ -66,7 +68,7 @@ func findLayout(line headLine, o Options) (layout csvLayout, found bool, err err
 		if count == 0 {
 			continue
 		}
-		layout = csvLayout{first: line, separator: separator}
+		layout = csvLayout{first: line, separator: separator, unique: o.KeyField+o.KeyColumn != ""}
 		layout.spaced = separator != '\t' && bytes.Count(line.text, []byte(string(separator)+" ")) == count
 		cells, err := layout.reader(bytes.NewReader(line.text)).Read()
 		if err != nil {
@@ -117,6 +119,17 @@ func (l csvLayout) reader(r io.Reader) *csv.Reader {
 	return rows
 }
 
+// isRow tells a row from a title. A title has another number of cells, or a space after a comma, or is a comment.
+func (l csvLayout) isRow(line []byte) bool {
+	cells, err := l.reader(bytes.NewReader(line)).Read()
+	if err != nil || len(cells) < len(l.header) || comment.Match(line) || bytes.HasPrefix(line, []byte("sep=")) {
+		return false
+	}
+	filled := len(trimBlankCells(cells))
+	isProse := slices.ContainsFunc(cells, func(cell string) bool { return strings.HasPrefix(cell, " ") })
+	return filled > 1 && filled <= len(l.header) && cells[l.key.index] != "" && !isProse
+}
+
 type csvParser struct {
 	layout  csvLayout
 	filter  *rowFilter
@@ -124,8 +137,7 @@ type csvParser struct {
 	rows    *csv.Reader
 	line    int64 // on which the next row starts at the earliest
 
-	warn        func(string)
-	warnedShort bool
+	rowAbove bool // a row precedes the header, and next has not reported it yet
 }
 
 func newCSVParser(text *bufio.Reader, layout csvLayout, warn func(string)) (*csvParser, error) {
@@ -134,14 +146,15 @@ func newCSVParser(text *bufio.Reader, layout csvLayout, warn func(string)) (*csv
 	}
 	filter := &rowFilter{separator: string(layout.separator)[0], loneCR: layout.first.loneCR}
 	limiter := input.Limit(transform.NewReader(text, filter), MaxRecord)
-	p := &csvParser{layout: layout, filter: filter, limiter: limiter, rows: layout.reader(limiter), line: layout.first.number, warn: warn}
+	p := &csvParser{layout: layout, filter: filter, limiter: limiter, rows: layout.reader(limiter), line: layout.first.number}
 	if layout.header == nil {
 		return p, nil
 	}
-	if layout.first.number > 1 {
+	p.rowAbove = layout.isRow(layout.above)
+	if warn != nil && layout.first.number > 1 && !p.rowAbove {
 		warn(fmt.Sprintf("the header is on line %d; the lines above it are not loaded", layout.first.number))
 	}
-	if len(layout.header) > 2 && !layout.whole {
+	if warn != nil && len(layout.header) > 2 && !layout.whole {
 		warn(fmt.Sprintf("of %d columns, only the key and the value are loaded", len(layout.header)))
 	}
 	_, _, err := p.row()
@@ -149,6 +162,10 @@ func newCSVParser(text *bufio.Reader, layout csvLayout, warn func(string)) (*csv
 }
 
 func (p *csvParser) next() (Pair, int64, error) {
+	if header := p.layout.first.number; p.rowAbove { // as in a file that was sorted with its header
+		p.rowAbove = false
+		return Pair{}, header - 1, invalid(fmt.Errorf("a row stands above the header (if that is a title, add --from-line %d)", header))
+	}
 	for {
 		cells, line, err := p.row()
 		if err != nil {
@@ -160,14 +177,14 @@ func (p *csvParser) next() (Pair, int64, error) {
 		width := len(p.layout.header)
 		short := len(cells) < width
 		if short && p.filter.ended {
-			return Pair{}, line, invalid(fmt.Errorf("the row seems cut off: the input ends after %d of its %d cells (if it is complete, end its line)", len(cells), width))
+			return Pair{}, line, invalid(fmt.Errorf("the row seems cut off: the input ends after %d of its %d cells", len(cells), width))
+		}
+		if short {
+			return Pair{}, line, invalid(fmt.Errorf("the row has only %d of %d cells (quote a cell that contains a line break, and write the %q before an empty one)",
+				len(cells), width, p.layout.separator))
 		}
 		put, err := p.parse(cells)
-		if short && err == nil && !p.warnedShort {
-			p.warnedShort = true
-			p.warn(fmt.Sprintf("the row on line %d has only %d of %d cells; missing cells count as empty, also in later rows", line, len(cells), width))
-		}
-		return Pair{Put: put}, line, invalid(err)
+		return Pair{Put: put, Unique: p.layout.unique}, line, invalid(err)
 	}
 }
 

@@ -33,8 +33,8 @@ func TestShortRows(t *testing.T) {
 		"1,Ann,Köln":              "[" + ann + "] <nil> []",
 		"1,Ann,Köln\n,":           "[" + ann + "] <nil> []",
 		"2,Bob,":                  `[2={"id":"2","name":"Bob","city":""}] <nil> []`,
-		"2,Bob\n":                 `[2={"id":"2","name":"Bob","city":""}] <nil> [the row on line 2 has only 2 of 3 cells`,
-		"2\n3\n1,Ann,Köln":        ann + "] <nil> [the row on line 2 has only 1 of 3 cells; missing cells count as empty, also in later rows]",
+		"2,Bob\n":                 "[line 2: the row has only 2 of 3 cells",
+		"2\n3\n1,Ann,Köln":        "an empty one) " + ann + "] <nil> []",
 	} {
 		for _, newline := range []string{"\n", "\r\n", "\r"} {
 			text := strings.ReplaceAll("id,name,city\n"+rows, "\n", newline)

@@ -36,7 +36,9 @@ func detect(text *bufio.Reader, o Options) (Format, csvLayout, error) {
 		return o.Format, csvLayout{}, nil
 	}
 	first, hasJSON := true, false
+	var above, latest []byte
 	for line := range headLines(text) {
+		above, latest = latest, line.text
 		trimmed := bytes.TrimSpace(line.text)
 		if len(trimmed) == 0 {
 			continue
@@ -56,6 +58,7 @@ func detect(text *bufio.Reader, o Options) (Format, csvLayout, error) {
 			}
 		}
 		if layout, found, err := findLayout(line, o); found || err != nil {
+			layout.above = above
 			return CSV, layout, err
 		}
 		first = false

@@ -7,6 +7,7 @@
 //
 // A [Job] feeds the records of one input to a [Loader], which puts many at once. Whenever
 // it stops early, its error names the position from which the load can resume.
+// [Job.Check] reads a file once beforehand, so that a damaged one writes nothing.
 //
 // Leases belong to one keyspace or shard, so a dump records the time at which each key expires
 // ([Expiries]), and a Loader grants new leases, which keys with nearly the same time share.

@@ -21,8 +21,7 @@ type Job struct {
 	Piped                bool     // the input may differ the next time, so that no position in it is safe to resume at
 	Gone                 error    // unless nil, is within a failure after which the destination lacks what was acknowledged
 
-	// Distinct says that the input is a whole table, whose records all had different keys. Check then refuses a repeated one.
-	Distinct bool
+	KeepLast bool // lets a record replace an earlier one even if it is Unique
 
 	// Adapt, unless nil, returns what is stored for a record. Its error makes the record invalid.
 	Adapt func(key, value []byte) (newKey, newValue []byte, _ error)
@@ -34,10 +33,8 @@ type Job struct {
 	position int64  // the first that was not handed to the loader
 	records  int64  // read so far
 	skipped  int64
-
-	keys        duplicateFinder
-	repeats     int64  // records whose key it has seen before
-	firstRepeat string // the position of the first
+	opened   bool // the input's warnings are given
+	checked  bool // Check has passed, so Load need not search for repeated keys
 }
 
 // Result is the outcome of a Job that has reached the end of its input.
@@ -70,9 +67,12 @@ func (j *Job) Run(ctx context.Context, in io.Reader) (Result, error) {
 	return j.Load(ctx, r)
 }
 
-// Open is the first half of Run, for a caller that chooses the Loader by the format.
+// Open is the first half of Run, for a caller that chooses the Loader by the format, or calls Check and then Open again.
 func (j *Job) Open(in io.Reader) (*Reader, error) {
-	j.Options.Warn = func(message string) { j.Note("warning: %s", message) }
+	j.Options.Warn = nil
+	if !j.opened {
+		j.opened, j.Options.Warn = true, func(message string) { j.Note("warning: %s", message) }
+	}
 	r, err := Open(io.TeeReader(in, bytesRead{j}), j.Options)
 	if errors.Is(err, ErrItems) {
 		return nil, advice.Refuse(NeedsDynamoDBTable, "%w", err)
@@ -85,33 +85,6 @@ func (j *Job) Open(in io.Reader) (*Reader, error) {
 
 // NeedsDynamoDBTable is the next step after ErrItems.
 const NeedsDynamoDBTable = "create the table through a gateway, and name it with --keyspace dynamodb and --table"
-
-// Check reads all records, and fails where Load would stop at an invalid one. It loads nothing.
-func (j *Job) Check(ctx context.Context, r *Reader) error {
-	defer func() { j.records = 0 }()
-	var keys duplicateFinder
-	for ctx.Err() == nil {
-		record, err := r.Next()
-		_, skippable := errors.AsType[InvalidError](err)
-		switch {
-		case err == io.EOF:
-			return nil
-		case err == nil && j.Distinct && keys.repeats(record.Key):
-			return advice.Refuse("create the table with the partition key and the sort key of the original",
-				"%s has the same key as an earlier one, and would replace it; nothing was loaded", j.where(record))
-		case err == nil, skippable && (j.SkipInvalid || j.early(record)):
-			j.records = record.Number
-			j.Progress(j.records, 0)
-		case skippable:
-			return advice.Refuse("fix it, or add --skip-invalid", "%v; nothing was loaded", err)
-		case errors.Is(err, input.ErrEncoding):
-			return advice.Refuse("name the file's encoding, such as --encoding windows-1252", "%v; nothing was loaded", err)
-		default:
-			return advice.Refuse("load a complete and intact copy", "%v; nothing was loaded", err)
-		}
-	}
-	return advice.Wrap(ctx.Err(), "run the command again", "interrupted; nothing was loaded")
-}
 
 func (j *Job) early(r Record) bool { return max(r.Line, 1) < j.FromLine || r.Number < j.FromRecord }
 
@@ -132,23 +105,18 @@ func (j *Job) Load(ctx context.Context, r *Reader) (Result, error) {
 	case done == 0 && j.skipped > 0:
 		return Result{}, advice.Refuse("check --format and --encoding; see `tagma load --help`", "nothing was loaded: all %d %ss are invalid", j.skipped, j.unit)
 	}
-	if j.repeats > 0 {
-		j.Note("warning: at least %d records repeat an earlier key, first on %s; the last record of each key wins", j.repeats, j.firstRepeat)
-	}
 	return Result{done - j.Loader.expired, j.skipped, j.Loader.expired, r.Format, j.unit}, nil
 }
 
 // feed hands out records until the input ends, is invalid, or the loader fails.
 func (j *Job) feed(ctx context.Context, r *Reader) error {
-	byLine := r.Format == JSONLines || r.Format == CSV
+	records := j.newPass(r)
+	defer records.close()
+	byLine := j.unit == "line"
 	for started := false; ; {
-		record, err := r.Next()
-		if err == nil && j.Adapt != nil {
-			record.Key, record.Value, err = j.Adapt(record.Key, record.Value)
-			err = invalid(err)
-		}
-		if j.unit, j.position = "record", record.Number; byLine {
-			j.unit, j.position = "line", record.Line
+		record, err := records.next(ctx)
+		if j.position = record.Number; byLine {
+			j.position = record.Line
 		}
 		early := j.early(record)
 		_, skippable := errors.AsType[InvalidError](err)
@@ -156,7 +124,7 @@ func (j *Job) feed(ctx context.Context, r *Reader) error {
 		case err == io.EOF && !started && (early || !byLine && j.FromLine > 1):
 			return advice.Refuse("check --from-line and --from-record", "nothing was loaded: all %d records are before the starting position", record.Number-1)
 		case err == io.EOF && record.Number == 1:
-			j.Options.Warn("the input holds no records")
+			j.Note("warning: the input holds no records")
 			return nil
 		case err == io.EOF, ctx.Err() != nil:
 			return nil
@@ -164,14 +132,10 @@ func (j *Job) feed(ctx context.Context, r *Reader) error {
 			return j.unreadable(record, err, skippable)
 		case early:
 		case err != nil:
-			j.Note("%s is invalid and skipped: %v", j.where(record), err)
+			j.Note("%s is invalid and skipped: %v", j.where(record.place()), err)
 			j.skipped++
 		case !j.Loader.Begin(ctx, j.position, record.Pair):
 			return nil
-		case j.keys.repeats(record.Key):
-			if j.repeats++; j.repeats == 1 {
-				j.firstRepeat = j.where(record)
-			}
 		}
 		started = started || !early
 		j.records = record.Number
@@ -179,7 +143,7 @@ func (j *Job) feed(ctx context.Context, r *Reader) error {
 	}
 }
 
-func (j *Job) where(r Record) string {
+func (j *Job) where(r place) string {
 	if j.unit == "line" {
 		return fmt.Sprintf("line %d", r.Line)
 	}
@@ -198,21 +162,30 @@ func (j *Job) resume(position int64) string {
 	return fmt.Sprintf("`tagma load %s %s %d`", shell.Line(j.Arguments...), shell.Word("--from-"+j.unit), position)
 }
 
+// Parts of the next steps after input.ErrEncoding and ErrUnknownFormat.
+const (
+	withEncoding = ` with the file's encoding, such as --encoding windows-1252, or write binary data in base64 as "key64" and "value64"`
+	forCSV       = "for CSV, add --key-column and --value-column, or --no-header; otherwise "
+)
+
 // unreadable explains why reading stopped at a record.
 func (j *Job) unreadable(r Record, err error, skippable bool) error {
+	if whole, ok := errors.AsType[refusal](err); ok {
+		return advice.Refuse(whole.next, "%s; the load stopped after %d records", whole.cause, j.records)
+	}
 	next := "fix it and run " + j.resume(j.position)
 	switch {
 	case errors.Is(err, ErrCorrupt):
-		return advice.Refuse("load an intact copy from its start", "stopped at %s: %v; the pairs loaded so far may be wrong too", j.where(r), err)
+		return advice.Refuse("load an intact copy from its start", "stopped at %s: %v; the pairs loaded so far may be wrong too", j.where(r.place()), err)
 	case errors.Is(err, input.ErrEncoding):
-		next = "run " + j.resume(j.position) + ` with the file's encoding, such as --encoding windows-1252, or write binary data in base64 as "key64" and "value64"`
+		next = "run " + j.resume(j.position) + withEncoding
 	case errors.Is(err, ErrUnknownFormat):
-		next = "for CSV, add --key-column and --value-column, or --no-header; otherwise " + next
+		next = forCSV + next
 	}
 	if skippable {
 		next += ", or add --skip-invalid"
 	}
-	return advice.Refuse(next, "%s is invalid: %v; all %ss before it are loaded, none from it on", j.where(r), err, j.unit)
+	return advice.Refuse(next, "%s is invalid: %v; all %ss before it are loaded, none from it on", j.where(r.place()), err, j.unit)
 }
 
 // stopped says up to which position everything is loaded, and how to resume.

@@ -2,6 +2,7 @@ package records
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,16 +13,16 @@ import (
 // envelope token by token, and holds only one record at a time.
 type jsonParser struct {
 	format  Format
-	warn    func(string)
 	decoder *JSONStream
 	raw     json.RawMessage
 
 	keyField            string // see Options
 	inEnvelope, inArray bool
+	page, before        etcdctlPage // the envelope that is being read, and the last complete one
 }
 
-func newJSONParser(text io.Reader, format Format, keyField string, warn func(string)) *jsonParser {
-	return &jsonParser{format: format, keyField: keyField, warn: warn, decoder: NewJSONStream(text, MaxRecord)}
+func newJSONParser(text io.Reader, format Format, keyField string) *jsonParser {
+	return &jsonParser{format: format, keyField: keyField, decoder: NewJSONStream(text, MaxRecord)}
 }
 
 func (p *jsonParser) next() (Pair, int64, error) {
@@ -30,10 +31,11 @@ func (p *jsonParser) next() (Pair, int64, error) {
 		found, err := p.advance()
 		switch {
 		case err == io.EOF && !p.inEnvelope && !p.inArray:
-			return Pair{}, p.decoder.Line(), io.EOF
+			return Pair{}, p.decoder.Line(), cmp.Or(p.before.checkLast(), io.EOF)
 		case err != nil:
 			return Pair{}, p.decoder.NextLine(), plain(err)
 		case found:
+			p.page.records++
 			pair, err := p.parse()
 			return pair, p.decoder.Line() - int64(bytes.Count(p.raw, []byte("\n"))), invalid(err)
 		}
@@ -44,7 +46,7 @@ func (p *jsonParser) parse() (Pair, error) {
 	if p.keyField != "" {
 		return parseWholeObject(p.raw, p.keyField)
 	}
-	return parseObject(p.raw, p.format, p.warn)
+	return parseObject(p.raw, p.format)
 }
 
 // advance reads a record into p.raw, or takes one step through what surrounds them.
@@ -54,8 +56,9 @@ func (p *jsonParser) advance() (found bool, err error) {
 		_, err = p.decoder.Token()
 		p.inArray = err != nil
 	case !more:
-		_, err = p.decoder.Token()
-		p.inEnvelope = p.inEnvelope && err != nil
+		if _, err = p.decoder.Token(); err == nil && p.inEnvelope {
+			err = p.endEnvelope()
+		}
 	case p.inArray, p.format != Etcdctl && !p.decoder.AtArray():
 		return true, p.decoder.Decode(&p.raw)
 	case p.inEnvelope:
@@ -79,13 +82,19 @@ func (p *jsonParser) envelopeField() error {
 		p.inArray = true
 		return p.expect('[')
 	case "header", "count", "more":
-		err := p.decoder.Decode(&p.raw)
-		if err == nil && name == "more" && string(p.raw) == "true" {
-			p.warn("the export is incomplete: etcdctl stopped at its --limit")
+		if err := p.decoder.Decode(&p.raw); err != nil {
+			return err
 		}
-		return err
+		return p.page.setField(fmt.Sprint(name), p.raw)
 	}
 	return fmt.Errorf("unknown field %.40q for the output of `etcdctl get -w json`", name)
+}
+
+func (p *jsonParser) endEnvelope() error {
+	p.page.line = p.decoder.Line()
+	err := p.page.check(p.before)
+	p.inEnvelope, p.before, p.page = false, p.page, etcdctlPage{}
+	return err
 }
 
 func (p *jsonParser) expect(want json.Delim) error {

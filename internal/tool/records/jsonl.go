@@ -122,7 +122,7 @@ var (
 	errComment  = errors.New("not a JSON object but a comment, which JSON does not allow")
 )
 
-func parseLine(line []byte) (Pair, error) { return parseObject(line, JSONLines, nil) }
+func parseLine(line []byte) (Pair, error) { return parseObject(line, JSONLines) }
 
 // metadata lists the numeric fields that exports have beside key and value.
 var metadata = map[Format][]string{
@@ -130,14 +130,14 @@ var metadata = map[Format][]string{
 	Consul:  {"flags"},
 }
 
-// dropped has the warning for each such field whose loss matters.
-var dropped = map[string]string{
-	"lease": "leases are not loaded, so their keys will not expire; `tagma import etcd` keeps them",
-	"flags": "Consul's flags are not loaded",
+// essential has the error for each such field that cannot be loaded, and whose loss matters unless it is 0.
+var essential = map[string]error{
+	"lease": errors.New("the key has a lease, and would never expire, because the export does not say when that ends (`tagma import etcd` keeps leases)"),
+	"flags": errors.New("the key has Consul's flags, which would be lost (to drop them, pipe the file through `jq '.[].flags = 0'`)"),
 }
 
 // parseObject reads one record of a JSON format.
-func parseObject(text []byte, format Format, warn func(string)) (Pair, error) {
+func parseObject(text []byte, format Format) (Pair, error) {
 	var key, value []byte
 	var expires time.Time
 	err := eachField(text, func(name string, content json.Token) (err error) {
@@ -146,8 +146,8 @@ func parseObject(text []byte, format Format, warn func(string)) (Pair, error) {
 			if err != nil {
 				return fmt.Errorf("%q is not a number", name)
 			}
-			if number != 0 && dropped[name] != "" {
-				warn(dropped[name])
+			if number != 0 {
+				return essential[name]
 			}
 			return nil
 		}
@@ -184,7 +184,7 @@ func parseObject(text []byte, format Format, warn func(string)) (Pair, error) {
 	if key == nil || value == nil && format != Etcdctl { // etcdctl omits empty values
 		return Pair{}, errors.New(`"key" or "value" is missing`)
 	}
-	return Pair{kv.Put{Key: key, Value: value}, expires}, nil
+	return Pair{Put: kv.Put{Key: key, Value: value}, Expires: expires}, nil
 }
 
 // parseExpiry requires a time zone, because a guess could be wrong by hours.

@@ -47,7 +47,7 @@ type Options struct {
 	KeyColumn, ValueColumn string // names in the header
 	NoHeader               bool   // each row is a key and a value
 
-	Warn func(string) // told once about each kind of data that is not loaded, or is missing; may be nil
+	Warn func(string) // told of the title and the columns of a CSV file that are not loaded; may be nil
 
 	// Limits, if set, is asked about a record that is too large for protocol version 1.
 	Limits func() (kv.Limits, error)
@@ -91,6 +91,10 @@ func (o Options) encoding() (encoding.Encoding, error) {
 type Pair struct {
 	kv.Put
 	Expires time.Time // zero: never
+
+	// Unique marks a row or an item, whose key the user has chosen. If two of them have one key, the choice is wrong.
+	// A plain record is a put, which may replace an earlier one.
+	Unique bool
 }
 
 // Record is a key-value pair and its position in the input.
@@ -99,6 +103,16 @@ type Record struct {
 	Line   int64 // on which it starts, from 1
 	Number int64 // from 1; invalid records count too
 }
+
+func (r Record) place() place { return place{r.Line, r.Number} }
+
+// refusal is a fault of the input as a whole, so no record can be skipped or resumed at.
+type refusal struct{ next, cause string }
+
+func (r refusal) Error() string { return r.cause }
+
+// Refuse makes the error with which a ParseFunc refuses its input as a whole. The cause names the line.
+func Refuse(next, cause string) error { return refusal{next, cause} }
 
 // InvalidError is the fault of a single record: reading can continue after it.
 type InvalidError struct{ error }
@@ -157,26 +171,21 @@ func Open(r io.Reader, o Options) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	var warned []string // a few fixed messages
-	warn := func(message string) {
-		if o.Warn != nil && !slices.Contains(warned, message) {
-			warned = append(warned, message)
-			o.Warn(message)
-		}
-	}
 	switch format {
 	case "", JSONLines:
 		return &Reader{Format: JSONLines, limits: o.Limits, parser: &lineParser{lines: input.NewLines(text, MaxRecord), guessed: format == "", keyField: o.KeyField}}, nil
 	case CSV:
-		p, err := newCSVParser(text, layout, warn)
+		p, err := newCSVParser(text, layout, o.Warn)
 		return &Reader{Format: CSV, limits: o.Limits, parser: p}, err
 	case DynamoDB:
 		if o.Items == nil {
 			return nil, ErrItems
 		}
 		return &Reader{Format: DynamoDB, limits: o.Limits, parser: o.Items(text)}, nil
+	case Etcdctl:
+		return &Reader{Format: Etcdctl, limits: o.Limits, parser: &valueGuard{parser: newJSONParser(text, format, "")}}, nil
 	}
-	return &Reader{Format: format, limits: o.Limits, parser: newJSONParser(text, format, o.KeyField, warn)}, nil
+	return &Reader{Format: format, limits: o.Limits, parser: newJSONParser(text, format, o.KeyField)}, nil
 }
 
 // Next returns the next record, which is within the store's limits, or io.EOF.

@@ -47,7 +47,7 @@ func parseWholeObject(text []byte, keyField string) (put Pair, _ error) {
 	}
 	var compact bytes.Buffer
 	err := json.Compact(&compact, text)
-	put.Value = compact.Bytes()
+	put.Value, put.Unique = compact.Bytes(), true
 	return put, err
 }
 
@@ -79,18 +79,14 @@ func checkFieldNames(header []string, line int64) error {
 	return nil
 }
 
-// wholeRow returns the cells of a CSV row as strings under the names of their columns. Missing ones are empty.
+// wholeRow returns the cells of a CSV row as strings under the names of their columns.
 func wholeRow(header, cells []string) ([]byte, error) {
 	if slices.ContainsFunc(cells, func(cell string) bool { return !utf8.ValidString(cell) }) {
 		return nil, input.ErrNotUTF8
 	}
 	object := []byte{'{'}
 	for i, name := range header {
-		var cell string
-		if i < len(cells) {
-			cell = cells[i]
-		}
-		object = append(appendString(append(appendString(object, strings.TrimSpace(name)), ':'), cell), ',')
+		object = append(appendString(append(appendString(object, strings.TrimSpace(name)), ':'), cells[i]), ',')
 	}
 	object[len(object)-1] = '}'
 	return object, nil

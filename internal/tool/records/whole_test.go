@@ -27,7 +27,7 @@ func TestWholeRecords(t *testing.T) {
 		"[\n {\"id\": \"007\",\n  \"flags\": 1}\n]":         {"007": `{"id":"007","flags":1}`},
 		`{"key":"k","value":"v","id":"a"}`:                  {"a": `{"key":"k","value":"v","id":"a"}`},
 		`{"header":{"revision":1},"id":"a"}` + "\n":         {"a": `{"header":{"revision":1},"id":"a"}`},
-		"id,name\r\n007,\"Ann \"\"A\"\"\"\r\n8\r\n":         {"007": ann, "8": `{"id":"8","name":""}`},
+		"id,name\r\n007,\"Ann \"\"A\"\"\"\r\n8,\r\n":        {"007": ann, "8": `{"id":"8","name":""}`},
 		"People\nvalue; ID; \"a\"\"b\"\n1; 2; \"3\n4\"\n\n": {"2": `{"value":"1","ID":"2","a\"b":"3\n4"}`},
 	} {
 		if got, err := loadWhole(t, text); err != nil || !maps.Equal(got, want) {
@@ -76,13 +76,13 @@ func FuzzWholeObject(f *testing.F) {
 	})
 }
 
-func TestRepeatedKeysAreReported(t *testing.T) {
-	var out bytes.Buffer
-	if err := testLoader(map[string]string{}, nil).report(t.Context(), strings.NewReader(lines(3)+lines(2)), &out); err != nil {
-		t.Fatal(err)
+func TestOnlyEqualRowsMayShareAKey(t *testing.T) {
+	if got, err := loadWhole(t, "id,n\n1,a\n1,a\n"); err != nil || len(got) != 1 {
+		t.Errorf("equal rows are loaded as %q: %v", got, err)
 	}
-	if want := "warning: at least 2 records repeat an earlier key, first on line 4; the last record of each key wins\nloaded 5 pairs\n"; out.String() != want {
-		t.Errorf("said %q", &out)
+	got, err := loadWhole(t, "id,n\n1,a\n1,a\n1,b\n")
+	if got["1"] != `{"id":"1","n":"a"}` || !strings.Contains(fmt.Sprint(err), "line 4 has the same key as an earlier one, line 2") {
+		t.Errorf("different rows are loaded as %q: %v", got, err)
 	}
 }
 
