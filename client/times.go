@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tagma-db/tagma/client/internal/conn"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
 	"github.com/tagma-db/tagma/kv"
 	"github.com/tagma-db/tagma/pbft"
@@ -18,7 +19,7 @@ type TimeReason uint8
 
 // The values of TimeReason.
 const (
-	TimeTooOld     TimeReason = iota + 1 // it is before the history, the upgrade to protocol version 8, a deletion or a restore
+	TimeTooOld     TimeReason = iota + 1 // it is before the first write, the history, the upgrade to protocol version 8, a deletion or a restore
 	TimeNotReached                       // the group's clock has not reached it
 	TimeAmbiguous                        // writes from then may be lost, or the group's time stood still
 )
@@ -38,13 +39,15 @@ func (e *TimeError) Error() string {
 	case TimeAmbiguous:
 		return "a restore, a recovery or a clock that was set back has made that time ambiguous"
 	}
-	return "that time is before the history, which begins at the last compaction, deletion or restore, or at the upgrade to protocol version 8"
+	return "that time is before the history, which begins with a keyspace's first write or a table's creation, " +
+		"or at the last compaction, deletion or restore, or at the upgrade to protocol version 8"
 }
 
 // RevisionAt returns the revision that the keyspace had at a time. It has all writes from before
 // that second, and none from it or later, by the group's clock. Read at that revision, or watch from the next.
 //
-// A time that does not resolve gives a [TimeError]. Before protocol version 8, the error is errors.ErrUnsupported.
+// A time that does not resolve gives a [TimeError], and so does one before the keyspace's first write or,
+// for a route, before its table's creation. Before protocol version 8, the error is errors.ErrUnsupported.
 func (c *Client) RevisionAt(ctx context.Context, at time.Time) (revision int64, err error) {
 	r := timeResolver{table: c.part.table, each: func(_ func(), do func(*Client) error) (err error) {
 		_, err = follow(c, func(c *Client) (struct{}, error) { return struct{}{}, do(c) })
@@ -129,12 +132,15 @@ func (r *timeResolver) ask(ctx context.Context, second int64, checkClocks bool) 
 				return err
 			}
 		}
-		reply, present, err := execute[kv.HistoryReply](ctx, c, kv.GetHistory{At: second})
+		reply, present, err := execute[kv.HistoryReply](ctx, c, kv.GetHistory{At: second, Revisions: []int64{firstWrite}})
 		if err != nil {
 			return err
 		}
 		mu.Lock()
 		defer mu.Unlock()
+		if r.table == nil { // a shard may be first written long after its table was created
+			found.beginAt(secondAfter(firstWrite, present, reply))
+		}
 		found.revisions[c.part.node], found.early = cmp.Or(reply.Revision, present), found.early || !reached
 		found.oldest, found.next = laterSecond(found.oldest, reply.Oldest), laterSecond(found.next, reply.Next)
 		return nil
@@ -143,18 +149,44 @@ func (r *timeResolver) ask(ctx context.Context, second int64, checkClocks bool) 
 		return found, err
 	}
 	first, err := r.table.firstSecond(ctx)
-	found.oldest, found.next = laterSecond(found.oldest, first), laterSecond(found.next, first)
+	found.beginAt(first)
 	return found, err
 }
 
-// firstSecond returns the first second that cannot be one of an earlier table of the same name, or 0 if there is none yet.
-// The shards do not know of that table, and would answer with no keys. The home does, because a deletion compacts it.
-func (t *Table) firstSecond(ctx context.Context) (int64, error) {
-	home, _, err := execute[kv.HistoryReply](ctx, t.home, kv.GetHistory{})
-	if err != nil || home.Compacted == 0 {
-		return 1, err
+// beginAt refuses the times before a second, or all times for 0.
+func (found *resolution) beginAt(second int64) {
+	found.oldest, found.next = laterSecond(found.oldest, second), laterSecond(found.next, second)
+}
+
+// firstWrite is the revision of a keyspace's first change.
+const firstWrite = conn.EmptyRevision + 1
+
+// secondAfter returns the first second at which a keyspace had a revision, or 0 if it has not reached that. dated answers
+// a GetHistory of that revision. One without a timestamp is older than any time that resolves, so it gives 1.
+func secondAfter(revision, present int64, dated kv.HistoryReply) int64 {
+	switch {
+	case present < revision:
+		return 0
+	case len(dated.Seconds) == 0:
+		return 1
 	}
-	return home.Oldest, nil
+	return dated.Seconds[0] + 1
+}
+
+// firstSecond returns the first second at which the table existed, or 0 if there is none yet. The shards would answer
+// an earlier one with no keys. The home dates the table's descriptor, and the deletion of an earlier table has compacted it.
+func (t *Table) firstSecond(ctx context.Context) (int64, error) {
+	descriptor, _, err := t.home.Get(ctx, descriptorKey.Key)
+	if err != nil {
+		return 0, err
+	}
+	created := descriptor.Create
+	home, present, err := execute[kv.HistoryReply](ctx, t.home, kv.GetHistory{Revisions: []int64{created}})
+	first := secondAfter(created, present, home)
+	if err != nil || home.Compacted == 0 {
+		return first, err
+	}
+	return laterSecond(first, home.Oldest), nil
 }
 
 // laterSecond returns the later of two seconds, of which 0 is never.
@@ -203,13 +235,9 @@ func (e *TimeError) advice() string {
 	oldest := "the oldest time that works is " + formatTime(e.Oldest)
 	switch {
 	case e.Oldest.IsZero():
-		return "no time works until the next write; earlier data is only in backups"
+		return "no time works until the next write; any earlier data is only in backups"
 	case e.Reason == TimeTooOld:
-		return oldest + "; earlier data is only in backups"
-	case e.Oldest.Unix() == 1: // the history is whole
-		oldest = "the history begins with the first write"
-	}
-	switch {
+		return oldest + "; any earlier data is only in backups"
 	case e.Reason == TimeNotReached:
 		return "name an earlier time; " + oldest
 	case e.Next.IsZero():

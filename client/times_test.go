@@ -41,9 +41,8 @@ func TestRevisionAt(t *testing.T) {
 	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
 		s := startSites(t, network, testcluster.Genesis(1), 0)
 		c, ctx := testcluster.Connect(t, s.Options), t.Context()
-		moments := []time.Time{quietMoment()}
 		s.put(c, "k", "first")
-		moments = append(moments, quietMoment())
+		moments := []time.Time{quietMoment()}
 		_, err := c.Execute(ctx, kv.Grant{ID: 7, TTL: 5})
 		s.must(err)
 		_, _, err = c.Put(ctx, kv.Put{Key: []byte("k"), Lease: 7})
@@ -52,12 +51,12 @@ func TestRevisionAt(t *testing.T) {
 		bubble.Advance(5 * time.Second)
 		moments = append(moments, quietMoment()) // the lease has expired
 		for i, at := range moments {
-			if revision, err := c.RevisionAt(ctx, at); revision != int64(i+1) || err != nil {
+			if revision, err := c.RevisionAt(ctx, at); revision != int64(i+2) || err != nil {
 				t.Errorf("moment %d resolves to revision %d, %v", i, revision, err)
 			}
 		}
 		s.must(c.Compact(ctx, 3))
-		_, err = c.RevisionAt(ctx, moments[1])
+		_, err = c.RevisionAt(ctx, moments[0])
 		oldest := refusedTime(t, err, client.TimeTooOld)
 		if revision, err := c.RevisionAt(ctx, oldest); revision != 3 || err != nil {
 			t.Errorf("the oldest time resolves to revision %d, %v", revision, err)
@@ -71,7 +70,7 @@ func TestRevisionAt(t *testing.T) {
 		s.must(err)
 		bubble.Advance(time.Second)
 		s.put(c, "k", "new")
-		_, err = c.RevisionAt(ctx, moments[3])
+		_, err = c.RevisionAt(ctx, moments[2])
 		refusedTime(t, err, client.TimeTooOld)
 	})
 }
@@ -214,6 +213,59 @@ func TestTimeOfAnEarlierTableIsRefused(t *testing.T) {
 			_, err = table.CursorAt(ctx, key, at)
 			_, err = table.CursorAt(ctx, key, refusedTime(t, err, client.TimeTooOld))
 			s.must(err)
+		}
+	})
+}
+
+// An answer with no keys would make a revert delete them all.
+func TestTimeBeforeTheFirstWriteIsRefused(t *testing.T) {
+	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
+		s, ctx := startSites(t, network, testcluster.Genesis(1), 0), t.Context()
+		c, before := testcluster.Connect(t, s.Options), quietMoment()
+		if revision, err := c.RevisionAt(ctx, before); !errors.As(err, new(*client.TimeError)) {
+			t.Errorf("a keyspace that was never written gives revision %d, %v", revision, err)
+		}
+		s.put(c, "k", "first")
+		bubble.Advance(time.Second)
+		_, err := c.RevisionAt(ctx, before)
+		oldest := refusedTime(t, err, client.TimeTooOld)
+		if revision, err := c.RevisionAt(ctx, oldest); revision != 2 || err != nil {
+			t.Errorf("the oldest time resolves to revision %d, %v", revision, err)
+		}
+		_, err = c.RevisionAt(ctx, oldest.Add(-time.Millisecond))
+		refusedTime(t, err, client.TimeTooOld)
+	})
+}
+
+func TestTimesOfATableBeginWithItsCreation(t *testing.T) {
+	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
+		s, ctx, all := startSites(t, network, testcluster.Genesis(1), 0), t.Context(), kv.Prefix([]byte("k"))
+		c := testcluster.Connect(t, s.Options)
+		for name, o := range map[string]client.TableOptions{"growing": {}, "fixed": {Fixed: true}, "protected": {RootPassword: "secret"}} {
+			o.Shards = 2
+			s.put(c.Keyspace("default/tables/"+name+"/"), "creator", "an interrupted creation")
+			before := quietMoment()
+			table, err := c.CreateTable(ctx, name, o)
+			s.must(err)
+			moments := []time.Time{quietMoment()}
+			for _, key := range keysOfTwoShards(table) {
+				route, err := table.Route(key)
+				s.must(err)
+				s.put(route, string(key.Key), "v")
+				moments = append(moments, quietMoment())
+				_, err = route.RevisionAt(ctx, before)
+				refusedTime(t, err, client.TimeTooOld)
+			}
+			_, err = table.CursorAt(ctx, all, before)
+			_, err = table.CursorAt(ctx, all, refusedTime(t, err, client.TimeTooOld))
+			s.must(err)
+			for want, at := range moments { // some shards were first written later
+				cursor, err := table.CursorAt(ctx, all, at)
+				s.must(err)
+				if page, err := table.Page(ctx, kv.Range{Interval: all}, cursor); err != nil || len(page.KVs) != want {
+					t.Errorf("table %s has %d keys after %d puts: %v", name, len(page.KVs), want, err)
+				}
+			}
 		}
 	})
 }

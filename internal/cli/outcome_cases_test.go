@@ -63,7 +63,7 @@ var faultSuites = []faultSuite{
 		{line: "txn $K", stdin: "\nput a 1\n\n\n"},
 		{line: "txn -i $K", stdin: "\nput a 1\nput a 1 --keyspace $N-other\n\n\n", setup: withKey + "put a 0 $K-other", locks: true},
 		{line: "compaction 3 --physical $K", setup: withHistory},
-		{line: "revert --at 1h --yes --plan $T/p $K", setup: withKey},
+		{line: "revert --at $W --yes --plan $T/p $K", setup: withKey + "mark; put b 0 $K"},
 		{line: "defrag $K", setup: withKey, invisible: true},
 		{line: "lease revoke $ID $K", setup: "lease grant 3600 $K", id: hexID},
 		{line: "lease keep-alive $ID --once $K", setup: "lease grant 3600 $K", id: hexID, invisible: true},

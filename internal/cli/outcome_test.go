@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/cluster/control"
@@ -84,6 +85,7 @@ type faultSuite struct {
 //	$N  a new name        $T  a new directory      $A  a new address
 //	$C  the cluster's directory, $D the flags for it, and $K those for keyspace $N as well
 //	$ID the first match of id in the output of the setup
+//	$W  the time of the setup's line "mark", which is after the writes before it, and before those after it
 type faultCase struct {
 	line      string
 	setup     string // command lines, separated by semicolons
@@ -197,6 +199,10 @@ func (x *faultTrial) prepare() {
 	for line := range strings.SplitSeq(x.setup, ";") {
 		if words := x.words(line); len(words) == 3 && words[0] == "copy" {
 			x.must(os.CopyFS(words[2], os.DirFS(words[1])))
+		} else if slices.Equal(words, []string{"mark"}) {
+			mark := time.Now().Truncate(time.Second).Add(time.Second)
+			<-time.After(time.Until(mark))
+			x.vars["W"] = mark.Format(time.RFC3339)
 		} else if len(words) > 0 {
 			code, out, stderr := tagma(x.t, faultPassword, words...)
 			if printed += out; code != exitDone {
