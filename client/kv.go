@@ -18,6 +18,9 @@ func (c *Client) Execute(ctx context.Context, op kv.Op) (kv.Result, error) {
 			return kv.Result{}, err
 		}
 	}
+	if err := c.protectStream(ctx, op); err != nil {
+		return kv.Result{}, err
+	}
 	if c.part.isRoute() && concernsCopies(op) {
 		return (&leaseCall{route: c, op: op}).run(ctx)
 	}
@@ -166,7 +169,7 @@ func (c *Client) Txn(ctx context.Context, op kv.Txn) (kv.TxnReply, int64, error)
 	return execute[kv.TxnReply](ctx, c, op)
 }
 
-// Compact forgets history below a revision.
+// Compact forgets history below a revision. A shard of a table that has a stream refuses with [ErrStreamHistory].
 func (c *Client) Compact(ctx context.Context, revision int64) error {
 	_, _, err := execute[kv.CompactReply](ctx, c, kv.Compact{Revision: revision})
 	return err

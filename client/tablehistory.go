@@ -74,27 +74,17 @@ func periodOf(millis int64) time.Duration {
 
 // SetHistory sets for how long the table keeps old revisions: from a second to ten years, or [KeepForever].
 // With 0, it follows the cluster's setting table-history again. The history counts towards quotas, and a shorter
-// period frees space at once. A period below that of the table's stream is refused with [ErrStreamHistory].
+// period frees space at once. A table with a stream keeps at least the stream's period, whatever its own is.
 //
 // It needs protocol version 8, a table that grows and, if the table has users, the root role. It works at
 // the quota. If it is interrupted, repeat it.
 func (t *Table) SetHistory(ctx context.Context, period time.Duration) error {
-	if _, err := periodMillis(period); err != nil {
-		return err
-	}
-	h, err := t.History(ctx)
-	if err != nil {
-		return err
-	}
-	if period != 0 && period < h.Stream {
-		return t.streamNeeds(h, "choose a longer period, or disable the stream first")
-	}
 	return t.storePeriod(ctx, period, false)
 }
 
 // holdHistory implements tablehooks.Hooks.HoldHistory.
 func holdHistory(ctx context.Context, t *Table, period time.Duration) error {
-	return t.storePeriod(ctx, period, true)
+	return t.storePeriod(asStreamOwner(ctx), period, true)
 }
 
 func periodMillis(period time.Duration) (int64, error) {
@@ -125,8 +115,11 @@ func (t *Table) storePeriod(ctx context.Context, period time.Duration, stream bo
 	})))
 }
 
-func (t *Table) streamNeeds(h TableHistory, next string) error {
-	return tableError(ErrStreamHistory, next, "table %q has a stream, whose consumers may need the last %v of its history", t.name, h.Stream)
+// streamNeeds takes the keyspace of the table's home or of any of its shards.
+func streamNeeds(keyspace string, h TableHistory) error {
+	_, table, _ := catalog.TableOf(keyspace)
+	const next = "wait for that history to expire, or discard all records, read or not, with `tagma table compact NAME --keep 0 --yes`"
+	return tableError(ErrStreamHistory, next, "table %q has a stream, whose consumers may need the last %v of its history", table, h.Stream)
 }
 
 // Compact discards the history of each shard, except for its newest keep revisions.
@@ -139,12 +132,14 @@ func (t *Table) Compact(ctx context.Context, keep int64) error {
 		return err
 	}
 	if h.Stream != 0 {
-		return t.streamNeeds(h, "disable the stream, or add --yes to `tagma table compact`")
+		return streamNeeds(string(t.home.conn.Name), h)
 	}
 	return compactTable(ctx, t, keep)
 }
 
-// compactTable implements tablehooks.Hooks.TrimStream.
+// trimStream implements tablehooks.Hooks.TrimStream.
+func trimStream(ctx context.Context, t *Table) error { return compactTable(asStreamOwner(ctx), t, 0) }
+
 func compactTable(ctx context.Context, t *Table, keep int64) error {
 	return t.explain(ctx, partialFailure(t.eachShard(func(c *Client) error { return compactAllBut(ctx, c, keep) })))
 }

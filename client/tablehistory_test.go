@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/tablehooks"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
 	"github.com/tagma-db/tagma/internal/cluster/protocol"
@@ -31,8 +32,39 @@ func TestStreamOfOneShardStopsACompaction(t *testing.T) {
 			if err := table.Compact(ctx, 0); !errors.Is(err, client.ErrStreamHistory) {
 				t.Errorf("the compaction gives %v", err)
 			}
-			_, err = route.Execute(ctx, kv.SetRetention{Stream: true})
-			s.must(err)
+			s.must(tablehooks.Registered[*client.Client, *client.Table]().HoldHistory(ctx, table, 0))
+		}
+	})
+}
+
+func TestNoCallTrimsAStream(t *testing.T) {
+	bubble.Run(t, func(t *testing.T, network *bubble.Network) {
+		s, ctx, key := startSites(t, network, testcluster.Genesis(1), 0), t.Context(), kv.Key([]byte("k"))
+		c := testcluster.Connect(t, s.Options)
+		table, err := c.CreateTable(ctx, "t", client.TableOptions{TableLayout: client.TableLayout{Shards: 1}})
+		s.must(err)
+		s.must(tablehooks.Registered[*client.Client, *client.Table]().HoldHistory(ctx, table, 24*time.Hour))
+		route, err := table.Route(key)
+		s.must(err)
+		s.put(route, "k", "v")
+		_, revision, err := route.Delete(ctx, kv.DeleteRange{Interval: key})
+		s.must(err)
+
+		compact := kv.Compact{Revision: revision}
+		for _, shard := range []*client.Client{route, c.Keyspace(table.Keyspaces()[0])} {
+			for _, op := range []kv.Op{compact, kv.As{User: kv.Root, Op: compact}, kv.SetRetention{Millis: kv.MinHistory, Stream: true}, kv.SetRetention{Stream: true}} {
+				if _, err := shard.Execute(ctx, op); !errors.Is(err, client.ErrStreamHistory) || client.Unknown(err) {
+					t.Errorf("%#v gives %v", op, err)
+				}
+			}
+			if _, err := (client.ControlPlane{Client: shard}).CompactAll(ctx); !errors.Is(err, client.ErrStreamHistory) || client.Unknown(err) {
+				t.Errorf("the compaction of all history gives %v", err)
+			}
+		}
+		s.must(table.SetHistory(ctx, time.Second))
+		bubble.Advance(time.Minute)
+		if now, err := route.Execute(ctx, kv.GetHistory{}); err != nil || now.Revision != revision || now.Reply.(kv.HistoryReply).Compacted != 0 {
+			t.Errorf("after revision %d, the shard has %+v, %v", revision, now, err)
 		}
 	})
 }

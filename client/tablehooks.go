@@ -21,7 +21,7 @@ func init() {
 		OpenTables:    openTables,
 		Leaves:        eachLeaf,
 		HoldHistory:   holdHistory,
-		TrimStream:    compactTable,
+		TrimStream:    trimStream,
 		OldestCursor:  oldestCursor,
 		PlaceOf:       (*Table).placeOf,
 		ChangePages:   changePages,

@@ -23,6 +23,9 @@ func (p ControlPlane) CompactAll(ctx context.Context) (int64, error) { return p.
 
 func (c *Client) compactAll(ctx context.Context) (int64, error) {
 	revision, err := c.currentRevision(ctx)
+	if err == nil {
+		err = c.refuseStreamAbove(ctx, 0) // before a revision is skipped
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -97,6 +100,11 @@ func (c *Client) shedTombstones(ctx context.Context) (shed bool, _ error) {
 	deleted, err := c.deletedKeysAt(ctx, revision)
 	if !deleted { // the end of a gap gives that code too, and the history before it must stay
 		return false, except(err, kv.CodeCompacted)
+	}
+	if err := c.refuseStreamAbove(ctx, 0); errors.Is(err, ErrStreamHistory) { // the deletions are records
+		return false, nil
+	} else if err != nil {
+		return false, err
 	}
 	full, err := c.atQuota(ctx)
 	if err == nil && !full { // the tombstones that are still to be written may fill it

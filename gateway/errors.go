@@ -75,6 +75,8 @@ func asStatus(ctx context.Context, err error) error {
 		return status.Error(codes.FailedPrecondition, e.Error())
 	case errors.Is(err, client.ErrCrossRoute), errors.Is(err, client.ErrTableArgument):
 		return status.Error(codes.InvalidArgument, e.Error())
+	case errors.Is(err, client.ErrStreamHistory):
+		return status.Error(codes.FailedPrecondition, e.Error())
 	case errors.Is(err, client.ErrIncomplete), errors.Is(err, client.ErrRolledBack):
 		return status.Error(codes.DataLoss, "tagma: "+e.Cause)
 	case errors.Is(err, client.ErrNoSpace):

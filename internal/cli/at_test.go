@@ -85,7 +85,9 @@ func TestReadsAtATime(t *testing.T) {
 		c.expect("", "get a z --at "+before+" "+store, exitDone, "a 1 b 1 c 1")
 		c.expect("", "get a z --at "+after+" "+store, exitDone, "a 2 c 1")
 		c.expect("", "get a --at 1ms "+store, exitDone, "a 2")
-		c.expect("", "get a z --at 1h "+store, exitDone, "")
+		for _, command := range []string{"get a z", "dump", "watch a", "revert --yes"} {
+			c.expect("", command+" --at 1h "+store, exitFailed, "the oldest time that works is")
+		}
 		c.expect("", "dump --prefix b --at "+before+" "+store, exitDone, `{"key":"b","value":"1"}`)
 		c.expect("", "get a --at 2999-01-01T00:00:00Z "+store, exitFailed, "2999")
 		c.expect("", "get a --at 10m --rev 2 "+store, exitUsage, "--at excludes")
@@ -161,22 +163,43 @@ func TestOwnHistoryOfATable(t *testing.T) {
 	c.must(err)
 	c.must(plumbing.Tables.HoldHistory(ctx, table, 24*time.Hour))
 	c.expectHistory("t", "24h, for its stream")
-	c.expect("", "table compact t --history 3h", exitFailed, "add --yes")
-	c.expect("", "table compact t --keep 0", exitFailed, "add --yes")
-	c.expect("", "compaction --current --table t", exitFailed, "has a stream")
 
 	backup := filepath.Join(t.TempDir(), "backup")
 	c.ok("", "backup", backup)
 	c.ok("", "put", "k", "v", "--table", "t") // or the restore would leave the table alone
-	c.ok("", "table", "compact", "t", "--keep", "0", "--yes")
-	c.ok("", "table", "compact", "t", "--history", "3h", "--yes")
-	c.expectHistory("t", "3h, for its stream")
+	c.ok("", "table", "compact", "t", "--history", "3h")
 	c.ok("", "restore", backup, "--table", "t", "--yes")
 	if h, err := table.History(ctx); err != nil || h != (client.TableHistory{Period: 2 * time.Hour, Stream: 24 * time.Hour}) {
 		t.Errorf("after a restore: %+v, %v", h, err)
 	}
 	c.checkHistoryNeedsRoot()
 	c.checkHistoryAtTheQuota()
+}
+
+func TestOnlyKeepZeroTrimsAStream(t *testing.T) {
+	t.Parallel()
+	c, ctx := startTableCluster(t, "--nodes=1"), t.Context()
+	c.ok("", "table", "create", "t", "--shards", "1")
+	table, err := c.client.Table(ctx, "t")
+	c.must(err)
+	c.must(plumbing.Tables.HoldHistory(ctx, table, 24*time.Hour))
+	for _, value := range []string{"1", "2", "3"} {
+		c.ok("", "put", "k", value, "--table", "t")
+	}
+	c.ok("", "table", "compact", "t", "--history", "1s", "--yes")
+	c.ok("", "table", "compact", "t", "--history", "default")
+	c.expectHistory("t", "24h, for its stream")
+
+	shard := " --keyspace " + table.Keyspaces()[0]
+	for _, command := range []string{"table compact t --keep 0", "table compact t --keep 1 --yes", "table compact t --yes",
+		"compaction --current --table t", "compaction --current" + shard, "compaction 3" + shard} {
+		c.expect("", command, exitFailed, "--keep 0 --yes")
+	}
+	c.ok("", "defrag", "--table", "t")
+	c.expect("", "get k --rev 2"+shard, exitDone, "k 1")
+	c.ok("", "table", "compact", "t", "--keep", "0", "--yes")
+	c.expect("", "get k --rev 2"+shard, exitFailed, "compacted")
+	c.expectHistory("t", "24h, for its stream")
 }
 
 func (c tableCluster) checkHistoryNeedsRoot() {

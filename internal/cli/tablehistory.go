@@ -111,15 +111,15 @@ func (a *app) tableCompactCmd() *cobra.Command {
 			return a.suggestKeyspace(cmd.Context(), err, given[0])
 		}
 		if history.text != "" {
-			return a.setHistory(cmd.Context(), t, given[0], history.period, yes)
+			return a.setHistory(cmd.Context(), t, given[0], history.period)
 		}
-		if yes {
-			err = plumbing.Tables.TrimStream(cmd.Context(), t, int64(keep))
+		if yes && keep == 0 {
+			err = plumbing.Tables.TrimStream(cmd.Context(), t)
 		} else {
 			err = t.Compact(cmd.Context(), int64(keep))
 		}
 		if err != nil {
-			return explainStream(err)
+			return err
 		}
 		if !cmd.Flags().Changed("keep") {
 			a.notice("each shard keeps its last %d revisions; to free their space too, add --keep 0", keep)
@@ -132,37 +132,31 @@ A table that grows also compacts itself, and keeps the period that tagma table d
 With --history, compact only sets that period. The history counts towards quotas, and the
 period can be shortened at the quota. If the change is interrupted, repeat it.
 
-A table with a DynamoDB stream keeps at least 24 hours. To discard any of that, add --yes.
-Consumers that have not read it then get TrimmedDataAccessException.`
+A table with a DynamoDB stream keeps at least 24 hours, whatever its period is. Only
+--keep 0 --yes discards them, and consumers that have not read them then get
+TrimmedDataAccessException.`
 	cmd.Example += "\n  tagma table compact orders --history 24h"
 	f := cmd.Flags()
 	f.Uint32Var(&keep, "keep", 10000, "`number` of past revisions that each shard keeps")
 	f.Var(&history, "history", historyFlagHelp)
-	f.BoolVar(&yes, "yes", false, "also discard history that the table's stream needs")
+	f.BoolVar(&yes, "yes", false, "with --keep 0, also discard the records of the table's stream")
 	return cmd
 }
 
-// explainStream words the advice of client.ErrStreamHistory for tagma table compact.
-func explainStream(err error) error {
-	if !errors.Is(err, client.ErrStreamHistory) {
-		return err
-	}
-	cause, _ := advice.Split(err)
-	return advice.Wrap(err, "to discard records that they may not have read, add --yes", "%s", cause)
-}
-
-func (a *app) setHistory(ctx context.Context, t *client.Table, name string, period time.Duration, trimStream bool) error {
-	err := t.SetHistory(ctx, period)
-	if errors.Is(err, client.ErrStreamHistory) && trimStream {
-		if err = plumbing.Tables.HoldHistory(ctx, t, period); err == nil {
-			err = t.SetHistory(ctx, period)
-		}
+func (a *app) setHistory(ctx context.Context, t *client.Table, name string, period time.Duration) error {
+	h, err := t.History(ctx)
+	if err == nil {
+		err = t.SetHistory(ctx, period)
 	}
 	if err != nil {
-		return explainStream(err)
+		return err
 	}
-	report := tableReport{Format: 1, Name: name, History: &historyReport{Period: periodText(period)}}
-	return a.tell(report, "set the history of table %s to %s", name, report.History.Period)
+	report, forStream := tableReport{Format: 1, Name: name, History: &historyReport{Period: periodText(period)}}, ""
+	if h.Stream > period {
+		report.History.Stream = periodText(h.Stream)
+		forStream = "; it keeps at least " + report.History.Stream + " for its stream"
+	}
+	return a.tell(report, "set the history of table %s to %s%s", name, report.History.Period, forStream)
 }
 
 // setFirstHistory follows the creation of a table, and so must not report that nothing was done.

@@ -31,8 +31,8 @@ type Hooks[Client, Table any] struct {
 	// HoldHistory makes a table keep at least so much history for its stream, whatever its own period and the cluster's
 	// setting are. A period of 0 ends that. It works at the quota, and can be repeated.
 	HoldHistory func(ctx context.Context, t Table, period time.Duration) error
-	// TrimStream is Table.Compact, also for a table that has a stream.
-	TrimStream func(ctx context.Context, t Table, keep int64) error
+	// TrimStream is Table.Compact with 0, also for a table that has a stream.
+	TrimStream func(ctx context.Context, t Table) error
 	// OldestCursor returns the earliest position at which a table can be read, and from which it can be watched.
 	OldestCursor func(ctx context.Context, t Table) (string, error)
 	// PlaceOf returns the place of the route that has some keys, for Leaves. It is nil if they span several routes.

@@ -18,6 +18,7 @@ import (
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/dynamo/store"
+	"github.com/tagma-db/tagma/internal/server/plumbing"
 	"github.com/tagma-db/tagma/internal/test/bubble"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
@@ -292,13 +293,28 @@ func TestLaggingConsumerFollowsSplits(t *testing.T) {
 	})
 }
 
-// compact compacts a shard to its present revision.
+// v0.8's `table compact --history PERIOD --yes` stored that period as the stream's.
+func TestShortenedPeriodOfAStreamIsRestored(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, g *gateway) {
+		g.createStreamed(2, bothImages)
+		g.maintain()
+		for range 2 { // before and after the gateway's first visit
+			g.must(plumbing.Tables.HoldHistory(g.Context(), g.table(), time.Second))
+			bubble.Advance(30 * tick)
+			g.expectHeld(24 * time.Hour)
+		}
+	})
+}
+
+// compact compacts one shard of a table with a stream to its present revision.
 func (w *world) compact(keyspace string) {
 	w.Helper()
+	w.must(plumbing.Tables.HoldHistory(w.Context(), w.table(), 0))
 	c := w.client.Keyspace(keyspace)
 	now, err := c.Execute(w.Context(), kv.GetHistory{})
 	w.must(err)
 	w.must(c.Compact(w.Context(), now.Revision))
+	w.must(plumbing.Tables.HoldHistory(w.Context(), w.table(), store.StreamRetention))
 }
 
 func TestTrimHorizonFollowsTheCompactedRevision(t *testing.T) {

@@ -119,7 +119,10 @@ func (s *Store) visit(ctx context.Context, stored string) error {
 	if err := s.restartAfterLoss(ctx, t); err != nil {
 		return err
 	}
-	return s.expireStream(ctx, t)
+	if err := s.expireStream(ctx, t); err != nil {
+		return err
+	}
+	return s.restorePeriod(ctx, t)
 }
 
 // refresh is open, with one read instead of two if the table is cached and still exists.

@@ -13,7 +13,7 @@ import (
 )
 
 // A gateway must find the work that nobody asks it for: a sweep that is due, or an index whose builder has crashed. So it goes
-// round all tables, and visits one in each tick, which costs one read however many tables, shards and keys there are.
+// round all tables, and visits one in each tick, which costs one read, or a few with a stream, however many tables, shards and keys there are.
 //
 // Its keys have different rights, which only the replicas know. So each table has one key that attends to it, at first one that
 // has used it. If a task fails with that key, the next key takes over. After a refusal it does so at once, unless all keys have

@@ -37,6 +37,8 @@ type handle struct {
 	cuts      cuts
 	counts    tableCounts
 	lossUnder atomic.Pointer[schema.Table] // the schema of the last NoteLoss
+	// periodChecked says that no shard has had too short a period for the stream; see restorePeriod.
+	periodChecked atomic.Bool
 }
 
 // tableID tells a table from all others. Its ID alone does not, because a copy that was restored under another name has the same.
