@@ -32,8 +32,10 @@ browser. It is a client that compares the replicas' answers, and it can read onl
 the client key in --dir and --user may read. With an operator's key it shows everything
 but the stored keys.
 
-By default it has no login and listens on loopback, where every user of this host can
-reach it. Any other address needs TLS and --login. The users of --keyspace then log in
+By default it listens on loopback, and serves only those who have the URL that it prints.
+The token in that URL is new for each start.
+
+Any other address needs TLS and --login. The users of --keyspace then log in
 with their passwords and see the keys that they may read. Those with the role console or
 root also see the cluster, and keep those views for an hour if the keyspace loses its
 quorum. With --login the console makes no receipts, because their proofs reveal
@@ -77,8 +79,9 @@ func (a *app) serveConsole(cmd *cobra.Command, flags consoleFlags) error {
 	if err := a.checkConsole(cmd.Context(), &o); err != nil {
 		return errors.Join(err, l.Close())
 	}
-	defer console.Serve(l, o)()
-	if err := a.tell(map[string]any{"format": 1, "url": o.URL(l)}, "console: %s\nready", o.URL(l)); err != nil {
+	link, stop := console.Serve(l, o)
+	defer stop()
+	if err := a.tell(map[string]any{"format": 1, "url": link}, "console: %s\nready", link); err != nil {
 		return err
 	}
 	defer certificates.Watch(log)()

@@ -210,7 +210,7 @@ func (a *app) tellDemo(dir string, g *client.Genesis, o demo.Options, file *demo
 		fmt.Fprintf(a.out, "or with DynamoDB's clients:\n  %s\n  aws dynamodb list-tables --region us-east-1 --endpoint-url %s\n",
 			strings.Join(awsVariables(file.AccessKeyID, file.Secret), "\n  "), shell.Word(file.DynamoDB))
 	}
-	fmt.Fprintf(a.out, "console: %s\n", file.Console)
+	fmt.Fprintf(a.out, "console: %s\n", file.ConsoleLink)
 	fmt.Fprintf(a.out, "try: kill -9 $(cat %s), then get and status again; Ctrl-C here stops all\n", shell.Path(filepath.Join(dir, toKill, "pid")))
 	fmt.Fprintln(a.out, "ready")
 }

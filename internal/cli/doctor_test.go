@@ -3,17 +3,14 @@
 package cli
 
 import (
-	"archive/zip"
 	"bufio"
 	"bytes"
-	"compress/gzip"
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"net/http"
 	"os"
@@ -83,26 +80,19 @@ func (c *cluster) checkBundle(want ...string) {
 	if again := c.run("", "debug", "zip", path); again.code != exitFailed {
 		c.t.Errorf("an existing archive was not refused: %+v", again)
 	}
-	archive, err := zip.OpenReader(path)
-	c.must(err)
-	for _, f := range archive.File {
-		want = append(want, f.Name)
-	}
-	secrets := c.secrets()
+	entries, secrets := testcluster.Unzip(c.t, path), c.secrets()
 	for _, name := range want {
-		content, err := fs.ReadFile(archive, name)
-		c.must(err)
-		if profile, err := gzip.NewReader(bytes.NewReader(content)); err == nil {
-			content, err = io.ReadAll(profile)
-			c.must(err)
+		if _, ok := entries[name]; !ok {
+			c.t.Errorf("the archive lacks %s", name)
 		}
+	}
+	for name, content := range entries {
 		for _, secret := range secrets {
-			if bytes.Contains(content, secret) {
+			if strings.Contains(content, string(secret)) {
 				c.t.Errorf("%s contains %q", name, secret)
 			}
 		}
 	}
-	c.must(archive.Close())
 }
 
 func (c *cluster) checkMountedDirectory() {
@@ -137,20 +127,25 @@ func (c *cluster) checkConsoleAccess() {
 		"user add app", "user grant-role app reader", "auth enable", "user login app"} {
 		c.ok("password\n", strings.Fields(line)...)
 	}
-	anonymous, app, secret := c.console(""), c.console("app"), "?key="+base64.RawURLEncoding.EncodeToString([]byte(secretKey))
-	for url, want := range map[string]int{
-		app + "/api/keys?prefix=public/": http.StatusOK, anonymous + "/api/keys?prefix=public/": http.StatusForbidden,
-		app + "/api/keys": http.StatusForbidden, app + "/api/history" + secret: http.StatusForbidden,
-		app + "/api/receipt" + secret: http.StatusForbidden, anonymous + "/api/receipt" + secret: http.StatusForbidden,
+	anonymous, app := testcluster.OpenConsole(c.t, c.console("")), testcluster.OpenConsole(c.t, c.console("app"))
+	secret := "?key=" + base64.RawURLEncoding.EncodeToString([]byte(secretKey))
+	type request struct {
+		console testcluster.Console
+		path    string
+	}
+	for r, want := range map[request]int{
+		{app, "/api/keys?prefix=public/"}: http.StatusOK, {anonymous, "/api/keys?prefix=public/"}: http.StatusForbidden,
+		{app, "/api/keys"}: http.StatusForbidden, {app, "/api/history" + secret}: http.StatusForbidden,
+		{app, "/api/receipt" + secret}: http.StatusForbidden, {anonymous, "/api/receipt" + secret}: http.StatusForbidden,
 	} {
 		testcluster.Await(c.t, func() error {
-			response, err := http.Get(url)
+			response, err := r.console.Get(r.path)
 			c.must(err)
 			body, err := io.ReadAll(response.Body)
 			if c.must(errors.Join(err, response.Body.Close())); response.StatusCode == http.StatusServiceUnavailable {
-				return fmt.Errorf("%s: %s", url, body)
+				return fmt.Errorf("%s: %s", r.path, body)
 			} else if response.StatusCode != want {
-				c.t.Errorf("%s: status %d, want %d: %s", url, response.StatusCode, want, body)
+				c.t.Errorf("%s: status %d, want %d: %s", r.path, response.StatusCode, want, body)
 			}
 			return nil
 		})

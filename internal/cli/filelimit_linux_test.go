@@ -111,8 +111,12 @@ func TestGatewayAndConsoleAtTheirFileLimit(t *testing.T) {
 	for command, path := range map[string]string{"gateway": "/health", "console": "/api/keyspaces"} {
 		address := testport.Address(t)
 		p := shell.Env("GOTRACEBACK=crash").Start(underLimit(t, limit, command, "--dir", c.Dir, "--listen", address)...) // which keeps /proc readable
+		get := func(path string) (*http.Response, error) { return web.Get("http://" + address + path) }
+		if command == "console" {
+			get = testcluster.OpenConsole(t, p.Stdout.Find("console: ")).Get
+		}
 		answers := func(status int) error {
-			r, err := web.Get("http://" + address + path)
+			r, err := get(path)
 			if err != nil {
 				return err
 			}

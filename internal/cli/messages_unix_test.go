@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"path/filepath"
 	"strings"
 
@@ -24,10 +23,10 @@ func (c *cluster) checkOperatorKey() {
 		return nil
 	})
 	operator.ok("", "debug", "zip", filepath.Join(c.t.TempDir(), "report.zip"))
-	url := operator.console("")
+	console := testcluster.OpenConsole(c.t, operator.console(""))
 	for path, want := range map[string]string{"/api/health": `"verdict"`, "/api/keys": "start the console with a client directory"} {
 		testcluster.Await(c.t, func() error { // the console gives the nodes only its default timeout
-			response, err := http.Get(url + path)
+			response, err := console.Get(path)
 			c.must(err)
 			body, err := io.ReadAll(response.Body)
 			if c.must(errors.Join(err, response.Body.Close())); !strings.Contains(string(body), want) {

@@ -125,13 +125,12 @@ func reportOf[T any](c tableCluster, args ...string) (report T) {
 	return report
 }
 
-// startConsole returns its URL.
-func (c tableCluster) startConsole(dir string) string {
-	return strings.TrimSuffix(strings.TrimPrefix(c.cli().Start("console", "--listen", "127.0.0.1:0", "--dir", dir).Stdout.Next(), "console: "), "/")
+func (c tableCluster) startConsole(dir string) testcluster.Console {
+	return testcluster.OpenConsole(c.t, c.cli().Start("console", "--listen", "127.0.0.1:0", "--dir", dir).Stdout.Find("console: "))
 }
 
-func (c tableCluster) consoleReport(url string) (report loadReport) {
-	response, err := http.Get(url)
+func (c tableCluster) consoleReport(console testcluster.Console, path string) (report loadReport) {
+	response, err := console.Get(path)
 	c.must(err)
 	var page struct {
 		Clients []loadEntry
@@ -165,15 +164,15 @@ func onlyBusy(list []loadEntry, others float64, want string) error {
 }
 
 // namesBothSources runs the tools that read tables last, because they cause load themselves.
-func (c tableCluster) namesBothSources(console string) error {
+func (c tableCluster) namesBothSources(console testcluster.Console) error {
 	const shownAsZero = 0.5
 	if err := onlyBusy(reportOf[loadReport](c, "keyspace", "ls").Tables, shownAsZero, "counters orders"); err != nil {
 		return err
 	}
 	if err := errors.Join(
 		onlyBusy(reportOf[loadReport](c, "client", "ls").Clients, 20, "scanner writer"),
-		onlyBusy(c.consoleReport(console+"/api/clients").Clients, 20, "scanner writer"),
-		onlyBusy(c.consoleReport(console+"/api/tables").Tables, shownAsZero, "counters orders"),
+		onlyBusy(c.consoleReport(console, "/api/clients").Clients, 20, "scanner writer"),
+		onlyBusy(c.consoleReport(console, "/api/tables").Tables, shownAsZero, "counters orders"),
 	); err != nil {
 		return err
 	}
@@ -189,7 +188,7 @@ func (c tableCluster) namesBothSources(console string) error {
 
 // listsTables requires that the commands find the table of another keyspace, and agree on its size.
 // On a busy machine a rate can dip, and a listing can lack the figures that were not confirmed in time.
-func (c tableCluster) listsTables(console string) error {
+func (c tableCluster) listsTables(console testcluster.Console) error {
 	list := reportOf[struct {
 		Tables  []string
 		Details []loadEntry
@@ -208,7 +207,7 @@ func (c tableCluster) listsTables(console string) error {
 	if orders.Load < 2*orders.Calls || orders.Placement[0].Load <= 0 || orders.Placement[1].Load <= 0 {
 		return fmt.Errorf("the scans are shown as %+v", orders)
 	}
-	for _, tables := range [][]loadEntry{list.Others, reportOf[loadReport](c, "keyspace", "ls").Tables, c.consoleReport(console + "/api/tables").Tables} {
+	for _, tables := range [][]loadEntry{list.Others, reportOf[loadReport](c, "keyspace", "ls").Tables, c.consoleReport(console, "/api/tables").Tables} {
 		if !slices.ContainsFunc(tables, func(x loadEntry) bool { return x.Keyspace == "dynamodb" && x.Bytes == orders.Bytes }) {
 			return fmt.Errorf("describe shows %d bytes, but another listing has %+v", orders.Bytes, tables)
 		}
@@ -263,7 +262,7 @@ func (c tableCluster) checkConfinedConsole() {
 		"keys?keyspace=dynamodb&table=orders": "order00000", "keys?keyspace=default&table=counters": "may not use", "shards?keyspace=default&table=counters": "no group lists",
 	} {
 		testcluster.Await(c.t, func() error {
-			response, err := http.Get(console + "/api/" + path)
+			response, err := console.Get("/api/" + path)
 			c.must(err)
 			body, err := io.ReadAll(response.Body)
 			c.must(errors.Join(err, response.Body.Close()))

@@ -37,7 +37,7 @@ func TestSizeOfASplitTable(t *testing.T) {
 	console := c.startConsole(c.dir)
 	describe := func() tableReport { return reportOf[tableReport](c, "table", "describe", "t") }
 	testcluster.Await(t, func() error {
-		size, listed, shown := describe().TableSize, reportOf[keyspaceList](c, "keyspace", "ls").Tables[0], c.consoleReport(console + "/api/tables").Tables[0]
+		size, listed, shown := describe().TableSize, reportOf[keyspaceList](c, "keyspace", "ls").Tables[0], c.consoleReport(console, "/api/tables").Tables[0]
 		if size.Shards < 3 {
 			return errors.New("the table has not split on two levels")
 		}

@@ -32,16 +32,15 @@ func cloneHead(t *testing.T) (dir, commit string) {
 // checkDemo runs the demo of an installed binary in an empty directory.
 func checkDemo(t *testing.T, tagma string) {
 	t.Chdir(t.TempDir())
-	testcluster.NewCLI(t, tagma).Demo("tagma-demo")
+	demo := testcluster.NewCLI(t, tagma).Demo("tagma-demo")
 	run(t, tagma, "put", "greeting", "hello", "--timeout=1m")
 	if got := run(t, tagma, "get", "greeting", "--print-value-only", "--timeout=1m"); got != "hello" {
 		t.Errorf("read %q, want hello", got)
 	}
-	var file struct{ Console string }
-	check(t, json.Unmarshal([]byte(read(t, "tagma-demo/demo.json")), &file))
+	console := testcluster.OpenConsole(t, demo.Console)
 	for path, want := range map[string]string{"/": "Tagma console", "/main.js": "render", "/api/keys": "greeting"} {
 		testcluster.Await(t, func() error {
-			response, err := http.Get(file.Console + path)
+			response, err := console.Get(path)
 			check(t, err)
 			body, err := io.ReadAll(response.Body)
 			if check(t, errors.Join(err, response.Body.Close())); !strings.Contains(string(body), want) {

@@ -19,6 +19,7 @@ type Demo struct {
 	*Process
 	Dir     string
 	Gateway string // its address
+	Console string // the URL that it has printed
 
 	cli       CLI
 	restarted []*launch.Process // in the order of their start
@@ -33,7 +34,10 @@ func (c CLI) Demo(dir string, flags ...string) *Demo {
 			shutDown(c.t, p, func() string { return "" })
 		}
 	})
-	for d.Stdout.Next() != "ready" {
+	for line := ""; line != "ready"; line = d.Stdout.Next() {
+		if link, ok := strings.CutPrefix(line, "console: "); ok {
+			d.Console = link
+		}
 	}
 	var file struct{ Gateway string }
 	text, err := os.ReadFile(filepath.Join(dir, "demo.json"))

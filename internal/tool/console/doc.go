@@ -7,6 +7,7 @@
 // once a second. The latencies that it shows include those operations, and are what the nodes claim.
 // It changes nothing unless [Options.Demo] is set, and it serves only pages of its own origin.
 //
+// Without [Options.Login], it serves only those who have the random token in the URL that [Serve] returns.
 // It listens beyond loopback only with TLS and [Options.Login]. Every JSON route then needs a
 // session, and the static files say nothing about the cluster. The replicas check passwords
 // and permissions; the console stores neither.

@@ -58,7 +58,7 @@ func isLoopback(host string) bool {
 	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
 }
 
-// URL is where a browser finds the console that serves l.
+// URL is the origin of the console that serves l. It has no token.
 func (o Options) URL(l net.Listener) string {
 	if o.TLS == nil {
 		return "http://" + l.Addr().String()
@@ -70,12 +70,18 @@ func (o Options) URL(l net.Listener) string {
 	return "https://" + net.JoinHostPort(host, port)
 }
 
-// Serve runs a console in the background until stop is called.
-func Serve(l net.Listener, o Options) (stop func()) {
+// Serve runs a console in the background until stop is called. It returns the URL for its user.
+// Without Options.Login, that has a token which admits whoever knows it, and so belongs in no log or shared file.
+func Serve(l net.Listener, o Options) (link string, stop func()) {
 	d := &dialer{options: o, idleTime: idleTime}
 	origin := new(origin)
-	stopHTTP := monitorhttp.Start(l, origin.watch(o.TLS), origin.guard(routes(d, newGate(d))), o.log())
-	return func() {
+	link, handler := o.URL(l), routes(d, newGate(d))
+	if !o.Login {
+		tokens := newTokenGate()
+		link, handler = tokens.link(link), tokens.guard(handler)
+	}
+	stopHTTP := monitorhttp.Start(l, origin.watch(o.TLS), origin.guard(handler), o.log())
+	return link, func() {
 		stopHTTP()
 		d.close()
 	}

@@ -58,7 +58,8 @@ func (d buttons) serve(ctx context.Context) (_ <-chan func(), stop func()) {
 		}
 	}
 	options := client.Options{Dir: d.dir, Keyspace: client.DefaultKeyspace, Timeout: client.DefaultTimeout}
-	return calls, console.Serve(d.options.Console, console.Options{Client: options, Demo: press})
+	d.file.ConsoleLink, stop = console.Serve(d.options.Console, console.Options{Client: options, Demo: press})
+	return calls, stop
 }
 
 func (d buttons) act(ctx context.Context, action console.Action, id int) error {

@@ -29,11 +29,13 @@ type File struct {
 	Client  string `json:"client"`  // folder
 	Gateway string `json:"gateway"` // address for etcd's clients
 	Nodes   []Node `json:"nodes"`   // by id
-	Console string `json:"console"` // URL
+	Console string `json:"console"` // URL, without its token
 
 	DynamoDB string `json:"dynamodb,omitempty"` // URL for DynamoDB's clients, if they are served
 	// Their access key is only printed, because other users may read this file.
 	AccessKeyID, Secret string `json:"-"`
+	// ConsoleLink is Console with the token, which is only printed for the same reason.
+	ConsoleLink string `json:"-"`
 }
 
 // Node is one node of a demo.

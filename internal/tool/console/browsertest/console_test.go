@@ -78,14 +78,27 @@ func TestEvictedZoneIsShown(t *testing.T) {
 	p.see("#banner h1", "Node 4 is down")
 }
 
-func otherSitesAreRefused(d *demo, p *page, url string) {
+func otherSitesAreRefused(d *demo, p *page, printed string) {
+	url, _, _ := strings.Cut(printed, "/?")
+	p.open(url + "/api/keys")
+	p.see("body", "refused: open the whole URL")
+	p.open(printed)
+	p.see("#banner", "4 nodes")
+	p.await("!location.href.includes('token') && document.cookie === ''")
+
 	p.open(strings.Replace(url, "127.0.0.1", otherHost, 1) + "/api/activity")
 	p.see("body", "refused: unknown host name")
 
-	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if len(r.Cookies()) > 0 || strings.HasPrefix(r.Referer(), url+"/") {
+			d.Errorf("another server of the host gets the headers %v", r.Header)
+		}
 		_, _ = io.WriteString(w, `<html><form method=post action="`+url+`/api/demo/kill?node=0"><button>post</button></form><a href="`+url+`/api/keys">get</a>`)
 	}))
 	d.Cleanup(site.Close)
+	p.open(printed)
+	p.eval("location.href = '" + site.URL + "'") // this would send a Referer
+	p.see("body", "post")
 	for _, element := range []string{"button", "a"} {
 		p.open(site.URL)
 		p.click(element)

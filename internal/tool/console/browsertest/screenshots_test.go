@@ -118,7 +118,7 @@ func TestScreenshotsOfLoad(t *testing.T) {
 	d.fillDynamoDB(`{"Artist": {"S": "Nina Simone"}, "Year": {"N": "1965"}, "Title": {"S": "Pastel Blues"}, "Tags": {"SS": ["blues", "jazz"]}, "Label": {"M": {"Name": {"S": "Philips"}}}}`,
 		`{"Artist": {"S": "Nina Simone"}, "Year": {"N": "1966"}, "Title": {"S": "Wild Is the Wind"}, "InStock": {"BOOL": true}}`)
 	p := newPage(t)
-	p.open(url + "/#clients")
+	p.open(url + "#clients")
 	p.await(`/checkout\s+\S+\s+1\d\d/.test(document.body.innerText) && /scheduler/.test(document.body.innerText)`)
 	p.save("load-clients")
 	p.view("tables")
