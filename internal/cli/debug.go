@@ -35,7 +35,9 @@ and profiles of a demo's nodes. Name those of other nodes with the flags. It wor
 while the cluster is down.
 
 The archive contains no private key, and no stored key or value. It does contain
-addresses, public keys, paths and the names of keyspaces, tables and clients.`,
+addresses, public keys, paths and the names of keyspaces, tables and clients. In logs,
+it replaces keys, users and quoted text with REDACTED, and leaves out lines of other
+formats.`,
 		Example: `  tagma debug zip
   journalctl -u 'tagma-node*' >node.log
   tagma debug zip report.zip --log node.log --monitor 127.0.0.1:9100`,
@@ -94,7 +96,7 @@ func (a *app) writeBundle(ctx context.Context, v clusterView, path string, src b
 		a.notice("skipped %s", reason)
 	}
 	return a.tell(map[string]any{"format": 1, "file": path, "files": b.Files, "skipped": b.Skipped},
-		"wrote %s with %d files; it names addresses and keyspaces, so review it before you share it", path, len(b.Files))
+		"wrote %s with %d files; it names addresses, keyspaces, tables and clients", path, len(b.Files))
 }
 
 func (a *app) bundleCluster(ctx context.Context, b *doctor.Bundle, v clusterView) error {
@@ -102,6 +104,7 @@ func (a *app) bundleCluster(ctx context.Context, b *doctor.Bundle, v clusterView
 	if err != nil {
 		return err
 	}
+	facts.Status.HideKeys()
 	evidence := []health.ExhibitText{}
 	for _, x := range health.GatherEvidence(ctx, v.conn, v.Snapshot, a.timeout).Items {
 		evidence = append(evidence, x.Summary())

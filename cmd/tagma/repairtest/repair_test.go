@@ -5,6 +5,7 @@ package repairtest
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -145,6 +146,24 @@ func (c *cluster) loseEverywhere(key, value string) {
 			t.Errorf("%s names the lost keys to a client: %s", command, r)
 		}
 	}
+	c.checkBundleHidesLostKeys()
+}
+
+func (c *cluster) checkBundleHidesLostKeys() {
+	testcluster.Await(c.t, func() error {
+		path := filepath.Join(c.t.TempDir(), "report.zip")
+		c.cli.Output("debug", "zip", path, "--timeout", "2s")
+		entries := testcluster.Unzip(c.t, path)
+		for name, content := range entries {
+			if strings.Contains(content, "from key") {
+				c.t.Fatalf("%s of debug zip names the lost keys", name)
+			}
+		}
+		if !strings.Contains(entries["doctor.json"], "has lost") {
+			return fmt.Errorf("the bundle does not report the loss: %s", entries["doctor.json"])
+		}
+		return nil
+	})
 }
 
 func TestOneBadBlockInASmallStore(t *testing.T) {

@@ -57,13 +57,21 @@ func (b *Bundle) AddJSON(name string, value any) {
 	b.add(name, append(text, '\n'), err)
 }
 
-// AddLog adds the end of a text file. It skips a key or a data file named by mistake.
+// AddLog adds the end of a log, without the stored keys that it names. It skips a key or a data file named by mistake.
 func (b *Bundle) AddLog(name, path string) {
 	text, err := readTail(path)
 	if bytes.Contains(text, []byte("PRIVATE KEY")) || bytes.IndexByte(text, 0) >= 0 {
 		err = fmt.Errorf("%s contains a private key or is not UTF-8 text", path)
 	}
-	b.add(name, text, err)
+	if err != nil {
+		b.Skip(name, err)
+		return
+	}
+	text, omitted := redactLog(string(text))
+	if omitted > 0 {
+		b.Skip(name, fmt.Errorf("%d lines, which are not in the format of Tagma's logs and could have stored data", omitted))
+	}
+	b.add(name, text, nil)
 }
 
 func readTail(path string) ([]byte, error) {

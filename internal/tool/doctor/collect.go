@@ -21,7 +21,7 @@ import (
 // maxKeyspaces is how many of the largest keyspaces have their history checked.
 const maxKeyspaces = 256
 
-// Facts is what Diagnose judges. It holds no stored key or value.
+// Facts is what Diagnose judges. It holds no stored value, and after Status.HideKeys no stored key.
 type Facts struct {
 	Time         time.Time           `json:"time"`
 	Demo         bool                `json:"demo"`
