@@ -52,7 +52,9 @@ func (f *proofFetcher) fetch(ctx context.Context, a *proofAnswer) error {
 		return errSilent
 	}
 	if answer.Status != control.Proven {
-		if result, err := kv.DecodeResult(answer.Body); f.paged && err == nil && slices.Contains(guardCodes, result.Code) {
+		if string(answer.Body) == kv.ProofNeedsAllKeys {
+			return errNeedsAllKeys
+		} else if result, err := kv.DecodeResult(answer.Body); f.paged && err == nil && slices.Contains(guardCodes, result.Code) {
 			return result.Code
 		} else if len(answer.Body) > 0 {
 			return fmt.Errorf("%w: %.200q", answer.Status, answer.Body)

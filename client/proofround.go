@@ -23,6 +23,7 @@ const (
 var (
 	errInvalidProof = errors.New("its proof is invalid")
 	errNoHeaderYet  = errors.New("its checkpoint is older than the shard")
+	errNeedsAllKeys = errors.New("it gives proofs only to a user who may read all keys")
 	errSilent       = errors.New("it has not answered in time")
 )
 
@@ -134,6 +135,7 @@ func (r *proofRound) judge(ctx context.Context, a *proofAnswer) error {
 func (r *proofRound) skip(seat int, err error) {
 	status, _ := errors.AsType[control.ProofStatus](err)
 	r.temporary = r.temporary || status.Temporary() || errors.Is(err, errSilent) || errors.Is(err, errNoHeaderYet) || errors.Is(err, proof.ErrEpoch) || errors.Is(err, proof.ErrLineage) || errors.Is(err, proof.ErrUnprovenOwner)
+	r.needsAllKeys = r.needsAllKeys || errors.Is(err, errNeedsAllKeys)
 	r.stale = r.stale || errors.Is(err, proof.ErrStale)
 	if code, ok := errors.AsType[kv.Code](err); ok {
 		r.refusals = append(r.refusals, code)

@@ -249,6 +249,28 @@ type receiptWriter struct {
 
 var errReceiptTooLarge = Refuse("read a smaller range", "the receipt would exceed %d MiB", MaxReceipt>>20)
 
+var errReceiptReveals = Refuse("ask for a whole range with its values, and make it as narrow as you need",
+	"a receipt would reveal keys or values that the result leaves out")
+
+// readsMoreThanItReturns reports whether the store visits keys or values for an operation that its result lacks.
+// A verifier repeats the read, so a receipt has them all.
+func readsMoreThanItReturns(op kv.Op) bool {
+	switch op := op.(type) {
+	case kv.Range:
+		filtered := op.MinMod != 0 || op.MaxMod != 0 || op.MinCreate != 0 || op.MaxCreate != 0
+		return op.KeysOnly || op.CountOnly || op.Limit > 0 || filtered
+	case kv.Txn:
+		return len(op.Compares) > 0 || slices.ContainsFunc(op.Then, readsMoreThanItReturns)
+	case kv.As:
+		return readsMoreThanItReturns(op.Op)
+	case kv.InShard:
+		return readsMoreThanItReturns(op.Op)
+	case kv.Scan:
+		return readsMoreThanItReturns(op.Op)
+	}
+	return false
+}
+
 func (w *receiptWriter) add(q *control.Query, group uint64, page proof.Page) {
 	w.evidence.Query, w.evidence.Pages = *q, append(w.evidence.Pages, page)
 	w.keyspaces, w.signers = append(w.keyspaces, q.Keyspace), signers{true, group, page.Proof.Certificate.Epoch}

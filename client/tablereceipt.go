@@ -159,9 +159,13 @@ func (r *verifiedRead) provePointer(ctx context.Context) bool {
 	if !r.mayFallBack() {
 		o.AwaitCheckpoint = r.c.conn.Router.Timeout
 	}
-	header := r.c.Keyspace(string(r.c.conn.Name)).newVerifiedRead(kv.Machine{}, o)
+	pointer := r.c.Keyspace(string(r.c.conn.Name)).AsLogin(r.c.as.User, r.c.as.Salt)
+	header := pointer.newVerifiedRead(kv.Machine{}, o)
 	header.paged = true
-	read, err := header.read(ctx, kv.GetShard{}.Encode())
+	read, err := header.read(ctx, pointer.envelope(kv.GetShard{}).Encode())
+	if errors.Is(err, kv.CodeMalformed) { // replicas of v0.8 prove a header only without a user
+		read, err = header.read(ctx, kv.GetShard{}.Encode())
+	}
 	if err != nil {
 		return false
 	}

@@ -42,7 +42,8 @@ type VerifyOptions struct {
 	AwaitCheckpoint time.Duration
 	// ProofOnly fails instead of reading by quorum.
 	ProofOnly bool
-	// Receipt fills Verification.Receipt. The read waits for an acceptable proof.
+	// Receipt fills Verification.Receipt. The read waits for an acceptable proof. It is refused for a range
+	// with KeysOnly, CountOnly, a limit or a filter, because the proof would show what those leave out.
 	Receipt bool
 }
 
@@ -68,7 +69,7 @@ type SkippedReplica struct {
 
 // GetVerified reads one key from the nearest healthy replica and verifies its proof. It
 // needs no quorum, but may return an older state than Get: see VerifyOptions. The
-// client needs the right to proofs.
+// client needs the right to proofs. A user who may not read all keys gets none, and reads by quorum.
 func (c *Client) GetVerified(ctx context.Context, key []byte, o VerifyOptions) (pair kv.KV, ok bool, v Verification, err error) {
 	v, err = c.PagesVerified(ctx, kv.Range{Interval: kv.Interval{Key: key}}, o, func(page kv.RangeReply, _ int64) error {
 		if ok = len(page.KVs) > 0; ok {
@@ -82,6 +83,9 @@ func (c *Client) GetVerified(ctx context.Context, key []byte, o VerifyOptions) (
 // PagesVerified is Pages with the guarantees of GetVerified. Each page is verified before
 // yield sees it, including that no key is missing.
 func (c *Client) PagesVerified(ctx context.Context, op kv.Range, o VerifyOptions, yield func(page kv.RangeReply, revision int64) error) (Verification, error) {
+	if o.Receipt && readsMoreThanItReturns(op) {
+		return Verification{Node: -1}, errReceiptReveals
+	}
 	c.awaitOwnTransactions(ctx, op.Interval, o.AllowLag)
 	r := c.newVerifiedRead(kv.Machine{}, o)
 	r.paged = true
@@ -121,6 +125,11 @@ func (c *Client) awaitOwnTransactions(ctx context.Context, keys kv.Interval, all
 // version, so only earlier verified reads count as seen. If a replica is slow, m may be
 // used by several goroutines at once, and shortly after the call has returned.
 func (c *Client) ReadVerified(ctx context.Context, m machine.Reader, op []byte, o VerifyOptions) ([]byte, Verification, error) {
+	if _, store := m.(kv.Machine); store && o.Receipt {
+		if decoded, err := kv.DecodeOp(op); err == nil && readsMoreThanItReturns(decoded) {
+			return nil, Verification{Node: -1}, errReceiptReveals
+		}
+	}
 	c = c.current()
 	c.conn.Fresh.Keep()
 	r := c.newVerifiedRead(m, o)
@@ -144,6 +153,8 @@ type verifiedRead struct {
 	pages   int  // read so far
 	report  Verification
 	receipt receiptWriter
+
+	needsAllKeys bool // a replica has said that the user may read too little for a proof
 
 	awaited    uint64 // the version that AwaitCheckpoint waits for; 0: not known yet
 	awaitUntil time.Time
@@ -338,6 +349,8 @@ func (r *verifiedRead) unproven(code kv.Code) error {
 	e := &Error{Outcome: pbft.OutcomeNotDone, Err: ErrNoProof, Cause: fmt.Sprintf("%v (%s)", ErrNoProof, strings.Join(why, "; ")), Next: "see `tagma status`"}
 	if code != kv.CodeOK {
 		e.Err, e.Next = errors.Join(ErrNoProof, code), codeNext[code]
+	} else if r.needsAllKeys {
+		e.Next = "act as such a user, or read by quorum and without a receipt"
 	} else if r.options.MaxAge > 0 {
 		e.Next = "allow a greater age, or " + e.Next
 	}

@@ -44,3 +44,17 @@ func TestTokensEndWhenAuthenticationIsDisabledElsewhere(t *testing.T) {
 		logIn()
 	}
 }
+
+// The replicas give that user no proof, so the gateway asks a quorum.
+func TestVerifiedReadsServeAReaderOfSomeKeys(t *testing.T) {
+	w := startWatched(t, Options{VerifiedReads: true})
+	w.put("a", "visible")
+	reading, store := w.addReader(), pb.NewKVClient(w.conn)
+	got, err := store.Range(reading, &pb.RangeRequest{Key: []byte("a"), Serializable: true})
+	if must(t, err); len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "visible" {
+		t.Errorf("got %v", got)
+	}
+	if _, err := store.Range(reading, &pb.RangeRequest{Key: []byte("first"), Serializable: true}); !errors.Is(err, rpctypes.ErrGRPCPermissionDenied) {
+		t.Errorf("a hidden key: %v", err)
+	}
+}

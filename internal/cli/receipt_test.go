@@ -22,6 +22,9 @@ func TestReceiptCommands(t *testing.T) {
 	}
 	c.ok("", "put", "greeting", "hello")
 	expect(exitUsage, "add --verified", "get", "greeting", "--max-age", "1s")
+	for _, flag := range []string{"--keys-only", "--count-only", "--limit=1", "--min-mod-rev=9"} {
+		expect(exitUsage, "a receipt would reveal", "get", "greeting", "--verified", "--receipt", path, flag)
+	}
 	expect(exitDone, "greeting\nhello\n", "get", "greeting", "--verified", "--max-age", "1ms", "--receipt", path)
 	expect(exitFailed, "already exists", "get", "greeting", "--verified", "--receipt", path)
 	expect(exitDone, `"verification":{`, "get", "absent", "--verified", "-w", "json")

@@ -43,6 +43,11 @@ func (v *verifiedFlags) check(f *pflag.FlagSet) error {
 	case v.receipt == "":
 		return usage("name a new file", "--receipt is empty")
 	}
+	for _, name := range []string{"keys-only", "count-only", "limit", "min-mod-rev", "max-mod-rev", "min-create-rev", "max-create-rev"} {
+		if flag := f.Lookup(name); flag.Value.String() != flag.DefValue {
+			return usage("omit it, and make the range as narrow as you need", "a receipt would reveal what --%s leaves out", name)
+		}
+	}
 	if _, err := os.Lstat(v.receipt); err == nil {
 		return advice.Refuse("name a new file for the receipt", "%s already exists", v.receipt)
 	}

@@ -62,7 +62,8 @@ func TestOneRestartedReplicaServesAFreshClient(t *testing.T) {
 	check(t, err)
 	c.put(app, "k large", string(make([]byte, 200<<10)))
 	c.put(app, "greeting", "hello")
-	ops := []kv.Range{{Interval: all}, {Interval: all, Limit: 7}, {Interval: all, Revision: 2}, {Interval: all, CountOnly: true}, {Interval: all, Descending: true, Limit: 200}}
+	ops := []kv.Range{{Interval: all}, {Interval: all, Limit: 7}, {Interval: all, Revision: 2}, {Interval: all, CountOnly: true}, {Interval: all, Descending: true, Limit: 200},
+		{Interval: all, Descending: true}}
 	want := make([]kv.RangeReply, len(ops))
 	for i, op := range ops {
 		check(t, app.Pages(c.ctx, op, gather(&want[i])))
@@ -83,11 +84,17 @@ func TestOneRestartedReplicaServesAFreshClient(t *testing.T) {
 	c.expect(fresh.Keyspace("unused"), "greeting", "", proofOnly)
 	for i, op := range ops {
 		var got kv.RangeReply
-		v, err := fresh.PagesVerified(c.ctx, op, withReceipt, gather(&got))
-		check(t, err)
-		r, err := client.VerifyReceipt(c.Genesis, v.Receipt, nil)
-		if check(t, err); !reflect.DeepEqual(got, want[i]) || !reflect.DeepEqual(r.Reply, got) {
+		o := client.VerifyOptions{ProofOnly: true, Receipt: op.Limit == 0 && !op.CountOnly}
+		v, err := fresh.PagesVerified(c.ctx, op, o, gather(&got))
+		if check(t, err); !reflect.DeepEqual(got, want[i]) {
 			t.Errorf("%+v differs from the quorum's answer", op)
+		}
+		if !o.Receipt {
+			continue
+		}
+		r, err := client.VerifyReceipt(c.Genesis, v.Receipt, nil)
+		if check(t, err); !reflect.DeepEqual(r.Reply, got) {
+			t.Errorf("%+v differs from its receipt", op)
 		}
 		wantOneLineage(t, v.Receipt)
 	}
