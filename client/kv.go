@@ -21,6 +21,9 @@ func (c *Client) Execute(ctx context.Context, op kv.Op) (kv.Result, error) {
 	if err := c.protectStream(ctx, op); err != nil {
 		return kv.Result{}, err
 	}
+	if err := c.checkWrite(ctx, op); err != nil {
+		return kv.Result{}, err
+	}
 	if c.part.isRoute() && concernsCopies(op) {
 		return (&leaseCall{route: c, op: op}).run(ctx)
 	}

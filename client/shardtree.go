@@ -54,6 +54,7 @@ type shardTree struct {
 	table shard.Table
 	roots []*shardNode
 	grows atomic.Bool // every root has a header
+	kind  tableKind
 
 	mu        sync.Mutex
 	keyspaces []string // of the leaves, by number
@@ -85,6 +86,24 @@ const maxCachedTables = 256
 type shardCache struct {
 	mu    sync.Mutex
 	trees map[shard.Table]*atomic.Pointer[shardTree]
+	// owners has the tables of the shards that were written by their keyspaces' names, or nil for a name without one.
+	owners map[string]*Table
+}
+
+func (c *shardCache) ownerOf(keyspace string) (t *Table, known bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t, known = c.owners[keyspace]
+	return t, known
+}
+
+func (c *shardCache) setOwner(keyspace string, t *Table) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.owners == nil || len(c.owners) >= maxCachedTables {
+		c.owners = map[string]*Table{}
+	}
+	c.owners[keyspace] = t
 }
 
 // of returns the place of a table's tree, which is replaced if a recovery undoes a split.

@@ -24,6 +24,8 @@ import (
 // The shards of a table that grows split by themselves. A Table follows them, and remembers
 // each split for all Tables of its Client.
 //
+// A table that holds a DynamoDB table refuses puts and deletes with [ErrDynamoDBTable].
+//
 // A Table is safe for concurrent use, needs no closing, and ends with its Client.
 type Table struct {
 	name   string
@@ -31,6 +33,7 @@ type Table struct {
 	home   *Client // of the keyspace that holds the descriptor
 	tree   *atomic.Pointer[shardTree]
 	opened int64 // the home's revision when the descriptor was read, or 0; see checkNotReplaced
+	raw    bool  // see Raw
 }
 
 // Layout returns how the table spreads its keys.
@@ -189,6 +192,9 @@ func (t *Table) dispatch(ctx context.Context, op kv.Op, send func(*Client) (kv.R
 	case kv.DeleteRange:
 		if t.layout.inOneRoute(op.Interval) {
 			return send(t.route(op.Key))
+		}
+		if err := t.checkWrite(ctx, op); err != nil { // or each shard would read the schema
+			return kv.Result{}, err
 		}
 		return t.deleteEverywhere(send)
 	case kv.Access:

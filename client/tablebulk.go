@@ -16,9 +16,15 @@ import (
 // one request, and at least 512 KiB may be in flight to it. It returns when the slowest shard has
 // answered, so a large load should make concurrent calls, each for one shard; see [Table.ShardOf].
 func (t *Table) PutAll(ctx context.Context, ops []kv.Put) []error {
-	b, all := bulkPut{t, ops, make([]error, len(ops))}, make([]int, len(ops))
-	for i := range all {
-		all[i] = i
+	b, all := bulkPut{t, ops, make([]error, len(ops))}, make([]int, 0, len(ops))
+	var refusal error // it ends the call, because each further check could wait as long
+	for i, op := range ops {
+		if refusal == nil {
+			refusal = t.checkWrite(ctx, op)
+		}
+		if b.errs[i] = refusal; refusal == nil {
+			all = append(all, i)
+		}
 	}
 	b.send(ctx, all, false)
 	return b.errs

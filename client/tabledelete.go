@@ -19,7 +19,8 @@ import (
 
 // DeleteTable deletes a table with its shards, history and users, and has the replicas
 // return its disk space. Tables that are still open then fail with [ErrNoTable]. It also
-// rolls back an interrupted creation.
+// rolls back an interrupted creation. It fails with [ErrDeletionProtected] for a DynamoDB
+// table that has deletion protection.
 //
 // It works at the quota and on a full disk. If it is interrupted, any key that may delete
 // the table can repeat it. Before protocol version 3, an empty, locked keyspace remains of
@@ -117,6 +118,7 @@ func (t *Table) drop(ctx context.Context, opened int64, last []byte) error {
 		return err
 	}
 	layout, published := decodeDescriptor(stored.Value)
+	obeysProtection := published && !t.raw
 	if layout.ID != t.layout.ID {
 		return nil
 	} else if published {
@@ -128,6 +130,11 @@ func (t *Table) drop(ctx context.Context, opened int64, last []byte) error {
 	}
 	if _, err := t.home.Execute(ctx, kv.Access{Do: kv.AccessCheck, Role: kv.Root}); err != nil {
 		return err
+	}
+	if obeysProtection {
+		if err := t.checkProtection(ctx); err != nil {
+			return err
+		}
 	}
 	if len(entries) > 0 { // a key that may not write the index must fail before it has deleted anything
 		if _, _, err := index.Delete(ctx, kv.DeleteRange{Interval: kv.Interval{Key: []byte("/")}}); err != nil { // no table has this name

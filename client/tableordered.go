@@ -13,7 +13,11 @@ import (
 
 // createOrderedTable, isOrdered and firstNumber are described in package tablehooks.
 func createOrderedTable(ctx context.Context, c *Client, name string, shards int) (*Table, error) {
-	return c.createTable(ctx, name, TableOptions{TableLayout: TableLayout{Shards: shards, RouteSeparator: "/"}}, orderedFormat)
+	t, err := c.createTable(ctx, name, TableOptions{TableLayout: TableLayout{Shards: shards, RouteSeparator: "/"}}, orderedFormat)
+	if err != nil {
+		return nil, err
+	}
+	return t.Raw(), nil
 }
 
 func (t *Table) isOrdered() bool { return t.layout.ordered() }

@@ -217,7 +217,11 @@ func (x transaction) check(ctx context.Context) error {
 		return needsUpgrade(x.spans)
 	}
 	for _, p := range x.parts {
-		err := c.txns.check(ctx, c, p.holder(firstKeyOf(p.op)).part.wrap(kv.Prepare{Part: p.op}).Encode())
+		holder := p.holder(firstKeyOf(p.op))
+		if err := holder.checkWrite(ctx, p.op); err != nil {
+			return err
+		}
+		err := c.txns.check(ctx, c, holder.part.wrap(kv.Prepare{Part: p.op}).Encode())
 		if errors.Is(err, kv.CodeNotFlat) {
 			return crossesRoutes(x.spans, kv.CodeNotFlat, "a transaction across routes or keyspaces may name only single keys, without leases, revisions or nested transactions", "name each key, or stay within one route")
 		} else if err != nil {

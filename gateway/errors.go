@@ -73,7 +73,7 @@ func asStatus(ctx context.Context, err error) error {
 		return status.Error(codes.NotFound, e.Error())
 	case errors.Is(err, client.ErrOpenTable):
 		return status.Error(codes.FailedPrecondition, e.Error())
-	case errors.Is(err, client.ErrCrossRoute), errors.Is(err, client.ErrTableArgument):
+	case errors.Is(err, client.ErrCrossRoute), errors.Is(err, client.ErrTableArgument), errors.Is(err, client.ErrDynamoDBTable):
 		return status.Error(codes.InvalidArgument, e.Error())
 	case errors.Is(err, client.ErrStreamHistory):
 		return status.Error(codes.FailedPrecondition, e.Error())

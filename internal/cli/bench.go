@@ -30,7 +30,6 @@ Server CPU time is reported only for a local demo cluster.`,
 			}
 			pids := demo.PIDs(a.dir)
 			return a.withStore(cmd.Context(), func(_ *client.Client, s store) error {
-				a.warnOfNativeWrite(cmd, s, string(a.table))
 				bar := newProgress(a.err, "operation", int64(b.Seconds*1000))
 				r, err := b.Run(cmd.Context(), s, pids, bar.add)
 				bar.end()

@@ -26,7 +26,6 @@ func (a *app) delCmd() *cobra.Command {
 				return a.execute(cmd, op)
 			}
 			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
-				a.warnOfNativeWrite(cmd, s, string(a.table))
 				return a.deleteInTable(cmd.Context(), s.(*client.Table), op, a.printer(c.Config().Cluster))
 			})
 		},

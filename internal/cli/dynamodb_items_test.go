@@ -80,7 +80,7 @@ func (d *dynamoTable) requireItems(table, want string) string {
 	if !slices.Equal(slices.Sorted(strings.Lines(dump)), slices.Sorted(strings.Lines(want))) {
 		d.Fatalf("the dump is\n%.2000s\nwant\n%.2000s", dump, want)
 	}
-	if entries := strings.Count(d.output("", "dump --prefix x"+table), "\n"); entries != strings.Count(want, `"colour"`) {
+	if entries := strings.Count(d.output("", "dump --raw --prefix x"+table), "\n"); entries != strings.Count(want, `"colour"`) {
 		d.Fatalf("the index has %d entries", entries)
 	}
 	return dump
@@ -179,7 +179,7 @@ func TestExportsLoadOnlyInOrder(t *testing.T) {
 	d.output("", "load $W/blue --any-order"+table)
 	d.output("", "load $W/foreign"+table)
 	d.requireItems(table, bluePen+redInk)
-	d.expect(d.output("", "dump"+table), "load -"+d.createColoured("copy"), exitDone, "")
+	d.expect(d.output("", "dump --raw"+table), "load - --raw"+d.createColoured("copy"), exitDone, "")
 }
 
 func TestDamagedItemsWriteNothing(t *testing.T) {

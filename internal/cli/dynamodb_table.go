@@ -3,21 +3,19 @@ package cli
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/client"
+	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/tool/dynamoitems"
+	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
 )
-
-// warningPatience bounds the read of a schema that can only lead to a warning. The schema's shard may be down
-// while the one that the command needs is not.
-const warningPatience = 2 * time.Second
 
 // dynamoDBSchema returns nil unless a store holds a DynamoDB table.
 func dynamoDBSchema(ctx context.Context, s store) (*schema.Table, error) {
@@ -28,38 +26,24 @@ func dynamoDBSchema(ctx context.Context, s store) (*schema.Table, error) {
 	return dynamoitems.SchemaOf(ctx, t)
 }
 
-// schemaForWarning is dynamoDBSchema for a command that goes on in any case.
-func schemaForWarning(ctx context.Context, s store) *schema.Table {
-	ctx, cancel := context.WithTimeout(ctx, warningPatience)
-	defer cancel()
-	found, _ := dynamoDBSchema(ctx, s) // the command reports its own errors
-	return found
-}
-
-func nativeWriteWarning(table string) string {
-	return fmt.Sprintf("table %q is a DynamoDB table, and this command bypasses its indexes and checks; write items through a gateway", table)
-}
-
-// warnOfNativeWrite precedes a command's writes to a store. table is its name, if it is one.
-func (a *app) warnOfNativeWrite(cmd *cobra.Command, s store, table string) {
-	if schemaForWarning(cmd.Context(), s) != nil {
-		a.warn(cmd, nativeWriteWarning(table))
+// openRecords opens the input of a load. Unless the command has --raw, a DynamoDB table takes only items.
+func (a *app) openRecords(job *records.Job, in io.Reader, found *schema.Table) (*records.Reader, error) {
+	r, err := job.Open(in)
+	if err != nil || found == nil || a.raw || r.Format == records.DynamoDB {
+		return r, err
 	}
-}
-
-// warnOfProtection precedes the deletion of a table.
-func (a *app) warnOfProtection(cmd *cobra.Command, t *client.Table, name string) {
-	if found := schemaForWarning(cmd.Context(), t); found != nil && found.Protected {
-		a.warn(cmd, fmt.Sprintf("table %q is a DynamoDB table with deletion protection, which only stops DeleteTable, and not this command", name))
+	if _, err := r.Next(); err == io.EOF { // an empty input has no format
+		return records.NewReader(records.DynamoDB, func() (records.Pair, int64, error) { return records.Pair{}, 0, io.EOF }), nil
 	}
+	return nil, advice.Refuse(`give lines of {"Item":...}; only for the rows that dump --raw writes, add --raw`,
+		"table %q is a DynamoDB table, and the input has no items; nothing was loaded", a.table)
 }
 
 // recordAdapter returns what converts and checks each record of a load, or nil if the store has no DynamoDB schema.
-func (a *app) recordAdapter(cmd *cobra.Command, found *schema.Table) func(key, value []byte) ([]byte, []byte, error) {
+func (a *app) recordAdapter(found *schema.Table) func(key, value []byte) ([]byte, []byte, error) {
 	if found == nil {
 		return nil
 	}
-	a.warn(cmd, nativeWriteWarning(string(a.table)))
 	return func(key, value []byte) ([]byte, []byte, error) {
 		newKey, newValue := found.Convert(key, value)
 		if err := found.CheckRow(newKey, newValue); err != nil {
@@ -72,7 +56,7 @@ func (a *app) recordAdapter(cmd *cobra.Command, found *schema.Table) func(key, v
 // clearFences follows a load into a DynamoDB table, which may have replaced the schema. A gateway would go on writing with the
 // one that it has cached, and so leave items out of the loaded indexes, for as long as a shard has a fence with that version.
 func (a *app) clearFences(cmd *cobra.Command, t *client.Table) {
-	if _, _, err := t.Delete(cmd.Context(), kv.DeleteRange{Interval: schema.Fences}); err != nil {
+	if _, _, err := t.Raw().Delete(cmd.Context(), kv.DeleteRange{Interval: schema.Fences}); err != nil {
 		a.warn(cmd, fmt.Sprintf("the records are loaded, but gateways may still write with the table's earlier indexes (%s); restart the gateways", oneLine(err.Error())))
 	}
 }
@@ -106,7 +90,7 @@ func (a *app) dropExactAfterLoad(cmd *cobra.Command, t *client.Table) {
 }
 
 func dropExact(ctx context.Context, t *client.Table) error {
-	return t.Update(ctx, func(tx *client.Tx) error {
+	return t.Raw().Update(ctx, func(tx *client.Tx) error {
 		value, _, err := tx.Get(schema.Row)
 		if err != nil {
 			return err

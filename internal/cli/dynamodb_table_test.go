@@ -101,25 +101,23 @@ func (d *dynamoTable) expectNoWarning(stdin, line string) {
 	}
 }
 
-const bypassed = `warning: table "stock" is a DynamoDB table, and this command bypasses`
-
 func TestLoadTakesOnlyRowsOfADynamoDBTable(t *testing.T) {
 	t.Parallel()
 	d := newDynamoTable(t, nil)
 	const csv = "id,product\nitem-1,book\norder-2,ink\n"
-	d.expect(csv, "load - --key-field id $T", exitFailed, `line 2 is invalid: key "item-1" is not a row of DynamoDB table "stock"`)
-	d.expect(csv, "load - --key-field id --skip-invalid $T", exitFailed, "nothing was loaded")
+	d.expect(csv, "load - --key-field id --raw $T", exitFailed, `line 2 is invalid: key "item-1" is not a row of DynamoDB table "stock"`)
+	d.expect(csv, "load - --key-field id --skip-invalid --raw $T", exitFailed, "nothing was loaded")
 
 	d.expect("", "backup $W/backup", exitDone, "")
 	d.put("ink")
 	d.expect("", "restore $W/backup $T --dry-run --save $W/later.jsonl", exitDone, "")
 	d.expect("", "restore $W/backup $T --yes", exitDone, "")
-	d.expect("", "load $W/later.jsonl $T", exitDone, bypassed)
+	d.expect("", "load $W/later.jsonl --raw $T", exitDone, "")
 	if !d.has("ink") {
 		t.Error("the saved item has not returned")
 	}
-	_, dump, _ := tagma(t, "", d.words("dump $T")...)
-	d.expect(dump, "load - $T", exitDone, bypassed)
+	_, dump, _ := tagma(t, "", d.words("dump --raw $T")...)
+	d.expect(dump, "load - --raw $T", exitDone, "")
 }
 
 // The table's rows go to the layout of v0.7 and back, and then to a table with another salt.
@@ -127,15 +125,15 @@ func TestLoadConvertsTheRowsOfAnotherDynamoDBTable(t *testing.T) {
 	t.Parallel()
 	d := newDynamoTable(t, nil)
 	for _, hashed := range []bool{true, false, false} {
-		_, dump, _ := tagma(t, "", d.words("dump $T")...)
+		_, dump, _ := tagma(t, "", d.words("dump --raw $T")...)
 		definition, err := d.store.Describe(t.Context(), "stock")
 		d.must(err)
-		d.expect("", "table delete stock --keyspace dynamodb --yes", exitDone, "")
+		d.expect("", "table delete stock --keyspace dynamodb --yes --raw", exitDone, "")
 		if hashed {
 			d.expect("", "table create stock --keyspace dynamodb --route-separator /", exitDone, "")
 		}
 		d.must(d.store.Create(t.Context(), &schema.Table{Name: "stock", Key: definition.Key}))
-		d.expect(dump, "load - $T", exitDone, bypassed)
+		d.expect(dump, "load - --raw $T", exitDone, "")
 		d.requireOnlyPen()
 	}
 }
@@ -144,15 +142,15 @@ func TestLoadConvertsTheRowsOfAnotherDynamoDBTable(t *testing.T) {
 func TestWritesAfterALoadKeepTheLoadedIndexes(t *testing.T) {
 	t.Parallel()
 	d := newDynamoTable(t, nil)
-	_, dump, _ := tagma(t, "", d.words("dump $T --prefix m")...)
+	_, dump, _ := tagma(t, "", d.words("dump --raw $T --prefix m")...)
 	definition, err := d.store.Describe(t.Context(), "stock")
 	d.must(err)
-	d.expect("", "table delete stock --keyspace dynamodb --yes", exitDone, "")
+	d.expect("", "table delete stock --keyspace dynamodb --yes --raw", exitDone, "")
 	d.must(d.store.Create(t.Context(), &schema.Table{Name: "stock", Key: definition.Key}))
 	d.put("trial")
-	d.expect(dump, "load - $T", exitDone, bypassed)
+	d.expect(dump, "load - --raw $T", exitDone, "")
 	d.put("pen")
-	if _, entries, _ := tagma(t, "", d.words("dump $T --prefix x")...); strings.Count(entries, "\n") != 1 {
+	if _, entries, _ := tagma(t, "", d.words("dump --raw $T --prefix x")...); strings.Count(entries, "\n") != 1 {
 		t.Errorf("the index has these entries, want one for the last item:\n%s", entries)
 	}
 }
@@ -162,7 +160,7 @@ func TestIndexShowsNoOutdatedKeyAfterALoad(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	d := newDynamoTable(t, nil)
-	d.expect("", "table delete stock --keyspace dynamodb --yes", exitDone, "")
+	d.expect("", "table delete stock --keyspace dynamodb --yes --raw", exitDone, "")
 	id, colour := []schema.Attribute{{Name: "id", Type: attr.TypeString}}, []schema.Attribute{{Name: "colour", Type: attr.TypeString}}
 	d.must(d.store.Create(t.Context(), &schema.Table{Name: "stock", Key: schema.Key{Partition: id}, Indexes: []schema.Index{
 		{Name: "global", ID: "GLOBALID", Key: schema.Key{Partition: colour}, State: schema.Active, Exact: true},
@@ -176,25 +174,25 @@ func TestIndexShowsNoOutdatedKeyAfterALoad(t *testing.T) {
 		})
 	}
 	paint("red")
-	_, dump, _ := tagma(t, "", d.words("dump $T")...)
+	_, dump, _ := tagma(t, "", d.words("dump --raw $T")...)
 	d.expect("", "backup $W/backup", exitDone, "")
 	paint("blue")
 	d.expect("", "restore $W/backup $T --dry-run --save $W/later.jsonl", exitDone, "")
 	d.expect("", "restore $W/backup $T --yes", exitDone, "")
-	d.expect("id,colour\npen,green\n", "load - --key-field id $T", exitFailed, "is invalid")
+	d.expect("id,colour\npen,green\n", "load - --key-field id --raw $T", exitFailed, "is invalid")
 	if now, err := d.store.Describe(t.Context(), "stock"); err != nil || !now.Indexes[0].Exact {
 		t.Errorf("after a load of nothing, the schema is %+v (%v)", now, err)
 	}
-	d.expect("", "load $W/later.jsonl $T", exitDone, bypassed)
+	d.expect("", "load $W/later.jsonl --raw $T", exitDone, "")
 	d.requireOnlyColour("blue")
 
-	d.expect(dump+"{\n", "load - $T", exitUnknown, "is invalid") // it replaces the schema, and stops early
+	d.expect(dump+"{\n", "load - --raw $T", exitUnknown, "is invalid") // it replaces the schema, and stops early
 	d.requireOnlyColour("red")
 
-	_, entries, _ := tagma(t, "", d.words("dump $T --prefix x")...)
-	d.expect("", "table delete stock --keyspace dynamodb --yes", exitDone, "")
+	_, entries, _ := tagma(t, "", d.words("dump --raw $T --prefix x")...)
+	d.expect("", "table delete stock --keyspace dynamodb --yes --raw", exitDone, "")
 	d.expect("", "table create stock --keyspace dynamodb --route-separator /", exitDone, "")
-	d.expect(dump+entries, "load - $T", exitDone, "")
+	d.expect(dump+entries, "load - --raw $T", exitDone, "")
 	d.requireOnlyColour("red")
 }
 
@@ -242,10 +240,10 @@ func (d *dynamoTable) requireOnlyPen() {
 func TestRawCopyOfADynamoDBTableWorks(t *testing.T) {
 	t.Parallel()
 	d := newDynamoTable(t, nil)
-	_, dump, _ := tagma(t, "", d.words("dump $T")...)
-	d.expect("", "table delete stock --keyspace dynamodb --yes", exitDone, "")
+	_, dump, _ := tagma(t, "", d.words("dump --raw $T")...)
+	d.expect("", "table delete stock --keyspace dynamodb --yes --raw", exitDone, "")
 	d.expect("", "table create stock --keyspace dynamodb --route-separator / --shards 3", exitDone, "")
-	d.expect(dump, "load - $T", exitDone, "")
+	d.expect(dump, "load - --raw $T", exitDone, "")
 	d.requireOnlyPen()
 	d.put("ink")
 }
@@ -257,22 +255,6 @@ func TestOrderedTableIsNotRestoredBeforeProtocol8(t *testing.T) {
 	old := testcluster.Start(t, genesis, node.Options{})
 	d.expect("", "backup $W/backup", exitDone, "")
 	d.expect("", "restore $W/backup $T --yes --timeout 1m --dir "+old.Dir, exitFailed, "needs protocol version 8")
-}
-
-func TestNativeChangesOfADynamoDBTableGetAWarning(t *testing.T) {
-	t.Parallel()
-	d := newDynamoTable(t, nil)
-	d.expect("", "put k v $T", exitDone, bypassed)
-	d.expect("", "del k $T -w json", exitDone, `{"warning":"table \"stock\" is a DynamoDB table`)
-	d.expect("\nput k v --keyspace dynamodb --table stock\nput k v\n", "txn", exitDone, bypassed)
-	d.expect("", "bench --seconds 0.01 --callers 1 $T", exitDone, bypassed)
-	d.expectNoWarning("\nget k\n", "txn $T")
-	d.expect("", "table delete stock --keyspace dynamodb --yes", exitDone, "deletion protection")
-
-	d.expectNoWarning("", "table create stock --keyspace dynamodb --route-separator /")
-	d.expectNoWarning("", "put m/ text $T")
-	d.expectNoWarning("key,value\nitem-1,book\n", "load - $T")
-	d.expectNoWarning("", "table delete stock --keyspace dynamodb --yes")
 }
 
 func TestRestoreWarnsOfATTLAndCanDisableIt(t *testing.T) {
@@ -309,7 +291,7 @@ func TestTableDeleteSparesARestoredTable(t *testing.T) {
 		f := &stepFault{kind: interruption, n: n, interrupt: restore, steps: map[stepKind]int{}}
 		var stderr strings.Builder
 		a := &app{in: strings.NewReader(""), out: f, err: &stderr}
-		code := a.run(context.WithValue(t.Context(), faultKey{}, f), d.words("table delete stock --keyspace dynamodb --yes"))
+		code := a.run(context.WithValue(t.Context(), faultKey{}, f), d.words("table delete stock --keyspace dynamodb --yes --raw"))
 		if f.count(interruption) < n {
 			if _, err := d.client.Table(t.Context(), "stock"); code != exitDone || !errors.Is(err, client.ErrNoTable) {
 				t.Errorf("without a restore, the exit code is %d, and the table gives %v", code, err)

@@ -62,9 +62,9 @@ directory with manifest-summary.json. An incremental export also deletes items, 
 files may be in ../data. Load also checks its counts and checksums.
 An item may have up to 32 MiB of text.
 
-In any other format, a record for a DynamoDB table must be a row that a gateway has
-stored, as dump and restore --save write it. It may come from another table with the
-same key attributes.`
+A DynamoDB table takes any other format only with --raw. Each record must then be a row
+that a gateway has stored, as dump --raw writes it. It may come from another table with
+the same key attributes.`
 
 func (a *app) loadCmd() *cobra.Command {
 	var job records.Job
@@ -193,12 +193,12 @@ func (a *app) load(cmd *cobra.Command, job *records.Job, c *client.Client, s sto
 	if found != nil {
 		job.Options.Items = dynamoitems.Parser(found, in.name)
 	}
-	r, err := job.Open(in.stream)
+	r, err := a.openRecords(job, in.stream, found)
 	if err != nil {
 		return err
 	}
 	if r.Format != records.DynamoDB {
-		job.Adapt = a.recordAdapter(cmd, found)
+		job.Adapt = a.recordAdapter(found)
 	}
 	if in.file != nil {
 		if err := a.checkInput(cmd, job, in.size, r); err != nil {

@@ -57,9 +57,6 @@ func (a *app) putCmd() *cobra.Command {
 // execute has one operation executed and prints the reply.
 func (a *app) execute(cmd *cobra.Command, op kv.Op) error {
 	return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
-		if !kv.ReadOnly(op) {
-			a.warnOfNativeWrite(cmd, s, string(a.table))
-		}
 		result, err := s.ExecuteAll(cmd.Context(), op, nil)
 		if err != nil {
 			return err

@@ -58,6 +58,7 @@ type app struct {
 	dir      string
 	keyspace string
 	table    tableFlag
+	raw      bool // use the rows of a DynamoDB table instead of its items
 	user     string
 	timeout  time.Duration
 	routing  routingFlags

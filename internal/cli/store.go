@@ -24,14 +24,17 @@ type store interface {
 	ExecuteAll(ctx context.Context, op kv.Op, received func(bytes int) error) (kv.Result, error)
 }
 
-// addTableFlags adds --table to the commands that use openStore.
+// addTableFlags adds --table to the commands that use openStore, and --raw to those that read or write keys.
 func (a *app) addTableFlags(root *cobra.Command) {
 	add := func(cmd *cobra.Command) {
 		cmd.Flags().Var(&a.table, "table", "`name` of a table to use instead of the keyspace itself")
 	}
 	for _, cmd := range root.Commands() {
 		switch cmd.Name() {
-		case "put", "get", "del", "txn", "watch", "load", "dump", "revert", "bench", "compaction", "defrag":
+		case "put", "get", "del", "txn", "watch", "load", "dump", "bench":
+			add(cmd)
+			cmd.Flags().BoolVar(&a.raw, "raw", false, "in a DynamoDB table, use the stored rows instead of items, for a repair; writes then bypass its indexes")
+		case "revert", "compaction", "defrag":
 			add(cmd)
 		case "auth", "user", "role":
 			for _, sub := range cmd.Commands() {
@@ -57,16 +60,20 @@ func (t *tableFlag) Set(name string) error {
 }
 
 func (a *app) openStore(ctx context.Context, c *client.Client) (store, error) {
-	s, err := openStore(ctx, c, string(a.table))
+	s, err := openStore(ctx, c, string(a.table), a.raw)
 	return s, a.suggestKeyspace(ctx, err, string(a.table))
 }
 
 // openStore returns a table of c's keyspace or, without a name, that keyspace.
-func openStore(ctx context.Context, c *client.Client, table string) (store, error) {
+func openStore(ctx context.Context, c *client.Client, table string, raw bool) (store, error) {
 	if table == "" {
 		return c, nil
 	}
-	return c.Table(ctx, table)
+	t, err := c.Table(ctx, table)
+	if err == nil && raw {
+		t = t.Raw()
+	}
+	return t, err
 }
 
 // leaseHolder returns the client of the keyspace or shard that holds a key and its lease.
@@ -92,7 +99,7 @@ func (a *app) withStore(ctx context.Context, use func(*client.Client, store) err
 // that is easy to forget, and only a gateway creates them. hasItems says that no other table will do.
 func (a *app) withStoreOrItems(ctx context.Context, hasItems bool, use func(*client.Client, store) error) error {
 	return a.with(func(c *client.Client) error {
-		s, err := openStore(ctx, c, string(a.table))
+		s, err := openStore(ctx, c, string(a.table), a.raw)
 		if err == nil {
 			return use(c, s)
 		}

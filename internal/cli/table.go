@@ -47,8 +47,9 @@ func (a *app) tableCmd() *cobra.Command {
 	remove.Long = `Delete removes a table, and the nodes return its disk space in the background. It works
 at the quota and on a full disk. If it is interrupted, repeat it with any key that may
 delete the table. It also rolls back an interrupted tagma table create. It spares a table
-that is restored while it runs.`
+that is restored while it runs, and refuses a DynamoDB table that has deletion protection.`
 	remove.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
+	remove.Flags().BoolVar(&a.raw, "raw", false, "ignore the deletion protection of a DynamoDB table")
 
 	cmd := groupCmd("table", "Manage tables, whose keys are spread over the groups")
 	cmd.AddCommand(a.tableCreateCmd(), a.tableLsCmd(), a.tableDescribeCmd(), a.tableUpgradeCmd(), a.tableCompactCmd(), remove)
@@ -65,7 +66,9 @@ func (a *app) deleteTable(cmd *cobra.Command, c *client.Client, name string) err
 	if err != nil {
 		return err
 	}
-	a.warnOfProtection(cmd, t, name)
+	if a.raw {
+		t = t.Raw()
+	}
 	return plane.DropTable(ctx, t, schema.Row) // as a gateway does, in case it is a DynamoDB table
 }
 

@@ -90,12 +90,9 @@ func (a *app) runParts(cmd *cobra.Command, c *client.Client, txn *txnparts.Txn, 
 	var parts []client.Part
 	for _, p := range txn.Parts {
 		keyspace := c.Keyspace(p.Store.Keyspace).As(users[p.Store])
-		s, err := openStore(ctx, keyspace, p.Store.Table)
+		s, err := openStore(ctx, keyspace, p.Store.Table, a.raw)
 		if err != nil {
 			return err
-		}
-		if !kv.ReadOnly(p.Op) {
-			a.warnOfNativeWrite(cmd, s, p.Store.Table)
 		}
 		if len(txn.Parts) == 1 {
 			result, err := s.ExecuteAll(ctx, p.Op, nil)

@@ -13,7 +13,7 @@ import (
 // Hooks are the operations. Client is *client.Client, and Table is *client.Table.
 type Hooks[Client, Table any] struct {
 	// CreateOrdered is CreateTable for the rows of a DynamoDB table, with the route separator "/". From protocol version 8
-	// on, the table is ordered (see package shard), and earlier releases cannot open it. shards may be 0.
+	// on, the table is ordered (see package shard), and earlier releases cannot open it. shards may be 0. The result is raw.
 	CreateOrdered func(ctx context.Context, c Client, name string, shards int) (Table, error)
 	// ReadAt sends a read to the shard that holds a point, and returns that shard's place. The point's root must exist.
 	ReadAt func(ctx context.Context, t Table, p shard.Point, op kv.Op) (leaf shard.Place, result kv.Result, err error)

@@ -317,7 +317,7 @@ func (w *world) table() *client.Table {
 	w.Helper()
 	table, err := w.client.Table(w.Context(), "items")
 	w.must(err)
-	return table
+	return table.Raw()
 }
 
 // rows reads the stored rows with a prefix.

@@ -167,9 +167,14 @@ func TestFullTableCanBeEmptiedAndDeleted(t *testing.T) {
 	g.do("PutItem", `{"TableName": "items", "Item": {"id": {"S": "expired"}, "colour": {"S": "red"}, "until": {"N": "%d"}}}`, time.Now().Unix()-60)
 	g.do("UpdateTimeToLive", `{"TableName": "items", "TimeToLiveSpecification": {"Enabled": true, "AttributeName": "until"}}`) // so no fence fits
 	cluster.Submit(testcluster.Admin(t, cluster.Options), &directory.Configure{Name: directory.QuotaSetting + w.keyspace + "/tables/items/*", Value: "4KiB"})
-	for _, shard := range w.table().Keyspaces() {
+	table := w.table()
+	for shard := range table.Keyspaces() {
+		key := []byte("?")
+		for table.ShardOf(key) != shard {
+			key = append(key, '?')
+		}
 		testcluster.Until(t, "the quota applies", func() bool {
-			_, _, err := w.client.Keyspace(shard).Put(t.Context(), kv.Put{Key: []byte("?")})
+			_, _, err := table.Put(t.Context(), kv.Put{Key: key})
 			return errors.Is(err, client.ErrNoSpace)
 		})
 	}

@@ -58,7 +58,7 @@ func benchmarkBackfill(b *testing.B, tagma string) {
 		check(b, err)
 		call("CreateTable", name.request(`,"BillingMode":"PAY_PER_REQUEST","KeySchema":[{"AttributeName":"id","KeyType":"HASH"}],
 			"AttributeDefinitions":[{"AttributeName":"id","AttributeType":"S"}]`))
-		loadItems(b, rows)
+		loadItems(b, rows.Raw())
 		b.StartTimer()
 		used -= nodesCPUTime(b, c)
 		call("UpdateTable", name.addGlobalIndex())

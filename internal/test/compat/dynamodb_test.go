@@ -101,7 +101,7 @@ func openStored(t *testing.T, dir, name string) *client.Table {
 	t.Helper()
 	table, err := connect(t, dir, "dynamodb").Table(t.Context(), name)
 	check(t, err)
-	return table
+	return table.Raw()
 }
 
 func storedRows(t *testing.T, table *client.Table, prefix string) (rows []kv.KV) {

@@ -97,7 +97,7 @@ func (e *Export) updateMark(ctx context.Context, rows *client.Table, change func
 	if e.period.to.IsZero() {
 		return nil
 	}
-	return rows.Update(ctx, func(tx *client.Tx) error {
+	return rows.Raw().Update(ctx, func(tx *client.Tx) error {
 		old, _, err := tx.Get(markRow)
 		if err != nil {
 			return err

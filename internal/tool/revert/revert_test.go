@@ -323,7 +323,7 @@ func TestItemsThatCannotReturnAreListed(t *testing.T) {
 		return nil
 	})
 	w.must(err)
-	_, _, err = w.table.Delete(w.Context(), kv.DeleteRange{Interval: schema.Fences}) // as the gateways' task does
+	_, _, err = w.table.Raw().Delete(w.Context(), kv.DeleteRange{Interval: schema.Fences}) // as the gateways' task does
 	w.must(err)
 	p, results := w.plan(Span{At: at}), values{"expired": "expired", "living": "put", "refused": "index"}
 	w.run(p, Options{}, results)
@@ -337,7 +337,7 @@ func TestItemsThatCannotReturnAreListed(t *testing.T) {
 func TestTableOfANewerReleaseIsRefused(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, startCluster(t, 1, nil), someItems)
-	_, _, err := w.table.Put(w.Context(), kv.Put{Key: schema.Row, Value: fmt.Appendf(nil, `{"format": %d, "version": "v"}`, schema.StreamFormat+1)})
+	_, _, err := w.table.Raw().Put(w.Context(), kv.Put{Key: schema.Row, Value: fmt.Appendf(nil, `{"format": %d, "version": "v"}`, schema.StreamFormat+1)})
 	w.must(err)
 	w.store = nil // the command cannot decode that schema
 	if _, err := w.target().Plan(w.Context(), "", Span{At: w.mark()}, func(int64) {}); err == nil || !strings.Contains(err.Error(), "a newer release") {
@@ -379,7 +379,7 @@ func BenchmarkRevert(b *testing.B) {
 					puts = append(puts, kv.Put{Key: fmt.Appendf(nil, "key%07d", i), Value: []byte(value)})
 				}
 				for chunk := range slices.Chunk(puts, 8192) {
-					w.must(errors.Join(w.table.PutAll(w.Context(), chunk)...))
+					w.must(errors.Join(w.table.Raw().PutAll(w.Context(), chunk)...))
 				}
 			}
 			put(1, "a good value")

@@ -69,7 +69,7 @@ func Open(c *client.Client, table *client.Table, s Scope, isDynamoDB bool) (*Tar
 	}
 	t := &Target{scope: s, client: c, table: table, rows: c, items: isDynamoDB}
 	if table != nil {
-		t.rows = table
+		t.rows = table.Raw() // a DynamoDB table that has lost its schema gets all its rows back
 	}
 	return t, nil
 }

@@ -10,7 +10,7 @@ import (
 // Adopt reads the schema of a Tagma table that the caller has opened under a name. Writes through the
 // result never reach a later table of that name.
 func (s *Store) Adopt(ctx context.Context, stored string, rows *client.Table) (*Table, error) {
-	t, err := s.reload(ctx, &handle{stored: stored, rows: rows})
+	t, err := s.reload(ctx, &handle{stored: stored, rows: rows.Raw()})
 	if err != nil {
 		return nil, err
 	}

@@ -296,6 +296,7 @@ func TestUnmarkedTableIsDeletedBesideWriters(t *testing.T) {
 	s := d.connect()
 	rows, err := s.client.Table(t.Context(), "items")
 	d.must(err)
+	rows = rows.Raw()
 	ctx, stop := context.WithCancel(t.Context())
 	var writers sync.WaitGroup
 	defer writers.Wait()

@@ -82,7 +82,7 @@ func (s *Store) open(ctx context.Context, stored string) (*Table, error) {
 		s.forget(stored, err)
 		return nil, err
 	}
-	h := &handle{stored: stored, rows: rows}
+	h := &handle{stored: stored, rows: rows.Raw()}
 	if known := s.cached(stored); known != nil && known.rows.ID() == rows.ID() {
 		h = known.handle
 	}
