@@ -26,10 +26,11 @@ import (
 type KeyspaceRestore = restore.KeyspaceRestore
 
 // RestoreDryRun makes [RestoreKeyspace] report what it would change, and change nothing. It needs the
-// key-value machine. Either field may be nil, and an error of one ends the run:
+// key-value machine. Each field may be nil, and an error of one ends the run:
 //
-//	Key   func(effect RestoreEffect, key []byte) error // is told each key that would change
-//	Write func(key, value []byte) error                // is told the values put since the backup, those of one key oldest first
+//	Key    func(effect RestoreEffect, key []byte) error // is told each key that would change
+//	Write  func(key, value []byte) error                // is told the values put since the backup, those of one key oldest first
+//	Schema func(stored []byte) error                    // is first told the schemas of a DynamoDB table, whose rows the others get
 type RestoreDryRun = restore.DryRun
 
 // RestoreEffect is what a restore does to one key.

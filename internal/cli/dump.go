@@ -11,7 +11,6 @@ import (
 
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/tool/dynamoitems"
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/internal/tool/records"
@@ -35,6 +34,9 @@ the dump. With --rev, or if TMPDIR has no space, they are streamed without one.
 A consistent dump of a table does fail if a shard is compacted before it has been
 copied, so the table's history must be longer than that takes.
 
+Of a DynamoDB table, dump writes one {"Item":...} line for each item, in no order.
+--prefix then applies to the partition key, or is an item's key as tagma get takes it.
+
 ` + atHelp
 
 func (a *app) dumpCmd() *cobra.Command {
@@ -50,7 +52,7 @@ func (a *app) dumpCmd() *cobra.Command {
   tagma dump --prefix users/ | wc -l
   tagma dump --table accounts --consistent > accounts.jsonl
   tagma dump --table accounts --at 2026-03-01T14:05:00Z > before.jsonl
-  tagma dump --keyspace dynamodb --table orders --format dynamodb > items.jsonl
+  tagma dump --keyspace dynamodb --table orders > items.jsonl
   tagma dump | tagma load - --dir ./other`,
 		Args: args(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -96,7 +98,7 @@ func (a *app) dumpCmd() *cobra.Command {
 	}
 	a.clusterFlags(cmd, client.DefaultTimeout)
 	cmd.Flags().StringVar(&prefix, "prefix", "", "only keys with this `prefix`")
-	cmd.Flags().StringVar(&format, "format", "jsonl", "output `format`: jsonl, or dynamodb for the items of a DynamoDB table as {\"Item\":...} lines")
+	cmd.Flags().StringVar(&format, "format", "", "output `format`: jsonl for keys, or dynamodb for items; dump fails if the table has the other (default: either)")
 	cmd.Flags().Int64Var(&revision, "rev", 0, "read at this `revision` (0: latest)")
 	cmd.Flags().StringVar(&cursor, "cursor", "", cursorFlagHelp)
 	cmd.Flags().Var(&at, "at", atFlagHelp)
@@ -109,8 +111,8 @@ func (a *app) dumpCmd() *cobra.Command {
 // dumper runs one dump.
 type dumper struct {
 	*app
-	expiries *records.Expiries // nil with --expiry=false
-	items    *schema.Table     // nil without --format dynamodb
+	expiries *records.Expiries      // nil with --expiry=false
+	items    *dynamoitems.Selection // nil unless it writes items
 }
 
 func expiriesOf(s store) *records.Expiries {
@@ -137,7 +139,7 @@ func expiriesOf(s store) *records.Expiries {
 // pageWriter returns a function that writes a page of keys as JSON lines.
 func (a dumper) pageWriter(ctx context.Context, out io.Writer) func(kv.RangeReply, int64) error {
 	if a.items != nil {
-		return dynamoitems.PageWriter(out, a.items, a.notice)
+		return a.items.PageWriter(out, a.notice)
 	}
 	var line []byte
 	return func(page kv.RangeReply, _ int64) (err error) {

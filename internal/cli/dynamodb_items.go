@@ -6,27 +6,33 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
-	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/tool/dynamoitems"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/kv"
 )
 
-// setFormat applies dump's --format, which may narrow the keys.
+// setFormat finds out whether the dump has items, and then replaces the keys with their rows.
 func (a *dumper) setFormat(cmd *cobra.Command, s store, format string, keys *kv.Interval) (err error) {
-	switch f := cmd.Flags(); {
-	case format == string(records.JSONLines):
-		return nil
-	case format != string(records.DynamoDB):
-		return usage("give jsonl or dynamodb", "unknown --format %q", format)
-	case a.table == "" || f.Changed("prefix") || f.Changed("rev") || f.Changed("expiry"):
-		return usage("see `tagma dump --help`", "--format dynamodb needs --table, and excludes --prefix, --rev and --expiry")
+	switch records.Format(format) {
+	case "", records.JSONLines:
+		if a.items, err = a.itemFinder().find(cmd.Context(), s, keys); a.items != nil && format != "" {
+			return advice.Refuse("omit --format for its items, or add --raw for its stored rows", "table %q is a DynamoDB table", a.table)
+		}
+		return err
+	case records.DynamoDB:
+		if a.table == "" || a.raw {
+			return usage("see `tagma dump --help`", "--format dynamodb needs --table, and excludes --raw")
+		}
+		found, err := dynamoDBSchema(cmd.Context(), s)
+		if err != nil {
+			return err
+		} else if found == nil {
+			return advice.Refuse("check --keyspace and --table, or omit --format", "table %q is not a DynamoDB table", a.table)
+		}
+		a.items, err = selectItems(found, keys)
+		return err
 	}
-	*keys = schema.Items
-	if a.items, err = dynamoDBSchema(cmd.Context(), s); err == nil && a.items == nil {
-		return advice.Refuse("check --keyspace and --table, or omit --format", "table %q is not a DynamoDB table", a.table)
-	}
-	return err
+	return usage("give jsonl or dynamodb", "unknown --format %q", format)
 }
 
 // loadExport checks a whole export, and then loads it. The schema is nil unless the destination is a DynamoDB table.

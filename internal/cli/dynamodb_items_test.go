@@ -206,7 +206,7 @@ func TestDamagedItemsWriteNothing(t *testing.T) {
 	d.expect(redPen, "load -", exitFailed, "not a DynamoDB table")
 	d.expect("", "table create plain", exitDone, "")
 	d.expect("", "dump --format dynamodb --table plain", exitFailed, "not a DynamoDB table")
-	d.expect("", "dump --format dynamodb --prefix i $T", exitUsage, "excludes")
+	d.expect("", "dump --format dynamodb --raw $T", exitUsage, "excludes")
 }
 
 func TestMissingDynamoDBTableLeadsToItsKeyspaceOrToAGateway(t *testing.T) {

@@ -110,7 +110,7 @@ func TestLoadTakesOnlyRowsOfADynamoDBTable(t *testing.T) {
 
 	d.expect("", "backup $W/backup", exitDone, "")
 	d.put("ink")
-	d.expect("", "restore $W/backup $T --dry-run --save $W/later.jsonl", exitDone, "")
+	d.expect("", "restore $W/backup $T --dry-run --raw --save $W/later.jsonl", exitDone, "")
 	d.expect("", "restore $W/backup $T --yes", exitDone, "")
 	d.expect("", "load $W/later.jsonl --raw $T", exitDone, "")
 	if !d.has("ink") {
@@ -177,7 +177,7 @@ func TestIndexShowsNoOutdatedKeyAfterALoad(t *testing.T) {
 	_, dump, _ := tagma(t, "", d.words("dump --raw $T")...)
 	d.expect("", "backup $W/backup", exitDone, "")
 	paint("blue")
-	d.expect("", "restore $W/backup $T --dry-run --save $W/later.jsonl", exitDone, "")
+	d.expect("", "restore $W/backup $T --dry-run --raw --save $W/later.jsonl", exitDone, "")
 	d.expect("", "restore $W/backup $T --yes", exitDone, "")
 	d.expect("id,colour\npen,green\n", "load - --key-field id --raw $T", exitFailed, "is invalid")
 	if now, err := d.store.Describe(t.Context(), "stock"); err != nil || !now.Indexes[0].Exact {

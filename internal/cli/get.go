@@ -25,6 +25,8 @@ prints a cursor, from which tagma watch --cursor goes on without a gap.
 
 ` + atHelp + `
 
+` + itemsHelp + `
+
 With --verified, one replica answers from its last stable checkpoint and proves the
 result. That works without a quorum, but may miss the last few seconds of writes,
 and more if the replica is cut off or faulty: bound that with --max-age. A receipt
@@ -34,6 +36,7 @@ also reveals neighbouring keys and the hashes of their values.`,
   tagma get a m --order DESCEND --sort-by MODIFY
   tagma get --rev 42 greeting -w json
   tagma get --table orders --prefix ann/ --at 10m
+  tagma get '{"id":{"S":"o1"}}' --keyspace dynamodb --table orders
   tagma get greeting --verified --max-age 5s --receipt greeting.json`,
 		Args: args(1, 2, "a key and an optional range end"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -99,6 +102,10 @@ func (a *app) getPages(cmd *cobra.Command, c *client.Client, op kv.Range, given 
 	if err != nil {
 		return err
 	}
+	items, err := a.itemFinder().find(ctx, s, &op.Interval)
+	if err != nil {
+		return err
+	}
 	var past pastPosition
 	if at.given() {
 		if past, err = a.positionAt(cmd, s, op.Interval, at); err != nil {
@@ -109,7 +116,8 @@ func (a *app) getPages(cmd *cobra.Command, c *client.Client, op kv.Range, given 
 	var whole wholeRange
 	var cursor string
 	if t, ok := s.(*client.Table); ok {
-		cursor, err = t.List(ctx, op, given, whole.add)
+		rows, add := itemPages(items, op, whole.add)
+		cursor, err = t.List(ctx, rows, given, add)
 	} else {
 		err = s.Pages(ctx, op, whole.add)
 	}

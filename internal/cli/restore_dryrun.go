@@ -2,8 +2,10 @@ package cli
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -15,7 +17,9 @@ import (
 	"github.com/tagma-db/tagma/internal/base/outcome"
 	"github.com/tagma-db/tagma/internal/base/shell"
 	"github.com/tagma-db/tagma/internal/cluster/files"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
+	"github.com/tagma-db/tagma/internal/tool/dynamoitems"
 	"github.com/tagma-db/tagma/internal/tool/records"
 	"github.com/tagma-db/tagma/internal/tool/recovercmd"
 	"github.com/tagma-db/tagma/node"
@@ -25,7 +29,8 @@ const dryRunHelp = `With --dry-run, the restore of a keyspace or table only list
 overwrite or recreate. --save also writes the values that were put since the backup to a
 file for tagma load, oldest first, and as far as the history reaches. The file has no
 deletions. A value with a lease has "expires", so that load gives it a new lease with the
-same end, or leaves it out if that has passed.`
+same end, or leaves it out if that has passed. Of a DynamoDB table, the list and the file
+have the items, in DynamoDB JSON.`
 
 // maxReportedKeys bounds the list in a dryRunReport. The text lists all keys.
 const maxReportedKeys = 10_000
@@ -61,6 +66,44 @@ type dryRunReport struct {
 type changedKey struct {
 	Effect node.RestoreEffect `json:"effect"`
 	Key    []byte             `json:"key"`
+	Item   json.RawMessage    `json:"item,omitzero"` // in a DynamoDB table, the item's key
+}
+
+// changedRows translates what a dry run reports. Of a DynamoDB table it keeps only the items, because a restore
+// takes the indexes back with them, and a load brings them forward.
+type changedRows struct {
+	schemas []*schema.Table // the present one and the backup's, which may be of another table; none for plain keys
+}
+
+func (c *changedRows) addSchema(stored []byte) error {
+	table, err := schema.Decode(stored)
+	if err == nil {
+		c.schemas = append(c.schemas, table)
+	}
+	return err
+}
+
+// name returns the key of a row's item, or nil, and whether the row is to be listed.
+func (c *changedRows) name(row []byte) (item []byte, listed bool) {
+	for _, table := range c.schemas {
+		if item := table.NameOfRow(row); item != nil {
+			return item, true
+		}
+	}
+	return nil, len(c.schemas) == 0
+}
+
+// appendPut appends the line for load that repeats a put, unless the row is not to be saved.
+func (c *changedRows) appendPut(line, row, value []byte, expires time.Time) []byte {
+	if len(c.schemas) == 0 {
+		return records.AppendExpiring(line, row, value, expires)
+	}
+	for _, table := range c.schemas {
+		if line, isItem := dynamoitems.AppendChange(line, table, row, value); isItem {
+			return line
+		}
+	}
+	return line
 }
 
 // previewRestore runs restore --dry-run.
@@ -70,15 +113,25 @@ func (a *app) previewRestore(ctx context.Context, cmd *cobra.Command, o client.O
 	}
 	report := &dryRunReport{Format: 1, State: "dry_run", Keys: []changedKey{},
 		Counts: map[node.RestoreEffect]int64{node.RestoreDeletes: 0, node.RestoreOverwrites: 0, node.RestoreRecreates: 0}}
+	var rows changedRows
+	var schemaChanges bool
 	r.DryRun = &node.RestoreDryRun{Key: func(effect node.RestoreEffect, key []byte) error {
+		item, listed := rows.name(key)
+		if !listed {
+			schemaChanges = schemaChanges || effect == node.RestoreOverwrites && bytes.Equal(key, schema.Row)
+			return nil
+		}
 		report.Counts[effect]++
 		if a.format != "json" && a.format != "fields" {
-			return printLine(a.out, "%-9s %q", effect, key)
+			return printLine(a.out, "%-9s %s", effect, keyOrItem(key, item))
 		} else if len(report.Keys) < maxReportedKeys {
-			report.Keys = append(report.Keys, changedKey{effect, key})
+			report.Keys = append(report.Keys, changedKey{effect, key, item})
 		}
 		return nil
 	}}
+	if !a.raw {
+		r.DryRun.Schema = rows.addSchema
+	}
 	var x *node.RestoredKeyspace
 	run := func(write restorectx.SaveFunc) (err error) {
 		x, err = node.RestoreKeyspace(restorectx.WithSave(ctx, write), o, r)
@@ -88,7 +141,7 @@ func (a *app) previewRestore(ctx context.Context, cmd *cobra.Command, o client.O
 	if save == "" {
 		err = run(nil)
 	} else {
-		report.Saved, err = saveRecords(ctx, save, run)
+		report.Saved, err = saveRecords(ctx, save, &rows, run)
 	}
 	if err != nil {
 		return err
@@ -96,6 +149,9 @@ func (a *app) previewRestore(ctx context.Context, cmd *cobra.Command, o client.O
 	report.Backup, report.Time, report.Unchanged, report.Rights, report.Notes = x.Backup, x.Time, x.Unchanged, x.Rights, restoreNotes(r, x)
 	if save != "" && x.HistoryCompacted {
 		report.Notes = append(report.Notes, "warning: some history since the backup is compacted, so "+save+" may lack values that were overwritten or deleted")
+	}
+	if schemaChanges {
+		report.Notes = append(report.Notes, "the table's indexes and settings would also return to those of the backup")
 	}
 	if !x.Unchanged {
 		report.Next = restoreCommand(cmd, x)
@@ -106,7 +162,7 @@ func (a *app) previewRestore(ctx context.Context, cmd *cobra.Command, o client.O
 
 // saveRecords writes what fill produces to a new file for tagma load. The file appears only when it is
 // complete, because the restore that follows destroys the only other copy of its values.
-func saveRecords(ctx context.Context, path string, fill func(write restorectx.SaveFunc) error) (count int64, err error) {
+func saveRecords(ctx context.Context, path string, rows *changedRows, fill func(write restorectx.SaveFunc) error) (count int64, err error) {
 	outcome.Watch(ctx, path)
 	checkNew := func() error {
 		if _, err := os.Lstat(path); err == nil {
@@ -124,8 +180,11 @@ func saveRecords(ctx context.Context, path string, fill func(write restorectx.Sa
 	defer part.Discard()
 	out := bufio.NewWriter(part)
 	err = fill(func(key, value []byte, expires time.Time) error {
-		count++
-		_, err := out.Write(records.AppendExpiring(out.AvailableBuffer(), key, value, expires))
+		line := rows.appendPut(out.AvailableBuffer(), key, value, expires)
+		if len(line) > 0 {
+			count++
+		}
+		_, err := out.Write(line)
 		return err
 	})
 	if err != nil {
@@ -148,7 +207,7 @@ func restoreCommand(cmd *cobra.Command, x *node.RestoredKeyspace) string {
 	if x.Threshold > 1 {
 		consent = []string{"--propose", "restore.txt"}
 	}
-	given := recovercmd.GivenFlags(cmd, "dry-run", "save", "yes", "write-out")
+	given := recovercmd.GivenFlags(cmd, "dry-run", "save", "raw", "yes", "write-out")
 	return "tagma restore " + shell.Path(x.Backup) + " " + shell.Line(slices.Concat(given, consent)...)
 }
 

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -55,14 +56,16 @@ func (l *revertList) print(result revert.Result) error {
 		}
 		return writeJSON(l.out, key)
 	}
-	name := string(result.Item)
-	if name == "" {
-		name = strconv.Quote(string(result.Key))
-	}
+	name := keyOrItem(result.Key, result.Item)
 	if result.Action == revert.Leave {
 		name += fmt.Sprintf(" (%s): %s", result.Reason, result.Reason.Explain())
 	}
 	return printLine(l.out, "%-6s %s", result.Action, name)
+}
+
+// keyOrItem names a key in a list. item is the key of its DynamoDB item as JSON, or nil.
+func keyOrItem(key, item []byte) string {
+	return cmp.Or(string(item), strconv.Quote(string(key)))
 }
 
 func (l *revertList) end() error {

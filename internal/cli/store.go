@@ -29,11 +29,16 @@ func (a *app) addTableFlags(root *cobra.Command) {
 	add := func(cmd *cobra.Command) {
 		cmd.Flags().Var(&a.table, "table", "`name` of a table to use instead of the keyspace itself")
 	}
+	addRaw := func(cmd *cobra.Command) {
+		cmd.Flags().BoolVar(&a.raw, "raw", false, "in a DynamoDB table, use the stored rows instead of items, for a repair; writes then bypass its indexes")
+	}
 	for _, cmd := range root.Commands() {
 		switch cmd.Name() {
 		case "put", "get", "del", "txn", "watch", "load", "dump", "bench":
 			add(cmd)
-			cmd.Flags().BoolVar(&a.raw, "raw", false, "in a DynamoDB table, use the stored rows instead of items, for a repair; writes then bypass its indexes")
+			addRaw(cmd)
+		case "restore":
+			addRaw(cmd)
 		case "revert", "compaction", "defrag":
 			add(cmd)
 		case "auth", "user", "role":

@@ -94,6 +94,9 @@ func (a *app) runParts(cmd *cobra.Command, c *client.Client, txn *txnparts.Txn, 
 		if err != nil {
 			return err
 		}
+		if err := a.itemFinder().refuseRows(ctx, s, p.Store, p.Op); err != nil {
+			return err
+		}
 		if len(txn.Parts) == 1 {
 			result, err := s.ExecuteAll(ctx, p.Op, nil)
 			if err != nil {

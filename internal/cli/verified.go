@@ -73,16 +73,24 @@ func (a *app) getVerified(ctx context.Context, c *client.Client, op kv.Range, fl
 	if o.MaxAge == 0 || o.Receipt { // a new client does not know what the previous command wrote
 		o.AwaitCheckpoint = 3 * time.Second
 	}
+	add := whole.add
 	if a.table != "" {
 		table, err := c.TableVerified(ctx, string(a.table), o)
 		if err != nil {
 			return a.suggestKeyspace(ctx, err, string(a.table))
 		}
+		finder := a.itemFinder()
+		finder.verify = &o
+		items, err := finder.find(ctx, table, &op.Interval)
+		if err != nil {
+			return err
+		}
+		op, add = itemPages(items, op, add)
 		if c, err = table.Route(op.Interval); err != nil {
 			return err
 		}
 	}
-	v, err := c.PagesVerified(ctx, op, o, whole.add)
+	v, err := c.PagesVerified(ctx, op, o, add)
 	if err == nil && flags.receipt != "" {
 		outcome.Watch(ctx, flags.receipt)
 		err = files.WriteFile(flags.receipt, v.Receipt, 0o600)

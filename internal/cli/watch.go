@@ -14,6 +14,7 @@ import (
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/server/plumbing"
+	"github.com/tagma-db/tagma/internal/tool/dynamoitems"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -35,7 +36,9 @@ With --progress-notify it also prints its position at the start, and every secon
 in which that has advanced: a revision, or for a table a cursor. Resume from the
 newest, because the position of a quiet key's last event may have been compacted.
 
-With --at, it prints exactly the changes that tagma get lacks with the same time.`,
+With --at, it prints exactly the changes that tagma get lacks with the same time.
+
+` + itemsHelp,
 		Example: `  tagma watch greeting
   tagma watch --prefix users/ --rev 42 --prev-kv
   tagma watch --table orders --prefix ann/ --at 10m --prev-kv
@@ -61,6 +64,10 @@ With --at, it prints exactly the changes that tagma get lacks with the same time
 			}
 			o := client.TableWatchOptions{WatchOptions: client.WatchOptions{From: from, PrevKV: prev}, Cursor: cursor, Progress: progress}
 			return a.withStore(cmd.Context(), func(c *client.Client, s store) error {
+				items, err := a.itemFinder().find(cmd.Context(), s, &keys)
+				if err != nil {
+					return err
+				}
 				if at.given() {
 					past, err := a.positionAt(cmd, s, keys, &at)
 					if err != nil {
@@ -70,7 +77,7 @@ With --at, it prints exactly the changes that tagma get lacks with the same time
 						o.From = past.revision + 1
 					}
 				}
-				return a.watch(cmd.Context(), c, s, keys, o, run)
+				return a.watch(cmd.Context(), c, s, keys, items, o, run)
 			})
 		},
 	}
@@ -87,8 +94,14 @@ With --at, it prints exactly the changes that tagma get lacks with the same time
 }
 
 // watch prints events until it is interrupted, and runs a command for each if there is one.
-func (a *app) watch(ctx context.Context, c *client.Client, s store, keys kv.Interval, o client.TableWatchOptions, run []string) error {
+// items is nil unless the keys are the rows of items.
+func (a *app) watch(ctx context.Context, c *client.Client, s store, keys kv.Interval, items *dynamoitems.Selection, o client.TableWatchOptions, run []string) error {
 	for r, err := range watchPaced(ctx, c, s, keys, o) {
+		if err == nil && items != nil && len(r.Events) > 0 {
+			if r.Events = itemEvents(items, r.Events); len(r.Events) == 0 && !o.Progress {
+				continue
+			}
+		}
 		if err == nil {
 			err = a.events(ctx, c, r, run)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/test/testcluster"
 	"github.com/tagma-db/tagma/internal/test/testenv"
+	"github.com/tagma-db/tagma/internal/tool/dynamoitems"
 	"github.com/tagma-db/tagma/internal/tool/health"
 	"github.com/tagma-db/tagma/kv"
 )
@@ -151,7 +152,7 @@ func TestTextOfAttributes(t *testing.T) {
 		"<b>": attr.String("<b>"), "-12": attr.Int(-12), "/wA=": attr.Binary("\xff\x00"), "false": attr.Bool(false), "null": attr.Null{},
 		`[{"N":"1"}]`: attr.List{attr.Int(1)}, `{"a":{"S":"b"}}`: attr.Map{"a": attr.String("b")},
 	} {
-		if got := string(textOf(v)); got != want {
+		if got := string(dynamoitems.Text(v)); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}

@@ -7,14 +7,17 @@ import (
 	"github.com/tagma-db/tagma/kv"
 )
 
-// PageWriter returns a function that writes pages of schema.Items as the lines of a full export.
+// PageWriter returns a function that writes the selected items among pages of Rows as the lines of a full export.
 // Like a scan, it skips a row that is no item. notice is told of the first.
-func PageWriter(out io.Writer, table *schema.Table, notice func(format string, args ...any)) func(kv.RangeReply, int64) error {
+func (s *Selection) PageWriter(out io.Writer, notice func(format string, args ...any)) func(kv.RangeReply, int64) error {
 	var line []byte
 	warned := false
 	return func(page kv.RangeReply, _ int64) error {
 		for _, pair := range page.KVs {
-			item, err := table.DecodeItem(pair.Key, pair.Value)
+			if !s.Has(pair.Key) {
+				continue
+			}
+			item, err := s.Table.DecodeItem(pair.Key, pair.Value)
 			if err != nil {
 				if !warned {
 					notice("warning: the dump leaves out rows that are not items, first %.64q: %v", pair.Key, err)
@@ -29,4 +32,15 @@ func PageWriter(out io.Writer, table *schema.Table, notice func(format string, a
 		}
 		return nil
 	}
+}
+
+// AppendChange appends the put of a row as a line of an incremental export. Unlike those of a full one, such lines
+// may repeat a key. It reports false, and appends nothing, if the row is no item.
+func AppendChange(line []byte, table *schema.Table, row, value []byte) (_ []byte, isItem bool) {
+	item, err := table.DecodeItem(row, value)
+	if err != nil {
+		return line, false
+	}
+	line = append(append(line, `{"Metadata":{},"Keys":`...), table.NameOfRow(row)...)
+	return append(item.AppendSortedJSON(append(line, `,"NewImage":`...)), "}\n"...), true
 }

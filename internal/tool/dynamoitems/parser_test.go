@@ -29,7 +29,7 @@ func sample(t testing.TB, name string) string {
 
 // dumpAll returns the records as dump writes them, with a line for each delete and warning, up to the first error.
 func dumpAll(r *records.Reader, out *bytes.Buffer) (string, error) {
-	write := PageWriter(out, table, func(format string, args ...any) { fmt.Fprintf(out, format, args...) })
+	write := (&Selection{Table: table}).PageWriter(out, func(format string, args ...any) { fmt.Fprintf(out, format, args...) })
 	for {
 		record, err := r.Next()
 		switch {

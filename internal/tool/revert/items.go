@@ -101,13 +101,4 @@ func (w *itemWriter) write(ctx context.Context, e *entry, condition kv.Compare) 
 	return Changed, nil
 }
 
-func (w *itemWriter) name(e *entry, now *kv.KV) []byte {
-	item, _ := w.oldItem(e) // check reports a row that is no item
-	if item == nil {
-		item, _ = w.presentItem(now)
-	}
-	if item == nil {
-		return nil
-	}
-	return schema.View{Table: w.table.Schema}.KeyOf(item).AppendSortedJSON(nil)
-}
+func (w *itemWriter) name(row []byte) []byte { return w.table.Schema.NameOfRow(row) }

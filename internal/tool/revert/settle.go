@@ -16,7 +16,7 @@ type writer interface {
 	// write writes if a condition holds. It returns Changed if that does not, or another reason for which it was refused.
 	write(ctx context.Context, e *entry, condition kv.Compare) (Reason, error)
 	// name returns Result.Item.
-	name(e *entry, now *kv.KV) []byte
+	name(row []byte) []byte
 }
 
 func (e *entry) action() Action {
@@ -49,7 +49,7 @@ func (r *runner) settle(ctx context.Context, e *entry) (Result, error) {
 		if err != nil {
 			return Result{}, err
 		}
-		result.Item = r.writer.name(e, now.pair)
+		result.Item = r.writer.name(e.Key)
 		if e.isOld(now.pair) {
 			result.Action, result.Reason = Done, ""
 			return result, nil
@@ -149,7 +149,7 @@ func isLockKey(key []byte, lease int64) bool {
 type keyWriter struct{ rows rows }
 
 func (keyWriter) check(*entry, *kv.KV) Reason { return "" }
-func (keyWriter) name(*entry, *kv.KV) []byte  { return nil }
+func (keyWriter) name([]byte) []byte          { return nil }
 
 func (w keyWriter) write(ctx context.Context, e *entry, condition kv.Compare) (Reason, error) {
 	var op kv.Op = kv.DeleteRange{Interval: kv.Key(e.Key)}

@@ -45,7 +45,7 @@ func TestKeyOfAnItemListsItsAttributesInOneOrder(t *testing.T) {
 	row, _, err := w.table.Get(t.Context(), key)
 	w.must(err)
 	for range 100 { // the order of a map is random
-		if got := string(items.name(&entry{}, &row)); got != `{"id":{"S":"1"},"user":{"S":"ann"}}` {
+		if got := string(items.name(row.Key)); got != `{"id":{"S":"1"},"user":{"S":"ann"}}` {
 			t.Fatalf("the key is %s", got)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
+	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
 	"github.com/tagma-db/tagma/internal/server/machineid"
 	"github.com/tagma-db/tagma/internal/tool/admin/restorectx"
 	"github.com/tagma-db/tagma/kv"
@@ -41,12 +42,15 @@ const (
 	Recreates  Effect = "recreate"  // only the backup has the key
 )
 
-// DryRun asks for a restore that changes nothing. Either function may be nil, and an error of one ends the run.
+// DryRun asks for a restore that changes nothing. Each function may be nil, and an error of one ends the run.
 type DryRun struct {
 	// Key is told each key that the restore would change, in no particular order.
 	Key func(effect Effect, key []byte) error
 	// Write is told the values that were put since the backup, those of one key oldest first.
 	Write func(key, value []byte) error
+	// Schema is called first, with the stored schema of the present table and then that of the backup, for each
+	// that is a DynamoDB table. Key and Write get the rows of such a table, and not its items.
+	Schema func(stored []byte) error
 }
 
 // dryRun compares the target with the open backup.
@@ -73,6 +77,9 @@ func (p *preparation) dryRun(ctx context.Context) error {
 		}
 		if d.present, err = openDataset(present.rows, string(p.command.Target), p.command.Table); err != nil {
 			return advice.Wrap(err, "repeat the command when `tagma status` shows no restore or move", "%s is being deleted, restored or split", p.targetName())
+		}
+		if err := d.tellSchemas(p.DryRun.Schema); err != nil {
+			return err
 		}
 		err = d.report(ctx)
 		p.result.HistoryCompacted = d.historyCompacted
@@ -118,6 +125,28 @@ func newDifference(ctx context.Context, r DryRun) *difference {
 		d.save = func(key, value []byte, _ time.Time) error { return r.Write(key, value) }
 	}
 	return d
+}
+
+// tellSchemas calls DryRun.Schema, which may be nil.
+func (d *difference) tellSchemas(tell func(stored []byte) error) error {
+	for _, rows := range []*dataset{d.present, d.saved} {
+		if tell == nil || rows.table.Separator != schema.Separator || rows.table.RouteDepth != 1 {
+			continue
+		}
+		pair, err := rows.get(schema.Row)
+		if err != nil {
+			return err
+		} else if pair == nil {
+			continue
+		}
+		if _, notSchema := schema.Decode(pair.Value); notSchema != nil { // an application may use the same key
+			continue
+		}
+		if err := tell(pair.Value); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (d *difference) report(ctx context.Context) error {

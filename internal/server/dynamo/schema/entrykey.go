@@ -21,6 +21,26 @@ func (t *Table) DropExact() (changed bool) {
 	return changed
 }
 
+// KeyOfRow is the inverse of RowOfKey. It returns nil if no item belongs in the row.
+func (t *Table) KeyOfRow(row []byte) attr.Map {
+	key := attr.Map{}
+	if !t.Key.decode(t.items(), row, key) {
+		return nil
+	}
+	if own, err := t.RowOfItem(key); err != nil || !bytes.Equal(own, row) {
+		return nil
+	}
+	return key
+}
+
+// NameOfRow returns KeyOfRow in DynamoDB JSON, which is how all commands name an item, or nil.
+func (t *Table) NameOfRow(row []byte) []byte {
+	if key := t.KeyOfRow(row); key != nil {
+		return key.AppendSortedJSON(nil)
+	}
+	return nil
+}
+
 // KeyOfEntry returns what KeyOf returns for the item of an index's entry, or nil if the row is no entry of the view.
 func (v View) KeyOfEntry(entry, row []byte) attr.Map {
 	key := attr.Map{}
