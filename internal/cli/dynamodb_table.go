@@ -7,8 +7,6 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/spf13/cobra"
-
 	"github.com/tagma-db/tagma/client"
 	"github.com/tagma-db/tagma/internal/base/advice"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
@@ -55,10 +53,17 @@ func (a *app) recordAdapter(found *schema.Table) func(key, value []byte) ([]byte
 
 // clearFences follows a load into a DynamoDB table, which may have replaced the schema. A gateway would go on writing with the
 // one that it has cached, and so leave items out of the loaded indexes, for as long as a shard has a fence with that version.
-func (a *app) clearFences(cmd *cobra.Command, t *client.Table) {
-	if _, _, err := t.Raw().Delete(cmd.Context(), kv.DeleteRange{Interval: schema.Fences}); err != nil {
-		a.warn(cmd, fmt.Sprintf("the records are loaded, but gateways may still write with the table's earlier indexes (%s); restart the gateways", oneLine(err.Error())))
+func clearFences(ctx context.Context, t *client.Table) error {
+	if _, _, err := t.Raw().Delete(ctx, kv.DeleteRange{Interval: schema.Fences}); err != nil {
+		return unfinishedLoad(err, "gateways may still write with the table's earlier indexes")
 	}
+	return nil
+}
+
+// unfinishedLoad explains the failure of a step that follows the last record.
+func unfinishedLoad(err error, effect string) error {
+	cause, _ := advice.Split(err)
+	return advice.Wrap(err, "repeat the load", "the records are loaded, but %s (%s)", effect, cause)
 }
 
 // dynamoDBLoad writes the rows of a load into a DynamoDB table. A load deletes no entries, so an index keeps the former entry of each
@@ -79,14 +84,15 @@ func (l *dynamoDBLoad) putAll(ctx context.Context, ops []kv.Put) []error {
 }
 
 // dropExactAfterLoad covers a table that has got its schema from the load, and an index that was created meanwhile.
-func (a *app) dropExactAfterLoad(cmd *cobra.Command, t *client.Table) {
-	found, err := dynamoDBSchema(cmd.Context(), t)
+func dropExactAfterLoad(ctx context.Context, t *client.Table) error {
+	found, err := dynamoDBSchema(ctx, t)
 	if found != nil {
-		err = dropExact(cmd.Context(), t)
+		err = dropExact(ctx, t)
 	}
 	if err != nil {
-		a.warn(cmd, fmt.Sprintf("the records are loaded, but if this is a DynamoDB table, its indexes may show outdated keys (%s); repeat the load", oneLine(err.Error())))
+		return unfinishedLoad(err, "if this is a DynamoDB table, its indexes may show outdated keys")
 	}
+	return nil
 }
 
 func dropExact(ctx context.Context, t *client.Table) error {

@@ -251,14 +251,14 @@ func (a *app) loadPairs(cmd *cobra.Command, job *records.Job, s store, size int6
 	}
 	result, err := job.Load(ctx, r)
 	bar.end()
+	if err == nil && isTable && job.Adapt != nil {
+		err = clearFences(ctx, t)
+	}
+	if err == nil && isTable && result.Loaded > 0 { // an empty input may have been meant for items
+		err = dropExactAfterLoad(ctx, t)
+	}
 	if err != nil {
 		return err
-	}
-	if isTable && job.Adapt != nil {
-		a.clearFences(cmd, t)
-	}
-	if isTable && result.Loaded > 0 { // an empty input may have been meant for items
-		a.dropExactAfterLoad(cmd, t)
 	}
 	return a.tell(result, "%s", result)
 }

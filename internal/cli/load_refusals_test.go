@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 const (
@@ -97,6 +99,30 @@ func TestSecondFullExportIsRefused(t *testing.T) {
 	d.expect("", "load $W/tuesday"+table, exitFailed, "the items that were deleted in between would stay")
 	d.output("", "load $W/monday"+table)
 	d.requireItems(table, redPen+redInk)
+}
+
+// The table is deleted after the last row, so the load cannot make the gateways read its schema again.
+func TestLoadOfRowsFailsIfItsLastStepDoes(t *testing.T) {
+	t.Parallel()
+	d := newDynamoTable(t, nil)
+	row := d.output("", "dump --raw --prefix i $T")
+	d.expect("", "del i --prefix --raw $T", exitDone, "")
+	in, feed := io.Pipe()
+	defer func() { _ = feed.Close() }()
+	var stderr strings.Builder
+	a, exit := &app{in: in, out: io.Discard, err: &stderr}, make(chan int, 1)
+	go func() {
+		defer func() { _ = in.Close() }()
+		exit <- a.run(t.Context(), d.words("load - --raw $T"))
+	}()
+	_, err := io.WriteString(feed, row)
+	d.must(err)
+	testcluster.Until(t, "the row is loaded", func() bool { return d.has("pen") })
+	d.expect("", "table delete stock --keyspace dynamodb --yes --raw", exitDone, "")
+	d.must(feed.Close())
+	if code := <-exit; code != exitUnknown || !strings.Contains(stderr.String(), "the records are loaded, but") {
+		t.Errorf("exit code %d: %s", code, &stderr)
+	}
 }
 
 func TestDumpIntoLoadKeepsExpiry(t *testing.T) {
