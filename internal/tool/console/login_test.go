@@ -118,6 +118,12 @@ const clusterRoutes = "activity health doctor unavailable events evidence keyspa
 func TestLogin(t *testing.T) {
 	t.Parallel()
 	c := newRemote(t)
+	_, _, err := c.root.Put(t.Context(), kv.Put{Key: []byte("first")})
+	check(t, err)
+	testcluster.Await(t, func() error { // times work from the second after the first write
+		_, err := c.root.RevisionAt(t.Context(), time.Now().Add(-500*time.Millisecond))
+		return err
+	})
 	root, watcher, app := c.logIn(kv.Root), c.logIn("watcher"), c.logIn("app")
 	for _, stranger := range []*http.Cookie{nil, {Name: root.Name, Value: "guess"}} {
 		c.gets(stranger, http.StatusUnauthorized, clusterRoutes+" shards session keys history")
