@@ -6,6 +6,7 @@ import (
 
 	"github.com/tagma-db/tagma/internal/server/dynamo/attr"
 	"github.com/tagma-db/tagma/internal/server/dynamo/schema"
+	"github.com/tagma-db/tagma/internal/test/allocs"
 	"github.com/tagma-db/tagma/kv"
 )
 
@@ -17,6 +18,10 @@ func FuzzShownKeySelectsItsRow(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
+		allocs.Decoder(t, allocs.Limit{PerByte: 1024, Fixed: 1 << 20}, text, func(text string) {
+			_, _ = Select(table, text, false) // only its memory counts here
+			table.NameOfRow([]byte(text))
+		})
 		row := []byte(text)
 		if s, err := Select(table, text, false); err == nil && len(s.Rows.End) == 0 {
 			if row = s.Rows.Key; table.NameOfRow(row) == nil {
