@@ -9,8 +9,8 @@ import (
 )
 
 // WriteSnapshot writes the keys and leases of a keyspace to a new or empty file in etcd's
-// format, and returns their revision. Both etcdutl and `tagma restore` read the file. Users
-// and roles are left out, because etcd stores passwords differently.
+// format, and returns their revision. Both etcdutl and `tagma restore` read the file. It also has
+// the users, the roles and the authentication state, but no passwords, which etcd stores differently.
 func WriteSnapshot(ctx context.Context, c *client.Client, path string) (revision int64, err error) {
 	return etcdmigrate.WriteSnapshot(ctx, c, path)
 }

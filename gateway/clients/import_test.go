@@ -74,7 +74,7 @@ func TestImportLogsInAgain(t *testing.T) {
 	defer there.Close()
 	dir := filepath.Join(t.TempDir(), "demo")
 	here := connectWith(t, clientv3.Config{Endpoints: []string{startTagmaIn(t, dir)}, Username: "root", Password: "root"})
-	run := commands(t, dir).Stdin("root\n").Start("import", "etcd", "--endpoint", from, "--follow", "--etcd-user", "root", "--with-auth")
+	run := commands(t, dir).Stdin("root\n").Start("import", "etcd", "--endpoint", from, "--follow", "--etcd-user", "root")
 	defer run.Stop(os.Interrupt)
 	arrives := func(key string) {
 		_, err := there.Put(ctx, key, "")

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/tagma-db/tagma/internal/test/testcluster"
 )
 
 func (m *migration) accounts() {
@@ -24,7 +26,7 @@ func (m *migration) accounts() {
 	file := filepath.Join(m.TempDir(), "db")
 	check(m.T, os.WriteFile(file, data, 0o600))
 
-	m.cli.expect(m.T, "", 0, `need a password: ["other" "reader" "revoked" "root" "writer"]`, "restore", file, "--with-auth", "--keyspace", m.keyspace)
+	m.cli.expect(m.T, "", 0, `need a password: ["other" "reader" "revoked" "root" "writer"]`, "restore", file, "--keyspace", m.keyspace)
 	_, err = m.target.Get(m.ctx, "k")
 	wantError(m.T, err, "user name is empty")
 	_, err = m.target.Authenticate(m.ctx, "reader", "")
@@ -41,14 +43,25 @@ func (m *migration) accounts() {
 	}
 
 	m.cli.expect(m.T, "", 0, "", "role", "add", "own", "--keyspace", "prepared")
-	m.cli.expect(m.T, "", 1, "has its own users or roles", "restore", file, "--keyspace", "prepared", "--with-auth")
-	m.cli.expect(m.T, "", 0, "authentication is disabled", "restore", file, "--keyspace", "prepared")
+	m.cli.expect(m.T, "", 1, "has its own users or roles", "restore", file, "--keyspace", "prepared")
 	m.cli.expect(m.T, "own\n", 0, "", "user", "add", "own", "--keyspace", "staffed")
-	m.cli.expect(m.T, "", 1, "has its own users or roles", "restore", file, "--keyspace", "staffed", "--with-auth")
+	m.cli.expect(m.T, "", 1, "has its own users or roles", "restore", file, "--keyspace", "staffed")
 
-	m.cli.expect(m.T, "", 0, "with --with-auth", "restore", file, "--keyspace", "plain")
-	m.cli.expect(m.T, "", 0, "k\n", "get", "k", "--keyspace", "plain")
-	m.cli.expect(m.T, "new\n", 0, "", "user", "add", "root", "--keyspace", "plain")
+	// The accounts return to an etcd too, where only root has a password.
+	saved, dir := filepath.Join(m.TempDir(), "db"), filepath.Join(m.TempDir(), "etcd")
+	m.cli.expect(m.T, "new\n", 0, "", "user", "login", "root", "--keyspace", m.keyspace)
+	m.cli.expect(m.T, "back\n", 0, "", "snapshot", "save", saved, "--etcd-password", "--user", "root", "--keyspace", m.keyspace)
+	testcluster.NewCLI(m.T, etcdTool(m.T, "etcdutl")).Output("snapshot", "restore", saved, "--data-dir", dir)
+	back := open(m.T, startEtcdIn(m.T, dir))
+	_, err = back.Get(m.ctx, "k")
+	wantError(m.T, err, "user name is empty")
+	for _, password := range []string{"", "new"} {
+		_, err = back.Authenticate(m.ctx, "reader", password)
+		wantError(m.T, err, "authentication failed")
+	}
+	if got, want := m.describeAccounts(login(back, "root", "back")), m.describeAccounts(source); got != want {
+		m.Errorf("exported\n%swant\n%s", got, want)
+	}
 }
 
 func (m *migration) describeAccounts(c *clientv3.Client) (text string) {

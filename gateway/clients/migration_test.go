@@ -281,5 +281,5 @@ func (m *migration) namedErrors() {
 	m.runImport(1, "root role with --etcd-user")
 	m.cli.expect(m.T, "ann\n", 1, "root role with --etcd-user", m.importArgs("--etcd-user", "ann")...)
 	m.cli.expect(m.T, "wrong\n", 1, `rejected the user "root" or its password`, m.importArgs("--etcd-user", "root", "--follow")...)
-	m.cli.expect(m.T, "root\n", 0, `need a password: ["ann"]`, m.importArgs("--etcd-user", "root", "--with-auth")...)
+	m.cli.expect(m.T, "root\n", 0, `need a password: ["ann"]`, m.importArgs("--etcd-user", "root")...)
 }

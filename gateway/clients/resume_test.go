@@ -32,7 +32,8 @@ type resumption struct {
 	disk     *smallDisk
 	keys     [2]*client.Client
 	snapshot *etcdmigrate.Snapshot
-	finish   bool // Importer.Finish
+	finish   bool  // Importer.Finish
+	stopAt   int64 // unless 0, the revision at which an import is interrupted
 }
 
 func TestImportContinues(t *testing.T) {
@@ -41,7 +42,7 @@ func TestImportContinues(t *testing.T) {
 	r := &resumption{T: t, ctx: ctx, disk: &smallDisk{FS: storage.Disk(), free: 900}}
 	r.start()
 	r.saveSnapshot()
-	steps, err := r.restore(r.keys[0].Keyspace("whole"), true, 0)
+	steps, err := r.restore(r.keys[0].Keyspace("whole"), 0)
 	check(t, err)
 	want := r.describe("whole", 0)
 	if !strings.Contains(want, "[ann root] [reads]") {
@@ -49,13 +50,13 @@ func TestImportContinues(t *testing.T) {
 	}
 	finish := func(keyspace string, key int) {
 		t.Helper()
-		_, err := r.restore(r.keys[key].Keyspace(keyspace), true, 0)
+		_, err := r.restore(r.keys[key].Keyspace(keyspace), 0)
 		if err != nil && key == 1 && strings.Contains(err.Error(), "reset-access") {
 			r.cli.expect(t, "", 0, "", "keyspace", "reset-access", keyspace, "--wait")
-			_, err = r.restore(r.keys[key].Keyspace(keyspace), true, 0)
+			_, err = r.restore(r.keys[key].Keyspace(keyspace), 0)
 		}
 		if r.finish = err != nil && strings.Contains(err.Error(), "add --finish"); r.finish {
-			_, err = r.restore(r.keys[key].Keyspace(keyspace), true, 0)
+			_, err = r.restore(r.keys[key].Keyspace(keyspace), 0)
 			r.finish = false
 		}
 		check(t, err)
@@ -69,7 +70,7 @@ func TestImportContinues(t *testing.T) {
 				continue
 			}
 			keyspace := fmt.Sprint("step-", step, "-key-", key)
-			if _, err := r.restore(r.keys[0].Keyspace(keyspace), true, step); err == nil {
+			if _, err := r.restore(r.keys[0].Keyspace(keyspace), step); err == nil {
 				t.Fatalf("step %d of %d was the last", step, steps)
 			}
 			finish(keyspace, key)
@@ -81,16 +82,16 @@ func TestImportContinues(t *testing.T) {
 	r.sparesTheOrigin()
 
 	r.cli.expect(t, "", 0, "", "config", "set", "keyspace-quota", "1MiB", "--wait")
-	if _, err := r.restore(r.keys[0].Keyspace("quota"), true, 0); !errors.Is(err, client.ErrQuota) {
+	if _, err := r.restore(r.keys[0].Keyspace("quota"), 0); !errors.Is(err, client.ErrQuota) {
 		t.Fatalf("at the quota: %v", err)
 	}
 	r.cli.expect(t, "", 0, "", "config", "set", "keyspace-quota", "8MiB", "--wait")
 	finish("quota", 0)
 
-	_, err = r.restore(r.keys[0].Keyspace("disk"), true, steps-4)
+	_, err = r.restore(r.keys[0].Keyspace("disk"), steps-4)
 	wantError(t, err, "running it again continues")
 	r.setFree(100, client.ErrNoSpace)
-	if _, err := r.restore(r.keys[0].Keyspace("disk"), true, 0); !errors.Is(err, client.ErrNoSpace) {
+	if _, err := r.restore(r.keys[0].Keyspace("disk"), 0); !errors.Is(err, client.ErrNoSpace) {
 		t.Fatalf("on a full disk: %v", err)
 	}
 	r.setFree(900, nil)
@@ -148,14 +149,14 @@ func (r *resumption) saveSnapshot() {
 }
 
 // restore is interrupted after so many writes, unless that is 0. It returns their number.
-func (r *resumption) restore(c *client.Client, withAuth bool, interruptAfter int) (steps int, err error) {
+func (r *resumption) restore(c *client.Client, interruptAfter int) (steps int, err error) {
 	ctx, interrupt := context.WithCancel(r.ctx)
 	defer interrupt()
 	im := etcdmigrate.NewImporter(c)
 	defer im.Close()
-	im.Auth.Import, im.Finish = withAuth, r.finish
+	im.Finish = r.finish
 	im.Progress = func() {
-		if steps++; steps == interruptAfter {
+		if steps++; steps == interruptAfter || r.stopAt > 0 && im.Revision() >= r.stopAt {
 			interrupt()
 		}
 	}
@@ -191,12 +192,14 @@ func (r *resumption) describe(keyspace string, key int) string {
 // refusesOtherData writes to an interrupted import, so that only a value tells it from the source.
 func (r *resumption) refusesOtherData() {
 	c := r.keys[0].Keyspace("written")
-	_, err := r.restore(c, false, 2)
+	r.stopAt = 3
+	_, err := r.restore(c, 0)
+	r.stopAt, c = 0, c.As(kv.Root)
 	wantError(r.T, err, "stopped after revision 3")
 	other := kv.Put{Key: []byte("large1"), Value: []byte("mine")}
 	_, err = c.Execute(r.ctx, other)
 	check(r.T, err)
-	_, err = r.restore(r.keys[1].Keyspace("written"), false, 0)
+	_, err = r.restore(r.keys[0].Keyspace("written"), 0)
 	wantError(r.T, err, "nothing was imported: the keyspace is not empty")
 	if pair, _, err := c.Get(r.ctx, other.Key); err != nil || !bytes.Equal(pair.Value, other.Value) {
 		r.Errorf("the other client's key holds %.20q, %v", pair.Value, err)

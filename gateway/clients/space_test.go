@@ -172,7 +172,7 @@ func TestHeavySpaceSnapshots(t *testing.T) {
 		_, err := snapshot.SaveWithVersion(m.ctx, zap.NewNop(), clientv3.Config{Endpoints: etcd.Endpoints()}, file)
 		check(t, err)
 		m.useKeyspace(state)
-		m.cli.expect(t, "", 0, "revision", "import", "etcd", "--keyspace", state, "--snapshot", file, "--with-auth")
+		m.cli.expect(t, "", 0, "revision", "import", "etcd", "--keyspace", state, "--snapshot", file)
 		m.compare(older...)
 	}
 	first := etcd.fill(t, "kept/", 100, 100)

@@ -38,7 +38,7 @@ With --follow, later changes are copied until Ctrl-C. To switch over, stop etcd'
 writers, wait until both stores report the same revision, press Ctrl-C and start the
 gateway.
 
-With --with-auth, users, roles and the authentication state are imported at the start.
+Users, roles and the authentication state are imported before the first key.
 Only --etcd-user keeps its password; the command lists the users who need a new one, with
 -w json in auth.need_password. A keyspace that has users or roles already gets none.
 The role tagma:unfinished-import marks the keyspace until its keys are complete.
@@ -79,7 +79,7 @@ deletes if they exceed 3,200 KiB or 32,768 keys.`,
 	f.StringVar(&from.snapshot, "snapshot", "", "`file` written by etcdctl snapshot save")
 	f.BoolVar(&follow, "follow", false, "keep copying changes until Ctrl-C")
 	f.BoolVar(&flags.skipHistory, "skip-history", false, skipHistoryUsage)
-	f.BoolVar(&flags.withAuth, "with-auth", false, withAuthUsage)
+	acceptWithAuth(cmd)
 	f.BoolVar(&flags.finish, "finish", false, finishUsage+"; --follow implies it")
 	f.StringVar(&from.login, "etcd-user", "", "`name` of an etcd user with the root role; the password is read from standard input")
 	f.StringVar(&from.CACert, "cacert", "", "CA `file` for verifying etcd's certificate")

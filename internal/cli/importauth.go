@@ -1,19 +1,25 @@
 package cli
 
 import (
+	"github.com/spf13/cobra"
+
 	"github.com/tagma-db/tagma/internal/tool/etcdmigrate"
 	"github.com/tagma-db/tagma/machine"
 )
 
-const withAuthUsage = "also import users and roles, and enable authentication if the source has it enabled"
+// acceptWithAuth registers a flag that scripts may still give.
+func acceptWithAuth(cmd *cobra.Command) {
+	cmd.Flags().Bool("with-auth", false, "has no effect, because users and roles are always imported")
+	cmd.Flags().Lookup("with-auth").Hidden = true
+}
 
 const finishUsage = "complete an import that was interrupted after its last key"
 
 // importFlags select the parts of a snapshot that restore and import copy.
 type importFlags struct {
-	skipHistory, withAuth bool
-	finish                bool
-	bump                  machine.Bump // zero for an import, whose source has lost nothing
+	skipHistory bool
+	finish      bool
+	bump        machine.Bump // zero for an import, whose source has lost nothing
 }
 
 // noteImportedAuth tells the operator who can use the imported keys, and what is left to do.
@@ -21,11 +27,8 @@ func noteImportedAuth(bar *progress, r *etcdmigrate.AuthReport) {
 	switch {
 	case r == nil:
 		return
-	case !r.Imported && r.Enabled:
-		bar.note("warning: users and roles are not imported; the keyspace's own apply to the keys")
-		return
 	case !r.Imported:
-		bar.note("warning: users and roles are not imported (the source has %d and %d), and authentication is disabled until `tagma auth enable`; to copy them, import into an unused keyspace with --with-auth", r.Users, r.Roles)
+		bar.note("The keyspace keeps its own users and roles, so those of the source are not imported.")
 		return
 	case r.Enabled:
 		bar.note("%d users and %d roles imported. Authentication is enabled, and this client key is logged in as root: pass --user root.", r.Users, r.Roles)

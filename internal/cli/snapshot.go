@@ -25,11 +25,21 @@ const (
 
 func (a *app) snapshotCmd() *cobra.Command {
 	cmd := groupCmd("snapshot", "Save a keyspace in etcd's snapshot format")
-	save := a.leaf("save FILE", "Save the current keys and leases to a file for tagma restore or etcdutl", "shop.db", func(cmd *cobra.Command, c *client.Client, args []string) error {
+	var withPassword bool
+	save := a.leaf("save FILE", "Save the current keys, leases and users to a file for tagma restore or etcdutl", "shop.db", func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if _, err := os.Stat(args[0]); err == nil {
 			return usage("name another file", "%s exists", args[0])
 		}
-		revision, err := etcdmigrate.Save(cmd.Context(), c, args[0])
+		var rootPassword string
+		if withPassword {
+			var err error
+			if rootPassword, err = a.password(cmd.Context(), "password for root in etcd: "); err != nil {
+				return err
+			} else if rootPassword == "" {
+				return usage("enter one at the prompt or on standard input", "the password is empty")
+			}
+		}
+		revision, err := etcdmigrate.Save(cmd.Context(), c, args[0], rootPassword)
 		if err != nil {
 			return err
 		}
@@ -39,12 +49,17 @@ func (a *app) snapshotCmd() *cobra.Command {
 		}{a.header(c, revision), args[0]}, "Snapshot saved at %s, revision %d", args[0], revision)
 	})
 	save.Long = `Save writes the keys of one revision and their leases to a file in etcd's format, for
-tagma restore or etcdutl snapshot restore. The file has no users, roles or earlier
-history. Unlike a backup, it carries no signatures that prove its content.
+tagma restore or etcdutl snapshot restore. The file has no earlier history. Unlike a
+backup, it carries no signatures that prove its content.
+
+The file also has the users, the roles and the authentication state, but no passwords.
+To log in to an etcd that is restored from it, give root one with --etcd-password. A user
+without the root role cannot list the others, so such a user's file has only root.
 
 After a restore, the leases start again with their full TTL. A lease that expires while
 the file is written gets a TTL of one minute in it. If the history is compacted meanwhile,
 the command moves on to a later revision, which takes as much space again in TMPDIR.`
+	save.Flags().BoolVar(&withPassword, "etcd-password", false, "read from standard input the password that root gets in an etcd restored from the file")
 	cmd.AddCommand(save)
 	return cmd
 }
@@ -60,7 +75,7 @@ If the upload is interrupted, run the command again within 10 minutes.
 
 ` + recovercmd.ApprovalHelp
 
-const programRestoreExamples = `  tagma restore backup-monday --dir shop2 --operator shop/operator --no-spare-keys
+const programRestoreExamples = `  tagma restore backup-monday --dir shop2 --operator shop/operator
   tagma restore backup-monday --keyspace billing --dir shop`
 
 func (a *app) restoreCmd() *cobra.Command {
@@ -71,7 +86,7 @@ func (a *app) restoreCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore FILE|BACKUP",
 		Short: "Restore a snapshot, a keyspace or table of a backup, or a whole backup",
-		Long: `Given a file, restore its keys, revisions, history and leases into an
+		Long: `Given a file, restore its keys, revisions, history, leases, users and roles into an
 empty keyspace. The file comes from tagma snapshot save or etcdctl snapshot save, or is
 member/snap/db of a stopped etcd. It is checked before anything is written. If the
 restore is interrupted, run it again: it continues where it stopped.
@@ -91,7 +106,7 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 		Example: `  tagma restore shop.db
   tagma restore shop.db --keyspace shop
   tagma restore shop.db --bump-revision 1000000000 --mark-compacted
-  tagma restore backup-monday --dir shop2 --operator shop/operator --no-spare-keys
+  tagma restore backup-monday --dir shop2 --operator shop/operator
   tagma restore backup-monday --keyspace billing --dir shop
   tagma restore backups --table orders --dry-run --save later.jsonl --dir shop
   tagma restore backups --table orders --as orders-monday --dir shop`,
@@ -121,7 +136,7 @@ A restore always counts as such a loss; tagma import etcd keeps the revision.
 	}
 	a.clusterFlags(cmd, importTimeout)
 	cmd.Flags().BoolVar(&flags.skipHistory, "skip-history", false, skipHistoryUsage+"; for a snapshot")
-	cmd.Flags().BoolVar(&flags.withAuth, "with-auth", false, withAuthUsage+"; for a snapshot")
+	acceptWithAuth(cmd)
 	cmd.Flags().BoolVar(&flags.finish, "finish", false, finishUsage+"; for a snapshot")
 	cmd.Flags().StringVar(&r.Operator, "operator", "operator", "`directory` with the operator's key, for a backup")
 	cmd.Flags().StringArrayVar(&r.Members, "node", nil, "`HOST[:PORT][@ZONE]` of a new node, for a backup; repeat for each (default: the old addresses)")
@@ -152,10 +167,10 @@ func (a *app) fill(ctx context.Context, c *client.Client, im *etcdmigrate.Import
 	if a.format != "json" {
 		im.Progress = func() { bar.add(int64(im.Changes()), 0) }
 	}
-	im.Auth.Import, im.Finish = flags.withAuth, flags.finish
+	im.Finish = flags.finish
 	err = im.Restore(ctx, s, flags.skipHistory)
 	bar.end()
-	if a.format != "json" || err == nil && !flags.withAuth {
+	if a.format != "json" {
 		noteImportedAuth(bar, im.AuthReport())
 	}
 	revision, reported := s.Revision, true

@@ -16,13 +16,12 @@ import (
 
 // AuthOptions say how users and roles are imported.
 type AuthOptions struct {
-	Import         bool   // otherwise they are only counted
 	User, Password string // a login that the source accepted; this user keeps the password
 }
 
 // AuthReport says what became of the source's users and roles.
 type AuthReport struct {
-	Imported     bool     `json:"imported"` // false if skipped, or if the keyspace keeps its own
+	Imported     bool     `json:"imported"` // false if the keyspace keeps its own
 	Enabled      bool     `json:"enabled"`  // in the keyspace
 	Users        int      `json:"users"`
 	Roles        int      `json:"roles"`
@@ -49,7 +48,7 @@ func (im *Importer) rootPassword() string {
 
 // resumeLogin logs in as root if an earlier run has enabled authentication.
 func (im *Importer) resumeLogin(ctx context.Context, s *Snapshot) error {
-	if !im.Auth.Import || !s.AuthEnabled {
+	if !s.AuthEnabled {
 		return nil
 	}
 	_, err := im.target.Execute(ctx, kv.Access{Do: kv.AccessCheck})
@@ -85,17 +84,14 @@ func (im *Importer) restoreAccess(ctx context.Context, s *Snapshot) error {
 		if err != nil {
 			return err
 		}
-		if found[verb] = result.Reply.(kv.AccessReply); !im.Auth.Import {
-			break // the lists need the root role
-		}
+		found[verb] = result.Reply.(kv.AccessReply)
 	}
 	users, roles := found[kv.UserList].Names, found[kv.RoleList].Names
 	report := &AuthReport{Users: len(source.users), Roles: len(source.roles), Enabled: found[kv.AccessStatus].Enabled}
 	hasOwn := len(users)+len(roles) > 0 && !slices.Contains(roles, importRole)
 	switch {
-	case !im.Auth.Import:
 	case hasOwn && s.AuthEnabled && !report.Enabled:
-		return advice.Refuse("name an unused one with --keyspace, run `tagma auth enable` first, or omit --with-auth",
+		return advice.Refuse("name an unused one with --keyspace, or run `tagma auth enable` first",
 			"the source requires authentication, but the keyspace has its own users or roles and does not")
 	case !hasOwn:
 		complete := report.Enabled // enabling is the last step
@@ -162,7 +158,7 @@ func (im *Importer) planAccounts(ctx context.Context, source accounts, report *A
 func (im *Importer) createAccounts(ctx context.Context, ops []kv.Access, enable bool) error {
 	for _, op := range ops {
 		if err := im.execute(ctx, op); errors.As(err, new(kv.Code)) {
-			return advice.Refuse("correct it in the source and import again, or import into an unused --keyspace without --with-auth",
+			return advice.Refuse("correct it in the source and import again, or import into an unused --keyspace to which you have given its own users",
 				"cannot import the user or role %.256q: %v", cmp.Or(op.User, op.Role), err)
 		} else if err != nil {
 			return im.incomplete(err)

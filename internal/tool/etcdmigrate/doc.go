@@ -1,6 +1,6 @@
 // Package etcdmigrate moves a keyspace in and out of etcd. It reads and writes etcd's
 // snapshot files, imports them with their revisions, and follows a running etcd. The tagma
-// command and the gateway's Snapshot call use it. Users and roles are imported, but not exported.
+// command and the gateway's Snapshot call use it. Users and roles travel in both directions, but passwords do not.
 //
 // The one rule: a source revision becomes the same revision here, written atomically.
 // It follows that:

@@ -30,7 +30,8 @@ const expiredTTL = 60
 var allKeys = kv.Interval{Key: []byte{0}, End: []byte{0}}
 
 // Save is WriteSnapshot through the temporary file path.part, so that path is never incomplete.
-func Save(ctx context.Context, c *client.Client, path string) (revision int64, err error) {
+// Unless rootPassword is empty, root has that password in an etcd that is restored from the file.
+func Save(ctx context.Context, c *client.Client, path, rootPassword string) (revision int64, err error) {
 	outcome.Watch(ctx, path)
 	part, err := files.CreatePartial(path)
 	if err != nil {
@@ -41,7 +42,7 @@ func Save(ctx context.Context, c *client.Client, path string) (revision int64, e
 		part.Discard()
 		return 0, err
 	}
-	if revision, _, err = (Scratch{}).writeSnapshot(ctx, c, db); err == nil {
+	if revision, _, err = (Scratch{}).writeSnapshot(ctx, c, db, rootPassword); err == nil {
 		err = part.Commit()
 	}
 	part.Discard() // first, because closing the database would release the lock
@@ -49,7 +50,7 @@ func Save(ctx context.Context, c *client.Client, path string) (revision int64, e
 	return revision, err
 }
 
-// WriteSnapshot writes the keys and leases of a keyspace to a new or empty file, as an etcd
+// WriteSnapshot writes the keys, leases, users and roles of a keyspace to a new or empty file, as an etcd
 // database followed by its SHA-256. It returns the revision of the keys.
 func WriteSnapshot(ctx context.Context, c *client.Client, path string) (revision int64, err error) {
 	if info, err := os.Stat(path); err == nil && info.Size() > 0 {
@@ -63,7 +64,7 @@ func WriteSnapshot(ctx context.Context, c *client.Client, path string) (revision
 	if err != nil {
 		return 0, err
 	}
-	if revision, _, err = (Scratch{}).writeSnapshot(ctx, c, db); err == nil {
+	if revision, _, err = (Scratch{}).writeSnapshot(ctx, c, db, ""); err == nil {
 		err = cmp.Or(f.Sync(), failpoint.Write(path))
 	}
 	return revision, cmp.Or(err, db.Close())
@@ -75,14 +76,20 @@ func (s Scratch) Export(ctx context.Context, c *client.Client, send func(file io
 	if err != nil {
 		return err
 	}
-	_, size, err := s.writeSnapshot(ctx, c, db)
+	_, size, err := s.writeSnapshot(ctx, c, db, "")
 	if err == nil {
 		err = send(io.NewSectionReader(db.file, 0, size), size)
 	}
 	return cmp.Or(err, db.Close())
 }
 
-func (s Scratch) writeSnapshot(ctx context.Context, c *client.Client, db *database) (revision, size int64, err error) {
+func (s Scratch) writeSnapshot(ctx context.Context, c *client.Client, db *database, rootPassword string) (revision, size int64, err error) {
+	if err := db.update(0, createBuckets); err != nil {
+		return 0, 0, err
+	}
+	if err := exportAccounts(ctx, c, db, rootPassword); err != nil {
+		return 0, 0, err
+	}
 	if revision, err = s.writeDatabase(ctx, c, db); err != nil {
 		return 0, 0, err
 	}
@@ -102,18 +109,22 @@ func createBuckets(tx *bbolt.Tx) error {
 	return nil
 }
 
-func emptyKeys(tx *bbolt.Tx) error {
-	if err := tx.DeleteBucket([]byte(bucketKeys)); err != nil {
-		return err
+// emptyBuckets returns a change that deletes all records of some buckets.
+func emptyBuckets(names ...string) func(*bbolt.Tx) error {
+	return func(tx *bbolt.Tx) error {
+		for _, name := range names {
+			if err := tx.DeleteBucket([]byte(name)); err != nil {
+				return err
+			}
+			if _, err := tx.CreateBucket([]byte(name)); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
-	_, err := tx.CreateBucket([]byte(bucketKeys))
-	return err
 }
 
 func (s Scratch) writeDatabase(ctx context.Context, c *client.Client, db *database) (revision int64, err error) {
-	if err := db.update(0, createBuckets); err != nil {
-		return 0, err
-	}
 	count, ttls := int64(0), map[int64]int64{}
 	write := func(page kv.RangeReply, at int64) error {
 		revision = at
@@ -137,7 +148,7 @@ func (s Scratch) writeDatabase(ctx context.Context, c *client.Client, db *databa
 	// The detour through a second file is needed only if a compaction overtakes the read.
 	if err = c.Pages(ctx, kv.Range{Interval: allKeys}, write); errors.Is(err, kv.CodeCompacted) {
 		clear(ttls)
-		if err = db.update(0, emptyKeys); err == nil {
+		if err = db.update(0, emptyBuckets(bucketKeys)); err == nil {
 			err = s.Pages(ctx, []*client.Client{c}, allKeys, write)
 		}
 	}

@@ -27,6 +27,9 @@ const (
 
 	metaCompacted  = "finishedCompactRev"
 	metaCompacting = "scheduledCompactRev"
+
+	authEnabled  = "authEnabled"
+	authRevision = "authRevision"
 )
 
 const revisionKeySize = 8 + 1 + 8
@@ -102,7 +105,7 @@ func (s *Snapshot) readMetadata(tx *bbolt.Tx) error {
 		return fmt.Errorf("its revision %d is out of range", s.Revision)
 	}
 	if auth := tx.Bucket([]byte(bucketAuth)); auth != nil {
-		s.AuthEnabled = bytes.Equal(auth.Get([]byte("authEnabled")), []byte{1})
+		s.AuthEnabled = bytes.Equal(auth.Get([]byte(authEnabled)), []byte{1})
 	}
 	leases := tx.Bucket([]byte(bucketLeases))
 	if leases == nil {
