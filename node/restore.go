@@ -17,7 +17,8 @@ import (
 //	Identities []string                // files with the age keys for an encrypted backup
 //	Reader    string                   // a client's directory; with the backup right, it reads the target for an operator that may not
 //	Replace   bool                     // allow a target that has data, or a backup of another cluster
-//	KeepAccess bool                    // keep the target's present users, roles and logins
+//	KeepAccess bool                    // keep the present users even if protected data then needs no login
+//	RestoreAccess bool                 // take the backup's users and roles in place of the present ones
 //	Cancel    bool                     // end an interrupted restore; unless it is staged, that leaves the target empty
 //	Propose   string                   // write a proposal to this new file, and change nothing
 //	Proposals []string                 // signed copies of that file
@@ -54,6 +55,7 @@ const (
 //	Unchanged bool    // the target already had the backup's keys and users, so at most a proposal was written
 //	Backup    string  // the one that was read, also within a series
 //	Rights    string  // names the users and rights that the backup has and the target was not known to have
+//	Access    string  // says whose users a new target has got, if not the backup's
 //
 //	Staged      bool           // the target kept its data until all rows had arrived, as from protocol 4 on
 //	Unavailable time.Duration  // for at most which a staged restore then closed it; 0: unknown
@@ -73,6 +75,9 @@ type RestoredKeyspace = restore.RestoredKeyspace
 // cluster, as `tagma restore BACKUP --keyspace NAME` does. The key in o must be an operator's,
 // and the cluster's machine a [machine.Restorer]. If the operators' threshold is above 1, call
 // once with Propose, have them run `tagma proposal sign`, and call again with Proposals.
+//
+// The target keeps its present users, roles and logins, and a copy under another name gets the users and roles
+// of its original. Above a threshold of 1, reading those needs a Reader. A custom machine gets the backup's.
 //
 // If the error's outcome is unknown (see [client.Unknown]), the restore cancels itself unless all rows
 // have arrived or the call is repeated. Under protocol 3, the target instead refuses requests until

@@ -23,7 +23,7 @@ import (
 // storeCommands, and storeFlags, are of use only with the key-value store.
 var (
 	storeCommands = strings.Fields("put get del txn watch table compaction defrag lease lock elect demo gateway auth user role load dump import snapshot bench check sim")
-	storeFlags    = strings.Fields("user table skip-history with-auth finish keep-access no-ttl max-revisions login")
+	storeFlags    = strings.Fields("user table skip-history with-auth finish keep-access restore-access no-ttl max-revisions login")
 )
 
 const backupSection = "Backup and migration"

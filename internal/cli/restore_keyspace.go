@@ -21,14 +21,17 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-const keyspaceRestoreHelp = `Given a backup and --keyspace or --table, restore only that, with its users and leases,
+const keyspaceRestoreHelp = `Given a backup and --keyspace or --table, restore only that, with its leases,
 into the running cluster in --dir. This needs the approval of the operators, and --yes if
 the target has data. The target serves until all rows have arrived, and pauses for the
 switch; then its revision has jumped, and its watchers get an error. If the upload is
 interrupted, run the command again within 10 minutes, or the restore cancels itself.
 If the cluster's protocol version is too old for such an upload, the request for --yes says
 that the target is deleted first, and --cancel then leaves it empty.
-No login is restored. Without --yes, the command names the users and rights that would return.`
+
+The target keeps its present users, roles and logins, and a copy made with --as gets the
+users and roles of its original. Those of the backup return only with --restore-access, or
+if neither exists. Without --yes, the command then names them. No login is restored.`
 
 // keyspaceRestoreFlags registers the flags that only the restore of a keyspace or table has.
 func keyspaceRestoreFlags(cmd *cobra.Command, r *node.KeyspaceRestore) {
@@ -36,7 +39,8 @@ func keyspaceRestoreFlags(cmd *cobra.Command, r *node.KeyspaceRestore) {
 	f.Var((*tableFlag)(&r.Table), "table", "restore the table of this `name` from a backup into the running cluster")
 	f.StringVar(&r.As, "as", "", "restore the keyspace or table of a backup under this `name`")
 	f.BoolVar(&r.Replace, "yes", false, "replace a keyspace or table that has data, or accept returning users or a backup of another cluster")
-	f.BoolVar(&r.KeepAccess, "keep-access", false, "keep the present users, roles and logins of the keyspace or table")
+	f.BoolVar(&r.KeepAccess, "keep-access", false, "keep the present users even if data that needed a login then needs none")
+	f.BoolVar(&r.RestoreAccess, "restore-access", false, "replace the present users, passwords and roles with those of the backup")
 	f.Bool("no-ttl", false, "disable the TTL of a restored DynamoDB table, so that it keeps its expired items")
 	f.BoolVar(&r.Cancel, "cancel", false, "end the interrupted restore of a keyspace or table")
 }
@@ -155,6 +159,9 @@ func restoreNotes(r node.KeyspaceRestore, x *node.RestoredKeyspace) (notes []str
 	}
 	if x.Rights != "" && !r.Cancel {
 		notes = append(notes, "warning: the restore includes "+x.Rights)
+	}
+	if x.Access != "" {
+		notes = append(notes, x.Access)
 	}
 	if x.Uncompared != nil {
 		notes = append(notes, "warning: the target was not compared with the backup, so it may lose its history although no key changes: "+oneLine(x.Uncompared.Error()))

@@ -16,7 +16,7 @@ import (
 )
 
 // The rows of the key-value machine that decide who has access (kv/rows.go, users.go, token.go, loginexpiry.go,
-// challenges.go and authperiod.go).
+// challenges.go, authperiod.go, shard.go and drop.go).
 // Their layout is frozen, because released clients repeat verified reads on them.
 const (
 	tagHead  = 1
@@ -35,9 +35,20 @@ const (
 	keyBytes      = len(auth.PublicKey{})
 	secretBytes   = keyBytes + 16
 	termBytes     = 8 + 8 // of a login: its generation, and its end or 0
+
+	// The count of rule changes also has these marks.
+	markShard        = 3 << 60 // the bits that tell the kind of shard
+	markSplit        = 2 << 60 // that kind has split; its switch is always on
+	markSplitEnabled = 1 << 59 // the real switch of such a shard
+	markLocked       = 1 << 62 // the keyspace was deleted, and refuses everybody
 )
 
 var headKey = []byte{tagHead}
+
+// unusedRevisions begins the head of a keyspace that never had a key: its revision is 1, and its compacted revision -1.
+var unusedRevisions = [headRevisions]byte{7: 1, 255, 255, 255, 255, 255, 255, 255, 255}
+
+func userKey(name string) []byte { return append([]byte{tagRules, rulesUser}, name...) }
 
 // isToken and isLogin check the whole form, because a machine that extends kv has rows of its own.
 func isToken(key []byte) bool {
@@ -75,10 +86,10 @@ type accessRows struct {
 	rows     control.RestorePage // ascending
 }
 
-// keptAccess is the access that the keyspaces of a plan had before their restore, which --keep-access keeps.
+// keptAccess is the access that the keyspaces of a plan get in place of the backup's.
 type keptAccess []accessRows
 
-// rows is the accessFilter of --keep-access.
+// rows is an accessFilter.
 func (all keptAccess) rows(name string, saved machine.Rows) rowSource {
 	if at := slices.IndexFunc(all, func(a accessRows) bool { return a.keyspace == name }); at >= 0 {
 		return all[at].onto(saved)
@@ -106,7 +117,57 @@ func hashAccess(rows machine.Rows) (sum wire.Digest) {
 	return sum
 }
 
-func (a accessRows) enabled() bool { return len(a.head) == maxHead && a.head[maxHead-1] != 0 }
+// counter returns the count of rule changes with its marks.
+func (a accessRows) counter() uint64 {
+	if len(a.head) != maxHead {
+		return 0
+	}
+	return binary.BigEndian.Uint64(a.head[headRevisions:])
+}
+
+func (a accessRows) changes() uint64 { return a.counter() &^ (markShard | markSplitEnabled) }
+
+func (a accessRows) locked() bool { return a.changes() == markLocked }
+
+// hasRules reports whether the keyspace ever had a user or a role.
+func (a accessRows) hasRules() bool { return a.changes() > 0 && !a.locked() }
+
+func (a accessRows) enabled() bool {
+	if a.counter()&markShard == markSplit {
+		return a.counter()&markSplitEnabled != 0
+	}
+	return a.hasRules() && a.head[maxHead-1] != 0
+}
+
+// headFor returns a saved head with this count of rule changes and this switch. The saved kind of shard stays.
+func (a accessRows) headFor(saved []byte) []byte {
+	kind := accessRows{head: saved}.counter() & markShard
+	counter, on := a.changes()|kind, byte(0)
+	if a.enabled() || kind == markSplit {
+		on = 1
+	}
+	if a.enabled() && kind == markSplit {
+		counter |= markSplitEnabled
+	}
+	head := bytes.Clone(saved[:headRevisions])
+	if counter == 0 {
+		return head
+	}
+	return append(binary.BigEndian.AppendUint64(head, counter), on)
+}
+
+// movedTo returns the same access for another keyspace, which must not get the revisions of this one.
+func (a accessRows) movedTo(keyspace string) accessRows {
+	if !a.hasRules() {
+		return accessRows{keyspace: keyspace}
+	}
+	return accessRows{keyspace: keyspace, head: a.headFor(unusedRevisions[:]), rows: a.rows}
+}
+
+func (a accessRows) withoutLogins() accessRows {
+	a.rows = slices.DeleteFunc(slices.Clone(a.rows), func(r control.RestoreRow) bool { return isLogin(r.Key, r.Value) })
+	return a
+}
 
 // sameRules ignores logins, and how often authentication was disabled.
 func (a accessRows) sameRules(b accessRows) bool {
@@ -120,13 +181,14 @@ func (a accessRows) sameRules(b accessRows) bool {
 	})
 }
 
-// onto yields saved rows with this access in place of theirs. Both must be of the same kind of
-// shard, because the end of the head also says that.
+// onto yields saved rows with this access in place of theirs.
 func (a accessRows) onto(saved machine.Rows) rowSource {
 	return func(yield func(key, value []byte) bool) {
 		head, more := a.head, true
 		if own, ok := saved.Get(headKey); ok {
-			head = slices.Concat(own[:headRevisions], a.head[min(len(a.head), headRevisions):])
+			head = a.headFor(own)
+		} else if len(head) > 0 {
+			head = a.headFor(head[:headRevisions])
 		}
 		emit := func(key, value []byte) bool {
 			more = more && yield(key, value)
@@ -189,7 +251,7 @@ func returningRights(saved, present machine.Rows) (rights []string) {
 
 // secretOf is empty for a user that does not exist.
 func secretOf(rows machine.Rows, user string) string {
-	value, _ := rows.Get(append([]byte{tagRules, rulesUser}, user...))
+	value, _ := rows.Get(userKey(user))
 	return string(value[:min(len(value), secretBytes)])
 }
 

@@ -1,7 +1,6 @@
 package restore
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"strings"
@@ -51,7 +50,7 @@ func (x *keyspaceRestore) readSigned(terms approvalTerms) (*directory.Proposal, 
 
 // notThisRestore is the error for a signed command that has other rows or another target than this run.
 func (x *keyspaceRestore) notThisRestore() error {
-	return advice.Refuse("give the same backup and names as with --propose; in a series, name the backup itself; with --keep-access, propose again if users or logins have changed; before protocol 4, a key in an SSH agent can run only what such a key has proposed", "%s was written for another restore", x.Proposals[0])
+	return advice.Refuse("give the same backup and names as with --propose; in a series, name the backup itself; propose again if users or logins have changed; before protocol 4, a key in an SSH agent can run only what such a key has proposed", "%s was written for another restore", x.Proposals[0])
 }
 
 func (x *keyspaceRestore) signAlone(s *directory.Snapshot, terms approvalTerms) (*directory.Proposal, error) {
@@ -69,8 +68,8 @@ func (x *keyspaceRestore) requireConsent(deletesWhen string) error {
 	cluster := x.cluster.Conn.Genesis().ID()
 	destroysData := !x.wasEmpty
 	isForeign := x.command.Cluster != cluster
-	// A copy under another name gives nobody access to the original, and a custom machine may have no rights.
-	returnsRights := x.result.Rights != "" && x.plan.kind == machineid.KeyValue && bytes.Equal(x.command.Source, x.command.Target)
+	// A custom machine may have no rights.
+	returnsRights := x.result.Rights != "" && x.plan.kind == machineid.KeyValue && !x.RestoreAccess
 	switch {
 	case x.Replace:
 		return nil
@@ -89,8 +88,8 @@ func (x *keyspaceRestore) requireConsent(deletesWhen string) error {
 // backup of another cluster, so it says that too. The deletion comes last, because the next step refers to it.
 func (x *keyspaceRestore) askToConfirm(cluster wire.Digest, deletesWhen string) error {
 	sentences := []string{fmt.Sprintf("this restores backup %s of %s%s", x.result.Backup, x.command.Taken, x.rightsClause(", and with it "))}
-	if x.result.Rights != "" && x.compared.sameShards {
-		sentences = append(sentences, "To keep the present users and roles instead, add --keep-access")
+	if x.result.Rights != "" && x.RestoreAccess {
+		sentences = append(sentences, "To keep the present users and roles instead, leave out --restore-access")
 	}
 	if x.command.Cluster != cluster {
 		sentences = append(sentences, fmt.Sprintf("The backup is of cluster %s, and this is %s", x.command.Cluster, cluster))

@@ -11,12 +11,11 @@ import (
 
 func TestConfirmationPutsEachAdviceAfterItsReason(t *testing.T) {
 	x := &keyspaceRestore{
-		KeyspaceRestore: KeyspaceRestore{Keyspace: "sales", Table: "invoices"},
+		KeyspaceRestore: KeyspaceRestore{Keyspace: "sales", Table: "invoices", RestoreAccess: true},
 		command:         &directory.RestoreKeyspaces{Taken: "1970-01-01T00:00:00Z"},
-		compared:        comparison{sameShards: true},
 		result:          RestoredKeyspace{Backup: "monday", Rights: `user "ann"`, LaterBackup: 60_000, Uncompared: errors.New("the disk is full")},
 	}
-	const want = `this restores backup monday of 1970-01-01T00:00:00Z, and with it user "ann". To keep the present users and roles instead, add --keep-access. ` +
+	const want = `this restores backup monday of 1970-01-01T00:00:00Z, and with it user "ann". To keep the present users and roles instead, leave out --restore-access. ` +
 		`The cluster has recorded a later backup, of 1970-01-01T00:01:00Z. ` +
 		`The backup may equal the present data: the two were not compared, because the disk is full. ` +
 		`The table "invoices" of keyspace "sales" has data, which the restore deletes for good with all its history at once`

@@ -78,16 +78,19 @@ func TestKeysAreComparedToTheLastPage(t *testing.T) {
 }
 
 func TestOnlyKeptAccessNeedsTheDownload(t *testing.T) {
+	if err := judgeDownload(50<<30, 100<<30); err != nil {
+		t.Error(err)
+	}
 	saved := storage.NewMemRows()
 	kv.Machine{}.Execute(saved, machine.Call{Protocol: protocol.Newest, Op: kv.Access{Do: kv.UserAdd, User: "ann"}.Encode()})
 	for _, c := range []struct {
 		gib, freeGiB int64
 		keep         bool
 		rights       string
-	}{{50, 100, false, ""}, {51, 100, false, `user "ann"`}, {1, 1, false, `user "ann"`}, {1, 1, true, ""}} {
+	}{{51, 100, false, `user "ann"`}, {1, 1, false, `user "ann"`}, {1, 1, true, ""}} {
 		p := preparation{keyspaceRestore: &keyspaceRestore{plan: restorePlan{bytes: 1 << 30, keyspaces: []*plannedKeyspace{{saved: saved}}}}}
-		p.KeepAccess = c.keep
-		err := p.orListAllRights(t.Context(), judgeDownload(c.gib<<30, c.freeGiB<<30))
+		p.KeepAccess, p.RestoreAccess = c.keep, !c.keep
+		err := p.listAllRights(t.Context(), judgeDownload(c.gib<<30, c.freeGiB<<30))
 		if (err != nil) != c.keep || p.compared.rights() != c.rights || p.compared.sameKeys || (p.result.Uncompared != nil) != (c.rights != "") {
 			t.Errorf("%+v: %+v, %v", c, p.compared, err)
 		}

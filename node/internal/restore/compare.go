@@ -16,6 +16,7 @@ import (
 
 // comparison is how the keyspaces of a plan differ from those that they would replace.
 type comparison struct {
+	known                           bool // the present keyspaces were read
 	sameShards, sameKeys, sameRules bool
 	returning                       map[string]bool        // see returningRights
 	access                          keptAccess             // of the present keyspaces
@@ -25,7 +26,7 @@ type comparison struct {
 // compare needs rows of the key-value machine. If present is nil, everything differs.
 func (p *restorePlan) compare(ctx context.Context, present *savedKeyspaces) (comparison, error) {
 	known := present != nil
-	c := comparison{sameShards: known, sameKeys: known, sameRules: known, returning: map[string]bool{}, accessHashes: map[string]wire.Digest{}}
+	c := comparison{known: known, sameShards: known, sameKeys: known, sameRules: known, returning: map[string]bool{}, accessHashes: map[string]wire.Digest{}}
 	for _, k := range p.keyspaces {
 		var rows machine.Rows = storage.NewMemRows()
 		if known {

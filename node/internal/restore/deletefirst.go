@@ -24,7 +24,7 @@ import (
 //
 //  1. It checks the target, unless an earlier run has begun to delete it.
 //  2. It submits the operators' approval, unless an earlier one still holds. On an upgraded cluster it submits
-//     none, and stops instead. With --keep-access, it first writes the target's users to a file (deletefirst_kept.go).
+//     none, and stops instead. If the plan has kept users, it first writes them to a file (deletefirst_kept.go).
 //  3. It hides each keyspace from clients, which also deletes its rows (deletefirst_upload.go), and deletes
 //     the shards of a table that the plan does not replace (deletefirst_orphans.go).
 //  4. It loads the pages, and then shows the keyspaces again.
@@ -57,7 +57,7 @@ func (d *deleteFirstDriver) run(ctx context.Context, s *directory.Snapshot) erro
 	if d.Cancel {
 		return d.cancel(ctx)
 	}
-	// chooseProtocol has asked this too, but the approval may have expired since, or --keep-access may
+	// chooseProtocol has asked this too, but the approval may have expired since, or kept users may
 	// have replaced the plan.
 	id, approved := d.standingApproval(s)
 	d.result.Resumed = approved
@@ -69,7 +69,10 @@ func (d *deleteFirstDriver) run(ctx context.Context, s *directory.Snapshot) erro
 	}
 	// Everything below leads to a new approval, and a cluster that can stage must get none that deletes first.
 	// The repeated command chooses the staged protocol.
-	if canStage := protocol.Has(s.Protocol(), protocol.StagedRestores); canStage {
+	if canStage := protocol.Has(s.Protocol(), protocol.StagedRestores); canStage && d.kept != nil {
+		return advice.Refuse("add --keep-access, or add --restore-access to carry out that approval",
+			"this run has changed nothing, because an approval from before the upgrade is for the backup's users, and not the present ones")
+	} else if canStage {
 		return advice.Refuse("repeat the command, which then keeps the present data until all rows have arrived",
 			"this run has changed nothing, because the cluster was upgraded or an earlier approval of the restore ended while it read the backup")
 	}

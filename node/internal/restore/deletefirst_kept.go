@@ -14,7 +14,7 @@ import (
 	"github.com/tagma-db/tagma/wire"
 )
 
-// With --keep-access, the plan has the target's present users. A delete-first restore deletes these with
+// A plan usually has the target's present users. A delete-first restore deletes these with
 // the target, and a repeated command needs them to make the same plan. A file in the operator's directory,
 // named after the plan's root, therefore holds them from before the approval until the restore has ended.
 
@@ -27,6 +27,8 @@ const (
 func (d *deleteFirstDriver) saveAccess() error {
 	if d.kept == nil {
 		return nil
+	} else if d.options.Dir == "" {
+		return advice.Usage("set Options.Dir", "the restore needs the operator's directory, to store the users until it has ended")
 	}
 	return files.ReplaceFile(keptPath(d.options.Dir, d.command.Plan), codec.Encode(&d.kept), 0o600)
 }
@@ -44,7 +46,7 @@ func readKept(dir string, plan wire.Digest) (all keptAccess, _ error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err == nil && codec.Decode(raw, &all) != nil {
-		return nil, advice.Refuse("delete it, and restore without --keep-access", "%s is damaged", keptPath(dir, plan))
+		return nil, advice.Refuse("delete it, and restore with --restore-access", "%s is damaged", keptPath(dir, plan))
 	}
 	return all, err
 }

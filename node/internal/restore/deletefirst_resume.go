@@ -16,7 +16,7 @@ import (
 // if there is one and this backup yields it. Only chooseProtocol calls it.
 //
 // The cluster stores only the root of an approved plan, and one backup can yield several plans: with the users
-// that --keep-access has kept, with the larger pages of a key file at protocol version 3, or with the logins
+// that were kept, with the larger pages of a key file at protocol version 3, or with the logins
 // that release v0.3 restored. This function makes each candidate, until one has the root.
 //
 // For example, v0.3 began to restore "shop" and was killed. The usual plan has no logins, so its root differs
@@ -77,7 +77,7 @@ func (p *preparation) resumeKept(ctx context.Context, begun control.RestoreState
 		return err
 	}
 	return advice.Refuse("name that backup, or give up the kept users by deleting "+keptPath(p.options.Dir, begun.Plan),
-		"the unfinished restore of %s began with --keep-access and another backup than %s", p.targetName(), p.result.Backup)
+		"the unfinished restore of %s keeps its users, and began with another backup than %s", p.targetName(), p.result.Backup)
 }
 
 // findPlan makes the plan that has a root, if one way to cut the pages gives it. Before protocol 4, that

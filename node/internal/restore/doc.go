@@ -9,7 +9,7 @@
 //     keyspaces are the plan, and one digest, the plan's root, covers them all.
 //  2. It chooses one of two protocols (choose.go). That protocol's driver takes the remaining steps.
 //  3. The driver checks the target: whether it has data, whether the nodes have the disk space, whether
-//     any key would change, and which users and rights would return (target.go). Nothing has changed yet.
+//     any key would change, and which users and roles it gets (target.go, presentaccess.go). Nothing has changed yet.
 //  4. The driver has the operators approve the root (approval.go).
 //  5. The driver uploads the pages (upload.go), and the groups check each against the root. The groups
 //     also store the progress, so a repeated command continues where the last one stopped.
@@ -34,7 +34,8 @@
 // --yes. With --yes, it approves the same plan with the operator's key, uploads it, and waits for the switch.
 //
 // A restore that would change no key, user or role does nothing. If the present data cannot be downloaded, everything counts
-// as different. A restored table is also entered in its keyspace's list of tables, so that list needs no restore of its own.
+// as different, and the restore goes on only if no users are at stake.
+// A restored table is also entered in its keyspace's list of tables, so that list needs no restore of its own.
 // With an operator's key in an SSH agent, a restore causes two prompts, to connect and to approve, and a temporary key uploads.
 //
 // docs/internals/protocol/restores.md describes what the cluster does during a staged restore.

@@ -64,13 +64,14 @@ func (p *preparation) dryRun(ctx context.Context) error {
 		return err
 	}
 	return p.withPresent(ctx, s, groups, func(present *savedKeyspaces) (err error) {
-		if p.compared, err = p.plan.compare(ctx, present); err != nil {
+		now, err := p.compareWith(ctx, present)
+		if err != nil {
+			return err
+		}
+		if _, err := (accessChooser{preparation: p}).choose(now); err != nil {
 			return err
 		}
 		p.result.Unchanged = p.changesNothing()
-		if !p.KeepAccess {
-			p.result.Rights = p.compared.rights()
-		}
 		d := newDifference(ctx, *p.DryRun)
 		if d.saved, err = openDataset(p.saved.rows, string(p.command.Source), p.command.Table); err != nil {
 			return err

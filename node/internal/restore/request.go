@@ -28,11 +28,14 @@ type KeyspaceRestore struct {
 	// Reader is a client's directory. If its key has the backup right, it reads the target for an operator that may not.
 	Reader string
 
-	Replace    bool     // allow a target that has data, the return of its users, or a backup of another cluster
-	KeepAccess bool     // keep the target's present users, roles and logins
-	Cancel     bool     // end an interrupted restore; unless it is staged, that leaves the target empty
-	Propose    string   // write a proposal to this new file, and change nothing
-	Proposals  []string // signed copies of that file
+	Replace   bool     // allow a target that has data, the return of a deleted one's users, or a backup of another cluster
+	Cancel    bool     // end an interrupted restore; unless it is staged, that leaves the target empty
+	Propose   string   // write a proposal to this new file, and change nothing
+	Proposals []string // signed copies of that file
+
+	// The target keeps its present users, roles and logins, and a copy gets the users and roles of its original.
+	KeepAccess    bool // do so even if protected data then needs no login, and fail if there are none to keep
+	RestoreAccess bool // take the backup's users and roles instead
 
 	DryRun *DryRun // unless nil, the target is only compared with the backup
 
@@ -50,6 +53,7 @@ type RestoredKeyspace struct {
 	Unchanged bool   // the target already had the backup's keys and users, so at most a proposal was written
 	Backup    string // the one that was read, also within a series
 	Rights    string // names the users and rights that the backup has and the target was not known to have
+	Access    string // says whose users a new target has got, if not the backup's
 
 	Staged      bool          // the target kept its data until all rows had arrived, as from protocol 4 on
 	Unavailable time.Duration // for at most which a staged restore then closed it; 0: unknown
@@ -94,8 +98,8 @@ func (r *KeyspaceRestore) targetName() string {
 	return fmt.Sprintf("keyspace %q", cmp.Or(r.As, r.Keyspace))
 }
 
-// checkOptions refuses a request that contradicts itself, or that the connection's options cannot serve.
-func (r *KeyspaceRestore) checkOptions(o client.Options) error {
+// checkOptions refuses a request that contradicts itself.
+func (r *KeyspaceRestore) checkOptions() error {
 	proposes, submits := r.Propose != "", len(r.Proposals) > 0
 	if (proposes && submits) || (r.Cancel && (proposes || submits)) {
 		return advice.Usage("give only one of them", "--propose, --proposal and --cancel exclude each other")
@@ -103,8 +107,8 @@ func (r *KeyspaceRestore) checkOptions(o client.Options) error {
 	if r.DryRun != nil && (proposes || submits || r.Cancel) {
 		return advice.Usage("give only one of them", "--dry-run excludes --propose, --proposal and --cancel")
 	}
-	if r.KeepAccess && o.Dir == "" {
-		return advice.Usage("set Options.Dir", "KeepAccess needs the operator's directory, to store the users until the restore has ended")
+	if r.KeepAccess && r.RestoreAccess {
+		return advice.Usage("give only one of them", "--keep-access and --restore-access exclude each other")
 	}
 	return nil
 }

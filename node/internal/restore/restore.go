@@ -27,7 +27,7 @@ func Run(ctx context.Context, o client.Options, r KeyspaceRestore) (*RestoredKey
 	if err != nil {
 		return nil, err
 	}
-	if err := r.checkOptions(o); err != nil {
+	if err := r.checkOptions(); err != nil {
 		return nil, err
 	}
 	c, err := remote.Dial(o)
@@ -65,6 +65,8 @@ type keyspaceRestore struct {
 	wasEmpty bool                     // the target was inspected, and had no data
 	compared comparison               // zero if the target was not compared with the backup
 	kept     keptAccess               // the users and roles that the plan has in place of the backup's, or nil
+
+	keepsOwnAccess bool // those were read from the target in this run
 }
 
 // checkCluster fails early, before a large backup is read. It returns the cluster's directory.

@@ -23,9 +23,14 @@ type savedKeyspaces struct {
 	cache *storage.Cache // nil until a store is opened
 }
 
+// partOf returns the index of the state's part that has a keyspace, or -1.
+func (s *savedKeyspaces) partOf(name string) int {
+	return slices.IndexFunc(s.state.Parts, func(p workcopy.Part) bool { return p.Ranges.Has(directory.Position([]byte(name))) })
+}
+
 // plane opens the state of a keyspace's group.
 func (s *savedKeyspaces) plane(name string) (host.Plane, error) {
-	at := slices.IndexFunc(s.state.Parts, func(p workcopy.Part) bool { return p.Ranges.Has(directory.Position([]byte(name))) })
+	at := s.partOf(name)
 	if at < 0 { // a backup covers every position, but a download of the target does not
 		return host.Plane{}, advice.Refuse("repeat the command", "keyspace %q has appeared in a group that was not downloaded", name)
 	}

@@ -47,9 +47,9 @@ func (d *stagedDriver) check(ctx context.Context, p *preparation) error {
 	if err := p.inspectTarget(ctx, anyShards); err != nil {
 		return err
 	}
-	// Only the final plan shows whether this run repeats an open upload. The comparison makes that plan
-	// for --keep-access. Otherwise it comes last, because it downloads the target.
-	planIsFinal := !d.KeepAccess
+	// Only the final plan shows whether this run repeats an open upload. The comparison may make that plan,
+	// except with --restore-access. It then comes last, because it downloads the target.
+	planIsFinal := d.RestoreAccess
 	if planIsFinal {
 		if err := d.checkSpace(ctx, p); err != nil {
 			return err
@@ -75,12 +75,12 @@ func (d *stagedDriver) checkSpace(ctx context.Context, p *preparation) error {
 }
 
 // choosePremise protects what clients change during the upload, where the operators have not agreed to lose it.
-// With --keep-access, the plan has a copy of the users, which would undo a later revocation. Without --yes
+// A plan that keeps the target's users has a copy of them, which would undo a later revocation. Without --yes
 // or a proposal, the restore was allowed only because the target was empty.
 func (d *stagedDriver) choosePremise() directory.RestorePremise {
 	deletionAgreed := d.Replace || d.Propose != "" || len(d.Proposals) > 0
 	switch {
-	case d.keepsPresentAccess():
+	case d.keepsOwnAccess:
 		return directory.SameAccess
 	case d.wasEmpty && !deletionAgreed:
 		return directory.EmptyTarget
@@ -136,7 +136,7 @@ func (d *stagedDriver) finishedMeanwhile() bool {
 // canResume reports whether r, which may be nil, is an open upload of this plan whose premise suits this run.
 // Otherwise the run needs a new approval, which cancels r.
 //
-// The plan does not imply the premise: --keep-access gives the usual plan if no user has changed since the
+// The plan does not imply the premise: keeping the users gives the usual plan if no user has changed since the
 // backup. Such a run must not continue an upload that would ignore a revocation.
 func (d *stagedDriver) canResume(r *directory.StagedRestore) bool {
 	if !d.continues(r, directory.RestoreUploading) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tagma-db/tagma/internal/base/advice"
+	"github.com/tagma-db/tagma/internal/base/asowner"
 	"github.com/tagma-db/tagma/internal/cluster/control"
 	"github.com/tagma-db/tagma/internal/cluster/directory"
 	"github.com/tagma-db/tagma/internal/cluster/files"
@@ -53,62 +54,62 @@ func (p *preparation) checkSpace(ctx context.Context) error {
 	return p.plan.checkSpace(ctx, p.cluster, p.upload.directory)
 }
 
-// compareTarget finds out whether any key would change, and which users and rights would return.
-// With --keep-access, it instead makes a new plan that has the target's present users.
+// compareTarget finds out whether any key would change, and decides which users and roles the target gets
+// (presentaccess.go). Unless those are the backup's, it makes a new plan.
 func (p *preparation) compareTarget(ctx context.Context) (err error) {
-	if p.kept != nil { // the plan already has the users, from before the target was deleted
-		return nil
-	}
-	readable := p.kind == machineid.KeyValue
-	halfLoaded := p.plan.keyspaces[0].state.Unfinished()
-	if readable && !p.wasEmpty && !halfLoaded {
-		err = p.orListAllRights(ctx, p.compareWithPresent(ctx, p.upload.directory))
-	} else if readable {
-		p.compared, err = p.plan.compare(ctx, nil)
-	} else {
-		p.result.Rights = "any users and rights that the custom state machine keeps there"
-	}
-	const instead = "leave it out, and repeat the later changes of users afterwards"
 	switch {
-	case err != nil:
-		return err
-	case !p.KeepAccess:
-		p.result.Rights = cmp.Or(p.result.Rights, p.compared.rights())
+	case p.kept != nil: // the plan already has the users, from before the target was deleted
 		return nil
-	case !readable:
-		return advice.Refuse(instead, "--keep-access must read the present users, which needs the built-in key-value machine")
-	case !p.compared.sameShards:
-		return advice.Refuse(instead, "--keep-access has nothing to keep: %s is empty, is being deleted, or has other shards than in the backup", p.targetName())
+	case p.kind != machineid.KeyValue && p.KeepAccess:
+		return advice.Refuse("leave it out, and repeat the later changes of users afterwards", "--keep-access must read the present users, which needs the built-in key-value machine")
+	case p.kind != machineid.KeyValue:
+		p.result.Rights = "any users and rights that the custom state machine keeps there"
+		return nil
 	}
-	p.kept = p.compared.access
+	var now presentAccess
+	compare := func(present *savedKeyspaces) (err error) {
+		now, err = p.compareWith(ctx, present)
+		return err
+	}
+	if halfLoaded := p.plan.keyspaces[0].state.Unfinished(); p.wasEmpty || halfLoaded {
+		err = compare(nil)
+	} else {
+		err = p.withPresent(ctx, p.upload.directory, p.plan.groups(p.upload.directory), compare)
+	}
+	if err != nil {
+		return p.listAllRights(ctx, err)
+	}
+	if p.kept, err = (accessChooser{preparation: p}).choose(now); err != nil || p.kept == nil {
+		return err
+	}
 	return p.makePlan(ctx, p.kept.rows)
 }
 
-// keepsPresentAccess reports whether compareTarget has read the target's users and put them into the plan.
-func (x *keyspaceRestore) keepsPresentAccess() bool {
-	return x.KeepAccess && x.compared.sameShards
+// compareWith compares the plan with a download of the target's groups, which is nil if the target is empty.
+func (p *preparation) compareWith(ctx context.Context, present *savedKeyspaces) (_ presentAccess, err error) {
+	if p.compared, err = p.plan.compare(ctx, present); err != nil {
+		return presentAccess{}, err
+	}
+	return accessChooser{p, present}.read(ctx)
 }
 
 // changesNothing reports whether the target is known to have the plan's keys and users already.
 // A restore would then only destroy the target's history.
 func (x *keyspaceRestore) changesNothing() bool {
-	return x.plan.editShard == nil && x.compared.sameKeys && (x.compared.sameRules || x.KeepAccess)
+	return x.plan.editShard == nil && x.compared.sameKeys && (x.compared.sameRules || x.keepsOwnAccess)
 }
 
-// orListAllRights replaces a failed comparison, which only --keep-access cannot do without.
-func (p *preparation) orListAllRights(ctx context.Context, err error) error {
-	if err != nil && !p.KeepAccess {
-		p.result.Uncompared = err
-		p.compared, err = p.plan.compare(ctx, nil)
-	}
-	return err
-}
-
-func (p *preparation) compareWithPresent(ctx context.Context, s *directory.Snapshot) error {
-	return p.withPresent(ctx, s, p.plan.groups(s), func(present *savedKeyspaces) (err error) {
-		p.compared, err = p.plan.compare(ctx, present)
+// listAllRights replaces a failed comparison, if the restore may do without it.
+func (p *preparation) listAllRights(ctx context.Context, uncompared error) (err error) {
+	if err := (accessChooser{preparation: p}).chooseUnread(ctx, uncompared); err != nil {
 		return err
-	})
+	}
+	if !p.wasEmpty {
+		p.result.Uncompared = uncompared
+	}
+	p.compared, err = p.plan.compare(ctx, nil)
+	p.result.Rights = cmp.Or(p.result.Rights, p.compared.rights())
+	return err
 }
 
 // withPresent downloads whole groups, because an operator's key cannot read single keyspaces.
@@ -124,13 +125,17 @@ func (p *preparation) withPresent(ctx context.Context, s *directory.Snapshot, gr
 			return err
 		}
 	}
-	state, err := backup.Present(ctx, reader, s, groups, p.downloads)
+	work, err := asowner.MkdirTemp(p.downloads, "groups")
+	if err != nil {
+		return err
+	}
+	state, err := backup.Present(ctx, reader, s, groups, work)
 	if err != nil {
 		return err
 	}
 	present := &savedKeyspaces{state: state}
 	err = use(present)
-	return cmp.Or(present.close(), err)
+	return cmp.Or(present.close(), err, asowner.RemoveAll(work))
 }
 
 // dialReader returns a connection whose key may download groups.
